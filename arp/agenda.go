@@ -81,7 +81,8 @@ func (a *agenda) resume(now time.Time, e *entry) {
 		a.begin(now, e)
 		return
 	}
-	p.left, e.extra = max(0, min(p.left, e.schedule.Burst)), false
+	p.left = max(0, min(p.left, e.schedule.Burst))
+	e.extra = false
 	a.schedule(e, e.schedule.next(p))
 }
 
@@ -119,7 +120,8 @@ func (a *agenda) sent(now time.Time, e *entry) {
 	a.pace.take(now)
 	e.err = nil
 	if e.extra {
-		e.extra, e.progress.sent = false, now
+		e.extra = false
+		e.progress.sent = now
 		a.schedule(e, e.regular)
 		return
 	}

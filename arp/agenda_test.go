@@ -187,7 +187,9 @@ func TestEveryAddressIsAnnouncedOnceBeforeAnyIsTwice(t *testing.T) {
 		if len(at) != 3 {
 			t.Fatalf("%v has %d rounds, want 3", target, len(at))
 		}
-		first, second, every = append(first, at[0]), append(second, at[1]), append(every, at...)
+		first = append(first, at[0])
+		second = append(second, at[1])
+		every = append(every, at...)
 	}
 	atOnce := 0
 	for _, at := range first {

@@ -174,8 +174,12 @@ func (a *Announcer) Run(ctx context.Context) error {
 // receive applies the changes that the other methods have posted since receive last ran.
 func (a *Announcer) receive(now time.Time) {
 	a.mu.Lock()
-	targets, again, calls := a.targets, a.again, a.calls
-	a.targets, a.again, a.calls = nil, false, nil
+	targets := a.targets
+	again := a.again
+	calls := a.calls
+	a.targets = nil
+	a.again = false
+	a.calls = nil
 	a.mu.Unlock()
 	for _, call := range calls {
 		call(now)
@@ -254,7 +258,9 @@ func (a *Announcer) port(ifname string, now time.Time) *portState {
 		a.fail(ifname, p, err, now)
 		return p
 	}
-	p.port, p.checked, p.err = port, now, nil
+	p.port = port
+	p.checked = now
+	p.err = nil
 	return p
 }
 
@@ -283,7 +289,8 @@ func (a *Announcer) prepare(now time.Time, ifname string) {
 // fail closes the port and schedules another attempt. It logs an error only if it is new.
 func (a *Announcer) fail(ifname string, p *portState, err error, now time.Time) {
 	p.close()
-	p.err, p.retry = err, now.Add(retryAfter)
+	p.err = err
+	p.retry = now.Add(retryAfter)
 	if err.Error() != p.logged {
 		p.logged = err.Error()
 		a.log.Warn("cannot announce addresses; retrying", "interface", ifname, "error", err)

@@ -113,7 +113,8 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 		}
 		return targets
 	}
-	lost, other := on("eth7", "192.0.2.9"), on("br0", "192.0.2.8")
+	lost := on("eth7", "192.0.2.9")
+	other := on("br0", "192.0.2.8")
 	testenv.Await(t, "the problem of a missing interface", func() bool {
 		return strings.Contains(state()[lost].Problem, "no such network interface")
 	})

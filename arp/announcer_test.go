@@ -322,10 +322,12 @@ func TestLateAnnouncementsWaitForSure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lan := &fakeLAN{begin: time.Now(), broken: map[string]error{}}
 		a := NewAnnouncer(lan.open, slog.New(slog.DiscardHandler))
-		kept, lost := on("eth0", "192.0.2.1"), on("eth0", "192.0.2.2")
+		kept := on("eth0", "192.0.2.1")
+		lost := on("eth0", "192.0.2.2")
 		asked := 0
 		a.Sure = func(context.Context, time.Duration) {
-			if asked++; asked > 1 {
+			asked++
+			if asked > 1 {
 				a.Set(map[Target]Schedule{kept: {Burst: 2, Spacing: time.Second}})
 			}
 		}

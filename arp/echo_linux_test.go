@@ -18,7 +18,8 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 	for _, c := range [][2]string{{"192.0.2.9/24", "192.0.2.7/24"}, {"2001:db8::9/64", "2001:db8::7/64"}} {
 		t.Run(c[0], func(t *testing.T) {
 			l := newLAN(t)
-			master, other := l.add(t, "192.0.2.2/24"), l.add(t, c[1])
+			master := l.add(t, "192.0.2.2/24")
+			other := l.add(t, c[1])
 			port, err := netlink.LinkByName("port1")
 			must(t, err)
 			must(t, netlink.LinkSetHairpin(port, true))
@@ -31,7 +32,8 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 				must(t, testenv.SetUp("virtual", c[0]))
 			}
 			master.ns.Do(t, hold)
-			vip, neighbour := netip.MustParsePrefix(c[0]).Addr(), netip.MustParsePrefix(c[1]).Addr()
+			vip := netip.MustParsePrefix(c[0]).Addr()
+			neighbour := netip.MustParsePrefix(c[1]).Addr()
 			var got map[netip.Addr]net.HardwareAddr
 			ask := func(what string, until netip.Addr) {
 				testenv.Await(t, what, func() bool {
@@ -40,11 +42,13 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 				})
 			}
 			// The answer of the neighbour proves that there was enough time.
-			if ask("an answer of the neighbour", neighbour); got[vip] != nil {
+			ask("an answer of the neighbour", neighbour)
+			if got[vip] != nil {
 				t.Errorf("%v counts as another host", got[vip])
 			}
 			other.ns.Do(t, hold)
-			if ask("an answer of the second master", vip); !bytes.Equal(got[vip], virtual) {
+			ask("an answer of the second master", vip)
+			if !bytes.Equal(got[vip], virtual) {
 				t.Errorf("the second master is %v, want %v", got[vip], virtual)
 			}
 		})

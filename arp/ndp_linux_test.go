@@ -154,7 +154,9 @@ func TestNeighboursFollowAnAdvertisement(t *testing.T) {
 
 func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 	l := newLAN(t)
-	one, two, bystander := l.add(t), l.add(t), l.add(t)
+	one := l.add(t)
+	two := l.add(t)
+	bystander := l.add(t)
 	one.hold(t, vip6, netip.MustParseAddr("2001:db8::1"))
 	two.hold(t, vip6, local6)
 	client := func(do func(eth0 netlink.Link)) {

@@ -117,7 +117,7 @@ func TestParseAdvertisement(t *testing.T) {
 		{"option beyond the end", fixed(changed(65, 2)), ""},
 	} {
 		claim, ok := parseAdvertisement(test.give, from)
-		if ok != (test.want != "") || ok && (claim.MAC.String() != test.want || claim.Address != vip6 || !claim.Announced) {
+		if ok != (test.want != "") || (ok && (claim.MAC.String() != test.want || claim.Address != vip6 || !claim.Announced)) {
 			t.Errorf("%s: %+v, %v, want %q", test.name, claim, ok, test.want)
 		}
 	}

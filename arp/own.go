@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// VirtualRouter returns the VRID of a virtual MAC address (RFC 9568, section 7.3). ok is false for any other MAC address.
-// All hosts that run a virtual router share its virtual MAC address.
+// VirtualRouter returns the VRID of a virtual MAC address (RFC 9568, section 7.3). ok is false for any other MAC
+// address. All hosts that run a virtual router share its virtual MAC address.
 func VirtualRouter(mac net.HardwareAddr) (vrid uint8, ok bool) {
-	if len(mac) != 6 || !bytes.HasPrefix(mac, []byte{0x00, 0x00, 0x5e, 0x00}) || mac[4] != 1 && mac[4] != 2 {
+	if len(mac) != 6 || !bytes.HasPrefix(mac, []byte{0x00, 0x00, 0x5e, 0x00}) || (mac[4] != 1 && mac[4] != 2) {
 		return 0, false
 	}
 	return mac[5], true

@@ -40,7 +40,8 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 	second := l.addSecond(t)
 	must(t, testenv.SetUp("br0", "192.0.2.5/24", "192.0.2.9/24"))
 	other := l.add(t, "192.0.2.7/24")
-	vip, neighbour := netip.MustParseAddr("192.0.2.9"), netip.MustParseAddr("192.0.2.7")
+	vip := netip.MustParseAddr("192.0.2.9")
+	neighbour := netip.MustParseAddr("192.0.2.7")
 	if answer := owners(t, vip, 1)[0]; !answer.Own || !bytes.Equal(answer.MAC, second) {
 		t.Errorf("answer %+v, want that of eth1, %v", answer, second)
 	}
@@ -90,7 +91,8 @@ func TestAnnouncementOfOwnInterfaceIsNoClaim(t *testing.T) {
 	vip := netip.MustParseAddr("192.0.2.9")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	claims, ended := make(chan Claim, 100), make(chan error, 1)
+	claims := make(chan Claim, 100)
+	ended := make(chan error, 1)
 	a := NewAnnouncer(Open, quiet())
 	a.Renew("br0", l.bridge.HardwareAddr)
 	held := func(a netip.Addr) bool { return a == vip }

@@ -16,7 +16,8 @@ func broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0x
 
 // announcement returns the ARP packet that announces addr at mac.
 func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
-	op, target := arp.OperationRequest, make(net.HardwareAddr, len(mac))
+	op := arp.OperationRequest
+	target := make(net.HardwareAddr, len(mac))
 	if form == ReplyForm {
 		op, target = arp.OperationReply, mac
 	}

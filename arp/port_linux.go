@@ -91,7 +91,8 @@ func ofThisLink(index int) []bpf.Instruction {
 }
 
 func (p *packetPort) Announce(form Form, addr netip.Addr) error {
-	conn, to := p.conn, broadcast()
+	conn := p.conn
+	to := broadcast()
 	var data []byte
 	var err error
 	if form == AdvertisementForm {

@@ -9,7 +9,8 @@ import (
 // If the MAC address moves with the address, only switches have to learn, and one frame is
 // enough.
 func TestMovingMACIsAnnouncedOnlyByReplies(t *testing.T) {
-	four, six := netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("2001:db8::100")
+	four := netip.MustParseAddr("192.0.2.100")
+	six := netip.MustParseAddr("2001:db8::100")
 	for _, test := range []struct {
 		addr   netip.Addr
 		moving bool

@@ -59,7 +59,8 @@ func Probe(ctx context.Context, ifname string, addr netip.Addr, wait time.Durati
 // found is false if no station answered.
 func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Duration) (first Answer, found bool, err error) {
 	err = query(ctx, Question{Interface: ifname, Address: addr, Wait: wait}, []netip.Addr{addr}, func(c Claim, after time.Duration) bool {
-		first, found = Answer{MAC: c.MAC, After: after}, true
+		first = Answer{MAC: c.MAC, After: after}
+		found = true
 		return true
 	})
 	if err != nil && !found {
@@ -71,7 +72,8 @@ func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Durati
 // ReachAll is Reach for several addresses of one family at once. The result maps each address to the MAC address in the
 // first answer from another host. It omits addresses that got no such answer.
 func ReachAll(ctx context.Context, ifname string, addrs []netip.Addr, wait time.Duration) (map[netip.Addr]net.HardwareAddr, error) {
-	first, own := make(map[netip.Addr]net.HardwareAddr), sync.OnceValue(ownMACs)
+	first := make(map[netip.Addr]net.HardwareAddr)
+	own := sync.OnceValue(ownMACs)
 	err := query(ctx, Question{Interface: ifname, Wait: wait}, addrs, func(c Claim, _ time.Duration) bool {
 		if _, known := first[c.Address]; !known && !own()[string(c.MAC)] {
 			first[c.Address] = c.MAC

@@ -25,9 +25,13 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 	if err := q.validate(addrs); err != nil {
 		return err
 	}
-	etherType, filter, parse := etherTypeARP, anyARP(), parser(func(data []byte, _ net.HardwareAddr) (Claim, bool) { return parsePacket(data) })
+	etherType := etherTypeARP
+	filter := anyARP()
+	parse := parser(func(data []byte, _ net.HardwareAddr) (Claim, bool) { return parsePacket(data) })
 	if addrs[0].Is6() {
-		etherType, filter, parse = etherTypeIPv6, fromType(typeSolicitation), parseDiscovery
+		etherType = etherTypeIPv6
+		filter = fromType(typeSolicitation)
+		parse = parseDiscovery
 	}
 	conn, ifi, err := listen(q.Interface, etherType, filter)
 	if err != nil {
@@ -40,7 +44,8 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 	}
 
 	returns := echoes{ifi.HardwareAddr, make(map[netip.Addr]int)}
-	start, count := time.Now(), cmp.Or(q.Count, probes)
+	start := time.Now()
+	count := cmp.Or(q.Count, probes)
 	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
 		err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs)
 		until := start.Add(q.Wait * time.Duration(round) / time.Duration(count))
@@ -94,7 +99,7 @@ func (q Question) validate(addrs []netip.Addr) error {
 	}
 	is4 := addrs[0].Is4()
 	for _, addr := range addrs {
-		if addr.Is4() != is4 || !is4 && (addr.Is4In6() || addr.Zone() != "" || !addr.IsValid()) {
+		if addr.Is4() != is4 || (!is4 && (addr.Is4In6() || addr.Zone() != "" || !addr.IsValid())) {
 			return fmt.Errorf("%s is not a plain IPv4 or IPv6 address: %w", addr, errors.ErrUnsupported)
 		}
 		if q.From.IsValid() && (q.From.Is4() != is4 || q.From.Zone() != "") {
@@ -164,8 +169,9 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 	listeners, ctx := errgroup.WithContext(ctx) // ends at the latest when Wait returns
 	context.AfterFunc(ctx, func() { _, _ = conn.Close(), conn6.Close() })
 	handle := func(c Claim) {
-		claims, asks := c.Address.IsValid() && held(c.Address), c.Asked.IsValid() && held(c.Asked)
-		if !claims && !asks || a.own(ifname, c.MAC) {
+		claims := c.Address.IsValid() && held(c.Address)
+		asks := c.Asked.IsValid() && held(c.Asked)
+		if (!claims && !asks) || a.own(ifname, c.MAC) {
 			return
 		}
 		if claims {
@@ -200,8 +206,8 @@ func listenForClaims(ctx context.Context, conn *packet.Conn, parse parser, sink 
 // anyARP accepts every ARP packet.
 func anyARP() []bpf.Instruction { return []bpf.Instruction{bpf.RetConstant{Val: maxPacket}} }
 
-// withSender accepts the ARP packets that have a sender address. Probes have none, so they claim nothing, and a master with hundreds of
-// addresses would wake its backup for each of them.
+// withSender accepts the ARP packets that have a sender address. Probes have none, so they claim nothing, and a
+// master with hundreds of addresses would wake its backup for each of them.
 func withSender() []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadAbsolute{Off: 14, Size: 4},

@@ -59,7 +59,8 @@ func TestProbeFindsEveryOwner(t *testing.T) {
 
 func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 	l := newLAN(t)
-	one, two := l.add(t, "192.0.2.1/24", "192.0.2.9/24"), l.add(t, "192.0.2.2/24")
+	one := l.add(t, "192.0.2.1/24", "192.0.2.9/24")
+	two := l.add(t, "192.0.2.2/24")
 	asked := []netip.Addr{netip.MustParseAddr("192.0.2.9"), netip.MustParseAddr("192.0.2.77"), netip.MustParseAddr("192.0.2.2")}
 	var got map[netip.Addr]net.HardwareAddr
 	testenv.Await(t, "the answers of both", func() (both bool) {
@@ -78,7 +79,8 @@ func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 
 func TestProbeDoesNotChangeNeighbourTables(t *testing.T) {
 	l := newLAN(t)
-	owner, bystander := l.add(t, "192.0.2.9/24"), l.add(t, "192.0.2.2/24")
+	owner := l.add(t, "192.0.2.9/24")
+	bystander := l.add(t, "192.0.2.2/24")
 	var listener *packet.Conn
 	owner.ns.Do(t, func() { listener = sniff(t, "eth0") })
 	var asked [][]byte
@@ -103,7 +105,8 @@ func TestProbeDoesNotChangeNeighbourTables(t *testing.T) {
 
 func TestMalformedFramesDoNotEndAProbe(t *testing.T) {
 	l := newLAN(t)
-	owner, hostile := l.add(t, "192.0.2.9/24"), l.add(t)
+	owner := l.add(t, "192.0.2.9/24")
+	hostile := l.add(t)
 	reply, err := announcement(ReplyForm, hostile.mac, netip.MustParseAddr("192.0.2.9"))
 	must(t, err)
 	long := bytes.Clone(reply)
@@ -199,7 +202,8 @@ func testClaims(t *testing.T, form Form, address, another netip.Addr) {
 	other := l.add(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	claims, ended := make(chan Claim, 100), make(chan error, 1)
+	claims := make(chan Claim, 100)
+	ended := make(chan error, 1)
 	held := func(a netip.Addr) bool { return a == address }
 	go func() { ended <- NewAnnouncer(Open, quiet()).Claims(ctx, "br0", held, func(c Claim) { claims <- c }) }()
 	var port Port
@@ -308,7 +312,8 @@ func TestAskFromAnAddressOfAnotherFamilyIsRefused(t *testing.T) {
 func TestClaimsIgnoresOtherVLANs(t *testing.T) {
 	l := newLAN(t)
 	h := l.add(t)
-	vip, mac := netip.MustParseAddr("192.0.2.9"), net.HardwareAddr{2, 0, 0, 0, 0, 9}
+	vip := netip.MustParseAddr("192.0.2.9")
+	mac := net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	claim, err := announcement(RequestForm, mac, vip)
 	must(t, err)
 	frame := func(tag ...byte) []byte {

@@ -80,7 +80,8 @@ func judgeAgent(line string) Result {
 	}
 	r := Result{Outcome: Pass, Reason: ReasonAnswered, Detail: line, Share: share, Decided: up}
 	if len(unknown) > 0 {
-		r.Warning, r.Reason = true, ReasonUnexpected
+		r.Warning = true
+		r.Reason = ReasonUnexpected
 		r.Detail = shorten(fmt.Sprintf("%q is not understood, in %q", unknown[0], line))
 	}
 	return r

@@ -86,7 +86,7 @@ func FuzzAgent(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, said []byte) {
 		r := judgeAgent(string(said))
-		if r.Outcome != Pass && r.Outcome != Fail || r.Share.Percent > MaxPercent || len(r.Detail) > 400 || bytes.ContainsAny([]byte(r.Detail), "\n\x1b") {
+		if (r.Outcome != Pass && r.Outcome != Fail) || r.Share.Percent > MaxPercent || len(r.Detail) > 400 || bytes.ContainsAny([]byte(r.Detail), "\n\x1b") {
 			t.Errorf("result = %+v", r)
 		}
 	})

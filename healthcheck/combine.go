@@ -20,7 +20,7 @@ func combine(verdicts []Verdict, order [3]Status) Verdict {
 	for _, status := range order {
 		var decisive *Verdict
 		for i := range verdicts {
-			if v := &verdicts[i]; v.Status.normal() == status && (decisive == nil || v.Warning && !decisive.Warning) {
+			if v := &verdicts[i]; v.Status.normal() == status && (decisive == nil || (v.Warning && !decisive.Warning)) {
 				decisive = v
 			}
 		}
@@ -48,5 +48,5 @@ func (v *Verdict) include(other Verdict) {
 		v.Checked = other.Checked
 	}
 	v.Known = v.Known || other.Known
-	v.Warning = v.Warning || other.Warning && v.Status == Up
+	v.Warning = v.Warning || (other.Warning && v.Status == Up)
 }

@@ -6,16 +6,19 @@ import (
 )
 
 func TestCombinedVerdicts(t *testing.T) {
-	early, late := time.Unix(100, 0), time.Unix(200, 0)
+	early := time.Unix(100, 0)
+	late := time.Unix(200, 0)
 	up := Verdict{ID: "a", Status: Up, Reason: ReasonConnected, Checked: late, Since: early}
 	down := Verdict{ID: "b", Status: Down, Reason: ReasonRefused, Checked: early, Since: late}
 	unknown := Verdict{}
 	half := up
 	half.Share = Percent(50)
 	third := up
-	third.Share, third.Known = Percent(30), true
+	third.Share = Percent(30)
+	third.Known = true
 	warned := up
-	warned.Warning, warned.Reason = true, ReasonExpires
+	warned.Warning = true
+	warned.Reason = ReasonExpires
 	for name, test := range map[string]struct {
 		combine func([]Verdict) Verdict
 		of      []Verdict

@@ -112,5 +112,5 @@ func contains(part []byte) func([]byte) bool {
 // timedOut reports whether a network error is a timeout.
 func timedOut(err error) bool {
 	netErr, ok := errors.AsType[net.Error](err)
-	return ok && netErr.Timeout() || errors.Is(err, context.DeadlineExceeded)
+	return (ok && netErr.Timeout()) || errors.Is(err, context.DeadlineExceeded)
 }

@@ -69,7 +69,9 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	drops := at("drops", netip.MustParseAddrPort("198.51.100.2:80"))
 	drops.Timeout = time.Second
 	answers := listen(t, discard)
-	before, open, waiting := goleak.IgnoreCurrent(), descriptors(t), timeWait(t, answers, refuses)
+	before := goleak.IgnoreCurrent()
+	open := descriptors(t)
+	waiting := timeWait(t, answers, refuses)
 	got := judged(t,
 		at("answers", answers),
 		at("answers too", netip.AddrPortFrom(netip.AddrFrom16(answers.Addr().As16()), answers.Port())),

@@ -25,7 +25,8 @@ func (d Digest) Confirm(verdicts map[string]Verdict) {
 			continue
 		}
 		if at := time.UnixMilli(d.Checked[i]); at.After(v.Checked) {
-			v.Checked, v.Duration = at, time.Duration(d.Took[i])*time.Microsecond
+			v.Checked = at
+			v.Duration = time.Duration(d.Took[i]) * time.Microsecond
 			verdicts[id] = v
 		}
 	}

@@ -41,7 +41,7 @@ func TestDigestContainsOnlyUnchangedVerdicts(t *testing.T) {
 	b.check("a", pass)
 	b.check("a", pass)
 	got := b.check("a", pass)
-	if d := b.digest(); len(got) != 0 || !cmp.Equal(d.IDs, []string{"a", "b"}) && !cmp.Equal(d.IDs, []string{"b", "a"}) {
+	if d := b.digest(); len(got) != 0 || (!cmp.Equal(d.IDs, []string{"a", "b"}) && !cmp.Equal(d.IDs, []string{"b", "a"})) {
 		t.Errorf("confirmed: %d verdicts and a digest of %v, want none, and each once", len(got), d.IDs)
 	}
 	if d := b.digest(); len(d.IDs) != 0 {

@@ -110,7 +110,9 @@ func TestDNSOverUDPWithHostileServers(t *testing.T) {
 		{"another id", spoil(func(m *dnsmessage.Message) { m.ID++ }), Fail, ReasonTimeout, ""},
 		{"another question", spoil(func(m *dnsmessage.Message) { m.Questions[0].Type = dnsmessage.TypeNS }), Fail, ReasonTimeout, ""},
 		{"refused without a question", spoil(func(m *dnsmessage.Message) {
-			m.RCode, m.Questions, m.Answers = dnsmessage.RCodeRefused, nil, nil
+			m.RCode = dnsmessage.RCodeRefused
+			m.Questions = nil
+			m.Answers = nil
 		}), Fail, ReasonUnexpected, "REFUSED"},
 		{"broken", spoil(func(m *dnsmessage.Message) { m.RCode = dnsmessage.RCodeServerFailure }), Fail, ReasonUnexpected, "SERVFAIL"},
 		{"cut short", func(b []byte) [][]byte { r := good(b); return [][]byte{r[:len(r)-3]} }, Fail, ReasonMalformed, "reading the answer"},

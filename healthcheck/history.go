@@ -44,8 +44,10 @@ func (h history) add(now time.Time, status Status, r Result, took time.Duration)
 	}
 	if len(h) > 0 && h[len(h)-1].alike(next) {
 		last := &h[len(h)-1]
-		last.Last, last.Count = now, last.Count+1
-		last.Detail, last.Output = next.Detail, next.Output
+		last.Last = now
+		last.Count = last.Count + 1
+		last.Detail = next.Detail
+		last.Output = next.Output
 		last.Longest = max(last.Longest, took)
 		return h
 	}

@@ -174,7 +174,7 @@ func hostility(t *testing.T, spec Spec) {
 			if used := after.TotalAlloc - before.TotalAlloc; used > 8<<20 {
 				t.Errorf("the check took %d bytes of memory", used)
 			}
-			if got.Outcome != Fail || tt.reason != "" && got.Reason != tt.reason || got.Reason == ReasonError {
+			if got.Outcome != Fail || (tt.reason != "" && got.Reason != tt.reason) || got.Reason == ReasonError {
 				t.Errorf("result = %+v, want a failure with reason %q", got, tt.reason)
 			}
 		})

@@ -160,7 +160,7 @@ func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) 
 		limit.left = readLimit
 		response, err := http.ReadResponse(reader, request)
 		switch {
-		case err != nil && (limit.err != nil || errors.Is(err, io.ErrUnexpectedEOF) && limit.taken == 0):
+		case err != nil && (limit.err != nil || (errors.Is(err, io.ErrUnexpectedEOF) && limit.taken == 0)):
 			return talkResult(errors.Join(limit.err, err), awaited)
 		case err != nil:
 			return failure(ReasonMalformed, shorten(err.Error()))

@@ -52,7 +52,8 @@ func http2Result(ctx context.Context, err error) Result {
 	}
 	r := talkResult(err, awaited)
 	if _, ofNetwork := errors.AsType[net.Error](err); r.Reason == ReasonError && !ofNetwork {
-		r.Reason, r.Detail = ReasonMalformed, shorten(err.Error())
+		r.Reason = ReasonMalformed
+		r.Detail = shorten(err.Error())
 	}
 	return r
 }

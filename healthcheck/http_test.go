@@ -192,7 +192,8 @@ func authority(t testing.TB, certificate *x509.Certificate) string {
 func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 	var proto, name string
 	address, ca := secureWeb(t, true, func(w http.ResponseWriter, r *http.Request) {
-		proto, name = r.Proto, r.TLS.ServerName
+		proto = r.Proto
+		name = r.TLS.ServerName
 		fmt.Fprint(w, "well")
 	})
 	for _, http2 := range []bool{false, true} {
@@ -254,7 +255,7 @@ func TestHTTP2SurvivesHostileServers(t *testing.T) {
 				}
 			})
 			got := probe(t, HTTPS{TLS: TLS{SkipVerify: true}, HTTP2: true}, address, within(tt.reason))
-			if got.Outcome != Fail || tt.reason != "" && got.Reason != tt.reason {
+			if got.Outcome != Fail || (tt.reason != "" && got.Reason != tt.reason) {
 				t.Errorf("result = %+v, want a failure with reason %q", got, tt.reason)
 			}
 		})

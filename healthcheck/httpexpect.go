@@ -121,7 +121,8 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 		return failure(ReasonStatus, detail)
 	}
 	for _, name := range m.names {
-		want, values := m.Headers[name], response.Header.Values(name)
+		want := m.Headers[name]
+		values := response.Header.Values(name)
 		switch {
 		case len(values) == 0:
 			return failure(ReasonHeader, name+" is missing")

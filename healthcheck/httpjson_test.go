@@ -56,7 +56,7 @@ func FuzzJSON(f *testing.F) {
 	f.Add([]byte(`[{"a":null}]`), "0.a")
 	f.Fuzz(func(t *testing.T, body []byte, path string) {
 		r, equal := judgeJSON(body, []string{path}, map[string]any{path: "x"})
-		if equal != (r == Result{}) || !equal && r.Outcome != Fail || len(r.Detail) > 600 {
+		if equal != (r == Result{}) || (!equal && r.Outcome != Fail) || len(r.Detail) > 600 {
 			t.Errorf("result = %+v (%v)", r, equal)
 		}
 		if equal && !slices.Contains(body, 'x') && !strings.Contains(string(body), `\u`) {

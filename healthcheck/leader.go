@@ -15,7 +15,8 @@ func (t Target) denies(r Result) bool {
 	case ReasonRefused:
 		return t.Type == "tcp" && t.Options == "" // only the leader opens the port
 	case ReasonStatus:
-		// With 404 and its like the server has not understood the question. With the others it has failed, or a proxy has not reached it.
+		// With 404 and its like the server has not understood the question. With the others it has failed, or a proxy
+		// has not reached it.
 		return !slices.ContainsFunc([]string{"status 4", "status 500", "status 502", "status 504"}, func(s string) bool { return strings.HasPrefix(r.Detail, s) })
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
@@ -30,7 +31,8 @@ func checkLeader(ctx context.Context, now time.Time, check Checker, t Target) Re
 	if r.Reason == ReasonRefused && t.Address.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 1}) && t.Source == "" {
 		for _, own := range ownAddresses() {
 			// With this source the check fails if the address has just moved to another host.
-			t.Address, t.Source = netip.AddrPortFrom(own, t.Address.Port()), own.String()
+			t.Address = netip.AddrPortFrom(own, t.Address.Port())
+			t.Source = own.String()
 			if there := check(ctx, now, t); there.Reason != ReasonRefused && there.Outcome != Inconclusive {
 				r = there
 				break

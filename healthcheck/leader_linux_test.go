@@ -15,7 +15,8 @@ import (
 func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
 	b := newTable(t, 10)
 	b.assign(target("a", func(t *Target) { t.Leader = true }))
-	slow, denied := Result{Outcome: Fail, Reason: ReasonTimeout}, Result{Outcome: Fail, Reason: ReasonNotLeader, Decided: true}
+	slow := Result{Outcome: Fail, Reason: ReasonTimeout}
+	denied := Result{Outcome: Fail, Reason: ReasonNotLeader, Decided: true}
 	for i, step := range []struct {
 		result Result
 		status Status
@@ -67,7 +68,10 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 		{"tcp", "", 1, true, ReasonNotLeader},
 	} {
 		asked := target("a", func(t *Target) {
-			t.Type, t.Options, t.Leader, t.Timeout = test.kind, test.options, test.leader, testenv.Patience
+			t.Type = test.kind
+			t.Options = test.options
+			t.Leader = test.leader
+			t.Timeout = testenv.Patience
 			t.Address = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), test.port)
 		})
 		testenv.Must(t, Once(t.Context(), []Target{asked}, slog.New(slog.DiscardHandler), func(_ Target, r Result, _ time.Duration) {

@@ -66,7 +66,9 @@ func leavesNothing(t *testing.T, p peer, mute netip.AddrPort, reset bool) {
 		return check(ctx, time.Now(), Target{Address: address, Timeout: timeout, Reset: reset})
 	}
 	want(t, once(p.address, 5*time.Second), Pass, once(p.address, 5*time.Second).Reason, "")
-	before, open, waiting := goleak.IgnoreCurrent(), descriptors(t), timeWait(t, p.address, mute)
+	before := goleak.IgnoreCurrent()
+	open := descriptors(t)
+	waiting := timeWait(t, p.address, mute)
 	for range 20 {
 		if got := once(p.address, 5*time.Second); got.Outcome != Pass {
 			t.Fatalf("result = %+v, want a pass", got)
@@ -79,7 +81,8 @@ func leavesNothing(t *testing.T, p peer, mute netip.AddrPort, reset bool) {
 	// Servers may take some seconds to close their ends.
 	deadline := time.After(time.Minute)
 	for {
-		leak, now := goleak.Find(before), descriptors(t)
+		leak := goleak.Find(before)
+		now := descriptors(t)
 		if leak == nil && now <= open {
 			return
 		}
@@ -92,8 +95,10 @@ func leavesNothing(t *testing.T, p peer, mute netip.AddrPort, reset bool) {
 }
 
 func TestDatagramChecksLeaveNothingBehind(t *testing.T) {
-	echo, quiet := answer(t, func(b []byte) [][]byte { return [][]byte{b} }), answer(t, mute)
-	before, open := goleak.IgnoreCurrent(), descriptors(t)
+	echo := answer(t, func(b []byte) [][]byte { return [][]byte{b} })
+	quiet := answer(t, mute)
+	before := goleak.IgnoreCurrent()
+	open := descriptors(t)
 	for range 20 {
 		want(t, probe(t, UDP{Send: Hex("x")}, echo, patient), Pass, ReasonAnswered, "")
 		want(t, probe(t, UDP{Send: Hex("x")}, quiet, 3*time.Millisecond), Fail, ReasonTimeout, "")

@@ -30,7 +30,8 @@ func (s MySQL) checker() (Checker, error) {
 		r := login.run()
 		if r.Reason == ReasonTimeout {
 			// The server counts interrupted logins, and finally blocks this host.
-			conn.last, conn.lastFor = func() { login.run(); conn.drain() }, mysqlPatience
+			conn.last = func() { login.run(); conn.drain() }
+			conn.lastFor = mysqlPatience
 		} else {
 			conn.letServerClose()
 		}
@@ -141,7 +142,8 @@ func mysqlRefusal(packet []byte) Result {
 	if len(packet) < 3 {
 		return failure(ReasonMalformed, "an error without a number")
 	}
-	code, text := binary.LittleEndian.Uint16(packet[1:]), packet[3:]
+	code := binary.LittleEndian.Uint16(packet[1:])
+	text := packet[3:]
 	if len(text) > 6 && text[0] == '#' {
 		text = text[6:]
 	}

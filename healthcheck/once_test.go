@@ -12,11 +12,13 @@ import (
 )
 
 func TestOnceChecksEachTargetOneTime(t *testing.T) {
-	answers, refuses := listen(t, discard), refusing(t)
+	answers := listen(t, discard)
+	refuses := refusing(t)
 	var targets []Target
 	want := map[string]Reason{"bad": ReasonInvalid}
 	for i := range 3 * onceLimit {
-		good, bad := target(fmt.Sprint("good ", i)), target(fmt.Sprint("bad ", i))
+		good := target(fmt.Sprint("good ", i))
+		bad := target(fmt.Sprint("bad ", i))
 		good.Address, bad.Address = answers, refuses
 		good.Timeout, bad.Timeout = testenv.Patience, testenv.Patience
 		targets = append(targets, good, bad)

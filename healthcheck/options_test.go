@@ -63,7 +63,9 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 func TestTargetsWithEqualOptionsShareAChecker(t *testing.T) {
 	made := checkerCache{}
 	with := func(o Options) func(*Target) { return func(t *Target) { t.Type, t.Options = "http", o } }
-	a, b, c := target("a", with(`{"path":"/x"}`)), target("b", with(`{"path":"/x"}`)), target("c", with(`{"path":"/y"}`))
+	a := target("a", with(`{"path":"/x"}`))
+	b := target("b", with(`{"path":"/x"}`))
+	c := target("c", with(`{"path":"/y"}`))
 	for _, one := range []Target{a, b, c} {
 		if _, err := made.prepare(one); err != nil {
 			t.Fatal(err)

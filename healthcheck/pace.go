@@ -45,7 +45,8 @@ func nextCheck(base, now time.Time, id string, every time.Duration, random *rand
 	if passed := now.Sub(slot); passed >= 0 {
 		slot = slot.Add((passed/every + 1) * every)
 	}
-	next, tick := slot.Add(time.Duration(random.Int64N(int64(every/jitterShare)+1))), min(every/tickShare, longestTick)
+	next := slot.Add(time.Duration(random.Int64N(int64(every/jitterShare) + 1)))
+	tick := min(every/tickShare, longestTick)
 	if past := next.Sub(base) % tick; past > 0 {
 		next = next.Add(tick - past)
 	}

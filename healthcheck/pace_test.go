@@ -77,7 +77,10 @@ func TestNextCheckIsTheNextSlotPlusJitter(t *testing.T) {
 
 func TestIntervalsFollowTheStatus(t *testing.T) {
 	paced := func(t *Target) {
-		t.Every, t.EveryDoubt, t.EveryDown, t.EverySteady = 10*time.Second, time.Second, 20*time.Second, 40*time.Second
+		t.Every = 10 * time.Second
+		t.EveryDoubt = time.Second
+		t.EveryDown = 20 * time.Second
+		t.EverySteady = 40 * time.Second
 		t.Fall, t.Rise = 3, 2
 	}
 	b := newTable(t, 10)
@@ -125,7 +128,10 @@ func TestTimeToVerdictIsBounded(t *testing.T) {
 		fall := rapid.IntRange(1, 6).Draw(rt, "fall")
 		b := newTable(t, 10)
 		b.assign(target("a", func(t *Target) {
-			t.Every, t.EveryDoubt, t.Timeout, t.Fall = 10*time.Second, doubt, timeout, fall
+			t.Every = 10 * time.Second
+			t.EveryDoubt = doubt
+			t.Timeout = timeout
+			t.Fall = fall
 		}))
 		b.check("a", pass)
 		var begun time.Time

@@ -22,7 +22,8 @@ import (
 type Ping struct{}
 
 func (Ping) checker() (Checker, error) {
-	four, six := &pinger{waiting: map[echo]chan struct{}{}}, &pinger{six: true, waiting: map[echo]chan struct{}{}}
+	four := &pinger{waiting: map[echo]chan struct{}{}}
+	six := &pinger{six: true, waiting: map[echo]chan struct{}{}}
 	return func(ctx context.Context, _ time.Time, t Target) Result {
 		address := t.Address.Addr().Unmap()
 		if address.Is6() {
@@ -52,7 +53,8 @@ type echo struct {
 }
 
 func (p *pinger) check(ctx context.Context, address netip.Addr, source string) Result {
-	awaited, reply := echo{from: address.WithZone("")}, make(chan struct{}, 1)
+	awaited := echo{from: address.WithZone("")}
+	reply := make(chan struct{}, 1)
 	_, _ = rand.Read(awaited.token[:]) // never fails
 	conn, err := p.join(awaited, reply)
 	if errors.Is(err, os.ErrPermission) {
@@ -101,9 +103,13 @@ func (p *pinger) leave(awaited echo) {
 // openPing opens a raw socket or, if that is not permitted, a socket that can only send echo requests
 // (net.ipv4.ping_group_range).
 func openPing(six bool) (*icmp.PacketConn, error) {
-	network, fallback, local := "ip4:icmp", "udp4", "0.0.0.0"
+	network := "ip4:icmp"
+	fallback := "udp4"
+	local := "0.0.0.0"
 	if six {
-		network, fallback, local = "ip6:ipv6-icmp", "udp6", "::"
+		network = "ip6:ipv6-icmp"
+		fallback = "udp6"
+		local = "::"
 	}
 	conn, err := icmp.ListenPacket(network, local)
 	// Without a filter, a raw socket would receive all ICMP packets of the host. If the filter cannot be set, the
@@ -209,7 +215,7 @@ func sender(from net.Addr) netip.Addr {
 // parseEcho returns the token of an echo reply. The protocol is 1 or 58.
 func parseEcho(protocol int, packet []byte) (mine token, ok bool) {
 	message, err := icmp.ParseMessage(protocol, packet)
-	if err != nil || message.Type != ipv4.ICMPTypeEchoReply && message.Type != ipv6.ICMPTypeEchoReply {
+	if err != nil || (message.Type != ipv4.ICMPTypeEchoReply && message.Type != ipv6.ICMPTypeEchoReply) {
 		return mine, false
 	}
 	echo, ok := message.Body.(*icmp.Echo)

@@ -63,7 +63,7 @@ func TestEchoReplies(t *testing.T) {
 		{"empty", nil, false},
 	}
 	for _, tt := range tests {
-		if got, ok := parseEcho(1, tt.in); ok != tt.ok || ok && string(got[:]) != string(data) {
+		if got, ok := parseEcho(1, tt.in); ok != tt.ok || (ok && string(got[:]) != string(data)) {
 			t.Errorf("%s: %q, %v", tt.name, got, ok)
 		}
 	}

@@ -36,7 +36,9 @@ func TestAgentWordsAsHAProxyReadsThem(t *testing.T) {
 				_, _ = io.WriteString(conn, *say.line.Load())
 				_ = conn.CloseWrite()
 			})
-			server, proxy, socket := hostile(t, silent), freePort(t), filepath.Join(t.TempDir(), "stats")
+			server := hostile(t, silent)
+			proxy := freePort(t)
+			socket := filepath.Join(t.TempDir(), "stats")
 			serve(t, proxy, "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(`global
   stats socket %s mode 600 level admin
 defaults

@@ -132,7 +132,8 @@ func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 		if _, err := conn.Read(make([]byte, 100)); err != nil {
 			return
 		}
-		if logins <- true; len(logins) > 1 {
+		logins <- true
+		if len(logins) > 1 {
 			until(conn)
 		}
 		_, _ = io.WriteString(conn, "\x03\x00\x00\x02\xff\x15\x04")
@@ -143,9 +144,11 @@ func TestDelayedRefusalsMakeLoginsRare(t *testing.T) {
 	}
 	now := time.Now()
 	for i, hours := range []int{0, 0, 0, 0, 1, 1, 1} {
-		timeout, detail := 300*time.Millisecond, "delays refused logins"
+		timeout := 300 * time.Millisecond
+		detail := "delays refused logins"
 		if i == 0 {
-			timeout, detail = patient, "error 1045"
+			timeout = patient
+			detail = "error 1045"
 		}
 		ctx, cancel := contextFor(t, timeout)
 		want(t, check(ctx, now.Add(time.Duration(hours)*time.Hour), Target{Address: address}), Pass, ReasonLogin, detail)

@@ -68,7 +68,8 @@ func serve(t *testing.T, address netip.AddrPort, name string, args ...string) *j
 	t.Helper()
 	output := &journal{}
 	cmd := exec.Command(program(t, name), args...)
-	cmd.Stdout, cmd.Stderr = output, output
+	cmd.Stdout = output
+	cmd.Stderr = output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -128,7 +129,8 @@ func file(t *testing.T, name, text string) string {
 
 // TestHTTPAgainstNginx checks HTTP/1.1, and HTTP/2 over TLS.
 func TestHTTPAgainstNginx(t *testing.T) {
-	plain, secure := freePort(t), freePort(t)
+	plain := freePort(t)
+	secure := freePort(t)
 	now := time.Now()
 	server, ca := certificate(t, now.Add(-time.Hour), now.Add(30*24*time.Hour), "www.example")
 	folder := t.TempDir()

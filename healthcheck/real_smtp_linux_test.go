@@ -15,11 +15,13 @@ import (
 // the server's address.
 func postfix(t *testing.T, services, settings string) (address netip.AddrPort, ca *x509.Certificate) {
 	program(t, "postfix")
-	address, folder := freePort(t), t.TempDir()
+	address = freePort(t)
+	folder := t.TempDir()
 	now := time.Now()
 	server, ca := certificate(t, now.Add(-time.Hour), now.Add(30*24*time.Hour), "mail.example")
 	writePair(t, folder, server)
-	queue, data := filepath.Join(folder, "queue"), filepath.Join(folder, "data")
+	queue := filepath.Join(folder, "queue")
+	data := filepath.Join(folder, "data")
 	for _, dir := range []string{queue, data} {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)

@@ -16,7 +16,8 @@ import (
 // The server has a certificate with a negative serial number, and supports only RSA key exchange.
 func TestTLSOfAnOldServer(t *testing.T) {
 	program(t, "nginx")
-	address, folder := freePort(t), t.TempDir()
+	address := freePort(t)
+	folder := t.TempDir()
 	prepare(t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=old", "-set_serial", "-5",
 		"-keyout", folder+"/key.pem", "-out", folder+"/cert.pem")
 	serve(t, address, "nginx", "-e", "stderr", "-p", folder, "-c", file(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; error_log stderr; pid %[1]s/pid;
@@ -48,7 +49,8 @@ func TestHAProxyLogsNoErrorOfAGoodCheck(t *testing.T) {
 		}
 		both = append(both, text...)
 	}
-	secure, plain := freePort(t), freePort(t)
+	secure := freePort(t)
+	plain := freePort(t)
 	said := serve(t, secure, "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(`global
   log stdout format raw local0
 defaults

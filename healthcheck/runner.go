@@ -162,7 +162,9 @@ func (r *Runner) query(ctx context.Context, fn func(*scheduler)) error {
 // Run makes checks until ctx ends. Then it ends the running checks and returns nil. Call it only once.
 func (r *Runner) Run(ctx context.Context) error {
 	scheduler := newScheduler(time.Now(), concurrency, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), r.prepare)
-	scheduler.isLight, scheduler.light.limit, scheduler.digests = r.isLight, connectLimit(), r.digests != nil
+	scheduler.isLight = r.isLight
+	scheduler.light.limit = connectLimit()
+	scheduler.digests = r.digests != nil
 	scheduler.local = r.local
 	scheduler.review = r.review
 	defer func() { r.connect.close() }()
@@ -263,7 +265,9 @@ func (r *Runner) start(ctx context.Context, b *scheduler, e *entry, stopped <-ch
 		r.startLight(b, e)
 		return
 	}
-	check, target, run := e.check, e.target, e.run
+	check := e.check
+	target := e.target
+	run := e.run
 	ctx, cancel := context.WithTimeout(ctx, target.Timeout)
 	e.cancel = cancel
 	go func() {

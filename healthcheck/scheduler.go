@@ -116,7 +116,8 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 			b.remove(e)
 			e = b.add(now, t, check, err, Verdict{}, len(targets))
 		default:
-			e.check, e.light = check, b.isLight(t) && !t.Leader
+			e.check = check
+			e.light = b.isLight(t) && !t.Leader
 			b.retime(now, e, t)
 		}
 		if e.state == refused {
@@ -141,12 +142,14 @@ func (b *scheduler) add(now time.Time, t Target, check Checker, err error, known
 		e.verdict = known
 		e.verdict.ID = t.ID
 		e.verdict.Known = true
-		e.verdict.Rising, e.verdict.Falling = max(0, known.Rising), max(0, known.Falling)
+		e.verdict.Rising = max(0, known.Rising)
+		e.verdict.Falling = max(0, known.Falling)
 	}
 	b.entries[t.ID] = e
 	if err != nil {
 		e.state = refused
-		e.verdict.Reason, e.verdict.Detail = ReasonInvalid, err.Error()
+		e.verdict.Reason = ReasonInvalid
+		e.verdict.Detail = err.Error()
 		return e
 	}
 	b.timers.Set(e, firstCheck(now, t, count))
@@ -257,7 +260,8 @@ func (b *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took
 	if r.Outcome == Fail && b.review != nil {
 		r = b.review(now, e.target, r)
 	}
-	before, v := e.verdict, e.verdictAfter(now, e.excuse(r), took)
+	before := e.verdict
+	v := e.verdictAfter(now, e.excuse(r), took)
 	e.verdict = v
 	if r.Outcome != Pass {
 		e.troubled = now
@@ -280,10 +284,14 @@ func (b *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took
 
 func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdict {
 	v := e.verdict
-	v.Checked, v.Reason, v.Detail, v.Duration = now, r.Reason, r.Detail, took
+	v.Checked = now
+	v.Reason = r.Reason
+	v.Detail = r.Detail
+	v.Duration = took
 	switch r.Outcome {
 	case Pass:
-		v.Warning, v.Share = r.Warning, r.Share
+		v.Warning = r.Warning
+		v.Share = r.Share
 	case Fail:
 		v.Warning = false
 	default: // no effect on the status
@@ -300,7 +308,10 @@ func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdic
 	if v.Status == Up && h.Status != Up {
 		v.Flaps = v.Flaps.Fell(now)
 	}
-	v.Status, v.Rising, v.Falling, v.Known = h.Status, h.Rising, h.Falling, false
+	v.Status = h.Status
+	v.Rising = h.Rising
+	v.Falling = h.Falling
+	v.Known = false
 	return v
 }
 
@@ -308,7 +319,8 @@ func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdic
 func (b *scheduler) digest() Digest {
 	d := Digest{IDs: make([]string, 0, len(b.confirmed))}
 	for _, e := range b.confirmed {
-		if e.confirmed = false; e.state != gone && !e.unsent {
+		e.confirmed = false
+		if e.state != gone && !e.unsent {
 			d.add(e.verdict)
 		}
 	}

@@ -139,7 +139,8 @@ func TestAnEqualSetChangesNothing(t *testing.T) {
 	b := newTable(t, 10)
 	b.assign(target("a"), target("b"))
 	b.check("a", pass)
-	before, deadline := b.verdicts(), b.timers[0].Due
+	before := b.verdicts()
+	deadline := b.timers[0].Due
 	for range 3 {
 		b.now = b.now.Add(time.Millisecond)
 		b.assign(target("b"), target("a"))
@@ -391,7 +392,8 @@ func TestInvalidTargetIsNotCheckedAndHasTheReason(t *testing.T) {
 			if _, ok := b.deadline(); ok {
 				t.Error("it is on the timetable")
 			}
-			if b.assign(bad); len(b.out) != 0 {
+			b.assign(bad)
+			if len(b.out) != 0 {
 				t.Errorf("set again it gives out %+v", b.out)
 			}
 			// A repaired target is checked, and one that is broken again is not.

@@ -27,7 +27,8 @@ type session struct {
 // letServerClose makes Close wait until the server closes the connection, as HTTP/1.0 and others do. Then no
 // TIME_WAIT entry is left on this host.
 func (s *session) letServerClose() {
-	s.last, s.lastFor = s.drain, patience
+	s.last = s.drain
+	s.lastFor = patience
 }
 
 // Close ends the connection properly in the background: it reads the rest of the data, and both sides close

@@ -58,7 +58,8 @@ func (s SMTP) begin(conn *session) (Result, *dialogue) {
 	r := s.greet(talk)
 	if r.Warning {
 		// Finish the dialogue, or Postfix's postscreen delays the next check too.
-		conn.last, conn.lastFor = talk.finish, smtpPatience
+		conn.last = talk.finish
+		conn.lastFor = smtpPatience
 	}
 	return r, talk
 }

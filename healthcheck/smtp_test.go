@@ -31,7 +31,8 @@ func mail(t *testing.T, banner string, replies map[string]string, config *tls.Co
 			}
 			if word == "STARTTLS" && config != nil {
 				secure := tls.Server(conn, config)
-				conn, lines = secure, bufio.NewReader(secure)
+				conn = secure
+				lines = bufio.NewReader(secure)
 			}
 		}
 	}, &heard

@@ -17,7 +17,8 @@ func (c *connector) connect(t Target) (socket int, err error) {
 	family, to := addressOf(t.Address)
 	same := pool{family, t.Reset}
 	if idle := c.idle[same]; len(idle) > 0 {
-		socket, c.idle[same] = idle[len(idle)-1], idle[:len(idle)-1]
+		socket = idle[len(idle)-1]
+		c.idle[same] = idle[:len(idle)-1]
 		return socket, connectNow(socket, &to)
 	}
 	socket, err = unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)

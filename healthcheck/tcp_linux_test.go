@@ -108,7 +108,8 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 	})
 	checkOnce(t, address, testenv.Patience)          // opens the descriptors that the runtime keeps
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // garbage collection would close leaked descriptors
-	open, waiting := descriptors(t), timeWait(t, address)
+	open := descriptors(t)
+	waiting := timeWait(t, address)
 	for range 300 {
 		if got, _ := checkOnce(t, address, testenv.Patience); got.Outcome != Pass {
 			t.Fatalf("result = %+v, want a pass", got)

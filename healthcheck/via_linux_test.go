@@ -79,7 +79,8 @@ func TestMarkNeedsRealServerAndSupport(t *testing.T) {
 		t.Errorf("%+v: %v", good, err)
 	}
 	ping, nowhere := good, good
-	ping.Type, nowhere.Real = "ping", netip.AddrPort{}
+	ping.Type = "ping"
+	nowhere.Real = netip.AddrPort{}
 	for _, bad := range []Target{ping, nowhere} {
 		if err := bad.Validate(); err == nil {
 			t.Errorf("%+v is accepted", bad)

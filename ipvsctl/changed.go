@@ -49,5 +49,5 @@ func (t Table) Replace(services Table) (changed Table) {
 // same reports whether two services are equal. It is fast if they share their destinations.
 func same(a, b *Service) bool {
 	return a.sameHead(b) &&
-		(len(a.Dests) == len(b.Dests) && (len(a.Dests) == 0 || &a.Dests[0] == &b.Dests[0]) || slices.Equal(a.Dests, b.Dests))
+		((len(a.Dests) == len(b.Dests) && (len(a.Dests) == 0 || &a.Dests[0] == &b.Dests[0])) || slices.Equal(a.Dests, b.Dests))
 }

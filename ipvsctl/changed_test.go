@@ -14,7 +14,8 @@ import (
 // services that Changed returns. No other services may be read.
 func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a, b := drawTable(t, "a").Canonical(), drawTable(t, "b").Canonical()
+		a := drawTable(t, "a").Canonical()
+		b := drawTable(t, "b").Canonical()
 		fake := load(t, a)
 		fake.Reads()
 		keys := ipvsctl.Changed(a, b)
@@ -43,7 +44,9 @@ func TestReconcilingChangedServicesIsEnough(t *testing.T) {
 
 func TestReplaceOverwritesServicesWithTheSameKey(t *testing.T) {
 	all := ipvstest.Pools(4, 1).Canonical()
-	table, missing, heavy := slices.Clone(all[:3]), all[3], all[1]
+	table := slices.Clone(all[:3])
+	missing := all[3]
+	heavy := all[1]
 	heavy.Dests = []ipvsctl.Dest{{Key: heavy.Dests[0].Key, Weight: 9}}
 	changed := table.Replace(ipvsctl.Table{all[0], heavy, missing})
 	if len(changed) != 1 || changed[0].Key != heavy.Key {

@@ -63,7 +63,8 @@ func (d SyncDaemon) Canonical() SyncDaemon {
 
 // Same reports whether a running daemon d already matches the desired one.
 func (d SyncDaemon) Same(desired SyncDaemon) bool {
-	d, desired = d.Canonical(), desired.Canonical()
+	d = d.Canonical()
+	desired = desired.Canonical()
 	if desired.MaxLen == 0 {
 		d.MaxLen = 0
 	}
@@ -115,7 +116,8 @@ func ReconcileSync(ctx context.Context, h SyncHandle, desired []SyncDaemon, owne
 	}
 	for _, role := range []SyncRole{SyncMaster, SyncBackup} {
 		of := func(d SyncDaemon) bool { return d.Role == role }
-		running, wanted := slices.IndexFunc(live, of), slices.IndexFunc(desired, of)
+		running := slices.IndexFunc(live, of)
+		wanted := slices.IndexFunc(desired, of)
 		switch {
 		case running >= 0 && wanted >= 0 && live[running].Same(desired[wanted]):
 			continue

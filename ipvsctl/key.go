@@ -62,7 +62,8 @@ func (f Family) String() string {
 // FamilyOf returns the family of an address. An IPv4-mapped IPv6 address is IPv4. The family of an
 // invalid address is 0.
 func FamilyOf(a netip.Addr) Family {
-	switch a = a.Unmap(); {
+	a = a.Unmap()
+	switch {
 	case a.Is4():
 		return IPv4
 	case a.Is6():

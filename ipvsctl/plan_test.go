@@ -105,7 +105,8 @@ func TestPlanTakesUnsortedInputAndLeavesItAlone(t *testing.T) {
 	live := liveOf(ipvstest.Pools(3, 3))
 	slices.Reverse(live)
 	slices.Reverse(live[1].Dests)
-	first, firstDest := live[0].Key, live[1].Dests[0].Key
+	first := live[0].Key
+	firstDest := live[1].Dests[0].Key
 	if ops := ipvsctl.Plan(ipvstest.Pools(3, 3), live, ownsAll); len(ops) != 0 {
 		t.Errorf("Plan = %v, want nothing", ops)
 	}

@@ -139,7 +139,7 @@ func stale(ops []Op, errs []error) bool {
 	}
 	for i, err := range errs {
 		if errors.Is(err, ErrExist) || errors.Is(err, ErrNoDest) || errors.Is(err, ErrOutcomeUnknown) ||
-			errors.Is(err, ErrNoService) && !(ops[i].Kind.OnDest() && failedServices[ops[i].Service.Key]) {
+			(errors.Is(err, ErrNoService) && !(ops[i].Kind.OnDest() && failedServices[ops[i].Service.Key])) {
 			return true
 		}
 	}

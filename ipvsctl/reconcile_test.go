@@ -112,7 +112,8 @@ func TestIgnoredOperationIsAFailure(t *testing.T) {
 // TestIgnoredTunnelIsNamed: kernels before 5.3 ignore attributes of tunnels, and use IP in IP.
 func TestIgnoredTunnelIsNamed(t *testing.T) {
 	table := ipvstest.Pools(1, 2)
-	table[0].Dests[1].Forward, table[0].Dests[1].Tunnel.Type = ipvsctl.TUN, ipvsctl.GRE
+	table[0].Dests[1].Forward = ipvsctl.TUN
+	table[0].Dests[1].Tunnel.Type = ipvsctl.GRE
 	r := ipvsctl.NewReconciler(onlyIPIP{ipvstest.NewFake()})
 	for range 2 { // the second time the destination exists
 		result, err := r.Reconcile(t.Context(), table, nil)

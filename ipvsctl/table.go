@@ -24,7 +24,7 @@ func (t Table) Canonical() Table {
 
 func (t Table) isCanonical() bool {
 	for i := range t {
-		if !t[i].isCanonical() || i > 0 && t[i-1].Key.Compare(t[i].Key) > 0 {
+		if !t[i].isCanonical() || (i > 0 && t[i-1].Key.Compare(t[i].Key) > 0) {
 			return false
 		}
 	}
@@ -76,7 +76,7 @@ func (s *Service) isCanonical() bool {
 		return false
 	}
 	for i := range s.Dests {
-		if !s.Dests[i].isCanonical(s.Key) || i > 0 && s.Dests[i-1].Key.Compare(s.Dests[i].Key) > 0 {
+		if !s.Dests[i].isCanonical(s.Key) || (i > 0 && s.Dests[i-1].Key.Compare(s.Dests[i].Key) > 0) {
 			return false
 		}
 	}

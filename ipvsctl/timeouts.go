@@ -34,8 +34,10 @@ type HeldTimeouts struct {
 func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeouts) {
 	held = h
 	for _, f := range timeoutFields {
-		want, now := *f.of(&desired), *f.of(&live)
-		earlier, ours := f.of(&held.Earlier), f.of(&held.Set)
+		want := *f.of(&desired)
+		now := *f.of(&live)
+		earlier := f.of(&held.Earlier)
+		ours := f.of(&held.Set)
 		switch {
 		case want != 0:
 			*earlier, *ours = cmp.Or(*earlier, now), want

@@ -138,7 +138,8 @@ func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
 	p.refuse(d.Forward > Local, "%v is not one of dr, tun, nat, local", d.Forward)
 	p.refuse(d.Weight > MaxWeight, "weight %d is above %d", d.Weight, MaxWeight)
 	p.refuse(d.Lower > d.Upper, "lower threshold %d is above the upper threshold %d", d.Lower, d.Upper)
-	family, own := service.AddressFamily(), FamilyOf(d.Key.Address)
+	family := service.AddressFamily()
+	own := FamilyOf(d.Key.Address)
 	p.refuse(d.Forward != TUN && family != 0 && own != 0 && own != family,
 		"an %v destination in an %v service requires forwarding method tun, not %v", own, family, d.Forward)
 	p.refuse(d.Forward != NAT && d.Key.Port != service.Port,

@@ -138,7 +138,7 @@ func (w *ARPWatch) collect(address netip.Addr, deadline time.Time) ([]net.Hardwa
 		if err != nil {
 			return answers, fmt.Errorf("listening for ARP: %w", err)
 		}
-		if p.SenderIP != address || p.Operation == arp.OperationRequest && p.TargetIP != address {
+		if p.SenderIP != address || (p.Operation == arp.OperationRequest && p.TargetIP != address) {
 			continue // a request for another address is no announcement
 		}
 		asked := p.Operation == arp.OperationReply && bytes.Equal(p.TargetHardwareAddr, w.own)

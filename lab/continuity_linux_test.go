@@ -21,7 +21,8 @@ func continuous(forward, service, top string) Spec {
 	spec := dual(forward)
 	spec.Lab.Preempt = false
 	spec.Lab.Extra = top
-	spec.Client.UDP, spec.Client.TCP = 30, 1
+	spec.Client.UDP = 30
+	spec.Client.TCP = 1
 	stream := Service{Name: "download", Protocol: "tcp", Port: servicePort + 1, Stream: true, Extra: service}
 	if forward == ForwardNAT {
 		stream.RealPort = mappedPort + 1

@@ -40,7 +40,7 @@ type DemoOptions struct {
 // table of the client's outages. It always removes the cluster, and returns an error if the cluster did not behave as
 // expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
-	if o.Spec.Lab.Directors < 2 || o.Spec.balances() && o.Spec.Lab.RealServers < 2 || o.Spec.Client.UDP == 0 {
+	if o.Spec.Lab.Directors < 2 || (o.Spec.balances() && o.Spec.Lab.RealServers < 2) || o.Spec.Client.UDP == 0 {
 		return errors.New("a demonstration needs two nodes, two real servers and UDP requests")
 	}
 	if !o.Spec.balances() {
@@ -114,7 +114,8 @@ func (d *demo) tick(t traffic.Tick) {
 	for name, n := range t.Answered {
 		d.answered[name] += n
 	}
-	if d.ticks++; d.ticks%10 != 0 {
+	d.ticks++
+	if d.ticks%10 != 0 {
 		return
 	}
 	parts := slicesx.Map(d.cluster.servers(), func(n *Node) string { return fmt.Sprintf("%s %d", n.Name, d.answered[n.Name]) })
@@ -301,7 +302,8 @@ func (d *demo) scenes() ([]scene, error) {
 }
 
 func (d *demo) masterCrashes() scene {
-	interval, masterDown := d.spec.Lab.Interval, d.spec.MasterDown()
+	interval := d.spec.Lab.Interval
+	masterDown := d.spec.MasterDown()
 	return scene{
 		act: act{
 			phase: "crash", title: "d1 crashes", step: Step{Do: "crash", Node: "d1"}, floor: masterDown,

@@ -70,7 +70,9 @@ func demonstrated(t *testing.T, o DemoOptions, wanted ...string) string {
 		t.Fatal(err)
 	}
 	defer func() { _ = out.Close() }()
-	o.Haldir, o.Out, o.Kernel = haldirBinary(t), out, "a test"
+	o.Haldir = haldirBinary(t)
+	o.Out = out
+	o.Kernel = "a test"
 	if err := Demo(bound(t, 2*demoTimeout), o); err != nil {
 		t.Error(err)
 	}

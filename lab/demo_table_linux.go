@@ -29,8 +29,11 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		late = max(late, r.Lateness.P99)
 		connections += tcp.Sent
 		failed += tcp.Failed()
-		sent, lost = sent+r.Sent, lost+r.Failed()
-		longest, timers, budget = max(longest, r.Gap.Duration), max(timers, a.floor), max(budget, a.budget())
+		sent = sent + r.Sent
+		lost = lost + r.Failed()
+		longest = max(longest, r.Gap.Duration)
+		timers = max(timers, a.floor)
+		budget = max(budget, a.budget())
 		skipped += r.Skipped
 		rows = append(rows, []string{a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r)})
 		if a.floor > 0 {

@@ -33,7 +33,8 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 	}
 	var all []*download
 	for _, f := range c.Spec.families() {
-		target, sources := netip.AddrPortFrom(host(f.segment, hostVIP), service.Port), f.clientSources()
+		target := netip.AddrPortFrom(host(f.segment, hostVIP), service.Port)
+		sources := f.clientSources()
 		for n := range count {
 			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: sources[n%len(sources)].AsSlice()}, Timeout: 10 * time.Second}
 			var conn net.Conn
@@ -61,7 +62,8 @@ func (d *download) read(conn net.Conn) {
 		n, err = r.Read(buffer)
 		d.mu.Lock()
 		d.state.Server, d.state.Bytes = strings.TrimSuffix(name, "\n"), d.state.Bytes+int64(n)
-		d.state.Silence, d.last = max(d.state.Silence, time.Since(d.last)), time.Now()
+		d.state.Silence = max(d.state.Silence, time.Since(d.last))
+		d.last = time.Now()
 		d.mu.Unlock()
 	}
 	d.mu.Lock()

@@ -15,7 +15,8 @@ func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, d1 := bound(t, patience), c.Node("d1")
+	ctx := bound(t, patience)
+	d1 := c.Node("d1")
 	must(addAddress(d1.ns, Interface, within(ipv4.segment, hostVIP)))
 	must(d1.StartResponder(ctx))
 	all, err := c.StartDownloads(ctx, 2)

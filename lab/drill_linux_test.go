@@ -27,14 +27,16 @@ func TestKilledProcessLosesNoRequest(t *testing.T) {
 // change, and only the master may answer ARP requests for the address.
 func killDrill(t *testing.T, spec Spec, role supervisor.Role) {
 	p := newPair(t, spec)
-	before1, before2 := p.state(p.d1, "master"), p.state(p.d2, "backup")
+	before1 := p.state(p.d1, "master")
+	before2 := p.state(p.d2, "backup")
 	for range kills {
 		p.kill(p.d1, role)
 		p.grown(p.d1, role)
 	}
 	p.mark("after")
 	p.served(p.answerers()...)
-	after1, after2 := p.state(p.d1, "master"), p.state(p.d2, "backup")
+	after1 := p.state(p.d1, "master")
+	after2 := p.state(p.d2, "backup")
 	if !after1.Since.Equal(before1.Since) {
 		t.Errorf("d1 is master since %v (%s), want since %v as before", after1.Since, after1.Reason, before1.Since)
 	}
@@ -179,7 +181,8 @@ func TestOneMasterRemainsAfterAPartition(t *testing.T) {
 // Both masters have the same virtual MAC address, so each receives adverts that seem to be its own.
 func TestTwoMastersWithOneMACAddressHearEachOther(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
-	spec.Lab.VMAC, spec.Lab.IPv6 = true, true
+	spec.Lab.VMAC = true
+	spec.Lab.IPv6 = true
 	partitionDrill(t, spec)
 }
 

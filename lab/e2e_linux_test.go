@@ -23,7 +23,8 @@ var forwards = []string{ForwardDR, ForwardTUN, ForwardNAT}
 // processor from the processes under test.
 func forwarded(forward string) Spec {
 	spec := DefaultSpec(forward)
-	spec.Client.UDP, spec.Client.TCP = 500, 20
+	spec.Client.UDP = 500
+	spec.Client.TCP = 20
 	if _, inside := guest.Inside(); inside {
 		return patient(spec)
 	}
@@ -33,8 +34,11 @@ func forwarded(forward string) Spec {
 // patient adapts a lab to a slow or busy machine: little load, and a master may be silent for more
 // than a second.
 func patient(spec Spec) Spec {
-	spec.Client.UDP, spec.Client.TCP, spec.Client.Timeout = 100, 5, 3*time.Second
-	spec.Lab.Interval, spec.Lab.CheckEvery = 500*time.Millisecond, time.Second
+	spec.Client.UDP = 100
+	spec.Client.TCP = 5
+	spec.Client.Timeout = 3 * time.Second
+	spec.Lab.Interval = 500 * time.Millisecond
+	spec.Lab.CheckEvery = time.Second
 	return spec
 }
 
@@ -42,7 +46,8 @@ func patient(spec Spec) Spec {
 func dual(forward string) Spec {
 	spec := forwarded(forward)
 	spec.Lab.IPv6 = true
-	spec.Client.UDP, spec.Client.TCP = spec.Client.UDP/2, spec.Client.TCP/2
+	spec.Client.UDP = spec.Client.UDP / 2
+	spec.Client.TCP = spec.Client.TCP / 2
 	return spec
 }
 
@@ -169,7 +174,8 @@ func (p *pair) losesRealServer() func([]traffic.Report) {
 			if len(death.Episodes) == 0 {
 				p.t.Fatalf("%s: nothing was lost: the real server was not dead", stream)
 			}
-			first, last := death.Episodes[0], death.Episodes[len(death.Episodes)-1]
+			first := death.Episodes[0]
+			last := death.Episodes[len(death.Episodes)-1]
 			trouble := last.Start.Add(last.Duration).Sub(first.Start)
 			if most := p.Spec.RemovalFloor() + allowance; trouble > most {
 				p.t.Errorf("%s: requests were lost for %v, want at most %v", stream, trouble, most)

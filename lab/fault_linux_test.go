@@ -132,7 +132,8 @@ func TestOutageLastsAsLongAsTheResponderIsDown(t *testing.T) {
 
 func TestPartitionSeparatesOnlyTheDirectors(t *testing.T) {
 	c := newCluster(t, DefaultSpec(ForwardNone), Options{})
-	d1, d2 := c.Node("d1"), c.Node("d2")
+	d1 := c.Node("d1")
+	d2 := c.Node("d2")
 	router := c.Node(Router)
 	reaches(t, d1, d2)
 	if err := c.Partition(); err != nil {

@@ -170,7 +170,9 @@ func (s Spec) layout() []place {
 }
 
 // serves reports whether the nodes of a kind are real servers.
-func (s Spec) serves(k Kind) bool { return k == KindReal || k == KindDirector && s.Lab.DirectorsServe }
+func (s Spec) serves(k Kind) bool {
+	return k == KindReal || (k == KindDirector && s.Lab.DirectorsServe)
+}
 
 // pool returns the number of real servers of each service.
 func (s Spec) pool() int {

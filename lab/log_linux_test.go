@@ -37,14 +37,16 @@ func (r *logReader) expect(format string, args ...any) {
 	})
 }
 
-// Planned steps are information. A failure is a warning with the address, the node and the cause, on both nodes. An outage is an error.
+// Planned steps are information. A failure is a warning with the address, the node and the cause, on both nodes. An
+// outage is an error.
 func TestLogWarnsOnlyOfFailures(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.Interval = 400 * time.Millisecond // a busy machine must not cause a takeover
 	spec.Lab.Extra = fmt.Sprintf(`track = [{ check = { port = %d }, every = "300ms" }]`, servicePort)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
-	d1, d2 := &logReader{pair: p, node: p.d1}, &logReader{pair: p, node: p.d2}
+	d1 := &logReader{pair: p, node: p.d1}
+	d2 := &logReader{pair: p, node: p.d2}
 	do := func(n *Node, what string) { t.Helper(); p.must(c.do(bound(t, patience), Step{Do: what, Node: n.Name})) }
 	line := func(r *logReader, level, message, rest string) {
 		t.Helper()

@@ -145,7 +145,7 @@ func (p *pair) received(target netip.AddrPort, by way) {
 		p.t.Error(err)
 		return
 	}
-	if sent := passed()[1]; by.tunnel == "" && sent.Outer != nil || by.tunnel != "" && (sent.Outer == nil || sent.Outer.Type != by.tunnel) {
+	if sent := passed()[1]; (by.tunnel == "" && sent.Outer != nil) || (by.tunnel != "" && (sent.Outer == nil || sent.Outer.Type != by.tunnel)) {
 		p.t.Errorf("the director sent %+v, outer header %+v, want it in tunnel %q", sent, sent.Outer, by.tunnel)
 	}
 }
@@ -162,7 +162,8 @@ func (p *pair) answersItsSegment() {
 				p.must(err)
 			}
 		}
-		near, target := host(f.segment, hostRouter), netip.AddrPortFrom(host(f.segment, hostVIP), servicePort)
+		near := host(f.segment, hostRouter)
+		target := netip.AddrPortFrom(host(f.segment, hostVIP), servicePort)
 		if _, err := p.request(p.Node(Router), netip.AddrPortFrom(near, 0), target); err != nil {
 			p.t.Errorf("a client in the segment: %v", err)
 		}

@@ -36,8 +36,11 @@ func TestOneKeyForThePair(t *testing.T) {
 		spec = forwarded(ForwardDR)
 		spec.Services[1].Scheduler, spec.Services[1].Extra = "mh", "stateless = true" // so a handover resets no connection
 		// An emulated processor also encrypts what the directors exchange.
-		spec.Client.UDP, spec.Client.TCP, spec.Lab.Interval = 20, 4, time.Second
-		spec.Lab.CheckEvery, spec.Lab.CheckRise = 5*time.Second, 1
+		spec.Client.UDP = 20
+		spec.Client.TCP = 4
+		spec.Lab.Interval = time.Second
+		spec.Lab.CheckEvery = 5 * time.Second
+		spec.Lab.CheckRise = 1
 	})
 	spec.Lab.Preempt = false
 	k := newKeyed(t, spec)
@@ -90,7 +93,8 @@ func TestOneKeyForThePair(t *testing.T) {
 		k.same(with(vrrp.HMACEnforce))
 	})
 
-	second, third := k.newKey(old), k.newKey()
+	second := k.newKey(old)
+	third := k.newKey()
 	for _, step := range []struct{ what, keys, signs string }{
 		{"a second key is added", old + second, old}, {"the first key is removed", second, second}, {"the key is replaced", third, third},
 	} {
@@ -125,7 +129,8 @@ func TestOneKeyForThePair(t *testing.T) {
 	k.failover(d1, d2)
 
 	outages := map[int]time.Duration{
-		// The other director takes over after three adverts are missing, because it cannot know earlier that the master is dead.
+		// The other director takes over after three adverts are missing, because it cannot know earlier that the
+		// master is dead.
 		killed: spec.MasterDown() + allowance,
 	}
 	if emulated {

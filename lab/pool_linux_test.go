@@ -27,7 +27,8 @@ var markedPorts = [...]int{8002, 8005}
 // as sorry server.
 func held() Spec {
 	spec := forwarded(ForwardDR)
-	spec.Lab.Directors, spec.Lab.RealServers = 1, 3
+	spec.Lab.Directors = 1
+	spec.Lab.RealServers = 3
 	spec.Lab.Extra = fmt.Sprintf(`
 [[service]]
 name = "held"

@@ -30,7 +30,9 @@ func start(ns *namespace, name, log string, argv []string, in io.Reader, out io.
 	}
 	defer func() { _ = file.Close() }()
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, cmp.Or[io.Writer](out, file), file
+	cmd.Stdin = in
+	cmd.Stdout = cmp.Or[io.Writer](out, file)
+	cmd.Stderr = file
 	// Use a separate process group, so that Ctrl-C reaches only the lab, which ends its programs
 	// in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}

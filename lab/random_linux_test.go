@@ -48,8 +48,10 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			t.Logf("to repeat this run: %s=%d go test ./lab -run '%s'", seedVariable, seed, t.Name())
 			random := rand.New(rand.NewPCG(seed, uint64(directors)))
 			spec := DefaultSpec(ForwardNone)
-			spec.Lab.Directors, spec.Lab.Preempt = directors, random.IntN(2) == 0
-			spec.Lab.IPv6, spec.Lab.VMAC = random.IntN(2) == 0, random.IntN(2) == 0
+			spec.Lab.Directors = directors
+			spec.Lab.Preempt = random.IntN(2) == 0
+			spec.Lab.IPv6 = random.IntN(2) == 0
+			spec.Lab.VMAC = random.IntN(2) == 0
 			spec.Lab.Extra = movingRoutes
 			p := &struck{pair: newPair(t, spec), stalls: watchStalls(t), off: make(map[string]bool), paused: make(map[string]bool)}
 			t.Cleanup(func() {
@@ -87,7 +89,8 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 				for _, stream := range p.udpStreams() {
 					for _, e := range p.report(reports, stream, fmt.Sprint("group ", group)).Episodes {
 						from := e.Start.Add(e.Gap.After)
-						outage, longest := e.Gap.Duration-p.stalls.within(from, from.Add(e.Gap.Duration)), spec.MasterDown()+neighbourLock
+						outage := e.Gap.Duration - p.stalls.within(from, from.Add(e.Gap.Duration))
+						longest := spec.MasterDown() + neighbourLock
 						if outage > longest {
 							t.Errorf("group %d: %s: from %s on, the client had no answer for %v, %v of it by the fault of the directors; want %v at most",
 								group, stream, from.Format(clock), e.Gap.Duration, outage, longest)
@@ -205,7 +208,8 @@ func (p *struck) mend(steps []Step) {
 // await is like that of a pair, but its time does not pass while the machine stalls.
 func (p *struck) await(what string, done func(context.Context) error) {
 	p.t.Helper()
-	begun, left := time.Now(), patience
+	begun := time.Now()
+	left := patience
 	for {
 		err := Await(bound(p.t, left), what, done)
 		if err == nil {
@@ -310,7 +314,9 @@ var operated = []string{"failback", "failover", "maintenance off", "maintenance 
 
 // clear starts a group without faults, and chooses the director that it spares.
 func (w *weather) clear() {
-	w.parted, w.stranger, w.harmed = false, false, make(map[string]*harm)
+	w.parted = false
+	w.stranger = false
+	w.harmed = make(map[string]*harm)
 	for _, name := range w.directors {
 		w.harmed[name] = new(harm)
 	}

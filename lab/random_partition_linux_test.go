@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// usesOver6 waits until a director answers all requests of the IPv6 client. IPv4 would prove less, because ARPWatch makes
-// the clients' router ask for that address all the time.
+// usesOver6 waits until a director answers all requests of the IPv6 client. IPv4 would prove less, because ARPWatch
+// makes the clients' router ask for that address all the time.
 func (p *pair) usesOver6(n *Node) {
 	p.t.Helper()
 	p.must(p.client.Until(bound(p.t, patience), "udp6", "answers by "+n.Name, func(tick traffic.Tick) bool {
@@ -82,15 +82,17 @@ func TestClientsLeaveAMasterThatEndsBehindAPartition(t *testing.T) {
 }
 
 // TestClientsLeaveAnUnnoticedSecondMaster ends a second master behind a partition, and the gateway forwards no beacons.
-// The remaining master cannot notice that. It gets the clients back because it announces its addresses again: before the
-// end of the second master, or when that node returns.
+// The remaining master cannot notice that. It gets the clients back because it announces its addresses again: before
+// the end of the second master, or when that node returns.
 func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
 	p.stopARP() // both masters would answer its probes, and the router would use either of them
 	rule := netlink.NewRule()
-	rule.Type, rule.IPProto, rule.Dport = unix.RTN_BLACKHOLE, unix.IPPROTO_UDP, netlink.NewRulePortRange(peer.Port, peer.Port)
+	rule.Type = unix.RTN_BLACKHOLE
+	rule.IPProto = unix.IPPROTO_UDP
+	rule.Dport = netlink.NewRulePortRange(peer.Port, peer.Port)
 	p.must(p.Node(Router).ns.links.RuleAdd(rule))
 	p.part()
 	p.usesOver6(p.d1)

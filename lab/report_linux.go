@@ -98,9 +98,11 @@ func (r *recorder) tick(t traffic.Tick) {
 	r.pictures[t.Stream] = report.Picture{From: cmp.Or(p.From, t.At), Step: 100, Good: append(p.Good, t.Good()), Bad: append(p.Bad, t.Sent-t.Good())}
 }
 
-// step records the next fault, the outage that the timers cause, and the outage and the lost requests with which it still passes.
+// step records the next fault, the outage that the timers cause, and the outage and the lost requests with which it
+// still passes.
 func (r *recorder) step(s Step, timers, outage time.Duration, lost uint64) {
-	now, name := time.Now(), s.String()
+	now := time.Now()
+	name := s.String()
 	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
 	r.steps = append(r.steps, s)
 	r.report.Timeline = append(r.report.Timeline, report.Moment{
@@ -203,7 +205,8 @@ func (r *recorder) stream(cfg traffic.StreamConfig, accounts []traffic.Report) r
 	out := report.Stream{Address: cfg.Target.String(), Protocol: cfg.Protocol, Rate: cfg.Rate, Picture: r.pictures[cfg.Name()]}
 	for _, a := range accounts {
 		if a.Stream == cfg.Name() && a.Sent > 0 && !a.From.Before(r.report.From) { // not from before the drill
-			out.From, out.To = cmp.Or(out.From, a.From), a.To
+			out.From = cmp.Or(out.From, a.From)
+			out.To = a.To
 			out.Add(a)
 		}
 	}

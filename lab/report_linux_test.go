@@ -10,7 +10,8 @@ import (
 
 func TestAllowedFollowsFromTheTimers(t *testing.T) {
 	spec := DefaultSpec(ForwardDR)
-	spec.Client.UDP, spec.Client.TCP = 1000, 100
+	spec.Client.UDP = 1000
+	spec.Client.TCP = 100
 	takeover := spec.MasterDown()*11/10 + 20*time.Millisecond // two connections are 10 ms apart
 	for _, c := range []struct {
 		step   Step

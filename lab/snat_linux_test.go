@@ -25,7 +25,9 @@ type talk struct{ client, server net.Conn }
 // and a crash. In between, another program removes what source NAT needs.
 func TestSourceNATKeepsConnectionsAndIsRepaired(t *testing.T) {
 	spec := dual(ForwardSNAT)
-	spec.Services, spec.Client.UDP, spec.Client.TCP = spec.Services[:1], 20, 0
+	spec.Services = spec.Services[:1]
+	spec.Client.UDP = 20
+	spec.Client.TCP = 0
 	// With load = "always", a master that hands over keeps the entries of its connection tracking.
 	spec.Lab.Extra = connectionSync + fmt.Sprintf(`
 [[service]]
@@ -89,8 +91,9 @@ func (p *pair) ran(n *Node, args ...string) string {
 func (p *pair) replaces(n *Node, want bool) {
 	p.t.Helper()
 	p.await(fmt.Sprintf("source NAT on %s to be %v", n.Name, want), func(context.Context) error {
-		tables, tracks := strings.Count(p.ran(n, "nft", "list tables"), snat.TableName), readSysctl(p.t, n, netif.IPVSConntrack)
-		if want && tables == 2 && tracks == "1" || !want && tables == 0 && tracks == "0" {
+		tables := strings.Count(p.ran(n, "nft", "list tables"), snat.TableName)
+		tracks := readSysctl(p.t, n, netif.IPVSConntrack)
+		if (want && tables == 2 && tracks == "1") || (!want && tables == 0 && tracks == "0") {
 			return nil
 		}
 		return fmt.Errorf("it has %d tables, and conntrack = %s", tables, tracks)

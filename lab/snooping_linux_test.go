@@ -117,7 +117,8 @@ func (p *pair) forget() {
 // directors, before and after a handover.
 func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
-	spec.Lab.VMAC, spec.Lab.IPv6 = true, true
+	spec.Lab.VMAC = true
+	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
 	p.settled(p.d1, p.d2)
 	p.snoop()

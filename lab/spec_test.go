@@ -175,7 +175,9 @@ func TestExtraConfigurationIsAppended(t *testing.T) {
 
 func TestAddressesAndStationsAreDistinct(t *testing.T) {
 	spec := DefaultSpec(ForwardNAT)
-	spec.Lab.Directors, spec.Lab.RealServers, spec.Lab.IPv6 = 8, 32, true
+	spec.Lab.Directors = 8
+	spec.Lab.RealServers = 32
+	spec.Lab.IPv6 = true
 	seen := map[string]string{}
 	for _, p := range spec.layout() {
 		for _, key := range []string{p.name, p.address(ipv4).Addr().String(), p.address(ipv6).Addr().String(), p.mac.String()} {

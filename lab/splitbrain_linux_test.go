@@ -22,7 +22,8 @@ func (p *pair) router(n *Node, what string, want func(api.RouterStatus) bool) ap
 		if err != nil {
 			return err
 		}
-		if last = status.Routers[0]; !want(last) {
+		last = status.Routers[0]
+		if !want(last) {
 			return fmt.Errorf("it is %s (%s), split brain %+v", last.State, last.Reason, last.SplitBrain)
 		}
 		return nil

@@ -117,7 +117,8 @@ func (s Step) validate(spec Spec, number int) []error {
 		bad("do = %q: legal is %s", s.Do, strings.Join(slices.Sorted(maps.Keys(verbs)), ", "))
 		return errs
 	}
-	directors, reals := spec.nodeNames(KindDirector), spec.nodeNames(KindReal)
+	directors := spec.nodeNames(KindDirector)
+	reals := spec.nodeNames(KindReal)
 	legal := map[target][]string{
 		onProcess: directors, onDirector: directors, onReal: reals, onMachine: append(slices.Clone(directors), reals...),
 	}[to]

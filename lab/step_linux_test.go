@@ -57,7 +57,8 @@ func TestEveryVerbHasATarget(t *testing.T) {
 		step := Step{Do: verb}
 		switch to {
 		case onProcess:
-			step.Node, step.Process = "d1", "speaker"
+			step.Node = "d1"
+			step.Process = "speaker"
 		case onDirector, onMachine:
 			step.Node = "d2"
 		case onReal:

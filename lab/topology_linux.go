@@ -71,7 +71,8 @@ func (c *Cluster) wire(n *Node, p place) error {
 	return nil
 }
 
-// plug connects the client to the router, and every other node to the switch. The second router also gets a link to the first one.
+// plug connects the client to the router, and every other node to the switch. The second router also gets a link to
+// the first one.
 func (c *Cluster) plug(n *Node, p place) error {
 	switch {
 	case p.kind == KindClient:

@@ -72,7 +72,8 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 	}
 	ctx := bound(p.t, patience)
 	var frames []trace.Frame
-	ready, ended := make(chan struct{}), make(chan error, 1)
+	ready := make(chan struct{})
+	ended := make(chan error, 1)
 	go func() {
 		ended <- n.Do(func() error {
 			return trace.Capture(ctx, w, &doctor.Directory{}, func() { close(ready) }, func(f trace.Frame) bool {

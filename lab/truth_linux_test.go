@@ -100,10 +100,15 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 }
 
 func newSite(t *testing.T, forward string, family networks, service Service) *site {
-	service.Name, service.Port = "web", servicePort
+	service.Name = "web"
+	service.Port = servicePort
 	spec := DefaultSpec(forward)
-	spec.Lab.Directors, spec.Lab.IPv6, spec.Services = 1, family == ipv6, []Service{service}
-	spec.Lab.Interval, spec.Lab.CheckEvery, spec.Lab.CheckFall = 500*time.Millisecond, 3*time.Second, 5
+	spec.Lab.Directors = 1
+	spec.Lab.IPv6 = family == ipv6
+	spec.Services = []Service{service}
+	spec.Lab.Interval = 500 * time.Millisecond
+	spec.Lab.CheckEvery = 3 * time.Second
+	spec.Lab.CheckFall = 5
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	s := &site{&pair{Cluster: c, t: t, d1: c.Node("d1")}, family, service.Protocol, forward != ForwardNAT}
 	var text strings.Builder
@@ -130,7 +135,7 @@ func (s *site) fromTheStart(m mistake) {
 		if pool := status.Services[0].Pool; pool.Up != pool.All {
 			return errors.New("not all real servers are up")
 		}
-		if !strings.Contains(strings.Join(status.Pair.Lines, "\n"), want) || status.Pair.Served != (m.found == "") || status.Pair.Served && len(status.Problems) > 0 {
+		if !strings.Contains(strings.Join(status.Pair.Lines, "\n"), want) || status.Pair.Served != (m.found == "") || (status.Pair.Served && len(status.Problems) > 0) {
 			return fmt.Errorf("want %q", want)
 		}
 		return nil
@@ -187,7 +192,8 @@ func (s *site) expect(what string, right func(api.Status) error) {
 // agree waits until the client gets a share of its requests through, and the status agrees with it.
 func (s *site) agree(what string, c *asker, want share) {
 	s.t.Helper()
-	rs1, rs2 := host(s.family.segment, hostReal).String(), host(s.family.segment, hostReal+1).String()
+	rs1 := host(s.family.segment, hostReal).String()
+	rs2 := host(s.family.segment, hostReal+1).String()
 	s.expect(what, func(status api.Status) error {
 		got, _ := c.latest()
 		problems := strings.Join(status.Problems, "\n")
@@ -261,7 +267,8 @@ func (s *site) route(wrong bool, gateway int, servers ...string) (err error) {
 func (s *site) firewall(wrong bool) error {
 	return s.onDirectors("changing the firewall", func(conn *nftables.Conn) {
 		table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "filter"}
-		if nft.Remove(conn, table); !wrong {
+		nft.Remove(conn, table)
+		if !wrong {
 			return
 		}
 		chain := conn.AddChain(&nftables.Chain{
@@ -284,7 +291,8 @@ func (s *site) startClient() *asker {
 	var requests sync.WaitGroup
 	c := &asker{stop: func() { cancel(); requests.Wait() }}
 	s.t.Cleanup(c.stop)
-	ns, to := s.Node(Client).ns.fd, netip.AddrPortFrom(host(s.family.segment, hostVIP), servicePort)
+	ns := s.Node(Client).ns.fd
+	to := netip.AddrPortFrom(host(s.family.segment, hostVIP), servicePort)
 	requests.Go(func() {
 		for n := 0; syncx.Sleep(ctx, 500*time.Millisecond) == nil; n++ {
 			c.mu.Lock()

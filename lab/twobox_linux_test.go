@@ -12,7 +12,8 @@ func TestTwoMachinesAreDirectorsAndRealServersAtOnce(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	spec := dual(ForwardDR)
-	spec.Lab.RealServers, spec.Lab.DirectorsServe = 0, true
+	spec.Lab.RealServers = 0
+	spec.Lab.DirectorsServe = true
 	p := newPair(t, spec)
 	serve := func(phase string, master *Node, owners ...string) {
 		t.Helper()

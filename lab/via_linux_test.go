@@ -38,7 +38,8 @@ func TestChecksThroughTheVirtualAddress(t *testing.T) {
 			spec := forwarded(forward)
 			spec.Lab.CheckVIP = true
 			p := newPair(t, spec)
-			rs1, rs2 := p.Node("rs1"), p.Node("rs2")
+			rs1 := p.Node("rs1")
+			rs2 := p.Node("rs2")
 			for _, n := range []*Node{p.d1, p.d2} {
 				p.awaitHealth(n, rs1, "up", "")
 				p.awaitHealth(n, rs2, "up", "")
@@ -91,7 +92,8 @@ func TestAServerWithoutTheVirtualAddressIsFound(t *testing.T) {
 	for _, forward := range []string{ForwardDR, ForwardTUN} {
 		t.Run(forward, func(t *testing.T) {
 			p := newPair(t, forwarded(forward))
-			rs1, rs2 := p.Node("rs1"), p.Node("rs2")
+			rs1 := p.Node("rs1")
+			rs2 := p.Node("rs2")
 			p.awaitVerdict("OK")
 			p.must(rs1.RemoveRealServer(bound(t, patience)))
 			for _, n := range []*Node{p.d1, p.d2} {

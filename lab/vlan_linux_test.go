@@ -21,7 +21,8 @@ import (
 
 func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 	testenv.Long(t)
-	director, peer := testenv.NewNetns(t), testenv.NewNetns(t)
+	director := testenv.NewNetns(t)
+	peer := testenv.NewNetns(t)
 	director.Connect(t, "eth0", peer)
 	var err error
 	for host, ns := range []*testenv.Netns{director, peer} {
@@ -40,7 +41,9 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 	}
 	var output bytes.Buffer
 	cmd := exec.Command(haldirBinary(t), "run", "--uptime", "1h", "-c", config, "--run-dir", filepath.Join(folder, "run"), "--state-dir", folder)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &output, &output, patience
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	cmd.WaitDelay = patience
 	director.Do(t, func() { err = cmd.Start() })
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +96,8 @@ func tagged(name string, address net.IP) error {
 		return err
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex = name+".10", below.Attrs().Index
+	attrs.Name = name + ".10"
+	attrs.ParentIndex = below.Attrs().Index
 	vlan := &netlink.Vlan{LinkAttrs: attrs, VlanId: 10}
 	if err := errors.Join(netlink.LinkSetUp(below), netlink.LinkAdd(vlan)); err != nil {
 		return err

@@ -123,7 +123,7 @@ func (tp *tap) take() []vframe {
 }
 
 func parseVirtual(b []byte) (vframe, bool) {
-	if len(b) < 42 || !bytes.Equal(b[6:12], vmac4) && !bytes.Equal(b[6:12], vmac6) {
+	if len(b) < 42 || (!bytes.Equal(b[6:12], vmac4) && !bytes.Equal(b[6:12], vmac6)) {
 		return vframe{}, false
 	}
 	f := vframe{mac: net.HardwareAddr(b[6:12]).String()}
@@ -131,11 +131,13 @@ func parseVirtual(b []byte) (vframe, bool) {
 	broadcast := b[0]&1 == 1
 	switch kind := uint16(b[12])<<8 | uint16(b[13]); {
 	case kind == unix.ETH_P_ARP:
-		f.what, f.announce = fmt.Sprintf("ARP operation %d", b[21]), broadcast && b[21] == 2
+		f.what = fmt.Sprintf("ARP operation %d", b[21])
+		f.announce = broadcast && b[21] == 2
 	case kind == unix.ETH_P_IP:
 		f.what = fmt.Sprintf("IPv4 protocol %d", b[23])
 	case kind == unix.ETH_P_IPV6 && len(b) > 54 && b[20] == unix.IPPROTO_ICMPV6:
-		f.what, f.announce = fmt.Sprintf("ICMPv6 type %d", b[54]), broadcast && b[54] == 136
+		f.what = fmt.Sprintf("ICMPv6 type %d", b[54])
+		f.announce = broadcast && b[54] == 136
 	case kind == unix.ETH_P_IPV6:
 		f.what = fmt.Sprintf("IPv6 next header %d", b[20])
 	default:
@@ -208,13 +210,16 @@ func (p *pair) neighbour(a netip.Addr) string {
 // address"; 6.4.2: a backup "MUST discard" them.
 func TestVirtualMAC(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
-	spec.Lab.VMAC, spec.Lab.IPv6 = true, true
+	spec.Lab.VMAC = true
+	spec.Lab.IPv6 = true
 	p := newPair(t, spec)
 	p.settled(p.d1, p.d2)
 	p.learnt(p.d1)
 	taps := map[*Node]*tap{p.d1: p.tap(p.d1), p.d2: p.tap(p.d2)}
 	const handovers = 10
-	from, to, late := p.d1, p.d2, time.Duration(0)
+	from := p.d1
+	to := p.d2
+	late := time.Duration(0)
 	for range handovers {
 		taps[p.d1].take()
 		taps[p.d2].take()

@@ -86,7 +86,8 @@ func TestReplyWatchNamesTheSender(t *testing.T) {
 
 func TestAThousandConnectionsASecondAreAccountedFor(t *testing.T) {
 	c := direct(t)
-	c.Spec.Client.UDP, c.Spec.Client.TCP = 0, 1000
+	c.Spec.Client.UDP = 0
+	c.Spec.Client.TCP = 1000
 	client, err := c.StartClient(bound(t, patience), nil)
 	if err != nil {
 		t.Fatal(err)

@@ -50,7 +50,8 @@ func TestWitnessFindsLastingContradictions(t *testing.T) {
 		if len(w.found) > 0 {
 			t.Errorf("short contradictions are reported: %q", w.found)
 		}
-		if w.see(end.Add(5*time.Second), ok, bad, false, 1); len(w.found) != 1 {
+		w.see(end.Add(5*time.Second), ok, bad, false, 1)
+		if len(w.found) != 1 {
 			t.Errorf("after six seconds without a stall: %q, want one contradiction", w.found)
 		}
 	}

@@ -34,7 +34,8 @@ func TestFullDiskStopsApplyBeforeAnyChange(t *testing.T) {
 	if err := os.WriteFile(full, make([]byte, 16<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	before, sysctls := addresses(t), confSysctls(t)
+	before := addresses(t)
+	sysctls := confSysctls(t)
 	err := r.Apply(t.Context(), state)
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "remedy: free space in "+r.StateDir) {
 		t.Errorf("error = %v, want ENOSPC and a remedy", err)

@@ -83,7 +83,8 @@ func TestSilenceHidesVIPWithWrongSysctls(t *testing.T) {
 		}
 		t.Skip("this kernel has no rules for ARP")
 	}
-	asker, solicitor := hammer(t, far, vip, serverAddr), solicit(t, far, vip6, server6)
+	asker := hammer(t, far, vip, serverAddr)
+	solicitor := solicit(t, far, vip6, server6)
 	silent := func(when string) {
 		t.Helper()
 		asker.expectSilence(when)

@@ -73,7 +73,8 @@ func plainModes() []Service {
 // tunnelled returns a TUN service.
 func tunnelled(name, listen, kind string, port uint16) Service {
 	s := service(name, "tun", listen, "192.0.2.11")
-	s.Protocol, s.Tunnel = "tcp", Tunnel{Type: kind, Port: port}
+	s.Protocol = "tcp"
+	s.Tunnel = Tunnel{Type: kind, Port: port}
 	return s
 }
 

@@ -50,7 +50,8 @@ func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 func (n needs) limitSize(service Service, device string, mtu int) {
 	header := ipv4Header
 	if service.Listen.Addr().Is6() {
-		header, mtu = ipv6Header, max(mtu, minIPv6MTU)
+		header = ipv6Header
+		mtu = max(mtu, minIPv6MTU)
 	}
 	if n.tunnelMTU[device] == 0 || mtu < n.tunnelMTU[device] {
 		n.tunnelMTU[device] = mtu

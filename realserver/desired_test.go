@@ -214,7 +214,7 @@ func TestDesiredErrors(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, err := Desired(cluster(tt.service), tt.host)
-			if err == nil || err.Error() != tt.want || tt.is != nil && !errors.Is(err, tt.is) {
+			if err == nil || err.Error() != tt.want || (tt.is != nil && !errors.Is(err, tt.is)) {
 				t.Errorf("error = %v, want %s", err, tt.want)
 			}
 			if d := cmp.Diff(State{}, got, equateNetip); d != "" {
@@ -276,7 +276,8 @@ func TestTunnelsOfEachFamily(t *testing.T) {
 		{"gre", "full", vip4, own6, "ip6gre0", 1452, "", 1412},
 	} {
 		s := service("web", "tun", netip.AddrPortFrom(netip.MustParseAddr(tt.vip), 80).String(), tt.own)
-		s.Protocol, s.Tunnel = "tcp", Tunnel{Type: tt.kind, Checksum: tt.checksum}
+		s.Protocol = "tcp"
+		s.Tunnel = Tunnel{Type: tt.kind, Checksum: tt.checksum}
 		if tt.port != "" {
 			s.Tunnel.Port = 6080
 		}

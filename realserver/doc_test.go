@@ -27,7 +27,8 @@ func TestDocumentedCommandsMatchDesired(t *testing.T) {
 			wanted := service("web", mode, "192.0.2.100:80", "192.0.2.11")
 			wanted.Protocol = "tcp"
 			if mode == "Redirect" {
-				title, wanted = mode, redirected("web", "192.0.2.100:80", "192.0.2.11", 8080)
+				title = mode
+				wanted = redirected("web", "192.0.2.100:80", "192.0.2.11", 8080)
 			}
 			_, section, _ := strings.Cut(string(page), "\n### "+title+"\n")
 			_, section, _ = strings.Cut(section, "```sh\n")

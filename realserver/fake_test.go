@@ -210,7 +210,8 @@ func (f *fake) ApplySysctls(record string, want []netif.Sysctl) ([]netif.SysctlC
 	f.takeTurn()
 	f.step()
 	f.record = record
-	entries, wanted := f.load(), map[string]bool{}
+	entries := f.load()
+	wanted := map[string]bool{}
 	for _, s := range want {
 		now, ok := f.sysctls[s.Path]
 		if !ok {
@@ -252,7 +253,8 @@ func (f *fake) RestoreSysctls(record string) (netif.SysctlRestore, error) {
 	var result netif.SysctlRestore
 	entries := f.load()
 	for _, path := range slices.Backward(slices.Sorted(maps.Keys(entries))) {
-		e, now := entries[path], f.sysctls[path]
+		e := entries[path]
+		now := f.sysctls[path]
 		if now != e.Ours && now != e.Earlier {
 			result.Left = append(result.Left, netif.SysctlLeft{Path: path, Earlier: e.Earlier, Ours: e.Ours, Now: now})
 			f.original[path] = now
@@ -427,7 +429,8 @@ func (f *fake) ReadRedirects(context.Context) (netif.Redirects, error) {
 func (f *fake) SetRedirects(_ context.Context, want []netif.Redirect) error {
 	f.takeTurn()
 	f.step()
-	f.redirects, f.strange = slices.Clone(want), 0
+	f.redirects = slices.Clone(want)
+	f.strange = 0
 	f.change("redirects %v", want)
 	return nil
 }

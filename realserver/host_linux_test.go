@@ -164,8 +164,10 @@ func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
 	native(t)
 	far := segment(t)
 	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
-	state.Directs, state.Silences = true, nil
-	sysctls, before := confSysctls(t), addresses(t)
+	state.Directs = true
+	state.Silences = nil
+	sysctls := confSysctls(t)
+	before := addresses(t)
 	asker := hammer(t, far, vip, serverAddr)
 	asker.expectSilence("before")
 	if err := r.Apply(t.Context(), state); err != nil {
@@ -294,7 +296,8 @@ func expectPolicyRoutingCounts(t *testing.T, reply func() Finding) {
 		t.Fatal(err)
 	}
 	rule := netlink.NewRule()
-	rule.Src, rule.Table = &net.IPNet{IP: serverAddr.AsSlice(), Mask: net.CIDRMask(32, 32)}, 100
+	rule.Src = &net.IPNet{IP: serverAddr.AsSlice(), Mask: net.CIDRMask(32, 32)}
+	rule.Table = 100
 	past := &netlink.Route{LinkIndex: link.Attrs().Index, Gw: netip.MustParseAddr("192.0.2.1").AsSlice(), Table: 100}
 	if err := errors.Join(netlink.RouteAdd(past), netlink.RuleAdd(rule)); err != nil {
 		t.Fatal(err)
@@ -325,7 +328,8 @@ func TestKernelKeepsVIPOfAnotherProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = netlink.AddrDel(lo, theirs) })
-	before, sysctls := addresses(t), confSysctls(t)
+	before := addresses(t)
+	sysctls := confSysctls(t)
 	var foreign *ForeignAddressError
 	if err := r.Apply(t.Context(), state); !errors.As(err, &foreign) {
 		t.Errorf("Apply: %v, want a ForeignAddressError", err)
@@ -342,12 +346,14 @@ func TestKernelKeepsVIPOfAnotherProgram(t *testing.T) {
 }
 
 func TestKernelWithoutIPIPChangesNothing(t *testing.T) {
-	if testenv.Root(t); hasIPIP(t) {
+	testenv.Root(t)
+	if hasIPIP(t) {
 		t.Skip("this kernel has ipip: TestTUNOnTheKernel takes it from here")
 	}
 	segment(t)
 	r, state := onHost(t, service("web", "tun", "192.0.2.100:80", "192.0.2.11"))
-	before, sysctls := addresses(t), confSysctls(t)
+	before := addresses(t)
+	sysctls := confSysctls(t)
 	if err := r.Apply(t.Context(), state); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("Apply: %v, want one that matches ErrUnsupported", err)
 	}

@@ -154,7 +154,9 @@ func (k *keeping) begin(ctx context.Context, now time.Time) error {
 	if k.cluster, err = k.Load(); err != nil {
 		return err
 	}
-	k.stamp, k.stampedAt, k.record.Loaded = stamp, now, now
+	k.stamp = stamp
+	k.stampedAt = now
+	k.record.Loaded = now
 	state, err := k.desired()
 	if err != nil {
 		return err
@@ -206,13 +208,17 @@ func (k *keeping) reload(ctx context.Context, now time.Time) {
 	next, err := k.Load()
 	if err != nil {
 		k.log.Error("invalid configuration; keeping the previous one", "error", err)
-		k.record.Refused, k.record.RefusedAt = err.Error(), now
+		k.record.Refused = err.Error()
+		k.record.RefusedAt = now
 		k.report()
 		return
 	}
-	k.cluster, k.record.Loaded, k.record.Refused = next, now, ""
+	k.cluster = next
+	k.record.Loaded = now
+	k.record.Refused = ""
 	k.log.Info("configuration read")
-	k.missingSince, k.retryAt = time.Time{}, time.Time{}
+	k.missingSince = time.Time{}
+	k.retryAt = time.Time{}
 	k.applyChanges(ctx, now, true)
 }
 
@@ -224,7 +230,8 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 	}
 	read := k.Runner.silentFindings
 	if full {
-		k.checkedAt, read = now, k.Runner.hostFindings
+		k.checkedAt = now
+		read = k.Runner.hostFindings
 		if k.applyChanges(ctx, now, false) {
 			return
 		}
@@ -250,7 +257,8 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 	}
 	k.retryAt = now.Add(retryDelay)
 	k.record.Repairs++
-	k.record.Repaired, k.record.RepairedAt = fmt.Sprintf("%s was %s", wrong[0].Item, wrong[0].Got), now
+	k.record.Repaired = fmt.Sprintf("%s was %s", wrong[0].Item, wrong[0].Got)
+	k.record.RepairedAt = now
 	k.succeeded(k.state, now)
 }
 
@@ -292,8 +300,11 @@ func (k *keeping) brieflyMissing(next State, now time.Time) bool {
 }
 
 func (k *keeping) succeeded(state State, now time.Time) {
-	k.state, k.missingSince = state, time.Time{}
-	k.record.Applied, k.record.Problem, k.record.Services = now, "", state.Services()
+	k.state = state
+	k.missingSince = time.Time{}
+	k.record.Applied = now
+	k.record.Problem = ""
+	k.record.Services = state.Services()
 	k.report()
 }
 

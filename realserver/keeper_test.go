@@ -209,14 +209,17 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 		k.after(2 * time.Second)
 		k.expect("after the files changed", "192.0.2.101")
 
-		k.config, k.refusal, k.stamp = Cluster{}, errors.New("haldir.toml:1:1: wrong"), "3"
+		k.config = Cluster{}
+		k.refusal = errors.New("haldir.toml:1:1: wrong")
+		k.stamp = "3"
 		k.after(2 * time.Second)
 		k.expect("after a configuration that is refused", "192.0.2.101")
 		if r := k.written(); r.Refused != "haldir.toml:1:1: wrong" || !strings.Contains(k.summary, "haldir.toml:1:1: wrong") {
 			t.Errorf("refused: record %+v, summary %q", r, k.summary)
 		}
 
-		k.config, k.refusal = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.11")), nil
+		k.config = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.11"))
+		k.refusal = nil
 		k.reloads <- syscall.SIGHUP
 		synctest.Wait()
 		k.expect("after SIGHUP", "192.0.2.100")
@@ -224,7 +227,8 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 			t.Errorf("after SIGHUP: record %+v", r)
 		}
 
-		k.config, k.stamp = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.12")), "4"
+		k.config = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.12"))
+		k.stamp = "4"
 		k.after(2 * time.Second)
 		k.expect("after no service names the host")
 		if r := k.written(); !strings.HasPrefix(r.Idle, ErrNoService.Error()) || k.summary != r.Idle {
@@ -269,7 +273,8 @@ func TestOnlyFirstFailureEndsKeeper(t *testing.T) {
 	})
 	keep(t, asItIs, func(k *kept) {
 		k.addError = errors.New("the disk of addresses is full")
-		k.config, k.stamp = cluster(service("dns", "dr", "192.0.2.101:53", "192.0.2.11")), "2"
+		k.config = cluster(service("dns", "dr", "192.0.2.101:53", "192.0.2.11"))
+		k.stamp = "2"
 		k.after(2 * time.Second)
 		if r := k.written(); !strings.Contains(r.Problem, k.addError.Error()) {
 			t.Errorf("record %+v", r)

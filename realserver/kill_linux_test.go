@@ -27,7 +27,8 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 		redirected("redirected", "192.0.2.100:81", "192.0.2.11", 8081),
 		service("translated", "nat", "192.0.2.100:82", "192.0.2.11"),
 	}
-	if testenv.Root(t); testenv.Required("ipvs") { // others are tested outside of the guest
+	testenv.Root(t)
+	if testenv.Required("ipvs") { // others are tested outside of the guest
 		services = []Service{over6(tunnelled("wrapped", "192.0.2.100:80", "gue", 6080))}
 		loadTunnel(t, netif.DeviceIP6)
 	}

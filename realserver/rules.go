@@ -77,7 +77,9 @@ func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 	for i, want := range s.want {
 		f := Finding{Item: s.noun + " " + want.String(), Want: inForce, Got: inForce, OK: true, Services: s.services[i]}
 		if !slices.Contains(now.Rules, want) {
-			f.Got, f.OK, f.Remedy = absent, false, reapply
+			f.Got = absent
+			f.OK = false
+			f.Remedy = reapply
 		}
 		all = append(all, f)
 	}
@@ -86,7 +88,7 @@ func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 			all = append(all, compared(s.noun+" "+rule.String(), absent, inForce, nil))
 		}
 	}
-	if now.Strange > 0 || now.Present && len(s.want) == 0 && len(now.Rules) == 0 {
+	if now.Strange > 0 || (now.Present && len(s.want) == 0 && len(now.Rules) == 0) {
 		all = append(all, Finding{Item: "nftables table " + s.table, Want: "only " + s.plural,
 			Got: fmt.Sprintf("%d other objects in it", now.Strange), Remedy: reapply})
 	}
@@ -153,7 +155,9 @@ func (r *Runner) silenceFindings(ctx context.Context, state State) ([]Finding, e
 	supported, err := r.kernel().CanSilence()
 	for i := range all {
 		if err == nil && !supported && all[i].Got == absent {
-			all[i].Got, all[i].OK, all[i].Remedy = "not possible with this kernel", true, ""
+			all[i].Got = "not possible with this kernel"
+			all[i].OK = true
+			all[i].Remedy = ""
 		}
 	}
 	return all, err

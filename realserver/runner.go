@@ -56,9 +56,9 @@ func (r *Runner) file(name string) string { return filepath.Join(r.StateDir, nam
 // nil only after it has verified every item. It can be repeated at any time, even after a crash in the middle of a
 // call.
 //
-// If this host is not yet a real server and another program has added one of the addresses, Apply changes nothing and returns a
-// *ForeignAddressError. After any other failure on such a host, it undoes its changes. On a host that is a real server already,
-// it undoes nothing.
+// If this host is not yet a real server and another program has added one of the addresses, Apply changes nothing and
+// returns a *ForeignAddressError. After any other failure on such a host, it undoes its changes. On a host that is a
+// real server already, it undoes nothing.
 func (r *Runner) Apply(ctx context.Context, state State) error {
 	if _, err := r.setAsideDamaged(func() error { return r.apply(ctx, state) }); err != nil {
 		return fmt.Errorf("setting up the real server: %w", err)

@@ -438,7 +438,8 @@ func TestTunnelRecordOfEarlierBootIsIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	rebooted := newBench(t)
-	rebooted.StateDir, rebooted.record = b.StateDir, b.record
+	rebooted.StateDir = b.StateDir
+	rebooted.record = b.record
 	if err := os.Remove(b.record); err != nil { // the record of package netif, which has its own tests
 		t.Fatal(err)
 	}

@@ -76,7 +76,9 @@ func hammer(t *testing.T, far *testenv.Netns, vip, own netip.Addr) *asker {
 
 func begin(t *testing.T, far *testenv.Netns, protocol int, a *asker) *asker {
 	t.Helper()
-	a.t, a.heard, a.news = t, map[arpFrame]int{}, make(chan struct{}, 1)
+	a.t = t
+	a.heard = map[arpFrame]int{}
+	a.news = make(chan struct{}, 1)
 	far.Do(t, func() {
 		ifi, err := net.InterfaceByName("eth0")
 		if err == nil {

@@ -38,7 +38,8 @@ func parseDiscovery(frame []byte) (arpFrame, bool) {
 	if len(frame) < icmp+24 || frame[ip+6] != 58 {
 		return arpFrame{}, false
 	}
-	about, source := netip.AddrFrom16([16]byte(frame[icmp+8:icmp+24])), netip.AddrFrom16([16]byte(frame[ip+8:ip+24]))
+	about := netip.AddrFrom16([16]byte(frame[icmp+8 : icmp+24]))
+	source := netip.AddrFrom16([16]byte(frame[ip+8 : ip+24]))
 	switch frame[icmp] {
 	case icmpAdvertisement:
 		return arpFrame{reply: true, sender: about}, true

@@ -42,12 +42,14 @@ func hasIPIP(t *testing.T) bool {
 }
 
 func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
-	if testenv.Root(t); !hasIPIP(t) {
+	testenv.Root(t)
+	if !hasIPIP(t) {
 		t.Skip("needs ipip: this kernel does not have it")
 	}
 	// GUE is in UDP without a checksum. GUE and GRE have the protocol of the inner packet.
 	gue := func(inside byte) []byte { return []byte{0x30, 0x39, 0x17, 0xc0, 0, 0, 0, 0, 0, inside, 0, 0} }
-	gre4, gre6 := []byte{0, 0, 0x08, 0}, []byte{0, 0, 0x86, 0xdd}
+	gre4 := []byte{0, 0, 0x08, 0}
+	gre6 := []byte{0, 0, 0x86, 0xdd}
 	for i, tt := range []struct {
 		kind, listen string
 		over6        bool
@@ -82,7 +84,8 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 				"all/arp_ignore": "0", "all/arp_announce": "1", "eth0/arp_ignore": "0", "eth0/arp_announce": "0",
 				"all/rp_filter": "1", tt.device + "/rp_filter": "1",
 			})
-			held, tunnel := addresses(t), readTunnel(t, tt.device)
+			held := addresses(t)
+			tunnel := readTunnel(t, tt.device)
 			asker := hammer(t, far, vip, serverAddr)
 			if err := r.Apply(t.Context(), state); err != nil {
 				t.Fatal(err)
@@ -156,7 +159,8 @@ func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol 
 	}
 	defer func() { _ = service.Close() }()
 	const request = "through the tunnel"
-	client, server := askerAddr, serverAddr
+	client := askerAddr
+	server := serverAddr
 	if vip.Is6() {
 		client = asker6
 	}

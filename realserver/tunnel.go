@@ -68,7 +68,8 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 				return false, err
 			}
 			i = len(undo.Before)
-			undo.Before, changed = append(undo.Before, changedTunnel{Tunnel: now}), true
+			undo.Before = append(undo.Before, changedTunnel{Tunnel: now})
+			changed = true
 		}
 		if ours := &undo.Before[i].Ours; t.MTU != 0 && !slices.Contains(*ours, t.MTU) {
 			*ours, changed = append(*ours, t.MTU), true
@@ -83,7 +84,8 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 	}
 	for _, p := range state.Ports {
 		if !slices.Contains(undo.Ports, p.At) && !slices.Contains(open, p.At) {
-			undo.Ports, changed = append(undo.Ports, p.At), true
+			undo.Ports = append(undo.Ports, p.At)
+			changed = true
 		}
 	}
 	return changed, nil

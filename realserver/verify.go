@@ -113,15 +113,18 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		i := slices.IndexFunc(present, func(p netif.PresentAddress) bool { return p.Address == want.Address })
 		switch {
 		case i >= 0 && present[i].Ours:
-			f.Got, f.OK, f.Remedy = byUs, true, ""
+			f.Got = byUs
+			f.OK = true
+			f.Remedy = ""
 		case i >= 0:
-			f.Got, f.Remedy = byOthers, "stop the program that added it, then: "+deletion(want.Address)+" and "+reapply
+			f.Got = byOthers
+			f.Remedy = "stop the program that added it, then: " + deletion(want.Address) + " and " + reapply
 		}
 		all = append(all, f)
 	}
 	for _, p := range present {
 		isWanted := slices.ContainsFunc(state.Addresses, func(a Address) bool { return a.Address == p.Address })
-		if isWanted || !p.Ours && !vips[p.Prefix.Addr()] {
+		if isWanted || (!p.Ours && !vips[p.Prefix.Addr()]) {
 			continue
 		}
 		f := Finding{Item: "address " + p.Address.String(), Want: absent, Got: byOthers}
@@ -129,9 +132,12 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		case p.Ours:
 			f.Got, f.Remedy = byUs, reapply
 		case byDirector(p) && state.Directs:
-			f.Want, f.Got, f.OK = absent+", or "+asMaster, asMaster, true
+			f.Want = absent + ", or " + asMaster
+			f.Got = asMaster
+			f.OK = true
 		case byDirector(p):
-			f.Got, f.Remedy = byUs, "this host answers ARP for an address that a director did not remove: run haldir cleanup"
+			f.Got = byUs
+			f.Remedy = "this host answers ARP for an address that a director did not remove: run haldir cleanup"
 		default:
 			f.Remedy = "this host answers ARP for the VIP instead of the director; stop the program that added it, then: " + deletion(p.Address)
 		}
@@ -157,7 +163,9 @@ func (r *Runner) portFindings(ctx context.Context, state State) ([]Finding, erro
 	for _, p := range state.Ports {
 		f := Finding{Item: "GUE at UDP " + p.At.String(), Want: "received", Got: "received", OK: true, Services: p.Services}
 		if !slices.Contains(open, p.At) {
-			f.Got, f.OK, f.Remedy = "not received", false, reapply
+			f.Got = "not received"
+			f.OK = false
+			f.Remedy = reapply
 		}
 		all = append(all, f)
 	}
@@ -182,7 +190,9 @@ func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, erro
 		}
 		f := Finding{Item: "interface " + name, Want: "up", Got: "up", OK: true, Services: slices.Sorted(maps.Keys(needed[name]))}
 		if !link.Up {
-			f.Got, f.OK, f.Remedy = "down", false, "ip link set "+name+" up"
+			f.Got = "down"
+			f.OK = false
+			f.Remedy = "ip link set " + name + " up"
 		}
 		if !link.Exists {
 			f.Got, f.Remedy = absent, reapply

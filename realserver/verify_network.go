@@ -17,7 +17,8 @@ import (
 // claimFindings checks that no other machine in the segment uses one of this host's real-server addresses. The
 // director could otherwise send packets to that machine.
 func (r *Runner) claimFindings(ctx context.Context, state State) ([]Finding, error) {
-	all, errs := make([]Finding, len(state.Own)), make([]error, len(state.Own))
+	all := make([]Finding, len(state.Own))
+	errs := make([]error, len(state.Own))
 	var probes sync.WaitGroup
 	for i, a := range state.Own {
 		probes.Go(func() { all[i], errs[i] = r.claimFinding(ctx, a) })
@@ -35,7 +36,8 @@ func (r *Runner) claimFinding(ctx context.Context, own HostAddress) (Finding, er
 	case err != nil: // an interface that does not support ARP
 		f.Got = "unknown: " + err.Error()
 	case len(others) > 0:
-		f.Got, f.OK = "this host and "+strings.Join(others, ", "), false
+		f.Got = "this host and " + strings.Join(others, ", ")
+		f.OK = false
 		f.Remedy = "give the host with that MAC a different address: " +
 			"the director sends to the one that answers first"
 	}
@@ -61,7 +63,8 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 		}
 		f.Got = strings.Join(got, " and ")
 		if !f.OK && r.SourceReplaced != nil && r.SourceReplaced(ctx, reply.From) {
-			f.Got, f.OK = f.Got+", but the director replaces the source", true
+			f.Got = f.Got + ", but the director replaces the source"
+			f.OK = true
 		}
 		if !f.OK {
 			f.Remedy = "replies must leave through the director: in the network configuration of the system, set the default route to the " +

@@ -213,8 +213,11 @@ func TestVerifyReadsTunnels(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.ports = b.ports[1:]
-	gre, six := b.links["gre0"], b.links["ip6tnl0"]
-	gre.Up, six.MTU, six.Inside = false, 1280, 4
+	gre := b.links["gre0"]
+	six := b.links["ip6tnl0"]
+	gre.Up = false
+	six.MTU = 1280
+	six.Inside = 4
 	b.links["gre0"], b.links["ip6tnl0"] = gre, six
 	got, err := b.Verify(t.Context(), state)
 	if err != nil {

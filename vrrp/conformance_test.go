@@ -63,7 +63,8 @@ func deviations(t *testing.T) map[string]bool {
 
 // Every rule has a test, or is an intentional deviation that docs/development/deviations.md explains.
 func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
-	rows, told := rules(t), deviations(t)
+	rows := rules(t)
+	told := deviations(t)
 	for number := 1; number <= len(rows); number++ {
 		row := rows[number]
 		if row == "" {

@@ -61,7 +61,9 @@ func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
 	a, blocked := &r.arrival, r.blocked
 	switch {
 	case !d.Early:
-		a.passed, a.lost, blocked.In = now, time.Time{}, false
+		a.passed = now
+		a.lost = time.Time{}
+		blocked.In = false
 		if a.early {
 			a.early = false
 			r.link.updateFilter()

@@ -9,7 +9,8 @@ import (
 
 func TestForeseeCallsBeforeTakeover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(4 * time.Second)
@@ -29,8 +30,10 @@ func TestForeseeLimitsItsCalls(t *testing.T) {
 	inBubble(t, func(w *world) {
 		n := w.node("n", alpha)
 		n.Foresee(func(t vrrp.Transition) { w.note("n: foresees %s", t.Router) })
-		first, second := config(200), config(190)
-		second.Name, second.VRID = "other", 52
+		first := config(200)
+		second := config(190)
+		second.Name = "other"
+		second.VRID = 52
 		n.Set([]vrrp.RouterConfig{first, second}, nil)
 		w.took()
 		time.Sleep(3300 * time.Millisecond)

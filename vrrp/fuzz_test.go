@@ -44,7 +44,8 @@ func FuzzParse(f *testing.F) {
 		// Only the reserved bits and the form of the checksum may differ.
 		same := slices.Clone(payload)
 		same[4] &= 0x0f
-		if copy(same[6:8], written[6:8]); !bytes.Equal(same, written) {
+		copy(same[6:8], written[6:8])
+		if !bytes.Equal(same, written) {
 			t.Errorf("%x is encoded as %x", payload, written)
 		}
 	})
@@ -60,7 +61,9 @@ func FuzzMachine(f *testing.F) {
 		now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		m := NewMachine(cfg, beta, now)
 		for len(script) >= 3 {
-			op, a, b := script[0]%11, script[1], script[2]
+			op := script[0] % 11
+			a := script[1]
+			b := script[2]
 			script = script[3:]
 			before := m.state
 			var actions []Action
@@ -78,10 +81,12 @@ func FuzzMachine(f *testing.F) {
 			case 4:
 				actions = m.Step(now, Event{Kind: EventFault, Reason: ReasonLinkDown})
 			case 5:
-				cfg.Priority, cfg.Interval = max(a, 1), MinInterval*time.Duration(1+int(b))
+				cfg.Priority = max(a, 1)
+				cfg.Interval = MinInterval * time.Duration(1+int(b))
 				actions = m.Step(now, Event{Kind: EventConfigure, Config: &cfg})
 			case 6:
-				cfg.Preempt, cfg.PreemptDelay = a%2 == 0, time.Duration(b)*time.Second
+				cfg.Preempt = a%2 == 0
+				cfg.PreemptDelay = time.Duration(b) * time.Second
 				actions = m.Step(now, Event{Kind: EventConfigure, Config: &cfg})
 			case 7:
 				actions = m.Step(now, Event{Kind: EventSource, From: netip.AddrFrom4([4]byte{198, 51, 100, a})})
@@ -145,7 +150,7 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 			t.Fatalf("master sent %v, next in %v, master %v", sent, deadline.Sub(now), m.master)
 		}
 	case Leaving:
-		if len(sent) > 1 || len(sent) == 1 && sent[0] != 0 || deadline.After(now.Add(HandoverTimeout(MaxInterval))) {
+		if len(sent) > 1 || (len(sent) == 1 && sent[0] != 0) || deadline.After(now.Add(HandoverTimeout(MaxInterval))) {
 			t.Fatalf("leaving, sent %v, until in %v", sent, deadline.Sub(now))
 		}
 	}

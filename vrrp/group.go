@@ -38,7 +38,8 @@ func (m *Machine) leads() bool { return m.leader == nil || m.leader == m }
 func (m *Machine) leave(now time.Time) {
 	m.leader = nil
 	if m.asBackup.ready {
-		m.asBackup.ready, m.deadline = false, now
+		m.asBackup.ready = false
+		m.deadline = now
 	}
 }
 

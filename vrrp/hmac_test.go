@@ -127,7 +127,8 @@ func TestHMACIsEnforced(t *testing.T) {
 	}
 	for _, test := range tests {
 		for _, mode := range []HMACMode{HMACReceive, HMACPermissive, HMACEnforce} {
-			cfg, want := RouterConfig{HMAC: &HMAC{Mode: mode, Keys: []HMACKey{key}}}, test.lenient
+			cfg := RouterConfig{HMAC: &HMAC{Mode: mode, Keys: []HMACKey{key}}}
+			want := test.lenient
 			if mode == HMACEnforce {
 				want = test.want
 			}
@@ -163,7 +164,7 @@ func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
 	}
 	for _, step := range []time.Duration{0, -24 * time.Hour, time.Second, time.Second + time.Microsecond} {
 		next := l.nextNumber(at.Add(step))
-		if !later(next, last) || step > 0 && ahead(next, numberAt(at.Add(step))) > time.Millisecond {
+		if !later(next, last) || (step > 0 && ahead(next, numberAt(at.Add(step))) > time.Millisecond) {
 			t.Errorf("%v after the first number, %x follows %x", step, next, last)
 		}
 		last = next
@@ -186,7 +187,8 @@ func BenchmarkHMAC(b *testing.B) {
 	})
 	b.Run("receive", func(b *testing.B) {
 		b.ReportAllocs()
-		d, p := &Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: signed}, Packet{}
+		d := &Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: signed}
+		p := Packet{}
 		for b.Loop() {
 			if p.ParseFor(&cfg, d) != Accepted {
 				b.Fatal("refused")

@@ -86,7 +86,8 @@ func (k *keeper) session(ctx context.Context) error {
 			return err
 		}
 		if now := time.Now(); !slices.EqualFunc(found, sources, source.equal) || news || !now.Before(again) {
-			sources, again = found, now.Add(strangersEvery)
+			sources = found
+			again = now.Add(strangersEvery)
 			k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, deaf: early.err})
 		}
 	}
@@ -107,7 +108,9 @@ func (k *keeper) sources(port Port, before []source) ([]source, error) {
 		address, err := port.Source(rule)
 		s := source{peers: peers, address: address}
 		if errors.Is(err, ErrNoSource) {
-			missing, s.problem, s.pending = err, err.Error(), errors.Is(err, ErrSourcePending)
+			missing = err
+			s.problem = err.Error()
+			s.pending = errors.Is(err, ErrSourcePending)
 		} else if err != nil {
 			return nil, err
 		}
@@ -199,7 +202,8 @@ type earlyFilter struct {
 func (f *earlyFilter) update(port Port) (failed bool) {
 	early, able := port.(EarlyPort)
 	if now := *f.vrids.Load(); able && f.err == nil && now != f.set {
-		f.set, f.err = now, early.ListenEarly(now)
+		f.set = now
+		f.err = early.ListenEarly(now)
 		return f.err != nil
 	}
 	return false

@@ -9,14 +9,16 @@ import (
 
 // lastResort returns a router that relieves masters of last resort and otherwise never preempts.
 func lastResort(cfg vrrp.RouterConfig) vrrp.RouterConfig {
-	cfg.LastResort, cfg.Preempt = true, false
+	cfg.LastResort = true
+	cfg.Preempt = false
 	return cfg
 }
 
 // A better node takes over at once, and the role stays there when the first one recovers.
 func TestMasterOfLastResortIsRelieved(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{lastResort(config(200))}, nil)
 		b.Set([]vrrp.RouterConfig{lastResort(config(100))}, nil)
 		time.Sleep(3218750 * time.Microsecond)
@@ -36,7 +38,8 @@ func TestMasterOfLastResortIsRelieved(t *testing.T) {
 
 func TestRoleStaysWhileAllNodesAreOfLastResort(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		for _, n := range []*node{a, b} { // b has the higher address
 			cfg := lastResort(config(vrrp.LastResort))
 			cfg.Preempt = true
@@ -74,8 +77,10 @@ func TestGroupOfLastResortIsRelievedAsOne(t *testing.T) {
 // Without the setting the rules of the RFC apply to priority 1 too.
 func TestPriorityOneIsOrdinaryByDefault(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
-		one, hundred := config(1), config(100)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
+		one := config(1)
+		hundred := config(100)
 		hundred.Preempt = false
 		a.Set([]vrrp.RouterConfig{one}, nil)
 		time.Sleep(5 * time.Second)

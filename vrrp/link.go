@@ -106,7 +106,8 @@ func (g *logLimit) pass(now time.Time) (bool, int) {
 		return false, 0
 	}
 	n := g.suppressed
-	g.suppressed, g.next = 0, now.Add(logEvery)
+	g.suppressed = 0
+	g.next = now.Add(logEvery)
 	return true, n
 }
 

@@ -225,7 +225,9 @@ func (l *loop) step(now time.Time, r *router, ev Event) {
 	if r.machine == nil {
 		return
 	}
-	was, late, running := r.state(), now.Sub(r.deadline), r.Queued()
+	was := r.state()
+	late := now.Sub(r.deadline)
+	running := r.Queued()
 	l.drive(now, r, &ev)
 	// If a stalled master hears its successor before it sends its overdue advert, that advert still counts as late.
 	if running && was == Master && r.state() == Backup && r.machine.reason == ReasonStalled {
@@ -236,7 +238,8 @@ func (l *loop) step(now time.Time, r *router, ev Event) {
 
 // drive lets a machine handle an event, or its timer if ev is nil, and then makes its group follow.
 func (l *loop) drive(now time.Time, r *router, ev *Event) {
-	from, ready := r.machine.state, r.machine.asBackup.ready
+	from := r.machine.state
+	ready := r.machine.asBackup.ready
 	if ev == nil {
 		r.machine.asBackup.blocked = from == Backup && l.takeoverBlocked()
 		l.perform(r, r.machine.Advance(now))
@@ -315,7 +318,10 @@ func (l *loop) send(k *link) {
 			return k.port.SendTo(k.outToOf[i].source, k.outTo[i:i+sameSource(k.outToOf[i:])])
 		})
 	}
-	k.out, k.outOf, k.outTo, k.outToOf = k.out[:0], k.outOf[:0], k.outTo[:0], k.outToOf[:0]
+	k.out = k.out[:0]
+	k.outOf = k.outOf[:0]
+	k.outTo = k.outTo[:0]
+	k.outToOf = k.outToOf[:0]
 }
 
 // sameSource counts the routers at the start of the list that send from the same address.
@@ -338,14 +344,16 @@ func (l *loop) sendAll(k *link, of []*router, send func(i int) (int, error)) {
 		for _, r := range of[i : i+n] {
 			r.sent++
 		}
-		if i += n; err == nil || i == len(of) {
+		i += n
+		if err == nil || i == len(of) {
 			continue
 		}
 		r := of[i]
 		if r.sendProblem == "" {
 			l.log.Warn("cannot send an advert", "router", r.cfg.Name, "interface", k.name, "error", err)
 		}
-		r.sendProblem, r.sendFailed = err.Error(), true
+		r.sendProblem = err.Error()
+		r.sendFailed = true
 		l.setBlocked(r, Blocked{In: r.blocked.In, Out: errors.Is(err, ErrFirewall) && r.state().Holds()})
 		k.keeper.nudge()
 		i++

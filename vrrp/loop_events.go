@@ -23,7 +23,10 @@ func (l *loop) updateLink(now time.Time, n linkUpdate) {
 		if problem != k.problem {
 			l.log.Warn("cannot use interface; retrying", "interface", k.name, "family", k.family.String(), "error", n.err)
 		}
-		k.problem, k.port, k.sources, k.noCarrier = problem, nil, nil, errors.Is(n.err, ErrNoCarrier)
+		k.problem = problem
+		k.port = nil
+		k.sources = nil
+		k.noCarrier = errors.Is(n.err, ErrNoCarrier)
 		reason := ReasonLinkDown
 		if errors.Is(n.err, ErrNoSource) {
 			reason = ReasonNoSource
@@ -33,10 +36,14 @@ func (l *loop) updateLink(now time.Time, n linkUpdate) {
 		return
 	}
 	before := k.sources
-	k.problem, k.port, k.sources, k.noCarrier = "", n.port, n.sources, false
+	k.problem = ""
+	k.port = n.port
+	k.sources = n.sources
+	k.noCarrier = false
 	_, k.hearsEarly = n.port.(EarlyPort)
 	if n.deaf != nil {
-		if k.hearsEarly = false; k.deaf == nil {
+		k.hearsEarly = false
+		if k.deaf == nil {
 			l.log.Warn("cannot receive adverts before the firewall of this host, so it must not drop them", "interface", k.name, "error", n.deaf)
 		}
 	}
@@ -60,12 +67,16 @@ func (l *loop) updateLink(now time.Time, n linkUpdate) {
 func (l *loop) updateSource(now time.Time, r *router) {
 	switch found := r.link.sourceFor(r.cfg.Peers); {
 	case found.address.IsValid():
-		r.source, r.sourceProblem = found.address, ""
+		r.source = found.address
+		r.sourceProblem = ""
 		l.step(now, r, Event{Kind: EventSource, From: r.source})
 	case found.pending && r.fit():
-		r.source, r.sourceProblem = netip.Addr{}, found.problem
+		r.source = netip.Addr{}
+		r.sourceProblem = found.problem
 	case found.problem != "":
-		r.source, r.sourceProblem, r.usable = netip.Addr{}, found.problem, false
+		r.source = netip.Addr{}
+		r.sourceProblem = found.problem
+		r.usable = false
 		l.step(now, r, Event{Kind: EventFault, Reason: ReasonNoSource})
 		if !found.pending {
 			l.reportObstacle(now, r, ReasonNoSource)
@@ -98,7 +109,8 @@ func (l *loop) carrierOf(now time.Time, k *link, up bool) {
 	if up && !k.carrier && k.seenDown {
 		k.settled = now.Add(carrierSettle)
 	}
-	k.carrier, k.seenDown = up, k.seenDown || !up
+	k.carrier = up
+	k.seenDown = k.seenDown || !up
 	if up {
 		k.keeper.nudge()
 	} else {
@@ -124,7 +136,7 @@ func (l *loop) startUsable(now time.Time, k *link) {
 // fit reports whether a router can run. It needs a carrier, a port and a source address; see
 // runsWithoutCarrier and coveredByGroup for the exceptions.
 func (r *router) fit() bool {
-	return r.runsWithoutCarrier() || r.link.carrier && r.link.port != nil && (r.source.IsValid() || r.coveredByGroup())
+	return r.runsWithoutCarrier() || (r.link.carrier && r.link.port != nil && (r.source.IsValid() || r.coveredByGroup()))
 }
 
 // runsWithoutCarrier reports whether a router keeps running without a carrier.
@@ -144,9 +156,11 @@ func (r *router) coveredByGroup() bool {
 func (l *loop) fault(now time.Time, k *link, reason Reason) {
 	for _, r := range k.routers {
 		if r != nil && !r.runsWithoutCarrier() {
-			r.usable, r.silent = false, time.Time{}
+			r.usable = false
+			r.silent = time.Time{}
 			if k.port == nil {
-				r.source, r.sourceProblem = netip.Addr{}, ""
+				r.source = netip.Addr{}
+				r.sourceProblem = ""
 			}
 			l.step(now, r, Event{Kind: EventFault, Reason: reason})
 			l.reportObstacle(now, r, reason)
@@ -253,7 +267,8 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	case r.isStranger(d.Source, l.packet.Addresses):
 		reason = DropStranger
 	case l.packet.number != 0:
-		if l.packet.unproven = l.checkNumber(now, r, d, l.packet.number); r.cfg.HMAC.enforced() {
+		l.packet.unproven = l.checkNumber(now, r, d, l.packet.number)
+		if r.cfg.HMAC.enforced() {
 			reason = l.packet.unproven
 		}
 	}

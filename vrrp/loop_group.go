@@ -20,7 +20,8 @@ func (l *loop) regroup() {
 	clear(l.groups)
 	for _, name := range slices.Sorted(maps.Keys(l.routers)) {
 		r := l.routers[name]
-		if r.group = nil; r.removing || r.cfg.Group == "" {
+		r.group = nil
+		if r.removing || r.cfg.Group == "" {
 			continue
 		}
 		if l.groups[r.cfg.Group] == nil {
@@ -87,7 +88,7 @@ func (g *group) problemOf(r *router) string {
 func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	g := r.group
 	for _, m := range g.routers {
-		m.usable = m.usable || m.link != nil && m.fit()
+		m.usable = m.usable || (m.link != nil && m.fit())
 		if m.state() == Leaving {
 			return
 		}

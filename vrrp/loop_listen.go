@@ -19,7 +19,8 @@ func (s *Speaker) Listen(from Listening) {
 			l.settled = from.Since.Add(carrierSettle)
 		}
 		for name, port := range from.Ports {
-			l.listening, l.reading = from.Since, now
+			l.listening = from.Since
+			l.reading = now
 			l.open(linkKey{name, IPv4}, port)
 		}
 	})

@@ -16,7 +16,8 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 		return
 	}
 	slices.SortStableFunc(routers, func(a, b RouterConfig) int { return cmp.Compare(a.Name, b.Name) })
-	l.desired, l.resume = routers, resume
+	l.desired = routers
+	l.resume = resume
 	if !l.configured {
 		l.configured = true
 		l.dropVirtualSources()
@@ -25,7 +26,8 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 	if l.listening.IsZero() {
 		return
 	}
-	l.listening, l.reading = time.Time{}, time.Time{}
+	l.listening = time.Time{}
+	l.reading = time.Time{}
 	for _, k := range l.links {
 		if k.port != nil {
 			l.logUse(k, nil)
@@ -216,7 +218,8 @@ func (k *link) updateFilter() bool {
 		}
 		used = used || r != nil
 	}
-	before, earlyBefore := k.keeper.vrids.Swap(&vrids), k.keeper.early.Swap(&early)
+	before := k.keeper.vrids.Swap(&vrids)
+	earlyBefore := k.keeper.early.Swap(&early)
 	if *before != vrids || *earlyBefore != early {
 		k.keeper.nudge()
 	}
@@ -283,7 +286,9 @@ func (l *loop) peerLists() map[linkKey][][]netip.Addr {
 
 // updateWanted updates what the keepers need to find the source addresses.
 func (l *loop) updateWanted() {
-	virtual, owned, lists := l.virtual(), l.owned(), l.peerLists()
+	virtual := l.virtual()
+	owned := l.owned()
+	lists := l.peerLists()
 	for key, k := range l.links {
 		now := &wanted{virtual, owned, lists[key], k.shortestInterval()}
 		old := k.keeper.wanted.Swap(now)
@@ -305,7 +310,8 @@ func (l *loop) standing(now time.Time, name string, priority uint8, ineligible R
 		return
 	}
 	cfg := &l.desired[i]
-	cfg.Priority, cfg.Ineligible = priority, ineligible
+	cfg.Priority = priority
+	cfg.Ineligible = ineligible
 	// If the last Set has not been applied to the router yet, the router gets these values when that happens.
 	if r := l.routers[name]; r != nil && !r.removing && r.invalid == "" && r.refused == "" && cfg.sameRouter(r.cfg) {
 		l.reconfigure(now, r, cfg)
@@ -322,7 +328,8 @@ func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
 		if !sameAddresses(cfg.Addresses, r.cfg.Addresses) {
 			r.previous = r.cfg.Addresses
 		}
-		own, wasIneligible := *cfg, r.cfg.Ineligible != ""
+		own := *cfg
+		wasIneligible := r.cfg.Ineligible != ""
 		r.cfg = &own
 		l.step(now, r, Event{Kind: EventConfigure, Config: cfg})
 		if r.machine != nil {

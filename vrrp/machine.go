@@ -202,7 +202,8 @@ func (m *Machine) resume(now time.Time, r *Resume) {
 	case r.State == Leaving && m.cfg.Ineligible != ReasonNotLeader:
 		m.enterLeaving(now, reason, r.Ceded && eligible)
 	case r.State == Backup && eligible && r.Master.IsValid() && r.MasterInterval > 0:
-		m.master, m.masterInterval = r.Master, r.MasterInterval
+		m.master = r.Master
+		m.masterInterval = r.MasterInterval
 		if m.cfg.version() == 2 {
 			m.masterInterval = m.cfg.Interval // adverts with any other interval are dropped
 		}
@@ -237,13 +238,15 @@ func (m *Machine) stop(now time.Time, reason Reason) {
 	case Master:
 		m.resignFor(now, reason)
 	case Leaving:
-		if m.asLeaving.rejoins = false; reason == ReasonNotLeader {
+		m.asLeaving.rejoins = false
+		if reason == ReasonNotLeader {
 			m.enterInit(now, reason)
 		}
 	}
 }
 
-// resignFor makes a master leave the election. It serves until it has heard a successor, unless it must not serve at all.
+// resignFor makes a master leave the election. It serves until it has heard a successor, unless it must not serve at
+// all.
 func (m *Machine) resignFor(now time.Time, reason Reason) {
 	if reason != ReasonNotLeader {
 		m.enterLeaving(now, reason, false)
@@ -280,7 +283,7 @@ func (m *Machine) configure(now time.Time, cfg *RouterConfig) {
 		// The master's interval no longer applies after a change of version, and version 2 accepts
 		// only the local interval.
 		fixed := !m.master.IsValid() || cfg.version() == 2
-		if old.Interval != cfg.Interval && fixed || old.version() != cfg.version() {
+		if (old.Interval != cfg.Interval && fixed) || old.version() != cfg.version() {
 			m.masterInterval = cfg.Interval
 			m.asBackup.ready = false
 			m.deadline = now.Add(cfg.MasterDownInterval(m.masterInterval))
@@ -335,7 +338,10 @@ func (m *Machine) send(now time.Time, all []Outgoing) {
 // enter changes the state. Every change goes through here.
 func (m *Machine) enter(now time.Time, to State, reason Reason, fresh memory) {
 	from := m.state
-	m.state, m.since, m.reason, m.memory = to, now, reason, fresh
+	m.state = to
+	m.since = now
+	m.reason = reason
+	m.memory = fresh
 	m.report(now, from, reason, m.master)
 }
 

@@ -42,7 +42,8 @@ func (m *Machine) nextAdvert(now time.Time) time.Time {
 // first advert ends the extension.
 func (m *Machine) listenUntil(until time.Time) {
 	if m.state == Backup && !m.asBackup.ready && m.deadline.Before(until) {
-		m.deadline, m.asBackup.linkSettling = until, true
+		m.deadline = until
+		m.asBackup.linkSettling = true
 	}
 }
 
@@ -51,7 +52,8 @@ func (m *Machine) linkForwards(now time.Time) {
 	if !m.asBackup.linkSettling {
 		return
 	}
-	m.deadline, m.asBackup.linkSettling = m.since.Add(m.cfg.MasterDownInterval(m.masterInterval)), false
+	m.deadline = m.since.Add(m.cfg.MasterDownInterval(m.masterInterval))
+	m.asBackup.linkSettling = false
 	if m.deadline.Before(now) {
 		m.deadline = now
 	}
@@ -120,8 +122,11 @@ func (m *Machine) preempts(now time.Time) bool {
 
 // heardMaster restarts the timer after an advert of the master.
 func (m *Machine) heardMaster(now time.Time, from netip.Addr, interval time.Duration) {
-	m.master, m.masterInterval = from, interval
-	m.asBackup.resigned, m.asBackup.overslept, m.asBackup.ready = false, false, false
+	m.master = from
+	m.masterInterval = interval
+	m.asBackup.resigned = false
+	m.asBackup.overslept = false
+	m.asBackup.ready = false
 	m.deadline = now.Add(m.cfg.MasterDownInterval(interval))
 }
 

@@ -184,7 +184,8 @@ func TestIntervalChange(t *testing.T) {
 func TestConfigurationWithoutEffectOnTheWireSendsNothing(t *testing.T) {
 	b := mastered(t, config(128))
 	cfg := config(128)
-	cfg.Preempt, cfg.PreemptDelay = false, time.Second
+	cfg.Preempt = false
+	cfg.PreemptDelay = time.Second
 	b.want(b.step(Event{Kind: EventConfigure, Config: &cfg}))
 	b.wantDeadline(990 * time.Millisecond)
 }
@@ -222,7 +223,8 @@ func TestEarlyAdvanceDoesNothing(t *testing.T) {
 func TestMachineDoesNotAllocate(t *testing.T) {
 	master := mastered(t, config(128))
 	backup := started(t, config(128))
-	lower, higher := &Packet{Priority: 1, Interval: time.Second}, &Packet{Priority: 200, Interval: time.Second}
+	lower := &Packet{Priority: 1, Interval: time.Second}
+	higher := &Packet{Priority: 200, Interval: time.Second}
 	now := master.now
 	if n := testing.AllocsPerRun(1000, func() {
 		now = now.Add(time.Second)

@@ -27,7 +27,8 @@ func (m *Machine) receiveAsLeaving(now time.Time, from netip.Addr, p *Packet) {
 	if p.Priority == 0 {
 		return
 	}
-	m.master, m.masterInterval = from, p.Interval
+	m.master = from
+	m.masterInterval = p.Interval
 	m.asLeaving.outranked = p.Priority > m.cfg.Priority
 	if m.asLeaving.successor {
 		return

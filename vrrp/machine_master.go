@@ -18,7 +18,8 @@ type masterMemory struct {
 // enterMaster advertises first and then reports the transition, so that the advert is on
 // the wire before the caller sets up the addresses.
 func (m *Machine) enterMaster(now time.Time, reason Reason, displaced netip.Addr) {
-	m.master, m.masterInterval = m.source, m.cfg.Interval
+	m.master = m.source
+	m.masterInterval = m.cfg.Interval
 	m.ceded = false
 	m.advertise(now)
 	m.enter(now, Master, reason, memory{asMaster: masterMemory{displaced: displaced}})
@@ -83,7 +84,7 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 	// Max Advertise Interval contained in the ADVERTISEMENT; ... Set
 	// Active_Down_Timer to Active_Down_Interval; Transition to the {Backup} state."
 	higher := p.Priority > m.cfg.Priority
-	better := higher || p.Priority == m.cfg.Priority && from.Compare(m.source) > 0
+	better := higher || (p.Priority == m.cfg.Priority && from.Compare(m.source) > 0)
 	switch {
 	case better && !m.mayYield(now, p.Interval):
 		// The leader of the sync group decides. Until then the regular adverts are enough.
@@ -119,7 +120,8 @@ func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Dura
 // routers were master. The last advert tells the other master that it had a rival and must repeat its announcements.
 func (m *Machine) yield(now time.Time, to netip.Addr, interval time.Duration, reason Reason) {
 	m.advertise(now)
-	m.master, m.masterInterval = to, interval
+	m.master = to
+	m.masterInterval = interval
 	m.enterBackup(now, reason)
 }
 

@@ -101,7 +101,8 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 		data := authData(p.Authentication)
 		b = append(b, data[:]...)
 	}
-	m, pseudo := b[start:], uint32(0)
+	m := b[start:]
+	pseudo := uint32(0)
 	if version == 3 && (family == IPv6 || p.Checksum != ChecksumRFC9568) {
 		pseudo = pseudoHeader(source, destination, len(m))
 	}
@@ -121,9 +122,11 @@ func writeChecksum(m []byte, pseudo uint32) {
 func pseudoHeader(source, destination netip.Addr, length int) uint32 {
 	acc := Protocol + uint32(length)
 	if source.Is4() {
-		src, dst := source.As4(), destination.As4()
+		src := source.As4()
+		dst := destination.As4()
 		return rawip.Sum(rawip.Sum(acc, src[:]), dst[:])
 	}
-	src, dst := source.As16(), destination.As16()
+	src := source.As16()
+	dst := destination.As16()
 	return rawip.Sum(rawip.Sum(acc, src[:]), dst[:])
 }

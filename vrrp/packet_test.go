@@ -146,7 +146,8 @@ func TestParseOfTheLongestMessage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Version, p.Interval = 2, MaxInterval2
+	p.Version = 2
+	p.Interval = MaxInterval2
 	b2, err := p.Append(nil, alpha, Group)
 	if err != nil || len(b) != 8+4*255 || len(b2) != len(b)+8 || len(b2)+60+trailerLen != MaxDatagram {
 		t.Errorf("length = %d and %d (%v), want %d and 8 more, with a header and a trailer at most %d", len(b), len(b2), err, 8+4*255, MaxDatagram)

@@ -29,7 +29,7 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	}
 	// "MUST verify the VRRP version."
 	version := cfg.version()
-	if b[0]>>4 != version || version == 2 && family == IPv6 {
+	if b[0]>>4 != version || (version == 2 && family == IPv6) {
 		return DropVersion
 	}
 	// "MUST verify that the VRRP packet type is 1 (ADVERTISEMENT)."
@@ -49,7 +49,9 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	if !ok {
 		return DropChecksum
 	}
-	p.number, p.key, p.unproven = 0, 0, Accepted
+	p.number = 0
+	p.key = 0
+	p.unproven = Accepted
 	if cfg.HMAC != nil {
 		if p.number, p.unproven = cfg.HMAC.authenticate(b, length, d.Source); p.unproven != Accepted && cfg.HMAC.enforced() {
 			return p.unproven
@@ -74,7 +76,11 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 			return DropInterval
 		}
 	}
-	p.Version, p.VRID, p.Priority, p.Checksum, p.Authentication = version, b[1], b[2], form, ""
+	p.Version = version
+	p.VRID = b[1]
+	p.Priority = b[2]
+	p.Checksum = form
+	p.Authentication = ""
 	p.Addresses = appendAddresses(p.Addresses[:0], b[headerLen:end], family)
 	if slices.ContainsFunc(p.Addresses, netip.Addr.Is4In6) {
 		return DropFamily

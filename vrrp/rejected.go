@@ -28,7 +28,8 @@ func (u *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
 	if len(b) < headerLen || b[0]&0xf != typeAdvert || reason == DropChecksum {
 		return
 	}
-	u.version, u.carp = b[0]>>4, isCARP(b)
+	u.version = b[0] >> 4
+	u.carp = isCARP(b)
 	if end, length := layout(b, FamilyOf(d.Source)); len(b) == length || len(b) == length+trailerLen {
 		u.addresses = appendAddresses(u.addresses, b[headerLen:end], FamilyOf(d.Source))
 	}

@@ -81,7 +81,8 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 		}
 		r.signers[d.Source] = s
 	}
-	clock, window := numberAt(now), ClockWindow(r.cfg.Interval)
+	clock := numberAt(now)
+	window := ClockWindow(r.cfg.Interval)
 	near := ahead(number, clock).Abs() <= window
 	switch newest, wrong := s.newest.Load(), s.wrong.Load(); {
 	case newest == 0 && (near || l.answers(r, s, number)):
@@ -101,7 +102,7 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	// There is one exception: if the other node's number agrees with the clock while our number is far ahead, the
 	// other node is keepalived. keepalived accepts only numbers that agree with its clock, so this node goes back to
 	// numbers that match the clock.
-	if own := l.number.Load(); own == 0 || later(number, own) || near && ahead(own, clock) > 2*window {
+	if own := l.number.Load(); own == 0 || later(number, own) || (near && ahead(own, clock) > 2*window) {
 		l.number.Store(number)
 	}
 	return Accepted

@@ -9,7 +9,8 @@ import (
 
 // A packet is seen before the firewall, and once more behind it. Every further copy is a recording.
 func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
-	now, source := time.Now(), netip.MustParseAddr("192.0.2.1")
+	now := time.Now()
+	source := netip.MustParseAddr("192.0.2.1")
 	s := &signer{newest: new(atomic.Uint64), wrong: new(atomic.Uint64), early: true}
 	s.newest.Store(numberAt(now))
 	r := &router{cfg: &RouterConfig{Interval: time.Second}, signers: map[netip.Addr]*signer{source: s}}

@@ -184,7 +184,8 @@ func TestPreemptDelayDoesNotProlongAnOutage(t *testing.T) {
 // Virtual Router always preempts, independent of the setting of" Preempt_Mode.
 func TestOwnerPreemptsWhateverPreemptModeSays(t *testing.T) {
 	cfg := config(255)
-	cfg.Preempt, cfg.PreemptDelay = false, time.Hour
+	cfg.Preempt = false
+	cfg.PreemptDelay = time.Hour
 	b := mastered(t, cfg)
 	b.hear(gamma, 255) // which has the same priority and a higher address
 	b.wantState(Backup)

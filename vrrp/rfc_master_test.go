@@ -291,7 +291,8 @@ func TestLeavingIsNotDisturbed(t *testing.T) {
 // Not in the RFC: the loser's last advert shows the winner that it had a rival. It is sent
 // regardless of the spacing of answers, and only once.
 func TestWinnerHearsTheLosersLastAdvert(t *testing.T) {
-	loser, winner := mastered(t, config(100)), mastered(t, config(200))
+	loser := mastered(t, config(100))
+	winner := mastered(t, config(200))
 	loser.want(loser.hear(alpha, 50), "send 100", "master to master: second master heard, staying master")
 	loser.want(loser.hear(gamma, 200), "send 100", "master to backup: higher priority heard")
 	loser.want(loser.hear(gamma, 200))

@@ -112,7 +112,8 @@ func (r *router) compare(from netip.Addr, p *Packet) bool {
 	if mismatch == r.mismatch {
 		return false
 	}
-	r.mismatch, r.mismatchOf = mismatch, from
+	r.mismatch = mismatch
+	r.mismatchOf = from
 	return mismatch != ""
 }
 
@@ -169,7 +170,8 @@ func (r *router) status(now time.Time) RouterStatus {
 		Dropped: r.dropped.byName(), Entered: map[string]uint64{}, Blocked: r.blocked,
 	}
 	s.Authentication, s.HMAC = "", nil
-	s.Addresses, s.Peers = slices.Clone(r.cfg.Addresses), slices.Clone(r.cfg.Peers)
+	s.Addresses = slices.Clone(r.cfg.Addresses)
+	s.Peers = slices.Clone(r.cfg.Peers)
 	if r.machine == nil {
 		s.Reason = r.hindrance
 	} else {

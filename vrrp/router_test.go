@@ -42,11 +42,13 @@ func TestMismatchIsOfOneRouter(t *testing.T) {
 	if !r.compare(alpha, &Packet{Interval: 2 * time.Second, Addresses: []netip.Addr{vip}}) {
 		t.Error("a different interval is not reported")
 	}
-	if r.compare(gamma, good); r.mismatch == "" {
+	r.compare(gamma, good)
+	if r.mismatch == "" {
 		t.Error("an advert of a router that is not the master cleared the mismatch")
 	}
 	r.machine.master = gamma
-	if r.compare(gamma, good); r.mismatch != "" {
+	r.compare(gamma, good)
+	if r.mismatch != "" {
 		t.Errorf("mismatch = %q, want none: the master agrees", r.mismatch)
 	}
 }
@@ -58,7 +60,8 @@ func TestRouterOwnsItsConfiguration(t *testing.T) {
 	l := newLoop(t.Context(), NewSpeaker(nil, nil, slog.New(slog.DiscardHandler)))
 	refused := config(100)
 	refused.VRID = 0
-	if l.add(time.Time{}, &refused); l.routers[refused.Name].cfg == &refused {
+	l.add(time.Time{}, &refused)
+	if l.routers[refused.Name].cfg == &refused {
 		t.Error("a router without a machine shares its configuration with the caller")
 	}
 	r := &router{cfg: &desired, source: alpha, link: &link{}}

@@ -146,12 +146,15 @@ func (s *simulation) command(words []string) error {
 		})
 	case "sleep":
 		return s.withDuration(args, 1, func(d time.Duration) {
-			n.awakeFrom, n.behind, n.slept = s.now.Add(d), n.behind+d, d
+			n.awakeFrom = s.now.Add(d)
+			n.behind = n.behind + d
+			n.slept = d
 			s.say(n.name + " sleeps")
 		})
 	case "pause":
 		return s.withDuration(args, 1, func(d time.Duration) {
-			n.awakeFrom, n.behind = s.now.Add(d), n.behind+d
+			n.awakeFrom = s.now.Add(d)
+			n.behind = n.behind + d
 			s.say(n.name + " is paused")
 		})
 	case "set":
@@ -211,7 +214,7 @@ func (s *simulation) run(d time.Duration) {
 		var who *simNode
 		for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 			n := s.nodes[name]
-			if at, ok := n.wakes(); ok && at.Before(next) || ok && who == nil && at.Equal(next) {
+			if at, ok := n.wakes(); (ok && at.Before(next)) || (ok && who == nil && at.Equal(next)) {
 				next, who = at, n
 			}
 		}
@@ -237,7 +240,7 @@ func (n *simNode) wakes() (time.Time, bool) {
 	}
 	at, ok := n.m.Deadline()
 	at = at.Add(n.behind)
-	if len(n.inbox) > 0 || ok && at.Before(n.awakeFrom) {
+	if len(n.inbox) > 0 || (ok && at.Before(n.awakeFrom)) {
 		return n.awakeFrom, true
 	}
 	return at, ok

@@ -33,7 +33,8 @@ func (p halfDeafPort) ListenEarly(vrids vrrp.VRIDs) error {
 	if vrids == (vrrp.VRIDs{}) {
 		return nil
 	}
-	if p.host.attempts++; p.host.attempts > 1 {
+	p.host.attempts++
+	if p.host.attempts > 1 {
 		return errors.New("no packet sockets")
 	}
 	return nil
@@ -43,8 +44,11 @@ func (p halfDeafPort) ListenEarly(vrids vrrp.VRIDs) error {
 func TestBackupTakesOverIfItCannotListenBeforeTheFirewall(t *testing.T) {
 	inBubble(t, func(w *world) {
 		routers := func(priority uint8) []vrrp.RouterConfig {
-			slow, quick := config(priority), config(priority)
-			quick.Name, quick.VRID, quick.Interval = "quick", slow.VRID+1, vrrp.MinInterval
+			slow := config(priority)
+			quick := config(priority)
+			quick.Name = "quick"
+			quick.VRID = slow.VRID + 1
+			quick.Interval = vrrp.MinInterval
 			return []vrrp.RouterConfig{slow, quick}
 		}
 		master := w.node("master", alpha)

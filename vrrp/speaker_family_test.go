@@ -19,7 +19,8 @@ var (
 
 func config6(priority uint8) vrrp.RouterConfig {
 	cfg := config(priority)
-	cfg.Name, cfg.Addresses = "edge6", []netip.Addr{local6, vip6}
+	cfg.Name = "edge6"
+	cfg.Addresses = []netip.Addr{local6, vip6}
 	return cfg
 }
 
@@ -44,7 +45,7 @@ func TestFamiliesAreIndependent(t *testing.T) {
 					w.Errorf("%s on %s is %v, dropped %v, problem %q; want %v", s.Name, name, s.State, s.Dropped, s.Problem, want[name][i])
 				}
 			}
-			if got := all[1].Source; name == "a" && got != alpha6 || name == "b" && got != beta6 {
+			if got := all[1].Source; (name == "a" && got != alpha6) || (name == "b" && got != beta6) {
 				w.Errorf("source of %s = %v, want its own link-local address", name, got)
 			}
 		}
@@ -109,7 +110,8 @@ func TestIPv6LongestAdvertIsReceived(t *testing.T) {
 			}
 			return cfg
 		}
-		a, b := w.node("a", alpha6), w.node("b", beta6)
+		a := w.node("a", alpha6)
+		b := w.node("b", beta6)
 		a.Set([]vrrp.RouterConfig{full(255)}, nil)
 		b.Set([]vrrp.RouterConfig{full(100)}, nil)
 		time.Sleep(1500 * time.Millisecond)

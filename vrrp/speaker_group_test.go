@@ -13,7 +13,8 @@ import (
 
 // dual returns a group with a router over IPv4, which leads, and one over IPv6.
 func dual(priority, priority6 uint8) []vrrp.RouterConfig {
-	four, six := config(priority), config6(priority6)
+	four := config(priority)
+	six := config6(priority6)
 	four.Group, six.Name, six.Group = "edge", "edge/ipv6", "edge"
 	return []vrrp.RouterConfig{four, six}
 }
@@ -60,7 +61,8 @@ func (w *world) wantRoles(state vrrp.State, nodes ...*node) {
 
 // twins returns two nodes with the group. Node a has just become master.
 func (w *world) twins(a, b []vrrp.RouterConfig) (na, nb *node) {
-	na, nb = w.groupNode("a", alpha, alpha6), w.groupNode("b", beta, beta6)
+	na = w.groupNode("a", alpha, alpha6)
+	nb = w.groupNode("b", beta, beta6)
 	na.Set(a, nil)
 	nb.Set(b, nil)
 	time.Sleep(4 * time.Second)
@@ -140,7 +142,8 @@ func TestGroupFallsAsOne(t *testing.T) {
 // After a partition the leader decides, even if each family by itself would have a
 // different winner, by addresses or by contradictory priorities.
 func TestLeaderDecidesBetweenTwoMasters(t *testing.T) {
-	high6, low6 := netip.MustParseAddr("fe80::ff"), netip.MustParseAddr("fe80::3")
+	high6 := netip.MustParseAddr("fe80::ff")
+	low6 := netip.MustParseAddr("fe80::3")
 	for name, test := range map[string]struct{ a, b []vrrp.RouterConfig }{
 		"equal priorities, contrary addresses": {dual(100, 100), dual(100, 100)},
 		"contrary priorities":                  {dual(100, 200), dual(200, 100)},

@@ -11,7 +11,8 @@ import (
 
 func TestHandoverOnRequest(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(3218750 * time.Microsecond)
@@ -29,7 +30,8 @@ func TestHandoverOnRequest(t *testing.T) {
 // A router that hands over to the preferred node may preempt again later.
 func TestRouterPreemptsAfterHandingBack(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
@@ -52,7 +54,8 @@ func TestRouterPreemptsAfterHandingBack(t *testing.T) {
 // A router that handed over for maintenance preempts again after its end.
 func TestPreferredNodeReturnsAfterMaintenance(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
@@ -77,7 +80,8 @@ func TestPreferredNodeReturnsAfterMaintenance(t *testing.T) {
 // A Reclaim while the router is ineligible takes effect when it is eligible again.
 func TestReclaimWorksWhileIneligible(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
@@ -130,7 +134,8 @@ func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 
 func TestEligibleRouterStaysMasterOnlyWithoutSuccessor(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
@@ -149,7 +154,8 @@ func TestEligibleRouterStaysMasterOnlyWithoutSuccessor(t *testing.T) {
 func TestGroupStaysMasterWhenAllMembersAreEligibleAgain(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.node("a", alpha)
-		first, second := config(200), config(200)
+		first := config(200)
+		second := config(200)
 		first.Group, second.Group, second.Name, second.VRID = "both", "both", "second", first.VRID+1
 		a.Set([]vrrp.RouterConfig{first, second}, nil)
 		time.Sleep(5 * time.Second)
@@ -194,7 +200,8 @@ func TestFormerLeaderWaitsForNoSuccessor(t *testing.T) {
 
 func TestMasterRemembersWhyItDroppedAdverts(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		other := config(100)
 		other.Version = 2
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)

@@ -43,7 +43,8 @@ func at(t time.Time) uint64 { return uint64(uint32(t.Unix())) << 32 }
 // A pair goes through all modes one node at a time, without a second master.
 func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
@@ -71,7 +72,8 @@ func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 // Without the key, adverts take no role away. The status names their sender.
 func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(5 * time.Second)
 		for _, test := range []struct {
@@ -128,13 +130,15 @@ func TestRecordedAdvertsAreDropped(t *testing.T) {
 	})
 }
 
-// A copy with a wrong checksum arrives before each advert. It has the same number, but does not make the advert a recording.
+// A copy with a wrong checksum arrives before each advert. It has the same number, but does not make the advert a
+// recording.
 func TestDamagedCopyDoesNotReplaceAnAdvert(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var last vrrptest.Frame
 		w.lan.Tap(func(f vrrptest.Frame) { last = f })
 		w.lan.SetLoss(func(string, string) bool { return true })
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set(signed(200, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(5 * time.Second)
 		b.Set(signed(100, vrrp.HMACEnforce, 1), nil)
@@ -180,13 +184,14 @@ func TestRecordedAdvertsOfAnUnknownRouterDoNotEndAMaster(t *testing.T) {
 	})
 }
 
-// Two masters that have never heard each other meet, and their clocks differ by a day. That delays the better one by no more than
-// an advert.
+// Two masters that have never heard each other meet, and their clocks differ by a day. That delays the better one by
+// no more than an advert.
 func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, clocks := range [][2]time.Duration{{day, 2 * day}, {2 * day, day}} {
 		inBubble(t, func(w *world) {
-			a, b := w.node("a", alpha), w.node("b", beta)
+			a := w.node("a", alpha)
+			b := w.node("b", beta)
 			a.Remember(remembered(map[string]time.Duration{"": clocks[0]}).place)
 			b.Remember(remembered(map[string]time.Duration{"": clocks[1]}).place)
 			w.lan.Partition([]string{"a"}, []string{"b"})
@@ -195,7 +200,8 @@ func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			w.lan.Heal()
 			time.Sleep(2 * time.Second)
-			ofA, ofB := a.status(), b.status()
+			ofA := a.status()
+			ofB := b.status()
 			if ofA.State != vrrp.Master || ofB.State != vrrp.Backup || ofA.Dropped["repeated"]+ofB.Dropped["repeated"] > 1 {
 				w.Errorf("%v ahead: a is %v and has dropped %v, b is %v and has dropped %v", clocks, ofA.State, ofA.Dropped, ofB.State, ofB.Dropped)
 			}
@@ -208,7 +214,9 @@ func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 func TestClocksDoNotMatterToAPair(t *testing.T) {
 	const day, since1970 = 24 * time.Hour, 50 * 365 * 24 * time.Hour
 	type memory = map[string]time.Duration
-	own, ofAlpha, ofBeta := "", "edge "+alpha.String(), "edge "+beta.String()
+	own := ""
+	ofAlpha := "edge " + alpha.String()
+	ofBeta := "edge " + beta.String()
 	for _, test := range []struct {
 		what        string
 		alpha, beta memory
@@ -224,7 +232,8 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 		{"the master has booted in 1970, and has lost its file", nil, memory{own: since1970, ofAlpha: since1970}, true},
 	} {
 		inBubble(t, func(w *world) {
-			a, b := w.node("a", alpha), w.node("b", beta)
+			a := w.node("a", alpha)
+			b := w.node("b", beta)
 			a.Remember(remembered(test.alpha).place)
 			b.Remember(remembered(test.beta).place)
 			a.Set(signed(100, vrrp.HMACEnforce, 1), nil)
@@ -233,8 +242,9 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 				t.Helper()
 				b.Set(signed(priority, vrrp.HMACEnforce, 1), nil)
 				time.Sleep(10 * time.Second)
-				ofA, ofB := a.status(), b.status()
-				if ofA.Entered["master"] != masterA || ofB.Entered["master"] != masterB || len(ofA.Dropped) > 0 || len(ofB.Dropped) > 0 && !test.lost {
+				ofA := a.status()
+				ofB := b.status()
+				if ofA.Entered["master"] != masterA || ofB.Entered["master"] != masterB || len(ofA.Dropped) > 0 || (len(ofB.Dropped) > 0 && !test.lost) {
 					w.Errorf("%s, %s: a was master %d times and dropped %v, b %d times and %v", test.what, when, ofA.Entered["master"], ofA.Dropped, ofB.Entered["master"], ofB.Dropped)
 				}
 			}
@@ -247,14 +257,18 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 	}
 }
 
-// keepalived uses only the time, so its numbers fall when its clock is corrected. It then accepts only the time from others.
+// keepalived uses only the time, so its numbers fall when its clock is corrected. It then accepts only the time from
+// others.
 func TestKeepalivedCorrectsItsClock(t *testing.T) {
 	inBubble(t, func(w *world) {
 		var recorded []vrrptest.Frame
 		w.lan.Tap(func(f vrrptest.Frame) { recorded = append(recorded, f) })
-		keepalived, memory := remembered(map[string]time.Duration{"": 24 * time.Hour}), numbers{}
-		clock, own := keepalived.place(""), memory.place("")
-		a, b := w.node("a", alpha), w.node("b", beta)
+		keepalived := remembered(map[string]time.Duration{"": 24 * time.Hour})
+		memory := numbers{}
+		clock := keepalived.place("")
+		own := memory.place("")
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Remember(keepalived.place)
 		b.Remember(memory.place)
 		a.Set(signed(200, vrrp.HMACEnforce, 1), nil)

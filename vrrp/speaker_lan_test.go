@@ -21,7 +21,8 @@ import (
 
 // pair starts two nodes with priorities 200 and 100. Node a has just become master.
 func (w *world) pair() (a, b *node) {
-	a, b = w.node("a", alpha), w.node("b", beta)
+	a = w.node("a", alpha)
+	b = w.node("b", beta)
 	a.Set([]vrrp.RouterConfig{config(200)}, nil)
 	b.Set([]vrrp.RouterConfig{config(100)}, nil)
 	time.Sleep(3218750 * time.Microsecond)
@@ -49,7 +50,8 @@ func TestPartitionAndHeal(t *testing.T) {
 // The master that stays hears the other one first.
 func TestHealNoticedByRemainingMaster(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		w.lan.Partition([]string{"a"}, []string{"b"})
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
@@ -244,7 +246,8 @@ func TestDifferentConfigurationIsShownAndFollowed(t *testing.T) {
 func TestStrangerWithTheSameVRIDIsIgnored(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, b := w.pair()
-		stranger, theirs := netip.MustParseAddr("198.51.100.9"), netip.MustParseAddr("198.51.100.200")
+		stranger := netip.MustParseAddr("198.51.100.9")
+		theirs := netip.MustParseAddr("198.51.100.200")
 		w.took()
 		for range 10 {
 			w.advert(stranger, 255, time.Second, theirs)
@@ -377,7 +380,8 @@ func TestStuckLogDelaysNothing(t *testing.T) {
 // adverts would exceed that.
 func TestSteadyStateDoesNotAllocate(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		w.lan.Tap(nil)
 		for n, priority := range map[*node]uint8{a: 200, b: 100} {
 			cfg := config(priority)

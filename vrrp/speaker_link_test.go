@@ -146,7 +146,8 @@ func TestSourceIsNoVirtualAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.node("a", vip, beta, alpha)
 		second := config(254)
-		second.Name, second.VRID = "second", 52
+		second.Name = "second"
+		second.VRID = 52
 		second.Addresses = []netip.Addr{beta}
 		first := config(254)
 		first.Interval, second.Interval = 10*time.Second, 10*time.Second
@@ -171,7 +172,8 @@ func TestSourceIsNoVirtualAddress(t *testing.T) {
 // The owner's address is "the real interface address" as well (RFC 9568, section 1.6).
 func TestOwnerSendsFromItsOnlyAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", vip), w.node("b", beta)
+		a := w.node("a", vip)
+		b := w.node("b", beta)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		time.Sleep(10 * time.Second)
@@ -187,7 +189,8 @@ func TestOwnerSendsFromItsOnlyAddress(t *testing.T) {
 // An owner that is a last resort has a lower priority, but still its address.
 func TestOwnerOfLastResortSendsFromItsOnlyAddress(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", vip), w.node("b", beta)
+		a := w.node("a", vip)
+		b := w.node("b", beta)
 		b.Set([]vrrp.RouterConfig{lastResort(config(100))}, nil)
 		cfg := lastResort(config(255))
 		cfg.Owner = true
@@ -212,7 +215,8 @@ func TestRouterWithoutCarrierStaysMaster(t *testing.T) {
 	inBubble(t, func(w *world) {
 		cfg := config(100)
 		cfg.WithoutCarrier = true
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{cfg}, nil)
 		time.Sleep(5 * time.Second)
 		b.Set([]vrrp.RouterConfig{cfg}, nil)

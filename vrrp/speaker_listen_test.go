@@ -16,7 +16,8 @@ import (
 // received, wait for the full time.
 func TestListeningBeforeTheFirstSetCounts(t *testing.T) {
 	inBubble(t, func(w *world) {
-		heard, later := config(200), config(200)
+		heard := config(200)
+		later := config(200)
 		heard.Name, heard.VRID = "heard", 52
 		later.Name, later.VRID = "later", 53
 		stranger := w.node("b", beta)
@@ -184,7 +185,8 @@ func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 					time.Sleep(test.later)
 				}
 				cfg := config(200)
-				cfg.Name, cfg.Interval = "r", 100*time.Millisecond
+				cfg.Name = "r"
+				cfg.Interval = 100 * time.Millisecond
 				a.Set([]vrrp.RouterConfig{cfg}, test.resume)
 				w.took()
 				time.Sleep(test.master - test.later - time.Microsecond)

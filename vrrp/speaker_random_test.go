@@ -116,7 +116,10 @@ func (n *groupMember) routers() []vrrp.RouterConfig {
 			continue
 		}
 		c := config(n.priority)
-		c.Name, c.Group, c.VRID, c.Interface = name, "all", uint8(51+i), []string{"eth0", "eth1", "eth0"}[i]
+		c.Name = name
+		c.Group = "all"
+		c.VRID = uint8(51 + i)
+		c.Interface = []string{"eth0", "eth1", "eth0"}[i]
 		c.Addresses = []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(100 + i)})}
 		if name == "inside" {
 			c.Ineligible = n.ineligible

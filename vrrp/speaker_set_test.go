@@ -48,7 +48,8 @@ func TestPortsFollowTheRouters(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.node("a", alpha)
 		second := config(100)
-		second.Name, second.VRID = "second", 52
+		second.Name = "second"
+		second.VRID = 52
 		want := func(first, other int) {
 			w.Helper()
 			synctest.Wait()
@@ -131,7 +132,8 @@ func TestInvalidRouterRunsOnceCorrected(t *testing.T) {
 
 func TestChangedAddressesAreAdvertised(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		w.took()
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)

@@ -47,7 +47,8 @@ func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 // silence of the master.
 func TestSuspensionCountsInAgeOfLastAdvert(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(4 * time.Second)

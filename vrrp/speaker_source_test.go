@@ -34,7 +34,10 @@ func TestEachListOfPeersHasItsSource(t *testing.T) {
 		near          = config6(255)
 		far           = config6(255)
 	)
-	far.Name, far.VRID, far.Addresses, far.Peers = "far", 52, []netip.Addr{netip.MustParseAddr("2001:db8::101")}, []netip.Addr{global, other}
+	far.Name = "far"
+	far.VRID = 52
+	far.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::101")}
+	far.Peers = []netip.Addr{global, other}
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha6)
 		a := w.on("a", host)
@@ -91,7 +94,8 @@ func TestNewPeersHaveTheirSource(t *testing.T) {
 // interface again.
 func TestAddressThatReturnsWithinAnIntervalChangesNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
@@ -121,7 +125,8 @@ func TestAddressThatReturnsWithinAnIntervalChangesNothing(t *testing.T) {
 
 func TestStatusHasTheAddressesOfTheMasterIfTheyDiffer(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		both := config(200)
 		both.Addresses = []netip.Addr{vip, netip.MustParseAddr("192.0.2.101")}
 		a.Set([]vrrp.RouterConfig{both}, nil)

@@ -12,7 +12,8 @@ import (
 // backup of a higher one then lets its timer run out and takes over.
 func TestStandingChangesThePriorityAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(3500 * time.Millisecond)
@@ -39,7 +40,8 @@ func TestStandingChangesThePriorityAtRunTime(t *testing.T) {
 
 func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(3218750 * time.Microsecond)
@@ -71,9 +73,14 @@ func TestStandingIgnoresUnknownRouters(t *testing.T) {
 // A group starts when its last member becomes eligible, even if that one never ran before.
 func TestGroupStartsWithItsLastEligibleMember(t *testing.T) {
 	inBubble(t, func(w *world) {
-		first, last := config(200), config(200)
-		first.Name, first.Group, first.Ineligible = "first", "g", vrrp.ReasonTracker
-		last.Name, last.Group, last.VRID = "last", "g", 52
+		first := config(200)
+		last := config(200)
+		first.Name = "first"
+		first.Group = "g"
+		first.Ineligible = vrrp.ReasonTracker
+		last.Name = "last"
+		last.Group = "g"
+		last.VRID = 52
 		n := w.node("n", alpha)
 		n.Set([]vrrp.RouterConfig{first, last}, nil) // the group waits for the first one
 		time.Sleep(time.Second)

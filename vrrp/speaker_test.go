@@ -159,7 +159,8 @@ func (n *node) status() vrrp.RouterStatus {
 
 func TestElectionAndFailover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		w.want("0s a: init to backup: start")
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
@@ -180,7 +181,8 @@ func TestElectionAndFailover(t *testing.T) {
 
 func TestHandoverIsMakeBeforeBreak(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(150)}, nil)
 		time.Sleep(3218750 * time.Microsecond)
@@ -246,7 +248,8 @@ func TestShutdownOfNothingReturnsAtOnce(t *testing.T) {
 
 func TestSetIsIdempotentAndReconfigures(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(3218750*time.Microsecond + 300*time.Millisecond)
@@ -274,7 +277,8 @@ func TestSetIsIdempotentAndReconfigures(t *testing.T) {
 
 func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(3218750 * time.Microsecond)
@@ -314,7 +318,9 @@ func TestReplacedRouterWaitsForTheOldOne(t *testing.T) {
 func TestUnusableRoutersAreShown(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.node("a", alpha)
-		bad, twin, good := config(100), config(100), config(100)
+		bad := config(100)
+		twin := config(100)
+		good := config(100)
 		bad.Name, bad.VRID = "bad", 0
 		twin.Name = "twin"
 		a.Set([]vrrp.RouterConfig{good, twin, bad}, nil)
@@ -341,7 +347,8 @@ func TestUnusableRoutersAreShown(t *testing.T) {
 func TestResumedSpeakerStaysMaster(t *testing.T) {
 	inBubble(t, func(w *world) {
 		host := w.lan.Host("a", "eth0", alpha)
-		a, b := w.on("a", host), w.node("b", beta)
+		a := w.on("a", host)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(3218750 * time.Microsecond)
@@ -400,7 +407,9 @@ func TestManyRoutersOnOneLink(t *testing.T) {
 		var set []vrrp.RouterConfig
 		for vrid := 255; vrid >= 1; vrid-- {
 			cfg := config(255)
-			cfg.Name, cfg.VRID, cfg.Interval = fmt.Sprintf("r%03d", vrid), uint8(vrid), 100*time.Millisecond
+			cfg.Name = fmt.Sprintf("r%03d", vrid)
+			cfg.VRID = uint8(vrid)
+			cfg.Interval = 100 * time.Millisecond
 			set = append(set, cfg)
 		}
 		a.Set(set, nil)

@@ -16,7 +16,9 @@ func TestAdvertsThatAreNearlyDueLeaveTogether(t *testing.T) {
 			c.Name, c.VRID = name, vrid
 			return c
 		}
-		first, near, far := named("a", 1, 255), named("b", 2, 255), named("c", 3, 255)
+		first := named("a", 1, 255)
+		near := named("b", 2, 255)
+		far := named("c", 3, 255)
 		n := w.node("n", alpha)
 		n.Set([]vrrp.RouterConfig{first}, nil)
 		w.want("0s n sends 255", "0s n: init to master: address owner")

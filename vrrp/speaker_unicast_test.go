@@ -21,7 +21,8 @@ func unicast(priority uint8) vrrp.RouterConfig {
 
 func TestUnicastElectionAndHandover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		c := w.node("c", netip.MustParseAddr("198.51.100.9")) // a multicast router with the same VRID, which must not receive the adverts
 		a.Set([]vrrp.RouterConfig{unicast(200)}, nil)
 		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)

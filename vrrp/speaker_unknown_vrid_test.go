@@ -25,9 +25,11 @@ func (n *node) link() vrrp.LinkStatus {
 // Only one packet a minute is counted.
 func TestAnotherVRIDIsShown(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		mistyped := config(100)
-		mistyped.VRID, mistyped.Interval = 15, 100*time.Millisecond
+		mistyped.VRID = 15
+		mistyped.Interval = 100 * time.Millisecond
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{mistyped}, nil)
 		time.Sleep(5 * time.Second)
@@ -75,7 +77,8 @@ func TestManyOtherVRIDsAreLoggedOneByOne(t *testing.T) {
 			w.Errorf("%d others, dropped (-want +got):\n%s", len(got.Strangers), d)
 		}
 		another := config(255)
-		another.Name, another.VRID = "another", 100
+		another.Name = "another"
+		another.VRID = 100
 		a.Set([]vrrp.RouterConfig{config(255), another}, nil)
 		if got := a.link().Strangers; len(got) != 6 || got[1].VRID != 101 {
 			w.Errorf("with VRID 100 configured the others are %+v", got)

@@ -13,13 +13,15 @@ import (
 
 func config2(priority uint8) vrrp.RouterConfig {
 	cfg := config(priority)
-	cfg.Version, cfg.Authentication = 2, "secret"
+	cfg.Version = 2
+	cfg.Authentication = "secret"
 	return cfg
 }
 
 func TestVersion2ElectionAndFailover(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set([]vrrp.RouterConfig{config2(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config2(100)}, nil)
 		w.took()
@@ -50,7 +52,9 @@ func TestVersion2DropsMismatchedAdverts(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config2(200)}, nil)
 		w.took()
 		inject := func(p vrrp.Packet) {
-			p.VRID, p.Priority, p.Addresses = 51, 250, []netip.Addr{vip}
+			p.VRID = 51
+			p.Priority = 250
+			p.Addresses = []netip.Addr{vip}
 			m, err := p.Append(nil, beta, vrrp.Group)
 			if err != nil {
 				w.Fatal(err)
@@ -77,7 +81,8 @@ func TestVersion2DropsMismatchedAdverts(t *testing.T) {
 func TestStatusShowsChecksumOfThePeer(t *testing.T) {
 	for _, form := range []vrrp.Checksum{vrrp.ChecksumRFC5798, vrrp.ChecksumRFC9568} {
 		inBubble(t, func(w *world) {
-			a, b := w.node("a", alpha), w.node("b", beta)
+			a := w.node("a", alpha)
+			b := w.node("b", beta)
 			cfg := config(200)
 			cfg.Checksum = form
 			a.Set([]vrrp.RouterConfig{cfg}, nil)
@@ -93,7 +98,8 @@ func TestStatusShowsChecksumOfThePeer(t *testing.T) {
 // A password that is set at run time takes effect at once, with a warning.
 func TestPasswordChangesAtRunTime(t *testing.T) {
 	inBubble(t, func(w *world) {
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		open := config2(200)
 		open.Authentication = ""
 		a.Set([]vrrp.RouterConfig{config2(255)}, nil)

@@ -23,7 +23,8 @@ func TestOnlyAMasterSpeaksFromTheVirtualMAC(t *testing.T) {
 			cfg.Via = "vr4.51.eth0"
 			return []vrrp.RouterConfig{cfg}
 		}
-		a, b := w.node("a", alpha), w.node("b", beta)
+		a := w.node("a", alpha)
+		b := w.node("b", beta)
 		a.Set(with(200), nil)
 		b.Set(with(100), nil)
 		time.Sleep(5 * time.Second)

@@ -37,9 +37,11 @@ func effectiveVersion(version uint8, family Family) (uint8, error) {
 }
 
 func checkInterval(version uint8, d time.Duration) error {
-	lowest, highest := MinInterval, MaxInterval
+	lowest := MinInterval
+	highest := MaxInterval
 	if version == 2 {
-		lowest, highest = time.Second, MaxInterval2
+		lowest = time.Second
+		highest = MaxInterval2
 	}
 	if d < lowest || d > highest || d%lowest != 0 {
 		return fmt.Errorf("interval %v: must be a multiple of %v from %v to %v", d, lowest, lowest, highest)

@@ -122,7 +122,9 @@ func TestTwoOwnersAreAProblem(t *testing.T) {
 	s := newSegment(t, webCluster)
 	s.station(0x11, "192.0.2.11/24", "192.0.2.100/24")
 	s.station(0x22, "192.0.2.22/24", "192.0.2.100/24", "192.0.2.5/24")
-	status, output, names := 0, "", map[string]string{}
+	status := 0
+	output := ""
+	names := map[string]string{}
 	testenv.Await(t, "both answers", func() bool {
 		status, output = s.arp("192.0.2.100", "--json")
 		var found render.Ownership

@@ -169,10 +169,16 @@ func (s *network) write(name, text string) string {
 // time without an answer. It does not count the time for which the machine stalled.
 func (s *network) ask() func() time.Duration {
 	const every = 10 * time.Millisecond
-	family, any, protocol := "ip4:icmp", "0.0.0.0", 1
+	family := "ip4:icmp"
+	any := "0.0.0.0"
+	protocol := 1
 	var request, reply icmp.Type = ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply
 	if s.vip.Is6() {
-		family, any, protocol, request, reply = "ip6:ipv6-icmp", "::", 58, ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply
+		family = "ip6:ipv6-icmp"
+		any = "::"
+		protocol = 58
+		request = ipv6.ICMPTypeEchoRequest
+		reply = ipv6.ICMPTypeEchoReply
 	}
 	var conn *icmp.PacketConn
 	var err error
@@ -197,7 +203,8 @@ func (s *network) ask() func() time.Duration {
 			}
 		}
 	}()
-	stop, sent := make(chan struct{}), make(chan []time.Time)
+	stop := make(chan struct{})
+	sent := make(chan []time.Time)
 	go func() {
 		var times []time.Time
 		ticker := time.NewTicker(every)
@@ -220,7 +227,9 @@ func (s *network) ask() func() time.Duration {
 		times := <-sent
 		<-time.After(500 * time.Millisecond) // wait for the last answers
 		_ = conn.Close()
-		got, most, since := <-answered, time.Duration(0), time.Time{}
+		got := <-answered
+		most := time.Duration(0)
+		since := time.Time{}
 		for n, at := range times {
 			if since.IsZero() {
 				since = at
@@ -260,7 +269,8 @@ func TestChangingOver(t *testing.T) {
 				return strings.NewReplacer("STATE", state, "PRIORITY", priority, "ADDRESS", test.address,
 					"MORE", strings.NewReplacer("OWN", own, "PEER", peer).Replace(test.more)).Replace(file)
 			}
-			first, second := conf("MASTER", "150", "192.0.2.1", "192.0.2.2"), conf("BACKUP", "100", "192.0.2.2", "192.0.2.1")
+			first := conf("MASTER", "150", "192.0.2.1", "192.0.2.2")
+			second := conf("BACKUP", "100", "192.0.2.2", "192.0.2.1")
 			s.keepalived("lvs1", first)
 			s.keepalived("lvs2", second)
 			s.await("lvs1", "lvs2")
@@ -303,7 +313,8 @@ func TestChangingOverCrosswise(t *testing.T) {
 		return strings.NewReplacer("ID", "51", "PRIORITY", one, "ADDRESS", "192.0.2.100").Replace(file) +
 			strings.NewReplacer("ID", "52", "PRIORITY", two, "ADDRESS", "192.0.2.101").Replace(file)
 	}
-	first, other := conf("150", "100"), conf("100", "150")
+	first := conf("150", "100")
+	other := conf("100", "150")
 	s.keepalived("lvs1", first)
 	s.keepalived("lvs2", other)
 	s.await("lvs1", "lvs2")
@@ -370,7 +381,8 @@ func changeOver(t *testing.T, what string, do func(), to map[*network]string) {
 func (s *network) settled(node, other string) {
 	s.Helper()
 	for begun := time.Now(); time.Since(begun) < 4*time.Second; {
-		if s.await(node, other); !s.holds(node) || s.holds(other) {
+		s.await(node, other)
+		if !s.holds(node) || s.holds(other) {
 			begun = time.Now()
 		}
 		<-time.After(20 * time.Millisecond)

@@ -19,12 +19,13 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 	want, code := "", exitDone
 	switch state {
 	case netif.ModuleAbsent:
-		want, code = "this host cannot be a director of services", exitUsage
+		want = "this host cannot be a director of services"
+		code = exitUsage
 	case netif.ModuleUnknown:
 		want = "cannot tell whether this host supports services"
 	}
 	status, out, errs := haldir("check", "-c", write(t, router+service), "--node", "lvs1", "--director")
-	if said := out + errs; status != code || !strings.Contains(said, want) || want == "" && strings.Contains(said, "director of services") {
+	if said := out + errs; status != code || !strings.Contains(said, want) || (want == "" && strings.Contains(said, "director of services")) {
 		t.Errorf("ip_vs is %s: exit status %d, %q; want %d, %q", state, status, said, code, want)
 	}
 	if status, out, errs := haldir("check", "-c", write(t, router), "--node", "lvs1", "--director"); status != exitDone {

@@ -108,7 +108,8 @@ via = "vip"
 	}
 }
 
-// Go refuses such certificates unless the main package allows them. go.mod must not do that, because go install ignores it.
+// Go refuses such certificates unless the main package allows them. go.mod must not do that, because go install
+// ignores it.
 func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
 	public, private, err := ed25519.GenerateKey(nil)
 	testenv.Must(t, err)

@@ -34,7 +34,8 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 // Ansible checks a file under a temporary name before it installs it.
 func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 	folder := t.TempDir()
-	main, candidate := filepath.Join(folder, "haldir.toml"), filepath.Join(folder, ".ansible_tmp1234")
+	main := filepath.Join(folder, "haldir.toml")
+	candidate := filepath.Join(folder, ".ansible_tmp1234")
 	if err := errors.Join(os.WriteFile(main, []byte(router), 0o600), os.WriteFile(candidate, []byte("[[service]]\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

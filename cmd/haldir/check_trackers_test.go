@@ -72,7 +72,8 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 	}
 }
 
-// A failing tracker that may be down on purpose takes the addresses from the last master too, so the reload warns of it.
+// A failing tracker that may be down on purpose takes the addresses from the last master too, so the reload warns of
+// it.
 func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 	const drained = `track = [{ process = "no-such-program" }, { file = "/no/such/file" }]` + "\n"
 	for _, test := range []struct{ name, keys, state, want string }{

@@ -39,7 +39,8 @@ type cloud struct {
 
 // look returns the owner. A reassignment takes some requests.
 func (c *cloud) look() string {
-	if c.polls--; c.polls == 0 {
+	c.polls--
+	if c.polls == 0 {
 		c.owner = c.next
 	}
 	return c.owner
@@ -91,7 +92,8 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 	case form.Get("Version") != "2016-11-15":
 		refuse(http.StatusBadRequest, "InvalidParameterValue", "Version")
 	case action == "DescribeNetworkInterfaces":
-		id, second := form.Get("NetworkInterfaceId.1"), ""
+		id := form.Get("NetworkInterfaceId.1")
+		second := ""
 		if cmp.Or(c.stale, c.look()) == id {
 			second = "\n<item><privateIpAddress>192.0.2.100</privateIpAddress><primary>false</primary></item>"
 		}
@@ -194,7 +196,8 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusUnprocessableEntity, "floating_ip_assigned", "the floating IP is already assigned")
 	case r.URL.String() == "/v1/floating_ips/4711/actions?status=running":
 		running := ""
-		if c.look(); c.polls > 0 {
+		c.look()
+		if c.polls > 0 {
 			running = action
 		}
 		fmt.Fprintf(w, "{\n  \"actions\": [%s],\n  \"meta\": {\"pagination\": {\"page\": 1}}\n}", running)
@@ -253,7 +256,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 				cmd := exec.Command("../../etc/cloud/"+name, action, file)
 				cmd.Env = append(os.Environ(), "HALDIR_NODE=lvs2", "HALDIR_ADDRESSES=192.0.2.100")
 				var output bytes.Buffer
-				cmd.Stdout, cmd.Stderr = &output, &output
+				cmd.Stdout = &output
+				cmd.Stderr = &output
 				err := cmd.Run()
 				if cmd.ProcessState == nil || cmd.ProcessState.ExitCode() != status || output.String() != reason {
 					t.Errorf("%s: %v, %q; want status %d and %q", action, err, &output, status, reason)
@@ -277,7 +281,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			run("here", 0, "")
 			run("take", 0, "")
 			c.mu.Lock()
-			owner, calls := c.owner, slices.Clone(c.calls)
+			owner := c.owner
+			calls := slices.Clone(c.calls)
 			c.mu.Unlock()
 			if owner != test.second {
 				t.Errorf("the address belongs to %s, want %s", owner, test.second)
@@ -292,7 +297,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 				t.Helper()
 				c.mu.Lock()
 				c.stale = stale
-				if c.move(test.first); name == "aws-address" {
+				c.move(test.first)
+				if name == "aws-address" {
 					c.owner = test.first
 				}
 				c.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-// TestCredentialsOfSystemd runs a node to which systemd passes the URL of a webhook and the key of the pair. haldir must
-// use both, and nothing that others can read may contain them.
+// TestCredentialsOfSystemd runs a node to which systemd passes the URL of a webhook and the key of the pair. haldir
+// must use both, and nothing that others can read may contain them.
 func TestCredentialsOfSystemd(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)

@@ -97,7 +97,7 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 				problems := strings.Join(m.master(whatever).Problems, "\n")
 				for name, read := range files {
 					kept := filepath.Join(m.runDir, name) + ".damaged"
-					if read&now == 0 || slices.Contains(but, name) || damage.lines && strings.Contains(name, ".jsonl") {
+					if read&now == 0 || slices.Contains(but, name) || (damage.lines && strings.Contains(name, ".jsonl")) {
 						continue
 					}
 					if _, err := os.Stat(kept); err != nil || !strings.Contains(problems, kept) {
@@ -197,7 +197,8 @@ func (m *machine) startWithoutPrivilegeOverFiles() *exec.Cmd {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), actVariable+"=1")
 	var output bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	m.ns.Do(m.t, func() { err = cmd.Start() })
 	if err != nil {
 		m.t.Fatal(err)

@@ -54,7 +54,8 @@ func (s *segment) speak(from *testenv.Netns, source string, p vrrp.Packet) {
 		conn, err = net.DialIP("ip4:112", &net.IPAddr{IP: net.ParseIP(source)}, &net.IPAddr{IP: group.AsSlice()})
 		return err
 	})
-	ticker, ended := time.NewTicker(50*time.Millisecond), make(chan struct{})
+	ticker := time.NewTicker(50 * time.Millisecond)
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for range ticker.C {

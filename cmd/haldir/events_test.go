@@ -109,7 +109,8 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{{ID: 7, At: at, Kind: journal.KindStart}, {ID: 8, At: at, Kind: journal.KindStop}}})
 	ctx, stop := context.WithCancel(t.Context())
-	stdout, client := &twoWrites{}, api.NewClientIn(dir, filepath.Join(dir, api.SocketName))
+	stdout := &twoWrites{}
+	client := api.NewClientIn(dir, filepath.Join(dir, api.SocketName))
 	ended := make(chan int, 1)
 	go func() {
 		ended <- cli.Run(ctx, release(), []string{"events", "--follow", "--run-dir", dir}, stdout, io.Discard)

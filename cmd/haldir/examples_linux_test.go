@@ -59,9 +59,9 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 	}
 }
 
-// TestREADMEFollowsAnsweringProxy runs the first file of the README. The address must move when HAProxy runs on the first
-// node, but listens only on that node's own address, so that clients are refused. When HAProxy dies on the second node too,
-// the address stays, and the status names what to start.
+// TestREADMEFollowsAnsweringProxy runs the first file of the README. The address must move when HAProxy runs on the
+// first node, but listens only on that node's own address, so that clients are refused. When HAProxy dies on the
+// second node too, the address stays, and the status names what to start.
 func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
@@ -130,7 +130,8 @@ func TestExampleOfFirewalls(t *testing.T) {
 			eth0, err := netlink.LinkByName("eth0")
 			testenv.Must(t, err)
 			attrs := netlink.NewLinkAttrs()
-			attrs.Name, attrs.ParentIndex = "eth1", eth0.Attrs().Index
+			attrs.Name = "eth1"
+			attrs.ParentIndex = eth0.Attrs().Index
 			testenv.Must(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 			testenv.Must(t, testenv.SetUp("eth1", fmt.Sprintf("10.0.0.%d/24", i+2)))
 		})
@@ -164,8 +165,8 @@ func TestExampleOfFirewalls(t *testing.T) {
 	told("lvs1", "fault")
 }
 
-// TestExampleOfACloud runs the packaged example with an imitated cloud, which refuses the first request. The floating IP
-// must move to the second node when HAProxy ends on the first one.
+// TestExampleOfACloud runs the packaged example with an imitated cloud, which refuses the first request. The floating
+// IP must move to the second node when HAProxy ends on the first one.
 func TestExampleOfACloud(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)

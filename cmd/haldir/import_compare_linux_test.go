@@ -290,7 +290,8 @@ func (c importCase) play(t *testing.T, haldir string) {
 	h := newPair(t, haldir+" run -c /etc/keepalived/haldir/haldir.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h", files)
 	cmd := h.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + h.hosts[1].dir + "/keepalived.conf")
 	var out, report strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &report
+	cmd.Stdout = &out
+	cmd.Stderr = &report
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("haldir import: %v\n%s", err, &report)
 	}
@@ -303,7 +304,7 @@ func (c importCase) play(t *testing.T, haldir string) {
 	if text, err := h.hosts[0].shell(haldir + " check --director -c /etc/keepalived/haldir/haldir.toml").CombinedOutput(); err != nil {
 		t.Errorf("haldir check: %v\n%s", err, text)
 	}
-	if !strings.Contains(report.String(), c.report) || strings.Contains(c.steps, " but ") && c.report == "" {
+	if !strings.Contains(report.String(), c.report) || (strings.Contains(c.steps, " but ") && c.report == "") {
 		t.Errorf("the report lacks %q", c.report)
 	}
 	for line := range strings.Lines(c.steps) {

@@ -124,7 +124,8 @@ type mixedPair struct {
 // startMixedPair imports the files, and starts haldir on the host with the index ours.
 func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 	p := newPair(t, "keepalived --dont-fork --log-console --no-syslog --vrrp", files)
-	h, k := p.hosts[ours], p.hosts[1-ours]
+	h := p.hosts[ours]
+	k := p.hosts[1-ours]
 	haldir := haldirProgram()
 	h.command = haldir + " run -c /etc/keepalived/imported.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
 
@@ -134,7 +135,8 @@ func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 	}
 	var result, report strings.Builder
 	cmd := h.shell(haldir + " import keepalived lvs1=/etc/keepalived/lvs1 lvs2=/etc/keepalived/lvs2")
-	cmd.Stdout, cmd.Stderr = &result, &report
+	cmd.Stdout = &result
+	cmd.Stderr = &report
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("haldir import: %v\n%s", err, &report)
 	}
@@ -186,7 +188,8 @@ func statesOfPair(status api.Status, keepalived *host) []string {
 	}
 	combinations := map[string]bool{}
 	for _, r := range status.Routers {
-		ours, other := r.State, theirs[strings.TrimSuffix(r.Name, "/ipv6")]
+		ours := r.State
+		other := theirs[strings.TrimSuffix(r.Name, "/ipv6")]
 		combinations[min(ours, other)+"+"+max(ours, other)] = true
 	}
 	return slices.Sorted(maps.Keys(combinations))

@@ -87,7 +87,8 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 		log, err := os.Create(filepath.Join(h.dir, "log"))
 		testenv.Must(p.T, err)
 		defer log.Close()
-		h.init.Stdout, h.init.Stderr = log, log
+		h.init.Stdout = log
+		h.init.Stderr = log
 		h.ns.Do(t, func() { testenv.Must(p.T, h.init.Start()) })
 		t.Cleanup(func() {
 			_ = h.init.Process.Kill()
@@ -253,7 +254,8 @@ func step(t *testing.T, k, h *pair, text string) {
 	h.event(event)
 	var a, b state
 	if !lasts(3*time.Second, func() bool {
-		a, b = k.state(), h.state()
+		a = k.state()
+		b = h.state()
 		return a.holders == inK && b.holders == inH && (differ || a.details == b.details)
 	}) {
 		t.Fatalf("after %s: want %s\nkeepalived: %s\n%s\nhaldir: %s\n%s", event, want, a.holders, a.details, b.holders, b.details)
@@ -265,11 +267,13 @@ func step(t *testing.T, k, h *pair, text string) {
 func lasts(long time.Duration, met func() bool) bool {
 	poll := time.NewTicker(100 * time.Millisecond)
 	defer poll.Stop()
-	limit, since := time.Now().Add(testenv.Patience), time.Now()
+	limit := time.Now().Add(testenv.Patience)
+	since := time.Now()
 	for now := range poll.C {
 		switch {
 		case !met():
-			if since = now; now.After(limit) {
+			since = now
+			if now.After(limit) {
 				return false
 			}
 		case now.Sub(since) >= long:

@@ -15,7 +15,8 @@ import (
 // TestManualPageOfKeysFitsATerminal formats haldir.toml(5) with man. It must have each entry of the reference.
 func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	testenv.Long(t)
-	program, folder := testenv.Program(t, "man", "man"), t.TempDir()
+	program := testenv.Program(t, "man", "man")
+	folder := t.TempDir()
 	const reference = "docs/reference/keys.md"
 	write := exec.Command("go", "run", "-tags", "manual", ".", folder, testenv.Path(t, reference), testenv.Path(t, "README.md"))
 	if out, err := write.CombinedOutput(); err != nil {
@@ -31,7 +32,8 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	}
 	var warnings strings.Builder
 	man := exec.Command(program, "--warnings", "--local-file", filepath.Join(folder, "haldir.toml.5"))
-	man.Env, man.Stderr = append(os.Environ(), "MANWIDTH=80", "LC_ALL=C.UTF-8"), &warnings
+	man.Env = append(os.Environ(), "MANWIDTH=80", "LC_ALL=C.UTF-8")
+	man.Stderr = &warnings
 	out, err := man.Output()
 	if err != nil || warnings.Len() > 0 {
 		t.Fatalf("man: %v\n%s", err, &warnings)

@@ -20,7 +20,8 @@ func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(folder) })
-	program, ran := filepath.Join(folder, "told"), filepath.Join(folder, "ran")
+	program := filepath.Join(folder, "told")
+	ran := filepath.Join(folder, "ran")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\n: >"+ran+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -104,7 +104,8 @@ func TestOrderCommands(t *testing.T) {
 		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.Of(time.Hour)},
 		"drain web 192.0.2.11 --no-wait --timeout 0":  {Action: "drain", Timeout: api.Of(time.Microsecond)}, // 0 means the drain time of the service
 	} {
-		want.Service, want.Real = "web", "192.0.2.11"
+		want.Service = "web"
+		want.Real = "192.0.2.11"
 		status, stdout, stderr, orders := ordering(t, nil, []api.Server{answer}, strings.Fields(line)...)
 		if status != exitDone || !slices.Equal(orders, []api.Order{want}) {
 			t.Errorf("%s: status %d, orders %+v, want %+v; %s", line, status, orders, want, stderr)
@@ -139,7 +140,8 @@ func TestDrainCommandWaits(t *testing.T) {
 	going := api.Override{What: "drain", By: "alice", At: began, Until: began.Add(5 * time.Minute)}
 	over, late := going, going
 	over.Ended = began.Add(90 * time.Second)
-	late.Ended, late.Left = began.Add(5*time.Minute), 3
+	late.Ended = began.Add(5 * time.Minute)
+	late.Left = 3
 	elsewhere := realServer(0, 0, going)
 	elsewhere.Master = false
 	for name, test := range map[string]struct {

@@ -27,7 +27,8 @@ address = "192.0.2.1:8081"
 func TestRealserverByHand(t *testing.T) {
 	m := newMachine(t)
 	cluster := strings.Replace(router, `"lo"`, `"lan"`, 1) + served
-	config, elsewhere := write(t, cluster), write(t, strings.ReplaceAll(cluster, `address = "192.0.2.1`, `address = "192.0.2.9`))
+	config := write(t, cluster)
+	elsewhere := write(t, strings.ReplaceAll(cluster, `address = "192.0.2.1`, `address = "192.0.2.9`))
 	for _, step := range []struct {
 		args   []string
 		status int

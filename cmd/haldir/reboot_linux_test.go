@@ -187,14 +187,15 @@ func (s *network) serveUntil(what string, met func() bool) {
 			s.Fatalf("after %d requests: %v", count, err)
 		}
 		defer conn.Close()
-		if count++; repeated(s, conn) > 0 && !s.mayWait {
+		count++
+		if repeated(s, conn) > 0 && !s.mayWait {
 			s.Fatalf("until %s, the first packet of connection %d was lost", what, count)
 		}
 		_ = conn.SetDeadline(time.Now().Add(patience))
 		_, _ = fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
 		// A connection that is open while the address moves is cut, so a client has to repeat that request.
 		line, err := bufio.NewReader(conn).ReadString('\n')
-		if err != nil && cut || err == nil && !strings.Contains(line, " 200 ") {
+		if (err != nil && cut) || (err == nil && !strings.Contains(line, " 200 ")) {
 			s.Fatalf("after %d requests the answer is %q (%v)", count, line, err)
 		}
 		cut = err != nil
@@ -214,8 +215,8 @@ func repeated(t testing.TB, conn net.Conn) (packets uint32) {
 	return info.Total_retrans
 }
 
-// results returns the file to which systemd writes whether the unit of the master runs half a second after a shutdown has
-// begun, and how haldir-handover.service has ended.
+// results returns the file to which systemd writes whether the unit of the master runs half a second after a shutdown
+// has begun, and how haldir-handover.service has ended.
 func (s *network) results() string { return filepath.Join(s.dir, "results") }
 
 // units writes the units of a node and returns systemd's directory of configurations.
@@ -294,7 +295,8 @@ func (s *network) boot(node, home string) *container {
 	testenv.Program(s, "systemd", "/lib/systemd/systemd")
 	c := &container{s, exec.Command("sh", "-c", manage, "sh", fmt.Sprintf("/sys/fs/cgroup/haldir-test-%d-%s", os.Getpid(), node)), make(chan struct{})}
 	var output bytes.Buffer
-	c.cmd.Stdout, c.cmd.Stderr = &output, &output
+	c.cmd.Stdout = &output
+	c.cmd.Stderr = &output
 	c.cmd.Env = append(os.Environ(), append(systemdVariables, "XDG_CONFIG_HOME="+home)...)
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS}
 	var err error

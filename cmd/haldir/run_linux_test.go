@@ -113,7 +113,8 @@ func (m *machine) command(sys *syscall.SysProcAttr, args ...string) (*exec.Cmd, 
 	var output bytes.Buffer
 	cmd := exec.Command("/proc/self/exe", args...)
 	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	cmd.SysProcAttr = sys
 	// The children of a killed daemon keep its output open.
 	cmd.WaitDelay = patience
@@ -217,7 +218,8 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		{"run directory that is a file", m.config, nil, nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			addresses, sysctls := m.addresses(), m.sysctls()
+			addresses := m.addresses()
+			sysctls := m.sysctls()
 			args := m.runArgs(test.config)
 			if test.want == nil {
 				args[len(args)-1] = m.config

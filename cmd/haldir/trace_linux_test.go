@@ -78,7 +78,8 @@ func TestTraceRefuses(t *testing.T) {
 // dial repeatedly connects from a station until the test ends.
 func (s *segment) dial(from *testenv.Netns, to string) {
 	s.t.Helper()
-	stop, ended := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		ticker := time.NewTicker(50 * time.Millisecond)

@@ -56,7 +56,8 @@ func TestScriptsWorkUnderTheUnitAsInAShell(t *testing.T) {
 		t.Cleanup(func() { _ = os.RemoveAll(folder) })
 		folders = append(folders, folder)
 	}
-	script, report := filepath.Join(folders[0], "notify"), filepath.Join(folders[2], "report")
+	script := filepath.Join(folders[0], "notify")
+	report := filepath.Join(folders[2], "report")
 	err := os.WriteFile(script, []byte(`set -e
 date >`+folders[1]+`/ran
 cp /usr/bin/id /run/haldir-unit-id.$$
@@ -76,7 +77,8 @@ mv `+report+`.new `+report+"\n"), 0o755)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), actVariable+"=1")
 	var output strings.Builder
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	m.ns.Do(t, func() { err = cmd.Start() })
 	if err != nil {
 		t.Fatal(err)

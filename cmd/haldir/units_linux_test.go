@@ -48,7 +48,8 @@ units = ["held.service"]
 		testenv.Must(t, os.Chmod(script, 0o755))
 		unit := fmt.Sprintf("[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s start\nExecStop=%s stop\n", script, script)
 		testenv.Must(t, os.WriteFile(filepath.Join(home, "systemd/user/held.service"), []byte(unit), 0o644))
-		nodes[node], homes[node] = s.boot(node, home), home
+		nodes[node] = s.boot(node, home)
+		homes[node] = home
 	}
 	// happened compares what the units have done since the last call.
 	seen := 0
@@ -61,7 +62,8 @@ units = ["held.service"]
 			all = all[seen : len(all)-1]
 			return len(all) >= len(want)
 		})
-		if seen += len(all); !slices.Equal(all, want) {
+		seen += len(all)
+		if !slices.Equal(all, want) {
 			t.Errorf("after %s: %q, want %q", after, all, want)
 		}
 	}
@@ -143,8 +145,8 @@ units = ["held.service"]
 	happened("a failback", stops2, starts1)
 	well()
 
-	// systemd kills the rest and runs haldir cleanup. The other node starts the unit only if this one is away for long, and
-	// both may run it for a moment.
+	// systemd kills the rest and runs haldir cleanup. The other node starts the unit only if this one is away for
+	// long, and both may run it for a moment.
 	kill("supervisor")
 	var all []string
 	testenv.Await(t, "the unit to return to the preferred node", func() bool {
@@ -156,7 +158,7 @@ units = ["held.service"]
 	on := func(node string) string {
 		return strings.Join(slices.DeleteFunc(slices.Clone(all), func(line string) bool { return !strings.HasPrefix(line, node) }), ", ")
 	}
-	if one, two := on("lvs1"), on("lvs2"); one != stops1+", "+starts1 || two != "" && two != starts2+", "+stops2 {
+	if one, two := on("lvs1"), on("lvs2"); one != stops1+", "+starts1 || (two != "" && two != starts2+", "+stops2) {
 		t.Errorf("after a crash of the supervisor: %q", all)
 	}
 	well()

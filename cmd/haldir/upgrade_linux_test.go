@@ -89,7 +89,8 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd, output := m.command(nil, m.runArgs(m.config)...)
-	cmd.Path, cmd.Args[0] = program, program
+	cmd.Path = program
+	cmd.Args[0] = program
 	m.ns.Do(t, func() {
 		if err := cmd.Start(); err != nil {
 			t.Error(err)
@@ -190,7 +191,8 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	now := time.Now()
 	var seen []byte
 	for a := range adverts {
-		if seen = append(seen, a.priority); a.at.After(now) {
+		seen = append(seen, a.priority)
+		if a.at.After(now) {
 			break // adverts continue
 		}
 	}

@@ -20,11 +20,13 @@ func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 	notes := fakeSystemd(t)
 	m := newMachine(t)
 	folder := t.TempDir()
-	program, copied := filepath.Join(folder, "haldir"), filepath.Join(folder, "copy")
+	program := filepath.Join(folder, "haldir")
+	copied := filepath.Join(folder, "copy")
 	install(t, program)
 	install(t, copied)
 	cmd, output := m.command(nil, m.runArgs(m.config)...)
-	cmd.Path, cmd.Args[0] = program, program
+	cmd.Path = program
+	cmd.Args[0] = program
 	m.ns.Do(t, func() {
 		if err := cmd.Start(); err != nil {
 			t.Error(err)

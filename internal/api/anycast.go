@@ -18,5 +18,6 @@ type AnycastStatus struct {
 	Notified *NotifyStatus `json:"notified,omitempty"`
 }
 
-// OnlyAnycast reports whether the node has [[anycast]] blocks and no virtual router. Its verdict then is not that of a pair.
+// OnlyAnycast reports whether the node has [[anycast]] blocks and no virtual router. Its verdict then is not that of
+// a pair.
 func (s *Status) OnlyAnycast() bool { return len(s.Anycast) > 0 && len(s.Routers) == 0 }

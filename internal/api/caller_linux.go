@@ -15,7 +15,9 @@ func peerOf(conn net.Conn) (pid int, uid uint32, known bool) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { // after an error, the process stays unknown
 			if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-				pid, uid, known = int(peer.Pid), peer.Uid, true
+				pid = int(peer.Pid)
+				uid = peer.Uid
+				known = true
 			}
 		})
 	}

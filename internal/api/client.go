@@ -95,7 +95,7 @@ func (c *Client) awaitDirector(ctx context.Context) error {
 			return conn.Close()
 		}
 		runs, _ := c.runs()
-		if !unanswered(err) || !runs && (!abandoned(err) || !time.Now().Before(until)) || syncx.Sleep(ctx, redialEvery) != nil {
+		if !unanswered(err) || (!runs && (!abandoned(err) || !time.Now().Before(until))) || syncx.Sleep(ctx, redialEvery) != nil {
 			return err
 		}
 	}

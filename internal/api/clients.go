@@ -22,10 +22,13 @@ const (
 )
 
 // Bound limits a server's connections, requests and response times, so that no client can block the others. It never
-// refuses a request whose path begins with one of urgent. If there are too many requests, such a connection counts as idle instead.
+// refuses a request whose path begins with one of urgent. If there are too many requests, such a connection counts as
+// idle instead.
 func Bound(server *http.Server, urgent ...string) {
 	c := &clients{urgent: urgent, handler: server.Handler, connContext: server.ConnContext}
-	server.Handler, server.ConnContext, server.ConnState = c, c.context, c.stateChanged
+	server.Handler = c
+	server.ConnContext = c.context
+	server.ConnState = c.stateChanged
 }
 
 // clients are the connected clients of one server.

@@ -72,7 +72,9 @@ func serve(t *testing.T, b Backend) (path string, stop func() error) {
 }
 
 func TestClientReturnsTheWholeStatus(t *testing.T) {
-	yes, weight, checked := true, uint32(3), Of(1500*time.Microsecond)
+	yes := true
+	weight := uint32(3)
+	checked := Of(1500 * time.Microsecond)
 	want := Status{
 		API: Version, Node: "lvs1", At: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Release: "1.0",
 		Config: ConfigStatus{Path: "/etc/haldir/haldir.toml", LastReload: &ReloadResult{Errors: []string{"line 1: wrong"}}},

@@ -56,7 +56,8 @@ type Exchange struct {
 }
 
 // Confirmed is a configuration that an operator has confirmed for all directors with the same key. A director that
-// was away applies it on its return, if it still runs one of the replaced configurations. Without a digest, it ends all older ones.
+// was away applies it on its return, if it still runs one of the replaced configurations. Without a digest, it ends
+// all older ones.
 type Confirmed struct {
 	Stamp    int64    `json:"stamp,omitempty"` // as in StandingOrder
 	Digest   string   `json:"digest,omitempty"`

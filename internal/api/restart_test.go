@@ -73,8 +73,8 @@ func TestClientKnowsThatOnlyTheDirectorIsMissing(t *testing.T) {
 	}
 }
 
-// directors listens on the socket. Each element of answers is the response to one request. The socket is closed after the
-// last one.
+// directors listens on the socket. Each element of answers is the response to one request. The socket is closed after
+// the last one.
 func directors(t *testing.T, path string, answers ...string) {
 	t.Helper()
 	_ = os.Remove(path)
@@ -102,7 +102,8 @@ func directors(t *testing.T, path string, answers ...string) {
 	}()
 	t.Cleanup(func() {
 		_ = listener.Close()
-		if <-ended; len(answers) > 0 {
+		<-ended
+		if len(answers) > 0 {
 			t.Errorf("%d requests are missing", len(answers))
 		}
 	})

@@ -126,7 +126,8 @@ func TestTooManyRequestsAreRefusedAtOnce(t *testing.T) {
 }
 
 func TestRequestOfAClientThatGoesAwayEnds(t *testing.T) {
-	asked, over := make(chan struct{}), make(chan error, 1)
+	asked := make(chan struct{})
+	over := make(chan error, 1)
 	b := node("lvs1")
 	b.status = func(ctx context.Context) (Status, error) {
 		close(asked)
@@ -161,7 +162,8 @@ func TestBackendPanicAffectsOnlyItsRequest(t *testing.T) {
 }
 
 func TestServeEndsWithItsContext(t *testing.T) {
-	asked, release := make(chan struct{}), make(chan struct{})
+	asked := make(chan struct{})
+	release := make(chan struct{})
 	b := node("lvs1")
 	b.status = func(context.Context) (Status, error) {
 		close(asked)

@@ -522,8 +522,8 @@ type TrackerStatus struct {
 	Warning bool `json:"warning,omitempty"`
 	// Weight is the configured weight, or 0 without one.
 	Weight int `json:"weight,omitempty"`
-	// Effect is the current effect of the tracker: "not eligible", "withdrawn", "last resort", a priority change such as "-60", or
-	// empty. "last resort" means that the node serves only if no better node can.
+	// Effect is the current effect of the tracker: "not eligible", "withdrawn", "last resort", a priority change such
+	// as "-60", or empty. "last resort" means that the node serves only if no better node can.
 	Effect string `json:"effect,omitempty"`
 	// NeverUp is set if the tracker is down and was never up on this node since it was configured.
 	NeverUp bool `json:"never_up,omitempty"`

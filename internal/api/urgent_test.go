@@ -14,7 +14,8 @@ func TestUrgentRequestIsAnsweredByABusyServer(t *testing.T) {
 	}
 	for path, want := range map[string]int{"/master/edge": http.StatusOK, "/status": http.StatusServiceUnavailable} {
 		answer := httptest.NewRecorder()
-		if c.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)); answer.Code != want {
+		c.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+		if answer.Code != want {
 			t.Errorf("%s: status %d, want %d", path, answer.Code, want)
 		}
 	}

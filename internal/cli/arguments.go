@@ -17,7 +17,8 @@ import (
 func explain(cmd *cobra.Command) {
 	words := strings.Fields(cmd.Use)[1:]
 	if cmd.RunE == nil {
-		words, cmd.RunE = nil, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+		words = nil
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return problem(run(cmd, args)) }

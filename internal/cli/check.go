@@ -95,7 +95,9 @@ invalid.`,
 func (c *checkCommand) run(ctx context.Context) error {
 	options := c.config.Options(c.director)
 	options.Interfaces = load.HostInterfaces
-	options.Candidate, options.As, options.Ahead = c.candidate, c.as, true
+	options.Candidate = c.candidate
+	options.As = c.as
+	options.Ahead = true
 	cfg, err := load.Files(c.config.Path, options)
 	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
 		return c.invalidConfig(wrong)

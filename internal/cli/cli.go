@@ -40,7 +40,8 @@ func init() { cobra.EnableCommandSorting = false }
 // New returns the command haldir with all its subcommands.
 func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	// Logs, files and long lists are printed as they are. All other text fits the terminal.
-	out, raw := output{stdout: fitted(stdout), stderr: fitted(stderr)}, output{stdout: stdout, stderr: stderr}
+	out := output{stdout: fitted(stdout), stderr: fitted(stderr)}
+	raw := output{stdout: stdout, stderr: stderr}
 	root := &cobra.Command{
 		Use:           "haldir",
 		Short:         "Highly available load balancing with VRRP, IPVS and health checks",

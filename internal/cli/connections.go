@@ -102,7 +102,7 @@ func listeners(status api.Status, service string) map[netip.AddrPort]bool {
 
 func (f connectionFilter) matches(c ipvsctl.Connection) bool {
 	return (f.virtual == nil || f.virtual[c.Virtual]) &&
-		(!f.real.IsValid() || f.real == c.Dest || f.real.Port() == 0 && f.real.Addr() == c.Dest.Addr()) &&
+		(!f.real.IsValid() || f.real == c.Dest || (f.real.Port() == 0 && f.real.Addr() == c.Dest.Addr())) &&
 		(!f.client.IsValid() || f.client.Contains(c.Client.Addr()))
 }
 
@@ -120,7 +120,8 @@ func printConnections(ctx context.Context, w io.Writer, read connectionReader, f
 		if !f.matches(c) {
 			return true
 		}
-		if n++; c.Template() {
+		n++
+		if c.Template() {
 			templates++
 		}
 		if line := render.ConnectionOf(c); asJSON {

@@ -76,7 +76,8 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 		Long:    f.What + "\n\n" + aboutDrills,
 		Example: "  haldir drill " + f.Name + " --dry-run\n  haldir drill " + f.Name,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c.request.Target, c.request.By = args, operator()
+			c.request.Target = args
+			c.request.By = operator()
 			c.request.Reason = safetext.Line(c.request.Reason, api.MaxReason)
 			if cmd.Flags().Changed("max-outage") {
 				c.request.MaxOutage = &c.maxOutage

@@ -26,7 +26,8 @@ type hostFlags struct {
 // in waysTo.
 func (f *hostFlags) readHost(ctx context.Context, required bool, waysTo ...netip.Addr) (doctor.Input, []facts.Unknown, error) {
 	cfg, err := f.config.Load()
-	in, unknown := doctor.Input{Config: cfg}, []facts.Unknown{}
+	in := doctor.Input{Config: cfg}
+	unknown := []facts.Unknown{}
 	if errors.Is(err, fs.ErrNotExist) && !required {
 		in.Config = nil
 		unknown = append(unknown, facts.Unknown{What: "the cluster", Reason: f.config.Path + " does not exist"})
@@ -39,7 +40,7 @@ func (f *hostFlags) readHost(ctx context.Context, required bool, waysTo ...netip
 	switch {
 	case err == nil:
 		in.Status = &status
-	case !errors.Is(err, api.ErrNotRunning) || in.Config != nil && isNode(in.Config):
+	case !errors.Is(err, api.ErrNotRunning) || (in.Config != nil && isNode(in.Config)):
 		unknown = append(unknown, facts.Unknown{What: "the daemon's state", Reason: err.Error()})
 	}
 	return in, unknown, nil
@@ -83,9 +84,10 @@ func addressesOf(ifname string) (all []netip.Prefix) {
 	return all
 }
 
-// isNode reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file names no nodes.
+// isNode reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file names no
+// nodes.
 func isNode(cfg *config.Config) bool {
-	return cfg.Elects() || cfg.Directs() && len(servedHere(cfg)) == 0
+	return cfg.Elects() || (cfg.Directs() && len(servedHere(cfg)) == 0)
 }
 
 // servedHere returns the services of which this host is a real server.

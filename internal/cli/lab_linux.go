@@ -59,7 +59,8 @@ func (l *guestLab) run(ctx context.Context) error {
 		}
 		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
 	}
-	out, errOut := &struct{ io.Writer }{os.Stdout}, &struct{ io.Writer }{os.Stderr}
+	out := &struct{ io.Writer }{os.Stdout}
+	errOut := &struct{ io.Writer }{os.Stderr}
 	results, err := guest.RunAll(ctx, guest.Options{
 		Env: guest.Environment(), Files: l.files, Begin: l.begin,
 		Stdout: out, Stderr: errOut, Progress: l.progress, Timeout: labTimeout,

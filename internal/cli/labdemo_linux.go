@@ -168,7 +168,8 @@ func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *gu
 		d.lab.begin = d.begin
 	}
 	if reported {
-		d.lab.args, d.lab.report = append(d.lab.args, "--html", labReport), &d.report
+		d.lab.args = append(d.lab.args, "--html", labReport)
+		d.lab.report = &d.report
 	}
 	d.running.Go(func() error { return d.lab.run(ctx) })
 	return d

@@ -47,7 +47,9 @@ reason.`,
 	var request api.MaintenanceRequest
 	var lasts time.Duration
 	run := func(cmd *cobra.Command, args []string) error {
-		request.On, request.For, request.Node = cmd.Name() == "on", api.Of(lasts), strings.Join(args, "")
+		request.On = cmd.Name() == "on"
+		request.For = api.Of(lasts)
+		request.Node = strings.Join(args, "")
 		return c.run(cmd.Context(), request)
 	}
 	on := &cobra.Command{Use: "on [NODE]", Short: "Hand over and leave the election", Example: `  haldir maintenance on --reason "new kernel"`, RunE: run}

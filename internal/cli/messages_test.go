@@ -45,12 +45,13 @@ func TestMessagesNameOnlyValidCommands(t *testing.T) {
 	}
 }
 
-// begins checks the command at the beginning of a sentence. The command ends before a word that is neither a flag, nor a
-// subcommand, nor a placeholder.
+// begins checks the command at the beginning of a sentence. The command ends before a word that is neither a flag,
+// nor a subcommand, nor a placeholder.
 func begins(root *cobra.Command, words []string) error {
 	cmd := root
 	for len(words) > 0 && subcommand(cmd, words[0]) != nil {
-		cmd, words = subcommand(cmd, words[0]), words[1:]
+		cmd = subcommand(cmd, words[0])
+		words = words[1:]
 	}
 	if cmd == root {
 		return fmt.Errorf("there is no command %s", words[0])
@@ -79,7 +80,8 @@ func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 
 // stringLiterals returns the string literals of all code but the tests, by their places.
 func stringLiterals(t *testing.T) map[token.Position]string {
-	literals, files := make(map[token.Position]string), token.NewFileSet()
+	literals := make(map[token.Position]string)
+	files := token.NewFileSet()
 	testenv.Must(t, filepath.WalkDir(testenv.Path(t, "."), func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 			return err

@@ -50,7 +50,8 @@ func (c *orderCommand) newOrder(cmd *cobra.Command, send func(context.Context, a
 	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
 	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the override to this node, even if the pair has a key")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		order.Service, order.Real = args[0], args[1]
+		order.Service = args[0]
+		order.Real = args[1]
 		return send(cmd.Context(), order, args[2:])
 	}
 	return withFlags(cmd, c.addSocket, c.addJSON)
@@ -101,8 +102,8 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 	return c.print(server, render.Server(server)+"\n", reachedAllThatRun(server.Others))
 }
 
-// reachedAllThatRun reports whether a command has reached every other node that runs. A node that is off follows when it returns, but
-// one that runs acts without the command in the meantime.
+// reachedAllThatRun reports whether a command has reached every other node that runs. A node that is off follows when
+// it returns, but one that runs acts without the command in the meantime.
 func reachedAllThatRun(others []api.Partnership) bool {
 	return !slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent })
 }
@@ -129,7 +130,8 @@ cannot be reached.`,
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
 	return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error {
-		if order.Timeout = api.Of(timeout); timeout == 0 && cmd.Flags().Changed("timeout") {
+		order.Timeout = api.Of(timeout)
+		if timeout == 0 && cmd.Flags().Changed("timeout") {
 			order.Timeout = api.Of(time.Microsecond) // zero would mean the drain time of the service
 		}
 		if noWait {
@@ -148,7 +150,8 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		return err
 	}
 	defer showProgress(c.stderr, "")
-	others, most := server.Others, uint32(0)
+	others := server.Others
+	most := uint32(0)
 	for {
 		d := server.Draining()
 		if d == nil {
@@ -158,7 +161,7 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		if missed := render.Missed(server.Others); elsewhere && d.Ended.IsZero() && missed != "" {
 			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s", server.Service, server.Real, missed)
 		}
-		if !server.Master && !elsewhere || !d.Ended.IsZero() {
+		if (!server.Master && !elsewhere) || !d.Ended.IsZero() {
 			showProgress(c.stderr, "")
 			server.Others = others
 			return c.print(server, render.Drained(server, *d), d.Left == 0 && reachedAllThatRun(others))

@@ -101,7 +101,8 @@ func fitted(w io.Writer) io.Writer {
 // colourful reports whether w is a terminal and the user wants colours.
 func colourful(w io.Writer) bool { return terminal(w) && os.Getenv("NO_COLOR") == "" }
 
-// showProgress replaces the current line of a terminal; an empty text clears it. It prints nothing if w is not a terminal.
+// showProgress replaces the current line of a terminal; an empty text clears it. It prints nothing if w is not a
+// terminal.
 func showProgress(w io.Writer, text string) {
 	if terminal(w) {
 		fmt.Fprintf(render.Raw(w), "\r\x1b[K%.*s", columns(w)-1, text)

@@ -160,7 +160,7 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if err != nil {
 		return requestError(err)
 	}
-	refused := len(result.Errors) > 0 || !result.Applied && !request.DryRun
+	refused := len(result.Errors) > 0 || (!result.Applied && !request.DryRun)
 	switch {
 	case c.json:
 		if err := render.PrintJSON(c.stdout, result); err != nil {

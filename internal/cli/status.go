@@ -101,7 +101,8 @@ type view struct {
 
 // format returns a status as text. It fails if the status lacks one of the names.
 func (c *statusCommand) format(s api.Status) (string, error) {
-	v, p := c.view, c.paint()
+	v := c.view
+	p := c.paint()
 	if len(v.names) > 0 {
 		var unknown []string
 		if s, unknown = only(s, v.names); len(unknown) > 0 {
@@ -129,7 +130,7 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 		return status, c.explainRefusal(err)
 	}
 	silent := errors.Is(err, api.ErrNoDirector)
-	if err == nil || ctx.Err() != nil || bounded.Err() == nil && !silent {
+	if err == nil || ctx.Err() != nil || (bounded.Err() == nil && !silent) {
 		return status, err
 	}
 	why := fmt.Sprintf("the director process did not answer within %v", statusTimeout)
@@ -176,8 +177,8 @@ func (c *statusCommand) status(ctx context.Context) error {
 	return c.print(status, text+render.Outdated(status.Release, c.release), len(status.Problems)+len(status.Unknown) == 0)
 }
 
-// realServerStatus prints the state of a host that is a real server but not a node. Its error, which is nil on any other
-// host, names the nodes that know the status of the pair.
+// realServerStatus prints the state of a host that is a real server but not a node. Its error, which is nil on any
+// other host, names the nodes that know the status of the pair.
 func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	cfg, err := c.config.Load()
 	if err != nil || cfg.Elects() {
@@ -285,6 +286,12 @@ func only(s api.Status, names []string) (api.Status, []string) {
 	s.Services = slicesx.Filter(s.Services, func(v api.ServiceStatus) bool { return wanted(v.Name) })
 	s.Directors = slicesx.Filter(s.Directors, func(d api.DirectorStatus) bool { return wanted(d.Node) })
 	s.Groups = slicesx.Filter(s.Groups, func(g api.GroupStatus) bool { return wanted(g.Name) })
-	s.Interfaces, s.Processes, s.Removed, s.Foreign, s.Sync, s.ConnectionTable, s.Drift = nil, nil, nil, nil, nil, nil, nil
+	s.Interfaces = nil
+	s.Processes = nil
+	s.Removed = nil
+	s.Foreign = nil
+	s.Sync = nil
+	s.ConnectionTable = nil
+	s.Drift = nil
 	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
 }

@@ -94,8 +94,10 @@ func (c *traceCommand) parse(client, target string) (in trace.Input, err error) 
 	protocol, badProtocol := ipvsctl.ParseProtocol(c.protocol)
 	from, badClient := parseEndpoint(client)
 	to, badTarget := netip.ParseAddrPort(target)
-	from, to = netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
-	switch err = cmp.Or(badProtocol, badClient); {
+	from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
+	to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
+	err = cmp.Or(badProtocol, badClient)
+	switch {
 	case err != nil:
 	case badTarget != nil || to.Port() == 0:
 		err = fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)

@@ -32,7 +32,8 @@ func AnycastNotifyStates() []string { return []string{"offered", "withdrawn", "a
 // HostPrefix returns the prefix that contains only one address.
 func HostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
-// Block returns the block in the form of a [[vrrp]] block in which every node takes part. It has no settings of an election.
+// Block returns the block in the form of a [[vrrp]] block in which every node takes part. It has no settings of an
+// election.
 func (a Anycast) Block() VRRP {
 	return VRRP{
 		Name: a.Name, Interface: a.Interface, Priorities: Priorities{All: 1}, Priority: 1,

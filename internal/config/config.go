@@ -59,7 +59,8 @@ type Config struct {
 	compared *atomic.Pointer[difference]
 }
 
-// Freeze declares that c will not change again, so that methods such as Digest and Blocks compute their results only once.
+// Freeze declares that c will not change again, so that methods such as Digest and Blocks compute their results only
+// once.
 func (c *Config) Freeze() {
 	c.digest, c.nodes = &digest{of: c}, sync.OnceValue(c.findNodes)
 	c.anycast = &anycastIndex{of: c}
@@ -333,7 +334,8 @@ func (c *Config) findNodes() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// Directs reports whether this node is one of the directors. [[anycast]] names no nodes, so with it any host may be one.
+// Directs reports whether this node is one of the directors. [[anycast]] names no nodes, so with it any host may be
+// one.
 func (c *Config) Directs() bool { return c.Elects() || len(c.Anycast) > 0 }
 
 // Elects reports whether this node takes part in the election of a virtual router.
@@ -343,7 +345,7 @@ func (c *Config) Elects() bool {
 
 // Uses reports whether a block or [connection_sync] uses an interface.
 func (c *Config) Uses(ifname string) bool {
-	return slices.ContainsFunc(c.Blocks(), func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }) || c.Sync != nil && c.Sync.Interface == ifname
+	return slices.ContainsFunc(c.Blocks(), func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }) || (c.Sync != nil && c.Sync.Interface == ifname)
 }
 
 // VIPs returns the addresses of all Blocks.

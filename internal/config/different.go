@@ -60,8 +60,8 @@ func compareServices(old, next *Config) (was, now []Service) {
 	return slicesx.Filter(old.Services, func(s Service) bool { return unmatched[s.Name] != nil }), now
 }
 
-// equal reports whether two services have the same values. The other one may be nil. With reflect.DeepEqual, the comparison would take
-// a tenth of a reload.
+// equal reports whether two services have the same values. The other one may be nil. With reflect.DeepEqual, the
+// comparison would take a tenth of a reload.
 func (s *Service) equal(o *Service) bool {
 	return o != nil && s.Name == o.Name && s.VRRP == o.VRRP && s.Single == o.Single && s.Protocol == o.Protocol &&
 		slices.Equal(s.Listen, o.Listen) && s.FWMark == o.FWMark && slices.Equal(s.Marked, o.Marked) &&

@@ -41,7 +41,9 @@ listen = ["192.0.2.150:%d"]
 	names := func(services []config.Service) string {
 		return strings.Join(slicesx.Map(services, func(s config.Service) string { return s.Name }), " ")
 	}
-	one, two, three := service(1, 1), service(2, 1), service(3, 1)
+	one := service(1, 1)
+	two := service(2, 1)
+	three := service(3, 1)
 	old := read(one + two)
 	for name, c := range map[string]struct{ after, was, now string }{
 		"nothing":        {one + two, "", ""},
@@ -85,7 +87,8 @@ func (d *countingDigester) Service(s *config.Service) config.Sum {
 }
 
 func TestDifferentComparesEveryFieldOfAService(t *testing.T) {
-	old, next := &config.Config{}, &config.Config{}
+	old := &config.Config{}
+	next := &config.Config{}
 	leaves(reflect.ValueOf(&old.Services).Elem(), "")
 	for path, field := range leaves(reflect.ValueOf(&next.Services).Elem(), "Service") {
 		switch v := field.Addr().Interface().(type) {

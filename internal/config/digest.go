@@ -35,7 +35,8 @@ type serviceSum struct {
 // configurations. The first call computes it. Without a Digester it is empty.
 func (c *Config) Digest() string { return c.digestWith(nil).text }
 
-// DigestAfter returns the same as Digest, but hashes only the services that differ from those of an earlier configuration.
+// DigestAfter returns the same as Digest, but hashes only the services that differ from those of an earlier
+// configuration.
 func (c *Config) DigestAfter(earlier *Config) string {
 	return c.digestWith(earlier.digestWith(nil).services).text
 }
@@ -49,8 +50,8 @@ func (c *Config) digestWith(known []serviceSum) *digest {
 	return d
 }
 
-// compute combines the sum of the head with those of the services, in the order of their names. Other releases compute the same
-// value, so it must not change.
+// compute combines the sum of the head with those of the services, in the order of their names. Other releases
+// compute the same value, so it must not change.
 func (d *digest) compute(known []serviceSum) {
 	c := d.of
 	if c.Digester == nil {
@@ -61,7 +62,8 @@ func (d *digest) compute(known []serviceSum) {
 		d.services[i].Service = &c.Services[i]
 	}
 	slices.SortFunc(d.services, func(a, b serviceSum) int { return strings.Compare(a.Name, b.Name) })
-	all, head := sha256.New(), c.Digester.Head(c)
+	all := sha256.New()
+	head := c.Digester.Head(c)
 	all.Write(head[:])
 	for i := range d.services {
 		s := &d.services[i]

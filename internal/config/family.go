@@ -54,7 +54,9 @@ func (c *Config) WithPassword(v VRRP) VRRP {
 func (v VRRP) Routers() []VRRP {
 	if !v.HasBothFamilies() {
 		r := v.of(v.Six())
-		r.Also, r.Routes, r.Rules = v.Also, v.Routes, v.Rules
+		r.Also = v.Also
+		r.Routes = v.Routes
+		r.Rules = v.Rules
 		return []VRRP{r}
 	}
 	v.Group = cmp.Or(v.Group, v.Name+"/") // the slash makes this unique, because names of blocks contain none

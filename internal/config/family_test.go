@@ -49,7 +49,9 @@ func TestRoutersOfEachFamily(t *testing.T) {
 // A listener uses the real servers of its own IP family, or those of the other family through a tunnel.
 func TestServiceAtAListener(t *testing.T) {
 	c := dualStack(t)
-	web, dns, old := c.Services[0], c.Services[1], c.Services[2]
+	web := c.Services[0]
+	dns := c.Services[1]
+	old := c.Services[2]
 	for _, test := range []struct {
 		service config.Service
 		listen  string

@@ -28,12 +28,16 @@ type TrackerEffect struct {
 // PriorityRange returns the effect that the trackers of a virtual router can have on a node with a
 // base priority.
 func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
-	low, high, healthy := int(base), int(base), int(base)
+	low := int(base)
+	high := int(base)
+	healthy := int(base)
 	s := PriorityRange{}
 	for _, t := range c.Trackers(v) {
 		f := t.Factor()
 		s.Out = s.Out || f.Disables()
-		low, high, healthy = low+f.Worst(), high+f.Best(), healthy+max(f.Weight, 0)
+		low = low + f.Worst()
+		high = high + f.Best()
+		healthy = healthy + max(f.Weight, 0)
 		effect := "out"
 		switch {
 		case f.Reads:
@@ -48,9 +52,13 @@ func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
 		}
 		s.Worst = append(s.Worst, TrackerEffect{Tracker: t.Name(), Effect: effect})
 	}
-	s.Low, s.High, s.Healthy = track.Clamp(base, low), track.Clamp(base, high), track.Clamp(base, healthy)
+	s.Low = track.Clamp(base, low)
+	s.High = track.Clamp(base, high)
+	s.Healthy = track.Clamp(base, healthy)
 	if base == track.Owner {
-		s.Low, s.High, s.Healthy = track.Owner, track.Owner, track.Owner
+		s.Low = track.Owner
+		s.High = track.Owner
+		s.Healthy = track.Owner
 	}
 	return s
 }

@@ -11,7 +11,8 @@ import (
 
 // Messages between directors leave the names out, and rely on their order.
 func TestRouterNamesAreThoseOfTheRouters(t *testing.T) {
-	four, six := netip.MustParsePrefix("192.0.2.100/24"), netip.MustParsePrefix("2001:db8::100/64")
+	four := netip.MustParsePrefix("192.0.2.100/24")
+	six := netip.MustParsePrefix("2001:db8::100/64")
 	c := config.Config{VRRP: []config.VRRP{
 		{Name: "six", Addresses: []netip.Prefix{six}}, {Name: "both", Addresses: []netip.Prefix{six, four}}, {Name: "four", Addresses: []netip.Prefix{four}},
 	}}

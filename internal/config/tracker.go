@@ -102,11 +102,11 @@ func (t Tracker) Factor() track.Factor {
 // OfServer reports whether the tracker watches a server on this host. While such a tracker is down, clients are not
 // served. A check of another host shows only that the network works, and a script may test anything.
 func (t Tracker) OfServer() bool {
-	return t.Kind == TrackProcess || t.Kind == TrackCheck && t.Address.IsLoopback()
+	return t.Kind == TrackProcess || (t.Kind == TrackCheck && t.Address.IsLoopback())
 }
 
-// DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. Next to a
-// check of a server without a weight, a tracker with a weight only chooses the better node.
+// DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. Next
+// to a check of a server without a weight, a tracker with a weight only chooses the better node.
 func (c *Config) DecidesService(v VRRP, t Tracker) bool {
 	proves := func(other Tracker) bool { return other.Kind == TrackCheck && other.OfServer() && other.Weight == 0 }
 	return t.OfServer() && (t.Weight == 0 || !slices.ContainsFunc(c.Trackers(v), proves))

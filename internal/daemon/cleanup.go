@@ -34,7 +34,8 @@ func directorRuns(ctx context.Context, socket string) bool {
 	return true
 }
 
-// Cleanup restores the host after all processes have died. It does nothing while haldir runs, or answers at the API socket.
+// Cleanup restores the host after all processes have died. It does nothing while haldir runs, or answers at the API
+// socket.
 func (d Daemon) Cleanup(ctx context.Context, socket string) error {
 	log := d.Log.Logger
 	// The lock is held while haldir runs, even if its director does not answer.

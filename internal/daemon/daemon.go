@@ -1,5 +1,5 @@
-// Package daemon starts the processes of a node: the supervisor, and its speaker, director and checker. It connects them
-// to the real host, checks the program of an upgrade, and cleans up after a crash.
+// Package daemon starts the processes of a node: the supervisor, and its speaker, director and checker. It connects
+// them to the real host, checks the program of an upgrade, and cleans up after a crash.
 package daemon
 
 import (

@@ -75,8 +75,8 @@ func newLogger(w io.Writer, journaled bool) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-// priorities maps the first word of a line to the prefix of sd-daemon(3). Without it, journalctl -p and syslog would take every line for
-// information.
+// priorities maps the first word of a line to the prefix of sd-daemon(3). Without it, journalctl -p and syslog would
+// take every line for information.
 var priorities = map[string]string{"level=ERROR": "<3>", "level=WARN": "<4>", "level=INFO": "<6>", "level=DEBUG": "<7>"}
 
 // prioritised puts the priority before each line. A slog.TextHandler writes one line at a time.

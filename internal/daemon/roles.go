@@ -64,8 +64,8 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 	return checker.Run(ctx, in.Links[supervisor.Director], in.Pulse, d.Log.Logger)
 }
 
-// RunDirector runs the director process. The parameter next is the program to run after an upgrade. If the first director
-// of a node cannot start with the configuration, the error contains a RefusedError.
+// RunDirector runs the director process. The parameter next is the program to run after an upgrade. If the first
+// director of a node cannot start with the configuration, the error contains a RefusedError.
 func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next string) error {
 	log := d.Log.Logger
 	resumeCollections := memory.Postpone()

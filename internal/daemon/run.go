@@ -26,8 +26,9 @@ import (
 // does not report when a link came up.
 const justBooted = time.Minute
 
-// Supervise runs the supervisor until the node stops. The parameter uptime is the time since the host booted. If the node
-// does not start, the error is a RefusedError, or supervisor.ErrRefused after the director has printed the reason.
+// Supervise runs the supervisor until the node stops. The parameter uptime is the time since the host booted. If the
+// node does not start, the error is a RefusedError, or supervisor.ErrRefused after the director has printed the
+// reason.
 func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	runtime.GOMAXPROCS(1) // the supervisor computes nothing, and a second thread would wake up for each of its checks
 	booted := uptime < justBooted && !supervisor.Upgraded()
@@ -75,7 +76,8 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 			cmd := exec.Command(path, args...)
 			cmd.Args[0] = os.Args[0]
 			cmd.Env = append(os.Environ(), memory.SmallPages())
-			cmd.Stdout, cmd.Stderr = d.Stdout, d.Stderr
+			cmd.Stdout = d.Stdout
+			cmd.Stderr = d.Stderr
 			return cmd
 		},
 		Become: func(variable string) error {

@@ -37,11 +37,12 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 			continue
 		}
 		// Only a master has something to lose. It does not matter if a backup has started again.
-		if is.State != was.State || is.State == vrrp.Master.String() && !is.Since.Equal(was.Since) {
+		if is.State != was.State || (is.State == vrrp.Master.String() && !is.Since.Equal(was.Since)) {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
 		}
 	}
-	was, now := counters(before), counters(after)
+	was := counters(before)
+	now := counters(after)
 	for _, entry := range slices.Sorted(maps.Keys(was)) {
 		// The counters of an entry that was deleted and added again would start at zero.
 		if n, there := now[entry]; !there || n < was[entry] {

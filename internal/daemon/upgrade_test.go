@@ -36,7 +36,8 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	}
 	maintained := func(release string, since time.Time) api.Status {
 		s := status(release, since)
-		s.Routers[0].State, s.Routers[0].Reason = "init", "maintenance"
+		s.Routers[0].State = "init"
+		s.Routers[0].Reason = "maintenance"
 		return s
 	}
 	if r := JudgeUpgrade(maintained("1", since), maintained("2", since.Add(1))); len(r.Changed) > 0 {

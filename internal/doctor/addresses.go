@@ -72,7 +72,8 @@ func (p *examination) duplicates() {
 
 func (p *examination) realServerAddresses() {
 	for _, vip := range p.sortedHidden() {
-		service, owned := p.hidden[vip], p.Host.Has(vip)
+		service := p.hidden[vip]
+		owned := p.Host.Has(vip)
 		_, director := p.directs(vip)
 		// On a running director, the VRRP role decides whether the host has the address.
 		if len(owned) == 0 && p.Host.Addresses != nil && !(director && p.Status != nil) {

@@ -9,8 +9,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// findOffers returns the [[anycast]] blocks of this host. They name no nodes, so a real server has them only if haldir runs
-// there. The interface of each is the one on which clients probably arrive: that of the default route, if it is known.
+// findOffers returns the [[anycast]] blocks of this host. They name no nodes, so a real server has them only if
+// haldir runs there. The interface of each is the one on which clients probably arrive: that of the default route, if
+// it is known.
 func (p *examination) findOffers() []config.VRRP {
 	if p.Status == nil && len(p.duties) > 0 {
 		return nil
@@ -28,8 +29,8 @@ func (p *examination) findOffers() []config.VRRP {
 // blocks returns the virtual routers and the [[anycast]] blocks that this host is a director of.
 func (p *examination) blocks() []config.VRRP { return slices.Concat(p.routers, p.offers) }
 
-// deafFamily returns an address of an [[anycast]] block, with the tracked port, if no client of its family finds a socket. Otherwise
-// the result is not valid.
+// deafFamily returns an address of an [[anycast]] block, with the tracked port, if no client of its family finds a
+// socket. Otherwise the result is not valid.
 func (p *examination) deafFamily(v config.VRRP, s trackedServer) netip.AddrPort {
 	if !p.Config.IsAnycast(v.Name) {
 		return netip.AddrPort{}
@@ -60,9 +61,11 @@ func (p *examination) anycast() {
 	for _, block := range p.Config.Anycast {
 		link, exists := p.Host.Link(block.Interface)
 		if expected := p.Status != nil || block.Interface != config.AnycastDummy; expected && p.Host.Links != nil && !link.Up {
-			evidence, remedy := "ip link shows "+block.Interface+" without UP", "ip link set "+block.Interface+" up"
+			evidence := "ip link shows " + block.Interface + " without UP"
+			remedy := "ip link set " + block.Interface + " up"
 			if !exists {
-				evidence, remedy = "ip link does not show "+block.Interface, "modprobe dummy, or set interface in the configuration to one that ip link shows"
+				evidence = "ip link does not show " + block.Interface
+				remedy = "modprobe dummy, or set interface in the configuration to one that ip link shows"
 			}
 			p.found("anycast-interface", evidence, remedy, "anycast %s is on %s, which does not work", block.Name, block.Interface)
 		}

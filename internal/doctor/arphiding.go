@@ -80,7 +80,7 @@ func (p arpRules) flux() {
 		}
 		other := cmp.Or(first[prefix], a.Interface)
 		first[prefix] = other
-		if other == a.Interface || p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface) {
+		if other == a.Interface || (p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface)) {
 			continue
 		}
 		p.found("arp-flux",
@@ -129,7 +129,7 @@ func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 	}
 	ignore, ok := p.Host.Larger(ifname, "arp_ignore")
 	single := vip.Addr().Is4() && vip.Bits() == 32
-	if ok && (ignore == 8 || ignore == 2 && single) {
+	if ok && (ignore == 8 || (ignore == 2 && single)) {
 		p.found("director-silent", p.effective(ifname, "arp_ignore"), fmt.Sprintf(
 			"sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", conf("ipv4", ifname, "arp_ignore")),
 			"arp_ignore is %d on %s, so it does not answer for %s", ignore, ifname, vip)

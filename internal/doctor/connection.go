@@ -192,9 +192,9 @@ func (all *outcomes) obstacles() map[request]Obstacle {
 	for r, list := range dropped {
 		first := max(0, slices.IndexFunc(list, func(o outcome) bool { return o.stage != closing }))
 		found[r] = Obstacle{
-			What:     "the firewall drops " + list[first].what,
-			Remedy:   firewall.Join(slicesx.Map(list, all.remedy)...),
-			OnlyEnds: list[first].stage == closing,
+			What:          "the firewall drops " + list[first].what,
+			Remedy:        firewall.Join(slicesx.Map(list, all.remedy)...),
+			OnlyEnds:      list[first].stage == closing,
 			NeedsTracking: slices.ContainsFunc(list, func(o outcome) bool { return o.nat && o.needsTracking() }),
 		}
 	}

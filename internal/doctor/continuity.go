@@ -38,7 +38,7 @@ func (p continuityRules) continuity() {
 // syncDaemons compares the kernel's sync daemons with the configuration.
 func (p continuityRules) syncDaemons() {
 	want := p.Config.Sync
-	if p.Host.SyncDaemons == nil || p.Status == nil && len(p.Host.SyncDaemons) == 0 {
+	if p.Host.SyncDaemons == nil || (p.Status == nil && len(p.Host.SyncDaemons) == 0) {
 		return
 	}
 	at := func(ifname string, id uint8, group netip.Addr, port uint16) string {
@@ -71,7 +71,8 @@ func (p continuityRules) syncSettings() {
 		if is = strings.Join(strings.Fields(is), " "); !known || is == s.Value {
 			continue
 		}
-		path, value := "net.ipv4.vs."+s.Name, s.Value
+		path := "net.ipv4.vs." + s.Name
+		value := s.Value
 		if strings.Contains(value, " ") {
 			value = strconv.Quote(value)
 		}

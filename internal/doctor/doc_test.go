@@ -10,7 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The tables of docs/reference/findings.md have a row "| `id` | severity | meaning |" for every kind, in the same order.
+// The tables of docs/reference/findings.md have a row "| `id` | severity | meaning |" for every kind, in the same
+// order.
 func TestEveryKindIsDocumented(t *testing.T) {
 	if _, err := os.Stat("../../go.mod"); errors.Is(err, fs.ErrNotExist) {
 		t.Skip("this test binary runs outside the source tree")

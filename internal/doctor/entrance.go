@@ -50,7 +50,8 @@ type Entrance struct {
 	Untested netip.AddrPort
 }
 
-// EntranceProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is no entrance.
+// EntranceProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is
+// no entrance.
 func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
 	for _, v := range c.Blocks() {
 		for _, s := range trackedServers(c, v) {
@@ -222,15 +223,15 @@ const (
 func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 	group := p.Config.GroupOf(v.Name)
 	for _, other := range p.blocks() {
-		if other.Name == v.Name || group != nil && slices.Contains(group.Members, other.Name) {
+		if other.Name == v.Name || (group != nil && slices.Contains(group.Members, other.Name)) {
 			all = append(all, other.VIPs()...)
 		}
 	}
 	return slices.DeleteFunc(all, netip.Addr.IsLinkLocalUnicast)
 }
 
-// clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for monitoring,
-// while clients use another one.
+// clientPorts returns the ports that clients may use, the tracked one first. A TCP tracker may check a port for
+// monitoring, while clients use another one.
 func (p *examination) clientPorts(s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
 	for _, l := range p.Host.Listeners {
@@ -241,7 +242,8 @@ func (p *examination) clientPorts(s trackedServer) []uint16 {
 	return ports
 }
 
-// offered returns the requests for virtual addresses that find a socket: those for the tracked port, and those for other ports.
+// offered returns the requests for virtual addresses that find a socket: those for the tracked port, and those for
+// other ports.
 func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others []request) {
 	for _, port := range p.clientPorts(s) {
 		for _, vip := range p.clientAddresses(v) {
@@ -263,10 +265,12 @@ func (f *tester) tracked(v config.VRRP) {
 		tracked, others := f.offered(v, s)
 		for _, r := range slices.Concat(tracked, others) {
 			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool { return slices.Contains(v.VIPs(), r.to.Addr()) })
-			ifname, to := holder.InterfaceOf(r.to.Addr()), r.to
+			ifname := holder.InterfaceOf(r.to.Addr())
+			to := r.to
 			t := test{what: "requests for " + r.to.String(), packet: received(ifname), anySource: true, request: r}
 			if len(f.Host.Has(to.Addr())) == 0 {
-				t.instead, to = true, netip.AddrPortFrom(f.own(ifname, to.Addr()).Addr(), to.Port())
+				t.instead = true
+				to = netip.AddrPortFrom(f.own(ifname, to.Addr()).Addr(), to.Port())
 			}
 			f.add(t, protocolNumbers[r.protocol], f.neighbour(ifname, r.to.Addr()), to)
 		}
@@ -281,7 +285,8 @@ type examined struct {
 
 // entrance judges a tracked server.
 func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
-	e, vips := examined{Entrance: Entrance{Router: v.Name, Target: s.target}}, p.clientAddresses(v)
+	e := examined{Entrance: Entrance{Router: v.Name, Target: s.target}}
+	vips := p.clientAddresses(v)
 	tracked, others := p.offered(v, s)
 	if len(tracked) > 0 && !p.listens(s.protocol, s.at) {
 		e.Missed = tracked[0].to
@@ -289,8 +294,11 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 	passes := func(r request) bool { return refusals[r] == refusal{} }
 	switch open, deaf := slices.IndexFunc(tracked, passes), p.deafFamily(v, s); {
 	case open >= 0 && deaf.IsValid():
-		e.id, e.evidence, e.State = "not-listening", p.listenersAt(s.protocol, deaf.Port()), Closed
-		e.What, e.Remedy = fmt.Sprintf("nothing listens on %s %s", s.protocol, deaf), fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
+		e.id = "not-listening"
+		e.evidence = p.listenersAt(s.protocol, deaf.Port())
+		e.State = Closed
+		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, deaf)
+		e.Remedy = fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
 		return e
 	case open >= 0 && s.protocol == "udp" && !slices.Contains(p.Host.Listeners, facts.Listener{Protocol: "udp", At: tracked[open].to}):
 		e.What = "it listens on all addresses, and may answer from the wrong one"
@@ -299,17 +307,23 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		}
 		return e
 	case open >= 0:
-		e.State, e.What = Open, fmt.Sprintf("a server listened on %s", tracked[open].to)
+		e.State = Open
+		e.What = fmt.Sprintf("a server listened on %s", tracked[open].to)
 		return e
 	case len(tracked) > 0:
 		r := refusals[tracked[0]]
-		e.id, e.evidence, e.What, e.Remedy = "firewall-service", r.evidence, "the firewall drops "+r.what, r.remedy
+		e.id = "firewall-service"
+		e.evidence = r.evidence
+		e.What = "the firewall drops " + r.what
+		e.Remedy = r.remedy
 	case len(vips) == 0 || !p.listens(s.protocol, s.at): // the tracker fails, or a rule redirects the port
 		e.What = "haldir finds no socket of it"
 		return e
 	default:
 		at := netip.AddrPortFrom(vips[0], s.at.Port())
-		e.id, e.evidence, e.What = "not-listening", p.listenersAt(s.protocol, at.Port()), fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
+		e.id = "not-listening"
+		e.evidence = p.listenersAt(s.protocol, at.Port())
+		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
 		e.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
 	}
 	public := func(l facts.Listener) bool { // a port for monitoring is seldom bound to single addresses in the network

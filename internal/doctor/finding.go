@@ -46,7 +46,10 @@ func Kinds() []Kind {
 // Examine checks for every kind of mistake. The worst findings come first.
 func Examine(in Input) []Finding {
 	p := newExamination(in)
-	answers, forwarding, kernel, machine := arpRules{p}, forwardingRules{p}, kernelRules{p}, machineRules{p}
+	answers := arpRules{p}
+	forwarding := forwardingRules{p}
+	kernel := kernelRules{p}
+	machine := machineRules{p}
 	p.interfacesDown()
 	p.ports()
 	p.realServerAddresses()

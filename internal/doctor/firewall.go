@@ -86,13 +86,18 @@ func (p *examination) drops() {
 			p.unforwarded(o.test)
 			continue
 		case !dropped:
-			d.id, d.title, d.evidence = "firewall-unclear", "the firewall may drop "+o.what, "a test packet disappeared, but no rule of nftables dropped it"
+			d.id = "firewall-unclear"
+			d.title = "the firewall may drop " + o.what
+			d.evidence = "a test packet disappeared, but no rule of nftables dropped it"
 			d.remedy = rulesPassed
 		case o.unclear():
-			d.id, d.title, d.remedy = "firewall-unclear", "the firewall may drop "+o.what, "if they should pass: %s"
+			d.id = "firewall-unclear"
+			d.title = "the firewall may drop " + o.what
+			d.remedy = "if they should pass: %s"
 			d.evidence += fmt.Sprintf(" drops a test packet from %s to %s, but other rules accept certain addresses", o.packet.Source.Addr(), o.packet.Destination.Addr())
 		case o.needsTracking():
-			d.id, d.evidence = "ipvs-conntrack", "net.ipv4.vs.conntrack = 0, and "+d.evidence+" drops packets of connections that connection tracking does not know"
+			d.id = "ipvs-conntrack"
+			d.evidence = "net.ipv4.vs.conntrack = 0, and " + d.evidence + " drops packets of connections that connection tracking does not know"
 			if o.nat {
 				d.remedy = all.remedy(o)
 			}
@@ -150,7 +155,7 @@ func (p *examination) standsFor(t test, w firewall.Passage) bool {
 	case !t.anySource && source != t.packet.Source.Addr(), t.packet.In == "" && destination != t.packet.Destination.Addr():
 		return false
 	}
-	return protocol != vrrp.Protocol || len(w.Transport) > 1 && w.Transport[1] == t.router && !p.foreign(source, t.router)
+	return protocol != vrrp.Protocol || (len(w.Transport) > 1 && w.Transport[1] == t.router && !p.foreign(source, t.router))
 }
 
 // matchOf returns a match for packets like this one.
@@ -180,9 +185,11 @@ func (p *examination) unmarked(t test, way firewall.Passage) {
 	if mark == t.mark || !p.first(t.id, t.what) {
 		return
 	}
-	evidence, remedy := "no rule at the hook prerouting marks them", "systemctl reload haldir, which restores its rules; see nft list table ip haldir, and ip6 haldir"
+	evidence := "no rule at the hook prerouting marks them"
+	remedy := "systemctl reload haldir, which restores its rules; see nft list table ip haldir, and ip6 haldir"
 	if mark != 0 {
-		evidence, remedy = fmt.Sprintf("%s sets mark %d", by, mark), "exclude them from that rule: see nft -a list ruleset, or iptables -t mangle -L -v -n"
+		evidence = fmt.Sprintf("%s sets mark %d", by, mark)
+		remedy = "exclude them from that rule: see nft -a list ruleset, or iptables -t mangle -L -v -n"
 	}
 	p.found(t.id, evidence, remedy, "packets for %s (service %s) do not have mark %d", t.packet.Destination, t.what, t.mark)
 }

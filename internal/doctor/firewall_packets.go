@@ -100,13 +100,14 @@ func packets(tests []test) []nftrace.Packet {
 
 // add adds a test with a packet from an address to another one, if it can be sent.
 func (f *tester) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort) {
-	t.packet.Protocol, t.packet.Destination = protocol, to
+	t.packet.Protocol = protocol
+	t.packet.Destination = to
 	if !t.packet.Source.IsValid() {
 		t.packet.Source = netip.AddrPortFrom(from, clientPort)
 	}
 	usable := func(name string) bool {
 		link, ok := f.Host.Link(name)
-		return name == "" || ok && link.Up && link.Carrier
+		return name == "" || (ok && link.Up && link.Carrier)
 	}
 	if t.packet.Source.Addr().IsValid() && to.Addr().IsValid() && usable(t.packet.In) && usable(t.packet.Out) {
 		f.list = append(f.list, t)
@@ -120,9 +121,12 @@ func sent(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
 func (f *tester) directors(v config.VRRP) {
 	add := func(suffix string, packet nftrace.Packet, from, to netip.Addr) {
 		t := test{packet: packet, anySource: len(v.Peers) == 0 && packet.In != ""}
-		t.id, t.what = "firewall-peers", "messages between nodes"+suffix
+		t.id = "firewall-peers"
+		t.what = "messages between nodes" + suffix
 		f.add(t, rawip.UDP, from, netip.AddrPortFrom(to, peer.Port))
-		t.id, t.what, t.router = "firewall-vrrp", "VRRP adverts"+suffix, v.RouterID
+		t.id = "firewall-vrrp"
+		t.what = "VRRP adverts" + suffix
+		t.router = v.RouterID
 		f.add(t, vrrp.Protocol, from, netip.AddrPortFrom(to, 0))
 	}
 	for _, other := range v.Peers {
@@ -132,17 +136,19 @@ func (f *tester) directors(v config.VRRP) {
 		}
 	}
 	if len(v.Peers) == 0 {
-		like, group := netip.IPv4Unspecified(), vrrp.IPv4.Group()
+		like := netip.IPv4Unspecified()
+		group := vrrp.IPv4.Group()
 		if v.Six() {
-			like, group = netip.MustParseAddr("fe80::"), vrrp.IPv6.Group()
+			like = netip.MustParseAddr("fe80::")
+			group = vrrp.IPv6.Group()
 		}
 		add(" received on "+v.Interface, received(v.Interface), f.neighbour(v.Interface, like), group)
 		add(" sent on "+v.Interface, sent(v.Interface), f.own(v.Interface, like).Addr(), group)
 	}
 }
 
-// own returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an address whose
-// network contains that parameter.
+// own returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an address
+// whose network contains that parameter.
 func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
@@ -157,8 +163,8 @@ func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
 	return own
 }
 
-// neighbour returns an address in the interface's network that no known host uses. A firewall might block the source of a
-// dropped packet for a while, and such a block must not hit the peer, a router or a client.
+// neighbour returns an address in the interface's network that no known host uses. A firewall might block the source
+// of a dropped packet for a while, and such a block must not hit the peer, a router or a client.
 func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
 	network := p.own(ifname, like).Masked()
 	host := network.Addr().AsSlice()
@@ -181,7 +187,8 @@ func (f *tester) connections() {
 	if s == nil || len(f.blocks()) == 0 {
 		return
 	}
-	like, to := netip.IPv4Unspecified(), netip.AddrPortFrom(s.Group, s.Port)
+	like := netip.IPv4Unspecified()
+	to := netip.AddrPortFrom(s.Group, s.Port)
 	if s.Group.Is6() {
 		like = netip.IPv6Unspecified()
 	}
@@ -207,7 +214,8 @@ func (f *tester) resolution(ifname string, addr netip.Addr) {
 func (f *tester) delivered(d duty) {
 	protocol, tested := protocolNumbers[d.service.Protocol]
 	for _, listen := range d.endpoints() {
-		at, in := destination(d, listen), d.ifname
+		at := destination(d, listen)
+		in := d.ifname
 		client := f.neighbour(d.ifname, at.Addr())
 		if d.service.Forward == ipvsctl.TUN.String() {
 			protocol, to := tunnel(d.service, d.real, listen.Addr())

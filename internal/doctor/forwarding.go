@@ -78,8 +78,8 @@ func (p forwardingRules) routing6() {
 	}
 }
 
-// replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if four is set, otherwise
-// for IPv6.
+// replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if four is set,
+// otherwise for IPv6.
 func (p forwardingRules) replyInterfaces(four bool) []string {
 	var names []string
 	for _, s := range p.served {
@@ -101,7 +101,7 @@ func (p forwardingRules) sendRedirects() {
 		all, ok := p.Host.Conf("ipv4", "all", "send_redirects")
 		own, okOwn := p.Host.Conf("ipv4", name, "send_redirects")
 		// The kernel sends redirects if either value is set.
-		if !ok || !okOwn || all == 0 && own == 0 {
+		if !ok || !okOwn || (all == 0 && own == 0) {
 			continue
 		}
 		p.found("send-redirects",
@@ -123,7 +123,8 @@ func (p forwardingRules) acceptRedirects() {
 		if !ok || !okOwn || !okRouter || !accepts(family, all, own, router) {
 			continue
 		}
-		every, one := conf(family, "all", "accept_redirects"), conf(family, d.ifname, "accept_redirects")
+		every := conf(family, "all", "accept_redirects")
+		one := conf(family, d.ifname, "accept_redirects")
 		p.found("accept-redirects",
 			fmt.Sprintf("%s = %d, %s = %d", every, all, one, own),
 			fmt.Sprintf("haldir realserver apply, or sysctl -w %s=0 %s=0", every, one),

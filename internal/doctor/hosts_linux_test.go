@@ -48,7 +48,8 @@ TUNNEL
 address = "192.0.2.11"
 `
 
-// text returns the configuration for a mode: "dr", "nat", "snat", "tun", "tun6" for both IP families, or a type of tunnel.
+// text returns the configuration for a mode: "dr", "nat", "snat", "tun", "tun6" for both IP families, or a type of
+// tunnel.
 func text(mode string) string {
 	switch mode {
 	case "dr", "nat", "snat":

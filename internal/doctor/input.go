@@ -108,8 +108,8 @@ func Roles(in Input) []string {
 	return roles
 }
 
-// active reports whether this host balances services. Until it does, the settings that haldir applies at startup might be
-// missing.
+// active reports whether this host balances services. Until it does, the settings that haldir applies at startup
+// might be missing.
 func (p *examination) active() bool {
 	return len(p.blocks()) > 0 && (p.Status != nil || len(p.Host.Table) > 0)
 }
@@ -136,7 +136,7 @@ func listens(s config.Service, four bool) bool {
 // configuration or in the kernel.
 func (p *examination) forwards(mode ipvsctl.Forward, four bool) bool {
 	configured := func(s config.Service) bool {
-		return (s.Forward == mode.String() || s.NAT() && mode == ipvsctl.NAT) && listens(s, four)
+		return (s.Forward == mode.String() || (s.NAT() && mode == ipvsctl.NAT)) && listens(s, four)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
 		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Forward == mode && d.Key.Address.Is4() == four })

@@ -18,7 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
 
-// balancer returns a director whose kernel has the services, with persistence. No daemon runs that would repair the faults of the tests.
+// balancer returns a director whose kernel has the services, with persistence. No daemon runs that would repair the
+// faults of the tests.
 func balancer(t *testing.T, mode string) *ward {
 	w := director(t, mode)
 	w.status = nil
@@ -130,7 +131,8 @@ func tracked(connections int) func(*ward) {
 		})
 		w.do(func() error {
 			for i := range connections {
-				client, server := net.IPv4(198, 51, 100, 1), net.IPv4(192, 0, 2, 100)
+				client := net.IPv4(198, 51, 100, 1)
+				server := net.IPv4(192, 0, 2, 100)
 				port := uint16(40000 + i)
 				err := netlink.ConntrackCreate(netlink.ConntrackTable, netlink.FAMILY_V4, &netlink.ConntrackFlow{
 					FamilyType: netlink.FAMILY_V4, TimeOut: 1000,
@@ -148,11 +150,13 @@ func tracked(connections int) func(*ward) {
 
 func set(path, value string) func(*ward) { return func(w *ward) { w.sysctl(path, value) } }
 
-// perBucket simulates the counters of a table with so many connections for each of the 4096 buckets of Debian's kernels.
+// perBucket simulates the counters of a table with so many connections for each of the 4096 buckets of Debian's
+// kernels.
 func perBucket(n uint32) func(*ward) {
 	return func(w *ward) {
 		w.table = table(ipvsctl.DR, 80)
-		w.table[0].Dests[0].ActiveConns, w.table[0].Dests[0].InactiveConns = 4096, (n-1)*4096
+		w.table[0].Dests[0].ActiveConns = 4096
+		w.table[0].Dests[0].InactiveConns = (n - 1) * 4096
 	}
 }
 

@@ -75,7 +75,7 @@ func (p kernelRules) modulesFor() []need {
 
 func (p kernelRules) modules() {
 	for _, n := range p.modulesFor() {
-		if p.Host.Modules[n.module] != netif.ModuleAbsent || n.module == "ip_vs" && p.Host.HasIPVS {
+		if p.Host.Modules[n.module] != netif.ModuleAbsent || (n.module == "ip_vs" && p.Host.HasIPVS) {
 			continue
 		}
 		p.found(n.id, fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load", n.module, p.Host.Kernel),
@@ -129,7 +129,8 @@ const (
 
 // buckets reports a connection table with too few buckets. The kernel sets their number when it loads ip_vs.
 func (p kernelRules) buckets() {
-	entries, buckets := p.Host.Table.Entries(), uint64(p.Host.Buckets)
+	entries := p.Host.Table.Entries()
+	buckets := uint64(p.Host.Buckets)
 	if buckets == 0 || buckets >= 1<<mostBits || entries <= crowded*buckets {
 		return
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 )
 
-// lookVariable makes this binary observe the segment, as the variable describes. That takes many threads, so it needs a process whose
-// threads are all in the other namespace.
+// lookVariable makes this binary observe the segment, as the variable describes. That takes many threads, so it needs
+// a process whose threads are all in the other namespace.
 const lookVariable = "HALDIR_TEST_LOOK"
 
 // lookForParent observes the segment. It writes a line when it starts, and then the result.
@@ -37,8 +37,8 @@ func lookForParent(encoded string) int {
 
 const begun = '>'
 
-// lookAround observes the segment in the ward's namespace, with a process of its own. In the meantime it calls meanwhile with
-// that process, unless meanwhile is nil.
+// lookAround observes the segment in the ward's namespace, with a process of its own. In the meantime it calls
+// meanwhile with that process, unless meanwhile is nil.
 func (w *ward) lookAround(want facts.Look, meanwhile func(*os.Process)) *facts.Segment {
 	w.t.Helper()
 	var encoded bytes.Buffer

@@ -60,7 +60,7 @@ func (p machineRules) managers() {
 				fmt.Sprintf("find the .network file with `networkctl status %s`, set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name), "systemd-networkd manages %s, which gets virtual addresses", name)
 		}
 		routed := slices.ContainsFunc(p.routers, func(v config.VRRP) bool {
-			return slices.Contains(v.Interfaces(), name) && (len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes)) || len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules)))
+			return slices.Contains(v.Interfaces(), name) && ((len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes))) || (len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules))))
 		})
 		if managed && routed {
 			p.found("networkd-drops", fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s", m.ForeignRoutes, m.ForeignRules),

@@ -91,7 +91,8 @@ func (p *examination) replyPath() {
 	seen := map[netip.Addr]bool{}
 	for _, d := range p.duties {
 		for _, at := range d.endpoints() {
-			from, four := at.Addr(), at.Addr().Is4()
+			from := at.Addr()
+			four := at.Addr().Is4()
 			if !d.service.ServersHaveVIP() {
 				from = d.real.Address
 			}
@@ -128,7 +129,8 @@ func (p *examination) replyPath() {
 
 // throughDirector reports whether all replies from an address of this host leave through a virtual address.
 func (p *examination) throughDirector(from netip.Addr) bool {
-	used, vips := p.Host.Replies[from], p.Config.VIPs()
+	used := p.Host.Replies[from]
+	vips := p.Config.VIPs()
 	return len(used) > 0 && !slices.ContainsFunc(used, func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) })
 }
 

@@ -55,7 +55,7 @@ func (p *examination) unheard(d api.DirectorStatus) {
 			heard := slices.ContainsFunc(d.Heard, func(e api.AnnouncementEar) bool {
 				mac, err := net.ParseMAC(e.MAC)
 				id, virtual := arp.VirtualRouter(mac)
-				return e.Address == vip && err == nil && (mac.String() == link.MAC.String() || virtual && id == r.VRID)
+				return e.Address == vip && err == nil && (mac.String() == link.MAC.String() || (virtual && id == r.VRID))
 			})
 			if a.Announced.IsZero() || announced < grace || heard {
 				continue

@@ -70,7 +70,8 @@ func (f fault) play(t *testing.T) {
 // paste matches a command in a remedy.
 var paste = regexp.MustCompile(`(?:^|, or |pass: )((?:sysctl -w|nft insert|ip6?tables(?: -t \w+)? -I|ip(?: -6)? (?:address|link|route|neigh)) [^;]*?)(?:$|;|, | #| &&)`)
 
-// heal runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks that these findings are gone.
+// heal runs the commands in the remedies of findings, and again if that leads to new remedies. It then checks that
+// these findings are gone.
 func (w *ward) heal(found []Finding) {
 	w.t.Helper()
 	for range 12 {

@@ -149,7 +149,9 @@ func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 		{"yes", "no", six, make([]config.Route, 1), nil},
 	} {
 		cfg := cluster("dr")
-		cfg.Services, cfg.VRRP[0].Addresses, cfg.VRRP[0].Routes = nil, []netip.Prefix{tt.address}, tt.routes
+		cfg.Services = nil
+		cfg.VRRP[0].Addresses = []netip.Prefix{tt.address}
+		cfg.VRRP[0].Routes = tt.routes
 		host := directorFacts(func(h *facts.Host) {
 			h.Managers = facts.Managers{Networkd: map[string]string{"eth0": tt.keep}, ForeignRoutes: tt.foreign}
 		})

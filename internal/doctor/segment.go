@@ -81,7 +81,7 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 func (p *examination) answersOn(ifname string, a facts.Address) bool {
 	above, ok := p.Host.Link(a.Interface)
 	link, there := p.Host.Link(ifname)
-	return a.Interface == ifname || ok && there && above.Virtual && above.Up && above.Parent == link.Index
+	return a.Interface == ifname || (ok && there && above.Virtual && above.Up && above.Parent == link.Index)
 }
 
 func (p *examination) segment() {

@@ -77,9 +77,12 @@ const (
 func (w *ward) speak(source string, change func(*vrrp.Packet)) {
 	w.t.Helper()
 	p := vrrp.Packet{Version: 3, VRID: 51, Priority: 100, Interval: interval}
-	from, group, network := netip.MustParseAddr(source), netip.MustParseAddr("224.0.0.18"), "ip4:112"
+	from := netip.MustParseAddr(source)
+	group := netip.MustParseAddr("224.0.0.18")
+	network := "ip4:112"
 	if from.Is6() {
-		group, network = netip.MustParseAddr("ff02::12"), "ip6:112"
+		group = netip.MustParseAddr("ff02::12")
+		network = "ip6:112"
 	}
 	for _, v := range w.cfg.VRRP[0].Addresses {
 		if v.Addr().Is4() == from.Is4() {
@@ -91,7 +94,8 @@ func (w *ward) speak(source string, change func(*vrrp.Packet)) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	own, to := &net.IPAddr{IP: from.AsSlice()}, &net.IPAddr{IP: group.AsSlice()}
+	own := &net.IPAddr{IP: from.AsSlice()}
+	to := &net.IPAddr{IP: group.AsSlice()}
 	if from.Is6() {
 		own.Zone, to.Zone = "eth0", "eth0"
 	}
@@ -100,7 +104,8 @@ func (w *ward) speak(source string, change func(*vrrp.Packet)) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	ticker, ended := time.NewTicker(50*time.Millisecond), make(chan struct{})
+	ticker := time.NewTicker(50 * time.Millisecond)
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for range ticker.C {

@@ -128,7 +128,9 @@ func TestFindingsOnTheSegment(t *testing.T) {
 
 func TestAdvertsOfRouterWithoutAddressesAreExamined(t *testing.T) {
 	cfg := cluster("dr")
-	cfg.VRRP[0].Version, cfg.VRRP[0].Addresses, cfg.Services = 3, nil, nil
+	cfg.VRRP[0].Version = 3
+	cfg.VRRP[0].Addresses = nil
+	cfg.Services = nil
 	segment := heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.0.8")} }))
 	for state, want := range map[string][]string{"backup": nil, "master": {"two-masters"}} {
 		found := Examine(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg, Status: status(state), Segment: segment})
@@ -189,7 +191,8 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 	}
 	// Another host on the segment may have a different interface name.
 	other := onSegment(func(h *facts.Host) {
-		h.Links[0].Name, h.Addresses[0].Interface = "lan", "lan"
+		h.Links[0].Name = "lan"
+		h.Addresses[0].Interface = "lan"
 	})
 	cfg.VRRP[0].Priority = 0
 	want = facts.Look{Ask: []facts.Question{{Interface: "lan", Address: vip}}, Own: []facts.Question{{Interface: "lan", Address: own}}, For: time.Second}
@@ -221,7 +224,8 @@ func TestNoTestPacketsWithTheOldIptables(t *testing.T) {
 func TestFirewallIsUnclearWithoutTraces(t *testing.T) {
 	examine := func(protocol, untraced string) []string {
 		in := Input{Host: onSegment(func(h *facts.Host) { h.Firewall.NFT = []string{"filter"} }), Config: cluster("dr"), Status: status("backup"), Segment: answered(peerMAC)}
-		in.Config.Services[0].Protocol, in.Segment.Untraced = protocol, untraced
+		in.Config.Services[0].Protocol = protocol
+		in.Segment.Untraced = untraced
 		var evidence []string
 		for _, f := range Examine(in) {
 			if f.ID == "firewall-unclear" {
@@ -247,7 +251,8 @@ func TestFirewallIsUnclearWithoutTraces(t *testing.T) {
 func TestAMachineThatIsLateOrHasTheWrongTime(t *testing.T) {
 	examine := func(late time.Duration, synchronised bool) []string {
 		segment := answered(peerMAC)
-		segment.Late, segment.Clock = late, &facts.Clock{Synchronised: synchronised}
+		segment.Late = late
+		segment.Clock = &facts.Clock{Synchronised: synchronised}
 		return ids(Examine(Input{Host: onSegment(func(*facts.Host) {}), Config: cluster("dr"), Status: status("backup"), Segment: segment}))
 	}
 	for _, tt := range []struct {

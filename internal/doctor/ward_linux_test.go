@@ -146,7 +146,7 @@ func (w *ward) collide() {
 		refused := false
 		w.link("eth0", func(l netlink.Link) error {
 			for _, is := range testenv.List(w.t, func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_V6) }) {
-				refused = refused || is.Equal(*a) && is.Flags&unix.IFA_F_DADFAILED != 0
+				refused = refused || (is.Equal(*a) && is.Flags&unix.IFA_F_DADFAILED != 0)
 			}
 			return nil
 		})

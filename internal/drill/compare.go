@@ -26,8 +26,8 @@ func director(s api.Status, name string) (found api.DirectorStatus, heard bool) 
 	return found, heard
 }
 
-// Disturbance describes an event that is not part of the drill but invalidates the measurement. It returns an empty string if
-// there was none.
+// Disturbance describes an event that is not part of the drill but invalidates the measurement. It returns an empty
+// string if there was none.
 func Disturbance(before, now api.Status) string {
 	// A new director process may not have heard the other directors yet.
 	begun := now.Process(supervisor.Director).Since
@@ -61,8 +61,8 @@ func Disturbance(before, now api.Status) string {
 	return ""
 }
 
-// otherFault describes a tracker or link that failed on any node during the drill, for a reason other than the drill. It
-// returns an empty string if there was none.
+// otherFault describes a tracker or link that failed on any node during the drill, for a reason other than the drill.
+// It returns an empty string if there was none.
 func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
 	for _, node := range all {
 		if node.Node == d.Plan.Node && d.Fault.Deafens {

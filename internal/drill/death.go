@@ -70,8 +70,8 @@ const (
 	reviveTimeout = 8 * time.Second
 )
 
-// managerDeadline returns the time until which to wait for a service manager to start a killed node. The parameter tried
-// is when the lock on the run directory last prevented a start.
+// managerDeadline returns the time until which to wait for a service manager to start a killed node. The parameter
+// tried is when the lock on the run directory last prevented a start.
 func managerDeadline(killed, tried, now time.Time) time.Time {
 	if tried.After(killed) {
 		return now.Add(reviveTimeout)

@@ -41,8 +41,8 @@ const (
 	undoAgain   = time.Second
 )
 
-// Guard causes the fault that the record in the run directory describes. It ends the fault when the fault's time is over
-// or the channel released is closed, whichever is first. It writes a Moment to output for each step.
+// Guard causes the fault that the record in the run directory describes. It ends the fault when the fault's time is
+// over or the channel released is closed, whichever is first. It writes a Moment to output for each step.
 func (n *Node) Guard(released <-chan struct{}, output io.Writer) error {
 	var r Record
 	if err := statefile.Load(history.RecordPath(n.RunDir), &r); err != nil {

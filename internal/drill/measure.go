@@ -23,7 +23,8 @@ const (
 	accountTimeout = time.Minute
 )
 
-// measure starts the probe and waits until all requests succeed. A service that fails before the fault cannot be measured.
+// measure starts the probe and waits until all requests succeed. A service that fails before the fault cannot be
+// measured.
 func (d *Drill) measure(ctx context.Context) error {
 	if d.Probe == nil {
 		return nil
@@ -80,7 +81,8 @@ func (d *Drill) account(c *progress) {
 		}
 		clients, clocks, err := d.Probe.Stop(ctx)
 		if err == nil {
-			c.clients, c.clocks = &clients, clocks
+			c.clients = &clients
+			c.clocks = clocks
 		} else {
 			c.disturbed = cmp.Or(c.disturbed, err.Error())
 		}

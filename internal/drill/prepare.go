@@ -117,7 +117,7 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 	}
 	// Without services, clients connect to a program on the directors, which do not share connections.
 	stateful := slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.Stateless })
-	timers.Forgets = len(cfg.Services) == 0 || cfg.Sync == nil && stateful
+	timers.Forgets = len(cfg.Services) == 0 || (cfg.Sync == nil && stateful)
 	timers.Linger = lingerOf(cfg)
 	return timers
 }

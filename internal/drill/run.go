@@ -42,8 +42,8 @@ type Drill struct {
 	Untested []string
 	// Earlier contains previous drills of the same fault, newest first.
 	Earlier []report.Figures
-	// Keep saves the report: a preliminary one before the fault, and the final one at the end. If the first call fails, the
-	// fault is not caused. If the second one fails, the drill cannot pass.
+	// Keep saves the report: a preliminary one before the fault, and the final one at the end. If the first call
+	// fails, the fault is not caused. If the second one fails, the drill cannot pass.
 	Keep func(report.Report) error
 	// Say prints a line of progress.
 	Say func(format string, args ...any)
@@ -78,8 +78,8 @@ const (
 	settleTimeout = time.Minute
 )
 
-// Run performs the drill and waits until the pair has recovered. If ctx is canceled, the fault ends immediately. An error means
-// that there was no fault.
+// Run performs the drill and waits until the pair has recovered. If ctx is canceled, the fault ends immediately. An
+// error means that there was no fault.
 func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 	c := &progress{began: time.Now()}
 	lock, err := d.lock()
@@ -107,7 +107,8 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 	r := d.report(*c)
 	// The fault has ended, so a full disk only invalidates the result.
 	if err := d.Keep(r); err != nil && r.Result == report.Passed {
-		r.Result, r.Reason = report.NotMeasured, fmt.Sprintf("The report could not be saved: %v.", err)
+		r.Result = report.NotMeasured
+		r.Reason = fmt.Sprintf("The report could not be saved: %v.", err)
 	}
 	d.note(d.Fault.Name, string(r.Result), r.Reason)
 	return r, nil
@@ -135,7 +136,8 @@ func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
 	}
 	// The drill does not depend on the packets of the directors, so ignore an error.
 	c.hear, _ = wire.ListenAll(wire.Segments(c.before))
-	c.record.Report, c.record.Began = unfinished.ID, time.Now()
+	c.record.Report = unfinished.ID
+	c.record.Began = time.Now()
 	c.record.Until = c.record.Began.Add(d.Plan.Lasts.Duration())
 	var g *supervisor.Detached
 	err := statefile.Save(history.RecordPath(d.RunDir), c.record)
@@ -151,7 +153,8 @@ func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
 	if len(c.moments) == 0 || c.moments[len(c.moments)-1].Step != Undone {
 		c.disturbed = "the process that should end the fault died, so haldir drill ended the fault"
 		undone, _ := d.endFault(d.Fault, c.record) // undone.Problem also holds the error
-		c.moments, c.left = append(c.moments, undone), undone.Problem
+		c.moments = append(c.moments, undone)
+		c.left = undone.Problem
 	}
 	return nil
 }
@@ -194,7 +197,8 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 		c.disturbed = cmp.Or(c.disturbed, why)
 		release(why)
 	}
-	good, answered := time.Now(), uint64(0)
+	good := time.Now()
+	answered := uint64(0)
 	defer g.Hold.Close()
 	ticker := time.NewTicker(look)
 	defer ticker.Stop()
@@ -233,7 +237,8 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 			}
 			p := d.Probe.Progress()
 			if p.Answered != answered || p.Silent > calm {
-				good, answered = time.Now(), p.Answered
+				good = time.Now()
+				answered = p.Answered
 			}
 			if gap := time.Since(good); gap > d.Timers.Crash+unserved {
 				release(fmt.Sprintf("clients have got no good answer for %v", gap.Round(time.Second)))
@@ -247,7 +252,8 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 
 // awaitRecovery waits until the pair is as it was before the drill.
 func (d *Drill) awaitRecovery(c *progress) {
-	said, begun := "", time.Now()
+	said := ""
+	begun := time.Now()
 	for until := begun.Add(d.Timers.Return + settleTimeout); ; time.Sleep(look) {
 		s, err := d.status(context.Background())
 		if err == nil {
@@ -263,7 +269,7 @@ func (d *Drill) awaitRecovery(c *progress) {
 				why = d.otherFault(c, d.events(context.Background(), c.began))
 			}
 		}
-		spoilt := why != "" || c.disturbed != "" && err == nil && len(rolesLeft(d.Plan, c.before, s)) == 0
+		spoilt := why != "" || (c.disturbed != "" && err == nil && len(rolesLeft(d.Plan, c.before, s)) == 0)
 		if c.left == "" || spoilt || time.Now().After(until) {
 			break
 		}

@@ -244,7 +244,8 @@ func TestDrillThatCannotStartStopsListening(t *testing.T) {
 		_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
 		return strings.Contains(stacks.String(), "wire.listen+")
 	}
-	r, noGuard := &rehearsed{}, errors.New("cannot start a process")
+	r := &rehearsed{}
+	noGuard := errors.New("cannot start a process")
 	d, _ := rehearsal(t, r, &watcher{})
 	r.status.Routers[0].Interface = "lo"
 	d.Guard = func(*os.File) (*supervisor.Detached, error) {

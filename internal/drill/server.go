@@ -20,7 +20,7 @@ var server = Fault{
 		for _, service := range s.Services {
 			for _, real := range service.Real {
 				name := real.Address.String()
-				if len(given) == 2 && (service.Name != given[0] || name != given[1] && real.Address.Addr().String() != given[1]) || !spared(service, real) {
+				if (len(given) == 2 && (service.Name != given[0] || (name != given[1] && real.Address.Addr().String() != given[1]))) || !spared(service, real) {
 					continue
 				}
 				if len(given) != 1 {
@@ -52,7 +52,7 @@ var server = Fault{
 // spared reports whether the service has enough other real servers.
 func spared(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slices.DeleteFunc(slices.Clone(s.Real), func(r api.RealStatus) bool {
-		return r.Health != "up" && r.Health != "unchecked" || r.Configured == 0
+		return (r.Health != "up" && r.Health != "unchecked") || r.Configured == 0
 	})
 	return len(real.Overrides) == 0 && len(up) > 1 && slices.ContainsFunc(up, func(r api.RealStatus) bool { return r.Address == real.Address }) &&
 		s.Pool.State == "ok" && s.Pool.Up-float64(real.Configured) >= float64(s.Pool.Quorum)

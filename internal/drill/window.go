@@ -28,7 +28,8 @@ func ParseWindow(between string, notOn []string) (Window, error) {
 		if err != nil || err2 != nil || begin.Equal(end) {
 			return w, fmt.Errorf("%q: expected times of day such as 10:00-16:00, or 22:00-04:00 over midnight", between)
 		}
-		w.From, w.To = begin.Format("15:04"), end.Format("15:04")
+		w.From = begin.Format("15:04")
+		w.To = end.Format("15:04")
 	}
 	for _, text := range notOn {
 		first, last, several := strings.Cut(text, "..")

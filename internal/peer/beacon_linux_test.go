@@ -21,7 +21,8 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 		"no carrier":      {false, netlink.NUD_NONE, netlink.NUD_NONE},
 	} {
 		t.Run(name, func(t *testing.T) {
-			host, network := testenv.NewNetns(t), testenv.NewNetns(t)
+			host := testenv.NewNetns(t)
+			network := testenv.NewNetns(t)
 			host.Connect(t, "eth0", network)
 			network.Do(t, func() {
 				must(t, testenv.SetUp("eth0"))

@@ -100,7 +100,8 @@ func (b *Book) decode(payload []byte) (page, error) {
 		if err != nil {
 			return page{}, err
 		}
-		b.latest.payload, b.latest.page = string(payload), p
+		b.latest.payload = string(payload)
+		b.latest.page = p
 	}
 	return b.latest.page, nil
 }
@@ -124,11 +125,13 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	// If the last complete message is no longer repeated, it might have been forged. Its sequence number is then
 	// ignored.
 	known := !e.peer.At.IsZero() && !e.peer.Silent(now)
-	if known && p.Seq <= e.peer.Seq || p.Seq < e.seq {
+	if (known && p.Seq <= e.peer.Seq) || p.Seq < e.seq {
 		return false // late, or a copy
 	}
 	if p.Seq != e.seq || len(e.pages) != p.Pages {
-		e.seq, e.pages, e.began = p.Seq, make([]*Message, p.Pages), now
+		e.seq = p.Seq
+		e.pages = make([]*Message, p.Pages)
+		e.began = now
 	}
 	if e.pages[p.Page] != nil {
 		return false
@@ -140,7 +143,8 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	if d.Interface != e.peer.Interface && now.Sub(e.onLink) <= Silence {
 		// If two directors share several links, the first copy of a message can arrive on any of them.
 		// Keep the previous link.
-		d.From, d.Interface = e.peer.From, e.peer.Interface
+		d.From = e.peer.From
+		d.Interface = e.peer.Interface
 	} else {
 		e.onLink = now
 	}
@@ -192,8 +196,15 @@ func (b *Book) makeRoom(now time.Time, e *entry) bool {
 // joined returns the message that consists of pages. It does not change them.
 func joined(pages []*Message) Message {
 	m := *pages[0]
-	m.MoreUnserved, m.Unchecked = nil, nil
-	m.Routers, m.Alike, m.Heard, m.NotUp, m.Orders, m.Events, m.Addresses = nil, nil, nil, nil, nil, nil, nil
+	m.MoreUnserved = nil
+	m.Unchecked = nil
+	m.Routers = nil
+	m.Alike = nil
+	m.Heard = nil
+	m.NotUp = nil
+	m.Orders = nil
+	m.Events = nil
+	m.Addresses = nil
 	m.Lingers = nil
 	for _, p := range pages {
 		m.Lingers = append(m.Lingers, p.Lingers...)
@@ -223,7 +234,7 @@ func (b *Book) forget(now time.Time) {
 		silent := now.Sub(e.heard)
 		useless := e.peer.At.IsZero() || e.peer.At.Before(newest[e.peer.Node])
 		expected := b.Expects != nil && b.Expects(e.node, e.peer.From)
-		if silent > forgetAfter && !expected || useless && silent > Silence {
+		if (silent > forgetAfter && !expected) || (useless && silent > Silence) {
 			delete(b.peers, run)
 		}
 	}

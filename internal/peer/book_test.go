@@ -60,7 +60,8 @@ func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 	b := NewBook("a")
 	other := func(seq uint64) Datagram {
 		d := says(t, "lvs2", "b", seq)
-		d.From, d.Interface = netip.MustParseAddr("198.51.100.2"), "eth1"
+		d.From = netip.MustParseAddr("198.51.100.2")
+		d.Interface = "eth1"
 		return d
 	}
 	for _, heard := range []struct {
@@ -73,7 +74,8 @@ func TestPeerKeepsItsAddressWhileItSendsFromIt(t *testing.T) {
 		{Silence, other(3), "192.0.2.2"},
 		{Silence + time.Second, other(4), "198.51.100.2"},
 	} {
-		if b.Hear(epoch.Add(heard.after), heard.Datagram); b.Peers(epoch)[0].From.String() != heard.want {
+		b.Hear(epoch.Add(heard.after), heard.Datagram)
+		if b.Peers(epoch)[0].From.String() != heard.want {
 			t.Errorf("after %v it is at %s, want %s", heard.after, b.Peers(epoch)[0].From, heard.want)
 		}
 	}
@@ -121,7 +123,8 @@ func TestARestartedPeerReplacesItsFormerSelf(t *testing.T) {
 // Of two machines with the same name, one was cut off for a moment. It repeats what it sent before.
 func TestForgottenDirectorIsHeardAgain(t *testing.T) {
 	b := NewBook("a")
-	first, second := says(t, "lvs2", "b", 1), says(t, "lvs2", "c", 1)
+	first := says(t, "lvs2", "b", 1)
+	second := says(t, "lvs2", "c", 1)
 	b.Hear(epoch, first)
 	for after := time.Second; after <= 2*Silence; after += time.Second {
 		b.Hear(epoch.Add(after), second)
@@ -137,7 +140,8 @@ func TestForgottenDirectorIsHeardAgain(t *testing.T) {
 }
 
 func TestStrangersCannotFillTheBook(t *testing.T) {
-	b, refused := NewBook("a"), 0
+	b := NewBook("a")
+	refused := 0
 	for i := range 10 * maxPeers {
 		if !b.Hear(epoch, says(t, "n"+fmt.Sprint(i), "r"+fmt.Sprint(i), 1)) {
 			refused++
@@ -181,7 +185,8 @@ func TestInventedNamesMakeRoomForDirectors(t *testing.T) {
 }
 
 func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
-	near, far := netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("198.51.100.2")
+	near := netip.MustParseAddr("192.0.2.2")
+	far := netip.MustParseAddr("198.51.100.2")
 	multicast := []Path{{Interface: "eth0"}}
 	unicast := []Path{{Interface: "eth0", Peers: []netip.Addr{far}}}
 	for name, test := range map[string]struct {
@@ -291,7 +296,8 @@ func TestMessagesDifferByEachField(t *testing.T) {
 			t.Errorf("a message with %s equals an empty one, or not itself", field.Name)
 		}
 	}
-	one, other := Message{Connections: &Connections{Own: 1}}, Message{Connections: &Connections{Own: 1}}
+	one := Message{Connections: &Connections{Own: 1}}
+	other := Message{Connections: &Connections{Own: 1}}
 	if !one.Equal(&other) {
 		t.Error("equal counts of connections differ")
 	}
@@ -309,13 +315,15 @@ func TestOnlyExpectedNodesAreRemembered(t *testing.T) {
 }
 
 func TestLinkThatFallsSilentIsLost(t *testing.T) {
-	b, now := NewBook("a"), epoch
+	b := NewBook("a")
+	now := epoch
 	hear := func(seconds int, links ...string) []string {
 		for range seconds {
 			now = now.Add(time.Second)
 			for _, name := range links {
 				d := says(t, "lvs2", "b", 1)
-				d.Interface, d.Watched = name, name != "eth0"
+				d.Interface = name
+				d.Watched = name != "eth0"
 				b.Hear(now, d)
 			}
 		}

@@ -49,7 +49,12 @@ func Encode(m Message) ([][]byte, error) {
 	m.Unserved = unserved[:min(len(unserved), pageUnserved)]
 	p := &packer{head: m}
 	p.head.Unchecked = nil
-	p.head.Routers, p.head.Heard, p.head.NotUp, p.head.Orders, p.head.Events, p.head.Addresses = nil, nil, nil, nil, nil, nil
+	p.head.Routers = nil
+	p.head.Heard = nil
+	p.head.NotUp = nil
+	p.head.Orders = nil
+	p.head.Events = nil
+	p.head.Addresses = nil
 	p.head.Lingers = nil
 	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
 	p.begin()
@@ -90,7 +95,8 @@ const slack = 64
 // begin adds a page.
 func (p *packer) begin() { p.pages, p.left = append(p.pages, p.head), p.room }
 
-// marshal is json.Marshal, but does not write six octets for each of <, > and &: a reason with many would leave no room for the routers.
+// marshal is json.Marshal, but does not write six octets for each of <, > and &: a reason with many would leave no
+// room for the routers.
 func marshal(v any) ([]byte, error) {
 	var data bytes.Buffer
 	encoder := json.NewEncoder(&data)
@@ -109,7 +115,7 @@ func size(v any) int {
 func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	for _, entry := range entries {
 		need := size(entry) + 1
-		if p.full = p.full || need > p.left && (len(p.pages) == maxPages || need > p.room); p.full {
+		if p.full = p.full || (need > p.left && (len(p.pages) == maxPages || need > p.room)); p.full {
 			return
 		}
 		if need > p.left {

@@ -149,7 +149,8 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 			r = Router{Name: r.Name, State: "init", Priority: 150}
 			r = r.Hindered(hindrance.Of(hindrance.Tracker, "uplink").Described("uplink down"), hindrance.Hindrance{}, true)
 		}
-		m.Routers, names = append(m.Routers, r), append(names, r.Name)
+		m.Routers = append(m.Routers, r)
+		names = append(names, r.Name)
 	}
 	datagrams, err := Encode(m)
 	if err != nil {

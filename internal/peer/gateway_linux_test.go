@@ -10,7 +10,8 @@ import (
 )
 
 func TestOnlyAFailedGatewayCutsARouteOff(t *testing.T) {
-	host, far := testenv.NewNetns(t), testenv.NewNetns(t)
+	host := testenv.NewNetns(t)
+	far := testenv.NewNetns(t)
 	host.Connect(t, "lan", far)
 	far.Do(t, func() { testenv.Must(t, testenv.SetUp("lan")) })
 	host.Do(t, func() {

@@ -2,8 +2,8 @@
 // report the running configuration, the state of virtual routers and real servers, and the announcements that a
 // director heard. While nothing changes, only the first datagram is repeated as a sign of life.
 //
-// Any host on the network can forge a message, unless a Signer verifies it. The messages appear in the status, with their
-// age, but never affect an election. Package director decides which of them it acts on.
+// Any host on the network can forge a message, unless a Signer verifies it. The messages appear in the status, with
+// their age, but never affect an election. Package director decides which of them it acts on.
 package peer
 
 import (

@@ -89,11 +89,13 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 	if len(signature) < macSize+8+len(tag{}) {
 		return unsigned, Unproven, false
 	}
-	sum, head := signature[:macSize], signature[macSize:]
+	sum := signature[:macSize]
+	head := signature[macSize:]
 	if !slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(sum, mac(key, head, unsigned)) }) {
 		return unsigned, Unproven, false
 	}
-	number, tags := binary.BigEndian.Uint64(head), slices.Collect(slices.Chunk(head[8:], len(tag{})))
+	number := binary.BigEndian.Uint64(head)
+	tags := slices.Collect(slices.Chunk(head[8:], len(tag{})))
 	run := tag(tags[0])
 	last := s.heard[run]
 	if run == s.self || !s.record(now, run, number) {

@@ -30,9 +30,12 @@ func meet(t *testing.T, a, b *Signer, now time.Time) {
 }
 
 func TestRecordedDatagramsProveNothing(t *testing.T) {
-	now, a, b := time.Now(), NewSigner("a"), NewSigner("b")
+	now := time.Now()
+	a := NewSigner("a")
+	b := NewSigner("b")
 	meet(t, a, b, now)
-	first, second := sign(b, now), sign(b, now)
+	first := sign(b, now)
+	second := sign(b, now)
 	verify(t, "a new datagram", a, now, second, Live, false)
 	verify(t, "its copy on another link", a, now, second, Live, false)
 	verify(t, "an older one", a, now, first, Replayed, false)
@@ -47,14 +50,17 @@ func TestRecordedDatagramsProveNothing(t *testing.T) {
 }
 
 func TestDirectorsMeetAgainAfterAPartition(t *testing.T) {
-	now, a, b := time.Now(), NewSigner("a"), NewSigner("b")
+	now := time.Now()
+	a := NewSigner("a")
+	b := NewSigner("b")
 	meet(t, a, b, now)
 	meet(t, a, b, now.Add(time.Minute))
 }
 
 // Recordings of many earlier runs neither displace a live director nor count after they were forgotten.
 func TestRecordedRunsDoNotDisplaceALiveOne(t *testing.T) {
-	now, a := time.Now(), NewSigner("a")
+	now := time.Now()
+	a := NewSigner("a")
 	var recorded [][]byte
 	var b *Signer
 	for i := range 2 * maxSigners {
@@ -74,7 +80,9 @@ func TestRecordedRunsDoNotDisplaceALiveOne(t *testing.T) {
 }
 
 func TestChangedDatagramsProveNothing(t *testing.T) {
-	now, a, b := time.Now(), NewSigner("a"), NewSigner("b")
+	now := time.Now()
+	a := NewSigner("a")
+	b := NewSigner("b")
 	meet(t, a, b, now)
 	verify(t, "no signature", a, now, datagram, Unproven, false)
 	verify(t, "a different key", a, now, b.Sign(now, []byte("guessed"), [][]byte{datagram})[0], Unproven, false)

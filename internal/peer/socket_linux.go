@@ -15,8 +15,8 @@ func bindTo(c syscall.RawConn, ifname string) error {
 	return err
 }
 
-// current reports whether the name of the socket's interface still belongs to that interface. It is called for each message, so it does
-// not list all interfaces: with vmac there is one for each virtual router.
+// current reports whether the name of the socket's interface still belongs to that interface. It is called for each
+// message, so it does not list all interfaces: with vmac there is one for each virtual router.
 func (s *socket) current() (same bool) {
 	request, invalid := unix.NewIfreq(s.ifi.Name)
 	raw, closed := s.conn.(syscall.Conn).SyscallConn()

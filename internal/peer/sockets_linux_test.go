@@ -18,7 +18,8 @@ import (
 
 // twoNodes returns two namespaces, connected by interfaces with the same names at both ends.
 func twoNodes(t *testing.T, interfaces int) (a, b *testenv.Netns, paths []Path) {
-	a, b = testenv.NewNetns(t), testenv.NewNetns(t)
+	a = testenv.NewNetns(t)
+	b = testenv.NewNetns(t)
 	for i := range interfaces {
 		name := fmt.Sprintf("eth%d", i)
 		connect(t, a, b, name, i)
@@ -37,7 +38,8 @@ func connect(t *testing.T, a, b *testenv.Netns, name string, network int) {
 // talk sends messages from a node on these paths until the test ends, and returns the datagrams that it receives.
 func talk(t *testing.T, ns *testenv.Netns, paths []Path) <-chan Datagram {
 	ctx, cancel := context.WithCancel(t.Context())
-	heard, ended := make(chan Datagram), make(chan struct{}, 2)
+	heard := make(chan Datagram)
+	ended := make(chan struct{}, 2)
 	u := NewUDP(slog.New(slog.NewTextHandler(io.Discard, nil)))
 	go func() {
 		ns.Do(t, func() {

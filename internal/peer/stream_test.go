@@ -12,7 +12,9 @@ import (
 
 // Directors accept each other if the first key of each is one of the other's keys.
 func TestBothSidesProveTheKey(t *testing.T) {
-	old, next, other := secret.Key{ID: 1, Secret: "old"}, secret.Key{ID: 2, Secret: "next"}, secret.Key{ID: 1, Secret: "other"}
+	old := secret.Key{ID: 1, Secret: "old"}
+	next := secret.Key{ID: 2, Secret: "next"}
+	other := secret.Key{ID: 1, Secret: "other"}
 	for name, c := range map[string]struct {
 		client, server []secret.Key
 		want           string
@@ -64,7 +66,7 @@ func TestBothSidesProveTheKey(t *testing.T) {
 				_, err = io.ReadAll(conn) // a server refuses a client only after the handshake
 			}
 			text := <-read
-			if c.want == "" && (err != nil || text != "hello") || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || text != "") {
+			if (c.want == "" && (err != nil || text != "hello")) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || text != "")) {
 				t.Errorf("the client gets %v, and the server %q, want %q", err, text, c.want)
 			}
 		})

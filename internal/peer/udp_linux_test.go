@@ -18,8 +18,10 @@ import (
 func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 	for _, peers := range [][2]string{{"10.9.0.1", "10.9.0.2"}, {"2001:db8:9::1", "2001:db8:9::2"}, {"fe80::9:1", "fe80::9:2"}} {
 		t.Run(peers[0], func(t *testing.T) {
-			from, to := netip.MustParseAddr(peers[0]), netip.MustParseAddr(peers[1])
-			a, b := testenv.NewNetns(t), testenv.NewNetns(t)
+			from := netip.MustParseAddr(peers[0])
+			to := netip.MustParseAddr(peers[1])
+			a := testenv.NewNetns(t)
+			b := testenv.NewNetns(t)
 			a.Connect(t, "eth0", b)
 			a.Do(t, func() { addresses(t, to, "192.0.2.1/24", "2001:db8::1/64", "fe80::1/64", single(from)) })
 			b.Do(t, func() { addresses(t, from, "192.0.2.2/24", "2001:db8::2/64", "fe80::2/64", single(to)) })

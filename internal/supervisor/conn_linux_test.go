@@ -220,7 +220,8 @@ func TestLinkCloseDoesNotWaitForAPeerThatDoesNotRead(t *testing.T) {
 
 func TestLinkEndsWhenEveryHolderOfTheOtherEndIsGone(t *testing.T) {
 	w := newWire(t)
-	a, b := conn(t, w.a), conn(t, w.b)
+	a := conn(t, w.a)
+	b := conn(t, w.b)
 	_ = b.Close()
 	send(t, a, "x", "", "the supervisor still holds the end")
 	_ = w.b.Close()
@@ -236,7 +237,8 @@ func TestLinkEndsWhenEveryHolderOfTheOtherEndIsGone(t *testing.T) {
 
 func TestSuccessorOfADeadReaderGetsQueuedMessages(t *testing.T) {
 	w := newWire(t)
-	writer, reader := conn(t, w.a), conn(t, w.b)
+	writer := conn(t, w.a)
+	reader := conn(t, w.b)
 	send(t, writer, "n", "1", 1)
 	wantMessage(t, reader, "n", 1)
 	_ = reader.Close() // the process died

@@ -42,10 +42,12 @@ func Detach(path string, args []string, files ...*os.File) (*Detached, error) {
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Dir = "/"
-	cmd.Stdin, cmd.ExtraFiles = input, append([]*os.File{write}, files...)
+	cmd.Stdin = input
+	cmd.ExtraFiles = append([]*os.File{write}, files...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = cmd.Start()
-	_, _ = input.Close(), write.Close()
+	_ = input.Close()
+	_ = write.Close()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("starting %s: %w", path, err), hold.Close(), output.Close())
 	}

@@ -73,7 +73,8 @@ func TestFragmentsStopAtAnError(t *testing.T) {
 func TestAssemblerSkipsTornMessages(t *testing.T) {
 	const room = recordSize - headerSize
 	long := func(c byte) []byte { return bytes.Repeat([]byte{c}, 2*room+5) }
-	a, b := records(t, 1, long('a')), records(t, 2, long('b'))
+	a := records(t, 1, long('a'))
+	b := records(t, 2, long('b'))
 	// A restarted writer numbers its messages from 1 again.
 	again := records(t, 1, long('c'))
 	shorter := records(t, 1, long('d')[:room+1])

@@ -64,7 +64,8 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	// If this check itself is late, the machine was suspended or has no free CPU. The process then gets extra time
 	// equal to the delay, because it might have been delayed for longer than the supervisor.
 	if delay := now - planned; delay > 2*lookAgain {
-		h.spared, h.still = now+min(delay, busyTimeout), 0
+		h.spared = now + min(delay, busyTimeout)
+		h.still = 0
 	}
 	if first || now < h.spared {
 		return false
@@ -80,12 +81,14 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 		h.again, h.still = now+tracedLook, 0
 		return false
 	case busy:
-		if h.still = 0; late < busyTimeout {
+		h.still = 0
+		if late < busyTimeout {
 			return false
 		}
 	default:
 		// The threads are read one after the other, so one check can miss a thread that wakes another and then sleeps.
-		if h.still++; h.still < 2 {
+		h.still++
+		if h.still < 2 {
 			return false
 		}
 	}
@@ -99,9 +102,11 @@ func (s *supervisor) killHung() time.Duration {
 	if s.pulse == nil {
 		return longestLook
 	}
-	now, next := s.pulse.clock(), longestLook
+	now := s.pulse.clock()
+	next := longestLook
 	for _, role := range childRoles {
-		c, due := s.children[role], s.pulse.due(role)
+		c := s.children[role]
+		due := s.pulse.due(role)
 		if c.PID == 0 || c.replaced || c.hung || due == 0 {
 			continue
 		}

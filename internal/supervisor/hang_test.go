@@ -52,7 +52,8 @@ func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 	} {
 		w := &watched{now: time.Second}
 		for _, at := range looks {
-			if w.now = time.Second + at; w.checkHang(w.now, at, func() activity { return asleep }) {
+			w.now = time.Second + at
+			if w.checkHang(w.now, at, func() activity { return asleep }) {
 				t.Fatalf("%s: replaced %v after its heartbeat was due", name, at)
 			}
 		}
@@ -73,7 +74,7 @@ func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
 	} {
 		w := &watched{doing: test.doing}
 		hung := w.until(time.Hour)
-		if hung != (test.until > 0) || hung && (w.now < test.until || w.now > test.until+time.Second) {
+		if hung != (test.until > 0) || (hung && (w.now < test.until || w.now > test.until+time.Second)) {
 			t.Errorf("%s: replaced: %v, after %v, want it after %v", name, hung, w.now, test.until)
 		}
 	}
@@ -89,7 +90,8 @@ func TestPausesBetweenHangsGrow(t *testing.T) {
 			w.now += lookAgain
 			hung = w.checkHang(w.now, w.now-start-ms, func() activity { return asleep })
 		}
-		if last, pause = pause, w.now-start; n > 0 && n < seriesMost && pause < last*3/2 {
+		last, pause = pause, w.now-start
+		if n > 0 && n < seriesMost && pause < last*3/2 {
 			t.Errorf("process %d was replaced after %v, its predecessor after %v", n+1, pause, last)
 		}
 	}

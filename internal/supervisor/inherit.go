@@ -89,12 +89,16 @@ func (s *supervisor) adopt() (bool, error) {
 		syscall.CloseOnExec(fd)
 	}
 	file := func(i int, name string) *os.File { return os.NewFile(uintptr(state.Files[i]), name) }
-	s.lock, s.lifeline, s.held = file(0, "lock"), file(1, "lifeline"), file(2, "lifeline")
+	s.lock = file(0, "lock")
+	s.lifeline = file(1, "lifeline")
+	s.held = file(2, "lifeline")
 	for i, peer := range peers[Director] {
 		ends := state.Files[3+2*i:]
 		s.ends[Director][peer], s.ends[peer][Director] = descriptor(ends[0]), descriptor(ends[1])
 	}
-	s.pulseEnd, s.deposit, s.memory = descriptor(state.Pulse), descriptor(state.Deposit), descriptor(state.Memory)
+	s.pulseEnd = descriptor(state.Pulse)
+	s.deposit = descriptor(state.Deposit)
+	s.memory = descriptor(state.Memory)
 	program := 0
 	if state.Pulse == 0 {
 		s.openPulse()
@@ -110,7 +114,9 @@ func (s *supervisor) adopt() (bool, error) {
 		if err != nil {
 			return false, fmt.Errorf("taking over the %s process: %w", c.Role, err)
 		}
-		s.children[c.Role].Child, s.children[c.Role].process, s.children[c.Role].program = c, process, program
+		s.children[c.Role].Child = c
+		s.children[c.Role].process = process
+		s.children[c.Role].program = program
 		s.await(c.Role, func() error {
 			state, err := process.Wait()
 			if err == nil && !state.Success() {

@@ -50,7 +50,9 @@ func texts(list []byte) []string {
 // Again starts the same program in the same way, and does not wait for it.
 func (i Invocation) Again() error {
 	cmd := exec.Command(i.Program, i.Args[1:]...)
-	cmd.Args[0], cmd.Env, cmd.Dir = i.Args[0], i.Env, i.Dir
+	cmd.Args[0] = i.Args[0]
+	cmd.Env = i.Env
+	cmd.Dir = i.Dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if i.Output != "" {
 		log, err := os.OpenFile(i.Output, os.O_WRONLY|os.O_APPEND, 0)

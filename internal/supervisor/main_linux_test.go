@@ -58,7 +58,8 @@ func act(role Role) int {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1)
 	report := func(e event) {
-		e.Role, e.PID = role, os.Getpid()
+		e.Role = role
+		e.PID = os.Getpid()
 		line, _ := json.Marshal(e)
 		_, _ = os.Stdout.Write(append(line, '\n'))
 	}
@@ -166,7 +167,8 @@ func actSupervisor() int {
 		Stop: signals.Stop, Reload: signals.Reload,
 		Log: quiet(),
 	})
-	s.provenAfter, s.silentTimeout = 10*time.Millisecond, patience
+	s.provenAfter = 10 * time.Millisecond
+	s.silentTimeout = patience
 	if err := s.run(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -179,6 +181,7 @@ func actor(role Role, out *os.File, onTerm string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe")
 	// With the race detector, each process would sleep for a second at its end.
 	cmd.Env = append(os.Environ(), "GORACE=atexit_sleep_ms=0", actVariable+"="+string(role), onTermVariable+"="+onTerm)
-	cmd.Stdout, cmd.Stderr = out, os.Stderr
+	cmd.Stdout = out
+	cmd.Stderr = os.Stderr
 	return cmd
 }

@@ -57,7 +57,8 @@ func TestNumbersAreRestoredAfterAReboot(t *testing.T) {
 		}
 		return n
 	}
-	before, after := open(), open()
+	before := open()
+	after := open()
 	before.Place("heard").Store(7)
 	before.Place("both").Store(8)
 	after.Place("both").Store(9)

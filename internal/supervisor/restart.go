@@ -63,7 +63,8 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 	}
 	for _, d := range passed {
 		f, failed := d.file()
-		cmd.ExtraFiles, err = append(cmd.ExtraFiles, f), errors.Join(err, failed)
+		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
+		err = errors.Join(err, failed)
 		defer f.Close() // does nothing if f is nil
 	}
 	// Ctrl-C in a terminal must reach only the supervisor, which stops the node in order.
@@ -107,8 +108,11 @@ func (s *supervisor) start(role Role) error {
 			c.Restarts++
 		}
 	}
-	c.process, c.PID, c.Since = cmd.Process, cmd.Process.Pid, now
-	c.program, c.replaced = s.program, false
+	c.process = cmd.Process
+	c.PID = cmd.Process.Pid
+	c.Since = now
+	c.program = s.program
+	c.replaced = false
 	s.proven = nil
 	c.Scheduling = scheduling(c.PID)
 	if refused != nil {
@@ -132,9 +136,12 @@ func (s *supervisor) await(role Role, wait func() error) {
 // handleExit starts a successor for a process that ended.
 func (s *supervisor) handleExit(e exit) error {
 	c := s.children[e.role]
-	c.knowsRoles, c.listens = false, false
+	c.knowsRoles = false
+	c.listens = false
 	if c.replaced {
-		c.PID, c.Since, c.died = 0, e.at, e.at
+		c.PID = 0
+		c.Since = e.at
+		c.died = e.at
 		return s.startAgain(e.role)
 	}
 	if status, ok := errors.AsType[*exec.ExitError](e.err); ok && status.ExitCode() == Refused && e.role == Director && c.died.IsZero() {
@@ -152,12 +159,17 @@ func (s *supervisor) handleExit(e exit) error {
 func (s *supervisor) recordExit(e exit) time.Duration {
 	c := s.children[e.role]
 	life := e.at.Sub(c.Since)
-	c.PID, c.Since, c.died, c.LastExit = 0, e.at, e.at, "exit status 0"
+	c.PID = 0
+	c.Since = e.at
+	c.died = e.at
+	c.LastExit = "exit status 0"
 	if e.err != nil {
 		c.LastExit = e.err.Error()
 	}
 	if c.hung { // it has done nothing since its last heartbeat
-		c.died, c.LastExit, c.hung = e.at.Add(-s.pulse.silent(e.role)), "killed: it hung", false
+		c.died = e.at.Add(-s.pulse.silent(e.role))
+		c.LastExit = "killed: it hung"
+		c.hung = false
 	}
 	s.Log.Warn("process died", "role", e.role, "exit", c.LastExit, "lived", life.Round(time.Millisecond))
 	return life

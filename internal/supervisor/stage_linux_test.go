@@ -82,7 +82,8 @@ func (a *audience) wait(what string, match func(event) bool) event {
 	bound := time.After(patience)
 	for {
 		a.mu.Lock()
-		events, changed := a.events, a.changed
+		events := a.events
+		changed := a.changed
 		a.mu.Unlock()
 		if i := slices.IndexFunc(events, match); i >= 0 {
 			return events[i]
@@ -179,8 +180,10 @@ func newStage(t *testing.T) *stage {
 		next: make(map[Role]func() (*exec.Cmd, bool)), cleaned: make(chan struct{}),
 	}
 	s.supervisor = newSupervisor(Config{RunDir: t.TempDir(), Command: s.command, Become: s.become, Cleanup: s.cleanup, Stop: s.stop, Reload: s.reload, Log: quiet()})
-	s.supervisor.directorStop, s.supervisor.othersStop = patience/4, patience/4
-	s.supervisor.provenAfter, s.supervisor.silentTimeout = 10*time.Millisecond, patience
+	s.supervisor.directorStop = patience / 4
+	s.supervisor.othersStop = patience / 4
+	s.supervisor.provenAfter = 10 * time.Millisecond
+	s.supervisor.silentTimeout = patience
 	return s
 }
 
@@ -254,7 +257,9 @@ func (s *stage) begin() {
 func (s *stage) play() (speaker, director, checker int) {
 	s.t.Helper()
 	s.begin()
-	speaker, director, checker = s.successor(Speaker), s.successor(Director), s.successor(Checker)
+	speaker = s.successor(Speaker)
+	director = s.successor(Director)
+	checker = s.successor(Checker)
 	for _, role := range []Role{Speaker, Checker} {
 		s.met(role, Director)
 	}
@@ -265,15 +270,16 @@ func (s *stage) play() (speaker, director, checker int) {
 func (s *stage) met(a, b Role) {
 	s.t.Helper()
 	for _, pair := range [][2]Role{{a, b}, {b, a}} {
-		of, peer := s.started(pair[0]), s.started(pair[1])
+		of := s.started(pair[0])
+		peer := s.started(pair[1])
 		from := []byte(jsonOf(s.t, peer[len(peer)-1]))
 		s.wait(string(pair[0])+" to hear of "+string(pair[1]), func(e event) bool {
 			if e.Role != pair[0] || e.PID != of[len(of)-1] || e.Peer != pair[1] {
 				return false
 			}
 			var h Hello
-			return e.Kind == "known" && string(e.Body) == string(from) ||
-				e.Kind == KindHello && json.Unmarshal(e.Body, &h) == nil && h.PID == peer[len(peer)-1]
+			return (e.Kind == "known" && string(e.Body) == string(from)) ||
+				(e.Kind == KindHello && json.Unmarshal(e.Body, &h) == nil && h.PID == peer[len(peer)-1])
 		})
 	}
 }

@@ -34,7 +34,8 @@ func (s *supervisor) stop() error {
 // director would wait for a speaker and keep the addresses after the peer has taken over. So in that case the director
 // is killed, and the cleanup resigns instead.
 func (s *supervisor) endDirector() bool {
-	director, speaker := s.children[Director], s.children[Speaker]
+	director := s.children[Director]
+	speaker := s.children[Speaker]
 	if director.PID == 0 {
 		return false
 	}

@@ -218,7 +218,8 @@ func (s *supervisor) supervise() error {
 		case <-hangs.C():
 			hangs.Set(time.Now().Add(s.killHung()))
 			if time.Since(relocked) >= relockEvery {
-				s.lock, relocked = relock(s.lock, s.RunDir), time.Now()
+				s.lock = relock(s.lock, s.RunDir)
+				relocked = time.Now()
 			}
 		case <-reload:
 			s.signal(Director, syscall.SIGHUP)

@@ -96,7 +96,8 @@ func (s *supervisor) advanceUpgrade() {
 // the speaker, and a new speaker gets them from the director. If only one of the two knows the roles, that process must
 // stay.
 func (s *supervisor) replaceable(role Role) bool {
-	director, speaker := s.children[Director].knowsRoles, s.children[Speaker].knowsRoles
+	director := s.children[Director].knowsRoles
+	speaker := s.children[Speaker].knowsRoles
 	switch role {
 	case Director:
 		return speaker || !director
@@ -108,7 +109,8 @@ func (s *supervisor) replaceable(role Role) bool {
 
 // handleReady records that director and speaker know the roles.
 func (s *supervisor) handleReady(m Message) {
-	director, speaker := s.children[Director], s.children[Speaker]
+	director := s.children[Director]
+	speaker := s.children[Speaker]
 	var ready Ready
 	// The message might come from, or name, a process that has died since.
 	if m.Decode(&ready) == nil && ready.Director == director.PID && ready.Speaker == speaker.PID {

@@ -95,7 +95,8 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
 			s.next[test.victim] = func() (*exec.Cmd, bool) { return exec.Command("sleep", "infinity"), true }
-			s.supervisor.upgradeTimeout, s.supervisor.silentTimeout = test.upgrade, test.alone
+			s.supervisor.upgradeTimeout = test.upgrade
+			s.supervisor.silentTimeout = test.alone
 			_, director, _ := s.play()
 			askForUpgrade(t, director)
 			s.undone(test.want)
@@ -134,13 +135,16 @@ func TestSupervisorFollowsOnlyOnceDirectorAndSpeakerKnowTheRoles(t *testing.T) {
 	s := newSupervisor(Config{})
 	s.program = 1
 	for _, role := range []Role{Director, Speaker} { // the checker is not running yet
-		s.children[role].PID, s.children[role].program = os.Getpid(), s.program
+		s.children[role].PID = os.Getpid()
+		s.children[role].program = s.program
 	}
-	if s.advanceUpgrade(); s.proven != nil {
+	s.advanceUpgrade()
+	if s.proven != nil {
 		t.Error("the supervisor switches although the speaker does not know the roles")
 	}
 	s.children[Director].knowsRoles, s.children[Speaker].knowsRoles = true, true
-	if s.advanceUpgrade(); s.proven == nil {
+	s.advanceUpgrade()
+	if s.proven == nil {
 		t.Error("the supervisor does not switch")
 	}
 }
@@ -148,7 +152,8 @@ func TestSupervisorFollowsOnlyOnceDirectorAndSpeakerKnowTheRoles(t *testing.T) {
 func TestOverdueUndoingReplacesAllProcesses(t *testing.T) {
 	s := newSupervisor(Config{})
 	s.children[Director].knowsRoles = true
-	if s.handleLate(); !s.replaceable(Director) {
+	s.handleLate()
+	if !s.replaceable(Director) {
 		t.Error("a director that does not send its state to the speaker is never replaced")
 	}
 }

@@ -15,7 +15,7 @@ func TestDebounce(t *testing.T) {
 		t.Helper()
 		d.Advance(at(when))
 		due, waits := d.Deadline()
-		if d.Status() != status || waits != (deadline > 0) || waits && !due.Equal(at(deadline)) {
+		if d.Status() != status || waits != (deadline > 0) || (waits && !due.Equal(at(deadline))) {
 			t.Errorf("after %d ms: %v, deadline %v (%v), want %v and %d ms", when, d.Status(), due.Sub(begin), waits, status, deadline)
 		}
 	}

@@ -109,7 +109,8 @@ func TestAFailureNeverHelps(t *testing.T) {
 		base := rapid.Uint8Range(1, 255).Draw(t, "base")
 		all := factors(t)
 		for i := range all {
-			all[i].Status, all[i].Reads = Up, false
+			all[i].Status = Up
+			all[i].Reads = false
 		}
 		better := Judge(base, all, EffectivePriority{}, false)
 		if len(all) > 0 {
@@ -117,7 +118,7 @@ func TestAFailureNeverHelps(t *testing.T) {
 			all[rapid.IntRange(0, len(all)-1).Draw(t, "which")].Status = Down
 		}
 		worse := Judge(base, all, EffectivePriority{}, false)
-		if worse.Priority > better.Priority || worse.Eligible && !better.Eligible {
+		if worse.Priority > better.Priority || (worse.Eligible && !better.Eligible) {
 			t.Fatalf("%+v became %+v by a failure", better, worse)
 		}
 	})

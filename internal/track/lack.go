@@ -89,7 +89,8 @@ func (r *LackRecord) Deadline() (time.Time, bool) { return r.debounce.Deadline()
 // WithLack returns the priority of a router whose host lacks something.
 func (s EffectivePriority) WithLack(what string) EffectivePriority {
 	if s.Eligible {
-		s.Priority, s.LastResort = LastResort, true
+		s.Priority = LastResort
+		s.LastResort = true
 	}
 	if s.Why != "" {
 		what = s.Why + ", " + what

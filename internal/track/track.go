@@ -107,7 +107,7 @@ func (f Factor) Best() int {
 
 // Fails reports whether the tracker makes the router ineligible now.
 func (f Factor) Fails() bool {
-	return f.required() && f.Status == Down && !f.LastResort || f.Reads && f.Status == Up && f.Number <= -MaxWeight
+	return (f.required() && f.Status == Down && !f.LastResort) || (f.Reads && f.Status == Up && f.Number <= -MaxWeight)
 }
 
 // Lasts reports whether the tracker makes the router a last resort now.
@@ -184,7 +184,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 				s.Eligible, s.Waiting = false, true
 				why = append(why, f.Name+" not checked yet")
 			}
-			s.LastResort = s.LastResort || before.LastResort && f.required()
+			s.LastResort = s.LastResort || (before.LastResort && f.required())
 			unsure = unsure || !f.required()
 		case !f.Reads: // an unknown number changes nothing
 			sum += f.Worst()
@@ -192,7 +192,8 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 		}
 	}
 	if s.Follows && s.Eligible {
-		s.Eligible, why = false, []string{hindrance.Of(hindrance.NotLeader).String()}
+		s.Eligible = false
+		why = []string{hindrance.Of(hindrance.NotLeader).String()}
 	}
 	s.LastResort = s.LastResort && s.Eligible
 	switch {

@@ -41,7 +41,8 @@ func (l *link) apply(ctx context.Context, ops []ipvsctl.Op, errs []error) error 
 	for b := range batches {
 		verdicts := make([]error, len(b.indices))
 		err := l.send(ctx, &b.requests, verdicts)
-		complete, sent := err == nil, !errors.Is(err, errNotSent)
+		complete := err == nil
+		sent := !errors.Is(err, errNotSent)
 		gone := false
 		if complete {
 			gone, err = l.familyGone(ctx, verdicts)
@@ -72,14 +73,16 @@ type batch struct {
 // encode encodes the operations in another goroutine, so that one batch is encoded while the kernel executes the
 // previous one. It sets the error of operations that cannot be encoded. The returned function stops the goroutine.
 func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
-	batches, stop := make(chan *batch), make(chan struct{})
+	batches := make(chan *batch)
+	stop := make(chan struct{})
 	var done sync.WaitGroup
 	done.Go(func() {
 		defer close(batches)
 		var made [2]batch // the kernel executes one while the other is encoded
 		for i, begin, most := 0, 0, firstBatch; begin < len(ops); most = maxBatch {
 			b := &made[i]
-			if begin = b.fill(ops, errs, begin, min(most, l.batch), l.maxBytes); len(b.indices) == 0 {
+			begin = b.fill(ops, errs, begin, min(most, l.batch), l.maxBytes)
+			if len(b.indices) == 0 {
 				continue
 			}
 			i = 1 - i

@@ -78,7 +78,7 @@ func FuzzDecodeDaemon(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, message []byte) {
 		d, err := decodeDaemon(message)
-		if err != nil || d.Group.IsValid() && d.Group.Is4In6() || strings.ContainsRune(d.Interface, 0) {
+		if err != nil || (d.Group.IsValid() && d.Group.Is4In6()) || strings.ContainsRune(d.Interface, 0) {
 			return
 		}
 		var b buffer

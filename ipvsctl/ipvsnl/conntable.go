@@ -21,10 +21,10 @@ import (
 // each entry. The kernel offers no other interface for this table.
 const connTable = "/proc/thread-self/net/ip_vs_conn_sync"
 
-// Connections calls fn with each entry of the connection table of the calling thread's network namespace, until fn returns
-// false or ctx ends. Set a time limit: reading a million connections takes minutes, because the kernel searches its
-// table from the beginning for each page of text. Connections that open or close in the meantime may be missing or
-// appear twice.
+// Connections calls fn with each entry of the connection table of the calling thread's network namespace, until fn
+// returns false or ctx ends. Set a time limit: reading a million connections takes minutes, because the kernel
+// searches its table from the beginning for each page of text. Connections that open or close in the meantime may be
+// missing or appear twice.
 func Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
 	return readText(connTable, "the connection table", func(r io.Reader) error { return readConnections(ctx, r, fn) })
 }
@@ -83,7 +83,9 @@ func parseConnection(line string) (ipvsctl.Connection, error) {
 	if err != nil {
 		return c, fmt.Errorf("%q: %w", line, err)
 	}
-	c.State, c.Learned, c.Expires = words[7], words[8] == "SYNC", time.Duration(seconds)*time.Second
+	c.State = words[7]
+	c.Learned = words[8] == "SYNC"
+	c.Expires = time.Duration(seconds) * time.Second
 	return c, nil
 }
 

@@ -279,7 +279,8 @@ func (r *rawDest) take(typ uint16, v value) error {
 	return nil
 }
 
-// forwardOf translates a forwarding method. An unknown method keeps the kernel's number, which is higher than every Forward constant.
+// forwardOf translates a forwarding method. An unknown method keeps the kernel's number, which is higher than every
+// Forward constant.
 func forwardOf(n uint32) ipvsctl.Forward {
 	if f := slices.Index(forwardNumbers[:], n&fwdMask); f >= 0 {
 		return ipvsctl.Forward(f)

@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
 
-// TestFingerprintOfTheKernelsTable runs in the namespace of the process, because the kernel's text depends on the calling
-// thread.
+// TestFingerprintOfTheKernelsTable runs in the namespace of the process, because the kernel's text depends on the
+// calling thread.
 func TestFingerprintOfTheKernelsTable(t *testing.T) {
 	testenv.IPVS(t)
 	h, err := ipvsnl.Open()

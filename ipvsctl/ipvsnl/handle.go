@@ -100,7 +100,7 @@ func (h *Handle) transact(ctx context.Context, fn func(*link) error) error {
 		err = fn(h.link)
 	}
 	ctxErr := ctx.Err()
-	if _, verdict := isVerdict(err); ctxErr != nil || err != nil && !verdict {
+	if _, verdict := isVerdict(err); ctxErr != nil || (err != nil && !verdict) {
 		_ = h.drop()
 	}
 	if err != nil && ctxErr != nil && !errors.Is(err, ctxErr) {

@@ -166,7 +166,8 @@ func TestBatchesKeepToTheBuffers(t *testing.T) {
 			if n := len(b.indices); n == 0 || n > c.requests || bytes > c.link.maxBytes {
 				t.Fatalf("%s: a batch of %d requests and %d bytes, want 1 to %d requests in %d bytes", name, n, bytes, c.requests, c.link.maxBytes)
 			}
-			begin, total = end, total+len(b.indices)
+			begin = end
+			total = total + len(b.indices)
 		}
 		if total != len(ops) {
 			t.Errorf("%s: %d requests for %d operations", name, total, len(ops))

@@ -181,7 +181,8 @@ func (l *link) send(ctx context.Context, requests *messages, verdicts []error) e
 		return err
 	}
 	defer end()
-	first, count := l.sequence+1, uint32(len(requests.starts))
+	first := l.sequence + 1
+	count := uint32(len(requests.starts))
 	l.sequence += count
 	requests.setHeaders(l.family, first)
 	if err := l.write(requests.bytes); err != nil {
@@ -253,6 +254,7 @@ func (m *messages) setHeaders(family uint16, first uint32) {
 		binary.NativeEndian.PutUint16(header[4:], family)
 		binary.NativeEndian.PutUint16(header[6:], uint16(flags))
 		binary.NativeEndian.PutUint32(header[8:], first+uint32(i))
-		end, flags = m.starts[i], netlink.Request
+		end = m.starts[i]
+		flags = netlink.Request
 	}
 }

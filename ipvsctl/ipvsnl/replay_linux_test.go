@@ -7,8 +7,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Replay sends the same messages as Apply in the same batches, but encodes them in advance. Benchmarks compare Apply with
-// it.
+// Replay sends the same messages as Apply in the same batches, but encodes them in advance. Benchmarks compare Apply
+// with it.
 type Replay struct {
 	link    *link
 	batches []*batch

@@ -86,7 +86,8 @@ func (s *simSocket) write(datagram []byte) error {
 		if err := m.UnmarshalBinary(datagram[:length]); err != nil {
 			return err
 		}
-		batch, datagram = append(batch, m), datagram[length:]
+		batch = append(batch, m)
+		datagram = datagram[length:]
 	}
 	return s.SendMessages(batch)
 }

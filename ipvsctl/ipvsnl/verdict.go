@@ -98,7 +98,8 @@ func hint(op *ipvsctl.Op) string {
 	if !op.Kind.OnDest() {
 		return ""
 	}
-	service, dest := op.Service.Key.AddressFamily(), ipvsctl.FamilyOf(op.Dest.Key.Address)
+	service := op.Service.Key.AddressFamily()
+	dest := ipvsctl.FamilyOf(op.Dest.Key.Address)
 	switch {
 	case service != dest:
 		return fmt.Sprintf("an %v destination in an %v service requires forwarding method tun, and no running sync daemon", dest, service)

@@ -16,7 +16,8 @@ import (
 func TestKernelErrorsAreExplained(t *testing.T) {
 	service := ipvstest.Pools(1, 1)[0]
 	sip := service
-	sip.Persistence, sip.Engine = time.Minute, "sip"
+	sip.Persistence = time.Minute
+	sip.Engine = "sip"
 	op := func(kind ipvsctl.OpKind, s ipvsctl.Service, change func(*ipvsctl.Dest)) *ipvsctl.Op {
 		d := s.Dests[0]
 		if change != nil {

@@ -168,7 +168,8 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 	newUnknown := unknown
 	newUnknown.Key = missing.Key
 	engine := here
-	engine.Persistence, engine.Engine = time.Minute, "nosuch"
+	engine.Persistence = time.Minute
+	engine.Engine = "nosuch"
 	mustApply(t, h, addition(here)...)
 	mustApply(t, h, addition(here6)...)
 	mustApply(t, h, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: there})
@@ -194,7 +195,8 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: with(other, func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 })}, ipvsctl.ErrRange},
 		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: here, Dest: with(there, func(d *ipvsctl.Dest) { d.Weight = 1 << 31 })}, ipvsctl.ErrRange},
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: with(other, func(d *ipvsctl.Dest) {
-			d.Forward, d.Tunnel.Type = ipvsctl.TUN, ipvsctl.GUE
+			d.Forward = ipvsctl.TUN
+			d.Tunnel.Type = ipvsctl.GUE
 		})}, ipvsctl.ErrInvalid},
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: with(other, func(d *ipvsctl.Dest) { d.Key = dest("224.0.0.1:80") })}, ipvsctl.ErrInvalid},
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: with(other, func(d *ipvsctl.Dest) { d.Key = dest("[fe80::1]:80") })}, ipvsctl.ErrInvalid},
@@ -224,17 +226,21 @@ func manyOperations(t *testing.T, h ipvsctl.Handle) {
 	s := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "wrr"}
 	var ops []ipvsctl.Op
 	var want []error
-	ops, want = append(ops, addition(s)...), append(want, nil)
+	ops = append(ops, addition(s)...)
+	want = append(want, nil)
 	for i := range 2500 {
 		d := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), Port: 80}, Weight: uint32(i)}
 		s.Dests = append(s.Dests, d)
-		ops, want = append(ops, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: s, Dest: d}), append(want, nil)
+		ops = append(ops, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: s, Dest: d})
+		want = append(want, nil)
 		if i%3 == 0 {
-			ops, want = append(ops, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: s, Dest: d}), append(want, ipvsctl.ErrExist)
+			ops = append(ops, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: s, Dest: d})
+			want = append(want, ipvsctl.ErrExist)
 		}
 		if i%500 == 0 {
 			d.Key.Port = 81
-			ops, want = append(ops, ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: s, Dest: d}), append(want, ipvsctl.ErrNoDest)
+			ops = append(ops, ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: s, Dest: d})
+			want = append(want, ipvsctl.ErrNoDest)
 		}
 	}
 	wantErrors(t, ops, h.Apply(bounded(t), ops), want)
@@ -247,7 +253,7 @@ func wantErrors(t *testing.T, ops []ipvsctl.Op, got, want []error) {
 		t.Fatalf("Apply returned %d errors, want %d", len(got), len(want))
 	}
 	for i := range want {
-		if !errors.Is(got[i], want[i]) || want[i] == nil && got[i] != nil {
+		if !errors.Is(got[i], want[i]) || (want[i] == nil && got[i] != nil) {
 			t.Errorf("operation %d, %v = %v, want %v", i, ops[i], got[i], want[i])
 		}
 	}

@@ -178,7 +178,8 @@ func (f *Fake) do(op ipvsctl.Op) error {
 		if err := checkService(op.Service); err != nil {
 			return err
 		}
-		s.Service, s.Irregular = asHeld(op.Service), ""
+		s.Service = asHeld(op.Service)
+		s.Irregular = ""
 	case ipvsctl.DeleteService:
 		delete(f.services, op.Service.Key)
 	case ipvsctl.AddDest, ipvsctl.UpdateDest, ipvsctl.DeleteDest:
@@ -239,7 +240,7 @@ func checkService(s ipvsctl.Service) error {
 	if !slices.Contains(schedulers, s.Scheduler) || !slices.Contains(engines, s.Engine) {
 		return ipvsctl.ErrNoModule
 	}
-	if s.PersistencePrefix > 128 || k.AddressFamily() == ipvsctl.IPv4 && s.PersistencePrefix > 32 {
+	if s.PersistencePrefix > 128 || (k.AddressFamily() == ipvsctl.IPv4 && s.PersistencePrefix > 32) {
 		return ipvsctl.ErrInvalid
 	}
 	return nil

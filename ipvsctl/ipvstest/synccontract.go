@@ -72,7 +72,9 @@ func syncReadsBack(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 			t.Fatalf("starting %v: %v", d, err)
 		}
 	}
-	backup.Group, backup.Port, backup.TTL = netip.MustParseAddr("224.0.0.81"), 8848, 1
+	backup.Group = netip.MustParseAddr("224.0.0.81")
+	backup.Port = 8848
+	backup.TTL = 1
 	wantSync(t, h, master, backup)
 	if err := h.StopSync(bounded(t), master); err != nil {
 		t.Errorf("stopping %v: %v", master, err)

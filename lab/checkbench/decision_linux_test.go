@@ -72,7 +72,8 @@ func startWeb(b *testing.B) *web {
 func (w *web) fail(address netip.Addr) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.failing, w.reported = address, false
+	w.failing = address
+	w.reported = false
 }
 
 func (w *web) ServeHTTP(reply http.ResponseWriter, request *http.Request) {

@@ -49,7 +49,8 @@ func newFarm(b *testing.B, count int) *farm {
 	if err != nil {
 		b.Fatal(err)
 	}
-	f.socket, f.port = socket, uint16(at.(*unix.SockaddrInet4).Port)
+	f.socket = socket
+	f.port = uint16(at.(*unix.SockaddrInet4).Port)
 	ended := make(chan struct{})
 	go f.accept(socket, ended)
 	b.Cleanup(func() {
@@ -94,7 +95,8 @@ func (f *farm) visited(i int) {
 	if i < 0 || i >= len(f.visits) {
 		return
 	}
-	v, now := &f.visits[i], time.Now()
+	v := &f.visits[i]
+	now := time.Now()
 	if v.last.IsZero() {
 		f.missing.Add(-1)
 	} else if gap := now.Sub(v.last); f.measure.Load() && int64(gap) > f.longest.Load() {

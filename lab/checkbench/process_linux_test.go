@@ -41,7 +41,8 @@ func startChecker(b *testing.B, environment ...string) *checkerProcess {
 	if err != nil {
 		b.Fatal(err)
 	}
-	ours, theirs := os.NewFile(uintptr(pair[0]), "director"), os.NewFile(uintptr(pair[1]), "checker")
+	ours := os.NewFile(uintptr(pair[0]), "director")
+	theirs := os.NewFile(uintptr(pair[1]), "checker")
 	read, write, err := os.Pipe() // the checker exits when write is closed
 	if err != nil {
 		b.Fatal(err)
@@ -53,7 +54,8 @@ func startChecker(b *testing.B, environment ...string) *checkerProcess {
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
-	_, _ = read.Close(), theirs.Close()
+	_ = read.Close()
+	_ = theirs.Close()
 	link, err := supervisor.NewConn(ours, slog.New(slog.DiscardHandler))
 	if err != nil {
 		b.Fatal(err)

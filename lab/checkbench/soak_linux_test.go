@@ -21,7 +21,8 @@ func BenchmarkSoak(b *testing.B) {
 	testenv.Root(b)
 	const each = 100
 	f := newFarm(b, each)
-	web, mute := listen(b), listen(b)
+	web := listen(b)
+	mute := listen(b)
 	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	go func() { _ = server.Serve(web) }()
 	b.Cleanup(func() { _ = server.Close() })
@@ -45,7 +46,9 @@ func BenchmarkSoak(b *testing.B) {
 	f.awaitVisits(b)
 	during(min(*soakFor/4, time.Minute))
 
-	before, open, waits := p.resident(), p.descriptors(), timeWaits(b)
+	before := p.resident()
+	open := p.descriptors()
+	waits := timeWaits(b)
 	for left := *soakFor; left > 0; left -= time.Minute {
 		during(min(left, time.Minute))
 		b.Logf("%s: %d kB resident, %d descriptors, %d sockets in TIME_WAIT", time.Now().Format(time.TimeOnly), p.resident()>>10, p.descriptors(), timeWaits(b))

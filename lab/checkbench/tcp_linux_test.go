@@ -49,9 +49,13 @@ func BenchmarkColdStart(b *testing.B) {
 func measure(b *testing.B, p observed, f *farm, every, d time.Duration) {
 	b.Helper()
 	f.measure.Store(true)
-	begun, used, checks := time.Now(), p.cpu(), f.accepted.Load()
+	begun := time.Now()
+	used := p.cpu()
+	checks := f.accepted.Load()
 	during(d)
-	took, spent, made := time.Since(begun), p.cpu()-used, f.accepted.Load()-checks
+	took := time.Since(begun)
+	spent := p.cpu() - used
+	made := f.accepted.Load() - checks
 	f.measure.Store(false)
 	if made == 0 {
 		b.Fatal("nothing was checked")

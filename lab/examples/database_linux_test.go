@@ -122,12 +122,14 @@ func (c *cluster) leads(leader, replica host) {
 	}
 }
 
-// write writes to the virtual address until the returned function is called. No write may reach a replica while there is
-// a leader.
+// write writes to the virtual address until the returned function is called. No write may reach a replica while there
+// is a leader.
 func (c *cluster) write() (stop func()) {
 	const someLeader = "curl -sf -m 1 http://192.0.2.2:8008/primary || curl -sf -m 1 http://192.0.2.3:8008/primary"
 	var writer sync.WaitGroup
-	done, ticker, writes := make(chan struct{}), time.NewTicker(150*time.Millisecond), 0
+	done := make(chan struct{})
+	ticker := time.NewTicker(150 * time.Millisecond)
+	writes := 0
 	writer.Go(func() {
 		for {
 			select {

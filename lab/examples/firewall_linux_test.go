@@ -47,7 +47,8 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "conntrackd", "conntrackd")
 	s := newSite(t)
-	client, server := s.host("client").plug("eth0", "inside", "10.0.0.9/24"), s.host("server").plug("eth0", "outside", "192.0.2.9/24")
+	client := s.host("client").plug("eth0", "inside", "10.0.0.9/24")
+	server := s.host("server").plug("eth0", "outside", "192.0.2.9/24")
 	client.run("ip route add default via 10.0.0.1")
 	var firewalls []host
 	for i := 2; i <= 3; i++ {
@@ -81,7 +82,8 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 		}
 	}()
 	for i, command := range []string{"haldir failover", "haldir failback"} {
-		master, backup := firewalls[i], firewalls[1-i]
+		master := firewalls[i]
+		backup := firewalls[1-i]
 		backup.await("conntrackd -e | grep -o 'ESTABLISHED.*dport=7000'", "ESTABLISHED")
 		master.run(command)
 		backup.await("haldir status --check", "OK: "+backup.name)

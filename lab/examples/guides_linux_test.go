@@ -24,7 +24,8 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		testenv.Program(t, program, program)
 	}
 	s := newSite(t)
-	lvs1, lvs2 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24"), s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
+	lvs1 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
+	lvs2 := s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 	configure := func(h host, interval int) {
 		example := strings.NewReplacer("web1", "lvs1", "web2", "lvs2", `interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval))
 		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(testenv.Page(t, "etc/examples/proxy-pair.toml")), 0o644)

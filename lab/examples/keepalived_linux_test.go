@@ -12,7 +12,8 @@ func TestStatusKeepsTheReasonForTwoMasters(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "keepalived", "keepalived")
 	s := newSite(t)
-	ours, theirs := s.host("lvs1").plug("eth0", "lan", "192.0.2.1/24"), s.host("lvs2").plug("eth0", "lan", "192.0.2.2/24")
+	ours := s.host("lvs1").plug("eth0", "lan", "192.0.2.1/24")
+	theirs := s.host("lvs2").plug("eth0", "lan", "192.0.2.2/24")
 	theirs.run(`printf '%s\n' 'vrrp_instance V {' 'interface eth0' 'virtual_router_id 51' 'priority 150' 'virtual_ipaddress {' 192.0.2.100/24 } \
 		'authentication {' 'auth_type PASS' 'auth_pass right' } } >/run/keepalived.conf`)
 	theirs.Start(t, "rival", "keepalived --dont-fork --log-console --vrrp --use-file /run/keepalived.conf")

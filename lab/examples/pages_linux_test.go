@@ -42,7 +42,8 @@ func TestREADMEMakesAPair(t *testing.T) {
 	files := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(testenv.Page(t, "README.md"))
 	check, rest, _ := strings.Cut(testenv.Commands(t, "README.md", "systemctl enable --now haldir"), "\n")
 	_, status, _ := strings.Cut(rest, "\n")
-	web1, web2 := s.host("web1").plug("eth0", "lan", "192.0.2.1/24"), s.host("web2").plug("eth0", "lan", "192.0.2.2/24")
+	web1 := s.host("web1").plug("eth0", "lan", "192.0.2.1/24")
+	web2 := s.host("web2").plug("eth0", "lan", "192.0.2.2/24")
 	for _, h := range []host{web1, web2} {
 		h.run("printf 'frontend web\\n mode http\\n bind *:80\\n http-request return status 200\\n' >/run/proxy.cfg; haproxy -D -f /run/proxy.cfg\n" +
 			"cat >/etc/haldir/haldir.toml <<'END'\n" + files[1] + "END\n" + check)

@@ -16,7 +16,8 @@ var (
 	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
 	// looking matches commands that change nothing. Like a reader, the test repeats them until the output is right.
 	looking = regexp.MustCompile(`^(curl|promtool query|ip -brief|haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
-	// varying matches the parts of an output that differ between runs: MAC addresses, times, ports of clients and durations.
+	// varying matches the parts of an output that differ between runs: MAC addresses, times, ports of clients and
+	// durations.
 	varying = regexp.MustCompile(`\b(\w\w(:\w\w){5}|\d\d:\d\d:\d\d(\.\d+)?|\d{5}|(\d[\d.]* ?(µs|ms|s|m))+)\b`)
 )
 
@@ -54,7 +55,8 @@ func (s *site) play(block string) {
 	s.Helper()
 	lines := strings.Split(strings.TrimSpace(block), "\n")
 	for len(lines) > 0 {
-		m, end := prompt.FindStringSubmatch(lines[0]), 1
+		m := prompt.FindStringSubmatch(lines[0])
+		end := 1
 		if m == nil {
 			s.Fatalf("%q has no prompt", lines[0])
 		}
@@ -86,8 +88,8 @@ func (h host) expect(command string, want []string) {
 	})
 }
 
-// missingLines returns the wanted lines that an output lacks. It ignores their order, the width of spaces, and the parts
-// that vary. In a wanted line, … stands for any text.
+// missingLines returns the wanted lines that an output lacks. It ignores their order, the width of spaces, and the
+// parts that vary. In a wanted line, … stands for any text.
 func missingLines(out string, want []string) (missing []string) {
 	essence := func(line string) string {
 		return varying.ReplaceAllString(strings.Join(strings.Fields(line), " "), "~")

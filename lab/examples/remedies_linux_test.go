@@ -12,7 +12,8 @@ import (
 func (h host) mends(fault, command, pattern string) {
 	h.site.Helper()
 	h.run(fault)
-	remedy, printed := "", regexp.MustCompile(`(?is)remedy.*?(`+pattern+`)`)
+	remedy := ""
+	printed := regexp.MustCompile(`(?is)remedy.*?(` + pattern + `)`)
 	h.until(command, "a remedy with "+pattern, func(out string, _ error) bool {
 		if m := printed.FindStringSubmatch(out); m != nil {
 			remedy = m[1]
@@ -39,7 +40,8 @@ func TestRemediesMendANode(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "jq", "jq")
 	s := newSite(t)
-	lvs1, lvs2 := s.host("lvs1").plug("eth0", "lan", "192.0.2.2/24"), s.host("lvs2").plug("eth0", "lan", "192.0.2.3/24")
+	lvs1 := s.host("lvs1").plug("eth0", "lan", "192.0.2.2/24")
+	lvs2 := s.host("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 	for _, h := range []host{lvs1, lvs2} {
 		h.Write(t, "/etc/haldir/haldir.toml", remediesFile+`hmac = "enforce"`, 0o644)
 	}

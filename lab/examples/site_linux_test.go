@@ -60,13 +60,15 @@ func (h host) plug(ifname, lan, address string) host {
 	s, port := h.site, h.name+"."+ifname
 	s.switches.Do(s, func() {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.Flags = lan, net.FlagUp
+		attrs.Name = lan
+		attrs.Flags = net.FlagUp
 		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); !errors.Is(err, os.ErrExist) {
 			testenv.Must(s, err)
 		}
 		bridge, err := netlink.LinkByName(lan)
 		testenv.Must(s, err)
-		attrs.Name, attrs.MasterIndex = port, bridge.Attrs().Index
+		attrs.Name = port
+		attrs.MasterIndex = bridge.Attrs().Index
 		testenv.Must(s, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: ifname, PeerNamespace: netlink.NsFd(h.Fd())}))
 	})
 	h.Do(s, func() { testenv.Must(s, testenv.SetUp(ifname, address)) })

@@ -15,8 +15,8 @@ import (
 // errNoPackage means that the package lists do not contain a package.
 var errNoPackage = errors.New("no such package in the lists of apt")
 
-// install installs a package. If that fails, it updates the package lists and tries once more: a fresh machine has no lists,
-// and old ones contain packages that the mirror has replaced.
+// install installs a package. If that fails, it updates the package lists and tries once more: a fresh machine has no
+// lists, and old ones contain packages that the mirror has replaced.
 func install(ctx context.Context, progress Progress, pkg string) error {
 	try := func() error {
 		progress.begin("installing " + pkg)

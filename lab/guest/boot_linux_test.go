@@ -60,7 +60,8 @@ type outcome struct {
 // observe collects the outcome of each step.
 func observe(o *guest.Options, outcomes map[string]*outcome) {
 	var stdout, stderr bytes.Buffer
-	o.Stdout, o.Stderr = &stdout, &stderr
+	o.Stdout = &stdout
+	o.Stderr = &stderr
 	o.OnResult = func(r guest.Result) {
 		outcomes[r.Name] = &outcome{stdout.String(), stderr.String(), r}
 		stdout.Reset()
@@ -184,7 +185,8 @@ func TestCancelEndsTheGuest(t *testing.T) {
 	defer cancel()
 	o := guest.Options{Memory: 512, OnStart: func(guest.Step) { cancel() }}
 	forever := program(t, "forever", nil)
-	o.Args, o.Env = forever.Args, forever.Env
+	o.Args = forever.Args
+	o.Env = forever.Env
 	if _, err := guest.Run(ctx, o); !errors.Is(err, context.Canceled) {
 		t.Errorf("Run = %v, want context.Canceled", err)
 	}

@@ -10,7 +10,9 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 		ready bool
 		err   error
 	}
-	panicked, fine, ran := boot{err: ErrPanic}, boot{ready: true}, boot{ready: true, err: ErrPanic}
+	panicked := boot{err: ErrPanic}
+	fine := boot{ready: true}
+	ran := boot{ready: true, err: ErrPanic}
 	for name, test := range map[string]struct {
 		boots []boot
 		want  error

@@ -77,7 +77,8 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 }
 
 func (c *command) flags() *flag.FlagSet {
-	o, flags := &c.options, flag.NewFlagSet(c.name, flag.ContinueOnError)
+	o := &c.options
+	flags := flag.NewFlagSet(c.name, flag.ContinueOnError)
 	flags.SetOutput(o.Stderr)
 	flags.Usage = func() {
 		fmt.Fprintf(o.Stderr, usage, c.name)

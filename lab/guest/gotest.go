@@ -19,15 +19,18 @@ const required = "HALDIR_TEST_REQUIRE=root,ipvs"
 var ErrNoTests = errors.New("no test files")
 
 // TestStep builds a package's tests in dir and adds them to the guest's files, with the
-// package's testdata and the module's examples, units and manual. It returns the step that runs them like go test, in the
-// package's directory.
+// package's testdata and the module's examples, units and manual. It returns the step that runs them like go test, in
+// the package's directory.
 func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir string, flags []string) (Step, error) {
 	listed, err := run(ctx, "", "go", "list", "-f", "{{.ImportPath}}\n{{.Dir}}\n{{with .Module}}{{.Path}}\n{{.Dir}}{{end}}", pkg)
 	if err != nil {
 		return Step{}, err
 	}
 	lines := append(strings.Split(strings.TrimSpace(listed), "\n"), "", "", "")
-	path, source, module, root := lines[0], lines[1], lines[2], lines[3]
+	path := lines[0]
+	source := lines[1]
+	module := lines[2]
+	root := lines[3]
 	binary := filepath.Join(dir, filepath.Base(path)+".test")
 	progress.begin("building the tests of " + path)
 	if _, err := run(ctx, "", "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", binary, pkg); err != nil {

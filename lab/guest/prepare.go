@@ -74,7 +74,8 @@ func Prepare(ctx context.Context, series string, progress Progress) (Kernel, err
 }
 
 // lock waits until no other process prepares a guest, because apt fails while another apt runs. If it cannot create the
-// lock file, it does not wait: a read-only cache may already have the kernel, and if not, fetchKernel reports the reason.
+// lock file, it does not wait: a read-only cache may already have the kernel, and if not, fetchKernel reports the
+// reason.
 func lock(ctx context.Context, progress Progress) (unlock func()) {
 	cache, err := cacheDir()
 	if err != nil || os.MkdirAll(cache, 0o755) != nil {

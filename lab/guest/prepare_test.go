@@ -352,7 +352,8 @@ func TestWithoutSignature(t *testing.T) {
 func TestOnlyOneProcessPreparesAGuest(t *testing.T) {
 	t.Setenv(CacheVariable, t.TempDir())
 	unlock := lock(t.Context(), nil)
-	waiting, locked := make(chan string, 1), make(chan func())
+	waiting := make(chan string, 1)
+	locked := make(chan func())
 	go func() { locked <- lock(t.Context(), func(step string) { waiting <- step }) }()
 	<-waiting
 	unlock()

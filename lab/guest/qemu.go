@@ -28,7 +28,8 @@ const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests
 // rep movsb and rep stosb, which QEMU emulates byte by byte.
 const processor = "max,erms=off"
 
-// fixedAddresses loads programs and libraries at the same addresses each time. QEMU translates code again for each new address.
+// fixedAddresses loads programs and libraries at the same addresses each time. QEMU translates code again for each
+// new address.
 const fixedAddresses = "norandmaps"
 
 // noCmpxchg16b keeps the kernel from using cmpxchg16b, its processor feature 141. QEMU 7.2 can leak the operand of an

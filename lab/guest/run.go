@@ -119,7 +119,7 @@ const boots = 3
 func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Result, error) {
 	for left := boots - 1; ; left-- {
 		ready, results, err := boot()
-		if ready || left == 0 || !errors.Is(err, ErrPanic) && !errors.Is(err, ErrBoot) {
+		if ready || left == 0 || (!errors.Is(err, ErrPanic) && !errors.Is(err, ErrBoot)) {
 			return results, err
 		}
 	}

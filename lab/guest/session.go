@@ -40,7 +40,8 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	s.end = end
 	defer end(nil)
 	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
-	s.ended, s.begin = ctx.Done(), func() { foreground(m.process.Pid) }
+	s.ended = ctx.Done()
+	s.begin = func() { foreground(m.process.Pid) }
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
 	s.started = time.Now()
 	err := m.run(ctx, s.converse)
@@ -57,7 +58,8 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 
 // converse waits for the guest to boot, and makes it run each step. It returns io.EOF if the guest ends too early.
 func (s *session) converse(to io.Writer, from io.Reader) error {
-	steps, frames := gob.NewEncoder(to), gob.NewDecoder(from)
+	steps := gob.NewEncoder(to)
+	frames := gob.NewDecoder(from)
 	_, err := s.await(frames, s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
 	if err != nil {
 		return err
@@ -95,7 +97,8 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 func (s *session) await(frames *gob.Decoder, patience time.Duration, hung error) (wire.Frame, error) {
 	for patience = cmp.Or(patience, math.MaxInt64); ; {
 		var f wire.Frame
-		started, deadline := time.Now(), time.AfterFunc(patience, func() { s.end(hung) })
+		started := time.Now()
+		deadline := time.AfterFunc(patience, func() { s.end(hung) })
 		err := frames.Decode(&f)
 		deadline.Stop()
 		patience -= time.Since(started)

@@ -188,9 +188,12 @@ func TestBusyHostDoesNotCountAgainstTheGuest(t *testing.T) {
 
 func TestGuestWaitsForBegin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		begin, ended, started := make(chan struct{}), make(chan struct{}), false
+		begin := make(chan struct{})
+		ended := make(chan struct{})
+		started := false
 		s := newSession(t, io.Discard, io.Discard)
-		s.options.Begin, s.ended = begin, ended
+		s.options.Begin = begin
+		s.ended = ended
 		s.begin = func() { started = true }
 		result := make(chan error)
 		var steps bytes.Buffer

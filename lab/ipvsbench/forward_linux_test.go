@@ -162,7 +162,8 @@ func (c costs) report(b *testing.B, name string) {
 
 // BenchmarkSourceNAT measures NAT and source NAT in alternating rounds.
 func BenchmarkSourceNAT(b *testing.B) {
-	plain, replacing := newWay(b, false), newWay(b, true)
+	plain := newWay(b, false)
+	replacing := newWay(b, true)
 	var without, with costs
 	for range rounds {
 		plain.round(&without)

@@ -34,7 +34,8 @@ func BenchmarkTakeover(b *testing.B) {
 			b.Fatal(err)
 		}
 		c.end()
-		all, kernels = append(all, complete.Sub(status.Routers[0].Since)), append(kernels, kernel)
+		all = append(all, complete.Sub(status.Routers[0].Since))
+		kernels = append(kernels, kernel)
 	}
 	slices.Sort(all)
 	slices.Sort(kernels)

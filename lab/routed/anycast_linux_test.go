@@ -28,7 +28,8 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 				h.addIsland("haldir0")
 			}
 			s.startDaemons(d, lvs1, lvs2, lvs3)
-			stopServer, changes := lvs1.serve(), lvs3.watchAddresses()
+			stopServer := lvs1.serve()
+			changes := lvs3.watchAddresses()
 			lvs2.serve()
 			for _, h := range []*host{lvs1, lvs2, lvs3} {
 				h.run(s.example("proxy-anycast.toml", `process = "bird"`, d.tracker(h)))
@@ -56,7 +57,8 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 
 			changes = lvs2.watchAddresses()
 			lvs2.upgrade()
-			if client.loseNone("an upgrade"); len(changes()) > 0 {
+			client.loseNone("an upgrade")
+			if len(changes()) > 0 {
 				t.Error("an upgrade has changed the addresses")
 			}
 
@@ -83,7 +85,8 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 	}
 }
 
-// loneConfig needs no routing daemon. The arguments are the linger, and the folder with the file that keeps the tracker up.
+// loneConfig needs no routing daemon. The arguments are the linger, and the folder with the file that keeps the
+// tracker up.
 const loneConfig = `
 [[anycast]]
 name      = "edge"
@@ -226,7 +229,8 @@ func TestAnycastNextToVirtualRouter(t *testing.T) {
 func TestPairWithoutSharedNetwork(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	lvs1, lvs2 := s.member("lvs1", 2), s.host("lvs2", 3)
+	lvs1 := s.member("lvs1", 2)
+	lvs2 := s.host("lvs2", 3)
 	s.router.Connect(t, "eth0", lvs2.Netns)
 	s.router.ip("link set eth0 up", "address add 10.0.2.1/24 dev eth0")
 	lvs2.ip("link set eth0 up", "address add 10.0.2.2/24 dev eth0", "route add default via 10.0.2.1")
@@ -234,9 +238,11 @@ func TestPairWithoutSharedNetwork(t *testing.T) {
 	for _, h := range []*host{lvs1, lvs2} {
 		h.addIsland("routed0")
 		h.serve()
-		own, gateway := "192.0.2.2", "192.0.2.1"
+		own := "192.0.2.2"
+		gateway := "192.0.2.1"
 		if h == lvs2 {
-			own, gateway = "10.0.2.2", "10.0.2.1"
+			own = "10.0.2.2"
+			gateway = "10.0.2.1"
 		}
 		h.bird(s.example("anycast-bird.conf", "haldir0", "routed0", "192.0.2.2", own, "192.0.2.1", gateway))
 		h.run(s.example("routed-pair.toml"))

@@ -108,7 +108,8 @@ func (s *site) trackersOf(name string) string {
 // startRouter.
 func (s *site) switchSessions(command string, numbers ...int) {
 	s.Helper()
-	birdc, socket := testenv.Program(s.T, "bird", "birdc"), filepath.Join(s.router.dir, "bird.ctl")
+	birdc := testenv.Program(s.T, "bird", "birdc")
+	socket := filepath.Join(s.router.dir, "bird.ctl")
 	for _, n := range numbers {
 		out, _ := s.router.try(exec.Command(birdc, "-s", socket, command, fmt.Sprint("bgp", n)))
 		if !strings.Contains(out, command+"d") {
@@ -117,7 +118,8 @@ func (s *site) switchSessions(command string, numbers ...int) {
 	}
 }
 
-// routes returns the next hops in the kernel of the router, by destination. It omits the routes that BIRD has not added.
+// routes returns the next hops in the kernel of the router, by destination. It omits the routes that BIRD has not
+// added.
 func (s *site) routes() map[netip.Addr][]netip.Addr {
 	var list []netlink.Route
 	var err error
@@ -231,7 +233,8 @@ func TestNodesWithDifferentKernelsShareTheLoad(t *testing.T) {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t)
-			older, newer := s.member("lvs1", 2), s.member("lvs2", 3)
+			older := s.member("lvs1", 2)
+			newer := s.member("lvs2", 3)
 			s.startRouter(slices.Concat(older.addresses(), newer.addresses())...)
 			for h, metric := range map[*host]int{older: 18504, newer: 0} {
 				h.addIsland("haldir0")

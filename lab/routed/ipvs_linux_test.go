@@ -17,8 +17,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// All parts share the hosts, because each start takes long in the guest. The test never waits for the end of the linger, so that can
-// be long enough for the slowest machine.
+// All parts share the hosts, because each start takes long in the guest. The test never waits for the end of the
+// linger, so that can be long enough for the slowest machine.
 func TestRouterFollowsDirectors(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
@@ -83,7 +83,8 @@ func TestRouterFollowsDirectors(t *testing.T) {
 
 		changes = lvs2.watchAddresses()
 		lvs2.upgrade()
-		if survives("an upgrade", lvs2, lvs3); len(changes()) > 0 {
+		survives("an upgrade", lvs2, lvs3)
+		if len(changes()) > 0 {
 			t.Error("an upgrade has changed the addresses")
 		}
 
@@ -159,8 +160,8 @@ func exchange(conns []net.Conn, size int) error {
 	return nil
 }
 
-// wantErrorsThroughAnyDirector puts the client behind a smaller MTU. The router sends the packets of the client to lvs1, and its own
-// errors to lvs2, which does not know the connections.
+// wantErrorsThroughAnyDirector puts the client behind a smaller MTU. The router sends the packets of the client to
+// lvs1, and its own errors to lvs2, which does not know the connections.
 func (s *site) wantErrorsThroughAnyDirector() {
 	routes := func(verb string) {
 		s.router.ip("route "+verb+" 203.0.113.10 via 192.0.2.3", "route "+verb+" 2001:db8:a::10 via 2001:db8::3",

@@ -338,7 +338,8 @@ func (s *site) startRequests(protocol string, every time.Duration, enough int) *
 			for syncx.Sleep(ctx, every) == nil {
 				_, err := s.ask(protocol, vip)
 				r.mu.Lock()
-				if r.ended[vip]++; err != nil {
+				r.ended[vip]++
+				if err != nil {
 					r.lost = append(r.lost, err)
 				}
 				r.mu.Unlock()
@@ -349,7 +350,8 @@ func (s *site) startRequests(protocol string, every time.Duration, enough int) *
 	return r
 }
 
-// loseNone waits until each address has had enough further requests. All since the previous call must have been answered.
+// loseNone waits until each address has had enough further requests. All since the previous call must have been
+// answered.
 func (r *requests) loseNone(what string) {
 	r.Helper()
 	r.mu.Lock()

@@ -20,8 +20,8 @@ type chores struct {
 	results sync.Map // from a chore to its outcome
 }
 
-// beginChores starts the chores, if all packages are tested with all their tests. Chores mostly compute, so they run beside tests that
-// mostly wait, and get only the processor time that those leave.
+// beginChores starts the chores, if all packages are tested with all their tests. Chores mostly compute, so they run
+// beside tests that mostly wait, and get only the processor time that those leave.
 func (r *runner) beginChores(ctx context.Context) {
 	if !r.all || len(r.packages) > 0 {
 		return
@@ -44,7 +44,8 @@ func (r *runner) beginChores(ctx context.Context) {
 func (r *runner) finishChores(ctx context.Context) {
 	r.chores.running.Wait()
 	for key, value := range r.chores.results.Range {
-		c, result := key.(chore), value.(outcome)
+		c := key.(chore)
+		result := value.(outcome)
 		if c == testPackages && result == failed && ctx.Err() == nil {
 			r.heading("Once more, alone: " + string(c))
 			if r.tool(ctx, "make", string(c)) == nil {

@@ -38,9 +38,11 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 		return nil, err
 	}
 	// The race detector needs cgo, and everything has to be compiled again for it.
-	mode, cgo := "-race", "CGO_ENABLED=1"
+	mode := "-race"
+	cgo := "CGO_ENABLED=1"
 	if h.short {
-		mode, cgo = "-short", "CGO_ENABLED=0"
+		mode = "-short"
+		cgo = "CGO_ENABLED=0"
 	}
 	cmd := exec.CommandContext(ctx, "go", r.goTest(mode, tests)...)
 	cmd.Env = append(os.Environ(), cgo, required, "HALDIR_BINARY="+haldir)

@@ -68,13 +68,15 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		program := filepath.Join(dir, "last-release")
 		switch err := testenv.BuildLastRelease(ctx, program); {
 		case err == nil:
-			files[inside], env = program, append(env, testenv.ReleaseVariable+"="+inside)
+			files[inside] = program
+			env = append(env, testenv.ReleaseVariable+"="+inside)
 		case !errors.Is(err, testenv.ErrNoRelease): // without the release, the tests that need it skip
 			return nil, err
 		}
 	}
 	packages := byPackage(tests)
-	steps, brought := make([]guest.Step, len(packages)), make([]guest.Files, len(packages))
+	steps := make([]guest.Step, len(packages))
+	brought := make([]guest.Files, len(packages))
 	building, buildCtx := errgroup.WithContext(ctx)
 	building.SetLimit(2 * runtime.NumCPU()) // linkers need much memory
 	for i, list := range packages {
@@ -159,7 +161,8 @@ func (c *converter) follow(steps []guest.Step, run func([]guest.Step) ([]guest.R
 func (c *converter) begin(s guest.Step) {
 	c.begun++
 	cmd := exec.CommandContext(c.ctx, c.program, "-t", "-p", s.Name)
-	cmd.Stdout, cmd.Stderr = c.events, os.Stderr
+	cmd.Stdout = c.events
+	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -85,10 +85,12 @@ func (c *Client) report(begin time.Time, watch func(Tick)) {
 func (c *Client) Until(ctx context.Context, stream, what string, condition func(Tick) bool) error {
 	for seen := time.Now(); ; {
 		c.mu.Lock()
-		tick, ticked := c.latest[stream], c.ticked
+		tick := c.latest[stream]
+		ticked := c.ticked
 		c.mu.Unlock()
 		if tick.At.After(seen) {
-			if seen = tick.At; condition(tick) {
+			seen = tick.At
+			if condition(tick) {
 				return nil
 			}
 		}

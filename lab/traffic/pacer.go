@@ -6,7 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/ledger"
 )
 
-// Pacer determines when to send each request, at the same even pace as a Client. Times are offsets from any fixed point.
+// Pacer determines when to send each request, at the same even pace as a Client. Times are offsets from any fixed
+// point.
 type Pacer struct {
 	pace    ledger.Pacer
 	skipped uint64

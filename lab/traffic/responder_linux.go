@@ -69,10 +69,14 @@ func (s *Responder) answerUDP(cfg ServerConfig, port uint16) error {
 
 // listenUDP opens a blocking socket: the poller of the runtime would need several wake-ups for each request.
 func listenUDP(cfg ServerConfig, port uint16) (*os.File, error) {
-	family, level, option := unix.AF_INET, unix.SOL_IP, unix.IP_PKTINFO
+	family := unix.AF_INET
+	level := unix.SOL_IP
+	option := unix.IP_PKTINFO
 	var at unix.Sockaddr = &unix.SockaddrInet4{Port: int(port)}
 	if cfg.IPv6 { // an IPv6 socket receives IPv4 too
-		family, level, option = unix.AF_INET6, unix.SOL_IPV6, unix.IPV6_RECVPKTINFO
+		family = unix.AF_INET6
+		level = unix.SOL_IPV6
+		option = unix.IPV6_RECVPKTINFO
 		at = &unix.SockaddrInet6{Port: int(port)}
 	}
 	fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
@@ -133,7 +137,8 @@ func in(namespace string, fn func() error) (err error) {
 // echo answers each request with the name, from the address that the request was sent to. It returns when the socket
 // is shut down or fails. The client then notices the missing answers.
 func echo(fd int, name string) {
-	buffer, control := make([]byte, 2048), make([]byte, 256)
+	buffer := make([]byte, 2048)
+	control := make([]byte, 256)
 	for {
 		n, controlLength, _, from, err := unix.Recvmsg(fd, buffer, control, 0)
 		if errors.Is(err, unix.EINTR) {

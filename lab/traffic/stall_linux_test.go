@@ -33,7 +33,8 @@ func TestDelayedResponderLosesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, buffer := 0, make([]byte, 100)
+	got := 0
+	buffer := make([]byte, 100)
 	for {
 		_, _, err := unix.Recvfrom(int(server.Fd()), buffer, unix.MSG_DONTWAIT)
 		if errors.Is(err, unix.EAGAIN) {

@@ -17,7 +17,8 @@ const forgetEvery = 4 * time.Millisecond
 // with the MAC address of the previous master.
 func BenchmarkAsked(b *testing.B) {
 	for b.Loop() {
-		clean, lost := map[string]int{}, map[string]uint64{}
+		clean := map[string]int{}
+		lost := map[string]uint64{}
 		n := drills(50)
 		both(b, func(haldir, keepalived string) {
 			p := newPair(b, 100*time.Millisecond, true, haldir, keepalived)
@@ -48,7 +49,8 @@ func BenchmarkAsked(b *testing.B) {
 // called.
 func (p *pair) forgetful() (end func()) {
 	p.Helper()
-	stop, ended := make(chan struct{}), make(chan error)
+	stop := make(chan struct{})
+	ended := make(chan error)
 	vip := p.Spec.VIP().AsSlice()
 	go func() {
 		ended <- p.Node("router").Do(func() error {

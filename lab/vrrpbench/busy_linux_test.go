@@ -36,8 +36,8 @@ func lateness(late []time.Duration) string {
 	return fmt.Sprintf("%.2f / %.2f / %.2f", ms(at(0.5)), ms(at(0.999)), ms(at(1)))
 }
 
-// BenchmarkBusyMachine measures how late the adverts arrive while other processes compete for every processor. The speaker
-// uses one processor for 4 virtual routers, and all for 20.
+// BenchmarkBusyMachine measures how late the adverts arrive while other processes compete for every processor. The
+// speaker uses one processor for 4 virtual routers, and all for 20.
 func BenchmarkBusyMachine(b *testing.B) {
 	for _, routers := range []int{4, 20} {
 		b.Run(fmt.Sprint(routers), func(b *testing.B) { busyMachine(b, routers) })

@@ -52,7 +52,8 @@ func BenchmarkHostDeath(b *testing.B) {
 				if interval == 100*time.Millisecond {
 					required += fmt.Sprintf(", at most %.0f", ms(byTimers(interval)))
 				}
-				h, k := outages["haldir"], outages["keepalived"]
+				h := outages["haldir"]
+				k := outages["keepalived"]
 				record(fmt.Sprintf("death of a host at %v, %d drills: outage p50/p99/max", interval, len(h)), "ms", quantiles(h), quantiles(k), required)
 			}
 		})
@@ -131,7 +132,8 @@ func (p *pair) joined(i int) {
 	during(p.Spec.Lab.Interval)
 }
 
-// BenchmarkProcessDeath kills one process of the master at a time: each child process of haldir, and that of keepalived.
+// BenchmarkProcessDeath kills one process of the master at a time: each child process of haldir, and that of
+// keepalived.
 func BenchmarkProcessDeath(b *testing.B) {
 	for _, interval := range intervals {
 		b.Run(interval.String(), func(b *testing.B) {

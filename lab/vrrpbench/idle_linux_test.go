@@ -13,14 +13,17 @@ func BenchmarkIdle(b *testing.B) {
 	for _, interval := range []time.Duration{time.Second, 100 * time.Millisecond} {
 		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
-				h, k := newMany(b, 1, 1, interval), newMany(b, 1, 1, interval)
-				atH, atK := listen(b, h.b, 1, interval), listen(b, k.b, 1, interval)
+				h := newMany(b, 1, 1, interval)
+				k := newMany(b, 1, 1, interval)
+				atH := listen(b, h.b, 1, interval)
+				atK := listen(b, k.b, 1, interval)
 				masters := [2]*program{h.haldir(haldir, "a"), k.keepalived(keepalived, "a")}
 				atH.all(1)
 				atK.all(1)
 				backups := [2]*program{h.haldir(haldir, "b"), k.keepalived(keepalived, "b")}
 				during(15 * time.Second) // let the start and the announcements finish
-				ofMasters, ofBackups := meter(masters), meter(backups)
+				ofMasters := meter(masters)
+				ofBackups := meter(backups)
 				during(span(20 * time.Second))
 				ofMasters(fmt.Sprintf("idle master at %v", interval))
 				ofBackups(fmt.Sprintf("idle backup at %v", interval))
@@ -32,7 +35,8 @@ func BenchmarkIdle(b *testing.B) {
 // meter starts to measure a node of haldir and one of keepalived. The function that it returns records the results.
 func meter(nodes [2]*program) func(name string) {
 	since := time.Now()
-	cpu, wakeUps := [2]time.Duration{nodes[0].cpu(), nodes[1].cpu()}, [2]int64{nodes[0].wakeUps(), nodes[1].wakeUps()}
+	cpu := [2]time.Duration{nodes[0].cpu(), nodes[1].cpu()}
+	wakeUps := [2]int64{nodes[0].wakeUps(), nodes[1].wakeUps()}
 	return func(name string) {
 		seconds := time.Since(since).Seconds()
 		row := func(what, unit, format string, value func(i int) float64) {

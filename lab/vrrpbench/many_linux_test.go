@@ -36,7 +36,8 @@ func BenchmarkManyRouters(b *testing.B) {
 
 func (m *many) measure(start func(node string) *program) (f figures) {
 	m.Helper()
-	atB, atA := listen(m.B, m.b, m.links, m.interval), listen(m.B, m.a, m.links, m.interval)
+	atB := listen(m.B, m.b, m.links, m.interval)
+	atA := listen(m.B, m.a, m.links, m.interval)
 	began := time.Now()
 	a := start("a")
 	f.start = atB.all(m.count).Sub(began)
@@ -44,7 +45,8 @@ func (m *many) measure(start func(node string) *program) (f figures) {
 	during(20 * time.Second) // let the start and the announcements finish
 	f.sockets = m.rawSockets()
 	over := span(20 * time.Second)
-	before, since := b.cpu(), time.Now()
+	before := b.cpu()
+	since := time.Now()
 	f.cpuMaster = a.load(over)
 	f.cpuBackup = 100 * (b.cpu() - before).Seconds() / time.Since(since).Seconds()
 	f.pss = a.pss()

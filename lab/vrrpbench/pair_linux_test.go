@@ -40,7 +40,9 @@ func newPair(b *testing.B, interval time.Duration, preempt bool, haldir, keepali
 
 func pairSpec(interval time.Duration, preempt bool) lab.Spec {
 	spec := lab.DefaultSpec(lab.ForwardNone)
-	spec.Lab.Interval, spec.Lab.Preempt, spec.Client.TCP = interval, preempt, 0
+	spec.Lab.Interval = interval
+	spec.Lab.Preempt = preempt
+	spec.Client.TCP = 0
 	return spec
 }
 

@@ -80,7 +80,8 @@ func recordPlanned(how string, haldir, keepalived map[string]cost) {
 	}
 }
 
-// BenchmarkPlanned stops the preferred node cleanly and starts it again. It also moves the address while both nodes run.
+// BenchmarkPlanned stops the preferred node cleanly and starts it again. It also moves the address while both nodes
+// run.
 func BenchmarkPlanned(b *testing.B) {
 	for _, interval := range intervals[1:] {
 		b.Run(interval.String(), func(b *testing.B) {

@@ -32,7 +32,8 @@ func begin(b *testing.B, inside func(func()), log string, argv ...string) *progr
 	}
 	defer out.Close()
 	p := &program{b: b, cmd: exec.Command(argv[0], argv[1:]...), ended: make(chan struct{})}
-	p.cmd.Stdout, p.cmd.Stderr = out, out
+	p.cmd.Stdout = out
+	p.cmd.Stderr = out
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	inside(func() { err = p.cmd.Start() })
 	if err != nil {
@@ -117,7 +118,8 @@ func (p *program) wakeUps() int64 { return p.threadSum("status", "\nvoluntary_ct
 
 // load returns the CPU usage of all processes over a time, in percent of a core.
 func (p *program) load(over time.Duration) float64 {
-	before, since := p.cpu(), time.Now()
+	before := p.cpu()
+	since := time.Now()
 	during(over)
 	return 100 * (p.cpu() - before).Seconds() / time.Since(since).Seconds()
 }

@@ -33,7 +33,8 @@ func BenchmarkRehearsed(b *testing.B) {
 				var outages []time.Duration
 				lost := uint64(0)
 				for _, r := range reports {
-					outages, lost = append(outages, r.Gap.Duration), lost+r.Failed()
+					outages = append(outages, r.Gap.Duration)
+					lost = lost + r.Failed()
 				}
 				required := "0 lost"
 				if drill.name == "node" {

@@ -96,7 +96,8 @@ func (m *many) haldir(binary, node string) *program {
 // haldirWith starts haldir with the text of a configuration.
 func (m *many) haldirWith(binary, node, text string) *program {
 	m.Helper()
-	conf, run := filepath.Join(m.dir, "haldir.toml"), filepath.Join(m.dir, node)
+	conf := filepath.Join(m.dir, "haldir.toml")
+	run := filepath.Join(m.dir, node)
 	m.write(conf, text)
 	return begin(m.B, m.inside(node), m.logPath(node), binary, "run", "-c", conf, "--node", node, "--run-dir", run, "--state-dir", filepath.Join(run, "state"))
 }

@@ -67,7 +67,8 @@ type addresses struct {
 func watchAddresses(b *testing.B, host *testenv.Netns) *addresses {
 	b.Helper()
 	a := &addresses{b: b, at: make(map[string]time.Time)}
-	news, done := make(chan netlink.AddrUpdate, 4096), make(chan struct{})
+	news := make(chan netlink.AddrUpdate, 4096)
+	done := make(chan struct{})
 	var err error
 	host.Do(b, func() {
 		err = netlink.AddrSubscribeWithOptions(news, done, netlink.AddrSubscribeOptions{ReceiveBufferSize: 16 << 20, ReceiveBufferForceSize: true})

@@ -84,7 +84,8 @@ func capture(index int) (int, error) {
 }
 
 func (w *wire) read(fd, link int) {
-	packet, control := make([]byte, 2048), make([]byte, 256)
+	packet := make([]byte, 2048)
+	control := make([]byte, 256)
 	for w.b.Context().Err() == nil {
 		n, oobn, _, from, err := unix.Recvmsg(fd, packet, control, 0)
 		if err == unix.EAGAIN || err == unix.EINTR {
@@ -131,7 +132,9 @@ func (w *wire) note(f flow, at time.Time) {
 func (w *wire) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.first, w.last, w.off = map[flow]time.Time{}, map[flow]time.Time{}, nil
+	w.first = map[flow]time.Time{}
+	w.last = map[flow]time.Time{}
+	w.off = nil
 }
 
 // all waits until adverts of count virtual routers have arrived, and returns when the last router

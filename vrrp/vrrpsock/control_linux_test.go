@@ -18,7 +18,8 @@ func controlOf(level, kind int, data []byte) []byte {
 	b := make([]byte, unix.CmsgSpace(len(data)))
 	header := (*unix.Cmsghdr)(unsafe.Pointer(&b[0]))
 	header.SetLen(unix.CmsgLen(len(data)))
-	header.Level, header.Type = int32(level), int32(kind)
+	header.Level = int32(level)
+	header.Type = int32(kind)
 	copy(b[unix.CmsgLen(0):], data)
 	return b
 }

@@ -79,9 +79,11 @@ func bind(fd int, protocol uint16, index int) error {
 func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruction {
 	// The most frequent packets are rejected first. All offsets are relative to the IP header.
 	reject := bpf.RetConstant{Val: 0}
-	protocolAt, start := uint32(9), bpf.Instruction(bpf.LoadMemShift{Off: 0})
+	protocolAt := uint32(9)
+	start := bpf.Instruction(bpf.LoadMemShift{Off: 0})
 	if family == vrrp.IPv6 {
-		protocolAt, start = 6, bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
+		protocolAt = 6
+		start = bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
 	}
 	program := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},

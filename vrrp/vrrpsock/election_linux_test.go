@@ -183,7 +183,8 @@ func TestUnicastElectionBetweenListedAddresses(t *testing.T) {
 			for _, text := range addresses {
 				all = append(all, netip.MustParseAddr(text))
 			}
-			first, second := config(200, fast), config(100, fast)
+			first := config(200, fast)
+			second := config(100, fast)
 			if all[0].Is6() {
 				first.Addresses, second.Addresses = []netip.Addr{vip6}, []netip.Addr{vip6}
 			}

@@ -46,7 +46,8 @@ func waysOfAdverts(t *testing.T, run func(t *testing.T, of func(priority uint8) 
 func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
 	waysOfAdverts(t, func(t *testing.T, of func(uint8) vrrp.RouterConfig) {
 		s := newSegment(t)
-		a, b := s.host("a", alpha, alpha6), s.host("b", beta, beta6)
+		a := s.host("a", alpha, alpha6)
+		b := s.host("b", beta, beta6)
 		b.firewall("input", "drop")
 		master, backup := elect(a, b, of(200), of(100))
 		for range 2 {
@@ -66,7 +67,8 @@ func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
 func TestMasterYieldsToAdvertsThatItsFirewallDrops(t *testing.T) {
 	waysOfAdverts(t, func(t *testing.T, of func(uint8) vrrp.RouterConfig) {
 		s := newSegment(t)
-		a, b := s.host("a", alpha, alpha6), s.host("b", beta, beta6)
+		a := s.host("a", alpha, alpha6)
+		b := s.host("b", beta, beta6)
 		a.firewall("input", "drop")
 		master := a.direct(of(100))
 		master.await(vrrp.Master, vrrp.ReasonMasterDown)
@@ -78,7 +80,8 @@ func TestMasterYieldsToAdvertsThatItsFirewallDrops(t *testing.T) {
 
 func TestObeyFirewallIgnoresDroppedAdverts(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
 	b.firewall("input", "drop")
 	a.direct(config(200, fast)).await(vrrp.Master, vrrp.ReasonMasterDown)
 	cfg := config(100, fast)

@@ -17,7 +17,8 @@ import (
 func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 	const rounds, together = 40, 25 // of each kind; the socket's buffer has room for one round
 	s := newSegment(t)
-	a, stranger := s.host("a", alpha), s.host("b", beta).mustOpen()
+	a := s.host("a", alpha)
+	stranger := s.host("b", beta).mustOpen()
 	log := &lines{}
 	speaker := vrrp.NewSpeaker(a, func(vrrp.Transition) {}, slog.New(slog.NewTextHandler(log, nil)))
 	ctx, cancel := context.WithCancel(context.Background())

@@ -58,7 +58,8 @@ func (h *host) inject(b []byte) {
 // another group, packets of other protocols, and those with an invalid IPv4 header.
 func TestForeignPacketsAreFilteredOut(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
 	to := b.mustOpen()
 	b.do(func(eth0 netlink.Link) { s.must(netlink.SetPromiscOn(eth0)) })
 	for name, f := range map[string][]byte{
@@ -93,7 +94,8 @@ func TestForeignPacketsAreFilteredOut(t *testing.T) {
 // and identification. IP options are skipped, and padding is removed.
 func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
 	to := b.mustOpen()
 	odd := frame(t, 51, func(ip []byte) { ip[1], ip[4], ip[5], ip[6] = 0, 0xbe, 0xef, 0x40 })
 	withOptions := frame(t, 51, nil)

@@ -122,7 +122,8 @@ func (f *frr) macvlan(cfg vrrp.RouterConfig) {
 	}
 	f.do(func(eth0 netlink.Link) {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.ParentIndex = "vrrp", eth0.Attrs().Index
+		attrs.Name = "vrrp"
+		attrs.ParentIndex = eth0.Attrs().Index
 		attrs.HardwareAddr = net.HardwareAddr{0, 0, 0x5e, 0, family, cfg.VRID}
 		link := &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}
 		f.must(netlink.LinkAdd(link))
@@ -189,7 +190,8 @@ func TestInteroperabilityFRRAsMaster(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a, b := s.host("a", m.alpha), s.host("b", m.beta)
+			a := s.host("a", m.alpha)
+			b := s.host("b", m.beta)
 			f := a.frr(m.cfg, 200)
 			d := b.direct(m.of(100))
 			testenv.Await(t, "FRR to be master", func() bool {
@@ -218,7 +220,8 @@ func TestInteroperabilityFRRAsBackup(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a, b := s.host("a", m.alpha), s.host("b", m.beta)
+			a := s.host("a", m.alpha)
+			b := s.host("b", m.beta)
 			d := a.direct(m.of(200))
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
 			b.frr(m.cfg, 100)

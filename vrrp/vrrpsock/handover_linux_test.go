@@ -33,8 +33,10 @@ func (h *host) take(socket *os.File) (ifname string, p vrrp.Port, err error) {
 
 func TestFilePortReceivesEarlierPackets(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
-	from, socket := a.mustOpen(), b.hear()
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
+	from := a.mustOpen()
+	socket := b.hear()
 	if _, err := from.Send(alpha, [][]byte{message(t, alpha, 51)}); err != nil {
 		t.Fatal(err)
 	}

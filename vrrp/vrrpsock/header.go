@@ -12,7 +12,10 @@ func parseHeader(b []byte, d *vrrp.Datagram) bool {
 	if !ok || p.Protocol != vrrp.Protocol || p.Length > len(b) {
 		return false
 	}
-	d.Source, d.Destination, d.TTL, d.Payload = p.Source, p.Destination, p.TTL, p.Payload
+	d.Source = p.Source
+	d.Destination = p.Destination
+	d.TTL = p.TTL
+	d.Payload = p.Payload
 	return true
 }
 

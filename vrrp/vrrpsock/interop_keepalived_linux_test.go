@@ -67,7 +67,8 @@ func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a, b := s.host("a", m.alpha), s.host("b", m.beta)
+			a := s.host("a", m.alpha)
+			b := s.host("b", m.beta)
 			k := a.keepalived(m.cfg, 200)
 			k.awaitRole(true)
 			d := b.direct(m.of(100))
@@ -103,7 +104,8 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // they wait for timers
 			s := newSegment(t)
-			a, b := s.host("a", m.alpha), s.host("b", m.beta)
+			a := s.host("a", m.alpha)
+			b := s.host("b", m.beta)
 			d := a.direct(m.of(200))
 			k := b.keepalived(m.cfg, 100)
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
@@ -136,11 +138,14 @@ func TestInteroperabilityRefusesAnotherPassword(t *testing.T) {
 	needKeepalived(t)
 	t.Parallel()
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
 	cfg := config(0, time.Second)
-	cfg.Version, cfg.Authentication = 2, "secret"
+	cfg.Version = 2
+	cfg.Authentication = "secret"
 	a.keepalived(cfg, 200).awaitRole(true)
-	cfg.Authentication, cfg.Priority = "Secret", 100
+	cfg.Authentication = "Secret"
+	cfg.Priority = 100
 	d := b.direct(cfg)
 	d.await(vrrp.Master, vrrp.ReasonMasterDown)
 	if got := d.status(); got.Received != 0 || got.Dropped["authentication"] < 3 {
@@ -162,10 +167,12 @@ func TestInteroperabilityOfEqualPriorities(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSegment(t)
-			a, b := s.host("a", test.haldir), s.host("b", test.keepalived)
+			a := s.host("a", test.haldir)
+			b := s.host("b", test.keepalived)
 			s.partition(true, a, b)
 			cfg := config(100, interopInterval)
-			d, k := a.direct(cfg), b.keepalived(cfg, 100)
+			d := a.direct(cfg)
+			k := b.keepalived(cfg, 100)
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
 			k.awaitRole(true)
 			s.partition(false, a, b)

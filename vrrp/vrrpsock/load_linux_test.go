@@ -38,13 +38,16 @@ func BenchmarkManyRouters(b *testing.B) {
 				var set []vrrp.RouterConfig
 				for vrid := 1; vrid <= 255; vrid++ {
 					cfg := config(uint8(200-i), 100*time.Millisecond)
-					cfg.Name, cfg.VRID = fmt.Sprint("r", vrid), uint8(vrid)
+					cfg.Name = fmt.Sprint("r", vrid)
+					cfg.VRID = uint8(vrid)
 					set = append(set, cfg)
 				}
 				sp.Set(set, nil)
 			}
 			testenv.Await(b, "255 masters", func() bool { return sent(b, speakers[0]) > 255 })
-			before, start, cpu := sent(b, speakers[0]), time.Now(), cpuTime(b)
+			before := sent(b, speakers[0])
+			start := time.Now()
+			cpu := cpuTime(b)
 			for b.Loop() {
 				<-time.After(time.Second)
 			}

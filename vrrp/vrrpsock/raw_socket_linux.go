@@ -48,7 +48,8 @@ func (q *rawSocket) readable(epoll uintptr) bool {
 		_ = watchOnce(int(epoll), unix.EPOLL_CTL_MOD, int(e.Fd)) // it fails only for a closed socket
 	}
 	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll, uintptr(unsafe.Pointer(&q.events)), uintptr(len(q.events)), 0, 0, 0)
-	if q.reported = 0; errno == 0 {
+	q.reported = 0
+	if errno == 0 {
 		q.reported = int(n)
 	}
 	return n != 0

@@ -95,7 +95,8 @@ func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 		return false
 	}
 	received := d.Buffer[:h.len]
-	if d.Early = r.early; r.early {
+	d.Early = r.early
+	if r.early {
 		return h.hdr.Flags&unix.MSG_TRUNC == 0 && parseEarly(received, d)
 	}
 	if r.family == vrrp.IPv4 {
@@ -115,7 +116,8 @@ func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 // attach points the headers at the buffers of the datagrams.
 func (r *receiver) attach(into []vrrp.Datagram) {
 	if len(r.headers) < len(into) {
-		r.headers, r.vectors = make([]mmsghdr, len(into)), make([]unix.Iovec, len(into))
+		r.headers = make([]mmsghdr, len(into))
+		r.vectors = make([]unix.Iovec, len(into))
 		if r.family == vrrp.IPv6 && !r.early {
 			r.metadata = make([]metadata6, len(into))
 		}
@@ -142,10 +144,12 @@ func (r *receiver) recvmmsg(fd uintptr) {
 	if errno != 0 {
 		n = 0
 	}
-	if r.streak = min(r.streak+int(n), floodStreak); int(n) < r.n {
+	r.streak = min(r.streak+int(n), floodStreak)
+	if int(n) < r.n {
 		r.streak = 0
 	}
-	r.errno, r.n = errno, int(n)
+	r.errno = errno
+	r.n = int(n)
 }
 
 // metadata6 receives the data about an IPv6 message: its sender, and control messages with
@@ -161,7 +165,8 @@ const controlLen = 96
 
 // attach makes the kernel write to m.
 func (m *metadata6) attach(h *unix.Msghdr) {
-	h.Name, h.Namelen = (*byte)(unsafe.Pointer(&m.from)), unix.SizeofSockaddrInet6
+	h.Name = (*byte)(unsafe.Pointer(&m.from))
+	h.Namelen = unix.SizeofSockaddrInet6
 	h.Control = &m.control[0]
 	h.SetControllen(len(m.control))
 }
@@ -180,9 +185,11 @@ func parseControl(b []byte, d *vrrp.Datagram) bool {
 		}
 		switch {
 		case header.Type == unix.IPV6_HOPLIMIT && len(data) >= 4:
-			d.TTL, limit = uint8(binary.NativeEndian.Uint32(data)), true
+			d.TTL = uint8(binary.NativeEndian.Uint32(data))
+			limit = true
 		case header.Type == unix.IPV6_PKTINFO && len(data) >= 16:
-			d.Destination, destination = netip.AddrFrom16([16]byte(data)), true
+			d.Destination = netip.AddrFrom16([16]byte(data))
+			destination = true
 		}
 	}
 	return limit && destination

@@ -60,7 +60,8 @@ func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) 
 			run = run[:1]
 		}
 		n, err := p.sendTo(source, run)
-		if sent += n; err != nil || n == 0 {
+		sent += n
+		if err != nil || n == 0 {
 			return sent, err
 		}
 	}
@@ -113,22 +114,26 @@ func (p *port) write(source netip.Addr) (int, error) {
 	return 0, fmt.Errorf("sending on %s from %s: %w", p.ifname, source, err)
 }
 
-// sendmmsg sends the batch. It does not wait for room in a stuck device queue, because that would delay all other links.
+// sendmmsg sends the batch. It does not wait for room in a stuck device queue, because that would delay all other
+// links.
 func (s *sender) sendmmsg(fd uintptr) {
 	s.headers = s.headers[:0]
 	for i := range s.batch {
 		e := &s.batch[i]
 		h := unix.Msghdr{Iov: &e.message, Iovlen: 1, Control: unsafe.SliceData(s.control)}
 		h.SetControllen(len(s.control))
-		h.Name, h.Namelen = (*byte)(unsafe.Pointer(&e.to4)), unix.SizeofSockaddrInet4
+		h.Name = (*byte)(unsafe.Pointer(&e.to4))
+		h.Namelen = unix.SizeofSockaddrInet4
 		if e.to6.Family != 0 {
-			h.Name, h.Namelen = (*byte)(unsafe.Pointer(&e.to6)), unix.SizeofSockaddrInet6
+			h.Name = (*byte)(unsafe.Pointer(&e.to6))
+			h.Namelen = unix.SizeofSockaddrInet6
 		}
 		s.headers = append(s.headers, mmsghdr{hdr: h})
 	}
 	n, _, errno := unix.RawSyscall6(unix.SYS_SENDMMSG, fd, uintptr(unsafe.Pointer(unsafe.SliceData(s.headers))), uintptr(len(s.headers)),
 		unix.MSG_DONTWAIT, 0, 0)
-	s.sent, s.errno = int(n), errno
+	s.sent = int(n)
+	s.errno = errno
 }
 
 // begin starts an empty batch of messages from a source address.

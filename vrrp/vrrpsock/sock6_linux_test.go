@@ -26,7 +26,8 @@ import (
 // address as source.
 func TestIPv6AdvertOnTheWire(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", vip6, alpha6), s.host("b", beta6)
+	a := s.host("a", vip6, alpha6)
+	b := s.host("b", beta6)
 	tap := b.capture()
 	p := a.mustOpen6()
 	want := message(t, alpha6, 51)
@@ -48,7 +49,8 @@ func TestIPv6AdvertOnTheWire(t *testing.T) {
 
 func TestIPv6ReceiveShowsHopLimitAndDestination(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha6), s.host("b", beta6)
+	a := s.host("a", alpha6)
+	b := s.host("b", beta6)
 	to := b.mustOpen6()
 	var conn net.PacketConn
 	a.ns.Do(t, func() { conn, _ = net.ListenPacket("ip6:112", alpha6.String()+"%eth0") })
@@ -64,7 +66,8 @@ func TestIPv6ReceiveShowsHopLimitAndDestination(t *testing.T) {
 
 func TestIPv6WorksWithoutTheOptionMulticastAll(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha6), s.host("b", beta6)
+	a := s.host("a", alpha6)
+	b := s.host("b", beta6)
 	from, to := a.mustOpen6(), b.mustOpenWith(func(ifname string) (vrrp.Port, error) {
 		return b.open(ifname, func(ifname string) (vrrp.Port, error) {
 			refuseOption(t, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_ALL)
@@ -129,7 +132,8 @@ func TestIPv6SourceForGlobalPeersIsAGlobalAddress(t *testing.T) {
 	h := newSegment(t).host("a", alpha6, global6)
 	h.do(func(eth0 netlink.Link) {
 		moving := h.address(vip6)
-		moving.ValidLft, moving.PreferedLft = math.MaxInt32, 0
+		moving.ValidLft = math.MaxInt32
+		moving.PreferedLft = 0
 		h.must(netlink.AddrAdd(eth0, moving))
 	})
 	p := h.mustOpen6()
@@ -175,8 +179,10 @@ func TestIPv6SourceIsNotTentative(t *testing.T) {
 
 func TestIPv6ResignationIsDelivered(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha6), s.host("b", beta6)
-	from, to := a.mustOpen6(), b.mustOpen6()
+	a := s.host("a", alpha6)
+	b := s.host("b", beta6)
+	from := a.mustOpen6()
+	to := b.mustOpen6()
 	cfg := config(100, fast)
 	cfg.Addresses = []netip.Addr{vip6, local6}
 	if err := vrrp.Resign(from, &cfg, alpha6); err != nil {
@@ -218,8 +224,10 @@ func TestIPv6ElectionOnRealSockets(t *testing.T) {
 // joined groups.
 func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha6), s.host("b", beta6)
-	from, to := a.mustOpen6(), b.mustOpen6()
+	a := s.host("a", alpha6)
+	b := s.host("b", beta6)
+	from := a.mustOpen6()
+	to := b.mustOpen6()
 	source := func() {
 		t.Helper()
 		if got, err := to.Source(vrrp.SourceRule{}); err != nil || got != beta6 {
@@ -230,7 +238,8 @@ func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 	// Joining the group takes the kernel some time, so send several adverts.
 	expect := func() {
 		t.Helper()
-		ended, sending := make(chan struct{}), make(chan struct{})
+		ended := make(chan struct{})
+		sending := make(chan struct{})
 		go func() {
 			defer close(sending)
 			for {

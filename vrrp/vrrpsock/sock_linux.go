@@ -82,9 +82,13 @@ func isolate(fd int, ifname string, family vrrp.Family) error {
 	if err := unix.BindToDevice(fd, ifname); err != nil {
 		return err
 	}
-	level, option, name := unix.IPPROTO_IP, unix.IP_MULTICAST_ALL, "IP_MULTICAST_ALL"
+	level := unix.IPPROTO_IP
+	option := unix.IP_MULTICAST_ALL
+	name := "IP_MULTICAST_ALL"
 	if family == vrrp.IPv6 {
-		level, option, name = unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_ALL, "IPV6_MULTICAST_ALL"
+		level = unix.IPPROTO_IPV6
+		option = unix.IPV6_MULTICAST_ALL
+		name = "IPV6_MULTICAST_ALL"
 	}
 	if err := unix.SetsockoptInt(fd, level, option, 0); err != nil && !errors.Is(err, unix.ENOPROTOOPT) {
 		return fmt.Errorf("setting %s: %w", name, err)

@@ -22,7 +22,8 @@ import (
 // TTL MUST be set to 255"; and the group's address and MAC, the primary address as source.
 func TestAdvertOnTheWire(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
 	tap := b.capture()
 	p := a.mustOpen()
 	want := message(t, alpha, 51)
@@ -44,8 +45,10 @@ func TestAdvertOnTheWire(t *testing.T) {
 
 func TestReceiveFillsDatagrams(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
-	from, to := a.mustOpen(), b.mustOpen()
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
+	from := a.mustOpen()
+	to := b.mustOpen()
 	want := [][]byte{message(t, alpha, 51), message(t, alpha, 52), message(t, alpha, 53)}
 	if n, err := from.Send(alpha, want); n != 3 || err != nil {
 		t.Fatalf("Send = %d, %v", n, err)
@@ -65,7 +68,8 @@ func TestReceiveFillsDatagrams(t *testing.T) {
 // sent to the group.
 func TestReceiveShowsTTLAndDestination(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
 	to := b.mustOpen()
 	var conn net.PacketConn
 	a.ns.Do(t, func() { conn, _ = net.ListenPacket("ip4:112", alpha.String()) })
@@ -83,8 +87,10 @@ func TestReceiveShowsTTLAndDestination(t *testing.T) {
 // still receives the next packet.
 func TestReceiveSurvivesGiants(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
-	from, to := a.mustOpen(), b.mustOpen()
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
+	from := a.mustOpen()
+	to := b.mustOpen()
 	giant := make([]byte, 4200)
 	copy(giant, message(t, alpha, 51))
 	if n, err := from.Send(alpha, [][]byte{giant, message(t, alpha, 51)}); n != 2 || err != nil {
@@ -102,15 +108,18 @@ func TestReceiveSurvivesGiants(t *testing.T) {
 // A port does not receive packets from another interface of the host, even if another
 // socket joined the group there.
 func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
-	s1, s2 := newSegment(t), newSegment(t)
-	a, b := s1.host("a", alpha), s1.host("b", beta)
+	s1 := newSegment(t)
+	s2 := newSegment(t)
+	a := s1.host("a", alpha)
+	b := s1.host("b", beta)
 	c := s2.host("c", netip.MustParseAddr("203.0.113.3"))
 	// b gets a second interface, on the other segment.
 	s2.ns.Do(t, func() {
 		bridge, err := netlink.LinkByName("br0")
 		s2.must(err)
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.MasterIndex = "b", bridge.Attrs().Index
+		attrs.Name = "b"
+		attrs.MasterIndex = bridge.Attrs().Index
 		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: "eth1", PeerNamespace: netlink.NsFd(b.ns.Fd())}
 		s2.must(netlink.LinkAdd(veth))
 		s2.must(netlink.LinkSetUp(veth))
@@ -128,7 +137,9 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 		return err == nil
 	})
 	defer onEth1.Close()
-	onEth0, fromA, fromC := b.mustOpen(), a.mustOpen(), c.mustOpen()
+	onEth0 := b.mustOpen()
+	fromA := a.mustOpen()
+	fromC := c.mustOpen()
 	if _, err := fromC.Send(netip.MustParseAddr("203.0.113.3"), [][]byte{message(t, netip.MustParseAddr("203.0.113.3"), 7)}); err != nil {
 		t.Fatal(err)
 	}
@@ -145,8 +156,10 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 
 func TestListenLimitsToVRIDs(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
-	from, to := a.mustOpen(), b.mustOpen()
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
+	from := a.mustOpen()
+	to := b.mustOpen()
 	var vrids vrrp.VRIDs
 	vrids.Add(52)
 	if err := to.Listen(vrids); err != nil {
@@ -162,8 +175,10 @@ func TestListenLimitsToVRIDs(t *testing.T) {
 
 func TestOwnAdvertsAreNotReceived(t *testing.T) {
 	s := newSegment(t)
-	a, b := s.host("a", alpha), s.host("b", beta)
-	pa, pb := a.mustOpen(), b.mustOpen()
+	a := s.host("a", alpha)
+	b := s.host("b", beta)
+	pa := a.mustOpen()
+	pb := b.mustOpen()
 	for _, send := range []struct {
 		p    vrrp.Port
 		from netip.Addr
@@ -275,7 +290,8 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 		single := func(a netip.Addr) *netlink.Addr {
 			return &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(bits, bits)}, Flags: unix.IFA_F_NODAD}
 		}
-		changes, changed := make(chan struct{}, 5), make(chan struct{})
+		changes := make(chan struct{}, 5)
+		changed := make(chan struct{})
 		h.do(func(eth0 netlink.Link) {
 			for a, n := test.more, 0; n < 200; a, n = a.Next(), n+1 {
 				h.must(netlink.AddrAdd(eth0, single(a)))
@@ -318,7 +334,7 @@ func TestSendReportsWhatTheKernelRefuses(t *testing.T) {
 		t.Errorf("Send from a foreign address = %d, %v", n, err)
 	}
 	h.do(func(eth0 netlink.Link) { h.must(netlink.LinkSetDown(eth0)) })
-	if n, err := p.Send(alpha, [][]byte{message(t, alpha, 51)}); n != 0 || !errors.Is(err, unix.ENETUNREACH) && !errors.Is(err, unix.ENETDOWN) {
+	if n, err := p.Send(alpha, [][]byte{message(t, alpha, 51)}); n != 0 || (!errors.Is(err, unix.ENETUNREACH) && !errors.Is(err, unix.ENETDOWN)) {
 		t.Errorf("Send on an interface that is down = %d, %v", n, err)
 	}
 }
@@ -341,7 +357,8 @@ func TestCloseEndsWait(t *testing.T) {
 // Another process resigns for a Speaker that crashed.
 func TestResignationIsDelivered(t *testing.T) {
 	s := newSegment(t)
-	from, p := s.host("a", alpha).mustOpen(), s.host("b", beta).mustOpen()
+	from := s.host("a", alpha).mustOpen()
+	p := s.host("b", beta).mustOpen()
 	if err := vrrp.Resign(from, new(config(100, time.Second)), alpha); err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,8 @@ func usable6(index int, a netip.Addr) (address6, error) {
 	}
 	defer conn.Close()
 	message := nl.NewIfAddrmsg(unix.AF_INET6)
-	message.Prefixlen, message.Index = 128, uint32(index)
+	message.Prefixlen = 128
+	message.Index = uint32(index)
 	data := slices.Concat(message.Serialize(), nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()).Serialize())
 	replies, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.RTM_GETADDR, Flags: netlink.Request}, Data: data})
 	if err != nil {

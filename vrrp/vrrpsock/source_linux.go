@@ -74,7 +74,8 @@ func (p *port) has(a netip.Addr) bool {
 // addresses that are still being checked for duplicates. Both lists omit global IPv6 addresses that are temporary or
 // deprecated; virtual addresses are deprecated.
 func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
-	link, family := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: p.index}}, netlink.FAMILY_V4
+	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: p.index}}
+	family := netlink.FAMILY_V4
 	if p.family == vrrp.IPv6 {
 		family = netlink.FAMILY_V6
 	}

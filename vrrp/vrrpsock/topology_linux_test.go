@@ -60,7 +60,8 @@ func (s *segment) host(port string, addresses ...netip.Addr) *host {
 		bridge, err := netlink.LinkByName("br0")
 		s.must(err)
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.MasterIndex = port, bridge.Attrs().Index
+		attrs.Name = port
+		attrs.MasterIndex = bridge.Attrs().Index
 		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(h.ns.Fd())}
 		s.must(netlink.LinkAdd(veth))
 		s.must(netlink.LinkSetUp(veth))
@@ -223,7 +224,8 @@ func receive(tb testing.TB, p vrrp.Port) []vrrp.Datagram {
 	into := vrrp.Datagrams(64)
 	got := make(chan int, 1)
 	go func() {
-		n, err := 0, p.Wait()
+		n := 0
+		err := p.Wait()
 		if err == nil {
 			n, err = p.Receive(into)
 		}
@@ -249,7 +251,8 @@ func config(priority uint8, interval time.Duration) vrrp.RouterConfig {
 // message is an advert of a VRID from a source.
 func message(tb testing.TB, source netip.Addr, vrid uint8) []byte {
 	tb.Helper()
-	family, virtual := vrrp.FamilyOf(source), vip
+	family := vrrp.FamilyOf(source)
+	virtual := vip
 	if family == vrrp.IPv6 {
 		virtual = local6
 	}

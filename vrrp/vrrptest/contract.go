@@ -70,7 +70,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	})
 	t.Run("what is sent is received in order, but not by the sender", func(t *testing.T) {
 		a, b := hosts(t)
-		from, to := open(t, a), open(t, b)
+		from := open(t, a)
+		to := open(t, b)
 		want := [][]byte{advert(t, a, 1), advert(t, a, 2), advert(t, a, 255)}
 		send(t, from, a, want...)
 		for i, d := range collect(t, to, len(want)) {
@@ -85,7 +86,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	})
 	t.Run("what is sent to a host is received by that host", func(t *testing.T) {
 		a, b := hosts(t)
-		from, to := open(t, a), open(t, b)
+		from := open(t, a)
+		to := open(t, b)
 		want := []vrrp.Outgoing{{To: b.Real, Message: advert(t, a, 1)}, {To: b.Real, Message: advert(t, a, 2)}}
 		if n, err := from.SendTo(a.Real, want); n != 2 || err != nil {
 			t.Fatalf("SendTo = %d, %v", n, err)
@@ -98,7 +100,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	})
 	t.Run("only VRIDs of interest are received", func(t *testing.T) {
 		a, b := hosts(t)
-		from, to := open(t, a), open(t, b)
+		from := open(t, a)
+		to := open(t, b)
 		var vrids vrrp.VRIDs
 		vrids.Add(7)
 		must(t, to.Listen(vrids))
@@ -109,7 +112,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	})
 	t.Run("what is too short for a VRID is received with VRID 0", func(t *testing.T) {
 		a, b := hosts(t)
-		from, to := open(t, a), open(t, b)
+		from := open(t, a)
+		to := open(t, b)
 		var vrids vrrp.VRIDs
 		for _, interest := range []uint8{7, 0} {
 			vrids.Add(interest)
@@ -128,7 +132,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		}
 		to, err := other(b.Interface)
 		must(t, err)
-		from, same := open(t, a), open(t, b)
+		from := open(t, a)
+		same := open(t, b)
 		send(t, from, a, advert(t, a, 1))
 		collect(t, same, 1)
 		received := make(chan int)
@@ -144,7 +149,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	})
 	t.Run("receiving never waits", func(t *testing.T) {
 		a, b := hosts(t)
-		from, to := open(t, a), open(t, b)
+		from := open(t, a)
+		to := open(t, b)
 		if n, err := to.Receive(vrrp.Datagrams(2)); n != 0 || err != nil {
 			t.Errorf("Receive without datagrams = %d, %v, want 0", n, err)
 		}

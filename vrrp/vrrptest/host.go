@@ -270,7 +270,8 @@ func (p *port) enqueue(d *vrrp.Datagram) {
 	slot := &p.slots[(p.first+p.used)%len(p.slots)]
 	buffer := append(slot.Buffer[:0], d.Payload...)
 	*slot = *d
-	slot.Buffer, slot.Payload = buffer, buffer
+	slot.Buffer = buffer
+	slot.Payload = buffer
 	p.used++
 	syncx.Wake(p.ready)
 }

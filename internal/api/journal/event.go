@@ -76,7 +76,8 @@ func (e Event) String() string {
 		return "verdict: " + e.Reason // the sentence begins with the state
 	}
 	if tracker := config.TrackerOf(e.Subject); e.Kind == KindHealth && tracker != "" {
-		e.Kind, e.Subject = "tracker", tracker
+		e.Kind = "tracker"
+		e.Subject = tracker
 	}
 	var b strings.Builder
 	b.WriteString(string(e.Kind))

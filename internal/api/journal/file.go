@@ -50,7 +50,7 @@ func read(path string, failed func(error) error) ([]Event, error) {
 		}
 		for line := range bytes.SplitSeq(data, []byte("\n")) {
 			var e Event
-			if json.Unmarshal(line, &e) != nil || e.ID == 0 || len(events) > 0 && e.ID <= events[len(events)-1].ID {
+			if json.Unmarshal(line, &e) != nil || e.ID == 0 || (len(events) > 0 && e.ID <= events[len(events)-1].ID) {
 				continue
 			}
 			events = append(events, e.cleaned())

@@ -161,7 +161,8 @@ func (j *Journal) run() {
 	j.recall(read(j.path, setAside))
 	close(j.recalled)
 	for pause := firstRetry; ; {
-		added, retry := j.wake, (<-chan time.Time)(nil)
+		added := j.wake
+		retry := (<-chan time.Time)(nil)
 		if j.write() {
 			pause = firstRetry
 		} else {
@@ -194,6 +195,7 @@ func (j *Journal) write() bool {
 		j.problem = err.Error()
 		return false
 	}
-	j.written, j.problem = max(j.written, events[len(events)-1].ID), ""
+	j.written = max(j.written, events[len(events)-1].ID)
+	j.problem = ""
 	return true
 }

@@ -155,7 +155,11 @@ func TestFilesAreBounded(t *testing.T) {
 	for i := range rounds {
 		for k := range each {
 			e := event(i*each + k)
-			e.From, e.To, e.Reason, e.Detail, e.By = long, long, long, long, long
+			e.From = long
+			e.To = long
+			e.Reason = long
+			e.Detail = long
+			e.By = long
 			j.Add(e)
 		}
 		// Events may be lost if they are added faster than they are written.

@@ -21,7 +21,8 @@ import (
 
 // full is a status in which every metric has a value.
 func full() *api.Status {
-	yes, weight := true, uint32(2)
+	yes := true
+	weight := uint32(2)
 	stats := &api.Stats{Connections: 1, InPackets: 2, OutPackets: 3, InBytes: 1 << 40, OutBytes: 5}
 	return &api.Status{
 		Node: "lvs1", Pair: api.PairStatus{State: "ok", Served: true}, Release: `1.0 "beta" \n`, EventsLost: 3, Maintenance: &api.Maintenance{},
@@ -95,7 +96,8 @@ func values(f *dto.MetricFamily) map[string]float64 {
 
 func TestServedFollowsTheVerdict(t *testing.T) {
 	s := full()
-	s.Pair.State, s.Pair.Served = "cut off", false
+	s.Pair.State = "cut off"
+	s.Pair.Served = false
 	if got := parse(t, s)["haldir_served"]; got != nil {
 		t.Errorf("haldir_served is %v, want none", values(got))
 	}

@@ -26,7 +26,8 @@ func troubled(now time.Time) api.Status {
 	for i := range byte(200) {
 		service.Real = append(service.Real, api.RealStatus{Address: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80), Health: "up", Active: 2})
 	}
-	service.Real[150].Health, service.Real[150].Reason = "down", "connection refused"
+	service.Real[150].Health = "down"
+	service.Real[150].Reason = "connection refused"
 	service.Real[160].Overrides = []api.Override{{What: api.OverrideDrain, By: "bob", At: now, Reason: hostile}}
 	return api.Status{
 		Node: "lvs1", At: now, Release: "1.0", Services: []api.ServiceStatus{service},

@@ -115,7 +115,8 @@ func send(w http.ResponseWriter, kind string, encode func(*bytes.Buffer) error) 
 // master answers 200 if this node is master of a virtual router, in each of its families, and has the
 // addresses. Otherwise it answers 503 with the reason, for a load balancer in front of the pair.
 func master(w http.ResponseWriter, r *http.Request, s api.Status) {
-	name, known := r.PathValue("name"), false
+	name := r.PathValue("name")
+	known := false
 	for _, router := range s.Routers {
 		if router.Name != name && config.Block(router.Name) != name {
 			continue
@@ -123,7 +124,7 @@ func master(w http.ResponseWriter, r *http.Request, s api.Status) {
 		known = true
 		missing := slices.IndexFunc(router.Addresses, func(a api.AddressStatus) bool { return a.Present != nil && !*a.Present })
 		// While the speaker is replaced, the state is unknown, and the addresses stay.
-		serves := router.State == "master" || router.State == "unknown" && len(router.Addresses) > 0
+		serves := router.State == "master" || (router.State == "unknown" && len(router.Addresses) > 0)
 		untaken := router.Moved != nil && !router.Moved.Here
 		if !serves || missing >= 0 || untaken {
 			why := router.State

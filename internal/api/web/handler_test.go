@@ -90,7 +90,8 @@ func TestMaster(t *testing.T) {
 }
 
 func TestRequestsAtOnceAreBounded(t *testing.T) {
-	entered, release := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	release := make(chan struct{})
 	h := Handler(node{status: func(context.Context) (api.Status, error) {
 		entered <- struct{}{}
 		<-release
@@ -126,7 +127,8 @@ func (w stalled) Write(b []byte) (int, error) {
 
 func TestNonReadingClientsDoNotBlockOthers(t *testing.T) {
 	h := Handler(node{status: func(context.Context) (api.Status, error) { return api.Status{}, nil }})
-	writes, release := make(chan struct{}), make(chan struct{})
+	writes := make(chan struct{})
+	release := make(chan struct{})
 	var clients sync.WaitGroup
 	for range 2 * maxReads {
 		clients.Go(func() {

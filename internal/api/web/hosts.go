@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// OnlyFor refuses requests for a host that is no IP address, localhost or one of the names. Otherwise a web site could point its own
-// name at loopback, and read the page through the browser of an operator. /metrics and /master/NAME answer to any name.
+// OnlyFor refuses requests for a host that is no IP address, localhost or one of the names. Otherwise a web site
+// could point its own name at loopback, and read the page through the browser of an operator. /metrics and
+// /master/NAME answer to any name.
 func OnlyFor(names func() []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), ".")

@@ -151,7 +151,8 @@ func (d describer) schema(t reflect.Type) object {
 		return object{"type": "object", "additionalProperties": d.schema(t.Elem())}
 	case reflect.Struct:
 		if _, known := d.schemas[t.Name()]; !known {
-			properties, required := object{}, []string{}
+			properties := object{}
+			required := []string{}
 			d.schemas[t.Name()] = object{"type": "object", "description": d.comments[t.String()], "properties": properties}
 			for _, f := range reflect.VisibleFields(t) {
 				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")

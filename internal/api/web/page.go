@@ -19,8 +19,8 @@ var style string
 //go:embed page.js
 var script string
 
-// assemble returns page.html with the style and the script inside, and its Content-Security-Policy, which allows only that
-// style, that script, and requests to this server. Most processes never need them.
+// assemble returns page.html with the style and the script inside, and its Content-Security-Policy, which allows only
+// that style, that script, and requests to this server. Most processes never need them.
 var assemble = sync.OnceValues(func() ([]byte, string) {
 	whole := strings.NewReplacer(
 		`<link rel="stylesheet" href="page.css">`, "<style>"+style+"</style>",

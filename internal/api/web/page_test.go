@@ -10,7 +10,8 @@ import (
 // The page is one file. The policy allows its own style and script, and nothing else.
 func TestPageNeedsNothingFromOutside(t *testing.T) {
 	w := get(Handler(node{}), "GET", "/")
-	body, policy := w.Body.String(), w.Header().Get("Content-Security-Policy")
+	body := w.Body.String()
+	policy := w.Header().Get("Content-Security-Policy")
 	if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") || !strings.HasPrefix(policy, "default-src 'none'") {
 		t.Fatalf("%d %v", w.Code, w.Header())
 	}

@@ -50,7 +50,8 @@ func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Pai
 
 // countBlocks returns how many virtual routers and [[anycast]] blocks a configuration has.
 func countBlocks(cfg *config.Config) string {
-	routers, offers := phrase.Count(len(cfg.VRRP), "virtual router"), phrase.Count(len(cfg.Anycast), "anycast block")
+	routers := phrase.Count(len(cfg.VRRP), "virtual router")
+	offers := phrase.Count(len(cfg.Anycast), "anycast block")
 	switch {
 	case len(cfg.Anycast) == 0:
 		return routers

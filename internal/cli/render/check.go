@@ -89,7 +89,8 @@ func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 	}
 	t := newTable("  ", "node", "priority", "if it fails", "if it hands over")
 	for _, n := range o.Nodes {
-		name, priority := cmp.Or(n.Node, "(every node)"), fmt.Sprint(n.Priority)
+		name := cmp.Or(n.Node, "(every node)")
+		priority := fmt.Sprint(n.Priority)
 		if !n.Takes {
 			t.add(name, priority, "no node takes over")
 			continue

@@ -91,7 +91,9 @@ func has(ifname, prefix string, proto uint8) facts.Address {
 }
 
 func sickDirector(t *testing.T) doctor.Input {
-	vip, real, now := netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.11"), time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	vip := netip.MustParseAddr("192.0.2.100")
+	real := netip.MustParseAddr("192.0.2.11")
+	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	in := sick(t, "d1", &facts.Host{
 		Addresses: []facts.Address{has("eth0", "192.0.2.2/24", 0), has("eth0", "2001:db8::2/64", 0), has("eth0", "192.0.2.100/24", 0)},
 		Routes:    []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},

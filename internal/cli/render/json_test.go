@@ -39,7 +39,7 @@ func checkStyle(t *testing.T, of reflect.Type, seen map[reflect.Type]bool) {
 	for i := range of.NumField() {
 		f := of.Field(i)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "-" || !f.IsExported() && !f.Anonymous {
+		if name == "-" || (!f.IsExported() && !f.Anonymous) {
 			continue
 		}
 		if !f.Anonymous && !lowerCase.MatchString(name) {

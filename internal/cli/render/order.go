@@ -60,8 +60,8 @@ func Missed(all []api.Partnership) string {
 	return strings.Join(slicesx.Map(missed, func(o api.Partnership) string { return o.Node + ": " + o.Problem }), "; ")
 }
 
-// aboutOther returns a clause about another director. It uses the text in done if that director has followed, and otherwise the text
-// in missed.
+// aboutOther returns a clause about another director. It uses the text in done if that director has followed, and
+// otherwise the text in missed.
 func aboutOther(o api.Partnership, done, missed string) string {
 	if o.Problem == "" {
 		return fmt.Sprintf("; %s %s", done, o.Node)

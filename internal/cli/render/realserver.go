@@ -68,9 +68,11 @@ var plainWords = strings.NewReplacer("holders of", "hosts with", "clamp of TCP s
 func Findings(findings []realserver.Finding, p Paint) string {
 	var b strings.Builder
 	for _, f := range findings {
-		mark, wrong := p.good("ok   "), ""
+		mark := p.good("ok   ")
+		wrong := ""
 		if !f.OK {
-			mark, wrong = p.bad("WRONG"), fmt.Sprintf(", want %s (remedy: %s)", f.Want, f.Remedy)
+			mark = p.bad("WRONG")
+			wrong = fmt.Sprintf(", want %s (remedy: %s)", f.Want, f.Remedy)
 		}
 		by := p.faint(phrase.IfSet("(%s)", strings.Join(f.Services, ", ")))
 		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, plainWords.Replace(f.Item), f.Got, wrong, phrase.IfSet("  %s", by))

@@ -57,12 +57,14 @@ func listChanges(result api.ReloadResult) string {
 
 // describeRollback names the nodes that have returned to their previous configuration.
 func describeRollback(result api.ReloadResult) string {
-	text, also := "rolled back on this node", "also on"
+	text := "rolled back on this node"
+	also := "also on"
 	switch {
 	case len(result.Others) == 0:
 		text = "rolled back only on this node"
 	case len(result.Changes) == 0:
-		text, also = "nothing to undo on this node", "rolled back on"
+		text = "nothing to undo on this node"
+		also = "rolled back on"
 	}
 	restart := ""
 	for _, o := range result.Others {

@@ -135,7 +135,8 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 		fmt.Fprintf(b, "  virtual MAC %s on %s %s\n", cmp.Or(m.MAC, "-"), m.Interface, state)
 	}
 	for _, a := range r.Addresses {
-		here, elsewhere := p.good("here"), ""
+		here := p.good("here")
+		elsewhere := ""
 		if !a.Ours {
 			here = p.middle("here, added by another program")
 		}

@@ -11,7 +11,8 @@ import (
 func TestRenderChecks(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	recent, share := api.Of(740*time.Millisecond), 50
+	recent := api.Of(740 * time.Millisecond)
+	share := 50
 	report := api.ChecksReport{At: now, Unknown: "the checker does not answer", Checks: []api.CheckReport{{
 		CheckStatus: api.CheckStatus{
 			Target: "http 192.0.2.11:80", Health: "down", Stale: true, Since: ago(time.Minute), Checked: &recent, Reason: "unexpected status",

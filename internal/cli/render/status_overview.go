@@ -21,11 +21,12 @@ const unfolded = 8
 // Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
 	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return config.Block(r.Name) != config.Block(s.Routers[0].Name) })
-	named = named || len(s.Anycast) > 0 && len(s.Routers)+len(s.Anycast) > 1
+	named = named || (len(s.Anycast) > 0 && len(s.Routers)+len(s.Anycast) > 1)
 	// Evidence that clients are served needs no attention, unlike a doubt.
 	proof := ""
 	if strings.HasPrefix(s.Pair.Evidence, "Evidence: ") {
-		proof, s.Pair.Evidence = p.faint(s.Pair.Evidence)+"\n", ""
+		proof = p.faint(s.Pair.Evidence) + "\n"
+		s.Pair.Evidence = ""
 	}
 	return sections(verdictText(s, p), nodeTable(s, named, p), anycastTable(s, p), conditionTables(s, named, p), serviceTables(s, p), proof+footer(s, p))
 }
@@ -41,10 +42,12 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 	var entries []*entry
 	byLook := make(map[string]*entry)
 	for _, r := range s.Routers {
-		e, look := &entry{RouterStatus: r}, ""
+		e := &entry{RouterStatus: r}
+		look := ""
 		for _, n := range nodesOf(r, s) {
 			row := nodeRow(n, s, p)
-			e.rows, look = append(e.rows, row), fmt.Sprint(look, row[:age], row[age+1:])
+			e.rows = append(e.rows, row)
+			look = fmt.Sprint(look, row[:age], row[age+1:])
 		}
 		if first := byLook[look]; first != nil && len(s.Routers) > unfolded {
 			first.alike++
@@ -55,11 +58,13 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 			}
 			continue
 		}
-		entries, byLook[look] = append(entries, e), e
+		entries = append(entries, e)
+		byLook[look] = e
 	}
 	t := newTable("", "ROUTER", "ADDRESS", "NODE", "ROLE", "PRIORITY", "FOR", "NOTE")
 	for _, e := range entries {
-		names, addresses := []string{}, addressesOf(e.RouterStatus)
+		names := []string{}
+		addresses := addressesOf(e.RouterStatus)
 		if named {
 			names = []string{p.head(e.Name), phrase.More(e.alike)}
 		}
@@ -109,7 +114,11 @@ func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
 
 // nodeRow returns the name, role, priority, age and note of a node.
 func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
-	name, role, note, priority, age := n.Node, n.State, n.Hindrance, "-", "-"
+	name := n.Node
+	role := n.State
+	note := n.Hindrance
+	priority := "-"
+	age := "-"
 	if name == s.Node {
 		name += " (here)"
 	}
@@ -124,17 +133,21 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	}
 	switch {
 	case n.Advert != "":
-		role, note = p.good(role), "by adverts of "+n.Advert
+		role = p.good(role)
+		note = "by adverts of " + n.Advert
 	case n.State == "master":
 		role = p.good(role)
 	case n.HindranceKind == string(hindrance.Stopped) && !n.Maintenance:
-		role, note = p.bad("stopped"), ""
+		role = p.bad("stopped")
+		note = ""
 	case n.State == "unknown" && n.Silent > 0:
-		role, note = p.bad(role), "silent for "+phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
+		role = p.bad(role)
+		note = "silent for " + phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
 	case n.State == "unknown":
 		role = p.middle(role)
 	case n.Maintenance:
-		role, note = p.middle("maintenance"), ""
+		role = p.middle("maintenance")
+		note = ""
 	case n.HindranceKind == string(hindrance.NotLeader):
 		role, note = "replica", ""
 	case n.State == "init" && note == "":
@@ -153,17 +166,21 @@ func conditionTables(s api.Status, named bool, p Paint) string {
 	if len(s.Anycast) > 0 {
 		owner = "BLOCK"
 	}
-	units, trackers := newTable("", "UNIT", "ROUTER", "NODE", "STATE"), newTable("", "TRACKER", owner, "NODE", "STATE", "FOR", "NOTE")
-	seen, up := make(map[string]bool), 0
+	units := newTable("", "UNIT", "ROUTER", "NODE", "STATE")
+	trackers := newTable("", "TRACKER", owner, "NODE", "STATE", "FOR", "NOTE")
+	seen := make(map[string]bool)
+	up := 0
 	offers := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
 		return api.RouterStatus{Name: a.Name, Trackers: a.Trackers}
 	})
 	for _, r := range slices.Concat(s.Routers, offers) {
-		block, router := config.Block(r.Name), ""
+		block := config.Block(r.Name)
+		router := ""
 		if seen[block] {
 			continue // both families have the same trackers and units
 		}
-		if seen[block] = true; named {
+		seen[block] = true
+		if named {
 			router = block
 		}
 		for _, u := range r.Units {
@@ -204,7 +221,9 @@ func describeNode(d api.DirectorStatus, release string) string {
 	if d.Silent {
 		return fmt.Sprintf("%s was last heard %s ago.", d.Node, phrase.Duration(d.Age.Duration(), phrase.OneUnit))
 	}
-	config, version, key := "same configuration", "", ""
+	config := "same configuration"
+	version := ""
+	key := ""
 	if !d.SameConfig {
 		config = "different configuration"
 	}

@@ -34,7 +34,11 @@ func wellPair(servers int) api.Status {
 func TestOverviewLayouts(t *testing.T) {
 	down := func(s *api.Status, i int) {
 		r := &s.Services[0].Real[i]
-		r.Health, r.Reason, r.HealthSince, r.Weight, r.Active = "down", "connection refused", s.At.Add(-5*time.Minute), nil, 0
+		r.Health = "down"
+		r.Reason = "connection refused"
+		r.HealthSince = s.At.Add(-5 * time.Minute)
+		r.Weight = nil
+		r.Active = 0
 	}
 	for name, change := range map[string]func(*api.Status){
 		"well": func(s *api.Status) {
@@ -58,7 +62,8 @@ func TestOverviewLayouts(t *testing.T) {
 		"takeover": func(s *api.Status) {
 			s.Pair = api.PairStatus{State: "not redundant", Served: true, Lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
 				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls"}
-			s.Routers[0].Nodes[1], s.Directors[0].Age = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}, 40000
+			s.Routers[0].Nodes[1] = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}
+			s.Directors[0].Age = 40000
 			s.Sync = &api.SyncStatus{Connections: &api.SyncConnections{Learned: 12}}
 		},
 		"no-address": func(s *api.Status) {
@@ -85,14 +90,16 @@ func TestOverviewLayouts(t *testing.T) {
 			s.Services = nil
 			for i := range 20 {
 				r := wellPair(0).Routers[0]
-				r.Name, r.Addresses[0].Address = fmt.Sprint("r", i), fmt.Sprintf("192.0.2.%d/24", 101+i)
+				r.Name = fmt.Sprint("r", i)
+				r.Addresses[0].Address = fmt.Sprintf("192.0.2.%d/24", 101+i)
 				r.Trackers = []api.TrackerStatus{{Name: "interface eth1", State: "up"}}
 				s.Routers = append(s.Routers, r)
 			}
 			s.Routers[7].Nodes[1] = api.NodeRole{Node: "lvs2", State: "init", Priority: 100, Hindrance: "link down"}
 		},
 		"database": func(s *api.Status) {
-			s.Services, s.Pair.Lines = nil, []string{"OK: lvs2 is the leader and serves; lvs1 follows if it becomes the leader."}
+			s.Services = nil
+			s.Pair.Lines = []string{"OK: lvs2 is the leader and serves; lvs1 follows if it becomes the leader."}
 			r := &s.Routers[0]
 			r.State, r.Nodes[0].State, r.Nodes[0].Hindrance, r.Nodes[1].State = "init", "init", "not the leader", "master"
 			r.Nodes[0].HindranceKind = "not-leader"

@@ -16,10 +16,12 @@ const problemsShown = 8
 
 // whyWarning returns the reason for a warning about a pair that is well.
 func whyWarning(s api.Status) string {
-	all, down := make(map[netip.AddrPort]bool), make(map[netip.AddrPort]bool)
+	all := make(map[netip.AddrPort]bool)
+	down := make(map[netip.AddrPort]bool)
 	for _, service := range s.Services {
 		for _, r := range service.Real {
-			if all[r.Address] = true; r.Health == "down" && r.TakenOut() == "" {
+			all[r.Address] = true
+			if r.Health == "down" && r.TakenOut() == "" {
 				down[r.Address] = true
 			}
 		}
@@ -35,14 +37,16 @@ func whyWarning(s api.Status) string {
 	return "there is a problem"
 }
 
-// serverDown matches the problem of a real server that is down: its service, its address with and without the port, and the reason.
+// serverDown matches the problem of a real server that is down: its service, its address with and without the port,
+// and the reason.
 var serverDown = lazyregexp.New(`^(service .*?): real server (\[?([^\s\]]+)\]?:\d+) is down: (.*)$`)
 
-// FoldProblems shortens a list of problems for a terminal. Real servers of a service that are down for the same reason become one
-// problem, and of many problems only the first ones stay.
+// FoldProblems shortens a list of problems for a terminal. Real servers of a service that are down for the same
+// reason become one problem, and of many problems only the first ones stay.
 func FoldProblems(problems []string) []string {
 	var folded []string
-	places, servers := make(map[[2]string]int), make(map[[2]string][]string)
+	places := make(map[[2]string]int)
+	servers := make(map[[2]string][]string)
 	for _, text := range problems {
 		m := serverDown().FindStringSubmatch(text)
 		if m == nil {
@@ -51,7 +55,8 @@ func FoldProblems(problems []string) []string {
 		}
 		alike := [2]string{m[1], strings.ReplaceAll(" "+m[4], " "+m[3]+" ", " the server ")}
 		if servers[alike] = append(servers[alike], m[2]); len(servers[alike]) == 1 {
-			places[alike], folded = len(folded), append(folded, text)
+			places[alike] = len(folded)
+			folded = append(folded, text)
 			continue
 		}
 		folded[places[alike]] = fmt.Sprintf("%s: real servers %s are down:%s", alike[0], safetext.List(servers[alike]), alike[1])

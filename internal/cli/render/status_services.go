@@ -63,22 +63,30 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 		if o.What == api.OverrideWeight {
 			note = o.String() + " by " + note
 		} else {
-			row.state, row.paint = o.String(), p.middle
+			row.state = o.String()
+			row.paint = p.middle
 		}
 		notes = append(notes, note)
 	}
 	switch out := r.TakenOut() != ""; {
 	case r.Health == "down":
-		if notes = append(notes, "down for "+briefAge(r.HealthSince, now)+phrase.IfSet(": %s", r.Reason)); !out {
-			row.paint, notes[len(notes)-1] = p.bad, strings.TrimPrefix(notes[len(notes)-1], "down ")
+		notes = append(notes, "down for "+briefAge(r.HealthSince, now)+phrase.IfSet(": %s", r.Reason))
+		if !out {
+			row.paint = p.bad
+			notes[len(notes)-1] = strings.TrimPrefix(notes[len(notes)-1], "down ")
 		}
 	case out:
 	case r.Health != "up" && r.Health != "unchecked":
-		row.paint, notes = p.middle, append(notes, cmp.Or(r.Reason, "not checked yet"))
+		row.paint = p.middle
+		notes = append(notes, cmp.Or(r.Reason, "not checked yet"))
 	case s.Pool.State == "unreached":
-		row.state, row.paint, notes = "failing", p.bad, append(notes, "no answer at the address")
+		row.state = "failing"
+		row.paint = p.bad
+		notes = append(notes, "no answer at the address")
 	case r.Traffic.Fails() || s.Traffic.Fails():
-		row.state, row.paint, notes = "failing", p.bad, append(notes, "clients get no answers")
+		row.state = "failing"
+		row.paint = p.bad
+		notes = append(notes, "clients get no answers")
 	default:
 		row.used = true
 		if r.Warning {
@@ -96,7 +104,8 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 }
 
 func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint) string {
-	used, paint := len(slicesx.Filter(rows, func(r serverRow) bool { return r.used })), p.good
+	used := len(slicesx.Filter(rows, func(r serverRow) bool { return r.used }))
+	paint := p.good
 	switch {
 	case used == 0:
 		paint = p.bad
@@ -117,7 +126,8 @@ func serverTable(rows []serverRow, loaded bool, p Paint) string {
 	for _, r := range fold(rows) {
 		weight, active := "", ""
 		if loaded {
-			weight, active = "-", fmt.Sprint(r.active)
+			weight = "-"
+			active = fmt.Sprint(r.active)
 		}
 		if r.weight != nil {
 			weight = fmt.Sprint(*r.weight)
@@ -133,19 +143,23 @@ func fold(rows []serverRow) []serverRow {
 		return rows
 	}
 	var kept, sums []serverRow
-	shown, summed := make(map[string]int), make(map[string]int)
+	shown := make(map[string]int)
+	summed := make(map[string]int)
 	for _, r := range rows {
 		if !r.well && shown[r.state] < unfolded {
 			kept = append(kept, r)
 			shown[r.state]++
 			continue
 		}
-		if summed[r.state]++; summed[r.state] == 1 {
+		summed[r.state]++
+		if summed[r.state] == 1 {
 			sums = append(sums, r)
 			continue
 		}
 		sum := &sums[slices.IndexFunc(sums, func(sum serverRow) bool { return sum.state == r.state })]
-		sum.name, sum.note, sum.active = fmt.Sprintf("%d more", summed[r.state]), "", sum.active+r.active
+		sum.name = fmt.Sprintf("%d more", summed[r.state])
+		sum.note = ""
+		sum.active = sum.active + r.active
 		if r.weight != nil {
 			sum.weight = new(*r.weight + *cmp.Or(sum.weight, new(uint32)))
 		}

@@ -56,7 +56,8 @@ func TestOverviewShowsThePairKey(t *testing.T) {
 func TestColoursAddNothingButColour(t *testing.T) {
 	escapes := regexp.MustCompile("\x1b\\[[0-9;]*m")
 	for _, show := range []func(api.Status, Paint) string{Status, Overview} {
-		plain, coloured := show(apitest.FullStatus(), false), show(apitest.FullStatus(), true)
+		plain := show(apitest.FullStatus(), false)
+		coloured := show(apitest.FullStatus(), true)
 		if strings.Contains(plain, "\x1b") {
 			t.Error("the plain form has escapes")
 		}

@@ -39,7 +39,8 @@ func (t *table) text(p Paint) string {
 				line += cell + strings.Repeat(" ", widths[i]-widthOf(cell)+2)
 			}
 		}
-		if line = strings.TrimRight(line, " "); n == 0 {
+		line = strings.TrimRight(line, " ")
+		if n == 0 {
 			line = p.faint(line)
 		}
 		b.WriteString(t.indent + line + "\n")

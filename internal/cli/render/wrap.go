@@ -89,7 +89,8 @@ const narrowestColumn = 24
 
 // hangingIndent returns where the continuation of a line begins: below its last column, or a little to the right.
 func hangingIndent(line string, width int) int {
-	plain, indent := uncoloured(line), indentOf(line)
+	plain := uncoloured(line)
+	indent := indentOf(line)
 	for end := len(plain); ; {
 		gap := strings.LastIndex(plain[:end], "  ")
 		if gap < indent {
@@ -139,7 +140,8 @@ func pieces(line string) (all []string) {
 	words := wordPattern().FindAllString(line, -1)
 	for len(words) > 0 {
 		n := max(1, commandLength(words))
-		all, words = append(all, strings.Join(words[:n], "")), words[n:]
+		all = append(all, strings.Join(words[:n], ""))
+		words = words[n:]
 	}
 	return all
 }
@@ -156,8 +158,8 @@ func commandLength(words []string) int {
 		if w == "#" && !quoted { // a shell would run the rest of a broken comment
 			return len(words)
 		}
-		argument := rule || w == "on" && word(i-1) == "maintenance"
-		if !quoted && (w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '(' || !argument && slices.Contains(prose, w)) {
+		argument := rule || (w == "on" && word(i-1) == "maintenance")
+		if !quoted && (w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '(' || (!argument && slices.Contains(prose, w))) {
 			return i
 		}
 		quoted = quoted != (strings.Count(w, "'")%2 == 1 && (quoted || w[0] == '\''))

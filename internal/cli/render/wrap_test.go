@@ -46,7 +46,8 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 
 func TestScreenLeavesJSONAlone(t *testing.T) {
 	var b bytes.Buffer
-	want, got := strings.Repeat("word ", 30)+"(remedy: none)", ""
+	want := strings.Repeat("word ", 30) + "(remedy: none)"
+	got := ""
 	if err := PrintJSON(Screen{Raw: &b, Width: func() int { return 40 }}, want); err != nil || json.Unmarshal(b.Bytes(), &got) != nil || got != want {
 		t.Errorf("%v: %s", err, &b)
 	}

@@ -127,7 +127,8 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 		}
 		at, want := c, port
 		if p := c.get("connect_port"); p != nil {
-			at, want = p, p.arg(0)
+			at = p
+			want = p.arg(0)
 		}
 		if want != "" && want != asked {
 			b.set(at.Place, "port", want)

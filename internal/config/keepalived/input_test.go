@@ -70,7 +70,7 @@ func TestBadInput(t *testing.T) {
 			if !strings.Contains(text, test.want) {
 				t.Errorf("no %s in\n%s", test.want, text)
 			}
-			if !strings.Contains(report, test.says) || test.says == "" && report != "" {
+			if !strings.Contains(report, test.says) || (test.says == "" && report != "") {
 				t.Errorf("the report does not have %q:\n%s", test.says, report)
 			}
 		})
@@ -239,7 +239,7 @@ func TestPairs(t *testing.T) {
 			if !strings.Contains(text, test.want) {
 				t.Errorf("no %s in\n%s", test.want, text)
 			}
-			if !strings.Contains(report, test.says) || test.says == "" && strings.Contains(report, "lvs") {
+			if !strings.Contains(report, test.says) || (test.says == "" && strings.Contains(report, "lvs")) {
 				t.Errorf("the report does not have %q:\n%s", test.says, report)
 			}
 		})

@@ -148,7 +148,8 @@ func parseReal(text string) (netip.AddrPort, problem) {
 		case withPort.Port() == 0:
 			return netip.AddrPort{}, problem{"port 0 is not allowed", "1 to 65535", ""}
 		}
-		addr, port = withPort.Addr(), withPort.Port()
+		addr = withPort.Addr()
+		port = withPort.Port()
 	}
 	what := checkForm(addr, realLegal)
 	switch {

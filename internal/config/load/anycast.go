@@ -51,7 +51,8 @@ func parseAnycast(text string) (netip.Addr, problem) {
 		if !prefix.IsSingleIP() {
 			return addr, problem{"the routers would send the whole network to this node", anycastLegal, withoutLength(text)}
 		}
-		addr, err = prefix.Addr(), nil
+		addr = prefix.Addr()
+		err = nil
 	}
 	switch {
 	case err != nil:
@@ -129,7 +130,10 @@ func (doc *document) checkOutside(f listed[netip.Addr]) {
 // offerAt gives a service at the addresses of an [[anycast]] block its defaults. It is always loaded, so that it is
 // ready before the first packet, and connections from [connection_sync] find their real server.
 func (b *serviceBlock) offerAt(block string) {
-	b.anycast, b.VRRP, b.Single, b.LoadAlways = true, block, block, true
+	b.anycast = true
+	b.VRRP = block
+	b.Single = block
+	b.LoadAlways = true
 	b.Stateless = b.Stateless || b.child("stateless") == nil
 	if b.NAT() {
 		b.found.add(b.at("forward"), problem{

@@ -33,7 +33,8 @@ func parseAPIListen(text string) (netip.AddrPort, problem) {
 func (l *loader) decodeAPI(t *table) {
 	t.fill(apiKeys, &l.config.API)
 	hosts, _ := readList(t, "hosts", matching(hostNameLegal, "not a host name", hostNamePattern().MatchString), once[string]("this name occurs twice", hostNameLegal))
-	if l.config.API.Hosts = meanings(hosts); len(hosts) > 0 && t.sound("listen") && !l.config.API.Listen.Addr().IsLoopback() {
+	l.config.API.Hosts = meanings(hosts)
+	if len(hosts) > 0 && t.sound("listen") && !l.config.API.Listen.Addr().IsLoopback() {
 		l.found.warn(t.at("hosts"), problem{message: "has no effect, because listen is not an address on loopback"})
 	}
 	if group := l.config.API.Group; group != "" {

@@ -43,7 +43,8 @@ func canonicalText(c *config.Config) string {
 
 // text returns a struct with the keys in their canonical order.
 func (s canonicalBlock) text() any {
-	fields, values := make([]reflect.StructField, 0, len(s.keys)), make([]any, 0, len(s.keys))
+	fields := make([]reflect.StructField, 0, len(s.keys))
+	values := make([]any, 0, len(s.keys))
 	for i, k := range s.keys {
 		value := s.values[i]
 		if k.traits&brief != 0 && empty(value) {

@@ -46,7 +46,8 @@ func (c *changes) addf(format string, args ...any) { *c = append(*c, fmt.Sprintf
 
 // keys compares two blocks, key by key.
 func (c *changes) keys(what string, s *section, old, next any) {
-	a, b := s.canonical(old), s.canonical(next)
+	a := s.canonical(old)
+	b := s.canonical(next)
 	for i := range s.keys {
 		k := &s.keys[i]
 		if k.parts != nil {
@@ -175,7 +176,8 @@ func (c *changes) hidden(what string, old, next any) {
 	if reflect.DeepEqual(old, next) {
 		return
 	}
-	was, now := masked(old), masked(next)
+	was := masked(old)
+	now := masked(next)
 	if was == now {
 		c.addf("%s: %s, changed", what, now)
 		return

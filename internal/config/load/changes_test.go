@@ -104,7 +104,7 @@ func TestRoutesAndRulesKeepTheirFormInChanges(t *testing.T) {
 // changes.
 func TestNoDifferenceIsLeftOut(t *testing.T) {
 	// These fields are derived from others, or have no effect in this file.
-	idle := []string{"VRRP.LeaderStays", 
+	idle := []string{"VRRP.LeaderStays",
 		"VRRP.Group", "VRRP.Priority", "VRRP.Attributes", "Services.VRRP", "Services.Single", "Services.Marked", "Services.Real.Redirects", "Services.Attributes.Tunnel",
 		"VRRP.Track.UpDelay", "VRRP.Track.DownDelay", "VRRP.Track.Address", "VRRP.Track.Check.Type",
 		"VRRP.Track.Check.EveryDoubt", "VRRP.Track.Check.EveryDown", "VRRP.Track.Check.EverySteady", "VRRP.Track.Check.FlapDamping",

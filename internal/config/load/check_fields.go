@@ -32,7 +32,8 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 	case text.good && text.value == "":
 		t.found.add(text.place, problem{message: "an empty string", legal: "at least one character"})
 	case text.good:
-		f.value, f.good = healthcheck.Hex(text.value), true
+		f.value = healthcheck.Hex(text.value)
+		f.good = true
 	}
 	return f
 }

@@ -68,7 +68,8 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 			t.found.add(f.place, problem{message: "an answer to HEAD has no body"})
 		}
 	}
-	e.Body, e.BodyRegexp = body.value, pattern.value
+	e.Body = body.value
+	e.BodyRegexp = pattern.value
 	e.Headers = t.words("headers", func(name, _ string) error {
 		return healthcheck.Encode(healthcheck.HTTP{Expect: healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}}).Validate("http")
 	})
@@ -126,7 +127,9 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	sni := t.hostName("sni")
 	skip := t.boolean("skip_verify")
 	pem := matching("the absolute path of a PEM file", "not an absolute path", filepath.IsAbs)
-	ca, certificate, key := read[string](t, "ca", pem), read[string](t, "certificate", pem), read[string](t, "key", pem)
+	ca := read[string](t, "ca", pem)
+	certificate := read[string](t, "certificate", pem)
+	key := read[string](t, "key", pem)
 	if key.good && !certificate.set {
 		t.found.add(key.place, problem{message: "a key without its certificate", legal: "set certificate too"})
 	}

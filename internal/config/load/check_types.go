@@ -107,7 +107,8 @@ func (t *table) refuse(f field[string], kind string, spec healthcheck.Spec, mess
 }
 
 func readTCP(t *table) healthcheck.Spec {
-	send, expect := t.bytes("send"), t.bytes("expect")
+	send := t.bytes("send")
+	expect := t.bytes("expect")
 	t.warnEscapes("send", "expect")
 	if send.good && !expect.set {
 		t.found.add(send.place, problem{message: "the check would ignore the reply", legal: "set expect too"})
@@ -116,7 +117,9 @@ func readTCP(t *table) healthcheck.Spec {
 }
 
 func readUDP(t *table) healthcheck.Spec {
-	send, expect, silence := t.bytes("send"), t.bytes("expect"), t.boolean("silence_passes")
+	send := t.bytes("send")
+	expect := t.bytes("expect")
+	silence := t.boolean("silence_passes")
 	t.warnEscapes("send", "expect")
 	if f := send; f.good && len(f.value) > 65507 {
 		t.found.add(f.place, problem{message: "too long for a datagram", legal: "up to 65507 bytes"})
@@ -170,7 +173,8 @@ func readSMTP(t *table) healthcheck.Spec {
 	secure := readTLSKeys(t)
 	if starttls.value {
 		t.warnCertificate(secure)
-		spec.StartTLS, spec.TLS = true, secure
+		spec.StartTLS = true
+		spec.TLS = secure
 		return spec
 	}
 	for _, key := range secureKeys() {

@@ -110,7 +110,7 @@ func (doc *document) checkPresent(at place, name string) {
 	switch {
 	case doc.opt.KernelName != nil && doc.opt.KernelName(name) != name:
 		doc.report.add(at, problem{message: name + " is an alternative name, which only the key interface accepts", legal: strconv.Quote(doc.opt.KernelName(name))})
-	case !doc.opt.RequireDirector || doc.opt.Awaited != nil && doc.opt.Awaited(name):
+	case !doc.opt.RequireDirector || (doc.opt.Awaited != nil && doc.opt.Awaited(name)):
 		what.message += " now: haldir waits for it"
 		doc.report.warn(at, what)
 	default:

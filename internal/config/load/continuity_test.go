@@ -70,7 +70,8 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 	}
 	opt.Awaited = func(string) bool { return true }
 	c := load(t, file, opt)
-	opt.Awaited, opt.RequireDirector = nil, false
+	opt.Awaited = nil
+	opt.RequireDirector = false
 	if other := load(t, file, opt); other.Warnings.Error() != c.Warnings.Error() {
 		t.Errorf("a host that need not be a director: %v, want %v", other.Warnings, c.Warnings)
 	}

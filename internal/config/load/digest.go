@@ -27,8 +27,9 @@ func sumOf(canonical any) config.Sum {
 	return sha256.Sum256(appendJSON(make([]byte, 0, 1<<10), canonical))
 }
 
-// appendJSON appends the text that json.Marshal makes of a canonical value. JSON sorts map keys as TOML does, but is much
-// faster to encode. A large table has a million of the simple values, and json.Marshal would take half of its start.
+// appendJSON appends the text that json.Marshal makes of a canonical value. JSON sorts map keys as TOML does, but is
+// much faster to encode. A large table has a million of the simple values, and json.Marshal would take half of its
+// start.
 func appendJSON(text []byte, canonical any) []byte {
 	switch v := canonical.(type) {
 	case canonicalBlock:
@@ -37,7 +38,8 @@ func appendJSON(text []byte, canonical any) []byte {
 		if len(v) > 0 {
 			separator := byte('[')
 			for _, block := range v {
-				text, separator = block.appendJSON(append(text, separator)), ','
+				text = block.appendJSON(append(text, separator))
+				separator = ','
 			}
 			return append(text, ']')
 		}

@@ -98,7 +98,8 @@ func TestREADME(t *testing.T) {
 	}
 }
 
-// TestComingFromKeepalived loads the example of docs/keepalived.md, and checks that the keys in the table of keywords exist.
+// TestComingFromKeepalived loads the example of docs/keepalived.md, and checks that the keys in the table of keywords
+// exist.
 func TestComingFromKeepalived(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/keepalived.md")
 	if err != nil {
@@ -116,7 +117,8 @@ func TestComingFromKeepalived(t *testing.T) {
 	keys := 0
 	for _, row := range regexp.MustCompile(`(?m)^\| .* \| (.*) \|$`).FindAllStringSubmatch(table, -1) {
 		for _, key := range regexp.MustCompile("`([a-z_]+)`").FindAllStringSubmatch(row[1], -1) {
-			if keys++; homeOf(key[1]) == "" {
+			keys++
+			if homeOf(key[1]) == "" {
 				t.Errorf("there is no key %s", key[1])
 			}
 		}

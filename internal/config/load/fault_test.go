@@ -63,7 +63,8 @@ func TestFilesOfLastReleaseStillStart(t *testing.T) {
 	const loader = "internal/config/load"
 	testenv.Must(t, os.WriteFile(filepath.Join(source, loader, "starts_test.go"), []byte(inRelease), 0o644))
 	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./"+loader)
-	cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)
+	cmd.Dir = source
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "starts with ") {
 		t.Fatalf("%v: %v: %s", cmd, err, out)

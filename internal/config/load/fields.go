@@ -91,8 +91,8 @@ const nameLegal = "1 to 63 ASCII letters, digits, dots, underscores and hyphens,
 
 func isName(s string) bool {
 	for i, c := range []byte(s) {
-		alphanumeric := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if !alphanumeric && (i == 0 || c != '.' && c != '_' && c != '-') {
+		alphanumeric := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
+		if !alphanumeric && (i == 0 || (c != '.' && c != '_' && c != '-')) {
 			return false
 		}
 	}
@@ -161,7 +161,8 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 	}
 	what := problem{"not a duration", s.legal(), ""}
 	if _, err := strconv.ParseFloat(text, 64); err == nil {
-		what.message, what.suggestion = "expected a duration with a unit", withUnit(text, s)
+		what.message = "expected a duration with a unit"
+		what.suggestion = withUnit(text, s)
 		return 0, what
 	}
 	compact := otherUnits.Replace(strings.ToLower(strings.Join(strings.Fields(text), "")))

@@ -106,7 +106,8 @@ func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
 // The same text in other encodings and with other line ends has the same meaning.
 func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 	units := utf16.Encode([]rune("\ufeff# für lvs1\r\n" + minimal))
-	little, big := make([]byte, 2*len(units)), make([]byte, 2*len(units))
+	little := make([]byte, 2*len(units))
+	big := make([]byte, 2*len(units))
 	for i, u := range units {
 		binary.LittleEndian.PutUint16(little[2*i:], u)
 		binary.BigEndian.PutUint16(big[2*i:], u)
@@ -138,7 +139,7 @@ func TestCandidateIsReadInItsPlace(t *testing.T) {
 			options.Candidate = candidate
 			_, err = Files(main, options)
 		}
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("as %s: %v, want %q", name, err, want)
 		}
 	}

@@ -80,7 +80,7 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 			return problem{message: "unknown key: keys are case-sensitive", suggestion: key}
 		}
 	}
-	if n.Kind == syntax.Table && (t.section == nodeKeys || t.section == vrrpKeys && t.child("priority") != nil && t.child("priority").Kind == syntax.Table && t.child("priority").Child(n.Key) != nil) {
+	if n.Kind == syntax.Table && (t.section == nodeKeys || (t.section == vrrpKeys && t.child("priority") != nil && t.child("priority").Kind == syntax.Table && t.child("priority").Child(n.Key) != nil)) {
 		return problem{message: "there are no tables for single nodes", legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; for an interface or address that differs between nodes, use a template" + byNetwork}
 	}
 	if opposite := t.opposite(n); opposite != "" {
@@ -108,7 +108,7 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 		}
 		return problem{message: "unknown key: in haldir it is " + key + " in " + homeOf(key)}
 	}
-	if n.Kind == syntax.Table || n.Kind == syntax.Array && n.Origin == syntax.Explicit {
+	if n.Kind == syntax.Table || (n.Kind == syntax.Array && n.Origin == syntax.Explicit) {
 		for _, s := range sections() {
 			inner := strings.Trim(s.header, "[]")
 			if _, last, ok := strings.Cut(inner, "."); ok && last == n.Key && t.node.Parent == nil {
@@ -144,7 +144,8 @@ func (t *table) renamed(n *syntax.Node, name string) problem {
 	what := problem{message: "unknown key: in haldir it is called " + name}
 	if t.section != nil {
 		k := t.section.find(name)
-		what.legal, what.suggestion = k.kind.legal(), k.suggest(t.valueOf(n))
+		what.legal = k.kind.legal()
+		what.suggestion = k.suggest(t.valueOf(n))
 	} else if n.Kind == syntax.String {
 		what.suggestion = name
 	}

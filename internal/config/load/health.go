@@ -14,8 +14,8 @@ import (
 )
 
 // decodeChecks reads the checks of a service or of a real server: one table, or several. A single table inherits
-// missing keys from base, unless base is nil or has a different type. The second result holds that single table, so that
-// other checks can inherit from it.
+// missing keys from base, unless base is nil or has a different type. The second result holds that single table, so
+// that other checks can inherit from it.
 func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []config.Check, alone *table) {
 	tables := t.oneOrMore("check")
 	for _, c := range tables {
@@ -29,7 +29,7 @@ func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []conf
 
 // baseOf returns the table base if the table own describes a check of the same type, and otherwise nil.
 func baseOf(own, base *table) *table {
-	if base == nil || own.has("type") && own.textOf("type", "") != base.textOf("type", defaultCheckType) {
+	if base == nil || (own.has("type") && own.textOf("type", "") != base.textOf("type", defaultCheckType)) {
 		return nil
 	}
 	return base
@@ -102,7 +102,8 @@ var defaultTimes = checkTimes{every: 2 * time.Second, rise: 2, fall: 3}
 
 // readTimes reads the timing keys that real server checks and tracker checks have in common.
 func readTimes(c *config.Check, t *table, defaults checkTimes) {
-	every, timeout := t.duration("every", everySpan), t.duration("timeout", timeoutSpan)
+	every := t.duration("every", everySpan)
+	timeout := t.duration("timeout", timeoutSpan)
 	c.Every = every.or(defaults.every)
 	c.Timeout = timeout.or(min(defaultTimeout, c.Every))
 	c.Rise = int(t.number("rise", 1, 100).or(defaults.rise))

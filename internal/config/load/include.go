@@ -30,7 +30,7 @@ func (v value) include() (ok bool) {
 
 // namesFile reports whether n is { file = "..." } or { credential = "..." }, and not a file tracker.
 func namesFile(n *syntax.Node) bool {
-	tracker := n.Key == "track" || n.Parent.Kind == syntax.Array && n.Parent.Key == "track"
+	tracker := n.Key == "track" || (n.Parent.Kind == syntax.Array && n.Parent.Key == "track")
 	return n.Kind == syntax.Table && n.Origin == syntax.Inline && !tracker && fileName(n) != nil
 }
 
@@ -58,11 +58,14 @@ func (v value) readValue() (ok bool) {
 		return false
 	}
 	n := v.node
-	n.Kind, n.Text, n.Children = syntax.String, text, nil
+	n.Kind = syntax.String
+	n.Text = text
+	n.Children = nil
 	if unquoted, err := strconv.Unquote(text); err == nil {
 		n.Text = unquoted
 	} else if number, err := strconv.ParseInt(text, 10, 64); err == nil {
-		n.Kind, n.Text = syntax.Integer, strconv.FormatInt(number, 10)
+		n.Kind = syntax.Integer
+		n.Text = strconv.FormatInt(number, 10)
 	} else if text == "true" || text == "false" {
 		n.Kind = syntax.Bool
 	}

@@ -47,8 +47,8 @@ func Unloaded(path string, known ...[]config.Text) error {
 	return err
 }
 
-// Install replaces the files of the configuration at path, and keeps the previous files as backups, which it adds to made. If Install
-// fails, it restores all previous files.
+// Install replaces the files of the configuration at path, and keeps the previous files as backups, which it adds to
+// made. If Install fails, it restores all previous files.
 func Install(path string, files []config.Text, made Backups) (err error) {
 	names, err := fileNames(path)
 	if err != nil {
@@ -91,8 +91,9 @@ func closeForCredential(path, text string) error {
 	return os.Chmod(path, info.Mode().Perm()&^0o007)
 }
 
-// installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and mode,
-// and any symbolic link to the file. Only a file that gets a password or token is closed to other users. It returns a function that undoes the replacement.
+// installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and
+// mode, and any symbolic link to the file. Only a file that gets a password or token is closed to other users. It
+// returns a function that undoes the replacement.
 func installText(t config.Text, made Backups) (undo func() error, err error) {
 	at, err := filepath.EvalSymlinks(t.Name)
 	if errors.Is(err, fs.ErrNotExist) {

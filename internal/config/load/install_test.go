@@ -67,7 +67,7 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if owner := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != 0o640 || os.Geteuid() == 0 && (owner.Uid != user || owner.Gid != group) {
+	if owner := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != 0o640 || (os.Geteuid() == 0 && (owner.Uid != user || owner.Gid != group)) {
 		t.Errorf("mode %v of user %d and group %d, want the previous ones", info.Mode(), owner.Uid, owner.Gid)
 	}
 	if _, err := Placed(real, files); err == nil {
@@ -76,7 +76,8 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 }
 
 func TestInstallOverwritesOnlyItsOwnBackups(t *testing.T) {
-	path, made := filepath.Join(t.TempDir(), mainFile), Backups{}
+	path := filepath.Join(t.TempDir(), mainFile)
+	made := Backups{}
 	install := func(text string) { testenv.Must(t, Install(path, []config.Text{{Name: path, Text: text}}, made)) }
 	install("1")
 	testenv.Must(t, os.WriteFile(path+".old", []byte("by alice"), 0o600))

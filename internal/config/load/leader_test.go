@@ -43,7 +43,8 @@ func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 		}
 	}
 
-	unset, set := read(tracker), read(tracker+"preempt = true")
+	unset := read(tracker)
+	set := read(tracker + "preempt = true")
 	if unset.Digest() != set.Digest() {
 		t.Error("the digest differs from that of 0.4.0, whose default is preempt = true")
 	}

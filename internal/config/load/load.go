@@ -149,7 +149,8 @@ func (l *loader) load(sources []*source) (*config.Config, error) {
 		return nil, wrong
 	}
 	c := l.config
-	c.Faults, c.Warnings = found.diagnose(isFault), found.diagnose(isWarning)
+	c.Faults = found.diagnose(isFault)
+	c.Warnings = found.diagnose(isWarning)
 	c.HostValues = config.HostValues{Node: c.Node, Templates: l.host.results, Secrets: c.Secrets}
 	c.Digester = Digester{}
 	c.Freeze()
@@ -177,7 +178,8 @@ func (l *loader) read(sources []*source) error {
 // complete derives what depends on several blocks, and makes the result.
 func (l *loader) complete(sources []*source) {
 	l.main = sources[0]
-	l.readErrors, l.unread = l.found.haveErrors(), l.found.unread
+	l.readErrors = l.found.haveErrors()
+	l.unread = l.found.unread
 	l.here = l.opt.RequireDirector || slices.ContainsFunc(l.vrrp, l.takesPart)
 	l.networks = l.ownNetworks()
 	if l.opt.Interfaces != nil {
@@ -186,7 +188,8 @@ func (l *loader) complete(sources []*source) {
 	c := &l.config
 	c.Node = l.node
 	c.Files = slicesx.Map(sources, func(s *source) string { return s.name })
-	c.Texts, c.Secrets = textsIn(sources), l.found.secrets
+	c.Texts = textsIn(sources)
+	c.Secrets = l.found.secrets
 	l.holders = map[netip.Addr]*vrrpBlock{}
 	c.VRRP, c.Heads = slices.Grow(c.VRRP, len(l.vrrp)), slices.Grow(c.Heads, len(l.vrrp)+len(l.anycast))
 	for _, b := range l.vrrp {
@@ -224,7 +227,8 @@ func textsIn(sources []*source) []config.Text {
 func (l *loader) readBlocks(sources []*source) {
 	for _, src := range sources {
 		if top := parseSource(src, &l.found); top == nil || !l.readFile(top) {
-			l.vipsUnknown, l.nodesUnknown = true, true
+			l.vipsUnknown = true
+			l.nodesUnknown = true
 		}
 	}
 }

@@ -384,7 +384,7 @@ func FuzzLoad(f *testing.F) {
 			if d.Line < 1 || d.Column < 1 || d.Message == "" || d.File != path {
 				t.Errorf("finding without position or message: %+v", d)
 			}
-			if i > 0 && (d.Line < found[i-1].Line || d.Line == found[i-1].Line && d.Column < found[i-1].Column) {
+			if i > 0 && (d.Line < found[i-1].Line || (d.Line == found[i-1].Line && d.Column < found[i-1].Column)) {
 				t.Errorf("findings out of order: %v, then %v", found[i-1], d)
 			}
 		}
@@ -424,7 +424,8 @@ func TestKnownHostValuesReplaceThePresentOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	changed := testHost()
-	changed.Node, changed.Known = "", first.HostValues
+	changed.Node = ""
+	changed.Known = first.HostValues
 	changed.Hostname = func() (string, error) { return "localhost", nil }
 	changed.Addresses = func() ([]HostAddress, error) { return nil, nil }
 	again, err := Texts(first.Texts, changed)

@@ -25,7 +25,7 @@ func parseRange(text string) (config.Range, problem) {
 	hosts, ports, ok := cutPort(text)
 	fromHost, toHost, manyHosts := strings.Cut(hosts, "-")
 	fromPort, toPort, manyPorts := strings.Cut(ports, "-")
-	if !ok || !manyHosts && !manyPorts {
+	if !ok || (!manyHosts && !manyPorts) {
 		at, what := parseListen(text)
 		return config.Range{From: at.Addr(), To: at.Addr(), FromPort: at.Port(), ToPort: at.Port()}, what
 	}
@@ -112,7 +112,8 @@ func (b *serviceBlock) finishMark() {
 			if c.Port != 0 || mapped || kindOfCheck(c.Type).portless {
 				continue
 			}
-			if c.Port = port; port == 0 {
+			c.Port = port
+			if port == 0 {
 				b.withoutPort = c.Type
 			}
 		}

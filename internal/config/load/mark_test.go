@@ -14,8 +14,11 @@ func TestListenersOfFirewallMarkService(t *testing.T) {
 	for _, s := range c.Services {
 		byName[s.Name] = s
 	}
-	addr, at := netip.MustParseAddr, netip.MustParseAddrPort
-	one, many, expanded := byName["one-port"], byName["many-ports"], byName["expanded"]
+	addr := netip.MustParseAddr
+	at := netip.MustParseAddrPort
+	one := byName["one-port"]
+	many := byName["many-ports"]
+	expanded := byName["expanded"]
 	if got, want := one.Addresses(), []netip.Addr{addr("192.0.2.100"), addr("192.0.2.101"), addr("192.0.2.102")}; !slices.Equal(got, want) {
 		t.Errorf("addresses %v, want %v", got, want)
 	}

@@ -40,7 +40,8 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 	}
 	inside := false
 	for _, f := range b.moving {
-		iface, near := cmp.Or(f.is.Interface, b.VRRP.Interface), with(networks, f.is.Prefix.Addr())
+		iface := cmp.Or(f.is.Interface, b.VRRP.Interface)
+		near := with(networks, f.is.Prefix.Addr())
 		inside = inside || len(near) > 0
 		if here := slicesx.Filter(near, on(iface)); len(here) > 0 {
 			if f.is.Interface != "" || !b.VMAC { // with vmac, the address adds no route
@@ -72,7 +73,8 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 // warnRoute warns of a route that the kernel refuses, because its gateway is not a neighbour or
 // this host does not have its source address.
 func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []HostAddress) {
-	gateway, source := f.is.Gateway, f.is.Source
+	gateway := f.is.Gateway
+	source := f.is.Source
 	switch {
 	case gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast() && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !b.isDirect(gateway):
 		doc.report.warn(f.place, problem{
@@ -90,7 +92,8 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 // warnLength warns of a virtual address whose prefix length differs from that of its network. The length matters
 // because the master gets a route for the prefix.
 func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddress) {
-	own, prefix := here[0].Prefix, f.is.Prefix
+	own := here[0].Prefix
+	prefix := f.is.Prefix
 	if prefix.IsSingleIP() || slices.ContainsFunc(here, func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }) {
 		return
 	}
@@ -116,7 +119,8 @@ func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddres
 // host with private ones. It also accepts single addresses (/32 or /128), because a router might have a route to them.
 func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 	for _, f := range b.addresses {
-		iface, prefix := cmp.Or(f.is.Interface, b.VRRP.Interface), f.is.Prefix
+		iface := cmp.Or(f.is.Interface, b.VRRP.Interface)
+		prefix := f.is.Prefix
 		i := slices.IndexFunc(networks, func(n HostAddress) bool {
 			return n.Interface.Name == iface && n.Prefix.Addr().Is4() == prefix.Addr().Is4() && n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
 		})
@@ -166,7 +170,7 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	for _, r := range reals {
 		what := problem{}
 		switch {
-		case !b.sound("forward") || r.Local() || doc.vipsUnknown || b.anycast && b.NAT():
+		case !b.sound("forward") || r.Local() || doc.vipsUnknown || (b.anycast && b.NAT()):
 		case b.Forward == "dr" && len(networks) > 0:
 			what = doc.unreachable(r.Address, networks)
 		case b.SNAT():

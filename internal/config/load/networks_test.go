@@ -14,7 +14,8 @@ import (
 func twoNetworks() Options {
 	opt := typedHost()
 	opt.Addresses = func() ([]HostAddress, error) {
-		eth0, eth1 := net.Interface{Index: 2, Name: "eth0"}, net.Interface{Index: 3, Name: "eth1"}
+		eth0 := net.Interface{Index: 2, Name: "eth0"}
+		eth1 := net.Interface{Index: 3, Name: "eth1"}
 		return []HostAddress{
 			{eth0, netip.MustParsePrefix("192.0.2.1/24")}, {eth0, netip.MustParsePrefix("2001:db8::1/64")},
 			{eth1, netip.MustParsePrefix("10.0.0.1/24")},
@@ -39,7 +40,8 @@ const (
 	insideBlock  = "\n[[vrrp]]\nname = \"inside\"\ninterface = \"eth1\"\nrouter_id = 52\npriority = { lvs1 = 150, lvs2 = 100 }\naddresses = [\"10.0.0.254/24\"]\n"
 )
 
-// TestNetworksAreCompared loads valid files that cannot work on this host. If want is empty, the file is unusual but works.
+// TestNetworksAreCompared loads valid files that cannot work on this host. If want is empty, the file is unusual but
+// works.
 func TestNetworksAreCompared(t *testing.T) {
 	dr := func(addresses string) string { return pairWith(addresses, usualListen, "192.0.2.11") }
 	nat := func(router string) string {
@@ -96,7 +98,7 @@ func TestNetworksAreCompared(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			said := complaints(Files(write(t, "a.toml", c.text), twoNetworks()))
-			if c.want == "" && len(said) > 0 || c.want != "" && (len(said) != 1 || !strings.Contains(said[0].Error(), c.want)) {
+			if (c.want == "" && len(said) > 0) || (c.want != "" && (len(said) != 1 || !strings.Contains(said[0].Error(), c.want))) {
 				t.Errorf("got\n%v\nwant only %q", said, c.want)
 			}
 			elsewhere := twoNetworks()

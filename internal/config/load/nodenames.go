@@ -12,7 +12,8 @@ var roleNames = []string{"master", "backup", "primary", "secondary", "active", "
 
 // warnNodes finds node names in priorities that do not match any host.
 func (doc *document) warnNodes() {
-	node, before := doc.node, len(doc.report)
+	node := doc.node
+	before := len(doc.report)
 	var names []string // in the order of the tables
 	for _, b := range doc.vrrp {
 		listed := b.Priorities.Nodes()
@@ -86,7 +87,7 @@ func (doc *document) warnPart(names []string) {
 // warnName reports a name that is probably a misspelt form of another one.
 func (doc *document) warnName(name, meant, message string) {
 	same := sameHost(name, meant)
-	if name == meant || !same && !mistyped(name, meant) && !mistyped(meant, name) {
+	if name == meant || (!same && !mistyped(name, meant) && !mistyped(meant, name)) {
 		return
 	}
 	for _, b := range doc.vrrp {
@@ -116,7 +117,7 @@ func sameHost(a, b string) bool {
 func mistyped(typed, meant string) bool {
 	letter := func(i int) bool { return i > 0 && i+1 < len(meant) && (meant[i] < '0' || meant[i] > '9') }
 	for i := range meant {
-		if letter(i) && typed == meant[:i]+meant[i+1:] || letter(i) && letter(i+1) && typed == meant[:i]+meant[i+1:i+2]+meant[i:i+1]+meant[i+2:] {
+		if (letter(i) && typed == meant[:i]+meant[i+1:]) || (letter(i) && letter(i+1) && typed == meant[:i]+meant[i+1:i+2]+meant[i:i+1]+meant[i+2:]) {
 			return true
 		}
 	}
@@ -125,7 +126,7 @@ func mistyped(typed, meant string) bool {
 
 // warnOwnName warns if [node] name overrides a host name that has a priority of its own.
 func (doc *document) warnOwnName() {
-	if doc.head == nil || !doc.head.isSet("name") || doc.opt.Node != "" || doc.opt.Hostname == nil && doc.opt.Addresses == nil {
+	if doc.head == nil || !doc.head.isSet("name") || doc.opt.Node != "" || (doc.opt.Hostname == nil && doc.opt.Addresses == nil) {
 		return
 	}
 	host, err := doc.opt.shortHostname()

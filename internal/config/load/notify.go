@@ -47,7 +47,8 @@ func (l *loader) decodeHook(t *table, state, user string) (hook config.NotifyHoo
 			}
 			hook.URL = config.Secret(f.value)
 		}
-		if c.finish(); len(c.meant) == 0 && len(v.node.Children) == 0 {
+		c.finish()
+		if len(c.meant) == 0 && len(v.node.Children) == 0 {
 			t.found.add(v.place, problem{message: "this hook does nothing", legal: notifyLegal})
 		}
 	default:

@@ -53,7 +53,8 @@ func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
 		{"nodes that are named by addresses", "192.0.2.1", `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`, "expected the name of a node, not an address"},
 	} {
 		opt := testHost()
-		opt.RequireDirector, opt.Node = false, test.node
+		opt.RequireDirector = false
+		opt.Node = test.node
 		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"), opt)
 		if len(c.Faults) > 0 || !strings.Contains(c.Warnings.Error(), test.want) {
 			t.Errorf("%s: faults %v, warnings %v, want only a warning with %q", test.name, c.Faults, c.Warnings, test.want)

@@ -40,8 +40,9 @@ func ineffective(c *config.Config, v config.VRRP) (out []string) {
 	return out
 }
 
-// notAboveFloor returns the nodes whose priority is at most track.Floor, if weights would lower another node below that.
-// They cannot, so such a node does not take over. An empty name stands for a number that is the priority of this file.
+// notAboveFloor returns the nodes whose priority is at most track.Floor, if weights would lower another node below
+// that. They cannot, so such a node does not take over. An empty name stands for a number that is the priority of
+// this file.
 func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 	worst := 0
 	for _, t := range c.Trackers(v) {
@@ -57,7 +58,7 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 			return other != node && base > track.LastResort && base != track.Owner && base+worst < track.Floor
 		}
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.
-		if c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor && (slices.ContainsFunc(named, sinks) || len(named) == 1 && worst < 0) {
+		if c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor && (slices.ContainsFunc(named, sinks) || (len(named) == 1 && worst < 0)) {
 			nodes = append(nodes, node)
 		}
 	}

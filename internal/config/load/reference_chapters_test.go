@@ -108,8 +108,10 @@ func trackerKeys() []key {
 }
 
 func checkChapters() []chapter {
-	text, pem := special("a string"), special("the absolute path of a PEM file")
-	hex, identifier := special("pairs of hexadecimal digits"), special("a string of 1 to 63 bytes")
+	text := special("a string")
+	pem := special("the absolute path of a PEM file")
+	hex := special("pairs of hexadecimal digits")
+	identifier := special("a string of 1 to 63 bytes")
 	return []chapter{
 		checkChapter("Health checks", "[service.check] is the health check of the real servers. Without it they are not checked, and always get connections. For several checks, write [[service.check]] before each of them. A check reads at most 64 KiB from a server. The keys below are for several types; the next sections have the others. See docs/healthchecks.md.", nil,
 			key{

@@ -16,7 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// TestReferenceIsCurrent compares the reference with the descriptions of the keys. With -update it writes the reference.
+// TestReferenceIsCurrent compares the reference with the descriptions of the keys. With -update it writes the
+// reference.
 func TestReferenceIsCurrent(t *testing.T) {
 	intro, err := os.ReadFile("testdata/reference-intro.md")
 	if err != nil {
@@ -142,7 +143,8 @@ func (e entry) document(lines []string) string {
 	if parent, _, _ := strings.Cut(strings.Trim(e.header, "[]"), "."); slices.ContainsFunc(sections(), func(s *section) bool { return s.header == "[["+parent+"]]" }) {
 		headers = append(headers, "[["+parent+"]]")
 	}
-	text, seen := other, map[string]bool{}
+	text := other
+	seen := map[string]bool{}
 	for _, header := range append(headers, e.header) {
 		if seen[header] {
 			continue

@@ -76,7 +76,8 @@ func parseRoute(text string) (config.Route, problem) {
 	words := strings.Fields(text)
 	r := config.Route{Kind: netif.Unicast, Table: netif.MainTable}
 	if len(words) > 0 && slices.Contains(routeKinds, netif.RouteKind(words[0])) {
-		r.Kind, words = netif.RouteKind(words[0]), words[1:]
+		r.Kind = netif.RouteKind(words[0])
+		words = words[1:]
 	}
 	if len(words) == 0 {
 		return r, problem{message: "the destination is missing", legal: routeLegal}
@@ -163,7 +164,8 @@ func hostAddress(value string) (netip.Addr, problem) {
 func network(value string) (netip.Prefix, problem) {
 	p, err := netip.ParsePrefix(value)
 	if addr, addrErr := netip.ParseAddr(value); addrErr == nil && addr.Zone() == "" {
-		p, err = netip.PrefixFrom(addr, addr.BitLen()), nil
+		p = netip.PrefixFrom(addr, addr.BitLen())
+		err = nil
 	}
 	switch {
 	case err != nil || p.Addr().Is4In6():

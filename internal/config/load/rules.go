@@ -72,7 +72,8 @@ func services(check func(*document, *serviceBlock)) rule {
 	}
 }
 
-// checkDeferred applies the rules that were recorded during reading, when it was still unknown whether this host is a director.
+// checkDeferred applies the rules that were recorded during reading, when it was still unknown whether this host is a
+// director.
 func (doc *document) checkDeferred() {
 	for _, rule := range doc.deferred {
 		rule(doc)
@@ -187,7 +188,8 @@ func (doc *document) checkRouting() {
 		destination   netip.Prefix
 		table, metric int
 	}
-	routes, rules := firsts[slot]{}, firsts[config.Rule]{}
+	routes := firsts[slot]{}
+	rules := firsts[config.Rule]{}
 	for _, b := range doc.vrrp {
 		for _, f := range b.routes {
 			taken := problem{message: "another route has this destination, table and metric", legal: "a different metric or table"}
@@ -237,7 +239,7 @@ func (doc *document) checkInterfaces() {
 			doc.checkPresent(f.place, f.is.Interface)
 		}
 	}
-	if doc.sync != nil && doc.unlisted == nil && (slices.ContainsFunc(doc.vrrp, doc.takesPart) || len(doc.anycast) > 0 && doc.opt.RequireDirector) {
+	if doc.sync != nil && doc.unlisted == nil && (slices.ContainsFunc(doc.vrrp, doc.takesPart) || (len(doc.anycast) > 0 && doc.opt.RequireDirector)) {
 		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface)
 	}
 }
@@ -245,7 +247,7 @@ func (doc *document) checkInterfaces() {
 // checkMember checks that a priority names this node, if it has to be a director.
 func (doc *document) checkMember() {
 	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
-	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || len(doc.anycast) > 0 || slices.ContainsFunc(doc.vrrp, doc.names) || named && !doc.head.sound("name") {
+	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || len(doc.anycast) > 0 || slices.ContainsFunc(doc.vrrp, doc.names) || (named && !doc.head.sound("name")) {
 		return
 	}
 	at := doc.vrrp[0].at("priority")

@@ -23,9 +23,11 @@ func TestOrderOfRulesHasNoEffect(t *testing.T) {
 		if err := l.read(sources); err != nil {
 			t.Fatal(err)
 		}
-		forward, backward := rules(), rules()
+		forward := rules()
+		backward := rules()
 		slices.Reverse(backward)
-		want, got := l.check(forward), l.check(backward)
+		want := l.check(forward)
+		got := l.check(backward)
 		for _, severity := range []severity{isError, isFault, isWarning} {
 			if diff := cmp.Diff(want.diagnose(severity).Error(), got.diagnose(severity).Error()); diff != "" {
 				t.Errorf("%s: findings of severity %d differ (-forward +backward):\n%s", file, severity, diff)

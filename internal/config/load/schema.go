@@ -104,7 +104,9 @@ func defaults[T any](s *section) func() T {
 // fill reads the keys of a table into a block that already holds the defaults. It reports unknown keys and
 // missing ones.
 func (t *table) fill(s *section, block any) {
-	t.section, t.known, t.needed = s, s.names, s.required
+	t.section = s
+	t.known = s.names
+	t.needed = s.required
 	for _, n := range t.node.Children {
 		if k := s.find(n.Key); k != nil && k.in != nil {
 			v := t.valueOf(n)
@@ -139,7 +141,7 @@ func (s *section) canonical(block any) canonicalBlock {
 
 func empty(value any) bool {
 	v := reflect.ValueOf(value)
-	return value == nil || v.IsZero() || v.Kind() == reflect.Slice && v.Len() == 0
+	return value == nil || v.IsZero() || (v.Kind() == reflect.Slice && v.Len() == 0)
 }
 
 // digestName returns the name of the key in the digest, such as SlowStart.

@@ -17,7 +17,7 @@ import (
 
 // mayBeSecret reports whether messages must not show the value of n.
 func mayBeSecret(n *syntax.Node) bool {
-	if len(n.Children) == 0 && (n.Kind == syntax.Array || n.Kind == syntax.Table || n.Kind == syntax.String && n.Text == "") {
+	if len(n.Children) == 0 && (n.Kind == syntax.Array || n.Kind == syntax.Table || (n.Kind == syntax.String && n.Text == "")) {
 		return false
 	}
 	for ; n != nil && n.Parent != nil; n = n.Parent {

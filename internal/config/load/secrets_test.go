@@ -103,7 +103,8 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 	}
 }
 
-// Secrets from files reach the processes that need them. A digest, a saved configuration and messages only have placeholders.
+// Secrets from files reach the processes that need them. A digest, a saved configuration and messages only have
+// placeholders.
 func TestSecretsFromFiles(t *testing.T) {
 	folder := t.TempDir()
 	t.Setenv("CREDENTIALS_DIRECTORY", folder)
@@ -173,7 +174,7 @@ real = [{ address = "192.0.2.11" }]
 			t.Fatal(err)
 		}
 		c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
-		if name == "password" && err == nil || name != "password" && (err != nil || !strings.Contains(fmt.Sprint(c.Faults), "cannot read this secret")) {
+		if (name == "password" && err == nil) || (name != "password" && (err != nil || !strings.Contains(fmt.Sprint(c.Faults), "cannot read this secret"))) {
 			t.Errorf("without %s: %v", name, err)
 		}
 		ahead := testHost()
@@ -193,7 +194,8 @@ real = [{ address = "192.0.2.11" }]
 		t.Errorf("a restarted director needs the files of secrets: %v", err)
 	}
 	elsewhere := testHost()
-	elsewhere.Node, elsewhere.RequireDirector = "real1", false
+	elsewhere.Node = "real1"
+	elsewhere.RequireDirector = false
 	text = strings.Replace(text, "version = 2", "version = 2\npriority = { lvs1 = 150, lvs2 = 100 }", 1)
 	if c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, elsewhere); err != nil || len(c.Faults) > 0 {
 		t.Errorf("a host that is no director needs secrets: %v", err)

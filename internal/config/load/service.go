@@ -71,7 +71,8 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 		address := rt.text("address", realLegal)
 		if address.good {
 			if at, ok := resolve(l, address, parseReal); ok {
-				r.Address, r.Port = at.Addr(), at.Port()
+				r.Address = at.Addr()
+				r.Port = at.Port()
 				b.real = append(b.real, realField{field: address, Real: r})
 			}
 		}
@@ -93,7 +94,8 @@ func (l *loader) finishService(b *serviceBlock) {
 	s := &b.Service
 	for _, at := range s.Listen {
 		if holder := l.holders[at.Addr()]; holder != nil {
-			s.VRRP, s.Single = holder.VRRP.Name, holder.single(b)
+			s.VRRP = holder.VRRP.Name
+			s.Single = holder.single(b)
 			break
 		}
 		if offerer := l.offerer(at.Addr()); offerer != nil {
@@ -111,7 +113,8 @@ func (l *loader) finishService(b *serviceBlock) {
 	b.finishMark()
 }
 
-// finishReals completes the real servers, and reports what is wrong with them. It adds them to the map seen, by their addresses in IPVS.
+// finishReals completes the real servers, and reports what is wrong with them. It adds them to the map seen, by their
+// addresses in IPVS.
 func (l *loader) finishReals(b *serviceBlock, seen map[netip.AddrPort]*realField) {
 	for i := range b.real {
 		r := &b.real[i]

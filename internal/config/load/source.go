@@ -170,7 +170,8 @@ func (f finding) diagnostic() config.Diagnostic {
 		d.Value = map[syntax.Kind]string{syntax.Table: "{…}", syntax.Array: "[…]"}[f.node.Kind]
 	}
 	if len(d.Value) > 0 && mayBeSecret(f.node) {
-		d.Value, d.Suggestion = secret.Mask, ""
+		d.Value = secret.Mask
+		d.Suggestion = ""
 	}
 	return d
 }

@@ -9,7 +9,8 @@ import (
 
 func TestTheStampFollowsTheFiles(t *testing.T) {
 	dir := t.TempDir()
-	main, drop := filepath.Join(dir, mainFile), filepath.Join(dir, dropInFolder, "a.toml")
+	main := filepath.Join(dir, mainFile)
+	drop := filepath.Join(dir, dropInFolder, "a.toml")
 	write := func(name, text string, at time.Time) {
 		t.Helper()
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {

@@ -23,7 +23,8 @@ func (l *loader) decodeGroup(t *table) *groupBlock {
 	t.fill(syncGroupKeys, &g.SyncGroup)
 	g.members, _ = t.strings("members", "names of [[vrrp]] blocks")
 	g.track = l.decodeTrack(t)
-	g.Track, g.Notify = trackers(g.track), l.decodeNotify(t, groupNotifyKeys, config.NotifyStates())
+	g.Track = trackers(g.track)
+	g.Notify = l.decodeNotify(t, groupNotifyKeys, config.NotifyStates())
 	g.Members = slicesx.Map(g.members, field[string].text)
 	if len(g.members) == 1 {
 		t.found.add(g.members[0].place, problem{message: "a group with one member has no effect", legal: "at least two members"})

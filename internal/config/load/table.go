@@ -137,13 +137,13 @@ func (t *table) misnamed(key string) bool {
 func (t *table) belongsToParent(key string) bool {
 	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
 		c := n.Child(key)
-		return c != nil && (t.found.invalid[c] || n.Key == "priority" && isStray(c))
+		return c != nil && (t.found.invalid[c] || (n.Key == "priority" && isStray(c)))
 	})
 }
 
 // has reports whether key is here or in the base.
 func (t *table) has(key string) bool {
-	return t.child(key) != nil || t.base != nil && t.base.has(key)
+	return t.child(key) != nil || (t.base != nil && t.base.has(key))
 }
 
 // unlike returns the problem of a value that has the wrong type.

@@ -92,7 +92,8 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 		b.leader = t.boolean("leader")
 	}
 	t.finish()
-	switch b.Leader = b.leader.value; {
+	b.Leader = b.leader.value
+	switch {
 	case !b.Leader:
 	case b.weight.good:
 		t.found.add(b.leader.place, problem{message: "with a weight, a node that is not the leader could have the addresses", legal: "leader or weight"})
@@ -107,14 +108,19 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 }
 
 func (l *loader) decodeTrackInterface(t *table, b *trackBlock) {
-	f, delay := t.iface(), span{high: 255 * time.Second}
-	b.Kind, b.Subject, b.subject = config.TrackInterface, f.value, f.place
-	b.DownDelay, b.UpDelay = t.duration("down_delay", delay).value, t.duration("up_delay", delay).value
+	f := t.iface()
+	delay := span{high: 255 * time.Second}
+	b.Kind = config.TrackInterface
+	b.Subject = f.value
+	b.subject = f.place
+	b.DownDelay = t.duration("down_delay", delay).value
+	b.UpDelay = t.duration("up_delay", delay).value
 }
 
 func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	words := t.command("script")
-	b.command, b.user = slicesx.Map(words, field[string].text), t.name("user").or("nobody")
+	b.command = slicesx.Map(words, field[string].text)
+	b.user = t.name("user").or("nobody")
 	if process := searchedProcess(b.command); process != "" {
 		what := problem{message: "unless this runs as root, it may not find the process", legal: "a tracker without a script", suggestion: "process = " + strconv.Quote(process)}
 		if filepath.IsAbs(b.command[0]) {
@@ -139,8 +145,11 @@ func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
 	}))
 	when := t.choice("up_when", healthcheck.FileStates())
 	number := t.boolean("number")
-	b.Kind, b.Subject, b.subject = config.TrackFile, path.value, path.place
-	kind, options := "file", healthcheck.Encode(healthcheck.File{Path: path.value, UpWhen: when.or("present")})
+	b.Kind = config.TrackFile
+	b.Subject = path.value
+	b.subject = path.place
+	kind := "file"
+	options := healthcheck.Encode(healthcheck.File{Path: path.value, UpWhen: when.or("present")})
 	if number.value {
 		if when.good {
 			t.found.add(when.place, problem{message: "no effect with number = true", legal: "up_when or number = true"})
@@ -148,7 +157,9 @@ func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
 		if b.weight.good {
 			t.found.add(b.weight.place, problem{message: "no effect with number = true: the number in the file changes the priority", legal: "weight or number = true"})
 		}
-		b.Kind, kind, options = config.TrackNumber, track.TypeNumber, track.Encode(track.Number{Path: path.value})
+		b.Kind = config.TrackNumber
+		kind = track.TypeNumber
+		options = track.Encode(track.Number{Path: path.value})
 	}
 	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: 1, fall: 1})
 }
@@ -165,7 +176,9 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 		}
 		t.found.add(f.place, what)
 	}
-	b.Kind, b.Subject, b.subject = config.TrackProcess, name.value, name.place
+	b.Kind = config.TrackProcess
+	b.Subject = name.value
+	b.subject = name.place
 	if what := wrongProcess(name.value); name.good && what.message != "" {
 		t.found.fault(t.at("process").as(theKey), what)
 	} else if program, rest, ok := strings.Cut(name.value, " "); ok && name.good && !arguments.set {
@@ -190,14 +203,19 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	if f.good && (!isUnicast(address) || address.Is4In6()) {
 		t.found.add(f.place, problem{message: "not the address of a host", legal: legal})
 	}
-	b.Kind, b.Subject, b.subject, b.Address = by.or(config.TrackPing), f.value, f.place, address
-	kind, options := b.Kind, healthcheck.Options("")
+	b.Kind = by.or(config.TrackPing)
+	b.Subject = f.value
+	b.subject = f.place
+	b.Address = address
+	kind := b.Kind
+	options := healthcheck.Options("")
 	switch {
 	case b.Kind == config.TrackARP && !iface.set && by.sound():
 		t.found.add(by.place, problem{message: "the interface of the gateway is missing", legal: `set interface too: interface = "eth0"`})
 	case b.Kind == config.TrackARP:
 		l.name(iface, iface.value, "the tracker is down")
-		kind, options = track.TypeNeighbour, track.Encode(track.Neighbour{Interface: iface.value})
+		kind = track.TypeNeighbour
+		options = track.Encode(track.Neighbour{Interface: iface.value})
 	case iface.set && by.sound():
 		t.found.add(iface.place, problem{message: "no effect on a ping, which follows the routes", legal: `interface only with by = "arp"`})
 	}
@@ -207,13 +225,16 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 func (l *loader) decodeTrackService(t *table, b *trackBlock) {
 	f := t.name("service")
 	t.choice("below", []string{"quorum"})
-	b.Kind, b.Subject, b.subject = config.TrackService, f.value, f.place
+	b.Kind = config.TrackService
+	b.Subject = f.value
+	b.subject = f.place
 }
 
 // decodeTrackHealth reads a health check like that of a real server. Its default address is this
 // host.
 func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
-	b.Kind, b.subject = config.TrackCheck, t.at("check").as(theKey)
+	b.Kind = config.TrackCheck
+	b.subject = t.at("check").as(theKey)
 	b.Check = decodeTrackCheck(t, "", "", defaultTimes)
 	v, _ := t.get("check")
 	if v.node.Kind != syntax.Table {
@@ -231,7 +252,10 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	if !own.portless {
 		c.require("port")
 	}
-	b.Check.Type, b.Check.Port, b.Check.Source, b.Check.Reset = aim.Type, aim.Port, aim.Source, aim.Reset
+	b.Check.Type = aim.Type
+	b.Check.Port = aim.Port
+	b.Check.Source = aim.Source
+	b.Check.Reset = aim.Reset
 	b.Check.Options = l.readOptions(own, c)
 	if own.portless && c.isSet("path") && strings.Contains(c.child("path").Text, "{port}") {
 		c.found.add(c.at("path"), problem{message: "{port} has no value here, because a tracker has no real server"})

@@ -111,7 +111,8 @@ func TestTrackedThingsOfThisHost(t *testing.T) {
 	} {
 		for _, director := range []bool{true, false} {
 			opt := testHost()
-			opt.Program, opt.RequireDirector = unsafe, director
+			opt.Program = unsafe
+			opt.RequireDirector = director
 			c, err := Files(write(t, "a.toml", strings.Replace(tracked, "TRACKER", test.tracker, 1)), opt)
 			want, said := test.other, ""
 			if director {
@@ -130,8 +131,8 @@ func TestTrackedThingsOfThisHost(t *testing.T) {
 	}
 }
 
-// Nothing checks the program of a tracker again before it runs, so a node does not start if another user can replace it. A
-// running node continues.
+// Nothing checks the program of a tracker again before it runs, so a node does not start if another user can replace
+// it. A running node continues.
 func TestTrackerThatOthersCanReplace(t *testing.T) {
 	opt := testHost()
 	opt.RequireDirector = true

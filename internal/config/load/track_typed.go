@@ -30,7 +30,7 @@ func (t *table) insideCheck() string {
 		switch {
 		case slices.Contains(besideCheck(), n.Key):
 			beside = append(beside, text)
-		case slices.Contains([]string{"type", "port", "address"}, n.Key) || n.Key == "path" && ordinary().MatchString(n.Text):
+		case slices.Contains([]string{"type", "port", "address"}, n.Key) || (n.Key == "path" && ordinary().MatchString(n.Text)):
 			inside = append(inside, text)
 		default:
 			return ""
@@ -76,7 +76,8 @@ func (t *table) checkOutside(n *syntax.Node) problem {
 	case n.Start == n.End:
 		what.legal = "[[vrrp.track]], then " + check
 	default:
-		what.legal, what.suggestion = "", "track = [{ "+check+" }]"
+		what.legal = ""
+		what.suggestion = "track = [{ " + check + " }]"
 	}
 	return what
 }
@@ -138,9 +139,11 @@ func trackedByName(text string) problem {
 	what := problem{message: "expected a table, not a string", legal: `{ process = "haproxy" } or { check = { port = 80 } }`}
 	switch name := unitProgram(text); {
 	case ethernet().MatchString(text):
-		what.legal, what.suggestion = "", "{ interface = "+strconv.Quote(text)+" }"
+		what.legal = ""
+		what.suggestion = "{ interface = " + strconv.Quote(text) + " }"
 	case isName(name):
-		what.legal, what.suggestion = "", "{ process = "+strconv.Quote(name)+" }"
+		what.legal = ""
+		what.suggestion = "{ process = " + strconv.Quote(name) + " }"
 	}
 	return what
 }

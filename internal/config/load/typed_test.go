@@ -162,7 +162,7 @@ func TestTyped(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			said := complaints(Files("testdata/typed/"+name+".toml", typedHost()))
-			if want == "" && len(said) > 0 || !strings.Contains(said.Error(), want) {
+			if (want == "" && len(said) > 0) || !strings.Contains(said.Error(), want) {
 				t.Errorf("got\n%v\nwant %s", said, want)
 			}
 		})
@@ -232,7 +232,8 @@ func follow(text string, d config.Diagnostic) string {
 	lines[d.Line-1] = line[:at] + strings.Replace(line[at:], old, d.Suggestion, 1)
 	if strings.HasPrefix(d.Suggestion, "[") && strings.HasPrefix(old, "[") {
 		// The headers of its subtables contain the name too.
-		was, now := strings.Trim(old, "[]"), strings.Trim(d.Suggestion, "[]")
+		was := strings.Trim(old, "[]")
+		now := strings.Trim(d.Suggestion, "[]")
 		for i := range lines {
 			if strings.HasPrefix(strings.TrimLeft(lines[i], "["), was) {
 				lines[i] = strings.Replace(lines[i], was, now, 1)

@@ -59,7 +59,8 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	}
 	if len(addresses) > 255 {
 		t.found.add(addresses[255].place, problem{message: "an advert can contain only 255 addresses", legal: "at most 255, and any others in the key also"})
-		addresses, complete = addresses[:255], false
+		addresses = addresses[:255]
+		complete = false
 	}
 	b.addresses = slicesx.Map(addresses, func(f field[string]) listed[config.ExtraAddress] { return listed[config.ExtraAddress]{field: f} })
 	extra, extraRead := readList[config.ExtraAddress](t, "also", parsed[config.ExtraAddress]{alsoLegal, parseExtraAddress}, nil)
@@ -120,7 +121,8 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 }
 
 func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
-	b.byNode, b.Priorities.ByNode = map[string]field[int64]{}, map[string]uint8{}
+	b.byNode = map[string]field[int64]{}
+	b.Priorities.ByNode = map[string]uint8{}
 	for _, node := range nodes.keys() {
 		switch at := nodes.at(node).as(theKey); {
 		case isStray(at.node):
@@ -145,7 +147,8 @@ func isStray(n *syntax.Node) bool { return vrrpKeys.find(n.Key) != nil }
 
 // checkGARP checks that each burst of announcements ends before the next one.
 func (b *vrrpBlock) checkGARP() {
-	t, g := b.inner("garp"), b.GARP
+	t := b.inner("garp")
+	g := b.GARP
 	if t == nil || !t.sound("burst") || !t.sound("spacing") {
 		return
 	}
@@ -157,9 +160,11 @@ func (b *vrrpBlock) checkGARP() {
 	if !t.sound(next) || after == 0 || after > length {
 		return
 	}
-	at, what := t.at(next), "the first burst is not complete by then"
+	at := t.at(next)
+	what := "the first burst is not complete by then"
 	if !t.has(next) {
-		at, what = t.place, fmt.Sprintf("the first burst takes longer than %s = %q", next, phrase.Duration(after, phrase.Exact))
+		at = t.place
+		what = fmt.Sprintf("the first burst takes longer than %s = %q", next, phrase.Duration(after, phrase.Exact))
 	}
 	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", phrase.Duration(length, phrase.Exact))})
 }

@@ -35,7 +35,8 @@ func bracketed(text string) string {
 // needs a shell.
 func shellWords(line string) (words []string, ok bool) {
 	var word strings.Builder
-	quote, open := rune(0), false
+	quote := rune(0)
+	open := false
 	for _, r := range line {
 		switch {
 		case quote != 0 && r == quote:

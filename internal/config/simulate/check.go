@@ -36,7 +36,8 @@ func Check(cfg *config.Config, routers func(*config.Config) []vrrp.RouterConfig)
 // Worsened returns the errors of a new configuration that the running one does not have. Errors are faults of the
 // configuration, and elections that end with no master or with two.
 func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.RouterConfig) config.Diagnostics {
-	wrong, known := slices.Clone(next.Faults), before.Faults
+	wrong := slices.Clone(next.Faults)
+	known := before.Faults
 	if !reflect.DeepEqual(before.VRRP, next.VRRP) || !reflect.DeepEqual(before.SyncGroups, next.SyncGroups) {
 		if _, wrong, _ = Check(next, routers); len(wrong) > 0 {
 			_, known, _ = Check(before, routers)

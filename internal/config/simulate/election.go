@@ -160,7 +160,8 @@ func (p *plan) findProblems() []Problem {
 // fact that one member does not hear the other nodes. Problems that are already known are omitted.
 func (p *plan) members(own []netip.Addr, known []Problem) []Problem {
 	alone := *p.cfg
-	alone.VRRP, alone.SyncGroups = p.blocks, nil
+	alone.VRRP = p.blocks
+	alone.SyncGroups = nil
 	var found []Problem
 	for _, member := range plans(&alone, own, p.routers) {
 		found = append(found, member.findProblems()...)
@@ -245,12 +246,14 @@ func (p *plan) failovers() map[string][]Node {
 		planned.handOver(planned.nodes[i])
 		planned.run(p.settled())
 		for _, v := range p.blocks {
-			if !dead.has(v.Name) || i > 0 && p.names[i] == "" {
+			if !dead.has(v.Name) || (i > 0 && p.names[i] == "") {
 				continue
 			}
 			n := p.timers(v, i)
 			if taker, took := crash.taker(v.Name, i); taker >= 0 {
-				n.Takes, n.Taker, n.Crash = true, p.names[taker], took.Sub(last[v.Name])
+				n.Takes = true
+				n.Taker = p.names[taker]
+				n.Crash = took.Sub(last[v.Name])
 				if p.equals(v, i, taker) {
 					n.Taker = ""
 				}

@@ -111,7 +111,8 @@ func TestElections(t *testing.T) {
 
 func TestElectionsThatGoWrong(t *testing.T) {
 	const pair = `priority = { lvs1 = 150, lvs2 = 100 }`
-	first, second := netip.MustParseAddr("198.51.100.7"), netip.MustParseAddr("198.51.100.8")
+	first := netip.MustParseAddr("198.51.100.7")
+	second := netip.MustParseAddr("198.51.100.8")
 	for _, test := range []struct {
 		name   string
 		keys   []string
@@ -132,7 +133,7 @@ func TestElectionsThatGoWrong(t *testing.T) {
 				own = append(own, test.own)
 			}
 			_, problems := play(t, block("edge", 51, test.keys...), own...)
-			if test.want == "" && len(problems) > 0 || test.want != "" && (len(problems) != 1 || !strings.Contains(problems[0].Message, test.want) || problems[0].Unsure != test.unsure) {
+			if (test.want == "" && len(problems) > 0) || (test.want != "" && (len(problems) != 1 || !strings.Contains(problems[0].Message, test.want) || problems[0].Unsure != test.unsure)) {
 				t.Errorf("%+v, want %q, unsure %v", problems, test.want, test.unsure)
 			}
 		})

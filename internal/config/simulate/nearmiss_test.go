@@ -63,7 +63,7 @@ func (h host) node(text string) *node {
 		block := cfg.VRRP[slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Name == r.Name })]
 		source := h.own[r.Interface]
 		// Only the owner of a virtual address may send from it.
-		if !source.IsValid() || r.Priority != vrrp.OwnerPriority && slices.Contains(r.Addresses, source) {
+		if !source.IsValid() || (r.Priority != vrrp.OwnerPriority && slices.Contains(r.Addresses, source)) {
 			continue
 		}
 		var factors []track.Factor
@@ -76,7 +76,8 @@ func (h host) node(text string) *node {
 			factors = append(factors, f)
 		}
 		effective := track.Judge(r.Priority, factors, track.EffectivePriority{}, true)
-		if r.Priority = effective.Priority; !effective.Eligible {
+		r.Priority = effective.Priority
+		if !effective.Eligible {
 			r.Ineligible = vrrp.ReasonTracker
 		}
 		n.routers = append(n.routers, &router{cfg: r, source: source})

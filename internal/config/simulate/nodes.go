@@ -63,14 +63,15 @@ func (p *plan) findNodes(own []netip.Addr) {
 	p.sources = map[string][]netip.Addr{}
 	here := slices.Index(p.names, p.cfg.Node)
 	for _, r := range p.routersOf(0) {
-		sources, free := make([]netip.Addr, len(p.names)), slices.Clone(r.Peers)
+		sources := make([]netip.Addr, len(p.names))
+		free := slices.Clone(r.Peers)
 		p.sources[r.Name] = sources
 		mine := slices.IndexFunc(free, func(a netip.Addr) bool { return slices.Contains(own, a) })
 		listed := mine >= 0
 		if !listed && len(free) >= len(p.names) {
 			own = nil // this host is not the node that it is configured to be
 		}
-		p.single = p.single || here >= 0 && len(own) > 0 && !listed && len(free) == len(p.names)-1 && len(free) > 0
+		p.single = p.single || (here >= 0 && len(own) > 0 && !listed && len(free) == len(p.names)-1 && len(free) > 0)
 		if here >= 0 && listed {
 			sources[here] = free[mine]
 			free = slices.Delete(free, mine, mine+1)
@@ -151,7 +152,8 @@ func (p *plan) distinctTrackers() (names []string) {
 	seen := map[effect]bool{}
 	for _, f := range p.factors {
 		if e := effects[f.Name]; !seen[e] {
-			seen[e], names = true, append(names, f.Name)
+			seen[e] = true
+			names = append(names, f.Name)
 		}
 	}
 	return names

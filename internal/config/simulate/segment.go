@@ -179,7 +179,7 @@ func (s *segment) deliver() {
 func (s *segment) receive(n *node, f *flight) {
 	for _, r := range n.routers {
 		if r.cfg.VRID != f.Payload[1] || r.cfg.Interface != f.ifname || r.cfg.Family() != vrrp.FamilyOf(f.Source) ||
-			!f.multicast && f.Destination != r.source {
+			(!f.multicast && f.Destination != r.source) {
 			continue
 		}
 		var p vrrp.Packet

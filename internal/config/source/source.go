@@ -38,7 +38,8 @@ func (f File) LenientOptions() load.Options {
 func (f File) Options(director bool) load.Options {
 	options := load.Options{Node: f.Node, Addresses: ownAddresses, Program: script.SafeCommand, Runnable: script.Runnable, KernelName: netif.KernelName}
 	if director {
-		options.Interfaces, options.RequireDirector = load.HostInterfaces, true
+		options.Interfaces = load.HostInterfaces
+		options.RequireDirector = true
 	}
 	return options
 }

@@ -118,7 +118,8 @@ func explain(text string, at int, said string, schema Schema) *Error {
 		slip.Start = start + indent
 		slip.Cause = Cause{Message: "the equals sign is missing between a key and its value", Legal: "key = value"}
 		if value, _ := mend(m[2], schema.Wants(m[1])); value != "" && schema.Showable(m[1]) {
-			slip.End, slip.Suggestion = start+len(line), m[1]+" = "+value
+			slip.End = start + len(line)
+			slip.Suggestion = m[1] + " = " + value
 		}
 	case strings.Contains(said, "'=' after key") && keyLike().MatchString(body):
 		slip.Cause = Cause{Message: "not a key with a value, and not a comment", Legal: "key = value"}
@@ -150,13 +151,15 @@ func (e *Error) mend(text string, from, to int, key string, schema Schema) {
 	}
 	e.Start, e.Cause = from, cause
 	if value != "" && schema.Showable(key) {
-		e.End, e.Suggestion = from+len(withoutComment(text[from:to])), value
+		e.End = from + len(withoutComment(text[from:to]))
+		e.Suggestion = value
 	}
 }
 
 func (e *Error) header(from int, line string) {
 	line = withoutComment(line)
-	e.Start, e.End = from, from+len(line)
+	e.Start = from
+	e.End = from + len(line)
 	e.Cause = Cause{Message: "not the header of a table", Legal: "[name] or [[name]] on its own line"}
 	name := strings.Map(func(r rune) rune {
 		if strings.ContainsRune("[] \t", r) || invisible(r) != "" {
@@ -193,7 +196,8 @@ func openList(text string, start int, schema Schema) *Error {
 			slip.Cause = Cause{Message: "this list or table is never closed", Legal: strings.TrimSpace(closing) + " at its end"}
 			fixed := strings.TrimRight(withoutComment(open), ", ") + closing
 			if readable(fixed) && schema.Showable(slip.Key) {
-				slip.End, slip.Suggestion = from+len(withoutComment(line)), fixed
+				slip.End = from + len(withoutComment(line))
+				slip.Suggestion = fixed
 			}
 			return slip
 		}

@@ -39,7 +39,8 @@ func (g *generator) gap() string { return g.pick(g.space(), g.space(), g.lineEnd
 func (g *generator) key() string {
 	parts := make([]string, 1+g.IntN(2)*g.IntN(3))
 	for i := range parts {
-		if g.keys++; g.collide {
+		g.keys++
+		if g.collide {
 			parts[i] = g.pick("a", "a", "b", `"a"`, "'b'", "c")
 		} else {
 			parts[i] = fmt.Sprintf(g.pick("k%d", "%d", "K_-%d", `"é.[%d"`, `'# %d'`, `"\u006b%d"`), g.keys)
@@ -56,9 +57,13 @@ func (g *generator) value(depth int) string {
 	if depth == 3 || g.IntN(3) > 0 {
 		return g.pick(scalars...)
 	}
-	text, end, element := "[", "]", g.value
+	text := "["
+	end := "]"
+	element := g.value
 	if g.IntN(2) == 0 {
-		text, end, element = "{", "}", g.pair
+		text = "{"
+		end = "}"
+		element = g.pair
 	}
 	for left := g.IntN(4); left > 0; left-- {
 		text += g.gap() + element(depth+1) + g.gap()
@@ -71,7 +76,9 @@ func (g *generator) value(depth int) string {
 
 // document returns keys and tables. A header may continue the one before it, or repeat it in an array of tables.
 func (g *generator) document() string {
-	text, header, array := "", "", false
+	text := ""
+	header := ""
+	array := false
 	for range 1 + g.IntN(8) {
 		text += g.space()
 		if g.IntN(3) > 0 {
@@ -81,9 +88,11 @@ func (g *generator) document() string {
 		switch {
 		case array && g.IntN(2) == 0:
 		case header != "" && g.IntN(2) == 0:
-			header, array = header+"."+g.key(), g.IntN(2) == 0
+			header = header + "." + g.key()
+			array = g.IntN(2) == 0
 		default:
-			header, array = g.key(), g.IntN(2) == 0
+			header = g.key()
+			array = g.IntN(2) == 0
 		}
 		line := "[" + g.space() + header + g.space() + "]"
 		if array {
@@ -97,7 +106,8 @@ func (g *generator) document() string {
 // mutate makes one mistake in a text, which may still be valid afterwards.
 func (g *generator) mutate(text string) string {
 	at := g.IntN(len(text) + 1)
-	before, after := text[:at], text[at:]
+	before := text[:at]
+	after := text[at:]
 	switch g.IntN(5) {
 	case 0:
 		return before + g.pick(fragments...) + after

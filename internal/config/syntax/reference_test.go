@@ -78,7 +78,7 @@ func isGrammatical(text string) bool {
 // hasLateHeader reports whether a table below n got a value from a dotted key above its header.
 func hasLateHeader(text string, n *Node) bool {
 	return slices.ContainsFunc(n.Children, func(c *Node) bool {
-		return n.Origin == Explicit && c.KeyAt < n.KeyAt && text[c.KeyAt] != '[' || hasLateHeader(text, c)
+		return (n.Origin == Explicit && c.KeyAt < n.KeyAt && text[c.KeyAt] != '[') || hasLateHeader(text, c)
 	})
 }
 
@@ -152,7 +152,7 @@ func sameScalar(n *Node, data any) bool {
 		i, ok := n.Integer()
 		return ok && i == data
 	case float64:
-		return n.Kind == Float && (n.Float() == data || math.IsNaN(n.Float()) && math.IsNaN(data))
+		return n.Kind == Float && (n.Float() == data || (math.IsNaN(n.Float()) && math.IsNaN(data)))
 	case time.Time:
 		return n.Kind == DateTime
 	}
@@ -170,7 +170,8 @@ func repositoryFiles(tb testing.TB) (paths, texts []string) {
 		case !entry.IsDir() && filepath.Ext(path) == ".toml":
 			var text []byte
 			text, err = os.ReadFile(path)
-			paths, texts = append(paths, path), append(texts, string(text))
+			paths = append(paths, path)
+			texts = append(texts, string(text))
 		}
 		return err
 	})
@@ -205,7 +206,7 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 			for seed := range uint64(rounds) {
 				text := generate(&generator{Rand: rand.New(rand.NewPCG(seed, 0))})
 				got, err := compare(text)
-				if err != nil || name == "valid" && got != accepted {
+				if err != nil || (name == "valid" && got != accepted) {
 					t.Fatalf("seed %d: %q: %s: %v", seed, text, got, err)
 				}
 				counts[got]++

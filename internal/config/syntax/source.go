@@ -41,7 +41,8 @@ func Shorten(text string) string {
 	text, _, more := strings.Cut(text, "\n")
 	text = strings.TrimRight(text, "\r")
 	if runes := []rune(text); len(runes) > most {
-		text, more = string(runes[:most]), true
+		text = string(runes[:most])
+		more = true
 	}
 	if more {
 		text += "…"

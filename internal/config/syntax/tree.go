@@ -141,7 +141,8 @@ func (n *Node) Holds(kind Kind) bool {
 
 // add appends a child, and returns it.
 func (n *Node) add(c *Node) *Node {
-	c.Parent, c.index = n, uint32(len(n.Children))
+	c.Parent = n
+	c.index = uint32(len(n.Children))
 	if n.Children == nil {
 		n.Children = make([]*Node, 0, 2) // most tables of a large file are real servers with a weight
 	}
@@ -230,7 +231,10 @@ func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 			old.Kind = Array
 		}
 	case !list && old.Kind == Table && old.Origin == Implicit:
-		old.Origin, old.KeyAt, old.Start, old.End = Explicit, start, start, start
+		old.Origin = Explicit
+		old.KeyAt = start
+		old.Start = start
+		old.End = start
 	case !list || old.Kind != Array || old.Origin != Explicit:
 		return nil, g.secondHeader(old, start, list)
 	}
@@ -285,7 +289,8 @@ func (g *treeBuilder) pair(table *Node, e *unstable.Node, depth int) (uint32, *E
 	if err != nil {
 		return 0, err
 	}
-	n.Key, n.KeyAt = name, last.Raw.Offset
+	n.Key = name
+	n.KeyAt = last.Raw.Offset
 	table.add(n)
 	return n.End, nil
 }
@@ -300,7 +305,8 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 	n := g.newNode(Node{KeyAt: start, Start: start, End: start + v.Raw.Length})
 	switch v.Kind {
 	case unstable.String:
-		n.Kind, n.Text = String, string(v.Data)
+		n.Kind = String
+		n.Text = string(v.Data)
 		return n, nil
 	case unstable.Array, unstable.InlineTable:
 	default:
@@ -360,14 +366,16 @@ func (g *treeBuilder) twice(old *Node, at uint32) *Error {
 // secondHeader returns the error of a header whose name is already in use.
 func (g *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
 	name := old.Header()
-	single, double := "["+name+"]", "[["+name+"]]"
+	single := "[" + name + "]"
+	double := "[[" + name + "]]"
 	slip := &Error{Start: int(at), End: int(at) + strings.IndexByte(g.text[at:]+"\n", '\n')}
 	slip.End = int(at) + len(withoutComment(g.text[at:slip.End]))
 	switch {
 	case list && old.Kind == Table && old.Origin == Implicit:
 		// A table inside the list has its header before the first header of the list.
 		inner := old.Children[0]
-		slip.Start, slip.End = int(inner.KeyAt), int(inner.KeyAt)
+		slip.Start = int(inner.KeyAt)
+		slip.End = int(inner.KeyAt)
 		slip.Cause = Cause{Message: "this belongs to a " + double + ", but there is none above it", Legal: "below the " + double + " that it belongs to"}
 	case !list && old.Kind == Array && old.Origin == Explicit:
 		slip.Cause = Cause{Message: "there are several tables with this name", Legal: double + " before each of them", Suggestion: double}

@@ -89,20 +89,23 @@ func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Poo
 	return true
 }
 
-// checked reports whether the pools are settled. A node with an incomplete pool would hash connections to other servers than
-// the other nodes do. A verdict that was only remembered, or that the last check contradicts, might hide a dead service.
-// Once it is late, any server that is up is enough.
+// checked reports whether the pools are settled. A node with an incomplete pool would hash connections to other
+// servers than the other nodes do. A verdict that was only remembered, or that the last check contradicts, might hide
+// a dead service. Once it is late, any server that is up is enough.
 func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
-	settled, serves := true, len(services) == 0
+	settled := true
+	serves := len(services) == 0
 	for listen, s := range config.Listeners(services) {
-		at, pool := s.At(listen), pools[desired.ServiceKey(*s, listen)]
+		at := s.At(listen)
+		pool := pools[desired.ServiceKey(*s, listen)]
 		for i, entry := range pool.Entries {
 			doubtful := entry.Health == healthcheck.Unknown || slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), func(t healthcheck.Target) bool {
 				verdict := in.Trackers.Health[t.ID]
-				return verdict.Known || verdict.Status == healthcheck.Up && verdict.Falling > 0
+				return verdict.Known || (verdict.Status == healthcheck.Up && verdict.Falling > 0)
 			})
-			settled, serves = settled && !doubtful, serves || entry.Health == healthcheck.Up && !doubtful
+			settled = settled && !doubtful
+			serves = serves || entry.Health == healthcheck.Up && !doubtful
 		}
 	}
-	return settled || serves && in.Trackers.Late
+	return settled || (serves && in.Trackers.Late)
 }

@@ -41,7 +41,7 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition { return in.judge(v, block) })
 	for i, block := range v.Config.Anycast {
 		for _, a := range desired.Offer(v.Config, block) {
-			if before, known := o.find(a.Address); conditions[i].offers() || conditions[i].waits && known && before.Offered() {
+			if before, known := o.find(a.Address); conditions[i].offers() || (conditions[i].waits && known && before.Offered()) {
 				s.Addresses = append(s.Addresses, a)
 			}
 		}
@@ -84,17 +84,19 @@ func (s *Step) record(block config.Anycast, before node.Offer, c condition, now 
 	}
 	for _, address := range block.Addresses {
 		a, accepted := s.find(address)
-		if next.Until = desired.Later(next.Until, a.Until); accepted && a.Offered() {
+		next.Until = desired.Later(next.Until, a.Until)
+		if accepted && a.Offered() {
 			next.State = node.Offered
 		}
 	}
 	if c.waits && next.State == node.Offered {
-		next.Why, next.Failed = before.Why, before.Failed
+		next.Why = before.Why
+		next.Failed = before.Failed
 	}
 	if next.State != before.State {
 		next.Since = now
 	}
-	if next.State != node.Starting && (next.State != before.State || next.Why != before.Why && !c.waits) {
+	if next.State != node.Starting && (next.State != before.State || (next.Why != before.Why && !c.waits)) {
 		s.report(block.Name, before, next)
 	}
 	s.Blocks[block.Name] = next
@@ -112,7 +114,8 @@ func (o Offers) find(address netip.Addr) (desired.AnycastAddress, bool) {
 	return slicesx.Find(o.Addresses, func(a desired.AnycastAddress) bool { return a.Address == address })
 }
 
-// LingerEnd returns when the last withdrawn address stops lingering, also if its block is gone. It is zero if none lingers.
+// LingerEnd returns when the last withdrawn address stops lingering, also if its block is gone. It is zero if none
+// lingers.
 func (o Offers) LingerEnd() (end time.Time) {
 	for _, a := range o.Addresses {
 		end = desired.Later(end, a.Until)

@@ -62,7 +62,8 @@ func (m *machine) load(text string) {
 	testenv.Must(m, os.WriteFile(path, []byte(text), 0o600))
 	c, err := load.Files(path, load.Options{Node: "lvs1"})
 	testenv.Must(m, err)
-	m.view.Index, m.in.Probes = node.NewIndex(c), desired.NewProbes(c)
+	m.view.Index = node.NewIndex(c)
+	m.in.Probes = desired.NewProbes(c)
 }
 
 func (m *machine) bird() string { return m.view.Config.Anycast[0].Track[0].Target() }
@@ -81,7 +82,8 @@ func (m *machine) compute() {
 	m.view.Pools, m.in.Trackers.Pools = m.state.Pools, m.state.Pools
 }
 
-// want advances the machine. It checks the state of the block "edge", a part of its reason, and what the host has for its address.
+// want advances the machine. It checks the state of the block "edge", a part of its reason, and what the host has for
+// its address.
 func (m *machine) want(state node.OfferState, why string, onHost ...string) {
 	m.Helper()
 	m.compute()
@@ -98,7 +100,7 @@ func (m *machine) want(state node.OfferState, why string, onHost ...string) {
 		}
 	}
 	slices.Sort(has)
-	if got := m.Blocks["edge"]; got.State != state || !strings.Contains(got.Why, why) || why == "" && got.Why != "" || !slices.Equal(has, onHost) {
+	if got := m.Blocks["edge"]; got.State != state || !strings.Contains(got.Why, why) || (why == "" && got.Why != "") || !slices.Equal(has, onHost) {
 		m.Fatalf("got %+v with %q, want %s because of %q with %q", got, has, state, why, onHost)
 	}
 }
@@ -112,11 +114,13 @@ func TestNothingIsOfferedBeforeItWasChecked(t *testing.T) {
 	m.want(node.Starting, "real servers have not been checked", "service")
 	m.set(healthcheck.Down, rs2)
 	m.in.Applied = false
-	if m.want(node.Starting, "being set up", "service"); m.Next.IsZero() || len(m.Events) > 0 {
+	m.want(node.Starting, "being set up", "service")
+	if m.Next.IsZero() || len(m.Events) > 0 {
 		t.Errorf("a waiting block has the next turn at %v, and the events %v", m.Next, m.Events)
 	}
 	m.in.Applied = true
-	if m.want(node.Offered, "", "address", "route", "service"); !m.Next.IsZero() || len(m.Events) != 1 {
+	m.want(node.Offered, "", "address", "route", "service")
+	if !m.Next.IsZero() || len(m.Events) != 1 {
 		t.Errorf("an offered block has the next turn at %v, and the events %v", m.Next, m.Events)
 	}
 }
@@ -149,7 +153,8 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 				t.Errorf("got %+v and the events %v", m.Blocks["edge"], m.Events)
 			}
 			m.view.Now = end.Add(-time.Millisecond)
-			if m.want(node.Withdrawn, why, "route", "service"); !m.Next.Equal(end) {
+			m.want(node.Withdrawn, why, "route", "service")
+			if !m.Next.Equal(end) {
 				t.Errorf("the next turn is at %v, want %v", m.Next, end)
 			}
 			m.view.Now = end
@@ -211,7 +216,8 @@ func TestUnknownStatesWithdrawNothing(t *testing.T) {
 	m := offering(t, block+web)
 	clear(m.in.Trackers.Health) // as in a new director process
 	m.in.Applied = false
-	if m.want(node.Offered, "", "address", "route", "service"); len(m.Events) > 0 {
+	m.want(node.Offered, "", "address", "route", "service")
+	if len(m.Events) > 0 {
 		t.Errorf("got the events %v", m.Events)
 	}
 }
@@ -227,7 +233,8 @@ func TestKeepIfAllDownYieldsOnlyToMaintenance(t *testing.T) {
 func TestRemovedBlockLingersWithItsServices(t *testing.T) {
 	m := offering(t, block+web)
 	m.load(other)
-	if m.want("", "", "route", "service"); !strings.Contains(fmt.Sprint(m.Events), "removed from the configuration") {
+	m.want("", "", "route", "service")
+	if !strings.Contains(fmt.Sprint(m.Events), "removed from the configuration") {
 		t.Errorf("got the events %v", m.Events)
 	}
 	m.view.Now = m.view.Now.Add(linger)

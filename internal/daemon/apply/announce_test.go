@@ -18,7 +18,9 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 	on := func(ifname, address string) arp.Target {
 		return arp.Target{Interface: ifname, Address: netip.MustParseAddr(address)}
 	}
-	a, b, c := on("eth0", "192.0.2.100"), on("eth0", "192.0.2.101"), on("vr4.51.eth0", "192.0.2.102")
+	a := on("eth0", "192.0.2.100")
+	b := on("eth0", "192.0.2.101")
+	c := on("vr4.51.eth0", "192.0.2.102")
 	d := desired.State{
 		Announce: map[arp.Target]arp.Schedule{a: {}, b: {}, c: {}},
 		Epochs:   map[arp.Target]time.Time{a: noon, b: noon, c: noon},

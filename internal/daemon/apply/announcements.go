@@ -49,17 +49,19 @@ func (n *announcements) add(d desired.State, added []netif.Address) {
 
 // set announces the addresses that the host has. If this node has become master again, the announcements start over.
 func (n *announcements) set(d desired.State, out *Outcome) {
-	announced, epochs := d.Announce, d.Epochs
+	announced := d.Announce
+	epochs := d.Epochs
 	unknown := out.AddressErr != nil || out.LinkErr != nil // it is unknown which addresses the host has
 	if unknown || len(out.Addresses.Failed)+len(out.Links.Failed) > 0 {
-		announced, epochs = maps.Clone(announced), maps.Clone(epochs)
+		announced = maps.Clone(announced)
+		epochs = maps.Clone(epochs)
 		maps.DeleteFunc(announced, func(t arp.Target, _ arp.Schedule) bool { return unknown || out.lacks(t) })
 		maps.DeleteFunc(epochs, func(t arp.Target, _ time.Time) bool { return unknown || out.lacks(t) })
 	}
 	again := false
 	for target, epoch := range epochs {
 		before, known := n.epochs[target]
-		again = again || known && !before.Equal(epoch)
+		again = again || (known && !before.Equal(epoch))
 	}
 	n.epochs = epochs
 	n.host.Announce(announced, again)

@@ -97,7 +97,9 @@ func New(host Host, runDir string, log *slog.Logger, record func(journal.Event),
 		wake: make(chan struct{}, 1), changed: make(chan struct{}), trouble: make(chan struct{}, 1),
 		announcements: announcements{host: host}, services: services, syncs: syncs, rulesChanged: make(chan struct{}, 1),
 	}
-	a.mayExist.links, a.mayExist.routes, a.schedulers = true, true, make(map[string]bool)
+	a.mayExist.links = true
+	a.mayExist.routes = true
+	a.schedulers = make(map[string]bool)
 	if len(services.current) > 0 { // a previous process may have left rules, unless the kernel has never had any
 		state, _ := host.Module("nft_nat")
 		a.mayExist.snat = state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
@@ -144,7 +146,8 @@ func (a *Applier) Troubles() <-chan struct{} { return a.trouble }
 func (a *Applier) Wait(ctx context.Context, generation uint64) (Outcome, error) {
 	for {
 		a.mu.Lock()
-		outcome, changed := a.applied, a.changed
+		outcome := a.applied
+		changed := a.changed
 		a.mu.Unlock()
 		if outcome.Generation >= generation {
 			return outcome, nil
@@ -167,7 +170,9 @@ func (a *Applier) BusyFor(now time.Time) time.Duration {
 
 // Run applies the latest work until ctx ends.
 func (a *Applier) Run(ctx context.Context) error {
-	timer, driftTimer, fingerprints := time.NewTimer(SweepEvery), time.NewTimer(DriftEvery), make(chan fingerprint, 1)
+	timer := time.NewTimer(SweepEvery)
+	driftTimer := time.NewTimer(DriftEvery)
+	fingerprints := make(chan fingerprint, 1)
 	defer timer.Stop()
 	defer driftTimer.Stop()
 	watching := true // driftTimer runs, or a fingerprint is being read
@@ -178,7 +183,8 @@ func (a *Applier) Run(ctx context.Context) error {
 		case <-a.wake:
 		case <-timer.C:
 		case <-driftTimer.C:
-			if watching = a.table.asDesired; !watching { // there are no services, or the next application compares everything anyway
+			watching = a.table.asDesired
+			if !watching { // there are no services, or the next application compares everything anyway
 				continue
 			}
 			changes := a.table.changes
@@ -272,16 +278,23 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	if sweep || !slices.Equal(w.Schedulers, a.last.Schedulers) {
 		out.NoSchedulers = a.missingSchedulers(w)
 	}
-	out.At, out.Drift = time.Now(), a.table.drift
+	out.At = time.Now()
+	out.Drift = a.table.drift
 	return out
 }
 
 // publish makes an outcome the latest one, and logs what was changed.
 func (a *Applier) publish(outcome Outcome) {
-	before, ops, links, routing := a.applied, outcome.Table.Ops, outcome.Links.Changed, outcome.Routing
+	before := a.applied
+	ops := outcome.Table.Ops
+	links := outcome.Links.Changed
+	routing := outcome.Routing
 	// These may be large, and nothing needs them after they were logged.
-	outcome.Table.Ops, outcome.Table.Live = nil, nil
-	outcome.Links.Changed, outcome.Routing.Added, outcome.Routing.Removed = nil, nil, nil
+	outcome.Table.Ops = nil
+	outcome.Table.Live = nil
+	outcome.Links.Changed = nil
+	outcome.Routing.Added = nil
+	outcome.Routing.Removed = nil
 	a.mu.Lock()
 	a.applied = outcome
 	close(a.changed)

@@ -33,7 +33,8 @@ func wantChanges(t *testing.T, a *Applier, host *applytest.Host, holds bool, l d
 }
 
 func TestRulesOfALingerComeFirstAndGoLast(t *testing.T) {
-	host, address := applytest.NewHost(), moving.Prefix.Addr()
+	host := applytest.NewHost()
+	address := moving.Prefix.Addr()
 	a := applierOf(t, host)
 	relays := desired.Lingering{Relays: []relay.Relay{{Address: address}}}
 	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: address}}}
@@ -54,7 +55,8 @@ func TestHandoverContinuesWithoutRefusedRules(t *testing.T) {
 }
 
 func TestSocketsAreResetWhileTheAddressCanSend(t *testing.T) {
-	host, address := applytest.NewHost(), moving.Prefix.Addr()
+	host := applytest.NewHost()
+	address := moving.Prefix.Addr()
 	host.Sockets = []tcpconn.Socket{{Connection: tcpconn.Connection{Local: netip.AddrPortFrom(address, 80)}}}
 	a := applierOf(t, host)
 	gone := desired.Lingering{Gone: []netip.Addr{address}}

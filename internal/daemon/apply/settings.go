@@ -59,7 +59,8 @@ func setTimeouts(ctx context.Context, runDir string, host ipvsctl.TimeoutHandle,
 		if next == held {
 			return nil
 		}
-		if held = next; held == (ipvsctl.HeldTimeouts{}) {
+		held = next
+		if held == (ipvsctl.HeldTimeouts{}) {
 			return statefile.Remove(path)
 		}
 		return statefile.Save(path, held)
@@ -90,7 +91,8 @@ func setKind[R any](ctx context.Context, log *slog.Logger, kind string, set func
 }
 
 // watch starts to watch the settings whose repair cannot wait for a sweep, as soon as we depend on them. Other programs
-// flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on netif.IPVSConntrack.
+// flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on
+// netif.IPVSConntrack.
 func (a *Applier) watch(ctx context.Context) {
 	lingers := len(a.linger.relays)+len(a.linger.hidden) > 0
 	if (a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || lingers) && !a.watches.rules {

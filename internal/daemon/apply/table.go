@@ -49,7 +49,9 @@ type tableState struct {
 // setTable brings the IPVS table to its desired state. It compares the whole table with the kernel
 // if necessary, else only the services whose desired state has changed.
 func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Result, error) {
-	t, recorded, wasAsDesired := &a.table, a.services.current, a.table.asDesired
+	t := &a.table
+	recorded := a.services.current
+	wasAsDesired := a.table.asDesired
 	t.asDesired = false
 	if len(w.Configured) == 0 && len(recorded) == 0 {
 		t.suspect, t.fingerprint = false, 0
@@ -126,7 +128,8 @@ func (a *Applier) Owned() func(ipvsctl.ServiceKey) bool {
 
 // noteDrift records operations that undid changes of another program.
 func (a *Applier) noteDrift(ops []ipvsctl.Op) {
-	t, now := &a.table, time.Now()
+	t := &a.table
+	now := time.Now()
 	t.suspect = true
 	t.drift = Drift{At: now, Times: t.drift.Times + 1, Operations: len(ops)}
 	t.drift.Repairs = slicesx.Map(ops[:min(driftShown, len(ops))], ipvsctl.Op.String)
@@ -159,7 +162,7 @@ func (t *tableState) suspicious(f fingerprint) bool {
 		return false // haldir itself has changed the table in the meantime
 	}
 	// An error may mean that the ip_vs module was unloaded. The comparison will report it.
-	if f.err != nil || t.fingerprint != 0 && f.sum != t.fingerprint {
+	if f.err != nil || (t.fingerprint != 0 && f.sum != t.fingerprint) {
 		t.suspect = true
 	}
 	t.fingerprint = f.sum

@@ -87,7 +87,8 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 	host.Did()
 	host.FakeTable.Reads()
 	next := w
-	next.Generation, next.State.Table = 2, slices.Clone(w.State.Table)
+	next.Generation = 2
+	next.State.Table = slices.Clone(w.State.Table)
 	next.State.Table[3], next.State.Table[7] = weighed(w, 3, 5), weighed(w, 7, 9)
 	apply(next)
 	update := func(port int) string {
@@ -104,7 +105,8 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 // TestSweepFindsDriftOutsideTheFingerprint: the fingerprint does not cover thresholds.
 func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, host := crowd(100), applytest.NewHost()
+		w := crowd(100)
+		host := applytest.NewHost()
 		a := applierOf(t, host)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
@@ -164,7 +166,8 @@ func (f forgetful) Fingerprint() (uint64, error) { return 1, nil }
 func TestIgnoredOperationsAreFailures(t *testing.T) {
 	for _, lacking := range []int{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
-			w, host := crowd(1000), applytest.NewHost()
+			w := crowd(1000)
+			host := applytest.NewHost()
 			host.Kernel = forgetful{host.FakeTable}
 			for i := range lacking {
 				w.State.Table[(500+i)%1000].Dests[0].Upper = 5
@@ -194,7 +197,8 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 // TestUnsupportedServiceIsRetriedOnlyBySweeps: only its first failure is logged.
 func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, host := crowd(3), applytest.NewHost()
+		w := crowd(3)
+		host := applytest.NewHost()
 		w.State.Table[1].Scheduler = "twos"
 		host.FakeTable.Refuse(func(op ipvsctl.Op) error {
 			if op.Service.Scheduler == "twos" {
@@ -210,7 +214,8 @@ func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 		go func() { ended <- a.Run(ctx) }()
 		a.Set(w)
 		settle(SweepEvery / 2)
-		logged, reads := text.Len(), host.FakeTable.Reads()
+		logged := text.Len()
+		reads := host.FakeTable.Reads()
 		settle(SweepEvery / 4)
 		if again := host.FakeTable.Reads(); again != 0 || reads == 0 {
 			t.Errorf("the table was read %d times, and %d times before the next sweep, want none then", reads, again)

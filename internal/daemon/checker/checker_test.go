@@ -104,7 +104,7 @@ func (r *rig) next(kind string) supervisor.Message {
 			if ok && m.Kind == kind {
 				return m
 			}
-			if !ok || m.Kind != KindVerdict && m.Kind != KindDigest {
+			if !ok || (m.Kind != KindVerdict && m.Kind != KindDigest) {
 				r.t.Fatalf("received %q (%v), want %q", m.Kind, ok, kind)
 			}
 		case <-bound:
@@ -152,7 +152,8 @@ func servers(t *testing.T) (answers, refuses netip.AddrPort) {
 		}
 		return l
 	}
-	open, closed := listen(), listen()
+	open := listen()
+	closed := listen()
 	t.Cleanup(func() { _ = open.Close() })
 	refuses = closed.Addr().(*net.TCPAddr).AddrPort()
 	_ = closed.Close()
@@ -194,8 +195,10 @@ func TestLateProcessTrackerKeepsLastResult(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := target("haproxy", netip.MustParseAddrPort("127.0.0.1:1"))
-	late.Type, late.Options = track.TypeProcess, track.Encode(track.Process{Name: "haproxy", Root: root})
-	late.Timeout, late.Fall = 10*time.Millisecond, 1
+	late.Type = track.TypeProcess
+	late.Options = track.Encode(track.Process{Name: "haproxy", Root: root})
+	late.Timeout = 10 * time.Millisecond
+	late.Fall = 1
 	r := start(t)
 	r.send(KindTargets, Targets{
 		Targets: []healthcheck.Target{late},

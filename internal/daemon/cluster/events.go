@@ -26,8 +26,8 @@ func (t *Table) WantEvents(since, now time.Time) {
 	t.out.wants = since
 }
 
-// EventsOfOthers returns the events that the other directors have sent. They send the age of each event, so that their clocks do not
-// matter. The result complete is true if all of them have answered since the time asked.
+// EventsOfOthers returns the events that the other directors have sent. They send the age of each event, so that
+// their clocks do not matter. The result complete is true if all of them have answered since the time asked.
 func EventsOfOthers(v node.View, asked time.Time) (all []api.OtherEvents, complete bool) {
 	complete = true
 	for _, p := range v.Alive() {

@@ -41,7 +41,9 @@ func (k *advertKeys) read(file []vrrp.HMACKey, now time.Time) {
 	case len(file) == 0:
 		*k = advertKeys{}
 	case !reflect.DeepEqual(file, k.file):
-		k.file, k.changed, k.heard = file, now, 0
+		k.file = file
+		k.changed = now
+		k.heard = 0
 	}
 	k.unread = nil
 }
@@ -98,7 +100,9 @@ func (k *advertKeys) compare(nodes []string, peers []peer.Peer) (lacking []strin
 		return nil, true, false
 	}
 	for _, node := range nodes {
-		expected, has, signs := proofs(k.file, node), false, false
+		expected := proofs(k.file, node)
+		has := false
+		signs := false
 		for _, p := range peers { // another host may use the name, but it has no valid proofs
 			if p.Node == node {
 				has = has || slices.Contains(p.Keys, expected[0])

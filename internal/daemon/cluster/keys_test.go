@@ -13,12 +13,14 @@ import (
 // The previous key signs until every other director has shown the new one. It is accepted as long as another director
 // may still sign with it.
 func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
-	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}, []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
+	old := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}
+	next := []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
 	shows := func(node string, file, signs []string) peer.Peer {
 		return peer.Peer{Message: peer.Message{Node: node, Keys: file, Signs: signs[0]}}
 	}
 	pair := []string{"lvs2"}
-	has, had := proofs(next, "lvs2"), proofs(old, "lvs2")
+	has := proofs(next, "lvs2")
+	had := proofs(old, "lvs2")
 	for name, c := range map[string]struct {
 		nodes []string
 		peers []peer.Peer
@@ -44,7 +46,8 @@ func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
 // The previous key signs until the other directors are ready. It is accepted for a while after that, and longer if a
 // director may still sign with it.
 func TestReplacedKeyExpires(t *testing.T) {
-	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}, []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
+	old := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}
+	next := []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
 	now := time.Now()
 	keys := advertKeys{used: old, file: old}
 	keys.read(next, now)

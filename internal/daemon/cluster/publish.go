@@ -29,8 +29,8 @@ const (
 	// that have lost a datagram, and then after twice as long each time, up to maxRepeat.
 	repeatAfter = 5 * peer.Every / 2
 	maxRepeat   = 8 * repeatAfter
-	// maxUrgent is how many messages a second may report a change at once. Further changes, such as those of a flapping tracker, wait
-	// for the next tick.
+	// maxUrgent is how many messages a second may report a change at once. Further changes, such as those of a
+	// flapping tracker, wait for the next tick.
 	maxUrgent = 20
 	// ledTime is how long a former master keeps reporting the duration of its mastership to the other directors.
 	ledTime = 10 * time.Second
@@ -83,11 +83,12 @@ type Count struct {
 	*api.SyncConnections // nil if there is none
 }
 
-// Publish returns the datagrams to send now, signed if there is a key. A change that others wait for, such as the end of a mastership,
-// is sent at once. All other changes are sent at the next tick.
+// Publish returns the datagrams to send now, signed if there is a key. A change that others wait for, such as the end
+// of a mastership, is sent at once. All other changes are sent at the next tick.
 func (t *Table) Publish(v node.View, own *Own) [][]byte {
 	out := &t.out
-	periodic, valid := out.periodic, repeatAfter
+	periodic := out.periodic
+	valid := repeatAfter
 	out.periodic = false
 	switch {
 	case out.sentAt.IsZero():
@@ -112,14 +113,17 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 		}
 		return nil
 	}
-	out.sent, out.sentAt, out.valid, out.datagrams = m, v.Now, valid, datagrams
+	out.sent = m
+	out.sentAt = v.Now
+	out.valid = valid
+	out.datagrams = datagrams
 	return t.sign(datagrams, v.Now)
 }
 
 // urgent reports whether the last message is outdated in a part that other directors act on.
 func (t *Table) urgent(v node.View, own *Own) bool {
 	sent := &t.out.sent
-	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || sent.Wants == 0 && !t.out.wants.IsZero() {
+	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || (sent.Wants == 0 && !t.out.wants.IsZero()) {
 		return true
 	}
 	if !slices.Equal(sent.Lingers, own.Lingers) {
@@ -127,8 +131,9 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 	}
 	for i := range sent.Routers {
 		told := &sent.Routers[i]
-		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once the master knows that
-		// its backup has left the election, it accepts a reload that the backup lacks. A link that has just come up delays a handover.
+		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once
+		// the master knows that its backup has left the election, it accepts a reload that the backup lacks. A link
+		// that has just come up delays a handover.
 		role := v.Roles[told.Name]
 		matters := role.Led > 0 || role.State == vrrp.Init || role.Reason == vrrp.ReasonLinkUp
 		if matters && (role.State.String() != told.State || role.Since.After(t.out.sentAt)) {
@@ -149,8 +154,8 @@ func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
 	return t.signer.Sign(now, messageKey(t.keys.used[0]), datagrams)
 }
 
-// message returns the state of this director. Its ages refer to the time at, so that it can be compared with an earlier message.
-// It overwrites the long lists of the message room.
+// message returns the state of this director. Its ages refer to the time at, so that it can be compared with an
+// earlier message. It overwrites the long lists of the message room.
 func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) peer.Message {
 	m := peer.Message{
 		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(),
@@ -193,7 +198,9 @@ func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) 
 
 // routerOf returns a virtual router for a message.
 func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Router {
-	role, effective, block := v.Roles[router.Name], v.Priorities[router.Name], config.Block(router.Name)
+	role := v.Roles[router.Name]
+	effective := v.Priorities[router.Name]
+	block := config.Block(router.Name)
 	lack := own.Lacking[block]
 	r := peer.Router{
 		Name: router.Name, State: role.State.String(), Priority: cmp.Or(effective.Priority, router.Priority), For: at.Sub(role.Since).Milliseconds(),
@@ -207,7 +214,8 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 		r.For = at.Sub(role.MasterSince).Milliseconds()
 	}
 	if found := own.Clients[block]; role.Holds() {
-		r.Serves, r.Outage = found.Serves(), safetext.Line(found.Outage, peer.MaxReason)
+		r.Serves = found.Serves()
+		r.Outage = safetext.Line(found.Outage, peer.MaxReason)
 	}
 	if move, moves := own.Moves[block]; moves {
 		r.Move = move.Message(at)

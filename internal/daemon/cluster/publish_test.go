@@ -37,7 +37,8 @@ func (p *publisher) tick() [][]byte {
 }
 
 func (p *publisher) enter(role desired.Role) {
-	role.Since, role.MasterSince = p.v.Now, p.v.Now
+	role.Since = p.v.Now
+	role.MasterSince = p.v.Now
 	p.v.Roles["edge"] = role
 }
 
@@ -93,7 +94,8 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 }
 
 func TestUrgentMessagesAreLimited(t *testing.T) {
-	p, sent := newPublisher(), 0
+	p := newPublisher()
+	sent := 0
 	flap := func(after time.Duration) bool {
 		p.v.Now = p.v.Now.Add(after)
 		p.enter(desired.Role{State: vrrp.Init})
@@ -121,7 +123,7 @@ func TestCountOfConnectionsHasItsAge(t *testing.T) {
 			p := newPublisher()
 			p.own.Count = Count{At: p.v.Now.Add(-age), SyncConnections: &api.SyncConnections{Own: 7}}
 			got := p.received(t, p.tick()).Connections
-			if (got != nil) != told || told && *got != (peer.Connections{Own: 7, Ago: age.Milliseconds()}) {
+			if (got != nil) != told || (told && *got != (peer.Connections{Own: 7, Ago: age.Milliseconds()})) {
 				t.Errorf("connections %+v, want them told: %v", got, told)
 			}
 		})
@@ -129,7 +131,8 @@ func TestCountOfConnectionsHasItsAge(t *testing.T) {
 }
 
 func TestMessagesAreSignedWithTheKeyOfTheAdverts(t *testing.T) {
-	p, key := newPublisher(), vrrp.HMACKey{ID: 1, Secret: bytes.Repeat([]byte("k"), 32)}
+	p := newPublisher()
+	key := vrrp.HMACKey{ID: 1, Secret: bytes.Repeat([]byte("k"), 32)}
 	p.ResumeKeys(SavedKeys{}, []vrrp.HMACKey{key}, nil, p.v.Now)
 	for _, kind := range []string{"whole message", "sign of life"} {
 		datagram := p.tick()[0]

@@ -26,11 +26,12 @@ func (t *Table) SavedKeys(credential bool) SavedKeys {
 	return SavedKeys{Used: t.keys.used}
 }
 
-// ResumeKeys finds the keys of a director that starts. The key file may have changed since the last run; err is why it could not
-// be read.
+// ResumeKeys finds the keys of a director that starts. The key file may have changed since the last run; err is why
+// it could not be read.
 func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now time.Time) {
 	k := &t.keys
-	k.used, k.file = saved.Used, saved.Used
+	k.used = saved.Used
+	k.file = saved.Used
 	if err != nil {
 		t.log.Error("cannot read the keys for adverts; using the previous ones", "error", err)
 		k.unread = err
@@ -47,7 +48,8 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 
 // ReadKeys records the keys of the key file. If err says why it could not be read, the keys stay.
 func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
-	if t.keys.unread = err; err == nil {
+	t.keys.unread = err
+	if err == nil {
 		t.keys.read(file, now)
 	}
 	if t.renewKeys(now) {
@@ -58,11 +60,12 @@ func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
 // FreezeKeys ends the replacement of keys, because the node stops and its speaker gets no new ones.
 func (t *Table) FreezeKeys() { t.frozen = true }
 
-// AwaitsNewKey reports whether adverts are still signed with a key that the file has replaced. The table then needs HearAdverts.
+// AwaitsNewKey reports whether adverts are still signed with a key that the file has replaced. The table then needs
+// HearAdverts.
 func (t *Table) AwaitsNewKey() bool { return !t.keys.signsNew() }
 
-// renewKeys replaces the keys in use with the keys of the file, as far as the other directors are ready. It reports whether the keys
-// have changed.
+// renewKeys replaces the keys in use with the keys of the file, as far as the other directors are ready. It reports
+// whether the keys have changed.
 func (t *Table) renewKeys(now time.Time) bool {
 	k := &t.keys
 	if t.frozen || reflect.DeepEqual(k.used, k.file) {
@@ -80,7 +83,8 @@ func (t *Table) renewKeys(now time.Time) bool {
 // nodes, it returns the names of the directors that were heard.
 func (t *Table) otherNodes(now time.Time) (names []string, peers []peer.Peer) {
 	peers = slices.Concat(t.book.Peers(now), t.unproven.Peers(now))
-	if names = t.index.Nodes; len(names) == 0 {
+	names = t.index.Nodes
+	if len(names) == 0 {
 		names = slicesx.Map(t.keyHolders(now), func(p peer.Peer) string { return p.Node })
 		names = slices.Compact(slices.Sorted(slices.Values(names)))
 	}
@@ -117,8 +121,8 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 	return "", ""
 }
 
-// KeyProblem returns what an operator has to do about the keys that sign adverts. The error unsaved is why the result of SavedKeys
-// is not saved.
+// KeyProblem returns what an operator has to do about the keys that sign adverts. The error unsaved is why the result
+// of SavedKeys is not saved.
 func (t *Table) KeyProblem(unsaved error, now time.Time) string {
 	k := &t.keys
 	switch {

@@ -1,5 +1,6 @@
-// Package cluster owns what this director knows of the other directors, and what it tells them. It decides whose messages count,
-// when to send a message, and which keys sign messages and adverts while the pair key is being replaced.
+// Package cluster owns what this director knows of the other directors, and what it tells them. It decides whose
+// messages count, when to send a message, and which keys sign messages and adverts while the pair key is being
+// replaced.
 //
 // The Table is a state machine: it has no goroutine, clock or file.
 package cluster
@@ -69,8 +70,8 @@ func (t *Table) Next() time.Time { return t.due }
 // Tick must be called every peer.Every. It makes the next call of Publish send a sign of life.
 func (t *Table) Tick(now time.Time) { t.due, t.out.periodic = now, true }
 
-// Advance draws the conclusions from the messages so far. It reports whether the other directors have changed, as far as the desired
-// state and the exchange of orders depend on them.
+// Advance draws the conclusions from the messages so far. It reports whether the other directors have changed, as far
+// as the desired state and the exchange of orders depend on them.
 func (t *Table) Advance(now time.Time) (changed bool) {
 	if !node.Reached(t.due, now) {
 		return false
@@ -81,16 +82,18 @@ func (t *Table) Advance(now time.Time) (changed bool) {
 	t.renewKeys(now)
 	directors := t.Directors(now)
 	changed = t.news || !slices.Equal(directors, t.directors)
-	t.due, t.news, t.directors = time.Time{}, false, directors
+	t.due = time.Time{}
+	t.news = false
+	t.directors = directors
 	return changed
 }
 
-// Receive adds a datagram of another director. It reports whether a message that counts is now complete, and returns the messages
-// from before it.
+// Receive adds a datagram of another director. It reports whether a message that counts is now complete, and returns
+// the messages from before it.
 //
-// The keys of the adverts also sign these messages. With hmac = "enforce", a message counts only if it proves that a director with
-// the key has just sent it. Messages without this proof are kept apart, so that they cannot displace the messages that count. They
-// serve only to show which director has which key.
+// The keys of the adverts also sign these messages. With hmac = "enforce", a message counts only if it proves that a
+// director with the key has just sent it. Messages without this proof are kept apart, so that they cannot displace
+// the messages that count. They serve only to show which director has which key.
 func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Peer, complete bool) {
 	unsigned, proof, answer := t.signer.Verify(now, slicesx.Map(t.keys.used, messageKey), datagram.Payload)
 	datagram.Payload = unsigned
@@ -98,7 +101,7 @@ func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Pe
 	case proof == peer.Live || !t.index.Enforces:
 		before = t.book.Peers(now)
 		complete = t.book.Hear(now, datagram)
-		answer = answer || complete && needsReply(before, t.book.Peers(now), now)
+		answer = answer || (complete && needsReply(before, t.book.Peers(now), now))
 	case proof == peer.Unproven:
 		// During the replacement of a key, the sender may accept only the new one.
 		if t.unproven.Hear(now, datagram) && t.renewKeys(now) {
@@ -114,9 +117,10 @@ func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Pe
 	return before, complete
 }
 
-// needsReply reports whether a director has just started, was silent or has changed its addresses. This director then replies and
-// updates the IPVS table at once. Otherwise, during a handover, two directors that do not know each other might forward the same
-// request back and forth. It also replies if the sender's keys have changed, because each director waits for the other then.
+// needsReply reports whether a director has just started, was silent or has changed its addresses. This director then
+// replies and updates the IPVS table at once. Otherwise, during a handover, two directors that do not know each other
+// might forward the same request back and forth. It also replies if the sender's keys have changed, because each
+// director waits for the other then.
 func needsReply(before, after []peer.Peer, now time.Time) bool {
 	return !slices.EqualFunc(before, after, func(a, b peer.Peer) bool {
 		return a.Run == b.Run && a.From == b.From && a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves) &&

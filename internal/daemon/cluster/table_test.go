@@ -46,7 +46,8 @@ func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
 }
 
 func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
-	table, six := newTable(), netip.MustParseAddr("2001:db8::2")
+	table := newTable()
+	six := netip.MustParseAddr("2001:db8::2")
 	hear(t, table, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{six}}, noon)
 	if got := table.Directors(noon); !slices.Equal(got, []netip.Addr{other, six}) {
 		t.Errorf("directors %v, want where it was heard from, and %s", got, six)
@@ -55,7 +56,8 @@ func TestOtherDirectorsIncludeTheirServerAddresses(t *testing.T) {
 
 // Each new process of another director gets a reply at once, but a flood of them waits for the tick.
 func TestRepliesAreLimited(t *testing.T) {
-	table, replies := newTable(), 0
+	table := newTable()
+	replies := 0
 	for i := range 3 * maxReplies {
 		hear(t, table, peer.Message{Node: "lvs2", Run: fmt.Sprint(i), Seq: 1}, noon.Add(time.Duration(i)))
 		if table.Advance(noon.Add(time.Duration(i))) {
@@ -66,13 +68,15 @@ func TestRepliesAreLimited(t *testing.T) {
 		t.Errorf("%d replies within a moment, want %d", replies, maxReplies)
 	}
 	tick := noon.Add(peer.Every)
-	if table.Tick(tick); !table.Advance(tick) {
+	table.Tick(tick)
+	if !table.Advance(tick) {
 		t.Error("the tick does not pass on the remaining news")
 	}
 }
 
 func TestNewKeySignsOnceTheOtherNodeHasItUnlessThisOneStops(t *testing.T) {
-	old, next := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}, []vrrp.HMACKey{{ID: 2, Secret: []byte("new")}}
+	old := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}
+	next := []vrrp.HMACKey{{ID: 2, Secret: []byte("new")}}
 	for _, stops := range []bool{false, true} {
 		table := newTable()
 		table.ResumeKeys(SavedKeys{Used: old}, next, nil, noon)
@@ -80,7 +84,8 @@ func TestNewKeySignsOnceTheOtherNodeHasItUnlessThisOneStops(t *testing.T) {
 			table.FreezeKeys()
 		}
 		hear(t, table, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Keys: proofs(next, "lvs2")}, noon)
-		if table.Advance(noon); table.AwaitsNewKey() != stops {
+		table.Advance(noon)
+		if table.AwaitsNewKey() != stops {
 			t.Errorf("stops: %v, and key %d signs", stops, table.Keys()[0].ID)
 		}
 	}

@@ -31,11 +31,12 @@ type VerdictWatch struct {
 	open       time.Time // until then, the verdict is computed every second: the new state might change it
 }
 
-// Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired state. While nothing
-// changes, the verdict is computed less often, as there may be a thousand virtual routers.
+// Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired
+// state. While nothing changes, the verdict is computed less often, as there may be a thousand virtual routers.
 func (w *VerdictWatch) Due(v node.View, generation uint64) bool {
 	if generation != w.generation {
-		w.generation, w.open = generation, v.Now.Add(steadyAfter(v.Config)+peer.Silence)
+		w.generation = generation
+		w.open = v.Now.Add(steadyAfter(v.Config) + peer.Silence)
 	}
 	news := slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return !p.At.Before(w.checked) || p.Silent(v.Now) })
 	return news || w.latest != w.reported || !v.Now.After(w.open) || v.Now.Sub(w.checked) >= idleInterval
@@ -45,7 +46,8 @@ func (w *VerdictWatch) Due(v node.View, generation uint64) bool {
 func (w *VerdictWatch) Record(v node.View, present verdict.Verdict) (journal.Event, bool) {
 	w.checked = v.Now
 	if present.State != w.latest {
-		w.latest, w.changed = present.State, v.Now
+		w.latest = present.State
+		w.changed = v.Now
 	}
 	if present.State == w.reported || v.Now.Sub(w.changed) < steadyAfter(v.Config) {
 		return journal.Event{}, false

@@ -11,7 +11,8 @@ import (
 )
 
 func TestOnlyLastingVerdictsAreReported(t *testing.T) {
-	ok, differs := verdict.Verdict{State: verdict.OK, Text: "fine"}, verdict.Verdict{State: verdict.Differs, Text: "other files"}
+	ok := verdict.Verdict{State: verdict.OK, Text: "fine"}
+	differs := verdict.Verdict{State: verdict.Differs, Text: "other files"}
 	steady := int(steadyAfter(newTable().index.Config) / time.Second)
 	for _, c := range []struct {
 		name    string
@@ -24,7 +25,8 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var w VerdictWatch
 			var got []string
-			v, calm := node.View{Index: newTable().index, Now: noon}, slices.Repeat([]verdict.Verdict{ok}, 2*steady)
+			v := node.View{Index: newTable().index, Now: noon}
+			calm := slices.Repeat([]verdict.Verdict{ok}, 2*steady)
 			for _, present := range slices.Concat(calm, slices.Repeat([]verdict.Verdict{differs}, c.seconds), calm) {
 				v.Now = v.Now.Add(time.Second)
 				if e, changed := w.Record(v, present); changed {

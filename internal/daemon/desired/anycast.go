@@ -41,9 +41,9 @@ func Offer(c *config.Config, block config.Anycast) []AnycastAddress {
 // Offered reports whether the address is on its interface, where the routing daemon finds it.
 func (a AnycastAddress) Offered() bool { return a.Until.IsZero() }
 
-// addAnycast adds the dummy and the anycast addresses. Each address has its local route from the start, so that no packet
-// is refused when the address goes. The services of a lingering address stay as they are if a reload has removed them.
-// d.Pools must be complete.
+// addAnycast adds the dummy and the anycast addresses. Each address has its local route from the start, so that no
+// packet is refused when the address goes. The services of a lingering address stay as they are if a reload has
+// removed them. d.Pools must be complete.
 func (d *State) addAnycast(in *Inputs) {
 	if !in.stopped() && slices.ContainsFunc(in.Config.Anycast, func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }) {
 		d.Links = append(d.Links, netif.VirtualLink{Name: config.AnycastDummy, Up: true})
@@ -67,7 +67,8 @@ func (d *State) addAnycast(in *Inputs) {
 	}
 }
 
-// nonlocalBind lets a UDP server name a lingering IPv6 address as the source of its answers. A local route is not enough.
+// nonlocalBind lets a UDP server name a lingering IPv6 address as the source of its answers. A local route is not
+// enough.
 var nonlocalBind = netif.Sysctl{Path: "net/ipv6/ip_nonlocal_bind", Value: "1"}
 
 // anycastSysctls returns the kernel parameters for the configured anycast addresses.

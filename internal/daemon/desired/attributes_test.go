@@ -17,13 +17,18 @@ import (
 func TestAttributesReachTheTable(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	s := &c.Services[0]
-	s.Checks, s.Protocol, s.Scheduler, s.Forward, s.Persistence = nil, "udp", "mh", "tun", time.Minute
+	s.Checks = nil
+	s.Protocol = "udp"
+	s.Scheduler = "mh"
+	s.Forward = "tun"
+	s.Persistence = time.Minute
 	s.Attributes = config.Attributes{
 		SchedulerFlags: []string{"mh-fallback", "mh-port"}, PersistencePrefix: 24, PersistenceEngine: "sip", OnePacket: true,
 		Tunnel: config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"},
 	}
 	s.Real = s.Real[:1]
-	s.Real[0].Upper, s.Real[0].Lower = 100, 80
+	s.Real[0].Upper = 100
+	s.Real[0].Lower = 80
 	s.Pool.Sorry = &config.Real{Address: s.Real[0].Address.Next(), Weight: 1}
 	s.Real[0].Weight = 0 // so that the sorry server serves too
 	got := Compute(Inputs{Config: c, Roles: master(), Now: noon}).Table
@@ -69,7 +74,8 @@ func TestClientsOfADrainedServerUseOthers(t *testing.T) {
 	for scheduler, want := range map[string]ipvsctl.SchedFlags{"mh": ipvsctl.SchedFallback, "sh": ipvsctl.SchedFallback, "wlc": 0} {
 		c := configtest.Pair("lvs1")
 		s := &c.Services[0]
-		s.Checks, s.Scheduler = nil, scheduler
+		s.Checks = nil
+		s.Scheduler = scheduler
 		in := Inputs{Config: c, Roles: master(), Now: noon}
 		if got := Compute(in).Table[0].Flags; got != 0 {
 			t.Errorf("%s has flags %v before the drain, want none", scheduler, got)

@@ -118,7 +118,8 @@ func Compute(in Inputs) State {
 	var servers []member // reused for each pool
 	for listen, s := range config.Listeners(in.Config.Services) {
 		s := s.At(listen)
-		router, key := s.Router(listen), ServiceKey(s, listen)
+		router := s.Router(listen)
+		key := ServiceKey(s, listen)
 		role := in.Roles[router]
 		servers = members(servers, &s, listen, &in)
 		pool := decidePool(s.Pool, servers, in.Pools[key].Quorum, in.Now)
@@ -211,7 +212,8 @@ func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 
 // members returns the real servers of a service with their health. It overwrites the list room, which may be nil.
 func members(room []member, s *config.Service, listen netip.AddrPort, in *Inputs) []member {
-	out, checked := slices.Grow(room[:0], len(s.Real))[:len(s.Real)], s.Checked()
+	out := slices.Grow(room[:0], len(s.Real))[:len(s.Real)]
+	checked := s.Checked()
 	for i := range s.Real {
 		out[i] = member{weight: s.Real[i].Weight, health: healthcheck.Up}
 		if len(in.Overrides) > 0 {
@@ -225,7 +227,8 @@ func members(room []member, s *config.Service, listen netip.AddrPort, in *Inputs
 			continue
 		}
 		verdict := JudgeReal(s, targets, in.Health)
-		out[i].health, out[i].share = cmp.Or(verdict.Status, healthcheck.Unknown), verdict.Share
+		out[i].health = cmp.Or(verdict.Status, healthcheck.Unknown)
+		out[i].share = verdict.Share
 		if id := in.Probes.ReachOf(s, i, listen); id != "" {
 			out[i].reach = Answers(in.Health[id])
 		}

@@ -146,7 +146,8 @@ func TestRoutersAreThoseThatListTheNode(t *testing.T) {
 // The speaker needs to know the owner even while its effective priority is lower.
 func TestNodeWithPriority255IsTheOwner(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	if c.VRRP[0].Priority = vrrp.OwnerPriority; !Routers(c)[0].Owner {
+	c.VRRP[0].Priority = vrrp.OwnerPriority
+	if !Routers(c)[0].Owner {
 		t.Error("Owner is false for priority 255")
 	}
 }
@@ -163,10 +164,15 @@ func TestPriorityOneIsNoLastResort(t *testing.T) {
 func TestRoutersHaveConfiguredSettings(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	v := &c.VRRP[0]
-	v.Version, v.Authentication = 2, "s3cret"
-	v.Peers, v.MinTTL = []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}, 254
+	v.Version = 2
+	v.Authentication = "s3cret"
+	v.Peers = []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
+	v.MinTTL = 254
 	second := *v
-	second.Name, second.Version, second.Checksum, second.Authentication = "other", 3, "rfc9568", ""
+	second.Name = "other"
+	second.Version = 3
+	second.Checksum = "rfc9568"
+	second.Authentication = ""
 	second.Peers, second.MinTTL = nil, 0
 	c.VRRP = append(c.VRRP, second)
 	want := []vrrp.RouterConfig{{
@@ -202,7 +208,11 @@ func TestSysctls(t *testing.T) {
 	}
 	forwarding := netif.Sysctl{Path: "net/ipv4/conf/eth0/forwarding", Value: "1"}
 	tunnels := netif.Sysctl{Path: "net/ipv4/vs/pmtu_disc", Value: "1"}
-	dr, nat, tun, none, vmac := configtest.Pair("lvs1"), configtest.Pair("lvs1"), configtest.Pair("lvs1"), configtest.Pair("lvs1"), configtest.VirtualMAC("lvs1")
+	dr := configtest.Pair("lvs1")
+	nat := configtest.Pair("lvs1")
+	tun := configtest.Pair("lvs1")
+	none := configtest.Pair("lvs1")
+	vmac := configtest.VirtualMAC("lvs1")
 	vmac.Services = nil
 	below := []netif.Sysctl{{Path: "net/ipv4/conf/eth0/arp_ignore", Value: "1"}, {Path: "net/ipv4/conf/eth0/arp_announce", Value: "2"}}
 	nat.Services[0].Forward, tun.Services[0].Forward = "nat", "tun"
@@ -234,7 +244,8 @@ func dest(last string) ipvsctl.DestKey {
 // address, which the master neither holds nor announces.
 func TestARouterWithoutAddressesCanAdvertise(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	c.Services, c.VRRP[0].Addresses = nil, nil
+	c.Services = nil
+	c.VRRP[0].Addresses = nil
 	routers := Routers(c)
 	if len(routers) != 1 || routers[0].Validate() != nil {
 		t.Fatalf("%+v: %v", routers, routers[0].Validate())

@@ -54,7 +54,8 @@ func TestFamiliesFollowTheirOwnRouter(t *testing.T) {
 		}
 		var wantAddresses, wantServers []string
 		if name == "both" {
-			wantAddresses, wantServers = []string{"192.0.2.100/24"}, []string{"192.0.2.100 by 192.0.2.11"}
+			wantAddresses = []string{"192.0.2.100/24"}
+			wantServers = []string{"192.0.2.100 by 192.0.2.11"}
 		}
 		if name != "none" {
 			wantAddresses = append(wantAddresses, configtest.VIP6.String(), configtest.Local6.String())
@@ -102,7 +103,8 @@ func TestTunnelCarriesTheOtherFamily(t *testing.T) {
 func TestSysctlsOfIPv6(t *testing.T) {
 	forwards := func(listen ...netip.AddrPort) (four, six bool) {
 		c := configtest.DualStack("lvs1")
-		c.Services[0].Forward, c.Services[0].Listen = "nat", listen
+		c.Services[0].Forward = "nat"
+		c.Services[0].Listen = listen
 		all := Sysctls(c)
 		return slices.Contains(all, netif.Sysctl{Path: "net/ipv4/conf/eth0/forwarding", Value: "1"}),
 			slices.Contains(all, netif.ForwardIPv6("eth0"))

@@ -13,7 +13,9 @@ import (
 // While both may have the IPVS entries, neither sends new connections to the other.
 func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	own, peer, third := netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.11")
+	own := netip.MustParseAddr("192.0.2.2")
+	peer := netip.MustParseAddr("192.0.2.3")
+	third := netip.MustParseAddr("192.0.2.11")
 	listen := netip.MustParseAddrPort("192.0.2.100:80")
 	pool := func(reals ...netip.Addr) *config.Config {
 		c := &config.Config{

@@ -38,7 +38,8 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 		r := s.Marked[i]
 		return fwmark.Rule{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: r.From, To: r.To}}}
 	}
-	holds, not := Role{State: vrrp.Master, Decided: true}, Role{State: vrrp.Backup, Decided: true}
+	holds := Role{State: vrrp.Master, Decided: true}
+	not := Role{State: vrrp.Backup, Decided: true}
 	for name, c := range map[string]struct {
 		roles map[string]Role
 		want  result

@@ -79,7 +79,8 @@ func (all Overrides) Split() (active, records Overrides) {
 // Shared returns the orders for both nodes of a pair.
 func (all Overrides) Shared() (shared Overrides) {
 	for _, o := range all {
-		if o.Stamp = stampOf(o); !o.Here {
+		o.Stamp = stampOf(o)
+		if !o.Here {
 			shared = append(shared, o)
 		}
 	}
@@ -91,7 +92,7 @@ func (all Overrides) Shared() (shared Overrides) {
 func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
 	for _, o := range all {
 		_, real, err := FindReal(c, o.Service, o.Real)
-		applies := o.Revoked || err == nil && real.String() == o.Real
+		applies := o.Revoked || (err == nil && real.String() == o.Real)
 		switch o.What {
 		case api.OverrideDrain, api.OverrideDisable, api.OverrideWeight:
 		case api.OverrideMaintenance:

@@ -34,7 +34,8 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 		var late []func()
 		for step := range rapid.IntRange(1, 30).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(t, "ms")) * time.Millisecond)
-			n, other := &nodes[rapid.IntRange(0, 2).Draw(t, "node")], &nodes[rapid.IntRange(0, 2).Draw(t, "other")]
+			n := &nodes[rapid.IntRange(0, 2).Draw(t, "node")]
+			other := &nodes[rapid.IntRange(0, 2).Draw(t, "other")]
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
 			case 0:
 				exchange(n, other, other.all.Shared())
@@ -74,7 +75,8 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 		}
 		same := func(n node) (all []api.StandingOrder) {
 			for _, o := range n.all {
-				o.At, o.Until = o.At.Add(-n.ahead).UTC(), time.Time{}
+				o.At = o.At.Add(-n.ahead).UTC()
+				o.Until = time.Time{}
 				all = append(all, o)
 			}
 			slices.SortFunc(all, func(a, b Override) int { return slices.Compare([]string{a.Real, a.What}, []string{b.Real, b.What}) })
@@ -116,7 +118,9 @@ func TestOrdersThatDoNotApplyAreIgnored(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	valid := Override{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "disable", Reason: "a\x1b"}}
 	all := Overrides{valid, valid, valid, valid}
-	all[1].Real, all[2].What, all[3].Weight = "192.0.2.13", "destroy", maxWeight+1
+	all[1].Real = "192.0.2.13"
+	all[2].What = "destroy"
+	all[3].Weight = maxWeight + 1
 	if got := all.Received(c, 0); len(got) != 1 || got[0].Reason != "a." {
 		t.Errorf("accepted %+v, want only the first one, with a printable reason", got)
 	}

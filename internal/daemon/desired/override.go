@@ -129,9 +129,11 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		if order.Weight > maxWeight {
 			return all, false, fmt.Errorf("weight %d is out of range: 0 to %d", order.Weight, maxWeight)
 		}
-		o.What, o.Weight = api.OverrideWeight, order.Weight
+		o.What = api.OverrideWeight
+		o.Weight = order.Weight
 	case "undrain", "enable", "configured":
-		o.What, o.Revoked = revokes[order.Action], true
+		o.What = revokes[order.Action]
+		o.Revoked = true
 		if !slices.ContainsFunc(all, same) {
 			return all, false, nil
 		}
@@ -144,8 +146,8 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 // revokes maps an action to the override that it ends.
 var revokes = map[string]string{"undrain": api.OverrideDrain, "enable": api.OverrideDisable, "configured": api.OverrideWeight}
 
-// Revocation returns the record of an order that ends an override, whether or not this node has that override. For other orders it
-// returns nothing.
+// Revocation returns the record of an order that ends an override, whether or not this node has that override. For
+// other orders it returns nothing.
 func Revocation(c *config.Config, order api.Order, by string, now time.Time) Overrides {
 	s, real, err := FindReal(c, order.Service, order.Real)
 	if err != nil || revokes[order.Action] == "" {
@@ -171,7 +173,8 @@ func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped
 // entries of the real server have weight 0 and no connections, or after its timeout. Only the node that holds the
 // address knows the connections. On other nodes a drain ends with its timeout.
 func (all Overrides) EndDrains(c *config.Config, r KernelReading, roles map[string]Role, now time.Time) (Overrides, bool) {
-	next, changed := slices.Clone(all), false
+	next := slices.Clone(all)
+	changed := false
 	for i := range next {
 		o := &next[i]
 		if o.What != api.OverrideDrain || !o.Ended.IsZero() {
@@ -184,8 +187,9 @@ func (all Overrides) EndDrains(c *config.Config, r KernelReading, roles map[stri
 		count := CountReal(s, real, r.Live)
 		known := r.OK && holdsAll(s, real, roles) && count.services == len(ListenersOf(s, real))
 		late := !o.Until.IsZero() && !now.Before(o.Until)
-		if known && count.Weight == 0 && count.connections() == 0 || late {
-			o.Ended, changed = now.Round(0), true
+		if (known && count.Weight == 0 && count.connections() == 0) || late {
+			o.Ended = now.Round(0)
+			changed = true
 			if known {
 				o.Left = count.connections()
 			}

@@ -46,7 +46,7 @@ func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 		"":                    `service "web" has no real server ; it has: `,
 	} {
 		_, real, err := FindReal(c, "web", name)
-		if got := real.String(); err == nil && got != want || err != nil && !strings.HasPrefix(err.Error(), want) {
+		if got := real.String(); (err == nil && got != want) || (err != nil && !strings.HasPrefix(err.Error(), want)) {
 			t.Errorf("%q is %s (%v), want %s", name, got, err, want)
 		}
 	}
@@ -61,7 +61,8 @@ func TestOrders(t *testing.T) {
 	var all Overrides
 	give := func(wantChange bool, order api.Order) {
 		t.Helper()
-		order.Service, order.Real = "web", "192.0.2.11"
+		order.Service = "web"
+		order.Real = "192.0.2.11"
 		next, changed, err := all.Obey(c, order, "alice", noon)
 		if err != nil || changed != wantChange {
 			t.Errorf("%s: changed %v, %v; want %v", order.Action, changed, err, wantChange)

@@ -98,7 +98,7 @@ func pathSysctls(cfg *config.Config) []netif.Sysctl {
 		through := func(r config.Real) bool {
 			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })
 		}
-		checked[s.VRRP] = checked[s.VRRP] || !s.NAT() && slices.ContainsFunc(s.Real, through)
+		checked[s.VRRP] = checked[s.VRRP] || (!s.NAT() && slices.ContainsFunc(s.Real, through))
 	}
 	var interfaces []string
 	for _, v := range cfg.VRRP {

@@ -112,7 +112,8 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	case p.Quorum == QuorumUndecided:
 		p.State = PoolUndecided
 	case unreached(members):
-		p.State, p.Unreached = PoolUnreached, true
+		p.State = PoolUnreached
+		p.Unreached = true
 	default:
 		p.State = PoolOK
 	}
@@ -127,7 +128,8 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 		case m.mode == draining || p.Sorry:
 			p.Entries[i] = Entry{In: true}
 		}
-		p.Entries[i].Health, p.Entries[i].Blamed = m.health, m.blamed
+		p.Entries[i].Health = m.health
+		p.Entries[i].Blamed = m.blamed
 		if p.Entries[i].Full > 0 {
 			p.Next = Earlier(p.Next, ramp.next(m, now))
 		}
@@ -137,7 +139,7 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 
 // Earlier returns the earlier of two times. Zero means never.
 func Earlier(a, b time.Time) time.Time {
-	if a.IsZero() || b.Before(a) && !b.IsZero() {
+	if a.IsZero() || (b.Before(a) && !b.IsZero()) {
 		return b
 	}
 	return a
@@ -163,7 +165,8 @@ func (s *strengths) add(m member) {
 	if m.mode != serving {
 		return
 	}
-	configured, asked := uint64(m.weight)*100, uint64(m.weight)*100
+	configured := uint64(m.weight) * 100
+	asked := uint64(m.weight) * 100
 	if m.share.Asked {
 		asked = uint64(m.weight) * uint64(min(max(m.share.Percent, 0), healthcheck.MaxPercent))
 	}
@@ -181,7 +184,8 @@ func (s *strengths) add(m member) {
 // quorum returns whether the pool has its quorum. The previous result stays as long as the members
 // without a verdict could change it.
 func (s *strengths) quorum(policy config.Pool, before Quorum) Quorum {
-	need, slack := uint64(policy.Quorum)*100, uint64(policy.Hysteresis)*100
+	need := uint64(policy.Quorum) * 100
+	slack := uint64(policy.Hysteresis) * 100
 	most := s.up + s.open
 	switch {
 	case before == QuorumMet && most < need-slack, before == QuorumUndecided && most < need:
@@ -198,7 +202,7 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
 		state := pools[ServiceKey(*s, listen)].State
-		few := state == PoolBelow || state == PoolSorry || state == PoolUnreached && roles[s.Router(listen)].Holds()
+		few := state == PoolBelow || state == PoolSorry || (state == PoolUnreached && roles[s.Router(listen)].Holds())
 		if few && !slices.Contains(out, s.Name) {
 			out = append(out, s.Name)
 		}

@@ -203,7 +203,8 @@ func TestPoolProperties(t *testing.T) {
 		for i := range members {
 			if p.Quorum == QuorumMet && members[i].health != healthcheck.Up {
 				better := slices.Clone(members)
-				better[i].health, better[i].share = healthcheck.Up, healthcheck.Share{}
+				better[i].health = healthcheck.Up
+				better[i].share = healthcheck.Share{}
 				if decidePool(policy, better, p.Quorum, noon).Below() {
 					t.Fatalf("the quorum is lost when member %d comes up", i)
 				}
@@ -217,13 +218,15 @@ func TestRampIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		policy := config.Pool{Quorum: 1, SlowStart: time.Duration(rapid.Int64Range(int64(time.Second), int64(time.Hour)).Draw(t, "slow_start"))}
 		m := []member{{weight: uint32(rapid.IntRange(1, maxWeight).Draw(t, "weight")), health: healthcheck.Up, risen: noon}}
-		now, last := noon, uint32(0)
+		now := noon
+		last := uint32(0)
 		for range rampSteps + 1 {
 			p := decidePool(policy, m, QuorumMet, now)
 			if p.Entries[0].Weight < last || p.Entries[0].Weight == 0 {
 				t.Fatalf("weight %d after %d", p.Entries[0].Weight, last)
 			}
-			if last = p.Entries[0].Weight; p.Next.IsZero() {
+			last = p.Entries[0].Weight
+			if p.Next.IsZero() {
 				if now.Sub(noon) < policy.SlowStart {
 					t.Fatalf("the ramp of %v is over after %v", policy.SlowStart, now.Sub(noon))
 				}

@@ -83,7 +83,8 @@ func (p *Probes) add(service string, t healthcheck.Target, taken map[string]int)
 	id, exists := p.ids[t]
 	if !exists {
 		id = probeName(t)
-		if taken[id]++; taken[id] > 1 {
+		taken[id]++
+		if taken[id] > 1 {
 			id += fmt.Sprintf(" #%d", taken[id])
 		}
 		p.ids[t] = id
@@ -124,7 +125,9 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 	}
 	if c.ThroughVIP {
 		way := pathOf(s, c, real, listen)
-		t.Mark, t.Real, t.Address = p.marks[way], t.Address, listen
+		t.Mark = p.marks[way]
+		t.Real = t.Address
+		t.Address = listen
 		if c.Port != 0 && way.port == 0 {
 			t.Address = netip.AddrPortFrom(listen.Addr(), c.Port)
 		}
@@ -134,7 +137,8 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 
 // TargetsAt returns the targets of the i'th real server of s at a listener.
 func (p *Probes) TargetsAt(s *config.Service, i int, listen netip.AddrPort) []healthcheck.Target {
-	reals, real := p.reals[listener{s.Name, listen}], &s.Real[i]
+	reals := p.reals[listener{s.Name, listen}]
+	real := &s.Real[i]
 	if len(reals) == len(s.Real) && reals[i].address == real.Address && reals[i].port == real.Port {
 		return reals[i].targets
 	}
@@ -194,7 +198,7 @@ func (p *Probes) TargetsOfAddress(cfg *config.Config, wanted netip.AddrPort) []h
 	for listen, s := range config.Listeners(cfg.Services) {
 		for _, real := range s.At(listen).Real {
 			key := DestKey(real, listen)
-			if key.Address != wanted.Addr() || wanted.Port() != 0 && wanted.Port() != key.Port {
+			if key.Address != wanted.Addr() || (wanted.Port() != 0 && wanted.Port() != key.Port) {
 				continue
 			}
 			targets := p.TargetsOf(*s, real, listen)

@@ -80,7 +80,8 @@ func TestAllOrAnyOfSeveralChecks(t *testing.T) {
 func TestARealServersOwnCheckCountsInsteadOfTheServices(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	own := c.Services[0].Checks[0]
-	own.Address, own.Port = netip.MustParseAddr("198.51.100.9"), 81
+	own.Address = netip.MustParseAddr("198.51.100.9")
+	own.Port = 81
 	c.Services[0].Real[0].Checks = []config.Check{own}
 	const probe = "tcp 198.51.100.9:81"
 	if got, want := ids(NewProbes(c)), []string{probe, configtest.Web2}; !slices.Equal(got, want) {
@@ -102,7 +103,7 @@ func TestVerdictSurvivesChangedOptions(t *testing.T) {
 	for _, target := range NewProbes(c).Targets {
 		v, ok := KnownVerdict(target, health)
 		first := target.Address.Addr() == netip.MustParseAddr("192.0.2.11")
-		if ok != first || first && (v.ID != target.ID || v.Status != healthcheck.Up) {
+		if ok != first || (first && (v.ID != target.ID || v.Status != healthcheck.Up)) {
 			t.Errorf("%s: known verdict %+v (%v)", target.ID, v, ok)
 		}
 	}

@@ -16,7 +16,7 @@ func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (h
 	checks := s.ChecksOf(*real)
 	own := DestKey(*real, listen)
 	if len(checks) == 0 || slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP }) ||
-		s.NAT() || s.Redirect && s.Protocol != "tcp" || s.FWMark != 0 || real.Local() || own.Port == 0 || real.Address.Is6() != listen.Addr().Is6() {
+		s.NAT() || (s.Redirect && s.Protocol != "tcp") || s.FWMark != 0 || real.Local() || own.Port == 0 || real.Address.Is6() != listen.Addr().Is6() {
 		return healthcheck.Target{}, false
 	}
 	way := vipprobe.Way{}
@@ -71,7 +71,8 @@ func blame(members []member) {
 	}
 	for i := range members {
 		if m := &members[i]; m.failsAtVIP() {
-			m.health, m.blamed = healthcheck.Down, true
+			m.health = healthcheck.Down
+			m.blamed = true
 		}
 	}
 }

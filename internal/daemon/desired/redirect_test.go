@@ -13,7 +13,8 @@ func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
 	listen := netip.MustParseAddrPort("192.0.2.100:80")
 	real := config.Real{Address: netip.MustParseAddr("192.0.2.11"), Weight: 1}
 	redirecting := real
-	redirecting.Port, redirecting.Redirects = 8080, true
+	redirecting.Port = 8080
+	redirecting.Redirects = true
 	for _, tt := range []struct {
 		name    string
 		service config.Service
@@ -24,7 +25,11 @@ func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := tt.service
-			s.Name, s.VRRP, s.Protocol, s.Scheduler, s.Listen = "web", "edge", "tcp", "rr", []netip.AddrPort{listen}
+			s.Name = "web"
+			s.VRRP = "edge"
+			s.Protocol = "tcp"
+			s.Scheduler = "rr"
+			s.Listen = []netip.AddrPort{listen}
 			c := &config.Config{VRRP: []config.VRRP{{Name: "edge", Priority: 100}}, Services: []config.Service{s}}
 			got := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}})
 			if len(got.Table) != 1 || len(got.Table[0].Dests) != 1 || got.Table[0].Dests[0] != tt.want {

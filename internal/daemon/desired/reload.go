@@ -32,7 +32,8 @@ type Others struct {
 // the configuration before this one, because no node would answer for an address otherwise.
 func Losses(old, next *config.Config, roles map[string]Role, others map[string]Others) (lines, first []string) {
 	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	wanted, routerOf := make(map[string]config.VRRP), make(map[netip.Addr]string)
+	wanted := make(map[string]config.VRRP)
+	routerOf := make(map[netip.Addr]string)
 	for _, v := range next.Routers() {
 		wanted[v.Name] = v
 		for _, a := range HeldAddresses(v) {
@@ -40,7 +41,8 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 		}
 	}
 	for _, v := range old.Routers() {
-		role, now := roles[v.Name], wanted[v.Name]
+		role := roles[v.Name]
+		now := wanted[v.Name]
 		if role.Holds() {
 			for _, a := range HeldAddresses(v) {
 				to, stays := routerOf[a.Prefix.Addr()]
@@ -118,7 +120,8 @@ func Deaf(old, next *config.Config) (all []Deafness) {
 			if was.Name != now.Name {
 				continue
 			}
-			was, now := old.WithPassword(was), next.WithPassword(now)
+			was := old.WithPassword(was)
+			now := next.WithPassword(now)
 			if key := differentAdverts(was, now); key != "" {
 				all = append(all, Deafness{now.Name, hmacSteps(was, now), key, now.Priority})
 			}
@@ -127,8 +130,8 @@ func Deaf(old, next *config.Config) (all []Deafness) {
 	return all
 }
 
-// Splits returns an error for each [[vrrp]] block that would have a second master at once if only this node applied a new
-// configuration.
+// Splits returns an error for each [[vrrp]] block that would have a second master at once if only this node applied a
+// new configuration.
 func Splits(old, next *config.Config, others map[string]Others) (wrong config.Diagnostics) {
 	for _, deaf := range Deaf(old, next) {
 		o := others[deaf.Block]
@@ -157,10 +160,12 @@ func hmacSteps(old, next config.VRRP) string {
 	}
 	modes := []string{"", string(vrrp.HMACReceive), string(vrrp.HMACPermissive), string(vrrp.HMACEnforce)}
 	steps := []string{"without hmac", `with hmac = "receive"`, `with hmac = "permissive"`, `with hmac = "enforce"`}
-	from, to := slices.Index(modes, old.HMAC), slices.Index(modes, next.HMAC)
+	from := slices.Index(modes, old.HMAC)
+	to := slices.Index(modes, next.HMAC)
 	if from > to {
 		slices.Reverse(steps)
-		from, to = len(steps)-1-from, len(steps)-1-to
+		from = len(steps) - 1 - from
+		to = len(steps) - 1 - to
 	}
 	return "reload all nodes " + strings.Join(steps[from+1:to+1], ", then ")
 }
@@ -168,7 +173,8 @@ func hmacSteps(old, next config.VRRP) string {
 // moves describes how the role of a virtual router moves with a new configuration. It is empty if
 // the role stays. Trackers are not considered.
 func moves(node string, old, next config.VRRP, role Role, others Others) string {
-	was, now := Favourite(old.Priorities), Favourite(next.Priorities)
+	was := Favourite(old.Priorities)
+	now := Favourite(next.Priorities)
 	ends := next.Priority == 0 || next.Interface != old.Interface || next.RouterID != old.RouterID
 	switch {
 	case role.State == vrrp.Master && next.Name == "":
@@ -233,7 +239,8 @@ func acceptsFrom(receiver, sender string) bool {
 // Favourite returns the preferred node: the one with the highest priority. It is empty if several
 // nodes share that priority.
 func Favourite(p config.Priorities) string {
-	best, highest := "", uint8(0)
+	best := ""
+	highest := uint8(0)
 	for _, node := range p.Nodes() {
 		switch priority := p.ByNode[node]; {
 		case priority > highest:

@@ -48,10 +48,12 @@ func TestLosses(t *testing.T) {
 		"a backup that was already the best": {"lvs1", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs1"] = 250 }, lvs2,
 			[]string{`virtual router "edge": this node gets a higher priority and may take over`}},
 		"the same without preemption": {"lvs2", vrrp.Backup, func(c *config.Config) {
-			c.VRRP[0].Priorities.ByNode["lvs2"], c.VRRP[0].Preempt = 200, false
+			c.VRRP[0].Priorities.ByNode["lvs2"] = 200
+			c.VRRP[0].Preempt = false
 		}, lvs2, nil},
 	} {
-		old, next := configtest.Pair(c.node), configtest.Pair(c.node)
+		old := configtest.Pair(c.node)
+		next := configtest.Pair(c.node)
 		old.Services[0].Pool.Drain, next.Services[0].Pool.Drain = 5*time.Minute, 5*time.Minute
 		c.change(next)
 		if got, _ := Losses(old, next, map[string]Role{"edge": {State: c.state}}, map[string]Others{"edge": c.others}); !slices.Equal(got, c.want) {
@@ -65,9 +67,12 @@ func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 	modes := []vrrp.HMACMode{"", vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce}
 	for i, old := range modes {
 		for k, next := range modes {
-			a, b := configtest.Pair("lvs1"), configtest.Pair("lvs1")
+			a := configtest.Pair("lvs1")
+			b := configtest.Pair("lvs1")
 			a.VRRP[0].HMAC, b.VRRP[0].HMAC = string(old), string(next)
-			deaf, skips, steps := Deaf(a, b), max(i-k, k-i) > 1, ""
+			deaf := Deaf(a, b)
+			skips := max(i-k, k-i) > 1
+			steps := ""
 			if len(deaf) > 0 != skips {
 				t.Errorf("from %q to %q: the nodes ignore each other: %+v, want %v", old, next, deaf, skips)
 			}
@@ -100,11 +105,14 @@ func TestLossesNameTheNodeToReloadFirst(t *testing.T) {
 		c := configtest.Pair("lvs1")
 		second := c.VRRP[0]
 		c.VRRP[0].Addresses = append(c.VRRP[0].Addresses[:1:1], edge...)
-		second.Name, second.RouterID, second.Addresses = "back", 52, append([]netip.Prefix{netip.MustParsePrefix("192.0.2.110/24")}, back...)
+		second.Name = "back"
+		second.RouterID = 52
+		second.Addresses = append([]netip.Prefix{netip.MustParsePrefix("192.0.2.110/24")}, back...)
 		c.VRRP = append(c.VRRP, second)
 		return c
 	}
-	old, next := configured([]netip.Prefix{moved}, nil), configured(nil, []netip.Prefix{moved})
+	old := configured([]netip.Prefix{moved}, nil)
+	next := configured(nil, []netip.Prefix{moved})
 	roles := map[string]Role{"edge": {State: vrrp.Master}, "back": {State: vrrp.Backup}}
 	behind := Others{Able: []string{"lvs2"}, Behind: []string{"lvs2"}}
 	want := []string{`address 192.0.2.101 moves to virtual router "back", of which this node is not master: ` +

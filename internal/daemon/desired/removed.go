@@ -24,7 +24,8 @@ type RemovedDest struct {
 }
 
 // ComputeNext computes the desired state. Servers of the previous table that were removed keep their
-// entries while they drain and pass their checks. It returns these servers, and whether they differ from Inputs.Removed.
+// entries while they drain and pass their checks. It returns these servers, and whether they differ from
+// Inputs.Removed.
 func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDest, changed bool) {
 	if in.Probes == nil {
 		in.Probes = NewProbes(in.Config, in.Removed...)
@@ -75,12 +76,14 @@ func unneededSorry(c *config.Config, was ipvsctl.Table, before, now map[ipvsctl.
 // removedAt returns the servers of the previous table that have left a service at one listener and
 // get time to drain.
 func removedAt(was ipvsctl.Table, s config.Service, listen netip.AddrPort, roles map[string]Role, now time.Time, left func(ipvsctl.ServiceKey, ipvsctl.DestKey) bool) []RemovedDest {
-	router, key := s.Router(listen), ServiceKey(s, listen)
+	router := s.Router(listen)
+	key := ServiceKey(s, listen)
 	i, found := slices.BinarySearchFunc(was, key, func(w ipvsctl.Service, key ipvsctl.ServiceKey) int { return w.Key.Compare(key) })
 	if s.Pool.Drain == 0 || !roles[router].Holds() || !found {
 		return nil
 	}
-	service, now := was[i], now.Round(0)
+	service := was[i]
+	now = now.Round(0)
 	service.Dests = nil
 	var gone []RemovedDest
 	for _, dest := range was[i].Dests {
@@ -149,7 +152,7 @@ func stillDraining(removed []RemovedDest, c *config.Config, pools map[ipvsctl.Se
 func (p RemovedDest) Drained(live ipvsctl.LiveTable) bool {
 	service, _ := live.Find(p.Service.Key)
 	dest := FindDest(service, p.Dest.Key)
-	return dest == nil || dest.Weight == 0 && dest.ActiveConns+dest.InactiveConns == 0
+	return dest == nil || (dest.Weight == 0 && dest.ActiveConns+dest.InactiveConns == 0)
 }
 
 // Disabled splits removed servers into those that an operator's order cuts off, and the others. A removed server has no

@@ -40,7 +40,7 @@ func (p *Probes) checksOfRemoved(s config.Service, listen netip.AddrPort, key ip
 		c.Paths = append(c.Paths, slicesx.Filter(p.Paths, func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark })...)
 	}
 	// Without their kernel parameters, checks through the virtual address would fail on a healthy server.
-	if len(c.Targets) == 0 || len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next)) {
+	if len(c.Targets) == 0 || (len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next))) {
 		return RemovedChecks{}
 	}
 	return c

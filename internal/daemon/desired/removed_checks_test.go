@@ -16,11 +16,14 @@ import (
 
 // removeSecond returns the inputs after a reload that removes the second server and changes the check of the service.
 func removeSecond(change func(*config.Config)) Inputs {
-	old, next := configtest.Pair("lvs1"), configtest.Pair("lvs1")
+	old := configtest.Pair("lvs1")
+	next := configtest.Pair("lvs1")
 	old.Services[0].Pool.Drain = time.Minute
 	change(old)
 	change(next)
-	next.Services[0].Real, next.Services[0].Checks[0].Port, next.Secrets = next.Services[0].Real[:1], 81, nil
+	next.Services[0].Real = next.Services[0].Real[:1]
+	next.Services[0].Checks[0].Port = 81
+	next.Secrets = nil
 	in := Inputs{Config: old, Probes: NewProbes(old), Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}, Health: map[string]healthcheck.Verdict{}}
 	for _, t := range in.Probes.Targets {
 		in.Health[t.ID] = healthcheck.Verdict{Status: healthcheck.Up}
@@ -55,7 +58,8 @@ func TestRemovedServerLeavesWhenItsOldCheckFails(t *testing.T) {
 
 func TestSecretOfRemovedServerIsUsedButNotSaved(t *testing.T) {
 	in := removeSecond(func(c *config.Config) {
-		c.Secrets, c.Services[0].Checks[0].Options = secret.Values{"PLACEHOLDER": "s3cret"}, `{"send":"PLACEHOLDER"}`
+		c.Secrets = secret.Values{"PLACEHOLDER": "s3cret"}
+		c.Services[0].Checks[0].Options = `{"send":"PLACEHOLDER"}`
 	})
 	if !slices.ContainsFunc(in.Probes.Targets, func(t healthcheck.Target) bool { return t.ID == configtest.Web2 && t.Options == `{"send":"s3cret"}` }) {
 		t.Error("the removed server is not checked with its secret")

@@ -65,7 +65,8 @@ type Role struct {
 	// Arriving is true on a backup while the master waits for this node to take the addresses from the cloud. The host
 	// then already has the addresses and services.
 	Arriving bool
-	// Anycast is true while this node offers an address of an [[anycast]] block, or lingers. Such a block has no other state.
+	// Anycast is true while this node offers an address of an [[anycast]] block, or lingers. Such a block has no
+	// other state.
 	Anycast bool
 }
 
@@ -147,7 +148,9 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.Release.Ends = now
 	}
 	if due := r.Due(); !due.IsZero() && !now.Before(due) {
-		r.Release.Pending, r.Decided, r.DecidedBy = false, true, time.Time{}
+		r.Release.Pending = false
+		r.Decided = true
+		r.DecidedBy = time.Time{}
 	}
 	return r
 }
@@ -159,7 +162,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		State: t.To, Master: t.Master, Since: t.At, Epoch: t.At, Reason: t.Reason, Interval: t.MasterInterval, Ceded: t.Ceded, Displaced: t.Displaced,
 		Decided: r.Decided || decides(t.To, t.Master, t.Reason), Release: Release{Began: now},
 	}
-	if t.From == t.To || t.Reason.Resumes() && r.State == t.To {
+	if t.From == t.To || (t.Reason.Resumes() && r.State == t.To) {
 		next.Since = r.Since // the same mastership continues
 	}
 	if t.Reason.Resumes() {
@@ -182,7 +185,8 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		next.Release.Began = r.Release.Began
 	}
 	if e.Held && r.Holds() && !t.To.Holds() && r.keeps(v, e) {
-		next.Release.Pending, next.Release.Announced = true, r.Release.Announced
+		next.Release.Pending = true
+		next.Release.Announced = r.Release.Announced
 		bound := ReleaseTimeout
 		if e.Reports || cannotAdvertise(t.Reason) {
 			bound = MoveTimeout

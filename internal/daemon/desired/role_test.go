@@ -110,7 +110,9 @@ func TestRoleNext(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v, now, role := &configtest.Pair("lvs1").VRRP[0], start, Role{}
+			v := &configtest.Pair("lvs1").VRRP[0]
+			now := start
+			role := Role{}
 			v.VMAC = test.vmac
 			for i, s := range test.steps {
 				now = now.Add(s.after)
@@ -137,7 +139,9 @@ func TestRoleNext(t *testing.T) {
 // TestMastershipContinues: neither a handover without a successor nor a restarted speaker ends a mastership.
 func TestMastershipContinues(t *testing.T) {
 	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	v, role, now := &configtest.Pair("lvs1").VRRP[0], Role{}, start
+	v := &configtest.Pair("lvs1").VRRP[0]
+	role := Role{}
+	now := start
 	for _, step := range []struct {
 		from, to                  vrrp.State
 		reason                    vrrp.Reason
@@ -166,10 +170,11 @@ func TestMastershipContinues(t *testing.T) {
 	}
 }
 
-// If the host still had the addresses when the link came up, other hosts may send to it. The new master learns from Led that
-// it has to announce them again.
+// If the host still had the addresses when the link came up, other hosts may send to it. The new master learns from
+// Led that it has to announce them again.
 func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
-	v, start := &configtest.Pair("lvs1").VRRP[0], time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	v := &configtest.Pair("lvs1").VRRP[0]
+	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	for units, want := range map[bool]time.Duration{true: time.Hour, false: 0} {
 		role, now := Role{}, start
 		for _, step := range []struct {
@@ -193,7 +198,8 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 
 // keepalived announces the addresses only directly after its first advert, which may be handled later.
 func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
-	now, v := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC), &config.VRRP{Interval: time.Second}
+	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	v := &config.VRRP{Interval: time.Second}
 	for before, want := range map[time.Duration]time.Duration{5 * time.Millisecond: longestLinger, time.Second: ReleaseTimeout} {
 		lost := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: now}
 		role := Role{State: vrrp.Master, Decided: true}.Next(v, RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}, now)

@@ -14,11 +14,16 @@ import (
 )
 
 func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
-	cfg, inner := configtest.DualStack("lvs1"), netip.MustParseAddr("10.1.0.1")
+	cfg := configtest.DualStack("lvs1")
+	inner := netip.MustParseAddr("10.1.0.1")
 	s := &cfg.Services[0]
-	s.Forward, s.Sources = "snat", []netip.Addr{inner}
-	s.Real[0].Port, s.Pool.Sorry = 8080, &config.Real{Address: netip.MustParseAddr("192.0.2.9")}
-	web, four, six := snat.Ports{From: 80, To: 80}, s.Listen[0].Addr(), s.Listen[1].Addr()
+	s.Forward = "snat"
+	s.Sources = []netip.Addr{inner}
+	s.Real[0].Port = 8080
+	s.Pool.Sorry = &config.Real{Address: netip.MustParseAddr("192.0.2.9")}
+	web := snat.Ports{From: 80, To: 80}
+	four := s.Listen[0].Addr()
+	six := s.Listen[1].Addr()
 	rules := []snat.Rule{
 		{Protocol: 6, From: four, To: four, Ports: web, Source: inner, ServerPorts: []snat.Ports{{From: 8080, To: 8080}, web}},
 		{Protocol: 6, From: six, To: six, Ports: web, Source: six, ServerPorts: []snat.Ports{web}},

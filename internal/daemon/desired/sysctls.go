@@ -17,8 +17,8 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	nat4, nat6 := false, false
 	for listen, s := range config.Listeners(cfg.Services) {
-		nat4 = nat4 || s.NAT() && listen.Addr().Is4()
-		nat6 = nat6 || s.NAT() && listen.Addr().Is6()
+		nat4 = nat4 || (s.NAT() && listen.Addr().Is4())
+		nat6 = nat6 || (s.NAT() && listen.Addr().Is6())
 	}
 	var interfaces []string // with virtual addresses of this node
 	for _, v := range cfg.VRRP {

@@ -71,10 +71,11 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 	f.Misdirected = len(r.Misdirected) > 0 && r.Misdirected[t.Target()]
 	f.Server = c.DecidesService(v, t) && !f.Misdirected
 	f.NeverUp = !r.Proven[t.ID()]
-	f.LastResort = f.NeverUp && t.OnlyFindsServer() && !c.IsAnycast(v.Name) || c.KeepsIfAllDown(v)
+	f.LastResort = (f.NeverUp && t.OnlyFindsServer() && !c.IsAnycast(v.Name)) || c.KeepsIfAllDown(v)
 	if t.Leader {
 		last := r.Health[t.Target()]
-		f.NeverUp, f.LastResort = false, false
+		f.NeverUp = false
+		f.LastResort = false
 		f.Follows = f.Status == track.Down && (last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0)
 	}
 	return f
@@ -153,7 +154,8 @@ func (p *Probes) track(c *config.Config) {
 			}
 			// Checks without an address, such as scripts, get the unspecified address.
 			address := cmp.Or(t.Address, netip.IPv4Unspecified())
-			p.Users[id], p.Tracked[id] = []string{v.Name}, true
+			p.Users[id] = []string{v.Name}
+			p.Tracked[id] = true
 			p.Targets = append(p.Targets, healthcheck.Target{
 				ID: id, Type: t.Check.Type, Options: t.Check.Options, Address: netip.AddrPortFrom(address, cmp.Or(t.Check.Port, 1)),
 				Source: t.Check.Source, Reset: t.Check.Reset, Leader: t.Leader,

@@ -168,7 +168,8 @@ func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 		loopback := netip.MustParseAddr("127.0.0.1")
 		return config.Tracker{Kind: config.TrackCheck, Subject: subject, Address: loopback, Weight: weight, Check: &config.Check{Type: "http"}}
 	}
-	readable, replica := check("read-only", 0), check("replica", -60)
+	readable := check("read-only", 0)
+	replica := check("replica", -60)
 	r := TrackerStates{Health: map[string]healthcheck.Verdict{
 		readable.Target(): {Status: healthcheck.Up}, replica.Target(): {Status: healthcheck.Down},
 	}}
@@ -197,7 +198,8 @@ func TestMisdirectedTrackerShowsNoOutage(t *testing.T) {
 // A tracker is forgotten when it leaves the configuration.
 func TestProvenTrackersAreThoseOfTheConfiguration(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	eth1, eth2 := config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}, config.Tracker{Kind: config.TrackInterface, Subject: "eth2"}
+	eth1 := config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
+	eth2 := config.Tracker{Kind: config.TrackInterface, Subject: "eth2"}
 	c.VRRP[0].Track = []config.Tracker{eth1, eth2}
 	r := TrackerStates{Links: map[InterfaceTracker]track.Status{InterfaceTrackerOf(eth1): track.Up, InterfaceTrackerOf(eth2): track.Down}}
 	r.Proven = map[string]bool{"interface eth3": true}

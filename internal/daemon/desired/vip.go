@@ -80,10 +80,11 @@ func InterfaceOf(v config.VRRP, a netip.Addr) string {
 // replaces it.
 func (d *State) addLink(v config.VRRP, role Role) {
 	link, any := VirtualLink(v)
-	if !any || v.Priority == 0 || role.Reason == vrrp.ReasonShutdown && !role.Holds() {
+	if !any || v.Priority == 0 || (role.Reason == vrrp.ReasonShutdown && !role.Holds()) {
 		return
 	}
-	link.Up, link.Muted = role.Holds(), !role.Release.Announced.IsZero()
+	link.Up = role.Holds()
+	link.Muted = !role.Release.Announced.IsZero()
 	if i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool { return l.Name == link.Name }); i < 0 {
 		d.Links = append(d.Links, link)
 	} else if link.Up {

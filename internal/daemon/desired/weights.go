@@ -45,8 +45,8 @@ func fits(dests []ipvsctl.Dest) bool {
 }
 
 // apportion replaces the weights by numbers of buckets that fill the table in one round. Each server starts with one
-// bucket, and each further one goes to the server that is furthest below its share (the method of Sainte-Laguë). The order
-// of the servers has no effect, so all directors get the same result.
+// bucket, and each further one goes to the server that is furthest below its share (the method of Sainte-Laguë). The
+// order of the servers has no effect, so all directors get the same result.
 func apportion(dests []ipvsctl.Dest) {
 	type claim struct {
 		dest   *ipvsctl.Dest

@@ -19,7 +19,9 @@ import (
 func kernelWeights(scheduler string, weights []uint32) []uint32 {
 	cfg := configtest.Pair("lvs1")
 	s := &cfg.Services[0]
-	s.Scheduler, s.Checks, s.Real = scheduler, nil, nil
+	s.Scheduler = scheduler
+	s.Checks = nil
+	s.Real = nil
 	for i, w := range weights {
 		s.Real = append(s.Real, config.Real{Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), Weight: w})
 	}
@@ -48,10 +50,13 @@ func TestWeightsOfShChangeOnlyIfNecessary(t *testing.T) {
 func TestShGivesEachServerItsShare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		weights := rapid.SliceOfN(rapid.Uint32Range(1, maxWeight), 1, 12).Draw(t, "weights")
-		loaded, buckets, sum := kernelWeights("sh", weights), make([]float64, len(weights)), 0.0
+		loaded := kernelWeights("sh", weights)
+		buckets := make([]float64, len(weights))
+		sum := 0.0
 		for filled, i := 0, 0; filled < 256; i = (i + 1) % len(loaded) { // as the kernel fills its table
 			n := min(int(loaded[i]), 256-filled)
-			buckets[i], filled = buckets[i]+float64(n), filled+n
+			buckets[i] = buckets[i] + float64(n)
+			filled = filled + n
 		}
 		for _, w := range weights {
 			sum += float64(w)

@@ -67,7 +67,8 @@ func (p *signingPair) reload(mode vrrp.HMACMode) (errs string) {
 	p.Helper()
 	for name, n := range p.nodes {
 		next := configtest.Pair(name)
-		next.VRRP[0].HMAC, next.VRRP[0].Units = string(mode), n.config.VRRP[0].Units
+		next.VRRP[0].HMAC = string(mode)
+		next.VRRP[0].Units = n.config.VRRP[0].Units
 		if p.unnamed {
 			next.VRRP[0].Priorities = config.Priorities{}
 		}
@@ -100,7 +101,8 @@ func (p *signingPair) check(when string) {
 		if err != nil {
 			p.Fatal(err)
 		}
-		r, want := s.Routers[0], uint64(0)
+		r := s.Routers[0]
+		want := uint64(0)
 		if name == "lvs1" {
 			want = 1
 		}
@@ -152,13 +154,16 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 	})
 }
 
-// A changed key file takes effect by itself. In whatever order the files change, each node accepts the adverts of the other.
+// A changed key file takes effect by itself. In whatever order the files change, each node accepts the adverts of the
+// other.
 func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 	type step struct {
 		node string
 		keys []secret.Key
 	}
-	onlyNew, below, above := []secret.Key{newKey}, []secret.Key{oldKey, newKey}, []secret.Key{newKey, oldKey}
+	onlyNew := []secret.Key{newKey}
+	below := []secret.Key{oldKey, newKey}
+	above := []secret.Key{newKey, oldKey}
 	for name, steps := range map[string][]step{
 		"the new file is copied":             {{"lvs1", onlyNew}, {"lvs2", onlyNew}},
 		"the new file is copied from lvs2":   {{"lvs2", onlyNew}, {"lvs1", onlyNew}},
@@ -259,7 +264,9 @@ func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
 			t.Error("lvs1 signs with a key that lvs2 lacks")
 		}
 		two := p.nodes["lvs2"]
-		two.state, two.runDir, two.restarted = t.TempDir(), t.TempDir(), false
+		two.state = t.TempDir()
+		two.runDir = t.TempDir()
+		two.restarted = false
 		p.lines.setKeys("192.0.2.2", newKey)
 		p.start("lvs2")
 		settle(time.Minute)
@@ -332,7 +339,8 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 				if noticed {
 					settle(2 * partner.ExchangeInterval)
 				}
-				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				one := p.nodes["lvs1"]
+				two := p.nodes["lvs2"]
 				restart(p, one)
 				when := fmt.Sprintf("%s, noticed: %v", name, noticed)
 				for range 20 {
@@ -398,8 +406,8 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 	})
 }
 
-// An operator copies the new key to the other node late. Until then, the status names the remedy. TestReplacedKeyExpires has
-// the longer times.
+// An operator copies the new key to the other node late. Until then, the status names the remedy.
+// TestReplacedKeyExpires has the longer times.
 func TestKeyIsCopiedLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startSigning(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// A new node has never heard an advert of lvs1, which was in maintenance. When lvs1 is down, its recorded adverts do not keep
-// the node from taking over.
+// A new node has never heard an advert of lvs1, which was in maintenance. When lvs1 is down, its recorded adverts do
+// not keep the node from taking over.
 func TestNewNodeLearnsTheNumbersOfOtherDirectors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startSigning(t)
@@ -34,7 +34,9 @@ func TestNewNodeLearnsTheNumbersOfOtherDirectors(t *testing.T) {
 		p.nodes["lvs1"].maintain(api.MaintenanceRequest{On: true})
 		p.kill("lvs2")
 		two := p.nodes["lvs2"]
-		two.state, two.runDir, two.restarted = t.TempDir(), t.TempDir(), false
+		two.state = t.TempDir()
+		two.runDir = t.TempDir()
+		two.restarted = false
 		p.start("lvs2")
 		settle(election + 2*partner.ExchangeInterval)
 		p.kill("lvs1")

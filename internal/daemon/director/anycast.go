@@ -36,7 +36,8 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 		o.due = time.Time{}
 		return false
 	}
-	v, before := d.view(now), o.Offers
+	v := d.view(now)
+	before := o.Offers
 	v.Stopping = v.Stopping || o.ending
 	trackers, _ := d.trackerStates(now) // derivePriorities records when they change
 	h := hostFacts{v, &d.links, d.host.applier.Outcome()}
@@ -48,7 +49,8 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	for _, e := range step.Events {
 		d.record(e)
 	}
-	o.Offers, o.due = step.Offers, step.Next
+	o.Offers = step.Offers
+	o.due = step.Next
 	return d.roles.follow(before, o.Offers, v.Stopping) || !reflect.DeepEqual(before.Addresses, o.Addresses)
 }
 

@@ -117,7 +117,8 @@ func (b backend) awaitDisk(ctx context.Context) error {
 }
 
 // leavesSecrets reports whether the running configuration has secrets while the files on disk have none. An earlier
-// version of haldir would accept these files, and leak Options.Memory, which holds the secrets, to the programs it runs.
+// version of haldir would accept these files, and leak Options.Memory, which holds the secrets, to the programs it
+// runs.
 func (b backend) leavesSecrets() bool {
 	running := b.d.reloader.State().Config
 	if len(running.Secrets) == 0 {

@@ -54,7 +54,8 @@ func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.Eve
 
 // eventsOfOthers asks the other directors for their events since the given time.
 func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api.OtherEvents) {
-	d, asked := b.d, time.Now()
+	d := b.d
+	asked := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
 	defer func() { _ = d.do(d.env.Background, func() { d.cluster.WantEvents(time.Time{}, time.Now()) }) }()

@@ -28,7 +28,8 @@ const (
 // Order implements api.Backend. It applies an order before it saves it, so that a disk that does
 // not answer cannot keep a server in the pool.
 func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error) {
-	d, by := b.d, api.CallerOf(ctx).String()
+	d := b.d
+	by := api.CallerOf(ctx).String()
 	order.Reason = safetext.Line(order.Reason, api.MaxReason)
 	changed := false
 	var cut []desired.RemovedDest
@@ -62,7 +63,8 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
 	}
 	server, err := b.Server(ctx, order.Service, order.Real)
-	server.Changed, server.Others = changed, others
+	server.Changed = changed
+	server.Others = others
 	return server, err
 }
 
@@ -80,7 +82,9 @@ func (b backend) awaitCut(ctx context.Context, order api.Order, by string, cut [
 	for _, p := range cut {
 		service, _ := live.Find(p.Service.Key)
 		if dest := desired.FindDest(service, p.Dest.Key); dest != nil {
-			out.Loaded, out.Active, out.Inactive = out.Loaded+1, out.Active+dest.ActiveConns, out.Inactive+dest.InactiveConns
+			out.Loaded = out.Loaded + 1
+			out.Active = out.Active + dest.ActiveConns
+			out.Inactive = out.Inactive + dest.InactiveConns
 		}
 	}
 	return out, nil
@@ -128,8 +132,12 @@ func (b backend) Server(ctx context.Context, service, real string) (api.Server, 
 		return out, fmt.Errorf("reading the server from the kernel: %w", err)
 	}
 	count := desired.CountReal(s, r, live)
-	out.Loaded, out.Listeners, out.At = count.Dests, len(desired.ListenersOf(s, r)), time.Now()
-	out.Weight, out.Active, out.Inactive = count.Weight, count.Active, count.Inactive
+	out.Loaded = count.Dests
+	out.Listeners = len(desired.ListenersOf(s, r))
+	out.At = time.Now()
+	out.Weight = count.Weight
+	out.Active = count.Active
+	out.Inactive = count.Inactive
 	return out, nil
 }
 

@@ -33,9 +33,14 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	if err != nil {
 		return api.Status{}, fmt.Errorf("asking the director process: %w", err)
 	}
-	history, partners := d.reloader.State(), d.pair.Report()
-	v.UndoneAt, v.RolledBack, v.Reload = history.Until, history.RolledBack, history.Last
-	v.Partners, v.Different, v.OtherWaits = partners.Partners, partners.Different, partners.OtherWaits
+	history := d.reloader.State()
+	partners := d.pair.Report()
+	v.UndoneAt = history.Until
+	v.RolledBack = history.RolledBack
+	v.Reload = history.Last
+	v.Partners = partners.Partners
+	v.Different = partners.Different
+	v.OtherWaits = partners.OtherWaits
 	v.KeyProblem, v.CopyKey = b.whereIsKey(cmp.Or(v.KeyProblem, partners.KeyProblem)), b.whereIsKey(v.CopyKey)
 	v.Standing = d.env.Problems.List()
 	if err := d.files.state.Stuck(); err != nil {
@@ -70,7 +75,8 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 		v.OpenFirewall = status.ResultOf(d.howToOpen(kernel, paths, v.Firewall.Out && !v.Firewall.In))
 	}
 	v.Announced = status.ResultOf(d.Host.Announced(kernel))
-	v.Applied, v.Ours = d.host.applier.Outcome(), d.host.applier.Owned()
+	v.Applied = d.host.applier.Outcome()
+	v.Ours = d.host.applier.Owned()
 	v.JournalProblem, v.EventsLost = d.journal.Trouble()
 	fetching.Wait()
 	v.Now = time.Now()
@@ -83,10 +89,15 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 
 // viewLoop copies what the loop owns into a view. It runs on the loop, and returns the paths to the other directors.
 func (b backend) viewLoop(v *status.View) []peer.Path {
-	d, now := b.d, time.Now()
-	v.Pair, v.Loaded, v.Children = d.pairOf(d.view(now).Clone()), d.tracking.loaded, d.children
+	d := b.d
+	now := time.Now()
+	v.Pair = d.pairOf(d.view(now).Clone())
+	v.Loaded = d.tracking.loaded
+	v.Children = d.children
 	v.Overrides, v.Records, v.Removed = d.orders.Active(), d.orders.Records(), d.drains.removed // never changed, only replaced
-	v.Health, v.Claims, v.Probes = maps.Clone(d.health.verdicts), maps.Clone(d.roles.claims), d.health.probes
+	v.Health = maps.Clone(d.health.verdicts)
+	v.Claims = maps.Clone(d.roles.claims)
+	v.Probes = d.health.probes
 
 	v.Traffic = d.clients.report.Services
 
@@ -98,7 +109,8 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	}
 
 	_, unsaved := d.files.keys.LastWrite()
-	v.KeyProblem, v.Ignored = d.cluster.KeyProblem(unsaved, now), d.cluster.IgnoredProblems(now)
+	v.KeyProblem = d.cluster.KeyProblem(unsaved, now)
+	v.Ignored = d.cluster.IgnoredProblems(now)
 	_, v.CopyKey = d.cluster.OtherKey(now)
 	return d.index.Paths
 }

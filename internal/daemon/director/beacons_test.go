@@ -29,7 +29,8 @@ func (l *memoryLink) hearBeacon(from string, b peer.Beacon) {
 
 // loneMaster returns lvs1 as master. It has not heard another director.
 func loneMaster(t *testing.T) (*testNode, *memoryLink) {
-	n, link := single(t), &memoryLink{}
+	n := single(t)
+	link := &memoryLink{}
 	n.peers = link
 	n.start()
 	settle(time.Minute)
@@ -156,7 +157,8 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 
 func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, link := single(t), &memoryLink{}
+		n := single(t)
+		link := &memoryLink{}
 		defer n.end()
 		n.peers = link
 		if err := statefile.Save(filepath.Join(n.state, "directors.json"), map[string]splitbrain.Location{

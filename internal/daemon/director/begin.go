@@ -35,7 +35,8 @@ func (d *Director) begin(ctx context.Context) error {
 	for _, link := range []supervisor.Link{d.Supervisor, d.Speaker, d.Checker} {
 		send(link, d.Log, supervisor.KindHello, "", supervisor.NewHello())
 	}
-	c, replacement := d.index.Config, d.awaitStates(ctx)
+	c := d.index.Config
+	replacement := d.awaitStates(ctx)
 	if !replacement {
 		stop := func(ctx context.Context, names []string) error {
 			d.Pulse.Beat(supervisor.Director, apply.UnitsTimeout+endTimeout)
@@ -46,7 +47,8 @@ func (d *Director) begin(ctx context.Context) error {
 		}
 	}
 	cache := d.files.health.Load("until the first checks it is unknown which real servers are up, and which trackers have ever been up")
-	d.tracking.proven, d.speaker.numbers.saved = cache.Proven, cache.Adverts
+	d.tracking.proven = cache.Proven
+	d.speaker.numbers.saved = cache.Adverts
 	if !replacement {
 		d.health.recall(cache, time.Now())
 	} else {
@@ -84,7 +86,8 @@ func (d *Director) begin(ctx context.Context) error {
 	}
 
 	now := time.Now()
-	d.cluster.since, d.files.healthSaved.first = now, now
+	d.cluster.since = now
+	d.files.healthSaved.first = now
 	d.resources.Hear(d.view(now))
 	if replacement { // otherwise syncFiles removes these files
 		d.drains.removed = d.files.removed.Load("connections to removed real servers are cut instead of drained")
@@ -108,10 +111,14 @@ func howBegun(replacement bool) string {
 // awaitStates waits for the states of the speaker and the checker. If the speaker is already configured,
 // this director is the replacement of a previous one.
 func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
-	began, timeout := time.Now(), time.NewTimer(helloTimeout)
+	began := time.Now()
+	timeout := time.NewTimer(helloTimeout)
 	defer timeout.Stop()
-	fromSpeaker, fromChecker, fromSupervisor := d.Speaker.Receive(), d.Checker.Receive(), d.Supervisor.Receive()
-	speakerKnown, checkerKnown := false, false
+	fromSpeaker := d.Speaker.Receive()
+	fromChecker := d.Checker.Receive()
+	fromSupervisor := d.Supervisor.Receive()
+	speakerKnown := false
+	checkerKnown := false
 	for !speakerKnown || !checkerKnown {
 		select {
 		case <-ctx.Done():
@@ -134,7 +141,8 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 			case !ok:
 				return replacement // the supervisor is gone too, so no speaker will answer
 			case m.Kind == speaker.KindState && m.Decode(&s) == nil:
-				speakerKnown, replacement = true, s.Configured
+				speakerKnown = true
+				replacement = s.Configured
 				d.adopt(s)
 			// The state includes all earlier transitions.
 			case speakerKnown && m.Kind == speaker.KindTransition && m.Decode(&t) == nil:
@@ -167,6 +175,7 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 
 // speakerIsOlder reports whether the supervisor started the present speaker before this director.
 func speakerIsOlder(children supervisor.Children) bool {
-	its, own := children.Of(supervisor.Speaker), children.Of(supervisor.Director)
+	its := children.Of(supervisor.Speaker)
+	own := children.Of(supervisor.Director)
 	return its.PID != 0 && its.Since.Before(own.Since)
 }

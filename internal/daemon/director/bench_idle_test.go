@@ -19,8 +19,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// BenchmarkIdleSecond measures the messages that a master of a thousand virtual routers exchanges with the other director
-// in a second without changes.
+// BenchmarkIdleSecond measures the messages that a master of a thousand virtual routers exchanges with the other
+// director in a second without changes.
 func BenchmarkIdleSecond(b *testing.B) {
 	var text strings.Builder
 	for i := range 1000 {
@@ -45,7 +45,8 @@ func BenchmarkIdleSecond(b *testing.B) {
 		}
 		directors[node] = d
 	}
-	d, other := directors["lvs1"], directors["lvs2"]
+	d := directors["lvs1"]
+	other := directors["lvs2"]
 	now := time.Now()
 	d.cluster.since = now.Add(-time.Hour)
 	// The other director repeats its message each second.

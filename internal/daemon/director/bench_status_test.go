@@ -15,7 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// BenchmarkStatus measures the work of the director for one haldir status. Each service has four real servers with checks.
+// BenchmarkStatus measures the work of the director for one haldir status. Each service has four real servers with
+// checks.
 func BenchmarkStatus(b *testing.B) {
 	for _, services := range []int{100, 10000} {
 		b.Run(fmt.Sprint(services), func(b *testing.B) {

@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// largeText returns the configuration of a single director with n services, each with a number of real servers. weight applies to the
-// last real server of the middle service.
+// largeText returns the configuration of a single director with n services, each with a number of real servers.
+// weight applies to the last real server of the middle service.
 func largeText(n, servers, weight int) string {
 	var b strings.Builder
 	b.WriteString("[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = 150\ninterval = \"1s\"\naddresses = [\"192.0.2.100/24\"]\n")
@@ -39,7 +39,8 @@ func largeText(n, servers, weight int) string {
 // BenchmarkReload measures a reload that changes one weight, with a fake IPVS table.
 func BenchmarkReload(b *testing.B) {
 	for _, size := range [][2]int{{100, 4}, {1000, 10}, {10000, 4}} {
-		services, servers := size[0], size[1]
+		services := size[0]
+		servers := size[1]
 		b.Run(fmt.Sprintf("%dx%d", services, servers), func(b *testing.B) {
 			path := filepath.Join(b.TempDir(), "haldir.toml")
 			write := func(weight int) {
@@ -84,7 +85,8 @@ func BenchmarkReload(b *testing.B) {
 					b.Fatal(result, err)
 				}
 				b.StopTimer()
-				ops, reads := n.host.FakeTable.Log(), n.host.FakeTable.Reads()
+				ops := n.host.FakeTable.Log()
+				reads := n.host.FakeTable.Reads()
 				if len(ops) != 1 {
 					b.Fatalf("%d operations, want 1, the first %v", len(ops), ops[0])
 				}

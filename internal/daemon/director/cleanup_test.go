@@ -23,7 +23,8 @@ import (
 
 // deadNode returns the host and the state directory of lvs1, which was killed as master.
 func deadNode(t *testing.T) (*applytest.Host, string) {
-	host, dir := applytest.NewHost(), t.TempDir()
+	host := applytest.NewHost()
+	dir := t.TempDir()
 	host.Present = []netif.PresentAddress{
 		{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
 		{Address: configtest.VIP, Ours: true},
@@ -41,7 +42,10 @@ func TestCleanupResignsAndWaitsForTheSuccessor(t *testing.T) {
 		"RFC 9568 checksum": func(v *config.VRRP) { v.Version, v.Checksum = 3, "rfc9568" },
 		"version 2":         func(v *config.VRRP) { v.Version, v.Interval = 2, 2*time.Second },
 		"version 2, authentication, unicast": func(v *config.VRRP) {
-			v.Version, v.Authentication, v.Peers, v.MinTTL = 2, "s3cret", peers, 255
+			v.Version = 2
+			v.Authentication = "s3cret"
+			v.Peers = peers
+			v.MinTTL = 255
 		},
 		"unicast": func(v *config.VRRP) { v.Peers = peers },
 	} {
@@ -52,10 +56,12 @@ func TestCleanupResignsAndWaitsForTheSuccessor(t *testing.T) {
 }
 
 func cleanupForSuccessor(t *testing.T, change func(*config.VRRP)) {
-	ours, theirs := configtest.Pair("lvs1"), configtest.Pair("lvs2")
+	ours := configtest.Pair("lvs1")
+	theirs := configtest.Pair("lvs2")
 	change(&ours.VRRP[0])
 	change(&theirs.VRRP[0])
-	self, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+	self := netip.MustParseAddr("192.0.2.1")
+	other := netip.MustParseAddr("192.0.2.2")
 	lan := vrrptest.NewLAN()
 	peer := newNode(t, theirs, lan.Host("lvs2", "eth0", other), applytest.NewHost())
 	defer peer.end()
@@ -96,11 +102,14 @@ func TestCleanupHearsASuccessorWithTheMostAddresses(t *testing.T) {
 		for i := range vrrp.MaxAddresses {
 			router.Addresses = append(router.Addresses, netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 15: byte(i)}))
 		}
-		self, other := netip.MustParseAddr("fe80::1:1"), netip.MustParseAddr("fe80::1:2")
+		self := netip.MustParseAddr("fe80::1:1")
+		other := netip.MustParseAddr("fe80::1:2")
 		lan := vrrptest.NewLAN()
-		dead, peer := lan.Host("lvs1", "eth0", self), lan.Host("lvs2", "eth0", other)
+		dead := lan.Host("lvs1", "eth0", self)
+		peer := lan.Host("lvs2", "eth0", other)
 		time.AfterFunc(time.Second, func() { advertise(t, peer, router, other, self) })
-		host, dir := applytest.NewHost(), t.TempDir()
+		host := applytest.NewHost()
+		dir := t.TempDir()
 		host.Present = []netif.PresentAddress{{Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(router.Addresses[0], 64)}, Ours: true}}
 		if err := apply.SavePlan(dir, []vrrp.RouterConfig{router}, nil); err != nil {
 			t.Fatal(err)
@@ -144,7 +153,8 @@ func advertise(t *testing.T, network vrrp.Network, r vrrp.RouterConfig, self, ot
 	}
 }
 
-// Only root may read a file that can contain a password, even if an interrupted write left a file that all users can read.
+// Only root may read a file that can contain a password, even if an interrupted write left a file that all users can
+// read.
 func TestPrivateFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "will.json")
 	if err := os.WriteFile(path+".new", []byte("a longer text that was left\n"), 0o644); err != nil {

@@ -35,7 +35,8 @@ func watchClients(ctx context.Context, d *Director) {
 		Timer:  d.Pulse.Timer,
 		Work: func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
 			err = d.do(ctx, func() {
-				if c = d.index.Config; d.health.probes != nil {
+				c = d.index.Config
+				if d.health.probes != nil {
 					listeners = d.clients.inputs(d.view(time.Now()), &d.health).Listeners()
 				}
 			})

@@ -1,11 +1,11 @@
-// Package director keeps the host in its desired state, which depends on the configuration, the VRRP roles, the health of the real
-// servers and the requests of operators. It neither sends adverts nor runs checks: the speaker and the checker do. So nothing that the
-// director waits for can delay an advert.
+// Package director keeps the host in its desired state, which depends on the configuration, the VRRP roles, the
+// health of the real servers and the requests of operators. It neither sends adverts nor runs checks: the speaker and
+// the checker do. So nothing that the director waits for can delay an advert.
 //
-// One goroutine, the loop, owns the director's state. Handlers only record facts, and each turn of the loop ends with reconcile, which
-// refreshes all outputs. Roles, health, links and tracking feed one another within one computation, so they are in this package. Every
-// other subject has a package that cannot see the director: state machines that reconcile advances, and procedures that wait outside
-// the loop.
+// One goroutine, the loop, owns the director's state. Handlers only record facts, and each turn of the loop ends with
+// reconcile, which refreshes all outputs. Roles, health, links and tracking feed one another within one computation,
+// so they are in this package. Every other subject has a package that cannot see the director: state machines that
+// reconcile advances, and procedures that wait outside the loop.
 package director
 
 import (
@@ -71,8 +71,8 @@ type Options struct {
 	// keys.
 	Streams partner.Connector
 	Keys    func() ([]secret.Key, error)
-	// AdvertKeys reads the keys that sign VRRP adverts. It is called only if a virtual router needs them, and fails if there
-	// are none.
+	// AdvertKeys reads the keys that sign VRRP adverts. It is called only if a virtual router needs them, and fails
+	// if there are none.
 	AdvertKeys func() ([]secret.Key, error)
 	// KeyIsCredential is true if systemd passes the keys. They are then never written to a disk.
 	KeyIsCredential bool
@@ -252,10 +252,15 @@ func (d *Director) configure(x *node.Index, now time.Time) {
 // view returns the state of this node for the state machines and the procedures.
 func (d *Director) view(now time.Time) node.View {
 	v := d.roles.view()
-	v.Now, v.Changed, v.Stopping, v.Maintenance = now, d.changed, d.stop.begun, d.maintenance
-	v.Priorities, v.Pools = d.tracking.priorities, d.host.desired.Pools
+	v.Now = now
+	v.Changed = d.changed
+	v.Stopping = d.stop.begun
+	v.Maintenance = d.maintenance
+	v.Priorities = d.tracking.priorities
+	v.Pools = d.host.desired.Pools
 	v.Heard, v.Peers = d.cluster.Peers(now)
-	v.Masters, v.Offers = d.cluster.Masters(), d.offers.Blocks
+	v.Masters = d.cluster.Masters()
+	v.Offers = d.offers.Blocks
 	return v
 }
 

@@ -71,7 +71,8 @@ func TestTakeoverOrder(t *testing.T) {
 	})
 }
 
-// Without the service, the gateway would forward the replies of NAT real servers to clients with the wrong source address.
+// Without the service, the gateway would forward the replies of NAT real servers to clients with the wrong source
+// address.
 func TestAGatewayComesAfterTheServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {

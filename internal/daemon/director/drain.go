@@ -49,7 +49,8 @@ func (d *Director) countDraining(ctx context.Context) {
 		live, err := readServices(ctx, d.Host, keys)
 		d.env.Problems.Set(uncounted, err)
 		_ = d.do(ctx, func() { // even after an error, because a drain also ends at its deadline
-			r, v := desired.KernelReading{Live: live, OK: err == nil}, d.view(time.Now())
+			r := desired.KernelReading{Live: live, OK: err == nil}
+			v := d.view(time.Now())
 			d.orders.EndDrains(v, r)
 			if d.drains.count(r, v.Now) {
 				d.touch()
@@ -58,8 +59,8 @@ func (d *Director) countDraining(ctx context.Context) {
 	}
 }
 
-// watch starts to count the connections on which the desired state depends. The argument ordered lists the services in which an operator
-// drains a server.
+// watch starts to count the connections on which the desired state depends. The argument ordered lists the services
+// in which an operator drains a server.
 func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
 	removed := slicesx.Map(s.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
 	s.services = slices.Concat(ordered, removed)

@@ -62,7 +62,8 @@ func (d *Director) beginStop(reason string) {
 	d.reloader.Stop()
 	d.cluster.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())
-	d.stop.begun, d.stop.resigns = true, len(masters) == 0
+	d.stop.begun = true
+	d.stop.resigns = len(masters) == 0
 	d.touch()
 	if d.stop.resigns {
 		return

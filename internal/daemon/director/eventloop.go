@@ -14,7 +14,8 @@ import (
 // batchLimit is how many waiting values handleBatch handles at most, so that a flood does not block the loop.
 const batchLimit = 1024
 
-// eventLoop is how other goroutines reach the director's state. Only changed and tick belong to the loop; the rest is safe for concurrent use.
+// eventLoop is how other goroutines reach the director's state. Only changed and tick belong to the loop; the rest is
+// safe for concurrent use.
 type eventLoop struct {
 	env      node.Env
 	end      context.CancelFunc // ends env.Background
@@ -33,10 +34,12 @@ type command struct {
 func (l *eventLoop) init(record func(journal.Event), log *slog.Logger) {
 	l.env = node.Env{Go: l.parts.Go, Record: record, Problems: problems.NewSet(log), Log: log}
 	l.env.Background, l.end = context.WithCancel(context.Background())
-	l.commands, l.changed = make(chan command), make(chan struct{})
+	l.commands = make(chan command)
+	l.changed = make(chan struct{})
 }
 
-// do runs a function on the loop, and waits until the outputs have followed. After the end of the loop it returns the error of ctx.
+// do runs a function on the loop, and waits until the outputs have followed. After the end of the loop it returns the
+// error of ctx.
 func (l *eventLoop) do(ctx context.Context, f func()) error {
 	c := command{f, make(chan struct{})}
 	select {

@@ -113,7 +113,8 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 			t.Fatalf("maintenance: %+v, %v", result, err)
 		}
 		settle(2 * time.Second)
-		began, master := time.Now(), p.nodes["lvs1"]
+		began := time.Now()
+		master := p.nodes["lvs1"]
 		_, since := master.role()
 		const want = "lvs2 cannot take it now: maintenance"
 		failover, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})

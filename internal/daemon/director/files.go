@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// files holds the state files of the loop. Package reload has the running configuration, package handover the maintenance, and package
-// partner the confirmed change.
+// files holds the state files of the loop. Package reload has the running configuration, package handover the
+// maintenance, and package partner the confirmed change.
 type files struct {
 	run, state *statefile.Folder
 	drills     *drills
@@ -49,7 +49,8 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 	unsaved := func(level slog.Level, what string) problems.Kind {
 		return problems.Kind{Log: "cannot save " + what, Level: level, Quiet: true}
 	}
-	run, state := statefile.RunFolder(runDir, p), statefile.StateFolder(stateDir, p)
+	run := statefile.RunFolder(runDir, p)
+	state := statefile.StateFolder(stateDir, p)
 	return files{
 		run: run, state: state, drills: newDrills(stateDir, runDir),
 		removed:   statefile.NewFile[[]desired.RemovedDest](run, "leaving.json", unsaved(slog.LevelError, "which removed servers still drain")),

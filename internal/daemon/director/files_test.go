@@ -34,8 +34,8 @@ func TestCleanupPlanFollowsAReload(t *testing.T) {
 	})
 }
 
-// The missing configuration is the only sign of an emptied run directory. It returns in the background, here while the loop still
-// opens the socket again.
+// The missing configuration is the only sign of an emptied run directory. It returns in the background, here while
+// the loop still opens the socket again.
 func TestCleanupPlanReturnsToAnEmptiedRunDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)

@@ -17,7 +17,9 @@ import (
 func grouped(node string, trackers ...config.Tracker) *config.Config {
 	c := trackedBy(node)
 	inside := c.VRRP[0]
-	inside.Name, inside.RouterID, inside.Track = "inside", 52, trackers
+	inside.Name = "inside"
+	inside.RouterID = 52
+	inside.Track = trackers
 	inside.Addresses = []netip.Prefix{netip.MustParsePrefix("198.51.100.100/24")}
 	c.VRRP = append(c.VRRP, inside)
 	c.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inside"}}}
@@ -88,8 +90,8 @@ func TestWeightOfOneMemberMovesTheGroup(t *testing.T) {
 	})
 }
 
-// A second master of one member was a second master of the whole group. So the remaining master announces all addresses of
-// the group again.
+// A second master of one member was a second master of the whole group. So the remaining master announces all
+// addresses of the group again.
 func TestSiblingsAnnounceAgainAfterASecondMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, one, two := groupPair(t)

@@ -34,8 +34,8 @@ func as(ctx context.Context, user string) context.Context {
 	return api.WithCaller(ctx, func() api.Caller { return api.Caller{User: user} })
 }
 
-// At any time, at least one node has the address. In the end only the peer has it, although this node has the higher priority
-// and preempts.
+// At any time, at least one node has the address. In the end only the peer has it, although this node has the higher
+// priority and preempts.
 func TestFailoverLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		master, backup := masterAndBackup(t)

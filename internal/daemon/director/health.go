@@ -36,12 +36,16 @@ func newHealth() health {
 	return health{verdicts: make(map[string]healthcheck.Verdict), risen: make(map[string]time.Time), numbers: make(map[string]int)}
 }
 
-// configure derives the targets from the effective configuration and the removed servers if these have changed, and forgets all other targets.
+// configure derives the targets from the effective configuration and the removed servers if these have changed, and
+// forgets all other targets.
 func (h *health) configure(effective *config.Config, x *node.Index, removed int, leaving []desired.RemovedDest) {
 	if h.index == x && h.removed == removed && h.leaving == len(leaving) {
 		return
 	}
-	h.probes, h.index, h.removed, h.leaving = desired.NewProbes(effective, leaving...), x, removed, len(leaving)
+	h.probes = desired.NewProbes(effective, leaving...)
+	h.index = x
+	h.removed = removed
+	h.leaving = len(leaving)
 	known := make(map[string]healthcheck.Verdict, len(h.probes.Targets))
 	for _, t := range h.probes.Targets {
 		if v, ok := desired.KnownVerdict(t, h.verdicts); ok {
@@ -59,7 +63,8 @@ func (h *health) configure(effective *config.Config, x *node.Index, removed int,
 	maps.DeleteFunc(h.risen, func(id string, _ time.Time) bool { return !h.probes.Has(id) })
 }
 
-// adopt gives the real servers that the kernel has a verdict, and continues their slow starts. It is for a director that starts.
+// adopt gives the real servers that the kernel has a verdict, and continues their slow starts. It is for a director
+// that starts.
 func (h *health) adopt(c *config.Config, live ipvsctl.LiveTable, overrides desired.Overrides, now time.Time) {
 	probes := desired.NewProbes(c)
 	probes.AdoptPool(c.Services, live, h.verdicts, now)
@@ -73,19 +78,21 @@ func (h *health) recordNumber(v healthcheck.Verdict) bool {
 	}
 	n, err := strconv.Atoi(v.Detail)
 	before, known := h.numbers[v.ID]
-	if err != nil || known && before == n {
+	if err != nil || (known && before == n) {
 		return false
 	}
 	h.numbers[v.ID] = n
 	return true
 }
 
-// record records a verdict of the checker, and reports a change of its status. It returns whether the desired state depends on the change.
+// record records a verdict of the checker, and reports a change of its status. It returns whether the desired state
+// depends on the change.
 func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) bool {
 	if !h.probes.Has(v.ID) {
 		return false // sent before the configuration changed
 	}
-	before, newNumber := h.verdicts[v.ID], h.recordNumber(v)
+	before := h.verdicts[v.ID]
+	newNumber := h.recordNumber(v)
 	h.verdicts[v.ID] = v
 	if v.Status == healthcheck.Up && before.Status != v.Status {
 		h.risen[v.ID] = v.Since
@@ -94,7 +101,8 @@ func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) 
 		return newNumber || (before.Reason == healthcheck.ReasonNotLeader) != (v.Reason == healthcheck.ReasonNotLeader)
 	}
 	h.changes++
-	from, to := cmp.Or(before.Status, healthcheck.Unknown), cmp.Or(v.Status, healthcheck.Unknown)
+	from := cmp.Or(before.Status, healthcheck.Unknown)
+	to := cmp.Or(v.Status, healthcheck.Unknown)
 	if expected := h.probes.Reached[v.ID] && to != healthcheck.Down && from != healthcheck.Down; from != to && !expected {
 		env.Record(journal.Event{
 			At: v.Since, Kind: journal.KindHealth, Subject: v.ID, From: string(from), To: string(to), Reason: string(v.Reason), Detail: v.Detail,

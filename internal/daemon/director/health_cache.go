@@ -36,9 +36,9 @@ func (d *Director) healthCache(now time.Time) healthCache {
 	return healthCache{At: now, Health: maps.Clone(d.health.verdicts), Proven: d.tracking.proven, Adverts: d.speaker.numbers.all()}
 }
 
-// recall takes the verdicts of the real servers from a node that was restarted within cacheLimit, unless the checker has already sent
-// newer ones. They are marked as Known until the first check. Verdicts of trackers are left out, because after a reboot a server on this
-// host may not be ready yet.
+// recall takes the verdicts of the real servers from a node that was restarted within cacheLimit, unless the checker
+// has already sent newer ones. They are marked as Known until the first check. Verdicts of trackers are left out,
+// because after a reboot a server on this host may not be ready yet.
 func (h *health) recall(cache healthCache, now time.Time) {
 	if age := now.Sub(cache.At); age < 0 || age > cacheLimit {
 		return
@@ -57,11 +57,11 @@ type cacheSchedule struct {
 	changes     uint64    // at the last save
 }
 
-// take reports whether a save is due, and if so records it. The other arguments are the number of changes so far, and the duration and
-// the error of the last write.
+// take reports whether a save is due, and if so records it. The other arguments are the number of changes so far, and
+// the duration and the error of the last write.
 func (s *cacheSchedule) take(now time.Time, changes uint64, took time.Duration, err error) bool {
 	pause := min(cacheRefresh, max(cacheInterval, cacheShare*took))
-	if now.Sub(desired.Later(s.first, s.last)) < pause || changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh {
+	if now.Sub(desired.Later(s.first, s.last)) < pause || (changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh) {
 		return false
 	}
 	s.last, s.changes = now, changes

@@ -33,7 +33,8 @@ func TestDigestOnlyRenewsVerdicts(t *testing.T) {
 		settle(time.Second)
 		got, after := state()
 		want := before
-		want.Checked, want.Duration = at, 250*time.Microsecond
+		want.Checked = at
+		want.Duration = 250 * time.Microsecond
 		if !got.Checked.Equal(at) || got.Duration != want.Duration || got.Status != before.Status || !got.Since.Equal(before.Since) {
 			t.Errorf("after the digest %+v, want %+v", got, want)
 		}
@@ -64,7 +65,8 @@ func TestWaitingVerdictsNeedOneUpdate(t *testing.T) {
 				waiting <- supervisor.Message{Kind: checker.KindVerdict, Body: body}
 			}
 			link := d.Checker
-			before, d.Checker = d.host.generation, waiting
+			before = d.host.generation
+			d.Checker = waiting
 			d.handleCheckerMessages(<-waiting)
 			d.Checker = link
 		}); err != nil {

@@ -60,8 +60,8 @@ func (d *Director) syncHooks(v node.View, derived bool) {
 	}
 }
 
-// awaitSettled waits until the host is in its desired state and, on a master, the pulled resources of a subject have arrived. After
-// settleTimeout it returns anyway; the status shows the reason.
+// awaitSettled waits until the host is in its desired state and, on a master, the pulled resources of a subject have
+// arrived. After settleTimeout it returns anyway; the status shows the reason.
 func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -78,7 +78,8 @@ func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 	}
 }
 
-// close waits for the last notifications of a stop, for a limited time. After a crash the next director delivers the rest.
+// close waits for the last notifications of a stop, for a limited time. After a crash the next director delivers the
+// rest.
 func (h *hooks) close(c *config.Config, stopping bool) {
 	timeout := time.Duration(0)
 	if stopping {

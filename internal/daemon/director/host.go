@@ -36,7 +36,8 @@ type host struct {
 
 // deriveState computes the desired state of the host.
 func (d *Director) deriveState(now time.Time) {
-	h, c := &d.host, d.roles.effective()
+	h := &d.host
+	c := d.roles.effective()
 	d.health.configure(c, d.index, len(d.roles.removed), d.drains.removed)
 	in := desired.Inputs{
 		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
@@ -141,9 +142,10 @@ func reportPools(env node.Env, log *logbook.Book, services []config.Service, old
 		if before.State == now.State {
 			continue
 		}
-		up, all := desired.Hundredths(now.Up), desired.Hundredths(now.All)
+		up := desired.Hundredths(now.Up)
+		all := desired.Hundredths(now.All)
 		log.Pool(s, listen, now)
-		if quiet(now.State) || quiet(before.State) && now.State == desired.PoolOK {
+		if quiet(now.State) || (quiet(before.State) && now.State == desired.PoolOK) {
 			continue
 		}
 		e := journal.Event{

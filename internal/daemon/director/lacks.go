@@ -52,7 +52,8 @@ func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
 		if v.Priority == 0 {
 			continue
 		}
-		found, record := h.findLack(v), l[v.Name]
+		found := h.findLack(v)
+		record := l[v.Name]
 		if record == nil {
 			if found.What == "" {
 				continue
@@ -190,8 +191,8 @@ func (l lacks) tryAgain(c *config.Config) {
 	}
 }
 
-// counting returns what makes this node a last resort. It is saved, because otherwise a director that replaces this one would raise the
-// priorities until it finds the lacks again, and the roles would move twice.
+// counting returns what makes this node a last resort. It is saved, because otherwise a director that replaces this
+// one would raise the priorities until it finds the lacks again, and the roles would move twice.
 func (l lacks) counting() map[string]track.Lack {
 	all := make(map[string]track.Lack)
 	for name, record := range l {

@@ -41,7 +41,8 @@ func uplinkedPair(t *testing.T, change func(*config.VRRP)) *pairOfNodes {
 	for i, name := range []string{"lvs1", "lvs2"} {
 		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})
 		n := newNode(t, uplinked(name, change), p.lan.Host(name, "eth0", own), applytest.NewHost())
-		n.peers, n.host.Segment = end{p.wire, own}, segment
+		n.peers = end{p.wire, own}
+		n.host.Segment = segment
 		p.nodes[name] = n
 		p.start(name)
 		n.reportLinks()
@@ -121,7 +122,8 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := uplinkedPair(t, change)
 				defer p.end()
-				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				one := p.nodes["lvs1"]
+				two := p.nodes["lvs2"]
 				settle(time.Minute)
 				p.want("at the start", map[string]string{"lvs1": "OK: lvs1 has the address", "lvs2": "OK: lvs1 has the address"})
 				one.plug(false)
@@ -194,8 +196,11 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 		again func(*testNode, *config.Config)
 	}{
 		{"firewall marks", func(c *config.Config) {
-			s, vip := &c.Services[0], configtest.VIP.Prefix.Addr()
-			s.FWMark, s.Listen, s.Checks[0].Port = 7, []netip.AddrPort{netip.AddrPortFrom(vip, 0)}, 80
+			s := &c.Services[0]
+			vip := configtest.VIP.Prefix.Addr()
+			s.FWMark = 7
+			s.Listen = []netip.AddrPort{netip.AddrPortFrom(vip, 0)}
+			s.Checks[0].Port = 80
 			s.Marked = []config.Range{{From: vip, To: vip, FromPort: 80, ToPort: 89}}
 		}, func(h *applytest.Host, err error) { h.NoMarks = err }, errTest, "cannot mark packets for service web: refused by the test", reload},
 		{"source NAT", func(c *config.Config) { c.Services[0].Forward = "snat" }, func(h *applytest.Host, err error) { h.NoSNAT = err },
@@ -225,7 +230,9 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				configured := func(node string) *config.Config {
 					c := configtest.Pair(node)
 					inner := c.VRRP[0]
-					inner.Name, inner.RouterID, inner.Addresses = "inner", 52, []netip.Prefix{netip.MustParsePrefix("192.0.2.101/24")}
+					inner.Name = "inner"
+					inner.RouterID = 52
+					inner.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.101/24")}
 					c.VRRP = append(c.VRRP, inner)
 					if test.change != nil {
 						test.change(c)
@@ -239,7 +246,8 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				}
 				settle(time.Minute)
 				p.wantMaster("at the start", "lvs1")
-				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				one := p.nodes["lvs1"]
+				two := p.nodes["lvs2"]
 				_, since := one.role()
 				fail := func(n *testNode, err error) {
 					n.host.Mu.Lock()
@@ -346,7 +354,8 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := uplinkedPair(t, nil)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		one.plug(false)
 		settle(3*time.Second + election)
 		for i := range 6 {
@@ -460,11 +469,12 @@ func TestRoleEndsWhereItWorks(t *testing.T) {
 			before := map[string]time.Time{}
 			for name, n := range p.nodes {
 				state, since := n.role()
-				if before[name] = since; state == vrrp.Master {
+				before[name] = since
+				if state == vrrp.Master {
 					masters = append(masters, name)
 				}
 			}
-			if len(masters) != 1 || !whole[masters[0]] && (whole["lvs1"] || whole["lvs2"]) {
+			if len(masters) != 1 || (!whole[masters[0]] && (whole["lvs1"] || whole["lvs2"])) {
 				problems = append(problems, fmt.Sprintf("masters %v, whole %v", masters, whole))
 			}
 			settle(3 * time.Minute)

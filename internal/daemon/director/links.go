@@ -38,8 +38,8 @@ type changedLink struct {
 	renewed bool            // sockets and daemons that are bound to it may need a restart
 }
 
-// watchKernel handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. If the kernel then
-// drops events, the watcher reads the state of all interfaces again.
+// watchKernel handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. If the
+// kernel then drops events, the watcher reads the state of all interfaces again.
 func (d *Director) watchKernel(e netif.Event) {
 	if e.Link.Virtual && (e.Kind == netif.LinkDown || e.Kind == netif.LinkGone) {
 		d.host.applier.Kick()
@@ -62,7 +62,8 @@ func (d *Director) watchKernel(e netif.Event) {
 // LinkNew event does not contain the state, so it leaves the state unchanged: a wrong guess could cost this node a
 // role.
 func (d *Director) handleLinkEvents(first netif.Event) {
-	latest, synced := make(map[string]changedLink), false
+	latest := make(map[string]changedLink)
+	synced := false
 	handleBatch(first, d.links.events, func(e netif.Event) {
 		if e.Kind == netif.Synced {
 			synced = true
@@ -104,9 +105,11 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 // recordChange records the change of one interface.
 func (d *Director) recordChange(name string, link changedLink) {
 	l, c := &d.links, d.index.Config
-	hasRouter, up := hasRouter(c, name), link.state == netif.LinkUp
+	hasRouter := hasRouter(c, name)
+	up := link.state == netif.LinkUp
 	if link.gone == l.exist[name] {
-		if l.exist[name] = true; link.gone {
+		l.exist[name] = true
+		if link.gone {
 			delete(l.exist, name)
 		}
 		used := hasForeignAddress(d.index, name)
@@ -133,8 +136,9 @@ func (d *Director) recordChange(name string, link changedLink) {
 			delete(l.up, name)
 		}
 	}
-	// The sockets of the speaker and of the sync daemon are bound to the interface and its addresses. The events before links.synced
-	// describe the interfaces as they were at the start of this process, and the sync daemons already run on those.
+	// The sockets of the speaker and of the sync daemon are bound to the interface and its addresses. The events
+	// before links.synced describe the interfaces as they were at the start of this process, and the sync daemons
+	// already run on those.
 	if _, known := l.up[name]; link.renewed && known && hasRouter {
 		l.news[name] = true
 	}
@@ -147,7 +151,7 @@ func (d *Director) recordChange(name string, link changedLink) {
 func (d *Director) recordLink(name string, up bool) {
 	before, known := d.links.up[name]
 	d.links.up[name] = up
-	if known && before == up || !hasRouter(d.index.Config, name) {
+	if (known && before == up) || !hasRouter(d.index.Config, name) {
 		return
 	}
 	d.Log.Debug("link", "interface", name, "up", up)
@@ -159,8 +163,8 @@ func (d *Director) recordLink(name string, up bool) {
 	}
 }
 
-// repeat prepares a whole configuration of the speaker. It returns the interfaces of the routers that are down. Those that are up become
-// news, because they may have come up while no router was on them.
+// repeat prepares a whole configuration of the speaker. It returns the interfaces of the routers that are down. Those
+// that are up become news, because they may have come up while no router was on them.
 func (l *links) repeat(routers []vrrp.RouterConfig) (down []string) {
 	for i := range routers {
 		name := routers[i].Interface
@@ -207,7 +211,7 @@ func hasRoute(c *config.Config, name string) bool {
 // isTracked reports whether a router's priority or an [[anycast]] block depends on an interface.
 func isTracked(c *config.Config, name string) bool {
 	return slices.ContainsFunc(c.Blocks(), func(v config.VRRP) bool {
-		return v.Interface == name && c.IsAnycast(v.Name) || slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
+		return (v.Interface == name && c.IsAnycast(v.Name)) || slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
 			return t.Kind == config.TrackInterface && t.Subject == name
 		})
 	})

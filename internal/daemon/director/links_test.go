@@ -190,7 +190,9 @@ func TestInterfacesThatComeAndGoAreForgotten(t *testing.T) {
 // inside adds a virtual router on eth1.
 func inside(c *config.Config) *config.Config {
 	v := c.VRRP[0]
-	v.Name, v.Interface, v.RouterID = "inside", "eth1", 52
+	v.Name = "inside"
+	v.Interface = "eth1"
+	v.RouterID = 52
 	v.Addresses = []netip.Prefix{netip.MustParsePrefix("198.51.100.100/24")}
 	c.VRRP = append(c.VRRP, v)
 	return c

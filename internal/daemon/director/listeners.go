@@ -70,8 +70,8 @@ func (s *apiSocket) pathOf(c *config.Config) string {
 	return cmp.Or(c.API.Socket, s.run.Path(api.SocketName))
 }
 
-// open opens the socket. If a file at the default path is not a socket, it is renamed. A file at a configured path stays, because it may
-// belong to another program.
+// open opens the socket. If a file at the default path is not a socket, it is renamed. A file at a configured path
+// stays, because it may belong to another program.
 func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
 	s.configured = s.pathOf(c)
 	if info, err := os.Lstat(s.configured); err == nil && info.Mode().Type() != fs.ModeSocket && s.configured == s.run.Path(api.SocketName) {
@@ -103,7 +103,8 @@ func (s *apiSocket) restore() {
 	}
 	s.env.Problems.Set(socketRemoved, errors.New("another program has removed the socket of the API"))
 	listener, err := s.listen(s.path)
-	if s.env.Problems.Set(socketUnopened, err); err != nil {
+	s.env.Problems.Set(socketUnopened, err)
+	if err != nil {
 		return
 	}
 	group := s.group

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
-// loop is the one goroutine that owns the director's state. It has one timer. Everything else reaches it as a command; see receive and
-// eventLoop.do.
+// loop is the one goroutine that owns the director's state. It has one timer. Everything else reaches it as a
+// command; see receive and eventLoop.do.
 func (d *Director) loop(ended <-chan error) error {
 	defer func() { d.Pulse.Beat(supervisor.Director, endTimeout) }()
 	now := time.Now()

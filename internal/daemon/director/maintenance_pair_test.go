@@ -28,7 +28,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startKeyed(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		if r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1", Reason: "disk", For: api.Of(time.Hour)}); !r.Done || one.holds() || !two.holds() {
 			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holds(), two.holds())
 		}
@@ -66,7 +67,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 // The nodes have different keys, so an order for the other node waits. The status shows it, and the opposite order
 // replaces it. A new key cancels it, but not the orders that have taken effect.
 func TestWaitingMaintenance(t *testing.T) {
-	other, third := secret.Key{ID: 2, Secret: "the key of one node"}, secret.Key{ID: 3, Secret: "a new key"}
+	other := secret.Key{ID: 2, Secret: "the key of one node"}
+	third := secret.Key{ID: 3, Secret: "a new key"}
 	for name, end := range map[string]func(p *pairOfNodes){
 		"replaced": func(p *pairOfNodes) {
 			if r := p.nodes["lvs2"].maintain(api.MaintenanceRequest{Node: "lvs1"}); r.Later == "" {
@@ -88,7 +90,8 @@ func TestWaitingMaintenance(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := startKeyed(t)
 				defer p.end()
-				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				one := p.nodes["lvs1"]
+				two := p.nodes["lvs2"]
 				two.order("disable", "192.0.2.12")
 				p.lines.setKeys("192.0.2.2", other)
 				settle(2 * partner.ExchangeInterval)
@@ -141,7 +144,8 @@ func TestCrossingMaintenancesLeaveOneNode(t *testing.T) {
 			}
 			done.Wait()
 			settle(2 * election)
-			one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+			one := p.nodes["lvs1"]
+			two := p.nodes["lvs2"]
 			if one.has(configtest.VIP.Prefix) == two.has(configtest.VIP.Prefix) || results[0].Done == results[1].Done {
 				t.Errorf("after %v: lvs1 holds the address: %v, lvs2: %v; results %+v", delay, one.holds(), two.holds(), results)
 			}

@@ -177,7 +177,9 @@ func activeActive(t *testing.T) (one, two *testNode) {
 	_, one, two = twins(t)
 	for _, n := range []*testNode{one, two} {
 		back := n.config.VRRP[0]
-		back.Name, back.RouterID, back.Addresses = "back", 52, []netip.Prefix{otherVIP}
+		back.Name = "back"
+		back.RouterID = 52
+		back.Addresses = []netip.Prefix{otherVIP}
 		back.Priorities.ByNode = map[string]uint8{"lvs1": 100, "lvs2": 150}
 		back.Priority = back.Priorities.ByNode[n.config.Node]
 		n.config.VRRP = append(n.config.VRRP, back)

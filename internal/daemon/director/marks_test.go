@@ -15,13 +15,18 @@ func TestMarksComeAndGoWithTheRole(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			s := &n.config.Services[0]
 			from := configtest.VIP.Prefix.Addr()
-			s.Checks, s.FWMark, s.Listen = nil, 7, []netip.AddrPort{netip.AddrPortFrom(from, 0)}
+			s.Checks = nil
+			s.FWMark = 7
+			s.Listen = []netip.AddrPort{netip.AddrPortFrom(from, 0)}
 			s.Marked = []config.Range{{From: from, To: from, FromPort: 80, ToPort: 89}}
 		})
 		defer n.end()
 		settle(election)
 		calls := n.host.Did()
-		service, marks, address, announced := slices.Index(calls, "ipvs adding service fwmark 7 ipv4"), slices.Index(calls, "1 marks"), slices.Index(calls, "add 192.0.2.100/24"), slices.Index(calls, "announce 192.0.2.100")
+		service := slices.Index(calls, "ipvs adding service fwmark 7 ipv4")
+		marks := slices.Index(calls, "1 marks")
+		address := slices.Index(calls, "add 192.0.2.100/24")
+		announced := slices.Index(calls, "announce 192.0.2.100")
 		if service < 0 || marks < 0 || address < service || address < marks || announced < address {
 			t.Errorf("a takeover is %q, want the service and its marks before the address and the announcement", calls)
 		}

@@ -51,13 +51,14 @@ func (r *requests[T]) answer(id uint64, answer T) {
 	}
 }
 
-// await sends a request to another process and waits for its answer. It calls the function request on the loop, which returns the number
-// of the request.
+// await sends a request to another process and waits for its answer. It calls the function request on the loop, which
+// returns the number of the request.
 func (r *requests[T]) await(ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64) (answer T, err error) {
 	to := make(chan T, 1)
 	var id uint64
 	err = l.do(ctx, func() {
-		if id = request(); r.waiting == nil {
+		id = request()
+		if r.waiting == nil {
 			r.waiting = make(map[uint64]chan T)
 		}
 		r.waiting[id] = to

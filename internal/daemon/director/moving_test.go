@@ -52,7 +52,8 @@ func (c *fakeCloud) answer(command script.Command) script.Result {
 		c.took = append(c.took, node+" in vain")
 		return script.Result{Exit: 4, Output: []byte("429 Too Many Requests\ntrace")}
 	}
-	c.took, c.owner = append(c.took, node), node
+	c.took = append(c.took, node)
+	c.owner = node
 	return script.Result{}
 }
 
@@ -83,7 +84,8 @@ func (c *fakeCloud) set(change func(*fakeCloud)) {
 // in lets a cloud move 203.0.113.10 to the master. The router has no addresses of its own.
 func (c *fakeCloud) in(n *testNode) {
 	v := &n.config.VRRP[0]
-	v.Addresses, n.config.Services = nil, nil
+	v.Addresses = nil
+	n.config.Services = nil
 	v.Move = &config.Move{Take: []string{"/take"}, Here: []string{"/here"}, User: "nobody", Timeout: 10 * time.Second, Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}
 	n.answer = c.answer
 }
@@ -185,7 +187,8 @@ func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
 			c.in(n)
 			v := &n.config.VRRP[0]
-			v.Move, v.Notify = nil, &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/take"}}}, User: "nobody", Timeout: 10 * time.Second}
+			v.Move = nil
+			v.Notify = &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/take"}}}, User: "nobody", Timeout: 10 * time.Second}
 		})
 		defer p.end()
 		const want = "Not served: lvs1 has edge, but the notification of its master failed (/take: exit status 4: 429 Too Many Requests) there.false"
@@ -219,7 +222,8 @@ func TestOwnerTakesTheAddressAgainAfterASplitBrain(t *testing.T) {
 	})
 }
 
-// The old master stays master until its successor has the address. So clients of the cloud always reach a node that is ready.
+// The old master stays master until its successor has the address. So clients of the cloud always reach a node that
+// is ready.
 func TestHandoverWaitsForTheCloud(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &fakeCloud{}
@@ -248,7 +252,9 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 		} {
 			c.set(func(c *fakeCloud) { c.took = nil })
 			c.set(func(c *fakeCloud) { c.refuses = 2 })
-			from, to, done := p.nodes[way.from], p.nodes[way.to], make(chan error, 1)
+			from := p.nodes[way.from]
+			to := p.nodes[way.to]
+			done := make(chan error, 1)
 			go func() { done <- way.begin(from) }()
 			ended := false
 			for began := time.Now(); !ended || c.has() != way.to; {

@@ -37,7 +37,8 @@ func (l *memoryLink) sends() int {
 	return l.times
 }
 
-// A new director may become master within three short intervals. By then it must know which directors have the IPVS entries.
+// A new director may become master within three short intervals. By then it must know which directors have the IPVS
+// entries.
 func TestNewDirectorGetsImmediateReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := configtest.Pair("lvs1")
@@ -67,7 +68,8 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			{"the same address", func() { other.Seq++ }, 4},
 		} {
 			step.say()
-			before, sent := link.sends(), link.sent[0]
+			before := link.sends()
+			sent := link.sent[0]
 			link.hear(t, other)
 			got := link.sends()
 			if got != step.sends {

@@ -65,13 +65,15 @@ func (n handoverNode) request(ctx context.Context, kind string, routers []string
 }
 
 func (n handoverNode) Exclude(ctx context.Context, m *api.Maintenance) error {
-	d, by := n.d, api.CallerOf(ctx).String()
+	d := n.d
+	by := api.CallerOf(ctx).String()
 	return d.doUnlessStopping(ctx, func() error {
 		now := time.Now()
 		record := api.Override{By: by, At: now, Ended: now}
 		e := journal.Event{Kind: journal.KindOperator, Subject: "maintenance", To: "off", By: by}
 		if m != nil {
-			record.Reason, record.Until = m.Reason, m.Until
+			record.Reason = m.Reason
+			record.Until = m.Until
 			e.To, e.Detail = "on", m.Reason
 		}
 		d.maintenance = m

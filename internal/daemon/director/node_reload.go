@@ -35,8 +35,8 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 		return p, wrong
 	}
 	p.Stopped = d.TestFirewall(ctx, running, next)
-	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a reload that adds the
-	// first service is refused.
+	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
+	// reload that adds the first service is refused.
 	if _, changed := config.Different(running, next); len(changed) > 0 {
 		if p.Live, err = readServices(ctx, d.Host, slices.Concat(slicesx.Map(changed, desired.ServiceKeys)...)); err != nil {
 			return p, err
@@ -50,12 +50,15 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 }
 
 func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (dropped []string, err error) {
-	d, x := n.d, node.NewIndex(next.Config)
+	d := n.d
+	x := node.NewIndex(next.Config)
 	err = d.doUnlessStopping(ctx, func() error {
 		if err := changeSysctls(d.Host, d.index.Sysctls, desired.WithLinger(x.Sysctls, d.offers.Addresses)); err != nil {
 			return err
 		}
-		now, before, old := time.Now(), d.index.Config, d.roles.effective()
+		now := time.Now()
+		before := d.index.Config
+		old := d.roles.effective()
 		d.roles.keepRemoved(before, x.Config)
 		d.configure(x, now)
 		d.cluster.ReadKeys(next.Keys, nil, now)
@@ -74,8 +77,8 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 
 func (n reloadNode) AwaitHost(ctx context.Context) (apply.Outcome, error) { return n.d.awaitHost(ctx) }
 
-// changeSysctls sets the kernel parameters of the next configuration. No other change to the host can make a reload fail.
-// If the kernel refuses a parameter, changeSysctls restores the previous parameters.
+// changeSysctls sets the kernel parameters of the next configuration. No other change to the host can make a reload
+// fail. If the kernel refuses a parameter, changeSysctls restores the previous parameters.
 func changeSysctls(host apply.Host, before, next []netif.Sysctl) error {
 	if slices.Equal(before, next) {
 		return nil

@@ -413,12 +413,15 @@ func (n *testNode) startDirector() {
 // stopped returns a director that does not run. Its default host is empty.
 func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	t.Helper()
-	o.RunDir, o.StateDir, o.Log = t.TempDir(), t.TempDir(), quiet()
+	o.RunDir = t.TempDir()
+	o.StateDir = t.TempDir()
+	o.Log = quiet()
 	if o.Host == nil {
 		o.Host = applytest.NewHost()
 	}
 	discard := make(queued)
-	o.Speaker, o.Checker = cmp.Or[supervisor.Link](o.Speaker, discard), discard
+	o.Speaker = cmp.Or[supervisor.Link](o.Speaker, discard)
+	o.Checker = discard
 	d := New(o)
 	d.prepare(c)
 	d.health.configure(c, d.index, 0, nil)

@@ -230,7 +230,8 @@ func TestReloadNotifiesNewHooksAndReportsRemovedRouters(t *testing.T) {
 		settle(10 * time.Millisecond)
 		n.wantPrograms("newly told", "/master", "/any INSTANCE edge MASTER 150")
 		next := configtest.Pair("lvs1")
-		next.VRRP[0].Name, next.Services[0].VRRP = "renamed", "renamed"
+		next.VRRP[0].Name = "renamed"
+		next.Services[0].VRRP = "renamed"
 		n.file(next, nil)
 		if _, err := n.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
@@ -280,7 +281,8 @@ func TestBothFamiliesAreReportedAsOne(t *testing.T) {
 // Later events of the master must not replace the reason of the takeover.
 func TestTakeoverKeepsItsReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reason, link := "", make(queued, 2)
+		reason := ""
+		link := make(queued, 2)
 		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{Speaker: link, RunProgram: func(_ context.Context, c script.Command) (script.Result, error) {
 			for _, v := range c.Env {
 				if value, found := strings.CutPrefix(v, "HALDIR_REASON="); found {

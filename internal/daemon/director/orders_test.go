@@ -188,7 +188,8 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := drainable(t)
 		defer n.end()
-		disk, writes := make(chan struct{}), 0
+		disk := make(chan struct{})
+		writes := 0
 		if err := n.director.do(t.Context(), func() {
 			folder := n.director.files.state
 			write := folder.Write

@@ -67,7 +67,8 @@ func (l *failingListener) Accept() (net.Conn, error) {
 	}
 }
 
-// If a part of the director fails, the process exits, and the next one adopts the state of the host. The speaker stays master.
+// If a part of the director fails, the process exits, and the next one adopts the state of the host. The speaker
+// stays master.
 func TestBrokenPartIsACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fail := make(chan struct{})

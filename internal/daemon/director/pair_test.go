@@ -114,7 +114,8 @@ func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + i)})
 		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
 		n.peers = end{p.wire, own}
-		n.streams, n.keys = partner.OverTLS(line{p.lines, own}), func() ([]secret.Key, error) { return p.lines.keysOf(own) }
+		n.streams = partner.OverTLS(line{p.lines, own})
+		n.keys = func() ([]secret.Key, error) { return p.lines.keysOf(own) }
 		if prepare != nil {
 			prepare(n)
 		}
@@ -154,15 +155,16 @@ func (p *pairOfNodes) want(after string, verdicts map[string]string) {
 		if !strings.HasPrefix(s.Pair.Text, want) {
 			p.Errorf("%s, %s says %q, want %q (%s)", after, name, s.Pair.Lines, want, s.Problems)
 		}
-		well, unknown := strings.HasPrefix(want, "OK"), strings.HasPrefix(want, "Unknown")
+		well := strings.HasPrefix(want, "OK")
+		unknown := strings.HasPrefix(want, "Unknown")
 		if well != s.Pair.Well() || (well || unknown) != (len(s.Problems) == 0) {
 			p.Errorf("%s, on %s: state %s, problems %q", after, name, s.Pair.State, s.Problems)
 		}
 	}
 }
 
-// TestBothNodesJudgeThePair goes through the possible states of a pair. Within three intervals, both nodes must report the verdict
-// of an observer who sees everything.
+// TestBothNodesJudgeThePair goes through the possible states of a pair. Within three intervals, both nodes must
+// report the verdict of an observer who sees everything.
 func TestBothNodesJudgeThePair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const three = 3*time.Second + 100*time.Millisecond
@@ -270,7 +272,8 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 			}
 		}
 		for _, names := range [][2]string{{"lvs1", "lvs2"}, {"lvs2", "lvs1"}} {
-			stopped, other := p.nodes[names[0]], names[1]
+			stopped := p.nodes[names[0]]
+			other := names[1]
 			ended := make(chan error, 1)
 			go func() { ended <- stopped.stopDirector() }()
 			wants(other, "Not redundant: "+other+" has the address, but haldir was stopped on "+names[0]+" ", "start haldir on "+names[0])
@@ -333,8 +336,8 @@ func TestLostPeerRunsHooks(t *testing.T) {
 	})
 }
 
-// Both nodes report how long both were master, even if they could not exchange any packets, or if an operator requested a handover in
-// the meantime.
+// Both nodes report how long both were master, even if they could not exchange any packets, or if an operator
+// requested a handover in the meantime.
 func TestBothNodesReportLengthOfSplitBrain(t *testing.T) {
 	for _, passes := range []string{"nothing", "ARP"} {
 		for _, asked := range []string{"none", "lvs1", "lvs2"} {

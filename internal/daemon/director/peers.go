@@ -31,7 +31,8 @@ type peers struct {
 }
 
 func (p *peers) init(x *node.Index, log *slog.Logger) {
-	p.Table, p.received = cluster.New(rand.Text(), x, log), make(chan peer.Datagram, 64)
+	p.Table = cluster.New(rand.Text(), x, log)
+	p.received = make(chan peer.Datagram, 64)
 }
 
 // enqueue queues a datagram for the loop. If the queue is full, the datagram is lost, as on any network.
@@ -96,7 +97,8 @@ func (d *Director) pairOf(v node.View) pair.Pair {
 	return p
 }
 
-// readAdvertKeys reads the keys that sign the adverts of a configuration. It must not run on the loop, because the disk may be slow.
+// readAdvertKeys reads the keys that sign the adverts of a configuration. It must not run on the loop, because the
+// disk may be slow.
 func readAdvertKeys(c *config.Config, read func() ([]secret.Key, error)) ([]vrrp.HMACKey, error) {
 	if !c.UsesHMAC() {
 		return nil, nil

@@ -41,7 +41,8 @@ func (p *signingPair) status(node string) api.Status {
 	return s
 }
 
-// A machine without the key uses the name and the address of the backup, and asks the master to stop its unit and hand over.
+// A machine without the key uses the name and the address of the backup, and asks the master to stop its unit and
+// hand over.
 func TestUnsignedMessagesChangeNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, s := startEnforcing(t)

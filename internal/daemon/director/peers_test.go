@@ -96,7 +96,8 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	}
 }
 
-// Without changes, the director repeats only one page of its message, and sometimes the whole message for peers that lost a page.
+// Without changes, the director repeats only one page of its message, and sometimes the whole message for peers that
+// lost a page.
 func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	link := &memoryLink{}
 	d := stopped(t, configtest.Pair("lvs1"), Options{Peers: link})
@@ -110,7 +111,7 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 		t.Helper()
 		before := link.sent
 		tell(d, now)
-		if again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]); again == all || all && len(link.sent) < 2 {
+		if again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]); again == all || (all && len(link.sent) < 2) {
 			t.Errorf("after %v, %d datagrams are sent, want all: %v", now.Sub(noon), len(link.sent), all)
 		}
 		now = now.Add(time.Second)
@@ -145,14 +146,15 @@ func TestAFloodOfMessagesIsLostNotQueued(t *testing.T) {
 	})
 }
 
-// Each director has its own 127.0.0.1. The real server of another director with this address is a different one, and must not affect the
-// local one.
+// Each director has its own 127.0.0.1. The real server of another director with this address is a different one, and
+// must not affect the local one.
 func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here := netip.MustParseAddr("127.0.0.1")
 		link := &memoryLink{}
 		n := alone(t, func(n *testNode) {
-			n.config, n.peers = configtest.Pair("lvs1"), link
+			n.config = configtest.Pair("lvs1")
+			n.peers = link
 			n.config.Services[0].Real[0].Address = here
 			for _, prefix := range []string{"127.0.0.1/8", "192.0.2.12/24"} {
 				n.host.Present = append(n.host.Present, netif.PresentAddress{Address: netif.Address{Interface: "x", Prefix: netip.MustParsePrefix(prefix)}})

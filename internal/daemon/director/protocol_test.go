@@ -26,7 +26,8 @@ import (
 
 var update = flag.Bool("update", false, "write testdata/protocol.txt anew")
 
-// During an upgrade, processes of two versions exchange messages, and the new version reads the files in the run directory.
+// During an upgrade, processes of two versions exchange messages, and the new version reads the files in the run
+// directory.
 func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	now := map[string]bool{fmt.Sprintf("protocol %d", supervisor.Protocol): true}
 	for _, message := range []any{
@@ -62,7 +63,8 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	}
 }
 
-// spoken matches other parts of the protocol: kinds of messages, environment variables, the order of the inherited links, and flags.
+// spoken matches other parts of the protocol: kinds of messages, environment variables, the order of the inherited
+// links, and flags.
 var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"|^\t(Speaker|Director|Checker):\s+\{[\w, ]+\}|"--[a-z-]+"`)
 
 // addNames adds a line for each match in the source.
@@ -109,7 +111,7 @@ func addFields(path string, typ reflect.Type, all map[string]bool) {
 	for field := range typ.Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		switch {
-		case name == "-" || !field.IsExported() && !field.Anonymous:
+		case name == "-" || (!field.IsExported() && !field.Anonymous):
 		case field.Anonymous && name == "":
 			addFields(path, field.Type, all)
 		case name == "":

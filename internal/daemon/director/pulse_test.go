@@ -22,8 +22,8 @@ func bubblePulse() *supervisor.Pulse {
 	return supervisor.NewPulse(func() time.Duration { return time.Since(start) })
 }
 
-// A working director never misses a heartbeat. If its applier hangs, the node soon stops taking over, and the supervisor finally replaces
-// the director.
+// A working director never misses a heartbeat. If its applier hangs, the node soon stops taking over, and the
+// supervisor finally replaces the director.
 func TestDirectorSendsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pulse := bubblePulse()

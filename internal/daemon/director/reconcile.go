@@ -9,8 +9,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/peer"
 )
 
-// reconcile ends each turn of the loop. It derives what follows from the recorded facts, and then makes each output follow. No step
-// calls another, and each passes on only what differs. A step that changes an input makes the loop turn again.
+// reconcile ends each turn of the loop. It derives what follows from the recorded facts, and then makes each output
+// follow. No step calls another, and each passes on only what differs. A step that changes an input makes the loop
+// turn again.
 func (d *Director) reconcile(now time.Time) {
 	// Time and evidence become facts.
 	periodic := node.Reached(d.tick, now)

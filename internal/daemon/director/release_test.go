@@ -50,7 +50,8 @@ func TestAddressStaysUntilAnnounced(t *testing.T) {
 	})
 }
 
-// After a stall, a master releases the address at once if it received the announcement of the new one, and otherwise after a query.
+// After a stall, a master releases the address at once if it received the announcement of the new one, and otherwise
+// after a query.
 func TestStalledMasterReleasesAddress(t *testing.T) {
 	for name, test := range map[string]struct {
 		deaf   bool
@@ -85,8 +86,8 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 	}
 }
 
-// The address stays for ReleaseTimeout at most. A reply to one neighbour is not an announcement, because all others still send to the old
-// master.
+// The address stays for ReleaseTimeout at most. A reply to one neighbour is not an announcement, because all others
+// still send to the old master.
 func TestAddressGoesWithoutAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		better, worse := twoNodes(t)
@@ -184,7 +185,8 @@ func TestStopEndsWithTheRelease(t *testing.T) {
 func TestOnlyTheSpeakerCreatesRoles(t *testing.T) {
 	d := stopped(t, configtest.Pair("lvs1"), Options{})
 	for _, e := range []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}} {
-		if d.roles.change("edge", e, time.Now()); d.roles.stale || len(d.roles.of) != 0 {
+		d.roles.change("edge", e, time.Now())
+		if d.roles.stale || len(d.roles.of) != 0 {
 			t.Errorf("after %+v the roles are %+v, want none", e, d.roles.of)
 		}
 	}

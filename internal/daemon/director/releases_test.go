@@ -187,7 +187,8 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 			for i, r := range recorded.Routers {
 				// The texts that an earlier release needs follow from the hindrances that its own texts were read as.
 				r = r.Hindered(r.Bar, r.Lack, r.LackText != "")
-				r.Bar, r.Lack = hindrance.Hindrance{}, hindrance.Hindrance{}
+				r.Bar = hindrance.Hindrance{}
+				r.Lack = hindrance.Hindrance{}
 				recorded.Routers[i] = r
 			}
 			ours, err := peer.Encode(recorded.Message)
@@ -221,7 +222,8 @@ type recordedMessage struct {
 func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
 	t.Helper()
 	const self = "this run"
-	now, from := time.Now(), netip.MustParseAddr("192.0.2.2")
+	now := time.Now()
+	from := netip.MustParseAddr("192.0.2.2")
 	book := peer.NewBook(self)
 	var pending [][]byte
 	for line := range bytes.Lines(testenv.Recorded(t, folder, "directors.jsonl")) {
@@ -229,7 +231,8 @@ func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
 		pending = append(pending, datagram)
 		if book.Hear(now, peer.Datagram{From: from, Interface: "eth0", Payload: datagram}) {
 			all = append(all, recordedMessage{book.Peers(now)[0].Message, pending})
-			book, pending = peer.NewBook(self), nil
+			book = peer.NewBook(self)
+			pending = nil
 		}
 	}
 	if len(pending) > 0 {

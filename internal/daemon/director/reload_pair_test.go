@@ -111,7 +111,8 @@ func TestReloadOfBothNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		one.write(fileWith(51, 7))
 		check := one.reconfigure(api.ReconfigureRequest{Pair: true, DryRun: true})
 		want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 7`}
@@ -161,15 +162,16 @@ func TestReloadOfBothNodes(t *testing.T) {
 	})
 }
 
-// A node that crashed after its half of a reload starts with its old files, and gets the new ones once they are confirmed.
-// So does a node that was away all the time.
+// A node that crashed after its half of a reload starts with its old files, and gets the new ones once they are
+// confirmed. So does a node that was away all the time.
 func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 	for _, dies := range []string{"before", "after its half"} {
 		t.Run(dies, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := startWithFiles(t)
 				defer p.end()
-				one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+				one := p.nodes["lvs1"]
+				two := p.nodes["lvs2"]
 				reboot := func() {
 					p.kill("lvs2")
 					two.restarted = false
@@ -215,7 +217,8 @@ func TestNodeThatReturnsKeepsItsOwnConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		p.kill("lvs2")
 		two.restarted = false
 		settle(election)
@@ -237,7 +240,8 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		p.kill("lvs2")
 		two.restarted = false
 		settle(election)
@@ -263,7 +267,8 @@ func TestMissedChangeIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		p.kill("lvs2")
 		two.restarted = false
 		settle(election)
@@ -297,7 +302,8 @@ func TestReloadDuringAnExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		answer, err := two.director.pair.Exchange(t.Context(), api.Exchange{Node: "lvs1", Digest: one.director.reloader.State().Config.Digest()})
 		testenv.Must(t, err)
 		one.write(fileWith(51, 7))
@@ -316,7 +322,8 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		refused := func(when, want string) {
 			t.Helper()
 			result := one.reconfigure(api.ReconfigureRequest{Pair: true})
@@ -356,7 +363,8 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		one.write(fileWith(51, 7))
 		two.write(fileWith(51, 9))
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
@@ -448,7 +456,8 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := startWithFiles(t)
 			defer p.end()
-			one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+			one := p.nodes["lvs1"]
+			two := p.nodes["lvs2"]
 			one.write(fileWith(51, 7))
 			one.reconfigure(api.ReconfigureRequest{Pair: true})
 			obstacle := filepath.Join(two.path+".haldir-new", "in the way")
@@ -493,7 +502,8 @@ func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		two.maintain(api.MaintenanceRequest{On: true})
 		settle(partner.ExchangeInterval)
 		one.write(fileWith(52, 1))
@@ -512,7 +522,8 @@ func TestReloadOfBothNodesEndsASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		two.maintain(api.MaintenanceRequest{On: true})
 		two.write(fileWith(52, 1))
 		two.reconfigure(api.ReconfigureRequest{})
@@ -533,7 +544,8 @@ func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, file := p.nodes["lvs1"], filepath.Join(t.TempDir(), "weight")
+		one := p.nodes["lvs1"]
+		file := filepath.Join(t.TempDir(), "weight")
 		one.write(strings.Replace(fileWith(51, 7), "weight = 7", fmt.Sprintf("weight = { file = %q }", file), 1))
 		weigh := func(weight string) {
 			if err := os.WriteFile(file, []byte(weight), 0o600); err != nil {

@@ -317,8 +317,8 @@ func TestReloadRefusesASecondMaster(t *testing.T) {
 	})
 }
 
-// Both nodes get entirely new addresses, one after the other. The other node must not become a second master in the meantime, even if
-// its speaker dies.
+// Both nodes get entirely new addresses, one after the other. The other node must not become a second master in the
+// meantime, even if its speaker dies.
 func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 	for _, order := range [][]string{{"lvs2", "lvs1"}, {"lvs1", "lvs2"}} {
 		t.Run(order[0]+" first", func(t *testing.T) {
@@ -328,7 +328,8 @@ func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 				next := netip.MustParsePrefix("192.0.2.200/24")
 				for _, name := range order {
 					c := configtest.Pair(name)
-					c.VRRP[0].Addresses, c.Services = []netip.Prefix{next}, nil
+					c.VRRP[0].Addresses = []netip.Prefix{next}
+					c.Services = nil
 					p.nodes[name].reload(c)
 					settle(10 * time.Millisecond)
 					for _, crashes := range order {
@@ -351,7 +352,8 @@ func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 	}
 }
 
-// If a node was started with a different router_id, a reload that corrects it is accepted, although other keys still differ.
+// If a node was started with a different router_id, a reload that corrects it is accepted, although other keys still
+// differ.
 func TestReloadEndsASecondMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// keepRemoved remembers the routers that the speaker must stop or replace because of the new configuration, if they still
-// hold their addresses.
+// keepRemoved remembers the routers that the speaker must stop or replace because of the new configuration, if they
+// still hold their addresses.
 func (r *roles) keepRemoved(old, next *config.Config) {
 	wanted := make(map[string]config.VRRP)
 	for _, v := range next.Routers() {

@@ -171,11 +171,14 @@ func TestSpeakerThatDiesWhileAMovedRouterLeaves(t *testing.T) {
 	})
 }
 
-// A reload that removes the IPv6 addresses makes only their virtual router hand over. Until then, its addresses and services stay.
+// A reload that removes the IPv6 addresses makes only their virtual router hand over. Until then, its addresses and
+// services stay.
 func TestReloadWithoutIPv6MovesOnlyIPv6(t *testing.T) {
-	old, next := configtest.DualStack("lvs1"), configtest.Pair("lvs1")
+	old := configtest.DualStack("lvs1")
+	next := configtest.Pair("lvs1")
 	next.Services[0].Real = old.Services[0].Real[:1]
-	d, master := stopped(t, next, Options{}), desired.Role{State: vrrp.Master, Decided: true}
+	d := stopped(t, next, Options{})
+	master := desired.Role{State: vrrp.Master, Decided: true}
 	d.roles.of = map[string]desired.Role{"edge": master, configtest.DualName: master}
 	d.roles.keepRemoved(old, next)
 	if len(d.roles.removed) != 1 || d.roles.removed[0].Router.Name != configtest.DualName {

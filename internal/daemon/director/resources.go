@@ -34,7 +34,8 @@ func (r *resources) init(o Options, env node.Env) {
 	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: systemd.Systemd{Run: o.RunProgram}}, Log: o.Log}
 	r.Set = resource.NewSet(append([]resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}, o.Drivers...)...)
 	r.running = make(map[uint64]context.CancelFunc)
-	r.refusals.drop, r.refusals.problems = o.DropRefusals, env.Problems
+	r.refusals.drop = o.DropRefusals
+	r.refusals.problems = env.Problems
 	r.refusals.changes = syncx.Rounds[error]{Run: r.refusals.apply, Start: env.Go}
 }
 
@@ -60,7 +61,8 @@ func (d *Director) syncResources(v node.View) {
 	}
 }
 
-// runJob runs a job outside the loop, and records its end. It first waits for the kernel, but the resource matters more.
+// runJob runs a job outside the loop, and records its end. It first waits for the kernel, but the resource matters
+// more.
 func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	r := &d.resources
 	settling, cancel := context.WithTimeout(ctx, settleTimeout)
@@ -83,8 +85,8 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 
 var refusing = problems.Kind{Log: "clients may be refused while units move to another node", Level: slog.LevelWarn, Quiet: true}
 
-// refusals keeps clients from failing while exclusive resources move to another node: this host drops the packets that would refuse
-// connections to the addresses of resource.Set.Closed.
+// refusals keeps clients from failing while exclusive resources move to another node: this host drops the packets
+// that would refuse connections to the addresses of resource.Set.Closed.
 type refusals struct {
 	drop     func([]netip.Addr) error
 	problems *problems.Set

@@ -63,7 +63,8 @@ func (d testDriver) Run(ctx context.Context, j resource.Job) error {
 // A further kind of resource needs only a driver. It then moves in the right order, whatever the cause.
 func TestDriverOfAnotherKindFollowsTheRole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, segment := &ledger{}, &applytest.Segment{}
+		l := &ledger{}
+		segment := &applytest.Segment{}
 		p := startPairWith(t, func(n *testNode) {
 			n.host.Segment = segment
 			n.drivers = []resource.Driver{

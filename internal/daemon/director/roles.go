@@ -39,12 +39,15 @@ func (r *roles) advance(now time.Time) {
 
 // change applies an event to the role of a router.
 func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
-	v, before := r.router(name), r.of[name]
+	v := r.router(name)
+	before := r.of[name]
 	if e.Announced.IsZero() {
 		e.Announced = r.announced(v, now)
 	}
 	resources := r.resources.Report(config.Block(name))
-	e.Asked, e.Reports, e.Units = resources.Others.Asks, resources.Others.Reports, resources.Running
+	e.Asked = resources.Others.Asks
+	e.Reports = resources.Others.Reports
+	e.Units = resources.Running
 	role := before.Next(v, e, now)
 	r.due = desired.Earlier(r.due, role.Due())
 	if role == before {
@@ -52,12 +55,12 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	}
 	r.of[name] = role
 	r.stale = r.stale || role.Holds() != before.Holds() || role.Decided != before.Decided || role.Epoch != before.Epoch ||
-		v.VMAC && role.Release.Announced != before.Release.Announced
+		(v.VMAC && role.Release.Announced != before.Release.Announced)
 }
 
 // lackMaster reports whether a backup might be following a master that this director does not know. If a backup hears a
-// master after its start, no transition reports that. The director must still learn of that master, to pass it on to the
-// next speaker.
+// master after its start, no transition reports that. The director must still learn of that master, to pass it on to
+// the next speaker.
 func (r *roles) lackMaster() bool {
 	return anyRole(r.of, func(role desired.Role) bool { return role.State == vrrp.Backup && !role.Master.IsValid() })
 }
@@ -67,14 +70,16 @@ func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 	for _, s := range routers {
 		if role := r.of[s.Name]; role.State == vrrp.Backup && s.State == vrrp.Backup && s.Master.IsValid() {
 			reported := desired.ReportedRole(s)
-			role.Master, role.Interval = reported.Master, reported.Interval
+			role.Master = reported.Master
+			role.Interval = reported.Interval
 			r.of[s.Name] = role
 		}
 	}
 }
 
-// announced returns the time since which every address of a router has been announced by another station. It returns zero
-// if an address has not been announced. For addresses that a cloud moves, the report of another director counts instead.
+// announced returns the time since which every address of a router has been announced by another station. It returns
+// zero if an address has not been announced. For addresses that a cloud moves, the report of another director counts
+// instead.
 func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
 	if other := r.resources.Report(config.Block(v.Name)).Others; other.Has {
 		return now

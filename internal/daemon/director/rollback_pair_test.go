@@ -13,7 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// An operator has reloaded the change on one node first, so only the other one changes. Only that one returns if it is not confirmed.
+// An operator has reloaded the change on one node first, so only the other one changes. Only that one returns if it
+// is not confirmed.
 func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 	for _, had := range []string{"lvs1", "lvs2"} {
 		for _, by := range []string{"lvs1", "lvs2", "the clock"} {
@@ -51,7 +52,8 @@ func TestCommentsAreCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		own := fileWith(51, 7) + "# a comment of this node\n"
 		two.write(own)
 		two.reconfigure(api.ReconfigureRequest{})
@@ -75,7 +77,8 @@ func TestRollbackAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true, Confirm: api.Of(time.Hour)})
 		p.kill("lvs1")
@@ -113,7 +116,8 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one.write(fileWith(51, 1) + "# corrected\n")
 		settle(time.Minute)
 		one.mu.Lock()
-		if one.disk = nil; one.stuck != 1 {
+		one.disk = nil
+		if one.stuck != 1 {
 			t.Errorf("the file was read %d times from a disk that hangs, want once", one.stuck)
 		}
 		one.mu.Unlock()
@@ -177,7 +181,8 @@ func TestNodeThatDiesBeforeTheConfirmationFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		two.write(fileWith(51, 3))
 		two.reconfigure(api.ReconfigureRequest{})
 		one.write(fileWith(51, 7))

@@ -16,9 +16,11 @@ import (
 
 // The plan for a crash names the file with the password. It does not contain the password.
 func TestCleanupPlanHasNoSecret(t *testing.T) {
-	c, where := configtest.Pair("lvs1"), secret.Placeholder("file /etc/haldir/password")
+	c := configtest.Pair("lvs1")
+	where := secret.Placeholder("file /etc/haldir/password")
 	c.Secrets = secret.Values{where: "S3CR3T"}
-	c.VRRP[0].Version, c.VRRP[0].Authentication = 2, config.Secret(where)
+	c.VRRP[0].Version = 2
+	c.VRRP[0].Authentication = config.Secret(where)
 	d := stopped(t, c, Options{})
 	if got := routersFor(d.view(time.Now()), d.resources.Set)[0].Authentication; got != "S3CR3T" {
 		t.Errorf("the speaker gets the password %q", got)
@@ -36,8 +38,11 @@ func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 		placeholder := secret.Placeholder("file /etc/haldir/password")
 		with := func(node string, password secret.Text) *config.Config {
 			c := configtest.Pair(node)
-			c.VRRP[0].Version, c.VRRP[0].Interval, c.VRRP[0].Checksum = 2, time.Second, ""
-			c.VRRP[0].Authentication, c.Secrets = secret.Text(placeholder), secret.Values{placeholder: password}
+			c.VRRP[0].Version = 2
+			c.VRRP[0].Interval = time.Second
+			c.VRRP[0].Checksum = ""
+			c.VRRP[0].Authentication = secret.Text(placeholder)
+			c.Secrets = secret.Values{placeholder: password}
 			return c
 		}
 		p := startPairWith(t, func(n *testNode) { *n.config = *with(n.config.Node, "old") })

@@ -24,8 +24,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// The configuration has a secret in each key that may contain one. No output may contain a secret: in normal operation, after a change of
-// the secrets, or after an error in their keys.
+// The configuration has a secret in each key that may contain one. No output may contain a secret: in normal
+// operation, after a change of the secrets, or after an error in their keys.
 func TestNodeShowsNoSecret(t *testing.T) {
 	text, err := os.ReadFile("../../config/load/testdata/secrets.toml")
 	if err != nil {

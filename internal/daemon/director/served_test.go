@@ -19,7 +19,9 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 		server := weighted(checked, -60)
 		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
-			v.Track, v.Notify, n.config.Services = []config.Tracker{server}, hooked(), nil
+			v.Track = []config.Tracker{server}
+			v.Notify = hooked()
+			n.config.Services = nil
 		})
 		defer p.end()
 		master := p.nodes["lvs1"]

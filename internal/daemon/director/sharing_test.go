@@ -86,7 +86,8 @@ func (l line) Listen() (net.Listener, error) {
 
 func (l line) Dial(ctx context.Context, _ string, to netip.Addr) (net.Conn, error) {
 	l.mu.Lock()
-	listener, cut := l.listeners[to], l.cut
+	listener := l.listeners[to]
+	cut := l.cut
 	l.mu.Unlock()
 	if cut {
 		<-ctx.Done()
@@ -106,8 +107,8 @@ func (l line) Dial(ctx context.Context, _ string, to netip.Addr) (net.Conn, erro
 	}
 }
 
-// buffered is a connection whose writes do not wait for the other side, as with TCP. So the client reads why a server refuses
-// it, although the server does not read the request.
+// buffered is a connection whose writes do not wait for the other side, as with TCP. So the client reads why a server
+// refuses it, although the server does not read the request.
 type buffered struct {
 	net.Conn
 	written chan []byte
@@ -194,7 +195,8 @@ func TestOrdersHoldForThePair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startKeyed(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		server := two.order("disable", "192.0.2.12")
 		if len(server.Others) != 1 || server.Others[0] != (api.Partnership{Node: "lvs1"}) {
 			t.Errorf("the order was shared with %+v, want lvs1", server.Others)
@@ -232,7 +234,8 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		one.judge(configtest.Web1, healthcheck.Up)
 		one.judge(configtest.Web2, healthcheck.Up)
 		for _, step := range []struct {
@@ -302,7 +305,8 @@ func TestPortIsOpenOnlyWithAKey(t *testing.T) {
 	})
 }
 
-// An exchange waits for the disk that has the key. An order in the meantime must not report the results of an earlier one.
+// An exchange waits for the disk that has the key. An order in the meantime must not report the results of an earlier
+// one.
 func TestOrderIsNotReportedAsSharedBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startKeyed(t)

@@ -29,7 +29,8 @@ const (
 	partitioned trouble = "partitioned"
 )
 
-// simulatedNetwork passes requests from one director to the other by a call, because TLS would double the cost of a simulation.
+// simulatedNetwork passes requests from one director to the other by a call, because TLS would double the cost of a
+// simulation.
 type simulatedNetwork struct {
 	seed uint64
 
@@ -49,7 +50,8 @@ func (w *simulatedNetwork) state() (t trouble) {
 	return t
 }
 
-// loses reports whether a packet is lost. That depends on the time, but not on the order of the goroutines, so a seed repeats it.
+// loses reports whether a packet is lost. That depends on the time, but not on the order of the goroutines, so a seed
+// repeats it.
 func (w *simulatedNetwork) loses(from, what string) bool {
 	if w.state() != lossy {
 		return false
@@ -130,7 +132,8 @@ func (c simulatedClient) dial(ctx context.Context) (to *simulatedLink, err error
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch to = l.links[c.to]; {
+	to = l.links[c.to]
+	switch {
 	case l.links[l.name] != l, to == nil, len(to.keys) == 0, len(l.keys) == 0:
 		return nil, errors.New("connection refused")
 	case !slices.Contains(to.keys, l.keys[0]), !slices.Contains(l.keys, to.keys[0]):

@@ -21,7 +21,8 @@ func (s *simulation) step() {
 		return
 	}
 	if !n.up {
-		if n = n.other; !n.up {
+		n = n.other
+		if !n.up {
 			s.boot(n)
 			return
 		}
@@ -38,8 +39,8 @@ func (s *simulation) step() {
 	s.steps[s.random.IntN(len(s.steps))](n)
 }
 
-// drawSteps returns the steps from which a sequence draws. Most sequences keep to one subject, because a fault needs several steps
-// about the same thing.
+// drawSteps returns the steps from which a sequence draws. Most sequences keep to one subject, because a fault needs
+// several steps about the same thing.
 func (s *simulation) drawSteps() []func(*simulatedNode) {
 	subjects := [][]func(*simulatedNode){
 		{s.reloadHere, s.reloadHere, s.reloadPair, s.reloadPair, s.rollBack, s.powerOff},
@@ -66,7 +67,8 @@ func (s *simulation) forgetPromises() { s.both[0].promised, s.both[1].promised =
 
 func (s *simulation) edit(n *simulatedNode, v version) {
 	s.tell(n, "write %v", v)
-	n.file, s.versions[v.text()] = v, v
+	n.file = v
+	s.versions[v.text()] = v
 	s.forgetPromises()
 	n.write(v.text())
 }
@@ -98,12 +100,15 @@ func (s *simulation) changedHere(n *simulatedNode, result api.ReloadResult) {
 
 func (s *simulation) reloadHere(n *simulatedNode) {
 	s.editOften(n)
-	command, request := "reload", api.ReconfigureRequest{}
+	command := "reload"
+	request := api.ReconfigureRequest{}
 	if s.chance(30) {
-		command, request.Confirm = "reload --confirm", api.Of(simulatedConfirm)
+		command = "reload --confirm"
+		request.Confirm = api.Of(simulatedConfirm)
 	}
 	result := s.reconfigure(n, command, request)
-	if s.changedHere(n, result); result.Applied {
+	s.changedHere(n, result)
+	if result.Applied {
 		n.runs, n.ran = n.file, append(n.ran, n.file)
 	}
 	s.pass(time.Second)
@@ -131,14 +136,17 @@ func (s *simulation) send(n *simulatedNode, confirm bool) bool {
 
 // stepHMAC takes the next step to or from signed adverts, once the last one is complete. The other node may be away.
 func (s *simulation) stepHMAC(n *simulatedNode) {
-	file, next := n.file, s.fresh(n)
+	file := n.file
+	next := s.fresh(n)
 	if slices.ContainsFunc([]version{n.runs, n.other.runs, n.other.file}, func(v version) bool { return v.hmac != file.hmac }) {
 		return
 	}
-	if next.hmac++; next.hmac == len(hmacSteps) || file.hmac > 0 && s.chance(40) {
+	next.hmac++
+	if next.hmac == len(hmacSteps) || (file.hmac > 0 && s.chance(40)) {
 		next.hmac -= 2
 	}
-	if s.edit(n, next); !s.send(n, s.chance(80)) {
+	s.edit(n, next)
+	if !s.send(n, s.chance(80)) {
 		s.edit(n, file)
 	}
 }
@@ -157,7 +165,8 @@ func (s *simulation) wantReached(n *simulatedNode, others []api.Partnership) {
 }
 
 func (s *simulation) confirm(n *simulatedNode) {
-	shared, there := n.waitsOnPair(), n.other.waitsOnPair()
+	shared := n.waitsOnPair()
+	there := n.other.waitsOnPair()
 	result, err := n.director.backend.Confirm(s.operator())
 	s.tell(n, "confirm (%v, %v)", result.Others, err)
 	switch {
@@ -175,7 +184,8 @@ func (s *simulation) confirm(n *simulatedNode) {
 func (s *simulation) rollBack(n *simulatedNode) {
 	shared := n.waitsOnPair()
 	result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
-	if n.waits = true; shared {
+	n.waits = true
+	if shared {
 		s.wantReached(n, result.Others)
 	} else {
 		s.changedHere(n, result)
@@ -185,7 +195,8 @@ func (s *simulation) rollBack(n *simulatedNode) {
 
 // removeOnTrial removes the second server, and does not confirm that.
 func (s *simulation) removeOnTrial(n *simulatedNode) {
-	file, trial := n.file, s.fresh(n)
+	file := n.file
+	trial := s.fresh(n)
 	trial.single = true
 	s.edit(n, trial)
 	s.reconfigure(n, "reload --pair", api.ReconfigureRequest{Pair: true, Confirm: api.Of(time.Second)})
@@ -199,19 +210,24 @@ func (s *simulation) removeAndAdd(n *simulatedNode) {
 	if s.network.state() != sound {
 		return
 	}
-	ended, known := maps.Clone(s.orders), s.standing(n)
+	ended := maps.Clone(s.orders)
+	known := s.standing(n)
 	for kind, text := range ended {
-		if ended[kind] = ""; known[kind] != text {
+		ended[kind] = ""
+		if known[kind] != text {
 			delete(ended, kind)
 		}
 	}
-	file, without := n.file, s.fresh(n)
+	file := n.file
+	without := s.fresh(n)
 	without.single = true
-	if s.edit(n, without); !s.send(n, true) {
+	s.edit(n, without)
+	if !s.send(n, true) {
 		s.edit(n, file)
 		return
 	}
-	if s.edit(n, s.fresh(n)); s.send(n, true) {
+	s.edit(n, s.fresh(n))
+	if s.send(n, true) {
 		s.orders = ended
 	}
 }
@@ -224,7 +240,8 @@ func (s *simulation) order(n *simulatedNode) {
 		order.Reason = "drain" // a drain that has ended keeps its reason
 	}
 	if s.chance(35) {
-		order.Action, order.Reason = kind[1], ""
+		order.Action = kind[1]
+		order.Reason = ""
 	}
 	single := n.runs.single
 	server, err := n.director.backend.Order(s.operator(), order)
@@ -234,7 +251,7 @@ func (s *simulation) order(n *simulatedNode) {
 	}
 	if err == nil {
 		s.orders[kind[0]] = order.Reason
-		if !missed(server.Others) && (!n.other.up || !n.other.runs.single && s.standing(n.other)[kind[0]] != order.Reason) {
+		if !missed(server.Others) && (!n.other.up || (!n.other.runs.single && s.standing(n.other)[kind[0]] != order.Reason)) {
 			s.fail("rule 4: %s does not have the order, and was not named", n.other.name)
 		}
 	}
@@ -242,14 +259,16 @@ func (s *simulation) order(n *simulatedNode) {
 }
 
 func (s *simulation) maintenance(n *simulatedNode) {
-	target, on := s.both[s.random.IntN(2)], s.chance(75)
+	target := s.both[s.random.IntN(2)]
+	on := s.chance(75)
 	defer s.keepServed()()
 	ctx, cancel := context.WithTimeout(s.operator(), 10*time.Second) // it waits for slow trackers
 	defer cancel()
 	was := target.inMaintenance
 	result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{Node: target.name, On: on})
 	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)", target.name, on, result.Done, result.Refused, result.Later, err)
-	target.maintained, target.maintenanceKnown = on, result.Done || (!on && result.Later != "" && target.reach == reachesAll)
+	target.maintained = on
+	target.maintenanceKnown = result.Done || (!on && result.Later != "" && target.reach == reachesAll)
 	if result.Done && on && !was && (target.other.slow || target.other.inMaintenance) {
 		s.fail("rule 6: %s has entered maintenance, although the other node cannot serve", target.name)
 	}
@@ -291,7 +310,8 @@ func (s *simulation) stop(n *simulatedNode) {
 	s.pass(time.Second)
 }
 
-// rest stops both nodes for a month, which costs nothing in fake time. Their state folders and the copies are that old afterwards.
+// rest stops both nodes for a month, which costs nothing in fake time. Their state folders and the copies are that
+// old afterwards.
 func (s *simulation) rest(n *simulatedNode) {
 	s.backUp(n)
 	running := slicesx.Filter(s.both[:], func(n *simulatedNode) bool { return n.up })
@@ -348,7 +368,8 @@ func (s *simulation) backUp(n *simulatedNode) {
 	testenv.Must(s, os.CopyFS(n.backup, os.DirFS(n.state)))
 }
 
-// reinstall gives a node an empty or old state folder, while its partner knows all that it knew. It may also give it another file.
+// reinstall gives a node an empty or old state folder, while its partner knows all that it knew. It may also give it
+// another file.
 func (s *simulation) reinstall(n *simulatedNode) {
 	if !s.talking() {
 		return
@@ -381,7 +402,8 @@ func (s *simulation) setNetwork(n *simulatedNode, next trouble) {
 	s.tell(n, "the network is %s", next)
 	s.network.locked(func() { s.network.trouble = next })
 	s.wire.setCut(next == partitioned)
-	if s.lan.Heal(); next == partitioned {
+	s.lan.Heal()
+	if next == partitioned {
 		s.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 	}
 	switch next {

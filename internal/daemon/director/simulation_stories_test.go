@@ -34,11 +34,13 @@ func TestUncheckedTrackerStillCountsAfterACrashInMaintenance(t *testing.T) {
 		maintain(true)
 		s.crash(n)
 		maintain(false)
-		if s.pass(2 * election); n.holds() {
+		s.pass(2 * election)
+		if n.holds() {
 			t.Error("the node is master, although its tracker has had no result")
 		}
 		s.finishChecks(n)
-		if s.pass(2 * election); !n.holds() {
+		s.pass(2 * election)
+		if !n.holds() {
 			t.Error("the node is not master, although its tracker is up")
 		}
 	})
@@ -50,7 +52,8 @@ func TestRollbackNamesANodeThatWasAwayAllTheTime(t *testing.T) {
 		defer s.end()
 		n := s.both[0]
 		s.powerOff(n.other)
-		if s.edit(n, s.fresh(n)); !s.send(n, false) {
+		s.edit(n, s.fresh(n))
+		if !s.send(n, false) {
 			s.fail("the change was refused")
 		}
 		result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
@@ -75,7 +78,8 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 		s.pass(3*time.Second + 7*time.Millisecond) // out of step with all timers
 		n := s.both[0]
 		go func() { _, _ = n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true}) }()
-		if s.pass(time.Second + 11*time.Millisecond); n.inMaintenance {
+		s.pass(time.Second + 11*time.Millisecond)
+		if n.inMaintenance {
 			s.fail("the node has entered maintenance before any node can serve")
 		}
 		s.finishChecks(n.other)
@@ -87,7 +91,8 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 			}
 			s.pass(time.Millisecond)
 		}
-		if s.pass(0); !n.inMaintenance {
+		s.pass(0)
+		if !n.inMaintenance {
 			s.fail("the node still waits")
 		}
 	})
@@ -152,7 +157,8 @@ func TestLocalReloadNamesTheNodeThatNoLongerFollows(t *testing.T) {
 		defer s.end()
 		n := s.both[0]
 		s.powerOff(n.other)
-		if s.edit(n, s.fresh(n)); !s.send(n, true) {
+		s.edit(n, s.fresh(n))
+		if !s.send(n, true) {
 			s.fail("the change was refused")
 		}
 		for _, want := range []bool{true, false} { // the second reload ends no promise

@@ -42,8 +42,8 @@ var (
 //  7. No file of an operator is overwritten unasked.
 //  8. A command without --force never turns "served" into "not served".
 //
-// The name of a subtest is its seed; -seed NAME -sequences 1 repeats it. The seed does not fix the order of goroutines that are ready at
-// the same moment, so a failure that depends on it needs -count too.
+// The name of a subtest is its seed; -seed NAME -sequences 1 repeats it. The seed does not fix the order of
+// goroutines that are ready at the same moment, so a failure that depends on it needs -count too.
 func TestSimulatedPairs(t *testing.T) {
 	if memory, err := os.MkdirTemp("/dev/shm", "haldir"); err == nil { // fsync costs nothing there
 		t.Cleanup(func() { _ = os.RemoveAll(memory) })
@@ -127,8 +127,8 @@ type simulation struct {
 	story    []string
 	versions map[string]version // all that were written, by their text
 	intended version            // confirmed for the pair, and not taken back
-	// orders has the overrides of the second server by their kind: their text, or "" if they have ended. A kind is missing if both
-	// results are right.
+	// orders has the overrides of the second server by their kind: their text, or "" if they have ended. A kind is
+	// missing if both results are right.
 	orders map[string]string
 }
 
@@ -143,12 +143,14 @@ func startSimulation(t *testing.T, seed uint64) *simulation {
 		random: rand.New(rand.NewPCG(seed, 0)), network: &simulatedNetwork{seed: seed, trouble: sound, links: map[string]*simulatedLink{}},
 		orders: map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""},
 	}
-	first, segment := version{number: 1, hmac: max(0, s.random.IntN(7)-3)}, &applytest.Segment{}
+	first := version{number: 1, hmac: max(0, s.random.IntN(7)-3)}
+	segment := &applytest.Segment{}
 	s.versions = map[string]version{first.text(): first}
 	s.pairOfNodes = bootPair(t, func(tn *testNode) {
 		n := &simulatedNode{testNode: tn, name: tn.config.Node, up: true, runs: first, file: first, ran: []version{first}, maintenanceKnown: true}
 		s.both[slices.Index(s.both[:], nil)] = n
-		n.host.Segment, n.path = segment, filepath.Join(t.TempDir(), "haldir.toml")
+		n.host.Segment = segment
+		n.path = filepath.Join(t.TempDir(), "haldir.toml")
 		n.peers, n.streams = lossyPeers{n.peers, s.network, n.name}, s.network.connector(n.name)
 		n.keys = func() ([]secret.Key, error) {
 			return []secret.Key{{ID: 1, Secret: secret.Text(fmt.Sprintf("%032d", n.key.Load()))}}, nil
@@ -185,7 +187,8 @@ func (s *simulation) running(n *simulatedNode) version {
 	return s.versions[n.director.reloader.State().Config.Texts[0].Text]
 }
 
-// pass lets time pass, and checks that every change has a cause. The versions in asked may be new on the nodes that run.
+// pass lets time pass, and checks that every change has a cause. The versions in asked may be new on the nodes that
+// run.
 func (s *simulation) pass(d time.Duration, asked ...version) {
 	settle(d)
 	for _, n := range s.both {

@@ -64,8 +64,8 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 	return next, reloaded || told.maintenance != next.maintenance || !preemptsAlike || !reflect.DeepEqual(told.keys, next.keys)
 }
 
-// standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its resources stop,
-// unless it is no longer the leader.
+// standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
+// resources stop, unless it is no longer the leader.
 func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) speaker.Standing {
 	s := speaker.Standing{Router: r.Name, Priority: cmp.Or(v.Priorities[r.Name].Priority, r.Priority), Ineligible: v.Barred(r.Name)}
 	if s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader && resources.KeepsRole(*v, r.Name) {
@@ -80,15 +80,18 @@ func routersFor(v node.View, resources *resource.Set) []vrrp.RouterConfig {
 	for i := range routers {
 		r := &routers[i]
 		s := standingOf(&v, r, resources)
-		r.Priority, r.Ineligible = s.Priority, s.Ineligible
+		r.Priority = s.Priority
+		r.Ineligible = s.Ineligible
 		if resources.Report(config.Block(r.Name)).Others.Awaited {
-			r.Preempt, r.LastResort = false, false
+			r.Preempt = false
+			r.LastResort = false
 		}
 	}
 	return routers
 }
 
-// syncSpeaker tells the speaker what has changed: links, then its configuration or single priorities, and at last the stop.
+// syncSpeaker tells the speaker what has changed: links, then its configuration or single priorities, and at last the
+// stop.
 func (d *Director) syncSpeaker(v node.View) {
 	s := &d.speaker
 	settings, needed := d.speakerSettings(v)
@@ -146,7 +149,8 @@ func (d *Director) speakerState(ctx context.Context) (speaker.State, error) {
 // drops reports whether the firewall drops received or sent adverts of any router.
 func (s *speakerLink) drops() (all vrrp.Blocked) {
 	for _, b := range s.blocked {
-		all.In, all.Out = all.In || b.In, all.Out || b.Out
+		all.In = all.In || b.In
+		all.Out = all.Out || b.Out
 	}
 	return all
 }

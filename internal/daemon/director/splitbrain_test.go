@@ -158,8 +158,8 @@ func handOvers(t *testing.T, interval time.Duration) {
 	}
 }
 
-// The first advert of a master with a higher priority makes this node a backup. Only that master's report shows whether it has just
-// returned, or was master all the time.
+// The first advert of a master with a higher priority makes this node a backup. Only that master's report shows
+// whether it has just returned, or was master all the time.
 func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		node      string
@@ -217,7 +217,8 @@ func TestMasterWithoutAddressesIsIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			n.config = configtest.Pair("lvs1")
-			n.config.VRRP[0].Addresses, n.config.Services = nil, nil
+			n.config.VRRP[0].Addresses = nil
+			n.config.Services = nil
 		})
 		defer n.end()
 		settle(time.Minute)

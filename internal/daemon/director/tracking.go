@@ -46,7 +46,8 @@ func (d *Director) derivePriorities(now time.Time) {
 	for i := 0; i < len(x.Routers) && len(t.lacks) > 0; i++ {
 		if v := x.Routers[i]; v.Priority != 0 {
 			if what := t.lacks.of(x.MovingWith(v)); what != "" {
-				t.priorities[v.Name], lacking[v.Name] = t.priorities[v.Name].WithLack(what), what
+				t.priorities[v.Name] = t.priorities[v.Name].WithLack(what)
+				lacking[v.Name] = what
 			}
 		}
 	}

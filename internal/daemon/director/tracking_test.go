@@ -351,7 +351,9 @@ func TestNumberInAFileIsAddedToThePriority(t *testing.T) {
 		n := alone(t, func(n *testNode) { n.config = trackedBy("lvs1", shift) })
 		defer n.end()
 		say := func(v healthcheck.Verdict) {
-			v.ID, v.Status, v.Checked = shift.Target(), healthcheck.Up, time.Now()
+			v.ID = shift.Target()
+			v.Status = healthcheck.Up
+			v.Checked = time.Now()
 			if err := n.atChecker.Send("verdict", v.ID, v); err != nil {
 				t.Fatal(err)
 			}

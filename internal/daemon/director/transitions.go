@@ -31,7 +31,8 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(hello supervisor.Hello) {
 			// A new speaker continues with the roles of the one that died, and tests the firewall again.
 			clear(s.blocked)
-			s.told, s.resume = nil, d.roles.resume(hello, time.Now())
+			s.told = nil
+			s.resume = d.roles.resume(hello, time.Now())
 			d.touch()
 		})
 	case speaker.KindTransition:
@@ -44,8 +45,8 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, d.adopt)
 	case speaker.KindStatus:
 		return supervisor.Handle(m, func(state speaker.State) {
-			// Until the speaker has the latest configuration, neither process may be replaced: the message would reach a new process that
-			// does not know the roles.
+			// Until the speaker has the latest configuration, neither process may be replaced: the message would
+			// reach a new process that does not know the roles.
 			if state.Configured && s.told != nil && state.ID >= s.proof {
 				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{Director: os.Getpid(), Speaker: state.PID})
 			}
@@ -86,7 +87,8 @@ func (d *Director) adopt(s speaker.State) {
 
 // recordTransition changes the role of a router as the speaker reports.
 func (d *Director) recordTransition(t vrrp.Transition) {
-	now, before := time.Now(), d.roles.of[t.Router]
+	now := time.Now()
+	before := d.roles.of[t.Router]
 	t.At = monotonic(t.At, now)
 	d.touch()
 	if t.Reason != vrrp.ReasonRival {
@@ -99,7 +101,8 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		// An older speaker reports only the latest message about a router, and the report of the takeover is lost. So
 		// record the takeover first. The second master is then the previous one, which has sent a last advert.
 		took := t
-		took.From, took.Reason = before.State, vrrp.ReasonPreempted
+		took.From = before.State
+		took.Reason = vrrp.ReasonPreempted
 		d.recordTransition(took)
 		before = d.roles.of[t.Router]
 	}
@@ -144,7 +147,9 @@ func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event
 func (d *Director) recordBlocked(b speaker.Blocked) {
 	before := d.speaker.drops()
 	d.speaker.blocked[b.Router] = b.Blocked
-	now, paths, name := d.speaker.drops(), d.index.Paths, d.index.Config.Node
+	now := d.speaker.drops()
+	paths := d.index.Paths
+	name := d.index.Config.Node
 	if now == before {
 		return
 	}
@@ -152,7 +157,8 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 	d.parts.Go(func() {
 		e := journal.Event{At: at, Kind: journal.KindFirewall, Subject: name, To: "accepts adverts"}
 		if now != (vrrp.Blocked{}) {
-			e.To, e.Reason = "drops VRRP adverts", "IP protocol 112"
+			e.To = "drops VRRP adverts"
+			e.Reason = "IP protocol 112"
 			if remedy, err := d.howToOpen(d.env.Background, paths, now.Out); err != nil {
 				d.Log.Warn("cannot read the rules of the firewall", "error", err)
 			} else if remedy != "" {

@@ -75,7 +75,8 @@ func TestHandleBatchLosesNothing(t *testing.T) {
 	}
 }
 
-// A link keeps only the newest message about a router, so the report of a second master may have replaced that of the takeover.
+// A link keeps only the newest message about a router, so the report of a second master may have replaced that of the
+// takeover.
 func TestReplacedTransitionIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)

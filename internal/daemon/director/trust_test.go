@@ -18,7 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
-// If both directors have the IPVS table, one forged datagram can keep a real server from getting connections, but only for a moment.
+// If both directors have the IPVS table, one forged datagram can keep a real server from getting connections, but
+// only for a moment.
 func TestForgedMessageExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := configtest.Pair("lvs1")

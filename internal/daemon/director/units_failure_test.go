@@ -78,8 +78,10 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		s := newSystemd()
 		p := pairWithUnits(t, s, "a.service", "b.service")
 		defer p.end()
-		one, next := p.nodes["lvs1"], configtest.Pair("lvs1")
-		next.VRRP[0].Units, next.Services = []string{"a.service", "c.service"}, nil
+		one := p.nodes["lvs1"]
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].Units = []string{"a.service", "c.service"}
+		next.Services = nil
 		one.file(next, nil)
 		want := []string{"b.service is stopped, because no virtual router of this node has it any more"}
 		if got := one.reconfigure(api.ReconfigureRequest{DryRun: true}); !slices.Equal(got.Losses, want) {
@@ -94,7 +96,8 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		}
 
 		empty := configtest.Pair("lvs1")
-		empty.VRRP, empty.Services = nil, nil
+		empty.VRRP = nil
+		empty.Services = nil
 		one.reload(empty)
 		settle(2 * election)
 		s.want(t, "after the removal of the router", "", "a.service b.service")

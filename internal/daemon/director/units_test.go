@@ -22,7 +22,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// fakeSystemd simulates the service managers of two hosts. The address must be there when a unit starts and when it has stopped.
+// fakeSystemd simulates the service managers of two hosts. The address must be there when a unit starts and when it
+// has stopped.
 type fakeSystemd struct {
 	mu      sync.Mutex
 	runs    map[string]map[string]bool // by host and unit
@@ -65,7 +66,8 @@ func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
 			return script.Result{Exit: 1, Output: []byte("Job for " + unit + " failed.\n")}
 		case c.Args[1] == "start", c.Args[1] == "stop":
 			if start := c.Args[1] == "start"; start != s.runs[host][unit] {
-				if s.runs[host][unit] = start; !n.holds() {
+				s.runs[host][unit] = start
+				if !n.holds() {
 					s.bare = append(s.bare, host+" "+c.Args[1]+" "+unit)
 				} else if !n.waiting.Load() {
 					s.refused = append(s.refused, host+" "+c.Args[1]+" "+unit)
@@ -215,16 +217,19 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 // TestMasterStopsUnitsBeforeItYields takes the role from a master in every way that leaves it time for its units.
 func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, segment := newSystemd(), &applytest.Segment{}
+		s := newSystemd()
+		segment := &applytest.Segment{}
 		const unit = "wg.service"
 		shifted := weighted(checked, -60)
 		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
-			v.Units, v.Track = []string{unit}, []config.Tracker{scripted, shifted}
+			v.Units = []string{unit}
+			v.Track = []config.Tracker{scripted, shifted}
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		judge := func(n *testNode, tracker config.Tracker, status healthcheck.Status) {
 			n.judge(tracker.Target(), status)
 		}
@@ -317,15 +322,20 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 // TestWaitingNodeGetsTheRoleFromAMasterWithUnits covers a master of last resort, and the preempt delay after that.
 func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, segment := newSystemd(), &applytest.Segment{}
+		s := newSystemd()
+		segment := &applytest.Segment{}
 		const unit = "wg.service"
 		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
-			v.Units, v.Track, v.KeepIfAllDown, v.PreemptDelay = []string{unit}, []config.Tracker{scripted}, true, time.Minute
+			v.Units = []string{unit}
+			v.Track = []config.Tracker{scripted}
+			v.KeepIfAllDown = true
+			v.PreemptDelay = time.Minute
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		one.judge(scripted.Target(), healthcheck.Up)
 		settle(2 * time.Minute)
 		two.judge(scripted.Target(), healthcheck.Up)
@@ -362,15 +372,19 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 // TestMasterOfLastResortWithUnitsIsRelieved replaces such a master in situations in which it cannot hand over as usual.
 func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, segment := newSystemd(), &applytest.Segment{}
+		s := newSystemd()
+		segment := &applytest.Segment{}
 		const unit = "wg.service"
 		p := startPairWith(t, func(n *testNode) {
 			v := &n.config.VRRP[0]
-			v.Units, v.Track, v.KeepIfAllDown = []string{unit}, []config.Tracker{scripted}, true
+			v.Units = []string{unit}
+			v.Track = []config.Tracker{scripted}
+			v.KeepIfAllDown = true
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		judge := func(n *testNode, status healthcheck.Status) {
 			n.judge(scripted.Target(), status)
 			settle(3 * election)
@@ -434,18 +448,20 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 	})
 }
 
-// TestAddressWaitsForUnitsWithoutAnotherMaster covers a failed link, and a partition, after which the address must not stay
-// on two nodes.
+// TestAddressWaitsForUnitsWithoutAnotherMaster covers a failed link, and a partition, after which the address must
+// not stay on two nodes.
 func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, segment := newSystemd(), &applytest.Segment{}
+		s := newSystemd()
+		segment := &applytest.Segment{}
 		const unit = "wg.service"
 		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{unit}
 			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
 		})
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		s.want(t, "at first", unit, "")
 
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
@@ -485,7 +501,8 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 func TestShutdownIsOrderedAfterTheConfiguredUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
-			n.unitDir, n.config.VRRP[0].Units = t.TempDir(), []string{"wg.service"}
+			n.unitDir = t.TempDir()
+			n.config.VRRP[0].Units = []string{"wg.service"}
 		})
 		defer n.end()
 		settle(3 * election)
@@ -502,7 +519,8 @@ func TestShutdownIsOrderedAfterTheConfiguredUnits(t *testing.T) {
 		}
 		want("after the start", "After=wg.service\n", 1)
 		same := configtest.Pair("lvs1")
-		same.VRRP[0].Units, same.VRRP[0].PreemptDelay = []string{"wg.service"}, time.Minute
+		same.VRRP[0].Units = []string{"wg.service"}
+		same.VRRP[0].PreemptDelay = time.Minute
 		n.reload(same)
 		settle(time.Second)
 		want("after another change", "After=wg.service\n", 0)
@@ -538,7 +556,8 @@ func TestFailedUnitIsReported(t *testing.T) {
 		s := newSystemd()
 		s.fails = "dhcpd.service"
 		p := startPairWith(t, func(n *testNode) {
-			n.config.VRRP[0].Units, n.config.Services = []string{"dhcpd.service"}, nil
+			n.config.VRRP[0].Units = []string{"dhcpd.service"}
+			n.config.Services = nil
 			n.answer = s.of(n)
 		})
 		defer p.end()
@@ -565,11 +584,13 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 			n.config.VRRP[0].Units, n.config.Services, n.answer = []string{"wg.service"}, nil, s.of(n)
 		})
 		defer p.end()
-		one, two := p.nodes["lvs1"], p.nodes["lvs2"]
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
 		breakOn := func(host string) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.broken[host], s.runs[host]["wg.service"] = true, false
+			s.broken[host] = true
+			s.runs[host]["wg.service"] = false
 		}
 		breakOn("lvs1")
 		if got := one.problems(); !strings.Contains(got, "wg.service has failed") {

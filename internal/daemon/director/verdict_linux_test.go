@@ -14,7 +14,8 @@ import (
 // BenchmarkVerdictOnTheKernel is BenchmarkVerdict with the IPVS table of the kernel.
 func BenchmarkVerdictOnTheKernel(b *testing.B) {
 	testenv.IPVS(b)
-	table, host := newCountedTable(b), applytest.NewHost()
+	table := newCountedTable(b)
+	host := applytest.NewHost()
 	host.Kernel = table
 	benchmarkVerdict(b, host, func() int { return int(table.applied.Swap(0)) })
 }

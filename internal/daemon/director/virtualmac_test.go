@@ -14,11 +14,12 @@ import (
 
 const vlink = "vr4.51.eth0"
 
-// TestVirtualMACMoves follows a node through a takeover and a handover. The node answers as soon as its setup is complete, becomes silent
-// when its successor has announced, and then removes the address.
+// TestVirtualMACMoves follows a node through a takeover and a handover. The node answers as soon as its setup is
+// complete, becomes silent when its successor has announced, and then removes the address.
 func TestVirtualMACMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lan, wire := vrrptest.NewLAN(), &applytest.Segment{}
+		lan := vrrptest.NewLAN()
+		wire := &applytest.Segment{}
 		hosts := []*applytest.Host{applytest.NewHost(), applytest.NewHost()}
 		// The interface is left from a crash.
 		hosts[1].VirtualLinks = []netif.VirtualLink{{Name: vlink, Up: true}}

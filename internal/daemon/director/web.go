@@ -53,7 +53,8 @@ func (s *webServer) serve(at netip.AddrPort) {
 		defer s.env.Problems.Set(webDown, nil)
 		for ctx.Err() == nil {
 			listener, err := net.Listen("tcp", at.String())
-			if s.env.Problems.Set(webDown, err); err == nil {
+			s.env.Problems.Set(webDown, err)
+			if err == nil {
 				if err := s.run(ctx, listener); ctx.Err() == nil {
 					s.env.Problems.Set(webDown, err)
 				}

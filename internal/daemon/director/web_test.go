@@ -65,7 +65,8 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 	})
 }
 
-// TestMetricsAreServedWhereTheConfigurationSays changes the address of the metrics, also to one in use, and then turns the metrics off.
+// TestMetricsAreServedWhereTheConfigurationSays changes the address of the metrics, also to one in use, and then
+// turns the metrics off.
 func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 	free := func() netip.AddrPort {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -98,7 +99,8 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 			}
 		}
 	}
-	first, second := free(), free()
+	first := free()
+	second := free()
 	serve(first)
 	await("the first address", func() bool { return answers(first) })
 	for range 100 { // clients that send nothing

@@ -53,10 +53,12 @@ func (f Finding) Serves() bool { return f.Outage == "" && f.Doubt == "" && f.Pro
 // Add combines two findings. The first outage and the first doubt stay.
 func (f Finding) Add(other Finding) Finding {
 	if f.Outage == "" {
-		f.Outage, f.Remedy = other.Outage, other.Remedy
+		f.Outage = other.Outage
+		f.Remedy = other.Remedy
 	}
 	if other.Proof != "" && f.needsProofOf(other.At) {
-		f.Proof, f.At = other.Proof, other.At
+		f.Proof = other.Proof
+		f.At = other.At
 	}
 	f.Doubt = cmp.Or(f.Doubt, other.Doubt)
 	return f
@@ -120,7 +122,8 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 		return s.Name + " at " + listen.String()
 	}
 	key := desired.ServiceKey(s, listen)
-	traffic, pool := in.Report.Services[key], in.Pools[key]
+	traffic := in.Report.Services[key]
+	pool := in.Pools[key]
 	switch {
 	case pool.State == desired.PoolUnreached:
 		servers := slicesx.Map(s.Real, func(r config.Real) netip.Addr { return r.Address })
@@ -137,11 +140,13 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 	recent := func(at time.Time) bool { return at.After(traffic.Questioned) && in.Now.Sub(at) <= Lifetime }
 	if recent(traffic.Completed) { // clients prove more than a test
 		if f.needsProofOf(traffic.Completed) {
-			f.Proof, f.At = "a client of "+name()+" got an answer", traffic.Completed
+			f.Proof = "a client of " + name() + " got an answer"
+			f.At = traffic.Completed
 		}
 	} else if tested := in.tested(&s, listen, pool); recent(tested) {
 		if f.needsProofOf(tested) {
-			f.Proof, f.At = "a real server of "+name()+" passed a test at that address", tested
+			f.Proof = "a real server of " + name() + " passed a test at that address"
+			f.At = tested
 		}
 	} else if f.Doubt == "" {
 		f.Doubt = "whether clients of " + name() + " get answers: " + in.doubt(s, traffic)
@@ -152,7 +157,7 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 // tested returns when a server in use last passed a test along the path of clients. No test takes their path with NAT,
 // where a server answers the director directly, whatever its route to clients is.
 func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
-	if s.Forward != "dr" && s.Forward != "tun" || !s.Checked() {
+	if (s.Forward != "dr" && s.Forward != "tun") || !s.Checked() {
 		return at
 	}
 	for i := range min(len(s.Real), len(pool.Entries)) {

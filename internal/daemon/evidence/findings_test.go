@@ -35,7 +35,8 @@ func TestServesNeedsEvidence(t *testing.T) {
 		closed := doctor.Entrance{Router: "edge", Service: "web", Listen: vip, State: doctor.Closed, What: "the firewall drops it", Remedy: "open it"}
 		in.Report.Entrances = confirmed(age(epoch, age(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed}), []doctor.Entrance{closed}))
 	}
-	nat, udp := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }, func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
+	nat := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }
+	udp := func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
 	passes := tested(healthcheck.ReasonConnected, time.Second)
 	falling := func(in *Inputs) {
 		verdict := in.Health[test]
@@ -82,7 +83,8 @@ func TestServesNeedsEvidence(t *testing.T) {
 		if got.Serves() != c.serves || !strings.Contains(strings.Join([]string{got.Outage, got.Remedy, got.Doubt, got.Proof}, " "), c.want) {
 			t.Errorf("%s: %+v, want %q", name, got, c.want)
 		}
-		if in.Roles["edge"] = (desired.Role{State: vrrp.Backup}); len(in.Findings())+len(in.Listeners()) > 0 {
+		in.Roles["edge"] = (desired.Role{State: vrrp.Backup})
+		if len(in.Findings())+len(in.Listeners()) > 0 {
 			t.Errorf("%s: a backup has findings or listeners", name)
 		}
 	}

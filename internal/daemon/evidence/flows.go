@@ -143,7 +143,8 @@ func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (
 		}
 	}
 	return func(c ipvsctl.Connection) (*service, *server) {
-		address, port := c.Virtual.Addr(), c.Virtual.Port()
+		address := c.Virtual.Addr()
+		port := c.Virtual.Port()
 		s := services[ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: port}]
 		contains := func(r config.Range) bool {
 			return r.From.Compare(address) <= 0 && address.Compare(r.To) <= 0 && r.FromPort <= port && port <= r.ToPort

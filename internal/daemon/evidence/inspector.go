@@ -38,7 +38,8 @@ func age(now time.Time, before []Entrance, found []doctor.Entrance) []Entrance {
 func confirmed(all []Entrance) []Entrance {
 	return slicesx.Map(all, func(e Entrance) Entrance {
 		if e.State == doctor.Closed && e.At.Sub(e.Since) < inspectEvery {
-			e.State, e.What = doctor.Doubtful, "whether clients get answers: "+e.What
+			e.State = doctor.Doubtful
+			e.What = "whether clients get answers: " + e.What
 		}
 		return e
 	})

@@ -89,8 +89,8 @@ func programAt(at netip.AddrPort) string {
 	return server.Program
 }
 
-// testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a server
-// that leaves the choice to the kernel answers from there, and the check ignores that as a client would.
+// testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a
+// server that leaves the choice to the kernel answers from there, and the check ignores that as a client would.
 func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort) (answered, misanswered bool) {
 	loopback := netip.IPv6Loopback()
 	if vip.Addr().Is4() {

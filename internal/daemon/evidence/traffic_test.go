@@ -96,13 +96,15 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 			c.begin(k)
 			k.run(19)
 			for seconds := 20; seconds < 130; seconds++ {
-				if k.run(1); !k.last.Outage {
+				k.run(1)
+				if !k.last.Outage {
 					t.Fatalf("no outage after %d s: %+v", seconds, k.last)
 				}
 			}
 			k.stop()
 			requests(k)
-			if k.run(8); k.level() != calm {
+			k.run(8)
+			if k.level() != calm {
 				t.Errorf("after the repair: %+v", k.last)
 			}
 		})
@@ -215,7 +217,8 @@ func TestResetsQuestionEarlierEvidence(t *testing.T) {
 				t.Errorf("there was %v: %+v", got, k.last)
 			}
 			requests(k)
-			if k.run(6); !k.last.Completed.After(k.last.Questioned) {
+			k.run(6)
+			if !k.last.Completed.After(k.last.Questioned) {
 				t.Errorf("after good connections: %+v", k.last)
 			}
 		}
@@ -230,7 +233,8 @@ func TestFullServers(t *testing.T) {
 	k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0)
 	expect := func(when string, seconds int, want level) {
 		t.Helper()
-		if k.run(seconds); k.level() != want {
+		k.run(seconds)
+		if k.level() != want {
 			t.Fatalf("%s: got %v, want %v: %+v", when, k.level(), want, k.last)
 		}
 	}
@@ -281,7 +285,8 @@ func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
 		t.Errorf("%+v, want a connection to the second server at %v", k.last, at)
 	}
 	before := k.samples
-	if k.run(100); k.samples != before {
+	k.run(100)
+	if k.samples != before {
 		t.Errorf("%d samples without traffic", k.samples-before)
 	}
 }
@@ -301,7 +306,8 @@ func TestAlarmEnds(t *testing.T) {
 				t.Fatalf("no alarm for both servers: %+v", k.last)
 			}
 			c.after(k)
-			if k.run(c.seconds); k.level() != calm {
+			k.run(c.seconds)
+			if k.level() != calm {
 				t.Errorf("the alarm stays: %+v", k.last)
 			}
 		})
@@ -312,10 +318,12 @@ func TestSampleThatEndsEarlyKeepsTheAlarm(t *testing.T) {
 	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0)
 	earlier(k, func(k *kernel) { k.every(second, func() { k.open(k.stranger()).wait() }) })
 	k.large = true
-	if k.run(4); !k.last.Outage {
+	k.run(4)
+	if !k.last.Outage {
 		t.Error("the alarm has ended")
 	}
-	if k.run(80); k.level() != calm {
+	k.run(80)
+	if k.level() != calm {
 		t.Error("the alarm does not end")
 	}
 }

@@ -75,7 +75,8 @@ func (w Watcher) Run(ctx context.Context) {
 		})
 	})
 	w.repeat(ctx, func(c *config.Config, _ []Listener) time.Duration {
-		now, before := time.Now(), len(entrances)
+		now := time.Now()
+		before := len(entrances)
 		if entrances = age(now, entrances, w.Inspect(ctx, now, c)); before+len(entrances) > 0 {
 			publish(func() { report.Entrances = confirmed(entrances) })
 		}

@@ -9,7 +9,8 @@ import (
 // ErrCalledOff is the error of a maintenance that was switched off while it waited to begin.
 var ErrCalledOff = errors.New("the maintenance was switched off before it began")
 
-// pendingRequests holds the maintenances that wait for their turn, or for the end of an election. The zero value is empty.
+// pendingRequests holds the maintenances that wait for their turn, or for the end of an election. The zero value is
+// empty.
 type pendingRequests struct {
 	mu      sync.Mutex
 	waiting map[context.Context]context.CancelCauseFunc

@@ -40,7 +40,8 @@ func (s *Snapshot) preferredNode(v config.VRRP) string {
 func (s *Snapshot) misplacedRouters() (p plan) {
 	j := s.judge(false)
 	for _, v := range s.Routers {
-		role, preferred := s.Roles[v.Name], s.preferredNode(v)
+		role := s.Roles[v.Name]
+		preferred := s.preferredNode(v)
 		h := api.Handover{Router: v.Name}
 		switch {
 		case preferred == "":
@@ -108,7 +109,8 @@ func (s *Snapshot) whyNotMaster(v config.VRRP) string {
 
 // reclaim makes this node preempt the master of routers that it has handed over.
 func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resources map[string]resource.Report) ([]api.Handover, error) {
-	began, timeout := time.Now(), time.Duration(0)
+	began := time.Now()
+	timeout := time.Duration(0)
 	for _, v := range routers {
 		timeout = max(timeout, vrrp.HandoverTimeout(v.Interval)+v.PreemptDelay)
 	}
@@ -135,7 +137,8 @@ func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resourc
 	}), nil
 }
 
-// awaitResources returns the state of the node once the resources of some routers have arrived or failed, or after desired.MoveTimeout.
+// awaitResources returns the state of the node once the resources of some routers have arrived or failed, or after
+// desired.MoveTimeout.
 func (p *Procedures) awaitResources(ctx context.Context, routers []config.VRRP) (Snapshot, error) {
 	limited, cancel := context.WithTimeout(ctx, desired.MoveTimeout)
 	defer cancel()

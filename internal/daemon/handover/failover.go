@@ -43,7 +43,8 @@ type plan struct {
 	shutdown   bool           // the host shuts down, so this node takes nothing back
 }
 
-// carryOut handles a request of an operator, and reports its result. The argument e is the event to record if all routers have moved.
+// carryOut handles a request of an operator, and reports its result. The argument e is the event to record if all
+// routers have moved.
 func (p *Procedures) carryOut(
 	ctx context.Context, e journal.Event, force bool, choose func(*Snapshot) (plan, error),
 ) (api.FailoverResult, error) {
@@ -61,7 +62,8 @@ func (p *Procedures) carryOut(
 		return result, err
 	}
 	plan, err := choose(&s)
-	if result.Refused = plan.refused; err != nil || plan.refused != "" {
+	result.Refused = plan.refused
+	if err != nil || plan.refused != "" {
 		return result, err
 	}
 	var given, taken []api.Handover

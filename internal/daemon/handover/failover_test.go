@@ -58,7 +58,8 @@ func (f *fakeMaster) Leave(context.Context, []string, resource.Leave) (func(), e
 }
 
 func (f *fakeMaster) Resign(context.Context, []string) error {
-	f.resigned, f.next.Since = true, time.Now()
+	f.resigned = true
+	f.next.Since = time.Now()
 	f.state.Roles["edge"] = f.next
 	return nil
 }
@@ -79,7 +80,8 @@ func (f *fakeMaster) AwaitHost(context.Context) (apply.Outcome, error) { return 
 
 func (f *fakeMaster) SpeakerState(context.Context) (speaker.State, error) {
 	var edge vrrp.RouterStatus
-	edge.Name, edge.Heard = "edge", f.heard
+	edge.Name = "edge"
+	edge.Heard = f.heard
 	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
 }
 
@@ -126,7 +128,8 @@ func TestDecisionsOfAFailover(t *testing.T) {
 			f.heard.Priority = 200
 		}},
 		{name: "the address is routed", resigns: true, prepare: func(f *fakeMaster) {
-			f.claimant, f.links = "", []netif.Link{{Name: "eth0", NoARP: true}}
+			f.claimant = ""
+			f.links = []netif.Link{{Name: "eth0", NoARP: true}}
 		}},
 		{name: "no advert", resigns: true, prepare: func(f *fakeMaster) { f.heard = nil }, why: "no advert of a successor"},
 		{name: "the speaker hangs", resigns: true, prepare: func(f *fakeMaster) { f.next.State = vrrp.Leaving }, err: context.DeadlineExceeded},

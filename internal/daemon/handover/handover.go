@@ -33,7 +33,8 @@ func (p *Procedures) Offer(routers []config.VRRP) {
 	})
 }
 
-// PrepareStop moves the resources of the given routers away before the node stops. It returns when that is done, or when ctx ends.
+// PrepareStop moves the resources of the given routers away before the node stops. It returns when that is done, or
+// when ctx ends.
 func (p *Procedures) PrepareStop(ctx context.Context, routers []config.VRRP) {
 	_, _, _, _ = p.leave(ctx, routers, resource.Shutdown) // the node stops anyway
 }
@@ -48,7 +49,8 @@ func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api
 	return results, p.takeBack(ctx, lost, results)
 }
 
-// resign hands routers over, and reads the result back. The result lost lists the routers that this node should take back.
+// resign hands routers over, and reads the result back. The result lost lists the routers that this node should take
+// back.
 func (p *Procedures) resign(ctx context.Context, routers []config.VRRP) (results []api.Handover, lost []config.VRRP, err error) {
 	if err := p.awaitSettled(ctx, routers); err != nil {
 		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
@@ -79,8 +81,8 @@ func (p *Procedures) resign(ctx context.Context, routers []config.VRRP) (results
 	return append(problems, results...), lost, nil
 }
 
-// leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the routers that can be
-// handed over now, and a problem for each remaining one. The function stay is never nil.
+// leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the
+// routers that can be handed over now, and a problem for each remaining one. The function stay is never nil.
 func (p *Procedures) leave(
 	ctx context.Context, routers []config.VRRP, cause resource.Cause,
 ) (ready []config.VRRP, problems []api.Handover, stay func(), err error) {
@@ -88,7 +90,8 @@ func (p *Procedures) leave(
 	if err != nil || len(s.Resources) == 0 {
 		return routers, nil, func() {}, err
 	}
-	l, blocks := resource.NewLeave(cause, s.Now), s.MovingWith(routers...)
+	l := resource.NewLeave(cause, s.Now)
+	blocks := s.MovingWith(routers...)
 	if stay, err = p.node.Leave(ctx, blocks, l); err != nil {
 		return nil, nil, func() {}, err
 	}
@@ -113,12 +116,13 @@ func (p *Procedures) leave(
 	return ready, problems, stay, nil
 }
 
-// whyStays returns what keeps a router here after the deadline of its leave; empty if nothing does. A master of last resort hands over
-// even if its resources have not stopped.
+// whyStays returns what keeps a router here after the deadline of its leave; empty if nothing does. A master of last
+// resort hands over even if its resources have not stopped.
 func (s *Snapshot) whyStays(v config.VRRP) string {
 	var untaken, unstopped string
 	for _, name := range s.MovingWith(v) {
-		untaken, unstopped = cmp.Or(untaken, s.Resources[name].Untaken), cmp.Or(unstopped, s.Resources[name].Unstopped)
+		untaken = cmp.Or(untaken, s.Resources[name].Untaken)
+		unstopped = cmp.Or(unstopped, s.Resources[name].Unstopped)
 	}
 	if s.Priorities[v.Name].LastResort {
 		return untaken
@@ -132,7 +136,8 @@ func hasEnded(r desired.Role, began time.Time) bool {
 	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
 }
 
-// readBack reads the result of a handover from the speaker, the host and the network. The result lost is that of resign.
+// readBack reads the result of a handover from the speaker, the host and the network. The result lost is that of
+// resign.
 func (p *Procedures) readBack(
 	ctx context.Context, routers []config.VRRP, roles map[string]desired.Role, began time.Time,
 ) (results []api.Handover, lost []config.VRRP, err error) {

@@ -40,7 +40,7 @@ func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
 	if len(request.Reason) > api.MaxReason {
 		return request, fmt.Errorf("%w: the reason has %d octets, more than %d", api.ErrInvalid, len(request.Reason), api.MaxReason)
 	}
-	if request.For < 0 || !request.On && request.For != 0 {
+	if request.For < 0 || (!request.On && request.For != 0) {
 		return request, fmt.Errorf("%w: only a maintenance that is switched on can have a duration, which must be positive", api.ErrInvalid)
 	}
 	request.Reason = safetext.Line(request.Reason, api.MaxReason)
@@ -86,7 +86,8 @@ func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
 	return s.judge(false).rejoining(), nil
 }
 
-// awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched off before.
+// awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched
+// off before.
 func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, release func(), err error) {
 	ctx, leave := p.room.enter(ctx)
 	defer leave()
@@ -105,8 +106,8 @@ func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, re
 	return s, release, err
 }
 
-// EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a failed or refused
-// attempt is repeated.
+// EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a
+// failed or refused attempt is repeated.
 func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 	if m == nil || !node.Reached(m.Until, now) || p.Busy() {
 		return
@@ -121,9 +122,9 @@ func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 	})
 }
 
-// maintenanceOn hands over all virtual routers, and then excludes this node from the election. The file is written before the
-// handover, so that a full disk changes nothing. It takes effect only afterwards: if the director crashes before, the node stays in
-// the election.
+// maintenanceOn hands over all virtual routers, and then excludes this node from the election. The file is written
+// before the handover, so that a full disk changes nothing. It takes effect only afterwards: if the director crashes
+// before, the node stays in the election.
 func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceRequest) (result api.MaintenanceResult, err error) {
 	s, release, err := p.awaitStart(ctx, request.Force)
 	if err != nil {
@@ -176,8 +177,8 @@ func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceR
 	return p.enterMaintenance(ctx, next, result, request.Force)
 }
 
-// enterMaintenance takes this node out of the election. If this node has just become master and no other node takes over,
-// the maintenance ends again, unless force is set.
+// enterMaintenance takes this node out of the election. If this node has just become master and no other node takes
+// over, the maintenance ends again, unless force is set.
 func (p *Procedures) enterMaintenance(ctx context.Context, m *api.Maintenance, result api.MaintenanceResult, force bool) (api.MaintenanceResult, error) {
 	if err := p.exclude(ctx, m); err != nil {
 		return result, err
@@ -215,8 +216,8 @@ const (
 	shortFailure = 3 * time.Second
 )
 
-// awaitElection returns the state of the node once the elections are over, or at once if force is set. Just after a start or a short
-// link failure, this node may not be master yet, although no other node can be.
+// awaitElection returns the state of the node once the elections are over, or at once if force is set. Just after a
+// start or a short link failure, this node may not be master yet, although no other node can be.
 func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, error) {
 	for {
 		s, err := p.running(ctx)
@@ -240,7 +241,8 @@ func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, e
 	}
 }
 
-// forgetSilentMasters keeps in a snapshot only the masters that still advertise, if nothing else is known of the other nodes.
+// forgetSilentMasters keeps in a snapshot only the masters that still advertise, if nothing else is known of the
+// other nodes.
 func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error {
 	if len(s.Peers) > 0 || len(s.Masters) == 0 {
 		return nil
@@ -258,8 +260,8 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 	return nil
 }
 
-// joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a snapshot. That is so just
-// after a tracker has come up.
+// joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a
+// snapshot. That is so just after a tracker has come up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
 	free := func(router string) bool { return s.Roles[router].State == vrrp.Init && s.Barred(router) == "" }
 	if !slices.ContainsFunc(s.Own, func(r vrrp.RouterConfig) bool { return free(r.Name) }) {
@@ -297,8 +299,8 @@ func (s *Snapshot) electing() bool {
 	})
 }
 
-// withoutServer returns the virtual routers from which only a tracker keeps this node, while no other node is known to serve. That tracker
-// may be about to come up.
+// withoutServer returns the virtual routers from which only a tracker keeps this node, while no other node is known
+// to serve. That tracker may be about to come up.
 func (s *Snapshot) withoutServer() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
@@ -309,8 +311,8 @@ func (s *Snapshot) withoutServer() (problems []api.Handover) {
 	return problems
 }
 
-// servedElsewhere reports whether another node is master of a virtual router, or can be. A master that sends only adverts, such as
-// keepalived, counts while it advertises, if no other director was ever heard.
+// servedElsewhere reports whether another node is master of a virtual router, or can be. A master that sends only
+// adverts, such as keepalived, counts while it advertises, if no other director was ever heard.
 func (s *Snapshot) servedElsewhere(router string) bool {
 	if len(s.Peers) == 0 {
 		return len(s.Masters) > 0
@@ -320,7 +322,8 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 	})
 }
 
-// elsewhere reports whether a condition holds for a virtual router on another director that is neither silent nor leaving.
+// elsewhere reports whether a condition holds for a virtual router on another director that is neither silent nor
+// leaving.
 func (s *Snapshot) elsewhere(router string, holds func(pair.On, pair.Standing) bool) bool {
 	facts := s.Pair.Facts()
 	r := facts.Router(router)
@@ -340,8 +343,8 @@ func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 	return nil
 }
 
-// awaitMaintenance waits until no virtual router is in an election and no anycast address lingers, and verifies that. It returns the
-// virtual routers that now have no master, because this node left them and no other node took over.
+// awaitMaintenance waits until no virtual router is in an election and no anycast address lingers, and verifies that.
+// It returns the virtual routers that now have no master, because this node left them and no other node took over.
 func (p *Procedures) awaitMaintenance(ctx context.Context, result *api.MaintenanceResult) (orphaned []api.Handover, err error) {
 	limited, cancel := context.WithTimeout(ctx, api.HandoverTimeout-slack)
 	defer cancel()

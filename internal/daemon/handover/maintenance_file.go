@@ -26,7 +26,8 @@ var maintenanceUnknown = problems.Kind{
 func (p *Procedures) LoadMaintenance() *api.Maintenance {
 	path := p.state.Path(MaintenanceFile)
 	m, err := statefile.Within(p.state.Timeout(), func() (*api.Maintenance, error) { return readMaintenance(path) })
-	if p.state.NoteRead(err); errors.Is(err, statefile.ErrStuck) {
+	p.state.NoteRead(err)
+	if errors.Is(err, statefile.ErrStuck) {
 		err = fmt.Errorf("%s cannot be read: %w", path, err)
 	}
 	p.env.Problems.Set(maintenanceUnknown, err)

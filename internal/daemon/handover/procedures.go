@@ -1,6 +1,6 @@
-// Package handover moves roles between the nodes on purpose: for a failover, a failback, a maintenance or a stop, and when a master
-// offers its role to a better node. Its procedures wait for the network, so they run outside the director's loop, one at a time. Each
-// reads its result back before it reports success.
+// Package handover moves roles between the nodes on purpose: for a failover, a failback, a maintenance or a stop, and
+// when a master offers its role to a better node. Its procedures wait for the network, so they run outside the
+// director's loop, one at a time. Each reads its result back before it reports success.
 package handover
 
 import (
@@ -28,11 +28,13 @@ import (
 // slack is added to the time that a request waits for the end of its handovers.
 const slack = 5 * time.Second
 
-// Node is what the procedures need of the director. The methods that change something fail with node.ErrStopping if the node stops.
+// Node is what the procedures need of the director. The methods that change something fail with node.ErrStopping if
+// the node stops.
 type Node interface {
 	// Snapshot returns the present state.
 	Snapshot(ctx context.Context) (Snapshot, error)
-	// Leave begins to move the resources of some blocks to a successor, also while the node stops. The function stay ends that.
+	// Leave begins to move the resources of some blocks to a successor, also while the node stops. The function stay
+	// ends that.
 	Leave(ctx context.Context, blocks []string, l resource.Leave) (stay func(), err error)
 	// Resign makes the speaker hand routers over.
 	Resign(ctx context.Context, routers []string) error
@@ -123,8 +125,8 @@ func (p *Procedures) awaitRoles(ctx context.Context, done func(Snapshot) bool) (
 	return s, err
 }
 
-// awaitMoves waits until the function moved returns true for the role of each router, and then until the host has followed. The result
-// times maps each router to the time at which it moved.
+// awaitMoves waits until the function moved returns true for the role of each router, and then until the host has
+// followed. The result times maps each router to the time at which it moved.
 func (p *Procedures) awaitMoves(
 	ctx context.Context, routers []config.VRRP, timeout time.Duration, moved func(desired.Role) bool,
 ) (times map[string]time.Time, last Snapshot, err error) {

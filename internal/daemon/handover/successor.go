@@ -20,7 +20,8 @@ import (
 // checksTimeout is how long a planned step waits for a node that has just started to check its real servers.
 const checksTimeout = 5 * time.Second
 
-// judge decides whether planned steps may move routers. It holds the facts, which take long to compute for many routers.
+// judge decides whether planned steps may move routers. It holds the facts, which take long to compute for many
+// routers.
 type judge struct {
 	*Snapshot
 	facts pair.Facts
@@ -125,7 +126,8 @@ func (j judge) rejoining() (problems []api.Handover) {
 	return problems
 }
 
-// checking reports whether a node that could take a router over has yet to check real servers that the master has checked.
+// checking reports whether a node that could take a router over has yet to check real servers that the master has
+// checked.
 func (j judge) checking() bool {
 	return slices.ContainsFunc(j.facts.Routers, func(r pair.Router) bool {
 		master, served := r.Master()
@@ -136,7 +138,8 @@ func (j judge) checking() bool {
 	})
 }
 
-// awaitChecks returns the state of the node once all candidates have checked their real servers, or after checksTimeout.
+// awaitChecks returns the state of the node once all candidates have checked their real servers, or after
+// checksTimeout.
 func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, error) {
 	if !s.judge(false).checking() {
 		return s, nil

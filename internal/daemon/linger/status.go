@@ -65,7 +65,8 @@ func (all Addresses) Relays() (list []api.RelayStatus) {
 
 // events reports the blocks whose connections have begun or ceased to linger. A linger without connections is no event.
 func events(before, after Addresses, endings map[string]ending, now time.Time) (list []journal.Event) {
-	was, is := before.blocks(), after.blocks()
+	was := before.blocks()
+	is := after.blocks()
 	for _, name := range slices.Sorted(maps.Keys(is)) {
 		if l := is[name]; l.Reported && !was[name].Reported {
 			left := l.Until.Sub(now).Round(time.Second)

@@ -29,8 +29,10 @@ func aboutAnycast(block config.Anycast, level slog.Level, message, tracker, caus
 func (b *Book) anycastTrackerLines(c *config.Config, states *desired.TrackerStates, before map[factorKey]factor) (lines []line) {
 	for _, block := range c.Anycast {
 		for _, t := range block.Track {
-			f, key := states.Factor(c, block.Block(), t), factorKey{block.Name, t.ID()}
-			switch b.factors[key] = (factor{status: f.Status}); {
+			f := states.Factor(c, block.Block(), t)
+			key := factorKey{block.Name, t.ID()}
+			b.factors[key] = (factor{status: f.Status})
+			switch {
 			case f.Status == before[key].status, f.Status == track.Unknown:
 			case f.Status == track.Down:
 				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", f.Name, downCause(t, states)))
@@ -42,18 +44,20 @@ func (b *Book) anycastTrackerLines(c *config.Config, states *desired.TrackerStat
 	return lines
 }
 
-// offerLines reports the [[anycast]] blocks that this node has offered or withdrawn. A failure of one node is a warning and no error,
-// because other nodes may serve.
+// offerLines reports the [[anycast]] blocks that this node has offered or withdrawn. A failure of one node is a
+// warning and no error, because other nodes may serve.
 func (b *Book) offerLines(v node.View) (lines []line) {
 	for _, block := range v.Config.Anycast {
-		now, last := v.Offers[block.Name], b.offers[block.Name]
+		now := v.Offers[block.Name]
+		last := b.offers[block.Name]
 		b.offers[block.Name] = loggedOffer{now, block}
-		level, message := slog.LevelInfo, "offering to the routers"
+		level := slog.LevelInfo
+		message := "offering to the routers"
 		if now.Failed {
 			level = slog.LevelWarn
 		}
 		switch {
-		case now.State == node.Starting, now.State == last.State && (now.Failed == last.Failed || now.State == node.Withdrawn && !now.Failed):
+		case now.State == node.Starting, now.State == last.State && (now.Failed == last.Failed || (now.State == node.Withdrawn && !now.Failed)):
 			continue
 		case now.State == node.Withdrawn && last.State == node.Offered:
 			message = "withdrew from the routers"
@@ -66,7 +70,8 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.offers)) {
 		if last := b.offers[name]; !v.Config.IsAnycast(name) {
-			if delete(b.offers, name); last.State == node.Offered {
+			delete(b.offers, name)
+			if last.State == node.Offered {
 				lines = append(lines, aboutAnycast(last.block, slog.LevelInfo, "withdrew from the routers", "", "removed from the configuration"))
 			}
 		}

@@ -16,20 +16,25 @@ import (
 
 // Check records that a health check has a new status. It ignores the checks of trackers; see Trackers.
 func (b *Book) Check(p *desired.Probes, v healthcheck.Verdict) {
-	level, message := slog.LevelInfo, "health of a real server is unknown"
+	level := slog.LevelInfo
+	message := "health of a real server is unknown"
 	switch reach := p.Reached[v.ID]; {
 	case p.Tracked[v.ID]:
 		return
 	case reach && desired.Answers(v) == healthcheck.Down:
-		level, message = slog.LevelWarn, "real server does not answer at the virtual address"
+		level = slog.LevelWarn
+		message = "real server does not answer at the virtual address"
 	case reach && v.Status == healthcheck.Up:
 		message = "real server answers at the virtual address"
 	case reach:
 		message = "unknown whether a real server answers at the virtual address"
 	case v.Status == healthcheck.Down:
-		level, message = slog.LevelWarn, "real server fails its health check"
+		level = slog.LevelWarn
+		message = "real server fails its health check"
 	case v.Status == healthcheck.Up:
-		message, v.Reason, v.Detail = "real server passes its health check", "", ""
+		message = "real server passes its health check"
+		v.Reason = ""
+		v.Detail = ""
 	}
 	b.checks = append(b.checks, line{sentence: say(level, message, attr{"check", v.ID}, attr{"cause", result(v)}), services: p.Users[v.ID]})
 }
@@ -39,7 +44,8 @@ func result(v healthcheck.Verdict) string { return phrase.Join(string(v.Reason),
 
 func (b *Book) checkLines(v node.View) []line {
 	lines := b.checks
-	if b.checks = nil; len(lines) == 0 {
+	b.checks = nil
+	if len(lines) == 0 {
 		return nil
 	}
 	listens := make(map[string][]netip.AddrPort, len(v.Config.Services))
@@ -67,9 +73,11 @@ func (b *Book) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) 
 	if now.State == desired.PoolUndecided || now.State == "" {
 		return
 	}
-	level, message := slog.LevelWarn, poolMessages[now.State]
+	level := slog.LevelWarn
+	message := poolMessages[now.State]
 	if message == "" {
-		level, message = slog.LevelInfo, "enough real servers are up"
+		level = slog.LevelInfo
+		message = "enough real servers are up"
 	}
 	cause := fmt.Sprintf("weight %v of %v is up, the quorum is %d", desired.Hundredths(now.Up), desired.Hundredths(now.All), s.Pool.Quorum)
 	if now.State == desired.PoolUnreached {
@@ -88,7 +96,8 @@ type factor struct {
 	number  int
 }
 
-// Trackers records the states from which the present priorities were derived. The map lacks has what the host lacks, by router.
+// Trackers records the states from which the present priorities were derived. The map lacks has what the host lacks,
+// by router.
 func (b *Book) Trackers(states desired.TrackerStates, lacks map[string]string) {
 	b.states, b.lacks = &states, lacks
 }
@@ -98,8 +107,11 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 	if b.states == nil {
 		return nil
 	}
-	states, before := b.states, b.factors
-	b.states, b.factors, b.failures = nil, make(map[factorKey]factor, len(before)), make(map[string]string)
+	states := b.states
+	before := b.factors
+	b.states = nil
+	b.factors = make(map[factorKey]factor, len(before))
+	b.failures = make(map[string]string)
 	for i := range v.Routers {
 		router := &v.Routers[i]
 		if router.Priority == 0 {
@@ -110,13 +122,17 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			lines = append(lines, s.about(v, router.Name))
 		}
 		for _, t := range v.Config.Trackers(*router) {
-			f, key := states.Factor(v.Config, *router, t), factorKey{router.Name, t.ID()}
-			last, now, cause := before[key], factor{f.Status, f.Follows, f.Number}, ""
+			f := states.Factor(v.Config, *router, t)
+			key := factorKey{router.Name, t.ID()}
+			last := before[key]
+			now := factor{f.Status, f.Follows, f.Number}
+			cause := ""
 			if f.Status == track.Down && !f.Follows {
 				cause = downCause(t, states)
 				b.failures[router.Name] = phrase.Join(b.failures[router.Name], f.Name+" is down"+phrase.InParentheses(cause))
 			}
-			switch b.factors[key] = now; {
+			b.factors[key] = now
+			switch {
 			case now == last, f.Status == track.Unknown:
 			case f.Follows:
 				report(slog.LevelInfo, "this node is not the leader", f.Name, "")

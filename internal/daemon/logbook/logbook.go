@@ -1,11 +1,12 @@
-// Package logbook writes the lines of the log that operators alert on: changes of roles, anycast offers, trackers, real servers, pools and the verdict.
-// It decides their level and finds their cause, which often needs more than the change itself: a master resigns in the same way for a
-// planned stop and for a failed tracker.
+// Package logbook writes the lines of the log that operators alert on: changes of roles, anycast offers, trackers,
+// real servers, pools and the verdict. It decides their level and finds their cause, which often needs more than the
+// change itself: a master resigns in the same way for a planned stop and for a failed tracker.
 //
-// A failure is a warning, an outage is an error, and a planned step is information. Each line names the virtual address and the node.
+// A failure is a warning, an outage is an error, and a planned step is information. Each line names the virtual
+// address and the node.
 //
-// The Book is a state machine: it has no goroutine, clock or file. Its methods only record changes, and Advance writes the lines, so that
-// the log does not delay a takeover.
+// The Book is a state machine: it has no goroutine, clock or file. Its methods only record changes, and Advance
+// writes the lines, so that the log does not delay a takeover.
 package logbook
 
 import (
@@ -52,7 +53,8 @@ func New(log *slog.Logger) *Book {
 // Next returns when Advance has to be called even if nothing changes. Zero means never.
 func (b *Book) Next() time.Time { return b.due }
 
-// Advance logs the recorded changes, causes before their effects. A takeover may wait for a message of the previous master.
+// Advance logs the recorded changes, causes before their effects. A takeover may wait for a message of the previous
+// master.
 func (b *Book) Advance(v node.View) {
 	pools := b.pools
 	b.pools = nil
@@ -93,7 +95,8 @@ func (b *Book) write(v node.View, lines []line) {
 	for _, l := range lines {
 		i, known := places[l.sentence]
 		if !known {
-			i, places[l.sentence] = len(joined), len(joined)
+			i = len(joined)
+			places[l.sentence] = len(joined)
 			joined = append(joined, line{sentence: l.sentence})
 		}
 		j := &joined[i]

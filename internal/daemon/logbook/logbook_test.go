@@ -84,7 +84,8 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 			b.hear(peer.Router{State: "master", Priority: 150}, false)
 			b.Transition(vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: test.reason, At: start}, desired.Role{}, start)
 			b.want()
-			if b.v.Now = b.Next(); test.report.State != "" {
+			b.v.Now = b.Next()
+			if test.report.State != "" {
 				b.v.Now = start.Add(time.Millisecond)
 				b.hear(test.report, test.maintenance)
 			}
@@ -111,7 +112,8 @@ func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 
 func TestFailedRealServerIsAWarning(t *testing.T) {
 	b := newBook(t)
-	probes, service := desired.NewProbes(b.v.Config), &b.v.Config.Services[0]
+	probes := desired.NewProbes(b.v.Config)
+	service := &b.v.Config.Services[0]
 	id := probes.Targets[0].ID
 	b.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down, Reason: healthcheck.ReasonTimeout})
 	b.want("WARN", "address=192.0.2.100:80 service=web node=lvs2", id, "cause=timeout")
@@ -125,14 +127,17 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 	b := newBook(t)
 	judge := func(after time.Duration, lasting bool, other pair.Node, on pair.On) {
 		b.v.Now = b.v.Now.Add(after)
-		other.Name, other.Heard, on.Node = "lvs1", b.v.Now, "lvs1"
+		other.Name = "lvs1"
+		other.Heard = b.v.Now
+		on.Node = "lvs1"
 		f := pair.Facts{
 			Now: b.v.Now, Silence: time.Second, Nodes: []pair.Node{other, {Name: "lvs2", Here: true}},
 			Routers: []pair.Router{{Name: "edge", Address: "192.0.2.100", On: []pair.On{on, {Node: "lvs2", Master: true}}}},
 		}
 		b.Verdict(b.v, f, verdict.Judge(f), lasting)
 	}
-	able, failed := pair.On{Can: true}, pair.On{Bar: hindrance.Of(hindrance.Tracker).Described("process haproxy down")}
+	able := pair.On{Can: true}
+	failed := pair.On{Bar: hindrance.Of(hindrance.Tracker).Described("process haproxy down")}
 
 	judge(0, true, pair.Node{OtherConfig: true}, able)
 	b.want("INFO", "state=differs")
@@ -204,7 +209,8 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 		b.v.Offers = map[string]node.Offer{"routed": step.Offer}
 		b.want(step.want...)
 	}
-	b.v.Index, b.v.Offers = node.NewIndex(configtest.Pair("lvs2")), nil
+	b.v.Index = node.NewIndex(configtest.Pair("lvs2"))
+	b.v.Offers = nil
 	b.want("INFO", "withdrew", "203.0.113.10", "removed from the configuration")
 	b.want()
 }

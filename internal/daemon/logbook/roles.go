@@ -19,8 +19,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// causeTimeout is how long a new master waits for the previous one to report why it gave up the role. After that time, a node that has
-// sent nothing counts as silent.
+// causeTimeout is how long a new master waits for the previous one to report why it gave up the role. After that
+// time, a node that has sent nothing counts as silent.
 const causeTimeout = peer.Silence + peer.Every/10
 
 // transition is a change of a router's state, with its role before the change.
@@ -37,8 +37,10 @@ func (b *Book) Transition(t vrrp.Transition, before desired.Role, now time.Time)
 
 // transitionLines explains the recorded transitions, and keeps those whose cause is not known yet.
 func (b *Book) transitionLines(v node.View) (lines []line) {
-	all, o := b.transitions, others{View: v}
-	b.transitions, b.due = nil, time.Time{}
+	all := b.transitions
+	o := others{View: v}
+	b.transitions = nil
+	b.due = time.Time{}
 	for _, t := range all {
 		var s sentence
 		switch {
@@ -53,7 +55,8 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 		case t.To != vrrp.Master:
 			s = b.standsBy(v, t)
 		default:
-			deadline, known := t.seen.Add(causeTimeout), false
+			deadline := t.seen.Add(causeTimeout)
+			known := false
 			if s, known = o.becameMaster(t); !known && v.Now.Before(deadline) && !v.Stopping && v.Roles[t.Router].State == vrrp.Master {
 				b.transitions, b.due = append(b.transitions, t), desired.Earlier(b.due, deadline)
 				continue
@@ -102,7 +105,8 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 	if reason == vrrp.ReasonGroupYielded {
 		router, reason = leaderOf(v, router, reason)
 	}
-	failure, priority := b.failures[router], v.Priorities[router]
+	failure := b.failures[router]
+	priority := v.Priorities[router]
 	switch reason {
 	case vrrp.ReasonLinkDown:
 		return v.InForce(router).Interface + " is down", true
@@ -154,8 +158,8 @@ func (o *others) router(p *peer.Peer, name string) peer.Router {
 	return o.routers[p.Run][name]
 }
 
-// find returns the newest message of the node that is or was master of a router, or nil. The source address of its adverts may be
-// unknown, or differ from that of its messages.
+// find returns the newest message of the node that is or was master of a router, or nil. The source address of its
+// adverts may be unknown, or differ from that of its messages.
 func (o *others) find(router string, source netip.Addr) (found *peer.Peer) {
 	for _, matches := range []func(*peer.Peer) bool{
 		func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") },
@@ -189,9 +193,12 @@ func holds(r peer.Router) bool {
 	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
 }
 
-// becameMaster explains why a backup became master. The result known is false if a message of the previous master may still tell more.
+// becameMaster explains why a backup became master. The result known is false if a message of the previous master may
+// still tell more.
 func (o *others) becameMaster(t transition) (s sentence, known bool) {
-	router, reason, source := t.Router, t.Reason, t.Displaced
+	router := t.Router
+	reason := t.Reason
+	source := t.Displaced
 	if reason == vrrp.ReasonGroupMaster {
 		router, reason = leaderOf(o.View, router, reason)
 		source = o.Roles[router].Displaced
@@ -200,18 +207,24 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 		return say(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
 	}
 	source = cmp.Or(source, t.before.Master)
-	from, cause, failed, known := o.name(router, source), string(reason), false, true
+	from := o.name(router, source)
+	cause := string(reason)
+	failed := false
+	known = true
 	switch p := o.find(router, source); {
 	case reason == vrrp.ReasonMasterDown:
 		own := vrrp.RouterConfig{Version: o.InForce(router).Version, Priority: o.Priorities[router].Priority}
 		silence := own.MasterDownInterval(cmp.Or(t.before.Interval, t.MasterInterval))
-		cause, failed = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond)), true
+		cause = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond))
+		failed = true
 	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted:
 	case p == nil: // just after a start, the previous master may still be unknown
 		known = false
 	case p.Silent(t.seen):
 	case holds(o.router(p, router)) && p.Silent(o.Now): // as after a crash, when haldir cleanup resigns
-		from, cause, failed = p.Node, p.Node+" stopped sending adverts and messages without a planned stop", true
+		from = p.Node
+		cause = p.Node + " stopped sending adverts and messages without a planned stop"
+		failed = true
 	default:
 		r := o.router(p, router)
 		from, known = p.Node, !holds(r) && (p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader)) // a former leader waits for no successor
@@ -225,7 +238,8 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 
 // reportedCause returns why another node is no longer master according to its message, and whether that is a failure.
 func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
-	r, block := o.router(p, router), o.InForce(router)
+	r := o.router(p, router)
+	block := o.InForce(router)
 	var down []string
 	for _, t := range o.Config.Trackers(*block) {
 		if n, found := slicesx.Find(p.NotUp, func(n peer.NotUp) bool {
@@ -234,7 +248,8 @@ func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) 
 			down = append(down, t.Name()+" is down"+phrase.InParentheses(n.Reason))
 		}
 	}
-	trackers, lower := phrase.Join(down...), r.Priority <= o.Priorities[router].Priority
+	trackers := phrase.Join(down...)
+	lower := r.Priority <= o.Priorities[router].Priority
 	switch configured := block.Priorities.For(p.Node); {
 	case p.Maintenance:
 		return p.Node + " is in maintenance" + phrase.InParentheses(p.Reason), false

@@ -13,9 +13,11 @@ import (
 )
 
 const (
-	// patience is how long a verdict may last that is normal while an operator starts, reboots or reloads one node after the other.
+	// patience is how long a verdict may last that is normal while an operator starts, reboots or reloads one node
+	// after the other.
 	patience = 5 * time.Minute
-	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a moment.
+	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a
+	// moment.
 	settleTime = 10 * time.Second
 )
 
@@ -26,16 +28,18 @@ type loggedVerdict struct {
 	excused time.Time // when it last had an excuse; zero if no warning is owed
 }
 
-// Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has lasted long enough to be
-// reported. A worse verdict is logged as a warning or an error, unless it has an excuse. Then it is logged again if it outlasts the excuse.
+// Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has
+// lasted long enough to be reported. A worse verdict is logged as a warning or an error, unless it has an excuse.
+// Then it is logged again if it outlasts the excuse.
 func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasting bool) {
-	last, level := &b.verdict, slog.LevelInfo
+	last := &b.verdict
+	level := slog.LevelInfo
 	switch {
 	case lasting:
 		// A verdict that has only improved is no news to those who were warned.
 		alarming := present.State != verdict.OK && (last.state == "" || present.State.Worse(last.state) || !last.excused.IsZero())
 		*last = loggedVerdict{state: present.State, since: v.Now}
-		if excuse := excused(f, present, 0); alarming && !excuse || outage(present.State) && !excuse {
+		if excuse := excused(f, present, 0); (alarming && !excuse) || (outage(present.State) && !excuse) {
 			level = levelOf(present.State)
 		} else if excuse {
 			last.excused = v.Now
@@ -48,7 +52,8 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 	case v.Now.Sub(last.excused) < settleTime:
 		return
 	default:
-		level, last.excused = levelOf(present.State), time.Time{}
+		level = levelOf(present.State)
+		last.excused = time.Time{}
 	}
 	l := line{sentence: say(level, "verdict", attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})}
 	for _, r := range concerned(v, f, present.State) {

@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Index is a configuration with values that are derived from it and are needed for many events. Otherwise a takeover of a thousand
-// virtual routers would derive all of them a thousand times. It is immutable.
+// Index is a configuration with values that are derived from it and are needed for many events. Otherwise a takeover
+// of a thousand virtual routers would derive all of them a thousand times. It is immutable.
 type Index struct {
 	Config  *config.Config
 	Routers []config.VRRP           // Config.Routers
@@ -32,8 +32,8 @@ type Index struct {
 	Schedulers []string      // of all services, sorted
 	Enforces   bool          // a router accepts only signed adverts
 	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
-	// Reals returns the sorted addresses of the real servers, except for the director itself. They are sorted on first use, so that a
-	// reload reaches the kernel sooner.
+	// Reals returns the sorted addresses of the real servers, except for the director itself. They are sorted on
+	// first use, so that a reload reaches the kernel sooner.
 	Reals func() []netip.Addr
 
 	byName map[string]int // positions in Routers
@@ -103,8 +103,8 @@ func (x *Index) Holds(block string, a netif.Address) bool {
 	})
 }
 
-// MovingWith returns the blocks of the given routers. It includes the other blocks in their sync groups, because a group moves as
-// a whole.
+// MovingWith returns the blocks of the given routers. It includes the other blocks in their sync groups, because a
+// group moves as a whole.
 func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
 	for i := range routers {
 		blocks = append(blocks, config.Block(routers[i].Name))
@@ -116,8 +116,8 @@ func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
 	return slices.Compact(blocks)
 }
 
-// peerPaths returns the paths to the other directors. These are the paths that the adverts take, without duplicates. IPv6
-// is used only on interfaces without a path over IPv4.
+// peerPaths returns the paths to the other directors. These are the paths that the adverts take, without duplicates.
+// IPv6 is used only on interfaces without a path over IPv4.
 func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 	var paths []peer.Path
 	for _, six := range []bool{false, true} {
@@ -129,7 +129,8 @@ func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 			}
 		}
 	}
-	// The other interfaces with virtual addresses get a watched path, which shows that the directors hear each other there.
+	// The other interfaces with virtual addresses get a watched path, which shows that the directors hear each other
+	// there.
 	for _, six := range []bool{false, true} {
 		for _, v := range c.VRRP {
 			for _, a := range v.VIPs() {

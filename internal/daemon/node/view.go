@@ -1,5 +1,5 @@
-// Package node holds what the parts of the director share, so that none of them has to see the director or another part: a read-only
-// view of this node, and the services that a procedure gets from the director.
+// Package node holds what the parts of the director share, so that none of them has to see the director or another
+// part: a read-only view of this node, and the services that a procedure gets from the director.
 package node
 
 import (
@@ -21,8 +21,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// View is the state of this node at one moment. Its maps belong to the director's loop: they are read only, and valid only during the
-// call that got the view. Clone returns a view that lasts.
+// View is the state of this node at one moment. Its maps belong to the director's loop: they are read only, and valid
+// only during the call that got the view. Clone returns a view that lasts.
 type View struct {
 	*Index
 	Now time.Time
@@ -35,7 +35,8 @@ type View struct {
 	Stopping    bool
 	Offers      map[string]Offer // by the name of the [[anycast]] block
 
-	// Heard has the last message of each sender whose messages count. Peers has those of them that may influence this node.
+	// Heard has the last message of each sender whose messages count. Peers has those of them that may influence this
+	// node.
 	Heard, Peers []peer.Peer
 	Masters      []netip.Addr // the source addresses of adverts
 
@@ -43,7 +44,8 @@ type View struct {
 	Changed <-chan struct{}
 }
 
-// RemovedRouter is a virtual router that a reload has removed or replaced. Its previous configuration applies until it has handed over.
+// RemovedRouter is a virtual router that a reload has removed or replaced. Its previous configuration applies until
+// it has handed over.
 type RemovedRouter struct {
 	Router   config.VRRP
 	Services []config.Service // at its addresses
@@ -93,7 +95,8 @@ func (v View) AwaitChange(ctx context.Context) error {
 // noRouter stands for a virtual router that is not configured.
 var noRouter config.VRRP
 
-// InForce returns the settings that apply to a virtual router, even if a reload has removed it. They are empty if there are none.
+// InForce returns the settings that apply to a virtual router, even if a reload has removed it. They are empty if
+// there are none.
 func (v View) InForce(router string) *config.VRRP {
 	for i := range v.Removed {
 		if removed := &v.Removed[i].Router; removed.Name == router && v.Roles[router].Holds() {

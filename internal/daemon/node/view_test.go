@@ -99,7 +99,8 @@ func TestSyncGroupMovesAsAWhole(t *testing.T) {
 	inner, alone := c.VRRP[0], c.VRRP[0]
 	inner.Name, alone.Name = "inner", "alone"
 	c.VRRP[0].Group, inner.Group = "both", "both"
-	c.VRRP, c.SyncGroups = append(c.VRRP, inner, alone), []config.SyncGroup{{Name: "both", Members: []string{"edge", "inner"}}}
+	c.VRRP = append(c.VRRP, inner, alone)
+	c.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inner"}}}
 	x := NewIndex(c)
 	for router, want := range map[string][]string{"inner": {"edge", "inner"}, "alone": {"alone"}} {
 		if got := x.MovingWith(*x.Router(router)); !slices.Equal(got, want) {

@@ -32,7 +32,8 @@ func (n *Notifier) runProgram(e Event, h Hook) error {
 		defer cancel()
 		return n.execute(ctx, e, h)
 	}
-	result, left := make(chan error), make(chan struct{})
+	result := make(chan error)
+	left := make(chan struct{})
 	n.countRunning(e.Subject, 1)
 	n.work.Go(func() {
 		err := n.execute(n.base, e, h)

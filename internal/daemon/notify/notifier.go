@@ -292,7 +292,8 @@ func (n *Notifier) next(s Subject, q *queue, again *task) *task {
 			return t
 		}
 		if len(owed) > 0 {
-			t.hooks, t.done = owed, make(map[string]bool)
+			t.hooks = owed
+			t.done = make(map[string]bool)
 			return t
 		}
 	}

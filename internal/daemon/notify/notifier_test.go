@@ -369,7 +369,8 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 				t.Errorf("with a program of %v Close took %v, want %v", takes, took, want)
 			}
 			r.tell("edge", Master)
-			if synctest.Wait(); len(r.did) > 2 {
+			synctest.Wait()
+			if len(r.did) > 2 {
 				t.Errorf("after Close: %q", r.did)
 			}
 		}

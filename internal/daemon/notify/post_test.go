@@ -49,7 +49,7 @@ func TestPost(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		err := Post(ctx, server.URL+path, []byte(`{"a":1}`))
 		cancel()
-		if (err == nil) != (want == "") || err != nil && !strings.HasSuffix(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.HasSuffix(err.Error(), want)) {
 			t.Errorf("%s: %v, want %q", path, err, want)
 		}
 		if err != nil && strings.Contains(err.Error(), "secret") {
@@ -68,7 +68,8 @@ func TestPost(t *testing.T) {
 	}
 }
 
-// Mattermost gives two fields of the event another meaning, and refuses them (model.IncomingWebhookRequest of its source code).
+// Mattermost gives two fields of the event another meaning, and refuses them (model.IncomingWebhookRequest of its
+// source code).
 func TestMattermostGetsTheText(t *testing.T) {
 	var posts []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

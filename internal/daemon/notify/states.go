@@ -91,11 +91,13 @@ func realEvents(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool, pr
 			case e.State == RealDown:
 				continue
 			case health == healthcheck.Down:
-				e.State, e.Reason = RealDown, why()
+				e.State = RealDown
+				e.Reason = why()
 			case health != healthcheck.Up:
 				e.State = ""
 			case !known:
-				e.State, e.Reason = RealUp, why()
+				e.State = RealUp
+				e.Reason = why()
 			}
 			events[name] = e
 		}

@@ -62,7 +62,8 @@ func TestHooksFollowConfiguration(t *testing.T) {
 }
 
 func TestStateOfAGroup(t *testing.T) {
-	master, backup := desired.Role{State: vrrp.Master}, desired.Role{State: vrrp.Backup}
+	master := desired.Role{State: vrrp.Master}
+	backup := desired.Role{State: vrrp.Backup}
 	fault := desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}
 	for _, test := range []struct {
 		members []desired.Role

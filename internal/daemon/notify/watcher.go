@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Watcher decides which events the hooks get. It is a state machine: it has no goroutine, clock or file. Its methods record what
-// has happened, and Advance returns the events that follow from it.
+// Watcher decides which events the hooks get. It is a state machine: it has no goroutine, clock or file. Its methods
+// record what has happened, and Advance returns the events that follow from it.
 type Watcher struct {
 	config  *config.Config    // whose hooks are set; nil before the first call of Advance
 	latest  map[Subject]State // the last state that was returned
@@ -49,8 +49,8 @@ func NewWatcher() *Watcher { return &Watcher{latest: make(map[Subject]State)} }
 // Transition records a change of state of a virtual router.
 func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.transitions, t) }
 
-// Repeat makes the hooks of a master run again after a split brain. The hooks of the second master might have moved a resource to
-// that node, such as a floating cloud address.
+// Repeat makes the hooks of a master run again after a split brain. The hooks of the second master might have moved a
+// resource to that node, such as a floating cloud address.
 func (w *Watcher) Repeat(router string) { w.again = append(w.again, router) }
 
 // Redundancy records a new verdict on the pair.
@@ -61,7 +61,8 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	reloaded := w.config != v.Config
 	if reloaded {
-		work.Removed, work.Hooks = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v)), hooksOf(v.Config)
+		work.Removed = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v))
+		work.Hooks = hooksOf(v.Config)
 		w.config = v.Config
 		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast }) // new hooks get these states again
 	}
@@ -73,7 +74,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	}
 	for i := range v.Routers {
 		name := v.Routers[i].Name
-		if reason := v.Roles[name].Reason; reloaded || v.Stopping && !w.stopped {
+		if reason := v.Roles[name].Reason; reloaded || (v.Stopping && !w.stopped) {
 			events = append(events, roles.events(name, reason)...)
 		} else if reason == "" { // a router that cannot start has no transition
 			events = append(events, slicesx.Filter(roles.events(name, reason), w.isNews)...)
@@ -81,7 +82,8 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	}
 	for _, name := range w.again {
 		for _, e := range roles.events(name, v.Roles[name].Reason) {
-			if e.Again = true; e.State == Master {
+			e.Again = true
+			if e.State == Master {
 				events = append(events, e)
 			}
 		}
@@ -99,7 +101,10 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	if w.redundancy != nil {
 		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
 	}
-	w.transitions, w.again, w.redundancy, w.stopped = nil, nil, nil, v.Stopping
+	w.transitions = nil
+	w.again = nil
+	w.redundancy = nil
+	w.stopped = v.Stopping
 	work.Events = w.complete(v, events)
 	return work
 }
@@ -150,7 +155,8 @@ func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
 			continue
 		}
 		for _, e := range append(realEvents(s, v.Pools, in.Probes, in.Health), poolEvent(s, v.Pools)) {
-			if e.At = v.Now; w.isNews(e) {
+			e.At = v.Now
+			if w.isNews(e) {
 				events = append(events, e)
 			}
 		}
@@ -158,8 +164,8 @@ func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
 	return events
 }
 
-// redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they got PeerLost
-// before.
+// redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they
+// got PeerLost before.
 func redundancyEvents(v node.View, pair verdict.Verdict, told func(Subject) State) (events []Event) {
 	state := PeerLost
 	if pair.State == verdict.OK || pair.State == verdict.Differs {
@@ -188,14 +194,18 @@ type rolesView struct {
 	groups map[string]State // the results of stateOf so far, by the name of the sync group
 }
 
-// events returns the events of a virtual router and its sync group. There is no event for a state that is not final yet.
+// events returns the events of a virtual router and its sync group. There is no event for a state that is not final
+// yet.
 func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
-	role, effective, block := v.Roles[router], v.Priorities[router], config.Block(router)
+	role := v.Roles[router]
+	effective := v.Priorities[router]
+	block := config.Block(router)
 	role.Reason = reason // the role may have changed since
 	role = v.seen(router, role)
 	e := Event{Subject: Subject{Name: block}, Reason: string(role.Reason), Detail: effective.Why, At: role.Since}
 	if state := groupState(v.of(block)); state != "" {
-		e.State, e.Priority = state, effective.Priority
+		e.State = state
+		e.Priority = effective.Priority
 		events = append(events, e)
 	}
 	group := v.Config.GroupOf(block)
@@ -203,7 +213,9 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 		return events
 	}
 	if state := v.stateOf(group); state != "" {
-		e.Subject, e.State, e.Priority = Subject{Group: true, Name: group.Name}, state, 0
+		e.Subject = Subject{Group: true, Name: group.Name}
+		e.State = state
+		e.Priority = 0
 		events = append(events, e)
 	}
 	return events
@@ -219,8 +231,8 @@ func (v *rolesView) stateOf(group *config.SyncGroup) State {
 	return state
 }
 
-// seen returns the role of a virtual router for its hooks. While the node stops, every role is a shutdown. If something keeps the
-// virtual router out of the election after a handover, that cause becomes the reason of the role.
+// seen returns the role of a virtual router for its hooks. While the node stops, every role is a shutdown. If
+// something keeps the virtual router out of the election after a handover, that cause becomes the reason of the role.
 func (v *rolesView) seen(router string, role desired.Role) desired.Role {
 	if v.Stopping {
 		return desired.Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Since: v.Now}

@@ -101,7 +101,8 @@ func TestCostOfASyncGroupIsLinear(t *testing.T) {
 		c := &config.Config{Node: "lvs1", SyncGroups: []config.SyncGroup{{Name: "all"}}}
 		for i := range members {
 			router := configtest.Pair("lvs1").VRRP[0]
-			router.Name, router.Group = fmt.Sprint("r", i), "all"
+			router.Name = fmt.Sprint("r", i)
+			router.Group = "all"
 			c.VRRP, c.SyncGroups[0].Members = append(c.VRRP, router), append(c.SyncGroups[0].Members, router.Name)
 		}
 		w := newWatched(c)

@@ -1,5 +1,6 @@
-// Package override owns the orders of operators: the overrides of real servers, and the records that other directors must learn of,
-// which are revoked overrides and orders about the maintenance of a node. Each has a stamp, and the newest one about a subject wins.
+// Package override owns the orders of operators: the overrides of real servers, and the records that other directors
+// must learn of, which are revoked overrides and orders about the maintenance of a node. Each has a stamp, and the
+// newest one about a subject wins.
 //
 // The Book is a state machine: it has no goroutine, clock or file.
 package override
@@ -82,8 +83,9 @@ func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, 
 	return []journal.Event{b.Note(order, by)}, nil
 }
 
-// withoutLoneDrain returns the active overrides, but without the drain that an order for the pair repeats, if no other node is known to
-// have it. So that drain begins anew even if it has ended here, and is newer than an undrain on the other node.
+// withoutLoneDrain returns the active overrides, but without the drain that an order for the pair repeats, if no
+// other node is known to have it. So that drain begins anew even if it has ended here, and is newer than an undrain
+// on the other node.
 func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides {
 	s, real, err := desired.FindReal(v.Config, order.Service, order.Real)
 	if err != nil || order.Action != api.OverrideDrain || order.Here || len(b.keys) == 0 {
@@ -104,8 +106,8 @@ func (b *Book) Note(order api.Order, by string) journal.Event {
 	return eventOf(order, by)
 }
 
-// Merge adopts the orders of another director that are newer than those of this node. It reports whether one of them is about the
-// maintenance of this node.
+// Merge adopts the orders of another director that are newer than those of this node. It reports whether one of them
+// is about the maintenance of this node.
 func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, maintenance bool) {
 	next, news := b.all().Merge(desired.Overrides(theirs.Orders).Received(v.Config, theirs.At.Sub(v.Now)))
 	if len(news) == 0 {

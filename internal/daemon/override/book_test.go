@@ -40,7 +40,9 @@ func ordered(t *testing.T, action string, second int64) *Book {
 
 func TestNewestOrderWinsEvenIfItRevokedNothing(t *testing.T) {
 	for enabledAt, want := range map[int64]int{1: 1, 3: 0} {
-		disabled, enabled, v := ordered(t, "disable", 2), ordered(t, "enable", enabledAt), viewAt(4)
+		disabled := ordered(t, "disable", 2)
+		enabled := ordered(t, "enable", enabledAt)
+		v := viewAt(4)
 		enabled.Merge(v, api.Exchange{At: v.Now, Orders: disabled.Shared()})
 		disabled.Merge(v, api.Exchange{At: v.Now, Orders: enabled.Shared()})
 		if len(disabled.Active()) != want || len(enabled.Active()) != want {
@@ -51,9 +53,11 @@ func TestNewestOrderWinsEvenIfItRevokedNothing(t *testing.T) {
 
 // The director applies and saves the orders when their revision changes.
 func TestOrderOfAnotherNodeChangesTheRevision(t *testing.T) {
-	b, v := NewBook(nil, nil, quiet), viewAt(2)
+	b := NewBook(nil, nil, quiet)
+	v := viewAt(2)
 	before := b.Revision()
-	if b.Merge(v, api.Exchange{At: v.Now, Orders: ordered(t, "disable", 1).Shared()}); b.Revision() == before {
+	b.Merge(v, api.Exchange{At: v.Now, Orders: ordered(t, "disable", 1).Shared()})
+	if b.Revision() == before {
 		t.Error("the revision is unchanged")
 	}
 }
@@ -66,14 +70,16 @@ func TestOnlyARollbackRestoresADroppedOrder(t *testing.T) {
 		}
 		b = NewBook(b.Active(), b.Records(), quiet) // a crash
 		b.Reconfigure(withoutServers, true)
-		if b.Reconfigure(viewAt(2), back); len(b.Active()) != want || len(b.Records()) != 1-want {
+		b.Reconfigure(viewAt(2), back)
+		if len(b.Active()) != want || len(b.Records()) != 1-want {
 			t.Errorf("back is %v: %v and the records %v, want %d overrides", back, b.Active(), b.Records(), want)
 		}
 	}
 }
 
 func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
-	b, v := NewBook(nil, nil, quiet), viewAt(1)
+	b := NewBook(nil, nil, quiet)
+	v := viewAt(1)
 	b.SetKeys(v, []string{"old"})
 	b.RecordMaintenance("lvs2", true, api.Override{At: v.Now})
 	if events := b.SetKeys(v, []string{"new", "old"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
@@ -86,7 +92,8 @@ func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
 
 // The other node may still be following the maintenance that this order ends.
 func TestWaitingEndOfAMaintenanceOutlivesANewKey(t *testing.T) {
-	b, v := NewBook(nil, nil, quiet), viewAt(1)
+	b := NewBook(nil, nil, quiet)
+	v := viewAt(1)
 	b.SetKeys(v, []string{"old"})
 	b.RecordMaintenance("lvs2", false, api.Override{At: v.Now})
 	if events := b.SetKeys(v, []string{"new"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
@@ -99,7 +106,8 @@ func TestWaitingEndOfAMaintenanceOutlivesANewKey(t *testing.T) {
 
 func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 	for by, wantOff := range map[string]bool{"alice on lvs1": true, "bob": false} { // bob gives a command of his own on lvs2
-		lvs1, lvs2 := NewBook(nil, nil, quiet), NewBook(nil, nil, quiet)
+		lvs1 := NewBook(nil, nil, quiet)
+		lvs2 := NewBook(nil, nil, quiet)
 		lvs1.RecordMaintenance("lvs2", true, api.Override{By: "alice on lvs1", At: viewAt(1).Now})
 		lvs2.Merge(viewAt(1), api.Exchange{At: viewAt(1).Now, Orders: lvs1.Shared()})
 
@@ -122,7 +130,8 @@ func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
 		"ends for an old state folder":        {beside(3, nil), 0},
 		"holds if a running node has kept it": {beside(3, ordered(t, "disable", 1).Active()), 1},
 	} {
-		here, there := ordered(t, "disable", 1), ordered(t, "disable", 1)
+		here := ordered(t, "disable", 1)
+		there := ordered(t, "disable", 1)
 		exchange := func(v node.View) {
 			there.Merge(viewAt(4), api.Exchange{At: v.Now, Orders: here.Shared()})
 			here.Merge(v, api.Exchange{At: v.Now, Orders: there.Shared()})
@@ -130,18 +139,21 @@ func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
 		here.Reconfigure(withoutServers, false)
 		here.Reconfigure(withoutServers, false) // another change
 		here = NewBook(here.Active(), here.Records(), quiet)
-		if exchange(withoutServers); len(there.Active()) != 1 {
+		exchange(withoutServers)
+		if len(there.Active()) != 1 {
 			t.Errorf("%s: it has ended on the node that still has the server", name)
 		}
 		here.Reconfigure(test.added, false)
-		if exchange(viewAt(4)); len(here.Active()) != test.want || len(there.Active()) != test.want {
+		exchange(viewAt(4))
+		if len(here.Active()) != test.want || len(there.Active()) != test.want {
 			t.Errorf("%s: %v and %v, want %d overrides on each node", name, here.Active(), there.Active(), test.want)
 		}
 	}
 }
 
 func TestRepeatedDrainIsNewerThanAnUndrainOnTheOtherNode(t *testing.T) {
-	here, there := ordered(t, "drain", 1), ordered(t, "undrain", 4000)
+	here := ordered(t, "drain", 1)
+	there := ordered(t, "undrain", 4000)
 	here.SetKeys(viewAt(1), []string{"key"})
 	here.EndDrains(viewAt(3600), desired.KernelReading{})
 	repeat := func(v node.View) []journal.Event {
@@ -154,7 +166,8 @@ func TestRepeatedDrainIsNewerThanAnUndrainOnTheOtherNode(t *testing.T) {
 	}
 	v := viewAt(5000)
 	repeat(v)
-	if there.Merge(v, api.Exchange{At: v.Now, Orders: here.Shared()}); len(there.Active()) != 1 || !there.Active()[0].Ended.IsZero() {
+	there.Merge(v, api.Exchange{At: v.Now, Orders: here.Shared()})
+	if len(there.Active()) != 1 || !there.Active()[0].Ended.IsZero() {
 		t.Errorf("the other node has %v, want a drain that waits for its connections", there.Active())
 	}
 }

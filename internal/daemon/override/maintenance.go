@@ -10,7 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// nodeOf returns the node that an order about maintenance is for. Files and messages have it in the field of the real server.
+// nodeOf returns the node that an order about maintenance is for. Files and messages have it in the field of the real
+// server.
 func nodeOf(o desired.Override) string { return o.Real }
 
 // MaintenanceOf returns the last order about the maintenance of a node.
@@ -19,8 +20,8 @@ func (b *Book) MaintenanceOf(name string) desired.Override {
 	return last
 }
 
-// RecordMaintenance records an order for a node, or the result of an order for this node, so that the other directors get it. It
-// returns the stamp of the record.
+// RecordMaintenance records an order for a node, or the result of an order for this node, so that the other directors
+// get it. It returns the stamp of the record.
 func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
 	record := desired.Override{Real: name, Override: o, Stamp: b.all().NextStamp(o.At), Revoked: !on}
@@ -35,7 +36,8 @@ func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	return record.Stamp
 }
 
-// refusals returns an event for each new record in which another node refuses a maintenance that still waits in this book.
+// refusals returns an event for each new record in which another node refuses a maintenance that still waits in this
+// book.
 func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.Event) {
 	for _, o := range news {
 		if o.What != api.OverrideMaintenance || nodeOf(o) == v.Config.Node || o.Waits() || !o.Revoked || o.Reason == "" {
@@ -48,9 +50,9 @@ func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.E
 	return events
 }
 
-// SetKeys records the IDs of the pair keys. It drops the orders that still wait for another node but are no longer valid: their time
-// is over, or the key with which they were given is gone. The end of a maintenance stays valid with any key, because the other node may
-// already have the order that began it.
+// SetKeys records the IDs of the pair keys. It drops the orders that still wait for another node but are no longer
+// valid: their time is over, or the key with which they were given is gone. The end of a maintenance stays valid with
+// any key, because the other node may already have the order that began it.
 func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
 	b.keys = keys
 	kept := slices.DeleteFunc(slices.Clone(b.records), func(o desired.Override) bool {

@@ -10,9 +10,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Reconfigure removes the overrides of services and real servers that the new configuration in the view does not have, and returns a
-// line of text for each. If back is set, that configuration may be the previous one, and gets the overrides back that the last change
-// has removed.
+// Reconfigure removes the overrides of services and real servers that the new configuration in the view does not
+// have, and returns a line of text for each. If back is set, that configuration may be the previous one, and gets the
+// overrides back that the last change has removed.
 func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 	var waiting desired.Overrides
 	if back {
@@ -33,11 +33,14 @@ func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 	return lines
 }
 
-// retire records overrides that have ended with their real server, and that no rollback can restore any more. Their revocations are not
-// shared yet, because another node may still have that server.
+// retire records overrides that have ended with their real server, and that no rollback can restore any more. Their
+// revocations are not shared yet, because another node may still have that server.
 func (b *Book) retire(ended desired.Overrides, now time.Time) {
 	records, _ := b.records.Merge(slicesx.Map(ended, func(o desired.Override) desired.Override {
-		o.Revoked, o.Here, o.Ended, o.Stamp = true, true, now.Round(0), o.Stamp+1
+		o.Revoked = true
+		o.Here = true
+		o.Ended = now.Round(0)
+		o.Stamp = o.Stamp + 1
 		return o
 	}))
 	_, b.records = records.Split()
@@ -45,9 +48,9 @@ func (b *Book) retire(ended desired.Overrides, now time.Time) {
 
 func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.IsZero() }
 
-// resolveRetired decides about the retired overrides whose real server is configured again. A node that is away, or an old state
-// folder, would bring them back, so the revocations are shared. They are forgotten after a rollback, and if a running node has the
-// override: that node has kept the server, so the override still holds.
+// resolveRetired decides about the retired overrides whose real server is configured again. A node that is away, or
+// an old state folder, would bring them back, so the revocations are shared. They are forgotten after a rollback, and
+// if a running node has the override: that node has kept the server, so the override still holds.
 func (b *Book) resolveRetired(v node.View, back bool) {
 	again, _ := desired.Overrides(slicesx.Filter(b.records, retired)).DropUnconfigured(v.Config)
 	b.records = without(b.records, again)

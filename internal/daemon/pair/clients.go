@@ -11,19 +11,25 @@ import (
 func (v *Pair) addClients(r *Router, block config.VRRP) {
 	r.Unwatched = true
 	for i := range r.On {
-		on, p := &r.On[i], v.alive(r.On[i].Node)
+		on := &r.On[i]
+		p := v.alive(r.On[i].Node)
 		if on.Master && on.Node == v.Config.Node {
 			found := v.Clients[block.Name]
-			r.Unwatched, on.Outage, on.Remedy = !found.Serves(), found.Outage, found.Remedy
+			r.Unwatched = !found.Serves()
+			on.Outage = found.Outage
+			on.Remedy = found.Remedy
 		}
 		if p == nil || on.Node == v.Config.Node {
 			continue
 		}
 		if reported := v.RoutersOf(p)[config.RouterName(block.Name, block.Six())]; on.Master {
-			r.Unwatched, on.Outage, on.Remedy = !reported.Serves, reported.Outage, "run haldir status on "+on.Node+", which has the next step"
+			r.Unwatched = !reported.Serves
+			on.Outage = reported.Outage
+			on.Remedy = "run haldir status on " + on.Node + ", which has the next step"
 		}
 		if name, lost := slicesx.Find(p.Lost, func(name string) bool { return v.needs(block, name) }); lost && p.Config == v.Config.Digest() {
-			r.Lost, r.Apart = name, min(on.Node, v.Config.Node)+" and "+max(on.Node, v.Config.Node)
+			r.Lost = name
+			r.Apart = min(on.Node, v.Config.Node) + " and " + max(on.Node, v.Config.Node)
 		}
 	}
 }
@@ -32,7 +38,7 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 func (v *Pair) needs(block config.VRRP, ifname string) bool {
 	group := v.Config.GroupOf(block.Name)
 	return slices.ContainsFunc(v.Config.VRRP, func(other config.VRRP) bool {
-		together := other.Name == block.Name || group != nil && slices.Contains(group.Members, other.Name)
+		together := other.Name == block.Name || (group != nil && slices.Contains(group.Members, other.Name))
 		return together && (other.Interface == ifname || slices.Contains(other.Interfaces(), ifname))
 	})
 }

@@ -89,7 +89,8 @@ func (v *Pair) Facts() Facts {
 	believing := v.Believing()
 	v = &believing
 	if v.nodes = v.Config.Nodes(); len(v.nodes) == 0 {
-		v.nodes, v.unnamed = []string{v.Config.Node}, true
+		v.nodes = []string{v.Config.Node}
+		v.unnamed = true
 		for _, p := range v.Peers {
 			v.nodes = append(v.nodes, p.Node)
 		}
@@ -101,16 +102,23 @@ func (v *Pair) Facts() Facts {
 	for _, name := range v.nodes {
 		n := Node{Name: name, Here: name == v.Config.Node}
 		if n.Here {
-			n.Unserved, n.DropsReceived, n.DropsSent = unserved, v.Firewall.In, v.Firewall.Out
+			n.Unserved = unserved
+			n.DropsReceived = v.Firewall.In
+			n.DropsSent = v.Firewall.Out
 			n.Unchecked = desired.Unchecked(v.Config, v.Pools)
 			if m := v.Maintenance; m != nil {
-				n.Maintenance, n.Reason = true, m.Reason
+				n.Maintenance = true
+				n.Reason = m.Reason
 			}
 		} else if p := v.Latest(name); p != nil {
-			n.Heard, n.OtherConfig, n.Unserved = p.Last, p.Config != v.Config.Digest(), p.Unserved
+			n.Heard = p.Last
+			n.OtherConfig = p.Config != v.Config.Digest()
+			n.Unserved = p.Unserved
 			n.Unchecked = p.Unchecked
-			n.Maintenance, n.Reason = p.Maintenance, p.Reason
-			n.DropsReceived, n.DropsSent = p.DropsReceived, p.DropsSent
+			n.Maintenance = p.Maintenance
+			n.Reason = p.Reason
+			n.DropsReceived = p.DropsReceived
+			n.DropsSent = p.DropsSent
 			for _, r := range v.RoutersOf(p) {
 				n.Stopped = n.Stopped || r.Bar.Is(hindrance.Stopped)
 			}
@@ -161,7 +169,8 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 	name := config.RouterName(block.Name, block.Six())
 	out.Incompatible = cmp.Or(v.Incompatible[name], v.Incompatible[config.RouterName(block.Name, true)])
 	role := v.Roles[name]
-	master, remoteMaster := v.masterHeard(block, role, v.Heard[name]), false
+	master := v.masterHeard(block, role, v.Heard[name])
+	remoteMaster := false
 	for _, node := range v.nodes {
 		switch {
 		case block.Priorities.For(node) == 0:
@@ -169,7 +178,8 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 			out.On = append(out.On, v.localState(block, name, role))
 		default:
 			on := v.remoteState(node, name, role, master)
-			out.On, remoteMaster = append(out.On, on), remoteMaster || on.Master
+			out.On = append(out.On, on)
+			remoteMaster = remoteMaster || on.Master
 		}
 	}
 	// During a handover this node counts as master only until the successor is master.
@@ -188,7 +198,8 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 		}
 	} else if second := v.unreportedMaster(block, name, role); second != "" && len(out.On) > 0 && !remoteMaster {
 		if i := slices.IndexFunc(out.On, func(on On) bool { return on.Node == second }); i >= 0 {
-			out.On[i].Master, out.On[i].Quiet = true, v.OtherMasters[name].Evidence == ByARP
+			out.On[i].Master = true
+			out.On[i].Quiet = v.OtherMasters[name].Evidence == ByARP
 		} else {
 			out.On = append(out.On, On{Node: second, Master: true})
 		}
@@ -220,7 +231,7 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 		role.State, role.Master = vrrp.Backup, from // a router that is not eligible hears the master, too
 	}
 	steady := SteadyIntervals * max(block.Interval, role.Interval)
-	if role.State != vrrp.Backup || !role.Master.IsValid() && v.Now.Sub(role.Since) < steady {
+	if role.State != vrrp.Backup || (!role.Master.IsValid() && v.Now.Sub(role.Since) < steady) {
 		return ""
 	}
 	if role.Master.IsValid() {
@@ -248,7 +259,8 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 
 // reportsMaster reports whether another director claims to be master of a block's router.
 func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
-	routers, master := v.RoutersOf(p), vrrp.Master.String()
+	routers := v.RoutersOf(p)
+	master := vrrp.Master.String()
 	return routers[config.RouterName(block, false)].State == master || routers[config.RouterName(block, true)].State == master
 }
 
@@ -269,7 +281,8 @@ func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On 
 		on.Interfaces = v.Interfaces
 	}
 	if lack := v.Lacking[block.Name]; lack.Exists() {
-		on.Lack, on.Without = lack.Hindrance, lack.Address
+		on.Lack = lack.Hindrance
+		on.Without = lack.Address
 		return on
 	}
 	if on.Master && v.Lacks != nil {
@@ -300,8 +313,10 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 	on.Can = r.State == vrrp.Backup.String()
 	on.Bar = orStarting(r.Bar, r.State)
 	on.Priority = r.Priority
-	on.Lack, on.Without = r.Lack, r.Without
-	on.Untaken, on.Leaving = untaken(r.Move, v.Now.Sub(p.At)), r.State == vrrp.Leaving.String()
+	on.Lack = r.Lack
+	on.Without = r.Without
+	on.Untaken = untaken(r.Move, v.Now.Sub(p.At))
+	on.Leaving = r.State == vrrp.Leaving.String()
 	switch {
 	case r.State != vrrp.Master.String() && r.State != vrrp.Leaving.String():
 		return on

@@ -69,7 +69,8 @@ func (f Facts) Standing(r Router, on On) Standing {
 	}
 	replica := on.Bar.Is(hindrance.NotLeader)
 	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
-	unserved, unchecked := slicesx.Filter(n.Unserved, ofRouter), slicesx.Filter(n.Unchecked, ofRouter)
+	unserved := slicesx.Filter(n.Unserved, ofRouter)
+	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
 	add(!on.Silent.IsZero(), hindrance.Of(hindrance.Vanished))
 	add(on.Lack.Exists(), on.Lack)
 	add(on.Gap.Exists(), on.Gap)
@@ -96,8 +97,8 @@ func Reported(r peer.Router) Standing {
 }
 
 // Objections returns why a planned step must not move a router from one node to another: the successor would not take
-// over, or its clients would be worse off. It tolerates what both nodes lack. It also tolerates what is unknown, as only
-// an attempt can show it.
+// over, or its clients would be worse off. It tolerates what both nodes lack. It also tolerates what is unknown, as
+// only an attempt can show it.
 func (f Facts) Objections(r Router, from, to On) Standing {
 	s := f.Standing(r, to)
 	if s.Has(hindrance.Unheard, hindrance.Silent) {

@@ -55,7 +55,8 @@ func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Pee
 	var out, rest []peer.Peer
 	for _, p := range all {
 		if Proven(c, masters, p.From) {
-			out, holders[nameOf(p)] = append(out, p), p.From
+			out = append(out, p)
+			holders[nameOf(p)] = p.From
 		} else {
 			rest = append(rest, p)
 		}
@@ -63,7 +64,7 @@ func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Pee
 	slices.SortStableFunc(rest, func(a, b peer.Peer) int { return a.Since.Compare(b.Since) })
 	for _, p := range rest {
 		name := nameOf(p)
-		if holder, taken := holders[name]; taken && holder != p.From || !related(c, p) {
+		if holder, taken := holders[name]; (taken && holder != p.From) || !related(c, p) {
 			continue
 		}
 		holders[name] = p.From

@@ -18,11 +18,14 @@ func TestTrusted(t *testing.T) {
 		m := peer.Message{Node: node, Run: node + from, Routers: []peer.Router{{Name: "edge"}}}
 		return peer.Peer{Message: m, From: netip.MustParseAddr(from), Since: noon.Add(-age)}
 	}
-	second, forged := said("lvs2", "192.0.2.2", time.Minute), said("lvs2", "192.0.2.66", time.Hour)
+	second := said("lvs2", "192.0.2.2", time.Minute)
+	forged := said("lvs2", "192.0.2.66", time.Hour)
 	invented := said("lvs9", "192.0.2.99", 2*time.Hour)
 	unrelated := said("web1", "192.0.2.7", 2*time.Hour)
 	unrelated.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")}
-	named, unnamed, unicast := configtest.Pair("lvs1"), configtest.Pair("lvs1"), configtest.Pair("lvs1")
+	named := configtest.Pair("lvs1")
+	unnamed := configtest.Pair("lvs1")
+	unicast := configtest.Pair("lvs1")
 	unnamed.VRRP[0].Priorities = config.Priorities{All: 100}
 	unicast.VRRP[0].Peers = []netip.Addr{second.From}
 	adverts := []netip.Addr{second.From}
@@ -53,7 +56,8 @@ func TestTrusted(t *testing.T) {
 // addresses, so the names of its virtual routers decide.
 func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 	c := &config.Config{Node: "lvs1", VRRP: []config.VRRP{{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}}}}
-	ours, other := configtest.VIP.Prefix.Addr(), netip.MustParseAddr("192.0.2.200")
+	ours := configtest.VIP.Prefix.Addr()
+	other := netip.MustParseAddr("192.0.2.200")
 	for _, test := range []struct {
 		router    string
 		addresses []netip.Addr

@@ -48,7 +48,8 @@ type listener struct {
 }
 
 func stopped(running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool)) (wrong config.Diagnostics) {
-	before, after := modes(running), modes(next)
+	before := modes(running)
+	after := modes(next)
 	changes := hasSNAT(running) != hasSNAT(next)
 	for l, mode := range after {
 		changes = changes || (before[l] != "" && before[l] != mode)

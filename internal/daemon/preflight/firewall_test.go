@@ -23,7 +23,8 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		"has never worked": {"dr", "snat", []string{"dr", "snat"}, true, ""},
 		"not known":        {"dr", "snat", []string{"snat"}, false, ""},
 	} {
-		running, next := configtest.Pair("lvs1"), configtest.Pair("lvs1")
+		running := configtest.Pair("lvs1")
+		next := configtest.Pair("lvs1")
 		running.Services[0].Forward = c.from
 		next.Services[0].Forward = c.to
 		next.Files = []string{"haldir.toml"}

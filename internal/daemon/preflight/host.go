@@ -62,7 +62,8 @@ func lacksIPVS(cfg *config.Config, module func(string) (netif.ModuleState, error
 		found.Message = "cannot tell whether this host supports services: " + err.Error()
 		return nil, config.Diagnostics{found}
 	case state == netif.ModuleAbsent:
-		found.Message, found.Legal = "this host cannot be a director of services: its kernel has no ip_vs module", "a kernel with CONFIG_IP_VS, and its modules"
+		found.Message = "this host cannot be a director of services: its kernel has no ip_vs module"
+		found.Legal = "a kernel with CONFIG_IP_VS, and its modules"
 		return config.Diagnostics{found}, nil
 	case state == netif.ModuleAvailable:
 		supports = func(ipvsctl.Tunnel) (bool, error) {
@@ -99,7 +100,8 @@ func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 				found.Message = "cannot tell whether this kernel supports these tunnels: " + err.Error()
 				doubts = append(doubts, found)
 			} else if !has {
-				found.Message, found.Legal = "this kernel does not support these tunnels or their checksum", "\"ipip\", without checksum"
+				found.Message = "this kernel does not support these tunnels or their checksum"
+				found.Legal = "\"ipip\", without checksum"
 				wrong = append(wrong, found)
 			}
 			break // the other real servers have the same tunnel

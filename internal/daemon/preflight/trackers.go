@@ -68,7 +68,8 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 		}
 		u := uses[t.ID]
 		effect := desired.TrackerStates{}.Factor(cfg, u.router, u.Tracker)
-		effect.Status, effect.Follows = track.Down, r.Reason == healthcheck.ReasonNotLeader
+		effect.Status = track.Down
+		effect.Follows = r.Reason == healthcheck.ReasonNotLeader
 		failed = append(failed, failedTracker{u.router.Name, u.Name(), describeFailure(u.Tracker, r, servers), effect})
 	})
 	slices.SortFunc(failed, func(a, b failedTracker) int {
@@ -222,10 +223,11 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 	return append(warnings, proposeTrackers(cfg, servers)...), err
 }
 
-// NewTrackers tries the trackers of a configuration that the daemon with this status does not have yet. It returns a line
-// for each one that fails, and for each master that a reload would therefore move.
+// NewTrackers tries the trackers of a configuration that the daemon with this status does not have yet. It returns a
+// line for each one that fails, and for each master that a reload would therefore move.
 func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []string {
-	known, master := make(map[string]bool), make(map[string]bool)
+	known := make(map[string]bool)
+	master := make(map[string]bool)
 	for _, r := range status.Routers {
 		block := config.Block(r.Name)
 		master[block] = master[block] || r.State == vrrp.Master.String()

@@ -89,7 +89,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 				test.change(c)
 			}
 			found := proposeTrackers(c, test.servers)
-			if test.want == "" && len(found) > 0 || !strings.Contains(found.Error(), test.want) {
+			if (test.want == "" && len(found) > 0) || !strings.Contains(found.Error(), test.want) {
 				t.Errorf("%v, want %q", found, test.want)
 			}
 		})

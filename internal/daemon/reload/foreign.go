@@ -35,9 +35,9 @@ func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*conf
 	return next, err
 }
 
-// wouldLose returns an error if an operator has edited the files on this node without loading them, because the files of
-// another node would overwrite these edits. The files count as unedited if they contain the running configuration, the
-// texts that were last loaded from them, or the texts in the parameter known.
+// wouldLose returns an error if an operator has edited the files on this node without loading them, because the files
+// of another node would overwrite these edits. The files count as unedited if they contain the running configuration,
+// the texts that were last loaded from them, or the texts in the parameter known.
 func (r *Reloader) wouldLose(from string, running *config.Config, known []config.Text) error {
 	if err := load.Unloaded(r.Path, running.Texts, r.State().filed, known); err != nil {
 		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
@@ -53,8 +53,8 @@ type Installed struct {
 	Digest, Before string // of the configuration, and of the one that it replaced
 }
 
-// Install installs the files of a confirmed change of the pair in the background, if there are such files, and then calls the function
-// installed. If that fails, the status shows the reason, and the caller tries again later.
+// Install installs the files of a confirmed change of the pair in the background, if there are such files, and then
+// calls the function installed. If that fails, the status shows the reason, and the caller tries again later.
 func (r *Reloader) Install(installed func(Installed)) {
 	r.betweenReloads(func() { r.install(installed) })
 }

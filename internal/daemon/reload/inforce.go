@@ -42,9 +42,11 @@ type rollbackHeader struct {
 }
 
 func (l lastConfig) encode() ([]byte, error) {
-	running, previous := headersOf(l.running), rollbackHeader{l.Rollback, l.host, headersOf(l.previous)}
+	running := headersOf(l.running)
+	previous := rollbackHeader{l.Rollback, l.host, headersOf(l.previous)}
 	// All times have the same length, so that a rollback fits into the file that it replaces.
-	previous.Until, previous.RolledBack = l.Until.UTC().Truncate(time.Second), l.RolledBack.UTC().Truncate(time.Second)
+	previous.Until = l.Until.UTC().Truncate(time.Second)
+	previous.RolledBack = l.RolledBack.UTC().Truncate(time.Second)
 	var b bytes.Buffer
 	size := 1 << 10 // for the headers
 	for _, h := range slices.Concat(running, previous.Previous) {
@@ -88,7 +90,8 @@ func readLastConfig(path string) (l lastConfig, err error) {
 	if err == nil && len(rest) > 0 { // older versions wrote no more
 		var previous rollbackHeader
 		if rest, err = cutLine(rest, &previous); err == nil {
-			l.Rollback, l.host = previous.Rollback, previous.Host
+			l.Rollback = previous.Rollback
+			l.host = previous.Host
 			l.previous, _, err = cutTexts(rest, previous.Previous)
 		}
 	}

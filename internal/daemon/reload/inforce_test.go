@@ -16,7 +16,8 @@ func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
 	text := func(s string) []config.Text { return []config.Text{{Name: "haldir.toml", Text: s}} }
 	now := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	host := config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ GetPrivateIP }}": "192.0.2.1"}}
-	earlier, pending := text("earlier"), lastConfig{text("a longer one"), host, Rollback{previous: text("earlier"), Until: now}}
+	earlier := text("earlier")
+	pending := lastConfig{text("a longer one"), host, Rollback{previous: text("earlier"), Until: now}}
 	for _, next := range []lastConfig{
 		{earlier, host, Rollback{previous: pending.running, RolledBack: now}},
 		{earlier, host, Rollback{RolledBack: now}},

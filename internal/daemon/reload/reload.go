@@ -45,8 +45,8 @@ func (r *Reloader) Reconfigure(ctx context.Context, request api.ReconfigureReque
 	return r.reconfigure(ctx, request, scope)
 }
 
-// reconfigure replaces the running configuration in four steps: load the next one, activate it, save it for the director
-// that follows a crash, and wait for the kernel. A dry run ends after the first step.
+// reconfigure replaces the running configuration in four steps: load the next one, activate it, save it for the
+// director that follows a crash, and wait for the kernel. A dry run ends after the first step.
 func (r *Reloader) reconfigure(ctx context.Context, request api.ReconfigureRequest, scope Scope) (api.ReloadResult, error) {
 	r.Reloading()
 	defer r.Ready()
@@ -125,8 +125,9 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if err != nil {
 		return next, err
 	}
-	next.changes, next.Back = load.Changes(running, next.Config), request.Previous
-	if len(next.changes) == 0 && (foreign(request, running) || s.WaitsOnPair() && request.Previous) && !slices.Equal(running.Texts, next.Config.Texts) {
+	next.changes = load.Changes(running, next.Config)
+	next.Back = request.Previous
+	if len(next.changes) == 0 && (foreign(request, running) || (s.WaitsOnPair() && request.Previous)) && !slices.Equal(running.Texts, next.Config.Texts) {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
 	}
 	if len(next.changes) > 0 {
@@ -150,7 +151,8 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	return next, nil
 }
 
-// Refuse reports why nothing was changed: as an error if the request is wrong, and in the result if the configuration is wrong.
+// Refuse reports why nothing was changed: as an error if the request is wrong, and in the result if the configuration
+// is wrong.
 func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, cause error) (api.ReloadResult, error) {
 	if errors.Is(cause, api.ErrInvalid) || ctx.Err() != nil {
 		return api.ReloadResult{}, cause
@@ -171,14 +173,16 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 
 // activate replaces the running configuration, and keeps the previous one for a rollback.
 func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest, next Candidate) (api.ReloadResult, error) {
-	at, before := time.Now(), r.State()
+	at := time.Now()
+	before := r.State()
 	dropped, err := r.node.Activate(ctx, next)
 	if err != nil {
 		return api.ReloadResult{}, err
 	}
 	result := api.ReloadResult{At: at, Applied: true, Changes: append(next.changes, dropped...)}
 	r.change(func(s *State) {
-		s.Config, s.Last = next.Config, new(result)
+		s.Config = next.Config
+		s.Last = new(result)
 		s.Rollback.changed(at, request, next.before)
 		if next.unfiled {
 			s.RolledBack = at
@@ -186,7 +190,8 @@ func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest,
 		if request.Change == nil && !request.Previous {
 			s.filed = next.Config.Texts
 		}
-		result.Until, result.RolledBack = status.OptionalTime(s.Until), status.OptionalTime(s.RolledBack)
+		result.Until = status.OptionalTime(s.Until)
+		result.RolledBack = status.OptionalTime(s.RolledBack)
 	})
 	if request.Change == nil && !before.WaitsOnPair() && before.Config.Digest() != next.Config.Digest() {
 		next.losses = append(next.losses, r.onLocalChange()...)
@@ -214,7 +219,8 @@ func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string)
 		e.Reason = "until " + result.Until.Format(time.TimeOnly) + " unless confirmed"
 	}
 	if !result.Applied {
-		e.To, e.Detail = "refused", result.Errors[0]
+		e.To = "refused"
+		e.Detail = result.Errors[0]
 	}
 	return e
 }
@@ -257,7 +263,8 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 			}
 		}
 		if r.Unnamed && len(r.On) < 2 {
-			others.Able, others.Behind = []string{"any other node"}, []string{"any other node"}
+			others.Able = []string{"any other node"}
+			others.Behind = []string{"any other node"}
 		}
 		all[r.Name] = others
 	}

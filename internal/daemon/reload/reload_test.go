@@ -38,7 +38,9 @@ func fileOf(host int) []config.Text {
 
 // started returns the reloader of node b, which runs fileOf(1).
 func started(t *testing.T) *Reloader {
-	log, path, as := slog.New(slog.DiscardHandler), filepath.Join(t.TempDir(), "haldir.toml"), load.Options{Node: "b"}
+	log := slog.New(slog.DiscardHandler)
+	path := filepath.Join(t.TempDir(), "haldir.toml")
+	as := load.Options{Node: "b"}
 	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Problems: problems.NewSet(log), Log: log}
 	state := statefile.StateFolder(t.TempDir(), env.Problems)
 	t.Cleanup(func() { testenv.Must(t, state.Wait(context.Background())) })
@@ -78,7 +80,8 @@ func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
 }
 
 func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
-	r, local := started(t), 0
+	r := started(t)
+	local := 0
 	r.OnLocalChange(func() []string { local++; return nil })
 	for _, host := range []int{2, 3} {
 		result := reconfigure(t, r, sent(fileOf(host)))
@@ -89,7 +92,8 @@ func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
 		reconfigure(t, r, api.ReconfigureRequest{Previous: true})
 	}
 	reconfigure(t, r, sent(fileOf(4)))
-	if reconfigure(t, r, api.ReconfigureRequest{Previous: true}); local != 2 {
+	reconfigure(t, r, api.ReconfigureRequest{Previous: true})
+	if local != 2 {
 		t.Errorf("%d changes of only this node, want the two rollbacks of confirmed changes", local)
 	}
 }
@@ -102,7 +106,8 @@ func TestRefusedFilesOfAnotherNodeAreNoProblemOfTheOwnOnes(t *testing.T) {
 }
 
 func TestTokenIsNotInstalledForAllUsers(t *testing.T) {
-	r, files := started(t), fileOf(1)
+	r := started(t)
+	files := fileOf(1)
 	testenv.Must(t, os.Chmod(r.Path, 0o644))
 	files[0].Text += "[vrrp.notify]\nfault = { url = \"http://127.0.0.1:9/hook/TOKEN\" }\n"
 	reconfigure(t, r, sent(files))

@@ -1,6 +1,6 @@
-// Package reload replaces the running configuration of one node. It also returns to the previous one, on request or if a change is not
-// confirmed in time, and keeps both for the director that follows a crash. Its procedures wait for disks and the kernel, so they run
-// outside the director's loop, one at a time.
+// Package reload replaces the running configuration of one node. It also returns to the previous one, on request or
+// if a change is not confirmed in time, and keeps both for the director that follows a crash. Its procedures wait for
+// disks and the kernel, so they run outside the director's loop, one at a time.
 package reload
 
 import (
@@ -25,8 +25,8 @@ import (
 
 // Node is what a reload needs of the director.
 type Node interface {
-	// Preview reads what the next configuration needs from the host, and what this node knows of the pair. It changes nothing. An error
-	// refuses the configuration.
+	// Preview reads what the next configuration needs from the host, and what this node knows of the pair. It changes
+	// nothing. An error refuses the configuration.
 	Preview(ctx context.Context, running, next *config.Config) (Preview, error)
 	// Activate makes a configuration the running one. It returns a line for each order of an operator that this has ended.
 	Activate(ctx context.Context, c Candidate) (dropped []string, err error)
@@ -95,8 +95,8 @@ func New(n Node, o Options, env node.Env) *Reloader {
 	return &Reloader{Options: o, node: n, env: env, turn: syncx.NewTurn(), rereading: syncx.NewTurn(), onLocalChange: func() []string { return nil }}
 }
 
-// OnLocalChange sets a function that is called when a reload or a rollback has changed only this node. It must be set before the first
-// reload. The function returns what clients may lose by that.
+// OnLocalChange sets a function that is called when a reload or a rollback has changed only this node. It must be set
+// before the first reload. The function returns what clients may lose by that.
 func (r *Reloader) OnLocalChange(f func() (losses []string)) { r.onLocalChange = f }
 
 // State returns the present state.
@@ -139,8 +139,8 @@ func (r *Reloader) takeTurn(ctx context.Context) error {
 	return nil
 }
 
-// betweenReloads runs a function in the background, and delays the next reload until it has ended. During a reload it does
-// nothing, so the caller has to try again.
+// betweenReloads runs a function in the background, and delays the next reload until it has ended. During a reload it
+// does nothing, so the caller has to try again.
 func (r *Reloader) betweenReloads(f func()) {
 	if r.turn.TryTake() {
 		r.env.Go(func() {

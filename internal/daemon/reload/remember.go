@@ -25,8 +25,8 @@ const (
 // unsaved stands while the next director would not find the running configuration.
 var unsaved = problems.Kind{Log: "cannot save the running configuration; retrying", Level: slog.LevelError}
 
-// First loads the configuration to start with. If this director replaces one that died, it ignores the files, because an operator may
-// be editing them, and loads the configuration that was running.
+// First loads the configuration to start with. If this director replaces one that died, it ignores the files, because
+// an operator may be editing them, and loads the configuration that was running.
 func (r *Reloader) First(restarted bool) (*config.Config, error) {
 	last, err := readLastConfig(r.RunFolder.Path(InForceFile))
 	r.RunFolder.SetAsideDamaged("the configuration is read from its files, and an unconfirmed change stays", err)
@@ -74,7 +74,8 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 		return old.running
 	}
 	if earlier := read(oldEarlier); last.running == nil && earlier != nil {
-		last.running, last.Rollback = earlier, Rollback{RolledBack: time.Now()}
+		last.running = earlier
+		last.Rollback = Rollback{RolledBack: time.Now()}
 		return
 	}
 	if previous := read(oldPrevious); previous != nil {
@@ -83,8 +84,8 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 	r.RunFolder.SetAsideDamaged("an unconfirmed change stays", statefile.Load(r.RunFolder.Path(oldRollback), &last.Rollback))
 }
 
-// Remember saves the running and the previous configuration for the director that follows a crash. An error also stands as a problem,
-// and Tick tries again. Only the holder of the turn calls it, and the director at its start.
+// Remember saves the running and the previous configuration for the director that follows a crash. An error also
+// stands as a problem, and Tick tries again. Only the holder of the turn calls it, and the director at its start.
 func (r *Reloader) Remember() error {
 	s := r.State()
 	last := lastConfig{s.Config.Texts, s.Config.HostValues, s.Rollback}
@@ -102,7 +103,8 @@ func (r *Reloader) Remember() error {
 	return err
 }
 
-// Forgotten reports whether the saved configuration is gone. The director of a previous run may have removed it at its end.
+// Forgotten reports whether the saved configuration is gone. The director of a previous run may have removed it at
+// its end.
 func (r *Reloader) Forgotten() bool {
 	_, err := os.Lstat(r.RunFolder.Path(InForceFile))
 	return errors.Is(err, fs.ErrNotExist)

@@ -38,30 +38,34 @@ const retryRollback = 30 * time.Second
 // WaitsOnPair reports whether a change of the pair waits to be confirmed.
 func (r Rollback) WaitsOnPair() bool { return r.From != "" && !r.Until.IsZero() }
 
-// changed records a reload or a rollback. The parameter replaced is the configuration that ran before, or nil if nothing
-// was different.
+// changed records a reload or a rollback. The parameter replaced is the configuration that ran before, or nil if
+// nothing was different.
 func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replaced *config.Config) {
 	var next Rollback
 	switch {
 	case replaced == nil:
-		next.previous, next.secrets = r.previous, r.secrets
+		next.previous = r.previous
+		next.secrets = r.secrets
 		if request.Change != nil { // a confirmed change may still have to be installed
-			next.From, next.Before = r.From, r.Before
+			next.From = r.From
+			next.Before = r.Before
 		}
 	case r.Until.IsZero(): // a second rollback must not return to an unconfirmed change
-		next.previous, next.secrets = replaced.Texts, replaced.Secrets
+		next.previous = replaced.Texts
+		next.secrets = replaced.Secrets
 		if request.Confirm != 0 {
 			next.Until = now.Add(request.Confirm.Duration())
 		}
 	}
 	if request.Change != nil && replaced != nil {
-		next.From, next.Before = request.Change.From, replaced.Digest()
+		next.From = request.Change.From
+		next.Before = replaced.Digest()
 	}
 	*r = next
 }
 
-// Confirm makes the last change permanent. With the scope AllNodes, it confirms only a change that was made for the whole pair. It
-// calls the function installed as Install does.
+// Confirm makes the last change permanent. With the scope AllNodes, it confirms only a change that was made for the
+// whole pair. It calls the function installed as Install does.
 func (r *Reloader) Confirm(ctx context.Context, scope Scope, installed func(Installed)) (result api.ConfirmResult, err error) {
 	if err := r.takeTurn(ctx); err != nil {
 		return result, err
@@ -90,8 +94,8 @@ func (r *Reloader) Confirm(ctx context.Context, scope Scope, installed func(Inst
 	return result, nil
 }
 
-// rereadFiles checks whether the files match the running configuration again, because an operator has corrected them. If
-// so, the status stops reporting a difference. Only the holder of the turn rereading calls it.
+// rereadFiles checks whether the files match the running configuration again, because an operator has corrected them.
+// If so, the status stops reporting a difference. Only the holder of the turn rereading calls it.
 func (r *Reloader) rereadFiles(running *config.Config) {
 	defer r.rereading.Release()
 	stamp, err := load.Stamp(r.Path)
@@ -109,8 +113,8 @@ func (r *Reloader) rereadFiles(running *config.Config) {
 	})
 }
 
-// undoUnconfirmed returns to the previous configuration, because the last change was not confirmed in time. Only the holder of the
-// turn calls it.
+// undoUnconfirmed returns to the previous configuration, because the last change was not confirmed in time. Only the
+// holder of the turn calls it.
 func (r *Reloader) undoUnconfirmed() {
 	if !node.Reached(r.State().Until, time.Now()) {
 		return // confirmed at the last moment

@@ -13,7 +13,8 @@ func TestChangeIsDueAfterItsTime(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	confirm := api.ReconfigureRequest{Confirm: api.Of(time.Minute)}
 	var r Rollback
-	if r.changed(now, confirm, nil); node.Reached(r.Until, now.Add(time.Hour)) {
+	r.changed(now, confirm, nil)
+	if node.Reached(r.Until, now.Add(time.Hour)) {
 		t.Errorf("a reload that changed nothing is undone: %+v", r)
 	}
 	r.changed(now, confirm, &config.Config{})

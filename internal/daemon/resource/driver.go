@@ -1,7 +1,8 @@
-// Package resource makes things outside the kernel follow the role of a virtual router, such as the addresses of a cloud and systemd
-// units. It also decides what has to happen before this node gives up a role.
+// Package resource makes things outside the kernel follow the role of a virtual router, such as the addresses of a
+// cloud and systemd units. It also decides what has to happen before this node gives up a role.
 //
-// The Set is a state machine: it has no goroutine, clock or file. A Driver knows one kind of resource, and does the work.
+// The Set is a state machine: it has no goroutine, clock or file. A Driver knows one kind of resource, and does the
+// work.
 package resource
 
 import (
@@ -17,8 +18,8 @@ import (
 type Driver interface {
 	// Describe returns the resource of this kind that a block has, if any. It must be a pure function.
 	Describe(block *config.VRRP) (Spec, bool)
-	// Leftover returns a block with only those exclusive resources of an old block that the next configuration does not have, if there are
-	// any. They are then stopped. It must be a pure function.
+	// Leftover returns a block with only those exclusive resources of an old block that the next configuration does
+	// not have, if there are any. They are then stopped. It must be a pure function.
 	Leftover(old config.VRRP, next *config.Config) (config.VRRP, bool)
 	// Run does a job. It may block until ctx ends.
 	Run(ctx context.Context, j Job) error
@@ -31,11 +32,11 @@ type Mode uint8
 
 // The modes.
 const (
-	// Pulled is for a resource that is in one place by its nature, like the address of a cloud. The successor takes it before the master
-	// resigns, and the master has nothing to release.
+	// Pulled is for a resource that is in one place by its nature, like the address of a cloud. The successor takes
+	// it before the master resigns, and the master has nothing to release.
 	Pulled Mode = iota
-	// Exclusive is for a resource that must not be on two nodes, like a unit. It starts only after it has stopped on the old master.
-	// It stops while that master still has the addresses.
+	// Exclusive is for a resource that must not be on two nodes, like a unit. It starts only after it has stopped on
+	// the old master. It stops while that master still has the addresses.
 	Exclusive
 )
 
@@ -44,12 +45,14 @@ type Spec struct {
 	Mode Mode
 	// Name is what messages call the resource.
 	Name string
-	// Settings is anything else that identifies it. If Name or Settings change, it is another resource, which is acquired anew.
+	// Settings is anything else that identifies it. If Name or Settings change, it is another resource, which is
+	// acquired anew.
 	Settings string
 	// Checks is true if the driver can do the action Check. It is repeated every Interval; zero means a minute.
 	Checks   bool
 	Interval time.Duration
-	// Probation is how long the resource must stay after it was acquired. If it is lost earlier, that attempt counts as failed.
+	// Probation is how long the resource must stay after it was acquired. If it is lost earlier, that attempt counts
+	// as failed.
 	Probation time.Duration
 }
 
@@ -66,7 +69,8 @@ type Job struct {
 	Fresh bool
 }
 
-// Lost is the error of a Check that finds that its goal is no longer reached. Any other error means that this is unknown.
+// Lost is the error of a Check that finds that its goal is no longer reached. Any other error means that this is
+// unknown.
 type Lost string
 
 func (l Lost) Error() string { return string(l) }

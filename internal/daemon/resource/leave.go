@@ -58,7 +58,8 @@ func (s *Set) Leave(v node.View, blocks []string, l Leave) {
 			if causes[l.Cause].successorFirst && b.has(Pulled) {
 				own.successor = b.bestBackup(v)
 			}
-			b.leaves[l.Cause], s.due = &own, v.Now
+			b.leaves[l.Cause] = &own
+			s.due = v.Now
 		}
 	}
 }
@@ -130,10 +131,11 @@ func (b *block) releases() bool {
 	return false
 }
 
-// bestBackup returns the node that will take over if this node resigns. The result is empty if there is none, or if it runs an old
-// version, which does not take pulled resources on request.
+// bestBackup returns the node that will take over if this node resigns. The result is empty if there is none, or if
+// it runs an old version, which does not take pulled resources on request.
 func (b *block) bestBackup(v node.View) string {
-	best, priority := "", uint8(0)
+	best := ""
+	priority := uint8(0)
 	for _, p := range v.Alive() {
 		for _, r := range p.Routers {
 			// The election does not ask what a node lacks, unless that makes it the last resort.

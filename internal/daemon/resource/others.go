@@ -13,11 +13,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// offerInterval is how long a master waits before it offers its role to a better node again, for example because a unit did not stop.
+// offerInterval is how long a master waits before it offers its role to a better node again, for example because a
+// unit did not stop.
 const offerInterval = 5 * time.Minute
 
-// Others is what the other directors report about the resources of a block. Unless messages must be signed, other hosts may have
-// forged it.
+// Others is what the other directors report about the resources of a block. Unless messages must be signed, other
+// hosts may have forged it.
 type Others struct {
 	Runs    bool // exclusive resources run, or might run, on another node
 	Awaited bool // this node does not preempt, because the master hands over once these have stopped
@@ -31,8 +32,8 @@ type Others struct {
 	problem string // why a successor cannot take the pulled resources
 }
 
-// rivalry replaces the preemption of a master with exclusive resources, which must stop before the role moves. A better backup reports
-// that it wants the role, and the master hands over.
+// rivalry replaces the preemption of a master with exclusive resources, which must stop before the role moves. A
+// better backup reports that it wants the role, and the master hands over.
 type rivalry struct {
 	offered  time.Time // when this master last offered its role to a better node; zero if it did not
 	outranks time.Time // since when this backup has had a higher priority than the master; zero otherwise
@@ -42,10 +43,12 @@ type rivalry struct {
 
 // Hear reads the reports of the other directors. It must be called after each of their messages, and once a second.
 func (s *Set) Hear(v node.View) {
-	if s.began = cmp.Or(s.began, v.Now); s.Empty() {
+	s.began = cmp.Or(s.began, v.Now)
+	if s.Empty() {
 		return
 	}
-	all, heard := make(map[string]Others), false
+	all := make(map[string]Others)
+	heard := false
 	for _, p := range v.Alive() {
 		if p.Node == v.Config.Node {
 			continue
@@ -83,7 +86,7 @@ func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
 	}
 	if pulled {
 		o.Reports = o.Reports || r.Move.State != ""
-		o.Has = o.Has || r.Move.State == peer.Here && r.Move.Asks == ""
+		o.Has = o.Has || (r.Move.State == peer.Here && r.Move.Asks == "")
 	}
 	o.Asks = o.Asks || r.Move.Asks == self
 	o.problem = cmp.Or(o.problem, r.Move.Problem)
@@ -98,7 +101,8 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 	if role.State != vrrp.Master {
 		b.offered = time.Time{}
 	}
-	name, master := config.RouterName(b.config.Name, b.config.Six()), b.others.master
+	name := config.RouterName(b.config.Name, b.config.Six())
+	master := b.others.master
 	i := slices.IndexFunc(v.Own, func(r vrrp.RouterConfig) bool { return r.Name == name })
 	outranks := i >= 0 && b.others.Runs && master != 0 && v.Priorities[name].Priority > master
 	relieves := outranks && role.State != vrrp.Init && v.Own[i].LastResort && master == vrrp.LastResort
@@ -109,12 +113,12 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 		return
 	}
 	preempts := b.outranks.Add(v.Own[i].PreemptDelay)
-	b.wants = relieves || v.Own[i].Preempt && !v.Now.Before(preempts)
+	b.wants = relieves || (v.Own[i].Preempt && !v.Now.Before(preempts))
 	s.wakeAt(preempts, v.Now)
 }
 
-// Offer returns the routers that this master should hand over now. These are the routers whose resources it has been failing to get for
-// desired.MoveTimeout, if another node can take over, and those for which a better node waits.
+// Offer returns the routers that this master should hand over now. These are the routers whose resources it has been
+// failing to get for desired.MoveTimeout, if another node can take over, and those for which a better node waits.
 func (s *Set) Offer(v node.View) []config.VRRP {
 	if s.Empty() {
 		return nil

@@ -26,11 +26,12 @@ type Report struct {
 	Exclusive, Running bool
 	// Arriving is true while this node has yet to take a pulled resource.
 	Arriving bool
-	// Settled is true if this node has all resources. Failure is why it cannot get or keep one that it should have; empty otherwise.
+	// Settled is true if this node has all resources. Failure is why it cannot get or keep one that it should have;
+	// empty otherwise.
 	Settled bool
 	Failure string
-	// Untaken and Unstopped say what a leave still waits for: the successor, or a resource on this node. They are worded for the time
-	// when the deadline has passed.
+	// Untaken and Unstopped say what a leave still waits for: the successor, or a resource on this node. They are
+	// worded for the time when the deadline has passed.
 	Untaken, Unstopped string
 }
 
@@ -79,7 +80,8 @@ func (s *Set) Moves() map[string]pair.Moved {
 	return all
 }
 
-// leastAdvanced returns the pulled resource that stands for all of a block: one that is not here, if there is such a one.
+// leastAdvanced returns the pulled resource that stands for all of a block: one that is not here, if there is such a
+// one.
 func (b *block) leastAdvanced() *resource {
 	return cmp.Or(b.first(Pulled, func(r *resource) bool { return !r.Reached() }), b.first(Pulled, (*resource).Reached))
 }
@@ -104,8 +106,8 @@ func (s *Set) Units() map[string]string {
 // failureMemory is how long a node on which a resource has failed is reported as unable to take over.
 const failureMemory = 5 * time.Minute
 
-// Lacks returns why this node does not serve a block although it is master, or probably would not as master, by block name. It leaves out
-// a master's pulled resources, which Moves describes.
+// Lacks returns why this node does not serve a block although it is master, or probably would not as master, by block
+// name. It leaves out a master's pulled resources, which Moves describes.
 func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
 	all := make(map[string]hindrance.Hindrance)
 	for name, b := range s.blocks {
@@ -155,13 +157,13 @@ func (r *resource) failure(why string) string {
 	return fmt.Sprintf("the last start failed (%s)", why)
 }
 
-// Closed returns the addresses at which clients should wait instead of being refused, because an exclusive resource does not run
-// here. That begins before it stops on a master, and before a backup gets the addresses. It ends when the resource has started, or has
-// failed to start.
+// Closed returns the addresses at which clients should wait instead of being refused, because an exclusive resource
+// does not run here. That begins before it stops on a master, and before a backup gets the addresses. It ends when
+// the resource has started, or has failed to start.
 func (s *Set) Closed() (all []netip.Addr) {
 	for _, name := range slices.Sorted(maps.Keys(s.blocks)) {
 		b := s.blocks[name]
-		if b.first(Exclusive, func(r *resource) bool { return r.Goal() < Here || !r.Reached() && r.Err == nil }) != nil {
+		if b.first(Exclusive, func(r *resource) bool { return r.Goal() < Here || (!r.Reached() && r.Err == nil) }) != nil {
 			all = append(all, b.config.VIPs()...)
 		}
 	}

@@ -50,8 +50,8 @@ type resource struct {
 	contested bool // there was a second master at the last call of Advance
 	// missing is the time since which this master has been failing to get the resource; zero otherwise.
 	missing time.Time
-	// gaveUp is set when this node has offered its role because an exclusive resource did not start. It stays set until the resource
-	// starts here, so that the role does not move back and forth if it starts nowhere.
+	// gaveUp is set when this node has offered its role because an exclusive resource did not start. It stays set
+	// until the resource starts here, so that the role does not move back and forth if it starts nowhere.
 	gaveUp bool
 	// failed is why this node could not get the resource when it last had to, and failedAt is when it stopped trying.
 	failed   hindrance.Hindrance
@@ -76,7 +76,8 @@ func (s *Set) Next() time.Time { return s.due }
 // Configure replaces the configuration. It forgets earlier failures, because an operator may have mended their cause.
 func (s *Set) Configure(c *config.Config, now time.Time) {
 	s.due = now
-	old, retired := s.all(), s.leftovers(c, now)
+	old := s.all()
+	retired := s.leftovers(c, now)
 	next := make(map[string]*block)
 	for i := range c.VRRP {
 		if v := &c.VRRP[i]; v.Priority != 0 {
@@ -95,7 +96,8 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 	}
 }
 
-// leftovers returns a block for each exclusive resource that might run here, and that the next configuration does not have.
+// leftovers returns a block for each exclusive resource that might run here, and that the next configuration does not
+// have.
 func (s *Set) leftovers(next *config.Config, now time.Time) (all []*block) {
 	for _, b := range slices.AppendSeq(slices.Clone(s.retired), maps.Values(s.blocks)) {
 		for r := range b.with(Exclusive) {
@@ -140,7 +142,8 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 	if b == nil {
 		b = &block{leaves: make(map[Cause]*Leave)}
 	}
-	b.config, b.resources = *v, resources
+	b.config = *v
+	b.resources = resources
 	return b
 }
 
@@ -184,7 +187,8 @@ func (s *Set) Advance(v node.View, contested func(router string) bool) (work Wor
 	for _, b := range s.retired {
 		work.Start = s.startJob(work.Start, v, b, b.resources[0])
 	}
-	work.Interrupt, s.interrupted = s.interrupted, nil
+	work.Interrupt = s.interrupted
+	s.interrupted = nil
 	return work
 }
 
@@ -248,10 +252,11 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 	r.contested, r.missing = contested, since(r.missing, master && !r.Reached(), now)
 }
 
-// followExclusive starts a resource once this node is master and clients can reach it. It stops the resource if this node is not master.
+// followExclusive starts a resource once this node is master and clients can reach it. It stops the resource if this
+// node is not master.
 func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time.Time) {
 	// Wait until it has stopped on the previous master, unless that node is dead and cannot report it.
-	early := !b.arrived() || b.others.Runs && role.Reason != vrrp.ReasonMasterDown
+	early := !b.arrived() || (b.others.Runs && role.Reason != vrrp.ReasonMasterDown)
 	switch {
 	case role.State == vrrp.Master && !b.releases() && (r.Goal() != Away || !early):
 		s.setGoal(r, Here, now)
@@ -271,9 +276,12 @@ func (s *Set) Done(j Job, err error, now time.Time) (Outcome, bool) {
 		return Outcome{}, false
 	}
 	s.due = now
-	o, before := Outcome{Had: r.Reached()}, r.problem()
+	o := Outcome{Had: r.Reached()}
+	before := r.problem()
 	r.Done(err, now)
-	o.Has, o.Problem, o.Repeated = r.Reached(), r.problem(), r.problem() == before
+	o.Has = r.Reached()
+	o.Problem = r.problem()
+	o.Repeated = r.problem() == before
 	if isLost(err) {
 		o.Lost = err
 	}

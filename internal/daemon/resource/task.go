@@ -9,16 +9,16 @@ const (
 	// The first and the longest pause between attempts.
 	firstPause = time.Second
 	lastPause  = time.Minute
-	// checkInterval is how often Check is due. For a thing that another node can take, the time doubles at each loss, up to
-	// rareCheck. Otherwise two nodes that do not hear each other would take an address from each other all the time.
-	// The count of losses is reset if none occurs for the duration calm.
+	// checkInterval is how often Check is due. For a thing that another node can take, the time doubles at each loss,
+	// up to rareCheck. Otherwise two nodes that do not hear each other would take an address from each other all the
+	// time. The count of losses is reset if none occurs for the duration calm.
 	checkInterval = time.Minute
 	rareCheck     = time.Hour
 	calm          = 2 * rareCheck
 	// probationInterval is how often Check is due during a probation.
 	probationInterval = time.Second
-	// recheckAfter is how soon Check is repeated after a doubt. Another node may have had a request under way, and the answers of a cloud
-	// lag behind.
+	// recheckAfter is how soon Check is repeated after a doubt. Another node may have had a request under way, and
+	// the answers of a cloud lag behind.
 	recheckAfter = 10 * time.Second
 )
 
@@ -82,9 +82,13 @@ func (t *task) Set(goal Goal, now time.Time) (interrupt bool) {
 	if goal == before {
 		return false
 	}
-	t.goal, t.pause, t.Due = goal, firstPause, now
+	t.goal = goal
+	t.pause = firstPause
+	t.Due = now
 	if goal != Kept {
-		t.Err, t.relapse, t.doubted = nil, nil, false
+		t.Err = nil
+		t.relapse = nil
+		t.doubted = false
 	}
 	switch {
 	case goal == Kept && before == Here:
@@ -103,27 +107,31 @@ func (t *task) Set(goal Goal, now time.Time) (interrupt bool) {
 
 // Resume continues the task of a previous process that had reached the goal Here.
 func (t *task) Resume(since, now time.Time) {
-	t.goal, t.Since, t.pause = Here, since, firstPause
+	t.goal = Here
+	t.Since = since
+	t.pause = firstPause
 	if t.Checks {
 		t.Due = now
 	}
 }
 
-// Doubt makes the task find out at once whether its goal is still reached, and again a little later. If the task has no Check, it runs
-// Apply again.
+// Doubt makes the task find out at once whether its goal is still reached, and again a little later. If the task has
+// no Check, it runs Apply again.
 func (t *task) Doubt(now time.Time) {
 	if t.goal != Here {
 		return
 	}
-	if t.Due, t.doubted = now, t.Checks; !t.Checks {
+	t.Due, t.doubted = now, t.Checks
+	if !t.Checks {
 		t.Since = time.Time{}
 	}
 }
 
-// Retake is Doubt, but always begins with Apply. It is for a thing that another node has probably taken, because a Check may get an
-// outdated answer.
+// Retake is Doubt, but always begins with Apply. It is for a thing that another node has probably taken, because a
+// Check may get an outdated answer.
 func (t *task) Retake(now time.Time) {
-	if t.Doubt(now); t.goal == Here {
+	t.Doubt(now)
+	if t.goal == Here {
 		t.Since = time.Time{}
 	}
 }
@@ -165,10 +173,13 @@ func (t *task) Done(err error, now time.Time) {
 		t.Err = err
 		t.backOff(now)
 	case ran == Apply:
-		t.Err, t.Since, t.checked = t.relapse, now, false
+		t.Err = t.relapse
+		t.Since = now
+		t.checked = false
 		t.schedule(now)
 	default:
-		if t.checked = t.checked || err == nil; err == nil && !t.OnProbation(now) {
+		t.checked = t.checked || err == nil
+		if err == nil && !t.OnProbation(now) {
 			t.relapse = nil
 		}
 		t.Err = cmp.Or(err, t.relapse)
@@ -179,7 +190,9 @@ func (t *task) Done(err error, now time.Time) {
 // lose records that a Check has not found the goal reached.
 func (t *task) lose(err error, now time.Time) {
 	early := t.OnProbation(now) || t.relapse != nil
-	t.Since, t.Due, t.Err = time.Time{}, now, nil
+	t.Since = time.Time{}
+	t.Due = now
+	t.Err = nil
 	switch {
 	case early:
 		t.Err, t.relapse = err, err
@@ -206,10 +219,13 @@ func (t *task) schedule(now time.Time) {
 	case t.OnProbation(now):
 		t.Due = now.Add(probationInterval)
 	case t.doubted:
-		t.Due, t.doubted = now.Add(min(recheckAfter, cmp.Or(t.Interval, checkInterval))), false
+		t.Due = now.Add(min(recheckAfter, cmp.Or(t.Interval, checkInterval)))
+		t.doubted = false
 	case t.Checks:
-		t.Due, t.pause = now.Add(min(cmp.Or(t.Interval, checkInterval)<<min(t.losses, 6), rareCheck)), firstPause
+		t.Due = now.Add(min(cmp.Or(t.Interval, checkInterval)<<min(t.losses, 6), rareCheck))
+		t.pause = firstPause
 	default:
-		t.Due, t.pause = time.Time{}, firstPause
+		t.Due = time.Time{}
+		t.pause = firstPause
 	}
 }

@@ -25,7 +25,8 @@ const orphanGrace = 5 * time.Second
 // the supervisor is gone and the director has to stop the node. If the director fails to stop it, or is gone too, the
 // speaker hands over by itself. The flag booted means that the host has just booted: its links might have come up a
 // moment ago, and the switch might not forward yet. The pulse records the heartbeats of the speaker, and shows whether
-// the director is able to apply a takeover. The function oneProcessor sets or lifts a limit of one processor for the process.
+// the director is able to apply a takeover. The function oneProcessor sets or lifts a limit of one processor for the
+// process.
 func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *supervisor.Pulse, oneProcessor func(bool), log *slog.Logger) error {
 	s := &server{director: director, log: log, pulse: pulse, oneProcessor: oneProcessor}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
@@ -65,7 +66,8 @@ func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, bo
 		case err := <-ended:
 			return err
 		case <-orphaned:
-			orphaned, grace = nil, time.After(orphanGrace)
+			orphaned = nil
+			grace = time.After(orphanGrace)
 		case <-grace:
 			log.Error("the supervisor is gone and the director process did not end the node: handing over")
 			return leave()
@@ -102,8 +104,9 @@ func beatEvery(routers []vrrp.RouterConfig) time.Duration {
 	return max(every, fastestBeat)
 }
 
-// smallConfigure is the size in bytes up to which a configuration needs only one processor. With more, the runtime wakes
-// a second thread for each advert. But large messages take long to decode and to answer, and adverts must not wait for them.
+// smallConfigure is the size in bytes up to which a configuration needs only one processor. With more, the runtime
+// wakes a second thread for each advert. But large messages take long to decode and to answer, and adverts must not
+// wait for them.
 const smallConfigure = 4 << 10
 
 // errNewDirector ends a speaker that has handed over for one director and gets messages from the

@@ -441,7 +441,8 @@ func TestOnlySmallConfigurationIsLimitedToOneProcessor(t *testing.T) {
 			var routers []vrrp.RouterConfig
 			for i := range count {
 				c := router(100)
-				c.Name, c.VRID = fmt.Sprint("r", i), uint8(i+1)
+				c.Name = fmt.Sprint("r", i)
+				c.VRID = uint8(i + 1)
 				routers = append(routers, c)
 			}
 			r.send(KindConfigure, Configure{Routers: routers})

@@ -61,7 +61,8 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		if _, known := d.beacons.known[b.Node]; !known && len(d.beacons.from) >= maxSenders {
 			return // forged beacons must neither fill the memory nor displace those of a director
 		}
-		before.first, d.beacons.due = v.Now, v.Now
+		before.first = v.Now
+		d.beacons.due = v.Now
 	}
 	d.beacons.from[b.Node] = beaconSender{from, b.Routers, before.first, v.Now}
 	if b.Routers < before.routers {
@@ -134,8 +135,8 @@ func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[Location]bo
 	return missed
 }
 
-// remember records where the other directors are. It forgets directors that the configuration no longer names. If the configuration
-// names no nodes, it forgets directors that another director has replaced.
+// remember records where the other directors are. It forgets directors that the configuration no longer names. If the
+// configuration names no nodes, it forgets directors that another director has replaced.
 func (b *beacons) remember(trusted []peer.Peer, named []string) {
 	known := make(map[string]Location)
 	for name, l := range b.known {

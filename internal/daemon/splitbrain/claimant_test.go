@@ -15,11 +15,13 @@ import (
 // A real server may answer for a virtual address. The network of some clouds answers for every address.
 func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 	const mac = "12:34:56:78:9a:bc"
-	vip, server := configtest.VIP.Prefix.Addr(), netip.MustParseAddr("192.0.2.11")
+	vip := configtest.VIP.Prefix.Addr()
+	server := netip.MustParseAddr("192.0.2.11")
 	present := []netif.PresentAddress{{Address: configtest.VIP}, {Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}}}
 	for _, cloud := range []bool{false, true} {
 		v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
-		d, r := New(nil, slog.New(slog.DiscardHandler)), &otherMaster{role: ownRole{State: vrrp.Master}}
+		d := New(nil, slog.New(slog.DiscardHandler))
+		r := &otherMaster{role: ownRole{State: vrrp.Master}}
 		d.others["edge"] = r
 		q := Query{Interface: "eth0", Addresses: []netip.Addr{vip}, servers: serversOf(v, true), virtual: v.Holders, routers: []string{"edge"}}
 		a := Answer{Query: q, Claimants: map[netip.Addr]string{vip: mac}, Known: map[netip.Addr]string{}}
@@ -28,7 +30,8 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 				a.Known[address] = mac
 			}
 		}
-		if d.Answer(v, a); r.Since.IsZero() != cloud || (r.Server == server) == cloud {
+		d.Answer(v, a)
+		if r.Since.IsZero() != cloud || (r.Server == server) == cloud {
 			t.Errorf("in a cloud: %v; the second master is %+v", cloud, r.OtherMaster)
 		}
 	}

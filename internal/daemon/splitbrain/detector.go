@@ -1,6 +1,7 @@
-// Package splitbrain notices that a second node is master of a virtual router, and decides when this node must announce its
-// addresses again. There are four kinds of evidence: the adverts of the second master, other hosts that answer for our addresses by
-// ARP or neighbour discovery, beacons, and the roles that other directors report. None of them changes an election.
+// Package splitbrain notices that a second node is master of a virtual router, and decides when this node must
+// announce its addresses again. There are four kinds of evidence: the adverts of the second master, other hosts that
+// answer for our addresses by ARP or neighbour discovery, beacons, and the roles that other directors report. None of
+// them changes an election.
 //
 // The Detector is a state machine: it has no goroutine, clock or file.
 package splitbrain
@@ -24,7 +25,8 @@ import (
 // clockFormat is how the journal shows the start and the end of a split brain.
 const clockFormat = "15:04:05.000"
 
-// Detector owns what this node knows of second masters. Its methods record evidence, and Advance returns what follows from it.
+// Detector owns what this node knows of second masters. Its methods record evidence, and Advance returns what follows
+// from it.
 type Detector struct {
 	log     *slog.Logger
 	lines   []line                  // not logged yet
@@ -91,7 +93,8 @@ func (d *Detector) Advance(v node.View) Work {
 	}
 	d.lines = nil
 	work := d.work
-	d.work, d.workSince = Work{}, time.Time{}
+	d.work = Work{}
+	d.workSince = time.Time{}
 	return work
 }
 
@@ -157,11 +160,13 @@ func (d *Detector) note(level slog.Level, router, message string, attrs ...any) 
 }
 
 func (d *Detector) record(e journal.Event, now time.Time) {
-	d.work.Events, d.workSince = append(d.work.Events, e), now
+	d.work.Events = append(d.work.Events, e)
+	d.workSince = now
 }
 
 func (d *Detector) changeRole(router string, e desired.RoleEvent, now time.Time) {
-	d.work.Roles, d.workSince = append(d.work.Roles, RoleEvent{router, e}), now
+	d.work.Roles = append(d.work.Roles, RoleEvent{router, e})
+	d.workSince = now
 }
 
 // reannounce announces the addresses of the routers of which this node is master, if their role needs it.
@@ -180,10 +185,11 @@ func (d *Detector) began(router string, r *otherMaster, now time.Time) {
 	}, now)
 }
 
-// endIfOver reports the end of a split brain if it is over. If this node stays master, it announces its addresses again: hosts may
-// have learned the MAC address of the second master.
+// endIfOver reports the end of a split brain if it is over. If this node stays master, it announces its addresses
+// again: hosts may have learned the MAC address of the second master.
 func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, now time.Time) {
-	began, ended := r.Since, r.end(now)
+	began := r.Since
+	ended := r.end(now)
 	if !r.over(now) {
 		return
 	}

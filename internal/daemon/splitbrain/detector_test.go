@@ -106,7 +106,8 @@ func TestEndOfASplitBrain(t *testing.T) {
 		{"fault", desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}, "this node left the election: " + string(vrrp.ReasonLinkDown)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r, won := newRig(configtest.Pair("lvs1")), c.role.State == vrrp.Master
+			r := newRig(configtest.Pair("lvs1"))
+			won := c.role.State == vrrp.Master
 			r.hearRival()
 			if work := r.after(t, forgetAfter); len(work.Events) != 1 || !r.Ongoing("edge") {
 				t.Fatalf("the split brain has ended too early: %+v", work.Events)
@@ -155,7 +156,8 @@ func TestQueriesAreLimited(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	for i := range maxQueries * maxQueryAddresses { // with edge, one router too many
 		router := c.VRRP[0]
-		router.Name, router.Addresses = fmt.Sprint("r", i), []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("198.51.100.%d/24", i+1))}
+		router.Name = fmt.Sprint("r", i)
+		router.Addresses = []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("198.51.100.%d/24", i+1))}
 		c.VRRP = append(c.VRRP, router)
 	}
 	r := newRig(c)

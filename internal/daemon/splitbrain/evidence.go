@@ -23,8 +23,8 @@ const (
 	// endedForgetAfter replaces forgetAfter if the second master reports that it gave way. If it stays master
 	// nevertheless, it is seen again within this time, because the speaker reports its adverts once a second.
 	endedForgetAfter = time.Second
-	// spareQueries is how many queries about the same address may get no answer before a second master counts as gone. On a
-	// busy machine an answer may come too late.
+	// spareQueries is how many queries about the same address may get no answer before a second master counts as
+	// gone. On a busy machine an answer may come too late.
 	spareQueries = 2
 	// minWait is the shortest delay between a claim and a query, and also the shortest timeout of a query. The delay is
 	// needed because the speaker might be about to report that this node is no longer master.
@@ -61,11 +61,13 @@ type ownRole struct {
 // enter updates the evidence after a change of this node's role.
 func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 	previous := r.role
-	r.role, r.interval = ownRole{role.State, role.Since, role.MasterSince}, interval
+	r.role = ownRole{role.State, role.Since, role.MasterSince}
+	r.interval = interval
 	switch {
 	case !role.State.Holds():
 		if previous.State.Holds() && r.Since.IsZero() {
-			r.ledFrom, r.ledUntil = previous.MasterSince, role.Release.Began
+			r.ledFrom = previous.MasterSince
+			r.ledUntil = role.Release.Began
 		}
 		r.queryAt = time.Time{}
 	case !previous.State.Holds() || !previous.Since.Equal(role.Since):
@@ -77,8 +79,8 @@ func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 	}
 }
 
-// grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the new
-// master has announced them.
+// grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the
+// new master has announced them.
 func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	if reason == vrrp.ReasonMasterResigned {
 		return max(2*r.interval, desired.ReleaseTimeout+100*time.Millisecond)
@@ -103,7 +105,9 @@ func (r *otherMaster) queryTimeout() time.Duration {
 }
 
 func (r *otherMaster) queryStarted(addresses int) {
-	r.queryAt, r.queries, r.addresses = time.Time{}, r.queries+1, addresses
+	r.queryAt = time.Time{}
+	r.queries = r.queries + 1
+	r.addresses = addresses
 }
 
 // queryEnded records the result of a query; claimant is empty if no host answered. It reports whether a
@@ -126,7 +130,10 @@ func (r *otherMaster) seen(now time.Time, with, evidence string) (begins bool) {
 	if r.role.State != vrrp.Master || now.Before(r.settled) {
 		return false
 	}
-	r.Seen, r.With, r.Evidence, r.ended = now, with, evidence, time.Time{}
+	r.Seen = now
+	r.With = with
+	r.Evidence = evidence
+	r.ended = time.Time{}
 	if !r.Since.IsZero() {
 		return false
 	}
@@ -141,7 +148,8 @@ func (r *otherMaster) reported(from, until time.Time) {
 	if !r.role.State.Holds() || r.Since.IsZero() || !from.Before(until) {
 		return
 	}
-	r.Since, r.ended = desired.Earlier(r.Since, desired.Later(from, r.role.MasterSince)), until
+	r.Since = desired.Earlier(r.Since, desired.Later(from, r.role.MasterSince))
+	r.ended = until
 }
 
 // end returns when a split brain ended. If this node stays master, that is the time of the last sign
@@ -178,29 +186,31 @@ func (r *otherMaster) released(at time.Time, led bool) bool {
 	if !r.Since.IsZero() {
 		since = r.Since
 	}
-	if !r.role.State.Holds() || r.Since.IsZero() && !led || !at.After(since) || !at.After(r.lastRelease.Add(urgentInterval)) {
+	if !r.role.State.Holds() || (r.Since.IsZero() && !led) || !at.After(since) || !at.After(r.lastRelease.Add(urgentInterval)) {
 		return false
 	}
 	r.lastRelease = at
 	return true
 }
 
-// stoppedAnswering records whether a query got an answer. At the first query that the second master no longer answers, it
-// returns the result of r.released.
+// stoppedAnswering records whether a query got an answer. At the first query that the second master no longer
+// answers, it returns the result of r.released.
 func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
-	if r.unanswered++; claimant != "" {
+	r.unanswered++
+	if claimant != "" {
 		r.unanswered = 0
 	}
 	return claimant == "" && r.Evidence == pair.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
 }
 
-// overlap returns how long this node and its successor were both master. The parameter since is when the successor became
-// master. The result is zero if the overlap was no longer than a normal takeover. Further calls for the same mastership
-// also return zero.
+// overlap returns how long this node and its successor were both master. The parameter since is when the successor
+// became master. The result is zero if the overlap was no longer than a normal takeover. Further calls for the same
+// mastership also return zero.
 func (r *otherMaster) overlap(since time.Time) time.Duration {
 	overlap := r.ledUntil.Sub(desired.Later(since, r.ledFrom))
 	unknown := r.ledUntil.IsZero()
-	r.ledFrom, r.ledUntil = time.Time{}, time.Time{}
+	r.ledFrom = time.Time{}
+	r.ledUntil = time.Time{}
 	if unknown || overlap <= r.grace(vrrp.ReasonMasterDown) {
 		return 0
 	}
@@ -208,10 +218,10 @@ func (r *otherMaster) overlap(since time.Time) time.Duration {
 	return overlap
 }
 
-// over ends a split brain if the second master is gone, or if this node is no longer master. It reports whether the split
-// brain has ended.
+// over ends a split brain if the second master is gone, or if this node is no longer master. It reports whether the
+// split brain has ended.
 func (r *otherMaster) over(now time.Time) bool {
-	if r.Since.IsZero() || r.role.State == vrrp.Leaving || r.role.State.Holds() && now.Before(r.expiry()) && !r.gone() {
+	if r.Since.IsZero() || r.role.State == vrrp.Leaving || (r.role.State.Holds() && now.Before(r.expiry()) && !r.gone()) {
 		return false
 	}
 	r.Since = time.Time{}

@@ -28,7 +28,8 @@ import (
 // unnoticedAfter is longer than the announcements after a takeover, so that clients change their master only once.
 const unnoticedAfter = 8 * time.Second
 
-// Message records that a message of another director has just arrived. The list before is View.Heard without that message.
+// Message records that a message of another director has just arrived. The list before is View.Heard without that
+// message.
 func (d *Detector) Message(v node.View, before []peer.Peer) {
 	d.compareMasterships(v, before)
 	d.welcome(v, before)
@@ -43,8 +44,8 @@ func (d *Detector) outlast(v node.View) {
 	}
 }
 
-// welcome announces the addresses of this master again after a message from another director. It does so if that director
-// was silent until now, or if its configuration has just gained our addresses.
+// welcome announces the addresses of this master again after a message from another director. It does so if that
+// director was silent until now, or if its configuration has just gained our addresses.
 func (d *Detector) welcome(v node.View, before []peer.Peer) {
 	back := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
 	// A director that has just got an address did not listen for its announcement.
@@ -72,7 +73,8 @@ func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 			continue
 		}
 		for _, theirs := range p.Routers {
-			r, since := d.edit()[theirs.Name], v.Now.Add(-time.Duration(theirs.For)*time.Millisecond)
+			r := d.edit()[theirs.Name]
+			since := v.Now.Add(-time.Duration(theirs.For) * time.Millisecond)
 			switch {
 			case r == nil || theirs.State == vrrp.Leaving.String():
 			case theirs.State != vrrp.Master.String():
@@ -87,7 +89,8 @@ func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 	}
 }
 
-// reportOverlap reports how long another node was master at the same time as this node. It does nothing if overlap is zero.
+// reportOverlap reports how long another node was master at the same time as this node. It does nothing if overlap is
+// zero.
 func (d *Detector) reportOverlap(router, other string, overlap time.Duration, now time.Time) {
 	if overlap == 0 {
 		return

@@ -26,7 +26,8 @@ type Query struct {
 	Interface string
 	Timeout   time.Duration
 	Addresses []netip.Addr // one of each router, all of the same family
-	// Directors are the known addresses of the other directors. If a host answers, their MAC addresses show whether it is one of them.
+	// Directors are the known addresses of the other directors. If a host answers, their MAC addresses show whether
+	// it is one of them.
 	Directors []netip.Addr
 
 	servers []netip.Addr            // real servers of the same family
@@ -34,8 +35,9 @@ type Query struct {
 	routers []string
 }
 
-// Known returns the addresses whose answers identify a claimant: those of the directors and real servers, and one of this host. A
-// station that answers for that one answers in the name of others, as the network of some clouds does for every address.
+// Known returns the addresses whose answers identify a claimant: those of the directors and real servers, and one of
+// this host. A station that answers for that one answers in the name of others, as the network of some clouds does
+// for every address.
 func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	all := slicesx.Include(slices.Clone(q.Directors), q.servers...)
 	own, found := slicesx.Find(present, func(p netif.PresentAddress) bool {
@@ -45,7 +47,8 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	isOwn := func(a netip.Addr) bool {
 		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == a })
 	}
-	if all = slices.DeleteFunc(all, isOwn); found {
+	all = slices.DeleteFunc(all, isOwn)
+	if found {
 		all = append(all, own.Prefix.Addr())
 	}
 	return all
@@ -113,7 +116,8 @@ func (d *Detector) startQueries(v node.View) {
 			if d.queries+len(due) == maxQueries {
 				continue // until another query has ended
 			}
-			n, due = len(due), append(due, Query{Interface: ifname, Directors: directorsOf(v, address.Is4()), servers: serversOf(v, address.Is4()), virtual: v.Holders})
+			n = len(due)
+			due = append(due, Query{Interface: ifname, Directors: directorsOf(v, address.Is4()), servers: serversOf(v, address.Is4()), virtual: v.Holders})
 		}
 		q := &due[n]
 		q.Timeout, q.routers, q.Addresses = max(q.Timeout, r.queryTimeout()), append(q.routers, name), append(q.Addresses, address)

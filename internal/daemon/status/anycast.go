@@ -56,20 +56,28 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 
 // offer compares the state of a block with the addresses that the kernel has.
 func (v *View) offer(a api.AnycastStatus) verdict.Offer {
-	state, clients := v.Offers[a.Name], v.Clients[a.Name]
+	state := v.Offers[a.Name]
+	clients := v.Clients[a.Name]
 	o := verdict.Offer{Node: v.Config.Node, Offered: state.State == node.Offered, Why: state.Why, Failed: state.Failed, Lingers: a.Lingers.Duration()}
 	text := func(address api.AddressStatus) string { host, _, _ := strings.Cut(address.Address, "/"); return host }
 	o.Addresses = slicesx.Map(a.Addresses, text)
 	wrong := slicesx.Filter(a.Addresses, func(address api.AddressStatus) bool { return address.Present != nil && *address.Present != o.Offered })
 	switch {
 	case len(wrong) > 0 && o.Offered:
-		o.Offered, o.Addresses, o.Failed = false, slicesx.Map(wrong, text), wrong[0].Error != ""
+		o.Offered = false
+		o.Addresses = slicesx.Map(wrong, text)
+		o.Failed = wrong[0].Error != ""
 		o.Why = cmp.Or(wrong[0].Error, "it is not on "+wrong[0].Interface+" yet")
 	case len(wrong) > 0 && !wrong[0].Ours:
-		o.Offered, o.Addresses, o.Failed = true, slicesx.Map(wrong, text), true
-		o.Why, o.Remedy = o.Why+", and another program has added the address", fmt.Sprintf("ip address del %s dev %s", wrong[0].Address, wrong[0].Interface)
+		o.Offered = true
+		o.Addresses = slicesx.Map(wrong, text)
+		o.Failed = true
+		o.Why = o.Why + ", and another program has added the address"
+		o.Remedy = fmt.Sprintf("ip address del %s dev %s", wrong[0].Address, wrong[0].Interface)
 	case o.Offered && !o.Failed && clients.Outage != "":
-		o.Why, o.Remedy, o.Failed = clients.Outage, clients.Remedy, true
+		o.Why = clients.Outage
+		o.Remedy = clients.Remedy
+		o.Failed = true
 	case v.Maintenance != nil:
 		o.Remedy = api.MaintenanceCommand(false, "")
 	}

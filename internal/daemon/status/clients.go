@@ -59,7 +59,8 @@ func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus
 	if s.Traffic != nil && s.Traffic.Full {
 		addf("%s: all real servers have reached their upper limit (remedy: %s)", what, evidence.FullRemedy)
 	}
-	servers, failure := s.Real, "connections of clients did not complete"
+	servers := s.Real
+	failure := "connections of clients did not complete"
 	if s.Sorry != nil {
 		servers = append(slices.Clip(servers), *s.Sorry)
 	}

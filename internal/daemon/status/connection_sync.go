@@ -21,7 +21,8 @@ func (v *View) syncStatus() *api.SyncStatus {
 		runs := func(want ipvsctl.SyncDaemon) *bool {
 			return new(slices.ContainsFunc(v.SyncDaemons.Value, func(d ipvsctl.SyncDaemon) bool { return d.Same(want) }))
 		}
-		out.Sends, out.Listens = runs(desired[0]), runs(desired[1])
+		out.Sends = runs(desired[0])
+		out.Listens = runs(desired[1])
 	}
 	if b := v.SyncBacklog; b.Err == nil && b.Value.Sockets > 0 {
 		out.Backlog = &api.SyncBacklog{Unsent: b.Value.Unsent, Unread: b.Value.Unread, Lost: b.Value.Lost}

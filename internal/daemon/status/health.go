@@ -16,8 +16,12 @@ func (v *View) addChecks(out *api.RealStatus, s config.Service, targets []health
 		return
 	}
 	all := Check(healthcheck.Target{}, desired.JudgeReal(&s, targets, v.Health), v.Now)
-	out.Health, out.HealthSince, out.Reason, out.Detail = all.Health, all.Since, all.Reason, all.Detail
-	out.Warning, out.Checked = all.Warning, all.Checked
+	out.Health = all.Health
+	out.HealthSince = all.Since
+	out.Reason = all.Reason
+	out.Detail = all.Detail
+	out.Warning = all.Warning
+	out.Checked = all.Checked
 	for _, t := range targets {
 		check := Check(t, v.Health[t.ID], v.Now)
 		out.Checks = append(out.Checks, check)
@@ -56,12 +60,14 @@ func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	if id == "" || desired.Answers(reach) != healthcheck.Down || out.Health != string(healthcheck.Up) {
 		return
 	}
-	out.Reason, out.Detail = string(cmp.Or(reach.Reason, healthcheck.ReasonVIP)), reach.Detail
+	out.Reason = string(cmp.Or(reach.Reason, healthcheck.ReasonVIP))
+	out.Detail = reach.Detail
 	if !blamed {
 		out.Warning = true // the server stays in the pool
 		return
 	}
-	out.Health, out.HealthSince = string(healthcheck.Down), reach.Since
+	out.Health = string(healthcheck.Down)
+	out.HealthSince = reach.Since
 }
 
 // whyDown returns the reason why a real server is down. If the server does not answer at the virtual address, the

@@ -32,7 +32,7 @@ func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 				n = otherRole(&believed, on, r)
 			}
 			n.Node = on.Node
-			if p := believed.Latest(on.Node); on.Node == v.Config.Node || p != nil && p.Config == v.Config.Digest() {
+			if p := believed.Latest(on.Node); on.Node == v.Config.Node || (p != nil && p.Config == v.Config.Digest()) {
 				n.Configured = priorities.For(on.Node)
 			}
 			n.AwaitsFailback = n.AwaitsFailback && n.State == vrrp.Backup.String() && desired.Favourite(priorities) == on.Node
@@ -63,19 +63,23 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 	p := v.Latest(on.Node)
 	var reported peer.Router
 	if p != nil {
-		reported, n.Maintenance = v.RoutersOf(p)[r.Name], p.Maintenance
+		reported = v.RoutersOf(p)[r.Name]
+		n.Maintenance = p.Maintenance
 	}
 	claims := reported.State == vrrp.Master.String() || reported.State == vrrp.Leaving.String()
 	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
 	switch {
 	case on.Master && !(current && claims) && v.Heard[r.Name].IsValid() && r.Peer != nil:
-		n.State, n.Priority, n.Advert = vrrp.Master.String(), r.Peer.Priority, r.Peer.Address
+		n.State = vrrp.Master.String()
+		n.Priority = r.Peer.Priority
+		n.Advert = r.Peer.Address
 	case current && (on.Master || !claims):
 		h := cmp.Or(reported.Lack, reported.Bar)
 		n.State = reported.State
 		n.Priority = reported.Priority
 		n.AwaitsFailback = reported.Ceded
-		n.Hindrance, n.HindranceKind = h.String(), string(h.Kind)
+		n.Hindrance = h.String()
+		n.HindranceKind = string(h.Kind)
 		if reported.For > 0 {
 			n.For = api.Of(time.Duration(reported.For)*time.Millisecond + v.Now.Sub(p.At))
 		}
@@ -88,7 +92,8 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 	case p.Silent(v.Now):
 		n.Silent = api.Since(p.Last, v.Now)
 		if reported.Bar.Is(hindrance.Stopped) {
-			n.Hindrance, n.HindranceKind = reported.Bar.String(), string(reported.Bar.Kind)
+			n.Hindrance = reported.Bar.String()
+			n.HindranceKind = string(reported.Bar.Kind)
 		}
 	default:
 		n.Hindrance = "not in its messages"

@@ -14,7 +14,8 @@ import (
 )
 
 func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
-	now, from := time.Now(), netip.MustParseAddr("192.0.2.1")
+	now := time.Now()
+	from := netip.MustParseAddr("192.0.2.1")
 	c := configtest.Pair("lvs2")
 	message := func(age time.Duration, r peer.Router) []peer.Peer {
 		r.Name = "edge"
@@ -41,10 +42,12 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 		v := View{Pair: pair.Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers, Roles: map[string]desired.Role{"edge": test.role}}}
 		routers := []api.RouterStatus{{Name: "edge", State: test.role.State.String()}}
 		if test.adverts {
-			v.Heard, routers[0].Peer = map[string]netip.Addr{"edge": from}, &api.PeerStatus{Address: from.String(), Priority: 140}
+			v.Heard = map[string]netip.Addr{"edge": from}
+			routers[0].Peer = &api.PeerStatus{Address: from.String(), Priority: 140}
 		}
 		v.addNodes(routers, v.Facts())
-		if test.want.Node = "lvs1"; len(routers[0].Nodes) != 2 || routers[0].Nodes[0] != test.want {
+		test.want.Node = "lvs1"
+		if len(routers[0].Nodes) != 2 || routers[0].Nodes[0] != test.want {
 			t.Errorf("%s: %+v, want first %+v", name, routers[0].Nodes, test.want)
 		}
 	}

@@ -68,7 +68,7 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 // IPv4, any IPv6 address might belong to it.
 func (v *View) runsHaldir(from netip.Addr) bool {
 	return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool {
-		return !p.Silent(v.Now) && (p.From.WithZone("") == from || p.From.Is4() && from.Is6())
+		return !p.Silent(v.Now) && (p.From.WithZone("") == from || (p.From.Is4() && from.Is6()))
 	})
 }
 
@@ -132,7 +132,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		}
 		holders := slicesx.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
 		at := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
-		if d.Node == v.Config.Node || len(holders) > 0 && !slices.ContainsFunc(holders, at) {
+		if d.Node == v.Config.Node || (len(holders) > 0 && !slices.ContainsFunc(holders, at)) {
 			continue
 		}
 		if !d.SameConfig {
@@ -156,9 +156,11 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			addf("%s finds %s %s, here it is %s", d.Node, j.Target, j.Theirs, j.Ours)
 		}
 		for _, o := range d.Orders {
-			where, other := "here but not on "+d.Node, d.Node
+			where := "here but not on " + d.Node
+			other := d.Node
 			if !o.Here {
-				where, other = "on "+d.Node+" but not here", "this node"
+				where = "on " + d.Node + " but not here"
+				other = "this node"
 			}
 			action, weight, _ := strings.Cut(o.What, " ")
 			command := strings.TrimSpace(fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight))

@@ -95,9 +95,11 @@ func (v *View) problems(s *api.Status) []string {
 		addf("the last configuration change will be undone at %s unless you run haldir confirm", until.Format(time.TimeOnly))
 	}
 	if since := v.RolledBack; !since.IsZero() {
-		reload, applies := "haldir reload", "haldir reload or a restart applies the file"
+		reload := "haldir reload"
+		applies := "haldir reload or a restart applies the file"
 		if len(v.Partners) > 0 {
-			reload, applies = "haldir reload --pair", "haldir reload --pair applies the file on both nodes, while a restart applies it only here"
+			reload = "haldir reload --pair"
+			applies = "haldir reload --pair applies the file on both nodes, while a restart applies it only here"
 		}
 		addf("a previous configuration has been running since %s instead of %s: %s; %s --dry-run shows the difference", since.Format(time.DateTime), v.Path, applies, reload)
 	}
@@ -210,7 +212,8 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	for _, a := range r.Addresses {
 		// If this node has announced the address after the claim, clients send to this node again.
 		claimed := a.Claimed != nil && a.Announced.Before(v.Now.Add(-a.Claimed.Duration()))
-		// Some switches return our own announcements. A second master with the same virtual MAC address shows as a split brain.
+		// Some switches return our own announcements. A second master with the same virtual MAC address shows as a
+		// split brain.
 		if r.VirtualMAC != nil && a.ClaimedBy == r.VirtualMAC.MAC {
 			claimed = false
 		}

@@ -154,19 +154,28 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		Interval: api.Of(r.Interval), State: "unknown",
 	}
 	if live, found := slicesx.Find(v.Speaker.Value.Routers, func(s vrrp.RouterStatus) bool { return s.Name == r.Name }); found {
-		out.State, out.Since, out.Reason = live.State.String(), live.Since, string(live.Reason)
-		out.Priority, out.Interval = live.Priority, api.Of(live.Interval)
-		out.Source, out.Master = AddressText(live.Source), AddressText(live.Master)
-		out.Sent, out.Received, out.Dropped = live.Sent, live.Received, live.Dropped
-		out.Lateness, out.MaxLate = api.Of(live.LatestLateness), api.Of(live.MaxLateness)
+		out.State = live.State.String()
+		out.Since = live.Since
+		out.Reason = string(live.Reason)
+		out.Priority = live.Priority
+		out.Interval = api.Of(live.Interval)
+		out.Source = AddressText(live.Source)
+		out.Master = AddressText(live.Master)
+		out.Sent = live.Sent
+		out.Received = live.Received
+		out.Dropped = live.Dropped
+		out.Lateness = api.Of(live.LatestLateness)
+		out.MaxLate = api.Of(live.MaxLateness)
 		out.Problem = live.Problem
 		out.Transitions = live.Entered
 		second := v.OtherMasters[r.Name]
-		out.SplitBrain, out.SplitBrains = splitBrain(second, v.Now), second.Episodes
+		out.SplitBrain = splitBrain(second, v.Now)
+		out.SplitBrains = second.Episodes
 		if out.SplitBrain != nil {
 			out.Problem = cmp.Or(out.Problem, live.Rejected)
 		}
-		out.Ineligible, out.Ceded = string(live.Ineligible), live.Ceded
+		out.Ineligible = string(live.Ineligible)
+		out.Ceded = live.Ceded
 		if h := live.Heard; h != nil {
 			out.Peer = &api.PeerStatus{
 				Address: AddressText(h.From), Priority: h.Priority, Interval: api.Of(h.Interval),
@@ -184,7 +193,8 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 	}
 	out.VirtualMAC = v.virtualMAC(r)
 	out.Moved = v.moved(r)
-	if out.BasePriority = r.Priority; r.Priority == 0 {
+	out.BasePriority = r.Priority
+	if r.Priority == 0 {
 		return out // the router belongs to other nodes
 	}
 	out.Units = slicesx.Map(r.Units, func(unit string) api.UnitStatus {
@@ -201,7 +211,8 @@ func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 	out := api.AddressStatus{Address: prefix.String(), Interface: ifname}
 	if v.Addresses.Err == nil {
 		p, present := slicesx.Find(v.Addresses.Value, func(p netif.PresentAddress) bool { return p.Address == address })
-		out.Present, out.Ours = &present, p.Ours
+		out.Present = &present
+		out.Ours = p.Ours
 	}
 	for _, f := range v.Applied.Addresses.Failed {
 		if f.Address == address {
@@ -210,10 +221,12 @@ func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 	}
 	out.PutBack = v.Applied.PutBack[address]
 	announced := v.Announced.Value[arp.Target{Interface: ifname, Address: prefix.Addr()}]
-	out.Announced, out.Announcements = announced.Last, announced.Frames
+	out.Announced = announced.Last
+	out.Announcements = announced.Frames
 	out.Error = cmp.Or(out.Error, announced.Problem)
 	if c, ok := v.Claims[prefix.Addr()]; ok {
-		out.ClaimedBy, out.Claimed = c.MAC, new(api.Since(c.At, v.Now))
+		out.ClaimedBy = c.MAC
+		out.Claimed = new(api.Since(c.At, v.Now))
 	}
 	return out
 }
@@ -237,7 +250,8 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 			out.Error = f.Error()
 		}
 	}
-	pool, traffic := v.Pools[desired.ServiceKey(s, listen)], v.Traffic[desired.ServiceKey(s, listen)]
+	pool := v.Pools[desired.ServiceKey(s, listen)]
+	traffic := v.Traffic[desired.ServiceKey(s, listen)]
 	out.Traffic = v.traffic(s, traffic.Outcome, traffic.Suspects...)
 	out.Pool = api.PoolStatus{
 		State: string(cmp.Or(pool.State, desired.PoolUndecided)), Quorum: s.Pool.Quorum, Up: desired.Hundredths(pool.Up), All: desired.Hundredths(pool.All),
@@ -272,7 +286,8 @@ func (v *View) leavingServers(key ipvsctl.ServiceKey) []api.LeavingStatus {
 		}
 		l := api.LeavingStatus{Address: netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port), Since: p.Since, Until: p.Until}
 		if dest := desired.FindDest(live, p.Dest.Key); dest != nil {
-			l.Active, l.Inactive = dest.ActiveConns, dest.InactiveConns
+			l.Active = dest.ActiveConns
+			l.Inactive = dest.InactiveConns
 		}
 		out = append(out, l)
 	}
@@ -305,7 +320,8 @@ func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Ta
 	v.addChecks(&out, s, targets)
 	if dest := desired.FindDest(live, key); dest != nil {
 		out.Weight = &dest.Weight
-		out.Active, out.Inactive = dest.ActiveConns, dest.InactiveConns
+		out.Active = dest.ActiveConns
+		out.Inactive = dest.InactiveConns
 		out.Stats = StatsOf(dest.Stats)
 		if dest.Weight > 0 {
 			out.Traffic = v.traffic(s, v.Traffic[live.Key].Servers[key], key.Address)

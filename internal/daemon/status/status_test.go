@@ -30,7 +30,8 @@ import (
 // A node with only a part of its configuration reports that, and does not preempt.
 func TestPartialConfigurationIsAProblem(t *testing.T) {
 	v := healthy()
-	v.Config.VRRP[0].Priority, v.Config.VRRP[0].Preempt = vrrp.OwnerPriority, true
+	v.Config.VRRP[0].Priority = vrrp.OwnerPriority
+	v.Config.VRRP[0].Preempt = true
 	whole := desired.Routers(v.Config)[0]
 	v.Config.LeftOut = "conf.d: ignored, because it is wrong"
 	if part := desired.Routers(v.Config)[0]; !whole.Preempt || part.Preempt || part.Priority != vrrp.OwnerPriority-1 {
@@ -160,7 +161,9 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 	} {
 		v := healthy()
 		heard := v.Speaker.Value.Routers[0].Heard
-		heard.Age, heard.Ahead, heard.Priority = 0, test.ahead, 0
+		heard.Age = 0
+		heard.Ahead = test.ahead
+		heard.Priority = 0
 		if !test.director {
 			v.Peers = nil
 		}
@@ -204,7 +207,9 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		}, "real server 192.0.2.11:80 is down: connection refused"},
 		"warning": {func(v *View) {
 			old := v.Health[configtest.Web1]
-			old.Warning, old.Reason, old.Detail = true, "certificate expires soon", "in 9 days"
+			old.Warning = true
+			old.Reason = "certificate expires soon"
+			old.Detail = "in 9 days"
 			v.Health[configtest.Web1] = old
 		}, "real server 192.0.2.11:80: certificate expires soon, in 9 days"},
 		"nobody up": {func(v *View) { v.Health = nil }, `service "web" at 192.0.2.100:80 has no real server`},
@@ -257,8 +262,10 @@ func TestClaimFromBeforeTheTakeoverIsNoProblem(t *testing.T) {
 
 func TestUnreadableValuesAreUnknown(t *testing.T) {
 	v := healthy()
-	v.Addresses.Value, v.Addresses.Err = nil, applytest.ErrTest
-	v.Table.Value, v.Table.Err = nil, applytest.ErrTest
+	v.Addresses.Value = nil
+	v.Addresses.Err = applytest.ErrTest
+	v.Table.Value = nil
+	v.Table.Err = applytest.ErrTest
 	v.Speaker = Result[speaker.State]{Err: errors.New("silence")}
 	s := v.Status()
 	want := []string{"IPVS table: refused by the test", "addresses: refused by the test", "virtual routers: silence"}
@@ -361,7 +368,9 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			v.Health[configtest.Web1] = just
 		}, "!lvs2 finds"},
 		"not heard, it has no such address": {func(_ *View, p *peer.Peer) {
-			p.Config, p.Heard, p.Addresses = "another", nil, []netip.Addr{netip.MustParseAddr("192.0.2.101")}
+			p.Config = "another"
+			p.Heard = nil
+			p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.101")}
 		}, "!announcements"},
 		"not heard": {func(_ *View, p *peer.Peer) { p.Heard = nil }, "lvs2 has not heard the announcements of 192.0.2.100"},
 		"heard long before": {func(_ *View, p *peer.Peer) { p.Heard[0].Ago = 60_000 },
@@ -396,7 +405,10 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 	backup.Since = noon.Add(-time.Hour)
 	for _, name := range []string{"lvs1", "lvs2"} {
 		forged := backup
-		forged.Node, forged.Run, forged.Config, forged.From = name, "x", "another", netip.MustParseAddr("192.0.2.66")
+		forged.Node = name
+		forged.Run = "x"
+		forged.Config = "another"
+		forged.From = netip.MustParseAddr("192.0.2.66")
 		forged.Since = noon.Add(-time.Minute)
 		v.Peers = []peer.Peer{backup, forged}
 		if got := v.Status().Problems; len(got) != 1 || !strings.Contains(got[0], "192.0.2.66") {

@@ -32,7 +32,8 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
 	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight, Leader: t.Leader}
 	anycast := v.Config.IsAnycast(r.Name)
-	out.NeverUp, out.Follows = f.Status == track.Down && f.NeverUp && !anycast, f.Follows
+	out.NeverUp = f.Status == track.Down && f.NeverUp && !anycast
+	out.Follows = f.Follows
 	switch change := f.Change(); {
 	case f.Fails() && anycast:
 		out.Effect = string(node.Withdrawn)
@@ -50,8 +51,12 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 		return out
 	}
 	check := Check(healthcheck.Target{Every: t.Check.Every, Timeout: t.Check.Timeout}, v.Tracking.Readings.Health[t.Target()], v.Now)
-	out.Since, out.Reason, out.Detail, out.Warning = check.Since, check.Reason, check.Detail, check.Warning
-	out.Checked, out.Stale = check.Checked, check.Stale
+	out.Since = check.Since
+	out.Reason = check.Reason
+	out.Detail = check.Detail
+	out.Warning = check.Warning
+	out.Checked = check.Checked
+	out.Stale = check.Stale
 	return out
 }
 

@@ -18,12 +18,14 @@ import (
 
 // pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
 func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
-	v.Heard, v.Advertised = make(map[string]netip.Addr), make(map[string][]netip.Addr)
+	v.Heard = make(map[string]netip.Addr)
+	v.Advertised = make(map[string][]netip.Addr)
 	v.Incompatible = make(map[string]*vrrp.Incompatible)
 	for _, r := range v.Speaker.Value.Routers {
 		v.Incompatible[r.Name] = r.Incompatible
 		if h := r.Heard; h != nil && h.Priority > 0 && h.Age+v.Now.Sub(v.Speaker.Value.At) < 3*h.Interval {
-			v.Heard[r.Name], v.Advertised[r.Name] = h.From, r.HeardAddresses
+			v.Heard[r.Name] = h.From
+			v.Advertised[r.Name] = r.HeardAddresses
 		}
 	}
 	if v.Addresses.Err == nil {
@@ -43,7 +45,8 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 		}
 	}
 	facts := v.Facts()
-	facts.Keyed, facts.Unconfirmed = len(v.Partners) > 0, v.OtherWaits || !v.UndoneAt.IsZero()
+	facts.Keyed = len(v.Partners) > 0
+	facts.Unconfirmed = v.OtherWaits || !v.UndoneAt.IsZero()
 	facts.CopyKey = v.CopyKey
 	v.addNodes(routers, facts)
 	judged := verdict.Judge(facts)

@@ -28,7 +28,8 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 		return out
 	}
 	l, _ := slicesx.Find(v.Links.Value, func(l netif.Link) bool { return l.Name == link.Name && l.Virtual })
-	out.Up, out.MAC = new(l.Up), l.MAC.String()
+	out.Up = new(l.Up)
+	out.MAC = l.MAC.String()
 	if want := net.HardwareAddr(link.MAC[:]).String(); out.MAC != "" && out.MAC != want && out.Error == "" {
 		out.Error = fmt.Sprintf("virtual interface %s has the MAC address %s, not %s", link.Name, out.MAC, want)
 	}

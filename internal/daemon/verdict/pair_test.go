@@ -145,13 +145,16 @@ func TestTheVerdictOnManyRouters(t *testing.T) {
 	}
 }
 
-// An address moves from edge to back. This node, lvs1, has the new configuration, and lvs2 is master of back with the old one.
+// An address moves from edge to back. This node, lvs1, has the new configuration, and lvs2 is master of back with the
+// old one.
 func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	now := time.Now()
 	moved := netip.MustParsePrefix("192.0.2.101/24")
 	c := configtest.Pair("lvs1")
 	back := c.VRRP[0]
-	back.Name, back.RouterID, back.Addresses = "back", 52, []netip.Prefix{netip.MustParsePrefix("192.0.2.110/24"), moved}
+	back.Name = "back"
+	back.RouterID = 52
+	back.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.110/24"), moved}
 	c.VRRP = append(c.VRRP, back)
 	from := netip.MustParseAddr("192.0.2.2")
 	known := func(routers ...peer.Router) *pair.Pair {
@@ -162,7 +165,8 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 			Heard: map[string]netip.Addr{"back": from}, Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
 		}
 	}
-	edge, master := peer.Router{Name: "edge", State: "backup"}, peer.Router{Name: "back", State: "master"}
+	edge := peer.Router{Name: "edge", State: "backup"}
+	master := peer.Router{Name: "back", State: "master"}
 	if got, want := Judge(known(edge, master).Facts()).Text, `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`; got != want {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
@@ -175,7 +179,8 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 // Both nodes report the same verdict if a host lacks something.
 func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 	lack := pair.Lack{Hindrance: host("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
-	nodes, states := []string{"lvs1", "lvs2"}, []vrrp.State{vrrp.Master, vrrp.Backup}
+	nodes := []string{"lvs1", "lvs2"}
+	states := []vrrp.State{vrrp.Master, vrrp.Backup}
 	for _, test := range []struct {
 		lacks [2]pair.Lack
 		want  string
@@ -186,7 +191,8 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 		{[2]pair.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
 	} {
 		for here, there := range []int{1, 0} {
-			c, theirs := configtest.Pair(nodes[here]), test.lacks[there]
+			c := configtest.Pair(nodes[here])
+			theirs := test.lacks[there]
 			report := peer.Router{Name: "edge", State: states[there].String(), Lack: theirs.Hindrance, Without: theirs.Address}
 			message := peer.Message{Node: nodes[there], Config: c.Digest(), Routers: []peer.Router{report}}
 			known := pair.Pair{

@@ -133,7 +133,8 @@ func (f facts) poolRemedy() string {
 	return "repair the real servers; haldir doctor on each of them finds the usual causes"
 }
 
-// abandoned returns the node whose haldir has probably died without removing the addresses of a router, or an empty string.
+// abandoned returns the node whose haldir has probably died without removing the addresses of a router, or an empty
+// string.
 func (f facts) abandoned(r pair.Router) string {
 	for _, on := range r.On {
 		if n, known := f.Node(on.Node); on.Quiet && known && f.Silent(n) {
@@ -143,8 +144,8 @@ func (f facts) abandoned(r pair.Router) string {
 	return ""
 }
 
-// stray returns the node whose host answers for the addresses of a router, although it reports that it is not master. It
-// is empty if there is none.
+// stray returns the node whose host answers for the addresses of a router, although it reports that it is not master.
+// It is empty if there is none.
 func (f facts) stray(r pair.Router) string {
 	for _, on := range r.On {
 		if n, known := f.Node(on.Node); on.Quiet && known && !f.Silent(n) {

@@ -13,7 +13,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 	silent := func(f *pair.Facts) { f.Nodes[1].Heard = now.Add(-time.Minute) }
 	nobody := func(f *pair.Facts) {
 		for i := range f.Routers {
-			f.Routers[i].On[0].Master, f.Routers[i].On[0].Bar = false, barred("tcp 127.0.0.1:80 is down")
+			f.Routers[i].On[0].Master = false
+			f.Routers[i].On[0].Bar = barred("tcp 127.0.0.1:80 is down")
 		}
 	}
 	for name, test := range map[string]struct {
@@ -46,7 +47,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			f.Nodes[1].Maintenance, f.Routers[0].On = true, []pair.On{{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader), Leader: true}, {Node: "lvs2", Bar: hindrance.Of(hindrance.Maintenance), Leader: true}}
 		}, "if lvs2 is the leader, run haldir maintenance off there"},
 		"no leader, and a replica in maintenance": {func(f *pair.Facts) {
-			f.Nodes[1].Maintenance, f.Routers[0].On = true, []pair.On{{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)}, {Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}}
+			f.Nodes[1].Maintenance = true
+			f.Routers[0].On = []pair.On{{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)}, {Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}}
 		}, "find out why the cluster has no leader"},
 		"no leader": {func(f *pair.Facts) {
 			f.Routers[0].On = []pair.On{{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)}, {Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}}
@@ -60,7 +62,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		}, "when the work is done, start haldir on lvs2 and run haldir maintenance off there"},
 		"second master without haldir": {func(f *pair.Facts) {
 			silent(f)
-			f.Routers[0].On[1].Master, f.Routers[0].On[1].Quiet = true, true
+			f.Routers[0].On[1].Master = true
+			f.Routers[0].On[1].Quiet = true
 		}, "start haldir on lvs2, or run haldir cleanup there"},
 		"address added by hand on the backup": {func(f *pair.Facts) { f.Routers[0].On[1].Master, f.Routers[0].On[1].Quiet = true, true }, "the address was probably added by hand on lvs2"},
 		"missing interface": {func(f *pair.Facts) {
@@ -71,7 +74,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		}, "if the name is wrong, correct interface in the configuration of lvs1 (it has eth0 and eth1) and run haldir reload there; otherwise set up ens3"},
 		"two masters": {func(f *pair.Facts) { f.Routers[0].On[1].Master = true }, "run haldir doctor"},
 		"two masters with different keys": {func(f *pair.Facts) {
-			f.Routers[0].On[1].Master, f.CopyKey = true, "copy pair.key to lvs2"
+			f.Routers[0].On[1].Master = true
+			f.CopyKey = "copy pair.key to lvs2"
 		}, "copy pair.key to lvs2"},
 		"too few real servers":      {func(f *pair.Facts) { f.Nodes[0].Unserved = []string{"web"} }, "lvs2 reaches them: run haldir failover on lvs1"},
 		"too few on both":           {func(f *pair.Facts) { f.Nodes[0].Unserved, f.Nodes[1].Unserved = []string{"web"}, []string{"web"} }, "repair the real servers"},
@@ -88,15 +92,19 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			"start what listens on port 80 and haproxy on lvs1"},
 		"this node lacks ipvs": {func(f *pair.Facts) { f.Routers[0].On[0].Lack = host("the kernel has no ip_vs") }, "repair lvs1: the kernel has no ip_vs"},
 		"two masters with different files": {func(f *pair.Facts) {
-			f.Routers[0].On[1].Master, f.Nodes[1].OtherConfig = true, true
+			f.Routers[0].On[1].Master = true
+			f.Nodes[1].OtherConfig = true
 		}, "compare the configuration files of the nodes, such as their router_id; if two masters remain, run haldir doctor"},
 		"no master, one silent":           {func(f *pair.Facts) { nobody(f); silent(f) }, "make sure that lvs2 is on"},
 		"other configuration, with a key": {func(f *pair.Facts) { f.Nodes[1].OtherConfig, f.Keyed = true, true }, "run haldir reload --pair"},
 		"other configuration, not confirmed": {func(f *pair.Facts) {
-			f.Nodes[1].OtherConfig, f.Keyed, f.Unconfirmed = true, true, true
+			f.Nodes[1].OtherConfig = true
+			f.Keyed = true
+			f.Unconfirmed = true
 		}, "run haldir confirm"},
 		"not served since an unconfirmed change": {func(f *pair.Facts) {
-			f.Routers[0].On[0].Lack, f.Unconfirmed = hindrance.Of(hindrance.ServerNeverUp, "process haproxy"), true
+			f.Routers[0].On[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
+			f.Unconfirmed = true
 		}, "if the unconfirmed change is the cause, run haldir rollback; otherwise start haproxy on lvs1"},
 		"no master, one in maintenance": {func(f *pair.Facts) {
 			nobody(f)
@@ -105,7 +113,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 	} {
 		f := healthy()
 		test.change(&f)
-		if v := Judge(f); !strings.HasPrefix(v.Remedy, test.want) || test.want == "" && v.Remedy != "" {
+		if v := Judge(f); !strings.HasPrefix(v.Remedy, test.want) || (test.want == "" && v.Remedy != "") {
 			t.Errorf("%s: %s Remedy: %q, want %q", name, v.Text, v.Remedy, test.want)
 		}
 	}

@@ -65,7 +65,7 @@ func Judge(known pair.Facts) Verdict {
 	var masters []pair.On // reused for each router
 	for _, r := range f.Routers {
 		masters = slices.DeleteFunc(append(masters[:0], r.On...), func(on pair.On) bool { return !on.Master })
-		r.Unwatched = r.Unwatched || r.Lost != "" || len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0
+		r.Unwatched = r.Unwatched || r.Lost != "" || (len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0)
 		found := f.judge(r, masters)
 		if found.state == NotServed && len(masters) > 0 {
 			r.Address = cmp.Or(lackedAddress(masters[0]), r.Address)
@@ -76,7 +76,8 @@ func Judge(known pair.Facts) Verdict {
 		}
 		i := slices.IndexFunc(groups, func(g *group) bool { return g.finding == found })
 		if i < 0 {
-			i, groups = len(groups), append(groups, &group{finding: found, first: r})
+			i = len(groups)
+			groups = append(groups, &group{finding: found, first: r})
 		}
 		g := groups[i]
 		g.names, g.addresses = append(g.names, r.Name), append(g.addresses, r.Address)
@@ -84,17 +85,20 @@ func Judge(known pair.Facts) Verdict {
 	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
 	services := f.unserved(v.By)
 	for _, g := range groups {
-		if g.state != OK || v.Served && len(services) == 0 { // an outage is never followed by "OK"
+		if g.state != OK || (v.Served && len(services) == 0) { // an outage is never followed by "OK"
 			v.Lines = append(v.Lines, g.sentence(list(g.names), list(g.addresses), len(groups) > 1))
 		}
 	}
 	if len(groups) == 0 {
 		v.Lines = []string{"OK: no virtual router is configured."}
 	} else {
-		v.State, v.Remedy = groups[0].state, f.remedy(groups[0].state, groups[0].first)
+		v.State = groups[0].state
+		v.Remedy = f.remedy(groups[0].state, groups[0].first)
 	}
 	if len(services) > 0 {
-		v.State, v.Served, v.Remedy = NotServed, false, f.poolRemedy()
+		v.State = NotServed
+		v.Served = false
+		v.Remedy = f.poolRemedy()
 		v.Lines = append([]string{fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))}, v.Lines...)
 	}
 	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
@@ -148,7 +152,8 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 		return finding{NotServed, masters[0].Outage, masters[0].Node}
 	}
 	if r.Lost != "" && state.rank() <= Differs.rank() {
-		state, text = NotRedundant, fmt.Sprintf("%s has the address, but %s no longer hear each other on %s", masters[0].Node, r.Apart, r.Lost)
+		state = NotRedundant
+		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s", masters[0].Node, r.Apart, r.Lost)
 	}
 	state, text = f.withFirewalls(r, state, text)
 	return finding{state: state, text: text}
@@ -189,7 +194,9 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 	case len(r.On) == 1:
 		return OK, serving + "; no other node is configured"
 	}
-	best, why, ready := NotServed, []string{}, ""
+	best := NotServed
+	why := []string{}
+	ready := ""
 	for _, on := range r.On {
 		if on.Master {
 			continue

@@ -71,7 +71,8 @@ func TestVerdict(t *testing.T) {
 			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but has a different configuration."}},
 		{"the master has a different configuration than this node", func(f *pair.Facts) {
 			f.Nodes[0].Here, f.Nodes[1].Here = false, true
-			f.Nodes[0].Heard, f.Nodes[0].OtherConfig = now, true
+			f.Nodes[0].Heard = now
+			f.Nodes[0].OtherConfig = true
 		}, Differs, []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but lvs1 has a different configuration."}},
 		{"the standby would lack an address", func(f *pair.Facts) {
 			f.Nodes[1].OtherConfig = true
@@ -81,12 +82,14 @@ func TestVerdict(t *testing.T) {
 			f.Routers[1].On[0].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
 		}, NotServed, []string{"Nobody has 192.0.2.103: it is missing on lvs1."}},
 		{"the master cannot have an address", func(f *pair.Facts) {
-			f.Routers[1].On[0].Lack, f.Routers[1].On[0].Without = host("eth1 does not exist"), netip.MustParseAddr("192.0.2.103")
+			f.Routers[1].On[0].Lack = host("eth1 does not exist")
+			f.Routers[1].On[0].Without = netip.MustParseAddr("192.0.2.103")
 		}, NotServed, []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."}},
 		{"the master cannot load a service", func(f *pair.Facts) { f.Routers[1].On[0].Lack = host("ip_vs_mh is missing") }, NotServed,
 			[]string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."}},
 		{"the standby could not have an address", func(f *pair.Facts) {
-			f.Routers[1].On[1].Lack, f.Routers[1].On[1].Without = host("eth1 does not exist"), netip.MustParseAddr("192.0.2.103")
+			f.Routers[1].On[1].Lack = host("eth1 does not exist")
+			f.Routers[1].On[1].Without = netip.MustParseAddr("192.0.2.103")
 		}, NotRedundant, []string{"Not redundant (inside): lvs1 serves, but eth1 does not exist on lvs2.", "OK (edge): lvs1 serves, lvs2 can take over."}},
 		{"the server of the master is down", func(f *pair.Facts) {
 			for i := range f.Routers {
@@ -120,7 +123,9 @@ func TestVerdict(t *testing.T) {
 		{"the firewall of a silent standby", func(f *pair.Facts) { f.Nodes[1].DropsReceived, f.Nodes[1].Heard = true, now.Add(-40*time.Second) }, NotRedundant,
 			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
 		{"a silent standby in maintenance", func(f *pair.Facts) {
-			f.Nodes[1].Maintenance, f.Nodes[1].Reason, f.Nodes[1].Heard = true, "patches", now.Add(-40*time.Second)
+			f.Nodes[1].Maintenance = true
+			f.Nodes[1].Reason = "patches"
+			f.Nodes[1].Heard = now.Add(-40 * time.Second)
 		}, NotRedundant, []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (patches), and has been silent for 40 s."}},
 		{"a firewall has caused a second master", func(f *pair.Facts) {
 			f.Nodes[0].DropsSent = true
@@ -157,7 +162,8 @@ func TestVerdict(t *testing.T) {
 			[]string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."}},
 		{"one network is lost", func(f *pair.Facts) {
 			f.Routers = f.Routers[:1]
-			f.Routers[0].Lost, f.Routers[0].Apart = "eth1", "lvs1 and lvs2"
+			f.Routers[0].Lost = "eth1"
+			f.Routers[0].Apart = "lvs1 and lvs2"
 		}, NotRedundant,
 			[]string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."}},
 		{"a real server answers ARP", func(f *pair.Facts) { f.Routers = f.Routers[:1]; f.Routers[0].Server = "192.0.2.11" }, TwoMasters,

@@ -21,7 +21,8 @@ type Host struct {
 	Routes []netif.Route
 	// Ways are the routes to the addresses in Wants.WaysTo. Unreachable addresses are omitted.
 	Ways map[netip.Addr]netif.Route
-	// Replies maps each address of this host to the routes that its replies to clients take, as netif.ReplyWays returns them.
+	// Replies maps each address of this host to the routes that its replies to clients take, as netif.ReplyWays
+	// returns them.
 	Replies map[netip.Addr][]netif.Route
 	// Neighbours holds the MAC addresses from the kernel's neighbour table.
 	Neighbours map[netip.Addr]net.HardwareAddr

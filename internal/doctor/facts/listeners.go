@@ -115,7 +115,7 @@ func parseSocketAddress(text string) (netip.AddrPort, error) {
 	address, port, _ := strings.Cut(text, ":")
 	words, err := hex.DecodeString(address)
 	number, portErr := strconv.ParseUint(port, 16, 16)
-	if err != nil || portErr != nil || len(words) != 4 && len(words) != 16 {
+	if err != nil || portErr != nil || (len(words) != 4 && len(words) != 16) {
 		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", text)
 	}
 	for i := 0; i < len(words); i += 4 {

@@ -87,9 +87,11 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	if err != nil {
 		return nil, err
 	}
-	etherType, protocolAt := rawip.EtherIPv4, uint32(9)
+	etherType := rawip.EtherIPv4
+	protocolAt := uint32(9)
 	if family == vrrp.IPv6 {
-		etherType, protocolAt = rawip.EtherIPv6, 6
+		etherType = rawip.EtherIPv6
+		protocolAt = 6
 	}
 	leave := joinGroup(ifi, family.Group())
 	defer leave()

@@ -80,7 +80,8 @@ func readSettings(files fs.FS, name string) (map[string]string, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	settings, section := map[string]string{}, ""
+	settings := map[string]string{}
+	section := ""
 	for line := range strings.Lines(string(data)) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' || line[0] == ';' {

@@ -60,7 +60,7 @@ func FuzzParseAdvert(f *testing.F) {
 		f.Add(unhex(f, text))
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		if a, ok := parseAdvert(packet); ok && (!a.Source.IsValid() || a.Version != 2 && a.Version != 3) {
+		if a, ok := parseAdvert(packet); ok && (!a.Source.IsValid() || (a.Version != 2 && a.Version != 3)) {
 			t.Errorf("advert %+v", a)
 		}
 	})

@@ -21,7 +21,7 @@ type Server struct {
 // Accepts reports whether a connection to an address of this host reaches the server.
 func (s Server) Accepts(a netip.Addr) bool {
 	at := s.At.Addr()
-	return at == a || at == netip.IPv6Unspecified() || at == netip.IPv4Unspecified() && a.Is4()
+	return at == a || at == netip.IPv6Unspecified() || (at == netip.IPv4Unspecified() && a.Is4())
 }
 
 // Servers returns the servers in the caller's network namespace, sorted by port.

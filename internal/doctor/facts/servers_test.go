@@ -30,7 +30,9 @@ func TestServersHaveNames(t *testing.T) {
 }
 
 func TestServerAcceptsAtItsAddresses(t *testing.T) {
-	loopback, vip, six := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("2001:db8::100")
+	loopback := netip.MustParseAddr("127.0.0.1")
+	vip := netip.MustParseAddr("192.0.2.100")
+	six := netip.MustParseAddr("2001:db8::100")
 	for at, want := range map[string][]netip.Addr{
 		"0.0.0.0:80": {loopback, vip}, "[::]:80": {loopback, vip, six}, "192.0.2.100:80": {vip}, "127.0.0.1:80": {loopback},
 	} {

@@ -61,7 +61,7 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 		}
 		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Key.Address == c.Dest.Addr() })
 		quiescent, ok := in.Host.Number("net/ipv4/vs/expire_quiescent_template")
-		if i < 0 || ok && quiescent != 0 && s.Dests[i].Weight == 0 {
+		if i < 0 || (ok && quiescent != 0 && s.Dests[i].Weight == 0) {
 			continue
 		}
 		c.Dest = netip.AddrPortFrom(c.Dest.Addr(), cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port))
@@ -119,7 +119,8 @@ func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 		choice.Why = "no real server accepts new connections"
 		return choice
 	case 1:
-		choice.Real, choice.Why = in[0].Real, "it is the only one that accepts new connections"
+		choice.Real = in[0].Real
+		choice.Why = "it is the only one that accepts new connections"
 		return choice
 	}
 	best, tied := winners(s.Scheduler, in)
@@ -131,7 +132,8 @@ func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	case tied > 1:
 		choice.Why = fmt.Sprintf("%s: %d candidates have the same load, and the kernel takes the first in its list", s.Scheduler, tied)
 	case s.Scheduler == "fo" || s.Scheduler == "ovf":
-		choice.Real, choice.Why = best.Real, fmt.Sprintf("%s: it has the highest weight (%d)", s.Scheduler, best.Weight)
+		choice.Real = best.Real
+		choice.Why = fmt.Sprintf("%s: it has the highest weight (%d)", s.Scheduler, best.Weight)
 	default:
 		choice.Real = best.Real
 		choice.Why = fmt.Sprintf("%s: it has the least load (%d active, %d inactive connections, weight %d)", s.Scheduler, best.Active, best.Inactive, best.Weight)

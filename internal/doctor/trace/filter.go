@@ -16,8 +16,8 @@ const snap = 192
 // accept captures the frame.
 var accept = bpf.RetConstant{Val: snap}
 
-// addressFilter accepts frames whose source or destination is one of the valid addresses. It also accepts all tunnel packets; Watch checks
-// their inner addresses later.
+// addressFilter accepts frames whose source or destination is one of the valid addresses. It also accepts all tunnel
+// packets; Watch checks their inner addresses later.
 func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 	const ip = etherLen // where the IP header begins
 	ip4 := ifTunnel(ip+9, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})

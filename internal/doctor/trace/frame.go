@@ -45,7 +45,7 @@ func parseFrame(b []byte) (Frame, bool) {
 	f := Frame{DestinationMAC: net.HardwareAddr(b[:6]).String(), SourceMAC: net.HardwareAddr(b[6:12]).String()}
 	kind := binary.BigEndian.Uint16(b[12:])
 	p, ok := rawip.Parse(b[etherLen:])
-	if !ok || kind != rawip.EtherIPv4 && kind != rawip.EtherIPv6 {
+	if !ok || (kind != rawip.EtherIPv4 && kind != rawip.EtherIPv6) {
 		return Frame{}, false
 	}
 	f.Length = p.Length
@@ -60,7 +60,8 @@ func parseFrame(b []byte) (Frame, bool) {
 	if carriesPorts(p.Protocol) && len(p.Payload) >= 4 {
 		ports = [2]uint16{binary.BigEndian.Uint16(p.Payload), binary.BigEndian.Uint16(p.Payload[2:])}
 	}
-	f.Source, f.Destination = netip.AddrPortFrom(p.Source, ports[0]), netip.AddrPortFrom(p.Destination, ports[1])
+	f.Source = netip.AddrPortFrom(p.Source, ports[0])
+	f.Destination = netip.AddrPortFrom(p.Destination, ports[1])
 	if p.Protocol == rawip.TCP && len(p.Payload) >= 14 {
 		f.Flags = flags(p.Payload[13])
 	}
@@ -103,9 +104,9 @@ func (w Watch) belongs(f Frame) bool {
 		return false
 	}
 	client := func(a netip.AddrPort) bool {
-		return a.Addr() == w.Client.Addr() && w.Client.Port() == 0 || a == w.Client || a == netip.AddrPortFrom(w.Source, w.Client.Port())
+		return (a.Addr() == w.Client.Addr() && w.Client.Port() == 0) || a == w.Client || a == netip.AddrPortFrom(w.Source, w.Client.Port())
 	}
-	return client(f.Source) && slices.Contains(w.Ends, f.Destination) || client(f.Destination) && slices.Contains(w.Ends, f.Source)
+	return (client(f.Source) && slices.Contains(w.Ends, f.Destination)) || (client(f.Destination) && slices.Contains(w.Ends, f.Source))
 }
 
 const (

@@ -39,11 +39,14 @@ func TestParseFrame(t *testing.T) {
 	plain := Frame{SourceMAC: "02:00:00:00:00:01", DestinationMAC: "02:00:00:00:00:02", Protocol: 6,
 		Source: at("198.51.100.7:40000"), Destination: at("192.0.2.100:80"), Flags: "SYN", Length: 40}
 	in := func(f Frame, by, from, to string, length int) Frame {
-		f.Outer, f.Length = &Outer{by, addr(from), addr(to)}, length
+		f.Outer = &Outer{by, addr(from), addr(to)}
+		f.Length = length
 		return f
 	}
 	six := plain
-	six.Source, six.Destination, six.Length = at("[2001:db8::7]:40000"), at("[2001:db8::100]:80"), 60
+	six.Source = at("[2001:db8::7]:40000")
+	six.Destination = at("[2001:db8::100]:80")
+	six.Length = 60
 	for _, tt := range []struct {
 		name  string
 		frame []byte
@@ -134,7 +137,9 @@ func TestAddressFilter(t *testing.T) {
 		copy(b[14+12:], []byte{10, 0, 0, 1})
 		return b
 	}
-	four, six, tunnel := unhex(t, macs, "0800", ip4, syn), unhex(t, macs, "86dd", ip6, syn), unhex(t, macs, "0800", outer, ip4, syn)
+	four := unhex(t, macs, "0800", ip4, syn)
+	six := unhex(t, macs, "86dd", ip6, syn)
+	tunnel := unhex(t, macs, "0800", outer, ip4, syn)
 	for _, tt := range []struct {
 		name, client string
 		frame        []byte

@@ -68,8 +68,10 @@ func (r *route) director() bool {
 	for _, a := range r.Host.Has(vip) {
 		link, ok := r.Host.Link(a.Interface)
 		if ok && !link.Loopback && !link.NoARP {
-			r.journey.Director, r.journey.Here = "this host", true
-			r.mac, r.ifname = link.MAC, a.Interface
+			r.journey.Director = "this host"
+			r.journey.Here = true
+			r.mac = link.MAC
+			r.ifname = a.Interface
 			return true
 		}
 	}
@@ -78,7 +80,8 @@ func (r *route) director() bool {
 		if q.Address != vip || len(answers) == 0 {
 			continue
 		}
-		r.mac, r.ifname = answers[0].MAC, q.Interface
+		r.mac = answers[0].MAC
+		r.ifname = q.Interface
 		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown host")
 		if len(answers) > 1 {
 			r.unknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
@@ -107,7 +110,8 @@ func (r *route) arrives() {
 	case r.near(r.ifname, r.Client.Addr()):
 		hop.SourceMAC = r.Host.Neighbours[r.Client.Addr()].String()
 	case way.Gateway.IsValid():
-		hop.From, hop.SourceMAC = "router "+way.Gateway.String(), r.Host.Neighbours[way.Gateway].String()
+		hop.From = "router " + way.Gateway.String()
+		hop.SourceMAC = r.Host.Neighbours[way.Gateway].String()
 	default:
 		hop.From = "the router between client and director"
 	}
@@ -153,9 +157,11 @@ func (r *route) configured() (config.Service, bool) {
 	})
 }
 
-// ReplacedSource returns the address that replaces the client's, or the zero value if the target does not use source NAT.
+// ReplacedSource returns the address that replaces the client's, or the zero value if the target does not use source
+// NAT.
 func (in Input) ReplacedSource() netip.Addr {
-	to, port := in.Target.Addr(), in.Target.Port()
+	to := in.Target.Addr()
+	port := in.Target.Port()
 	for listen, s := range config.Listeners(cmp.Or(in.Config, &config.Config{}).Services) {
 		for _, at := range s.RangesAt(listen) {
 			if s.SNAT() && s.Protocol == in.Protocol.String() && !to.Less(at.From) && !at.To.Less(to) && at.FromPort <= port && port <= at.ToPort {
@@ -171,7 +177,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
 	server := "real server " + real.Addr().String()
 	way, ok := r.Host.Ways[d.Key.Address]
-	if d.Forward == ipvsctl.Local || ok && way.Local {
+	if d.Forward == ipvsctl.Local || (ok && way.Local) {
 		r.journey.Reply = "this host answers itself"
 		r.journey.Needs = []string{"a server that listens on " + r.Target.String()}
 		return
@@ -246,10 +252,12 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 	arrival := r.journey.Hops[0]
 	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client, Assumed: true}
 	if hop.Outer != nil {
-		answer.SourceMAC, answer.DestinationMAC = "", ""
+		answer.SourceMAC = ""
+		answer.DestinationMAC = ""
 		answer.To = "its own next hop to the client"
 	} else if !r.near(r.ifname, r.Client.Addr()) {
-		answer.To, answer.DestinationMAC = "its own router", ""
+		answer.To = "its own router"
+		answer.DestinationMAC = ""
 	}
 	r.journey.Hops = append(r.journey.Hops, hop, answer)
 	r.journey.Needs = append(needs, "a server that listens on "+r.Target.String(), "a route to "+r.Client.Addr().String())

@@ -126,7 +126,8 @@ func TestAClientOfTheSegmentIsAnsweredDirectly(t *testing.T) {
 	in := master(t, ipvsctl.DR, 80)
 	in.Client = at("192.0.2.77:40000")
 	j := Predict(in)
-	first, last := j.Hops[0], j.Hops[len(j.Hops)-1]
+	first := j.Hops[0]
+	last := j.Hops[len(j.Hops)-1]
 	if first.From != "client 192.0.2.77" || first.SourceMAC != clientMAC || last.To != "client 192.0.2.77" || last.DestinationMAC != clientMAC {
 		t.Errorf("first hop %+v, last hop %+v, want the client at both ends", first, last)
 	}
@@ -224,7 +225,8 @@ func TestJourneysThatEnd(t *testing.T) {
 
 func TestOtherHostCannotKnowRealServer(t *testing.T) {
 	in := master(t, ipvsctl.DR, 80)
-	in.Host.Addresses, in.Host.Table = in.Host.Addresses[:1], nil
+	in.Host.Addresses = in.Host.Addresses[:1]
+	in.Host.Table = nil
 	in.Directory.Learn(mac(t, "02:00:00:00:00:03"), "director 192.0.2.3")
 	in.Segment = &facts.Segment{Owners: map[facts.Question][]arp.Answer{
 		{Interface: "eth0", Address: addr("192.0.2.100")}: {{MAC: mac(t, "02:00:00:00:00:03")}, {MAC: mac(t, realMAC)}},
@@ -240,12 +242,14 @@ func TestOtherHostCannotKnowRealServer(t *testing.T) {
 }
 
 func TestChoice(t *testing.T) {
-	client, target := at("198.51.100.7:40000"), at("192.0.2.100:80")
+	client := at("198.51.100.7:40000")
+	target := at("192.0.2.100:80")
 	entry := func(from, to string) ipvsctl.Connection {
 		return ipvsctl.Connection{Protocol: ipvsctl.TCP, Client: at(from), Virtual: target, Dest: at(to), State: "ESTABLISHED", Expires: 90 * time.Second}
 	}
 	load := func(d ipvsctl.LiveDest, active, inactive uint32) ipvsctl.LiveDest {
-		d.ActiveConns, d.InactiveConns = active, inactive
+		d.ActiveConns = active
+		d.InactiveConns = inactive
 		return d
 	}
 	one := func(active, inactive uint32) ipvsctl.LiveDest {
@@ -306,7 +310,8 @@ func TestChoice(t *testing.T) {
 
 func TestCandidatesThatAreOut(t *testing.T) {
 	full := dest("192.0.2.12", 80, ipvsctl.DR, 1)
-	full.Upper, full.ActiveConns = 10, 10
+	full.Upper = 10
+	full.ActiveConns = 10
 	got := candidatesOf(ipvsctl.LiveService{Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}}, false)
 	if got[0].Out != "weight 0" || got[1].Out != "it has reached its limit of 10 connections" || got[2].Out != "" {
 		t.Errorf("candidates = %+v", got)

@@ -148,8 +148,8 @@ func Underway(runDir string) (*api.DrillUnderway, error) {
 	return &u, err
 }
 
-// Status returns the summary of the drills for the status of a node, or nil if there was no drill. An error concerns only
-// the running drill.
+// Status returns the summary of the drills for the status of a node, or nil if there was no drill. An error concerns
+// only the running drill.
 func (h History) Status(runDir string) (*api.DrillStatus, error) {
 	if len(h.Drills) == 0 {
 		return nil, nil

@@ -40,7 +40,8 @@ func (l *Ledger) book(r record) {
 		l.booking++
 	}
 	p := l.current()
-	if p.To = l.begin.Add(r.sent); p.Sent == 0 {
+	p.To = l.begin.Add(r.sent)
+	if p.Sent == 0 {
 		p.From = p.To
 	}
 	p.Sent++
@@ -90,7 +91,8 @@ func (l *Ledger) failed(p *phase, r record) {
 	}
 	e := l.episode
 	if e.gap.Failed == 0 {
-		e.gap.After, e.gapFirst = l.good-e.from, r.sent
+		e.gap.After = l.good - e.from
+		e.gapFirst = r.sent
 	}
 	e.gap.Failed++
 	e.failures[p]++
@@ -109,7 +111,8 @@ func (e *episode) succeeded(sent time.Duration) {
 // endGap ends the current gap at the given time. The episode ends there too, unless more requests fail.
 func (e *episode) endGap(to time.Duration) {
 	e.Duration = to - e.from
-	e.gap.Duration, e.gap.AtLeast = e.Duration-e.gap.After, e.failed-e.gapFirst
+	e.gap.Duration = e.Duration - e.gap.After
+	e.gap.AtLeast = e.failed - e.gapFirst
 	e.Gap, e.gap = longer(e.Gap, e.gap), Gap{}
 }
 

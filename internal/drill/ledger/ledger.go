@@ -85,7 +85,10 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 	case outcome == Pending, r == nil, outcome == Answered && at-r.sent > l.timeout:
 		// The request counts as lost.
 	case outcome == Answered:
-		r.outcome, r.done, r.server, r.ttl = Answered, at, server, ttl
+		r.outcome = Answered
+		r.done = at
+		r.server = server
+		r.ttl = ttl
 		l.tick(r.sent).Answered[server]++
 	default:
 		r.outcome = outcome
@@ -117,7 +120,8 @@ func (l *Ledger) Mark(name string) {
 func (l *Ledger) settle(now time.Duration) {
 	for len(l.open) > 0 && now-l.open[0].sent > l.timeout {
 		l.book(l.open[0])
-		l.open, l.first = l.open[1:], l.first+1
+		l.open = l.open[1:]
+		l.first = l.first + 1
 	}
 }
 

@@ -110,7 +110,8 @@ func TestAnEpisodeLastsUntilCalm(t *testing.T) {
 	if len(r.Episodes) != 2 {
 		t.Fatalf("episodes = %+v, want 2", r.Episodes)
 	}
-	first, second := r.Episodes[0], r.Episodes[1]
+	first := r.Episodes[0]
+	second := r.Episodes[1]
 	if !first.Start.Equal(begin.Add(3*ms)) || first.Duration != 20*ms || first.Lost != 10 || first.Answered != 9 || first.Open {
 		t.Errorf("first = %+v, want 20 ms from the last good request, 10 lost, 9 answered between", first)
 	}

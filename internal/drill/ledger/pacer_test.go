@@ -33,7 +33,8 @@ func TestPacerCatchesUpAtTwiceThePace(t *testing.T) {
 			t.Fatalf("next request %v after one that was late by %v, want 500µs", d, late)
 		}
 		now = next
-		if sent++; sent > 200 {
+		sent++
+		if sent > 200 {
 			t.Fatal("does not catch up")
 		}
 	}

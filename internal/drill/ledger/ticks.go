@@ -19,7 +19,8 @@ func (l *Ledger) tick(sent time.Duration) *Tick {
 	return &l.ticks[i]
 }
 
-// Ticks returns the ticks that were completed since the last call. It also books old requests, which frees their memory.
+// Ticks returns the ticks that were completed since the last call. It also books old requests, which frees their
+// memory.
 func (l *Ledger) Ticks(now time.Duration) []Tick {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -27,6 +28,7 @@ func (l *Ledger) Ticks(now time.Duration) []Tick {
 	l.tick(now) // there are also ticks without requests
 	n := max(0, int(now/TickLength)-1-l.ticked)
 	done := l.ticks[:n:n]
-	l.ticks, l.ticked = l.ticks[n:], l.ticked+n
+	l.ticks = l.ticks[n:]
+	l.ticked = l.ticked + n
 	return done
 }

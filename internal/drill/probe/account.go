@@ -77,7 +77,7 @@ type blind struct {
 // measured reports whether a request counts: it was sent, and did not fail in a blind time.
 func (r record) measured(times []blind) bool {
 	covers := func(b blind) bool { return r.sent >= b.from-edge && r.sent <= b.to }
-	return r.outcome == ledger.Answered || r.outcome != ledger.Unsent && !slices.ContainsFunc(times, covers)
+	return r.outcome == ledger.Answered || (r.outcome != ledger.Unsent && !slices.ContainsFunc(times, covers))
 }
 
 // settled extends each blind time until the network had recovered.
@@ -117,7 +117,8 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 	}
 	s.Add(l.Reports()[0])
 	s.Sent += s.Unmeasured
-	s.From, s.To = begin.Add(b.records[0].sent), begin.Add(b.records[len(b.records)-1].sent)
+	s.From = begin.Add(b.records[0].sent)
+	s.To = begin.Add(b.records[len(b.records)-1].sent)
 	s.Picture = b.picture(begin, times)
 	return s
 }
@@ -137,7 +138,8 @@ func isolated(books []*book, touch []span) []blind {
 	}
 	slices.SortFunc(all, func(a, b record) int { return cmp.Compare(a.sent, b.sent) })
 	var times []blind
-	good, failed := time.Duration(0), false
+	good := time.Duration(0)
+	failed := false
 	end := func(at time.Duration) {
 		touched := slices.ContainsFunc(touch, func(s span) bool { return s.from >= good && s.to <= at })
 		if failed && !touched && at-good > isolation {
@@ -161,7 +163,8 @@ func isolated(books []*book, touch []span) []blind {
 
 // picture counts the requests in each time step.
 func (b *book) picture(begin time.Time, times []blind) report.Picture {
-	first, last := b.records[0].sent, b.records[len(b.records)-1].sent
+	first := b.records[0].sent
+	last := b.records[len(b.records)-1].sent
 	step := 10 * time.Millisecond
 	for (last-first)/step >= maxSteps {
 		step *= 2

@@ -12,8 +12,8 @@ const ms = time.Millisecond
 
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
-// story returns a record of one request each millisecond, with the outcomes in script: answered (a), unanswered (.), a wrong answer (w) or
-// not sent (u).
+// story returns a record of one request each millisecond, with the outcomes in script: answered (a), unanswered (.),
+// a wrong answer (w) or not sent (u).
 func story(script string) *book {
 	b := &book{}
 	for i, c := range script {
@@ -21,7 +21,8 @@ func story(script string) *book {
 		r := record{sent: at, done: at + ms/2}
 		switch c {
 		case 'a':
-			r.outcome, r.server = ledger.Answered, b.server("rs1")
+			r.outcome = ledger.Answered
+			r.server = b.server("rs1")
 		case 'w':
 			r.outcome = ledger.Wrong
 		case 'u':
@@ -57,7 +58,8 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 			}
 			good, bad := 0, 0
 			for i := range s.Picture.Good {
-				good, bad = good+s.Picture.Good[i], bad+s.Picture.Bad[i]
+				good = good + s.Picture.Good[i]
+				bad = bad + s.Picture.Bad[i]
 			}
 			if uint64(good) != s.Answered || uint64(bad) != s.Failed() {
 				t.Errorf("the picture has %d good and %d bad, the account %d and %d", good, bad, s.Answered, s.Failed())

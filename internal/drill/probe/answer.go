@@ -23,7 +23,8 @@ func (t Target) request() []byte {
 	if t.Protocol != "http" {
 		return t.Send
 	}
-	host, path := cmp.Or(t.Host, t.Address.String()), cmp.Or(t.Path, "/")
+	host := cmp.Or(t.Host, t.Address.String())
+	path := cmp.Or(t.Path, "/")
 	return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: haldir-drill\r\nConnection: close\r\n\r\n", path, host)
 }
 
@@ -48,7 +49,7 @@ func (t Target) judge(answer []byte, last bool) judgement {
 	line, _, ended := bytes.Cut(answer, []byte("\n"))
 	found := bytes.Contains(answer, t.Expect)
 	switch {
-	case !last && (!found || t.Who != "" && !ended):
+	case !last && (!found || (t.Who != "" && !ended)):
 		return judgement{}
 	case !found:
 		return judgement{whole: true, wrong: fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)}
@@ -61,7 +62,7 @@ func (t Target) judge(answer []byte, last bool) judgement {
 func (t Target) judgeHTTP(answer []byte, last bool) judgement {
 	head, body, ended := bytes.Cut(answer, []byte("\r\n\r\n"))
 	line, _, lined := bytes.Cut(body, []byte("\n"))
-	if !last && (!ended || t.Who == "line" && !lined || !bytes.Contains(answer, t.Expect)) {
+	if !last && (!ended || (t.Who == "line" && !lined) || !bytes.Contains(answer, t.Expect)) {
 		return judgement{}
 	}
 	status := statusOf(head)
@@ -85,8 +86,8 @@ func (t Target) judgeHTTP(answer []byte, last bool) judgement {
 	return j
 }
 
-// statusOf returns the status in the first line of a response, or 0 if it is invalid. Parsing the whole response with net/http
-// would double the cost of a request.
+// statusOf returns the status in the first line of a response, or 0 if it is invalid. Parsing the whole response with
+// net/http would double the cost of a request.
 func statusOf(head []byte) int {
 	line, _, _ := bytes.Cut(head, []byte("\r\n"))
 	version, rest, _ := bytes.Cut(line, []byte(" "))

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
-// BenchmarkStream measures the processor time of a probe at its highest rate. It includes the network stack of the server, which runs
-// on the same machine.
+// BenchmarkStream measures the processor time of a probe at its highest rate. It includes the network stack of the
+// server, which runs on the same machine.
 func BenchmarkStream(b *testing.B) {
 	page := httptest.NewServer(http.NotFoundHandler())
 	defer page.Close()

@@ -110,7 +110,8 @@ func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error)
 	d.change(func() { d.order.Stop, d.ending = true, time.Now() })
 	var result *account
 	err := d.until(ctx, "waiting for the measurements of the probe", func() (bool, error) {
-		if result = d.result; result != nil && result.Problem != "" {
+		result = d.result
+		if result != nil && result.Problem != "" {
 			return false, fmt.Errorf("the probe on %s: %s", d.latest.Node, result.Problem)
 		}
 		return result != nil, nil
@@ -139,13 +140,16 @@ func (d *Door) change(fn func()) {
 	d.changed = make(chan struct{})
 }
 
-// until blocks until the function met returns true or an error, or until the probe has been silent for too long. It calls
-// met with the lock held.
+// until blocks until the function met returns true or an error, or until the probe has been silent for too long. It
+// calls met with the lock held.
 func (d *Door) until(ctx context.Context, what string, met func() (bool, error)) error {
 	for {
 		d.mu.Lock()
 		done, err := met()
-		changed, known, heard, node := d.changed, d.id != "", d.heard, d.latest.Node
+		changed := d.changed
+		known := d.id != ""
+		heard := d.heard
+		node := d.latest.Node
 		until := heard.Add(gone)
 		if !d.ending.IsZero() && !d.told { // until now, the fault may have kept messages of the probe away
 			until = d.ending.Add(d.patience)
@@ -177,7 +181,9 @@ func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 	var now order
 	if !d.take(w, r, &b, &b.ID, func() {
 		b.Node, b.Problem = safetext.Line(b.Node, 100), safetext.Line(b.Problem, 500)
-		d.latest, d.heard, now = b, time.Now(), d.order
+		d.latest = b
+		d.heard = time.Now()
+		now = d.order
 		d.told = d.order.Stop
 	}) {
 		return
@@ -208,7 +214,8 @@ func (d *Door) take(w http.ResponseWriter, r *http.Request, into any, id *string
 	}
 	d.change(func() {
 		d.id = cmp.Or(d.id, *id)
-		if taken = *id != "" && d.id == *id; taken {
+		taken = *id != "" && d.id == *id
+		if taken {
 			note()
 		}
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-// Key is the shared secret of a drill and its probe. Both derive the same key pair from it for their TLS certificates, so each end
-// can verify the other.
+// Key is the shared secret of a drill and its probe. Both derive the same key pair from it for their TLS
+// certificates, so each end can verify the other.
 type Key string
 
 // keyLength is the length of a key without its hyphens: 80 bits.

@@ -38,7 +38,8 @@ type local struct {
 	// untested contains a sentence for each target without a route.
 	untested []string
 
-	// stop ends the requests and waits for their outcomes. It returns the times in which the network of this machine had a problem.
+	// stop ends the requests and waits for their outcomes. It returns the times in which the network of this machine
+	// had a problem.
 	stop func() []blind
 }
 
@@ -172,8 +173,8 @@ func (l *local) Stop(context.Context) (report.Clients, []report.Clock, error) {
 	return c, nil, err
 }
 
-// finish stops the probe and returns the measurements. If the drill runs on a different machine, the parameter exchanges
-// lists the probe's exchanges with it.
+// finish stops the probe and returns the measurements. If the drill runs on a different machine, the parameter
+// exchanges lists the probe's exchanges with it.
 func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	name, _ := os.Hostname() // after an error the report lacks the name
 	c := report.Clients{Node: name, Untested: l.untested}
@@ -189,7 +190,8 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	}
 	var books []*book
 	for _, s := range l.streams {
-		times, books = append(times, s.held...), append(books, &s.book)
+		times = append(times, s.held...)
+		books = append(books, &s.book)
 	}
 	touch := slicesx.Map(exchanges, func(e exchange) span { return span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)} })
 	if touch != nil && !l.options.Silent {

@@ -18,7 +18,8 @@ import (
 
 func addressOf(a net.Addr) netip.AddrPort { return netip.MustParseAddrPort(a.String()) }
 
-// measured probes a target while fn runs, and returns its account. An answer that takes longer than timeout counts as lost.
+// measured probes a target while fn runs, and returns its account. An answer that takes longer than timeout counts as
+// lost.
 func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prober)) report.Stream {
 	t.Helper()
 	target.Rate = 200

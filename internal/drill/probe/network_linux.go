@@ -13,10 +13,12 @@ import (
 // addresses, and none of the probed addresses is on this machine. When ctx ends, it returns the periods in which these
 // conditions were not met.
 func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (times []blind) {
-	sources, targets := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
+	sources := make(map[netip.Addr]bool)
+	targets := make(map[netip.Addr]bool)
 	for _, s := range streams {
 		if source := s.sources[0]; !source.IsLoopback() {
-			sources[source], targets[s.target.Address.Addr()] = true, !s.standby
+			sources[source] = true
+			targets[s.target.Address.Addr()] = !s.standby
 		}
 	}
 	links := make(map[int]bool)               // the interfaces of the source addresses

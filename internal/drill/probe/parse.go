@@ -18,7 +18,7 @@ func (t Target) At(text string) (Target, error) {
 		text = "tcp://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.User != nil || u.Fragment != "" || u.Scheme != "http" && u.RequestURI() != "/" {
+	if err != nil || u.User != nil || u.Fragment != "" || (u.Scheme != "http" && u.RequestURI() != "/") {
 		return t, bad
 	}
 	port := u.Port()
@@ -28,7 +28,8 @@ func (t Target) At(text string) (Target, error) {
 	if t.Address, err = netip.ParseAddrPort(net.JoinHostPort(u.Hostname(), port)); err != nil {
 		return t, bad
 	}
-	if t.Protocol = u.Scheme; t.Protocol == "http" {
+	t.Protocol = u.Scheme
+	if t.Protocol == "http" {
 		t.Path = u.RequestURI()
 	}
 	return t, nil

@@ -26,7 +26,8 @@ func TestRecordUsesAllSources(t *testing.T) {
 	defer cancel()
 	clients := make(chan map[netip.Addr]bool, 1)
 	go func() {
-		seen, buffer := make(map[netip.Addr]bool), make([]byte, 100)
+		seen := make(map[netip.Addr]bool)
+		buffer := make([]byte, 100)
 		for n := 1; ; n++ {
 			_, from, err := server.ReadFrom(buffer)
 			if err != nil {

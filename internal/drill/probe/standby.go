@@ -6,7 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// Standby maps the virtual addresses that this machine may take over to their interfaces. It is empty except on directors.
+// Standby maps the virtual addresses that this machine may take over to their interfaces. It is empty except on
+// directors.
 type Standby map[netip.Addr]string
 
 // StandbyOf returns the Standby of a director with this status.

@@ -9,7 +9,8 @@ import (
 )
 
 // accept makes the kernel accept packets from the virtual addresses even while this machine holds them, because real
-// servers might answer clients directly from these addresses. It returns a function that restores the kernel parameters.
+// servers might answer clients directly from these addresses. It returns a function that restores the kernel
+// parameters.
 func (s Standby) accept(targets []Target) (restore func() error, err error) {
 	var changed []string
 	restore = sync.OnceValue(func() (err error) {

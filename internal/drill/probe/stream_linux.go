@@ -34,8 +34,8 @@ const (
 	maxEnded = 1000
 	// troubleShare is the fraction of the timeout after which a missing answer counts as a failure in Progress.
 	troubleShare = 4
-	// firstPort is the first source port of UDP requests. Each uses a new port, because a director forwards all packets from
-	// the same port to the same server.
+	// firstPort is the first source port of UDP requests. Each uses a new port, because a director forwards all
+	// packets from the same port to the same server.
 	firstPort = 16384
 )
 
@@ -107,8 +107,8 @@ func newStreamFrom(sources []netip.Addr, t Target, timeout time.Duration, begin 
 	}, nil
 }
 
-// Record sends requests to a target from the given addresses in turn, until ctx ends and each request has an outcome. It
-// adds each request and outcome to the ledger at once. It uses the calling thread and its network namespace.
+// Record sends requests to a target from the given addresses in turn, until ctx ends and each request has an outcome.
+// It adds each request and outcome to the ledger at once. It uses the calling thread and its network namespace.
 func Record(ctx context.Context, t Target, sources []netip.Addr, timeout time.Duration, begin time.Time, live *ledger.Ledger) error {
 	s, err := newStreamFrom(sources, t, timeout, begin)
 	if err != nil {
@@ -175,16 +175,18 @@ func (s *stream) slot(index int) **attempt { return &s.open[index-len(s.records)
 // ledger, a UDP stream waits for d at any rate, because a lab might run on an emulated processor.
 func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	ts := unix.NsecToTimespec(int64(d))
-	polled, young := make([]unix.PollFd, 0, maxYoung+1), make([]*attempt, 0, maxYoung)
+	polled := make([]unix.PollFd, 0, maxYoung+1)
+	young := make([]*attempt, 0, maxYoung)
 	for _, a := range s.open[max(len(s.open)-maxYoung, 0):] {
 		if a != nil {
-			polled, young = append(polled, unix.PollFd{Fd: int32(a.fd), Events: int16(a.awaited())}), append(young, a)
+			polled = append(polled, unix.PollFd{Fd: int32(a.fd), Events: int16(a.awaited())})
+			young = append(young, a)
 		}
 	}
 	if len(s.open) > maxYoung {
 		polled = append(polled, unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
 	}
-	if s.target.Rate >= often || s.ledger != nil && s.target.Protocol == "udp" {
+	if s.target.Rate >= often || (s.ledger != nil && s.target.Protocol == "udp") {
 		_ = unix.Nanosleep(&ts, nil)
 		ts = unix.Timespec{}
 	}
@@ -289,9 +291,11 @@ func (s *stream) bind(fd, index int) error {
 		return os.NewSyscallError("bind", unix.Bind(fd, socketAddress(netip.AddrPortFrom(source, 0))))
 	}
 	if s.ledger != nil {
-		level, option := unix.SOL_IP, unix.IP_RECVTTL
+		level := unix.SOL_IP
+		option := unix.IP_RECVTTL
 		if source.Is6() {
-			level, option = unix.SOL_IPV6, unix.IPV6_RECVHOPLIMIT
+			level = unix.SOL_IPV6
+			option = unix.IPV6_RECVHOPLIMIT
 		}
 		if err := unix.SetsockoptInt(fd, level, option, 1); err != nil {
 			return os.NewSyscallError("setsockopt", err)
@@ -407,7 +411,8 @@ func (s *stream) releaseEnded(keep int) {
 // finish records the outcome of a request.
 func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	r := &s.records[index]
-	r.outcome, r.done = outcome, s.elapsed()
+	r.outcome = outcome
+	r.done = s.elapsed()
 	if s.ledger != nil {
 		// An answer that arrived in time counts, even if this thread read it late.
 		s.ledger.Done(uint64(index), min(r.done, r.sent+s.timeout), outcome, s.serverOf(*r), r.ttl)

@@ -64,7 +64,9 @@ func targetOf(s config.Service) (t Target, why string) {
 		case s.Protocol == "tcp" && c.Type == "http":
 			var http healthcheck.HTTP
 			if optionsOf(c, &http) && (http.Method == "" || http.Method == "GET") {
-				t.Protocol, t.Path, t.Host = "http", http.Path, http.Host
+				t.Protocol = "http"
+				t.Path = http.Path
+				t.Host = http.Host
 				if s := http.Expect.Status; len(s) == 1 && s[0].Low == s[0].High {
 					t.Status = s[0].Low
 				}
@@ -73,13 +75,15 @@ func targetOf(s config.Service) (t Target, why string) {
 		case s.Protocol == "tcp" && c.Type == "tcp":
 			var tcp healthcheck.TCP
 			if optionsOf(c, &tcp) && len(tcp.Expect) > 0 && !secret.Hidden(string(tcp.Send)) {
-				t.Send, t.Expect = tcp.Send, tcp.Expect
+				t.Send = tcp.Send
+				t.Expect = tcp.Expect
 			}
 			return t, ""
 		case s.Protocol == "udp" && c.Type == "udp":
 			var udp healthcheck.UDP
 			if optionsOf(c, &udp) && len(udp.Send) > 0 && !secret.Hidden(string(udp.Send)) && !udp.SilencePasses {
-				t.Send, t.Expect = udp.Send, udp.Expect
+				t.Send = udp.Send
+				t.Expect = udp.Expect
 				return t, ""
 			}
 		case s.Protocol == "udp" && c.Type == "dns":
@@ -89,7 +93,8 @@ func targetOf(s config.Service) (t Target, why string) {
 				continue
 			}
 			if query, err := dns.Query(id); err == nil {
-				t.Send, t.Expect = query, binary.BigEndian.AppendUint16(nil, id)
+				t.Send = query
+				t.Expect = binary.BigEndian.AppendUint16(nil, id)
 				return t, ""
 			}
 		}

@@ -39,7 +39,8 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := configtest.Pair("lvs1")
-			cfg.Services[0].Protocol, cfg.Services[0].Checks = c.protocol, []config.Check{c.check}
+			cfg.Services[0].Protocol = c.protocol
+			cfg.Services[0].Checks = []config.Check{c.check}
 			targets, untested := Targets(cfg, 100, 0)
 			if c.untested != "" {
 				if len(targets) != 0 || len(untested) != 1 || !strings.Contains(untested[0], c.untested) {
@@ -47,7 +48,9 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 				}
 				return
 			}
-			c.want.Service, c.want.Address, c.want.Rate = "web", netip.MustParseAddrPort("192.0.2.100:80"), 100
+			c.want.Service = "web"
+			c.want.Address = netip.MustParseAddrPort("192.0.2.100:80")
+			c.want.Rate = 100
 			if len(targets) != 1 || !reflect.DeepEqual(targets[0], c.want) {
 				t.Fatalf("%+v is asked, want %+v", targets, c.want)
 			}

@@ -24,7 +24,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// Visit is a probe for a drill on a different machine. It connects only to the drill and to the services that the drill names.
+// Visit is a probe for a drill on a different machine. It connects only to the drill and to the services that the
+// drill names.
 type Visit struct {
 	Drill netip.AddrPort
 	Key   Key
@@ -32,7 +33,8 @@ type Visit struct {
 	Standby Standby
 	// Say prints a line of progress.
 	Say func(format string, args ...any)
-	// Concluded receives the result of the drill before Run returns, if the drill reports it. If it is nil, Run does not wait for that.
+	// Concluded receives the result of the drill before Run returns, if the drill reports it. If it is nil, Run does
+	// not wait for that.
 	Concluded func(Conclusion)
 }
 
@@ -165,7 +167,8 @@ func (p *visit) orders(ctx context.Context) (Options, error) {
 // continues for a while. If the fault itself makes the drill unreachable, the probe continues for up to
 // options.Longest.
 func (p *visit) follow(ctx context.Context, prober *local, started <-chan error, options Options) error {
-	heard, missed := time.Now(), false
+	heard := time.Now()
+	missed := false
 	for until := time.Now().Add(options.Longest); time.Now().Before(until); {
 		select {
 		case err := <-started:
@@ -180,9 +183,11 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 		if p.said.Sending {
 			p.said.Progress = prober.Progress()
 		}
-		limit, why := heard.Add(gone), ""
+		limit := heard.Add(gone)
+		why := ""
 		if options.Silent {
-			limit, why = until, ", as expected for this fault"
+			limit = until
+			why = ", as expected for this fault"
 		}
 		asked := time.Now()
 		o, err := p.beat(ctx)
@@ -194,7 +199,8 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			if missed {
 				p.Say("The drill answers again.")
 			}
-			heard, missed = time.Now(), false
+			heard = time.Now()
+			missed = false
 			if o.BeforeReturn && p.said.Sending {
 				prober.BeforeReturn()
 			}
@@ -240,7 +246,8 @@ func (p *visit) beat(ctx context.Context) (order, error) {
 		return o, err
 	}
 	if took := time.Since(asked); took < p.quickest {
-		p.quickest, p.ahead = took, asked.Add(took/2).Sub(o.Now)
+		p.quickest = took
+		p.ahead = asked.Add(took / 2).Sub(o.Now)
 	}
 	return o, nil
 }
@@ -272,7 +279,8 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 	return json.Unmarshal(answer, into)
 }
 
-// reached returns a short error for a failed request to the drill. It keeps ECONNREFUSED, which the function over tests for.
+// reached returns a short error for a failed request to the drill. It keeps ECONNREFUSED, which the function over
+// tests for.
 func reached(err error) error {
 	if errors.Is(err, secret.ErrOtherKey) || strings.Contains(err.Error(), "bad certificate") {
 		return refused("the drill has a different key: copy the one that it shows now")

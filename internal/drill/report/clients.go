@@ -18,8 +18,8 @@ type Clients struct {
 	Steps []Step `json:"steps,omitempty"`
 	// OnDirector is set if the probe ran on a node that may take over one of the probed addresses.
 	OnDirector bool `json:"on_director,omitempty"`
-	// Blind lists the times in which the probe could not measure, because its process was delayed or its own network failed.
-	// Requests that fail in these times do not count.
+	// Blind lists the times in which the probe could not measure, because its process was delayed or its own network
+	// failed. Requests that fail in these times do not count.
 	Blind []Blind `json:"blind,omitempty"`
 	// Untested contains a sentence for each service that the probe could not reach from its machine.
 	Untested []string `json:"untested,omitempty"`
@@ -81,7 +81,8 @@ type Trouble struct {
 	// good request after the trouble.
 	From time.Time        `json:"from"`
 	For  api.Milliseconds `json:"for_ms"`
-	// Outage is the longest time during the trouble without a good request. The real outage was between AtLeast and Outage.
+	// Outage is the longest time during the trouble without a good request. The real outage was between AtLeast and
+	// Outage.
 	Outage  api.Milliseconds `json:"outage_ms"`
 	AtLeast api.Milliseconds `json:"at_least_ms"`
 	Lost    uint64           `json:"lost"` // requests without a good answer
@@ -101,8 +102,13 @@ func troubles(streams []Stream) (all []Trouble) {
 
 // Add adds the results of a ledger. For each latency figure, it keeps the larger of the two values.
 func (s *Stream) Add(r ledger.Report) {
-	s.Sent, s.Answered, s.Unmeasured = s.Sent+r.Sent, s.Answered+r.Answered, s.Unmeasured+r.Unsent
-	s.Lost, s.Refused, s.Reset, s.Wrong = s.Lost+r.Lost, s.Refused+r.Refused, s.Reset+r.Reset, s.Wrong+r.Wrong
+	s.Sent = s.Sent + r.Sent
+	s.Answered = s.Answered + r.Answered
+	s.Unmeasured = s.Unmeasured + r.Unsent
+	s.Lost = s.Lost + r.Lost
+	s.Refused = s.Refused + r.Refused
+	s.Reset = s.Reset + r.Reset
+	s.Wrong = s.Wrong + r.Wrong
 	s.Median, s.P99 = max(s.Median, api.Of(r.Latency.Median)), max(s.P99, api.Of(r.Latency.P99))
 	s.Max, s.Late = max(s.Max, api.Of(r.Latency.Max)), max(s.Late, api.Of(r.Lateness.P99))
 	for _, e := range r.Episodes {
@@ -191,7 +197,8 @@ func Blindness(times []Blind) (causes []Cause) {
 	for _, b := range times {
 		i := slices.IndexFunc(causes, func(c Cause) bool { return c.Why == b.Why })
 		if i < 0 {
-			i, causes = len(causes), append(causes, Cause{Why: b.Why})
+			i = len(causes)
+			causes = append(causes, Cause{Why: b.Why})
 		}
 		c := &causes[i]
 		c.times, c.all, c.longest = c.times+1, c.all+b.For, max(c.longest, b.For)

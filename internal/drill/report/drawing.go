@@ -94,7 +94,8 @@ func (r Report) drawMoments(w *window) {
 		if m.At.IsZero() || !w.shows(m.At, m.At.Add(1)) {
 			continue
 		}
-		x, text := w.x(m.At), cmp.Or(m.Subject, string(m.Kind))
+		x := w.x(m.At)
+		text := cmp.Or(m.Subject, string(m.Kind))
 		w.box("moment", x, lineHeight, 1, 0, m.Text)
 		if x >= free {
 			w.text("moment-name", x-2, 12, text)
@@ -111,14 +112,16 @@ func (w *window) requests(c Clients, height float64) {
 	unit := time.Duration(1)
 	for _, s := range c.Streams {
 		if s.Picture.Step.Duration() >= unit {
-			unit, begin = s.Picture.Step.Duration(), s.Picture.From
+			unit = s.Picture.Step.Duration()
+			begin = s.Picture.From
 		}
 	}
 	// Each column consists of whole steps.
 	step := unit * max(1, (wanted+unit-1)/unit)
 	begin = begin.Add(w.from.Sub(begin).Truncate(step) - step)
 	n := int(w.to.Sub(begin)/step) + 1
-	good, bad := make([]int, n), make([]int, n)
+	good := make([]int, n)
+	bad := make([]int, n)
 	for _, s := range c.Streams {
 		for i := range s.Picture.Good {
 			at := s.Picture.From.Add(time.Duration(i) * s.Picture.Step.Duration())
@@ -146,7 +149,8 @@ func (w *window) requests(c Clients, height float64) {
 		}
 		x, end := w.x(start), w.x(start.Add(step))
 		scale := height / max(full, float64(good[i]+bad[i]))
-		up, down := float64(good[i])*scale, float64(bad[i])*scale
+		up := float64(good[i]) * scale
+		down := float64(bad[i]) * scale
 		tip := ""
 		if gap > 0 {
 			tip = fmt.Sprintf("%s ms: %d answered, %d failed", offset(start.Sub(w.origin)), good[i], bad[i])
@@ -163,7 +167,8 @@ func (w *window) requests(c Clients, height float64) {
 	w.y += laneGap
 }
 
-// column draws a box, or extends the previous one if both are adjacent and equal, so that no gap is visible between them.
+// column draws a box, or extends the previous one if both are adjacent and equal, so that no gap is visible between
+// them.
 func (w *window) column(class string, x, y, width, height float64, tip string) {
 	if last := &w.out.Shapes[len(w.out.Shapes)-1]; last.Class == class && last.Y == y && last.H == height && last.X+last.W >= x-0.01 {
 		last.W = x + width - last.X
@@ -188,7 +193,8 @@ func usual(good, bad []int) float64 {
 	return float64(sums[len(sums)*9/10])
 }
 
-// outages draws the outages below the requests. It joins simultaneous outages of several services and shows the longest duration.
+// outages draws the outages below the requests. It joins simultaneous outages of several services and shows the
+// longest duration.
 func (w *window) outages(c Clients) {
 	all := troubles(c.Streams)
 	slices.SortFunc(all, func(a, b Trouble) int { return a.From.Compare(b.From) })
@@ -205,7 +211,8 @@ func (w *window) outages(c Clients) {
 	}
 	free := 0.0 // where the next text may begin
 	for _, t := range shown {
-		x, text := w.x(t.From), Duration(t.Outage)
+		x := w.x(t.From)
+		text := Duration(t.Outage)
 		width := max(w.x(t.end())-x, 2)
 		w.box("outage", x, w.y+3, width, 3, "No answer for "+text)
 		if at := max(x+width/2-letter*float64(len(text))/2, 0); at >= free {
@@ -276,7 +283,8 @@ func (w *window) marks(timeline []Moment) {
 			if m.Kind != IPVS {
 				w.out.Shapes[len(w.out.Shapes)-1].Round = dotSize / 2
 			}
-			free[row], used = x+dotSize+1, max(used, row+1)
+			free[row] = x + dotSize + 1
+			used = max(used, row+1)
 		}
 	}
 	w.y += float64(used) * markHeight
@@ -317,7 +325,8 @@ func (w *window) roles(router string, timeline []Moment) {
 func (w *window) axis(top float64) {
 	for i := range w.out.Shapes {
 		if w.out.Shapes[i].Class == "moment" {
-			w.out.Shapes[i].Y, w.out.Shapes[i].H = top-4, w.y-top+4
+			w.out.Shapes[i].Y = top - 4
+			w.out.Shapes[i].H = w.y - top + 4
 		}
 	}
 	const apart = 75 // minimum distance between two labels
@@ -327,7 +336,8 @@ func (w *window) axis(top float64) {
 		step = step * []time.Duration{2, 5, 2}[i%3] / []time.Duration{1, 2, 1}[i%3]
 	}
 	w.box("axis", 0, w.y, w.width, 1, "")
-	first, free := w.from.Sub(w.origin).Truncate(step), 0.0
+	first := w.from.Sub(w.origin).Truncate(step)
+	free := 0.0
 	for d := first; d <= w.to.Sub(w.origin); d += step {
 		at := w.origin.Add(d)
 		if at.Before(w.from) {
@@ -373,7 +383,7 @@ func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble boo
 	end := fault
 	within := func(at time.Time) bool {
 		d := at.Sub(fault)
-		if d <= 0 || d >= around || !until.IsZero() && !at.Before(until) {
+		if d <= 0 || d >= around || (!until.IsZero() && !at.Before(until)) {
 			return false
 		}
 		end = latest(end, at)

@@ -84,7 +84,8 @@ func HTML(w io.Writer, reports ...Report) error {
 func (r Report) view() view {
 	rows := r.rows()
 	first := max(0, slices.IndexFunc(rows, func(row Row) bool { return !row.At.Before(r.origin()) }))
-	earliest, rows := rows[:first], rows[first:]
+	earliest := rows[:first]
+	rows = rows[first:]
 	more := max(0, len(rows)-mostRows)
 	pictures := r.pictures()
 	last := len(pictures) - 1
@@ -147,7 +148,8 @@ func (r Report) compared() []compared {
 	all := []compared{{Figures: r.Figures(), This: true}}
 	longest := max(r.Budget.MaxOutage, all[0].Outage)
 	for _, e := range r.Earlier {
-		all, longest = append(all, compared{Figures: e}), max(longest, e.Outage)
+		all = append(all, compared{Figures: e})
+		longest = max(longest, e.Outage)
 	}
 	for i, c := range all {
 		if longest > 0 {

@@ -22,18 +22,25 @@ func samples() map[string]Report {
 	s.Unmeasured, s.Lost = 300, 49
 	for i := range s.Picture.Good {
 		if i >= 520 && i < 560 {
-			s.Picture.Good[i], s.Picture.Bad[i] = 0, 0
+			s.Picture.Good[i] = 0
+			s.Picture.Bad[i] = 0
 		}
 	}
 	spotless := sample()
 	s = &spotless.Clients.Streams[0]
-	s.Answered, s.Lost, s.Troubles, s.Errors, spotless.Timeline = s.Sent, 0, nil, nil, nil
+	s.Answered = s.Sent
+	s.Lost = 0
+	s.Troubles = nil
+	s.Errors = nil
+	spotless.Timeline = nil
 	clear(s.Picture.Bad)
 	for i := range s.Picture.Good {
 		s.Picture.Good[i] = 10
 	}
 	unwatched := sample()
-	unwatched.Clients, unwatched.Earlier, unwatched.Untested = nil, nil, nil
+	unwatched.Clients = nil
+	unwatched.Earlier = nil
+	unwatched.Untested = nil
 	all := map[string]Report{"silence": sample(), "failed": failed, "blind": blind, "spotless": spotless, "unwatched": unwatched, "empty": {}}
 	for name, r := range all {
 		r.Result, r.Reason = r.Judge()
@@ -77,7 +84,8 @@ func TestHTMLIsSelfContained(t *testing.T) {
 }
 
 func TestPageOfALabHasAllParts(t *testing.T) {
-	first, second := sample(), sample()
+	first := sample()
+	second := sample()
 	first.Title, second.Title = "2 machines with one address", "Balancing"
 	var page bytes.Buffer
 	if err := HTML(&page, first, second); err != nil {

@@ -23,7 +23,8 @@ func good() Report {
 // blind returns the report of a drill that clients must not notice, whose probe was blind for a while.
 func blind(at time.Duration, why string) func(*Report) {
 	return func(r *Report) {
-		r.Clients.Blind, r.Budget = []Blind{{From: start.Add(at), For: 120, Why: why}}, Budget{}
+		r.Clients.Blind = []Blind{{From: start.Add(at), For: 120, Why: why}}
+		r.Budget = Budget{}
 	}
 }
 
@@ -45,12 +46,16 @@ func TestJudge(t *testing.T) {
 		}, Failed, "Clients got no answer for 401 ms, but the budget is 400 ms."},
 		{"too many requests lost", func(r *Report) {
 			s := &r.Clients.Streams[0]
-			s.Lost, s.Refused, s.Reset, s.Wrong = 8, 1, 1, 1
+			s.Lost = 8
+			s.Refused = 1
+			s.Reset = 1
+			s.Wrong = 1
 		}, Failed, "11 of 15000 requests got no good answer, but the budget is 10."},
 		{"a lasting connection that broke", func(r *Report) { r.Clients.Streams[0].Lasting.Broken = 1 },
 			Failed, "1 open connection broke, but none may break."},
 		{"the same, announced", func(r *Report) {
-			r.Clients.Streams[0].Lasting.Broken, r.Announced.Breaks = 1, true
+			r.Clients.Streams[0].Lasting.Broken = 1
+			r.Announced.Breaks = true
 		}, Passed, "All 15000 requests were answered."},
 		{"a pair that is not well afterwards", func(r *Report) {
 			r.After[1] = State{Node: "lvs2", Verdict: "Not redundant: lvs1 is silent."}

@@ -1,5 +1,5 @@
-// Package report defines the report of a drill, determines its result, and formats it as text and as a web page. It does not
-// read clocks, files or the network.
+// Package report defines the report of a drill, determines its result, and formats it as text and as a web page. It
+// does not read clocks, files or the network.
 package report
 
 import (
@@ -146,7 +146,8 @@ type Figures struct {
 func (r Report) Figures() Figures {
 	f := Figures{ID: r.ID, At: r.From, Fault: r.Fault.Name, Result: r.Result, Unfinished: r.To.IsZero()}
 	if r.Clients != nil {
-		f.Outage, f.Lost = r.Clients.Outage(), r.Clients.Lost()
+		f.Outage = r.Clients.Outage()
+		f.Lost = r.Clients.Lost()
 	}
 	return f
 }
@@ -169,7 +170,8 @@ func MomentOf(node string, e journal.Event) (m Moment, news bool) {
 	case journal.KindTransition:
 		m.Kind, m.To, m.Text = Role, e.To, fmt.Sprintf("%s becomes %s: %s.", e.Subject, e.To, e.Reason)
 	case journal.KindIPVS, journal.KindDrift:
-		m.Kind, m.Text = IPVS, fmt.Sprintf("The IPVS table changes: %s.", e.Detail)
+		m.Kind = IPVS
+		m.Text = fmt.Sprintf("The IPVS table changes: %s.", e.Detail)
 	case journal.KindNotify:
 		m.Kind = Notification
 	}

@@ -13,8 +13,12 @@ func sample() Report {
 		return start.Add(5*time.Second + time.Duration(ms*float64(time.Millisecond)))
 	}
 	r := good()
-	r.ID, r.By, r.Why, r.Node = "2030-01-02T120000Z-lvs2", "root for alice", "before the release", "lvs2"
-	r.From, r.To = start, start.Add(16*time.Second)
+	r.ID = "2030-01-02T120000Z-lvs2"
+	r.By = "root for alice"
+	r.Why = "before the release"
+	r.Node = "lvs2"
+	r.From = start
+	r.To = start.Add(16 * time.Second)
 	r.Fault = Fault{
 		Name: "silence", Target: "lvs1", Text: "Every process of haldir on lvs1 was killed; its addresses stayed where they were.",
 		At: at(0), Restored: at(8000),
@@ -66,7 +70,9 @@ func sample() Report {
 	r.Clients.Node = "client1"
 	r.Clocks = []Clock{{Node: "client1", Ahead: 12.4, Error: 0.2}}
 	for i, f := range []Figures{{Result: Passed, Outage: 351, Lost: 350}, {Result: Passed, Outage: 348, Lost: 347}, {Result: Failed, Outage: 612, Lost: 611}} {
-		f.ID, f.At, f.Fault = fmt.Sprint(i), start.AddDate(0, -1-i, 0), r.Fault.Name
+		f.ID = fmt.Sprint(i)
+		f.At = start.AddDate(0, -1-i, 0)
+		f.Fault = r.Fault.Name
 		r.Earlier = append(r.Earlier, f)
 	}
 	r.Untested = []string{"A loss of power, in which the switch sees the cable go dead.", "The service dns was not probed: it has no check of type udp or dns that says what it answers to."}

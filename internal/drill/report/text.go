@@ -26,7 +26,8 @@ func (p *page) add(label string, indent int, text string) {
 	for _, word := range words(text) {
 		if gap != "" && utf8.RuneCountInString(line+gap+word) > width {
 			p.WriteString(line + "\n")
-			line, gap = strings.Repeat(" ", indent), ""
+			line = strings.Repeat(" ", indent)
+			gap = ""
 		}
 		line += gap + strings.ReplaceAll(word, "\u00a0", " ")
 		gap = " "
@@ -193,7 +194,8 @@ func (r Report) Headline() []Fact {
 	return facts
 }
 
-// Facts returns the results of the requests to one service. Times are offsets from origin, or times of day if origin is zero.
+// Facts returns the results of the requests to one service. Times are offsets from origin, or times of day if origin
+// is zero.
 func (s Stream) Facts(origin time.Time) []Fact {
 	during := func(from, to time.Time) string {
 		if origin.IsZero() {
@@ -257,13 +259,14 @@ type Row struct {
 	times int
 }
 
-// rows returns the timeline with offsets from the fault. Repeated adverts and announcements between two other events are merged
-// into one row.
+// rows returns the timeline with offsets from the fault. Repeated adverts and announcements between two other events
+// are merged into one row.
 func (r Report) rows() []Row {
 	var rows []Row
 	repeats := make(map[Moment]int) // index of rows
 	for _, m := range r.Timeline {
-		at, same := offset(m.At.Sub(r.origin())), m
+		at := offset(m.At.Sub(r.origin()))
+		same := m
 		same.At = time.Time{}
 		if i, again := repeats[same]; again {
 			rows[i].times++

@@ -1,5 +1,5 @@
-// Package wire captures the adverts of the directors during a drill, and their announcements of virtual addresses. One machine
-// receives all of them, so their times are based on one clock.
+// Package wire captures the adverts of the directors during a drill, and their announcements of virtual addresses.
+// One machine receives all of them, so their times are based on one clock.
 package wire
 
 import (
@@ -60,7 +60,8 @@ func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, b []by
 	p, isIP := rawip.Parse(b)
 	switch m := p.Payload; {
 	case protocol == rawip.EtherARP && len(b) >= 28:
-		sender, target := netip.AddrFrom4([4]byte(b[14:18])), netip.AddrFrom4([4]byte(b[24:28]))
+		sender := netip.AddrFrom4([4]byte(b[14:18]))
+		target := netip.AddrFrom4([4]byte(b[24:28]))
 		if sender == target {
 			e.announced(at, e.sender(mac, ours), sender, "ARP")
 		}
@@ -108,7 +109,8 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 		advert.Text = fmt.Sprintf("Advert for %s: the master resigns.", name)
 	}
 	e.add(advert)
-	before, resigned := e.masters[router], e.resigns[router]
+	before := e.masters[router]
+	resigned := e.resigns[router]
 	e.resigns[router] = priority == 0
 	if before == node || priority == 0 {
 		return

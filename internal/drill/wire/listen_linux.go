@@ -48,8 +48,8 @@ func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err er
 	return stop, nil
 }
 
-// open returns a packet socket for adverts and announcements. It uses ETH_P_ALL, because other sockets do not receive the packets
-// that this machine sends.
+// open returns a packet socket for adverts and announcements. It uses ETH_P_ALL, because other sockets do not receive
+// the packets that this machine sends.
 func open(name string) (int, error) {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
@@ -91,7 +91,8 @@ var filter = []bpf.Instruction{
 // listen captures the packets of a segment until ctx ends.
 func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
 	e := newEar(s)
-	packet, control := make([]byte, 256), make([]byte, 128)
+	packet := make([]byte, 256)
+	control := make([]byte, 128)
 	for {
 		flags := 0
 		if ctx.Err() != nil {

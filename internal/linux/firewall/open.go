@@ -61,7 +61,7 @@ var Adverts = Match{fmt.Sprintf("meta l4proto %d", vrrp.Protocol), fmt.Sprintf("
 // text describes the rule.
 func (b Blocker) Command(p Path, accept ...Match) string {
 	for _, m := range accept {
-		if b.Program == "firewalld" && m.Firewalld == "" || b.Program == "ufw" && m.UFW == "" {
+		if (b.Program == "firewalld" && m.Firewalld == "") || (b.Program == "ufw" && m.UFW == "") {
 			return fmt.Sprintf("accept %s in the configuration of %s", m.NFT, b.Program)
 		}
 	}

@@ -61,7 +61,7 @@ func ReadRules(ctx context.Context) (Rules, error) {
 // loaded reports whether the kernel has nftables already. Reading the rules would load its module.
 func loaded() bool {
 	state, err := netif.Module("nf_tables")
-	return err != nil || state != netif.ModuleAbsent && state != netif.ModuleAvailable
+	return err != nil || (state != netif.ModuleAbsent && state != netif.ModuleAvailable)
 }
 
 // Rules holds the nftables rules, which include the rules of iptables-nft.
@@ -93,7 +93,8 @@ func readRules(conn *nftables.Conn) (Rules, error) {
 		if err != nil {
 			return r, err
 		}
-		r.chains, r.rules[keyOf(c.Table, c.Name)] = append(r.chains, c), rules
+		r.chains = append(r.chains, c)
+		r.rules[keyOf(c.Table, c.Name)] = rules
 	}
 	return r, nil
 }
@@ -119,7 +120,8 @@ func (r Rules) blockers(p Path) []Blocker {
 			continue
 		}
 		b := Blocker{Program: r.manager(c), Family: families[c.Table.Family], Table: c.Table.Name, Name: c.Name}
-		if b.drops = r.drops(keyOf(c.Table, c.Name), nil); c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
+		b.drops = r.drops(keyOf(c.Table, c.Name), nil)
+		if c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
 			b.drops = everything
 		}
 		if b.Program == "firewalld" {
@@ -216,14 +218,16 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 // name, and any other operand is a prefix.
 func isName(operand []byte, ifname string) bool {
 	name, _, complete := strings.Cut(string(operand), "\x00")
-	return name == ifname || !complete && strings.HasPrefix(ifname, name)
+	return name == ifname || (!complete && strings.HasPrefix(ifname, name))
 }
 
 // legacyBlockers returns the chain of the old iptables, whose rules nftables does not show.
 func legacyBlockers(p Path) []Blocker {
-	list, b := "/proc/thread-self/net/ip_tables_names", Blocker{Program: "iptables-legacy", Name: "INPUT", drops: some}
+	list := "/proc/thread-self/net/ip_tables_names"
+	b := Blocker{Program: "iptables-legacy", Name: "INPUT", drops: some}
 	if p.IPv6 {
-		list, b.Program = "/proc/thread-self/net/ip6_tables_names", "ip6tables-legacy"
+		list = "/proc/thread-self/net/ip6_tables_names"
+		b.Program = "ip6tables-legacy"
 	}
 	if p.Out {
 		b.Name = "OUTPUT"

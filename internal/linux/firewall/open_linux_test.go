@@ -79,7 +79,8 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 }
 
 func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
-	path, ports := Path{Interface: "eth0"}, []Match{ToPort("tcp", 80), ToPort("udp", 53)}
+	path := Path{Interface: "eth0"}
+	ports := []Match{ToPort("tcp", 80), ToPort("udp", 53)}
 	for _, tt := range []struct {
 		blocker Blocker
 		want    string

@@ -75,9 +75,9 @@ func asks(rule []expr.Any, offset4, offset6 uint32) bool {
 	for _, e := range rule {
 		switch e := e.(type) {
 		case *expr.Payload:
-			found = found || e.Base == expr.PayloadBaseNetworkHeader && (e.Offset == offset4 && e.Len <= 4 || e.Offset == offset6 && e.Len > 1)
+			found = found || (e.Base == expr.PayloadBaseNetworkHeader && ((e.Offset == offset4 && e.Len <= 4) || (e.Offset == offset6 && e.Len > 1)))
 		case *expr.Cmp:
-			if addr := e.Data; len(addr) > 2 && (addr[0] >= 224 && len(addr) <= 4 || addr[0] == 0xff || addr[0] == 0xfe && addr[1]&0xc0 == 0x80) {
+			if addr := e.Data; len(addr) > 2 && ((addr[0] >= 224 && len(addr) <= 4) || addr[0] == 0xff || (addr[0] == 0xfe && addr[1]&0xc0 == 0x80)) {
 				return false
 			}
 		case *expr.Match: // extensions of iptables that can look at any address

@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// TestPacketsOfIPv6AreMarked sends datagrams over lo to addresses and ports inside and outside a rule for both IP families. It then removes
-// one family from the rule.
+// TestPacketsOfIPv6AreMarked sends datagrams over lo to addresses and ports inside and outside a rule for both IP
+// families. It then removes one family from the rule.
 func TestPacketsOfIPv6AreMarked(t *testing.T) {
 	testenv.Root(t)
 	testenv.NewNetns(t).Do(t, func() {

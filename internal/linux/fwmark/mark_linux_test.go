@@ -102,7 +102,8 @@ func TestPacketsAreMarked(t *testing.T) {
 		table := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: TableName}
 		addresses, err := conn.GetSetByName(table, rules[0].set())
 		must(t, err)
-		a, b := netip.MustParseAddr("127.0.0.40"), netip.MustParseAddr("127.0.0.41")
+		a := netip.MustParseAddr("127.0.0.40")
+		b := netip.MustParseAddr("127.0.0.41")
 		must(t, conn.SetDeleteElements(addresses, []nftables.SetElement{{Key: a.AsSlice()}, {Key: b.AsSlice(), IntervalEnd: true}}))
 		must(t, conn.Flush())
 		set(t, true, rules...)

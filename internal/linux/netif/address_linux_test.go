@@ -34,7 +34,8 @@ func TestKernelAddressesHaveTag(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	addForeign(t, link, "192.0.2.1/24")
 	addForeign(t, link, "192.0.2.7/24")
-	vip, adopted := address("eth0", "192.0.2.9/24"), address("eth0", "192.0.2.7/24")
+	vip := address("eth0", "192.0.2.9/24")
+	adopted := address("eth0", "192.0.2.7/24")
 	before := kernelAddresses(t, link)
 
 	result := apply(t, vip, adopted)
@@ -70,7 +71,8 @@ func TestKernelAddressesOfCrashAreRemoved(t *testing.T) {
 // Linux 4.18 to 5.17 store the metric of an address, but not its protocol.
 func TestKernelAddressWithOurMetricIsOurs(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
-	h, prefix := hostKernel().(host), netip.MustParsePrefix("192.0.2.9/24")
+	h := hostKernel().(host)
+	prefix := netip.MustParsePrefix("192.0.2.9/24")
 	for _, metric := range [][]byte{ourMetric, binary.NativeEndian.AppendUint32(nil, 100)} {
 		m := append(addressBody(link.Attrs().Index, prefix), nl.NewRtAttr(unix.IFA_RT_PRIORITY, metric).Serialize()...)
 		_, err := h.request(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_ACK, 0, m)

@@ -31,7 +31,9 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	if len(data) < unix.SizeofIfAddrmsg {
 		return heldAddress{}, false
 	}
-	bits, flags, scope := int(data[1]), int(data[2]), int(data[3])
+	bits := int(data[1])
+	flags := int(data[2])
+	scope := int(data[3])
 	index := binary.NativeEndian.Uint32(data[4:])
 	body := data[unix.SizeofIfAddrmsg:]
 	if index > 1<<31-1 {
@@ -61,10 +63,12 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	}
 	// If the address has a peer, the prefix length belongs to the peer, and the local address is a single address.
 	// Without a peer, IFA_LOCAL equals IFA_ADDRESS, or IFA_LOCAL is missing (IPv6).
-	if h.Prefix = netip.PrefixFrom(address, bits); local.IsValid() && local != address {
+	h.Prefix = netip.PrefixFrom(address, bits)
+	if local.IsValid() && local != address {
 		h.Prefix, h.peer = netip.PrefixFrom(local, local.BitLen()), h.Prefix
 	}
-	if h.byMetric = h.byMetric && h.Proto == 0; h.byMetric {
+	h.byMetric = h.byMetric && h.Proto == 0
+	if h.byMetric {
 		h.Proto = Protocol
 	}
 	h.Ours = h.Proto == Protocol
@@ -81,11 +85,12 @@ var ourMetric = binary.NativeEndian.AppendUint32(nil, Protocol<<8|Protocol)
 
 // newAddress returns the body of the RTM_NEWADDR that adds an address.
 func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag) []byte {
-	scope, flags := unix.RT_SCOPE_UNIVERSE, 0
+	scope := unix.RT_SCOPE_UNIVERSE
+	flags := 0
 	broadcast := with.Broadcast
 	// A virtual address on lo or on a tunnel must not become the source of this host's own
 	// traffic.
-	hidden := link.Loopback || link.NoARP && prefix.IsSingleIP()
+	hidden := link.Loopback || (link.NoARP && prefix.IsSingleIP())
 	if hidden {
 		scope = unix.RT_SCOPE_HOST
 	}

@@ -41,7 +41,8 @@ func crowdedHost(b *testing.B) *testenv.Netns {
 
 // BenchmarkCrowdedHost reads a host that has many objects of other programs.
 func BenchmarkCrowdedHost(b *testing.B) {
-	host, ctx := crowdedHost(b), b.Context()
+	host := crowdedHost(b)
+	ctx := b.Context()
 	measure := func(name string, read func() (any, error)) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

@@ -87,7 +87,8 @@ func unlessGone(err error, gone syscall.Errno) error {
 	return err
 }
 
-// describe prefixes a kernel error with the action that failed, and adds the advice from explain. It returns nil for nil.
+// describe prefixes a kernel error with the action that failed, and adds the advice from explain. It returns nil for
+// nil.
 func describe(err error, format string, args ...any) error {
 	if err == nil {
 		return nil

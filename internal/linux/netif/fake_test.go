@@ -55,7 +55,8 @@ func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag ad
 	err := k.put(addr, proto)
 	if i := slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr }); err == nil {
 		with.Label = cmp.Or(with.Label, link.Name)
-		k.held[i].has, k.held[i].byMetric = with, byMetric
+		k.held[i].has = with
+		k.held[i].byMetric = byMetric
 	}
 	return err
 }

@@ -70,7 +70,8 @@ func kernelAddresses(t *testing.T, link netlink.Link) map[string]kernelAddress {
 	for _, m := range messages {
 		attrs, err := nl.ParseRouteAttrAsMap(m[unix.SizeofIfAddrmsg:])
 		must(t, err)
-		header, ip := nl.DeserializeIfAddrmsg(m), net.IP(attrs[unix.IFA_ADDRESS].Value)
+		header := nl.DeserializeIfAddrmsg(m)
+		ip := net.IP(attrs[unix.IFA_ADDRESS].Value)
 		key := (&net.IPNet{IP: ip, Mask: net.CIDRMask(int(header.Prefixlen), 8*len(ip))}).String()
 		a, ok := addrs[key]
 		if !ok || int(header.Index) != link.Attrs().Index {

@@ -4,7 +4,8 @@ package netif
 // IPv6 addresses, except those that haldir added.
 type Outage struct {
 	Interface string `json:"interface"`
-	// MAC identifies the interface, because a different interface can have the same name, for example in another namespace.
+	// MAC identifies the interface, because a different interface can have the same name, for example in another
+	// namespace.
 	MAC string `json:"mac,omitempty"`
 	// Addresses and Routes are netlink messages of the kernel.
 	Addresses [][]byte `json:"addresses,omitempty"`

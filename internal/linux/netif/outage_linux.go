@@ -33,7 +33,7 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 			if l.Name == ifname {
 				o.MAC = l.MAC.String()
 			}
-			if l.Name == ifname || on[uint32(l.Parent)] && l.Parent != 0 {
+			if l.Name == ifname || (on[uint32(l.Parent)] && l.Parent != 0) {
 				on[uint32(l.Index)] = true
 			}
 		}
@@ -147,7 +147,8 @@ func putBack(kind int, messages [][]byte) error {
 		var errs []error
 		for _, m := range messages {
 			if err := (host{}).create(kind, m); err != nil && !errors.Is(err, unix.EEXIST) {
-				left, errs = append(left, m), append(errs, err)
+				left = append(left, m)
+				errs = append(errs, err)
 			}
 		}
 		if len(left) == len(messages) {

@@ -77,7 +77,8 @@ func (a *Addresses) Begin(ctx context.Context, desired []Address) (*Change, erro
 
 func (c *Change) read(ctx context.Context) (err error) {
 	c.table, err = c.addresses.read(ctx)
-	c.table.attributes, c.readAt = c.addresses.Attributes, time.Now()
+	c.table.attributes = c.addresses.Attributes
+	c.readAt = time.Now()
 	return err
 }
 
@@ -120,7 +121,8 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 			}
 		}
 	}
-	c.addresses.last, c.addresses.lastAt = c.table, c.readAt
+	c.addresses.last = c.table
+	c.addresses.lastAt = c.readAt
 	return c.result(), nil
 }
 

@@ -17,7 +17,9 @@ import (
 
 func TestReconcileAddsAndRemovesOnlyOurs(t *testing.T) {
 	k := newFakeKernel("eth0")
-	base, stale, vip := address("eth0", "192.0.2.1/24"), address("eth0", "192.0.2.8/24"), address("eth0", "192.0.2.9/24")
+	base := address("eth0", "192.0.2.1/24")
+	stale := address("eth0", "192.0.2.8/24")
+	vip := address("eth0", "192.0.2.9/24")
 	_ = k.put(base, 0)
 	_ = k.put(stale, Protocol)
 	got := reconcile(t, k, vip)
@@ -66,7 +68,8 @@ func TestRemoveFirst(t *testing.T) {
 
 // The caller can announce the first addresses before the last one is added.
 func TestAddWorksInBatches(t *testing.T) {
-	a, desired := &Addresses{kernel: newFakeKernel("eth0")}, make([]Address, 2*addBatch+1)
+	a := &Addresses{kernel: newFakeKernel("eth0")}
+	desired := make([]Address, 2*addBatch+1)
 	for i := range desired {
 		desired[i] = address("eth0", fmt.Sprintf("192.0.%d.%d/16", 2+i/200, 1+i%200))
 	}
@@ -146,8 +149,10 @@ func TestOtherInterfacesAreNotOurs(t *testing.T) {
 
 func TestFailureAffectsOnlyItsAddress(t *testing.T) {
 	k := newFakeKernel("eth0")
-	bad, good := address("eth0", "192.0.2.8/32"), address("eth0", "192.0.2.9/32")
-	nowhere, multicast := address("eth7", "192.0.2.7/32"), address("eth0", "224.0.0.18/32")
+	bad := address("eth0", "192.0.2.8/32")
+	good := address("eth0", "192.0.2.9/32")
+	nowhere := address("eth7", "192.0.2.7/32")
+	multicast := address("eth0", "224.0.0.18/32")
 	k.refuse = map[Address]error{bad: syscall.EPERM}
 	got := reconcile(t, k, bad, good, nowhere, multicast)
 	if !slices.Equal(got.Added, []Address{good}) {
@@ -192,7 +197,8 @@ func TestKernelWithoutTagsIsUnsupported(t *testing.T) {
 func TestOlderKernelStoresTheOwnerAsMetric(t *testing.T) {
 	k := newFakeKernel("eth0")
 	k.ignores = []addressTag{tagByProtocol}
-	first, second := address("eth0", "192.0.2.9/24"), address("eth0", "192.0.2.10/24")
+	first := address("eth0", "192.0.2.9/24")
+	second := address("eth0", "192.0.2.10/24")
 	for _, desired := range [][]Address{{first}, {first, second}, {second}, {}} {
 		if err := reconcile(t, k, desired...).Err(); err != nil {
 			t.Fatal(err)
@@ -205,7 +211,8 @@ func TestOlderKernelStoresTheOwnerAsMetric(t *testing.T) {
 
 func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 	primary := address("eth0", "192.0.2.8/24")
-	foreign, ours := address("eth0", "192.0.2.1/24"), address("eth0", "192.0.2.9/24")
+	foreign := address("eth0", "192.0.2.1/24")
+	ours := address("eth0", "192.0.2.9/24")
 	tests := []struct {
 		name      string
 		noPromote bool
@@ -235,7 +242,7 @@ func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 			if !slices.Equal(got, test.want) {
 				t.Errorf("present %v, want %v", got, test.want)
 			}
-			if failure := fmt.Sprint(result.Err()); (result.Err() == nil) != (test.failure == "") || !strings.HasPrefix(failure, test.failure) && test.failure != "" {
+			if failure := fmt.Sprint(result.Err()); (result.Err() == nil) != (test.failure == "") || (!strings.HasPrefix(failure, test.failure) && test.failure != "") {
 				t.Errorf("failure %q, want %q", failure, test.failure)
 			}
 			if k.promoted {

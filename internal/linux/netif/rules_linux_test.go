@@ -36,7 +36,8 @@ func eachIsReadBack[T Rule[T]](t *testing.T, read func(context.Context) (Rules[T
 
 func TestKernelClamps(t *testing.T) {
 	testenv.Root(t)
-	four, six := netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("2001:db8::100")
+	four := netip.MustParseAddr("192.0.2.100")
+	six := netip.MustParseAddr("2001:db8::100")
 	eachIsReadBack(t, new(RealServer).ReadClamps, new(RealServer).SetClamps,
 		[]Clamp{{four, 80, 1440}, {six, 80, 1400}, {four, 0, 1436}}, []Clamp{{four, 80, 1400}})
 	if err := new(RealServer).SetClamps(t.Context(), []Clamp{{four, 80, 0}}); err == nil {
@@ -46,7 +47,8 @@ func TestKernelClamps(t *testing.T) {
 
 func TestKernelSilences(t *testing.T) {
 	testenv.Root(t)
-	one, other := Silence{netip.MustParseAddr("192.0.2.100")}, Silence{netip.MustParseAddr("192.0.2.101")}
+	one := Silence{netip.MustParseAddr("192.0.2.100")}
+	other := Silence{netip.MustParseAddr("192.0.2.101")}
 	can, err := new(RealServer).CanSilence()
 	if err != nil {
 		t.Fatal(err)

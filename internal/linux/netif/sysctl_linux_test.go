@@ -136,7 +136,7 @@ func TestSysctlErrors(t *testing.T) {
 	}
 	for _, test := range tests {
 		err := WriteSysctl(test.path, test.value)
-		if err == nil || !strings.Contains(err.Error(), test.message) || test.is != nil && !errors.Is(err, test.is) {
+		if err == nil || !strings.Contains(err.Error(), test.message) || (test.is != nil && !errors.Is(err, test.is)) {
 			t.Errorf("writing %q to %q: %v, want %q", test.value, test.path, err, test.message)
 		}
 	}

@@ -107,7 +107,7 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 // split divides the entries into two lists. An entry is kept if its sysctl or its Cause is still wanted.
 func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
 	for _, e := range r.Entries {
-		if indexOf(want, e.Path) >= 0 || e.Cause != "" && indexOf(want, e.Cause) >= 0 {
+		if indexOf(want, e.Path) >= 0 || (e.Cause != "" && indexOf(want, e.Cause) >= 0) {
 			kept = append(kept, e)
 		} else {
 			unwanted = append(unwanted, e)
@@ -175,7 +175,8 @@ func (u undo) adaptReuse(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
 	return want, err
 }
 
-// after returns the number that a sysctl has once the list want is applied: the wanted one, or that of the administrator.
+// after returns the number that a sysctl has once the list want is applied: the wanted one, or that of the
+// administrator.
 func (u undo) after(record *undoRecord, want []Sysctl, path string) (int, error) {
 	value, err := u.sys.readSysctl(path)
 	if err != nil {

@@ -215,7 +215,8 @@ func TestMissingInterfaceAffectsOnlyItsSysctls(t *testing.T) {
 		delete(s.sysctls, late)
 		expected := with(found(), realServer())
 		if value != "" {
-			s.sysctls[late], expected[late] = value, "1"
+			s.sysctls[late] = value
+			expected[late] = "1"
 		}
 		if _, err := u.apply(want); err != nil {
 			t.Fatal(err)
@@ -326,7 +327,8 @@ func TestCrashAtEveryStep(t *testing.T) {
 func checkConverges(t *testing.T, at string, s *fakeSystem, u undo) {
 	t.Helper()
 	copied := *s
-	copied.sysctls, copied.files = maps.Clone(s.sysctls), maps.Clone(s.files)
+	copied.sysctls = maps.Clone(s.sysctls)
+	copied.files = maps.Clone(s.files)
 	if _, err := (undo{&copied, record}).restore(); err != nil {
 		t.Fatalf("%s: restore: %v", at, err)
 	}

@@ -36,7 +36,7 @@ var v4compatible = netip.MustParsePrefix("::/96")
 // the device goes down.
 func ByKernel(a Address) bool {
 	addr := a.Prefix.Addr()
-	return addr.IsLinkLocalUnicast() || a.Interface == DeviceSIT && v4compatible.Contains(addr)
+	return addr.IsLinkLocalUnicast() || (a.Interface == DeviceSIT && v4compatible.Contains(addr))
 }
 
 // TunnelDevice returns the device that decapsulates a tunnel's packets, and the number of bytes that encapsulation adds

@@ -73,7 +73,7 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 			must(t, err)
 			held := kernelAddresses(t, link)
 			for vip := range vips {
-				if got, there := held[vip]; !there || got.Scope != unix.RT_SCOPE_HOST && strings.HasPrefix(vip, "192") {
+				if got, there := held[vip]; !there || (got.Scope != unix.RT_SCOPE_HOST && strings.HasPrefix(vip, "192")) {
 					t.Errorf("%s: there %v, scope %d on a tunnel, want %d", vip, there, got.Scope, unix.RT_SCOPE_HOST)
 				}
 			}
@@ -131,7 +131,8 @@ func TestKernelDeviceOfWrongTypeIsRejected(t *testing.T) {
 // needIPIP skips the test on a kernel without tunnels.
 func needIPIP(t *testing.T) {
 	t.Helper()
-	if testenv.Root(t); hasIPIP(t) {
+	testenv.Root(t)
+	if hasIPIP(t) {
 		return
 	}
 	if testenv.Required("ipvs") {

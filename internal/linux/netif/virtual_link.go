@@ -40,7 +40,8 @@ func NewVirtualLink(parent string, vrid uint8, six bool) VirtualLink {
 		family, l.MAC[4] = 6, 0x02
 	}
 	start := fmt.Sprintf("vr%d.%d.", family, vrid)
-	if l.Name = start + parent; len(l.Name) > maxLinkName {
+	l.Name = start + parent
+	if len(l.Name) > maxLinkName {
 		sum := fnv.New64a()
 		_, _ = sum.Write([]byte(parent))
 		l.Name = (start + fmt.Sprintf("%016x", sum.Sum64()))[:maxLinkName]
@@ -135,7 +136,7 @@ func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (Virt
 		}
 		l, found := find(links, d.Name)
 		switch {
-		case d.dummy() && (!found || l.Virtual && !d.matches(l, links)):
+		case d.dummy() && (!found || (l.Virtual && !d.matches(l, links))):
 			result.note("adding", "added", d, v.addDummy(d.Name))
 			continue
 		case d.dummy(): // it serves even if another program has added it
@@ -269,7 +270,8 @@ func (v Director) setParameters(d VirtualLink) error {
 }
 
 func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
-	four, six := "net/ipv4/conf/"+d.Name+"/", "net/ipv6/conf/"+d.Name+"/"
+	four := "net/ipv4/conf/" + d.Name + "/"
+	six := "net/ipv6/conf/" + d.Name + "/"
 	conf := "net/ipv4/conf/"
 	if d.IPv6 {
 		conf = "net/ipv6/conf/"

@@ -23,7 +23,9 @@ const addrGenNone = 1
 // of a second master with the same MAC address.
 func (kernelLinks) add(parent Link, l VirtualLink) error {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex, attrs.Group = l.Name, parent.Index, virtualGroup
+	attrs.Name = l.Name
+	attrs.ParentIndex = parent.Index
+	attrs.Group = virtualGroup
 	attrs.HardwareAddr = net.HardwareAddr(l.MAC[:])
 	if parent.Master != 0 {
 		master, err := netlink.LinkByIndex(parent.Master)
@@ -59,7 +61,8 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 
 func (kernelLinks) addDummy(name string) error {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.Group = name, virtualGroup
+	attrs.Name = name
+	attrs.Group = virtualGroup
 	err := netlink.LinkAdd(&netlink.Dummy{LinkAttrs: attrs})
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return &UnsupportedError{Feature: "dummy interfaces", Remedy: "load the kernel module dummy (modprobe dummy), or set interface to an existing one", Err: err}

@@ -18,7 +18,8 @@ import (
 func TestVirtualLinksOnTheKernel(t *testing.T) {
 	testenv.Root(t)
 	newVeth(t, "va", "vb")
-	four, six := NewVirtualLink("va", 51, false), NewVirtualLink("va", 51, true)
+	four := NewVirtualLink("va", 51, false)
+	six := NewVirtualLink("va", 51, true)
 	held := Address{six.Name, netip.MustParsePrefix("2001:db8::100/64")}
 	bring := func(up, muted bool) {
 		t.Helper()
@@ -56,7 +57,7 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	must(t, result.Err())
 	bring(true, false)
 	for _, a := range result.Present {
-		if a.Interface == four.Name || a.Interface == six.Name && a.Address != held {
+		if a.Interface == four.Name || (a.Interface == six.Name && a.Address != held) {
 			t.Errorf("address %s, want only %s", a.Address, held)
 		}
 	}
@@ -64,7 +65,7 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	list, err := addresses.Read(t.Context())
 	must(t, err)
 	for _, a := range list {
-		if a.Interface == four.Name || a.Interface == six.Name && a.Address != held {
+		if a.Interface == four.Name || (a.Interface == six.Name && a.Address != held) {
 			t.Errorf("up: address %s, want only %s", a.Address, held)
 		}
 	}

@@ -25,7 +25,8 @@ func TestVirtualLinkIsNamedAndAddressedByRFC9568(t *testing.T) {
 			t.Errorf("%s, %d: %s, want %s", test.parent, test.vrid, got, test.want)
 		}
 	}
-	long, other := NewVirtualLink("enp129s0f0np0", 255, false), NewVirtualLink("enp129s0f1np1", 255, false)
+	long := NewVirtualLink("enp129s0f0np0", 255, false)
+	other := NewVirtualLink("enp129s0f1np1", 255, false)
 	if len(long.Name) != maxLinkName || long.Name == other.Name || !strings.HasPrefix(long.Name, "vr4.255.") {
 		t.Errorf("links of long names: %q and %q, want two of %d octets", long.Name, other.Name, maxLinkName)
 	}
@@ -114,7 +115,8 @@ func (f *fakeLinks) bring(t *testing.T, desired ...VirtualLink) []string {
 }
 
 func TestVirtualLinksFollowTheRole(t *testing.T) {
-	f, link := newFakeLinks(), NewVirtualLink("eth0", 51, false)
+	f := newFakeLinks()
+	link := NewVirtualLink("eth0", 51, false)
 	up, muted := link, link
 	up.Up = true
 	muted.Up, muted.Muted = true, true
@@ -151,7 +153,9 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 	f := newFakeLinks()
 	f.at(2).Carrier = true
-	one, two, four := NewVirtualLink("eth0", 51, true), NewVirtualLink("eth0", 52, true), NewVirtualLink("eth0", 51, false)
+	one := NewVirtualLink("eth0", 51, true)
+	two := NewVirtualLink("eth0", 52, true)
+	four := NewVirtualLink("eth0", 51, false)
 	f.bring(t, one, two, four)
 	one.Up, two.Up, four.Up = true, true, true
 	want := []string{"vr6.51.eth0 up: true", "vr6.52.eth0 up: true", "vr4.51.eth0 up: true", "await addresses of vr6.51.eth0", "await addresses of vr6.52.eth0"}
@@ -201,7 +205,8 @@ func TestVirtualLinkParameters(t *testing.T) {
 }
 
 func TestDummyIsAddedAndRemovedUnlessItIsForeign(t *testing.T) {
-	f, dummy := newFakeLinks(), VirtualLink{Name: "haldir0", Up: true}
+	f := newFakeLinks()
+	dummy := VirtualLink{Name: "haldir0", Up: true}
 	if did := f.bring(t, dummy); !slices.Equal(did, []string{"add haldir0", "haldir0 up: true"}) {
 		t.Errorf("the start did %q", did)
 	}

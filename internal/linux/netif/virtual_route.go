@@ -253,9 +253,9 @@ type routingKernel interface {
 	removeRule(r VirtualRule) error
 }
 
-// AddRouting adds routes and rules without reading the routes, for which the kernel walks through those of all programs.
-// It stops at the first one that it cannot add, and leaves that to SetRouting. It returns the added ones as text, and
-// whether that was all.
+// AddRouting adds routes and rules without reading the routes, for which the kernel walks through those of all
+// programs. It stops at the first one that it cannot add, and leaves that to SetRouting. It returns the added ones as
+// text, and whether that was all.
 func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string, all bool) {
 	rules, err := v.readRules(ctx)
 	if err != nil {

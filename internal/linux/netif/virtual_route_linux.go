@@ -88,8 +88,13 @@ func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 		return heldRule{}, false
 	}
 	h := heldRule{ours: r.Protocol == RouteProtocol}
-	h.From, h.To = prefixOf(r.Src), prefixOf(r.Dst)
-	h.IPv6, h.Interface, h.Mark, h.Table, h.Priority = isIPv6, r.IifName, r.Mark, r.Table, max(r.Priority, 0)
+	h.From = prefixOf(r.Src)
+	h.To = prefixOf(r.Dst)
+	h.IPv6 = isIPv6
+	h.Interface = r.IifName
+	h.Mark = r.Mark
+	h.Table = r.Table
+	h.Priority = max(r.Priority, 0)
 	return h, true
 }
 
@@ -151,11 +156,16 @@ func (routingOf) removeRule(r VirtualRule) error {
 
 func kernelRule(r VirtualRule) *netlink.Rule {
 	rule := netlink.NewRule()
-	rule.Protocol, rule.Family = RouteProtocol, netlink.FAMILY_V4
+	rule.Protocol = RouteProtocol
+	rule.Family = netlink.FAMILY_V4
 	if r.IPv6 {
 		rule.Family = netlink.FAMILY_V6
 	}
-	rule.Src, rule.Dst = kernelPrefix(r.From), kernelPrefix(r.To)
-	rule.IifName, rule.Mark, rule.Table, rule.Priority = r.Interface, r.Mark, r.Table, r.Priority
+	rule.Src = kernelPrefix(r.From)
+	rule.Dst = kernelPrefix(r.To)
+	rule.IifName = r.Interface
+	rule.Mark = r.Mark
+	rule.Table = r.Table
+	rule.Priority = r.Priority
 	return rule
 }

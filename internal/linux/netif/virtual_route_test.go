@@ -82,7 +82,8 @@ func TestRoutingMatchesDesired(t *testing.T) {
 		kernel := &fakeRouting{}
 		taken := map[slot]bool{}
 		for _, r := range rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "present") {
-			if r.Interface = "eth0"; !taken[r.slot()] {
+			r.Interface = "eth0"
+			if !taken[r.slot()] {
 				taken[r.slot()] = true
 				kernel.routes = append(kernel.routes, heldRoute{r, rapid.Bool().Draw(t, "ours")})
 			}
@@ -150,7 +151,8 @@ func TestAddRoutingOnlyAdds(t *testing.T) {
 	to := func(prefix string) VirtualRoute {
 		return VirtualRoute{Destination: netip.MustParsePrefix(prefix), Interface: "eth0"}.normal()
 	}
-	old, foreign := heldRule{VirtualRule{Table: 1, Priority: 1}, true}, heldRule{VirtualRule{Table: 2, Priority: 2}, false}
+	old := heldRule{VirtualRule{Table: 1, Priority: 1}, true}
+	foreign := heldRule{VirtualRule{Table: 2, Priority: 2}, false}
 	kernel := &fakeRouting{rules: []heldRule{old, foreign}}
 	director := Director{routingKernel: kernel}
 	fresh := Routing{Routes: []VirtualRoute{to("203.0.113.0/24")}, Rules: []VirtualRule{foreign.VirtualRule, {Table: 3, Priority: 3}}}

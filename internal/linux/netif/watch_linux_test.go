@@ -22,7 +22,8 @@ func startWatch(t *testing.T) <-chan Event {
 	t.Helper()
 	ignore := goleak.IgnoreCurrent()
 	ctx, cancel := context.WithCancel(t.Context())
-	events, ended := make(chan Event, 1000), make(chan error, 1)
+	events := make(chan Event, 1000)
+	ended := make(chan error, 1)
 	go func() { ended <- Watch(ctx, func(e Event) { events <- e }) }()
 	t.Cleanup(func() {
 		cancel()
@@ -156,7 +157,8 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	ctx, cancel := context.WithCancel(t.Context())
 	var mu sync.Mutex
-	present, syncs := map[netip.Prefix]bool{}, 0
+	present := map[netip.Prefix]bool{}
+	syncs := 0
 	standstill := make(chan struct{})
 	ended := make(chan error, 1)
 	first := make(chan struct{})
@@ -180,7 +182,8 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 		})
 	}()
 	<-first
-	stale, flood := &netlink.Addr{IPNet: ipNet("192.0.2.1/32")}, &netlink.Addr{IPNet: ipNet("192.0.2.2/32")}
+	stale := &netlink.Addr{IPNet: ipNet("192.0.2.1/32")}
+	flood := &netlink.Addr{IPNet: ipNet("192.0.2.2/32")}
 	must(t, netlink.AddrAdd(link, stale))
 	for range 400 {
 		must(t, netlink.AddrAdd(link, flood))
@@ -250,8 +253,9 @@ func TestDecodeAddress(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			got, ok := decodeAddress(test.data)
-			got.has, got.Scope = Attributes{}, ""
-			if ok != test.ok || ok && got != test.want {
+			got.has = Attributes{}
+			got.Scope = ""
+			if ok != test.ok || (ok && got != test.want) {
 				t.Errorf("got %+v, %v, want %+v, %v", got, ok, test.want, test.ok)
 			}
 		})

@@ -76,7 +76,8 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 func TestWatchRoutingReportsDeletions(t *testing.T) {
 	newVeth(t, "eth0", "eth0p")
 	ctx, cancel := context.WithCancel(t.Context())
-	deleted, ended := make(chan struct{}, 1), make(chan error, 1)
+	deleted := make(chan struct{}, 1)
+	ended := make(chan error, 1)
 	go func() {
 		ended <- WatchRouting(ctx, func() {
 			select {

@@ -99,7 +99,8 @@ func TestEventsMatchState(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		tr := newTracker()
-		up, addresses := map[string]bool{}, map[string]uint8{}
+		up := map[string]bool{}
+		addresses := map[string]uint8{}
 		follow := func(events []Event) {
 			for _, e := range events {
 				switch key := e.Link.Name + " " + e.Address.Prefix.String(); e.Kind {
@@ -135,9 +136,11 @@ func TestEventsMatchState(t *testing.T) {
 		links := rapid.SliceOfNDistinct(drawLink, 0, 3, func(l Link) string { return l.Name }).Draw(t, "links")
 		links = slices.CompactFunc(slices.SortedFunc(slices.Values(links), func(a, b Link) int { return a.Index - b.Index }),
 			func(a, b Link) bool { return a.Index == b.Index })
-		names, wantUp := map[int]string{}, map[string]bool{}
+		names := map[int]string{}
+		wantUp := map[string]bool{}
 		for _, l := range links {
-			names[l.Index], wantUp[l.Name] = l.Name, l.Carrier
+			names[l.Index] = l.Name
+			wantUp[l.Name] = l.Carrier
 		}
 		var present []heldAddress
 		want := map[string]uint8{}

@@ -24,9 +24,11 @@ func MatchBytes(header expr.PayloadBase, offset uint32, data []byte) []expr.Any 
 // MatchIP matches a packet's IP family, one of its addresses, and its protocol. The address is expected at offset4 in
 // an IPv4 header, or at offset6 in an IPv6 header.
 func MatchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.Any {
-	family, offset := byte(unix.NFPROTO_IPV4), offset4
+	family := byte(unix.NFPROTO_IPV4)
+	offset := offset4
 	if address.Is6() {
-		family, offset = unix.NFPROTO_IPV6, offset6
+		family = unix.NFPROTO_IPV6
+		offset = offset6
 	}
 	return slices.Concat(matchMeta(expr.MetaKeyNFPROTO, family),
 		MatchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice()), matchMeta(expr.MetaKeyL4PROTO, protocol))

@@ -36,7 +36,8 @@ func TestReadIsConsistent(t *testing.T) {
 	const rules = 1500
 	busy, err := New(nftables.WithNetNSFd(ns.Fd()))
 	must(t, err)
-	change, changed := make(chan struct{}), make(chan error)
+	change := make(chan struct{})
+	changed := make(chan error)
 	defer close(change)
 	go func() {
 		for range change {
@@ -45,7 +46,8 @@ func TestReadIsConsistent(t *testing.T) {
 	}()
 	readings := 0
 	stays := func(conn *nftables.Conn) (handles map[uint64]int, err error) {
-		if readings++; readings%3 != 0 {
+		readings++
+		if readings%3 != 0 {
 			change <- struct{}{}
 			defer func() { err = errors.Join(err, <-changed) }()
 		}
@@ -81,7 +83,8 @@ func TestWatchReportsEachTransaction(t *testing.T) {
 	testenv.Root(t)
 	ns := testenv.NewNetns(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	told, ended := make(chan struct{}, 16), make(chan error, 1)
+	told := make(chan struct{}, 16)
+	ended := make(chan error, 1)
 	go ns.Do(t, func() { ended <- Watch(ctx, func() { told <- struct{}{} }) })
 	wait := func(what string) {
 		t.Helper()

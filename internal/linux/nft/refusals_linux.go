@@ -18,7 +18,7 @@ func DropRefusals(addresses []netip.Addr) error {
 	if err == nil {
 		err = replaceRefusals(conn, addresses)
 	}
-	if err == nil || len(addresses) == 0 && Unsupported(err) {
+	if err == nil || (len(addresses) == 0 && Unsupported(err)) {
 		return nil
 	}
 	return fmt.Errorf("changing the nftables table haldir-units: %w", err)

@@ -95,7 +95,8 @@ func decode(family nftables.TableFamily, element []byte) expr.Any {
 
 // decodeCt decodes an expression that loads a value of connection tracking. It returns nil for one that stores a value.
 func decodeCt(data []byte) expr.Any {
-	key, register := attribute(data, unix.NFTA_CT_KEY), attribute(data, unix.NFTA_CT_DREG)
+	key := attribute(data, unix.NFTA_CT_KEY)
+	register := attribute(data, unix.NFTA_CT_DREG)
 	if len(key) != 4 || len(register) != 4 {
 		return nil
 	}

@@ -20,7 +20,8 @@ func decode(data []byte) (e event, err error) {
 	if err != nil {
 		return e, err
 	}
-	ad.ByteOrder, e.step.Family = binary.BigEndian, data[0]
+	ad.ByteOrder = binary.BigEndian
+	e.step.Family = data[0]
 	for ad.Next() {
 		switch ad.Type() {
 		case unix.NFTA_TRACE_ID:

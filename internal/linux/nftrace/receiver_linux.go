@@ -45,7 +45,8 @@ func (r *receiver) redirect(name, ifname string) error {
 		return err
 	}
 	r.mac = tap.Attrs().HardwareAddr
-	ingress, index := netlink.MakeHandle(0xffff, 0), tap.Attrs().Index
+	ingress := netlink.MakeHandle(0xffff, 0)
+	index := tap.Attrs().Index
 	if err := netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: ingress, Parent: netlink.HANDLE_INGRESS}}); err != nil {
 		return err
 	}

@@ -96,7 +96,8 @@ func (s *Session) Send(number int, p Packet) error {
 		if err == nil {
 			r, err = newReceiver(p.In)
 		}
-		if s.refused[p.In] = err; err != nil {
+		s.refused[p.In] = err
+		if err != nil {
 			return err
 		}
 		s.receivers[p.In] = r
@@ -163,9 +164,11 @@ func (s *Session) close() {
 // output sends a packet of this host.
 func (s *Session) output(p Packet, b []byte) error {
 	next := cmp.Or(p.Next, p.Destination.Addr())
-	domain, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: next.As16()})
+	domain := unix.AF_INET6
+	to := unix.Sockaddr(&unix.SockaddrInet6{Addr: next.As16()})
 	if next.Is4() {
-		domain, to = unix.AF_INET, &unix.SockaddrInet4{Addr: next.As4()}
+		domain = unix.AF_INET
+		to = &unix.SockaddrInet4{Addr: next.As4()}
 	}
 	fd, err := unix.Socket(domain, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 	if err != nil {

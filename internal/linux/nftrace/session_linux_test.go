@@ -40,7 +40,8 @@ var at = netip.MustParseAddrPort
 // host returns a host with an interface.
 func host(t *testing.T) *testenv.Netns {
 	testenv.Root(t)
-	ns, far := testenv.NewNetns(t), testenv.NewNetns(t)
+	ns := testenv.NewNetns(t)
+	far := testenv.NewNetns(t)
 	var err error
 	ns.Do(t, func() {
 		err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth0", PeerNamespace: netlink.NsFd(far.Fd())})
@@ -117,7 +118,7 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		}
 		for i, trace := range traces {
 			want := tests[i].want
-			if by, dropped := trace.Dropped(); trace.Test != i || dropped != (want != "") || trace.Arrived() == dropped || dropped && !strings.Contains(by.String(), want) {
+			if by, dropped := trace.Dropped(); trace.Test != i || dropped != (want != "") || trace.Arrived() == dropped || (dropped && !strings.Contains(by.String(), want)) {
 				t.Errorf("packet %d: dropped %v, arrived %v, %s; want %q", i, dropped, trace.Arrived(), by, want)
 			}
 		}
@@ -149,7 +150,8 @@ func leftovers(t *testing.T) int {
 func TestKilledProcessLeavesNothing(t *testing.T) {
 	ns := host(t)
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env, cmd.Stderr = append(os.Environ(), holdVariable+"=1"), os.Stderr
+	cmd.Env = append(os.Environ(), holdVariable+"=1")
+	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -60,7 +60,8 @@ func setMeta(key expr.MetaKey, value ...byte) []expr.Any {
 // chains returns the chains for each family.
 func (s signs) chains() map[nftables.TableFamily][]chain {
 	const link, transport, first, last = expr.PayloadBaseLLHeader, expr.PayloadBaseTransportHeader, math.MinInt32, math.MaxInt32
-	trace, drop := setMeta(expr.MetaKeyNFTRACE, 1), []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
+	trace := setMeta(expr.MetaKeyNFTRACE, 1)
+	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
 	rules := func(then []expr.Any, matches ...[]expr.Any) (list [][]expr.Any) {
 		for _, m := range matches {
 			list = append(list, append(m, then...))
@@ -76,7 +77,8 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 	directors := rules(trace, matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol),
 		append(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), nft.MatchBytes(transport, 2, binary.BigEndian.AppendUint16(nil, peer.Port))...))
 	number := binary.BigEndian.AppendUint32(nil, s.sequence)
-	twice, next := append(number, number...), binary.BigEndian.AppendUint32(nil, s.sequence+1)
+	twice := append(number, number...)
+	next := binary.BigEndian.AppendUint32(nil, s.sequence+1)
 	arpInput := nftables.ChainHookRef(0) // NF_ARP_IN
 	return map[nftables.TableFamily][]chain{
 		nftables.TableFamilyARP: {{testOf + "arp", arpInput, first, rules(trace, received)}, {endOf + "arp", arpInput, last, rules(drop, received)}},

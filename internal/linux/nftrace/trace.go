@@ -133,7 +133,8 @@ type event struct {
 // assemble joins the events of each packet. A packet begins in one of our first chains.
 func assemble(events []event) []Trace {
 	var traces []Trace
-	current, begun := map[uint32]int{}, map[uint32]bool{}
+	current := map[uint32]int{}
+	begun := map[uint32]bool{}
 	for _, e := range events {
 		test := strings.HasPrefix(e.step.Chain, testOf)
 		first := e.step.Table == tableName && (test || strings.HasPrefix(e.step.Chain, realOf))
@@ -142,7 +143,8 @@ func assemble(events []event) []Trace {
 			if test {
 				e.packet.Test = numberOf(e.packet.Network)
 			}
-			current[e.id], traces = len(traces), append(traces, e.packet)
+			current[e.id] = len(traces)
+			traces = append(traces, e.packet)
 		}
 		if i, known := current[e.id]; known {
 			traces[i].Steps = append(traces[i].Steps, e.step)

@@ -69,7 +69,8 @@ func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
 		Table: table, Name: chainName(r), Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: r.In,
 	}
-	address, port := c.family.address, nftables.TypeInetService
+	address := c.family.address
+	port := nftables.TypeInetService
 	c.own = &nftables.Set{
 		Table: table, Name: c.family.set, Dynamic: true, Size: maxRecorded,
 		KeyType: nftables.MustConcatSetType(address, port, address, port),

@@ -31,8 +31,8 @@ type Relay struct {
 	Services Ports
 }
 
-// Hidden keeps the kernel from naming an address in ARP, although a local route makes it accept packets for the address.
-// IPv6 needs no such rule, because neighbour discovery ignores routes.
+// Hidden keeps the kernel from naming an address in ARP, although a local route makes it accept packets for the
+// address. IPv6 needs no such rule, because neighbour discovery ignores routes.
 type Hidden struct {
 	Address netip.Addr
 	// Interface is where the address was. If no other interface has it, packets for the ports in Services are dropped,

@@ -30,7 +30,8 @@ func newSegment(t *testing.T) *segment {
 	s := &segment{T: t, client: testenv.NewNetns(t), servers: map[byte]*testenv.Netns{}}
 	s.run(s.client, "ip", "link add lan up type bridge\naddress add 192.0.2.9/24 dev lan")
 	for _, number := range []byte{1, 2} {
-		server, port := testenv.NewNetns(t), fmt.Sprint("port", number)
+		server := testenv.NewNetns(t)
+		port := fmt.Sprint("port", number)
 		s.servers[number] = server
 		s.client.Connect(t, port, server)
 		s.run(s.client, "ip", "link set "+port+" master lan up")

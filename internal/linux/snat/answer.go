@@ -14,8 +14,9 @@ const (
 	connectTimeout = 1500 * time.Millisecond
 )
 
-// Answers reports whether this host can connect to a TCP service that forwards by NAT. On a real server of that service,
-// this shows that the director replaces the source: otherwise this server, or its neighbour, would reply directly.
+// Answers reports whether this host can connect to a TCP service that forwards by NAT. On a real server of that
+// service, this shows that the director replaces the source: otherwise this server, or its neighbour, would reply
+// directly.
 func Answers(ctx context.Context, service netip.AddrPort) bool {
 	for range connections {
 		conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", service.String())

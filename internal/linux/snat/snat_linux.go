@@ -162,8 +162,8 @@ func (f family) translate(r Rule) []expr.Any {
 }
 
 // dropStrays returns the rule: daddr SOURCE, tcp sport PORTS, tcp flags ack, ct state new or invalid, counter, drop.
-// After a takeover, connection tracking learns a connection from the next packet of its client. If the real server sends
-// first, this host would answer with a reset, which ends the connection.
+// After a takeover, connection tracking learns a connection from the next packet of its client. If the real server
+// sends first, this host would answer with a reset, which ends the connection.
 func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 	const ack = 0x10
 	anyOf := func(bits []byte) []expr.Any {

@@ -17,7 +17,8 @@ func OrderShutdown(dir string, units []string) (changed bool, err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return false, nil
 	}
-	folder, text := filepath.Join(dir, "haldir-handover.service.d"), ""
+	folder := filepath.Join(dir, "haldir-handover.service.d")
+	text := ""
 	path := filepath.Join(folder, "units.conf")
 	if len(units) > 0 {
 		text = "# Written by haldir: the units of its virtual routers.\n[Unit]\nAfter=" + strings.Join(units, " ") + "\n"

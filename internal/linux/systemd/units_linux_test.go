@@ -90,7 +90,7 @@ func TestSystemd(t *testing.T) {
 	is("bad.service", "failed")
 	is("good.service", "inactive")
 	for unit, want := range map[string]string{"good.service": "", "none.service": "does not have this unit", "boot.service": "at boot"} {
-		if got := s.Problem(ctx, unit); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := s.Problem(ctx, unit); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
 		}
 	}
@@ -142,7 +142,8 @@ func watchUnits(t *testing.T, w *Watch) {
 
 // watchInitScript kills the daemon of a unit like those that systemd makes of init scripts.
 func watchInitScript(t *testing.T, w *Watch) {
-	ctx, units := t.Context(), []string{"init.service"}
+	ctx := t.Context()
+	units := []string{"init.service"}
 	testenv.Must(t, errors.Join(w.Start(ctx, units), w.Check(ctx, units, true)))
 	testenv.Must(t, exec.Command("sh", "-c", "kill $(cat /run/init.pid)").Run())
 	var err error

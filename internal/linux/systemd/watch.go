@@ -20,8 +20,9 @@ type UnitError struct {
 
 func (e UnitError) Error() string { return e.Unit + " " + e.What }
 
-// Watch finds out whether units keep running. A successful start proves little: a unit of the type simple counts as started once its
-// process exists, and one whose condition is not met counts as started without one. Watch is safe for concurrent use.
+// Watch finds out whether units keep running. A successful start proves little: a unit of the type simple counts as
+// started once its process exists, and one whose condition is not met counts as started without one. Watch is safe
+// for concurrent use.
 type Watch struct {
 	Systemd
 
@@ -46,8 +47,9 @@ func (w *Watch) Start(ctx context.Context, units []string) error {
 	return w.Systemd.Start(ctx, units)
 }
 
-// Check returns a UnitError if a unit does not run, or if systemd has restarted it since the last check or is about to. A unit
-// that is inactive has failed only if fresh says that it was started a moment ago. Later, it counts as stopped.
+// Check returns a UnitError if a unit does not run, or if systemd has restarted it since the last check or is about
+// to. A unit that is inactive has failed only if fresh says that it was started a moment ago. Later, it counts as
+// stopped.
 func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 	states, err := w.States(ctx, units)
 	if err != nil {

@@ -78,14 +78,18 @@ func (p *probe) open(way Way) error {
 	route := routes[0]
 	source, ok := netip.AddrFromSlice(route.Src)
 	ifi, err := net.InterfaceByIndex(route.LinkIndex)
-	if !ok || err != nil || source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6) {
+	if !ok || err != nil || source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || (way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6)) {
 		return errNotApplicable
 	}
 	p.replies.routed = route.Gw != nil
 	p.from = netip.AddrPortFrom(source.Unmap(), lowestPort+uint16(rand.N(1<<16-lowestPort)))
-	etherType, network, inner := rawip.EtherIPv4, "ip4:", byte(rawip.IPIP)
+	etherType := rawip.EtherIPv4
+	network := "ip4:"
+	inner := byte(rawip.IPIP)
 	if real.Is6() {
-		etherType, network, inner = rawip.EtherIPv6, "ip6:", rawip.IPv6
+		etherType = rawip.EtherIPv6
+		network = "ip6:"
+		inner = rawip.IPv6
 	}
 	if p.tap, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
 		return fmt.Errorf("listening on %s: %w", ifi.Name, err)
@@ -123,9 +127,11 @@ func (p *probe) close() {
 
 // repliesTo returns a filter for TCP segments to a port of this host.
 func repliesTo(here netip.AddrPort) []bpf.Instruction {
-	protocol, port := []bpf.Instruction{bpf.LoadAbsolute{Off: 9, Size: 1}}, []bpf.Instruction{bpf.LoadMemShift{Off: 0}, bpf.LoadIndirect{Off: 2, Size: 2}}
+	protocol := []bpf.Instruction{bpf.LoadAbsolute{Off: 9, Size: 1}}
+	port := []bpf.Instruction{bpf.LoadMemShift{Off: 0}, bpf.LoadIndirect{Off: 2, Size: 2}}
 	if here.Addr().Is6() {
-		protocol, port = []bpf.Instruction{bpf.LoadAbsolute{Off: 6, Size: 1}}, []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + 2, Size: 2}}
+		protocol = []bpf.Instruction{bpf.LoadAbsolute{Off: 6, Size: 1}}
+		port = []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + 2, Size: 2}}
 	}
 	filter := append(protocol, bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: uint8(len(port) + 2)})
 	filter = append(filter, port...)
@@ -186,7 +192,8 @@ func (p *probe) listen(until time.Time) (done bool, err error) {
 		mac := from.(*packet.Addr).HardwareAddr
 		switch {
 		case s.from == p.real && p.replies.own == noReply:
-			p.replies.own, p.mac = got, bytes.Clone(mac)
+			p.replies.own = got
+			p.mac = bytes.Clone(mac)
 			if err := p.send(); err != nil {
 				return false, err
 			}

@@ -136,7 +136,8 @@ func TestCheckUsesTunnelOfServer(t *testing.T) {
 // BenchmarkProbe measures one check of a real server.
 func BenchmarkProbe(b *testing.B) {
 	server(b).Do(b, func() { give(b, "lo", "192.0.2.100/32") })
-	virtual, real := netip.MustParseAddrPort("192.0.2.100:80"), netip.MustParseAddrPort("192.0.2.11:80")
+	virtual := netip.MustParseAddrPort("192.0.2.100:80")
+	real := netip.MustParseAddrPort("192.0.2.11:80")
 	var before, after unix.Rusage
 	must(b, unix.Getrusage(unix.RUSAGE_SELF, &before))
 	for b.Loop() {

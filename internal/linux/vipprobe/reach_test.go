@@ -11,7 +11,8 @@ import (
 )
 
 func TestOnlyMissingVirtualAddressFails(t *testing.T) {
-	virtual, real := netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.11")
+	virtual := netip.MustParseAddr("192.0.2.100")
+	real := netip.MustParseAddr("192.0.2.11")
 	for _, c := range []struct {
 		name    string
 		replies replies

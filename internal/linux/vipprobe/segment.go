@@ -39,7 +39,8 @@ func (s segment) packet() rawip.Packet {
 // parse decodes the TCP segment of an IP packet.
 func parse(b []byte) (s segment, ok bool) {
 	p, ok := rawip.Parse(b)
-	if b = p.Payload; !ok || p.Protocol != rawip.TCP || len(b) < headerTCP {
+	b = p.Payload
+	if !ok || p.Protocol != rawip.TCP || len(b) < headerTCP {
 		return segment{}, false
 	}
 	return segment{

@@ -12,7 +12,10 @@ import (
 func FullStatus() api.Status {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	yes, no, two, zero := true, false, uint32(2), uint32(0)
+	yes := true
+	no := false
+	two := uint32(2)
+	zero := uint32(0)
 	recent := api.Of(740 * time.Millisecond)
 	return api.Status{
 		API: api.Version, Node: "lvs1", At: now, Release: "1.2.3 abcdef012345",

@@ -39,10 +39,12 @@ func linksOf(page, text string) (targets []string) {
 
 // anchors returns the names by which links refer to the headings of a page, as GitHub and GitLab derive them.
 func anchors(text string) (names []string) {
-	punctuation, seen := regexp.MustCompile(`[^\pL\pN_ -]`), map[string]int{}
+	punctuation := regexp.MustCompile(`[^\pL\pN_ -]`)
+	seen := map[string]int{}
 	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		name := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading[1]), ""), " ", "-")
-		if seen[name]++; seen[name] > 1 {
+		seen[name]++
+		if seen[name] > 1 {
 			name += "-" + strconv.Itoa(seen[name]-1)
 		}
 		names = append(names, name)
@@ -94,7 +96,8 @@ func TestLinksOfPagesHaveTargets(t *testing.T) {
 
 // Messages, help, comments, scripts, units and examples name pages by their path, also where they are installed.
 func TestPagesThatOtherFilesNameExist(t *testing.T) {
-	pages, found := readManual(t), 0
+	pages := readManual(t)
+	found := 0
 	named := regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|/doc/haldir/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 	err := fs.WalkDir(os.DirFS(repository), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {

@@ -10,8 +10,8 @@ import (
 // domain packages do not depend on configuration, processes or each other.
 var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/netif"}
 
-// groups lists the folders from the bottom to the top. A package may import packages of its own group and of lower groups.
-// A test may also import the helpers of tests, and compare its results with the desired state.
+// groups lists the folders from the bottom to the top. A package may import packages of its own group and of lower
+// groups. A test may also import the helpers of tests, and compare its results with the desired state.
 var groups = []string{
 	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck", "internal/hindrance", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
 	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon", "internal/testutil", "lab", "internal/cli", "cmd",
@@ -78,7 +78,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 	}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {
-		allowed := f.test || loops[f.name] || f.dir == "internal/cli" || under(f.dir, shells...) && !pure[f.name] || strings.HasSuffix(f.name, "_linux.go")
+		allowed := f.test || loops[f.name] || f.dir == "internal/cli" || (under(f.dir, shells...) && !pure[f.name]) || strings.HasSuffix(f.name, "_linux.go")
 		if where, reads := f.calls("time", clock...); reads && !allowed {
 			t.Errorf("%s: the clock is read outside a loop; take the time as an argument", where)
 		}

@@ -11,15 +11,16 @@ import (
 	"testing"
 )
 
-// Machine is a network namespace with its own processes, mounts and host name. Programs of the system can run there with their usual
-// paths. They all end with the test.
+// Machine is a network namespace with its own processes, mounts and host name. Programs of the system can run there
+// with their usual paths. They all end with the test.
 type Machine struct {
 	*Netns
 	init *exec.Cmd
 	off  func()
 }
 
-// NewMachine makes a machine of a namespace. Its /run is empty. Each of the folders is a copy, which ends with the test.
+// NewMachine makes a machine of a namespace. Its /run is empty. Each of the folders is a copy, which ends with the
+// test.
 func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	tb.Helper()
 	const script = `mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs -o mode=755 run /run; mkdir /run/lock

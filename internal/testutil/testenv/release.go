@@ -64,7 +64,8 @@ func BuildLastRelease(ctx context.Context, program string) error {
 		return err
 	}
 	build := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-ldflags", "-s -w -X main.versionName="+number, "-o", program, "./cmd/haldir")
-	build.Dir, build.Env = source, append(os.Environ(), "CGO_ENABLED=0")
+	build.Dir = source
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("building haldir %s: %w: %s", number, err, out)
 	}

@@ -61,8 +61,9 @@ func Trim(ctx context.Context, timer alarm.Timer) {
 	}
 }
 
-// SmallPages returns the environment variable that keeps the heap of a new Go process out of transparent huge pages. Debian and RHEL
-// enable those, and they double the private memory of an idle node. Settings in the GODEBUG of this process take precedence.
+// SmallPages returns the environment variable that keeps the heap of a new Go process out of transparent huge pages.
+// Debian and RHEL enable those, and they double the private memory of an idle node. Settings in the GODEBUG of this
+// process take precedence.
 func SmallPages() string {
 	return strings.TrimSuffix("GODEBUG=disablethp=1,"+os.Getenv("GODEBUG"), ",")
 }

@@ -11,7 +11,8 @@ import (
 func TestWholeRetriesInterruptedReads(t *testing.T) {
 	calls := 0
 	got, err := Whole(t.Context(), func() ([]int, error) {
-		if calls++; calls < 5 {
+		calls++
+		if calls < 5 {
 			return []int{calls}, fmt.Errorf("listing: %w", ErrInterrupted)
 		}
 		return []int{calls, calls}, nil
@@ -27,7 +28,8 @@ func TestWholeRetriesInterruptedReads(t *testing.T) {
 }
 
 func TestWholeEndsWithOtherErrorsAndTheContext(t *testing.T) {
-	broken, calls := errors.New("broken"), 0
+	broken := errors.New("broken")
+	calls := 0
 	if got, err := Whole(t.Context(), func() ([]int, error) { calls++; return []int{1}, broken }); !errors.Is(err, broken) || got != nil || calls != 1 {
 		t.Errorf("got %v, %v after %d calls, want %v after one", got, err, calls, broken)
 	}

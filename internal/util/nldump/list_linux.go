@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The netlink library keeps a whole list in memory, and cannot make the kernel filter it. A router has a million routes.
+// The netlink library keeps a whole list in memory, and cannot make the kernel filter it. A router has a million
+// routes.
 
 // dumpBuffer has room for one part of a list. Only a link with very many names needs more than 32 KiB.
 const dumpBuffer = 68 << 10

@@ -1,5 +1,5 @@
-// Package problems keeps the standing problems of a process: errors that last until a later attempt succeeds. Each is logged
-// once, and listed for the status.
+// Package problems keeps the standing problems of a process: errors that last until a later attempt succeeds. Each is
+// logged once, and listed for the status.
 package problems
 
 import (
@@ -37,7 +37,8 @@ type problem struct {
 // NewSet returns an empty set.
 func NewSet(log *slog.Logger) *Set { return &Set{log: log} }
 
-// Set records the result of an attempt. A nil error ends the problem. An error is logged unless it has the text of the last one.
+// Set records the result of an attempt. A nil error ends the problem. An error is logged unless it has the text of
+// the last one.
 func (s *Set) Set(kind Kind, err error) {
 	if s.replace(kind, err) && kind.Log != "" {
 		s.log.Log(context.Background(), kind.Level, kind.Log, "error", err)
@@ -51,7 +52,8 @@ func (s *Set) replace(kind Kind, err error) (isNew bool) {
 	switch {
 	case i < 0 && err == nil:
 	case i < 0:
-		s.standing, isNew = append(s.standing, problem{kind, err}), true
+		s.standing = append(s.standing, problem{kind, err})
+		isNew = true
 	case err == nil:
 		s.standing = slices.Delete(s.standing, i, i+1)
 	default:

@@ -61,7 +61,8 @@ func (p Packet) Encode() []byte {
 func Parse(b []byte) (p Packet, ok bool) {
 	switch {
 	case len(b) >= Header4 && b[0]>>4 == 4:
-		header, fragment := int(b[0]&0xf)*4, binary.BigEndian.Uint16(b[6:])&0x1fff
+		header := int(b[0]&0xf) * 4
+		fragment := binary.BigEndian.Uint16(b[6:]) & 0x1fff
 		p = Packet{
 			Source: netip.AddrFrom4([4]byte(b[12:])), Destination: netip.AddrFrom4([4]byte(b[16:])), Protocol: b[9], TTL: b[8], Class: b[1],
 			ID: binary.BigEndian.Uint16(b[4:]), Length: int(binary.BigEndian.Uint16(b[2:])),

@@ -9,7 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// Forever calls run until ctx ends. After an error it waits for a second, and logs the error if it differs from the last one.
+// Forever calls run until ctx ends. After an error it waits for a second, and logs the error if it differs from the
+// last one.
 func Forever(ctx context.Context, log *slog.Logger, what string, run func(context.Context) error) {
 	var last LastError
 	for ctx.Err() == nil {
@@ -27,8 +28,8 @@ func Forever(ctx context.Context, log *slog.Logger, what string, run func(contex
 // LastError remembers how the last attempt at something ended.
 type LastError struct{ err error }
 
-// Record records the result of an attempt. It reports whether err is an error whose text differs from the last one, so that
-// the caller can log each error once.
+// Record records the result of an attempt. It reports whether err is an error whose text differs from the last one,
+// so that the caller can log each error once.
 func (l *LastError) Record(err error) (isNew bool) {
 	isNew = err != nil && (l.err == nil || l.err.Error() != err.Error())
 	l.err = err

@@ -14,9 +14,11 @@ func TestForeverLogsAnErrorOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		var log strings.Builder
-		began, calls := time.Now(), 0
+		began := time.Now()
+		calls := 0
 		Forever(ctx, slog.New(slog.NewTextHandler(&log, nil)), "listening", func(context.Context) error {
-			switch calls++; calls {
+			calls++
+			switch calls {
 			case 1, 2:
 				return errors.New("no interface")
 			case 3:
@@ -38,7 +40,8 @@ func TestForeverLogsAnErrorOnce(t *testing.T) {
 
 func TestLastErrorReportsEachErrorOnce(t *testing.T) {
 	var last LastError
-	full, gone := errors.New("disk full"), errors.New("no such disk")
+	full := errors.New("disk full")
+	gone := errors.New("no such disk")
 	for i, attempt := range []struct {
 		err   error
 		isNew bool

@@ -112,7 +112,8 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 			if owner, _ := fileowner.Of(info); owner != 0 {
 				return "", nil, fmt.Errorf("%s: %w: the link belongs to user %d", at, ErrUnsafe, owner)
 			}
-			if links++; links > maxLinks {
+			links++
+			if links > maxLinks {
 				return "", nil, fmt.Errorf("%s: more than %d symbolic links", path, maxLinks)
 			}
 			to, err := os.Readlink(at)
@@ -122,7 +123,8 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 			if !filepath.IsAbs(to) {
 				to = filepath.Join(filepath.Dir(at), to)
 			}
-			at, rest = "/", append(strings.Split(filepath.Clean(to), "/")[1:], rest...)
+			at = "/"
+			rest = append(strings.Split(filepath.Clean(to), "/")[1:], rest...)
 			continue
 		}
 		if err := safeComponent(at, info); err != nil {
@@ -137,7 +139,8 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 		if !info.IsDir() {
 			return "", nil, fmt.Errorf("%s: not a folder", at)
 		}
-		at, rest = filepath.Join(at, rest[0]), rest[1:]
+		at = filepath.Join(at, rest[0])
+		rest = rest[1:]
 	}
 }
 

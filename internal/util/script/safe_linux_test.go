@@ -74,7 +74,7 @@ func TestSafe(t *testing.T) {
 		{"good", "good: not an absolute path", false},
 	} {
 		err := Safe(test.path)
-		if (err == nil) != (test.want == "") || err != nil && !strings.HasPrefix(err.Error(), test.want) && test.want != "symbolic links" {
+		if (err == nil) != (test.want == "") || (err != nil && !strings.HasPrefix(err.Error(), test.want) && test.want != "symbolic links") {
 			t.Errorf("Safe(%s) = %v, want %q", test.path, err, test.want)
 		}
 		if errors.Is(err, ErrUnsafe) != test.unsafe {
@@ -86,7 +86,8 @@ func TestSafe(t *testing.T) {
 // Users who can modify a script of root's shell can run commands as root.
 func TestSafeCommand(t *testing.T) {
 	folder := home(t)
-	script, data := filepath.Join(folder, "script"), filepath.Join(folder, "data")
+	script := filepath.Join(folder, "script")
+	data := filepath.Join(folder, "data")
 	for path, owner := range map[string]int{script: 1, data: 0} {
 		if err := errors.Join(os.WriteFile(path, nil, 0o644), os.Chown(path, owner, 0)); err != nil {
 			t.Fatal(err)
@@ -107,7 +108,7 @@ func TestSafeCommand(t *testing.T) {
 		{"nobody", []string{script}, true},
 	} {
 		err := SafeCommand(test.args, test.user)
-		if errors.Is(err, ErrUnsafe) != test.unsafe || err != nil && !strings.HasPrefix(err.Error(), script+": ") {
+		if errors.Is(err, ErrUnsafe) != test.unsafe || (err != nil && !strings.HasPrefix(err.Error(), script+": ")) {
 			t.Errorf("SafeCommand(%q, %s) = %v, want unsafe %v", test.args, test.user, err, test.unsafe)
 		}
 	}

@@ -46,7 +46,7 @@ func TestKeysOfAFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		keys, err := ReadKeys(dir)
-		if fmt.Sprint(err) != "<nil>" && (c.want == "" || !strings.HasPrefix(err.Error(), path+": "+c.want)) || len(keys) != len(c.ids) {
+		if (fmt.Sprint(err) != "<nil>" && (c.want == "" || !strings.HasPrefix(err.Error(), path+": "+c.want))) || len(keys) != len(c.ids) {
 			t.Errorf("%s: %d keys, %v, want %v, %s", name, len(keys), err, c.ids, c.want)
 		}
 		for i, id := range c.ids {

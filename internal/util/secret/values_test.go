@@ -29,7 +29,8 @@ func TestResolveSecret(t *testing.T) {
 }
 
 func TestRevealSecrets(t *testing.T) {
-	here, lost := Placeholder("file /a"), Placeholder("file /b")
+	here := Placeholder("file /a")
+	lost := Placeholder("file /b")
 	v := Values{here: `say "hi"`}
 	for text, want := range map[string]string{here: `say "hi"`, lost: "", "plain": "plain"} {
 		if got := v.Reveal(text); got != want {

@@ -7,7 +7,8 @@ import (
 
 // Nearest returns the candidate that the user probably meant by a misspelt word, or an empty string if none is close.
 func Nearest(word string, candidates []string) string {
-	best, bestDistance := "", 1+max(1, len(word)/3)
+	best := ""
+	bestDistance := 1 + max(1, len(word)/3)
 	for _, c := range candidates {
 		if strings.EqualFold(word, c) {
 			return c
@@ -22,7 +23,8 @@ func Nearest(word string, candidates []string) string {
 // distance returns the Levenshtein distance in bytes, ignoring case. Swapped neighbours count once
 // (optimal string alignment).
 func distance(a, b string) int {
-	a, b = strings.ToLower(a), strings.ToLower(b)
+	a = strings.ToLower(a)
+	b = strings.ToLower(b)
 	if len(a) > 64 || len(b) > 64 {
 		return len(a) + len(b)
 	}

@@ -11,8 +11,8 @@ import (
 // retryInterval is the shortest time between two attempts to write the same value.
 const retryInterval = 900 * time.Millisecond
 
-// File is a file that holds one value as JSON. An empty value, such as a map without entries, has no file. One goroutine at a time
-// may load or set it. A value must not be changed after it was set.
+// File is a file that holds one value as JSON. An empty value, such as a map without entries, has no file. One
+// goroutine at a time may load or set it. A value must not be changed after it was set.
 type File[T any] struct {
 	folder *Folder
 	entry  entry
@@ -28,8 +28,8 @@ func NewFile[T any](folder *Folder, name string, unsaved problems.Kind) *File[T]
 // Path returns the path of the file.
 func (f *File[T]) Path() string { return f.folder.Path(f.entry.name) }
 
-// Load returns the content of the file. If the file is missing or damaged, it returns the zero value. A damaged file is set aside,
-// and reported with the given consequence.
+// Load returns the content of the file. If the file is missing or damaged, it returns the zero value. A damaged file
+// is set aside, and reported with the given consequence.
 func (f *File[T]) Load(consequence string) T {
 	var value T
 	f.folder.SetAsideDamaged(consequence, LoadWithin(f.folder.Timeout(), f.Path(), &value))
@@ -37,16 +37,18 @@ func (f *File[T]) Load(consequence string) T {
 	return value
 }
 
-// Set writes the value if it differs from the last one. It also repeats a write that has failed, so the owner calls it regularly.
+// Set writes the value if it differs from the last one. It also repeats a write that has failed, so the owner calls
+// it regularly.
 func (f *File[T]) Set(value T) {
-	same := f.known && (isEmpty(value) && isEmpty(f.value) || reflect.DeepEqual(value, f.value))
+	same := f.known && ((isEmpty(value) && isEmpty(f.value)) || reflect.DeepEqual(value, f.value))
 	if !same || f.retryDue() {
 		f.Replace(value)
 		f.value, f.known = value, true
 	}
 }
 
-// Replace writes the value in any case, and keeps no reference to it afterwards. It is for large values that always differ.
+// Replace writes the value in any case, and keeps no reference to it afterwards. It is for large values that always
+// differ.
 func (f *File[T]) Replace(value T) {
 	var none T
 	f.value, f.known = none, false
@@ -59,7 +61,7 @@ func (f *File[T]) Replace(value T) {
 
 func isEmpty(value any) bool {
 	v := reflect.ValueOf(value)
-	return v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0
+	return v.IsZero() || ((v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0)
 }
 
 func (f *File[T]) retryDue() bool {
@@ -68,8 +70,8 @@ func (f *File[T]) retryDue() bool {
 	return f.entry.err != nil && !f.folder.pending(&f.entry) && time.Since(f.entry.ended) >= retryInterval
 }
 
-// Wait waits until the latest value is written, and returns the error of that write. It returns ErrStuck if ctx ends first. Any
-// goroutine may call it.
+// Wait waits until the latest value is written, and returns the error of that write. It returns ErrStuck if ctx ends
+// first. Any goroutine may call it.
 func (f *File[T]) Wait(ctx context.Context) error {
 	if err := f.folder.await(ctx, func() bool { return !f.folder.pending(&f.entry) }); err != nil {
 		return err

@@ -21,7 +21,8 @@ var unsaved = problems.Kind{Before: "not saved: "}
 
 // watched returns a folder whose writes are listed, and wait for the function before.
 func watched(t *testing.T, open func(string, *problems.Set) *Folder, before func() error) (f *Folder, writes *[]string) {
-	f, writes = open(t.TempDir(), problems.NewSet(slog.New(slog.DiscardHandler))), new([]string)
+	f = open(t.TempDir(), problems.NewSet(slog.New(slog.DiscardHandler)))
+	writes = new([]string)
 	f.Write = func(path string, value any) error {
 		*writes = append(*writes, fmt.Sprint(filepath.Base(path), " ", value))
 		if err := before(); err != nil {
@@ -72,7 +73,8 @@ func TestStuckDiskGetsTheLatestValuesInTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := make(chan struct{})
 		folder, writes := watched(t, StateFolder, func() error { <-disk; return nil })
-		a, b := NewFile[int](folder, "a", unsaved), NewFile[int](folder, "b", unsaved)
+		a := NewFile[int](folder, "a", unsaved)
+		b := NewFile[int](folder, "b", unsaved)
 		a.Set(1)
 		synctest.Wait()
 		b.Set(1)
@@ -104,7 +106,8 @@ func TestDamagedFileIsSetAsideAndReported(t *testing.T) {
 }
 
 func TestStagedFileTakesEffectOnlyAtItsCommit(t *testing.T) {
-	path, got := filepath.Join(t.TempDir(), "new folder", "a"), 0
+	path := filepath.Join(t.TempDir(), "new folder", "a")
+	got := 0
 	first, err := Stage(path, 1)
 	if err := errors.Join(err, Load(path, &got)); err != nil || got != 0 {
 		t.Fatalf("before the commit the file has %d, %v", got, err)

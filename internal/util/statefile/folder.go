@@ -49,8 +49,8 @@ func RunFolder(path string, p *problems.Set) *Folder {
 	return &Folder{Write: saveOrRemove, path: path, problems: p, written: make(chan struct{})}
 }
 
-// StateFolder returns a folder on a disk that may be slow or stuck. One goroutine writes its files in the background, in the order in
-// which they were set.
+// StateFolder returns a folder on a disk that may be slow or stuck. One goroutine writes its files in the background,
+// in the order in which they were set.
 func StateFolder(path string, p *problems.Set) *Folder {
 	f := RunFolder(path, p)
 	f.slow = true
@@ -67,7 +67,8 @@ func saveOrRemove(path string, value any) error {
 // Path returns the path of a file in the folder.
 func (f *Folder) Path(name string) string { return filepath.Join(f.path, name) }
 
-// Timeout returns how long a read may take. It is short once the disk has not answered, so that a start does not wait for each file.
+// Timeout returns how long a read may take. It is short once the disk has not answered, so that a start does not wait
+// for each file.
 func (f *Folder) Timeout() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,14 +85,15 @@ func (f *Folder) NoteRead(err error) {
 	f.stuck = f.stuck || errors.Is(err, ErrStuck)
 }
 
-// SetAsideDamaged renames a damaged file, so that the process can run without it, and reports the consequence as a problem. It
-// returns whether err was about a damaged file.
+// SetAsideDamaged renames a damaged file, so that the process can run without it, and reports the consequence as a
+// problem. It returns whether err was about a damaged file.
 func (f *Folder) SetAsideDamaged(consequence string, err error) bool {
 	damaged, ok := errors.AsType[*Damaged](err)
 	if !ok {
 		return false
 	}
-	if f.NoteRead(err); !errors.Is(err, ErrStuck) {
+	f.NoteRead(err)
+	if !errors.Is(err, ErrStuck) {
 		err = damaged.SetAside()
 	}
 	f.problems.Set(problems.Kind{
@@ -116,7 +118,8 @@ func (f *Folder) Wait(ctx context.Context) error {
 func (f *Folder) await(ctx context.Context, done func() bool) error {
 	for {
 		f.mu.Lock()
-		over, written := done(), f.written
+		over := done()
+		written := f.written
 		f.mu.Unlock()
 		if over {
 			return nil
@@ -152,7 +155,9 @@ func (f *Folder) work() {
 	for len(f.queue) > 0 {
 		e := f.queue[0]
 		value := e.next
-		f.writing, f.queue, e.next = e, f.queue[1:], nil
+		f.writing = e
+		f.queue = f.queue[1:]
+		e.next = nil
 		f.mu.Unlock()
 
 		began := time.Now()
@@ -161,7 +166,10 @@ func (f *Folder) work() {
 		f.problems.Set(e.unsaved, err)
 
 		f.mu.Lock()
-		f.writing, e.err, e.ended, e.took = nil, err, time.Now(), time.Since(began)
+		f.writing = nil
+		e.err = err
+		e.ended = time.Now()
+		e.took = time.Since(began)
 		close(f.written)
 		f.written = make(chan struct{})
 	}

@@ -10,7 +10,9 @@ import (
 
 func TestCallersDuringARunShareTheNextOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		state, started, resume := 0, 0, make(chan struct{})
+		state := 0
+		started := 0
+		resume := make(chan struct{})
 		r := Rounds[int]{Start: func(f func()) { started++; go f() }, Run: func() int { now := state; <-resume; return now }}
 		first := r.join()
 		synctest.Wait()

@@ -36,7 +36,7 @@ type Element[T Item] struct {
 
 func (e *Element[T]) before(other *Element[T]) bool {
 	c := e.Due.Compare(other.Due)
-	return c < 0 || c == 0 && e.rank < other.rank
+	return c < 0 || (c == 0 && e.rank < other.rank)
 }
 
 // Set sets when an item is due, and adds it if it is missing.
@@ -56,7 +56,8 @@ func (q *Queue[T]) Remove(item T) {
 	if !s.Queued() {
 		return
 	}
-	hole, last := s.place-1, (*q)[len(*q)-1]
+	hole := s.place - 1
+	last := (*q)[len(*q)-1]
 	*q, s.place = slices.Delete(*q, len(*q)-1, len(*q)), 0
 	if hole < len(*q) {
 		q.fill(hole, last)

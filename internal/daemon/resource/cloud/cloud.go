@@ -1,5 +1,5 @@
-// Package cloud is the driver for the addresses of a cloud. It runs the programs of [vrrp.move], which make the cloud send the addresses
-// of a block to this node.
+// Package cloud is the driver for the addresses of a cloud. It runs the programs of [vrrp.move], which make the cloud
+// send the addresses of a block to this node.
 package cloud
 
 import (
@@ -71,7 +71,8 @@ func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
 	e := journal.Event{Kind: journal.KindAddress, Subject: j.Spec.Name, Reason: o.Problem}
 	switch {
 	case o.Lost != nil:
-		e.To, e.Reason = "gone", o.Lost.Error()
+		e.To = "gone"
+		e.Reason = o.Lost.Error()
 	case o.Has && !o.Had:
 		e.To = "taken"
 	case o.Problem == "" || o.Repeated:

@@ -97,8 +97,9 @@ func (d *Driver) States(ctx context.Context, c *config.Config) (map[string]strin
 	return all, err
 }
 
-// OrderShutdown ensures that, when this host shuts down, haldir hands over before systemd stops the units of a configuration. The
-// argument dir is systemd's folder for settings until the next reboot. It does not wait for systemd to reload.
+// OrderShutdown ensures that, when this host shuts down, haldir hands over before systemd stops the units of a
+// configuration. The argument dir is systemd's folder for settings until the next reboot. It does not wait for
+// systemd to reload.
 func (d *Driver) OrderShutdown(env node.Env, dir string, c *config.Config) {
 	changed, err := systemd.OrderShutdown(dir, Names(c))
 	if !changed && err == nil {

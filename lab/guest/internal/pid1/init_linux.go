@@ -41,7 +41,8 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	steps, host := gob.NewDecoder(port), gob.NewEncoder(port)
+	steps := gob.NewDecoder(port)
+	host := gob.NewEncoder(port)
 	var last wire.Result
 	for {
 		if err := host.Encode(wire.Frame{Result: last, Clock: clock()}); err != nil {

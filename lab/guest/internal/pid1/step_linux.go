@@ -16,7 +16,8 @@ const quitGrace = 3 * time.Second
 // runStep runs a program, and kills its remaining processes.
 func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 	cmd := exec.Command(step.Args[0], step.Args[1:]...)
-	cmd.Dir, cmd.Env = step.Dir, append(os.Environ(), step.Env...)
+	cmd.Dir = step.Dir
+	cmd.Env = append(os.Environ(), step.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signalled
 	cmd.Stdout = writer(func(data []byte) error { return host.Encode(wire.Frame{Stdout: data}) })
 	cmd.Stderr = writer(func(data []byte) error { return host.Encode(wire.Frame{Stderr: data}) })
@@ -69,7 +70,7 @@ func wait(pid int, timeout time.Duration) (result wire.Result) {
 func reap(pid int) (status syscall.WaitStatus) {
 	for {
 		ended, err := syscall.Wait4(-1, &status, 0, nil)
-		if ended == pid || err != nil && err != syscall.EINTR {
+		if ended == pid || (err != nil && err != syscall.EINTR) {
 			return status
 		}
 	}

@@ -33,9 +33,12 @@ func attachTerminal(cmd *exec.Cmd, size wire.Terminal) (finish func(), err error
 	if errno != 0 {
 		return nil, errors.Join(errno, master.Close())
 	}
-	terminal, out := os.NewFile(peer, "terminal"), cmd.Stdout
-	cmd.Stdout, cmd.Stderr = terminal, terminal
-	cmd.SysProcAttr.Setctty, cmd.SysProcAttr.Ctty = true, 1
+	terminal := os.NewFile(peer, "terminal")
+	out := cmd.Stdout
+	cmd.Stdout = terminal
+	cmd.Stderr = terminal
+	cmd.SysProcAttr.Setctty = true
+	cmd.SysProcAttr.Ctty = 1
 	var copying sync.WaitGroup
 	copying.Go(func() { _, _ = io.Copy(out, master) }) // ends when no process has the terminal open
 	return func() {

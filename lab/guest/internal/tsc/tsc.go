@@ -33,7 +33,9 @@ func reading(origin time.Time) (counter uint64, at time.Duration) {
 		now := time.Since(origin)
 		after := read()
 		if gap := after - before; gap < best {
-			best, counter, at = gap, before+gap/2, now
+			best = gap
+			counter = before + gap/2
+			at = now
 		}
 	}
 	return counter, at

@@ -1,5 +1,5 @@
-// Package wire defines the messages between the host and the guest's init, which they exchange over the virtio-serial port
-// with encoding/gob. The host sends one step at a time, and init answers with frames.
+// Package wire defines the messages between the host and the guest's init, which they exchange over the virtio-serial
+// port with encoding/gob. The host sends one step at a time, and init answers with frames.
 package wire
 
 import (
