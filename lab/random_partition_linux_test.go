@@ -109,7 +109,7 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	p.play(Step{Do: "reboot", Node: "d2"})
 	returned := time.Now()
 	p.usesOver6(p.d1)
-	if took, most := time.Since(returned), vrrp.HandoverTimeout(spec.Lab.Interval)+allowance; took > most {
+	if took, most := time.Since(returned), vrrp.HandoverBound(spec.Lab.Interval)+allowance; took > most {
 		t.Errorf("clients use d1 %v after the return of d2, want %v at most", took, most)
 	}
 	p.mark("end")

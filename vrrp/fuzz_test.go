@@ -150,7 +150,7 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 			t.Fatalf("master sent %v, next in %v, master %v", sent, deadline.Sub(now), m.master)
 		}
 	case Leaving:
-		if len(sent) > 1 || (len(sent) == 1 && sent[0] != 0) || deadline.After(now.Add(HandoverTimeout(MaxInterval))) {
+		if len(sent) > 1 || (len(sent) == 1 && sent[0] != 0) || deadline.After(now.Add(HandoverBound(MaxInterval))) {
 			t.Fatalf("leaving, sent %v, until in %v", sent, deadline.Sub(now))
 		}
 	}

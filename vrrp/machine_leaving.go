@@ -18,7 +18,7 @@ func (m *Machine) enterLeaving(now time.Time, reason Reason, rejoins bool) {
 	// (RFC 9568, section 6.4.3)
 	m.send(now, m.resign)
 	m.resetMaster()
-	m.deadline = now.Add(HandoverTimeout(m.cfg.Interval))
+	m.deadline = now.Add(HandoverBound(m.cfg.Interval))
 	m.enter(now, Leaving, reason, memory{asLeaving: leavingMemory{rejoins: rejoins}})
 }
 

@@ -24,7 +24,7 @@ const (
 	ReasonNotLeader       Reason = "not the leader"        // RouterConfig.Ineligible; a master resigns, and waits for no successor
 	ReasonWaiting         Reason = "tracker not checked"   // RouterConfig.Ineligible, before the first check of a tracker
 	ReasonSuccessor       Reason = "successor heard"       // end of Leaving
-	ReasonHandoverTimeout Reason = "no successor heard"    // end of Leaving, after HandoverTimeout
+	ReasonHandoverTimeout Reason = "no successor heard"    // end of Leaving, after HandoverBound
 	ReasonLinkDown        Reason = "link down"             // the interface has no carrier or does not exist
 	ReasonLinkUp          Reason = "link up"               // the interface works again
 	ReasonNoSource        Reason = "no source address"     // the interface has no address to send from

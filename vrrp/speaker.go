@@ -98,7 +98,7 @@ func (s *Speaker) Link(ifname string, up bool) {
 
 // Handover makes the named routers resign if they are master. Each sends priority 0, stays
 // in state Leaving until a successor is heard, and then becomes a backup that does not
-// preempt. Without a successor it becomes master again after HandoverTimeout. Handover returns
+// preempt. Without a successor it becomes master again after HandoverBound. Handover returns
 // at once; the transitions report the result.
 func (s *Speaker) Handover(routers []string) { s.stepAll(routers, EventHandover) }
 
@@ -118,7 +118,7 @@ func (s *Speaker) stepAll(routers []string, kind EventKind) {
 }
 
 // Shutdown ends all routers. Each master resigns with priority 0 and stays in state Leaving
-// until a successor is heard, at most for HandoverTimeout. Shutdown returns when all routers
+// until a successor is heard, at most for HandoverBound. Shutdown returns when all routers
 // are in state Init. If ctx ends earlier, it returns the error of ctx and the handover
 // continues.
 func (s *Speaker) Shutdown(ctx context.Context) error {

@@ -53,8 +53,8 @@ func MasterDownInterval(priority uint8, masterInterval time.Duration) time.Durat
 // might not forward yet although it has a carrier.
 const carrierSettle = time.Second
 
-// HandoverTimeout returns the longest time that a resigned master waits for a successor.
-func HandoverTimeout(interval time.Duration) time.Duration {
+// HandoverBound returns the longest time that a resigned master waits for a successor.
+func HandoverBound(interval time.Duration) time.Duration {
 	return 3*interval + time.Second
 }
 

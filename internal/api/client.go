@@ -109,23 +109,23 @@ func (c *Client) Reload(ctx context.Context) (ReloadResult, error) {
 	return post[ReloadResult](ctx, c, "reload", nil)
 }
 
-// Failback undoes failovers. It can take up to HandoverTimeout.
+// Failback undoes failovers. It can take up to HandoverBound.
 func (c *Client) Failback(ctx context.Context) (FailoverResult, error) {
-	return call[FailoverResult](ctx, c, HandoverTimeout, http.MethodPost, "failback", nil)
+	return call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failback", nil)
 }
 
-// Failover hands virtual routers over to other nodes. It can take up to HandoverTimeout.
+// Failover hands virtual routers over to other nodes. It can take up to HandoverBound.
 func (c *Client) Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error) {
-	result, err := call[FailoverResult](ctx, c, HandoverTimeout, http.MethodPost, "failover", request)
+	result, err := call[FailoverResult](ctx, c, HandoverBound, http.MethodPost, "failover", request)
 	if request.Shutdown && errors.Is(err, errTooOld) { // a shutdown cannot wait for an upgrade
 		return c.Failover(ctx, FailoverRequest{Routers: request.Routers})
 	}
 	return result, err
 }
 
-// Maintenance switches maintenance on or off. It can take up to HandoverTimeout.
+// Maintenance switches maintenance on or off. It can take up to HandoverBound.
 func (c *Client) Maintenance(ctx context.Context, request MaintenanceRequest) (MaintenanceResult, error) {
-	return call[MaintenanceResult](ctx, c, HandoverTimeout, http.MethodPost, "maintenance", request)
+	return call[MaintenanceResult](ctx, c, HandoverBound, http.MethodPost, "maintenance", request)
 }
 
 func get[Answer any](ctx context.Context, c *Client, path string) (Answer, error) {

@@ -152,9 +152,9 @@ type Unstored struct {
 	Problem string `json:"problem"`
 }
 
-// Reconfigure is Reload with options. If request.Pair is set, it can take up to HandoverTimeout.
+// Reconfigure is Reload with options. If request.Pair is set, it can take up to HandoverBound.
 func (c *Client) Reconfigure(ctx context.Context, request ReconfigureRequest) (ReloadResult, error) {
-	return call[ReloadResult](ctx, c, HandoverTimeout, http.MethodPost, "reconfigure", request)
+	return call[ReloadResult](ctx, c, HandoverBound, http.MethodPost, "reconfigure", request)
 }
 
 // Confirm keeps the last change of the configuration.

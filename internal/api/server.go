@@ -62,9 +62,9 @@ const SocketName = "haldir.sock"
 const (
 	// requestTimeout limits how long a request may take.
 	requestTimeout = 30 * time.Second
-	// HandoverTimeout limits how long a request with a handover may take. It allows for three times the longest advert
+	// HandoverBound limits how long a request with a handover may take. It allows for three times the longest advert
 	// interval, one more second, and the takeover.
-	HandoverTimeout = 150 * time.Second
+	HandoverBound = 150 * time.Second
 	// maxRequest is the longest body of a request without files, in bytes.
 	maxRequest = 64 << 10
 	// stopTimeout is how long the server waits for open requests when it stops.

@@ -150,7 +150,7 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 	if err != nil {
 		return err
 	}
-	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverTimeout(router.Interval))
+	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
 	defer cancel()
 	stop := context.AfterFunc(bound, func() { _ = port.Close() })
 	defer stop()

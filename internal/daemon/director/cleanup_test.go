@@ -190,8 +190,8 @@ func TestCleanupIsBoundedWithoutASuccessor(t *testing.T) {
 		if err := apply.Cleanup(t.Context(), dir, host, lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), nil, quiet()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(began); took != vrrp.HandoverTimeout(time.Second) {
-			t.Errorf("cleanup took %v, want the bound of %v", took, vrrp.HandoverTimeout(time.Second))
+		if took := time.Since(began); took != vrrp.HandoverBound(time.Second) {
+			t.Errorf("cleanup took %v, want the bound of %v", took, vrrp.HandoverBound(time.Second))
 		}
 		vrid := desired.Routers(configtest.Pair("lvs1"))[0].VRID
 		if len(sent) != 1 || sent[0][1] != vrid || sent[0][2] != 0 {

@@ -423,7 +423,7 @@ func TestRemovedRouterHandsOverBeforeItsAddressGoes(t *testing.T) {
 		if !n.holds() {
 			t.Error("the address went before a successor could be heard")
 		}
-		settle(vrrp.HandoverTimeout(time.Second))
+		settle(vrrp.HandoverBound(time.Second))
 		if n.holds() {
 			t.Error("the address is still there")
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // pairWithUnits starts a pair without services, whose master runs the given units.
@@ -101,5 +102,89 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		one.reload(empty)
 		settle(2 * election)
 		s.want(t, "after the removal of the router", "", "a.service b.service")
+	})
+}
+
+func TestNodeWithoutTheUnitGivesTheRoleBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		s.lacks = "lvs2"
+		p := startPairWith(t, func(n *testNode) {
+			n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n)
+		})
+		defer p.end()
+		p.kill("lvs1")
+		settle(2 * election)
+		if state, _ := p.nodes["lvs2"].role(); state != vrrp.Master {
+			t.Errorf("lvs2 is %v after the death of lvs1", state)
+		}
+		p.start("lvs1")
+		settle(3 * election)
+		if state, _ := p.nodes["lvs1"].role(); state != vrrp.Master {
+			t.Errorf("lvs1 is %v after its return", state)
+		}
+	})
+}
+
+func TestFailedUnitIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		s.fails = "dhcpd.service"
+		p := startPairWith(t, func(n *testNode) {
+			n.config.VRRP[0].Units = []string{"dhcpd.service"}
+			n.config.Services = nil
+			n.answer = s.of(n)
+		})
+		defer p.end()
+		const want = "Not served: lvs1 has 192.0.2.100, but dhcpd.service did not start: cannot open /etc/dhcpd.conf there.false"
+		if got := p.verdicts(); got != want {
+			t.Errorf("verdict %q, want %q", got, want)
+		}
+		s.mu.Lock()
+		s.fails = ""
+		s.mu.Unlock()
+		settle(time.Minute)
+		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
+			t.Errorf("verdict %q after the repair", got)
+		}
+	})
+}
+
+// The unit dies on the master and does not start again. The master hands over, but only once: if the unit fails on the
+// other node too, the role must not move back and forth.
+func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystemd()
+		p := startPairWith(t, func(n *testNode) {
+			n.config.VRRP[0].Units, n.config.Services, n.answer = []string{"wg.service"}, nil, s.of(n)
+		})
+		defer p.end()
+		one := p.nodes["lvs1"]
+		two := p.nodes["lvs2"]
+		breakOn := func(host string) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.broken[host] = true
+			s.runs[host]["wg.service"] = false
+		}
+		breakOn("lvs1")
+		if got := one.problems(); !strings.Contains(got, "wg.service has failed") {
+			t.Errorf("problems at once: %q", got)
+		}
+		settle(unitsInterval + time.Second)
+		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 has") {
+			t.Errorf("verdict %q", got)
+		}
+		settle(desired.MoveTimeout + 2*election)
+		s.want(t, "after the failure on lvs1", "", "wg.service")
+
+		breakOn("lvs2")
+		settle(10 * desired.MoveTimeout)
+		for _, n := range []*testNode{one, two} {
+			status, err := n.director.backend.Status(t.Context())
+			if want := map[*testNode]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {
+				t.Errorf("%s: %v, %v; want to be master %d times", status.Node, status.Routers[0].Transitions, err, want)
+			}
+		}
 	})
 }

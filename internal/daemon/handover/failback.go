@@ -112,7 +112,7 @@ func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resourc
 	began := time.Now()
 	timeout := time.Duration(0)
 	for _, v := range routers {
-		timeout = max(timeout, vrrp.HandoverTimeout(v.Interval)+v.PreemptDelay)
+		timeout = max(timeout, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(resources)), func(r resource.Report) bool { return r.Exclusive }) {
 		timeout += desired.MoveTimeout + slack // the master stops them first

@@ -180,7 +180,7 @@ func (p *Procedures) readBack(
 func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddress) string {
 	switch {
 	case r.State == vrrp.Master && r.Reason == vrrp.ReasonHandoverTimeout:
-		return fmt.Sprintf("no other node took over within %v: this node stays master", vrrp.HandoverTimeout(v.Interval))
+		return fmt.Sprintf("no other node took over within %v: this node stays master", vrrp.HandoverBound(v.Interval))
 	case r.State != vrrp.Backup:
 		return fmt.Sprintf("this node is %s: %s", r.State, r.Reason)
 	}

@@ -346,7 +346,7 @@ func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 // awaitMaintenance waits until no virtual router is in an election and no anycast address lingers, and verifies that.
 // It returns the virtual routers that now have no master, because this node left them and no other node took over.
 func (p *Procedures) awaitMaintenance(ctx context.Context, result *api.MaintenanceResult) (orphaned []api.Handover, err error) {
-	limited, cancel := context.WithTimeout(ctx, api.HandoverTimeout-slack)
+	limited, cancel := context.WithTimeout(ctx, api.HandoverBound-slack)
 	defer cancel()
 	began := time.Now()
 	s, err := p.awaitRoles(limited, func(s Snapshot) bool {

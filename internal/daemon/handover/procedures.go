@@ -159,7 +159,7 @@ func allDone(all []api.Handover) bool {
 // Timeout returns how long the speaker may take to hand some routers over.
 func Timeout(routers []config.VRRP) (timeout time.Duration) {
 	for i := range routers {
-		timeout = max(timeout, vrrp.HandoverTimeout(routers[i].Interval))
+		timeout = max(timeout, vrrp.HandoverBound(routers[i].Interval))
 	}
 	return timeout
 }

@@ -167,7 +167,7 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 		request.On = request.For > 0
 	}
 	p.env.Go(func() {
-		ctx, cancel := context.WithTimeout(p.env.As(o.By), api.HandoverTimeout)
+		ctx, cancel := context.WithTimeout(p.env.As(o.By), api.HandoverBound)
 		defer cancel()
 		result, err := p.Maintenance(ctx, request)
 		if errors.Is(err, handover.ErrCalledOff) {

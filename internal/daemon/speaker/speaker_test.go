@@ -298,7 +298,7 @@ func TestEndOfTheContextHandsOver(t *testing.T) {
 		if got := r.priorities(); !slices.Equal(got, []byte{0}) {
 			t.Errorf("adverts of priorities %v, want one of 0", got)
 		}
-		if took, want := time.Since(began), vrrp.HandoverTimeout(time.Second); took != want {
+		if took, want := time.Since(began), vrrp.HandoverBound(time.Second); took != want {
 			t.Errorf("without a successor it ended after %v, want %v", took, want)
 		}
 	})
