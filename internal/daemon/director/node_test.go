@@ -422,7 +422,12 @@ func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	discard := make(queued)
 	o.Speaker = cmp.Or[supervisor.Link](o.Speaker, discard)
 	o.Checker = discard
+	load := o.Load
+	o.Load = func(*config.Config, []config.Text) (*config.Config, error) { return c, nil }
 	d := New(o)
+	_, err := d.reloader.First(false)
+	testenv.Must(t, err)
+	d.reloader.Load = load
 	d.prepare(c)
 	d.health.configure(c, d.index, 0, nil)
 	t.Cleanup(func() {

@@ -46,8 +46,8 @@ func silenceIsOutage(v config.VRRP, address netip.Prefix, successor netip.Addr) 
 // canTakeBack reports whether this node can replace a successor with the given priority at once.
 func (s *Snapshot) canTakeBack(v config.VRRP, successor uint8) bool {
 	exclusive := func(block string) bool { return s.Resources[block].Exclusive }
-	if slices.ContainsFunc(s.MovingWith(v), exclusive) && (!v.Preempt || v.PreemptDelay > 0) {
-		return false // the successor has to stop its units first, and does so only for a node that preempts
+	if slices.ContainsFunc(s.MovingWith(v), exclusive) {
+		return false // the successor may still be starting its units, and adds the address only afterwards
 	}
 	return s.Barred(v.Name) == "" && cmp.Or(s.Priorities[v.Name].Priority, v.Priority) > successor
 }
