@@ -121,12 +121,13 @@ func (h *host) shell(text string) *exec.Cmd {
 
 // events has the shell command of each event.
 var events = map[string]string{
-	"run":   "setsid /run/haproxy 1000 </dev/null >/dev/null 2>&1 &",
-	"kill":  "killall -9 haproxy",
-	"fail":  "touch /etc/keepalived/fail",
-	"heal":  "rm /etc/keepalived/fail",
-	"stop":  "kill $(cat /run/daemon.pid)",
-	"crash": "kill -9 $(pgrep '^(keepalived|haldir)')",
+	"run":  "setsid /run/haproxy 1000 </dev/null >/dev/null 2>&1 &",
+	"kill": "killall -9 haproxy",
+	"fail": "touch /etc/keepalived/fail",
+	"heal": "rm /etc/keepalived/fail",
+	"stop": "kill $(cat /run/daemon.pid)",
+	// A child that still runs would notice the death of its parent, and clean up.
+	"crash": "all=$(pgrep '^(keepalived|haldir)'); kill -STOP $all; kill -9 $all",
 	"write": "echo %s >/etc/keepalived/number",
 }
 

@@ -28,7 +28,15 @@ func Overview(s api.Status, p Paint) string {
 		proof = p.faint(s.Pair.Evidence) + "\n"
 		s.Pair.Evidence = ""
 	}
-	return sections(verdictText(s, p), nodeTable(s, named, p), anycastTable(s, p), conditionTables(s, named, p), serviceTables(s, p), proof+footer(s, p))
+	return sections(
+		verdictText(s, p),
+		nodeTable(s, named, p),
+		lingerNotes(s),
+		anycastTable(s, p),
+		conditionTables(s, named, p),
+		serviceTables(s, p),
+		proof+footer(s, p),
+	)
 }
 
 // nodeTable shows each node of each virtual router. If named is false, the names of the routers are left out.
