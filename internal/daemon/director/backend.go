@@ -96,7 +96,7 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 	}
 	// Messages to the speaker must not be lost with this director. When the speaker answers a request, it has received
 	// all earlier messages.
-	if _, err := d.speakerState(ctx); err != nil {
+	if _, err := d.speakerState(ctx, speakerTimeout); err != nil {
 		return result, err
 	}
 	if err := d.doUnlessStopping(ctx, func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }); err != nil {

@@ -50,7 +50,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 		v.HostName, _ = load.ShortHostname() // without it, a different name is not reported
 	}
 	var fetching sync.WaitGroup
-	fetching.Go(func() { v.Speaker = status.ResultOf(d.speakerState(ctx)) })
+	fetching.Go(func() { v.Speaker = status.ResultOf(d.speakerState(ctx, speakerTimeout)) })
 	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
 	v.Addresses = status.ResultOf(d.Host.Addresses(kernel))

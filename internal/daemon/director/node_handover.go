@@ -90,5 +90,5 @@ func (n handoverNode) AwaitHost(ctx context.Context) (apply.Outcome, error) {
 }
 
 func (n handoverNode) SpeakerState(ctx context.Context) (speaker.State, error) {
-	return n.d.speakerState(ctx)
+	return n.d.speakerState(ctx, speakerStepTimeout)
 }

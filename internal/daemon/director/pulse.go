@@ -45,7 +45,7 @@ func (d *Director) Sure(ctx context.Context, late time.Duration) {
 	}
 	for ctx.Err() == nil {
 		// The speaker answers after it has sent all changes of its roles.
-		_, err := d.speakerState(ctx)
+		_, err := d.speakerState(ctx, speakerTimeout)
 		if err == nil {
 			_, err = d.awaitHost(ctx)
 		}

@@ -18,8 +18,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// speakerTimeout is how long a request waits for the speaker.
-const speakerTimeout = time.Second
+// How long a request waits for the speaker. The status must be prompt, and can say that it does not know. A planned
+// step would fail halfway, so it bears with a busy host.
+const (
+	speakerTimeout     = time.Second
+	speakerStepTimeout = 5 * time.Second
+)
 
 // speakerLink holds the settings that were sent to the speaker, and its reports about itself.
 type speakerLink struct {
@@ -141,9 +145,10 @@ func (s *speakerLink) requestState(link supervisor.Link, log *slog.Logger) uint6
 }
 
 // speakerState returns the state of the speaker's virtual routers. It must not run on the loop.
-func (d *Director) speakerState(ctx context.Context) (speaker.State, error) {
+func (d *Director) speakerState(ctx context.Context, timeout time.Duration) (speaker.State, error) {
 	s := &d.speaker
-	return s.requests.await(ctx, &d.eventLoop, "speaker", speakerTimeout, func() uint64 { return s.requestState(d.Speaker, d.Log) })
+	request := func() uint64 { return s.requestState(d.Speaker, d.Log) }
+	return s.requests.await(ctx, &d.eventLoop, "speaker", timeout, request)
 }
 
 // drops reports whether the firewall drops received or sent adverts of any router.
