@@ -62,7 +62,8 @@ type Config struct {
 // Freeze declares that c will not change again, so that methods such as Digest and Blocks compute their results only
 // once.
 func (c *Config) Freeze() {
-	c.digest, c.nodes = &digest{of: c}, sync.OnceValue(c.findNodes)
+	c.digest = &digest{of: c}
+	c.nodes = sync.OnceValue(c.findNodes)
 	c.anycast = &anycastIndex{of: c}
 	c.compared = new(atomic.Pointer[difference])
 }
@@ -163,7 +164,9 @@ func (c *Config) UsesHMAC() bool {
 
 // VIPs returns all addresses of the block, advertised or not, without prefix length.
 func (v VRRP) VIPs() []netip.Addr {
-	return append(slicesx.Map(v.Addresses, netip.Prefix.Addr), slicesx.Map(v.Also, func(e ExtraAddress) netip.Addr { return e.Prefix.Addr() })...)
+	advertised := slicesx.Map(v.Addresses, netip.Prefix.Addr)
+	extra := slicesx.Map(v.Also, func(e ExtraAddress) netip.Addr { return e.Prefix.Addr() })
+	return append(advertised, extra...)
 }
 
 // Secret is a text that must not be printed.
@@ -345,7 +348,8 @@ func (c *Config) Elects() bool {
 
 // Uses reports whether a block or [connection_sync] uses an interface.
 func (c *Config) Uses(ifname string) bool {
-	return slices.ContainsFunc(c.Blocks(), func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }) || (c.Sync != nil && c.Sync.Interface == ifname)
+	uses := func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }
+	return slices.ContainsFunc(c.Blocks(), uses) || (c.Sync != nil && c.Sync.Interface == ifname)
 }
 
 // VIPs returns the addresses of all Blocks.

@@ -63,17 +63,36 @@ func compareServices(old, next *Config) (was, now []Service) {
 // equal reports whether two services have the same values. The other one may be nil. With reflect.DeepEqual, the
 // comparison would take a tenth of a reload.
 func (s *Service) equal(o *Service) bool {
-	return o != nil && s.Name == o.Name && s.VRRP == o.VRRP && s.Single == o.Single && s.Protocol == o.Protocol &&
-		slices.Equal(s.Listen, o.Listen) && s.FWMark == o.FWMark && slices.Equal(s.Marked, o.Marked) &&
-		s.Scheduler == o.Scheduler && s.Forward == o.Forward && slices.Equal(s.Sources, o.Sources) &&
-		s.Redirect == o.Redirect && s.LoadAlways == o.LoadAlways && s.Stateless == o.Stateless && s.Persistence == o.Persistence &&
-		s.Attributes.equal(o.Attributes) && s.Pool.equal(o.Pool) && slices.Equal(s.Checks, o.Checks) && s.HealthyWhen == o.HealthyWhen &&
-		slices.EqualFunc(s.Real, o.Real, Real.equal) && (s.Notify == o.Notify || reflect.DeepEqual(s.Notify, o.Notify))
+	return o != nil &&
+		s.Name == o.Name &&
+		s.VRRP == o.VRRP &&
+		s.Single == o.Single &&
+		s.Protocol == o.Protocol &&
+		slices.Equal(s.Listen, o.Listen) &&
+		s.FWMark == o.FWMark &&
+		slices.Equal(s.Marked, o.Marked) &&
+		s.Scheduler == o.Scheduler &&
+		s.Forward == o.Forward &&
+		slices.Equal(s.Sources, o.Sources) &&
+		s.Redirect == o.Redirect &&
+		s.LoadAlways == o.LoadAlways &&
+		s.Stateless == o.Stateless &&
+		s.Persistence == o.Persistence &&
+		s.Attributes.equal(o.Attributes) &&
+		s.Pool.equal(o.Pool) &&
+		slices.Equal(s.Checks, o.Checks) &&
+		s.HealthyWhen == o.HealthyWhen &&
+		slices.EqualFunc(s.Real, o.Real, Real.equal) &&
+		(s.Notify == o.Notify || reflect.DeepEqual(s.Notify, o.Notify))
 }
 
 func (a Attributes) equal(o Attributes) bool {
-	return slices.Equal(a.SchedulerFlags, o.SchedulerFlags) && a.PersistencePrefix == o.PersistencePrefix &&
-		a.PersistencePrefix6 == o.PersistencePrefix6 && a.PersistenceEngine == o.PersistenceEngine && a.OnePacket == o.OnePacket && a.Tunnel == o.Tunnel
+	return slices.Equal(a.SchedulerFlags, o.SchedulerFlags) &&
+		a.PersistencePrefix == o.PersistencePrefix &&
+		a.PersistencePrefix6 == o.PersistencePrefix6 &&
+		a.PersistenceEngine == o.PersistenceEngine &&
+		a.OnePacket == o.OnePacket &&
+		a.Tunnel == o.Tunnel
 }
 
 func (p Pool) equal(o Pool) bool {

@@ -46,10 +46,19 @@ func (c Check) String() string { return c.text(c.Options.Shown(c.Type)) }
 func (c Check) Identity() string { return c.text(string(c.Options)) }
 
 func (c Check) text(options string) string {
-	text := c.Type + given(c.Address.IsValid(), "of", c.Address.String()) + given(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
-		given(c.ThroughVIP, "through", "the virtual address") + given(c.Source != "", "from", c.Source) + given(c.Reset, "with", "resets")
+	text := c.Type +
+		given(c.Address.IsValid(), "of", c.Address.String()) +
+		given(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
+		given(c.ThroughVIP, "through", "the virtual address") +
+		given(c.Source != "", "from", c.Source) +
+		given(c.Reset, "with", "resets")
 	text += fmt.Sprintf(" every %s (in doubt %s, down %s, steady %s), timeout %s, rise %d, fall %d",
-		phrase.Duration(c.Every, phrase.Exact), phrase.Duration(c.EveryDoubt, phrase.Exact), phrase.Duration(c.EveryDown, phrase.Exact), phrase.Duration(c.EverySteady, phrase.Exact), phrase.Duration(c.Timeout, phrase.Exact), c.Rise, c.Fall)
+		phrase.Duration(c.Every, phrase.Exact),
+		phrase.Duration(c.EveryDoubt, phrase.Exact),
+		phrase.Duration(c.EveryDown, phrase.Exact),
+		phrase.Duration(c.EverySteady, phrase.Exact),
+		phrase.Duration(c.Timeout, phrase.Exact),
+		c.Rise, c.Fall)
 	if !c.FlapDamping {
 		text += ", no flap damping"
 	}

@@ -53,7 +53,8 @@ func (s Service) RangesAt(listen netip.AddrPort) []Range {
 func (c *Config) NATListener(server netip.Addr) (netip.AddrPort, bool) {
 	for _, s := range c.Services {
 		for _, at := range s.Endpoints() {
-			if s.Forward == "nat" && s.Protocol == "tcp" && slices.ContainsFunc(s.At(at).Servers(), func(r Real) bool { return r.Address == server }) {
+			isServer := func(r Real) bool { return r.Address == server }
+			if s.Forward == "nat" && s.Protocol == "tcp" && slices.ContainsFunc(s.At(at).Servers(), isServer) {
 				return at, true
 			}
 		}

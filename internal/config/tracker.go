@@ -127,7 +127,8 @@ func (t Tracker) OnlyFindsServer() bool {
 // process tracker does not count, because a process might run without listening on the address.
 func (c *Config) KnowsServers(v VRRP) bool {
 	answers := func(t Tracker) bool { return t.OfServer() && t.Kind != TrackProcess }
-	return slices.ContainsFunc(c.Trackers(v), answers) || slices.ContainsFunc(c.Services, func(s Service) bool { return s.VRRP == v.Name })
+	ofRouter := func(s Service) bool { return s.VRRP == v.Name }
+	return slices.ContainsFunc(c.Trackers(v), answers) || slices.ContainsFunc(c.Services, ofRouter)
 }
 
 // String describes the tracker on one line.
@@ -140,7 +141,8 @@ func (t Tracker) String() string {
 		parts = append(parts, "leader")
 	}
 	if t.UpDelay != 0 || t.DownDelay != 0 {
-		parts = append(parts, fmt.Sprintf("down after %s, up after %s", phrase.Duration(t.DownDelay, phrase.Exact), phrase.Duration(t.UpDelay, phrase.Exact)))
+		parts = append(parts, fmt.Sprintf("down after %s, up after %s",
+			phrase.Duration(t.DownDelay, phrase.Exact), phrase.Duration(t.UpDelay, phrase.Exact)))
 	}
 	if t.Check != nil {
 		parts = append(parts, t.Check.String())

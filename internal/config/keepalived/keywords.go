@@ -138,11 +138,12 @@ var keywords = map[string]map[string]string{
 const (
 	todo = "do: "
 
-	noNeed      = "haldir needs no such setting"
-	aboutMail   = "translator.mail reports it if keepalived sends mail"
-	noBFD       = "haldir does not support BFD: to detect a broken path, use a tracker with the key gateway"
-	noFIFO      = "haldir has no FIFO: set a program with the key any in [vrrp.notify] instead"
-	noGroup     = "haldir uses only the standard multicast group: remove this from keepalived on all nodes before you switch"
+	noNeed    = "haldir needs no such setting"
+	aboutMail = "translator.mail reports it if keepalived sends mail"
+	noBFD     = "haldir does not support BFD: to detect a broken path, use a tracker with the key gateway"
+	noFIFO    = "haldir has no FIFO: set a program with the key any in [vrrp.notify] instead"
+	noGroup   = "haldir uses only the standard multicast group: " +
+		"remove this from keepalived on all nodes before you switch"
 	noDelay     = "haldir takes part in elections as soon as its trackers have passed"
 	noSpacing   = "spacing in [vrrp.garp] applies to each virtual router"
 	noRepeat    = "each refresh sends one announcement"

@@ -14,8 +14,9 @@ import (
 const (
 	vipLegal    = `an address with its prefix length, as in "192.0.2.100/24" or "2001:db8::100/64"`
 	listenLegal = `an address and a port, as in "192.0.2.100:80" or "[2001:db8::100]:80"`
-	realLegal   = `an address, which may have a port for NAT: "192.0.2.11", "192.0.2.11:8080", "[2001:db8::11]:8080"; or "local" for the director itself`
-	peerLegal   = `a node's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
+	realLegal   = `an address, which may have a port for NAT: "192.0.2.11", "192.0.2.11:8080", ` +
+		`"[2001:db8::11]:8080"; or "local" for the director itself`
+	peerLegal = `a node's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
 )
 
 // parseVIP reads a virtual address. Host bits are kept.
@@ -28,13 +29,21 @@ func parseVIP(text string) (netip.Prefix, problem) {
 		case addrErr == nil && addr.Zone() != "":
 			return netip.Prefix{}, problem{zoned, vipLegal, ""}
 		case addrErr == nil:
-			return netip.Prefix{}, problem{"the prefix length is missing", vipLegal, strconv.Quote(netip.PrefixFrom(addr, addr.BitLen()).String())}
+			return netip.Prefix{}, problem{
+				message:    "the prefix length is missing",
+				legal:      vipLegal,
+				suggestion: strconv.Quote(netip.PrefixFrom(addr, addr.BitLen()).String()),
+			}
 		case portErr == nil:
 			return netip.Prefix{}, problem{"a virtual address has no port", vipLegal, ""}
 		}
 		if host, mask, _ := strings.Cut(text, "/"); strings.Contains(mask, ".") {
 			if bits, _ := net.IPMask(net.ParseIP(mask).To4()).Size(); bits > 0 {
-				return netip.Prefix{}, problem{"expected a prefix length, not a mask", vipLegal, strconv.Quote(host + "/" + strconv.Itoa(bits))}
+				return netip.Prefix{}, problem{
+					message:    "expected a prefix length, not a mask",
+					legal:      vipLegal,
+					suggestion: strconv.Quote(host + "/" + strconv.Itoa(bits)),
+				}
 			}
 		}
 		return netip.Prefix{}, problem{"not an address with prefix length" + reason(err), vipLegal, ""}
@@ -86,13 +95,20 @@ func parseListen(text string) (netip.AddrPort, problem) {
 			if addr.Is6() && addr.Zone() == "" {
 				suggestion = strconv.Quote(netip.AddrPortFrom(addr, 80).String())
 				if host, port, ok := portWithoutBrackets(text); ok {
-					return netip.AddrPort{}, problem{"an IPv6 address with a port needs brackets", listenLegal, strconv.Quote(netip.AddrPortFrom(host, port).String())}
+					return netip.AddrPort{}, problem{
+						message:    "an IPv6 address with a port needs brackets",
+						legal:      listenLegal,
+						suggestion: strconv.Quote(netip.AddrPortFrom(host, port).String()),
+					}
 				}
 			}
 			return netip.AddrPort{}, problem{"the port is missing", listenLegal, suggestion}
 		}
 		if strings.HasPrefix(text, "*") || strings.HasPrefix(text, ":") {
-			return netip.AddrPort{}, problem{"a service cannot listen on all addresses: name its virtual addresses", listenLegal, ""}
+			return netip.AddrPort{}, problem{
+				message: "a service cannot listen on all addresses: name its virtual addresses",
+				legal:   listenLegal,
+			}
 		}
 		return netip.AddrPort{}, problem{"not an address and port" + reason(err), listenLegal, ""}
 	}
@@ -156,7 +172,11 @@ func parseReal(text string) (netip.AddrPort, problem) {
 	case what.message != "":
 		return netip.AddrPort{}, what
 	case addr.IsLoopback():
-		return netip.AddrPort{}, problem{"a loopback address is a different host on each node", realLegal, strconv.Quote(config.Local)}
+		return netip.AddrPort{}, problem{
+			message:    "a loopback address is a different host on each node",
+			legal:      realLegal,
+			suggestion: strconv.Quote(config.Local),
+		}
 	case !isHost(addr):
 		return netip.AddrPort{}, problem{"no host can have this address", realLegal, ""}
 	case addr.Is6() && addr.IsLinkLocalUnicast():
@@ -227,14 +247,19 @@ const interfaceLegal = "an interface name of 1 to 15 characters without slashes 
 
 // iface reads the name of an interface.
 func (t *table) iface() field[string] {
-	return read[string](t, "interface", parsed[string]{interfaceLegal, func(name string) (string, problem) { return name, checkInterface(name) }})
+	parse := func(name string) (string, problem) { return name, checkInterface(name) }
+	return read[string](t, "interface", parsed[string]{interfaceLegal, parse})
 }
 
 // checkInterface returns what is wrong with an interface name, by the rules of the
 // kernel's dev_valid_name.
 func checkInterface(name string) problem {
 	if device, label, is := strings.Cut(name, ":"); is && isName(device) && isName(label) {
-		return problem{"this is a label of an address, not an interface", interfaceLegal + `; a label belongs in addresses: "192.0.2.100/24 label ` + name + `"`, strconv.Quote(device)}
+		return problem{
+			message:    "this is a label of an address, not an interface",
+			legal:      interfaceLegal + `; a label belongs in addresses: "192.0.2.100/24 label ` + name + `"`,
+			suggestion: strconv.Quote(device),
+		}
 	}
 	if device := strings.TrimSuffix(name, ":"); device != name && isName(device) {
 		return problem{"the colon does not belong to the name", interfaceLegal, strconv.Quote(device)}

@@ -16,28 +16,41 @@ func (b *vrrpBlock) checkAdverts() {
 	if b.Version == 2 {
 		b.VRRP.Checksum = ""
 		if b.isSet("checksum") && b.isSet("version") {
-			b.found.add(b.at("checksum"), problem{message: "version 2 has only one form of checksum", legal: "only with version = 3"})
+			b.found.add(b.at("checksum"), problem{
+				message: "version 2 has only one form of checksum",
+				legal:   "only with version = 3",
+			})
 		}
 	}
 	if b.isSet("authentication") && b.isSet("hmac") {
-		b.found.add(b.at("hmac"), problem{message: "adverts have either a password or a signature", legal: "leave authentication out"})
+		b.found.add(b.at("hmac"), problem{
+			message: "adverts have either a password or a signature",
+			legal:   "leave authentication out",
+		})
 	}
 	if b.isSet("authentication") {
 		b.found.warn(b.at("authentication"), problem{message: authenticationWarning})
 	}
 	if b.isSet("min_ttl") && b.child("peers") == nil {
-		b.found.add(b.at("min_ttl"), problem{message: "no effect without peers", legal: "set peers too, or leave it out"})
+		b.found.add(b.at("min_ttl"), problem{
+			message: "no effect without peers",
+			legal:   "set peers too, or leave it out",
+		})
 	}
 }
 
-const authenticationWarning = "simple-text authentication does not stop attackers: everyone on the link can read the password"
+const authenticationWarning = "simple-text authentication does not stop attackers: " +
+	"everyone on the link can read the password"
 
 // refusePeer returns a problem if a peer conflicts with an earlier peer in the list.
 func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 	for _, p := range before {
 		switch {
 		case p.is.Is6() && f.is.Is6() && p.is.IsLinkLocalUnicast() != f.is.IsLinkLocalUnicast():
-			return problem{message: "link-local and other peers need different source addresses, but all adverts come from one", legal: "IPv6 peers of one kind: all link-local, or none"}
+			return problem{
+				message: "link-local and other peers need different source addresses, but all adverts come from one",
+				legal:   "IPv6 peers of one kind: all link-local, or none",
+			}
 		case p.is == f.is:
 			return problem{message: fmt.Sprintf("%s is already a peer, at %s", f.is, p.seenFrom(f.place))}
 		}
@@ -76,15 +89,18 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 		here := slicesx.Filter(doc.host.on(b.VRRP.Interface, first), func(a netip.Addr) bool {
 			return !doc.host.vips[a] && a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
 		})
-		if len(here) == 0 || slices.ContainsFunc(peers, func(p listed[netip.Addr]) bool { return slices.Contains(here, p.is) }) {
+		isHere := func(p listed[netip.Addr]) bool { return slices.Contains(here, p.is) }
+		if len(here) == 0 || slices.ContainsFunc(peers, isHere) {
 			continue
 		}
 		const consequence = "the other nodes drop its adverts, so there are several masters"
-		legal := fmt.Sprintf("this node's address on %s: %s", b.VRRP.Interface, syntax.Shorten(list(sortedText(here, netip.Addr.Compare))))
+		legal := fmt.Sprintf("this node's address on %s: %s",
+			b.VRRP.Interface, syntax.Shorten(list(sortedText(here, netip.Addr.Compare))))
 		if i := slices.IndexFunc(peers, func(p listed[netip.Addr]) bool { return where[p.is] != "" }); i >= 0 {
 			doc.report.fault(peers[i].place, problem{
-				message: fmt.Sprintf("this node has this address on %s, but sends adverts on %s: %s", where[peers[i].is], b.VRRP.Interface, consequence),
-				legal:   legal,
+				message: fmt.Sprintf("this node has this address on %s, but sends adverts on %s: %s",
+					where[peers[i].is], b.VRRP.Interface, consequence),
+				legal: legal,
 			})
 		} else if nodes := len(b.Priorities.ByNode); nodes > 0 && len(peers) >= nodes {
 			doc.report.fault(peers[0].place, problem{

@@ -36,7 +36,10 @@ func (l *loader) decodeAnycast(t *table) *anycastBlock {
 	b.track = l.decodeTrack(t)
 	for _, tracker := range b.track {
 		if tracker.Weight != 0 || tracker.Leader || tracker.Kind == config.TrackNumber {
-			t.found.add(tracker.head, problem{message: "anycast has no election and no priority", legal: "a tracker without weight, number and leader"})
+			t.found.add(tracker.head, problem{
+				message: "anycast has no election and no priority",
+				legal:   "a tracker without weight, number and leader",
+			})
 		}
 	}
 	b.Track = trackers(b.track)
@@ -49,14 +52,21 @@ func parseAnycast(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
 		if !prefix.IsSingleIP() {
-			return addr, problem{"the routers would send the whole network to this node", anycastLegal, withoutLength(text)}
+			return addr, problem{
+				message:    "the routers would send the whole network to this node",
+				legal:      anycastLegal,
+				suggestion: withoutLength(text),
+			}
 		}
 		addr = prefix.Addr()
 		err = nil
 	}
 	switch {
 	case err != nil:
-		return addr, cmp.Or(bracketsAlone(text, anycastLegal), problem{"not an address" + reason(err), anycastLegal, ""})
+		return addr, cmp.Or(bracketsAlone(text, anycastLegal), problem{
+			message: "not an address" + reason(err),
+			legal:   anycastLegal,
+		})
 	case addr.IsLinkLocalUnicast():
 		return addr, problem{"routers do not forward to a link-local address", anycastLegal, ""}
 	}
@@ -65,7 +75,10 @@ func parseAnycast(text string) (netip.Addr, problem) {
 
 func parseAnycastInterface(name string) (string, problem) {
 	if name == "lo" || slices.Contains(netif.TunnelDevices(), name) {
-		return name, problem{"haldir realserver manages the addresses on this interface, so a node leaves it alone", "another interface, or none for the dummy " + config.AnycastDummy, ""}
+		return name, problem{
+			message: "haldir realserver manages the addresses on this interface, so a node leaves it alone",
+			legal:   "another interface, or none for the dummy " + config.AnycastDummy,
+		}
 	}
 	return name, checkInterface(name)
 }
@@ -102,12 +115,15 @@ func (doc *document) checkAnycast() {
 		for _, tracked := range b.track {
 			if slices.Contains(b.Addresses, tracked.Address) {
 				doc.report.add(tracked.subject, problem{
-					message: "after a withdrawal another node answers at this address, so a dead node would offer it again",
-					legal:   `no address, or "::1", so that each node checks its own server`,
+					message: "after a withdrawal another node answers at this address, " +
+						"so a dead node would offer it again",
+					legal: `no address, or "::1", so that each node checks its own server`,
 				})
 			}
 		}
-		if b.Interface != config.AnycastDummy && b.isSet("interface") && doc.opt.RequireDirector && doc.opt.Interfaces != nil && doc.unlisted == nil {
+		named := b.Interface != config.AnycastDummy && b.isSet("interface")
+		interfacesKnown := doc.opt.Interfaces != nil && doc.unlisted == nil
+		if named && doc.opt.RequireDirector && interfacesKnown {
 			doc.checkPresent(b.at("interface"), b.Interface)
 		}
 	}
@@ -119,10 +135,16 @@ func (doc *document) checkOutside(f listed[netip.Addr]) {
 	near := slicesx.Filter(with(doc.host.addresses, f.is), func(a HostAddress) bool { return !a.Prefix.IsSingleIP() })
 	switch {
 	case len(near) == 1 && near[0].Prefix.Addr() == f.is:
-		doc.report.add(f.place, problem{message: "this is the host's own address on " + near[0].Interface.Name, legal: legal})
+		doc.report.add(f.place, problem{
+			message: "this is the host's own address on " + near[0].Interface.Name,
+			legal:   legal,
+		})
 	case len(near) > 0:
 		doc.report.warn(f.place, problem{
-			message: fmt.Sprintf("this address is in the network of %s, so the hosts there look for it on the link, and do not follow the routes", near[0].Interface.Name), legal: legal,
+			message: fmt.Sprintf("this address is in the network of %s, so the hosts there look for it on the link, "+
+				"and do not follow the routes",
+				near[0].Interface.Name),
+			legal: legal,
 		})
 	}
 }
@@ -137,8 +159,9 @@ func (b *serviceBlock) offerAt(block string) {
 	b.Stateless = b.Stateless || b.child("stateless") == nil
 	if b.NAT() {
 		b.found.add(b.at("forward"), problem{
-			message: "at an anycast address the answers of the real servers may reach another node, which cannot translate them",
-			legal:   `"dr" or "tun"; or an address of a [[vrrp]] block`,
+			message: "at an anycast address the answers of the real servers may reach another node, " +
+				"which cannot translate them",
+			legal: `"dr" or "tun"; or an address of a [[vrrp]] block`,
 		})
 		b.Stateless = false
 	}

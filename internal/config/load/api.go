@@ -32,14 +32,17 @@ func parseAPIListen(text string) (netip.AddrPort, problem) {
 
 func (l *loader) decodeAPI(t *table) {
 	t.fill(apiKeys, &l.config.API)
-	hosts, _ := readList(t, "hosts", matching(hostNameLegal, "not a host name", hostNamePattern().MatchString), once[string]("this name occurs twice", hostNameLegal))
+	hostName := matching(hostNameLegal, "not a host name", hostNamePattern().MatchString)
+	hosts, _ := readList(t, "hosts", hostName, once[string]("this name occurs twice", hostNameLegal))
 	l.config.API.Hosts = meanings(hosts)
 	if len(hosts) > 0 && t.sound("listen") && !l.config.API.Listen.Addr().IsLoopback() {
 		l.found.warn(t.at("hosts"), problem{message: "has no effect, because listen is not an address on loopback"})
 	}
 	if group := l.config.API.Group; group != "" {
 		if _, err := user.LookupGroup(group); err != nil {
-			l.found.warn(t.at("group"), problem{message: "this host has no such group, so only root can read the status"})
+			l.found.warn(t.at("group"), problem{
+				message: "this host has no such group, so only root can read the status",
+			})
 		}
 	}
 }

@@ -38,24 +38,37 @@ func (b *serviceBlock) checkAttributes() {
 	if b.sound("persistence") && b.Persistence == 0 {
 		for _, key := range []string{"persistence_mask", "persistence_prefix", "persistence_engine"} {
 			if b.isSet(key) {
-				b.found.add(b.at(key), problem{message: "no effect without persistence", legal: "set persistence too, or leave it out"})
+				b.found.add(b.at(key), problem{
+					message: "no effect without persistence",
+					legal:   "set persistence too, or leave it out",
+				})
 			}
 		}
 	} else if b.isSet("persistence_engine") && b.sound("protocol") && b.Protocol != "udp" {
-		b.found.add(b.at("persistence_engine"), problem{message: fmt.Sprintf("the engine %s supports only UDP", b.Attributes.PersistenceEngine), legal: `only with protocol = "udp"`})
+		b.found.add(b.at("persistence_engine"), problem{
+			message: fmt.Sprintf("the engine %s supports only UDP", b.Attributes.PersistenceEngine),
+			legal:   `only with protocol = "udp"`,
+		})
 	}
 	if b.Attributes.OnePacket && b.sound("protocol") && b.Protocol != "udp" {
-		b.found.add(b.at("one_packet"), problem{message: "only UDP datagrams can be balanced one by one", legal: `only with protocol = "udp"`})
+		b.found.add(b.at("one_packet"), problem{
+			message: "only UDP datagrams can be balanced one by one",
+			legal:   `only with protocol = "udp"`,
+		})
 	}
 	// Syslog needs no answers. The engine for SIP translates them without an entry.
 	if b.Attributes.OnePacket && b.Protocol == "udp" && b.Forward == "nat" && b.Attributes.PersistenceEngine == "" {
 		b.found.warn(b.at("one_packet"), problem{
-			message: "with nat no client gets an answer, because the director needs the state of a flow to translate it",
-			legal:   `forward = "dr" or "tun", or a protocol without answers, such as syslog`,
+			message: "with nat no client gets an answer, " +
+				"because the director needs the state of a flow to translate it",
+			legal: `forward = "dr" or "tun", or a protocol without answers, such as syslog`,
 		})
 	}
 	if b.child("receive") != nil && b.sound("forward") && b.Forward != "dr" {
-		b.found.add(b.at("receive"), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "dr"`})
+		b.found.add(b.at("receive"), problem{
+			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
+			legal:   `only with forward = "dr"`,
+		})
 	}
 	if t := b.inner("tunnel"); t != nil {
 		b.checkTunnel(t)
@@ -67,14 +80,29 @@ func (b *serviceBlock) checkTunnel(t *table) {
 	switch {
 	case !t.sound("type"):
 	case b.sound("forward") && b.Forward != "tun":
-		t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "tun"`})
+		t.found.add(t.as(theBlock), problem{
+			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
+			legal:   `only with forward = "tun"`,
+		})
 	case tunnel.Type == "gue" && t.child("port") == nil:
-		t.found.add(t.as(theBlock), problem{message: `the key "port" is missing: GUE needs a UDP port`, legal: "the port that the real servers listen on"})
+		t.found.add(t.as(theBlock), problem{
+			message: `the key "port" is missing: GUE needs a UDP port`,
+			legal:   "the port that the real servers listen on",
+		})
 	case tunnel.Type != "gue" && t.isSet("port"):
-		t.found.add(t.at("port"), problem{message: fmt.Sprintf("a tunnel of type %s has no port", tunnel.Type), legal: `only with type = "gue"`})
+		t.found.add(t.at("port"), problem{
+			message: fmt.Sprintf("a tunnel of type %s has no port", tunnel.Type),
+			legal:   `only with type = "gue"`,
+		})
 	case tunnel.Type == "ipip" && tunnel.Checksum != "none":
-		t.found.add(t.at("checksum"), problem{message: "a tunnel of type ipip has no checksum", legal: `only with type = "gue" or "gre"`})
+		t.found.add(t.at("checksum"), problem{
+			message: "a tunnel of type ipip has no checksum",
+			legal:   `only with type = "gue" or "gre"`,
+		})
 	case tunnel.Type == "gre" && tunnel.Checksum == "remote":
-		t.found.add(t.at("checksum"), problem{message: "a tunnel of type gre does not support remote checksums", legal: "none, full"})
+		t.found.add(t.at("checksum"), problem{
+			message: "a tunnel of type gre does not support remote checksums",
+			legal:   "none, full",
+		})
 	}
 }

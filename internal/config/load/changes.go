@@ -18,17 +18,20 @@ import (
 func Changes(old, next *config.Config) []string {
 	var c changes
 	c.keys("node", nodeKeys, old, next)
-	both(&c, `virtual router "%s"`, old.VRRP, next.VRRP, func(v *config.VRRP) string { return v.Name }, func(what string, a, b *config.VRRP) {
+	routerName := func(v *config.VRRP) string { return v.Name }
+	both(&c, `virtual router "%s"`, old.VRRP, next.VRRP, routerName, func(what string, a, b *config.VRRP) {
 		c.keys(what, vrrpKeys, a, b)
 		if a.InterfaceTemplate == b.InterfaceTemplate && a.InterfaceTemplate != "" {
 			c.value(what+": interface", "", a.Interface, b.Interface)
 		}
 	})
-	blocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, func(g *config.SyncGroup) string { return g.Name })
+	groupName := func(g *config.SyncGroup) string { return g.Name }
+	blocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, groupName)
 	blocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, func(a *config.Anycast) string { return a.Name })
 	was, now := config.Different(old, next)
 	blocks(&c, `service "%s"`, serviceKeys, was, now, func(s *config.Service) string { return s.Name })
-	blocks(&c, "connection_sync%s", connectionSyncKeys, present(old.Sync), present(next.Sync), func(*config.ConnectionSync) string { return "" })
+	noName := func(*config.ConnectionSync) string { return "" }
+	blocks(&c, "connection_sync%s", connectionSyncKeys, present(old.Sync), present(next.Sync), noName)
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
 	c.keys("api", apiKeys, &old.API, &next.API)
@@ -74,9 +77,10 @@ func (c *changes) keys(what string, s *section, old, next any) {
 func (c *changes) parts(what, key string, old, next any) {
 	switch old := old.(type) {
 	case []config.Tracker:
-		both(c, what+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, func(what string, a, b *config.Tracker) {
+		compare := func(what string, a, b *config.Tracker) {
 			c.table(what+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
-		})
+		}
+		both(c, what+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, compare)
 	case []config.Check:
 		c.checks(what, old, next.([]config.Check))
 	case []config.Real:
@@ -112,7 +116,9 @@ func (c *changes) value(what, kind string, old, next any) {
 	a, isList := elements(old)
 	b, both := elements(next)
 	if !isList || !both {
-		if was, now := inWords(old), inWords(next); was != now {
+		was := inWords(old)
+		now := inWords(next)
+		if was != now {
 			c.addf("%s: %s -> %s", strings.TrimSuffix(what, " of"), was, now)
 		}
 		return
@@ -207,7 +213,8 @@ func inWords(v any) string {
 	case nil:
 		return none
 	case map[string]any:
-		return strings.Join(slicesx.Map(slices.Sorted(maps.Keys(v)), func(key string) string { return fmt.Sprintf("%s = %v", key, v[key]) }), ", ")
+		setting := func(key string) string { return fmt.Sprintf("%s = %v", key, v[key]) }
+		return strings.Join(slicesx.Map(slices.Sorted(maps.Keys(v)), setting), ", ")
 	}
 	return cmp.Or(fmt.Sprint(v), none)
 }

@@ -41,13 +41,23 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 
 // whyCheckFails returns why a check cannot pass at a port.
 func whyCheckFails(c config.Check, port uint16, protocol string) problem {
+	onlyUDP := protocol == "udp" && slices.Contains(datagramPorts, port)
 	switch {
 	case c.Type == "http" && port == 443:
-		return problem{message: "servers expect TLS at port 443, but this check does not use it", legal: `type = "https", or another port`}
+		return problem{
+			message: "servers expect TLS at port 443, but this check does not use it",
+			legal:   `type = "https", or another port`,
+		}
 	case (c.Type == "https" || c.Type == "tls") && port == 80:
-		return problem{message: "servers do not use TLS at port 80, but this check expects it", legal: `type = "http", or another port`}
-	case protocol == "udp" && slices.Contains(datagramPorts, port) && slices.Contains(healthcheck.ResettingTypes(), c.Type):
-		return problem{message: fmt.Sprintf("servers answer only by UDP at port %d, but this check uses TCP", port), legal: `type = "udp", "ping" or "exec", or another port`}
+		return problem{
+			message: "servers do not use TLS at port 80, but this check expects it",
+			legal:   `type = "http", or another port`,
+		}
+	case onlyUDP && slices.Contains(healthcheck.ResettingTypes(), c.Type):
+		return problem{
+			message: fmt.Sprintf("servers answer only by UDP at port %d, but this check uses TCP", port),
+			legal:   `type = "udp", "ping" or "exec", or another port`,
+		}
 	}
 	return problem{}
 }

@@ -25,7 +25,10 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 		f.place = digits.place
 		raw, err := hex.DecodeString(strings.Join(strings.Fields(digits.value), ""))
 		if err != nil || len(raw) == 0 {
-			t.found.add(digits.place, problem{message: "not hexadecimal", legal: `pairs of hexadecimal digits, such as "0d0a"`})
+			t.found.add(digits.place, problem{
+				message: "not hexadecimal",
+				legal:   `pairs of hexadecimal digits, such as "0d0a"`,
+			})
 			return f
 		}
 		f.value, f.good = raw, true
@@ -67,7 +70,8 @@ func readJSONFields(t *table, method string) map[string]any {
 	fields := make(map[string]any)
 	for _, path := range c.keys() {
 		v, _ := c.get(path)
-		if !t.found.accept(v.place, problemOf(healthcheck.ValidJSONPath(path), "names of fields and indices, with dots between them")) {
+		what := problemOf(healthcheck.ValidJSONPath(path), "names of fields and indices, with dots between them")
+		if !t.found.accept(v.place, what) {
 			continue
 		}
 		switch v.node.Kind {

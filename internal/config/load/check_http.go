@@ -15,7 +15,8 @@ import (
 
 func readHTTP(t *table) healthcheck.HTTP {
 	method := t.str("method", "an HTTP method, such as \"GET\"")
-	if upper := strings.ToUpper(method.value); slices.Contains([]string{"GET", "HEAD", "POST", "PUT", "OPTIONS"}, upper) {
+	upper := strings.ToUpper(method.value)
+	if slices.Contains([]string{"GET", "HEAD", "POST", "PUT", "OPTIONS"}, upper) {
 		method.value = upper
 	}
 	path := t.text("path", pathLegal)
@@ -71,7 +72,8 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	e.Body = body.value
 	e.BodyRegexp = pattern.value
 	e.Headers = t.words("headers", func(name, _ string) error {
-		return healthcheck.Encode(healthcheck.HTTP{Expect: healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}}).Validate("http")
+		expect := healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}
+		return healthcheck.Encode(healthcheck.HTTP{Expect: expect}).Validate("http")
 	})
 	t.finish()
 	return e
@@ -141,8 +143,10 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	}
 	if warning.good && failure.good && warning.value != 0 && warning.value <= failure.value {
 		t.found.add(warning.place, problem{
-			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late", phrase.Duration(failure.value, phrase.Exact)),
-			legal:   fmt.Sprintf("more than %q, or %q for no warning", phrase.Duration(failure.value, phrase.Exact), "0s"),
+			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late",
+				phrase.Duration(failure.value, phrase.Exact)),
+			legal: fmt.Sprintf("more than %q, or %q for no warning",
+				phrase.Duration(failure.value, phrase.Exact), "0s"),
 		})
 	}
 	return healthcheck.TLS{

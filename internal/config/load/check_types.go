@@ -23,7 +23,17 @@ type checkKind struct {
 
 // commonCheckKeys are the keys that every type accepts. The key "port" is not one of them.
 func commonCheckKeys() []string {
-	return []string{"type", "every", "every_doubt", "every_down", "every_steady", "timeout", "rise", "fall", "flap_damping"}
+	return []string{
+		"type",
+		"every",
+		"every_doubt",
+		"every_down",
+		"every_steady",
+		"timeout",
+		"rise",
+		"fall",
+		"flap_damping",
+	}
 }
 
 // sharedCheckKeys are the keys of most types.
@@ -51,7 +61,11 @@ func checkKinds() []checkKind {
 		{name: "grpcs", keys: slices.Concat([]string{"service", "host"}, secure), read: readGRPCS},
 		{name: "smtp", keys: slices.Concat([]string{"helo", "starttls"}, secure), read: readSMTP},
 		{name: "redis", read: func(*table) healthcheck.Spec { return healthcheck.Redis{} }},
-		{name: "mysql", keys: []string{"user"}, read: func(t *table) healthcheck.Spec { return healthcheck.MySQL{User: readUser(t)} }},
+		{
+			name: "mysql",
+			keys: []string{"user"},
+			read: func(t *table) healthcheck.Spec { return healthcheck.MySQL{User: readUser(t)} },
+		},
 		{name: "postgresql", keys: []string{"user", "database"}, read: readPostgreSQL},
 		{name: "file", keys: []string{"path", "up_when"}, portless: true, read: readFile},
 		{name: "exec", keys: []string{"command", "user", "exit_weight"}, read: readExec},
@@ -90,7 +104,8 @@ func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	before := len(t.found.findings)
 	spec := k.read(t)
 	options := healthcheck.Encode(spec)
-	if err := healthcheck.Options(t.found.secrets.RevealJSON(string(options))).Validate(k.name); err != nil && !t.found.findings[before:].haveErrors() {
+	revealed := healthcheck.Options(t.found.secrets.RevealJSON(string(options)))
+	if err := revealed.Validate(k.name); err != nil && !t.found.findings[before:].haveErrors() {
 		t.found.add(t.as(theBlock), problem{message: err.Error()})
 	}
 	if exec, ok := spec.(healthcheck.Exec); ok {
@@ -134,7 +149,11 @@ func readDNS(t *table) healthcheck.Spec {
 	tcp := t.boolean("tcp")
 	expect, _ := t.strings("expect", "a value of the record")
 	if u, err := url.Parse(name.value); name.good && err == nil && u.Host != "" {
-		t.found.warn(name.place, problem{message: "expected a domain name, not a URL: this check would always fail", legal: nameLegal, suggestion: strconv.Quote(u.Hostname())})
+		t.found.warn(name.place, problem{
+			message:    "expected a domain name, not a URL: this check would always fail",
+			legal:      nameLegal,
+			suggestion: strconv.Quote(u.Hostname()),
+		})
 	}
 	t.refuse(name, "dns", healthcheck.DNS{Name: name.value}, "not a domain name", nameLegal)
 	spec := healthcheck.DNS{
@@ -145,8 +164,13 @@ func readDNS(t *table) healthcheck.Spec {
 		if f.value == "" {
 			t.found.add(f.place, problem{message: "an empty string", legal: "a value of the record"})
 		}
-		if named := []string{"CNAME", "MX", "NS", "PTR", "SOA"}; slices.Contains(named, spec.Record) && !strings.HasSuffix(f.value, ".") {
-			t.found.add(f.place, problem{message: "the final dot is missing", legal: "a complete name", suggestion: strconv.Quote(f.value + ".")})
+		named := []string{"CNAME", "MX", "NS", "PTR", "SOA"}
+		if slices.Contains(named, spec.Record) && !strings.HasSuffix(f.value, ".") {
+			t.found.add(f.place, problem{
+				message:    "the final dot is missing",
+				legal:      "a complete name",
+				suggestion: strconv.Quote(f.value + "."),
+			})
 		}
 		spec.Expect = append(spec.Expect, f.value)
 	}
@@ -216,7 +240,11 @@ func readExec(t *table) healthcheck.Spec {
 	if len(command) > 0 && command[0].good && !filepath.IsAbs(command[0].value) {
 		t.found.add(command[0].place, problem{message: "not an absolute path", legal: commandLegal})
 	}
-	spec := healthcheck.Exec{Command: slicesx.Map(command, field[string].text), User: t.name("user").or("nobody"), ExitWeight: t.boolean("exit_weight").value}
+	spec := healthcheck.Exec{
+		Command:    slicesx.Map(command, field[string].text),
+		User:       t.name("user").or("nobody"),
+		ExitWeight: t.boolean("exit_weight").value,
+	}
 	if len(command) == 0 {
 		spec.Command = []string{"/"} // finish reports the missing key
 	}

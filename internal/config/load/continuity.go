@@ -49,13 +49,15 @@ func (doc *document) checkContinuity(b *serviceBlock) {
 	switch {
 	case b.Service.Forward == "tun" && b.sound("forward"):
 		doc.report.add(b.at("load"), problem{
-			message: "a takeover would break tunnelled connections, because a backup learns them before its kernel has the real servers",
-			legal:   `load = "always" with [connection_sync] and forward = "tun"`,
+			message: "a takeover would break tunnelled connections, " +
+				"because a backup learns them before its kernel has the real servers",
+			legal: `load = "always" with [connection_sync] and forward = "tun"`,
 		})
 	case b.Service.Persistence > 0:
 		doc.report.warn(b.at("load"), problem{
-			message: "a takeover would end persistence, because a backup learns it before its kernel has the real servers",
-			legal:   `load = "always" with [connection_sync] and persistence`,
+			message: "a takeover would end persistence, " +
+				"because a backup learns it before its kernel has the real servers",
+			legal: `load = "always" with [connection_sync] and persistence`,
 		})
 	}
 }
@@ -74,8 +76,9 @@ func (doc *document) checkStateless(b *serviceBlock) {
 		})
 	case b.isSet("scheduler") && !slices.Contains(hashing, b.Scheduler):
 		doc.report.add(b.at("scheduler"), b.unlessDefault(problem{
-			message: "with stateless = true the scheduler has to choose the real server by the client's address",
-			legal:   list(hashing), suggestion: strconv.Quote(statelessScheduler),
+			message:    "with stateless = true the scheduler has to choose the real server by the client's address",
+			legal:      list(hashing),
+			suggestion: strconv.Quote(statelessScheduler),
 		}))
 	}
 	if b.Service.Persistence > 0 {
@@ -89,7 +92,9 @@ func (doc *document) checkStateless(b *serviceBlock) {
 // checkSync checks that [connection_sync] has something to synchronise.
 func (doc *document) checkSync() {
 	if doc.sync != nil && len(doc.vrrp)+len(doc.anycast) > 0 && len(doc.services) == 0 {
-		doc.report.add(doc.sync.place, problem{message: "there is no [[service]], so there are no connections to synchronise"})
+		doc.report.add(doc.sync.place, problem{
+			message: "there is no [[service]], so there are no connections to synchronise",
+		})
 	}
 }
 
@@ -106,10 +111,17 @@ func (doc *document) checkPresent(at place, name string) {
 		return
 	}
 	device, _, _ := strings.Cut(name, "@") // ip shows "eth0@if4"
-	what := problem{message: fmt.Sprintf("this host has no interface %q", name), legal: alternatives(doc.interfaces), suggestion: nearestQuoted(device, doc.interfaces)}
+	what := problem{
+		message:    fmt.Sprintf("this host has no interface %q", name),
+		legal:      alternatives(doc.interfaces),
+		suggestion: nearestQuoted(device, doc.interfaces),
+	}
 	switch {
 	case doc.opt.KernelName != nil && doc.opt.KernelName(name) != name:
-		doc.report.add(at, problem{message: name + " is an alternative name, which only the key interface accepts", legal: strconv.Quote(doc.opt.KernelName(name))})
+		doc.report.add(at, problem{
+			message: name + " is an alternative name, which only the key interface accepts",
+			legal:   strconv.Quote(doc.opt.KernelName(name)),
+		})
 	case !doc.opt.RequireDirector || (doc.opt.Awaited != nil && doc.opt.Awaited(name)):
 		what.message += " now: haldir waits for it"
 		doc.report.warn(at, what)

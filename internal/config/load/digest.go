@@ -105,9 +105,14 @@ func canonicalHead(c *config.Config) canonicalConfig {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync)
 	}
 	if t := c.Timeouts; t != (config.Timeouts{}) {
+		timeouts := map[string]string{
+			"tcp":     phrase.Duration(t.TCP, phrase.Exact),
+			"tcp_fin": phrase.Duration(t.TCPFin, phrase.Exact),
+			"udp":     phrase.Duration(t.UDP, phrase.Exact),
+		}
 		doc.IPVS = struct {
 			Timeouts map[string]string `toml:"timeouts"`
-		}{map[string]string{"tcp": phrase.Duration(t.TCP, phrase.Exact), "tcp_fin": phrase.Duration(t.TCPFin, phrase.Exact), "udp": phrase.Duration(t.UDP, phrase.Exact)}}
+		}{timeouts}
 	}
 	return doc
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/spelling"
 )
 
-const alsoLegal = `an address in the syntax of the ip command, with dev, label, scope and broadcast: "192.0.2.101/24 dev eth1"`
+const alsoLegal = `an address in the syntax of the ip command, ` +
+	`with dev, label, scope and broadcast: "192.0.2.101/24 dev eth1"`
 
 // parseExtraAddress reads an address with its options.
 func parseExtraAddress(text string) (config.ExtraAddress, problem) {
@@ -20,16 +21,29 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 	case len(words) == 0:
 		return config.ExtraAddress{}, problem{message: "the address is missing", legal: alsoLegal}
 	case len(words) > 1 && strings.HasPrefix(words[1], "/"):
-		return config.ExtraAddress{}, problem{message: "there must be no space before the prefix length", legal: vipLegal, suggestion: strconv.Quote(words[0] + strings.Join(words[1:], " "))}
+		return config.ExtraAddress{}, problem{
+			message:    "there must be no space before the prefix length",
+			legal:      vipLegal,
+			suggestion: strconv.Quote(words[0] + strings.Join(words[1:], " ")),
+		}
 	}
-	if i := slices.IndexFunc(words, func(word string) bool { return strings.Contains(word, "/") }); i > 0 && (words[0] == "inet" || words[0] == "inet6") {
-		return config.ExtraAddress{}, problem{message: `this is a whole line from the output of "ip address"`, legal: vipLegal, suggestion: strconv.Quote(words[i])}
+	i := slices.IndexFunc(words, func(word string) bool { return strings.Contains(word, "/") })
+	if i > 0 && (words[0] == "inet" || words[0] == "inet6") {
+		return config.ExtraAddress{}, problem{
+			message:    `this is a whole line from the output of "ip address"`,
+			legal:      vipLegal,
+			suggestion: strconv.Quote(words[i]),
+		}
 	}
 	prefix, what := parseVIP(words[0])
 	e := config.ExtraAddress{Prefix: prefix}
 	if what.message == "" {
-		what = readOptions(words[1:], alsoLegal, optionInto("dev", &e.Interface, interfaceName), optionInto("label", &e.Label, parseLabel),
-			optionInto("scope", &e.Scope, parseScope), optionInto("broadcast", &e.Broadcast, parseBroadcast))
+		what = readOptions(words[1:], alsoLegal,
+			optionInto("dev", &e.Interface, interfaceName),
+			optionInto("label", &e.Label, parseLabel),
+			optionInto("scope", &e.Scope, parseScope),
+			optionInto("broadcast", &e.Broadcast, parseBroadcast),
+		)
 	}
 	switch {
 	case what.message != "":
@@ -37,7 +51,11 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 	case e.Prefix.Addr().Is6() && (e.Label != "" || e.Broadcast.IsValid()):
 		return e, problem{message: "IPv6 addresses have no label and no broadcast address", legal: alsoLegal}
 	case e.Label != "" && e.Interface != "" && e.Label != e.Interface && !strings.HasPrefix(e.Label, e.Interface+":"):
-		return e, problem{message: "label " + e.Label + " does not begin with the name of the interface", legal: alsoLegal, suggestion: e.Interface + ":" + e.Label}
+		return e, problem{
+			message:    "label " + e.Label + " does not begin with the name of the interface",
+			legal:      alsoLegal,
+			suggestion: e.Interface + ":" + e.Label,
+		}
 	}
 	return e, problem{}
 }
@@ -51,7 +69,11 @@ func parseLabel(value string) (string, problem) {
 
 func parseScope(value string) (string, problem) {
 	if scopes := []string{"global", "site", "link", "host"}; !slices.Contains(scopes, value) {
-		return "", problem{message: "unknown scope " + value, legal: list(scopes), suggestion: spelling.Nearest(value, scopes)}
+		return "", problem{
+			message:    "unknown scope " + value,
+			legal:      list(scopes),
+			suggestion: spelling.Nearest(value, scopes),
+		}
 	}
 	return value, problem{}
 }

@@ -22,12 +22,14 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 	}
 	fits := func(r *config.Real) problem {
 		what := problem{
-			message: fmt.Sprintf("an %s server, but no listener of the service is %s", family(r.Address), family(r.Address)),
-			legal:   fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),
+			message: fmt.Sprintf("an %s server, but no listener of the service is %s",
+				family(r.Address), family(r.Address)),
+			legal: fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),
 		}
 		served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return len(s.At(at).Real) > 0 })
 		if s.Forward != "tun" && !served {
-			what.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, family(s.Listen[0].Addr()), family(r.Address))
+			what.message += fmt.Sprintf(", and %s cannot carry %s over %s",
+				s.Forward, family(s.Listen[0].Addr()), family(r.Address))
 			what.legal += `, or forward = "tun"`
 		}
 		return what
@@ -51,7 +53,8 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 			legal:   fmt.Sprintf("an %s real server for it", family(f.at.Addr())),
 		}
 		if s.Forward != "tun" {
-			what.message += fmt.Sprintf(", and %s cannot carry %s over %s", s.Forward, family(f.at.Addr()), family(s.Real[0].Address))
+			what.message += fmt.Sprintf(", and %s cannot carry %s over %s",
+				s.Forward, family(f.at.Addr()), family(s.Real[0].Address))
 			what.legal += `, or forward = "tun"`
 		}
 		doc.report.add(f.place, what)
@@ -63,10 +66,13 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 		return
 	}
 	for _, f := range b.listen {
-		if foreign := slicesx.Filter(s.At(f.at).Real, func(r config.Real) bool { return r.Address.Is4() != f.at.Addr().Is4() }); foreign != nil {
+		otherFamily := func(r config.Real) bool { return r.Address.Is4() != f.at.Addr().Is4() }
+		if foreign := slicesx.Filter(s.At(f.at).Real, otherFamily); foreign != nil {
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("an %s listener with %s servers, which the kernel refuses while it synchronises connections", family(f.at.Addr()), family(foreign[0].Address)),
-				legal:   family(f.at.Addr()) + " real servers for it, or no [connection_sync]",
+				message: fmt.Sprintf("an %s listener with %s servers, "+
+					"which the kernel refuses while it synchronises connections",
+					family(f.at.Addr()), family(foreign[0].Address)),
+				legal: family(f.at.Addr()) + " real servers for it, or no [connection_sync]",
 			})
 			return
 		}
@@ -93,12 +99,18 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 		return
 	}
 	if _, four := first["IPv4"]; b.isSet("checksum") && len(first) > 0 && !four {
-		doc.report.add(b.at("checksum"), problem{message: "no effect without an IPv4 address: IPv6 has only one form of checksum", legal: "leave it out"})
+		doc.report.add(b.at("checksum"), problem{
+			message: "no effect without an IPv4 address: IPv6 has only one form of checksum",
+			legal:   "leave it out",
+		})
 	}
 	for _, p := range b.peers {
 		switch _, has := first[family(p.is)]; {
 		case len(first) == 0 && p.is.Is6():
-			doc.report.add(p.place, problem{message: "without addresses the election uses IPv4", legal: "the IPv4 addresses of the directors"})
+			doc.report.add(p.place, problem{
+				message: "without addresses the election uses IPv4",
+				legal:   "the IPv4 addresses of the directors",
+			})
 		case len(first) > 0 && !has:
 			doc.report.add(p.place, problem{
 				message: fmt.Sprintf("an %s peer, but no virtual address is %[1]s", family(p.is)),
@@ -107,7 +119,8 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 		}
 	}
 	for name, at := range first {
-		if !b.peersUnread && len(b.peers) > 0 && !slices.ContainsFunc(b.Peers, func(p netip.Addr) bool { return family(p) == name }) {
+		ofFamily := func(p netip.Addr) bool { return family(p) == name }
+		if !b.peersUnread && len(b.peers) > 0 && !slices.ContainsFunc(b.Peers, ofFamily) {
 			doc.report.add(at, problem{
 				message: fmt.Sprintf("an %s address, but no peer is %[1]s", name),
 				legal:   "peers of each family that has addresses, or none for multicast",

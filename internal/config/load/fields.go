@@ -68,7 +68,10 @@ func (v value) plain(legal string) problem {
 	case v.node.Kind != syntax.String:
 		return v.unlike("a string", legal, "")
 	case isTemplate(v.node.Text):
-		return problem{message: "templates are not allowed here", legal: "templates only in interface, addresses, listen and address"}
+		return problem{
+			message: "templates are not allowed here",
+			legal:   "templates only in interface, addresses, listen and address",
+		}
 	}
 	return problem{}
 }
@@ -118,7 +121,8 @@ type span struct {
 }
 
 func (s span) legal() string {
-	text := fmt.Sprintf("a duration from %q to %q", phrase.Duration(s.low, phrase.Exact), phrase.Duration(s.high, phrase.Exact))
+	text := fmt.Sprintf("a duration from %q to %q",
+		phrase.Duration(s.low, phrase.Exact), phrase.Duration(s.high, phrase.Exact))
 	if s.low == 0 && s.zero == "" {
 		text = fmt.Sprintf("a duration up to %q", phrase.Duration(s.high, phrase.Exact))
 	}
@@ -155,7 +159,11 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 		return 0, problem{"a duration cannot be negative", s.legal(), ""}
 	case err == nil && s.step > 0 && s.low <= d && d <= s.high:
 		nearby := min(max(d.Round(s.step), s.low), s.high)
-		return 0, problem{fmt.Sprintf("not a multiple of %s", phrase.Duration(s.step, phrase.Exact)), s.legal(), strconv.Quote(phrase.Duration(nearby, phrase.Exact))}
+		return 0, problem{
+			message:    fmt.Sprintf("not a multiple of %s", phrase.Duration(s.step, phrase.Exact)),
+			legal:      s.legal(),
+			suggestion: strconv.Quote(phrase.Duration(nearby, phrase.Exact)),
+		}
 	case err == nil:
 		return 0, problem{"out of range", s.legal(), ""}
 	}
@@ -173,8 +181,13 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 }
 
 // otherUnits replaces common names of units with those of Go.
-var otherUnits = strings.NewReplacer(",", ".", "milliseconds", "ms", "millisecond", "ms", "msec", "ms", "seconds", "s", "second", "s", "secs", "s", "sec", "s",
-	"minutes", "m", "minute", "m", "mins", "m", "min", "m", "hours", "h", "hour", "h")
+var otherUnits = strings.NewReplacer(
+	",", ".",
+	"milliseconds", "ms", "millisecond", "ms", "msec", "ms",
+	"seconds", "s", "second", "s", "secs", "s", "sec", "s",
+	"minutes", "m", "minute", "m", "mins", "m", "min", "m",
+	"hours", "h", "hour", "h",
+)
 
 // withUnit appends the first unit that makes number a legal duration. It returns an empty string if no unit does.
 func withUnit(number string, s span) string {
@@ -220,7 +233,9 @@ func meanings[T any](list []listed[T]) []T {
 
 // readList reads a list of strings that must not be templates. It omits elements with errors, and the result good is
 // true if it omitted none. The optional function refuse checks an element against the earlier elements.
-func readList[T any](t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem) (all []listed[T], good bool) {
+func readList[T any](
+	t *table, key string, k kind, refuse func(f listed[T], before []listed[T]) problem,
+) (all []listed[T], good bool) {
 	if _, set := t.get(key); !set {
 		return nil, true
 	}

@@ -42,8 +42,11 @@ func CandidatePath(path, name string) (string, error) {
 		at = filepath.Join(filepath.Dir(main), at)
 	}
 	dropIn := filepath.Join(filepath.Dir(main), dropInFolder)
-	if at != main && (filepath.Base(main) != mainFile || filepath.Dir(at) != dropIn || !strings.HasSuffix(at, ".toml") || strings.HasPrefix(filepath.Base(at), ".")) {
-		return "", fmt.Errorf("%s is not read with %s (legal: %s, %s/NAME.toml)", name, main, filepath.Base(main), dropInFolder)
+	inFolder := filepath.Base(main) == mainFile && filepath.Dir(at) == dropIn
+	isDropIn := inFolder && strings.HasSuffix(at, ".toml") && !strings.HasPrefix(filepath.Base(at), ".")
+	if at != main && !isDropIn {
+		return "", fmt.Errorf("%s is not read with %s (legal: %s, %s/NAME.toml)",
+			name, main, filepath.Base(main), dropInFolder)
 	}
 	return at, nil
 }
@@ -68,7 +71,11 @@ func readSources(path string, opt Options) ([]*source, error) {
 		sources[i] = src
 	}
 	if unlisted != nil {
-		sources = append(sources, &source{name: filepath.Join(filepath.Dir(names[0]), dropInFolder), rank: len(sources), unread: unlisted})
+		sources = append(sources, &source{
+			name:   filepath.Join(filepath.Dir(names[0]), dropInFolder),
+			rank:   len(sources),
+			unread: unlisted,
+		})
 	}
 	return sources, nil
 }
@@ -82,7 +89,8 @@ func fileNames(path string) ([]string, error) {
 		return names, nil
 	}
 	dropIns, err := inDropInFolder(main)
-	return append(names, slicesx.Filter(dropIns, func(name string) bool { return strings.HasSuffix(name, ".toml") })...), err
+	isTOML := func(name string) bool { return strings.HasSuffix(name, ".toml") }
+	return append(names, slicesx.Filter(dropIns, isTOML)...), err
 }
 
 // inDropInFolder lists the files in dropInFolder next to main, sorted. It omits hidden files,

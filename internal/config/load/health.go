@@ -20,7 +20,8 @@ func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []conf
 	tables := t.oneOrMore("check")
 	for _, c := range tables {
 		if len(tables) == 1 {
-			c.base, alone = baseOf(c, base), c
+			c.base = baseOf(c, base)
+			alone = c
 		}
 		checks = append(checks, l.decodeCheck(c, ofReal))
 	}
@@ -51,11 +52,16 @@ func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check config
 		via := c.choice("via", []string{"real", "vip"})
 		check.ThroughVIP = via.or("real") == "vip"
 		if check.ThroughVIP && check.Address.IsValid() {
-			c.found.add(via.place, problem{message: "the check cannot go to both the virtual address and " + check.Address.String(), legal: `via = "vip" or address`})
+			c.found.add(via.place, problem{
+				message: "the check cannot go to both the virtual address and " + check.Address.String(),
+				legal:   `via = "vip" or address`,
+			})
 		}
 	}
 	if slices.Contains(healthcheck.SourcedTypes(), own.name) {
-		from := read[string](c, "source", matching("an IP address or an interface of this host", "not an address and not an interface name", isSource))
+		const sourceLegal = "an IP address or an interface of this host"
+		origin := matching(sourceLegal, "not an address and not an interface name", isSource)
+		from := read[string](c, "source", origin)
 		check.Source = from.value
 		l.name(from, check.Source, "all checks from it fail")
 	}
@@ -69,7 +75,8 @@ func (l *loader) decodeCheck(c *table, ofReal bool) config.Check {
 	check, own, known := l.decodeTarget(c, ofReal, false)
 	readTimes(&check, c, defaultTimes)
 	// Checks do not overlap.
-	check.EveryDoubt = c.duration("every_doubt", everySpan).or(min(check.Every, max(check.Timeout, check.Every/4, everySpan.low)))
+	defaultDoubt := min(check.Every, max(check.Timeout, check.Every/4, everySpan.low))
+	check.EveryDoubt = c.duration("every_doubt", everySpan).or(defaultDoubt)
 	check.EveryDown = c.duration("every_down", everySpan).or(min(2*check.Every, everySpan.high))
 	check.EverySteady = c.duration("every_steady", everySpan).or(check.Every)
 	check.FlapDamping = c.boolean("flap_damping").or(true)

@@ -37,7 +37,8 @@ func namesFile(n *syntax.Node) bool {
 // fileName returns the string value of a table whose only key is "file" or "credential". For any other
 // table it returns nil.
 func fileName(n *syntax.Node) *syntax.Node {
-	if name := cmp.Or(n.Child("file"), n.Child("credential")); name != nil && name.Kind == syntax.String && len(n.Children) == 1 {
+	name := cmp.Or(n.Child("file"), n.Child("credential"))
+	if name != nil && name.Kind == syntax.String && len(n.Children) == 1 {
 		return name
 	}
 	return nil

@@ -15,38 +15,73 @@ import (
 
 var vrrpKeys = newSection("[[vrrp]]",
 	key{
-		name: "name", kind: name(), traits: must, sample: `"edge"`, in: in(func(v *config.VRRP) *string { return &v.Name }),
-		help: "The name of the virtual router in the status, the log and commands.",
+		name:   "name",
+		kind:   name(),
+		traits: must,
+		sample: `"edge"`,
+		in:     in(func(v *config.VRRP) *string { return &v.Name }),
+		help:   "The name of the virtual router in the status, the log and commands.",
 	},
 	key{
-		name: "interface", kind: special(interfaceLegal), traits: must, sample: `"eth0"`,
-		value: valueOf(func(v *config.VRRP) any { return cmp.Or(v.InterfaceTemplate, v.Interface) }),
-		help:  "The interface for the adverts and the addresses. If it does not exist, the virtual router waits for it. It may be a template.",
+		name:   "interface",
+		kind:   special(interfaceLegal),
+		traits: must,
+		sample: `"eth0"`,
+		value:  valueOf(func(v *config.VRRP) any { return cmp.Or(v.InterfaceTemplate, v.Interface) }),
+		help: "The interface for the adverts and the addresses. " +
+			"If it does not exist, the virtual router waits for it. It may be a template.",
 	},
 	key{
-		name: "router_id", kind: integer{1, 255}, traits: must, sample: "100", in: in(func(v *config.VRRP) *uint8 { return &v.RouterID }),
-		help: "The number of the virtual router in adverts (VRID). It is the same on all nodes, and no other virtual router on this network may have it.",
+		name:   "router_id",
+		kind:   integer{1, 255},
+		traits: must,
+		sample: "100",
+		in:     in(func(v *config.VRRP) *uint8 { return &v.RouterID }),
+		help: "The number of the virtual router in adverts (VRID). " +
+			"It is the same on all nodes, and no other virtual router on this network may have it.",
 	},
 	key{
-		name: "version", kind: integer{2, 3}, preset: "3", sample: "2", in: in(func(v *config.VRRP) *uint8 { return &v.Version }),
-		help: "The version of VRRP: 3 (RFC 9568), or 2 (RFC 3768, only IPv4) for peers that do not support version 3. It is the same on all nodes.",
+		name:   "version",
+		kind:   integer{2, 3},
+		preset: "3",
+		sample: "2",
+		in:     in(func(v *config.VRRP) *uint8 { return &v.Version }),
+		help: "The version of VRRP: 3 (RFC 9568), or 2 (RFC 3768, only IPv4) for peers " +
+			"that do not support version 3. It is the same on all nodes.",
 	},
 	key{
-		name: "checksum", kind: oneOf{"rfc5798", "rfc9568"}, preset: `"rfc5798"`, sample: `"rfc9568"`, traits: brief, in: in(func(v *config.VRRP) *string { return &v.Checksum }),
-		help: `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
+		name:   "checksum",
+		kind:   oneOf{"rfc5798", "rfc9568"},
+		preset: `"rfc5798"`,
+		sample: `"rfc9568"`,
+		traits: brief,
+		in:     in(func(v *config.VRRP) *string { return &v.Checksum }),
+		help: `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, ` +
+			`as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
 	},
 	key{
-		name: "authentication", kind: password{}, traits: brief | secretive, sample: `"k3eps0ut"`,
-		in:   in(func(v *config.VRRP) *config.Secret { return &v.Authentication }),
-		with: "version = 2",
-		help: "The simple-text password of version 2, the same on all nodes. It prevents mistakes but does not stop attackers, because everyone on the link can read it.",
+		name:   "authentication",
+		kind:   password{},
+		traits: brief | secretive,
+		sample: `"k3eps0ut"`,
+		in:     in(func(v *config.VRRP) *config.Secret { return &v.Authentication }),
+		with:   "version = 2",
+		help: "The simple-text password of version 2, the same on all nodes. " +
+			"It prevents mistakes but does not stop attackers, because everyone on the link can read it.",
 	},
 	key{
-		name: "hmac", kind: oneOf{"receive", "permissive", "enforce"}, traits: brief | late, sample: `"enforce"`, in: in(func(v *config.VRRP) *string { return &v.HMAC }),
-		help: `Whether adverts are signed with the key of the pair (docs/security.md), so that a host without the key cannot become master. Set it to "receive" on all nodes, then to "permissive", then to "enforce".`,
+		name:   "hmac",
+		kind:   oneOf{"receive", "permissive", "enforce"},
+		traits: brief | late,
+		sample: `"enforce"`,
+		in:     in(func(v *config.VRRP) *string { return &v.HMAC }),
+		help: `Whether adverts are signed with the key of the pair (docs/security.md), so that a host without the ` +
+			`key cannot become master. Set it to "receive" on all nodes, then to "permissive", then to "enforce".`,
 	},
 	key{
-		name: "priority", kind: special("1 to 255, or { lvs1 = 150, lvs2 = 100 }"), sample: "{ lvs1 = 150, lvs2 = 100 }",
+		name:   "priority",
+		kind:   special("1 to 255, or { lvs1 = 150, lvs2 = 100 }"),
+		sample: "{ lvs1 = 150, lvs2 = 100 }",
 		value: valueOf(func(v *config.VRRP) any {
 			if v.Priorities.All != 0 {
 				return int(v.Priorities.All)
@@ -58,24 +93,45 @@ var vrrpKeys = newSection("[[vrrp]]",
 			return table
 		}),
 		form: "a table of node names and whole numbers from 1 to 255, or one number for all nodes",
-		help: "The node with the highest priority becomes master. A node that is missing in the table does not run this virtual router. Only the node that owns the addresses may have 255. Between equal priorities the higher IP address wins an election. Default: 100 for all nodes.",
+		help: "The node with the highest priority becomes master. A node that is missing in the table does not run " +
+			"this virtual router. Only the node that owns the addresses may have 255. " +
+			"Between equal priorities the higher IP address wins an election. Default: 100 for all nodes.",
 	},
 	key{
-		name: "interval", kind: advertInterval{}, preset: `"1s"`, sample: `"100ms"`, in: in(func(v *config.VRRP) *time.Duration { return &v.Interval }),
-		help: `The time between adverts, the same on all nodes. A backup takes over from a crashed master after 3 intervals and (256 - priority) / 256 of an interval: 3.6 s with the defaults, and 0.36 s with "100ms". With version = 2, the interval is 1 to 255 whole seconds, and the fraction is of a second.`,
+		name:   "interval",
+		kind:   advertInterval{},
+		preset: `"1s"`,
+		sample: `"100ms"`,
+		in:     in(func(v *config.VRRP) *time.Duration { return &v.Interval }),
+		help: `The time between adverts, the same on all nodes. A backup takes over from a crashed master after 3 ` +
+			`intervals and (256 - priority) / 256 of an interval: 3.6 s with the defaults, and 0.36 s with "100ms". ` +
+			`With version = 2, the interval is 1 to 255 whole seconds, and the fraction is of a second.`,
 	},
 	key{
-		name: "preempt", kind: boolean{}, preset: "true", in: in(func(v *config.VRRP) *bool { return &v.Preempt }),
-		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }), // 0.4.0 must compute the same digest
+		name:   "preempt",
+		kind:   boolean{},
+		preset: "true",
+		in:     in(func(v *config.VRRP) *bool { return &v.Preempt }),
+		// 0.4.0 must compute the same digest.
+		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
-		help:  "Whether a node with a higher priority takes over from a working master. With a tracker that has leader = true, the default is false.",
+		help: "Whether a node with a higher priority takes over from a working master. " +
+			"With a tracker that has leader = true, the default is false.",
 	},
 	key{
-		name: "preempt_delay", kind: span{high: time.Hour}, preset: `"0s"`, sample: `"30s"`, traits: brief | implied, in: in(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
-		help: "How long a node with a higher priority waits before it takes over from a working master.",
+		name:   "preempt_delay",
+		kind:   span{high: time.Hour},
+		preset: `"0s"`,
+		sample: `"30s"`,
+		traits: brief | implied,
+		in:     in(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
+		help:   "How long a node with a higher priority waits before it takes over from a working master.",
 	},
 	key{
-		name: "addresses", kind: special(vipLegal), traits: must, sample: `["192.0.2.100/24", "2001:db8::100/64"]`,
+		name:   "addresses",
+		kind:   special(vipLegal),
+		traits: must,
+		sample: `["192.0.2.100/24", "2001:db8::100/64"]`,
 		value: valueOf(func(v *config.VRRP) any {
 			all := []string{}
 			for _, prefix := range slices.SortedFunc(slices.Values(v.Addresses), netip.Prefix.Compare) {
@@ -84,75 +140,162 @@ var vrrpKeys = newSection("[[vrrp]]",
 			return all
 		}),
 		form: "a list of up to 255 IPv4 and IPv6 addresses, each with the prefix length of its network",
-		help: "The virtual addresses. Options of the ip command may follow an address: dev for a different interface (not with `vmac`), label, scope (global, site, link, host) and broadcast, as in \"192.0.2.102/24 dev eth1 label eth1:0\". The election stays on the interface of the router, so track the other interface. If hosts use the virtual router as their IPv6 default router, include a link-local address (\"fe80::100/64\"). The list may be empty if only a cloud moves an address ([vrrp.move]).",
+		help: "The virtual addresses. Options of the ip command may follow an address: " +
+			"dev for a different interface (not with `vmac`), label, scope (global, site, link, host) and broadcast, " +
+			"as in \"192.0.2.102/24 dev eth1 label eth1:0\". The election stays on the interface of the router, " +
+			"so track the other interface. If hosts use the virtual router as their IPv6 default router, " +
+			"include a link-local address (\"fe80::100/64\"). " +
+			"The list may be empty if only a cloud moves an address ([vrrp.move]).",
 	},
 	key{
-		name: "also", kind: special(alsoLegal), traits: brief, sample: `["192.0.2.101/24 dev eth1 label eth1:web"]`, value: valueOf(func(v *config.VRRP) any { return plainTexts(v.Also) }),
-		parts: valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Also, config.ExtraAddress.Text) }),
-		form:  "a list of addresses, with the same options as in `addresses`",
-		help:  "More addresses that move with the virtual router but are not in its adverts. There may be any number of them, on any interface. Services may listen on them.",
+		name:   "also",
+		kind:   special(alsoLegal),
+		traits: brief,
+		sample: `["192.0.2.101/24 dev eth1 label eth1:web"]`,
+		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Also) }),
+		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Also, config.ExtraAddress.Text) }),
+		form:   "a list of addresses, with the same options as in `addresses`",
+		help: "More addresses that move with the virtual router but are not in its adverts. " +
+			"There may be any number of them, on any interface. Services may listen on them.",
 	},
 	key{
-		name: "routes", kind: special(routeLegal), traits: brief, sample: `["default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100"]`, value: valueOf(func(v *config.VRRP) any { return plainTexts(v.Routes) }),
-		parts: valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Routes, config.Route.Text) }),
-		form:  "a list of routes in the syntax of the ip command",
-		help:  "Routes that exist only on the master. A route has a destination or default, optionally after blackhole, unreachable or prohibit, then via, dev, src, metric, table and onlink. haldir marks its routes with protocol 72 and does not change any others.",
+		name:   "routes",
+		kind:   special(routeLegal),
+		traits: brief,
+		sample: `["default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100"]`,
+		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Routes) }),
+		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Routes, config.Route.Text) }),
+		form:   "a list of routes in the syntax of the ip command",
+		help: "Routes that exist only on the master. A route has a destination or default, " +
+			"optionally after blackhole, unreachable or prohibit, then via, dev, src, metric, table and onlink. " +
+			"haldir marks its routes with protocol 72 and does not change any others.",
 	},
 	key{
-		name: "rules", kind: special(ruleLegal), traits: brief, sample: `["from 192.0.2.100 lookup 100 priority 1000"]`, value: valueOf(func(v *config.VRRP) any { return plainTexts(v.Rules) }),
-		parts: valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
-		form:  "a list of rules in the syntax of the ip command",
-		help:  "Routing rules that exist only on the master. A rule has from or to, iif, fwmark, lookup and a priority from 1 to 32765. haldir marks its rules with protocol 72 and does not change any others.",
+		name:   "rules",
+		kind:   special(ruleLegal),
+		traits: brief,
+		sample: `["from 192.0.2.100 lookup 100 priority 1000"]`,
+		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Rules) }),
+		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
+		form:   "a list of rules in the syntax of the ip command",
+		help: "Routing rules that exist only on the master. A rule has from or to, iif, fwmark, lookup " +
+			"and a priority from 1 to 32765. haldir marks its rules with protocol 72 and does not change any others.",
 	},
 	key{
-		name: "peers", kind: special(peerLegal), traits: brief, sample: `["192.0.2.1", "192.0.2.2"]`,
-		value: valueOf(func(v *config.VRRP) any { return sortedText(v.Peers, netip.Addr.Compare) }),
-		form:  "a list of addresses without prefix length",
-		help:  "For networks without multicast (unicast VRRP): the nodes' own addresses on the interface, at least one for each family of `addresses`. IPv6 peers are either all link-local, or none is. Adverts are sent only to these addresses, and accepted only from them. Use the same list with all nodes on each of them: a node skips its own address. Default: none; adverts go by multicast.",
+		name:   "peers",
+		kind:   special(peerLegal),
+		traits: brief,
+		sample: `["192.0.2.1", "192.0.2.2"]`,
+		value:  valueOf(func(v *config.VRRP) any { return sortedText(v.Peers, netip.Addr.Compare) }),
+		form:   "a list of addresses without prefix length",
+		help: "For networks without multicast (unicast VRRP): the nodes' own addresses on the interface, " +
+			"at least one for each family of `addresses`. IPv6 peers are either all link-local, or none is. " +
+			"Adverts are sent only to these addresses, and accepted only from them. " +
+			"Use the same list with all nodes on each of them: a node skips its own address. " +
+			"Default: none; adverts go by multicast.",
 	},
 	key{
-		name: "min_ttl", kind: integer{1, 255}, traits: brief, sample: "255", in: in(func(v *config.VRRP) *uint8 { return &v.MinTTL }),
-		with: `peers = ["192.0.2.1", "192.0.2.2"]`,
-		help: "The lowest TTL or hop limit accepted from a peer. Peers send 255, and each router on the way subtracts one, so 255 accepts only peers on this network. Only with `peers`.",
+		name:   "min_ttl",
+		kind:   integer{1, 255},
+		traits: brief,
+		sample: "255",
+		in:     in(func(v *config.VRRP) *uint8 { return &v.MinTTL }),
+		with:   `peers = ["192.0.2.1", "192.0.2.2"]`,
+		help: "The lowest TTL or hop limit accepted from a peer. Peers send 255, " +
+			"and each router on the way subtracts one, so 255 accepts only peers on this network. Only with `peers`.",
 	},
 	key{
-		name: "vmac", kind: boolean{}, preset: "false", traits: brief, in: in(func(v *config.VRRP) *bool { return &v.VMAC }),
-		help: "Whether the addresses have the virtual MAC address of VRRP, 00:00:5e:00:01:VRID or 00:00:5e:00:02:VRID for IPv6. It moves with them, so hosts never have to learn a new one, but the switches have to permit that (docs/vrrp.md). It is the same on all nodes. Not with `peers`.",
+		name:   "vmac",
+		kind:   boolean{},
+		preset: "false",
+		traits: brief,
+		in:     in(func(v *config.VRRP) *bool { return &v.VMAC }),
+		help: "Whether the addresses have the virtual MAC address of VRRP, 00:00:5e:00:01:VRID " +
+			"or 00:00:5e:00:02:VRID for IPv6. It moves with them, so hosts never have to learn a new one, " +
+			"but the switches have to permit that (docs/vrrp.md). It is the same on all nodes. Not with `peers`.",
 	},
 	key{
-		name: "without_carrier", kind: boolean{}, preset: "false", traits: brief | late, in: in(func(v *config.VRRP) *bool { return &v.WithoutCarrier }),
-		help: "Whether a node keeps running while the interface has no carrier. Use this for a direct cable between the nodes, with the addresses on other interfaces: when one node is switched off, the other one loses its carrier too, and would give up the addresses. If the cable breaks, both nodes become master, so track the other interfaces too.",
+		name:   "without_carrier",
+		kind:   boolean{},
+		preset: "false",
+		traits: brief | late,
+		in:     in(func(v *config.VRRP) *bool { return &v.WithoutCarrier }),
+		help: "Whether a node keeps running while the interface has no carrier. " +
+			"Use this for a direct cable between the nodes, with the addresses on other interfaces: " +
+			"when one node is switched off, the other one loses its carrier too, and would give up the addresses. " +
+			"If the cable breaks, both nodes become master, so track the other interfaces too.",
 	},
 	key{
-		name: "obey_firewall", kind: boolean{}, preset: "false", traits: brief | late, in: in(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
-		help: "Whether this node ignores adverts that its own firewall drops. By default they count, because a node that misses the adverts of the master becomes a second one.",
+		name:   "obey_firewall",
+		kind:   boolean{},
+		preset: "false",
+		traits: brief | late,
+		in:     in(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
+		help: "Whether this node ignores adverts that its own firewall drops. " +
+			"By default they count, because a node that misses the adverts of the master becomes a second one.",
 	},
-	key{name: "garp", kind: group{garpKeys}, in: in(func(v *config.VRRP) *config.GARP { return &v.GARP }), value: valueOf(func(v *config.VRRP) any { return garpKeys.canonical(&v.GARP) })},
 	key{
-		name: "track", kind: special("[[vrrp.track]]"), traits: brief | secretive, value: valueOf(func(v *config.VRRP) any { return canonicalTrack(v.Track) }),
+		name:  "garp",
+		kind:  group{garpKeys},
+		in:    in(func(v *config.VRRP) *config.GARP { return &v.GARP }),
+		value: valueOf(func(v *config.VRRP) any { return garpKeys.canonical(&v.GARP) }),
+	},
+	key{
+		name:   "track",
+		kind:   special("[[vrrp.track]]"),
+		traits: brief | secretive,
+		value:  valueOf(func(v *config.VRRP) any { return canonicalTrack(v.Track) }),
 		parts:  valueOf(func(v *config.VRRP) any { return v.Track }),
-		sample: "[{ check = { port = 80 } }]", form: "a list of trackers",
-		help: "The conditions under which this node may be master, such as a proxy that answers. The next section describes their keys.",
+		sample: "[{ check = { port = 80 } }]",
+		form:   "a list of trackers",
+		help: "The conditions under which this node may be master, such as a proxy that answers. " +
+			"The next section describes their keys.",
 	},
 	key{
-		name: "keep_if_all_down", kind: boolean{}, preset: "false", traits: brief | late, in: in(func(v *config.VRRP) *bool { return &v.KeepIfAllDown }),
-		with: "track = [{ check = { port = 80 } }]",
-		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. By default no node has them then. It is the same on all nodes.",
+		name:   "keep_if_all_down",
+		kind:   boolean{},
+		preset: "false",
+		traits: brief | late,
+		in:     in(func(v *config.VRRP) *bool { return &v.KeepIfAllDown }),
+		with:   "track = [{ check = { port = 80 } }]",
+		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. " +
+			"By default no node has them then. It is the same on all nodes.",
 	},
 	key{
-		name: "linger", kind: span{high: time.Minute}, preset: `"0s"`, sample: `"30s"`, traits: brief | implied | late,
-		in: in(func(v *config.VRRP) *time.Duration { return &v.Linger }),
-		help: "How long open TCP connections may finish on the old master after a handover, while new ones go to the new " +
-			"master (docs/connections.md). The nodes have to be on one Ethernet segment. Not with `units`, `move` or a " +
+		name:   "linger",
+		kind:   span{high: time.Minute},
+		preset: `"0s"`,
+		sample: `"30s"`,
+		traits: brief | implied | late,
+		in:     in(func(v *config.VRRP) *time.Duration { return &v.Linger }),
+		help: "How long open TCP connections may finish on the old master after a handover, " +
+			"while new ones go to the new " +
+			"master (docs/connections.md). The nodes have to be on one Ethernet segment. " +
+			"Not with `units`, `move` or a " +
 			"tracker with `leader`.",
 	},
 	key{
-		name: "units", kind: special(unitLegal), traits: brief | late, sample: `["wg-quick@wg0.service"]`, value: valueOf(func(v *config.VRRP) any { return v.Units }),
-		form: "a list of names of systemd units",
-		help: "Units of systemd that run only on the master. They start in this order when it has the addresses, and stop before a handover. Disable them, so that systemd does not start them at boot.",
+		name:   "units",
+		kind:   special(unitLegal),
+		traits: brief | late,
+		sample: `["wg-quick@wg0.service"]`,
+		value:  valueOf(func(v *config.VRRP) any { return v.Units }),
+		form:   "a list of names of systemd units",
+		help: "Units of systemd that run only on the master. They start in this order when it has the addresses, " +
+			"and stop before a handover. Disable them, so that systemd does not start them at boot.",
 	},
-	key{name: "move", kind: special("[vrrp.move]"), traits: brief | late | secretive, value: valueOf(func(v *config.VRRP) any { return canonicalMove(v.Move) })},
-	key{name: "notify", kind: special("[vrrp.notify]"), traits: brief | secretive, value: valueOf(func(v *config.VRRP) any { return canonicalNotify(v.Notify) })},
+	key{
+		name:   "move",
+		kind:   special("[vrrp.move]"),
+		traits: brief | late | secretive,
+		value:  valueOf(func(v *config.VRRP) any { return canonicalMove(v.Move) }),
+	},
+	key{
+		name:   "notify",
+		kind:   special("[vrrp.notify]"),
+		traits: brief | secretive,
+		value:  valueOf(func(v *config.VRRP) any { return canonicalNotify(v.Notify) }),
+	},
 )
 
 // commandForm is the type of a program in the reference.
@@ -160,143 +303,119 @@ const commandForm = "a list: " + commandLegal
 
 var moveKeys = newSection("[vrrp.move]",
 	key{
-		name: "take", kind: special(commandLegal), traits: must | secretive, sample: `["/usr/local/bin/take-address"]`,
-		form: commandForm,
-		help: "The program that makes the cloud send the addresses to this node. The master runs it again after 1, 2, 4 ... 60 s until it succeeds, so it must not matter how often it runs.",
+		name:   "take",
+		kind:   special(commandLegal),
+		traits: must | secretive,
+		sample: `["/usr/local/bin/take-address"]`,
+		form:   commandForm,
+		help: "The program that makes the cloud send the addresses to this node. The master runs it again after 1, " +
+			"2, 4 ... 60 s until it succeeds, so it must not matter how often it runs.",
 	},
 	key{
-		name: "here", kind: special(commandLegal), traits: secretive, sample: `["/usr/local/bin/address-is-here"]`,
-		form: commandForm,
-		help: "The program that finds out whether the master still has the addresses, once a minute: status 0 means yes, 1 no, and any other unknown. Default: none.",
+		name:   "here",
+		kind:   special(commandLegal),
+		traits: secretive,
+		sample: `["/usr/local/bin/address-is-here"]`,
+		form:   commandForm,
+		help: "The program that finds out whether the master still has the addresses, once a minute: " +
+			"status 0 means yes, 1 no, and any other unknown. Default: none.",
 	},
 	key{
-		name: "addresses", kind: special(movedLegal), sample: `["203.0.113.10"]`,
-		form: "a list of addresses without prefix length",
-		help: "The addresses that clients use. Default: those of the virtual router.",
+		name:   "addresses",
+		kind:   special(movedLegal),
+		sample: `["203.0.113.10"]`,
+		form:   "a list of addresses without prefix length",
+		help:   "The addresses that clients use. Default: those of the virtual router.",
 	},
 	key{
-		name: "user", kind: name(), preset: `"nobody"`, sample: `"root"`, in: in(func(m *config.Move) *string { return &m.User }),
-		help: "The user that runs the programs. haldir refuses programs that anybody but root can change.",
+		name:   "user",
+		kind:   name(),
+		preset: `"nobody"`,
+		sample: `"root"`,
+		in:     in(func(m *config.Move) *string { return &m.User }),
+		help:   "The user that runs the programs. haldir refuses programs that anybody but root can change.",
 	},
 	key{
-		name: "timeout", kind: span{low: time.Second, high: 5 * time.Minute}, preset: `"10s"`, sample: `"30s"`, in: in(func(m *config.Move) *time.Duration { return &m.Timeout }),
-		help: "After this time a program is killed with its children.",
+		name:   "timeout",
+		kind:   span{low: time.Second, high: 5 * time.Minute},
+		preset: `"10s"`,
+		sample: `"30s"`,
+		in:     in(func(m *config.Move) *time.Duration { return &m.Timeout }),
+		help:   "After this time a program is killed with its children.",
 	},
 )
 
 var garpKeys = newSection("[vrrp.garp]",
 	key{
-		name: "burst", kind: integer{1, 100}, preset: "5", sample: "10", in: in(func(g *config.GARP) *int { return &g.Burst }),
-		help: "The number of frames for each address; with ARP, as many requests and as many replies. The first is repeated after 20 ms, when the previous master has removed the address.",
+		name:   "burst",
+		kind:   integer{1, 100},
+		preset: "5",
+		sample: "10",
+		in:     in(func(g *config.GARP) *int { return &g.Burst }),
+		help: "The number of frames for each address; with ARP, as many requests and as many replies. " +
+			"The first is repeated after 20 ms, when the previous master has removed the address.",
 	},
 	key{
-		name: "spacing", kind: span{high: 10 * time.Second}, preset: `"300ms"`, sample: `"500ms"`, in: in(func(g *config.GARP) *time.Duration { return &g.Spacing }),
-		help: "The time between the frames of a burst. Linux hosts ignore a change within a second of the last one, so a burst should take longer than that.",
+		name:   "spacing",
+		kind:   span{high: 10 * time.Second},
+		preset: `"300ms"`,
+		sample: `"500ms"`,
+		in:     in(func(g *config.GARP) *time.Duration { return &g.Spacing }),
+		help: "The time between the frames of a burst. " +
+			"Linux hosts ignore a change within a second of the last one, so a burst should take longer than that.",
 	},
 	key{
-		name: "again", kind: span{low: 100 * time.Millisecond, high: time.Hour, zero: "no second burst"}, preset: `"5s"`, sample: `"10s"`,
-		in:   in(func(g *config.GARP) *time.Duration { return &g.Again }),
-		help: "The time from the first burst to a second one.",
+		name:   "again",
+		kind:   span{low: 100 * time.Millisecond, high: time.Hour, zero: "no second burst"},
+		preset: `"5s"`,
+		sample: `"10s"`,
+		in:     in(func(g *config.GARP) *time.Duration { return &g.Again }),
+		help:   "The time from the first burst to a second one.",
 	},
 	key{
-		name: "refresh", kind: span{low: time.Second, high: 24 * time.Hour, zero: "none"}, preset: `"1m"`, sample: `"10s"`,
-		in:   in(func(g *config.GARP) *time.Duration { return &g.Refresh }),
-		help: "The time between single announcements after the bursts.",
+		name:   "refresh",
+		kind:   span{low: time.Second, high: 24 * time.Hour, zero: "none"},
+		preset: `"1m"`,
+		sample: `"10s"`,
+		in:     in(func(g *config.GARP) *time.Duration { return &g.Refresh }),
+		help:   "The time between single announcements after the bursts.",
 	},
 )
 
 var syncGroupKeys = newSection("[[sync_group]]",
 	key{
-		name: "name", kind: name(), traits: must, sample: `"inside-out"`, in: in(func(g *config.SyncGroup) *string { return &g.Name }),
-		help: "The name of the group in the status, the log and notifications.",
+		name:   "name",
+		kind:   name(),
+		traits: must,
+		sample: `"inside-out"`,
+		in:     in(func(g *config.SyncGroup) *string { return &g.Name }),
+		help:   "The name of the group in the status, the log and notifications.",
 	},
 	key{
-		name: "members", kind: special("names of [[vrrp]] blocks"), traits: must, sample: `["edge", "inside"]`,
-		value: valueOf(func(g *config.SyncGroup) any { return slices.Sorted(slices.Values(g.Members)) }),
-		form:  "a list of names of [[vrrp]] blocks",
-		help:  "The virtual routers that move together. They have the same nodes, preferably in the same order of priority. If two masters meet, the member whose name sorts first decides.",
+		name:   "members",
+		kind:   special("names of [[vrrp]] blocks"),
+		traits: must,
+		sample: `["edge", "inside"]`,
+		value:  valueOf(func(g *config.SyncGroup) any { return slices.Sorted(slices.Values(g.Members)) }),
+		form:   "a list of names of [[vrrp]] blocks",
+		help: "The virtual routers that move together. They have the same nodes, " +
+			"preferably in the same order of priority. If two masters meet, the member whose name sorts first decides.",
 	},
 	key{
-		name: "track", kind: special("[[sync_group.track]]"), traits: brief | secretive, sample: `[{ interface = "eth2" }]`, value: valueOf(func(g *config.SyncGroup) any { return canonicalTrack(g.Track) }),
-		parts: valueOf(func(g *config.SyncGroup) any { return g.Track }),
-		form:  "a list of trackers, as in [[vrrp]]",
-		help:  "Trackers for all members. The trackers of each member also apply to the whole group.",
-	},
-	key{name: "notify", kind: special("[sync_group.notify]"), traits: brief | secretive, value: valueOf(func(g *config.SyncGroup) any { return canonicalNotify(g.Notify) })},
-)
-
-var connectionSyncKeys = newSection("[connection_sync]",
-	key{
-		name: "interface", kind: special(interfaceLegal), traits: must, sample: `"eth1"`,
-		value: valueOf(func(s *config.ConnectionSync) any { return cmp.Or(s.InterfaceTemplate, s.Interface) }),
-		help:  "The interface for the messages. Use a network that only the nodes can reach, because everyone who can send there can forge connections. It may be a template.",
+		name:   "track",
+		kind:   special("[[sync_group.track]]"),
+		traits: brief | secretive,
+		sample: `[{ interface = "eth2" }]`,
+		value:  valueOf(func(g *config.SyncGroup) any { return canonicalTrack(g.Track) }),
+		parts:  valueOf(func(g *config.SyncGroup) any { return g.Track }),
+		form:   "a list of trackers, as in [[vrrp]]",
+		help:   "Trackers for all members. The trackers of each member also apply to the whole group.",
 	},
 	key{
-		name: "id", kind: integer{1, 255}, traits: must, sample: "51", in: in(func(s *config.ConnectionSync) *uint8 { return &s.ID }),
-		help: "The ID of the pair. It is the same on both nodes, and no other pair on that network may have it.",
-	},
-	key{
-		name: "group", kind: parsed[netip.Addr]{groupLegal, parseGroup}, preset: `"224.0.0.81"`, sample: `"224.0.0.82"`, in: in(func(s *config.ConnectionSync) *netip.Addr { return &s.Group }),
-		help: "The multicast group of the messages.",
-	},
-	key{
-		name: "port", kind: integer{1, 65535}, preset: "8848", sample: "8849", in: in(func(s *config.ConnectionSync) *uint16 { return &s.Port }),
-		help: "The UDP port of the messages.",
-	},
-	key{
-		name: "ttl", kind: integer{1, 255}, preset: "1", sample: "2", in: in(func(s *config.ConnectionSync) *uint8 { return &s.TTL }),
-		help: "The time to live of the messages. 1 keeps them on this network.",
-	},
-	key{
-		name: "refresh", kind: span{low: time.Second, high: 10 * time.Minute, step: time.Second}, preset: `"10s"`, sample: `"30s"`, in: in(func(s *config.ConnectionSync) *time.Duration { return &s.Refresh }),
-		help: "The time between messages about a connection in use. The first one is sent when it is established.",
-	},
-	key{
-		name: "retries", kind: integer{0, 3}, preset: "1", sample: "2", in: in(func(s *config.ConnectionSync) *uint8 { return &s.Retries }),
-		help: "How often each message is repeated until the next one, because messages may get lost.",
-	},
-	key{
-		name: "queue", kind: integer{1, 1<<31 - 1}, traits: brief, sample: "65536", in: in(func(s *config.ConnectionSync) *uint32 { return &s.Queue }),
-		help: "How many messages may wait to be sent. Default: the kernel chooses by its memory.",
-	},
-)
-
-// kernelTimeout has the limits of ipvsadm.
-var kernelTimeout = span{low: time.Second, high: 31 * 24 * time.Hour, step: time.Second, zero: "the value of the kernel"}
-
-var timeoutKeys = newSection("[ipvs.timeouts]",
-	key{
-		name: "tcp", kind: kernelTimeout, preset: `"0s"`, sample: `"1h"`, in: in(func(t *config.Timeouts) *time.Duration { return &t.TCP }),
-		help: "How long the kernel keeps an established TCP connection without packets. The kernel's own default is 15 minutes.",
-	},
-	key{
-		name: "tcp_fin", kind: kernelTimeout, preset: `"0s"`, sample: `"30s"`, in: in(func(t *config.Timeouts) *time.Duration { return &t.TCPFin }),
-		help: "How long the kernel keeps a TCP connection after a FIN. The kernel's own default is 2 minutes.",
-	},
-	key{
-		name: "udp", kind: kernelTimeout, preset: `"0s"`, sample: `"30s"`, in: in(func(t *config.Timeouts) *time.Duration { return &t.UDP }),
-		help: "How long the kernel keeps the entry of a UDP client without packets. The kernel's own default is 5 minutes.",
-	},
-)
-
-var apiKeys = newSection("[api]",
-	key{
-		name: "socket", kind: parsed[string]{socketLegal, parseSocket}, sample: `"/run/haldir/haldir.sock"`, in: in(func(a *config.API) *string { return &a.Socket }),
-		help: "The Unix socket for `haldir status` and the other commands. Default: haldir.sock in the run directory.",
-	},
-	key{
-		name: "group", kind: name(), sample: `"monitoring"`, in: in(func(a *config.API) *string { return &a.Group }),
-		help: "A group of this host whose members can use the commands that only read, such as `haldir status` and `haldir events`. Default: only root can.",
-	},
-	key{
-		name: "listen", kind: parsed[netip.AddrPort]{apiListenLegal, parseAPIListen}, sample: `"127.0.0.1:9512"`, in: in(func(a *config.API) *netip.AddrPort { return &a.Listen }),
-		help: "The address where HTTP serves the status page (/), metrics for Prometheus (/metrics) and the status as JSON (/status). Everyone who can reach it can read them, but not change anything. Default: none.",
-	},
-	key{
-		name: "hosts", kind: special(hostNameLegal), traits: brief | late, sample: `["lvs1.example.org"]`, with: `listen = "127.0.0.1:9512"`,
-		value: valueOf(func(a *config.API) any { return a.Hosts }),
-		form:  "a list of host names without a port",
-		help:  "Further names by which browsers reach the status page, for example through a proxy. If `listen` is on loopback, the page and its JSON otherwise answer only to IP addresses, `localhost` and the names of this node, so that no web site can read them through your browser. /metrics and /master/NAME answer to any name.",
+		name:   "notify",
+		kind:   special("[sync_group.notify]"),
+		traits: brief | secretive,
+		value:  valueOf(func(g *config.SyncGroup) any { return canonicalNotify(g.Notify) }),
 	},
 )
 
@@ -348,7 +467,10 @@ func (k password) read(v value, into any) problem {
 	case known && text == "":
 		return problem{message: "the password is empty", legal: k.legal() + ", or no key to disable authentication"}
 	case len(text) > 8:
-		return problem{message: "the password has " + strconv.Itoa(len(text)) + " octets", legal: k.legal() + "; keepalived uses only the first 8"}
+		return problem{
+			message: "the password has " + strconv.Itoa(len(text)) + " octets",
+			legal:   k.legal() + "; keepalived uses only the first 8",
+		}
 	case strings.Contains(text, "\x00"):
 		return problem{message: "the password contains a NUL character", legal: k.legal()}
 	}

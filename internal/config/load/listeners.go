@@ -29,10 +29,16 @@ func (doc *document) checkListeners() {
 			f := &b.listen[j]
 			key := listener{f.at.Addr(), b.Service.Protocol}
 			others := used[key]
-			switch i, _ := slices.BinarySearchFunc(others, f.at.Port(), func(o *listenField, port uint16) int { return cmp.Compare(o.to, port) }); {
+			i, _ := slices.BinarySearchFunc(others, f.at.Port(), func(o *listenField, port uint16) int {
+				return cmp.Compare(o.to, port)
+			})
+			switch {
 			case f.node == reported:
 			case i < len(others) && others[i].at.Port() <= f.to:
-				doc.report.add(f.place, problem{message: fmt.Sprintf("%s %s is already in use, at %s", key.protocol, f.at, others[i].seenFrom(f.place))})
+				doc.report.add(f.place, problem{
+					message: fmt.Sprintf("%s %s is already in use, at %s",
+						key.protocol, f.at, others[i].seenFrom(f.place)),
+				})
 				reported = f.node
 			default:
 				used[key] = slices.Insert(others, i, f)
@@ -49,11 +55,16 @@ func (doc *document) checkHeld(b *serviceBlock) {
 		case f.node == reported:
 		case kind == "" && !doc.vipsUnknown:
 			all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
-			what := problem{message: fmt.Sprintf("no [[vrrp]] block has the address %s", f.at.Addr()), legal: syntax.Shorten(list(all))}
+			what := problem{
+				message: fmt.Sprintf("no [[vrrp]] block has the address %s", f.at.Addr()),
+				legal:   syntax.Shorten(list(all)),
+			}
 			if len(doc.anycast) > 0 {
 				what.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", f.at.Addr())
 			} else if len(doc.vrrp) == 0 {
-				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], or an [[anycast]] block if all nodes have the address at the same time", netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
+				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], "+
+					"or an [[anycast]] block if all nodes have the address at the same time",
+					netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
 			}
 			if near := spelling.Nearest(f.at.Addr().String(), all); near != "" && len(all) > 1 {
 				what.suggestion = strconv.Quote(net.JoinHostPort(near, strconv.Itoa(int(f.at.Port()))))
@@ -63,13 +74,17 @@ func (doc *document) checkHeld(b *serviceBlock) {
 		case kind == "" || holder == b.Service.VRRP:
 		case kind == "anycast" || b.anycast:
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("this address belongs to %s %q, and an earlier listener to the block %q", kind, holder, b.Service.VRRP), legal: "a service for each",
+				message: fmt.Sprintf("this address belongs to %s %q, and an earlier listener to the block %q",
+					kind, holder, b.Service.VRRP),
+				legal: "a service for each",
 			})
 			reported = f.node
 		default:
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: they may have different masters", holder, b.Service.VRRP),
-				legal:   "a service for each",
+				message: fmt.Sprintf("this address belongs to vrrp %q, and an earlier listener to vrrp %q: "+
+					"they may have different masters",
+					holder, b.Service.VRRP),
+				legal: "a service for each",
 			})
 			reported = f.node
 		}

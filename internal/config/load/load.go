@@ -69,8 +69,12 @@ func leaveOut(c *config.Config, sources []*source, why error) {
 	if more != "" {
 		first += "; …"
 	}
-	said := config.Diagnostic{File: filepath.Dir(sources[1].name), Message: "ignored, because it makes the configuration wrong: " + first}
-	c.LeftOut, c.Warnings = said.Error(), append(config.Diagnostics{said}, c.Warnings...)
+	said := config.Diagnostic{
+		File:    filepath.Dir(sources[1].name),
+		Message: "ignored, because it makes the configuration wrong: " + first,
+	}
+	c.LeftOut = said.Error()
+	c.Warnings = append(config.Diagnostics{said}, c.Warnings...)
 	c.Texts = textsIn(sources)
 }
 
@@ -191,7 +195,8 @@ func (l *loader) complete(sources []*source) {
 	c.Texts = textsIn(sources)
 	c.Secrets = l.found.secrets
 	l.holders = map[netip.Addr]*vrrpBlock{}
-	c.VRRP, c.Heads = slices.Grow(c.VRRP, len(l.vrrp)), slices.Grow(c.Heads, len(l.vrrp)+len(l.anycast))
+	c.VRRP = slices.Grow(c.VRRP, len(l.vrrp))
+	c.Heads = slices.Grow(c.Heads, len(l.vrrp)+len(l.anycast))
 	for _, b := range l.vrrp {
 		for _, a := range b.VRRP.VIPs() {
 			l.holders[a] = b
@@ -237,7 +242,9 @@ func (l *loader) readBlocks(sources []*source) {
 func (l *loader) readFile(top *table) bool {
 	single := func(name string, read func(*table)) {
 		if t := top.table(name); t != nil {
-			l.tables.claim(name, t.as(theBlock), &l.found.findings, problem{message: "the table [" + name + "] exists already"})
+			l.tables.claim(name, t.as(theBlock), &l.found.findings, problem{
+				message: "the table [" + name + "] exists already",
+			})
 			read(t)
 		}
 	}

@@ -79,7 +79,10 @@ func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 		default:
 			all := r.Listeners(maxListen)
 			if all == nil {
-				l.found.add(f.place, problem{message: fmt.Sprintf("more than %d addresses and ports", maxListen), legal: "a firewall-mark service: fwmark = 1"})
+				l.found.add(f.place, problem{
+					message: fmt.Sprintf("more than %d addresses and ports", maxListen),
+					legal:   "a firewall-mark service: fwmark = 1",
+				})
 			}
 			for _, at := range all {
 				b.listen = append(b.listen, listenField{field: f, at: at, to: at.Port()})
@@ -118,7 +121,8 @@ func (b *serviceBlock) finishMark() {
 			}
 		}
 	}
-	setPorts(s.Checks, !slices.ContainsFunc(s.Real, func(r config.Real) bool { return r.Port == 0 && len(r.Checks) == 0 }))
+	needsPort := func(r config.Real) bool { return r.Port == 0 && len(r.Checks) == 0 }
+	setPorts(s.Checks, !slices.ContainsFunc(s.Real, needsPort))
 	for i := range s.Real {
 		setPorts(s.Real[i].Checks, s.Real[i].Port != 0)
 	}
@@ -132,18 +136,29 @@ func (doc *document) checkMark(b *serviceBlock) {
 	base := int64(doc.config.MarkBase)
 	if own := int64(b.FWMark); own >= base && own < base+config.MarkCount {
 		doc.report.add(b.at("fwmark"), problem{
-			message: fmt.Sprintf("the marks from %#x to %#x are reserved for checks through a virtual address", base, base+config.MarkCount-1),
-			legal:   "a different mark, or a different mark_base in [checks]",
+			message: fmt.Sprintf("the marks from %#x to %#x are reserved for checks through a virtual address",
+				base, base+config.MarkCount-1),
+			legal: "a different mark, or a different mark_base in [checks]",
 		})
 	}
 	if b.Service.Redirect {
-		doc.report.add(b.at("receive"), problem{message: "a redirect needs the ports of the service, and a service by fwmark has none", legal: receiveAddress})
+		doc.report.add(b.at("receive"), problem{
+			message: "a redirect needs the ports of the service, and a service by fwmark has none",
+			legal:   receiveAddress,
+		})
 	} else if b.withoutPort != "" {
-		doc.report.add(b.place, problem{message: fmt.Sprintf("a check of type %s needs a port, because the service has several", b.withoutPort), legal: "port in [service.check]"})
+		doc.report.add(b.place, problem{
+			message: fmt.Sprintf("a check of type %s needs a port, because the service has several", b.withoutPort),
+			legal:   "port in [service.check]",
+		})
 	}
 	through := func(c config.Check) bool { return c.ThroughVIP }
-	if slices.ContainsFunc(b.Service.Real, func(r config.Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }) {
-		doc.report.add(b.at("fwmark"), problem{message: `a check with via = "vip" does not work for a service by fwmark`, legal: `listen without fwmark, or via = "real"`})
+	checkedThrough := func(r config.Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }
+	if slices.ContainsFunc(b.Service.Real, checkedThrough) {
+		doc.report.add(b.at("fwmark"), problem{
+			message: `a check with via = "vip" does not work for a service by fwmark`,
+			legal:   `listen without fwmark, or via = "real"`,
+		})
 	}
 }
 
@@ -152,7 +167,10 @@ func (doc *document) checkMarks() {
 	seen := firsts[uint32]{}
 	for _, b := range doc.services {
 		if b.isSet("fwmark") {
-			seen.claim(b.FWMark, b.at("fwmark"), &doc.report, problem{message: "another [[service]] block has this mark", legal: "a mark for each service"})
+			seen.claim(b.FWMark, b.at("fwmark"), &doc.report, problem{
+				message: "another [[service]] block has this mark",
+				legal:   "a mark for each service",
+			})
 		}
 	}
 }

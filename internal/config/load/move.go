@@ -18,11 +18,16 @@ func (l *loader) decodeMove(t *table, own bool) *config.Move {
 	m := &config.Move{}
 	moveKeys.presets(m)
 	c.fill(moveKeys, m)
-	m.Take, m.Here = l.decodeProgram(c, "take", m.User), l.decodeProgram(c, "here", m.User)
+	m.Take = l.decodeProgram(c, "take", m.User)
+	m.Here = l.decodeProgram(c, "here", m.User)
 	if c.child("addresses") == nil && !own && len(c.meant) == 0 {
-		c.found.add(c.as(theBlock), problem{message: "the virtual router has no addresses, so the ones that clients use are missing", legal: `addresses = ["203.0.113.10"] in this table`})
+		c.found.add(c.as(theBlock), problem{
+			message: "the virtual router has no addresses, so the ones that clients use are missing",
+			legal:   `addresses = ["203.0.113.10"] in this table`,
+		})
 	}
-	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, once[netip.Addr]("this address occurs twice", movedLegal))
+	refuseTwice := once[netip.Addr]("this address occurs twice", movedLegal)
+	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, refuseTwice)
 	m.Addresses = meanings(addresses)
 	return m
 }

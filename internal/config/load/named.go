@@ -20,17 +20,22 @@ func (doc *document) warnLacking(at place, name, consequence string) {
 	}
 	if address, err := netip.ParseAddr(name); err == nil {
 		if doc.host.unlisted == nil && doc.host.lacks(address) {
-			doc.report.warn(at, problem{message: "this host does not have this address: " + consequence, legal: "the name of an interface, which works on all nodes"})
+			doc.report.warn(at, problem{
+				message: "this host does not have this address: " + consequence,
+				legal:   "the name of an interface, which works on all nodes",
+			})
 		}
 	} else if !slices.Contains(doc.interfaces, name) {
 		doc.report.warn(at, problem{
-			message: fmt.Sprintf("this host has no interface %q now: %s until it exists", name, consequence),
-			legal:   alternatives(doc.interfaces), suggestion: nearestQuoted(name, doc.interfaces),
+			message:    fmt.Sprintf("this host has no interface %q now: %s until it exists", name, consequence),
+			legal:      alternatives(doc.interfaces),
+			suggestion: nearestQuoted(name, doc.interfaces),
 		})
 	}
 }
 
 // lacks reports whether an address is neither a virtual address nor an address of this host.
 func (h *host) lacks(address netip.Addr) bool {
-	return !h.vips[address] && !slices.ContainsFunc(h.addresses, func(a HostAddress) bool { return a.Prefix.Addr() == address })
+	same := func(a HostAddress) bool { return a.Prefix.Addr() == address }
+	return !h.vips[address] && !slices.ContainsFunc(h.addresses, same)
 }

@@ -49,8 +49,10 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 			}
 		} else if len(near) > 0 && slices.ContainsFunc(networks, on(iface)) {
 			doc.report.warn(f.place, problem{
-				message: fmt.Sprintf("this network is on %s, but the address would be on %s", near[0].Interface.Name, iface),
-				legal:   fmt.Sprintf(`interface = %q, or "%s dev %s"`, near[0].Interface.Name, f.is.Prefix, near[0].Interface.Name),
+				message: fmt.Sprintf("this network is on %s, but the address would be on %s",
+					near[0].Interface.Name, iface),
+				legal: fmt.Sprintf(`interface = %q, or "%s dev %s"`,
+					near[0].Interface.Name, f.is.Prefix, near[0].Interface.Name),
 			})
 		}
 	}
@@ -63,8 +65,10 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 	for _, p := range b.peers {
 		if near := with(networks, p.is); len(near) > 0 && !slices.ContainsFunc(near, on(b.VRRP.Interface)) {
 			doc.report.warn(p.place, problem{
-				message: fmt.Sprintf("the network of this peer is on %s, but adverts are sent on %s and do not reach it", near[0].Interface.Name, b.VRRP.Interface),
-				legal:   "the address of the other node on " + b.VRRP.Interface,
+				message: fmt.Sprintf("the network of this peer is on %s, "+
+					"but adverts are sent on %s and do not reach it",
+					near[0].Interface.Name, b.VRRP.Interface),
+				legal: "the address of the other node on " + b.VRRP.Interface,
 			})
 		}
 	}
@@ -75,16 +79,20 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []HostAddress) {
 	gateway := f.is.Gateway
 	source := f.is.Source
+	needsNetwork := gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast()
 	switch {
-	case gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast() && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !b.isDirect(gateway):
+	case needsNetwork && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !b.isDirect(gateway):
 		doc.report.warn(f.place, problem{
-			message: fmt.Sprintf("the kernel refuses the gateway %s, because it is not in a network of this host", gateway),
-			legal:   "a gateway in " + describe(networks) + "; or onlink",
+			message: fmt.Sprintf("the kernel refuses the gateway %s, because it is not in a network of this host",
+				gateway),
+			legal: "a gateway in " + describe(networks) + "; or onlink",
 		})
 	case source.IsValid() && doc.host.lacks(source):
 		doc.report.warn(f.place, problem{
-			message: fmt.Sprintf("the kernel refuses src %s, because it is neither a virtual address nor an address of this host", source),
-			legal:   "an address of this block as src",
+			message: fmt.Sprintf("the kernel refuses src %s, "+
+				"because it is neither a virtual address nor an address of this host",
+				source),
+			legal: "an address of this block as src",
 		})
 	}
 }
@@ -94,7 +102,8 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddress) {
 	own := here[0].Prefix
 	prefix := f.is.Prefix
-	if prefix.IsSingleIP() || slices.ContainsFunc(here, func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }) {
+	sameLength := func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }
+	if prefix.IsSingleIP() || slices.ContainsFunc(here, sameLength) {
 		return
 	}
 	message := fmt.Sprintf("the network is %s on this host: ", own.Masked())
@@ -102,7 +111,9 @@ func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddres
 	case prefix.Bits() < own.Bits():
 		message += fmt.Sprintf("the master would expect all of %s on this link and not reach the rest", prefix.Masked())
 	case prefix.Addr().Is4():
-		message += fmt.Sprintf("the master would use the virtual address to connect to %s, and real servers that have it too would not answer", prefix.Masked())
+		message += fmt.Sprintf("the master would use the virtual address to connect to %s, "+
+			"and real servers that have it too would not answer",
+			prefix.Masked())
 	default: // the kernel never chooses a virtual IPv6 address as source
 		return
 	}
@@ -122,12 +133,16 @@ func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 		iface := cmp.Or(f.is.Interface, b.VRRP.Interface)
 		prefix := f.is.Prefix
 		i := slices.IndexFunc(networks, func(n HostAddress) bool {
-			return n.Interface.Name == iface && n.Prefix.Addr().Is4() == prefix.Addr().Is4() && n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
+			sameFamily := n.Prefix.Addr().Is4() == prefix.Addr().Is4()
+			sameScope := n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
+			return n.Interface.Name == iface && sameFamily && sameScope
 		})
 		if i >= 0 && !prefix.IsSingleIP() && !prefix.Addr().IsLinkLocalUnicast() {
 			doc.report.warn(f.place, problem{
-				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address", iface, networks[i].Prefix.Masked()),
-				legal:   fmt.Sprintf("an address in %s, unless %s is on this link too", networks[i].Prefix.Masked(), prefix.Masked()),
+				message: fmt.Sprintf("the network on %s is %s: its hosts cannot find this address",
+					iface, networks[i].Prefix.Masked()),
+				legal: fmt.Sprintf("an address in %s, unless %s is on this link too",
+					networks[i].Prefix.Masked(), prefix.Masked()),
 			})
 			return
 		}
@@ -149,8 +164,9 @@ func (doc *document) checkTrackedAddress(b *vrrpBlock) {
 			continue
 		}
 		what := problem{
-			message: "this is an address of the virtual router itself, which answers only on a master: if the server dies, the tracker fails on all nodes",
-			legal:   "the address of another host",
+			message: "this is an address of the virtual router itself, which answers only on a master: " +
+				"if the server dies, the tracker fails on all nodes",
+			legal: "the address of another host",
 		}
 		if tracked.Kind == config.TrackCheck {
 			what.legal = "no address, so that each node checks its own server, which has to listen on all addresses"
@@ -176,7 +192,8 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 		case b.SNAT():
 			what = b.remoteSource(r.Address, networks)
 		case b.Forward == "nat":
-			what = cmp.Or(doc.noReturnPath(b.VRRP, r.Address, networks), doc.unwatchedNetwork(b.VRRP, r.Address, networks))
+			what = cmp.Or(doc.noReturnPath(b.VRRP, r.Address, networks),
+				doc.unwatchedNetwork(b.VRRP, r.Address, networks))
 		}
 		if what.message != "" {
 			doc.report.warn(r.place, what)
@@ -187,8 +204,9 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 
 // unreachable returns the problem of a real server behind a router, which DR cannot reach.
 func (doc *document) unreachable(real netip.Addr, networks []HostAddress) problem {
+	contains := func(f listed[config.ExtraAddress]) bool { return f.is.Prefix.Contains(real) }
 	routed := func(b *vrrpBlock) bool {
-		return b.isDirect(real) || slices.ContainsFunc(b.moving, func(f listed[config.ExtraAddress]) bool { return f.is.Prefix.Contains(real) })
+		return b.isDirect(real) || slices.ContainsFunc(b.moving, contains)
 	}
 	if len(with(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
 		return problem{}
@@ -216,14 +234,21 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 	switch {
 	case other != "":
 		return problem{
-			message: fmt.Sprintf("with nat its answers return through an address of vrrp %q, which may have a different master than vrrp %q", other, router),
-			legal:   fmt.Sprintf("a [[sync_group]] with members = [%q, %q]", router, other),
+			message: fmt.Sprintf("with nat its answers return through an address of vrrp %q, "+
+				"which may have a different master than vrrp %q",
+				other, router),
+			legal: fmt.Sprintf("a [[sync_group]] with members = [%q, %q]", router, other),
 		}
 	case len(near) > 0:
 		return problem{
-			message: fmt.Sprintf("no virtual address is in its network %s: with nat its answers return through the same director, even if the other one is master", near[0].Prefix.Masked()),
-			legal: fmt.Sprintf("in vrrp %q an address of that network, such as also = [\"%s dev %s\"], as its default gateway", router,
-				netip.PrefixFrom(near[0].Prefix.Masked().Addr().Next(), near[0].Prefix.Bits()), near[0].Interface.Name),
+			message: fmt.Sprintf("no virtual address is in its network %s: "+
+				"with nat its answers return through the same director, even if the other one is master",
+				near[0].Prefix.Masked()),
+			legal: fmt.Sprintf("in vrrp %q an address of that network, such as also = [\"%s dev %s\"], "+
+				"as its default gateway",
+				router,
+				netip.PrefixFrom(near[0].Prefix.Masked().Addr().Next(), near[0].Prefix.Bits()),
+				near[0].Interface.Name),
 		}
 	}
 	return problem{}
@@ -238,7 +263,11 @@ func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks [
 		if b.VRRP.Name != router && !doc.grouped(b.VRRP.Name, router) {
 			continue
 		}
-		if len(b.Priorities.ByNode) == 1 || b.gateway(real, with(networks, real)) || slices.ContainsFunc(doc.config.Trackers(b.VRRP), watches) {
+		alone := len(b.Priorities.ByNode) == 1
+		if alone || b.gateway(real, with(networks, real)) {
+			return problem{}
+		}
+		if slices.ContainsFunc(doc.config.Trackers(b.VRRP), watches) {
 			return problem{}
 		}
 		known = true
@@ -247,8 +276,11 @@ func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks [
 		return problem{}
 	}
 	return problem{
-		message: fmt.Sprintf("no address or tracker of vrrp %q is in its network: a master that loses that network stays master", router),
-		legal:   `an address of that network with "dev", or track = [{ interface = "eth1" }] with the interface towards the real servers`,
+		message: fmt.Sprintf("no address or tracker of vrrp %q is in its network: "+
+			"a master that loses that network stays master",
+			router),
+		legal: `an address of that network with "dev", ` +
+			`or track = [{ interface = "eth1" }] with the interface towards the real servers`,
 	}
 }
 
@@ -263,10 +295,14 @@ func (b *vrrpBlock) gateway(host netip.Addr, near []HostAddress) bool {
 
 // grouped reports whether two virtual routers are in the same group.
 func (doc *document) grouped(a, b string) bool {
-	return slices.ContainsFunc(doc.groups, func(g *groupBlock) bool { return slices.Contains(g.Members, a) && slices.Contains(g.Members, b) })
+	return slices.ContainsFunc(doc.groups, func(g *groupBlock) bool {
+		return slices.Contains(g.Members, a) && slices.Contains(g.Members, b)
+	})
 }
 
 // isDirect reports whether the block has a route that reaches an address directly, without a gateway.
 func (b *vrrpBlock) isDirect(a netip.Addr) bool {
-	return slices.ContainsFunc(b.Routes, func(r config.Route) bool { return !r.Gateway.IsValid() && r.Destination.Contains(a) })
+	return slices.ContainsFunc(b.Routes, func(r config.Route) bool {
+		return !r.Gateway.IsValid() && r.Destination.Contains(a)
+	})
 }

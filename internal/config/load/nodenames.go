@@ -23,15 +23,23 @@ func (doc *document) warnNodes() {
 			}
 			if _, err := netip.ParseAddr(name); err == nil && name != node {
 				doc.report.warn(b.byNode[name].as(theKey), problem{
-					message: "expected the name of a node, not an address: a host recognises itself by this only as its [node] name", legal: "short host names, such as lvs1",
+					message: "expected the name of a node, not an address: " +
+						"a host recognises itself by this only as its [node] name",
+					legal: "short host names, such as lvs1",
 				})
 			}
 			if slices.Contains(roleNames, strings.ToLower(name)) && !slices.Contains(listed, node) {
-				doc.report.warn(b.byNode[name].as(theKey), problem{message: "expected the name of a node, not its role: no host recognises itself by this", legal: fmt.Sprintf("short host names; this host is %s", node)})
+				doc.report.warn(b.byNode[name].as(theKey), problem{
+					message: "expected the name of a node, not its role: no host recognises itself by this",
+					legal:   fmt.Sprintf("short host names; this host is %s", node),
+				})
 			}
 		}
 		if len(listed) == 1 {
-			doc.report.warn(b.at("priority"), problem{message: "this lists only " + listed[0] + ", so no node can take over from it", legal: "a priority for each node: { lvs1 = 150, lvs2 = 100 }"})
+			doc.report.warn(b.at("priority"), problem{
+				message: "this lists only " + listed[0] + ", so no node can take over from it",
+				legal:   "a priority for each node: { lvs1 = 150, lvs2 = 100 }",
+			})
 		}
 	}
 	if len(doc.report) == before {
@@ -46,7 +54,9 @@ func (doc *document) warnNodes() {
 			if usual(name) && !usual(other) {
 				wrong, right = other, name
 			}
-			doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: haldir takes these for two nodes, and neither can be backup of both routers", right))
+			doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: "+
+				"haldir takes these for two nodes, and neither can be backup of both routers",
+				right))
 		}
 	}
 }
@@ -58,7 +68,8 @@ func (doc *document) names(b *vrrpBlock) bool { return b.Priorities.For(doc.node
 // configuration has services, the host might be a real server instead, so the result is false.
 func (doc *document) near(b *vrrpBlock) bool {
 	return len(doc.services) == 0 && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
-		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) })
+		inNetwork := func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) }
+		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, inNetwork)
 	})
 }
 
@@ -69,17 +80,22 @@ func (doc *document) warnPart(names []string) {
 	for _, b := range doc.vrrp {
 		if p := b.Priorities.All; b.isSet("priority") && p != 0 && p != defaultPriority && p != 255 {
 			doc.report.warn(b.at("priority"), problem{
-				message: "a number is the priority of all nodes, also of the other one", legal: fmt.Sprintf("the same table on all nodes: { %s = 150, … = 100 }", doc.node),
+				message: "a number is the priority of all nodes, also of the other one",
+				legal:   fmt.Sprintf("the same table on all nodes: { %s = 150, … = 100 }", doc.node),
 			})
 		}
-		if len(names) == 0 || slices.ContainsFunc(doc.vrrp, doc.names) || doc.nodesUnknown || doc.opt.RequireDirector || !doc.near(b) {
+		leftOut := len(names) > 0 && !slices.ContainsFunc(doc.vrrp, doc.names)
+		if !leftOut || doc.nodesUnknown || doc.opt.RequireDirector || !doc.near(b) {
 			continue
 		}
 		misspelt := slices.ContainsFunc(names, func(name string) bool {
 			return sameHost(name, doc.node) || mistyped(name, doc.node) || mistyped(doc.node, name)
 		})
 		if !misspelt {
-			doc.report.warn(b.at("priority").as(theKey), problem{message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node), legal: "the host names of both nodes; to check the file for another host, haldir check --node NAME"})
+			doc.report.warn(b.at("priority").as(theKey), problem{
+				message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node),
+				legal:   "the host names of both nodes; to check the file for another host, haldir check --node NAME",
+			})
 		}
 	}
 }
@@ -108,7 +124,10 @@ func usual(name string) bool { return strings.ToLower(name) == name && !strings.
 // sameHost reports whether two names belong to the same host: they differ only in case, or one
 // has a domain.
 func sameHost(a, b string) bool {
-	short := func(name string) string { name, _, _ = strings.Cut(name, "."); return name }
+	short := func(name string) string {
+		name, _, _ = strings.Cut(name, ".")
+		return name
+	}
 	return strings.EqualFold(a, b) || strings.EqualFold(a, short(b)) || strings.EqualFold(short(a), b)
 }
 
@@ -117,7 +136,9 @@ func sameHost(a, b string) bool {
 func mistyped(typed, meant string) bool {
 	letter := func(i int) bool { return i > 0 && i+1 < len(meant) && (meant[i] < '0' || meant[i] > '9') }
 	for i := range meant {
-		if (letter(i) && typed == meant[:i]+meant[i+1:]) || (letter(i) && letter(i+1) && typed == meant[:i]+meant[i+1:i+2]+meant[i:i+1]+meant[i+2:]) {
+		missing := letter(i) && typed == meant[:i]+meant[i+1:]
+		swapped := letter(i) && letter(i+1) && typed == meant[:i]+meant[i+1:i+2]+meant[i:i+1]+meant[i+2:]
+		if missing || swapped {
 			return true
 		}
 	}
@@ -126,11 +147,18 @@ func mistyped(typed, meant string) bool {
 
 // warnOwnName warns if [node] name overrides a host name that has a priority of its own.
 func (doc *document) warnOwnName() {
-	if doc.head == nil || !doc.head.isSet("name") || doc.opt.Node != "" || (doc.opt.Hostname == nil && doc.opt.Addresses == nil) {
+	named := doc.head != nil && doc.head.isSet("name") && doc.opt.Node == ""
+	hostUnknown := doc.opt.Hostname == nil && doc.opt.Addresses == nil
+	if !named || hostUnknown {
 		return
 	}
 	host, err := doc.opt.shortHostname()
 	if err == nil && host != doc.node && slices.Contains(doc.config.Nodes(), host) {
-		doc.report.warn(doc.head.at("name"), problem{message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: two nodes may have the same priority now", host, doc.node), legal: "no name in a file that several nodes share"})
+		doc.report.warn(doc.head.at("name"), problem{
+			message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: "+
+				"two nodes may have the same priority now",
+				host, doc.node),
+			legal: "no name in a file that several nodes share",
+		})
 	}
 }

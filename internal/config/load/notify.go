@@ -24,12 +24,16 @@ func (l *loader) decodeNotify(t *table, keys *section, states []string) *config.
 		}
 	}
 	if len(c.meant) == 0 && len(n.On) == 0 {
-		c.found.add(c.as(theBlock), problem{message: "this table has no hook", legal: "at least one of " + list(states)})
+		c.found.add(c.as(theBlock), problem{
+			message: "this table has no hook",
+			legal:   "at least one of " + list(states),
+		})
 	}
 	return n
 }
 
-const notifyLegal = `a program as a list, ["/usr/local/bin/page", "master"], or { command = [...], url = "https://..." }`
+const notifyLegal = `a program as a list, ["/usr/local/bin/page", "master"], ` +
+	`or { command = [...], url = "https://..." }`
 
 // decodeHook reads the hook of one state: a program as a list, or a table with a program, a URL
 // or both.
@@ -43,7 +47,10 @@ func (l *loader) decodeHook(t *table, state, user string) (hook config.NotifyHoo
 		hook.Command = l.decodeProgram(c, "command", user)
 		if f := c.text("url", "an http or https URL"); f.good {
 			if text, known := c.found.reveal(f.value); known && webURL(text) == nil {
-				c.found.add(f.place, problem{message: "not an http or https URL", legal: `such as "https://hooks.example.org/haldir"`})
+				c.found.add(f.place, problem{
+					message: "not an http or https URL",
+					legal:   `such as "https://hooks.example.org/haldir"`,
+				})
 			}
 			hook.URL = config.Secret(f.value)
 		}
@@ -82,7 +89,10 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 		return command
 	}
 	if user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
-		t.found.warn(words[0].as(theBlock), problem{message: "this runs as nobody, who may not start or stop units", legal: `user = "root" in the same table`})
+		t.found.warn(words[0].as(theBlock), problem{
+			message: "this runs as nobody, who may not start or stop units",
+			legal:   `user = "root" in the same table`,
+		})
 	}
 	l.deferred = append(l.deferred, func(doc *document) { doc.checkProgram(words[0].place, command, user, isFault) })
 	return command

@@ -73,7 +73,10 @@ func (doc *document) warnWeights(b *serviceBlock) {
 	}
 	weighted := slicesx.Filter(b.Real, func(r config.Real) bool { return r.Weight > 0 })
 	if slices.ContainsFunc(weighted, func(r config.Real) bool { return r.Weight != weighted[0].Weight }) {
-		doc.report.warn(b.at("scheduler"), problem{message: "the real servers have different weights, which this scheduler ignores", suggestion: strconv.Quote(instead)})
+		doc.report.warn(b.at("scheduler"), problem{
+			message:    "the real servers have different weights, which this scheduler ignores",
+			suggestion: strconv.Quote(instead),
+		})
 	}
 }
 
@@ -95,8 +98,10 @@ func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint
 		})
 	case quorum+hysteresis > total:
 		doc.report.add(b.at("hysteresis"), problem{
-			message: fmt.Sprintf("the weights of all real servers are only %d: a lost quorum of %d could never be regained", total, quorum),
-			legal:   fmt.Sprintf("0 to %d", min(total-quorum, quorum-1)),
+			message: fmt.Sprintf("the weights of all real servers are only %d: "+
+				"a lost quorum of %d could never be regained",
+				total, quorum),
+			legal: fmt.Sprintf("0 to %d", min(total-quorum, quorum-1)),
 		})
 	}
 }
@@ -107,7 +112,8 @@ func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField)
 	if !f.good {
 		return
 	}
-	sorry := &realField{field[string]{place: f.place}, &config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}}
+	server := &config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}
+	sorry := &realField{field[string]{place: f.place}, server}
 	if !b.found.accept(f.place, b.finishReal(h, sorry)) {
 		return
 	}
@@ -121,5 +127,6 @@ func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField)
 			return
 		}
 	}
-	b.sorry, b.Pool.Sorry = sorry, sorry.Real
+	b.sorry = sorry
+	b.Pool.Sorry = sorry.Real
 }

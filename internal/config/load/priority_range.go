@@ -13,11 +13,13 @@ import (
 
 // ineffective returns warnings about the tracker weights of v that can never have an effect.
 func ineffective(c *config.Config, v config.VRRP) (out []string) {
-	if !slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool { return t.Weight != 0 || t.Kind == config.TrackNumber }) {
+	shifts := func(t config.Tracker) bool { return t.Weight != 0 || t.Kind == config.TrackNumber }
+	if !slices.ContainsFunc(c.Trackers(v), shifts) {
 		return nil
 	}
 	if !v.Preempt {
-		out = append(out, "with preempt = false the weights of trackers have no effect: a master stays master at any priority")
+		out = append(out, "with preempt = false the weights of trackers have no effect: "+
+			"a master stays master at any priority")
 	}
 	nodes := slicesx.Filter(c.Nodes(), func(name string) bool { return v.Priorities.For(name) != 0 })
 	for _, name := range nodes {
@@ -31,10 +33,13 @@ func ineffective(c *config.Config, v config.VRRP) (out []string) {
 	// A backup of equal priority does not preempt (RFC 9568, section 6.4.2).
 	of := func(node string) config.PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
 	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(of(b).Healthy, of(a).Healthy) })
-	switch first, second := of(nodes[0]), of(nodes[1]); {
+	first := of(nodes[0])
+	second := of(nodes[1])
+	switch {
 	case first.Healthy == track.Owner, notAboveFloor(c, v) != nil: // these have warnings of their own
 	case !first.Out && first.Low >= second.Healthy:
-		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, whose priority is at least %d, while %s has %d: %s",
+		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, "+
+			"whose priority is at least %d, while %s has %d: %s",
 			nodes[0], first.Low, nodes[1], second.Healthy, "use larger weights, or none"))
 	}
 	return out
@@ -57,8 +62,10 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 			base := int(v.Priorities.For(other))
 			return other != node && base > track.LastResort && base != track.Owner && base+worst < track.Floor
 		}
+		low := c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.
-		if c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor && (slices.ContainsFunc(named, sinks) || (len(named) == 1 && worst < 0)) {
+		unnamedSinks := len(named) == 1 && worst < 0
+		if low && (slices.ContainsFunc(named, sinks) || unnamedSinks) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -76,15 +83,18 @@ func (doc *document) warnLowPriorities(b *vrrpBlock) {
 	if b.Preempt {
 		for _, node := range notAboveFloor(&doc.config, b.VRRP) {
 			doc.report.warn(at(node), problem{
-				message: "weights lower the other node only to 2, so a node with this priority does not take over from it", legal: "3 or more",
+				message: "weights lower the other node only to 2, " +
+					"so a node with this priority does not take over from it",
+				legal: "3 or more",
 			})
 		}
 	}
 	// With a shared table, all nodes know that the 1 was configured.
 	if named := b.Priorities.Nodes(); len(named) < 2 && b.Priorities.Lowest() == track.LastResort {
 		doc.report.warn(at(strings.Join(named, "")), problem{
-			message: "1 marks a last resort: a node with a different file takes over from this one at once, also with preempt = false or preempt_delay",
-			legal:   "3 or more, or the same table on all nodes",
+			message: "1 marks a last resort: a node with a different file takes over from this one at once, " +
+				"also with preempt = false or preempt_delay",
+			legal: "3 or more, or the same table on all nodes",
 		})
 	}
 }

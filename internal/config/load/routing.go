@@ -48,7 +48,11 @@ func readOptions(words []string, legal string, options ...option) problem {
 		words = words[1:]
 		i := slices.Index(names, name)
 		if i < 0 {
-			return problem{message: fmt.Sprintf("unknown option %q", name), legal: legal, suggestion: spelling.Nearest(name, names)}
+			return problem{
+				message:    fmt.Sprintf("unknown option %q", name),
+				legal:      legal,
+				suggestion: spelling.Nearest(name, names),
+			}
 		}
 		if slices.Contains(seen, name) {
 			return problem{message: name + " occurs twice", legal: legal}
@@ -88,7 +92,10 @@ func parseRoute(text string) (config.Route, problem) {
 		optionInto("src", &r.Source, hostAddress),
 		optionInto("metric", &r.Metric, numberFrom(0, 1<<31-1)),
 		optionInto("table", &r.Table, routingTable),
-		option{"onlink", func(string) problem { r.OnLink = true; return problem{} }},
+		option{"onlink", func(string) problem {
+			r.OnLink = true
+			return problem{}
+		}},
 	)
 	if what.message == "" {
 		what = completeRoute(&r, words[0])
@@ -105,15 +112,24 @@ func completeRoute(r *config.Route, destination string) problem {
 			addr = netip.IPv6Unspecified()
 		}
 		r.Destination = netip.PrefixFrom(addr, 0)
-	} else if what := readOptions([]string{"destination", destination}, routeLegal, optionInto("destination", &r.Destination, network)); what.message != "" {
-		return what
+	} else {
+		into := optionInto("destination", &r.Destination, network)
+		if what := readOptions([]string{"destination", destination}, routeLegal, into); what.message != "" {
+			return what
+		}
 	}
 	foreign := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
 	switch {
 	case foreign(r.Gateway):
-		return problem{message: "via " + r.Gateway.String() + " and the destination have different families", legal: routeLegal}
+		return problem{
+			message: "via " + r.Gateway.String() + " and the destination have different families",
+			legal:   routeLegal,
+		}
 	case foreign(r.Source):
-		return problem{message: "src " + r.Source.String() + " and the destination have different families", legal: routeLegal}
+		return problem{
+			message: "src " + r.Source.String() + " and the destination have different families",
+			legal:   routeLegal,
+		}
 	case r.Kind == netif.Unicast && !r.Gateway.IsValid() && r.Interface == "":
 		return problem{message: "via or dev is missing", legal: routeLegal}
 	case r.Kind != netif.Unicast && (r.Gateway.IsValid() || r.Interface != "" || r.OnLink):

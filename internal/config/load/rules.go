@@ -29,19 +29,49 @@ type rule func(*document)
 // files for faults are in testdata/fault. TestFilesOfLastReleaseStillStart finds an error that has to be a fault.
 func rules() []rule {
 	return []rule{
-		(*document).checkNames, (*document).checkRouterIDs, (*document).checkVIPs, (*document).checkRouting, (*document).checkListeners,
-		(*document).checkMarks, (*document).checkGroups, (*document).checkSync, (*document).checkMember, (*document).checkInterfaces,
-		(*document).checkEmpty, (*document).checkTracks, (*document).checkDeferred, (*document).warnNodes,
-		(*document).warnOwnName, (*document).checkAnycast,
-		routers((*document).checkPeers), routers((*document).checkRouterFamilies), routers((*document).checkOwnPeer),
-		routers((*document).checkDevices), routers((*document).checkTrackedAddress), routers((*document).warnEqual),
-		routers((*document).warnSeparateInterface), routers((*document).warnAddresses), routers((*document).warnLabels),
-		routers((*document).warnNetworks), routers((*document).warnIneffective), routers((*document).warnTrackedUnits),
-		routers((*document).warnLowPriorities), routers((*document).warnPreemptedLeader), routers((*document).checkLinger),
-		services((*document).checkHeld), services((*document).warnReals), services((*document).checkMark),
-		services((*document).checkPool), services((*document).checkContinuity), services((*document).checkStateless),
-		services((*document).checkFamilies), services((*document).warnPersistence), services((*document).warnUnreachableReals),
-		services((*document).warnCheckPorts), services((*document).checkSNAT), services((*document).warnWeights),
+		(*document).checkNames,
+		(*document).checkRouterIDs,
+		(*document).checkVIPs,
+		(*document).checkRouting,
+		(*document).checkListeners,
+		(*document).checkMarks,
+		(*document).checkGroups,
+		(*document).checkSync,
+		(*document).checkMember,
+		(*document).checkInterfaces,
+		(*document).checkEmpty,
+		(*document).checkTracks,
+		(*document).checkDeferred,
+		(*document).warnNodes,
+		(*document).warnOwnName,
+		(*document).checkAnycast,
+		routers((*document).checkPeers),
+		routers((*document).checkRouterFamilies),
+		routers((*document).checkOwnPeer),
+		routers((*document).checkDevices),
+		routers((*document).checkTrackedAddress),
+		routers((*document).warnEqual),
+		routers((*document).warnSeparateInterface),
+		routers((*document).warnAddresses),
+		routers((*document).warnLabels),
+		routers((*document).warnNetworks),
+		routers((*document).warnIneffective),
+		routers((*document).warnTrackedUnits),
+		routers((*document).warnLowPriorities),
+		routers((*document).warnPreemptedLeader),
+		routers((*document).checkLinger),
+		services((*document).checkHeld),
+		services((*document).warnReals),
+		services((*document).checkMark),
+		services((*document).checkPool),
+		services((*document).checkContinuity),
+		services((*document).checkStateless),
+		services((*document).checkFamilies),
+		services((*document).warnPersistence),
+		services((*document).warnUnreachableReals),
+		services((*document).warnCheckPorts),
+		services((*document).checkSNAT),
+		services((*document).warnWeights),
 	}
 }
 
@@ -126,7 +156,10 @@ func (doc *document) checkRouterIDs() {
 		if !b.iface.good || !b.isSet("router_id") {
 			continue
 		}
-		taken := problem{message: "another [[vrrp]] block uses this router_id on the same interface", legal: "one router_id for each block on an interface"}
+		taken := problem{
+			message: "another [[vrrp]] block uses this router_id on the same interface",
+			legal:   "one router_id for each block on an interface",
+		}
 		for _, r := range b.Routers() {
 			if !seen.claim(router{iface, b.RouterID, r.Six()}, b.at("router_id"), &doc.report, taken) {
 				break
@@ -163,7 +196,9 @@ func (doc *document) checkVIPs() {
 		if key.IsLinkLocalUnicast() {
 			key.iface = cmp.Or(f.is.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
 		}
-		return seen.claim(key, f.place, &doc.report, problem{message: key.Addr.String() + " is already a virtual address"})
+		return seen.claim(key, f.place, &doc.report, problem{
+			message: key.Addr.String() + " is already a virtual address",
+		})
 	}
 	for _, b := range doc.vrrp {
 		for _, f := range b.addresses {
@@ -192,7 +227,10 @@ func (doc *document) checkRouting() {
 	rules := firsts[config.Rule]{}
 	for _, b := range doc.vrrp {
 		for _, f := range b.routes {
-			taken := problem{message: "another route has this destination, table and metric", legal: "a different metric or table"}
+			taken := problem{
+				message: "another route has this destination, table and metric",
+				legal:   "a different metric or table",
+			}
 			routes.claim(slot{f.is.Destination, f.is.Table, f.is.Metric}, f.place, &doc.report, taken)
 		}
 		for _, f := range b.rules {
@@ -210,11 +248,17 @@ func (doc *document) warnEqual(b *vrrpBlock) {
 		if other, equal := first[f.value]; !equal {
 			first[f.value] = node
 		} else {
-			doc.report.warn(f.place, problem{message: fmt.Sprintf("the same priority as %s: the first master stays, and if they start together, the higher address wins", other)})
+			doc.report.warn(f.place, problem{
+				message: fmt.Sprintf("the same priority as %s: the first master stays, "+
+					"and if they start together, the higher address wins",
+					other),
+			})
 		}
 	}
 	if b.Priorities.All == 255 {
-		doc.report.warn(b.at("priority"), problem{message: "255 makes every node an address owner: set 255 for only one node"})
+		doc.report.warn(b.at("priority"), problem{
+			message: "255 makes every node an address owner: set 255 for only one node",
+		})
 	}
 }
 
@@ -228,7 +272,9 @@ func (doc *document) checkInterfaces() {
 			continue
 		}
 		if doc.unlisted != nil {
-			doc.report.add(b.iface.place, problem{message: fmt.Sprintf("cannot list the interfaces of this host: %v", doc.unlisted)})
+			doc.report.add(b.iface.place, problem{
+				message: fmt.Sprintf("cannot list the interfaces of this host: %v", doc.unlisted),
+			})
 			return
 		}
 		doc.checkPresent(b.iface.place, b.VRRP.Interface)
@@ -239,7 +285,11 @@ func (doc *document) checkInterfaces() {
 			doc.checkPresent(f.place, f.is.Interface)
 		}
 	}
-	if doc.sync != nil && doc.unlisted == nil && (slices.ContainsFunc(doc.vrrp, doc.takesPart) || (len(doc.anycast) > 0 && doc.opt.RequireDirector)) {
+	if doc.sync == nil || doc.unlisted != nil {
+		return
+	}
+	anycastDirector := len(doc.anycast) > 0 && doc.opt.RequireDirector
+	if slices.ContainsFunc(doc.vrrp, doc.takesPart) || anycastDirector {
 		doc.checkPresent(doc.sync.iface.place, doc.sync.Interface)
 	}
 }
@@ -247,7 +297,11 @@ func (doc *document) checkInterfaces() {
 // checkMember checks that a priority names this node, if it has to be a director.
 func (doc *document) checkMember() {
 	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
-	if !doc.opt.RequireDirector || doc.nodesUnknown || len(doc.vrrp) == 0 || len(doc.anycast) > 0 || slices.ContainsFunc(doc.vrrp, doc.names) || (named && !doc.head.sound("name")) {
+	needsPriority := doc.opt.RequireDirector && len(doc.vrrp) > 0 && len(doc.anycast) == 0
+	if !needsPriority || doc.nodesUnknown || slices.ContainsFunc(doc.vrrp, doc.names) {
+		return
+	}
+	if named && !doc.head.sound("name") {
 		return
 	}
 	at := doc.vrrp[0].at("priority")
@@ -256,7 +310,8 @@ func (doc *document) checkMember() {
 	}
 	names := doc.config.Nodes()
 	doc.report.add(at, problem{
-		message: fmt.Sprintf("no priority names this node, %q", doc.node),
-		legal:   "known nodes: " + list(names), suggestion: spelling.Nearest(doc.node, names),
+		message:    fmt.Sprintf("no priority names this node, %q", doc.node),
+		legal:      "known nodes: " + list(names),
+		suggestion: spelling.Nearest(doc.node, names),
 	})
 }

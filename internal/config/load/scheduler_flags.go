@@ -13,19 +13,29 @@ import (
 var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 
 var schedulerFlagsKey = key{
-	name: "scheduler_flags", kind: special(schedulerFlags.legal()), traits: brief, sample: `["mh-fallback", "mh-port"]`, digest: "Flags",
-	value: valueOf(func(s *config.Service) any { return s.Attributes.SchedulerFlags }),
-	with:  `scheduler = "mh"`, form: "a list of " + schedulerFlags.legal(),
-	help: "Flags of the schedulers sh and mh. sh-fallback and mh-fallback skip real servers that accept no connections. sh-port and mh-port include the client's port in the hash.",
+	name:   "scheduler_flags",
+	kind:   special(schedulerFlags.legal()),
+	traits: brief,
+	sample: `["mh-fallback", "mh-port"]`,
+	digest: "Flags",
+	value:  valueOf(func(s *config.Service) any { return s.Attributes.SchedulerFlags }),
+	with:   `scheduler = "mh"`,
+	form:   "a list of " + schedulerFlags.legal(),
+	help: "Flags of the schedulers sh and mh. sh-fallback and mh-fallback skip real servers " +
+		"that accept no connections. sh-port and mh-port include the client's port in the hash.",
 }
 
 // schedulerFlags reads the flags and checks that the scheduler has them.
 func (b *serviceBlock) schedulerFlags() []string {
-	flags, _ := readList(b.table, "scheduler_flags", schedulerFlags, func(f listed[string], before []listed[string]) problem {
+	refuse := func(f listed[string], before []listed[string]) problem {
 		if scheduler, _, _ := strings.Cut(f.is, "-"); b.sound("scheduler") && scheduler != b.Scheduler {
-			return problem{message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler), legal: "only with scheduler = " + strconv.Quote(scheduler)}
+			return problem{
+				message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler),
+				legal:   "only with scheduler = " + strconv.Quote(scheduler),
+			}
 		}
 		return once[string]("this flag is already in the list", "each flag once")(f, before)
-	})
+	}
+	flags, _ := readList(b.table, "scheduler_flags", schedulerFlags, refuse)
 	return slices.Sorted(slices.Values(meanings(flags)))
 }

@@ -162,7 +162,26 @@ func (k *key) digestName() string {
 
 // sections returns the tables of the configuration in the order of the reference.
 func sections() []*section {
-	return []*section{nodeKeys, vrrpKeys, garpKeys, moveKeys, vrrpNotifyKeys, syncGroupKeys, groupNotifyKeys, anycastKeys, anycastNotifyKeys, serviceKeys, serviceNotifyKeys, checkKeys, tunnelKeys, realKeys, connectionSyncKeys, timeoutKeys, marksKeys, apiKeys}
+	return []*section{
+		nodeKeys,
+		vrrpKeys,
+		garpKeys,
+		moveKeys,
+		vrrpNotifyKeys,
+		syncGroupKeys,
+		groupNotifyKeys,
+		anycastKeys,
+		anycastNotifyKeys,
+		serviceKeys,
+		serviceNotifyKeys,
+		checkKeys,
+		tunnelKeys,
+		realKeys,
+		connectionSyncKeys,
+		timeoutKeys,
+		marksKeys,
+		apiKeys,
+	}
 }
 
 // homeOf returns the header of the table that a key belongs to, or an empty string.
@@ -182,7 +201,8 @@ func homeOf(key string) string {
 // described returns the description of n's key, or nil if there is none. The parent of n must be a table.
 func described(n *syntax.Node) *key {
 	header := n.Parent.Header()
-	if s, found := slicesx.Find(sections(), func(s *section) bool { return strings.Trim(s.header, "[]") == header }); found {
+	hasHeader := func(s *section) bool { return strings.Trim(s.header, "[]") == header }
+	if s, found := slicesx.Find(sections(), hasHeader); found {
 		return s.find(n.Key)
 	}
 	return nil
@@ -220,5 +240,17 @@ func (schema) Showable(key string) bool {
 }
 
 func (schema) Repeats(name string) bool {
-	return slices.Contains([]string{"vrrp", "service", "sync_group", "service.real", "service.check", "service.real.check", "vrrp.track", "sync_group.track", "anycast", "anycast.track"}, name)
+	repeating := []string{
+		"vrrp",
+		"service",
+		"sync_group",
+		"service.real",
+		"service.check",
+		"service.real.check",
+		"vrrp.track",
+		"sync_group.track",
+		"anycast",
+		"anycast.track",
+	}
+	return slices.Contains(repeating, name)
 }

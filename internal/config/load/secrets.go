@@ -17,7 +17,9 @@ import (
 
 // mayBeSecret reports whether messages must not show the value of n.
 func mayBeSecret(n *syntax.Node) bool {
-	if len(n.Children) == 0 && (n.Kind == syntax.Array || n.Kind == syntax.Table || (n.Kind == syntax.String && n.Text == "")) {
+	container := n.Kind == syntax.Array || n.Kind == syntax.Table
+	emptyString := n.Kind == syntax.String && n.Text == ""
+	if len(n.Children) == 0 && (container || emptyString) {
 		return false
 	}
 	for ; n != nil && n.Parent != nil; n = n.Parent {
@@ -47,7 +49,9 @@ func partIsSecret(kind, key string) bool {
 }
 
 // credential matches keys whose value is almost always a secret.
-var credential = lazyregexp.New(`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`)
+var credential = lazyregexp.New(
+	`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`,
+)
 
 // warnExposed warns of world-readable files that contain a password or token.
 func warnExposed(sources []*source) (warnings config.Diagnostics) {
@@ -55,8 +59,10 @@ func warnExposed(sources []*source) (warnings config.Diagnostics) {
 		if src.mode.Perm()&0o004 != 0 && src.hasCredential() {
 			warnings = append(warnings, config.Diagnostic{
 				File: src.name, Rank: src.rank,
-				Message: fmt.Sprintf("all users of this host can read the password or token in this file: its mode is %04o", src.mode.Perm()),
-				Legal:   fmt.Sprintf("mode %04o", src.mode.Perm()&^0o007),
+				Message: fmt.Sprintf("all users of this host can read the password or token in this file: "+
+					"its mode is %04o",
+					src.mode.Perm()),
+				Legal: fmt.Sprintf("mode %04o", src.mode.Perm()&^0o007),
 			})
 		}
 	}
@@ -65,7 +71,8 @@ func warnExposed(sources []*source) (warnings config.Diagnostics) {
 
 // hasCredential reports whether the file contains a key that matches the pattern credential, outside of comments.
 func (s *source) hasCredential() bool {
-	if !slices.ContainsFunc([]string{"authentication", "headers", "url"}, func(word string) bool { return strings.Contains(s.Text, word) }) {
+	occurs := func(word string) bool { return strings.Contains(s.Text, word) }
+	if !slices.ContainsFunc([]string{"authentication", "headers", "url"}, occurs) {
 		return false // much cheaper than the regular expression, and enough for most files
 	}
 	for _, at := range credential().FindAllStringIndex(s.Text, -1) {
@@ -111,8 +118,12 @@ func (v value) placeholder() string {
 	switch at := fileName(v.node); {
 	case at == nil:
 		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
-	case at.Key == "file" && !filepath.IsAbs(at.Text), at.Key == "credential" && (at.Text == "" || strings.Contains(at.Text, "/")):
-		v.found.add(v.as(theBlock), problem{message: "not the absolute path of a file, or the name of a credential", legal: legal})
+	case at.Key == "file" && !filepath.IsAbs(at.Text),
+		at.Key == "credential" && (at.Text == "" || strings.Contains(at.Text, "/")):
+		v.found.add(v.as(theBlock), problem{
+			message: "not the absolute path of a file, or the name of a credential",
+			legal:   legal,
+		})
 	default:
 		return secret.Placeholder(at.Key + " " + at.Text)
 	}

@@ -60,11 +60,13 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 
 func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 	nodes, _ := t.tableNodes("real")
-	reals, rt := make([]config.Real, len(nodes)), new(table) // one table reads them all, because there may be 100,000
+	reals := make([]config.Real, len(nodes))
+	rt := new(table) // one table reads them all, because there may be 100,000
 	b.real = make([]realField, 0, len(nodes))
 	for _, n := range nodes {
 		r := &reals[len(b.real)]
-		*r, *rt = defaultReal(), table{place: place{src: t.src, node: n}, found: t.found}
+		*r = defaultReal()
+		*rt = table{place: place{src: t.src, node: n}, found: t.found}
 		rt.fill(realKeys, r)
 		rt.checkThresholds(*r)
 		r.Checks, _ = l.decodeChecks(rt, check, true)
@@ -77,7 +79,8 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 			}
 		}
 	}
-	b.Service.Real, b.unread = slices.Clip(reals[:len(b.real)]), len(b.real) < len(nodes)
+	b.Service.Real = slices.Clip(reals[:len(b.real)])
+	b.unread = len(b.real) < len(nodes)
 }
 
 func (t *table) checkThresholds(r config.Real) {
@@ -85,7 +88,10 @@ func (t *table) checkThresholds(r config.Real) {
 	case t.isSet("lower") && t.child("upper") == nil:
 		t.found.add(t.at("lower"), problem{message: "no effect without upper", legal: "set upper too, or leave it out"})
 	case t.isSet("lower") && t.isSet("upper") && r.Lower > r.Upper:
-		t.found.add(t.at("lower"), problem{message: fmt.Sprintf("greater than upper = %d", r.Upper), legal: fmt.Sprintf("1 to %d", r.Upper)})
+		t.found.add(t.at("lower"), problem{
+			message: fmt.Sprintf("greater than upper = %d", r.Upper),
+			legal:   fmt.Sprintf("1 to %d", r.Upper),
+		})
 	}
 }
 
@@ -125,7 +131,8 @@ func (l *loader) finishReals(b *serviceBlock, seen map[netip.AddrPort]*realField
 			}
 			key := b.inKernel(*r.Real, listen.at)
 			if first, ok := seen[key]; ok && first.node != r.node {
-				what.message = fmt.Sprintf("%s is already a real server of this service, at %s", key, first.seenFrom(r.place))
+				what.message = fmt.Sprintf("%s is already a real server of this service, at %s",
+					key, first.seenFrom(r.place))
 			}
 			seen[key] = r
 		}
@@ -150,8 +157,9 @@ func (b *serviceBlock) finishReal(h *host, r *realField) problem {
 		r.Port = 0
 	case !b.mapsPorts() && b.sound("receive"):
 		return problem{
-			message: fmt.Sprintf("port %d differs from port %d of the service, and %s cannot change ports", r.Port, b.listen[i].at.Port(), b.Forward),
-			legal:   b.portLegal(),
+			message: fmt.Sprintf("port %d differs from port %d of the service, and %s cannot change ports",
+				r.Port, b.listen[i].at.Port(), b.Forward),
+			legal: b.portLegal(),
 			// The address without its port is what works with this forwarding mode.
 			suggestion: strconv.Quote(r.Address.String()),
 		}

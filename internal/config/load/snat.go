@@ -15,7 +15,10 @@ func parseSNATSource(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
-		return addr, cmp.Or(bracketsAlone(text, snatSourceLegal), problem{"not an address" + reason(err), snatSourceLegal, withoutLength(text)})
+		return addr, cmp.Or(
+			bracketsAlone(text, snatSourceLegal),
+			problem{"not an address" + reason(err), snatSourceLegal, withoutLength(text)},
+		)
 	case addr.IsLinkLocalUnicast():
 		return addr, problem{"the director cannot forward replies to a link-local address", snatSourceLegal, ""}
 	}
@@ -35,11 +38,20 @@ func (b *serviceBlock) decodeSNAT() {
 	switch {
 	case !b.sound("forward"):
 	case !b.SNAT() && len(b.sources) > 0:
-		b.found.add(b.at("snat_source"), problem{message: fmt.Sprintf("no effect with forward = %q", b.Forward), legal: `only with forward = "snat"`})
+		b.found.add(b.at("snat_source"), problem{
+			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
+			legal:   `only with forward = "snat"`,
+		})
 	case b.SNAT() && b.Protocol == "sctp":
-		b.found.add(b.at("forward"), problem{message: "snat supports only TCP and UDP", legal: `"dr", "tun" or "nat" with protocol = "sctp"`})
+		b.found.add(b.at("forward"), problem{
+			message: "snat supports only TCP and UDP",
+			legal:   `"dr", "tun" or "nat" with protocol = "sctp"`,
+		})
 	case b.SNAT() && b.Attributes.OnePacket:
-		b.found.add(b.at("one_packet"), problem{message: "with snat the director needs the state of a flow to forward its answers", legal: "only one of one_packet and snat"})
+		b.found.add(b.at("one_packet"), problem{
+			message: "with snat the director needs the state of a flow to forward its answers",
+			legal:   "only one of one_packet and snat",
+		})
 	}
 }
 
@@ -50,7 +62,10 @@ func (doc *document) checkSNAT(b *serviceBlock) {
 	}
 	through := func(c config.Check) bool { return c.ThroughVIP }
 	if slices.ContainsFunc(b.Real, func(r config.Real) bool { return slices.ContainsFunc(b.ChecksOf(r), through) }) {
-		doc.report.add(b.at("forward"), problem{message: `the replies to a check with via = "vip" would reach only the master`, legal: "checks without via: the real servers have no setup to test"})
+		doc.report.add(b.at("forward"), problem{
+			message: `the replies to a check with via = "vip" would reach only the master`,
+			legal:   "checks without via: the real servers have no setup to test",
+		})
 	}
 	for _, f := range b.sources {
 		if what := doc.unfitSource(b, f.is); what.message != "" {
@@ -63,8 +78,10 @@ func (doc *document) checkSNAT(b *serviceBlock) {
 		for _, server := range b.At(at).RemoteServers() {
 			if other := doc.givesAddress(server.Address, source); other != "" {
 				doc.report.add(b.at("forward"), problem{
-					message: fmt.Sprintf("%s has the source %s itself, as a server of service %q, so its replies would not leave it", server.Address, source, other),
-					legal:   "another virtual address as snat_source",
+					message: fmt.Sprintf("%s has the source %s itself, as a server of service %q, "+
+						"so its replies would not leave it",
+						server.Address, source, other),
+					legal: "another virtual address as snat_source",
 				})
 				return
 			}
@@ -77,14 +94,22 @@ func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
 	legal := fmt.Sprintf("an address in addresses or also of vrrp %q", b.VRRP)
 	switch holder := doc.holders[source]; {
 	case holder == nil:
-		return problem{message: "this address does not move with the virtual router, so after a takeover the replies would not reach the master", legal: legal}
+		return problem{
+			message: "this address does not move with the virtual router, " +
+				"so after a takeover the replies would not reach the master",
+			legal: legal,
+		}
 	case holder.VRRP.Name != b.VRRP && !doc.grouped(holder.VRRP.Name, b.VRRP):
 		return problem{
-			message: fmt.Sprintf("this address belongs to vrrp %q, which may have a different master than vrrp %q", holder.VRRP.Name, b.VRRP),
-			legal:   legal + ", or a [[sync_group]] with both",
+			message: fmt.Sprintf("this address belongs to vrrp %q, which may have a different master than vrrp %q",
+				holder.VRRP.Name, b.VRRP),
+			legal: legal + ", or a [[sync_group]] with both",
 		}
 	case !slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() == source.Is4() }):
-		return problem{message: "no effect: the service does not listen on " + family(source), legal: "only sources of the families in listen"}
+		return problem{
+			message: "no effect: the service does not listen on " + family(source),
+			legal:   "only sources of the families in listen",
+		}
 	}
 	return problem{}
 }
@@ -121,10 +146,14 @@ func (b *serviceBlock) remoteSource(real netip.Addr, networks []HostAddress) pro
 	near := with(networks, real)
 	for _, at := range b.Endpoints() {
 		source := b.SourceFor(at.Addr())
-		if home := with(networks, source); source.Is4() == real.Is4() && len(near) > 0 && len(home) > 0 && !slices.ContainsFunc(home, on(near[0].Interface.Name)) {
+		home := with(networks, source)
+		bothLocal := len(near) > 0 && len(home) > 0
+		if source.Is4() == real.Is4() && bothLocal && !slices.ContainsFunc(home, on(near[0].Interface.Name)) {
 			return problem{
-				message: fmt.Sprintf("the source %s is not in its network %s: its replies need a route to that address through the master", source, near[0].Prefix.Masked()),
-				legal:   fmt.Sprintf("snat_source with a virtual address of that network on %s", near[0].Interface.Name),
+				message: fmt.Sprintf("the source %s is not in its network %s: "+
+					"its replies need a route to that address through the master",
+					source, near[0].Prefix.Masked()),
+				legal: fmt.Sprintf("snat_source with a virtual address of that network on %s", near[0].Interface.Name),
 			}
 		}
 	}

@@ -114,7 +114,8 @@ func (f findings) haveErrors() bool {
 // diagnose returns the findings of one severity in the order of the files. It removes duplicates, which occur because a
 // table is read again for each table that inherits from it.
 func (f findings) diagnose(severity severity) config.Diagnostics {
-	all := config.Diagnostics(slicesx.Map(slicesx.Filter(f, func(f finding) bool { return f.severity == severity }), finding.diagnostic))
+	selected := slicesx.Filter(f, func(f finding) bool { return f.severity == severity })
+	all := config.Diagnostics(slicesx.Map(selected, finding.diagnostic))
 	sortDiagnostics(all)
 	return slices.Compact(all)
 }
@@ -145,7 +146,13 @@ func (r *reading) accept(p place, what problem) bool {
 }
 
 func (f finding) diagnostic() config.Diagnostic {
-	d := config.Diagnostic{File: f.src.name, Message: f.message, Legal: f.legal, Suggestion: f.suggestion, Rank: f.src.rank}
+	d := config.Diagnostic{
+		File:       f.src.name,
+		Message:    f.message,
+		Legal:      f.legal,
+		Suggestion: f.suggestion,
+		Rank:       f.src.rank,
+	}
 	if f.src.unread == nil {
 		d.Line, d.Column = f.src.Position(f.offset())
 	}

@@ -27,7 +27,10 @@ func (l *loader) decodeGroup(t *table) *groupBlock {
 	g.Notify = l.decodeNotify(t, groupNotifyKeys, config.NotifyStates())
 	g.Members = slicesx.Map(g.members, field[string].text)
 	if len(g.members) == 1 {
-		t.found.add(g.members[0].place, problem{message: "a group with one member has no effect", legal: "at least two members"})
+		t.found.add(g.members[0].place, problem{
+			message: "a group with one member has no effect",
+			legal:   "at least two members",
+		})
 	}
 	return g
 }
@@ -38,13 +41,18 @@ func (doc *document) checkGroups() {
 	for _, g := range doc.groups {
 		var blocks []*vrrpBlock
 		for _, m := range g.members {
-			if !m.good || !member.claim(m.value, m.place, &doc.report, problem{message: "already a member of a group", legal: "each [[vrrp]] in one group"}) {
+			taken := problem{message: "already a member of a group", legal: "each [[vrrp]] in one group"}
+			if !m.good || !member.claim(m.value, m.place, &doc.report, taken) {
 				continue
 			}
 			names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
 			i := slices.Index(names, m.value)
 			if i < 0 {
-				doc.report.add(m.place, problem{message: "there is no [[vrrp]] with this name", legal: syntax.Shorten(list(names)), suggestion: nearestQuoted(m.value, names)})
+				doc.report.add(m.place, problem{
+					message:    "there is no [[vrrp]] with this name",
+					legal:      syntax.Shorten(list(names)),
+					suggestion: nearestQuoted(m.value, names),
+				})
 				continue
 			}
 			for _, other := range blocks {
@@ -70,8 +78,9 @@ func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 		}
 		if with.Priorities.For(node) != 0 && without.Priorities.For(node) == 0 {
 			doc.report.add(at, problem{
-				message: fmt.Sprintf("%s has a priority in vrrp %q but none in vrrp %q", node, with.VRRP.Name, without.VRRP.Name),
-				legal:   "members with the same nodes",
+				message: fmt.Sprintf("%s has a priority in vrrp %q but none in vrrp %q",
+					node, with.VRRP.Name, without.VRRP.Name),
+				legal: "members with the same nodes",
 			})
 			return true
 		}
@@ -79,14 +88,19 @@ func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 	for i, x := range nodes {
 		for _, y := range nodes[i+1:] {
 			if order(b, x, y) != order(other, x, y) {
-				doc.report.warn(at, problem{message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
-					x, y, other.VRRP.Name, min(b.VRRP.Name, other.VRRP.Name))})
+				doc.report.warn(at, problem{
+					message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
+						x, y, other.VRRP.Name, min(b.VRRP.Name, other.VRRP.Name)),
+				})
 				return true
 			}
 		}
 	}
 	if b.VRRP.Preempt != other.VRRP.Preempt {
-		doc.report.warn(at, problem{message: fmt.Sprintf("preempt differs from vrrp %q: the group preempts only if all members do", other.VRRP.Name)})
+		doc.report.warn(at, problem{
+			message: fmt.Sprintf("preempt differs from vrrp %q: the group preempts only if all members do",
+				other.VRRP.Name),
+		})
 	}
 	return b.VRRP.Preempt != other.VRRP.Preempt
 }

@@ -48,7 +48,9 @@ var errHost = errors.New("not on this host")
 
 // one returns and records the result of a template that must yield exactly one word. It evaluates the template only if
 // Options.Known lacks the result. ofHost is true if the problem is on this host and not in the template.
-func (h *host) one(text string, evaluate func(text string) (string, problem, bool)) (result string, what problem, ofHost bool) {
+func (h *host) one(
+	text string, evaluate func(text string) (string, problem, bool),
+) (result string, what problem, ofHost bool) {
 	result, known := h.opt.Known.Templates[text]
 	if !known {
 		result, what, ofHost = evaluate(text)
@@ -91,7 +93,9 @@ func (h *host) evaluate(text string, use func(HostAddress) bool) (result string,
 	if err != nil {
 		return "", problem{message: "the template fails: " + templateReason(err)}, errors.Is(err, errHost)
 	}
-	words := strings.FieldsFunc(output, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' || r == '\n' || r == '\r' })
+	words := strings.FieldsFunc(output, func(r rune) bool {
+		return r == ',' || r == ' ' || r == '\t' || r == '\n' || r == '\r'
+	})
 	slices.Sort(words)
 	words = slices.Compact(words)
 	if strings.TrimSpace(output) == frame {
@@ -107,8 +111,9 @@ func (h *host) evaluate(text string, use func(HostAddress) bool) (result string,
 		}, true
 	}
 	return "", problem{
-		message: fmt.Sprintf("the template yields %d results on this host: %s", len(words), syntax.Shorten(list(words))),
-		legal:   `exactly one result; "include" and "exclude" narrow a list, "limit 1" takes its first`,
+		message: fmt.Sprintf("the template yields %d results on this host: %s",
+			len(words), syntax.Shorten(list(words))),
+		legal: `exactly one result; "include" and "exclude" narrow a list, "limit 1" takes its first`,
 	}, true
 }
 
@@ -213,10 +218,12 @@ func (l local) functions() template.FuncMap {
 		"GetPublicIP":          func() (string, error) { return addressesOf(l.reachable(public)) },
 		"GetPrivateIPs":        func() (string, error) { return addressesOf(filter(l.all, forwardable, private)) },
 		"GetPublicIPs":         func() (string, error) { return addressesOf(filter(l.all, forwardable, public)) },
-		"GetInterfaceIP":       func(name string) (string, error) { return addressesOf(filter(l.all, called(name), forwardable)) },
-		"GetInterfaceIPs":      func(name string) (string, error) { return addressesOf(filter(l.all, called(name))) },
-		"attr":                 attr,
-		"sort":                 sortBy,
+		"GetInterfaceIP": func(name string) (string, error) {
+			return addressesOf(filter(l.all, called(name), forwardable))
+		},
+		"GetInterfaceIPs": func(name string) (string, error) { return addressesOf(filter(l.all, called(name))) },
+		"attr":            attr,
+		"sort":            sortBy,
 	}
 }
 

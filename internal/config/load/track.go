@@ -36,16 +36,24 @@ func trackSubjects() []string {
 	return []string{"interface", "script", "file", "process", "gateway", "service", "check"}
 }
 
+// leaderKinds are the kinds of trackers that can find out which node is the leader.
+var leaderKinds = []string{config.TrackCheck, config.TrackScript, config.TrackFile, config.TrackProcess}
+
 // trackDecoders maps each subject to the function that reads the keys of such a tracker.
 var trackDecoders = map[string]func(*loader, *table, *trackBlock){
-	"interface": (*loader).decodeTrackInterface, "script": (*loader).decodeTrackScript, "file": (*loader).decodeTrackFile,
-	"process": (*loader).decodeTrackProcess, "gateway": (*loader).decodeTrackGateway, "service": (*loader).decodeTrackService,
-	"check": (*loader).decodeTrackHealth,
+	"interface": (*loader).decodeTrackInterface,
+	"script":    (*loader).decodeTrackScript,
+	"file":      (*loader).decodeTrackFile,
+	"process":   (*loader).decodeTrackProcess,
+	"gateway":   (*loader).decodeTrackGateway,
+	"service":   (*loader).decodeTrackService,
+	"check":     (*loader).decodeTrackHealth,
 }
 
 // decodeTrack reads the list called track. It omits trackers with errors.
 func (l *loader) decodeTrack(t *table) []trackBlock {
-	if n := t.child("track"); n != nil && n.Kind == syntax.Array && len(n.Children) > 0 && n.Children[0].Kind == syntax.String {
+	n := t.child("track")
+	if n != nil && n.Kind == syntax.Array && len(n.Children) > 0 && n.Children[0].Kind == syntax.String {
 		for _, e := range n.Children {
 			if e.Kind == syntax.String {
 				t.found.add(place{src: t.src, node: e}.as(theBlock), trackedByName(e.Text))
@@ -72,7 +80,8 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	}
 	switch len(given) {
 	case 0:
-		if slices.ContainsFunc(t.keys(), func(key string) bool { return spelling.Nearest(key, trackSubjects()) != "" }) {
+		likeSubject := func(key string) bool { return spelling.Nearest(key, trackSubjects()) != "" }
+		if slices.ContainsFunc(t.keys(), likeSubject) {
 			t.known = trackSubjects()
 			t.finish() // suggests the right key
 		} else {
@@ -81,7 +90,10 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 		return b, false
 	case 1:
 	default:
-		t.found.add(t.at(given[1]), problem{message: "a tracker has only one subject, and this one already has " + given[0], legal: "a tracker { … } for each"})
+		t.found.add(t.at(given[1]), problem{
+			message: "a tracker has only one subject, and this one already has " + given[0],
+			legal:   "a tracker { … } for each",
+		})
 		return b, false
 	}
 	before := len(t.found.findings)
@@ -96,12 +108,21 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	switch {
 	case !b.Leader:
 	case b.weight.good:
-		t.found.add(b.leader.place, problem{message: "with a weight, a node that is not the leader could have the addresses", legal: "leader or weight"})
-	case !slices.Contains([]string{config.TrackCheck, config.TrackScript, config.TrackFile, config.TrackProcess}, b.Kind):
-		t.found.add(b.leader.place, problem{message: "this tracker cannot find out which node is the leader", legal: "leader with check, script, process, or a file without number"})
+		t.found.add(b.leader.place, problem{
+			message: "with a weight, a node that is not the leader could have the addresses",
+			legal:   "leader or weight",
+		})
+	case !slices.Contains(leaderKinds, b.Kind):
+		t.found.add(b.leader.place, problem{
+			message: "this tracker cannot find out which node is the leader",
+			legal:   "leader with check, script, process, or a file without number",
+		})
 	}
 	if b.weight.good && b.weight.value == 0 {
-		t.found.add(b.weight.place, problem{message: "a weight of 0 has no effect", legal: "-254 to 254; without a weight, the node is ineligible while the tracker is down"})
+		t.found.add(b.weight.place, problem{
+			message: "a weight of 0 has no effect",
+			legal:   "-254 to 254; without a weight, the node is ineligible while the tracker is down",
+		})
 	}
 	b.Weight = int(b.weight.value)
 	return b, !t.found.findings[before:].haveErrors()
@@ -122,18 +143,26 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	b.command = slicesx.Map(words, field[string].text)
 	b.user = t.name("user").or("nobody")
 	if process := searchedProcess(b.command); process != "" {
-		what := problem{message: "unless this runs as root, it may not find the process", legal: "a tracker without a script", suggestion: "process = " + strconv.Quote(process)}
+		what := problem{
+			message:    "unless this runs as root, it may not find the process",
+			legal:      "a tracker without a script",
+			suggestion: "process = " + strconv.Quote(process),
+		}
 		if filepath.IsAbs(b.command[0]) {
 			t.found.warn(t.at("script").as(theKey), what)
 		} else {
 			t.found.add(t.at("script").as(theKey), what)
 		}
 	} else if len(words) > 0 && words[0].good && !filepath.IsAbs(b.command[0]) {
-		t.found.add(words[0].place, problem{message: "not an absolute path", legal: commandLegal + ownCheck(strings.Join(b.command, " "))})
+		t.found.add(words[0].place, problem{
+			message: "not an absolute path",
+			legal:   commandLegal + ownCheck(strings.Join(b.command, " ")),
+		})
 	}
 	b.Kind = config.TrackScript
 	if len(words) > 0 {
-		b.subject, b.Subject = words[0].place, secret.Command(b.command).String()
+		b.subject = words[0].place
+		b.Subject = secret.Command(b.command).String()
 	}
 	options := healthcheck.Encode(healthcheck.Exec{Command: b.command, User: b.user})
 	b.Check = decodeTrackCheck(t, "exec", options, defaultTimes)
@@ -155,7 +184,10 @@ func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
 			t.found.add(when.place, problem{message: "no effect with number = true", legal: "up_when or number = true"})
 		}
 		if b.weight.good {
-			t.found.add(b.weight.place, problem{message: "no effect with number = true: the number in the file changes the priority", legal: "weight or number = true"})
+			t.found.add(b.weight.place, problem{
+				message: "no effect with number = true: the number in the file changes the priority",
+				legal:   "weight or number = true",
+			})
 		}
 		b.Kind = config.TrackNumber
 		kind = track.TypeNumber
@@ -183,8 +215,10 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 		t.found.fault(t.at("process").as(theKey), what)
 	} else if program, rest, ok := strings.Cut(name.value, " "); ok && name.good && !arguments.set {
 		t.found.warn(t.at("process").as(theKey), problem{
-			message: "the name of a program has no spaces", legal: "only the name, and a separate key for the arguments",
-			suggestion: "process = " + strconv.Quote(program) + ", arguments = " + strconv.Quote(strings.TrimSpace(rest)),
+			message: "the name of a program has no spaces",
+			legal:   "only the name, and a separate key for the arguments",
+			suggestion: "process = " + strconv.Quote(program) + ", arguments = " +
+				strconv.Quote(strings.TrimSpace(rest)),
 		})
 	}
 	if arguments.good && arguments.value != "" {
@@ -211,15 +245,22 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	options := healthcheck.Options("")
 	switch {
 	case b.Kind == config.TrackARP && !iface.set && by.sound():
-		t.found.add(by.place, problem{message: "the interface of the gateway is missing", legal: `set interface too: interface = "eth0"`})
+		t.found.add(by.place, problem{
+			message: "the interface of the gateway is missing",
+			legal:   `set interface too: interface = "eth0"`,
+		})
 	case b.Kind == config.TrackARP:
 		l.name(iface, iface.value, "the tracker is down")
 		kind = track.TypeNeighbour
 		options = track.Encode(track.Neighbour{Interface: iface.value})
 	case iface.set && by.sound():
-		t.found.add(iface.place, problem{message: "no effect on a ping, which follows the routes", legal: `interface only with by = "arp"`})
+		t.found.add(iface.place, problem{
+			message: "no effect on a ping, which follows the routes",
+			legal:   `interface only with by = "arp"`,
+		})
 	}
-	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: defaultTimes.rise, fall: defaultTimes.fall})
+	times := checkTimes{every: time.Second, rise: defaultTimes.rise, fall: defaultTimes.fall}
+	b.Check = decodeTrackCheck(t, kind, options, times)
 }
 
 func (l *loader) decodeTrackService(t *table, b *trackBlock) {
@@ -263,7 +304,10 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	for _, key := range []string{"every", "timeout", "rise", "fall"} {
 		if c.child(key) != nil {
 			c.known = append(c.known, key)
-			c.found.add(c.at(key).as(theKey), problem{message: "this key belongs next to check", legal: "{ check = { … }, " + key + " = … }"})
+			c.found.add(c.at(key).as(theKey), problem{
+				message: "this key belongs next to check",
+				legal:   "{ check = { … }, " + key + " = … }",
+			})
 		}
 	}
 	c.finish()
@@ -306,7 +350,9 @@ func (doc *document) checkLeaders() {
 		for _, b := range blocks {
 			if b.Leader && keeper != "" {
 				doc.report.add(b.leader.place, problem{
-					message: "with keep_if_all_down of " + strconv.Quote(keeper) + ", a node that is not the leader could have the addresses", legal: "leader or keep_if_all_down",
+					message: "with keep_if_all_down of " + strconv.Quote(keeper) +
+						", a node that is not the leader could have the addresses",
+					legal: "leader or keep_if_all_down",
 				})
 			}
 		}
@@ -358,9 +404,16 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string, services ma
 func (doc *document) reportUnknownService(b trackBlock) {
 	names := slicesx.Map(doc.services, func(s *serviceBlock) string { return s.Service.Name })
 	if len(names) == 0 {
-		doc.report.add(b.subject, problem{message: "there is no [[service]]", legal: `process = "haproxy" for a program on this host`})
+		doc.report.add(b.subject, problem{
+			message: "there is no [[service]]",
+			legal:   `process = "haproxy" for a program on this host`,
+		})
 	} else {
-		doc.report.add(b.subject, problem{message: "there is no [[service]] with this name", legal: syntax.Shorten(list(names)), suggestion: nearestQuoted(b.Subject, names)})
+		doc.report.add(b.subject, problem{
+			message:    "there is no [[service]] with this name",
+			legal:      syntax.Shorten(list(names)),
+			suggestion: nearestQuoted(b.Subject, names),
+		})
 	}
 }
 

@@ -30,7 +30,8 @@ func (t *table) insideCheck() string {
 		switch {
 		case slices.Contains(besideCheck(), n.Key):
 			beside = append(beside, text)
-		case slices.Contains([]string{"type", "port", "address"}, n.Key) || (n.Key == "path" && ordinary().MatchString(n.Text)):
+		case slices.Contains([]string{"type", "port", "address"}, n.Key),
+			n.Key == "path" && ordinary().MatchString(n.Text):
 			inside = append(inside, text)
 		default:
 			return ""
@@ -45,20 +46,28 @@ func (t *table) insideCheck() string {
 // untrackable returns the problem of a tracker without a subject.
 func (t *table) untrackable() problem {
 	if n := t.child("unit"); n != nil && n.Kind == syntax.String && isName(unitProgram(n.Text)) {
-		return t.instead("a tracker looks for a process, not for a unit", "process = "+strconv.Quote(unitProgram(n.Text)))
+		return t.instead("a tracker looks for a process, not for a unit",
+			"process = "+strconv.Quote(unitProgram(n.Text)))
 	}
 	if check := t.insideCheck(); check != "" {
 		return t.instead("the keys of a health check belong in check", check)
 	}
 	if slices.ContainsFunc(t.keys(), func(key string) bool { return key == "type" || checkHome(key) != "" }) {
-		return problem{message: "the keys of a health check belong in check", legal: `check = { type = "http", port = 80, path = "/health" }`}
+		return problem{
+			message: "the keys of a health check belong in check",
+			legal:   `check = { type = "http", port = 80, path = "/health" }`,
+		}
 	}
-	return problem{message: "the subject of the tracker is missing", legal: "one of " + list(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`}
+	return problem{
+		message: "the subject of the tracker is missing",
+		legal:   "one of " + list(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`,
+	}
 }
 
 // instead returns a problem that suggests replacing the whole content of the table with the given keys.
 func (t *table) instead(message, keys string) problem {
-	if t.node.Start == t.node.End { // a table with a header: its keys are on separate lines, so there is no single text to replace
+	if t.node.Start == t.node.End {
+		// A table with a header has its keys on separate lines, so there is no single text to replace.
 		return problem{message: message, legal: keys}
 	}
 	return problem{message: message, suggestion: "{ " + keys + " }"}
@@ -66,7 +75,10 @@ func (t *table) instead(message, keys string) problem {
 
 // checkOutside returns the problem of a check that is not in a tracker.
 func (t *table) checkOutside(n *syntax.Node) problem {
-	what := problem{message: "unknown key: a check of the server on this host belongs in a tracker", legal: "track = [{ check = { port = 80 } }]"}
+	what := problem{
+		message: "unknown key: a check of the server on this host belongs in a tracker",
+		legal:   "track = [{ check = { port = 80 } }]",
+	}
 	if n.Kind != syntax.Table {
 		return what
 	}
@@ -126,17 +138,28 @@ func unitProgram(unit string) string {
 // output of ps.
 func wrongProcess(name string) problem {
 	if program := unitProgram(name); program != name && isName(program) {
-		return problem{message: "this is a unit of systemd: no process has this name", legal: "the name of a program", suggestion: "process = " + strconv.Quote(program)}
+		return problem{
+			message:    "this is a unit of systemd: no process has this name",
+			legal:      "the name of a program",
+			suggestion: "process = " + strconv.Quote(program),
+		}
 	}
 	if program, _, isTitle := strings.Cut(name, ":"); isTitle && isName(program) {
-		return problem{message: "this is the title of a process, not the name of its program", legal: "the name of a program", suggestion: "process = " + strconv.Quote(program)}
+		return problem{
+			message:    "this is the title of a process, not the name of its program",
+			legal:      "the name of a program",
+			suggestion: "process = " + strconv.Quote(program),
+		}
 	}
 	return problem{}
 }
 
 // trackedByName returns the problem of a tracker that is a string, and suggests the table that was probably meant.
 func trackedByName(text string) problem {
-	what := problem{message: "expected a table, not a string", legal: `{ process = "haproxy" } or { check = { port = 80 } }`}
+	what := problem{
+		message: "expected a table, not a string",
+		legal:   `{ process = "haproxy" } or { check = { port = 80 } }`,
+	}
 	switch name := unitProgram(text); {
 	case ethernet().MatchString(text):
 		what.legal = ""

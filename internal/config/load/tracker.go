@@ -59,7 +59,9 @@ func canonicalTracker(t config.Tracker) map[string]any {
 	}
 	switch t.Kind {
 	case config.TrackInterface:
-		c["interface"], c["up_delay"], c["down_delay"] = t.Subject, phrase.Duration(t.UpDelay, phrase.Exact), phrase.Duration(t.DownDelay, phrase.Exact)
+		c["interface"] = t.Subject
+		c["up_delay"] = phrase.Duration(t.UpDelay, phrase.Exact)
+		c["down_delay"] = phrase.Duration(t.DownDelay, phrase.Exact)
 	case config.TrackScript:
 		move("command", "script")
 	case config.TrackFile:
@@ -70,7 +72,8 @@ func canonicalTracker(t config.Tracker) map[string]any {
 	case config.TrackProcess:
 		move("name", "process")
 	case config.TrackPing, config.TrackARP:
-		c["gateway"], c["by"] = t.Address.String(), t.Kind
+		c["gateway"] = t.Address.String()
+		c["by"] = t.Kind
 	case config.TrackCheck:
 		own := c
 		c = map[string]any{"check": own}
@@ -78,9 +81,11 @@ func canonicalTracker(t config.Tracker) map[string]any {
 			c[key] = own[key]
 			delete(own, key)
 		}
-		own["type"], own["address"] = t.Check.Type, t.Address.String()
+		own["type"] = t.Check.Type
+		own["address"] = t.Address.String()
 	case config.TrackService:
-		c["service"], c["below"] = t.Subject, "quorum"
+		c["service"] = t.Subject
+		c["below"] = "quorum"
 	}
 	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight, "leader": t.Leader}))
 	return c

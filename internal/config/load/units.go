@@ -23,9 +23,16 @@ func parseUnit(name string) (string, problem) {
 	case !unitPattern().MatchString(name) || strings.HasPrefix(name, "-"):
 		return "", problem{message: "not the name of a unit", legal: unitLegal}
 	case at < 0 || !slices.Contains(unitTypes(), name[at+1:]):
-		return "", problem{message: "the type of the unit is missing", legal: unitLegal + "; the types are " + list(unitTypes()), suggestion: strconv.Quote(name + ".service")}
+		return "", problem{
+			message:    "the type of the unit is missing",
+			legal:      unitLegal + "; the types are " + list(unitTypes()),
+			suggestion: strconv.Quote(name + ".service"),
+		}
 	case strings.HasSuffix(name[:at], "@"):
-		return "", problem{message: "this is a template of units", legal: `a name after the "@", as in "wg-quick@wg0.service"`}
+		return "", problem{
+			message: "this is a template of units",
+			legal:   `a name after the "@", as in "wg-quick@wg0.service"`,
+		}
 	}
 	return name, problem{}
 }
@@ -35,8 +42,9 @@ func (doc *document) warnTrackedUnits(b *vrrpBlock) {
 	for _, t := range b.Track {
 		if t.Kind == config.TrackProcess && slices.Contains(b.Units, t.Subject+".service") {
 			doc.report.warn(b.at("units"), problem{
-				message: t.Subject + " runs only on the master, so its trackers are down on every backup, and none can take over",
-				legal:   "either this unit or trackers for it; haldir watches its units itself",
+				message: t.Subject + " runs only on the master, so its trackers are down on every backup, " +
+					"and none can take over",
+				legal: "either this unit or trackers for it; haldir watches its units itself",
 			})
 		}
 	}

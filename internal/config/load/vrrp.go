@@ -50,7 +50,9 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.iface = t.text("interface", legal)
 	b.checkAdverts()
 	peers, peersRead := readList(t, "peers", parsed[netip.Addr]{peerLegal, parsePeer}, refusePeer)
-	b.peers, b.Peers, b.peersUnread = peers, meanings(peers), !peersRead
+	b.peers = peers
+	b.Peers = meanings(peers)
+	b.peersUnread = !peersRead
 	l.nodesUnknown = !l.decodePriority(t, b) || l.nodesUnknown
 	var addresses []field[string]
 	complete := true
@@ -58,12 +60,18 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 		addresses, complete = t.strings("addresses", vipLegal)
 	}
 	if len(addresses) > 255 {
-		t.found.add(addresses[255].place, problem{message: "an advert can contain only 255 addresses", legal: "at most 255, and any others in the key also"})
+		t.found.add(addresses[255].place, problem{
+			message: "an advert can contain only 255 addresses",
+			legal:   "at most 255, and any others in the key also",
+		})
 		addresses = addresses[:255]
 		complete = false
 	}
-	b.addresses = slicesx.Map(addresses, func(f field[string]) listed[config.ExtraAddress] { return listed[config.ExtraAddress]{field: f} })
-	extra, extraRead := readList[config.ExtraAddress](t, "also", parsed[config.ExtraAddress]{alsoLegal, parseExtraAddress}, nil)
+	b.addresses = slicesx.Map(addresses, func(f field[string]) listed[config.ExtraAddress] {
+		return listed[config.ExtraAddress]{field: f}
+	})
+	extraAddress := parsed[config.ExtraAddress]{alsoLegal, parseExtraAddress}
+	extra, extraRead := readList[config.ExtraAddress](t, "also", extraAddress, nil)
 	b.extra = extra
 	b.routes, _ = readList[config.Route](t, "routes", parsed[config.Route]{routeLegal, parseRoute}, nil)
 	b.rules, _ = readList[config.Rule](t, "rules", parsed[config.Rule]{ruleLegal, parseRule}, nil)
@@ -76,7 +84,8 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.checkGARP()
 	b.track = l.decodeTrack(t)
 	b.VRRP.Notify = l.decodeNotify(t, vrrpNotifyKeys, config.NotifyStates())
-	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, once[string]("this unit occurs twice", unitLegal))
+	refuseTwice := once[string]("this unit occurs twice", unitLegal)
+	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, refuseTwice)
 	b.VRRP.Units = meanings(units)
 	b.VRRP.Move = l.decodeMove(t, !complete || len(addresses)+len(b.extra) > 0)
 	l.vipsUnknown = l.vipsUnknown || !complete || !extraRead
@@ -87,13 +96,23 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 		})
 	}
 	if t.isSet("preempt_delay") && t.isSet("preempt") && !b.Preempt {
-		t.found.add(t.at("preempt_delay"), problem{message: "no effect with preempt = false", legal: "only one of the two keys"})
+		t.found.add(t.at("preempt_delay"), problem{
+			message: "no effect with preempt = false",
+			legal:   "only one of the two keys",
+		})
 	}
-	if complete && len(addresses)+len(b.extra)+len(b.routes)+len(b.rules) == 0 && b.VRRP.Notify == nil && b.VRRP.Move == nil && len(b.VRRP.Units) == 0 {
-		t.found.warn(t.at("addresses"), problem{message: "this virtual router has no effect: it has no addresses and no hooks", legal: vipLegal + "; or a program in [vrrp.move] that moves them"})
+	holdsNothing := len(addresses)+len(b.extra)+len(b.routes)+len(b.rules) == 0
+	runsNothing := b.VRRP.Notify == nil && b.VRRP.Move == nil && len(b.VRRP.Units) == 0
+	if complete && holdsNothing && runsNothing {
+		t.found.warn(t.at("addresses"), problem{
+			message: "this virtual router has no effect: it has no addresses and no hooks",
+			legal:   vipLegal + "; or a program in [vrrp.move] that moves them",
+		})
 	}
 	b.VRRP.Track = trackers(b.track)
-	b.Also, b.Routes, b.Rules = meanings(b.extra), meanings(b.routes), meanings(b.rules)
+	b.Also = meanings(b.extra)
+	b.Routes = meanings(b.routes)
+	b.Rules = meanings(b.rules)
 	for _, e := range b.Also {
 		l.host.vips[e.Prefix.Addr()] = true
 	}
@@ -113,7 +132,10 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 	case v.node.Kind != syntax.Table:
 		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
 	case len(v.node.Children) == 0:
-		v.found.add(v.place, problem{message: "an empty table", legal: "a priority for each node: { lvs1 = 150, lvs2 = 100 }"})
+		v.found.add(v.place, problem{
+			message: "an empty table",
+			legal:   "a priority for each node: { lvs1 = 150, lvs2 = 100 }",
+		})
 	case !v.dotted():
 		return l.decodePriorities(v.table(), b)
 	}
@@ -166,7 +188,10 @@ func (b *vrrpBlock) checkGARP() {
 		at = t.place
 		what = fmt.Sprintf("the first burst takes longer than %s = %q", next, phrase.Duration(after, phrase.Exact))
 	}
-	t.found.add(at, problem{message: what, legal: fmt.Sprintf("more than (burst - 1) * spacing = %q", phrase.Duration(length, phrase.Exact))})
+	t.found.add(at, problem{
+		message: what,
+		legal:   fmt.Sprintf("more than (burst - 1) * spacing = %q", phrase.Duration(length, phrase.Exact)),
+	})
 }
 
 // resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other
@@ -191,9 +216,12 @@ func (l *loader) resolveVIPs() {
 		good := slicesx.Filter(b.addresses, listed[config.ExtraAddress].isGood)
 		b.addressesUnread = len(good) < len(b.addresses)
 		l.vipsUnknown = l.vipsUnknown || b.addressesUnread
-		b.addresses, b.moving = good, slices.Concat(good, b.extra)
+		b.addresses = good
+		b.moving = slices.Concat(good, b.extra)
 		b.VRRP.Addresses = slicesx.Map(good, func(f listed[config.ExtraAddress]) netip.Prefix { return f.is.Prefix })
-		b.VRRP.Attributes = slicesx.Filter(meanings(good), func(e config.ExtraAddress) bool { return e != config.ExtraAddress{Prefix: e.Prefix} })
+		b.VRRP.Attributes = slicesx.Filter(meanings(good), func(e config.ExtraAddress) bool {
+			return e != config.ExtraAddress{Prefix: e.Prefix}
+		})
 	}
 }
 
@@ -243,11 +271,15 @@ func (v value) dotted() bool {
 	if !found {
 		return false
 	}
-	what := problem{message: "expected the names of the nodes, not their addresses", legal: "short host names: { lvs1 = 150, lvs2 = 100 }"}
+	what := problem{
+		message: "expected the names of the nodes, not their addresses",
+		legal:   "short host names: { lvs1 = 150, lvs2 = 100 }",
+	}
 	if slices.ContainsFunc(v.table().keys(), func(key string) bool { return strings.Trim(key, "0123456789") != "" }) {
 		what = problem{
-			message: "TOML needs quotes around a name with dots, but the name of a node ends before the first dot",
-			legal:   "{ lvs1 = 150, lvs2 = 100 }", suggestion: "{ " + list(pairs) + " }",
+			message:    "TOML needs quotes around a name with dots, but the name of a node ends before the first dot",
+			legal:      "{ lvs1 = 150, lvs2 = 100 }",
+			suggestion: "{ " + list(pairs) + " }",
 		}
 	}
 	v.found.add(v.place, what)

@@ -80,10 +80,16 @@ func (t *table) command(key string) []field[string] {
 	split, ok := shellWords(v.node.Text)
 	switch {
 	case !ok:
-		t.found.add(v.as(theBlock), problem{message: "haldir does not run commands in a shell", legal: shellLegal + ownCheck(v.node.Text)})
+		t.found.add(v.as(theBlock), problem{
+			message: "haldir does not run commands in a shell",
+			legal:   shellLegal + ownCheck(v.node.Text),
+		})
 		return nil
 	case len(split) > 1:
-		t.found.warn(v.as(theBlock), problem{message: "this string is split at its spaces", legal: `a list: ["/usr/lib/x", "--full"]`})
+		t.found.warn(v.as(theBlock), problem{
+			message: "this string is split at its spaces",
+			legal:   `a list: ["/usr/lib/x", "--full"]`,
+		})
 	}
 	words := slicesx.Map(split, func(word string) field[string] {
 		return field[string]{place: v.place, value: word, set: true, good: true}
@@ -101,9 +107,15 @@ func (f *reading) warnCommand(words []field[string]) {
 		switch {
 		case !w.good:
 		case i == 0 && len(words) == 1 && strings.ContainsAny(w.value, " \t"):
-			f.warn(w.as(theBlock), problem{message: "the path of a program contains spaces: haldir does not split it", legal: `["/usr/lib/x", "--full"], or ` + shellLegal})
+			f.warn(w.as(theBlock), problem{
+				message: "the path of a program contains spaces: haldir does not split it",
+				legal:   `["/usr/lib/x", "--full"], or ` + shellLegal,
+			})
 		case i > 0 && variable().MatchString(w.value):
-			f.warn(w.as(theBlock), problem{message: "the program gets " + w.value + " unchanged, because no shell replaces it", legal: "read the variable in the program"})
+			f.warn(w.as(theBlock), problem{
+				message: "the program gets " + w.value + " unchanged, because no shell replaces it",
+				legal:   "read the variable in the program",
+			})
 		}
 	}
 }
@@ -117,7 +129,8 @@ var (
 // be a secret.
 func ownCheck(line string) string {
 	if m := localURL().FindStringSubmatch(line); m != nil {
-		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`, m[1], cmp.Or(m[2], webPorts[m[1]]))
+		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`,
+			m[1], cmp.Or(m[2], webPorts[m[1]]))
 	}
 	if m := localPort().FindStringSubmatch(line); m != nil {
 		return fmt.Sprintf(`; or without a program: check = { type = "tcp", port = %s }`, m[1])
@@ -151,8 +164,9 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 		other := func(a netip.Addr) bool { return a != vip && !a.IsLinkLocalUnicast() }
 		if slices.Contains(own, vip) && !slices.ContainsFunc(own, other) {
 			doc.report.fault(f.place, problem{
-				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away", vip, b.Interface),
-				legal:   "an address that does not belong to any host",
+				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away",
+					vip, b.Interface),
+				legal: "an address that does not belong to any host",
 			})
 		}
 	}
@@ -163,8 +177,10 @@ func (doc *document) warnSource(b *vrrpBlock) {
 	for _, p := range b.VRRP.Addresses {
 		if doc.host.unlisted == nil && len(doc.host.on(b.Interface, p.Addr())) == 0 {
 			doc.report.warn(b.iface.place, problem{
-				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, so it cannot become master", family(p.Addr())),
-				legal:   "an interface with an address of its own",
+				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, "+
+					"so it cannot become master",
+					family(p.Addr())),
+				legal: "an interface with an address of its own",
 			})
 			return
 		}
@@ -173,16 +189,23 @@ func (doc *document) warnSource(b *vrrpBlock) {
 
 // on returns this host's addresses on an interface, limited to the address family of the argument like.
 func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
-	own := slicesx.Filter(h.addresses, func(a HostAddress) bool { return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4() })
+	own := slicesx.Filter(h.addresses, func(a HostAddress) bool {
+		return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4()
+	})
 	return slicesx.Map(own, func(a HostAddress) netip.Addr { return a.Prefix.Addr() })
 }
 
 // warnLabels warns of labels that ifconfig does not show.
 func (doc *document) warnLabels(b *vrrpBlock) {
 	for _, f := range b.addresses {
-		if label := f.is.Label; label != "" && f.is.Interface == "" && b.Interface != "" && label != b.Interface && !strings.HasPrefix(label, b.Interface+":") {
+		label := f.is.Label
+		onMainInterface := f.is.Interface == "" && b.Interface != ""
+		fits := label == b.Interface || strings.HasPrefix(label, b.Interface+":")
+		if label != "" && onMainInterface && !fits {
 			doc.report.warn(f.place, problem{
-				message: "label " + label + " does not begin with the name of the interface, so ifconfig does not show it", legal: alsoLegal,
+				message: "label " + label + " does not begin with the name of the interface, " +
+					"so ifconfig does not show it",
+				legal:      alsoLegal,
 				suggestion: strconv.Quote(strings.Replace(f.value, "label "+label, "label "+b.Interface+":"+label, 1)),
 			})
 		}
@@ -214,10 +237,16 @@ func (doc *document) warnPersistence(b *serviceBlock) {
 	four := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() })
 	six := slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is6() })
 	if b.isSet("persistence_prefix") && !six {
-		doc.report.warn(b.at("persistence_prefix"), problem{message: "no effect: this is for IPv6, and all listeners use IPv4", legal: fmt.Sprintf(`persistence_mask = "/%d"`, min(b.Attributes.PersistencePrefix6, 32))})
+		doc.report.warn(b.at("persistence_prefix"), problem{
+			message: "no effect: this is for IPv6, and all listeners use IPv4",
+			legal:   fmt.Sprintf(`persistence_mask = "/%d"`, min(b.Attributes.PersistencePrefix6, 32)),
+		})
 	}
 	if b.isSet("persistence_mask") && !four {
-		doc.report.warn(b.at("persistence_mask"), problem{message: "no effect: this is for IPv4, and all listeners use IPv6", legal: "persistence_prefix"})
+		doc.report.warn(b.at("persistence_mask"), problem{
+			message: "no effect: this is for IPv4, and all listeners use IPv6",
+			legal:   "persistence_prefix",
+		})
 	}
 }
 
@@ -231,7 +260,10 @@ func (t *table) warnEscapes(keys ...string) {
 		if n == nil || n.Kind != syntax.String || t.src.Text[n.Start] != '\'' || !escape().MatchString(n.Text) {
 			continue
 		}
-		t.found.warn(t.at(key).as(theBlock), problem{message: "TOML does not replace escapes in single quotes, so this check would always fail", legal: "double quotes"})
+		t.found.warn(t.at(key).as(theBlock), problem{
+			message: "TOML does not replace escapes in single quotes, so this check would always fail",
+			legal:   "double quotes",
+		})
 	}
 }
 
@@ -254,8 +286,15 @@ func warnAside(path string, rank int) (warnings config.Diagnostics) {
 	}
 	names, _ := inDropInFolder(Main(path)) // Files reports the error
 	for _, name := range names {
-		if ending := strings.ToLower(filepath.Ext(name)); (ending == ".toml" || ending == ".conf" || ending == ".tml") && !strings.HasSuffix(name, ".toml") {
-			warnings = append(warnings, config.Diagnostic{File: name, Rank: rank, Message: "this file is not read", Legal: "a name that ends in .toml"})
+		ending := strings.ToLower(filepath.Ext(name))
+		looksLikeConfig := ending == ".toml" || ending == ".conf" || ending == ".tml"
+		if looksLikeConfig && !strings.HasSuffix(name, ".toml") {
+			warnings = append(warnings, config.Diagnostic{
+				File:    name,
+				Rank:    rank,
+				Message: "this file is not read",
+				Legal:   "a name that ends in .toml",
+			})
 		}
 	}
 	return warnings

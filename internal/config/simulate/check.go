@@ -15,7 +15,9 @@ import (
 // Check simulates the elections of all nodes. The result wrong lists the known faults of the configuration, and an
 // error for each election that ends with no master or with two. If the outcome of such an election depends on the files
 // of other nodes, the error goes into the result doubts instead. The function routers is the same as in Elections.
-func Check(cfg *config.Config, routers func(*config.Config) []vrrp.RouterConfig) (outcomes []Outcome, wrong, doubts config.Diagnostics) {
+func Check(
+	cfg *config.Config, routers func(*config.Config) []vrrp.RouterConfig,
+) (outcomes []Outcome, wrong, doubts config.Diagnostics) {
 	var own []netip.Addr
 	if addresses, err := load.HostAddresses(); err == nil && cfg.Directs() {
 		own = slicesx.Map(addresses, func(a load.HostAddress) netip.Addr { return a.Prefix.Addr() })
@@ -44,7 +46,9 @@ func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.R
 		}
 	}
 	return slices.DeleteFunc(wrong, func(d config.Diagnostic) bool {
-		return slices.ContainsFunc(known, func(k config.Diagnostic) bool { return k.Path == d.Path && k.Message == d.Message })
+		return slices.ContainsFunc(known, func(k config.Diagnostic) bool {
+			return k.Path == d.Path && k.Message == d.Message
+		})
 	})
 }
 

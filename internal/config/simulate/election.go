@@ -60,7 +60,9 @@ type Problem struct {
 // Elections simulates every virtual router of a configuration: the start, crash, return and handover of each node, and
 // the failure of its trackers. The argument own lists the addresses of this host if it is one of the nodes. The
 // function routers returns a node's virtual routers, given the configuration as that node reads it.
-func Elections(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []vrrp.RouterConfig) ([]Outcome, []Problem) {
+func Elections(
+	cfg *config.Config, own []netip.Addr, routers func(*config.Config) []vrrp.RouterConfig,
+) ([]Outcome, []Problem) {
 	var outcomes []Outcome
 	var problems []Problem
 	for _, p := range plans(cfg, own, routers) {
@@ -120,8 +122,10 @@ func (p *plan) findProblems() []Problem {
 	var found []Problem
 	if p.single {
 		found = append(found, Problem{
-			VRRP: p.blocks[0].Name, Unsure: true, Message: "peers lists only the other nodes: if they use the same file, all become master",
-			Legal: p.allPeers(),
+			VRRP:    p.blocks[0].Name,
+			Unsure:  true,
+			Message: "peers lists only the other nodes: if they use the same file, all become master",
+			Legal:   p.allPeers(),
 		})
 	}
 	check := func(s *segment, when string) {
@@ -196,7 +200,10 @@ func (p *plan) allPeers() string {
 // split describes an election that ends with several masters.
 func (p *plan) split(v config.VRRP, masters []int, when string) Problem {
 	names := slicesx.Map(masters, func(m int) string { return cmp.Or(p.names[m], "a node") })
-	out := Problem{VRRP: v.Name, Message: fmt.Sprintf("%s, %s are master at the same time", when, strings.Join(names, " and "))}
+	out := Problem{
+		VRRP:    v.Name,
+		Message: fmt.Sprintf("%s, %s are master at the same time", when, strings.Join(names, " and ")),
+	}
 	if len(v.Peers) > 0 {
 		out.Message += ": peers does not list all of their addresses, and nodes ignore adverts from other addresses"
 		out.Legal = p.allPeers()
@@ -283,7 +290,8 @@ func (p *plan) master(i int) *segment {
 	for j, n := range s.nodes {
 		for _, r := range n.routers {
 			if j != i {
-				r.cfg.Preempt, r.cfg.Priority = false, min(r.cfg.Priority, vrrp.OwnerPriority-1)
+				r.cfg.Preempt = false
+				r.cfg.Priority = min(r.cfg.Priority, vrrp.OwnerPriority-1)
 			}
 		}
 	}
@@ -330,7 +338,10 @@ func (p *plan) trackers() []Problem {
 		}
 		p.fail(s, s.nodes[masters[0]], tracker)
 		if len(s.masters(v.Name)) != 1 {
-			return []Problem{{VRRP: v.Name, Message: fmt.Sprintf("if %s is down only on the master, no node takes over", tracker)}}
+			return []Problem{{
+				VRRP:    v.Name,
+				Message: fmt.Sprintf("if %s is down only on the master, no node takes over", tracker),
+			}}
 		}
 	}
 	return nil
@@ -339,7 +350,8 @@ func (p *plan) trackers() []Problem {
 // fail takes a tracker of a node down, and waits for the end of the election.
 func (p *plan) fail(s *segment, n *node, tracker string) {
 	for _, r := range n.routers {
-		v := p.blocks[slices.IndexFunc(p.blocks, func(v config.VRRP) bool { return v.Name == config.Block(r.cfg.Name) })]
+		ofRouter := func(v config.VRRP) bool { return v.Name == config.Block(r.cfg.Name) }
+		v := p.blocks[slices.IndexFunc(p.blocks, ofRouter)]
 		effective := p.effective(v, n.name, tracker)
 		r.cfg.Priority = effective.Priority
 		if !effective.Eligible {

@@ -153,7 +153,12 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 		case vrrp.ActionSend:
 			r.sent = s.now
 			to := cmp.Or(a.To, r.cfg.Family().Group())
-			s.flying = append(s.flying, flight{n, r.cfg.Interface, !a.To.IsValid(), vrrp.Datagram{Source: r.source, Destination: to, TTL: 255, Payload: a.Message}})
+			s.flying = append(s.flying, flight{
+				from:      n,
+				ifname:    r.cfg.Interface,
+				multicast: !a.To.IsValid(),
+				Datagram:  vrrp.Datagram{Source: r.source, Destination: to, TTL: 255, Payload: a.Message},
+			})
 		case vrrp.ActionTransition:
 			if a.Transition.To == vrrp.Master && a.Transition.From != vrrp.Master {
 				r.took = s.now

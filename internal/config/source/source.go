@@ -36,7 +36,13 @@ func (f File) LenientOptions() load.Options {
 // Options returns the options for reading a configuration. If director is set, the configuration must name this node,
 // and the configured interfaces must exist.
 func (f File) Options(director bool) load.Options {
-	options := load.Options{Node: f.Node, Addresses: ownAddresses, Program: script.SafeCommand, Runnable: script.Runnable, KernelName: netif.KernelName}
+	options := load.Options{
+		Node:       f.Node,
+		Addresses:  ownAddresses,
+		Program:    script.SafeCommand,
+		Runnable:   script.Runnable,
+		KernelName: netif.KernelName,
+	}
 	if director {
 		options.Interfaces = load.HostInterfaces
 		options.RequireDirector = true

@@ -55,7 +55,9 @@ var (
 	yamlText = lazyregexp.New(`^(?:\s*#[^\n]*\n|\s*\n|---\s*\n)*\w+:[ \t]*\n\s*(?:- |\w+: )`)
 	jsonText = lazyregexp.New(`^\s*\{\s*"`)
 	// otherProgram matches lines from keepalived, HAProxy and nginx configurations.
-	otherProgram = lazyregexp.New(`(?m)^\s*(?:(vrrp_instance|virtual_server|vrrp_script|global_defs)\b.*(?:\{|$)|(frontend|backend|listen|defaults) ?[\w.-]*\s*$|(upstream|server|http|stream)\s*[\w.-]*\s*\{)`)
+	otherProgram = lazyregexp.New(`(?m)^\s*(?:(vrrp_instance|virtual_server|vrrp_script|global_defs)\b.*(?:\{|$)` +
+		`|(frontend|backend|listen|defaults) ?[\w.-]*\s*$` +
+		`|(upstream|server|http|stream)\s*[\w.-]*\s*\{)`)
 )
 
 const (
@@ -76,7 +78,12 @@ func explain(text string, at int, said string, schema Schema) *Error {
 	}
 	for name, begins := range map[string]*regexp.Regexp{"YAML": yamlText(), "JSON": jsonText()} {
 		if begins.MatchString(text) {
-			return &Error{Cause: Cause{Message: "this is " + name + ", not TOML", Legal: `[[vrrp]], then a line name = "edge" and so on, as in etc/haldir.toml`}}
+			return &Error{
+				Cause: Cause{
+					Message: "this is " + name + ", not TOML",
+					Legal:   `[[vrrp]], then a line name = "edge" and so on, as in etc/haldir.toml`,
+				},
+			}
 		}
 	}
 	at = min(at, len(text))
@@ -84,8 +91,11 @@ func explain(text string, at int, said string, schema Schema) *Error {
 	line, _, _ := strings.Cut(text[start:], "\n")
 	line = strings.TrimRight(line, " \t\r")
 	unseparated := strings.Contains(said, "after array value") || strings.Contains(said, "after inline table")
+	mayBeOpen := unseparated || strings.Contains(said, "inline table") || strings.Contains(said, "incomplete")
 	// If the parser has read past the equals sign of this line, no earlier list is open.
-	if key := assignment().FindStringIndex(line); (unseparated || strings.Contains(said, "inline table") || strings.Contains(said, "incomplete")) && (key == nil || at < start+key[1]) {
+	key := assignment().FindStringIndex(line)
+	pastEquals := key != nil && at >= start+key[1]
+	if mayBeOpen && !pastEquals {
 		if open := openList(text, start, schema); open != nil {
 			return open
 		}
@@ -97,7 +107,10 @@ func explain(text string, at int, said string, schema Schema) *Error {
 	case strings.HasPrefix(body, "```"):
 		slip.Cause = Cause{Message: "this is Markdown, not TOML", Legal: "the text without its fences"}
 	case numbered().MatchString(line):
-		slip.Cause = Cause{Message: "this line begins with its number", Legal: "the text without the numbers of its lines"}
+		slip.Cause = Cause{
+			Message: "this line begins with its number",
+			Legal:   "the text without the numbers of its lines",
+		}
 	case otherComment().MatchString(line):
 		slip.Cause = Cause{Message: "not a key, and not a comment", Legal: "a comment begins with #"}
 	case m == nil && unseen(line) >= 0 && !strings.HasPrefix(body, "["):
@@ -180,7 +193,8 @@ func (e *Error) header(from int, line string) {
 // the list or table.
 func openList(text string, start int, schema Schema) *Error {
 	next, _, _ := strings.Cut(text[start:], "\n")
-	if !assignment().MatchString(next) && !strings.HasPrefix(strings.TrimSpace(next), "[") && strings.TrimSpace(next) != "" {
+	trimmed := strings.TrimSpace(next)
+	if !assignment().MatchString(next) && !strings.HasPrefix(trimmed, "[") && trimmed != "" {
 		return nil
 	}
 	for end := start - 1; end > 0; {
@@ -193,7 +207,10 @@ func openList(text string, start int, schema Schema) *Error {
 				closing = " }"
 			}
 			slip := &Error{Start: from + m[1], Key: line[m[2]:m[3]]}
-			slip.Cause = Cause{Message: "this list or table is never closed", Legal: strings.TrimSpace(closing) + " at its end"}
+			slip.Cause = Cause{
+				Message: "this list or table is never closed",
+				Legal:   strings.TrimSpace(closing) + " at its end",
+			}
 			fixed := strings.TrimRight(withoutComment(open), ", ") + closing
 			if readable(fixed) && schema.Showable(slip.Key) {
 				slip.End = from + len(withoutComment(line))

@@ -167,7 +167,9 @@ func (m *mender) word() {
 	if end < 0 {
 		end = len(rest)
 	}
-	if colon := strings.IndexByte(rest[:end], ':'); inTable && colon > 0 && keyLike().MatchString(strings.TrimSpace(rest[:colon])) && strings.HasSuffix(strings.TrimSpace(m.out.String()+" "), "{") {
+	colon := strings.IndexByte(rest[:end], ':')
+	keyWithColon := inTable && colon > 0 && keyLike().MatchString(strings.TrimSpace(rest[:colon]))
+	if keyWithColon && strings.HasSuffix(strings.TrimSpace(m.out.String()+" "), "{") {
 		m.blame("expected an equals sign, not a colon", "key = value")
 		m.out.WriteString(rest[:colon] + " =")
 		m.at += colon + 1
@@ -187,7 +189,11 @@ func (m *mender) word() {
 		m.out.WriteString(word)
 	case m.wants == Bool:
 		m.blame("expected true or false", "true, false")
-		m.out.WriteString(map[string]string{"yes": "true", "on": "true", "true": "true", "no": "false", "off": "false", "false": "false"}[lower])
+		meant := map[string]string{
+			"yes": "true", "on": "true", "true": "true",
+			"no": "false", "off": "false", "false": "false",
+		}
+		m.out.WriteString(meant[lower])
 	case plain != word && readable(plain):
 		m.blame("unexpected text after the value", "only a value, or a comment after it")
 		m.out.WriteString(plain)

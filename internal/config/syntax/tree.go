@@ -30,7 +30,16 @@ const (
 )
 
 func (k Kind) String() string {
-	return [...]string{"nothing", "a string", "a number", "a fraction", "true or false", "a date or time", "a list", "a table"}[k]
+	return [...]string{
+		"nothing",
+		"a string",
+		"a number",
+		"a fraction",
+		"true or false",
+		"a date or time",
+		"a list",
+		"a table",
+	}[k]
 }
 
 // Origin records how a table or list was created. That decides what may be added to it.
@@ -80,7 +89,9 @@ func (n *Node) Path() string {
 	}
 	before := n.Parent.Path()
 	if n.Parent.Kind == Array {
-		if name := n.Child("name"); n.Parent.Parent != nil && n.Parent.Parent.Parent == nil && name != nil && name.Kind == String && name.Text != "" {
+		name := n.Child("name")
+		topLevel := n.Parent.Parent != nil && n.Parent.Parent.Parent == nil
+		if topLevel && name != nil && name.Kind == String && name.Text != "" {
 			return before + " " + Shorten(strconv.Quote(name.Text)) + " "
 		}
 		return before + "[" + strconv.Itoa(int(n.index)) + "]"
@@ -359,7 +370,8 @@ func (g *treeBuilder) deep(at uint32) *Error {
 // twice returns the error of a second value with the same key.
 func (g *treeBuilder) twice(old *Node, at uint32) *Error {
 	return &Error{Start: int(at), Cause: Cause{
-		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), g.line(old)), Legal: "each key only once",
+		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), g.line(old)),
+		Legal:   "each key only once",
 	}}
 }
 
@@ -376,13 +388,26 @@ func (g *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
 		inner := old.Children[0]
 		slip.Start = int(inner.KeyAt)
 		slip.End = int(inner.KeyAt)
-		slip.Cause = Cause{Message: "this belongs to a " + double + ", but there is none above it", Legal: "below the " + double + " that it belongs to"}
+		slip.Cause = Cause{
+			Message: "this belongs to a " + double + ", but there is none above it",
+			Legal:   "below the " + double + " that it belongs to",
+		}
 	case !list && old.Kind == Array && old.Origin == Explicit:
-		slip.Cause = Cause{Message: "there are several tables with this name", Legal: double + " before each of them", Suggestion: double}
+		slip.Cause = Cause{
+			Message:    "there are several tables with this name",
+			Legal:      double + " before each of them",
+			Suggestion: double,
+		}
 	case old.Kind == Table && g.schema.Repeats(name):
-		slip.Cause = Cause{Message: fmt.Sprintf("a second %s, after that of line %d", single, g.line(old)), Legal: double + " before each of them, including the first"}
+		slip.Cause = Cause{
+			Message: fmt.Sprintf("a second %s, after that of line %d", single, g.line(old)),
+			Legal:   double + " before each of them, including the first",
+		}
 	default:
-		slip.Cause = Cause{Message: fmt.Sprintf("the table %s exists already, at line %d", name, g.line(old)), Legal: "one " + single + " with all of its keys"}
+		slip.Cause = Cause{
+			Message: fmt.Sprintf("the table %s exists already, at line %d", name, g.line(old)),
+			Legal:   "one " + single + " with all of its keys",
+		}
 	}
 	return slip
 }
