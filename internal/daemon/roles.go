@@ -49,7 +49,9 @@ func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted
 			runtime.GOMAXPROCS(all)
 		}
 	}
-	return speaker.Run(ctx, in.Links[supervisor.Director], vrrpsock.Network{Deposit: in.Deposit}, booted, in.Orphaned, in.Pulse, oneProcessor, d.Log.Logger)
+	network := vrrpsock.Network{Deposit: in.Deposit}
+	director := in.Links[supervisor.Director]
+	return speaker.Run(ctx, director, network, booted, in.Orphaned, in.Pulse, oneProcessor, d.Log.Logger)
 }
 
 // RunChecker runs the checker process.
@@ -135,7 +137,9 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 // loadForDirector reads the configuration of a director that starts or reloads, and logs the warnings. The parameter
 // before is the running configuration, or nil at the start. If the parameter files is not nil, its texts are used
 // instead of the files on disk.
-func (d Daemon) loadForDirector(before *config.Config, files []config.Text, log *slog.Logger) (c *config.Config, err error) {
+func (d Daemon) loadForDirector(
+	before *config.Config, files []config.Text, log *slog.Logger,
+) (c *config.Config, err error) {
 	if files == nil {
 		c, err = load.Files(d.Config.Path, d.Config.DirectorOptions(before))
 	} else if files, err = load.Placed(d.Config.Path, files); err == nil {
@@ -170,7 +174,8 @@ func (d Daemon) readAdvertKeys() ([]secret.Key, error) {
 	keys, err := secret.ReadAdvertKeys(d.Config.Folder())
 	if err == nil && len(keys) == 0 {
 		path := filepath.Join(d.Config.Folder(), secret.PairKey)
-		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist (remedy: haldir pair key > %s, then copy it to the other nodes)", path, path)
+		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist "+
+			"(remedy: haldir pair key > %s, then copy it to the other nodes)", path, path)
 	}
 	return keys, err
 }

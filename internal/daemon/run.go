@@ -67,7 +67,8 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 				args = append(args, d.configArgs()...)
 			}
 			if role == supervisor.Speaker && booted {
-				args, booted = append(args, "--booted"), false // only the first speaker
+				args = append(args, "--booted")
+				booted = false // only the first speaker
 			}
 			path := next
 			if !upgraded {
@@ -136,7 +137,8 @@ func (d Daemon) recoverDrill() error {
 	if err != nil || left == nil || !left.Abandoned {
 		return err
 	}
-	p, err := supervisor.Detach(RunningProgram, []string{"drill", RestoreCommand, "--run-dir", d.RunDir, "--state-dir", d.StateDir})
+	args := []string{"drill", RestoreCommand, "--run-dir", d.RunDir, "--state-dir", d.StateDir}
+	p, err := supervisor.Detach(RunningProgram, args)
 	if err != nil {
 		return err
 	}

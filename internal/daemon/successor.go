@@ -22,7 +22,11 @@ func (d Daemon) examineNext(ctx context.Context, path string) error {
 	if err := d.Log.Flush(); err != nil { // if its disk hangs, a process cannot end
 		return fmt.Errorf("%w, and a process that waits for it might not be replaceable", err)
 	}
-	args := append([]string{SuccessorCommand, strconv.Itoa(supervisor.Protocol), "--run-dir", d.RunDir}, d.configArgs()...)
+	args := append([]string{
+		SuccessorCommand,
+		strconv.Itoa(supervisor.Protocol),
+		"--run-dir", d.RunDir,
+	}, d.configArgs()...)
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.WaitDelay = outputWait
 	output, err := cmd.CombinedOutput()
@@ -38,7 +42,8 @@ func (d Daemon) examineNext(ctx context.Context, path string) error {
 // CanTakeOver returns an error unless this program can replace a running one whose processes speak the given protocol.
 func (d Daemon) CanTakeOver(ctx context.Context, protocol string) error {
 	if protocol != strconv.Itoa(supervisor.Protocol) {
-		return errors.New("its processes are not compatible with the running ones: hand over with haldir failover, then restart haldir")
+		return errors.New("its processes are not compatible with the running ones: " +
+			"hand over with haldir failover, then restart haldir")
 	}
 	cfg, err := load.Files(d.Config.Path, d.Config.DirectorOptions(nil))
 	if err != nil {

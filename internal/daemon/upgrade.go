@@ -25,20 +25,28 @@ type UpgradeReport struct {
 
 // JudgeUpgrade reports what an upgrade changed, from the status before and after it.
 func JudgeUpgrade(before, after api.Status) UpgradeReport {
-	r := UpgradeReport{From: before.Release, To: after.Release, Silent: after.Process(supervisor.Speaker).Down, Changed: []string{}}
+	r := UpgradeReport{
+		From:    before.Release,
+		To:      after.Release,
+		Silent:  after.Process(supervisor.Speaker).Down,
+		Changed: []string{},
+	}
 	for _, was := range before.Routers {
 		if was.State == "unknown" { // the speaker had just started
 			continue
 		}
 		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool { return v.Name == was.Name })
 		// A backup whose tracker was already down, such as the replica of a database, has lost nothing.
-		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool { return t.State == "down" && t.Weight == 0 })
+		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool {
+			return t.State == "down" && t.Weight == 0
+		})
 		if hindered && was.State == vrrp.Backup.String() && is.State == vrrp.Init.String() {
 			continue
 		}
 		// Only a master has something to lose. It does not matter if a backup has started again.
 		if is.State != was.State || (is.State == vrrp.Master.String() && !is.Since.Equal(was.Since)) {
-			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)", was.Name, was.State, is.State, is.Reason))
+			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)",
+				was.Name, was.State, is.State, is.Reason))
 		}
 	}
 	was := counters(before)

@@ -82,7 +82,8 @@ func (in Inputs) trackers(c *config.Config, block config.Anycast) (down []string
 func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
 	for listen, s := range config.Listeners(services) {
 		pool := pools[desired.ServiceKey(*s, listen)]
-		if pool.Sorry || pool.State == desired.PoolPanic || slices.ContainsFunc(pool.Entries, func(e desired.Entry) bool { return e.Health != healthcheck.Down }) {
+		notDown := func(e desired.Entry) bool { return e.Health != healthcheck.Down }
+		if pool.Sorry || pool.State == desired.PoolPanic || slices.ContainsFunc(pool.Entries, notDown) {
 			return false
 		}
 	}
@@ -99,12 +100,14 @@ func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey
 		at := s.At(listen)
 		pool := pools[desired.ServiceKey(*s, listen)]
 		for i, entry := range pool.Entries {
-			doubtful := entry.Health == healthcheck.Unknown || slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), func(t healthcheck.Target) bool {
+			unsettled := func(t healthcheck.Target) bool {
 				verdict := in.Trackers.Health[t.ID]
 				return verdict.Known || (verdict.Status == healthcheck.Up && verdict.Falling > 0)
-			})
+			}
+			doubtful := entry.Health == healthcheck.Unknown ||
+				slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), unsettled)
 			settled = settled && !doubtful
-			serves = serves || entry.Health == healthcheck.Up && !doubtful
+			serves = serves || (entry.Health == healthcheck.Up && !doubtful)
 		}
 	}
 	return settled || (serves && in.Trackers.Late)

@@ -41,7 +41,8 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition { return in.judge(v, block) })
 	for i, block := range v.Config.Anycast {
 		for _, a := range desired.Offer(v.Config, block) {
-			if before, known := o.find(a.Address); conditions[i].offers() || (conditions[i].waits && known && before.Offered()) {
+			before, known := o.find(a.Address)
+			if conditions[i].offers() || (conditions[i].waits && known && before.Offered()) {
 				s.Addresses = append(s.Addresses, a)
 			}
 		}
@@ -58,7 +59,8 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 			a.Until = v.Now.Add(a.Linger)
 		}
 		if v.Now.Before(a.Until) {
-			s.Addresses, s.Next = append(s.Addresses, a), desired.Earlier(s.Next, a.Until)
+			s.Addresses = append(s.Addresses, a)
+			s.Next = desired.Earlier(s.Next, a.Until)
 		}
 	}
 	if v.Now.Before(in.ShutdownUntil) {

@@ -80,7 +80,13 @@ type Applier struct {
 // New returns an Applier that starts with the records that a previous process left in the run directory. For each
 // unreadable record, New calls the function damaged with a description of the consequence. The function record adds an
 // event to the journal and must not block.
-func New(host Host, runDir string, log *slog.Logger, record func(journal.Event), damaged func(consequence string, err error)) *Applier {
+func New(
+	host Host,
+	runDir string,
+	log *slog.Logger,
+	record func(journal.Event),
+	damaged func(consequence string, err error),
+) *Applier {
 	services, err := openServiceRecord(runDir)
 	if err != nil {
 		damaged("IPVS services that are no longer configured will not be removed", err)
@@ -93,9 +99,17 @@ func New(host Host, runDir string, log *slog.Logger, record func(journal.Event),
 		damaged("the original timeouts of connections will not be restored", err)
 	}
 	a := &Applier{
-		host: host, runDir: runDir, log: log, record: record,
-		wake: make(chan struct{}, 1), changed: make(chan struct{}), trouble: make(chan struct{}, 1),
-		announcements: announcements{host: host}, services: services, syncs: syncs, rulesChanged: make(chan struct{}, 1),
+		host:          host,
+		runDir:        runDir,
+		log:           log,
+		record:        record,
+		wake:          make(chan struct{}, 1),
+		changed:       make(chan struct{}),
+		trouble:       make(chan struct{}, 1),
+		announcements: announcements{host: host},
+		services:      services,
+		syncs:         syncs,
+		rulesChanged:  make(chan struct{}, 1),
 	}
 	a.mayExist.links = true
 	a.mayExist.routes = true
@@ -219,7 +233,8 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 		return SweepEvery // change nothing before the first Set
 	}
 	now := time.Now()
-	if pause := max(a.conflicts.pause(now), a.routeConflicts.pause(now)); pause > 0 && w.Generation == a.last.Generation {
+	pause := max(a.conflicts.pause(now), a.routeConflicts.pause(now))
+	if pause > 0 && w.Generation == a.last.Generation {
 		return pause
 	}
 	sweep := a.table.suspect || now.Sub(a.swept) >= a.sweepEvery()

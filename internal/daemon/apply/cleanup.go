@@ -44,7 +44,14 @@ func SavePlan(runDir string, routers []vrrp.RouterConfig, units []string) error 
 // are still on the host, it resigns with priority 0. It also calls the function stop with the units that must run only
 // on a master. It removes the addresses when a successor advertises and the units have stopped, or after a time limit.
 // IPVS entries stay, because the next start adopts them. Cleanup is safe to call at any time while no director runs.
-func Cleanup(ctx context.Context, runDir string, host Host, network vrrp.Network, stop func(context.Context, []string) error, log *slog.Logger) error {
+func Cleanup(
+	ctx context.Context,
+	runDir string,
+	host Host,
+	network vrrp.Network,
+	stop func(context.Context, []string) error,
+	log *slog.Logger,
+) error {
 	present, err := host.Addresses(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the addresses of the host: %w", err)
@@ -81,7 +88,13 @@ func stopUnits(ctx context.Context, units []string, stop func(context.Context, [
 
 // RemoveLeftovers removes what a crashed node left on the host, in case Cleanup has not run. If a unit does not stop,
 // RemoveLeftovers logs the error and continues.
-func RemoveLeftovers(ctx context.Context, runDir string, host Host, stop func(context.Context, []string) error, log *slog.Logger) error {
+func RemoveLeftovers(
+	ctx context.Context,
+	runDir string,
+	host Host,
+	stop func(context.Context, []string) error,
+	log *slog.Logger,
+) error {
 	var last CleanupPlan
 	if err := errors.Join(statefile.Load(planPath(runDir), &last), stopUnits(ctx, last.Units, stop)); err != nil {
 		log.Error("the addresses of a crashed node are removed, but its units may still run", "error", err)

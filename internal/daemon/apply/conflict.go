@@ -48,7 +48,8 @@ func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T 
 // heldAddress returns a function that reports whether an address was desired and is present after an application.
 func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif.Address) bool {
 	return func(a netif.Address) bool {
-		_, present := slices.BinarySearchFunc(result.Present, a, func(p netif.PresentAddress, a netif.Address) int { return p.Compare(a) })
+		compare := func(p netif.PresentAddress, a netif.Address) int { return p.Compare(a) }
+		_, present := slices.BinarySearchFunc(result.Present, a, compare)
 		return present && slices.Contains(desired, a)
 	}
 }
@@ -56,7 +57,8 @@ func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif
 // heldRouting is like heldAddress, for routes and rules.
 func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) func(string) bool {
 	return func(what string) bool {
-		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, func(f *netif.ChangeError) bool { return f.What == what })
+		same := func(f *netif.ChangeError) bool { return f.What == what }
+		return err == nil && desired.Has(what) && !slices.ContainsFunc(result.Failed, same)
 	}
 }
 
@@ -113,7 +115,8 @@ func (a *Applier) noteConflicts(w Work, out *Outcome) {
 		a.log.Warn("restored an address that another program had removed", "address", address.String())
 		record(journal.KindAddress, address.Prefix.String(), "from "+address.Interface+", ", out.PutBack[address])
 	}
-	restored := a.routeConflicts.applied(now, out.Routing.Added, heldRouting(w.State.Routing, out.Routing, out.RoutingErr))
+	isHeld := heldRouting(w.State.Routing, out.Routing, out.RoutingErr)
+	restored := a.routeConflicts.applied(now, out.Routing.Added, isHeld)
 	out.RoutingPutBack = a.routeConflicts.counts(now)
 	for _, what := range restored {
 		a.log.Warn("restored a route or rule that another program had removed", "removed", what)

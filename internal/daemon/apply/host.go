@@ -25,7 +25,9 @@ type Host interface {
 	Links(ctx context.Context) ([]netif.Link, error)
 	// ChangeAddresses starts to replace our addresses with the desired ones. The map holds the attributes of the
 	// addresses that have any.
-	ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error)
+	ChangeAddresses(
+		ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes,
+	) (netif.AddressChange, error)
 	// AddRouting is the quick part of SetRouting for routes and rules that are probably missing. It returns the added
 	// ones, and whether that was all.
 	AddRouting(ctx context.Context, fresh netif.Routing) (added []string, all bool)
@@ -52,7 +54,8 @@ type Host interface {
 	SetMarks(ctx context.Context, rules []fwmark.Rule) (changed bool, err error)
 	// SetSNAT replaces our rules for source NAT, and reports whether that changed anything.
 	SetSNAT(ctx context.Context, rules []snat.Rule) (changed bool, err error)
-	// SetNoTrack replaces our rules that let invalid packets pass the firewall, and reports whether that changed anything.
+	// SetNoTrack replaces our rules that let invalid packets pass the firewall, and reports whether that changed
+	// anything.
 	SetNoTrack(ctx context.Context, rules []notrack.Rule) (changed bool, err error)
 	// TrySNAT returns an error if the kernel refuses these rules. It changes nothing, and is safe for concurrent use.
 	TrySNAT(rules []snat.Rule) error
@@ -76,7 +79,9 @@ type Host interface {
 	Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(arp.Claim)) error
 	// Claimants looks for stations on the segment that hold the given addresses. The addresses must be of one family.
 	// It returns the hardware addresses of the stations that reply within the duration wait.
-	Claimants(ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration) (map[netip.Addr]string, error)
+	Claimants(
+		ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration,
+	) (map[netip.Addr]string, error)
 	// Run reports changes of links and addresses, and sends the announcements, until ctx ends.
 	// The sink must not block.
 	Run(ctx context.Context, sink func(netif.Event)) error

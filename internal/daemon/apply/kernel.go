@@ -51,9 +51,14 @@ func NewKernel(runDir string, log *slog.Logger) *Kernel {
 }
 
 // Close closes the connections to the kernel. It changes nothing on the host.
-func (h *Kernel) Close() { _, _ = h.ipvs.Close(), h.counters.Close() }
+func (h *Kernel) Close() {
+	_ = h.ipvs.Close()
+	_ = h.counters.Close()
+}
 
-func (h *Kernel) ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
+func (h *Kernel) ChangeAddresses(
+	ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes,
+) (netif.AddressChange, error) {
 	h.addresses.Attributes = with
 	return h.addresses.Begin(ctx, desired)
 }
@@ -122,7 +127,8 @@ func (h *Kernel) RestoreSysctls() error {
 		h.log.Info("kernel parameter restored", "path", c.Path, "value", c.Value)
 	}
 	for _, l := range result.Left {
-		h.log.Warn("kernel parameter not restored: another program changed it", "path", l.Path, "now", l.Now, "earlier", l.Earlier)
+		h.log.Warn("kernel parameter not restored: another program changed it",
+			"path", l.Path, "now", l.Now, "earlier", l.Earlier)
 	}
 	return err
 }
@@ -146,7 +152,9 @@ func (h *Kernel) Announced(ctx context.Context) (map[arp.Target]arp.TargetStatus
 	return announced, nil
 }
 
-func (h *Kernel) Claimants(ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration) (map[netip.Addr]string, error) {
+func (h *Kernel) Claimants(
+	ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration,
+) (map[netip.Addr]string, error) {
 	answers, err := arp.ReachAll(ctx, ifname, addresses, wait)
 	claimants := make(map[netip.Addr]string, len(answers))
 	for address, mac := range answers {

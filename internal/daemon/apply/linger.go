@@ -106,7 +106,8 @@ func (a *Applier) accept(ctx context.Context, routing netif.Routing, addresses [
 		return err
 	}
 	a.mayExist.routes = true
-	_, err := a.host.SetRouting(ctx, a.linger.withLocalRoutes(routing, a.linger.hidden)) // setRouting reports single routes
+	// setRouting reports single routes.
+	_, err := a.host.SetRouting(ctx, a.linger.withLocalRoutes(routing, a.linger.hidden))
 	return err
 }
 
@@ -129,7 +130,8 @@ func (a *Applier) resetStranded(ctx context.Context, w Work) {
 		err = a.reset(ctx, w, sockets)
 	}
 	if err != nil {
-		a.log.Warn("cannot reset connections to addresses that another node has; they stay until they time out", "error", err)
+		a.log.Warn("cannot reset connections to addresses that another node has; they stay until they time out",
+			"error", err)
 	}
 }
 

@@ -46,7 +46,9 @@ func timeoutsPath(runDir string) string { return filepath.Join(runDir, "timeouts
 
 // setTimeouts sets the desired timeouts, and returns those that it had to change. It keeps the
 // original ones in the run directory.
-func setTimeouts(ctx context.Context, runDir string, host ipvsctl.TimeoutHandle, desired ipvsctl.Timeouts) (ipvsctl.Timeouts, error) {
+func setTimeouts(
+	ctx context.Context, runDir string, host ipvsctl.TimeoutHandle, desired ipvsctl.Timeouts,
+) (ipvsctl.Timeouts, error) {
 	path := timeoutsPath(runDir)
 	var held ipvsctl.HeldTimeouts
 	if err := statefile.Load(path, &held); err != nil {
@@ -78,7 +80,14 @@ func (a *Applier) setRules(ctx context.Context, state desired.State, compare boo
 }
 
 // setKind sets the rules of one kind, and records whether any may exist now.
-func setKind[R any](ctx context.Context, log *slog.Logger, kind string, set func(context.Context, []R) (bool, error), rules []R, mayExist *bool) error {
+func setKind[R any](
+	ctx context.Context,
+	log *slog.Logger,
+	kind string,
+	set func(context.Context, []R) (bool, error),
+	rules []R,
+	mayExist *bool,
+) error {
 	if len(rules) == 0 && !*mayExist {
 		return nil
 	}

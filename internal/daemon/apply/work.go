@@ -52,9 +52,9 @@ type Outcome struct {
 
 // lacks reports whether setting up an address, or its link, has failed.
 func (o *Outcome) lacks(t arp.Target) bool {
-	return slices.ContainsFunc(o.Addresses.Failed, func(f *netif.ChangeError) bool {
-		return f.Address.Interface == t.Interface && f.Address.Prefix.Addr() == t.Address
-	}) || slices.ContainsFunc(o.Links.Failed, func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface })
+	onLink := func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface }
+	ofAddress := func(f *netif.ChangeError) bool { return onLink(f) && f.Address.Prefix.Addr() == t.Address }
+	return slices.ContainsFunc(o.Addresses.Failed, ofAddress) || slices.ContainsFunc(o.Links.Failed, onLink)
 }
 
 // ok reports whether the host is in its desired state.
@@ -71,6 +71,9 @@ func (o *Outcome) unsupported() bool {
 
 // Err joins all failures. It returns nil if the host is in its desired state.
 func (o *Outcome) Err() error {
-	return errors.Join(o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SNATErr, o.SyncErr, o.SysctlErr, o.TimeoutErr,
-		o.LingerErr, o.NoTrackErr, o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...))
+	return errors.Join(
+		o.LinkErr, o.AddressErr, o.RoutingErr, o.TableErr, o.MarkErr, o.SNATErr,
+		o.SyncErr, o.SysctlErr, o.TimeoutErr, o.LingerErr, o.NoTrackErr,
+		o.Links.Err(), o.Addresses.Err(), o.Routing.Err(), o.Table.Err(), errors.Join(o.Sync.Failed...),
+	)
 }

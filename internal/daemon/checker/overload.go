@@ -48,7 +48,11 @@ func (o *overload) review(now time.Time, t healthcheck.Target, failure healthche
 	if o.full == nil || now.Sub(o.fullAt) > fullFor {
 		return failure
 	}
-	return healthcheck.Result{Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonResources, Detail: o.full.Error()}
+	return healthcheck.Result{
+		Outcome: healthcheck.Inconclusive,
+		Reason:  healthcheck.ReasonResources,
+		Detail:  o.full.Error(),
+	}
 }
 
 func (o *overload) isTracker(t healthcheck.Target) bool {

@@ -14,8 +14,17 @@ import (
 
 // sharedKinds are the kinds of events that other directors can request. These are the events that can affect clients.
 var sharedKinds = []journal.Kind{
-	journal.KindStart, journal.KindStop, journal.KindTransition, journal.KindHealth, journal.KindProcess, journal.KindPool,
-	journal.KindIPVS, journal.KindDrift, journal.KindAddress, journal.KindRouting, journal.KindNotify,
+	journal.KindStart,
+	journal.KindStop,
+	journal.KindTransition,
+	journal.KindHealth,
+	journal.KindProcess,
+	journal.KindPool,
+	journal.KindIPVS,
+	journal.KindDrift,
+	journal.KindAddress,
+	journal.KindRouting,
+	journal.KindNotify,
 }
 
 // WantEvents asks the other directors for their events since the given time, until it is called with the zero time.
@@ -67,12 +76,18 @@ func (t *Table) addEvents(m *peer.Message, v node.View, own *Own, now time.Time)
 		return
 	}
 	m.Tells = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)
-	events := slices.DeleteFunc(own.Events(since), func(e journal.Event) bool { return !slices.Contains(sharedKinds, e.Kind) })
+	private := func(e journal.Event) bool { return !slices.Contains(sharedKinds, e.Kind) }
+	events := slices.DeleteFunc(own.Events(since), private)
 	for _, e := range events[max(0, len(events)-peer.MaxEvents):] {
 		text := func(s string) string { return safetext.Line(s, peer.MaxReason) }
 		m.Events = append(m.Events, peer.Event{
-			Ago: now.Sub(e.At).Microseconds(), Kind: string(e.Kind),
-			Subject: text(e.Subject), From: text(e.From), To: text(e.To), Reason: text(e.Reason), Detail: text(e.Detail),
+			Ago:     now.Sub(e.At).Microseconds(),
+			Kind:    string(e.Kind),
+			Subject: text(e.Subject),
+			From:    text(e.From),
+			To:      text(e.To),
+			Reason:  text(e.Reason),
+			Detail:  text(e.Detail),
 		})
 	}
 }

@@ -123,7 +123,8 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 // urgent reports whether the last message is outdated in a part that other directors act on.
 func (t *Table) urgent(v node.View, own *Own) bool {
 	sent := &t.out.sent
-	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || (sent.Wants == 0 && !t.out.wants.IsZero()) {
+	wantsUnsent := sent.Wants == 0 && !t.out.wants.IsZero()
+	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || wantsUnsent {
 		return true
 	}
 	if !slices.Equal(sent.Lingers, own.Lingers) {
@@ -158,22 +159,38 @@ func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
 // earlier message. It overwrites the long lists of the message room.
 func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) peer.Message {
 	m := peer.Message{
-		Node: v.Config.Node, Run: t.run, Seq: t.out.seq, Release: own.Release, Config: v.Config.Digest(),
-		Routers: slices.Grow(room.Routers[:0], len(v.Routers)), Heard: slices.Grow(room.Heard[:0], len(own.Claims)),
-		Targets: len(own.Probes.Users) - len(own.Probes.Reached), Serves: servesOf(v, own.Present), Orders: own.Orders.PeerOrders(),
-		DropsReceived: own.Firewall.In, DropsSent: own.Firewall.Out, Lingers: own.Lingers,
+		Node:          v.Config.Node,
+		Run:           t.run,
+		Seq:           t.out.seq,
+		Release:       own.Release,
+		Config:        v.Config.Digest(),
+		Routers:       slices.Grow(room.Routers[:0], len(v.Routers)),
+		Heard:         slices.Grow(room.Heard[:0], len(own.Claims)),
+		Targets:       len(own.Probes.Users) - len(own.Probes.Reached),
+		Serves:        servesOf(v, own.Present),
+		Orders:        own.Orders.PeerOrders(),
+		DropsReceived: own.Firewall.In,
+		DropsSent:     own.Firewall.Out,
+		Lingers:       own.Lingers,
 	}
 	for i := range v.Routers {
 		m.Routers = append(m.Routers, routerOf(v, own, &v.Routers[i], at))
 	}
 	if c := own.Count; c.SyncConnections != nil && at.Sub(c.At) <= countExpiry {
-		m.Connections = &peer.Connections{Own: uint32(c.Own), Learned: uint32(c.Learned), More: c.More, Ago: at.Sub(c.At).Milliseconds()}
+		m.Connections = &peer.Connections{
+			Own:     uint32(c.Own),
+			Learned: uint32(c.Learned),
+			More:    c.More,
+			Ago:     at.Sub(c.At).Milliseconds(),
+		}
 	}
 	if k := &t.keys; len(k.used) > 0 {
-		m.Keys, m.Signs = proofs(k.file[:min(len(k.file), peer.MaxKeys)], m.Node), proofs(k.used[:1], m.Node)[0]
+		m.Keys = proofs(k.file[:min(len(k.file), peer.MaxKeys)], m.Node)
+		m.Signs = proofs(k.used[:1], m.Node)[0]
 	}
 	if v.Maintenance != nil {
-		m.Maintenance, m.Reason = true, safetext.Line(v.Maintenance.Reason, peer.MaxReason)
+		m.Maintenance = true
+		m.Reason = safetext.Line(v.Maintenance.Reason, peer.MaxReason)
 	}
 	m.Unserved = desired.Unserved(v.Config, v.Pools, v.Roles)
 	m.Unchecked = desired.Unchecked(v.Config, v.Pools)
@@ -189,7 +206,11 @@ func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) 
 	slices.SortFunc(m.Heard, func(a, b peer.Heard) int { return a.Address.Compare(b.Address) })
 	for id := range own.Probes.Users {
 		if h := own.Health[id]; h.Status != healthcheck.Up && !own.Probes.Reached[id] {
-			m.NotUp = append(m.NotUp, peer.NotUp{ID: id, Status: string(cmp.Or(h.Status, healthcheck.Unknown)), Reason: string(h.Reason)})
+			m.NotUp = append(m.NotUp, peer.NotUp{
+				ID:     id,
+				Status: string(cmp.Or(h.Status, healthcheck.Unknown)),
+				Reason: string(h.Reason),
+			})
 		}
 	}
 	slices.SortFunc(m.NotUp, func(a, b peer.NotUp) int { return cmp.Compare(a.ID, b.ID) })
@@ -203,9 +224,13 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 	block := config.Block(router.Name)
 	lack := own.Lacking[block]
 	r := peer.Router{
-		Name: router.Name, State: role.State.String(), Priority: cmp.Or(effective.Priority, router.Priority), For: at.Sub(role.Since).Milliseconds(),
-		Without: lack.Address, Units: own.Units[block],
-		Ceded: role.Ceded && role.State == vrrp.Backup,
+		Name:     router.Name,
+		State:    role.State.String(),
+		Priority: cmp.Or(effective.Priority, router.Priority),
+		For:      at.Sub(role.Since).Milliseconds(),
+		Without:  lack.Address,
+		Units:    own.Units[block],
+		Ceded:    role.Ceded && role.State == vrrp.Backup,
 	}
 	if at.Sub(role.Since) < ledTime {
 		r.Led = role.Led.Milliseconds()
@@ -213,7 +238,8 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 	if role.State == vrrp.Master {
 		r.For = at.Sub(role.MasterSince).Milliseconds()
 	}
-	if found := own.Clients[block]; role.Holds() {
+	if role.Holds() {
+		found := own.Clients[block]
 		r.Serves = found.Serves()
 		r.Outage = safetext.Line(found.Outage, peer.MaxReason)
 	}

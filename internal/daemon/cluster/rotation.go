@@ -109,13 +109,15 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 	}
 	for _, p := range t.keyHolders(now) {
 		switch {
-		case p.Node == t.index.Config.Node, p.Silent(now), len(p.Keys) == 0, slices.Contains(p.Keys, proofs(k.file[:1], p.Node)[0]):
+		case p.Node == t.index.Config.Node, p.Silent(now), len(p.Keys) == 0:
+		case slices.Contains(p.Keys, proofs(k.file[:1], p.Node)[0]):
 		case !k.signsNew():
 			return p.Node, "copy pair.key to " + p.Node
 		case slices.Contains(proofs(k.used, p.Node), p.Signs): // it has our key, and is replacing it
 			return p.Node, "copy pair.key from " + p.Node + " to this node"
 		default: // nothing shows that the sender belongs to the pair
-			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there", status.AddressText(p.From), p.Node)
+			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there",
+				status.AddressText(p.From), p.Node)
 		}
 	}
 	return "", ""
@@ -127,16 +129,20 @@ func (t *Table) KeyProblem(unsaved error, now time.Time) string {
 	k := &t.keys
 	switch {
 	case k.unread != nil:
-		return "adverts are signed with the previous key, and the next start of haldir will be refused: " + k.unread.Error()
+		return "adverts are signed with the previous key, " +
+			"and the next start of haldir will be refused: " + k.unread.Error()
 	case !k.signsNew():
 		lacking, _, _ := k.compare(t.otherNodes(now))
 		nodes := cmp.Or(strings.Join(lacking, " and "), "the other node")
-		return fmt.Sprintf("adverts are signed with the previous pair key, because the new one has not been shown by %s (remedy: copy pair.key to %s)", nodes, nodes)
+		return fmt.Sprintf("adverts are signed with the previous pair key, "+
+			"because the new one has not been shown by %s (remedy: copy pair.key to %s)",
+			nodes, nodes)
 	case unsaved != nil:
 		return "do not replace the pair key now, because a restart would forget the previous one: " + unsaved.Error()
 	}
 	if name, remedy := t.OtherKey(now); name != "" {
-		return fmt.Sprintf("%s has a different pair key, but signed adverts need the same one (remedy: %s)", name, remedy)
+		return fmt.Sprintf("%s has a different pair key, but signed adverts need the same one (remedy: %s)",
+			name, remedy)
 	}
 	return ""
 }

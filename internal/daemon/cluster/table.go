@@ -53,7 +53,14 @@ type Table struct {
 
 // New returns an empty table. The text run identifies this process.
 func New(run string, x *node.Index, log *slog.Logger) *Table {
-	t := &Table{log: log, index: x, run: run, signer: peer.NewSigner(run), book: peer.NewBook(run), unproven: peer.NewBook(run)}
+	t := &Table{
+		log:      log,
+		index:    x,
+		run:      run,
+		signer:   peer.NewSigner(run),
+		book:     peer.NewBook(run),
+		unproven: peer.NewBook(run),
+	}
 	t.book.Expects = func(name string, from netip.Addr) bool {
 		return slices.Contains(t.index.Nodes, name) || pair.Proven(t.index.Config, t.masters, from)
 	}
@@ -123,7 +130,8 @@ func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Pe
 // director waits for the other then.
 func needsReply(before, after []peer.Peer, now time.Time) bool {
 	return !slices.EqualFunc(before, after, func(a, b peer.Peer) bool {
-		return a.Run == b.Run && a.From == b.From && a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves) &&
+		return a.Run == b.Run && a.From == b.From && a.Silent(now) == b.Silent(now) &&
+			slices.Equal(a.Serves, b.Serves) &&
 			a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
 	})
 }
@@ -151,7 +159,8 @@ func (t *Table) HearMaster(from netip.Addr) {
 	if from = from.WithZone(""); !from.IsValid() || slices.Contains(t.masters, from) {
 		return
 	}
-	t.masters = append(slices.Clone(t.masters[max(0, len(t.masters)+1-maxMasters):]), from) // a view may still have the previous slice
+	// A view may still have the previous slice.
+	t.masters = append(slices.Clone(t.masters[max(0, len(t.masters)+1-maxMasters):]), from)
 }
 
 // HearAdverts records the senders and the keys of the last adverts, as the speaker has reported them at the given time.
@@ -200,10 +209,13 @@ func (t *Table) IgnoredProblems(now time.Time) []string {
 	return slices.Compact(slicesx.Map(t.ignored(now), func(p peer.Peer) string {
 		from := status.AddressText(p.From)
 		if slices.Contains(proofs(t.keys.used, p.Node), p.Signs) {
-			return fmt.Sprintf("%s at %s does not receive the messages of this node, so its own may be recordings and are ignored "+
-				"(remedy: open UDP port %d there; haldir check --director shows how)", p.Node, from, peer.Port)
+			return fmt.Sprintf("%s at %s does not receive the messages of this node, "+
+				"so its own may be recordings and are ignored "+
+				"(remedy: open UDP port %d there; haldir check --director shows how)",
+				p.Node, from, peer.Port)
 		}
-		return fmt.Sprintf("messages from %s in the name of %s are ignored, because they are not signed with the pair key "+
+		return fmt.Sprintf("messages from %s in the name of %s are ignored, "+
+			"because they are not signed with the pair key "+
 			"(remedy: if that is a node, check its pair.key and hmac)", from, p.Node)
 	}))
 }

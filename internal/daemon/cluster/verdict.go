@@ -52,7 +52,12 @@ func (w *VerdictWatch) Record(v node.View, present verdict.Verdict) (journal.Eve
 	if present.State == w.reported || v.Now.Sub(w.changed) < steadyAfter(v.Config) {
 		return journal.Event{}, false
 	}
-	e := journal.Event{Kind: journal.KindPair, From: string(w.reported), To: string(present.State), Reason: present.Text}
+	e := journal.Event{
+		Kind:   journal.KindPair,
+		From:   string(w.reported),
+		To:     string(present.State),
+		Reason: present.Text,
+	}
 	w.reported = present.State
 	return e, true
 }

@@ -30,7 +30,8 @@ type AnycastAddress struct {
 func Offer(c *config.Config, block config.Anycast) []AnycastAddress {
 	a := AnycastAddress{Interface: block.Interface, Linger: block.Linger}
 	for listen, s := range config.Listeners(c.ServicesOf(block.Name)) {
-		a.Services, a.Marks = append(a.Services, ServiceKey(*s, listen)), append(a.Marks, marks(*s, listen)...)
+		a.Services = append(a.Services, ServiceKey(*s, listen))
+		a.Marks = append(a.Marks, marks(*s, listen)...)
 	}
 	return slicesx.Map(block.Addresses, func(address netip.Addr) AnycastAddress {
 		a.Address = address
@@ -45,13 +46,17 @@ func (a AnycastAddress) Offered() bool { return a.Until.IsZero() }
 // packet is refused when the address goes. The services of a lingering address stay as they are if a reload has
 // removed them. d.Pools must be complete.
 func (d *State) addAnycast(in *Inputs) {
-	if !in.stopped() && slices.ContainsFunc(in.Config.Anycast, func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }) {
+	onDummy := func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }
+	if !in.stopped() && slices.ContainsFunc(in.Config.Anycast, onDummy) {
 		d.Links = append(d.Links, netif.VirtualLink{Name: config.AnycastDummy, Up: true})
 	}
 	for _, a := range in.Anycast {
 		d.Routing.Routes = append(d.Routing.Routes, netif.LocalRoute(a.Address))
 		if a.Offered() {
-			d.Addresses = append(d.Addresses, netif.Address{Interface: a.Interface, Prefix: config.HostPrefix(a.Address)})
+			d.Addresses = append(d.Addresses, netif.Address{
+				Interface: a.Interface,
+				Prefix:    config.HostPrefix(a.Address),
+			})
 			continue
 		}
 		for _, key := range a.Services {
@@ -62,7 +67,8 @@ func (d *State) addAnycast(in *Inputs) {
 			d.Marks = append(d.Marks, slicesx.Filter(a.Marks, func(r fwmark.Rule) bool {
 				return r.Mark == key.FWMark && ipvsctl.FamilyOf(r.Addresses[0].From) == key.Family
 			})...)
-			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool { return p.Service.Key != key }) // weight 0 would refuse clients
+			// Weight 0 would refuse clients.
+			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool { return p.Service.Key != key })
 		}
 	}
 }
@@ -73,7 +79,8 @@ var nonlocalBind = netif.Sysctl{Path: "net/ipv6/ip_nonlocal_bind", Value: "1"}
 
 // anycastSysctls returns the kernel parameters for the configured anycast addresses.
 func anycastSysctls(c *config.Config) []netif.Sysctl {
-	if slices.ContainsFunc(c.Anycast, func(a config.Anycast) bool { return slices.ContainsFunc(a.Addresses, netip.Addr.Is6) }) {
+	hasIPv6 := func(a config.Anycast) bool { return slices.ContainsFunc(a.Addresses, netip.Addr.Is6) }
+	if slices.ContainsFunc(c.Anycast, hasIPv6) {
 		return []netif.Sysctl{nonlocalBind}
 	}
 	return nil
@@ -93,7 +100,8 @@ func anycastLosses(old, next *config.Config, roles map[string]Role) (lines []str
 	for _, block := range old.Anycast {
 		for _, a := range block.Addresses {
 			if roles[block.Name].Holds() && !slices.Contains(kept, a) {
-				lines = append(lines, fmt.Sprintf("address %s is withdrawn: this node answers for it for %v more", a, block.Linger))
+				lines = append(lines, fmt.Sprintf("address %s is withdrawn: this node answers for it for %v more",
+					a, block.Linger))
 			}
 		}
 	}

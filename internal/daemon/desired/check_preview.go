@@ -51,7 +51,13 @@ func (p *Probes) Here() (here, elsewhere []healthcheck.Target) {
 // FirstVerdict returns the verdict after one check, without rise and fall.
 func FirstVerdict(t healthcheck.Target, r healthcheck.Result, took time.Duration) healthcheck.Verdict {
 	v := healthcheck.Verdict{
-		ID: t.ID, Status: healthcheck.Unknown, Reason: r.Reason, Detail: r.Detail, Duration: took, Warning: r.Warning, Share: r.Share,
+		ID:       t.ID,
+		Status:   healthcheck.Unknown,
+		Reason:   r.Reason,
+		Detail:   r.Detail,
+		Duration: took,
+		Warning:  r.Warning,
+		Share:    r.Share,
 	}
 	switch r.Outcome {
 	case healthcheck.Pass:
@@ -71,7 +77,11 @@ func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdic
 		for _, real := range s.Real {
 			key := DestKey(real, listen)
 			c := Candidate{
-				Service: s.Name, Listen: listen, Real: netip.AddrPortFrom(key.Address, key.Port), Weight: real.Weight, Checks: []CandidateCheck{},
+				Service: s.Name,
+				Listen:  listen,
+				Real:    netip.AddrPortFrom(key.Address, key.Port),
+				Weight:  real.Weight,
+				Checks:  []CandidateCheck{},
 			}
 			targets := p.TargetsOf(s, real, listen)
 			if len(targets) > 0 {
@@ -82,7 +92,12 @@ func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdic
 			for _, t := range targets {
 				v := health[t.ID]
 				c.Checks = append(c.Checks, CandidateCheck{
-					Target: t.ID, Health: cmp.Or(v.Status, healthcheck.Unknown), Reason: v.Reason, Detail: v.Detail, Warning: v.Warning, Duration: v.Duration,
+					Target:   t.ID,
+					Health:   cmp.Or(v.Status, healthcheck.Unknown),
+					Reason:   v.Reason,
+					Detail:   v.Detail,
+					Warning:  v.Warning,
+					Duration: v.Duration,
 				})
 			}
 			out = append(out, c)

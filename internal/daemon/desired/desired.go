@@ -164,7 +164,14 @@ func Compute(in Inputs) State {
 // got such an answer. A moving MAC address needs one more repetition, because the last packets of the previous master
 // may have misled switches.
 func schedule(g config.GARP, movingMAC bool) arp.Schedule {
-	s := arp.Schedule{Burst: g.Burst, Quick: 2, Spacing: g.Spacing, Again: g.Again, Refresh: g.Refresh, MovingMAC: movingMAC}
+	s := arp.Schedule{
+		Burst:     g.Burst,
+		Quick:     2,
+		Spacing:   g.Spacing,
+		Again:     g.Again,
+		Refresh:   g.Refresh,
+		MovingMAC: movingMAC,
+	}
 	if movingMAC {
 		s.Quick = 3
 	}
@@ -181,8 +188,13 @@ func ServiceKey(s config.Service, listen netip.AddrPort) ipvsctl.ServiceKey {
 
 func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Service {
 	out := ipvsctl.Service{
-		Key: ServiceKey(*s, listen), Scheduler: s.Scheduler, Flags: s.SchedulerBits(), Persistence: s.Persistence,
-		PersistencePrefix: persistencePrefix(s, listen), Engine: s.Attributes.PersistenceEngine, OnePacket: s.Attributes.OnePacket,
+		Key:               ServiceKey(*s, listen),
+		Scheduler:         s.Scheduler,
+		Flags:             s.SchedulerBits(),
+		Persistence:       s.Persistence,
+		PersistencePrefix: persistencePrefix(s, listen),
+		Engine:            s.Attributes.PersistenceEngine,
+		OnePacket:         s.Attributes.OnePacket,
 	}
 	out.Dests = make([]ipvsctl.Dest, 0, len(pool.Entries))
 	add := func(real *config.Real, weight uint32) {
@@ -276,16 +288,30 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 			continue
 		}
 		if cfg.LeftOut != "" { // a part of the configuration is missing here, so do not take over from a complete node
-			v.Preempt, v.Priority = false, min(v.Priority, vrrp.OwnerPriority-1)
+			v.Preempt = false
+			v.Priority = min(v.Priority, vrrp.OwnerPriority-1)
 		}
 		// If any node has the configured priority vrrp.LastResort, adverts do not show whether their sender is a last
 		// resort.
 		lastResort := cfg.LeftOut == "" && v.Priorities.Lowest() > vrrp.LastResort
 		r := vrrp.RouterConfig{
-			Name: v.Name, Interface: v.Interface, VRID: v.RouterID, Priority: v.Priority, Owner: v.Priority == vrrp.OwnerPriority,
-			Version: v.Version, Checksum: vrrp.Checksum(v.Checksum), Authentication: string(v.Authentication),
-			Interval: v.Interval, Preempt: v.Preempt, PreemptDelay: v.PreemptDelay, LastResort: lastResort,
-			Peers: v.Peers, MinTTL: v.MinTTL, Group: v.Group, WithoutCarrier: v.WithoutCarrier, ObeyFirewall: v.ObeyFirewall,
+			Name:           v.Name,
+			Interface:      v.Interface,
+			VRID:           v.RouterID,
+			Priority:       v.Priority,
+			Owner:          v.Priority == vrrp.OwnerPriority,
+			Version:        v.Version,
+			Checksum:       vrrp.Checksum(v.Checksum),
+			Authentication: string(v.Authentication),
+			Interval:       v.Interval,
+			Preempt:        v.Preempt,
+			PreemptDelay:   v.PreemptDelay,
+			LastResort:     lastResort,
+			Peers:          v.Peers,
+			MinTTL:         v.MinTTL,
+			Group:          v.Group,
+			WithoutCarrier: v.WithoutCarrier,
+			ObeyFirewall:   v.ObeyFirewall,
 		}
 		if v.HMAC != "" {
 			r.HMAC = &vrrp.HMAC{Mode: vrrp.HMACMode(v.HMAC)} // the director adds the keys

@@ -108,7 +108,9 @@ func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Over
 				*t = t.Add(-ahead)
 			}
 		}
-		o.Here, o.By, o.Reason = false, safetext.Line(o.By, api.MaxReason), safetext.Line(o.Reason, api.MaxReason)
+		o.Here = false
+		o.By = safetext.Line(o.By, api.MaxReason)
+		o.Reason = safetext.Line(o.Reason, api.MaxReason)
 		valid = append(valid, o)
 	}
 	return valid

@@ -69,14 +69,17 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 	if i := slices.Index(names, name); i >= 0 {
 		return s, s.Real[i], nil
 	}
-	found := slicesx.Filter(s.Real, func(r config.Real) bool { return r.Address.String() == name || withListenersPort(s, r, name) })
+	matches := func(r config.Real) bool { return r.Address.String() == name || withListenersPort(s, r, name) }
+	found := slicesx.Filter(s.Real, matches)
 	switch len(found) {
 	case 1:
 		return s, found[0], nil
 	case 0:
-		return s, config.Real{}, api.Invalid("service %q has no real server %s; it has: %s", service, name, safetext.List(names))
+		return s, config.Real{}, api.Invalid("service %q has no real server %s; it has: %s",
+			service, name, safetext.List(names))
 	}
-	return s, config.Real{}, api.Invalid("service %q has several real servers %s; name one of: %s", service, name, safetext.List(names))
+	return s, config.Real{}, api.Invalid("service %q has several real servers %s; name one of: %s",
+		service, name, safetext.List(names))
 }
 
 // realName returns the usual spelling of an address that an operator has typed, with or without a port.
@@ -138,13 +141,18 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 			return all, false, nil
 		}
 	default:
-		return all, false, fmt.Errorf("unknown action %q: drain, undrain, disable, enable, weight, configured", order.Action)
+		return all, false, fmt.Errorf("unknown action %q: drain, undrain, disable, enable, weight, configured",
+			order.Action)
 	}
 	return append(slices.DeleteFunc(slices.Clone(all), same), o), true, nil
 }
 
 // revokes maps an action to the override that it ends.
-var revokes = map[string]string{"undrain": api.OverrideDrain, "enable": api.OverrideDisable, "configured": api.OverrideWeight}
+var revokes = map[string]string{
+	"undrain":    api.OverrideDrain,
+	"enable":     api.OverrideDisable,
+	"configured": api.OverrideWeight,
+}
 
 // Revocation returns the record of an order that ends an override, whether or not this node has that override. For
 // other orders it returns nothing.
@@ -161,7 +169,9 @@ func Revocation(c *config.Config, order api.Order, by string, now time.Time) Ove
 func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped []string) {
 	for _, o := range all {
 		if _, real, err := FindReal(c, o.Service, o.Real); err != nil || real.String() != o.Real {
-			dropped = append(dropped, fmt.Sprintf("removed the override %q of real server %s of service %q, set by %s: this real server is no longer configured", o.String(), o.Real, o.Service, o.By))
+			dropped = append(dropped, fmt.Sprintf("removed the override %q of real server %s of service %q, "+
+				"set by %s: this real server is no longer configured",
+				o.String(), o.Real, o.Service, o.By))
 			continue
 		}
 		kept = append(kept, o)
@@ -172,7 +182,9 @@ func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped
 // EndDrains returns a copy of the overrides in which each complete drain has its end time. A drain is complete if all
 // entries of the real server have weight 0 and no connections, or after its timeout. Only the node that holds the
 // address knows the connections. On other nodes a drain ends with its timeout.
-func (all Overrides) EndDrains(c *config.Config, r KernelReading, roles map[string]Role, now time.Time) (Overrides, bool) {
+func (all Overrides) EndDrains(
+	c *config.Config, r KernelReading, roles map[string]Role, now time.Time,
+) (Overrides, bool) {
 	next := slices.Clone(all)
 	changed := false
 	for i := range next {
@@ -243,11 +255,13 @@ func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
 // HoldsAny reports whether this node has the address of a listener at which the
 // real server serves.
 func HoldsAny(s config.Service, real config.Real, roles map[string]Role) bool {
-	return slices.ContainsFunc(ListenersOf(s, real), func(listen netip.AddrPort) bool { return roles[s.Router(listen)].Holds() })
+	held := func(listen netip.AddrPort) bool { return roles[s.Router(listen)].Holds() }
+	return slices.ContainsFunc(ListenersOf(s, real), held)
 }
 
 // holdsAll reports whether this node has the addresses of all listeners at which the
 // real server serves.
 func holdsAll(s config.Service, real config.Real, roles map[string]Role) bool {
-	return !slices.ContainsFunc(ListenersOf(s, real), func(listen netip.AddrPort) bool { return !roles[s.Router(listen)].Holds() })
+	notHeld := func(listen netip.AddrPort) bool { return !roles[s.Router(listen)].Holds() }
+	return !slices.ContainsFunc(ListenersOf(s, real), notHeld)
 }

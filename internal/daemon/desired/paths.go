@@ -66,7 +66,10 @@ func (p *Probes) addPaths(cfg *config.Config) {
 			Key:       ipvsctl.ServiceKey{FWMark: cfg.MarkBase + offset, Family: ipvsctl.FamilyOf(way.real)},
 			Scheduler: schedulers[way],
 			Dests: []ipvsctl.Dest{{
-				Key: ipvsctl.DestKey{Address: way.real, Port: way.port}, Forward: forwardOf(way.forward), Weight: 1, Tunnel: way.tunnel,
+				Key:     ipvsctl.DestKey{Address: way.real, Port: way.port},
+				Forward: forwardOf(way.forward),
+				Weight:  1,
+				Tunnel:  way.tunnel,
 			}},
 		})
 	}
@@ -85,7 +88,10 @@ func (in Inputs) stopped() bool {
 // ownedElsewhere reports whether another node owns the addresses of a router. The owner might send its adverts from one
 // of these addresses, even while this node holds it.
 func ownedElsewhere(v config.VRRP) bool {
-	return v.Priority != 0 && v.Priority != vrrp.OwnerPriority && slices.Contains(slices.Collect(maps.Values(v.Priorities.ByNode)), vrrp.OwnerPriority)
+	if v.Priority == 0 || v.Priority == vrrp.OwnerPriority {
+		return false
+	}
+	return slices.Contains(slices.Collect(maps.Values(v.Priorities.ByNode)), vrrp.OwnerPriority)
 }
 
 // pathSysctls returns the kernel parameters for packets from a virtual address. By default the kernel

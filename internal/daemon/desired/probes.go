@@ -45,7 +45,13 @@ type checkedReal struct {
 
 // NewProbes returns the Probes of a configuration, and of the servers that are no longer in it but still drain.
 func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
-	p := &Probes{ids: make(map[healthcheck.Target]string), Users: make(map[string][]string), Tracked: make(map[string]bool), Reached: make(map[string]bool), reals: make(map[listener][]checkedReal)}
+	p := &Probes{
+		ids:     make(map[healthcheck.Target]string),
+		Users:   make(map[string][]string),
+		Tracked: make(map[string]bool),
+		Reached: make(map[string]bool),
+		reals:   make(map[listener][]checkedReal),
+	}
 	taken := make(map[string]int)
 	p.addPaths(cfg)
 	for listen, s := range config.Listeners(cfg.Services) {
@@ -121,7 +127,8 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 		Timeout: c.Timeout, Rise: c.Rise, Fall: c.Fall, Damping: c.FlapDamping,
 	}
 	if c.Type == "ping" {
-		t.Address = netip.AddrPortFrom(t.Address.Addr(), 1) // the port has no meaning; a fixed one lets all listeners share the target
+		// The port has no meaning; a fixed one lets all listeners share the target.
+		t.Address = netip.AddrPortFrom(t.Address.Addr(), 1)
 	}
 	if c.ThroughVIP {
 		way := pathOf(s, c, real, listen)
@@ -159,11 +166,14 @@ func (p *Probes) Has(id string) bool { return len(p.Users[id]) > 0 }
 
 // JudgeReal combines the verdicts of all targets of a real server. The status is empty before the
 // first verdict.
-func JudgeReal(s *config.Service, targets []healthcheck.Target, health map[string]healthcheck.Verdict) healthcheck.Verdict {
+func JudgeReal(
+	s *config.Service, targets []healthcheck.Target, health map[string]healthcheck.Verdict,
+) healthcheck.Verdict {
 	if len(targets) == 1 {
 		return health[targets[0].ID]
 	}
-	return combine(s.HealthyWhen, slicesx.Map(targets, func(t healthcheck.Target) healthcheck.Verdict { return health[t.ID] }))
+	verdictOf := func(t healthcheck.Target) healthcheck.Verdict { return health[t.ID] }
+	return combine(s.HealthyWhen, slicesx.Map(targets, verdictOf))
 }
 
 func combine(healthyWhen string, verdicts []healthcheck.Verdict) healthcheck.Verdict {

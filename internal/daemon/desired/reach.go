@@ -15,8 +15,13 @@ import (
 func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (healthcheck.Target, bool) {
 	checks := s.ChecksOf(*real)
 	own := DestKey(*real, listen)
-	if len(checks) == 0 || slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP }) ||
-		s.NAT() || (s.Redirect && s.Protocol != "tcp") || s.FWMark != 0 || real.Local() || own.Port == 0 || real.Address.Is6() != listen.Addr().Is6() {
+	throughVIP := slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP })
+	if len(checks) == 0 || throughVIP {
+		return healthcheck.Target{}, false
+	}
+	unfitService := s.NAT() || (s.Redirect && s.Protocol != "tcp") || s.FWMark != 0
+	unfitServer := real.Local() || own.Port == 0 || real.Address.Is6() != listen.Addr().Is6()
+	if unfitService || unfitServer {
 		return healthcheck.Target{}, false
 	}
 	way := vipprobe.Way{}
@@ -25,9 +30,18 @@ func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (h
 	}
 	at := netip.AddrPortFrom(own.Address, own.Port)
 	return healthcheck.Target{
-		ID: s.Forward + " " + listen.String() + " to " + at.String(), Type: vipprobe.Type, Options: way.Options(), Address: listen, Real: at,
-		Every: 20 * time.Second, EveryDoubt: time.Second, EveryDown: 5 * time.Second, EverySteady: time.Minute,
-		Timeout: 5 * vipprobe.Wait, Rise: 1, Fall: 3,
+		ID:          s.Forward + " " + listen.String() + " to " + at.String(),
+		Type:        vipprobe.Type,
+		Options:     way.Options(),
+		Address:     listen,
+		Real:        at,
+		Every:       20 * time.Second,
+		EveryDoubt:  time.Second,
+		EveryDown:   5 * time.Second,
+		EverySteady: time.Minute,
+		Timeout:     5 * vipprobe.Wait,
+		Rise:        1,
+		Fall:        3,
 	}, true
 }
 

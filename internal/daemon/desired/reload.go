@@ -47,14 +47,17 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 			for _, a := range HeldAddresses(v) {
 				to, stays := routerOf[a.Prefix.Addr()]
 				behind := others[config.Block(to)].Behind
+				offersIt := func(b config.Anycast) bool { return slices.Contains(b.Addresses, a.Prefix.Addr()) }
 				switch {
-				case !stays && slices.ContainsFunc(next.Anycast, func(b config.Anycast) bool { return slices.Contains(b.Addresses, a.Prefix.Addr()) }):
-					addf("address %s becomes an anycast address: clients reach it only if a routing daemon announces it", a.Prefix.Addr())
+				case !stays && slices.ContainsFunc(next.Anycast, offersIt):
+					addf("address %s becomes an anycast address: "+
+						"clients reach it only if a routing daemon announces it", a.Prefix.Addr())
 				case !stays:
 					addf("address %s is removed: this node no longer answers for it", a.Prefix.Addr())
 				case to != v.Name && roles[to].State == vrrp.Backup && len(behind) > 0:
 					first = append(first, behind...)
-					addf("address %s moves to virtual router %q, of which this node is not master: no node answers for it until this change is applied on %s as well (remedy: reload there first)",
+					addf("address %s moves to virtual router %q, of which this node is not master: no node answers "+
+						"for it until this change is applied on %s as well (remedy: reload there first)",
 						a.Prefix.Addr(), to, strings.Join(behind, " and "))
 				}
 			}
@@ -82,7 +85,8 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 			ends = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
 		}
 		withdrawn := old.IsAnycast(s.VRRP) && !slices.Contains(next.VIPs(), s.Listen[0].Addr())
-		if withdrawn || !slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }) {
+		held := func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }
+		if withdrawn || !slices.ContainsFunc(s.Listen, held) {
 			continue
 		}
 		if !stays {
@@ -144,9 +148,12 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 		if !o.Master {
 			backup, master = next.Node, rivals
 		}
-		remedy := cmp.Or(deaf.Steps, fmt.Sprintf("on %s, run haldir maintenance on; run haldir reload on %s, then on %[1]s; on %[1]s, run haldir maintenance off", backup, master))
-		wrong = append(wrong, next.AboutVRRP(deaf.Block, fmt.Sprintf("%s and %s would both be master until both have the new %s (remedy: %s)",
-			next.Node, rivals, deaf.key, remedy), ""))
+		inMaintenance := fmt.Sprintf("on %s, run haldir maintenance on; run haldir reload on %s, then on %[1]s; "+
+			"on %[1]s, run haldir maintenance off", backup, master)
+		remedy := cmp.Or(deaf.Steps, inMaintenance)
+		text := fmt.Sprintf("%s and %s would both be master until both have the new %s (remedy: %s)",
+			next.Node, rivals, deaf.key, remedy)
+		wrong = append(wrong, next.AboutVRRP(deaf.Block, text, ""))
 	}
 	return wrong
 }
@@ -176,11 +183,14 @@ func moves(node string, old, next config.VRRP, role Role, others Others) string 
 	was := Favourite(old.Priorities)
 	now := Favourite(next.Priorities)
 	ends := next.Priority == 0 || next.Interface != old.Interface || next.RouterID != old.RouterID
+	inElection := role.State == vrrp.Master || role.State == vrrp.Backup
+	favouriteRises := was == node && now == node && next.Priorities.For(node) > old.Priorities.For(node)
 	switch {
 	case role.State == vrrp.Master && next.Name == "":
 		return "removed"
-	case (role.State == vrrp.Master || role.State == vrrp.Backup) && next.Priority > 0 && !sameAdverts(old, next) && len(others.Behind) > 0:
-		line := fmt.Sprintf("two masters until this change is applied on %s as well", strings.Join(others.Behind, " and "))
+	case inElection && next.Priority > 0 && !sameAdverts(old, next) && len(others.Behind) > 0:
+		line := fmt.Sprintf("two masters until this change is applied on %s as well",
+			strings.Join(others.Behind, " and "))
 		if steps := hmacSteps(old, next); steps != "" {
 			line += " (remedy: " + steps + ")"
 		}
@@ -190,8 +200,9 @@ func moves(node string, old, next config.VRRP, role Role, others Others) string 
 	case role.State == vrrp.Master && next.Priority == 0:
 		return "this node gives up its addresses, and no other node can take over"
 	case role.State == vrrp.Master && ends:
-		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond))
-	case role.State == vrrp.Backup && next.Preempt && !role.Ceded && was == node && now == node && next.Priorities.For(node) > old.Priorities.For(node):
+		gap := vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond)
+		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", gap)
+	case role.State == vrrp.Backup && next.Preempt && !role.Ceded && favouriteRises:
 		// According to the file, this node already had the highest priority. But another node is master, for example
 		// one that runs keepalived.
 		return "this node gets a higher priority and may take over"
@@ -254,12 +265,16 @@ func Favourite(p config.Priorities) string {
 
 // SameRouters reports whether two configurations are the same for the speaker, so that it needs no update.
 func SameRouters(a, b *config.Config) bool {
-	return a.LeftOut == b.LeftOut && maps.Equal(a.Secrets, b.Secrets) && reflect.DeepEqual(a.VRRP, b.VRRP) && reflect.DeepEqual(a.SyncGroups, b.SyncGroups)
+	return a.LeftOut == b.LeftOut &&
+		maps.Equal(a.Secrets, b.Secrets) &&
+		reflect.DeepEqual(a.VRRP, b.VRRP) &&
+		reflect.DeepEqual(a.SyncGroups, b.SyncGroups)
 }
 
 // RemovedUnits returns the units of a block that no block of this node has in the next configuration.
 func RemovedUnits(old config.VRRP, next *config.Config) []string {
 	return slicesx.Filter(old.Units, func(unit string) bool {
-		return !slices.ContainsFunc(next.VRRP, func(v config.VRRP) bool { return v.Priority != 0 && slices.Contains(v.Units, unit) })
+		runsIt := func(v config.VRRP) bool { return v.Priority != 0 && slices.Contains(v.Units, unit) }
+		return !slices.ContainsFunc(next.VRRP, runsIt)
 	})
 }

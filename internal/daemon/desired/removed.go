@@ -31,7 +31,8 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 		in.Probes = NewProbes(in.Config, in.Removed...)
 	}
 	next = Compute(in)
-	left := slices.DeleteFunc(stillDraining(in.Removed, in.Config, next.Pools, in.Roles, in.Now), func(p RemovedDest) bool {
+	draining := stillDraining(in.Removed, in.Config, next.Pools, in.Roles, in.Now)
+	left := slices.DeleteFunc(draining, func(p RemovedDest) bool {
 		return in.Probes.failed(p.Checks, in.Health) && next.Pools[p.Service.Key].State != PoolPanic
 	})
 	fresh := unneededSorry(in.Config, was, in.Pools, next.Pools, in.Roles, in.Now)
@@ -44,7 +45,9 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 
 // Removed returns the servers that the new configuration removes from a service. It finds them in the
 // previous table, which must be canonical. The probes are those of the old configuration.
-func (p *Probes) Removed(was ipvsctl.Table, old, next *config.Config, roles map[string]Role, now time.Time) []RemovedDest {
+func (p *Probes) Removed(
+	was ipvsctl.Table, old, next *config.Config, roles map[string]Role, now time.Time,
+) []RemovedDest {
 	var gone []RemovedDest
 	before, after := config.Different(old, next)
 	stays := entriesOf(after, func(ipvsctl.ServiceKey) bool { return true })
@@ -59,26 +62,41 @@ func (p *Probes) Removed(was ipvsctl.Table, old, next *config.Config, roles map[
 }
 
 // unneededSorry returns the sorry servers that are no longer needed.
-func unneededSorry(c *config.Config, was ipvsctl.Table, before, now map[ipvsctl.ServiceKey]Pool, roles map[string]Role, at time.Time) []RemovedDest {
+func unneededSorry(
+	c *config.Config,
+	was ipvsctl.Table,
+	before, now map[ipvsctl.ServiceKey]Pool,
+	roles map[string]Role,
+	at time.Time,
+) []RemovedDest {
 	var gone []RemovedDest
 	for listen, s := range config.Listeners(c.Services) {
 		if s.Pool.Sorry == nil {
 			continue
 		}
 		s := s.At(listen)
-		gone = append(gone, removedAt(was, s, listen, roles, at, func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
+		left := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
 			return s.Pool.Sorry != nil && before[key].Sorry && !now[key].Sorry && dest == DestKey(*s.Pool.Sorry, listen)
-		})...)
+		}
+		gone = append(gone, removedAt(was, s, listen, roles, at, left)...)
 	}
 	return gone
 }
 
 // removedAt returns the servers of the previous table that have left a service at one listener and
 // get time to drain.
-func removedAt(was ipvsctl.Table, s config.Service, listen netip.AddrPort, roles map[string]Role, now time.Time, left func(ipvsctl.ServiceKey, ipvsctl.DestKey) bool) []RemovedDest {
+func removedAt(
+	was ipvsctl.Table,
+	s config.Service,
+	listen netip.AddrPort,
+	roles map[string]Role,
+	now time.Time,
+	left func(ipvsctl.ServiceKey, ipvsctl.DestKey) bool,
+) []RemovedDest {
 	router := s.Router(listen)
 	key := ServiceKey(s, listen)
-	i, found := slices.BinarySearchFunc(was, key, func(w ipvsctl.Service, key ipvsctl.ServiceKey) int { return w.Key.Compare(key) })
+	byKey := func(w ipvsctl.Service, key ipvsctl.ServiceKey) int { return w.Key.Compare(key) }
+	i, found := slices.BinarySearchFunc(was, key, byKey)
 	if s.Pool.Drain == 0 || !roles[router].Holds() || !found {
 		return nil
 	}
@@ -89,7 +107,14 @@ func removedAt(was ipvsctl.Table, s config.Service, listen netip.AddrPort, roles
 	for _, dest := range was[i].Dests {
 		if left(key, dest.Key) {
 			dest.Weight = 0
-			gone = append(gone, RemovedDest{Service: service, Dest: dest, Name: s.Name, Router: router, Since: now, Until: now.Add(s.Pool.Drain)})
+			gone = append(gone, RemovedDest{
+				Service: service,
+				Dest:    dest,
+				Name:    s.Name,
+				Router:  router,
+				Since:   now,
+				Until:   now.Add(s.Pool.Drain),
+			})
 		}
 	}
 	return gone
@@ -106,7 +131,8 @@ type tableEntry struct {
 func entriesOf(services []config.Service, count func(ipvsctl.ServiceKey) bool) map[tableEntry]bool {
 	all := make(map[tableEntry]bool)
 	for listen, s := range config.Listeners(services) {
-		s, key := s.At(listen), ServiceKey(*s, listen)
+		key := ServiceKey(*s, listen)
+		s := s.At(listen)
 		for _, real := range s.Real {
 			all[tableEntry{key, DestKey(real, listen)}] = true
 		}
@@ -137,7 +163,13 @@ func addRemoved(table ipvsctl.Table, removed []RemovedDest, roles map[string]Rol
 
 // stillDraining returns the removed servers that are still draining. A drain ends when the server is
 // configured again, when its router loses the address, or when the time is over.
-func stillDraining(removed []RemovedDest, c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[string]Role, now time.Time) []RemovedDest {
+func stillDraining(
+	removed []RemovedDest,
+	c *config.Config,
+	pools map[ipvsctl.ServiceKey]Pool,
+	roles map[string]Role,
+	now time.Time,
+) []RemovedDest {
 	if len(removed) == 0 {
 		return nil
 	}

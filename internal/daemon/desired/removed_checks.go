@@ -27,7 +27,9 @@ type RemovedChecks struct {
 
 // checksOfRemoved returns the checks of a server of s that the next configuration removes. A sorry server has none, and
 // neither has a server whose connections outlive a failure.
-func (p *Probes) checksOfRemoved(s config.Service, listen netip.AddrPort, key ipvsctl.DestKey, old, next *config.Config) RemovedChecks {
+func (p *Probes) checksOfRemoved(
+	s config.Service, listen netip.AddrPort, key ipvsctl.DestKey, old, next *config.Config,
+) RemovedChecks {
 	real, found := slicesx.Find(s.Real, func(r config.Real) bool { return DestKey(r, listen) == key })
 	if !found || s.Pool.OnFailure != "remove" {
 		return RemovedChecks{}
@@ -37,7 +39,8 @@ func (p *Probes) checksOfRemoved(s config.Service, listen netip.AddrPort, key ip
 		t.ID = ""
 		c.Targets = append(c.Targets, t)
 		c.Secret = c.Secret || old.Secrets.RevealJSON(string(t.Options)) != string(t.Options)
-		c.Paths = append(c.Paths, slicesx.Filter(p.Paths, func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark })...)
+		ofTarget := func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark }
+		c.Paths = append(c.Paths, slicesx.Filter(p.Paths, ofTarget)...)
 	}
 	// Without their kernel parameters, checks through the virtual address would fail on a healthy server.
 	if len(c.Targets) == 0 || (len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next))) {

@@ -11,7 +11,12 @@ import (
 
 // AdoptPool marks a real server as up if it is in the kernel's table and has no verdict yet. Otherwise a restart or a
 // reload would remove it from its pool.
-func (p *Probes) AdoptPool(services []config.Service, live ipvsctl.LiveTable, health map[string]healthcheck.Verdict, now time.Time) {
+func (p *Probes) AdoptPool(
+	services []config.Service,
+	live ipvsctl.LiveTable,
+	health map[string]healthcheck.Verdict,
+	now time.Time,
+) {
 	for listen, s := range config.Listeners(services) {
 		s := s.At(listen)
 		service, _ := live.Find(ServiceKey(s, listen))

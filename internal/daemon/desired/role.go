@@ -12,8 +12,8 @@ const (
 	// ReleaseTimeout is how long a router that has lost its role keeps the addresses
 	// if the new master does not announce them.
 	ReleaseTimeout = time.Second
-	// MoveTimeout replaces ReleaseTimeout if a cloud moves the addresses and the new master will report their arrival. It
-	// is also how long the host keeps the addresses while units are stopping.
+	// MoveTimeout replaces ReleaseTimeout if a cloud moves the addresses and the new master will report their arrival.
+	// It is also how long the host keeps the addresses while units are stopping.
 	MoveTimeout = 30 * time.Second
 	// Linger is the shortest time for which a router that has lost its role keeps the addresses after the new master
 	// has announced them. Some packets are then still on their way here, or are waiting for an answer. Until the
@@ -21,8 +21,8 @@ const (
 	// next announcement, which corrects the neighbours again.
 	Linger        = 10 * time.Millisecond
 	longestLinger = 50 * time.Millisecond
-	// mutedLinger replaces Linger and longestLinger if the MAC address moves with the role. This host stops sending from
-	// that address at the announcement, but its last packets may have misled the switches.
+	// mutedLinger replaces Linger and longestLinger if the MAC address moves with the role. This host stops sending
+	// from that address at the announcement, but its last packets may have misled the switches.
 	mutedLinger = 200 * time.Millisecond
 	// overtaking is how much earlier than its first advert the announcements of a new master may be handled. keepalived
 	// sends them all at once, directly after that advert.
@@ -58,7 +58,8 @@ type Role struct {
 	// short, or if the host kept the addresses during it. Led is zero if the router was not master. If Led is set, the
 	// new master announces the addresses again.
 	Led time.Duration
-	// DecidedBy is when Decided becomes true even if no master was heard; see ElectionEnd. It is zero if Decided is set.
+	// DecidedBy is when Decided becomes true even if no master was heard; see ElectionEnd. It is zero if Decided is
+	// set.
 	DecidedBy time.Time
 	// Release is how the router hands its addresses to the new master.
 	Release Release
@@ -159,8 +160,16 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	t := e.Transition
 	next := Role{
-		State: t.To, Master: t.Master, Since: t.At, Epoch: t.At, Reason: t.Reason, Interval: t.MasterInterval, Ceded: t.Ceded, Displaced: t.Displaced,
-		Decided: r.Decided || decides(t.To, t.Master, t.Reason), Release: Release{Began: now},
+		State:     t.To,
+		Master:    t.Master,
+		Since:     t.At,
+		Epoch:     t.At,
+		Reason:    t.Reason,
+		Interval:  t.MasterInterval,
+		Ceded:     t.Ceded,
+		Displaced: t.Displaced,
+		Decided:   r.Decided || decides(t.To, t.Master, t.Reason),
+		Release:   Release{Began: now},
 	}
 	if t.From == t.To || (t.Reason.Resumes() && r.State == t.To) {
 		next.Since = r.Since // the same mastership continues
@@ -204,7 +213,8 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 // no packet is lost. After any other loss of the role, the addresses are removed at once, unless units still need them.
 func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
 	switch t := e.Transition; t.Reason {
-	case vrrp.ReasonSuccessor, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress, vrrp.ReasonSeniority, vrrp.ReasonGroupYielded:
+	case vrrp.ReasonSuccessor, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress,
+		vrrp.ReasonSeniority, vrrp.ReasonGroupYielded:
 		return true
 	case vrrp.ReasonStart:
 		// After a reload, the router that replaces this one has begun to listen.
@@ -215,8 +225,8 @@ func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
 		// at once, because it must not be in two places.
 		return !v.VMAC && e.Announced.Before(t.At.Add(-t.Silent))
 	case vrrp.ReasonLinkDown, vrrp.ReasonNoSource:
-		// No other node is master yet, and units that stop may need the addresses. Once the link works again, there may be
-		// a new master, so the addresses are removed at once. They are also removed at once if some are on another
+		// No other node is master yet, and units that stop may need the addresses. Once the link works again, there may
+		// be a new master, so the addresses are removed at once. They are also removed at once if some are on another
 		// interface, because the link of that interface might work.
 		return e.Units && !v.VMAC && (t.Reason != vrrp.ReasonLinkDown || len(v.Interfaces()) == 1)
 	}
@@ -248,8 +258,16 @@ func decides(state vrrp.State, master netip.Addr, reason vrrp.Reason) bool {
 // ReportedRole returns the role that a speaker reports to a director that has just started.
 func ReportedRole(s vrrp.RouterStatus) Role {
 	r := Role{
-		State: s.State, Master: s.Master, Since: s.Since, Epoch: s.Since, Reason: s.Reason, Interval: s.Interval, Ceded: s.Ceded, Displaced: s.Displaced,
-		Decided: decides(s.State, s.Master, s.Reason), Release: Release{Began: s.Since},
+		State:     s.State,
+		Master:    s.Master,
+		Since:     s.Since,
+		Epoch:     s.Since,
+		Reason:    s.Reason,
+		Interval:  s.Interval,
+		Ceded:     s.Ceded,
+		Displaced: s.Displaced,
+		Decided:   decides(s.State, s.Master, s.Reason),
+		Release:   Release{Began: s.Since},
 	}
 	if s.State.Holds() {
 		r.MasterSince = s.Since

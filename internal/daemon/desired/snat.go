@@ -24,7 +24,11 @@ func snatRules(s *config.Service, listen netip.AddrPort) (rules []snat.Rule) {
 	}
 	for _, r := range s.RangesAt(listen) {
 		rule := snat.Rule{
-			Protocol: uint8(protocolOf(*s)), From: r.From, To: r.To, Ports: snat.Ports{From: r.FromPort, To: r.ToPort}, Source: s.SourceFor(r.From),
+			Protocol: uint8(protocolOf(*s)),
+			From:     r.From,
+			To:       r.To,
+			Ports:    snat.Ports{From: r.FromPort, To: r.ToPort},
+			Source:   s.SourceFor(r.From),
 		}
 		for _, server := range s.At(listen).Servers() {
 			ports := rule.Ports

@@ -75,7 +75,10 @@ func snatSysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	// A new master starts to track a connection in the middle. A master that returns still has its old entry, whose
 	// sequence numbers are out of date.
-	return append(out, netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_loose", Value: "1"}, netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_be_liberal", Value: "1"})
+	return append(out,
+		netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_loose", Value: "1"},
+		netif.Sysctl{Path: "net/netfilter/nf_conntrack_tcp_be_liberal", Value: "1"},
+	)
 }
 
 // reuseMode returns the value of conn_reuse_mode, which selects the connection states in which a new connection may
@@ -125,7 +128,8 @@ func connectionSysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	// Schedule packets in the middle of an unknown connection like the first packet.
 	for _, protocol := range []string{"tcp", "sctp"} {
-		if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol }) {
+		stateless := func(s config.Service) bool { return s.Stateless && s.Protocol == protocol }
+		if slices.ContainsFunc(cfg.Services, stateless) {
 			set("sloppy_"+protocol, "1")
 		}
 	}

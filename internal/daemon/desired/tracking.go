@@ -42,7 +42,9 @@ func InterfaceTrackerOf(t config.Tracker) InterfaceTracker {
 
 // EffectivePriorities returns the effective priority and eligibility of this node's virtual routers
 // by their names. The argument before is the previous result.
-func EffectivePriorities(c *config.Config, routers []config.VRRP, r TrackerStates, before map[string]track.EffectivePriority) map[string]track.EffectivePriority {
+func EffectivePriorities(
+	c *config.Config, routers []config.VRRP, r TrackerStates, before map[string]track.EffectivePriority,
+) map[string]track.EffectivePriority {
 	out := make(map[string]track.EffectivePriority, len(routers))
 	for _, v := range routers {
 		if v.Priority == 0 {
@@ -157,16 +159,26 @@ func (p *Probes) track(c *config.Config) {
 			p.Users[id] = []string{v.Name}
 			p.Tracked[id] = true
 			p.Targets = append(p.Targets, healthcheck.Target{
-				ID: id, Type: t.Check.Type, Options: t.Check.Options, Address: netip.AddrPortFrom(address, cmp.Or(t.Check.Port, 1)),
-				Source: t.Check.Source, Reset: t.Check.Reset, Leader: t.Leader,
-				Every: t.Check.Every, Timeout: t.Check.Timeout, Rise: t.Check.Rise, Fall: t.Check.Fall,
+				ID:      id,
+				Type:    t.Check.Type,
+				Options: t.Check.Options,
+				Address: netip.AddrPortFrom(address, cmp.Or(t.Check.Port, 1)),
+				Source:  t.Check.Source,
+				Reset:   t.Check.Reset,
+				Leader:  t.Leader,
+				Every:   t.Check.Every,
+				Timeout: t.Check.Timeout,
+				Rise:    t.Check.Rise,
+				Fall:    t.Check.Fall,
 			})
 		}
 	}
 }
 
 // Bar returns what keeps this node from becoming master of a router, or makes it the last resort.
-func Bar(c *config.Config, router string, roles map[string]Role, effective track.EffectivePriority) hindrance.Hindrance {
+func Bar(
+	c *config.Config, router string, roles map[string]Role, effective track.EffectivePriority,
+) hindrance.Hindrance {
 	role := roles[router]
 	absent := hindrance.Of(hindrance.Absent).Described(string(role.Reason))
 	switch {
@@ -213,7 +225,10 @@ func groupFault(c *config.Config, router string, roles map[string]Role) string {
 	for _, block := range blocks {
 		for _, name := range []string{config.RouterName(block, false), config.RouterName(block, true)} {
 			r := roles[name]
-			if r.State == vrrp.Init && (r.Reason == vrrp.ReasonLinkDown || r.Reason == vrrp.ReasonNoSource || r.Reason == vrrp.ReasonTracker) {
+			faulty := r.Reason == vrrp.ReasonLinkDown ||
+				r.Reason == vrrp.ReasonNoSource ||
+				r.Reason == vrrp.ReasonTracker
+			if r.State == vrrp.Init && faulty {
 				return fmt.Sprintf("%s (%s)", r.Reason, name)
 			}
 		}

@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// shBuckets is the size of the table of the scheduler sh. The kernel fills it in rounds, in which each server gets as
-	// many buckets as its weight, and at least one. The last round ends in the middle, to the loss of the last servers.
+	// shBuckets is the size of the table of the scheduler sh. The kernel fills it in rounds, in which each server gets
+	// as many buckets as its weight, and at least one. The last round ends in the middle, to the loss of the last
+	// servers.
 	shBuckets = 256
 	// shRounds is the number of rounds at which that loss is too small to move clients for it.
 	shRounds = 8
@@ -61,7 +62,8 @@ func apportion(dests []ipvsctl.Dest) {
 	}
 	for range shBuckets - len(dests) {
 		slices.MaxFunc(claims, func(a, b claim) int {
-			return cmp.Or(cmp.Compare(a.weight*uint64(2*b.dest.Weight+1), b.weight*uint64(2*a.dest.Weight+1)), b.dest.Key.Compare(a.dest.Key))
+			byClaim := cmp.Compare(a.weight*uint64(2*b.dest.Weight+1), b.weight*uint64(2*a.dest.Weight+1))
+			return cmp.Or(byClaim, b.dest.Key.Compare(a.dest.Key))
 		}).dest.Weight++
 	}
 }

@@ -63,7 +63,8 @@ func (r *roles) follow(before, now anycast.Offers, stopping bool) (changed bool)
 		}
 	}
 	for name := range now.Blocks {
-		if role := now.Role(name, stopping); !r.isRemoved(name) && role != r.of[name] { // a virtual router of that name hands over first
+		// A virtual router of that name hands over first.
+		if role := now.Role(name, stopping); !r.isRemoved(name) && role != r.of[name] {
 			r.of[name], changed = role, true
 		}
 	}
@@ -76,7 +77,8 @@ func (h *hostFacts) findAnycastLack(block config.Anycast, late bool) (what strin
 		return lack.What, true
 	}
 	name := block.Interface
-	if f, failed := slicesx.Find(h.outcome.Links.Failed, func(f *netif.ChangeError) bool { return f.Address.Interface == name }); failed {
+	ofLink := func(f *netif.ChangeError) bool { return f.Address.Interface == name }
+	if f, failed := slicesx.Find(h.outcome.Links.Failed, ofLink); failed {
 		return f.Error(), true
 	}
 	switch {

@@ -35,7 +35,8 @@ func (b backend) reloadBySignal(ctx context.Context) {
 // one after the other.
 func (b backend) Reconfigure(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
 	if wait := request.Confirm.Duration(); wait != 0 && (wait < api.MinConfirm || wait > api.MaxConfirm) {
-		return api.ReloadResult{}, fmt.Errorf("%w: the time to confirm a change must be %v to %v, not %v", api.ErrInvalid, api.MinConfirm, api.MaxConfirm, wait)
+		return api.ReloadResult{}, fmt.Errorf("%w: the time to confirm a change must be %v to %v, not %v",
+			api.ErrInvalid, api.MinConfirm, api.MaxConfirm, wait)
 	}
 	if c := request.Change; c != nil && (!request.DryRun || request.Pair || request.Previous || len(c.Files) == 0) {
 		return api.ReloadResult{}, api.Invalid("change: needs files, and dry_run without pair and previous")
@@ -91,7 +92,8 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 		return result, nil
 	}
 	if b.leavesSecrets() {
-		result.Refused = "the files do not have the secrets of the running configuration any more: run haldir reload first"
+		result.Refused = "the files do not have the secrets of the running configuration any more: " +
+			"run haldir reload first"
 		return result, nil
 	}
 	// Messages to the speaker must not be lost with this director. When the speaker answers a request, it has received
@@ -99,7 +101,8 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 	if _, err := d.speakerState(ctx, speakerTimeout); err != nil {
 		return result, err
 	}
-	if err := d.doUnlessStopping(ctx, func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }); err != nil {
+	ask := func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }
+	if err := d.doUnlessStopping(ctx, ask); err != nil {
 		return result, err
 	}
 	<-ctx.Done()

@@ -30,7 +30,8 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 	var users map[string][]string
 	var targets []healthcheck.Target
 	err = d.do(ctx, func() {
-		health, users = maps.Clone(d.health.verdicts), d.health.probes.Users
+		health = maps.Clone(d.health.verdicts)
+		users = d.health.probes.Users
 		targets = d.health.probes.TargetsOfAddress(d.roles.effective(), wanted)
 	})
 	if err != nil {
@@ -41,7 +42,8 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 	}
 	history, err := d.checker.requests.await(ctx, &d.eventLoop, "checker", checkerTimeout, func() uint64 {
 		id := d.checker.requests.next()
-		request := checker.HistoryRequest{ID: id, Targets: slicesx.Map(targets, func(t healthcheck.Target) string { return t.ID })}
+		ids := slicesx.Map(targets, func(t healthcheck.Target) string { return t.ID })
+		request := checker.HistoryRequest{ID: id, Targets: ids}
 		send(d.Checker, d.Log, checker.KindHistoryRequest, strconv.FormatUint(id, 10), request)
 		return id
 	})
@@ -54,7 +56,11 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 	for _, t := range targets {
 		records := append([]api.CheckRecord{}, slicesx.Map(history.Records[t.ID], checkRecord)...) // never null in JSON
 		check := status.Check(t, health[t.ID], report.At)
-		report.Checks = append(report.Checks, api.CheckReport{CheckStatus: check, Services: users[t.ID], History: records})
+		report.Checks = append(report.Checks, api.CheckReport{
+			CheckStatus: check,
+			Services:    users[t.ID],
+			History:     records,
+		})
 	}
 	return report, nil
 }
@@ -68,8 +74,16 @@ func checkRecord(r healthcheck.Record) api.CheckRecord {
 		outcome = "failed"
 	}
 	return api.CheckRecord{
-		First: r.First, Last: r.Last, Count: r.Count, Outcome: outcome, Health: string(r.Status), Reason: string(r.Reason),
-		Detail: r.Detail, Output: r.Output, Warning: r.Warning, Longest: api.Of(r.Longest),
+		First:   r.First,
+		Last:    r.Last,
+		Count:   r.Count,
+		Outcome: outcome,
+		Health:  string(r.Status),
+		Reason:  string(r.Reason),
+		Detail:  r.Detail,
+		Output:  r.Output,
+		Warning: r.Warning,
+		Longest: api.Of(r.Longest),
 	}
 }
 

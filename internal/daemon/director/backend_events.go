@@ -77,6 +77,12 @@ func (b backend) NoteDrill(ctx context.Context, note api.DrillNote) (api.DrillNo
 	if note.Fault == "" || note.What == "" {
 		return note, api.Invalid("a drill note needs fault and what")
 	}
-	b.d.record(journal.Event{Kind: journal.KindDrill, Subject: note.Fault, To: note.What, Detail: note.Detail, By: api.CallerOf(ctx).String()})
+	b.d.record(journal.Event{
+		Kind:    journal.KindDrill,
+		Subject: note.Fault,
+		To:      note.What,
+		Detail:  note.Detail,
+		By:      api.CallerOf(ctx).String(),
+	})
 	return note, nil
 }

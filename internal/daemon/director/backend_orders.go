@@ -69,15 +69,25 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 }
 
 // awaitCut waits until the kernel has lost the entries of a removed server that an operator has disabled.
-func (b backend) awaitCut(ctx context.Context, order api.Order, by string, cut []desired.RemovedDest) (api.Server, error) {
+func (b backend) awaitCut(
+	ctx context.Context, order api.Order, by string, cut []desired.RemovedDest,
+) (api.Server, error) {
 	if err := b.awaitOrder(ctx); err != nil {
 		return api.Server{}, fmt.Errorf("%s: %w", order.Action, err)
 	}
-	live, err := readServices(ctx, b.d.Host, slicesx.Map(cut, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key }))
+	keys := slicesx.Map(cut, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
+	live, err := readServices(ctx, b.d.Host, keys)
 	if err != nil {
 		return api.Server{}, fmt.Errorf("reading the server from the kernel: %w", err)
 	}
-	out := api.Server{Service: order.Service, Real: order.Real, Changed: true, Master: true, Listeners: len(cut), At: time.Now()}
+	out := api.Server{
+		Service:   order.Service,
+		Real:      order.Real,
+		Changed:   true,
+		Master:    true,
+		Listeners: len(cut),
+		At:        time.Now(),
+	}
 	out.Overrides = []api.Override{{What: api.OverrideDisable, By: by, At: out.At, Reason: order.Reason}}
 	for _, p := range cut {
 		service, _ := live.Find(p.Service.Key)
@@ -114,7 +124,12 @@ func (b backend) Server(ctx context.Context, service, real string) (api.Server, 
 	var out api.Server
 	err := d.doErr(ctx, func() (err error) {
 		if s, r, err = desired.FindReal(d.index.Config, service, real); err == nil {
-			out = api.Server{Service: s.Name, Real: r.String(), Master: desired.HoldsAny(s, r, d.roles.of), Overrides: d.orders.Active().Of(s.Name, r)}
+			out = api.Server{
+				Service:   s.Name,
+				Real:      r.String(),
+				Master:    desired.HoldsAny(s, r, d.roles.of),
+				Overrides: d.orders.Active().Of(s.Name, r),
+			}
 			drain, found := slicesx.Find(d.orders.Active(), func(o desired.Override) bool {
 				return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
 			})
@@ -149,14 +164,17 @@ func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroRes
 	var names []string
 	err := d.do(ctx, func() {
 		names = slicesx.Map(d.index.Config.Services, func(s config.Service) string { return s.Name })
-		services = slicesx.Filter(d.index.Config.Services, func(s config.Service) bool { return request.Service == "" || request.Service == s.Name })
+		services = slicesx.Filter(d.index.Config.Services, func(s config.Service) bool {
+			return request.Service == "" || request.Service == s.Name
+		})
 		if len(services) > 0 {
 			d.Log.Info("zero", "service", request.Service, "by", by.String())
 			d.record(journal.Event{Kind: journal.KindOperator, Subject: "zero", To: request.Service, By: by.String()})
 		}
 	})
 	if err == nil && request.Service != "" && len(services) == 0 {
-		err = fmt.Errorf("%w: there is no service %q; there are: %s", api.ErrInvalid, request.Service, safetext.List(names))
+		err = fmt.Errorf("%w: there is no service %q; there are: %s",
+			api.ErrInvalid, request.Service, safetext.List(names))
 	}
 	result := api.ZeroResult{By: by, Services: []api.ZeroedService{}}
 	if err != nil || len(services) == 0 {

@@ -41,7 +41,8 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.Partners = partners.Partners
 	v.Different = partners.Different
 	v.OtherWaits = partners.OtherWaits
-	v.KeyProblem, v.CopyKey = b.whereIsKey(cmp.Or(v.KeyProblem, partners.KeyProblem)), b.whereIsKey(v.CopyKey)
+	v.KeyProblem = b.whereIsKey(cmp.Or(v.KeyProblem, partners.KeyProblem))
+	v.CopyKey = b.whereIsKey(v.CopyKey)
 	v.Standing = d.env.Problems.List()
 	if err := d.files.state.Stuck(); err != nil {
 		v.Standing = append(v.Standing, err.Error())
@@ -68,7 +69,8 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 			v.SyncCounts = status.ResultOf(countLearned(kernel, d.Host))
 		}
 	}
-	systemd, stop := context.WithTimeout(kernel, time.Second) // systemd might be busy, and haldir status waits for only 2 s
+	// systemd might be busy, and haldir status waits for only 2 s.
+	systemd, stop := context.WithTimeout(kernel, time.Second)
 	v.Units = status.ResultOf(d.resources.units.States(systemd, v.Config))
 	stop()
 	if v.FirewallMatters() {
@@ -94,7 +96,10 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	v.Pair = d.pairOf(d.view(now).Clone())
 	v.Loaded = d.tracking.loaded
 	v.Children = d.children
-	v.Overrides, v.Records, v.Removed = d.orders.Active(), d.orders.Records(), d.drains.removed // never changed, only replaced
+	// These three are never changed, only replaced.
+	v.Overrides = d.orders.Active()
+	v.Records = d.orders.Records()
+	v.Removed = d.drains.removed
 	v.Health = maps.Clone(d.health.verdicts)
 	v.Claims = maps.Clone(d.roles.claims)
 	v.Probes = d.health.probes
@@ -102,8 +107,13 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	v.Traffic = d.clients.report.Services
 
 	readings, _ := d.trackerStates(now)
-	readings.Health, readings.Numbers = v.Health, maps.Clone(readings.Numbers)
-	v.Tracking = status.Tracking{Readings: readings, Since: make(map[desired.InterfaceTracker]time.Time), Reports: d.hooks.notifier.Reports()}
+	readings.Health = v.Health
+	readings.Numbers = maps.Clone(readings.Numbers)
+	v.Tracking = status.Tracking{
+		Readings: readings,
+		Since:    make(map[desired.InterfaceTracker]time.Time),
+		Reports:  d.hooks.notifier.Reports(),
+	}
 	for key, link := range d.tracking.links {
 		v.Tracking.Since[key] = link.Since()
 	}
@@ -118,7 +128,8 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 // whereIsKey adds a note to a text about pair.key if the key comes from a credential instead of that file.
 func (b backend) whereIsKey(text string) string {
 	if b.d.KeyIsCredential {
-		return strings.Replace(text, "pair.key", "pair.key (here a credential, which haldir reads only at a restart)", 1)
+		const credential = "pair.key (here a credential, which haldir reads only at a restart)"
+		return strings.Replace(text, "pair.key", credential, 1)
 	}
 	return text
 }

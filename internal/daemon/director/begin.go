@@ -46,13 +46,15 @@ func (d *Director) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	cache := d.files.health.Load("until the first checks it is unknown which real servers are up, and which trackers have ever been up")
+	cache := d.files.health.Load("until the first checks it is unknown which real servers are up, " +
+		"and which trackers have ever been up")
 	d.tracking.proven = cache.Proven
 	d.speaker.numbers.saved = cache.Adverts
 	if !replacement {
 		d.health.recall(cache, time.Now())
 	} else {
-		d.offers.Offers = d.files.offers.Load("anycast addresses are removed until this node has examined the host again")
+		d.offers.Offers = d.files.offers.Load("anycast addresses are removed " +
+			"until this node has examined the host again")
 		d.roles.follow(anycast.Offers{}, d.offers.Offers, false)
 		d.lingers.State = linger.Resume(d.files.lingers.Load("connections that linger are reset"), time.Now())
 	}
@@ -75,8 +77,18 @@ func (d *Director) begin(ctx context.Context) error {
 		// An interface may be missing. That must not stop a running node.
 		d.Log.Error("cannot set kernel parameters", "error", err)
 	}
-	d.Log.Info("director process started", "node", c.Node, "version", d.Release, "replacement", replacement, "routers", len(c.VRRP), "services", len(c.Services))
-	d.record(journal.Event{Kind: journal.KindStart, Subject: c.Node, To: howBegun(replacement), Detail: "haldir " + d.Release})
+	d.Log.Info("director process started",
+		"node", c.Node,
+		"version", d.Release,
+		"replacement", replacement,
+		"routers", len(c.VRRP),
+		"services", len(c.Services))
+	d.record(journal.Event{
+		Kind:    journal.KindStart,
+		Subject: c.Node,
+		To:      howBegun(replacement),
+		Detail:  "haldir " + d.Release,
+	})
 	_ = d.reloader.Remember() // the status shows the error
 	d.orders.Reconfigure(d.view(time.Now()), true)
 	if c.UsesHMAC() {
@@ -91,7 +103,8 @@ func (d *Director) begin(ctx context.Context) error {
 	d.resources.Hear(d.view(now))
 	if replacement { // otherwise syncFiles removes these files
 		d.drains.removed = d.files.removed.Load("connections to removed real servers are cut instead of drained")
-		d.tracking.lacks.resume(d.files.lacks.Load("the priorities of this node may be too high until it has examined the host again"), now)
+		lacks := d.files.lacks.Load("the priorities of this node may be too high until it has examined the host again")
+		d.tracking.lacks.resume(lacks, now)
 		d.resources.Resume(d.view(now), d.files.taken.Load("the programs that move the addresses of a cloud run again"))
 	}
 	d.reconcile(now)
@@ -130,7 +143,8 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 				timeout.Reset(helloTimeout)
 				continue
 			}
-			d.Log.Warn("not all processes have answered; starting without their state", "speaker", speakerKnown, "checker", checkerKnown)
+			d.Log.Warn("not all processes have answered; starting without their state",
+				"speaker", speakerKnown, "checker", checkerKnown)
 			return replacement
 		// The loop handles closed links.
 		case m, ok := <-fromSpeaker:

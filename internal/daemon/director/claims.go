@@ -44,7 +44,8 @@ func (l *claimListener) configure(c *config.Config) {
 func (l *claimListener) listen(ctx context.Context, ifname string) {
 	held := func(a netip.Addr) bool { return (*l.vips.Load())[a] }
 	sink := func(c arp.Claim) { syncx.Offer(l.received, c) } // a station repeats its announcement
-	retry.Forever(ctx, l.env.Log.With("interface", ifname), "listening for address conflicts", func(ctx context.Context) error {
+	log := l.env.Log.With("interface", ifname)
+	retry.Forever(ctx, log, "listening for address conflicts", func(ctx context.Context) error {
 		err := l.host.Claims(ctx, ifname, held, sink)
 		if errors.Is(err, arp.ErrNoARP) { // an interface without ARP, such as lo, has no claims
 			err = nil

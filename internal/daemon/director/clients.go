@@ -17,7 +17,15 @@ type clients struct {
 }
 
 func (c *clients) inputs(v node.View, h *health) evidence.Inputs {
-	return evidence.Inputs{Now: v.Now, Config: v.Config, Roles: v.Roles, Pools: v.Pools, Probes: h.probes, Health: h.verdicts, Report: c.report}
+	return evidence.Inputs{
+		Now:    v.Now,
+		Config: v.Config,
+		Roles:  v.Roles,
+		Pools:  v.Pools,
+		Probes: h.probes,
+		Health: h.verdicts,
+		Report: c.report,
+	}
 }
 
 // derive renews the findings, and returns them.
@@ -31,8 +39,13 @@ func (c *clients) derive(v node.View, h *health) map[string]evidence.Finding {
 // watchClients reads the kernel for the loop until ctx ends.
 func watchClients(ctx context.Context, d *Director) {
 	evidence.Watcher{
-		Kernel: evidence.Kernel{Services: d.Host.Counters, Connections: d.Host.Connections, Addresses: d.Host.Addresses, Inspect: inspectHost(d)},
-		Timer:  d.Pulse.Timer,
+		Kernel: evidence.Kernel{
+			Services:    d.Host.Counters,
+			Connections: d.Host.Connections,
+			Addresses:   d.Host.Addresses,
+			Inspect:     inspectHost(d),
+		},
+		Timer: d.Pulse.Timer,
 		Work: func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
 			err = d.do(ctx, func() {
 				c = d.index.Config

@@ -147,7 +147,14 @@ type Director struct {
 
 // New returns a director that does nothing until Run.
 func New(o Options) *Director {
-	d := &Director{Options: o, journal: journal.New(journal.Path(o.StateDir)), health: newHealth(), links: newLinks(), tracking: newTracking(), drains: newDrains()}
+	d := &Director{
+		Options:  o,
+		journal:  journal.New(journal.Path(o.StateDir)),
+		health:   newHealth(),
+		links:    newLinks(),
+		tracking: newTracking(),
+		drains:   newDrains(),
+	}
 	d.logbook = logbook.New(o.Log)
 	d.eventLoop.init(d.record, o.Log)
 	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
@@ -224,7 +231,8 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 // prepare creates the parts that need the first configuration, or what a previous process has saved.
 func (d *Director) prepare(c *config.Config) {
 	f := &d.files
-	d.host.applier = apply.New(d.Host, d.RunDir, d.Log, d.record, func(consequence string, err error) { f.run.SetAsideDamaged(consequence, err) })
+	setAside := func(consequence string, err error) { f.run.SetAsideDamaged(consequence, err) }
+	d.host.applier = apply.New(d.Host, d.RunDir, d.Log, d.record, setAside)
 	x := node.NewIndex(c)
 	d.cluster.init(x, d.Log)
 	d.configure(x, time.Now())
@@ -236,13 +244,16 @@ func (d *Director) prepare(c *config.Config) {
 		Connect: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
 		Shared: []partner.Shared{sharedNumbers{d}}, StateFolder: f.state,
 	}, d.env)
-	d.splitBrain = splitbrain.New(f.directors.Load("other nodes are not looked for through the gateway until they were heard"), d.Log)
+	directors := f.directors.Load("other nodes are not looked for through the gateway until they were heard")
+	d.splitBrain = splitbrain.New(directors, d.Log)
 	d.hooks.open(d.Options, f.run, d.record)
 }
 
 // configure records a new configuration.
 func (d *Director) configure(x *node.Index, now time.Time) {
-	d.index, d.roles.index, d.tracking.loaded = x, x, now
+	d.index = x
+	d.roles.index = x
+	d.tracking.loaded = now
 	d.cluster.Configure(x)
 	d.resources.Configure(x.Config, now)
 	d.tracking.lacks.tryAgain(x.Config)

@@ -29,7 +29,11 @@ func newDrains() drains {
 // drainInterval is how often the connections of draining servers are counted.
 const drainInterval = 500 * time.Millisecond
 
-var uncounted = problems.Kind{Log: "cannot count the connections of draining servers", Level: slog.LevelWarn, Quiet: true}
+var uncounted = problems.Kind{
+	Log:   "cannot count the connections of draining servers",
+	Level: slog.LevelWarn,
+	Quiet: true,
+}
 
 // countDraining counts the connections of draining servers, if there are any. It reads the kernel,
 // so it must not run on the loop.

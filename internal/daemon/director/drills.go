@@ -56,9 +56,14 @@ func (d *drills) addTo(ctx context.Context, s *api.Status) {
 		return
 	}
 	if u := s.Drill.Underway; u != nil && u.Abandoned {
-		s.Problems = append(s.Problems, fmt.Sprintf("the processes of the drill %q are dead, but its fault is still in effect: haldir drill restore undoes it", u.Fault))
+		problem := fmt.Sprintf("the processes of the drill %q are dead, but its fault is still in effect: "+
+			"haldir drill restore undoes it", u.Fault)
+		s.Problems = append(s.Problems, problem)
 	}
 	if f := s.Drill.Failed; f != nil {
-		s.Problems = append(s.Problems, fmt.Sprintf("the drill %q of %s has failed: haldir drill report shows it, haldir drill accept acknowledges it", f.Fault, f.At.Local().Format(time.DateTime)))
+		problem := fmt.Sprintf("the drill %q of %s has failed: "+
+			"haldir drill report shows it, haldir drill accept acknowledges it",
+			f.Fault, f.At.Local().Format(time.DateTime))
+		s.Problems = append(s.Problems, problem)
 	}
 }

@@ -41,8 +41,10 @@ type files struct {
 }
 
 var planUnsaved = problems.Kind{
-	Log: "cannot save the cleanup plan for a crash of this node; retrying", Level: slog.LevelError,
-	Before: "cannot save the cleanup plan: ", After: ". If this node crashes, the backup takes over only when its timer expires",
+	Log:    "cannot save the cleanup plan for a crash of this node; retrying",
+	Level:  slog.LevelError,
+	Before: "cannot save the cleanup plan: ",
+	After:  ". If this node crashes, the backup takes over only when its timer expires",
 }
 
 func newFiles(runDir, stateDir string, p *problems.Set) files {
@@ -53,16 +55,26 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 	state := statefile.StateFolder(stateDir, p)
 	return files{
 		run: run, state: state, drills: newDrills(stateDir, runDir),
-		removed:   statefile.NewFile[[]desired.RemovedDest](run, "leaving.json", unsaved(slog.LevelError, "which removed servers still drain")),
-		lacks:     statefile.NewFile[map[string]track.Lack](run, "lacks.json", unsaved(slog.LevelError, "why this node cannot serve")),
-		taken:     statefile.NewFile[map[string]resource.Taken](run, "taken.json", unsaved(slog.LevelError, "which addresses of a cloud are here")),
-		offers:    statefile.NewFile[anycast.Offers](run, "anycast.json", unsaved(slog.LevelError, "which anycast addresses are offered")),
-		lingers:   statefile.NewFile[linger.Addresses](run, "linger.json", unsaved(slog.LevelError, "which connections linger")),
-		records:   statefile.NewFile[desired.Overrides](state, "orders.json", unsaved(slog.LevelError, "the overrides for other nodes")),
-		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json", unsaved(slog.LevelError, "the overrides")),
-		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json", unsaved(slog.LevelWarn, "the addresses of the other nodes")),
-		keys:      statefile.NewFile[cluster.SavedKeys](state, "advert-keys.json", unsaved(slog.LevelError, "the keys for adverts")),
-		health:    statefile.NewFile[healthCache](state, "health.json", unsaved(slog.LevelWarn, "the health of the real servers")),
+		removed: statefile.NewFile[[]desired.RemovedDest](run, "leaving.json",
+			unsaved(slog.LevelError, "which removed servers still drain")),
+		lacks: statefile.NewFile[map[string]track.Lack](run, "lacks.json",
+			unsaved(slog.LevelError, "why this node cannot serve")),
+		taken: statefile.NewFile[map[string]resource.Taken](run, "taken.json",
+			unsaved(slog.LevelError, "which addresses of a cloud are here")),
+		offers: statefile.NewFile[anycast.Offers](run, "anycast.json",
+			unsaved(slog.LevelError, "which anycast addresses are offered")),
+		lingers: statefile.NewFile[linger.Addresses](run, "linger.json",
+			unsaved(slog.LevelError, "which connections linger")),
+		records: statefile.NewFile[desired.Overrides](state, "orders.json",
+			unsaved(slog.LevelError, "the overrides for other nodes")),
+		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json",
+			unsaved(slog.LevelError, "the overrides")),
+		directors: statefile.NewFile[map[string]splitbrain.Location](state, "directors.json",
+			unsaved(slog.LevelWarn, "the addresses of the other nodes")),
+		keys: statefile.NewFile[cluster.SavedKeys](state, "advert-keys.json",
+			unsaved(slog.LevelError, "the keys for adverts")),
+		health: statefile.NewFile[healthCache](state, "health.json",
+			unsaved(slog.LevelWarn, "the health of the real servers")),
 	}
 }
 

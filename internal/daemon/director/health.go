@@ -33,7 +33,11 @@ type health struct {
 }
 
 func newHealth() health {
-	return health{verdicts: make(map[string]healthcheck.Verdict), risen: make(map[string]time.Time), numbers: make(map[string]int)}
+	return health{
+		verdicts: make(map[string]healthcheck.Verdict),
+		risen:    make(map[string]time.Time),
+		numbers:  make(map[string]int),
+	}
 }
 
 // configure derives the targets from the effective configuration and the removed servers if these have changed, and
@@ -68,7 +72,8 @@ func (h *health) configure(effective *config.Config, x *node.Index, removed int,
 func (h *health) adopt(c *config.Config, live ipvsctl.LiveTable, overrides desired.Overrides, now time.Time) {
 	probes := desired.NewProbes(c)
 	probes.AdoptPool(c.Services, live, h.verdicts, now)
-	h.risen = desired.Inputs{Config: c, Health: h.verdicts, Overrides: overrides, Probes: probes, Now: now}.ResumeSlowStarts(live)
+	in := desired.Inputs{Config: c, Health: h.verdicts, Overrides: overrides, Probes: probes, Now: now}
+	h.risen = in.ResumeSlowStarts(live)
 }
 
 // recordNumber stores the number that a check has read. It reports whether the number has changed.
@@ -103,9 +108,16 @@ func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) 
 	h.changes++
 	from := cmp.Or(before.Status, healthcheck.Unknown)
 	to := cmp.Or(v.Status, healthcheck.Unknown)
-	if expected := h.probes.Reached[v.ID] && to != healthcheck.Down && from != healthcheck.Down; from != to && !expected {
+	expected := h.probes.Reached[v.ID] && to != healthcheck.Down && from != healthcheck.Down
+	if from != to && !expected {
 		env.Record(journal.Event{
-			At: v.Since, Kind: journal.KindHealth, Subject: v.ID, From: string(from), To: string(to), Reason: string(v.Reason), Detail: v.Detail,
+			At:      v.Since,
+			Kind:    journal.KindHealth,
+			Subject: v.ID,
+			From:    string(from),
+			To:      string(to),
+			Reason:  string(v.Reason),
+			Detail:  v.Detail,
 		})
 		log.Check(h.probes, v)
 	}
@@ -122,7 +134,11 @@ type checkerLink struct {
 func (d *Director) syncChecker() {
 	if p := d.health.probes; d.checker.told != p {
 		d.checker.told = p
-		targets := checker.Targets{Targets: slices.Concat(p.Targets, p.Questions), Known: d.health.verdicts, Trackers: p.Tracked}
+		targets := checker.Targets{
+			Targets:  slices.Concat(p.Targets, p.Questions),
+			Known:    d.health.verdicts,
+			Trackers: p.Tracked,
+		}
 		send(d.Checker, d.Log, checker.KindTargets, "", targets)
 	}
 }
@@ -130,7 +146,9 @@ func (d *Director) syncChecker() {
 // handleCheckerMessages handles a message of the checker and those that wait behind it. There
 // may be one for each real server.
 func (d *Director) handleCheckerMessages(first supervisor.Message) {
-	handleBatch(first, d.Checker.Receive(), func(m supervisor.Message) { logRefused(d.Log, "checker", m, d.handleCheckerMessage(m)) })
+	handleBatch(first, d.Checker.Receive(), func(m supervisor.Message) {
+		logRefused(d.Log, "checker", m, d.handleCheckerMessage(m))
+	})
 }
 
 // handleCheckerMessage handles one message of the checker. If the checker dies, its last verdicts

@@ -33,7 +33,12 @@ type healthCache struct {
 
 // healthCache returns the present content of the file.
 func (d *Director) healthCache(now time.Time) healthCache {
-	return healthCache{At: now, Health: maps.Clone(d.health.verdicts), Proven: d.tracking.proven, Adverts: d.speaker.numbers.all()}
+	return healthCache{
+		At:      now,
+		Health:  maps.Clone(d.health.verdicts),
+		Proven:  d.tracking.proven,
+		Adverts: d.speaker.numbers.all(),
+	}
 }
 
 // recall takes the verdicts of the real servers from a node that was restarted within cacheLimit, unless the checker
@@ -44,7 +49,8 @@ func (h *health) recall(cache healthCache, now time.Time) {
 		return
 	}
 	for id, v := range cache.Health {
-		if config.TrackerOf(id) == "" && h.verdicts[id].Status == "" && (v.Status == healthcheck.Up || v.Status == healthcheck.Down) {
+		decided := v.Status == healthcheck.Up || v.Status == healthcheck.Down
+		if config.TrackerOf(id) == "" && h.verdicts[id].Status == "" && decided {
 			v.ID, v.Known = id, true
 			h.verdicts[id] = v
 		}
@@ -61,7 +67,9 @@ type cacheSchedule struct {
 // the duration and the error of the last write.
 func (s *cacheSchedule) take(now time.Time, changes uint64, took time.Duration, err error) bool {
 	pause := min(cacheRefresh, max(cacheInterval, cacheShare*took))
-	if now.Sub(desired.Later(s.first, s.last)) < pause || (changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh) {
+	tooSoon := now.Sub(desired.Later(s.first, s.last)) < pause
+	upToDate := changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh
+	if tooSoon || upToDate {
 		return false
 	}
 	s.last, s.changes = now, changes

@@ -33,7 +33,13 @@ func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event
 		})
 	}
 	h.Watcher = notify.NewWatcher()
-	h.notifier = notify.New(notify.Options{Path: run.Path("notify.json"), Run: o.RunProgram, Post: o.Post, Done: done, Log: o.Log})
+	h.notifier = notify.New(notify.Options{
+		Path: run.Path("notify.json"),
+		Run:  o.RunProgram,
+		Post: o.Post,
+		Done: done,
+		Log:  o.Log,
+	})
 	run.SetAsideDamaged("hooks may run again for an unchanged role", h.notifier.Lost)
 }
 
@@ -70,7 +76,9 @@ func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 		var seen node.View
 		err = d.do(ctx, func() {
 			seen.Changed = d.changed
-			arriving = slices.ContainsFunc(s.Blocks(d.index.Config), func(name string) bool { return d.resources.Report(name).Arriving })
+			arriving = slices.ContainsFunc(s.Blocks(d.index.Config), func(name string) bool {
+				return d.resources.Report(name).Arriving
+			})
 		})
 		if arriving && err == nil {
 			err = seen.AwaitChange(ctx)

@@ -40,9 +40,19 @@ func (d *Director) deriveState(now time.Time) {
 	c := d.roles.effective()
 	d.health.configure(c, d.index, len(d.roles.removed), d.drains.removed)
 	in := desired.Inputs{
-		Config: c, Roles: d.roles.of, Health: d.health.verdicts, Risen: d.health.risen, Pools: h.desired.Pools, Probes: d.health.probes,
-		Completed: d.clients.report.Completed(), Overrides: d.orders.Active(), Removed: d.drains.removed, Directors: d.cluster.Directors(now), Now: now,
-		Anycast: d.offers.Addresses, Firewall: h.firewall,
+		Config:    c,
+		Roles:     d.roles.of,
+		Health:    d.health.verdicts,
+		Risen:     d.health.risen,
+		Pools:     h.desired.Pools,
+		Probes:    d.health.probes,
+		Completed: d.clients.report.Completed(),
+		Overrides: d.orders.Active(),
+		Removed:   d.drains.removed,
+		Directors: d.cluster.Directors(now),
+		Now:       now,
+		Anycast:   d.offers.Addresses,
+		Firewall:  h.firewall,
 	}
 	if c == d.index.Config {
 		in.Routers = d.index.Routers
@@ -55,14 +65,22 @@ func (d *Director) deriveState(now time.Time) {
 	reportPools(d.env, d.logbook, c.Services, h.desired.Pools, state.Pools)
 
 	h.generation++
-	h.desired, h.due, h.orders, h.stale, d.roles.stale = state, state.Next, d.orders.Revision(), false, false
+	h.desired = state
+	h.due = state.Next
+	h.orders = d.orders.Revision()
+	h.stale = false
+	d.roles.stale = false
 	if changed {
 		d.touch() // the checks of removed servers have to follow
 	}
 	h.work = &apply.Work{
-		Lingering: d.lingers.Host,
-		State:     state, Configured: ownServices(c, d.health.probes, d.drains.removed), Generation: h.generation,
-		Sysctls: desired.WithLinger(d.index.Sysctls, d.offers.Addresses), Timeouts: desired.Timeouts(d.index.Config), Schedulers: d.index.Schedulers,
+		Lingering:  d.lingers.Host,
+		State:      state,
+		Configured: ownServices(c, d.health.probes, d.drains.removed),
+		Generation: h.generation,
+		Sysctls:    desired.WithLinger(d.index.Sysctls, d.offers.Addresses),
+		Timeouts:   desired.Timeouts(d.index.Config),
+		Schedulers: d.index.Schedulers,
 	}
 	maps.Copy(h.work.Configured, state.Untouched) // with the services of removed anycast addresses
 	if !d.stop.finished {
@@ -95,7 +113,11 @@ func (d *Director) awaitHost(ctx context.Context) (apply.Outcome, error) {
 // awaitGeneration waits for the applier once. The result offers is true if there are [[anycast]] blocks.
 func (d *Director) awaitGeneration(ctx context.Context) (outcome apply.Outcome, offers bool, err error) {
 	var generation uint64
-	if err := d.do(ctx, func() { generation, offers = d.host.generation, len(d.offers.Blocks) > 0 }); err != nil {
+	read := func() {
+		generation = d.host.generation
+		offers = len(d.offers.Blocks) > 0
+	}
+	if err := d.do(ctx, read); err != nil {
 		return outcome, false, err
 	}
 	outcome, err = d.host.applier.Wait(ctx, generation)
@@ -108,7 +130,8 @@ func (h *host) mightHave(router *config.VRRP) bool {
 	if h.generation == 0 {
 		return true // a previous director might have added the addresses
 	}
-	return slices.ContainsFunc(h.desired.Addresses, func(a netif.Address) bool { return slices.Contains(router.Addresses, a.Prefix) })
+	ofRouter := func(a netif.Address) bool { return slices.Contains(router.Addresses, a.Prefix) }
+	return slices.ContainsFunc(h.desired.Addresses, ofRouter)
 }
 
 // readServices reads services from the kernel. It must not run on the loop.
@@ -119,7 +142,9 @@ func readServices(ctx context.Context, host apply.Host, keys []ipvsctl.ServiceKe
 }
 
 // ownServices returns the keys of all services that the applier may change.
-func ownServices(effective *config.Config, probes *desired.Probes, removed []desired.RemovedDest) map[ipvsctl.ServiceKey]bool {
+func ownServices(
+	effective *config.Config, probes *desired.Probes, removed []desired.RemovedDest,
+) map[ipvsctl.ServiceKey]bool {
 	own := make(map[ipvsctl.ServiceKey]bool, len(effective.Services))
 	for listen, s := range config.Listeners(effective.Services) {
 		own[desired.ServiceKey(*s, listen)] = true
@@ -134,7 +159,12 @@ func ownServices(effective *config.Config, probes *desired.Probes, removed []des
 }
 
 // reportPools logs each pool whose state has changed, and adds the change to the journal.
-func reportPools(env node.Env, log *logbook.Book, services []config.Service, old, next map[ipvsctl.ServiceKey]desired.Pool) {
+func reportPools(
+	env node.Env,
+	log *logbook.Book,
+	services []config.Service,
+	old, next map[ipvsctl.ServiceKey]desired.Pool,
+) {
 	quiet := func(s desired.PoolState) bool { return s == "" || s == desired.PoolUndecided }
 	for listen, s := range config.Listeners(services) {
 		key := desired.ServiceKey(*s, listen)
@@ -149,7 +179,11 @@ func reportPools(env node.Env, log *logbook.Book, services []config.Service, old
 			continue
 		}
 		e := journal.Event{
-			Kind: journal.KindPool, Subject: s.Name, To: string(now.State), Reason: listen.String(), Detail: fmt.Sprintf("weight %v of %v is up", up, all),
+			Kind:    journal.KindPool,
+			Subject: s.Name,
+			To:      string(now.State),
+			Reason:  listen.String(),
+			Detail:  fmt.Sprintf("weight %v of %v is up", up, all),
 		}
 		if !quiet(before.State) {
 			e.From = string(before.State)

@@ -111,11 +111,16 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 			}
 		}
 		if lasts(h.outcome.RoutingErr) {
-			return track.Lack{What: fmt.Sprintf("cannot set routes and rules: %v", h.outcome.RoutingErr), Tried: true, Minor: true}
+			return track.Lack{
+				What:  fmt.Sprintf("cannot set routes and rules: %v", h.outcome.RoutingErr),
+				Tried: true,
+				Minor: true,
+			}
 		}
 	}
 	balances := func(s config.Service) bool { return s.VRRP == v.Name }
-	if _, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr); refused && (v.VMAC || slices.ContainsFunc(h.Config.Services, balances)) {
+	_, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr)
+	if refused && (v.VMAC || slices.ContainsFunc(h.Config.Services, balances)) {
 		return track.Lack{What: "cannot set kernel parameters", Minor: true} // the status shows the error as a problem
 	}
 	return track.Lack{}
@@ -126,7 +131,8 @@ func lasts(err error) bool { return err != nil && !errors.Is(err, context.Deadli
 
 // findServiceLack returns what this host lacks for the services of a block.
 func (h *hostFacts) findServiceLack(block string) track.Lack {
-	if h.outcome.TableErr == nil && h.outcome.MarkErr == nil && h.outcome.SNATErr == nil && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
+	noErrors := h.outcome.TableErr == nil && h.outcome.MarkErr == nil && h.outcome.SNATErr == nil
+	if noErrors && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
 		return track.Lack{}
 	}
 	for _, s := range h.Config.Services {
@@ -138,17 +144,33 @@ func (h *hostFacts) findServiceLack(block string) track.Lack {
 		case errors.Is(h.outcome.TableErr, syscall.EPERM):
 			return track.Lack{What: "haldir lacks the privilege to change the IPVS table", Subject: "ip_vs"}
 		case slices.Contains(h.outcome.NoSchedulers, s.Scheduler):
-			return track.Lack{What: fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name), Subject: s.Name}
+			return track.Lack{
+				What:    fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name),
+				Subject: s.Name,
+			}
 		case s.FWMark != 0 && lasts(h.outcome.MarkErr):
-			return track.Lack{What: fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr), Subject: s.Name, Tried: true}
+			return track.Lack{
+				What:    fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr),
+				Subject: s.Name,
+				Tried:   true,
+			}
 		case s.SNAT() && lasts(h.outcome.SNATErr):
-			return track.Lack{What: fmt.Sprintf("cannot replace the source for service %s: %v", s.Name, h.outcome.SNATErr), Subject: s.Name}
+			return track.Lack{
+				What:    fmt.Sprintf("cannot replace the source for service %s: %v", s.Name, h.outcome.SNATErr),
+				Subject: s.Name,
+			}
 		}
 		keys := desired.ServiceKeys(s)
 		for _, f := range h.outcome.Table.Failed {
-			refused := errors.Is(f, ipvsctl.ErrNoModule) || errors.Is(f, ipvsctl.ErrNoTunnel) || errors.Is(f, syscall.EPERM)
+			refused := errors.Is(f, ipvsctl.ErrNoModule) ||
+				errors.Is(f, ipvsctl.ErrNoTunnel) ||
+				errors.Is(f, syscall.EPERM)
 			if refused && slices.Contains(keys, f.Op.Service.Key) {
-				return track.Lack{What: fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err), Subject: s.Name, Tried: true}
+				return track.Lack{
+					What:    fmt.Sprintf("the kernel cannot load service %s: %v", s.Name, f.Err),
+					Subject: s.Name,
+					Tried:   true,
+				}
 			}
 		}
 	}

@@ -204,14 +204,19 @@ func hasForeignAddress(x *node.Index, name string) bool {
 // hasRoute reports whether a route of a virtual router uses an interface.
 func hasRoute(c *config.Config, name string) bool {
 	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
-		return slices.ContainsFunc(v.Routes, func(r config.Route) bool { return cmp.Or(r.Interface, v.Interface) == name })
+		return slices.ContainsFunc(v.Routes, func(r config.Route) bool {
+			return cmp.Or(r.Interface, v.Interface) == name
+		})
 	})
 }
 
 // isTracked reports whether a router's priority or an [[anycast]] block depends on an interface.
 func isTracked(c *config.Config, name string) bool {
 	return slices.ContainsFunc(c.Blocks(), func(v config.VRRP) bool {
-		return (v.Interface == name && c.IsAnycast(v.Name)) || slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
+		if v.Interface == name && c.IsAnycast(v.Name) {
+			return true
+		}
+		return slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
 			return t.Kind == config.TrackInterface && t.Subject == name
 		})
 	})

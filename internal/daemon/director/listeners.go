@@ -47,9 +47,14 @@ func (d *Director) syncListeners() {
 var (
 	socketRemoved = problems.Kind{
 		Log: "another program has removed the socket of the API; opening it again", Level: slog.LevelError,
-		After: ": if it has emptied the run directory, the next stop will not restore kernel parameters (haldir upgrade ends this report)",
+		After: ": if it has emptied the run directory, the next stop will not restore kernel parameters " +
+			"(haldir upgrade ends this report)",
 	}
-	socketUnopened = problems.Kind{Log: "cannot open the socket of the API again; retrying", Level: slog.LevelError, Quiet: true}
+	socketUnopened = problems.Kind{
+		Log:   "cannot open the socket of the API again; retrying",
+		Level: slog.LevelError,
+		Quiet: true,
+	}
 )
 
 // apiSocket is the socket of the API.
@@ -74,8 +79,11 @@ func (s *apiSocket) pathOf(c *config.Config) string {
 // stays, because it may belong to another program.
 func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
 	s.configured = s.pathOf(c)
-	if info, err := os.Lstat(s.configured); err == nil && info.Mode().Type() != fs.ModeSocket && s.configured == s.run.Path(api.SocketName) {
-		s.run.SetAsideDamaged("the socket of the API takes its place", &statefile.Damaged{Path: s.configured, Err: errors.New("it is not a socket")})
+	info, err := os.Lstat(s.configured)
+	notSocket := err == nil && info.Mode().Type() != fs.ModeSocket
+	if notSocket && s.configured == s.run.Path(api.SocketName) {
+		damaged := &statefile.Damaged{Path: s.configured, Err: errors.New("it is not a socket")}
+		s.run.SetAsideDamaged("the socket of the API takes its place", damaged)
 	}
 	listener, err := s.listen(s.configured)
 	if err == nil {
@@ -93,7 +101,8 @@ func (s *apiSocket) setGroup(group string) {
 	if err := api.Share(s.configured, group); err != nil {
 		s.env.Log.Error("cannot share the API socket; only root can read the status", "group", group, "error", err)
 	}
-	s.group, s.readers = group, cmp.Or(group, s.readers)
+	s.group = group
+	s.readers = cmp.Or(group, s.readers)
 }
 
 // restore opens the socket again if it is gone. Without it, commands would report that haldir is not running.

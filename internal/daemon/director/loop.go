@@ -44,8 +44,9 @@ func (d *Director) loop(ended <-chan error) error {
 		if c.done != nil {
 			close(c.done)
 		}
+		stopped := d.speaker.stopped && !d.roles.releasing() && !d.lingers.waits() && len(d.offers.Addresses) == 0
 		switch {
-		case d.speaker.lost != nil, d.speaker.stopped && !d.roles.releasing() && !d.lingers.waits() && len(d.offers.Addresses) == 0:
+		case d.speaker.lost != nil, stopped:
 			return errors.Join(d.speaker.lost, d.finish())
 		case node.Reached(d.stop.giveUp, now):
 			d.Log.Error("the speaker did not hand over in time")
@@ -59,7 +60,19 @@ func (d *Director) next(now time.Time) (next time.Time) {
 	if d.stale(now) {
 		return now
 	}
-	for _, at := range []time.Time{d.host.due, d.tracking.due, d.roles.due, d.offers.due, d.lingers.Next, d.stop.giveUp, d.resources.Next(), d.cluster.Next(), d.splitBrain.Next(), d.logbook.Next()} {
+	deadlines := []time.Time{
+		d.host.due,
+		d.tracking.due,
+		d.roles.due,
+		d.offers.due,
+		d.lingers.Next,
+		d.stop.giveUp,
+		d.resources.Next(),
+		d.cluster.Next(),
+		d.splitBrain.Next(),
+		d.logbook.Next(),
+	}
+	for _, at := range deadlines {
 		next = desired.Earlier(next, at)
 	}
 	return next

@@ -53,7 +53,9 @@ func (r *requests[T]) answer(id uint64, answer T) {
 
 // await sends a request to another process and waits for its answer. It calls the function request on the loop, which
 // returns the number of the request.
-func (r *requests[T]) await(ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64) (answer T, err error) {
+func (r *requests[T]) await(
+	ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64,
+) (answer T, err error) {
 	to := make(chan T, 1)
 	var id uint64
 	err = l.do(ctx, func() {
@@ -88,8 +90,12 @@ func (d *Director) handleSupervisorMessage(m supervisor.Message) {
 		for _, c := range now.Children {
 			if last := d.children.Of(c.Role); !last.Since.IsZero() && c.Restarts > last.Restarts {
 				d.record(journal.Event{
-					At: c.Since, Kind: journal.KindProcess, Subject: string(c.Role), To: "restarted", Reason: c.LastExit,
-					Detail: fmt.Sprintf("it was down for %v", c.Down.Round(time.Millisecond)),
+					At:      c.Since,
+					Kind:    journal.KindProcess,
+					Subject: string(c.Role),
+					To:      "restarted",
+					Reason:  c.LastExit,
+					Detail:  fmt.Sprintf("it was down for %v", c.Down.Round(time.Millisecond)),
 				})
 			}
 		}

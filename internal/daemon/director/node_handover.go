@@ -20,7 +20,12 @@ func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err er
 	d := n.d
 	err = d.do(ctx, func() {
 		v := d.view(time.Now()).Clone()
-		s = handover.Snapshot{View: v, Pair: d.pairOf(v).Believing(), Resources: d.resources.Reports(), Announced: make(map[string]time.Time)}
+		s = handover.Snapshot{
+			View:      v,
+			Pair:      d.pairOf(v).Believing(),
+			Resources: d.resources.Reports(),
+			Announced: make(map[string]time.Time),
+		}
 		for i := range v.Routers {
 			s.Announced[v.Routers[i].Name] = d.roles.announced(&v.Routers[i], v.Now)
 		}

@@ -17,7 +17,8 @@ func (n partnerNode) Visit(ctx context.Context, f func(node.View, *override.Book
 }
 
 func (n partnerNode) RereadAdvertKeys(ctx context.Context) {
-	d, running := n.d, n.d.reloader.State().Config
+	d := n.d
+	running := d.reloader.State().Config
 	keys, err := readAdvertKeys(running, d.AdvertKeys)
 	_ = d.doUnlessStopping(ctx, func() error {
 		if d.index.Config == running {

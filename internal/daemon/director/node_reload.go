@@ -22,8 +22,11 @@ type reloadNode struct{ d *Director }
 
 func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (p reload.Preview, err error) {
 	d := n.d
-	if was, now := d.listeners.socket.pathOf(running), d.listeners.socket.pathOf(next); was != now {
-		return p, fmt.Errorf("api.socket cannot change while running: restart haldir to move it from %s to %s", was, now)
+	was := d.listeners.socket.pathOf(running)
+	now := d.listeners.socket.pathOf(next)
+	if was != now {
+		return p, fmt.Errorf("api.socket cannot change while running: restart haldir to move it from %s to %s",
+			was, now)
 	}
 	if p.Keys, err = readAdvertKeys(next, d.AdvertKeys); err != nil {
 		return p, err
@@ -38,7 +41,8 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
 	// reload that adds the first service is refused.
 	if _, changed := config.Different(running, next); len(changed) > 0 {
-		if p.Live, err = readServices(ctx, d.Host, slices.Concat(slicesx.Map(changed, desired.ServiceKeys)...)); err != nil {
+		keys := slices.Concat(slicesx.Map(changed, desired.ServiceKeys)...)
+		if p.Live, err = readServices(ctx, d.Host, keys); err != nil {
 			return p, err
 		}
 	}
@@ -53,7 +57,8 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 	d := n.d
 	x := node.NewIndex(next.Config)
 	err = d.doUnlessStopping(ctx, func() error {
-		if err := changeSysctls(d.Host, d.index.Sysctls, desired.WithLinger(x.Sysctls, d.offers.Addresses)); err != nil {
+		sysctls := desired.WithLinger(x.Sysctls, d.offers.Addresses)
+		if err := changeSysctls(d.Host, d.index.Sysctls, sysctls); err != nil {
 			return err
 		}
 		now := time.Now()
@@ -62,7 +67,8 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		d.roles.keepRemoved(before, x.Config)
 		d.configure(x, now)
 		d.cluster.ReadKeys(next.Keys, nil, now)
-		d.drains.removed = slices.Concat(d.drains.removed, d.health.probes.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now))
+		removed := d.health.probes.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now)
+		d.drains.removed = slices.Concat(d.drains.removed, removed)
 		if next.Differs() {
 			dropped = d.orders.Reconfigure(d.view(now), next.Back)
 		}

@@ -41,7 +41,10 @@ func (p *peers) enqueue(d peer.Datagram) { syncx.Offer(p.received, d) }
 // handleDatagram handles a beacon, or a part of the message of another director.
 func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 	if beacon, ok := peer.ParseBeacon(datagram.Payload); ok {
-		d.splitBrain.Beacon(d.view(now), beacon, splitbrain.Location{Interface: datagram.Interface, Address: datagram.From})
+		d.splitBrain.Beacon(d.view(now), beacon, splitbrain.Location{
+			Interface: datagram.Interface,
+			Address:   datagram.From,
+		})
 	} else if before, complete := d.cluster.Receive(datagram, now); complete {
 		v := d.view(now)
 		d.splitBrain.Message(v, before)
@@ -61,10 +64,20 @@ func (d *Director) syncPeers(v node.View) {
 	}
 	h := hostFacts{v, &d.links, d.host.applier.Outcome()}
 	datagrams := d.cluster.Publish(v, &cluster.Own{
-		Release: d.Release, Probes: d.health.probes, Health: d.health.verdicts, Claims: d.roles.claims, Orders: d.orders.Active(),
-		Present: h.outcome.Addresses.Present, Firewall: d.speaker.drops(), Count: d.cluster.count,
-		Examined: h.examined(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Units: d.resources.Units(), Clients: d.clients.findings,
-		Lingers: d.lingers.Report,
+		Release:  d.Release,
+		Probes:   d.health.probes,
+		Health:   d.health.verdicts,
+		Claims:   d.roles.claims,
+		Orders:   d.orders.Active(),
+		Present:  h.outcome.Addresses.Present,
+		Firewall: d.speaker.drops(),
+		Count:    d.cluster.count,
+		Examined: h.examined(),
+		Lacking:  d.lacking(v),
+		Moves:    d.resources.Moves(),
+		Units:    d.resources.Units(),
+		Clients:  d.clients.findings,
+		Lingers:  d.lingers.Report,
 		Events: func(since time.Time) []journal.Event {
 			events, _ := d.journal.After(0, since)
 			return events
@@ -78,12 +91,26 @@ func (d *Director) syncPeers(v node.View) {
 // pairOf returns what this director knows of all directors. The result shares the maps of the view.
 func (d *Director) pairOf(v node.View) pair.Pair {
 	p := pair.Pair{
-		Now: v.Now, Since: d.cluster.since, Config: v.Config, Roles: v.Roles, Priorities: v.Priorities, Maintenance: v.Maintenance,
-		Peers: v.Heard, Masters: v.Masters, Pools: v.Pools, OtherMasters: d.splitBrain.Report(),
-		Offers: v.Offers, Firewall: d.speaker.drops(), Lacking: d.lacking(v), Moves: d.resources.Moves(), Clients: d.clients.derive(v, &d.health),
+		Now:          v.Now,
+		Since:        d.cluster.since,
+		Config:       v.Config,
+		Roles:        v.Roles,
+		Priorities:   v.Priorities,
+		Maintenance:  v.Maintenance,
+		Peers:        v.Heard,
+		Masters:      v.Masters,
+		Pools:        v.Pools,
+		OtherMasters: d.splitBrain.Report(),
+		Offers:       v.Offers,
+		Firewall:     d.speaker.drops(),
+		Lacking:      d.lacking(v),
+		Moves:        d.resources.Moves(),
+		Clients:      d.clients.derive(v, &d.health),
 	}
-	if d.links.synced && slices.ContainsFunc(v.Config.VRRP, func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }) {
-		p.Interfaces = slices.DeleteFunc(slices.Sorted(maps.Keys(d.links.exist)), func(name string) bool { return name == "lo" })
+	lacksLink := func(b config.VRRP) bool { return b.Priority != 0 && !d.links.exist[b.Interface] }
+	if d.links.synced && slices.ContainsFunc(v.Config.VRRP, lacksLink) {
+		names := slices.Sorted(maps.Keys(d.links.exist))
+		p.Interfaces = slices.DeleteFunc(names, func(name string) bool { return name == "lo" })
 	}
 	applied := d.host.applier.Outcome()
 	p.Lacks = func(block config.VRRP) netip.Addr {
@@ -104,5 +131,7 @@ func readAdvertKeys(c *config.Config, read func() ([]secret.Key, error)) ([]vrrp
 		return nil, nil
 	}
 	keys, err := read()
-	return slicesx.Map(keys, func(k secret.Key) vrrp.HMACKey { return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)} }), err
+	return slicesx.Map(keys, func(k secret.Key) vrrp.HMACKey {
+		return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)}
+	}), err
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxHeartbeat and minHeartbeat limit the time between two heartbeats. A missing heartbeat is noticed after two and a
-	// half such intervals.
+	// maxHeartbeat and minHeartbeat limit the time between two heartbeats. A missing heartbeat is noticed after two and
+	// a half such intervals.
 	maxHeartbeat = 250 * time.Millisecond
 	minHeartbeat = 40 * time.Millisecond
 	// stuckAfter is how long the applier may take for one application. The applier abandons a kernel call after

@@ -24,7 +24,8 @@ func (d *Director) reconcile(now time.Time) {
 	if due || node.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
-	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale || node.Reached(desired.Earlier(d.offers.due, d.logbook.Next()), now)
+	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale
+	due = due || node.Reached(desired.Earlier(d.offers.due, d.logbook.Next()), now)
 	due = due || node.Reached(d.lingers.Next, now)
 	if d.cluster.Advance(now) {
 		d.touch()
@@ -108,5 +109,6 @@ func (d *Director) touch() { d.host.stale = true }
 
 // stale reports whether the desired state has to be derived again.
 func (d *Director) stale(now time.Time) bool {
-	return d.host.stale || d.roles.stale || d.orders.Revision() != d.host.orders || node.Reached(d.host.due, now) || node.Reached(d.tracking.due, now)
+	changed := d.host.stale || d.roles.stale || d.orders.Revision() != d.host.orders
+	return changed || node.Reached(d.host.due, now) || node.Reached(d.tracking.due, now)
 }

@@ -84,7 +84,9 @@ func (r *roles) effective() *config.Config {
 	for _, l := range r.removed {
 		c.VRRP = append(c.VRRP, l.Router)
 		for _, s := range l.Services {
-			s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), func(a netip.AddrPort) bool { return served[desired.ServiceKey(s, a)] })
+			s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), func(a netip.AddrPort) bool {
+				return served[desired.ServiceKey(s, a)]
+			})
 			c.Services = append(c.Services, s)
 		}
 	}

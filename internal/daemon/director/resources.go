@@ -32,7 +32,8 @@ type resources struct {
 
 func (r *resources) init(o Options, env node.Env) {
 	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: systemd.Systemd{Run: o.RunProgram}}, Log: o.Log}
-	r.Set = resource.NewSet(append([]resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}, o.Drivers...)...)
+	builtIn := []resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}
+	r.Set = resource.NewSet(append(builtIn, o.Drivers...)...)
 	r.running = make(map[uint64]context.CancelFunc)
 	r.refusals.drop = o.DropRefusals
 	r.refusals.problems = env.Problems
@@ -70,7 +71,8 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	if j.Action == resource.Apply && j.Goal == resource.Here {
 		_, _ = d.awaitHost(settling) // clients might connect as soon as the job has ended
 	} else if j.Spec.Mode == resource.Exclusive {
-		_, _ = r.refusals.changes.Wait(settling, settleTimeout) // this also restores rules that another program has removed
+		// This also restores rules that another program has removed.
+		_, _ = r.refusals.changes.Wait(settling, settleTimeout)
 	}
 	err := j.Driver.Run(ctx, j)
 	_ = d.do(d.env.Background, func() {
@@ -83,7 +85,11 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	})
 }
 
-var refusing = problems.Kind{Log: "clients may be refused while units move to another node", Level: slog.LevelWarn, Quiet: true}
+var refusing = problems.Kind{
+	Log:   "clients may be refused while units move to another node",
+	Level: slog.LevelWarn,
+	Quiet: true,
+}
 
 // refusals keeps clients from failing while exclusive resources move to another node: this host drops the packets
 // that would refuse connections to the addresses of resource.Set.Closed.

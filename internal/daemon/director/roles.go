@@ -54,7 +54,8 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 		return // this does not add a router that had no role
 	}
 	r.of[name] = role
-	r.stale = r.stale || role.Holds() != before.Holds() || role.Decided != before.Decided || role.Epoch != before.Epoch ||
+	r.stale = r.stale || role.Holds() != before.Holds() || role.Decided != before.Decided ||
+		role.Epoch != before.Epoch ||
 		(v.VMAC && role.Release.Announced != before.Release.Announced)
 }
 

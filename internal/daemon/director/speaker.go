@@ -53,7 +53,12 @@ type speakerSettings struct {
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
 func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bool) {
-	next = speakerSettings{config: v.Config, keys: d.cluster.Keys(), maintenance: v.Maintenance != nil, insisting: d.speaker.insisting}
+	next = speakerSettings{
+		config:      v.Config,
+		keys:        d.cluster.Keys(),
+		maintenance: v.Maintenance != nil,
+		insisting:   d.speaker.insisting,
+	}
 	for i := 0; i < len(v.Own) && !d.resources.Empty(); i++ {
 		if name := v.Own[i].Name; d.resources.Report(config.Block(name)).Others.Awaited {
 			next.patient = append(next.patient, name)
@@ -65,13 +70,20 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 	}
 	reloaded := told.config != next.config && (!desired.SameRouters(told.config, next.config) || len(v.Removed) > 0)
 	preemptsAlike := slices.Equal(told.patient, next.patient) && slices.Equal(told.insisting, next.insisting)
-	return next, reloaded || told.maintenance != next.maintenance || !preemptsAlike || !reflect.DeepEqual(told.keys, next.keys)
+	if reloaded || told.maintenance != next.maintenance || !preemptsAlike {
+		return next, true
+	}
+	return next, !reflect.DeepEqual(told.keys, next.keys)
 }
 
 // standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
 // resources stop, unless it is no longer the leader.
 func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) speaker.Standing {
-	s := speaker.Standing{Router: r.Name, Priority: cmp.Or(v.Priorities[r.Name].Priority, r.Priority), Ineligible: v.Barred(r.Name)}
+	s := speaker.Standing{
+		Router:     r.Name,
+		Priority:   cmp.Or(v.Priorities[r.Name].Priority, r.Priority),
+		Ineligible: v.Barred(r.Name),
+	}
 	if s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader && resources.KeepsRole(*v, r.Name) {
 		s.Ineligible = ""
 	}
@@ -120,8 +132,10 @@ func (d *Director) syncSpeaker(v node.View) {
 			s.standings[r.Name] = speaker.Standing{Router: r.Name, Priority: r.Priority, Ineligible: r.Ineligible}
 		}
 		numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
-		send(d.Speaker, d.Log, speaker.KindConfigure, "", speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers})
-		s.resume, s.proof = nil, s.requestState(d.Speaker, d.Log)
+		message := speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
+		send(d.Speaker, d.Log, speaker.KindConfigure, "", message)
+		s.resume = nil
+		s.proof = s.requestState(d.Speaker, d.Log)
 	}
 	s.told = &settings
 	for i := range v.Own {

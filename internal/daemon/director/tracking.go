@@ -36,7 +36,8 @@ func (d *Director) derivePriorities(now time.Time) {
 	t, x := &d.tracking, d.index
 	states, next := d.trackerStates(now)
 	if proven, added := states.Prove(x.Config, x.Routers); added || len(proven) != len(states.Proven) {
-		t.proven, states.Proven = proven, proven
+		t.proven = proven
+		states.Proven = proven
 		t.proofs++
 	}
 	before := t.priorities
@@ -58,7 +59,8 @@ func (d *Director) derivePriorities(now time.Time) {
 			next = desired.Earlier(next, t.loaded.Add(firstCheckTimeout))
 		}
 		if last, known := before[name]; p != last && (known || p.Why != "") {
-			d.Log.Debug("effective priority", "router", name, "priority", p.Priority, "eligible", p.Eligible, "why", p.Why)
+			d.Log.Debug("effective priority",
+				"router", name, "priority", p.Priority, "eligible", p.Eligible, "why", p.Why)
 		}
 	}
 	d.logbook.Trackers(states, lacking)
@@ -70,7 +72,11 @@ func (d *Director) derivePriorities(now time.Time) {
 func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next time.Time) {
 	t := &d.tracking
 	r = desired.TrackerStates{
-		Health: d.health.verdicts, Pools: d.host.desired.Pools, Numbers: d.health.numbers, Proven: t.proven, Late: now.Sub(t.loaded) >= firstCheckTimeout,
+		Health:  d.health.verdicts,
+		Pools:   d.host.desired.Pools,
+		Numbers: d.health.numbers,
+		Proven:  t.proven,
+		Late:    now.Sub(t.loaded) >= firstCheckTimeout,
 	}
 	r.Misdirected = t.misdirected
 	r.Links, next = t.readLinks(now, d.index.Config, &d.links)
@@ -79,7 +85,9 @@ func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next t
 
 // readLinks returns the states of the tracked interfaces, and the next time at which a state changes even without an
 // event. Zero means never.
-func (t *tracking) readLinks(now time.Time, c *config.Config, links *links) (states map[desired.InterfaceTracker]track.Status, next time.Time) {
+func (t *tracking) readLinks(
+	now time.Time, c *config.Config, links *links,
+) (states map[desired.InterfaceTracker]track.Status, next time.Time) {
 	states = make(map[desired.InterfaceTracker]track.Status)
 	used := make(map[desired.InterfaceTracker]*track.Debounce)
 	for _, v := range c.Blocks() {

@@ -20,7 +20,9 @@ import (
 // handleSpeakerMessages handles a message of the speaker and those that wait behind it. If a
 // peer dies, hundreds of routers change their state at once.
 func (d *Director) handleSpeakerMessages(first supervisor.Message) {
-	handleBatch(first, d.Speaker.Receive(), func(m supervisor.Message) { logRefused(d.Log, "speaker", m, d.handleSpeakerMessage(m)) })
+	handleBatch(first, d.Speaker.Receive(), func(m supervisor.Message) {
+		logRefused(d.Log, "speaker", m, d.handleSpeakerMessage(m))
+	})
 }
 
 // handleSpeakerMessage handles one message of the speaker.
@@ -48,7 +50,10 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 			// Until the speaker has the latest configuration, neither process may be replaced: the message would
 			// reach a new process that does not know the roles.
 			if state.Configured && s.told != nil && state.ID >= s.proof {
-				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{Director: os.Getpid(), Speaker: state.PID})
+				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{
+					Director: os.Getpid(),
+					Speaker:  state.PID,
+				})
 			}
 			d.cluster.HearAdverts(state.Routers, state.At)
 			d.roles.recordMasters(state.Routers)
@@ -78,8 +83,10 @@ func (d *Director) adopt(s speaker.State) {
 			continue // this reason hides any other, so the router waits for its trackers as after a start
 		}
 		priorities[r.Name] = track.EffectivePriority{
-			Priority: r.Priority, LastResort: r.Priority == track.LastResort, Follows: r.Ineligible == vrrp.ReasonNotLeader,
-			Eligible: r.Ineligible == "",
+			Priority:   r.Priority,
+			LastResort: r.Priority == track.LastResort,
+			Follows:    r.Ineligible == vrrp.ReasonNotLeader,
+			Eligible:   r.Ineligible == "",
 		}
 	}
 	d.tracking.priorities = priorities // replaced, because a view may still have the previous map
@@ -109,7 +116,8 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	if t.To == vrrp.Master && t.From != vrrp.Master {
 		d.roles.dropRemoved(t.Router)
 	}
-	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: before.Holds() && d.host.mightHave(d.roles.router(t.Router))}, now)
+	held := before.Holds() && d.host.mightHave(d.roles.router(t.Router))
+	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: held}, now)
 	if t.To == vrrp.Backup || t.Reason == vrrp.ReasonRival {
 		d.cluster.HearMaster(t.Master)
 	}
@@ -133,7 +141,14 @@ func monotonic(past, now time.Time) time.Time {
 
 // transitionEvent returns the event of a transition. If trackers have made this node give way, it names them.
 func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event {
-	e := journal.Event{At: t.At, Kind: journal.KindTransition, Subject: t.Router, From: t.From.String(), To: t.To.String(), Reason: string(t.Reason)}
+	e := journal.Event{
+		At:      t.At,
+		Kind:    journal.KindTransition,
+		Subject: t.Router,
+		From:    t.From.String(),
+		To:      t.To.String(),
+		Reason:  string(t.Reason),
+	}
 	if t.Master.IsValid() && t.To != vrrp.Master {
 		e.Detail = "master " + t.Master.String()
 	}
@@ -173,6 +188,8 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 // on these paths. The command covers outgoing packets if the argument sent is true, and incoming packets otherwise.
 func (o *Options) howToOpen(ctx context.Context, paths []peer.Path, sent bool) (string, error) {
 	paths = slicesx.Filter(paths, func(p peer.Path) bool { return !p.Watched })
-	all := slicesx.Map(paths, func(p peer.Path) firewall.Path { return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent} })
+	all := slicesx.Map(paths, func(p peer.Path) firewall.Path {
+		return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent}
+	})
 	return o.HowToOpen(ctx, all...)
 }

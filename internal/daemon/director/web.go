@@ -23,7 +23,11 @@ const (
 	listenAgain = time.Second
 )
 
-var webDown = problems.Kind{Log: "cannot serve metrics; retrying", Level: slog.LevelError, Before: "metrics are not available: "}
+var webDown = problems.Kind{
+	Log:    "cannot serve metrics; retrying",
+	Level:  slog.LevelError,
+	Before: "metrics are not available: ",
+}
 
 // webServer serves the status page and the metrics over HTTP.
 type webServer struct {
@@ -55,7 +59,8 @@ func (s *webServer) serve(at netip.AddrPort) {
 			listener, err := net.Listen("tcp", at.String())
 			s.env.Problems.Set(webDown, err)
 			if err == nil {
-				if err := s.run(ctx, listener); ctx.Err() == nil {
+				err := s.run(ctx, listener)
+				if ctx.Err() == nil {
 					s.env.Problems.Set(webDown, err)
 				}
 			}

@@ -104,7 +104,8 @@ func (in Inputs) entrance(e Entrance) Finding {
 	}
 	for listen, s := range config.Listeners(in.Config.Services) {
 		// Clients may arrive on another interface than the test packet.
-		concerned := s.Name == e.Service && listen.Addr().Is6() == e.Listen.Addr().Is6() && (s.FWMark != 0 || listen == e.Listen)
+		sameFamily := listen.Addr().Is6() == e.Listen.Addr().Is6()
+		concerned := s.Name == e.Service && sameFamily && (s.FWMark != 0 || listen == e.Listen)
 		if concerned && in.Report.Services[desired.ServiceKey(*s, listen)].Completed.Sub(e.Since) > patience {
 			return Finding{}
 		}
@@ -127,11 +128,20 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 	switch {
 	case pool.State == desired.PoolUnreached:
 		servers := slicesx.Map(s.Real, func(r config.Real) netip.Addr { return r.Address })
-		return f.Add(Finding{Outage: "no real server of " + s.Name + " answers at " + listen.String(), Remedy: Remedy(s, Outcome{}, servers...)})
+		return f.Add(Finding{
+			Outage: "no real server of " + s.Name + " answers at " + listen.String(),
+			Remedy: Remedy(s, Outcome{}, servers...),
+		})
 	case traffic.Outage && traffic.Full:
-		return f.Add(Finding{Outage: "all real servers of " + name() + " have reached their upper limit", Remedy: FullRemedy})
+		return f.Add(Finding{
+			Outage: "all real servers of " + name() + " have reached their upper limit",
+			Remedy: FullRemedy,
+		})
 	case traffic.Outage:
-		return f.Add(Finding{Outage: "connections to " + name() + " do not complete", Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...)})
+		return f.Add(Finding{
+			Outage: "connections to " + name() + " do not complete",
+			Remedy: Remedy(s, traffic.Outcome, traffic.Suspects...),
+		})
 	case traffic.Full:
 		return f.Add(Finding{Doubt: "whether clients of " + name() + " get answers: only open connections can"})
 	case traffic.Failed > 0:
@@ -165,7 +175,8 @@ func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.P
 			continue
 		}
 		// The test at the virtual address is a TCP handshake, which shows nothing about other protocols.
-		if v := in.Health[in.Probes.ReachOf(s, i, listen)]; s.Protocol == "tcp" && passed(v) && v.Reason == healthcheck.ReasonConnected {
+		v := in.Health[in.Probes.ReachOf(s, i, listen)]
+		if s.Protocol == "tcp" && passed(v) && v.Reason == healthcheck.ReasonConnected {
 			at = later(at, v.Checked)
 		}
 		for _, t := range in.Probes.TargetsAt(s, i, listen) {

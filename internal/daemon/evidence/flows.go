@@ -149,7 +149,8 @@ func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (
 		contains := func(r config.Range) bool {
 			return r.From.Compare(address) <= 0 && address.Compare(r.To) <= 0 && r.FromPort <= port && port <= r.ToPort
 		}
-		if i := slices.IndexFunc(marked, func(s *service) bool { return slices.ContainsFunc(s.Marked, contains) }); i >= 0 {
+		matches := func(s *service) bool { return slices.ContainsFunc(s.Marked, contains) }
+		if i := slices.IndexFunc(marked, matches); i >= 0 {
 			s = marked[i]
 		}
 		if s == nil {

@@ -87,7 +87,9 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	if packets := doctor.EntrancePackets(in); len(packets) > 0 {
 		generation, _ := nft.Generation() // after an error, the test reports the cause
 		if i.due(now, packets, generation) {
-			i.packets, i.result, i.at = packets, facts.LookAtFirewall(ctx, packets), now
+			i.result = facts.LookAtFirewall(ctx, packets)
+			i.packets = packets
+			i.at = now
 			i.generation, _ = nft.Generation() // the test adds and removes rules
 		}
 		in.Segment = i.result

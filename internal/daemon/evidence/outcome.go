@@ -25,7 +25,8 @@ func (s Symptom) certain() bool { return s == Unanswered || s == Refused }
 
 // Outcome is what clients got from a real server, or from all servers of a listener.
 type Outcome struct {
-	// Completed is when a TCP connection was last seen to complete, or an answer to return through NAT. Zero means never.
+	// Completed is when a TCP connection was last seen to complete, or an answer to return through NAT. Zero means
+	// never.
 	Completed time.Time
 	// Failed counts the attempts that have failed since then. It is zero until they are enough for an alarm.
 	Failed  int

@@ -65,7 +65,8 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, entrances 
 			s.failures[e.Untested] = before.failures[e.Untested] + 1
 		}
 		if s.failures[e.Untested] >= misansweredAfter {
-			const text = "the server that %s checks gives no answer from %s: it probably answers from another address, " +
+			const text = "the server that %s checks gives no answer from %s: " +
+				"it probably answers from another address, " +
 				"which clients ignore (remedy: let it bind that address; in Unbound, set interface-automatic: yes)"
 			all = append(all, Mistake{Target: e.Target, Text: fmt.Sprintf(text, t.Name(), e.Untested)})
 		}
@@ -103,7 +104,8 @@ func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort) (answ
 			Every: inspectEvery, Timeout: answerTimeout, Rise: 1, Fall: 1,
 		}
 		keep := func(_ healthcheck.Target, r healthcheck.Result, _ time.Duration) { result = r }
-		_ = healthcheck.Once(ctx, []healthcheck.Target{target}, slog.New(slog.DiscardHandler), keep) // then there is no result
+		// After an error there is no result.
+		_ = healthcheck.Once(ctx, []healthcheck.Target{target}, slog.New(slog.DiscardHandler), keep)
 		return result
 	}
 	switch ask(vip.Addr()).Reason {

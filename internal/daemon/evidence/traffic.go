@@ -31,7 +31,8 @@ type Listener struct {
 	Key      ipvsctl.ServiceKey
 	Protocol ipvsctl.Protocol
 	Marked   []config.Range // the addresses and ports that get the mark of Key
-	// Replies is true if the real servers are known to answer datagrams. Some protocols, such as syslog, have no answers.
+	// Replies is true if the real servers are known to answer datagrams. Some protocols, such as syslog, have no
+	// answers.
 	Replies bool
 	// Tested is true if a real server passes a test at the virtual address. Such a test finds refusals.
 	Tested bool
@@ -122,7 +123,9 @@ func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) boo
 }
 
 // Record adds a reading of the kernel, and returns the outcomes. The sample is nil if NeedsSample returned false.
-func (t *Traffic) Record(now time.Time, listeners []Listener, table ipvsctl.LiveTable, sample *Sample) map[ipvsctl.ServiceKey]Service {
+func (t *Traffic) Record(
+	now time.Time, listeners []Listener, table ipvsctl.LiveTable, sample *Sample,
+) map[ipvsctl.ServiceKey]Service {
 	services := make(map[ipvsctl.ServiceKey]*service, len(listeners))
 	for _, l := range listeners {
 		s := t.services[l.Key]

@@ -69,9 +69,13 @@ func (w Watcher) Run(ctx context.Context) {
 		w.repeat(ctx, func(_ *config.Config, listeners []Listener) time.Duration {
 			if len(listeners)+len(traffic.services) > 0 {
 				services, err := w.Read(ctx, &traffic, listeners)
-				publish(func() { report.Services, report.Unread = services, err })
+				publish(func() {
+					report.Services = services
+					report.Unread = err
+				})
 			}
-			return max(readEvery, readShare*min(traffic.readTook[0], traffic.readTook[1])) // one slow reading may be a stall of the machine
+			// One slow reading may be a stall of the machine.
+			return max(readEvery, readShare*min(traffic.readTook[0], traffic.readTook[1]))
 		})
 	})
 	w.repeat(ctx, func(c *config.Config, _ []Listener) time.Duration {

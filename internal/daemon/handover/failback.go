@@ -53,7 +53,8 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 			}
 		case preferred != s.Config.Node || role.State.Holds():
 		case s.failure(v) != "":
-			h.Problem = "this node cannot take it now: " + s.failure(v) + " (remedy: mend the cause, then run haldir reload)"
+			h.Problem = "this node cannot take it now: " + s.failure(v) +
+				" (remedy: mend the cause, then run haldir reload)"
 		case role.Ceded:
 			if h = j.taking(v); h.Problem == "" {
 				p.take = append(p.take, v)
@@ -102,19 +103,23 @@ func (s *Snapshot) whyNotMaster(v config.VRRP) string {
 		return "this node cannot take it now: " + bar.String()
 	}
 	if effective.Priority < v.Priority && effective.Why != "" {
-		return fmt.Sprintf("this node has priority %d now instead of %d: %s", effective.Priority, v.Priority, effective.Why)
+		return fmt.Sprintf("this node has priority %d now instead of %d: %s",
+			effective.Priority, v.Priority, effective.Why)
 	}
 	return ""
 }
 
 // reclaim makes this node preempt the master of routers that it has handed over.
-func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resources map[string]resource.Report) ([]api.Handover, error) {
+func (p *Procedures) reclaim(
+	ctx context.Context, routers []config.VRRP, resources map[string]resource.Report,
+) ([]api.Handover, error) {
 	began := time.Now()
 	timeout := time.Duration(0)
 	for _, v := range routers {
 		timeout = max(timeout, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Values(resources)), func(r resource.Report) bool { return r.Exclusive }) {
+	exclusive := func(r resource.Report) bool { return r.Exclusive }
+	if slices.ContainsFunc(slices.Collect(maps.Values(resources)), exclusive) {
 		timeout += desired.MoveTimeout + slack // the master stops them first
 	}
 	if err := p.node.Reclaim(ctx, namesOf(routers)); err != nil {
@@ -124,7 +129,9 @@ func (p *Procedures) reclaim(ctx context.Context, routers []config.VRRP, resourc
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}
-	s, err := p.awaitResources(ctx, slicesx.Filter(routers, func(v config.VRRP) bool { return !taken[v.Name].IsZero() }))
+	s, err := p.awaitResources(ctx, slicesx.Filter(routers, func(v config.VRRP) bool {
+		return !taken[v.Name].IsZero()
+	}))
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +164,9 @@ func (s *Snapshot) missingResource(v config.VRRP) string {
 	case r.Failure != "":
 		return "this node is master, but " + r.Failure
 	case has && !r.Settled:
-		return fmt.Sprintf("this node is master, but its units or the addresses of its cloud have not followed within %v (see haldir status)", desired.MoveTimeout)
+		return fmt.Sprintf("this node is master, "+
+			"but its units or the addresses of its cloud have not followed within %v (see haldir status)",
+			desired.MoveTimeout)
 	}
 	return ""
 }

@@ -110,7 +110,8 @@ func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error
 }
 
 // onlyAnycast is the reason to refuse a failover or a failback on a node without virtual routers.
-const onlyAnycast = "this node has only anycast addresses, which have no master (remedy: haldir maintenance on withdraws them)"
+const onlyAnycast = "this node has only anycast addresses, which have no master " +
+	"(remedy: haldir maintenance on withdraws them)"
 
 // mastersToHandOver returns the routers for which this node is master. If any names are given, it returns only those
 // routers. If they cannot be handed over, it returns the reason.
@@ -118,22 +119,26 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 	wanted := make(map[string]bool)
 	for _, name := range names {
 		if s.Router(name) == nil && s.ByBlock[name] == nil {
-			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)", api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
+			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)",
+				api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
 		}
 		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
 	}
 	named := func(v config.VRRP) bool { return len(names) == 0 || wanted[config.Block(v.Name)] }
 	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool { return s.IsMaster(v) && named(v) })
-	single := namesOf(slicesx.Filter(masters, func(v config.VRRP) bool { return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 }))
+	onOneNode := func(v config.VRRP) bool { return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2 }
+	single := namesOf(slicesx.Filter(masters, onOneNode))
 	switch {
 	case len(masters) == 0 && len(names) > 0:
-		return nil, "this node is not master of " + strings.Join(names, ", ") + s.whereToHandOver(slicesx.Filter(s.Routers, named)), nil
+		where := s.whereToHandOver(slicesx.Filter(s.Routers, named))
+		return nil, "this node is not master of " + strings.Join(names, ", ") + where, nil
 	case len(s.Routers) == 0:
 		return nil, onlyAnycast, nil
 	case len(masters) == 0:
 		return nil, "this node is master of no virtual router" + s.whereToHandOver(s.Routers), nil
 	case len(single) > 0:
-		return nil, fmt.Sprintf("no other node can take over: the priority of %s lists only this node", strings.Join(single, ", ")), nil
+		return nil, fmt.Sprintf("no other node can take over: the priority of %s lists only this node",
+			strings.Join(single, ", ")), nil
 	}
 	return masters, "", nil
 }

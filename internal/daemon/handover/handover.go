@@ -29,7 +29,8 @@ func (p *Procedures) Offer(routers []config.VRRP) {
 		}
 		defer release()
 		handovers, err := p.handOver(p.env.Background, routers)
-		p.env.Log.Info("offered virtual routers to a better node", "done", err == nil && allDone(handovers), "result", handovers, "error", err)
+		p.env.Log.Info("offered virtual routers to a better node",
+			"done", err == nil && allDone(handovers), "result", handovers, "error", err)
 	})
 }
 
@@ -51,7 +52,9 @@ func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api
 
 // resign hands routers over, and reads the result back. The result lost lists the routers that this node should take
 // back.
-func (p *Procedures) resign(ctx context.Context, routers []config.VRRP) (results []api.Handover, lost []config.VRRP, err error) {
+func (p *Procedures) resign(
+	ctx context.Context, routers []config.VRRP,
+) (results []api.Handover, lost []config.VRRP, err error) {
 	if err := p.awaitSettled(ctx, routers); err != nil {
 		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
 	}
@@ -67,7 +70,8 @@ func (p *Procedures) resign(ctx context.Context, routers []config.VRRP) (results
 	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
-	ended, last, err := p.awaitMoves(ctx, routers, Timeout(routers)+desired.ReleaseTimeout+slack, func(r desired.Role) bool { return hasEnded(r, began) })
+	timeout := Timeout(routers) + desired.ReleaseTimeout + slack
+	ended, last, err := p.awaitMoves(ctx, routers, timeout, func(r desired.Role) bool { return hasEnded(r, began) })
 	if err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
@@ -98,7 +102,9 @@ func (p *Procedures) leave(
 	limited, cancel := context.WithDeadline(ctx, l.Deadline)
 	defer cancel()
 	_, err = p.await(limited, func(s Snapshot) bool {
-		return !slices.ContainsFunc(blocks, func(name string) bool { return s.Resources[name].Untaken+s.Resources[name].Unstopped != "" })
+		return !slices.ContainsFunc(blocks, func(name string) bool {
+			return s.Resources[name].Untaken+s.Resources[name].Unstopped != ""
+		})
 	})
 	if err == nil || ctx.Err() != nil || !l.Refusable() {
 		return routers, nil, stay, ctx.Err()

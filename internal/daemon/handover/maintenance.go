@@ -38,10 +38,12 @@ var endPostponed = problems.Kind{
 // Validate returns a request with a reason that is safe to store, or why the request is wrong.
 func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
 	if len(request.Reason) > api.MaxReason {
-		return request, fmt.Errorf("%w: the reason has %d octets, more than %d", api.ErrInvalid, len(request.Reason), api.MaxReason)
+		return request, fmt.Errorf("%w: the reason has %d octets, more than %d",
+			api.ErrInvalid, len(request.Reason), api.MaxReason)
 	}
 	if request.For < 0 || (!request.On && request.For != 0) {
-		return request, fmt.Errorf("%w: only a maintenance that is switched on can have a duration, which must be positive", api.ErrInvalid)
+		return request, fmt.Errorf("%w: only a maintenance that is switched on can have a duration, "+
+			"which must be positive", api.ErrInvalid)
 	}
 	request.Reason = safetext.Line(request.Reason, api.MaxReason)
 	return request, nil
@@ -117,7 +119,8 @@ func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 		if err != nil {
 			p.env.Log.Error("cannot end the maintenance; retrying", "error", err)
 		} else if result.Refused != "" {
-			p.env.Problems.Set(endPostponed, fmt.Errorf("%s: %s", result.Handovers[0].Router, result.Handovers[0].Problem))
+			first := result.Handovers[0]
+			p.env.Problems.Set(endPostponed, fmt.Errorf("%s: %s", first.Router, first.Problem))
 		}
 	})
 }
@@ -125,7 +128,9 @@ func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 // maintenanceOn hands over all virtual routers, and then excludes this node from the election. The file is written
 // before the handover, so that a full disk changes nothing. It takes effect only afterwards: if the director crashes
 // before, the node stays in the election.
-func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceRequest) (result api.MaintenanceResult, err error) {
+func (p *Procedures) maintenanceOn(
+	ctx context.Context, request api.MaintenanceRequest,
+) (result api.MaintenanceResult, err error) {
 	s, release, err := p.awaitStart(ctx, request.Force)
 	if err != nil {
 		return result, err
@@ -163,7 +168,8 @@ func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceR
 	}
 	var regained []api.Handover
 	if err == nil && careful && allDone(result.Handovers) {
-		regained, err = p.masterAgain(ctx) // the other node may have entered maintenance as well, and handed over to this one
+		// The other node may have entered maintenance as well, and handed over to this one.
+		regained, err = p.masterAgain(ctx)
 	}
 	if err == nil && (!allDone(result.Handovers) || len(regained) > 0) {
 		return refuse(result, regained), file.Discard()
@@ -179,7 +185,9 @@ func (p *Procedures) maintenanceOn(ctx context.Context, request api.MaintenanceR
 
 // enterMaintenance takes this node out of the election. If this node has just become master and no other node takes
 // over, the maintenance ends again, unless force is set.
-func (p *Procedures) enterMaintenance(ctx context.Context, m *api.Maintenance, result api.MaintenanceResult, force bool) (api.MaintenanceResult, error) {
+func (p *Procedures) enterMaintenance(
+	ctx context.Context, m *api.Maintenance, result api.MaintenanceResult, force bool,
+) (api.MaintenanceResult, error) {
 	if err := p.exclude(ctx, m); err != nil {
 		return result, err
 	}
@@ -271,7 +279,8 @@ func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error)
 	if err != nil {
 		return false, fmt.Errorf("nothing was changed: %w", err)
 	}
-	return slices.ContainsFunc(state.Routers, func(r vrrp.RouterStatus) bool { return r.State != vrrp.Init && free(r.Name) }), nil
+	takesPart := func(r vrrp.RouterStatus) bool { return r.State != vrrp.Init && free(r.Name) }
+	return slices.ContainsFunc(state.Routers, takesPart), nil
 }
 
 // electing reports whether this node might still win an ongoing election of a virtual router.
@@ -305,7 +314,10 @@ func (s *Snapshot) withoutServer() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
 		if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker && !s.servedElsewhere(r.Name) {
-			problems = append(problems, api.Handover{Router: r.Name, Problem: "no other node is known to be able to serve"})
+			problems = append(problems, api.Handover{
+				Router:  r.Name,
+				Problem: "no other node is known to be able to serve",
+			})
 		}
 	}
 	return problems
@@ -345,15 +357,19 @@ func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 
 // awaitMaintenance waits until no virtual router is in an election and no anycast address lingers, and verifies that.
 // It returns the virtual routers that now have no master, because this node left them and no other node took over.
-func (p *Procedures) awaitMaintenance(ctx context.Context, result *api.MaintenanceResult) (orphaned []api.Handover, err error) {
+func (p *Procedures) awaitMaintenance(
+	ctx context.Context, result *api.MaintenanceResult,
+) (orphaned []api.Handover, err error) {
 	limited, cancel := context.WithTimeout(ctx, api.HandoverBound-slack)
 	defer cancel()
 	began := time.Now()
 	s, err := p.awaitRoles(limited, func(s Snapshot) bool {
-		return !slices.ContainsFunc(slices.Collect(maps.Values(s.Roles)), func(r desired.Role) bool { return r.State != vrrp.Init || r.Holds() })
+		takesPart := func(r desired.Role) bool { return r.State != vrrp.Init || r.Holds() }
+		return !slices.ContainsFunc(slices.Collect(maps.Values(s.Roles)), takesPart)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("in maintenance from now on, but waiting until all virtual routers have left the election: %w", err)
+		return nil, fmt.Errorf("in maintenance from now on, "+
+			"but waiting until all virtual routers have left the election: %w", err)
 	}
 	state, err := p.node.SpeakerState(ctx)
 	if err != nil {
@@ -407,7 +423,9 @@ func (p *Procedures) maintenanceOff(ctx context.Context) (result api.Maintenance
 	if err != nil {
 		return result, fmt.Errorf("reading back the end of the maintenance: %w", err)
 	}
-	result.Anycast, result.NoRouters = anycastAddresses(s.Config), len(s.Own) == 0 && len(s.Config.Anycast) > 0
-	result.Done = !slices.ContainsFunc(state.Routers, func(r vrrp.RouterStatus) bool { return r.Ineligible == vrrp.ReasonMaintenance })
+	result.Anycast = anycastAddresses(s.Config)
+	result.NoRouters = len(s.Own) == 0 && len(s.Config.Anycast) > 0
+	excluded := func(r vrrp.RouterStatus) bool { return r.Ineligible == vrrp.ReasonMaintenance }
+	result.Done = !slices.ContainsFunc(state.Routers, excluded)
 	return result, nil
 }

@@ -17,7 +17,9 @@ import (
 const MaintenanceFile = "maintenance.json"
 
 var maintenanceUnknown = problems.Kind{
-	Log: "cannot find out whether this node is in maintenance", Level: slog.LevelError, Before: "cannot tell whether this node is in maintenance: ",
+	Log:    "cannot find out whether this node is in maintenance",
+	Level:  slog.LevelError,
+	Before: "cannot tell whether this node is in maintenance: ",
 }
 
 // LoadMaintenance finds out whether this node was in maintenance before a restart. Only the
@@ -32,7 +34,8 @@ func (p *Procedures) LoadMaintenance() *api.Maintenance {
 	}
 	p.env.Problems.Set(maintenanceUnknown, err)
 	if m != nil {
-		p.env.Log.Info("in maintenance: this node does not become master", "since", m.Since, "by", m.By.String(), "reason", m.Reason)
+		p.env.Log.Info("in maintenance: this node does not become master",
+			"since", m.Since, "by", m.By.String(), "reason", m.Reason)
 	}
 	return m
 }

@@ -17,7 +17,8 @@ import (
 // nodeAt returns the name of the other node that advertises a router from an address. It is empty if that is unknown.
 func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 	alive := s.Alive()
-	if p, found := slicesx.Find(alive, func(p peer.Peer) bool { return p.From.WithZone("") == source.WithZone("") }); found {
+	isSource := func(p peer.Peer) bool { return p.From.WithZone("") == source.WithZone("") }
+	if p, found := slicesx.Find(alive, isSource); found {
 		return p.Node
 	}
 	// The adverts of IPv6 have a different source than the messages.

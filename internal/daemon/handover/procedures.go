@@ -56,7 +56,9 @@ type Node interface {
 type Host interface {
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
 	Links(ctx context.Context) ([]netif.Link, error)
-	Claimants(ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration) (map[netip.Addr]string, error)
+	Claimants(
+		ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration,
+	) (map[netip.Addr]string, error)
 }
 
 // Snapshot is the state of the node at one moment.

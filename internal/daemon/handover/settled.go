@@ -38,7 +38,9 @@ func (p *Procedures) awaitSettled(ctx context.Context, routers []config.VRRP) er
 func untilSettled(now time.Time, router string, others []peer.Peer) (left time.Duration) {
 	found := false
 	for _, p := range others {
-		i := slices.IndexFunc(p.Routers, func(r peer.Router) bool { return r.Name == router && r.State == vrrp.Backup.String() })
+		i := slices.IndexFunc(p.Routers, func(r peer.Router) bool {
+			return r.Name == router && r.State == vrrp.Backup.String()
+		})
 		if i < 0 || p.Silent(now) {
 			continue
 		}

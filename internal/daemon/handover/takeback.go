@@ -61,7 +61,8 @@ func (s *Snapshot) howToReturn(v config.VRRP, h api.Handover) string {
 	if s.preferredNode(v) == s.Config.Node {
 		command = "failback"
 	}
-	return fmt.Sprintf("; it stays on %s (remedy: if clients get no answer, run haldir %s there)", successorOf(h), command)
+	return fmt.Sprintf("; it stays on %s (remedy: if clients get no answer, run haldir %s there)",
+		successorOf(h), command)
 }
 
 // takeBack makes this node master of the lost routers again, and of those that move with them. It adds the outcome to
@@ -72,7 +73,9 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 		return fmt.Errorf("taking the addresses back: %w", err)
 	}
 	blocks := s.MovingWith(lost...)
-	routers := slicesx.Filter(s.Routers, func(v config.VRRP) bool { return slices.Contains(blocks, config.Block(v.Name)) })
+	routers := slicesx.Filter(s.Routers, func(v config.VRRP) bool {
+		return slices.Contains(blocks, config.Block(v.Name))
+	})
 	var contest time.Duration
 	for i := range routers {
 		routers[i].PreemptDelay = 0
@@ -101,7 +104,9 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 			h.Problem += s.howToReturn(routers[i], *h)
 			continue
 		}
-		h.Problem += fmt.Sprintf("; this node has taken it back (remedy: run haldir doctor on %s, and allow the address in its switch or hypervisor)", successorOf(*h))
+		h.Problem += fmt.Sprintf("; this node has taken it back "+
+			"(remedy: run haldir doctor on %s, and allow the address in its switch or hypervisor)",
+			successorOf(*h))
 	}
 	return syncx.Sleep(ctx, contest)
 }

@@ -78,7 +78,12 @@ func (s State) Advance(v node.View, in Inputs) Step {
 			var now Address
 			if router.Linger > 0 && !v.Now.Before(step.paused) {
 				var ended ending
-				now, ended = s.Addresses[ip].advance(situation{View: &v, router: router, role: role, others: others[ip]})
+				now, ended = s.Addresses[ip].advance(situation{
+					View:   &v,
+					router: router,
+					role:   role,
+					others: others[ip],
+				})
 				if ended != "" {
 					endings[now.Block] = ended
 				}

@@ -24,7 +24,9 @@ func readReports(v node.View) map[netip.Addr][]report {
 	reports := make(map[netip.Addr][]report)
 	for _, p := range v.Peers {
 		expires := p.Last.Add(peer.Silence)
-		replaced := slices.ContainsFunc(v.Peers, func(q peer.Peer) bool { return q.Node == p.Node && q.Last.After(p.Last) })
+		replaced := slices.ContainsFunc(v.Peers, func(q peer.Peer) bool {
+			return q.Node == p.Node && q.Last.After(p.Last)
+		})
 		if replaced || node.Reached(expires, v.Now) || p.Node == v.Config.Node {
 			continue
 		}

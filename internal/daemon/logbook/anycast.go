@@ -26,7 +26,9 @@ func aboutAnycast(block config.Anycast, level slog.Level, message, tracker, caus
 }
 
 // anycastTrackerLines reports the trackers of [[anycast]] blocks that differ from their logged states.
-func (b *Book) anycastTrackerLines(c *config.Config, states *desired.TrackerStates, before map[factorKey]factor) (lines []line) {
+func (b *Book) anycastTrackerLines(
+	c *config.Config, states *desired.TrackerStates, before map[factorKey]factor,
+) (lines []line) {
 	for _, block := range c.Anycast {
 		for _, t := range block.Track {
 			f := states.Factor(c, block.Block(), t)
@@ -35,7 +37,8 @@ func (b *Book) anycastTrackerLines(c *config.Config, states *desired.TrackerStat
 			switch {
 			case f.Status == before[key].status, f.Status == track.Unknown:
 			case f.Status == track.Down:
-				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", f.Name, downCause(t, states)))
+				cause := downCause(t, states)
+				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", f.Name, cause))
 			default:
 				lines = append(lines, aboutAnycast(block, slog.LevelInfo, "tracker is up", f.Name, ""))
 			}
@@ -56,8 +59,9 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 		if now.Failed {
 			level = slog.LevelWarn
 		}
+		failureIsNews := now.Failed != last.Failed && (now.State != node.Withdrawn || now.Failed)
 		switch {
-		case now.State == node.Starting, now.State == last.State && (now.Failed == last.Failed || (now.State == node.Withdrawn && !now.Failed)):
+		case now.State == node.Starting, now.State == last.State && !failureIsNews:
 			continue
 		case now.State == node.Withdrawn && last.State == node.Offered:
 			message = "withdrew from the routers"
@@ -69,10 +73,13 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 		lines = append(lines, aboutAnycast(block, level, message, "", now.Why))
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.offers)) {
-		if last := b.offers[name]; !v.Config.IsAnycast(name) {
+		if !v.Config.IsAnycast(name) {
+			last := b.offers[name]
 			delete(b.offers, name)
 			if last.State == node.Offered {
-				lines = append(lines, aboutAnycast(last.block, slog.LevelInfo, "withdrew from the routers", "", "removed from the configuration"))
+				withdrawal := aboutAnycast(last.block, slog.LevelInfo,
+					"withdrew from the routers", "", "removed from the configuration")
+				lines = append(lines, withdrawal)
 			}
 		}
 	}

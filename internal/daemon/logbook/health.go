@@ -36,7 +36,10 @@ func (b *Book) Check(p *desired.Probes, v healthcheck.Verdict) {
 		v.Reason = ""
 		v.Detail = ""
 	}
-	b.checks = append(b.checks, line{sentence: say(level, message, attr{"check", v.ID}, attr{"cause", result(v)}), services: p.Users[v.ID]})
+	b.checks = append(b.checks, line{
+		sentence: say(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
+		services: p.Users[v.ID],
+	})
 }
 
 // result describes the last result of a check.
@@ -79,11 +82,16 @@ func (b *Book) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) 
 		level = slog.LevelInfo
 		message = "enough real servers are up"
 	}
-	cause := fmt.Sprintf("weight %v of %v is up, the quorum is %d", desired.Hundredths(now.Up), desired.Hundredths(now.All), s.Pool.Quorum)
+	cause := fmt.Sprintf("weight %v of %v is up, the quorum is %d",
+		desired.Hundredths(now.Up), desired.Hundredths(now.All), s.Pool.Quorum)
 	if now.State == desired.PoolUnreached {
 		cause = "the servers pass their health checks, but ignore packets for this address"
 	}
-	b.pools = append(b.pools, line{sentence: say(level, message, attr{"cause", cause}), services: []string{s.Name}, addresses: []string{listen.String()}})
+	b.pools = append(b.pools, line{
+		sentence:  say(level, message, attr{"cause", cause}),
+		services:  []string{s.Name},
+		addresses: []string{listen.String()},
+	})
 }
 
 // factorKey identifies a tracker of a router. The tracker is empty for what the host lacks.
@@ -118,7 +126,8 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			continue
 		}
 		report := func(level slog.Level, message, tracker, cause string) {
-			s := say(level, message, attr{"tracker", tracker}, attr{"cause", cause}, attr{"effect", effect(v.Priorities[router.Name])})
+			consequence := effect(v.Priorities[router.Name])
+			s := say(level, message, attr{"tracker", tracker}, attr{"cause", cause}, attr{"effect", consequence})
 			lines = append(lines, s.about(v, router.Name))
 		}
 		for _, t := range v.Config.Trackers(*router) {
@@ -129,7 +138,8 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			cause := ""
 			if f.Status == track.Down && !f.Follows {
 				cause = downCause(t, states)
-				b.failures[router.Name] = phrase.Join(b.failures[router.Name], f.Name+" is down"+phrase.InParentheses(cause))
+				failure := f.Name + " is down" + phrase.InParentheses(cause)
+				b.failures[router.Name] = phrase.Join(b.failures[router.Name], failure)
 			}
 			b.factors[key] = now
 			switch {
@@ -139,7 +149,8 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			case f.Status == track.Down:
 				report(slog.LevelWarn, "tracker is down", f.Name, cause)
 			case f.Reads:
-				report(slog.LevelInfo, "tracker has read a number", f.Name, fmt.Sprintf("the file contains %d", f.Number))
+				report(slog.LevelInfo, "tracker has read a number", f.Name,
+					fmt.Sprintf("the file contains %d", f.Number))
 			default:
 				report(slog.LevelInfo, "tracker is up", f.Name, "")
 			}
@@ -147,7 +158,8 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 		key := factorKey{router: router.Name}
 		_, lacked := before[key]
 		if what := b.lacks[router.Name]; what != "" {
-			b.factors[key], b.failures[router.Name] = factor{}, phrase.Join(b.failures[router.Name], what)
+			b.factors[key] = factor{}
+			b.failures[router.Name] = phrase.Join(b.failures[router.Name], what)
 			if !lacked {
 				report(slog.LevelWarn, "this node cannot serve", "", what)
 			}

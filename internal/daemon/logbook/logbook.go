@@ -85,7 +85,11 @@ type line struct {
 
 // about returns a sentence as a line about a virtual router.
 func (s sentence) about(v node.View, router string) line {
-	return line{sentence: s, routers: []string{router}, addresses: slicesx.Map(v.InForce(router).VIPs(), netip.Addr.String)}
+	return line{
+		sentence:  s,
+		routers:   []string{router},
+		addresses: slicesx.Map(v.InForce(router).VIPs(), netip.Addr.String),
+	}
 }
 
 // write logs lines. Those with the same sentence become one, because a thousand routers may change for one cause.
@@ -100,11 +104,18 @@ func (b *Book) write(v node.View, lines []line) {
 			joined = append(joined, line{sentence: l.sentence})
 		}
 		j := &joined[i]
-		j.routers, j.services, j.addresses = append(j.routers, l.routers...), append(j.services, l.services...), append(j.addresses, l.addresses...)
+		j.routers = append(j.routers, l.routers...)
+		j.services = append(j.services, l.services...)
+		j.addresses = append(j.addresses, l.addresses...)
 	}
 	for _, l := range joined {
 		var attrs []slog.Attr
-		subject := []attr{{"address", list(l.addresses)}, {"router", list(l.routers)}, {"service", list(l.services)}, {"node", v.Config.Node}}
+		subject := []attr{
+			{"address", list(l.addresses)},
+			{"router", list(l.routers)},
+			{"service", list(l.services)},
+			{"node", v.Config.Node},
+		}
 		for _, a := range append(subject, l.attrs[:]...) {
 			if a.value != "" {
 				attrs = append(attrs, slog.String(a.key, a.value))

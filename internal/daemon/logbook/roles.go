@@ -57,8 +57,11 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 		default:
 			deadline := t.seen.Add(causeTimeout)
 			known := false
-			if s, known = o.becameMaster(t); !known && v.Now.Before(deadline) && !v.Stopping && v.Roles[t.Router].State == vrrp.Master {
-				b.transitions, b.due = append(b.transitions, t), desired.Earlier(b.due, deadline)
+			s, known = o.becameMaster(t)
+			stillMaster := !v.Stopping && v.Roles[t.Router].State == vrrp.Master
+			if !known && v.Now.Before(deadline) && stillMaster {
+				b.transitions = append(b.transitions, t)
+				b.due = desired.Earlier(b.due, deadline)
 				continue
 			}
 		}
@@ -163,7 +166,10 @@ func (o *others) router(p *peer.Peer, name string) peer.Router {
 func (o *others) find(router string, source netip.Addr) (found *peer.Peer) {
 	for _, matches := range []func(*peer.Peer) bool{
 		func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") },
-		func(p *peer.Peer) bool { r := o.router(p, router); return holds(r) || r.Led > 0 },
+		func(p *peer.Peer) bool {
+			r := o.router(p, router)
+			return holds(r) || r.Led > 0
+		},
 		func(p *peer.Peer) bool { return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node) },
 	} {
 		for i := range o.Peers {
@@ -227,7 +233,9 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 		failed = true
 	default:
 		r := o.router(p, router)
-		from, known = p.Node, !holds(r) && (p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader)) // a former leader waits for no successor
+		from = p.Node
+		// A former leader waits for no successor.
+		known = !holds(r) && (p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader))
 		cause, failed = o.reportedCause(p, router, reason)
 	}
 	if failed {

@@ -37,7 +37,8 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 	switch {
 	case lasting:
 		// A verdict that has only improved is no news to those who were warned.
-		alarming := present.State != verdict.OK && (last.state == "" || present.State.Worse(last.state) || !last.excused.IsZero())
+		isNews := last.state == "" || present.State.Worse(last.state) || !last.excused.IsZero()
+		alarming := present.State != verdict.OK && isNews
 		*last = loggedVerdict{state: present.State, since: v.Now}
 		if excuse := excused(f, present, 0); (alarming && !excuse) || (outage(present.State) && !excuse) {
 			level = levelOf(present.State)
@@ -55,9 +56,12 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 		level = levelOf(present.State)
 		last.excused = time.Time{}
 	}
-	l := line{sentence: say(level, "verdict", attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})}
+	s := say(level, "verdict",
+		attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})
+	l := line{sentence: s}
 	for _, r := range concerned(v, f, present.State) {
-		l.routers, l.addresses = append(l.routers, r.Name), append(l.addresses, r.Address)
+		l.routers = append(l.routers, r.Name)
+		l.addresses = append(l.addresses, r.Address)
 	}
 	b.write(v, []line{l})
 }

@@ -42,8 +42,15 @@ type Index struct {
 // NewIndex returns the index of a configuration.
 func NewIndex(c *config.Config) *Index {
 	x := &Index{
-		Config: c, Routers: c.Routers(), Own: desired.Routers(c), Nodes: c.Nodes(), Sysctls: desired.Sysctls(c),
-		byName: map[string]int{}, ByBlock: map[string][]string{}, Holders: map[netip.Addr][]string{}, ByGroup: map[string][]string{},
+		Config:    c,
+		Routers:   c.Routers(),
+		Own:       desired.Routers(c),
+		Nodes:     c.Nodes(),
+		Sysctls:   desired.Sysctls(c),
+		byName:    map[string]int{},
+		ByBlock:   map[string][]string{},
+		Holders:   map[netip.Addr][]string{},
+		ByGroup:   map[string][]string{},
 		Elsewhere: map[string][]netif.Address{},
 	}
 	x.Paths = peerPaths(c, x.Routers)
@@ -135,7 +142,8 @@ func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 		for _, v := range c.VRRP {
 			for _, a := range v.VIPs() {
 				name := v.InterfaceOf(a)
-				if a.Is6() == six && len(v.Peers) == 0 && name != "lo" && !slices.ContainsFunc(paths, func(p peer.Path) bool { return p.Interface == name }) {
+				samePath := func(p peer.Path) bool { return p.Interface == name }
+				if a.Is6() == six && len(v.Peers) == 0 && name != "lo" && !slices.ContainsFunc(paths, samePath) {
 					paths = append(paths, peer.Path{Interface: name, IPv6: six, Watched: true, Virtual: c.VIPs()})
 				}
 			}

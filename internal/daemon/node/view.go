@@ -78,7 +78,10 @@ var ErrStopping = errors.New("haldir is stopping")
 
 // Clone returns a view that may be used outside the loop.
 func (v View) Clone() View {
-	v.Roles, v.Removed, v.Pools = maps.Clone(v.Roles), slices.Clone(v.Removed), maps.Clone(v.Pools) // the rest is replaced, never changed
+	// The other fields are replaced, never changed.
+	v.Roles = maps.Clone(v.Roles)
+	v.Removed = slices.Clone(v.Removed)
+	v.Pools = maps.Clone(v.Pools)
 	return v
 }
 

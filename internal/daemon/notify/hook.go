@@ -105,7 +105,8 @@ func (n *Notifier) post(e Event, h Hook) error {
 	if errors.Is(err, errMalformed) {
 		// Mattermost refuses our fields if it uses their names for something else. Any chat service accepts a body that
 		// contains only the text field.
-		if text, e := json.Marshal(map[string]string{"text": e.body().Text}); e == nil && n.Post(ctx, h.URL, text) == nil {
+		plain := map[string]string{"text": e.body().Text}
+		if text, e := json.Marshal(plain); e == nil && n.Post(ctx, h.URL, text) == nil {
 			return nil
 		}
 	}
@@ -129,7 +130,12 @@ func proxyVariables() []string {
 // client follows no redirects. It keeps no connections open, because events are rare.
 var client = &http.Client{
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSHandshakeTimeout: 10 * time.Second, MaxResponseHeaderBytes: 64 << 10},
+	Transport: &http.Transport{
+		Proxy:                  http.ProxyFromEnvironment,
+		DisableKeepAlives:      true,
+		TLSHandshakeTimeout:    10 * time.Second,
+		MaxResponseHeaderBytes: 64 << 10,
+	},
 }
 
 // Post sends JSON to a URL. Any response with a status of 200 to 299 is a success.
@@ -165,7 +171,8 @@ func Post(ctx context.Context, to string, body []byte) error {
 
 // mentions reports whether a text repeats a part of a URL that is long enough to be a secret.
 func mentions(text string, u *url.URL) bool {
-	parts := strings.FieldsFunc(u.Path+"/"+u.RawPath+"/"+u.RawQuery, func(r rune) bool { return strings.ContainsRune("/?&=", r) })
+	isSeparator := func(r rune) bool { return strings.ContainsRune("/?&=", r) }
+	parts := strings.FieldsFunc(u.Path+"/"+u.RawPath+"/"+u.RawQuery, isSeparator)
 	return slices.ContainsFunc(parts, func(part string) bool { return len(part) >= 6 && strings.Contains(text, part) })
 }
 

@@ -91,7 +91,14 @@ type task struct {
 
 // New returns a Notifier without hooks. It reads which states were delivered before.
 func New(o Options) *Notifier {
-	n := &Notifier{Options: o, owed: make(map[Subject][]Hook), running: make(map[Subject]int), serviceHooks: semaphore.NewWeighted(maxServiceHooks), queues: make(map[Subject]*queue), delivered: make(map[string]State)}
+	n := &Notifier{
+		Options:      o,
+		owed:         make(map[Subject][]Hook),
+		running:      make(map[Subject]int),
+		serviceHooks: semaphore.NewWeighted(maxServiceHooks),
+		queues:       make(map[Subject]*queue),
+		delivered:    make(map[string]State),
+	}
 	n.base, n.cancel = context.WithCancel(context.Background())
 	n.Lost = statefile.Load(o.Path, &n.delivered)
 	if n.delivered == nil {
@@ -127,7 +134,9 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 
 // configured returns the hooks of an event that are still configured.
 func (n *Notifier) configured(t *task) []Hook {
-	return slicesx.Filter(t.hooks, func(h Hook) bool { return slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same) })
+	return slicesx.Filter(t.hooks, func(h Hook) bool {
+		return slices.ContainsFunc(n.hooks[t.Subject][t.State], h.same)
+	})
 }
 
 // Tell queues an event. It replaces a waiting event of the same subject. The function ready, if not nil, is called
@@ -195,7 +204,10 @@ func (n *Notifier) Close(ctx context.Context) {
 	n.closed = true
 	n.mu.Unlock()
 	done := make(chan struct{})
-	go func() { n.work.Wait(); close(done) }()
+	go func() {
+		n.work.Wait()
+		close(done)
+	}()
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -232,7 +244,8 @@ func (n *Notifier) serve(s Subject, q *queue) {
 		report := Report{State: t.State, To: t.to(), At: time.Now(), Running: true}
 		n.setReport(q, t, report)
 		err := n.runHooks(t)
-		report.Running, report.Took = false, time.Since(report.At)
+		report.Running = false
+		report.Took = time.Since(report.At)
 		if err != nil {
 			report.Problem = err.Error()
 			n.Log.Warn("notification failed", "subject", s.String(), "state", string(t.State), "error", err)

@@ -25,8 +25,9 @@ func hookState(role desired.Role) State {
 		return Backup
 	case vrrp.ReasonShutdown, vrrp.ReasonRemoved, vrrp.ReasonMaintenance:
 		return Stop
-	// A router that is starting has no state yet. A handover that ends was already reported when it began.
-	case "", vrrp.ReasonStart, vrrp.ReasonWaiting, vrrp.ReasonHandover, vrrp.ReasonResumed, vrrp.ReasonReplaced, vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
+		// A router that is starting has no state yet. A handover that ends was already reported when it began.
+	case "", vrrp.ReasonStart, vrrp.ReasonWaiting, vrrp.ReasonHandover, vrrp.ReasonResumed,
+		vrrp.ReasonReplaced, vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
 		return ""
 	}
 	return Fault
@@ -60,7 +61,8 @@ func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Eve
 		switch pool := pools[desired.ServiceKey(*s, listen)]; pool.State {
 		case desired.PoolBelow, desired.PoolSorry, desired.PoolUnreached:
 			e.State = QuorumLost
-			e.Reason = fmt.Sprintf("%s: %s, weight %v of %v is up", listen, pool.State, desired.Hundredths(pool.Up), desired.Hundredths(pool.All))
+			e.Reason = fmt.Sprintf("%s: %s, weight %v of %v is up",
+				listen, pool.State, desired.Hundredths(pool.Up), desired.Hundredths(pool.All))
 		case desired.PoolUndecided, "":
 			if e.State != QuorumLost {
 				e.State = ""
@@ -72,7 +74,12 @@ func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Eve
 
 // realEvents reports which real servers of a service are up at every listener. The state of a real
 // server without a verdict is empty.
-func realEvents(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool, probes *desired.Probes, health map[string]healthcheck.Verdict) []Event {
+func realEvents(
+	s *config.Service,
+	pools map[ipvsctl.ServiceKey]desired.Pool,
+	probes *desired.Probes,
+	health map[string]healthcheck.Verdict,
+) []Event {
 	events := make(map[string]Event, len(s.Real))
 	for _, listen := range s.Listen {
 		at := s.At(listen)
@@ -112,7 +119,11 @@ func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State)
 		for _, key := range []string{string(state), "any"} {
 			if on, exists := n.On[key]; exists && (withAny || key != "any") {
 				hooks[state] = append(hooks[state], Hook{
-					Command: on.Command, Words: key == "any", User: n.User, URL: c.Secrets.Reveal(string(on.URL)), Timeout: n.Timeout,
+					Command: on.Command,
+					Words:   key == "any",
+					User:    n.User,
+					URL:     c.Secrets.Reveal(string(on.URL)),
+					Timeout: n.Timeout,
 				})
 			}
 		}

@@ -64,7 +64,8 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 		work.Removed = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v))
 		work.Hooks = hooksOf(v.Config)
 		w.config = v.Config
-		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast }) // new hooks get these states again
+		// New hooks get these states again.
+		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast })
 	}
 	var events []Event
 	if !v.Stopping {
@@ -74,7 +75,8 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	}
 	for i := range v.Routers {
 		name := v.Routers[i].Name
-		if reason := v.Roles[name].Reason; reloaded || (v.Stopping && !w.stopped) {
+		reason := v.Roles[name].Reason
+		if reloaded || (v.Stopping && !w.stopped) {
 			events = append(events, roles.events(name, reason)...)
 		} else if reason == "" { // a router that cannot start has no transition
 			events = append(events, slicesx.Filter(roles.events(name, reason), w.isNews)...)
@@ -93,7 +95,12 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	}
 	for _, a := range v.Config.Anycast {
 		offer := v.Offers[a.Name]
-		e := Event{Subject: Subject{Anycast: true, Name: a.Name}, State: State(offer.State), Reason: offer.Why, At: offer.Since}
+		e := Event{
+			Subject: Subject{Anycast: true, Name: a.Name},
+			State:   State(offer.State),
+			Reason:  offer.Why,
+			At:      offer.Since,
+		}
 		if offer.State != node.Starting && w.isNews(e) {
 			events = append(events, e)
 		}
@@ -136,7 +143,12 @@ func removedEvents(old *config.Config, v node.View) (events []Event) {
 	}
 	for _, a := range old.Anycast {
 		if !v.Config.IsAnycast(a.Name) {
-			events = append(events, Event{Subject: Subject{Anycast: true, Name: a.Name}, State: Withdrawn, Reason: string(vrrp.ReasonRemoved), At: v.Now})
+			events = append(events, Event{
+				Subject: Subject{Anycast: true, Name: a.Name},
+				State:   Withdrawn,
+				Reason:  string(vrrp.ReasonRemoved),
+				At:      v.Now,
+			})
 		}
 	}
 	for _, g := range old.SyncGroups {
@@ -181,7 +193,8 @@ func redundancyEvents(v node.View, pair verdict.Verdict, told func(Subject) Stat
 
 // Blocks returns the names of the blocks that a subject stands for.
 func (s Subject) Blocks(c *config.Config) []string {
-	if g, found := slicesx.Find(c.SyncGroups, func(g config.SyncGroup) bool { return g.Name == s.Name }); found && s.Group {
+	named := func(g config.SyncGroup) bool { return g.Name == s.Name }
+	if g, found := slicesx.Find(c.SyncGroups, named); found && s.Group {
 		return g.Members
 	}
 	return []string{s.Name}

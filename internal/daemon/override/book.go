@@ -74,7 +74,8 @@ func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, 
 	order.Stamp = b.all().NextStamp(v.Now)
 	next, changed, err := b.withoutLoneDrain(v, order).Obey(v.Config, order, by, v.Now)
 	if err == nil && !changed && !order.Here {
-		b.set(slices.Concat(b.active, desired.Revocation(v.Config, order, by, v.Now))) // another node may have the override
+		// Another node may have the override.
+		b.set(slices.Concat(b.active, desired.Revocation(v.Config, order, by, v.Now)))
 	}
 	if err != nil || !changed {
 		return nil, err
@@ -102,7 +103,12 @@ func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides 
 
 // Note logs an order that was followed, and returns its event.
 func (b *Book) Note(order api.Order, by string) journal.Event {
-	b.log.Info("override", "action", order.Action, "service", order.Service, "real", order.Real, "by", by, "reason", order.Reason)
+	b.log.Info("override",
+		"action", order.Action,
+		"service", order.Service,
+		"real", order.Real,
+		"by", by,
+		"reason", order.Reason)
 	return eventOf(order, by)
 }
 
@@ -121,15 +127,28 @@ func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, 
 			maintenance = maintenance || nodeOf(o) == v.Config.Node
 			continue
 		}
-		b.log.Info("override from another node", "from", theirs.Node, "service", o.Service, "real", o.Real, "what", o.What,
+		b.log.Info("override from another node",
+			"from", theirs.Node, "service", o.Service, "real", o.Real, "what", o.What,
 			"revoked", o.Revoked, "by", o.By, "reason", o.Reason)
-		events = append(events, eventOf(api.Order{Action: o.Action(), Service: o.Service, Real: o.Real, Weight: o.Weight, Reason: o.Reason}, o.By))
+		events = append(events, eventOf(api.Order{
+			Action:  o.Action(),
+			Service: o.Service,
+			Real:    o.Real,
+			Weight:  o.Weight,
+			Reason:  o.Reason,
+		}, o.By))
 	}
 	return events, maintenance
 }
 
 func eventOf(order api.Order, by string) journal.Event {
-	e := journal.Event{Kind: journal.KindOperator, Subject: order.Action, To: order.Service + " " + order.Real, Reason: order.Reason, By: by}
+	e := journal.Event{
+		Kind:    journal.KindOperator,
+		Subject: order.Action,
+		To:      order.Service + " " + order.Real,
+		Reason:  order.Reason,
+		By:      by,
+	}
 	if order.Action == "weight" {
 		e.Detail = fmt.Sprintf("weight %d", order.Weight)
 	}
@@ -156,7 +175,11 @@ func (b *Book) EndDrains(v node.View, r desired.KernelReading) {
 	}
 	for i, o := range next {
 		if o != b.active[i] {
-			b.log.Info("drained", "service", o.Service, "real", o.Real, "connections_left", o.Left, "took", v.Now.Sub(o.At).Round(time.Millisecond))
+			b.log.Info("drained",
+				"service", o.Service,
+				"real", o.Real,
+				"connections_left", o.Left,
+				"took", v.Now.Sub(o.At).Round(time.Millisecond))
 		}
 	}
 	b.active = next

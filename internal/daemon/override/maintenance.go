@@ -16,7 +16,9 @@ func nodeOf(o desired.Override) string { return o.Real }
 
 // MaintenanceOf returns the last order about the maintenance of a node.
 func (b *Book) MaintenanceOf(name string) desired.Override {
-	last, _ := slicesx.Find(b.records, func(o desired.Override) bool { return o.What == api.OverrideMaintenance && nodeOf(o) == name })
+	last, _ := slicesx.Find(b.records, func(o desired.Override) bool {
+		return o.What == api.OverrideMaintenance && nodeOf(o) == name
+	})
 	return last
 }
 
@@ -40,11 +42,18 @@ func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 // book.
 func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.Event) {
 	for _, o := range news {
-		if o.What != api.OverrideMaintenance || nodeOf(o) == v.Config.Node || o.Waits() || !o.Revoked || o.Reason == "" {
+		ofOtherNode := o.What == api.OverrideMaintenance && nodeOf(o) != v.Config.Node
+		if !ofOtherNode || o.Waits() || !o.Revoked || o.Reason == "" {
 			continue
 		}
 		if order := b.MaintenanceOf(nodeOf(o)); order.Waits() {
-			events = append(events, journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + nodeOf(o), To: "refused there", By: order.By, Detail: o.Reason})
+			events = append(events, journal.Event{
+				Kind:    journal.KindOperator,
+				Subject: "maintenance of " + nodeOf(o),
+				To:      "refused there",
+				By:      order.By,
+				Detail:  o.Reason,
+			})
 		}
 	}
 	return events

@@ -28,7 +28,8 @@ func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 	for _, line := range lines {
 		b.log.Info("override dropped", "what", line)
 	}
-	b.active, b.dropped = kept, slices.Concat(waiting, without(b.active, kept))
+	b.dropped = slices.Concat(waiting, without(b.active, kept))
+	b.active = kept
 	b.revision++
 	return lines
 }

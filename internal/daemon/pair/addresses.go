@@ -56,7 +56,8 @@ func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
 		elsewhere := false
 		for name, r := range v.RoutersOf(p) {
 			heard := v.Heard[name].IsValid()
-			elsewhere = elsewhere || (r.State == vrrp.Master.String() && (!heard || slices.Contains(v.Advertised[name], a)))
+			elsewhere = elsewhere ||
+				(r.State == vrrp.Master.String() && (!heard || slices.Contains(v.Advertised[name], a)))
 		}
 		if !elsewhere {
 			return a

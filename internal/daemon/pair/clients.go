@@ -22,12 +22,14 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 		if p == nil || on.Node == v.Config.Node {
 			continue
 		}
-		if reported := v.RoutersOf(p)[config.RouterName(block.Name, block.Six())]; on.Master {
+		if on.Master {
+			reported := v.RoutersOf(p)[config.RouterName(block.Name, block.Six())]
 			r.Unwatched = !reported.Serves
 			on.Outage = reported.Outage
 			on.Remedy = "run haldir status on " + on.Node + ", which has the next step"
 		}
-		if name, lost := slicesx.Find(p.Lost, func(name string) bool { return v.needs(block, name) }); lost && p.Config == v.Config.Digest() {
+		needed := func(name string) bool { return v.needs(block, name) }
+		if name, lost := slicesx.Find(p.Lost, needed); lost && p.Config == v.Config.Digest() {
 			r.Lost = name
 			r.Apart = min(on.Node, v.Config.Node) + " and " + max(on.Node, v.Config.Node)
 		}

@@ -92,8 +92,8 @@ type On struct {
 	Without netip.Addr
 	// Servers names the servers on this node that are down, even if Lack has another cause. It is zero for other nodes.
 	Servers hindrance.Hindrance
-	// Gap names an address that the node does not hold although it is master, or would not hold if it became master. Its
-	// detail completes a sentence that begins with the address, as in "is missing".
+	// Gap names an address that the node does not hold although it is master, or would not hold if it became master.
+	// Its detail completes a sentence that begins with the address, as in "is missing".
 	Gap hindrance.Hindrance
 	// Outage describes why the clients of a master are not served, although its host lacks nothing. Remedy is the next
 	// step, which only the node itself knows.

@@ -24,7 +24,10 @@ func (m Moved) Message(now time.Time) peer.Move {
 	out := peer.Move{State: peer.Away, Asks: m.Asks}
 	if m.Here {
 		out.State = peer.Here
-	} else if out.Problem = m.Problem; m.Problem != "" && m.Again.After(now) {
+		return out
+	}
+	out.Problem = m.Problem
+	if m.Problem != "" && m.Again.After(now) {
 		out.Again = m.Again.Sub(now).Milliseconds()
 	}
 	return out

@@ -62,7 +62,8 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 // IsForeign reports whether a second master is a device other than a director, such as a printer with the same address.
 // That is certain only if all other directors report their roles.
 func (v *Pair) IsForeign(second OtherMaster) bool {
-	if second.Since.IsZero() || second.Evidence != ByARP || second.Director.IsValid() || v.Now.Sub(second.Since) <= reportDelay {
+	onlyByARP := second.Evidence == ByARP && !second.Director.IsValid()
+	if second.Since.IsZero() || !onlyByARP || v.Now.Sub(second.Since) <= reportDelay {
 		return false
 	}
 	mac, _ := net.ParseMAC(second.With)

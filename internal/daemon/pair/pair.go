@@ -228,7 +228,9 @@ func (v *Pair) others(block config.VRRP) []string {
 // over, it must be hearing a master, even if the speaker has not reported which one.
 func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr) string {
 	if from.IsValid() && !role.Holds() {
-		role.State, role.Master = vrrp.Backup, from // a router that is not eligible hears the master, too
+		// A router that is not eligible hears the master, too.
+		role.State = vrrp.Backup
+		role.Master = from
 	}
 	steady := SteadyIntervals * max(block.Interval, role.Interval)
 	if role.State != vrrp.Backup || (!role.Master.IsValid() && v.Now.Sub(role.Since) < steady) {
@@ -261,7 +263,8 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
 	routers := v.RoutersOf(p)
 	master := vrrp.Master.String()
-	return routers[config.RouterName(block, false)].State == master || routers[config.RouterName(block, true)].State == master
+	return routers[config.RouterName(block, false)].State == master ||
+		routers[config.RouterName(block, true)].State == master
 }
 
 // localState returns the state of a router on this node.

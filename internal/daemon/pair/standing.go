@@ -38,7 +38,8 @@ func (s Standing) Beyond(other Standing) Standing {
 		subjects := h.Subjects.All()
 		differing := slicesx.Filter(subjects, func(name string) bool { return !other.concerns(name) })
 		h.Subjects = hindrance.NamesOf(differing...)
-		if len(differing) > 0 || (len(subjects) == 0 && len(other.Tolerating(hindrance.Pools, hindrance.Unchecked)) == 0) {
+		if len(differing) > 0 ||
+			(len(subjects) == 0 && len(other.Tolerating(hindrance.Pools, hindrance.Unchecked)) == 0) {
 			more = append(more, h)
 		}
 	}
@@ -108,7 +109,8 @@ func (f Facts) Objections(r Router, from, to On) Standing {
 	if !to.Master {
 		all = s.Bars().Tolerating(hindrance.Untold)
 	}
-	if to.Bar.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort { // the former master would relieve it at once
+	// The former master would relieve it at once.
+	if to.Bar.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Bar)
 	}
 	return append(all, f.Losses(r, from, to)...)

@@ -13,7 +13,8 @@ import (
 // configured peer.
 func Proven(c *config.Config, masters []netip.Addr, from netip.Addr) bool {
 	from = from.Unmap().WithZone("")
-	return slices.Contains(masters, from) || slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return slices.Contains(v.Peers, from) })
+	hasPeer := func(v config.VRRP) bool { return slices.Contains(v.Peers, from) }
+	return slices.Contains(masters, from) || slices.ContainsFunc(c.VRRP, hasPeer)
 }
 
 // Concerns reports whether a director belongs to the same cluster as this one. Independent pairs on the
@@ -36,7 +37,8 @@ func related(c *config.Config, p peer.Peer) bool {
 		return false
 	}
 	ours := c.RouterNames()
-	return p.Node == c.Node || slices.ContainsFunc(p.Routers, func(r peer.Router) bool { return slices.Contains(ours, r.Name) })
+	isOurs := func(r peer.Router) bool { return slices.Contains(ours, r.Name) }
+	return p.Node == c.Node || slices.ContainsFunc(p.Routers, isOurs)
 }
 
 // Trusted returns the directors whose messages may influence this node. Unless messages must be signed, any host on the

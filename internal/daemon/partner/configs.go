@@ -24,10 +24,17 @@ const ConfirmedFile = "confirmed.json"
 
 var (
 	// unfollowed stands while this node cannot apply a change that it has missed.
-	unfollowed = problems.Kind{Log: "cannot apply the configuration of the other node; retrying", Level: slog.LevelError}
+	unfollowed = problems.Kind{
+		Log:   "cannot apply the configuration of the other node; retrying",
+		Level: slog.LevelError,
+	}
 
 	unsavedChange   = problems.Kind{Log: "cannot save the confirmed change", Level: slog.LevelError, Quiet: true}
-	unsavedPartners = problems.Kind{Log: "cannot save what is known of the other node", Level: slog.LevelWarn, Quiet: true}
+	unsavedPartners = problems.Kind{
+		Log:   "cannot save what is known of the other node",
+		Level: slog.LevelWarn,
+		Quiet: true,
+	}
 )
 
 // otherConfig is the configuration of another director with the same key. It is empty if both directors have the same

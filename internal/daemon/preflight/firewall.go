@@ -47,7 +47,9 @@ type listener struct {
 	at       netip.AddrPort
 }
 
-func stopped(running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool)) (wrong config.Diagnostics) {
+func stopped(
+	running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool),
+) (wrong config.Diagnostics) {
 	before := modes(running)
 	after := modes(next)
 	changes := hasSNAT(running) != hasSNAT(next)

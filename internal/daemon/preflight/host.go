@@ -26,7 +26,8 @@ import (
 // Director checks whether this host can be a director with a configuration. It returns either errors or warnings. If
 // there are no errors, it listens to the network for a few seconds.
 func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.Diagnostics) {
-	wrong, doubts := lacksIPVS(cfg, netif.Module, func(t ipvsctl.Tunnel) (bool, error) { return ipvsnl.SupportsTunnel(ctx, t) })
+	supports := func(t ipvsctl.Tunnel) (bool, error) { return ipvsnl.SupportsTunnel(ctx, t) }
+	wrong, doubts := lacksIPVS(cfg, netif.Module, supports)
 	if len(wrong) > 0 {
 		return wrong, nil
 	}
@@ -48,7 +49,11 @@ func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.D
 // lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
 // module of a scheduler, or a type of tunnel. The result doubts lists the features that might be missing. lacksIPVS
 // does not make the kernel load a module.
-func lacksIPVS(cfg *config.Config, module func(string) (netif.ModuleState, error), supports func(ipvsctl.Tunnel) (bool, error)) (wrong, doubts config.Diagnostics) {
+func lacksIPVS(
+	cfg *config.Config,
+	module func(string) (netif.ModuleState, error),
+	supports func(ipvsctl.Tunnel) (bool, error),
+) (wrong, doubts config.Diagnostics) {
 	if len(cfg.Services) == 0 {
 		return nil, nil
 	}
@@ -79,8 +84,11 @@ func lacksSchedulers(cfg *config.Config, module func(string) (netif.ModuleState,
 	for _, s := range cfg.Services {
 		if state, _ := module("ip_vs_" + s.Scheduler); state == netif.ModuleAbsent {
 			wrong = append(wrong, config.Diagnostic{
-				File: cfg.Files[0], Path: fmt.Sprintf("service %q scheduler", s.Name), Value: fmt.Sprintf("%q", s.Scheduler),
-				Message: "this kernel has no module ip_vs_" + s.Scheduler, Legal: "a scheduler that it has, such as \"wlc\"",
+				File:    cfg.Files[0],
+				Path:    fmt.Sprintf("service %q scheduler", s.Name),
+				Value:   fmt.Sprintf("%q", s.Scheduler),
+				Message: "this kernel has no module ip_vs_" + s.Scheduler,
+				Legal:   "a scheduler that it has, such as \"wlc\"",
 			})
 		}
 	}
@@ -95,7 +103,11 @@ func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 			if tunnel == (ipvsctl.Tunnel{}) {
 				continue // no tunnel, or IP in IP, which every kernel supports
 			}
-			found := config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("service %q tunnel.type", s.Name), Value: fmt.Sprintf("%q", tunnel.Type)}
+			found := config.Diagnostic{
+				File:  cfg.Files[0],
+				Path:  fmt.Sprintf("service %q tunnel.type", s.Name),
+				Value: fmt.Sprintf("%q", tunnel.Type),
+			}
 			if has, err := supports(tunnel); err != nil {
 				found.Message = "cannot tell whether this kernel supports these tunnels: " + err.Error()
 				doubts = append(doubts, found)
@@ -115,7 +127,12 @@ func unfitUnits(cfg *config.Config, problem func(unit string, listed []string) s
 	for _, v := range cfg.VRRP {
 		for i, unit := range v.Units {
 			if what := problem(unit, v.Units); v.Priority != 0 && what != "" {
-				found = append(found, config.Diagnostic{File: cfg.Files[0], Path: fmt.Sprintf("vrrp %q units[%d]", v.Name, i), Value: strconv.Quote(unit), Message: what})
+				found = append(found, config.Diagnostic{
+					File:    cfg.Files[0],
+					Path:    fmt.Sprintf("vrrp %q units[%d]", v.Name, i),
+					Value:   strconv.Quote(unit),
+					Message: what,
+				})
 			}
 		}
 	}
@@ -149,11 +166,15 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	found := usedRouterIDs(cfg, in.Segment.Adverts)
 	for _, f := range doctor.Examine(in) {
 		if slices.Contains(warnedFindings, f.ID) {
-			found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy)})
+			found = append(found, config.Diagnostic{
+				File:    cfg.Files[0],
+				Message: fmt.Sprintf("%s (remedy: %s)", f.Title, f.Remedy),
+			})
 		}
 	}
 	for _, u := range in.Segment.Unknown {
-		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: fmt.Sprintf("cannot read %s, so a router_id may be in use: %s", u.What, u.Reason)})
+		text := fmt.Sprintf("cannot read %s, so a router_id may be in use: %s", u.What, u.Reason)
+		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 	}
 	return found
 }
@@ -165,7 +186,9 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 		rival, used := slicesx.Find(heard, func(a facts.Advert) bool {
 			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.Contains(v.Peers, a.Source) &&
 				slices.ContainsFunc(v.VIPs(), func(own netip.Addr) bool { return own.Is4() == a.Source.Is4() }) &&
-				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool { return slices.Contains(v.VIPs(), address) })
+				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool {
+					return slices.Contains(v.VIPs(), address)
+				})
 		})
 		if v.Priority == 0 || !used {
 			continue

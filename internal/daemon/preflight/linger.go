@@ -23,7 +23,9 @@ func LacksLinger(cfg *config.Config, try func() error) (wrong, doubts config.Dia
 	}
 	block := cfg.VRRP[i]
 	found := config.Diagnostic{
-		Path: fmt.Sprintf("vrrp %q linger", block.Name), Value: strconv.Quote(block.Linger.String()), Message: err.Error(),
+		Path:    fmt.Sprintf("vrrp %q linger", block.Name),
+		Value:   strconv.Quote(block.Linger.String()),
+		Message: err.Error(),
 	}
 	if len(cfg.Files) > 0 {
 		found.File = cfg.Files[0]

@@ -15,7 +15,9 @@ type Progress struct{ All, Done, Failed int }
 
 // Pools runs every check of a configuration once, from this host. It returns all real servers, and whether each
 // would be in its pool. It calls report after each check.
-func Pools(ctx context.Context, cfg *config.Config, log *slog.Logger, report func(Progress)) ([]desired.Candidate, error) {
+func Pools(
+	ctx context.Context, cfg *config.Config, log *slog.Logger, report func(Progress),
+) ([]desired.Candidate, error) {
 	probes := desired.NewProbes(cfg)
 	here, elsewhere := probes.Here()
 	health := make(map[string]healthcheck.Verdict)

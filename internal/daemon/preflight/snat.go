@@ -23,7 +23,11 @@ func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (wrong, doubts c
 	if err == nil {
 		return nil, nil
 	}
-	found := config.Diagnostic{Path: fmt.Sprintf("service %q forward", cfg.Services[i].Name), Value: `"snat"`, Message: err.Error()}
+	found := config.Diagnostic{
+		Path:    fmt.Sprintf("service %q forward", cfg.Services[i].Name),
+		Value:   `"snat"`,
+		Message: err.Error(),
+	}
 	if len(cfg.Files) > 0 {
 		found.File = cfg.Files[0]
 	}

@@ -39,7 +39,9 @@ const trialTimeout = 2 * time.Second
 // tryTrackers checks trackers of this node once, and returns those that fail. This lets an operator notice a
 // misconfigured tracker before the tracker changes a priority. Trackers of interfaces and services are skipped, because
 // they have no check.
-func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers []facts.Server) []failedTracker {
+func tryTrackers(
+	ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers []facts.Server,
+) []failedTracker {
 	type use struct {
 		router config.VRRP
 		config.Tracker
@@ -62,7 +64,8 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 	runner := healthcheck.NewRunner(nil, slog.New(slog.DiscardHandler))
 	runner.Extend(track.Types())
 	var failed []failedTracker
-	_ = runner.Once(ctx, targets, func(t healthcheck.Target, r healthcheck.Result, _ time.Duration) { // an interrupted trial is inconclusive
+	// An interrupted trial is inconclusive.
+	_ = runner.Once(ctx, targets, func(t healthcheck.Target, r healthcheck.Result, _ time.Duration) {
 		if r.Outcome != healthcheck.Fail {
 			return
 		}
@@ -129,13 +132,15 @@ func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
 	for _, s := range servers {
 		switch {
 		case s.At.Port() == port && !s.Accepts(t.Address):
-			return fmt.Sprintf("; %s listens only on %s", cmp.Or(s.Program, "a server"), s.At), listenEverywhere(s.Program, port)
+			found := fmt.Sprintf("; %s listens only on %s", cmp.Or(s.Program, "a server"), s.At)
+			return found, listenEverywhere(s.Program, port)
 		case usualServers[s.Program] && s.Accepts(t.Address):
 			elsewhere = append(elsewhere, fmt.Sprintf("%s on port %d", s.Program, s.At.Port()))
 		}
 	}
 	elsewhere = slices.Compact(elsewhere)
-	return fmt.Sprintf("; nothing listens on port %d%s", port, phrase.IfSet(", but %s", phrase.Join(elsewhere[:min(len(elsewhere), 3)]...))), ""
+	examples := phrase.Join(elsewhere[:min(len(elsewhere), 3)]...)
+	return fmt.Sprintf("; nothing listens on port %d%s", port, phrase.IfSet(", but %s", examples)), ""
 }
 
 // listenEverywhere returns the setting that makes a server listen on all addresses.
@@ -149,9 +154,10 @@ func listenEverywhere(program string, port uint16) string {
 
 // usualServers are programs that often serve clients at a virtual address.
 var usualServers = map[string]bool{
-	"haproxy": true, "nginx": true, "apache2": true, "httpd": true, "envoy": true, "traefik": true, "caddy": true, "varnishd": true, "squid": true,
-	"lighttpd": true, "kube-apiserver": true, "postgres": true, "pgbouncer": true, "mysqld": true, "mariadbd": true, "proxysql": true,
-	"redis-server": true, "valkey-server": true, "mongod": true, "vault": true,
+	"haproxy": true, "nginx": true, "apache2": true, "httpd": true, "envoy": true,
+	"traefik": true, "caddy": true, "varnishd": true, "squid": true, "lighttpd": true,
+	"kube-apiserver": true, "postgres": true, "pgbouncer": true, "mysqld": true, "mariadbd": true,
+	"proxysql": true, "redis-server": true, "valkey-server": true, "mongod": true, "vault": true,
 }
 
 // proposeTrackers returns a warning for each virtual router whose server on this host is checked by neither a tracker
@@ -170,16 +176,20 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
 		s, runs := slicesx.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
 		if !runs { // a tracked program that clients do not reach
-			s, runs = slicesx.Find(servers, func(s facts.Server) bool { return tracked(s) && !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort })
+			s, runs = slicesx.Find(servers, func(s facts.Server) bool {
+				return tracked(s) && !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort
+			})
 		}
 		if !runs && cfg.IsAnycast(v.Name) {
-			text := `neither a service nor a tracker tells haldir whether this node serves: add a tracker of its server, such as { check = { port = 80 }, every = "300ms" }`
+			text := `neither a service nor a tracker tells haldir whether this node serves: ` +
+				`add a tracker of its server, such as { check = { port = 80 }, every = "300ms" }`
 			found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 		}
 		if !runs {
 			continue
 		}
-		text := fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: ", s.Program, s.At.Port())
+		text := fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: ",
+			s.Program, s.At.Port())
 		if !s.Accepts(loopback) {
 			if serves(s) && tracked(s) { // with net.ipv4.ip_nonlocal_bind, only its process can be tracked
 				continue
@@ -215,7 +225,8 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 	if err != nil {
 		err = fmt.Errorf("listing the servers of this host: %w", err)
 	}
-	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return withPrograms || t.Check.Type != "exec" }, servers) {
+	wanted := func(t config.Tracker) bool { return withPrograms || t.Check.Type != "exec" }
+	for _, f := range tryTrackers(ctx, cfg, wanted, servers) {
 		if !f.effect.Follows {
 			warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
 		}
@@ -243,7 +254,8 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 	servers, _ := facts.Servers() // only for better advice
 	var lines []string
 	moves := make(map[string]string) // by block
-	for _, f := range tryTrackers(ctx, cfg, func(t config.Tracker) bool { return !known[t.Target()] && !known[t.Name()] }, servers) {
+	isNew := func(t config.Tracker) bool { return !known[t.Target()] && !known[t.Name()] }
+	for _, f := range tryTrackers(ctx, cfg, isNew, servers) {
 		if f.effect.Follows && !master[f.router] {
 			continue
 		}

@@ -23,11 +23,14 @@ import (
 func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*config.Config, error) {
 	next, err := r.Load(running, change.Files)
 	if err == nil && next.Node != running.Node {
-		err = errors.New(`the file has the name of one node: remove "name" from [node], and use haldir run --node or the host name`)
+		err = errors.New(`the file has the name of one node: ` +
+			`remove "name" from [node], and use haldir run --node or the host name`)
 	}
 	if err == nil && change.Digest != "" && change.Digest != next.Digest() {
 		places := slicesx.Map(slices.Sorted(maps.Keys(next.Secrets)), secret.Where)
-		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s (remedy: make it the same on both nodes)", change.From, strings.Join(places, ", or in "))
+		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s "+
+			"(remedy: make it the same on both nodes)",
+			change.From, strings.Join(places, ", or in "))
 	}
 	if err == nil && change.From != running.Node {
 		err = r.wouldLose(change.From, running, next.Texts)
@@ -89,7 +92,9 @@ func (r *Reloader) install(installed func(Installed)) {
 			err = r.installFiles(s.Config.Texts)
 		}
 		if err != nil {
-			r.env.Problems.Set(uninstalled, fmt.Errorf("a restart returns to the previous configuration, because the files of %s cannot be installed: %w", s.From, err))
+			problem := fmt.Errorf("a restart returns to the previous configuration, "+
+				"because the files of %s cannot be installed: %w", s.From, err)
+			r.env.Problems.Set(uninstalled, problem)
 			return
 		}
 	}

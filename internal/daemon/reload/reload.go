@@ -37,7 +37,9 @@ const (
 )
 
 // Reconfigure does a reload, a rollback, or a dry run of either.
-func (r *Reloader) Reconfigure(ctx context.Context, request api.ReconfigureRequest, scope Scope) (api.ReloadResult, error) {
+func (r *Reloader) Reconfigure(
+	ctx context.Context, request api.ReconfigureRequest, scope Scope,
+) (api.ReloadResult, error) {
 	if err := r.takeTurn(ctx); err != nil {
 		return api.ReloadResult{}, err
 	}
@@ -47,7 +49,9 @@ func (r *Reloader) Reconfigure(ctx context.Context, request api.ReconfigureReque
 
 // reconfigure replaces the running configuration in four steps: load the next one, activate it, save it for the
 // director that follows a crash, and wait for the kernel. A dry run ends after the first step.
-func (r *Reloader) reconfigure(ctx context.Context, request api.ReconfigureRequest, scope Scope) (api.ReloadResult, error) {
+func (r *Reloader) reconfigure(
+	ctx context.Context, request api.ReconfigureRequest, scope Scope,
+) (api.ReloadResult, error) {
 	r.Reloading()
 	defer r.Ready()
 	next, err := r.Prepare(ctx, request)
@@ -108,14 +112,20 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	running := s.Config
 	switch {
 	case request.Previous && s.previous == nil:
-		err = fmt.Errorf("%w: no previous configuration: none was replaced since haldir started, or the last change is already undone", api.ErrInvalid)
+		err = fmt.Errorf("%w: no previous configuration: "+
+			"none was replaced since haldir started, or the last change is already undone",
+			api.ErrInvalid)
 	case request.Previous:
-		if next.Config, err = r.LoadTexts(s.previous, config.HostValues{Node: running.Node, Secrets: s.secrets}); err == nil {
-			files, wrong := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) { return r.Load(running, nil) })
+		values := config.HostValues{Node: running.Node, Secrets: s.secrets}
+		if next.Config, err = r.LoadTexts(s.previous, values); err == nil {
+			files, wrong := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) {
+				return r.Load(running, nil)
+			})
 			next.unfiled = wrong != nil || len(load.Changes(next.Config, files)) > 0
 		}
 	case !s.Until.IsZero() && !request.DryRun:
-		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s (remedy: haldir confirm or haldir rollback)",
+		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s "+
+			"(remedy: haldir confirm or haldir rollback)",
 			api.ErrInvalid, s.Until.Format(time.TimeOnly))
 	case request.Change != nil:
 		next.Config, err = r.loadChange(running, request.Change)
@@ -127,7 +137,8 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 	next.changes = load.Changes(running, next.Config)
 	next.Back = request.Previous
-	if len(next.changes) == 0 && (foreign(request, running) || (s.WaitsOnPair() && request.Previous)) && !slices.Equal(running.Texts, next.Config.Texts) {
+	textsMatter := foreign(request, running) || (s.WaitsOnPair() && request.Previous)
+	if len(next.changes) == 0 && textsMatter && !slices.Equal(running.Texts, next.Config.Texts) {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
 	}
 	if len(next.changes) > 0 {
@@ -159,7 +170,8 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 	}
 	result := api.ReloadResult{At: time.Now(), Errors: ErrorLines(cause)}
 	if !request.DryRun {
-		r.env.Log.Error("configuration refused; nothing was changed", "errors", len(result.Errors), "first", result.Errors[0])
+		r.env.Log.Error("configuration refused; nothing was changed",
+			"errors", len(result.Errors), "first", result.Errors[0])
 		e := eventOf(result, request, api.CallerOf(ctx).String())
 		if foreign(request, r.State().Config) { // the status must not blame the files of this node
 			e.Detail = "the files of " + request.Change.From + ": " + e.Detail
@@ -172,7 +184,9 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 }
 
 // activate replaces the running configuration, and keeps the previous one for a rollback.
-func (r *Reloader) activate(ctx context.Context, request api.ReconfigureRequest, next Candidate) (api.ReloadResult, error) {
+func (r *Reloader) activate(
+	ctx context.Context, request api.ReconfigureRequest, next Candidate,
+) (api.ReloadResult, error) {
 	at := time.Now()
 	before := r.State()
 	dropped, err := r.node.Activate(ctx, next)
@@ -280,7 +294,8 @@ func worseThanMaster(facts pair.Facts, r pair.Router) map[string]string {
 	all := make(map[string]string)
 	for _, on := range r.On {
 		if losses := facts.Losses(r, master, on); len(losses) > 0 {
-			all[on.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s", on.Node, verdict.Objection(losses[0]))
+			all[on.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s",
+				on.Node, verdict.Objection(losses[0]))
 		}
 	}
 	return all

@@ -28,7 +28,8 @@ type Node interface {
 	// Preview reads what the next configuration needs from the host, and what this node knows of the pair. It changes
 	// nothing. An error refuses the configuration.
 	Preview(ctx context.Context, running, next *config.Config) (Preview, error)
-	// Activate makes a configuration the running one. It returns a line for each order of an operator that this has ended.
+	// Activate makes a configuration the running one. It returns a line for each order of an operator that this has
+	// ended.
 	Activate(ctx context.Context, c Candidate) (dropped []string, err error)
 	// AwaitHost waits until the host has followed.
 	AwaitHost(ctx context.Context) (apply.Outcome, error)
@@ -92,7 +93,14 @@ type Reloader struct {
 
 // New returns a Reloader. Its method First must be called before all others.
 func New(n Node, o Options, env node.Env) *Reloader {
-	return &Reloader{Options: o, node: n, env: env, turn: syncx.NewTurn(), rereading: syncx.NewTurn(), onLocalChange: func() []string { return nil }}
+	return &Reloader{
+		Options:       o,
+		node:          n,
+		env:           env,
+		turn:          syncx.NewTurn(),
+		rereading:     syncx.NewTurn(),
+		onLocalChange: func() []string { return nil },
+	}
 }
 
 // OnLocalChange sets a function that is called when a reload or a rollback has changed only this node. It must be set

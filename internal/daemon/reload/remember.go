@@ -81,7 +81,8 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 	if previous := read(oldPrevious); previous != nil {
 		last.previous = previous
 	}
-	r.RunFolder.SetAsideDamaged("an unconfirmed change stays", statefile.Load(r.RunFolder.Path(oldRollback), &last.Rollback))
+	damage := statefile.Load(r.RunFolder.Path(oldRollback), &last.Rollback)
+	r.RunFolder.SetAsideDamaged("an unconfirmed change stays", damage)
 }
 
 // Remember saves the running and the previous configuration for the director that follows a crash. An error also
@@ -114,7 +115,8 @@ func (r *Reloader) Forgotten() bool {
 func (r *Reloader) Forget() error {
 	switch s := r.State(); {
 	case !s.RolledBack.IsZero():
-		r.env.Log.Warn("the running configuration was older than the files; a start applies the files", "since", s.RolledBack)
+		r.env.Log.Warn("the running configuration was older than the files; a start applies the files",
+			"since", s.RolledBack)
 	case !s.Until.IsZero():
 		r.env.Log.Warn("the last change of the configuration was not confirmed; a start applies the files, so it stays")
 	}

@@ -20,14 +20,14 @@ type Rollback struct {
 	// previous is the configuration that the last change replaced, or nil if there is none.
 	previous []config.Text
 	secrets  secret.Values // the secrets that the previous configuration read from files
-	// Until is when the previous configuration is restored unless an operator confirms the running one. It is zero if no
-	// change waits to be confirmed.
+	// Until is when the previous configuration is restored unless an operator confirms the running one. It is zero if
+	// no change waits to be confirmed.
 	Until time.Time `json:"until"`
 	// RolledBack is when a rollback made the running configuration older than the files. It is zero
 	// if the node runs the configuration of the files.
 	RolledBack time.Time `json:"rolled_back"`
-	// From is the node whose files are running here, until they are confirmed and installed. Before is the digest of the
-	// configuration that they replaced.
+	// From is the node whose files are running here, until they are confirmed and installed. Before is the digest of
+	// the configuration that they replaced.
 	From   string `json:"from,omitempty"`
 	Before string `json:"before,omitempty"`
 }
@@ -66,7 +66,9 @@ func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replac
 
 // Confirm makes the last change permanent. With the scope AllNodes, it confirms only a change that was made for the
 // whole pair. It calls the function installed as Install does.
-func (r *Reloader) Confirm(ctx context.Context, scope Scope, installed func(Installed)) (result api.ConfirmResult, err error) {
+func (r *Reloader) Confirm(
+	ctx context.Context, scope Scope, installed func(Installed),
+) (result api.ConfirmResult, err error) {
 	if err := r.takeTurn(ctx); err != nil {
 		return result, err
 	}
@@ -78,7 +80,8 @@ func (r *Reloader) Confirm(ctx context.Context, scope Scope, installed func(Inst
 	case scope == AllNodes && s.From == "":
 		return result, api.Invalid("no change of the pair waits to be confirmed")
 	case s.Until.IsZero() && !s.RolledBack.IsZero():
-		return result, api.Invalid("no change waits to be confirmed: the last one was undone at %s", s.RolledBack.Local().Format(time.DateTime))
+		return result, api.Invalid("no change waits to be confirmed: the last one was undone at %s",
+			s.RolledBack.Local().Format(time.DateTime))
 	case s.Until.IsZero():
 		return result, fmt.Errorf("%w: no change waits to be confirmed", api.ErrInvalid)
 	}

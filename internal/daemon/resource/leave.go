@@ -90,7 +90,8 @@ func (s *Set) updateLeaves(v node.View, b *block) {
 		if !role.State.Holds() {
 			l.successor = ""
 		}
-		untaken := causes[l.Cause].successorFirst && slices.ContainsFunc(together, func(name string) bool { return s.blocks[name].untaken() })
+		isUntaken := func(name string) bool { return s.blocks[name].untaken() }
+		untaken := causes[l.Cause].successorFirst && slices.ContainsFunc(together, isUntaken)
 		l.releases = l.releases || !untaken
 		s.wakeAt(l.Deadline, v.Now)
 	}
@@ -152,5 +153,7 @@ func (b *block) bestBackup(v node.View) string {
 
 // Masters returns the routers with resources of which this node is master.
 func (s *Set) Masters(v node.View) []config.VRRP {
-	return slicesx.Filter(v.Routers, func(r config.VRRP) bool { return s.blocks[config.Block(r.Name)] != nil && v.IsMaster(r) })
+	return slicesx.Filter(v.Routers, func(r config.VRRP) bool {
+		return s.blocks[config.Block(r.Name)] != nil && v.IsMaster(r)
+	})
 }

@@ -48,10 +48,12 @@ func (s *Set) Report(name string) Report {
 		report.Failure = r.failure(r.problem())
 	}
 	if r := b.first(Pulled, func(*resource) bool { return b.untaken() }); r != nil {
-		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)", b.successor(), r.spec.Name, desired.MoveTimeout, cmp.Or(b.others.problem, "no answer"))
+		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)",
+			b.successor(), r.spec.Name, desired.MoveTimeout, cmp.Or(b.others.problem, "no answer"))
 	}
 	if running != nil && b.releases() {
-		report.Unstopped = fmt.Sprintf("%s within %v", cmp.Or(running.problem(), running.spec.Name+" did not stop"), desired.MoveTimeout)
+		problem := cmp.Or(running.problem(), running.spec.Name+" did not stop")
+		report.Unstopped = fmt.Sprintf("%s within %v", problem, desired.MoveTimeout)
 	}
 	return report
 }
@@ -163,7 +165,8 @@ func (r *resource) failure(why string) string {
 func (s *Set) Closed() (all []netip.Addr) {
 	for _, name := range slices.Sorted(maps.Keys(s.blocks)) {
 		b := s.blocks[name]
-		if b.first(Exclusive, func(r *resource) bool { return r.Goal() < Here || (!r.Reached() && r.Err == nil) }) != nil {
+		pending := func(r *resource) bool { return r.Goal() < Here || (!r.Reached() && r.Err == nil) }
+		if b.first(Exclusive, pending) != nil {
 			all = append(all, b.config.VIPs()...)
 		}
 	}
@@ -180,7 +183,9 @@ type Taken struct {
 func (s *Set) Taken(v node.View) map[string]Taken {
 	all := make(map[string]Taken)
 	for name, b := range s.blocks {
-		if r, role := b.leastAdvanced(), v.RoleOf(&b.config); r != nil && r.Reached() && role.State == vrrp.Master {
+		r := b.leastAdvanced()
+		role := v.RoleOf(&b.config)
+		if r != nil && r.Reached() && role.State == vrrp.Master {
 			all[name] = Taken{r.Since, role.Since}
 		}
 	}

@@ -24,7 +24,8 @@ type Set struct {
 	began   time.Time         // of the first call of Hear
 	due     time.Time         // see Next
 	lastJob uint64
-	// retired holds the exclusive resources that the configuration has lost, one in each block, until they have stopped.
+	// retired holds the exclusive resources that the configuration has lost, one in each block, until they have
+	// stopped.
 	retired []*block
 	// interrupted lists the running jobs whose result is no longer wanted.
 	interrupted []uint64
@@ -133,7 +134,10 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 		if spec.Checks && !r.Checks && r.Reached() {
 			r.Due = now // the first check
 		}
-		r.spec, r.Checks, r.Interval, r.Probation = spec, spec.Checks, spec.Interval, spec.Probation
+		r.spec = spec
+		r.Checks = spec.Checks
+		r.Interval = spec.Interval
+		r.Probation = spec.Probation
 		resources = append(resources, r)
 	}
 	if len(resources) == 0 {
@@ -202,7 +206,14 @@ func (s *Set) startJob(jobs []Job, v node.View, b *block, r *resource) []Job {
 	s.lastJob++
 	r.job = s.lastJob
 	return append(jobs, Job{
-		ID: r.job, Driver: r.driver, Spec: r.spec, Block: b.config, Node: v.Config.Node, Action: action, Goal: r.Goal(), Fresh: r.OnProbation(v.Now),
+		ID:     r.job,
+		Driver: r.driver,
+		Spec:   r.spec,
+		Block:  b.config,
+		Node:   v.Config.Node,
+		Action: action,
+		Goal:   r.Goal(),
+		Fresh:  r.OnProbation(v.Now),
 	})
 }
 
@@ -249,7 +260,8 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 		r.epoch = role.Epoch
 		r.Doubt(now)
 	}
-	r.contested, r.missing = contested, since(r.missing, master && !r.Reached(), now)
+	r.missing = since(r.missing, master && !r.Reached(), now)
+	r.contested = contested
 }
 
 // followExclusive starts a resource once this node is master and clients can reach it. It stops the resource if this

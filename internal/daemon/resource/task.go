@@ -210,7 +210,8 @@ func (t *task) lose(err error, now time.Time) {
 }
 
 func (t *task) backOff(now time.Time) {
-	t.Due, t.pause = now.Add(t.pause), min(2*t.pause, lastPause)
+	t.Due = now.Add(t.pause)
+	t.pause = min(2*t.pause, lastPause)
 }
 
 // schedule sets the time of the next action while the goal is reached.

@@ -27,7 +27,16 @@ const orphanGrace = 5 * time.Second
 // moment ago, and the switch might not forward yet. The pulse records the heartbeats of the speaker, and shows whether
 // the director is able to apply a takeover. The function oneProcessor sets or lifts a limit of one processor for the
 // process.
-func Run(ctx context.Context, director supervisor.Link, network vrrp.Network, booted bool, orphaned <-chan struct{}, pulse *supervisor.Pulse, oneProcessor func(bool), log *slog.Logger) error {
+func Run(
+	ctx context.Context,
+	director supervisor.Link,
+	network vrrp.Network,
+	booted bool,
+	orphaned <-chan struct{},
+	pulse *supervisor.Pulse,
+	oneProcessor func(bool),
+	log *slog.Logger,
+) error {
 	s := &server{director: director, log: log, pulse: pulse, oneProcessor: oneProcessor}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
 	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
@@ -215,7 +224,15 @@ func (s *server) state(ctx context.Context, kind string, id uint64) error {
 	if err := cmp.Or(noRouters, noLinks, noLateness); err != nil {
 		return fmt.Errorf("reading the routers' state: %w", err)
 	}
-	s.send(kind, "", State{ID: id, PID: os.Getpid(), At: time.Now(), Configured: s.configured, Routers: routers, Links: links, Lateness: lateness})
+	s.send(kind, "", State{
+		ID:         id,
+		PID:        os.Getpid(),
+		At:         time.Now(),
+		Configured: s.configured,
+		Routers:    routers,
+		Links:      links,
+		Lateness:   lateness,
+	})
 	return nil
 }
 

@@ -58,7 +58,11 @@ type RoleEvent struct {
 
 // New returns a detector. The map directors is the result of Directors in an earlier process.
 func New(directors map[string]Location, log *slog.Logger) *Detector {
-	return &Detector{log: log, others: make(map[string]*otherMaster), beacons: beacons{from: make(map[string]beaconSender), known: directors}}
+	return &Detector{
+		log:     log,
+		others:  make(map[string]*otherMaster),
+		beacons: beacons{from: make(map[string]beaconSender), known: directors},
+	}
 }
 
 // edit returns the map others to a caller that might change its entries.
@@ -89,7 +93,8 @@ func (d *Detector) Advance(v node.View) Work {
 	}
 	for _, l := range d.lines {
 		addresses := strings.Join(slicesx.Map(v.InForce(l.router).VIPs(), netip.Addr.String), ",")
-		d.log.With("address", addresses, "router", l.router, "node", v.Config.Node).Log(context.Background(), l.level, l.message, l.attrs...)
+		log := d.log.With("address", addresses, "router", l.router, "node", v.Config.Node)
+		log.Log(context.Background(), l.level, l.message, l.attrs...)
 	}
 	d.lines = nil
 	work := d.work
@@ -179,9 +184,15 @@ func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
 }
 
 func (d *Detector) began(router string, r *otherMaster, now time.Time) {
-	d.note(slog.LevelError, router, "split brain: another host has the virtual addresses too", "with", r.With, "evidence", r.Evidence)
+	d.note(slog.LevelError, router, "split brain: another host has the virtual addresses too",
+		"with", r.With, "evidence", r.Evidence)
 	d.record(journal.Event{
-		At: r.Since, Kind: journal.KindSplitBrain, Subject: router, To: "began", Reason: r.Evidence, Detail: "with " + r.With,
+		At:      r.Since,
+		Kind:    journal.KindSplitBrain,
+		Subject: router,
+		To:      "began",
+		Reason:  r.Evidence,
+		Detail:  "with " + r.With,
 	}, now)
 }
 
@@ -206,6 +217,7 @@ func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, n
 	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
 	d.record(journal.Event{
 		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: outcome,
-		Detail: fmt.Sprintf("it lasted %v, from %s to %s", lasted, began.Format(clockFormat), ended.Format(clockFormat)),
+		Detail: fmt.Sprintf("it lasted %v, from %s to %s",
+			lasted, began.Format(clockFormat), ended.Format(clockFormat)),
 	}, now)
 }

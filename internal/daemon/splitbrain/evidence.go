@@ -17,8 +17,8 @@ const (
 	// urgentInterval replaces queryInterval during a split brain. Once the second master stops
 	// answering, the hosts that used it have to be corrected at once.
 	urgentInterval = 200 * time.Millisecond
-	// forgetAfter is how long a second master may give no sign before it counts as gone. The limit is never shorter than
-	// two advertisement intervals.
+	// forgetAfter is how long a second master may give no sign before it counts as gone. The limit is never shorter
+	// than two advertisement intervals.
 	forgetAfter = 2 * time.Second
 	// endedForgetAfter replaces forgetAfter if the second master reports that it gave way. If it stays master
 	// nevertheless, it is seen again within this time, because the speaker reports its adverts once a second.
@@ -186,7 +186,9 @@ func (r *otherMaster) released(at time.Time, led bool) bool {
 	if !r.Since.IsZero() {
 		since = r.Since
 	}
-	if !r.role.State.Holds() || (r.Since.IsZero() && !led) || !at.After(since) || !at.After(r.lastRelease.Add(urgentInterval)) {
+	wasMaster := !r.Since.IsZero() || led
+	isNews := at.After(since) && at.After(r.lastRelease.Add(urgentInterval))
+	if !r.role.State.Holds() || !wasMaster || !isNews {
 		return false
 	}
 	r.lastRelease = at
@@ -221,7 +223,8 @@ func (r *otherMaster) overlap(since time.Time) time.Duration {
 // over ends a split brain if the second master is gone, or if this node is no longer master. It reports whether the
 // split brain has ended.
 func (r *otherMaster) over(now time.Time) bool {
-	if r.Since.IsZero() || r.role.State == vrrp.Leaving || (r.role.State.Holds() && now.Before(r.expiry()) && !r.gone()) {
+	if r.Since.IsZero() || r.role.State == vrrp.Leaving ||
+		(r.role.State.Holds() && now.Before(r.expiry()) && !r.gone()) {
 		return false
 	}
 	r.Since = time.Time{}

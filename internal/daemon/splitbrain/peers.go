@@ -50,9 +50,11 @@ func (d *Detector) welcome(v node.View, before []peer.Peer) {
 	back := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
 	// A director that has just got an address did not listen for its announcement.
 	extended := func(p peer.Peer) bool {
-		return p.At.Equal(v.Now) && p.Config == v.Config.Digest() && slices.ContainsFunc(before, func(b peer.Peer) bool {
-			return b.Run == p.Run && b.Config != p.Config && len(b.Addresses) > 0 && !slices.Equal(b.Addresses, v.Config.VIPs())
-		})
+		return p.At.Equal(v.Now) && p.Config == v.Config.Digest() &&
+			slices.ContainsFunc(before, func(b peer.Peer) bool {
+				reloaded := b.Run == p.Run && b.Config != p.Config
+				return reloaded && len(b.Addresses) > 0 && !slices.Equal(b.Addresses, v.Config.VIPs())
+			})
 	}
 	if slices.ContainsFunc(v.Peers, back) || slices.ContainsFunc(v.Peers, extended) {
 		// Forged messages must not cause endless announcements.
@@ -96,9 +98,14 @@ func (d *Detector) reportOverlap(router, other string, overlap time.Duration, no
 		return
 	}
 	overlap = overlap.Round(time.Millisecond)
-	d.note(slog.LevelWarn, router, "split brain, discovered after its end: another node was master too", "with", other, "for", overlap)
+	d.note(slog.LevelWarn, router, "split brain, discovered after its end: another node was master too",
+		"with", other, "for", overlap)
 	d.record(journal.Event{
-		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: "this node gave way when it heard of it",
-		Detail: fmt.Sprintf("with %s, it lasted %v", other, overlap),
+		At:      now,
+		Kind:    journal.KindSplitBrain,
+		Subject: router,
+		To:      "over",
+		Reason:  "this node gave way when it heard of it",
+		Detail:  fmt.Sprintf("with %s, it lasted %v", other, overlap),
 	}, now)
 }

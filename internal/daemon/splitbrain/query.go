@@ -16,8 +16,8 @@ import (
 const (
 	// maxQueries is how many queries may run at the same time.
 	maxQueries = 4
-	// maxQueryAddresses is the maximum number of addresses in one query. Each address costs a few frames that every host
-	// of the segment has to read.
+	// maxQueryAddresses is the maximum number of addresses in one query. Each address costs a few frames that every
+	// host of the segment has to read.
 	maxQueryAddresses = 32
 )
 
@@ -67,7 +67,8 @@ func serversOf(v node.View, four bool) (some []netip.Addr) {
 // Answer is the result of a query.
 type Answer struct {
 	Query Query
-	// Claimants and Known have the MAC address of each host that answered for an address of the query, or of Query.Known.
+	// Claimants and Known have the MAC address of each host that answered for an address of the query, or of
+	// Query.Known.
 	Claimants, Known map[netip.Addr]string
 	Err              error
 }
@@ -103,7 +104,8 @@ func (d *Detector) startQueries(v node.View) {
 			continue
 		}
 		router := v.InForce(name)
-		if len(router.Addresses) == 0 || router.Move != nil { // a cloud ignores ARP, and two nodes have its addresses during a handover
+		// A cloud ignores ARP, and two nodes have its addresses during a handover.
+		if len(router.Addresses) == 0 || router.Move != nil {
 			r.queryAt = time.Time{}
 			continue
 		}
@@ -117,10 +119,17 @@ func (d *Detector) startQueries(v node.View) {
 				continue // until another query has ended
 			}
 			n = len(due)
-			due = append(due, Query{Interface: ifname, Directors: directorsOf(v, address.Is4()), servers: serversOf(v, address.Is4()), virtual: v.Holders})
+			due = append(due, Query{
+				Interface: ifname,
+				Directors: directorsOf(v, address.Is4()),
+				servers:   serversOf(v, address.Is4()),
+				virtual:   v.Holders,
+			})
 		}
 		q := &due[n]
-		q.Timeout, q.routers, q.Addresses = max(q.Timeout, r.queryTimeout()), append(q.routers, name), append(q.Addresses, address)
+		q.Timeout = max(q.Timeout, r.queryTimeout())
+		q.routers = append(q.routers, name)
+		q.Addresses = append(q.Addresses, address)
 		r.queryStarted(len(router.Addresses))
 	}
 	d.queries += len(due)
@@ -141,7 +150,10 @@ func (d *Detector) Answer(v node.View, a Answer) {
 	if a.Err != nil {
 		d.log.Debug("cannot query which hosts have our addresses", "addresses", a.Query.Addresses, "error", a.Err)
 	}
-	directors, servers, proxy := make(map[string]netip.Addr), make(map[string]netip.Addr), "" // by MAC address
+	// Both maps are keyed by MAC address.
+	directors := make(map[string]netip.Addr)
+	servers := make(map[string]netip.Addr)
+	proxy := ""
 	for address, mac := range a.Known {
 		switch {
 		case slices.Contains(a.Query.Directors, address):
@@ -162,7 +174,8 @@ func (d *Detector) Answer(v node.View, a Answer) {
 			if a.Err == nil && r.stoppedAnswering(v.Now, claimant) {
 				d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
 			}
-			if director := directors[claimant]; claimant != "" {
+			if claimant != "" {
+				director := directors[claimant]
 				if director.IsValid() || claimant != r.With { // keep the known director if one answer is lost
 					r.Director = director
 				}

@@ -26,8 +26,14 @@ func (v *View) addAnycast(s *api.Status) {
 	if s.OnlyAnycast() {
 		judged := verdict.JudgeOffers(offers)
 		s.Pair = api.PairStatus{
-			State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: judged.Remedy, Evidence: v.evidence(judged, pair.Facts{}),
-			Served: judged.Served, By: append([]string{}, judged.By...), Nodes: []string{s.Node},
+			State:    string(judged.State),
+			Text:     judged.Text,
+			Lines:    judged.Lines,
+			Remedy:   judged.Remedy,
+			Evidence: v.evidence(judged, pair.Facts{}),
+			Served:   judged.Served,
+			By:       append([]string{}, judged.By...),
+			Nodes:    []string{s.Node},
 		}
 	}
 	for _, o := range offers {
@@ -44,9 +50,13 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 	o := v.Offers[block.Name]
 	out := api.AnycastStatus{
 		Name: block.Name, State: string(cmp.Or(o.State, node.Starting)), Since: o.Since, Reason: o.Why,
-		Addresses: slicesx.Map(block.Addresses, func(a netip.Addr) api.AddressStatus { return v.address(block.Interface, config.HostPrefix(a)) }),
-		Trackers:  slicesx.Map(block.Track, func(t config.Tracker) api.TrackerStatus { return v.tracker(t, block.Block()) }),
-		Notified:  v.notified(notify.Subject{Anycast: true, Name: block.Name}),
+		Addresses: slicesx.Map(block.Addresses, func(a netip.Addr) api.AddressStatus {
+			return v.address(block.Interface, config.HostPrefix(a))
+		}),
+		Trackers: slicesx.Map(block.Track, func(t config.Tracker) api.TrackerStatus {
+			return v.tracker(t, block.Block())
+		}),
+		Notified: v.notified(notify.Subject{Anycast: true, Name: block.Name}),
 	}
 	if o.Until.After(v.Now) {
 		out.Lingers = api.Since(v.Now, o.Until)
@@ -58,10 +68,21 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 func (v *View) offer(a api.AnycastStatus) verdict.Offer {
 	state := v.Offers[a.Name]
 	clients := v.Clients[a.Name]
-	o := verdict.Offer{Node: v.Config.Node, Offered: state.State == node.Offered, Why: state.Why, Failed: state.Failed, Lingers: a.Lingers.Duration()}
-	text := func(address api.AddressStatus) string { host, _, _ := strings.Cut(address.Address, "/"); return host }
+	o := verdict.Offer{
+		Node:    v.Config.Node,
+		Offered: state.State == node.Offered,
+		Why:     state.Why,
+		Failed:  state.Failed,
+		Lingers: a.Lingers.Duration(),
+	}
+	text := func(address api.AddressStatus) string {
+		host, _, _ := strings.Cut(address.Address, "/")
+		return host
+	}
 	o.Addresses = slicesx.Map(a.Addresses, text)
-	wrong := slicesx.Filter(a.Addresses, func(address api.AddressStatus) bool { return address.Present != nil && *address.Present != o.Offered })
+	wrong := slicesx.Filter(a.Addresses, func(address api.AddressStatus) bool {
+		return address.Present != nil && *address.Present != o.Offered
+	})
 	switch {
 	case len(wrong) > 0 && o.Offered:
 		o.Offered = false
@@ -97,7 +118,8 @@ func anycastProblems(addf func(string, ...any), a api.AnycastStatus) {
 	}
 	for _, address := range a.Addresses {
 		if address.PutBack >= manyRemovals {
-			addf("%s: another program keeps removing %s from %s (put back %d times within a minute)", what, address.Address, address.Interface, address.PutBack)
+			addf("%s: another program keeps removing %s from %s (put back %d times within a minute)",
+				what, address.Address, address.Interface, address.PutBack)
 		}
 	}
 	notifyProblem(addf, what, a.Notified)

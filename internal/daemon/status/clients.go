@@ -22,9 +22,13 @@ func (v *View) evidence(judged verdict.Verdict, facts pair.Facts) string {
 	var all evidence.Finding
 	for i, block := range v.Config.VRRP {
 		all = all.Add(v.Clients[block.Name])
-		master, found := slicesx.Find(facts.Routers[i].On, func(on pair.On) bool { return on.Master && on.Node != v.Config.Node })
+		master, found := slicesx.Find(facts.Routers[i].On, func(on pair.On) bool {
+			return on.Master && on.Node != v.Config.Node
+		})
 		if found && facts.Routers[i].Unwatched && v.Config.KnowsServers(block) {
-			all = all.Add(evidence.Finding{Doubt: fmt.Sprintf("whether clients get answers: %s reports no evidence (haldir status there shows why)", master.Node)})
+			doubt := fmt.Sprintf("whether clients get answers: %s reports no evidence (haldir status there shows why)",
+				master.Node)
+			all = all.Add(evidence.Finding{Doubt: doubt})
 		}
 	}
 	for _, block := range v.Config.Anycast {

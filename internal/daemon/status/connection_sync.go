@@ -16,10 +16,17 @@ func (v *View) syncStatus() *api.SyncStatus {
 	if len(desired) == 0 {
 		return nil
 	}
-	out := &api.SyncStatus{Interface: v.Config.Sync.Interface, ID: v.Config.Sync.ID, Connections: v.SyncCounts.Value, Others: v.peerConnections()}
+	out := &api.SyncStatus{
+		Interface:   v.Config.Sync.Interface,
+		ID:          v.Config.Sync.ID,
+		Connections: v.SyncCounts.Value,
+		Others:      v.peerConnections(),
+	}
 	if v.SyncDaemons.Err == nil {
 		runs := func(want ipvsctl.SyncDaemon) *bool {
-			return new(slices.ContainsFunc(v.SyncDaemons.Value, func(d ipvsctl.SyncDaemon) bool { return d.Same(want) }))
+			return new(slices.ContainsFunc(v.SyncDaemons.Value, func(d ipvsctl.SyncDaemon) bool {
+				return d.Same(want)
+			}))
 		}
 		out.Sends = runs(desired[0])
 		out.Listens = runs(desired[1])

@@ -45,7 +45,8 @@ func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api
 	if verdict.Share.Asked {
 		out.Share = &verdict.Share.Percent
 	}
-	out.Stale = verdict.Status != "" && (verdict.Known || verdict.Checked.IsZero() || now.Sub(verdict.Checked) > staleAfter(t))
+	outdated := verdict.Known || verdict.Checked.IsZero() || now.Sub(verdict.Checked) > staleAfter(t)
+	out.Stale = verdict.Status != "" && outdated
 	return out
 }
 

@@ -35,7 +35,8 @@ func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 			if p := believed.Latest(on.Node); on.Node == v.Config.Node || (p != nil && p.Config == v.Config.Digest()) {
 				n.Configured = priorities.For(on.Node)
 			}
-			n.AwaitsFailback = n.AwaitsFailback && n.State == vrrp.Backup.String() && desired.Favourite(priorities) == on.Node
+			n.AwaitsFailback = n.AwaitsFailback && n.State == vrrp.Backup.String() &&
+				desired.Favourite(priorities) == on.Node
 			r.Nodes = append(r.Nodes, n)
 		}
 	}

@@ -36,9 +36,19 @@ const (
 // director returns the last report of another director, and how that director differs from this node.
 func (v *View) director(p peer.Peer) api.DirectorStatus {
 	out := api.DirectorStatus{
-		Node: p.Node, Address: AddressText(p.From), Interface: p.Interface, Age: api.Since(p.Last, v.Now), Silent: p.Silent(v.Now), Known: api.Since(p.Since, v.Now),
-		Release: p.Release, Digest: p.Config, SameConfig: p.Config == v.Config.Digest(), Partial: p.Partial,
-		Maintenance: p.Maintenance, Reason: p.Reason, Unserved: p.Unserved,
+		Node:        p.Node,
+		Address:     AddressText(p.From),
+		Interface:   p.Interface,
+		Age:         api.Since(p.Last, v.Now),
+		Silent:      p.Silent(v.Now),
+		Known:       api.Since(p.Since, v.Now),
+		Release:     p.Release,
+		Digest:      p.Config,
+		SameConfig:  p.Config == v.Config.Digest(),
+		Partial:     p.Partial,
+		Maintenance: p.Maintenance,
+		Reason:      p.Reason,
+		Unserved:    p.Unserved,
 	}
 	if i := slices.IndexFunc(v.Partners, func(r api.Partnership) bool { return r.Node == p.Node }); i >= 0 {
 		out.Sharing = &v.Partners[i]
@@ -47,7 +57,12 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 		out.Differences = v.Different[p.Node]
 	}
 	for _, r := range p.Routers {
-		router := api.PeerRouter{Name: r.Name, State: r.State, Priority: r.Priority, Hindrance: cmp.Or(r.Lack, r.Bar).String()}
+		router := api.PeerRouter{
+			Name:      r.Name,
+			State:     r.State,
+			Priority:  r.Priority,
+			Hindrance: cmp.Or(r.Lack, r.Bar).String(),
+		}
 		if r.For > 0 {
 			router.For = api.Of(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
 		}
@@ -87,7 +102,12 @@ func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
 		case v.Probes.Tracked[id], v.Probes.Reached[id]: // these depend on the node that checks
 		case ours.Known || v.Now.Sub(ours.Since) < convergeTime:
 		case ours.Status == healthcheck.Up && listed && other.Status == string(healthcheck.Down):
-			out = append(out, api.OtherJudgement{Target: id, Ours: string(ours.Status), Theirs: other.Status, Reason: other.Reason})
+			out = append(out, api.OtherJudgement{
+				Target: id,
+				Ours:   string(ours.Status),
+				Theirs: other.Status,
+				Reason: other.Reason,
+			})
 		case ours.Status == healthcheck.Down && !listed && !p.Partial && p.Config == v.Config.Digest():
 			out = append(out, api.OtherJudgement{Target: id, Ours: string(ours.Status), Theirs: string(healthcheck.Up)})
 		}
@@ -120,8 +140,12 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 	for i, d := range directors {
 		if d.Silent {
 			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
-			if d.Sharing != nil && d.Age.Duration() > startTime && slices.ContainsFunc(slices.Collect(maps.Values(v.Heard)), func(a netip.Addr) bool { return AddressText(a) == d.Address }) {
-				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared (remedy: open UDP port %d; haldir check --director shows how)", d.Node, peer.Port)
+			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
+			advertises := slices.ContainsFunc(slices.Collect(maps.Values(v.Heard)), isItsAddress)
+			if d.Sharing != nil && d.Age.Duration() > startTime && advertises {
+				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared "+
+					"(remedy: open UDP port %d; haldir check --director shows how)",
+					d.Node, peer.Port)
 			}
 			continue
 		}
@@ -140,16 +164,19 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			if d.Sharing != nil {
 				remedy = "run haldir reload --pair on the node that has the right files"
 			}
-			addf("%s has a different configuration (%.8s, here %.8s) (remedy: %s)", d.Node, d.Digest, v.Config.Digest(), remedy)
+			addf("%s has a different configuration (%.8s, here %.8s) (remedy: %s)",
+				d.Node, d.Digest, v.Config.Digest(), remedy)
 			for i, line := range d.Differences {
 				if i == maxDifferences {
-					addf("%s differs from this node: %d more differences (haldir status --json has all)", d.Node, len(d.Differences)-i)
+					addf("%s differs from this node: %d more differences (haldir status --json has all)",
+						d.Node, len(d.Differences)-i)
 					break
 				}
 				addf("%s differs from this node: %s", d.Node, line)
 			}
 		}
-		if d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent && d.Known.Duration() > startTime {
+		unshared := d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent
+		if unshared && d.Known.Duration() > startTime {
 			addf("%s does not share overrides: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
@@ -164,14 +191,18 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			}
 			action, weight, _ := strings.Cut(o.What, " ")
 			command := strings.TrimSpace(fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight))
-			remedy := fmt.Sprintf("run %s on %s too, or undo it; with a key from haldir pair key, one command applies to both nodes", command, other)
+			remedy := fmt.Sprintf("run %s on %s too, or undo it; "+
+				"with a key from haldir pair key, one command applies to both nodes",
+				command, other)
 			if d.Sharing != nil {
 				remedy = "set or end it again, without --here"
 			}
-			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)", o.What, o.Real, o.Service, where, remedy)
+			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)",
+				o.What, o.Real, o.Service, where, remedy)
 		}
 		for _, address := range v.unheard(d) {
-			addf("%s has not heard the announcements of %s: check whether the network between the nodes filters them", d.Node, address)
+			addf("%s has not heard the announcements of %s: check whether the network between the nodes filters them",
+				d.Node, address)
 		}
 	}
 }
@@ -196,7 +227,8 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 // that director might be an earlier process of d.
 func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	other, _ := slicesx.Find(directors, func(o api.DirectorStatus) bool {
-		return o.Node == d.Node && !o.Silent && o.Address != d.Address && min(o.Known.Duration(), d.Known.Duration()) > peer.Silence
+		bothLast := min(o.Known.Duration(), d.Known.Duration()) > peer.Silence
+		return o.Node == d.Node && !o.Silent && o.Address != d.Address && bothLast
 	})
 	return other.Address
 }

@@ -25,7 +25,8 @@ const conflictTime = 10 * time.Second
 func (v *View) problems(s *api.Status) []string {
 	var out []string
 	addf := func(format string, args ...any) {
-		out = append(out, strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; ")) // joined errors contain line breaks
+		// Joined errors contain line breaks.
+		out = append(out, strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; "))
 	}
 	for _, p := range s.Processes {
 		if p.PID == 0 {
@@ -39,7 +40,8 @@ func (v *View) problems(s *api.Status) []string {
 			}
 		}
 	}
-	addIf("%s; this node does not take over from a running master until haldir reload accepts all files", v.Config.LeftOut)
+	addIf("%s; this node does not take over from a running master "+
+		"until haldir reload accepts all files", v.Config.LeftOut)
 	for _, fault := range v.Config.Faults {
 		addf("the configuration has an error: %v", fault)
 	}
@@ -76,7 +78,8 @@ func (v *View) problems(s *api.Status) []string {
 				addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
 			}
 			if real.Warning {
-				addf("%s: real server %s: %s", what, real.Address, strings.TrimSuffix(real.Reason+", "+real.Detail, ", "))
+				addf("%s: real server %s: %s",
+					what, real.Address, strings.TrimSuffix(real.Reason+", "+real.Detail, ", "))
 			}
 			if real.Stale {
 				addf("%s: real server %s has not been checked lately", what, real.Address)
@@ -92,7 +95,8 @@ func (v *View) problems(s *api.Status) []string {
 	v.peerProblems(addf, s.Directors)
 	v.waitingOrders(addf)
 	if until := v.UndoneAt; !until.IsZero() {
-		addf("the last configuration change will be undone at %s unless you run haldir confirm", until.Format(time.TimeOnly))
+		addf("the last configuration change will be undone at %s unless you run haldir confirm",
+			until.Format(time.TimeOnly))
 	}
 	if since := v.RolledBack; !since.IsZero() {
 		reload := "haldir reload"
@@ -101,10 +105,12 @@ func (v *View) problems(s *api.Status) []string {
 			reload = "haldir reload --pair"
 			applies = "haldir reload --pair applies the file on both nodes, while a restart applies it only here"
 		}
-		addf("a previous configuration has been running since %s instead of %s: %s; %s --dry-run shows the difference", since.Format(time.DateTime), v.Path, applies, reload)
+		addf("a previous configuration has been running since %s instead of %s: %s; %s --dry-run shows the difference",
+			since.Format(time.DateTime), v.Path, applies, reload)
 	}
 	if v.Reload != nil && !v.Reload.Applied {
-		addf("the last reload was refused, and the next start will read the files as they are now: %s", v.Reload.Errors[0])
+		addf("the last reload was refused, and the next start will read the files as they are now: %s",
+			v.Reload.Errors[0])
 	}
 	addError := func(what string, err error) {
 		if err != nil {
@@ -142,7 +148,8 @@ func (v *View) renamed() string {
 	case part(v.HostName):
 		return "" // the priorities apply to any node
 	}
-	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s (remedy: the old host name, --node %[2]s, or [node] name = %[2]q in a file that only this host has)",
+	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s "+
+		"(remedy: the old host name, --node %[2]s, or [node] name = %[2]q in a file that only this host has)",
 		v.HostName, v.Config.Node, effect)
 }
 
@@ -157,7 +164,8 @@ func poolProblem(addf func(string, ...any), what string, s api.ServiceStatus) {
 	case desired.PoolUnreached:
 		addf("%s: no real server answers at this address", what)
 	case desired.PoolPanic:
-		addf("%s is below its panic threshold: weight %v of %v is up; failing servers stay in the pool", what, pool.Up, pool.All)
+		addf("%s is below its panic threshold: weight %v of %v is up; failing servers stay in the pool",
+			what, pool.Up, pool.All)
 	}
 }
 
@@ -166,12 +174,17 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		addf("virtual router %q: %s", r.Name, r.Problem)
 	}
 	if p := r.Peer; p != nil && p.Age < 3*p.Interval {
-		if ahead, window := p.Ahead.Duration().Round(100*time.Millisecond), vrrp.ClockWindow(r.Interval.Duration()); ahead.Abs() > window/2 {
-			addf("virtual router %q: the clock of %s differs by %v: keepalived drops the adverts of this node if the difference is %v or more (remedy: synchronise the clocks)", r.Name, p.Address, ahead.Abs(), window)
+		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
+		window := vrrp.ClockWindow(r.Interval.Duration())
+		if ahead.Abs() > window/2 {
+			addf("virtual router %q: the clock of %s differs by %v: keepalived drops the adverts of this node "+
+				"if the difference is %v or more (remedy: synchronise the clocks)",
+				r.Name, p.Address, ahead.Abs(), window)
 		}
 	}
 	if m := r.Moved; m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
-		addf("virtual router %q: unknown whether the cloud still sends %s here: %s", r.Name, cmp.Or(m.Addresses...), m.Problem)
+		addf("virtual router %q: unknown whether the cloud still sends %s here: %s",
+			r.Name, cmp.Or(m.Addresses...), m.Problem)
 	}
 	if what := virtualMACProblem(r, v.Roles[r.Name].Release.Pending); what != "" {
 		addf("virtual router %q: %s", r.Name, what)
@@ -185,7 +198,8 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		if server := v.OtherMasters[r.Name].Server; server.IsValid() {
 			who += " (real server " + server.String() + ")"
 		}
-		addf("virtual router %q: "+what+", according to %s (since %s)", r.Name, who, second.Evidence, second.Since.Format(time.DateTime))
+		addf("virtual router %q: "+what+", according to %s (since %s)",
+			r.Name, who, second.Evidence, second.Since.Format(time.DateTime))
 	}
 	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
 	for _, u := range r.Units {
@@ -204,11 +218,13 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		case !holds && *a.Present && r.State != "unknown":
 			remedy := ""
 			if !a.Ours {
-				remedy = fmt.Sprintf(" (remedy: it was added by hand or by another program, and draws clients away; run ip address del %s dev %s)", a.Address, a.Interface)
+				remedy = fmt.Sprintf(" (remedy: it was added by hand or by another program, and draws clients away; "+
+					"run ip address del %s dev %s)", a.Address, a.Interface)
 			}
 			addf("virtual router %q is %s, but %s is on %s%s", r.Name, r.State, a.Address, a.Interface, remedy)
 		}
 	}
+	soleMaster := r.SplitBrain == nil && r.State == vrrp.Master.String()
 	for _, a := range r.Addresses {
 		// If this node has announced the address after the claim, clients send to this node again.
 		claimed := a.Claimed != nil && a.Announced.Before(v.Now.Add(-a.Claimed.Duration()))
@@ -218,14 +234,18 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 			claimed = false
 		}
 		if a.PutBack >= manyRemovals {
-			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)", r.Name, a.Address, a.Interface, a.PutBack)
+			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)",
+				r.Name, a.Address, a.Interface, a.PutBack)
 		}
-		if claimed && r.SplitBrain == nil && r.State == vrrp.Master.String() && a.Claimed.Duration() < min(conflictTime, v.Now.Sub(r.Since)-desired.ReleaseTimeout) {
-			addf("virtual router %q: %s also claims %s (%s ago)", r.Name, a.ClaimedBy, a.Address, a.Claimed.Duration().Round(time.Millisecond))
+		recent := min(conflictTime, v.Now.Sub(r.Since)-desired.ReleaseTimeout)
+		if claimed && soleMaster && a.Claimed.Duration() < recent {
+			addf("virtual router %q: %s also claims %s (%s ago)",
+				r.Name, a.ClaimedBy, a.Address, a.Claimed.Duration().Round(time.Millisecond))
 		}
 	}
-	if p := r.Peer; p != nil && r.SplitBrain == nil && r.State == vrrp.Master.String() && p.Priority > 0 && p.Age < 3*p.Interval &&
-		v.Now.Sub(r.Since) > 3*p.Interval.Duration() {
+	p := r.Peer
+	advertises := p != nil && p.Priority > 0 && p.Age < 3*p.Interval
+	if soleMaster && advertises && v.Now.Sub(r.Since) > 3*p.Interval.Duration() {
 		addf("virtual router %q: %s is also master (last advert %.0f ms ago)", r.Name, p.Address, float64(p.Age))
 	}
 }

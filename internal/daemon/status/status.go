@@ -94,7 +94,14 @@ func (v *View) Status() api.Status {
 	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool { return pair.Concerns(v.Config, v.Masters, p) })
 	s := api.Status{
 		API: api.Version, Node: v.Config.Node, At: v.Now, Release: v.Release,
-		Config:      api.ConfigStatus{Path: v.Path, Digest: v.Config.Digest(), Loaded: v.Loaded, LastReload: v.Reload, Until: OptionalTime(v.UndoneAt), RolledBack: OptionalTime(v.RolledBack)},
+		Config: api.ConfigStatus{
+			Path:       v.Path,
+			Digest:     v.Config.Digest(),
+			Loaded:     v.Loaded,
+			LastReload: v.Reload,
+			Until:      OptionalTime(v.UndoneAt),
+			RolledBack: OptionalTime(v.RolledBack),
+		},
 		Maintenance: v.Maintenance,
 		Problems:    []string{},
 		EventsLost:  v.EventsLost,
@@ -102,7 +109,11 @@ func (v *View) Status() api.Status {
 		UpgradeProblem: v.Children.Problem,
 	}
 	if v.Children.Supervisor != 0 {
-		s.Processes = append(s.Processes, api.ProcessStatus{Role: string(supervisor.Supervisor), PID: v.Children.Supervisor, Since: v.Children.Since})
+		s.Processes = append(s.Processes, api.ProcessStatus{
+			Role:  string(supervisor.Supervisor),
+			PID:   v.Children.Supervisor,
+			Since: v.Children.Since,
+		})
 	}
 	for _, c := range v.Children.Children {
 		s.Processes = append(s.Processes, api.ProcessStatus{
@@ -121,9 +132,16 @@ func (v *View) Status() api.Status {
 		s.Foreign = slicesx.Map(ipvsctl.Foreign(nil, v.Table.Value, v.Ours), ipvsctl.ServiceKey.String)
 	}
 	for what, err := range map[string]error{
-		"virtual routers": v.Speaker.Err, "announcements": v.Announced.Err, "addresses": v.Addresses.Err, "interfaces": v.Links.Err, "IPVS table": v.Table.Err, "size of the connection table": v.Buckets.Err,
-		"connection sync": v.SyncDaemons.Err, "synchronised connections": v.SyncCounts.Err, "backlog of the connection sync": v.SyncBacklog.Err,
-		"units of systemd": v.Units.Err,
+		"virtual routers":                v.Speaker.Err,
+		"announcements":                  v.Announced.Err,
+		"addresses":                      v.Addresses.Err,
+		"interfaces":                     v.Links.Err,
+		"IPVS table":                     v.Table.Err,
+		"size of the connection table":   v.Buckets.Err,
+		"connection sync":                v.SyncDaemons.Err,
+		"synchronised connections":       v.SyncCounts.Err,
+		"backlog of the connection sync": v.SyncBacklog.Err,
+		"units of systemd":               v.Units.Err,
 	} {
 		if err != nil {
 			s.Unknown = append(s.Unknown, fmt.Sprintf("%s: %v", what, err))
@@ -153,7 +171,8 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		Name: r.Name, Interface: r.Interface, VRID: r.RouterID, Priority: r.Priority,
 		Interval: api.Of(r.Interval), State: "unknown",
 	}
-	if live, found := slicesx.Find(v.Speaker.Value.Routers, func(s vrrp.RouterStatus) bool { return s.Name == r.Name }); found {
+	sameName := func(s vrrp.RouterStatus) bool { return s.Name == r.Name }
+	if live, found := slicesx.Find(v.Speaker.Value.Routers, sameName); found {
 		out.State = live.State.String()
 		out.Since = live.Since
 		out.Reason = string(live.Reason)
@@ -201,7 +220,9 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		return api.UnitStatus{Name: unit, State: v.Units.Value[unit]}
 	})
 	out.PriorityReason = v.Priorities[r.Name].Why
-	out.Trackers = slicesx.Map(v.Config.Trackers(r), func(t config.Tracker) api.TrackerStatus { return v.tracker(t, r) })
+	out.Trackers = slicesx.Map(v.Config.Trackers(r), func(t config.Tracker) api.TrackerStatus {
+		return v.tracker(t, r)
+	})
 	out.Notified = v.notified(notify.Subject{Name: config.Block(r.Name)})
 	return out
 }
@@ -233,7 +254,12 @@ func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 
 func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatus {
 	out := api.ServiceStatus{
-		Name: s.Name, Router: s.Router(listen), Listen: desired.ListenerName(s, listen), Protocol: s.Protocol, Forward: s.Forward, Scheduler: s.Scheduler,
+		Name:      s.Name,
+		Router:    s.Router(listen),
+		Listen:    desired.ListenerName(s, listen),
+		Protocol:  s.Protocol,
+		Forward:   s.Forward,
+		Scheduler: s.Scheduler,
 	}
 	var live ipvsctl.LiveService
 	if v.Table.Err == nil {
@@ -254,13 +280,17 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	traffic := v.Traffic[desired.ServiceKey(s, listen)]
 	out.Traffic = v.traffic(s, traffic.Outcome, traffic.Suspects...)
 	out.Pool = api.PoolStatus{
-		State: string(cmp.Or(pool.State, desired.PoolUndecided)), Quorum: s.Pool.Quorum, Up: desired.Hundredths(pool.Up), All: desired.Hundredths(pool.All),
+		State:  string(cmp.Or(pool.State, desired.PoolUndecided)),
+		Quorum: s.Pool.Quorum,
+		Up:     desired.Hundredths(pool.Up),
+		All:    desired.Hundredths(pool.All),
 	}
 	for i, real := range s.Real {
 		r := v.real(s, real, v.Probes.TargetsAt(&s, i, listen), listen, live)
 		if i < len(pool.Entries) {
 			r.Rising = pool.Entries[i].Full
-			if !pool.Unreached || pool.State == desired.PoolUnreached { // skip this if clients get answers and only this node does not
+			// Skip this if clients get answers and only this node does not.
+			if !pool.Unreached || pool.State == desired.PoolUnreached {
 				v.addReach(&r, v.Probes.ReachOf(&s, i, listen), pool.Entries[i].Blamed)
 			}
 		}
@@ -284,7 +314,11 @@ func (v *View) leavingServers(key ipvsctl.ServiceKey) []api.LeavingStatus {
 		if p.Service.Key != key {
 			continue
 		}
-		l := api.LeavingStatus{Address: netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port), Since: p.Since, Until: p.Until}
+		l := api.LeavingStatus{
+			Address: netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port),
+			Since:   p.Since,
+			Until:   p.Until,
+		}
 		if dest := desired.FindDest(live, p.Dest.Key); dest != nil {
 			l.Active = dest.ActiveConns
 			l.Inactive = dest.InactiveConns
@@ -312,7 +346,13 @@ func (v *View) removed() []api.RemovedStatus {
 	return out
 }
 
-func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Target, listen netip.AddrPort, live ipvsctl.LiveService) api.RealStatus {
+func (v *View) real(
+	s config.Service,
+	real config.Real,
+	targets []healthcheck.Target,
+	listen netip.AddrPort,
+	live ipvsctl.LiveService,
+) api.RealStatus {
 	key := desired.DestKey(real, listen)
 	out := api.RealStatus{
 		Address: netip.AddrPortFrom(key.Address, key.Port), Configured: real.Weight, Health: "unchecked",
@@ -338,8 +378,16 @@ func (v *View) real(s config.Service, real config.Real, targets []healthcheck.Ta
 // StatsOf converts the counters of the kernel.
 func StatsOf(s ipvsctl.Stats) *api.Stats {
 	return &api.Stats{
-		Connections: s.Conns, InPackets: s.InPackets, OutPackets: s.OutPackets, InBytes: s.InBytes, OutBytes: s.OutBytes,
-		ConnectionRate: s.ConnsPerSec, InPacketRate: s.InPacketsPerSec, OutPacketRate: s.OutPacketsPerSec, InByteRate: s.InBytesPerSec, OutByteRate: s.OutBytesPerSec,
+		Connections:    s.Conns,
+		InPackets:      s.InPackets,
+		OutPackets:     s.OutPackets,
+		InBytes:        s.InBytes,
+		OutBytes:       s.OutBytes,
+		ConnectionRate: s.ConnsPerSec,
+		InPacketRate:   s.InPacketsPerSec,
+		OutPacketRate:  s.OutPacketsPerSec,
+		InByteRate:     s.InBytesPerSec,
+		OutByteRate:    s.OutBytesPerSec,
 	}
 }
 

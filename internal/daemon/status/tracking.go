@@ -30,7 +30,13 @@ const (
 
 func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	f := v.Tracking.Readings.Factor(v.Config, r, t)
-	out := api.TrackerStatus{Name: t.Name(), State: f.Status.String(), Target: t.Target(), Weight: t.Weight, Leader: t.Leader}
+	out := api.TrackerStatus{
+		Name:   t.Name(),
+		State:  f.Status.String(),
+		Target: t.Target(),
+		Weight: t.Weight,
+		Leader: t.Leader,
+	}
 	anycast := v.Config.IsAnycast(r.Name)
 	out.NeverUp = f.Status == track.Down && f.NeverUp && !anycast
 	out.Follows = f.Follows
@@ -50,7 +56,8 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	if t.Check == nil {
 		return out
 	}
-	check := Check(healthcheck.Target{Every: t.Check.Every, Timeout: t.Check.Timeout}, v.Tracking.Readings.Health[t.Target()], v.Now)
+	target := healthcheck.Target{Every: t.Check.Every, Timeout: t.Check.Timeout}
+	check := Check(target, v.Tracking.Readings.Health[t.Target()], v.Now)
 	out.Since = check.Since
 	out.Reason = check.Reason
 	out.Detail = check.Detail
@@ -73,7 +80,11 @@ func (v *View) notified(s notify.Subject) *api.NotifyStatus {
 }
 
 func (v *View) group(g config.SyncGroup) api.GroupStatus {
-	return api.GroupStatus{Name: g.Name, Members: g.Members, Notified: v.notified(notify.Subject{Group: true, Name: g.Name})}
+	return api.GroupStatus{
+		Name:     g.Name,
+		Members:  g.Members,
+		Notified: v.notified(notify.Subject{Group: true, Name: g.Name}),
+	}
 }
 
 // trackingProblems adds the problems of trackers and notifications.
@@ -87,7 +98,9 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 			case t.Effect == effectOut && !t.Follows:
 				addf("%s is %s: not eligible", what, trackerState(t))
 			case t.Effect == effectLast && t.NeverUp:
-				addf("%s was never up here (%s): is it configured correctly? This node serves only if no better one can", what, result(t))
+				addf("%s was never up here (%s): "+
+					"is it configured correctly? This node serves only if no better one can",
+					what, result(t))
 			case t.Effect == effectLast:
 				addf("%s is down: this node serves only if no better one can", what)
 			case t.State == track.Down.String() && !t.Follows:

@@ -51,9 +51,14 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	v.addNodes(routers, facts)
 	judged := verdict.Judge(facts)
 	return api.PairStatus{
-		State: string(judged.State), Text: judged.Text, Lines: judged.Lines, Remedy: cmp.Or(v.openFirewall(judged.State), judged.Remedy),
+		State:    string(judged.State),
+		Text:     judged.Text,
+		Lines:    judged.Lines,
+		Remedy:   cmp.Or(v.openFirewall(judged.State), judged.Remedy),
 		Evidence: v.evidence(judged, facts),
-		Served:   judged.Served, By: append([]string{}, judged.By...), Nodes: slicesx.Map(facts.Nodes, func(n pair.Node) string { return n.Name }),
+		Served:   judged.Served,
+		By:       append([]string{}, judged.By...),
+		Nodes:    slicesx.Map(facts.Nodes, func(n pair.Node) string { return n.Name }),
 	}
 }
 
@@ -61,7 +66,8 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 // the firewall drops adverts. It is also the case if a director has not been heard, because the firewall might drop its
 // messages.
 func (v *View) FirewallMatters() bool {
-	return v.Firewall != (vrrp.Blocked{}) || slices.ContainsFunc(v.Config.Nodes(), func(name string) bool { return name != v.Config.Node && v.Latest(name) == nil })
+	unheard := func(name string) bool { return name != v.Config.Node && v.Latest(name) == nil }
+	return v.Firewall != (vrrp.Blocked{}) || slices.ContainsFunc(v.Config.Nodes(), unheard)
 }
 
 // openFirewall returns how to open the firewall of this node, if that might improve the verdict.

@@ -30,8 +30,14 @@ type Offer struct {
 // other nodes. The list must not be empty.
 func JudgeOffers(offers []Offer) Verdict {
 	order := []State{NotServed, Withdrawn, OK}
-	offers = slices.SortedStableFunc(slices.Values(offers), func(a, b Offer) int { return slices.Index(order, a.state()) - slices.Index(order, b.state()) })
-	v := Verdict{State: offers[0].state(), Text: offers[0].Line(), Lines: slicesx.Map(offers, Offer.Line), Remedy: offers[0].Remedy}
+	byState := func(a, b Offer) int { return slices.Index(order, a.state()) - slices.Index(order, b.state()) }
+	offers = slices.SortedStableFunc(slices.Values(offers), byState)
+	v := Verdict{
+		State:  offers[0].state(),
+		Text:   offers[0].Line(),
+		Lines:  slicesx.Map(offers, Offer.Line),
+		Remedy: offers[0].Remedy,
+	}
 	v.Served = v.State == OK
 	if slices.ContainsFunc(offers, func(o Offer) bool { return o.Offered }) {
 		v.By = []string{offers[0].Node}
@@ -61,7 +67,8 @@ func (o Offer) Line() string {
 	case o.Offered:
 		return fmt.Sprintf("Not served: %s offers %s to the routers, but %s.", o.Node, addresses, o.Why)
 	case o.Lingers > 0:
-		return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s; it still accepts packets for %s.", o.Node, addresses, o.Why, phrase.Duration(o.Lingers, phrase.InWords))
+		return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s; it still accepts packets for %s.",
+			o.Node, addresses, o.Why, phrase.Duration(o.Lingers, phrase.InWords))
 	}
 	return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s.", o.Node, addresses, o.Why)
 }

@@ -27,7 +27,8 @@ func (f facts) dropping() string {
 		if len(nodes) == 1 {
 			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {
-			all = append(all, "the firewalls of "+list(slicesx.Map(nodes, func(n pair.Node) string { return n.Name }))+" drop "+what)
+			names := slicesx.Map(nodes, func(n pair.Node) string { return n.Name })
+			all = append(all, "the firewalls of "+list(names)+" drop "+what)
 		}
 	}
 	add("VRRP adverts (IP protocol 112)", func(n pair.Node) bool { return n.DropsReceived })

@@ -49,7 +49,8 @@ func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string
 	switch h.Kind {
 	case hindrance.Unheard:
 		if i := r.Incompatible; i != nil {
-			return fmt.Sprintf("%s may be master unnoticed, because the adverts of %s were dropped: %s", on.Node, i.From, i.Why)
+			return fmt.Sprintf("%s may be master unnoticed, because the adverts of %s were dropped: %s",
+				on.Node, i.From, i.Why)
 		}
 		return f.unheard(on.Node, known)
 	case hindrance.Maintenance:
@@ -89,7 +90,8 @@ func (f facts) unheard(name string, configured bool) string {
 		return name + " has not been heard yet"
 	}
 	const causes = "it does not run haldir, or UDP port 9513 is filtered"
-	return fmt.Sprintf("%s has not been heard since this node started %s ago: %s", name, phrase.Duration(listened, phrase.InWords), causes)
+	return fmt.Sprintf("%s has not been heard since this node started %s ago: %s",
+		name, phrase.Duration(listened, phrase.InWords), causes)
 }
 
 func inMaintenance(n pair.Node) string {

@@ -13,7 +13,8 @@ import (
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
 func (f facts) remedy(state State, r pair.Router) string {
 	compare := ""
-	if state == TwoMasters && slices.ContainsFunc(f.Nodes, func(n pair.Node) bool { return n.OtherConfig && f.Now.Sub(n.Heard) <= f.Silence }) {
+	differs := func(n pair.Node) bool { return n.OtherConfig && f.Now.Sub(n.Heard) <= f.Silence }
+	if state == TwoMasters && slices.ContainsFunc(f.Nodes, differs) {
 		compare = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
 	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool { return on.Deaf && len(on.Interfaces) > 0 })
@@ -24,13 +25,17 @@ func (f facts) remedy(state State, r pair.Router) string {
 	case state == NotServed && outageOf(r).Remedy != "":
 		return outageOf(r).Remedy
 	case state == NotRedundant && r.Lost != "" && f.ready(r) != "":
-		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; if the master has lost that network, run haldir failover there", r.Lost)
+		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
+			"if the master has lost that network, run haldir failover there", r.Lost)
 	case state == TwoMasters && r.Server != "":
-		return fmt.Sprintf("run haldir realserver apply on %s, which keeps the address there but stops its answers to ARP", r.Server)
+		return fmt.Sprintf("run haldir realserver apply on %s, "+
+			"which keeps the address there but stops its answers to ARP", r.Server)
 	case state == TwoMasters && r.Station != "":
-		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, or choose a different one for this pair", r.Address)
+		return fmt.Sprintf("run haldir arp %s on this node to find that host, and remove the address there, "+
+			"or choose a different one for this pair", r.Address)
 	case state == TwoMasters && r.Isolated:
-		return "the nodes reach each other only through the gateway: check the switches between them, for example for port isolation"
+		return "the nodes reach each other only through the gateway: " +
+			"check the switches between them, for example for port isolation"
 	case state == TwoMasters && f.CopyKey != "":
 		return f.CopyKey
 	case state == CutOff:
@@ -38,11 +43,14 @@ func (f facts) remedy(state State, r pair.Router) string {
 	case (state == TwoMasters || state == Differs) && drops != "":
 		return compare + "accept VRRP in that firewall; haldir status on its node prints the command"
 	case state == TwoMasters && f.abandoned(r) != "":
-		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; if haldir runs there, run haldir doctor on both nodes", f.abandoned(r))
+		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; "+
+			"if haldir runs there, run haldir doctor on both nodes", f.abandoned(r))
 	case state == TwoMasters && f.stray(r) != "":
-		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it", f.stray(r))
+		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it",
+			f.stray(r))
 	case state == TwoMasters:
-		return compare + "run haldir doctor on both nodes: it finds what drops VRRP adverts (IP protocol 112), and other hosts with the address"
+		return compare + "run haldir doctor on both nodes: it finds what drops VRRP adverts " +
+			"(IP protocol 112), and other hosts with the address"
 	case state == Differs && f.Keyed && f.Unconfirmed:
 		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
 	case state == Differs && f.Keyed:
@@ -65,20 +73,26 @@ func (f facts) remedy(state State, r pair.Router) string {
 			start = append(start, cmp.Or(r.Incompatible.Remedy, "the same settings on all nodes"))
 		case f.Silent(n), !on.Silent.IsZero():
 			if n.Maintenance {
-				start = append(start, fmt.Sprintf("when the work is done, start haldir on %s and run haldir maintenance off there", n.Name))
+				start = append(start, fmt.Sprintf("when the work is done, "+
+					"start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
-				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls", n.Name))
+				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; "+
+					"if it is, run haldir check --director on both nodes to test their firewalls",
+					n.Name))
 			}
 		case n.Maintenance && state == NotServed && on.Leader && !follows:
-			ready = append(ready, fmt.Sprintf("if %s is the leader, run haldir maintenance off there, or make another node the leader", n.Name))
-		case n.Maintenance && !(state == NotServed && follows): // the end of a replica's maintenance would not serve clients
+			ready = append(ready, fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+
+				"or make another node the leader", n.Name))
+		case n.Maintenance && !(state == NotServed && follows):
+			// The end of a replica's maintenance would not serve clients, so that case is left out.
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
 		case complete && follows:
 			if state == NotServed {
 				elect = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
 			}
 		case complete && on.Leader && able && state == NotRedundant:
-			elect = []string{"find out which node is the leader; if only one is, correct the tracker, which must be up only there"}
+			elect = []string{"find out which node is the leader; " +
+				"if only one is, correct the tracker, which must be up only there"}
 		case complete && (able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)): // it is about to take over
 		default:
 			step, server := repairOf(r, on, n.Here)

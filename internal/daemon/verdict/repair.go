@@ -31,7 +31,8 @@ func repairOf(r pair.Router, on pair.On, here bool) (step string, server bool) {
 		return startServers(r, on), true
 	}
 	if lacksNothing(on) && drained(r, on) {
-		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s", on.Node, on.Bar, details), false
+		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s",
+			on.Node, on.Bar, details), false
 	}
 	what := cmp.Or(phraseOf(cmp.Or(on.Lack, on.Gap, on.Bar)), "it takes no part in the election")
 	return fmt.Sprintf("repair %s: %s%s", on.Node, what, details), false
@@ -94,7 +95,8 @@ func repairResource(on pair.On) string {
 	case on.Lack.Is(hindrance.UnitFailed):
 		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, on.Node)
 	case on.Lack.Is(hindrance.FailedBefore) && unit != "":
-		return fmt.Sprintf("systemctl status %s on %s shows the cause; mend it, then run haldir reload there", unit, on.Node)
+		return fmt.Sprintf("systemctl status %s on %s shows the cause; mend it, then run haldir reload there",
+			unit, on.Node)
 	case on.Lack.Is(hindrance.FailedBefore):
 		return fmt.Sprintf("mend the cause on %s, then run haldir reload there", on.Node)
 	}

@@ -65,7 +65,8 @@ func Judge(known pair.Facts) Verdict {
 	var masters []pair.On // reused for each router
 	for _, r := range f.Routers {
 		masters = slices.DeleteFunc(append(masters[:0], r.On...), func(on pair.On) bool { return !on.Master })
-		r.Unwatched = r.Unwatched || r.Lost != "" || (len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0)
+		r.Unwatched = r.Unwatched || r.Lost != "" ||
+			(len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0)
 		found := f.judge(r, masters)
 		if found.state == NotServed && len(masters) > 0 {
 			r.Address = cmp.Or(lackedAddress(masters[0]), r.Address)
@@ -80,7 +81,8 @@ func Judge(known pair.Facts) Verdict {
 			groups = append(groups, &group{finding: found, first: r})
 		}
 		g := groups[i]
-		g.names, g.addresses = append(g.names, r.Name), append(g.addresses, r.Address)
+		g.names = append(g.names, r.Name)
+		g.addresses = append(g.addresses, r.Address)
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
 	services := f.unserved(v.By)
@@ -99,10 +101,12 @@ func Judge(known pair.Facts) Verdict {
 		v.State = NotServed
 		v.Served = false
 		v.Remedy = f.poolRemedy()
-		v.Lines = append([]string{fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))}, v.Lines...)
+		first := fmt.Sprintf("Not served: too few real servers of %s answer clients.", list(services))
+		v.Lines = append([]string{first}, v.Lines...)
 	}
 	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
-		v.Remedy = strings.TrimSuffix("if the unconfirmed change is the cause, run haldir rollback; otherwise "+v.Remedy, "; otherwise ")
+		const rollback = "if the unconfirmed change is the cause, run haldir rollback"
+		v.Remedy = strings.TrimSuffix(rollback+"; otherwise "+v.Remedy, "; otherwise ")
 	}
 	v.Text = v.Lines[0]
 	return v
@@ -139,10 +143,12 @@ type finding struct {
 // judge returns the state of one virtual router.
 func (f facts) judge(r pair.Router, masters []pair.On) finding {
 	if len(masters) == 1 && r.Server != "" {
-		return finding{TwoMasters, fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node), masters[0].Node}
+		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node)
+		return finding{TwoMasters, text, masters[0].Node}
 	}
 	if len(masters) == 1 && r.Station != "" {
-		return finding{TwoMasters, fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node), masters[0].Node}
+		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node)
+		return finding{TwoMasters, text, masters[0].Node}
 	}
 	if len(masters) == 1 && masters[0].Lack.Exists() && !masters[0].Without.IsValid() {
 		return finding{NotServed, masters[0].Lack.String(), masters[0].Node}
@@ -153,7 +159,8 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 	}
 	if r.Lost != "" && state.rank() <= Differs.rank() {
 		state = NotRedundant
-		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s", masters[0].Node, r.Apart, r.Lost)
+		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
+			masters[0].Node, r.Apart, r.Lost)
 	}
 	state, text = f.withFirewalls(r, state, text)
 	return finding{state: state, text: text}
@@ -210,9 +217,11 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 	follows := r.At(ready).Bar.Is(hindrance.NotLeader)
 	switch n, _ := f.Node(master.Node); {
 	case best == OK && n.OtherConfig:
-		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration", serving, ready, master.Node)
+		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
+			serving, ready, master.Node)
 	case best == OK && follows:
-		return OK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader", master.Node, serves, ready)
+		return OK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader",
+			master.Node, serves, ready)
 	case best == OK:
 		return OK, fmt.Sprintf("%s, %s can take over", serving, ready)
 	case best == Differs:
@@ -225,7 +234,8 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 // router's state on this node.
 func (f facts) deaf(r pair.Router) (here pair.On, deaf bool) {
 	for _, on := range r.On {
-		if n, known := f.Node(on.Node); on.Deaf {
+		n, known := f.Node(on.Node)
+		if on.Deaf {
 			here, deaf = on, true
 		} else if known && f.Now.Sub(n.Heard) <= f.Silence {
 			return pair.On{}, false

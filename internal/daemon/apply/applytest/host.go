@@ -155,7 +155,9 @@ func (h *Host) Hang(release <-chan struct{}) {
 	h.release = release
 }
 
-func (h *Host) ChangeAddresses(_ context.Context, desired []netif.Address, _ map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
+func (h *Host) ChangeAddresses(
+	_ context.Context, desired []netif.Address, _ map[netif.Address]netif.Attributes,
+) (netif.AddressChange, error) {
 	h.Mu.Lock()
 	release := h.release
 	h.Mu.Unlock()
@@ -290,7 +292,11 @@ func (h *Host) SetRouting(_ context.Context, desired netif.Routing) (netif.Routi
 	if h.NoRoutes != nil {
 		h.routing.Routes = nil
 		for _, r := range desired.Routes {
-			result.Failed = append(result.Failed, &netif.ChangeError{What: "route " + r.String(), Op: "adding", Err: h.NoRoutes})
+			result.Failed = append(result.Failed, &netif.ChangeError{
+				What: "route " + r.String(),
+				Op:   "adding",
+				Err:  h.NoRoutes,
+			})
 		}
 	}
 	return result, nil
@@ -313,7 +319,9 @@ func (h *Host) TableFingerprint(ctx context.Context) (uint64, error) {
 	table := live.Table()
 	for _, s := range table {
 		for i := range s.Dests {
-			s.Dests[i].Upper, s.Dests[i].Lower = 0, 0 // the kernel's fingerprint does not cover them
+			// The kernel's fingerprint does not cover the limits.
+			s.Dests[i].Upper = 0
+			s.Dests[i].Lower = 0
 		}
 	}
 	sum := fnv.New64a()
@@ -463,7 +471,9 @@ func (h *Host) Claims(ctx context.Context, ifname string, held func(netip.Addr) 
 }
 
 // Claimants returns the other hosts on the segment that have the addresses.
-func (h *Host) Claimants(_ context.Context, ifname string, addresses []netip.Addr, _ time.Duration) (map[netip.Addr]string, error) {
+func (h *Host) Claimants(
+	_ context.Context, ifname string, addresses []netip.Addr, _ time.Duration,
+) (map[netip.Addr]string, error) {
 	h.Mu.Lock()
 	h.AskedOn[ifname] = true
 	h.Mu.Unlock()

@@ -31,7 +31,10 @@ func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 		return resource.Spec{}, false
 	}
 	return resource.Spec{
-		Mode: resource.Pulled, Name: join(block.Moved(), ", "), Settings: strings.Join(block.Move.Take, "\x00"), Checks: len(block.Move.Here) > 0,
+		Mode:     resource.Pulled,
+		Name:     join(block.Moved(), ", "),
+		Settings: strings.Join(block.Move.Take, "\x00"),
+		Checks:   len(block.Move.Here) > 0,
 	}, true
 }
 
@@ -44,7 +47,10 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	ctx, cancel := context.WithTimeout(ctx, v.Move.Timeout)
 	defer cancel()
 	command := script.Command{Args: v.Move.Take, User: v.Move.User, OnlyErrors: true, Env: []string{
-		"HALDIR_NAME=" + v.Name, "HALDIR_NODE=" + j.Node, "HALDIR_INTERFACE=" + v.Interface, "HALDIR_ADDRESSES=" + join(v.Moved(), " "),
+		"HALDIR_NAME=" + v.Name,
+		"HALDIR_NODE=" + j.Node,
+		"HALDIR_INTERFACE=" + v.Interface,
+		"HALDIR_ADDRESSES=" + join(v.Moved(), " "),
 	}}
 	if j.Action == resource.Check {
 		command.Args = v.Move.Here

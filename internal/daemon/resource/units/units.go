@@ -32,7 +32,13 @@ type Driver struct {
 
 // Describe implements resource.Driver.
 func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
-	spec := resource.Spec{Mode: resource.Exclusive, Name: strings.Join(block.Units, ", "), Checks: true, Interval: checkInterval, Probation: probation}
+	spec := resource.Spec{
+		Mode:      resource.Exclusive,
+		Name:      strings.Join(block.Units, ", "),
+		Checks:    true,
+		Interval:  checkInterval,
+		Probation: probation,
+	}
 	return spec, len(block.Units) > 0
 }
 
