@@ -14,15 +14,29 @@ import (
 // addressKinds concern the virtual addresses on this host.
 var addressKinds = []Kind{
 	{"interface-down", Fault, "no adverts are sent or received on it, so this node cannot take over"},
-	{"interface-is-port", Fault, "the packets that arrive on a port belong to its bridge or bond, so this node hears no adverts and no clients there"},
+	{
+		"interface-is-port", Fault,
+		"the packets that arrive on a port belong to its bridge or bond, " +
+			"so this node hears no adverts and no clients there",
+	},
 	{"vip-mask", Fault, "the kernel treats the whole network as local, so this host cannot reach its neighbours"},
-	{"vip-on-segment", Fault, "this host answers ARP for the address instead of the director, so clients bypass the director"},
-	{"vip-missing", Fault, "the kernel drops the packets that the director forwards, because this host does not have their destination address"},
+	{
+		"vip-on-segment", Fault,
+		"this host answers ARP for the address instead of the director, so clients bypass the director",
+	},
+	{
+		"vip-missing", Fault,
+		"the kernel drops the packets that the director forwards, " +
+			"because this host does not have their destination address",
+	},
 	{"vip-left-behind", Fault, "two hosts have the address as soon as the other node takes over"},
 	{"anycast-interface", Fault, "the routing daemon does not announce the addresses, so this node gets no clients"},
 	{"anycast-stuck", Fault, "the routing daemon may announce the address even while this node cannot serve"},
 	{"dad-failed", Fault, "the kernel neither answers for the address nor sends from it"},
-	{"vip-foreign", Fault, "haldir never removes an address that another program added, so it stays here when the other node takes over"},
+	{
+		"vip-foreign", Fault,
+		"haldir never removes an address that another program added, so it stays here when the other node takes over",
+	},
 }
 
 func (p *examination) interfacesDown() {
@@ -64,7 +78,9 @@ func (p *examination) duplicates() {
 		real := slices.ContainsFunc(p.duties, func(d duty) bool { return d.real.Address == addr })
 		if a.Refused && (virtual || p.hides(addr) || real) {
 			p.found("dad-failed", fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address),
-				fmt.Sprintf("find the other host with haldir arp %s and remove the address there; then run ip address del %s dev %s and add it here again", addr, a.Prefix, a.Interface),
+				fmt.Sprintf("find the other host with haldir arp %s and remove the address there; "+
+					"then run ip address del %s dev %s and add it here again",
+					addr, a.Prefix, a.Interface),
 				"another host had %s when it was added to %s", addr, a.Interface)
 		}
 	}
@@ -78,7 +94,8 @@ func (p *examination) realServerAddresses() {
 		// On a running director, the VRRP role decides whether the host has the address.
 		if len(owned) == 0 && p.Host.Addresses != nil && !(director && p.Status != nil) {
 			p.found("vip-missing",
-				fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s", vip, service.Name, service.Forward),
+				fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
+					vip, service.Name, service.Forward),
 				"haldir realserver apply",
 				"%s is not on this host", vip)
 		}
@@ -100,11 +117,14 @@ func (p *examination) hiddenAddress(a facts.Address) {
 		// This is right for a director. directorAddresses checks the rest.
 	case answers(link):
 		p.found("vip-on-segment", evidence,
-			fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; then haldir realserver apply", a.Prefix, a.Interface),
+			fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
+				"then haldir realserver apply",
+				a.Prefix, a.Interface),
 			"%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
 	case a.Prefix.Bits() < a.Prefix.Addr().BitLen():
 		p.found("vip-mask", evidence,
-			fmt.Sprintf("ip address del %s dev %s; then haldir realserver apply, which sets /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen()),
+			fmt.Sprintf("ip address del %s dev %s; then haldir realserver apply, which sets /%d",
+				a.Prefix, a.Interface, a.Prefix.Addr().BitLen()),
 			"%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
 	}
 }
@@ -146,7 +166,8 @@ func (p *examination) directorAddress(a facts.Address) {
 		// reported as vip-on-segment
 	case !addedByHaldir(a):
 		p.found("vip-foreign", evidence,
-			fmt.Sprintf("find what added it (the system's network configuration, keepalived, a script) and stop that; then ip address del %s dev %s",
+			fmt.Sprintf("find what added it (the system's network configuration, "+
+				"keepalived, a script) and stop that; then ip address del %s dev %s",
 				a.Prefix, a.Interface),
 			"%s is on %s, but haldir did not add it", a.Prefix.Addr(), a.Interface)
 	case p.Status == nil:

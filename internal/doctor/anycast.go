@@ -37,7 +37,9 @@ func (p *examination) deafFamily(v config.VRRP, s trackedServer) netip.AddrPort 
 	}
 	ports := p.clientPorts(s)
 	answers := func(vip netip.Addr) bool {
-		return slices.ContainsFunc(ports, func(port uint16) bool { return p.listens(s.protocol, netip.AddrPortFrom(vip, port)) })
+		return slices.ContainsFunc(ports, func(port uint16) bool {
+			return p.listens(s.protocol, netip.AddrPortFrom(vip, port))
+		})
 	}
 	for _, is := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
 		if family := slicesx.Filter(v.VIPs(), is); len(family) > 0 && !slices.ContainsFunc(family, answers) {
@@ -50,7 +52,8 @@ func (p *examination) deafFamily(v config.VRRP, s trackedServer) netip.AddrPort 
 // needsDummy reports whether haldir still has to create the dummy on this host.
 func (p *examination) needsDummy() bool {
 	_, exists := p.Host.Link(config.AnycastDummy)
-	return len(p.offers) > 0 && !exists && slices.ContainsFunc(p.Config.Anycast, func(a config.Anycast) bool { return a.Interface == config.AnycastDummy })
+	onDummy := func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }
+	return len(p.offers) > 0 && !exists && slices.ContainsFunc(p.Config.Anycast, onDummy)
 }
 
 // anycast checks that haldir controls the anycast addresses of this host, and that their interface works.
@@ -60,25 +63,31 @@ func (p *examination) anycast() {
 	}
 	for _, block := range p.Config.Anycast {
 		link, exists := p.Host.Link(block.Interface)
-		if expected := p.Status != nil || block.Interface != config.AnycastDummy; expected && p.Host.Links != nil && !link.Up {
+		expected := p.Status != nil || block.Interface != config.AnycastDummy
+		if expected && p.Host.Links != nil && !link.Up {
 			evidence := "ip link shows " + block.Interface + " without UP"
 			remedy := "ip link set " + block.Interface + " up"
 			if !exists {
 				evidence = "ip link does not show " + block.Interface
 				remedy = "modprobe dummy, or set interface in the configuration to one that ip link shows"
 			}
-			p.found("anycast-interface", evidence, remedy, "anycast %s is on %s, which does not work", block.Name, block.Interface)
+			p.found("anycast-interface", evidence, remedy,
+				"anycast %s is on %s, which does not work", block.Name, block.Interface)
 		}
 		for _, address := range block.Addresses {
 			for _, a := range p.Host.Has(address) {
 				switch evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a)); {
 				case !addedByHaldir(a) && !a.Prefix.IsSingleIP():
-					p.found("anycast-stuck", evidence, "give anycast "+block.Name+" an address that belongs to no host", "%s is this host's own address on %s", address, a.Interface)
+					p.found("anycast-stuck", evidence, "give anycast "+block.Name+" an address that belongs to no host",
+						"%s is this host's own address on %s", address, a.Interface)
 				case !addedByHaldir(a):
-					p.found("anycast-stuck", evidence, fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration", a.Prefix, a.Interface),
+					p.found("anycast-stuck", evidence,
+						fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration",
+							a.Prefix, a.Interface),
 						"%s is on %s, but haldir did not add it", address, a.Interface)
 				case p.Status == nil && a.Interface == block.Interface:
-					p.found("anycast-stuck", evidence+"; the daemon does not answer", "start haldir, or run haldir cleanup to remove the address",
+					p.found("anycast-stuck", evidence+"; the daemon does not answer",
+						"start haldir, or run haldir cleanup to remove the address",
 						"%s is left on %s from a haldir that no longer runs", address, a.Interface)
 				}
 			}

@@ -13,10 +13,21 @@ import (
 
 // arpKinds concern how this host answers and sends ARP requests.
 var arpKinds = []Kind{
-	{"arp-ignore", Fault, "this host answers ARP for the virtual address on its loopback or tunnel, so some clients bypass the director"},
+	{
+		"arp-ignore", Fault,
+		"this host answers ARP for the virtual address on its loopback or tunnel, so some clients bypass the director",
+	},
 	{"arp-ignore-deaf", Fault, "neighbours cannot find this host"},
-	{"arp-announce", Fault, "before it replies to a client, this host sends an ARP request with the virtual address as sender, and its neighbours then send packets for that address here"},
-	{"arp-flux", Warning, "clients may send to either interface, and cannot reach the virtual address if that one fails, although this host stays master"},
+	{
+		"arp-announce", Fault,
+		"before it replies to a client, this host sends an ARP request with the virtual address as sender, " +
+			"and its neighbours then send packets for that address here",
+	},
+	{
+		"arp-flux", Warning,
+		"clients may send to either interface, " +
+			"and cannot reach the virtual address if that one fails, although this host stays master",
+	},
 	{"director-silent", Fault, "while this host is master, it does not answer ARP for the virtual address"},
 }
 
@@ -36,7 +47,8 @@ func (p arpRules) hiding() {
 		}
 		if announce, ok := p.Host.Larger(link.Name, "arp_announce"); ok && announce < 2 {
 			p.found("arp-announce", p.effective(link.Name, "arp_announce"), bothSysctls(link.Name, "arp_announce", 2),
-				"arp_announce is %d on %s, so ARP requests can have %s as sender", announce, link.Name, hidden[0].Prefix.Addr())
+				"arp_announce is %d on %s, so ARP requests can have %s as sender",
+				announce, link.Name, hidden[0].Prefix.Addr())
 		}
 	}
 }
@@ -51,22 +63,26 @@ func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	case 3:
 		if a, found := slicesx.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" }); found {
 			p.found("arp-ignore", evidence+fmt.Sprintf("; %s has scope %s", a.Address, a.Scope), remedy,
-				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope", link.Name, a.Prefix.Addr())
+				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope",
+				link.Name, a.Prefix.Addr())
 		}
 	default:
 		p.found("arp-ignore", evidence, remedy,
-			"arp_ignore is %d on %s, so it answers for %s on %s", ignore, link.Name, hidden[0].Prefix.Addr(), hidden[0].Interface)
+			"arp_ignore is %d on %s, so it answers for %s on %s",
+			ignore, link.Name, hidden[0].Prefix.Addr(), hidden[0].Interface)
 	}
 }
 
 // effective shows the values of a kernel parameter for "all" and for one interface. The kernel uses the larger one.
 func (p *examination) effective(name, key string) string {
-	return fmt.Sprintf("%s = %s, %s = %s; the larger applies", conf("ipv4", "all", key), p.Host.Sysctls["net/ipv4/conf/all/"+key],
+	return fmt.Sprintf("%s = %s, %s = %s; the larger applies",
+		conf("ipv4", "all", key), p.Host.Sysctls["net/ipv4/conf/all/"+key],
 		conf("ipv4", name, key), p.Host.Sysctls["net/ipv4/conf/"+name+"/"+key])
 }
 
 func bothSysctls(name, key string, value int) string {
-	return fmt.Sprintf("haldir realserver apply, or sysctl -w %s=%d %s=%d", conf("ipv4", "all", key), value, conf("ipv4", name, key), value)
+	return fmt.Sprintf("haldir realserver apply, or sysctl -w %s=%d %s=%d",
+		conf("ipv4", "all", key), value, conf("ipv4", name, key), value)
 }
 
 // flux looks for two interfaces in the same segment.
@@ -84,8 +100,10 @@ func (p arpRules) flux() {
 			continue
 		}
 		p.found("arp-flux",
-			fmt.Sprintf("both have an address in %s; %s; %s", prefix, p.effective(other, "arp_ignore"), p.effective(a.Interface, "arp_filter")),
-			fmt.Sprintf("use a bond, or sysctl -w %s=1 %s=1 %s=2 %s=2", conf("ipv4", other, "arp_ignore"), conf("ipv4", a.Interface, "arp_ignore"),
+			fmt.Sprintf("both have an address in %s; %s; %s",
+				prefix, p.effective(other, "arp_ignore"), p.effective(a.Interface, "arp_filter")),
+			fmt.Sprintf("use a bond, or sysctl -w %s=1 %s=1 %s=2 %s=2",
+				conf("ipv4", other, "arp_ignore"), conf("ipv4", a.Interface, "arp_ignore"),
 				conf("ipv4", other, "arp_announce"), conf("ipv4", a.Interface, "arp_announce")),
 			"%s and %s are in the same segment, and each answers ARP for the other", other, a.Interface)
 		return
@@ -112,7 +130,10 @@ func (p arpRules) directorARP() {
 }
 
 // routedTypes are the types of interfaces that have no ARP by nature. Clients reach their addresses by routes.
-var routedTypes = []string{"dummy", "tuntap", "tun", "wireguard", "ipip", "sit", "gre", "ip6gre", "ip6tnl", "vti", "xfrm", "vrf"}
+var routedTypes = []string{
+	"dummy", "tuntap", "tun", "wireguard",
+	"ipip", "sit", "gre", "ip6gre", "ip6tnl", "vti", "xfrm", "vrf",
+}
 
 func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 	link, ok := p.Host.Link(ifname)

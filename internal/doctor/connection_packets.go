@@ -154,7 +154,8 @@ func (f *tester) continuing(l listener, tracked bool) {
 		t.trial = !occurs
 		return t
 	}
-	later := l.test(carrying, "later packets of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.Later})
+	laterPacket := nftrace.Packet{In: l.front, Part: nftrace.Later}
+	later := l.test(carrying, "later packets of connections to "+l.String(), laterPacket)
 	end := l.test(closing, "the ends of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.End})
 	end.id = "firewall-close"
 

@@ -15,10 +15,26 @@ import (
 // continuityKinds concern connections that survive a failover.
 var continuityKinds = []Kind{
 	{"sync-daemon", Fault, "the nodes do not synchronise their connections, which break at a failover"},
-	{"sync-settings", Warning, "connections are synchronised late, or in a format that the other node does not read, so some break at a failover"},
-	{"backup-only", Fault, "IPVS balances nothing while the backup sync daemon runs: clients of the master get no answer, or one from the master itself"},
-	{"icmp-unscheduled", Fault, "an error such as \"packet too big\" is lost on a director that does not know its connection, so downloads hang"},
-	{"sloppy-off", Fault, "after a takeover this director drops packets of existing connections, although it would choose the same real server"},
+	{
+		"sync-settings", Warning,
+		"connections are synchronised late, " +
+			"or in a format that the other node does not read, so some break at a failover",
+	},
+	{
+		"backup-only", Fault,
+		"IPVS balances nothing while the backup sync daemon runs: " +
+			"clients of the master get no answer, or one from the master itself",
+	},
+	{
+		"icmp-unscheduled", Fault,
+		"an error such as \"packet too big\" is lost on a director that does not know its connection, " +
+			"so downloads hang",
+	},
+	{
+		"sloppy-off", Fault,
+		"after a takeover this director drops packets of existing connections, " +
+			"although it would choose the same real server",
+	},
 }
 
 // continuityRules find what would break connections at a takeover.
@@ -84,7 +100,8 @@ func (p continuityRules) syncSettings() {
 // backupOnly looks for the setting that stops balancing while the backup sync daemon runs.
 func (p continuityRules) backupOnly() {
 	if v, ok := p.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
-		p.found("backup-only", fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v), "sysctl -w net.ipv4.vs.backup_only=0",
+		p.found("backup-only", fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v),
+			"sysctl -w net.ipv4.vs.backup_only=0",
 			"this director balances nothing while its backup sync daemon runs")
 	}
 }
@@ -95,14 +112,16 @@ func (p continuityRules) sloppy() {
 	stateless, exists := slicesx.Find(p.served, func(s config.Service) bool { return s.Stateless })
 	if v, ok := p.Host.Number("net/ipv4/vs/schedule_icmp"); ok && v == 0 && exists {
 		p.found("icmp-unscheduled", "net.ipv4.vs.schedule_icmp = 0", "sysctl -w net.ipv4.vs.schedule_icmp=1",
-			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows", stateless.Name)
+			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows",
+			stateless.Name)
 	}
 	for _, protocol := range []string{"tcp", "sctp"} {
 		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
 		path := "net.ipv4.vs.sloppy_" + protocol
 		if v, ok := p.Host.Number("net/ipv4/vs/sloppy_" + protocol); ok && v == 0 && i >= 0 {
 			p.found("sloppy-off", path+" = 0", "sysctl -w "+path+"=1",
-				"service %s is stateless, but the kernel schedules only the first packet of a connection", p.served[i].Name)
+				"service %s is stateless, but the kernel schedules only the first packet of a connection",
+				p.served[i].Name)
 		}
 	}
 }

@@ -17,8 +17,14 @@ import (
 // entranceKinds concern a server on a director that a tracker checks.
 var entranceKinds = []Kind{
 	{"not-listening", Fault, "the tracker passes, but the kernel refuses clients"},
-	{"not-listening-yet", Warning, "unless the server binds new addresses by itself, the kernel refuses clients when this host is master"},
-	{"tracked-port-closed", Note, "none if clients use another port; otherwise they get no answer although the tracker passes"},
+	{
+		"not-listening-yet", Warning,
+		"unless the server binds new addresses by itself, the kernel refuses clients when this host is master",
+	},
+	{
+		"tracked-port-closed", Note,
+		"none if clients use another port; otherwise they get no answer although the tracker passes",
+	},
 }
 
 // EntranceState is whether clients get through to a server or a service on a director.
@@ -182,7 +188,8 @@ func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
 	if group := c.GroupOf(v.Name); len(all) > 0 && group != nil {
 		together = group.Members
 	}
-	if len(all) > 0 && slices.ContainsFunc(c.Services, func(s config.Service) bool { return slices.Contains(together, s.VRRP) }) {
+	inGroup := func(s config.Service) bool { return slices.Contains(together, s.VRRP) }
+	if len(all) > 0 && slices.ContainsFunc(c.Services, inGroup) {
 		return nil
 	}
 	return all
@@ -235,7 +242,9 @@ func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 func (p *examination) clientPorts(s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
 	for _, l := range p.Host.Listeners {
-		if port := l.At.Port(); s.protocol == "tcp" && l.Protocol == "tcp" && port != sshPort && port != bgpPort && port != p.Config.API.Listen.Port() {
+		port := l.At.Port()
+		administrative := port == sshPort || port == bgpPort || port == p.Config.API.Listen.Port()
+		if s.protocol == "tcp" && l.Protocol == "tcp" && !administrative {
 			ports = slicesx.Include(ports, port)
 		}
 	}
@@ -292,7 +301,12 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		e.Missed = tracked[0].to
 	}
 	passes := func(r request) bool { return refusals[r] == refusal{} }
-	switch open, deaf := slices.IndexFunc(tracked, passes), p.deafFamily(v, s); {
+	open := slices.IndexFunc(tracked, passes)
+	deaf := p.deafFamily(v, s)
+	boundToUDP := func(at netip.AddrPort) bool {
+		return slices.Contains(p.Host.Listeners, facts.Listener{Protocol: "udp", At: at})
+	}
+	switch {
 	case open >= 0 && deaf.IsValid():
 		e.id = "not-listening"
 		e.evidence = p.listenersAt(s.protocol, deaf.Port())
@@ -300,7 +314,7 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, deaf)
 		e.Remedy = fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
 		return e
-	case open >= 0 && s.protocol == "udp" && !slices.Contains(p.Host.Listeners, facts.Listener{Protocol: "udp", At: tracked[open].to}):
+	case open >= 0 && s.protocol == "udp" && !boundToUDP(tracked[open].to):
 		e.What = "it listens on all addresses, and may answer from the wrong one"
 		if to := tracked[open].to; len(p.Host.Has(to.Addr())) > 0 {
 			e.Untested = to
@@ -327,7 +341,8 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		e.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
 	}
 	public := func(l facts.Listener) bool { // a port for monitoring is seldom bound to single addresses in the network
-		return l.Protocol == s.protocol && l.At.Port() == s.at.Port() && !l.At.Addr().IsLoopback() && !l.At.Addr().IsUnspecified()
+		single := !l.At.Addr().IsLoopback() && !l.At.Addr().IsUnspecified()
+		return l.Protocol == s.protocol && l.At.Port() == s.at.Port() && single
 	}
 	switch {
 	case slices.ContainsFunc(others, passes) && (len(tracked) > 0 || !slices.ContainsFunc(p.Host.Listeners, public)):

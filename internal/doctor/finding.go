@@ -40,7 +40,10 @@ type Kind struct {
 
 // Kinds returns all kinds of findings, in the order of the examination.
 func Kinds() []Kind {
-	return slices.Concat(addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, entranceKinds, kernelKinds, firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds)
+	return slices.Concat(
+		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, entranceKinds, kernelKinds,
+		firewallKinds, segmentKinds, machineKinds, tunnelKinds, markKinds, continuityKinds, peerKinds,
+	)
 }
 
 // Examine checks for every kind of mistake. The worst findings come first.

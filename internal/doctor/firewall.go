@@ -15,13 +15,24 @@ import (
 
 // firewallKinds concern packets that netfilter drops.
 var firewallKinds = []Kind{
-	{"firewall-vrrp", Fault, "a backup that receives no adverts takes over from a healthy master; haldir hears adverts that its own host's firewall drops, keepalived does not"},
+	{
+		"firewall-vrrp", Fault,
+		"a backup that receives no adverts takes over from a healthy master; " +
+			"haldir hears adverts that its own host's firewall drops, keepalived does not",
+	},
 	{"firewall-arp", Fault, "neighbours cannot find the address, or this host cannot find its neighbours"},
 	{"firewall-service", Fault, "clients get no answer"},
-	{"firewall-close", Warning, "closed connections stay open on the director and the real servers; schedulers count them, and a drain waits for them"},
+	{
+		"firewall-close", Warning,
+		"closed connections stay open on the director and the real servers; " +
+			"schedulers count them, and a drain waits for them",
+	},
 	{"firewall-checks", Fault, "every check fails, and the real server leaves the pool"},
 	{"ipvs-conntrack", Fault, "clients get no answer"},
-	{"firewall-peers", Warning, "the nodes cannot notice different configurations, different verdicts or lost announcements"},
+	{
+		"firewall-peers", Warning,
+		"the nodes cannot notice different configurations, different verdicts or lost announcements",
+	},
 	{"firewall-sync", Fault, "the nodes do not synchronise their connections, which break at a failover"},
 	{"firewall-unclear", Note, "these packets may be dropped; the doctor cannot tell"},
 	{"firewall-untested", Note, "if it drops them, clients get no answer"},
@@ -48,19 +59,24 @@ func (p *examination) firewall() {
 		return
 	}
 	if legacy := p.Host.Firewall.Legacy; len(legacy) > 0 {
-		p.found("firewall-unclear", "the old iptables, whose decisions the kernel does not report, has tables: "+strings.Join(legacy, ", "),
-			"look at the rules: iptables-legacy-save; ip6tables-legacy-save", "the firewall may drop packets of the directors and of services")
+		p.found("firewall-unclear",
+			"the old iptables, whose decisions the kernel does not report, has tables: "+strings.Join(legacy, ", "),
+			"look at the rules: iptables-legacy-save; ip6tables-legacy-save",
+			"the firewall may drop packets of the directors and of services")
 		return
 	}
 	if p.Segment.Untraced != "" {
-		p.found("firewall-unclear", "the doctor cannot trace all test packets: "+p.Segment.Untraced, rulesPassed, "the firewall may drop packets that the doctor did not test")
+		p.found("firewall-unclear", "the doctor cannot trace all test packets: "+p.Segment.Untraced,
+			rulesPassed, "the firewall may drop packets that the doctor did not test")
 	}
 	sctp := func(s config.Service) bool { return protocolNumbers[s.Protocol] == 0 }
 	if len(p.Host.Firewall.NFT) > 0 && slices.ContainsFunc(p.served, sctp) {
-		p.found("firewall-unclear", "the doctor has no test packets for SCTP", rulesPassed, "the firewall may drop packets of SCTP services")
+		p.found("firewall-unclear", "the doctor has no test packets for SCTP",
+			rulesPassed, "the firewall may drop packets of SCTP services")
 	}
 	if tests := len(p.tests()); tests > mostTests {
-		p.found("firewall-unclear", fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", mostTests, tests),
+		p.found("firewall-unclear",
+			fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", mostTests, tests),
 			rulesPassed, "the firewall may drop packets of some services")
 	}
 	p.drops()
@@ -75,7 +91,13 @@ func (p *examination) drops() {
 	var order []string
 	for _, o := range all.real {
 		by, dropped := o.way.Dropped()
-		d := drop{id: o.id, evidence: by.String(), title: "the firewall drops " + o.what, remedy: "%s", blocker: o.way.Blocker}
+		d := drop{
+			id:       o.id,
+			evidence: by.String(),
+			title:    "the firewall drops " + o.what,
+			remedy:   "%s",
+			blocker:  o.way.Blocker,
+		}
 		switch {
 		case o.mark != 0:
 			p.unmarked(o.test, o.way)
@@ -94,10 +116,12 @@ func (p *examination) drops() {
 			d.id = "firewall-unclear"
 			d.title = "the firewall may drop " + o.what
 			d.remedy = "if they should pass: %s"
-			d.evidence += fmt.Sprintf(" drops a test packet from %s to %s, but other rules accept certain addresses", o.packet.Source.Addr(), o.packet.Destination.Addr())
+			d.evidence += fmt.Sprintf(" drops a test packet from %s to %s, but other rules accept certain addresses",
+				o.packet.Source.Addr(), o.packet.Destination.Addr())
 		case o.needsTracking():
 			d.id = "ipvs-conntrack"
-			d.evidence = "net.ipv4.vs.conntrack = 0, and " + d.evidence + " drops packets of connections that connection tracking does not know"
+			d.evidence = "net.ipv4.vs.conntrack = 0, and " + d.evidence +
+				" drops packets of connections that connection tracking does not know"
 			if o.nat {
 				d.remedy = all.remedy(o)
 			}
@@ -150,12 +174,18 @@ func (p *examination) realPassage(t test, between []firewall.Passage) (way firew
 func (p *examination) standsFor(t test, w firewall.Passage) bool {
 	protocol, source, destination := w.Ends()
 	switch {
-	case t.id != "firewall-vrrp" && t.id != "firewall-peers", protocol != t.packet.Protocol, source.Is4() != t.packet.Source.Addr().Is4():
+	case t.id != "firewall-vrrp" && t.id != "firewall-peers":
 		return false
-	case !t.anySource && source != t.packet.Source.Addr(), t.packet.In == "" && destination != t.packet.Destination.Addr():
+	case protocol != t.packet.Protocol, source.Is4() != t.packet.Source.Addr().Is4():
 		return false
+	case !t.anySource && source != t.packet.Source.Addr():
+		return false
+	case t.packet.In == "" && destination != t.packet.Destination.Addr():
+		return false
+	case protocol != vrrp.Protocol:
+		return true
 	}
-	return protocol != vrrp.Protocol || (len(w.Transport) > 1 && w.Transport[1] == t.router && !p.foreign(source, t.router))
+	return len(w.Transport) > 1 && w.Transport[1] == t.router && !p.foreign(source, t.router)
 }
 
 // matchOf returns a match for packets like this one.
@@ -191,5 +221,6 @@ func (p *examination) unmarked(t test, way firewall.Passage) {
 		evidence = fmt.Sprintf("%s sets mark %d", by, mark)
 		remedy = "exclude them from that rule: see nft -a list ruleset, or iptables -t mangle -L -v -n"
 	}
-	p.found(t.id, evidence, remedy, "packets for %s (service %s) do not have mark %d", t.packet.Destination, t.what, t.mark)
+	p.found(t.id, evidence, remedy,
+		"packets for %s (service %s) do not have mark %d", t.packet.Destination, t.what, t.mark)
 }

@@ -130,7 +130,8 @@ func (f *tester) directors(v config.VRRP) {
 		f.add(t, vrrp.Protocol, from, netip.AddrPortFrom(to, 0))
 	}
 	for _, other := range v.Peers {
-		if own := f.own(v.Interface, other).Addr(); len(f.Host.Has(other)) == 0 {
+		own := f.own(v.Interface, other).Addr()
+		if len(f.Host.Has(other)) == 0 {
 			add(" from "+other.String(), received(v.Interface), other, own)
 			add(" to "+other.String(), sent(v.Interface), own, other)
 		}
@@ -152,7 +153,9 @@ func (f *tester) directors(v config.VRRP) {
 func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
-		if _, virtual := p.directs(addr); a.Interface != ifname || virtual || addr.Is4() != like.Is4() || addr.IsLinkLocalUnicast() != like.IsLinkLocalUnicast() {
+		_, virtual := p.directs(addr)
+		sameKind := addr.Is4() == like.Is4() && addr.IsLinkLocalUnicast() == like.IsLinkLocalUnicast()
+		if a.Interface != ifname || virtual || !sameKind {
 			continue
 		}
 		if a.Prefix.Contains(like) {
@@ -192,8 +195,19 @@ func (f *tester) connections() {
 	if s.Group.Is6() {
 		like = netip.IPv6Unspecified()
 	}
-	f.add(test{id: "firewall-sync", what: "connection synchronisation to the other node", packet: sent(s.Interface)}, rawip.UDP, f.own(s.Interface, like).Addr(), to)
-	f.add(test{id: "firewall-sync", what: "connection synchronisation from the other node", packet: received(s.Interface), anySource: true}, rawip.UDP, f.neighbour(s.Interface, like), to)
+	outgoing := test{
+		id:     "firewall-sync",
+		what:   "connection synchronisation to the other node",
+		packet: sent(s.Interface),
+	}
+	f.add(outgoing, rawip.UDP, f.own(s.Interface, like).Addr(), to)
+	incoming := test{
+		id:        "firewall-sync",
+		what:      "connection synchronisation from the other node",
+		packet:    received(s.Interface),
+		anySource: true,
+	}
+	f.add(incoming, rawip.UDP, f.neighbour(s.Interface, like), to)
 }
 
 // resolution adds a test with an ARP request or a neighbour solicitation for an address.
@@ -219,7 +233,13 @@ func (f *tester) delivered(d duty) {
 		client := f.neighbour(d.ifname, at.Addr())
 		if d.service.Forward == ipvsctl.TUN.String() {
 			protocol, to := tunnel(d.service, d.real, listen.Addr())
-			f.add(test{id: "firewall-service", what: "tunnelled packets of service " + d.service.Name, packet: received(in), anySource: true}, protocol, f.neighbour(in, d.real.Address), to)
+			tunnelled := test{
+				id:        "firewall-service",
+				what:      "tunnelled packets of service " + d.service.Name,
+				packet:    received(in),
+				anySource: true,
+			}
+			f.add(tunnelled, protocol, f.neighbour(in, d.real.Address), to)
 			for _, a := range f.Host.Has(listen.Addr()) {
 				in = a.Interface
 			}
@@ -227,7 +247,13 @@ func (f *tester) delivered(d duty) {
 		if !tested || len(f.Host.Has(at.Addr())) == 0 {
 			continue
 		}
-		f.add(test{id: "firewall-service", what: "requests for " + at.String() + " (service " + d.service.Name + ")", packet: received(in), anySource: true}, protocol, client, at)
+		requests := test{
+			id:        "firewall-service",
+			what:      "requests for " + at.String() + " (service " + d.service.Name + ")",
+			packet:    received(in),
+			anySource: true,
+		}
+		f.add(requests, protocol, client, at)
 	}
 }
 
@@ -255,7 +281,8 @@ func (f *tester) marked(s config.Service) {
 		for _, at := range []netip.AddrPort{netip.AddrPortFrom(r.From, r.FromPort), netip.AddrPortFrom(r.To, r.ToPort)} {
 			router, _ := f.directs(at.Addr())
 			if protocol, tested := protocolNumbers[s.Protocol]; loaded && tested {
-				f.add(test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: received(router.Interface)}, protocol, f.neighbour(router.Interface, at.Addr()), at)
+				marked := test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: received(router.Interface)}
+				f.add(marked, protocol, f.neighbour(router.Interface, at.Addr()), at)
 			}
 		}
 	}

@@ -13,10 +13,24 @@ import (
 // forwardingKinds concern routing and ICMP redirects.
 var forwardingKinds = []Kind{
 	{"forwarding-off", Fault, "the kernel drops the replies of NAT real servers, so clients get no answer"},
-	{"forwarding-needless", Note, "DR and TUN services do not need IP forwarding. While it is on, a director forwards every packet that is sent to its MAC address, and a backup passes packets for virtual addresses on to the master"},
-	{"ra-ignored", Warning, "this host has no default route for IPv6, because a host that forwards ignores Router Advertisements"},
-	{"send-redirects", Fault, "real servers and clients learn a shorter route from the redirects, and bypass the director"},
-	{"accept-redirects", Fault, "after a redirect, the replies of NAT services bypass the director, and clients get them from an address that they did not contact"},
+	{
+		"forwarding-needless", Note,
+		"DR and TUN services do not need IP forwarding. While it is on, a director forwards every packet " +
+			"that is sent to its MAC address, and a backup passes packets for virtual addresses on to the master",
+	},
+	{
+		"ra-ignored", Warning,
+		"this host has no default route for IPv6, because a host that forwards ignores Router Advertisements",
+	},
+	{
+		"send-redirects", Fault,
+		"real servers and clients learn a shorter route from the redirects, and bypass the director",
+	},
+	{
+		"accept-redirects", Fault,
+		"after a redirect, the replies of NAT services bypass the director, " +
+			"and clients get them from an address that they did not contact",
+	},
 }
 
 // forwardingRules examine how the kernel forwards and redirects packets.
@@ -52,8 +66,12 @@ func (p forwardingRules) routing6() {
 		return
 	}
 	needed := p.forwards(ipvsctl.NAT, false)
-	forced := func(name string) bool { own, _ := p.Host.Conf("ipv6", name, "force_forwarding"); return own != 0 }
-	if inside := p.replyInterfaces(false); global == 0 && len(inside) > 0 && !slices.ContainsFunc(inside, func(name string) bool { return !forced(name) }) {
+	unforced := func(name string) bool {
+		own, _ := p.Host.Conf("ipv6", name, "force_forwarding")
+		return own == 0
+	}
+	inside := p.replyInterfaces(false)
+	if global == 0 && len(inside) > 0 && !slices.ContainsFunc(inside, unforced) {
 		return
 	}
 	switch path := "net.ipv6.conf.all.forwarding"; {
@@ -70,8 +88,11 @@ func (p forwardingRules) routing6() {
 	}
 	for _, v := range p.families() {
 		accept, ok := p.Host.Conf("ipv6", v.Interface, "accept_ra")
-		if path := conf("ipv6", v.Interface, "accept_ra"); ok && accept == 1 && v.Six() {
-			p.found("ra-ignored", fmt.Sprintf("%s = 1, net.ipv6.conf.all.forwarding = %d, and there is no default route for IPv6", path, global),
+		if ok && accept == 1 && v.Six() {
+			path := conf("ipv6", v.Interface, "accept_ra")
+			p.found("ra-ignored",
+				fmt.Sprintf("%s = 1, net.ipv6.conf.all.forwarding = %d, and there is no default route for IPv6",
+					path, global),
 				"sysctl -w "+path+"=2", "%s ignores Router Advertisements", v.Interface)
 			return
 		}
@@ -105,7 +126,8 @@ func (p forwardingRules) sendRedirects() {
 			continue
 		}
 		p.found("send-redirects",
-			fmt.Sprintf("net.ipv4.conf.all.send_redirects = %d, %s = %d; either is enough", all, conf("ipv4", name, "send_redirects"), own),
+			fmt.Sprintf("net.ipv4.conf.all.send_redirects = %d, %s = %d; either is enough",
+				all, conf("ipv4", name, "send_redirects"), own),
 			fmt.Sprintf("sysctl -w net.ipv4.conf.all.send_redirects=0 %s=0", conf("ipv4", name, "send_redirects")),
 			"this director sends redirects on %s", name)
 	}

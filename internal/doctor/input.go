@@ -57,7 +57,8 @@ type duty struct {
 }
 
 func newExamination(in Input) *examination {
-	in.Host, in.Config = cmp.Or(in.Host, &facts.Host{}), cmp.Or(in.Config, &config.Config{})
+	in.Host = cmp.Or(in.Host, &facts.Host{})
+	in.Config = cmp.Or(in.Config, &config.Config{})
 	p := &examination{Input: in, hidden: map[netip.Addr]config.Service{}, seen: map[any]bool{}}
 	for _, service := range in.Config.Services {
 		for _, real := range service.RemoteServers() {
@@ -101,7 +102,8 @@ func (p *examination) hides(vip netip.Addr) bool {
 // Roles describes the roles of this host in the configuration.
 func Roles(in Input) []string {
 	p := newExamination(in)
-	roles := slicesx.Map(slices.Concat(p.blocks(), p.absent), func(v config.VRRP) string { return "director of " + v.Name })
+	role := func(v config.VRRP) string { return "director of " + v.Name }
+	roles := slicesx.Map(slices.Concat(p.blocks(), p.absent), role)
 	for _, d := range p.duties {
 		roles = slicesx.Include(roles, "real server of "+d.service.Name)
 	}
@@ -139,7 +141,9 @@ func (p *examination) forwards(mode ipvsctl.Forward, four bool) bool {
 		return (s.Forward == mode.String() || (s.NAT() && mode == ipvsctl.NAT)) && listens(s, four)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
-		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Forward == mode && d.Key.Address.Is4() == four })
+		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool {
+			return d.Forward == mode && d.Key.Address.Is4() == four
+		})
 	}
 	return slices.ContainsFunc(p.served, configured) || slices.ContainsFunc(p.Host.Table, loaded)
 }

@@ -17,9 +17,19 @@ var kernelKinds = []Kind{
 	{"scheduler-missing", Fault, "the kernel rejects services with this scheduler"},
 	{"expire-nodest", Warning, "connections to a removed real server hang until the client gives up"},
 	{"expire-quiescent", Warning, "persistent clients stay with a real server whose weight is 0"},
-	{"conn-reuse", Warning, "a client that reuses a port is sent to its previous real server, even if that has weight 0"},
-	{"pmtu-disc", Warning, "packets that are too large for a tunnel are sent in fragments, which many networks drop, and clients do not learn to send smaller ones"},
-	{"snat-untracked", Fault, "the director does not replace the source of requests, so the replies do not return to it"},
+	{
+		"conn-reuse", Warning,
+		"a client that reuses a port is sent to its previous real server, even if that has weight 0",
+	},
+	{
+		"pmtu-disc", Warning,
+		"packets that are too large for a tunnel are sent in fragments, " +
+			"which many networks drop, and clients do not learn to send smaller ones",
+	},
+	{
+		"snat-untracked", Fault,
+		"the director does not replace the source of requests, so the replies do not return to it",
+	},
 	{"conntrack-full", Warning, "when the table of tracked connections is full, the kernel drops new ones"},
 	{"conn-table-small", Warning, "the kernel searches a long list for each packet, which costs processor time"},
 }
@@ -78,8 +88,11 @@ func (p kernelRules) modules() {
 		if p.Host.Modules[n.module] != netif.ModuleAbsent || (n.module == "ip_vs" && p.Host.HasIPVS) {
 			continue
 		}
-		p.found(n.id, fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load", n.module, p.Host.Kernel),
-			"install the package with this kernel's modules (linux-modules-extra on some distributions), or another kernel; then modprobe "+n.module,
+		p.found(n.id,
+			fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load",
+				n.module, p.Host.Kernel),
+			"install the package with this kernel's modules (linux-modules-extra on some distributions), "+
+				"or another kernel; then modprobe "+n.module,
 			"this kernel has no module %s, which %s needs", n.module, n.of)
 	}
 }
@@ -89,15 +102,19 @@ func (p kernelRules) ipvsSysctls() {
 		return
 	}
 	persistent := slices.ContainsFunc(p.Host.Table, func(s ipvsctl.LiveService) bool { return s.Persistence > 0 })
+	snat := slices.ContainsFunc(p.served, config.Service.SNAT)
 	for _, s := range []struct {
 		name, id, what string
 		matters        bool
 	}{
 		{"expire_nodest_conn", "expire-nodest", "connections to removed real servers stay open", true},
 		{"conn_reuse_mode", "conn-reuse", "a reused client port keeps its previous real server", true},
-		{"expire_quiescent_template", "expire-quiescent", "persistent clients stay with a real server of weight 0", persistent},
+		{
+			"expire_quiescent_template", "expire-quiescent",
+			"persistent clients stay with a real server of weight 0", persistent,
+		},
 		{"pmtu_disc", "pmtu-disc", "path MTU discovery is off for tunnels", p.forwards(ipvsctl.TUN, true)},
-		{"conntrack", "snat-untracked", "connections of IPVS are not tracked, but source NAT needs that", slices.ContainsFunc(p.served, config.Service.SNAT)},
+		{"conntrack", "snat-untracked", "connections of IPVS are not tracked, but source NAT needs that", snat},
 	} {
 		if v, ok := p.Host.Number("net/ipv4/vs/" + s.name); ok && v == 0 && s.matters {
 			p.found(s.id, "net.ipv4.vs."+s.name+" = 0", "sysctl -w net.ipv4.vs."+s.name+"=1", "%s", s.what)
@@ -115,8 +132,10 @@ func (p kernelRules) conntrack() {
 	if !ok || !okLimit || limit <= 0 || !tracks || count < limit*fullPercent/100 {
 		return
 	}
-	p.found("conntrack-full", fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit),
-		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, or exclude the services from tracking (nft notrack)", 4*limit),
+	p.found("conntrack-full", fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d",
+		count, limit),
+		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, or exclude the services from tracking (nft notrack)",
+			4*limit),
 		"the kernel tracks %d connections, %d %% of its limit", count, count*100/limit)
 }
 
@@ -134,8 +153,11 @@ func (p kernelRules) buckets() {
 	if buckets == 0 || buckets >= 1<<mostBits || entries <= crowded*buckets {
 		return
 	}
-	p.found("conn-table-small", fmt.Sprintf("the real servers in the IPVS table have %d connections, and the hash table has %d buckets", entries, buckets),
-		fmt.Sprintf("echo 'options ip_vs conn_tab_bits=%d' > /etc/modprobe.d/ip_vs.conf, or ip_vs.conn_tab_bits=%[1]d on the kernel's command line if ip_vs is built in; "+
+	p.found("conn-table-small",
+		fmt.Sprintf("the real servers in the IPVS table have %d connections, and the hash table has %d buckets",
+			entries, buckets),
+		fmt.Sprintf("echo 'options ip_vs conn_tab_bits=%d' > /etc/modprobe.d/ip_vs.conf, "+
+			"or ip_vs.conn_tab_bits=%[1]d on the kernel's command line if ip_vs is built in; "+
 			"then reboot one director after the other", mostBits),
 		"the connection table of IPVS has %d connections for each bucket", entries/buckets)
 }

@@ -13,10 +13,22 @@ import (
 // machineKinds concern the machine, and programs that undo haldir's changes.
 var machineKinds = []Kind{
 	{"scheduler-late", Warning, "adverts are sent and processed late, so a backup may take over from a healthy master"},
-	{"clock-unsynchronised", Note, "log times of the two nodes cannot be compared, and certificates may be checked against the wrong date"},
-	{"networkd-drops", Warning, "when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files"},
-	{"networkmanager-drops", Warning, "when NetworkManager reactivates the interface, it removes addresses that are not in its profile"},
-	{"other-director", Warning, "two programs change the same addresses or the same IPVS table, and undo each other's changes"},
+	{
+		"clock-unsynchronised", Note,
+		"log times of the two nodes cannot be compared, and certificates may be checked against the wrong date",
+	},
+	{
+		"networkd-drops", Warning,
+		"when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files",
+	},
+	{
+		"networkmanager-drops", Warning,
+		"when NetworkManager reactivates the interface, it removes addresses that are not in its profile",
+	},
+	{
+		"other-director", Warning,
+		"two programs change the same addresses or the same IPVS table, and undo each other's changes",
+	},
 }
 
 // machineRules examine the clock, and the other programs of this host.
@@ -31,9 +43,11 @@ func (p machineRules) time() {
 		shortest = min(cmp.Or(shortest, v.Interval), v.Interval)
 	}
 	if late := p.Segment.Late; shortest > 0 && late >= shortest {
-		p.found("scheduler-late", fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
-			p.Segment.Listened, late.Round(time.Millisecond/10), shortest),
-			"find out what uses the processors (top, or the steal time in vmstat 1), give haldir real-time priority, or raise interval",
+		p.found("scheduler-late",
+			fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
+				p.Segment.Listened, late.Round(time.Millisecond/10), shortest),
+			"find out what uses the processors (top, or the steal time in vmstat 1), "+
+				"give haldir real-time priority, or raise interval",
 			"this machine delays processes by more than an advert interval")
 	}
 	if c := p.Segment.Clock; c != nil && !c.Synchronised && len(p.routers)+len(p.duties) > 0 {
@@ -54,22 +68,33 @@ func (p machineRules) managers() {
 		setting, managed := m.Networkd[name]
 		setting = strings.ToLower(setting)
 		// networkd does not count haldir's IPv6 addresses as static, because they are deprecated.
-		six := slices.ContainsFunc(p.families(), func(v config.VRRP) bool { return v.Six() && slices.Contains(v.Interfaces(), name) })
+		six := slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
+			return v.Six() && slices.Contains(v.Interfaces(), name)
+		})
 		if managed && !slices.Contains(yes, setting) && (six || setting != "static") {
-			p.found("networkd-drops", fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting),
-				fmt.Sprintf("find the .network file with `networkctl status %s`, set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name), "systemd-networkd manages %s, which gets virtual addresses", name)
+			p.found("networkd-drops",
+				fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting),
+				fmt.Sprintf("find the .network file with `networkctl status %s`, "+
+					"set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name),
+				"systemd-networkd manages %s, which gets virtual addresses", name)
 		}
 		routed := slices.ContainsFunc(p.routers, func(v config.VRRP) bool {
-			return slices.Contains(v.Interfaces(), name) && ((len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes))) || (len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules))))
+			dropsRoutes := len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes))
+			dropsRules := len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules))
+			return slices.Contains(v.Interfaces(), name) && (dropsRoutes || dropsRules)
 		})
 		if managed && routed {
-			p.found("networkd-drops", fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s", m.ForeignRoutes, m.ForeignRules),
-				"ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd",
+			p.found("networkd-drops",
+				fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s",
+					m.ForeignRoutes, m.ForeignRules),
+				"ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no "+
+					"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd",
 				"systemd-networkd removes the routes and rules of virtual addresses on %s", name)
 		}
 		if slices.Contains(m.NetworkManager, name) {
 			p.found("networkmanager-drops", "NetworkManager reports that it manages "+name,
-				fmt.Sprintf("nmcli device set %s managed no; to make that permanent, unmanaged-devices=interface-name:%s in [keyfile] of NetworkManager.conf", name, name),
+				fmt.Sprintf("nmcli device set %s managed no; to make that permanent, "+
+					"unmanaged-devices=interface-name:%s in [keyfile] of NetworkManager.conf", name, name),
 				"NetworkManager manages %s, which gets virtual addresses", name)
 		}
 	}
@@ -81,6 +106,7 @@ func (p machineRules) rivals() {
 		return
 	}
 	p.found("other-director", "running in this network namespace: "+strings.Join(p.Host.Rivals, ", "),
-		"systemctl disable --now "+p.Host.Rivals[0]+", or remove the addresses and services that it manages from haldir's configuration",
+		"systemctl disable --now "+p.Host.Rivals[0]+
+			", or remove the addresses and services that it manages from haldir's configuration",
 		"%s also runs on this director", strings.Join(p.Host.Rivals, ", "))
 }

@@ -14,13 +14,28 @@ import (
 
 // pathKinds concern the routes of requests and replies.
 var pathKinds = []Kind{
-	{"rp-filter-tunnel", Fault, "the kernel drops packets from the tunnel, because replies to the client leave by another interface"},
-	{"rp-filter-path", Fault, "the kernel drops packets of clients outside the segment, because replies to them leave by another interface"},
-	{"rp-filter-address", Warning, "the kernel drops the packets of clients to which this host has no route by that interface"},
-	{"nat-bypass", Fault, "replies reach clients with the real server's own address as their source, and clients drop them"},
+	{
+		"rp-filter-tunnel", Fault,
+		"the kernel drops packets from the tunnel, because replies to the client leave by another interface",
+	},
+	{
+		"rp-filter-path", Fault,
+		"the kernel drops packets of clients outside the segment, because replies to them leave by another interface",
+	},
+	{
+		"rp-filter-address", Warning,
+		"the kernel drops the packets of clients to which this host has no route by that interface",
+	},
+	{
+		"nat-bypass", Fault,
+		"replies reach clients with the real server's own address as their source, and clients drop them",
+	},
 	{"reply-by-director", Fault, "the director drops these replies, because their source is one of its own addresses"},
 	{"no-way-back", Warning, "clients outside the segment get no answer from this host"},
-	{"vip-is-local", Note, "programs on this host that connect to the virtual address reach this host itself, not the director"},
+	{
+		"vip-is-local", Note,
+		"programs on this host that connect to the virtual address reach this host itself, not the director",
+	},
 }
 
 // strict is the value of rp_filter that requires the same interface in both directions.
@@ -38,7 +53,8 @@ func (p *examination) reversePath() {
 	routes := best(p.Host.Routes, netip.IPv4Unspecified())
 	check := func(id, name string) {
 		other := slices.IndexFunc(routes, func(r netif.Route) bool { return r.Interface != name })
-		if filter, ok := p.Host.Larger(name, "rp_filter"); ok && filter == strict && other >= 0 && p.first("rp_filter", name) {
+		filter, ok := p.Host.Larger(name, "rp_filter")
+		if ok && filter == strict && other >= 0 && p.first("rp_filter", name) {
 			p.found(id,
 				fmt.Sprintf("%s; the default route leaves by %s", p.effective(name, "rp_filter"), routes[other].Interface),
 				fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter")),
@@ -81,7 +97,9 @@ func (p *examination) entrances() []string {
 
 // best returns the default routes that the kernel uses for the IP family of the given address.
 func best(routes []netif.Route, family netip.Addr) []netif.Route {
-	same := slicesx.Filter(routes, func(r netif.Route) bool { return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4() })
+	same := slicesx.Filter(routes, func(r netif.Route) bool {
+		return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4()
+	})
 	return slicesx.Filter(same, func(r netif.Route) bool { return r.Metric == same[0].Metric })
 }
 
@@ -111,13 +129,17 @@ func (p *examination) replyPath() {
 					"replies of NAT service %s bypass the director", d.service.Name)
 			case d.service.Forward != "nat" && through:
 				p.found("reply-by-director", evidence,
-					fmt.Sprintf("ip%s route replace default via ROUTER, and the same in the system's network configuration; with NAT services on this host, "+
-						"only for this address: ip%s route add default via ROUTER table 100; ip%s rule add from %s lookup 100",
+					fmt.Sprintf("ip%s route replace default via ROUTER, "+
+						"and the same in the system's network configuration; with NAT services on this host, "+
+						"only for this address: ip%s route add default via ROUTER table 100; "+
+						"ip%s rule add from %s lookup 100",
 						familyFlag(four), familyFlag(four), familyFlag(four), from),
-					"replies of service %s, which forwards by %s, are sent to the director", d.service.Name, d.service.Forward)
+					"replies of service %s, which forwards by %s, are sent to the director",
+					d.service.Name, d.service.Forward)
 			case d.service.Forward != "nat" && slices.Contains(used, netif.Route{}) && p.first("no-way-back", four):
 				p.found("no-way-back", evidence,
-					"ip"+familyFlag(four)+" route add default via ROUTER, and the same in the system's network configuration",
+					"ip"+familyFlag(four)+" route add default via ROUTER, "+
+						"and the same in the system's network configuration",
 					"this real server of %s has no default route for %s", d.service.Name, familyName(four))
 			default:
 				continue
@@ -131,7 +153,8 @@ func (p *examination) replyPath() {
 func (p *examination) throughDirector(from netip.Addr) bool {
 	used := p.Host.Replies[from]
 	vips := p.Config.VIPs()
-	return len(used) > 0 && !slices.ContainsFunc(used, func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) })
+	bypasses := func(r netif.Route) bool { return !slices.Contains(vips, r.Gateway) }
+	return len(used) > 0 && !slices.ContainsFunc(used, bypasses)
 }
 
 // bypassed returns the services to connect to, because the NAT replies of this host do not leave through the director.
@@ -160,7 +183,9 @@ func (p *examination) ownVIPs() {
 		})
 		if exists {
 			p.found("vip-is-local", fmt.Sprintf("as a server of service %s, this host has %s itself", p.hidden[vip].Name, vip),
-				fmt.Sprintf(`if this host needs %s, give that service another virtual address, or use receive = "redirect" or forward = "snat" for %s`, other.Name, p.hidden[vip].Name),
+				fmt.Sprintf(`if this host needs %s, give that service another virtual address, `+
+					`or use receive = "redirect" or forward = "snat" for %s`,
+					other.Name, p.hidden[vip].Name),
 				"this host cannot be a client of service %s at %s", other.Name, vip)
 		}
 	}
@@ -188,10 +213,13 @@ func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
 		return slices.ContainsFunc(p.Host.Has(d.real.Address), func(a facts.Address) bool { return a.Prefix.Contains(vip) })
 	})
 	if len(near) == 0 {
-		return "give the directors a virtual address in the network of " + d.real.Address.String() + ", and make it the default gateway of this host, or use forward = \"snat\""
+		return "give the directors a virtual address in the network of " + d.real.Address.String() +
+			", and make it the default gateway of this host, or use forward = \"snat\""
 	}
 	gateway, _ := slicesx.Find(near, func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) })
-	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; or use forward = \"snat\", which clients in this network need", familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
+	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; "+
+		"or use forward = \"snat\", which clients in this network need",
+		familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
 }
 
 func hop(r netif.Route) string { return cmp.Or(r.String(), "none") }

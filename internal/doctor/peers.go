@@ -15,7 +15,11 @@ import (
 // peerKinds concern what the other directors report.
 var peerKinds = []Kind{
 	{"config-differs", Fault, "after a failover, different services, addresses or timers apply"},
-	{"announcements-unheard", Warning, "something, such as the switch, blocks gratuitous ARP: after a failover, clients keep sending to the old master"},
+	{
+		"announcements-unheard", Warning,
+		"something, such as the switch, blocks gratuitous ARP: " +
+			"after a failover, clients keep sending to the old master",
+	},
 }
 
 func (p *examination) peers() {
@@ -27,8 +31,12 @@ func (p *examination) peers() {
 			continue
 		}
 		if !d.SameConfig {
-			p.found("config-differs", fmt.Sprintf("the digest of %s is %.12s, and this node's is %.12s", d.Node, d.Digest, p.Status.Config.Digest),
-				fmt.Sprintf("copy the right %s to the other node, then haldir reload there", cmp.Or(p.Status.Config.Path, "file")), "the configuration of %s differs from this node's", d.Node)
+			p.found("config-differs",
+				fmt.Sprintf("the digest of %s is %.12s, and this node's is %.12s",
+					d.Node, d.Digest, p.Status.Config.Digest),
+				fmt.Sprintf("copy the right %s to the other node, then haldir reload there",
+					cmp.Or(p.Status.Config.Path, "file")),
+				"the configuration of %s differs from this node's", d.Node)
 		}
 		if !d.Partial {
 			p.unheard(d)
@@ -60,8 +68,9 @@ func (p *examination) unheard(d api.DirectorStatus) {
 			if a.Announced.IsZero() || announced < grace || heard {
 				continue
 			}
-			p.found("announcements-unheard", fmt.Sprintf("%s was announced with MAC address %s %s ago, but %s has not received that",
-				vip, link.MAC, announced.Round(time.Second), d.Node),
+			p.found("announcements-unheard",
+				fmt.Sprintf("%s was announced with MAC address %s %s ago, but %s has not received that",
+					vip, link.MAC, announced.Round(time.Second), d.Node),
 				"check the switches for dynamic ARP inspection, port security or a filter of gratuitous ARP",
 				"%s does not receive this node's announcements of %s", d.Node, vip)
 		}

@@ -14,8 +14,15 @@ import (
 
 // reachKinds concern whether forwarded packets reach a server.
 var reachKinds = []Kind{
-	{"dr-across-router", Fault, "direct routing changes only the MAC address, so the router in between sends the packet back to the director, which has the destination address"},
-	{"port-mismatch", Fault, "DR and TUN do not change the port: the packet arrives for the service's port, on which no server listens"},
+	{
+		"dr-across-router", Fault,
+		"direct routing changes only the MAC address, " +
+			"so the router in between sends the packet back to the director, which has the destination address",
+	},
+	{
+		"port-mismatch", Fault,
+		"DR and TUN do not change the port: the packet arrives for the service's port, on which no server listens",
+	},
 	{"no-listener", Fault, "the kernel refuses the clients' connections that the director sends here"},
 	{"real-unreachable", Fault, "the director cannot send anything to this real server"},
 }
@@ -29,7 +36,8 @@ func (p *examination) realServersInReach() {
 				p.found("real-unreachable", "ip route get "+real.Address.String()+" finds no route",
 					"add a route to it", "there is no route to real server %s of %s", real.Address, s.Name)
 			case ok && s.Forward == "dr" && way.Gateway.IsValid():
-				p.found("dr-across-router", fmt.Sprintf("the route to %s is via %s on %s", real.Address, way.Gateway, way.Interface),
+				p.found("dr-across-router",
+					fmt.Sprintf("the route to %s is via %s on %s", real.Address, way.Gateway, way.Interface),
 					`put the real server into a segment of this director, or use forward = "tun"`,
 					"real server %s of %s is behind a router, but the service forwards by dr", real.Address, s.Name)
 			}
@@ -48,7 +56,8 @@ func (p *examination) portsInTable() {
 			if (d.Forward == ipvsctl.DR || d.Forward == ipvsctl.TUN) && d.Key.Port != s.Key.Port {
 				p.found("port-mismatch", fmt.Sprintf("the IPVS table has %s with real server %s by %s", s.Key, d.Key, d.Forward),
 					fmt.Sprintf("let the real server listen on port %d, or forward by nat", s.Key.Port),
-					"%s forwards to port %d of %s, but %s does not change the port", s.Key, d.Key.Port, d.Key.Address, d.Forward)
+					"%s forwards to port %d of %s, but %s does not change the port",
+					s.Key, d.Key.Port, d.Key.Address, d.Forward)
 			}
 		}
 	}
@@ -95,9 +104,12 @@ func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 }
 
 func (p *examination) listenersAt(protocol string, port uint16) string {
-	at := slicesx.Filter(p.Host.Listeners, func(l facts.Listener) bool { return l.Protocol == protocol && l.At.Port() == port })
+	at := slicesx.Filter(p.Host.Listeners, func(l facts.Listener) bool {
+		return l.Protocol == protocol && l.At.Port() == port
+	})
 	if len(at) == 0 {
 		return fmt.Sprintf("no %s socket listens on port %d", protocol, port)
 	}
-	return fmt.Sprintf("sockets on %s port %d: %s", protocol, port, join(at, " ", func(l facts.Listener) string { return l.At.Addr().String() }))
+	addresses := join(at, " ", func(l facts.Listener) string { return l.At.Addr().String() })
+	return fmt.Sprintf("sockets on %s port %d: %s", protocol, port, addresses)
 }

@@ -19,7 +19,11 @@ var segmentKinds = []Kind{
 	{"vip-answered-by-real-server", Fault, "clients bypass the director and use only one real server"},
 	{"vip-unanswered", Warning, "no host in the segment can reach the address"},
 	{"neighbour-wrong", Warning, "this host sends packets for the address to a host that does not have it"},
-	{"vrid-duplicate", Fault, "haldir ignores the other virtual router, but that router may yield to this pair's adverts and leave its own addresses unserved"},
+	{
+		"vrid-duplicate", Fault,
+		"haldir ignores the other virtual router, " +
+			"but that router may yield to this pair's adverts and leave its own addresses unserved",
+	},
 	{"two-masters", Fault, "two nodes have the addresses at the same time"},
 	{"vrrp-mismatch", Warning, "the nodes drop each other's adverts, or use different timers"},
 	{"vrrp-foreign", Note, "none; other virtual routers may share the segment"},
@@ -42,7 +46,8 @@ func Look(in Input) facts.Look {
 				}
 			}
 		}
-		if link, ok := p.Host.Link(v.Interface); !ok || !link.Up || link.Loopback || slices.Contains(look.Listen, v.Interface) {
+		link, ok := p.Host.Link(v.Interface)
+		if !ok || !link.Up || link.Loopback || slices.Contains(look.Listen, v.Interface) {
 			continue
 		}
 		look.Listen = append(look.Listen, v.Interface)
@@ -66,7 +71,8 @@ func (p *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Questi
 func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	for _, a := range p.Host.Addresses {
 		link, ok := p.Host.Link(a.Interface)
-		if ok && link.Up && !link.Virtual && answers(link) && a.Prefix.Contains(addr) && a.Prefix.Bits() < a.Prefix.Addr().BitLen() {
+		inNetwork := a.Prefix.Contains(addr) && a.Prefix.Bits() < a.Prefix.Addr().BitLen()
+		if ok && link.Up && !link.Virtual && answers(link) && inNetwork {
 			return a.Interface, true
 		}
 	}
@@ -111,7 +117,8 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 		}
 	}
 	stations := slicesx.Filter(all, func(a arp.Answer) bool { return !a.Own })
-	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), func(a facts.Address) bool { return p.answersOn(ifname, a) })
+	answersHere := func(a facts.Address) bool { return p.answersOn(ifname, a) }
+	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), answersHere)
 	var who []string
 	if here {
 		who = append(who, "this host")
@@ -131,7 +138,8 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	switch {
 	case len(who) > 1:
 		p.found("duplicate-vip", "hosts on "+ifname+": "+strings.Join(who, " and "),
-			"run haldir status on the nodes and haldir doctor on the other hosts; remove the address where it does not belong",
+			"run haldir status on the nodes and haldir doctor on the other hosts; "+
+				"remove the address where it does not belong",
 			"%d hosts have %s", len(who), vip)
 	case len(who) == 0:
 		p.found("vip-unanswered", fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, p.Segment.Listened),
@@ -139,7 +147,8 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	case !here:
 		if mac := p.Host.Neighbours[vip]; mac != nil && mac.String() != stations[0].MAC.String() {
 			p.found("neighbour-wrong", fmt.Sprintf("the neighbour table has %s, but %s answers", mac, who[0]),
-				fmt.Sprintf("ip neigh del %s dev %s; the usual causes are arp_announce on a real server and a lost announcement", vip, ifname),
+				fmt.Sprintf("ip neigh del %s dev %s; "+
+					"the usual causes are arp_announce on a real server and a lost announcement", vip, ifname),
 				"this host has the wrong MAC address for %s", vip)
 		}
 	}
@@ -170,11 +179,14 @@ func (p *examination) adverts(v config.VRRP) {
 		case !sameAddresses(own, a.Addresses):
 			p.found("vrid-duplicate", evidence+"; the configuration has "+anyOf(own),
 				"use another router_id for one of the two clusters, or the same configuration on both nodes",
-				"%s sends adverts of virtual router %d whose addresses differ from those of %s", a.Source, a.VRID, v.Name)
+				"%s sends adverts of virtual router %d whose addresses differ from those of %s",
+				a.Source, a.VRID, v.Name)
 			continue
 		case a.Version != v.Version || a.Interval != v.Interval:
-			p.found("vrrp-mismatch", fmt.Sprintf("%s; the configuration has version %d, every %s", evidence, v.Version, v.Interval),
-				"use the same version and interval on both nodes; keepalived calls them vrrp_version and advert_int", "the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
+			p.found("vrrp-mismatch",
+				fmt.Sprintf("%s; the configuration has version %d, every %s", evidence, v.Version, v.Interval),
+				"use the same version and interval on both nodes; keepalived calls them vrrp_version and advert_int",
+				"the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 		}
 		if a.Priority != 0 {
 			masters = slicesx.Include(masters, a.Source.String())
@@ -216,12 +228,14 @@ func (p *examination) foreign(source netip.Addr, id uint8) bool {
 func (p *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range p.Segment.Adverts {
-		if !slices.ContainsFunc(p.Config.VRRP, func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }) {
+		hasRouter := func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }
+		if !slices.ContainsFunc(p.Config.VRRP, hasRouter) {
 			foreign = slicesx.Include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
 		}
 	}
 	if len(foreign) > 0 {
-		p.found("vrrp-foreign", "heard "+strings.Join(foreign, ", "), "none needed; do not use their router_id for another router",
+		p.found("vrrp-foreign", "heard "+strings.Join(foreign, ", "),
+			"none needed; do not use their router_id for another router",
 			"other virtual routers in this segment: %d", len(foreign))
 	}
 }

@@ -12,7 +12,11 @@ import (
 // tunnelKinds concern the tunnels of real servers.
 var tunnelKinds = []Kind{
 	{"tunnel-missing", Fault, "this host cannot decapsulate the packets of TUN services"},
-	{"tunnel-mtu", Warning, "clients send segments that are too large for the tunnel: these are lost where ICMP is filtered, and fragmented or sent twice elsewhere"},
+	{
+		"tunnel-mtu", Warning,
+		"clients send segments that are too large for the tunnel: " +
+			"these are lost where ICMP is filtered, and fragmented or sent twice elsewhere",
+	},
 }
 
 // device is a tunnel interface that decapsulates packets.
@@ -106,7 +110,8 @@ func (p tunnelRules) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 	}
 	if largest+overhead > link.MTU {
 		p.found("tunnel-mtu",
-			fmt.Sprintf("the default route allows clients to send packets of %d bytes; with the tunnel's %d they have %d, but the MTU of %s is %d",
+			fmt.Sprintf("the default route allows clients to send packets of %d bytes; "+
+				"with the tunnel's %d they have %d, but the MTU of %s is %d",
 				largest, overhead, largest+overhead, d.ifname, link.MTU),
 			fmt.Sprintf("ip%s route change default %s advmss %d, or a larger MTU between director and real server",
 				familyFlag(vip.Is4()), command(used[0]), link.MTU-overhead-headers),

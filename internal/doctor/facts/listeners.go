@@ -74,7 +74,8 @@ func readWaiting(path, protocol string) (string, error) {
 	lines := bufio.NewScanner(file)
 	lines.Scan() // the headings
 	for lines.Scan() {
-		if fields := strings.Fields(lines.Text()); protocol == "tcp" && len(fields) > 3 && fields[3] != waitingState[protocol] {
+		fields := strings.Fields(lines.Text())
+		if protocol == "tcp" && len(fields) > 3 && fields[3] != waitingState[protocol] {
 			break
 		}
 		table.WriteString(lines.Text() + "\n")

@@ -21,7 +21,11 @@ const (
 // readManagers reads which interfaces systemd-networkd and NetworkManager manage.
 func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 	m := Managers{Networkd: map[string]string{}}
-	for key, value := range map[string]*string{"ManageForeignRoutes": &m.ForeignRoutes, "ManageForeignRoutingPolicyRules": &m.ForeignRules} {
+	settings := map[string]*string{
+		"ManageForeignRoutes":             &m.ForeignRoutes,
+		"ManageForeignRoutingPolicyRules": &m.ForeignRules,
+	}
+	for key, value := range settings {
 		var err error
 		if *value, err = systemdSetting(files, "networkd.conf", key); err != nil {
 			return m, err

@@ -26,20 +26,44 @@ import (
 func Read(ctx context.Context, want Wants) *Host {
 	h := &Host{}
 	files := cmp.Or(want.Files, os.DirFS("/"))
-	h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
-	h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().Read(ctx); return err })
-	h.try("default routes", func() (err error) { h.Routes, err = netif.DefaultRoutes(ctx); return err })
+	h.try("interfaces", func() (err error) {
+		h.Links, err = netif.Links(ctx)
+		return err
+	})
+	h.try("addresses", func() (err error) {
+		h.Addresses, err = netif.NewAddresses().Read(ctx)
+		return err
+	})
+	h.try("default routes", func() (err error) {
+		h.Routes, err = netif.DefaultRoutes(ctx)
+		return err
+	})
 	h.readWays(ctx, want.WaysTo)
 	h.try("the routes of replies", func() error { return h.readReplies(ctx) })
 	h.try("the neighbour table", func() error { return h.readNeighbours(ctx) })
 	h.try("kernel parameters", h.readSysctls)
 	h.try("listening sockets", func() error { return h.readListeners("tcp", "udp") })
 	h.try("the IPVS table", func() error { return h.readTable(ctx) })
-	h.try("the kernel's release", func() (err error) { h.Kernel, err = netif.ReadSysctl("kernel/osrelease"); return err })
-	h.try("the firewall", func() (err error) { h.Firewall, err = firewall.ReadTables(); return err })
-	h.try("the running programs", func() (err error) { h.Rivals, err = readRivals(); return err })
-	h.try("the limits of TCP segments", func() (err error) { h.Clamps, err = new(netif.RealServer).ReadClamps(ctx); return err })
-	h.try("the programs that manage the network", func() (err error) { h.Managers, err = readManagers(files, h.Links); return err })
+	h.try("the kernel's release", func() (err error) {
+		h.Kernel, err = netif.ReadSysctl("kernel/osrelease")
+		return err
+	})
+	h.try("the firewall", func() (err error) {
+		h.Firewall, err = firewall.ReadTables()
+		return err
+	})
+	h.try("the running programs", func() (err error) {
+		h.Rivals, err = readRivals()
+		return err
+	})
+	h.try("the limits of TCP segments", func() (err error) {
+		h.Clamps, err = new(netif.RealServer).ReadClamps(ctx)
+		return err
+	})
+	h.try("the programs that manage the network", func() (err error) {
+		h.Managers, err = readManagers(files, h.Links)
+		return err
+	})
 	return h
 }
 
@@ -48,10 +72,19 @@ func Read(ctx context.Context, want Wants) *Host {
 // the settings of connection tracking, and the routes to the real servers that the function servers returns.
 func ReadEntrances(ctx context.Context, protocols []string, servers func() []netip.Addr) *Host {
 	h := &Host{}
-	h.try("the firewall", func() (err error) { h.Firewall, err = firewall.ReadTables(); return err })
+	h.try("the firewall", func() (err error) {
+		h.Firewall, err = firewall.ReadTables()
+		return err
+	})
 	if len(protocols)+len(h.Firewall.NFT) > 0 {
-		h.try("interfaces", func() (err error) { h.Links, err = netif.Links(ctx); return err })
-		h.try("addresses", func() (err error) { h.Addresses, err = netif.NewAddresses().Read(ctx); return err })
+		h.try("interfaces", func() (err error) {
+			h.Links, err = netif.Links(ctx)
+			return err
+		})
+		h.try("addresses", func() (err error) {
+			h.Addresses, err = netif.NewAddresses().Read(ctx)
+			return err
+		})
 		h.try("listening sockets", func() error { return h.readListeners(protocols...) })
 	}
 	if len(h.Firewall.NFT) > 0 {
@@ -156,7 +189,8 @@ var sysctlKeys = map[string][]string{
 var sysctlPaths = []string{
 	"net/ipv4/ip_forward",
 	"net/ipv4/vs/conn_reuse_mode", "net/ipv4/vs/expire_nodest_conn",
-	"net/ipv4/vs/expire_quiescent_template", "net/ipv4/vs/pmtu_disc", "net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp", "net/ipv4/vs/schedule_icmp",
+	"net/ipv4/vs/expire_quiescent_template", "net/ipv4/vs/pmtu_disc",
+	"net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp", "net/ipv4/vs/schedule_icmp",
 	"net/ipv4/vs/sync_version", "net/ipv4/vs/sync_threshold", "net/ipv4/vs/sync_refresh_period",
 	"net/ipv4/vs/sync_retries", "net/ipv4/vs/sync_qlen_max", "net/ipv4/vs/sync_persist_mode", "net/ipv4/vs/backup_only",
 	conntrack.CountPath, conntrack.LimitPath,

@@ -34,10 +34,12 @@ func choose(in Input, s ipvsctl.LiveService) Choice {
 	})
 	if existing >= 0 && in.Client.Port() != 0 {
 		c := in.Connections[existing]
-		return Choice{Real: c.Dest, By: "connection", Why: fmt.Sprintf("the connection table has an entry: %s, expires in %s", c.State, c.Expires), Candidates: candidates}
+		why := fmt.Sprintf("the connection table has an entry: %s, expires in %s", c.State, c.Expires)
+		return Choice{Real: c.Dest, By: "connection", Why: why, Candidates: candidates}
 	}
 	if t, ok := template(in, s); ok {
-		return Choice{Real: t.Dest, By: "template", Why: fmt.Sprintf("the client is bound to it by persistence, which expires in %s", t.Expires), Candidates: candidates}
+		why := fmt.Sprintf("the client is bound to it by persistence, which expires in %s", t.Expires)
+		return Choice{Real: t.Dest, By: "template", Why: why, Candidates: candidates}
 	}
 	c := schedule(s, candidates)
 	if existing >= 0 {
@@ -130,20 +132,26 @@ func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	case best == nil:
 		choice.Why = s.Scheduler + " takes turns by weight, and the kernel does not show whose turn it is"
 	case tied > 1:
-		choice.Why = fmt.Sprintf("%s: %d candidates have the same load, and the kernel takes the first in its list", s.Scheduler, tied)
+		choice.Why = fmt.Sprintf("%s: %d candidates have the same load, and the kernel takes the first in its list",
+			s.Scheduler, tied)
 	case s.Scheduler == "fo" || s.Scheduler == "ovf":
 		choice.Real = best.Real
 		choice.Why = fmt.Sprintf("%s: it has the highest weight (%d)", s.Scheduler, best.Weight)
 	default:
 		choice.Real = best.Real
-		choice.Why = fmt.Sprintf("%s: it has the least load (%d active, %d inactive connections, weight %d)", s.Scheduler, best.Active, best.Inactive, best.Weight)
+		choice.Why = fmt.Sprintf("%s: it has the least load (%d active, %d inactive connections, weight %d)",
+			s.Scheduler, best.Active, best.Inactive, best.Weight)
 	}
 	return choice
 }
 
 // hashes maps each hashing scheduler to the input of its hash.
 var hashes = map[string]string{
-	"sh": "the client's address", "dh": "the destination's address", "mh": "the client's address", "lblc": "the destination's address", "lblcr": "the destination's address",
+	"sh":    "the client's address",
+	"dh":    "the destination's address",
+	"mh":    "the client's address",
+	"lblc":  "the destination's address",
+	"lblcr": "the destination's address",
 }
 
 // winners returns a candidate with the lowest load, and how many have that load. It returns

@@ -23,7 +23,8 @@ func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 	ip4 := ifTunnel(ip+9, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
 	ip6 := ifTunnel(ip+6, bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2})
 	for _, addr := range addresses {
-		if bytes := addr.AsSlice(); addr.Is4() {
+		bytes := addr.AsSlice()
+		if addr.Is4() {
 			ip4 = slices.Concat(ip4, ifBytes(ip+12, bytes), ifBytes(ip+16, bytes))
 		} else if addr.Is6() {
 			ip6 = slices.Concat(ip6, ifBytes(ip+8, bytes), ifBytes(ip+24, bytes))

@@ -104,9 +104,12 @@ func (w Watch) belongs(f Frame) bool {
 		return false
 	}
 	client := func(a netip.AddrPort) bool {
-		return (a.Addr() == w.Client.Addr() && w.Client.Port() == 0) || a == w.Client || a == netip.AddrPortFrom(w.Source, w.Client.Port())
+		anyPort := a.Addr() == w.Client.Addr() && w.Client.Port() == 0
+		return anyPort || a == w.Client || a == netip.AddrPortFrom(w.Source, w.Client.Port())
 	}
-	return (client(f.Source) && slices.Contains(w.Ends, f.Destination)) || (client(f.Destination) && slices.Contains(w.Ends, f.Source))
+	request := client(f.Source) && slices.Contains(w.Ends, f.Destination)
+	reply := client(f.Destination) && slices.Contains(w.Ends, f.Source)
+	return request || reply
 }
 
 const (
@@ -128,8 +131,17 @@ func tunnel(p rawip.Packet) (by ipvsctl.TunnelType, header int) {
 		return ipvsctl.IPIP, 0
 	case p.Protocol == rawip.GRE && len(b) > 0:
 		return ipvsctl.GRE, 4 + 4*bits.OnesCount8(b[0]&greOptions)
-	case p.Protocol == rawip.UDP && len(b) > udpLen+1 && b[udpLen]&gueKind == 0 && (b[udpLen+1] == rawip.IPIP || b[udpLen+1] == rawip.IPv6):
+	case p.Protocol == rawip.UDP && beginsLikeGUE(b):
 		return ipvsctl.GUE, udpLen + 4 + 4*int(b[udpLen])
 	}
 	return 0, -1
+}
+
+// beginsLikeGUE reports whether the payload of a UDP datagram could be a GUE header for an IP packet.
+func beginsLikeGUE(datagram []byte) bool {
+	if len(datagram) <= udpLen+1 {
+		return false
+	}
+	inner := datagram[udpLen+1]
+	return datagram[udpLen]&gueKind == 0 && (inner == rawip.IPIP || inner == rawip.IPv6)
 }

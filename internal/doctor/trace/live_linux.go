@@ -63,7 +63,9 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 
 // named adds the time, the interface and the names of the stations to a frame.
 func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
-	f.At, f.Interface, f.Out = time.Now(), ifi.Name, f.SourceMAC == ifi.HardwareAddr.String()
+	f.At = time.Now()
+	f.Interface = ifi.Name
+	f.Out = f.SourceMAC == ifi.HardwareAddr.String()
 	for mac, name := range map[string]*string{f.SourceMAC: &f.From, f.DestinationMAC: &f.To} {
 		if parsed, err := net.ParseMAC(mac); err == nil {
 			*name = names.Name(parsed)

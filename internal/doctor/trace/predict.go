@@ -42,7 +42,8 @@ func Predict(in Input) Journey {
 		r.example = "for example: " + choice.Candidates[i].Real.String()
 	}
 	if i < 0 {
-		j.Ends = fmt.Sprintf("%s is no longer a real server of the service: the kernel drops the packet, or ends the connection with expire_nodest_conn", choice.Real)
+		j.Ends = fmt.Sprintf("%s is no longer a real server of the service: "+
+			"the kernel drops the packet, or ends the connection with expire_nodest_conn", choice.Real)
 		return j
 	}
 	r.forwarded(live.Dests[i].Dest)
@@ -84,7 +85,8 @@ func (r *route) director() bool {
 		r.ifname = q.Interface
 		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown host")
 		if len(answers) > 1 {
-			r.unknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)", len(answers), vip, vip)
+			r.unknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)",
+				len(answers), vip, vip)
 		}
 		return true
 	}
@@ -103,7 +105,10 @@ func (r *route) director() bool {
 // arrives adds the hop to the director, from the client or from its router.
 func (r *route) arrives() {
 	hop := Hop{
-		From: "client " + r.Client.Addr().String(), To: "director " + strings.TrimPrefix(r.journey.Director, "director "), Source: r.Client, Destination: r.Target,
+		From:           "client " + r.Client.Addr().String(),
+		To:             "director " + strings.TrimPrefix(r.journey.Director, "director "),
+		Source:         r.Client,
+		Destination:    r.Target,
 		DestinationMAC: r.mac.String(),
 	}
 	switch way := r.Host.Ways[r.Client.Addr()]; {
@@ -131,14 +136,20 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 	named, configured := r.configured()
 	if !r.journey.Here {
 		if configured {
-			r.journey.Service = &Service{named.Name, r.Protocol.String() + " " + r.Target.String(), named.Scheduler, "the configuration"}
+			r.journey.Service = &Service{
+				Name:      named.Name,
+				Match:     r.Protocol.String() + " " + r.Target.String(),
+				Scheduler: named.Scheduler,
+				From:      "the configuration",
+			}
 		}
 		r.unknown("which real server is chosen: the kernel of %s decides; run haldir trace there", r.journey.Director)
 		return ipvsctl.LiveService{}, false
 	}
 	live, ok := service(r.Input)
 	if !ok {
-		r.journey.Ends = fmt.Sprintf("IPVS has no service for %s %s, so the packet stays on this host", r.Protocol, r.Target)
+		r.journey.Ends = fmt.Sprintf("IPVS has no service for %s %s, so the packet stays on this host",
+			r.Protocol, r.Target)
 		return live, false
 	}
 	r.journey.Service = &Service{named.Name, live.Key.String(), live.Scheduler, "the kernel"}
@@ -164,7 +175,9 @@ func (in Input) ReplacedSource() netip.Addr {
 	port := in.Target.Port()
 	for listen, s := range config.Listeners(cmp.Or(in.Config, &config.Config{}).Services) {
 		for _, at := range s.RangesAt(listen) {
-			if s.SNAT() && s.Protocol == in.Protocol.String() && !to.Less(at.From) && !at.To.Less(to) && at.FromPort <= port && port <= at.ToPort {
+			hasAddress := !to.Less(at.From) && !at.To.Less(to)
+			hasPort := at.FromPort <= port && port <= at.ToPort
+			if s.SNAT() && s.Protocol == in.Protocol.String() && hasAddress && hasPort {
 				return s.SourceFor(at.From)
 			}
 		}
@@ -188,8 +201,13 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 	}
 	out, _ := r.Host.Link(way.Interface)
 	hop := Hop{
-		From: "director " + strings.TrimPrefix(r.journey.Director, "director "), To: server, SourceMAC: out.MAC.String(), DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
-		Source: r.Client, Destination: r.Target, Note: r.example,
+		From:           "director " + strings.TrimPrefix(r.journey.Director, "director "),
+		To:             server,
+		SourceMAC:      out.MAC.String(),
+		DestinationMAC: r.Host.Neighbours[real.Addr()].String(),
+		Source:         r.Client,
+		Destination:    r.Target,
+		Note:           r.example,
 	}
 	if way.Gateway.IsValid() {
 		hop.To = fmt.Sprintf("router %s on the way to %s", way.Gateway, server)
@@ -199,12 +217,16 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 	case ipvsctl.DR:
 		if way.Gateway.IsValid() {
 			r.journey.Hops = append(r.journey.Hops, hop)
-			r.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director", server, way.Gateway, r.Target.Addr())
+			r.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director",
+				server, way.Gateway, r.Target.Addr())
 			return
 		}
 		needs := hiddenNeeds(r.Target.Addr())
 		if named, ok := r.configured(); ok && named.Redirect {
-			needs = []string{fmt.Sprintf("an nftables rule that redirects %s to the server's port, because it does not have the address", r.Target)}
+			needs = []string{
+				fmt.Sprintf("an nftables rule that redirects %s to the server's port, "+
+					"because it does not have the address", r.Target),
+			}
 		}
 		r.direct(server, hop, needs)
 	case ipvsctl.TUN:
@@ -216,7 +238,8 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 			hop.Source = netip.AddrPortFrom(source, r.Client.Port())
 			r.translated(server, real, hop)
 			r.journey.Needs = []string{"a server that listens on " + real.String(), "a route to " + source.String()}
-			r.unknown("the source port at the real server: the director keeps that of the client unless another connection has it")
+			r.unknown("the source port at the real server: " +
+				"the director keeps that of the client unless another connection has it")
 			return
 		}
 		r.translated(server, real, hop)
@@ -250,7 +273,15 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 // direct adds the hops for direct routing and tunnels: the real server replies directly to the client.
 func (r *route) direct(server string, hop Hop, needs []string) {
 	arrival := r.journey.Hops[0]
-	answer := Hop{From: server, To: arrival.From, SourceMAC: hop.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client, Assumed: true}
+	answer := Hop{
+		From:           server,
+		To:             arrival.From,
+		SourceMAC:      hop.DestinationMAC,
+		DestinationMAC: arrival.SourceMAC,
+		Source:         r.Target,
+		Destination:    r.Client,
+		Assumed:        true,
+	}
 	if hop.Outer != nil {
 		answer.SourceMAC = ""
 		answer.DestinationMAC = ""
@@ -261,15 +292,32 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 	}
 	r.journey.Hops = append(r.journey.Hops, hop, answer)
 	r.journey.Needs = append(needs, "a server that listens on "+r.Target.String(), "a route to "+r.Client.Addr().String())
-	r.journey.Reply = "directly from the real server to the client, with " + r.Target.String() + " as its source, bypassing the director"
+	r.journey.Reply = "directly from the real server to the client, with " + r.Target.String() +
+		" as its source, bypassing the director"
 }
 
 // translated adds the hops for NAT: the reply returns through the director.
 func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
 	arrival := r.journey.Hops[0]
-	r.journey.Hops = append(r.journey.Hops, hop,
-		Hop{From: server, To: hop.From, SourceMAC: hop.DestinationMAC, DestinationMAC: hop.SourceMAC, Source: real, Destination: hop.Source, Assumed: true},
-		Hop{From: hop.From, To: arrival.From, SourceMAC: arrival.DestinationMAC, DestinationMAC: arrival.SourceMAC, Source: r.Target, Destination: r.Client, Assumed: true})
+	toDirector := Hop{
+		From:           server,
+		To:             hop.From,
+		SourceMAC:      hop.DestinationMAC,
+		DestinationMAC: hop.SourceMAC,
+		Source:         real,
+		Destination:    hop.Source,
+		Assumed:        true,
+	}
+	toClient := Hop{
+		From:           hop.From,
+		To:             arrival.From,
+		SourceMAC:      arrival.DestinationMAC,
+		DestinationMAC: arrival.SourceMAC,
+		Source:         r.Target,
+		Destination:    r.Client,
+		Assumed:        true,
+	}
+	r.journey.Hops = append(r.journey.Hops, hop, toDirector, toClient)
 	r.journey.Needs = []string{
 		fmt.Sprintf("a server that listens on %s", real),
 		"a default route to the director's address in its network, or the reply bypasses the director",
