@@ -50,7 +50,8 @@ func Disturbance(before, now api.Status) string {
 			return "the configuration was changed"
 		}
 		for _, t := range now.Routers[i].Trackers {
-			if t.State == "down" && slices.ContainsFunc(was.Trackers, func(old api.TrackerStatus) bool { return old.Name == t.Name && old.State != "down" }) {
+			wasNotDown := func(old api.TrackerStatus) bool { return old.Name == t.Name && old.State != "down" }
+			if t.State == "down" && slices.ContainsFunc(was.Trackers, wasNotDown) {
 				return fmt.Sprintf("the tracker %s of %s went down", t.Name, was.Name)
 			}
 		}
@@ -70,13 +71,15 @@ func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
 		}
 		for _, e := range node.Events {
 			name := config.TrackerOf(e.Subject)
+			transition := e.Kind == journal.KindTransition
+			linkDown := transition && e.Reason == string(vrrp.ReasonLinkDown)
 			switch {
 			case e.At.Before(c.record.Began):
 			case e.Kind == journal.KindHealth && name != "" && e.From == "up" && e.To == "down":
 				return fmt.Sprintf("the tracker %s went down on %s", name, node.Node)
-			case e.Kind == journal.KindTransition && e.Reason == string(vrrp.ReasonTracker) && e.From != vrrp.Init.String():
+			case transition && e.Reason == string(vrrp.ReasonTracker) && e.From != vrrp.Init.String():
 				return fmt.Sprintf("a tracker of %s went down on %s", e.Subject, node.Node)
-			case e.Kind == journal.KindTransition && e.Reason == string(vrrp.ReasonLinkDown) && node.Node != d.Plan.Node && !(d.Fault.Deafens && c.stepAt(e.At)):
+			case linkDown && node.Node != d.Plan.Node && !(d.Fault.Deafens && c.stepAt(e.At)):
 				return fmt.Sprintf("the link of %s went down on %s", e.Subject, node.Node)
 			}
 		}

@@ -15,7 +15,8 @@ import (
 func death(role supervisor.Role, what string) Fault {
 	return Fault{
 		Name: string(role), Short: fmt.Sprintf("Kill the %s process, which the supervisor restarts", role),
-		What: fmt.Sprintf("The %s process of this node is killed. %s The supervisor restarts it immediately.", role, what),
+		What: fmt.Sprintf("The %s process of this node is killed. %s The supervisor restarts it immediately.",
+			role, what),
 		do: func(ctx context.Context, n *Node, _ Record) error {
 			s, err := n.status(ctx)
 			if err != nil {
@@ -32,8 +33,9 @@ func death(role supervisor.Role, what string) Fault {
 
 var silence = Fault{
 	Name: "node", Short: "Kill all processes of this node and leave its addresses in place, like a crash",
-	What: "All processes of haldir on this node are killed at the same time. There is no handover, and the node keeps its " +
-		"addresses, as after a crash. At the end haldir is restarted the way it was started before.",
+	What: "All processes of haldir on this node are killed at the same time. " +
+		"There is no handover, and the node keeps its addresses, as after a crash. " +
+		"At the end haldir is restarted the way it was started before.",
 	Silences: true, Moves: true, Kills: true,
 	prepare: func(ctx context.Context, n *Node, r *Record) error {
 		s, err := n.status(ctx)

@@ -47,7 +47,8 @@ func (d *Drill) measure(ctx context.Context) error {
 	if p.Failed == 0 && err != nil {
 		return err
 	}
-	return fmt.Errorf("%d of %d requests got no good answer before the fault: solve that first, or choose a different service with --ask", p.Failed, p.Sent)
+	return fmt.Errorf("%d of %d requests got no good answer before the fault: "+
+		"solve that first, or choose a different service with --ask", p.Failed, p.Sent)
 }
 
 // quiet waits until all requests have succeeded for a while. It returns false if ctx ends or the probe is silent.
@@ -75,7 +76,8 @@ func (d *Drill) account(c *progress) {
 		d.quiet(bounded)
 		cancel()
 		if silent := d.Probe.Progress().Silent; silent > calm {
-			d.Say("The probe has been silent for %v. Waiting for another %v.", silent.Round(time.Second), probe.Patience)
+			d.Say("The probe has been silent for %v. Waiting for another %v.",
+				silent.Round(time.Second), probe.Patience)
 		} else {
 			d.Say("Waiting for the measurements of the probe.")
 		}

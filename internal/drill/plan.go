@@ -69,7 +69,9 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 		return p, err
 	}
 	if f.MasterOnly && !p.Master {
-		return p, fmt.Errorf("this node is backup, where clients would not notice the fault: run haldir drill %[2]s on %[1]s, which is master", strings.Join(s.Pair.By, ", "), f.Name)
+		return p, fmt.Errorf("this node is backup, where clients would not notice the fault: "+
+			"run haldir drill %[2]s on %[1]s, which is master",
+			strings.Join(s.Pair.By, ", "), f.Name)
 	}
 	if f.aim == nil {
 		return p, nil
@@ -85,19 +87,25 @@ func Unfit(s api.Status) error {
 	case s.Maintenance != nil:
 		return errors.New("this node is in maintenance: run haldir maintenance off first")
 	case !s.Pair.Well():
-		return fmt.Errorf("the pair is not healthy, so a drill could interrupt the service: solve this first (see haldir status)\n%s", strings.Join(s.Pair.Lines, "\n"))
+		return fmt.Errorf("the pair is not healthy, so a drill could interrupt the service: "+
+			"solve this first (see haldir status)\n%s",
+			strings.Join(s.Pair.Lines, "\n"))
 	case !slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return !d.Silent }):
 		return errors.New("no other node can take over: a drill needs a pair")
 	case s.Config.Until != nil:
-		return errors.New("the running configuration is not confirmed yet: run haldir confirm to keep it, or haldir rollback")
+		return errors.New("the running configuration is not confirmed yet: " +
+			"run haldir confirm to keep it, or haldir rollback")
 	case s.Config.RolledBack != nil:
-		return errors.New("the previous configuration is running instead of the one in the files: correct the files, then run haldir reload")
+		return errors.New("the previous configuration is running instead of the one in the files: " +
+			"correct the files, then run haldir reload")
 	case len(s.Unknown) > 0:
-		return fmt.Errorf("parts of this node's state cannot be read, so it is unknown whether it is healthy:\n%s", strings.Join(s.Unknown, "\n"))
+		return fmt.Errorf("parts of this node's state cannot be read, so it is unknown whether it is healthy:\n%s",
+			strings.Join(s.Unknown, "\n"))
 	}
 	for _, r := range s.Routers {
 		if slices.ContainsFunc(r.Trackers, func(t api.TrackerStatus) bool { return t.Leader }) {
-			return fmt.Errorf("%s follows a leader, so no other node would take over: rehearse with the program that chooses the leader", r.Name)
+			return fmt.Errorf("%s follows a leader, so no other node would take over: "+
+				"rehearse with the program that chooses the leader", r.Name)
 		}
 	}
 	for _, p := range s.Processes {
@@ -114,8 +122,11 @@ func preferredIsBackup(t Timers, s api.Status) error {
 	for _, r := range s.Routers {
 		for _, d := range s.Directors {
 			for _, other := range d.Routers {
-				if r.State == vrrp.Master.String() && t.Preempts[config.Block(r.Name)] && !d.Silent && other.Name == r.Name && other.State == vrrp.Backup.String() && other.Priority > r.Priority {
-					return fmt.Errorf("%s has the higher priority for %s but handed over to this node, possibly for a drill: wait until that ends, or run haldir failback there", d.Node, r.Name)
+				preemptible := r.State == vrrp.Master.String() && t.Preempts[config.Block(r.Name)]
+				backup := !d.Silent && other.Name == r.Name && other.State == vrrp.Backup.String()
+				if preemptible && backup && other.Priority > r.Priority {
+					return fmt.Errorf("%s has the higher priority for %s but handed over to this node, "+
+						"possibly for a drill: wait until that ends, or run haldir failback there", d.Node, r.Name)
 				}
 			}
 		}

@@ -61,7 +61,9 @@ func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
 		return p, err
 	}
 	if failed := past.Failed(); failed != nil {
-		return p, fmt.Errorf("the drill %s of %s failed: see haldir drill report, solve the problem, then run haldir drill accept", failed.Fault, failed.At.Local().Format(time.DateTime))
+		return p, fmt.Errorf("the drill %s of %s failed: "+
+			"see haldir drill report, solve the problem, then run haldir drill accept",
+			failed.Fault, failed.At.Local().Format(time.DateTime))
 	}
 	if err := n.checkRestart(ctx, status, r.Release); err != nil {
 		return p, err
@@ -92,11 +94,14 @@ func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
 // program or the configuration has changed.
 func (n *Node) checkRestart(ctx context.Context, status api.Status, installed string) error {
 	if status.Release != installed {
-		return fmt.Errorf("haldir %s is running but %s is installed, and a restarted process would use that: run haldir upgrade first", status.Release, installed)
+		return fmt.Errorf("haldir %s is running but %s is installed, and a restarted process would use that: "+
+			"run haldir upgrade first", status.Release, installed)
 	}
 	changed, err := n.Client.Reconfigure(ctx, api.ReconfigureRequest{DryRun: true})
 	if err == nil && len(changed.Errors)+len(changed.Changes) > 0 {
-		err = errors.New("the configuration files differ from the running configuration, and a restarted process would read them: see haldir reload --dry-run, then run haldir reload or correct the files")
+		err = errors.New("the configuration files differ from the running configuration, " +
+			"and a restarted process would read them: " +
+			"see haldir reload --dry-run, then run haldir reload or correct the files")
 	}
 	return err
 }
@@ -139,7 +144,8 @@ func probeOptions(cfg *config.Config, r Request) (o probe.Options, untested []st
 		return o, untested, nil
 	}
 	if len(o.Targets) == 0 {
-		return o, untested, errors.New("the configuration has no service that a probe can test: name one, such as --ask http://192.0.2.100/up")
+		return o, untested, errors.New("the configuration has no service that a probe can test: " +
+			"name one, such as --ask http://192.0.2.100/up")
 	}
 	o, err = o.Checked()
 	return o, untested, err

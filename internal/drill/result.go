@@ -14,11 +14,22 @@ import (
 // report returns the report of a drill with its result.
 func (d *Drill) report(c progress) report.Report {
 	r := report.Report{
-		ID: c.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name, By: d.By, Why: d.Reason, From: c.began, To: c.ended, Node: d.Plan.Node,
-		Fault:     report.Fault{Name: d.Fault.Name, Target: strings.Join(d.Plan.Target, " "), Text: d.Plan.What},
-		Announced: d.Plan.Announced(), Budget: d.Budget, Interrupted: c.disturbed,
-		Before: []report.State{report.StateOf(c.before)}, Clients: c.clients, Clocks: c.clocks,
-		Timeline: timeline(d.Plan.Node, d.Fault, c), Untested: slices.Concat(untested, d.Untested), Earlier: d.Earlier,
+		ID:          c.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name,
+		By:          d.By,
+		Why:         d.Reason,
+		From:        c.began,
+		To:          c.ended,
+		Node:        d.Plan.Node,
+		Fault:       report.Fault{Name: d.Fault.Name, Target: strings.Join(d.Plan.Target, " "), Text: d.Plan.What},
+		Announced:   d.Plan.Announced(),
+		Budget:      d.Budget,
+		Interrupted: c.disturbed,
+		Before:      []report.State{report.StateOf(c.before)},
+		Clients:     c.clients,
+		Clocks:      c.clocks,
+		Timeline:    timeline(d.Plan.Node, d.Fault, c),
+		Untested:    slices.Concat(untested, d.Untested),
+		Earlier:     d.Earlier,
 	}
 	switch {
 	case c.left != "":
@@ -48,7 +59,14 @@ var untested = []string{"A power failure, and a network that drops only some pac
 func timeline(node string, f Fault, c progress) []report.Moment {
 	var all []report.Moment
 	add := func(at time.Time, node, router, state string) {
-		all = append(all, report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: state, Text: fmt.Sprintf("%s is %s.", router, state)})
+		all = append(all, report.Moment{
+			At:      at,
+			Node:    node,
+			Kind:    report.Role,
+			Subject: router,
+			To:      state,
+			Text:    fmt.Sprintf("%s is %s.", router, state),
+		})
 	}
 	for _, r := range c.before.Routers {
 		add(c.began, node, r.Name, r.State)
@@ -67,10 +85,22 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 		case m.Step == Undone:
 			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: report.TakenBack})
 		case m.Problem != "":
-			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: "Causing the fault failed: " + m.Problem})
+			all = append(all, report.Moment{
+				At:   m.At,
+				Node: node,
+				Kind: report.Injected,
+				Text: "Causing the fault failed: " + m.Problem,
+			})
 		case f.Kills:
 			for _, r := range c.before.Routers {
-				all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Role, Subject: r.Name, To: "dead", Text: fmt.Sprintf("haldir is not running for %s on this node.", r.Name)})
+				all = append(all, report.Moment{
+					At:      m.At,
+					Node:    node,
+					Kind:    report.Role,
+					Subject: r.Name,
+					To:      "dead",
+					Text:    fmt.Sprintf("haldir is not running for %s on this node.", r.Name),
+				})
 			}
 		}
 	}
@@ -87,7 +117,8 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 		all = append(all, c.clients.Moments()...)
 	}
 	// The events of a node are more exact than the roles that follow from its packets.
-	all = append(all, slicesx.Filter(c.heard, func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] })...)
+	needed := func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] }
+	all = append(all, slicesx.Filter(c.heard, needed)...)
 	slices.SortStableFunc(all, func(a, b report.Moment) int { return a.At.Compare(b.At) })
 	return all
 }

@@ -257,7 +257,8 @@ func (d *Drill) awaitRecovery(c *progress) {
 	for until := begun.Add(d.Timers.Return + settleTimeout); ; time.Sleep(look) {
 		s, err := d.status(context.Background())
 		if err == nil {
-			c.after, c.left = s, Left(d.Plan, c.before, s)
+			c.after = s
+			c.left = Left(d.Plan, c.before, s)
 		} else {
 			c.left = err.Error()
 		}
@@ -305,7 +306,8 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 	}
 	f, known := Find(r.Fault)
 	if !known {
-		return r, fmt.Errorf("a drill of a different version did not end the fault %q: end it by hand, then remove %s", r.Fault, history.RecordPath(n.RunDir))
+		return r, fmt.Errorf("a drill of a different version did not end the fault %q: end it by hand, then remove %s",
+			r.Fault, history.RecordPath(n.RunDir))
 	}
 	if err := n.undo(ctx, f, r); err != nil {
 		return r, fmt.Errorf("ending the fault of an earlier drill: %w", err)

@@ -20,7 +20,13 @@ var server = Fault{
 		for _, service := range s.Services {
 			for _, real := range service.Real {
 				name := real.Address.String()
-				if (len(given) == 2 && (service.Name != given[0] || (name != given[1] && real.Address.Addr().String() != given[1]))) || !spared(service, real) {
+				if len(given) == 2 {
+					sameServer := name == given[1] || real.Address.Addr().String() == given[1]
+					if service.Name != given[0] || !sameServer {
+						continue
+					}
+				}
+				if !spared(service, real) {
 					continue
 				}
 				if len(given) != 1 {
@@ -31,7 +37,9 @@ var server = Fault{
 		}
 		switch {
 		case len(given) == 2:
-			return nil, fmt.Errorf("cannot disable %s of %s: it does not exist, is not up, or too few real servers would remain (see haldir status %s)", given[1], given[0], given[0])
+			return nil, fmt.Errorf("cannot disable %s of %s: "+
+				"it does not exist, is not up, or too few real servers would remain (see haldir status %s)",
+				given[1], given[0], given[0])
 		case len(given) == 1:
 			return nil, fmt.Errorf("name the real server as well. You can disable: %s", strings.Join(spare, ", "))
 		case len(s.Services) == 0:
@@ -54,6 +62,7 @@ func spared(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slices.DeleteFunc(slices.Clone(s.Real), func(r api.RealStatus) bool {
 		return (r.Health != "up" && r.Health != "unchecked") || r.Configured == 0
 	})
-	return len(real.Overrides) == 0 && len(up) > 1 && slices.ContainsFunc(up, func(r api.RealStatus) bool { return r.Address == real.Address }) &&
-		s.Pool.State == "ok" && s.Pool.Up-float64(real.Configured) >= float64(s.Pool.Quorum)
+	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool { return r.Address == real.Address })
+	keepsQuorum := s.Pool.State == "ok" && s.Pool.Up-float64(real.Configured) >= float64(s.Pool.Quorum)
+	return len(real.Overrides) == 0 && len(up) > 1 && isUp && keepsQuorum
 }

@@ -66,7 +66,8 @@ func (l *Ledger) book(r record) {
 
 func (p *phase) answered(r record) {
 	p.Answered++
-	i, known := slices.BinarySearchFunc(p.Servers, r.server, func(s Server, name string) int { return cmp.Compare(s.Name, name) })
+	byName := func(s Server, name string) int { return cmp.Compare(s.Name, name) }
+	i, known := slices.BinarySearchFunc(p.Servers, r.server, byName)
 	if !known {
 		p.Servers = slices.Insert(p.Servers, i, Server{Name: r.server, TTLs: make(map[uint8]uint64)})
 	}
@@ -113,7 +114,8 @@ func (e *episode) endGap(to time.Duration) {
 	e.Duration = to - e.from
 	e.gap.Duration = e.Duration - e.gap.After
 	e.gap.AtLeast = e.failed - e.gapFirst
-	e.Gap, e.gap = longer(e.Gap, e.gap), Gap{}
+	e.Gap = longer(e.Gap, e.gap)
+	e.gap = Gap{}
 }
 
 // longer returns the longer gap, or a if both are equally long.
@@ -149,7 +151,8 @@ func (l *Ledger) Reports() []Report {
 	}
 	var reports []Report
 	for _, p := range l.phases {
-		p.Latency, p.Lateness = spreadOf(p.latency), spreadOf(p.lateness)
+		p.Latency = spreadOf(p.latency)
+		p.Lateness = spreadOf(p.lateness)
 		reports = append(reports, p.Report)
 	}
 	return reports

@@ -143,7 +143,11 @@ func isolated(books []*book, touch []span) []blind {
 	end := func(at time.Duration) {
 		touched := slices.ContainsFunc(touch, func(s span) bool { return s.from >= good && s.to <= at })
 		if failed && !touched && at-good > isolation {
-			times = append(times, blind{from: good, to: at, why: "neither a service nor the drill could be reached from its machine"})
+			times = append(times, blind{
+				from: good,
+				to:   at,
+				why:  "neither a service nor the drill could be reached from its machine",
+			})
 		}
 		failed = false
 	}

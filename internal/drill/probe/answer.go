@@ -25,7 +25,8 @@ func (t Target) request() []byte {
 	}
 	host := cmp.Or(t.Host, t.Address.String())
 	path := cmp.Or(t.Path, "/")
-	return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: haldir-drill\r\nConnection: close\r\n\r\n", path, host)
+	return fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: haldir-drill\r\nConnection: close\r\n\r\n",
+		path, host)
 }
 
 // silent reports whether the request is only a connection.
@@ -52,7 +53,8 @@ func (t Target) judge(answer []byte, last bool) judgement {
 	case !last && (!found || (t.Who != "" && !ended)):
 		return judgement{}
 	case !found:
-		return judgement{whole: true, wrong: fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)}
+		wrong := fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)
+		return judgement{whole: true, wrong: wrong}
 	case t.Who == "":
 		return judgement{whole: true}
 	}

@@ -107,7 +107,10 @@ func (d *Door) BeforeReturn() { d.change(func() { d.order.BeforeReturn = true })
 
 // Stop implements Prober.
 func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error) {
-	d.change(func() { d.order.Stop, d.ending = true, time.Now() })
+	d.change(func() {
+		d.order.Stop = true
+		d.ending = time.Now()
+	})
 	var result *account
 	err := d.until(ctx, "waiting for the measurements of the probe", func() (bool, error) {
 		result = d.result
@@ -180,7 +183,8 @@ func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 	var b beat
 	var now order
 	if !d.take(w, r, &b, &b.ID, func() {
-		b.Node, b.Problem = safetext.Line(b.Node, 100), safetext.Line(b.Problem, 500)
+		b.Node = safetext.Line(b.Node, 100)
+		b.Problem = safetext.Line(b.Problem, 500)
 		d.latest = b
 		d.heard = time.Now()
 		now = d.order

@@ -50,7 +50,10 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 		problem(what, false)
 	}
 	if err != nil {
-		times = append(times, blind{to: time.Since(begin), why: "it is unknown whether its machine had a network: " + err.Error()})
+		times = append(times, blind{
+			to:  time.Since(begin),
+			why: "it is unknown whether its machine had a network: " + err.Error(),
+		})
 	}
 	return times
 }

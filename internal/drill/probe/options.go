@@ -60,7 +60,8 @@ func (o Options) Checked() (Options, error) {
 	if len(o.Targets) == 0 {
 		return o, errors.New("there is no service to probe")
 	}
-	o.Timeout, o.Longest = cmp.Or(o.Timeout, DefaultTimeout), cmp.Or(o.Longest, MaxTime)
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
+	o.Longest = cmp.Or(o.Longest, MaxTime)
 	if o.Timeout < time.Millisecond || o.Timeout > time.Minute {
 		return o, fmt.Errorf("timeout %v: legal is 1ms to 1m", o.Timeout)
 	}

@@ -10,7 +10,8 @@ import (
 
 // At returns the target with the protocol, the address and the path of a URL. Without a scheme, the protocol is TCP.
 func (t Target) At(text string) (Target, error) {
-	bad := fmt.Errorf("%q: expected the address of a service, such as 192.0.2.100:25, tcp://192.0.2.100:25, udp://192.0.2.100:53 or http://192.0.2.100/path", text)
+	bad := fmt.Errorf("%q: expected the address of a service, such as 192.0.2.100:25, "+
+		"tcp://192.0.2.100:25, udp://192.0.2.100:53 or http://192.0.2.100/path", text)
 	if _, err := netip.ParseAddr(text); err == nil {
 		bad = fmt.Errorf("%w; to measure a drill of that node, use --key", bad)
 	}

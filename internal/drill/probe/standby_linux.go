@@ -32,7 +32,9 @@ func (s Standby) accept(targets []Target) (restore func() error, err error) {
 			}
 		}
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("making the kernel accept answers from %s after a takeover: %w", t.Address.Addr(), err), restore())
+			refused := fmt.Errorf("making the kernel accept answers from %s after a takeover: %w",
+				t.Address.Addr(), err)
+			return nil, errors.Join(refused, restore())
 		}
 	}
 	return restore, nil

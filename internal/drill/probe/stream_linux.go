@@ -109,7 +109,9 @@ func newStreamFrom(sources []netip.Addr, t Target, timeout time.Duration, begin 
 
 // Record sends requests to a target from the given addresses in turn, until ctx ends and each request has an outcome.
 // It adds each request and outcome to the ledger at once. It uses the calling thread and its network namespace.
-func Record(ctx context.Context, t Target, sources []netip.Addr, timeout time.Duration, begin time.Time, live *ledger.Ledger) error {
+func Record(
+	ctx context.Context, t Target, sources []netip.Addr, timeout time.Duration, begin time.Time, live *ledger.Ledger,
+) error {
 	s, err := newStreamFrom(sources, t, timeout, begin)
 	if err != nil {
 		return err
@@ -224,7 +226,8 @@ func (s *stream) age(a *attempt) {
 // send starts the next request.
 func (s *stream) send(now, late time.Duration) {
 	index := len(s.records)
-	s.records, s.open = append(s.records, record{sent: now, late: late}), append(s.open, nil)
+	s.records = append(s.records, record{sent: now, late: late})
+	s.open = append(s.open, nil)
 	s.counted.sent.Add(1)
 	if i := len(s.open) - 1 - maxYoung; i >= 0 && s.open[i] != nil {
 		s.age(s.open[i])

@@ -34,7 +34,9 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 				targets = append(targets, t)
 				continue
 			}
-			untested = append(untested, fmt.Sprintf("The service %s was not probed at %s: the maximum is %d addresses.", s.Name, t.Address, len(targets)))
+			note := fmt.Sprintf("The service %s was not probed at %s: the maximum is %d addresses.",
+				s.Name, t.Address, len(targets))
+			untested = append(untested, note)
 		}
 	}
 	for i := range targets {

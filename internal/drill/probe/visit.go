@@ -66,7 +66,9 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	name, _ := os.Hostname() // after an error, the report shows no name
 	p := &visit{Visit: v, said: beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}, quickest: time.Hour}
 	p.http = http.Client{Timeout: beatTimeout, Transport: &http.Transport{
-		TLSClientConfig: config, TLSHandshakeTimeout: beatTimeout, DialContext: (&net.Dialer{Timeout: beatTimeout}).DialContext,
+		TLSClientConfig:     config,
+		TLSHandshakeTimeout: beatTimeout,
+		DialContext:         (&net.Dialer{Timeout: beatTimeout}).DialContext,
 	}}
 	defer p.http.CloseIdleConnections()
 	options, err := p.orders(ctx)
@@ -89,7 +91,11 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		return report.Clients{}, err
 	}
 	clients, err := prober.finish(p.exchanges)
-	result := account{ID: p.said.ID, Clients: clients, Clock: report.Clock{Node: p.said.Node, Ahead: api.Of(p.ahead), Error: api.Of(p.quickest / 2)}}
+	result := account{
+		ID:      p.said.ID,
+		Clients: clients,
+		Clock:   report.Clock{Node: p.said.Node, Ahead: api.Of(p.ahead), Error: api.Of(p.quickest / 2)},
+	}
 	if err != nil {
 		result.Problem = err.Error()
 	}
@@ -215,7 +221,8 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			return fmt.Errorf("the drill no longer answers: %w", err)
 		case !missed && time.Since(heard) > missedAfter:
 			missed = true
-			p.Say("The drill does not answer (%v)%s. The probe continues until %s at the latest.", err, why, limit.Format(time.TimeOnly))
+			p.Say("The drill does not answer (%v)%s. The probe continues until %s at the latest.",
+				err, why, limit.Format(time.TimeOnly))
 		}
 		if err := syncx.Sleep(ctx, beatEvery); err != nil {
 			return err
@@ -257,7 +264,8 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+p.Drill.String()+path, bytes.NewReader(data))
+	endpoint := "https://" + p.Drill.String() + path
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, bytes.NewReader(data))
 	if err != nil {
 		return err
 	}

@@ -109,8 +109,10 @@ func (s *Stream) Add(r ledger.Report) {
 	s.Refused = s.Refused + r.Refused
 	s.Reset = s.Reset + r.Reset
 	s.Wrong = s.Wrong + r.Wrong
-	s.Median, s.P99 = max(s.Median, api.Of(r.Latency.Median)), max(s.P99, api.Of(r.Latency.P99))
-	s.Max, s.Late = max(s.Max, api.Of(r.Latency.Max)), max(s.Late, api.Of(r.Lateness.P99))
+	s.Median = max(s.Median, api.Of(r.Latency.Median))
+	s.P99 = max(s.P99, api.Of(r.Latency.P99))
+	s.Max = max(s.Max, api.Of(r.Latency.Max))
+	s.Late = max(s.Late, api.Of(r.Lateness.P99))
 	for _, e := range r.Episodes {
 		s.Troubles = append(s.Troubles, Trouble{
 			From: e.Start, For: api.Of(e.Duration), Lost: e.Failed(), Open: e.Open,
@@ -162,7 +164,9 @@ func (c *Clients) Shift(by time.Duration) {
 	}
 	for i := range c.Streams {
 		s := &c.Streams[i]
-		s.From, s.To, s.Picture.From = s.From.Add(by), s.To.Add(by), s.Picture.From.Add(by)
+		s.From = s.From.Add(by)
+		s.To = s.To.Add(by)
+		s.Picture.From = s.Picture.From.Add(by)
 		for j := range s.Troubles {
 			s.Troubles[j].From = s.Troubles[j].From.Add(by)
 		}
@@ -201,7 +205,9 @@ func Blindness(times []Blind) (causes []Cause) {
 			causes = append(causes, Cause{Why: b.Why})
 		}
 		c := &causes[i]
-		c.times, c.all, c.longest = c.times+1, c.all+b.For, max(c.longest, b.For)
+		c.times++
+		c.all += b.For
+		c.longest = max(c.longest, b.For)
 	}
 	return causes
 }
@@ -211,11 +217,21 @@ func (c Clients) Moments() []Moment {
 	var all []Moment
 	for _, s := range c.Streams {
 		for _, t := range s.Troubles {
-			all = append(all, Moment{At: t.From, Node: c.Node, Kind: Request, Subject: s.Address, Text: fmt.Sprintf("Requests to %s start to fail.", s.Address)})
+			all = append(all, Moment{
+				At:      t.From,
+				Node:    c.Node,
+				Kind:    Request,
+				Subject: s.Address,
+				Text:    fmt.Sprintf("Requests to %s start to fail.", s.Address),
+			})
 			if !t.Open {
 				all = append(all, Moment{
-					At: t.end(), Node: c.Node, Kind: Request, Subject: s.Address,
-					Text: fmt.Sprintf("Requests to %s are answered again, after %s and %s.", s.Address, Duration(t.Outage), count(t.Lost, "failure")),
+					At:      t.end(),
+					Node:    c.Node,
+					Kind:    Request,
+					Subject: s.Address,
+					Text: fmt.Sprintf("Requests to %s are answered again, after %s and %s.",
+						s.Address, Duration(t.Outage), count(t.Lost, "failure")),
 				})
 			}
 		}

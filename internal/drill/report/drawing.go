@@ -147,7 +147,8 @@ func (w *window) requests(c Clients, height float64) {
 		if good[i]+bad[i] == 0 || !w.shows(start, start.Add(step)) {
 			continue
 		}
-		x, end := w.x(start), w.x(start.Add(step))
+		x := w.x(start)
+		end := w.x(start.Add(step))
 		scale := height / max(full, float64(good[i]+bad[i]))
 		up := float64(good[i]) * scale
 		down := float64(bad[i]) * scale
@@ -170,7 +171,8 @@ func (w *window) requests(c Clients, height float64) {
 // column draws a box, or extends the previous one if both are adjacent and equal, so that no gap is visible between
 // them.
 func (w *window) column(class string, x, y, width, height float64, tip string) {
-	if last := &w.out.Shapes[len(w.out.Shapes)-1]; last.Class == class && last.Y == y && last.H == height && last.X+last.W >= x-0.01 {
+	last := &w.out.Shapes[len(w.out.Shapes)-1]
+	if last.Class == class && last.Y == y && last.H == height && last.X+last.W >= x-0.01 {
 		last.W = x + width - last.X
 		return
 	}

@@ -89,7 +89,17 @@ func (r Report) view() view {
 	more := max(0, len(rows)-mostRows)
 	pictures := r.pictures()
 	last := len(pictures) - 1
-	return view{r, r.Headline(), pictures[:last], pictures[last], earliest, rows[:len(rows)-more], more, r.compared(), r.origin()}
+	return view{
+		Report:   r,
+		Headline: r.Headline(),
+		Pictures: pictures[:last],
+		Whole:    pictures[last],
+		Earliest: earliest,
+		Rows:     rows[:len(rows)-more],
+		More:     more,
+		Compared: r.compared(),
+		Origin:   r.origin(),
+	}
 }
 
 // pictures returns a picture around each fault, followed by a picture of the whole drill.
@@ -98,7 +108,8 @@ func (r Report) pictures() []picture {
 	add := func(heading, note string, from, to time.Time, high float64) {
 		p := picture{Heading: heading, Note: note}
 		for _, size := range sizes {
-			p.Drawings = append(p.Drawings, r.draw(drawing{Class: size.class, Width: size.width, About: heading + ": " + r.Reason}, from, to, high))
+			blank := drawing{Class: size.class, Width: size.width, About: heading + ": " + r.Reason}
+			p.Drawings = append(p.Drawings, r.draw(blank, from, to, high))
 		}
 		all = append(all, p)
 	}

@@ -111,7 +111,8 @@ func (r Report) spoilt() []Blind {
 // changes reports whether the pair changed during a blind time.
 func (r Report) changes(b Blind) bool {
 	kinds := []Kind{Role, IPVS, Injected, Restored}
-	return slices.ContainsFunc(slices.Concat(r.faultMoments(), r.Timeline, []Moment{{At: r.Fault.Restored, Kind: Restored}}), func(m Moment) bool {
+	moments := slices.Concat(r.faultMoments(), r.Timeline, []Moment{{At: r.Fault.Restored, Kind: Restored}})
+	return slices.ContainsFunc(moments, func(m Moment) bool {
 		return slices.Contains(kinds, m.Kind) && b.From.Before(m.At.Add(aftermath)) && b.end().After(m.At.Add(-inexact))
 	})
 }

@@ -163,12 +163,20 @@ func (r Report) streams() []Stream {
 // MomentOf converts an event of a node's journal. The result news is false for events that add nothing to the timeline:
 // actions of operators, the drill itself, and changes of the pair verdict.
 func MomentOf(node string, e journal.Event) (m Moment, news bool) {
-	m = Moment{At: e.At, Node: node, Kind: Other, Subject: e.Subject, Text: strings.TrimPrefix(e.String(), string(e.Kind)+" ") + "."}
+	m = Moment{
+		At:      e.At,
+		Node:    node,
+		Kind:    Other,
+		Subject: e.Subject,
+		Text:    strings.TrimPrefix(e.String(), string(e.Kind)+" ") + ".",
+	}
 	switch e.Kind {
 	case journal.KindOperator, journal.KindPair, journal.KindDrill:
 		return m, false
 	case journal.KindTransition:
-		m.Kind, m.To, m.Text = Role, e.To, fmt.Sprintf("%s becomes %s: %s.", e.Subject, e.To, e.Reason)
+		m.Kind = Role
+		m.To = e.To
+		m.Text = fmt.Sprintf("%s becomes %s: %s.", e.Subject, e.To, e.Reason)
 	case journal.KindIPVS, journal.KindDrift:
 		m.Kind = IPVS
 		m.Text = fmt.Sprintf("The IPVS table changes: %s.", e.Detail)

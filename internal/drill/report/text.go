@@ -181,12 +181,23 @@ func (r Report) Headline() []Fact {
 		return nil
 	}
 	allowed := "of " + Duration(r.Budget.MaxOutage) + " allowed"
-	if timers := r.Announced.Outage; timers > 0 && r.Budget.MaxOutage > 2*timers { // such a budget says little about the pair
+	// A budget far above the timers says little about the pair.
+	if timers := r.Announced.Outage; timers > 0 && r.Budget.MaxOutage > 2*timers {
 		allowed = fmt.Sprintf("timers allow %s, the budget is %s", Duration(timers), Duration(r.Budget.MaxOutage))
 	}
 	facts := []Fact{
-		{Name: "Outage", Value: Duration(c.Outage()), Note: allowed, Bad: c.Outage() > r.Budget.MaxOutage},
-		{Name: "Lost", Value: fmt.Sprint(c.Lost()), Note: fmt.Sprintf("of %s, %d allowed", count(c.Sent(), "request"), r.Budget.MaxLost), Bad: c.Lost() > r.Budget.MaxLost},
+		{
+			Name:  "Outage",
+			Value: Duration(c.Outage()),
+			Note:  allowed,
+			Bad:   c.Outage() > r.Budget.MaxOutage,
+		},
+		{
+			Name:  "Lost",
+			Value: fmt.Sprint(c.Lost()),
+			Note:  fmt.Sprintf("of %s, %d allowed", count(c.Sent(), "request"), r.Budget.MaxLost),
+			Bad:   c.Lost() > r.Budget.MaxLost,
+		},
 	}
 	if connections, ok := r.allConnections(); ok {
 		facts = append(facts, connections)
@@ -210,7 +221,13 @@ func (s Stream) Facts(origin time.Time) []Fact {
 	for _, f := range []struct {
 		name string
 		n    uint64
-	}{{"lost", s.Lost}, {"refused", s.Refused}, {"reset", s.Reset}, {"wrong answer", s.Wrong}, {"not measured", s.Unmeasured}} {
+	}{
+		{"lost", s.Lost},
+		{"refused", s.Refused},
+		{"reset", s.Reset},
+		{"wrong answer", s.Wrong},
+		{"not measured", s.Unmeasured},
+	} {
 		if f.n > 0 {
 			facts = append(facts, Fact{Name: f.name, Value: fmt.Sprint(f.n)})
 		}
@@ -245,7 +262,8 @@ func answeredBy(servers []Server) string {
 	if len(servers) == 0 {
 		return ""
 	}
-	return "by " + strings.Join(slicesx.Map(servers, func(s Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
+	shares := slicesx.Map(servers, func(s Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) })
+	return "by " + strings.Join(shares, ", ")
 }
 
 func clock(t time.Time) string { return t.Local().Format("15:04:05.000") }

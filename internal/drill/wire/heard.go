@@ -51,7 +51,13 @@ type ear struct {
 }
 
 func newEar(s Segment) *ear {
-	return &ear{Segment: s, masters: make(map[Router]string), resigns: make(map[Router]bool), ousted: make(map[Router]bool), macs: make(map[[6]byte]string)}
+	return &ear{
+		Segment: s,
+		masters: make(map[Router]string),
+		resigns: make(map[Router]bool),
+		ousted:  make(map[Router]bool),
+		macs:    make(map[[6]byte]string),
+	}
 }
 
 // hear processes a packet without its Ethernet header. mac is the address of the sender. The parameter ours is true if
@@ -87,7 +93,13 @@ func (e *ear) sender(mac [6]byte, ours bool) string {
 
 func (e *ear) announced(at time.Time, node string, address netip.Addr, how string) {
 	if e.Addresses[address] {
-		e.add(report.Moment{At: at, Node: node, Kind: report.Announcement, Subject: address.String(), Text: fmt.Sprintf("%s is announced by %s.", address, how)})
+		e.add(report.Moment{
+			At:      at,
+			Node:    node,
+			Kind:    report.Announcement,
+			Subject: address.String(),
+			Text:    fmt.Sprintf("%s is announced by %s.", address, how),
+		})
 	}
 }
 
@@ -104,7 +116,13 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 		e.macs[mac] = node
 	}
 	priority := m[2]
-	advert := report.Moment{At: at, Node: node, Kind: report.Advert, Subject: name, Text: fmt.Sprintf("Advert for %s with priority %d.", name, priority)}
+	advert := report.Moment{
+		At:      at,
+		Node:    node,
+		Kind:    report.Advert,
+		Subject: name,
+		Text:    fmt.Sprintf("Advert for %s with priority %d.", name, priority),
+	}
 	if priority == 0 {
 		advert.Text = fmt.Sprintf("Advert for %s: the master resigns.", name)
 	}

@@ -63,7 +63,8 @@ func open(name string) (int, error) {
 	if err := cmp.Or(
 		rawip.Filter(fd, filter),
 		os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)),
-		os.NewSyscallError("setsockopt", unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(wait))))),
+		os.NewSyscallError("setsockopt",
+			unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(wait))))),
 		os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: ifi.Index})),
 	); err != nil {
 		_ = unix.Close(fd)
@@ -109,7 +110,8 @@ func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
 		}
 		sender := from.(*unix.SockaddrLinklayer)
 		protocol := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, sender.Protocol))
-		e.hear(arrival(control[:controlLength]), protocol, [6]byte(sender.Addr[:6]), sender.Pkttype == unix.PACKET_OUTGOING, packet[:n])
+		outgoing := sender.Pkttype == unix.PACKET_OUTGOING
+		e.hear(arrival(control[:controlLength]), protocol, [6]byte(sender.Addr[:6]), outgoing, packet[:n])
 	}
 }
 
