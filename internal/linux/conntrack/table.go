@@ -33,5 +33,6 @@ func (t Table) Full() error {
 	if t.Limit == 0 || t.Count < t.Limit-t.Limit/100 {
 		return nil
 	}
-	return fmt.Errorf("the conntrack table of this node is full (remedy: sysctl -w net.netfilter.nf_conntrack_max=%d)", 4*t.Limit)
+	return fmt.Errorf("the conntrack table of this node is full (remedy: sysctl -w net.netfilter.nf_conntrack_max=%d)",
+		4*t.Limit)
 }

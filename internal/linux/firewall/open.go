@@ -33,14 +33,19 @@ type Match struct{ NFT, IPTables, Firewalld, UFW string }
 // ToPort matches packets to a port. The protocol is tcp, udp or sctp.
 func ToPort(protocol string, port uint16) Match {
 	return Match{
-		NFT: fmt.Sprintf("%s dport %d", protocol, port), IPTables: fmt.Sprintf("-p %s --dport %d", protocol, port),
-		Firewalld: fmt.Sprintf("--add-port=%d/%s", port, protocol), UFW: fmt.Sprintf("to any port %d proto %s", port, protocol),
+		NFT:       fmt.Sprintf("%s dport %d", protocol, port),
+		IPTables:  fmt.Sprintf("-p %s --dport %d", protocol, port),
+		Firewalld: fmt.Sprintf("--add-port=%d/%s", port, protocol),
+		UFW:       fmt.Sprintf("to any port %d proto %s", port, protocol),
 	}
 }
 
 // FromPort matches packets from a port. Firewalld and ufw have no simple command for that.
 func FromPort(protocol string, port uint16) Match {
-	return Match{NFT: fmt.Sprintf("%s sport %d", protocol, port), IPTables: fmt.Sprintf("-p %s --sport %d", protocol, port)}
+	return Match{
+		NFT:      fmt.Sprintf("%s sport %d", protocol, port),
+		IPTables: fmt.Sprintf("-p %s --sport %d", protocol, port),
+	}
 }
 
 // Join joins command lines into one. It omits repeated lines, and moves all comments to the end.
@@ -55,7 +60,12 @@ func Join(lines ...string) string {
 }
 
 // Adverts matches VRRP adverts.
-var Adverts = Match{fmt.Sprintf("meta l4proto %d", vrrp.Protocol), fmt.Sprintf("-p %d", vrrp.Protocol), "--add-protocol=vrrp", "proto vrrp"}
+var Adverts = Match{
+	NFT:       fmt.Sprintf("meta l4proto %d", vrrp.Protocol),
+	IPTables:  fmt.Sprintf("-p %d", vrrp.Protocol),
+	Firewalld: "--add-protocol=vrrp",
+	UFW:       "proto vrrp",
+}
 
 // Command returns a command line that makes the chain accept packets on a path. If the program has no such command, the
 // text describes the rule.
@@ -107,7 +117,8 @@ func (b Blocker) commands(p Path, accept []Match) []string {
 func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 	var all []string
 	programs := make(map[string]bool)
-	for _, p := range slices.SortedFunc(maps.Keys(blockers), func(p, q Path) int { return cmp.Compare(fmt.Sprint(p), fmt.Sprint(q)) }) {
+	byText := func(p, q Path) int { return cmp.Compare(fmt.Sprint(p), fmt.Sprint(q)) }
+	for _, p := range slices.SortedFunc(maps.Keys(blockers), byText) {
 		most := slices.MaxFunc(blockers[p], func(b, c Blocker) int { return cmp.Compare(b.drops, c.drops) })
 		for _, b := range blockers[p] {
 			if b.drops < most.drops {

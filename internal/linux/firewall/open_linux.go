@@ -74,7 +74,11 @@ func keyOf(table *nftables.Table, chain string) nft.Chain {
 	return nft.Chain{Family: table.Family, Table: table.Name, Name: chain}
 }
 
-var families = map[nftables.TableFamily]string{nftables.TableFamilyINet: "inet", nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"}
+var families = map[nftables.TableFamily]string{
+	nftables.TableFamilyINet: "inet",
+	nftables.TableFamilyIPv4: "ip",
+	nftables.TableFamilyIPv6: "ip6",
+}
 
 func readRules(conn *nftables.Conn) (Rules, error) {
 	r := Rules{rules: make(map[nft.Chain][][]expr.Any)}
@@ -114,9 +118,14 @@ func (r Rules) blockers(p Path) []Blocker {
 	}
 	var all []Blocker
 	for _, c := range r.chains {
-		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool { return *h == *c.Hooknum })
+		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool {
+			return *h == *c.Hooknum
+		})
 		ours := strings.HasPrefix(c.Table.Name, "haldir") // drops nothing that directors send
-		if !passed || ours || c.Table.Family == other || !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
+		if !passed || ours || c.Table.Family == other {
+			continue
+		}
+		if !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
 			continue
 		}
 		b := Blocker{Program: r.manager(c), Family: families[c.Table.Family], Table: c.Table.Name, Name: c.Name}
@@ -140,14 +149,21 @@ var zoneChains = []string{"filter_INPUT_ZONES", "INPUT_ZONES", "filter_INPUT_POL
 
 // manager returns the program that manages a chain.
 func (r Rules) manager(c *nftables.Chain) string {
-	has := func(name string) bool { _, found := r.rules[keyOf(c.Table, name)]; return found }
+	has := func(name string) bool {
+		_, found := r.rules[keyOf(c.Table, name)]
+		return found
+	}
 	switch {
 	case c.Table.Name == "firewalld", slices.ContainsFunc(zoneChains, has):
 		return "firewalld"
 	case has("ufw-user-input"), has("ufw6-user-input"):
 		return "ufw"
 	case c.Table.Family != nftables.TableFamilyINet && c.Name == strings.ToUpper(c.Name):
-		return map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "iptables", nftables.TableFamilyIPv6: "ip6tables"}[c.Table.Family]
+		programs := map[nftables.TableFamily]string{
+			nftables.TableFamilyIPv4: "iptables",
+			nftables.TableFamilyIPv6: "ip6tables",
+		}
+		return programs[c.Table.Family]
 	}
 	return "nft"
 }
@@ -202,7 +218,8 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 				case *expr.Cmp:
 					matches = matches && isName(e.Data, ifname)
 				case *expr.Verdict:
-					if _, zone, found := strings.Cut(e.Chain, "IN_"); found && matches && identifier.MatchString(zone) && !strings.HasPrefix(zone, "policy_") {
+					_, zone, found := strings.Cut(e.Chain, "IN_")
+					if found && matches && identifier.MatchString(zone) && !strings.HasPrefix(zone, "policy_") {
 						return " --zone=" + zone
 					}
 				default:

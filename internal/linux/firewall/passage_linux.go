@@ -55,7 +55,12 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 		return p
 	}
 	table := &nftables.Table{Name: by.Table, Family: nftables.TableFamily(by.Family)}
-	p.Blocker = Blocker{Program: cmp.Or(r.manager(&nftables.Chain{Name: by.Chain, Table: table}), "nft"), Family: nftrace.Families[by.Family], Table: by.Table, Name: by.Chain}
+	p.Blocker = Blocker{
+		Program: cmp.Or(r.manager(&nftables.Chain{Name: by.Chain, Table: table}), "nft"),
+		Family:  nftrace.Families[by.Family],
+		Table:   by.Table,
+		Name:    by.Chain,
+	}
 	if ifi, err := net.InterfaceByIndex(max(t.In, t.Out)); err == nil {
 		p.Blocker.Zone = r.zone(table, ifi.Name)
 	}
@@ -75,9 +80,11 @@ func asks(rule []expr.Any, offset4, offset6 uint32) bool {
 	for _, e := range rule {
 		switch e := e.(type) {
 		case *expr.Payload:
-			found = found || (e.Base == expr.PayloadBaseNetworkHeader && ((e.Offset == offset4 && e.Len <= 4) || (e.Offset == offset6 && e.Len > 1)))
+			address4 := e.Offset == offset4 && e.Len <= 4
+			address6 := e.Offset == offset6 && e.Len > 1
+			found = found || (e.Base == expr.PayloadBaseNetworkHeader && (address4 || address6))
 		case *expr.Cmp:
-			if addr := e.Data; len(addr) > 2 && ((addr[0] >= 224 && len(addr) <= 4) || addr[0] == 0xff || (addr[0] == 0xfe && addr[1]&0xc0 == 0x80)) {
+			if multicastOrLinkLocal(e.Data) {
 				return false
 			}
 		case *expr.Match: // extensions of iptables that can look at any address
@@ -85,4 +92,15 @@ func asks(rule []expr.Any, offset4, offset6 uint32) bool {
 		}
 	}
 	return found
+}
+
+// multicastOrLinkLocal judges the leading bytes of an address, with which a rule compares.
+func multicastOrLinkLocal(addr []byte) bool {
+	if len(addr) <= 2 {
+		return false
+	}
+	multicast4 := addr[0] >= 224 && len(addr) <= 4
+	multicast6 := addr[0] == 0xff
+	linkLocal6 := addr[0] == 0xfe && addr[1]&0xc0 == 0x80
+	return multicast4 || multicast6 || linkLocal6
 }

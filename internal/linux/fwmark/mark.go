@@ -46,7 +46,12 @@ func canonical(rules []Rule) []Rule {
 		joined[r.set()] = r
 	}
 	out := slices.SortedFunc(maps.Values(joined), func(a, b Rule) int {
-		return cmp.Or(cmp.Compare(a.Mark, b.Mark), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.FromPort, b.FromPort), cmp.Compare(a.ToPort, b.ToPort))
+		return cmp.Or(
+			cmp.Compare(a.Mark, b.Mark),
+			cmp.Compare(a.Protocol, b.Protocol),
+			cmp.Compare(a.FromPort, b.FromPort),
+			cmp.Compare(a.ToPort, b.ToPort),
+		)
 	})
 	for i := range out {
 		out[i].Addresses = merged(out[i].Addresses)

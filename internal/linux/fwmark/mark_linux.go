@@ -95,7 +95,8 @@ func absent(err error) bool { return errors.Is(err, unix.ENOENT) || nft.Unsuppor
 // explain adds the remedy if the kernel lacks nftables.
 func explain(err error) error {
 	if nft.Unsupported(err) {
-		return fmt.Errorf("this kernel has no nftables (remedy: modprobe nf_tables; for a container, on its host): %w", err)
+		return fmt.Errorf("this kernel has no nftables (remedy: modprobe nf_tables; for a container, on its host): %w",
+			err)
 	}
 	return err
 }
@@ -173,7 +174,9 @@ func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 // elements returns the sorted elements of a canonical rule's address set.
 func (r Rule) elements() (all []nftables.SetElement) {
 	for _, span := range r.Addresses {
-		all = append(all, nftables.SetElement{Key: span.From.AsSlice()}, nftables.SetElement{Key: span.To.Next().AsSlice(), IntervalEnd: true})
+		start := nftables.SetElement{Key: span.From.AsSlice()}
+		end := nftables.SetElement{Key: span.To.Next().AsSlice(), IntervalEnd: true}
+		all = append(all, start, end)
 	}
 	return all
 }

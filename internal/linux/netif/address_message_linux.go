@@ -65,7 +65,8 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	// Without a peer, IFA_LOCAL equals IFA_ADDRESS, or IFA_LOCAL is missing (IPv6).
 	h.Prefix = netip.PrefixFrom(address, bits)
 	if local.IsValid() && local != address {
-		h.Prefix, h.peer = netip.PrefixFrom(local, local.BitLen()), h.Prefix
+		h.peer = h.Prefix
+		h.Prefix = netip.PrefixFrom(local, local.BitLen())
 	}
 	h.byMetric = h.byMetric && h.Proto == 0
 	if h.byMetric {

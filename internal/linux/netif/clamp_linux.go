@@ -35,7 +35,8 @@ func clampExprs(c Clamp) ([]expr.Any, error) {
 	}
 	exprs := append(nft.MatchIP(c.Address, 12, 8, unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}}, nft.Equals([]byte{tcpSYN}))
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}},
+		nft.Equals([]byte{tcpSYN}))
 	if c.Port != 0 {
 		exprs = append(exprs, nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, be16(c.Port))...)
 	}

@@ -58,11 +58,14 @@ func (s RealServer) AddGUEPort(ctx context.Context, port netip.AddrPort) error {
 		// The kernel never loads this module automatically.
 		return &UnsupportedError{
 			Feature: "GUE",
-			Remedy:  "load the kernel module fou (modprobe fou, and a file in /etc/modules-load.d for the next boot), or use a kernel that has it",
-			Err:     err,
+			Remedy: "load the kernel module fou " +
+				"(modprobe fou, and a file in /etc/modules-load.d for the next boot), " +
+				"or use a kernel that has it",
+			Err: err,
 		}
 	case errors.Is(err, unix.EADDRINUSE), errors.Is(err, fs.ErrExist):
-		err = fmt.Errorf("another program uses the port (remedy: find it with ss -ulpn or ip fou show, and stop it): %w", err)
+		err = fmt.Errorf("another program uses the port "+
+			"(remedy: find it with ss -ulpn or ip fou show, and stop it): %w", err)
 	}
 	return describe(err, "receiving GUE at UDP port %s", port)
 }

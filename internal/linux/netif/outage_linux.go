@@ -47,7 +47,12 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 	}
 	for _, m := range addresses {
 		const flags = 2 // in struct ifaddrmsg
-		if a, ok := decodeAddress(m); ok && on[uint32(a.index)] && m[flags]&unix.IFA_F_PERMANENT != 0 && a.has.Scope != "link" && !a.Ours {
+		a, ok := decodeAddress(m)
+		if !ok || !on[uint32(a.index)] {
+			continue
+		}
+		permanent := m[flags]&unix.IFA_F_PERMANENT != 0
+		if permanent && a.has.Scope != "link" && !a.Ours {
 			o.Addresses = append(o.Addresses, m)
 		}
 	}
@@ -66,14 +71,17 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 				continue
 			}
 			// The kernel also removes the nexthop object that another program added.
-			if slices.ContainsFunc(attributesOf(m[unix.SizeofRtMsg:]), func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == nexthopObject }) {
-				return o, fmt.Errorf("a route through %s uses a nexthop object (ip nexthop show), which haldir cannot restore", ifname)
+			isNexthopObject := func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == nexthopObject }
+			if slices.ContainsFunc(attributesOf(m[unix.SizeofRtMsg:]), isNexthopObject) {
+				return o, fmt.Errorf("a route through %s uses a nexthop object "+
+					"(ip nexthop show), which haldir cannot restore", ifname)
 			}
 			o.Routes = append(o.Routes, m)
 		}
 	}
 	if len(o.Routes) > maxOutage {
-		return o, fmt.Errorf("%s has %d routes, more than the %d that haldir can restore", ifname, len(o.Routes), maxOutage)
+		return o, fmt.Errorf("%s has %d routes, more than the %d that haldir can restore",
+			ifname, len(o.Routes), maxOutage)
 	}
 	return o, nil
 }

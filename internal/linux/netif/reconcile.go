@@ -225,10 +225,12 @@ func (c *Change) checkTags() {
 
 func (c *Change) giveUp() {
 	for _, addr := range c.plan.add {
-		c.fail("adding", addr, fmt.Errorf("added %d times, but another program removes it (remedy: stop that program)", reconcileRounds))
+		err := fmt.Errorf("added %d times, but another program removes it (remedy: stop that program)", reconcileRounds)
+		c.fail("adding", addr, err)
 	}
 	for _, held := range c.plan.remove {
-		c.fail("removing", held.Address, fmt.Errorf("removed %d times, but another program adds it (remedy: stop that program)", reconcileRounds))
+		err := fmt.Errorf("removed %d times, but another program adds it (remedy: stop that program)", reconcileRounds)
+		c.fail("removing", held.Address, err)
 	}
 }
 
@@ -242,6 +244,8 @@ func (c *Change) result() AddressResult {
 	}
 	result.Added = slicesx.Filter(sortedSet(c.added), func(a Address) bool { return there[a] && c.failed[a] == nil })
 	result.Removed = slicesx.Filter(sortedSet(c.removed), func(a Address) bool { return !there[a] })
-	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *ChangeError) int { return a.Address.Compare(b.Address) })
+	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *ChangeError) int {
+		return a.Address.Compare(b.Address)
+	})
 	return result
 }

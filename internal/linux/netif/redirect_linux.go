@@ -18,7 +18,11 @@ const redirectChain = "prerouting"
 var redirectProtocols = map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "sctp": unix.IPPROTO_SCTP}
 
 func allRedirects() redirectTables {
-	return redirectTables{redirectTable(nftables.TableFamilyINet), redirectTable(nftables.TableFamilyIPv4), redirectTable(nftables.TableFamilyIPv6)}
+	return redirectTables{
+		redirectTable(nftables.TableFamilyINet),
+		redirectTable(nftables.TableFamilyIPv4),
+		redirectTable(nftables.TableFamilyIPv6),
+	}
 }
 
 func redirectTable(family nftables.TableFamily) ruleTable[Redirect] {
@@ -26,7 +30,8 @@ func redirectTable(family nftables.TableFamily) ruleTable[Redirect] {
 		family: family, name: RedirectTable, chain: redirectChain, kind: nftables.ChainTypeNAT,
 		hook: nftables.ChainHookPrerouting, priority: nftables.ChainPriorityNATDest,
 		exprs: redirectExprs, parse: redirectOf,
-		feature: "redirects by nftables", modules: "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
+		feature: "redirects by nftables",
+		modules: "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
 	}
 }
 
@@ -38,7 +43,9 @@ func redirectExprs(r Redirect) ([]expr.Any, error) {
 	if !known || !r.Address.IsValid() || r.Port == 0 || r.To == 0 {
 		return nil, fmt.Errorf("%s cannot be redirected", r)
 	}
-	return slices.Concat(nft.MatchIP(r.Address, 16, 24, protocol), nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port)), []expr.Any{
+	toAddress := nft.MatchIP(r.Address, 16, 24, protocol)
+	toPort := nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port))
+	return slices.Concat(toAddress, toPort, []expr.Any{
 		&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
 		&expr.Immediate{Register: 1, Data: be16(r.To)},

@@ -36,10 +36,11 @@ type nextHop struct {
 func listRoutes(ctx context.Context, protocol uint8, keep func(routeMessage) bool) ([]routeMessage, error) {
 	var all []routeMessage
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		list, err := nldump.List(ctx, unix.RTM_GETROUTE, routesRequest(family, protocol), func(body []byte) (routeMessage, bool) {
+		decode := func(body []byte) (routeMessage, bool) {
 			r, ok := decodeRoute(body, family) // a kernel without IPv6 answers with the other families
 			return r, ok && (protocol == anyProtocol || r.protocol == protocol) && keep(r)
-		})
+		}
+		list, err := nldump.List(ctx, unix.RTM_GETROUTE, routesRequest(family, protocol), decode)
 		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) {
 			return nil, fmt.Errorf("listing routes: %w", explain(err))
 		}

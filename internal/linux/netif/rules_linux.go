@@ -113,7 +113,13 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	table := &nftables.Table{Family: t.family, Name: t.name}
 	nft.Remove(conn, table)
 	if len(want) > 0 {
-		chain := conn.AddChain(&nftables.Chain{Name: t.chain, Table: conn.AddTable(table), Type: t.kind, Hooknum: t.hook, Priority: t.priority})
+		chain := conn.AddChain(&nftables.Chain{
+			Name:     t.chain,
+			Table:    conn.AddTable(table),
+			Type:     t.kind,
+			Hooknum:  t.hook,
+			Priority: t.priority,
+		})
 		for _, r := range sortedSet(want) {
 			exprs, err := t.exprs(r)
 			if err != nil {

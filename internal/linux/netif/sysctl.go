@@ -70,7 +70,8 @@ func explainSysctl(err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("this kernel or interface does not have it: %w", err)
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("/proc/sys is mounted read-only, as in an unprivileged container (remedy: set it on the host): %w", err)
+		return fmt.Errorf("/proc/sys is mounted read-only, as in an unprivileged container "+
+			"(remedy: set it on the host): %w", err)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w (%w)", err, errPrivilege)
 	}

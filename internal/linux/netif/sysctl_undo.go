@@ -114,8 +114,10 @@ func (u undo) load() (*undoRecord, error) {
 	}
 	r, err := decodeRecord(data)
 	if err != nil {
-		return nil, fmt.Errorf("the undo record %s is damaged, so the previous values are unknown; nothing was changed "+
-			"(remedy: check the sysctls by hand, then delete it): %w", u.record, &statefile.Damaged{Path: u.record, Err: err})
+		return nil, fmt.Errorf("the undo record %s is damaged, so the previous values are unknown; "+
+			"nothing was changed "+
+			"(remedy: check the sysctls by hand, then delete it): %w",
+			u.record, &statefile.Damaged{Path: u.record, Err: err})
 	}
 	if r.Boot != boot {
 		return &undoRecord{Version: recordVersion, Boot: boot}, nil
@@ -129,7 +131,8 @@ func (u undo) save(r *undoRecord) error {
 		return fmt.Errorf("encoding the undo record: %w", err)
 	}
 	if err := u.sys.replace(u.record, append(data, '\n')); err != nil {
-		return fmt.Errorf("writing the undo record %s failed, so nothing was changed (remedy: free space in %s, and make it writable for root): %w",
+		return fmt.Errorf("writing the undo record %s failed, so nothing was changed "+
+			"(remedy: free space in %s, and make it writable for root): %w",
 			u.record, path.Dir(u.record), err)
 	}
 	return nil

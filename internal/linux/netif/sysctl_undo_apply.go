@@ -17,7 +17,8 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 		return nil, err
 	}
 	adaptReuse := func(want []Sysctl) ([]Sysctl, error) { return u.adaptReuse(record, want) }
-	for _, adapt := range []func([]Sysctl) ([]Sysctl, error){u.applicable, u.forwardAll, adaptReuse, u.keepAdvertisements} {
+	adaptations := []func([]Sysctl) ([]Sysctl, error){u.applicable, u.forwardAll, adaptReuse, u.keepAdvertisements}
+	for _, adapt := range adaptations {
 		if want, err = adapt(want); err != nil {
 			return nil, err
 		}

@@ -79,7 +79,12 @@ func (r VirtualLinkResult) Err() error { return joined(r.Failed) }
 
 func (r *VirtualLinkResult) note(op, past string, l VirtualLink, err error) {
 	if err != nil {
-		r.Failed = append(r.Failed, &ChangeError{Op: op, What: "virtual interface " + l.Name, Address: Address{Interface: l.Name}, Err: explain(err)})
+		r.Failed = append(r.Failed, &ChangeError{
+			Op:      op,
+			What:    "virtual interface " + l.Name,
+			Address: Address{Interface: l.Name},
+			Err:     explain(err),
+		})
 		return
 	}
 	r.Changed = append(r.Changed, past+" "+l.String())
@@ -102,12 +107,13 @@ type virtualKernel interface {
 }
 
 var (
-	errTaken = errors.New("another program added an interface with that name (remedy: delete it with ip link delete, or use a " +
-		"different router_id)")
-	errFiltered = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses (remedy: set it to 0, and " +
-		"arp_filter to 1 only for the interfaces that need it)")
-	errOnMacvlan = errors.New("its parent is a macvlan, which would not receive the adverts of a second master with the same MAC " +
-		"address (remedy: use the interface below, or vmac = false)")
+	errTaken = errors.New("another program added an interface with that name " +
+		"(remedy: delete it with ip link delete, or use a different router_id)")
+	errFiltered = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses " +
+		"(remedy: set it to 0, and arp_filter to 1 only for the interfaces that need it)")
+	errOnMacvlan = errors.New("its parent is a macvlan, " +
+		"which would not receive the adverts of a second master with the same MAC address " +
+		"(remedy: use the interface below, or vmac = false)")
 )
 
 // PrepareLinks adds the desired links, removes those of our links that are not desired, and sets links down that should

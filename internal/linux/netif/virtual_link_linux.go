@@ -47,7 +47,8 @@ func (kernelLinks) add(parent Link, l VirtualLink) error {
 			Err:     err,
 		}
 	case errors.Is(err, unix.EBUSY):
-		return fmt.Errorf("%s belongs to a bridge, a bond or the like (remedy: use that as the interface of the virtual router): %w", parent.Name, err)
+		return fmt.Errorf("%s belongs to a bridge, a bond or the like "+
+			"(remedy: use that as the interface of the virtual router): %w", parent.Name, err)
 	case err != nil:
 		return err
 	}
@@ -65,7 +66,11 @@ func (kernelLinks) addDummy(name string) error {
 	attrs.Group = virtualGroup
 	err := netlink.LinkAdd(&netlink.Dummy{LinkAttrs: attrs})
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return &UnsupportedError{Feature: "dummy interfaces", Remedy: "load the kernel module dummy (modprobe dummy), or set interface to an existing one", Err: err}
+		return &UnsupportedError{
+			Feature: "dummy interfaces",
+			Remedy:  "load the kernel module dummy (modprobe dummy), or set interface to an existing one",
+			Err:     err,
+		}
 	}
 	return err
 }
@@ -94,7 +99,9 @@ func (kernelLinks) setUp(index int, up bool) error {
 const dropAll = "blackhole"
 
 func (kernelLinks) muted(index int) (bool, error) {
-	list, err := complete(context.Background(), func() ([]netlink.Qdisc, error) { return netlink.QdiscList(device(index)) })
+	list, err := complete(context.Background(), func() ([]netlink.Qdisc, error) {
+		return netlink.QdiscList(device(index))
+	})
 	if err != nil {
 		return false, fmt.Errorf("reading its queueing disciplines: %w", err)
 	}
@@ -103,7 +110,10 @@ func (kernelLinks) muted(index int) (bool, error) {
 }
 
 func (kernelLinks) mute(index int, mute bool) error {
-	q := &netlink.GenericQdisc{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Parent: netlink.HANDLE_ROOT}, QdiscType: dropAll}
+	q := &netlink.GenericQdisc{
+		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Parent: netlink.HANDLE_ROOT},
+		QdiscType:  dropAll,
+	}
 	if !mute {
 		return netlink.QdiscDel(q)
 	}

@@ -51,7 +51,13 @@ const localTable = 255
 // LocalRoute returns a route with which this host accepts packets for an address and answers from it, even while no
 // interface has the address. Routing daemons ignore its table. Its metric lets it exist next to the kernel's own route.
 func LocalRoute(a netip.Addr) VirtualRoute {
-	return VirtualRoute{Kind: Local, Destination: netip.PrefixFrom(a, a.BitLen()), Interface: "lo", Table: localTable, Metric: 1024}
+	return VirtualRoute{
+		Kind:        Local,
+		Destination: netip.PrefixFrom(a, a.BitLen()),
+		Interface:   "lo",
+		Table:       localTable,
+		Metric:      1024,
+	}
 }
 
 // String describes r as the ip command does.
@@ -63,8 +69,11 @@ func (r VirtualRoute) String() string {
 	if r.Kind != Unicast && r.Kind != "" {
 		text = string(r.Kind) + " " + text
 	}
-	text += option(r.Gateway.IsValid(), "via", r.Gateway) + option(r.Interface != "", "dev", r.Interface) + option(r.Source.IsValid(), "src", r.Source) +
-		option(r.Table != MainTable, "table", r.Table) + option(r.Metric != 0, "metric", r.Metric)
+	text += option(r.Gateway.IsValid(), "via", r.Gateway) +
+		option(r.Interface != "", "dev", r.Interface) +
+		option(r.Source.IsValid(), "src", r.Source) +
+		option(r.Table != MainTable, "table", r.Table) +
+		option(r.Metric != 0, "metric", r.Metric)
 	if r.OnLink {
 		text += " onlink"
 	}
@@ -127,7 +136,9 @@ type VirtualRule struct {
 
 // String describes r as the ip command does.
 func (r VirtualRule) String() string {
-	text := option(r.From.IsValid(), "from", r.From) + option(r.To.IsValid(), "to", r.To) + option(r.Interface != "", "iif", r.Interface)
+	text := option(r.From.IsValid(), "from", r.From) +
+		option(r.To.IsValid(), "to", r.To) +
+		option(r.Interface != "", "iif", r.Interface)
 	if r.Mark != 0 {
 		text += fmt.Sprintf(" fwmark %#x", r.Mark)
 	}
@@ -172,7 +183,8 @@ type RoutingResult struct {
 // Err returns all failures as one error, nil if there are none.
 func (r RoutingResult) Err() error { return joined(r.Failed) }
 
-var errInTheWay = errors.New("another program's route has the same destination, table and metric (remedy: use a different metric)")
+var errInTheWay = errors.New("another program's route has the same destination, table and metric " +
+	"(remedy: use a different metric)")
 
 // routingChange adds, replaces or removes one route or rule.
 type routingChange struct {
@@ -187,7 +199,9 @@ type routingChange struct {
 // planRouting compares the desired and the existing routes and rules. The plan removes or replaces only entries that
 // haldir added. If another program has added a desired entry, that entry stays. Routes are added before the rules that
 // need them, and removed after those rules.
-func planRouting(desired Routing, routes []heldRoute, rules []heldRule) (changes []routingChange, failed []*ChangeError) {
+func planRouting(
+	desired Routing, routes []heldRoute, rules []heldRule,
+) (changes []routingChange, failed []*ChangeError) {
 	var adding []routingChange
 	first := make(map[slot]heldRoute, len(routes)) // the kernel uses the first route of a slot
 	for _, h := range slices.Backward(routes) {
@@ -327,7 +341,9 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 	return result, nil
 }
 
-func (v Director) readAndPlan(ctx context.Context, desired Routing, contested map[slot]bool) ([]routingChange, []*ChangeError, error) {
+func (v Director) readAndPlan(
+	ctx context.Context, desired Routing, contested map[slot]bool,
+) ([]routingChange, []*ChangeError, error) {
 	routes, err := v.readRoutes(ctx, contested)
 	if err != nil {
 		return nil, nil, err

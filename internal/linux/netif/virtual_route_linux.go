@@ -17,7 +17,11 @@ import (
 type routingOf struct{}
 
 var kindNumbers = map[RouteKind]int{
-	Unicast: unix.RTN_UNICAST, Blackhole: unix.RTN_BLACKHOLE, Unreachable: unix.RTN_UNREACHABLE, Prohibit: unix.RTN_PROHIBIT, Local: unix.RTN_LOCAL,
+	Unicast:     unix.RTN_UNICAST,
+	Blackhole:   unix.RTN_BLACKHOLE,
+	Unreachable: unix.RTN_UNREACHABLE,
+	Prohibit:    unix.RTN_PROHIBIT,
+	Local:       unix.RTN_LOCAL,
 }
 
 // readRoutes leaves out routes that VirtualRoute cannot describe, because they are not ours.
@@ -84,7 +88,9 @@ func heldRouteOf(r routeMessage, names linkNames) (heldRoute, bool) {
 }
 
 func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
-	if r.OifName != "" || r.Invert || r.Tos != 0 || r.IPProto != 0 || r.Sport != nil || r.Dport != nil || r.UIDRange != nil || r.Goto > 0 {
+	byTransport := r.IPProto != 0 || r.Sport != nil || r.Dport != nil
+	otherSelector := r.OifName != "" || r.Tos != 0 || r.UIDRange != nil
+	if byTransport || otherSelector || r.Invert || r.Goto > 0 {
 		return heldRule{}, false
 	}
 	h := heldRule{ours: r.Protocol == RouteProtocol}

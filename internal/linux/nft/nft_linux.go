@@ -64,7 +64,8 @@ func generation() (uint32, error) {
 	}
 	defer func() { _ = conn.Close() }()
 	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}, Data: make([]byte, header),
+		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
+		Data:   make([]byte, header),
 	})
 	for _, m := range replies {
 		attributes, err := netlink.NewAttributeDecoder(m.Data[min(header, len(m.Data)):])

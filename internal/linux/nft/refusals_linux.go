@@ -26,9 +26,16 @@ func DropRefusals(addresses []netip.Addr) error {
 
 func replaceRefusals(conn *nftables.Conn, addresses []netip.Addr) error {
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "haldir-units"}
-	chain := &nftables.Chain{Table: table, Name: "refusals", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityFilter}
+	chain := &nftables.Chain{
+		Table:    table,
+		Name:     "refusals",
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookOutput,
+		Priority: nftables.ChainPriorityFilter,
+	}
 	same := func(a netip.Addr, r *nftables.Rule) bool { return Same(dropRefusal(a), r.Exprs) }
-	if rules, err := conn.GetRules(table, chain); err == nil && len(addresses) > 0 && slices.EqualFunc(addresses, rules, same) {
+	rules, readErr := conn.GetRules(table, chain)
+	if readErr == nil && len(addresses) > 0 && slices.EqualFunc(addresses, rules, same) {
 		return nil
 	}
 	Remove(conn, table)

@@ -25,8 +25,11 @@ func Rules(chain Chain) ([][]expr.Any, error) {
 		return nil, err
 	}
 	replies, err := conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, Flags: netlink.Request | netlink.Dump},
-		Data:   append([]byte{byte(chain.Family), unix.NFNETLINK_V0, 0, 0}, attributes...),
+		Header: netlink.Header{
+			Type:  unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE,
+			Flags: netlink.Request | netlink.Dump,
+		},
+		Data: append([]byte{byte(chain.Family), unix.NFNETLINK_V0, 0, 0}, attributes...),
 	})
 	rules := make([][]expr.Any, len(replies))
 	for i, m := range replies {

@@ -73,7 +73,9 @@ func (e *entries) close() {
 }
 
 // request sends a request about the entry of a flow. It uses netlink directly, because the library sends no status.
-func (e *entries) request(kind netlink.HeaderType, flags netlink.HeaderFlags, f flow, more func(*netlink.AttributeEncoder)) error {
+func (e *entries) request(
+	kind netlink.HeaderType, flags netlink.HeaderFlags, f flow, more func(*netlink.AttributeEncoder),
+) error {
 	attributes := netlink.NewAttributeEncoder()
 	attributes.ByteOrder = binary.BigEndian
 	attributes.Nested(nl.CTA_TUPLE_ORIG, f.encode)
@@ -87,8 +89,11 @@ func (e *entries) request(kind netlink.HeaderType, flags netlink.HeaderFlags, f 
 		family = unix.AF_INET6
 	}
 	_, err = e.conn.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_CTNETLINK<<8 | kind, Flags: netlink.Request | netlink.Acknowledge | flags},
-		Data:   append([]byte{family, unix.NFNETLINK_V0, 0, 0}, data...),
+		Header: netlink.Header{
+			Type:  unix.NFNL_SUBSYS_CTNETLINK<<8 | kind,
+			Flags: netlink.Request | netlink.Acknowledge | flags,
+		},
+		Data: append([]byte{family, unix.NFNETLINK_V0, 0, 0}, data...),
 	})
 	return err
 }

@@ -33,7 +33,13 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 	if p.Destination.Addr().Is4() {
 		etherType = rawip.EtherIPv4
 	}
-	packet := rawip.Packet{Source: p.Source.Addr(), Destination: p.Destination.Addr(), Protocol: p.Protocol, TTL: maxHops, ID: id}
+	packet := rawip.Packet{
+		Source:      p.Source.Addr(),
+		Destination: p.Destination.Addr(),
+		Protocol:    p.Protocol,
+		TTL:         maxHops,
+		ID:          id,
+	}
 	var sum int
 	if packet.Payload, sum = p.payload(sequence); sum > 0 {
 		binary.BigEndian.PutUint16(packet.Payload[sum:], packet.Checksum())

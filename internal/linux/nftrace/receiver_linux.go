@@ -21,7 +21,13 @@ type receiver struct {
 }
 
 func newReceiver(ifname string) (*receiver, error) {
-	tap := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: "haldir%d"}, Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true}
+	tap := &netlink.Tuntap{
+		LinkAttrs:  netlink.LinkAttrs{Name: "haldir%d"},
+		Mode:       netlink.TUNTAP_MODE_TAP,
+		Flags:      netlink.TUNTAP_NO_PI,
+		Queues:     1,
+		NonPersist: true,
+	}
 	if err := netlink.LinkAdd(tap); err != nil {
 		return nil, fmt.Errorf("creating a TAP interface: %w", err)
 	}
@@ -47,12 +53,20 @@ func (r *receiver) redirect(name, ifname string) error {
 	r.mac = tap.Attrs().HardwareAddr
 	ingress := netlink.MakeHandle(0xffff, 0)
 	index := tap.Attrs().Index
-	if err := netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: ingress, Parent: netlink.HANDLE_INGRESS}}); err != nil {
+	qdisc := &netlink.Ingress{
+		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: ingress, Parent: netlink.HANDLE_INGRESS},
+	}
+	if err := netlink.QdiscAdd(qdisc); err != nil {
 		return err
 	}
-	redirect := &netlink.MirredAction{ActionAttrs: netlink.ActionAttrs{Action: netlink.TC_ACT_STOLEN}, MirredAction: netlink.TCA_INGRESS_REDIR, Ifindex: to.Attrs().Index}
+	redirect := &netlink.MirredAction{
+		ActionAttrs:  netlink.ActionAttrs{Action: netlink.TC_ACT_STOLEN},
+		MirredAction: netlink.TCA_INGRESS_REDIR,
+		Ifindex:      to.Attrs().Index,
+	}
 	if err := netlink.FilterAdd(&netlink.U32{
-		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: ingress, Priority: 1, Protocol: unix.ETH_P_ALL}, Actions: []netlink.Action{redirect},
+		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: ingress, Priority: 1, Protocol: unix.ETH_P_ALL},
+		Actions:     []netlink.Action{redirect},
 	}); err != nil {
 		return err
 	}

@@ -40,7 +40,8 @@ func (s *Session) exclude() (err error) {
 		return err
 	}
 	for end := time.Now().Add(lockPatience); ; time.Sleep(lockPatience / 100) {
-		if err = unix.Bind(s.lock, &unix.SockaddrUnix{Name: lockName}); !errors.Is(err, unix.EADDRINUSE) || time.Now().After(end) {
+		err = unix.Bind(s.lock, &unix.SockaddrUnix{Name: lockName})
+		if !errors.Is(err, unix.EADDRINUSE) || time.Now().After(end) {
 			break
 		}
 	}
@@ -52,7 +53,11 @@ func (s *Session) exclude() (err error) {
 
 // Start begins to trace packets between directors. It works in the network namespace of this thread, like Send.
 func Start() (*Session, error) {
-	s := &Session{receivers: map[string]*receiver{}, refused: map[string]error{}, signs: signs{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()}}
+	s := &Session{
+		receivers: map[string]*receiver{},
+		refused:   map[string]error{},
+		signs:     signs{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()},
+	}
 	for i := range s.signs.mac[1:] {
 		s.signs.mac[i+1] = byte(rand.Uint32())
 	}
@@ -72,8 +77,13 @@ func (s *Session) open() (err error) {
 		return err
 	}
 	var socket *netlink.Conn
-	s.rules, err = nft.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { socket = c; return nil }))
-	if err := errors.Join(err, s.messages.JoinGroup(unix.NFNLGRP_NFTRACE), s.messages.SetReadBuffer(messageBuffer)); err != nil {
+	keepSocket := func(c *netlink.Conn) error {
+		socket = c
+		return nil
+	}
+	s.rules, err = nft.New(nftables.AsLasting(), nftables.WithSockOptions(keepSocket))
+	err = errors.Join(err, s.messages.JoinGroup(unix.NFNLGRP_NFTRACE), s.messages.SetReadBuffer(messageBuffer))
+	if err != nil {
 		return err
 	}
 	return s.signs.load(s.rules, socket)
@@ -130,7 +140,8 @@ func (s *Session) collect() error {
 	}
 	for {
 		messages, err := s.messages.Receive()
-		if err != nil && !errors.Is(err, unix.ENOBUFS) { // after ENOBUFS events are missing, so their packets seem not to arrive
+		// After ENOBUFS events are missing, so their packets seem not to arrive.
+		if err != nil && !errors.Is(err, unix.ENOBUFS) {
 			return err
 		}
 		for _, m := range messages {
@@ -179,7 +190,10 @@ func (s *Session) output(p Packet, b []byte) error {
 	if p.Tracking == Untracked {
 		priority++
 	}
-	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)), unix.BindToDevice(fd, p.Out))
+	err = errors.Join(
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(priority)),
+		unix.BindToDevice(fd, p.Out),
+	)
 	if next.Is4() { // IPVS does not balance packets from sockets with IP_NODEFRAG
 		err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_NODEFRAG, 1))
 	}

@@ -59,7 +59,12 @@ func setMeta(key expr.MetaKey, value ...byte) []expr.Any {
 
 // chains returns the chains for each family.
 func (s signs) chains() map[nftables.TableFamily][]chain {
-	const link, transport, first, last = expr.PayloadBaseLLHeader, expr.PayloadBaseTransportHeader, math.MinInt32, math.MaxInt32
+	const (
+		link      = expr.PayloadBaseLLHeader
+		transport = expr.PayloadBaseTransportHeader
+		first     = math.MinInt32
+		last      = math.MaxInt32
+	)
 	trace := setMeta(expr.MetaKeyNFTRACE, 1)
 	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
 	rules := func(then []expr.Any, matches ...[]expr.Any) (list [][]expr.Any) {
@@ -74,31 +79,40 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 	unexempted := setMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, notrack.TestPriority)...)
 	sent := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority)...)
 	hidden := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority+1)...)
-	directors := rules(trace, matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol),
-		append(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), nft.MatchBytes(transport, 2, binary.BigEndian.AppendUint16(nil, peer.Port))...))
+	toPeerPort := nft.MatchBytes(transport, 2, binary.BigEndian.AppendUint16(nil, peer.Port))
+	directors := rules(trace,
+		matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol),
+		append(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), toPeerPort...))
 	number := binary.BigEndian.AppendUint32(nil, s.sequence)
 	twice := append(number, number...)
 	next := binary.BigEndian.AppendUint32(nil, s.sequence+1)
+	forOtherHost := setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST)
 	arpInput := nftables.ChainHookRef(0) // NF_ARP_IN
 	return map[nftables.TableFamily][]chain{
-		nftables.TableFamilyARP: {{testOf + "arp", arpInput, first, rules(trace, received)}, {endOf + "arp", arpInput, last, rules(drop, received)}},
+		nftables.TableFamilyARP: {
+			{testOf + "arp", arpInput, first, rules(trace, received)},
+			{endOf + "arp", arpInput, last, rules(drop, received)},
+		},
 		nftables.TableFamilyINet: {
 			{testOf + "received", nftables.ChainHookPrerouting, first, slices.Concat(
 				rules(slices.Concat(trace, unexempted), received), rules([]expr.Any{&expr.Notrack{}}, untracked))},
 			{realOf + "received", nftables.ChainHookPrerouting, first + 1, directors},
 			// The kernel does not forward packets of this type, and sends no ICMP error if a later rule rejects them.
-			{"received", nftables.ChainHookPrerouting, last, rules(setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST), local, untracked)},
+			{"received", nftables.ChainHookPrerouting, last, rules(forOtherHost, local, untracked)},
 			{endOf + "input", nftables.ChainHookInput, beforeIPVS, rules(drop, received)},
 			{endOf + "forward", nftables.ChainHookForward, beforeIPVS, rules(drop, received)},
-			{testOf + "sent", nftables.ChainHookOutput, first, append(rules(trace, sent), rules(append(trace, &expr.Notrack{}), hidden)...)},
+			{testOf + "sent", nftables.ChainHookOutput, first, append(
+				rules(trace, sent), rules(append(trace, &expr.Notrack{}), hidden)...)},
 			{realOf + "sent", nftables.ChainHookOutput, first + 1, directors},
 			// This chain comes before the last priority, at which connection tracking would record the
 			// packets.
 			{endOf + "sent", nftables.ChainHookPostrouting, last - 1, rules(drop, sent, hidden,
 				nft.MatchBytes(transport, 8, number), // if another rule has changed the priority
 				// Replies of rules that reject TCP: resets, and ICMP errors with the segment.
-				nft.MatchBytes(transport, 4, append(number, 0, 0, 0, 0, 0x50, flagRST)), nft.MatchBytes(transport, 8, append(next, 0x50, flagRST|flagACK)),
-				nft.MatchBytes(transport, 8+rawip.Header4+4, twice), nft.MatchBytes(transport, 8+rawip.Header6+4, twice))},
+				nft.MatchBytes(transport, 4, append(number, 0, 0, 0, 0, 0x50, flagRST)),
+				nft.MatchBytes(transport, 8, append(next, 0x50, flagRST|flagACK)),
+				nft.MatchBytes(transport, 8+rawip.Header4+4, twice),
+				nft.MatchBytes(transport, 8+rawip.Header6+4, twice))},
 		},
 	}
 }
@@ -117,7 +131,13 @@ func (s signs) load(conn *nftables.Conn, socket *netlink.Conn) error {
 		}
 		table := &nftables.Table{Family: family, Name: tableName}
 		for _, c := range chains {
-			to := conn.AddChain(&nftables.Chain{Name: c.name, Table: table, Type: nftables.ChainTypeFilter, Hooknum: c.hook, Priority: &c.priority})
+			to := conn.AddChain(&nftables.Chain{
+				Name:     c.name,
+				Table:    table,
+				Type:     nftables.ChainTypeFilter,
+				Hooknum:  c.hook,
+				Priority: &c.priority,
+			})
 			for _, r := range c.rules {
 				conn.AddRule(&nftables.Rule{Table: table, Chain: to, Exprs: r})
 			}
@@ -134,7 +154,8 @@ func remove(conn *nftables.Conn, family nftables.TableFamily) error {
 	nft.Remove(conn, &nftables.Table{Family: family, Name: tableName})
 	err := conn.Flush()
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("table %s belongs to another process (remedy: wait until the other haldir doctor ends): %w", tableName, err)
+		return fmt.Errorf("table %s belongs to another process (remedy: wait until the other haldir doctor ends): %w",
+			tableName, err)
 	}
 	return err
 }
@@ -153,11 +174,22 @@ func create(socket *netlink.Conn, family nftables.TableFamily, flags uint32) err
 		return err
 	}
 	batch := []netlink.Message{
-		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_BEGIN, Flags: netlink.Request}, Data: []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}},
-		{Data: append([]byte{byte(family), 0, 0, 0}, data...)},
-		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_END, Flags: netlink.Request}, Data: []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES}},
+		{
+			Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_BEGIN, Flags: netlink.Request},
+			Data:   []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES},
+		},
+		{
+			Header: netlink.Header{
+				Type:  unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWTABLE,
+				Flags: netlink.Request | netlink.Create | netlink.Acknowledge,
+			},
+			Data: append([]byte{byte(family), 0, 0, 0}, data...),
+		},
+		{
+			Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_END, Flags: netlink.Request},
+			Data:   []byte{0, 0, 0, unix.NFNL_SUBSYS_NFTABLES},
+		},
 	}
-	batch[1].Header = netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWTABLE, Flags: netlink.Request | netlink.Create | netlink.Acknowledge}
 	if _, err := socket.SendMessages(batch); err != nil {
 		return err
 	}

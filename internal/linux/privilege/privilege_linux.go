@@ -22,7 +22,8 @@ func Check() error {
 		missing = append(missing, "CAP_NET_RAW")
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("not enough privilege: missing %s (remedy: run haldir as root or with these capabilities)", strings.Join(missing, " and "))
+		return fmt.Errorf("not enough privilege: missing %s (remedy: run haldir as root or with these capabilities)",
+			strings.Join(missing, " and "))
 	}
 	return nil
 }

@@ -183,7 +183,12 @@ func loadProtocol() []expr.Any {
 
 // addTo adds the loaded element to a set. If that fails, the rule does not match.
 func addTo(set *nftables.Set) []expr.Any {
-	return []expr.Any{&expr.Dynset{SrcRegKey: unix.NFT_REG32_00, SetName: set.Name, SetID: set.ID, Operation: unix.NFT_DYNSET_OP_ADD}}
+	return []expr.Any{&expr.Dynset{
+		SrcRegKey: unix.NFT_REG32_00,
+		SetName:   set.Name,
+		SetID:     set.ID,
+		Operation: unix.NFT_DYNSET_OP_ADD,
+	}}
 }
 
 func notIn(set *nftables.Set) []expr.Any {

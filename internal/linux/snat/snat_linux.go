@@ -85,7 +85,8 @@ func explain(err error) error {
 	if !nft.Unsupported(err) && !errors.Is(err, unix.ENOENT) {
 		return err
 	}
-	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking (remedy: modprobe -a nft_ct nft_nat nft_chain_nat; for a container, on its host): %w", err)
+	return fmt.Errorf("this kernel lacks nftables, or its NAT or connection tracking "+
+		"(remedy: modprobe -a nft_ct nft_nat nft_chain_nat; for a container, on its host): %w", err)
 }
 
 func add(conn *nftables.Conn, table *nftables.Table, chains []chain) {
@@ -117,11 +118,17 @@ func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
 func (f family) chains(rules []Rule) []chain {
 	// The first chain that translates a connection decides, so this one precedes the usual masquerading.
 	sources := chain{Chain: nftables.Chain{
-		Name: "sources", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource - 1),
+		Name:     "sources",
+		Type:     nftables.ChainTypeNAT,
+		Hooknum:  nftables.ChainHookPostrouting,
+		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource - 1),
 	}}
 	// IPVS takes the packets of clients before this chain.
 	strays := chain{Chain: nftables.Chain{
-		Name: "strays", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
+		Name:     "strays",
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookInput,
+		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
 	}}
 	type server struct {
 		source netip.Addr
@@ -179,7 +186,8 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, ports.match(),
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
 		}, anyOf([]byte{ack}),
-		[]expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}}, anyOf(binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW|expr.CtStateBitINVALID)),
+		[]expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}},
+		anyOf(binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW|expr.CtStateBitINVALID)),
 		[]expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}})
 }
 

@@ -27,7 +27,12 @@ type Systemd struct {
 
 // systemctl runs systemctl as root. The result contains only standard error, unless the argument output is true.
 func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (script.Result, error) {
-	return s.Run(ctx, script.Command{Args: slices.Concat([]string{"/bin/systemctl"}, s.options, args), User: "root", Env: s.env, OnlyErrors: !output})
+	return s.Run(ctx, script.Command{
+		Args:       slices.Concat([]string{"/bin/systemctl"}, s.options, args),
+		User:       "root",
+		Env:        s.env,
+		OnlyErrors: !output,
+	})
 }
 
 // failure returns err, or an error for an exit status other than 0.
@@ -132,7 +137,8 @@ func (s Systemd) Problem(ctx context.Context, unit string) string {
 	case strings.Contains(text, "LoadState=masked"):
 		return "this unit is masked, so it cannot start"
 	case strings.Contains(text, "UnitFileState=enabled"):
-		return "systemd starts this unit at boot, also if another node is master (remedy: systemctl disable " + unit + ")"
+		return "systemd starts this unit at boot, also if another node is master " +
+			"(remedy: systemctl disable " + unit + ")"
 	}
 	return ""
 }

@@ -78,7 +78,12 @@ func (p *probe) open(way Way) error {
 	route := routes[0]
 	source, ok := netip.AddrFromSlice(route.Src)
 	ifi, err := net.InterfaceByIndex(route.LinkIndex)
-	if !ok || err != nil || source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0 || (way.Tunnel == "" && (route.Gw != nil || len(ifi.HardwareAddr) != 6)) {
+	if !ok || err != nil {
+		return errNotApplicable
+	}
+	local := source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0
+	onEthernetSegment := route.Gw == nil && len(ifi.HardwareAddr) == 6
+	if local || (way.Tunnel == "" && !onEthernetSegment) {
 		return errNotApplicable
 	}
 	p.replies.routed = route.Gw != nil
@@ -135,7 +140,10 @@ func repliesTo(here netip.AddrPort) []bpf.Instruction {
 	}
 	filter := append(protocol, bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: uint8(len(port) + 2)})
 	filter = append(filter, port...)
-	return append(filter, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1}, bpf.RetConstant{Val: snap}, bpf.RetConstant{Val: 0})
+	return append(filter,
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1},
+		bpf.RetConstant{Val: snap},
+		bpf.RetConstant{Val: 0})
 }
 
 // send sends a SYN to an address that has not replied yet. The server's own address comes first:
@@ -148,7 +156,9 @@ func (p *probe) send() error {
 		p.forwarded++
 		err = p.forward(segment{from: p.from, to: p.virtual, seq: p.number, flags: flagSYN})
 	}
-	if errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.EPROTO) || errors.Is(err, unix.ENOPROTOOPT) {
+	unreachable := errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED)
+	badProtocol := errors.Is(err, unix.EPROTO) || errors.Is(err, unix.ENOPROTOOPT)
+	if unreachable || badProtocol {
 		return nil // an ICMP error for an earlier segment
 	}
 	if err != nil {
@@ -159,7 +169,8 @@ func (p *probe) send() error {
 
 // forward sends a segment like a director: directly to the MAC address, or through the tunnel.
 func (p *probe) forward(s segment) (err error) {
-	if b := s.packet().Encode(); p.tunnel == nil {
+	b := s.packet().Encode()
+	if p.tunnel == nil {
 		_, err = p.tap.WriteTo(b, &packet.Addr{HardwareAddr: p.mac})
 	} else {
 		_, err = p.tunnel.Write(slices.Concat(p.header, b))

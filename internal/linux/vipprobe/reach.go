@@ -92,10 +92,12 @@ func judge(a replies, err error, virtual, real netip.Addr) healthcheck.Result {
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
 	case a.virtual == refused:
 		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
-			"%s refuses connections to %s, but accepts those to its own address (remedy: configure its program to listen on all addresses)", real, virtual)}
+			"%s refuses connections to %s, but accepts those to its own address "+
+				"(remedy: configure its program to listen on all addresses)", real, virtual)}
 	case a.routed || a.fromOther || a.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
-		"%s does not accept packets for %s, probably because it lacks that address (remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)}
+		"%s does not accept packets for %s, probably because it lacks that address "+
+			"(remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)}
 }

@@ -29,7 +29,8 @@ func (s segment) packet() rawip.Packet {
 	binary.BigEndian.PutUint16(b[2:], s.to.Port())
 	binary.BigEndian.PutUint32(b[4:], s.seq)
 	binary.BigEndian.PutUint32(b[8:], s.ack)
-	b[12], b[13] = headerTCP/4<<4, s.flags
+	b[12] = headerTCP / 4 << 4
+	b[13] = s.flags
 	binary.BigEndian.PutUint16(b[14:], 1024) // window
 	p := rawip.Packet{Source: s.from.Addr(), Destination: s.to.Addr(), Protocol: rawip.TCP, TTL: 64, Payload: b}
 	binary.BigEndian.PutUint16(b[16:], p.Checksum())
@@ -44,7 +45,10 @@ func parse(b []byte) (s segment, ok bool) {
 		return segment{}, false
 	}
 	return segment{
-		from: netip.AddrPortFrom(p.Source, binary.BigEndian.Uint16(b)), to: netip.AddrPortFrom(p.Destination, binary.BigEndian.Uint16(b[2:])),
-		seq: binary.BigEndian.Uint32(b[4:]), ack: binary.BigEndian.Uint32(b[8:]), flags: b[13],
+		from:  netip.AddrPortFrom(p.Source, binary.BigEndian.Uint16(b)),
+		to:    netip.AddrPortFrom(p.Destination, binary.BigEndian.Uint16(b[2:])),
+		seq:   binary.BigEndian.Uint32(b[4:]),
+		ack:   binary.BigEndian.Uint32(b[8:]),
+		flags: b[13],
 	}, true
 }
