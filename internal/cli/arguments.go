@@ -68,8 +68,12 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 
 // explainFlag replaces the error about an unknown flag that is really a negative number.
 func explainFlag(_ *cobra.Command, err error) error {
-	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && strings.Trim(unknown.GetSpecifiedShortnames(), "0123456789") == "" && unknown.GetSpecifiedShortnames() != "" {
-		return fmt.Errorf("-%s: negative numbers are not allowed", unknown.GetSpecifiedShortnames())
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return err
+	}
+	if names := unknown.GetSpecifiedShortnames(); names != "" && strings.Trim(names, "0123456789") == "" {
+		return fmt.Errorf("-%s: negative numbers are not allowed", names)
 	}
 	return err
 }

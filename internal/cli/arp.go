@@ -44,9 +44,11 @@ Exit status 0: one host has the address. 1: none has it, or more than one.`,
 		Example: "  haldir arp 192.0.2.100\n  haldir arp 2001:db8::100 -i eth0\n  haldir arp 192.0.2.100 --watch",
 		RunE:    func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0]) },
 	}
-	cmd.Flags().StringVarP(&c.ifname, "interface", "i", "", "interface to probe (default: the one with the route to the address)")
+	cmd.Flags().StringVarP(&c.ifname, "interface", "i", "",
+		"interface to probe (default: the one with the route to the address)")
 	cmd.Flags().BoolVarP(&c.watch, "watch", "w", false, "keep probing and print changes until interrupted")
-	cmd.Flags().BoolVar(&c.own, "own-address", false, "use an address of this host as source, for hosts that ignore probes without one")
+	cmd.Flags().BoolVar(&c.own, "own-address", false,
+		"use an address of this host as source, for hosts that ignore probes without one")
 	cmd.Flags().IntVar(&c.count, "count", 3, "number of probes, spread over the timeout: 1 to 100")
 	cmd.Flags().DurationVar(&c.wait, "timeout", time.Second, "how long to wait for answers: 10ms to 1m")
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
@@ -55,7 +57,8 @@ Exit status 0: one host has the address. 1: none has it, or more than one.`,
 func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 	addr, err := netip.ParseAddr(text)
 	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
-		addr, err = prefix.Addr(), nil // as written in the configuration
+		addr = prefix.Addr() // as written in the configuration
+		err = nil
 	}
 	switch {
 	case err != nil:
@@ -73,7 +76,10 @@ func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 	if err != nil {
 		return usage(err)
 	}
-	a := ownerQuery{directory: doctor.NewDirectory(in), question: arp.Question{Address: addr, Wait: c.wait, Count: c.count}}
+	a := ownerQuery{
+		directory: doctor.NewDirectory(in),
+		question:  arp.Question{Address: addr, Wait: c.wait, Count: c.count},
+	}
 	if a.question.Interface, err = segmentOf(in.Host, addr, ifname); err != nil {
 		return usage(err)
 	}
@@ -96,7 +102,8 @@ func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
 	for _, a := range h.Addresses {
 		own := a.Prefix.Addr()
-		if a.Interface == ifname && own != wanted && own.Is4() == wanted.Is4() && own.IsLinkLocalUnicast() == wanted.IsLinkLocalUnicast() {
+		sameKind := own.Is4() == wanted.Is4() && own.IsLinkLocalUnicast() == wanted.IsLinkLocalUnicast()
+		if a.Interface == ifname && own != wanted && sameKind {
 			return own
 		}
 	}
@@ -113,10 +120,16 @@ type ownerQuery struct {
 func (a *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 	var wait sync.WaitGroup
 	wait.Go(func() { a.named.Do(func() { a.findMachines(ctx) }) })
-	found := render.Ownership{At: time.Now(), Address: a.question.Address, Interface: a.question.Interface, Answers: []render.Station{}}
+	found := render.Ownership{
+		At:        time.Now(),
+		Address:   a.question.Address,
+		Interface: a.question.Interface,
+		Answers:   []render.Station{},
+	}
 	answers, err := arp.Ask(ctx, a.question)
 	wait.Wait()
-	found.Here = slices.ContainsFunc(addressesOf(found.Interface), func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address })
+	isAsked := func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address }
+	found.Here = slices.ContainsFunc(addressesOf(found.Interface), isAsked)
 	for _, answer := range answers {
 		found.Answers = append(found.Answers, render.Station{
 			MAC: answer.MAC.String(), Name: a.directory.Name(answer.MAC), Own: answer.Own, After: api.Of(answer.After),

@@ -70,10 +70,14 @@ the configuration. For Ansible, write validate: haldir check --as conf.d/web.tom
 Exit status 0: the configuration is valid. 1: with --probe, a real server would not be
 in its pool; or the running haldir would refuse the file. 2: the configuration is
 invalid.`,
-		Example: "  haldir check\n  haldir check ./haldir.toml --json\n  haldir check --probe\n  haldir check --as conf.d/web.toml ./web.toml",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
+		Example: "  haldir check\n" +
+			"  haldir check ./haldir.toml --json\n" +
+			"  haldir check --probe\n" +
+			"  haldir check --as conf.d/web.toml ./web.toml",
+		RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
 	}
-	cmd.Flags().BoolVar(&c.director, "director", false, "require that this host can be a node now: its interfaces exist and its name is listed")
+	cmd.Flags().BoolVar(&c.director, "director", false,
+		"require that this host can be a node now: its interfaces exist and its name is listed")
 	cmd.Flags().StringVar(&c.as, "as", "", "check FILE as this part of the configuration: haldir.toml or conf.d/NAME.toml")
 	withFlags(cmd, c.addConfig, c.addRunDir, c.addJSON)
 	takeFile := cmd.PreRunE
@@ -88,7 +92,8 @@ invalid.`,
 		c.as, err = load.CandidatePath(c.config.Path, c.as)
 		return err
 	}
-	cmd.Flags().BoolVar(&c.probe, "probe", false, "run every health check once and show which real servers would be in the pools")
+	cmd.Flags().BoolVar(&c.probe, "probe", false,
+		"run every health check once and show which real servers would be in the pools")
 	return cmd
 }
 
@@ -133,8 +138,13 @@ func (c *checkCommand) run(ctx context.Context) error {
 	well := !refused && !slices.ContainsFunc(pools, func(real desired.Candidate) bool { return !real.In() })
 	if c.json {
 		return c.print(render.CheckReport{
-			Right: true, Errors: config.Diagnostics{}, Warnings: append(config.Diagnostics{}, cfg.Warnings...), Digest: cfg.Digest(),
-			Timers: elections, Pools: pools, Running: running,
+			Right:    true,
+			Errors:   config.Diagnostics{},
+			Warnings: append(config.Diagnostics{}, cfg.Warnings...),
+			Digest:   cfg.Digest(),
+			Timers:   elections,
+			Pools:    pools,
+			Running:  running,
 		}, "", well)
 	}
 	render.PrintWarnings(c.stdout, cfg.Warnings)
@@ -148,10 +158,13 @@ func (c *checkCommand) run(ctx context.Context) error {
 
 // invalidConfig prints the errors of a configuration and ends the command with status 2.
 func (c *checkCommand) invalidConfig(list config.Diagnostics) error {
-	if !c.json {
+	if c.json {
+		answer := render.CheckReport{Errors: list, Warnings: config.Diagnostics{}}
+		if err := render.PrintJSON(c.stdout, answer); err != nil {
+			return err
+		}
+	} else {
 		fmt.Fprintf(c.stderr, "%v\n%s\n", list, phrase.Count(len(list), "error"))
-	} else if err := render.PrintJSON(c.stdout, render.CheckReport{Errors: list, Warnings: config.Diagnostics{}}); err != nil {
-		return err
 	}
 	return &statusError{code: exitUsage}
 }

@@ -53,9 +53,12 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.SetHelpFunc(printHelp)
-	addGroup(root, "Daily work", newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
+	addGroup(root, "Daily work",
+		newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
 	addGroup(root, "Real servers", append(newOrders(out), newRealserver(out))...)
-	addGroup(root, "Configuration", newCheck(out), newReload(out), newConfirm(out), newRollback(out), newImport(output{stdout: raw.stdout, stderr: out.stderr}), newPairing(raw))
+	addGroup(root, "Configuration",
+		newCheck(out), newReload(out), newConfirm(out), newRollback(out),
+		newImport(output{stdout: raw.stdout, stderr: out.stderr}), newPairing(raw))
 	addGroup(root, "Finding faults", newDoctor(out), newTrace(out), newARP(out), newConnections(raw), newZero(out))
 	addGroup(root, "Rehearsals", newDrill(out, release), newLab(raw))
 	addGroup(root, "The daemon", newRun(raw), newUpgrade(out), newCleanup(raw), newVersion(out, release))

@@ -46,9 +46,11 @@ with a name needs the running daemon.`,
 			return printConnections(cmd.Context(), c.stdout, ipvsnl.Connections, f, c.json)
 		},
 	}
-	cmd.Flags().StringVar(&c.service, "service", "", "show only this service: its name, or an address and port such as 192.0.2.100:80")
+	cmd.Flags().StringVar(&c.service, "service", "",
+		"show only this service: its name, or an address and port such as 192.0.2.100:80")
 	cmd.Flags().StringVar(&c.real, "real", "", "show only this real server: an address with or without port")
-	cmd.Flags().StringVar(&c.source, "client", "", "show only this client: an address, or a network such as 198.51.100.0/24")
+	cmd.Flags().StringVar(&c.source, "client", "",
+		"show only this client: an address, or a network such as 198.51.100.0/24")
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
@@ -124,7 +126,8 @@ func printConnections(ctx context.Context, w io.Writer, read connectionReader, f
 		if c.Template() {
 			templates++
 		}
-		if line := render.ConnectionOf(c); asJSON {
+		line := render.ConnectionOf(c)
+		if asJSON {
 			writing = encoder.Encode(line)
 		} else {
 			_, writing = fmt.Fprintln(out, line)

@@ -120,7 +120,9 @@ handed over.`,
 }
 
 // newRole returns the hidden command that runs a process of the daemon.
-func (c *daemonCommand) newRole(role supervisor.Role, run func(context.Context, *supervisor.Inherited) error) *cobra.Command {
+func (c *daemonCommand) newRole(
+	role supervisor.Role, run func(context.Context, *supervisor.Inherited) error,
+) *cobra.Command {
 	return &cobra.Command{
 		Use:    daemon.RoleCommand(role),
 		Short:  "The " + string(role) + " process, started by haldir run",

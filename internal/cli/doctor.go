@@ -57,9 +57,13 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	}
 	unknown = append(unknown, in.Host.Unknown...)
 	if in.Status != nil && len(in.Status.Anycast) > 0 {
-		unknown = append(unknown, facts.Unknown{What: "whether the routers have the anycast routes", Reason: `see birdc show protocols, or vtysh -c "show bgp summary"`})
+		unknown = append(unknown, facts.Unknown{
+			What:   "whether the routers have the anycast routes",
+			Reason: `see birdc show protocols, or vtysh -c "show bgp summary"`,
+		})
 	}
-	if look := doctor.Look(in); !c.noProbe {
+	look := doctor.Look(in)
+	if !c.noProbe {
 		in.Segment = facts.LookAround(ctx, look)
 	} else {
 		in.Segment = facts.LookAtFirewall(ctx, look.Packets)
@@ -69,8 +73,10 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 		return &statusError{code: exitProblem}
 	}
 	e := render.Examination{
-		Roles: append([]string{}, doctor.Roles(in)...), Findings: append([]doctor.Finding{}, doctor.Examine(in)...), Unknown: unknown,
-		Daemon: doctor.DaemonOf(in.Status),
+		Roles:    append([]string{}, doctor.Roles(in)...),
+		Findings: append([]doctor.Finding{}, doctor.Examine(in)...),
+		Unknown:  unknown,
+		Daemon:   doctor.DaemonOf(in.Status),
 	}
 	if in.Config != nil {
 		e.Node = in.Config.Node

@@ -89,16 +89,22 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 		},
 	}
 	set := cmd.Flags()
-	set.DurationVar(&c.request.Lasts, "for", 0, "end the fault after this time (default: some seconds, depending on the timers)")
+	set.DurationVar(&c.request.Lasts, "for", 0,
+		"end the fault after this time (default: some seconds, depending on the timers)")
 	set.StringVar(&c.request.Reason, "reason", "", "reason to show in the report")
 	set.BoolVarP(&c.yes, "yes", "y", false, "start without asking for confirmation")
 	set.BoolVar(&c.dryRun, "dry-run", false, "show the plan without doing anything")
 	set.BoolVar(&c.request.NoProbe, "no-probe", false, "do not measure; such a drill cannot pass")
-	set.StringArrayVar(&c.request.Ask, "ask", nil, "send requests to this URL, such as http://192.0.2.100/up (default: to each service, like its health checks)")
-	set.IntVar(&c.request.Rate, "rate", 200, fmt.Sprintf("requests per second to all services together, 1 to %d", probe.MaxRate))
+	set.StringArrayVar(&c.request.Ask, "ask", nil,
+		"send requests to this URL, such as http://192.0.2.100/up (default: to each service, like its health checks)")
+	set.IntVar(&c.request.Rate, "rate", 200,
+		fmt.Sprintf("requests per second to all services together, 1 to %d", probe.MaxRate))
 	set.IntVar(&c.request.Lasting, "lasting", 5, "connections to keep open to each TCP service")
-	set.DurationVar(&c.maxOutage, "max-outage", 0, "fail if clients get no answer for longer than this (default: depends on the timers)")
-	set.Uint64Var(&c.maxLost, "max-lost", 0, "fail if more requests than this get no good answer (default: as many as are sent during the longest allowed outage)")
+	set.DurationVar(&c.maxOutage, "max-outage", 0,
+		"fail if clients get no answer for longer than this (default: depends on the timers)")
+	set.Uint64Var(&c.maxLost, "max-lost", 0,
+		"fail if more requests than this get no good answer "+
+			"(default: as many as are sent during the longest allowed outage)")
 	set.StringVar(&c.between, "between", "", "run only at this time of day, such as 10:00-16:00")
 	set.StringSliceVar(&c.notOn, "not-on", nil, "do not run on these days, such as 2030-12-24 or 2030-12-20..2031-01-06")
 	return withFlags(cmd, c.addSocket, c.addStateDir, c.addJSON)
@@ -180,7 +186,8 @@ func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	if door, remote := d.Probe.(*probe.Door); remote {
 		door.Conclude(context.WithoutCancel(ctx), probe.Conclusion{Result: r.Result, Reason: r.Reason})
 	}
-	err = c.print(r, r.Summary()+"\nFor the timeline and the measurements, run haldir drill report.\n", r.Result != report.Failed)
+	text := r.Summary() + "\nFor the timeline and the measurements, run haldir drill report.\n"
+	err = c.print(r, text, r.Result != report.Failed)
 	if err == nil && r.Result != report.Passed {
 		return &statusError{code: exitUnmeasured}
 	}
@@ -226,7 +233,8 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 	}
 	listener, err := net.Listen("tcp", ":"+strconv.Itoa(probe.Port))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("another drill is running on this node: wait until it ends (TCP port %d is in use)", probe.Port)
+		return nil, fmt.Errorf("another drill is running on this node: wait until it ends (TCP port %d is in use)",
+			probe.Port)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("waiting for a probe: %w", err)
@@ -240,10 +248,13 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 	if c.runDir != defaultRunDir {
 		runDir = " --run-dir " + c.runDir
 	}
-	fmt.Fprintf(c.stderr, "\nStart the probe on a client, or on the other node if you have none:\n\n    haldir drill probe %s --key %s%s\n\n", cmp.Or(sending.Source, "ADDRESS"), key, runDir)
+	fmt.Fprintf(c.stderr, "\nStart the probe on a client, or on the other node if you have none:\n\n"+
+		"    haldir drill probe %s --key %s%s\n\n",
+		cmp.Or(sending.Source, "ADDRESS"), key, runDir)
 	if bounded {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, fmt.Errorf("no probe connected within %v", arrivalTimeout))
+		nobody := fmt.Errorf("no probe connected within %v", arrivalTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, nobody)
 		defer cancel()
 	}
 	node, err := door.Arrived(ctx)
@@ -263,5 +274,8 @@ func (c *drillCommand) drillKey() (probe.Key, error) {
 		return probe.ParseKey(string(text))
 	}
 	key := probe.NewKey()
-	return key, statefile.Write(path, func(w io.Writer) error { _, err := fmt.Fprintln(w, key); return err })
+	return key, statefile.Write(path, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, key)
+		return err
+	})
 }

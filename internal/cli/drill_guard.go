@@ -60,7 +60,8 @@ Nothing happens if there is no such fault. haldir does the same whenever it star
 			case left.Fault == "":
 				fmt.Fprintln(c.stdout, "no fault of a drill is left")
 			default:
-				fmt.Fprintf(c.stdout, "ended the fault of the drill %s of %s\n", left.Fault, left.Began.Local().Format(time.DateTime))
+				began := left.Began.Local().Format(time.DateTime)
+				fmt.Fprintf(c.stdout, "ended the fault of the drill %s of %s\n", left.Fault, began)
 			}
 			return nil
 		},

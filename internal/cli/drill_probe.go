@@ -72,7 +72,8 @@ connection broke. 1: that is not so, or nothing could be measured. 2: wrong usag
 	flags.StringVar(&c.send, "send", "", `text to send by TCP or UDP, with escapes such as \r, \n and \x00`)
 	flags.StringVar(&c.expect, "expect", "", "text that every answer must contain")
 	flags.StringVar(&c.target.Host, "host", "", "Host header for HTTP (default: the address)")
-	flags.StringVar(&c.target.Who, "who", "", `HTTP header that names the server that answered, or "line" if the first line does`)
+	flags.StringVar(&c.target.Who, "who", "",
+		`HTTP header that names the server that answered, or "line" if the first line does`)
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
@@ -103,7 +104,13 @@ func (c *probeCommand) visitDrill(ctx context.Context, where string) error {
 		return usage(err)
 	}
 	var end probe.Conclusion
-	visit := probe.Visit{Drill: at, Key: key, Standby: c.standby(ctx), Say: c.say, Concluded: func(c probe.Conclusion) { end = c }}
+	visit := probe.Visit{
+		Drill:     at,
+		Key:       key,
+		Standby:   c.standby(ctx),
+		Say:       c.say,
+		Concluded: func(c probe.Conclusion) { end = c },
+	}
 	clients, err := visit.Run(ctx)
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted: the drill gets no results from this probe")
@@ -111,7 +118,8 @@ func (c *probeCommand) visitDrill(ctx context.Context, where string) error {
 	if err != nil || end.Result == "" {
 		return c.probed(clients, err)
 	}
-	return c.print(clients, fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), end.Result, end.Reason), end.Result == report.Passed)
+	text := fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), end.Result, end.Reason)
+	return c.print(clients, text, end.Result == report.Passed)
 }
 
 // standby returns the addresses that this machine may take over. There are none if no director runs here.

@@ -18,9 +18,10 @@ func newDrillReport(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
 	var page string
 	cmd := &cobra.Command{
-		Use:     "report [ID]",
-		Short:   "Show the report of a drill on this node",
-		Long:    "Show the report of the newest drill on this node, or of the one with the ID that haldir\ndrill or another report shows.",
+		Use:   "report [ID]",
+		Short: "Show the report of a drill on this node",
+		Long: "Show the report of the newest drill on this node, or of the one with the ID that haldir\n" +
+			"drill or another report shows.",
 		Example: "  haldir drill report\n  haldir drill report --html drill.html",
 		RunE: func(_ *cobra.Command, args []string) error {
 			r, err := history.Report(c.stateDir, strings.Join(args, ""))

@@ -39,7 +39,10 @@ func newEvents(out output) *cobra.Command {
 health, changes of the IPVS table, notifications, reloads, crashed processes, split
 brains, addresses that other programs changed, drills, and requests of operators.
 While haldir is not running, print the events that it has stored.`,
-		Example: "  haldir events\n  haldir events --since 1h\n  haldir events --since 2030-01-02T12:00:00Z --json\n  haldir events --follow",
+		Example: "  haldir events\n" +
+			"  haldir events --since 1h\n" +
+			"  haldir events --since 2030-01-02T12:00:00Z --json\n" +
+			"  haldir events --follow",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := parseSince(c.since, time.Now())
 			if err != nil {
@@ -52,7 +55,8 @@ While haldir is not running, print the events that it has stored.`,
 			return c.events(cmd.Context(), request)
 		},
 	}
-	cmd.Flags().StringVar(&c.since, "since", "", "show only events since this time: an age such as 90s or 1h, or a time such as 2030-01-02T12:00:00Z")
+	cmd.Flags().StringVar(&c.since, "since", "",
+		"show only events since this time: an age such as 90s or 1h, or a time such as 2030-01-02T12:00:00Z")
 	cmd.Flags().BoolVarP(&c.follows, "follow", "f", false, "wait for new events until interrupted")
 	cmd.Flags().BoolVar(&c.json, "json", false, "print JSON, one event per line")
 	return withFlags(cmd, c.addSocket, c.addStateDir)

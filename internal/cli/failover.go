@@ -54,7 +54,8 @@ Exit status 0: the successor is master and this node has removed the addresses.
 		},
 	}, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVar(&request.Force, "force", false, forceUsage)
-	cmd.Flags().BoolVar(&wait, "wait", false, "return only when no connection lingers on this node, even if it was not master")
+	cmd.Flags().BoolVar(&wait, "wait", false,
+		"return only when no connection lingers on this node, even if it was not master")
 	cmd.Flags().BoolVar(&request.Shutdown, "shutdown", false, "the host is shutting down (for haldir-handover.service)")
 	return cmd
 }

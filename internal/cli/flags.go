@@ -26,7 +26,8 @@ const (
 type configFlags struct{ config source.File }
 
 func (f *configFlags) addConfig(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&f.config.Path, "config", "c", defaultConfig, "configuration file; haldir.toml includes the files conf.d/*.toml next to it")
+	cmd.Flags().StringVarP(&f.config.Path, "config", "c", defaultConfig,
+		"configuration file; haldir.toml includes the files conf.d/*.toml next to it")
 	if !strings.Contains(cmd.Use, " ") {
 		f.takesFile(cmd)
 	}

@@ -25,5 +25,6 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	width := cmp.Or(columns(w), helpWidth)
-	_, _ = io.WriteString(w, render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))+"\n\n"+render.Fit(cmd.UsageString(), width))
+	description := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))
+	_, _ = io.WriteString(w, description+"\n\n"+render.Fit(cmd.UsageString(), width))
 }

@@ -24,7 +24,9 @@ type hostFlags struct {
 
 // readHost reads everything that the doctor examines. This includes the routes to the real servers and to the addresses
 // in waysTo.
-func (f *hostFlags) readHost(ctx context.Context, required bool, waysTo ...netip.Addr) (doctor.Input, []facts.Unknown, error) {
+func (f *hostFlags) readHost(
+	ctx context.Context, required bool, waysTo ...netip.Addr,
+) (doctor.Input, []facts.Unknown, error) {
 	cfg, err := f.config.Load()
 	in := doctor.Input{Config: cfg}
 	unknown := []facts.Unknown{}
@@ -68,7 +70,8 @@ func segmentOf(h *facts.Host, addr netip.Addr, given string) (string, error) {
 	case !ok || way.Local:
 		return "", fmt.Errorf("cannot tell which interface leads to %s: use --interface", addr)
 	case way.Gateway.IsValid():
-		return "", fmt.Errorf("%s is behind router %s, not on a network of this host: run this on a host of its network, or use --interface", addr, way.Gateway)
+		return "", fmt.Errorf("%s is behind router %s, not on a network of this host: "+
+			"run this on a host of its network, or use --interface", addr, way.Gateway)
 	}
 	return way.Interface, nil
 }

@@ -67,7 +67,8 @@ func (l *guestLab) run(ctx context.Context) error {
 		OnStart: func(step guest.Step) {
 			l.started = true
 			if step.Name == labReport { // a failed demonstration writes no report
-				out.Writer, errOut.Writer = l.report, io.Discard
+				out.Writer = l.report
+				errOut.Writer = io.Discard
 			}
 		},
 	}, steps)

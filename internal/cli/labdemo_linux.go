@@ -97,7 +97,9 @@ func (c *labDemoCommand) writeDemo(file string, reports []report.Report) error {
 
 // labDemo shows the parts in order, and returns their reports. If the last part needs a guest, the guest boots while
 // the earlier parts run.
-func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec, reported bool) (reports []report.Report, err error) {
+func (c *labDemoCommand) labDemo(
+	ctx context.Context, parts []lab.Spec, reported bool,
+) (reports []report.Report, err error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	var second *guestDemo
@@ -134,7 +136,8 @@ func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec, reported
 	more, err := second.show()
 	if err != nil && len(parts) > 0 && !second.lab.started && ctx.Err() == nil {
 		reason, _, _ := strings.Cut(err.Error(), "\n")
-		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). To try again: %s lab demo --forward %s\n",
+		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). "+
+			"To try again: %s lab demo --forward %s\n",
 			reason, os.Args[0], lab.ForwardDR)
 		return reports, nil
 	}

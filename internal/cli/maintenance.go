@@ -52,7 +52,12 @@ reason.`,
 		request.Node = strings.Join(args, "")
 		return c.run(cmd.Context(), request)
 	}
-	on := &cobra.Command{Use: "on [NODE]", Short: "Hand over and leave the election", Example: `  haldir maintenance on --reason "new kernel"`, RunE: run}
+	on := &cobra.Command{
+		Use:     "on [NODE]",
+		Short:   "Hand over and leave the election",
+		Example: `  haldir maintenance on --reason "new kernel"`,
+		RunE:    run,
+	}
 	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
 	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
 	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+", or no other node takes over")
@@ -82,7 +87,8 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	node := cmp.Or(request.Node, "this node")
 	switch {
 	case result.Later != "":
-		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request", node, result.Later, api.MaintenanceCommand(!request.On, node))
+		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request",
+			node, result.Later, api.MaintenanceCommand(!request.On, node))
 	case result.Refused != "" && request.Node != "":
 		return fmt.Errorf("%s refuses: %s", node, strings.Replace(result.Refused, "this node", "it", 1))
 	case result.Refused != "" && !request.On:
@@ -92,7 +98,8 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	case result.Refused != "":
 		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
 	case !result.Done:
-		return errors.New("maintenance was switched, but some virtual routers or addresses have not followed yet: see haldir status")
+		return errors.New("maintenance was switched, " +
+			"but some virtual routers or addresses have not followed yet: see haldir status")
 	case request.On:
 		until := api.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
@@ -102,13 +109,15 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 		if result.NoRouters {
 			effect = "offers no address"
 		}
-		fmt.Fprintf(c.stdout, "%sin maintenance: %s %s until %s\n", render.AnycastMaintenance(result.Anycast, node, true), node, effect, until)
+		fmt.Fprintf(c.stdout, "%sin maintenance: %s %s until %s\n",
+			render.AnycastMaintenance(result.Anycast, node, true), node, effect, until)
 	case result.WasOff:
 		fmt.Fprintln(c.stdout, "this node was not in maintenance")
 	case result.NoRouters:
 		fmt.Fprint(c.stdout, "maintenance ended: ", render.AnycastMaintenance(result.Anycast, node, false))
 	default:
-		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n%s", node, render.AnycastMaintenance(result.Anycast, node, false))
+		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n%s",
+			node, render.AnycastMaintenance(result.Anycast, node, false))
 	}
 	return nil
 }

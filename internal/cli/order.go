@@ -45,7 +45,9 @@ use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads,
 
 // newOrder completes a command whose name is the action of an order, and whose first arguments are SERVICE and REAL.
 // The callback send gets the remaining arguments.
-func (c *orderCommand) newOrder(cmd *cobra.Command, send func(context.Context, api.Order, []string) error) *cobra.Command {
+func (c *orderCommand) newOrder(
+	cmd *cobra.Command, send func(context.Context, api.Order, []string) error,
+) *cobra.Command {
 	order := api.Order{Action: cmd.Name()}
 	cmd.Flags().StringVar(&order.Reason, "reason", "", "reason to show in haldir status")
 	cmd.Flags().BoolVar(&order.Here, "here", false, "limit the override to this node, even if the pair has a key")
@@ -105,7 +107,9 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 // reachedAllThatRun reports whether a command has reached every other node that runs. A node that is off follows when
 // it returns, but one that runs acts without the command in the meantime.
 func reachedAllThatRun(others []api.Partnership) bool {
-	return !slices.ContainsFunc(others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent })
+	return !slices.ContainsFunc(others, func(o api.Partnership) bool {
+		return o.Problem != "" && o.Problem != api.PartnerSilent
+	})
 }
 
 func newDrain(out output) *cobra.Command {
@@ -127,7 +131,8 @@ were cut at the deadline, another user ended the drain, or the other node runs b
 cannot be reached.`,
 		Example: "  haldir drain web 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", 0, "cut the remaining connections after this time (default: the drain time of the service; negative: never)")
+	cmd.Flags().DurationVar(&timeout, "timeout", 0,
+		"cut the remaining connections after this time (default: the drain time of the service; negative: never)")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
 	return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error {
 		order.Timeout = api.Of(timeout)
@@ -159,7 +164,8 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		}
 		elsewhere := !server.Master && len(server.Others) > 0
 		if missed := render.Missed(server.Others); elsewhere && d.Ended.IsZero() && missed != "" {
-			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s", server.Service, server.Real, missed)
+			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s",
+				server.Service, server.Real, missed)
 		}
 		if (!server.Master && !elsewhere) || !d.Ended.IsZero() {
 			showProgress(c.stderr, "")
@@ -168,7 +174,9 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		}
 		most = max(most, server.Active+server.Inactive)
 		if elsewhere {
-			showProgress(c.stderr, fmt.Sprintf("draining %s %s: waiting for the connections on the other node", server.Service, server.Real))
+			progress := fmt.Sprintf("draining %s %s: waiting for the connections on the other node",
+				server.Service, server.Real)
+			showProgress(c.stderr, progress)
 		} else {
 			showProgress(c.stderr, render.DrainProgress(server, *d, most))
 		}

@@ -52,7 +52,9 @@ else is changed.`, c.remove)
 	return cmd
 }
 
-func (c *realserverCommand) newCommand(name, short, long string, run func(context.Context) error, flags ...func(*cobra.Command)) *cobra.Command {
+func (c *realserverCommand) newCommand(
+	name, short, long string, run func(context.Context) error, flags ...func(*cobra.Command),
+) *cobra.Command {
 	return withFlags(&cobra.Command{
 		Use: name, Short: short, Long: long,
 		Example: "  haldir realserver " + name,
@@ -90,14 +92,21 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 		out := realserver.Service{Name: service.Name, Protocol: service.Protocol, Forward: service.Forward, Listen: listen,
 			Redirect: service.Redirect, Tunnel: realserver.Tunnel(service.Attributes.Tunnel)}
 		out.VIPs = slicesx.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
-		out.Real = slicesx.Map(service.Servers(), func(r config.Real) netip.AddrPort { return netip.AddrPortFrom(r.Address, r.Port) })
+		out.Real = slicesx.Map(service.Servers(), func(r config.Real) netip.AddrPort {
+			return netip.AddrPortFrom(r.Address, r.Port)
+		})
 		cluster.Services = append(cluster.Services, out)
 	}
 	return cluster
 }
 
 func (c *realserverCommand) runner() *realserver.Runner {
-	return &realserver.Runner{StateDir: c.runDir, Kernel: realserver.HostKernel(), Log: daemon.NewLogger(c.stderr, "realserver"), SourceReplaced: c.sourceReplaced}
+	return &realserver.Runner{
+		StateDir:       c.runDir,
+		Kernel:         realserver.HostKernel(),
+		Log:            daemon.NewLogger(c.stderr, "realserver"),
+		SourceReplaced: c.sourceReplaced,
+	}
 }
 
 // sourceReplaced implements realserver.Runner.SourceReplaced by connections to a service of the server.

@@ -50,7 +50,8 @@ leaves the host unchanged, and the next run continues from there.`,
 		},
 	}
 	cmd.Flags().BoolVar(&leave, "leave", false, "do not undo anything at the end")
-	cmd.Flags().DurationVar(&drain, "drain", 0, "at the end, wait at most this long until the connections to the services have ended")
+	cmd.Flags().DurationVar(&drain, "drain", 0,
+		"at the end, wait at most this long until the connections to the services have ended")
 	return withFlags(cmd, c.addConfig, c.addRunDir)
 }
 
@@ -161,15 +162,18 @@ func judgeServer(s *render.ServerStatus) {
 		return
 	}
 	if !*s.Running {
-		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run (pid %d) ended without undoing its changes, so changes by other programs are not repaired", s.Keeper.PID))
+		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run (pid %d) ended without undoing its changes, "+
+			"so changes by other programs are not repaired", s.Keeper.PID))
 		return
 	}
 	if s.Keeper.Problem != "" {
-		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run has had a problem for %s: %s", render.Age(s.Keeper.ProblemSince, s.At), s.Keeper.Problem))
+		s.Problems = append(s.Problems, fmt.Sprintf("haldir realserver run has had a problem for %s: %s",
+			render.Age(s.Keeper.ProblemSince, s.At), s.Keeper.Problem))
 	}
 	s.Problems = append(s.Problems, s.Keeper.Lost...)
 	if s.Keeper.Refused != "" {
-		s.Problems = append(s.Problems, fmt.Sprintf("the configuration of %s ago was refused, that of %s ago is still used: %s",
+		s.Problems = append(s.Problems, fmt.Sprintf(
+			"the configuration of %s ago was refused, that of %s ago is still used: %s",
 			render.Age(s.Keeper.RefusedAt, s.At), render.Age(s.Keeper.Loaded, s.At), s.Keeper.Refused))
 	}
 }

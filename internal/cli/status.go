@@ -64,7 +64,11 @@ It is 0 too if only the state of the other node is unknown.
 Nagios, and uses the exit statuses of their plugins. 0: the pair is healthy. 1: it serves,
 but something is wrong or unknown. 2: no node serves, or too few real servers answer.
 3: unknown, because haldir does not answer or hears no other node.`,
-		Example: "  haldir status\n  haldir status --watch\n  haldir status web edge\n  haldir status --json\n  haldir status --real 192.0.2.11",
+		Example: "  haldir status\n" +
+			"  haldir status --watch\n" +
+			"  haldir status web edge\n" +
+			"  haldir status --json\n" +
+			"  haldir status --real 192.0.2.11",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			c.view.names = names
 			switch {
@@ -82,7 +86,8 @@ but something is wrong or unknown. 2: no node serves, or too few real servers an
 	withFlags(cmd, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVarP(&c.watches, "watch", "w", false, "redraw every second until interrupted")
 	cmd.Flags().BoolVarP(&c.view.all, "all", "a", false, "show every detail")
-	cmd.Flags().StringVar(&c.real, "real", "", "show the checks of one real server (address with or without port) and their recent results")
+	cmd.Flags().StringVar(&c.real, "real", "",
+		"show the checks of one real server (address with or without port) and their recent results")
 	cmd.Flags().BoolVar(&c.check, "check", false, "print only what is wrong, with the exit statuses of monitoring plugins")
 	for _, other := range []string{"watch", "all", "json", "real"} {
 		cmd.MarkFlagsMutuallyExclusive("check", other)
@@ -125,7 +130,8 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	status, err := c.client().Status(bounded)
 	if errors.Is(err, api.ErrNotRunning) {
 		if ours, _ := c.heldAddresses(ctx); len(ours) > 0 {
-			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)", err, safetext.List(ours))
+			return status, fmt.Errorf("%w, but this host still has %s (remedy: start haldir, or run haldir cleanup)",
+				err, safetext.List(ours))
 		}
 		return status, c.explainRefusal(err)
 	}
@@ -194,7 +200,8 @@ func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	if cfg.Directs() {
 		role = "and haldir run is not running here"
 	}
-	return fmt.Errorf("this host is a real server of %s, %s (remedy: run haldir status on %s; here, haldir realserver status and haldir doctor test this host)",
+	return fmt.Errorf("this host is a real server of %s, %s (remedy: run haldir status on %s; "+
+		"here, haldir realserver status and haldir doctor test this host)",
 		safetext.List(names), role, cmp.Or(strings.Join(cfg.Nodes(), " or "), "a node"))
 }
 
@@ -263,7 +270,8 @@ func (c *statusCommand) checks(ctx context.Context) error {
 		return err
 	}
 	bad := func(r api.CheckReport) bool { return r.Health != "up" || r.Stale }
-	return c.print(report, render.Checks(report, c.paint()), report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad))
+	well := report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad)
+	return c.print(report, render.Checks(report, c.paint()), well)
 }
 
 // only filters a status down to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has two

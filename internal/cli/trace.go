@@ -53,8 +53,10 @@ With --live the command captures the client's frames on this host's interfaces i
 
 Exit status 0: the packet arrives, or frames were captured. 1: it does not arrive, or
 none were captured.`,
-		Example: "  haldir trace 198.51.100.7 192.0.2.100:80\n  haldir trace 198.51.100.7:40123 192.0.2.100:80\n  haldir trace 198.51.100.7 192.0.2.100:80 --live",
-		RunE:    func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0], args[1]) },
+		Example: "  haldir trace 198.51.100.7 192.0.2.100:80\n" +
+			"  haldir trace 198.51.100.7:40123 192.0.2.100:80\n" +
+			"  haldir trace 198.51.100.7 192.0.2.100:80 --live",
+		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0], args[1]) },
 	}
 	cmd.Flags().StringVar(&c.protocol, "protocol", "tcp", "tcp, udp or sctp")
 	cmd.Flags().BoolVar(&c.live, "live", false, "capture the client's next frames on this host's interfaces")
@@ -122,9 +124,15 @@ func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
 	if err != nil {
 		return []facts.Unknown{{What: "the host that has " + in.Target.Addr().String(), Reason: err.Error()}}
 	}
-	a := ownerQuery{directory: in.Directory, question: arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait}}
+	a := ownerQuery{
+		directory: in.Directory,
+		question:  arp.Question{Interface: name, Address: in.Target.Addr(), Wait: ownerWait},
+	}
 	a.findMachines(ctx)
-	in.Segment = facts.LookAround(ctx, facts.Look{Ask: []facts.Question{{Interface: name, Address: in.Target.Addr()}}, For: ownerWait})
+	in.Segment = facts.LookAround(ctx, facts.Look{
+		Ask: []facts.Question{{Interface: name, Address: in.Target.Addr()}},
+		For: ownerWait,
+	})
 	return in.Segment.Unknown
 }
 
@@ -148,7 +156,12 @@ func connectionsOf(ctx context.Context, in trace.Input) ([]ipvsctl.Connection, e
 
 // traceLive prints the client's frames as they are captured.
 func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey trace.Journey) error {
-	w := trace.Watch{Client: in.Client, Source: in.ReplacedSource(), Ends: []netip.AddrPort{in.Target}, Protocol: uint8(in.Protocol)}
+	w := trace.Watch{
+		Client:   in.Client,
+		Source:   in.ReplacedSource(),
+		Ends:     []netip.AddrPort{in.Target},
+		Protocol: uint8(in.Protocol),
+	}
 	if journey.Choice != nil {
 		for _, candidate := range journey.Choice.Candidates {
 			w.Ends = append(w.Ends, candidate.Real)

@@ -56,5 +56,6 @@ func (c *upgradeCommand) run(ctx context.Context) error {
 	report := daemon.JudgeUpgrade(before, after)
 	text := fmt.Sprintf("now running haldir %s, previously %s\nno speaker for %s; %s kept unchanged\n",
 		report.To, report.From, report.Silent.Duration().Round(time.Millisecond), phrase.Count(report.Adopted, "IPVS object"))
-	return c.printResult(report, text, len(report.Changed) == 0, "changed in the meantime: "+strings.Join(report.Changed, "; "))
+	problem := "changed in the meantime: " + strings.Join(report.Changed, "; ")
+	return c.printResult(report, text, len(report.Changed) == 0, problem)
 }

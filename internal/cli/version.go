@@ -17,7 +17,12 @@ func newVersion(out output, release string) *cobra.Command {
 		Short:   "Print version, commit, Go version, kernel and ip_vs",
 		Example: "  haldir version --json",
 		RunE: func(*cobra.Command, []string) error {
-			v := render.VersionInfo{Release: release, Go: runtime.Version(), Kernel: kernelRelease(), IPVS: "not loaded, or missing in this kernel"}
+			v := render.VersionInfo{
+				Release: release,
+				Go:      runtime.Version(),
+				Kernel:  kernelRelease(),
+				IPVS:    "not loaded, or missing in this kernel",
+			}
 			if data, err := os.ReadFile("/proc/net/ip_vs"); err == nil {
 				first, _, _ := strings.Cut(string(data), "\n")
 				v.IPVS = strings.TrimPrefix(first, "IP Virtual Server version ")

@@ -21,7 +21,8 @@ func anycastTable(s api.Status, p Paint) string {
 		if len(addresses) > unfolded {
 			addresses = phrase.Abridge(addresses, unfolded-1)
 		}
-		t.add(p.head(a.Name), addresses[0], a.Addresses[0].Interface, s.Node, paintAnycast(a, a.State, p), briefAge(a.Since, s.At))
+		state := paintAnycast(a, a.State, p)
+		t.add(p.head(a.Name), addresses[0], a.Addresses[0].Interface, s.Node, state, briefAge(a.Since, s.At))
 		for _, address := range addresses[1:] {
 			t.add("", address)
 		}
@@ -38,9 +39,13 @@ func paintAnycast(a api.AnycastStatus, text string, p Paint) string {
 
 // renderAnycast shows every detail of an [[anycast]] block.
 func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Paint) {
-	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n", p.head(a.Name), paintAnycast(a, strings.ToUpper(a.State), p), Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
+	state := paintAnycast(a, strings.ToUpper(a.State), p)
+	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n",
+		p.head(a.Name), state, Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
 	for _, address := range a.Addresses {
-		fmt.Fprintf(b, "  %-22s %s\n", address.Address, describeFact(address.Present, p.good("on "+address.Interface), p.faint("not on "+address.Interface), p.middle("unknown")))
+		where := describeFact(address.Present,
+			p.good("on "+address.Interface), p.faint("not on "+address.Interface), p.middle("unknown"))
+		fmt.Fprintf(b, "  %-22s %s\n", address.Address, where)
 	}
 	for _, t := range a.Trackers {
 		renderTracker(b, t, now, p)
@@ -65,13 +70,19 @@ func countBlocks(cfg *config.Config) string {
 func describeAnycast(cfg *config.Config, a config.Anycast) string {
 	causes := []string{"in maintenance", "at a stop"}
 	if !a.KeepIfAllDown {
-		causes = append(causes, slicesx.Map(a.Track, func(t config.Tracker) string { return "if " + t.Name() + " is down" })...)
+		for _, t := range a.Track {
+			causes = append(causes, "if "+t.Name()+" is down")
+		}
 		if len(cfg.ServicesOf(a.Name)) > 0 {
 			causes = append(causes, "if all real servers are down")
 		}
 	}
-	return fmt.Sprintf("anycast %q\n  Each node puts %s on %s, for BIRD or FRR to announce.\n  It withdraws %s, and then still accepts packets for %v.\n",
-		a.Name, safetext.List(slicesx.Map(a.Addresses, netip.Addr.String)), a.Interface, strings.Join(causes[:len(causes)-1], ", ")+" or "+causes[len(causes)-1], a.Linger)
+	addresses := safetext.List(slicesx.Map(a.Addresses, netip.Addr.String))
+	when := strings.Join(causes[:len(causes)-1], ", ") + " or " + causes[len(causes)-1]
+	return fmt.Sprintf("anycast %q\n"+
+		"  Each node puts %s on %s, for BIRD or FRR to announce.\n"+
+		"  It withdraws %s, and then still accepts packets for %v.\n",
+		a.Name, addresses, a.Interface, when, a.Linger)
 }
 
 // AnycastMaintenance returns what a maintenance, or its end, means for the anycast addresses of a node.
@@ -81,7 +92,8 @@ func AnycastMaintenance(addresses []netip.Addr, node string, on bool) string {
 	case len(addresses) == 0:
 		return ""
 	case on:
-		return fmt.Sprintf("%s has withdrawn %s, and the linger is over; haldir cannot know whether other nodes serve\n", node, list)
+		return fmt.Sprintf("%s has withdrawn %s, and the linger is over; haldir cannot know whether other nodes serve\n",
+			node, list)
 	}
 	return fmt.Sprintf("%s offers %s while it is healthy: haldir status shows that\n", node, list)
 }

@@ -54,7 +54,8 @@ func (s Station) named() string { return s.MAC + phrase.InParentheses(s.Name) }
 
 // OwnerChange formats one line of haldir arp --watch. The parameter last is the previous result of Names.
 func OwnerChange(o Ownership, last string, p Paint) string {
-	line := fmt.Sprintf("%s  %s: %s%s", o.At.Format("15:04:05.000"), o.Address, o.Names(), phrase.IfSet(", previously %s", last))
+	at := o.At.Format("15:04:05.000")
+	line := fmt.Sprintf("%s  %s: %s%s", at, o.Address, o.Names(), phrase.IfSet(", previously %s", last))
 	if o.Count() != 1 {
 		line = p.bad(line)
 	}
@@ -68,7 +69,9 @@ func Owners(o Ownership, p Paint) string {
 		fmt.Fprintf(&b, "%s  this host has it on %s\n", o.Address, o.Interface)
 	}
 	for _, a := range o.Answers {
-		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), cmp.Or(a.Name, p.faint("unknown host")), p.faint("after "+a.After.Duration().Round(10*time.Microsecond).String()))
+		name := cmp.Or(a.Name, p.faint("unknown host"))
+		after := a.After.Duration().Round(10 * time.Microsecond)
+		fmt.Fprintf(&b, "%s  is at %s  %s  %s\n", o.Address, p.head(a.MAC), name, p.faint("after "+after.String()))
 	}
 	switch n := o.Count(); {
 	case n == 0:

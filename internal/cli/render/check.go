@@ -51,9 +51,11 @@ func PrintWarnings(w io.Writer, warnings config.Diagnostics) {
 // Check formats a valid configuration: its elections, or what it means for a host that is not a node. The parameter
 // serves lists the services of which this host is a real server.
 func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Service) string {
-	head := fmt.Sprintf("The configuration is valid: %s, %s.\n", countBlocks(cfg), phrase.Count(len(cfg.Services), "service"))
+	head := fmt.Sprintf("The configuration is valid: %s, %s.\n",
+		countBlocks(cfg), phrase.Count(len(cfg.Services), "service"))
 	if !cfg.Directs() {
-		head += fmt.Sprintf("This host, %q, is not a node: priority names only %s. haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
+		head += fmt.Sprintf("This host, %q, is not a node: priority names only %s. "+
+			"haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
 	if !cfg.Elects() && len(serves) > 0 {
 		return sections(head, describeDuties(serves))
@@ -64,8 +66,12 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		texts = append(texts, describeElection(o, cfg.Trackers(block)))
 	}
 	texts = append(texts, slicesx.Map(cfg.Anycast, func(a config.Anycast) string { return describeAnycast(cfg, a) })...)
-	if s, exists := slicesx.Find(cfg.Services, func(s config.Service) bool { return !s.NAT() && len(s.RemoteServers()) > 0 && !cfg.IsAnycast(s.VRRP) }); exists {
-		texts = append(texts, fmt.Sprintf("Test service %q from a client: with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward))
+	needsClient := func(s config.Service) bool {
+		return !s.NAT() && len(s.RemoteServers()) > 0 && !cfg.IsAnycast(s.VRRP)
+	}
+	if s, exists := slicesx.Find(cfg.Services, needsClient); exists {
+		texts = append(texts, fmt.Sprintf("Test service %q from a client: "+
+			"with %s, a request from the master itself gets no answer.\n", s.Name, s.Forward))
 	}
 	return sections(texts...)
 }
@@ -84,8 +90,9 @@ func describeDuties(serves []config.Service) string {
 func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 	head := fmt.Sprintf("virtual router %q, one advert every %v\n", o.VRRP, o.Interval)
 	if leader, exists := slicesx.Find(trackers, func(t config.Tracker) bool { return t.Leader }); exists {
-		return sections(head+"  The leader is the node on which "+leader.Name()+" is up.\n  Only the leader has the addresses, whatever its priority.\n",
-			trackerEffects(o, leader.Name()))
+		rule := "  The leader is the node on which " + leader.Name() + " is up.\n" +
+			"  Only the leader has the addresses, whatever its priority.\n"
+		return sections(head+rule, trackerEffects(o, leader.Name()))
 	}
 	t := newTable("  ", "node", "priority", "if it fails", "if it hands over")
 	for _, n := range o.Nodes {
@@ -105,7 +112,8 @@ func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 func normalMaster(o simulate.Outcome) string {
 	winner := cmp.Or(o.Winner, "the node with the higher address")
 	if o.FirstStays {
-		return fmt.Sprintf("While all nodes are up, the first master stays master. If they start together, that is %s.", winner)
+		return fmt.Sprintf("While all nodes are up, the first master stays master. "+
+			"If they start together, that is %s.", winner)
 	}
 	return fmt.Sprintf("While all nodes are up, %s is master.", winner)
 }
@@ -114,7 +122,8 @@ func normalMaster(o simulate.Outcome) string {
 // shows them for the lowest priority.
 func trackerEffects(o simulate.Outcome, leader string) string {
 	t := newTable("  ", "tracker", "effect on its node")
-	for _, e := range slices.MinFunc(o.Nodes, func(a, b simulate.Node) int { return cmp.Compare(a.Priority, b.Priority) }).PriorityRange.Worst {
+	lowest := slices.MinFunc(o.Nodes, func(a, b simulate.Node) int { return cmp.Compare(a.Priority, b.Priority) })
+	for _, e := range lowest.PriorityRange.Worst {
 		effect := "priority " + e.Effect
 		switch {
 		case e.Tracker == leader:

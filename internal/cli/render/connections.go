@@ -34,7 +34,8 @@ func (l Connection) String() string {
 	if l.Template {
 		state = "TEMPLATE"
 	}
-	text := fmt.Sprintf("%-4s %-24s %-24s %-24s %-12s %s", l.Protocol, l.Client, l.Virtual, l.Real, state, phrase.Duration(time.Duration(l.Expires)*time.Second, phrase.TwoUnits))
+	expires := phrase.Duration(time.Duration(l.Expires)*time.Second, phrase.TwoUnits)
+	text := fmt.Sprintf("%-4s %-24s %-24s %-24s %-12s %s", l.Protocol, l.Client, l.Virtual, l.Real, state, expires)
 	if l.Learned {
 		text += ", learned"
 	}

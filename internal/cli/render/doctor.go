@@ -55,7 +55,8 @@ func Doctor(e Examination, p Paint) string {
 	case faults > 0:
 		fmt.Fprintf(&b, "%s\n", p.bad(phrase.Count(faults, "fault")))
 	case e.Daemon != nil:
-		fmt.Fprintf(&b, "%s\n", p.middle("no faults on this host, but the daemon reports "+phrase.Count(len(e.Daemon.Problems), "problem")))
+		reported := phrase.Count(len(e.Daemon.Problems), "problem")
+		fmt.Fprintf(&b, "%s\n", p.middle("no faults on this host, but the daemon reports "+reported))
 	case len(e.Findings) > 0:
 		fmt.Fprintf(&b, "%s, but %d to consider\n", p.good("no faults"), len(e.Findings))
 	default:

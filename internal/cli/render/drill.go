@@ -13,11 +13,14 @@ import (
 func DrillPlan(p drill.Plan, b report.Budget, measured bool) string {
 	var text strings.Builder
 	addf := func(format string, args ...any) { fmt.Fprintf(&text, "  "+format+"\n", args...) }
-	fmt.Fprintf(&text, "Drill %s on %s, while %s can take over:\n", strings.Join(append([]string{p.Fault}, p.Target...), " "), p.Node, strings.Join(p.Peers, " or "))
+	fault := strings.Join(append([]string{p.Fault}, p.Target...), " ")
+	peers := strings.Join(p.Peers, " or ")
+	fmt.Fprintf(&text, "Drill %s on %s, while %s can take over:\n", fault, p.Node, peers)
 	addf("%s", p.What)
 	addf("What clients may notice: %s", p.Announced().Text)
 	if measured {
-		addf("It passes with an outage of at most %s and at most %s.", report.Duration(b.MaxOutage), phrase.Count(int(b.MaxLost), "lost request"))
+		addf("It passes with an outage of at most %s and at most %s.",
+			report.Duration(b.MaxOutage), phrase.Count(int(b.MaxLost), "lost request"))
 	} else {
 		addf("Without a probe it cannot pass.")
 	}
@@ -25,7 +28,8 @@ func DrillPlan(p drill.Plan, b report.Budget, measured bool) string {
 		addf("The fault ends after %s, even if this command dies.", p.Lasts.Duration())
 	}
 	if len(p.Stays) > 0 {
-		addf("Afterwards %s stays master of %s, as configured. To return it, run haldir failback there.", strings.Join(p.Peers, " or "), strings.Join(p.Stays, ", "))
+		addf("Afterwards %s stays master of %s, as configured. To return it, run haldir failback there.",
+			peers, strings.Join(p.Stays, ", "))
 	}
 	return text.String()
 }

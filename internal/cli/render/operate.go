@@ -40,7 +40,8 @@ func Zeroed(result api.ZeroResult) string {
 		case z.Before == nil:
 			fmt.Fprintln(&text, "not in the kernel of this node")
 		default:
-			fmt.Fprintf(&text, "0, after %d connections, %d packets in and %d out\n", z.Before.Connections, z.Before.InPackets, z.Before.OutPackets)
+			fmt.Fprintf(&text, "0, after %d connections, %d packets in and %d out\n",
+				z.Before.Connections, z.Before.InPackets, z.Before.OutPackets)
 		}
 	}
 	return text.String()

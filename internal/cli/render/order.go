@@ -24,7 +24,8 @@ func Server(server api.Server) string {
 	case server.Loaded == 0:
 		text += "; not in the kernel"
 	default:
-		text += fmt.Sprintf("; in the kernel with weight %d, %d active and %d inactive connections", server.Weight, server.Active, server.Inactive)
+		text += fmt.Sprintf("; in the kernel with weight %d, %d active and %d inactive connections",
+			server.Weight, server.Active, server.Inactive)
 	}
 	return text + Others(server.Others)
 }
@@ -42,7 +43,8 @@ func Others(all []api.Partnership) (text string) {
 func OnlyHere(s api.Status, meant bool) string {
 	others := strings.Join(slicesx.Filter(s.Pair.Nodes, func(n string) bool { return n != s.Node }), " and ")
 	if others == "" && len(s.Anycast) > 0 && !meant {
-		return fmt.Sprintf("warning: this applies only to %s (remedy: repeat the command on each node that offers the address)\n", s.Node)
+		return fmt.Sprintf("warning: this applies only to %s "+
+			"(remedy: repeat the command on each node that offers the address)\n", s.Node)
 	}
 	if others == "" {
 		return ""
@@ -108,7 +110,9 @@ func renderOverride(o api.Override, now time.Time) string {
 
 func renderLeaving(b *strings.Builder, leaving []api.LeavingStatus, now time.Time, p Paint) {
 	for _, l := range leaving {
-		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, p.middle(fmt.Sprintf("%-9s", "leaving")), l.Active, l.Inactive,
-			p.faint(fmt.Sprintf("for %s, cut in %s", Age(l.Since, now), phrase.Duration(l.Until.Sub(now), phrase.TwoUnits))))
+		state := p.middle(fmt.Sprintf("%-9s", "leaving"))
+		left := phrase.Duration(l.Until.Sub(now), phrase.TwoUnits)
+		note := p.faint(fmt.Sprintf("for %s, cut in %s", Age(l.Since, now), left))
+		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, state, l.Active, l.Inactive, note)
 	}
 }

@@ -29,7 +29,8 @@ type ServerStatus struct {
 // Realserver formats the status.
 func Realserver(s ServerStatus, p Paint) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s  %s\n", p.head("real server of "+strings.Join(s.Services, ", ")), p.faint("read "+s.At.Format(time.RFC3339)))
+	heading := p.head("real server of " + strings.Join(s.Services, ", "))
+	fmt.Fprintf(&b, "%s  %s\n", heading, p.faint("read "+s.At.Format(time.RFC3339)))
 	if s.Connections != nil {
 		fmt.Fprintf(&b, "connections  %d\n", *s.Connections)
 	}
@@ -62,7 +63,11 @@ func keeperLine(s ServerStatus, p Paint) string {
 }
 
 // plainWords rewords the items of findings, which stay as they are in JSON.
-var plainWords = strings.NewReplacer("holders of", "hosts with", "clamp of TCP segments", "MSS limit", "ARP silence about", "ARP filter for")
+var plainWords = strings.NewReplacer(
+	"holders of", "hosts with",
+	"clamp of TCP segments", "MSS limit",
+	"ARP silence about", "ARP filter for",
+)
 
 // Findings formats each finding as one line.
 func Findings(findings []realserver.Finding, p Paint) string {

@@ -71,7 +71,8 @@ func describeRollback(result api.ReloadResult) string {
 		missed := "was not asked"
 		if o.Problem != "" && o.Problem != api.PartnerSilent {
 			missed = "was not reached"
-			restart += o.Node + " rolls back when its time to confirm is over, if haldir still runs there. A start applies its files, so check those first\n"
+			restart += o.Node + " rolls back when its time to confirm is over, if haldir still runs there. " +
+				"A start applies its files, so check those first\n"
 		}
 		text += aboutOther(o, also, missed)
 	}

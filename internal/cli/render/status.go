@@ -123,7 +123,9 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: waits for haldir failback, or for the master to fail"))
 	}
 	if peer := r.Peer; peer != nil {
-		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n", peer.Address, peer.Priority, phrase.Duration(peer.Age.Duration(), phrase.TwoUnits), phrase.IfSet(", checksum %s", peer.Checksum))
+		age := phrase.Duration(peer.Age.Duration(), phrase.TwoUnits)
+		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n",
+			peer.Address, peer.Priority, age, phrase.IfSet(", checksum %s", peer.Checksum))
 	} else if r.State != "master" { // a backup sends none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
@@ -146,7 +148,8 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 		case a.Interface != r.Interface && r.VirtualMAC == nil:
 			elsewhere = " on " + a.Interface
 		}
-		fmt.Fprintf(b, "  %-22s %s%s", a.Address, describeFact(a.Present, here, p.faint("not here"), p.middle("unknown")), p.faint(elsewhere))
+		where := describeFact(a.Present, here, p.faint("not here"), p.middle("unknown"))
+		fmt.Fprintf(b, "  %-22s %s%s", a.Address, where, p.faint(elsewhere))
 		if a.Present != nil && *a.Present {
 			b.WriteString(p.faint(phrase.IfSet(", announced %s ago", elapsed(a.Announced, now))))
 		}
@@ -180,7 +183,8 @@ func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Pai
 	switch pool := s.Pool; pool.State {
 	case "ok", "undecided", "":
 	default:
-		fmt.Fprintf(b, "  %s %s\n", p.bad(pool.State), p.faint(fmt.Sprintf("weight %v of %v is up, quorum %d", pool.Up, pool.All, pool.Quorum)))
+		weights := fmt.Sprintf("weight %v of %v is up, quorum %d", pool.Up, pool.All, pool.Quorum)
+		fmt.Fprintf(b, "  %s %s\n", p.bad(pool.State), p.faint(weights))
 	}
 	for _, r := range s.Real {
 		renderReal(b, r, now, p)
@@ -199,9 +203,11 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	if r.Weight != nil {
 		weight = fmt.Sprint(*r.Weight)
 	}
-	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, p.health(r.Health, fmt.Sprintf("%-9s", r.Health)), weight, r.Active)
+	health := p.health(r.Health, fmt.Sprintf("%-9s", r.Health))
+	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, health, weight, r.Active)
 	notes := slicesx.Map(r.Overrides, func(o api.Override) string { return renderOverride(o, now) })
-	notes = append(notes, phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked), describeTraffic(r.Traffic))
+	notes = append(notes,
+		phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked), describeTraffic(r.Traffic))
 	if r.Health == "down" {
 		notes = append(notes, r.Reason, r.Detail, "since "+Age(r.HealthSince, now))
 	} else if r.Warning {

@@ -17,9 +17,12 @@ func Checks(report api.ChecksReport, p Paint) string {
 		if i > 0 {
 			b.WriteByte('\n')
 		}
-		fmt.Fprintf(&b, "%s %s for %s  %s\n", p.head(c.Target), p.health(c.Health, c.Health), Age(c.Since, report.At), p.faint("used by "+strings.Join(c.Services, ", ")))
+		users := p.faint("used by " + strings.Join(c.Services, ", "))
+		fmt.Fprintf(&b, "%s %s for %s  %s\n",
+			p.head(c.Target), p.health(c.Health, c.Health), Age(c.Since, report.At), users)
 		if c.Checked != nil {
-			fmt.Fprintf(&b, "  %s in %s: %s\n", describeChecked(c.Checked), c.Duration.Duration().Round(10*time.Microsecond), phrase.Join(c.Reason, c.Detail))
+			took := c.Duration.Duration().Round(10 * time.Microsecond)
+			fmt.Fprintf(&b, "  %s in %s: %s\n", describeChecked(c.Checked), took, phrase.Join(c.Reason, c.Detail))
 		}
 		if c.Stale {
 			fmt.Fprintf(&b, "  %s\n", p.middle("stale: not confirmed by a recent check"))

@@ -51,11 +51,14 @@ func renderInterface(b *strings.Builder, i api.InterfaceStatus, p Paint) {
 	if len(i.Dropped) == 0 {
 		return
 	}
-	counts := slicesx.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string { return fmt.Sprint(reason, " ", i.Dropped[reason]) })
+	counts := slicesx.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string {
+		return fmt.Sprint(reason, " ", i.Dropped[reason])
+	})
 	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
 	shown := min(len(i.Strangers), strangersShown)
 	for _, s := range i.Strangers[:shown] {
-		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, phrase.Duration(s.Age.Duration(), phrase.TwoUnits), p.middle("not configured here"))
+		age := phrase.Duration(s.Age.Duration(), phrase.TwoUnits)
+		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, age, p.middle("not configured here"))
 	}
 	PrintLines(b, "  ", p.faint(phrase.More(len(i.Strangers)-shown)))
 }
@@ -80,7 +83,8 @@ func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 		if q.Lost > 0 {
 			lost = p.bad(lost)
 		}
-		fmt.Fprintf(b, "  %d bytes wait to be sent, %d to be read; %s because the buffer was full\n", q.Unsent, q.Unread, lost)
+		fmt.Fprintf(b, "  %d bytes wait to be sent, %d to be read; %s because the buffer was full\n",
+			q.Unsent, q.Unread, lost)
 	} else {
 		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many messages are waiting"))
 	}
@@ -89,7 +93,8 @@ func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 		if o.More {
 			more = " and more"
 		}
-		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n", o.Node, o.Learned, more, o.Own, phrase.Duration(o.Age.Duration(), phrase.TwoUnits))
+		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n",
+			o.Node, o.Learned, more, o.Own, phrase.Duration(o.Age.Duration(), phrase.TwoUnits))
 	}
 	if len(s.Others) == 0 {
 		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many the other node has: it does not report that"))
@@ -107,7 +112,8 @@ func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Pai
 	if t.Effect != "" {
 		notes = phrase.IfSet(", %s", notes)
 	}
-	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, paintTracker(t, fmt.Sprintf("%-7s", trackerState(t)), p), phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+	state := paintTracker(t, fmt.Sprintf("%-7s", trackerState(t)), p)
+	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, state, phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
 }
 
 // trackerState returns the state of a tracker. One with leader = true reports the role of the node.
@@ -150,7 +156,8 @@ func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p Pa
 	default:
 		how = p.good("done") + p.faint(" in "+phrase.Duration(n.Took.Duration(), phrase.TwoUnits))
 	}
-	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, Age(n.At, now), how, p.faint(phrase.IfSet(", again in %s", elapsed(now, n.Again))))
+	again := phrase.IfSet(", again in %s", elapsed(now, n.Again))
+	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, Age(n.At, now), how, p.faint(again))
 }
 
 // paintUnit returns the colour of the state of a unit.

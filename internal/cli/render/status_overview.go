@@ -20,7 +20,9 @@ const unfolded = 8
 
 // Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
-	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return config.Block(r.Name) != config.Block(s.Routers[0].Name) })
+	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool {
+		return config.Block(r.Name) != config.Block(s.Routers[0].Name)
+	})
 	named = named || (len(s.Anycast) > 0 && len(s.Routers)+len(s.Anycast) > 1)
 	// Evidence that clients are served needs no attention, unlike a doubt.
 	proof := ""
@@ -100,7 +102,8 @@ func addressesOf(r api.RouterStatus) []string {
 		return address
 	})
 	if r.Moved != nil {
-		all = slices.Concat(r.Moved.Addresses, slicesx.Filter(all, func(a string) bool { return !slices.Contains(r.Moved.Addresses, a) }))
+		unmoved := slicesx.Filter(all, func(a string) bool { return !slices.Contains(r.Moved.Addresses, a) })
+		all = slices.Concat(r.Moved.Addresses, unmoved)
 	}
 	return all
 }
@@ -110,7 +113,13 @@ func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
 	if len(r.Nodes) > 0 {
 		return r.Nodes
 	}
-	here := api.NodeRole{Node: s.Node, State: r.State, Priority: r.Priority, Configured: r.BasePriority, Hindrance: r.Ineligible}
+	here := api.NodeRole{
+		Node:       s.Node,
+		State:      r.State,
+		Priority:   r.Priority,
+		Configured: r.BasePriority,
+		Hindrance:  r.Ineligible,
+	}
 	if r.Ineligible == string(vrrp.ReasonNotLeader) {
 		here.HindranceKind = string(hindrance.NotLeader)
 	}
@@ -245,12 +254,14 @@ func describeNode(d api.DirectorStatus, release string) string {
 	default:
 		key = "pair key not in use"
 	}
-	return fmt.Sprintf("%s was heard %s ago: %s.", d.Node, phrase.Duration(d.Age.Duration(), phrase.OneUnit), phrase.Join(config, version, key))
+	age := phrase.Duration(d.Age.Duration(), phrase.OneUnit)
+	return fmt.Sprintf("%s was heard %s ago: %s.", d.Node, age, phrase.Join(config, version, key))
 }
 
 // describeMaintenance returns the age, the author and the reason of a maintenance, and when it ends by itself.
 func describeMaintenance(m api.Maintenance, now time.Time) string {
-	return fmt.Sprintf("for %s, by %s%s%s", Age(m.Since, now), m.By, phrase.InParentheses(m.Reason), phrase.IfSet(", ends in %s", elapsed(now, m.Until)))
+	ends := phrase.IfSet(", ends in %s", elapsed(now, m.Until))
+	return fmt.Sprintf("for %s, by %s%s%s", Age(m.Since, now), m.By, phrase.InParentheses(m.Reason), ends)
 }
 
 // describeDrills describes the running drill. If none is running, it describes the latest drill and states when a drill

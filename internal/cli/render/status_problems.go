@@ -54,12 +54,14 @@ func FoldProblems(problems []string) []string {
 			continue
 		}
 		alike := [2]string{m[1], strings.ReplaceAll(" "+m[4], " "+m[3]+" ", " the server ")}
-		if servers[alike] = append(servers[alike], m[2]); len(servers[alike]) == 1 {
+		servers[alike] = append(servers[alike], m[2])
+		if len(servers[alike]) == 1 {
 			places[alike] = len(folded)
 			folded = append(folded, text)
 			continue
 		}
-		folded[places[alike]] = fmt.Sprintf("%s: real servers %s are down:%s", alike[0], safetext.List(servers[alike]), alike[1])
+		folded[places[alike]] = fmt.Sprintf("%s: real servers %s are down:%s",
+			alike[0], safetext.List(servers[alike]), alike[1])
 	}
 	if more := len(folded) - problemsShown; more > 1 {
 		return append(slices.Clip(folded[:problemsShown]), fmt.Sprintf("%d more; haldir status --all lists them", more))

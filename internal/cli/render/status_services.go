@@ -19,10 +19,12 @@ func serviceTables(s api.Status, p Paint) string {
 	var folded strings.Builder
 	for _, service := range s.Services {
 		rows := serverRows(service, s.At, p)
+		heading := serviceHeading(service, rows, isMaster(s, service), p)
 		if len(s.Services) > unfolded && !slices.ContainsFunc(rows, func(r serverRow) bool { return !r.well }) {
-			folded.WriteString(serviceHeading(service, rows, isMaster(s, service), p))
+			folded.WriteString(heading)
 		} else {
-			tables = append(tables, serviceHeading(service, rows, isMaster(s, service), p)+serverTable(rows, service.Loaded == nil || *service.Loaded, p))
+			loaded := service.Loaded == nil || *service.Loaded
+			tables = append(tables, heading+serverTable(rows, loaded, p))
 		}
 	}
 	return sections(append(tables, folded.String(), serviceHints(s))...)
@@ -30,8 +32,9 @@ func serviceTables(s api.Status, p Paint) string {
 
 // isMaster reports whether this node is the master for the address of a service, or has it as an anycast address.
 func isMaster(s api.Status, service api.ServiceStatus) bool {
-	return slices.ContainsFunc(s.Anycast, func(a api.AnycastStatus) bool { return a.Name == service.Router }) ||
-		slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" })
+	offers := func(a api.AnycastStatus) bool { return a.Name == service.Router }
+	leads := func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" }
+	return slices.ContainsFunc(s.Anycast, offers) || slices.ContainsFunc(s.Routers, leads)
 }
 
 // serverRow is a real server in the overview, or several that were folded.
@@ -47,10 +50,24 @@ type serverRow struct {
 func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 	rows := slicesx.Map(s.Real, func(r api.RealStatus) serverRow { return rowOf(r, s, now, p) })
 	if r := s.Sorry; r != nil && r.Weight != nil {
-		rows = append(rows, serverRow{name: r.Address.String(), state: "in use", note: "the sorry server", paint: p.middle, weight: r.Weight, active: r.Active})
+		rows = append(rows, serverRow{
+			name:   r.Address.String(),
+			state:  "in use",
+			note:   "the sorry server",
+			paint:  p.middle,
+			weight: r.Weight,
+			active: r.Active,
+		})
 	}
 	for _, l := range s.Leaving {
-		rows = append(rows, serverRow{name: l.Address.String(), state: "leaving", paint: p.middle, weight: new(uint32), active: l.Active, note: "cut in " + phrase.Duration(l.Until.Sub(now), phrase.OneUnit)})
+		rows = append(rows, serverRow{
+			name:   l.Address.String(),
+			state:  "leaving",
+			paint:  p.middle,
+			weight: new(uint32),
+			active: l.Active,
+			note:   "cut in " + phrase.Duration(l.Until.Sub(now), phrase.OneUnit),
+		})
 	}
 	return rows
 }
@@ -99,7 +116,8 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 	if r.Stale {
 		notes = append(notes, "not checked lately")
 	}
-	row.note, row.well = strings.Join(notes, "; "), row.used && len(notes) == 0
+	row.note = strings.Join(notes, "; ")
+	row.well = row.used && len(notes) == 0
 	return row
 }
 
@@ -117,7 +135,8 @@ func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint)
 		how = "ready"
 	}
 	count := fmt.Sprintf("%d of %s %s", used, phrase.Count(len(s.Real), "real server"), how)
-	return fmt.Sprintf("%s  %s %s, %s, %s: %s\n", p.head(s.Name), s.Listen, s.Protocol, s.Forward, s.Scheduler, paint(count))
+	return fmt.Sprintf("%s  %s %s, %s, %s: %s\n",
+		p.head(s.Name), s.Listen, s.Protocol, s.Forward, s.Scheduler, paint(count))
 }
 
 // serverTable shows the real servers of a service. Weights and connections are the kernel's, if it has the service.
@@ -178,10 +197,12 @@ func serviceHints(s api.Status) string {
 	case !slices.ContainsFunc(s.Services, func(service api.ServiceStatus) bool { return isMaster(s, service) }):
 		b.WriteString("These are the checks of this node. The master shows the connections of clients.\n")
 	case s.Sync != nil && s.Sync.Connections != nil && s.Sync.Connections.Learned > 0:
-		fmt.Fprintf(&b, "ACTIVE may not count %s: see haldir connections\n", phrase.Count(s.Sync.Connections.Learned, "synchronised connection"))
+		fmt.Fprintf(&b, "ACTIVE may not count %s: see haldir connections\n",
+			phrase.Count(s.Sync.Connections.Learned, "synchronised connection"))
 	}
+	failing := func(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }
 	for _, service := range s.Services {
-		if r, found := slicesx.Find(service.Real, func(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }); found {
+		if r, found := slicesx.Find(service.Real, failing); found {
 			if r.Reason != string(healthcheck.ReasonVIP) { // that problem has its own remedy
 				fmt.Fprintf(&b, "For the cause: haldir status --real %s, or haldir doctor on that server\n", r.Address.Addr())
 			}

@@ -29,7 +29,8 @@ func Journey(j trace.Journey, p Paint) string {
 		}
 		line("real server", "%s, chosen by the %s: %s", chosen, c.By, c.Why)
 		for _, candidate := range c.Candidates {
-			text := fmt.Sprintf("%-21s %s  weight %d  active %d  inactive %d", candidate.Real, candidate.Forward, candidate.Weight, candidate.Active, candidate.Inactive)
+			text := fmt.Sprintf("%-21s %s  weight %d  active %d  inactive %d",
+				candidate.Real, candidate.Forward, candidate.Weight, candidate.Active, candidate.Inactive)
 			if candidate.Out != "" {
 				text = p.faint(text + "  excluded: " + candidate.Out)
 			}

@@ -130,9 +130,11 @@ var (
 	wordPattern = lazyregexp.New(` *[^ ]+| +`)
 	colours     = lazyregexp.New("\x1b\\[[0-9;]*m")
 	// program matches the first word of the commands that haldir prints.
-	program = lazyregexp.New("^[(`]?(haldir|chmod|chown|echo|ethtool|firewall-cmd|ip|ip6?tables[a-z-]*|ipvsadm|journalctl|modprobe|networkctl|nft|nmcli|ss|sysctl|systemctl|timedatectl|ufw)$")
+	program = lazyregexp.New("^[(`]?(haldir|chmod|chown|echo|ethtool|firewall-cmd|ip|ip6?tables[a-z-]*|ipvsadm|" +
+		"journalctl|modprobe|networkctl|nft|nmcli|ss|sysctl|systemctl|timedatectl|ufw)$")
 	// prose lists the words with which a sentence continues after a command, or after the name of a program.
-	prose = strings.Fields("a again an and applies as at can cannot does finds for has here if in is lists may must now of on or runs says shows so stops tests that the then there to unless was when which will with would")
+	prose = strings.Fields("a again an and applies as at can cannot does finds for has here if in is lists may must " +
+		"now of on or runs says shows so stops tests that the then there to unless was when which will with would")
 )
 
 // pieces splits a line into the parts that stay together: words and commands, each with the spaces before it.
@@ -152,18 +154,26 @@ func commandLength(words []string) int {
 	if !program().MatchString(word(0)) {
 		return 0
 	}
-	rule, quoted := word(0) == "ufw", false // the rules of ufw read like prose
+	rule := word(0) == "ufw" // the rules of ufw read like prose
+	quoted := false
 	for i := 1; i < len(words); i++ {
 		w := word(i)
 		if w == "#" && !quoted { // a shell would run the rest of a broken comment
 			return len(words)
 		}
 		argument := rule || (w == "on" && word(i-1) == "maintenance")
-		if !quoted && (w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '(' || (!argument && slices.Contains(prose, w))) {
-			return i
+		if !quoted {
+			aside := w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '('
+			if aside || (!argument && slices.Contains(prose, w)) {
+				return i
+			}
 		}
 		quoted = quoted != (strings.Count(w, "'")%2 == 1 && (quoted || w[0] == '\''))
-		if !quoted && strings.ContainsAny(w[len(w)-1:], ",;.:)`") && (i+1 == len(words) || w[len(w)-1] != ';' || !program().MatchString(word(i+1))) {
+		if quoted || !strings.ContainsAny(w[len(w)-1:], ",;.:)`") {
+			continue
+		}
+		chained := i+1 < len(words) && w[len(w)-1] == ';' && program().MatchString(word(i+1))
+		if !chained {
 			return i + 1
 		}
 	}
