@@ -95,7 +95,8 @@ func (c *Client) awaitDirector(ctx context.Context) error {
 			return conn.Close()
 		}
 		runs, _ := c.runs()
-		if !unanswered(err) || (!runs && (!abandoned(err) || !time.Now().Before(until))) || syncx.Sleep(ctx, redialEvery) != nil {
+		mayReturn := runs || (abandoned(err) && time.Now().Before(until))
+		if !unanswered(err) || !mayReturn || syncx.Sleep(ctx, redialEvery) != nil {
 			return err
 		}
 	}
@@ -137,7 +138,9 @@ func post[Answer any](ctx context.Context, c *Client, path string, body any) (An
 }
 
 // call sends a request and waits for the response, at most as long as the daemon may take.
-func call[Answer any](ctx context.Context, c *Client, bound time.Duration, method, path string, body any) (answer Answer, err error) {
+func call[Answer any](
+	ctx context.Context, c *Client, bound time.Duration, method, path string, body any,
+) (answer Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	err = c.do(ctx, method, path, body, &answer)
@@ -205,7 +208,10 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 		return nil, nil, cmp.Or(context.Cause(ctx), err)
 	}
 	defer conn.Close()
-	transport := http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil }}
+	transport := http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+	}
 	response, err := transport.RoundTrip(request)
 	var data []byte
 	if err == nil {

@@ -73,7 +73,8 @@ func (c *clients) stateChanged(conn net.Conn, state http.ConnState) {
 
 func (c *clients) remove(conn net.Conn) {
 	is := func(other net.Conn) bool { return other == conn }
-	c.idle, c.active = slices.DeleteFunc(c.idle, is), slices.DeleteFunc(c.active, is)
+	c.idle = slices.DeleteFunc(c.idle, is)
+	c.active = slices.DeleteFunc(c.active, is)
 }
 
 // begin records that a request has arrived, and reports whether there is room for it.
@@ -92,7 +93,8 @@ func (c *clients) begin(conn net.Conn) bool {
 // ServeHTTP implements http.Handler.
 func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	if !c.begin(conn) && !slices.ContainsFunc(c.urgent, func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }) {
+	beginsPath := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
+	if !c.begin(conn) && !slices.ContainsFunc(c.urgent, beginsPath) {
 		w.Header().Set("Connection", "close")
 		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("busy with %d other requests: try again later", MaxRequests))
 		return
@@ -109,7 +111,8 @@ type boundResponse struct {
 func (b *boundResponse) begin() {
 	if !b.begun {
 		b.begun = true
-		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(readTimeout)) // never fails on our connections
+		// This never fails on our connections.
+		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(readTimeout))
 	}
 }
 

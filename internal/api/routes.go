@@ -73,16 +73,20 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 	a.bounded("GET /"+Version+"/checks", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Checks(ctx, r.FormValue("real"))
 	})
-	a.HandleFunc("GET /"+Version+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, OpenAPI) })
+	a.HandleFunc("GET /"+Version+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
+		write(w, http.StatusOK, OpenAPI)
+	})
 	return a
 }
 
 // authorize refuses changes by users who may only read. Root and the user of this process may do everything.
 func authorize(backend Backend, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if user := CallerOf(r.Context()).User; r.Method != http.MethodGet && user != userName(0) && user != userName(uint32(os.Geteuid())) {
+		user := CallerOf(r.Context()).User
+		if r.Method != http.MethodGet && user != userName(0) && user != userName(uint32(os.Geteuid())) {
 			if group, err := backend.Readers(r.Context()); err != nil || group != "" {
-				refuse(w, http.StatusForbidden, fmt.Sprintf("members of the group %s can only read (remedy: run this as root)", group))
+				reason := fmt.Sprintf("members of the group %s can only read (remedy: run this as root)", group)
+				refuse(w, http.StatusForbidden, reason)
 				return
 			}
 		}
@@ -91,12 +95,16 @@ func authorize(backend Backend, next http.Handler) http.Handler {
 }
 
 // withoutBody handles a request without parameters.
-func withoutBody[Result any](do func(context.Context) (Result, error)) func(context.Context, *http.Request) (any, error) {
+func withoutBody[Result any](
+	do func(context.Context) (Result, error),
+) func(context.Context, *http.Request) (any, error) {
 	return func(ctx context.Context, _ *http.Request) (any, error) { return do(ctx) }
 }
 
 // withBody decodes a request body of at most limit bytes, and passes it to a method of the backend.
-func withBody[Request, Result any](limit int64, do func(context.Context, Request) (Result, error)) func(context.Context, *http.Request) (any, error) {
+func withBody[Request, Result any](
+	limit int64, do func(context.Context, Request) (Result, error),
+) func(context.Context, *http.Request) (any, error) {
 	return func(ctx context.Context, r *http.Request) (any, error) {
 		var request *Request
 		decoder := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))

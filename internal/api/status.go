@@ -140,11 +140,12 @@ type ProcessStatus struct {
 	Role string `json:"role"` // supervisor, speaker, director or checker
 	PID  int    `json:"pid"`  // 0 while it is not running
 	// Since is when it started, or if it is not running, when it ended.
-	Since      time.Time    `json:"since"`
-	Restarts   int          `json:"restarts"`               // how often it was restarted after it died
-	LastExit   string       `json:"last_exit,omitempty"`    // how it last ended
-	Down       Milliseconds `json:"last_down_ms,omitempty"` // how long it was down after its last exit
-	Scheduling string       `json:"scheduling,omitempty"`   // the kernel's scheduling policy, and the reason if real-time scheduling was refused
+	Since    time.Time    `json:"since"`
+	Restarts int          `json:"restarts"`               // how often it was restarted after it died
+	LastExit string       `json:"last_exit,omitempty"`    // how it last ended
+	Down     Milliseconds `json:"last_down_ms,omitempty"` // how long it was down after its last exit
+	// Scheduling is the kernel's scheduling policy, and the reason if real-time scheduling was refused.
+	Scheduling string `json:"scheduling,omitempty"`
 }
 
 // Process returns the process of a role, or the zero value.

@@ -60,7 +60,8 @@ func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
 			return now, errors.New("haldir " + now.Release + " is still running: " + now.UpgradeProblem)
 		default:
 			since := now.Process(supervisor.Supervisor).Since
-			if !since.IsZero() && !since.Equal(before.Process(supervisor.Supervisor).Since) && !slices.ContainsFunc(now.Routers, stateUnknown) {
+			replaced := !since.IsZero() && !since.Equal(before.Process(supervisor.Supervisor).Since)
+			if replaced && !slices.ContainsFunc(now.Routers, stateUnknown) {
 				return now, nil
 			}
 			if now.Process(supervisor.Director).Restarts > before.Process(supervisor.Director).Restarts {

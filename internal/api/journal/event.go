@@ -39,7 +39,11 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{KindStart, KindStop, KindTransition, KindAnycast, KindLinger, KindHealth, KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair, KindFirewall, KindNotify, KindDrill}
+var Kinds = []Kind{
+	KindStart, KindStop, KindTransition, KindAnycast, KindLinger, KindHealth, KindReload, KindProcess,
+	KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair,
+	KindFirewall, KindNotify, KindDrill,
+}
 
 // Event is one thing that happened.
 type Event struct {

@@ -166,7 +166,8 @@ func (j *Journal) run() {
 		if j.write() {
 			pause = firstRetry
 		} else {
-			added, retry = nil, time.After(pause) // new events do not shorten the pause
+			added = nil // new events do not shorten the pause
+			retry = time.After(pause)
 			pause = min(2*pause, lastRetry)
 		}
 		select {

@@ -8,10 +8,16 @@ var (
 	anycastAddresses = listed(anycast, func(a *api.AnycastStatus) []api.AddressStatus { return a.Addresses }).
 				labelled(func(a *api.AddressStatus) []string { return []string{a.Address} }, "address")
 	offered         = optional(anycastAddresses, func(a *api.AddressStatus) *bool { return a.Present })
-	anycastTrackers = keyed(anycast, func(a *api.AnycastStatus) map[string]bool { return trackersUp(&api.RouterStatus{Trackers: a.Trackers}) }, "tracker")
+	anycastTrackers = keyed(anycast, func(a *api.AnycastStatus) map[string]bool {
+		return trackersUp(&api.RouterStatus{Trackers: a.Trackers})
+	}, "tracker")
 )
 
 var anycastFamilies = []family{
-	offered.gauge("haldir_anycast_offered", "1 while the kernel has the anycast address on its interface, for the routing daemon to announce.", truth),
-	anycastTrackers.gauge("haldir_anycast_tracker_up", "1 while the tracker is up, 0 while it is down; absent if that is unknown.", boolean),
+	offered.gauge("haldir_anycast_offered",
+		"1 while the kernel has the anycast address on its interface, for the routing daemon to announce.",
+		truth),
+	anycastTrackers.gauge("haldir_anycast_tracker_up",
+		"1 while the tracker is up, 0 while it is down; absent if that is unknown.",
+		boolean),
 }

@@ -12,39 +12,74 @@ var (
 	release = node.labelled(func(s *api.Status) []string { return []string{s.Node, s.Release} }, "node", "release")
 	digest  = node.labelled(func(s *api.Status) []string { return []string{s.Config.Digest} }, "digest")
 
-	connected = node.where(func(s *api.Status) bool { return s.Pair.State != "" && s.Pair.State != "cut off" && !s.OnlyAnycast() })
-	judged    = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
-	drills    = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
-	table     = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
-	passed    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
+	connected = node.where(func(s *api.Status) bool {
+		return s.Pair.State != "" && s.Pair.State != "cut off" && !s.OnlyAnycast()
+	})
+	judged = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
+	drills = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
+	table  = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
+	passed = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
 	processes = listed(node, func(s *api.Status) []api.ProcessStatus { return s.Processes }).
 			labelled(func(p *api.ProcessStatus) []string { return []string{p.Role} }, "process")
-	peers = listed(node, newestDirectors).labelled(func(d *api.DirectorStatus) []string { return []string{d.Node} }, "peer")
+	peers = listed(node, newestDirectors).
+		labelled(func(d *api.DirectorStatus) []string { return []string{d.Node} }, "peer")
 	heard = peers.where(func(d *api.DirectorStatus) bool { return !d.Silent })
 )
 
 var nodeFamilies = []family{
 	release.gauge("haldir_info", "Always 1.", one),
-	node.gauge("haldir_problems", "Number of problems that haldir status shows.", func(s *api.Status) float64 { return float64(len(s.Problems)) }),
-	connected.gauge("haldir_served", "1 while every virtual address is held by a node whose trackers of servers are up, and every service has enough real servers; absent if this node is cut off or has only anycast addresses.", func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
-	judged.gauge("haldir_redundant", "1 if another node can take over, 0 if none can; absent if that is unknown.", redundant),
-	node.gauge("haldir_unknown", "Number of parts of the status that could not be read.", func(s *api.Status) float64 { return float64(len(s.Unknown)) }),
-	node.gauge("haldir_maintenance", "1 while an operator keeps this node from becoming master.", func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),
-	passed.gauge("haldir_drill_last_passed_timestamp_seconds", "When a drill last passed on this node; absent if none did.", func(d *api.DrillStatus) float64 { return timestamp(d.Passed) }),
-	drills.gauge("haldir_drill_failed", "1 if a drill failed and was not accepted yet; absent if there was no drill.", func(d *api.DrillStatus) float64 { return boolean(d.Failed != nil) }),
+	node.gauge("haldir_problems",
+		"Number of problems that haldir status shows.",
+		func(s *api.Status) float64 { return float64(len(s.Problems)) }),
+	connected.gauge("haldir_served",
+		"1 while every virtual address is held by a node whose trackers of servers are up, "+
+			"and every service has enough real servers; "+
+			"absent if this node is cut off or has only anycast addresses.",
+		func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
+	judged.gauge("haldir_redundant",
+		"1 if another node can take over, 0 if none can; absent if that is unknown.",
+		redundant),
+	node.gauge("haldir_unknown",
+		"Number of parts of the status that could not be read.",
+		func(s *api.Status) float64 { return float64(len(s.Unknown)) }),
+	node.gauge("haldir_maintenance",
+		"1 while an operator keeps this node from becoming master.",
+		func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),
+	passed.gauge("haldir_drill_last_passed_timestamp_seconds",
+		"When a drill last passed on this node; absent if none did.",
+		func(d *api.DrillStatus) float64 { return timestamp(d.Passed) }),
+	drills.gauge("haldir_drill_failed",
+		"1 if a drill failed and was not accepted yet; absent if there was no drill.",
+		func(d *api.DrillStatus) float64 { return boolean(d.Failed != nil) }),
 	digest.gauge("haldir_config_info", "Always 1. The digest is equal on nodes with the same configuration.", one),
-	node.gauge("haldir_config_loaded_timestamp_seconds", "When the running configuration was loaded.", func(s *api.Status) float64 { return timestamp(s.Config.Loaded) }),
+	node.gauge("haldir_config_loaded_timestamp_seconds",
+		"When the running configuration was loaded.",
+		func(s *api.Status) float64 { return timestamp(s.Config.Loaded) }),
 	node.gauge("haldir_config_reload_refused", "1 if the last reload was refused.", func(s *api.Status) float64 {
 		return boolean(s.Config.LastReload != nil && !s.Config.LastReload.Applied)
 	}),
-	table.gauge("haldir_ipvs_table_entries", "Connections and persistence templates of all real servers in the kernel.", func(t *api.ConnectionTableStatus) float64 { return float64(t.Entries) }),
-	table.gauge("haldir_ipvs_table_buckets", "Size of the hash table for these entries.", func(t *api.ConnectionTableStatus) float64 { return float64(t.Buckets) }),
-	processes.gauge("haldir_process_up", "1 while the process runs.", func(p *api.ProcessStatus) float64 { return boolean(p.PID != 0) }),
-	processes.counter("haldir_process_restarts_total", "Restarts of the process after it died.", func(p *api.ProcessStatus) float64 { return float64(p.Restarts) }),
-	node.counter("haldir_events_lost_total", "Events that were not written to disk.", func(s *api.Status) float64 { return float64(s.EventsLost) }),
-	peers.gauge("haldir_peer_last_message_seconds", "Age of the last message of another node.", func(d *api.DirectorStatus) float64 { return seconds(d.Age) }),
-	heard.gauge("haldir_peer_same_config", "1 if the other node has the same configuration.", func(d *api.DirectorStatus) float64 { return boolean(d.SameConfig) }),
+	table.gauge("haldir_ipvs_table_entries",
+		"Connections and persistence templates of all real servers in the kernel.",
+		func(t *api.ConnectionTableStatus) float64 { return float64(t.Entries) }),
+	table.gauge("haldir_ipvs_table_buckets",
+		"Size of the hash table for these entries.",
+		func(t *api.ConnectionTableStatus) float64 { return float64(t.Buckets) }),
+	processes.gauge("haldir_process_up",
+		"1 while the process runs.",
+		func(p *api.ProcessStatus) float64 { return boolean(p.PID != 0) }),
+	processes.counter("haldir_process_restarts_total",
+		"Restarts of the process after it died.",
+		func(p *api.ProcessStatus) float64 { return float64(p.Restarts) }),
+	node.counter("haldir_events_lost_total",
+		"Events that were not written to disk.",
+		func(s *api.Status) float64 { return float64(s.EventsLost) }),
+	peers.gauge("haldir_peer_last_message_seconds",
+		"Age of the last message of another node.",
+		func(d *api.DirectorStatus) float64 { return seconds(d.Age) }),
+	heard.gauge("haldir_peer_same_config",
+		"1 if the other node has the same configuration.",
+		func(d *api.DirectorStatus) float64 { return boolean(d.SameConfig) }),
 }
 
 func one(*api.Status) float64 { return 1 }

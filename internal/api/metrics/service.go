@@ -4,7 +4,8 @@ import "github.com/haldir-lb/haldir/internal/api"
 
 var (
 	services = listed(node, func(s *api.Status) []api.ServiceStatus { return s.Services }).
-			labelled(func(s *api.ServiceStatus) []string { return []string{s.Name, s.Listen, s.Protocol} }, "service", "listen", "protocol")
+			labelled(func(s *api.ServiceStatus) []string { return []string{s.Name, s.Listen, s.Protocol} },
+			"service", "listen", "protocol")
 	loaded       = optional(services, func(s *api.ServiceStatus) *bool { return s.Loaded })
 	serviceStats = optional(services, func(s *api.ServiceStatus) *api.Stats { return s.Stats })
 
@@ -19,17 +20,43 @@ var (
 
 var serviceFamilies = []family{
 	loaded.gauge("haldir_service_loaded", "1 if the kernel has the IPVS service.", truth),
-	serviceStats.counter("haldir_service_connections_total", "Connections to the service, counted by IPVS.", func(s *api.Stats) float64 { return float64(s.Connections) }),
-	serviceStats.counter("haldir_service_in_packets_total", "Packets to the service, counted by IPVS.", func(s *api.Stats) float64 { return float64(s.InPackets) }),
-	serviceStats.counter("haldir_service_out_packets_total", "Packets from the service, counted by IPVS (NAT only).", func(s *api.Stats) float64 { return float64(s.OutPackets) }),
-	serviceStats.counter("haldir_service_in_bytes_total", "Octets to the service, counted by IPVS.", func(s *api.Stats) float64 { return float64(s.InBytes) }),
-	serviceStats.counter("haldir_service_out_bytes_total", "Octets from the service, counted by IPVS (NAT only).", func(s *api.Stats) float64 { return float64(s.OutBytes) }),
-	checked.gauge("haldir_real_up", "1 if the real server is up or not checked, 0 if it is down; absent before the first check.", func(r *api.RealStatus) float64 { return boolean(r.Health != "down") }),
-	reals.gauge("haldir_real_stale", "1 if the last check of the real server is older than it should be.", func(r *api.RealStatus) float64 { return boolean(r.Stale) }),
-	loadedReals.gauge("haldir_real_weight", "Weight in the kernel; absent if the kernel does not have the real server.", func(r *api.RealStatus) float64 { return float64(*r.Weight) }),
-	loadedReals.gauge("haldir_real_active_connections", "Active connections, counted by IPVS.", func(r *api.RealStatus) float64 { return float64(r.Active) }),
-	loadedReals.gauge("haldir_real_inactive_connections", "Inactive connections, counted by IPVS.", func(r *api.RealStatus) float64 { return float64(r.Inactive) }),
-	realStats.counter("haldir_real_connections_total", "Connections to the real server, counted by IPVS.", func(s *api.Stats) float64 { return float64(s.Connections) }),
-	realStats.counter("haldir_real_in_packets_total", "Packets to the real server, counted by IPVS.", func(s *api.Stats) float64 { return float64(s.InPackets) }),
-	realStats.counter("haldir_real_in_bytes_total", "Octets to the real server, counted by IPVS.", func(s *api.Stats) float64 { return float64(s.InBytes) }),
+	serviceStats.counter("haldir_service_connections_total",
+		"Connections to the service, counted by IPVS.",
+		func(s *api.Stats) float64 { return float64(s.Connections) }),
+	serviceStats.counter("haldir_service_in_packets_total",
+		"Packets to the service, counted by IPVS.",
+		func(s *api.Stats) float64 { return float64(s.InPackets) }),
+	serviceStats.counter("haldir_service_out_packets_total",
+		"Packets from the service, counted by IPVS (NAT only).",
+		func(s *api.Stats) float64 { return float64(s.OutPackets) }),
+	serviceStats.counter("haldir_service_in_bytes_total",
+		"Octets to the service, counted by IPVS.",
+		func(s *api.Stats) float64 { return float64(s.InBytes) }),
+	serviceStats.counter("haldir_service_out_bytes_total",
+		"Octets from the service, counted by IPVS (NAT only).",
+		func(s *api.Stats) float64 { return float64(s.OutBytes) }),
+	checked.gauge("haldir_real_up",
+		"1 if the real server is up or not checked, 0 if it is down; absent before the first check.",
+		func(r *api.RealStatus) float64 { return boolean(r.Health != "down") }),
+	reals.gauge("haldir_real_stale",
+		"1 if the last check of the real server is older than it should be.",
+		func(r *api.RealStatus) float64 { return boolean(r.Stale) }),
+	loadedReals.gauge("haldir_real_weight",
+		"Weight in the kernel; absent if the kernel does not have the real server.",
+		func(r *api.RealStatus) float64 { return float64(*r.Weight) }),
+	loadedReals.gauge("haldir_real_active_connections",
+		"Active connections, counted by IPVS.",
+		func(r *api.RealStatus) float64 { return float64(r.Active) }),
+	loadedReals.gauge("haldir_real_inactive_connections",
+		"Inactive connections, counted by IPVS.",
+		func(r *api.RealStatus) float64 { return float64(r.Inactive) }),
+	realStats.counter("haldir_real_connections_total",
+		"Connections to the real server, counted by IPVS.",
+		func(s *api.Stats) float64 { return float64(s.Connections) }),
+	realStats.counter("haldir_real_in_packets_total",
+		"Packets to the real server, counted by IPVS.",
+		func(s *api.Stats) float64 { return float64(s.InPackets) }),
+	realStats.counter("haldir_real_in_bytes_total",
+		"Octets to the real server, counted by IPVS.",
+		func(s *api.Stats) float64 { return float64(s.InBytes) }),
 }

@@ -16,7 +16,8 @@ var (
 	}, "state")
 	trackers  = keyed(routers, trackersUp, "tracker")
 	addresses = listed(routers, func(r *api.RouterStatus) []api.AddressStatus { return r.Addresses }).
-			labelled(func(a *api.AddressStatus) []string { return []string{a.Address, a.Interface} }, "address", "interface")
+			labelled(func(a *api.AddressStatus) []string { return []string{a.Address, a.Interface} },
+			"address", "interface")
 	present = optional(addresses, func(a *api.AddressStatus) *bool { return a.Present })
 
 	live        = routers.where(func(r *api.RouterStatus) bool { return r.State != "unknown" })
@@ -26,7 +27,8 @@ var (
 			labelled(func(p *api.PeerStatus) []string { return []string{p.Address} }, "peer")
 
 	interfaces = listed(node, func(s *api.Status) []api.InterfaceStatus { return s.Interfaces }).
-			labelled(func(i *api.InterfaceStatus) []string { return []string{i.Interface, i.Family} }, "interface", "family")
+			labelled(func(i *api.InterfaceStatus) []string { return []string{i.Interface, i.Family} },
+			"interface", "family")
 	droppedOnInterface = keyed(interfaces, func(i *api.InterfaceStatus) map[string]uint64 { return i.Dropped }, "reason")
 
 	lingers = listed(node, func(s *api.Status) []api.LingerStatus { return s.Lingers }).
@@ -37,33 +39,71 @@ var (
 
 var vrrpFamilies = []family{
 	states.gauge("haldir_vrrp_state", "1 for the current state of the virtual router, 0 for the others.", boolean),
-	live.gauge("haldir_vrrp_state_since_timestamp_seconds", "When the current state began.", func(r *api.RouterStatus) float64 { return timestamp(r.Since) }),
-	live.gauge("haldir_vrrp_priority", "The effective priority.", func(r *api.RouterStatus) float64 { return float64(r.Priority) }),
-	live.gauge("haldir_vrrp_interval_seconds", "The advertisement interval.", func(r *api.RouterStatus) float64 { return seconds(r.Interval) }),
-	live.gauge("haldir_vrrp_ineligible", "1 while this node must not be master of the virtual router.", func(r *api.RouterStatus) float64 { return boolean(r.Ineligible != "") }),
-	trackers.gauge("haldir_tracker_up", "1 while the tracker is up, 0 while it is down; absent if that is unknown.", boolean),
+	live.gauge("haldir_vrrp_state_since_timestamp_seconds",
+		"When the current state began.",
+		func(r *api.RouterStatus) float64 { return timestamp(r.Since) }),
+	live.gauge("haldir_vrrp_priority",
+		"The effective priority.",
+		func(r *api.RouterStatus) float64 { return float64(r.Priority) }),
+	live.gauge("haldir_vrrp_interval_seconds",
+		"The advertisement interval.",
+		func(r *api.RouterStatus) float64 { return seconds(r.Interval) }),
+	live.gauge("haldir_vrrp_ineligible",
+		"1 while this node must not be master of the virtual router.",
+		func(r *api.RouterStatus) float64 { return boolean(r.Ineligible != "") }),
+	trackers.gauge("haldir_tracker_up",
+		"1 while the tracker is up, 0 while it is down; absent if that is unknown.",
+		boolean),
 	transitions.counter("haldir_vrrp_transitions_total", "State changes, by new state.", number),
-	live.counter("haldir_vrrp_adverts_sent_total", "Adverts that were passed to the kernel for sending.", func(r *api.RouterStatus) float64 { return float64(r.Sent) }),
-	live.counter("haldir_vrrp_adverts_received_total", "Valid adverts from other nodes.", func(r *api.RouterStatus) float64 { return float64(r.Received) }),
-	dropped.counter("haldir_vrrp_packets_dropped_total", "Packets with this VRID that failed a receive check, by reason.", number),
-	droppedOnInterface.counter("haldir_vrrp_interface_packets_dropped_total", "Packets of all VRIDs that failed a receive check, by reason; only one packet per minute is examined for each VRID that is not configured.", number),
-	adverts.gauge("haldir_vrrp_peer_advert_age_seconds", "Age of the last valid advert from another node; absent if there was none.", func(p *api.PeerStatus) float64 { return seconds(p.Age) }),
-	live.gauge("haldir_vrrp_split_brain", "1 while another node is also master, according to its adverts or ARP.", func(r *api.RouterStatus) float64 { return boolean(r.SplitBrain != nil) }),
-	live.counter("haldir_vrrp_split_brains_total", "Split brains since the director process started.", func(r *api.RouterStatus) float64 { return float64(r.SplitBrains) }),
-	live.gauge("haldir_vrrp_timer_lateness_max_seconds", "Greatest delay in handling a timer of the virtual router.", func(r *api.RouterStatus) float64 { return seconds(r.MaxLate) }),
-	{"haldir_vrrp_advert_lateness_seconds", "histogram", "Delay of adverts after the time when they were due.", nil, latenessHistogram},
-	lateness.gauge("haldir_vrrp_advert_lateness_max_seconds", "Greatest delay of an advert.", func(l *api.LatenessStatus) float64 { return seconds(l.Max) }),
-	lingers.gauge("haldir_vrrp_lingering_connections", "TCP connections that finish on this node after a handover; absent outside a linger.",
+	live.counter("haldir_vrrp_adverts_sent_total",
+		"Adverts that were passed to the kernel for sending.",
+		func(r *api.RouterStatus) float64 { return float64(r.Sent) }),
+	live.counter("haldir_vrrp_adverts_received_total",
+		"Valid adverts from other nodes.",
+		func(r *api.RouterStatus) float64 { return float64(r.Received) }),
+	dropped.counter("haldir_vrrp_packets_dropped_total",
+		"Packets with this VRID that failed a receive check, by reason.",
+		number),
+	droppedOnInterface.counter("haldir_vrrp_interface_packets_dropped_total",
+		"Packets of all VRIDs that failed a receive check, by reason; "+
+			"only one packet per minute is examined for each VRID that is not configured.",
+		number),
+	adverts.gauge("haldir_vrrp_peer_advert_age_seconds",
+		"Age of the last valid advert from another node; absent if there was none.",
+		func(p *api.PeerStatus) float64 { return seconds(p.Age) }),
+	live.gauge("haldir_vrrp_split_brain",
+		"1 while another node is also master, according to its adverts or ARP.",
+		func(r *api.RouterStatus) float64 { return boolean(r.SplitBrain != nil) }),
+	live.counter("haldir_vrrp_split_brains_total",
+		"Split brains since the director process started.",
+		func(r *api.RouterStatus) float64 { return float64(r.SplitBrains) }),
+	live.gauge("haldir_vrrp_timer_lateness_max_seconds",
+		"Greatest delay in handling a timer of the virtual router.",
+		func(r *api.RouterStatus) float64 { return seconds(r.MaxLate) }),
+	{
+		name:    "haldir_vrrp_advert_lateness_seconds",
+		kind:    "histogram",
+		help:    "Delay of adverts after the time when they were due.",
+		collect: latenessHistogram,
+	},
+	lateness.gauge("haldir_vrrp_advert_lateness_max_seconds",
+		"Greatest delay of an advert.",
+		func(l *api.LatenessStatus) float64 { return seconds(l.Max) }),
+	lingers.gauge("haldir_vrrp_lingering_connections",
+		"TCP connections that finish on this node after a handover; absent outside a linger.",
 		func(l *api.LingerStatus) float64 { return float64(l.Connections) }),
 	present.gauge("haldir_vrrp_address_present", "1 if the kernel has the virtual address on the interface.", truth),
-	addresses.counter("haldir_vrrp_announcements_total", "Frames that have announced the address since this node holds it.", func(a *api.AddressStatus) float64 { return float64(a.Announcements) }),
+	addresses.counter("haldir_vrrp_announcements_total",
+		"Frames that have announced the address since this node holds it.",
+		func(a *api.AddressStatus) float64 { return float64(a.Announcements) }),
 }
 
 // trackersUp returns whether each tracker is up, unless that is unknown.
 func trackersUp(r *api.RouterStatus) map[string]bool {
 	up := make(map[string]bool) // scripts that differ only in secret arguments have one name
 	for _, t := range r.Trackers {
-		if before, again := up[t.Name]; t.State != "unknown" {
+		if t.State != "unknown" {
+			before, again := up[t.Name]
 			up[t.Name] = t.State == "up" && (before || !again)
 		}
 	}

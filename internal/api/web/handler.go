@@ -48,7 +48,8 @@ func Handler(node Node) http.Handler {
 	mux.HandleFunc("GET /status", read(slots, false, status, sendJSON))
 	mux.HandleFunc("GET /events", read(slots, false, func(r *http.Request) (api.EventsResult, error) {
 		request, err := api.ParseEventsRequest(r.URL.Query())
-		request.Wait, request.Others = 0, false // do not hold a slot while waiting, and do not query other directors
+		request.Wait = 0       // do not hold a slot while waiting
+		request.Others = false // do not query other directors
 		if err != nil {
 			return api.EventsResult{}, err
 		}
@@ -73,7 +74,12 @@ func Handler(node Node) http.Handler {
 
 // read answers a request with the result of the function get. If patient is set, a request waits for a free slot,
 // because a load balancer would mistake a refusal for a dead node.
-func read[T any](slots *semaphore.Weighted, patient bool, get func(*http.Request) (T, error), answer func(http.ResponseWriter, *http.Request, T)) http.HandlerFunc {
+func read[T any](
+	slots *semaphore.Weighted,
+	patient bool,
+	get func(*http.Request) (T, error),
+	answer func(http.ResponseWriter, *http.Request, T),
+) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !slots.TryAcquire(1) {
 			if !patient {
@@ -122,7 +128,9 @@ func master(w http.ResponseWriter, r *http.Request, s api.Status) {
 			continue
 		}
 		known = true
-		missing := slices.IndexFunc(router.Addresses, func(a api.AddressStatus) bool { return a.Present != nil && !*a.Present })
+		missing := slices.IndexFunc(router.Addresses, func(a api.AddressStatus) bool {
+			return a.Present != nil && !*a.Present
+		})
 		// While the speaker is replaced, the state is unknown, and the addresses stay.
 		serves := router.State == "master" || (router.State == "unknown" && len(router.Addresses) > 0)
 		untaken := router.Moved != nil && !router.Moved.Here

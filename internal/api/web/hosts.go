@@ -16,10 +16,13 @@ func OnlyFor(names func() []string, next http.Handler) http.Handler {
 		host := strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), ".")
 		is := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
 		_, err := netip.ParseAddr(host)
-		if err == nil || host == "" || is("localhost") || r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/master/") || slices.ContainsFunc(names(), is) {
+		alwaysAllowed := err == nil || host == "" || is("localhost")
+		forMachines := r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/master/")
+		if alwaysAllowed || forMachines || slices.ContainsFunc(names(), is) {
 			next.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, "this page answers only to an IP address, localhost and the name of its node (remedy: add other names to hosts in [api])", http.StatusMisdirectedRequest)
+		http.Error(w, "this page answers only to an IP address, localhost and the name of its node "+
+			"(remedy: add other names to hosts in [api])", http.StatusMisdirectedRequest)
 	})
 }

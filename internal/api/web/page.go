@@ -30,8 +30,9 @@ var assemble = sync.OnceValues(func() ([]byte, string) {
 		sum := sha256.Sum256([]byte(text))
 		return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
 	}
-	return []byte(whole), fmt.Sprintf("default-src 'none'; connect-src 'self'; style-src %s; script-src %s; base-uri 'none'; "+
-		"form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'", hash(style), hash(script))
+	return []byte(whole), fmt.Sprintf("default-src 'none'; connect-src 'self'; style-src %s; script-src %s; "+
+		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "+
+		"require-trusted-types-for 'script'; trusted-types 'none'", hash(style), hash(script))
 })
 
 func servePage(w http.ResponseWriter, _ *http.Request) {
