@@ -34,7 +34,13 @@ func (d detour) send() error {
 	udp, _ := binary.Append(nil, binary.BigEndian, []uint16{Port, Port, uint16(8 + len(payload)), 0})
 	// The kernel fills in the source, and uses the address given to Sendto as the next hop, whatever the packet's
 	// destination is.
-	packet := rawip.Packet{Source: netip.IPv4Unspecified(), Destination: d.to, Protocol: rawip.UDP, TTL: beaconTTL + 1, Payload: append(udp, payload...)}
+	packet := rawip.Packet{
+		Source:      netip.IPv4Unspecified(),
+		Destination: d.to,
+		Protocol:    rawip.UDP,
+		TTL:         beaconTTL + 1,
+		Payload:     append(udp, payload...),
+	}
 	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(routes[0].Gw.To4())})
 }
 

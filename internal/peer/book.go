@@ -83,7 +83,12 @@ func (b *Book) Hear(now time.Time, d Datagram) bool {
 		if d.Watched {
 			return false
 		}
-		e = &entry{links: make(map[string]time.Time), node: p.Node, expected: b.Expects != nil && b.Expects(p.Node, d.From), since: now}
+		e = &entry{
+			links:    make(map[string]time.Time),
+			node:     p.Node,
+			expected: b.Expects != nil && b.Expects(p.Node, d.From),
+			since:    now,
+		}
 		if !b.makeRoom(now, e) {
 			return false
 		}
@@ -177,7 +182,8 @@ func (b *Book) makeRoom(now time.Time, e *entry) bool {
 				namesake = run
 			}
 		}
-		if !other.expected && (e.expected || now.Sub(other.heard) > Silence) && (oldest == "" || other.heard.Before(b.peers[oldest].heard)) {
+		removable := !other.expected && (e.expected || now.Sub(other.heard) > Silence)
+		if removable && (oldest == "" || other.heard.Before(b.peers[oldest].heard)) {
 			oldest = run
 		}
 	}

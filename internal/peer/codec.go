@@ -93,7 +93,10 @@ type packer struct {
 const slack = 64
 
 // begin adds a page.
-func (p *packer) begin() { p.pages, p.left = append(p.pages, p.head), p.room }
+func (p *packer) begin() {
+	p.pages = append(p.pages, p.head)
+	p.left = p.room
+}
 
 // marshal is json.Marshal, but does not write six octets for each of <, > and &: a reason with many would leave no
 // room for the routers.
@@ -139,15 +142,18 @@ func decode(data []byte) (page, error) {
 	case p.Pages < 1 || p.Pages > maxPages || p.Page < 0 || p.Page >= p.Pages:
 		return page{}, fmt.Errorf("reading a peer's message: page %d of %d", p.Page, p.Pages)
 	case len(p.Serves) > MaxServes:
-		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed", len(p.Serves), MaxServes)
+		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed",
+			len(p.Serves), MaxServes)
 	case len(p.Unserved) > pageUnserved:
-		return page{}, fmt.Errorf("reading a peer's message: %d services without real servers, but at most %d are allowed", len(p.Unserved), pageUnserved)
+		return page{}, fmt.Errorf("reading a peer's message: %d services without real servers, but at most %d are allowed",
+			len(p.Unserved), pageUnserved)
 	case len(p.Keys) > MaxKeys:
 		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed", len(p.Keys), MaxKeys)
 	case p.Connections != nil && (p.Connections.Ago < 0 || p.Connections.Ago > maxAgo):
 		return page{}, fmt.Errorf("reading a peer's message: connections counted %d ms ago", p.Connections.Ago)
 	case p.Wants < 0 || p.Wants > MaxWants || p.Tells < 0 || p.Tells > MaxWants || len(p.Events) > MaxEvents:
-		return page{}, fmt.Errorf("reading a peer's message: invalid time of events: %d ms, requested %d ms", p.Tells, p.Wants)
+		return page{}, fmt.Errorf("reading a peer's message: invalid time of events: %d ms, requested %d ms",
+			p.Tells, p.Wants)
 	case p.Node == "" || p.Run == "":
 		return page{}, errors.New("reading a peer's message: the sender is missing")
 	}

@@ -79,7 +79,11 @@ type Message struct {
 // Equal reports whether two messages are equal.
 func (m *Message) Equal(n *Message) bool {
 	a, b := *m, *n
-	a.Routers, a.Heard, b.Routers, b.Heard = nil, nil, nil, nil // reflection is slow for a thousand of each
+	// Reflection is slow for a thousand of each.
+	a.Routers = nil
+	a.Heard = nil
+	b.Routers = nil
+	b.Heard = nil
 	return slices.Equal(m.Routers, n.Routers) && slices.Equal(m.Heard, n.Heard) && reflect.DeepEqual(a, b)
 }
 

@@ -113,9 +113,11 @@ func (s *Signer) record(now time.Time, run tag, number uint64) bool {
 	if last := s.heard[run]; number <= last.number {
 		return number == last.number && now.Sub(last.at) < Every
 	}
-	s.heard[run], s.number = sending{number, now}, max(s.number, number)
+	s.heard[run] = sending{number, now}
+	s.number = max(s.number, number)
 	if len(s.heard) > maxSigners {
-		lowest := slices.MinFunc(slices.Collect(maps.Keys(s.heard)), func(a, b tag) int { return cmp.Compare(s.heard[a].number, s.heard[b].number) })
+		byNumber := func(a, b tag) int { return cmp.Compare(s.heard[a].number, s.heard[b].number) }
+		lowest := slices.MinFunc(slices.Collect(maps.Keys(s.heard)), byNumber)
 		delete(s.heard, lowest)
 		return lowest != run
 	}

@@ -56,7 +56,8 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 			s.v4.SetControlMessage(ipv4.FlagTTL, true), s.v4.JoinGroup(&ifi, &net.UDPAddr{IP: group4.AsSlice()}))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("preparing the socket for messages between nodes on %s: %w", ifi.Name, err), conn.Close())
+		err = fmt.Errorf("preparing the socket for messages between nodes on %s: %w", ifi.Name, err)
+		return nil, errors.Join(err, conn.Close())
 	}
 	return s, nil
 }
