@@ -92,7 +92,10 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 			return false
 		}
 	}
-	h.again, h.still, h.last, h.series = 0, 0, now, min(h.series+1, seriesMost)
+	h.again = 0
+	h.still = 0
+	h.last = now
+	h.series = min(h.series+1, seriesMost)
 	return true
 }
 
@@ -119,7 +122,8 @@ func (s *supervisor) killHung() time.Duration {
 		}
 		if c.hang.checkHang(now, now-due, doing) {
 			c.hung = true
-			s.Log.Error("process hangs: replacing it", "role", role, "pid", c.PID, "silent", s.pulse.silent(role).Round(time.Millisecond))
+			silent := s.pulse.silent(role).Round(time.Millisecond)
+			s.Log.Error("process hangs: replacing it", "role", role, "pid", c.PID, "silent", silent)
 			s.signal(role, syscall.SIGKILL)
 			continue
 		}

@@ -94,7 +94,8 @@ func (s *supervisor) adopt() (bool, error) {
 	s.held = file(2, "lifeline")
 	for i, peer := range peers[Director] {
 		ends := state.Files[3+2*i:]
-		s.ends[Director][peer], s.ends[peer][Director] = descriptor(ends[0]), descriptor(ends[1])
+		s.ends[Director][peer] = descriptor(ends[0])
+		s.ends[peer][Director] = descriptor(ends[1])
 	}
 	s.pulseEnd = descriptor(state.Pulse)
 	s.deposit = descriptor(state.Deposit)
@@ -126,7 +127,8 @@ func (s *supervisor) adopt() (bool, error) {
 		})
 	}
 	// The previous program waited until the following flags were true.
-	s.children[Director].knowsRoles, s.children[Speaker].knowsRoles = true, true
+	s.children[Director].knowsRoles = true
+	s.children[Speaker].knowsRoles = true
 	s.children[Director].listens = true
 	if err := s.connect(); err != nil {
 		return false, err

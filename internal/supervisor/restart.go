@@ -144,7 +144,9 @@ func (s *supervisor) handleExit(e exit) error {
 		c.died = e.at
 		return s.startAgain(e.role)
 	}
-	if status, ok := errors.AsType[*exec.ExitError](e.err); ok && status.ExitCode() == Refused && e.role == Director && c.died.IsZero() {
+	status, exited := errors.AsType[*exec.ExitError](e.err)
+	refused := exited && status.ExitCode() == Refused
+	if refused && e.role == Director && c.died.IsZero() {
 		c.PID = 0
 		return ErrRefused
 	}
@@ -180,7 +182,8 @@ func (s *supervisor) recordExit(e exit) time.Duration {
 func (s *supervisor) restart(c *child, life time.Duration) error {
 	delay, looping := c.backoff.died(life)
 	if looping && c.Role != Checker {
-		return fmt.Errorf("the %s process died %d times in a row (last: %s): %w", c.Role, c.backoff.unsettledLives, c.LastExit, ErrCrashLoop)
+		return fmt.Errorf("the %s process died %d times in a row (last: %s): %w",
+			c.Role, c.backoff.unsettledLives, c.LastExit, ErrCrashLoop)
 	}
 	if delay > 0 {
 		s.Log.Warn("process keeps dying", "role", c.Role, "restart_in", delay)

@@ -133,7 +133,8 @@ func (s *supervisor) open() (err error) {
 		if err != nil {
 			return fmt.Errorf("connecting the director process and %s: %w", peer, err)
 		}
-		s.ends[Director][peer], s.ends[peer][Director] = a, b
+		s.ends[Director][peer] = a
+		s.ends[peer][Director] = b
 	}
 	return s.connect()
 }

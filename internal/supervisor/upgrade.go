@@ -57,7 +57,9 @@ type upgrade struct {
 func (s *supervisor) beginUpgrade() {
 	s.Log.Info("upgrading")
 	s.begun++
-	s.program, s.late, s.problem = s.begun, time.After(s.upgradeTimeout), ""
+	s.program = s.begun
+	s.late = time.After(s.upgradeTimeout)
+	s.problem = ""
 }
 
 // advanceUpgrade kills the next process that does not run the right program.
@@ -114,7 +116,8 @@ func (s *supervisor) handleReady(m Message) {
 	var ready Ready
 	// The message might come from, or name, a process that has died since.
 	if m.Decode(&ready) == nil && ready.Director == director.PID && ready.Speaker == speaker.PID {
-		director.knowsRoles, speaker.knowsRoles = true, true
+		director.knowsRoles = true
+		speaker.knowsRoles = true
 		s.silent = nil
 	}
 }
@@ -135,6 +138,10 @@ func (s *supervisor) handleLate() {
 // undo returns all processes to the supervisor's program.
 func (s *supervisor) undo(reason error) {
 	s.Log.Error("upgrade undone", "reason", reason)
-	s.program, s.proven, s.late, s.silent, s.problem = 0, nil, time.After(s.upgradeTimeout), nil, reason.Error()
+	s.program = 0
+	s.proven = nil
+	s.late = time.After(s.upgradeTimeout)
+	s.silent = nil
+	s.problem = reason.Error()
 	s.sendChildren()
 }
