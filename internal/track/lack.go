@@ -57,7 +57,9 @@ type LackRecord struct {
 // See records what a host lacks now. The argument patience is how long a lack has to last before it counts.
 func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	before := r.debounce.Status()
-	r.Lack, r.latest, r.debounce.DownDelay = found, cmp.Or(found.What, r.latest), patience
+	r.Lack = found
+	r.latest = cmp.Or(found.What, r.latest)
+	r.debounce.DownDelay = patience
 	r.debounce.See(now, found.What == "")
 	switch after := r.debounce.Status(); {
 	case before == Down && after == Up:

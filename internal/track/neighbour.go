@@ -39,6 +39,10 @@ func (s Neighbour) checker() (healthcheck.Checker, error) {
 			// For example, the interface does not exist.
 			return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonUnreachable, Detail: err.Error()}
 		}
-		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: ReasonSilent, Detail: fmt.Sprintf("of %s on %s", t.Address.Addr(), s.Interface)}
+		return healthcheck.Result{
+			Outcome: healthcheck.Fail,
+			Reason:  ReasonSilent,
+			Detail:  fmt.Sprintf("of %s on %s", t.Address.Addr(), s.Interface),
+		}
 	}, nil
 }

@@ -48,7 +48,8 @@ func (s Process) checker() (healthcheck.Checker, error) {
 	if s.Name == "" || strings.ContainsAny(s.Name, "/\x00") {
 		return nil, fmt.Errorf("process %q: not the name of a program", s.Name)
 	}
-	s.Root, s.AtLeast = cmp.Or(s.Root, "/proc"), max(s.AtLeast, 1)
+	s.Root = cmp.Or(s.Root, "/proc")
+	s.AtLeast = max(s.AtLeast, 1)
 	return (&processCheck{Process: s}).check, nil
 }
 
