@@ -34,7 +34,8 @@ func Kernel() Timer {
 // deliver passes an expiry on, if there was one. It returns false, so that the runtime calls it after the next one.
 func (t *kernelTimer) deliver(fd uintptr) bool {
 	var expiries uint64
-	if _, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&expiries)), unsafe.Sizeof(expiries)); errno == 0 {
+	_, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&expiries)), unsafe.Sizeof(expiries))
+	if errno == 0 {
 		syncx.Offer(t.c, time.Now())
 	}
 	return false

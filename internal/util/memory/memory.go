@@ -40,7 +40,8 @@ func readHeap() heap {
 // worthTrimming reports whether the heap has grown by a quarter since it was trimmed, and the work that made it grow
 // has ended. A busy process would need the memory again at once.
 func worthTrimming(trimmed, before, now heap) bool {
-	kept := trimmed.held - min(trimmed.held, trimmed.live) // the runtime could not return this, for example parts of large pages
+	// The runtime could not return this, for example parts of large pages.
+	kept := trimmed.held - min(trimmed.held, trimmed.live)
 	spare := now.held - min(now.held, min(now.live, trimmed.live)+kept)
 	return spare >= max(leastSpare, trimmed.live/4) && now.allocated-before.allocated <= spare/8
 }

@@ -30,7 +30,9 @@ func Sockets[T any](ctx context.Context, request []byte, keep func(body []byte) 
 	return list(ctx, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, keep)
 }
 
-func list[T any](ctx context.Context, protocol int, kind uint16, request []byte, keep func([]byte) (T, bool)) ([]T, error) {
+func list[T any](
+	ctx context.Context, protocol int, kind uint16, request []byte, keep func([]byte) (T, bool),
+) ([]T, error) {
 	return Whole(ctx, func() (kept []T, err error) {
 		err = dumpOnce(protocol, kind, request, func(body []byte) {
 			if entry, ok := keep(body); ok {

@@ -64,8 +64,13 @@ func Parse(b []byte) (p Packet, ok bool) {
 		header := int(b[0]&0xf) * 4
 		fragment := binary.BigEndian.Uint16(b[6:]) & 0x1fff
 		p = Packet{
-			Source: netip.AddrFrom4([4]byte(b[12:])), Destination: netip.AddrFrom4([4]byte(b[16:])), Protocol: b[9], TTL: b[8], Class: b[1],
-			ID: binary.BigEndian.Uint16(b[4:]), Length: int(binary.BigEndian.Uint16(b[2:])),
+			Source:      netip.AddrFrom4([4]byte(b[12:])),
+			Destination: netip.AddrFrom4([4]byte(b[16:])),
+			Protocol:    b[9],
+			TTL:         b[8],
+			Class:       b[1],
+			ID:          binary.BigEndian.Uint16(b[4:]),
+			Length:      int(binary.BigEndian.Uint16(b[2:])),
 		}
 		if header < Header4 || header > len(b) || p.Length < header {
 			return Packet{}, false
@@ -76,8 +81,13 @@ func Parse(b []byte) (p Packet, ok bool) {
 		return p, true
 	case len(b) >= Header6 && b[0]>>4 == 6:
 		p = Packet{
-			Source: netip.AddrFrom16([16]byte(b[8:])), Destination: netip.AddrFrom16([16]byte(b[24:])), Protocol: b[6], TTL: b[7], Class: b[0]<<4 | b[1]>>4,
-			ID: binary.BigEndian.Uint16(b[2:]), Length: Header6 + int(binary.BigEndian.Uint16(b[4:])),
+			Source:      netip.AddrFrom16([16]byte(b[8:])),
+			Destination: netip.AddrFrom16([16]byte(b[24:])),
+			Protocol:    b[6],
+			TTL:         b[7],
+			Class:       b[0]<<4 | b[1]>>4,
+			ID:          binary.BigEndian.Uint16(b[2:]),
+			Length:      Header6 + int(binary.BigEndian.Uint16(b[4:])),
 		}
 		p.Payload = b[Header6:min(p.Length, len(b))]
 		return p, true
@@ -88,7 +98,8 @@ func Parse(b []byte) (p Packet, ok bool) {
 // Checksum computes the TCP, UDP or ICMPv6 checksum of the payload and the pseudo-header. It is 0
 // if the payload already contains the right one.
 func (p Packet) Checksum() uint16 {
-	return Checksum(p.Source.AsSlice(), p.Destination.AsSlice(), []byte{0, p.Protocol}, binary.BigEndian.AppendUint16(nil, uint16(len(p.Payload))), p.Payload)
+	length := binary.BigEndian.AppendUint16(nil, uint16(len(p.Payload)))
+	return Checksum(p.Source.AsSlice(), p.Destination.AsSlice(), []byte{0, p.Protocol}, length, p.Payload)
 }
 
 // Checksum returns the checksum of RFC 1071. Only the last part may have an odd length.

@@ -36,7 +36,9 @@ func Safe(path string) error {
 }
 
 // interpreters lists programs that run the first file among their arguments.
-var interpreters = []string{"ash", "bash", "dash", "env", "ksh", "lua", "node", "perl", "php", "python", "ruby", "sh", "tclsh", "zsh"}
+var interpreters = []string{
+	"ash", "bash", "dash", "env", "ksh", "lua", "node", "perl", "php", "python", "ruby", "sh", "tclsh", "zsh",
+}
 
 // SafeCommand is Safe for a whole command. If an interpreter runs as root, its script must be as safe as a program, but
 // need not be executable. Other arguments name data, which any user may own.
@@ -47,7 +49,8 @@ func SafeCommand(args []string, user string) error {
 	if err := Safe(args[0]); err != nil {
 		return err
 	}
-	if as, err := lookUp(user); err != nil || as.uid != 0 || !slices.Contains(interpreters, strings.TrimRight(filepath.Base(args[0]), ".0123456789")) {
+	name := strings.TrimRight(filepath.Base(args[0]), ".0123456789")
+	if as, err := lookUp(user); err != nil || as.uid != 0 || !slices.Contains(interpreters, name) {
 		return nil
 	}
 	for _, arg := range args[1:] {

@@ -62,7 +62,8 @@ func resolve(text string, private bool) (string, error) {
 	name, credential := strings.CutPrefix(where, "credential ")
 	switch {
 	case credential && errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("%w (remedy: add LoadCredential=%s:FILE to the unit, then run systemctl restart haldir)", ErrNoCredential, name)
+		return "", fmt.Errorf("%w (remedy: add LoadCredential=%s:FILE to the unit, then run systemctl restart haldir)",
+			ErrNoCredential, name)
 	case err != nil:
 		return "", err
 	case line == "":

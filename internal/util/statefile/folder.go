@@ -97,7 +97,10 @@ func (f *Folder) SetAsideDamaged(consequence string, err error) bool {
 		err = damaged.SetAside()
 	}
 	f.problems.Set(problems.Kind{
-		Subject: damaged.Path, Log: "ignoring an unreadable state file: " + consequence, Level: slog.LevelError, After: ": " + consequence,
+		Subject: damaged.Path,
+		Log:     "ignoring an unreadable state file: " + consequence,
+		Level:   slog.LevelError,
+		After:   ": " + consequence,
 	}, err)
 	return true
 }

@@ -56,7 +56,9 @@ func SetAside(path string) (kept string, err error) {
 			kept = fmt.Sprintf("%s.%d", kept, i+1)
 		}
 		err = os.Rename(path, kept)
-		if !errors.Is(err, syscall.EISDIR) && !errors.Is(err, syscall.ENOTDIR) && !errors.Is(err, syscall.ENOTEMPTY) && !errors.Is(err, syscall.EEXIST) {
+		otherType := errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.ENOTDIR)
+		occupied := errors.Is(err, syscall.ENOTEMPTY) || errors.Is(err, syscall.EEXIST)
+		if !otherType && !occupied {
 			break
 		}
 	}

@@ -69,7 +69,10 @@ func Write(path string, fn func(io.Writer) error) error {
 
 // Replace replaces a file with data. Its mode is 0600, because it may contain a password.
 func Replace(path string, data []byte) error {
-	return replace(path, func(f *os.File) error { _, err := f.Write(data); return err })
+	return replace(path, func(f *os.File) error {
+		_, err := f.Write(data)
+		return err
+	})
 }
 
 // Install replaces or creates a file in a folder of the operator, where PATH.new may be a draft that has to stay. An

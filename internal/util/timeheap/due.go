@@ -58,7 +58,8 @@ func (q *Queue[T]) Remove(item T) {
 	}
 	hole := s.place - 1
 	last := (*q)[len(*q)-1]
-	*q, s.place = slices.Delete(*q, len(*q)-1, len(*q)), 0
+	*q = slices.Delete(*q, len(*q)-1, len(*q))
+	s.place = 0
 	if hole < len(*q) {
 		q.fill(hole, last)
 	}
