@@ -44,7 +44,8 @@ func writeManual(folder, reference, readme string) error {
 	}
 	return errors.Join(
 		doc.GenManTree(root, header, folder),
-		os.WriteFile(filepath.Join(folder, "haldir.8"), firstPage(root, string(intro), date), 0o644), // replaces the page of GenManTree
+		// This replaces the page of GenManTree.
+		os.WriteFile(filepath.Join(folder, "haldir.8"), firstPage(root, string(intro), date), 0o644),
 		os.WriteFile(filepath.Join(folder, "haldir.toml.5"), referencePage(string(text), date), 0o644),
 		root.GenBashCompletionFileV2(filepath.Join(folder, "haldir.bash"), true),
 		root.GenZshCompletionFile(filepath.Join(folder, "_haldir")),
@@ -74,7 +75,12 @@ func firstPage(root *cobra.Command, readme string, date time.Time) []byte {
 	guide, _, _ = strings.Cut(guide, "\n## ")
 	guide = installation.ReplaceAllString(guide, "")
 	var b strings.Builder
-	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n# NAME\nhaldir - %s\n# SYNOPSIS\n**haldir** *COMMAND*\n\n# QUICK START%s\n# COMMANDS\n", date.Format("Jan 2006"), root.Short, guide)
+	fmt.Fprintf(&b, "haldir 8 %q haldir Haldir\n==\n"+
+		"# NAME\nhaldir - %s\n"+
+		"# SYNOPSIS\n**haldir** *COMMAND*\n\n"+
+		"# QUICK START%s\n"+
+		"# COMMANDS\n",
+		date.Format("Jan 2006"), root.Short, guide)
 	for _, cmd := range root.Commands() {
 		if cmd.IsAvailableCommand() {
 			fmt.Fprintf(&b, "**haldir-%s**(8)\n: %s\n\n", cmd.Name(), cmd.Short)
@@ -99,7 +105,8 @@ func referencePage(text string, date time.Time) []byte {
 	text = contents.ReplaceAllString("## "+text, "")
 	text = section.ReplaceAllStringFunc(text, strings.ToUpper)
 	text = item.ReplaceAllString(text, "$1  ") // a line break, without a bullet and an empty line
-	return render(fmt.Sprintf("haldir.toml 5 %q haldir Haldir\n==\n# NAME\nhaldir.toml - the configuration of haldir\n\n%s\n"+
+	return render(fmt.Sprintf("haldir.toml 5 %q haldir Haldir\n==\n"+
+		"# NAME\nhaldir.toml - the configuration of haldir\n\n%s\n"+
 		"# SEE ALSO\n**haldir**(8), and complete files in /usr/share/doc/haldir/examples/\n", date.Format("Jan 2006"), text))
 }
 
