@@ -31,7 +31,9 @@ func request(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, error) {
 	return encode(arp.OperationRequest, mac, from, make(net.HardwareAddr, len(mac)), addr)
 }
 
-func encode(op arp.Operation, mac net.HardwareAddr, sender netip.Addr, target net.HardwareAddr, addr netip.Addr) ([]byte, error) {
+func encode(
+	op arp.Operation, mac net.HardwareAddr, sender netip.Addr, target net.HardwareAddr, addr netip.Addr,
+) ([]byte, error) {
 	if !addr.Is4() {
 		return nil, fmt.Errorf("%s: ARP supports only IPv4 addresses: %w", addr, errors.ErrUnsupported)
 	}

@@ -145,7 +145,10 @@ func awaitRoom(conn *packet.Conn) error {
 
 func (p *packetPort) Current() bool {
 	now, err := rawip.Interface(p.ifi.Name)
-	return err == nil && now.Index == p.ifi.Index && bytes.Equal(now.HardwareAddr, p.ifi.HardwareAddr) && forwards(p.ifi.Name) == p.router
+	if err != nil || now.Index != p.ifi.Index {
+		return false
+	}
+	return bytes.Equal(now.HardwareAddr, p.ifi.HardwareAddr) && forwards(p.ifi.Name) == p.router
 }
 
 func (p *packetPort) Close() error { return errors.Join(p.conn.Close(), p.conn6.Close()) }

@@ -57,8 +57,11 @@ func Probe(ctx context.Context, ifname string, addr netip.Addr, wait time.Durati
 
 // Reach reports whether any station has the address addr. Unlike Probe, it returns at the first answer. The result
 // found is false if no station answered.
-func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Duration) (first Answer, found bool, err error) {
-	err = query(ctx, Question{Interface: ifname, Address: addr, Wait: wait}, []netip.Addr{addr}, func(c Claim, after time.Duration) bool {
+func Reach(
+	ctx context.Context, ifname string, addr netip.Addr, wait time.Duration,
+) (first Answer, found bool, err error) {
+	question := Question{Interface: ifname, Address: addr, Wait: wait}
+	err = query(ctx, question, []netip.Addr{addr}, func(c Claim, after time.Duration) bool {
 		first = Answer{MAC: c.MAC, After: after}
 		found = true
 		return true
@@ -71,7 +74,9 @@ func Reach(ctx context.Context, ifname string, addr netip.Addr, wait time.Durati
 
 // ReachAll is Reach for several addresses of one family at once. The result maps each address to the MAC address in the
 // first answer from another host. It omits addresses that got no such answer.
-func ReachAll(ctx context.Context, ifname string, addrs []netip.Addr, wait time.Duration) (map[netip.Addr]net.HardwareAddr, error) {
+func ReachAll(
+	ctx context.Context, ifname string, addrs []netip.Addr, wait time.Duration,
+) (map[netip.Addr]net.HardwareAddr, error) {
 	first := make(map[netip.Addr]net.HardwareAddr)
 	own := sync.OnceValue(ownMACs)
 	err := query(ctx, Question{Interface: ifname, Wait: wait}, addrs, func(c Claim, _ time.Duration) bool {

@@ -53,7 +53,8 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 			var claim Claim
 			claim, err = receive(conn, until, parse)
 			concerns := slices.Contains(addrs, claim.Address)
-			if err == nil && (concerns || slices.Contains(addrs, claim.Asked)) && !returns.own(claim) && concerns && heard(claim, time.Since(start)) {
+			related := concerns || slices.Contains(addrs, claim.Asked)
+			if err == nil && related && !returns.own(claim) && concerns && heard(claim, time.Since(start)) {
 				return nil
 			}
 		}
@@ -167,7 +168,10 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 		return fmt.Errorf("listening for neighbour advertisements on %s: %w", ifname, err)
 	}
 	listeners, ctx := errgroup.WithContext(ctx) // ends at the latest when Wait returns
-	context.AfterFunc(ctx, func() { _, _ = conn.Close(), conn6.Close() })
+	context.AfterFunc(ctx, func() {
+		_ = conn.Close()
+		_ = conn6.Close()
+	})
 	handle := func(c Claim) {
 		claims := c.Address.IsValid() && held(c.Address)
 		asks := c.Asked.IsValid() && held(c.Asked)

@@ -95,7 +95,9 @@ func (s DNS) question() (dnsmessage.Question, error) {
 // strayLimit is the number of unrelated datagrams after which the check fails.
 const strayLimit = 16
 
-func (s DNS) receiveUDP(ctx context.Context, conn net.Conn, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
+func (s DNS) receiveUDP(
+	ctx context.Context, conn net.Conn, t Target, id uint16, q dnsmessage.Question, query []byte,
+) Result {
 	reply := make([]byte, datagramLimit)
 	for range strayLimit {
 		n, err := conn.Read(reply)
@@ -204,8 +206,11 @@ func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage
 		return 0, nil, fmt.Errorf("reading the question: %w", err)
 	}
 	// A server that refuses the query may omit the question.
-	if len(questions) > 0 && (questions[0].Type != q.Type || !strings.EqualFold(questions[0].Name.String(), q.Name.String())) {
-		return 0, nil, errStray
+	if len(questions) > 0 {
+		first := questions[0]
+		if first.Type != q.Type || !strings.EqualFold(first.Name.String(), q.Name.String()) {
+			return 0, nil, errStray
+		}
 	}
 	for err == nil {
 		var answer dnsmessage.Resource

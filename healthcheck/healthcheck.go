@@ -83,7 +83,9 @@ func (t Target) validateTiming() error {
 		return fmt.Errorf("source %s: type %s does not support a source", t.Source, t.Type)
 	case t.Every < MinEvery:
 		return fmt.Errorf("every %s: shorter than %s", t.Every, MinEvery)
-	case t.EveryDoubt != 0 && t.EveryDoubt < MinEvery, t.EveryDown != 0 && t.EveryDown < MinEvery, t.EverySteady != 0 && t.EverySteady < MinEvery:
+	case t.EveryDoubt != 0 && t.EveryDoubt < MinEvery,
+		t.EveryDown != 0 && t.EveryDown < MinEvery,
+		t.EverySteady != 0 && t.EverySteady < MinEvery:
 		return fmt.Errorf("an interval is shorter than %s", MinEvery)
 	case t.Timeout <= 0:
 		return fmt.Errorf("timeout %s: must be more than 0", t.Timeout)

@@ -79,7 +79,8 @@ type httpProbe struct {
 
 func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	p := &httpProbe{body: s.Body}
-	s.Method, s.Path = cmp.Or(s.Method, http.MethodGet), cmp.Or(s.Path, "/")
+	s.Method = cmp.Or(s.Method, http.MethodGet)
+	s.Path = cmp.Or(s.Path, "/")
 	if !httpguts.ValidHeaderFieldName(s.Method) || s.Method == http.MethodConnect {
 		return nil, fmt.Errorf("method %q: not a method for a check", s.Method)
 	}

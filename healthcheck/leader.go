@@ -17,7 +17,8 @@ func (t Target) denies(r Result) bool {
 	case ReasonStatus:
 		// With 404 and its like the server has not understood the question. With the others it has failed, or a proxy
 		// has not reached it.
-		return !slices.ContainsFunc([]string{"status 4", "status 500", "status 502", "status 504"}, func(s string) bool { return strings.HasPrefix(r.Detail, s) })
+		unclear := []string{"status 4", "status 500", "status 502", "status 504"}
+		return !slices.ContainsFunc(unclear, func(s string) bool { return strings.HasPrefix(r.Detail, s) })
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
 		ReasonTLS, ReasonCertificate, ReasonExpires, ReasonLogin, ReasonError:
 		return false
@@ -40,7 +41,9 @@ func checkLeader(ctx context.Context, now time.Time, check Checker, t Target) Re
 		}
 	}
 	if t.denies(r) {
-		r.Reason, r.Detail, r.Decided = ReasonNotLeader, r.text(), true
+		r.Detail = r.text()
+		r.Reason = ReasonNotLeader
+		r.Decided = true
 	}
 	return r
 }
@@ -69,8 +72,12 @@ func ownAddresses() (own []netip.Addr) {
 func (e *entry) excuse(r Result) Result {
 	if r.Outcome != Fail || r.Reason == ReasonNotLeader {
 		e.unanswered = 0
-	} else if e.unanswered++; e.verdict.Reason == ReasonNotLeader && e.unanswered < e.target.Fall {
-		r.Reason, r.Detail = ReasonNotLeader, "no answer to the last check: "+r.text()
+		return r
+	}
+	e.unanswered++
+	if e.verdict.Reason == ReasonNotLeader && e.unanswered < e.target.Fall {
+		r.Detail = "no answer to the last check: " + r.text()
+		r.Reason = ReasonNotLeader
 	}
 	return r
 }

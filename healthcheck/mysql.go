@@ -30,7 +30,10 @@ func (s MySQL) checker() (Checker, error) {
 		r := login.run()
 		if r.Reason == ReasonTimeout {
 			// The server counts interrupted logins, and finally blocks this host.
-			conn.last = func() { login.run(); conn.drain() }
+			conn.last = func() {
+				login.run()
+				conn.drain()
+			}
 			conn.lastFor = mysqlPatience
 		} else {
 			conn.letServerClose()

@@ -12,12 +12,19 @@ const onceLimit = 256
 
 // Once checks each target once, many at the same time. It calls report with each result as it arrives, one call
 // at a time. It returns after the last result, or with the error of ctx.
-func Once(ctx context.Context, targets []Target, log *slog.Logger, report func(t Target, r Result, took time.Duration)) error {
+func Once(
+	ctx context.Context,
+	targets []Target,
+	log *slog.Logger,
+	report func(t Target, r Result, took time.Duration),
+) error {
 	return NewRunner(nil, log).Once(ctx, targets, report)
 }
 
 // Once is like the function [Once], but also supports the types added with Extend. Do not use it together with Run.
-func (r *Runner) Once(ctx context.Context, targets []Target, report func(t Target, r Result, took time.Duration)) error {
+func (r *Runner) Once(
+	ctx context.Context, targets []Target, report func(t Target, r Result, took time.Duration),
+) error {
 	var reporting sync.Mutex
 	var all sync.WaitGroup
 	slots := make(chan struct{}, onceLimit)

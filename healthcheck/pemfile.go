@@ -61,22 +61,28 @@ func (f *pemFiles[T]) get() (T, error) {
 
 // trusted returns the certificate authorities in a file.
 func trusted(path string) *pemFiles[*x509.CertPool] {
-	return &pemFiles[*x509.CertPool]{what: "the authorities", paths: []string{path}, make: func(texts [][]byte) (*x509.CertPool, error) {
+	parse := func(texts [][]byte) (*x509.CertPool, error) {
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM(texts[0]) {
 			return nil, fmt.Errorf("%w: %s has no certificate in PEM form", errCannot, path)
 		}
 		return pool, nil
-	}}
+	}
+	return &pemFiles[*x509.CertPool]{what: "the authorities", paths: []string{path}, make: parse}
 }
 
 // ownCertificate returns the client certificate of a check.
 func ownCertificate(certificate, key string) *pemFiles[*tls.Certificate] {
-	return &pemFiles[*tls.Certificate]{what: "the check's own certificate", paths: []string{certificate, key}, make: func(texts [][]byte) (*tls.Certificate, error) {
+	parse := func(texts [][]byte) (*tls.Certificate, error) {
 		pair, err := tls.X509KeyPair(texts[0], texts[1])
 		if err != nil {
 			return nil, fmt.Errorf("%w: certificate %s with key %s: %w", errCannot, certificate, key, err)
 		}
 		return &pair, nil
-	}}
+	}
+	return &pemFiles[*tls.Certificate]{
+		what:  "the check's own certificate",
+		paths: []string{certificate, key},
+		make:  parse,
+	}
 }

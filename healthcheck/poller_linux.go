@@ -68,7 +68,8 @@ func (p *poller) watch() {
 		var failed error
 		err := p.raw.Read(func(gate uintptr) bool {
 			// The gate opens for one event.
-			failed = unix.EpollCtl(int(gate), unix.EPOLL_CTL_MOD, p.fd, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT})
+			event := &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT}
+			failed = unix.EpollCtl(int(gate), unix.EPOLL_CTL_MOD, p.fd, event)
 			return failed != nil || readyNow(int(gate), passed) > 0
 		})
 		if err != nil {
@@ -91,7 +92,8 @@ func (p *poller) wake() { p.arm <- struct{}{} }
 
 // add watches a socket until the socket is closed. Each time the socket becomes ready, there is one event.
 func (p *poller) add(socket int) error {
-	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, socket, &unix.EpollEvent{Events: unix.EPOLLOUT | unix.EPOLLET, Fd: int32(socket)})
+	event := &unix.EpollEvent{Events: unix.EPOLLOUT | unix.EPOLLET, Fd: int32(socket)}
+	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, socket, event)
 }
 
 func (p *poller) each(f func(socket int, events uint32)) {

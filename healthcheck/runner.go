@@ -150,8 +150,12 @@ func (r *Runner) History(ctx context.Context, ids []string) (records map[string]
 // query runs fn on the loop.
 func (r *Runner) query(ctx context.Context, fn func(*scheduler)) error {
 	done := make(chan struct{})
+	run := func(b *scheduler) {
+		defer close(done)
+		fn(b)
+	}
 	select {
-	case r.queries <- func(b *scheduler) { defer close(done); fn(b) }:
+	case r.queries <- run:
 		<-done
 		return nil
 	case <-ctx.Done():

@@ -112,7 +112,8 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 		switch {
 		case e == nil:
 			e = b.add(now, t, check, err, known[t.ID], len(targets))
-		case e.target.Type != t.Type || e.target.Address != t.Address || e.target.Real != t.Real || e.state == refused || err != nil:
+		case e.target.Type != t.Type, e.target.Address != t.Address, e.target.Real != t.Real,
+			e.state == refused, err != nil:
 			b.remove(e)
 			e = b.add(now, t, check, err, Verdict{}, len(targets))
 		default:
@@ -268,8 +269,9 @@ func (b *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took
 	}
 	e.history = e.history.add(now, v.Status, r, took)
 	b.schedule(now, e)
-	urgent := e.published.IsZero() || v.Status != before.Status || v.Reason != before.Reason || v.Warning != before.Warning ||
+	changed := v.Status != before.Status || v.Reason != before.Reason || v.Warning != before.Warning ||
 		v.Share != before.Share || v.Known != before.Known
+	urgent := e.published.IsZero() || changed
 	e.unsent = e.unsent || v.Detail != before.Detail || v.Rising != before.Rising || v.Falling != before.Falling
 	switch {
 	case urgent, now.Sub(e.published) >= refreshEvery && (e.unsent || !b.digests):
@@ -298,7 +300,8 @@ func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdic
 		v.Warning = r.Outcome != Moot
 		return v
 	}
-	h := Hysteresis{Status: v.Status, Rising: v.Rising, Falling: v.Falling}.Next(r.Outcome == Pass, e.rise(now), e.target.Fall)
+	current := Hysteresis{Status: v.Status, Rising: v.Rising, Falling: v.Falling}
+	h := current.Next(r.Outcome == Pass, e.rise(now), e.target.Fall)
 	if r.Decided {
 		h = Hysteresis{}.Next(r.Outcome == Pass, 1, 1)
 	}

@@ -69,7 +69,12 @@ func (s SMTP) greet(talk *dialogue) Result {
 	_, r := talk.expect(220, "the banner")
 	switch {
 	case r.Reason == ReasonTimeout && string(begun) == "220-":
-		return Result{Outcome: Pass, Reason: ReasonAnswered, Warning: true, Detail: "the server greets, but delays unknown clients"}
+		return Result{
+			Outcome: Pass,
+			Reason:  ReasonAnswered,
+			Warning: true,
+			Detail:  "the server greets, but delays unknown clients",
+		}
 	case r.Outcome != Pass:
 		return r
 	}
@@ -90,13 +95,16 @@ func addressLiteral(own net.Addr) string {
 
 func (s SMTP) ehlo(talk *dialogue) Result {
 	extensions, r := talk.ask("EHLO "+talk.helo, 250)
-	if r.Outcome == Pass && s.StartTLS && !talk.secure && !strings.Contains("\n"+strings.ToUpper(extensions)+"\n", "\nSTARTTLS\n") {
+	offered := strings.Contains("\n"+strings.ToUpper(extensions)+"\n", "\nSTARTTLS\n")
+	if r.Outcome == Pass && s.StartTLS && !talk.secure && !offered {
 		return failure(ReasonUnexpected, "the server does not offer STARTTLS")
 	}
 	return r
 }
 
-func (s SMTP) secure(ctx context.Context, now time.Time, t Target, conn *session, talk *dialogue, client *tlsClient) Result {
+func (s SMTP) secure(
+	ctx context.Context, now time.Time, t Target, conn *session, talk *dialogue, client *tlsClient,
+) Result {
 	if _, r := talk.ask("STARTTLS", 220); r.Outcome != Pass {
 		return r
 	}

@@ -21,5 +21,7 @@ func quoted(got []byte) string {
 
 // isHost reports whether text is a valid value for the Host header or the :authority pseudo-header.
 func isHost(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/?#@\"<>`, r) })
+	return !strings.ContainsFunc(text, func(r rune) bool {
+		return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/?#@\"<>`, r)
+	})
 }

@@ -41,7 +41,12 @@ type TLS struct {
 // TLSVersions returns the legal values of TLS.MinVersion, ascending.
 func TLSVersions() []string { return slices.Sorted(maps.Keys(tlsVersions)) }
 
-var tlsVersions = map[string]uint16{"1.0": tls.VersionTLS10, "1.1": tls.VersionTLS11, "1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
+var tlsVersions = map[string]uint16{
+	"1.0": tls.VersionTLS10,
+	"1.1": tls.VersionTLS11,
+	"1.2": tls.VersionTLS12,
+	"1.3": tls.VersionTLS13,
+}
 
 // tlsClient is a compiled TLS.
 type tlsClient struct {

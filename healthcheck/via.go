@@ -25,15 +25,18 @@ func throughVIP(check Checker) Checker {
 			return r
 		}
 		direct := t
-		direct.Address, direct.Real, direct.Mark = t.Real, t.Address, 0
+		direct.Address = t.Real
+		direct.Real = t.Address
+		direct.Mark = 0
 		second, cancel := context.WithTimeout(context.WithoutCancel(ctx), explainWithin)
 		defer cancel()
 		if context.Cause(ctx) == context.Canceled || check(second, now, direct).Outcome != Pass {
 			return r
 		}
-		r.Reason, r.Detail = ReasonVIP, fmt.Sprintf(
-			"%s for %s, but %s answers (remedy: run haldir realserver verify there, which checks the virtual address and the route of replies)",
+		r.Detail = fmt.Sprintf("%s for %s, but %s answers (remedy: run haldir realserver verify there, "+
+			"which checks the virtual address and the route of replies)",
 			r.Reason, t.Address, t.Real)
+		r.Reason = ReasonVIP
 		return r
 	}
 }

@@ -48,6 +48,9 @@ func (t Table) Replace(services Table) (changed Table) {
 
 // same reports whether two services are equal. It is fast if they share their destinations.
 func same(a, b *Service) bool {
-	return a.sameHead(b) &&
-		((len(a.Dests) == len(b.Dests) && (len(a.Dests) == 0 || &a.Dests[0] == &b.Dests[0])) || slices.Equal(a.Dests, b.Dests))
+	if !a.sameHead(b) {
+		return false
+	}
+	shared := len(a.Dests) == len(b.Dests) && (len(a.Dests) == 0 || &a.Dests[0] == &b.Dests[0])
+	return shared || slices.Equal(a.Dests, b.Dests)
 }

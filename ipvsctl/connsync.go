@@ -100,7 +100,9 @@ type SyncResult struct {
 // ReconcileSync starts and stops daemons until the desired ones are running. It never restarts a daemon that already
 // matches, and never stops one for which the function owned returns false. If such a foreign daemon prevents the start
 // of a desired one, the result lists a failure. ReconcileSync returns an error only if the daemons cannot be read.
-func ReconcileSync(ctx context.Context, h SyncHandle, desired []SyncDaemon, owned func(SyncDaemon) bool) (SyncResult, error) {
+func ReconcileSync(
+	ctx context.Context, h SyncHandle, desired []SyncDaemon, owned func(SyncDaemon) bool,
+) (SyncResult, error) {
 	var result SyncResult
 	live, err := h.SyncDaemons(ctx)
 	if err != nil {
@@ -123,7 +125,8 @@ func ReconcileSync(ctx context.Context, h SyncHandle, desired []SyncDaemon, owne
 			continue
 		case running >= 0 && !owned(live[running]):
 			if wanted >= 0 {
-				result.Failed = append(result.Failed, fmt.Errorf("starting %v: another program has started %v (remedy: ipvsadm --stop-daemon %v)",
+				result.Failed = append(result.Failed, fmt.Errorf("starting %v: "+
+					"another program has started %v (remedy: ipvsadm --stop-daemon %v)",
 					desired[wanted], live[running], role))
 			}
 			continue

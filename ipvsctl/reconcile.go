@@ -55,12 +55,19 @@ func (r *Reconciler) Load(ctx context.Context, desired Table, owned func(Service
 
 // ReconcileServices is like Reconcile, but reads and changes only the services with the given keys. The keys and the
 // desired table must be sorted.
-func (r *Reconciler) ReconcileServices(ctx context.Context, desired Table, keys []ServiceKey, owned func(ServiceKey) bool) (Result, error) {
+func (r *Reconciler) ReconcileServices(
+	ctx context.Context, desired Table, keys []ServiceKey, owned func(ServiceKey) bool,
+) (Result, error) {
 	read := func(ctx context.Context) (LiveTable, error) { return r.handle.ReadServices(ctx, keys) }
 	return r.reconcile(ctx, desired.Of(keys), owned, read)
 }
 
-func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(ServiceKey) bool, read func(context.Context) (LiveTable, error)) (Result, error) {
+func (r *Reconciler) reconcile(
+	ctx context.Context,
+	desired Table,
+	owned func(ServiceKey) bool,
+	read func(context.Context) (LiveTable, error),
+) (Result, error) {
 	desired = desired.Canonical()
 	live, err := read(ctx)
 	if err != nil {
@@ -87,7 +94,14 @@ func (r *Reconciler) reconcile(ctx context.Context, desired Table, owned func(Se
 
 // readBack returns the table after the operations. It normally reads only the changed services. It reads the whole
 // table if most services were changed, or if another program has changed the table.
-func (r *Reconciler) readBack(ctx context.Context, desired Table, before LiveTable, ops []Op, errs []error, read func(context.Context) (LiveTable, error)) (live LiveTable, err error) {
+func (r *Reconciler) readBack(
+	ctx context.Context,
+	desired Table,
+	before LiveTable,
+	ops []Op,
+	errs []error,
+	read func(context.Context) (LiveTable, error),
+) (live LiveTable, err error) {
 	keys := touched(ops)
 	if stale(ops, errs) || 2*len(keys) > len(before) {
 		if live, err = read(ctx); err != nil {
@@ -171,7 +185,8 @@ func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
 	failed := make([]OpError, len(rest))
 	for i, op := range rest {
 		err := causes[objectOf(op)]
-		if cause := causes[object{service: op.Service.Key}]; op.Kind == AddDest && errors.Is(err, ErrNoService) && cause != nil {
+		cause := causes[object{service: op.Service.Key}]
+		if op.Kind == AddDest && errors.Is(err, ErrNoService) && cause != nil {
 			err = fmt.Errorf("its service was not added: %w", cause)
 		}
 		if err == nil {
@@ -185,7 +200,8 @@ func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
 // ignored returns the error of an operation that the kernel has not executed, although it reported success.
 func ignored(op Op, live LiveTable) error {
 	service, _ := live.Find(op.Service.Key)
-	if slices.ContainsFunc(service.Dests, func(d LiveDest) bool { return d.Key == op.Dest.Key && d.Tunnel != op.Dest.Tunnel }) {
+	otherTunnel := func(d LiveDest) bool { return d.Key == op.Dest.Key && d.Tunnel != op.Dest.Tunnel }
+	if slices.ContainsFunc(service.Dests, otherTunnel) {
 		return fmt.Errorf("%w: %v (remedy: ipip without a checksum, or Linux 5.3 or newer)", ErrNoTunnel, op.Dest.Tunnel.Type)
 	}
 	return ErrNotTaken

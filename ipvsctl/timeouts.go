@@ -40,7 +40,8 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 		ours := f.of(&held.Set)
 		switch {
 		case want != 0:
-			*earlier, *ours = cmp.Or(*earlier, now), want
+			*earlier = cmp.Or(*earlier, now)
+			*ours = want
 			if now != want {
 				*f.of(&set) = want
 			}
@@ -56,7 +57,9 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 
 // KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. The function keep
 // must save the record. It is called before a timeout is changed, and again after a timeout was restored.
-func KeepTimeouts(ctx context.Context, h TimeoutHandle, held HeldTimeouts, desired Timeouts, keep func(HeldTimeouts) error) (Timeouts, error) {
+func KeepTimeouts(
+	ctx context.Context, h TimeoutHandle, held HeldTimeouts, desired Timeouts, keep func(HeldTimeouts) error,
+) (Timeouts, error) {
 	live, err := h.Timeouts(ctx)
 	if err != nil {
 		return Timeouts{}, err
@@ -65,7 +68,8 @@ func KeepTimeouts(ctx context.Context, h TimeoutHandle, held HeldTimeouts, desir
 	both := next
 	for _, f := range timeoutFields {
 		if *f.of(&both.Earlier) == 0 { // keep the original value until it is restored
-			*f.of(&both.Earlier), *f.of(&both.Set) = *f.of(&held.Earlier), *f.of(&held.Set)
+			*f.of(&both.Earlier) = *f.of(&held.Earlier)
+			*f.of(&both.Set) = *f.of(&held.Set)
 		}
 	}
 	if err := keep(both); err != nil {

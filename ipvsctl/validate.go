@@ -50,7 +50,8 @@ func (s *Service) validate(duplicate bool) (p problems) {
 	p.add(s.validateFlags())
 	p.add(s.validatePersistence())
 	if s.Key.FWMark == 0 {
-		p.refuse(s.OnePacket && s.Key.Protocol != UDP, "one-packet scheduling works with udp and firewall marks, not with %v", s.Key.Protocol)
+		p.refuse(s.OnePacket && s.Key.Protocol != UDP,
+			"one-packet scheduling works with udp and firewall marks, not with %v", s.Key.Protocol)
 		p.refuse(s.Key.Port == 0 && s.Persistence == 0, "port 0, which stands for every port, needs persistence")
 	}
 	for i, d := range s.Dests { // sorted, so a duplicate follows the original
@@ -154,7 +155,8 @@ func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
 		p.refuse(t.Type != GUE && t.Port != 0, "tunnel type %v has no port", t.Type)
 		unknown := t.Flags &^ tunnelFlags[t.Type]
 		p.refuse(unknown != 0, "tunnel type %v does not have the flags %#x", t.Type, uint16(unknown))
-		p.refuse(t.Flags&TunnelChecksum != 0 && t.Flags&TunnelRemoteChecksum != 0, "tunnel checksums are either local or remote, not both")
+		p.refuse(t.Flags&TunnelChecksum != 0 && t.Flags&TunnelRemoteChecksum != 0,
+			"tunnel checksums are either local or remote, not both")
 	}
 	return p
 }

@@ -99,7 +99,8 @@ func (w *ARPWatch) Stop() (ARPReport, error) {
 }
 
 func (w *ARPWatch) watch(ctx context.Context, address netip.Addr, every time.Duration) error {
-	question, err := arp.NewPacket(arp.OperationRequest, w.own, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), address)
+	unknown := make(net.HardwareAddr, 6)
+	question, err := arp.NewPacket(arp.OperationRequest, w.own, netip.IPv4Unspecified(), unknown, address)
 	if err != nil {
 		return fmt.Errorf("making a probe: %w", err)
 	}
@@ -143,7 +144,9 @@ func (w *ARPWatch) collect(address netip.Addr, deadline time.Time) ([]net.Hardwa
 		}
 		asked := p.Operation == arp.OperationReply && bytes.Equal(p.TargetHardwareAddr, w.own)
 		w.note(p.SenderHardwareAddr, asked)
-		known := slices.ContainsFunc(answers, func(mac net.HardwareAddr) bool { return bytes.Equal(mac, p.SenderHardwareAddr) })
+		known := slices.ContainsFunc(answers, func(mac net.HardwareAddr) bool {
+			return bytes.Equal(mac, p.SenderHardwareAddr)
+		})
 		if asked && !known {
 			answers = append(answers, slices.Clone(p.SenderHardwareAddr))
 		}

@@ -96,7 +96,8 @@ func (n *Node) awaitServing(ctx context.Context) error {
 
 // AwaitPool waits until each service in the node's kernel contains the given number of real servers.
 func (n *Node) AwaitPool(ctx context.Context, size int) error {
-	return Await(ctx, fmt.Sprintf("%d real servers in every service on %s", size, n.Name), func(ctx context.Context) error {
+	what := fmt.Sprintf("%d real servers in every service on %s", size, n.Name)
+	return Await(ctx, what, func(ctx context.Context) error {
 		status, err := n.Status(ctx)
 		if err != nil {
 			return err

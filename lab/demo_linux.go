@@ -118,7 +118,9 @@ func (d *demo) tick(t traffic.Tick) {
 	if d.ticks%10 != 0 {
 		return
 	}
-	parts := slicesx.Map(d.cluster.servers(), func(n *Node) string { return fmt.Sprintf("%s %d", n.Name, d.answered[n.Name]) })
+	parts := slicesx.Map(d.cluster.servers(), func(n *Node) string {
+		return fmt.Sprintf("%s %d", n.Name, d.answered[n.Name])
+	})
 	d.say("requests of the last second: %s, no answer %d", strings.Join(parts, ", "), d.failed)
 	d.failed = 0
 	clear(d.answered)
@@ -290,7 +292,8 @@ func (d *demo) scenes() ([]scene, error) {
 			step: Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
 		},
 		name: "A process dies.",
-		begins: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. The address stays, and another process still sends adverts.",
+		begins: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. "+
+			"The address stays, and another process still sends adverts.",
 			running[supervisor.Director]),
 		master: "d1", ends: "The process has restarted, and d1 is still master.",
 	}}, crash, []scene{{
@@ -307,7 +310,8 @@ func (d *demo) masterCrashes() scene {
 	return scene{
 		act: act{
 			phase: "crash", title: "d1 crashes", step: Step{Do: "crash", Node: "d1"}, floor: masterDown,
-			why: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert", interval, (masterDown - 3*interval).Round(time.Millisecond)),
+			why: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert",
+				interval, (masterDown - 3*interval).Round(time.Millisecond)),
 		},
 		name: "The master crashes.",
 		begins: fmt.Sprintf("All processes of d1 are killed, and its cable is cut. d2 takes over %v after d1's last advert.",

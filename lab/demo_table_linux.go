@@ -35,21 +35,31 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 		timers = max(timers, a.floor)
 		budget = max(budget, a.budget())
 		skipped += r.Skipped
-		rows = append(rows, []string{a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r)})
+		rows = append(rows, []string{
+			a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r),
+		})
 		if a.floor > 0 {
 			notes = append(notes, outage(a.floor)+": "+a.why+".")
 		}
 	}
-	rows = append(rows, []string{"The whole run", outage(longest), outage(timers), fmt.Sprint(lost), fmt.Sprint(sent), ""})
-	notes = append(notes, fmt.Sprintf("The budget is %s: a busy machine may add %v to the timers.", outage(budget), demoAllowance))
-	lines := append([]string{"Outage: from the last answered UDP request to the next one.", pace(d.spec.Client.UDP, sent, skipped)}, notes...)
+	rows = append(rows, []string{
+		"The whole run", outage(longest), outage(timers), fmt.Sprint(lost), fmt.Sprint(sent), "",
+	})
+	notes = append(notes, fmt.Sprintf("The budget is %s: a busy machine may add %v to the timers.",
+		outage(budget), demoAllowance))
+	lines := []string{
+		"Outage: from the last answered UDP request to the next one.",
+		pace(d.spec.Client.UDP, sent, skipped),
+	}
+	lines = append(lines, notes...)
 	if connections > 0 {
 		lines = append(lines, fmt.Sprintf("TCP: %d connections, %d without an answer.", connections, failed))
 	}
 	for _, remark := range remarks {
 		lines = append(lines, remark+".")
 	}
-	lines = append(lines, fmt.Sprintf("Of the client's requests, 99 %% were sent within %v of their planned time.", late.Round(100*time.Microsecond)))
+	lines = append(lines, fmt.Sprintf("Of the client's requests, 99 %% were sent within %v of their planned time.",
+		late.Round(100*time.Microsecond)))
 	return table(rows) + "\n  " + strings.Join(lines, "\n  ") + "\n" + d.downloadsTable()
 }
 
@@ -60,7 +70,9 @@ func pace(wanted int, sent, skipped uint64) string {
 		return text + "."
 	}
 	achieved := uint64(wanted) * sent / (sent + skipped)
-	return fmt.Sprintf("This machine was too slow for %d requests a second: the client sent only %d a second, and skipped the rest.", wanted, achieved)
+	return fmt.Sprintf("This machine was too slow for %d requests a second: "+
+		"the client sent only %d a second, and skipped the rest.",
+		wanted, achieved)
 }
 
 // outage formats the duration of an outage.
@@ -72,7 +84,8 @@ func outage(d time.Duration) string {
 }
 
 func served(r traffic.Report) string {
-	return strings.Join(slicesx.Map(r.Servers, func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }), ", ")
+	describe := func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }
+	return strings.Join(slicesx.Map(r.Servers, describe), ", ")
 }
 
 // judge returns the unexpected losses and outages as an error. If the client itself was late by more than an advert
@@ -85,7 +98,8 @@ func (d *demo) judge(reports []traffic.Report) (notes []string, fault error) {
 		switch {
 		case wrong == "":
 		case r.Sent > 0 && r.Lateness.P99 > d.spec.Lab.Interval:
-			notes = append(notes, fmt.Sprintf("%s: %s, but the machine was busy: the client itself was %v late", a.title, wrong, r.Lateness.P99.Round(time.Millisecond)))
+			notes = append(notes, fmt.Sprintf("%s: %s, but the machine was busy: the client itself was %v late",
+				a.title, wrong, r.Lateness.P99.Round(time.Millisecond)))
 		default:
 			faults = append(faults, fmt.Errorf("%s: %s", a.title, wrong))
 		}
@@ -103,7 +117,8 @@ func (a act) wrong(r traffic.Report) string {
 	case a.spotless && a.downloads.Kept < a.downloads.Opened:
 		return fmt.Sprintf("%d of %d downloads continued, expected all", a.downloads.Kept, a.downloads.Opened)
 	case r.Gap.Duration > a.floor+demoAllowance:
-		return fmt.Sprintf("the outage was %v, expected %v from the timers", r.Gap.Duration.Round(time.Millisecond), a.floor.Round(time.Millisecond))
+		return fmt.Sprintf("the outage was %v, expected %v from the timers",
+			r.Gap.Duration.Round(time.Millisecond), a.floor.Round(time.Millisecond))
 	}
 	return ""
 }

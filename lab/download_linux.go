@@ -61,7 +61,8 @@ func (d *download) read(conn net.Conn) {
 		var n int
 		n, err = r.Read(buffer)
 		d.mu.Lock()
-		d.state.Server, d.state.Bytes = strings.TrimSuffix(name, "\n"), d.state.Bytes+int64(n)
+		d.state.Server = strings.TrimSuffix(name, "\n")
+		d.state.Bytes += int64(n)
 		d.state.Silence = max(d.state.Silence, time.Since(d.last))
 		d.last = time.Now()
 		d.mu.Unlock()
@@ -91,7 +92,8 @@ func (d *Downloads) GoOn(ctx context.Context) error {
 	err := Await(ctx, "data on each download", func(context.Context) (waiting error) {
 		for i, one := range d.State() {
 			if one.Broken != "" {
-				broken = fmt.Errorf("the download by %s from %q broke after %d bytes: %s", one.Source, one.Server, one.Bytes, one.Broken)
+				broken = fmt.Errorf("the download by %s from %q broke after %d bytes: %s",
+					one.Source, one.Server, one.Bytes, one.Broken)
 				return nil
 			}
 			if one.Bytes == before[i].Bytes {

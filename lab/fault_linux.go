@@ -136,7 +136,9 @@ func (n *Node) port(change func(*netlink.Handle, netlink.Link) error) error {
 		return fmt.Errorf("%s has no port at the switch", n.Name)
 	}
 	ns := n.cluster.Node(Switch).ns
-	return ns.change("changing the switch port of", n.Name, func(link netlink.Link) error { return change(ns.links, link) })
+	return ns.change("changing the switch port of", n.Name, func(link netlink.Link) error {
+		return change(ns.links, link)
+	})
 }
 
 func isolate(links *netlink.Handle, link netlink.Link, on bool) error {

@@ -76,7 +76,8 @@ func (s Spec) writeService(b *strings.Builder, service Service, f networks) {
 	vip := host(f.segment, hostVIP)
 	fmt.Fprintf(b, "\n[[service]]\nname      = %q\nlisten    = [%q]\n",
 		traffic.StreamName(service.Name, vip), netip.AddrPortFrom(vip, service.Port))
-	fmt.Fprintf(b, "protocol  = %q\nscheduler = %q\nforward   = %q\n", service.Protocol, cmp.Or(service.Scheduler, "rr"), s.Lab.Forward)
+	fmt.Fprintf(b, "protocol  = %q\nscheduler = %q\nforward   = %q\n",
+		service.Protocol, cmp.Or(service.Scheduler, "rr"), s.Lab.Forward)
 	if service.Extra != "" {
 		b.WriteString(strings.TrimSuffix(service.Extra, "\n") + "\n")
 	}

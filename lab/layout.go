@@ -92,7 +92,8 @@ func host(network netip.Prefix, number int) netip.Addr {
 	b := network.Masked().Addr().AsSlice()
 	b[len(b)-1] = byte(number)
 	if network.Addr().Is6() {
-		b[len(b)-2], b[len(b)-1] = byte(number/100), byte(number/10%10<<4|number%10)
+		b[len(b)-2] = byte(number / 100)
+		b[len(b)-1] = byte(number/10%10<<4 | number%10)
 	}
 	address, _ := netip.AddrFromSlice(b)
 	return address
@@ -148,7 +149,13 @@ func (s Spec) layout() []place {
 		{name: Client, kind: KindClient, number: hostClient, gateway: hostRouter, mac: mac(0xc1)},
 	}
 	if s.Lab.PrivateReal {
-		places = append(places, place{name: Router2, kind: KindRouter, number: hostRouter, mac: mac(hostRouter2), private: true})
+		places = append(places, place{
+			name:    Router2,
+			kind:    KindRouter,
+			number:  hostRouter,
+			mac:     mac(hostRouter2),
+			private: true,
+		})
 	}
 	for i := range s.Lab.Directors {
 		places = append(places, place{

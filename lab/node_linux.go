@@ -77,7 +77,9 @@ func (n *Node) addresses(name string) ([]netip.Addr, error) {
 			return nil, fmt.Errorf("finding %s of %s: %w", name, n.Name, err)
 		}
 	}
-	present, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(link, netlink.FAMILY_ALL) })
+	present, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
+		return n.ns.links.AddrList(link, netlink.FAMILY_ALL)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses of %s: %w", n.Name, err)
 	}

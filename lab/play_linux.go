@@ -116,7 +116,8 @@ func begin(ctx context.Context, c *Cluster, watch func(traffic.Tick)) (*ClientRu
 		return nil, err
 	}
 	for _, stream := range c.Spec.streams() {
-		if err := client.Until(ctx, stream, "answers to all requests", func(t traffic.Tick) bool { return t.Sent > 0 && t.Good() == t.Sent }); err != nil {
+		allAnswered := func(t traffic.Tick) bool { return t.Sent > 0 && t.Good() == t.Sent }
+		if err := client.Until(ctx, stream, "answers to all requests", allAnswered); err != nil {
 			return nil, err
 		}
 	}

@@ -47,7 +47,8 @@ func (c *Cluster) WatchReplies(source netip.Addr) (*ReplyWatch, error) {
 		f = format6
 	}
 	var program []bpf.Instruction
-	for at, b := 0, source.AsSlice(); at < len(b); at += 4 {
+	b := source.AsSlice()
+	for at := 0; at < len(b); at += 4 {
 		program = append(program,
 			bpf.LoadAbsolute{Off: uint32(f.source + at), Size: 4},
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(b[at:]), SkipTrue: 1},

@@ -66,8 +66,13 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 func (r *recorder) begin(ctx context.Context) {
 	now := time.Now()
 	r.report = report.Report{
-		ID: "lab-" + now.UTC().Format("20060102T150405Z"), Title: r.cluster.Spec.title(), By: "haldir lab", Node: "the lab", From: now,
-		Fault: report.Fault{Name: "lab"}, Before: r.cluster.states(ctx),
+		ID:       "lab-" + now.UTC().Format("20060102T150405Z"),
+		Title:    r.cluster.Spec.title(),
+		By:       "haldir lab",
+		Node:     "the lab",
+		From:     now,
+		Fault:    report.Fault{Name: "lab"},
+		Before:   r.cluster.states(ctx),
 		Untested: []string{"Real networks, machines and clients: every part of the lab is on one machine."},
 	}
 }
@@ -95,7 +100,12 @@ func (c *Cluster) states(ctx context.Context) []report.State {
 // tick records the requests of a tenth of a second.
 func (r *recorder) tick(t traffic.Tick) {
 	p := r.pictures[t.Stream]
-	r.pictures[t.Stream] = report.Picture{From: cmp.Or(p.From, t.At), Step: 100, Good: append(p.Good, t.Good()), Bad: append(p.Bad, t.Sent-t.Good())}
+	r.pictures[t.Stream] = report.Picture{
+		From: cmp.Or(p.From, t.At),
+		Step: 100,
+		Good: append(p.Good, t.Good()),
+		Bad:  append(p.Bad, t.Sent-t.Good()),
+	}
 }
 
 // step records the next fault, the outage that the timers cause, and the outage and the lost requests with which it
@@ -133,7 +143,8 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	}
 	spec := r.cluster.Spec
 	r.report.Fault.Text = "In turn: " + strings.Join(slicesx.Map(r.steps, Step.String), ", ") + "."
-	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.", report.Duration(r.report.Announced.Outage))
+	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.",
+		report.Duration(r.report.Announced.Outage))
 	r.report.To = time.Now()
 	r.report.After = r.cluster.states(ctx)
 	r.report.Clients = &report.Clients{Node: "the client", Steps: r.connections}
@@ -162,7 +173,8 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 // recorded adverts show them.
 func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 	for _, n := range r.cluster.Nodes(KindDirector) {
-		result, err := api.NewSoleClient(filepath.Join(n.RunDir(), api.SocketName)).Events(ctx, api.EventsRequest{Since: r.report.From})
+		client := api.NewSoleClient(filepath.Join(n.RunDir(), api.SocketName))
+		result, err := client.Events(ctx, api.EventsRequest{Since: r.report.From})
 		if err != nil {
 			continue // the last step might have stopped this director
 		}
@@ -184,8 +196,9 @@ func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 	}
 	between := time.Second / time.Duration(slowest)
 	director := slices.Contains(s.nodeNames(KindDirector), step.Node)
+	directorLost := director && slices.Contains([]string{"crash", "cut", "silence", "pause"}, step.Do)
 	switch {
-	case director && slices.Contains([]string{"crash", "cut", "silence", "pause"}, step.Do), step.Do == "partition", step.Do == "heal":
+	case directorLost, step.Do == "partition", step.Do == "heal":
 		outage = s.MasterDown()*11/10 + 2*between
 		return outage, s.requests(outage) + 1
 	case !director && slices.Contains([]string{"crash", "cut", "silence", "close"}, step.Do):
@@ -202,7 +215,12 @@ func (s Spec) requests(d time.Duration) uint64 {
 
 // stream combines one stream's reports from all steps.
 func (r *recorder) stream(cfg traffic.StreamConfig, accounts []traffic.Report) report.Stream {
-	out := report.Stream{Address: cfg.Target.String(), Protocol: cfg.Protocol, Rate: cfg.Rate, Picture: r.pictures[cfg.Name()]}
+	out := report.Stream{
+		Address:  cfg.Target.String(),
+		Protocol: cfg.Protocol,
+		Rate:     cfg.Rate,
+		Picture:  r.pictures[cfg.Name()],
+	}
 	for _, a := range accounts {
 		if a.Stream == cfg.Name() && a.Sent > 0 && !a.From.Before(r.report.From) { // not from before the drill
 			out.From = cmp.Or(out.From, a.From)

@@ -38,7 +38,8 @@ func (s Spec) title() string {
 	if !s.balances() {
 		return fmt.Sprintf("%d machines with one address", s.Lab.Directors)
 	}
-	return fmt.Sprintf("Balancing: %d directors and %d real servers, forwarding with %s", s.Lab.Directors, s.Lab.RealServers, s.Lab.Forward)
+	return fmt.Sprintf("Balancing: %d directors and %d real servers, forwarding with %s",
+		s.Lab.Directors, s.Lab.RealServers, s.Lab.Forward)
 }
 
 // Settings configures the cluster.

@@ -49,7 +49,8 @@ func ParseSpec(text string) (Spec, error) {
 	}
 	var errs []error
 	for _, key := range meta.Undecoded() {
-		errs = append(errs, fmt.Errorf("%s: unknown key (legal: %s)", key, cmp.Or(legalKeys[key[0]], "[lab], [client], [[service]], [[step]]")))
+		legal := cmp.Or(legalKeys[key[0]], "[lab], [client], [[service]], [[step]]")
+		errs = append(errs, fmt.Errorf("%s: unknown key (legal: %s)", key, legal))
 	}
 	if len(spec.Services) == 0 {
 		spec.Services = defaults
@@ -65,18 +66,25 @@ func specError(err error) error {
 		return fmt.Errorf("line %d: %s", parse.Position.Line, parse.Message)
 	}
 	if m := mismatch.FindStringSubmatch(err.Error()); m != nil {
-		belongs := map[string]string{"slice": "a [[" + m[2] + "]] with two brackets", "integer": "a whole number", "string": "a text in quotes", "boolean": "true or false"}[m[3]]
+		belongs := map[string]string{
+			"slice":   "a [[" + m[2] + "]] with two brackets",
+			"integer": "a whole number",
+			"string":  "a text in quotes",
+			"boolean": "true or false",
+		}[m[3]]
 		return fmt.Errorf("line %s: %s: expected %s", m[1], m[2], cmp.Or(belongs, m[3]))
 	}
 	return err
 }
 
 // mismatch matches the library's error about a value of the wrong type.
-var mismatch = regexp.MustCompile(`line (\d+) \(last key "([^"]*)"\): incompatible types: .* destination has type (\w+)`)
+var mismatch = regexp.MustCompile(
+	`line (\d+) \(last key "([^"]*)"\): incompatible types: .* destination has type (\w+)`)
 
 // legalKeys lists the keys of each table.
 var legalKeys = map[string]string{
-	"lab":     "directors, real_servers, directors_serve, forward, private_real, ipv6, interval, preempt, check_every, check_fall, check_rise, check_vip, vmac, extra",
+	"lab": "directors, real_servers, directors_serve, forward, private_real, ipv6, " +
+		"interval, preempt, check_every, check_fall, check_rise, check_vip, vmac, extra",
 	"client":  "udp, tcp, timeout",
 	"service": "name, protocol, port, real_port, scheduler, stream, extra",
 	"step":    "do, node, process, for",

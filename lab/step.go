@@ -84,7 +84,13 @@ var verbs = map[string]target{
 
 // repairs maps each lasting fault to the verb that ends it.
 var repairs = map[string]string{
-	"partition": "heal", "pause": "resume", "stop": "start", "crash": "reboot", "cut": "restore", "silence": "restore", "close": "open",
+	"partition":      "heal",
+	"pause":          "resume",
+	"stop":           "start",
+	"crash":          "reboot",
+	"cut":            "restore",
+	"silence":        "restore",
+	"close":          "open",
 	"maintenance on": "maintenance off",
 }
 
@@ -101,7 +107,12 @@ func unrepaired(steps []Step) (left []Step) {
 	return left
 }
 
-var roles = []string{string(supervisor.Supervisor), string(supervisor.Speaker), string(supervisor.Director), string(supervisor.Checker)}
+var roles = []string{
+	string(supervisor.Supervisor),
+	string(supervisor.Speaker),
+	string(supervisor.Director),
+	string(supervisor.Checker),
+}
 
 // validate returns an error if the step is invalid in this lab.
 func (s Step) validate(spec Spec, number int) []error {

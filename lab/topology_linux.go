@@ -151,7 +151,12 @@ func connect(a, b *namespace, port string, address net.HardwareAddr) error {
 // cable joins the namespaces a and b with a veth pair. The parameters name and port name the ends in a and b. The end
 // in a gets the given MAC address, unless that is nil.
 func cable(a *namespace, name string, b *namespace, port string, address net.HardwareAddr) error {
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: port}, PeerName: name, PeerHardwareAddr: address, PeerNamespace: netlink.NsFd(int(a.fd))}
+	pair := &netlink.Veth{
+		LinkAttrs:        netlink.LinkAttrs{Name: port},
+		PeerName:         name,
+		PeerHardwareAddr: address,
+		PeerNamespace:    netlink.NsFd(int(a.fd)),
+	}
 	if err := b.links.LinkAdd(pair); err != nil {
 		return fmt.Errorf("adding interfaces %s and %s: %w", port, name, err)
 	}

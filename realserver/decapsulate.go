@@ -58,6 +58,7 @@ func (n needs) limitSize(service Service, device string, mtu int) {
 	}
 	mss := min(mtu-header-tcpHeader, math.MaxUint16)
 	if service.Protocol == "tcp" && mss >= minMSS {
-		put(n.clamps, netif.Clamp{Address: service.Listen.Addr(), Port: service.Listen.Port(), MSS: uint16(mss)}, service.Name)
+		clamp := netif.Clamp{Address: service.Listen.Addr(), Port: service.Listen.Port(), MSS: uint16(mss)}
+		put(n.clamps, clamp, service.Name)
 	}
 }

@@ -65,9 +65,17 @@ func (s setting) compare(other setting) int { return strings.Compare(s.Path, oth
 
 func newNeeds(hostMTU map[string]int) needs {
 	return needs{
-		map[setting]names{}, map[string]names{}, map[netif.Address]names{}, map[netip.Addr]names{},
-		map[netif.Redirect]names{}, map[netif.Clamp]names{}, map[netip.AddrPort]names{}, map[HostAddress]bool{}, map[netip.AddrPort]bool{},
-		hostMTU, map[string]int{},
+		sysctls:   map[setting]names{},
+		tunnels:   map[string]names{},
+		addresses: map[netif.Address]names{},
+		replies:   map[netip.Addr]names{},
+		redirects: map[netif.Redirect]names{},
+		clamps:    map[netif.Clamp]names{},
+		ports:     map[netip.AddrPort]names{},
+		own:       map[HostAddress]bool{},
+		endpoints: map[netip.AddrPort]bool{},
+		hostMTU:   hostMTU,
+		tunnelMTU: map[string]int{},
 	}
 }
 
@@ -79,8 +87,13 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	switch service.Forward {
 	case "dr":
 		if service.Redirect {
-			put(n.redirects, netif.Redirect{Protocol: service.Protocol, Address: service.Listen.Addr(), Port: service.Listen.Port(), To: local.Port()},
-				service.Name)
+			redirect := netif.Redirect{
+				Protocol: service.Protocol,
+				Address:  service.Listen.Addr(),
+				Port:     service.Listen.Port(),
+				To:       local.Port(),
+			}
+			put(n.redirects, redirect, service.Name)
 			n.addEndpoint(service, local)
 			break
 		}
@@ -139,7 +152,8 @@ func (n needs) addEndpoint(service Service, at netip.AddrPort) {
 
 // set adds a sysctl of an interface. The version is "ipv4" or "ipv6".
 func (n needs) set(service Service, version, ifname, key, value, also string) {
-	put(n.sysctls, setting{netif.Sysctl{Path: "net/" + version + "/conf/" + ifname + "/" + key, Value: value}, also}, service.Name)
+	path := "net/" + version + "/conf/" + ifname + "/" + key
+	put(n.sysctls, setting{netif.Sysctl{Path: path, Value: value}, also}, service.Name)
 }
 
 func put[K comparable](m map[K]names, key K, services ...string) {
@@ -158,14 +172,27 @@ func (n needs) state(vips []netip.Addr) State {
 			return cmp.Or(strings.Compare(a.Interface, b.Interface), a.Address.Compare(b.Address))
 		}),
 		Endpoints: slices.SortedFunc(maps.Keys(n.endpoints), netip.AddrPort.Compare),
-		Sysctls:   itemsOf(n.sysctls, setting.compare, func(s setting, by []string) Sysctl { return Sysctl{s.Sysctl, s.also, by} }),
-		Tunnels:   itemsOf(n.tunnels, strings.Compare, func(name string, by []string) TunnelState { return TunnelState{name, n.tunnelMTU[name], by} }),
-		Ports:     itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, by []string) Port { return Port{at, by} }),
-		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, by []string) Address { return Address{a, by} }),
-		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, by []string) Redirect { return Redirect{r, by} }),
-		Clamps:    itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, by []string) Clamp { return Clamp{c, by} }),
+		Sysctls: itemsOf(n.sysctls, setting.compare, func(s setting, by []string) Sysctl {
+			return Sysctl{s.Sysctl, s.also, by}
+		}),
+		Tunnels: itemsOf(n.tunnels, strings.Compare, func(name string, by []string) TunnelState {
+			return TunnelState{name, n.tunnelMTU[name], by}
+		}),
+		Ports: itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, by []string) Port {
+			return Port{at, by}
+		}),
+		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, by []string) Address {
+			return Address{a, by}
+		}),
+		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, by []string) Redirect {
+			return Redirect{r, by}
+		}),
+		Clamps: itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, by []string) Clamp {
+			return Clamp{c, by}
+		}),
 		Replies: itemsOf(n.replies, netip.Addr.Compare, func(from netip.Addr, by []string) Reply {
-			return Reply{from, slices.DeleteFunc(slices.Clone(via), func(a netip.Addr) bool { return a.Is4() != from.Is4() }), by}
+			sameFamily := slices.DeleteFunc(slices.Clone(via), func(a netip.Addr) bool { return a.Is4() != from.Is4() })
+			return Reply{from, sameFamily, by}
 		}),
 	}
 }
@@ -178,12 +205,16 @@ func (s *State) addSilences() {
 			put(needed, vip, a.Services...)
 		}
 	}
-	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, by []string) Silence { return Silence{netif.Silence{Address: vip}, by} })
+	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, by []string) Silence {
+		return Silence{netif.Silence{Address: vip}, by}
+	})
 }
 
 // itemsOf builds an item for each key, in the order that the function compare defines. Each item gets the sorted
 // names of the services that need it.
-func itemsOf[K comparable, T any](needed map[K]names, compare func(a, b K) int, item func(key K, by []string) T) (all []T) {
+func itemsOf[K comparable, T any](
+	needed map[K]names, compare func(a, b K) int, item func(key K, by []string) T,
+) (all []T) {
 	for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
 		all = append(all, item(key, slices.Sorted(maps.Keys(needed[key]))))
 	}

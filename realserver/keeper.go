@@ -294,7 +294,8 @@ func (k *keeping) brieflyMissing(next State, now time.Time) bool {
 		k.missingSince = time.Time{}
 	} else if k.missingSince.IsZero() {
 		k.missingSince = now
-		k.log.Warn("this host lost an address; waiting for its return", "address", own.Address, "interface", own.Interface, "at_most", lossDelay)
+		k.log.Warn("this host lost an address; waiting for its return",
+			"address", own.Address, "interface", own.Interface, "at_most", lossDelay)
 	}
 	return missing && now.Sub(k.missingSince) < lossDelay
 }

@@ -27,7 +27,8 @@ func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
 	s := ruleSet[netif.Redirect]{noun: "redirect", plural: "redirects", table: "inet " + netif.RedirectTable,
 		read: r.kernel().ReadRedirects, set: r.kernel().SetRedirects, log: r.log()}
 	for _, w := range state.Redirects {
-		s.want, s.services = append(s.want, w.Redirect), append(s.services, w.Services)
+		s.want = append(s.want, w.Redirect)
+		s.services = append(s.services, w.Services)
 	}
 	return s
 }
@@ -36,7 +37,8 @@ func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
 	s := ruleSet[netif.Clamp]{noun: "clamp of TCP segments for", plural: "MSS limits", table: "inet " + netif.ClampTable,
 		read: r.kernel().ReadClamps, set: r.kernel().SetClamps, log: r.log()}
 	for _, w := range state.Clamps {
-		s.want, s.services = append(s.want, w.Clamp), append(s.services, w.Services)
+		s.want = append(s.want, w.Clamp)
+		s.services = append(s.services, w.Services)
 	}
 	return s
 }
@@ -45,7 +47,8 @@ func (r *Runner) silenceRules(state State) ruleSet[netif.Silence] {
 	s := ruleSet[netif.Silence]{noun: "ARP silence", plural: "ARP filters", table: "arp " + netif.SilenceTable,
 		read: r.kernel().ReadSilences, set: r.kernel().SetSilences, log: r.log()}
 	for _, w := range state.Silences {
-		s.want, s.services = append(s.want, w.Silence), append(s.services, w.Services)
+		s.want = append(s.want, w.Silence)
+		s.services = append(s.services, w.Services)
 	}
 	return s
 }

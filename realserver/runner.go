@@ -202,7 +202,9 @@ func (r *Runner) Remove(ctx context.Context) error {
 // removed.
 func (r *Runner) remove(ctx context.Context) error {
 	var none State
-	if err := inOrder(ctx, none, r.setAddresses, r.clampRules(none).apply, r.redirectRules(none).apply, r.setSilences, r.restoreTunnels); err != nil {
+	err := inOrder(ctx, none,
+		r.setAddresses, r.clampRules(none).apply, r.redirectRules(none).apply, r.setSilences, r.restoreTunnels)
+	if err != nil {
 		return err
 	}
 	result, err := r.kernel().RestoreSysctls(r.file(sysctlRecord))
@@ -210,7 +212,8 @@ func (r *Runner) remove(ctx context.Context) error {
 		r.log().Info("sysctl restored", "sysctl", c.Path, "from", c.From, "to", c.Value)
 	}
 	for _, l := range result.Left {
-		r.log().Warn("sysctl not restored: another program changed it", "sysctl", l.Path, "value", l.Now, "earlier", l.Earlier)
+		r.log().Warn("sysctl not restored: another program changed it",
+			"sysctl", l.Path, "value", l.Now, "earlier", l.Earlier)
 	}
 	return err
 }
@@ -227,7 +230,8 @@ func (r *Runner) setAsideDamaged(do func() error) (lost, err error) {
 		if !ok {
 			return lost, err
 		}
-		what := fmt.Errorf("%w: %s cannot be restored to their original state", damaged.SetAside(), recordContents[filepath.Base(damaged.Path)])
+		what := fmt.Errorf("%w: %s cannot be restored to their original state",
+			damaged.SetAside(), recordContents[filepath.Base(damaged.Path)])
 		r.log().Error("continuing without a damaged record", "error", what)
 		r.Lost = append(r.Lost, what.Error())
 		lost = errors.Join(lost, what)

@@ -72,7 +72,8 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 			changed = true
 		}
 		if ours := &undo.Before[i].Ours; t.MTU != 0 && !slices.Contains(*ours, t.MTU) {
-			*ours, changed = append(*ours, t.MTU), true
+			*ours = append(*ours, t.MTU)
+			changed = true
 		}
 	}
 	if len(state.Ports) == 0 {
@@ -159,7 +160,10 @@ func (r *Runner) loadTunnels() (tunnelUndo, error) {
 		return tunnelUndo{}, fmt.Errorf("reading the undo record: %w", err)
 	}
 	if undo.Version != tunnelUndoVersion {
-		return tunnelUndo{}, &statefile.Damaged{Path: name, Err: fmt.Errorf("version %d, want %d", undo.Version, tunnelUndoVersion)}
+		return tunnelUndo{}, &statefile.Damaged{
+			Path: name,
+			Err:  fmt.Errorf("version %d, want %d", undo.Version, tunnelUndoVersion),
+		}
 	}
 	if undo.Boot != boot {
 		return empty, nil
@@ -173,7 +177,8 @@ func (r *Runner) saveTunnels(undo tunnelUndo) error {
 		err = statefile.Replace(r.file(tunnelRecord), append(data, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("writing the undo record %s failed, so nothing was changed (remedy: free space in %s, and make it writable for root): %w",
+		return fmt.Errorf("writing the undo record %s failed, so nothing was changed "+
+			"(remedy: free space in %s, and make it writable for root): %w",
 			r.file(tunnelRecord), r.StateDir, err)
 	}
 	return nil

@@ -109,7 +109,13 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 	vips := map[netip.Addr]bool{}
 	for _, want := range state.Addresses {
 		vips[want.Prefix.Addr()] = true
-		f := Finding{Item: "address " + want.Address.String(), Want: byUs, Got: absent, Remedy: reapply, Services: want.Services}
+		f := Finding{
+			Item:     "address " + want.Address.String(),
+			Want:     byUs,
+			Got:      absent,
+			Remedy:   reapply,
+			Services: want.Services,
+		}
 		i := slices.IndexFunc(present, func(p netif.PresentAddress) bool { return p.Address == want.Address })
 		switch {
 		case i >= 0 && present[i].Ours:
@@ -139,7 +145,8 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 			f.Got = byUs
 			f.Remedy = "this host answers ARP for an address that a director did not remove: run haldir cleanup"
 		default:
-			f.Remedy = "this host answers ARP for the VIP instead of the director; stop the program that added it, then: " + deletion(p.Address)
+			f.Remedy = "this host answers ARP for the VIP instead of the director; " +
+				"stop the program that added it, then: " + deletion(p.Address)
 		}
 		all = append(all, f)
 	}
@@ -188,7 +195,13 @@ func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, erro
 		if err != nil {
 			return nil, err
 		}
-		f := Finding{Item: "interface " + name, Want: "up", Got: "up", OK: true, Services: slices.Sorted(maps.Keys(needed[name]))}
+		f := Finding{
+			Item:     "interface " + name,
+			Want:     "up",
+			Got:      "up",
+			OK:       true,
+			Services: slices.Sorted(maps.Keys(needed[name])),
+		}
 		if !link.Up {
 			f.Got = "down"
 			f.OK = false

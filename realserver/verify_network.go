@@ -67,7 +67,8 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 			f.OK = true
 		}
 		if !f.OK {
-			f.Remedy = "replies must leave through the director: in the network configuration of the system, set the default route to the " +
+			f.Remedy = "replies must leave through the director: " +
+				"in the network configuration of the system, set the default route to the " +
 				`address of the director in the network of this host; or use forward = "snat"`
 		}
 		all = append(all, f)

@@ -160,10 +160,12 @@ func (c *RouterConfig) Validate() error {
 func (c *RouterConfig) Warnings() []string {
 	var warnings []string
 	if c.Family() == IPv6 && !slices.ContainsFunc(c.Addresses, netip.Addr.IsLinkLocalUnicast) {
-		warnings = append(warnings, "no link-local virtual address: hosts cannot use this virtual router as their default router, and peers that implement erratum 8300 of RFC 9568 drop its adverts")
+		warnings = append(warnings, "no link-local virtual address: hosts cannot use this virtual router as their "+
+			"default router, and peers that implement erratum 8300 of RFC 9568 drop its adverts")
 	}
 	if c.Authentication != "" {
-		warnings = append(warnings, "simple-text authentication does not stop attackers: everyone on the link can read the password")
+		warnings = append(warnings, "simple-text authentication does not stop attackers: "+
+			"everyone on the link can read the password")
 	}
 	return warnings
 }

@@ -90,7 +90,8 @@ func (l *loop) setBlocked(r *router, now Blocked) {
 	}
 	r.blocked = now
 	if now != (Blocked{}) {
-		l.log.Warn("the firewall of this host drops adverts", "router", r.cfg.Name, "interface", r.link.name, "received", now.In, "sent", now.Out)
+		l.log.Warn("the firewall of this host drops adverts",
+			"router", r.cfg.Name, "interface", r.link.name, "received", now.In, "sent", now.Out)
 	} else {
 		l.log.Info("the firewall of this host no longer drops adverts", "router", r.cfg.Name, "interface", r.link.name)
 	}

@@ -34,7 +34,13 @@ func (l *loop) next(now time.Time) time.Time {
 	}
 	l.foreseen = r.deadline
 	l.foresee(Transition{
-		Router: r.cfg.Name, From: Backup, To: Master, Reason: ReasonMasterDown, At: r.deadline, Master: r.source, MasterInterval: r.cfg.Interval,
+		Router:         r.cfg.Name,
+		From:           Backup,
+		To:             Master,
+		Reason:         ReasonMasterDown,
+		At:             r.deadline,
+		Master:         r.source,
+		MasterInterval: r.cfg.Interval,
 	})
 	return r.deadline
 }

@@ -106,7 +106,10 @@ func (g *SyncGroup) ready() bool {
 }
 
 // awaitGroup ends a member's own wait. The member takes over as soon as the group is ready.
-func (m *Machine) awaitGroup() { m.asBackup.ready, m.deadline = true, time.Time{} }
+func (m *Machine) awaitGroup() {
+	m.asBackup.ready = true
+	m.deadline = time.Time{}
+}
 
 // rise takes over with the group. A router that is eligible again before it has heard a successor is master again.
 func (m *Machine) rise(now time.Time, reason Reason) {

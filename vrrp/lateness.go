@@ -32,7 +32,8 @@ func (l *Lateness) add(late time.Duration) {
 	i, _ := slices.BinarySearch(latenessBounds[:], late)
 	l.Buckets[i]++
 	l.Sum += late
-	l.Last, l.Max = late, max(l.Max, late)
+	l.Last = late
+	l.Max = max(l.Max, late)
 }
 
 // Count returns the number of adverts in all buckets.

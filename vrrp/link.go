@@ -85,10 +85,12 @@ func (k *link) enqueue(r *router, o Outgoing) {
 		o.Via = r.cfg.Via
 	}
 	if o.To.IsValid() || o.Via != "" {
-		k.outTo, k.outToOf = append(k.outTo, o), append(k.outToOf, r)
+		k.outTo = append(k.outTo, o)
+		k.outToOf = append(k.outToOf, r)
 		return
 	}
-	k.out, k.outOf = append(k.out, o.Message), append(k.outOf, r)
+	k.out = append(k.out, o.Message)
+	k.outOf = append(k.outOf, r)
 }
 
 // logLimit allows one log line a minute.

@@ -44,7 +44,8 @@ func (l *loop) updateLink(now time.Time, n linkUpdate) {
 	if n.deaf != nil {
 		k.hearsEarly = false
 		if k.deaf == nil {
-			l.log.Warn("cannot receive adverts before the firewall of this host, so it must not drop them", "interface", k.name, "error", n.deaf)
+			l.log.Warn("cannot receive adverts before the firewall of this host, so it must not drop them",
+				"interface", k.name, "error", n.deaf)
 		}
 	}
 	k.deaf = n.deaf
@@ -175,7 +176,12 @@ func (l *loop) reportObstacle(now time.Time, r *router, reason Reason) {
 		return
 	}
 	r.hindrance = reason
-	l.transitions = append(l.transitions, Transition{Router: r.cfg.Name, Reason: reason, At: now, MasterInterval: r.cfg.Interval})
+	l.transitions = append(l.transitions, Transition{
+		Router:         r.cfg.Name,
+		Reason:         reason,
+		At:             now,
+		MasterInterval: r.cfg.Interval,
+	})
 	l.sweep = true // its group cannot run either
 }
 
@@ -283,8 +289,15 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	}
 	l.arrived(now, r, d)
 	r.received++
-	r.heard.Heard = Heard{From: d.Source, Priority: l.packet.Priority, Interval: l.packet.Interval, Checksum: l.packet.Checksum, Key: l.packet.key}
-	r.heard.at, r.heard.addresses = now, r.differingAddresses(l.packet.Addresses)
+	r.heard.Heard = Heard{
+		From:     d.Source,
+		Priority: l.packet.Priority,
+		Interval: l.packet.Interval,
+		Checksum: l.packet.Checksum,
+		Key:      l.packet.key,
+	}
+	r.heard.at = now
+	r.heard.addresses = r.differingAddresses(l.packet.Addresses)
 	if l.packet.number != 0 {
 		r.heard.Ahead = ahead(l.packet.number, numberAt(now))
 	}
@@ -297,7 +310,8 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 			if !sameAddresses(r.cfg.Addresses, l.packet.Addresses) || l.packet.Interval != r.cfg.Interval {
 				log = l.log.Info // as while the routers get a new configuration one after the other
 			}
-			log("configuration mismatch with another router", "router", r.cfg.Name, "difference", r.mismatch, "suppressed", suppressed)
+			log("configuration mismatch with another router",
+				"router", r.cfg.Name, "difference", r.mismatch, "suppressed", suppressed)
 		}
 	}
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
@@ -312,7 +326,8 @@ func (l *loop) logDrop(now time.Time, k *link, d *Datagram, reason DropReason) b
 		if reason == DropVRID {
 			log = l.log.Info // other virtual routers may share the network
 		}
-		log("packet dropped", "interface", k.name, "source", d.Source, "vrid", id, "reason", reason.String(), "suppressed", suppressed)
+		log("packet dropped",
+			"interface", k.name, "source", d.Source, "vrid", id, "reason", reason.String(), "suppressed", suppressed)
 	}
 	return ok
 }

@@ -75,7 +75,8 @@ func (g *group) obstacle() *router {
 // group; empty if the group is not the reason.
 func (g *group) problemOf(r *router) string {
 	if other := g.obstacle(); other != nil && other != r && r.state() == Init {
-		return "waits for " + other.cfg.Name + " of the same group: " + cmp.Or(other.ownProblem(), string(other.cfg.Ineligible), "it cannot run")
+		problem := cmp.Or(other.ownProblem(), string(other.cfg.Ineligible), "it cannot run")
+		return "waits for " + other.cfg.Name + " of the same group: " + problem
 	}
 	if r.machine != nil && r.machine.asBackup.ready && !g.core.ready() {
 		return "hears no master, while another member of the group hears one"

@@ -69,7 +69,8 @@ func (l *loop) reconcile(now time.Time) {
 		case r.removing:
 		case cfg != nil && r.machine != nil && cfg.Validate() != nil:
 			r.refused = cfg.Validate().Error()
-			l.log.Error("virtual router keeps its previous configuration: the new one is invalid", "router", name, "error", r.refused)
+			l.log.Error("virtual router keeps its previous configuration: the new one is invalid",
+				"router", name, "error", r.refused)
 		case cfg == nil || !cfg.sameRouter(r.cfg) || r.invalid != "" || cfg.Validate() != nil:
 			r.removing = true
 			gone = append(gone, r)
@@ -140,7 +141,8 @@ func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
 	case other != nil && other.removing:
 		return nil
 	case other != nil:
-		return refuse(fmt.Sprintf("VRID %d on %s is already used by virtual router %q", cfg.VRID, cfg.Interface, other.cfg.Name))
+		return refuse(fmt.Sprintf("VRID %d on %s is already used by virtual router %q",
+			cfg.VRID, cfg.Interface, other.cfg.Name))
 	}
 	if resume, ok := l.resume[cfg.Name]; ok {
 		r.resume = &resume
@@ -180,10 +182,23 @@ func (l *loop) link(key linkKey) *link {
 func (l *loop) open(key linkKey, port Port) *link {
 	up, known := l.carriers[key.name]
 	k := &link{
-		linkKey: key, carrier: up || !known, seenDown: known && !up, settled: l.settled, problem: "interface " + key.name + " is not open yet",
+		linkKey:   key,
+		carrier:   up || !known,
+		seenDown:  known && !up,
+		settled:   l.settled,
+		problem:   "interface " + key.name + " is not open yet",
 		strangers: map[uint8]stranger{},
 	}
-	k.keeper = &keeper{link: k, linkKey: key, net: l.net, opened: port, kick: make(chan struct{}, 1), updates: l.updates, ready: l.ready, received: make(chan received, 1)}
+	k.keeper = &keeper{
+		link:     k,
+		linkKey:  key,
+		net:      l.net,
+		opened:   port,
+		kick:     make(chan struct{}, 1),
+		updates:  l.updates,
+		ready:    l.ready,
+		received: make(chan received, 1),
+	}
 	// Receive all VRIDs until the routers are known.
 	var all VRIDs
 	for vrid := range k.routers {
@@ -256,7 +271,9 @@ func (l *loop) owned() []netip.Addr {
 func (l *loop) dropVirtualSources() {
 	virtual := l.virtual()
 	for _, k := range l.links {
-		k.sources = slices.DeleteFunc(slices.Clone(k.sources), func(s source) bool { return slices.Contains(virtual, s.address) })
+		k.sources = slices.DeleteFunc(slices.Clone(k.sources), func(s source) bool {
+			return slices.Contains(virtual, s.address)
+		})
 	}
 }
 
@@ -292,7 +309,8 @@ func (l *loop) updateWanted() {
 	for key, k := range l.links {
 		now := &wanted{virtual, owned, lists[key], k.shortestInterval()}
 		old := k.keeper.wanted.Swap(now)
-		if !slices.Equal(old.virtual, now.virtual) || !slices.Equal(old.owned, now.owned) || !slices.EqualFunc(old.peers, now.peers, slices.Equal[[]netip.Addr]) {
+		sameLocal := slices.Equal(old.virtual, now.virtual) && slices.Equal(old.owned, now.owned)
+		if !sameLocal || !slices.EqualFunc(old.peers, now.peers, slices.Equal[[]netip.Addr]) {
 			k.keeper.nudge()
 		}
 	}
@@ -354,7 +372,8 @@ func (l *loop) stayMaster(now time.Time, r *router) {
 	if r.group != nil {
 		members = r.group.routers
 	}
-	if slices.ContainsFunc(members, func(m *router) bool { return !m.canRun() || m.machine == nil || !m.machine.unsucceeded() }) {
+	cannotStay := func(m *router) bool { return !m.canRun() || m.machine == nil || !m.machine.unsucceeded() }
+	if slices.ContainsFunc(members, cannotStay) {
 		return
 	}
 	for _, m := range members {

@@ -178,7 +178,10 @@ func (m *Machine) start(now time.Time, reason Reason) {
 }
 
 // resetMaster marks the master as unknown.
-func (m *Machine) resetMaster() { m.master, m.masterInterval = netip.Addr{}, m.cfg.Interval }
+func (m *Machine) resetMaster() {
+	m.master = netip.Addr{}
+	m.masterInterval = m.cfg.Interval
+}
 
 // resume continues the state of an earlier process, as if this were the same process after a delay.
 func (m *Machine) resume(now time.Time, r *Resume) {

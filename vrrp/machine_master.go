@@ -50,7 +50,11 @@ func joinSlack(interval time.Duration) time.Duration { return min(interval/32, 1
 // slice is valid until the next call.
 func (m *Machine) Join(now time.Time) []Action {
 	m.actions = m.actions[:0]
-	if m.state == Master && !m.deadline.After(now.Add(joinSlack(m.cfg.Interval))) && !now.Before(m.sentAt.Add(answerSpacing/2)) {
+	if m.state != Master {
+		return m.actions
+	}
+	nearlyDue := !m.deadline.After(now.Add(joinSlack(m.cfg.Interval)))
+	if nearlyDue && !now.Before(m.sentAt.Add(answerSpacing/2)) {
 		m.advertise(now)
 	}
 	return m.actions

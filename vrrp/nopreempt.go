@@ -38,7 +38,10 @@ func (c *contest) heard(now time.Time, interval time.Duration) time.Duration {
 
 // holdsOut reports whether a master stays although it hears a better one.
 func (m *Machine) holdsOut(now time.Time, from netip.Addr, p *Packet) bool {
-	if m.cfg.Preempt || !m.leads() || p.Priority == OwnerPriority || from == m.asMaster.displaced || m.cfg.relievedBy(p.Priority) {
+	if m.cfg.Preempt || !m.leads() {
+		return false
+	}
+	if p.Priority == OwnerPriority || from == m.asMaster.displaced || m.cfg.relievedBy(p.Priority) {
 		return false
 	}
 	return m.asMaster.challenged.heard(now, p.Interval) < holdOut(p.Interval)
@@ -47,7 +50,10 @@ func (m *Machine) holdsOut(now time.Time, from netip.Addr, p *Packet) bool {
 // givesBack reports whether a master gives way to a lesser master that it had displaced. It first waits for half an
 // interval, so that the lesser master hears it too and holds out. Otherwise both masters could give way.
 func (m *Machine) givesBack(now time.Time, from netip.Addr, p *Packet) bool {
-	if m.cfg.Preempt || !m.leads() || m.cfg.Priority == OwnerPriority || from != m.asMaster.displaced || m.cfg.relieves(p.Priority) {
+	if m.cfg.Preempt || !m.leads() {
+		return false
+	}
+	if m.cfg.Priority == OwnerPriority || from != m.asMaster.displaced || m.cfg.relieves(p.Priority) {
 		return false
 	}
 	return m.asMaster.returned.heard(now, p.Interval) >= p.Interval/2

@@ -27,8 +27,15 @@ func adverts(cfg *RouterConfig, source netip.Addr, priority uint8) ([]Outgoing, 
 }
 
 func advert(cfg *RouterConfig, source, destination netip.Addr, priority uint8) ([]byte, error) {
-	p := Packet{Version: cfg.Version, VRID: cfg.VRID, Priority: priority, Interval: cfg.Interval, Addresses: cfg.advertised(),
-		Checksum: cfg.Checksum, Authentication: cfg.Authentication}
+	p := Packet{
+		Version:        cfg.Version,
+		VRID:           cfg.VRID,
+		Priority:       priority,
+		Interval:       cfg.Interval,
+		Addresses:      cfg.advertised(),
+		Checksum:       cfg.Checksum,
+		Authentication: cfg.Authentication,
+	}
 	size := headerLen + cfg.Family().addressLen()*len(cfg.Addresses) + authLen
 	return p.Append(make([]byte, 0, size), source, destination)
 }

@@ -65,7 +65,8 @@ type Packet struct {
 func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error) {
 	family := FamilyOf(source)
 	if !plain(source) || !plain(destination) || FamilyOf(destination) != family {
-		return nil, fmt.Errorf("encoding an advert from %v to %v: both must be IPv4 or both IPv6 addresses", source, destination)
+		return nil, fmt.Errorf("encoding an advert from %v to %v: both must be IPv4 or both IPv6 addresses",
+			source, destination)
 	}
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("encoding an advert of VRID %d: %w", p.VRID, fmt.Errorf(format, args...))
@@ -112,7 +113,8 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 
 // writeChecksum writes the checksum into the message m. The checksum includes pseudo, the sum of the pseudo-header.
 func writeChecksum(m []byte, pseudo uint32) {
-	m[checksumStart], m[checksumStart+1] = 0, 0
+	m[checksumStart] = 0
+	m[checksumStart+1] = 0
 	binary.BigEndian.PutUint16(m[checksumStart:], ^rawip.Fold(rawip.Sum(pseudo, m)))
 }
 

@@ -10,7 +10,10 @@ import (
 // Without that, a later Speaker accepts recorded adverts. The function place returns the storage for the number with
 // the given name, and must not block. A new number is zero. Call Remember before the first Set.
 func (s *Speaker) Remember(place func(name string) *atomic.Uint64) {
-	s.post(func(_ time.Time, l *loop) { l.place, l.number = place, place("") })
+	s.post(func(_ time.Time, l *loop) {
+		l.place = place
+		l.number = place("")
+	})
 }
 
 // nowhere returns a number that is forgotten when the Speaker ends.
@@ -18,7 +21,8 @@ func nowhere(string) *atomic.Uint64 { return new(atomic.Uint64) }
 
 // nextNumber returns the sequence number of the next sent advert. It grows even if the clock goes back.
 func (l *loop) nextNumber(now time.Time) uint64 {
-	number, last := numberAt(now), l.number.Load()
+	number := numberAt(now)
+	last := l.number.Load()
 	if last != 0 && !later(number, last) {
 		number = last + 1
 	}
@@ -30,7 +34,8 @@ func (l *loop) nextNumber(now time.Time) uint64 {
 // that the other nodes use for this sender.
 func (l *loop) sign(now time.Time, r *router, advert []byte, destination netip.Addr) []byte {
 	if r.signedFrom != r.source {
-		r.signedFrom, r.signed = r.source, l.place(numberName(r, r.source))
+		r.signedFrom = r.source
+		r.signed = l.place(numberName(r, r.source))
 	}
 	number := l.nextNumber(now)
 	r.signed.Store(number)
@@ -84,7 +89,9 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	clock := numberAt(now)
 	window := ClockWindow(r.cfg.Interval)
 	near := ahead(number, clock).Abs() <= window
-	switch newest, wrong := s.newest.Load(), s.wrong.Load(); {
+	newest := s.newest.Load()
+	wrong := s.wrong.Load()
+	switch {
 	case newest == 0 && (near || l.answers(r, s, number)):
 	case newest != 0 && later(number, newest) && (near || wrong == 0 || later(number, wrong)):
 	case number == newest && s.early && !d.Early: // the same packet

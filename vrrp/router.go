@@ -72,7 +72,8 @@ func (r *router) state() State {
 
 // noteLateness records how late a timer is handled.
 func (r *router) noteLateness(late time.Duration) {
-	r.late, r.maxLate = late, max(r.maxLate, late)
+	r.late = late
+	r.maxLate = max(r.maxLate, late)
 }
 
 // differingAddresses returns the advertised addresses, or nil if they match the router's addresses. It allocates only
@@ -97,9 +98,12 @@ func (r *router) compare(from netip.Addr, p *Packet) bool {
 	case p.Interval != r.cfg.Interval:
 		mismatch = from.String() + " advertises a different interval: " + p.Interval.String()
 	case p.Checksum == ChecksumGroup:
-		mismatch = from.String() + " sends the checksums of keepalived up to 1.3.6, which drops the adverts of this node (remedy: version = 2 on both, or a newer keepalived)"
+		mismatch = from.String() + " sends the checksums of keepalived up to 1.3.6, " +
+			"which drops the adverts of this node (remedy: version = 2 on both, or a newer keepalived)"
 	case p.Checksum != "" && p.Checksum != cmp.Or(r.cfg.Checksum, ChecksumRFC5798):
-		mismatch = fmt.Sprintf("%s uses a different form of checksums, and may drop the adverts of this node (remedy: checksum = %q)", from, p.Checksum)
+		mismatch = fmt.Sprintf("%s uses a different form of checksums, "+
+			"and may drop the adverts of this node (remedy: checksum = %q)",
+			from, p.Checksum)
 	case p.unproven == DropUnsigned && !r.cfg.HMAC.signs(): // no node signs yet
 	case p.unproven != Accepted:
 		mismatch = fmt.Sprintf("the adverts of %s would be dropped with hmac = %q: %s", from, HMACEnforce, p.unproven)
@@ -125,7 +129,9 @@ func (r *router) isStranger(from netip.Addr, addresses []netip.Addr) bool {
 	case HaveCommon(r.cfg.Addresses, addresses):
 		r.previous = nil
 		return false
-	case HaveCommon(r.previous, addresses), slices.Contains(r.cfg.Peers, from), r.machine != nil && r.machine.master == from:
+	case HaveCommon(r.previous, addresses), slices.Contains(r.cfg.Peers, from):
+		return false
+	case r.machine != nil && r.machine.master == from:
 		return false
 	}
 	return true

@@ -24,7 +24,9 @@ func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 	source, err := r.choose(own)
 	if err != nil && len(r.Owned) > 0 {
 		owner := *r
-		owner.Virtual = slices.DeleteFunc(slices.Clone(r.Virtual), func(a netip.Addr) bool { return slices.Contains(r.Owned, a) })
+		owner.Virtual = slices.DeleteFunc(slices.Clone(r.Virtual), func(a netip.Addr) bool {
+			return slices.Contains(r.Owned, a)
+		})
 		return owner.choose(own)
 	}
 	return source, err

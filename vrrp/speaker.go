@@ -150,7 +150,9 @@ func (s *Speaker) Lateness(ctx context.Context) (Lateness, error) {
 }
 
 // query runs the function read in the loop and returns its result.
-func query[T any](ctx context.Context, s *Speaker, what string, read func(now time.Time, l *loop) T) (answer T, err error) {
+func query[T any](
+	ctx context.Context, s *Speaker, what string, read func(now time.Time, l *loop) T,
+) (answer T, err error) {
 	reply := make(chan T, 1)
 	s.post(func(now time.Time, l *loop) { reply <- read(now, l) })
 	select {

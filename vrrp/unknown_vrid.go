@@ -46,7 +46,11 @@ func (l *loop) countUnknown(now time.Time, k *link, d *Datagram) {
 	if known && !s.at.Before(k.recalled) {
 		return // received before the port filtered it out
 	}
-	s.from, s.at, s.logged = d.Source, now, s.logged || l.logDrop(now, k, d, reason)
+	s.from = d.Source
+	s.at = now
+	if !s.logged {
+		s.logged = l.logDrop(now, k, d, reason)
+	}
 	k.strangers[id] = s
 	k.updateFilter()
 }

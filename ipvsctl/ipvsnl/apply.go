@@ -79,7 +79,9 @@ func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 	done.Go(func() {
 		defer close(batches)
 		var made [2]batch // the kernel executes one while the other is encoded
-		for i, begin, most := 0, 0, firstBatch; begin < len(ops); most = maxBatch {
+		i := 0
+		begin := 0
+		for most := firstBatch; begin < len(ops); most = maxBatch {
 			b := &made[i]
 			begin = b.fill(ops, errs, begin, min(most, l.batch), l.maxBytes)
 			if len(b.indices) == 0 {

@@ -18,7 +18,8 @@ var _ ipvsctl.SyncHandle = (*Handle)(nil)
 // SyncDaemons implements ipvsctl.SyncHandle.
 func (h *Handle) SyncDaemons(ctx context.Context) (daemons []ipvsctl.SyncDaemon, err error) {
 	err = h.transact(ctx, func(l *link) error {
-		daemons, err = list(ctx, l, newRequest(cmdGetDaemon), decodeDaemon, func(d ipvsctl.SyncDaemon) ipvsctl.SyncRole { return d.Role })
+		role := func(d ipvsctl.SyncDaemon) ipvsctl.SyncRole { return d.Role }
+		daemons, err = list(ctx, l, newRequest(cmdGetDaemon), decodeDaemon, role)
 		return explain("listing the sync daemons", err)
 	})
 	slices.SortFunc(daemons, func(a, b ipvsctl.SyncDaemon) int { return cmp.Compare(a.Role, b.Role) })
@@ -47,7 +48,10 @@ func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	return h.transact(ctx, func(l *link) error {
 		var twice messages
 		for range 2 {
-			_ = twice.add(func(to *buffer) error { *to = append(*to, b...); return nil })
+			_ = twice.add(func(to *buffer) error {
+				*to = append(*to, b...)
+				return nil
+			})
 		}
 		verdicts := make([]error, 2)
 		if err := l.send(ctx, &twice, verdicts); err != nil {

@@ -151,7 +151,8 @@ func checkEncodable(op *ipvsctl.Op, full bool) error {
 			return fmt.Errorf("%w: persistence %v", ipvsctl.ErrRange, op.Service.Persistence)
 		}
 		if most := prefixLimit(k); op.Service.PersistencePrefix > most {
-			return fmt.Errorf("%w: persistence prefix %d is longer than %d", ipvsctl.ErrInvalid, op.Service.PersistencePrefix, most)
+			return fmt.Errorf("%w: persistence prefix %d is longer than %d",
+				ipvsctl.ErrInvalid, op.Service.PersistencePrefix, most)
 		}
 	}
 	return nil

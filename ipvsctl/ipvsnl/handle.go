@@ -125,7 +125,9 @@ func (h *Handle) ReadServices(ctx context.Context, keys []ipvsctl.ServiceKey) (i
 }
 
 // read adds the destinations to the services that find returns.
-func (h *Handle) read(ctx context.Context, find func(*link) (ipvsctl.LiveTable, error)) (table ipvsctl.LiveTable, err error) {
+func (h *Handle) read(
+	ctx context.Context, find func(*link) (ipvsctl.LiveTable, error),
+) (table ipvsctl.LiveTable, err error) {
 	err = h.transact(ctx, func(l *link) error {
 		if table, err = find(l); err != nil {
 			return err
@@ -145,7 +147,8 @@ const listFrom = 200
 
 // list reads all services without their destinations.
 func (l *link) list(ctx context.Context) (ipvsctl.LiveTable, error) {
-	services, err := list(ctx, l, newRequest(cmdGetService), decodeService, func(s ipvsctl.LiveService) ipvsctl.ServiceKey { return s.Key })
+	key := func(s ipvsctl.LiveService) ipvsctl.ServiceKey { return s.Key }
+	services, err := list(ctx, l, newRequest(cmdGetService), decodeService, key)
 	return services, explain("listing the services", err)
 }
 
@@ -212,5 +215,6 @@ func loadModule(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	_, _ = script.Run(ctx, script.Command{Args: []string{strings.TrimSpace(string(modprobe)), "-q", "--", "ip_vs"}, User: "root"})
+	args := []string{strings.TrimSpace(string(modprobe)), "-q", "--", "ip_vs"}
+	_, _ = script.Run(ctx, script.Command{Args: args, User: "root"})
 }

@@ -62,7 +62,8 @@ func (h *Handle) SetTimeouts(ctx context.Context, t ipvsctl.Timeouts) error {
 	for typ := uint16(attrTimeoutTCP); typ <= attrTimeoutUDP; typ++ {
 		d := *timeoutFields(&t)[typ]
 		if d < 0 || d > 31*24*time.Hour || d%time.Second != 0 {
-			return fmt.Errorf("setting the ipvs timeouts: %v is not a number of whole seconds up to 31 days: %w", d, ipvsctl.ErrRange)
+			return fmt.Errorf("setting the ipvs timeouts: %v is not a number of whole seconds up to 31 days: %w",
+				d, ipvsctl.ErrRange)
 		}
 		if d != 0 {
 			b.u32(typ, uint32(d/time.Second))

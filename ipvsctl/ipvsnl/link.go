@@ -142,7 +142,9 @@ func (l *link) resolve(ctx context.Context) error {
 
 // list sends a request for a list and returns its entries without duplicates. The kernel may list an entry twice
 // if another program changes the table at the same time.
-func list[T any, K comparable](ctx context.Context, l *link, request []byte, decode func([]byte) (T, error), key func(T) K) ([]T, error) {
+func list[T any, K comparable](
+	ctx context.Context, l *link, request []byte, decode func([]byte) (T, error), key func(T) K,
+) ([]T, error) {
 	return nldump.Whole(ctx, func() ([]T, error) {
 		answers, err := l.ask(ctx, netlink.Dump, request)
 		if err != nil {
@@ -228,7 +230,10 @@ type messages struct {
 	starts []int // offset of each request
 }
 
-func (m *messages) reset() { m.bytes, m.starts = m.bytes[:0], m.starts[:0] }
+func (m *messages) reset() {
+	m.bytes = m.bytes[:0]
+	m.starts = m.starts[:0]
+}
 
 // add appends the request that write encodes. If write fails, it appends nothing.
 func (m *messages) add(write func(*buffer) error) error {

@@ -44,8 +44,12 @@ func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 // kept. It then empties the table, because the kernel removes a namespace only some time after its last user is gone.
 func stores(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (bool, error) {
 	address := netip.AddrFrom4([4]byte{192, 0, 2, 1})
-	service := ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: 80}, Scheduler: "none"}
-	service.Dests = []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: address, Port: 80}, Forward: ipvsctl.TUN, Tunnel: tunnel}}
+	service := ipvsctl.Service{
+		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: 80},
+		Scheduler: "none",
+	}
+	dest := ipvsctl.DestKey{Address: address, Port: 80}
+	service.Dests = []ipvsctl.Dest{{Key: dest, Forward: ipvsctl.TUN, Tunnel: tunnel}}
 	r := ipvsctl.NewReconciler(h)
 	result, err := r.Reconcile(ctx, ipvsctl.Table{service}, nil)
 	if err != nil {

@@ -25,7 +25,8 @@ func verdict(op *ipvsctl.Op, err error, gone bool) error {
 		}
 		return answer(ipvsctl.ErrNoModule, err, missingModule(&op.Service))
 	case syscall.ERANGE:
-		return answer(ipvsctl.ErrRange, err, fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower))
+		values := fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower)
+		return answer(ipvsctl.ErrRange, err, values)
 	case syscall.EINVAL:
 		return answer(ipvsctl.ErrInvalid, err, hint(op))
 	case syscall.EAFNOSUPPORT:
@@ -42,7 +43,8 @@ func general(err error) error {
 	case syscall.ENOPROTOOPT:
 		return answer(ipvsctl.ErrUnavailable, err, "the module is being unloaded")
 	case syscall.EPERM:
-		return answer(syscall.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have")
+		return answer(syscall.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, "+
+			"which root in an unprivileged container does not have")
 	}
 	return err
 }
@@ -102,7 +104,9 @@ func hint(op *ipvsctl.Op) string {
 	dest := ipvsctl.FamilyOf(op.Dest.Key.Address)
 	switch {
 	case service != dest:
-		return fmt.Sprintf("an %v destination in an %v service requires forwarding method tun, and no running sync daemon", dest, service)
+		return fmt.Sprintf("an %v destination in an %v service requires forwarding method tun, "+
+			"and no running sync daemon",
+			dest, service)
 	case op.Dest.Tunnel.Type == ipvsctl.GUE && op.Dest.Tunnel.Port == 0:
 		return "tunnel type gue needs a port"
 	}

@@ -175,6 +175,17 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 	mustApply(t, h, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: there})
 	before := mustRead(t, h)
 
+	crossed := with(other, func(d *ipvsctl.Dest) {
+		d.Upper = 5
+		d.Lower = 6
+	})
+	heavy := with(there, func(d *ipvsctl.Dest) { d.Weight = 1 << 31 })
+	portless := with(other, func(d *ipvsctl.Dest) {
+		d.Forward = ipvsctl.TUN
+		d.Tunnel.Type = ipvsctl.GUE
+	})
+	multicast := with(other, func(d *ipvsctl.Dest) { d.Key = dest("224.0.0.1:80") })
+	linkLocal := with(other, func(d *ipvsctl.Dest) { d.Key = dest("[fe80::1]:80") })
 	for _, c := range []struct {
 		op   ipvsctl.Op
 		want error
@@ -192,14 +203,11 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: there}, ipvsctl.ErrExist},
 		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: here, Dest: other}, ipvsctl.ErrNoDest},
 		{ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: here, Dest: other}, ipvsctl.ErrNoDest},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: with(other, func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 })}, ipvsctl.ErrRange},
-		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: here, Dest: with(there, func(d *ipvsctl.Dest) { d.Weight = 1 << 31 })}, ipvsctl.ErrRange},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: with(other, func(d *ipvsctl.Dest) {
-			d.Forward = ipvsctl.TUN
-			d.Tunnel.Type = ipvsctl.GUE
-		})}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: with(other, func(d *ipvsctl.Dest) { d.Key = dest("224.0.0.1:80") })}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: with(other, func(d *ipvsctl.Dest) { d.Key = dest("[fe80::1]:80") })}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: crossed}, ipvsctl.ErrRange},
+		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: here, Dest: heavy}, ipvsctl.ErrRange},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: portless}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: multicast}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: linkLocal}, ipvsctl.ErrInvalid},
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: other}, ipvsctl.ErrInvalid},
 		{ipvsctl.Op{Kind: 99, Service: here}, ipvsctl.ErrInvalid},
 	} {
@@ -229,7 +237,8 @@ func manyOperations(t *testing.T, h ipvsctl.Handle) {
 	ops = append(ops, addition(s)...)
 	want = append(want, nil)
 	for i := range 2500 {
-		d := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), Port: 80}, Weight: uint32(i)}
+		address := netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
+		d := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: address, Port: 80}, Weight: uint32(i)}
 		s.Dests = append(s.Dests, d)
 		ops = append(ops, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: s, Dest: d})
 		want = append(want, nil)
@@ -341,7 +350,8 @@ func reconciles(t *testing.T, h ipvsctl.Handle) {
 				t.Errorf("reconciling again did %v, want nothing", result.Ops)
 			}
 			wantTable(t, h, append(slices.Clone(desired), foreign))
-			if diff := cmp.Diff([]ipvsctl.ServiceKey{foreign.Key}, ipvsctl.Foreign(desired, result.Live, everything), comparer); diff != "" {
+			got := ipvsctl.Foreign(desired, result.Live, everything)
+			if diff := cmp.Diff([]ipvsctl.ServiceKey{foreign.Key}, got, comparer); diff != "" {
 				t.Errorf("unexpected foreign services (-want +got):\n%s", diff)
 			}
 			if diff := cmp.Diff(mustRead(t, h).Table(), result.Live.Table(), comparer); diff != "" {

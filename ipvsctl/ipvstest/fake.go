@@ -228,8 +228,10 @@ func asHeld(s ipvsctl.Service) ipvsctl.Service {
 
 // schedulers and engines are those in the kernel's source tree.
 var (
-	schedulers = []string{"rr", "wrr", "lc", "wlc", "lblc", "lblcr", "dh", "sh", "mh", "sed", "nq", "fo", "ovf", "twos", "none"}
-	engines    = []string{"", "sip"}
+	schedulers = []string{
+		"rr", "wrr", "lc", "wlc", "lblc", "lblcr", "dh", "sh", "mh", "sed", "nq", "fo", "ovf", "twos", "none",
+	}
+	engines = []string{"", "sip"}
 )
 
 func checkService(s ipvsctl.Service) error {

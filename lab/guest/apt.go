@@ -61,7 +61,9 @@ func downloadLists(ctx context.Context, dir, series string) error {
 		_, err := apt(ctx, dir, "apt-get", "update", "-q")
 		return err
 	}
-	failures := []error{fmt.Errorf("kernel %s is in Debian's release %s, which no mirror has: choose another kernel", series, release)}
+	failures := []error{
+		fmt.Errorf("kernel %s is in Debian's release %s, which no mirror has: choose another kernel", series, release),
+	}
 	for _, mirror := range mirrors {
 		source := fmt.Sprintf("deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] %s %s main\n", mirror, release)
 		if err := os.WriteFile(filepath.Join(dir, sourcesName), []byte(source), 0o644); err != nil {
@@ -103,9 +105,11 @@ func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 		found = append(found, images...)
 	}
 	if len(found) > 0 {
-		return "", fmt.Errorf("kernel %s: %w, which contain %s: choose another kernel", series, errNoPackage, strings.Join(found, ", "))
+		return "", fmt.Errorf("kernel %s: %w, which contain %s: choose another kernel",
+			series, errNoPackage, strings.Join(found, ", "))
 	}
-	return "", fmt.Errorf("kernel %s: %w: neither linux-image-%s-cloud-amd64 nor linux-image-cloud-amd64 of Debian", series, errNoPackage, series)
+	return "", fmt.Errorf("kernel %s: %w: neither linux-image-%s-cloud-amd64 nor linux-image-cloud-amd64 of Debian",
+		series, errNoPackage, series)
 }
 
 // dependsField matches the dependencies in the record of a package, and imagePackage matches the kernels among them.
@@ -120,7 +124,11 @@ func apt(ctx context.Context, dir string, argv ...string) (string, error) {
 	if dir != "" {
 		argv = append(argv, "-o", "APT::Sandbox::User=root")
 		if lists := filepath.Join(dir, "lists"); isDir(lists) {
-			argv = append(argv, "-o", "Dir::State::Lists="+lists, "-o", "Dir::Cache="+filepath.Join(dir, "cache"), "-o", "Acquire::Languages=none")
+			argv = append(argv,
+				"-o", "Dir::State::Lists="+lists,
+				"-o", "Dir::Cache="+filepath.Join(dir, "cache"),
+				"-o", "Acquire::Languages=none",
+			)
 		}
 		if sources := filepath.Join(dir, sourcesName); isFile(sources) {
 			argv = append(argv, "-o", "Dir::Etc::SourceList="+sources, "-o", "Dir::Etc::SourceParts=/dev/null")
@@ -138,7 +146,8 @@ func run(ctx context.Context, dir string, argv ...string) (string, error) {
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l", "CGO_ENABLED=0")
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("running %s: %w%s", strings.Join(argv, " "), cmp.Or(ctx.Err(), err), quote(messages.String(), 50))
+		return "", fmt.Errorf("running %s: %w%s",
+			strings.Join(argv, " "), cmp.Or(ctx.Err(), err), quote(messages.String(), 50))
 	}
 	return string(out), nil
 }

@@ -84,14 +84,15 @@ func (c *command) flags() *flag.FlagSet {
 		fmt.Fprintf(o.Stderr, usage, c.name)
 		flags.PrintDefaults()
 	}
-	flags.Func("file", "`GUEST=HOST`: copy a file or directory of the host to the guest (repeatable)", func(s string) error {
+	addFile := func(s string) error {
 		at, host, ok := strings.Cut(s, "=")
 		if !ok {
 			return errors.New("not GUEST=HOST")
 		}
 		o.Files[at] = host
 		return nil
-	})
+	}
+	flags.Func("file", "`GUEST=HOST`: copy a file or directory of the host to the guest (repeatable)", addFile)
 	flags.Func("with", "`PROGRAM` of the host to copy to the guest with its libraries (repeatable)", o.Files.AddProgram)
 	flags.Func("env", "`KEY=VALUE` in the environment of the program or the tests (repeatable)", func(s string) error {
 		if !strings.Contains(s, "=") {
@@ -100,19 +101,24 @@ func (c *command) flags() *flag.FlagSet {
 		o.Env = append(o.Env, s)
 		return nil
 	})
-	flags.Func("test", "`PACKAGE` directory whose tests to build and run in the guest (repeatable; all run in one guest)", func(s string) error {
+	addPackage := func(s string) error {
 		if isDir(s) && !filepath.IsAbs(s) && !strings.HasPrefix(s, ".") {
 			s = "./" + s // otherwise go takes it for an import path
 		}
 		c.packages = append(c.packages, s)
 		return nil
-	})
+	}
+	flags.Func("test",
+		"`PACKAGE` directory whose tests to build and run in the guest (repeatable; all run in one guest)", addPackage)
 	flags.StringVar(&o.Dir, "C", "", "working `directory` of the program in the guest")
-	flags.StringVar(&o.Kernel, "kernel", DefaultKernel, "`series` of the kernel, 5.10, 6.1 or 6.12, or a release of Debian, such as 6.1.0-59")
+	flags.StringVar(&o.Kernel, "kernel", DefaultKernel,
+		"`series` of the kernel, 5.10, 6.1 or 6.12, or a release of Debian, such as 6.1.0-59")
 	flags.IntVar(&o.Memory, "memory", 0, "memory of the guest in `MiB` (default 2048)")
 	flags.IntVar(&o.CPUs, "cpus", 0, "`number` of processors of the guest (default 2)")
-	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute, "end the program, or the tests of a package, after this time; 0 means no limit")
-	flags.BoolVar(&c.prepare, "prepare", false, "only install and download what a guest needs, and only if this kernel lacks ip_vs")
+	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute,
+		"end the program, or the tests of a package, after this time; 0 means no limit")
+	flags.BoolVar(&c.prepare, "prepare", false,
+		"only install and download what a guest needs, and only if this kernel lacks ip_vs")
 	flags.BoolVar(&c.kernelLog, "kernel-log", false, "show the guest's kernel log")
 	return flags
 }

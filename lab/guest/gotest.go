@@ -22,7 +22,8 @@ var ErrNoTests = errors.New("no test files")
 // package's testdata and the module's examples, units and manual. It returns the step that runs them like go test, in
 // the package's directory.
 func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir string, flags []string) (Step, error) {
-	listed, err := run(ctx, "", "go", "list", "-f", "{{.ImportPath}}\n{{.Dir}}\n{{with .Module}}{{.Path}}\n{{.Dir}}{{end}}", pkg)
+	const format = "{{.ImportPath}}\n{{.Dir}}\n{{with .Module}}{{.Path}}\n{{.Dir}}{{end}}"
+	listed, err := run(ctx, "", "go", "list", "-f", format, pkg)
 	if err != nil {
 		return Step{}, err
 	}

@@ -135,7 +135,8 @@ func prepareProgram(ctx context.Context, progress Progress, program, pkg, what s
 	}
 	byHand := "apt-get install --no-install-recommends " + pkg
 	if _, err := exec.LookPath("apt-get"); err != nil {
-		return fmt.Errorf("%w: %s is not installed; install %s with this system's package manager", ErrUnprepared, program, what)
+		return fmt.Errorf("%w: %s is not installed; install %s with this system's package manager",
+			ErrUnprepared, program, what)
 	}
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("%w: %s is not installed, and only root can install it: %s", ErrUnprepared, program, byHand)
@@ -151,7 +152,8 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 	for _, program := range []string{"apt-get", "apt-cache", "dpkg-deb"} {
 		if _, err := exec.LookPath(program); err != nil {
 			return fmt.Errorf("%w: no kernel in %s, and this system has no %s to fetch one from Debian; "+
-				"copy that directory from a Debian machine, or use a kernel with ip_vs", ErrUnprepared, filepath.Join(cache, series), program)
+				"copy that directory from a Debian machine, or use a kernel with ip_vs",
+				ErrUnprepared, filepath.Join(cache, series), program)
 		}
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {

@@ -22,7 +22,8 @@ const logLines = 80
 
 // quickBoot turns off mitigations and self-tests, which only cost time: the guest runs trusted
 // programs on an emulated processor.
-const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
+const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests " +
+	"audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
 
 // processor has all features of QEMU but one. With erms, the kernel and programs copy and clear memory with
 // rep movsb and rep stosb, which QEMU emulates byte by byte.
@@ -61,7 +62,8 @@ func (o Options) qemu(kernel Kernel) []string {
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"-append", strings.Join([]string{
-			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs", verbosity, quickBoot, fixedAddresses, noCmpxchg16b, clock(),
+			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
+			verbosity, quickBoot, fixedAddresses, noCmpxchg16b, clock(),
 			wire.MarkVariable + "=" + kernel.Release, wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 		}, " "),
 	}

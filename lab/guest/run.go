@@ -126,8 +126,11 @@ func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Resul
 }
 
 func (o Options) withDefaults() (Options, error) {
-	o.Memory, o.CPUs, o.BootTimeout = cmp.Or(o.Memory, 2048), cmp.Or(o.CPUs, 2), cmp.Or(o.BootTimeout, 5*time.Minute)
-	o.Stdout, o.Stderr = cmp.Or(o.Stdout, io.Discard), cmp.Or(o.Stderr, io.Discard)
+	o.Memory = cmp.Or(o.Memory, 2048)
+	o.CPUs = cmp.Or(o.CPUs, 2)
+	o.BootTimeout = cmp.Or(o.BootTimeout, 5*time.Minute)
+	o.Stdout = cmp.Or(o.Stdout, io.Discard)
+	o.Stderr = cmp.Or(o.Stderr, io.Discard)
 	if o.OnStart == nil {
 		o.OnStart = func(Step) {}
 	}

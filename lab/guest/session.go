@@ -69,7 +69,8 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 		return err
 	}
 	for _, step := range s.steps {
-		step.Env, step.Timeout = slices.Concat(s.options.Env, step.Env), cmp.Or(step.Timeout, s.options.Timeout)
+		step.Env = slices.Concat(s.options.Env, step.Env)
+		step.Timeout = cmp.Or(step.Timeout, s.options.Timeout)
 		if err := steps.Encode(step); err != nil {
 			return fmt.Errorf("%w: sending it a program: %w", ErrStopped, err)
 		}
@@ -78,7 +79,8 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 		if timeout > 0 {
 			timeout += grace
 		}
-		ended, err := s.await(frames, timeout, fmt.Errorf("%w: %s has not ended %v after its start", ErrHung, step.Args[0], timeout))
+		hung := fmt.Errorf("%w: %s has not ended %v after its start", ErrHung, step.Args[0], timeout)
+		ended, err := s.await(frames, timeout, hung)
 		if err != nil {
 			return err
 		}

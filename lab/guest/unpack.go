@@ -25,10 +25,12 @@ var moduleFiles = [...]string{
 	"kernel/drivers/virtio/virtio.", "kernel/drivers/virtio/virtio_ring.", "kernel/drivers/virtio/virtio_pci",
 	"kernel/drivers/net/bonding/", "kernel/drivers/net/dummy.", "kernel/drivers/net/ifb.", "kernel/drivers/net/ipvlan/",
 	"kernel/drivers/net/macvlan.", "kernel/drivers/net/macvtap.", "kernel/drivers/net/nlmon.", "kernel/drivers/net/tap.",
-	"kernel/drivers/net/team/", "kernel/drivers/net/tun.", "kernel/drivers/net/veth.", "kernel/drivers/net/vrf.", "kernel/drivers/net/vxlan/",
-	"kernel/net/802/", "kernel/net/8021q/", "kernel/net/bridge/", "kernel/net/core/", "kernel/net/ife/", "kernel/net/ipv4/",
-	"kernel/net/ipv6/", "kernel/net/key/", "kernel/net/llc/", "kernel/net/netfilter/", "kernel/net/netlink/", "kernel/net/packet/",
-	"kernel/net/psample/", "kernel/net/sched/", "kernel/net/sctp/", "kernel/net/tls/", "kernel/net/unix/", "kernel/net/xfrm/",
+	"kernel/drivers/net/team/", "kernel/drivers/net/tun.", "kernel/drivers/net/veth.",
+	"kernel/drivers/net/vrf.", "kernel/drivers/net/vxlan/",
+	"kernel/net/802/", "kernel/net/8021q/", "kernel/net/bridge/", "kernel/net/core/", "kernel/net/ife/",
+	"kernel/net/ipv4/", "kernel/net/ipv6/", "kernel/net/key/", "kernel/net/llc/", "kernel/net/netfilter/",
+	"kernel/net/netlink/", "kernel/net/packet/", "kernel/net/psample/", "kernel/net/sched/", "kernel/net/sctp/",
+	"kernel/net/tls/", "kernel/net/unix/", "kernel/net/xfrm/",
 }
 
 // unpackKernel unpacks the kernel and its modules from a Debian package to a new directory, and
@@ -49,7 +51,9 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 	release := filepath.Base(found[1])
 	modules := filepath.Join(dir, modulesDir, release)
 	err := errors.Join(
-		os.MkdirAll(filepath.Dir(modules), 0o755), os.Rename(found[0], filepath.Join(dir, imageName)), os.Rename(found[1], modules),
+		os.MkdirAll(filepath.Dir(modules), 0o755),
+		os.Rename(found[0], filepath.Join(dir, imageName)),
+		os.Rename(found[1], modules),
 		// depmod looks for the modules below lib or usr/lib, depending on the distribution.
 		os.Symlink(".", filepath.Join(dir, "usr")),
 	)

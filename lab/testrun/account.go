@@ -159,5 +159,6 @@ func (o outcomes) summary(w io.Writer) {
 	for _, n := range o.of(failed) {
 		fmt.Fprintf(w, "FAILED %s\n", n)
 	}
-	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", len(o.of(passed))+len(o.of(flaky)), len(o.of(failed)), len(o.of(skipped)))
+	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n",
+		len(o.of(passed))+len(o.of(flaky)), len(o.of(failed)), len(o.of(skipped)))
 }

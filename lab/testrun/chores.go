@@ -35,7 +35,8 @@ func (r *runner) beginChores(ctx context.Context) {
 			r.chores.results.Store(c, result)
 		}
 	}
-	r.chores.running.Go(func() { run(lint, testPackages) }) // the last one runs haldir, so it must not starve while the tests compile
+	// the last one runs haldir, so it must not starve while the tests compile
+	r.chores.running.Go(func() { run(lint, testPackages) })
 	r.chores.running.Go(func() { run(testSequences) })
 }
 

@@ -17,7 +17,8 @@ import (
 )
 
 // required lists what this machine provides, so that tests cannot skip for lack of it.
-const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound,redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping"
+const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,nginx,haproxy,systemd,unbound," +
+	"redis-server,postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping"
 
 // packageTimeout limits how long the tests of one package can run.
 const packageTimeout = 30 * time.Minute

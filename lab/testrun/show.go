@@ -14,7 +14,8 @@ type show struct {
 }
 
 func (r *runner) show() show {
-	return show{r, testjson.NewEventFormatter(r, "pkgname-and-test-fails", testjson.FormatOptions{HideEmptyPackages: true, Icons: "text"})}
+	options := testjson.FormatOptions{HideEmptyPackages: true, Icons: "text"}
+	return show{r, testjson.NewEventFormatter(r, "pkgname-and-test-fails", options)}
 }
 
 // Err prints messages of the go command, such as downloads and build errors.
@@ -27,7 +28,9 @@ func (s show) Event(event testjson.TestEvent, e *testjson.Execution) error {
 	if event.Action == testjson.ActionBuild { // a build error
 		s.printf("      %s", event.Output)
 	}
-	if pkg := e.Package(event.Package); event.PackageEvent() && event.Action == testjson.ActionFail && (endedEarly(pkg) || len(pkg.Failed) == 0) {
+	pkg := e.Package(event.Package)
+	packageFailed := event.PackageEvent() && event.Action == testjson.ActionFail
+	if packageFailed && (endedEarly(pkg) || len(pkg.Failed) == 0) {
 		s.printf("%s", strings.Join(packageLog(pkg), ""))
 	}
 	return s.Format(event, e)

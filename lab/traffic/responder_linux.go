@@ -83,7 +83,11 @@ func listenUDP(cfg ServerConfig, port uint16) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(unix.SetsockoptInt(fd, level, option, 1), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, stallBuffer), unix.Bind(fd, at))
+	err = errors.Join(
+		unix.SetsockoptInt(fd, level, option, 1),
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, stallBuffer),
+		unix.Bind(fd, at),
+	)
 	if err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}

@@ -25,20 +25,32 @@ func main() {
 		arch, file, _ := strings.Cut(arg, "=")
 		layer, err := tarball.LayerFromFile(file, tarball.WithMediaType(types.OCILayer))
 		check(err)
-		image, err := mutate.ConfigFile(mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON), &v1.ConfigFile{
-			OS: "linux", Architecture: arch, Created: v1.Time{Time: time.Unix(epoch, 0).UTC()},
+		base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+		image, err := mutate.ConfigFile(base, &v1.ConfigFile{
+			OS:           "linux",
+			Architecture: arch,
+			Created:      v1.Time{Time: time.Unix(epoch, 0).UTC()},
 			Config: v1.Config{
-				Entrypoint: []string{"/usr/sbin/haldir"}, Cmd: []string{"run"}, Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, StopSignal: "SIGTERM",
-				Labels: map[string]string{"org.opencontainers.image.title": "haldir", "org.opencontainers.image.version": os.Args[2], "org.opencontainers.image.licenses": "Apache-2.0"},
+				Entrypoint: []string{"/usr/sbin/haldir"},
+				Cmd:        []string{"run"},
+				Env:        []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"},
+				StopSignal: "SIGTERM",
+				Labels: map[string]string{
+					"org.opencontainers.image.title":    "haldir",
+					"org.opencontainers.image.version":  os.Args[2],
+					"org.opencontainers.image.licenses": "Apache-2.0",
+				},
 			},
 		})
 		check(err)
 		image, err = mutate.AppendLayers(image, layer)
 		check(err)
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+		platform := &v1.Platform{OS: "linux", Architecture: arch}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: platform}})
 	}
 	// Container engines find the image by this name in the outer index.
-	named := mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": "haldir:" + os.Args[2]}}}
+	annotations := map[string]string{"org.opencontainers.image.ref.name": "haldir:" + os.Args[2]}
+	named := mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: annotations}}
 	_, err = layout.Write(os.Args[1], mutate.AppendManifests(empty.Index, named))
 	check(err)
 }

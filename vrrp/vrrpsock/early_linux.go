@@ -71,7 +71,8 @@ func (s *earlySocket) close() {
 }
 
 func bind(fd int, protocol uint16, index int) error {
-	return os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: index}))
+	address := &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: index}
+	return os.NewSyscallError("bind", unix.Bind(fd, address))
 }
 
 // earlyFilter is like the function filter, but for a packet socket on the interface with this index. It accepts only
@@ -97,7 +98,11 @@ func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruct
 	}
 	if family == vrrp.IPv4 {
 		const fragment = 0x3fff // the offset, and the flag for more fragments
-		program = append(program, bpf.LoadAbsolute{Off: 6, Size: 2}, bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: fragment, SkipTrue: 1}, reject)
+		program = append(program,
+			bpf.LoadAbsolute{Off: 6, Size: 2},
+			bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: fragment, SkipTrue: 1},
+			reject,
+		)
 	}
 	return append(program, accepting(vrids, start)...)
 }

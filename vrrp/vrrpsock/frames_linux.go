@@ -82,7 +82,14 @@ func (f *frames) try(source netip.Addr, m vrrp.Outgoing) error {
 		index = int(r.Uint32())
 		f.indices[m.Via] = index
 	}
-	p := rawip.Packet{Source: source, Destination: f.family.Group(), Protocol: vrrp.Protocol, TTL: ttl, Class: tos, Payload: m.Message}
+	p := rawip.Packet{
+		Source:      source,
+		Destination: f.family.Group(),
+		Protocol:    vrrp.Protocol,
+		TTL:         ttl,
+		Class:       tos,
+		Payload:     m.Message,
+	}
 	return unix.Sendto(f.fd, p.Encode(), unix.MSG_DONTWAIT, linkGroup(f.family, index))
 }
 

@@ -47,7 +47,8 @@ func (q *rawSocket) readable(epoll uintptr) bool {
 	for _, e := range q.events[:q.reported] {
 		_ = watchOnce(int(epoll), unix.EPOLL_CTL_MOD, int(e.Fd)) // it fails only for a closed socket
 	}
-	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll, uintptr(unsafe.Pointer(&q.events)), uintptr(len(q.events)), 0, 0, 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll,
+		uintptr(unsafe.Pointer(&q.events)), uintptr(len(q.events)), 0, 0, 0)
 	q.reported = 0
 	if errno == 0 {
 		q.reported = int(n)
@@ -57,7 +58,8 @@ func (q *rawSocket) readable(epoll uintptr) bool {
 
 // watchOnce makes an epoll instance report the next time that a socket is readable.
 func watchOnce(epoll, operation, fd int) error {
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, operation, fd, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: int32(fd)}))
+	event := &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: int32(fd)}
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, operation, fd, event))
 }
 
 // newRawSocket takes over the socket of conn by duplicating its descriptor, and closes conn.

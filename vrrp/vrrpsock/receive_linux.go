@@ -140,7 +140,8 @@ func (r *receiver) recvmmsg(fd uintptr) {
 	if r.streak == floodStreak {
 		call = unix.Syscall6
 	}
-	n, _, errno := call(unix.SYS_RECVMMSG, fd, uintptr(unsafe.Pointer(&r.headers[0])), uintptr(r.n), unix.MSG_DONTWAIT, 0, 0)
+	n, _, errno := call(unix.SYS_RECVMMSG, fd,
+		uintptr(unsafe.Pointer(&r.headers[0])), uintptr(r.n), unix.MSG_DONTWAIT, 0, 0)
 	if errno != 0 {
 		n = 0
 	}

@@ -35,7 +35,10 @@ type envelope struct {
 	to6     unix.RawSockaddrInet6
 }
 
-func (s *sender) init(family vrrp.Family) { s.group, s.give = family.Group(), s.sendmmsg }
+func (s *sender) init(family vrrp.Family) {
+	s.group = family.Group()
+	s.give = s.sendmmsg
+}
 
 // Send implements vrrp.Port with sendmmsg(2).
 func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
@@ -130,8 +133,8 @@ func (s *sender) sendmmsg(fd uintptr) {
 		}
 		s.headers = append(s.headers, mmsghdr{hdr: h})
 	}
-	n, _, errno := unix.RawSyscall6(unix.SYS_SENDMMSG, fd, uintptr(unsafe.Pointer(unsafe.SliceData(s.headers))), uintptr(len(s.headers)),
-		unix.MSG_DONTWAIT, 0, 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_SENDMMSG, fd,
+		uintptr(unsafe.Pointer(unsafe.SliceData(s.headers))), uintptr(len(s.headers)), unix.MSG_DONTWAIT, 0, 0)
 	s.sent = int(n)
 	s.errno = errno
 }

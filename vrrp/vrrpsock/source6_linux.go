@@ -37,7 +37,8 @@ func usable6(index int, a netip.Addr) (address6, error) {
 	message.Prefixlen = 128
 	message.Index = uint32(index)
 	data := slices.Concat(message.Serialize(), nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()).Serialize())
-	replies, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.RTM_GETADDR, Flags: netlink.Request}, Data: data})
+	header := netlink.Header{Type: unix.RTM_GETADDR, Flags: netlink.Request}
+	replies, err := conn.Execute(netlink.Message{Header: header, Data: data})
 	if err != nil {
 		return address6{}, fmt.Errorf("asking for %s: %w", a, err)
 	}

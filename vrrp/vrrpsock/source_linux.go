@@ -80,7 +80,9 @@ func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
 		family = netlink.FAMILY_V6
 	}
 	// Package net would not retry a dump that a concurrent change has interrupted.
-	all, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) { return netlink.AddrList(link, family) })
+	all, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
+		return netlink.AddrList(link, family)
+	})
 	for _, one := range all {
 		a, ok := netip.AddrFromSlice(one.IP)
 		bits, _ := one.Mask.Size()

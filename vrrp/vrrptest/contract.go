@@ -61,10 +61,12 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		if got, err := p.Source(vrrp.SourceRule{Before: a.Real}); got != a.Real || err != nil {
 			t.Errorf("Source afterwards = %v, %v, want the same one", got, err)
 		}
-		if got, err := p.Source(vrrp.SourceRule{Peers: []netip.Addr{b.Real, a.Real}, Before: a.Virtual}); got != a.Real || err != nil {
+		listed := vrrp.SourceRule{Peers: []netip.Addr{b.Real, a.Real}, Before: a.Virtual}
+		if got, err := p.Source(listed); got != a.Real || err != nil {
 			t.Errorf("Source for peers that list %v = %v, %v", a.Real, got, err)
 		}
-		if got, err := p.Source(vrrp.SourceRule{Virtual: []netip.Addr{a.Virtual, a.Real}}); !errors.Is(err, vrrp.ErrNoSource) {
+		excluded := vrrp.SourceRule{Virtual: []netip.Addr{a.Virtual, a.Real}}
+		if got, err := p.Source(excluded); !errors.Is(err, vrrp.ErrNoSource) {
 			t.Errorf("Source with everything excluded = %v, %v, want ErrNoSource", got, err)
 		}
 	})
@@ -75,7 +77,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		want := [][]byte{advert(t, a, 1), advert(t, a, 2), advert(t, a, 255)}
 		send(t, from, a, want...)
 		for i, d := range collect(t, to, len(want)) {
-			if d.Source != a.Real || d.Destination != vrrp.FamilyOf(a.Real).Group() || d.TTL != 255 || !bytes.Equal(d.Payload, want[i]) {
+			addressed := d.Source == a.Real && d.Destination == vrrp.FamilyOf(a.Real).Group()
+			if !addressed || d.TTL != 255 || !bytes.Equal(d.Payload, want[i]) {
 				t.Errorf("datagram %d = %+v, want %x from %v", i, d, want[i], a.Real)
 			}
 		}
@@ -119,7 +122,9 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			vrids.Add(interest)
 			must(t, to.Listen(vrids))
 			send(t, from, a, []byte{0x31}, advert(t, a, 7))
-			if got, want := len(collect(t, to, 1)[0].Payload) == 1, interest == 0; got != want {
+			got := len(collect(t, to, 1)[0].Payload) == 1
+			want := interest == 0
+			if got != want {
 				t.Errorf("with interest in VRID %d a message of one octet was received: %v, want %v", interest, got, want)
 			}
 		}

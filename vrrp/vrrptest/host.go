@@ -127,7 +127,13 @@ func (h *Host) open(ifname string, family vrrp.Family) (vrrp.Port, error) {
 	if h.gone || ifname != h.ifname {
 		return nil, fmt.Errorf("opening %s: no such interface", ifname)
 	}
-	p := &port{host: h, family: family, ready: make(chan struct{}, 1), closed: make(chan struct{}), slots: make([]vrrp.Datagram, queueLen)}
+	p := &port{
+		host:   h,
+		family: family,
+		ready:  make(chan struct{}, 1),
+		closed: make(chan struct{}),
+		slots:  make([]vrrp.Datagram, queueLen),
+	}
 	for i := range p.vrids {
 		p.vrids[i] = ^uint32(0)
 	}

@@ -96,12 +96,25 @@ func (l *LAN) send(from *Host, source netip.Addr, o vrrp.Outgoing) {
 	destination := o.To
 	message := o.Message
 	if l.tap != nil {
-		l.tap(Frame{From: from.name, At: time.Now(), Source: source, Destination: destination, Via: o.Via, Message: slices.Clone(message)})
+		l.tap(Frame{
+			From:        from.name,
+			At:          time.Now(),
+			Source:      source,
+			Destination: destination,
+			Via:         o.Via,
+			Message:     slices.Clone(message),
+		})
 	}
 	d := vrrp.Datagram{Source: source, Destination: destination, TTL: 255, Payload: message}
 	for _, to := range l.hosts {
-		if (to == from && !l.loopback) || (!destination.IsMulticast() && !slices.Contains(to.addresses, destination)) || !l.together(from.name, to.name) || (l.lose != nil && l.lose(from.name, to.name)) ||
-			(l.deaf != nil && l.deaf(from.name, to.name, vrrp.FamilyOf(source))) {
+		addressed := destination.IsMulticast() || slices.Contains(to.addresses, destination)
+		if (to == from && !l.loopback) || !addressed || !l.together(from.name, to.name) {
+			continue
+		}
+		if l.lose != nil && l.lose(from.name, to.name) {
+			continue
+		}
+		if l.deaf != nil && l.deaf(from.name, to.name, vrrp.FamilyOf(source)) {
 			continue
 		}
 		for range l.copies {

@@ -73,7 +73,13 @@ func DualStack(node string) *config.Config {
 func ConnectionSync(node string) *config.Config {
 	c := Pair(node)
 	c.Sync = &config.ConnectionSync{
-		Interface: "eth1", ID: 51, Group: netip.MustParseAddr("224.0.0.81"), Port: 8848, TTL: 1, Refresh: 10 * time.Second, Retries: 1,
+		Interface: "eth1",
+		ID:        51,
+		Group:     netip.MustParseAddr("224.0.0.81"),
+		Port:      8848,
+		TTL:       1,
+		Refresh:   10 * time.Second,
+		Retries:   1,
 	}
 	return c
 }

@@ -43,7 +43,8 @@ func Main(m *testing.M) int {
 	// Pdeathsig is tied to the thread that starts the child.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if err := cmd.Run(); cmd.ProcessState == nil {
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
 		println("starting the tests in a new network namespace:", err.Error())
 		return 1
 	}

@@ -58,7 +58,11 @@ func Blocks(tb testing.TB, page string) []Block {
 		group := func(i int) string { return text[max(at[2*i], 0):max(at[2*i+1], 0)] }
 		before := strings.Split(strings.TrimSpace(text[:at[0]]), "\n\n")
 		after, _, _ := strings.Cut(strings.TrimSpace(text[at[1]:]), "\n\n")
-		b := Block{Line: strings.Count(text[:at[0]], "\n") + 2, Language: group(2), Around: before[len(before)-1] + "\n\n" + after}
+		b := Block{
+			Line:     strings.Count(text[:at[0]], "\n") + 2,
+			Language: group(2),
+			Around:   before[len(before)-1] + "\n\n" + after,
+		}
 		if group(4) != "" {
 			b.Language = "sh"
 		}
@@ -98,7 +102,8 @@ func InSentence(tb testing.TB, page, beginning string) string {
 func UserPages(tb testing.TB) []string {
 	tb.Helper()
 	var pages []string
-	for _, pattern := range []string{"README.md", "SECURITY.md", "docs/*.md", "docs/tutorials/*.md", "docs/reference/*.md"} {
+	patterns := []string{"README.md", "SECURITY.md", "docs/*.md", "docs/tutorials/*.md", "docs/reference/*.md"}
+	for _, pattern := range patterns {
 		found, err := fs.Glob(os.DirFS(Path(tb, ".")), pattern)
 		Must(tb, err)
 		pages = append(pages, found...)

@@ -63,7 +63,8 @@ func BuildLastRelease(ctx context.Context, program string) error {
 	if err != nil {
 		return err
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-ldflags", "-s -w -X main.versionName="+number, "-o", program, "./cmd/haldir")
+	ldflags := "-s -w -X main.versionName=" + number
+	build := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-ldflags", ldflags, "-o", program, "./cmd/haldir")
 	build.Dir = source
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {

@@ -36,7 +36,10 @@ func (s *Stalls) Watch(tb testing.TB) {
 			}
 		}
 	})
-	tb.Cleanup(func() { cancel(); running.Wait() })
+	tb.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
 }
 
 // Add records a stall.
