@@ -91,8 +91,11 @@ func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 			}))
 		}
 		carrier(false)
-		for _, pid := range pids {
-			p.must(syscall.Kill(pid, syscall.SIGKILL))
+		// Stopped first, neither process can undo the fault when it sees the other one die.
+		for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
+			for _, pid := range pids {
+				p.must(syscall.Kill(pid, signal))
+			}
 		}
 		if len(test.killed) == 2 {
 			p.must(Await(ctx, "a problem with the remedy", func(ctx context.Context) error {

@@ -107,8 +107,8 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 			a := s.host("a", m.alpha)
 			b := s.host("b", m.beta)
 			d := a.direct(m.of(200))
-			k := b.keepalived(m.cfg, 100)
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
+			k := b.keepalived(m.cfg, 100)
 			testenv.Await(t, "keepalived to be a backup", func() bool { return strings.Contains(k.text(), "Entering BACKUP STATE") })
 			sent := d.status().Sent
 			testenv.Await(t, "five adverts", func() bool { return d.status().Sent > sent+5 })
