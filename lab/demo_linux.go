@@ -240,14 +240,14 @@ func (d *demo) send(ctx context.Context) error {
 	}
 	d.say("Each second the client sends %s and opens %s to %s.",
 		phrase.Count(d.spec.Client.UDP, "UDP request"), phrase.Count(d.spec.Client.TCP, "TCP connection"), d.spec.VIP())
-	if err := d.calm(ctx, "d1"); err != nil {
+	if err := d.awaitSteady(ctx, "d1"); err != nil {
 		return err
 	}
 	d.recorder.begin(ctx)
 	if err := d.begin(ctx, act{phase: "steady", title: "All is well", spotless: true}); err != nil {
 		return err
 	}
-	if err := d.calm(ctx, "d1"); err != nil {
+	if err := d.awaitSteady(ctx, "d1"); err != nil {
 		return err
 	}
 	switch d.spec.Lab.Forward {
@@ -337,7 +337,7 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	if err := d.cluster.Node(s.master).awaitServing(ctx); err != nil {
 		return err
 	}
-	if err := d.calm(ctx, s.master); err != nil {
+	if err := d.awaitSteady(ctx, s.master); err != nil {
 		return err
 	}
 	d.countDownloads(downloads)
@@ -357,9 +357,9 @@ func (d *demo) startStep(ctx context.Context, s Step) (finish func() error, err 
 	return func() error { return director.wait(ctx) }, director.signal(syscall.SIGTERM)
 }
 
-// calm waits until no request has failed for some time. Every real server must answer. If there are no real servers,
+// awaitSteady waits until no request has failed for some time. Every real server must answer. If there are no real servers,
 // the master must answer.
-func (d *demo) calm(ctx context.Context, master string) error {
+func (d *demo) awaitSteady(ctx context.Context, master string) error {
 	by := []string{master}
 	if d.spec.balances() {
 		by = d.spec.nodeNames(KindReal)

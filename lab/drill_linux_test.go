@@ -151,7 +151,7 @@ func TestRestartedNodeFirstRemovesItsOldAddress(t *testing.T) {
 	p.state(p.d1, "backup")
 	p.holds(p.d2)
 	// While two nodes had the address, the router may have used either.
-	p.calm()
+	p.awaitSteady()
 	p.mark("after")
 	p.served("d2")
 	reports := p.reports()

@@ -161,7 +161,7 @@ func (p *pair) losesRealServer() func([]traffic.Report) {
 	p.mark("death")
 	p.must(rs1.Cut())
 	p.must(p.d1.AwaitPool(bound(p.t, patience), 1))
-	p.calm()
+	p.awaitSteady()
 	p.mark("without")
 	p.served("rs2")
 	p.mark("its return")

@@ -55,7 +55,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 		t.Errorf("handed over to %s, want %s", got, p.d2.Address)
 	}
 	p.served("d2")
-	p.calm()
+	p.awaitSteady()
 	p.lastWord(p.d2, p.d1)
 	p.mark("back")
 	result, err = p.api(p.d2).Failover(ctx, api.FailoverRequest{})

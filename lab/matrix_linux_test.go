@@ -94,7 +94,7 @@ func TestEveryFaultEndsAsExpected(t *testing.T) {
 func (p *pair) suffer(f fault) {
 	p.t.Helper()
 	p.well()
-	p.calm()
+	p.awaitSteady()
 	p.mark(f.name)
 	before := p.state(p.d1, "master")
 	if f.begin == nil {

@@ -52,7 +52,7 @@ func startPair(t *testing.T, c *Cluster) *pair {
 	var err error
 	p.client, err = c.StartClient(ctx, nil)
 	p.must(err)
-	p.calm()
+	p.awaitSteady()
 	p.watchARP()
 	p.mark("test")
 	return p
@@ -110,9 +110,9 @@ func (p *pair) state(n *Node, state string) api.RouterStatus {
 	return status.Routers[0]
 }
 
-// calm waits until all requests of half a second are answered, so that no earlier outage counts for
+// awaitSteady waits until all requests of half a second are answered, so that no earlier outage counts for
 // the next phase.
-func (p *pair) calm() {
+func (p *pair) awaitSteady() {
 	p.t.Helper()
 	for _, stream := range p.udpStreams() {
 		good := 0

@@ -70,7 +70,7 @@ func TestOneKeyForThePair(t *testing.T) {
 	k.phase("the master is killed before the change is confirmed")
 	k.must(d2.Crash())
 	k.served(k.answers(d1))
-	k.calm()
+	k.awaitSteady()
 	k.phase("the killed node returns")
 	k.haldir(d1, "confirmed", "confirm")
 	k.must(d2.Reboot(bound(t, patience)))
@@ -102,7 +102,7 @@ func TestOneKeyForThePair(t *testing.T) {
 		k.undisturbed(func() {
 			for _, n := range []*Node{d1, d2} {
 				k.writeKeys(step.keys, n)
-				k.calm()
+				k.awaitSteady()
 			}
 			stranger.awaitKey(step.signs)
 			k.shared()
@@ -277,7 +277,7 @@ func (k *keyed) failover(from, to *Node) {
 	k.haldir(from, "handed over", "failover")
 	k.served(k.answers(to))
 	k.holds(to)
-	k.calm() // so that each stream has requests in this phase
+	k.awaitSteady() // so that each stream has requests in this phase
 }
 
 // reload changes the configuration of both directors, which is given to d2.
@@ -287,7 +287,7 @@ func (k *keyed) reload(phase, text string) {
 	k.undisturbed(func() {
 		k.write(k.d2, text)
 		k.haldir(k.d2, "unless you run haldir confirm", "reload", "--pair")
-		k.calm()
+		k.awaitSteady()
 		k.haldir(k.d2, "also on d1", "confirm")
 		k.same(text)
 	})
@@ -334,7 +334,7 @@ func (k *keyed) undisturbed(fn func()) {
 	}
 	before := roles()
 	fn()
-	k.calm()
+	k.awaitSteady()
 	if after := roles(); !slices.Equal(before, after) {
 		k.t.Errorf("%s: %q, was %q", k.phases[len(k.phases)-1], after, before)
 	}

@@ -134,7 +134,7 @@ func TestADrillIsMeasuredFromTheClientsSide(t *testing.T) {
 	p := newPair(t, patient(DefaultSpec(ForwardNone)))
 	for _, fault := range []string{"failover", "interface"} {
 		p.well()
-		p.calm()
+		p.awaitSteady()
 		p.measured(fault)
 	}
 }

@@ -142,7 +142,7 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 			return nil
 		})
 		p.forget()
-		p.calm()
+		p.awaitSteady()
 		p.atVirtualMAC()
 		for n, since := range before {
 			if r := p.router(n, "to answer", func(api.RouterStatus) bool { return true }); !r.Since.Equal(since) {

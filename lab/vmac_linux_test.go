@@ -249,7 +249,7 @@ func TestVirtualMAC(t *testing.T) {
 		from, to = to, from
 	}
 	t.Logf("the former master sent frames from the virtual MAC addresses for up to %v after the first announcement of the new one", late)
-	p.calm() // in this time the backup receives ARP requests and adverts
+	p.awaitSteady() // in this time the backup receives ARP requests and adverts
 	for _, f := range taps[to].take() {
 		t.Errorf("%s from %s of %s, which is backup", f.what, f.mac, to.Name)
 	}

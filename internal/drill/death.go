@@ -99,7 +99,7 @@ func revive(ctx context.Context, n *Node, r Record) error {
 		if !time.Now().Before(until) {
 			break
 		}
-		if err := syncx.Sleep(ctx, look); err != nil {
+		if err := syncx.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// calm is how long all requests must succeed before the fault, and again after it.
-	calm = time.Second
-	// calmTimeout limits the wait for that calm period. accountTimeout is how long the probe may take to deliver its
+	// steadyPeriod is how long all requests must succeed before the fault, and again after it.
+	steadyPeriod = time.Second
+	// steadyTimeout limits the wait for that period. accountTimeout is how long the probe may take to deliver its
 	// measurements.
-	calmTimeout    = 15 * time.Second
+	steadyTimeout  = 15 * time.Second
 	accountTimeout = time.Minute
 )
 
@@ -29,7 +29,7 @@ func (d *Drill) measure(ctx context.Context) error {
 	if d.Probe == nil {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, calmTimeout)
+	bounded, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
 	d.Options.Silent = d.Fault.Deafens
 	if err := d.Probe.Start(bounded, d.Options); err != nil {
@@ -58,10 +58,10 @@ func (d *Drill) quiet(ctx context.Context) bool {
 		switch {
 		case p.Silent > probe.Patience:
 			return false
-		case p.Silent < calm && p.Calm >= calm:
+		case p.Silent < steadyPeriod && p.Calm >= steadyPeriod:
 			return true
 		}
-		if syncx.Sleep(ctx, look) != nil {
+		if syncx.Sleep(ctx, pollInterval) != nil {
 			return false
 		}
 	}
@@ -72,10 +72,10 @@ func (d *Drill) account(c *progress) {
 	ctx, cancel := context.WithTimeout(context.Background(), accountTimeout)
 	defer cancel()
 	if d.Probe != nil {
-		bounded, cancel := context.WithTimeout(ctx, calmTimeout)
+		bounded, cancel := context.WithTimeout(ctx, steadyTimeout)
 		d.quiet(bounded)
 		cancel()
-		if silent := d.Probe.Progress().Silent; silent > calm {
+		if silent := d.Probe.Progress().Silent; silent > steadyPeriod {
 			d.Say("The probe has been silent for %v. Waiting for another %v.",
 				silent.Round(time.Second), probe.Patience)
 		} else {

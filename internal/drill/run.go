@@ -67,8 +67,8 @@ type progress struct {
 }
 
 const (
-	// look is the interval between two checks of this node's state.
-	look = 200 * time.Millisecond
+	// pollInterval is the interval between two checks of this node's state.
+	pollInterval = 200 * time.Millisecond
 	// answerTimeout is how long a director may take to answer.
 	answerTimeout = 5 * time.Second
 	// unserved is a margin on top of Timers.Crash. If clients get no good answer for longer than that sum, the fault is
@@ -200,7 +200,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 	good := time.Now()
 	answered := uint64(0)
 	defer g.Hold.Close()
-	ticker := time.NewTicker(look)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	interrupted := ctx.Done()
 	var handedOver <-chan time.Time
@@ -236,7 +236,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 				continue
 			}
 			p := d.Probe.Progress()
-			if p.Answered != answered || p.Silent > calm {
+			if p.Answered != answered || p.Silent > steadyPeriod {
 				good = time.Now()
 				answered = p.Answered
 			}
@@ -254,7 +254,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 func (d *Drill) awaitRecovery(c *progress) {
 	said := ""
 	begun := time.Now()
-	for until := begun.Add(d.Timers.Return + settleTimeout); ; time.Sleep(look) {
+	for until := begun.Add(d.Timers.Return + settleTimeout); ; time.Sleep(pollInterval) {
 		s, err := d.status(context.Background())
 		if err == nil {
 			c.after = s

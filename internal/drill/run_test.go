@@ -89,7 +89,9 @@ type watcher struct {
 func (w *watcher) BeforeReturn() { w.returns = true }
 
 func (w *watcher) Start(context.Context, probe.Options) error { w.from = time.Now(); return nil }
-func (w *watcher) Progress() probe.Progress                   { return probe.Progress{Sent: 1, Answered: 1, Calm: calm} }
+func (w *watcher) Progress() probe.Progress {
+	return probe.Progress{Sent: 1, Answered: 1, Calm: steadyPeriod}
+}
 
 func (w *watcher) Stop(context.Context) (report.Clients, []report.Clock, error) {
 	c := report.Clients{Node: "client1", Streams: []report.Stream{{Address: "192.0.2.100:80", From: w.from, To: time.Now(), Sent: 100, Answered: 100}}}
@@ -290,7 +292,7 @@ type silent struct{ *watcher }
 
 func (s silent) Progress() probe.Progress {
 	p := s.watcher.Progress()
-	if time.Since(s.from) > look {
+	if time.Since(s.from) > pollInterval {
 		p.Silent, p.Calm = time.Minute, 0
 	}
 	return p

@@ -50,16 +50,16 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 	}
 	const age = 3 // the column in which routers that look the same may differ
 	var entries []*entry
-	byLook := make(map[string]*entry)
+	byAppearance := make(map[string]*entry)
 	for _, r := range s.Routers {
 		e := &entry{RouterStatus: r}
-		look := ""
+		appearance := ""
 		for _, n := range nodesOf(r, s) {
 			row := nodeRow(n, s, p)
 			e.rows = append(e.rows, row)
-			look = fmt.Sprint(look, row[:age], row[age+1:])
+			appearance = fmt.Sprint(appearance, row[:age], row[age+1:])
 		}
-		if first := byLook[look]; first != nil && len(s.Routers) > unfolded {
+		if first := byAppearance[appearance]; first != nil && len(s.Routers) > unfolded {
 			first.alike++
 			for i, row := range first.rows {
 				if row[age] != e.rows[i][age] {
@@ -69,7 +69,7 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 			continue
 		}
 		entries = append(entries, e)
-		byLook[look] = e
+		byAppearance[appearance] = e
 	}
 	t := newTable("", "ROUTER", "ADDRESS", "NODE", "ROLE", "PRIORITY", "FOR", "NOTE")
 	for _, e := range entries {

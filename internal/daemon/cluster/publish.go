@@ -131,17 +131,17 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 		return true
 	}
 	for i := range sent.Routers {
-		told := &sent.Routers[i]
+		published := &sent.Routers[i]
 		// If our successor was already master, the end of our mastership makes it announce its addresses again. Once
 		// the master knows that its backup has left the election, it accepts a reload that the backup lacks. A link
 		// that has just come up delays a handover.
-		role := v.Roles[told.Name]
+		role := v.Roles[published.Name]
 		matters := role.Led > 0 || role.State == vrrp.Init || role.Reason == vrrp.ReasonLinkUp
-		if matters && (role.State.String() != told.State || role.Since.After(t.out.sentAt)) {
+		if matters && (role.State.String() != published.State || role.Since.After(t.out.sentAt)) {
 			return true
 		}
 		// Resources move when the other node reports them.
-		if (told.Units != "" || told.Move.State != "") && routerOf(v, own, &v.Routers[i], t.out.sentAt) != *told {
+		if (published.Units != "" || published.Move.State != "") && routerOf(v, own, &v.Routers[i], t.out.sentAt) != *published {
 			return true
 		}
 	}

@@ -127,13 +127,13 @@ func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) 
 // checkerLink holds the targets that were sent to the checker, and the requests to it.
 type checkerLink struct {
 	requests requests[checker.History]
-	told     *desired.Probes // nil while the checker lacks its targets
+	sent     *desired.Probes // nil while the checker lacks its targets
 }
 
 // syncChecker sends the checker its targets with their last verdicts, unless it has them.
 func (d *Director) syncChecker() {
-	if p := d.health.probes; d.checker.told != p {
-		d.checker.told = p
+	if p := d.health.probes; d.checker.sent != p {
+		d.checker.sent = p
 		targets := checker.Targets{
 			Targets:  slices.Concat(p.Targets, p.Questions),
 			Known:    d.health.verdicts,
@@ -161,7 +161,7 @@ func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	}
 	switch m.Kind {
 	case supervisor.KindHello:
-		d.checker.told = nil // a new checker knows neither its targets nor their last verdicts
+		d.checker.sent = nil // a new checker knows neither its targets nor their last verdicts
 		d.touch()
 		return nil
 	case checker.KindVerdict:

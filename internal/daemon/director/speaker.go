@@ -31,7 +31,7 @@ type speakerLink struct {
 	numbers  advertNumbers
 	blocked  map[string]vrrp.Blocked // which adverts this host's firewall drops, by router
 
-	told      *speakerSettings            // nil while the speaker lacks its configuration
+	sent      *speakerSettings            // nil while the speaker lacks its configuration
 	standings map[string]speaker.Standing // by router
 	resume    map[string]vrrp.Resume      // the roles that a new speaker has to continue
 	proof     uint64                      // the number of the request that followed the last configuration
@@ -64,16 +64,16 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 			next.patient = append(next.patient, name)
 		}
 	}
-	told := d.speaker.told
-	if told == nil || v.Stopping {
-		return next, told == nil
+	sent := d.speaker.sent
+	if sent == nil || v.Stopping {
+		return next, sent == nil
 	}
-	reloaded := told.config != next.config && (!desired.SameRouters(told.config, next.config) || len(v.Removed) > 0)
-	preemptsAlike := slices.Equal(told.patient, next.patient) && slices.Equal(told.insisting, next.insisting)
-	if reloaded || told.maintenance != next.maintenance || !preemptsAlike {
+	reloaded := sent.config != next.config && (!desired.SameRouters(sent.config, next.config) || len(v.Removed) > 0)
+	preemptsAlike := slices.Equal(sent.patient, next.patient) && slices.Equal(sent.insisting, next.insisting)
+	if reloaded || sent.maintenance != next.maintenance || !preemptsAlike {
 		return next, true
 	}
-	return next, !reflect.DeepEqual(told.keys, next.keys)
+	return next, !reflect.DeepEqual(sent.keys, next.keys)
 }
 
 // standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
@@ -137,7 +137,7 @@ func (d *Director) syncSpeaker(v node.View) {
 		s.resume = nil
 		s.proof = s.requestState(d.Speaker, d.Log)
 	}
-	s.told = &settings
+	s.sent = &settings
 	for i := range v.Own {
 		if now := standingOf(&v, &v.Own[i], d.resources.Set); now != s.standings[now.Router] {
 			s.standings[now.Router] = now

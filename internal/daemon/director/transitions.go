@@ -33,7 +33,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(hello supervisor.Hello) {
 			// A new speaker continues with the roles of the one that died, and tests the firewall again.
 			clear(s.blocked)
-			s.told = nil
+			s.sent = nil
 			s.resume = d.roles.resume(hello, time.Now())
 			d.touch()
 		})
@@ -49,7 +49,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(state speaker.State) {
 			// Until the speaker has the latest configuration, neither process may be replaced: the message would
 			// reach a new process that does not know the roles.
-			if state.Configured && s.told != nil && state.ID >= s.proof {
+			if state.Configured && s.sent != nil && state.ID >= s.proof {
 				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{
 					Director: os.Getpid(),
 					Speaker:  state.PID,

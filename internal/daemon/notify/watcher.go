@@ -178,13 +178,13 @@ func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
 
 // redundancyEvents reports that no other node could take over, or that one can again. Hooks get PeerBack only if they
 // got PeerLost before.
-func redundancyEvents(v node.View, pair verdict.Verdict, told func(Subject) State) (events []Event) {
+func redundancyEvents(v node.View, pair verdict.Verdict, notified func(Subject) State) (events []Event) {
 	state := PeerLost
 	if pair.State == verdict.OK || pair.State == verdict.Differs {
 		state = PeerBack
 	}
 	for s := range hooksOf(v.Config) {
-		if s.Peers && (state == PeerLost || told(s) == PeerLost) {
+		if s.Peers && (state == PeerLost || notified(s) == PeerLost) {
 			events = append(events, Event{Subject: s, State: state, Reason: pair.Text, At: v.Now})
 		}
 	}

@@ -11,10 +11,10 @@ const (
 	lastPause  = time.Minute
 	// checkInterval is how often Check is due. For a thing that another node can take, the time doubles at each loss,
 	// up to rareCheck. Otherwise two nodes that do not hear each other would take an address from each other all the
-	// time. The count of losses is reset if none occurs for the duration calm.
+	// time. The count of losses is reset if none occurs for lossMemory.
 	checkInterval = time.Minute
 	rareCheck     = time.Hour
-	calm          = 2 * rareCheck
+	lossMemory    = 2 * rareCheck
 	// probationInterval is how often Check is due during a probation.
 	probationInterval = time.Second
 	// recheckAfter is how soon Check is repeated after a doubt. Another node may have had a request under way, and
@@ -202,7 +202,7 @@ func (t *task) lose(err error, now time.Time) {
 			t.Err = err
 		}
 	default:
-		if now.Sub(t.lostAt) > calm {
+		if now.Sub(t.lostAt) > lossMemory {
 			t.losses = 0
 		}
 		t.losses, t.lostAt = t.losses+1, now

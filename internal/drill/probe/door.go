@@ -24,14 +24,14 @@ type Door struct {
 	server *http.Server
 	served sync.WaitGroup
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at each change
-	id      string        // of the first probe
-	latest  beat
-	heard   time.Time
-	order   order
-	ending  time.Time // when the drill requested the account; zero before that
-	told    bool      // the probe has received that request
+	mu       sync.Mutex
+	changed  chan struct{} // closed and replaced at each change
+	id       string        // of the first probe
+	latest   beat
+	heard    time.Time
+	order    order
+	ending   time.Time // when the drill requested the account; zero before that
+	stopSent bool      // the probe has received that request
 	// patience is Patience except in tests.
 	patience time.Duration
 	result   *account
@@ -154,7 +154,7 @@ func (d *Door) until(ctx context.Context, what string, met func() (bool, error))
 		heard := d.heard
 		node := d.latest.Node
 		until := heard.Add(gone)
-		if !d.ending.IsZero() && !d.told { // until now, the fault may have kept messages of the probe away
+		if !d.ending.IsZero() && !d.stopSent { // until now, the fault may have kept messages of the probe away
 			until = d.ending.Add(d.patience)
 			if heard.After(d.ending) {
 				until = heard.Add(d.patience)
@@ -188,7 +188,7 @@ func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 		d.latest = b
 		d.heard = time.Now()
 		now = d.order
-		d.told = d.order.Stop
+		d.stopSent = d.order.Stop
 	}) {
 		return
 	}

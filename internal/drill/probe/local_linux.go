@@ -162,7 +162,7 @@ func (l *local) Progress() Progress {
 		p.Sent += s.counted.sent.Load()
 		p.Answered += s.counted.answered.Load()
 		p.Failed += s.counted.failed.Load()
-		p.Calm = min(p.Calm, s.calm())
+		p.Calm = min(p.Calm, s.steadyFor())
 	}
 	return p
 }

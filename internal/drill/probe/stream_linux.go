@@ -448,8 +448,8 @@ func (s *stream) expire() {
 	s.counted.known.Store(int64(known))
 }
 
-// calm returns how long all requests have succeeded. It is 0 while a request waits unusually long for its answer.
-func (s *stream) calm() time.Duration {
+// steadyFor returns how long all requests have succeeded. It is 0 while a request waits unusually long for its answer.
+func (s *stream) steadyFor() time.Duration {
 	known := time.Duration(s.counted.known.Load())
 	if s.elapsed()-known > s.timeout/troubleShare {
 		return 0
