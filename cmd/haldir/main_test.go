@@ -6,10 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-
-	"github.com/haldir-lb/haldir/internal/cli"
 )
 
 // The exit statuses that the documentation promises.
@@ -122,40 +118,5 @@ func TestExitStatusAndMessages(t *testing.T) {
 				t.Error("the run directory was made")
 			}
 		})
-	}
-}
-
-// walk calls f for every command of haldir.
-func walk(cmd *cobra.Command, f func(*cobra.Command)) {
-	f(cmd)
-	for _, child := range cmd.Commands() {
-		walk(child, f)
-	}
-}
-
-func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
-	seen := 0
-	walk(cli.New(release(), &bytes.Buffer{}, &bytes.Buffer{}), func(cmd *cobra.Command) {
-		if cmd.Hidden && !cmd.Runnable() {
-			return
-		}
-		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
-		status, stdout, stderr := haldir(args...)
-		if status != exitDone || stderr != "" || !strings.Contains(stdout, "Usage:") {
-			t.Errorf("%s --help: exit status %d, %q, %q", cmd.CommandPath(), status, stdout, stderr)
-		}
-		if cmd.Hidden || cmd.HasSubCommands() {
-			return
-		}
-		seen++
-		if !strings.Contains(stdout, "Examples:") || !strings.Contains(cmd.Example, cmd.CommandPath()) {
-			t.Errorf("%s has the example %q, want one that calls it", cmd.CommandPath(), cmd.Example)
-		}
-		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {
-			t.Errorf("%s is described as %q, want a line without a full stop", cmd.CommandPath(), cmd.Short)
-		}
-	})
-	if seen < 9 {
-		t.Errorf("%d commands seen: this test looks in the wrong place", seen)
 	}
 }

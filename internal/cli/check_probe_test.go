@@ -1,14 +1,8 @@
-package main
+package cli_test
 
 import (
-	"bytes"
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
-	"math/big"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -19,7 +13,6 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/cli/render"
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // probed returns the path of a configuration whose real server is a port of this host.
@@ -105,25 +98,5 @@ via = "vip"
 	status, stdout, _ := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitProblem || !strings.Contains(stdout, "unknown  weight 1  check cannot be made, this check needs the IPVS of a running director") {
 		t.Errorf("status %d, output:\n%s", status, stdout)
-	}
-}
-
-// Go refuses such certificates unless the main package allows them. go.mod must not do that, because go install
-// ignores it.
-func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
-	public, private, err := ed25519.GenerateKey(nil)
-	testenv.Must(t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(0x7f1234)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	testenv.Must(t, err)
-	der[bytes.Index(der, template.SerialNumber.Bytes())] = 0x81 // Go does not create a negative one
-	server := httptest.NewUnstartedServer(http.NotFoundHandler())
-	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}})
-	server.Start()
-	defer server.Close()
-
-	path := probed(t, server.Listener.Addr().(*net.TCPAddr).Port, "type = \"tls\"\nskip_verify = true\n")
-	if status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1"); status != exitDone {
-		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
 	}
 }

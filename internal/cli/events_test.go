@@ -1,4 +1,4 @@
-package main
+package cli_test
 
 import (
 	"context"
@@ -113,7 +113,7 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 	client := api.NewClientIn(dir, filepath.Join(dir, api.SocketName))
 	ended := make(chan int, 1)
 	go func() {
-		ended <- cli.Run(ctx, release(), []string{"events", "--follow", "--run-dir", dir}, stdout, io.Discard)
+		ended <- cli.Run(ctx, release, []string{"events", "--follow", "--run-dir", dir}, stdout, io.Discard)
 	}()
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()

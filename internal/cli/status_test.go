@@ -1,4 +1,4 @@
-package main
+package cli_test
 
 import (
 	"net"
@@ -27,7 +27,7 @@ func TestStatusExitStatus(t *testing.T) {
 			test.change(&status)
 			dir := serve(t, status, api.ReloadResult{})
 			got, stdout, stderr := haldir("status", "--run-dir", dir)
-			if got != test.want || stdout != render.Overview(status, false)+render.Outdated(status.Release, release()) || stderr != "" {
+			if got != test.want || stdout != render.Overview(status, false)+render.Outdated(status.Release, release) || stderr != "" {
 				t.Errorf("exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)
 			}
 			if got, stdout, _ := haldir("status", "--run-dir", dir, "--json"); got != test.want || !strings.HasPrefix(stdout, "{\n  \"api\": \"v1\",") {

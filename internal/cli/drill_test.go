@@ -1,4 +1,4 @@
-package main
+package cli_test
 
 import (
 	"context"
@@ -48,7 +48,7 @@ func (d drilled) Failover(context.Context, api.FailoverRequest) (api.FailoverRes
 // fit returns the status of lvs1, the master of a healthy pair.
 func fit(config string) api.Status {
 	return api.Status{
-		At: time.Now(), Node: "lvs1", Release: release(), Config: api.ConfigStatus{Path: config},
+		At: time.Now(), Node: "lvs1", Release: release, Config: api.ConfigStatus{Path: config},
 		Pair:      api.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
 		Routers:   []api.RouterStatus{{Name: "edge", State: "master", Interface: "lo"}},
 		Directors: []api.DirectorStatus{{Node: "lvs2"}},

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"math/big"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// Go refuses such certificates unless the main package allows them. go.mod must not do that, because go install
+// ignores it.
+func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	testenv.Must(t, err)
+	template := &x509.Certificate{SerialNumber: big.NewInt(0x7f1234)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	testenv.Must(t, err)
+	der[bytes.Index(der, template.SerialNumber.Bytes())] = 0x81 // Go does not create a negative one
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}})
+	server.Start()
+	defer server.Close()
+
+	path := write(t, router+service+fmt.Sprintf(`
+[service.real.check]
+type = "tls"
+address = "127.0.0.1"
+port = %d
+skip_verify = true
+`, server.Listener.Addr().(*net.TCPAddr).Port))
+	if status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1"); status != exitDone {
+		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
+	}
+}
