@@ -54,3 +54,39 @@ func TestReflectedAnswerIsNoSecondMaster(t *testing.T) {
 		})
 	}
 }
+
+// Such a switch also returns the master's announcements and requests, and its answers to clients.
+func TestOnlyAFurtherAnswerIsASecondMaster(t *testing.T) {
+	var (
+		virtual   = net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}
+		sender    = net.HardwareAddr{2, 0, 0, 0, 0, 1}
+		clientMAC = net.HardwareAddr{2, 0, 0, 0, 0, 7}
+		vip       = netip.MustParseAddr("192.0.2.9")
+		client    = netip.MustParseAddr("192.0.2.7")
+		answer    = Claim{Address: vip, MAC: virtual}
+	)
+	newLAN(t).add(t, "192.0.2.2/24").ns.Do(t, func() {
+		eth0, err := netlink.LinkByName("eth0")
+		must(t, err)
+		must(t, netlink.LinkSetHardwareAddr(eth0, virtual))
+		e := echoes{sender: sender, unanswered: make(map[netip.Addr]int)}
+		for _, step := range []struct {
+			name   string
+			packet Claim
+			own    bool
+		}{
+			{"an answer before any probe has returned", answer, false},
+			{"the probe", Claim{MAC: sender, Asked: vip}, true},
+			{"an announcement", Claim{Address: vip, MAC: virtual, Announced: true}, true},
+			{"a request for the client", Claim{Address: vip, MAC: virtual, Asked: client}, true},
+			{"the answer to the probe", answer, true},
+			{"a request of the client", Claim{Address: client, MAC: clientMAC, Asked: vip}, false},
+			{"the answer to the client", answer, true},
+			{"a further answer", answer, false},
+		} {
+			if got := e.own(step.packet); got != step.own {
+				t.Errorf("%s: own is %v, want %v", step.name, got, step.own)
+			}
+		}
+	})
+}

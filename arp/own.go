@@ -28,27 +28,52 @@ func ownMACs() map[string]bool {
 	return own
 }
 
-// echoes recognises the answers of this host's virtual MAC addresses, on a switch that returns frames to their sender.
-// Such an answer equals that of a second master. But it follows a probe that has returned, and there is only one for
-// each such probe.
+// echoes recognises the packets of this host's virtual MAC addresses, on a switch that returns frames to their sender.
+// They equal those of a second master. But this host answers each request only once, so only a further answer proves
+// that there is one.
 type echoes struct {
-	sender   net.HardwareAddr   // of the probes
-	returned map[netip.Addr]int // the probes that have returned and had no such answer yet
+	sender     net.HardwareAddr   // of the probes
+	reflects   bool               // a probe has returned
+	unanswered map[netip.Addr]int // the requests that this host has received since, and not yet answered
 }
 
-// own reports whether a packet is a probe of this host, or its own answer to one.
+// own reports whether a packet is a probe of this host, or may come from one of its virtual MAC addresses.
 func (e *echoes) own(c Claim) bool {
-	if c.Asked.IsValid() && bytes.Equal(c.MAC, e.sender) {
-		e.returned[c.Asked]++
-		return true
+	request := c.Asked.IsValid()
+	probe := request && bytes.Equal(c.MAC, e.sender)
+	if probe {
+		e.reflects = true
 	}
-	if _, virtual := VirtualRouter(c.MAC); !virtual || e.returned[c.Address] == 0 {
+	if !e.reflects {
 		return false
 	}
-	e.returned[c.Address]--
+	if request {
+		e.unanswered[c.Asked]++
+	}
+	if probe {
+		return true
+	}
+	if !hasVirtualMAC(c.MAC) {
+		return false
+	}
+	if request || c.Announced {
+		return true
+	}
+	if e.unanswered[c.Address] == 0 {
+		return false
+	}
+	e.unanswered[c.Address]--
+	return true
+}
+
+// hasVirtualMAC reports whether mac is the address of a virtual router, and an interface with it is up.
+func hasVirtualMAC(mac net.HardwareAddr) bool {
+	if _, virtual := VirtualRouter(mac); !virtual {
+		return false
+	}
 	interfaces, _ := net.Interfaces() // after an error, no answer counts as our own
 	return slices.ContainsFunc(interfaces, func(ifi net.Interface) bool {
-		return ifi.Flags&net.FlagUp != 0 && bytes.Equal(ifi.HardwareAddr, c.MAC)
+		return ifi.Flags&net.FlagUp != 0 && bytes.Equal(ifi.HardwareAddr, mac)
 	})
 }
 

@@ -43,7 +43,7 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 		q.From = linkLocal(ifi)
 	}
 
-	returns := echoes{ifi.HardwareAddr, make(map[netip.Addr]int)}
+	returns := echoes{sender: ifi.HardwareAddr, unanswered: make(map[netip.Addr]int)}
 	start := time.Now()
 	count := cmp.Or(q.Count, probes)
 	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {

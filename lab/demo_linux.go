@@ -357,8 +357,8 @@ func (d *demo) startStep(ctx context.Context, s Step) (finish func() error, err 
 	return func() error { return director.wait(ctx) }, director.signal(syscall.SIGTERM)
 }
 
-// awaitSteady waits until no request has failed for some time. Every real server must answer. If there are no real servers,
-// the master must answer.
+// awaitSteady waits until no request has failed for some time. Every real server must answer. If there are no real
+// servers, the master must answer.
 func (d *demo) awaitSteady(ctx context.Context, master string) error {
 	by := []string{master}
 	if d.spec.balances() {

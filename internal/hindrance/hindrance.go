@@ -82,7 +82,8 @@ func (h Hindrance) Bars() bool {
 
 // Harms reports whether clients fail, or might, while a node with the hindrance is master.
 func (h Hindrance) Harms() bool {
-	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore, Address, Pools, Unchecked)
+	return h.Is(Host, ServerDown, ServerNeverUp, UnitFailed, UnitStopped, UnitElsewhere, FailedBefore,
+		Address, Pools, Unchecked)
 }
 
 // String describes the hindrance for people, without the name of its node. It is empty for the zero value.

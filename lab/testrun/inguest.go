@@ -23,13 +23,16 @@ import (
 
 // guestPrograms are copied to the guest, where tests always run without the race detector.
 var (
-	guestPrograms  = []string{"ipvsadm", "ip", "nft"}
-	routingDaemons = []string{"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"} // only for long tests
+	guestPrograms = []string{"ipvsadm", "ip", "nft"}
+	// routingDaemons are only for long tests.
+	routingDaemons = []string{"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd"}
 	guestEnv       = []string{"HALDIR_BINARY=/data/haldir", "HALDIR_TEST_REQUIRE=root,ipvs,ipvsadm,vlan,suspension"}
 )
 
 // machinePrograms are also copied for the long tests, which follow the manual on machines with a shell.
-var machinePrograms = []string{"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy"}
+var machinePrograms = []string{
+	"bash", "nsenter", "mount", "mkdir", "cp", "ln", "cat", "tail", "sleep", "sysctl", "curl", "nginx", "haproxy",
+}
 
 // firewallPrograms are also copied for the long tests, with the folder of the extensions that they load at run time.
 var firewallPrograms = []string{"iptables", "iptables-nft-restore"}
@@ -86,7 +89,8 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		}
 		brought[i] = make(guest.Files)
 		building.Go(func() (err error) {
-			steps[i], err = guest.TestStep(buildCtx, r.progress, brought[i], list[0].pkg, filepath.Join(dir, strconv.Itoa(i)), flags)
+			program := filepath.Join(dir, strconv.Itoa(i))
+			steps[i], err = guest.TestStep(buildCtx, r.progress, brought[i], list[0].pkg, program, flags)
 			return err
 		})
 	}
@@ -114,7 +118,11 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		}, r.printf)
 		output.Close()
 	}()
-	e, err := testjson.ScanTestOutput(testjson.ScanConfig{Stdout: events, Handler: r.show(), Stop: func() { _ = events.Close() }})
+	e, err := testjson.ScanTestOutput(testjson.ScanConfig{
+		Stdout:  events,
+		Handler: r.show(),
+		Stop:    func() { _ = events.Close() },
+	})
 	return e, errors.Join(err, <-ended)
 }
 
@@ -142,7 +150,9 @@ type converter struct {
 
 // follow runs all steps. If the guest ends early, the current package has failed, and the remaining
 // packages run in a new guest.
-func (c *converter) follow(steps []guest.Step, run func([]guest.Step) ([]guest.Result, error), printf func(string, ...any)) error {
+func (c *converter) follow(
+	steps []guest.Step, run func([]guest.Step) ([]guest.Result, error), printf func(string, ...any),
+) error {
 	for {
 		c.begun = 0
 		_, err := run(steps)

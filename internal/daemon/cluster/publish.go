@@ -141,7 +141,8 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 			return true
 		}
 		// Resources move when the other node reports them.
-		if (published.Units != "" || published.Move.State != "") && routerOf(v, own, &v.Routers[i], t.out.sentAt) != *published {
+		hasResources := published.Units != "" || published.Move.State != ""
+		if hasResources && routerOf(v, own, &v.Routers[i], t.out.sentAt) != *published {
 			return true
 		}
 	}

@@ -27,7 +27,9 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 		for folder; do copy=/run/copy$((++n)); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
 		echo ready; read -r _`
 	m := &Machine{Netns: n, init: exec.Command("bash", append([]string{"-ec", script, "init"}, folders...)...)}
-	m.init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS}
+	m.init.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS,
+	}
 	in, err := m.init.StdinPipe() // it also closes if the test is killed
 	Must(tb, err)
 	out, err := m.init.StdoutPipe()
@@ -35,7 +37,10 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	m.init.Stderr = m.init.Stdout
 	n.Do(tb, func() { err = m.init.Start() })
 	Must(tb, err)
-	m.off = func() { _, _ = in.Close(), m.init.Wait() }
+	m.off = func() {
+		_ = in.Close()
+		_ = m.init.Wait()
+	}
 	tb.Cleanup(m.off)
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		tb.Fatalf("starting a machine: %q, %v", line, err)
@@ -54,7 +59,8 @@ func (m *Machine) Enter() []string {
 // Write writes a file on the machine, and makes its folder. It starts no process, which is slow in the guest.
 func (m *Machine) Write(tb testing.TB, name, text string, mode os.FileMode) {
 	tb.Helper()
-	root, err := os.OpenRoot("/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root") // a link must not lead to our own files
+	// A link must not lead to our own files.
+	root, err := os.OpenRoot("/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root")
 	Must(tb, err)
 	defer root.Close()
 	Must(tb, root.MkdirAll(path.Dir("."+name), 0o755))
