@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -105,7 +106,7 @@ func TestRebootWaitsForAnOpenConnection(t *testing.T) {
 	node.systemctl("exit", "--no-block")
 	testenv.Await(t, "the shutdown to wait", func() bool {
 		log, _ := os.ReadFile(filepath.Join(s.dir, "lvs1.log"))
-		return bytes.Contains(log, []byte("waiting for the connections that linger"))
+		return regexp.MustCompile(`waiting for .*connections?, \w+ left`).Match(log)
 	})
 	s.await("lvs2", "lvs1")
 	askOver(t, conn)

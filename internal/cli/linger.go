@@ -26,7 +26,7 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 			return nil
 		}
 		if first && !o.json && !terminal(o.stderr) {
-			o.say("waiting for the connections that linger")
+			o.say("%s", progress)
 		}
 		showProgress(o.stderr, progress)
 		if syncx.Sleep(ctx, drainPollInterval) != nil {

@@ -235,7 +235,7 @@ func (p *examination) foreignAdverts() {
 	}
 	if len(foreign) > 0 {
 		p.found("vrrp-foreign", "heard "+strings.Join(foreign, ", "),
-			"none needed; do not use their router_id for another router",
+			"none needed, unless one is the other node: then give both the same router_id",
 			"other virtual routers in this segment: %d", len(foreign))
 	}
 }

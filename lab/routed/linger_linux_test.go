@@ -196,7 +196,7 @@ func (p *lingerPair) entersMaintenance() {
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)
-		p.one.command("maintenance on", 0, "waiting for the connections that linger", "in maintenance")
+		p.one.command("maintenance on", 0, "waiting for ", " left", "in maintenance")
 	}()
 	p.one.awaitStatus("the maintenance", func(s api.Status) bool { return s.Maintenance != nil })
 	p.one.awaitLingering(lingering)

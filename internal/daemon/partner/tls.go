@@ -122,7 +122,7 @@ func reason(err error) string {
 		}
 	}
 	if lostOnTheWay(err) {
-		const remedy = "haldir check --director on both nodes tests their firewalls"
+		const remedy = "open that port in the firewalls of both nodes"
 		return fmt.Sprintf("it does not answer on TCP port %d (remedy: %s)", peer.Port, remedy)
 	}
 	return cmp.Or(errors.Unwrap(err), err).Error()
