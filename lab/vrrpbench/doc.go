@@ -3,5 +3,5 @@
 // node's load with many virtual routers, with busy processors, and during a flood of packets.
 //
 // It contains only benchmarks. make bench-vrrp runs them and prints a table, which
-// docs/benchmarks.md explains.
+// docs/reference/benchmarks.md explains.
 package vrrpbench

@@ -130,7 +130,7 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 func TestInstalledPagesNeedNoOtherFiles(t *testing.T) {
 	source := regexp.MustCompile("`(go (run|test)|make (test|bench)|scripts/)[^`]*`")
 	for page, text := range readManual(t) {
-		if under(page, "docs/development", "docs/decisions", "docs/benchmarks.md", "CONTRIBUTING.md") {
+		if under(page, "docs/development", "docs/decisions", "docs/reference/benchmarks.md", "CONTRIBUTING.md") {
 			continue
 		}
 		for _, target := range linksOf(page, text) {
