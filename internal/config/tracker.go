@@ -91,7 +91,11 @@ func TrackerOf(target string) string {
 	if !tracked {
 		return ""
 	}
-	return name[:max(0, strings.LastIndex(name, " #"))]
+	end := strings.LastIndex(name, " #")
+	if end < 0 {
+		return ""
+	}
+	return name[:end]
 }
 
 // Factor returns the effect of the tracker on a priority, without its state.
@@ -108,27 +112,38 @@ func (t Tracker) OfServer() bool {
 // DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. Next
 // to a check of a server without a weight, a tracker with a weight only chooses the better node.
 func (c *Config) DecidesService(v VRRP, t Tracker) bool {
-	proves := func(other Tracker) bool { return other.Kind == TrackCheck && other.OfServer() && other.Weight == 0 }
-	return t.OfServer() && (t.Weight == 0 || !slices.ContainsFunc(c.Trackers(v), proves))
+	if !t.OfServer() {
+		return false
+	}
+	if t.Weight == 0 {
+		return true
+	}
+	required := func(other Tracker) bool { return other.checksServer() && other.Weight == 0 }
+	return !slices.ContainsFunc(c.Trackers(v), required)
 }
+
+// checksServer reports whether the tracker sends requests to a server on this host.
+func (t Tracker) checksServer() bool { return t.Kind == TrackCheck && t.OfServer() }
 
 // OnlyFindsServer reports whether the tracker only looks for a server, by the name of its process or by an open TCP
 // port. That is expected to succeed on every node. Any other tracker may be down on purpose, such as on the replica of
 // a database, or on a node that a file drains.
 func (t Tracker) OnlyFindsServer() bool {
-	if t.Kind != TrackCheck || t.Check.Type != "tcp" {
-		return t.Kind == TrackProcess
+	if t.Kind == TrackProcess {
+		return true
 	}
-	dialogue, err := t.Check.Options.Keys()
-	return err == nil && len(dialogue) == 0
+	if t.Kind != TrackCheck || t.Check.Type != "tcp" {
+		return false
+	}
+	options, err := t.Check.Options.Keys()
+	return err == nil && len(options) == 0
 }
 
 // KnowsServers reports whether a [[vrrp]] block has a check or a service that shows whether its clients are served. A
 // process tracker does not count, because a process might run without listening on the address.
 func (c *Config) KnowsServers(v VRRP) bool {
-	answers := func(t Tracker) bool { return t.OfServer() && t.Kind != TrackProcess }
 	ofRouter := func(s Service) bool { return s.VRRP == v.Name }
-	return slices.ContainsFunc(c.Trackers(v), answers) || slices.ContainsFunc(c.Services, ofRouter)
+	return slices.ContainsFunc(c.Trackers(v), Tracker.checksServer) || slices.ContainsFunc(c.Services, ofRouter)
 }
 
 // String describes the tracker on one line.

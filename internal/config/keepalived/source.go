@@ -79,7 +79,7 @@ func (r *reader) read(name, shown string) error {
 	for i := 0; i < len(lines); i++ {
 		at := Place{shown, i + 1}
 		text := strings.TrimSpace(uncomment(lines[i]))
-		for definition().MatchString(text) && strings.HasSuffix(text, `\`) && i+1 < len(lines) {
+		for continues(text) && i+1 < len(lines) {
 			i++
 			text = strings.TrimSuffix(text, `\`) + "\n" + strings.TrimSpace(uncomment(lines[i]))
 		}
@@ -139,7 +139,8 @@ func (r *reader) line(at Place, text string, depth int) error {
 	if r.full || text == "" {
 		return nil
 	}
-	r.bytes += 8 + len(text)
+	const lineOverhead = 8 // so that empty lines count too
+	r.bytes += lineOverhead + len(text)
 	if r.bytes > maxBytes || depth > maxDepth || len(text) > maxLine {
 		r.full = true
 		r.notes.do(at, text, "its variables and includes make the configuration too large: the rest was not read")
@@ -155,7 +156,8 @@ func (r *reader) line(at Place, text string, depth int) error {
 		return r.include(at, strings.Trim(m[1], `"'`))
 	}
 	if rest, ok := strings.CutPrefix(text, "@"); ok {
-		name, rest, _ := strings.Cut(strings.ReplaceAll(rest, "\t", " "), " ")
+		rest = strings.ReplaceAll(rest, "\t", " ")
+		name, guarded, _ := strings.Cut(rest, " ")
 		name, negated := strings.CutPrefix(name, "^")
 		r.names[name] = true
 		forThisNode := name == r.id
@@ -165,7 +167,7 @@ func (r *reader) line(at Place, text string, depth int) error {
 		if !forThisNode {
 			return nil
 		}
-		return r.line(at, strings.TrimSpace(rest), depth)
+		return r.line(at, strings.TrimSpace(guarded), depth)
 	}
 	if m := definition().FindStringSubmatch(text); m != nil {
 		r.variables[m[1]] = strings.TrimSpace(text[len(m[0]):])
@@ -206,8 +208,10 @@ func (r *reader) countBraces(at Place, text string) error {
 // possible in quoted text, which is only copied, and in the line of a key, which is not imported.
 func (r *reader) withoutEnvironment(at Place, text string) (string, error) {
 	const unknown = "keepalived takes this from its environment, which the import cannot read"
-	if words := queue(strings.Fields(text)); words.peek() != "key" {
-		if use := environment().FindString(inQuotes().ReplaceAllString(text, "")); use != "" {
+	words := queue(strings.Fields(text))
+	if words.peek() != "key" {
+		unquoted := inQuotes().ReplaceAllString(text, "")
+		if use := environment().FindString(unquoted); use != "" {
 			return "", fmt.Errorf(
 				"%v: %s: %s: write the value into a copy of the file, and import that", at, shorten(use), unknown)
 		}
@@ -225,7 +229,7 @@ func (r *reader) substitute(text string) string {
 		value, ok := r.variables[name]
 		if !ok {
 			builtIn := map[string]string{
-				"_PWD":      "/" + inside(path.Dir(r.open[len(r.open)-1])),
+				"_PWD":      "/" + inside(path.Dir(r.currentFile())),
 				"_INSTANCE": r.id,
 				"_HASH":     "#",
 				"_BANG":     "!",
@@ -237,13 +241,23 @@ func (r *reader) substitute(text string) string {
 		if strings.HasPrefix(use, "${") {
 			return value
 		}
-		return value + use[len(strings.TrimRight(use, " \t\n")):]
+		trimmed := strings.TrimRight(use, " \t\n")
+		trailingSpace := use[len(trimmed):]
+		return value + trailingSpace
 	})
 }
 
+// continues reports whether a line is a definition that goes on in the next line.
+func continues(line string) bool {
+	return definition().MatchString(line) && strings.HasSuffix(line, `\`)
+}
+
+// currentFile returns the file that is being read.
+func (r *reader) currentFile() string { return r.open[len(r.open)-1] }
+
 // include reads the files that match a pattern.
 func (r *reader) include(at Place, pattern string) error {
-	from := r.open[len(r.open)-1]
+	from := r.currentFile()
 	located := path.Join(path.Dir(from), pattern)
 	if path.IsAbs(pattern) {
 		located = locate(r.open[0], pattern)
@@ -271,10 +285,12 @@ func (r *reader) include(at Place, pattern string) error {
 			at, shorten(pattern), folder)
 	}
 	slices.Sort(names)
+	fromDir := path.Dir("/"+inside(from)) + "/"
 	for _, name := range names {
 		name = "/" + name
 		shown := name
-		if rest, ok := strings.CutPrefix(name, path.Dir("/"+inside(from))+"/"); ok && !path.IsAbs(at.File) {
+		rest, inFromDir := strings.CutPrefix(name, fromDir)
+		if inFromDir && !path.IsAbs(at.File) {
 			shown = path.Join(path.Dir(at.File), rest)
 		}
 		if len(r.open) >= maxDepth {
@@ -295,8 +311,11 @@ func (r *reader) include(at Place, pattern string) error {
 // alternatives expands a{b,c} in a pattern, as the shell does.
 func alternatives(pattern string) []string {
 	begin := strings.LastIndexByte(pattern, '{')
+	if begin < 0 {
+		return []string{pattern}
+	}
 	choices, rest, closed := strings.Cut(pattern[begin+1:], "}")
-	if begin < 0 || !closed {
+	if !closed {
 		return []string{pattern}
 	}
 	var all []string
@@ -320,13 +339,15 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 	var values [][]string
 	rest := ""
 	if m := sequence().FindStringSubmatch(text); m != nil {
+		hexadecimal := m[1] != ""
+		bounds := m[3]
 		format := "%d"
-		if m[1] != "" {
+		if hexadecimal {
 			format = "%x"
 		}
 		names = []string{m[2]}
 		rest = text[len(m[0]):]
-		for _, n := range progression(m[3]) {
+		for _, n := range progression(bounds) {
 			values = append(values, []string{fmt.Sprintf(format, n)})
 		}
 	} else if m := choices().FindStringSubmatch(text); m != nil {
@@ -399,10 +420,17 @@ func progression(s string) (all []int64) {
 	if len(n) < 3 && last < first {
 		step = -1
 	}
-	if step == 0 || (last-first)/step > 1<<17 {
+	const maxSteps = 1 << 17
+	if step == 0 || (last-first)/step > maxSteps {
 		return nil
 	}
-	for v := first; (step > 0 && v <= last) || (step < 0 && v >= last); v += step {
+	inRange := func(v int64) bool {
+		if step > 0 {
+			return v <= last
+		}
+		return v >= last
+	}
+	for v := first; inRange(v); v += step {
 		all = append(all, v)
 	}
 	return all

@@ -49,7 +49,12 @@ func (t *table) words(key string, valid func(name, value string) error) map[stri
 	}
 	words := make(map[string]string)
 	for _, name := range c.keys() {
-		if f := c.text(name, "a string"); f.good && t.found.accept(f.place, problemOf(valid(name, f.value), "")) {
+		f := c.text(name, "a string")
+		if !f.good {
+			continue
+		}
+		what := problemOf(valid(name, f.value), "")
+		if t.found.accept(f.place, what) {
 			words[name] = f.value
 		}
 	}
@@ -107,9 +112,13 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 	}
 	for _, element := range v.elements() {
 		var r healthcheck.StatusRange
-		what := element.unlike("a status", legal, "")
-		if element.node.Kind == syntax.String || element.node.Kind == syntax.Integer {
-			what = problemOf(r.UnmarshalText([]byte(element.node.Text)), legal)
+		var what problem
+		switch element.node.Kind {
+		case syntax.String, syntax.Integer:
+			err := r.UnmarshalText([]byte(element.node.Text))
+			what = problemOf(err, legal)
+		default:
+			what = element.unlike("a status", legal, "")
 		}
 		if !t.found.accept(element.place, what) {
 			return nil

@@ -20,7 +20,7 @@ func (l *loader) decodeMove(t *table, own bool) *config.Move {
 	c.fill(moveKeys, m)
 	m.Take = l.decodeProgram(c, "take", m.User)
 	m.Here = l.decodeProgram(c, "here", m.User)
-	if c.child("addresses") == nil && !own && len(c.meant) == 0 {
+	if c.child("addresses") == nil && !own && !c.hasUnknownKeys() {
 		c.found.add(c.as(theBlock), problem{
 			message: "the virtual router has no addresses, so the ones that clients use are missing",
 			legal:   `addresses = ["203.0.113.10"] in this table`,

@@ -23,7 +23,7 @@ func (l *loader) decodeNotify(t *table, keys *section, states []string) *config.
 			n.On[state] = l.decodeHook(c, state, n.User)
 		}
 	}
-	if len(c.meant) == 0 && len(n.On) == 0 {
+	if !c.hasUnknownKeys() && len(n.On) == 0 {
 		c.found.add(c.as(theBlock), problem{
 			message: "this table has no hook",
 			legal:   "at least one of " + list(states),
@@ -46,7 +46,9 @@ func (l *loader) decodeHook(t *table, state, user string) (hook config.NotifyHoo
 		c := v.table()
 		hook.Command = l.decodeProgram(c, "command", user)
 		if f := c.text("url", "an http or https URL"); f.good {
-			if text, known := c.found.reveal(f.value); known && webURL(text) == nil {
+			text, known := c.found.reveal(f.value)
+			isWebURL := webURL(text) != nil
+			if known && !isWebURL {
 				c.found.add(f.place, problem{
 					message: "not an http or https URL",
 					legal:   `such as "https://hooks.example.org/haldir"`,
@@ -55,7 +57,7 @@ func (l *loader) decodeHook(t *table, state, user string) (hook config.NotifyHoo
 			hook.URL = config.Secret(f.value)
 		}
 		c.finish()
-		if len(c.meant) == 0 && len(v.node.Children) == 0 {
+		if !c.hasUnknownKeys() && len(v.node.Children) == 0 {
 			t.found.add(v.place, problem{message: "this hook does nothing", legal: notifyLegal})
 		}
 	default:

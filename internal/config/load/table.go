@@ -239,3 +239,6 @@ func (v value) elements() []value { return slicesx.Map(v.node.Children, v.below)
 
 // below returns the value of a node inside v.
 func (v value) below(n *syntax.Node) value { return value{place{src: v.src, node: n}, v.found} }
+
+// hasUnknownKeys reports whether the table has keys that may be misspelt.
+func (t *table) hasUnknownKeys() bool { return len(t.meant) > 0 }

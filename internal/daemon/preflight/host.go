@@ -27,23 +27,24 @@ import (
 // there are no errors, it listens to the network for a few seconds.
 func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.Diagnostics) {
 	supports := func(t ipvsctl.Tunnel) (bool, error) { return ipvsnl.SupportsTunnel(ctx, t) }
-	wrong, doubts := lacksIPVS(cfg, netif.Module, supports)
+	wrong, ipvsWarnings := lacksIPVS(cfg, netif.Module, supports)
 	if len(wrong) > 0 {
 		return wrong, nil
 	}
 	manager := systemd.Systemd{Run: script.RunSafe}
-	wrong, more := LacksSNAT(cfg, trySNAT)
+	wrong, snatWarnings := LacksSNAT(cfg, trySNAT)
 	if len(wrong) > 0 {
 		return wrong, nil
 	}
-	wrong, unsure := LacksLinger(cfg, relay.Try)
+	wrong, lingerWarnings := LacksLinger(cfg, relay.Try)
 	if len(wrong) > 0 {
 		return wrong, nil
 	}
 	unitProblem := func(unit string, listed []string) string {
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
-	return nil, slices.Concat(doubts, more, unsure, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
+	kernelWarnings := slices.Concat(ipvsWarnings, snatWarnings, lingerWarnings)
+	return nil, slices.Concat(kernelWarnings, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
 }
 
 // lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
@@ -152,7 +153,8 @@ var warnedFindings = []string{
 // node's firewall drops packets between the directors, or if an interface is a port of a bridge. It also
 // warns if clients would be stopped on this host.
 func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
-	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, facts.Wants{WaysTo: doctor.RealServers(cfg)})}
+	wants := facts.Wants{WaysTo: doctor.RealServers(cfg)}
+	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, wants)}
 	look := facts.Look{For: listenFor, Packets: doctor.Look(in).Packets}
 	for _, v := range cfg.VRRP {
 		if v.Priority != 0 && !slices.Contains(look.Listen, v.Interface) {
@@ -183,13 +185,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 // with different addresses.
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
-		rival, used := slicesx.Find(heard, func(a facts.Advert) bool {
-			return a.Interface == v.Interface && a.VRID == v.RouterID && !slices.Contains(v.Peers, a.Source) &&
-				slices.ContainsFunc(v.VIPs(), func(own netip.Addr) bool { return own.Is4() == a.Source.Is4() }) &&
-				!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool {
-					return slices.Contains(v.VIPs(), address)
-				})
-		})
+		rival, used := slicesx.Find(heard, func(a facts.Advert) bool { return isRival(v, a) })
 		if v.Priority == 0 || !used {
 			continue
 		}
@@ -202,17 +198,30 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 	return found
 }
 
+// isRival reports whether an advert is from an unrelated virtual router with the router_id of v.
+func isRival(v config.VRRP, a facts.Advert) bool {
+	sameID := a.Interface == v.Interface && a.VRID == v.RouterID
+	if !sameID || slices.Contains(v.Peers, a.Source) {
+		return false
+	}
+	vips := v.VIPs()
+	sameFamily := func(vip netip.Addr) bool { return vip.Is4() == a.Source.Is4() }
+	isOwn := func(address netip.Addr) bool { return slices.Contains(vips, address) }
+	return slices.ContainsFunc(vips, sameFamily) && !slices.ContainsFunc(a.Addresses, isOwn)
+}
+
 // freeRouterID returns a router_id that neither the configuration nor the network uses. It prefers the last byte of the
 // first virtual address, because virtual addresses are unique.
 func freeRouterID(cfg *config.Config, v config.VRRP, heard []facts.Advert) uint8 {
-	id := max(1, v.VIPs()[0].AsSlice()[v.VIPs()[0].BitLen()/8-1])
+	octets := v.VIPs()[0].AsSlice()
+	id := max(1, octets[len(octets)-1])
 	for range 255 {
 		used := slices.ContainsFunc(cfg.VRRP, func(o config.VRRP) bool { return o.RouterID == id }) ||
 			slices.ContainsFunc(heard, func(a facts.Advert) bool { return a.VRID == id })
 		if !used {
 			break
 		}
-		id = max(1, id+1)
+		id = max(1, id+1) // 255 wraps to 0, which is no router_id
 	}
 	return id
 }

@@ -18,8 +18,7 @@ type Offer struct {
 	Node      string
 	Addresses []string
 	Offered   bool
-	// Why is the reason for a withdrawal. If the addresses are offered, it is why their clients are not served, if
-	// they are not.
+	// Why is the reason why the addresses are withdrawn, or why their clients are not served.
 	Why     string
 	Failed  bool // Why is a failure
 	Lingers time.Duration

@@ -71,7 +71,8 @@ func findModule(root fs.FS, name string) (ModuleState, error) {
 	// A kernel without loadable modules has only built-in ones. A built-in ip_vs would have a directory in /sys/module,
 	// because it has parameters.
 	_, statErr := fs.Stat(root, "proc/modules")
-	if state == ModuleUnknown && name == "ip_vs" && errors.Is(statErr, fs.ErrNotExist) {
+	noLoadableModules := errors.Is(statErr, fs.ErrNotExist)
+	if state == ModuleUnknown && name == "ip_vs" && noLoadableModules {
 		state = ModuleAbsent
 	}
 	return state, nil

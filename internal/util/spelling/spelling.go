@@ -43,7 +43,8 @@ func distance(a, b string) int {
 				cost = 0
 			}
 			d := min(rows[i-1][j]+1, rows[i][j-1]+1, rows[i-1][j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+			swapped := i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]
+			if swapped {
 				d = min(d, rows[i-2][j-2]+1)
 			}
 			rows[i][j] = d
