@@ -59,6 +59,9 @@ func (f *fakeMaster) Leave(context.Context, []string, resource.Leave) (func(), e
 
 func (f *fakeMaster) Resign(context.Context, []string) error {
 	f.resigned = true
+	if f.next.Reason == vrrp.ReasonHandoverTimeout {
+		time.Sleep(vrrp.HandoverBound(time.Second))
+	}
 	f.next.Since = time.Now()
 	f.state.Roles["edge"] = f.next
 	return nil
@@ -172,5 +175,15 @@ func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
 		if recorded.By != by {
 			t.Errorf("recorded by %q, want %q", recorded.By, by)
 		}
+	}
+}
+
+func TestHandoverHasNotEndedWhileTheSameMastershipLasts(t *testing.T) {
+	began := time.Now()
+	if hasEnded(desired.Role{State: vrrp.Master, Since: began}, began) {
+		t.Error("a mastership that began with the handover counts as its end")
+	}
+	if !hasEnded(desired.Role{State: vrrp.Master, Since: began.Add(time.Second)}, began) {
+		t.Error("a later mastership does not count as the end of the handover")
 	}
 }

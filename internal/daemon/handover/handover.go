@@ -138,6 +138,9 @@ func (s *Snapshot) whyStays(v config.VRRP) string {
 
 // hasEnded reports whether a handover that began at the given time has ended, with or without success.
 func hasEnded(r desired.Role, began time.Time) bool {
+	if r.State == vrrp.Master {
+		return r.Since.After(began) // a mastership from the same instant is the one that is being handed over
+	}
 	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
 	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
 }
