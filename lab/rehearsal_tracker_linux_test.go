@@ -19,6 +19,7 @@ func TestADrillInWhichATrackerFailsIsNotMeasured(t *testing.T) {
 		go func() { said <- p.drill("failover", "--no-probe", "--for", "5s") }()
 		p.state(p.d2, "master")
 		p.state(p.d1, "backup")
+		p.holds(p.d2)
 		p.uplink(n, false)
 		got := <-said
 		p.uplink(n, true)
