@@ -1,11 +1,8 @@
 package cli_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -39,22 +36,9 @@ func (s scripted) Server(context.Context, string, string) (api.Server, error) {
 // ordering runs a command against a daemon that answers with the given servers.
 func ordering(t *testing.T, refuse error, servers []api.Server, args ...string) (status int, stdout, stderr string, orders []api.Order) {
 	t.Helper()
-	dir := t.TempDir()
-	listener, err := api.Listen(filepath.Join(dir, api.SocketName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error)
-	backend := scripted{servers: servers, orders: &orders, refuse: refuse, asked: new(int)}
-	go func() { ended <- api.Serve(ctx, listener, backend, slog.New(slog.DiscardHandler)) }()
-	var out, errs bytes.Buffer
-	status = run(append([]string{args[0], "--run-dir", dir}, args[1:]...), &out, &errs)
-	stop()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
-	return status, out.String(), errs.String(), orders
+	dir := serveBackend(t, scripted{servers: servers, orders: &orders, refuse: refuse, asked: new(int)})
+	status, stdout, stderr = haldir(append([]string{args[0], "--run-dir", dir}, args[1:]...)...)
+	return status, stdout, stderr, orders
 }
 
 func realServer(weight, active uint32, list ...api.Override) api.Server {

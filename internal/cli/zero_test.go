@@ -1,11 +1,8 @@
 package cli_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"log/slog"
-	"path/filepath"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -39,25 +36,11 @@ func TestZero(t *testing.T) {
 		{"it burns", []string{"web"}, exitProblem, "web at 192.0.2.100:80: it burns\nweb at [2001:db8::100]:80: not in the kernel of this node\n", "haldir: not all counters were set to 0\n"},
 		{"", []string{"wbe"}, exitUsage, "", "haldir: invalid request: there is no service \"wbe\"\n"},
 	} {
-		dir := t.TempDir()
-		listener, err := api.Listen(filepath.Join(dir, api.SocketName))
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, stop := context.WithCancel(context.Background())
-		ended := make(chan error)
-		go func() {
-			ended <- api.Serve(ctx, listener, zeroing{problem: c.problem}, slog.New(slog.DiscardHandler))
-		}()
-		var stdout, stderr bytes.Buffer
-		status := run(append([]string{"zero", "--run-dir", dir}, c.args...), &stdout, &stderr)
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-		if status != c.status || stdout.String() != c.stdout || stderr.String() != c.stderr {
+		dir := serveBackend(t, zeroing{problem: c.problem})
+		status, stdout, stderr := haldir(append([]string{"zero", "--run-dir", dir}, c.args...)...)
+		if status != c.status || stdout != c.stdout || stderr != c.stderr {
 			t.Errorf("zero %v with problem %q: status %d, %q, %q; want %d, %q, %q",
-				c.args, c.problem, status, stdout.String(), stderr.String(), c.status, c.stdout, c.stderr)
+				c.args, c.problem, status, stdout, stderr, c.status, c.stdout, c.stderr)
 		}
 	}
 }
