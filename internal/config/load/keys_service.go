@@ -150,7 +150,7 @@ var serviceKeys = newSection("[[service]]",
 		digest: "Engine",
 		in:     in(func(s *config.Service) *string { return &s.Attributes.PersistenceEngine }),
 		with:   "protocol = \"udp\"\npersistence = \"10m\"",
-		help: "What identifies a client instead of its address: \"sip\" uses the call ID. " +
+		help: "The value that identifies a client instead of its address: \"sip\" uses the call ID. " +
 			"Only with `persistence` and protocol = \"udp\".",
 	},
 	key{
