@@ -129,12 +129,19 @@ func TestLinkKeepsTheOrderOfMessages(t *testing.T) {
 
 func TestLinkSendNeverBlocksAndDropsOutdatedMessages(t *testing.T) {
 	links(t, func(t *testing.T, a, b Link) {
+		// The receiver stops reading once it has read ahead as much as it may.
+		for i := range readAhead {
+			send(t, a, "filler", fmt.Sprint(i), i)
+		}
 		big := strings.Repeat("x", 20<<10)
-		const n = 300 // much more than the buffers of the link
+		const n = 300 // much more than the buffer of the socket
 		for i := range n {
 			send(t, a, "state", "", fmt.Sprintf("%d %s", i, big))
 		}
 		send(t, a, "last", "", nil)
+		for i := range readAhead {
+			wantMessage(t, b, "filler", i)
+		}
 		newest, count := -1, 0
 		for {
 			m := receive(t, b)
