@@ -63,12 +63,14 @@ func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 		{"the guard", []string{"internal-guard"}},
 		{"both", []string{"--yes", "internal-guard"}},
 	} {
-		p.well()
+		p.readyForDrill()
 		ended := make(chan struct{})
 		ctx := bound(t, patience)
 		go func() {
 			defer close(ended)
-			_, _ = p.d1.Haldir(ctx, "drill", "interface", "--yes", "--no-probe", "--for", "10m", "--run-dir", p.d1.RunDir(), "--state-dir", p.d1.StateDir())
+			output, err := p.d1.Haldir(ctx, "drill", "interface", "--yes", "--no-probe", "--for", "10m",
+				"--run-dir", p.d1.RunDir(), "--state-dir", p.d1.StateDir())
+			t.Logf("%s: the drill ended with %v:\n%s", test.name, err, output)
 		}()
 		carrier := func(want bool) {
 			t.Helper()
@@ -113,6 +115,21 @@ func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 	}
 	p.well()
 	p.state(p.d1, "master")
+}
+
+// readyForDrill waits until d1 is master of a healthy pair, and no process of an earlier drill is left.
+func (p *pair) readyForDrill() {
+	p.t.Helper()
+	p.must(Await(bound(p.t, patience), "the end of the previous drill", func(context.Context) error {
+		if pid := drilling(p.d1.RunDir(), "internal-guard"); pid != 0 {
+			return fmt.Errorf("its guard %d runs", pid)
+		}
+		return nil
+	}))
+	p.state(p.d1, "master")
+	p.state(p.d2, "backup")
+	p.holds(p.d1)
+	p.well()
 }
 
 // drilling returns the ID of a process that belongs to a drill of the node with runDir and has the
