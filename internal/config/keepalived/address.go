@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,8 +11,8 @@ import (
 func (t *translator) addresses(s *statement, r *router) (listed, excluded []string) {
 	for _, a := range s.entries("virtual_ipaddress") {
 		p, ok := prefix(a.name)
-		if ok && len(r.addresses) > 0 && p.Addr().Is6() != r.addresses[0].Addr().Is6() {
-			t.notes.do(a.Place, a.name,
+		if ok && r.isOtherFamily(p) {
+			t.notes.todo(a.Place, a.name,
 				"keepalived ignores it, because the first address has a different family: "+
 					"move it to virtual_ipaddress_excluded, or to the key `also` of haldir")
 			continue
@@ -24,21 +25,29 @@ func (t *translator) addresses(s *statement, r *router) (listed, excluded []stri
 	return listed, excluded
 }
 
+// isOtherFamily reports whether p and the router's first address belong to different families.
+func (r *router) isOtherFamily(p netip.Prefix) bool {
+	return len(r.addresses) > 0 && p.Addr().Is6() != r.addresses[0].Addr().Is6()
+}
+
 // address translates one line of virtual_ipaddress or virtual_ipaddress_excluded. It returns nil if keepalived ignores
 // the line.
 func (t *translator) address(a *statement, r *router) []string {
 	p, ok := prefix(a.name)
 	if !ok {
-		t.notes.do(a.Place, a.name, "not an address, so keepalived ignores it")
+		t.notes.todo(a.Place, a.name, "not an address, so keepalived ignores it")
 		return nil
 	}
 	r.addresses = append(r.addresses, p)
 	text := p.String()
 	elsewhere := false
-	for words := queue(a.args); len(words) > 0; {
-		switch word := words.next(); word {
+	words := queue(a.args)
+	for len(words) > 0 {
+		word := words.next()
+		switch word {
 		case "dev":
-			switch device := words.next(); device {
+			device := words.next()
+			switch device {
 			case r.ifname, r.mac:
 			case "lo":
 				t.notes.differs(a.Place, "dev lo",
@@ -62,7 +71,7 @@ func (t *translator) address(a *statement, r *router) []string {
 		case "home", "mngtmpaddr", "noprefixroute", "autojoin", "use_vmac":
 			t.notes.differs(a.Place, word, "an address can have only dev, label, scope and brd")
 		default:
-			t.notes.do(a.Place, word, "keepalived ignores this in the line of an address")
+			t.notes.todo(a.Place, word, "keepalived ignores this in the line of an address")
 		}
 	}
 	if elsewhere {
@@ -74,7 +83,7 @@ func (t *translator) address(a *statement, r *router) []string {
 // noTrack adds a note if an address or a route on another interface has no_track.
 func (t *translator) noTrack(s *statement) {
 	if slices.Contains(s.args, "no_track") {
-		t.notes.do(s.Place, "no_track",
+		t.notes.todo(s.Place, "no_track",
 			"haldir has no such option, so a node that loses this address or route with its "+
 				"interface hands over to one that has it: if it must not, remove the address or route from the result")
 	}
@@ -102,8 +111,10 @@ func (t *translator) route(s *statement, r *router) string {
 	const oneHop = "haldir uses only the first next hop of a route"
 	var kind, to, rest, onlink string
 	hops := 0
-	for words := s.words(); len(words) > 0; {
-		switch word := words.next(); word {
+	words := s.words()
+	for len(words) > 0 {
+		word := words.next()
+		switch word {
 		case "blackhole", "unreachable", "prohibit":
 			kind = word + " "
 		case "to":
@@ -122,7 +133,8 @@ func (t *translator) route(s *statement, r *router) string {
 				t.notes.differs(s.Place, s.text(), oneHop)
 			}
 		case "dev":
-			switch device := words.next(); {
+			device := words.next()
+			switch {
 			case hops > 1:
 			case device == r.mac, device == r.ifname:
 				rest += " dev " + r.ifname
@@ -145,15 +157,17 @@ func (t *translator) route(s *statement, r *router) string {
 				to = word
 				continue
 			}
-			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()),
+			value := words.next()
+			t.notes.differs(s.Place, strings.TrimSpace(word+" "+value),
 				"a route can have only a destination, via, dev, src, metric, table and onlink")
 		}
 	}
+
 	if p, ok := prefix(to); ok && p.Bits() == 0 {
 		to = "default"
 	}
 	if to == "" {
-		t.notes.do(s.Place, s.text(), "not a route, so keepalived ignores it")
+		t.notes.todo(s.Place, s.text(), "not a route, so keepalived ignores it")
 		return ""
 	}
 	if rest == "" && kind == "" {
@@ -167,8 +181,10 @@ func (t *translator) route(s *statement, r *router) string {
 func (t *translator) rule(s *statement) string {
 	text := ""
 	hasPriority := false
-	for words := s.words(); len(words) > 0; {
-		switch word := words.next(); word {
+	words := s.words()
+	for len(words) > 0 {
+		word := words.next()
+		switch word {
 		case "from", "to", "iif", "fwmark":
 			text += " " + word + " " + words.next()
 		case "table", "lookup":
@@ -178,13 +194,15 @@ func (t *translator) rule(s *statement) string {
 			hasPriority = true
 		case "inet", "inet6", "no_track":
 		default:
-			t.notes.differs(s.Place, strings.TrimSpace(word+" "+words.next()),
+			value := words.next()
+			t.notes.differs(s.Place, strings.TrimSpace(word+" "+value),
 				"a rule can have only from, to, iif, fwmark, lookup and priority")
 		}
 	}
 	if !hasPriority {
-		text += " priority " + strconv.Itoa(16384-t.ordered)
-		t.ordered++
+		const firstPriority = 16384 // keepalived counts down from here
+		text += " priority " + strconv.Itoa(firstPriority-t.numberedRules)
+		t.numberedRules++
 	}
 	return strings.TrimSpace(text)
 }

@@ -20,19 +20,19 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 	}
 	for _, own := range r.all {
 		if !own.advertises {
-			t.notes.do(own.Place, own.instance, "has no virtual_ipaddress, so this pair cannot switch node by node: "+
+			t.notes.todo(own.Place, own.instance, "has no virtual_ipaddress, so this pair cannot switch node by node: "+
 				"haldir advertises a placeholder, and each program drops the adverts of the other. "+
 				"Stop keepalived on the backup and then on the master, before you start haldir on the master")
 		}
 		at := own.item("priority").Place
 		about := fmt.Sprint("priority ", own.priority)
 		if own.priority >= takeoverPriority || own.priority+raise >= maxWeighted {
-			t.notes.do(at, about, "is too high for the switch, in which the other node takes over with %d: "+
+			t.notes.todo(at, about, "is too high for the switch, in which the other node takes over with %d: "+
 				"first lower the priorities in keepalived, so that they stay below that with their weights, "+
 				"and import again", takeoverPriority)
 		}
 		if own.startsAsMaster && r.hasEqualBackup(own.priority, others) {
-			t.notes.do(at, about, "is the same on another node, and haldir has no state MASTER, "+
+			t.notes.todo(at, about, "is the same on another node, and haldir has no state MASTER, "+
 				"so either node may become master at a start: give the preferred node a higher priority, "+
 				"and set preempt = false if the addresses must not return to it")
 		}
@@ -41,6 +41,7 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 
 // hasEqualBackup reports whether a node without state MASTER has the given priority.
 func (r *router) hasEqualBackup(priority int, others []Source) bool {
-	return slices.ContainsFunc(r.all, func(o *router) bool { return o.priority == priority && !o.startsAsMaster }) ||
-		slices.ContainsFunc(others, func(o Source) bool { return o.Priority == priority })
+	isEqualBackup := func(o *router) bool { return o.priority == priority && !o.startsAsMaster }
+	hasPriority := func(o Source) bool { return o.Priority == priority }
+	return slices.ContainsFunc(r.all, isEqualBackup) || slices.ContainsFunc(others, hasPriority)
 }

@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"math"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -24,49 +25,55 @@ type real struct {
 	checks []*block
 }
 
-func (t *translator) real(vs, s *statement, v *service) *real {
+func (t *translator) real(vs, s *statement, svc *service) *real {
 	port := s.arg(1)
 	a, err := netip.ParseAddr(host(s.arg(0)))
 	if err != nil {
-		t.notes.do(s.Place, s.text(), "not an address, so keepalived ignores the real server")
-		s.done()
+		t.notes.todo(s.Place, s.text(), "not an address, so keepalived ignores the real server")
+		s.markAllUsed()
 		return nil
 	}
 	r := &real{block: newBlock(s.Place, "[[service.real]]"), weight: 1}
 	if port == "0" {
 		port = "" // the default is the port of the service
 	}
-	server := serverAddress(a, port, v.forward)
+	server := serverAddress(a, port, svc.forward)
 	if t.isItsOnlyRealServer(vs) {
 		server = "local"
-		t.notes.do(s.Place, s.text(),
+		t.notes.todo(s.Place, s.text(),
 			"differs between the nodes, and became \"local\", the node itself: "+
 				"if it is not, list the real servers of all nodes instead")
 	}
 	r.text(s.Place, "address", server)
-	w := cmp.Or(s.get("weight"), vs.get("weight"))
-	r.weight = t.number(w, 0, 0, 65535, 1)
-	dynamic := firstOf(s.all("MISC_CHECK"), func(c *statement) bool { return c.get("misc_dynamic").truth() })
-	at := dynamic.get("misc_dynamic")
+
+	weight := cmp.Or(s.get("weight"), vs.get("weight"))
+	r.weight = t.number(weight, 0, between(0, 65535), 1)
+	isDynamic := func(c *statement) bool { return c.get("misc_dynamic").isOn() }
+	dynamicCheck := firstOf(s.all("MISC_CHECK"), isDynamic)
+	dynamic := dynamicCheck.get("misc_dynamic")
 	switch {
-	case at != nil && r.weight != 100:
-		r.number(at.Place, "weight", 100)
-		t.notes.differs(at.Place, at.name,
+	case dynamic != nil && r.weight != 100:
+		r.number(dynamic.Place, "weight", 100)
+		t.notes.differs(dynamic.Place, dynamic.name,
 			"the exit status sets a share of the weight. "+
 				"The weight is now 100, so that a status has the same meaning: 52 is weight 50. "+
 				"After status 0 the weight is 100, not %d", r.weight)
 	case r.weight != 1:
-		r.number(w.Place, "weight", r.weight)
+		r.number(weight.Place, "weight", r.weight)
 	}
-	for _, limit := range []struct{ key, keyword string }{{"upper", "uthreshold"}, {"lower", "lthreshold"}} {
-		l := s.get(limit.keyword)
-		if n := t.number(l, 0, 0, 1<<31-1, 0); n > 0 {
-			r.number(l.Place, limit.key, n)
+
+	threshold := func(key, keyword string) {
+		line := s.get(keyword)
+		if n := t.number(line, 0, between(0, math.MaxInt32), 0); n > 0 {
+			r.number(line.Place, key, n)
 		}
 	}
+	threshold("upper", "uthreshold")
+	threshold("lower", "lthreshold")
+
 	for _, c := range s.all(checkers...) {
 		for _, one := range hosts(c) {
-			r.checks = append(r.checks, t.check(one, s, vs, port, v)...)
+			r.checks = append(r.checks, t.check(one, s, vs, port, svc)...)
 		}
 	}
 	return r
@@ -84,11 +91,11 @@ func hosts(c *statement) []*statement {
 
 // check translates one checker. Its settings can come from the checker, the real server or the virtual server. Each url
 // block becomes a separate check.
-func (t *translator) check(c, rs, vs *statement, port string, v *service) []*block {
+func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*block {
 	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
 	b := newBlock(c.Place, "[service.check]")
 	retries := 1 // the default values of keepalived
-	pause := second
+	pause := time.Second
 	switch c.name {
 	case "TCP_CHECK":
 		b.text(c.Place, "type", "tcp")
@@ -98,7 +105,7 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 		b.text(c.Place, "type", "smtp")
 		b.copy("helo", c.get("helo_name"))
 	case "HTTP_GET", "SSL_GET":
-		pause = 3 * second
+		pause = 3 * time.Second
 	case "DNS_CHECK":
 		retries = 3
 		pause = 0 // no different interval after a failure
@@ -118,44 +125,52 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 			return nil
 		}
 	}
+
 	switch {
 	case c.name == "PING_CHECK":
 	case c.name != "MISC_CHECK":
-		asked := v.port // the port of a real server matters only with NAT
-		if v.forward == "nat" && port != "" {
-			asked = port
+		defaultPort := svc.port // the port of a real server matters only with NAT
+		if svc.forward == "nat" && port != "" {
+			defaultPort = port
 		}
 		at, want := c, port
 		if p := c.get("connect_port"); p != nil {
 			at = p
 			want = p.arg(0)
 		}
-		if want != "" && want != asked {
+		if want != "" && want != defaultPort {
 			b.set(at.Place, "port", want)
 		}
-	case v.mark || v.port == allPorts:
-		b.set(c.Place, "port", cmp.Or(port, "1")).comment = "only for HALDIR_PORT"
+	case svc.mark || svc.port == allPorts:
+		it := b.set(c.Place, "port", cmp.Or(port, "1"))
+		it.comment = "only for HALDIR_PORT"
 	}
-	if a := c.get("connect_ip"); a != nil && host(a.arg(0)) != host(rs.arg(0)) {
-		b.text(a.Place, "address", host(a.arg(0)))
+	if connectIP := c.get("connect_ip"); connectIP != nil {
+		address := host(connectIP.arg(0))
+		if address != host(rs.arg(0)) {
+			b.text(connectIP.Place, "address", address)
+		}
 	}
 
 	delay, every := t.positive("delay_loop", time.Minute, c, rs, vs)
 	every = t.within(delay, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	pause = cmp.Or(pause, every)
 	name := "connect_timeout"
-	wait := 5 * second
+	wait := 5 * time.Second
 	if c.name == "MISC_CHECK" {
 		name, wait = "misc_timeout", every
 	}
 	limit, timeout := t.positive(name, wait, c, rs, vs)
 	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
-	fall := 1 + t.number(cmp.Or(c.get("nb_get_retry"), lookup("retry")), 0, 0, 99, retries)
+	retry := cmp.Or(c.get("nb_get_retry"), lookup("retry"))
+	fall := 1 + t.number(retry, 0, between(0, 99), retries)
+
 	b.duration(c.Place, "every", every)
 	if fall > 1 {
 		doubt := lookup("delay_before_retry")
 		pause = t.seconds(doubt, 0, pause)
-		b.duration(c.Place, "every_doubt", t.within(doubt, pause, 100*time.Millisecond, time.Hour, time.Millisecond))
+		pause = t.within(doubt, pause, 100*time.Millisecond, time.Hour, time.Millisecond)
+		b.duration(c.Place, "every_doubt", pause)
 	}
 	b.duration(c.Place, "timeout", timeout)
 	b.number(c.Place, "fall", fall)
@@ -163,6 +178,7 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 	if !strings.HasSuffix(c.name, "_GET") {
 		return []*block{b}
 	}
+
 	urls := c.all("url")
 	if len(urls) == 0 {
 		urls = []*statement{{Place: c.Place, name: "url"}}
@@ -180,9 +196,11 @@ func (t *translator) check(c, rs, vs *statement, port string, v *service) []*blo
 
 // page translates one url of HTTP_GET or SSL_GET.
 func (t *translator) page(c, u, host *statement, b *block) {
-	b.text(c.Place, "type", map[string]string{"HTTP_GET": "http", "SSL_GET": "https"}[c.name])
+	types := map[string]string{"HTTP_GET": "http", "SSL_GET": "https"}
+	b.text(c.Place, "type", types[c.name])
 	b.copy("path", u.get("path"))
 	b.copy("host", cmp.Or(u.get("virtualhost"), host))
+
 	var expect []string
 	if s := u.get("status_code"); s != nil {
 		var codes []string
@@ -190,7 +208,7 @@ func (t *translator) page(c, u, host *statement, b *block) {
 			if strings.Contains(code, "-") {
 				code = quote(code)
 			} else if _, err := strconv.Atoi(code); err != nil {
-				t.notes.do(s.Place, s.text(), "contains something else than HTTP statuses")
+				t.notes.todo(s.Place, s.text(), "contains something else than HTTP statuses")
 				continue
 			}
 			codes = append(codes, code)
@@ -202,7 +220,7 @@ func (t *translator) page(c, u, host *statement, b *block) {
 	if r := u.get("regex"); r != nil {
 		pattern := t.flags(u.get("regex_options")) + r.arg(0)
 		if _, err := regexp.Compile(pattern); err != nil || u.get("regex_no_match") != nil {
-			t.notes.do(r.Place, r.name, noRegexp)
+			t.notes.todo(r.Place, r.name, noRegexp)
 		} else {
 			expect = append(expect, "body_regexp = "+quote(pattern))
 		}
@@ -210,8 +228,10 @@ func (t *translator) page(c, u, host *statement, b *block) {
 	if len(expect) > 0 {
 		b.set(u.Place, "expect", "{ "+strings.Join(expect, ", ")+" }")
 	}
+
 	if c.name == "SSL_GET" {
-		b.set(c.Place, "skip_verify", "true").comment = "keepalived accepts any certificate"
+		it := b.set(c.Place, "skip_verify", "true")
+		it.comment = "keepalived accepts any certificate"
 		b.copy("sni", c.get("sni_name"))
 	}
 }
@@ -221,11 +241,12 @@ func (t *translator) flags(s *statement) string {
 	if s == nil {
 		return ""
 	}
+	letters := map[string]string{"caseless": "i", "dotall": "s", "multiline": "m", "ungreedy": "U"}
 	flags := ""
 	for _, word := range s.args {
-		flag := map[string]string{"caseless": "i", "dotall": "s", "multiline": "m", "ungreedy": "U"}[word]
+		flag := letters[word]
 		if flag == "" {
-			t.notes.do(s.Place, word, "regular expressions of Go do not have this option")
+			t.notes.todo(s.Place, word, "regular expressions of Go do not have this option")
 		}
 		flags += flag
 	}
@@ -246,9 +267,10 @@ func (t *translator) udp(c *statement, b *block) {
 		b.set(c.Place, "silence_passes", "true")
 		return
 	}
-	switch text := strings.Join(reply.args, " "); {
+	text := strings.Join(reply.args, " ")
+	switch {
 	case strings.ContainsAny(text, "xX"):
-		t.notes.do(reply.Place, text, "expect_hex has no wildcards, so any reply passes")
+		t.notes.todo(reply.Place, text, "expect_hex has no wildcards, so any reply passes")
 	case text != "":
 		b.text(reply.Place, "expect_hex", text)
 	}
@@ -259,7 +281,7 @@ func (t *translator) misc(c *statement, b *block) bool {
 	line := c.get("misc_path")
 	words := line.command()
 	if len(words) == 0 {
-		t.notes.do(c.Place, c.name, "has no misc_path, so keepalived ignores it")
+		t.notes.todo(c.Place, c.name, "has no misc_path, so keepalived ignores it")
 		return false
 	}
 	user := t.user(c.get("user"), 0)
@@ -269,7 +291,7 @@ func (t *translator) misc(c *statement, b *block) bool {
 	b.text(line.Place, "type", "exec")
 	b.set(line.Place, "command", quoted(words))
 	b.text(line.Place, "user", user)
-	if d := c.get("misc_dynamic"); d.truth() {
+	if d := c.get("misc_dynamic"); d.isOn() {
 		b.set(d.Place, "exit_weight", "true")
 	}
 	return true
@@ -277,31 +299,32 @@ func (t *translator) misc(c *statement, b *block) bool {
 
 // shareChecks moves the checks that most real servers share into the service. The other real servers keep
 // their own.
-func (v *service) shareChecks() {
+func (svc *service) shareChecks() {
 	var shared []*block
-	if most := v.commonChecks(); most != nil {
+	if most := svc.commonChecks(); most != nil {
 		cannotInherit := func(r *real) bool { return !inherits(r.checks, most) }
-		if !slices.ContainsFunc(v.real, cannotInherit) {
+		if !slices.ContainsFunc(svc.real, cannotInherit) {
 			shared = most
 		}
 	}
-	v.ownChecks(shared)
+	svc.ownChecks(shared)
 	for _, c := range shared {
 		if len(shared) > 1 {
 			c.head = "[[service.check]]"
 		}
-		v.tables = append(v.tables, c)
+		svc.tables = append(svc.tables, c)
 	}
 }
 
 // commonChecks returns the checks that most real servers have, or nil. Checks that name an address do not count.
-func (v *service) commonChecks() (most []*block) {
+func (svc *service) commonChecks() (most []*block) {
 	count := map[string]int{}
-	for _, r := range v.real {
+	for _, r := range svc.real {
 		text := rendered(r.checks)
 		count[text]++
 		host, _, _ := strings.Cut(r.value("address"), ":")
-		namesAddress := strings.Contains(text, "\naddress = ") || strings.Contains(text, strings.Trim(host, `"`))
+		host = strings.Trim(host, `"`)
+		namesAddress := strings.Contains(text, "\naddress = ") || strings.Contains(text, host)
 		if len(r.checks) == 0 || namesAddress {
 			continue
 		}
@@ -316,7 +339,7 @@ func (v *service) commonChecks() (most []*block) {
 func rendered(checks []*block) string {
 	w := &written{owner: map[int]owner{}}
 	for _, c := range checks {
-		w.block(c, c, false)
+		w.topLevel(c)
 	}
 	return w.String()
 }
@@ -327,7 +350,8 @@ func inherits(own, shared []*block) bool {
 	if !alike(own, shared) {
 		return len(own) > 0
 	}
-	return !slices.ContainsFunc(shared[0].items, func(it *item) bool { return own[0].item(it.key) == nil })
+	wouldInherit := func(it *item) bool { return own[0].item(it.key) == nil }
+	return !slices.ContainsFunc(shared[0].items, wouldInherit)
 }
 
 // alike reports whether each list contains a single check, and both checks have the same type.
@@ -336,8 +360,8 @@ func alike(own, shared []*block) bool {
 }
 
 // ownChecks adds the checks of each real server that differ from the shared ones.
-func (v *service) ownChecks(shared []*block) {
-	for _, r := range v.real {
+func (svc *service) ownChecks(shared []*block) {
+	for _, r := range svc.real {
 		if rendered(r.checks) == rendered(shared) {
 			continue
 		}

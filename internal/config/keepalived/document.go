@@ -18,7 +18,7 @@ type block struct {
 	comment string // above it
 	items   []*item
 	tables  []*block
-	out     string // why the table is commented out; empty if it is not
+	leftOut string // why the table is commented out; empty if it is not
 }
 
 // item is a key of a table. It has one value, or a list.
@@ -28,7 +28,7 @@ type item struct {
 	values  []string // in TOML
 	list    bool
 	comment string
-	out     string   // why the key is commented out; empty if it is not
+	leftOut string   // why the key is commented out; empty if it is not
 	command []string // the program of a notification
 }
 
@@ -94,12 +94,14 @@ func (b *block) value(key string) string {
 }
 
 func (b *block) remove(keys ...string) {
-	b.items = slices.DeleteFunc(slices.Clone(b.items), func(it *item) bool { return slices.Contains(keys, it.key) })
+	unwanted := func(it *item) bool { return slices.Contains(keys, it.key) }
+	b.items = slices.DeleteFunc(slices.Clone(b.items), unwanted)
 }
 
 // sort arranges the items in the order of keys.
 func (b *block) sort(keys []string) {
-	slices.SortStableFunc(b.items, func(x, y *item) int { return slices.Index(keys, x.key) - slices.Index(keys, y.key) })
+	position := func(it *item) int { return slices.Index(keys, it.key) }
+	slices.SortStableFunc(b.items, func(x, y *item) int { return position(x) - position(y) })
 }
 
 // table returns the subtable of b that has the given head. It adds the table if it is missing.
@@ -118,7 +120,8 @@ func (it *item) value() string {
 		return it.values[0]
 	}
 	line := "[" + strings.Join(it.values, ", ") + "]"
-	if len(line) < 100 || len(it.values) == 1 {
+	const wrapAt = 100
+	if len(line) < wrapAt || len(it.values) == 1 {
 		return line
 	}
 	return "[\n  " + strings.Join(it.values, ",\n  ") + ",\n]"
@@ -135,50 +138,62 @@ type owner struct {
 	item       *item // nil for the head
 }
 
-func (w *written) line(text string, out bool, of owner) {
+// line writes text, which may have several lines, and records its origin.
+func (w *written) line(text string, asComment bool, origin owner) {
 	for part := range strings.SplitSeq(text, "\n") {
-		w.owner[len(w.owner)+1] = of
-		if out {
+		lineNumber := len(w.owner) + 1
+		w.owner[lineNumber] = origin
+		if asComment {
 			part = strings.TrimRight("# "+part, " ")
 		}
 		w.WriteString(part + "\n")
 	}
 }
 
+// plain writes text that belongs to no table.
+func (w *written) plain(text string) { w.line(text, false, owner{}) }
+
+// comment writes a comment that belongs to no table.
+func (w *written) comment(text string) { w.line(text, true, owner{}) }
+
 // write renders the document.
 func write(head string, blocks []*block) *written {
 	w := &written{owner: map[int]owner{}}
-	w.line(head, false, owner{})
+	w.plain(head)
 	for _, b := range blocks {
-		w.line("", false, owner{})
-		w.block(b, b, false)
+		w.plain("")
+		w.topLevel(b)
 	}
 	return w
 }
 
-func (w *written) block(top, b *block, out bool) {
-	of := owner{top: top, table: b}
+// topLevel writes a table that is not part of another table.
+func (w *written) topLevel(b *block) { w.block(b, b, false) }
+
+// block writes b, which is the table top or one of its subtables.
+func (w *written) block(top, b *block, asComment bool) {
+	origin := owner{top: top, table: b}
 	if b.comment != "" {
-		w.line(b.comment, true, owner{})
+		w.comment(b.comment)
 	}
-	if b.out != "" {
-		w.line("Left out: "+b.out, true, owner{})
-		out = true
+	if b.leftOut != "" {
+		w.comment("Left out: " + b.leftOut)
+		asComment = true
 	}
-	w.line(b.head, out, of)
+	w.line(b.head, asComment, origin)
 	for _, it := range b.items {
-		of.item = it
+		origin.item = it
 		text := it.key + " = " + it.value()
 		if it.comment != "" {
 			text += "  # " + it.comment
 		}
-		if it.out != "" {
-			text += "  # left out: " + it.out
+		if it.leftOut != "" {
+			text += "  # left out: " + it.leftOut
 		}
-		w.line(text, out || it.out != "", of)
+		w.line(text, asComment || it.leftOut != "", origin)
 	}
 	for _, t := range b.tables {
-		w.block(top, t, out)
+		w.block(top, t, asComment)
 	}
 }
 
@@ -188,7 +203,8 @@ func quote(s string) string {
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(s) // cannot fail
-	return strings.ReplaceAll(strings.TrimSuffix(b.String(), "\n"), "\x7f", `\u007F`)
+	encoded := strings.TrimSuffix(b.String(), "\n")
+	return strings.ReplaceAll(encoded, "\x7f", `\u007F`)
 }
 
 // quoted returns a list of strings in TOML.

@@ -51,13 +51,14 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 			// file once for each of them.
 			*ns = notes{}
 			for _, name := range conditions {
-				if t, _, err = translateSource(files, s, name, ns); err != nil {
+				t, _, err := translateSource(files, s, name, ns)
+				if err != nil {
 					return nil, err
 				}
 				t.Node = nameOf(name)
 				nodes = append(nodes, t)
 			}
-			ns.do(Place{File: s.Name}, strings.Join(conditions, ", "),
+			ns.todo(Place{File: s.Name}, strings.Join(conditions, ", "),
 				"are used as the names of the nodes, because they follow @: "+
 					"if they are not the host names, set [node] name")
 			continue
@@ -67,7 +68,7 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%w; "+hint, err, s.Node)
 			}
-			ns.do(Place{File: s.Name}, "@"+strings.Join(conditions, ", @"), hint, s.Node)
+			ns.todo(Place{File: s.Name}, "@"+strings.Join(conditions, ", @"), hint, s.Node)
 		}
 		if err != nil {
 			return nil, err
@@ -77,7 +78,8 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 	if len(nodes) == 0 {
 		return nil, errors.New("no file given")
 	}
-	onNode := slices.ContainsFunc(sources, func(s Source) bool { return original(s.Path) })
+
+	onNode := slices.ContainsFunc(sources, func(s Source) bool { return isOriginal(s.Path) })
 	for _, t := range nodes {
 		t.onNode = onNode
 		for _, other := range nodes {
@@ -88,13 +90,14 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 		t.translate()
 		reportUntranslated(t.root, ns)
 	}
-	return finish("keepalived", sources[0].Name, merge(nodes, others, ns), ns)
+	blocks := merge(nodes, others, ns)
+	return finish("keepalived", sources[0].Name, blocks, ns)
 }
 
 // finish completes an import. The parameter program names the origin of the file: keepalived or ipvsadm.
 func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
 	head := "# From " + file + ", by `haldir import " + program + "`. `haldir check` shows the effect on each node."
-	text, err := legal(head, blocks, ns)
+	text, err := renderValid(head, blocks, ns)
 	return &Result{Text: text, Notes: ns.sorted()}, err
 }
 
@@ -120,15 +123,18 @@ func translateSource(files fs.FS, s Source, id string, ns *notes) (*translator, 
 					"import the file in which it is replaced", l.Place, shorten(name))
 		}
 		if name := variable().FindString(text); name != "" {
-			ns.do(l.Place, strings.TrimSpace(name),
+			ns.todo(l.Place, strings.TrimSpace(name),
 				"is not defined, so keepalived reads it as text: "+
 					"if a program replaces it first, import the resulting file")
 		}
 	}
+
 	root := parse(r.lines, ns)
-	if !slices.ContainsFunc(root.block, func(b *statement) bool { return b.open }) {
+	hasBlock := slices.ContainsFunc(root.block, func(b *statement) bool { return b.open })
+	if !hasBlock {
 		hint := "it has no vrrp_instance, virtual_server or other block"
-		if slices.ContainsFunc(r.lines, func(l line) bool { return strings.HasPrefix(l.text, "-A -") }) {
+		addsIPVSService := func(l line) bool { return strings.HasPrefix(l.text, "-A -") }
+		if slices.ContainsFunc(r.lines, addsIPVSService) {
 			hint = "for a table saved by ipvsadm-save, use haldir import ipvsadm"
 		}
 		return nil, nil, fmt.Errorf("%s: not a keepalived configuration: %s", s.Name, hint)
@@ -144,13 +150,14 @@ var inQuotes = lazyregexp.New(`"[^"]*"|'[^']*'`)
 
 // isTemplate reports whether a line has {{ or {% outside of quotes.
 func isTemplate(text string) bool {
-	opened := false
+	afterBrace := false
 	for _, w := range split(text) {
-		opens := w.brace && w.text == "{"
-		if opened && (opens || strings.HasPrefix(w.text, "%")) {
+		isBrace := w.brace && w.text == "{"
+		isPercent := strings.HasPrefix(w.text, "%")
+		if afterBrace && (isBrace || isPercent) {
 			return true
 		}
-		opened = opens
+		afterBrace = isBrace
 	}
 	return false
 }
@@ -159,13 +166,18 @@ func isTemplate(text string) bool {
 func isSample(root *statement) bool {
 	instances := root.named("vrrp_instance")
 	servers := root.named("virtual_server")
+
 	otherAddress := func(a *statement) bool { return !strings.HasPrefix(a.name, "192.168.200.1") }
 	for _, i := range instances {
 		if slices.ContainsFunc(i.joined("virtual_ipaddress").block, otherAddress) {
 			return false
 		}
 	}
+	if len(instances) == 0 || len(servers) == 0 {
+		return false
+	}
+
 	known := []string{"192.168.200.100 443", "10.10.10.2 1358", "10.10.10.3 1358"}
 	otherServer := func(s *statement) bool { return !slices.Contains(known, strings.Join(s.args, " ")) }
-	return len(instances) > 0 && len(servers) > 0 && !slices.ContainsFunc(servers, otherServer)
+	return !slices.ContainsFunc(servers, otherServer)
 }

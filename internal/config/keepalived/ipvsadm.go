@@ -24,7 +24,7 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 	t := &translator{notes: &notes{}}
 	var services []*statement
 	known := map[string]*statement{}
-	var named error // of the first line with a name
+	var firstNameErr error // of the first line with a name instead of a number
 	for i, text := range decode(data) {
 		at := Place{name, i + 1}
 		words := command([]string{uncomment(text)})
@@ -37,35 +37,37 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 		s, service, err := entry(at, words)
 		switch {
 		case err != nil:
-			t.notes.do(at, text, "%v", err)
-			if errors.Is(err, errNames) && named == nil {
-				named = fmt.Errorf("%v: %w", at, err)
+			t.notes.todo(at, text, "%v", err)
+			if errors.Is(err, errNames) && firstNameErr == nil {
+				firstNameErr = fmt.Errorf("%v: %w", at, err)
 			}
 		case s.name == "virtual_server":
 			known[service] = s
 			services = append(services, s)
 		case known[service] == nil:
-			t.notes.do(at, text, "there is no such service before this line")
+			t.notes.todo(at, text, "there is no such service before this line")
 		default:
 			t.addReal(known[service], s)
 		}
 	}
 	if len(services) == 0 {
-		if named != nil {
-			return nil, named
+		if firstNameErr != nil {
+			return nil, firstNameErr
 		}
 		return nil, fmt.Errorf(
 			"%s: not a table saved by ipvsadm-save: it has no line such as -A -t 192.0.2.100:80 -s wlc", name)
 	}
+
 	for _, s := range services {
 		t.virtualServer(s)
 	}
 	t.nameServices()
 	t.holdAll()
-	t.notes.do(Place{File: name}, "health checks",
+	t.notes.todo(Place{File: name}, "health checks",
 		"are not part of the table: "+
 			"add a [service.check] to each service, otherwise its real servers are always in the pool")
-	return finish("ipvsadm", name, merge([]*translator{t}, nil, t.notes), t.notes)
+	blocks := merge([]*translator{t}, nil, t.notes)
+	return finish("ipvsadm", name, blocks, t.notes)
 }
 
 // addReal adds a real server to a service. The first one determines how the service forwards.
@@ -112,6 +114,12 @@ var optionKeywords = map[string]string{
 	"-y":   "lthreshold",
 }
 
+// The ipvsadm options that select a forwarding method or a protocol, with keepalived's names for these.
+var (
+	optionMethods   = map[string]string{"-g": "DR", "-i": "TUN", "-m": "NAT"}
+	optionProtocols = map[string]string{"-t": "TCP", "-u": "UDP", "--sctp-service": "SCTP"}
+)
+
 // entry translates the options of one line, short or long, to a virtual_server or real_server. It also returns
 // the service that the line names.
 func entry(at Place, words queue) (s *statement, service string, err error) {
@@ -123,13 +131,14 @@ func entry(at Place, words queue) (s *statement, service string, err error) {
 	method := []string{"DR"}
 	for len(words) > 0 && err == nil {
 		word := words.next()
-		switch option := cmp.Or(longOptions[word], word); option {
+		option := cmp.Or(longOptions[word], word)
+		switch option {
 		case "-A":
 			s.name = "virtual_server"
 		case "-a":
 			s.name = "real_server"
 		case "-g", "-i", "-m":
-			method[0] = map[string]string{"-g": "DR", "-i": "TUN", "-m": "NAT"}[option]
+			method[0] = optionMethods[option]
 		case "-o":
 			add("ops")
 		case "-6":
@@ -142,7 +151,7 @@ func entry(at Place, words queue) (s *statement, service string, err error) {
 			service = "mark " + mark
 			listen = []string{"fwmark", mark}
 		case "-t", "-u", "--sctp-service":
-			protocol := map[string]string{"-t": "TCP", "-u": "UDP", "--sctp-service": "SCTP"}[option]
+			protocol := optionProtocols[option]
 			add("protocol", protocol)
 			service = protocol + " " + words.peek()
 			listen, err = endpoint(words.next())
@@ -165,12 +174,14 @@ func entry(at Place, words queue) (s *statement, service string, err error) {
 			add(optionKeywords[option], words.next())
 		}
 	}
+
+	hasBothEnds := listen != nil && real != nil
 	switch {
 	case err != nil:
 		return nil, "", err
 	case s.name == "virtual_server" && listen != nil:
 		s.args = listen
-	case s.name == "real_server" && listen != nil && real != nil:
+	case s.name == "real_server" && hasBothEnds:
 		s.args = real
 		add("lvs_method", method...)
 	default:

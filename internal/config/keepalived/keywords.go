@@ -216,19 +216,21 @@ func reportUntranslated(s *statement, ns *notes) {
 	for _, c := range s.block {
 		text, known := s.known[c.name]
 		action, isToDo := strings.CutPrefix(text, todo)
+		inList := s.known == nil
 		switch {
 		case c.used:
 			if known {
 				reportUntranslated(c, ns)
 			}
-		case s.known == nil && s.name != "interface_up_down_delays", text == noNeed, text == aboutMail:
-		case s.known == nil:
+		case text == noNeed, text == aboutMail:
+		case inList && s.name != "interface_up_down_delays":
+		case inList:
 			ns.differs(c.Place, c.text(),
 				"only tracked interfaces can have a delay, not the interface of the virtual router")
 		case isToDo:
-			ns.do(c.Place, c.name, "%s", action)
+			ns.todo(c.Place, c.name, "%s", action)
 		case text == "" && c.open:
-			ns.do(c.Place, c.text(), "keepalived does not use it, so it was left out")
+			ns.todo(c.Place, c.text(), "keepalived does not use it, so it was left out")
 		case text != "":
 			ns.differs(c.Place, c.name, "%s", text)
 		}

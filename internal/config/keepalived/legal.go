@@ -21,26 +21,30 @@ var essential = []string{
 	"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id",
 }
 
-// legal renders the blocks as a configuration that haldir accepts. It comments out each part that haldir refuses, and
-// adds the reason.
-func legal(head string, blocks []*block, ns *notes) (string, error) {
-	for range 20 {
+// renderValid renders the blocks as a configuration that haldir accepts. It comments out each part that haldir refuses,
+// and adds the reason.
+func renderValid(head string, blocks []*block, ns *notes) (string, error) {
+	const maxCorrections = 20
+	noAddresses := func() ([]load.HostAddress, error) { return nil, nil }
+	isKept := func(b *block) bool { return b.leftOut == "" }
+	for range maxCorrections {
 		w := write(head, blocks)
-		_, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: w.String()}}, load.Options{
-			Node: "lvs1", Addresses: func() ([]load.HostAddress, error) { return nil, nil },
-		})
-		wrong, refused := errors.AsType[config.Diagnostics](err)
+		texts := []config.Text{{Name: "haldir.toml", Text: w.String()}}
+		_, err := load.Texts(texts, load.Options{Node: "lvs1", Addresses: noAddresses})
+		diagnostics, refused := errors.AsType[config.Diagnostics](err)
 		switch {
 		case err == nil:
 			return w.String(), nil
 		case !refused:
 			return "", fmt.Errorf("checking the result: %w", err)
-		case !slices.ContainsFunc(blocks, func(b *block) bool { return b.out == "" }):
+		case !slices.ContainsFunc(blocks, isKept):
 			return w.String(), ErrNothing
 		}
 		changed := false
-		for _, e := range wrong {
-			changed = w.refuse(e, ns) || changed
+		for _, e := range diagnostics {
+			if w.commentOut(e, ns) {
+				changed = true
+			}
 		}
 		if !changed {
 			return "", fmt.Errorf("the result is invalid, which is a bug in haldir: %w", err)
@@ -49,54 +53,62 @@ func legal(head string, blocks []*block, ns *notes) (string, error) {
 	return "", errors.New("the result is still invalid after 20 corrections, which is a bug in haldir")
 }
 
-// ofResult matches a line number of the result, which the user cannot see yet.
-var ofResult = lazyregexp.New(`\bline [0-9]+\b`)
+// resultLine matches a line number of the result, which the user cannot see yet.
+var resultLine = lazyregexp.New(`\bline [0-9]+\b`)
 
-const leftOut = "is only a comment in the result: %s"
+const onlyComment = "is only a comment in the result: %s"
 
-// refuse turns the subject of e into a comment.
-func (w *written) refuse(e config.Diagnostic, ns *notes) bool {
+// commentOut turns the subject of e into a comment. It reports whether that changed anything.
+func (w *written) commentOut(e config.Diagnostic, ns *notes) bool {
 	o := w.owner[e.Line]
 	if o.top == nil || o.isLeftOut() {
 		return false
 	}
+
 	why := e.Message
 	if e.Legal != "" {
 		why += " (legal: " + e.Legal + ")"
 	}
-	why = ofResult().ReplaceAllStringFunc(strings.ReplaceAll(why, "\n", " "), func(line string) string {
+	why = strings.ReplaceAll(why, "\n", " ")
+	why = resultLine().ReplaceAllStringFunc(why, func(line string) string {
 		n, _ := strconv.Atoi(strings.TrimPrefix(line, "line "))
 		if of := w.owner[n]; of.table != nil {
 			return of.table.Place.String()
 		}
 		return line
 	})
+
 	if i, ok := o.item.elementAt(e.Path); ok {
-		ns.do(o.item.Place, o.item.key+" "+o.item.values[i], leftOut, why)
+		ns.todo(o.item.Place, o.item.key+" "+o.item.values[i], onlyComment, why)
 		o.item.values = slices.Delete(slices.Clone(o.item.values), i, i+1)
 		return true
 	}
 	if o.item != nil && !slices.Contains(essential, o.item.key) {
-		ns.do(o.item.Place, o.item.key+" = "+o.item.value(), leftOut, why)
-		o.item.out = why
+		ns.todo(o.item.Place, o.item.key+" = "+o.item.value(), onlyComment, why)
+		o.item.leftOut = why
 		return true
 	}
-	ns.do(o.table.Place, o.table.head, leftOut, why)
-	o.table.out = why
+	ns.todo(o.table.Place, o.table.head, onlyComment, why)
+	o.table.leftOut = why
 	return true
 }
 
 // isLeftOut reports whether the line is already a comment.
 func (o owner) isLeftOut() bool {
-	return o.top.out != "" || o.table.out != "" || (o.item != nil && o.item.out != "")
+	if o.top.leftOut != "" || o.table.leftOut != "" {
+		return true
+	}
+	return o.item != nil && o.item.leftOut != ""
 }
 
 // elementAt returns the index that the path of a diagnostic names, if the item is a list of several values.
 func (it *item) elementAt(path string) (index int, ok bool) {
-	if it == nil || !it.list || len(it.values) < 2 {
+	isList := it != nil && it.list
+	if !isList || len(it.values) < 2 {
 		return 0, false
 	}
-	m := regexp.MustCompile(`\b` + it.key + `\[(\d+)\]`).FindStringSubmatch(path)
+	indexedKey := regexp.MustCompile(`\b` + it.key + `\[(\d+)\]`)
+	m := indexedKey.FindStringSubmatch(path)
 	if m == nil {
 		return 0, false
 	}

@@ -25,10 +25,12 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 			same.all = append(same.all, r)
 		}
 	}
+
 	mergePrograms(nodes, ns)
 	for _, t := range nodes[1:] {
 		first.mergeRest(t)
 	}
+
 	for _, r := range first.routers {
 		if r.instance == "" && first.Node == "" {
 			continue // its comment asks the user to set the priorities
@@ -37,7 +39,8 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 		r.track = mergeTrackers(tracks, r.nodes(), ns)
 		first.checkChangeover(r, others)
 		first.preemption(r)
-		r.mergeHooks(slicesx.Map(r.all, func(r *router) *block { return r.block }), r.nodes(), ns)
+		blocks := slicesx.Map(r.all, func(r *router) *block { return r.block })
+		r.mergeHooks(blocks, r.nodes(), ns)
 		for _, other := range r.all[1:] {
 			r.mergeRouter(other, ns)
 		}
@@ -58,20 +61,27 @@ func mergePrograms(nodes []*translator, ns *notes) {
 			if !seen[g.key()] {
 				seen[g.key()] = true
 				all := slicesx.Map(nodes, func(o *translator) *group {
-					return cmp.Or(o.sameGroup(g), &group{block: &block{}})
+					if own := o.sameGroup(g); own != nil {
+						return own
+					}
+					return &group{block: &block{}}
 				})
 				tracks := slicesx.Map(all, func(o *group) []*tracker { return o.track })
 				g.track = mergeTrackers(tracks, names, ns)
-				g.mergeHooks(slicesx.Map(all, func(o *group) *block { return o.block }), names, ns)
+				blocks := slicesx.Map(all, func(o *group) *block { return o.block })
+				g.mergeHooks(blocks, names, ns)
 			}
 		}
-		for _, v := range t.services {
-			if len(nodes) > 1 && !seen[v.key()] {
-				seen[v.key()] = true
+		for _, svc := range t.services {
+			if len(nodes) > 1 && !seen[svc.key()] {
+				seen[svc.key()] = true
 				all := slicesx.Map(nodes, func(o *translator) *block {
-					return cmp.Or(o.sameService(v), &service{block: &block{}}).block
+					if own := o.sameService(svc); own != nil {
+						return own.block
+					}
+					return &block{}
 				})
-				v.mergeHooks(all, names, ns)
+				svc.mergeHooks(all, names, ns)
 			}
 		}
 	}
@@ -81,7 +91,7 @@ func mergePrograms(nodes []*translator, ns *notes) {
 func (g *group) key() string { return g.head + g.value("name") }
 
 // key is the same for a service on all nodes.
-func (v *service) key() string { return v.protocol + v.value("listen") }
+func (svc *service) key() string { return svc.protocol + svc.value("listen") }
 
 // sameGroup returns the node's own version of a group, or nil.
 func (t *translator) sameGroup(g *group) *group {
@@ -89,8 +99,8 @@ func (t *translator) sameGroup(g *group) *group {
 }
 
 // sameService returns the node's own version of a service, or nil.
-func (t *translator) sameService(v *service) *service {
-	return firstOf(t.services, func(own *service) bool { return own.key() == v.key() })
+func (t *translator) sameService(svc *service) *service {
+	return firstOf(t.services, func(own *service) bool { return own.key() == svc.key() })
 }
 
 // nodes returns the names of the nodes that have the virtual router.
@@ -104,13 +114,13 @@ func (t *translator) priorities(r *router, others []Source) {
 	for _, o := range others {
 		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
 		if len(t.routers) > 1 {
-			t.notes.do(Place{File: o.Node}, fmt.Sprint("priority ", o.Priority),
+			t.notes.todo(Place{File: o.Node}, fmt.Sprint("priority ", o.Priority),
 				"was used for all virtual routers: correct those that this node should serve")
 		}
 	}
 	p := r.item("priority")
-	if len(list) == 1 && !t.separated(r) {
-		t.notes.do(Place{File: p.File}, "priority",
+	if len(list) == 1 && !t.reportSplitPair(r) {
+		t.notes.todo(Place{File: p.File}, "priority",
 			"is known for only one node: "+
 				"import all nodes together, each with its file or its priority (lvs1=FILE lvs2=100)")
 	}
@@ -121,9 +131,9 @@ func (t *translator) priorities(r *router, others []Source) {
 	p.values[0] = "{ " + strings.Join(list, ", ") + " }"
 }
 
-// separated adds a note if another node has a virtual router that seems to be the same as r, but has a different ID. It
-// returns false if there is no such router.
-func (t *translator) separated(r *router) bool {
+// reportSplitPair adds a note if another node has a virtual router that seems to be the same as r, but has a different
+// ID. It returns false if there is no such router.
+func (t *translator) reportSplitPair(r *router) bool {
 	for _, other := range t.routers {
 		if other.id == r.id || slices.Contains(other.nodes(), r.node) {
 			continue
@@ -141,7 +151,7 @@ func (t *translator) separated(r *router) bool {
 			what = "names for " + a.addresses[i].Addr().String()
 		}
 		for _, one := range []*router{a, b} {
-			t.notes.do(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id),
+			t.notes.todo(one.item("router_id").Place, fmt.Sprint("virtual_router_id ", one.id),
 				"%s and %s have different IDs and %s, so neither takes over from the other: "+
 					"correct this in keepalived, and import the files again", a.node, b.node, what)
 		}
@@ -153,25 +163,26 @@ func (t *translator) separated(r *router) bool {
 // isSame reports whether r and other are the same virtual router, and so can be merged. Two instances of one node are
 // never merged.
 func (r *router) isSame(other *router) bool {
-	if other.six != r.six || slices.Contains(other.nodes(), r.node) {
+	if other.isIPv6 != r.isIPv6 || slices.Contains(other.nodes(), r.node) {
 		return false
 	}
 	sameName := other.instance == r.instance
 	if other.id == r.id {
 		return sameName || slices.Equal(other.addresses, r.addresses)
 	}
-	return sameName && len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
+	sharesAddress := len(r.addresses) > 0 && slices.Contains(other.addresses, r.addresses[0])
+	return sameName && sharesAddress
 }
 
 // preemption sets preempt and preempt_delay, which in haldir apply to all nodes. keepalived sets them for each node.
 // Without weights, these settings matter only on the node with the highest priority, because only that node preempts.
 func (t *translator) preemption(r *router) {
 	top := slices.MaxFunc(r.all, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
-	stays := top.item("preempt") != nil
-	var without []string
+	topPreempts := top.item("preempt") == nil // the key is only ever set to false
+	var noPreempt []string
 	for _, own := range r.all {
 		if own.item("preempt") != nil {
-			without = append(without, own.node)
+			noPreempt = append(noPreempt, own.node)
 		}
 	}
 	for _, key := range []string{"preempt", "preempt_delay"} {
@@ -181,20 +192,22 @@ func (t *translator) preemption(r *router) {
 			r.items = append(r.items, it)
 		}
 	}
-	if len(without) == 0 || len(without) == len(r.all) || !t.weighted(r) {
+
+	nodesAgree := len(noPreempt) == 0 || len(noPreempt) == len(r.all)
+	if nodesAgree || !t.weighted(r) {
 		return
 	}
 	r.remove("preempt")
 	const only = "only %s has nopreempt, but haldir has one setting for all nodes. " +
 		"It was left out, because weights move the addresses only with preemption. "
-	if !stays {
+	if topPreempts {
 		t.notes.differs(r.Place, r.instance,
-			only+"The node with the highest priority always takes over", strings.Join(without, ", "))
+			only+"The node with the highest priority always takes over", strings.Join(noPreempt, ", "))
 		return
 	}
-	t.notes.do(r.Place, r.instance,
+	t.notes.todo(r.Place, r.instance,
 		only+"So the addresses return to %s after its recovery. "+
-			"If they must not, set preempt = false, and remove the weights", strings.Join(without, ", "), top.node)
+			"If they must not, set preempt = false, and remove the weights", strings.Join(noPreempt, ", "), top.node)
 }
 
 // weighted reports whether a tracker can change the priority of a router.
@@ -229,6 +242,7 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 		}
 		other.remove("interface")
 	}
+
 	if peers := other.item("peers"); peers != nil {
 		r.add(peers.Place, "peers", peers.values...)
 	}
@@ -237,6 +251,7 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 			"is different on %s: %d now applies to all nodes. "+
 				"In keepalived the nodes ignore each other, so each of them is master", other.node, r.id)
 	}
+
 	merged := []string{"name", "router_id", "priority", "preempt", "preempt_delay", "peers"}
 	other.remove(merged...)
 	r.adopt(other.block, other.node, ns, append(merged, "interface")...)
@@ -265,13 +280,14 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 				"is different on %s: %s now applies to all nodes", node, own.value())
 		}
 	}
+
 	for _, table := range b.tables {
-		if !table.notifies() && other.like(table) == nil {
+		if !table.notifies() && other.sameTable(table) == nil {
 			ns.differs(table.Place, table.subject(), "is missing on %s, and now applies to all nodes", node)
 		}
 	}
 	for _, table := range other.tables {
-		if own := b.like(table); own != nil {
+		if own := b.sameTable(table); own != nil {
 			own.adopt(table, node, ns)
 			continue
 		}
@@ -280,8 +296,8 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 	}
 }
 
-// like returns the table under b with the same subject, or nil.
-func (b *block) like(table *block) *block {
+// sameTable returns the table under b with the same subject, or nil.
+func (b *block) sameTable(table *block) *block {
 	return firstOf(b.tables, func(own *block) bool { return own.subject() == table.subject() })
 }
 
@@ -314,12 +330,12 @@ func (t *translator) mergeRest(other *translator) {
 		theirs.remove("name")
 		own.adopt(theirs, other.Node, t.notes, "name")
 	}
-	for _, v := range other.services {
-		if own := t.sameService(v); own != nil {
-			combine(own.block, v.block)
+	for _, svc := range other.services {
+		if own := t.sameService(svc); own != nil {
+			combine(own.block, svc.block)
 		} else {
-			t.notes.differs(v.Place, "virtual_server", only, other.Node)
-			t.services = append(t.services, v)
+			t.notes.differs(svc.Place, "virtual_server", only, other.Node)
+			t.services = append(t.services, svc)
 		}
 	}
 	for _, g := range other.groups {
@@ -347,11 +363,11 @@ func (t *translator) checkPeers(r *router, nodes int) {
 	case own.IsValid():
 		r.add(it.Place, "peers", quote(own.String()))
 		r.sortPeers()
-		t.notes.do(it.Place, "unicast_peer",
+		t.notes.todo(it.Place, "unicast_peer",
 			"peers must contain the address of each node: %s was added, which this machine has on %s. "+
 				"Correct it if the file is from a different machine", own, r.ifname)
 	default:
-		t.notes.do(it.Place, "unicast_peer",
+		t.notes.todo(it.Place, "unicast_peer",
 			"peers must contain the address of each node: "+
 				"add this node's if it is missing, because the file has no unicast_src_ip")
 	}
@@ -365,7 +381,8 @@ func (t *translator) addressHere(r *router, peers *item) netip.Addr {
 	}
 	addresses := slicesx.Map(peers.values, peerAddress)
 	own, _ := slicesx.Find(t.Here(r.ifname), func(p netip.Prefix) bool {
-		listed := slices.Contains(peers.values, quote(p.Addr().String()))
+		value := quote(p.Addr().String())
+		listed := slices.Contains(peers.values, value)
 		return !listed && slices.ContainsFunc(addresses, p.Contains)
 	})
 	return own.Addr()
@@ -392,8 +409,8 @@ func (t *translator) blocks() (all []*block) {
 		g.addTrack(g.track)
 		all = append(all, g.block)
 	}
-	for _, v := range t.services {
-		all = append(all, v.block)
+	for _, svc := range t.services {
+		all = append(all, svc.block)
 	}
 	all = append(all, t.sync, t.timeouts)
 	all = slices.DeleteFunc(all, func(b *block) bool { return b == nil })

@@ -50,7 +50,9 @@ func (n Note) String() string {
 	text := fmt.Sprintf("%v: %s: %s", n.Places[0], listed(n.About), n.Text)
 	var others []string
 	for i, p := range n.Places[1:] {
-		others = append(others, strings.TrimPrefix(p.String(), n.Places[i].File)) // :7 in the same file
+		previous := n.Places[i]
+		short := strings.TrimPrefix(p.String(), previous.File) // only ":7" if the file is the same
+		others = append(others, short)
 	}
 	if len(others) > 0 {
 		text += " (also " + listed(others) + ")"
@@ -59,7 +61,8 @@ func (n Note) String() string {
 }
 
 func listed(all []string) string {
-	words := slices.Clone(all[:min(len(all), maxListed)])
+	shown := min(len(all), maxListed)
+	words := slices.Clone(all[:shown])
 	if more := len(all) - maxListed; more > 0 {
 		words = append(words, fmt.Sprintf("%d more", more))
 	}
@@ -86,7 +89,7 @@ func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
 	}
 }
 
-func (ns *notes) do(at Place, about, format string, args ...any) {
+func (ns *notes) todo(at Place, about, format string, args ...any) {
 	ns.add(Do, at, about, format, args...)
 }
 

@@ -19,27 +19,32 @@ type hook struct {
 // notify translates the programs that keepalived runs when an instance or a group changes its state.
 func (t *translator) notify(s *statement, b *block, head string) {
 	// keepalived uses only the first line with a keyword.
-	of := func(key, keyword string) hook { return hook{key, cmp.Or(s.all(keyword)...)} }
+	first := func(keyword string) *statement {
+		if lines := s.all(keyword); len(lines) > 0 {
+			return lines[0]
+		}
+		return nil
+	}
 	t.hooks(s.Place, b, head,
-		of("master", "notify_master"),
-		of("backup", "notify_backup"),
-		of("fault", "notify_fault"),
-		of("stop", "notify_stop"),
-		of("any", "notify"),
+		hook{"master", first("notify_master")},
+		hook{"backup", first("notify_backup")},
+		hook{"fault", first("notify_fault")},
+		hook{"stop", first("notify_stop")},
+		hook{"any", first("notify")},
 	)
 }
 
 // hooks adds a notify table, whose programs all run as one user.
 func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
-	n := newBlock(at, head)
+	table := newBlock(at, head)
 	user := ""
 	for _, h := range all {
 		words := command([]string{h.line.arg(0)})
 		if len(words) == 0 {
 			continue
 		}
-		if who := h.line.arg(1); who != "" && t.onNode && !t.hasUser(who) {
-			t.notes.do(h.line.Place, h.line.text(),
+		if who := h.line.arg(1); who != "" && t.lacksUser(who) {
+			t.notes.todo(h.line.Place, h.line.text(),
 				"keepalived reads %s as a user, which this machine does not have, and does not run the program: "+
 					"quote a command with its arguments", shorten(who))
 			continue
@@ -49,41 +54,55 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 		if words == nil {
 			continue
 		}
-		stops := stopping().MatchString(strings.Join(words, " ")) || stopping().Match(t.read(words[0]))
+
+		commandLine := strings.Join(words, " ")
+		stops := stopping().MatchString(commandLine) || stopping().Match(t.read(words[0]))
 		becomesTracker := h.key == "quorum_lost" || h.key == "real_down"
 		if stops && !becomesTracker {
-			t.notes.do(h.line.Place, path.Base(words[0]),
+			t.notes.todo(h.line.Place, path.Base(words[0]),
 				"stops keepalived, which no longer moves the addresses: to move them, use a tracker")
 		}
-		user = cmp.Or(user, who)
+
+		if user == "" {
+			user = who
+		}
 		if who != user {
 			t.notes.differs(h.line.Place, h.line.text(),
 				"runs as %s, because all programs of a notify table run as the same user", user)
 		}
-		n.Place = h.line.Place
-		n.set(h.line.Place, h.key, quoted(words)).command = words
+		table.Place = h.line.Place
+		program := table.set(h.line.Place, h.key, quoted(words))
+		program.command = words
 	}
-	if len(n.items) == 0 {
+	if len(table.items) == 0 {
 		return
 	}
-	n.text(n.Place, "user", user)
-	n.text(n.Place, "timeout", "0s").comment = "no limit, as in keepalived"
-	b.tables = append(b.tables, n)
+	table.text(table.Place, "user", user)
+	timeout := table.text(table.Place, "timeout", "0s")
+	timeout.comment = "no limit, as in keepalived"
+	b.tables = append(b.tables, table)
 }
+
+// lacksUser reports whether this machine is one of the nodes, and has no such user.
+func (t *translator) lacksUser(name string) bool { return t.onNode && !t.hasUser(name) }
 
 // mergeHooks combines the notifications that the same router, group or service has on each of the nodes. Each node
 // keeps its own programs.
-func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
-	tables := slicesx.Map(own, func(o *block) *block { return firstOf(o.tables, (*block).notifies) })
-	some := cmp.Or(tables...)
-	if some == nil {
+func (b *block) mergeHooks(own []*block, nodes []string, ns *notes) {
+	notifyTable := func(o *block) *block { return firstOf(o.tables, (*block).notifies) }
+	tables := slicesx.Map(own, notifyTable)
+	firstTable := cmp.Or(tables...)
+	if firstTable == nil {
 		return
 	}
 	for i, o := range own {
 		o.tables = slices.DeleteFunc(o.tables, (*block).notifies)
-		tables[i] = cmp.Or(tables[i], &block{})
+		if tables[i] == nil {
+			tables[i] = &block{}
+		}
 	}
-	merged := b.table(some.Place, some.head)
+
+	merged := b.table(firstTable.Place, firstTable.head)
 	items := slicesx.Map(tables, func(t *block) []*item { return t.items })
 	for _, it := range slices.Concat(items...) {
 		if first := merged.item(it.key); first != nil {
@@ -105,7 +124,8 @@ func (b *block) mergeHooks(own []*block, on []string, ns *notes) {
 			differ = differ || !slices.Equal(commands[i], it.command)
 		}
 		if differ {
-			it.values = []string{quoted(byNode(on, commands))}
+			script := byNode(nodes, commands)
+			it.values = []string{quoted(script)}
 		}
 	}
 }

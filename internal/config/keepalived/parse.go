@@ -30,11 +30,11 @@ func parse(lines []line, ns *notes) *statement {
 	var last *statement // the statement to which an opening brace belongs
 	for _, l := range lines {
 		if strings.Count(l.text, `"`)%2 != 0 {
-			ns.do(l.Place, l.text, "has an unpaired quotation mark, so keepalived ignores the line")
+			ns.todo(l.Place, l.text, "has an unpaired quotation mark, so keepalived ignores the line")
 			continue
 		}
 		var words []string
-		end := func() {
+		endStatement := func() {
 			if len(words) == 0 {
 				return
 			}
@@ -42,10 +42,12 @@ func parse(lines []line, ns *notes) *statement {
 			last = &statement{Place: l.Place, name: words[0], args: words[1:], order: count}
 			count++
 			words = nil
-			if _, ok := top.known[last.name]; ok || top.known == nil {
+			_, isKeyword := top.known[last.name]
+			inList := top.known == nil
+			if isKeyword || inList {
 				top.block = append(top.block, last)
 			} else {
-				top.unknown(last, ns)
+				top.reportUnknown(last, ns)
 			}
 		}
 		for _, t := range split(l.text) {
@@ -53,13 +55,14 @@ func parse(lines []line, ns *notes) *statement {
 				words = append(words, t.text)
 				continue
 			}
-			end()
+			endStatement()
 			top := stack[len(stack)-1]
 			awaitsBlock := last != nil && !last.open && top.hasBlock(last.name)
 			switch {
 			case t.text == "{" && awaitsBlock:
 				last.open = true
-				if last.name != "track_file" || top == root {
+				listsFiles := last.name == "track_file" && top != root // at the top level, it defines a file
+				if !listsFiles {
 					last.known = keywords[last.name]
 				}
 				stack = append(stack, last)
@@ -68,35 +71,38 @@ func parse(lines []line, ns *notes) *statement {
 			}
 			last = nil
 		}
-		end()
+		endStatement()
 	}
 	if len(stack) > 1 {
 		open := stack[len(stack)-1]
-		ns.do(open.Place, open.text(), "the file ends inside this block: is it complete?")
+		ns.todo(open.Place, open.text(), "the file ends inside this block: is it complete?")
 	}
 	return root
 }
 
-// unknown reports a word that is not a keyword of the block.
-func (s *statement) unknown(c *statement, ns *notes) {
+// reportUnknown reports a word that is not a keyword of the block.
+func (s *statement) reportUnknown(c *statement, ns *notes) {
 	for _, known := range keywords {
 		if _, ok := known[c.name]; ok {
-			ns.do(c.Place, c.name,
+			ns.todo(c.Place, c.name,
 				"keepalived ignores this here: it is in the wrong block, or an earlier brace ended its block")
 			return
 		}
 	}
-	meant := spelling.Nearest(c.name, slices.Sorted(maps.Keys(s.known)))
+	candidates := slices.Sorted(maps.Keys(s.known))
+	meant := spelling.Nearest(c.name, candidates)
 	if meant != "" {
 		meant = " (did you mean " + meant + "?)"
 	}
-	ns.do(c.Place, c.name, "unknown to keepalived, which ignores it%s", meant)
+	ns.todo(c.Place, c.name, "unknown to keepalived, which ignores it%s", meant)
 }
 
 // hasBlock reports whether a keyword can be followed by a block.
 func (s *statement) hasBlock(name string) bool {
-	_, known := s.known[name]
-	return known && (keywords[name] != nil || slices.Contains(listKeywords, name))
+	if _, known := s.known[name]; !known {
+		return false
+	}
+	return keywords[name] != nil || slices.Contains(listKeywords, name)
 }
 
 // named returns the statements with one of these names without marking them as used.
@@ -137,7 +143,8 @@ func (s *statement) joined(name string) *statement {
 
 // entries returns the lines of all lists with the given name.
 func (s *statement) entries(name string) []*statement {
-	return slices.Concat(slicesx.Map(s.all(name), (*statement).items)...)
+	lists := slicesx.Map(s.all(name), (*statement).items)
+	return slices.Concat(lists...)
 }
 
 // items returns the lines of a list, such as the addresses of virtual_ipaddress.
@@ -148,10 +155,10 @@ func (s *statement) items() []*statement {
 	return markUsed(s.block)
 }
 
-// done marks everything in the block as used, so that it is not reported again.
-func (s *statement) done() {
+// markAllUsed marks everything in the block as used, so that it is not reported again.
+func (s *statement) markAllUsed() {
 	for _, c := range s.items() {
-		c.done()
+		c.markAllUsed()
 	}
 }
 
@@ -177,7 +184,11 @@ func (s *statement) words() queue { return append(queue{s.name}, s.args...) }
 // text is the statement as written in the file, without its block.
 func (s *statement) text() string { return strings.Join(s.words(), " ") }
 
-// truth reads a switch, which is on if it has no argument.
-func (s *statement) truth() bool {
-	return s != nil && !slices.Contains([]string{"off", "false", "no"}, strings.ToLower(s.arg(0)))
+// isOn reads a switch, which is on if it has no argument.
+func (s *statement) isOn() bool {
+	if s == nil {
+		return false
+	}
+	value := strings.ToLower(s.arg(0))
+	return !slices.Contains([]string{"off", "false", "no"}, value)
 }

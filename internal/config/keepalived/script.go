@@ -29,24 +29,32 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 		return false
 	}
 	script := words[0]
-	if isShell(script) && len(words) > 1 && !strings.HasPrefix(words[1], "-") {
+	hasFileArgument := len(words) > 1 && !strings.HasPrefix(words[1], "-")
+	if isShell(script) && hasFileArgument {
 		script = words[1]
 	}
 	text := t.read(script)
-	if text == nil && path.IsAbs(script) && !slices.Contains(directories, path.Dir(script)) {
-		t.notes.do(line.Place, path.Base(script),
+	isCustom := path.IsAbs(script) && !slices.Contains(directories, path.Dir(script))
+	if text == nil && isCustom {
+		t.notes.todo(line.Place, path.Base(script),
 			"could not be read here: if it stops keepalived, import the file on its node, "+
 				"or copy the script next to it")
 	}
-	return stopping().MatchString(strings.Join(words, " ")) || stopping().Match(comments().ReplaceAll(text, nil))
+	if stopping().MatchString(strings.Join(words, " ")) {
+		return true
+	}
+	code := comments().ReplaceAll(text, nil)
+	return stopping().Match(code)
 }
 
 // read returns the content of a file of the node, or nil if it is not on this machine.
 func (t *translator) read(name string) []byte {
-	for _, c := range []string{locate(t.Path, name), name} {
-		info, err := fs.Stat(t.files, inside(c))
-		if err == nil && info.Mode().IsRegular() && info.Size() <= 1<<20 {
-			data, _ := fs.ReadFile(t.files, inside(c))
+	const maxSize = 1 << 20
+	for _, candidate := range []string{locate(t.Path, name), name} {
+		info, err := fs.Stat(t.files, fsPath(candidate))
+		isFile := err == nil && info.Mode().IsRegular()
+		if isFile && info.Size() <= maxSize {
+			data, _ := fs.ReadFile(t.files, fsPath(candidate))
 			return data
 		}
 	}
@@ -64,25 +72,26 @@ func (t *translator) runnable(line *statement, words []string, user string) []st
 	}
 	program := words[0]
 	if !path.IsAbs(program) {
-		i := slices.IndexFunc(directories, func(dir string) bool { return t.exists(path.Join(dir, program)) })
+		hasProgram := func(dir string) bool { return t.isExecutable(path.Join(dir, program)) }
+		i := slices.IndexFunc(directories, hasProgram)
 		switch {
 		case i >= 0:
 			program = path.Join(directories[i], program)
-		case !original(t.Path) && programName().MatchString(program):
+		case !isOriginal(t.Path) && programName().MatchString(program):
 			return append([]string{"/usr/bin/env"}, words...)
 		default:
 			program = ""
 		}
 	}
-	if program == "" || (original(t.Path) && !t.exists(program)) {
-		t.notes.do(line.Place, words[0],
+	if program == "" || (isOriginal(t.Path) && !t.isExecutable(program)) {
+		t.notes.todo(line.Place, words[0],
 			"there is no such program, so keepalived ignores the line, and it was left out")
 		return nil
 	}
 	words = append([]string{program}, words[1:]...)
-	if t.Refused != nil && original(t.Path) {
+	if t.Refused != nil && isOriginal(t.Path) {
 		if err := t.Refused(words, user); err != nil {
-			t.notes.do(line.Place, line.name, "haldir does not run it: %v", err)
+			t.notes.todo(line.Place, line.name, "haldir does not run it: %v", err)
 		}
 	}
 	return words
@@ -93,10 +102,14 @@ var (
 	programName = lazyregexp.New(`^\w[\w.+-]*$`)
 )
 
-// exists reports whether a file on this machine is an executable program.
-func (t *translator) exists(name string) bool {
-	info, err := fs.Stat(t.files, inside(name))
-	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+// isExecutable reports whether a file on this machine is an executable program.
+func (t *translator) isExecutable(name string) bool {
+	info, err := fs.Stat(t.files, fsPath(name))
+	if err != nil {
+		return false
+	}
+	const executeBits = 0o111
+	return info.Mode().IsRegular() && info.Mode()&executeBits != 0
 }
 
 func isShell(name string) bool {
@@ -111,10 +124,14 @@ var searchedProcess = lazyregexp.New(`^(?:\S*/)?(killall -0|pidof|pgrep -x) ([A-
 // processes of all users with killall.
 func processOf(words []string, user string) string {
 	m := searchedProcess().FindStringSubmatch(strings.Join(words, " "))
-	if m == nil || (m[1] == "killall -0" && user != "root") {
+	if m == nil {
 		return ""
 	}
-	return m[2]
+	tool, name := m[1], m[2]
+	if tool == "killall -0" && user != "root" {
+		return ""
+	}
+	return name
 }
 
 // reportPidof adds a note if pidof is a link to killall5, as on Debian. keepalived then runs killall5,
@@ -124,7 +141,8 @@ func (t *translator) reportPidof(line *statement, words []string) {
 		return
 	}
 	for _, dir := range directories {
-		to, err := fs.ReadLink(t.files, inside(path.Join(dir, "pidof")))
+		link := path.Join(dir, "pidof")
+		to, err := fs.ReadLink(t.files, fsPath(link))
 		if err == nil && path.Base(to) == "killall5" {
 			t.notes.differs(line.Place, "pidof",
 				"always fails in keepalived, which runs killall5 instead on this machine: haldir finds the process")
@@ -142,7 +160,7 @@ func (t *translator) user(s *statement, i int) string {
 	}
 	if name := s.arg(i); name != "" {
 		if group := s.arg(i + 1); group != "" && group != name {
-			t.notes.do(s.Place, group,
+			t.notes.todo(s.Place, group,
 				"haldir runs a program with the groups of its user: if the program needs this group, add %s to it",
 				shorten(name))
 		}
@@ -153,7 +171,7 @@ func (t *translator) user(s *statement, i int) string {
 		return own
 	}
 	if !t.onNode {
-		t.notes.do(Place{File: t.Name}, "script_user",
+		t.notes.todo(Place{File: t.Name}, "script_user",
 			"is not set, so scripts run as root: "+
 				"if the nodes have a user %s, set user, because keepalived runs them as that user", own)
 	}

@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -25,8 +26,11 @@ type service struct {
 	vital    *statement // the program that stops keepalived if the service fails
 }
 
-// loaded is the comment on load = "always".
-const loaded = "also on the backup, as in keepalived"
+// loadAlways sets load = "always", with a comment that gives the reason.
+func (svc *service) loadAlways(at Place) {
+	it := svc.text(at, "load", "always")
+	it.comment = "also on the backup, as in keepalived"
+}
 
 // allPorts is the port of a listener for every port.
 const allPorts = "1-65535"
@@ -34,69 +38,76 @@ const allPorts = "1-65535"
 func (t *translator) virtualServer(s *statement) {
 	reals := s.all("real_server")
 	if len(reals) == 0 {
-		t.notes.do(s.Place, s.text(), "has no real server, so it was left out")
-		s.done()
+		t.notes.todo(s.Place, s.text(), "has no real server, so it was left out")
+		s.markAllUsed()
 		return
 	}
-	v := &service{block: newBlock(s.Place, "[[service]]"), label: s.get("snmp_name").arg(0)}
-	v.text(s.Place, "name", "")
-	t.listen(s, v)
-	v.protocol = strings.ToLower(s.get("protocol").arg(0))
-	if v.protocol == "" && !v.mark {
-		v.protocol = "udp"
-		t.notes.do(s.Place, s.text(),
+
+	svc := &service{block: newBlock(s.Place, "[[service]]"), label: s.get("snmp_name").arg(0)}
+	svc.text(s.Place, "name", "")
+	t.listen(s, svc)
+	svc.protocol = strings.ToLower(s.get("protocol").arg(0))
+	if svc.protocol == "" && !svc.mark {
+		svc.protocol = "udp"
+		t.notes.todo(s.Place, s.text(),
 			"has no protocol, so keepalived uses UDP: if clients use TCP, remove protocol = \"udp\"")
 	}
-	if v.protocol != "tcp" && v.protocol != "" {
-		v.text(s.Place, "protocol", v.protocol)
+	if svc.protocol != "tcp" && svc.protocol != "" {
+		svc.text(s.Place, "protocol", svc.protocol)
 	}
-	t.scheduling(s, v)
-	t.persistence(s, v)
+
+	t.scheduling(s, svc)
+	t.persistence(s, svc)
 	for _, r := range reals {
-		if one := t.real(s, r, v); one != nil {
-			v.real = append(v.real, one)
+		if one := t.real(s, r, svc); one != nil {
+			svc.real = append(svc.real, one)
 		}
 	}
-	t.pool(s, v, reals)
+	t.pool(s, svc, reals)
+
 	lost := s.get("quorum_down")
 	down := t.common(reals, "notify_down")
 	for _, program := range []*statement{lost, down} {
 		if t.stopsKeepalived(program) {
-			v.vital = program
+			svc.vital = program
 		}
 	}
-	t.hooks(s.Place, v.block, "[service.notify]",
+	t.hooks(s.Place, svc.block, "[service.notify]",
 		hook{"quorum_lost", lost},
 		hook{"quorum_regained", s.get("quorum_up")},
 		hook{"real_down", down},
 		hook{"real_up", t.common(reals, "notify_up")},
 	)
-	v.shareChecks()
-	v.tables = append(v.tables, slicesx.Map(v.real, func(r *real) *block { return r.block })...)
-	t.services = append(t.services, v)
+
+	svc.shareChecks()
+	for _, r := range svc.real {
+		svc.tables = append(svc.tables, r.block)
+	}
+	t.services = append(t.services, svc)
 }
 
 // listen translates what a virtual server listens on: an address with a port, a group of them, or a mark.
-func (t *translator) listen(s *statement, v *service) {
+func (t *translator) listen(s *statement, svc *service) {
 	switch s.arg(0) {
 	case "fwmark":
-		t.marked(s, s.arg(1), v)
+		t.marked(s, s.arg(1), svc)
 	case "group":
-		t.listenGroup(s, v)
+		t.listenGroup(s, svc)
 	default:
-		t.listener(s, s.arg(0), s.arg(1), v)
+		t.listener(s, s.arg(0), s.arg(1), svc)
 	}
 }
 
 // listenGroup translates the virtual_server_group that s names.
-func (t *translator) listenGroup(s *statement, v *service) {
-	group := firstOf(t.root.all("virtual_server_group"), func(g *statement) bool { return g.arg(0) == s.arg(1) })
+func (t *translator) listenGroup(s *statement, svc *service) {
+	groups := t.root.all("virtual_server_group")
+	group := firstOf(groups, func(g *statement) bool { return g.arg(0) == s.arg(1) })
 	if group == nil {
-		v.out = "there is no virtual_server_group " + s.arg(1)
-		t.notes.do(s.Place, s.text(), "there is no such group, so keepalived ignores it")
+		svc.leftOut = "there is no virtual_server_group " + s.arg(1)
+		t.notes.todo(s.Place, s.text(), "there is no such group, so keepalived ignores it")
 		return
 	}
-	v.label = s.arg(1)
+	svc.label = s.arg(1)
 	var marks []*statement
 	for _, m := range group.items() {
 		p, err := netip.ParsePrefix(m.name)
@@ -104,41 +115,41 @@ func (t *translator) listenGroup(s *statement, v *service) {
 		case m.name == "fwmark":
 			marks = append(marks, m)
 		case err != nil:
-			t.listener(m, m.name, m.arg(0), v)
+			t.listener(m, m.name, m.arg(0), svc)
 		case p == p.Masked():
-			t.listener(m, span(p), m.arg(0), v)
+			t.listener(m, span(p), m.arg(0), svc)
 		default:
-			t.notes.do(m.Place, m.name, "not the first address of its network, so keepalived ignores it")
+			t.notes.todo(m.Place, m.name, "not the first address of its network, so keepalived ignores it")
 		}
 	}
-	if len(v.holds) > 0 {
-		v.out = "" // only the invalid lines were left out
+	if len(svc.holds) > 0 {
+		svc.leftOut = "" // only the invalid lines were left out
 	}
 	for _, m := range marks {
-		if len(v.holds) == 0 && !v.mark {
-			t.marked(m, m.arg(0), v)
+		if len(svc.holds) == 0 && !svc.mark {
+			t.marked(m, m.arg(0), svc)
 			continue
 		}
-		t.notes.do(m.Place, m.text(),
+		t.notes.todo(m.Place, m.text(),
 			"this file does not show which addresses and ports have the mark: add them to listen")
 	}
 }
 
 // marked translates a service for packets with a firewall mark.
-func (t *translator) marked(s *statement, mark string, v *service) {
-	v.mark = true
-	v.label = cmp.Or(v.label, "mark-"+mark)
-	v.set(s.Place, "fwmark", mark)
-	v.out = "write into listen the addresses and ports to which your firewall gives mark " + mark
-	v.add(s.Place, "listen", `"ADDRESS:PORT"`)
-	t.notes.do(s.Place, "fwmark "+mark,
+func (t *translator) marked(s *statement, mark string, svc *service) {
+	svc.mark = true
+	svc.label = cmp.Or(svc.label, "mark-"+mark)
+	svc.set(s.Place, "fwmark", mark)
+	svc.leftOut = "write into listen the addresses and ports to which your firewall gives mark " + mark
+	svc.add(s.Place, "listen", `"ADDRESS:PORT"`)
+	t.notes.todo(s.Place, "fwmark "+mark,
 		"is a comment in the result, because this file does not show which addresses and ports have the mark: "+
 			"write them into listen, as shown by iptables-save or nft list ruleset. "+
 			"haldir sets the mark itself, so remove your rule at the switch")
 }
 
 // listener adds an address, or a range of them, with its port.
-func (t *translator) listener(s *statement, address, port string, v *service) {
+func (t *translator) listener(s *statement, address, port string, svc *service) {
 	low, high, isRange := strings.Cut(host(address), "-")
 	first, err := netip.ParseAddr(low)
 	last := first
@@ -146,25 +157,28 @@ func (t *translator) listener(s *statement, address, port string, v *service) {
 		last = lastOf(first, high)
 	}
 	if err != nil || !last.IsValid() {
-		v.out = address + " is not an address"
-		t.notes.do(s.Place, address, "not an address, so keepalived ignores it")
+		svc.leftOut = address + " is not an address"
+		t.notes.todo(s.Place, address, "not an address, so keepalived ignores it")
 		return
 	}
 	if port == "" || port == "0" {
 		port = allPorts
-		if v.item("fwmark") == nil {
-			v.number(s.Place, "fwmark", t.freeMark())
+		if svc.item("fwmark") == nil {
+			svc.number(s.Place, "fwmark", t.freeMark())
 		}
 	}
-	v.port = cmp.Or(v.port, port)
-	for a := first; a.IsValid() && a.Compare(last) <= 0 && len(v.holds) < 1024; a = a.Next() {
-		v.holds = append(v.holds, a)
+	svc.port = cmp.Or(svc.port, port)
+
+	const maxHeld = 1024
+	inRange := func(a netip.Addr) bool { return a.IsValid() && a.Compare(last) <= 0 }
+	for a := first; inRange(a) && len(svc.holds) < maxHeld; a = a.Next() {
+		svc.holds = append(svc.holds, a)
 	}
 	text := bracketed(first)
 	if last != first {
 		text += "-" + bracketed(last)
 	}
-	v.add(s.Place, "listen", quote(text+":"+port))
+	svc.add(s.Place, "listen", quote(text+":"+port))
 }
 
 // bracketed returns an address as it is written before a port.
@@ -178,7 +192,8 @@ func bracketed(a netip.Addr) string {
 // freeMark returns a firewall mark that no virtual server has.
 func (t *translator) freeMark() int {
 	used := map[string]bool{}
-	for _, root := range append([]*statement{t.root}, t.others...) {
+	roots := append([]*statement{t.root}, t.others...)
+	for _, root := range roots {
 		for _, s := range root.named("virtual_server") {
 			used[s.arg(1)] = true
 		}
@@ -199,7 +214,7 @@ func (t *translator) freeMark() int {
 func span(p netip.Prefix) string {
 	last := p.Addr().AsSlice()
 	for i := p.Bits(); i < p.Addr().BitLen(); i++ {
-		last[i/8] |= 0x80 >> (i % 8)
+		last[i/8] |= 0x80 >> (i % 8) // set host bit i, counted from the left
 	}
 	to, _ := netip.AddrFromSlice(last)
 	return p.Addr().String() + "-" + to.String()
@@ -211,42 +226,53 @@ func lastOf(first netip.Addr, high string) netip.Addr {
 		return a
 	}
 	text := first.String()
-	a, _ := netip.ParseAddr(text[:strings.LastIndexAny(text, ".:")+1] + high)
+	lastPart := strings.LastIndexAny(text, ".:") + 1
+	a, _ := netip.ParseAddr(text[:lastPart] + high)
 	return a
 }
 
-func (t *translator) scheduling(s *statement, v *service) {
-	v.forward = "nat"
-	if m := s.get("lvs_method", "lb_kind"); slices.Contains([]string{"NAT", "DR", "TUN"}, m.arg(0)) {
-		v.forward = strings.ToLower(m.arg(0))
-		t.tunnel(m, v)
+func (t *translator) scheduling(s *statement, svc *service) {
+	svc.forward = "nat"
+	method := s.get("lvs_method", "lb_kind")
+	if slices.Contains([]string{"NAT", "DR", "TUN"}, method.arg(0)) {
+		svc.forward = strings.ToLower(method.arg(0))
+		t.tunnel(method, svc)
 	} else {
-		t.notes.do(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
+		t.notes.todo(s.Place, s.text(), "has no lvs_method that keepalived knows (NAT, DR or TUN), so it uses NAT")
 	}
-	v.text(s.Place, "forward", v.forward)
+	svc.text(s.Place, "forward", svc.forward)
+
 	scheduler := s.get("lvs_sched", "lb_algo")
 	if scheduler == nil {
 		return
 	}
 	if name := scheduler.arg(0); name != strings.ToLower(name) {
-		t.notes.do(scheduler.Place, name, "unknown to keepalived, which uses wlc")
+		t.notes.todo(scheduler.Place, name, "unknown to keepalived, which uses wlc")
 		return
 	}
-	v.text(scheduler.Place, "scheduler", scheduler.arg(0))
+	svc.text(scheduler.Place, "scheduler", scheduler.arg(0))
 	for _, f := range s.all("sh-port", "sh-fallback", "mh-port", "mh-fallback", "flag-1", "flag-2") {
-		numbered := map[string]string{"flag-1": scheduler.arg(0) + "-fallback", "flag-2": scheduler.arg(0) + "-port"}
-		v.add(f.Place, "scheduler_flags", quote(cmp.Or(numbered[f.name], f.name)))
+		flag := f.name
+		switch flag {
+		case "flag-1":
+			flag = scheduler.arg(0) + "-fallback"
+		case "flag-2":
+			flag = scheduler.arg(0) + "-port"
+		}
+		svc.add(f.Place, "scheduler_flags", quote(flag))
 	}
 }
 
 // tunnel translates the options of TUN.
-func (t *translator) tunnel(m *statement, v *service) {
-	if v.forward != "tun" || len(m.args) < 2 {
+func (t *translator) tunnel(m *statement, svc *service) {
+	if svc.forward != "tun" || len(m.args) < 2 {
 		return
 	}
-	tunnel := v.table(m.Place, "[service.tunnel]")
-	for words := queue(m.args[1:]); len(words) > 0; {
-		switch word := words.next(); word {
+	tunnel := svc.table(m.Place, "[service.tunnel]")
+	words := queue(m.args[1:])
+	for len(words) > 0 {
+		word := words.next()
+		switch word {
 		case "type":
 			tunnel.text(m.Place, "type", words.next())
 		case "port":
@@ -255,67 +281,78 @@ func (t *translator) tunnel(m *statement, v *service) {
 			checksums := map[string]string{"nocsum": "none", "csum": "full", "remcsum": "remote"}
 			tunnel.text(m.Place, "checksum", checksums[word])
 		default:
-			t.notes.do(m.Place, word, "unknown to keepalived, which ignores it")
+			t.notes.todo(m.Place, word, "unknown to keepalived, which ignores it")
 		}
 	}
 }
 
-func (t *translator) persistence(s *statement, v *service) {
-	p := s.get("persistence_timeout")
+func (t *translator) persistence(s *statement, svc *service) {
+	timeout := s.get("persistence_timeout")
 	mask := s.get("persistence_granularity")
 	d := time.Duration(0)
-	if p != nil || mask != nil || v.port == allPorts { // keepalived requires persistence for all ports
+	requested := timeout != nil || mask != nil
+	if requested || svc.port == allPorts { // keepalived requires persistence for all ports
 		d = 6 * time.Minute
 	}
-	if p != nil && len(p.args) > 0 {
-		d = time.Duration(t.number(p, 0, 1, 31*24*3600, int(d/second))) * second
+	if timeout != nil && len(timeout.args) > 0 {
+		const maxSeconds = 31 * 24 * 3600
+		seconds := t.number(timeout, 0, between(1, maxSeconds), int(d/time.Second))
+		d = time.Duration(seconds) * time.Second
 	}
 	if d > 0 {
-		v.duration(s.Place, "persistence", d)
+		svc.duration(s.Place, "persistence", d)
 	}
+
 	if mask != nil {
-		takesPrefix := v.mark || (len(v.holds) > 0 && v.holds[0].Is6())
-		if n, err := strconv.Atoi(mask.arg(0)); err == nil && n > 0 && takesPrefix {
-			v.number(mask.Place, "persistence_prefix", n)
+		isIPv6 := len(svc.holds) > 0 && svc.holds[0].Is6()
+		takesPrefix := svc.mark || isIPv6
+		n, err := strconv.Atoi(mask.arg(0))
+		isPrefix := err == nil && n > 0
+		if isPrefix && takesPrefix {
+			svc.number(mask.Place, "persistence_prefix", n)
 		} else {
-			v.text(mask.Place, "persistence_mask", mask.arg(0))
+			svc.text(mask.Place, "persistence_mask", mask.arg(0))
 		}
 	}
-	v.copy("persistence_engine", s.get("persistence_engine"))
+	svc.copy("persistence_engine", s.get("persistence_engine"))
 	if o := s.get("ops"); o != nil {
-		v.set(o.Place, "one_packet", "true")
+		svc.set(o.Place, "one_packet", "true")
 	}
 }
 
 // pool translates quorum, sorry server and the effect of failures.
-func (t *translator) pool(s *statement, v *service, reals []*statement) {
+func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 	sum := 0
-	for _, r := range v.real {
+	for _, r := range svc.real {
 		sum += r.weight
 	}
 	if q := s.get("quorum"); q != nil {
-		n := t.number(q, 0, 1, 1<<31-1, 1)
+		n := t.number(q, 0, between(1, math.MaxInt32), 1)
 		if sum > 0 {
 			n = min(n, sum) // as in keepalived
 		}
 		if n != 1 {
-			v.number(q.Place, "quorum", n)
+			svc.number(q.Place, "quorum", n)
 		}
 		if h := s.get("hysteresis"); h != nil {
-			v.number(h.Place, "hysteresis", t.number(h, 0, 0, max(0, n-1), max(0, n-1)))
+			highest := max(0, n-1)
+			hysteresis := t.number(h, 0, between(0, highest), highest)
+			svc.number(h.Place, "hysteresis", hysteresis)
 		}
 	}
+
 	if sorry := s.get("sorry_server"); sorry != nil {
 		if a, err := netip.ParseAddr(host(sorry.arg(0))); err == nil {
-			v.text(sorry.Place, "sorry", serverAddress(a, sorry.arg(1), v.forward))
+			svc.text(sorry.Place, "sorry", serverAddress(a, sorry.arg(1), svc.forward))
 		} else {
-			t.notes.do(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
+			t.notes.todo(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
 		}
 	}
-	inhibited := slicesx.Map(reals, func(r *statement) bool { return r.get("inhibit_on_failure").truth() })
-	all := s.get("inhibit_on_failure").truth()
+
+	inhibited := slicesx.Map(reals, func(r *statement) bool { return r.get("inhibit_on_failure").isOn() })
+	all := s.get("inhibit_on_failure").isOn()
 	if all || slices.Contains(inhibited, true) {
-		v.text(s.Place, "on_failure", "quiesce")
+		svc.text(s.Place, "on_failure", "quiesce")
 		if !all && slices.Contains(inhibited, false) {
 			t.notes.differs(s.Place, "inhibit_on_failure", "applies to all real servers of a service")
 		}
@@ -327,12 +364,13 @@ func (t *translator) pool(s *statement, v *service, reals []*statement) {
 func (t *translator) common(reals []*statement, name string) *statement {
 	var first *statement
 	for _, r := range reals {
-		switch line := r.get(name); {
+		line := r.get(name)
+		switch {
 		case line == nil:
 		case first == nil:
 			first = line
 		case !slices.Equal(line.args, first.args):
-			t.notes.do(line.Place, line.text(),
+			t.notes.todo(line.Place, line.text(),
 				"was left out, because all real servers of a service share one program, that of line %d: "+
 					"HALDIR_REAL contains the address of the server", first.Line)
 		}
@@ -381,30 +419,34 @@ var portNames = map[string]string{
 func (t *translator) nameServices() {
 	names := make([]string, len(t.services))
 	several := map[string]bool{} // services with different addresses have this name
-	for i, v := range t.services {
-		unknown := "port-" + v.port
-		if v.port == "" || v.port == allPorts {
+	for i, svc := range t.services {
+		unknown := "port-" + svc.port
+		if svc.port == "" || svc.port == allPorts {
 			unknown = "service"
 		}
-		names[i] = cmp.Or(nameOf(v.label), portNames[v.port], unknown)
+		names[i] = cmp.Or(nameOf(svc.label), portNames[svc.port], unknown)
 		first := t.services[slices.Index(names, names[i])]
-		several[names[i]] = several[names[i]] || !slices.Equal(first.holds, v.holds)
-	}
-	taken := map[string]bool{}
-	for i, v := range t.services {
-		name := names[i]
-		if several[name] && len(v.holds) > 0 {
-			name += "-" + nameOf(strings.ReplaceAll(v.holds[0].String(), ":", "-"))
+		if !slices.Equal(first.holds, svc.holds) {
+			several[names[i]] = true
 		}
-		if taken[name] && v.protocol != "" {
-			name += "-" + v.protocol
+	}
+
+	taken := map[string]bool{}
+	for i, svc := range t.services {
+		name := names[i]
+		if several[name] && len(svc.holds) > 0 {
+			address := strings.ReplaceAll(svc.holds[0].String(), ":", "-")
+			name += "-" + nameOf(address)
+		}
+		if taken[name] && svc.protocol != "" {
+			name += "-" + svc.protocol
 		}
 		base := name
 		for n := 2; taken[name]; n++ {
 			name = base + "-" + strconv.Itoa(n)
 		}
 		taken[name] = true
-		v.item("name").values[0] = quote(name)
+		svc.item("name").values[0] = quote(name)
 	}
 }
 
@@ -412,40 +454,42 @@ func (t *translator) nameServices() {
 // needs a node that holds its addresses.
 func (t *translator) holdAll() {
 	if len(t.routers) == 0 {
-		if !slices.ContainsFunc(t.services, func(v *service) bool { return v.out == "" }) {
+		if !slices.ContainsFunc(t.services, func(svc *service) bool { return svc.leftOut == "" }) {
 			return
 		}
 		t.routers = []*router{holder(t.services[0].Place)}
-		t.notes.do(t.services[0].Place, "addresses",
+		t.notes.todo(t.services[0].Place, "addresses",
 			"belong to no vrrp_instance, so they are in a new [[vrrp]] table, "+
 				"and only one node at a time has them: see its comment. "+
 				"If routes (OSPF, BGP) lead clients to several nodes today, use [[anycast]] instead (docs/anycast.md)")
-		for _, v := range t.services {
+		for _, svc := range t.services {
 			if t.root != nil {
-				v.text(v.Place, "load", "always").comment = loaded
+				svc.loadAlways(svc.Place)
 			}
 		}
 	}
+
 	held := map[netip.Addr]bool{}
 	for _, r := range t.routers {
 		for _, p := range r.addresses {
 			held[p.Addr()] = true
 		}
 	}
-	for _, v := range t.services {
-		for _, a := range v.holds {
-			if held[a] || v.out != "" {
+	for _, svc := range t.services {
+		for _, a := range svc.holds {
+			if held[a] || svc.leftOut != "" {
 				continue
 			}
 			held[a] = true
 			r := t.routerWith(func(p netip.Prefix) bool { return p.Contains(a) })
-			text := quote(netip.PrefixFrom(a, a.BitLen()).String())
+			single := netip.PrefixFrom(a, a.BitLen())
+			text := quote(single.String())
 			if r.instance == "" {
-				r.add(v.Place, r.keyForNext(a), text)
+				r.add(svc.Place, r.keyForNext(a), text)
 				continue
 			}
-			r.add(v.Place, "also", text)
-			t.notes.do(v.Place, a.String(),
+			r.add(svc.Place, "also", text)
+			t.notes.todo(svc.Place, a.String(),
 				"belongs to no vrrp_instance, and now moves with the others: "+
 					"remove it from the network configuration of the hosts")
 		}
@@ -458,7 +502,8 @@ const maxAdvertised = 64
 
 // keyForNext returns the key that takes a further address of a new virtual router.
 func (r *router) keyForNext(a netip.Addr) string {
-	family := slicesx.Filter(r.list("addresses"), func(text string) bool { return strings.Contains(text, ":") == a.Is6() })
+	sameFamily := func(text string) bool { return strings.Contains(text, ":") == a.Is6() }
+	family := slicesx.Filter(r.list("addresses"), sameFamily)
 	if len(family) < maxAdvertised {
 		return "addresses"
 	}

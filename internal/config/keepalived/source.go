@@ -47,15 +47,15 @@ type reader struct {
 // folder is where keepalived's configuration is on a node.
 const folder = "/etc/keepalived"
 
-// original reports whether a keepalived.conf is the one that keepalived reads on this machine, and not
+// isOriginal reports whether a keepalived.conf is the one that keepalived reads on this machine, and not
 // a copy from another node.
-func original(conf string) bool { return path.Dir(conf) == folder }
+func isOriginal(conf string) bool { return path.Dir(conf) == folder }
 
 // locate returns where a file of a node is on this machine. If conf is a copy, either the whole folder was copied with
 // it, or the other files are directly next to it.
 func locate(conf, name string) string {
 	dir := path.Dir(conf)
-	if original(conf) || strings.HasPrefix(name, dir+"/") {
+	if isOriginal(conf) || strings.HasPrefix(name, dir+"/") {
 		return name
 	}
 	if rest, ok := strings.CutPrefix(name, folder+"/"); ok {
@@ -66,7 +66,7 @@ func locate(conf, name string) string {
 
 // read reads the file whose path is name. The parameter shown is the file name to use in messages.
 func (r *reader) read(name, shown string) error {
-	data, err := readFile(r.files, inside(name))
+	data, err := readFile(r.files, fsPath(name))
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		err = p.Err // the message already contains the path
 	}
@@ -75,17 +75,20 @@ func (r *reader) read(name, shown string) error {
 	}
 	r.open = append(r.open, name)
 	defer func() { r.open = r.open[:len(r.open)-1] }()
+
 	lines := decode(data)
 	for i := 0; i < len(lines); i++ {
 		at := Place{shown, i + 1}
 		text := strings.TrimSpace(uncomment(lines[i]))
 		for continues(text) && i+1 < len(lines) {
 			i++
-			text = strings.TrimSuffix(text, `\`) + "\n" + strings.TrimSpace(uncomment(lines[i]))
+			continuation := strings.TrimSpace(uncomment(lines[i]))
+			text = strings.TrimSuffix(text, `\`) + "\n" + continuation
 		}
-		if bare := inQuotes().ReplaceAllString(text, ""); strings.ContainsFunc(bare, isInvisible) {
+		bare := inQuotes().ReplaceAllString(text, "")
+		if strings.ContainsFunc(bare, isInvisible) {
 			c, _ := slicesx.Find([]rune(bare), isInvisible)
-			r.notes.do(at, text,
+			r.notes.todo(at, text,
 				"contains the invisible character %U, which keepalived reads as part of a word: "+
 					"replace it by a space or remove it, and import again", c)
 		}
@@ -124,8 +127,8 @@ func readFile(files fs.FS, name string) ([]byte, error) {
 // isInvisible reports whether a character looks like a space or like nothing, although it separates no words.
 func isInvisible(c rune) bool { return c > unicode.MaxASCII && unicode.In(c, unicode.Z, unicode.Cf) }
 
-// inside converts a path to the form of fs.FS.
-func inside(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
+// fsPath converts a path to the form of fs.FS.
+func fsPath(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
 
 var (
 	definition  = lazyregexp.New(`^(?:@\S+\s+)?\$([A-Za-z_][A-Za-z0-9_]*)=`)
@@ -141,17 +144,20 @@ func (r *reader) line(at Place, text string, depth int) error {
 	}
 	const lineOverhead = 8 // so that empty lines count too
 	r.bytes += lineOverhead + len(text)
-	if r.bytes > maxBytes || depth > maxDepth || len(text) > maxLine {
+	tooLarge := r.bytes > maxBytes || len(text) > maxLine
+	if tooLarge || depth > maxDepth {
 		r.full = true
-		r.notes.do(at, text, "its variables and includes make the configuration too large: the rest was not read")
+		r.notes.todo(at, text, "its variables and includes make the configuration too large: the rest was not read")
 		return nil
 	}
+
 	if !strings.HasPrefix(text, "@") && !definition().MatchString(text) {
 		var err error
 		if text, err = r.withoutEnvironment(at, text); err != nil {
 			return err
 		}
 	}
+
 	if m := included().FindStringSubmatch(text); m != nil {
 		return r.include(at, strings.Trim(m[1], `"'`))
 	}
@@ -170,7 +176,9 @@ func (r *reader) line(at Place, text string, depth int) error {
 		return r.line(at, strings.TrimSpace(guarded), depth)
 	}
 	if m := definition().FindStringSubmatch(text); m != nil {
-		r.variables[m[1]] = strings.TrimSpace(text[len(m[0]):])
+		name := m[1]
+		value := text[len(m[0]):]
+		r.variables[name] = strings.TrimSpace(value)
 		return nil
 	}
 	if strings.HasPrefix(text, "~SEQ") || strings.HasPrefix(text, "~LST") {
@@ -184,6 +192,7 @@ func (r *reader) line(at Place, text string, depth int) error {
 		}
 		return nil
 	}
+
 	r.lines = append(r.lines, line{at, text})
 	return r.countBraces(at, text)
 }
@@ -216,7 +225,7 @@ func (r *reader) withoutEnvironment(at Place, text string) (string, error) {
 				"%v: %s: %s: write the value into a copy of the file, and import that", at, shorten(use), unknown)
 		}
 		for _, m := range environment().FindAllStringSubmatch(text, -1) {
-			r.notes.do(at, m[0], "%s: replace <%s> in the result by the value", unknown, shorten(m[1]))
+			r.notes.todo(at, m[0], "%s: replace <%s> in the result by the value", unknown, shorten(m[1]))
 		}
 	}
 	return environment().ReplaceAllString(text, "<$1>"), nil
@@ -229,7 +238,7 @@ func (r *reader) substitute(text string) string {
 		value, ok := r.variables[name]
 		if !ok {
 			builtIn := map[string]string{
-				"_PWD":      "/" + inside(path.Dir(r.currentFile())),
+				"_PWD":      "/" + fsPath(path.Dir(r.currentFile())),
 				"_INSTANCE": r.id,
 				"_HASH":     "#",
 				"_BANG":     "!",
@@ -262,21 +271,23 @@ func (r *reader) include(at Place, pattern string) error {
 	if path.IsAbs(pattern) {
 		located = locate(r.open[0], pattern)
 	}
+
 	var names []string
 	for _, p := range alternatives(located) {
-		found, err := fs.Glob(r.files, inside(p))
+		found, err := fs.Glob(r.files, fsPath(p))
 		if err != nil {
-			r.notes.do(at, pattern, "not a valid pattern of file names, so keepalived ignores the include")
+			r.notes.todo(at, pattern, "not a valid pattern of file names, so keepalived ignores the include")
 			return nil
 		}
 		names = append(names, found...)
 	}
 	if len(names) == 0 {
 		dir := path.Dir(located)
-		info, err := fs.Stat(r.files, inside(dir))
-		dirWasCopied := err == nil && info.IsDir() && dir != path.Dir(r.open[0])
-		if original(r.open[0]) || dirWasCopied {
-			r.notes.do(at, pattern, "keepalived ignores this include, because there is no such file")
+		info, err := fs.Stat(r.files, fsPath(dir))
+		dirExists := err == nil && info.IsDir()
+		dirWasCopied := dirExists && dir != path.Dir(r.open[0])
+		if isOriginal(r.open[0]) || dirWasCopied {
+			r.notes.todo(at, pattern, "keepalived ignores this include, because there is no such file")
 			return nil
 		}
 		return fmt.Errorf(
@@ -284,8 +295,9 @@ func (r *reader) include(at Place, pattern string) error {
 				"copy the whole folder %s of the node, and import the keepalived.conf in the copy",
 			at, shorten(pattern), folder)
 	}
+
 	slices.Sort(names)
-	fromDir := path.Dir("/"+inside(from)) + "/"
+	fromDir := path.Dir("/"+fsPath(from)) + "/"
 	for _, name := range names {
 		name = "/" + name
 		shown := name
@@ -294,11 +306,12 @@ func (r *reader) include(at Place, pattern string) error {
 			shown = path.Join(path.Dir(at.File), rest)
 		}
 		if len(r.open) >= maxDepth {
-			r.notes.do(at, pattern, "includes are nested more than %d levels deep: %s was not read", maxDepth, shown)
+			r.notes.todo(at, pattern, "includes are nested more than %d levels deep: %s was not read", maxDepth, shown)
 			continue
 		}
-		if slices.ContainsFunc(r.open, func(o string) bool { return inside(o) == inside(name) }) {
-			r.notes.do(at, pattern, "%s includes itself: it was read once", shown)
+		sameFile := func(open string) bool { return fsPath(open) == fsPath(name) }
+		if slices.ContainsFunc(r.open, sameFile) {
+			r.notes.todo(at, pattern, "%s includes itself: it was read once", shown)
 			continue
 		}
 		if err := r.read(name, shown); err != nil {
@@ -318,9 +331,10 @@ func alternatives(pattern string) []string {
 	if !closed {
 		return []string{pattern}
 	}
+	const maxAlternatives = 1000
 	var all []string
 	for choice := range strings.SplitSeq(choices, ",") {
-		if len(all) > 1000 {
+		if len(all) > maxAlternatives {
 			break
 		}
 		all = append(all, alternatives(pattern[:begin]+choice+rest)...)
@@ -356,11 +370,12 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 		rest = text[len(m[0]):]
 	}
 	if len(values) == 0 {
-		r.notes.do(at, text, "has no values, so keepalived ignores the line")
+		r.notes.todo(at, text, "has no values, so keepalived ignores the line")
 	}
-	for _, v := range values {
-		for i, name := range names[:min(len(names), len(v))] {
-			r.variables[name] = v[i]
+
+	for _, tuple := range values {
+		for i := range min(len(names), len(tuple)) {
+			r.variables[names[i]] = tuple[i]
 		}
 		if err := r.line(at, rest, depth+1); err != nil {
 			return err
@@ -371,7 +386,8 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 
 // fieldsOf reads "A" or "{A, B}".
 func fieldsOf(s string) []string {
-	return slicesx.Map(strings.Split(strings.Trim(s, "{} "), ","), strings.TrimSpace)
+	fields := strings.Split(strings.Trim(s, "{} "), ",")
+	return slicesx.Map(fields, strings.TrimSpace)
 }
 
 // listOf reads "a, b" or "{a, 1}, {b, 2}".
@@ -391,39 +407,42 @@ func listOf(s string) [][]string {
 // progression returns the numbers of "last", "first, last" or "first, step, last", or nil if s is
 // invalid.
 func progression(s string) (all []int64) {
-	var n []int64
+	var numbers []int64
 	for _, f := range fieldsOf(s) {
 		v, err := strconv.ParseInt(f, 0, 32)
 		if err != nil {
 			return nil
 		}
-		n = append(n, v)
+		numbers = append(numbers, v)
 	}
+
 	var first, last int64
 	step := int64(1)
-	switch len(n) {
+	switch len(numbers) {
 	case 1:
 		first = 1
-		last = n[0]
+		last = numbers[0]
 		if last <= 0 {
 			first = -1
 		}
 	case 2:
-		first, last = n[0], n[1]
+		first, last = numbers[0], numbers[1]
 	case 3:
-		first = n[0]
-		step = n[1]
-		last = n[2]
+		first = numbers[0]
+		step = numbers[1]
+		last = numbers[2]
 	default:
 		return nil
 	}
-	if len(n) < 3 && last < first {
+	hasStep := len(numbers) == 3
+	if !hasStep && last < first {
 		step = -1
 	}
 	const maxSteps = 1 << 17
 	if step == 0 || (last-first)/step > maxSteps {
 		return nil
 	}
+
 	inRange := func(v int64) bool {
 		if step > 0 {
 			return v <= last

@@ -25,39 +25,46 @@ type tracker struct {
 	weight         int
 }
 
-func (k *tracker) String() string {
-	fields := append([]string{k.subject}, k.options...)
+func (tr *tracker) String() string {
+	fields := append([]string{tr.subject}, tr.options...)
 	add := func(key, value, standard string) {
 		if value != standard {
 			fields = append(fields, key+" = "+value)
 		}
 	}
-	if k.every > 0 {
-		standard := tracker{every: second, fall: 1, rise: 1}
-		if strings.HasPrefix(k.subject, "script") {
-			standard = tracker{every: 2 * second, fall: 3, rise: 2}
+	addDuration := func(key string, value, standard time.Duration) {
+		add(key, quoteDuration(value), quoteDuration(standard))
+	}
+
+	if tr.every > 0 {
+		standard := tracker{every: time.Second, fall: 1, rise: 1}
+		if strings.HasPrefix(tr.subject, "script") {
+			standard = tracker{every: 2 * time.Second, fall: 3, rise: 2}
 		}
-		add("every", quote(readable(k.every)), quote(readable(standard.every)))
-		if k.user != "" {
-			add("timeout", quote(readable(k.timeout)), quote(readable(min(second, k.every))))
+		addDuration("every", tr.every, standard.every)
+		if tr.user != "" {
+			addDuration("timeout", tr.timeout, min(time.Second, tr.every))
 		}
-		add("fall", strconv.Itoa(k.fall), strconv.Itoa(standard.fall))
-		add("rise", strconv.Itoa(k.rise), strconv.Itoa(standard.rise))
-		if k.user != "" {
-			add("user", quote(k.user), `"nobody"`)
+		add("fall", strconv.Itoa(tr.fall), strconv.Itoa(standard.fall))
+		add("rise", strconv.Itoa(tr.rise), strconv.Itoa(standard.rise))
+		if tr.user != "" {
+			add("user", quote(tr.user), `"nobody"`)
 		}
 	}
-	add("weight", strconv.Itoa(k.weight), "0")
+	add("weight", strconv.Itoa(tr.weight), "0")
 	return "{ " + strings.Join(fields, ", ") + " }"
 }
 
+// quoteDuration returns a duration as a TOML string.
+func quoteDuration(d time.Duration) string { return quote(readable(d)) }
+
 // run makes the tracker run a command.
-func (k *tracker) run(command ...string) {
-	k.command = command
-	k.subject = "script = " + quoted(command)
-	if k.user == "" {
-		k.user = "root"
-		k.timeout = k.every
+func (tr *tracker) run(command ...string) {
+	tr.command = command
+	tr.subject = "script = " + quoted(command)
+	if tr.user == "" {
+		tr.user = "root"
+		tr.timeout = tr.every
 	}
 }
 
@@ -67,23 +74,24 @@ func (t *translator) trackers(s *statement, own string) []*tracker {
 	var all []*tracker
 	for _, kind := range []string{"interface", "script", "process", "file"} {
 		for _, use := range s.entries("track_" + kind) {
-			if k := t.tracker(s, kind, use, own); k != nil && find(all, k.id) == nil {
-				all = append(all, k)
+			tr := t.tracker(s, kind, use, own)
+			if tr != nil && findTracker(all, tr.id) == nil {
+				all = append(all, tr)
 			}
 		}
 	}
 	return all
 }
 
-// find returns the tracker with an id, or nil.
-func find(all []*tracker, id string) *tracker {
-	return firstOf(all, func(k *tracker) bool { return k.id == id })
+// findTracker returns the tracker with an id, or nil.
+func findTracker(all []*tracker, id string) *tracker {
+	return firstOf(all, func(tr *tracker) bool { return tr.id == id })
 }
 
 // addTrack adds trackers to the list under the key "track".
 func (b *block) addTrack(all []*tracker) {
-	for _, k := range all {
-		b.add(k.Place, "track", k.String())
+	for _, tr := range all {
+		b.add(tr.Place, "track", tr.String())
 	}
 }
 
@@ -102,45 +110,51 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 			i++
 		case "reverse", "noreverse":
 		default:
-			t.notes.do(use.Place, use.text(), "keepalived ignores the line, because it reads only one name per line")
+			t.notes.todo(use.Place, use.text(), "keepalived ignores the line, because it reads only one name per line")
 			return nil
 		}
 	}
-	k := &tracker{Place: use.Place, id: kind + " " + use.name}
+
+	tr := &tracker{Place: use.Place, id: kind + " " + use.name}
 	if kind == "interface" {
 		if use.name == own || t.inGroup(s, use.name) {
 			return nil
 		}
-		k.subject = "interface = " + quote(use.name)
+		tr.subject = "interface = " + quote(use.name)
 		if d := t.delays.get(use.name); d != nil {
 			down := t.seconds(d, 0, 0)
 			up := down
 			if len(d.args) > 1 {
 				up = t.seconds(d, 1, down)
 			}
-			k.options = []string{"down_delay = " + quote(readable(down)), "up_delay = " + quote(readable(up))}
+			tr.options = []string{"down_delay = " + quoteDuration(down), "up_delay = " + quoteDuration(up)}
 		}
-		return t.weigh(s, kind, k, use, nil)
+		return t.weigh(s, kind, tr, use, nil)
 	}
+
 	// keepalived ignores further definitions with the same name.
-	d := firstOf(t.root.named(definitions[kind]...), func(d *statement) bool { return d.arg(0) == use.name })
+	candidates := t.root.named(definitions[kind]...)
+	d := firstOf(candidates, func(d *statement) bool { return d.arg(0) == use.name })
 	if d == nil || d.order > s.order {
-		t.notes.do(use.Place, use.name, "keepalived ignores it, because no such %s is defined before it", kind)
+		t.notes.todo(use.Place, use.name, "keepalived ignores it, because no such %s is defined before it", kind)
 		return nil
 	}
 	d.used = true
-	switch line := d.get(kind); {
+	line := d.get(kind)
+	switch {
 	case len(line.command()) == 0:
-		t.notes.do(d.Place, d.text(), "has no %s, so keepalived ignores it", kind)
+		t.notes.todo(d.Place, d.text(), "has no %s, so keepalived ignores it", kind)
 		return nil
 	case kind == "file":
-		return t.file(s, d, use, k)
+		return t.file(s, d, use, tr)
 	case kind == "process":
-		t.process(d, k)
-	case !t.script(d, k):
-		return nil
+		t.process(d, tr)
+	default:
+		if ok := t.script(d, tr); !ok {
+			return nil
+		}
 	}
-	return t.weigh(s, kind, k, use, d)
+	return t.weigh(s, kind, tr, use, d)
 }
 
 // inGroup reports whether another member of the instance's group has the interface, and tracks it.
@@ -159,11 +173,14 @@ func (t *translator) inGroup(s *statement, ifname string) bool {
 
 // weight returns the weight of a tracker and where it is set: in the list, or else in the definition.
 func (t *translator) weight(use, definition *statement, fallback int) (at *statement, weight int, reverse bool) {
+	weights := between(-254, 254)
 	if i := slices.Index(use.args, "weight"); i >= 0 {
-		return use, t.number(use, i+1, -254, 254, fallback), slices.Contains(use.args, "reverse")
+		weight = t.number(use, i+1, weights, fallback)
+		return use, weight, slices.Contains(use.args, "reverse")
 	}
 	if w := definition.get("weight"); w != nil {
-		return w, t.number(w, 0, -254, 254, fallback), w.arg(1) == "reverse"
+		weight = t.number(w, 0, weights, fallback)
+		return w, weight, w.arg(1) == "reverse"
 	}
 	return definition, fallback, false
 }
@@ -171,7 +188,8 @@ func (t *translator) weight(use, definition *statement, fallback int) (at *state
 // unweighted reports whether s is a member of a sync group in which the weights of members do not count.
 func (t *translator) unweighted(s *statement) bool {
 	g := t.grouped[s.arg(0)]
-	return s.name == "vrrp_instance" && g != nil && g.get("sync_group_tracking_weight", "global_tracking") == nil
+	isMember := s.name == "vrrp_instance" && g != nil
+	return isMember && g.get("sync_group_tracking_weight", "global_tracking") == nil
 }
 
 const noWeight = "keepalived ignores this tracker, " +
@@ -180,148 +198,168 @@ const noWeight = "keepalived ignores this tracker, " +
 
 // weigh sets the weight of a tracker. It returns nil if keepalived ignores the tracker, or if haldir
 // does not support its weight.
-func (t *translator) weigh(s *statement, kind string, k *tracker, use, definition *statement) *tracker {
+func (t *translator) weigh(s *statement, kind string, tr *tracker, use, definition *statement) *tracker {
 	at, weight, reverse := t.weight(use, definition, 0)
-	if weight == 0 && strings.HasPrefix(k.subject, "process = ") {
-		t.notes.differs(k.Place, use.name,
+	if weight == 0 && strings.HasPrefix(tr.subject, "process = ") {
+		t.notes.differs(tr.Place, use.name,
 			"until this was up once on a node, its failure may be a mistake in the tracker, "+
 				"so the node still serves if no better one can. With keepalived, no node would have the addresses")
 	}
 	switch {
 	case weight == 0 || t.stopsKeepalived(definition.get("script")):
 	case t.unweighted(s) && kind != "process":
-		t.notes.do(at.Place, at.text(), noWeight)
+		t.notes.todo(at.Place, at.text(), noWeight)
 		return nil
 	case reverse:
-		t.notes.do(at.Place, at.text(),
+		t.notes.todo(at.Place, at.text(),
 			"haldir does not support reverse, so the tracker was left out: "+
 				"change the sign of the weight, and adjust the priorities")
 		return nil
 	default:
-		k.weight = weight
+		tr.weight = weight
 	}
-	return k
+	return tr
 }
 
 // script translates a vrrp_script. It returns false if keepalived ignores it.
-func (t *translator) script(d *statement, k *tracker) bool {
+func (t *translator) script(d *statement, tr *tracker) bool {
 	line := d.get("script")
 	words := line.command()
-	interval, every := t.positive("interval", second, d)
-	k.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
-	k.fall = t.number(d.get("fall"), 0, 1, 100, 1)
-	k.rise = t.number(d.get("rise"), 0, 1, 100, 1)
+	interval, every := t.positive("interval", time.Second, d)
+	tr.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
+	tr.fall = t.number(d.get("fall"), 0, between(1, 100), 1)
+	tr.rise = t.number(d.get("rise"), 0, between(1, 100), 1)
 	user := t.user(d.get("user"), 0)
+
 	if name := processOf(words, user); name != "" {
-		k.subject = "process = " + quote(name)
-		k.command = words
+		tr.subject = "process = " + quote(name)
+		tr.command = words
 		t.reportPidof(line, words)
 		return true
 	}
 	if t.stopsKeepalived(line) {
-		k.fall = 1
-		t.notes.do(line.Place, path.Base(words[0]),
+		tr.fall = 1
+		t.notes.todo(line.Place, path.Base(words[0]),
 			"stops keepalived, which no longer moves the addresses: "+
 				"the script must exit with a status other than 0 in this case. "+
 				"When it succeeds again, the node rejoins the election")
 	}
+
 	words = t.runnable(line, words, user)
 	if words == nil {
 		return false
 	}
-	limit, timeout := t.positive("timeout", k.every, d)
-	k.timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
-	k.user = user
-	k.run(words...)
+	limit, timeout := t.positive("timeout", tr.every, d)
+	tr.timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
+	tr.user = user
+	tr.run(words...)
 	return true
 }
 
 // process translates a vrrp_track_process.
-func (t *translator) process(d *statement, k *tracker) {
+func (t *translator) process(d *statement, tr *tracker) {
 	words := d.get("process").command()
-	checks := func(delay *statement) int { return min(100, 1+int(t.seconds(delay, 0, 0)/second)) }
-	k.every = second
-	k.fall = checks(d.get("terminate_delay", "delay"))
-	k.rise = checks(d.get("fork_delay", "delay"))
+	checks := func(delay *statement) int {
+		const maxChecks = 100
+		seconds := int(t.seconds(delay, 0, 0) / time.Second)
+		return min(1+seconds, maxChecks)
+	}
+	tr.every = time.Second
+	tr.fall = checks(d.get("terminate_delay", "delay"))
+	tr.rise = checks(d.get("fork_delay", "delay"))
+
 	name := path.Base(words[0])
-	least := t.number(d.get("quorum"), 0, 1, 65535, 1)
+	least := t.number(d.get("quorum"), 0, between(1, 65535), 1)
 	if limit := d.get("quorum_max"); limit != nil { // haldir's tracker has no upper limit
-		most := t.number(limit, 0, 0, 65535, 0)
+		most := t.number(limit, 0, between(0, 65535), 0)
 		const count = "n=$(pgrep -cx %s); [ $n -ge %d ] && [ $n -le %d ]"
-		k.run("/bin/sh", "-c", fmt.Sprintf(count, shellWord(name), min(least, most), most))
+		script := fmt.Sprintf(count, shellWord(name), min(least, most), most)
+		tr.run("/bin/sh", "-c", script)
 		return
 	}
-	k.subject = "process = " + quote(name)
-	k.command = []string{"pgrep", "-x", name}
+	tr.subject = "process = " + quote(name)
+	tr.command = []string{"pgrep", "-x", name}
 	if len(words) > 1 {
-		k.options = append(k.options, "arguments = "+quote(strings.Join(words[1:], " ")))
+		arguments := strings.Join(words[1:], " ")
+		tr.options = append(tr.options, "arguments = "+quote(arguments))
 	}
 	if least != 1 {
-		k.options = append(k.options, "at_least = "+strconv.Itoa(least))
+		tr.options = append(tr.options, "at_least = "+strconv.Itoa(least))
 	}
 }
 
 // file translates a track_file. keepalived multiplies the number in the file by the weight, but haldir adds the number
 // to the priority unchanged. With weight 0, any number other than 0 is a failure. The method returns nil if keepalived
 // ignores the tracker.
-func (t *translator) file(s, d, use *statement, k *tracker) *tracker {
+func (t *translator) file(s, d, use *statement, tr *tracker) *tracker {
 	name := d.get("file").arg(0)
 	at, weight, reverse := t.weight(use, d, 1)
 	if t.unweighted(s) && weight != 0 {
 		if at != use {
-			t.notes.do(use.Place, use.text(), noWeight)
+			t.notes.todo(use.Place, use.text(), noWeight)
 			return nil
 		}
 		weight = 0
 	}
 	if weight == 0 {
-		k.every = second
-		k.fall = 1
-		k.rise = 1
-		k.run("/bin/sh", "-c", `! grep -qs '[1-9]' "$0"`, name)
-		return k
+		tr.every = time.Second
+		tr.fall = 1
+		tr.rise = 1
+		tr.run("/bin/sh", "-c", `! grep -qs '[1-9]' "$0"`, name)
+		return tr
 	}
 	if weight != 1 || reverse {
-		t.notes.do(at.Place, at.text(),
+		t.notes.todo(at.Place, at.text(),
 			"haldir adds the number in the file to the priority without a weight: write the product into the file")
 	}
-	k.subject = "file = " + quote(name)
-	k.options = []string{"number = true"}
-	return k
+	tr.subject = "file = " + quote(name)
+	tr.options = []string{"number = true"}
+	return tr
 }
 
 // mergeTrackers combines the trackers that the same router or group has on each of the nodes. haldir uses the same file
 // on all nodes, so a command that differs between nodes becomes a script that selects the command by host name.
 func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*tracker) {
 	for _, track := range tracks {
-		for _, k := range track {
-			if find(all, k.id) != nil {
+		for _, tr := range track {
+			if findTracker(all, tr.id) != nil {
 				continue
 			}
 			commands := make([][]string, len(nodes))
 			differ := false
 			for i, other := range tracks {
-				o := find(other, k.id)
-				differ = differ || o == nil || o.subject != k.subject
-				if o == nil {
+				theirs := findTracker(other, tr.id)
+				if theirs == nil {
+					differ = true
 					continue
 				}
-				commands[i] = o.command
-				if o.weight != k.weight || o.every != k.every || o.fall != k.fall {
-					ns.differs(o.Place, o.String(), "is different on %s: %s now applies to all nodes", nodes[i], k)
+				if theirs.subject != tr.subject {
+					differ = true
+				}
+				commands[i] = theirs.command
+				if !theirs.hasSameSettings(tr) {
+					ns.differs(theirs.Place, theirs.String(),
+						"is different on %s: %s now applies to all nodes", nodes[i], tr)
 				}
 			}
-			merged := *k
+
+			merged := *tr
+			canBeScript := tr.command != nil && len(tr.options) == 0
 			switch {
-			case differ && k.command != nil && len(k.options) == 0:
+			case differ && canBeScript:
 				merged.run(byNode(nodes, commands)...)
 			case differ:
-				ns.differs(k.Place, k.String(), "is not the same on all nodes, and now applies to all")
+				ns.differs(tr.Place, tr.String(), "is not the same on all nodes, and now applies to all")
 			}
 			all = append(all, &merged)
 		}
 	}
 	return all
+}
+
+// hasSameSettings reports whether two trackers have the same weight, and fail after the same checks.
+func (tr *tracker) hasSameSettings(other *tracker) bool {
+	return tr.weight == other.weight && tr.every == other.every && tr.fall == other.fall
 }
 
 // byNode returns a shell command that runs each node's own command. On a node without a command, it does nothing and
@@ -339,7 +377,9 @@ func byNode(nodes []string, commands [][]string) []string {
 
 // shellWord quotes a word for a shell if necessary.
 func shellWord(w string) string {
-	if w != "" && strings.Trim(w, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._:=@%+,-") == "" {
+	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._:=@%+,-"
+	onlySafe := strings.Trim(w, safe) == ""
+	if w != "" && onlySafe {
 		return w
 	}
 	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"

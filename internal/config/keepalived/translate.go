@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"io/fs"
 	"strconv"
-	"time"
 )
 
 // translator translates the statements of one node to tables of haldir.
@@ -16,17 +15,17 @@ type translator struct {
 	others []*statement // roots of the other nodes
 	onNode bool         // this machine is one of the nodes
 
-	global   *statement // all global_defs as one block
-	delays   *statement // all interface_up_down_delays as one block
-	routers  []*router
-	groups   []*group
-	services []*service
-	sync     *block
-	timeouts *block
-	grouped  map[string]*statement // sync groups, by the instances in them
-	signs    []string              // the number and the value of the first active_key
-	ordered  int                   // the number of rules that were given a priority
-	lastMark int                   // the last firewall mark that was given to a service
+	global        *statement // all global_defs as one block
+	delays        *statement // all interface_up_down_delays as one block
+	routers       []*router
+	groups        []*group
+	services      []*service
+	sync          *block
+	timeouts      *block
+	grouped       map[string]*statement // sync groups, by the instances in them
+	signingKey    []string              // the number and the value of the first active_key
+	numberedRules int                   // the number of rules that were given a priority
+	lastMark      int                   // the last firewall mark that was given to a service
 }
 
 // translate translates the whole tree. The order matters: instances need their groups, and services need the addresses
@@ -68,10 +67,11 @@ func (t *translator) globals(instances []*statement) {
 			}
 		}
 	}
-	for key, standard := range map[string]string{"vrrp_mcast_group4": "224.0.0.18", "vrrp_mcast_group6": "ff02::12"} {
+	standardGroups := map[string]string{"vrrp_mcast_group4": "224.0.0.18", "vrrp_mcast_group6": "ff02::12"}
+	for key, standard := range standardGroups {
 		for _, s := range t.global.all(key) {
 			if a, ok := prefix(s.arg(0)); !ok || a.Addr().String() != standard {
-				t.notes.do(s.Place, s.name, noGroup)
+				t.notes.todo(s.Place, s.name, noGroup)
 			}
 		}
 	}
@@ -92,29 +92,35 @@ func (t *translator) connectionSync(instances []*statement) {
 	if s == nil {
 		return
 	}
+
 	options := map[string]string{}
 	if s.name == "lvs_sync_daemon" {
-		rest := s.args[min(1, len(s.args)):]
+		rest := queue(s.args)
+		rest.next() // skip the interface
+
 		if len(rest)%2 == 1 { // the name of the instance, without inst
-			instance, rest = rest[0], rest[1:]
+			instance = rest.next()
 		}
 		for i := 0; i < len(rest); i += 2 {
 			options[rest[i]] = rest[i+1]
 		}
 	}
 	instance = cmp.Or(options["inst"], instance)
+
 	id, _ := strconv.Atoi(options["id"])
 	for _, r := range t.routers {
-		if id == 0 && (r.instance == instance || instance == "") {
+		matches := instance == "" || r.instance == instance
+		if id == 0 && matches {
 			id = r.id
 		}
 	}
 	id = max(id, 1)
 	if instance == "" && options["id"] == "" {
-		t.notes.do(s.Place, s.name,
+		t.notes.todo(s.Place, s.name,
 			"keepalived uses sync ID 0 here, which haldir does not support: "+
 				"to keep connections, set id %d in keepalived before you switch", id)
 	}
+
 	t.sync = newBlock(s.Place, "[connection_sync]")
 	t.sync.copy("interface", s)
 	t.sync.number(s.Place, "id", id)
@@ -126,12 +132,12 @@ func (t *translator) connectionSync(instances []*statement) {
 			t.sync.set(s.Place, key, options[key])
 		}
 	}
+
 	// The backup needs the services of the connections that it receives.
-	for _, v := range t.services {
-		if v.item("load") == nil && (v.forward == "tun" || v.item("persistence") != nil) {
-			v.text(s.Place, "load", "always").comment = loaded
+	for _, svc := range t.services {
+		neededOnBackup := svc.forward == "tun" || svc.item("persistence") != nil
+		if neededOnBackup && svc.item("load") == nil {
+			svc.loadAlways(s.Place)
 		}
 	}
 }
-
-const second = time.Second

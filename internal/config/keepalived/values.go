@@ -18,16 +18,22 @@ func host(s string) string {
 	return s
 }
 
-// number reads an argument. If it is invalid, keepalived uses a default value.
-func (t *translator) number(s *statement, i, low, high, fallback int) int {
+// bounds is a range of numbers, including both ends.
+type bounds struct{ low, high int }
+
+func between(low, high int) bounds { return bounds{low: low, high: high} }
+
+// number reads the argument i. If it is invalid, keepalived uses the fallback.
+func (t *translator) number(s *statement, i int, valid bounds, fallback int) int {
 	if s == nil {
 		return fallback
 	}
 	n, err := strconv.Atoi(s.arg(i))
-	if err == nil && n >= low && n <= high {
+	inRange := n >= valid.low && n <= valid.high
+	if err == nil && inRange {
 		return n
 	}
-	t.notes.do(s.Place, s.text(), "not a number from %d to %d, so keepalived uses %d", low, high, fallback)
+	t.notes.todo(s.Place, s.text(), "not a number from %d to %d, so keepalived uses %d", valid.low, valid.high, fallback)
 	return fallback
 }
 
@@ -36,12 +42,15 @@ func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.D
 	if s == nil {
 		return fallback
 	}
+	const maxSeconds = 1e7
 	f, err := strconv.ParseFloat(s.arg(i), 64)
-	if err != nil || !(f >= 0 && f < 1e7) {
-		t.notes.do(s.Place, s.text(), "not a number of seconds, so keepalived uses %s", readable(fallback))
+	inRange := f >= 0 && f < maxSeconds // false for NaN
+	if err != nil || !inRange {
+		t.notes.todo(s.Place, s.text(), "not a number of seconds, so keepalived uses %s", readable(fallback))
 		return fallback
 	}
-	return time.Duration(f*1e6+0.5) * time.Microsecond
+	microseconds := int64(f*1e6 + 0.5) // rounded
+	return time.Duration(microseconds) * time.Microsecond
 }
 
 // positive reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from the
@@ -59,7 +68,9 @@ func (t *translator) positive(name string, fallback time.Duration, from ...*stat
 
 // within limits a duration to the range that haldir accepts, and adds a note if that changes the value.
 func (t *translator) within(s *statement, d, low, high, step time.Duration) time.Duration {
-	legal := max(min(max(d, low), high).Round(step), low)
+	legal := max(d, low)
+	legal = min(legal, high)
+	legal = max(legal.Round(step), low)
 	if legal != d {
 		t.notes.differs(s.Place, s.text(), "became %s", readable(legal))
 	}
@@ -82,9 +93,11 @@ var notInName = lazyregexp.New(`[^\w.-]`)
 
 // nameOf replaces the characters that a name in haldir cannot have.
 func nameOf(s string) string {
-	s = strings.TrimRight(notInName().ReplaceAllString(s, "-"), "-")
+	const maxLength = 63
+	s = notInName().ReplaceAllString(s, "-")
+	s = strings.TrimRight(s, "-")
 	s = strings.TrimLeft(s, "-._")
-	return s[:min(len(s), 63)]
+	return s[:min(len(s), maxLength)]
 }
 
 // firstOf returns the first value that matches, or nil.

@@ -20,7 +20,7 @@ type router struct {
 	id        int
 	version   int
 	priority  int
-	six       bool // the addresses are IPv6 addresses
+	isIPv6    bool
 	addresses []netip.Prefix
 	track     []*tracker
 
@@ -35,45 +35,47 @@ type router struct {
 
 // instance translates a vrrp_instance, unless keepalived ignores it.
 func (t *translator) instance(s *statement) {
-	i := s.get("interface")
+	iface := s.get("interface")
 	id := s.get("virtual_router_id")
 	n, err := strconv.ParseUint(id.arg(0), 10, 8)
 	switch {
 	case err != nil || n == 0:
-		t.notes.do(s.Place, s.text(), "has no virtual_router_id from 1 to 255, so keepalived ignores it")
-	case i == nil && s.get("unicast_peer") == nil:
-		t.notes.do(s.Place, s.text(), "has no interface, so keepalived ignores it")
+		t.notes.todo(s.Place, s.text(), "has no virtual_router_id from 1 to 255, so keepalived ignores it")
+	case iface == nil && s.get("unicast_peer") == nil:
+		t.notes.todo(s.Place, s.text(), "has no interface, so keepalived ignores it")
 	default:
-		t.routers = append(t.routers, t.router(s, i, int(n)))
+		t.routers = append(t.routers, t.router(s, iface, int(n)))
 		return
 	}
-	s.done()
+	s.markAllUsed()
 }
 
-func (t *translator) router(s, i *statement, id int) *router {
+func (t *translator) router(s, iface *statement, id int) *router {
 	name := cmp.Or(nameOf(s.arg(0)), "router")
 	if name != s.arg(0) {
 		t.notes.differs(s.Place, s.arg(0),
 			"became %s, because a name can contain only ASCII letters, digits, '.', '_' and '-'", name)
 	}
-	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: i.arg(0), id: id}
+	r := &router{block: newBlock(s.Place, "[[vrrp]]"), instance: s.arg(0), ifname: iface.arg(0), id: id}
 	r.text(s.Place, "name", name)
-	r.copy("interface", i)
+	r.copy("interface", iface)
 	r.number(s.get("virtual_router_id").Place, "router_id", id)
 	r.mac = r.ifname
 	if name := s.get("use_vmac").arg(0); name != "" && !isMAC(name) {
 		r.mac = name
 	}
+
 	addresses, excluded := t.addresses(s, r)
 	r.advertises = len(addresses) > 0
-	r.six = strings.Contains(s.get("unicast_src_ip").arg(0), ":")
+	r.isIPv6 = strings.Contains(s.get("unicast_src_ip").arg(0), ":")
 	if r.advertises {
-		r.six = r.addresses[0].Addr().Is6()
+		r.isIPv6 = r.addresses[0].Addr().Is6()
 	}
 	r.strict = t.strict(s)
-	if n := r.network(); i == nil && n.IsValid() {
+	if n := r.network(); iface == nil && n.IsValid() {
 		r.set(s.Place, "interface", inNetwork(n))
 	}
+
 	t.version(s, r)
 	if signed := s.get("auth_hmac"); signed != nil { // keepalived then ignores the password
 		t.hmac(signed, r)
@@ -86,7 +88,8 @@ func (t *translator) router(s, i *statement, id int) *router {
 	if n := s.get("dont_track_primary"); n != nil {
 		r.set(n.Place, "without_carrier", "true")
 	}
-	if len(addresses) == 0 && !r.six {
+
+	if len(addresses) == 0 && !r.isIPv6 {
 		r.set(s.Place, "addresses", "[]")
 	}
 	r.add(s.Place, "addresses", addresses...)
@@ -95,7 +98,7 @@ func (t *translator) router(s, i *statement, id int) *router {
 	r.track = t.trackers(s, r.ifname)
 	t.garp(s, r)
 	t.notify(s, r.block, "[vrrp.notify]")
-	s.all("accept", "preempt")
+	markUsed(s.named("accept", "preempt")) // haldir does both by default
 	return r
 }
 
@@ -105,7 +108,7 @@ func (t *translator) strict(instance *statement) bool {
 	own := instance.get("strict_mode")
 	on := global != nil // keepalived ignores its arguments, such as "off"
 	if own != nil {
-		on = own.truth()
+		on = own.isOn()
 	}
 	if on {
 		s := cmp.Or(own, global)
@@ -120,22 +123,24 @@ func (t *translator) version(s *statement, r *router) {
 	at := s.Place
 	for _, v := range []*statement{t.global.get("vrrp_version"), s.get("version")} {
 		if v != nil {
-			r.version = t.number(v, 0, 2, 3, 2)
+			r.version = t.number(v, 0, between(2, 3), 2)
 			at = v.Place
 		}
 	}
-	if r.six {
+	if r.isIPv6 {
 		r.version = 3
 	}
 	if r.version == 2 {
 		r.number(at, "version", 2)
 	}
-	hasChecksumOptions := r.version == 3 && !r.six
-	if c := s.get("v3_checksum_as_v2"); c.truth() && hasChecksumOptions {
+	hasChecksumOptions := r.version == 3 && !r.isIPv6
+	if c := s.get("v3_checksum_as_v2"); c.isOn() && hasChecksumOptions {
 		r.text(c.Place, "checksum", "rfc9568")
 	}
-	if old := s.get("old_unicast_checksum"); old != nil && old.arg(0) != "never" && hasChecksumOptions {
-		t.notes.do(old.Place, old.name, "with it, keepalived drops the adverts of haldir: "+
+	old := s.get("old_unicast_checksum")
+	usesOldChecksum := old != nil && old.arg(0) != "never"
+	if usesOldChecksum && hasChecksumOptions {
+		t.notes.todo(old.Place, old.name, "with it, keepalived drops the adverts of haldir: "+
 			"remove it from keepalived on all nodes before you switch")
 	}
 }
@@ -151,16 +156,17 @@ func (t *translator) authentication(s *statement, r *router) {
 	case r.version == 3 || r.strict:
 		return // keepalived sends no password either
 	case kind.arg(0) == "AH":
-		t.notes.do(kind.Place, "AH",
+		t.notes.todo(kind.Place, "AH",
 			"haldir does not understand it, and drops such adverts: "+
 				"remove it from keepalived on all nodes before you switch")
 	case kind.arg(0) != "PASS" || pass == "":
-		t.notes.do(a.Place, a.name,
+		t.notes.todo(a.Place, a.name,
 			"keepalived sends no password, because this needs auth_type PASS and auth_pass, each on its own line")
 	default:
-		sent := pass[:min(len(pass), 8)]
+		const passwordBytes = 8
+		sent := pass[:min(len(pass), passwordBytes)]
 		if !utf8.ValidString(sent) {
-			t.notes.do(a.Place, "auth_pass", "its first 8 bytes are not UTF-8, so haldir cannot send the same: "+
+			t.notes.todo(a.Place, "auth_pass", "its first 8 bytes are not UTF-8, so haldir cannot send the same: "+
 				"change it in keepalived on all nodes before you switch, and import again")
 		}
 		it := r.text(a.Place, "authentication", strings.ToValidUTF8(sent, ""))
@@ -173,81 +179,93 @@ func (t *translator) authentication(s *statement, r *router) {
 // hmac translates the signatures of adverts. Strict mode enforces them.
 func (t *translator) hmac(s *statement, r *router) {
 	active := s.get("active_key").arg(0)
-	key := firstOf(s.all("key"), func(key *statement) bool { return active != "" && key.arg(0) == active })
+	isActive := func(key *statement) bool { return active != "" && key.arg(0) == active }
+	key := firstOf(s.all("key"), isActive)
 	if key == nil {
 		t.notes.differs(s.Place, s.name,
 			"left out: keepalived signs nothing, because active_key names none of its keys")
 		return
 	}
+
 	mode := "enforce"
 	m := s.get("mode")
-	if lenient := m.arg(0); !r.strict && (lenient == "permissive" || lenient == "receive-only") {
-		mode = strings.TrimSuffix(lenient, "-only")
+	lenient := m.arg(0) == "permissive" || m.arg(0) == "receive-only"
+	if lenient && !r.strict {
+		mode = strings.TrimSuffix(m.arg(0), "-only")
 		t.notes.differs(m.Place, m.text(), `haldir drops adverts with a wrong signature only with hmac = "enforce"`)
 	}
 	r.text(s.Place, "hmac", mode)
-	t.notes.do(s.Place, s.name,
+	t.notes.todo(s.Place, s.name,
 		"write its keys to /etc/haldir/pair.key, that of active_key first, "+
 			"each in a line such as `vrrp 1 HEX` (docs/reference/keepalived.md)")
-	if t.signs == nil {
-		t.signs = key.args
+
+	if t.signingKey == nil {
+		t.signingKey = key.args
 	}
-	if !slices.Equal(t.signs, key.args) {
-		t.notes.do(key.Place, "key "+active,
+	if !slices.Equal(t.signingKey, key.args) {
+		t.notes.todo(key.Place, "key "+active,
 			"an earlier instance signs with a different key, but haldir signs with one key for all: "+
 				"give all instances the same key before you switch, or both nodes become master")
 	}
 	for _, option := range s.all("anti_replay", "time_window") {
 		if option.text() != "anti_replay time" {
-			t.notes.do(option.Place, option.text(),
+			t.notes.todo(option.Place, option.text(),
 				"remove it from keepalived before you switch: "+
 					"with it, a clock that was once ahead makes both nodes master. haldir always drops replayed adverts")
 		}
 	}
 }
 
+// ownerPriority is the priority of the router that owns the addresses (RFC 9568).
+const ownerPriority = 255
+
 // election translates the priority, the interval and preemption.
 func (t *translator) election(s *statement, r *router) {
 	state := s.get("state")
-	if value := state.arg(0); state != nil && value != "MASTER" && value != "BACKUP" {
-		t.notes.do(state.Place, state.text(), "unknown to keepalived, which uses BACKUP")
-	}
 	master := state.arg(0) == "MASTER"
-	p := s.get("priority")
-	r.priority = t.number(p, 0, 1, 255, 100)
-	if p == nil && master {
-		r.priority = 255
-		t.notes.do(s.Place, s.text(), "has state MASTER and no priority, so its priority is 255")
+	isKnown := master || state.arg(0) == "BACKUP"
+	if state != nil && !isKnown {
+		t.notes.todo(state.Place, state.text(), "unknown to keepalived, which uses BACKUP")
 	}
-	r.number(cmp.Or(p, s).Place, "priority", r.priority)
+
+	priority := s.get("priority")
+	r.priority = t.number(priority, 0, between(1, ownerPriority), 100)
+	if priority == nil && master {
+		r.priority = ownerPriority
+		t.notes.todo(s.Place, s.text(), "has state MASTER and no priority, so its priority is 255")
+	}
+	origin := cmp.Or(priority, s)
+	r.number(origin.Place, "priority", r.priority)
 	if r.strict { // only the owner of the addresses starts as master
-		master = r.priority == 255
+		master = r.priority == ownerPriority
 	}
 	r.startsAsMaster = master
 
-	a, d := t.positive("advert_int", second, s)
+	advert, interval := t.positive("advert_int", time.Second, s)
 	if r.version == 2 {
-		d = max(d.Round(second), second)
+		interval = max(interval.Round(time.Second), time.Second)
 	} else {
-		d = d.Truncate(10 * time.Millisecond)
+		interval = interval.Truncate(10 * time.Millisecond)
 	}
-	if d != second {
-		r.duration(a.Place, "interval", d)
+	if interval != time.Second {
+		r.duration(advert.Place, "interval", interval)
 	}
 
-	no := s.get("nopreempt")
+	noPreempt := s.get("nopreempt")
 	delay := s.get("preempt_delay")
-	for _, key := range []*statement{no, delay} {
+	for _, key := range []*statement{noPreempt, delay} {
 		if key != nil && master {
-			t.notes.do(key.Place, key.name, "keepalived ignores it with state MASTER, so it was left out")
+			t.notes.todo(key.Place, key.name, "keepalived ignores it with state MASTER, so it was left out")
 		}
 	}
 	switch {
 	case master:
-	case no != nil:
-		r.set(no.Place, "preempt", "false")
+	case noPreempt != nil:
+		r.set(noPreempt.Place, "preempt", "false")
 	case delay != nil && !r.strict:
-		if d := t.within(delay, t.seconds(delay, 0, 0), 0, time.Hour, time.Millisecond); d > 0 {
+		d := t.seconds(delay, 0, 0)
+		d = t.within(delay, d, 0, time.Hour, time.Millisecond)
+		if d > 0 {
 			r.duration(delay.Place, "preempt_delay", d)
 		}
 	}
@@ -266,7 +284,7 @@ func (t *translator) peers(s *statement, r *router) {
 		if a, err := netip.ParseAddr(host(text)); err == nil {
 			r.add(at, "peers", quote(a.String()))
 		} else {
-			t.notes.do(at, text, "not an address, so keepalived ignores it")
+			t.notes.todo(at, text, "not an address, so keepalived ignores it")
 		}
 	}
 	if own != nil {
@@ -278,12 +296,13 @@ func (t *translator) peers(s *statement, r *router) {
 			switch p.args[i] {
 			case "min_ttl":
 				if r.item("min_ttl") == nil {
-					r.number(p.Place, "min_ttl", t.number(p, i+1, 1, 255, 1))
+					ttl := t.number(p, i+1, between(1, 255), 1)
+					r.number(p.Place, "min_ttl", ttl)
 				}
 			case "max_ttl":
 				t.notes.differs(p.Place, "max_ttl", "haldir limits the distance of a peer only with min_ttl")
 			default:
-				t.notes.do(p.Place, p.args[i], "keepalived ignores it, because it reads only one address per line")
+				t.notes.todo(p.Place, p.args[i], "keepalived ignores it, because it reads only one address per line")
 			}
 		}
 	}
@@ -301,11 +320,11 @@ func (t *translator) vmac(s *statement, r *router) {
 			"the addresses use the MAC address of the interface, because vmac cannot be combined with peers")
 	default:
 		r.set(v.Place, "vmac", "true")
-		t.notes.do(v.Place, v.name,
+		t.notes.todo(v.Place, v.name,
 			"haldir chooses the name of the virtual interface: change firewall rules that use the old name. "+
 				"haldir status --all shows the new one")
 		if i := slices.IndexFunc(v.args, isMAC); i >= 0 {
-			t.notes.do(v.Place, v.args[i],
+			t.notes.todo(v.Place, v.args[i],
 				"haldir uses the MAC address of the standard instead (docs/vrrp.md): "+
 					"remove this one from keepalived on all nodes before you switch")
 		}
@@ -321,42 +340,50 @@ func (t *translator) garp(s *statement, r *router) {
 	repeat := pick("garp_master_repeat")
 	delay := pick("garp_master_delay")
 	refresh := pick("garp_master_refresh")
-	between := t.global.get("vrrp_garp_interval")
+	interval := t.global.get("vrrp_garp_interval")
+
+	const (
+		defaultBurst   = 5
+		defaultSpacing = 300 * time.Millisecond
+		defaultAgain   = 5 * time.Second
+	)
 	g := newBlock(s.Place, "[vrrp.garp]")
-	burst := 5
-	spacing := 300 * time.Millisecond
-	again := 5 * second
-	if least := t.global.get("vrrp_min_garp"); least.truth() {
+	burst := defaultBurst
+	spacing := defaultSpacing
+	again := defaultAgain
+	if least := t.global.get("vrrp_min_garp"); least.isOn() {
 		g.Place = least.Place
 		burst = 1
 		again = 0
 	}
 	if repeat != nil {
-		burst = t.number(repeat, 0, 1, 100, 1)
+		burst = t.number(repeat, 0, between(1, 100), 1)
 	}
-	if d := t.seconds(between, 0, 0); d > 0 {
-		spacing = t.within(between, d, time.Millisecond, 10*second, time.Millisecond)
+	if d := t.seconds(interval, 0, 0); d > 0 {
+		spacing = t.within(interval, d, time.Millisecond, 10*time.Second, time.Millisecond)
 	}
 	if delay != nil {
-		again = t.seconds(delay, 0, 5*second)
+		again = t.seconds(delay, 0, defaultAgain)
 		if again > 0 {
 			again = t.within(delay, again, 100*time.Millisecond, time.Hour, time.Millisecond)
 		}
 	}
-	if again > 0 && time.Duration(burst-1)*spacing >= again { // the first burst must end before the second
+	burstLength := time.Duration(burst-1) * spacing
+	if again > 0 && burstLength >= again { // the first burst must end before the second
 		spacing = (again / time.Duration(burst)).Truncate(time.Millisecond)
 	}
-	if burst != 5 {
+
+	if burst != defaultBurst {
 		g.number(g.Place, "burst", burst)
 	}
-	if spacing != 300*time.Millisecond {
+	if spacing != defaultSpacing {
 		g.duration(g.Place, "spacing", spacing)
 	}
-	if again != 5*second {
+	if again != defaultAgain {
 		g.duration(g.Place, "again", again)
 	}
 	if d := t.seconds(refresh, 0, 0); d > 0 {
-		g.duration(refresh.Place, "refresh", t.within(refresh, d, second, 24*time.Hour, second))
+		g.duration(refresh.Place, "refresh", t.within(refresh, d, time.Second, 24*time.Hour, time.Second))
 	}
 	if len(g.items) > 0 {
 		r.tables = append(r.tables, g)
@@ -374,10 +401,11 @@ func (t *translator) group(s *statement) {
 	g := newBlock(s.Place, "[[sync_group]]")
 	g.text(s.Place, "name", nameOf(s.arg(0)))
 	for _, name := range membersOf(s) {
-		if r := firstOf(t.routers, func(r *router) bool { return r.instance == name }); r != nil {
+		r := firstOf(t.routers, func(r *router) bool { return r.instance == name })
+		if r != nil {
 			g.add(s.Place, "members", r.value("name"))
 		} else {
-			t.notes.do(s.Place, name,
+			t.notes.todo(s.Place, name,
 				"keepalived ignores this member of a vrrp_sync_group, because there is no such vrrp_instance")
 		}
 	}
@@ -391,9 +419,10 @@ func (t *translator) group(s *statement) {
 		t.groups = append(t.groups, &group{g, trackers})
 		return
 	}
+
 	// haldir has no groups with one member.
 	r := firstOf(t.routers, func(r *router) bool { return r.value("name") == members.values[0] })
-	tracked := func(k *tracker) bool { return find(r.track, k.id) != nil }
+	tracked := func(k *tracker) bool { return findTracker(r.track, k.id) != nil }
 	r.track = append(r.track, slices.DeleteFunc(trackers, tracked)...)
 	t.notify(s, g, "[vrrp.notify]")
 	for _, table := range g.tables {
@@ -405,11 +434,12 @@ func (t *translator) group(s *statement) {
 func (r *router) addHooks(table *block, ns *notes) {
 	own := r.table(table.Place, table.head)
 	for _, it := range table.items {
-		switch mine := own.item(it.key); {
+		mine := own.item(it.key)
+		switch {
 		case mine == nil:
 			own.items = append(own.items, it)
 		case mine.value() != it.value():
-			ns.do(it.Place, it.key+" = "+it.value(),
+			ns.todo(it.Place, it.key+" = "+it.value(),
 				"was left out, because the only member of the group has its own program, "+
 					"and haldir runs one for each state")
 		}
@@ -427,18 +457,22 @@ func membersOf(s *statement) (all []string) {
 // isItsOnlyRealServer reports whether the node is the only real server of a virtual server. It concludes this if each
 // other node lists a single, different real server there.
 func (t *translator) isItsOnlyRealServer(s *statement) bool {
-	only := func(s *statement) string {
+	onlyReal := func(s *statement) string {
 		if reals := s.named("real_server"); len(reals) == 1 {
 			return reals[0].arg(0)
 		}
 		return ""
 	}
-	own := only(s)
+	own := onlyReal(s)
 	if own == "" || len(t.others) == 0 {
 		return false
 	}
 	hasAnother := func(other *statement) bool {
-		return slices.Equal(other.args, s.args) && only(other) != "" && only(other) != own
+		if !slices.Equal(other.args, s.args) {
+			return false
+		}
+		theirs := onlyReal(other)
+		return theirs != "" && theirs != own
 	}
 	for _, root := range t.others {
 		if !slices.ContainsFunc(root.named("virtual_server"), hasAnother) {
@@ -450,15 +484,15 @@ func (t *translator) isItsOnlyRealServer(s *statement) bool {
 
 // addServiceTrackers adds a tracker for each service whose failure makes keepalived stop itself.
 func (t *translator) addServiceTrackers() {
-	for _, v := range t.services {
-		if v.vital == nil || v.out != "" {
+	for _, svc := range t.services {
+		if svc.vital == nil || svc.leftOut != "" {
 			continue
 		}
-		holds := func(p netip.Prefix) bool { return slices.Contains(v.holds, p.Addr()) }
+		holds := func(p netip.Prefix) bool { return slices.Contains(svc.holds, p.Addr()) }
 		r := t.routerWith(holds)
-		name := v.value("name")
+		name := svc.value("name")
 		r.track = append(r.track, &tracker{
-			Place:   v.vital.Place,
+			Place:   svc.vital.Place,
 			id:      "service " + name,
 			subject: "service = " + name,
 			options: []string{`below = "quorum"`},

@@ -21,9 +21,11 @@ type token struct {
 func decode(data []byte) []string {
 	text := safetext.Decode(string(data))
 	if !utf8.ValidString(text) {
-		text = string(slicesx.Map([]byte(text), func(b byte) rune { return rune(b) }))
+		latin1 := slicesx.Map([]byte(text), func(b byte) rune { return rune(b) })
+		text = string(latin1)
 	}
-	return strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n")
+	text = strings.ReplaceAll(text, "\r\n", "\n")
+	return strings.Split(text, "\n")
 }
 
 // uncomment removes a comment, which can begin anywhere outside of double quotes.
@@ -61,19 +63,21 @@ func tokens(line, braces string) []token {
 	}
 	for i := 0; i < len(line); i++ {
 		c := line[i]
+		inString := quote != 0
+		beginsEscape := c == '\\' && i+1 < len(line)
 		switch {
-		case quote != 0 && c == '\\' && i+1 < len(line):
+		case inString && beginsEscape:
 			r, used := escaped(line[i+1:])
 			word.WriteString(r)
 			i += used
-		case quote != 0 && c == quote:
+		case inString && c == quote:
 			quote = 0
-		case quote != 0:
+		case inString:
 			word.WriteByte(c)
 		case c == '"' || c == '\'':
 			quote = c
 			inWord = true
-		case c == ' ' || c == '\t' || c == '\v' || c == '\f':
+		case isBlank(c):
 			end()
 		case strings.IndexByte(braces, c) >= 0:
 			end()
@@ -87,10 +91,15 @@ func tokens(line, braces string) []token {
 	return tokens
 }
 
+// isBlank reports whether a character separates words.
+func isBlank(c byte) bool { return c == ' ' || c == '\t' || c == '\v' || c == '\f' }
+
 // escaped decodes the escape sequence after a backslash. It returns the character and the number of bytes that it read.
 func escaped(s string) (string, int) {
-	if i := strings.IndexByte("abEfnrtv", s[0]); i >= 0 {
-		return "\a\b\x1b\f\n\r\t\v"[i : i+1], 1
+	const letters = "abEfnrtv"
+	const controls = "\a\b\x1b\f\n\r\t\v" // in the order of letters
+	if i := strings.IndexByte(letters, s[0]); i >= 0 {
+		return controls[i : i+1], 1
 	}
 	if m := numbered().FindStringSubmatch(s); m != nil {
 		digits, base := m[1], 8
@@ -109,7 +118,9 @@ var numbered = lazyregexp.New(`^(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2}))`)
 
 // command divides the text of a command into the program and its arguments.
 func command(args []string) []string {
-	return slicesx.Map(tokens(strings.Join(args, " "), ""), func(t token) string { return t.text })
+	const noBraces = ""
+	words := tokens(strings.Join(args, " "), noBraces)
+	return slicesx.Map(words, func(t token) string { return t.text })
 }
 
 // queue holds the words of a line that were not read yet.
@@ -126,6 +137,8 @@ func (q queue) peek() string {
 // next is like peek, but removes the word.
 func (q *queue) next() string {
 	word := q.peek()
-	*q = (*q)[min(1, len(*q)):]
+	if len(*q) > 0 {
+		*q = (*q)[1:]
+	}
 	return word
 }
