@@ -22,10 +22,15 @@ func explain(cmd *cobra.Command) {
 	}
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return problem(run(cmd, args)) }
-	optional := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "[") })
+
+	required := len(words)
+	isOptional := func(word string) bool { return strings.HasPrefix(word, "[") }
+	if i := slices.IndexFunc(words, isOptional); i >= 0 {
+		required = i
+	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
-		case len(args) < len(words) && (optional < 0 || len(args) < optional):
+		case len(args) < required:
 			return fmt.Errorf("missing argument %s (usage: %s)", words[len(args)], usageOf(cmd))
 		case len(args) <= len(words) || strings.Contains(cmd.Use, "..."):
 			return nil
@@ -34,6 +39,7 @@ func explain(cmd *cobra.Command) {
 		}
 		return fmt.Errorf("unexpected argument %q (usage: %s)", args[len(words)], usageOf(cmd))
 	}
+
 	for _, below := range cmd.Commands() {
 		explain(below)
 	}
@@ -47,6 +53,9 @@ func withFlags(cmd *cobra.Command, add ...func(*cobra.Command)) *cobra.Command {
 	return cmd
 }
 
+// optionalArgument returns the argument of a command that takes at most one, or "" if there is none.
+func optionalArgument(args []string) string { return strings.Join(args, "") }
+
 func usageOf(cmd *cobra.Command) string {
 	if !cmd.HasParent() {
 		return cmd.Use
@@ -57,8 +66,10 @@ func usageOf(cmd *cobra.Command) string {
 func unknownCommand(cmd *cobra.Command, name string) error {
 	text := fmt.Sprintf("unknown command %q for %q", name, cmd.CommandPath())
 	cmd.SuggestionsMinimumDistance = 2
-	switch near := cmd.SuggestionsFor(name); {
-	case !cmd.HasParent() && (name == "start" || name == "stop" || name == "restart"):
+	near := cmd.SuggestionsFor(name)
+	isSystemctlVerb := name == "start" || name == "stop" || name == "restart"
+	switch {
+	case isSystemctlVerb && !cmd.HasParent():
 		text += fmt.Sprintf(": use systemctl %s haldir", name)
 	case len(near) > 0:
 		text += fmt.Sprintf(": did you mean %s?", near[0])
@@ -72,7 +83,9 @@ func explainFlag(_ *cobra.Command, err error) error {
 	if !ok {
 		return err
 	}
-	if names := unknown.GetSpecifiedShortnames(); names != "" && strings.Trim(names, "0123456789") == "" {
+	names := unknown.GetSpecifiedShortnames()
+	isNumber := names != "" && strings.Trim(names, "0123456789") == ""
+	if isNumber {
 		return fmt.Errorf("-%s: negative numbers are not allowed", names)
 	}
 	return err

@@ -56,7 +56,7 @@ Exit status 0: one host has the address. 1: none has it, or more than one.`,
 
 func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 	addr, err := netip.ParseAddr(text)
-	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
+	if prefix, prefixErr := netip.ParsePrefix(text); prefixErr == nil {
 		addr = prefix.Addr() // as written in the configuration
 		err = nil
 	}
@@ -70,28 +70,32 @@ func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 	}
 	ifname := cmp.Or(c.ifname, addr.Zone())
 	addr = addr.WithZone("").Unmap()
+
 	ctx, stop := interruptible(cmd.Context())
 	defer stop()
 	in, _, err := c.readHost(ctx, cmd.Flags().Changed("config"), addr)
 	if err != nil {
 		return usage(err)
 	}
-	a := ownerQuery{
+	query := ownerQuery{
 		directory: doctor.NewDirectory(in),
 		question:  arp.Question{Address: addr, Wait: c.wait, Count: c.count},
 	}
-	if a.question.Interface, err = segmentOf(in.Host, addr, ifname); err != nil {
+	query.question.Interface, err = segmentOf(in.Host, addr, ifname)
+	if err != nil {
 		return usage(err)
 	}
 	if c.own {
-		if a.question.From = ownAddress(in.Host, a.question.Interface, addr); !a.question.From.IsValid() {
-			return usagef("%s has no address to use as source for %s", a.question.Interface, addr)
+		query.question.From = ownAddress(in.Host, query.question.Interface, addr)
+		if !query.question.From.IsValid() {
+			return usagef("%s has no address to use as source for %s", query.question.Interface, addr)
 		}
 	}
+
 	if c.watch {
-		return c.watchOwners(ctx, &a)
+		return c.watchOwners(ctx, &query)
 	}
-	found, err := a.probe(ctx)
+	found, err := query.probe(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,8 +106,12 @@ func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
 	for _, a := range h.Addresses {
 		own := a.Prefix.Addr()
-		sameKind := own.Is4() == wanted.Is4() && own.IsLinkLocalUnicast() == wanted.IsLinkLocalUnicast()
-		if a.Interface == ifname && own != wanted && sameKind {
+		if a.Interface != ifname || own == wanted {
+			continue
+		}
+		sameFamily := own.Is4() == wanted.Is4()
+		sameScope := own.IsLinkLocalUnicast() == wanted.IsLinkLocalUnicast()
+		if sameFamily && sameScope {
 			return own
 		}
 	}
@@ -119,7 +127,9 @@ type ownerQuery struct {
 
 func (a *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 	var wait sync.WaitGroup
-	wait.Go(func() { a.named.Do(func() { a.findMachines(ctx) }) })
+	wait.Go(func() {
+		a.named.Do(func() { a.findMachines(ctx) })
+	})
 	found := render.Ownership{
 		At:        time.Now(),
 		Address:   a.question.Address,
@@ -132,14 +142,17 @@ func (a *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 	found.Here = slices.ContainsFunc(addressesOf(found.Interface), isAsked)
 	for _, answer := range answers {
 		found.Answers = append(found.Answers, render.Station{
-			MAC: answer.MAC.String(), Name: a.directory.Name(answer.MAC), Own: answer.Own, After: api.Of(answer.After),
+			MAC:   answer.MAC.String(),
+			Name:  a.directory.Name(answer.MAC),
+			Own:   answer.Own,
+			After: api.Of(answer.After),
 		})
 	}
 	return found, err
 }
 
-// mostMachines limits how many machines findMachines looks for.
-const mostMachines = 32
+// maxMachines limits how many machines findMachines looks for.
+const maxMachines = 32
 
 // findMachines looks up the MAC addresses of the machines in the configuration, so that answers can be
 // shown with names.
@@ -148,7 +161,7 @@ func (a *ownerQuery) findMachines(ctx context.Context) {
 	var mu sync.Mutex
 	asked := 0
 	for addr, name := range a.directory.Ask() {
-		if addr == a.question.Address || asked == mostMachines {
+		if addr == a.question.Address || asked == maxMachines {
 			continue
 		}
 		asked++
@@ -176,11 +189,14 @@ func (c *arpCommand) watchOwners(ctx context.Context, a *ownerQuery) error {
 		if err != nil {
 			return err
 		}
-		conflict = conflict || found.Count() > 1
+		if found.Count() > 1 {
+			conflict = true
+		}
 		if found.Names() == last {
 			continue
 		}
-		if err := c.printItem(found, render.OwnerChange(found, last, c.paint())); err != nil {
+		text := render.OwnerChange(found, last, c.paint())
+		if err := c.printItem(found, text); err != nil {
 			return err
 		}
 		last = found.Names()

@@ -110,6 +110,7 @@ func (c *checkCommand) run(ctx context.Context) error {
 	if err != nil {
 		return usage(err)
 	}
+
 	elections, wrong, doubts := simulate.Check(cfg, desired.Routers)
 	if len(wrong) > 0 {
 		return c.invalidConfig(wrong)
@@ -122,6 +123,7 @@ func (c *checkCommand) run(ctx context.Context) error {
 		}
 		cfg.Warnings = append(cfg.Warnings, warnings...)
 	}
+
 	var pools []desired.Candidate
 	if c.probe {
 		if pools, err = c.probePools(ctx, cfg); err != nil {
@@ -133,11 +135,13 @@ func (c *checkCommand) run(ctx context.Context) error {
 		c.say("haldir: %v", err)
 	}
 	cfg.Warnings = append(cfg.Warnings, trackers...)
+
 	running := c.dryRunReload(ctx, cfg)
 	refused := running != nil && !running.Accepts
-	well := !refused && !slices.ContainsFunc(pools, func(real desired.Candidate) bool { return !real.In() })
+	someOut := slices.ContainsFunc(pools, func(real desired.Candidate) bool { return !real.In() })
+	well := !refused && !someOut
 	if c.json {
-		return c.print(render.CheckReport{
+		report := render.CheckReport{
 			Right:    true,
 			Errors:   config.Diagnostics{},
 			Warnings: append(config.Diagnostics{}, cfg.Warnings...),
@@ -145,7 +149,8 @@ func (c *checkCommand) run(ctx context.Context) error {
 			Timers:   elections,
 			Pools:    pools,
 			Running:  running,
-		}, "", well)
+		}
+		return c.print(report, "", well)
 	}
 	render.PrintWarnings(c.stdout, cfg.Warnings)
 	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg)))
@@ -212,7 +217,7 @@ type tally struct {
 func (t *tally) show(p preflight.Progress, now time.Time) {
 	text := fmt.Sprintf("%d of %s done, %d failed", p.Done, phrase.Count(p.All, "check"), p.Failed)
 	showProgress(t.to, text)
-	if !terminal(t.to) && now.Sub(t.printed) >= progressInterval {
+	if !isTerminal(t.to) && now.Sub(t.printed) >= progressInterval {
 		t.printed = now
 		fmt.Fprintln(t.to, text)
 	}

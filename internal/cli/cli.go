@@ -53,6 +53,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.SetHelpFunc(printHelp)
+
 	addGroup(root, "Daily work",
 		newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
 	addGroup(root, "Real servers", append(newOrders(out), newRealserver(out))...)
@@ -63,6 +64,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	addGroup(root, "Rehearsals", newDrill(out, release), newLab(raw))
 	addGroup(root, "The daemon", newRun(raw), newUpgrade(out), newCleanup(raw), newVersion(out, release))
 	root.AddCommand(newSpeaker(raw), newDirector(raw, release), newChecker(raw), newSuccessor(raw))
+
 	explain(root)
 	completeNames(root)
 	root.SetFlagErrorFunc(explainFlag)

@@ -45,7 +45,8 @@ func completeNames(cmd *cobra.Command) {
 		return
 	}
 	cmd.ValidArgsFunction = completeArgument
-	for flag, list := range map[string]lister{"service": serviceNames, "real": allRealNames} {
+	flagListers := map[string]lister{"service": serviceNames, "real": allRealNames}
+	for flag, list := range flagListers {
 		complete := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 			return completions(cmd, list, args, typed)
 		}
@@ -82,7 +83,8 @@ func completions(cmd *cobra.Command, list lister, args []string, typed string) (
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	names := slices.DeleteFunc(list(status, args), func(name string) bool { return !strings.HasPrefix(name, typed) })
+	names := list(status, args)
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, typed) })
 	slices.Sort(names)
 	return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
 }

@@ -62,12 +62,16 @@ type connectionFilter struct {
 }
 
 func (f *connectionFilter) parse(real, client string) (err error) {
-	if f.real, err = parseEndpoint(real); err != nil && real != "" {
+	f.real, err = parseEndpoint(real)
+	if err != nil && real != "" {
 		return fmt.Errorf("--real %w", err)
 	}
 	if addr, err := netip.ParseAddr(client); err == nil {
 		f.client = netip.PrefixFrom(addr, addr.BitLen())
-	} else if f.client, err = netip.ParsePrefix(client); err != nil && client != "" {
+		return nil
+	}
+	f.client, err = netip.ParsePrefix(client)
+	if err != nil && client != "" {
 		return fmt.Errorf("--client %q is neither an address nor a network", client)
 	}
 	return nil
@@ -86,7 +90,8 @@ func (c *connectionsCommand) resolveService(ctx context.Context, service string,
 	if err != nil {
 		return fmt.Errorf("looking up service %q: %w", service, err)
 	}
-	if f.virtual = listeners(status, service); len(f.virtual) == 0 {
+	f.virtual = listeners(status, service)
+	if len(f.virtual) == 0 {
 		return usagef("no service is called %q", service)
 	}
 	return nil
@@ -103,9 +108,20 @@ func listeners(status api.Status, service string) map[netip.AddrPort]bool {
 }
 
 func (f connectionFilter) matches(c ipvsctl.Connection) bool {
-	return (f.virtual == nil || f.virtual[c.Virtual]) &&
-		(!f.real.IsValid() || f.real == c.Dest || (f.real.Port() == 0 && f.real.Addr() == c.Dest.Addr())) &&
-		(!f.client.IsValid() || f.client.Contains(c.Client.Addr()))
+	if f.virtual != nil && !f.virtual[c.Virtual] {
+		return false
+	}
+	if f.real.IsValid() && !f.matchesReal(c.Dest) {
+		return false
+	}
+	return !f.client.IsValid() || f.client.Contains(c.Client.Addr())
+}
+
+func (f connectionFilter) matchesReal(server netip.AddrPort) bool {
+	if f.real.Port() == 0 {
+		return f.real.Addr() == server.Addr()
+	}
+	return f.real == server
 }
 
 // connectionReader calls a function for each connection until the function returns false.
@@ -116,26 +132,28 @@ type connectionReader func(context.Context, func(ipvsctl.Connection) bool) error
 func printConnections(ctx context.Context, w io.Writer, read connectionReader, f connectionFilter, asJSON bool) error {
 	out := bufio.NewWriter(w)
 	encoder := json.NewEncoder(out)
-	n, templates := 0, 0
-	var writing error
+	connections, templates := 0, 0
+	var writeErr error
 	err := read(ctx, func(c ipvsctl.Connection) bool {
 		if !f.matches(c) {
 			return true
 		}
-		n++
 		if c.Template() {
 			templates++
+		} else {
+			connections++
 		}
 		line := render.ConnectionOf(c)
 		if asJSON {
-			writing = encoder.Encode(line)
+			writeErr = encoder.Encode(line)
 		} else {
-			_, writing = fmt.Fprintln(out, line)
+			_, writeErr = fmt.Fprintln(out, line)
 		}
-		return writing == nil
+		return writeErr == nil
 	})
-	if err = errors.Join(err, writing); err == nil && !asJSON {
-		_, err = fmt.Fprintf(out, "%s, %s\n", phrase.Count(n-templates, "connection"), phrase.Count(templates, "template"))
+	err = errors.Join(err, writeErr)
+	if err == nil && !asJSON {
+		_, err = fmt.Fprintf(out, "%s, %s\n", phrase.Count(connections, "connection"), phrase.Count(templates, "template"))
 	}
 	return errors.Join(err, out.Flush())
 }

@@ -41,13 +41,15 @@ func (c *daemonCommand) logged(process string, run func() error) error {
 // exit status remains, because printing the error would block too. In systemd's journal, the error is logged as one.
 func afterLog(log daemon.Log, err error) error {
 	status, failed := errors.AsType[*statusError](problem(err))
-	if failed && status.err != nil && log.Journaled {
+	hasMessage := failed && status.err != nil
+	if hasMessage && log.Journaled {
 		for line := range strings.Lines(status.err.Error()) {
 			log.Error(strings.TrimSpace(line))
 		}
 	}
 	blocked := log.Flush() != nil
-	if failed && (blocked || log.Journaled) {
+	mustNotPrint := blocked || log.Journaled
+	if failed && mustNotPrint {
 		return &statusError{code: status.code}
 	}
 	return err
@@ -166,7 +168,7 @@ func newDirector(out output, release string) *cobra.Command {
 		err := c.daemon().RunDirector(ctx, in, next)
 		if refused, ok := errors.AsType[daemon.RefusedError](err); ok {
 			c.recordRefusal(refused.Err)
-			return &statusError{supervisor.Refused, prefixed(refused.Err)}
+			return &statusError{code: supervisor.Refused, err: prefixed(refused.Err)}
 		}
 		return err
 	})
@@ -181,7 +183,8 @@ func newSuccessor(out output) *cobra.Command {
 		Short:  "Check whether this program can take over from the running one",
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return usage(c.daemon().CanTakeOver(cmd.Context(), args[0]))
+			err := c.daemon().CanTakeOver(cmd.Context(), args[0])
+			return usage(err)
 		},
 	}, c.addConfig, c.addRunDir)
 }

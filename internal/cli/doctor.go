@@ -49,7 +49,9 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	defer stop()
 	in, unknown, err := c.readHost(ctx, cmd.Flags().Changed("config"))
 	// Without root, what cannot be read would look like a fault.
-	if privilege.Check() != nil && (err == nil || errors.Is(err, fs.ErrPermission)) {
+	unprivileged := privilege.Check() != nil
+	otherError := err != nil && !errors.Is(err, fs.ErrPermission)
+	if unprivileged && !otherError {
 		return usagef("the doctor needs root (remedy: sudo haldir doctor)")
 	}
 	if err != nil {
@@ -62,6 +64,7 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 			Reason: `see birdc show protocols, or vtysh -c "show bgp summary"`,
 		})
 	}
+
 	look := doctor.Look(in)
 	if !c.noProbe {
 		in.Segment = facts.LookAround(ctx, look)
@@ -72,6 +75,7 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	if ctx.Err() != nil {
 		return &statusError{code: exitProblem}
 	}
+
 	e := render.Examination{
 		Roles:    append([]string{}, doctor.Roles(in)...),
 		Findings: append([]doctor.Finding{}, doctor.Examine(in)...),
@@ -82,5 +86,6 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 		e.Node = in.Config.Node
 	}
 	faulty := slices.ContainsFunc(e.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault })
-	return c.print(e, render.Doctor(e, c.paint()), !faulty && (e.Daemon == nil || !e.Daemon.Outage))
+	outage := e.Daemon != nil && e.Daemon.Outage
+	return c.print(e, render.Doctor(e, c.paint()), !faulty && !outage)
 }

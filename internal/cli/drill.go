@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/cli/render"
@@ -72,7 +71,8 @@ Exit status 0: passed. 1: failed. 2: refused, nothing was done. 3: not measured.
 func newFault(out output, release string, f drill.Fault) *cobra.Command {
 	c := &drillCommand{output: out, request: drill.Request{Fault: f, Release: release, Routers: desired.Routers}}
 	cmd := &cobra.Command{
-		Use: strings.TrimSpace(f.Name + " " + f.Aim), Short: f.Short,
+		Use:     strings.TrimSpace(f.Name + " " + f.Aim),
+		Short:   f.Short,
 		Long:    f.What + "\n\n" + aboutDrills,
 		Example: "  haldir drill " + f.Name + " --dry-run\n  haldir drill " + f.Name,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -113,10 +113,11 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 // run plans the drill, and runs it after the confirmation. The parameter timed is set if --for was given.
 func (c *drillCommand) run(ctx context.Context, timed bool) error {
 	window, err := drill.ParseWindow(c.between, c.notOn)
+	lastsInRange := c.request.Lasts >= time.Second && c.request.Lasts <= drill.LongestFault
 	switch {
 	case err != nil:
 		return usage(err)
-	case timed && (c.request.Lasts < time.Second || c.request.Lasts > drill.LongestFault):
+	case timed && !lastsInRange:
 		return usagef("--for %v: must be between 1s and %v", c.request.Lasts, drill.LongestFault)
 	case c.request.Rate < 1 || c.request.Rate > probe.MaxRate:
 		return usagef("--rate %d: must be between 1 and %d", c.request.Rate, probe.MaxRate)
@@ -130,42 +131,45 @@ func (c *drillCommand) run(ctx context.Context, timed bool) error {
 		fmt.Fprintf(c.stderr, "haldir: no drill: %s\n", why)
 		return nil
 	}
+
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	d, err := c.drillNode().Prepare(ctx, c.request)
+	planned, err := c.drillNode().Prepare(ctx, c.request)
 	if err != nil {
 		return refusedDrill(err)
 	}
 	if c.dryRun && c.json {
-		return render.PrintJSON(c.stdout, d.Plan)
+		return render.PrintJSON(c.stdout, planned.Plan)
 	}
-	fmt.Fprint(c.stderr, render.DrillPlan(d.Plan, d.Budget, !c.request.NoProbe))
+	fmt.Fprint(c.stderr, render.DrillPlan(planned.Plan, planned.Budget, !c.request.NoProbe))
 	if c.dryRun {
 		return nil
 	}
-	if !c.yes && !term.IsTerminal(int(os.Stdin.Fd())) {
+
+	if !c.yes && !isTerminalFile(os.Stdin) {
 		return refusedDrill(errors.New("no terminal to ask for confirmation: use --yes, or --dry-run to see only the plan"))
 	}
 	if !c.request.NoProbe {
-		door, err := c.awaitProbe(ctx, d.Status, c.yes)
+		door, err := c.awaitProbe(ctx, planned.Status, c.yes)
 		if err != nil {
 			return refusedDrill(err)
 		}
 		defer func() { _ = door.Close() }()
-		d.Probe = door
+		planned.Probe = door
 	}
 	if !c.yes {
 		if err := c.confirm(ctx, "Start?"); err != nil {
 			return refusedDrill(err)
 		}
 	}
+
 	// The pair may have changed in the meantime.
-	now, err := c.drillNode().Prepare(ctx, c.request)
+	current, err := c.drillNode().Prepare(ctx, c.request)
 	if err != nil {
 		return refusedDrill(err)
 	}
-	now.Probe = d.Probe
-	return c.runDrill(ctx, now.Drill)
+	current.Probe = planned.Probe
+	return c.runDrill(ctx, current.Drill)
 }
 
 func refusedDrill(err error) error { return usagef("no drill: %w", err) }
@@ -173,12 +177,15 @@ func refusedDrill(err error) error { return usagef("no drill: %w", err) }
 // runDrill runs a drill, then saves and prints its report.
 func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	d.Keep = func(r report.Report) error { return history.Keep(c.stateDir, r) }
-	d.Say, d.Guard = c.say, c.startGuard
+	d.Say = c.say
+	d.Guard = c.startGuard
 	before, err := history.Load(c.stateDir)
 	if err != nil {
 		return refusedDrill(err)
 	}
-	d.Earlier = before.Earlier(d.Fault.Name, 5)
+	const maxEarlier = 5
+	d.Earlier = before.Earlier(d.Fault.Name, maxEarlier)
+
 	r, err := d.Run(ctx)
 	if err != nil {
 		return refusedDrill(err)
@@ -186,6 +193,7 @@ func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	if door, remote := d.Probe.(*probe.Door); remote {
 		door.Conclude(context.WithoutCancel(ctx), probe.Conclusion{Result: r.Result, Reason: r.Reason})
 	}
+
 	text := r.Summary() + "\nFor the timeline and the measurements, run haldir drill report.\n"
 	err = c.print(r, text, r.Result != report.Failed)
 	if err == nil && r.Result != report.Passed {
@@ -243,6 +251,7 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
+
 	sending, _ := slicesx.Find(status.Routers, func(r api.RouterStatus) bool { return r.Source != "" })
 	runDir := "" // a probe on the other director needs this to ask its daemon which addresses that node might take over
 	if c.runDir != defaultRunDir {
@@ -251,10 +260,11 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 	fmt.Fprintf(c.stderr, "\nStart the probe on a client, or on the other node if you have none:\n\n"+
 		"    haldir drill probe %s --key %s%s\n\n",
 		cmp.Or(sending.Source, "ADDRESS"), key, runDir)
+
 	if bounded {
 		var cancel context.CancelFunc
-		nobody := fmt.Errorf("no probe connected within %v", arrivalTimeout)
-		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, nobody)
+		noProbe := fmt.Errorf("no probe connected within %v", arrivalTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, noProbe)
 		defer cancel()
 	}
 	node, err := door.Arrived(ctx)
@@ -274,8 +284,9 @@ func (c *drillCommand) drillKey() (probe.Key, error) {
 		return probe.ParseKey(string(text))
 	}
 	key := probe.NewKey()
-	return key, statefile.Write(path, func(w io.Writer) error {
+	err = statefile.Write(path, func(w io.Writer) error {
 		_, err := fmt.Fprintln(w, key)
 		return err
 	})
+	return key, err
 }

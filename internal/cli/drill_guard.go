@@ -28,7 +28,9 @@ const guardCommand = "internal-guard"
 func newDrillGuard(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
 	return withFlags(&cobra.Command{
-		Use: guardCommand, Short: "The process that causes a fault and ends it, started by haldir drill", Hidden: true,
+		Use:    guardCommand,
+		Short:  "The process that causes a fault and ends it, started by haldir drill",
+		Hidden: true,
 		RunE: func(*cobra.Command, []string) error {
 			signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
 			ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
@@ -37,7 +39,8 @@ func newDrillGuard(out output) *cobra.Command {
 				_, _ = io.Copy(io.Discard, os.Stdin)
 				stop()
 			}()
-			return c.drillNode().Guard(ctx.Done(), supervisor.Attach(1))
+			const inheritedFiles = 1 // the lock that startGuard passes
+			return c.drillNode().Guard(ctx.Done(), supervisor.Attach(inheritedFiles))
 		},
 	}, c.addSocket, c.addStateDir)
 }
@@ -45,7 +48,8 @@ func newDrillGuard(out output) *cobra.Command {
 func newDrillRestore(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
 	return withFlags(&cobra.Command{
-		Use: daemon.RestoreCommand, Short: "End the fault of a drill whose processes were killed",
+		Use:   daemon.RestoreCommand,
+		Short: "End the fault of a drill whose processes were killed",
 		Long: `End the fault of a drill whose processes were all killed, and record that in its report.
 Nothing happens if there is no such fault. haldir does the same whenever it starts.`,
 		Example: "  haldir drill restore",

@@ -149,7 +149,8 @@ func (c *probeCommand) probeService(ctx context.Context, where string) error {
 	if err != nil {
 		return usage(err)
 	}
-	options, err := probe.Options{Targets: []probe.Target{target}, Longest: c.lasts}.Checked()
+	options := probe.Options{Targets: []probe.Target{target}, Longest: c.lasts}
+	options, err = options.Checked()
 	if err != nil {
 		return usage(err)
 	}
@@ -179,7 +180,8 @@ func (c *probeCommand) service(text string) (probe.Target, error) {
 
 // unescape interprets the escapes of a Go string.
 func unescape(text string) ([]byte, error) {
-	plain, err := strconv.Unquote(`"` + strings.ReplaceAll(text, `"`, `\x22`) + `"`)
+	withoutQuotes := strings.ReplaceAll(text, `"`, `\x22`)
+	plain, err := strconv.Unquote(`"` + withoutQuotes + `"`)
 	if err != nil {
 		return nil, fmt.Errorf(`%q: invalid escape (valid are \\, \r, \n, \t and \x00)`, text)
 	}
@@ -191,5 +193,6 @@ func (c *probeCommand) probed(r report.Clients, err error) error {
 	if err != nil {
 		return err
 	}
-	return c.print(r, r.Text(), r.Lost() == 0 && len(r.Blind) == 0 && r.Broken() == 0)
+	flawless := r.Lost() == 0 && len(r.Blind) == 0 && r.Broken() == 0
+	return c.print(r, r.Text(), flawless)
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,7 +23,7 @@ func newDrillReport(out output) *cobra.Command {
 			"drill or another report shows.",
 		Example: "  haldir drill report\n  haldir drill report --html drill.html",
 		RunE: func(_ *cobra.Command, args []string) error {
-			r, err := history.Report(c.stateDir, strings.Join(args, ""))
+			r, err := history.Report(c.stateDir, optionalArgument(args))
 			if err != nil {
 				return usage(err)
 			}
@@ -77,7 +76,8 @@ lists the failure as a problem. haldir events shows who acknowledged it.`,
 			if err := history.Accept(c.stateDir, operator(), time.Now()); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.stdout, "accepted: the drill %s of %s\n", failed.Fault, failed.At.Local().Format(time.DateTime))
+			at := failed.At.Local().Format(time.DateTime)
+			fmt.Fprintf(c.stdout, "accepted: the drill %s of %s\n", failed.Fault, at)
 			err = c.client().NoteDrill(cmd.Context(), api.DrillNote{Fault: failed.Fault, What: "accepted"})
 			if errors.Is(err, api.ErrNotRunning) {
 				return nil // without a daemon there is no journal

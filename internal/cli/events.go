@@ -81,19 +81,20 @@ func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) e
 	if api.Missing(err) {
 		return c.storedEvents(request.Since, err)
 	}
-	return cmp.Or(err, c.printEvents(result.Events))
+	printErr := c.printEvents(result.Events)
+	return cmp.Or(err, printErr)
 }
 
-// storedEvents prints the events on disk. The parameter silent is the error that explains why the daemon did not
-// answer.
-func (c *eventsCommand) storedEvents(since time.Time, silent error) error {
+// storedEvents prints the events on disk. The parameter daemonErr explains why the daemon did not answer.
+func (c *eventsCommand) storedEvents(since time.Time, daemonErr error) error {
 	events, err := journal.Read(journal.Path(c.stateDir))
 	if len(events) == 0 {
-		return errors.Join(silent, err)
+		return errors.Join(daemonErr, err)
 	}
-	fmt.Fprintf(c.stderr, "%v. It has stored these events:\n", silent)
+	fmt.Fprintf(c.stderr, "%v. It has stored these events:\n", daemonErr)
 	events = slices.DeleteFunc(events, func(e journal.Event) bool { return e.At.Before(since) })
-	return cmp.Or(c.printEvents(events), err)
+	printErr := c.printEvents(events)
+	return cmp.Or(printErr, err)
 }
 
 // follow prints events until it is interrupted. It survives restarts of the daemon, because the IDs of
@@ -127,9 +128,12 @@ func (c *eventsCommand) follow(ctx context.Context, request api.EventsRequest) e
 // printEvents prints the events sorted by time. The journal's own order can differ, because a notification is written
 // only when it has ended.
 func (c *eventsCommand) printEvents(events []journal.Event) error {
-	byTime := slices.SortedStableFunc(slices.Values(events), func(a, b journal.Event) int { return a.At.Compare(b.At) })
+	byTime := slices.Clone(events)
+	slices.SortStableFunc(byTime, func(a, b journal.Event) int { return a.At.Compare(b.At) })
 	for _, e := range byTime {
-		if err := c.printItem(e, fmt.Sprintf("%s  %s\n", e.At.Local().Format("2006-01-02 15:04:05.000"), e)); err != nil {
+		at := e.At.Local().Format("2006-01-02 15:04:05.000")
+		text := fmt.Sprintf("%s  %s\n", at, e)
+		if err := c.printItem(e, text); err != nil {
 			return err
 		}
 	}

@@ -37,13 +37,14 @@ func (e *statusError) Unwrap() error { return e.err }
 // problem ends a command with status 1, unless err is nil or has a status already. It is applied to the result of every
 // command. A missing permission is a usage error, because it reveals nothing about the host.
 func problem(err error) error {
-	switch _, decided := errors.AsType[*statusError](err); {
-	case err == nil, decided:
+	_, hasStatus := errors.AsType[*statusError](err)
+	switch {
+	case err == nil, hasStatus:
 		return err
 	case errors.Is(err, fs.ErrPermission):
 		return usage(err)
 	}
-	return &statusError{exitProblem, prefixed(err)}
+	return &statusError{code: exitProblem, err: prefixed(err)}
 }
 
 // usage ends a command with status 2, or successfully if err is nil.
@@ -51,7 +52,7 @@ func usage(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &statusError{exitUsage, prefixed(err)}
+	return &statusError{code: exitUsage, err: prefixed(err)}
 }
 
 func usagef(format string, args ...any) error { return usage(fmt.Errorf(format, args...)) }

@@ -48,7 +48,9 @@ Exit status 0: the successor is master and this node has removed the addresses.
 			result, err := c.client().Failover(cmd.Context(), request)
 			outcome := c.printFailover(result, err)
 			if wait && err == nil {
-				return cmp.Or(c.awaitLinger(cmd.Context(), c.client(), ""), outcome)
+				if err := c.awaitLinger(cmd.Context(), c.client(), ""); err != nil {
+					return err
+				}
 			}
 			return outcome
 		},
@@ -74,7 +76,10 @@ over.
 Exit status 0: each virtual router is on its preferred node. 1: some are not, or
 there was nothing to do; the message has the reason.`,
 		Example: "  haldir failback",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return c.printFailover(c.client().Failback(cmd.Context())) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			result, err := c.client().Failback(cmd.Context())
+			return c.printFailover(result, err)
+		},
 	}, c.addSocket, c.addJSON)
 }
 
@@ -94,5 +99,6 @@ func (c *failoverCommand) printFailover(result api.FailoverResult, err error) er
 // needsForce reports whether some virtual routers were not moved, and --force would move all of them.
 func needsForce(all []api.Handover) bool {
 	failed := slicesx.Filter(all, func(h api.Handover) bool { return h.Problem != "" })
-	return len(failed) > 0 && !slices.ContainsFunc(failed, func(h api.Handover) bool { return !h.NeedsForce })
+	otherProblem := slices.ContainsFunc(failed, func(h api.Handover) bool { return !h.NeedsForce })
+	return len(failed) > 0 && !otherProblem
 }

@@ -28,7 +28,8 @@ type configFlags struct{ config source.File }
 func (f *configFlags) addConfig(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&f.config.Path, "config", "c", defaultConfig,
 		"configuration file; haldir.toml includes the files conf.d/*.toml next to it")
-	if !strings.Contains(cmd.Use, " ") {
+	hasArguments := strings.Contains(cmd.Use, " ")
+	if !hasArguments {
 		f.takesFile(cmd)
 	}
 	cmd.Flags().StringVar(&f.config.Node, "node", "", "name of this node (default: [node] name, or the short host name)")
@@ -77,7 +78,7 @@ func (f *daemonFlags) drillNode() *drill.Node {
 }
 
 func sameFile(a, b string) bool {
-	real := func(path string) string {
+	resolve := func(path string) string {
 		path = load.Main(path)
 		if found, err := filepath.EvalSymlinks(path); err == nil {
 			path = found
@@ -85,5 +86,5 @@ func sameFile(a, b string) bool {
 		path, _ = filepath.Abs(path)
 		return path
 	}
-	return real(a) == real(b)
+	return resolve(a) == resolve(b)
 }

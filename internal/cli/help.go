@@ -25,6 +25,8 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	width := cmp.Or(columns(w), helpWidth)
-	description := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))
-	_, _ = io.WriteString(w, description+"\n\n"+render.Fit(cmd.UsageString(), width))
+	description := cmp.Or(cmd.Long, cmd.Short)
+	description = render.Paragraphs(description, min(width, helpWidth))
+	usage := render.Fit(cmd.UsageString(), width)
+	_, _ = io.WriteString(w, description+"\n\n"+usage)
 }

@@ -36,13 +36,16 @@ func (f *hostFlags) readHost(
 	} else if err != nil {
 		return in, nil, err
 	}
-	in.Host = facts.Read(ctx, facts.Wants{WaysTo: append(waysTo, doctor.RealServers(in.Config)...)})
+
+	waysTo = append(waysTo, doctor.RealServers(in.Config)...)
+	in.Host = facts.Read(ctx, facts.Wants{WaysTo: waysTo})
 	in.Host.ReadModules(doctor.Modules(in)...)
+
 	status, err := f.client().Status(ctx)
 	switch {
 	case err == nil:
 		in.Status = &status
-	case !errors.Is(err, api.ErrNotRunning) || (in.Config != nil && isNode(in.Config)):
+	case !errors.Is(err, api.ErrNotRunning), in.Config != nil && isNode(in.Config):
 		unknown = append(unknown, facts.Unknown{What: "the daemon's state", Reason: err.Error()})
 	}
 	return in, unknown, nil
@@ -61,7 +64,9 @@ func segmentOf(h *facts.Host, addr netip.Addr, given string) (string, error) {
 	// interface whose network contains the address.
 	for _, a := range h.Addresses {
 		link, _ := h.Link(a.Interface)
-		if a.Prefix.Contains(addr) && !link.Loopback && !link.NoARP && !addr.IsLinkLocalUnicast() {
+		usesARP := !link.Loopback && !link.NoARP
+		onLink := a.Prefix.Contains(addr) && !addr.IsLinkLocalUnicast()
+		if usesARP && onLink {
 			return a.Interface, nil
 		}
 	}
@@ -90,7 +95,10 @@ func addressesOf(ifname string) (all []netip.Prefix) {
 // isNode reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file names no
 // nodes.
 func isNode(cfg *config.Config) bool {
-	return cfg.Elects() || (cfg.Directs() && len(servedHere(cfg)) == 0)
+	if cfg.Elects() {
+		return true
+	}
+	return cfg.Directs() && len(servedHere(cfg)) == 0
 }
 
 // servedHere returns the services of which this host is a real server.
@@ -98,7 +106,8 @@ func servedHere(cfg *config.Config) []config.Service {
 	addresses, _ := load.HostAddresses() // if they are unknown, nothing is claimed
 	return slicesx.Filter(cfg.Services, func(s config.Service) bool {
 		for _, a := range addresses {
-			if slices.ContainsFunc(s.RemoteServers(), func(r config.Real) bool { return r.Address == a.Prefix.Addr() }) {
+			hasAddress := func(r config.Real) bool { return r.Address == a.Prefix.Addr() }
+			if slices.ContainsFunc(s.RemoteServers(), hasAddress) {
 				return true
 			}
 		}

@@ -83,8 +83,10 @@ func (c *importCommand) importKeepalived(args []string) error {
 			return usagef(
 				"%s: which node does this file belong to? With several files use NODE=FILE, as in lvs1=%s", arg, arg)
 		}
-		if n, err := strconv.ParseUint(file, 10, 8); err == nil && n > 0 && node != "" {
-			sources[i] = keepalived.Source{Node: node, Priority: int(n)}
+		priority, err := strconv.ParseUint(file, 10, 8)
+		isPriority := err == nil && priority > 0
+		if isPriority && node != "" {
+			sources[i] = keepalived.Source{Node: node, Priority: int(priority)}
 			continue
 		}
 		path, err := filepath.Abs(file)
@@ -99,14 +101,15 @@ func (c *importCommand) importKeepalived(args []string) error {
 			Refused: script.SafeCommand,
 		}
 	}
-	return c.printImport(keepalived.Import(os.DirFS("/"), sources))
+	result, err := keepalived.Import(os.DirFS("/"), sources)
+	return c.printImport(result, err)
 }
 
 func (c *importCommand) printImport(result *keepalived.Result, err error) error {
 	if result != nil {
 		render.PrintNotes(c.stderr, result.Notes)
-		if _, broken := io.WriteString(c.stdout, result.Text); broken != nil {
-			return broken
+		if _, writeErr := io.WriteString(c.stdout, result.Text); writeErr != nil {
+			return writeErr
 		}
 	}
 	if errors.Is(err, keepalived.ErrSample) || errors.Is(err, keepalived.ErrNothing) {

@@ -33,8 +33,11 @@ QEMU, and installs what that needs on Debian.`,
 
 // labRunsHere reports whether this kernel has what the lab needs.
 func labRunsHere(ctx context.Context, spec lab.Spec) bool {
-	_, inside := guest.Inside()
-	return inside || spec.Lab.Forward == lab.ForwardNone || !guest.Needed(ctx)
+	if _, inside := guest.Inside(); inside {
+		return true
+	}
+	needsIPVS := spec.Lab.Forward != lab.ForwardNone
+	return !needsIPVS || !guest.Needed(ctx)
 }
 
 // guestLab is a lab in a guest kernel.
@@ -52,18 +55,26 @@ func (l *guestLab) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("finding this program: %w", err)
 	}
-	steps := []guest.Step{{Args: append([]string{guest.Self(self)}, l.args...)}}
+	command := append([]string{guest.Self(self)}, l.args...)
+	steps := []guest.Step{{Args: command}}
 	if l.report != nil {
 		if err := l.files.AddProgram("cat"); err != nil {
 			return err
 		}
 		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
 	}
-	out := &struct{ io.Writer }{os.Stdout}
-	errOut := &struct{ io.Writer }{os.Stderr}
-	results, err := guest.RunAll(ctx, guest.Options{
-		Env: guest.Environment(), Files: l.files, Begin: l.begin,
-		Stdout: out, Stderr: errOut, Progress: l.progress, Timeout: labTimeout,
+
+	type redirectable struct{ io.Writer }
+	out := &redirectable{os.Stdout}
+	errOut := &redirectable{os.Stderr}
+	options := guest.Options{
+		Env:      guest.Environment(),
+		Files:    l.files,
+		Begin:    l.begin,
+		Stdout:   out,
+		Stderr:   errOut,
+		Progress: l.progress,
+		Timeout:  labTimeout,
 		OnStart: func(step guest.Step) {
 			l.started = true
 			if step.Name == labReport { // a failed demonstration writes no report
@@ -71,7 +82,8 @@ func (l *guestLab) run(ctx context.Context) error {
 				errOut.Writer = io.Discard
 			}
 		},
-	}, steps)
+	}
+	results, err := guest.RunAll(ctx, options, steps)
 	switch {
 	case errors.Is(err, context.Canceled):
 		return &statusError{code: exitProblem}

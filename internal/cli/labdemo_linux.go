@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -61,13 +60,14 @@ With --forward, show only that mode.`,
 			if _, err := os.Stat(filepath.Dir(page)); err != nil {
 				return usagef("writing the report: %w", err)
 			}
-			reports, shown := c.labDemo(cmd.Context(), specs, page != "")
+
+			reports, demoErr := c.labDemo(cmd.Context(), specs, page != "")
 			if page != "" && len(reports) > 0 {
-				if err := c.writeDemo(page, reports); err != nil && shown == nil {
+				if err := c.writeDemo(page, reports); err != nil && demoErr == nil {
 					return fmt.Errorf("writing the report: %w", err)
 				}
 			}
-			return shown
+			return demoErr
 		},
 	}
 	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun, nat or snat")
@@ -103,14 +103,17 @@ func (c *labDemoCommand) labDemo(
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	var second *guestDemo
-	if last := len(parts) - 1; !labRunsHere(ctx, parts[last]) {
-		second = bootDemo(ctx, parts[last], reported, last > 0)
+	last := len(parts) - 1
+	if !labRunsHere(ctx, parts[last]) {
+		background := len(parts) > 1
+		second = bootDemo(ctx, parts[last], reported, background)
 		defer func() {
 			stop() // ends the guest if an earlier part has failed
 			_ = second.running.Wait()
 		}()
 		parts = parts[:last]
 	}
+
 	for _, spec := range parts {
 		if err := privilege.Check(); err != nil {
 			return nil, usage(err)
@@ -130,11 +133,13 @@ func (c *labDemoCommand) labDemo(
 			return reports, err
 		}
 	}
+
 	if second == nil {
 		return reports, nil
 	}
 	more, err := second.show()
-	if err != nil && len(parts) > 0 && !second.lab.started && ctx.Err() == nil {
+	noGuest := err != nil && !second.lab.started && ctx.Err() == nil
+	if noGuest && len(parts) > 0 {
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). "+
 			"To try again: %s lab demo --forward %s\n",
@@ -184,8 +189,12 @@ func (d *guestDemo) show() (reports []report.Report, err error) {
 	fmt.Println()
 	close(d.begin)
 	err = d.running.Wait()
-	if broken := json.Unmarshal(d.report.Bytes(), &reports); broken != nil && d.report.Len() > 0 {
-		err = cmp.Or(err, fmt.Errorf("reading the report of the guest: %w", broken))
+	if d.report.Len() == 0 {
+		return nil, err
+	}
+	decodeErr := json.Unmarshal(d.report.Bytes(), &reports)
+	if err == nil && decodeErr != nil {
+		err = fmt.Errorf("reading the report of the guest: %w", decodeErr)
 	}
 	return reports, err
 }

@@ -30,7 +30,11 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 			ctx, stop := interruptible(cmd.Context())
 			defer stop()
 			if !labRunsHere(ctx, spec) {
-				inGuest := guestLab{args: labArguments(args[0]), files: guest.Files{labFile: args[0]}, progress: guest.ShowProgress}
+				inGuest := guestLab{
+					args:     labArguments(args[0]),
+					files:    guest.Files{labFile: args[0]},
+					progress: guest.ShowProgress,
+				}
 				return inGuest.run(ctx)
 			}
 			if err := privilege.Check(); err != nil {

@@ -25,7 +25,8 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 		if err == nil && !lingers {
 			return nil
 		}
-		if first && !o.json && !terminal(o.stderr) {
+		announce := first && !o.json
+		if announce && !isTerminal(o.stderr) { // a terminal shows the progress line instead
 			o.say("%s", progress)
 		}
 		showProgress(o.stderr, progress)

@@ -49,7 +49,7 @@ reason.`,
 	run := func(cmd *cobra.Command, args []string) error {
 		request.On = cmd.Name() == "on"
 		request.For = api.Of(lasts)
-		request.Node = strings.Join(args, "")
+		request.Node = optionalArgument(args)
 		return c.run(cmd.Context(), request)
 	}
 	on := &cobra.Command{
@@ -62,7 +62,12 @@ reason.`,
 	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
 	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+", or no other node takes over")
 	on.Flags().BoolVar(&c.noWait, "no-wait", false, "do not wait for the connections that linger after the handover")
-	off := &cobra.Command{Use: "off [NODE]", Short: "Rejoin the election", Example: "  haldir maintenance off", RunE: run}
+	off := &cobra.Command{
+		Use:     "off [NODE]",
+		Short:   "Rejoin the election",
+		Example: "  haldir maintenance off",
+		RunE:    run,
+	}
 	off.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.AddCommand(withFlags(on, c.addSocket, c.addJSON), withFlags(off, c.addSocket, c.addJSON))
 	return cmd
@@ -76,7 +81,8 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	if !c.json {
 		fmt.Fprint(c.stdout, render.Handovers(result.Handovers))
 	}
-	if request.On && result.Done && !result.NoRouters && !c.noWait {
+	handedOver := request.On && result.Done && !result.NoRouters
+	if handedOver && !c.noWait {
 		if err := c.awaitLinger(ctx, c.client(), request.Node); err != nil {
 			return fmt.Errorf("in maintenance, but: %w", err)
 		}
@@ -84,7 +90,13 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	if c.json {
 		return c.print(result, "", result.Done)
 	}
+	return c.printOutcome(request, result)
+}
+
+// printOutcome prints the new state of the node, or returns why the request was not completed.
+func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result api.MaintenanceResult) error {
 	node := cmp.Or(request.Node, "this node")
+	anycast := render.AnycastMaintenance(result.Anycast, node, request.On)
 	switch {
 	case result.Later != "":
 		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request",
@@ -109,15 +121,13 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 		if result.NoRouters {
 			effect = "offers no address"
 		}
-		fmt.Fprintf(c.stdout, "%sin maintenance: %s %s until %s\n",
-			render.AnycastMaintenance(result.Anycast, node, true), node, effect, until)
+		fmt.Fprintf(c.stdout, "%sin maintenance: %s %s until %s\n", anycast, node, effect, until)
 	case result.WasOff:
 		fmt.Fprintln(c.stdout, "this node was not in maintenance")
 	case result.NoRouters:
-		fmt.Fprint(c.stdout, "maintenance ended: ", render.AnycastMaintenance(result.Anycast, node, false))
+		fmt.Fprint(c.stdout, "maintenance ended: ", anycast)
 	default:
-		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n%s",
-			node, render.AnycastMaintenance(result.Anycast, node, false))
+		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n%s", node, anycast)
 	}
 	return nil
 }

@@ -28,9 +28,14 @@ func newOrders(out output) []*cobra.Command {
 	simple := func(action, short, long string) *cobra.Command {
 		c := &orderCommand{output: out}
 		cmd := &cobra.Command{
-			Use: action + " SERVICE REAL", Short: short, Long: long, Example: "  haldir " + action + " web 192.0.2.11",
+			Use:     action + " SERVICE REAL",
+			Short:   short,
+			Long:    long,
+			Example: "  haldir " + action + " web 192.0.2.11",
 		}
-		return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error { return c.order(ctx, order) })
+		return c.newOrder(cmd, func(ctx context.Context, order api.Order, _ []string) error {
+			return c.order(ctx, order)
+		})
 	}
 	return []*cobra.Command{
 		newDrain(out),
@@ -84,8 +89,11 @@ the word "configured" instead of a number.`,
 // send sends an order, and warns if there are other nodes to which it does not apply.
 func (c *orderCommand) send(ctx context.Context, order api.Order) (api.Server, error) {
 	server, err := c.client().Order(ctx, order)
-	if err != nil || len(server.Others) > 0 || c.json {
+	if err != nil {
 		return server, err
+	}
+	if len(server.Others) > 0 || c.json {
+		return server, nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -107,9 +115,8 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 // reachedAllThatRun reports whether a command has reached every other node that runs. A node that is off follows when
 // it returns, but one that runs acts without the command in the meantime.
 func reachedAllThatRun(others []api.Partnership) bool {
-	return !slices.ContainsFunc(others, func(o api.Partnership) bool {
-		return o.Problem != "" && o.Problem != api.PartnerSilent
-	})
+	runsUnreached := func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }
+	return !slices.ContainsFunc(others, runsUnreached)
 }
 
 func newDrain(out output) *cobra.Command {
@@ -154,32 +161,40 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 	if err != nil {
 		return err
 	}
+
 	defer showProgress(c.stderr, "")
 	others := server.Others
-	most := uint32(0)
+	peak := uint32(0) // the largest number of connections so far
 	for {
 		d := server.Draining()
 		if d == nil {
 			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
 		}
 		elsewhere := !server.Master && len(server.Others) > 0
-		if missed := render.Missed(server.Others); elsewhere && d.Ended.IsZero() && missed != "" {
+		ended := !d.Ended.IsZero()
+		waitsForOther := elsewhere && !ended
+		missed := render.Missed(server.Others)
+		if waitsForOther && missed != "" {
 			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s",
 				server.Service, server.Real, missed)
 		}
-		if (!server.Master && !elsewhere) || !d.Ended.IsZero() {
+		nothingToWaitFor := !server.Master && !elsewhere
+		if nothingToWaitFor || ended {
 			showProgress(c.stderr, "")
 			server.Others = others
-			return c.print(server, render.Drained(server, *d), d.Left == 0 && reachedAllThatRun(others))
+			well := d.Left == 0 && reachedAllThatRun(others)
+			return c.print(server, render.Drained(server, *d), well)
 		}
-		most = max(most, server.Active+server.Inactive)
+
+		peak = max(peak, server.Active+server.Inactive)
 		if elsewhere {
 			progress := fmt.Sprintf("draining %s %s: waiting for the connections on the other node",
 				server.Service, server.Real)
 			showProgress(c.stderr, progress)
 		} else {
-			showProgress(c.stderr, render.DrainProgress(server, *d, most))
+			showProgress(c.stderr, render.DrainProgress(server, *d, peak))
 		}
+
 		if syncx.Sleep(ctx, drainPollInterval) != nil {
 			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
 		}

@@ -50,7 +50,8 @@ func (o *output) say(format string, args ...any) { fmt.Fprintf(o.stderr, format+
 // printItem prints one value of a stream, as one line of JSON or as text.
 func (o *output) printItem(v any, text string) error {
 	if o.json {
-		return json.NewEncoder(render.Raw(o.stdout)).Encode(v)
+		encoder := json.NewEncoder(render.Raw(o.stdout))
+		return encoder.Encode(v)
 	}
 	_, err := io.WriteString(o.stdout, text)
 	return err
@@ -59,20 +60,34 @@ func (o *output) printItem(v any, text string) error {
 // paint returns whether to colour the standard output.
 func (o *output) paint() render.Paint { return render.Paint(colourful(o.stdout)) }
 
-// terminal reports whether w is a terminal that can be redrawn.
-func terminal(w io.Writer) bool {
+// isTerminal reports whether w is a terminal that can be redrawn.
+func isTerminal(w io.Writer) bool {
 	file, ok := render.Raw(w).(*os.File)
-	return ok && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "dumb"
+	if !ok || !isTerminalFile(file) {
+		return false
+	}
+	return os.Getenv("TERM") != "dumb"
 }
+
+func isTerminalFile(file *os.File) bool { return term.IsTerminal(int(file.Fd())) }
+
+// A terminal that reports less than the minimum size is assumed to have the default size.
+const (
+	minLines       = 4
+	minColumns     = 20
+	defaultLines   = 24
+	defaultColumns = 80
+)
 
 // lines returns the height of a terminal, or 0 if w is not a terminal.
 func lines(w io.Writer) int {
-	if !terminal(w) {
+	if !isTerminal(w) {
 		return 0
 	}
-	_, height, err := term.GetSize(int(render.Raw(w).(*os.File).Fd()))
-	if err != nil || height < 4 {
-		return 24
+	file := render.Raw(w).(*os.File)
+	_, height, err := term.GetSize(int(file.Fd()))
+	if err != nil || height < minLines {
+		return defaultLines
 	}
 	return height
 }
@@ -80,12 +95,12 @@ func lines(w io.Writer) int {
 // columns returns the width of a terminal, or 0 if w is not a terminal.
 func columns(w io.Writer) int {
 	file, ok := render.Raw(w).(*os.File)
-	if !ok || !term.IsTerminal(int(file.Fd())) {
+	if !ok || !isTerminalFile(file) {
 		return 0
 	}
 	width, _, err := term.GetSize(int(file.Fd()))
-	if err != nil || width < 20 {
-		return 80
+	if err != nil || width < minColumns {
+		return defaultColumns
 	}
 	return width
 }
@@ -99,12 +114,13 @@ func fitted(w io.Writer) io.Writer {
 }
 
 // colourful reports whether w is a terminal and the user wants colours.
-func colourful(w io.Writer) bool { return terminal(w) && os.Getenv("NO_COLOR") == "" }
+func colourful(w io.Writer) bool { return isTerminal(w) && os.Getenv("NO_COLOR") == "" }
 
 // showProgress replaces the current line of a terminal; an empty text clears it. It prints nothing if w is not a
 // terminal.
 func showProgress(w io.Writer, text string) {
-	if terminal(w) {
-		fmt.Fprintf(render.Raw(w), "\r\x1b[K%.*s", columns(w)-1, text)
+	if isTerminal(w) {
+		const clearLine = "\r\x1b[K"
+		fmt.Fprintf(render.Raw(w), clearLine+"%.*s", columns(w)-1, text)
 	}
 }

@@ -35,7 +35,7 @@ func TestColoursNeedATerminal(t *testing.T) {
 			if got := colourful(test.w); got != test.want {
 				t.Errorf("colourful = %v, want %v", got, test.want)
 			}
-			if got := terminal(test.w); got != test.redraw {
+			if got := isTerminal(test.w); got != test.redraw {
 				t.Errorf("terminal = %v, want %v", got, test.redraw)
 			}
 		})

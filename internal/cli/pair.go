@@ -27,11 +27,9 @@ systemd, put the new line above the old one, and restart haldir on each node. Af
 that, remove the old line, and restart them again.`,
 		Example: "  haldir pair key > " + defaultKey + "\n  scp " + defaultKey + " lvs2:/etc/haldir/",
 		RunE: func(*cobra.Command, []string) error {
-			if file, ok := out.stdout.(*os.File); ok {
-				if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
-					if err := file.Chmod(0o600); err != nil {
-						return problem(fmt.Errorf("hiding the key from other users: %w", err))
-					}
+			if file, ok := regularFile(out.stdout); ok {
+				if err := file.Chmod(0o600); err != nil {
+					return problem(fmt.Errorf("hiding the key from other users: %w", err))
 				}
 			}
 			_, err := io.WriteString(out.stdout, secret.NewKey())
@@ -39,4 +37,14 @@ that, remove the old line, and restart them again.`,
 		},
 	})
 	return cmd
+}
+
+// regularFile returns w as a file, and whether it is a regular one.
+func regularFile(w io.Writer) (*os.File, bool) {
+	file, ok := w.(*os.File)
+	if !ok {
+		return nil, false
+	}
+	info, err := file.Stat()
+	return file, err == nil && info.Mode().IsRegular()
 }

@@ -55,11 +55,15 @@ else is changed.`, c.remove)
 func (c *realserverCommand) newCommand(
 	name, short, long string, run func(context.Context) error, flags ...func(*cobra.Command),
 ) *cobra.Command {
-	return withFlags(&cobra.Command{
-		Use: name, Short: short, Long: long,
+	cmd := &cobra.Command{
+		Use:     name,
+		Short:   short,
+		Long:    long,
 		Example: "  haldir realserver " + name,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return run(cmd.Context()) },
-	}, append(flags, c.addRunDir)...)
+	}
+	flags = append(flags, c.addRunDir)
+	return withFlags(cmd, flags...)
 }
 
 // state returns the settings that this host needs.
@@ -89,9 +93,16 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 	cluster := realserver.Cluster{VIPs: cfg.VIPs(), Directs: cfg.Elects() || len(cfg.VRRP) == 0}
 	for listen, service := range config.Listeners(cfg.Services) {
 		service := service.At(listen)
-		out := realserver.Service{Name: service.Name, Protocol: service.Protocol, Forward: service.Forward, Listen: listen,
-			Redirect: service.Redirect, Tunnel: realserver.Tunnel(service.Attributes.Tunnel)}
-		out.VIPs = slicesx.Filter(service.Addresses(), func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() })
+		out := realserver.Service{
+			Name:     service.Name,
+			Protocol: service.Protocol,
+			Forward:  service.Forward,
+			Listen:   listen,
+			Redirect: service.Redirect,
+			Tunnel:   realserver.Tunnel(service.Attributes.Tunnel),
+		}
+		sameFamily := func(vip netip.Addr) bool { return vip.Is4() == listen.Addr().Is4() }
+		out.VIPs = slicesx.Filter(service.Addresses(), sameFamily)
 		out.Real = slicesx.Map(service.Servers(), func(r config.Real) netip.AddrPort {
 			return netip.AddrPortFrom(r.Address, r.Port)
 		})

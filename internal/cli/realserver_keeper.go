@@ -46,7 +46,8 @@ leaves the host unchanged, and the next run continues from there.`,
 				return usagef("--drain %s: must not be negative", drain)
 			}
 			log := daemon.OpenLog(c.stderr, "realserver")
-			return afterLog(log, c.keep(cmd.Context(), log.Logger, leave, drain))
+			err := c.keep(cmd.Context(), log.Logger, leave, drain)
+			return afterLog(log, err)
 		},
 	}
 	cmd.Flags().BoolVar(&leave, "leave", false, "do not undo anything at the end")
@@ -74,7 +75,7 @@ func (c *realserverCommand) keep(ctx context.Context, log *slog.Logger, leave bo
 	runner := c.runner()
 	runner.Log = log
 	notify := func(state string) { daemon.NotifySystemd(runner.Log, state) }
-	watched, err := sd.SdWatchdogEnabled(false)
+	watchdogInterval, err := sd.SdWatchdogEnabled(false)
 	if err != nil {
 		runner.Log.Warn("cannot tell whether systemd expects heartbeats", "error", err)
 	}
@@ -98,12 +99,13 @@ func (c *realserverCommand) keep(ctx context.Context, log *slog.Logger, leave bo
 		Tell:      func(summary string) { notify("STATUS=" + oneLine(summary)) },
 		Reloading: func() { notify(sd.SdNotifyReloading + "\n" + sd.SdNotifyMonotonicUsec()) },
 		Alive: func() {
-			if watched > 0 {
+			if watchdogInterval > 0 {
 				notify(sd.SdNotifyWatchdog)
 			}
 		},
 		Draining: func() {
-			notify(fmt.Sprintf("%s\nEXTEND_TIMEOUT_USEC=%d", sd.SdNotifyStopping, (drain + stopMargin).Microseconds()))
+			timeout := drain + stopMargin
+			notify(fmt.Sprintf("%s\nEXTEND_TIMEOUT_USEC=%d", sd.SdNotifyStopping, timeout.Microseconds()))
 		},
 	}
 	return keeper.Run(ctx, reload)
@@ -134,28 +136,33 @@ func (c *realserverCommand) status(ctx context.Context) error {
 	if status.Findings, err = runner.Verify(ctx, state); err != nil {
 		return err
 	}
-	known := func(err error) bool {
-		if err != nil {
-			status.Unknown = append(status.Unknown, err.Error())
-		}
-		return err == nil
-	}
-	if all, err := runner.Kernel.Connections(ctx); known(err) {
+
+	addUnknown := func(err error) { status.Unknown = append(status.Unknown, err.Error()) }
+	if all, err := runner.Kernel.Connections(ctx); err != nil {
+		addUnknown(err)
+	} else {
 		status.Connections = new(state.Connections(all))
 	}
-	if running, err := supervisor.Locked(c.runDir, realserverLock); known(err) {
+	if running, err := supervisor.Locked(c.runDir, realserverLock); err != nil {
+		addUnknown(err)
+	} else {
 		status.Running = &running
 	}
-	if record, err := realserver.LoadRecord(c.runDir); known(err) && record.PID != 0 {
+	if record, err := realserver.LoadRecord(c.runDir); err != nil {
+		addUnknown(err)
+	} else if record.PID != 0 {
 		status.Keeper = &record
 	}
+
 	judgeServer(&status)
-	return c.print(status, render.Realserver(status, c.paint()), len(status.Problems)+len(status.Unknown) == 0)
+	well := len(status.Problems) == 0 && len(status.Unknown) == 0
+	return c.print(status, render.Realserver(status, c.paint()), well)
 }
 
 // judgeServer fills in the problems.
 func judgeServer(s *render.ServerStatus) {
-	if wrong := slicesx.Filter(s.Findings, func(f realserver.Finding) bool { return !f.OK }); len(wrong) > 0 {
+	wrong := slicesx.Filter(s.Findings, func(f realserver.Finding) bool { return !f.OK })
+	if len(wrong) > 0 {
 		s.Problems = append(s.Problems, phrase.Count(len(wrong), "item")+" not as desired")
 	}
 	if s.Running == nil || s.Keeper == nil {

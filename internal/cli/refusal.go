@@ -44,7 +44,9 @@ func (c *daemonCommand) forgetRefusal(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	if os.Getenv("NOTIFY_SOCKET") != "" && time.Since(info.ModTime()).Abs() < restartDelay {
+	underSystemd := os.Getenv("NOTIFY_SOCKET") != ""
+	age := time.Since(info.ModTime()).Abs()
+	if underSystemd && age < restartDelay {
 		reason, _ := os.ReadFile(c.refusalPath())
 		daemon.NotifySystemd(c.log.Logger, "STATUS=waiting after a failed start: "+oneLine(string(reason)))
 		_ = syncx.Sleep(ctx, refusalPause)

@@ -55,15 +55,18 @@ not match yet, or /run is full: then an earlier configuration returns if the dir
 process crashes. 2: refused, nothing was changed.`,
 		Example: "  haldir reload --dry-run\n  haldir reload\n  haldir reload --confirm 2m",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("confirm") && (confirm < api.MinConfirm || confirm > api.MaxConfirm) {
+			inRange := confirm >= api.MinConfirm && confirm <= api.MaxConfirm
+			if cmd.Flags().Changed("confirm") && !inRange {
 				return usagef("--confirm %v: must be between %v and %v", confirm, api.MinConfirm, api.MaxConfirm)
 			}
-			if file = cmp.Or(file, strings.Join(args, "")); file != "" {
+			file = cmp.Or(file, optionalArgument(args))
+			if file != "" {
 				if err := c.runsWith(cmd.Context(), file); err != nil {
 					return err
 				}
 			}
-			return c.reload(cmd.Context(), api.ReconfigureRequest{DryRun: dryRun, Confirm: api.Of(confirm), Pair: pair})
+			request := api.ReconfigureRequest{DryRun: dryRun, Confirm: api.Of(confirm), Pair: pair}
+			return c.reload(cmd.Context(), request)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change, without changing anything")
@@ -135,7 +138,8 @@ is waiting to be confirmed.`,
 			if result.Follows != "" {
 				text = "confirmed: this node now changes to the configuration of " + result.Follows
 			}
-			return c.print(result, text+"\n", len(result.Unstored) == 0 && reachedAllThatRun(result.Others))
+			well := len(result.Unstored) == 0 && reachedAllThatRun(result.Others)
+			return c.print(result, text+"\n", well)
 		},
 	}, c.addSocket, c.addJSON)
 }
@@ -160,7 +164,9 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if err != nil {
 		return requestError(err)
 	}
-	refused := len(result.Errors) > 0 || (!result.Applied && !request.DryRun)
+
+	notApplied := !result.Applied && !request.DryRun
+	refused := len(result.Errors) > 0 || notApplied
 	switch {
 	case c.json:
 		if err := render.PrintJSON(c.stdout, result); err != nil {
@@ -173,7 +179,8 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 		} else if !request.Previous {
 			last += "; the next start will read the files as they are now"
 		}
-		fmt.Fprintln(c.stderr, strings.Join(append(result.Errors, last), "\n"))
+		messages := append(result.Errors, last)
+		fmt.Fprintln(c.stderr, strings.Join(messages, "\n"))
 	default:
 		fmt.Fprint(c.stdout, render.Reload(request, result.ReloadResult))
 		render.PrintLines(c.stdout, "", result.Trackers...)
@@ -194,7 +201,8 @@ func (c *reloadCommand) tryNewTrackers(ctx context.Context) (trackers []string, 
 		return nil, nil
 	}
 	file := source.File{Path: status.Config.Path, Node: status.Node}
-	cfg, err := load.Files(file.Path, file.Options(false))
+	const asDirector = false
+	cfg, err := load.Files(file.Path, file.Options(asDirector))
 	if err != nil {
 		return nil, nil
 	}

@@ -106,20 +106,21 @@ type view struct {
 
 // format returns a status as text. It fails if the status lacks one of the names.
 func (c *statusCommand) format(s api.Status) (string, error) {
-	v := c.view
 	p := c.paint()
-	if len(v.names) > 0 {
-		var unknown []string
-		if s, unknown = only(s, v.names); len(unknown) > 0 {
+	if len(c.view.names) > 0 {
+		selected, unknown := only(s, c.view.names)
+		if len(unknown) > 0 {
 			return "", usagef("no virtual router, service, sync group or node is called %q", unknown[0])
 		}
-	} else if !v.all {
-		if terminal(c.stdout) {
-			s.Problems = render.FoldProblems(s.Problems)
-		}
-		return render.Overview(s, p), nil
+		return render.Status(selected, p), nil
 	}
-	return render.Status(s, p), nil
+	if c.view.all {
+		return render.Status(s, p), nil
+	}
+	if isTerminal(c.stdout) {
+		s.Problems = render.FoldProblems(s.Problems)
+	}
+	return render.Overview(s, p), nil
 }
 
 // fetchStatus asks the director for its status. If the director does not answer, the error names the
@@ -135,16 +136,22 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 		}
 		return status, c.explainRefusal(err)
 	}
-	silent := errors.Is(err, api.ErrNoDirector)
-	if err == nil || ctx.Err() != nil || (bounded.Err() == nil && !silent) {
+	if err == nil || ctx.Err() != nil {
 		return status, err
 	}
+	timedOut := bounded.Err() != nil
+	noDirector := errors.Is(err, api.ErrNoDirector)
+	if !timedOut && !noDirector {
+		return status, err
+	}
+
 	why := fmt.Sprintf("the director process did not answer within %v", statusTimeout)
-	if silent {
+	if noDirector {
 		why = api.ErrNoDirector.Error()
 	}
 	has := "this host has no virtual address"
-	switch ours, err := c.heldAddresses(ctx); {
+	ours, err := c.heldAddresses(ctx)
+	switch {
 	case err != nil:
 		has = err.Error()
 	case len(ours) > 0:
@@ -171,7 +178,9 @@ func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err e
 func (c *statusCommand) status(ctx context.Context) error {
 	status, err := c.fetchStatus(ctx)
 	if errors.Is(err, api.ErrNotRunning) && !c.json {
-		return cmp.Or(c.realServerStatus(ctx), err)
+		if notANode := c.realServerStatus(ctx); notANode != nil {
+			return notANode
+		}
 	}
 	if err != nil {
 		return err
@@ -180,8 +189,12 @@ func (c *statusCommand) status(ctx context.Context) error {
 	if err != nil && !c.json {
 		return err
 	}
-	return c.print(status, text+render.Outdated(status.Release, c.release), len(status.Problems)+len(status.Unknown) == 0)
+	text += render.Outdated(status.Release, c.release)
+	return c.print(status, text, allWell(status))
 }
+
+// allWell reports whether a status lists no problem and nothing unknown.
+func allWell(s api.Status) bool { return len(s.Problems) == 0 && len(s.Unknown) == 0 }
 
 // realServerStatus prints the state of a host that is a real server but not a node. Its error, which is nil on any
 // other host, names the nodes that know the status of the pair.
@@ -194,15 +207,16 @@ func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	server := &realserverCommand{c.output, configFlags{c.config}, c.daemonFlags}
+	server := &realserverCommand{output: c.output, configFlags: configFlags{c.config}, daemonFlags: c.daemonFlags}
 	_ = server.status(ctx) // with source NAT there is no setup to show
 	role := "not a node"
 	if cfg.Directs() {
 		role = "and haldir run is not running here"
 	}
+	nodes := strings.Join(cfg.Nodes(), " or ")
 	return fmt.Errorf("this host is a real server of %s, %s (remedy: run haldir status on %s; "+
 		"here, haldir realserver status and haldir doctor test this host)",
-		safetext.List(names), role, cmp.Or(strings.Join(cfg.Nodes(), " or "), "a node"))
+		safetext.List(names), role, cmp.Or(nodes, "a node"))
 }
 
 // Exit statuses of monitoring plugins.
@@ -222,17 +236,20 @@ func (c *statusCommand) monitor(ctx context.Context) error {
 		fmt.Fprintln(&b, "Unknown:", err)
 	} else {
 		b.WriteString(render.Verdict(status))
-		switch state := verdict.State(status.Pair.State); {
+		state := verdict.State(status.Pair.State)
+		switch {
 		case state == verdict.CutOff:
 		case !status.Pair.Served && state != verdict.Withdrawn:
 			code = pluginCritical
-		case state == verdict.OK && len(status.Problems)+len(status.Unknown) == 0:
+		case state == verdict.OK && allWell(status):
 			code = pluginOK
 		default:
 			code = pluginWarning
 		}
 	}
-	if _, err := io.WriteString(c.stdout, strings.TrimRight(b.String(), "\n")+"\n"); err != nil || code != pluginOK {
+	text := strings.TrimRight(b.String(), "\n") + "\n"
+	_, err = io.WriteString(c.stdout, text)
+	if err != nil || code != pluginOK {
 		return &statusError{code: code}
 	}
 	return nil
@@ -254,7 +271,8 @@ func (c *statusCommand) watch(ctx context.Context) error {
 		if width := columns(c.stdout); width > 0 {
 			text = render.Fit(text, width)
 		}
-		if _, err := io.WriteString(render.Raw(c.stdout), render.Redraw(text, lines(c.stdout))); err != nil {
+		text = render.Redraw(text, lines(c.stdout))
+		if _, err := io.WriteString(render.Raw(c.stdout), text); err != nil {
 			return err
 		}
 		_ = syncx.Sleep(ctx, time.Until(next))
@@ -279,6 +297,7 @@ func (c *statusCommand) checks(ctx context.Context) error {
 // match nothing.
 func only(s api.Status, names []string) (api.Status, []string) {
 	found := map[string]bool{}
+	// wanted also records in found which name has matched.
 	wanted := func(name string) bool {
 		common, _, _ := strings.Cut(name, "/")
 		for _, n := range names {
@@ -301,5 +320,7 @@ func only(s api.Status, names []string) (api.Status, []string) {
 	s.Sync = nil
 	s.ConnectionTable = nil
 	s.Drift = nil
-	return s, slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
+
+	unknown := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return found[n] })
+	return s, unknown
 }

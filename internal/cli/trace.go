@@ -72,6 +72,7 @@ func (c *traceCommand) run(cmd *cobra.Command, client, target string) error {
 	}
 	ctx, stop := interruptible(cmd.Context())
 	defer stop()
+
 	var unknown []facts.Unknown
 	in.Input, unknown, err = c.readHost(ctx, cmd.Flags().Changed("config"), in.Client.Addr(), in.Target.Addr())
 	if err != nil {
@@ -82,6 +83,7 @@ func (c *traceCommand) run(cmd *cobra.Command, client, target string) error {
 	if in.Connections, err = connectionsOf(ctx, in); err != nil {
 		unknown = append(unknown, facts.Unknown{What: "the connection table", Reason: err.Error()})
 	}
+
 	journey := trace.Predict(in)
 	for _, u := range slices.Concat(unknown, in.Host.Unknown) {
 		journey.Unknown = append(journey.Unknown, u.What+": "+u.Reason)
@@ -116,7 +118,9 @@ func (c *traceCommand) parse(client, target string) (in trace.Input, err error) 
 // lookForOwner looks for the station that has the virtual address, unless this host has the address itself.
 func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
 	for _, a := range in.Host.Has(in.Target.Addr()) {
-		if link, ok := in.Host.Link(a.Interface); ok && !link.Loopback && !link.NoARP {
+		link, ok := in.Host.Link(a.Interface)
+		usesARP := ok && !link.Loopback && !link.NoARP
+		if usesARP {
 			return nil
 		}
 	}
@@ -146,7 +150,10 @@ func connectionsOf(ctx context.Context, in trace.Input) ([]ipvsctl.Connection, e
 	defer cancel()
 	var list []ipvsctl.Connection
 	err := ipvsnl.Connections(ctx, func(c ipvsctl.Connection) bool {
-		if c.Virtual.Addr() == in.Target.Addr() && (c.Template() || c.Client.Addr() == in.Client.Addr()) {
+		if c.Virtual.Addr() != in.Target.Addr() {
+			return true
+		}
+		if c.Template() || c.Client.Addr() == in.Client.Addr() {
 			list = append(list, c)
 		}
 		return true
@@ -167,14 +174,18 @@ func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey tr
 			w.Ends = append(w.Ends, candidate.Real)
 		}
 	}
+	const macLength = 6
 	for _, l := range in.Host.Links {
-		if l.Up && !l.Loopback && len(l.MAC) == 6 && l.Master == 0 {
+		isEthernet := !l.Loopback && len(l.MAC) == macLength
+		hasMaster := l.Master != 0 // such as a bridge or a bond
+		if l.Up && isEthernet && !hasMaster {
 			w.Interfaces = append(w.Interfaces, l.Name)
 		}
 	}
 	if len(w.Interfaces) == 0 {
 		return errors.New("this host has no interface to capture on")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, c.wait)
 	defer cancel()
 	seen := 0

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -28,7 +27,7 @@ the previous values. It does not change services of other programs, nor the numb
 of open connections.`,
 		Example: "  haldir zero web\n  haldir zero --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return c.run(cmd.Context(), api.ZeroRequest{Service: strings.Join(args, "")})
+			return c.run(cmd.Context(), api.ZeroRequest{Service: optionalArgument(args)})
 		},
 	}, c.addSocket, c.addJSON)
 }

@@ -34,7 +34,7 @@ func paintAnycast(a api.AnycastStatus, text string, p Paint) string {
 	if a.State == "offered" && a.Reason == "" {
 		return p.good(text)
 	}
-	return p.middle(text)
+	return p.warning(text)
 }
 
 // renderAnycast shows every detail of an [[anycast]] block.
@@ -44,7 +44,7 @@ func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Pai
 		p.head(a.Name), state, Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
 	for _, address := range a.Addresses {
 		where := describeFact(address.Present,
-			p.good("on "+address.Interface), p.faint("not on "+address.Interface), p.middle("unknown"))
+			p.good("on "+address.Interface), p.faint("not on "+address.Interface), p.warning("unknown"))
 		fmt.Fprintf(b, "  %-22s %s\n", address.Address, where)
 	}
 	for _, t := range a.Trackers {
@@ -78,7 +78,8 @@ func describeAnycast(cfg *config.Config, a config.Anycast) string {
 		}
 	}
 	addresses := safetext.List(slicesx.Map(a.Addresses, netip.Addr.String))
-	when := strings.Join(causes[:len(causes)-1], ", ") + " or " + causes[len(causes)-1]
+	last := len(causes) - 1
+	when := strings.Join(causes[:last], ", ") + " or " + causes[last]
 	return fmt.Sprintf("anycast %q\n"+
 		"  Each node puts %s on %s, for BIRD or FRR to announce.\n"+
 		"  It withdraws %s, and then still accepts packets for %v.\n",

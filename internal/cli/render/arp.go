@@ -34,11 +34,12 @@ type Station struct {
 
 // Count returns how many hosts have the address.
 func (o Ownership) Count() int {
-	others := len(slicesx.Filter(o.Answers, func(a Station) bool { return !a.Own }))
-	if o.Here || others < len(o.Answers) {
-		return others + 1
+	others := slicesx.Filter(o.Answers, func(a Station) bool { return !a.Own })
+	ownAnswer := len(others) < len(o.Answers)
+	if o.Here || ownAnswer {
+		return len(others) + 1
 	}
-	return others
+	return len(others)
 }
 
 // Names lists the stations that have the address. The text changes when the address moves.
@@ -75,9 +76,9 @@ func Owners(o Ownership, p Paint) string {
 	}
 	switch n := o.Count(); {
 	case n == 0:
-		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("no host on %s has %s", o.Interface, o.Address)))
+		fmt.Fprintln(&b, p.badf("no host on %s has %s", o.Interface, o.Address))
 	case n > 1:
-		fmt.Fprintf(&b, "%s\n", p.bad(fmt.Sprintf("%d hosts have %s", n, o.Address)))
+		fmt.Fprintln(&b, p.badf("%d hosts have %s", n, o.Address))
 	}
 	return b.String()
 }

@@ -60,14 +60,19 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 	if !cfg.Elects() && len(serves) > 0 {
 		return sections(head, describeDuties(serves))
 	}
+
 	texts := []string{head}
 	for _, o := range elections {
 		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool { return v.Name == config.Block(o.VRRP) })
 		texts = append(texts, describeElection(o, cfg.Trackers(block)))
 	}
-	texts = append(texts, slicesx.Map(cfg.Anycast, func(a config.Anycast) string { return describeAnycast(cfg, a) })...)
+	for _, a := range cfg.Anycast {
+		texts = append(texts, describeAnycast(cfg, a))
+	}
+
 	needsClient := func(s config.Service) bool {
-		return !s.NAT() && len(s.RemoteServers()) > 0 && !cfg.IsAnycast(s.VRRP)
+		repliesDirectly := !s.NAT() && len(s.RemoteServers()) > 0
+		return repliesDirectly && !cfg.IsAnycast(s.VRRP)
 	}
 	if s, exists := slicesx.Find(cfg.Services, needsClient); exists {
 		texts = append(texts, fmt.Sprintf("Test service %q from a client: "+
@@ -80,7 +85,8 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 func describeDuties(serves []config.Service) string {
 	names := slicesx.Map(serves, func(s config.Service) string { return s.Name + " (" + s.Forward + ")" })
 	next := "haldir realserver apply sets it up; haldir realserver status shows its state."
-	if !slices.ContainsFunc(serves, func(s config.Service) bool { return !s.SNAT() }) {
+	needsSetup := slices.ContainsFunc(serves, func(s config.Service) bool { return !s.SNAT() })
+	if !needsSetup {
 		next = "It needs no setup."
 	}
 	return "It is a real server of " + strings.Join(names, ", ") + ".\n" + next + "\n"
@@ -89,11 +95,13 @@ func describeDuties(serves []config.Service) string {
 // describeElection shows which node takes over when, and what the trackers do.
 func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 	head := fmt.Sprintf("virtual router %q, one advert every %v\n", o.VRRP, o.Interval)
-	if leader, exists := slicesx.Find(trackers, func(t config.Tracker) bool { return t.Leader }); exists {
+	leader, hasLeader := slicesx.Find(trackers, func(t config.Tracker) bool { return t.Leader })
+	if hasLeader {
 		rule := "  The leader is the node on which " + leader.Name() + " is up.\n" +
 			"  Only the leader has the addresses, whatever its priority.\n"
 		return sections(head+rule, trackerEffects(o, leader.Name()))
 	}
+
 	t := newTable("  ", "node", "priority", "if it fails", "if it hands over")
 	for _, n := range o.Nodes {
 		name := cmp.Or(n.Node, "(every node)")
@@ -103,9 +111,12 @@ func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 			continue
 		}
 		within := cmp.Or(n.Taker, "the node with the higher address") + " takes over within "
-		t.add(name, priority, within+simulate.RoundUp(n.Crash).String(), within+simulate.RoundUp(n.Planned).String())
+		ifFails := within + simulate.RoundUp(n.Crash).String()
+		ifHandsOver := within + simulate.RoundUp(n.Planned).String()
+		t.add(name, priority, ifFails, ifHandsOver)
 	}
-	return sections(head+t.text(false)+"  "+normalMaster(o)+"\n", trackerEffects(o, ""))
+	nodes := head + t.text(noColour) + "  " + normalMaster(o) + "\n"
+	return sections(nodes, trackerEffects(o, ""))
 }
 
 // normalMaster describes which node is master while all nodes are up.
@@ -139,13 +150,15 @@ func trackerEffects(o simulate.Outcome, leader string) string {
 		}
 		t.add(e.Tracker, effect)
 	}
+
 	var ranges []string
 	for _, n := range o.Nodes {
 		if r := n.PriorityRange; r.Low != r.High {
-			ranges = append(ranges, fmt.Sprintf("%d..%d on %s", r.Low, r.High, cmp.Or(n.Node, "every node")))
+			node := cmp.Or(n.Node, "every node")
+			ranges = append(ranges, fmt.Sprintf("%d..%d on %s", r.Low, r.High, node))
 		}
 	}
-	return t.text(false) + phrase.IfSet("  The priority can be %s.\n", phrase.Join(ranges...))
+	return t.text(noColour) + phrase.IfSet("  The priority can be %s.\n", phrase.Join(ranges...))
 }
 
 // PrintPools prints the pool of each listener as a table.
@@ -154,7 +167,8 @@ func PrintPools(w io.Writer, candidates []desired.Candidate, p Paint) {
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	head := ""
 	for _, c := range candidates {
-		if title := fmt.Sprintf("service %q at %s", c.Service, c.Listen); title != head {
+		title := fmt.Sprintf("service %q at %s", c.Service, c.Listen)
+		if title != head {
 			head = title
 			fmt.Fprintf(table, "\n%s\n", title) // a line without tabs starts new columns
 		}
@@ -163,7 +177,7 @@ func PrintPools(w io.Writer, candidates []desired.Candidate, p Paint) {
 		case c.Health == healthcheck.Down:
 			verdict = p.bad("out")
 		case !c.In():
-			verdict = p.middle("unknown")
+			verdict = p.warning("unknown")
 		}
 		fmt.Fprintf(table, "  %s\t%s\tweight %d\t%s\n", c.Real, verdict, c.Weight, reasons(c))
 	}

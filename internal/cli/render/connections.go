@@ -24,8 +24,14 @@ type Connection struct {
 // ConnectionOf converts an entry of the kernel's table.
 func ConnectionOf(c ipvsctl.Connection) Connection {
 	return Connection{
-		Protocol: phrase.IfSet("%s", c.Protocol), Client: c.Client, Virtual: c.Virtual, Real: c.Dest, State: c.State,
-		Expires: int(c.Expires / time.Second), Template: c.Template(), Learned: c.Learned,
+		Protocol: phrase.IfSet("%s", c.Protocol),
+		Client:   c.Client,
+		Virtual:  c.Virtual,
+		Real:     c.Dest,
+		State:    c.State,
+		Expires:  int(c.Expires / time.Second),
+		Template: c.Template(),
+		Learned:  c.Learned,
 	}
 }
 

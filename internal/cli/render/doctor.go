@@ -26,6 +26,10 @@ func Doctor(e Examination, p Paint) string {
 	if e.Node != "" {
 		fmt.Fprintf(&b, "%s  %s\n", p.head(e.Node), p.faint(role))
 	}
+
+	detail := func(label, text string) {
+		fmt.Fprintf(&b, "         %s  %s\n", p.faintf("%-11s", label), text)
+	}
 	faults := 0
 	for _, f := range e.Findings {
 		mark := p.faint("note   ")
@@ -34,29 +38,31 @@ func Doctor(e Examination, p Paint) string {
 			mark = p.bad("FAULT  ")
 			faults++
 		case doctor.Warning:
-			mark = p.middle("warning")
+			mark = p.warning("warning")
 		}
 		fmt.Fprintf(&b, "\n%s  %s: %s\n", mark, p.head(f.ID), f.Title)
-		for _, line := range [][2]string{{"evidence", f.Evidence}, {"consequence", f.Consequence}, {"remedy", f.Remedy}} {
-			fmt.Fprintf(&b, "         %s  %s\n", p.faint(fmt.Sprintf("%-11s", line[0])), line[1])
-		}
+		detail("evidence", f.Evidence)
+		detail("consequence", f.Consequence)
+		detail("remedy", f.Remedy)
 	}
 	if len(e.Findings) > 0 {
 		b.WriteByte('\n')
 	}
+
 	for _, u := range e.Unknown {
-		fmt.Fprintf(&b, "%s  %s: %s\n", p.middle("unknown"), u.What, u.Reason)
+		fmt.Fprintf(&b, "%s  %s: %s\n", p.warning("unknown"), u.What, u.Reason)
 	}
 	if d := e.Daemon; d != nil {
 		PrintLines(&b, p.bad("daemon ")+"  ", d.Problems...)
 		PrintLines(&b, p.head("next   ")+"  ", d.Next)
 	}
+
 	switch {
 	case faults > 0:
 		fmt.Fprintf(&b, "%s\n", p.bad(phrase.Count(faults, "fault")))
 	case e.Daemon != nil:
 		reported := phrase.Count(len(e.Daemon.Problems), "problem")
-		fmt.Fprintf(&b, "%s\n", p.middle("no faults on this host, but the daemon reports "+reported))
+		fmt.Fprintf(&b, "%s\n", p.warning("no faults on this host, but the daemon reports "+reported))
 	case len(e.Findings) > 0:
 		fmt.Fprintf(&b, "%s, but %d to consider\n", p.good("no faults"), len(e.Findings))
 	default:

@@ -13,7 +13,8 @@ import (
 func DrillPlan(p drill.Plan, b report.Budget, measured bool) string {
 	var text strings.Builder
 	addf := func(format string, args ...any) { fmt.Fprintf(&text, "  "+format+"\n", args...) }
-	fault := strings.Join(append([]string{p.Fault}, p.Target...), " ")
+	words := append([]string{p.Fault}, p.Target...)
+	fault := strings.Join(words, " ")
 	peers := strings.Join(p.Peers, " or ")
 	fmt.Fprintf(&text, "Drill %s on %s, while %s can take over:\n", fault, p.Node, peers)
 	addf("%s", p.What)

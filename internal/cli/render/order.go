@@ -14,7 +14,8 @@ import (
 // Server returns the overrides of a server and its state in the kernel.
 func Server(server api.Server) string {
 	parts := slicesx.Map(server.Overrides, api.Override.String)
-	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, cmp.Or(phrase.Join(parts...), "as configured"))
+	overrides := cmp.Or(phrase.Join(parts...), "as configured")
+	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, overrides)
 	if !server.Changed {
 		text += ", unchanged"
 	}
@@ -39,10 +40,12 @@ func Others(all []api.Partnership) (text string) {
 }
 
 // OnlyHere returns the warning that a command changes only this node, or an empty string if there is no other node. The
-// parameter meant is true if the operator asked for that.
-func OnlyHere(s api.Status, meant bool) string {
-	others := strings.Join(slicesx.Filter(s.Pair.Nodes, func(n string) bool { return n != s.Node }), " and ")
-	if others == "" && len(s.Anycast) > 0 && !meant {
+// parameter intended is true if the operator asked for that.
+func OnlyHere(s api.Status, intended bool) string {
+	otherNodes := slicesx.Filter(s.Pair.Nodes, func(n string) bool { return n != s.Node })
+	others := strings.Join(otherNodes, " and ")
+	mayHaveUnknownNodes := others == "" && len(s.Anycast) > 0
+	if mayHaveUnknownNodes && !intended {
 		return fmt.Sprintf("warning: this applies only to %s "+
 			"(remedy: repeat the command on each node that offers the address)\n", s.Node)
 	}
@@ -50,7 +53,7 @@ func OnlyHere(s api.Status, meant bool) string {
 		return ""
 	}
 	text := fmt.Sprintf("warning: this applies only to %s, not to %s, which may take over", s.Node, others)
-	if !meant {
+	if !intended {
 		text += " (remedy: repeat the command there; with a key from haldir pair key, one command applies to both)"
 	}
 	return text + "\n"
@@ -59,7 +62,8 @@ func OnlyHere(s api.Status, meant bool) string {
 // Missed lists the other directors that a command has not reached, with the reasons. It is empty if there are none.
 func Missed(all []api.Partnership) string {
 	missed := slicesx.Filter(all, func(o api.Partnership) bool { return o.Problem != "" })
-	return strings.Join(slicesx.Map(missed, func(o api.Partnership) string { return o.Node + ": " + o.Problem }), "; ")
+	reasons := slicesx.Map(missed, func(o api.Partnership) string { return o.Node + ": " + o.Problem })
+	return strings.Join(reasons, "; ")
 }
 
 // aboutOther returns a clause about another director. It uses the text in done if that director has followed, and
@@ -74,7 +78,8 @@ func aboutOther(o api.Partnership, done, missed string) string {
 // Drained describes the result of a drain.
 func Drained(server api.Server, d api.Override) string {
 	how := "gets no new connections; this node does not have the address, so there are none to wait for"
-	switch took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits); {
+	took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits)
+	switch {
 	case d.Left > 0:
 		how = fmt.Sprintf("removed after %s; %s cut", took, phrase.Count(int(d.Left), "connection"))
 	case !d.Ended.IsZero():
@@ -86,14 +91,20 @@ func Drained(server api.Server, d api.Override) string {
 // DrainProgress returns the progress line of a drain. The parameter most is the largest number of connections so far.
 func DrainProgress(server api.Server, d api.Override, most uint32) string {
 	const width = 20
-	now := server.Active + server.Inactive
+	open := server.Active + server.Inactive
 	done := width
 	if most > 0 {
-		done = int(uint64(width) * uint64(most-now) / uint64(most))
+		closed := uint64(most - open)
+		done = int(width * closed / uint64(most))
 	}
-	left := cmp.Or(phrase.IfSet("%s left", elapsed(server.At, d.Until)), "no deadline")
-	return fmt.Sprintf("draining %s %s [%s%s] %d active, %d inactive, %s", server.Service, server.Real,
-		strings.Repeat("=", done), strings.Repeat(" ", width-done), server.Active, server.Inactive, left)
+	bar := strings.Repeat("=", done) + strings.Repeat(" ", width-done)
+
+	left := "no deadline"
+	if remaining := elapsed(server.At, d.Until); remaining != "" {
+		left = remaining + " left"
+	}
+	return fmt.Sprintf("draining %s %s [%s] %d active, %d inactive, %s",
+		server.Service, server.Real, bar, server.Active, server.Inactive, left)
 }
 
 // renderOverride returns an override with its author, age and reason.
@@ -110,9 +121,9 @@ func renderOverride(o api.Override, now time.Time) string {
 
 func renderLeaving(b *strings.Builder, leaving []api.LeavingStatus, now time.Time, p Paint) {
 	for _, l := range leaving {
-		state := p.middle(fmt.Sprintf("%-9s", "leaving"))
+		state := p.warning(fmt.Sprintf("%-9s", "leaving"))
 		left := phrase.Duration(l.Until.Sub(now), phrase.TwoUnits)
-		note := p.faint(fmt.Sprintf("for %s, cut in %s", Age(l.Since, now), left))
+		note := p.faintf("for %s, cut in %s", Age(l.Since, now), left)
 		fmt.Fprintf(b, "  %-21s %s active %-6d inactive %-6d %s\n", l.Address, state, l.Active, l.Inactive, note)
 	}
 }

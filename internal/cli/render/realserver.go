@@ -39,7 +39,7 @@ func Realserver(s ServerStatus, p Paint) string {
 	if len(s.Problems)+len(s.Unknown) > 0 {
 		b.WriteByte('\n')
 	}
-	PrintLines(&b, p.middle("Unknown:")+" ", s.Unknown...)
+	PrintLines(&b, p.warning("Unknown:")+" ", s.Unknown...)
 	PrintLines(&b, p.bad("Problem:")+" ", s.Problems...)
 	return b.String()
 }
@@ -47,15 +47,16 @@ func Realserver(s ServerStatus, p Paint) string {
 func keeperLine(s ServerStatus, p Paint) string {
 	switch {
 	case s.Running == nil:
-		return p.middle("unknown whether it runs")
+		return p.warning("unknown whether it runs")
 	case !*s.Running:
 		return "not running: changes by other programs are not repaired"
 	case s.Keeper == nil:
-		return p.middle("starting")
+		return p.warning("starting")
 	}
 	k := s.Keeper
-	line := fmt.Sprintf("%s for %s, last applied %s ago, repaired %s", p.good(fmt.Sprintf("pid %d", k.PID)),
-		Age(k.Since, s.At), Age(k.Applied, s.At), phrase.Times(k.Repairs))
+	pid := p.good(fmt.Sprintf("pid %d", k.PID))
+	line := fmt.Sprintf("%s for %s, last applied %s ago, repaired %s",
+		pid, Age(k.Since, s.At), Age(k.Applied, s.At), phrase.Times(k.Repairs))
 	if k.Repairs > 0 {
 		line += fmt.Sprintf(", last %s ago: %s", Age(k.RepairedAt, s.At), k.Repaired)
 	}
@@ -79,8 +80,11 @@ func Findings(findings []realserver.Finding, p Paint) string {
 			mark = p.bad("WRONG")
 			wrong = fmt.Sprintf(", want %s (remedy: %s)", f.Want, f.Remedy)
 		}
-		by := p.faint(phrase.IfSet("(%s)", strings.Join(f.Services, ", ")))
-		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, plainWords.Replace(f.Item), f.Got, wrong, phrase.IfSet("  %s", by))
+		services := ""
+		if names := strings.Join(f.Services, ", "); names != "" {
+			services = "  " + p.faintf("(%s)", names)
+		}
+		fmt.Fprintf(&b, "%s  %s = %s%s%s\n", mark, plainWords.Replace(f.Item), f.Got, wrong, services)
 	}
 	return b.String()
 }

@@ -24,11 +24,13 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 			fmt.Fprintf(&b, "if %s returns before that, it may take over with its old configuration\n", n.Node)
 			continue
 		}
-		fmt.Fprintf(&b, "on %s:\n%s", n.Node, cmp.Or(listChanges(n.ReloadResult), "no difference\n"))
+		changes := cmp.Or(listChanges(n.ReloadResult), "no difference\n")
+		fmt.Fprintf(&b, "on %s:\n%s", n.Node, changes)
 	}
 	if !request.Pair {
 		b.WriteString(listChanges(result))
 	}
+
 	switch {
 	case request.DryRun && len(result.Changes) == 0:
 		fmt.Fprintln(&b, "no difference from the running configuration")
@@ -38,7 +40,8 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 		fmt.Fprintln(&b, "applied; no difference")
 	}
 	if result.Until != nil {
-		fmt.Fprintf(&b, "will be undone at %s unless you run haldir confirm\n", result.Until.Local().Format(time.TimeOnly))
+		until := result.Until.Local().Format(time.TimeOnly)
+		fmt.Fprintf(&b, "will be undone at %s unless you run haldir confirm\n", until)
 	}
 	if request.Previous && !request.DryRun {
 		b.WriteString(describeRollback(result))

@@ -16,16 +16,20 @@ import (
 // Status shows every detail of a status.
 func Status(s api.Status, p Paint) string {
 	var b strings.Builder
-	b.WriteString(phrase.IfSet("%s\n", verdictText(s, p)))
-	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), p.faint(fmt.Sprintf("haldir %s, %s, configuration %.8s of %s",
-		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))))
+	if text := verdictText(s, p); text != "" {
+		b.WriteString(text + "\n")
+	}
+	versions := p.faintf("haldir %s, %s, configuration %.8s of %s",
+		s.Release, s.At.Format(time.RFC3339), s.Config.Digest, s.Config.Loaded.Format(time.RFC3339))
+	fmt.Fprintf(&b, "%s  %s\n", p.head(s.Node), versions)
 	if m := s.Maintenance; m != nil {
 		effect := "will not become master"
 		if s.OnlyAnycast() {
 			effect = "offers no address"
 		}
-		fmt.Fprintf(&b, "%s %s: this node %s\n", p.middle("MAINTENANCE"), describeMaintenance(*m, s.At), effect)
+		fmt.Fprintf(&b, "%s %s: this node %s\n", p.warning("MAINTENANCE"), describeMaintenance(*m, s.At), effect)
 	}
+
 	for _, r := range s.Routers {
 		renderRouter(&b, r, s.At, p)
 	}
@@ -40,6 +44,7 @@ func Status(s api.Status, p Paint) string {
 		fmt.Fprintf(&b, "\n%s %s\n", p.head(g.Name), p.faint("sync group of "+strings.Join(g.Members, ", ")))
 		renderNotified(&b, g.Notified, s.At, p)
 	}
+
 	for _, service := range s.Services {
 		renderService(&b, service, s.At, p)
 	}
@@ -52,12 +57,13 @@ func Status(s api.Status, p Paint) string {
 	renderSync(&b, s.Sync, p)
 	renderDrift(&b, s.Drift, p)
 	for _, removed := range s.Removed {
-		fmt.Fprintf(&b, "\nservice %s %s\n", removed.Service, p.middle("is no longer configured"))
+		fmt.Fprintf(&b, "\nservice %s %s\n", removed.Service, p.warning("is no longer configured"))
 		renderLeaving(&b, removed.Leaving, s.At, p)
 	}
 	for _, key := range s.Foreign {
 		fmt.Fprintf(&b, "\nservice %s %s\n", key, p.faint("does not belong to haldir and is left unchanged"))
 	}
+
 	b.WriteByte('\n')
 	for _, process := range s.Processes {
 		renderProcess(&b, process, s.At, p)
@@ -66,15 +72,16 @@ func Status(s api.Status, p Paint) string {
 }
 
 // Verdict shows only the verdict on the pair and the problems, without colours.
-func Verdict(s api.Status) string { return verdictText(s, false) }
+func Verdict(s api.Status) string { return verdictText(s, noColour) }
 
 // verdictText shows the verdict on the pair, then the problems.
 func verdictText(s api.Status, p Paint) string {
 	b := new(strings.Builder)
+	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
 	for i, line := range s.Pair.Lines {
-		rest, ok := strings.CutPrefix(line, "OK")
-		warns := ok && s.Pair.Well() && len(s.Problems)+len(s.Unknown) > 0
-		if warns { // as the exit status
+		rest, saysOK := strings.CutPrefix(line, "OK")
+		warns := saysOK && s.Pair.Well() && hasProblems
+		if warns { // to agree with the exit status
 			line = "Warning" + rest
 		}
 		if warns && i == 0 {
@@ -82,11 +89,11 @@ func verdictText(s api.Status, p Paint) string {
 		}
 		switch {
 		case warns, s.Pair.State == string(verdict.Unknown), s.Pair.State == string(verdict.Withdrawn):
-			line = p.middle(line)
+			line = p.warning(line)
 		case s.Pair.Well():
 			line = p.good(line)
-		case i == 0 && s.Pair.Served: // as the exit status of --check
-			line = p.middle(line)
+		case i == 0 && s.Pair.Served: // --check also reports only a warning
+			line = p.warning(line)
 		case i == 0:
 			line = p.bad(line)
 		}
@@ -95,6 +102,7 @@ func verdictText(s api.Status, p Paint) string {
 		}
 		fmt.Fprintln(b, line)
 	}
+
 	if s.Pair.Evidence != "" {
 		fmt.Fprintln(b, p.faint(s.Pair.Evidence))
 	}
@@ -103,7 +111,7 @@ func verdictText(s api.Status, p Paint) string {
 			fmt.Fprintf(b, "%s %s\n", p.bad("Problem:"), line)
 		}
 	}
-	PrintLines(b, p.middle("Unknown:")+" ", s.Unknown...)
+	PrintLines(b, p.warning("Unknown:")+" ", s.Unknown...)
 	return b.String()
 }
 
@@ -113,34 +121,37 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 	case "master":
 		state = p.good(state)
 	case "backup":
-		state = p.middle(state)
+		state = p.warning(state)
 	default:
 		state = p.bad(state)
 	}
-	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n", p.head(r.Name), state, Age(r.Since, now), phrase.InParentheses(r.Reason),
-		p.faint(fmt.Sprintf("%s vrid %d, %s, advert every %s", r.Interface, r.VRID, priorityOf(r), r.Interval.Duration())))
+	settings := p.faintf("%s vrid %d, %s, advert every %s", r.Interface, r.VRID, priorityOf(r), r.Interval.Duration())
+	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n",
+		p.head(r.Name), state, Age(r.Since, now), phrase.InParentheses(r.Reason), settings)
+
 	if r.Ceded {
-		fmt.Fprintf(b, "  %s\n", p.middle("handed over on request: waits for haldir failback, or for the master to fail"))
+		fmt.Fprintf(b, "  %s\n", p.warning("handed over on request: waits for haldir failback, or for the master to fail"))
 	}
 	if peer := r.Peer; peer != nil {
-		age := phrase.Duration(peer.Age.Duration(), phrase.TwoUnits)
+		age := inTwoUnits(peer.Age)
 		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n",
 			peer.Address, peer.Priority, age, phrase.IfSet(", checksum %s", peer.Checksum))
 	} else if r.State != "master" { // a backup sends none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
 	if m := r.VirtualMAC; m != nil {
-		state := describeFact(m.Up, p.good("up"), p.faint("down, silent"), p.middle("unknown"))
+		state := describeFact(m.Up, p.good("up"), p.faint("down, silent"), p.warning("unknown"))
 		if m.Up != nil && m.MAC == "" {
 			state = p.bad("missing")
 		}
 		fmt.Fprintf(b, "  virtual MAC %s on %s %s\n", cmp.Or(m.MAC, "-"), m.Interface, state)
 	}
+
 	for _, a := range r.Addresses {
 		here := p.good("here")
 		elsewhere := ""
 		if !a.Ours {
-			here = p.middle("here, added by another program")
+			here = p.warning("here, added by another program")
 		}
 		switch {
 		case a.Extra:
@@ -148,16 +159,18 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 		case a.Interface != r.Interface && r.VirtualMAC == nil:
 			elsewhere = " on " + a.Interface
 		}
-		where := describeFact(a.Present, here, p.faint("not here"), p.middle("unknown"))
+		where := describeFact(a.Present, here, p.faint("not here"), p.warning("unknown"))
 		fmt.Fprintf(b, "  %-22s %s%s", a.Address, where, p.faint(elsewhere))
 		if a.Present != nil && *a.Present {
-			b.WriteString(p.faint(phrase.IfSet(", announced %s ago", elapsed(a.Announced, now))))
+			announced := phrase.IfSet(", announced %s ago", elapsed(a.Announced, now))
+			b.WriteString(p.faint(announced))
 		}
 		b.WriteByte('\n')
 	}
+
 	renderMoved(b, r.Moved, now, p)
 	for _, u := range r.Units {
-		fmt.Fprintf(b, "  %-22s %s\n", u.Name, paintUnit(u, r, p)(cmp.Or(u.State, "unknown")))
+		fmt.Fprintf(b, "  %-22s %s\n", u.Name, unitState(u, r, p))
 	}
 	for _, t := range r.Trackers {
 		renderTracker(b, t, now, p)
@@ -174,10 +187,10 @@ func priorityOf(r api.RouterStatus) string {
 }
 
 func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Paint) {
-	loaded := describeFact(s.Loaded, p.good("loaded"), p.faint("not loaded"), p.middle("unknown whether loaded"))
+	loaded := describeFact(s.Loaded, p.good("loaded"), p.faint("not loaded"), p.warning("unknown whether loaded"))
 	fmt.Fprintf(b, "\n%s %s %s %s, %s, %s", p.head(s.Name), s.Protocol, s.Listen, s.Forward, s.Scheduler, loaded)
 	if s.Stats != nil {
-		fmt.Fprintf(b, "%s", p.faint(fmt.Sprintf(", %d connections so far", s.Stats.Connections)))
+		b.WriteString(p.faintf(", %d connections so far", s.Stats.Connections))
 	}
 	b.WriteByte('\n')
 	switch pool := s.Pool; pool.State {
@@ -205,6 +218,7 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	}
 	health := p.health(r.Health, fmt.Sprintf("%-9s", r.Health))
 	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, health, weight, r.Active)
+
 	notes := slicesx.Map(r.Overrides, func(o api.Override) string { return renderOverride(o, now) })
 	notes = append(notes,
 		phrase.IfSet("rising to weight %d", r.Rising), describeChecked(r.Checked), describeTraffic(r.Traffic))
@@ -234,7 +248,7 @@ func describeTraffic(t *api.TrafficStatus) string {
 	case t == nil || t.Completed == nil:
 		return ""
 	}
-	return "answered a client " + phrase.Duration(t.Completed.Duration(), phrase.TwoUnits) + " ago"
+	return "answered a client " + inTwoUnits(*t.Completed) + " ago"
 }
 
 func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Paint) {
@@ -246,7 +260,7 @@ func renderProcess(b *strings.Builder, c api.ProcessStatus, now time.Time, p Pai
 	if c.Restarts > 0 || c.LastExit != "" {
 		fmt.Fprintf(b, ", restarted %s (last exit: %s", phrase.Times(c.Restarts), c.LastExit)
 		if c.Down > 0 {
-			fmt.Fprintf(b, ", was down for %s", phrase.Duration(c.Down.Duration(), phrase.TwoUnits))
+			fmt.Fprintf(b, ", was down for %s", inTwoUnits(c.Down))
 		}
 		b.WriteByte(')')
 	}
@@ -261,7 +275,7 @@ func describeChecked(ago *api.Milliseconds) string {
 	if ago == nil {
 		return ""
 	}
-	return "checked " + phrase.Duration(ago.Duration(), phrase.TwoUnits) + " ago"
+	return "checked " + inTwoUnits(*ago) + " ago"
 }
 
 // Outdated returns a hint if the daemon runs a different version than this program.
@@ -279,8 +293,17 @@ func Redraw(text string, lines int) string {
 		return text
 	}
 	all := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-	if more := len(all) - (lines - 1); more > 0 {
-		all = append(all[:lines-2:lines-2], "… "+phrase.More(more+1)+" lines")
+	room := lines - 1 // the cursor takes the last line
+	if len(all) > room {
+		shown := room - 1
+		hidden := len(all) - shown
+		all = append(all[:shown], "… "+phrase.More(hidden)+" lines")
 	}
-	return "\x1b[H" + strings.Join(all, "\x1b[K\n") + "\x1b[K\n\x1b[J"
+
+	const (
+		cursorHome = "\x1b[H"
+		endLine    = "\x1b[K\n" // also clears the rest of the line
+		clearBelow = "\x1b[J"
+	)
+	return cursorHome + strings.Join(all, endLine) + endLine + clearBelow
 }

@@ -25,10 +25,12 @@ func Checks(report api.ChecksReport, p Paint) string {
 			fmt.Fprintf(&b, "  %s in %s: %s\n", describeChecked(c.Checked), took, phrase.Join(c.Reason, c.Detail))
 		}
 		if c.Stale {
-			fmt.Fprintf(&b, "  %s\n", p.middle("stale: not confirmed by a recent check"))
+			fmt.Fprintf(&b, "  %s\n", p.warning("stale: not confirmed by a recent check"))
 		}
-		PrintLines(&b, "  ", phrase.IfSet("%d successes in a row", c.Rising), phrase.IfSet("%d failures in a row", c.Falling),
-			p.middle(phrase.IfSet("flapping: needs %d successes in a row to return", c.Flapping)))
+		rising := phrase.IfSet("%d successes in a row", c.Rising)
+		falling := phrase.IfSet("%d failures in a row", c.Falling)
+		flapping := phrase.IfSet("flapping: needs %d successes in a row to return", c.Flapping)
+		PrintLines(&b, "  ", rising, falling, p.warning(flapping))
 		if c.Share != nil {
 			fmt.Fprintf(&b, "  requests %d%% of its weight\n", *c.Share)
 		}
@@ -36,7 +38,7 @@ func Checks(report api.ChecksReport, p Paint) string {
 			renderRecord(&b, r, report.At, p)
 		}
 	}
-	PrintLines(&b, p.middle("unknown")+" history: ", report.Unknown)
+	PrintLines(&b, p.warning("unknown")+" history: ", report.Unknown)
 	return b.String()
 }
 
@@ -48,14 +50,15 @@ func renderRecord(b *strings.Builder, r api.CheckRecord, now time.Time, p Paint)
 	case r.Outcome == "failed":
 		outcome = p.bad(outcome)
 	default:
-		outcome = p.middle(outcome)
+		outcome = p.warning(outcome)
 	}
 	when := Age(r.Last, now) + " ago"
 	if r.Count > 1 {
 		when = fmt.Sprintf("%s to %s ago", Age(r.First, now), Age(r.Last, now))
 	}
-	fmt.Fprintf(b, "  %s %6d×  %-24s %s %s\n", outcome, r.Count, when, phrase.Join(r.Reason, r.Detail),
-		p.faint(fmt.Sprintf("(then %s, %s at most)", r.Health, r.Longest.Duration().Round(10*time.Microsecond))))
+	longest := r.Longest.Duration().Round(10 * time.Microsecond)
+	note := p.faintf("(then %s, %s at most)", r.Health, longest)
+	fmt.Fprintf(b, "  %s %6d×  %-24s %s %s\n", outcome, r.Count, when, phrase.Join(r.Reason, r.Detail), note)
 	for line := range strings.Lines(r.Output) {
 		fmt.Fprintf(b, "    %s\n", p.faint("| "+strings.TrimRight(line, "\n")))
 	}

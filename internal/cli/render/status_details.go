@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,13 +15,13 @@ import (
 
 // renderDirector shows the last report of another director.
 func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
-	heard := "heard " + phrase.Duration(d.Age.Duration(), phrase.TwoUnits) + " ago"
+	heard := "heard " + inTwoUnits(d.Age) + " ago"
 	if d.Silent {
-		heard = p.bad("silent for " + phrase.Duration(d.Age.Duration(), phrase.TwoUnits))
+		heard = p.bad("silent for " + inTwoUnits(d.Age))
 	}
 	config := p.good("same configuration")
 	if !d.SameConfig {
-		config = p.bad(fmt.Sprintf("different configuration, %.8s", d.Digest))
+		config = p.badf("different configuration, %.8s", d.Digest)
 	}
 	fmt.Fprintf(b, "\nnode %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
 	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
@@ -28,7 +29,8 @@ func renderDirector(b *strings.Builder, d api.DirectorStatus, p Paint) {
 	})
 	PrintLines(b, "  ", phrase.Join(routers...))
 	for _, j := range d.Judgements {
-		fmt.Fprintf(b, "  %s\n", p.middle(fmt.Sprintf("finds %s %s, here it is %s", j.Target, j.Theirs, j.Ours)))
+		disagreement := fmt.Sprintf("finds %s %s, here it is %s", j.Target, j.Theirs, j.Ours)
+		fmt.Fprintf(b, "  %s\n", p.warning(disagreement))
 	}
 }
 
@@ -37,10 +39,11 @@ func renderDrift(b *strings.Builder, d *api.DriftStatus, p Paint) {
 	if d == nil {
 		return
 	}
-	fmt.Fprintf(b, "\n%s %s ago, %s since haldir started; undone by\n", p.middle("another program changed the IPVS table"),
-		phrase.Duration(d.Age.Duration(), phrase.TwoUnits), phrase.Times(d.Times))
+	fmt.Fprintf(b, "\n%s %s ago, %s since haldir started; undone by\n",
+		p.warning("another program changed the IPVS table"), inTwoUnits(d.Age), phrase.Times(d.Times))
 	PrintLines(b, "  ", d.Repairs...)
-	PrintLines(b, "  ", p.faint(phrase.More(d.Operations-len(d.Repairs))))
+	more := phrase.More(d.Operations - len(d.Repairs))
+	PrintLines(b, "  ", p.faint(more))
 }
 
 // strangersShown is how many unknown VRIDs of an interface are shown. There may be 255.
@@ -51,16 +54,18 @@ func renderInterface(b *strings.Builder, i api.InterfaceStatus, p Paint) {
 	if len(i.Dropped) == 0 {
 		return
 	}
-	counts := slicesx.Map(slices.Sorted(maps.Keys(i.Dropped)), func(reason string) string {
+	reasons := slices.Sorted(maps.Keys(i.Dropped))
+	counts := slicesx.Map(reasons, func(reason string) string {
 		return fmt.Sprint(reason, " ", i.Dropped[reason])
 	})
 	fmt.Fprintf(b, "\n%s over %s dropped VRRP packets: %s\n", p.head(i.Interface), i.Family, strings.Join(counts, ", "))
 	shown := min(len(i.Strangers), strangersShown)
 	for _, s := range i.Strangers[:shown] {
-		age := phrase.Duration(s.Age.Duration(), phrase.TwoUnits)
-		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, age, p.middle("not configured here"))
+		age := inTwoUnits(s.Age)
+		fmt.Fprintf(b, "  vrid %d from %s, %s ago: %s\n", s.VRID, s.Address, age, p.warning("not configured here"))
 	}
-	PrintLines(b, "  ", p.faint(phrase.More(len(i.Strangers)-shown)))
+	more := phrase.More(len(i.Strangers) - shown)
+	PrintLines(b, "  ", p.faint(more))
 }
 
 // renderSync shows the synchronisation of connections.
@@ -68,9 +73,11 @@ func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 	if s == nil {
 		return
 	}
-	fmt.Fprintf(b, "\n%s on %s, id %d: %s, %s\n", p.head("connection sync"), s.Interface, s.ID,
-		describeFact(s.Sends, p.good("sends"), p.bad("does not send"), p.middle("unknown whether it sends")),
-		describeFact(s.Listens, p.good("listens"), p.bad("does not listen"), p.middle("unknown whether it listens")))
+	sends := describeFact(s.Sends, p.good("sends"), p.bad("does not send"), p.warning("unknown whether it sends"))
+	listens := describeFact(s.Listens,
+		p.good("listens"), p.bad("does not listen"), p.warning("unknown whether it listens"))
+	fmt.Fprintf(b, "\n%s on %s, id %d: %s, %s\n", p.head("connection sync"), s.Interface, s.ID, sends, listens)
+
 	if c := s.Connections; c != nil {
 		more := ""
 		if c.More {
@@ -86,23 +93,25 @@ func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 		fmt.Fprintf(b, "  %d bytes wait to be sent, %d to be read; %s because the buffer was full\n",
 			q.Unsent, q.Unread, lost)
 	} else {
-		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many messages are waiting"))
+		fmt.Fprintf(b, "  %s\n", p.warning("unknown how many messages are waiting"))
 	}
+
 	for _, o := range s.Others {
 		more := ""
 		if o.More {
 			more = " and more"
 		}
 		fmt.Fprintf(b, "  %s has learned %d%s and has %d of its own, as of %s ago\n",
-			o.Node, o.Learned, more, o.Own, phrase.Duration(o.Age.Duration(), phrase.TwoUnits))
+			o.Node, o.Learned, more, o.Own, inTwoUnits(o.Age))
 	}
 	if len(s.Others) == 0 {
-		fmt.Fprintf(b, "  %s\n", p.middle("unknown how many the other node has: it does not report that"))
+		fmt.Fprintf(b, "  %s\n", p.warning("unknown how many the other node has: it does not report that"))
 	}
 }
 
 func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Paint) {
-	notes := phrase.Join(phrase.IfSet("for %s", elapsed(t.Since, now)), describeChecked(t.Checked), trackerProblem(t))
+	age := phrase.IfSet("for %s", elapsed(t.Since, now))
+	notes := phrase.Join(age, describeChecked(t.Checked), trackerProblem(t))
 	if t.Stale {
 		notes = phrase.Join(notes, "stale")
 	}
@@ -112,8 +121,9 @@ func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Pai
 	if t.Effect != "" {
 		notes = phrase.IfSet(", %s", notes)
 	}
-	state := paintTracker(t, fmt.Sprintf("%-7s", trackerState(t)), p)
-	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, state, phrase.IfSet(" %s", p.middle(t.Effect)+p.faint(notes)))
+	state := fmt.Sprintf("%-7s", trackerState(t))
+	details := p.warning(t.Effect) + p.faint(notes)
+	fmt.Fprintf(b, "  %-22s %s%s\n", t.Name, paintTracker(t, state, p), phrase.IfSet(" %s", details))
 }
 
 // trackerState returns the state of a tracker. One with leader = true reports the role of the node.
@@ -137,7 +147,8 @@ func paintTracker(t api.TrackerStatus, text string, p Paint) string {
 
 // trackerProblem returns the result of the last check if that explains a problem.
 func trackerProblem(t api.TrackerStatus) string {
-	if (t.State == "up" || t.Follows) && !t.Warning {
+	healthy := t.State == "up" || t.Follows
+	if healthy && !t.Warning {
 		return ""
 	}
 	return phrase.Join(t.Reason, t.Detail)
@@ -152,25 +163,26 @@ func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p Pa
 	case n.Problem != "":
 		how = p.bad(n.Problem)
 	case n.Took == nil:
-		how = p.middle("running")
+		how = p.warning("running")
 	default:
-		how = p.good("done") + p.faint(" in "+phrase.Duration(n.Took.Duration(), phrase.TwoUnits))
+		how = p.good("done") + p.faint(" in "+inTwoUnits(*n.Took))
 	}
 	again := phrase.IfSet(", again in %s", elapsed(now, n.Again))
 	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, Age(n.At, now), how, p.faint(again))
 }
 
-// paintUnit returns the colour of the state of a unit.
-func paintUnit(u api.UnitStatus, r api.RouterStatus, p Paint) func(string) string {
+// unitState returns the state of a unit in its colour.
+func unitState(u api.UnitStatus, r api.RouterStatus, p Paint) string {
+	state := cmp.Or(u.State, "unknown")
 	switch {
 	case u.State == "active" && r.State == "master":
-		return p.good
+		return p.good(state)
 	case u.State == "inactive" && r.State != "master":
-		return p.faint
+		return p.faint(state)
 	case u.State == "failed":
-		return p.bad
+		return p.bad(state)
 	}
-	return p.middle
+	return p.warning(state)
 }
 
 // renderMoved shows the addresses that a cloud provider moves between the nodes.
@@ -183,7 +195,8 @@ func renderMoved(b *strings.Builder, m *api.MovedStatus, now time.Time, p Paint)
 		where = p.good("sent here by the cloud") + p.faint(", taken "+Age(m.Since, now)+" ago")
 	}
 	if m.Problem != "" {
-		where += ", " + p.bad(m.Problem) + p.faint(phrase.IfSet(", again in %s", elapsed(now, m.Again)))
+		again := phrase.IfSet(", again in %s", elapsed(now, m.Again))
+		where += ", " + p.bad(m.Problem) + p.faint(again)
 	}
 	fmt.Fprintf(b, "  %-22s %s\n", strings.Join(m.Addresses, ", "), where)
 }

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,10 +19,7 @@ const unfolded = 8
 
 // Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
-	named := slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool {
-		return config.Block(r.Name) != config.Block(s.Routers[0].Name)
-	})
-	named = named || (len(s.Anycast) > 0 && len(s.Routers)+len(s.Anycast) > 1)
+	named := hasSeveralBlocks(s)
 	// Evidence that clients are served needs no attention, unlike a doubt.
 	proof := ""
 	if strings.HasPrefix(s.Pair.Evidence, "Evidence: ") {
@@ -39,6 +35,16 @@ func Overview(s api.Status, p Paint) string {
 		serviceTables(s, p),
 		proof+footer(s, p),
 	)
+}
+
+// hasSeveralBlocks reports whether there is more than one [[vrrp]] or [[anycast]] block.
+func hasSeveralBlocks(s api.Status) bool {
+	if len(s.Anycast) > 0 {
+		return len(s.Routers)+len(s.Anycast) > 1
+	}
+	return slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool {
+		return config.Block(r.Name) != config.Block(s.Routers[0].Name)
+	})
 }
 
 // nodeTable shows each node of each virtual router. If named is false, the names of the routers are left out.
@@ -71,6 +77,7 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 		entries = append(entries, e)
 		byAppearance[appearance] = e
 	}
+
 	t := newTable("", "ROUTER", "ADDRESS", "NODE", "ROLE", "PRIORITY", "FOR", "NOTE")
 	for _, e := range entries {
 		names := []string{}
@@ -81,8 +88,15 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 		if room := max(2, len(e.rows)); len(addresses) > room {
 			addresses = phrase.Abridge(addresses, room-1)
 		}
-		for i := range max(len(e.rows), len(addresses), min(2, 1+e.alike)) {
-			t.add(append([]string{at(names, i), at(addresses, i)}, at(e.rows, i)...)...)
+		nameLines := 1
+		if e.alike > 0 {
+			nameLines = 2 // the second line counts the routers that look the same
+		}
+		height := max(len(e.rows), len(addresses), nameLines)
+		for i := range height {
+			cells := []string{at(names, i), at(addresses, i)}
+			cells = append(cells, at(e.rows, i)...)
+			t.add(cells...)
 		}
 	}
 	return t.text(p)
@@ -148,6 +162,7 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	if n.For > 0 {
 		age = phrase.Duration(n.For.Duration(), phrase.OneUnit)
 	}
+
 	switch {
 	case n.Advert != "":
 		role = p.good(role)
@@ -161,18 +176,18 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		role = p.bad(role)
 		note = "silent for " + phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
 	case n.State == "unknown":
-		role = p.middle(role)
+		role = p.warning(role)
 	case n.Maintenance:
-		role = p.middle("maintenance")
+		role = p.warning("maintenance")
 		note = ""
 	case n.HindranceKind == string(hindrance.NotLeader):
 		role, note = "replica", ""
 	case n.State == "init" && note == "":
-		role = p.middle("starting")
+		role = p.warning("starting")
 	case n.State == "init":
 		role = p.bad("ineligible")
 	case n.AwaitsFailback && note == "":
-		note = p.middle("waits for haldir failback")
+		note = p.warning("waits for haldir failback")
 	}
 	return []string{name, role, priority, age, note}
 }
@@ -185,6 +200,7 @@ func conditionTables(s api.Status, named bool, p Paint) string {
 	}
 	units := newTable("", "UNIT", "ROUTER", "NODE", "STATE")
 	trackers := newTable("", "TRACKER", owner, "NODE", "STATE", "FOR", "NOTE")
+
 	seen := make(map[string]bool)
 	up := 0
 	offers := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
@@ -201,14 +217,16 @@ func conditionTables(s api.Status, named bool, p Paint) string {
 			router = block
 		}
 		for _, u := range r.Units {
-			units.add(u.Name, router, s.Node, paintUnit(u, r, p)(cmp.Or(u.State, "unknown")))
+			units.add(u.Name, router, s.Node, unitState(u, r, p))
 		}
 		for _, t := range r.Trackers {
-			if len(s.Routers) > unfolded && t.State == "up" && !t.Warning {
+			well := t.State == "up" && !t.Warning
+			if well && len(s.Routers) > unfolded {
 				up++
 				continue
 			}
-			trackers.add(t.Name, router, s.Node, paintTracker(t, trackerState(t), p), briefAge(t.Since, s.At), trackerProblem(t))
+			state := paintTracker(t, trackerState(t), p)
+			trackers.add(t.Name, router, s.Node, state, briefAge(t.Since, s.At), trackerProblem(t))
 		}
 	}
 	if up > 0 {
@@ -221,7 +239,7 @@ func conditionTables(s api.Status, named bool, p Paint) string {
 func footer(s api.Status, p Paint) string {
 	var b strings.Builder
 	if m := s.Maintenance; m != nil {
-		fmt.Fprintf(&b, "%s is in %s %s.\n", s.Node, p.middle("maintenance"), describeMaintenance(*m, s.At))
+		fmt.Fprintf(&b, "%s is in %s %s.\n", s.Node, p.warning("maintenance"), describeMaintenance(*m, s.At))
 	}
 	if d := s.Drill; d != nil {
 		fmt.Fprintln(&b, describeDrills(*d, s.At))

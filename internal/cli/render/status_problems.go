@@ -26,7 +26,8 @@ func whyWarning(s api.Status) string {
 			}
 		}
 	}
-	switch problems := len(s.Problems) + len(s.Unknown); {
+	problems := len(s.Problems) + len(s.Unknown)
+	switch {
 	case len(down) == 1 && len(all) > 1:
 		return fmt.Sprintf("1 of %d real servers is down", len(all))
 	case len(down) > 1:
@@ -44,27 +45,31 @@ var serverDown = lazyregexp.New(`^(service .*?): real server (\[?([^\s\]]+)\]?:\
 // FoldProblems shortens a list of problems for a terminal. Real servers of a service that are down for the same
 // reason become one problem, and of many problems only the first ones stay.
 func FoldProblems(problems []string) []string {
+	type cause struct{ service, reason string }
 	var folded []string
-	places := make(map[[2]string]int)
-	servers := make(map[[2]string][]string)
+	places := make(map[cause]int) // the index in folded
+	servers := make(map[cause][]string)
 	for _, text := range problems {
 		m := serverDown().FindStringSubmatch(text)
 		if m == nil {
 			folded = append(folded, text)
 			continue
 		}
-		alike := [2]string{m[1], strings.ReplaceAll(" "+m[4], " "+m[3]+" ", " the server ")}
-		servers[alike] = append(servers[alike], m[2])
+		server, address := m[2], m[3]
+		alike := cause{service: m[1], reason: " " + m[4]}
+		alike.reason = strings.ReplaceAll(alike.reason, " "+address+" ", " the server ")
+		servers[alike] = append(servers[alike], server)
 		if len(servers[alike]) == 1 {
 			places[alike] = len(folded)
 			folded = append(folded, text)
 			continue
 		}
 		folded[places[alike]] = fmt.Sprintf("%s: real servers %s are down:%s",
-			alike[0], safetext.List(servers[alike]), alike[1])
+			alike.service, safetext.List(servers[alike]), alike.reason)
 	}
 	if more := len(folded) - problemsShown; more > 1 {
-		return append(slices.Clip(folded[:problemsShown]), fmt.Sprintf("%d more; haldir status --all lists them", more))
+		shown := slices.Clip(folded[:problemsShown])
+		return append(shown, fmt.Sprintf("%d more; haldir status --all lists them", more))
 	}
 	return folded
 }

@@ -20,14 +20,16 @@ func serviceTables(s api.Status, p Paint) string {
 	for _, service := range s.Services {
 		rows := serverRows(service, s.At, p)
 		heading := serviceHeading(service, rows, isMaster(s, service), p)
-		if len(s.Services) > unfolded && !slices.ContainsFunc(rows, func(r serverRow) bool { return !r.well }) {
+		needsAttention := slices.ContainsFunc(rows, func(r serverRow) bool { return !r.well })
+		if len(s.Services) > unfolded && !needsAttention {
 			folded.WriteString(heading)
 		} else {
 			loaded := service.Loaded == nil || *service.Loaded
 			tables = append(tables, heading+serverTable(rows, loaded, p))
 		}
 	}
-	return sections(append(tables, folded.String(), serviceHints(s))...)
+	tables = append(tables, folded.String(), serviceHints(s))
+	return sections(tables...)
 }
 
 // isMaster reports whether this node is the master for the address of a service, or has it as an anycast address.
@@ -54,7 +56,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 			name:   r.Address.String(),
 			state:  "in use",
 			note:   "the sorry server",
-			paint:  p.middle,
+			paint:  p.warning,
 			weight: r.Weight,
 			active: r.Active,
 		})
@@ -63,7 +65,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 		rows = append(rows, serverRow{
 			name:   l.Address.String(),
 			state:  "leaving",
-			paint:  p.middle,
+			paint:  p.warning,
 			weight: new(uint32),
 			active: l.Active,
 			note:   "cut in " + phrase.Duration(l.Until.Sub(now), phrase.OneUnit),
@@ -81,20 +83,24 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 			note = o.String() + " by " + note
 		} else {
 			row.state = o.String()
-			row.paint = p.middle
+			row.paint = p.warning
 		}
 		notes = append(notes, note)
 	}
-	switch out := r.TakenOut() != ""; {
+
+	takenOut := r.TakenOut() != ""
+	switch {
 	case r.Health == "down":
-		notes = append(notes, "down for "+briefAge(r.HealthSince, now)+phrase.IfSet(": %s", r.Reason))
-		if !out {
+		note := "for " + briefAge(r.HealthSince, now) + phrase.IfSet(": %s", r.Reason)
+		if takenOut {
+			note = "down " + note // the state column shows the override
+		} else {
 			row.paint = p.bad
-			notes[len(notes)-1] = strings.TrimPrefix(notes[len(notes)-1], "down ")
 		}
-	case out:
+		notes = append(notes, note)
+	case takenOut:
 	case r.Health != "up" && r.Health != "unchecked":
-		row.paint = p.middle
+		row.paint = p.warning
 		notes = append(notes, cmp.Or(r.Reason, "not checked yet"))
 	case s.Pool.State == "unreached":
 		row.state = "failing"
@@ -113,6 +119,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 			notes = append(notes, fmt.Sprintf("rising to weight %d", r.Rising))
 		}
 	}
+
 	if r.Stale {
 		notes = append(notes, "not checked lately")
 	}
@@ -128,7 +135,7 @@ func serviceHeading(s api.ServiceStatus, rows []serverRow, master bool, p Paint)
 	case used == 0:
 		paint = p.bad
 	case used < len(s.Real):
-		paint = p.middle
+		paint = p.warning
 	}
 	how := "in use"
 	if !master {
@@ -175,12 +182,17 @@ func fold(rows []serverRow) []serverRow {
 			sums = append(sums, r)
 			continue
 		}
-		sum := &sums[slices.IndexFunc(sums, func(sum serverRow) bool { return sum.state == r.state })]
+		i := slices.IndexFunc(sums, func(sum serverRow) bool { return sum.state == r.state })
+		sum := &sums[i]
 		sum.name = fmt.Sprintf("%d more", summed[r.state])
 		sum.note = ""
-		sum.active = sum.active + r.active
+		sum.active += r.active
 		if r.weight != nil {
-			sum.weight = new(*r.weight + *cmp.Or(sum.weight, new(uint32)))
+			total := *r.weight
+			if sum.weight != nil {
+				total += *sum.weight
+			}
+			sum.weight = &total
 		}
 	}
 	if len(kept) == 0 && len(sums) == 1 {
@@ -192,14 +204,17 @@ func fold(rows []serverRow) []serverRow {
 // serviceHints explains what the tables of the services cannot show.
 func serviceHints(s api.Status) string {
 	var b strings.Builder
+	masterHere := func(service api.ServiceStatus) bool { return isMaster(s, service) }
+	learned := s.Sync != nil && s.Sync.Connections != nil && s.Sync.Connections.Learned > 0
 	switch {
 	case len(s.Services) == 0:
-	case !slices.ContainsFunc(s.Services, func(service api.ServiceStatus) bool { return isMaster(s, service) }):
+	case !slices.ContainsFunc(s.Services, masterHere):
 		b.WriteString("These are the checks of this node. The master shows the connections of clients.\n")
-	case s.Sync != nil && s.Sync.Connections != nil && s.Sync.Connections.Learned > 0:
+	case learned:
 		fmt.Fprintf(&b, "ACTIVE may not count %s: see haldir connections\n",
 			phrase.Count(s.Sync.Connections.Learned, "synchronised connection"))
 	}
+
 	failing := func(r api.RealStatus) bool { return r.Health == "down" && r.TakenOut() == "" }
 	for _, service := range s.Services {
 		if r, found := slicesx.Find(service.Real, failing); found {

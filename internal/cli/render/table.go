@@ -31,12 +31,16 @@ func (t *table) text(p Paint) string {
 			}
 		}
 	}
+
+	const gap = 2 // between columns
 	var b strings.Builder
-	for n, row := range slices.Concat([][]string{t.heading}, t.rows) {
+	rows := append([][]string{t.heading}, t.rows...)
+	for n, row := range rows {
 		line := ""
 		for i, cell := range row {
 			if widths[i] > 0 {
-				line += cell + strings.Repeat(" ", widths[i]-widthOf(cell)+2)
+				padding := widths[i] - widthOf(cell) + gap
+				line += cell + strings.Repeat(" ", padding)
 			}
 		}
 		line = strings.TrimRight(line, " ")
@@ -50,5 +54,6 @@ func (t *table) text(p Paint) string {
 
 // sections joins the texts that are not empty, with an empty line between them.
 func sections(texts ...string) string {
-	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "\n")
+	texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" })
+	return strings.Join(texts, "\n")
 }

@@ -9,11 +9,24 @@ import (
 	"io"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // Paint adds colours to text. The value false leaves text plain.
 type Paint bool
+
+// noColour leaves text plain.
+const noColour Paint = false
+
+// The ANSI codes of colours and styles.
+const (
+	ansiBold    = "1"
+	ansiFaint   = "2"
+	ansiBoldRed = "31;1"
+	ansiGreen   = "32"
+	ansiYellow  = "33"
+)
 
 func (p Paint) with(code, text string) string {
 	if !p || text == "" {
@@ -22,15 +35,21 @@ func (p Paint) with(code, text string) string {
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
 }
 
-func (p Paint) good(text string) string { return p.with("32", text) }
+func (p Paint) good(text string) string { return p.with(ansiGreen, text) }
 
-func (p Paint) bad(text string) string { return p.with("31;1", text) }
+func (p Paint) bad(text string) string { return p.with(ansiBoldRed, text) }
 
-func (p Paint) middle(text string) string { return p.with("33", text) }
+func (p Paint) warning(text string) string { return p.with(ansiYellow, text) }
 
-func (p Paint) head(text string) string { return p.with("1", text) }
+func (p Paint) head(text string) string { return p.with(ansiBold, text) }
 
-func (p Paint) faint(text string) string { return p.with("2", text) }
+func (p Paint) faint(text string) string { return p.with(ansiFaint, text) }
+
+func (p Paint) badf(format string, args ...any) string { return p.bad(fmt.Sprintf(format, args...)) }
+
+func (p Paint) faintf(format string, args ...any) string {
+	return p.faint(fmt.Sprintf(format, args...))
+}
 
 // health returns the text in the colour of a health status: green, yellow or red.
 func (p Paint) health(health, text string) string {
@@ -40,7 +59,7 @@ func (p Paint) health(health, text string) string {
 	case "down":
 		return p.bad(text)
 	}
-	return p.middle(text)
+	return p.warning(text)
 }
 
 // describeFact returns one of three texts, depending on whether the fact is true, false or nil (unknown).
@@ -74,7 +93,10 @@ func elapsed(from, to time.Time) string {
 	return phrase.Duration(to.Sub(from), phrase.TwoUnits)
 }
 
-// briefAge returns for a table how long ago a time was.
+// inTwoUnits formats a duration of the API with at most two units.
+func inTwoUnits(d api.Milliseconds) string { return phrase.Duration(d.Duration(), phrase.TwoUnits) }
+
+// briefAge returns how long ago a time was, in a form that fits a table.
 func briefAge(then, now time.Time) string {
 	if then.IsZero() {
 		return "-"

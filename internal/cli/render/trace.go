@@ -13,9 +13,14 @@ import (
 // Journey formats the predicted path.
 func Journey(j trace.Journey, p Paint) string {
 	var b strings.Builder
-	field := func(head string, lines ...string) { PrintLines(&b, fmt.Sprintf("%-12s ", head), lines...) }
+	field := func(head string, lines ...string) {
+		label := fmt.Sprintf("%-12s ", head)
+		PrintLines(&b, label, lines...)
+	}
 	line := func(head, format string, args ...any) { field(head, fmt.Sprintf(format, args...)) }
-	fmt.Fprintf(&b, "%s\n\n", p.head(fmt.Sprintf("%s %s -> %s", j.Protocol, endpoint(j.Client), j.Target)))
+
+	title := fmt.Sprintf("%s %s -> %s", j.Protocol, endpoint(j.Client), j.Target)
+	fmt.Fprintf(&b, "%s\n\n", p.head(title))
 	if j.Director != "" {
 		line("director", "%s answers for %s", j.Director, j.Target.Addr())
 	}
@@ -37,13 +42,14 @@ func Journey(j trace.Journey, p Paint) string {
 			field("", text)
 		}
 	}
+
 	if len(j.Hops) > 0 {
 		b.WriteByte('\n')
 	}
 	for i, hop := range j.Hops {
 		assumed := ""
 		if hop.Assumed {
-			assumed = p.middle(" (assumed)")
+			assumed = p.warning(" (assumed)")
 		}
 		line(fmt.Sprintf("hop %d", i+1), "%s -> %s%s", hop.From, hop.To, assumed)
 		line("", "MAC %s -> %s", cmp.Or(hop.SourceMAC, "unknown"), cmp.Or(hop.DestinationMAC, "unknown"))
@@ -56,12 +62,13 @@ func Journey(j trace.Journey, p Paint) string {
 	if len(j.Hops) > 0 {
 		b.WriteByte('\n')
 	}
+
 	field("reply", j.Reply)
 	if len(j.Needs) > 0 {
 		field("needs", j.Needs[0])
 		field("", j.Needs[1:]...)
 	}
-	field(p.middle("unknown"), j.Unknown...)
+	field(p.warning("unknown"), j.Unknown...)
 	field(p.bad("ends"), j.Ends)
 	return b.String()
 }
@@ -72,13 +79,15 @@ func Frame(f trace.Frame, p Paint) string {
 	if f.Out {
 		direction = "out"
 	}
-	line := fmt.Sprintf("%s %s %s  %s -> %s  ", f.At.Format("15:04:05.000000"), f.Interface, direction,
-		Station{MAC: f.SourceMAC, Name: f.From}.named(), Station{MAC: f.DestinationMAC, Name: f.To}.named())
+	at := f.At.Format("15:04:05.000000")
+	from := Station{MAC: f.SourceMAC, Name: f.From}
+	to := Station{MAC: f.DestinationMAC, Name: f.To}
+	line := fmt.Sprintf("%s %s %s  %s -> %s  ", at, f.Interface, direction, from.named(), to.named())
 	if f.Outer != nil {
 		line += fmt.Sprintf("[%s %s -> %s] ", f.Outer.Type, f.Outer.Source, f.Outer.Destination)
 	}
 	line += p.head(fmt.Sprintf("%s -> %s", f.Source, f.Destination)) + phrase.IfSet("  %s", f.Flags)
-	return line + "  " + p.faint(fmt.Sprintf("%d bytes", f.Length)) + "\n"
+	return line + "  " + p.faintf("%d bytes", f.Length) + "\n"
 }
 
 // endpoint formats an address, with its port unless that is 0.

@@ -16,7 +16,8 @@ type Screen struct {
 }
 
 func (s Screen) Write(text []byte) (int, error) {
-	if _, err := io.WriteString(s.Raw, Fit(string(text), s.Width())); err != nil {
+	fitted := Fit(string(text), s.Width())
+	if _, err := io.WriteString(s.Raw, fitted); err != nil {
 		return 0, err
 	}
 	return len(text), nil
@@ -50,7 +51,9 @@ func Paragraphs(text string, width int) string {
 	var lines []string
 	flows := func(line string) bool { return line != "" && indentOf(line) == 0 }
 	for line := range strings.SplitSeq(text, "\n") {
-		if last := len(lines) - 1; last >= 0 && flows(lines[last]) && flows(line) {
+		last := len(lines) - 1
+		inParagraph := last >= 0 && flows(lines[last])
+		if inParagraph && flows(line) {
 			lines[last] += " " + line
 		} else {
 			lines = append(lines, line)
@@ -91,12 +94,14 @@ const narrowestColumn = 24
 func hangingIndent(line string, width int) int {
 	plain := uncoloured(line)
 	indent := indentOf(line)
-	for end := len(plain); ; {
+	end := len(plain)
+	for {
 		gap := strings.LastIndex(plain[:end], "  ")
 		if gap < indent {
 			return indent + 2
 		}
-		if column := widthOf(plain[:gap+2]); width-column >= narrowestColumn {
+		column := widthOf(plain[:gap+2])
+		if width-column >= narrowestColumn {
 			return column
 		}
 		end = len(strings.TrimRight(plain[:gap], " "))
@@ -112,7 +117,9 @@ func wrap(line string, width, indent int) string {
 	column := 0
 	for _, piece := range pieces(line) {
 		word := strings.TrimLeft(piece, " ")
-		if column > 0 && column+widthOf(piece) > width && word != "" {
+		overflows := column+widthOf(piece) > width
+		canBreak := column > 0 && word != ""
+		if overflows && canBreak {
 			column = indent
 			if indent+widthOf(word) > width {
 				column = min(indent, 2)
@@ -161,18 +168,34 @@ func commandLength(words []string) int {
 		if w == "#" && !quoted { // a shell would run the rest of a broken comment
 			return len(words)
 		}
-		argument := rule || (w == "on" && word(i-1) == "maintenance")
+
+		isArgument := rule || (w == "on" && word(i-1) == "maintenance")
 		if !quoted {
-			aside := w == "" || strings.HasPrefix(words[i], "  ") || w[0] == '('
-			if aside || (!argument && slices.Contains(prose, w)) {
+			beginsColumn := strings.HasPrefix(words[i], "  ")
+			aside := w == "" || beginsColumn || w[0] == '('
+			isProse := !isArgument && slices.Contains(prose, w)
+			if aside || isProse {
 				return i
 			}
 		}
-		quoted = quoted != (strings.Count(w, "'")%2 == 1 && (quoted || w[0] == '\''))
-		if quoted || !strings.ContainsAny(w[len(w)-1:], ",;.:)`") {
+
+		hasUnpairedQuote := strings.Count(w, "'")%2 == 1
+		switch {
+		case hasUnpairedQuote && quoted:
+			quoted = false
+		case hasUnpairedQuote && w[0] == '\'':
+			quoted = true
+		}
+		if quoted {
 			continue
 		}
-		chained := i+1 < len(words) && w[len(w)-1] == ';' && program().MatchString(word(i+1))
+
+		last := w[len(w)-1:]
+		if !strings.ContainsAny(last, ",;.:)`") {
+			continue
+		}
+		hasNext := i+1 < len(words)
+		chained := last == ";" && hasNext && program().MatchString(word(i+1))
 		if !chained {
 			return i + 1
 		}
