@@ -74,7 +74,8 @@ func userName(uid uint32) string {
 // loginOf returns the user whose login session a process belongs to. A daemon has none.
 func loginOf(pid int) (uint32, bool) {
 	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/loginuid", pid))
-	uid, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 32)
+	text := strings.TrimSpace(string(data))
+	uid, err := strconv.ParseUint(text, 10, 32)
 	const unset = 1<<32 - 1
 	return uint32(uid), err == nil && uid != unset
 }

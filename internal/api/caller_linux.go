@@ -12,14 +12,17 @@ func peerOf(conn net.Conn) (pid int, uid uint32, known bool) {
 	if !ok {
 		return 0, 0, false
 	}
-	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // after an error, the process stays unknown
-			if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-				pid = int(peer.Pid)
-				uid = peer.Uid
-				known = true
-			}
-		})
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0, 0, false
 	}
+	_ = raw.Control(func(fd uintptr) { // after an error, the process stays unknown
+		peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		if err == nil {
+			pid = int(peer.Pid)
+			uid = peer.Uid
+			known = true
+		}
+	})
 	return pid, uid, known
 }

@@ -68,5 +68,6 @@ type CheckRecord struct {
 
 // Checks returns the checks of a real server, given as an address with or without port.
 func (c *Client) Checks(ctx context.Context, real string) (ChecksReport, error) {
-	return get[ChecksReport](ctx, c, "checks?"+url.Values{"real": {real}}.Encode())
+	query := url.Values{"real": {real}}
+	return get[ChecksReport](ctx, c, "checks?"+query.Encode())
 }

@@ -52,7 +52,7 @@ type Client struct {
 	path  string
 	waits bool                 // whether to wait for the next director if the current one has died
 	runs  func() (bool, error) // reports whether haldir is running, even without a director
-	by    string               // the operator who asks; sent only to other directors; the local one asks the kernel
+	by    string               // the operator's name, for another director; the local one gets it from the kernel
 	limit int64                // the longest response, in bytes
 	dial  func(context.Context) (net.Conn, error)
 }
@@ -63,13 +63,17 @@ func NewClient(path string) *Client { return NewClientIn(filepath.Dir(path), pat
 
 // NewClientIn is NewClient for a socket that may be outside the run directory.
 func NewClientIn(runDir, path string) *Client {
-	return newClient(path, true, func() (bool, error) { return supervisor.Running(runDir) })
+	const waits = true
+	runs := func() (bool, error) { return supervisor.Running(runDir) }
+	return newClient(path, waits, runs)
 }
 
 // NewSoleClient returns a client that does not wait for another director if the current one has died. The caller may
 // have locked the run directory itself.
 func NewSoleClient(path string) *Client {
-	return newClient(path, false, func() (bool, error) { return false, nil })
+	const waits = false
+	runs := func() (bool, error) { return false, nil }
+	return newClient(path, waits, runs)
 }
 
 func newClient(path string, waits bool, runs func() (bool, error)) *Client {
@@ -89,14 +93,19 @@ const (
 // awaitDirector waits until a process listens on the socket. After a director dies, that takes milliseconds, or seconds
 // on a busy machine. If ctx or the supervisor ends first, it returns the error of the last attempt to connect.
 func (c *Client) awaitDirector(ctx context.Context) error {
-	for until := time.Now().Add(restartTimeout); ; {
+	deadline := time.Now().Add(restartTimeout)
+	for {
 		conn, err := net.Dial("unix", c.path)
 		if err == nil {
 			return conn.Close()
 		}
 		runs, _ := c.runs()
-		mayReturn := runs || (abandoned(err) && time.Now().Before(until))
-		if !unanswered(err) || !mayReturn || syncx.Sleep(ctx, redialEvery) != nil {
+		mayRestart := abandoned(err) && time.Now().Before(deadline)
+		mayReturn := runs || mayRestart
+		if !unanswered(err) || !mayReturn {
+			return err
+		}
+		if syncx.Sleep(ctx, redialEvery) != nil {
 			return err
 		}
 	}
@@ -177,17 +186,21 @@ func (c *Client) do(ctx context.Context, method, path string, body, into any) er
 // repeats it only if that does no harm. It gives up if the next director dies too, because the request might be the
 // cause.
 func (c *Client) exchange(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
-	next := false
+	isNextDirector := false
 	for cuts := 0; ; cuts++ {
 		response, data, err := c.send(ctx, method, path, content)
 		_, cut := errors.AsType[cutError](err)
+		mayRepeat := method == http.MethodGet && !isNextDirector && cuts < maxCuts
 		switch {
 		case c.waits && unanswered(err):
 			if err := c.awaitDirector(ctx); err != nil {
 				return nil, nil, err
 			}
-			next = true
-		case cut && method == http.MethodGet && !next && cuts < maxCuts && syncx.Sleep(ctx, redialEvery) == nil:
+			isNextDirector = true
+		case cut && mayRepeat:
+			if syncx.Sleep(ctx, redialEvery) != nil {
+				return response, data, err
+			}
 		default:
 			return response, data, err
 		}
@@ -196,18 +209,21 @@ func (c *Client) exchange(ctx context.Context, method, path string, content []by
 
 // send sends a request once, on a connection of its own, and reads the response.
 func (c *Client) send(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, "http://haldir/"+Version+"/"+path, bytes.NewReader(content))
+	url := "http://haldir/" + Version + "/" + path
+	request, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(content))
 	if err != nil {
 		return nil, nil, err
 	}
 	if c.by != "" {
 		request.Header.Set(callerHeader, c.by)
 	}
+
 	conn, err := c.dial(ctx)
 	if err != nil {
 		return nil, nil, cmp.Or(context.Cause(ctx), err)
 	}
 	defer conn.Close()
+
 	transport := http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return conn, nil },
@@ -232,7 +248,8 @@ func (c *Client) explain(err error) error {
 	if !unanswered(err) {
 		return err
 	}
-	switch runs, err := c.runs(); {
+	runs, err := c.runs()
+	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w, or replaces its director process: only root can see which", ErrNotRunning)
 	case runs:
@@ -244,14 +261,28 @@ func (c *Client) explain(err error) error {
 // orAsMember returns a hint that names the group that may use a socket, or else the configuration key that sets such a
 // group.
 func orAsMember(socket string) string {
-	if info, err := os.Stat(socket); err == nil {
-		if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Gid != 0 {
-			if group, err := user.LookupGroupId(strconv.Itoa(int(stat.Gid))); err == nil {
-				return ", or as a member of the group " + group.Name
-			}
-		}
+	if group, ok := groupOf(socket); ok {
+		return ", or as a member of the group " + group
 	}
 	return "; to let others read the status, set group in [api]"
+}
+
+// groupOf returns the name of a file's group. It returns false if that is root's group, or unknown.
+func groupOf(path string) (name string, ok bool) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return "", false
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || stat.Gid == 0 {
+		return "", false
+	}
+	gid := strconv.Itoa(int(stat.Gid))
+	group, err := user.LookupGroupId(gid)
+	if err != nil {
+		return "", false
+	}
+	return group.Name, true
 }
 
 // errTooOld is the error of a request that the daemon does not know.
@@ -263,8 +294,9 @@ const unknownField = "json: unknown field"
 // refusal returns the error that an unsuccessful response stands for.
 func refusal(what string, response *http.Response, body []byte) error {
 	var f failure
+	err := json.Unmarshal(body, &f)
 	switch {
-	case json.Unmarshal(body, &f) != nil || f.Error == "":
+	case err != nil || f.Error == "":
 		return fmt.Errorf("requesting %s: %s: %s", what, response.Status, excerpt(body))
 	case response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField):
 		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", errTooOld, what)

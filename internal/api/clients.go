@@ -58,7 +58,8 @@ func (c *clients) stateChanged(conn net.Conn, state http.ConnState) {
 	defer c.mu.Unlock()
 	switch state {
 	case http.StateNew:
-		if len(c.idle) > 0 && len(c.idle)+len(c.active) >= maxClients {
+		full := len(c.idle)+len(c.active) >= maxClients
+		if full && len(c.idle) > 0 {
 			_ = c.idle[0].Close()
 			c.idle = c.idle[1:]
 		}
@@ -72,9 +73,9 @@ func (c *clients) stateChanged(conn net.Conn, state http.ConnState) {
 }
 
 func (c *clients) remove(conn net.Conn) {
-	is := func(other net.Conn) bool { return other == conn }
-	c.idle = slices.DeleteFunc(c.idle, is)
-	c.active = slices.DeleteFunc(c.active, is)
+	same := func(other net.Conn) bool { return other == conn }
+	c.idle = slices.DeleteFunc(c.idle, same)
+	c.active = slices.DeleteFunc(c.active, same)
 }
 
 // begin records that a request has arrived, and reports whether there is room for it.
@@ -93,13 +94,17 @@ func (c *clients) begin(conn net.Conn) bool {
 // ServeHTTP implements http.Handler.
 func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	beginsPath := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
-	if !c.begin(conn) && !slices.ContainsFunc(c.urgent, beginsPath) {
+	hasRoom := c.begin(conn)
+	if !hasRoom && !c.isUrgent(r.URL.Path) {
 		w.Header().Set("Connection", "close")
 		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("busy with %d other requests: try again later", MaxRequests))
 		return
 	}
 	c.handler.ServeHTTP(&boundResponse{ResponseWriter: w}, r)
+}
+
+func (c *clients) isUrgent(path string) bool {
+	return slices.ContainsFunc(c.urgent, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
 // boundResponse is a response that the client must read within readTimeout.
@@ -111,8 +116,9 @@ type boundResponse struct {
 func (b *boundResponse) begin() {
 	if !b.begun {
 		b.begun = true
+		deadline := time.Now().Add(readTimeout)
 		// This never fails on our connections.
-		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(readTimeout))
+		_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(deadline)
 	}
 }
 

@@ -67,10 +67,17 @@ type StandingOrder struct {
 	Key string `json:"key,omitempty"`
 }
 
+// revokingActions maps each kind of override to the Order.Action that revokes it.
+var revokingActions = map[string]string{
+	OverrideDrain:   "undrain",
+	OverrideDisable: "enable",
+	OverrideWeight:  "configured",
+}
+
 // Action returns the Order.Action that produced this standing order.
 func (o StandingOrder) Action() string {
 	if o.Revoked {
-		return map[string]string{OverrideDrain: "undrain", OverrideDisable: "enable", OverrideWeight: "configured"}[o.What]
+		return revokingActions[o.What]
 	}
 	return o.What
 }
@@ -142,5 +149,6 @@ func (c *Client) Order(ctx context.Context, order Order) (Server, error) {
 
 // Server returns the state of one real server.
 func (c *Client) Server(ctx context.Context, service, real string) (Server, error) {
-	return get[Server](ctx, c, "server?"+url.Values{"service": {service}, "real": {real}}.Encode())
+	query := url.Values{"service": {service}, "real": {real}}
+	return get[Server](ctx, c, "server?"+query.Encode())
 }

@@ -86,24 +86,33 @@ func ServePartner(ctx context.Context, listener net.Listener, partner Partner, l
 	a := newAPI(log)
 	a.bounded("POST /"+Version+"/exchange", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		var theirs Exchange // may have fields of later versions
-		if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxExchange)).Decode(&theirs); err != nil {
+		body := http.MaxBytesReader(nil, r.Body, maxExchange)
+		if err := json.NewDecoder(body).Decode(&theirs); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 		return partner.Exchange(ctx, theirs)
 	})
 	a.bounded("POST /"+Version+"/apply", requestTimeout, withBody(maxExchange, partner.Apply))
 	a.bounded("POST /"+Version+"/keep", requestTimeout, withoutBody(partner.Keep))
-	return serveOn(ctx, listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		caller := Caller{User: safetext.Line(r.Header.Get(callerHeader), MaxReason)}
-		a.ServeHTTP(w, r.WithContext(WithCaller(r.Context(), func() Caller { return caller })))
-	}), log)
+	return serveOn(ctx, listener, withHeaderCaller(a), log)
+}
+
+// withHeaderCaller adds the caller that callerHeader names to the context of each request.
+func withHeaderCaller(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name := r.Header.Get(callerHeader)
+		caller := Caller{User: safetext.Line(name, MaxReason)}
+		ctx := WithCaller(r.Context(), func() Caller { return caller })
+		next.ServeHTTP(w, r.WithContext(ctx))
+	})
 }
 
 // NewPartner returns a client of another director. The address is for error messages, and dial authenticates the
 // other side. The argument by names the operator who makes the requests.
 func NewPartner(address, by string, dial func(context.Context) (net.Conn, error)) *Client {
 	c := NewSoleClient(address)
-	c.by, c.dial = by, dial
+	c.by = by
+	c.dial = dial
 	return c
 }
 

@@ -20,15 +20,18 @@ type api struct {
 }
 
 func newAPI(log *slog.Logger) api {
-	a := api{http.NewServeMux(), log}
+	a := api{ServeMux: http.NewServeMux(), log: log}
 	a.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("no such request: %s %s", r.Method, r.URL.Path))
 	})
 	return a
 }
 
+// endpoint handles a request, and returns the value to send as JSON.
+type endpoint func(context.Context, *http.Request) (any, error)
+
 // bounded registers the handler of a request, with the time limit bound.
-func (a api) bounded(pattern string, bound time.Duration, do func(context.Context, *http.Request) (any, error)) {
+func (a api) bounded(pattern string, bound time.Duration, do endpoint) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := do(r.Context(), r)
 		respond(w, a.log, body, err)
@@ -36,7 +39,8 @@ func (a api) bounded(pattern string, bound time.Duration, do func(context.Contex
 	timed := http.TimeoutHandler(handler, bound, `{"error":"the request took too long"}`)
 	a.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		// The response may start as late as the bound.
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + requestTimeout))
+		deadline := time.Now().Add(bound + requestTimeout)
+		_ = http.NewResponseController(w).SetWriteDeadline(deadline)
 		timed.ServeHTTP(w, r)
 	})
 }
@@ -83,7 +87,7 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 func authorize(backend Backend, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user := CallerOf(r.Context()).User
-		if r.Method != http.MethodGet && user != userName(0) && user != userName(uint32(os.Geteuid())) {
+		if r.Method != http.MethodGet && !isPrivileged(user) {
 			if group, err := backend.Readers(r.Context()); err != nil || group != "" {
 				reason := fmt.Sprintf("members of the group %s can only read (remedy: run this as root)", group)
 				refuse(w, http.StatusForbidden, reason)
@@ -94,17 +98,20 @@ func authorize(backend Backend, next http.Handler) http.Handler {
 	})
 }
 
+// isPrivileged reports whether a user is root or the user of this process.
+func isPrivileged(user string) bool {
+	const rootUID = 0
+	ownUID := uint32(os.Geteuid())
+	return user == userName(rootUID) || user == userName(ownUID)
+}
+
 // withoutBody handles a request without parameters.
-func withoutBody[Result any](
-	do func(context.Context) (Result, error),
-) func(context.Context, *http.Request) (any, error) {
+func withoutBody[Result any](do func(context.Context) (Result, error)) endpoint {
 	return func(ctx context.Context, _ *http.Request) (any, error) { return do(ctx) }
 }
 
 // withBody decodes a request body of at most limit bytes, and passes it to a method of the backend.
-func withBody[Request, Result any](
-	limit int64, do func(context.Context, Request) (Result, error),
-) func(context.Context, *http.Request) (any, error) {
+func withBody[Request, Result any](limit int64, do func(context.Context, Request) (Result, error)) endpoint {
 	return func(ctx context.Context, r *http.Request) (any, error) {
 		var request *Request
 		decoder := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))

@@ -104,7 +104,8 @@ func Share(path, group string) error {
 			return err
 		}
 	}
-	return os.Chown(path, -1, gid)
+	const sameOwner = -1
+	return os.Chown(path, sameOwner, gid)
 }
 
 // removeAbandoned removes an abandoned socket file.
@@ -134,7 +135,8 @@ func removeAbandoned(path string) error {
 
 // Serve answers requests on listener until ctx ends.
 func Serve(ctx context.Context, listener net.Listener, backend Backend, log *slog.Logger) error {
-	return serveOn(ctx, listener, authorize(backend, routes(backend, log)), log)
+	handler := authorize(backend, routes(backend, log))
+	return serveOn(ctx, listener, handler, log)
 }
 
 func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, log *slog.Logger) error {
@@ -150,6 +152,7 @@ func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, l
 	}
 	Bound(server)
 	defer server.Close()
+
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
 	select {
@@ -157,6 +160,7 @@ func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, l
 		return fmt.Errorf("serving the API: %w", err)
 	case <-ctx.Done():
 	}
+
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	_ = server.Shutdown(bound) // Close ends the requests that take longer

@@ -52,6 +52,9 @@ func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
 	if begun.Refused != "" {
 		return before, RefusedError(begun.Refused)
 	}
+
+	oldStart := before.Process(supervisor.Supervisor).Since
+	oldRestarts := before.Process(supervisor.Director).Restarts
 	for {
 		now, err := c.Status(ctx)
 		switch {
@@ -59,12 +62,12 @@ func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
 		case now.UpgradeProblem != "":
 			return now, errors.New("haldir " + now.Release + " is still running: " + now.UpgradeProblem)
 		default:
-			since := now.Process(supervisor.Supervisor).Since
-			replaced := !since.IsZero() && !since.Equal(before.Process(supervisor.Supervisor).Since)
+			start := now.Process(supervisor.Supervisor).Since
+			replaced := !start.IsZero() && !start.Equal(oldStart)
 			if replaced && !slices.ContainsFunc(now.Routers, stateUnknown) {
 				return now, nil
 			}
-			if now.Process(supervisor.Director).Restarts > before.Process(supervisor.Director).Restarts {
+			if now.Process(supervisor.Director).Restarts > oldRestarts {
 				// The director died, perhaps before it had passed the request on. Repeating the request does no harm.
 				return c.upgraded(ctx, now)
 			}

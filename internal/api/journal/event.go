@@ -79,10 +79,12 @@ func (e Event) String() string {
 	if e.Kind == KindPair && e.Reason != "" {
 		return "verdict: " + e.Reason // the sentence begins with the state
 	}
-	if tracker := config.TrackerOf(e.Subject); e.Kind == KindHealth && tracker != "" {
+	tracker := config.TrackerOf(e.Subject)
+	if e.Kind == KindHealth && tracker != "" {
 		e.Kind = "tracker"
 		e.Subject = tracker
 	}
+
 	var b strings.Builder
 	b.WriteString(string(e.Kind))
 	if e.Subject != "" {
@@ -94,7 +96,9 @@ func (e Event) String() string {
 	case e.To != "":
 		fmt.Fprintf(&b, ": %s", e.To)
 	}
-	if why := slices.DeleteFunc([]string{e.Reason, e.Detail}, func(s string) bool { return s == "" }); len(why) > 0 {
+	why := []string{e.Reason, e.Detail}
+	why = slices.DeleteFunc(why, func(s string) bool { return s == "" })
+	if len(why) > 0 {
 		fmt.Fprintf(&b, " (%s)", strings.Join(why, ", "))
 	}
 	if e.By != "" {

@@ -50,12 +50,17 @@ func read(path string, failed func(error) error) ([]Event, error) {
 		}
 		for line := range bytes.SplitSeq(data, []byte("\n")) {
 			var e Event
-			if json.Unmarshal(line, &e) != nil || e.ID == 0 || (len(events) > 0 && e.ID <= events[len(events)-1].ID) {
+			if err := json.Unmarshal(line, &e); err != nil || e.ID == 0 {
+				continue
+			}
+			outOfOrder := len(events) > 0 && e.ID <= events[len(events)-1].ID
+			if outOfOrder {
 				continue
 			}
 			events = append(events, e.cleaned())
 			if len(events) >= 2*keep {
-				events = append(events[:0], events[len(events)-keep:]...)
+				newest := events[len(events)-keep:]
+				events = append(events[:0], newest...)
 			}
 		}
 	}
@@ -71,15 +76,18 @@ func store(path string, events []Event) error {
 			return err
 		}
 	}
+
 	f, err := open(path, int64(lines.Len()))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if err = endLine(f); err == nil {
+	err = endLine(f)
+	if err == nil {
 		_, err = lines.WriteTo(f)
 	}
-	if err = cmp.Or(err, f.Sync()); err != nil {
+	syncErr := f.Sync()
+	if err := cmp.Or(err, syncErr); err != nil {
 		return fmt.Errorf("writing events: %w", err)
 	}
 	return nil
@@ -89,7 +97,9 @@ func store(path string, events []Event) error {
 // that write, in octets.
 func open(path string, more int64) (*os.File, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
-	if info, missing := os.Stat(path); missing == nil && info.Size() > 0 && info.Size()+more > maxFile {
+	info, statErr := os.Stat(path)
+	hasContent := statErr == nil && info.Size() > 0
+	if hasContent && info.Size()+more > maxFile {
 		err = os.Rename(path, predecessor(path))
 	}
 	if err != nil {
@@ -105,7 +115,10 @@ func endLine(f *os.File) error {
 		return err
 	}
 	last := make([]byte, 1)
-	if _, err = f.ReadAt(last, size-1); err == nil && last[0] != '\n' {
+	if _, err := f.ReadAt(last, size-1); err != nil {
+		return err
+	}
+	if last[0] != '\n' {
 		_, err = f.WriteString("\n")
 	}
 	return err

@@ -42,8 +42,14 @@ type Journal struct {
 // New returns a journal whose newest file is path. It does not access the disk before Start.
 func New(path string) *Journal {
 	return &Journal{
-		path: path, store: store, changed: make(chan struct{}), tried: make(chan struct{}), wake: make(chan struct{}, 1),
-		recalled: make(chan struct{}), stop: make(chan struct{}), stopped: make(chan struct{}),
+		path:     path,
+		store:    store,
+		changed:  make(chan struct{}),
+		tried:    make(chan struct{}),
+		wake:     make(chan struct{}, 1),
+		recalled: make(chan struct{}),
+		stop:     make(chan struct{}),
+		stopped:  make(chan struct{}),
 	}
 }
 
@@ -76,7 +82,8 @@ func (j *Journal) Add(e Event) {
 func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return slicesx.Filter(j.events, func(e Event) bool { return e.ID > id && !e.At.Before(since) }), j.changed
+	wanted := func(e Event) bool { return e.ID > id && !e.At.Before(since) }
+	return slicesx.Filter(j.events, wanted), j.changed
 }
 
 // Recalled returns a channel that is closed when the events of earlier runs are in memory, or cannot
@@ -134,19 +141,29 @@ func (j *Journal) recall(earlier []Event, err error) {
 	if err != nil {
 		j.damage = "earlier events are missing: " + err.Error()
 	}
-	if n := len(earlier); n > 0 && len(j.events) > 0 && j.events[0].ID <= earlier[n-1].ID {
-		behind := earlier[n-1].ID + 1 - j.events[0].ID
-		for i := range j.events {
-			j.events[i].ID += behind
-		}
-		j.last += behind
+	if len(earlier) > 0 {
+		j.raiseIDsAbove(earlier[len(earlier)-1].ID)
 	}
-	earlier = earlier[max(0, len(earlier)+len(j.events)-keep):]
+	if over := len(earlier) + len(j.events) - keep; over > 0 {
+		earlier = earlier[over:]
+	}
 	if n := len(earlier); n > 0 {
 		j.written = max(j.written, earlier[n-1].ID)
 		j.last = max(j.last, earlier[n-1].ID)
 	}
 	j.events = append(slices.Clip(earlier), j.events...)
+}
+
+// raiseIDsAbove raises the IDs of the events in memory, so that all are above id. The caller holds mu.
+func (j *Journal) raiseIDsAbove(id uint64) {
+	if len(j.events) == 0 || j.events[0].ID > id {
+		return
+	}
+	behind := id + 1 - j.events[0].ID
+	for i := range j.events {
+		j.events[i].ID += behind
+	}
+	j.last += behind
 }
 
 // Pauses between two attempts to write.
@@ -158,11 +175,14 @@ const (
 // run owns the files.
 func (j *Journal) run() {
 	defer close(j.stopped)
-	j.recall(read(j.path, setAside))
+	earlier, err := read(j.path, setAside)
+	j.recall(earlier, err)
 	close(j.recalled)
-	for pause := firstRetry; ; {
+
+	pause := firstRetry
+	for {
 		added := j.wake
-		retry := (<-chan time.Time)(nil)
+		var retry <-chan time.Time
 		if j.write() {
 			pause = firstRetry
 		} else {

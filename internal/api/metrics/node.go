@@ -8,12 +8,14 @@ import (
 )
 
 var (
+	// node has one object, the whole status. All other sets of objects derive from it.
 	node    = objects[*api.Status]{each: func(s *api.Status, visit visitor[*api.Status]) { visit(s) }}
 	release = node.labelled(func(s *api.Status) []string { return []string{s.Node, s.Release} }, "node", "release")
 	digest  = node.labelled(func(s *api.Status) []string { return []string{s.Config.Digest} }, "digest")
 
 	connected = node.where(func(s *api.Status) bool {
-		return s.Pair.State != "" && s.Pair.State != "cut off" && !s.OnlyAnycast()
+		hasPairVerdict := s.Pair.State != "" && !s.OnlyAnycast()
+		return hasPairVerdict && s.Pair.State != "cut off"
 	})
 	judged = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
 	drills = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
@@ -91,7 +93,8 @@ func redundant(s *api.Status) float64 {
 // newestDirectors returns the newest entry for each director name. After a restart a director is listed twice for some
 // seconds, but a metric must not repeat a set of labels.
 func newestDirectors(s *api.Status) []api.DirectorStatus {
-	list := slices.SortedStableFunc(slices.Values(s.Directors), func(a, b api.DirectorStatus) int {
+	list := slices.Clone(s.Directors)
+	slices.SortStableFunc(list, func(a, b api.DirectorStatus) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Age, b.Age))
 	})
 	return slices.CompactFunc(list, func(a, b api.DirectorStatus) bool { return a.Node == b.Node })

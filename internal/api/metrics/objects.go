@@ -17,9 +17,10 @@ type objects[T any] struct {
 type visitor[T any] func(object T, labels ...string)
 
 func (o objects[T]) gauge(name, help string, value func(T) float64) family {
-	return family{name, "gauge", help, o.labels, func(s *api.Status, out emit) {
+	collect := func(s *api.Status, out emit) {
 		o.each(s, func(object T, labels ...string) { out("", value(object), labels...) })
-	}}
+	}
+	return family{name: name, kind: "gauge", help: help, labels: o.labels, collect: collect}
 }
 
 func (o objects[T]) counter(name, help string, value func(T) float64) family {
@@ -31,11 +32,15 @@ func (o objects[T]) counter(name, help string, value func(T) float64) family {
 // within returns the objects that the function find visits in each parent. Each object has the labels of its parent,
 // followed by its own labels.
 func within[P, T any](parents objects[P], find func(P, visitor[T]), labels ...string) objects[T] {
-	return objects[T]{slices.Concat(parents.labels, labels), func(s *api.Status, visit visitor[T]) {
+	each := func(s *api.Status, visit visitor[T]) {
 		parents.each(s, func(parent P, inherited ...string) {
-			find(parent, func(object T, own ...string) { visit(object, append(slices.Clip(inherited), own...)...) })
+			find(parent, func(object T, own ...string) {
+				values := append(slices.Clip(inherited), own...)
+				visit(object, values...)
+			})
 		})
-	}}
+	}
+	return objects[T]{labels: slices.Concat(parents.labels, labels), each: each}
 }
 
 // listed returns the elements of a list in each parent.

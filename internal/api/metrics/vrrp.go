@@ -102,10 +102,12 @@ var vrrpFamilies = []family{
 func trackersUp(r *api.RouterStatus) map[string]bool {
 	up := make(map[string]bool) // scripts that differ only in secret arguments have one name
 	for _, t := range r.Trackers {
-		if t.State != "unknown" {
-			before, again := up[t.Name]
-			up[t.Name] = t.State == "up" && (before || !again)
+		if t.State == "unknown" {
+			continue
 		}
+		wasUp, seen := up[t.Name]
+		namesakeDown := seen && !wasUp
+		up[t.Name] = t.State == "up" && !namesakeDown
 	}
 	return up
 }

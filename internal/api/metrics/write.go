@@ -20,11 +20,11 @@ const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 func Write(w io.Writer, s *api.Status) error {
 	out := bufio.NewWriter(w)
 	for _, f := range families {
-		headed := false
+		wroteHeader := false
 		f.collect(s, func(suffix string, value float64, labels ...string) {
-			if !headed {
-				headed = true
-				fmt.Fprintf(out, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", f.name, f.help, f.kind)
+			if !wroteHeader {
+				wroteHeader = true
+				fmt.Fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", f.name, f.help, f.name, f.kind)
 			}
 			fmt.Fprintf(out, "%s%s%s %g\n", f.name, suffix, labelSet(f.labels, labels), value)
 		})

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"slices"
 	"strings"
 
 	"golang.org/x/sync/semaphore"
@@ -40,13 +39,7 @@ func Handler(node Node) http.Handler {
 		}
 		return s, err
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", servePage)
-	mux.HandleFunc("GET /metrics", read(slots, false, status, func(w http.ResponseWriter, _ *http.Request, s api.Status) {
-		send(w, metrics.ContentType, func(b *bytes.Buffer) error { return metrics.Write(b, &s) })
-	}))
-	mux.HandleFunc("GET /status", read(slots, false, status, sendJSON))
-	mux.HandleFunc("GET /events", read(slots, false, func(r *http.Request) (api.EventsResult, error) {
+	events := func(r *http.Request) (api.EventsResult, error) {
 		request, err := api.ParseEventsRequest(r.URL.Query())
 		request.Wait = 0       // do not hold a slot while waiting
 		request.Others = false // do not query other directors
@@ -54,8 +47,8 @@ func Handler(node Node) http.Handler {
 			return api.EventsResult{}, err
 		}
 		return node.Events(r.Context(), request)
-	}, sendJSON))
-	mux.HandleFunc("GET /checks", read(slots, false, func(r *http.Request) (api.ChecksReport, error) {
+	}
+	checks := func(r *http.Request) (api.ChecksReport, error) {
 		report, err := node.Checks(r.Context(), r.FormValue("real"))
 		for _, check := range report.Checks {
 			for i := range check.History {
@@ -63,8 +56,15 @@ func Handler(node Node) http.Handler {
 			}
 		}
 		return report, err
-	}, sendJSON))
-	mux.HandleFunc("GET /master/{name...}", read(slots, true, status, master))
+	}
+
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", servePage)
+	mux.HandleFunc("GET /metrics", read(slots, refuseIfBusy, status, sendMetrics))
+	mux.HandleFunc("GET /status", read(slots, refuseIfBusy, status, sendJSON))
+	mux.HandleFunc("GET /events", read(slots, refuseIfBusy, events, sendJSON))
+	mux.HandleFunc("GET /checks", read(slots, refuseIfBusy, checks, sendJSON))
+	mux.HandleFunc("GET /master/{name...}", read(slots, waitIfBusy, status, master))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(api.OpenAPI) // the client may have disconnected
@@ -72,17 +72,24 @@ func Handler(node Node) http.Handler {
 	return mux
 }
 
-// read answers a request with the result of the function get. If patient is set, a request waits for a free slot,
-// because a load balancer would mistake a refusal for a dead node.
+// busyPolicy decides what happens to a request if no slot is free.
+type busyPolicy int
+
+const (
+	refuseIfBusy busyPolicy = iota
+	waitIfBusy              // for a load balancer, which would mistake a refusal for a dead node
+)
+
+// read answers a request with the result of the function get, which runs in one of the slots.
 func read[T any](
 	slots *semaphore.Weighted,
-	patient bool,
+	policy busyPolicy,
 	get func(*http.Request) (T, error),
 	answer func(http.ResponseWriter, *http.Request, T),
 ) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !slots.TryAcquire(1) {
-			if !patient {
+			if policy == refuseIfBusy {
 				http.Error(w, "too many requests at the same time", http.StatusServiceUnavailable)
 				return
 			}
@@ -101,6 +108,10 @@ func read[T any](
 			answer(w, r, result)
 		}
 	}
+}
+
+func sendMetrics(w http.ResponseWriter, _ *http.Request, s api.Status) {
+	send(w, metrics.ContentType, func(b *bytes.Buffer) error { return metrics.Write(b, &s) })
 }
 
 func sendJSON[T any](w http.ResponseWriter, _ *http.Request, result T) {
@@ -128,19 +139,7 @@ func master(w http.ResponseWriter, r *http.Request, s api.Status) {
 			continue
 		}
 		known = true
-		missing := slices.IndexFunc(router.Addresses, func(a api.AddressStatus) bool {
-			return a.Present != nil && !*a.Present
-		})
-		// While the speaker is replaced, the state is unknown, and the addresses stay.
-		serves := router.State == "master" || (router.State == "unknown" && len(router.Addresses) > 0)
-		untaken := router.Moved != nil && !router.Moved.Here
-		if !serves || missing >= 0 || untaken {
-			why := router.State
-			if missing >= 0 {
-				why += ", without " + router.Addresses[missing].Address
-			} else if serves && untaken {
-				why += ", without " + strings.Join(router.Moved.Addresses, ", ")
-			}
+		if why, ok := serves(router); !ok {
 			http.Error(w, why, http.StatusServiceUnavailable)
 			return
 		}
@@ -150,4 +149,22 @@ func master(w http.ResponseWriter, r *http.Request, s api.Status) {
 		return
 	}
 	_, _ = w.Write([]byte("master\n"))
+}
+
+// serves reports whether this node is master of a virtual router and has its addresses, and if not, why.
+func serves(router api.RouterStatus) (whyNot string, ok bool) {
+	for _, a := range router.Addresses {
+		if a.Present != nil && !*a.Present {
+			return router.State + ", without " + a.Address, false
+		}
+	}
+	// While the speaker is replaced, the state is unknown, and the addresses stay.
+	keepsAddresses := router.State == "unknown" && len(router.Addresses) > 0
+	if router.State != "master" && !keepsAddresses {
+		return router.State, false
+	}
+	if router.Moved != nil && !router.Moved.Here {
+		return router.State + ", without " + strings.Join(router.Moved.Addresses, ", "), false
+	}
+	return "", true
 }

@@ -13,12 +13,14 @@ import (
 // /master/NAME answer to any name.
 func OnlyFor(names func() []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		host := strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), ".")
-		is := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
+		target := url.URL{Host: r.Host}
+		host := strings.TrimSuffix(target.Hostname(), ".")
+		isHost := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
 		_, err := netip.ParseAddr(host)
-		alwaysAllowed := err == nil || host == "" || is("localhost")
+		isAddress := err == nil
+		alwaysAllowed := isAddress || host == "" || isHost("localhost")
 		forMachines := r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/master/")
-		if alwaysAllowed || forMachines || slices.ContainsFunc(names(), is) {
+		if alwaysAllowed || forMachines || slices.ContainsFunc(names(), isHost) {
 			next.ServeHTTP(w, r)
 			return
 		}
