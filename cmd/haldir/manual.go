@@ -37,19 +37,22 @@ func writeManual(folder, reference, readme string) error {
 	epoch, _ := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64)
 	date := time.Unix(epoch, 0).UTC()
 	header := &doc.GenManHeader{Section: "8", Source: "haldir", Manual: "Haldir", Date: &date}
-	intro, noIntro := os.ReadFile(readme)
-	text, noText := os.ReadFile(reference)
-	if err := errors.Join(noIntro, noText); err != nil {
+	intro, introErr := os.ReadFile(readme)
+	text, textErr := os.ReadFile(reference)
+	if err := errors.Join(introErr, textErr); err != nil {
 		return err
 	}
+
+	writePage := func(name string, page []byte) error { return os.WriteFile(filepath.Join(folder, name), page, 0o644) }
+	const withDescriptions = true
 	return errors.Join(
 		doc.GenManTree(root, header, folder),
 		// This replaces the page of GenManTree.
-		os.WriteFile(filepath.Join(folder, "haldir.8"), firstPage(root, string(intro), date), 0o644),
-		os.WriteFile(filepath.Join(folder, "haldir.toml.5"), referencePage(string(text), date), 0o644),
-		root.GenBashCompletionFileV2(filepath.Join(folder, "haldir.bash"), true),
+		writePage("haldir.8", firstPage(root, string(intro), date)),
+		writePage("haldir.toml.5", referencePage(string(text), date)),
+		root.GenBashCompletionFileV2(filepath.Join(folder, "haldir.bash"), withDescriptions),
 		root.GenZshCompletionFile(filepath.Join(folder, "_haldir")),
-		root.GenFishCompletionFile(filepath.Join(folder, "haldir.fish"), true),
+		root.GenFishCompletionFile(filepath.Join(folder, "haldir.fish"), withDescriptions),
 	)
 }
 
@@ -113,6 +116,15 @@ func referencePage(text string, date time.Time) []byte {
 // render converts Markdown to a manual page. Links to pages become paths, and words are neither hyphenated nor
 // justified, because many are keys and paths.
 func render(text string) []byte {
-	text = link.ReplaceAllString(pathLink.ReplaceAllString(text, "$1"), "$1 ($2)")
-	return bytes.Replace(md2man.Render([]byte(text)), []byte("\n.SH "), []byte("\n.nr HY 0\n.nh\n.ad l\n.SH "), 1)
+	text = pathLink.ReplaceAllString(text, "$1")
+	text = link.ReplaceAllString(text, "$1 ($2)")
+	page := md2man.Render([]byte(text))
+
+	// Insert the roff requests before the first heading.
+	const (
+		heading   = "\n.SH "
+		noHyphens = "\n.nr HY 0\n.nh"
+		alignLeft = "\n.ad l"
+	)
+	return bytes.Replace(page, []byte(heading), []byte(noHyphens+alignLeft+heading), 1)
 }

@@ -24,9 +24,10 @@ var pseudoVersion = lazyregexp.New(`[-.]\d{14}-([0-9a-f]{12})$`)
 
 // commitOf returns the commit from which a program was built, or an empty string if that is unknown.
 func commitOf(info *debug.BuildInfo) string {
+	const digits = 12 // as in a pseudo-version
 	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return s.Value[:12]
+		if s.Key == "vcs.revision" && len(s.Value) >= digits {
+			return s.Value[:digits]
 		}
 	}
 	if match := pseudoVersion().FindStringSubmatch(info.Main.Version); match != nil { // go install MODULE@COMMIT
