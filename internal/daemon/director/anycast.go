@@ -32,7 +32,8 @@ func (n handoverNode) Withdraw(ctx context.Context, until time.Time) error {
 // deriveOffers advances the [[anycast]] blocks. It reports whether the desired state has to follow.
 func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	o := &d.offers
-	if len(d.index.Config.Anycast)+len(o.Blocks)+len(o.Addresses) == 0 {
+	unused := len(d.index.Config.Anycast) == 0 && len(o.Blocks) == 0 && len(o.Addresses) == 0
+	if unused {
 		o.due = time.Time{}
 		return false
 	}
@@ -40,18 +41,21 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	before := o.Offers
 	v.Stopping = v.Stopping || o.ending
 	trackers, _ := d.trackerStates(now) // derivePriorities records when they change
-	h := hostFacts{v, &d.links, d.host.applier.Outcome()}
+	facts := d.hostFacts(v)
 	step := before.Advance(v, anycast.Inputs{
-		Trackers: trackers, Probes: d.health.probes, Applied: h.outcome.Generation >= d.host.generation,
+		Trackers:      trackers,
+		Probes:        d.health.probes,
+		Applied:       facts.outcome.Generation >= d.host.generation,
 		ShutdownUntil: o.shutdownUntil,
-		Lack:          func(block config.Anycast) (string, bool) { return h.findAnycastLack(block, trackers.Late) },
+		Lack:          func(block config.Anycast) (string, bool) { return facts.findAnycastLack(block, trackers.Late) },
 	})
 	for _, e := range step.Events {
 		d.record(e)
 	}
 	o.Offers = step.Offers
 	o.due = step.Next
-	return d.roles.follow(before, o.Offers, v.Stopping) || !reflect.DeepEqual(before.Addresses, o.Addresses)
+	rolesChanged := d.roles.follow(before, o.Offers, v.Stopping)
+	return rolesChanged || !reflect.DeepEqual(before.Addresses, o.Addresses)
 }
 
 // follow gives the [[anycast]] blocks their roles, and reports whether one has changed.
@@ -65,7 +69,8 @@ func (r *roles) follow(before, now anycast.Offers, stopping bool) (changed bool)
 	for name := range now.Blocks {
 		// A virtual router of that name hands over first.
 		if role := now.Role(name, stopping); !r.isRemoved(name) && role != r.of[name] {
-			r.of[name], changed = role, true
+			r.of[name] = role
+			changed = true
 		}
 	}
 	return changed
@@ -81,10 +86,11 @@ func (h *hostFacts) findAnycastLack(block config.Anycast, late bool) (what strin
 	if f, failed := slicesx.Find(h.outcome.Links.Failed, ofLink); failed {
 		return f.Error(), true
 	}
+	mayStillAppear := name == config.AnycastDummy && !late
 	switch {
 	case h.links.up[name]:
 		return "", h.outcome.TableErr == nil || len(h.Config.ServicesOf(block.Name)) == 0
-	case !h.links.synced, name == config.AnycastDummy && !late:
+	case !h.links.synced || mayStillAppear:
 		return "", false
 	case h.links.exist[name]:
 		return name + " is down or has no carrier", true

@@ -26,7 +26,8 @@ func (b backend) Reload(ctx context.Context) (api.ReloadResult, error) {
 
 // reloadBySignal handles SIGHUP, which the supervisor passes on to the director.
 func (b backend) reloadBySignal(ctx context.Context) {
-	if _, err := b.Reload(api.WithCaller(ctx, func() api.Caller { return api.Caller{User: "SIGHUP"} })); err != nil {
+	ctx = api.WithCaller(ctx, func() api.Caller { return api.Caller{User: "SIGHUP"} })
+	if _, err := b.Reload(ctx); err != nil {
 		b.d.Log.Error("reload failed", "error", err)
 	}
 }
@@ -34,11 +35,14 @@ func (b backend) reloadBySignal(ctx context.Context) {
 // Reconfigure implements api.Backend: a reload, a rollback, or a dry run of either. They run
 // one after the other.
 func (b backend) Reconfigure(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
-	if wait := request.Confirm.Duration(); wait != 0 && (wait < api.MinConfirm || wait > api.MaxConfirm) {
+	wait := request.Confirm.Duration()
+	outOfRange := wait < api.MinConfirm || wait > api.MaxConfirm
+	if wait != 0 && outOfRange {
 		return api.ReloadResult{}, fmt.Errorf("%w: the time to confirm a change must be %v to %v, not %v",
 			api.ErrInvalid, api.MinConfirm, api.MaxConfirm, wait)
 	}
-	if c := request.Change; c != nil && (!request.DryRun || request.Pair || request.Previous || len(c.Files) == 0) {
+	plainDryRun := request.DryRun && !request.Pair && !request.Previous
+	if change := request.Change; change != nil && (!plainDryRun || len(change.Files) == 0) {
 		return api.ReloadResult{}, api.Invalid("change: needs files, and dry_run without pair and previous")
 	}
 	if request.Pair {
@@ -113,7 +117,9 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 func (b backend) awaitDisk(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statefile.WriteTimeout)
 	defer cancel()
-	if err := cmp.Or(b.d.journal.Wait(ctx), b.d.files.state.Wait(ctx)); err != nil {
+	journalErr := b.d.journal.Wait(ctx)
+	filesErr := b.d.files.state.Wait(ctx)
+	if err := cmp.Or(journalErr, filesErr); err != nil {
 		return fmt.Errorf("writing to %s: %w", b.d.StateDir, err)
 	}
 	return nil

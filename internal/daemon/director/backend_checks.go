@@ -40,13 +40,14 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 	if len(targets) == 0 {
 		return api.ChecksReport{}, fmt.Errorf("%w: no service checks a real server %s", api.ErrInvalid, real)
 	}
-	history, err := d.checker.requests.await(ctx, &d.eventLoop, "checker", checkerTimeout, func() uint64 {
+	requestHistory := func() uint64 {
 		id := d.checker.requests.next()
 		ids := slicesx.Map(targets, func(t healthcheck.Target) string { return t.ID })
 		request := checker.HistoryRequest{ID: id, Targets: ids}
 		send(d.Checker, d.Log, checker.KindHistoryRequest, strconv.FormatUint(id, 10), request)
 		return id
-	})
+	}
+	history, err := d.checker.requests.await(ctx, &d.eventLoop, "checker", checkerTimeout, requestHistory)
 	report := api.ChecksReport{At: time.Now()}
 	if errors.Is(err, errNoAnswer) {
 		report.Unknown = err.Error()
@@ -54,7 +55,10 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 		return api.ChecksReport{}, err
 	}
 	for _, t := range targets {
-		records := append([]api.CheckRecord{}, slicesx.Map(history.Records[t.ID], checkRecord)...) // never null in JSON
+		records := []api.CheckRecord{} // never null in JSON
+		for _, r := range history.Records[t.ID] {
+			records = append(records, checkRecord(r))
+		}
 		check := status.Check(t, health[t.ID], report.At)
 		report.Checks = append(report.Checks, api.CheckReport{
 			CheckStatus: check,

@@ -58,7 +58,8 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 	asked := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
-	defer func() { _ = d.do(d.env.Background, func() { d.cluster.WantEvents(time.Time{}, time.Now()) }) }()
+	stopAsking := func() { d.cluster.WantEvents(time.Time{}, time.Now()) }
+	defer d.doUnlessEnded(stopAsking)
 	for {
 		complete := false
 		err := d.do(ctx, func() {
@@ -66,7 +67,10 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 			d.cluster.WantEvents(since, now) // again, because another request may have ended
 			all, complete = cluster.EventsOfOthers(d.view(now), asked)
 		})
-		if complete || err != nil || syncx.Sleep(ctx, othersInterval) != nil {
+		if complete || err != nil {
+			return all
+		}
+		if err := syncx.Sleep(ctx, othersInterval); err != nil {
 			return all
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -37,7 +36,8 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 		if d.pair.Keyed() {
 			by += " on " + d.index.Config.Node
 		}
-		if cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order); len(cut) > 0 {
+		cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order)
+		if len(cut) > 0 {
 			d.record(d.orders.Note(order, by))
 			d.touch()
 			return nil
@@ -92,9 +92,9 @@ func (b backend) awaitCut(
 	for _, p := range cut {
 		service, _ := live.Find(p.Service.Key)
 		if dest := desired.FindDest(service, p.Dest.Key); dest != nil {
-			out.Loaded = out.Loaded + 1
-			out.Active = out.Active + dest.ActiveConns
-			out.Inactive = out.Inactive + dest.InactiveConns
+			out.Loaded++
+			out.Active += dest.ActiveConns
+			out.Inactive += dest.InactiveConns
 		}
 	}
 	return out, nil
@@ -104,51 +104,56 @@ func (b backend) awaitCut(
 func (b backend) awaitOrder(ctx context.Context) error {
 	saving, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	if err := cmp.Or(b.d.files.records.Wait(saving), b.d.files.overrides.Wait(saving)); err != nil {
+	recordsErr := b.d.files.records.Wait(saving)
+	overridesErr := b.d.files.overrides.Wait(saving)
+	if err := cmp.Or(recordsErr, overridesErr); err != nil {
 		return fmt.Errorf("done, but it will not survive a restart: %w", err)
 	}
 	ctx, cancel = context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	outcome, err := b.d.awaitHost(ctx)
-	if err = errors.Join(err, outcome.TableErr); err != nil {
+	if err := errors.Join(err, outcome.TableErr); err != nil {
 		return fmt.Errorf("accepted, but the kernel has not followed: %w", err)
 	}
 	return nil
 }
 
 // Server implements api.Backend.
-func (b backend) Server(ctx context.Context, service, real string) (api.Server, error) {
+func (b backend) Server(ctx context.Context, serviceName, realName string) (api.Server, error) {
 	d := b.d
-	var s config.Service
-	var r config.Real
+	var service config.Service
+	var real config.Real
 	var out api.Server
 	err := d.doErr(ctx, func() (err error) {
-		if s, r, err = desired.FindReal(d.index.Config, service, real); err == nil {
-			out = api.Server{
-				Service:   s.Name,
-				Real:      r.String(),
-				Master:    desired.HoldsAny(s, r, d.roles.of),
-				Overrides: d.orders.Active().Of(s.Name, r),
-			}
-			drain, found := slicesx.Find(d.orders.Active(), func(o desired.Override) bool {
-				return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
-			})
-			if found && !out.Master {
-				*out.Draining(), out.Others = d.pair.DrainElsewhere(drain)
-			}
+		service, real, err = desired.FindReal(d.index.Config, serviceName, realName)
+		if err != nil {
+			return err
 		}
-		return err
+		out = api.Server{
+			Service:   service.Name,
+			Real:      real.String(),
+			Master:    desired.HoldsAny(service, real, d.roles.of),
+			Overrides: d.orders.Active().Of(service.Name, real),
+		}
+		drain, found := slicesx.Find(d.orders.Active(), func(o desired.Override) bool {
+			return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
+		})
+		if found && !out.Master {
+			*out.Draining(), out.Others = d.pair.DrainElsewhere(drain)
+		}
+		return nil
 	})
 	if err != nil {
 		return out, err
 	}
-	live, err := readServices(ctx, d.Host, desired.ServiceKeys(s))
+
+	live, err := readServices(ctx, d.Host, desired.ServiceKeys(service))
 	if err != nil {
 		return out, fmt.Errorf("reading the server from the kernel: %w", err)
 	}
-	count := desired.CountReal(s, r, live)
+	count := desired.CountReal(service, real, live)
 	out.Loaded = count.Dests
-	out.Listeners = len(desired.ListenersOf(s, r))
+	out.Listeners = len(desired.ListenersOf(service, real))
 	out.At = time.Now()
 	out.Weight = count.Weight
 	out.Active = count.Active
@@ -172,7 +177,8 @@ func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroRes
 			d.record(journal.Event{Kind: journal.KindOperator, Subject: "zero", To: request.Service, By: by.String()})
 		}
 	})
-	if err == nil && request.Service != "" && len(services) == 0 {
+	unknownService := request.Service != "" && len(services) == 0
+	if err == nil && unknownService {
 		err = fmt.Errorf("%w: there is no service %q; there are: %s",
 			api.ErrInvalid, request.Service, safetext.List(names))
 	}
@@ -180,9 +186,10 @@ func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroRes
 	if err != nil || len(services) == 0 {
 		return result, err
 	}
+
 	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
-	live, err := d.Host.IPVS().ReadServices(kernel, slices.Concat(slicesx.Map(services, desired.ServiceKeys)...))
+	live, err := d.Host.IPVS().ReadServices(kernel, serviceKeys(services))
 	if err != nil {
 		return result, fmt.Errorf("reading the counters: %w", err)
 	}

@@ -33,6 +33,7 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	if err != nil {
 		return api.Status{}, fmt.Errorf("asking the director process: %w", err)
 	}
+
 	history := d.reloader.State()
 	partners := d.pair.Report()
 	v.UndoneAt = history.Until
@@ -50,12 +51,31 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	if v.Config.NamedByHost {
 		v.HostName, _ = load.ShortHostname() // without it, a different name is not reported
 	}
+
 	var fetching sync.WaitGroup
 	fetching.Go(func() { v.Speaker = status.ResultOf(d.speakerState(ctx, speakerTimeout)) })
 	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
+	b.viewHost(kernel, &v, paths)
+	v.Applied = d.host.applier.Outcome()
+	v.Ours = d.host.applier.Owned()
+	v.JournalProblem, v.EventsLost = d.journal.Trouble()
+	fetching.Wait()
+
+	v.Now = time.Now()
+	s := v.Status()
+	s.Lingers = lingering.Lingers(v.Now)
+	s.Relays = lingering.Relays()
+	d.files.drills.addTo(ctx, &s)
+	return s, nil
+}
+
+// viewHost reads the state of the kernel and of systemd into a view. It must not run on the loop.
+func (b backend) viewHost(kernel context.Context, v *status.View, paths []peer.Path) {
+	d := b.d
 	v.Addresses = status.ResultOf(d.Host.Addresses(kernel))
-	if slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.VMAC || len(r.Interfaces()) > 1 }) {
+	usesMoreLinks := func(r config.VRRP) bool { return r.VMAC || len(r.Interfaces()) > 1 }
+	if slices.ContainsFunc(v.Config.VRRP, usesMoreLinks) {
 		v.Links = status.ResultOf(d.Host.Links(kernel))
 	}
 	if len(v.Config.Services) > 0 {
@@ -74,19 +94,10 @@ func (b backend) Status(ctx context.Context) (api.Status, error) {
 	v.Units = status.ResultOf(d.resources.units.States(systemd, v.Config))
 	stop()
 	if v.FirewallMatters() {
-		v.OpenFirewall = status.ResultOf(d.howToOpen(kernel, paths, v.Firewall.Out && !v.Firewall.In))
+		onlyOutgoing := v.Firewall.Out && !v.Firewall.In
+		v.OpenFirewall = status.ResultOf(d.howToOpen(kernel, paths, onlyOutgoing))
 	}
 	v.Announced = status.ResultOf(d.Host.Announced(kernel))
-	v.Applied = d.host.applier.Outcome()
-	v.Ours = d.host.applier.Owned()
-	v.JournalProblem, v.EventsLost = d.journal.Trouble()
-	fetching.Wait()
-	v.Now = time.Now()
-	s := v.Status()
-	s.Lingers = lingering.Lingers(v.Now)
-	s.Relays = lingering.Relays()
-	d.files.drills.addTo(ctx, &s)
-	return s, nil
 }
 
 // viewLoop copies what the loop owns into a view. It runs on the loop, and returns the paths to the other directors.

@@ -40,12 +40,14 @@ func (d *Director) begin(ctx context.Context) error {
 	if !replacement {
 		stop := func(ctx context.Context, names []string) error {
 			d.Pulse.Beat(supervisor.Director, apply.UnitsTimeout+endTimeout)
-			return errors.Join(systemd.Systemd{Run: d.RunProgram}.Stop(ctx, names), d.DropRefusals(nil))
+			stopErr := systemd.Systemd{Run: d.RunProgram}.Stop(ctx, names)
+			return errors.Join(stopErr, d.DropRefusals(nil))
 		}
 		if err := apply.RemoveLeftovers(ctx, d.RunDir, d.Host, stop, d.Log); err != nil {
 			return err
 		}
 	}
+
 	cache := d.files.health.Load("until the first checks it is unknown which real servers are up, " +
 		"and which trackers have ever been up")
 	d.tracking.proven = cache.Proven
@@ -55,8 +57,9 @@ func (d *Director) begin(ctx context.Context) error {
 	} else {
 		d.offers.Offers = d.files.offers.Load("anycast addresses are removed " +
 			"until this node has examined the host again")
-		d.roles.follow(anycast.Offers{}, d.offers.Offers, false)
-		d.lingers.State = linger.Resume(d.files.lingers.Load("connections that linger are reset"), time.Now())
+		d.roles.follow(anycast.Offers{}, d.offers.Offers, false /* stopping */)
+		lingering := d.files.lingers.Load("connections that linger are reset")
+		d.lingers.State = linger.Resume(lingering, time.Now())
 	}
 	if len(c.Services) > 0 {
 		live, err := d.Host.IPVS().Read(ctx)
@@ -65,18 +68,15 @@ func (d *Director) begin(ctx context.Context) error {
 		}
 		d.health.adopt(c, live, d.orders.Active(), time.Now())
 	}
-	sysctls := desired.WithLinger(d.index.Sysctls, d.offers.Addresses)
-	err := d.Host.SetSysctls(sysctls)
-	if d.files.run.SetAsideDamaged("the original values of kernel parameters will not be restored", err) {
-		err = d.Host.SetSysctls(sysctls)
-	}
-	if err != nil {
+
+	if err := d.setFirstSysctls(); err != nil {
 		if !replacement {
 			return err
 		}
 		// An interface may be missing. That must not stop a running node.
 		d.Log.Error("cannot set kernel parameters", "error", err)
 	}
+
 	d.Log.Info("director process started",
 		"node", c.Node,
 		"version", d.Release,
@@ -89,8 +89,9 @@ func (d *Director) begin(ctx context.Context) error {
 		To:      howBegun(replacement),
 		Detail:  "haldir " + d.Release,
 	})
+
 	_ = d.reloader.Remember() // the status shows the error
-	d.orders.Reconfigure(d.view(time.Now()), true)
+	d.orders.Reconfigure(d.view(time.Now()), true /* back */)
 	if c.UsesHMAC() {
 		saved := d.files.keys.Load("if the pair key is being replaced, the previous key is lost")
 		keys, err := readAdvertKeys(c, d.AdvertKeys)
@@ -105,10 +106,22 @@ func (d *Director) begin(ctx context.Context) error {
 		d.drains.removed = d.files.removed.Load("connections to removed real servers are cut instead of drained")
 		lacks := d.files.lacks.Load("the priorities of this node may be too high until it has examined the host again")
 		d.tracking.lacks.resume(lacks, now)
-		d.resources.Resume(d.view(now), d.files.taken.Load("the programs that move the addresses of a cloud run again"))
+		taken := d.files.taken.Load("the programs that move the addresses of a cloud run again")
+		d.resources.Resume(d.view(now), taken)
 	}
 	d.reconcile(now)
 	return nil
+}
+
+// setFirstSysctls sets the kernel parameters. If the file with their original values is damaged, it sets that file
+// aside and tries again.
+func (d *Director) setFirstSysctls() error {
+	sysctls := desired.WithLinger(d.index.Sysctls, d.offers.Addresses)
+	err := d.Host.SetSysctls(sysctls)
+	if d.files.run.SetAsideDamaged("the original values of kernel parameters will not be restored", err) {
+		return d.Host.SetSysctls(sysctls)
+	}
+	return err
 }
 
 func howBegun(replacement bool) string {
@@ -137,7 +150,8 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 		case <-ctx.Done():
 			return replacement
 		case <-timeout.C:
-			if !speakerKnown && d.Restarted && speakerIsOlder(d.children) && time.Since(began) < olderTimeout {
+			mayBeMaster := !speakerKnown && d.Restarted && speakerIsOlder(d.children)
+			if mayBeMaster && time.Since(began) < olderTimeout {
 				d.Log.Warn("the speaker has not answered yet; keeping the host as it is, because it may be master")
 				d.Pulse.Beat(supervisor.Director, 5*helloTimeout)
 				timeout.Reset(helloTimeout)
@@ -148,19 +162,19 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 			return replacement
 		// The loop handles closed links.
 		case m, ok := <-fromSpeaker:
-			var s speaker.State
-			var t vrrp.Transition
+			var state speaker.State
+			var transition vrrp.Transition
 			var hello supervisor.Hello
 			switch {
 			case !ok:
 				return replacement // the supervisor is gone too, so no speaker will answer
-			case m.Kind == speaker.KindState && m.Decode(&s) == nil:
+			case m.Kind == speaker.KindState && m.Decode(&state) == nil:
 				speakerKnown = true
-				replacement = s.Configured
-				d.adopt(s)
+				replacement = state.Configured
+				d.adopt(state)
 			// The state includes all earlier transitions.
-			case speakerKnown && m.Kind == speaker.KindTransition && m.Decode(&t) == nil:
-				d.recordTransition(t)
+			case speakerKnown && m.Kind == speaker.KindTransition && m.Decode(&transition) == nil:
+				d.recordTransition(transition)
 			case speakerKnown && m.Kind == supervisor.KindHello && m.Decode(&hello) == nil:
 				d.speaker.resume = d.roles.resume(hello, time.Now())
 			}
@@ -189,7 +203,7 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 
 // speakerIsOlder reports whether the supervisor started the present speaker before this director.
 func speakerIsOlder(children supervisor.Children) bool {
-	its := children.Of(supervisor.Speaker)
-	own := children.Of(supervisor.Director)
-	return its.PID != 0 && its.Since.Before(own.Since)
+	speakerProcess := children.Of(supervisor.Speaker)
+	directorProcess := children.Of(supervisor.Director)
+	return speakerProcess.PID != 0 && speakerProcess.Since.Before(directorProcess.Since)
 }

@@ -42,7 +42,10 @@ func (l *claimListener) configure(c *config.Config) {
 }
 
 func (l *claimListener) listen(ctx context.Context, ifname string) {
-	held := func(a netip.Addr) bool { return (*l.vips.Load())[a] }
+	held := func(a netip.Addr) bool {
+		vips := *l.vips.Load()
+		return vips[a]
+	}
 	sink := func(c arp.Claim) { syncx.Offer(l.received, c) } // a station repeats its announcement
 	log := l.env.Log.With("interface", ifname)
 	retry.Forever(ctx, log, "listening for address conflicts", func(ctx context.Context) error {

@@ -38,7 +38,27 @@ func (c *clients) derive(v node.View, h *health) map[string]evidence.Finding {
 
 // watchClients reads the kernel for the loop until ctx ends.
 func watchClients(ctx context.Context, d *Director) {
-	evidence.Watcher{
+	work := func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
+		err = d.do(ctx, func() {
+			c = d.index.Config
+			if d.health.probes != nil {
+				inputs := d.clients.inputs(d.view(time.Now()), &d.health)
+				listeners = inputs.Listeners()
+			}
+		})
+		return c, listeners, err
+	}
+	sink := func(r evidence.Report) {
+		_ = d.do(ctx, func() {
+			d.clients.report = r
+			for _, pool := range d.host.desired.Pools {
+				if pool.Unreached { // clients may refute the tests at the virtual address
+					d.touch()
+				}
+			}
+		})
+	}
+	watcher := evidence.Watcher{
 		Kernel: evidence.Kernel{
 			Services:    d.Host.Counters,
 			Connections: d.Host.Connections,
@@ -46,24 +66,8 @@ func watchClients(ctx context.Context, d *Director) {
 			Inspect:     inspectHost(d),
 		},
 		Timer: d.Pulse.Timer,
-		Work: func(ctx context.Context) (c *config.Config, listeners []evidence.Listener, err error) {
-			err = d.do(ctx, func() {
-				c = d.index.Config
-				if d.health.probes != nil {
-					listeners = d.clients.inputs(d.view(time.Now()), &d.health).Listeners()
-				}
-			})
-			return c, listeners, err
-		},
-		Sink: func(r evidence.Report) {
-			_ = d.do(ctx, func() {
-				d.clients.report = r
-				for _, pool := range d.host.desired.Pools {
-					if pool.Unreached { // clients may refute the tests at the virtual address
-						d.touch()
-					}
-				}
-			})
-		},
-	}.Run(ctx)
+		Work:  work,
+		Sink:  sink,
+	}
+	watcher.Run(ctx)
 }

@@ -26,7 +26,8 @@ func (d *Director) countConnections(ctx context.Context) {
 	defer timer.Stop()
 	for alarm.Sleep(ctx, timer, cluster.CountInterval) == nil {
 		var n *api.SyncConnections
-		if len(desired.SyncDaemons(d.reloader.State().Config)) > 0 {
+		running := d.reloader.State().Config
+		if len(desired.SyncDaemons(running)) > 0 {
 			n, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
 		}
 		_ = d.do(ctx, func() { d.cluster.count = cluster.Count{At: time.Now(), SyncConnections: n} })
@@ -50,8 +51,10 @@ func countLearned(ctx context.Context, host apply.Host) (*api.SyncConnections, e
 		}
 		return true
 	})
-	if limited.Err() != nil && ctx.Err() == nil {
-		n.More, err = true, nil
+	timedOut := limited.Err() != nil && ctx.Err() == nil
+	if timedOut {
+		n.More = true
+		return &n, nil
 	}
 	if err != nil {
 		return nil, err

@@ -164,10 +164,16 @@ func New(o Options) *Director {
 	d.roles = newRoles(d.resources.Set)
 	d.handover = handover.New(handoverNode{d}, o.Host, d.files.state, d.env)
 	d.reloader = reload.New(reloadNode{d}, reload.Options{
-		Path: o.Path, Load: o.Load, LoadTexts: o.LoadTexts, Memory: o.Memory, Reloading: o.Reloading, Ready: o.Ready,
-		RunFolder: d.files.run, StateFolder: d.files.state,
+		Path:        o.Path,
+		Load:        o.Load,
+		LoadTexts:   o.LoadTexts,
+		Memory:      o.Memory,
+		Reloading:   o.Reloading,
+		Ready:       o.Ready,
+		RunFolder:   d.files.run,
+		StateFolder: d.files.state,
 	}, d.env)
-	d.backend = backend{d.handover, d}
+	d.backend = backend{Procedures: d.handover, d: d}
 	d.listeners.init(d)
 	return d
 }
@@ -191,6 +197,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	}
 	d.journal.Start()
 	defer d.journal.Close(flushTimeout)
+
 	background := d.env.Background
 	parts := []func() error{
 		func() error { return d.Host.Run(background, d.watchKernel) },
@@ -206,11 +213,13 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	}
 	d.listeners.web.serve(c.API.Listen)
 
-	if err = d.begin(ctx); err == nil {
+	err = d.begin(ctx)
+	if err == nil {
 		d.Ready()
 		d.receive(ctx, orphaned, reload)
 		err = d.loop(ended)
 	}
+
 	d.hooks.close(d.index.Config, d.stop.begun)
 	if err == nil {
 		d.files.health.Replace(d.healthCache(time.Now()))
@@ -233,16 +242,22 @@ func (d *Director) prepare(c *config.Config) {
 	f := &d.files
 	setAside := func(consequence string, err error) { f.run.SetAsideDamaged(consequence, err) }
 	d.host.applier = apply.New(d.Host, d.RunDir, d.Log, d.record, setAside)
-	x := node.NewIndex(c)
-	d.cluster.init(x, d.Log)
-	d.configure(x, time.Now())
+	index := node.NewIndex(c)
+	d.cluster.init(index, d.Log)
+	d.configure(index, time.Now())
+
 	d.maintenance = d.handover.LoadMaintenance()
-	d.orders = override.NewBook(
-		f.overrides.Load("the overrides of real servers are forgotten"),
-		f.records.Load("a node that was away may bring back revoked overrides"), d.Log)
+	overrides := f.overrides.Load("the overrides of real servers are forgotten")
+	records := f.records.Load("a node that was away may bring back revoked overrides")
+	d.orders = override.NewBook(overrides, records, d.Log)
+
 	d.pair = partner.New(partnerNode{d}, partner.Options{
-		Connect: d.Streams, Keys: d.Keys, Reloader: d.reloader, Maintenance: d.handover.Maintenance,
-		Shared: []partner.Shared{sharedNumbers{d}}, StateFolder: f.state,
+		Connect:     d.Streams,
+		Keys:        d.Keys,
+		Reloader:    d.reloader,
+		Maintenance: d.handover.Maintenance,
+		Shared:      []partner.Shared{sharedNumbers{d}},
+		StateFolder: f.state,
 	}, d.env)
 	directors := f.directors.Load("other nodes are not looked for through the gateway until they were heard")
 	d.splitBrain = splitbrain.New(directors, d.Log)

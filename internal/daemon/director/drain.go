@@ -46,17 +46,18 @@ func (d *Director) countDraining(ctx context.Context) {
 		}
 		_ = syncx.Sleep(ctx, drainInterval)
 		var keys []ipvsctl.ServiceKey
-		if d.do(ctx, func() { keys = d.drains.services }) != nil || len(keys) == 0 {
+		err := d.do(ctx, func() { keys = d.drains.services })
+		if err != nil || len(keys) == 0 {
 			continue
 		}
 		syncx.Wake(d.drains.wake)
 		live, err := readServices(ctx, d.Host, keys)
 		d.env.Problems.Set(uncounted, err)
 		_ = d.do(ctx, func() { // even after an error, because a drain also ends at its deadline
-			r := desired.KernelReading{Live: live, OK: err == nil}
+			reading := desired.KernelReading{Live: live, OK: err == nil}
 			v := d.view(time.Now())
-			d.orders.EndDrains(v, r)
-			if d.drains.count(r, v.Now) {
+			d.orders.EndDrains(v, reading)
+			if changed := d.drains.dropDrained(reading, v.Now); changed {
 				d.touch()
 			}
 		})
@@ -69,13 +70,14 @@ func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
 	removed := slicesx.Map(s.removed, func(p desired.RemovedDest) ipvsctl.ServiceKey { return p.Service.Key })
 	s.services = slices.Concat(ordered, removed)
 	slices.SortFunc(s.services, ipvsctl.ServiceKey.Compare)
-	if s.services = slices.Compact(s.services); len(s.services) > 0 {
+	s.services = slices.Compact(s.services)
+	if len(s.services) > 0 {
 		syncx.Wake(s.wake)
 	}
 }
 
-// count forgets the removed servers that have drained. It reports whether the desired state changes.
-func (s *drains) count(r desired.KernelReading, now time.Time) bool {
+// dropDrained forgets the removed servers that have drained. It reports whether the desired state changes.
+func (s *drains) dropDrained(r desired.KernelReading, now time.Time) bool {
 	before := len(s.removed)
 	s.removed = slicesx.Filter(s.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
 	late := slices.ContainsFunc(s.removed, func(p desired.RemovedDest) bool { return !now.Before(p.Until) })

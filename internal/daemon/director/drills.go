@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// drillsTimeout is how long after the start of a reading a status still waits for it. So a disk that hangs delays only
-// the first requests.
+// drillsTimeout is how long a status waits for the history. It counts from the start of the read, so that a disk that
+// hangs delays only the first requests.
 const drillsTimeout = 500 * time.Millisecond
 
 // drills reads the history of drills, which other processes write. It is safe for concurrent use. A disk that hangs

@@ -59,6 +59,7 @@ func (d *Director) beginStop(reason string) {
 	d.record(journal.Event{Kind: journal.KindStop, Subject: d.index.Config.Node, To: "stopping", Reason: reason})
 	v := d.view(time.Now())
 	d.handover.WarnOfLosses(handover.Snapshot{View: v, Pair: d.pairOf(v).Believing()}, v.Routers)
+
 	d.reloader.Stop()
 	d.cluster.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())
@@ -68,12 +69,14 @@ func (d *Director) beginStop(reason string) {
 	if d.stop.resigns {
 		return
 	}
-	timeout := max(0, stopBudget-resignTimeout(d.roles.effective()))
+
+	resigning := resignTimeout(d.roles.effective())
+	timeout := max(0, stopBudget-resigning)
 	d.parts.Go(func() {
 		ctx, cancel := context.WithTimeout(d.env.Background, timeout)
 		defer cancel()
 		d.handover.PrepareStop(ctx, masters)
-		_ = d.do(d.env.Background, func() {
+		d.doUnlessEnded(func() {
 			d.stop.resigns = true
 			d.touch()
 		})
@@ -86,7 +89,8 @@ func (d *Director) finish() error {
 	d.lingers.State = d.lingers.Ended()
 	d.roles.stop(time.Now())
 	d.cluster.Tick(time.Now()) // otherwise the peers might notice the stop only from the silence
-	apply := func() (apply.Outcome, error) {
+
+	applyAndWait := func() (apply.Outcome, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
 		defer cancel()
 		d.Pulse.Beat(supervisor.Director, endTimeout)
@@ -94,16 +98,16 @@ func (d *Director) finish() error {
 		d.reconcile(time.Now())
 		return d.host.applier.Wait(ctx, d.host.generation)
 	}
-	outcome, err := apply()
+	outcome, err := applyAndWait()
 	for err == nil && len(d.offers.Addresses) > 0 { // the loop could not wait for the linger
 		time.Sleep(min(time.Until(d.offers.due), time.Second))
-		outcome, err = apply()
+		outcome, err = applyAndWait()
 	}
 	if err == nil && len(desired.SyncDaemons(d.index.Config)) > 0 {
 		// Connections that the kernel has not sent yet would be lost with the daemon.
 		time.Sleep(syncFlush)
 		d.stop.finished = true
-		outcome, err = apply()
+		outcome, err = applyAndWait()
 	}
 	if err != nil {
 		err = fmt.Errorf("waiting until addresses and services are removed: %w", err)

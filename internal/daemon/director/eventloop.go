@@ -41,7 +41,7 @@ func (l *eventLoop) init(record func(journal.Event), log *slog.Logger) {
 // do runs a function on the loop, and waits until the outputs have followed. After the end of the loop it returns the
 // error of ctx.
 func (l *eventLoop) do(ctx context.Context, f func()) error {
-	c := command{f, make(chan struct{})}
+	c := command{run: f, done: make(chan struct{})}
 	select {
 	case l.commands <- c:
 		<-c.done
@@ -59,7 +59,11 @@ func (l *eventLoop) doErr(ctx context.Context, f func() error) (err error) {
 	return err
 }
 
-// wakeWaiters makes all who wait for a change look again.
+// doUnlessEnded is do for a function that must run even if its request was canceled. It does nothing once the director
+// has ended.
+func (l *eventLoop) doUnlessEnded(f func()) { _ = l.do(l.env.Background, f) }
+
+// wakeWaiters wakes the goroutines that wait for a change.
 func (l *eventLoop) wakeWaiters() {
 	close(l.changed)
 	l.changed = make(chan struct{})

@@ -54,7 +54,10 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 	run := statefile.RunFolder(runDir, p)
 	state := statefile.StateFolder(stateDir, p)
 	return files{
-		run: run, state: state, drills: newDrills(stateDir, runDir),
+		run:    run,
+		state:  state,
+		drills: newDrills(stateDir, runDir),
+
 		removed: statefile.NewFile[[]desired.RemovedDest](run, "leaving.json",
 			unsaved(slog.LevelError, "which removed servers still drain")),
 		lacks: statefile.NewFile[map[string]track.Lack](run, "lacks.json",
@@ -65,6 +68,7 @@ func newFiles(runDir, stateDir string, p *problems.Set) files {
 			unsaved(slog.LevelError, "which anycast addresses are offered")),
 		lingers: statefile.NewFile[linger.Addresses](run, "linger.json",
 			unsaved(slog.LevelError, "which connections linger")),
+
 		records: statefile.NewFile[desired.Overrides](state, "orders.json",
 			unsaved(slog.LevelError, "the overrides for other nodes")),
 		overrides: statefile.NewFile[desired.Overrides](state, "overrides.json",
@@ -87,7 +91,8 @@ func (d *Director) syncFiles(v node.View) {
 		for i := range routers {
 			routers[i].Authentication = v.Config.Secrets.Hide(routers[i].Authentication)
 		}
-		d.env.Problems.Set(planUnsaved, apply.SavePlan(d.RunDir, routers, units.Names(v.Config)))
+		err := apply.SavePlan(d.RunDir, routers, units.Names(v.Config))
+		d.env.Problems.Set(planUnsaved, err)
 		f.planStale = false
 	}
 	f.offers.Set(d.offers.Offers)
@@ -101,7 +106,9 @@ func (d *Director) syncFiles(v node.View) {
 	f.overrides.Set(d.orders.Active())
 	f.directors.Set(d.splitBrain.Directors())
 	f.keys.Set(d.cluster.SavedKeys(d.KeyIsCredential))
-	if took, err := f.health.LastWrite(); f.healthSaved.take(v.Now, d.health.changes+d.tracking.proofs, took, err) {
+	took, err := f.health.LastWrite()
+	changes := d.health.changes + d.tracking.proofs
+	if due := f.healthSaved.take(v.Now, changes, took, err); due {
 		f.health.Replace(d.healthCache(v.Now))
 	}
 }

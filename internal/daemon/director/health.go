@@ -43,13 +43,15 @@ func newHealth() health {
 // configure derives the targets from the effective configuration and the removed servers if these have changed, and
 // forgets all other targets.
 func (h *health) configure(effective *config.Config, x *node.Index, removed int, leaving []desired.RemovedDest) {
-	if h.index == x && h.removed == removed && h.leaving == len(leaving) {
+	unchanged := h.index == x && h.removed == removed && h.leaving == len(leaving)
+	if unchanged {
 		return
 	}
 	h.probes = desired.NewProbes(effective, leaving...)
 	h.index = x
 	h.removed = removed
 	h.leaving = len(leaving)
+
 	known := make(map[string]healthcheck.Verdict, len(h.probes.Targets))
 	for _, t := range h.probes.Targets {
 		if v, ok := desired.KnownVerdict(t, h.verdicts); ok {
@@ -67,8 +69,8 @@ func (h *health) configure(effective *config.Config, x *node.Index, removed int,
 	maps.DeleteFunc(h.risen, func(id string, _ time.Time) bool { return !h.probes.Has(id) })
 }
 
-// adopt gives the real servers that the kernel has a verdict, and continues their slow starts. It is for a director
-// that starts.
+// adopt derives verdicts for the real servers that are in the kernel, and continues their slow starts. A director calls
+// it at its start.
 func (h *health) adopt(c *config.Config, live ipvsctl.LiveTable, overrides desired.Overrides, now time.Time) {
 	probes := desired.NewProbes(c)
 	probes.AdoptPool(c.Services, live, h.verdicts, now)
@@ -82,8 +84,10 @@ func (h *health) recordNumber(v healthcheck.Verdict) bool {
 		return false // the check failed: the last number remains valid
 	}
 	n, err := strconv.Atoi(v.Detail)
-	before, known := h.numbers[v.ID]
-	if err != nil || (known && before == n) {
+	if err != nil {
+		return false
+	}
+	if before, known := h.numbers[v.ID]; known && before == n {
 		return false
 	}
 	h.numbers[v.ID] = n
@@ -103,8 +107,11 @@ func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) 
 		h.risen[v.ID] = v.Since
 	}
 	if before.Status == v.Status && before.Share == v.Share {
-		return newNumber || (before.Reason == healthcheck.ReasonNotLeader) != (v.Reason == healthcheck.ReasonNotLeader)
+		wasFollower := before.Reason == healthcheck.ReasonNotLeader
+		isFollower := v.Reason == healthcheck.ReasonNotLeader
+		return newNumber || wasFollower != isFollower
 	}
+
 	h.changes++
 	from := cmp.Or(before.Status, healthcheck.Unknown)
 	to := cmp.Or(v.Status, healthcheck.Unknown)
@@ -147,7 +154,8 @@ func (d *Director) syncChecker() {
 // may be one for each real server.
 func (d *Director) handleCheckerMessages(first supervisor.Message) {
 	handleBatch(first, d.Checker.Receive(), func(m supervisor.Message) {
-		logRefused(d.Log, "checker", m, d.handleCheckerMessage(m))
+		err := d.handleCheckerMessage(m)
+		logRefused(d.Log, "checker", m, err)
 	})
 }
 
@@ -155,7 +163,7 @@ func (d *Director) handleCheckerMessages(first supervisor.Message) {
 // remain valid until its successor has checked.
 func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	record := func(v healthcheck.Verdict) {
-		if d.health.record(v, d.env, d.logbook) {
+		if matters := d.health.record(v, d.env, d.logbook); matters {
 			d.touch()
 		}
 	}

@@ -50,8 +50,11 @@ func (h *health) recall(cache healthCache, now time.Time) {
 	}
 	for id, v := range cache.Health {
 		decided := v.Status == healthcheck.Up || v.Status == healthcheck.Down
-		if config.TrackerOf(id) == "" && h.verdicts[id].Status == "" && decided {
-			v.ID, v.Known = id, true
+		ofRealServer := config.TrackerOf(id) == ""
+		hasNewer := h.verdicts[id].Status != ""
+		if ofRealServer && decided && !hasNewer {
+			v.ID = id
+			v.Known = true
 			h.verdicts[id] = v
 		}
 	}
@@ -66,12 +69,14 @@ type cacheSchedule struct {
 // take reports whether a save is due, and if so records it. The other arguments are the number of changes so far, and
 // the duration and the error of the last write.
 func (s *cacheSchedule) take(now time.Time, changes uint64, took time.Duration, err error) bool {
-	pause := min(cacheRefresh, max(cacheInterval, cacheShare*took))
+	pause := max(cacheInterval, cacheShare*took)
+	pause = min(pause, cacheRefresh)
 	tooSoon := now.Sub(desired.Later(s.first, s.last)) < pause
 	upToDate := changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh
 	if tooSoon || upToDate {
 		return false
 	}
-	s.last, s.changes = now, changes
+	s.last = now
+	s.changes = changes
 	return true
 }

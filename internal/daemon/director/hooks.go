@@ -28,8 +28,12 @@ type hooks struct {
 func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event)) {
 	done := func(e notify.Event, r notify.Report) {
 		record(journal.Event{
-			At: r.At, Kind: journal.KindNotify, Subject: e.Subject.String(), To: string(r.State), Reason: r.Problem,
-			Detail: fmt.Sprintf("sent to %s in %v", strings.Join(r.To, ", "), r.Took.Round(time.Millisecond)),
+			At:      r.At,
+			Kind:    journal.KindNotify,
+			Subject: e.Subject.String(),
+			To:      string(r.State),
+			Reason:  r.Problem,
+			Detail:  fmt.Sprintf("sent to %s in %v", strings.Join(r.To, ", "), r.Took.Round(time.Millisecond)),
 		})
 	}
 	h.Watcher = notify.NewWatcher()
@@ -45,24 +49,25 @@ func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event
 
 // syncHooks queues the events for the hooks. The argument derived is true if the desired state is new.
 func (d *Director) syncHooks(v node.View, derived bool) {
-	n := d.hooks.notifier
-	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Told: n.Told}
+	notifier := d.hooks.notifier
+	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Told: notifier.Told}
 	if derived {
 		in.Probes = d.health.probes
 	}
 	work := d.hooks.Advance(v, in)
 	for _, e := range work.Removed {
-		n.Tell(e, nil)
+		notifier.Tell(e, nil)
 	}
 	if work.Hooks != nil {
-		n.Set(work.Hooks)
+		notifier.Set(work.Hooks)
 	}
 	for _, e := range work.Events {
 		var ready func(context.Context) // the hooks of a stop run at once, while a master still has its addresses
-		if e.State == notify.Master || e.State == notify.Backup || e.State == notify.Offered {
+		switch e.State {
+		case notify.Master, notify.Backup, notify.Offered:
 			ready = func(ctx context.Context) { d.awaitSettled(ctx, e.Subject) }
 		}
-		n.Tell(e, ready)
+		notifier.Tell(e, ready)
 	}
 }
 
@@ -71,17 +76,22 @@ func (d *Director) syncHooks(v node.View, derived bool) {
 func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	_, err := d.awaitHost(ctx)
-	for arriving := true; arriving && err == nil; {
+	if _, err := d.awaitHost(ctx); err != nil {
+		return
+	}
+	isArriving := func(block string) bool { return d.resources.Report(block).Arriving }
+	for {
 		var seen node.View
-		err = d.do(ctx, func() {
+		var arriving bool
+		err := d.do(ctx, func() {
 			seen.Changed = d.changed
-			arriving = slices.ContainsFunc(s.Blocks(d.index.Config), func(name string) bool {
-				return d.resources.Report(name).Arriving
-			})
+			arriving = slices.ContainsFunc(s.Blocks(d.index.Config), isArriving)
 		})
-		if arriving && err == nil {
-			err = seen.AwaitChange(ctx)
+		if err != nil || !arriving {
+			return
+		}
+		if err := seen.AwaitChange(ctx); err != nil {
+			return
 		}
 	}
 }

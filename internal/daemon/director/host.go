@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/logbook"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -103,7 +104,8 @@ func (d *Director) awaitHost(ctx context.Context) (apply.Outcome, error) {
 		return outcome, err
 	}
 	// An anycast address is offered only after the host has its services.
-	if err := d.do(ctx, func() { d.offers.due = time.Now() }); err != nil {
+	advanceOffers := func() { d.offers.due = time.Now() }
+	if err := d.do(ctx, advanceOffers); err != nil {
 		return outcome, err
 	}
 	outcome, _, err = d.awaitGeneration(ctx)
@@ -141,6 +143,12 @@ func readServices(ctx context.Context, host apply.Host, keys []ipvsctl.ServiceKe
 	return host.IPVS().ReadServices(ctx, keys)
 }
 
+// serviceKeys returns the keys of all listeners of some services.
+func serviceKeys(services []config.Service) []ipvsctl.ServiceKey {
+	byService := slicesx.Map(services, desired.ServiceKeys)
+	return slices.Concat(byService...)
+}
+
 // ownServices returns the keys of all services that the applier may change.
 func ownServices(
 	effective *config.Config, probes *desired.Probes, removed []desired.RemovedDest,
@@ -175,7 +183,8 @@ func reportPools(
 		up := desired.Hundredths(now.Up)
 		all := desired.Hundredths(now.All)
 		log.Pool(s, listen, now)
-		if quiet(now.State) || (quiet(before.State) && now.State == desired.PoolOK) {
+		startsWell := quiet(before.State) && now.State == desired.PoolOK
+		if quiet(now.State) || startsWell {
 			continue
 		}
 		e := journal.Event{

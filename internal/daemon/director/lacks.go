@@ -44,6 +44,11 @@ type hostFacts struct {
 	outcome apply.Outcome
 }
 
+// hostFacts adds the interfaces and the last outcome of the applier to a view.
+func (d *Director) hostFacts(v node.View) hostFacts {
+	return hostFacts{View: v, links: &d.links, outcome: d.host.applier.Outcome()}
+}
+
 // update compares the needs of all virtual routers with the host. It returns the time at which the priorities
 // change even without an event. Zero means never.
 func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
@@ -62,9 +67,11 @@ func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
 			l[v.Name] = record
 		}
 		found.What = safetext.Line(found.What, peer.MaxReason)
-		if found.What == "" && record.Counts() && !h.hasEnded(v, record.Lack) {
+		vanished := found.What == "" && record.Counts()
+		if vanished && !h.hasEnded(v, record.Lack) {
 			found = record.Lack
 		}
+
 		patience := lackIntervals * v.Interval
 		if found.Tried || !found.Address.IsValid() { // wait for two more attempts
 			patience = max(patience, 3*retryInterval)
@@ -81,6 +88,20 @@ func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
 
 // findLack returns what this host is known to lack to serve a virtual router.
 func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
+	if lack := h.findAddressLack(v); lack.What != "" {
+		return lack
+	}
+	if lack := h.findServiceLack(v.Name); lack.What != "" {
+		return lack
+	}
+	if lack := h.findRoutingLack(v); lack.What != "" {
+		return lack
+	}
+	return h.findSysctlLack(v)
+}
+
+// findAddressLack returns why this host cannot hold an address of a virtual router.
+func (h *hostFacts) findAddressLack(v *config.VRRP) track.Lack {
 	for _, a := range h.Elsewhere[v.Name] {
 		if h.links.synced && !h.links.exist[a.Interface] {
 			return track.Lack{What: a.Interface + " does not exist", Subject: a.Interface, Address: a.Prefix.Addr()}
@@ -101,38 +122,50 @@ func (h *hostFacts) findLack(v *config.VRRP) track.Lack {
 		}
 		return track.Lack{What: what, Subject: subject, Address: f.Address.Prefix.Addr(), Tried: true}
 	}
-	if lack := h.findServiceLack(v.Name); lack.What != "" {
-		return lack
+	return track.Lack{}
+}
+
+// findRoutingLack returns why this host cannot set the routes and rules of a virtual router.
+func (h *hostFacts) findRoutingLack(v *config.VRRP) track.Lack {
+	routing := desired.Routing(*v)
+	if routing.Empty() {
+		return track.Lack{}
 	}
-	if routing := desired.Routing(*v); !routing.Empty() {
-		for _, f := range h.outcome.Routing.Failed {
-			if f.Op == "adding" && routing.Has(f.What) {
-				return track.Lack{What: fmt.Sprintf("cannot add %s: %v", f.What, f.Err), Tried: true, Minor: true}
-			}
-		}
-		if lasts(h.outcome.RoutingErr) {
-			return track.Lack{
-				What:  fmt.Sprintf("cannot set routes and rules: %v", h.outcome.RoutingErr),
-				Tried: true,
-				Minor: true,
-			}
+	for _, f := range h.outcome.Routing.Failed {
+		if f.Op == "adding" && routing.Has(f.What) {
+			return track.Lack{What: fmt.Sprintf("cannot add %s: %v", f.What, f.Err), Tried: true, Minor: true}
 		}
 	}
-	balances := func(s config.Service) bool { return s.VRRP == v.Name }
-	_, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr)
-	if refused && (v.VMAC || slices.ContainsFunc(h.Config.Services, balances)) {
+	if isLasting(h.outcome.RoutingErr) {
+		return track.Lack{
+			What:  fmt.Sprintf("cannot set routes and rules: %v", h.outcome.RoutingErr),
+			Tried: true,
+			Minor: true,
+		}
+	}
+	return track.Lack{}
+}
+
+// findSysctlLack returns a lack if the kernel has refused a parameter and the virtual router depends on parameters.
+func (h *hostFacts) findSysctlLack(v *config.VRRP) track.Lack {
+	if _, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr); !refused {
+		return track.Lack{}
+	}
+	ofRouter := func(s config.Service) bool { return s.VRRP == v.Name }
+	if v.VMAC || slices.ContainsFunc(h.Config.Services, ofRouter) {
 		return track.Lack{What: "cannot set kernel parameters", Minor: true} // the status shows the error as a problem
 	}
 	return track.Lack{}
 }
 
-// lasts reports whether an error is more than a delay of the kernel.
-func lasts(err error) bool { return err != nil && !errors.Is(err, context.DeadlineExceeded) }
+// isLasting reports whether an error is more than a delay of the kernel.
+func isLasting(err error) bool { return err != nil && !errors.Is(err, context.DeadlineExceeded) }
 
 // findServiceLack returns what this host lacks for the services of a block.
 func (h *hostFacts) findServiceLack(block string) track.Lack {
 	noErrors := h.outcome.TableErr == nil && h.outcome.MarkErr == nil && h.outcome.SNATErr == nil
-	if noErrors && len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0 {
+	allLoaded := len(h.outcome.Table.Failed) == 0 && len(h.outcome.NoSchedulers) == 0
+	if noErrors && allLoaded {
 		return track.Lack{}
 	}
 	for _, s := range h.Config.Services {
@@ -148,13 +181,13 @@ func (h *hostFacts) findServiceLack(block string) track.Lack {
 				What:    fmt.Sprintf("the kernel has no scheduler %s for service %s", s.Scheduler, s.Name),
 				Subject: s.Name,
 			}
-		case s.FWMark != 0 && lasts(h.outcome.MarkErr):
+		case s.FWMark != 0 && isLasting(h.outcome.MarkErr):
 			return track.Lack{
 				What:    fmt.Sprintf("cannot mark packets for service %s: %v", s.Name, h.outcome.MarkErr),
 				Subject: s.Name,
 				Tried:   true,
 			}
-		case s.SNAT() && lasts(h.outcome.SNATErr):
+		case s.SNAT() && isLasting(h.outcome.SNATErr):
 			return track.Lack{
 				What:    fmt.Sprintf("cannot replace the source for service %s: %v", s.Name, h.outcome.SNATErr),
 				Subject: s.Name,
@@ -207,7 +240,8 @@ func (l lacks) of(blocks []string) string {
 func (l lacks) tryAgain(c *config.Config) {
 	for name, record := range l {
 		record.Tried = false
-		if !slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return v.Name == name }) {
+		configured := slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return v.Name == name })
+		if !configured {
 			delete(l, name)
 		}
 	}
@@ -225,7 +259,7 @@ func (l lacks) counting() map[string]track.Lack {
 	return all
 }
 
-// resume continues with the result of counting in a director that has died.
+// resume restores the lacks that the previous director saved; see counting.
 func (l lacks) resume(saved map[string]track.Lack, now time.Time) {
 	for name, lack := range saved {
 		l[name] = new(track.LackRecord)
@@ -246,14 +280,23 @@ func (d *Director) lacking(v node.View) map[string]pair.Lack {
 		}
 	}
 	for i := range v.Config.VRRP {
-		b := &v.Config.VRRP[i]
-		if b.Notify == nil || b.Move != nil || len(b.VIPs())+len(b.Routes) > 0 || v.RoleOf(b).State != vrrp.Master {
+		block := &v.Config.VRRP[i]
+		if !hasOnlyHooks(block) || v.RoleOf(block).State != vrrp.Master {
 			continue
 		}
-		if r := d.hooks.notifier.Reports()[notify.Subject{Name: b.Name}]; r.State == notify.Master && r.Problem != "" {
-			detail := safetext.Line("the notification of its master failed ("+r.Problem+")", peer.MaxReason)
-			all[b.Name] = pair.Lack{Hindrance: hindrance.Of(hindrance.Host).Described(detail)}
+		report := d.hooks.notifier.Reports()[notify.Subject{Name: block.Name}]
+		if report.State == notify.Master && report.Problem != "" {
+			detail := safetext.Line("the notification of its master failed ("+report.Problem+")", peer.MaxReason)
+			all[block.Name] = pair.Lack{Hindrance: hindrance.Of(hindrance.Host).Described(detail)}
 		}
 	}
 	return all
+}
+
+// hasOnlyHooks reports whether a block has hooks, but no addresses, no routes and nothing to move.
+func hasOnlyHooks(block *config.VRRP) bool {
+	if block.Notify == nil || block.Move != nil {
+		return false
+	}
+	return len(block.VIPs()) == 0 && len(block.Routes) == 0
 }

@@ -20,7 +20,7 @@ import (
 const (
 	// lingerCountInterval is the shortest pause between two counts of the connections that linger.
 	lingerCountInterval = 200 * time.Millisecond
-	// lingerCountShare is how many times as long as a count the pause after it lasts, if the host has many connections.
+	// lingerCountShare lengthens the pause on a host with many connections: it lasts this many times the last count.
 	lingerCountShare = 10
 	// firstCountTimeout is how long the answer to a handover waits for the number of connections.
 	firstCountTimeout = 2 * time.Second
@@ -71,7 +71,8 @@ func (d *Director) countLingering(ctx context.Context) {
 	for {
 		var again <-chan time.Time
 		var hidden []relay.Hidden
-		if d.do(ctx, func() { hidden = d.lingers.Host.Hidden }) != nil {
+		err := d.do(ctx, func() { hidden = d.lingers.Host.Hidden })
+		if err != nil {
 			return
 		}
 		if len(hidden) == 0 {
@@ -79,7 +80,8 @@ func (d *Director) countLingering(ctx context.Context) {
 		} else {
 			began := time.Now()
 			counts, err := countAt(d.Host, hidden)
-			again = time.After(max(lingerCountInterval, lingerCountShare*time.Since(began)))
+			pause := max(lingerCountInterval, lingerCountShare*time.Since(began))
+			again = time.After(pause)
 			d.env.Problems.Set(lingerUncounted, err)
 			_ = d.do(ctx, func() {
 				d.lingers.State = d.lingers.Counted(counts, began)
@@ -97,7 +99,8 @@ func (d *Director) countLingering(ctx context.Context) {
 
 // countAt counts the connections at each address. Those of IPVS do not count, because they are not relayed.
 func countAt(host apply.LingerHost, hidden []relay.Hidden) (map[netip.Addr]int, error) {
-	open, err := host.OpenConnections(slicesx.Map(hidden, func(h relay.Hidden) netip.Addr { return h.Address }))
+	addresses := slicesx.Map(hidden, func(h relay.Hidden) netip.Addr { return h.Address })
+	open, err := host.OpenConnections(addresses)
 	if err != nil {
 		return nil, err
 	}
@@ -108,8 +111,9 @@ func countAt(host apply.LingerHost, hidden []relay.Hidden) (map[netip.Addr]int, 
 		services[h.Address] = h.Services
 	}
 	for _, c := range open {
-		if !services[c.Local.Addr()].HasTCP(c.Local.Port()) {
-			counts[c.Local.Addr()]++
+		address := c.Local.Addr()
+		if !services[address].HasTCP(c.Local.Port()) {
+			counts[address]++
 		}
 	}
 	return counts, nil

@@ -21,13 +21,16 @@ type links struct {
 	macs   map[string]string // the hardware address of each interface that has one
 	synced bool              // the watcher has reported all interfaces
 	events chan netif.Event  // the events that the loop has not handled yet
-	news   map[string]bool   // the interfaces whose state the speaker has to hear
+	unsent map[string]bool   // the interfaces whose state has to be sent to the speaker
 }
 
 func newLinks() links {
 	return links{
-		up: make(map[string]bool), exist: make(map[string]bool), macs: make(map[string]string),
-		events: make(chan netif.Event, batchLimit), news: make(map[string]bool),
+		up:     make(map[string]bool),
+		exist:  make(map[string]bool),
+		macs:   make(map[string]string),
+		events: make(chan netif.Event, batchLimit),
+		unsent: make(map[string]bool),
 	}
 }
 
@@ -38,10 +41,24 @@ type changedLink struct {
 	renewed bool            // sockets and daemons that are bound to it may need a restart
 }
 
+// add updates the change with a later event of the same interface.
+func (c *changedLink) add(e netif.Event) {
+	switch e.Kind {
+	case netif.LinkUp, netif.LinkDown, netif.LinkGone:
+		c.state = e.Kind
+	}
+	c.gone = e.Kind == netif.LinkGone
+	addressChanged := e.Kind == netif.AddressNew || e.Kind == netif.AddressGone
+	if e.Renews() || addressChanged {
+		c.renewed = true
+	}
+}
+
 // watchKernel handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. If the
 // kernel then drops events, the watcher reads the state of all interfaces again.
 func (d *Director) watchKernel(e netif.Event) {
-	if e.Link.Virtual && (e.Kind == netif.LinkDown || e.Kind == netif.LinkGone) {
+	linkLost := e.Kind == netif.LinkDown || e.Kind == netif.LinkGone
+	if e.Link.Virtual && linkLost {
 		d.host.applier.Kick()
 	}
 	switch {
@@ -75,20 +92,19 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 			d.links.macs[e.Link.Name] = e.Link.MAC.String()
 		}
 		link := latest[e.Link.Name]
-		if e.Kind == netif.LinkUp || e.Kind == netif.LinkDown || e.Kind == netif.LinkGone {
-			link.state = e.Kind
-		}
-		link.gone = e.Kind == netif.LinkGone
-		link.renewed = link.renewed || e.Renews() || e.Kind == netif.AddressNew || e.Kind == netif.AddressGone
+		link.add(e)
 		latest[e.Link.Name] = link
 	})
-	c, changed := d.index.Config, false
+
+	c := d.index.Config
+	changed := false
 	for name, link := range latest {
 		d.recordChange(name, link)
 		changed = changed || link.state != ""
 	}
 	// The kernel drops the routes of an interface that goes down.
-	if changed && slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return len(v.Routes) > 0 }) {
+	hasRoutes := func(v config.VRRP) bool { return len(v.Routes) > 0 }
+	if changed && slices.ContainsFunc(c.VRRP, hasRoutes) {
 		d.host.applier.Kick()
 	}
 	if synced { // all other interfaces are down or missing
@@ -104,22 +120,26 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 
 // recordChange records the change of one interface.
 func (d *Director) recordChange(name string, link changedLink) {
-	l, c := &d.links, d.index.Config
+	l := &d.links
+	c := d.index.Config
 	hasRouter := hasRouter(c, name)
 	up := link.state == netif.LinkUp
-	if link.gone == l.exist[name] {
-		l.exist[name] = true
-		if link.gone {
+	exists := !link.gone
+	if exists != l.exist[name] {
+		if exists {
+			l.exist[name] = true
+		} else {
 			delete(l.exist, name)
 		}
 		used := hasForeignAddress(d.index, name)
 		if used {
 			d.touch()
 		}
-		if !link.gone && (used || hasRouter) {
+		if exists && (used || hasRouter) {
 			d.tracking.lacks.tryAgain(c)
 		}
 	}
+
 	if link.state != "" {
 		if isTracked(c, name) || hasForeignAddress(d.index, name) {
 			d.touch()
@@ -136,13 +156,18 @@ func (d *Director) recordChange(name string, link changedLink) {
 			delete(l.up, name)
 		}
 	}
+
+	if !link.renewed {
+		return
+	}
 	// The sockets of the speaker and of the sync daemon are bound to the interface and its addresses. The events
 	// before links.synced describe the interfaces as they were at the start of this process, and the sync daemons
 	// already run on those.
-	if _, known := l.up[name]; link.renewed && known && hasRouter {
-		l.news[name] = true
+	if _, known := l.up[name]; known && hasRouter {
+		l.unsent[name] = true
 	}
-	if link.renewed && c.Sync != nil && c.Sync.Interface == name && l.synced {
+	hasSyncDaemon := c.Sync != nil && c.Sync.Interface == name
+	if hasSyncDaemon && l.synced {
 		d.host.applier.RestartSync()
 	}
 }
@@ -151,11 +176,12 @@ func (d *Director) recordChange(name string, link changedLink) {
 func (d *Director) recordLink(name string, up bool) {
 	before, known := d.links.up[name]
 	d.links.up[name] = up
-	if (known && before == up) || !hasRouter(d.index.Config, name) {
+	unchanged := known && before == up
+	if unchanged || !hasRouter(d.index.Config, name) {
 		return
 	}
 	d.Log.Debug("link", "interface", name, "up", up)
-	d.links.news[name] = true
+	d.links.unsent[name] = true
 	for i := range d.index.Routers {
 		if v := &d.index.Routers[i]; v.Interface == name && up {
 			d.roles.change(v.Name, desired.RoleEvent{LinkUp: true}, time.Now())
@@ -163,13 +189,13 @@ func (d *Director) recordLink(name string, up bool) {
 	}
 }
 
-// repeat prepares a whole configuration of the speaker. It returns the interfaces of the routers that are down. Those
-// that are up become news, because they may have come up while no router was on them.
-func (l *links) repeat(routers []vrrp.RouterConfig) (down []string) {
+// resend prepares a whole configuration of the speaker. It returns the routers' interfaces that are down. It marks the
+// interfaces that are up as unsent, because they may have come up while no router was on them.
+func (l *links) resend(routers []vrrp.RouterConfig) (down []string) {
 	for i := range routers {
 		name := routers[i].Interface
 		if up, known := l.up[name]; up {
-			l.news[name] = true
+			l.unsent[name] = true
 		} else if known || l.synced {
 			down = slicesx.Include(down, name)
 		}
@@ -177,13 +203,13 @@ func (l *links) repeat(routers []vrrp.RouterConfig) (down []string) {
 	return down
 }
 
-// takeNews returns what the speaker has to hear, and forgets it.
-func (l *links) takeNews() (news []speaker.Link) {
-	for name := range l.news {
-		news = append(news, speaker.Link{Interface: name, Up: l.up[name]})
+// takeUnsent returns the states that have to be sent to the speaker, and marks them as sent.
+func (l *links) takeUnsent() (states []speaker.Link) {
+	for name := range l.unsent {
+		states = append(states, speaker.Link{Interface: name, Up: l.up[name]})
 	}
-	clear(l.news)
-	return news
+	clear(l.unsent)
+	return states
 }
 
 // hasRouter reports whether a virtual router is on an interface.
@@ -203,21 +229,26 @@ func hasForeignAddress(x *node.Index, name string) bool {
 
 // hasRoute reports whether a route of a virtual router uses an interface.
 func hasRoute(c *config.Config, name string) bool {
-	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
-		return slices.ContainsFunc(v.Routes, func(r config.Route) bool {
-			return cmp.Or(r.Interface, v.Interface) == name
-		})
-	})
+	for _, v := range c.VRRP {
+		for _, route := range v.Routes {
+			if cmp.Or(route.Interface, v.Interface) == name {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isTracked reports whether a router's priority or an [[anycast]] block depends on an interface.
 func isTracked(c *config.Config, name string) bool {
-	return slices.ContainsFunc(c.Blocks(), func(v config.VRRP) bool {
+	tracksIt := func(t config.Tracker) bool { return t.Kind == config.TrackInterface && t.Subject == name }
+	for _, v := range c.Blocks() {
 		if v.Interface == name && c.IsAnycast(v.Name) {
 			return true
 		}
-		return slices.ContainsFunc(c.Trackers(v), func(t config.Tracker) bool {
-			return t.Kind == config.TrackInterface && t.Subject == name
-		})
-	})
+		if slices.ContainsFunc(c.Trackers(v), tracksIt) {
+			return true
+		}
+	}
+	return false
 }

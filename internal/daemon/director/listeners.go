@@ -26,27 +26,32 @@ type listeners struct {
 
 func (l *listeners) init(d *Director) {
 	l.socket = apiSocket{env: d.env, listen: d.Listen, run: d.files.run, backend: d.backend}
-	l.web = webServer{env: d.env, node: d.backend, end: func() {}, names: func() []string {
+	names := func() []string {
 		host, _ := os.Hostname() // without it, the name of the node remains
 		c := d.reloader.State().Config
 		return append([]string{host, c.Node}, c.API.Hosts...)
-	}}
+	}
+	l.web = webServer{env: d.env, node: d.backend, names: names, end: func() {}}
 	l.claims = claimListener{host: d.Host, env: d.env, received: make(chan arp.Claim, 64), on: make(map[string]bool)}
 }
 
 // syncListeners makes the listeners follow a new configuration.
 func (d *Director) syncListeners() {
-	if l, c := &d.listeners, d.index.Config; l.config != c {
-		l.config = c
-		l.web.serve(c.API.Listen)
-		l.socket.setGroup(c.API.Group)
-		l.claims.configure(d.roles.effective())
+	l := &d.listeners
+	c := d.index.Config
+	if l.config == c {
+		return
 	}
+	l.config = c
+	l.web.serve(c.API.Listen)
+	l.socket.setGroup(c.API.Group)
+	l.claims.configure(d.roles.effective())
 }
 
 var (
 	socketRemoved = problems.Kind{
-		Log: "another program has removed the socket of the API; opening it again", Level: slog.LevelError,
+		Log:   "another program has removed the socket of the API; opening it again",
+		Level: slog.LevelError,
 		After: ": if it has emptied the run directory, the next stop will not restore kernel parameters " +
 			"(haldir upgrade ends this report)",
 	}
@@ -102,12 +107,17 @@ func (s *apiSocket) setGroup(group string) {
 		s.env.Log.Error("cannot share the API socket; only root can read the status", "group", group, "error", err)
 	}
 	s.group = group
-	s.readers = cmp.Or(group, s.readers)
+	if group != "" {
+		s.readers = group
+	}
 }
 
 // restore opens the socket again if it is gone. Without it, commands would report that haldir is not running.
 func (s *apiSocket) restore() {
-	if _, err := os.Lstat(s.path); s.path == "" || !errors.Is(err, fs.ErrNotExist) {
+	if s.path == "" {
+		return
+	}
+	if _, err := os.Lstat(s.path); !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	s.env.Problems.Set(socketRemoved, errors.New("another program has removed the socket of the API"))
@@ -117,7 +127,7 @@ func (s *apiSocket) restore() {
 		return
 	}
 	group := s.group
-	s.group = ""
+	s.group = "" // the new socket is not shared yet
 	s.setGroup(group)
 	s.env.Go(func() { _ = api.Serve(s.env.Background, listener, s.backend, s.env.Log) })
 }

@@ -26,7 +26,8 @@ func (d *Director) loop(ended <-chan error) error {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for {
-		timer.Set(desired.Earlier(desired.Earlier(d.tick, heartbeat), d.next(now)))
+		periodic := desired.Earlier(d.tick, heartbeat)
+		timer.Set(desired.Earlier(periodic, d.next(now)))
 		var c command
 		select {
 		case <-timer.C():
@@ -36,23 +37,33 @@ func (d *Director) loop(ended <-chan error) error {
 			// This is a crash, not a stop. The speaker continues, and the next director adopts its roles.
 			return errors.Join(errors.New("a part of the director process ended unexpectedly"), err)
 		}
+
 		now = time.Now()
 		if d.Pulse != nil { // in each turn, so that the next one seldom needs a wake-up of its own
-			heartbeat = now.Add(d.heartbeat(now))
+			interval := d.heartbeat(now)
+			heartbeat = now.Add(interval)
 		}
 		d.reconcile(now)
 		if c.done != nil {
 			close(c.done)
 		}
-		stopped := d.speaker.stopped && !d.roles.releasing() && !d.lingers.waits() && len(d.offers.Addresses) == 0
+
 		switch {
-		case d.speaker.lost != nil, stopped:
+		case d.speaker.lost != nil || d.handedOver():
 			return errors.Join(d.speaker.lost, d.finish())
 		case node.Reached(d.stop.giveUp, now):
 			d.Log.Error("the speaker did not hand over in time")
 			return d.finish()
 		}
 	}
+}
+
+// handedOver reports whether the speaker has stopped, and no address has to stay on this host any longer.
+func (d *Director) handedOver() bool {
+	if !d.speaker.stopped || d.roles.releasing() {
+		return false
+	}
+	return !d.lingers.waits() && len(d.offers.Addresses) == 0
 }
 
 // next returns when the loop has to turn even if nothing happens. Zero means never.

@@ -56,20 +56,20 @@ func (r *requests[T]) answer(id uint64, answer T) {
 func (r *requests[T]) await(
 	ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64,
 ) (answer T, err error) {
-	to := make(chan T, 1)
+	answered := make(chan T, 1)
 	var id uint64
 	err = l.do(ctx, func() {
 		id = request()
 		if r.waiting == nil {
 			r.waiting = make(map[uint64]chan T)
 		}
-		r.waiting[id] = to
+		r.waiting[id] = answered
 	})
 	if err != nil {
 		return answer, fmt.Errorf("asking the director process: %w", err)
 	}
 	select {
-	case answer = <-to:
+	case answer = <-answered:
 		return answer, nil
 	case <-time.After(timeout):
 		// Remove the request even if the client has disconnected.
@@ -80,25 +80,30 @@ func (r *requests[T]) await(
 	}
 }
 
-// handleSupervisorMessage records the processes of this node, and adds their new restarts to the journal.
+// handleSupervisorMessage handles one message of the supervisor.
 func (d *Director) handleSupervisorMessage(m supervisor.Message) {
 	if m.Kind != supervisor.KindChildren {
 		logRefused(d.Log, "supervisor", m, errUnknownKind)
 		return
 	}
-	logRefused(d.Log, "supervisor", m, supervisor.Handle(m, func(now supervisor.Children) {
-		for _, c := range now.Children {
-			if last := d.children.Of(c.Role); !last.Since.IsZero() && c.Restarts > last.Restarts {
-				d.record(journal.Event{
-					At:      c.Since,
-					Kind:    journal.KindProcess,
-					Subject: string(c.Role),
-					To:      "restarted",
-					Reason:  c.LastExit,
-					Detail:  fmt.Sprintf("it was down for %v", c.Down.Round(time.Millisecond)),
-				})
-			}
+	err := supervisor.Handle(m, d.recordChildren)
+	logRefused(d.Log, "supervisor", m, err)
+}
+
+// recordChildren records the processes of this node, and adds their new restarts to the journal.
+func (d *Director) recordChildren(children supervisor.Children) {
+	for _, c := range children.Children {
+		last := d.children.Of(c.Role)
+		if !last.Since.IsZero() && c.Restarts > last.Restarts {
+			d.record(journal.Event{
+				At:      c.Since,
+				Kind:    journal.KindProcess,
+				Subject: string(c.Role),
+				To:      "restarted",
+				Reason:  c.LastExit,
+				Detail:  fmt.Sprintf("it was down for %v", c.Down.Round(time.Millisecond)),
+			})
 		}
-		d.children = now
-	}))
+	}
+	d.children = children
 }

@@ -35,8 +35,11 @@ func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err er
 
 func (n handoverNode) Leave(ctx context.Context, blocks []string, l resource.Leave) (stay func(), err error) {
 	d := n.d
-	stay = func() { _ = d.do(d.env.Background, func() { d.resources.Stay(blocks, l.Cause, time.Now()) }) }
-	return stay, d.do(ctx, func() { d.resources.Leave(d.view(time.Now()), blocks, l) })
+	stay = func() {
+		d.doUnlessEnded(func() { d.resources.Stay(blocks, l.Cause, time.Now()) })
+	}
+	err = d.do(ctx, func() { d.resources.Leave(d.view(time.Now()), blocks, l) })
+	return stay, err
 }
 
 func (n handoverNode) Resign(ctx context.Context, routers []string) error {
@@ -53,8 +56,11 @@ func (n handoverNode) Insist(ctx context.Context, routers []string) (relent func
 		d.speaker.insisting = routers
 		d.touch()
 	}
-	relent = func() { _ = d.do(d.env.Background, func() { set(nil) }) }
-	return relent, d.do(ctx, func() { set(routers) })
+	relent = func() {
+		d.doUnlessEnded(func() { set(nil) })
+	}
+	err = d.do(ctx, func() { set(routers) })
+	return relent, err
 }
 
 // request records a request with the function record, and passes it on to the speaker.
@@ -79,7 +85,8 @@ func (n handoverNode) Exclude(ctx context.Context, m *api.Maintenance) error {
 		if m != nil {
 			record.Reason = m.Reason
 			record.Until = m.Until
-			e.To, e.Detail = "on", m.Reason
+			e.To = "on"
+			e.Detail = m.Reason
 		}
 		d.maintenance = m
 		d.orders.RecordMaintenance(d.index.Config.Node, m != nil, record)

@@ -13,7 +13,11 @@ import (
 type partnerNode struct{ d *Director }
 
 func (n partnerNode) Visit(ctx context.Context, f func(node.View, *override.Book) error) error {
-	return n.d.doErr(ctx, func() error { return f(n.d.view(time.Now()), n.d.orders) })
+	d := n.d
+	return d.doErr(ctx, func() error {
+		v := d.view(time.Now())
+		return f(v, d.orders)
+	})
 }
 
 func (n partnerNode) RereadAdvertKeys(ctx context.Context) {

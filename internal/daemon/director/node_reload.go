@@ -14,7 +14,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/preflight"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // reloadNode implements reload.Node.
@@ -22,11 +21,11 @@ type reloadNode struct{ d *Director }
 
 func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (p reload.Preview, err error) {
 	d := n.d
-	was := d.listeners.socket.pathOf(running)
-	now := d.listeners.socket.pathOf(next)
-	if was != now {
+	oldSocket := d.listeners.socket.pathOf(running)
+	newSocket := d.listeners.socket.pathOf(next)
+	if oldSocket != newSocket {
 		return p, fmt.Errorf("api.socket cannot change while running: restart haldir to move it from %s to %s",
-			was, now)
+			oldSocket, newSocket)
 	}
 	if p.Keys, err = readAdvertKeys(next, d.AdvertKeys); err != nil {
 		return p, err
@@ -41,13 +40,13 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
 	// reload that adds the first service is refused.
 	if _, changed := config.Different(running, next); len(changed) > 0 {
-		keys := slices.Concat(slicesx.Map(changed, desired.ServiceKeys)...)
-		if p.Live, err = readServices(ctx, d.Host, keys); err != nil {
+		if p.Live, err = readServices(ctx, d.Host, serviceKeys(changed)); err != nil {
 			return p, err
 		}
 	}
 	err = d.doUnlessStopping(ctx, func() error {
-		p.Pair = d.pairOf(d.view(time.Now()).Clone()).Believing()
+		v := d.view(time.Now()).Clone()
+		p.Pair = d.pairOf(v).Believing()
 		return nil
 	})
 	return p, err
@@ -55,26 +54,28 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 
 func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (dropped []string, err error) {
 	d := n.d
-	x := node.NewIndex(next.Config)
+	index := node.NewIndex(next.Config)
 	err = d.doUnlessStopping(ctx, func() error {
-		sysctls := desired.WithLinger(x.Sysctls, d.offers.Addresses)
+		sysctls := desired.WithLinger(index.Sysctls, d.offers.Addresses)
 		if err := changeSysctls(d.Host, d.index.Sysctls, sysctls); err != nil {
 			return err
 		}
+
 		now := time.Now()
 		before := d.index.Config
-		old := d.roles.effective()
-		d.roles.keepRemoved(before, x.Config)
-		d.configure(x, now)
+		effectiveBefore := d.roles.effective()
+		d.roles.keepRemoved(before, index.Config)
+		d.configure(index, now)
 		d.cluster.ReadKeys(next.Keys, nil, now)
-		removed := d.health.probes.Removed(d.host.desired.Table, old, d.roles.effective(), d.roles.of, now)
+
+		removed := d.health.probes.Removed(d.host.desired.Table, effectiveBefore, d.roles.effective(), d.roles.of, now)
 		d.drains.removed = slices.Concat(d.drains.removed, removed)
 		if next.Differs() {
 			dropped = d.orders.Reconfigure(d.view(now), next.Back)
 		}
 		if len(next.Live) > 0 {
-			_, changed := config.Different(before, x.Config)
-			desired.NewProbes(x.Config).AdoptPool(changed, next.Live, d.health.verdicts, now)
+			_, changed := config.Different(before, index.Config)
+			desired.NewProbes(index.Config).AdoptPool(changed, next.Live, d.health.verdicts, now)
 		}
 		return nil
 	})

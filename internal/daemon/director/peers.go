@@ -45,16 +45,20 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 			Interface: datagram.Interface,
 			Address:   datagram.From,
 		})
-	} else if before, complete := d.cluster.Receive(datagram, now); complete {
-		v := d.view(now)
-		d.splitBrain.Message(v, before)
-		d.resources.Hear(v)
-		d.lingers.hear(now)
-		if !d.logbook.Next().IsZero() {
-			d.logbook.Advance(v) // the message may have the cause of a takeover
-		}
-		d.wakeWaiters() // the view has the message, even if nothing follows from it here
+		return
 	}
+	before, complete := d.cluster.Receive(datagram, now)
+	if !complete {
+		return
+	}
+	v := d.view(now)
+	d.splitBrain.Message(v, before)
+	d.resources.Hear(v)
+	d.lingers.hear(now)
+	if !d.logbook.Next().IsZero() {
+		d.logbook.Advance(v) // the message may have the cause of a takeover
+	}
+	d.wakeWaiters() // the view has the message, even if nothing follows from it here
 }
 
 // syncPeers sends the state of this director to the others, if they need it.
@@ -62,17 +66,17 @@ func (d *Director) syncPeers(v node.View) {
 	if d.Peers == nil {
 		return
 	}
-	h := hostFacts{v, &d.links, d.host.applier.Outcome()}
+	facts := d.hostFacts(v)
 	datagrams := d.cluster.Publish(v, &cluster.Own{
 		Release:  d.Release,
 		Probes:   d.health.probes,
 		Health:   d.health.verdicts,
 		Claims:   d.roles.claims,
 		Orders:   d.orders.Active(),
-		Present:  h.outcome.Addresses.Present,
+		Present:  facts.outcome.Addresses.Present,
 		Firewall: d.speaker.drops(),
 		Count:    d.cluster.count,
-		Examined: h.examined(),
+		Examined: facts.examined(),
 		Lacking:  d.lacking(v),
 		Moves:    d.resources.Moves(),
 		Units:    d.resources.Units(),
@@ -131,7 +135,6 @@ func readAdvertKeys(c *config.Config, read func() ([]secret.Key, error)) ([]vrrp
 		return nil, nil
 	}
 	keys, err := read()
-	return slicesx.Map(keys, func(k secret.Key) vrrp.HMACKey {
-		return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)}
-	}), err
+	toHMAC := func(k secret.Key) vrrp.HMACKey { return vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)} }
+	return slicesx.Map(keys, toHMAC), err
 }

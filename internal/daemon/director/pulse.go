@@ -1,7 +1,6 @@
 package director
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -26,15 +25,26 @@ const (
 // works longer than desired.ReleaseTimeout, it has no heartbeat until it is done. In that time the speaker does not
 // become master, because the applier could not add the addresses.
 func (d *Director) heartbeat(now time.Time) time.Duration {
-	interval := max(min(cmp.Or(d.index.Interval*4/5, maxHeartbeat), maxHeartbeat), minHeartbeat)
+	interval := heartbeatInterval(d.index.Interval)
+	timeout := interval * 5 / 2
 	busy := d.host.applier.BusyFor(now)
 	if busy < stuckAfter {
-		d.Pulse.Beat(supervisor.Director, interval*5/2)
+		d.Pulse.Beat(supervisor.Director, timeout)
 	}
 	if busy < desired.ReleaseTimeout {
-		d.Pulse.Beat(supervisor.Applier, interval*5/2)
+		d.Pulse.Beat(supervisor.Applier, timeout)
 	}
 	return interval
+}
+
+// heartbeatInterval returns the time between two heartbeats: a little less than that between two adverts, within
+// limits. The argument is zero if this node sends no adverts.
+func heartbeatInterval(advertInterval time.Duration) time.Duration {
+	interval := advertInterval * 4 / 5
+	if interval == 0 || interval > maxHeartbeat {
+		return maxHeartbeat
+	}
+	return max(interval, minHeartbeat)
 }
 
 // Sure blocks until this node is certain that it may announce its addresses. The announcer calls it before each

@@ -3,7 +3,6 @@ package director
 import (
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/verdict"
 	"github.com/haldir-lb/haldir/internal/peer"
@@ -20,13 +19,11 @@ func (d *Director) reconcile(now time.Time) {
 		d.passTime(now)
 	}
 	d.watchSplitBrain(now)
-	due := node.Reached(d.resources.Next(), now)
-	if due || node.Reached(d.roles.due, now) {
+	resourcesDue := node.Reached(d.resources.Next(), now)
+	if resourcesDue || node.Reached(d.roles.due, now) {
 		d.roles.advance(now) // a role may have waited for its resources
 	}
-	due = due || node.Reached(d.cluster.Next(), now) || len(d.links.news) > 0 || d.tracking.stale
-	due = due || node.Reached(desired.Earlier(d.offers.due, d.logbook.Next()), now)
-	due = due || node.Reached(d.lingers.Next, now)
+	due := resourcesDue || d.outputsDue(now)
 	if d.cluster.Advance(now) {
 		d.touch()
 		d.pair.Wake()
@@ -49,6 +46,7 @@ func (d *Director) reconcile(now time.Time) {
 	if derived || d.tracking.stale {
 		d.derivePriorities(now)
 	}
+
 	v := d.view(now)
 	d.syncResources(v)
 	d.syncFiles(v) // first, so that the director that follows a crash knows what this one has begun
@@ -70,6 +68,17 @@ func (d *Director) reconcile(now time.Time) {
 	d.wakeWaiters()
 }
 
+// outputsDue reports whether an output has work to do even if the desired state stays the same.
+func (d *Director) outputsDue(now time.Time) bool {
+	if len(d.links.unsent) > 0 || d.tracking.stale {
+		return true
+	}
+	return node.Reached(d.cluster.Next(), now) ||
+		node.Reached(d.offers.due, now) ||
+		node.Reached(d.logbook.Next(), now) ||
+		node.Reached(d.lingers.Next, now)
+}
+
 // passTime is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
 func (d *Director) passTime(now time.Time) {
 	v := d.view(now)
@@ -81,7 +90,7 @@ func (d *Director) passTime(now time.Time) {
 	d.cluster.Tick(now)
 	d.splitBrain.Tick(v)
 	d.handover.EndOverdue(d.maintenance, now)
-	// The missing configuration shows that the plan is lost too, but only until the reloader saves it again.
+	// If the saved configuration is gone, the plan is gone too. Test this before the reloader saves it again.
 	if !v.Stopping && (d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil) {
 		d.files.planStale = true
 	}
@@ -90,7 +99,10 @@ func (d *Director) passTime(now time.Time) {
 
 // judgePair passes the verdict on the pair to the log, and a lasting change also to the journal and the hooks.
 func (d *Director) judgePair(v node.View) {
-	if d.Peers == nil || len(v.Config.VRRP) == 0 || !d.cluster.verdict.Due(v, d.host.generation) {
+	if d.Peers == nil || len(v.Config.VRRP) == 0 {
+		return
+	}
+	if !d.cluster.verdict.Due(v, d.host.generation) {
 		return
 	}
 	pair := d.pairOf(v)

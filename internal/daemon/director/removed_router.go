@@ -21,19 +21,20 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 		wanted[v.Name] = v
 	}
 	for _, v := range old.Routers() {
-		now, there := wanted[v.Name]
-		stays := there && now.Priority != 0 && now.Interface == v.Interface && now.RouterID == v.RouterID
+		successor, configured := wanted[v.Name]
+		sameIdentity := successor.Interface == v.Interface && successor.RouterID == v.RouterID
+		stays := configured && successor.Priority != 0 && sameIdentity
 		if stays || !r.of[v.Name].Holds() || r.isRemoved(v.Name) {
 			continue
 		}
-		l := node.RemovedRouter{Router: v}
-		if !there {
-			l.Services = servicesOf(old, v.Name)
+		removed := node.RemovedRouter{Router: v}
+		if !configured {
+			removed.Services = servicesOf(old, v.Name)
 		}
-		r.removed = append(r.removed, l)
+		r.removed = append(r.removed, removed)
 	}
 	for name, role := range r.of {
-		if _, there := wanted[name]; !there && !role.Holds() {
+		if _, configured := wanted[name]; !configured && !role.Holds() {
 			delete(r.of, name)
 		}
 	}
@@ -69,24 +70,26 @@ func (r *roles) dropAllRemoved(now time.Time) {
 
 // effective returns the running configuration, extended by the removed routers that have not handed over yet.
 func (r *roles) effective() *config.Config {
-	now := r.index.Config
-	r.removed = slices.DeleteFunc(r.removed, func(l node.RemovedRouter) bool { return !r.of[l.Router.Name].Holds() })
+	running := r.index.Config
+	handedOver := func(removed node.RemovedRouter) bool { return !r.of[removed.Router.Name].Holds() }
+	r.removed = slices.DeleteFunc(r.removed, handedOver)
 	if len(r.removed) == 0 {
-		return now
+		return running
 	}
-	c := *now
+
+	c := *running
 	c.VRRP = slices.DeleteFunc(c.Routers(), func(v config.VRRP) bool { return r.isRemoved(v.Name) })
 	c.Services = slices.Clone(c.Services)
 	served := make(map[ipvsctl.ServiceKey]bool) // the router of the service has its addresses
-	for listen, s := range config.Listeners(now.Services) {
-		served[desired.ServiceKey(*s, listen)] = r.of[s.Router(listen)].Holds()
+	for listen, s := range config.Listeners(running.Services) {
+		role := r.of[s.Router(listen)]
+		served[desired.ServiceKey(*s, listen)] = role.Holds()
 	}
-	for _, l := range r.removed {
-		c.VRRP = append(c.VRRP, l.Router)
-		for _, s := range l.Services {
-			s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), func(a netip.AddrPort) bool {
-				return served[desired.ServiceKey(s, a)]
-			})
+	for _, removed := range r.removed {
+		c.VRRP = append(c.VRRP, removed.Router)
+		for _, s := range removed.Services {
+			isServed := func(a netip.AddrPort) bool { return served[desired.ServiceKey(s, a)] }
+			s.Listen = slices.DeleteFunc(slices.Clone(s.Listen), isServed)
 			c.Services = append(c.Services, s)
 		}
 	}

@@ -31,7 +31,8 @@ type resources struct {
 }
 
 func (r *resources) init(o Options, env node.Env) {
-	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: systemd.Systemd{Run: o.RunProgram}}, Log: o.Log}
+	manager := systemd.Systemd{Run: o.RunProgram}
+	r.units = &units.Driver{Systemd: systemd.Watch{Systemd: manager}, Log: o.Log}
 	builtIn := []resource.Driver{&cloud.Driver{RunProgram: o.RunProgram, Log: o.Log}, r.units}
 	r.Set = resource.NewSet(append(builtIn, o.Drivers...)...)
 	r.running = make(map[uint64]context.CancelFunc)
@@ -50,7 +51,8 @@ func (d *Director) syncResources(v node.View) {
 	work := r.Advance(v, d.splitBrain.Ongoing)
 	r.refusals.set(r.Closed())
 	for _, id := range work.Interrupt {
-		r.running[id]()
+		interrupt := r.running[id]
+		interrupt()
 	}
 	for _, j := range work.Start {
 		ctx, interrupt := context.WithCancel(d.env.Background)
@@ -62,8 +64,8 @@ func (d *Director) syncResources(v node.View) {
 	}
 }
 
-// runJob runs a job outside the loop, and records its end. It first waits for the kernel, but the resource matters
-// more.
+// runJob runs a job outside the loop, and records its end. It first waits for the kernel, but runs the job even if that
+// wait fails.
 func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	r := &d.resources
 	settling, cancel := context.WithTimeout(ctx, settleTimeout)
@@ -75,7 +77,7 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 		_, _ = r.refusals.changes.Wait(settling, settleTimeout)
 	}
 	err := j.Driver.Run(ctx, j)
-	_ = d.do(d.env.Background, func() {
+	d.doUnlessEnded(func() {
 		delete(r.running, j.ID)
 		if outcome, wanted := r.Done(j, err, time.Now()); wanted {
 			for _, e := range j.Driver.Report(j, outcome) {

@@ -54,9 +54,20 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 		return // this does not add a router that had no role
 	}
 	r.of[name] = role
-	r.stale = r.stale || role.Holds() != before.Holds() || role.Decided != before.Decided ||
-		role.Epoch != before.Epoch ||
-		(v.VMAC && role.Release.Announced != before.Release.Announced)
+	if changesHost(v, before, role) {
+		r.stale = true
+	}
+}
+
+// changesHost reports whether the desired state of the host depends on the difference between two roles of a router.
+func changesHost(v *config.VRRP, before, after desired.Role) bool {
+	switch {
+	case after.Holds() != before.Holds(), after.Decided != before.Decided, after.Epoch != before.Epoch:
+		return true
+	case v.VMAC:
+		return after.Release.Announced != before.Release.Announced
+	}
+	return false
 }
 
 // lackMaster reports whether a backup might be following a master that this director does not know. If a backup hears a
@@ -69,7 +80,9 @@ func (r *roles) lackMaster() bool {
 // recordMasters records which masters the backups follow.
 func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 	for _, s := range routers {
-		if role := r.of[s.Name]; role.State == vrrp.Backup && s.State == vrrp.Backup && s.Master.IsValid() {
+		role := r.of[s.Name]
+		followsMaster := s.State == vrrp.Backup && s.Master.IsValid()
+		if role.State == vrrp.Backup && followsMaster {
 			reported := desired.ReportedRole(s)
 			role.Master = reported.Master
 			role.Interval = reported.Interval
@@ -82,9 +95,11 @@ func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 // zero if an address has not been announced. For addresses that a cloud moves, the report of another director counts
 // instead.
 func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
-	if other := r.resources.Report(config.Block(v.Name)).Others; other.Has {
+	others := r.resources.Report(config.Block(v.Name)).Others
+	if others.Has {
 		return now
-	} else if other.Reports {
+	}
+	if others.Reports {
 		return time.Time{}
 	}
 	since := now
@@ -121,7 +136,8 @@ func (r *roles) view() node.View { return node.View{Index: r.index, Roles: r.of,
 func (r *roles) adopt(s vrrp.RouterStatus, now time.Time) {
 	role := desired.ReportedRole(s)
 	role.Decided = role.Decided || r.of[s.Name].Decided
-	r.of[s.Name], r.stale = role, true
+	r.of[s.Name] = role
+	r.stale = true
 	r.change(s.Name, desired.RoleEvent{}, now)
 }
 
@@ -130,7 +146,8 @@ func (r *roles) reclaim(routers []string) {
 	for _, name := range routers {
 		role := r.of[name]
 		role.Ceded = false
-		r.of[name], r.stale = role, true
+		r.of[name] = role
+		r.stale = true
 	}
 }
 
@@ -143,8 +160,14 @@ func (r *roles) resume(hello supervisor.Hello, now time.Time) map[string]vrrp.Re
 			continue
 		}
 		resume[name] = vrrp.Resume{
-			State: role.State, Since: role.Since, Master: role.Master, MasterInterval: role.Interval,
-			Silent: hello.Down, Replaced: hello.Replaced, Ceded: role.Ceded, Displaced: role.Displaced,
+			State:          role.State,
+			Since:          role.Since,
+			Master:         role.Master,
+			MasterInterval: role.Interval,
+			Silent:         hello.Down,
+			Replaced:       hello.Replaced,
+			Ceded:          role.Ceded,
+			Displaced:      role.Displaced,
 		}
 	}
 	return resume

@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// How long a request waits for the speaker. The status must be prompt, and can say that it does not know. A planned
-// step would fail halfway, so it bears with a busy host.
+// How long a request waits for the speaker. The status must be prompt, and can show the roles as unknown. A planned
+// step waits longer, because on a busy host it would otherwise fail halfway.
 const (
 	speakerTimeout     = time.Second
 	speakerStepTimeout = 5 * time.Second
@@ -59,21 +59,36 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 		maintenance: v.Maintenance != nil,
 		insisting:   d.speaker.insisting,
 	}
-	for i := 0; i < len(v.Own) && !d.resources.Empty(); i++ {
-		if name := v.Own[i].Name; d.resources.Report(config.Block(name)).Others.Awaited {
-			next.patient = append(next.patient, name)
+	if !d.resources.Empty() {
+		for i := range v.Own {
+			if name := v.Own[i].Name; awaitsHandover(d.resources.Set, name) {
+				next.patient = append(next.patient, name)
+			}
 		}
 	}
+
 	sent := d.speaker.sent
-	if sent == nil || v.Stopping {
-		return next, sent == nil
+	if sent == nil {
+		return next, true
 	}
-	reloaded := sent.config != next.config && (!desired.SameRouters(sent.config, next.config) || len(v.Removed) > 0)
+	if v.Stopping {
+		return next, false
+	}
+	if reloaded := sent.config != next.config; reloaded {
+		if !desired.SameRouters(sent.config, next.config) || len(v.Removed) > 0 {
+			return next, true
+		}
+	}
 	preemptsAlike := slices.Equal(sent.patient, next.patient) && slices.Equal(sent.insisting, next.insisting)
-	if reloaded || sent.maintenance != next.maintenance || !preemptsAlike {
+	if sent.maintenance != next.maintenance || !preemptsAlike {
 		return next, true
 	}
 	return next, !reflect.DeepEqual(sent.keys, next.keys)
+}
+
+// awaitsHandover reports whether a router waits for a handover instead of preempting.
+func awaitsHandover(resources *resource.Set, router string) bool {
+	return resources.Report(config.Block(router)).Others.Awaited
 }
 
 // standingOf returns the effective priority and the eligibility of a router. A master stays eligible while its
@@ -84,7 +99,8 @@ func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) spe
 		Priority:   cmp.Or(v.Priorities[r.Name].Priority, r.Priority),
 		Ineligible: v.Barred(r.Name),
 	}
-	if s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader && resources.KeepsRole(*v, r.Name) {
+	canWait := s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader
+	if canWait && resources.KeepsRole(*v, r.Name) {
 		s.Ineligible = ""
 	}
 	return s
@@ -98,7 +114,7 @@ func routersFor(v node.View, resources *resource.Set) []vrrp.RouterConfig {
 		s := standingOf(&v, r, resources)
 		r.Priority = s.Priority
 		r.Ineligible = s.Ineligible
-		if resources.Report(config.Block(r.Name)).Others.Awaited {
+		if awaitsHandover(resources, r.Name) {
 			r.Preempt = false
 			r.LastResort = false
 		}
@@ -113,42 +129,53 @@ func (d *Director) syncSpeaker(v node.View) {
 	settings, needed := d.speakerSettings(v)
 	var down []string
 	if needed {
-		down = d.links.repeat(v.Own)
+		down = d.links.resend(v.Own)
 	}
-	for _, l := range d.links.takeNews() {
+	for _, l := range d.links.takeUnsent() {
 		send(d.Speaker, d.Log, speaker.KindLink, l.Interface, l)
 	}
 	if needed {
-		routers := routersFor(v, d.resources.Set)
-		s.standings = make(map[string]speaker.Standing, len(routers))
-		for i, r := range routers {
-			if slices.Contains(settings.insisting, r.Name) && !slices.Contains(settings.patient, r.Name) {
-				routers[i].Preempt = true
-				routers[i].PreemptDelay = 0
-			}
-			if r.HMAC != nil {
-				routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
-			}
-			s.standings[r.Name] = speaker.Standing{Router: r.Name, Priority: r.Priority, Ineligible: r.Ineligible}
-		}
-		numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
-		message := speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
-		send(d.Speaker, d.Log, speaker.KindConfigure, "", message)
-		s.resume = nil
-		s.proof = s.requestState(d.Speaker, d.Log)
+		d.configureSpeaker(v, settings, down)
 	}
 	s.sent = &settings
+
 	for i := range v.Own {
-		if now := standingOf(&v, &v.Own[i], d.resources.Set); now != s.standings[now.Router] {
-			s.standings[now.Router] = now
-			send(d.Speaker, d.Log, speaker.KindStanding, now.Router, now)
+		standing := standingOf(&v, &v.Own[i], d.resources.Set)
+		if standing != s.standings[standing.Router] {
+			s.standings[standing.Router] = standing
+			send(d.Speaker, d.Log, speaker.KindStanding, standing.Router, standing)
 		}
 	}
+
 	if d.stop.resigns && d.stop.giveUp.IsZero() {
 		send(d.Speaker, d.Log, speaker.KindShutdown, "", struct{}{})
-		d.stop.giveUp = v.Now.Add(resignTimeout(d.roles.effective()))
-		d.stop.giveUp = desired.Later(d.stop.giveUp, d.offers.LingerEnd().Add(stopSlack))
+		resigned := v.Now.Add(resignTimeout(d.roles.effective()))
+		lingered := d.offers.LingerEnd().Add(stopSlack)
+		d.stop.giveUp = desired.Later(resigned, lingered)
 	}
+}
+
+// configureSpeaker sends the speaker a whole configuration. The argument down lists the interfaces that are down.
+func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down []string) {
+	s := &d.speaker
+	routers := routersFor(v, d.resources.Set)
+	s.standings = make(map[string]speaker.Standing, len(routers))
+	for i, r := range routers {
+		insists := slices.Contains(settings.insisting, r.Name)
+		if insists && !slices.Contains(settings.patient, r.Name) {
+			routers[i].Preempt = true
+			routers[i].PreemptDelay = 0
+		}
+		if r.HMAC != nil {
+			routers[i].HMAC = &vrrp.HMAC{Mode: r.HMAC.Mode, Keys: settings.keys}
+		}
+		s.standings[r.Name] = speaker.Standing{Router: r.Name, Priority: r.Priority, Ineligible: r.Ineligible}
+	}
+	numbers := s.numbers.open(d.RunDir, v.Config.UsesHMAC())
+	message := speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
+	send(d.Speaker, d.Log, speaker.KindConfigure, "", message)
+	s.resume = nil
+	s.proof = s.requestState(d.Speaker, d.Log)
 }
 
 // requestState requests the state of the speaker. The answer carries the number that it returns.

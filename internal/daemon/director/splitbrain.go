@@ -34,14 +34,14 @@ func (d *Director) watchSplitBrain(now time.Time) {
 	}
 	for _, q := range work.Queries {
 		d.parts.Go(func() {
-			a := ask(d.env.Background, d.Host, q)
-			_ = d.do(d.env.Background, func() { d.splitBrain.Answer(d.view(time.Now()), a) })
+			answer := findClaimants(d.env.Background, d.Host, q)
+			d.doUnlessEnded(func() { d.splitBrain.Answer(d.view(time.Now()), answer) })
 		})
 	}
 }
 
-// ask runs a query.
-func ask(ctx context.Context, host apply.Host, q splitbrain.Query) splitbrain.Answer {
+// findClaimants finds the stations that answer for the addresses of a query.
+func findClaimants(ctx context.Context, host apply.Host, q splitbrain.Query) splitbrain.Answer {
 	a := splitbrain.Answer{Query: q}
 	a.Claimants, a.Err = host.Claimants(ctx, q.Interface, q.Addresses, q.Timeout)
 	if len(a.Claimants) == 0 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
@@ -22,7 +23,7 @@ type tracking struct {
 	misdirected map[string]bool
 
 	loaded time.Time // when the running configuration was loaded
-	stale  bool      // the applier has met or lost a trouble
+	stale  bool      // an error of the applier has appeared or ended
 	due    time.Time // when the priorities change even without an event; zero if they do not
 }
 
@@ -33,38 +34,57 @@ const firstCheckTimeout = 10 * time.Second
 
 // derivePriorities computes the effective priorities.
 func (d *Director) derivePriorities(now time.Time) {
-	t, x := &d.tracking, d.index
+	t := &d.tracking
+	index := d.index
 	states, next := d.trackerStates(now)
-	if proven, added := states.Prove(x.Config, x.Routers); added || len(proven) != len(states.Proven) {
+	proven, added := states.Prove(index.Config, index.Routers)
+	if added || len(proven) != len(states.Proven) {
 		t.proven = proven
 		states.Proven = proven
 		t.proofs++
 	}
+
 	before := t.priorities
-	next = desired.Earlier(next, t.lacks.update(hostFacts{d.roles.view(), &d.links, d.host.applier.Outcome()}, now))
-	t.priorities = desired.EffectivePriorities(x.Config, x.Routers, states, before)
-	lacking := make(map[string]string)
-	for i := 0; i < len(x.Routers) && len(t.lacks) > 0; i++ {
-		if v := x.Routers[i]; v.Priority != 0 {
-			if what := t.lacks.of(x.MovingWith(v)); what != "" {
-				t.priorities[v.Name] = t.priorities[v.Name].WithLack(what)
-				lacking[v.Name] = what
-			}
-		}
-	}
-	for i := range x.Own {
-		name := x.Own[i].Name
+	facts := d.hostFacts(d.roles.view())
+	lacksDue := t.lacks.update(facts, now)
+	next = desired.Earlier(next, lacksDue)
+	t.priorities = desired.EffectivePriorities(index.Config, index.Routers, states, before)
+	lacking := t.applyLacks(index)
+
+	for i := range index.Own {
+		name := index.Own[i].Name
 		p := t.priorities[name]
 		if p.Waiting && !states.Late {
 			next = desired.Earlier(next, t.loaded.Add(firstCheckTimeout))
 		}
-		if last, known := before[name]; p != last && (known || p.Why != "") {
+		last, known := before[name]
+		worthLogging := known || p.Why != ""
+		if p != last && worthLogging {
 			d.Log.Debug("effective priority",
 				"router", name, "priority", p.Priority, "eligible", p.Eligible, "why", p.Why)
 		}
 	}
 	d.logbook.Trackers(states, lacking)
-	t.due, t.stale = next, false
+	t.due = next
+	t.stale = false
+}
+
+// applyLacks makes the routers that this host cannot serve a last resort. It returns the lack of each, by its name.
+func (t *tracking) applyLacks(index *node.Index) map[string]string {
+	lacking := make(map[string]string)
+	if len(t.lacks) == 0 {
+		return lacking
+	}
+	for _, v := range index.Routers {
+		if v.Priority == 0 {
+			continue
+		}
+		if what := t.lacks.of(index.MovingWith(v)); what != "" {
+			t.priorities[v.Name] = t.priorities[v.Name].WithLack(what)
+			lacking[v.Name] = what
+		}
+	}
+	return lacking
 }
 
 // trackerStates returns the states of the trackers, and the next time at which a state changes even without an event.

@@ -21,7 +21,8 @@ import (
 // peer dies, hundreds of routers change their state at once.
 func (d *Director) handleSpeakerMessages(first supervisor.Message) {
 	handleBatch(first, d.Speaker.Receive(), func(m supervisor.Message) {
-		logRefused(d.Log, "speaker", m, d.handleSpeakerMessage(m))
+		err := d.handleSpeakerMessage(m)
+		logRefused(d.Log, "speaker", m, err)
 	})
 }
 
@@ -49,7 +50,8 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(state speaker.State) {
 			// Until the speaker has the latest configuration, neither process may be replaced: the message would
 			// reach a new process that does not know the roles.
-			if state.Configured && s.sent != nil && state.ID >= s.proof {
+			hasLatest := s.sent != nil && state.ID >= s.proof
+			if state.Configured && hasLatest {
 				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{
 					Director: os.Getpid(),
 					Speaker:  state.PID,
@@ -107,12 +109,13 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	} else if before.State != vrrp.Master {
 		// An older speaker reports only the latest message about a router, and the report of the takeover is lost. So
 		// record the takeover first. The second master is then the previous one, which has sent a last advert.
-		took := t
-		took.From = before.State
-		took.Reason = vrrp.ReasonPreempted
-		d.recordTransition(took)
+		takeover := t
+		takeover.From = before.State
+		takeover.Reason = vrrp.ReasonPreempted
+		d.recordTransition(takeover)
 		before = d.roles.of[t.Router]
 	}
+
 	if t.To == vrrp.Master && t.From != vrrp.Master {
 		d.roles.dropRemoved(t.Router)
 	}
@@ -123,7 +126,8 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	}
 	if t.Reason == vrrp.ReasonRival {
 		// A second master of one router is also a second master of every router in its sync group.
-		for _, name := range d.index.ByGroup[d.roles.router(t.Router).Group] {
+		group := d.roles.router(t.Router).Group
+		for _, name := range d.index.ByGroup[group] {
 			d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
 		}
 	}
@@ -136,7 +140,8 @@ func monotonic(past, now time.Time) time.Time {
 	if past.IsZero() {
 		return past
 	}
-	return now.Add(min(past.Sub(now), 0))
+	offset := min(past.Sub(now), 0) // never in the future
+	return now.Add(offset)
 }
 
 // transitionEvent returns the event of a transition. If trackers have made this node give way, it names them.
@@ -162,19 +167,20 @@ func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event
 func (d *Director) recordBlocked(b speaker.Blocked) {
 	before := d.speaker.drops()
 	d.speaker.blocked[b.Router] = b.Blocked
-	now := d.speaker.drops()
+	after := d.speaker.drops()
 	paths := d.index.Paths
 	name := d.index.Config.Node
-	if now == before {
+	if after == before {
 		return
 	}
 	at := time.Now()
 	d.parts.Go(func() {
 		e := journal.Event{At: at, Kind: journal.KindFirewall, Subject: name, To: "accepts adverts"}
-		if now != (vrrp.Blocked{}) {
+		if after != (vrrp.Blocked{}) {
 			e.To = "drops VRRP adverts"
 			e.Reason = "IP protocol 112"
-			if remedy, err := d.howToOpen(d.env.Background, paths, now.Out); err != nil {
+			remedy, err := d.howToOpen(d.env.Background, paths, after.Out)
+			if err != nil {
 				d.Log.Warn("cannot read the rules of the firewall", "error", err)
 			} else if remedy != "" {
 				e.Detail = "remedy: " + remedy

@@ -21,6 +21,8 @@ const (
 	webTimeout = 10 * time.Second
 	// listenAgain is the pause after listening on the address has failed.
 	listenAgain = time.Second
+	// maxHeaderBytes limits the size of the header of a request.
+	maxHeaderBytes = 16 << 10
 )
 
 var webDown = problems.Kind{
@@ -47,7 +49,8 @@ func (s *webServer) serve(at netip.AddrPort) {
 	}
 	s.end()
 	ctx, end := context.WithCancel(s.env.Background)
-	s.address, s.end = at, end
+	s.address = at
+	s.end = end
 	if !at.IsValid() {
 		return
 	}
@@ -81,11 +84,12 @@ func (s *webServer) run(ctx context.Context, listener net.Listener) error {
 		ReadTimeout:       webTimeout,
 		WriteTimeout:      2 * webTimeout,
 		IdleTimeout:       6 * webTimeout,
-		MaxHeaderBytes:    16 << 10,
+		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.env.Log.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stop()
 	api.Bound(server, "/master/") // a load balancer would mistake a refusal for a backup
 	return server.Serve(listener)
 }
