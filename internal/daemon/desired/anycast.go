@@ -64,9 +64,10 @@ func (d *State) addAnycast(in *Inputs) {
 				continue
 			}
 			d.Untouched[key] = true
-			d.Marks = append(d.Marks, slicesx.Filter(a.Marks, func(r fwmark.Rule) bool {
+			ofService := func(r fwmark.Rule) bool {
 				return r.Mark == key.FWMark && ipvsctl.FamilyOf(r.Addresses[0].From) == key.Family
-			})...)
+			}
+			d.Marks = append(d.Marks, slicesx.Filter(a.Marks, ofService)...)
 			// Weight 0 would refuse clients.
 			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool { return p.Service.Key != key })
 		}
@@ -88,7 +89,8 @@ func anycastSysctls(c *config.Config) []netif.Sysctl {
 
 // WithLinger extends the result of Sysctls for the anycast addresses that a reload has removed.
 func WithLinger(sysctls []netif.Sysctl, accepted []AnycastAddress) []netif.Sysctl {
-	if slices.ContainsFunc(accepted, func(a AnycastAddress) bool { return a.Address.Is6() }) {
+	isIPv6 := func(a AnycastAddress) bool { return a.Address.Is6() }
+	if slices.ContainsFunc(accepted, isIPv6) {
 		return slicesx.Include(slices.Clip(sysctls), nonlocalBind)
 	}
 	return sysctls

@@ -12,6 +12,15 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
+// The values of IPVS for the words of the configuration.
+var (
+	tunnelTypes     = map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE}
+	tunnelChecksums = map[string]ipvsctl.TunnelFlags{
+		"full":   ipvsctl.TunnelChecksum,
+		"remote": ipvsctl.TunnelRemoteChecksum,
+	}
+)
+
 // Tunnel returns the encapsulation of packets to a real server. It is the zero value unless the
 // service forwards through tunnels.
 func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
@@ -19,20 +28,15 @@ func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
 		return ipvsctl.Tunnel{}
 	}
 	t := s.Attributes.Tunnel
-	return ipvsctl.Tunnel{
-		Type: map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE}[t.Type],
-		Port: t.Port,
-		Flags: map[string]ipvsctl.TunnelFlags{
-			"full": ipvsctl.TunnelChecksum, "remote": ipvsctl.TunnelRemoteChecksum,
-		}[t.Checksum],
-	}
+	return ipvsctl.Tunnel{Type: tunnelTypes[t.Type], Port: t.Port, Flags: tunnelChecksums[t.Checksum]}
 }
 
 // skipDrained lets the clients of a server with weight 0 use other servers. Otherwise the schedulers that hash the
 // client address would refuse these clients.
 func skipDrained(s *ipvsctl.Service) {
 	hashes := s.Scheduler == "sh" || s.Scheduler == "mh"
-	if hashes && slices.ContainsFunc(s.Dests, func(d ipvsctl.Dest) bool { return d.Weight == 0 }) {
+	drained := func(d ipvsctl.Dest) bool { return d.Weight == 0 }
+	if hashes && slices.ContainsFunc(s.Dests, drained) {
 		s.Flags |= ipvsctl.SchedFallback
 	}
 }
@@ -41,7 +45,10 @@ func skipDrained(s *ipvsctl.Service) {
 func marks(s config.Service, listen netip.AddrPort) []fwmark.Rule {
 	return slicesx.Map(s.MarkedAt(listen), func(r config.Range) fwmark.Rule {
 		return fwmark.Rule{
-			Mark: s.FWMark, Protocol: uint8(protocolOf(s)), FromPort: r.FromPort, ToPort: r.ToPort,
+			Mark:      s.FWMark,
+			Protocol:  uint8(protocolOf(s)),
+			FromPort:  r.FromPort,
+			ToPort:    r.ToPort,
 			Addresses: []fwmark.Span{{From: r.From, To: r.To}},
 		}
 	})

@@ -76,7 +76,7 @@ func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdic
 		s := s.At(listen)
 		for _, real := range s.Real {
 			key := DestKey(real, listen)
-			c := Candidate{
+			candidate := Candidate{
 				Service: s.Name,
 				Listen:  listen,
 				Real:    netip.AddrPortFrom(key.Address, key.Port),
@@ -86,12 +86,12 @@ func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdic
 			targets := p.TargetsOf(s, real, listen)
 			if len(targets) > 0 {
 				verdict := JudgeReal(&s, targets, health)
-				c.Health = cmp.Or(verdict.Status, healthcheck.Unknown)
-				c.Weight = verdict.Share.Of(real.Weight)
+				candidate.Health = cmp.Or(verdict.Status, healthcheck.Unknown)
+				candidate.Weight = verdict.Share.Of(real.Weight)
 			}
 			for _, t := range targets {
 				v := health[t.ID]
-				c.Checks = append(c.Checks, CandidateCheck{
+				candidate.Checks = append(candidate.Checks, CandidateCheck{
 					Target:   t.ID,
 					Health:   cmp.Or(v.Status, healthcheck.Unknown),
 					Reason:   v.Reason,
@@ -100,7 +100,7 @@ func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdic
 					Duration: v.Duration,
 				})
 			}
-			out = append(out, c)
+			out = append(out, candidate)
 		}
 	}
 	return out

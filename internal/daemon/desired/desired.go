@@ -88,6 +88,7 @@ func Compute(in Inputs) State {
 		Pools:      make(map[ipvsctl.ServiceKey]Pool, len(in.Config.Services)),
 		Table:      make(ipvsctl.Table, 0, len(in.Config.Services)),
 	}
+
 	elsewhere := make(map[string]bool) // the routers that only other nodes run
 	handovers := make(map[string]bool)
 	for _, v := range in.Routers {
@@ -98,23 +99,11 @@ func Compute(in Inputs) State {
 			d.Next = Earlier(d.Next, end)
 		}
 		d.addLink(v, role)
-		if !role.Holds() {
-			continue
+		if role.Holds() {
+			d.addHeld(v, role)
 		}
-		for _, address := range HeldAddresses(v) {
-			d.Addresses = append(d.Addresses, address)
-			if role.State == vrrp.Master {
-				target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}
-				link, any := VirtualLink(v)
-				d.Announce[target] = schedule(v.GARP, any && address.Interface == link.Name)
-				d.Epochs[target] = role.Epoch
-			}
-		}
-		maps.Copy(d.Attributes, attributes(v))
-		moving := Routing(v)
-		d.Routing.Routes = append(d.Routing.Routes, moving.Routes...)
-		d.Routing.Rules = append(d.Routing.Rules, moving.Rules...)
 	}
+
 	var servers []member // reused for each pool
 	for listen, s := range config.Listeners(in.Config.Services) {
 		s := s.At(listen)
@@ -128,8 +117,10 @@ func Compute(in Inputs) State {
 		}
 		d.Pools[key] = pool
 		d.Next = Earlier(d.Next, pool.Next)
+
+		preloaded := s.LoadAlways && !elsewhere[router] && role.Reason != vrrp.ReasonShutdown
 		switch {
-		case role.Holds(), s.LoadAlways && !elsewhere[router] && role.Reason != vrrp.ReasonShutdown:
+		case role.Holds() || preloaded:
 			loaded := service(&s, listen, pool)
 			if handovers[router] || s.LoadAlways {
 				pauseDirectors(loaded.Dests, in.Directors)
@@ -141,6 +132,7 @@ func Compute(in Inputs) State {
 			d.Marks = append(d.Marks, marks(s, listen)...)
 		}
 	}
+
 	d.addAnycast(&in)
 	d.Table = addRemoved(d.Table, in.Removed, in.Roles)
 	for i := range d.Table {
@@ -157,6 +149,24 @@ func Compute(in Inputs) State {
 	}
 	d.Table = d.Table.Canonical()
 	return d
+}
+
+// addHeld adds the addresses, routes and rules of a router that holds them. A master also announces the addresses.
+func (d *State) addHeld(v config.VRRP, role Role) {
+	for _, address := range HeldAddresses(v) {
+		d.Addresses = append(d.Addresses, address)
+		if role.State == vrrp.Master {
+			target := arp.Target{Interface: address.Interface, Address: address.Prefix.Addr()}
+			link, hasLink := VirtualLink(v)
+			movingMAC := hasLink && address.Interface == link.Name
+			d.Announce[target] = schedule(v.GARP, movingMAC)
+			d.Epochs[target] = role.Epoch
+		}
+	}
+	maps.Copy(d.Attributes, attributes(v))
+	moving := Routing(v)
+	d.Routing.Routes = append(d.Routing.Routes, moving.Routes...)
+	d.Routing.Rules = append(d.Routing.Rules, moving.Rules...)
 }
 
 // schedule returns when to announce an address. The previous master keeps the address until it hears
@@ -199,8 +209,12 @@ func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Servic
 	out.Dests = make([]ipvsctl.Dest, 0, len(pool.Entries))
 	add := func(real *config.Real, weight uint32) {
 		out.Dests = append(out.Dests, ipvsctl.Dest{
-			Key: DestKey(*real, listen), Forward: forwardOf(forwardBy(s, real)), Weight: weight,
-			Upper: real.Upper, Lower: real.Lower, Tunnel: Tunnel(s, real),
+			Key:     DestKey(*real, listen),
+			Forward: forwardOf(forwardBy(s, real)),
+			Weight:  weight,
+			Upper:   real.Upper,
+			Lower:   real.Lower,
+			Tunnel:  Tunnel(s, real),
 		})
 	}
 	for i := range s.Real {
@@ -222,9 +236,10 @@ func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: real.Address, Port: cmp.Or(real.Port, listen.Port())}
 }
 
-// members returns the real servers of a service with their health. It overwrites the list room, which may be nil.
-func members(room []member, s *config.Service, listen netip.AddrPort, in *Inputs) []member {
-	out := slices.Grow(room[:0], len(s.Real))[:len(s.Real)]
+// members returns the real servers of a service with their health. It overwrites the buffer, which may be nil.
+func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inputs) []member {
+	buffer = slices.Grow(buffer[:0], len(s.Real))
+	out := buffer[:len(s.Real)]
 	checked := s.Checked()
 	for i := range s.Real {
 		out[i] = member{weight: s.Real[i].Weight, health: healthcheck.Up}
@@ -320,7 +335,7 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 		if len(v.Addresses) == 0 {
 			r.Addresses = []netip.Addr{dummyAddress}
 		}
-		if link, any := VirtualLink(v); any {
+		if link, ok := VirtualLink(v); ok {
 			r.Via = link.Name
 		}
 		routers = append(routers, r)

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"math"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -21,7 +22,8 @@ type Lingering struct {
 
 // Equal reports whether two states are equal.
 func (l Lingering) Equal(other Lingering) bool {
-	return slices.Equal(l.Gone, other.Gone) && reflect.DeepEqual(l.Relays, other.Relays) &&
+	return slices.Equal(l.Gone, other.Gone) &&
+		reflect.DeepEqual(l.Relays, other.Relays) &&
 		reflect.DeepEqual(l.Hidden, other.Hidden)
 }
 
@@ -33,16 +35,18 @@ func ServicePorts(c *config.Config, address netip.Addr) (ports relay.Ports) {
 			ports = append(ports, relay.PortRange{Protocol: uint8(protocolOf(*s)), From: from, To: to})
 		}
 		for _, r := range s.Marked {
-			if !address.Less(r.From) && !r.To.Less(address) {
+			outside := address.Less(r.From) || r.To.Less(address)
+			if !outside {
 				add(r.FromPort, r.ToPort)
 			}
 		}
 		for _, listen := range s.Listen {
-			switch {
-			case s.FWMark != 0 || listen.Addr() != address:
-			case listen.Port() == 0:
-				add(1, 65535)
-			default:
+			if s.FWMark != 0 || listen.Addr() != address {
+				continue
+			}
+			if listen.Port() == 0 { // all ports
+				add(1, math.MaxUint16)
+			} else {
 				add(listen.Port(), listen.Port())
 			}
 		}

@@ -29,8 +29,11 @@ func (all Overrides) NextStamp(now time.Time) int64 {
 
 // newer reports whether a replaces b. Both nodes of a pair get the same result, even if the stamps are equal.
 func newer(a, b Override) bool {
-	rest := func(o Override) string { return fmt.Sprint(o.By, o.Revoked, o.Weight, o.Reason) }
-	return cmp.Or(cmp.Compare(stampOf(a), stampOf(b)), cmp.Compare(rest(a), rest(b))) > 0
+	if stampOf(a) != stampOf(b) {
+		return stampOf(a) > stampOf(b)
+	}
+	content := func(o Override) string { return fmt.Sprint(o.By, o.Revoked, o.Weight, o.Reason) }
+	return content(a) > content(b)
 }
 
 // Merge adds the orders from the list others that are unknown or newer. The result next is the merged list, and the
@@ -38,16 +41,16 @@ func newer(a, b Override) bool {
 func (all Overrides) Merge(others Overrides) (next, news Overrides) {
 	type subject struct{ service, real, what string }
 	next = slices.Clone(all)
-	at := make(map[subject]int, len(all))
+	position := make(map[subject]int, len(all)) // in next
 	for i, o := range next {
-		at[subject{o.Service, o.Real, o.What}] = i
+		position[subject{o.Service, o.Real, o.What}] = i
 	}
 	for _, o := range others {
 		s := subject{o.Service, o.Real, o.What}
-		i, known := at[s]
+		i, known := position[s]
 		switch {
 		case !known:
-			at[s] = len(next)
+			position[s] = len(next)
 			next = append(next, o)
 		case newer(o, next[i]):
 			next[i] = o
@@ -92,9 +95,11 @@ func (all Overrides) Shared() (shared Overrides) {
 func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
 	for _, o := range all {
 		_, real, err := FindReal(c, o.Service, o.Real)
-		applies := o.Revoked || (err == nil && real.String() == o.Real)
+		configured := err == nil && real.String() == o.Real
+		var applies bool
 		switch o.What {
 		case api.OverrideDrain, api.OverrideDisable, api.OverrideWeight:
+			applies = o.Revoked || configured
 		case api.OverrideMaintenance:
 			applies = o.Service == ""
 		default: // of a later version

@@ -36,13 +36,15 @@ func (in *Inputs) noTrack() NoTrack {
 	}
 	var rules []notrack.Rule
 	add := func(r notrack.Rule) {
-		if in.Firewall.Exempt[netip.AddrPortFrom(r.From, r.FromPort)] && !slices.Contains(rules, r) {
+		listen := netip.AddrPortFrom(r.From, r.FromPort)
+		if in.Firewall.Exempt[listen] && !slices.Contains(rules, r) {
 			rules = append(rules, r)
 		}
 	}
 	tracked := in.Firewall.TracksIPVS || slices.ContainsFunc(in.Config.Services, config.Service.SNAT)
 	for listen, s := range config.Listeners(in.Config.Services) {
-		if s.Protocol != "tcp" || (tracked && s.NAT()) {
+		repliesTracked := tracked && s.NAT()
+		if s.Protocol != "tcp" || repliesTracked {
 			continue
 		}
 		for _, r := range s.RangesAt(listen) {

@@ -97,8 +97,10 @@ func realName(typed string) string {
 // The status shows real servers in that form.
 func withListenersPort(s config.Service, r config.Real, name string) bool {
 	at, err := netip.ParseAddrPort(name)
-	return err == nil && r.Port == 0 && at.Addr() == r.Address &&
-		slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return l.Port() == at.Port() })
+	if err != nil || r.Port != 0 || at.Addr() != r.Address {
+		return false
+	}
+	return slices.ContainsFunc(s.Listen, func(l netip.AddrPort) bool { return l.Port() == at.Port() })
 }
 
 // Obey applies an operator's order to a copy of the overrides, and reports whether the copy differs. An override that
@@ -109,8 +111,11 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		return all, false, err
 	}
 	o := Override{
-		Service: s.Name, Real: real.String(), Override: api.Override{By: by, At: now.Round(0), Reason: order.Reason},
-		Stamp: order.Stamp, Here: order.Here,
+		Service:  s.Name,
+		Real:     real.String(),
+		Override: api.Override{By: by, At: now.Round(0), Reason: order.Reason},
+		Stamp:    order.Stamp,
+		Here:     order.Here,
 	}
 	same := func(e Override) bool { return e.Service == o.Service && e.Real == o.Real && e.What == o.What }
 	switch order.Action {
@@ -119,12 +124,12 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		if i := slices.IndexFunc(all, same); i >= 0 && !all[i].Ended.IsZero() {
 			return all, false, nil // this drain has already ended
 		}
-		bound := s.Pool.Drain
+		timeout := s.Pool.Drain
 		if order.Timeout != 0 {
-			bound = order.Timeout.Duration()
+			timeout = order.Timeout.Duration()
 		}
-		if bound >= 0 { // a negative timeout means no limit
-			o.Until = o.At.Add(bound)
+		if timeout >= 0 { // a negative timeout means no limit
+			o.Until = o.At.Add(timeout)
 		}
 	case "disable":
 		o.What = api.OverrideDisable
@@ -144,7 +149,8 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 		return all, false, fmt.Errorf("unknown action %q: drain, undrain, disable, enable, weight, configured",
 			order.Action)
 	}
-	return append(slices.DeleteFunc(slices.Clone(all), same), o), true, nil
+	others := slices.DeleteFunc(slices.Clone(all), same)
+	return append(others, o), true, nil
 }
 
 // revokes maps an action to the override that it ends.
@@ -199,7 +205,8 @@ func (all Overrides) EndDrains(
 		count := CountReal(s, real, r.Live)
 		known := r.OK && holdsAll(s, real, roles) && count.services == len(ListenersOf(s, real))
 		late := !o.Until.IsZero() && !now.Before(o.Until)
-		if (known && count.Weight == 0 && count.connections() == 0) || late {
+		drained := known && count.Weight == 0 && count.connections() == 0
+		if drained || late {
 			o.Ended = now.Round(0)
 			changed = true
 			if known {
@@ -247,9 +254,9 @@ func CountReal(s config.Service, real config.Real, live ipvsctl.LiveTable) RealC
 // ListenersOf returns the listeners at which a real server serves. If the service has listeners in both address
 // families, it returns only those in the real server's family.
 func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
-	return slices.DeleteFunc(slices.Clone(s.Listen), func(listen netip.AddrPort) bool {
-		return !slices.ContainsFunc(s.At(listen).Real, func(r config.Real) bool { return r.String() == real.String() })
-	})
+	isReal := func(r config.Real) bool { return r.String() == real.String() }
+	lacksReal := func(listen netip.AddrPort) bool { return !slices.ContainsFunc(s.At(listen).Real, isReal) }
+	return slices.DeleteFunc(slices.Clone(s.Listen), lacksReal)
 }
 
 // HoldsAny reports whether this node has the address of a listener at which the

@@ -32,7 +32,7 @@ func pathOf(s config.Service, c config.Check, real config.Real, listen netip.Add
 	return p
 }
 
-func (w path) String() string { return fmt.Sprintf("%s %s %d %v", w.forward, w.real, w.port, w.tunnel) }
+func (p path) String() string { return fmt.Sprintf("%s %s %d %v", p.forward, p.real, p.port, p.tunnel) }
 
 // addPaths gives each path a mark. The mark is a hash of the path's name, so it does not change when
 // other paths do. If two paths have the same hash, the second one gets the next free mark.
@@ -51,9 +51,14 @@ func (p *Probes) addPaths(cfg *config.Config) {
 			}
 		}
 	}
-	ways := slices.SortedFunc(maps.Keys(schedulers), func(a, b path) int { return cmp.Compare(a.String(), b.String()) })
+
+	byName := func(a, b path) int { return cmp.Compare(a.String(), b.String()) }
+	ways := slices.SortedFunc(maps.Keys(schedulers), byName)
+	if len(ways) > config.MarkCount {
+		ways = ways[:config.MarkCount]
+	}
 	taken := make(map[uint32]bool, len(ways))
-	for _, way := range ways[:min(len(ways), config.MarkCount)] {
+	for _, way := range ways {
 		h := fnv.New32a()
 		h.Write([]byte(way.String()))
 		offset := h.Sum32() % config.MarkCount
@@ -91,7 +96,12 @@ func ownedElsewhere(v config.VRRP) bool {
 	if v.Priority == 0 || v.Priority == vrrp.OwnerPriority {
 		return false
 	}
-	return slices.Contains(slices.Collect(maps.Values(v.Priorities.ByNode)), vrrp.OwnerPriority)
+	for _, priority := range v.Priorities.ByNode {
+		if priority == vrrp.OwnerPriority {
+			return true
+		}
+	}
+	return false
 }
 
 // pathSysctls returns the kernel parameters for packets from a virtual address. By default the kernel
@@ -104,7 +114,9 @@ func pathSysctls(cfg *config.Config) []netif.Sysctl {
 		through := func(r config.Real) bool {
 			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })
 		}
-		checked[s.VRRP] = checked[s.VRRP] || (!s.NAT() && slices.ContainsFunc(s.Real, through))
+		if !s.NAT() && slices.ContainsFunc(s.Real, through) {
+			checked[s.VRRP] = true
+		}
 	}
 	var interfaces []string
 	for _, v := range cfg.VRRP {

@@ -101,7 +101,7 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	}
 	p := Pool{Up: sum.up, All: sum.all, Quorum: sum.quorum(policy, before), Entries: make([]Entry, len(members))}
 	p.Sorry = p.Below() && policy.Sorry != nil
-	panics := !p.Sorry && sum.down > 0 && (sum.all-sum.down)*100 < uint64(policy.Panic)*sum.all
+	panics := !p.Sorry && sum.belowPanic(policy)
 	switch {
 	case p.Sorry:
 		p.State = PoolSorry
@@ -117,6 +117,7 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	default:
 		p.State = PoolOK
 	}
+
 	ramp := newRamp(policy.SlowStart, members)
 	for i, m := range members {
 		p.Entries[i] = ramp.entry(m, now)
@@ -139,7 +140,10 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 
 // Earlier returns the earlier of two times. Zero means never.
 func Earlier(a, b time.Time) time.Time {
-	if a.IsZero() || (b.Before(a) && !b.IsZero()) {
+	if a.IsZero() {
+		return b
+	}
+	if !b.IsZero() && b.Before(a) {
 		return b
 	}
 	return a
@@ -158,7 +162,7 @@ func Later(a, b time.Time) time.Time {
 type strengths struct {
 	all, down uint64
 	up        uint64 // with the shares that the servers ask for
-	open      uint64 // without a verdict
+	unknown   uint64 // without a verdict
 }
 
 func (s *strengths) add(m member) {
@@ -166,9 +170,10 @@ func (s *strengths) add(m member) {
 		return
 	}
 	configured := uint64(m.weight) * 100
-	asked := uint64(m.weight) * 100
+	asked := configured
 	if m.share.Asked {
-		asked = uint64(m.weight) * uint64(min(max(m.share.Percent, 0), healthcheck.MaxPercent))
+		percent := min(max(m.share.Percent, 0), healthcheck.MaxPercent)
+		asked = uint64(m.weight) * uint64(percent)
 	}
 	s.all += configured
 	switch m.health {
@@ -177,8 +182,14 @@ func (s *strengths) add(m member) {
 	case healthcheck.Down:
 		s.down += configured
 	default:
-		s.open += configured
+		s.unknown += configured
 	}
+}
+
+// belowPanic reports whether members are down, and the others have less of the weight than the panic threshold.
+func (s *strengths) belowPanic(policy config.Pool) bool {
+	notDown := s.all - s.down
+	return s.down > 0 && notDown*100 < uint64(policy.Panic)*s.all // the threshold is a percentage
 }
 
 // quorum returns whether the pool has its quorum. The previous result stays as long as the members
@@ -186,11 +197,15 @@ func (s *strengths) add(m member) {
 func (s *strengths) quorum(policy config.Pool, before Quorum) Quorum {
 	need := uint64(policy.Quorum) * 100
 	slack := uint64(policy.Hysteresis) * 100
-	most := s.up + s.open
+	atBest := s.up + s.unknown
 	switch {
-	case before == QuorumMet && most < need-slack, before == QuorumUndecided && most < need:
+	case before == QuorumMet && atBest < need-slack:
 		return QuorumLost
-	case before == QuorumLost && s.up >= need+slack, before == QuorumUndecided && s.up >= need:
+	case before == QuorumLost && s.up >= need+slack:
+		return QuorumMet
+	case before == QuorumUndecided && atBest < need:
+		return QuorumLost
+	case before == QuorumUndecided && s.up >= need:
 		return QuorumMet
 	}
 	return before
@@ -202,8 +217,9 @@ func Unserved(c *config.Config, pools map[ipvsctl.ServiceKey]Pool, roles map[str
 	var out []string
 	for listen, s := range config.Listeners(c.Services) {
 		state := pools[ServiceKey(*s, listen)].State
-		few := state == PoolBelow || state == PoolSorry || (state == PoolUnreached && roles[s.Router(listen)].Holds())
-		if few && !slices.Contains(out, s.Name) {
+		unreachedOnMaster := state == PoolUnreached && roles[s.Router(listen)].Holds()
+		tooFew := state == PoolBelow || state == PoolSorry || unreachedOnMaster
+		if tooFew && !slices.Contains(out, s.Name) {
 			out = append(out, s.Name)
 		}
 	}
@@ -244,22 +260,27 @@ func newRamp(length time.Duration, members []member) ramp {
 		r.scale = rampScale
 		for _, m := range members {
 			if m.weight > 0 {
-				r.scale = min(r.scale, max(1, maxWeight/m.weight))
+				highest := max(1, maxWeight/m.weight) // at which IPVS still accepts this weight
+				r.scale = min(r.scale, highest)
 			}
 		}
 	}
 	return r
 }
 
+// perStep divides by rampSteps, and rounds up.
+func perStep[T uint64 | time.Duration](n T) T { return (n + rampSteps - 1) / rampSteps }
+
 // entry returns the entry of a serving member. Its weight is zero only if the configured weight is zero.
 func (r ramp) entry(m member, now time.Time) Entry {
-	full := m.share.Of(min(m.weight*r.scale, maxWeight))
+	scaled := min(m.weight*r.scale, maxWeight)
+	full := m.share.Of(scaled)
 	step := r.step(m, now)
 	if step >= rampSteps {
 		return Entry{In: true, Weight: full}
 	}
-	part := uint64(full) * uint64(step+1)
-	return Entry{In: true, Weight: uint32((part + rampSteps - 1) / rampSteps), Full: full}
+	weight := perStep(uint64(full) * uint64(step+1))
+	return Entry{In: true, Weight: uint32(weight), Full: full}
 }
 
 // step returns how many steps of its ramp a member has made, up to rampSteps. If the clock was set
@@ -268,20 +289,23 @@ func (r ramp) step(m member, now time.Time) int {
 	if r.length == 0 || m.risen.IsZero() {
 		return rampSteps
 	}
-	age := min(max(0, now.Sub(m.risen)), r.length)
+	age := max(0, now.Sub(m.risen))
+	age = min(age, r.length)
 	return int(age * rampSteps / r.length)
 }
 
 // next returns when a member makes its next step.
 func (r ramp) next(m member, now time.Time) time.Time {
 	steps := time.Duration(r.step(m, now) + 1)
-	return Earlier(m.risen, now).Add((steps*r.length + rampSteps - 1) / rampSteps)
+	start := Earlier(m.risen, now)
+	return start.Add(perStep(steps * r.length))
 }
 
 // age returns, to within one step, how long the slow start of a member with this weight has lasted.
 func (r ramp) age(weight, full uint32) time.Duration {
-	step := time.Duration(uint64(weight)*rampSteps/uint64(full)) - 1
-	return max(0, (step*r.length+rampSteps-1)/rampSteps)
+	begun := uint64(weight) * rampSteps / uint64(full)
+	completed := time.Duration(begun) - 1
+	return max(0, perStep(completed*r.length))
 }
 
 // handoverEnd returns the end of the period in which two directors might both have the IPVS entries of a router. They
@@ -305,7 +329,8 @@ func handoverEnd(v config.VRRP, role Role, now time.Time) time.Time {
 // pool without other real servers stays as it is.
 func pauseDirectors(dests []ipvsctl.Dest, directors []netip.Addr) {
 	paused := func(d ipvsctl.Dest) bool { return slices.Contains(directors, d.Key.Address) }
-	if !slices.ContainsFunc(dests, func(d ipvsctl.Dest) bool { return d.Weight > 0 && !paused(d) }) {
+	keepsServing := func(d ipvsctl.Dest) bool { return d.Weight > 0 && !paused(d) }
+	if !slices.ContainsFunc(dests, keepsServing) {
 		return
 	}
 	for i := range dests {

@@ -60,27 +60,35 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 		}
 		var reals []checkedReal
 		for _, real := range s.At(listen).Real {
-			at := checkedReal{address: real.Address, port: real.Port}
+			checked := checkedReal{address: real.Address, port: real.Port}
 			for _, check := range s.ChecksOf(real) {
-				at.targets = append(at.targets, p.add(s.Name, p.probe(*s, check, real, listen), taken))
+				unnamed := p.probe(*s, check, real, listen)
+				target := p.add(s.Name, unnamed, taken)
+				checked.targets = append(checked.targets, target)
 			}
-			at.reach = p.addReach(s, &real, listen)
-			reals = append(reals, at)
+			checked.reach = p.addReach(s, &real, listen)
+			reals = append(reals, checked)
 		}
-		at := listener{s.Name, listen}
-		if _, twice := p.reals[at]; twice { // after a reload, the removed version of a service may still serve
+		key := listener{service: s.Name, listen: listen}
+		if _, twice := p.reals[key]; twice { // after a reload, the removed version of a service may still serve
 			reals = nil
 		}
-		p.reals[at] = reals
+		p.reals[key] = reals
 	}
+
 	p.track(cfg)
 	for i, t := range p.Targets {
-		p.Targets[i].Options = healthcheck.Options(cfg.Secrets.RevealJSON(string(t.Options)))
+		p.Targets[i].Options = revealed(t.Options, cfg.Secrets)
 	}
 	for _, r := range removed {
 		p.addRemoved(r, taken)
 	}
 	return p
+}
+
+// revealed returns the options of a check with the secrets in place of their placeholders.
+func revealed(options healthcheck.Options, secrets secret.Values) healthcheck.Options {
+	return healthcheck.Options(secrets.RevealJSON(string(options)))
 }
 
 // add adds a target unless it exists, and returns it with its ID. The ID consists of the type and the address. If
@@ -122,9 +130,19 @@ func probeName(t healthcheck.Target) string {
 // probe returns the target of one check, without its ID.
 func (p *Probes) probe(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) healthcheck.Target {
 	t := healthcheck.Target{
-		Type: c.Type, Options: c.Options, Address: c.Where(real, listen), Source: c.Source, Reset: c.Reset,
-		Every: c.Every, EveryDoubt: c.EveryDoubt, EveryDown: c.EveryDown, EverySteady: c.EverySteady,
-		Timeout: c.Timeout, Rise: c.Rise, Fall: c.Fall, Damping: c.FlapDamping,
+		Type:        c.Type,
+		Options:     c.Options,
+		Address:     c.Where(real, listen),
+		Source:      c.Source,
+		Reset:       c.Reset,
+		Every:       c.Every,
+		EveryDoubt:  c.EveryDoubt,
+		EveryDown:   c.EveryDown,
+		EverySteady: c.EverySteady,
+		Timeout:     c.Timeout,
+		Rise:        c.Rise,
+		Fall:        c.Fall,
+		Damping:     c.FlapDamping,
 	}
 	if c.Type == "ping" {
 		// The port has no meaning; a fixed one lets all listeners share the target.
@@ -146,8 +164,10 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 func (p *Probes) TargetsAt(s *config.Service, i int, listen netip.AddrPort) []healthcheck.Target {
 	reals := p.reals[listener{s.Name, listen}]
 	real := &s.Real[i]
-	if len(reals) == len(s.Real) && reals[i].address == real.Address && reals[i].port == real.Port {
-		return reals[i].targets
+	if len(reals) == len(s.Real) {
+		if cached := &reals[i]; cached.address == real.Address && cached.port == real.Port {
+			return cached.targets
+		}
 	}
 	return p.TargetsOf(*s, *real, listen)
 }
@@ -194,7 +214,8 @@ func KnownVerdict(t healthcheck.Target, health map[string]healthcheck.Verdict) (
 		// In earlier releases, the ID contained the arguments of a script.
 		for id, earlier := range health {
 			if strings.HasPrefix(id, program) && strings.HasSuffix(id, digest) {
-				v, ok = earlier, true
+				v = earlier
+				ok = true
 			}
 		}
 	}
@@ -208,7 +229,8 @@ func (p *Probes) TargetsOfAddress(cfg *config.Config, wanted netip.AddrPort) []h
 	for listen, s := range config.Listeners(cfg.Services) {
 		for _, real := range s.At(listen).Real {
 			key := DestKey(real, listen)
-			if key.Address != wanted.Addr() || (wanted.Port() != 0 && wanted.Port() != key.Port) {
+			portMatches := wanted.Port() == 0 || wanted.Port() == key.Port
+			if key.Address != wanted.Addr() || !portMatches {
 				continue
 			}
 			targets := p.TargetsOf(*s, real, listen)

@@ -14,21 +14,24 @@ import (
 // check passes if the server answers. It returns false if this check is unnecessary or impossible.
 func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (healthcheck.Target, bool) {
 	checks := s.ChecksOf(*real)
-	own := DestKey(*real, listen)
+	dest := DestKey(*real, listen)
 	throughVIP := slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP })
 	if len(checks) == 0 || throughVIP {
 		return healthcheck.Target{}, false
 	}
-	unfitService := s.NAT() || (s.Redirect && s.Protocol != "tcp") || s.FWMark != 0
-	unfitServer := real.Local() || own.Port == 0 || real.Address.Is6() != listen.Addr().Is6()
+	redirectsWithoutTCP := s.Redirect && s.Protocol != "tcp"
+	unfitService := s.NAT() || redirectsWithoutTCP || s.FWMark != 0
+	otherFamily := real.Address.Is6() != listen.Addr().Is6()
+	unfitServer := real.Local() || dest.Port == 0 || otherFamily
 	if unfitService || unfitServer {
 		return healthcheck.Target{}, false
 	}
+
 	way := vipprobe.Way{}
 	if s.Forward == "tun" {
 		way = vipprobe.Way{Tunnel: s.Attributes.Tunnel.Type, Port: s.Attributes.Tunnel.Port}
 	}
-	at := netip.AddrPortFrom(own.Address, own.Port)
+	at := netip.AddrPortFrom(dest.Address, dest.Port)
 	return healthcheck.Target{
 		ID:          s.Forward + " " + listen.String() + " to " + at.String(),
 		Type:        vipprobe.Type,
@@ -62,7 +65,8 @@ func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.Add
 // ReachOf returns the ID of the check that reachTarget returned for the i'th real server of s and a listener. The ID is
 // empty if there is no such check.
 func (p *Probes) ReachOf(s *config.Service, i int, listen netip.AddrPort) string {
-	if reals := p.reals[listener{s.Name, listen}]; len(reals) == len(s.Real) {
+	reals := p.reals[listener{s.Name, listen}]
+	if len(reals) == len(s.Real) {
 		return reals[i].reach
 	}
 	return ""
@@ -80,7 +84,8 @@ func Answers(v healthcheck.Verdict) healthcheck.Status {
 // blame marks a member as down if it passes its health checks but does not answer at the virtual address. If no member
 // answers there, blame changes nothing: this node may be the cause, and the pool would be empty.
 func blame(members []member) {
-	if !slices.ContainsFunc(members, func(m member) bool { return m.able() && m.reach == healthcheck.Up }) {
+	answers := func(m member) bool { return m.able() && m.reach == healthcheck.Up }
+	if !slices.ContainsFunc(members, answers) {
 		return
 	}
 	for i := range members {
@@ -100,14 +105,15 @@ func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach
 // unreached reports whether there are members that could serve, but none of them answers at the
 // virtual address.
 func unreached(members []member) bool {
-	return slices.ContainsFunc(members, member.able) &&
-		!slices.ContainsFunc(members, func(m member) bool { return m.able() && !m.failsAtVIP() })
+	mayAnswer := func(m member) bool { return m.able() && !m.failsAtVIP() }
+	return slices.ContainsFunc(members, member.able) && !slices.ContainsFunc(members, mayAnswer)
 }
 
 // unreachedSince returns when the last real server of a listener stopped answering at the virtual address.
 func (in *Inputs) unreachedSince(s *config.Service, listen netip.AddrPort) (since time.Time) {
 	for i := range s.Real {
-		since = Later(since, in.Health[in.Probes.ReachOf(s, i, listen)].Since)
+		id := in.Probes.ReachOf(s, i, listen)
+		since = Later(since, in.Health[id].Since)
 	}
 	return since
 }

@@ -40,43 +40,58 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 			routerOf[a.Prefix.Addr()] = v.Name
 		}
 	}
+
 	for _, v := range old.Routers() {
 		role := roles[v.Name]
-		now := wanted[v.Name]
 		if role.Holds() {
 			for _, a := range HeldAddresses(v) {
-				to, stays := routerOf[a.Prefix.Addr()]
+				address := a.Prefix.Addr()
+				to, stays := routerOf[address]
+				movesToBackup := to != v.Name && roles[to].State == vrrp.Backup
 				behind := others[config.Block(to)].Behind
-				offersIt := func(b config.Anycast) bool { return slices.Contains(b.Addresses, a.Prefix.Addr()) }
+				offersIt := func(b config.Anycast) bool { return slices.Contains(b.Addresses, address) }
 				switch {
 				case !stays && slices.ContainsFunc(next.Anycast, offersIt):
 					addf("address %s becomes an anycast address: "+
-						"clients reach it only if a routing daemon announces it", a.Prefix.Addr())
+						"clients reach it only if a routing daemon announces it", address)
 				case !stays:
-					addf("address %s is removed: this node no longer answers for it", a.Prefix.Addr())
-				case to != v.Name && roles[to].State == vrrp.Backup && len(behind) > 0:
+					addf("address %s is removed: this node no longer answers for it", address)
+				case movesToBackup && len(behind) > 0:
 					first = append(first, behind...)
 					addf("address %s moves to virtual router %q, of which this node is not master: no node answers "+
 						"for it until this change is applied on %s as well (remedy: reload there first)",
-						a.Prefix.Addr(), to, strings.Join(behind, " and "))
+						address, to, strings.Join(behind, " and "))
 				}
 			}
 		}
-		if line := moves(next.Node, v, now, role, others[config.Block(v.Name)]); line != "" {
+		changed := wanted[v.Name]
+		peers := others[config.Block(v.Name)]
+		if line := moves(next.Node, v, changed, role, peers); line != "" {
 			addf("virtual router %q: %s", v.Name, line)
-			if worse := others[config.Block(v.Name)].Worse[Favourite(now.Priorities)]; worse != "" {
+			preferred := Favourite(changed.Priorities)
+			if worse := peers.Worse[preferred]; worse != "" {
 				addf("virtual router %q: %s", v.Name, worse)
 			}
 		}
 	}
+
 	for _, v := range old.VRRP {
-		if roles[config.RouterName(v.Name, v.Six())].Holds() {
+		router := config.RouterName(v.Name, v.Six())
+		if roles[router].Holds() {
 			for _, unit := range RemovedUnits(v, next) {
 				addf("%s is stopped, because no virtual router of this node has it any more", unit)
 			}
 		}
 	}
 	lines = append(lines, anycastLosses(old, next, roles)...)
+	lines = append(lines, serviceLosses(old, next, roles)...)
+	return lines, first
+}
+
+// serviceLosses returns a line for each service, listener and real server that this node serves, and that the next
+// configuration lacks.
+func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
+	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	was, now := config.Different(old, next)
 	for _, s := range was {
 		kept, stays := slicesx.Find(now, func(n config.Service) bool { return n.Name == s.Name })
@@ -99,12 +114,13 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 			}
 		}
 		for _, r := range s.Real {
-			if !slices.ContainsFunc(kept.Real, func(n config.Real) bool { return n.String() == r.String() }) {
+			same := func(other config.Real) bool { return other.String() == r.String() }
+			if !slices.ContainsFunc(kept.Real, same) {
 				addf("real server %s of service %q is removed: %s", r, s.Name, ends)
 			}
 		}
 	}
-	return lines, first
+	return lines
 }
 
 // Deafness is a [[vrrp]] block in which nodes with the old and the new configuration ignore each other's adverts.
@@ -127,7 +143,12 @@ func Deaf(old, next *config.Config) (all []Deafness) {
 			was := old.WithPassword(was)
 			now := next.WithPassword(now)
 			if key := differentAdverts(was, now); key != "" {
-				all = append(all, Deafness{now.Name, hmacSteps(was, now), key, now.Priority})
+				all = append(all, Deafness{
+					Block:    now.Name,
+					Steps:    hmacSteps(was, now),
+					key:      key,
+					priority: now.Priority,
+				})
 			}
 		}
 	}
@@ -139,8 +160,8 @@ func Deaf(old, next *config.Config) (all []Deafness) {
 func Splits(old, next *config.Config, others map[string]Others) (wrong config.Diagnostics) {
 	for _, deaf := range Deaf(old, next) {
 		o := others[deaf.Block]
-		// If some nodes have the change already, the others have to follow.
-		if deaf.priority == 0 || len(o.Rivals) == 0 || len(o.Behind) < len(o.Able) {
+		begunElsewhere := len(o.Behind) < len(o.Able) // then the other nodes have to follow
+		if deaf.priority == 0 || len(o.Rivals) == 0 || begunElsewhere {
 			continue
 		}
 		rivals := strings.Join(o.Rivals, " and ")
@@ -160,9 +181,9 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 
 // hmacSteps returns Deafness.Steps.
 func hmacSteps(old, next config.VRRP) string {
-	same := next
-	same.HMAC = old.HMAC
-	if sameAdverts(old, next) || !sameAdverts(old, same) {
+	withOldMode := next
+	withOldMode.HMAC = old.HMAC
+	if sameAdverts(old, next) || !sameAdverts(old, withOldMode) {
 		return ""
 	}
 	modes := []string{"", string(vrrp.HMACReceive), string(vrrp.HMACPermissive), string(vrrp.HMACEnforce)}
@@ -180,15 +201,18 @@ func hmacSteps(old, next config.VRRP) string {
 // moves describes how the role of a virtual router moves with a new configuration. It is empty if
 // the role stays. Trackers are not considered.
 func moves(node string, old, next config.VRRP, role Role, others Others) string {
-	was := Favourite(old.Priorities)
-	now := Favourite(next.Priorities)
+	oldPreferred := Favourite(old.Priorities)
+	preferred := Favourite(next.Priorities)
 	ends := next.Priority == 0 || next.Interface != old.Interface || next.RouterID != old.RouterID
 	inElection := role.State == vrrp.Master || role.State == vrrp.Backup
-	favouriteRises := was == node && now == node && next.Priorities.For(node) > old.Priorities.For(node)
+	staysInElection := inElection && next.Priority > 0
+	staysPreferred := oldPreferred == node && preferred == node
+	preferredRises := staysPreferred && next.Priorities.For(node) > old.Priorities.For(node)
+	mayPreempt := role.State == vrrp.Backup && next.Preempt && !role.Ceded
 	switch {
 	case role.State == vrrp.Master && next.Name == "":
 		return "removed"
-	case inElection && next.Priority > 0 && !sameAdverts(old, next) && len(others.Behind) > 0:
+	case staysInElection && !sameAdverts(old, next) && len(others.Behind) > 0:
 		line := fmt.Sprintf("two masters until this change is applied on %s as well",
 			strings.Join(others.Behind, " and "))
 		if steps := hmacSteps(old, next); steps != "" {
@@ -202,14 +226,15 @@ func moves(node string, old, next config.VRRP, role Role, others Others) string 
 	case role.State == vrrp.Master && ends:
 		gap := vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond)
 		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", gap)
-	case role.State == vrrp.Backup && next.Preempt && !role.Ceded && favouriteRises:
+	case mayPreempt && preferredRises:
 		// According to the file, this node already had the highest priority. But another node is master, for example
 		// one that runs keepalived.
 		return "this node gets a higher priority and may take over"
-	case !next.Preempt || now == was || now == "":
-	case role.State == vrrp.Master && now != node:
-		return now + " gets the highest priority and takes over"
-	case role.State == vrrp.Backup && now == node:
+	case !next.Preempt || preferred == oldPreferred || preferred == "":
+		return ""
+	case role.State == vrrp.Master && preferred != node:
+		return preferred + " gets the highest priority and takes over"
+	case role.State == vrrp.Backup && preferred == node:
 		return "this node gets the highest priority and takes over"
 	}
 	return ""
@@ -222,6 +247,8 @@ func sameAdverts(a, b config.VRRP) bool { return differentAdverts(a, b) == "" }
 // differentAdverts compares two configurations of a virtual router, and returns the key that makes their directors
 // ignore each other's adverts. The result is empty if the directors accept each other's adverts.
 func differentAdverts(a, b config.VRRP) string {
+	aMulticasts := len(a.Peers) == 0
+	bMulticasts := len(b.Peers) == 0
 	switch {
 	case a.RouterID != b.RouterID:
 		return "router_id"
@@ -231,7 +258,7 @@ func differentAdverts(a, b config.VRRP) string {
 		return "authentication"
 	case !acceptsFrom(a.HMAC, b.HMAC) || !acceptsFrom(b.HMAC, a.HMAC):
 		return "hmac"
-	case (len(a.Peers) == 0) != (len(b.Peers) == 0):
+	case aMulticasts != bMulticasts:
 		return "peers"
 	case a.Version == 2 && a.Interval != b.Interval:
 		return "interval"
@@ -241,7 +268,8 @@ func differentAdverts(a, b config.VRRP) string {
 
 // acceptsFrom reports whether a director with one HMAC mode accepts the adverts of a director with another mode.
 func acceptsFrom(receiver, sender string) bool {
-	if signed := sender == string(vrrp.HMACPermissive) || sender == string(vrrp.HMACEnforce); signed {
+	signed := sender == string(vrrp.HMACPermissive) || sender == string(vrrp.HMACEnforce)
+	if signed {
 		return receiver != ""
 	}
 	return receiver != string(vrrp.HMACEnforce)
@@ -253,9 +281,11 @@ func Favourite(p config.Priorities) string {
 	best := ""
 	highest := uint8(0)
 	for _, node := range p.Nodes() {
-		switch priority := p.ByNode[node]; {
+		priority := p.ByNode[node]
+		switch {
 		case priority > highest:
-			best, highest = node, priority
+			best = node
+			highest = priority
 		case priority == highest:
 			best = ""
 		}

@@ -32,14 +32,14 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 	}
 	next = Compute(in)
 	draining := stillDraining(in.Removed, in.Config, next.Pools, in.Roles, in.Now)
-	left := slices.DeleteFunc(draining, func(p RemovedDest) bool {
+	kept := slices.DeleteFunc(draining, func(p RemovedDest) bool {
 		return in.Probes.failed(p.Checks, in.Health) && next.Pools[p.Service.Key].State != PoolPanic
 	})
 	fresh := unneededSorry(in.Config, was, in.Pools, next.Pools, in.Roles, in.Now)
-	if len(left) == len(in.Removed) && len(fresh) == 0 {
+	if len(kept) == len(in.Removed) && len(fresh) == 0 {
 		return next, in.Removed, false
 	}
-	in.Removed = append(left, fresh...)
+	in.Removed = append(kept, fresh...)
 	return Compute(in), in.Removed, true
 }
 
@@ -50,7 +50,8 @@ func (p *Probes) Removed(
 ) []RemovedDest {
 	var gone []RemovedDest
 	before, after := config.Different(old, next)
-	stays := entriesOf(after, func(ipvsctl.ServiceKey) bool { return true })
+	withSorry := func(ipvsctl.ServiceKey) bool { return true }
+	stays := entriesOf(after, withSorry)
 	for listen, s := range config.Listeners(before) {
 		left := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool { return !stays[tableEntry{key, dest}] }
 		for _, r := range removedAt(was, s.At(listen), listen, roles, now, left) {
@@ -76,7 +77,8 @@ func unneededSorry(
 		}
 		s := s.At(listen)
 		left := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
-			return s.Pool.Sorry != nil && before[key].Sorry && !now[key].Sorry && dest == DestKey(*s.Pool.Sorry, listen)
+			recovered := before[key].Sorry && !now[key].Sorry
+			return recovered && s.Pool.Sorry != nil && dest == DestKey(*s.Pool.Sorry, listen)
 		}
 		gone = append(gone, removedAt(was, s, listen, roles, at, left)...)
 	}
@@ -127,8 +129,8 @@ type tableEntry struct {
 }
 
 // entriesOf returns the table entries for all real servers of the given services. It includes a service's sorry server
-// if the function count returns true for that service.
-func entriesOf(services []config.Service, count func(ipvsctl.ServiceKey) bool) map[tableEntry]bool {
+// if the function withSorry returns true for that service.
+func entriesOf(services []config.Service, withSorry func(ipvsctl.ServiceKey) bool) map[tableEntry]bool {
 	all := make(map[tableEntry]bool)
 	for listen, s := range config.Listeners(services) {
 		key := ServiceKey(*s, listen)
@@ -136,7 +138,7 @@ func entriesOf(services []config.Service, count func(ipvsctl.ServiceKey) bool) m
 		for _, real := range s.Real {
 			all[tableEntry{key, DestKey(real, listen)}] = true
 		}
-		if s.Pool.Sorry != nil && count(key) {
+		if s.Pool.Sorry != nil && withSorry(key) {
 			all[tableEntry{key, DestKey(*s.Pool.Sorry, listen)}] = true
 		}
 	}
@@ -154,7 +156,8 @@ func addRemoved(table ipvsctl.Table, removed []RemovedDest, roles map[string]Rol
 			table = append(table, p.Service)
 			i = len(table) - 1
 		}
-		if !slices.ContainsFunc(table[i].Dests, func(d ipvsctl.Dest) bool { return d.Key == p.Dest.Key }) {
+		sameDest := func(d ipvsctl.Dest) bool { return d.Key == p.Dest.Key }
+		if !slices.ContainsFunc(table[i].Dests, sameDest) {
 			table[i].Dests = append(table[i].Dests, p.Dest)
 		}
 	}
@@ -173,9 +176,11 @@ func stillDraining(
 	if len(removed) == 0 {
 		return nil
 	}
-	back := entriesOf(c.Services, func(key ipvsctl.ServiceKey) bool { return pools[key].Sorry })
+	configured := entriesOf(c.Services, func(key ipvsctl.ServiceKey) bool { return pools[key].Sorry })
 	return slices.DeleteFunc(slices.Clone(removed), func(p RemovedDest) bool {
-		return back[tableEntry{p.Service.Key, p.Dest.Key}] || !roles[p.Router].Holds() || !now.Before(p.Until)
+		configuredAgain := configured[tableEntry{p.Service.Key, p.Dest.Key}]
+		expired := !now.Before(p.Until)
+		return configuredAgain || expired || !roles[p.Router].Holds()
 	})
 }
 
@@ -184,19 +189,26 @@ func stillDraining(
 func (p RemovedDest) Drained(live ipvsctl.LiveTable) bool {
 	service, _ := live.Find(p.Service.Key)
 	dest := FindDest(service, p.Dest.Key)
-	return dest == nil || (dest.Weight == 0 && dest.ActiveConns+dest.InactiveConns == 0)
+	if dest == nil {
+		return true
+	}
+	return dest.Weight == 0 && dest.ActiveConns+dest.InactiveConns == 0
 }
 
 // Disabled splits removed servers into those that an operator's order cuts off, and the others. A removed server has no
 // configuration to override, so it accepts only the action "disable", and cannot be enabled again.
 func Disabled(removed []RemovedDest, c *config.Config, order api.Order) (cut, kept []RemovedDest) {
-	if _, _, err := FindReal(c, order.Service, order.Real); err == nil || order.Action != "disable" {
+	_, _, err := FindReal(c, order.Service, order.Real)
+	configured := err == nil
+	if configured || order.Action != "disable" {
 		return nil, removed
 	}
 	name := realName(order.Real)
 	for _, p := range removed {
-		at := netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port)
-		if p.Name == order.Service && (name == at.String() || name == (config.Real{Address: at.Addr()}).String()) {
+		withPort := netip.AddrPortFrom(p.Dest.Key.Address, p.Dest.Key.Port)
+		withoutPort := config.Real{Address: p.Dest.Key.Address}
+		named := name == withPort.String() || name == withoutPort.String()
+		if p.Name == order.Service && named {
 			cut = append(cut, p)
 		} else {
 			kept = append(kept, p)

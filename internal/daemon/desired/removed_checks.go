@@ -38,12 +38,17 @@ func (p *Probes) checksOfRemoved(
 	for _, t := range p.TargetsOf(s, real, listen) {
 		t.ID = ""
 		c.Targets = append(c.Targets, t)
-		c.Secret = c.Secret || old.Secrets.RevealJSON(string(t.Options)) != string(t.Options)
+		if revealed(t.Options, old.Secrets) != t.Options {
+			c.Secret = true
+		}
 		ofTarget := func(path ipvsctl.Service) bool { return path.Key.FWMark == t.Mark }
 		c.Paths = append(c.Paths, slicesx.Filter(p.Paths, ofTarget)...)
 	}
+	if len(c.Targets) == 0 {
+		return RemovedChecks{}
+	}
 	// Without their kernel parameters, checks through the virtual address would fail on a healthy server.
-	if len(c.Targets) == 0 || (len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next))) {
+	if len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next)) {
 		return RemovedChecks{}
 	}
 	return c
@@ -58,7 +63,7 @@ func (p *Probes) addRemoved(r RemovedDest, taken map[string]int) {
 		known := len(p.Targets)
 		p.add(r.Name, t, taken)
 		if len(p.Targets) > known {
-			p.Targets[known].Options = healthcheck.Options(r.Checks.secrets.RevealJSON(string(t.Options)))
+			p.Targets[known].Options = revealed(t.Options, r.Checks.secrets)
 		}
 	}
 	for _, path := range r.Checks.Paths {

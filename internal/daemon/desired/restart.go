@@ -27,7 +27,11 @@ func (p *Probes) AdoptPool(
 			for _, t := range p.TargetsOf(s, real, listen) {
 				if v, _ := KnownVerdict(t, health); v.Status == "" {
 					health[t.ID] = healthcheck.Verdict{
-						ID: t.ID, Status: healthcheck.Up, Known: true, Since: now, Detail: "was in the kernel's table",
+						ID:     t.ID,
+						Status: healthcheck.Up,
+						Known:  true,
+						Since:  now,
+						Detail: "was in the kernel's table",
 					}
 				}
 			}
@@ -46,16 +50,20 @@ func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 			continue
 		}
 		pool := members(nil, &s, listen, &in)
-		r := newRamp(s.Pool.SlowStart, pool)
+		ramp := newRamp(s.Pool.SlowStart, pool)
 		for i, real := range s.Real {
 			dest := FindDest(service, DestKey(real, listen))
-			full := r.entry(pool[i], in.Now).Weight // in.Risen is still empty, so this is the full weight
-			if dest == nil || pool[i].mode != serving || dest.Weight == 0 || dest.Weight >= full {
+			if dest == nil || pool[i].mode != serving {
+				continue
+			}
+			full := ramp.entry(pool[i], in.Now).Weight // in.Risen is still empty, so this is the full weight
+			inSlowStart := dest.Weight > 0 && dest.Weight < full
+			if !inSlowStart {
 				continue
 			}
 			for _, t := range in.Probes.TargetsOf(s, real, listen) {
 				if v, known := KnownVerdict(t, in.Health); known && v.Status == healthcheck.Up {
-					risen[t.ID] = in.Now.Add(-r.age(dest.Weight, full))
+					risen[t.ID] = in.Now.Add(-ramp.age(dest.Weight, full))
 				}
 			}
 		}

@@ -104,7 +104,8 @@ func (r Role) Due() time.Time {
 // would have become master itself by then.
 func (r Role) ElectionEnd(v *config.VRRP) time.Time {
 	own := vrrp.RouterConfig{Version: v.Version, Priority: v.Priority}
-	return r.Since.Add(own.MasterDownInterval(max(v.Interval, r.Interval)) + electionMargin)
+	interval := max(v.Interval, r.Interval)
+	return r.Since.Add(own.MasterDownInterval(interval) + electionMargin)
 }
 
 // RoleEvent is the input of Role.Next. All fields may be empty: then only time has passed.
@@ -136,24 +137,44 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	if e.Reannounce && r.State == vrrp.Master {
 		r.Epoch = now
 	}
+
 	switch {
 	case r.State == vrrp.Backup && !r.Decided:
 		r.DecidedBy = r.ElectionEnd(v)
 	case r.AwaitsUnits() && (!e.Units || e.LinkUp):
 		r.Release.Ends = now
-	case r.State != vrrp.Leaving && !r.Release.Pending, e.Announced.Before(r.Release.Began.Add(-overtaking)):
-	case r.Release.Announced.IsZero():
-		r.Release.Announced = now
-		r.Release.Ends = Earlier(r.Release.Ends, now.Add(r.linger(v)))
-	case !v.VMAC && !e.Announced.Before(r.Release.Announced.Add(Linger)):
-		r.Release.Ends = now
+	case r.givesWay():
+		r.Release = r.releaseAfter(v, e.Announced, now)
 	}
+
 	if due := r.Due(); !due.IsZero() && !now.Before(due) {
 		r.Release.Pending = false
 		r.Decided = true
 		r.DecidedBy = time.Time{}
 	}
 	return r
+}
+
+// givesWay reports whether the router is handing its addresses to a new master.
+func (r Role) givesWay() bool { return r.State == vrrp.Leaving || r.Release.Pending }
+
+// releaseAfter returns the release of a router that gives way. The argument announced is RoleEvent.Announced.
+func (r Role) releaseAfter(v *config.VRRP, announced, now time.Time) Release {
+	release := r.Release
+	if announced.Before(release.Began.Add(-overtaking)) {
+		return release // the new master has not announced the addresses yet
+	}
+	if release.Announced.IsZero() {
+		release.Announced = now
+		lingerEnd := now.Add(r.linger(v))
+		release.Ends = Earlier(release.Ends, lingerEnd)
+		return release
+	}
+	announcedAgain := !announced.Before(release.Announced.Add(Linger))
+	if announcedAgain && !v.VMAC {
+		release.Ends = now
+	}
+	return release
 }
 
 // afterTransition returns the role after the transition of an event.
@@ -171,7 +192,8 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		Decided:   r.Decided || decides(t.To, t.Master, t.Reason),
 		Release:   Release{Began: now},
 	}
-	if t.From == t.To || (t.Reason.Resumes() && r.State == t.To) {
+	resumesState := t.Reason.Resumes() && r.State == t.To
+	if t.From == t.To || resumesState {
 		next.Since = r.Since // the same mastership continues
 	}
 	if t.Reason.Resumes() {
@@ -180,6 +202,8 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	if t.Reason == vrrp.ReasonRival {
 		next.Reason = r.Reason // a second master is no reason for this mastership
 	}
+
+	shortLived := t.At.Sub(r.Since) < shortFault
 	switch {
 	case t.To.Holds() && r.State.Holds():
 		next.MasterSince = r.MasterSince
@@ -187,23 +211,25 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		next.MasterSince = next.Since
 	case r.State.Holds():
 		next.Led = t.At.Sub(r.MasterSince)
-	case r.State == vrrp.Init && (t.At.Sub(r.Since) < shortFault || r.Release.Pending):
+	case r.State == vrrp.Init && (shortLived || r.Release.Pending):
 		next.Led = r.Led
 	}
-	if r.State == vrrp.Leaving || r.Release.Pending {
+
+	if r.givesWay() {
 		next.Release.Began = r.Release.Began
 	}
-	if e.Held && r.Holds() && !t.To.Holds() && r.keeps(v, e) {
+	losesRole := r.Holds() && !t.To.Holds()
+	if e.Held && losesRole && r.keeps(v, e) {
 		next.Release.Pending = true
 		next.Release.Announced = r.Release.Announced
-		bound := ReleaseTimeout
+		timeout := ReleaseTimeout
 		if e.Reports || cannotAdvertise(t.Reason) {
-			bound = MoveTimeout
+			timeout = MoveTimeout
 		}
 		if t.Reason == vrrp.ReasonStalled {
-			bound += 4 * v.Interval // if there is no other master, this node is master again before that
+			timeout += 4 * v.Interval // if there is no other master, this node is master again before that
 		}
-		next.Release.Ends = Earlier(r.Release.Ends, now.Add(bound))
+		next.Release.Ends = Earlier(r.Release.Ends, now.Add(timeout))
 	}
 	return next
 }
@@ -212,7 +238,8 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 // master has yet to announce them. The master announces them only when it has the addresses and the IPVS services, so
 // no packet is lost. After any other loss of the role, the addresses are removed at once, unless units still need them.
 func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
-	switch t := e.Transition; t.Reason {
+	t := e.Transition
+	switch t.Reason {
 	case vrrp.ReasonSuccessor, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress,
 		vrrp.ReasonSeniority, vrrp.ReasonGroupYielded:
 		return true
@@ -223,12 +250,16 @@ func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
 		// A new master may still have to announce the addresses, unless it did so while this node was
 		// silent. If there is no new master, this node becomes master again. A virtual MAC address is removed
 		// at once, because it must not be in two places.
-		return !v.VMAC && e.Announced.Before(t.At.Add(-t.Silent))
+		silentSince := t.At.Add(-t.Silent)
+		return !v.VMAC && e.Announced.Before(silentSince)
 	case vrrp.ReasonLinkDown, vrrp.ReasonNoSource:
 		// No other node is master yet, and units that stop may need the addresses. Once the link works again, there may
 		// be a new master, so the addresses are removed at once. They are also removed at once if some are on another
 		// interface, because the link of that interface might work.
-		return e.Units && !v.VMAC && (t.Reason != vrrp.ReasonLinkDown || len(v.Interfaces()) == 1)
+		if !e.Units || v.VMAC {
+			return false
+		}
+		return t.Reason != vrrp.ReasonLinkDown || len(v.Interfaces()) == 1
 	}
 	return false
 }

@@ -15,10 +15,13 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	if len(cfg.Services) == 0 {
 		return append(out, pathSysctls(cfg)...)
 	}
-	nat4, nat6 := false, false
+
+	var nat4, nat6 bool
 	for listen, s := range config.Listeners(cfg.Services) {
-		nat4 = nat4 || (s.NAT() && listen.Addr().Is4())
-		nat6 = nat6 || (s.NAT() && listen.Addr().Is6())
+		if s.NAT() {
+			nat4 = nat4 || listen.Addr().Is4()
+			nat6 = nat6 || listen.Addr().Is6()
+		}
 	}
 	var interfaces []string // with virtual addresses of this node
 	for _, v := range cfg.VRRP {
@@ -28,6 +31,7 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	slices.Sort(interfaces)
 	interfaces = slices.Compact(interfaces)
+
 	set := func(path, value string) { out = append(out, netif.Sysctl{Path: "net/ipv4/" + path, Value: value}) }
 	// An ICMP redirect would make real servers and clients bypass the director. The kernel sends
 	// redirects if either "all" or the interface allows them.
@@ -53,13 +57,13 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	// Replies of NAT real servers arrive on an interface with their gateway address. Enable
 	// forwarding only there: the global switch changes every interface, and could not be restored
 	// exactly.
-	for _, name := range interfaces {
-		if nat4 {
+	if nat4 {
+		for _, name := range interfaces {
 			set("conf/"+name+"/forwarding", "1")
 		}
 	}
-	for _, name := range interfaces {
-		if nat6 {
+	if nat6 {
+		for _, name := range interfaces {
 			out = append(out, netif.ForwardIPv6(name))
 		}
 	}

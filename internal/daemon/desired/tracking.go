@@ -37,7 +37,7 @@ type InterfaceTracker struct {
 
 // InterfaceTrackerOf returns the InterfaceTracker of a configured tracker.
 func InterfaceTrackerOf(t config.Tracker) InterfaceTracker {
-	return InterfaceTracker{t.Subject, t.UpDelay, t.DownDelay}
+	return InterfaceTracker{name: t.Subject, up: t.UpDelay, down: t.DownDelay}
 }
 
 // EffectivePriorities returns the effective priority and eligibility of this node's virtual routers
@@ -73,12 +73,14 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 	f.Misdirected = len(r.Misdirected) > 0 && r.Misdirected[t.Target()]
 	f.Server = c.DecidesService(v, t) && !f.Misdirected
 	f.NeverUp = !r.Proven[t.ID()]
-	f.LastResort = (f.NeverUp && t.OnlyFindsServer() && !c.IsAnycast(v.Name)) || c.KeepsIfAllDown(v)
+	maybeTypo := f.NeverUp && t.OnlyFindsServer()
+	f.LastResort = (maybeTypo && !c.IsAnycast(v.Name)) || c.KeepsIfAllDown(v)
 	if t.Leader {
 		last := r.Health[t.Target()]
 		f.NeverUp = false
 		f.LastResort = false
-		f.Follows = f.Status == track.Down && (last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0)
+		answers := last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0
+		f.Follows = f.Status == track.Down && answers
 	}
 	return f
 }
@@ -96,7 +98,8 @@ func (r TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven ma
 			if r.Proven[id] {
 				proven[id] = true
 			} else if status, _ := r.status(c, t); status == track.Up {
-				proven[id], added = true, true
+				proven[id] = true
+				added = true
 			}
 		}
 	}
@@ -132,7 +135,8 @@ func (r TrackerStates) service(c *config.Config, name string) track.Status {
 			continue
 		}
 		for _, listen := range s.Listen {
-			switch r.Pools[ServiceKey(s, listen)].Quorum {
+			pool := r.Pools[ServiceKey(s, listen)]
+			switch pool.Quorum {
 			case QuorumLost:
 				return track.Down
 			case QuorumUndecided:
@@ -154,15 +158,16 @@ func (p *Probes) track(c *config.Config) {
 			if id == "" || p.Has(id) {
 				continue
 			}
-			// Checks without an address, such as scripts, get the unspecified address.
+			// Checks without an address, such as scripts, get the unspecified address and port 1.
 			address := cmp.Or(t.Address, netip.IPv4Unspecified())
+			port := cmp.Or(t.Check.Port, 1)
 			p.Users[id] = []string{v.Name}
 			p.Tracked[id] = true
 			p.Targets = append(p.Targets, healthcheck.Target{
 				ID:      id,
 				Type:    t.Check.Type,
 				Options: t.Check.Options,
-				Address: netip.AddrPortFrom(address, cmp.Or(t.Check.Port, 1)),
+				Address: netip.AddrPortFrom(address, port),
 				Source:  t.Check.Source,
 				Reset:   t.Check.Reset,
 				Leader:  t.Leader,
@@ -195,7 +200,8 @@ func Bar(
 	}
 	switch role.Reason {
 	case vrrp.ReasonGroupFault:
-		return absent.Described(cmp.Or(groupFault(c, router, roles), absent.Detail))
+		fault := groupFault(c, router, roles)
+		return absent.Described(cmp.Or(fault, absent.Detail))
 	case vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
 		if fault := groupFault(c, router, roles); fault != "" {
 			return absent.Described(fault)
@@ -223,7 +229,8 @@ func groupFault(c *config.Config, router string, roles map[string]Role) string {
 		blocks = group.Members
 	}
 	for _, block := range blocks {
-		for _, name := range []string{config.RouterName(block, false), config.RouterName(block, true)} {
+		for _, ipv6 := range []bool{false, true} {
+			name := config.RouterName(block, ipv6)
 			r := roles[name]
 			faulty := r.Reason == vrrp.ReasonLinkDown ||
 				r.Reason == vrrp.ReasonNoSource ||

@@ -40,7 +40,7 @@ func attributes(v config.VRRP) map[netif.Address]netif.Attributes {
 	}
 	for _, a := range HeldAddresses(v) {
 		// The route to the network stays on the parent interface.
-		if link, any := VirtualLink(v); any && a.Interface == link.Name {
+		if link, ok := VirtualLink(v); ok && a.Interface == link.Name {
 			with := all[a]
 			with.NoRoute = true
 			all[a] = with
@@ -63,13 +63,14 @@ func VirtualLink(v config.VRRP) (netif.VirtualLink, bool) {
 	if !v.VMAC || len(v.Addresses) == 0 {
 		return netif.VirtualLink{}, false
 	}
-	return netif.NewVirtualLink(v.Interface, v.RouterID, v.Addresses[0].Addr().Is6()), true
+	ipv6 := v.Addresses[0].Addr().Is6()
+	return netif.NewVirtualLink(v.Interface, v.RouterID, ipv6), true
 }
 
 // InterfaceOf returns the interface for an address of a virtual router. The interface with the virtual
 // MAC address only has addresses of its own family.
 func InterfaceOf(v config.VRRP, a netip.Addr) string {
-	if link, any := VirtualLink(v); any && a.Is6() == link.IPv6 {
+	if link, ok := VirtualLink(v); ok && a.Is6() == link.IPv6 {
 		return link.Name
 	}
 	return v.InterfaceOf(a)
@@ -79,13 +80,15 @@ func InterfaceOf(v config.VRRP, a netip.Addr) string {
 // its addresses. After a reload, a removed router that still hands over may share the interface with the router that
 // replaces it.
 func (d *State) addLink(v config.VRRP, role Role) {
-	link, any := VirtualLink(v)
-	if !any || v.Priority == 0 || (role.Reason == vrrp.ReasonShutdown && !role.Holds()) {
+	link, ok := VirtualLink(v)
+	stopped := role.Reason == vrrp.ReasonShutdown && !role.Holds()
+	if !ok || v.Priority == 0 || stopped {
 		return
 	}
 	link.Up = role.Holds()
 	link.Muted = !role.Release.Announced.IsZero()
-	if i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool { return l.Name == link.Name }); i < 0 {
+	i := slices.IndexFunc(d.Links, func(l netif.VirtualLink) bool { return l.Name == link.Name })
+	if i < 0 {
 		d.Links = append(d.Links, link)
 	} else if link.Up {
 		d.Links[i] = link
@@ -96,11 +99,13 @@ func (d *State) addLink(v config.VRRP, role Role) {
 func virtualSysctls(cfg *config.Config) []netif.Sysctl {
 	var out []netif.Sysctl
 	for _, v := range cfg.Routers() {
-		if link, any := VirtualLink(v); any && !link.IPv6 && v.Priority != 0 {
-			for _, s := range netif.VirtualParentSysctls(v.Interface) {
-				if !slices.Contains(out, s) {
-					out = append(out, s)
-				}
+		link, ok := VirtualLink(v)
+		if !ok || link.IPv6 || v.Priority == 0 {
+			continue
+		}
+		for _, s := range netif.VirtualParentSysctls(v.Interface) {
+			if !slices.Contains(out, s) {
+				out = append(out, s)
 			}
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 const (
 	// shBuckets is the size of the table of the scheduler sh. The kernel fills it in rounds, in which each server gets
-	// as many buckets as its weight, and at least one. The last round ends in the middle, to the loss of the last
-	// servers.
+	// as many buckets as its weight, and at least one. The last round is incomplete, so the last servers lose
+	// buckets.
 	shBuckets = 256
 	// shRounds is the number of rounds at which that loss is too small to move clients for it.
 	shRounds = 8
@@ -24,9 +24,7 @@ func fitWeights(s *ipvsctl.Service) {
 	}
 	var divisor uint32
 	for _, d := range s.Dests {
-		for rest := d.Weight; rest > 0; {
-			divisor, rest = rest, divisor%rest
-		}
+		divisor = gcd(divisor, d.Weight)
 	}
 	for i := range s.Dests {
 		s.Dests[i].Weight /= divisor
@@ -34,6 +32,14 @@ func fitWeights(s *ipvsctl.Service) {
 	if !fits(s.Dests) {
 		apportion(s.Dests)
 	}
+}
+
+// gcd returns the greatest common divisor.
+func gcd(a, b uint32) uint32 {
+	for b > 0 {
+		a, b = b, a%b
+	}
+	return a
 }
 
 // fits reports whether the table of sh has enough rounds with these weights, or no weights would give it more.
@@ -56,14 +62,20 @@ func apportion(dests []ipvsctl.Dest) {
 	var claims []claim
 	for i := range dests {
 		if d := &dests[i]; d.Weight > 0 {
-			claims = append(claims, claim{d, uint64(d.Weight)})
+			claims = append(claims, claim{dest: d, weight: uint64(d.Weight)})
 			d.Weight = 1
 		}
 	}
+	// The strength of a claim is weight/divisor. Multiplying crosswise avoids the fractions.
+	divisor := func(c claim) uint64 { return uint64(2*c.dest.Weight + 1) }
+	byStrength := func(a, b claim) int {
+		if order := cmp.Compare(a.weight*divisor(b), b.weight*divisor(a)); order != 0 {
+			return order
+		}
+		return b.dest.Key.Compare(a.dest.Key)
+	}
 	for range shBuckets - len(dests) {
-		slices.MaxFunc(claims, func(a, b claim) int {
-			byClaim := cmp.Compare(a.weight*uint64(2*b.dest.Weight+1), b.weight*uint64(2*a.dest.Weight+1))
-			return cmp.Or(byClaim, b.dest.Key.Compare(a.dest.Key))
-		}).dest.Weight++
+		strongest := slices.MaxFunc(claims, byStrength)
+		strongest.dest.Weight++
 	}
 }
