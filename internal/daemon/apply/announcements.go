@@ -18,8 +18,10 @@ type announcements struct {
 
 // silence stops the announcements that are no longer desired. It starts none.
 func (n *announcements) silence(d desired.State) {
-	if kept := n.continuing(d); n.epochs == nil || len(kept) < len(n.epochs) {
-		n.host.Announce(kept, false)
+	kept := n.continuing(d)
+	first := n.epochs == nil
+	if first || len(kept) < len(n.epochs) {
+		n.host.Announce(kept, false /* again */)
 	}
 }
 
@@ -43,7 +45,7 @@ func (n *announcements) add(d desired.State, added []netif.Address) {
 			announced[target] = schedule
 		}
 	}
-	n.host.Announce(announced, false)
+	n.host.Announce(announced, false /* again */)
 	runtime.Gosched() // as in Applier.Set
 }
 
@@ -52,7 +54,8 @@ func (n *announcements) set(d desired.State, out *Outcome) {
 	announced := d.Announce
 	epochs := d.Epochs
 	unknown := out.AddressErr != nil || out.LinkErr != nil // it is unknown which addresses the host has
-	if unknown || len(out.Addresses.Failed)+len(out.Links.Failed) > 0 {
+	someFailed := len(out.Addresses.Failed) > 0 || len(out.Links.Failed) > 0
+	if unknown || someFailed {
 		announced = maps.Clone(announced)
 		epochs = maps.Clone(epochs)
 		maps.DeleteFunc(announced, func(t arp.Target, _ arp.Schedule) bool { return unknown || out.lacks(t) })
@@ -60,8 +63,9 @@ func (n *announcements) set(d desired.State, out *Outcome) {
 	}
 	again := false
 	for target, epoch := range epochs {
-		before, known := n.epochs[target]
-		again = again || (known && !before.Equal(epoch))
+		if before, known := n.epochs[target]; known && !before.Equal(epoch) {
+			again = true
+		}
 	}
 	n.epochs = epochs
 	n.host.Announce(announced, again)

@@ -115,12 +115,16 @@ func New(
 	a.mayExist.routes = true
 	a.schedulers = make(map[string]bool)
 	if len(services.current) > 0 { // a previous process may have left rules, unless the kernel has never had any
-		state, _ := host.Module("nft_nat")
-		a.mayExist.snat = state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
-		state, _ = host.Module("nf_tables")
-		a.mayExist.notrack = state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
+		a.mayExist.snat = isInKernel(host, "nft_nat")
+		a.mayExist.notrack = isInKernel(host, "nf_tables")
 	}
 	return a
+}
+
+// isInKernel reports whether a module is loaded or built in.
+func isInKernel(host Host, module string) bool {
+	state, _ := host.Module(module)
+	return state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
 }
 
 // Set replaces the desired state. It never blocks.
@@ -210,12 +214,13 @@ func (a *Applier) Run(ctx context.Context) error {
 				continue
 			}
 		case <-a.rulesChanged:
-			if a.repairRules(ctx) != nil {
+			if err := a.repairRules(ctx); err != nil {
 				timer.Reset(retryAfter)
 			}
 			continue
 		}
-		timer.Reset(a.applyLatest(ctx))
+		pause := a.applyLatest(ctx)
+		timer.Reset(pause)
 		if !watching && a.table.asDesired {
 			watching = true
 			driftTimer.Reset(DriftEvery)
@@ -241,6 +246,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	if sweep {
 		a.swept = now
 	}
+
 	bounded, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	a.began.Store(&now)
@@ -249,13 +255,15 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	if ctx.Err() != nil {
 		return 0 // the application was interrupted, so its outcome is meaningless
 	}
+
 	a.last = w
 	a.publish(outcome)
 	a.watch(ctx)
 	if !outcome.ok() && !outcome.unsupported() {
 		return retryAfter
 	}
-	return max(0, time.Until(a.swept.Add(a.sweepEvery())))
+	nextSweep := a.swept.Add(a.sweepEvery())
+	return max(0, time.Until(nextSweep))
 }
 
 // sweepEvery is the time between two sweeps. It grows if the IPVS table is slow to read.
@@ -286,6 +294,7 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	a.raiseLinks(ctx, w, &out)
 	a.announcements.set(w.State, &out)
 	a.endLinger(ctx, w, &out)
+
 	out.Sync, out.SyncErr = a.setSync(ctx, w.Sync)
 	out.SysctlErr = a.keepSysctls(w, sweep)
 	out.TimeoutErr = a.keepTimeouts(ctx, w, sweep)
@@ -310,11 +319,13 @@ func (a *Applier) publish(outcome Outcome) {
 	outcome.Links.Changed = nil
 	outcome.Routing.Added = nil
 	outcome.Routing.Removed = nil
+
 	a.mu.Lock()
 	a.applied = outcome
 	close(a.changed)
 	a.changed = make(chan struct{})
 	a.mu.Unlock()
+
 	for _, change := range links {
 		a.log.Info("virtual interface", "change", change)
 	}
@@ -324,21 +335,28 @@ func (a *Applier) publish(outcome Outcome) {
 	for _, route := range routing.Removed {
 		a.log.Info("routing", "removed", route)
 	}
-	if len(outcome.Table.Failed) > 0 { // logFailures logs these
+	a.logOps(ops, outcome.Table.Failed)
+	failuresChanged := a.logFailures(before.Err(), outcome.Err())
+	if failuresChanged || !slices.Equal(before.NoSchedulers, outcome.NoSchedulers) {
+		syncx.Wake(a.trouble)
+	}
+}
+
+// logOps logs the first changes of the IPVS table that have succeeded. It modifies the list ops.
+func (a *Applier) logOps(ops []ipvsctl.Op, failures []ipvsctl.OpError) {
+	if len(failures) > 0 { // logFailures logs these
 		failed := make(map[string]bool)
-		for _, f := range outcome.Table.Failed {
+		for _, f := range failures {
 			failed[f.Op.String()] = true
 		}
 		ops = slices.DeleteFunc(ops, func(op ipvsctl.Op) bool { return failed[op.String()] })
 	}
-	for _, op := range ops[:min(opsLogged, len(ops))] {
+	shown := min(opsLogged, len(ops))
+	for _, op := range ops[:shown] {
 		a.log.Info("ipvs", "op", op.String())
 	}
-	if more := len(ops) - opsLogged; more > 0 {
+	if more := len(ops) - shown; more > 0 {
 		a.log.Info("ipvs", "more_operations", more)
-	}
-	if a.logFailures(before.Err(), outcome.Err()) || !slices.Equal(before.NoSchedulers, outcome.NoSchedulers) {
-		syncx.Wake(a.trouble)
 	}
 }
 
@@ -346,9 +364,11 @@ func (a *Applier) publish(outcome Outcome) {
 // whether the failures have changed.
 func (a *Applier) logFailures(before, now error) (changed bool) {
 	switch {
-	case now == nil && before != nil:
+	case now == nil && before == nil:
+		return false
+	case now == nil:
 		a.log.Info("the host is in its desired state again")
-	case now != nil && (before == nil || before.Error() != now.Error()):
+	case before == nil || before.Error() != now.Error():
 		a.log.Error("applying the desired state failed; retrying", "error", now)
 	default:
 		return false

@@ -56,24 +56,28 @@ func Cleanup(
 	if err != nil {
 		return fmt.Errorf("reading the addresses of the host: %w", err)
 	}
-	left := func(a netip.Addr) bool {
+	isLeftover := func(a netip.Addr) bool {
 		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Ours && p.Prefix.Addr() == a })
 	}
-	var last CleanupPlan
-	errs := []error{statefile.Load(planPath(runDir), &last)}
-	var wait sync.WaitGroup
-	for _, router := range last.Routers {
-		if slices.ContainsFunc(router.Addresses, left) {
-			wait.Go(func() {
+	var plan CleanupPlan
+	loadErr := statefile.Load(planPath(runDir), &plan)
+
+	var resigning sync.WaitGroup
+	for _, router := range plan.Routers {
+		if slices.ContainsFunc(router.Addresses, isLeftover) {
+			resigning.Go(func() {
 				if err := resign(ctx, router, network, log); err != nil {
 					log.Warn("cannot resign for a crashed node", "router", router.Name, "error", err)
 				}
 			})
 		}
 	}
-	errs = append(errs, stopUnits(ctx, last.Units, stop))
-	wait.Wait()
-	return errors.Join(append(errs, removeLeftovers(ctx, host, log), restoreHost(ctx, runDir, host))...)
+	stopErr := stopUnits(ctx, plan.Units, stop)
+	resigning.Wait()
+
+	removeErr := removeLeftovers(ctx, host, log)
+	restoreErr := restoreHost(ctx, runDir, host)
+	return errors.Join(loadErr, stopErr, removeErr, restoreErr)
 }
 
 // stopUnits stops the units of a crashed master. They might need the master's addresses until they have stopped.
@@ -95,8 +99,10 @@ func RemoveLeftovers(
 	stop func(context.Context, []string) error,
 	log *slog.Logger,
 ) error {
-	var last CleanupPlan
-	if err := errors.Join(statefile.Load(planPath(runDir), &last), stopUnits(ctx, last.Units, stop)); err != nil {
+	var plan CleanupPlan
+	loadErr := statefile.Load(planPath(runDir), &plan)
+	stopErr := stopUnits(ctx, plan.Units, stop)
+	if err := errors.Join(loadErr, stopErr); err != nil {
 		log.Error("the addresses of a crashed node are removed, but its units may still run", "error", err)
 	}
 	return removeLeftovers(ctx, host, log)
@@ -115,6 +121,7 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 	for _, what := range links.Changed {
 		log.Warn("removed leftovers of a crashed node", "virtual_interface", what)
 	}
+
 	var addresses netif.AddressResult
 	change, addressErr := host.ChangeAddresses(ctx, nil, nil)
 	if addressErr == nil {
@@ -126,19 +133,25 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 	for _, a := range addresses.Removed {
 		log.Warn("removed leftovers of a crashed node", "address", a.String())
 	}
+
 	routing, routingErr := host.SetRouting(ctx, netif.Routing{})
 	_, relayErr := host.SetRelays(ctx, nil)
 	_, hiddenErr := host.SetHidden(ctx, nil) // after the local routes, for which the host would answer ARP requests
 	return errors.Join(
-		failed("virtual interfaces", linkErr, links.Err()), failed("addresses", addressErr, addresses.Err()),
-		failed("routes", routingErr, routing.Err()), failed("rules of a linger", relayErr, hiddenErr))
+		failed("virtual interfaces", linkErr, links.Err()),
+		failed("addresses", addressErr, addresses.Err()),
+		failed("routes", routingErr, routing.Err()),
+		failed("rules of a linger", relayErr, hiddenErr),
+	)
 }
 
 // restoreHost restores the original kernel settings. It also deletes the CleanupPlan, which has been
 // carried out by now.
 func restoreHost(ctx context.Context, runDir string, host Host) error {
-	_, err := setTimeouts(ctx, runDir, host.IPVS(), ipvsctl.Timeouts{})
-	return errors.Join(host.RestoreSysctls(), err, statefile.Remove(planPath(runDir)))
+	_, timeoutErr := setTimeouts(ctx, runDir, host.IPVS(), ipvsctl.Timeouts{})
+	sysctlErr := host.RestoreSysctls()
+	planErr := statefile.Remove(planPath(runDir))
+	return errors.Join(sysctlErr, timeoutErr, planErr)
 }
 
 // resign sends an advert with priority 0 for a virtual router, and waits for a successor.
@@ -151,6 +164,7 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 		return err
 	}
 	defer func() { _ = port.Close() }()
+
 	var vrids vrrp.VRIDs
 	vrids.Add(router.VRID)
 	source, err := port.Source(vrrp.SourceRule{Virtual: router.Addresses, Peers: router.Peers})
@@ -163,16 +177,18 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 	if err != nil {
 		return err
 	}
-	bound, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
+
+	bounded, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
 	defer cancel()
-	stop := context.AfterFunc(bound, func() { _ = port.Close() })
+	stop := context.AfterFunc(bounded, func() { _ = port.Close() })
 	defer stop()
-	log.Info("resigned for a crashed node", "router", router.Name, "successor_heard", successor(port, router, source))
+	heard := awaitSuccessor(port, router, source)
+	log.Info("resigned for a crashed node", "router", router.Name, "successor_heard", heard)
 	return nil
 }
 
-// successor waits until another router advertises. It returns false if the port is closed first.
-func successor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool {
+// awaitSuccessor waits until another router advertises. It returns false if the port is closed first.
+func awaitSuccessor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool {
 	datagrams := vrrp.Datagrams(16)
 	var advert vrrp.Packet
 	for port.Wait() == nil {
@@ -181,8 +197,11 @@ func successor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool
 			return false
 		}
 		for _, d := range datagrams[:n] {
-			drop := advert.ParseFor(&router, &d)
-			if drop == 0 && advert.VRID == router.VRID && advert.Priority > 0 && d.Source != source {
+			if drop := advert.ParseFor(&router, &d); drop != 0 {
+				continue
+			}
+			fromMaster := advert.VRID == router.VRID && advert.Priority > 0
+			if fromMaster && d.Source != source {
 				return true
 			}
 		}

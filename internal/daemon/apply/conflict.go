@@ -65,7 +65,10 @@ func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) f
 // recent returns the removals within conflictMemory, but at most the last conflictMost+1.
 func (f *conflicts[T]) recent(now time.Time, a T) []time.Time {
 	times := f.removed[a]
-	for len(times) > 0 && (now.Sub(times[0]) > conflictMemory || len(times) > conflictMost+1) {
+	if excess := len(times) - (conflictMost + 1); excess > 0 {
+		times = times[excess:]
+	}
+	for len(times) > 0 && now.Sub(times[0]) > conflictMemory {
 		times = times[1:]
 	}
 	return times
@@ -79,7 +82,8 @@ func (f *conflicts[T]) pause(now time.Time) time.Duration {
 		if len(times) < conflictMost {
 			continue
 		}
-		if wait := conflictPause - now.Sub(times[len(times)-1]); wait > 0 {
+		last := times[len(times)-1]
+		if wait := conflictPause - now.Sub(last); wait > 0 {
 			return wait
 		}
 	}
@@ -104,17 +108,22 @@ func (a *Applier) noteConflicts(w Work, out *Outcome) {
 	record := func(kind journal.Kind, subject, from string, times int) {
 		if times <= conflictMost {
 			a.record(journal.Event{
-				Kind: kind, Subject: subject, To: "put back", Reason: "another program had removed it",
-				Detail: fmt.Sprintf("%s%d within a minute", from, times),
+				Kind:    kind,
+				Subject: subject,
+				To:      "put back",
+				Reason:  "another program had removed it",
+				Detail:  fmt.Sprintf("%s%d within a minute", from, times),
 			})
 		}
 	}
+
 	back := a.conflicts.applied(now, out.Addresses.Added, heldAddress(w.State.Addresses, out.Addresses))
 	out.PutBack = a.conflicts.counts(now)
 	for _, address := range back {
 		a.log.Warn("restored an address that another program had removed", "address", address.String())
 		record(journal.KindAddress, address.Prefix.String(), "from "+address.Interface+", ", out.PutBack[address])
 	}
+
 	isHeld := heldRouting(w.State.Routing, out.Routing, out.RoutingErr)
 	restored := a.routeConflicts.applied(now, out.Routing.Added, isHeld)
 	out.RoutingPutBack = a.routeConflicts.counts(now)

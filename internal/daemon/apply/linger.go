@@ -37,8 +37,10 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	if slices.ContainsFunc(w.Lingering.Relays, isNew) {
 		out.LingerErr = a.setRelays(ctx, w.Lingering.Relays)
 	}
-	if slices.ContainsFunc(w.Lingering.Hidden, func(h relay.Hidden) bool { return !a.linger.hides(h) }) {
-		out.LingerErr = errors.Join(out.LingerErr, a.accept(ctx, w.State.Routing, w.Lingering.Hidden))
+	notHidden := func(h relay.Hidden) bool { return !a.linger.hides(h) }
+	if slices.ContainsFunc(w.Lingering.Hidden, notHidden) {
+		err := a.accept(ctx, w.State.Routing, w.Lingering.Hidden)
+		out.LingerErr = errors.Join(out.LingerErr, err)
 	}
 }
 
@@ -54,11 +56,13 @@ func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 // setLingerRules makes the rules exactly the desired ones.
 func (a *Applier) setLingerRules(w Work) error {
 	ctx := context.Background()
-	none := len(w.Lingering.Relays)+len(w.Lingering.Hidden) == 0
+	none := len(w.Lingering.Relays) == 0 && len(w.Lingering.Hidden) == 0
 	if none && a.linger.clean {
 		return nil
 	}
-	err := errors.Join(a.setRelays(ctx, w.Lingering.Relays), a.setHidden(ctx, w.Lingering.Hidden))
+	relayErr := a.setRelays(ctx, w.Lingering.Relays)
+	hiddenErr := a.setHidden(ctx, w.Lingering.Hidden)
+	err := errors.Join(relayErr, hiddenErr)
 	a.linger.clean = none && err == nil
 	return err
 }
@@ -106,8 +110,8 @@ func (a *Applier) accept(ctx context.Context, routing netif.Routing, addresses [
 		return err
 	}
 	a.mayExist.routes = true
-	// setRouting reports single routes.
-	_, err := a.host.SetRouting(ctx, a.linger.withLocalRoutes(routing, a.linger.hidden))
+	routing = a.linger.withLocalRoutes(routing, a.linger.hidden)
+	_, err := a.host.SetRouting(ctx, routing) // setRouting reports the failures of single routes later
 	return err
 }
 
@@ -147,6 +151,7 @@ func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) e
 		a.log.Warn("clients learn of closed connections only when they send next", "error", err)
 	}
 	defer a.setRouting(ctx, w, new(Outcome)) // if that fails, the next application tries again
+
 	closed := 0
 	for batch := range slices.Chunk(sockets, resetBatch) {
 		if closed > 0 && a.superseded(w) {
@@ -160,10 +165,13 @@ func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) e
 		}
 		closed += len(batch)
 	}
+
 	a.log.Info("reset connections to addresses that another node has", "connections", closed, "addresses", addresses)
 	a.record(journal.Event{
-		Kind: journal.KindLinger, Subject: joinAddresses(addresses), To: phrase.Count(closed, "connection") + " reset",
-		Reason: "another node has the address",
+		Kind:    journal.KindLinger,
+		Subject: joinAddresses(addresses),
+		To:      phrase.Count(closed, "connection") + " reset",
+		Reason:  "another node has the address",
 	})
 	return nil
 }

@@ -24,9 +24,9 @@ type RecordedServices struct {
 // openServiceRecord reads the record of a previous process. After an error the record is empty.
 func openServiceRecord(runDir string) (*serviceRecord, error) {
 	r := &serviceRecord{path: filepath.Join(runDir, "services.json"), current: make(map[ipvsctl.ServiceKey]bool)}
-	var text RecordedServices
-	err := statefile.Load(r.path, &text)
-	for _, key := range text.Services {
+	var saved RecordedServices
+	err := statefile.Load(r.path, &saved)
+	for _, key := range saved.Services {
 		r.current[key] = true
 	}
 	return r, err
@@ -48,8 +48,8 @@ func (r *serviceRecord) keep(services map[ipvsctl.ServiceKey]bool) error {
 	if maps.Equal(services, r.current) {
 		return nil
 	}
-	text := RecordedServices{Services: slices.SortedFunc(maps.Keys(services), ipvsctl.ServiceKey.Compare)}
-	if err := statefile.Save(r.path, text); err != nil {
+	keys := slices.SortedFunc(maps.Keys(services), ipvsctl.ServiceKey.Compare)
+	if err := statefile.Save(r.path, RecordedServices{Services: keys}); err != nil {
 		return err
 	}
 	r.current = services

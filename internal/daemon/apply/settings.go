@@ -23,7 +23,8 @@ import (
 // if setting them fails.
 func (a *Applier) keepSysctls(w Work, sweep bool) error {
 	stale := a.staleSysctls.Swap(false)
-	if !stale && !sweep && a.applied.SysctlErr == nil && slices.Equal(w.Sysctls, a.last.Sysctls) {
+	alreadySet := a.applied.SysctlErr == nil && slices.Equal(w.Sysctls, a.last.Sysctls)
+	if alreadySet && !stale && !sweep {
 		return nil
 	}
 	return a.host.SetSysctls(w.Sysctls)
@@ -32,7 +33,8 @@ func (a *Applier) keepSysctls(w Work, sweep bool) error {
 // keepTimeouts sets the connection timeouts if they might have changed. Another program can change them, and so can
 // reloading the module.
 func (a *Applier) keepTimeouts(ctx context.Context, w Work, sweep bool) error {
-	if !sweep && a.applied.TimeoutErr == nil && w.Timeouts == a.last.Timeouts {
+	alreadySet := a.applied.TimeoutErr == nil && w.Timeouts == a.last.Timeouts
+	if alreadySet && !sweep {
 		return nil
 	}
 	set, err := setTimeouts(ctx, a.runDir, a.host.IPVS(), w.Timeouts)
@@ -57,7 +59,7 @@ func setTimeouts(
 	if held == (ipvsctl.HeldTimeouts{}) && desired == (ipvsctl.Timeouts{}) {
 		return ipvsctl.Timeouts{}, nil // the kernel need not have ip_vs
 	}
-	return ipvsctl.KeepTimeouts(ctx, host, held, desired, func(next ipvsctl.HeldTimeouts) error {
+	save := func(next ipvsctl.HeldTimeouts) error {
 		if next == held {
 			return nil
 		}
@@ -66,7 +68,8 @@ func setTimeouts(
 			return statefile.Remove(path)
 		}
 		return statefile.Save(path, held)
-	})
+	}
+	return ipvsctl.KeepTimeouts(ctx, host, held, desired, save)
 }
 
 // setRules sets our rules in nftables. The kernel need not have nftables unless there are or were such rules. Unless
@@ -103,22 +106,28 @@ func setKind[R any](
 // flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on
 // netif.IPVSConntrack.
 func (a *Applier) watch(ctx context.Context) {
-	lingers := len(a.linger.relays)+len(a.linger.hidden) > 0
-	if (a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || lingers) && !a.watches.rules {
+	lingers := len(a.linger.relays) > 0 || len(a.linger.hidden) > 0
+	hasRules := a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || lingers
+	if hasRules && !a.watches.rules {
 		a.watches.rules = true
-		go retry.Forever(ctx, a.log, "watching nftables", func(ctx context.Context) error {
-			return a.host.WatchRules(ctx, func() { syncx.Wake(a.rulesChanged) })
-		})
+		go retry.Forever(ctx, a.log, "watching nftables", a.watchRules)
 	}
-	if len(a.last.Configured) > 0 && a.applied.SysctlErr == nil && !a.watches.conntrack {
+	hasIPVSSysctls := len(a.last.Configured) > 0 && a.applied.SysctlErr == nil
+	if hasIPVSSysctls && !a.watches.conntrack {
 		a.watches.conntrack = true
-		go retry.Forever(ctx, a.log, "watching kernel parameters", func(ctx context.Context) error {
-			return a.host.WatchSysctl(ctx, netif.IPVSConntrack, func() {
-				a.staleSysctls.Store(true)
-				a.Kick()
-			})
-		})
+		go retry.Forever(ctx, a.log, "watching kernel parameters", a.watchConntrack)
 	}
+}
+
+func (a *Applier) watchRules(ctx context.Context) error {
+	return a.host.WatchRules(ctx, func() { syncx.Wake(a.rulesChanged) })
+}
+
+func (a *Applier) watchConntrack(ctx context.Context) error {
+	return a.host.WatchSysctl(ctx, netif.IPVSConntrack, func() {
+		a.staleSysctls.Store(true)
+		a.Kick()
+	})
 }
 
 // repairRules restores our rules in nftables, and nothing else. It publishes an outcome only if this attempt
@@ -127,11 +136,11 @@ func (a *Applier) repairRules(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	out := a.applied
-	failed := out.MarkErr != nil || out.SNATErr != nil || out.LingerErr != nil || out.NoTrackErr != nil
-	a.setRules(bounded, a.last.State, true, &out)
+	failedBefore := out.rulesErr() != nil
+	a.setRules(bounded, a.last.State, true /* compare */, &out)
 	out.LingerErr = a.setLingerRules(a.last)
-	err := errors.Join(out.MarkErr, out.SNATErr, out.LingerErr, out.NoTrackErr)
-	if ctx.Err() == nil && (err != nil || failed) {
+	err := out.rulesErr()
+	if ctx.Err() == nil && (err != nil || failedBefore) {
 		out.At = time.Now()
 		a.publish(out)
 	}
@@ -174,23 +183,26 @@ func (a *Applier) setSync(ctx context.Context, desired []ipvsctl.SyncDaemon) (ip
 		return ipvsctl.SyncResult{}, nil
 	}
 	added := slicesx.Filter(desired, func(d ipvsctl.SyncDaemon) bool { return !a.ownsSync(d) })
-	unrecorded := a.recordSyncs(slices.Concat(a.syncs, added))
+	recordErr := a.recordSyncs(slices.Concat(a.syncs, added))
+
 	var stopped []string
 	if a.staleSync.Swap(false) {
 		result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), nil, a.ownsSync)
 		if err != nil || len(result.Failed) > 0 {
 			a.staleSync.Store(true)
-			return result, errors.Join(unrecorded, err)
+			return result, errors.Join(recordErr, err)
 		}
 		stopped = result.Changes
 	}
+
 	result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), desired, a.ownsSync)
 	result.Changes = append(stopped, result.Changes...)
 	for _, change := range result.Changes {
 		a.log.Info("connection sync", "op", change)
 	}
-	if err == nil && unrecorded == nil && len(result.Failed) == 0 {
+	reconciled := err == nil && len(result.Failed) == 0
+	if reconciled && recordErr == nil {
 		err = a.recordSyncs(desired)
 	}
-	return result, errors.Join(unrecorded, err)
+	return result, errors.Join(recordErr, err)
 }

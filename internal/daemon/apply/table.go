@@ -54,21 +54,25 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 	wasAsDesired := a.table.asDesired
 	t.asDesired = false
 	if len(w.Configured) == 0 && len(recorded) == 0 {
-		t.suspect, t.fingerprint = false, 0
+		t.suspect = false
+		t.fingerprint = 0
 		return ipvsctl.Result{}, nil // without services, the kernel need not have ip_vs
 	}
 	// If this fails, continue: the record is for a later process, and clients need the table.
-	unrecorded := a.services.add(w.Configured)
+	recordErr := a.services.add(w.Configured)
 	a.mu.Lock()
 	a.owned = func(key ipvsctl.ServiceKey) bool { return w.Configured[key] || recorded[key] }
 	a.mu.Unlock()
 
-	whole := sweep || t.suspect || !wasAsDesired ||
-		!maps.Equal(a.last.Configured, w.Configured) || !maps.Equal(a.last.State.Untouched, w.State.Untouched)
+	inDoubt := t.suspect || !wasAsDesired
+	whole := sweep || inDoubt || !managesSameServices(a.last, w)
 	result, err := a.reconcileTable(ctx, w, whole)
-	switch fresh := w.Generation != a.last.Generation; {
+	fresh := w.Generation != a.last.Generation
+	switch {
 	case len(result.Ops) == 0:
-		t.suspect = t.suspect && !(whole && err == nil)
+		if whole && err == nil {
+			t.suspect = false
+		}
 	case fresh: // a retry adds no event, because it repeats the operations that the kernel has refused
 		a.record(journal.Event{At: time.Now(), Kind: journal.KindIPVS, To: "changed", Detail: summary(result.Ops)})
 	case wasAsDesired:
@@ -78,11 +82,18 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 		t.changes += len(result.Ops)
 		t.fingerprint = 0
 	}
-	if err == nil && unrecorded == nil && len(result.Failed) == 0 {
+
+	reconciled := err == nil && len(result.Failed) == 0
+	if reconciled && recordErr == nil {
 		err = a.services.keep(w.Configured)
 		t.asDesired = err == nil
 	}
-	return result, errors.Join(unrecorded, err)
+	return result, errors.Join(recordErr, err)
+}
+
+// managesSameServices reports whether the Applier may change the same IPVS services for both a and b.
+func managesSameServices(a, b Work) bool {
+	return maps.Equal(a.Configured, b.Configured) && maps.Equal(a.State.Untouched, b.State.Untouched)
 }
 
 func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsctl.Result, error) {
@@ -132,7 +143,8 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 	now := time.Now()
 	t.suspect = true
 	t.drift = Drift{At: now, Times: t.drift.Times + 1, Operations: len(ops)}
-	t.drift.Repairs = slicesx.Map(ops[:min(driftShown, len(ops))], ipvsctl.Op.String)
+	shown := min(driftShown, len(ops))
+	t.drift.Repairs = slicesx.Map(ops[:shown], ipvsctl.Op.String)
 	a.record(journal.Event{At: now, Kind: journal.KindDrift, Subject: "ipvs", To: "undone", Detail: summary(ops)})
 	a.log.Warn("undid another program's changes to the IPVS table", "operations", len(ops), "first", ops[0].String())
 }
@@ -153,7 +165,7 @@ type fingerprint struct {
 func (a *Applier) readFingerprint(ctx context.Context, changes int) fingerprint {
 	began := time.Now()
 	sum, err := a.host.TableFingerprint(ctx)
-	return fingerprint{sum, err, time.Since(began), changes}
+	return fingerprint{sum: sum, err: err, took: time.Since(began), changes: changes}
 }
 
 // suspicious reports whether another program may have changed the table.
@@ -161,8 +173,9 @@ func (t *tableState) suspicious(f fingerprint) bool {
 	if !t.asDesired || f.changes != t.changes {
 		return false // haldir itself has changed the table in the meantime
 	}
+	differs := t.fingerprint != 0 && f.sum != t.fingerprint
 	// An error may mean that the ip_vs module was unloaded. The comparison will report it.
-	if f.err != nil || (t.fingerprint != 0 && f.sum != t.fingerprint) {
+	if differs || f.err != nil {
 		t.suspect = true
 	}
 	t.fingerprint = f.sum

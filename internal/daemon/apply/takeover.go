@@ -41,19 +41,23 @@ func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) net
 // addAddresses adds new addresses, and announces them as soon as the host can answer for them: each batch immediately,
 // or all after their routes. Addresses with virtual links are announced when the links are up.
 func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
+	hasLinks := len(w.State.Links) > 0
+	hasRouting := !w.State.Routing.Empty()
 	var all, added []netif.Address
 	for out.AddressErr == nil {
-		if added, out.AddressErr = change.Add(ctx); len(added) == 0 {
+		added, out.AddressErr = change.Add(ctx)
+		if len(added) == 0 {
 			break
 		}
 		all = append(all, added...)
-		if len(w.State.Links) == 0 && w.State.Routing.Empty() {
+		if !hasLinks && !hasRouting {
 			a.announcements.add(w.State, all)
 		}
 	}
-	if len(all) > 0 && len(w.State.Links) == 0 && !w.State.Routing.Empty() {
+	if len(all) > 0 && !hasLinks && hasRouting {
+		fresh := w.State.Routing.Without(a.last.State.Routing)
 		var routed bool
-		out.Routing.Added, routed = a.host.AddRouting(ctx, w.State.Routing.Without(a.last.State.Routing))
+		out.Routing.Added, routed = a.host.AddRouting(ctx, fresh)
 		if routed {
 			a.announcements.add(w.State, all)
 		}

@@ -64,9 +64,20 @@ func (o *Outcome) ok() bool { return o.Err() == nil }
 func (o *Outcome) unsupported() bool {
 	others := *o
 	others.Table.Failed = nil
-	return !o.ok() && others.ok() && !slices.ContainsFunc(o.Table.Failed, func(f ipvsctl.OpError) bool {
-		return !errors.Is(f, ipvsctl.ErrNoModule) && !errors.Is(f, ipvsctl.ErrNoTunnel)
-	})
+	if o.ok() || !others.ok() {
+		return false
+	}
+	for _, f := range o.Table.Failed {
+		if !errors.Is(f, ipvsctl.ErrNoModule) && !errors.Is(f, ipvsctl.ErrNoTunnel) {
+			return false
+		}
+	}
+	return true
+}
+
+// rulesErr joins the failures of our rules in nftables.
+func (o *Outcome) rulesErr() error {
+	return errors.Join(o.MarkErr, o.SNATErr, o.LingerErr, o.NoTrackErr)
 }
 
 // Err joins all failures. It returns nil if the host is in its desired state.

@@ -69,8 +69,12 @@ type Kernel interface {
 // NewHost returns a host without addresses, services and links.
 func NewHost() *Host {
 	return &Host{
-		FakeTable: ipvstest.NewFake(), FakeSync: &ipvstest.FakeSync{Interfaces: []string{"eth1"}},
-		Segment: &Segment{}, HeardOn: map[string]bool{}, AskedOn: map[string]bool{}, Flushed: make(chan struct{}),
+		FakeTable: ipvstest.NewFake(),
+		FakeSync:  &ipvstest.FakeSync{Interfaces: []string{"eth1"}},
+		Segment:   &Segment{},
+		HeardOn:   map[string]bool{},
+		AskedOn:   map[string]bool{},
+		Flushed:   make(chan struct{}),
 	}
 }
 
@@ -258,7 +262,8 @@ func (h *Host) RaiseLinks(_ context.Context, desired []netif.VirtualLink) (netif
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	for i, l := range h.VirtualLinks {
-		if !l.Up && slices.ContainsFunc(desired, func(d netif.VirtualLink) bool { return d.Name == l.Name && d.Up }) {
+		wantsUp := func(d netif.VirtualLink) bool { return d.Name == l.Name && d.Up }
+		if !l.Up && slices.ContainsFunc(desired, wantsUp) {
 			h.recordLocked("raise %s", l.Name)
 			h.VirtualLinks[i].Up = true
 		}
@@ -430,7 +435,7 @@ func (h *Host) Announce(targets map[arp.Target]arp.Schedule, again bool) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	for t := range targets {
-		if _, before := h.Announcing[t]; !before || again {
+		if _, begun := h.Announcing[t]; !begun || again {
 			h.recordLocked("announce %s", t.Address)
 			claim := arp.Claim{Address: t.Address, Announced: true}
 			h.Segment.Announce(h, claim)

@@ -69,9 +69,8 @@ func (h *Host) ResetSockets(sockets []tcpconn.Socket) error {
 	defer h.Mu.Unlock()
 	h.recordLocked("reset %d sockets", len(sockets))
 	h.Sockets = slicesx.Filter(h.Sockets, func(s tcpconn.Socket) bool {
-		return !slices.ContainsFunc(sockets, func(reset tcpconn.Socket) bool {
-			return reset.Connection == s.Connection
-		})
+		same := func(reset tcpconn.Socket) bool { return reset.Connection == s.Connection }
+		return !slices.ContainsFunc(sockets, same)
 	})
 	return nil
 }
