@@ -26,10 +26,12 @@ const (
 // supervisor has died hands over, undoes its changes and exits, so directorRuns waits up to orphanTimeout for its end.
 func directorRuns(ctx context.Context, socket string) bool {
 	client := api.NewSoleClient(socket)
-	for over := time.Now().Add(orphanTimeout); time.Now().Before(over); time.Sleep(orphanPollInterval) {
+	deadline := time.Now().Add(orphanTimeout)
+	for time.Now().Before(deadline) {
 		if _, err := client.Status(ctx); err != nil {
 			return false
 		}
+		time.Sleep(orphanPollInterval)
 	}
 	return true
 }
@@ -39,7 +41,8 @@ func directorRuns(ctx context.Context, socket string) bool {
 func (d Daemon) Cleanup(ctx context.Context, socket string) error {
 	log := d.Log.Logger
 	// The lock is held while haldir runs, even if its director does not answer.
-	switch lock, err := supervisor.Lock(d.RunDir); {
+	lock, err := supervisor.Lock(d.RunDir)
+	switch {
 	case err == nil:
 		defer lock.Close()
 	case errors.Is(err, supervisor.ErrLocked):
@@ -59,5 +62,6 @@ func (d Daemon) Cleanup(ctx context.Context, socket string) error {
 func (d Daemon) cleanHost(ctx context.Context, log *slog.Logger) error {
 	host := apply.NewKernel(d.RunDir, log)
 	defer host.Close()
-	return apply.Cleanup(ctx, d.RunDir, host, vrrpsock.Network{}, systemd.Systemd{Run: script.RunSafe}.Cleanup, log)
+	units := systemd.Systemd{Run: script.RunSafe}
+	return apply.Cleanup(ctx, d.RunDir, host, vrrpsock.Network{}, units.Cleanup, log)
 }

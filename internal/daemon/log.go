@@ -41,7 +41,8 @@ func OpenLog(w io.Writer, process string) Log {
 		direct.Warn("dropped lines because the log did not accept them", "lines_lost", dropped)
 	})
 	journaled := isJournal(w)
-	return Log{newLogger(queue, journaled).With("process", process), journaled, queue}
+	queued := newLogger(queue, journaled).With("process", process)
+	return Log{Logger: queued, Journaled: journaled, queue: queue}
 }
 
 // Flush waits until all lines are written. It returns an error if the log is blocked.
@@ -91,7 +92,7 @@ func (p prioritised) Write(line []byte) (int, error) {
 
 // NotifySystemd reports the state of this service. It does nothing if systemd did not start the service.
 func NotifySystemd(log *slog.Logger, state string) {
-	if _, err := sd.SdNotify(false, state); err != nil {
+	if _, err := sd.SdNotify(false /* unsetEnvironment */, state); err != nil {
 		log.Warn("cannot notify systemd", "error", err)
 	}
 }

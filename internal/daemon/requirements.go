@@ -27,8 +27,12 @@ func (d Daemon) examine(ctx context.Context, cfg *config.Config) error {
 	if err := d.checkHost(ctx, cfg); err != nil {
 		return err
 	}
-	return notRunning(ctx, cmp.Or(cfg.API.Socket, filepath.Join(d.RunDir, api.SocketName)))
+	socket := cmp.Or(cfg.API.Socket, d.defaultSocket())
+	return notRunning(ctx, socket)
 }
+
+// defaultSocket returns the path of the API socket if the configuration names none.
+func (d Daemon) defaultSocket() string { return filepath.Join(d.RunDir, api.SocketName) }
 
 // notRunning returns an error if a running haldir answers at the API socket.
 func notRunning(ctx context.Context, socket string) error {
@@ -37,7 +41,8 @@ func notRunning(ctx context.Context, socket string) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	switch _, err := api.NewSoleClient(socket).Status(bounded); {
+	_, err := api.NewSoleClient(socket).Status(bounded)
+	switch {
 	case err == nil:
 		return fmt.Errorf("haldir is already running: it answers at %s", socket)
 	case !errors.Is(err, api.ErrNotRunning):

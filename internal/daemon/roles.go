@@ -80,27 +80,32 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 	defer signal.Stop(reload)
 	host := apply.NewKernel(d.RunDir, log)
 	defer host.Close()
+
+	loadFiles := func(before *config.Config, files []config.Text) (*config.Config, error) {
+		c, err := d.loadForDirector(before, files, log)
+		nodeStarts := before == nil && !supervisor.Restarted()
+		if !nodeStarts {
+			return c, err
+		}
+		if err == nil {
+			err = d.examine(ctx, c)
+		}
+		if err != nil {
+			return nil, RefusedError{err}
+		}
+		return c, nil
+	}
+	// The running configuration stays valid even if an interface has disappeared.
+	loadTexts := func(texts []config.Text, known config.HostValues) (*config.Config, error) {
+		options := d.Config.LenientOptions()
+		options.Known = known
+		return load.Texts(texts, options)
+	}
+
 	process := director.New(director.Options{
-		Path: d.Config.Path,
-		Load: func(before *config.Config, files []config.Text) (*config.Config, error) {
-			c, err := d.loadForDirector(before, files, log)
-			if before != nil || supervisor.Restarted() {
-				return c, err
-			}
-			if err == nil {
-				err = d.examine(ctx, c)
-			}
-			if err != nil {
-				return nil, RefusedError{err}
-			}
-			return c, nil
-		},
-		// The running configuration stays valid even if an interface has disappeared.
-		LoadTexts: func(texts []config.Text, known config.HostValues) (*config.Config, error) {
-			options := d.Config.LenientOptions()
-			options.Known = known
-			return load.Texts(texts, options)
-		},
+		Path:            d.Config.Path,
+		Load:            loadFiles,
+		LoadTexts:       loadTexts,
 		Restarted:       supervisor.Restarted(),
 		RunDir:          d.RunDir,
 		StateDir:        d.StateDir,
@@ -137,19 +142,14 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 // loadForDirector reads the configuration of a director that starts or reloads, and logs the warnings. The parameter
 // before is the running configuration, or nil at the start. If the parameter files is not nil, its texts are used
 // instead of the files on disk.
-func (d Daemon) loadForDirector(
-	before *config.Config, files []config.Text, log *slog.Logger,
-) (c *config.Config, err error) {
-	if files == nil {
-		c, err = load.Files(d.Config.Path, d.Config.DirectorOptions(before))
-	} else if files, err = load.Placed(d.Config.Path, files); err == nil {
-		c, err = load.Texts(files, d.Config.DirectorOptions(before))
-	}
+func (d Daemon) loadForDirector(before *config.Config, files []config.Text, log *slog.Logger) (*config.Config, error) {
+	c, err := d.readConfig(before, files)
 	if err != nil {
 		return c, err
 	}
 	doubts := slices.Concat(c.Faults, c.Warnings)
-	for _, doubt := range doubts[:min(len(doubts), config.MostShown)] {
+	shown := min(len(doubts), config.MostShown)
+	for _, doubt := range doubts[:shown] {
 		log.Warn(doubt.Error())
 	}
 	if before != nil {
@@ -158,6 +158,18 @@ func (d Daemon) loadForDirector(
 		}
 	}
 	return c, nil
+}
+
+// readConfig reads the configuration from the given texts, or from the disk if files is nil.
+func (d Daemon) readConfig(before *config.Config, files []config.Text) (*config.Config, error) {
+	if files == nil {
+		return load.Files(d.Config.Path, d.Config.DirectorOptions(before))
+	}
+	placed, err := load.Placed(d.Config.Path, files)
+	if err != nil {
+		return nil, err
+	}
+	return load.Texts(placed, d.Config.DirectorOptions(before))
 }
 
 // unitDir returns systemd's folder for settings that last until the next reboot, or an empty string if systemd did not

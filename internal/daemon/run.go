@@ -14,7 +14,6 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/internal/supervisor"
@@ -58,29 +57,10 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	if supervisor.Upgraded() {
 		setWatchdog(watchdog) // the previous program turned it off
 	}
+
 	err = supervisor.Run(supervisor.Config{
-		RunDir: d.RunDir,
-		Command: func(role supervisor.Role, upgraded bool) *exec.Cmd {
-			args := []string{RoleCommand(role)}
-			if role == supervisor.Director {
-				args = append(args, "--run-dir", d.RunDir, "--state-dir", d.StateDir, "--next-program", next)
-				args = append(args, d.configArgs()...)
-			}
-			if role == supervisor.Speaker && booted {
-				args = append(args, "--booted")
-				booted = false // only the first speaker
-			}
-			path := next
-			if !upgraded {
-				path = program(next)
-			}
-			cmd := exec.Command(path, args...)
-			cmd.Args[0] = os.Args[0]
-			cmd.Env = append(os.Environ(), memory.SmallPages())
-			cmd.Stdout = d.Stdout
-			cmd.Stderr = d.Stderr
-			return cmd
-		},
+		RunDir:  d.RunDir,
+		Command: d.childCommands(next, booted),
 		Become: func(variable string) error {
 			_ = d.Log.Flush() // a blocked log is no reason to undo the upgrade
 			setWatchdog(0)    // the new program may be an earlier version, which sends no heartbeats to systemd
@@ -99,9 +79,38 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	case errors.Is(err, supervisor.ErrRefused):
 		undo()
 	case errors.Is(err, supervisor.ErrLocked):
-		return RefusedError{cmp.Or(notRunning(ctx, filepath.Join(d.RunDir, api.SocketName)), err)}
+		if clearer := notRunning(ctx, d.defaultSocket()); clearer != nil {
+			return RefusedError{clearer}
+		}
+		return RefusedError{err}
 	}
 	return err
+}
+
+// childCommands returns the function that makes the command of each child. The parameter next is the program to run
+// after an upgrade, and booted is set if the host has just booted.
+func (d Daemon) childCommands(next string, booted bool) func(role supervisor.Role, upgraded bool) *exec.Cmd {
+	return func(role supervisor.Role, upgraded bool) *exec.Cmd {
+		args := []string{RoleCommand(role)}
+		if role == supervisor.Director {
+			args = append(args, "--run-dir", d.RunDir, "--state-dir", d.StateDir, "--next-program", next)
+			args = append(args, d.configArgs()...)
+		}
+		if role == supervisor.Speaker && booted {
+			args = append(args, "--booted")
+			booted = false // only the first speaker
+		}
+		path := next
+		if !upgraded {
+			path = program(next)
+		}
+		cmd := exec.Command(path, args...)
+		cmd.Args[0] = os.Args[0]
+		cmd.Env = append(os.Environ(), memory.SmallPages())
+		cmd.Stdout = d.Stdout
+		cmd.Stderr = d.Stderr
+		return cmd
+	}
 }
 
 // makeRunDir creates the run directory if it is missing. If the node then does not start, the returned function undo
@@ -151,9 +160,9 @@ const RunningProgram = "/proc/self/exe"
 // program returns a path to the program that this process runs, even if a different version was installed in its
 // place. So a process that is restarted after a crash has the same version as the others.
 func program(installed string) string {
-	there, _ := os.Stat(installed)
-	here, _ := os.Stat(RunningProgram)
-	if os.SameFile(there, here) { // false if one is missing
+	onDisk, _ := os.Stat(installed)
+	running, _ := os.Stat(RunningProgram)
+	if os.SameFile(onDisk, running) { // false if one is missing
 		return installed
 	}
 	return RunningProgram

@@ -22,11 +22,8 @@ func (d Daemon) examineNext(ctx context.Context, path string) error {
 	if err := d.Log.Flush(); err != nil { // if its disk hangs, a process cannot end
 		return fmt.Errorf("%w, and a process that waits for it might not be replaceable", err)
 	}
-	args := append([]string{
-		SuccessorCommand,
-		strconv.Itoa(supervisor.Protocol),
-		"--run-dir", d.RunDir,
-	}, d.configArgs()...)
+	args := []string{SuccessorCommand, strconv.Itoa(supervisor.Protocol), "--run-dir", d.RunDir}
+	args = append(args, d.configArgs()...)
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.WaitDelay = outputWait
 	output, err := cmd.CombinedOutput()

@@ -44,16 +44,18 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 			continue
 		}
 		// Only a master has something to lose. It does not matter if a backup has started again.
-		if is.State != was.State || (is.State == vrrp.Master.String() && !is.Since.Equal(was.Since)) {
+		newMastership := is.State == vrrp.Master.String() && !is.Since.Equal(was.Since)
+		if is.State != was.State || newMastership {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)",
 				was.Name, was.State, is.State, is.Reason))
 		}
 	}
+
 	was := counters(before)
 	now := counters(after)
 	for _, entry := range slices.Sorted(maps.Keys(was)) {
 		// The counters of an entry that was deleted and added again would start at zero.
-		if n, there := now[entry]; !there || n < was[entry] {
+		if n, exists := now[entry]; !exists || n < was[entry] {
 			r.Changed = append(r.Changed, entry+" is gone, or was deleted and added again")
 			continue
 		}
@@ -72,7 +74,8 @@ func counters(s api.Status) map[string]uint64 {
 		}
 		for _, real := range service.Real {
 			if real.Stats != nil {
-				all[fmt.Sprintf("%s of %s", real.Address, name)] = real.Stats.Connections
+				entry := fmt.Sprintf("%s of %s", real.Address, name)
+				all[entry] = real.Stats.Connections
 			}
 		}
 	}

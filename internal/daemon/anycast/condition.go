@@ -28,7 +28,7 @@ type Inputs struct {
 // condition is whether this node can serve the clients of a block. The zero value means that it can.
 type condition struct {
 	why        string
-	waits      bool // nothing is known to be wrong, but why is not known yet
+	waits      bool // nothing is known to be wrong, and why names a fact that is still missing
 	failed     bool // why is a failure
 	lastResort bool // the node offers the addresses in spite of the failure
 }
@@ -60,14 +60,17 @@ func (in Inputs) judge(v node.View, block config.Anycast) condition {
 		return condition{why: "the real servers have not been checked yet", waits: true}
 	case !known || !in.Applied:
 		return condition{why: "the host is being set up", waits: true}
+	case len(down) > 0:
+		return condition{why: strings.Join(down, ", "), failed: true, lastResort: true}
 	}
-	return condition{why: strings.Join(down, ", "), failed: len(down) > 0, lastResort: len(down) > 0}
+	return condition{}
 }
 
 // trackers describes the trackers of a block that are down, and names one whose state is unknown.
 func (in Inputs) trackers(c *config.Config, block config.Anycast) (down []string, unknown string) {
 	for _, t := range block.Track {
-		switch in.Trackers.Factor(c, block.Block(), t).Status {
+		factor := in.Trackers.Factor(c, block.Block(), t)
+		switch factor.Status {
 		case track.Down:
 			down = append(down, t.Name()+" is down")
 		case track.Unknown:
@@ -94,20 +97,24 @@ func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Poo
 // servers than the other nodes do. A verdict that was only remembered, or that the last check contradicts, might hide
 // a dead service. Once it is late, any server that is up is enough.
 func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
+	unsettled := func(t healthcheck.Target) bool {
+		verdict := in.Trackers.Health[t.ID]
+		contradicted := verdict.Status == healthcheck.Up && verdict.Falling > 0
+		return verdict.Known || contradicted
+	}
 	settled := true
 	serves := len(services) == 0
 	for listen, s := range config.Listeners(services) {
 		at := s.At(listen)
 		pool := pools[desired.ServiceKey(*s, listen)]
 		for i, entry := range pool.Entries {
-			unsettled := func(t healthcheck.Target) bool {
-				verdict := in.Trackers.Health[t.ID]
-				return verdict.Known || (verdict.Status == healthcheck.Up && verdict.Falling > 0)
-			}
 			doubtful := entry.Health == healthcheck.Unknown ||
 				slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), unsettled)
-			settled = settled && !doubtful
-			serves = serves || (entry.Health == healthcheck.Up && !doubtful)
+			if doubtful {
+				settled = false
+			} else if entry.Health == healthcheck.Up {
+				serves = true
+			}
 		}
 	}
 	return settled || (serves && in.Trackers.Late)

@@ -3,7 +3,6 @@
 package anycast
 
 import (
-	"cmp"
 	"net/netip"
 	"time"
 
@@ -35,14 +34,16 @@ type Step struct {
 // Advance returns the next state. While a block waits for facts, its addresses stay as they are: so a reload or a new
 // director process withdraws nothing, and nothing is offered before it was checked.
 func (o Offers) Advance(v node.View, in Inputs) (s Step) {
-	if len(v.Config.Anycast)+len(o.Addresses) == 0 {
+	if len(v.Config.Anycast) == 0 && len(o.Addresses) == 0 {
 		return s
 	}
 	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition { return in.judge(v, block) })
 	for i, block := range v.Config.Anycast {
 		for _, a := range desired.Offer(v.Config, block) {
 			before, known := o.find(a.Address)
-			if conditions[i].offers() || (conditions[i].waits && known && before.Offered()) {
+			wasOffered := known && before.Offered()
+			staysOffered := wasOffered && conditions[i].waits
+			if conditions[i].offers() || staysOffered {
 				s.Addresses = append(s.Addresses, a)
 			}
 		}
@@ -50,6 +51,7 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 			s.Next = v.Now.Add(lookAgain)
 		}
 	}
+
 	for _, a := range o.Addresses {
 		// A backup must not answer for an address that a reload has given to a virtual router.
 		if _, stays := s.find(a.Address); stays || len(v.Holders[a.Address]) > 0 {
@@ -66,6 +68,7 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 	if v.Now.Before(in.ShutdownUntil) {
 		s.Next = desired.Earlier(s.Next, in.ShutdownUntil)
 	}
+
 	s.Blocks = make(map[string]node.Offer)
 	for i, block := range v.Config.Anycast {
 		s.record(block, o.Blocks[block.Name], conditions[i], v.Now)
@@ -81,7 +84,8 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 // record derives the state of a block from its addresses.
 func (s *Step) record(block config.Anycast, before node.Offer, c condition, now time.Time) {
 	next := node.Offer{State: node.Withdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
-	if c.waits && cmp.Or(before.State, node.Starting) == node.Starting {
+	undecided := before.State == "" || before.State == node.Starting
+	if c.waits && undecided {
 		next.State = node.Starting
 	}
 	for _, address := range block.Addresses {
@@ -95,10 +99,13 @@ func (s *Step) record(block config.Anycast, before node.Offer, c condition, now 
 		next.Why = before.Why
 		next.Failed = before.Failed
 	}
-	if next.State != before.State {
+
+	newState := next.State != before.State
+	newReason := next.Why != before.Why && !c.waits
+	if newState {
 		next.Since = now
 	}
-	if next.State != node.Starting && (next.State != before.State || (next.Why != before.Why && !c.waits)) {
+	if next.State != node.Starting && (newState || newReason) {
 		s.report(block.Name, before, next)
 	}
 	s.Blocks[block.Name] = next
@@ -128,7 +135,8 @@ func (o Offers) LingerEnd() (end time.Time) {
 // Role returns the role of a block for the desired state. After the linger of a stop, its services go too.
 func (o Offers) Role(block string, stopping bool) desired.Role {
 	state := o.Blocks[block]
-	role := desired.Role{Decided: true, Anycast: state.State == node.Offered || !state.Until.IsZero()}
+	lingers := !state.Until.IsZero()
+	role := desired.Role{Decided: true, Anycast: state.State == node.Offered || lingers}
 	if stopping && !role.Anycast {
 		role.Reason = vrrp.ReasonShutdown
 	}

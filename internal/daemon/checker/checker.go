@@ -18,8 +18,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
-// beatEvery is the time between two heartbeats.
-const beatEvery = 500 * time.Millisecond
+const (
+	// beatEvery is the time between two heartbeats.
+	beatEvery = 500 * time.Millisecond
+	// beatTimeout is how long after a heartbeat the next one counts as missing.
+	beatTimeout = beatEvery * 5 / 2
+)
 
 // Run checks the targets that the director sends, until ctx ends.
 func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse, log *slog.Logger) error {
@@ -31,6 +35,7 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 	maps.Copy(types, vipprobe.Types())
 	s.runner.Extend(types)
 	s.runner.Local(track.TypeProcess, track.TypeNumber)
+
 	loop, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
@@ -47,7 +52,7 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 		case <-beat.C():
 			beat.Set(time.Now().Add(beatEvery))
 			if _, err := s.runner.History(loop, nil); err == nil { // send a heartbeat only if the runner responds too
-				pulse.Beat(supervisor.Checker, beatEvery*5/2)
+				pulse.Beat(supervisor.Checker, beatTimeout)
 			}
 		case m, ok := <-director.Receive():
 			if !ok {
@@ -95,7 +100,8 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		if err != nil {
 			return fmt.Errorf("reading the history: %w", err)
 		}
-		s.send(KindHistory, strconv.FormatUint(request.ID, 10), History{ID: request.ID, Records: records})
+		key := strconv.FormatUint(request.ID, 10)
+		s.send(KindHistory, key, History{ID: request.ID, Records: records})
 	default:
 		return fmt.Errorf("unknown kind %q", m.Kind)
 	}

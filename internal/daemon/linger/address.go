@@ -82,12 +82,13 @@ func (a Address) advance(s situation) (Address, ending) {
 	if next.Held {
 		next.Relay = a.nextRelay(s)
 	}
+	released := a.Held && !next.Held
 	switch {
 	case a.lingers():
 		linger, ended := a.Linger.advance(s)
 		next.Linger = linger
 		return next, ended
-	case a.Held && !next.Held && s.handedOver():
+	case released && s.handedOver():
 		next.Linger = Linger{Since: s.Now, Until: s.Now.Add(s.router.Linger), Expires: s.Now.Add(confirmTimeout)}
 	}
 	return next, ""

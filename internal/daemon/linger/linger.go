@@ -60,6 +60,8 @@ func (s State) Advance(v node.View, in Inputs) Step {
 		step.paused = v.Now.Add(failurePause)
 		step.Events = append(step.Events, failureEvent(v, in.Failed))
 	}
+	paused := v.Now.Before(step.paused)
+
 	others := readReports(v)
 	endings := make(map[string]ending) // by block
 	for i := range v.Routers {
@@ -68,28 +70,30 @@ func (s State) Advance(v node.View, in Inputs) Step {
 			continue
 		}
 		role := v.Roles[router.Name]
-		if !role.Holds() && (s.gone[router.Name] || isElsewhere(router, role, in)) {
+		gone := !role.Holds() && (s.gone[router.Name] || isElsewhere(router, role, in))
+		if gone {
 			step.gone[router.Name] = true
 		}
 		for _, ip := range router.VIPs() {
 			if ip.Is6() && ip.IsLinkLocalUnicast() {
 				continue // a local route cannot stand in for it
 			}
-			var now Address
-			if router.Linger > 0 && !v.Now.Before(step.paused) {
+			var next Address
+			if router.Linger > 0 && !paused {
 				var ended ending
-				now, ended = s.Addresses[ip].advance(situation{
+				next, ended = s.Addresses[ip].advance(situation{
 					View:   &v,
 					router: router,
 					role:   role,
 					others: others[ip],
 				})
 				if ended != "" {
-					endings[now.Block] = ended
+					endings[next.Block] = ended
 				}
-				step.add(v, router, ip, now, in.MACs[router.InterfaceOf(ip)])
+				mac := in.MACs[router.InterfaceOf(ip)]
+				step.add(v, router, ip, next, mac)
 			}
-			if step.gone[router.Name] && !now.lingers() {
+			if step.gone[router.Name] && !next.lingers() {
 				step.Host.Gone = append(step.Host.Gone, ip)
 			}
 		}
@@ -117,13 +121,19 @@ func (step *Step) add(v node.View, router *config.VRRP, ip netip.Addr, a Address
 	step.Report = append(step.Report, report)
 	if a.lingers() {
 		step.Host.Hidden = append(step.Host.Hidden, relay.Hidden{
-			Address: ip, Interface: desired.InterfaceOf(*router, ip), Services: desired.ServicePorts(v.Config, ip),
+			Address:   ip,
+			Interface: desired.InterfaceOf(*router, ip),
+			Services:  desired.ServicePorts(v.Config, ip),
 		})
-		step.Next = desired.Earlier(step.Next, desired.Earlier(a.Linger.Until, a.Linger.Expires))
+		end := desired.Earlier(a.Linger.Until, a.Linger.Expires)
+		step.Next = desired.Earlier(step.Next, end)
 	}
 	if a.relays() {
 		step.Host.Relays = append(step.Host.Relays, relay.Relay{
-			Address: ip, In: desired.InterfaceOf(*router, ip), Out: router.InterfaceOf(ip), To: a.Relay.MAC,
+			Address:  ip,
+			In:       desired.InterfaceOf(*router, ip),
+			Out:      router.InterfaceOf(ip),
+			To:       a.Relay.MAC,
 			Services: desired.ServicePorts(v.Config, ip),
 		})
 		step.Next = desired.Earlier(step.Next, a.Relay.Expires)
@@ -156,7 +166,8 @@ func (s State) Counted(counts map[netip.Addr]int, began time.Time) State {
 	counted := make(Addresses, len(s.Addresses))
 	for ip, a := range s.Addresses {
 		n, known := counts[ip]
-		if known && a.lingers() && !began.Before(a.Linger.Since) {
+		outdated := began.Before(a.Linger.Since)
+		if known && a.lingers() && !outdated {
 			a.Linger.Counted = true
 			a.Linger.Connections = n
 		}

@@ -39,7 +39,7 @@ func readReports(v node.View) map[netip.Addr][]report {
 
 // parseMAC reads the MAC address of one station.
 func parseMAC(text string) (mac [6]byte, ok bool) {
-	const multicast = 1
+	const multicast = 1 // the lowest bit of the first octet
 	octets, err := hex.DecodeString(strings.ReplaceAll(text, ":", ""))
 	if err != nil || len(octets) != len(mac) || octets[0]&multicast != 0 {
 		return mac, false

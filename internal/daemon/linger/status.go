@@ -85,7 +85,10 @@ func events(before, after Addresses, endings map[string]ending, now time.Time) (
 
 func failureEvent(v node.View, err error) journal.Event {
 	return journal.Event{
-		Kind: journal.KindLinger, Subject: v.Config.Node, To: "failed", Reason: err.Error(),
-		Detail: "the handover continues, and open connections are reset",
+		Kind:    journal.KindLinger,
+		Subject: v.Config.Node,
+		To:      "failed",
+		Reason:  err.Error(),
+		Detail:  "the handover continues, and open connections are reset",
 	}
 }

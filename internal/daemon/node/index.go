@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"sync"
@@ -55,17 +54,22 @@ func NewIndex(c *config.Config) *Index {
 	}
 	x.Paths = peerPaths(c, x.Routers)
 	for i := range x.Own {
-		x.Interval = min(cmp.Or(x.Interval, x.Own[i].Interval), x.Own[i].Interval)
+		if interval := x.Own[i].Interval; x.Interval == 0 || interval < x.Interval {
+			x.Interval = interval
+		}
 	}
 	for i := range c.Services {
 		x.Schedulers = slicesx.Include(x.Schedulers, c.Services[i].Scheduler)
 	}
 	slices.Sort(x.Schedulers)
 	x.Reals = sync.OnceValue(func() []netip.Addr { return remoteReals(c) })
+
 	for i, v := range x.Routers {
 		block := config.Block(v.Name)
 		x.byName[v.Name] = i
-		x.Enforces = x.Enforces || v.HMAC == string(vrrp.HMACEnforce)
+		if v.HMAC == string(vrrp.HMACEnforce) {
+			x.Enforces = true
+		}
 		x.ByBlock[block] = append(x.ByBlock[block], v.Name)
 		link, _ := desired.VirtualLink(v) // haldir itself adds this interface
 		for _, a := range desired.HeldAddresses(v) {
@@ -106,7 +110,8 @@ func (x *Index) Router(name string) *config.VRRP {
 // Holds reports whether an address is among those that the master of a block holds.
 func (x *Index) Holds(block string, a netif.Address) bool {
 	return slices.ContainsFunc(x.ByBlock[block], func(name string) bool {
-		return slices.Contains(desired.HeldAddresses(*x.Router(name)), a)
+		held := desired.HeldAddresses(*x.Router(name))
+		return slices.Contains(held, a)
 	})
 }
 
@@ -127,24 +132,37 @@ func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
 // IPv6 is used only on interfaces without a path over IPv4.
 func peerPaths(c *config.Config, routers []config.VRRP) []peer.Path {
 	var paths []peer.Path
-	for _, six := range []bool{false, true} {
+	for _, ipv6 := range []bool{false, true} {
 		for _, v := range routers {
-			p := peer.Path{Interface: v.Interface, IPv6: six, Peers: v.Peers}
-			served := func(q peer.Path) bool { return six && !q.IPv6 && q.Interface == p.Interface }
-			if v.Six() == six && !slices.ContainsFunc(paths, p.Equal) && !slices.ContainsFunc(paths, served) {
-				paths = append(paths, p)
+			if v.Six() != ipv6 {
+				continue
+			}
+			overIPv4 := func(p peer.Path) bool { return !p.IPv6 && p.Interface == v.Interface }
+			if ipv6 && slices.ContainsFunc(paths, overIPv4) {
+				continue
+			}
+			path := peer.Path{Interface: v.Interface, IPv6: ipv6, Peers: v.Peers}
+			if !slices.ContainsFunc(paths, path.Equal) {
+				paths = append(paths, path)
 			}
 		}
 	}
+
 	// The other interfaces with virtual addresses get a watched path, which shows that the directors hear each other
 	// there.
-	for _, six := range []bool{false, true} {
+	for _, ipv6 := range []bool{false, true} {
 		for _, v := range c.VRRP {
+			if len(v.Peers) > 0 {
+				continue
+			}
 			for _, a := range v.VIPs() {
 				name := v.InterfaceOf(a)
+				if a.Is6() != ipv6 || name == "lo" {
+					continue
+				}
 				samePath := func(p peer.Path) bool { return p.Interface == name }
-				if a.Is6() == six && len(v.Peers) == 0 && name != "lo" && !slices.ContainsFunc(paths, samePath) {
-					paths = append(paths, peer.Path{Interface: name, IPv6: six, Watched: true, Virtual: c.VIPs()})
+				if !slices.ContainsFunc(paths, samePath) {
+					paths = append(paths, peer.Path{Interface: name, IPv6: ipv6, Watched: true, Virtual: c.VIPs()})
 				}
 			}
 		}

@@ -3,7 +3,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -106,7 +105,10 @@ func (v View) InForce(router string) *config.VRRP {
 			return removed
 		}
 	}
-	return cmp.Or(v.Router(router), &noRouter)
+	if configured := v.Router(router); configured != nil {
+		return configured
+	}
+	return &noRouter
 }
 
 // RoleOf returns the role of a block. The block's IPv4 and IPv6 routers have the same role.

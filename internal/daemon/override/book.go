@@ -36,10 +36,11 @@ type Book struct {
 func NewBook(active, records desired.Overrides, log *slog.Logger) *Book {
 	b := &Book{log: log}
 	b.dropped, b.records = records.Split()
-	b.set(slicesx.Map(active, func(o desired.Override) desired.Override {
+	cleaned := slicesx.Map(active, func(o desired.Override) desired.Override {
 		o.Reason = safetext.Line(o.Reason, api.MaxReason) // earlier releases saved the reasons as they were typed
 		return o
-	})) // a crash may have left a revoked order in both lists
+	})
+	b.set(cleaned) // a crash may have left a revoked order in both lists
 	return b
 }
 
@@ -72,24 +73,29 @@ func (b *Book) set(next desired.Overrides) {
 // Apply follows the order of an operator. It returns an event if that changed anything.
 func (b *Book) Apply(v node.View, order api.Order, by string) ([]journal.Event, error) {
 	order.Stamp = b.all().NextStamp(v.Now)
-	next, changed, err := b.withoutLoneDrain(v, order).Obey(v.Config, order, by, v.Now)
-	if err == nil && !changed && !order.Here {
-		// Another node may have the override.
-		b.set(slices.Concat(b.active, desired.Revocation(v.Config, order, by, v.Now)))
-	}
-	if err != nil || !changed {
+	active := b.withoutLoneDrain(v, order)
+	next, changed, err := active.Obey(v.Config, order, by, v.Now)
+	if err != nil {
 		return nil, err
+	}
+	if !changed {
+		if !order.Here { // another node may have the override
+			revocation := desired.Revocation(v.Config, order, by, v.Now)
+			b.set(slices.Concat(b.active, revocation))
+		}
+		return nil, nil
 	}
 	b.set(next)
 	return []journal.Event{b.Note(order, by)}, nil
 }
 
-// withoutLoneDrain returns the active overrides, but without the drain that an order for the pair repeats, if no
-// other node is known to have it. So that drain begins anew even if it has ended here, and is newer than an undrain
-// on the other node.
+// withoutLoneDrain returns the active overrides. If an order for the pair repeats a drain that no other node is known
+// to have, it leaves that drain out. The drain then starts again even if it has ended here, and is newer than an
+// undrain on the other node.
 func (b *Book) withoutLoneDrain(v node.View, order api.Order) desired.Overrides {
 	s, real, err := desired.FindReal(v.Config, order.Service, order.Real)
-	if err != nil || order.Action != api.OverrideDrain || order.Here || len(b.keys) == 0 {
+	forPair := !order.Here && len(b.keys) > 0
+	if err != nil || order.Action != api.OverrideDrain || !forPair {
 		return b.active
 	}
 	drain := peer.Order{Service: s.Name, Real: real.String(), What: api.OverrideDrain}
@@ -115,7 +121,9 @@ func (b *Book) Note(order api.Order, by string) journal.Event {
 // Merge adopts the orders of another director that are newer than those of this node. It reports whether one of them
 // is about the maintenance of this node.
 func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, maintenance bool) {
-	next, news := b.all().Merge(desired.Overrides(theirs.Orders).Received(v.Config, theirs.At.Sub(v.Now)))
+	clockAhead := theirs.At.Sub(v.Now)
+	received := desired.Overrides(theirs.Orders).Received(v.Config, clockAhead)
+	next, news := b.all().Merge(received)
 	if len(news) == 0 {
 		return nil, false
 	}
@@ -124,19 +132,22 @@ func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, 
 	b.revision++
 	for _, o := range news {
 		if o.What == api.OverrideMaintenance {
-			maintenance = maintenance || nodeOf(o) == v.Config.Node
+			if nodeOf(o) == v.Config.Node {
+				maintenance = true
+			}
 			continue
 		}
 		b.log.Info("override from another node",
 			"from", theirs.Node, "service", o.Service, "real", o.Real, "what", o.What,
 			"revoked", o.Revoked, "by", o.By, "reason", o.Reason)
-		events = append(events, eventOf(api.Order{
+		order := api.Order{
 			Action:  o.Action(),
 			Service: o.Service,
 			Real:    o.Real,
 			Weight:  o.Weight,
 			Reason:  o.Reason,
-		}, o.By))
+		}
+		events = append(events, eventOf(order, o.By))
 	}
 	return events, maintenance
 }

@@ -27,7 +27,9 @@ func (b *Book) MaintenanceOf(name string) desired.Override {
 func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
 	record := desired.Override{Real: name, Override: o, Stamp: b.all().NextStamp(o.At), Revoked: !on}
-	if order := b.MaintenanceOf(name); order.Waits() && !record.Waits() && order.By == o.By {
+	order := b.MaintenanceOf(name)
+	isResult := order.Waits() && !record.Waits() && order.By == o.By
+	if isResult {
 		// The result of an order is no newer than that order. It must not replace a later one that is still on its way.
 		record.Stamp = order.Stamp + 1
 	}
@@ -43,7 +45,8 @@ func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.Event) {
 	for _, o := range news {
 		ofOtherNode := o.What == api.OverrideMaintenance && nodeOf(o) != v.Config.Node
-		if !ofOtherNode || o.Waits() || !o.Revoked || o.Reason == "" {
+		refuses := !o.Waits() && o.Revoked && o.Reason != ""
+		if !ofOtherNode || !refuses {
 			continue
 		}
 		if order := b.MaintenanceOf(nodeOf(o)); order.Waits() {
@@ -64,24 +67,38 @@ func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.E
 // any key, because the other node may already have the order that began it.
 func (b *Book) SetKeys(v node.View, keys []string) (events []journal.Event) {
 	b.keys = keys
-	kept := slices.DeleteFunc(slices.Clone(b.records), func(o desired.Override) bool {
-		e := journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + nodeOf(o), To: "request dropped"}
-		switch {
-		case !o.Waits(), nodeOf(o) == v.Config.Node:
-			return false
-		case len(keys) == 0, !o.Revoked && !slices.Contains(keys, o.Key):
-			e.Reason = "its pair key is gone"
-		case !o.Until.IsZero() && v.Now.After(o.Until):
-			e.Reason = "its time is over"
-		default:
-			return false
+	kept := make(desired.Overrides, 0, len(b.records))
+	for _, o := range b.records {
+		reason := whyInvalid(v, o, keys)
+		if reason == "" {
+			kept = append(kept, o)
+			continue
 		}
-		events = append(events, e)
-		return true
-	})
+		events = append(events, journal.Event{
+			Kind:    journal.KindOperator,
+			Subject: "maintenance of " + nodeOf(o),
+			To:      "request dropped",
+			Reason:  reason,
+		})
+	}
 	if len(events) > 0 {
 		b.records = kept
 		b.revision++
 	}
 	return events
+}
+
+// whyInvalid returns why an order that waits for another node is no longer valid. It is empty for all other records.
+func whyInvalid(v node.View, o desired.Override, keys []string) string {
+	if !o.Waits() || nodeOf(o) == v.Config.Node {
+		return ""
+	}
+	needsLostKey := !o.Revoked && !slices.Contains(keys, o.Key)
+	switch {
+	case len(keys) == 0 || needsLostKey:
+		return "its pair key is gone"
+	case !o.Until.IsZero() && v.Now.After(o.Until):
+		return "its time is over"
+	}
+	return ""
 }

@@ -37,13 +37,14 @@ func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 // retire records overrides that have ended with their real server, and that no rollback can restore any more. Their
 // revocations are not shared yet, because another node may still have that server.
 func (b *Book) retire(ended desired.Overrides, now time.Time) {
-	records, _ := b.records.Merge(slicesx.Map(ended, func(o desired.Override) desired.Override {
+	revocations := slicesx.Map(ended, func(o desired.Override) desired.Override {
 		o.Revoked = true
 		o.Here = true
 		o.Ended = now.Round(0)
-		o.Stamp = o.Stamp + 1
+		o.Stamp++
 		return o
-	}))
+	})
+	records, _ := b.records.Merge(revocations)
 	_, b.records = records.Split()
 }
 
@@ -53,11 +54,17 @@ func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.I
 // an old state folder, would bring them back, so the revocations are shared. They are forgotten after a rollback, and
 // if a running node has the override: that node has kept the server, so the override still holds.
 func (b *Book) resolveRetired(v node.View, back bool) {
-	again, _ := desired.Overrides(slicesx.Filter(b.records, retired)).DropUnconfigured(v.Config)
+	allRetired := desired.Overrides(slicesx.Filter(b.records, retired))
+	again, _ := allRetired.DropUnconfigured(v.Config)
 	b.records = without(b.records, again)
-	for _, o := range again {
-		if !back && !heldElsewhere(v, desired.Overrides{o}.PeerOrders()[0]) {
-			o.Here, o.Ended = false, time.Time{}
+	if back {
+		return
+	}
+	orders := again.PeerOrders()
+	for i, o := range again {
+		if !heldElsewhere(v, orders[i]) {
+			o.Here = false
+			o.Ended = time.Time{}
 			b.records = append(b.records, o)
 		}
 	}

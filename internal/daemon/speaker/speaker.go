@@ -39,7 +39,9 @@ func Run(
 ) error {
 	s := &server{director: director, log: log, pulse: pulse, oneProcessor: oneProcessor}
 	s.speaker = vrrp.NewSpeaker(network, s.transition, log)
-	s.speaker.Blocked(func(router string, now vrrp.Blocked) { s.send(KindBlocked, router, Blocked{router, now}) })
+	s.speaker.Blocked(func(router string, now vrrp.Blocked) {
+		s.send(KindBlocked, router, Blocked{Router: router, Blocked: now})
+	})
 	if booted {
 		s.speaker.Listen(vrrp.Listening{Since: time.Now(), Fresh: true})
 	}
@@ -62,12 +64,12 @@ func Run(
 	for {
 		// After its final handover this process cannot serve a new director. It exits, and the
 		// supervisor starts another one.
-		useless := s.handedOver
-		if !s.newDirector {
-			useless = nil
+		var obsolete <-chan struct{}
+		if s.newDirector {
+			obsolete = s.handedOver
 		}
 		select {
-		case <-useless:
+		case <-obsolete:
 			stopLoop()
 			return errors.Join(errNewDirector, <-ended)
 		case <-ctx.Done():
@@ -84,7 +86,8 @@ func Run(
 			if !ok {
 				// If only the director dies, the supervisor keeps the link open.
 				log.Error("supervisor and director process are gone: handing over")
-				return errors.Join(fmt.Errorf("receiving from the director process: %w", supervisor.ErrClosed), leave())
+				closed := fmt.Errorf("receiving from the director process: %w", supervisor.ErrClosed)
+				return errors.Join(closed, leave())
 			}
 			s.handling.Store(new(time.Now()))
 			if err := s.handle(loop, m); err != nil {
@@ -162,7 +165,7 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		return supervisor.Handle(m, func(c Configure) {
 			s.remember(c.Numbers)
 			for _, name := range c.Down {
-				s.speaker.Link(name, false)
+				s.speaker.Link(name, false /* up */)
 			}
 			s.speaker.Set(c.Routers, c.Resume)
 			s.configured = true
@@ -218,10 +221,10 @@ func (s *server) remember(path string) {
 func (s *server) shutdown() error { return s.speaker.Shutdown(context.Background()) }
 
 func (s *server) state(ctx context.Context, kind string, id uint64) error {
-	routers, noRouters := s.speaker.Status(ctx)
-	links, noLinks := s.speaker.Links(ctx)
-	lateness, noLateness := s.speaker.Lateness(ctx)
-	if err := cmp.Or(noRouters, noLinks, noLateness); err != nil {
+	routers, routersErr := s.speaker.Status(ctx)
+	links, linksErr := s.speaker.Links(ctx)
+	lateness, latenessErr := s.speaker.Lateness(ctx)
+	if err := cmp.Or(routersErr, linksErr, latenessErr); err != nil {
 		return fmt.Errorf("reading the routers' state: %w", err)
 	}
 	s.send(kind, "", State{
