@@ -29,8 +29,15 @@ type counters struct {
 }
 
 func countersOf(d ipvsctl.LiveDest) counters {
-	s := d.Stats
-	return counters{s.Conns, s.InPackets, s.InBytes, s.OutPackets, s.OutBytes, d.ActiveConns, d.InactiveConns}
+	return counters{
+		conns:      d.Stats.Conns,
+		inPackets:  d.Stats.InPackets,
+		inBytes:    d.Stats.InBytes,
+		outPackets: d.Stats.OutPackets,
+		outBytes:   d.Stats.OutBytes,
+		active:     d.ActiveConns,
+		inactive:   d.InactiveConns,
+	}
 }
 
 // since returns the growth since an earlier reading.
@@ -74,9 +81,11 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 			}
 		case s.Protocol == ipvsctl.UDP && d.Forward == ipvsctl.NAT:
 			r.countDatagrams(now, growth)
-			s.replied = s.replied || d.Stats.OutPackets >= max(minReplies, d.Stats.InPackets/2)
+			enoughReplies := max(minReplies, d.Stats.InPackets/2)
+			s.replied = s.replied || d.Stats.OutPackets >= enoughReplies
 		}
-		r.full = atLimit(d, r.full && growth.conns == 0)
+		wasFull := r.full && growth.conns == 0
+		r.full = atLimit(d, wasFull)
 		r.counters = countersOf(d)
 		r.reading = s.readings
 	}
@@ -122,7 +131,7 @@ func atLimit(d ipvsctl.LiveDest, wasFull bool) bool {
 	case d.Lower > 0:
 		return total >= uint64(d.Lower)
 	}
-	return 4*total >= 3*uint64(d.Upper)
+	return 4*total >= 3*uint64(d.Upper) // without a lower limit, the kernel uses three quarters of the upper one
 }
 
 // countDatagrams counts the datagrams that get no answer through NAT. It omits one for each known flow, which may be
@@ -138,7 +147,7 @@ func (r *server) countDatagrams(now time.Time, growth counters) {
 	if count == 0 && now.Sub(r.unreplied.last) > lapse {
 		r.unreplied = failures{}
 	}
-	r.unreplied.add(failures{count, now, now})
+	r.unreplied.add(failuresAt(now, count))
 }
 
 // countRefusals counts the new connections while nothing but resets returns through NAT.
@@ -148,7 +157,7 @@ func (r *server) countRefusals(now time.Time, growth counters, header uint64) {
 		r.refused = failures{}
 	}
 	if onlyResets && growth.outPackets > 0 {
-		r.refused.add(failures{int(growth.conns), now, now})
+		r.refused.add(failuresAt(now, int(growth.conns)))
 	}
 }
 
@@ -170,7 +179,8 @@ func (s *streak) add(now time.Time, growth counters, header uint64) {
 	}
 	length := growth.inBytes/growth.inPackets - header
 	likeSYN := length == synLength || length == appleSYNLength
-	if !likeSYN || growth.inBytes%growth.inPackets != 0 {
+	mixedLengths := growth.inBytes%growth.inPackets != 0
+	if !likeSYN || mixedLengths {
 		*s = streak{}
 		return
 	}
@@ -185,5 +195,5 @@ func (s *streak) add(now time.Time, growth counters, header uint64) {
 // includes reports whether an attempt that was first seen at some time belongs to the streak.
 func (s streak) includes(at time.Time) bool { return s.conns > 0 && !at.Before(s.first) }
 
-// repeats reports whether most clients have sent their SYN again.
+// repeats reports whether most clients have sent their SYN again: there are more than 1.5 packets per connection.
 func (s streak) repeats() bool { return s.conns > 0 && 2*s.packets > 3*s.conns }

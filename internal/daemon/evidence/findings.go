@@ -82,7 +82,7 @@ type Inputs struct {
 func (in Inputs) Findings() map[string]Finding {
 	all := make(map[string]Finding)
 	for _, e := range in.Report.Entrances {
-		if in.Roles[config.RouterName(e.Router, false)].Holds() || in.Roles[config.RouterName(e.Router, true)].Holds() {
+		if in.holdsBlock(e.Router) {
 			all[e.Router] = all[e.Router].Add(in.entrance(e))
 		}
 	}
@@ -92,6 +92,13 @@ func (in Inputs) Findings() map[string]Finding {
 		}
 	}
 	return all
+}
+
+// holdsBlock reports whether this node holds the addresses of a block in either family.
+func (in Inputs) holdsBlock(block string) bool {
+	ipv4 := config.RouterName(block, false)
+	ipv6 := config.RouterName(block, true)
+	return in.Roles[ipv4].Holds() || in.Roles[ipv6].Holds()
 }
 
 // entrance judges what clients find on this host.
@@ -105,8 +112,12 @@ func (in Inputs) entrance(e Entrance) Finding {
 	for listen, s := range config.Listeners(in.Config.Services) {
 		// Clients may arrive on another interface than the test packet.
 		sameFamily := listen.Addr().Is6() == e.Listen.Addr().Is6()
-		concerned := s.Name == e.Service && sameFamily && (s.FWMark != 0 || listen == e.Listen)
-		if concerned && in.Report.Services[desired.ServiceKey(*s, listen)].Completed.Sub(e.Since) > patience {
+		sameListener := s.FWMark != 0 || listen == e.Listen
+		if s.Name != e.Service || !sameFamily || !sameListener {
+			continue
+		}
+		traffic := in.Report.Services[desired.ServiceKey(*s, listen)]
+		if traffic.Completed.Sub(e.Since) > patience {
 			return Finding{}
 		}
 	}
@@ -147,18 +158,23 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 	case traffic.Failed > 0:
 		return f.Add(Finding{Doubt: "whether clients of " + name() + " get answers: some do not"})
 	}
+
 	recent := func(at time.Time) bool { return at.After(traffic.Questioned) && in.Now.Sub(at) <= Lifetime }
 	if recent(traffic.Completed) { // clients prove more than a test
 		if f.needsProofOf(traffic.Completed) {
 			f.Proof = "a client of " + name() + " got an answer"
 			f.At = traffic.Completed
 		}
-	} else if tested := in.tested(&s, listen, pool); recent(tested) {
+		return f
+	}
+	if tested := in.tested(&s, listen, pool); recent(tested) {
 		if f.needsProofOf(tested) {
 			f.Proof = "a real server of " + name() + " passed a test at that address"
 			f.At = tested
 		}
-	} else if f.Doubt == "" {
+		return f
+	}
+	if f.Doubt == "" {
 		f.Doubt = "whether clients of " + name() + " get answers: " + in.doubt(s, traffic)
 	}
 	return f
@@ -167,7 +183,8 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 // tested returns when a server in use last passed a test along the path of clients. No test takes their path with NAT,
 // where a server answers the director directly, whatever its route to clients is.
 func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
-	if (s.Forward != "dr" && s.Forward != "tun") || !s.Checked() {
+	direct := s.Forward == "dr" || s.Forward == "tun"
+	if !direct || !s.Checked() {
 		return at
 	}
 	for i := range min(len(s.Real), len(pool.Entries)) {
@@ -176,11 +193,14 @@ func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.P
 		}
 		// The test at the virtual address is a TCP handshake, which shows nothing about other protocols.
 		v := in.Health[in.Probes.ReachOf(s, i, listen)]
-		if s.Protocol == "tcp" && passed(v) && v.Reason == healthcheck.ReasonConnected {
+		connected := passed(v) && v.Reason == healthcheck.ReasonConnected
+		if s.Protocol == "tcp" && connected {
 			at = later(at, v.Checked)
 		}
 		for _, t := range in.Probes.TargetsAt(s, i, listen) {
-			if v := in.Health[t.ID]; t.Mark != 0 && passed(v) && v.Reason != healthcheck.ReasonNotRefused {
+			v := in.Health[t.ID]
+			answered := passed(v) && v.Reason != healthcheck.ReasonNotRefused
+			if t.Mark != 0 && answered {
 				at = later(at, v.Checked)
 			}
 		}
@@ -234,8 +254,10 @@ func (in Inputs) replies(s config.Service, listen netip.AddrPort) bool {
 	for i, real := range s.Real {
 		for _, t := range in.Probes.TargetsAt(&s, i, listen) {
 			port := desired.DestKey(real, listen).Port
-			same := port == 0 || cmp.Or(t.Real, t.Address).Port() == port
-			if same && (t.Type == "udp" || t.Type == "dns") && in.Health[t.ID].Reason == healthcheck.ReasonAnswered {
+			checked := cmp.Or(t.Real, t.Address)
+			samePort := port == 0 || checked.Port() == port
+			sendsDatagrams := t.Type == "udp" || t.Type == "dns"
+			if samePort && sendsDatagrams && in.Health[t.ID].Reason == healthcheck.ReasonAnswered {
 				return true
 			}
 		}

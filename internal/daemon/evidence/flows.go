@@ -52,7 +52,8 @@ func (f *flow) renew(began, now time.Time, left time.Duration) (steady bool) {
 	f.renewed = f.renewed || gain > roundTrip
 	expires := now.Add(left + time.Second)
 	pause := expires.Sub(f.expires)
-	steady = pause <= longestPause && pause <= f.pause+max(time.Second, f.pause/4)
+	tolerance := max(time.Second, f.pause/4)
+	steady = pause <= longestPause && pause <= f.pause+tolerance
 	f.expires = expires
 	f.pause = pause
 	return steady
@@ -80,30 +81,35 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 		}
 		steady := next.renew(sample.Began, now, c.Expires)
 		known[keyOf(c)] = next
+
 		s, r := find(c)
 		if s == nil || slices.Contains(sample.Own, c.Client.Addr()) {
 			continue
 		}
 		if steady && c.State == "ESTABLISHED" {
-			s.inUseUntil = later(s.inUseUntil, now.Add(2*next.pause+readEvery))
+			overdue := now.Add(2*next.pause + readEvery)
+			s.inUseUntil = later(s.inUseUntil, overdue)
 		}
 		switch {
-		case r == nil || c.Learned || c.State == "NONE":
+		case r == nil || c.Learned || c.State == "NONE": // no evidence about a watched server
 		case next.halfOpen():
 			f.pending = true
 			if next == old && !next.since.IsZero() {
-				news.attempts = append(news.attempts, attempt{next, c.Client.Addr(), s, r})
+				news.attempts = append(news.attempts, attempt{flow: next, client: c.Client.Addr(), service: s, server: r})
 			}
 		case old.halfOpen() || (old == nil && fresh):
 			news.addAnswer(c, s, r)
 		}
 	}
+
 	f.known = known
 	f.whole = sample.Whole
 	news.record(services)
 	for _, s := range services {
 		for _, r := range s.servers {
-			f.pending = f.pending || r.waiting.count+r.abandoned.count > 0
+			if r.waiting.count+r.abandoned.count > 0 {
+				f.pending = true
+			}
 		}
 	}
 }
@@ -147,7 +153,9 @@ func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (
 		port := c.Virtual.Port()
 		s := services[ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: port}]
 		contains := func(r config.Range) bool {
-			return r.From.Compare(address) <= 0 && address.Compare(r.To) <= 0 && r.FromPort <= port && port <= r.ToPort
+			hasAddress := r.From.Compare(address) <= 0 && address.Compare(r.To) <= 0
+			hasPort := r.FromPort <= port && port <= r.ToPort
+			return hasAddress && hasPort
 		}
 		matches := func(s *service) bool { return slices.ContainsFunc(s.Marked, contains) }
 		if i := slices.IndexFunc(marked, matches); i >= 0 {

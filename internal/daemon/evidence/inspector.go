@@ -26,10 +26,11 @@ type Entrance struct {
 // age adds the times to new findings about entrances.
 func age(now time.Time, before []Entrance, found []doctor.Entrance) []Entrance {
 	return slicesx.Map(found, func(e doctor.Entrance) Entrance {
-		if old, known := slicesx.Find(before, func(old Entrance) bool { return old.Entrance == e }); known {
-			return Entrance{e, old.Since, now}
+		same := func(old Entrance) bool { return old.Entrance == e }
+		if old, known := slicesx.Find(before, same); known {
+			return Entrance{Entrance: e, Since: old.Since, At: now}
 		}
-		return Entrance{e, now, now}
+		return Entrance{Entrance: e, Since: now, At: now}
 	})
 }
 
@@ -94,15 +95,19 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 		}
 		in.Segment = i.result
 	}
+
 	found := doctor.Inspect(in)
 	isClosed := func(e doctor.Entrance) bool { return e.State == doctor.Closed }
 	i.closed = found.Unclosed != nil || slices.ContainsFunc(found.Entrances, isClosed)
+	noFirewall := len(in.Host.Firewall.NFT) == 0 && len(in.Host.Unknown) == 0
+	traced := in.Segment != nil && in.Segment.Untraced == ""
 	switch {
-	case len(in.Host.Firewall.NFT)+len(in.Host.Unknown) == 0:
-		i.exempt = make(map[netip.AddrPort]bool) // there is no firewall
-	case len(found.Exempt) > 0, in.Segment != nil && in.Segment.Untraced == "":
+	case noFirewall:
+		i.exempt = make(map[netip.AddrPort]bool)
+	case len(found.Exempt) > 0 || traced:
 		i.remember(found.Exempt)
 	}
+
 	result := Inspection{
 		Entrances: found.Entrances, Unclosed: found.Unclosed,
 		Firewall: desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
@@ -132,7 +137,8 @@ func (i *Inspector) due(now time.Time, packets []nftrace.Packet, generation uint
 	case waited < i.pause:
 		return false
 	case generation != i.generation || i.result.Untraced != "":
-		i.pause = min(max(2*i.pause, minRetest), maxRetest)
+		doubled := max(2*i.pause, minRetest)
+		i.pause = min(doubled, maxRetest)
 		return true
 	}
 	i.pause = 0

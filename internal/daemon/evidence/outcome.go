@@ -64,11 +64,16 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 		abandoned.add(r.abandoned)
 		out.Completed = later(out.Completed, r.completed)
 		out.Full = out.Full && r.full
-		works = works || (f.count == 0 && now.Sub(later(r.completed, r.closed)) < memory)
+		lastSuccess := later(r.completed, r.closed)
+		if f.count == 0 && now.Sub(lastSuccess) < memory {
+			works = true
+		}
 	}
+
 	if s.alarming(all, now) && !works {
 		out.Failed = all.count
-		out.Outage = s.alarming(certain, now) && out.Symptom != Undelivered && !s.inUse(now)
+		mayGetAnswers := out.Symptom == Undelivered || s.inUse(now)
+		out.Outage = s.alarming(certain, now) && !mayGetAnswers
 	}
 	if out.Failed == 0 || (out.Outage && !out.Symptom.certain()) {
 		out.Symptom = Unanswered
@@ -131,22 +136,25 @@ func (s *service) inUse(now time.Time) bool {
 // for a sample to show the connections of a small service.
 func (s *service) failuresOf(r *server, now time.Time, whole bool) (failures, Symptom) {
 	waiting := r.waiting
-	counted := failures{int(r.syns.conns), r.syns.first, r.syns.last}
-	if !whole && r.syns.repeats() && counted.count > waiting.count && counted.last.After(counted.first) {
+	counted := failures{count: int(r.syns.conns), first: r.syns.first, last: r.syns.last}
+	countersShowMore := counted.count > waiting.count && counted.last.After(counted.first)
+	if !whole && r.syns.repeats() && countersShowMore {
 		waiting = counted
 	}
 	// The counters lag, so they may show the answers to earlier clients at the first attempt.
-	answers := r.answered.After(waiting.last.Add(-patience)) && r.answered.After(waiting.first.Add(patience/2))
+	answeredAfterLag := r.answered.After(waiting.first.Add(patience / 2))
+	answeredLately := r.answered.After(waiting.last.Add(-patience))
+	keepsRefusing := r.refused.last.After(r.refused.first) // a restart takes only a moment
 	switch {
 	case s.Protocol == ipvsctl.UDP && (s.Replies || s.replied):
 		return r.unreplied, Unreplied
-	case r.refused.count > waiting.count && r.refused.last.After(r.refused.first): // a restart takes only a moment
+	case r.refused.count > waiting.count && keepsRefusing:
 		return r.refused, Refused
 	case waiting.count == 0 && !s.Tested:
 		return r.abandoned, Abandoned
 	case s.inUse(now):
 		return waiting, OnlyNew
-	case answers:
+	case answeredLately && answeredAfterLag:
 		return waiting, Undelivered
 	}
 	return waiting, Unanswered

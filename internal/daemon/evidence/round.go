@@ -54,7 +54,7 @@ func (n *round) record(services map[ipvsctl.ServiceKey]*service) {
 	deaf := n.deaf()
 	for _, s := range services {
 		s.deaf = deaf[s]
-		s.resets.add(failures{n.resets[s], n.now, n.now})
+		s.resets.add(failuresAt(n.now, n.resets[s]))
 		if n.complete[s] {
 			s.resets = failures{}
 		}
@@ -68,7 +68,9 @@ func (n *round) record(services map[ipvsctl.ServiceKey]*service) {
 	for _, s := range services {
 		for _, r := range s.servers {
 			// A sample that ends early, as on a busy machine, does not refute a larger one.
-			if n.whole || waiting[r].count >= r.waiting.count || n.now.Sub(r.waiting.last) > memory {
+			refutes := n.whole || waiting[r].count >= r.waiting.count
+			outdated := n.now.Sub(r.waiting.last) > memory
+			if refutes || outdated {
 				r.waiting = waiting[r]
 			}
 			r.abandoned = abandoned[r]
@@ -81,7 +83,8 @@ func (n *round) deaf() map[*service]map[netip.Addr]bool {
 	deaf := make(map[*service]map[netip.Addr]bool)
 	for _, a := range n.attempts {
 		overtaken := n.answered[a.server] && !a.since.Before(a.server.cleared)
-		if n.served[a.client] || (!overtaken && !a.service.deaf[a.client]) {
+		suspect := overtaken || a.service.deaf[a.client]
+		if n.served[a.client] || !suspect {
 			continue
 		}
 		if deaf[a.service] == nil {
@@ -99,7 +102,7 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 	abandoned = make(map[*server]failures)
 	count := func(all map[*server]failures, a attempt) {
 		f := all[a.server]
-		f.add(failures{1, a.since, a.since})
+		f.add(failuresAt(a.since, 1))
 		all[a.server] = f
 	}
 	tries := make(map[netip.Addr]int)
@@ -108,7 +111,8 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 	}
 	counted := make(map[netip.Addr]bool)
 	for _, a := range n.attempts {
-		if a.since.Before(a.server.cleared) || a.service.deaf[a.client] || counted[a.client] {
+		outdated := a.since.Before(a.server.cleared)
+		if outdated || a.service.deaf[a.client] || counted[a.client] {
 			continue
 		}
 		// The timer misses most clients that repeat their SYN only once, but the counters may show them.
@@ -118,8 +122,9 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 		unanswered := a.since.After(a.server.answered)
 		// The answers on open connections hide whether an attempt got one. But no ordinary scan tries so often.
 		insists := tries[a.client] >= manyTries && a.service.inUse(n.now)
+		timerShowsRepeat := a.renewed && (unanswered || insists)
 		switch {
-		case a.repeated || (a.renewed && (unanswered || insists)):
+		case a.repeated || timerShowsRepeat:
 			count(waiting, a)
 			// A part of the table may lack the few good connections beside a flood from one address.
 			counted[a.client] = !n.whole

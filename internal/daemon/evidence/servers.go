@@ -57,7 +57,8 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, entrances 
 			all = append(all, Mistake{Target: e.Target, Misdirected: true, Text: text})
 			continue
 		}
-		switch answered, misanswered := testSource(ctx, t, e.Untested); {
+		answered, misanswered := testSource(ctx, t, e.Untested)
+		switch {
 		case answered:
 			e.State = doctor.Open
 			e.What = fmt.Sprintf("a server answered at %s", e.Untested)
@@ -75,8 +76,9 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, entrances 
 }
 
 func trackerOf(c *config.Config, target string) config.Tracker {
+	hasTarget := func(t config.Tracker) bool { return t.Target() == target }
 	for _, v := range c.Blocks() {
-		if t, found := slicesx.Find(c.Trackers(v), func(t config.Tracker) bool { return t.Target() == target }); found {
+		if t, found := slicesx.Find(c.Trackers(v), hasTarget); found {
 			return t
 		}
 	}
@@ -108,7 +110,8 @@ func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort) (answ
 		_ = healthcheck.Once(ctx, []healthcheck.Target{target}, slog.New(slog.DiscardHandler), keep)
 		return result
 	}
-	switch ask(vip.Addr()).Reason {
+	atVIP := ask(vip.Addr())
+	switch atVIP.Reason {
 	case healthcheck.ReasonAnswered:
 		return true, false
 	case healthcheck.ReasonTimeout:

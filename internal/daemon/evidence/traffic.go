@@ -89,6 +89,11 @@ type failures struct {
 	first, last time.Time
 }
 
+// failuresAt returns a number of attempts that have failed at one time.
+func failuresAt(at time.Time, count int) failures {
+	return failures{count: count, first: at, last: at}
+}
+
 func (f *failures) add(other failures) {
 	if other.count == 0 {
 		return
@@ -109,17 +114,26 @@ func later(a, b time.Time) time.Time {
 
 // NeedsSample reports whether the connection table may show something new, given the present counters.
 func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) bool {
-	return t.flows.pending || slices.ContainsFunc(listeners, func(l Listener) bool {
+	if t.flows.pending {
+		return true
+	}
+	return slices.ContainsFunc(listeners, func(l Listener) bool {
 		live, _ := table.Find(l.Key)
-		return l.Protocol == ipvsctl.TCP && slices.ContainsFunc(live.Dests, func(d ipvsctl.LiveDest) bool {
-			if s := t.services[l.Key]; s != nil && s.servers[d.Key] != nil {
-				before := s.servers[d.Key].counters
-				packets := d.Stats.InPackets != before.inPackets
-				return packets || d.ActiveConns != before.active || d.InactiveConns > before.inactive
-			}
-			return d.Weight > 0
-		})
+		changed := func(d ipvsctl.LiveDest) bool { return t.hasChanged(l.Key, d) }
+		return l.Protocol == ipvsctl.TCP && slices.ContainsFunc(live.Dests, changed)
 	})
+}
+
+// hasChanged reports whether a real server has had traffic since the last reading, or has to be watched from now on.
+func (t *Traffic) hasChanged(key ipvsctl.ServiceKey, d ipvsctl.LiveDest) bool {
+	s := t.services[key]
+	if s == nil || s.servers[d.Key] == nil {
+		return d.Weight > 0
+	}
+	before := s.servers[d.Key].counters
+	gotPackets := d.Stats.InPackets != before.inPackets
+	connsChanged := d.ActiveConns != before.active || d.InactiveConns > before.inactive
+	return gotPackets || connsChanged
 }
 
 // Record adds a reading of the kernel, and returns the outcomes. The sample is nil if NeedsSample returned false.

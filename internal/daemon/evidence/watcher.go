@@ -61,31 +61,36 @@ func (w Watcher) Run(ctx context.Context) {
 		change()
 		w.Sink(report)
 	}
+
 	var traffic Traffic
+	readTraffic := func(_ *config.Config, listeners []Listener) time.Duration {
+		if len(listeners) > 0 || len(traffic.services) > 0 {
+			services, err := w.Read(ctx, &traffic, listeners)
+			publish(func() {
+				report.Services = services
+				report.Unread = err
+			})
+		}
+		// One slow reading may be a stall of the machine.
+		took := min(traffic.readTook[0], traffic.readTook[1])
+		return max(readEvery, readShare*took)
+	}
+
 	var entrances []Entrance
-	var both sync.WaitGroup
-	defer both.Wait()
-	both.Go(func() {
-		w.repeat(ctx, func(_ *config.Config, listeners []Listener) time.Duration {
-			if len(listeners)+len(traffic.services) > 0 {
-				services, err := w.Read(ctx, &traffic, listeners)
-				publish(func() {
-					report.Services = services
-					report.Unread = err
-				})
-			}
-			// One slow reading may be a stall of the machine.
-			return max(readEvery, readShare*min(traffic.readTook[0], traffic.readTook[1]))
-		})
-	})
-	w.repeat(ctx, func(c *config.Config, _ []Listener) time.Duration {
+	inspectHost := func(c *config.Config, _ []Listener) time.Duration {
 		now := time.Now()
-		before := len(entrances)
-		if entrances = age(now, entrances, w.Inspect(ctx, now, c)); before+len(entrances) > 0 {
+		before := entrances
+		entrances = age(now, before, w.Inspect(ctx, now, c))
+		if len(before) > 0 || len(entrances) > 0 {
 			publish(func() { report.Entrances = confirmed(entrances) })
 		}
 		return inspectEvery
-	})
+	}
+
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	reader.Go(func() { w.repeat(ctx, readTraffic) })
+	w.repeat(ctx, inspectHost)
 }
 
 // repeat calls a function with the present work until ctx ends. The function returns the pause before its next call.
@@ -94,7 +99,11 @@ func (w Watcher) repeat(ctx context.Context, do func(*config.Config, []Listener)
 	defer timer.Stop()
 	for {
 		c, listeners, err := w.Work(ctx)
-		if err != nil || alarm.Sleep(ctx, timer, do(c, listeners)) != nil {
+		if err != nil {
+			return
+		}
+		pause := do(c, listeners)
+		if err := alarm.Sleep(ctx, timer, pause); err != nil {
 			return
 		}
 	}
@@ -109,8 +118,11 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 	ctx, cancel := context.WithTimeout(ctx, kernelTimeout)
 	defer cancel()
 	began := time.Now()
-	table, err := k.Services(ctx, slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key }))
-	t.readTook = [2]time.Duration{t.readTook[1], min(time.Since(began), kernelTimeout)}
+	keys := slicesx.Map(listeners, func(l Listener) ipvsctl.ServiceKey { return l.Key })
+	table, err := k.Services(ctx, keys)
+	t.readTook[0] = t.readTook[1]
+	t.readTook[1] = min(time.Since(began), kernelTimeout)
+
 	var sample *Sample
 	if err == nil && t.NeedsSample(listeners, table) {
 		sample, err = k.sample(ctx)
