@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -22,7 +21,9 @@ import (
 // Failback implements api.Backend. This node hands over the routers that prefer another node. It takes
 // back the routers that prefer this node, if it has handed them over on request.
 func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
-	return p.carryOut(ctx, journal.Event{Subject: "failback", To: "done"}, false, func(s *Snapshot) (plan, error) {
+	const force = false
+	success := journal.Event{Subject: "failback", To: "done"}
+	return p.carryOut(ctx, success, force, func(s *Snapshot) (plan, error) {
 		return s.misplacedRouters(), nil
 	})
 }
@@ -38,7 +39,7 @@ func (s *Snapshot) preferredNode(v config.VRRP) string {
 
 // misplacedRouters returns what a failback moves.
 func (s *Snapshot) misplacedRouters() (p plan) {
-	j := s.judge(false)
+	j := s.judge()
 	for _, v := range s.Routers {
 		role := s.Roles[v.Name]
 		preferred := s.preferredNode(v)
@@ -51,12 +52,13 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 			if h.Problem == "" {
 				p.give = append(p.give, v)
 			}
-		case preferred != s.Config.Node || role.State.Holds():
+		case preferred != s.Config.Node || role.State.Holds(): // this node has nothing to move
 		case s.failure(v) != "":
 			h.Problem = "this node cannot take it now: " + s.failure(v) +
 				" (remedy: mend the cause, then run haldir reload)"
 		case role.Ceded:
-			if h = j.taking(v); h.Problem == "" {
+			h = j.taking(v)
+			if h.Problem == "" {
 				p.take = append(p.take, v)
 			}
 		default:
@@ -89,7 +91,11 @@ func (s *Snapshot) whyOutranked(v config.VRRP, other string) string {
 	ours := s.Priorities[v.Name].Priority
 	for _, p := range s.Alive() {
 		theirs, found := slicesx.Find(p.Routers, func(r peer.Router) bool { return r.Name == v.Name })
-		if found && p.Node == other && theirs.Priority < min(v.Priorities.For(other), ours) {
+		if !found || p.Node != other {
+			continue
+		}
+		reduced := theirs.Priority < v.Priorities.For(other)
+		if reduced && theirs.Priority < ours {
 			return fmt.Sprintf("%s has priority %d now, and this node %d", other, theirs.Priority, ours)
 		}
 	}
@@ -118,10 +124,13 @@ func (p *Procedures) reclaim(
 	for _, v := range routers {
 		timeout = max(timeout, vrrp.HandoverBound(v.Interval)+v.PreemptDelay)
 	}
-	exclusive := func(r resource.Report) bool { return r.Exclusive }
-	if slices.ContainsFunc(slices.Collect(maps.Values(resources)), exclusive) {
-		timeout += desired.MoveTimeout + slack // the master stops them first
+	for _, r := range resources {
+		if r.Exclusive {
+			timeout += desired.MoveTimeout + slack // the master stops its exclusive resources first
+			break
+		}
 	}
+
 	if err := p.node.Reclaim(ctx, namesOf(routers)); err != nil {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}
@@ -129,14 +138,14 @@ func (p *Procedures) reclaim(
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}
-	s, err := p.awaitResources(ctx, slicesx.Filter(routers, func(v config.VRRP) bool {
-		return !taken[v.Name].IsZero()
-	}))
+	isTaken := func(v config.VRRP) bool { return !taken[v.Name].IsZero() }
+	s, err := p.awaitResources(ctx, slicesx.Filter(routers, isTaken))
 	if err != nil {
 		return nil, err
 	}
+
 	return slicesx.Map(routers, func(v config.VRRP) api.Handover {
-		if at, over := taken[v.Name]; over {
+		if at, ok := taken[v.Name]; ok {
 			return api.Handover{Router: v.Name, Taken: true, Took: api.Of(at.Sub(began)), Problem: s.missingResource(v)}
 		}
 		late := fmt.Sprintf("this node did not become master within %v: run haldir failback on the master", timeout)
@@ -150,17 +159,19 @@ func (p *Procedures) awaitResources(ctx context.Context, routers []config.VRRP) 
 	limited, cancel := context.WithTimeout(ctx, desired.MoveTimeout)
 	defer cancel()
 	_, _ = p.await(limited, func(s Snapshot) bool {
-		return !slices.ContainsFunc(s.MovingWith(routers...), func(name string) bool {
-			r, has := s.Resources[name]
+		arriving := func(block string) bool {
+			r, has := s.Resources[block]
 			return has && !r.Settled && r.Failure == ""
-		})
+		}
+		return !slices.ContainsFunc(s.MovingWith(routers...), arriving)
 	})
 	return p.node.Snapshot(ctx)
 }
 
 // missingResource returns which resource the master of a router lacks; empty if it has all.
 func (s *Snapshot) missingResource(v config.VRRP) string {
-	switch r, has := s.Resources[config.Block(v.Name)]; {
+	r, has := s.Resources[config.Block(v.Name)]
+	switch {
 	case r.Failure != "":
 		return "this node is master, but " + r.Failure
 	case has && !r.Settled:

@@ -24,7 +24,7 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 	force := request.Force || request.Shutdown
 	return p.carryOut(ctx, success, force, func(s *Snapshot) (plan, error) {
 		masters, refused, err := s.mastersToHandOver(request.Routers)
-		ready, problems := s.judge(force).withSuccessor(masters)
+		ready, problems := s.judgeWith(force).withSuccessor(masters)
 		if force {
 			p.WarnOfLosses(*s, ready)
 		}
@@ -61,6 +61,7 @@ func (p *Procedures) carryOut(
 	if err != nil {
 		return result, err
 	}
+
 	plan, err := choose(&s)
 	result.Refused = plan.refused
 	if err != nil || plan.refused != "" {
@@ -75,6 +76,7 @@ func (p *Procedures) carryOut(
 	}
 	result.Handovers = append(result.Handovers, slices.Concat(plan.problems, given, taken)...)
 	result.Done = err == nil && allDone(result.Handovers)
+
 	switch {
 	case ctx.Err() != nil:
 		e.To = "interrupted" // the client did not wait for the result
@@ -104,7 +106,8 @@ func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error
 	}
 	for i, h := range results {
 		v := s.Router(h.Router)
-		results[i].AwaitsFailback = h.Problem == "" && v != nil && s.preferredNode(*v) == s.Config.Node
+		handedOver := h.Problem == "" && v != nil
+		results[i].AwaitsFailback = handedOver && s.preferredNode(*v) == s.Config.Node
 	}
 	return results, nil
 }

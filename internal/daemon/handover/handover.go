@@ -66,6 +66,7 @@ func (p *Procedures) resign(
 	if len(routers) == 0 {
 		return problems, nil, nil
 	}
+
 	began := time.Now()
 	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
@@ -75,12 +76,14 @@ func (p *Procedures) resign(
 	if err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
+
 	results, lost, err = p.readBack(ctx, routers, last.Roles, began)
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading back the handover: %w", err)
 	}
 	for i := range results {
-		results[i].Took = api.Of(ended[results[i].Router].Sub(began))
+		end := ended[results[i].Router]
+		results[i].Took = api.Of(end.Sub(began))
 	}
 	return append(problems, results...), lost, nil
 }
@@ -94,21 +97,20 @@ func (p *Procedures) leave(
 	if err != nil || len(s.Resources) == 0 {
 		return routers, nil, func() {}, err
 	}
-	l := resource.NewLeave(cause, s.Now)
+	leave := resource.NewLeave(cause, s.Now)
 	blocks := s.MovingWith(routers...)
-	if stay, err = p.node.Leave(ctx, blocks, l); err != nil {
+	if stay, err = p.node.Leave(ctx, blocks, leave); err != nil {
 		return nil, nil, func() {}, err
 	}
-	limited, cancel := context.WithDeadline(ctx, l.Deadline)
+
+	limited, cancel := context.WithDeadline(ctx, leave.Deadline)
 	defer cancel()
-	_, err = p.await(limited, func(s Snapshot) bool {
-		return !slices.ContainsFunc(blocks, func(name string) bool {
-			return s.Resources[name].Untaken+s.Resources[name].Unstopped != ""
-		})
-	})
-	if err == nil || ctx.Err() != nil || !l.Refusable() {
+	_, err = p.await(limited, func(s Snapshot) bool { return s.resourcesMoved(blocks) })
+	timedOut := err != nil && ctx.Err() == nil
+	if !timedOut || !leave.Refusable() {
 		return routers, nil, stay, ctx.Err()
 	}
+
 	if s, err = p.node.Snapshot(ctx); err != nil {
 		return nil, nil, stay, err
 	}
@@ -120,6 +122,16 @@ func (p *Procedures) leave(
 		}
 	}
 	return ready, problems, stay, nil
+}
+
+// resourcesMoved reports whether the resources of all given blocks have moved away.
+func (s *Snapshot) resourcesMoved(blocks []string) bool {
+	for _, name := range blocks {
+		if r := s.Resources[name]; r.Untaken != "" || r.Unstopped != "" {
+			return false
+		}
+	}
+	return true
 }
 
 // whyStays returns what keeps a router here after the deadline of its leave; empty if nothing does. A master of last
@@ -142,7 +154,8 @@ func hasEnded(r desired.Role, began time.Time) bool {
 		return r.Since.After(began) // a mastership from the same instant is the one that is being handed over
 	}
 	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
-	return !r.Since.Before(began) && r.State != vrrp.Leaving && !releasing
+	underway := r.State == vrrp.Leaving || releasing
+	return !r.Since.Before(began) && !underway
 }
 
 // readBack reads the result of a handover from the speaker, the host and the network. The result lost is that of
@@ -160,7 +173,8 @@ func (p *Procedures) readBack(
 		role := roles[v.Name]
 		h := api.Handover{Router: v.Name, Problem: whyNotHandedOver(v, role, addresses)}
 		for _, r := range state.Routers {
-			if r.Name == v.Name && r.Heard != nil && r.Heard.From == role.Master {
+			heardSuccessor := r.Heard != nil && r.Heard.From == role.Master
+			if r.Name == v.Name && heardSuccessor {
 				h.Node = s.nodeAt(v, role.Master)
 				h.To = status.AddressText(role.Master)
 				h.Priority = r.Heard.Priority

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/node"
 	"github.com/haldir-lb/haldir/internal/daemon/pair"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -58,7 +56,7 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 	if request.On {
 		return p.maintenanceOn(ctx, request)
 	}
-	p.room.callOff()
+	p.pending.callOff()
 	release, err := p.TakeTurn(ctx)
 	if err != nil {
 		return api.MaintenanceResult{}, err
@@ -85,15 +83,16 @@ func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
 	if s, err = p.awaitChecks(ctx, s); err != nil {
 		return nil, err
 	}
-	return s.judge(false).rejoining(), nil
+	return s.judge().rejoining(), nil
 }
 
 // awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched
 // off before.
 func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, release func(), err error) {
-	ctx, leave := p.room.enter(ctx)
+	ctx, leave := p.pending.enter(ctx)
 	defer leave()
-	if release, err = p.TakeTurn(ctx); err == nil {
+	release, err = p.TakeTurn(ctx)
+	if err == nil {
 		s, err = p.awaitElection(ctx, force)
 		if err == nil && !force && slices.ContainsFunc(s.Routers, s.IsMaster) {
 			s, err = p.awaitChecks(ctx, s)
@@ -111,11 +110,13 @@ func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, re
 // EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a
 // failed or refused attempt is repeated.
 func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
-	if m == nil || !node.Reached(m.Until, now) || p.Busy() {
+	overdue := m != nil && node.Reached(m.Until, now)
+	if !overdue || p.Busy() {
 		return
 	}
 	p.env.Go(func() {
-		result, err := p.Maintenance(p.env.As("haldir, because its time is over"), api.MaintenanceRequest{})
+		ctx := p.env.As("haldir, because its time is over")
+		result, err := p.Maintenance(ctx, api.MaintenanceRequest{On: false})
 		if err != nil {
 			p.env.Log.Error("cannot end the maintenance; retrying", "error", err)
 		} else if result.Refused != "" {
@@ -143,13 +144,15 @@ func (p *Procedures) maintenanceOn(
 	if s.Maintenance != nil {
 		next.Since = s.Maintenance.Since // only the reason and the end change
 	}
+
 	careful := !request.Force && s.Maintenance == nil
 	var masters []config.VRRP
 	if careful && slices.ContainsFunc(s.Routers, s.IsMaster) {
-		if masters, result.Refused, _ = s.mastersToHandOver(nil); result.Refused != "" {
+		masters, result.Refused, _ = s.mastersToHandOver(nil)
+		if result.Refused != "" {
 			return result, nil
 		}
-		if _, problems := s.judge(false).withSuccessor(masters); len(problems) > 0 {
+		if _, problems := s.judge().withSuccessor(masters); len(problems) > 0 {
 			return refuse(result, problems), nil
 		}
 	}
@@ -159,6 +162,7 @@ func (p *Procedures) maintenanceOn(
 	if problems := s.withoutServer(); careful && len(problems) > 0 {
 		return refuse(result, problems), nil
 	}
+
 	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)
 	if err != nil {
 		return result, fmt.Errorf("nothing was changed: %w", err)
@@ -171,12 +175,14 @@ func (p *Procedures) maintenanceOn(
 		// The other node may have entered maintenance as well, and handed over to this one.
 		regained, err = p.masterAgain(ctx)
 	}
-	if err == nil && (!allDone(result.Handovers) || len(regained) > 0) {
+	if err != nil {
+		discardErr := file.Discard()
+		return result, fmt.Errorf("not in maintenance: %w", errors.Join(err, discardErr))
+	}
+	if !allDone(result.Handovers) || len(regained) > 0 {
 		return refuse(result, regained), file.Discard()
 	}
-	if err != nil {
-		return result, fmt.Errorf("not in maintenance: %w", errors.Join(err, file.Discard()))
-	}
+
 	if err := file.Commit(); err != nil {
 		return result, fmt.Errorf("not in maintenance: %w", err)
 	}
@@ -222,6 +228,8 @@ const (
 	// shortFailure is how long awaitElection waits for a failed link to come back. After that this node
 	// cannot become master, so it is not needed.
 	shortFailure = 3 * time.Second
+	// silentIntervals is after how many advert intervals without an advert a master counts as silent.
+	silentIntervals = 4
 )
 
 // awaitElection returns the state of the node once the elections are over, or at once if force is set. Just after a
@@ -261,7 +269,7 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 	}
 	s.Masters = nil
 	for _, r := range state.Routers {
-		if r.Heard != nil && r.Heard.Age <= 4*r.Heard.Interval {
+		if r.Heard != nil && r.Heard.Age <= silentIntervals*r.Heard.Interval {
 			s.Masters = append(s.Masters, r.Heard.From)
 		}
 	}
@@ -272,7 +280,8 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 // snapshot. That is so just after a tracker has come up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
 	free := func(router string) bool { return s.Roles[router].State == vrrp.Init && s.Barred(router) == "" }
-	if !slices.ContainsFunc(s.Own, func(r vrrp.RouterConfig) bool { return free(r.Name) }) {
+	mayJoin := func(r vrrp.RouterConfig) bool { return free(r.Name) }
+	if !slices.ContainsFunc(s.Own, mayJoin) {
 		return false, nil
 	}
 	state, err := p.node.SpeakerState(ctx)
@@ -285,27 +294,31 @@ func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error)
 
 // electing reports whether this node might still win an ongoing election of a virtual router.
 func (s *Snapshot) electing() bool {
-	return s.Maintenance == nil && slices.ContainsFunc(s.Own, func(r vrrp.RouterConfig) bool {
-		role := s.Roles[r.Name]
-		if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonWaiting {
-			return !s.servedElsewhere(r.Name)
-		}
-		if role.State == vrrp.Init {
-			return s.Barred(r.Name) == "" && s.Now.Sub(role.Since) < shortFailure
-		}
-		if role.State != vrrp.Backup || role.Master.IsValid() {
-			return false
-		}
-		end := role.ElectionEnd(s.InForce(r.Name))
-		started := role.Reason == vrrp.ReasonStart || role.Reason == vrrp.ReasonEligible
-		if started && s.elsewhere(r.Name, func(on pair.On, _ pair.Standing) bool { return on.Master }) {
-			return false // this node would only preempt that master
-		}
-		if len(s.Peers) > 0 && !s.servedElsewhere(r.Name) {
-			end = end.Add(shortFailure) // on a busy host, the result of the election arrives late
-		}
-		return s.Now.Before(end)
-	})
+	return s.Maintenance == nil && slices.ContainsFunc(s.Own, s.mightWin)
+}
+
+// mightWin reports whether the election of one virtual router is ongoing, and this node might still win it.
+func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
+	role := s.Roles[r.Name]
+	if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonWaiting {
+		return !s.servedElsewhere(r.Name)
+	}
+	if role.State == vrrp.Init {
+		return s.Barred(r.Name) == "" && s.Now.Sub(role.Since) < shortFailure
+	}
+	if role.State != vrrp.Backup || role.Master.IsValid() {
+		return false
+	}
+	end := role.ElectionEnd(s.InForce(r.Name))
+	started := role.Reason == vrrp.ReasonStart || role.Reason == vrrp.ReasonEligible
+	isMaster := func(on pair.On, _ pair.Standing) bool { return on.Master }
+	if started && s.elsewhere(r.Name, isMaster) {
+		return false // this node would only preempt that master
+	}
+	if len(s.Peers) > 0 && !s.servedElsewhere(r.Name) {
+		end = end.Add(shortFailure) // on a busy host, the result of the election arrives late
+	}
+	return s.Now.Before(end)
 }
 
 // withoutServer returns the virtual routers from which only a tracker keeps this node, while no other node is known
@@ -313,7 +326,8 @@ func (s *Snapshot) electing() bool {
 func (s *Snapshot) withoutServer() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
-		if role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker && !s.servedElsewhere(r.Name) {
+		barredByTracker := role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker
+		if barredByTracker && !s.servedElsewhere(r.Name) {
 			problems = append(problems, api.Handover{
 				Router:  r.Name,
 				Problem: "no other node is known to be able to serve",
@@ -341,7 +355,10 @@ func (s *Snapshot) elsewhere(router string, holds func(pair.On, pair.Standing) b
 	r := facts.Router(router)
 	return slices.ContainsFunc(r.On, func(on pair.On) bool {
 		alive := slices.ContainsFunc(s.Alive(), func(p peer.Peer) bool { return p.Node == on.Node })
-		return alive && on.Node != s.Config.Node && !on.Leaving && holds(on, facts.Standing(r, on))
+		if !alive || on.Node == s.Config.Node || on.Leaving {
+			return false
+		}
+		return holds(on, facts.Standing(r, on))
 	})
 }
 
@@ -364,8 +381,12 @@ func (p *Procedures) awaitMaintenance(
 	defer cancel()
 	began := time.Now()
 	s, err := p.awaitRoles(limited, func(s Snapshot) bool {
-		takesPart := func(r desired.Role) bool { return r.State != vrrp.Init || r.Holds() }
-		return !slices.ContainsFunc(slices.Collect(maps.Values(s.Roles)), takesPart)
+		for _, role := range s.Roles {
+			if role.State != vrrp.Init || role.Holds() {
+				return false
+			}
+		}
+		return true
 	})
 	if err != nil {
 		return nil, fmt.Errorf("in maintenance from now on, "+
@@ -377,12 +398,15 @@ func (p *Procedures) awaitMaintenance(
 	}
 	result.Done = true
 	for _, r := range state.Routers {
-		result.Done = result.Done && r.State == vrrp.Init && r.Ineligible != ""
+		excluded := r.State == vrrp.Init && r.Ineligible != ""
+		result.Done = result.Done && excluded
 		if role := s.Roles[r.Name]; role.Reason == vrrp.ReasonHandoverTimeout && role.Since.After(began) {
 			orphaned = append(orphaned, api.Handover{Router: r.Name, Problem: "no other node took over"})
 		}
 	}
-	if result.Anycast = anycastAddresses(s.Config); len(result.Anycast) == 0 {
+
+	result.Anycast = anycastAddresses(s.Config)
+	if len(result.Anycast) == 0 {
 		return orphaned, nil
 	}
 	result.NoRouters = len(s.Own) == 0
@@ -390,11 +414,12 @@ func (p *Procedures) awaitMaintenance(
 	if err != nil {
 		return nil, fmt.Errorf("reading back the maintenance: %w", err)
 	}
-	result.Done = result.Done && !slices.ContainsFunc(present, func(a netif.PresentAddress) bool {
+	isAnycast := func(a netif.PresentAddress) bool {
 		return slices.ContainsFunc(s.Config.Anycast, func(b config.Anycast) bool {
 			return b.Interface == a.Interface && slices.Contains(b.Addresses, a.Prefix.Addr())
 		})
-	})
+	}
+	result.Done = result.Done && !slices.ContainsFunc(present, isAnycast)
 	return orphaned, nil
 }
 

@@ -27,7 +27,8 @@ var maintenanceUnknown = problems.Kind{
 // answer, this node joins the election: a pair must not lose its last master to a slow disk.
 func (p *Procedures) LoadMaintenance() *api.Maintenance {
 	path := p.state.Path(MaintenanceFile)
-	m, err := statefile.Within(p.state.Timeout(), func() (*api.Maintenance, error) { return readMaintenance(path) })
+	read := func() (*api.Maintenance, error) { return readMaintenance(path) }
+	m, err := statefile.Within(p.state.Timeout(), read)
 	p.state.NoteRead(err)
 	if errors.Is(err, statefile.ErrStuck) {
 		err = fmt.Errorf("%s cannot be read: %w", path, err)

@@ -37,7 +37,8 @@ func (s *Snapshot) whereToHandOver(routers []config.VRRP) string {
 	for _, v := range routers {
 		role := s.Roles[v.Name]
 		if role.State == vrrp.Backup && role.Master.IsValid() {
-			masters = slicesx.Include(masters, cmp.Or(s.nodeAt(v, role.Master), status.AddressText(role.Master)))
+			name := cmp.Or(s.nodeAt(v, role.Master), status.AddressText(role.Master))
+			masters = slicesx.Include(masters, name)
 		}
 	}
 	if len(masters) == 0 {

@@ -72,12 +72,12 @@ type Snapshot struct {
 
 // Procedures moves the roles of one node. It is safe for concurrent use.
 type Procedures struct {
-	node  Node
-	host  Host
-	env   node.Env
-	state *statefile.Folder
-	turn  syncx.Turn
-	room  pendingRequests
+	node    Node
+	host    Host
+	env     node.Env
+	state   *statefile.Folder
+	turn    syncx.Turn
+	pending pendingRequests
 }
 
 // New returns the procedures of a node. The folder state outlives a reboot.

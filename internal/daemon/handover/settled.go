@@ -18,13 +18,14 @@ const settledAfter = time.Second
 // awaitSettled waits until another node has been backup of each router for long enough. If the roles of all other nodes
 // keep changing, awaitSettled gives up after a while, and the handover itself shows whether they can take over.
 func (p *Procedures) awaitSettled(ctx context.Context, routers []config.VRRP) error {
-	for until := time.Now().Add(3 * settledAfter); ; {
+	deadline := time.Now().Add(3 * settledAfter)
+	for {
 		s, err := p.node.Snapshot(ctx)
 		left := time.Duration(0)
 		for _, name := range namesOf(routers) {
 			left = max(left, untilSettled(s.Now, name, s.Peers))
 		}
-		if err != nil || left == 0 || s.Now.After(until) {
+		if err != nil || left == 0 || s.Now.After(deadline) {
 			return err
 		}
 		if err := syncx.Sleep(ctx, min(left, settledAfter)); err != nil {
@@ -45,8 +46,10 @@ func untilSettled(now time.Time, router string, others []peer.Peer) (left time.D
 			continue
 		}
 		backupFor := time.Duration(p.Routers[i].For)*time.Millisecond + now.Sub(p.At)
-		if needs := max(0, settledAfter-backupFor); !found || needs < left {
-			found, left = true, needs
+		needs := max(0, settledAfter-backupFor)
+		if !found || needs < left {
+			found = true
+			left = needs
 		}
 	}
 	return left

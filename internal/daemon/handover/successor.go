@@ -29,7 +29,11 @@ type judge struct {
 	wary  bool // it does not tolerate silence, although an attempt might succeed
 }
 
-func (s *Snapshot) judge(force bool) judge {
+// judge returns a judge for a step that is not forced.
+func (s *Snapshot) judge() judge { return judge{Snapshot: s, facts: s.Pair.Facts()} }
+
+// judgeWith returns a judge for a step that may be forced.
+func (s *Snapshot) judgeWith(force bool) judge {
 	return judge{Snapshot: s, facts: s.Pair.Facts(), force: force}
 }
 
@@ -59,10 +63,11 @@ func (j judge) giving(v config.VRRP, nodes ...string) api.Handover {
 	remedy := ""
 	for _, name := range nodes {
 		objections := j.ofGroup(v, func(r pair.Router) pair.Standing {
-			if j.wary && j.facts.Standing(r, r.At(name)).Has(hindrance.Silent) {
+			candidate := r.At(name)
+			if j.wary && j.facts.Standing(r, candidate).Has(hindrance.Silent) {
 				return pair.Standing{hindrance.Of(hindrance.Silent)}
 			}
-			return j.facts.Objections(r, r.At(j.Config.Node), r.At(name))
+			return j.facts.Objections(r, r.At(j.Config.Node), candidate)
 		})
 		if j.force {
 			objections = slices.DeleteFunc(objections, hindrance.Hindrance.Harms)
@@ -73,7 +78,8 @@ func (j judge) giving(v config.VRRP, nodes ...string) api.Handover {
 		if objections[0].Is(hindrance.NotLeader) {
 			remedy = " (remedy: change the leader in the program that chooses it, and the addresses follow)"
 		}
-		refusal.NeedsForce = refusal.NeedsForce || len(objections.Harms()) == len(objections)
+		onlyHarms := len(objections.Harms()) == len(objections)
+		refusal.NeedsForce = refusal.NeedsForce || onlyHarms
 		all = append(all, fmt.Sprintf("%s cannot take it now: %s", name, verdict.Objection(objections[0])))
 	}
 	refusal.Problem = strings.Join(all, "; ") + remedy
@@ -129,31 +135,38 @@ func (j judge) rejoining() (problems []api.Handover) {
 // checking reports whether a node that could take a router over has yet to check real servers that the master has
 // checked.
 func (j judge) checking() bool {
-	return slices.ContainsFunc(j.facts.Routers, func(r pair.Router) bool {
+	for _, r := range j.facts.Routers {
 		master, served := r.Master()
-		return served && slices.ContainsFunc(r.On, func(on pair.On) bool {
-			joins := on.Can || (on.Node == j.Config.Node && on.Bar.Is(hindrance.Maintenance, hindrance.Stopped))
-			return joins && j.facts.Losses(r, master, on).Has(hindrance.Unchecked)
-		})
-	})
+		if !served {
+			continue
+		}
+		for _, on := range r.On {
+			rejoins := on.Node == j.Config.Node && on.Bar.Is(hindrance.Maintenance, hindrance.Stopped)
+			isCandidate := on.Can || rejoins
+			if isCandidate && j.facts.Losses(r, master, on).Has(hindrance.Unchecked) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // awaitChecks returns the state of the node once all candidates have checked their real servers, or after
 // checksTimeout.
 func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, error) {
-	if !s.judge(false).checking() {
+	if !s.judge().checking() {
 		return s, nil
 	}
 	limited, cancel := context.WithTimeout(ctx, checksTimeout)
 	defer cancel()
-	_, _ = p.await(limited, func(s Snapshot) bool { return s.Stopping || !s.judge(false).checking() })
+	_, _ = p.await(limited, func(s Snapshot) bool { return s.Stopping || !s.judge().checking() })
 	return p.running(ctx)
 }
 
 // WarnOfLosses logs a warning for each router of this master that no other node can take over without loss. It is for a
 // step that goes ahead all the same, such as a stop.
 func (p *Procedures) WarnOfLosses(s Snapshot, routers []config.VRRP) {
-	j := s.judge(false)
+	j := s.judge()
 	j.wary = true
 	_, problems := j.withSuccessor(slicesx.Filter(routers, s.IsMaster))
 	var causes []string

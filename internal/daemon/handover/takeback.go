@@ -25,7 +25,8 @@ func (p *Procedures) unanswered(ctx context.Context, v config.VRRP) (address net
 	links, _ := p.host.Links(ctx) // without them, it asks on all interfaces
 	return slicesx.Find(v.Addresses, func(prefix netip.Prefix) bool {
 		ifname := v.InterfaceOf(prefix.Addr())
-		if slices.ContainsFunc(links, func(l netif.Link) bool { return l.Name == ifname && l.NoARP }) {
+		lacksARP := func(l netif.Link) bool { return l.Name == ifname && l.NoARP }
+		if slices.ContainsFunc(links, lacksARP) {
 			return false
 		}
 		who, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
@@ -49,7 +50,8 @@ func (s *Snapshot) canTakeBack(v config.VRRP, successor uint8) bool {
 	if slices.ContainsFunc(s.MovingWith(v), exclusive) {
 		return false // the successor may still be starting its units, and adds the address only afterwards
 	}
-	return s.Barred(v.Name) == "" && cmp.Or(s.Priorities[v.Name].Priority, v.Priority) > successor
+	priority := cmp.Or(s.Priorities[v.Name].Priority, v.Priority)
+	return s.Barred(v.Name) == "" && priority > successor
 }
 
 // successorOf returns the name of the successor, or else its address.
@@ -76,13 +78,14 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 	routers := slicesx.Filter(s.Routers, func(v config.VRRP) bool {
 		return slices.Contains(blocks, config.Block(v.Name))
 	})
-	var contest time.Duration
+	var untilYielded time.Duration
 	for i := range routers {
 		routers[i].PreemptDelay = 0
 		if !routers[i].Preempt {
-			contest = max(contest, yieldIntervals*routers[i].Interval)
+			untilYielded = max(untilYielded, yieldIntervals*routers[i].Interval)
 		}
 	}
+
 	relent, err := p.node.Insist(ctx, namesOf(routers))
 	if err != nil {
 		return fmt.Errorf("taking the addresses back: %w", err)
@@ -92,6 +95,7 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 	if err != nil {
 		return err
 	}
+
 	for i, back := range taken {
 		at := slices.IndexFunc(results, func(h api.Handover) bool { return h.Router == back.Router })
 		if at < 0 {
@@ -108,5 +112,5 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 			"(remedy: run haldir doctor on %s, and allow the address in its switch or hypervisor)",
 			successorOf(*h))
 	}
-	return syncx.Sleep(ctx, contest)
+	return syncx.Sleep(ctx, untilYielded)
 }
