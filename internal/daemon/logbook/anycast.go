@@ -33,7 +33,7 @@ func (b *Book) anycastTrackerLines(
 		for _, t := range block.Track {
 			f := states.Factor(c, block.Block(), t)
 			key := factorKey{block.Name, t.ID()}
-			b.factors[key] = (factor{status: f.Status})
+			b.factors[key] = factor{status: f.Status}
 			switch {
 			case f.Status == before[key].status, f.Status == track.Unknown:
 			case f.Status == track.Down:
@@ -59,9 +59,11 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 		if now.Failed {
 			level = slog.LevelWarn
 		}
-		failureIsNews := now.Failed != last.Failed && (now.State != node.Withdrawn || now.Failed)
+		withdrawnOnPurpose := now.State == node.Withdrawn && !now.Failed
+		failureIsNews := now.Failed != last.Failed && !withdrawnOnPurpose
+		unchanged := now.State == last.State && !failureIsNews
 		switch {
-		case now.State == node.Starting, now.State == last.State && !failureIsNews:
+		case now.State == node.Starting, unchanged:
 			continue
 		case now.State == node.Withdrawn && last.State == node.Offered:
 			message = "withdrew from the routers"
@@ -72,6 +74,7 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 		}
 		lines = append(lines, aboutAnycast(block, level, message, "", now.Why))
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.offers)) {
 		if !v.Config.IsAnycast(name) {
 			last := b.offers[name]

@@ -18,15 +18,16 @@ import (
 func (b *Book) Check(p *desired.Probes, v healthcheck.Verdict) {
 	level := slog.LevelInfo
 	message := "health of a real server is unknown"
-	switch reach := p.Reached[v.ID]; {
+	atVIP := p.Reached[v.ID]
+	switch {
 	case p.Tracked[v.ID]:
 		return
-	case reach && desired.Answers(v) == healthcheck.Down:
+	case atVIP && desired.Answers(v) == healthcheck.Down:
 		level = slog.LevelWarn
 		message = "real server does not answer at the virtual address"
-	case reach && v.Status == healthcheck.Up:
+	case atVIP && v.Status == healthcheck.Up:
 		message = "real server answers at the virtual address"
-	case reach:
+	case atVIP:
 		message = "unknown whether a real server answers at the virtual address"
 	case v.Status == healthcheck.Down:
 		level = slog.LevelWarn
@@ -57,7 +58,8 @@ func (b *Book) checkLines(v node.View) []line {
 	}
 	for i := range lines {
 		for _, service := range lines[i].services {
-			lines[i].addresses = append(lines[i].addresses, slicesx.Map(listens[service], netip.AddrPort.String)...)
+			addresses := slicesx.Map(listens[service], netip.AddrPort.String)
+			lines[i].addresses = append(lines[i].addresses, addresses...)
 		}
 	}
 	return lines
@@ -107,7 +109,8 @@ type factor struct {
 // Trackers records the states from which the present priorities were derived. The map lacks has what the host lacks,
 // by router.
 func (b *Book) Trackers(states desired.TrackerStates, lacks map[string]string) {
-	b.states, b.lacks = &states, lacks
+	b.states = &states
+	b.lacks = lacks
 }
 
 // trackerLines reports the trackers that have changed, and renews the failures.
@@ -134,7 +137,7 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			f := states.Factor(v.Config, *router, t)
 			key := factorKey{router.Name, t.ID()}
 			last := before[key]
-			now := factor{f.Status, f.Follows, f.Number}
+			now := factor{status: f.Status, follows: f.Follows, number: f.Number}
 			cause := ""
 			if f.Status == track.Down && !f.Follows {
 				cause = downCause(t, states)
@@ -155,6 +158,7 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 				report(slog.LevelInfo, "tracker is up", f.Name, "")
 			}
 		}
+
 		key := factorKey{router: router.Name}
 		_, lacked := before[key]
 		if what := b.lacks[router.Name]; what != "" {

@@ -58,7 +58,11 @@ func (b *Book) Next() time.Time { return b.due }
 func (b *Book) Advance(v node.View) {
 	pools := b.pools
 	b.pools = nil
-	b.write(v, slices.Concat(b.checkLines(v), pools, b.trackerLines(v), b.transitionLines(v), b.offerLines(v)))
+	checks := b.checkLines(v)
+	trackers := b.trackerLines(v) // renews the failures, which explain the transitions
+	transitions := b.transitionLines(v)
+	offers := b.offerLines(v)
+	b.write(v, slices.Concat(checks, pools, trackers, transitions, offers))
 }
 
 // sentence is what a line reports, apart from the routers that it concerns.
@@ -108,6 +112,7 @@ func (b *Book) write(v node.View, lines []line) {
 		j.services = append(j.services, l.services...)
 		j.addresses = append(j.addresses, l.addresses...)
 	}
+
 	for _, l := range joined {
 		var attrs []slog.Attr
 		subject := []attr{

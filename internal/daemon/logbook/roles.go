@@ -32,7 +32,7 @@ type transition struct {
 
 // Transition records that a router has changed its state.
 func (b *Book) Transition(t vrrp.Transition, before desired.Role, now time.Time) {
-	b.transitions = append(b.transitions, transition{t, before, now})
+	b.transitions = append(b.transitions, transition{Transition: t, before: before, seen: now})
 }
 
 // transitionLines explains the recorded transitions, and keeps those whose cause is not known yet.
@@ -59,7 +59,8 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 			known := false
 			s, known = o.becameMaster(t)
 			stillMaster := !v.Stopping && v.Roles[t.Router].State == vrrp.Master
-			if !known && v.Now.Before(deadline) && stillMaster {
+			mayWait := stillMaster && v.Now.Before(deadline)
+			if !known && mayWait {
 				b.transitions = append(b.transitions, t)
 				b.due = desired.Earlier(b.due, deadline)
 				continue
@@ -120,7 +121,8 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 	case vrrp.ReasonTracker:
 		return cmp.Or(failure, priority.Why, string(reason)), true
 	case vrrp.ReasonGroupFault:
-		return cmp.Or(failure, desired.Bar(v.Config, router, v.Roles, priority).String(), string(reason)), true
+		bar := desired.Bar(v.Config, router, v.Roles, priority)
+		return cmp.Or(failure, bar.String(), string(reason)), true
 	case vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress:
 		return cmp.Or(failure, phrase.Join(string(reason), priority.Why)), failure != ""
 	case vrrp.ReasonHandover: // a master with units or with addresses of a cloud hands over instead of being preempted
@@ -133,7 +135,8 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 
 // leaderOf returns the member of a sync group that has caused the transition of the others, and its reason.
 func leaderOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.Reason) {
-	for _, name := range v.ByGroup[v.InForce(router).Group] {
+	group := v.InForce(router).Group
+	for _, name := range v.ByGroup[group] {
 		if role := v.Roles[name]; role.State == v.Roles[router].State && role.Reason != reason {
 			return name, role.Reason
 		}
@@ -163,22 +166,31 @@ func (o *others) router(p *peer.Peer, name string) peer.Router {
 
 // find returns the newest message of the node that is or was master of a router, or nil. The source address of its
 // adverts may be unknown, or differ from that of its messages.
-func (o *others) find(router string, source netip.Addr) (found *peer.Peer) {
-	for _, matches := range []func(*peer.Peer) bool{
-		func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") },
-		func(p *peer.Peer) bool {
-			r := o.router(p, router)
-			return holds(r) || r.Led > 0
-		},
-		func(p *peer.Peer) bool { return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node) },
-	} {
-		for i := range o.Peers {
-			if p := &o.Peers[i]; matches(p) && (found == nil || p.Last.After(found.Last)) {
-				found = p
-			}
+func (o *others) find(router string, source netip.Addr) *peer.Peer {
+	hasSource := func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") }
+	if p := o.newest(hasSource); p != nil {
+		return p
+	}
+	wasMaster := func(p *peer.Peer) bool {
+		r := o.router(p, router)
+		return holds(r) || r.Led > 0
+	}
+	if p := o.newest(wasMaster); p != nil {
+		return p
+	}
+	isOnlyPeer := func(p *peer.Peer) bool { return len(o.Nodes) == 2 && slices.Contains(o.Nodes, p.Node) }
+	return o.newest(isOnlyPeer)
+}
+
+// newest returns the newest message that matches, or nil.
+func (o *others) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
+	for i := range o.Peers {
+		p := &o.Peers[i]
+		if !matches(p) {
+			continue
 		}
-		if found != nil {
-			break
+		if found == nil || p.Last.After(found.Last) {
+			found = p
 		}
 	}
 	return found
@@ -212,21 +224,23 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 	if reason == vrrp.ReasonMasterDown && !source.IsValid() {
 		return say(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
 	}
+
 	source = cmp.Or(source, t.before.Master)
 	from := o.name(router, source)
 	cause := string(reason)
 	failed := false
 	known = true
-	switch p := o.find(router, source); {
+	p := o.find(router, source)
+	switch {
 	case reason == vrrp.ReasonMasterDown:
 		own := vrrp.RouterConfig{Version: o.InForce(router).Version, Priority: o.Priorities[router].Priority}
 		silence := own.MasterDownInterval(cmp.Or(t.before.Interval, t.MasterInterval))
 		cause = fmt.Sprintf("%s sent no advert for %v", from, silence.Round(time.Millisecond))
 		failed = true
-	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted:
+	case reason != vrrp.ReasonMasterResigned && reason != vrrp.ReasonPreempted: // the reason is the whole cause
 	case p == nil: // just after a start, the previous master may still be unknown
 		known = false
-	case p.Silent(t.seen):
+	case p.Silent(t.seen): // its last message is too old to explain the transition
 	case holds(o.router(p, router)) && p.Silent(o.Now): // as after a crash, when haldir cleanup resigns
 		from = p.Node
 		cause = p.Node + " stopped sending adverts and messages without a planned stop"
@@ -235,7 +249,8 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 		r := o.router(p, router)
 		from = p.Node
 		// A former leader waits for no successor.
-		known = !holds(r) && (p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader))
+		final := p.At.After(t.At) || r.Bar.Is(hindrance.NotLeader)
+		known = !holds(r) && final
 		cause, failed = o.reportedCause(p, router, reason)
 	}
 	if failed {
@@ -250,15 +265,18 @@ func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) 
 	block := o.InForce(router)
 	var down []string
 	for _, t := range o.Config.Trackers(*block) {
-		if n, found := slicesx.Find(p.NotUp, func(n peer.NotUp) bool {
+		isDown := func(n peer.NotUp) bool {
 			return n.ID == peer.Printable(t.Target()) && n.Status == string(healthcheck.Down)
-		}); found {
+		}
+		if n, found := slicesx.Find(p.NotUp, isDown); found {
 			down = append(down, t.Name()+" is down"+phrase.InParentheses(n.Reason))
 		}
 	}
 	trackers := phrase.Join(down...)
 	lower := r.Priority <= o.Priorities[router].Priority
-	switch configured := block.Priorities.For(p.Node); {
+	configured := block.Priorities.For(p.Node)
+	reduced := lower && r.Priority < configured
+	switch {
 	case p.Maintenance:
 		return p.Node + " is in maintenance" + phrase.InParentheses(p.Reason), false
 	case r.Bar.Is(hindrance.Stopped):
@@ -269,7 +287,7 @@ func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) 
 		return p.Node + " has a different configuration", false
 	case r.Bar.Exists() || (trackers != "" && lower):
 		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Bar.String())), true
-	case lower && r.Priority < configured && p.Config == o.Config.Digest():
+	case reduced && p.Config == o.Config.Digest():
 		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
 	case reason == vrrp.ReasonPreempted:
 		return p.Node + " has a lower priority", false

@@ -40,10 +40,10 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 		isNews := last.state == "" || present.State.Worse(last.state) || !last.excused.IsZero()
 		alarming := present.State != verdict.OK && isNews
 		*last = loggedVerdict{state: present.State, since: v.Now}
-		if excuse := excused(f, present, 0); (alarming && !excuse) || (outage(present.State) && !excuse) {
-			level = levelOf(present.State)
-		} else if excuse {
+		if excused(f, present, 0) {
 			last.excused = v.Now
+		} else if alarming || outage(present.State) {
+			level = levelOf(present.State)
 		}
 	case present.State != last.state || last.excused.IsZero():
 		return
@@ -56,6 +56,7 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 		level = levelOf(present.State)
 		last.excused = time.Time{}
 	}
+
 	s := say(level, "verdict",
 		attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})
 	l := line{sentence: s}
@@ -81,11 +82,12 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 	starting := func(r pair.Router) bool {
 		return slices.ContainsFunc(r.On, func(on pair.On) bool { return on.Bar.Is(hindrance.Starting) })
 	}
+	young := age < patience
 	switch present.State {
 	case verdict.Differs, verdict.Unknown:
-		return age < patience
+		return young
 	case verdict.NotServed:
-		return age < patience && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
+		return young && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
 	case verdict.NotRedundant:
 		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return !slices.Contains(present.By, n.Name) })
 		missed := func(n pair.Node) bool {
@@ -93,7 +95,7 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 			return !rebooting && !n.Maintenance
 		}
 		planned := len(standby) > 0 && !slices.ContainsFunc(standby, missed)
-		return planned || (age < patience && slices.ContainsFunc(f.Routers, starting))
+		return planned || (young && slices.ContainsFunc(f.Routers, starting))
 	}
 	return false
 }
@@ -101,6 +103,7 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 // concerned returns the routers that a verdict is about.
 func concerned(v node.View, f pair.Facts, state verdict.State) []pair.Router {
 	unserved := make(map[string]bool) // by router
+	// Judge each router by itself, and without the unserved services, which would change every verdict.
 	alone := f
 	alone.Nodes = slices.Clone(f.Nodes)
 	for i, n := range f.Nodes {
