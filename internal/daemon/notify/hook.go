@@ -24,6 +24,13 @@ import (
 // HTTP request if the hook sets none.
 const patience = 10 * time.Second
 
+const (
+	// maxResponse limits the size of the header and of the body of an HTTP response.
+	maxResponse = 64 << 10
+	// minSecretLength is the length from which a part of a URL counts as a possible secret.
+	minSecretLength = 6
+)
+
 // runProgram runs the program of a hook. If a program without a timeout takes longer than the constant patience,
 // runProgram returns and the program continues.
 func (n *Notifier) runProgram(e Event, h Hook) error {
@@ -33,14 +40,14 @@ func (n *Notifier) runProgram(e Event, h Hook) error {
 		return n.execute(ctx, e, h)
 	}
 	result := make(chan error)
-	left := make(chan struct{})
+	gaveUp := make(chan struct{})
 	n.countRunning(e.Subject, 1)
 	n.work.Go(func() {
 		err := n.execute(n.base, e, h)
 		n.countRunning(e.Subject, -1)
 		select {
 		case result <- err:
-		case <-left:
+		case <-gaveUp:
 			n.finishLate(e, err)
 		}
 	})
@@ -48,7 +55,7 @@ func (n *Notifier) runProgram(e Event, h Hook) error {
 	case err := <-result:
 		return err
 	case <-time.After(patience):
-		close(left)
+		close(gaveUp)
 		return nil
 	}
 }
@@ -106,8 +113,10 @@ func (n *Notifier) post(e Event, h Hook) error {
 		// Mattermost refuses our fields if it uses their names for something else. Any chat service accepts a body that
 		// contains only the text field.
 		plain := map[string]string{"text": e.body().Text}
-		if text, e := json.Marshal(plain); e == nil && n.Post(ctx, h.URL, text) == nil {
-			return nil
+		if text, encodeErr := json.Marshal(plain); encodeErr == nil {
+			if retryErr := n.Post(ctx, h.URL, text); retryErr == nil {
+				return nil
+			}
 		}
 	}
 	if err != nil {
@@ -134,7 +143,7 @@ var client = &http.Client{
 		Proxy:                  http.ProxyFromEnvironment,
 		DisableKeepAlives:      true,
 		TLSHandshakeTimeout:    10 * time.Second,
-		MaxResponseHeaderBytes: 64 << 10,
+		MaxResponseHeaderBytes: maxResponse,
 	},
 }
 
@@ -155,7 +164,7 @@ func Post(ctx context.Context, to string, body []byte) error {
 		return errors.New(safetext.Line(err.Error(), script.LineLimit))
 	}
 	defer func() { _ = response.Body.Close() }()
-	answer, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))
+	answer, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if response.StatusCode < 200 || response.StatusCode > 299 {
 		err := fmt.Errorf("answered %s", safetext.Line(response.Status, script.LineLimit))
 		if response.StatusCode == http.StatusBadRequest {
@@ -173,7 +182,9 @@ func Post(ctx context.Context, to string, body []byte) error {
 func mentions(text string, u *url.URL) bool {
 	isSeparator := func(r rune) bool { return strings.ContainsRune("/?&=", r) }
 	parts := strings.FieldsFunc(u.Path+"/"+u.RawPath+"/"+u.RawQuery, isSeparator)
-	return slices.ContainsFunc(parts, func(part string) bool { return len(part) >= 6 && strings.Contains(text, part) })
+	return slices.ContainsFunc(parts, func(part string) bool {
+		return len(part) >= minSecretLength && strings.Contains(text, part)
+	})
 }
 
 // host returns the part of a URL that cannot contain a secret.

@@ -81,6 +81,12 @@ type queue struct {
 	last    *task // the event of the report
 }
 
+func (q *queue) dropReport() {
+	q.report = nil
+	q.last = nil
+}
+
+// task is an event with the state of its delivery.
 type task struct {
 	Event
 	hooks []Hook
@@ -125,8 +131,9 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 	}
 	n.hooks = maps.Clone(hooks)
 	for _, q := range n.queues {
-		if q.last != nil && len(n.configured(q.last)) < len(q.last.hooks) {
-			q.last, q.report = nil, nil // the report is about a removed hook
+		aboutRemovedHook := q.last != nil && len(n.configured(q.last)) < len(q.last.hooks)
+		if aboutRemovedHook {
+			q.dropReport()
 			syncx.Wake(q.news)
 		}
 	}
@@ -240,8 +247,9 @@ func (n *Notifier) serve(s Subject, q *queue) {
 			n.recordDelivered(s, t.State)
 			continue
 		}
+
 		n.recordDelivered(s, "") // unknown until the hooks have run
-		report := Report{State: t.State, To: t.to(), At: time.Now(), Running: true}
+		report := Report{State: t.State, To: t.recipients(), At: time.Now(), Running: true}
 		n.setReport(q, t, report)
 		err := n.runHooks(t)
 		report.Running = false
@@ -254,7 +262,9 @@ func (n *Notifier) serve(s Subject, q *queue) {
 			n.setReport(q, t, report)
 			continue // interrupted: the next process repeats it
 		}
-		if n.Done != nil && (t.complete() || !t.tried) {
+
+		isNews := t.complete() || !t.tried
+		if n.Done != nil && isNews {
 			n.Done(t.Event, report)
 		}
 		t.tried = true
@@ -263,6 +273,7 @@ func (n *Notifier) serve(s Subject, q *queue) {
 			n.setReport(q, t, report)
 			continue
 		}
+
 		report.Again = time.Now().Add(pause)
 		n.setReport(q, t, report)
 		again = t
@@ -278,16 +289,19 @@ func (n *Notifier) next(s Subject, q *queue, again *task) *task {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if again != nil {
-		if again.hooks = n.configured(again); len(again.hooks) == 0 {
-			q.last, q.report = nil, nil
+		again.hooks = n.configured(again)
+		if len(again.hooks) == 0 {
+			q.dropReport()
 		}
 	}
 	for {
 		t := again
 		if q.pending != nil {
-			t, q.pending = q.pending, nil
-			if again != nil && again.State == t.State && len(n.owed[s]) == 0 {
-				t.done = again.done // the same state again: do not repeat its finished hooks
+			t = q.pending
+			q.pending = nil
+			sameState := again != nil && again.State == t.State
+			if sameState && len(n.owed[s]) == 0 {
+				t.done = again.done // do not repeat its finished hooks
 			}
 		}
 		again = nil
@@ -295,8 +309,9 @@ func (n *Notifier) next(s Subject, q *queue, again *task) *task {
 			q.busy = false
 			return nil
 		}
+
 		select {
-		case <-q.news:
+		case <-q.news: // discard the wake-up for this event
 		default:
 		}
 		owed := n.owed[s]
@@ -324,7 +339,8 @@ func (n *Notifier) awaitRetry(q *queue, pause time.Duration) {
 func (n *Notifier) setReport(q *queue, t *task, r Report) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	q.report, q.last = &r, t
+	q.report = &r
+	q.last = t
 }
 
 // recordDelivered saves the last delivered state of a subject.
@@ -334,11 +350,13 @@ func (n *Notifier) recordDelivered(s Subject, state State) {
 	n.changes++
 	own := n.changes
 	n.mu.Unlock()
+
 	n.saving.Lock()
 	defer n.saving.Unlock()
 	if n.saved >= own {
 		return // saved together with a later change
 	}
+
 	n.mu.Lock()
 	all := maps.Clone(n.delivered)
 	n.saved = n.changes
@@ -382,8 +400,8 @@ func (t *task) complete() bool {
 	return !slices.ContainsFunc(t.hooks, func(h Hook) bool { return open(h.program()) || open(h.URL) })
 }
 
-// to returns the names of the hooks for Report.To.
-func (t *task) to() (all []string) {
+// recipients returns the names of the hooks for Report.To.
+func (t *task) recipients() (all []string) {
 	for _, h := range t.hooks {
 		if len(h.Command) > 0 {
 			all = append(all, h.Command[0])

@@ -34,6 +34,8 @@ const (
 	RealUp         State = "real_up"         // the real server is back in the pool
 )
 
+func (s State) upper() string { return strings.ToUpper(string(s)) }
+
 // Subject is what an event is about.
 type Subject struct {
 	Group bool
@@ -122,16 +124,21 @@ func (h Hook) arguments(e Event) []string {
 }
 
 func (e Event) words() []string {
-	return []string{e.Subject.kind(), e.Subject.Name, strings.ToUpper(string(e.State)), strconv.Itoa(int(e.Priority))}
+	return []string{e.Subject.kind(), e.Subject.Name, e.State.upper(), strconv.Itoa(int(e.Priority))}
 }
 
 // environment returns the variables that describe the event to a program.
 func (e Event) environment() []string {
-	w := e.words()
 	environment := []string{
-		"HALDIR_TYPE=" + w[0], "HALDIR_NAME=" + w[1], "HALDIR_STATE=" + w[2], "HALDIR_PRIORITY=" + w[3],
-		"HALDIR_OLD_STATE=" + strings.ToUpper(string(e.Old)), "HALDIR_REASON=" + e.Reason, "HALDIR_DETAIL=" + e.Detail,
-		"HALDIR_NODE=" + e.Node, "HALDIR_TIME=" + e.At.UTC().Format(time.RFC3339Nano),
+		"HALDIR_TYPE=" + e.Subject.kind(),
+		"HALDIR_NAME=" + e.Subject.Name,
+		"HALDIR_STATE=" + e.State.upper(),
+		"HALDIR_PRIORITY=" + strconv.Itoa(int(e.Priority)),
+		"HALDIR_OLD_STATE=" + e.Old.upper(),
+		"HALDIR_REASON=" + e.Reason,
+		"HALDIR_DETAIL=" + e.Detail,
+		"HALDIR_NODE=" + e.Node,
+		"HALDIR_TIME=" + e.At.UTC().Format(time.RFC3339Nano),
 		"HALDIR_TEXT=" + e.text(),
 	}
 	if e.Subject.Real != "" {
@@ -159,9 +166,18 @@ type Body struct {
 
 func (e Event) body() Body {
 	return Body{
-		Version: 1, Type: strings.ToLower(e.Subject.kind()), Name: e.Subject.Name, Real: e.Subject.Real, Node: e.Node,
-		Old: e.Old, State: e.State, Priority: e.Priority, Reason: e.Reason, Detail: e.Detail, Time: e.At.UTC(),
-		Text: escapes.Replace(e.text()),
+		Version:  1,
+		Type:     strings.ToLower(e.Subject.kind()),
+		Name:     e.Subject.Name,
+		Real:     e.Subject.Real,
+		Node:     e.Node,
+		Old:      e.Old,
+		State:    e.State,
+		Priority: e.Priority,
+		Reason:   e.Reason,
+		Detail:   e.Detail,
+		Time:     e.At.UTC(),
+		Text:     escapes.Replace(e.text()),
 	}
 }
 
@@ -179,11 +195,13 @@ var escapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // text describes an event in one line: "web2: edge is master (master resigned)".
 func (e Event) text() string {
-	subject, what := e.Subject, " "
+	subject := e.Subject
+	separator := " "
 	if subject.Peers {
-		subject.Peers, what = false, ": "
+		subject.Peers = false // the meaning already mentions the other nodes
+		separator = ": "
 	}
-	text := e.Node + ": " + subject.String() + what + meaning[e.State]
+	text := e.Node + ": " + subject.String() + separator + meaning[e.State]
 	why := e.Reason
 	if e.Detail != "" {
 		why += ": " + e.Detail

@@ -58,7 +58,8 @@ func groupState(members []desired.Role) State {
 func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Event {
 	e := Event{Subject: Subject{Service: true, Name: s.Name}, State: QuorumRegained, Reason: "the quorum is met"}
 	for _, listen := range s.Listen {
-		switch pool := pools[desired.ServiceKey(*s, listen)]; pool.State {
+		pool := pools[desired.ServiceKey(*s, listen)]
+		switch pool.State {
 		case desired.PoolBelow, desired.PoolSorry, desired.PoolUnreached:
 			e.State = QuorumLost
 			e.Reason = fmt.Sprintf("%s: %s, weight %v of %v is up",
@@ -90,17 +91,19 @@ func realEvents(
 				if entries[i].Blamed {
 					return string(healthcheck.ReasonVIP)
 				}
-				return string(desired.JudgeReal(&at, probes.TargetsOf(at, at.Real[i], listen), health).Reason)
+				targets := probes.TargetsOf(at, at.Real[i], listen)
+				return string(desired.JudgeReal(&at, targets, health).Reason)
 			}
 			e, known := events[name]
 			e.Subject = Subject{Service: true, Name: s.Name, Real: name}
-			switch health := entries[i].Health; {
+			status := entries[i].Health
+			switch {
 			case e.State == RealDown:
 				continue
-			case health == healthcheck.Down:
+			case status == healthcheck.Down:
 				e.State = RealDown
 				e.Reason = why()
-			case health != healthcheck.Up:
+			case status != healthcheck.Up:
 				e.State = ""
 			case !known:
 				e.State = RealUp
@@ -112,12 +115,19 @@ func realEvents(
 	return slices.Collect(maps.Values(events))
 }
 
+// The values of the argument withAny of hooksFor.
+const (
+	includingAny = true
+	excludingAny = false
+)
+
 // hooksFor returns the hooks of some states. If withAny is set, it adds the hooks under the key "any".
 func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State) Hooks {
 	hooks := make(Hooks)
 	for _, state := range states {
 		for _, key := range []string{string(state), "any"} {
-			if on, exists := n.On[key]; exists && (withAny || key != "any") {
+			wanted := withAny || key != "any"
+			if on, exists := n.On[key]; exists && wanted {
 				hooks[state] = append(hooks[state], Hook{
 					Command: on.Command,
 					Words:   key == "any",
@@ -138,9 +148,9 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 		if n == nil {
 			return
 		}
-		out[s] = hooksFor(c, n, true, Master, Backup, Fault, Stop)
+		out[s] = hooksFor(c, n, includingAny, Master, Backup, Fault, Stop)
 		s.Peers = true
-		if peers := hooksFor(c, n, false, PeerLost, PeerBack); len(peers) > 0 {
+		if peers := hooksFor(c, n, excludingAny, PeerLost, PeerBack); len(peers) > 0 {
 			out[s] = peers
 		}
 	}
@@ -158,7 +168,7 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 	}
 	for _, a := range c.Anycast {
 		if a.Notify != nil {
-			out[Subject{Anycast: true, Name: a.Name}] = hooksFor(c, a.Notify, true, Offered, Withdrawn)
+			out[Subject{Anycast: true, Name: a.Name}] = hooksFor(c, a.Notify, includingAny, Offered, Withdrawn)
 		}
 	}
 	for _, s := range c.Services {
@@ -166,10 +176,10 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 			continue
 		}
 		subject := Subject{Service: true, Name: s.Name}
-		if pool := hooksFor(c, s.Notify, false, QuorumLost, QuorumRegained); len(pool) > 0 {
+		if pool := hooksFor(c, s.Notify, excludingAny, QuorumLost, QuorumRegained); len(pool) > 0 {
 			out[subject] = pool
 		}
-		real := hooksFor(c, s.Notify, false, RealDown, RealUp)
+		real := hooksFor(c, s.Notify, excludingAny, RealDown, RealUp)
 		for _, r := range s.Real {
 			if len(real) > 0 && len(s.ChecksOf(r)) > 0 {
 				subject.Real = r.String()

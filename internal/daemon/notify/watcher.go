@@ -61,25 +61,29 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	reloaded := w.config != v.Config
 	if reloaded {
-		work.Removed = w.complete(v, removedEvents(cmp.Or(w.config, v.Config), v))
+		old := cmp.Or(w.config, v.Config)
+		work.Removed = w.complete(v, removedEvents(old, v))
 		work.Hooks = hooksOf(v.Config)
 		w.config = v.Config
 		// New hooks get these states again.
 		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast })
 	}
+
 	var events []Event
 	if !v.Stopping {
 		for _, t := range w.transitions {
 			events = append(events, roles.events(t.Router, t.Reason)...)
 		}
 	}
+	beginsToStop := v.Stopping && !w.stopped
 	for i := range v.Routers {
 		name := v.Routers[i].Name
 		reason := v.Roles[name].Reason
-		if reloaded || (v.Stopping && !w.stopped) {
+		if reloaded || beginsToStop {
 			events = append(events, roles.events(name, reason)...)
 		} else if reason == "" { // a router that cannot start has no transition
-			events = append(events, slicesx.Filter(roles.events(name, reason), w.isNews)...)
+			news := slicesx.Filter(roles.events(name, reason), w.isNews)
+			events = append(events, news...)
 		}
 	}
 	for _, name := range w.again {
@@ -90,6 +94,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 			}
 		}
 	}
+
 	if in.Probes != nil && !v.Stopping {
 		events = append(events, w.serviceEvents(v, in)...)
 	}
@@ -108,6 +113,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	if w.redundancy != nil {
 		events = append(events, redundancyEvents(v, *w.redundancy, in.Told)...)
 	}
+
 	w.transitions = nil
 	w.again = nil
 	w.redundancy = nil
@@ -152,7 +158,8 @@ func removedEvents(old *config.Config, v node.View) (events []Event) {
 		}
 	}
 	for _, g := range old.SyncGroups {
-		if !slices.ContainsFunc(v.Config.SyncGroups, func(next config.SyncGroup) bool { return next.Name == g.Name }) {
+		sameName := func(next config.SyncGroup) bool { return next.Name == g.Name }
+		if !slices.ContainsFunc(v.Config.SyncGroups, sameName) {
 			add(Subject{Group: true, Name: g.Name})
 		}
 	}
@@ -166,7 +173,9 @@ func (w *Watcher) serviceEvents(v node.View, in Inputs) (events []Event) {
 		if s.Notify == nil {
 			continue
 		}
-		for _, e := range append(realEvents(s, v.Pools, in.Probes, in.Health), poolEvent(s, v.Pools)) {
+		present := realEvents(s, v.Pools, in.Probes, in.Health)
+		present = append(present, poolEvent(s, v.Pools))
+		for _, e := range present {
 			e.At = v.Now
 			if w.isNews(e) {
 				events = append(events, e)
@@ -184,7 +193,10 @@ func redundancyEvents(v node.View, pair verdict.Verdict, notified func(Subject) 
 		state = PeerBack
 	}
 	for s := range hooksOf(v.Config) {
-		if s.Peers && (state == PeerLost || notified(s) == PeerLost) {
+		if !s.Peers {
+			continue
+		}
+		if state == PeerLost || notified(s) == PeerLost {
 			events = append(events, Event{Subject: s, State: state, Reason: pair.Text, At: v.Now})
 		}
 	}
@@ -216,7 +228,7 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 	role.Reason = reason // the role may have changed since
 	role = v.seen(router, role)
 	e := Event{Subject: Subject{Name: block}, Reason: string(role.Reason), Detail: effective.Why, At: role.Since}
-	if state := groupState(v.of(block)); state != "" {
+	if state := groupState(v.rolesOf(block)); state != "" {
 		e.State = state
 		e.Priority = effective.Priority
 		events = append(events, e)
@@ -238,7 +250,7 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 func (v *rolesView) stateOf(group *config.SyncGroup) State {
 	state, known := v.groups[group.Name]
 	if !known {
-		state = groupState(v.of(group.Members...))
+		state = groupState(v.rolesOf(group.Members...))
 		v.groups[group.Name] = state
 	}
 	return state
@@ -250,19 +262,22 @@ func (v *rolesView) seen(router string, role desired.Role) desired.Role {
 	if v.Stopping {
 		return desired.Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Since: v.Now}
 	}
-	if role.State == vrrp.Init && (role.Reason == vrrp.ReasonSuccessor || role.Reason == vrrp.ReasonHandoverTimeout) {
+	afterHandover := role.Reason == vrrp.ReasonSuccessor || role.Reason == vrrp.ReasonHandoverTimeout
+	if role.State == vrrp.Init && afterHandover {
 		role.Reason = cmp.Or(v.Barred(router), role.Reason)
 	}
 	if r := v.Router(router); r != nil && role.Reason == "" { // it has not started yet
-		if up, known := v.linkUp[r.Interface]; known && !up && !r.WithoutCarrier {
+		up, known := v.linkUp[r.Interface]
+		linkDown := known && !up
+		if linkDown && !r.WithoutCarrier {
 			role.Reason = vrrp.ReasonLinkDown
 		}
 	}
 	return role
 }
 
-// of returns the roles of the virtual routers of some blocks.
-func (v *rolesView) of(blocks ...string) (roles []desired.Role) {
+// rolesOf returns the roles of the virtual routers of some blocks.
+func (v *rolesView) rolesOf(blocks ...string) (roles []desired.Role) {
 	for _, block := range blocks {
 		for _, name := range v.ByBlock[block] {
 			roles = append(roles, v.seen(name, v.Roles[name]))
