@@ -17,7 +17,8 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []On) {
 	for i := range nodes {
 		on := &nodes[i]
 		explained := on.Gap.Exists() || (on.Master && on.Lack.Exists())
-		if explained || (!on.Master && !on.Can) {
+		takesPart := on.Master || on.Can
+		if explained || !takesPart {
 			continue
 		}
 		missing := firstMissing(block.VIPs(), v.configured(on.Node))
@@ -55,9 +56,14 @@ func (v *Pair) movedAway(block config.VRRP, master string) netip.Addr {
 		}
 		elsewhere := false
 		for name, r := range v.RoutersOf(p) {
+			if r.State != vrrp.Master.String() {
+				continue
+			}
 			heard := v.Heard[name].IsValid()
-			elsewhere = elsewhere ||
-				(r.State == vrrp.Master.String() && (!heard || slices.Contains(v.Advertised[name], a)))
+			if !heard || slices.Contains(v.Advertised[name], a) {
+				elsewhere = true
+				break
+			}
 		}
 		if !elsewhere {
 			return a
@@ -76,7 +82,9 @@ func (v *Pair) configuredIn(block config.VRRP, node string) []netip.Addr {
 // configured returns the virtual addresses in the configuration of another node, if that configuration differs from
 // this node's. It returns none if the configuration is the same, or unknown.
 func (v *Pair) configured(node string) []netip.Addr {
-	if p := v.alive(node); p != nil && !p.Partial && p.Config != v.Config.Digest() {
+	p := v.alive(node)
+	known := p != nil && !p.Partial
+	if known && p.Config != v.Config.Digest() {
 		return p.Addresses
 	}
 	return nil
@@ -85,7 +93,10 @@ func (v *Pair) configured(node string) []netip.Addr {
 // firstMissing returns the first wanted address that is not among the known ones. If the list of known addresses is
 // empty, it returns the zero address.
 func firstMissing(wanted, known []netip.Addr) netip.Addr {
-	missing, _ := slicesx.Find(wanted, func(a netip.Addr) bool { return len(known) > 0 && !slices.Contains(known, a) })
+	if len(known) == 0 {
+		return netip.Addr{}
+	}
+	missing, _ := slicesx.Find(wanted, func(a netip.Addr) bool { return !slices.Contains(known, a) })
 	return missing
 }
 

@@ -12,7 +12,7 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 	r.Unwatched = true
 	for i := range r.On {
 		on := &r.On[i]
-		p := v.alive(r.On[i].Node)
+		p := v.alive(on.Node)
 		if on.Master && on.Node == v.Config.Node {
 			found := v.Clients[block.Name]
 			r.Unwatched = !found.Serves()
@@ -23,7 +23,8 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 			continue
 		}
 		if on.Master {
-			reported := v.RoutersOf(p)[config.RouterName(block.Name, block.Six())]
+			router := config.RouterName(block.Name, block.Six())
+			reported := v.RoutersOf(p)[router]
 			r.Unwatched = !reported.Serves
 			on.Outage = reported.Outage
 			on.Remedy = "run haldir status on " + on.Node + ", which has the next step"
@@ -31,7 +32,9 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 		needed := func(name string) bool { return v.needs(block, name) }
 		if name, lost := slicesx.Find(p.Lost, needed); lost && p.Config == v.Config.Digest() {
 			r.Lost = name
-			r.Apart = min(on.Node, v.Config.Node) + " and " + max(on.Node, v.Config.Node)
+			nodes := []string{on.Node, v.Config.Node}
+			slices.Sort(nodes)
+			r.Apart = nodes[0] + " and " + nodes[1]
 		}
 	}
 }
@@ -40,7 +43,10 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 func (v *Pair) needs(block config.VRRP, ifname string) bool {
 	group := v.Config.GroupOf(block.Name)
 	return slices.ContainsFunc(v.Config.VRRP, func(other config.VRRP) bool {
-		together := other.Name == block.Name || (group != nil && slices.Contains(group.Members, other.Name))
-		return together && (other.Interface == ifname || slices.Contains(other.Interfaces(), ifname))
+		inGroup := group != nil && slices.Contains(group.Members, other.Name)
+		if other.Name != block.Name && !inGroup {
+			return false
+		}
+		return other.Interface == ifname || slices.Contains(other.Interfaces(), ifname)
 	})
 }

@@ -142,6 +142,11 @@ func (r Router) At(node string) On {
 	return on
 }
 
+// indexOf returns the index of a node in On, or -1.
+func (r Router) indexOf(node string) int {
+	return slices.IndexFunc(r.On, func(on On) bool { return on.Node == node })
+}
+
 // Master returns the state of the router on its master, if it has one.
 func (r Router) Master() (On, bool) { return slicesx.Find(r.On, func(on On) bool { return on.Master }) }
 

@@ -46,5 +46,6 @@ func untaken(m peer.Move, ago time.Duration) string {
 	case again <= 0:
 		return fmt.Sprintf("could not take it (%s), and tries again", m.Problem)
 	}
-	return fmt.Sprintf("could not take it (%s), next try in %d s", m.Problem, (again+time.Second-1)/time.Second)
+	seconds := (again + time.Second - 1) / time.Second // rounded up
+	return fmt.Sprintf("could not take it (%s), next try in %d s", m.Problem, seconds)
 }

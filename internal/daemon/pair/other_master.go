@@ -53,7 +53,8 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 		}
 		return "the host " + r.With
 	}
-	if slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return p.From.String() == r.With && !p.Silent(v.Now) }) {
+	sendsMessages := func(p peer.Peer) bool { return p.From.String() == r.With && !p.Silent(v.Now) }
+	if slices.ContainsFunc(v.Peers, sendsMessages) {
 		return ""
 	}
 	return v.directorAt(block, r.With)
@@ -63,7 +64,8 @@ func (v *Pair) unreportedMaster(block config.VRRP, name string, role desired.Rol
 // That is certain only if all other directors report their roles.
 func (v *Pair) IsForeign(second OtherMaster) bool {
 	onlyByARP := second.Evidence == ByARP && !second.Director.IsValid()
-	if second.Since.IsZero() || !onlyByARP || v.Now.Sub(second.Since) <= reportDelay {
+	lasts := !second.Since.IsZero() && v.Now.Sub(second.Since) > reportDelay
+	if !onlyByARP || !lasts {
 		return false
 	}
 	mac, _ := net.ParseMAC(second.With)
@@ -74,13 +76,15 @@ func (v *Pair) IsForeign(second OtherMaster) bool {
 	if len(named) == 0 {
 		return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool { return !p.Silent(v.Now) })
 	}
-	return !slices.ContainsFunc(named, func(name string) bool { return name != v.Config.Node && v.alive(name) == nil })
+	isSilent := func(name string) bool { return name != v.Config.Node && v.alive(name) == nil }
+	return !slices.ContainsFunc(named, isSilent)
 }
 
 // directorAt returns the name of the director with an address, or the address if the name is unknown. If a router has
 // only one other node, and that node has sent no message, the address is assumed to belong to that node.
 func (v *Pair) directorAt(block config.VRRP, address string) string {
-	if p, found := slicesx.Find(v.Peers, func(p peer.Peer) bool { return p.From.String() == address }); found {
+	hasAddress := func(p peer.Peer) bool { return p.From.String() == address }
+	if p, found := slicesx.Find(v.Peers, hasAddress); found {
 		return p.Node
 	}
 	if others := v.others(block); len(others) == 1 && v.Latest(others[0]) == nil {

@@ -26,6 +26,9 @@ import (
 // few intervals, so it is normal for a state to last less than that.
 const SteadyIntervals = 5
 
+// masterDownIntervals is for how many advertisement intervals a backup has heard no master when it takes over.
+const masterDownIntervals = 3
+
 // reportDelay is how outdated the role in a message from another director may be.
 const reportDelay = peer.Every + peer.Every/2
 
@@ -88,7 +91,8 @@ func (v Pair) Believing() Pair {
 func (v *Pair) Facts() Facts {
 	believing := v.Believing()
 	v = &believing
-	if v.nodes = v.Config.Nodes(); len(v.nodes) == 0 {
+	v.nodes = v.Config.Nodes()
+	if len(v.nodes) == 0 {
 		v.nodes = []string{v.Config.Node}
 		v.unnamed = true
 		for _, p := range v.Peers {
@@ -97,6 +101,7 @@ func (v *Pair) Facts() Facts {
 		slices.Sort(v.nodes)
 		v.nodes = slices.Compact(v.nodes)
 	}
+
 	f := Facts{Now: v.Now, Since: v.Since, Silence: peer.Silence}
 	unserved := desired.Unserved(v.Config, v.Pools, v.Roles)
 	for _, name := range v.nodes {
@@ -125,6 +130,7 @@ func (v *Pair) Facts() Facts {
 		}
 		f.Nodes = append(f.Nodes, n)
 	}
+
 	services := make(map[string][]string) // by block
 	for i := range v.Config.Services {
 		s := &v.Config.Services[i]
@@ -152,7 +158,11 @@ func (v *Pair) Latest(name string) *peer.Peer {
 func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
 	var newest *peer.Peer
 	for i := range v.Peers {
-		if p := &v.Peers[i]; matches(p) && (newest == nil || p.Last.After(newest.Last)) {
+		p := &v.Peers[i]
+		if !matches(p) {
+			continue
+		}
+		if newest == nil || p.Last.After(newest.Last) {
 			newest = p
 		}
 	}
@@ -167,13 +177,15 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 		out.Address = block.Addresses[0].Addr().String()
 	}
 	name := config.RouterName(block.Name, block.Six())
-	out.Incompatible = cmp.Or(v.Incompatible[name], v.Incompatible[config.RouterName(block.Name, true)])
+	ipv6Name := config.RouterName(block.Name, true)
+	out.Incompatible = cmp.Or(v.Incompatible[name], v.Incompatible[ipv6Name])
+
 	role := v.Roles[name]
 	master := v.masterHeard(block, role, v.Heard[name])
 	remoteMaster := false
 	for _, node := range v.nodes {
 		switch {
-		case block.Priorities.For(node) == 0:
+		case block.Priorities.For(node) == 0: // not in this election
 		case node == v.Config.Node:
 			out.On = append(out.On, v.localState(block, name, role))
 		default:
@@ -183,31 +195,21 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 		}
 	}
 	// During a handover this node counts as master only until the successor is master.
-	if role.Holds() && role.State != vrrp.Master && remoteMaster {
+	handingOver := role.Holds() && role.State != vrrp.Master
+	if handingOver && remoteMaster {
 		for i := range out.On {
-			out.On[i].Master = out.On[i].Master && out.On[i].Node != v.Config.Node
+			if out.On[i].Node == v.Config.Node {
+				out.On[i].Master = false
+			}
 		}
 	}
-	if second := v.OtherMasters[name]; role.State == vrrp.Master && !remoteMaster && v.IsForeign(second) {
-		out.Station = second.With
-		if second.Server.IsValid() {
-			out.Server = second.Server.String()
-		}
-		if second.Address.IsValid() {
-			out.Address = second.Address.String()
-		}
-	} else if second := v.unreportedMaster(block, name, role); second != "" && len(out.On) > 0 && !remoteMaster {
-		if i := slices.IndexFunc(out.On, func(on On) bool { return on.Node == second }); i >= 0 {
-			out.On[i].Master = true
-			out.On[i].Quiet = v.OtherMasters[name].Evidence == ByARP
-		} else {
-			out.On = append(out.On, On{Node: second, Master: true})
-		}
-		out.Isolated = v.OtherMasters[name].Evidence == ByBeacons
+	if !remoteMaster {
+		v.addSecondMaster(&out, block, name, role)
 	}
-	if master != "" && !slices.ContainsFunc(out.On, func(on On) bool { return on.Node == master }) {
+	if master != "" && out.indexOf(master) < 0 {
 		out.On = append(out.On, On{Node: master, Master: true}) // not a configured director
 	}
+
 	v.compareAddresses(block, out.On)
 	v.addClients(&out, block)
 	out.Trackers = v.Config.Trackers(block)
@@ -216,6 +218,33 @@ func (v *Pair) routerFacts(block config.VRRP) Router {
 		out.On[i].Leader = leader
 	}
 	return out
+}
+
+// addSecondMaster adds a second master that no director reports, or a foreign device with a virtual address.
+func (v *Pair) addSecondMaster(r *Router, block config.VRRP, name string, role desired.Role) {
+	second := v.OtherMasters[name]
+	if role.State == vrrp.Master && v.IsForeign(second) {
+		r.Station = second.With
+		if second.Server.IsValid() {
+			r.Server = second.Server.String()
+		}
+		if second.Address.IsValid() {
+			r.Address = second.Address.String()
+		}
+		return
+	}
+
+	node := v.unreportedMaster(block, name, role)
+	if node == "" || len(r.On) == 0 {
+		return
+	}
+	if i := r.indexOf(node); i >= 0 {
+		r.On[i].Master = true
+		r.On[i].Quiet = second.Evidence == ByARP
+	} else {
+		r.On = append(r.On, On{Node: node, Master: true})
+	}
+	r.Isolated = second.Evidence == ByBeacons
 }
 
 // others returns the other nodes that take part in the election of a block.
@@ -233,14 +262,15 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 		role.Master = from
 	}
 	steady := SteadyIntervals * max(block.Interval, role.Interval)
-	if role.State != vrrp.Backup || (!role.Master.IsValid() && v.Now.Sub(role.Since) < steady) {
+	electing := !role.Master.IsValid() && v.Now.Sub(role.Since) < steady
+	if role.State != vrrp.Backup || electing {
 		return ""
 	}
 	if role.Master.IsValid() {
-		from := func(p *peer.Peer) bool {
+		fromMaster := func(p *peer.Peer) bool {
 			return p.Node != v.Config.Node && p.From.Unmap().WithZone("") == role.Master.WithZone("")
 		}
-		if p := v.newest(from); p != nil {
+		if p := v.newest(fromMaster); p != nil {
 			return p.Node // perhaps a node that only other configurations name
 		}
 	}
@@ -263,23 +293,27 @@ func (v *Pair) masterHeard(block config.VRRP, role desired.Role, from netip.Addr
 func (v *Pair) reportsMaster(p *peer.Peer, block string) bool {
 	routers := v.RoutersOf(p)
 	master := vrrp.Master.String()
-	return routers[config.RouterName(block, false)].State == master ||
-		routers[config.RouterName(block, true)].State == master
+	ipv4 := routers[config.RouterName(block, false)]
+	ipv6 := routers[config.RouterName(block, true)]
+	return ipv4.State == master || ipv6.State == master
 }
 
 // localState returns the state of a router on this node.
 func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On {
 	priority := v.Priorities[name]
+	preparing := role.Arriving || role.AwaitsUnits()
+	bar := desired.Bar(v.Config, name, v.Roles, priority)
 	on := On{
 		Node:     v.Config.Node,
-		Master:   role.Holds() && !role.Arriving && !role.AwaitsUnits(),
+		Master:   role.Holds() && !preparing,
 		Can:      role.State == vrrp.Backup,
-		Bar:      orStarting(desired.Bar(v.Config, name, v.Roles, priority), role.State.String()),
+		Bar:      orStarting(bar, role.State.String()),
 		Priority: priority.Priority,
 		Servers:  priority.Servers,
 		Deaf:     role.State == vrrp.Init && role.Reason == vrrp.ReasonLinkDown,
 	}
-	if on.Deaf && len(v.Interfaces) > 0 && !slices.Contains(v.Interfaces, block.Interface) {
+	lacksInterface := len(v.Interfaces) > 0 && !slices.Contains(v.Interfaces, block.Interface)
+	if on.Deaf && lacksInterface {
 		on.Bar = hindrance.Of(hindrance.Absent, block.Interface).Described(block.Interface + " does not exist")
 		on.Interfaces = v.Interfaces
 	}
@@ -295,7 +329,7 @@ func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On 
 		}
 	}
 	on.Lack = priority.Servers
-	if move, any := v.Moves[block.Name]; any {
+	if move, ok := v.Moves[block.Name]; ok {
 		on.Untaken = untaken(move.Message(v.Now), 0)
 	}
 	return on
@@ -341,8 +375,10 @@ func (v *Pair) remoteState(node, name string, role desired.Role, master string) 
 // although another node is master now. The time is zero if the silent node might still report its new state.
 func (v *Pair) silentSince(p *peer.Peer, role desired.Role) time.Time {
 	since := p.Last
-	if role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown && !since.After(role.MasterSince) {
-		return desired.Later(since, role.MasterSince.Add(-3*role.Interval)) // the last advert came no later
+	tookOver := role.State == vrrp.Master && role.Reason == vrrp.ReasonMasterDown
+	if tookOver && !since.After(role.MasterSince) {
+		lastAdvert := role.MasterSince.Add(-masterDownIntervals * role.Interval) // at the latest
+		return desired.Later(since, lastAdvert)
 	}
 	if v.Now.Sub(since) <= reportDelay {
 		return time.Time{}

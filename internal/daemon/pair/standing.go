@@ -33,13 +33,13 @@ func (s Standing) Harms() Standing { return slicesx.Filter(s, hindrance.Hindranc
 // without subjects cannot be compared, and counts only if the other node has no harm apart from its pools.
 func (s Standing) Beyond(other Standing) Standing {
 	other = other.Harms()
+	otherHasOnlyPools := len(other.Tolerating(hindrance.Pools, hindrance.Unchecked)) == 0
 	var more Standing
 	for _, h := range s.Harms() {
 		subjects := h.Subjects.All()
 		differing := slicesx.Filter(subjects, func(name string) bool { return !other.concerns(name) })
 		h.Subjects = hindrance.NamesOf(differing...)
-		if len(differing) > 0 ||
-			(len(subjects) == 0 && len(other.Tolerating(hindrance.Pools, hindrance.Unchecked)) == 0) {
+		if len(differing) > 0 || (len(subjects) == 0 && otherHasOnlyPools) {
 			more = append(more, h)
 		}
 	}
@@ -54,7 +54,8 @@ func (s Standing) concerns(subject string) bool {
 // Standing returns what hinders one node of a router. Every decision about a successor begins here.
 func (f Facts) Standing(r Router, on On) Standing {
 	n, known := f.Node(on.Node)
-	if !known || (!n.Here && n.Heard.IsZero()) {
+	neverHeard := !n.Here && n.Heard.IsZero()
+	if !known || neverHeard {
 		return Standing{hindrance.Of(hindrance.Unheard)}
 	}
 	var s Standing
@@ -68,29 +69,34 @@ func (f Facts) Standing(r Router, on On) Standing {
 	if f.Silent(n) {
 		return append(s, hindrance.Of(hindrance.Silent))
 	}
+
 	replica := on.Bar.Is(hindrance.NotLeader)
 	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
+	takesPart := on.Master || on.Can
+	absenceExplained := on.Untold || on.Bar.Bars()
+	claimsToLead := on.Leader && !on.Master && !replica
+
 	add(!on.Silent.IsZero(), hindrance.Of(hindrance.Vanished))
 	add(on.Lack.Exists(), on.Lack)
 	add(on.Gap.Exists(), on.Gap)
 	add(on.Bar.Exists() && !replica, on.Bar)
 	add(on.Untold, hindrance.Of(hindrance.Untold))
-	takesPart := on.Master || on.Can
-	add(!takesPart && !on.Untold && !on.Bar.Bars(), hindrance.Of(hindrance.Absent))
+	add(!takesPart && !absenceExplained, hindrance.Of(hindrance.Absent))
 	add(len(unserved) > 0, hindrance.Of(hindrance.Pools, unserved...))
 	add(len(unchecked) > 0, hindrance.Of(hindrance.Unchecked, unchecked...))
 	add(n.OtherConfig, hindrance.Of(hindrance.OtherConfig))
 	add(replica, on.Bar)
-	add(on.Leader && !on.Master && !replica, hindrance.Of(hindrance.ClaimsToLead))
+	add(claimsToLead, hindrance.Of(hindrance.ClaimsToLead))
 	return s
 }
 
 // Reported returns the standing of a backup as far as its report of one router shows it. It is for code that runs after
 // each message, for which Facts would cost too much.
 func Reported(r peer.Router) Standing {
-	s := Standing(slicesx.Filter([]hindrance.Hindrance{r.Lack, r.Bar}, hindrance.Hindrance.Exists))
+	reported := []hindrance.Hindrance{r.Lack, r.Bar}
+	s := Standing(slicesx.Filter(reported, hindrance.Hindrance.Exists))
 	if r.State != vrrp.Backup.String() && !r.Bar.Bars() {
 		s = append(s, hindrance.Of(hindrance.Absent))
 	}
@@ -109,7 +115,7 @@ func (f Facts) Objections(r Router, from, to On) Standing {
 	if !to.Master {
 		all = s.Bars().Tolerating(hindrance.Untold)
 	}
-	// The former master would relieve it at once.
+	// The former master would take the router back at once from a successor that is only the last resort.
 	if to.Bar.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Bar)
 	}
@@ -118,5 +124,7 @@ func (f Facts) Objections(r Router, from, to On) Standing {
 
 // Losses returns what clients would lose if a router moved from one node to another.
 func (f Facts) Losses(r Router, from, to On) Standing {
-	return f.Standing(r, to).Beyond(append(f.Standing(r, from), from.Servers))
+	after := f.Standing(r, to)
+	before := append(f.Standing(r, from), from.Servers)
+	return after.Beyond(before)
 }

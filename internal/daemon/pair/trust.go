@@ -63,10 +63,13 @@ func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Pee
 			rest = append(rest, p)
 		}
 	}
+
 	slices.SortStableFunc(rest, func(a, b peer.Peer) int { return a.Since.Compare(b.Since) })
 	for _, p := range rest {
 		name := nameOf(p)
-		if holder, taken := holders[name]; (taken && holder != p.From) || !related(c, p) {
+		holder, taken := holders[name]
+		heldByOther := taken && holder != p.From
+		if heldByOther || !related(c, p) {
 			continue
 		}
 		holders[name] = p.From
