@@ -18,8 +18,9 @@ import (
 func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
 	const later = "repeat this when it is back"
 	const alone = later + ", or change each node with haldir reload"
+	altersHearing := len(desired.Deaf(running, next)) > 0 || !slices.Equal(channels(running), channels(next))
 	switch {
-	case len(desired.Deaf(running, next)) > 0 || !slices.Equal(channels(running), channels(next)):
+	case altersHearing:
 		return "it is away, and would return as a second master, " +
 			"because this change alters how the nodes hear each other (remedy: " + later + ")"
 	case running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0:

@@ -106,7 +106,9 @@ func (c *configs) others() map[string]otherConfig {
 func (c *configs) handle(in input) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.carryOut(c.sync.step(time.Now(), describe(c.reloader.State()), in))
+	now := time.Now()
+	local := describe(c.reloader.State())
+	c.carryOut(c.sync.step(now, local, in))
 }
 
 // carryOut does not block. The caller holds the mutex.
@@ -155,18 +157,20 @@ func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) e
 		return nil
 	}
 	compared := c.reloader.State().Config
-	other := c.compare(compared, c.others()[theirs.Node], theirs) // parses files, so without the mutex
+	known := c.others()[theirs.Node]
+	other := c.compare(compared, known, theirs) // parses files, so without the mutex
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.different[theirs.Node] = other
 	s := c.reloader.State()
-	c.carryOut(c.sync.step(time.Now(), describe(s), heard{
+	answer := heard{
 		Exchange:  theirs,
 		isAnswer:  true,
 		haveFiles: other.digest == theirs.Digest,
 		overtaken: s.Config != compared,
-	}))
+	}
+	c.carryOut(c.sync.step(time.Now(), describe(s), answer))
 	return nil
 }
 

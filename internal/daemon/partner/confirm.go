@@ -20,6 +20,12 @@ import (
 // keepTimeout is how long the other nodes may take to confirm a change.
 const keepTimeout = 10 * time.Second
 
+// The values of the argument all of endWaits.
+const (
+	knownToWait = false
+	alsoReached = true
+)
+
 // RollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes that it
 // has changed roll back, and no others.
 func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
@@ -29,13 +35,13 @@ func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (ap
 	}
 	s := p.Reloader.State()
 	if s.Until.IsZero() {
-		if undone := p.endWaits(ctx, false, undo); len(undone) > 0 {
+		if undone := p.endWaits(ctx, knownToWait, undo); len(undone) > 0 {
 			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
 		}
 	}
 	result, err := p.Reloader.Reconfigure(ctx, request, reload.ThisNode)
 	if s.WaitsOnPair() {
-		result.Others = p.endWaits(ctx, true, undo)
+		result.Others = p.endWaits(ctx, alsoReached, undo)
 		result.Others = append(result.Others, p.silentAndUnasked(result.Others)...)
 	}
 	return result, err
@@ -55,7 +61,9 @@ func (p *Pair) endWaits(ctx context.Context, all bool, end func(api.Partner) err
 			continue
 		}
 		other := peer.Peer{Message: peer.Message{Node: name}, Interface: last.Interface, From: last.Address}
-		switch err := end(p.link.Client(other, p.signature(ctx))); {
+		client := p.link.Client(other, p.signature(ctx))
+		err := end(client)
+		switch {
 		case errors.Is(err, api.ErrInvalid): // it has no such change
 		case err != nil:
 			p.env.Log.Warn("cannot reach the other node, on which a change may wait", "node", name, "error", err)
@@ -72,7 +80,8 @@ func (p *Pair) endWaits(ctx context.Context, all bool, end func(api.Partner) err
 
 // silentAndUnasked returns the silent partners that endWaits has not asked.
 func (p *Pair) silentAndUnasked(asked []api.Partnership) []api.Partnership {
-	return slicesx.Filter(silentAmong(p.last.Load().results), func(o api.Partnership) bool {
+	away := silentAmong(p.last.Load().results)
+	return slicesx.Filter(away, func(o api.Partnership) bool {
 		return !slices.ContainsFunc(asked, func(a api.Partnership) bool { return a.Node == o.Node })
 	})
 }
@@ -105,24 +114,27 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	if err != nil && !errors.Is(err, api.ErrInvalid) {
 		return result, err
 	}
+
 	different := p.configs.others()
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	defer cancel()
-	result.Others = p.endWaits(ctx, true, func(c api.Partner) error {
+	result.Others = p.endWaits(ctx, alsoReached, func(c api.Partner) error {
 		kept, err := c.Keep(ctx)
 		result.Until = cmp.Or(result.Until, kept.Until)
 		result.Unstored = append(result.Unstored, kept.Unstored...)
 		return err
 	})
 	p.markSilent(result.Others)
+	confirmedForPair := err == nil && shared
 	for _, o := range p.silentAndUnasked(result.Others) {
-		if err == nil && shared && p.configs.state().offersTo(o.Node) {
+		if confirmedForPair && p.configs.state().offersTo(o.Node) {
 			result.Others = append(result.Others, o)
 		}
 	}
 	if err == nil || len(result.Others) == 0 {
 		return result, err
 	}
+
 	// Only other nodes had the change.
 	kept, found := slicesx.Find(result.Others, func(o api.Partnership) bool { return o.Problem == "" })
 	if !found {

@@ -112,35 +112,41 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 	var others []peer.Peer
 	problems := make(map[string]string) // by node
 	err := p.node.Visit(ctx, func(v node.View, _ *override.Book) error {
+		unnamed := len(v.Nodes) == 0 // the configuration names no nodes
 		for _, name := range v.Nodes {
 			problems[name] = silent
 		}
 		for _, other := range v.Heard {
 			hasProvenKey := known[other.Node].Address.IsValid()
-			if len(v.Nodes) == 0 && hasProvenKey && pair.Concerns(v.Config, v.Masters, other) {
+			if unnamed && hasProvenKey && pair.Concerns(v.Config, v.Masters, other) {
 				problems[other.Node] = silent // although no priority names it
 			}
 		}
 		delete(problems, v.Config.Node)
 		others = slicesx.Filter(v.Heard, func(other peer.Peer) bool {
-			named := other.Node != v.Config.Node && (len(v.Nodes) == 0 || slices.Contains(v.Nodes, other.Node))
-			return named && !other.Silent(v.Now) && pair.Concerns(v.Config, v.Masters, other)
+			if other.Node == v.Config.Node || other.Silent(v.Now) {
+				return false
+			}
+			nameFits := unnamed || slices.Contains(v.Nodes, other.Node)
+			return nameFits && pair.Concerns(v.Config, v.Masters, other)
 		})
 		return nil
 	})
 	if err != nil {
 		return
 	}
+
 	errs := make([]error, len(others))
 	var exchanges sync.WaitGroup
 	for i, other := range others {
 		exchanges.Go(func() { errs[i] = p.exchangeWith(ctx, other) })
 	}
 	exchanges.Wait()
+
 	for i, other := range others {
+		alreadyReached := slices.ContainsFunc(o.reached, func(r peer.Peer) bool { return r.Node == other.Node })
 		switch {
-		case slices.ContainsFunc(o.reached, func(r peer.Peer) bool { return r.Node == other.Node }):
-		// Other senders may have used the same name, such as a previous process.
+		case alreadyReached: // other senders may have used the same name, such as a previous process
 		case errs[i] != nil && pair.Stopped(other): // it counts as silent
 		case errs[i] != nil:
 			problems[other.Node] = reason(errs[i])
@@ -168,7 +174,8 @@ func (p *Pair) exchangeWith(ctx context.Context, other peer.Peer) error {
 	if err != nil {
 		return err
 	}
-	if err := p.merge(ctx, other.Node, theirs, true); err != nil {
+	const answered = true
+	if err := p.merge(ctx, other.Node, theirs, answered); err != nil {
 		return err
 	}
 	p.configs.handle(answeredAt{node: other.Node, iface: other.Interface, address: other.From})
@@ -177,7 +184,8 @@ func (p *Pair) exchangeWith(ctx context.Context, other peer.Peer) error {
 
 // Exchange implements api.Partner.
 func (p *Pair) Exchange(ctx context.Context, theirs api.Exchange) (api.Exchange, error) {
-	if err := p.merge(ctx, theirs.Node, theirs, false); err != nil {
+	const answered = false
+	if err := p.merge(ctx, theirs.Node, theirs, answered); err != nil {
 		return api.Exchange{}, err
 	}
 	return p.export(ctx, theirs)

@@ -33,7 +33,7 @@ type Connector func(server api.Partner, env node.Env) Link
 func (p *Pair) useKeys() error {
 	keys, err := p.Keys()
 	if err == nil {
-		ids := slicesx.Map(keys, func(k secret.Key) string { return hex.EncodeToString(k.Derive("orders")[:8]) })
+		ids := slicesx.Map(keys, keyID)
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
 			p.record(b.SetKeys(v, ids))
 			return nil
@@ -42,5 +42,13 @@ func (p *Pair) useKeys() error {
 	if err == nil && len(keys) == 0 {
 		defer p.link.Close()
 	}
-	return cmp.Or(p.link.UseKeys(keys), err)
+	linkErr := p.link.UseKeys(keys)
+	return cmp.Or(linkErr, err)
+}
+
+// keyID identifies a key in the record of the orders, without revealing it.
+func keyID(k secret.Key) string {
+	const length = 8 // in bytes
+	derived := k.Derive("orders")
+	return hex.EncodeToString(derived[:length])
 }

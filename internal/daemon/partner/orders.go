@@ -31,7 +31,10 @@ func (o orders) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) er
 func (o orders) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
 	return o.pair.node.Visit(ctx, func(v node.View, b *override.Book) error {
 		drains := slicesx.Filter(theirs.Orders, func(o desired.Override) bool { return o.What == api.OverrideDrain })
-		o.pair.drains.Store(theirs.Node, desired.Overrides(drains).Received(v.Config, theirs.At.Sub(v.Now)))
+		clockOffset := theirs.At.Sub(v.Now)
+		received := desired.Overrides(drains).Received(v.Config, clockOffset)
+		o.pair.drains.Store(theirs.Node, received)
+
 		events, maintenance := b.Merge(v, theirs)
 		o.pair.record(events)
 		if maintenance {
@@ -54,7 +57,9 @@ func (p *Pair) DrainElsewhere(drain desired.Override) (api.Override, []api.Partn
 		stored, _ := p.drains.Load(other.Node)
 		theirs, _ := stored.(desired.Overrides)
 		for _, o := range theirs {
-			if o.Service == drain.Service && o.Real == drain.Real && o.Stamp >= drain.Stamp && !o.Ended.IsZero() {
+			sameServer := o.Service == drain.Service && o.Real == drain.Real
+			hasEnded := o.Stamp >= drain.Stamp && !o.Ended.IsZero()
+			if sameServer && hasEnded {
 				drain.Ended = o.Ended
 				drain.Left = max(drain.Left, o.Left)
 			}
@@ -71,6 +76,7 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	if err != nil {
 		return result, err
 	}
+
 	var stamp int64
 	by := p.signature(ctx)
 	err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
@@ -95,7 +101,9 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	if err != nil {
 		return result, err
 	}
-	there, asked := slicesx.Find(p.ExchangeAll(ctx), func(r api.Partnership) bool { return r.Node == request.Node })
+
+	partners := p.ExchangeAll(ctx)
+	there, asked := slicesx.Find(partners, func(r api.Partnership) bool { return r.Node == request.Node })
 	if !asked {
 		there.Problem = notAsked
 	}
@@ -109,11 +117,13 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 		result.Later = there.Problem
 		return result, nil
 	}
+
 	answer, err := p.awaitAnswer(ctx, request.Node, stamp)
 	if err != nil {
 		return result, fmt.Errorf("waiting for %s: %w", request.Node, err)
 	}
-	result.Done = answer.Revoked != request.On
+	inMaintenance := !answer.Revoked
+	result.Done = inMaintenance == request.On
 	if !result.Done {
 		result.Refused = answer.Reason
 	} else if request.On {
@@ -146,10 +156,12 @@ func (p *Pair) awaitAnswer(ctx context.Context, name string, stamp int64) (answe
 
 // resumeMaintenance compares the maintenance with its record at a start. It runs in Node.Visit.
 func (p *Pair) resumeMaintenance(v node.View, b *override.Book) {
-	switch o := b.MaintenanceOf(v.Config.Node); {
-	case o.Waits(): // a crash has prevented it
+	order := b.MaintenanceOf(v.Config.Node)
+	inMaintenance := v.Maintenance != nil
+	switch {
+	case order.Waits(): // a crash has kept this node from following it
 		p.followMaintenance(v, b)
-	case o.Followed() != (v.Maintenance != nil): // an operator created or removed its file while haldir was down
+	case order.Followed() != inMaintenance: // an operator created or removed its file while haldir was down
 		p.answer(v, b, api.Override{})
 	}
 }
@@ -157,17 +169,19 @@ func (p *Pair) resumeMaintenance(v node.View, b *override.Book) {
 // followMaintenance follows an order that was given on another node, or that this node has lost with its state
 // directory. It runs in Node.Visit.
 func (p *Pair) followMaintenance(v node.View, b *override.Book) {
-	o := b.MaintenanceOf(v.Config.Node)
-	if !o.Waits() && o.Followed() == (v.Maintenance != nil) {
+	order := b.MaintenanceOf(v.Config.Node)
+	inMaintenance := v.Maintenance != nil
+	if !order.Waits() && order.Followed() == inMaintenance {
 		return
 	}
-	request := api.MaintenanceRequest{On: !o.Revoked, Reason: o.Reason}
-	if !o.Until.IsZero() && request.On {
-		request.For = api.Of(max(0, o.Until.Sub(v.Now)))
+	request := api.MaintenanceRequest{On: !order.Revoked, Reason: order.Reason}
+	if !order.Until.IsZero() && request.On {
+		left := max(0, order.Until.Sub(v.Now))
+		request.For = api.Of(left)
 		request.On = request.For > 0
 	}
 	p.env.Go(func() {
-		ctx, cancel := context.WithTimeout(p.env.As(o.By), api.HandoverBound)
+		ctx, cancel := context.WithTimeout(p.env.As(order.By), api.HandoverBound)
 		defer cancel()
 		result, err := p.Maintenance(ctx, request)
 		if errors.Is(err, handover.ErrCalledOff) {
@@ -179,15 +193,17 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 		if result.Refused == "" {
 			return
 		}
-		if stays, found := slicesx.Find(result.Handovers, func(h api.Handover) bool { return h.Problem != "" }); found {
+
+		failed := func(h api.Handover) bool { return h.Problem != "" }
+		if stays, found := slicesx.Find(result.Handovers, failed); found {
 			result.Refused += fmt.Sprintf(" (%s: %s)", stays.Router, stays.Problem)
 		}
-		p.env.Log.Warn("maintenance refused", "by", o.By, "reason", result.Refused)
+		p.env.Log.Warn("maintenance refused", "by", order.By, "reason", result.Refused)
 		p.env.Record(journal.Event{
-			Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: o.By, Detail: result.Refused,
+			Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: order.By, Detail: result.Refused,
 		})
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
-			p.answer(v, b, api.Override{By: o.By, Reason: result.Refused})
+			p.answer(v, b, api.Override{By: order.By, Reason: result.Refused})
 			return nil
 		})
 	})

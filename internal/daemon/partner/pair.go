@@ -120,7 +120,9 @@ func (p *Pair) Report() Report {
 	r := Report{Partners: p.last.Load().shown, KeyProblem: p.whyNoKey(""), Different: make(map[string][]string)}
 	for name, other := range p.configs.others() {
 		r.Different[name] = other.differences
-		r.OtherWaits = r.OtherWaits || p.configs.state().partners[name].Waits
+		if !r.OtherWaits {
+			r.OtherWaits = p.configs.state().partners[name].Waits
+		}
 	}
 	return r
 }

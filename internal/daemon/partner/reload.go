@@ -54,9 +54,10 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 		why := p.whyNoKey("this node has no pair key (remedy: see haldir pair key --help)")
 		return api.ReloadResult{}, api.Invalid("%s", why)
 	}
-	steps := []pairStep{{api.NodeReload{Node: next.Config.Node}, p.Apply}}
+	steps := []pairStep{{NodeReload: api.NodeReload{Node: next.Config.Node}, apply: p.Apply}}
 	for _, other := range p.last.Load().reached {
-		steps = append(steps, pairStep{api.NodeReload{Node: other.Node}, p.link.Client(other, p.signature(ctx)).Apply})
+		client := p.link.Client(other, p.signature(ctx))
+		steps = append(steps, pairStep{NodeReload: api.NodeReload{Node: other.Node}, apply: client.Apply})
 	}
 
 	result := api.ReloadResult{At: time.Now(), Errors: p.obstacles(others, next.Config)}
@@ -145,10 +146,13 @@ func (p *Pair) applyChange(ctx context.Context, steps []pairStep, r api.Reconfig
 // rank returns when a node applies a change: nodes with a low rank come first. A node that already has the change comes
 // last, because nothing may change there if another node fails.
 func (s pairStep) rank() int {
-	if len(s.Changes) == 0 {
+	switch {
+	case len(s.Changes) == 0:
 		return 2
+	case len(s.First) > 0: // other nodes must have the change first
+		return 1
 	}
-	return min(len(s.First), 1)
+	return 0
 }
 
 // applyAll applies a change on one node after the other. If one node fails, all nodes return to their previous
@@ -162,12 +166,14 @@ func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequ
 		if len(wrong) == 0 {
 			continue
 		}
+
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
+		changed := steps[:i]
 		if err != nil && !errors.Is(err, api.ErrInvalid) {
-			i++ // the failed node might have applied the change
+			changed = steps[:i+1] // the failed node might have applied the change
 		}
-		for _, s := range steps[:i] {
+		for _, s := range changed {
 			_, err := s.apply(undo, api.ReconfigureRequest{Previous: true})
 			if err != nil && !errors.Is(err, api.ErrInvalid) {
 				wrong = append(wrong, fmt.Sprintf("%s returns to its previous configuration within %v: %v",
@@ -197,14 +203,16 @@ func splits(v node.View, b *override.Book, next reload.Candidate) (wrong []strin
 
 // Apply implements api.Partner.
 func (p *Pair) Apply(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+	hasFiles := request.Change != nil && len(request.Change.Files) > 0
 	switch {
-	case !request.Previous && (request.Change == nil || len(request.Change.Files) == 0):
+	case !request.Previous && !hasFiles:
 		return api.ReloadResult{}, api.Invalid("the request has no files")
 	case request.Previous && !p.Reloader.State().WaitsOnPair():
 		return api.ReloadResult{}, api.Invalid("no change of the pair waits to be confirmed")
 	}
 	result, err := p.Reloader.Reconfigure(ctx, request, reload.AllNodes)
-	if result.Applied && request.Change != nil && request.Change.From != p.name() {
+	appliedChange := result.Applied && request.Change != nil
+	if appliedChange && request.Change.From != p.name() {
 		p.configs.handle(waitsOn{node: request.Change.From, waits: true}) // even if nothing has changed here
 	}
 	return result, err

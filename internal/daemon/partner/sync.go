@@ -129,7 +129,8 @@ func (s *configSync) step(now time.Time, local localConfig, in input) []action {
 		if !in.Waits {
 			known.Digest = in.Digest
 		}
-		return append(s.remember(in.Node, known), s.consider(now, local, in)...)
+		actions := s.remember(in.Node, known)
+		return append(actions, s.consider(now, local, in)...)
 	case answeredAt:
 		known := s.partners[in.node]
 		known.Interface = in.iface
@@ -199,14 +200,15 @@ func (s *configSync) offer(now time.Time, change installed) []action {
 	for _, name := range slices.Sorted(maps.Keys(s.partners)) {
 		// A partner returns to its own configuration if it stops before the confirmation reaches it.
 		other := s.partners[name]
-		if other.Waits && other.Digest != "" && !slices.Contains(before, other.Digest) {
+		mayReturn := other.Waits && other.Digest != ""
+		if mayReturn && !slices.Contains(before, other.Digest) {
 			before = append(before, other.Digest)
 		}
 	}
 	return s.announce(api.Confirmed{Stamp: s.nextStamp(now), Digest: change.digest, Replaced: s.replacing(before...)})
 }
 
-// adopt makes an intention that of this node.
+// adopt replaces the intention of this node.
 func (s *configSync) adopt(intention api.Confirmed) []action {
 	s.confirmed = intention
 	return []action{saveConfirmed{}}
@@ -238,7 +240,10 @@ func (s configSync) nextStamp(now time.Time) int64 {
 // is confirmed.
 func (s configSync) replacing(digests ...string) []string {
 	all := slices.Concat(s.confirmed.Replaced, digests)
-	return all[max(0, len(all)-maxReplaced):]
+	if excess := len(all) - maxReplaced; excess > 0 {
+		return all[excess:]
+	}
+	return all
 }
 
 // offersTo reports whether a partner would accept the present offer, with the configuration that it last ran.

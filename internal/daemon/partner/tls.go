@@ -1,7 +1,6 @@
 package partner
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -74,7 +73,8 @@ func (l *tlsLink) UseKeys(keys []secret.Key) error {
 	l.close = stop
 	l.serving.Store(true)
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return l.tlsConfig() }
-	secured := tls.NewListener(keyedListener{listener, &l.tls}, &tls.Config{GetConfigForClient: current})
+	keyed := keyedListener{Listener: listener, current: &l.tls}
+	secured := tls.NewListener(keyed, &tls.Config{GetConfigForClient: current})
 	l.env.Go(func() {
 		defer l.serving.Store(false)
 		defer stop()
@@ -96,7 +96,7 @@ func (l keyedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return keyedConn{conn, l.current, l.current.Load()}, nil
+	return keyedConn{Conn: conn, current: l.current, opened: l.current.Load()}, nil
 }
 
 type keyedConn struct {
@@ -117,7 +117,8 @@ func (c keyedConn) Read(data []byte) (int, error) {
 func reason(err error) string {
 	if remote, ok := errors.AsType[*net.OpError](err); ok && remote.Op == "remote error" { // it refuses our certificate
 		err = secret.ErrOtherKey
-		if remote.Err.Error() == tls.AlertError(peer.AlertNoKey).Error() {
+		noKey := tls.AlertError(peer.AlertNoKey)
+		if remote.Err.Error() == noKey.Error() {
 			err = errors.New("it has no usable pair key (remedy: copy pair.key there, with mode 600)")
 		}
 	}
@@ -125,7 +126,10 @@ func reason(err error) string {
 		const remedy = "open that port in the firewalls of both nodes"
 		return fmt.Sprintf("it does not answer on TCP port %d (remedy: %s)", peer.Port, remedy)
 	}
-	return cmp.Or(errors.Unwrap(err), err).Error()
+	if cause := errors.Unwrap(err); cause != nil {
+		return cause.Error()
+	}
+	return err.Error()
 }
 
 // lostOnTheWay reports whether a request has failed without an answer of the other node, as it does while a link is
