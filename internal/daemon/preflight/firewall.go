@@ -23,7 +23,8 @@ type Firewall struct {
 // configuration. It returns none if test packets do not show that.
 func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) config.Diagnostics {
 	tracking, _ := f.OriginalSysctl(netif.IPVSConntrack) // the default is 0
-	return stopped(running, next, func(c *config.Config) ([]doctor.Blocked, bool) { return blocked(ctx, c, tracking) })
+	test := func(c *config.Config) ([]doctor.Blocked, bool) { return blocked(ctx, c, tracking) }
+	return stopped(running, next, test)
 }
 
 // blocked sends the test packets of a configuration. The result known is false if some were not traced.
@@ -54,11 +55,14 @@ func stopped(
 	after := modes(next)
 	changes := hasSNAT(running) != hasSNAT(next)
 	for l, mode := range after {
-		changes = changes || (before[l] != "" && before[l] != mode)
+		if old := before[l]; old != "" && old != mode {
+			changes = true
+		}
 	}
 	if !changes {
 		return nil
 	}
+
 	blockedThen, _ := test(next)
 	if len(blockedThen) == 0 {
 		return nil
@@ -67,6 +71,7 @@ func stopped(
 	if !known {
 		return nil
 	}
+
 	for _, b := range blockedNow {
 		delete(before, listener{b.Protocol, b.Listen})
 	}

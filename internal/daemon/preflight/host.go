@@ -44,7 +44,9 @@ func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.D
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
 	kernelWarnings := slices.Concat(ipvsWarnings, snatWarnings, lingerWarnings)
-	return nil, slices.Concat(kernelWarnings, warnSegment(ctx, cfg), unfitUnits(cfg, unitProblem))
+	segmentWarnings := warnSegment(ctx, cfg)
+	unitWarnings := unfitUnits(cfg, unitProblem)
+	return nil, slices.Concat(kernelWarnings, segmentWarnings, unitWarnings)
 }
 
 // lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
@@ -164,6 +166,7 @@ func warnSegment(ctx context.Context, cfg *config.Config) config.Diagnostics {
 	if len(look.Listen) == 0 {
 		return nil
 	}
+
 	in.Segment = facts.LookAround(ctx, look)
 	found := usedRouterIDs(cfg, in.Segment.Adverts)
 	for _, f := range doctor.Examine(in) {
@@ -213,12 +216,14 @@ func isRival(v config.VRRP, a facts.Advert) bool {
 // freeRouterID returns a router_id that neither the configuration nor the network uses. It prefers the last byte of the
 // first virtual address, because virtual addresses are unique.
 func freeRouterID(cfg *config.Config, v config.VRRP, heard []facts.Advert) uint8 {
+	const routerIDs = 255 // from 1 on
 	octets := v.VIPs()[0].AsSlice()
-	id := max(1, octets[len(octets)-1])
-	for range 255 {
-		used := slices.ContainsFunc(cfg.VRRP, func(o config.VRRP) bool { return o.RouterID == id }) ||
-			slices.ContainsFunc(heard, func(a facts.Advert) bool { return a.VRID == id })
-		if !used {
+	lastOctet := octets[len(octets)-1]
+	id := max(1, lastOctet)
+	for range routerIDs {
+		configured := slices.ContainsFunc(cfg.VRRP, func(o config.VRRP) bool { return o.RouterID == id })
+		advertised := slices.ContainsFunc(heard, func(a facts.Advert) bool { return a.VRID == id })
+		if !configured && !advertised {
 			break
 		}
 		id = max(1, id+1) // 255 wraps to 0, which is no router_id

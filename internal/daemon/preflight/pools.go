@@ -22,10 +22,11 @@ func Pools(
 	here, elsewhere := probes.Here()
 	health := make(map[string]healthcheck.Verdict)
 	for _, t := range elsewhere {
-		health[t.ID] = desired.FirstVerdict(t, healthcheck.Result{
+		skipped := healthcheck.Result{
 			Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot,
 			Detail: "this check needs the IPVS of a running director: see haldir status there",
-		}, 0)
+		}
+		health[t.ID] = desired.FirstVerdict(t, skipped, 0)
 	}
 	progress := Progress{All: len(here)}
 	err := healthcheck.Once(ctx, here, log, func(t healthcheck.Target, r healthcheck.Result, took time.Duration) {

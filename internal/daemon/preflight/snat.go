@@ -40,8 +40,10 @@ func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (wrong, doubts c
 
 // trySNAT tries rules for source NAT on this kernel. If ip_vs is loaded, it must support connection tracking too.
 func trySNAT(rules []snat.Rule) error {
-	_, errLoaded := netif.ReadSysctl(netif.IPVSReuseMode)
-	if _, err := netif.ReadSysctl(netif.IPVSConntrack); errLoaded == nil && errors.Is(err, fs.ErrNotExist) {
+	_, err := netif.ReadSysctl(netif.IPVSReuseMode)
+	ipvsLoaded := err == nil
+	_, err = netif.ReadSysctl(netif.IPVSConntrack)
+	if ipvsLoaded && errors.Is(err, fs.ErrNotExist) {
 		return errors.New("the IPVS of this kernel lacks connection tracking (remedy: a kernel with CONFIG_IP_VS_NFCT)")
 	}
 	return snat.Try(rules)

@@ -49,11 +49,14 @@ func tryTrackers(
 	uses := make(map[string]use)
 	for _, v := range cfg.Blocks() {
 		for _, t := range cfg.Trackers(v) {
-			if _, known := uses[t.Target()]; v.Priority != 0 && t.Check != nil && !known && wanted(t) {
-				uses[t.Target()] = use{v, t}
+			_, known := uses[t.Target()]
+			checkedHere := v.Priority != 0 && t.Check != nil
+			if checkedHere && !known && wanted(t) {
+				uses[t.Target()] = use{router: v, Tracker: t}
 			}
 		}
 	}
+
 	var targets []healthcheck.Target
 	for _, t := range desired.NewProbes(cfg).Targets {
 		if _, used := uses[t.ID]; used {
@@ -61,6 +64,7 @@ func tryTrackers(
 			targets = append(targets, t)
 		}
 	}
+
 	runner := healthcheck.NewRunner(nil, slog.New(slog.DiscardHandler))
 	runner.Extend(track.Types())
 	var failed []failedTracker
@@ -73,7 +77,12 @@ func tryTrackers(
 		effect := desired.TrackerStates{}.Factor(cfg, u.router, u.Tracker)
 		effect.Status = track.Down
 		effect.Follows = r.Reason == healthcheck.ReasonNotLeader
-		failed = append(failed, failedTracker{u.router.Name, u.Name(), describeFailure(u.Tracker, r, servers), effect})
+		failed = append(failed, failedTracker{
+			router: u.router.Name,
+			name:   u.Name(),
+			text:   describeFailure(u.Tracker, r, servers),
+			effect: effect,
+		})
 	})
 	slices.SortFunc(failed, func(a, b failedTracker) int {
 		return cmp.Or(strings.Compare(a.router, b.router), strings.Compare(a.name, b.name))
@@ -90,8 +99,10 @@ func Misdirected(t config.Tracker, server facts.Server) string {
 func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) string {
 	reason, remedy := explainFailure(t, r, servers)
 	text := "tracker " + t.Name() + " fails here now: " + reason
+	noProcess := t.Kind == config.TrackProcess && strings.HasPrefix(r.Detail, "0 of ")
 	// If the tracker has arguments, the program may be running with different ones.
-	if t.Kind == config.TrackProcess && strings.HasPrefix(r.Detail, "0 of ") && !strings.Contains(t.Subject, " ") {
+	hasArguments := strings.Contains(t.Subject, " ")
+	if noProcess && !hasArguments {
 		text = fmt.Sprintf("no process %q runs here", t.Subject)
 	}
 	return text + phrase.IfSet(": %s", remedy)
@@ -110,7 +121,7 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 		if near := spelling.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
 			remedy = phrase.IfSet("did you mean %q?", near)
 		}
-	case t.Kind != config.TrackCheck || !t.Address.IsLoopback():
+	case t.Kind != config.TrackCheck || !t.Address.IsLoopback(): // the other remedies are for checks of this host
 	case r.Reason == healthcheck.ReasonRefused:
 		where, how := findServer(t, servers)
 		return string(r.Reason) + where, how
@@ -139,7 +150,11 @@ func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
 		}
 	}
 	elsewhere = slices.Compact(elsewhere)
-	examples := phrase.Join(elsewhere[:min(len(elsewhere), 3)]...)
+	const maxExamples = 3
+	if len(elsewhere) > maxExamples {
+		elsewhere = elsewhere[:maxExamples]
+	}
+	examples := phrase.Join(elsewhere...)
 	return fmt.Sprintf("; nothing listens on port %d%s", port, phrase.IfSet(", but %s", examples)), ""
 }
 
@@ -177,9 +192,11 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 		s, runs := slicesx.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
 		if !runs { // a tracked program that clients do not reach
 			s, runs = slicesx.Find(servers, func(s facts.Server) bool {
-				return tracked(s) && !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort
+				meantForClients := !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort
+				return tracked(s) && meantForClients
 			})
 		}
+
 		if !runs && cfg.IsAnycast(v.Name) {
 			text := `neither a service nor a tracker tells haldir whether this node serves: ` +
 				`add a tracker of its server, such as { check = { port = 80 }, every = "300ms" }`
@@ -188,6 +205,7 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 		if !runs {
 			continue
 		}
+
 		text := fmt.Sprintf("%s listens on port %d here, but nothing tells haldir whether it answers: ",
 			s.Program, s.At.Port())
 		if !s.Accepts(loopback) {
@@ -241,7 +259,9 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 	master := make(map[string]bool)
 	for _, r := range status.Routers {
 		block := config.Block(r.Name)
-		master[block] = master[block] || r.State == vrrp.Master.String()
+		if r.State == vrrp.Master.String() {
+			master[block] = true
+		}
 		for _, t := range r.Trackers {
 			known[cmp.Or(t.Target, t.Name)] = true // older daemons report only the name
 		}
@@ -251,6 +271,7 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 			known[t.Target] = true
 		}
 	}
+
 	servers, _ := facts.Servers() // only for better advice
 	var lines []string
 	moves := make(map[string]string) // by block
