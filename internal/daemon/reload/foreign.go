@@ -22,20 +22,24 @@ import (
 // loadChange validates the files of a change as if they were installed on this node.
 func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*config.Config, error) {
 	next, err := r.Load(running, change.Files)
-	if err == nil && next.Node != running.Node {
-		err = errors.New(`the file has the name of one node: ` +
+	if err != nil {
+		return next, err
+	}
+	if next.Node != running.Node {
+		return next, errors.New(`the file has the name of one node: ` +
 			`remove "name" from [node], and use haldir run --node or the host name`)
 	}
-	if err == nil && change.Digest != "" && change.Digest != next.Digest() {
-		places := slicesx.Map(slices.Sorted(maps.Keys(next.Secrets)), secret.Where)
-		err = fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s "+
+	if change.Digest != "" && change.Digest != next.Digest() {
+		references := slices.Sorted(maps.Keys(next.Secrets))
+		places := slicesx.Map(references, secret.Where)
+		return next, fmt.Errorf("a value differs from that on %s, and is not copied: it is in %s "+
 			"(remedy: make it the same on both nodes)",
 			change.From, strings.Join(places, ", or in "))
 	}
-	if err == nil && change.From != running.Node {
-		err = r.wouldLose(change.From, running, next.Texts)
+	if change.From != running.Node {
+		return next, r.wouldLose(change.From, running, next.Texts)
 	}
-	return next, err
+	return next, nil
 }
 
 // wouldLose returns an error if an operator has edited the files on this node without loading them, because the files
@@ -82,8 +86,9 @@ func (r *Reloader) install(installed func(Installed)) {
 	s := r.State()
 	if s.From == "" {
 		r.env.Problems.Set(uninstalled, nil) // a reload has replaced the change
+		return
 	}
-	if s.From == "" || !s.Until.IsZero() {
+	if !s.Until.IsZero() {
 		return
 	}
 	if s.From != s.Config.Node {
@@ -100,6 +105,9 @@ func (r *Reloader) install(installed func(Installed)) {
 	}
 	r.env.Problems.Set(uninstalled, nil)
 	installed(Installed{Digest: s.Config.Digest(), Before: s.Before})
-	r.change(func(s *State) { s.From, s.filed = "", s.Config.Texts })
+	r.change(func(s *State) {
+		s.From = ""
+		s.filed = s.Config.Texts
+	})
 	_ = r.Remember()
 }

@@ -43,16 +43,18 @@ type rollbackHeader struct {
 
 func (l lastConfig) encode() ([]byte, error) {
 	running := headersOf(l.running)
-	previous := rollbackHeader{l.Rollback, l.host, headersOf(l.previous)}
+	previous := rollbackHeader{Rollback: l.Rollback, Host: l.host, Previous: headersOf(l.previous)}
 	// All times have the same length, so that a rollback fits into the file that it replaces.
 	previous.Until = l.Until.UTC().Truncate(time.Second)
 	previous.RolledBack = l.RolledBack.UTC().Truncate(time.Second)
+
 	var b bytes.Buffer
 	size := 1 << 10 // for the headers
 	for _, h := range slices.Concat(running, previous.Previous) {
 		size += h.Size
 	}
 	b.Grow(size)
+
 	lines := json.NewEncoder(&b)
 	err := lines.Encode(running)
 	for _, t := range l.running {
@@ -68,7 +70,7 @@ func (l lastConfig) encode() ([]byte, error) {
 func headersOf(texts []config.Text) []textHeader {
 	headers := make([]textHeader, len(texts))
 	for i, t := range texts {
-		headers[i] = textHeader{t.Name, len(t.Text)}
+		headers[i] = textHeader{Name: t.Name, Size: len(t.Text)}
 	}
 	return headers
 }
@@ -125,12 +127,19 @@ func (l lastConfig) save(path string) error {
 	if err != nil {
 		return err
 	}
-	if err = statefile.Replace(path, data); err == nil || statefile.Overwrite(path, data) == nil {
+	err = statefile.Replace(path, data)
+	if err == nil {
 		return nil
 	}
-	if saved, e := readLastConfig(path); e == nil && saved.running != nil {
-		data, e = lastConfig{saved.running, saved.host, Rollback{RolledBack: time.Now()}}.encode()
-		err = errors.Join(err, e, statefile.Overwrite(path, data))
+	if overwriteErr := statefile.Overwrite(path, data); overwriteErr == nil {
+		return nil
+	}
+
+	if saved, readErr := readLastConfig(path); readErr == nil && saved.running != nil {
+		marked := lastConfig{running: saved.running, host: saved.host, Rollback: Rollback{RolledBack: time.Now()}}
+		data, encodeErr := marked.encode()
+		overwriteErr := statefile.Overwrite(path, data)
+		err = errors.Join(err, encodeErr, overwriteErr)
 	}
 	return fmt.Errorf("if the director process crashes now, an earlier configuration returns: %w", err)
 }

@@ -55,7 +55,8 @@ func (r *Reloader) reconfigure(
 	r.Reloading()
 	defer r.Ready()
 	next, err := r.Prepare(ctx, request)
-	if err == nil && len(next.splits) > 0 && scope == ThisNode {
+	wouldSplit := scope == ThisNode && len(next.splits) > 0
+	if err == nil && wouldSplit {
 		err = next.splits
 	}
 	if err != nil {
@@ -64,6 +65,7 @@ func (r *Reloader) reconfigure(
 	if request.DryRun {
 		return api.ReloadResult{At: time.Now(), Changes: next.changes, Losses: next.losses, First: next.first}, nil
 	}
+
 	result, err := r.activate(ctx, request, next)
 	if err != nil {
 		return r.Refuse(ctx, request, err)
@@ -71,6 +73,7 @@ func (r *Reloader) reconfigure(
 	if err := r.Remember(); err != nil {
 		result.Problem = err.Error()
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
 	outcome, err := r.node.AwaitHost(ctx)
@@ -87,12 +90,12 @@ type Candidate struct {
 	Others map[string]desired.Others // see othersOf
 	Back   bool                      // it is the previous configuration
 
-	changes []string           // compared with the running one
-	before  *config.Config     // what a rollback returns to; nil if nothing has to be undone
-	losses  []string           // what clients lose by these changes
-	first   []string           // directors that must apply these changes first
-	splits  config.Diagnostics // virtual routers with a second master while only this node has the changes
-	unfiled bool               // after a rollback, the files have a different configuration
+	changes     []string           // compared with the running one
+	before      *config.Config     // what a rollback returns to; nil if nothing has to be undone
+	losses      []string           // what clients lose by these changes
+	first       []string           // directors that must apply these changes first
+	splits      config.Diagnostics // virtual routers with a second master while only this node has the changes
+	filesDiffer bool               // after a rollback, the files have a different configuration
 }
 
 // Differs reports whether the candidate changes anything, and so becomes what a rollback undoes.
@@ -117,11 +120,12 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 			api.ErrInvalid)
 	case request.Previous:
 		values := config.HostValues{Node: running.Node, Secrets: s.secrets}
-		if next.Config, err = r.LoadTexts(s.previous, values); err == nil {
-			files, wrong := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) {
+		next.Config, err = r.LoadTexts(s.previous, values)
+		if err == nil {
+			files, filesErr := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) {
 				return r.Load(running, nil)
 			})
-			next.unfiled = wrong != nil || len(load.Changes(next.Config, files)) > 0
+			next.filesDiffer = filesErr != nil || len(load.Changes(next.Config, files)) > 0
 		}
 	case !s.Until.IsZero() && !request.DryRun:
 		err = fmt.Errorf("%w: nothing was changed: the last change waits to be confirmed until %s "+
@@ -135,16 +139,19 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	if err != nil {
 		return next, err
 	}
+
 	next.changes = load.Changes(running, next.Config)
 	next.Back = request.Previous
 	textsMatter := foreign(request, running) || (s.WaitsOnPair() && request.Previous)
-	if len(next.changes) == 0 && textsMatter && !slices.Equal(running.Texts, next.Config.Texts) {
+	textsDiffer := textsMatter && !slices.Equal(running.Texts, next.Config.Texts)
+	if len(next.changes) == 0 && textsDiffer {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
 	}
 	if len(next.changes) > 0 {
 		next.before = running
 	}
-	digest := next.Config.DigestAfter(running) // too slow for the loop, which then finds it computed
+
+	digest := next.Config.DigestAfter(running) // computed and cached here, because it is too slow for the loop
 	if digest == running.Digest() && len(desired.Deaf(running, next.Config)) > 0 {
 		digest = "" // a password has changed in its file, and no digest shows whether another node has the new one
 	}
@@ -198,7 +205,7 @@ func (r *Reloader) activate(
 		s.Config = next.Config
 		s.Last = new(result)
 		s.Rollback.changed(at, request, next.before)
-		if next.unfiled {
+		if next.filesDiffer {
 			s.RolledBack = at
 		}
 		if request.Change == nil && !request.Previous {
@@ -207,7 +214,8 @@ func (r *Reloader) activate(
 		result.Until = status.OptionalTime(s.Until)
 		result.RolledBack = status.OptionalTime(s.RolledBack)
 	})
-	if request.Change == nil && !before.WaitsOnPair() && before.Config.Digest() != next.Config.Digest() {
+	onlyThisNode := request.Change == nil && !before.WaitsOnPair()
+	if onlyThisNode && before.Config.Digest() != next.Config.Digest() {
 		next.losses = append(next.losses, r.onLocalChange()...)
 	}
 	result.Losses = next.losses
@@ -263,7 +271,8 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 		others := desired.Others{Master: here.Master, Worse: worseThanMaster(facts, r)}
 		for _, on := range r.On {
 			// A node that would serve badly can be master all the same, so only its bars count.
-			barred := len(facts.Standing(r, on).Bars().Tolerating(hindrance.Unheard)) > 0
+			bars := facts.Standing(r, on).Bars()
+			barred := len(bars.Tolerating(hindrance.Unheard)) > 0
 			if on.Node == here.Node || (barred && !on.Master) {
 				continue
 			}
@@ -272,7 +281,9 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 				continue
 			}
 			others.Behind = append(others.Behind, on.Node)
-			if (here.Master && on.Can && !on.Master) || (!here.Master && here.Can && on.Master) {
+			isOurBackup := here.Master && on.Can && !on.Master
+			isOurMaster := on.Master && here.Can && !here.Master
+			if isOurBackup || isOurMaster {
 				others.Rivals = append(others.Rivals, on.Node)
 			}
 		}

@@ -42,7 +42,8 @@ func (r *Reloader) First(restarted bool) (*config.Config, error) {
 		return r.state.Config, nil
 	}
 	r.state.RolledBack = time.Time{}
-	if r.state.Config, err = r.Load(nil, nil); err == nil {
+	r.state.Config, err = r.Load(nil, nil)
+	if err == nil {
 		r.state.filed = r.state.Config.Texts
 	}
 	return r.state.Config, err
@@ -55,7 +56,8 @@ func (r *Reloader) resume(last lastConfig) *config.Config {
 	}
 	if r.Memory != nil {
 		var err error
-		if last.host.Secrets, r.state.secrets, err = secret.Load(r.Memory); err != nil {
+		last.host.Secrets, r.state.secrets, err = secret.Load(r.Memory)
+		if err != nil {
 			r.env.Log.Warn("reading secrets from their files, because their previous values are lost", "error", err)
 		}
 	}
@@ -89,7 +91,7 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 // stands as a problem, and Tick tries again. Only the holder of the turn calls it, and the director at its start.
 func (r *Reloader) Remember() error {
 	s := r.State()
-	last := lastConfig{s.Config.Texts, s.Config.HostValues, s.Rollback}
+	last := lastConfig{running: s.Config.Texts, host: s.Config.HostValues, Rollback: s.Rollback}
 	err := last.save(r.RunFolder.Path(InForceFile))
 	if len(last.host.Secrets) == 0 {
 		last.secrets = nil // an earlier version can run this configuration, and its hooks would inherit Options.Memory
@@ -113,7 +115,8 @@ func (r *Reloader) Forgotten() bool {
 
 // Forget removes the saved configuration when the node starts or stops, because a start applies the files.
 func (r *Reloader) Forget() error {
-	switch s := r.State(); {
+	s := r.State()
+	switch {
 	case !s.RolledBack.IsZero():
 		r.env.Log.Warn("the running configuration was older than the files; a start applies the files",
 			"since", s.RolledBack)
@@ -121,7 +124,8 @@ func (r *Reloader) Forget() error {
 		r.env.Log.Warn("the last change of the configuration was not confirmed; a start applies the files, so it stays")
 	}
 	r.change(func(s *State) { s.Rollback = Rollback{} })
-	return errors.Join(statefile.Remove(r.RunFolder.Path(InForceFile)), r.removeOldFiles())
+	err := statefile.Remove(r.RunFolder.Path(InForceFile))
+	return errors.Join(err, r.removeOldFiles())
 }
 
 func (r *Reloader) removeOldFiles() error {

@@ -85,13 +85,15 @@ func (r *Reloader) Confirm(
 	case s.Until.IsZero():
 		return result, fmt.Errorf("%w: no change waits to be confirmed", api.ErrInvalid)
 	}
+
 	result.Until = s.Until
 	r.change(func(s *State) { s.Until = time.Time{} })
 	_ = r.Remember()
 	r.install(installed)
 	r.env.Record(journal.Event{Kind: journal.KindReload, To: "confirmed", By: api.CallerOf(ctx).String()})
 	// The status also shows these problems, and the failed steps are retried.
-	if problem := cmp.Or(r.env.Problems.Err(uninstalled), r.env.Problems.Err(unsaved)); problem != nil {
+	problem := cmp.Or(r.env.Problems.Err(uninstalled), r.env.Problems.Err(unsaved))
+	if problem != nil {
 		result.Unstored = []api.Unstored{{Node: s.Config.Node, Problem: problem.Error()}}
 	}
 	return result, nil
@@ -106,7 +108,8 @@ func (r *Reloader) rereadFiles(running *config.Config) {
 		return
 	}
 	r.reread = stamp
-	if files, err := r.Load(running, nil); err != nil || len(load.Changes(running, files)) > 0 {
+	files, err := r.Load(running, nil)
+	if err != nil || len(load.Changes(running, files)) > 0 {
 		return
 	}
 	r.change(func(s *State) {
@@ -123,7 +126,8 @@ func (r *Reloader) undoUnconfirmed() {
 		return // confirmed at the last moment
 	}
 	r.env.Log.Warn("the last change was not confirmed: returning to the previous configuration")
-	result, err := r.reconfigure(r.env.As("haldir: not confirmed"), api.ReconfigureRequest{Previous: true}, ThisNode)
+	ctx := r.env.As("haldir: not confirmed")
+	result, err := r.reconfigure(ctx, api.ReconfigureRequest{Previous: true}, ThisNode)
 	if err == nil && !result.Applied {
 		err = errors.New(result.Errors[0])
 	}
