@@ -77,7 +77,8 @@ func (s *Set) Stay(blocks []string, cause Cause, now time.Time) {
 // updateLeaves begins and ends the leave of a master that is barred, and moves all leaves to their next step.
 func (s *Set) updateLeaves(v node.View, b *block) {
 	role := v.RoleOf(&b.config)
-	together := v.MovingWith(*v.Router(v.ByBlock[b.config.Name][0]))
+	firstRouter := v.ByBlock[b.config.Name][0]
+	together := v.MovingWith(*v.Router(firstRouter))
 	barred := func(name string) bool {
 		return slices.ContainsFunc(v.ByBlock[name], func(router string) bool { return v.Barred(router) != "" })
 	}
@@ -86,6 +87,7 @@ func (s *Set) updateLeaves(v node.View, b *block) {
 	} else if b.leaves[Ineligible] == nil {
 		b.leaves[Ineligible] = new(NewLeave(Ineligible, v.Now))
 	}
+
 	for _, l := range b.leaves {
 		if !role.State.Holds() {
 			l.successor = ""
@@ -105,7 +107,11 @@ func (s *Set) KeepsRole(v node.View, router string) bool {
 	}
 	return slices.ContainsFunc(v.MovingWith(*settings), func(name string) bool {
 		b := s.blocks[name]
-		return b.running() != nil && (b.leaves[Ineligible] == nil || v.Now.Before(b.leaves[Ineligible].Deadline))
+		if b.running() == nil {
+			return false
+		}
+		leave := b.leaves[Ineligible]
+		return leave == nil || v.Now.Before(leave.Deadline)
 	})
 }
 
@@ -142,9 +148,11 @@ func (b *block) bestBackup(v node.View) string {
 			// The election does not ask what a node lacks, unless that makes it the last resort.
 			standing := pair.Reported(r)
 			elected := len(standing.Bars()) == 0 && !standing.Has(hindrance.LastResort)
-			able := elected && (r.Move.State != "" || !b.has(Pulled))
-			if config.Block(r.Name) == b.config.Name && able && r.Priority > priority {
-				best, priority = p.Node, r.Priority
+			takesResources := r.Move.State != "" || !b.has(Pulled)
+			isCandidate := config.Block(r.Name) == b.config.Name && elected && takesResources
+			if isCandidate && r.Priority > priority {
+				best = p.Node
+				priority = r.Priority
 			}
 		}
 	}

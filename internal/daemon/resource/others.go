@@ -55,11 +55,14 @@ func (s *Set) Hear(v node.View) {
 		}
 		heard = true
 		for _, r := range p.Routers {
-			if name := config.Block(r.Name); s.blocks[name] != nil && (r.Move.State != "" || r.Units != "") {
-				all[name] = all[name].with(r, p.Node, v.Config.Node, s.blocks[name].has(Pulled))
+			name := config.Block(r.Name)
+			reportsResources := r.Move.State != "" || r.Units != ""
+			if b := s.blocks[name]; b != nil && reportsResources {
+				all[name] = all[name].with(r, p.Node, v.Config.Node, b.has(Pulled))
 			}
 		}
 	}
+
 	for name, b := range s.blocks {
 		o := all[name]
 		if b.has(Exclusive) {
@@ -67,10 +70,12 @@ func (s *Set) Hear(v node.View) {
 				o = Others{Runs: true}
 			}
 			// If a master of last resort has not handed over within this time, it might not be receiving our messages.
-			o.Awaited = o.Runs && (b.relieves.IsZero() || v.Now.Sub(b.relieves) < 2*desired.MoveTimeout)
+			overdue := !b.relieves.IsZero() && v.Now.Sub(b.relieves) >= 2*desired.MoveTimeout
+			o.Awaited = o.Runs && !overdue
 		}
 		if o != b.others {
-			b.others, s.due = o, v.Now
+			b.others = o
+			s.due = v.Now
 		}
 	}
 }
@@ -78,7 +83,8 @@ func (s *Set) Hear(v node.View) {
 // with adds the report of one router of another director.
 func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
 	if r.Units == peer.Here {
-		o.Runs, o.runsOn = true, sender
+		o.Runs = true
+		o.runsOn = sender
 	}
 	o.wants = o.wants || r.Units == peer.Wanted
 	if r.State == vrrp.Master.String() {
@@ -86,7 +92,8 @@ func (o Others) with(r peer.Router, sender, self string, pulled bool) Others {
 	}
 	if pulled {
 		o.Reports = o.Reports || r.Move.State != ""
-		o.Has = o.Has || (r.Move.State == peer.Here && r.Move.Asks == "")
+		keeps := r.Move.State == peer.Here && r.Move.Asks == ""
+		o.Has = o.Has || keeps
 	}
 	o.Asks = o.Asks || r.Move.Asks == self
 	o.problem = cmp.Or(o.problem, r.Move.Problem)
@@ -101,20 +108,26 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 	if role.State != vrrp.Master {
 		b.offered = time.Time{}
 	}
-	name := config.RouterName(b.config.Name, b.config.Six())
+
+	name := b.routerName()
 	master := b.others.master
 	i := slices.IndexFunc(v.Own, func(r vrrp.RouterConfig) bool { return r.Name == name })
-	outranks := i >= 0 && b.others.Runs && master != 0 && v.Priorities[name].Priority > master
-	relieves := outranks && role.State != vrrp.Init && v.Own[i].LastResort && master == vrrp.LastResort
+	runsOnMaster := b.others.Runs && master != 0
+	outranks := i >= 0 && runsOnMaster && v.Priorities[name].Priority > master
+	masterIsLastResort := outranks && v.Own[i].LastResort && master == vrrp.LastResort
+	relieves := masterIsLastResort && role.State != vrrp.Init
+	mayReplace := role.State == vrrp.Backup && (!role.Ceded || relieves)
 	b.relieves = since(b.relieves, relieves, v.Now)
-	b.outranks = since(b.outranks, outranks && role.State == vrrp.Backup && (!role.Ceded || relieves), v.Now)
+	b.outranks = since(b.outranks, outranks && mayReplace, v.Now)
 	if b.outranks.IsZero() {
 		b.wants = false
 		return
 	}
-	preempts := b.outranks.Add(v.Own[i].PreemptDelay)
-	b.wants = relieves || (v.Own[i].Preempt && !v.Now.Before(preempts))
-	s.wakeAt(preempts, v.Now)
+
+	preemptAt := b.outranks.Add(v.Own[i].PreemptDelay)
+	preempts := v.Own[i].Preempt && !v.Now.Before(preemptAt)
+	b.wants = relieves || preempts
+	s.wakeAt(preemptAt, v.Now)
 }
 
 // Offer returns the routers that this master should hand over now. These are the routers whose resources it has been
@@ -128,10 +141,12 @@ func (s *Set) Offer(v node.View) []config.VRRP {
 		b := s.blocks[config.Block(router.Name)]
 		refused := b.first(Pulled, func(r *resource) bool { return r.Err != nil && overdue(r) })
 		broken := b.first(Exclusive, func(r *resource) bool { return !r.gaveUp && overdue(r) })
+		betterNodeWaits := b.has(Exclusive) && b.others.wants
+		offeredLately := !b.offered.IsZero() && v.Now.Sub(b.offered) < offerInterval
 		switch {
 		case refused != nil && b.bestBackup(v) != "":
 			refused.missing = v.Now // wait as long again before the next attempt
-		case b.has(Exclusive) && b.others.wants && (b.offered.IsZero() || v.Now.Sub(b.offered) >= offerInterval):
+		case betterNodeWaits && !offeredLately:
 			b.offered = v.Now
 		case broken != nil && b.bestBackup(v) != "":
 			broken.gaveUp = true

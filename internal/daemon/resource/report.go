@@ -47,7 +47,7 @@ func (s *Set) Report(name string) Report {
 	if r, found := slicesx.Find(b.resources, (*resource).Failing); found {
 		report.Failure = r.failure(r.problem())
 	}
-	if r := b.first(Pulled, func(*resource) bool { return b.untaken() }); r != nil {
+	if r := b.first(Pulled, anyResource); r != nil && b.untaken() {
 		report.Untaken = fmt.Sprintf("%s could not take %s within %v (%s)",
 			b.successor(), r.spec.Name, desired.MoveTimeout, cmp.Or(b.others.problem, "no answer"))
 	}
@@ -82,10 +82,13 @@ func (s *Set) Moves() map[string]pair.Moved {
 	return all
 }
 
-// leastAdvanced returns the pulled resource that stands for all of a block: one that is not here, if there is such a
-// one.
+// leastAdvanced returns the pulled resource that stands for all of a block. It prefers one that is not here.
 func (b *block) leastAdvanced() *resource {
-	return cmp.Or(b.first(Pulled, func(r *resource) bool { return !r.Reached() }), b.first(Pulled, (*resource).Reached))
+	notHere := func(r *resource) bool { return !r.Reached() }
+	if r := b.first(Pulled, notHere); r != nil {
+		return r
+	}
+	return b.first(Pulled, (*resource).Reached)
 }
 
 // Units returns the state of the exclusive resources as peer.Router.Units has it, by block name.
@@ -121,18 +124,24 @@ func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
 }
 
 func (b *block) lack(v node.View) hindrance.Hindrance {
-	if r := b.first(Exclusive, func(r *resource) bool { return r.Err != nil }); r != nil {
+	hasError := func(r *resource) bool { return r.Err != nil }
+	if r := b.first(Exclusive, hasError); r != nil {
 		return lackOf(r.Err).Described(r.problem())
 	}
+
 	role := v.RoleOf(&b.config)
 	waits := b.others.Runs && role.State == vrrp.Master && !b.releases()
-	if r := b.first(Exclusive, func(r *resource) bool { return waits && r.Goal() == Away }); r != nil {
+	heldBack := func(r *resource) bool { return waits && r.Goal() == Away }
+	if r := b.first(Exclusive, heldBack); r != nil {
 		other := cmp.Or(b.others.runsOn, "the other node")
 		detail := fmt.Sprintf("%s, which has not stopped on %s, cannot start", r.spec.Name, other)
 		return hindrance.Of(hindrance.UnitElsewhere, b.others.runsOn).Described(detail)
 	}
+
 	for _, r := range b.resources {
-		if r.failed.Exists() && r.Goal() == Away && !role.State.Holds() && v.Now.Sub(r.failedAt) < failureMemory {
+		failedLately := r.failed.Exists() && v.Now.Sub(r.failedAt) < failureMemory
+		standsBy := r.Goal() == Away && !role.State.Holds()
+		if failedLately && standsBy {
 			return r.failed
 		}
 	}
@@ -141,7 +150,8 @@ func (b *block) lack(v node.View) hindrance.Hindrance {
 
 // lackOf returns the kind and the subject of the error of an exclusive resource.
 func lackOf(err error) hindrance.Hindrance {
-	switch fault, known := errors.AsType[Fault](err); {
+	fault, known := errors.AsType[Fault](err)
+	switch {
 	case !known:
 		return hindrance.Of(hindrance.Host)
 	case fault.Stopped:
@@ -165,7 +175,10 @@ func (r *resource) failure(why string) string {
 func (s *Set) Closed() (all []netip.Addr) {
 	for _, name := range slices.Sorted(maps.Keys(s.blocks)) {
 		b := s.blocks[name]
-		pending := func(r *resource) bool { return r.Goal() < Here || (!r.Reached() && r.Err == nil) }
+		pending := func(r *resource) bool {
+			starting := !r.Reached() && r.Err == nil
+			return r.Goal() < Here || starting
+		}
 		if b.first(Exclusive, pending) != nil {
 			all = append(all, b.config.VIPs()...)
 		}
@@ -185,8 +198,9 @@ func (s *Set) Taken(v node.View) map[string]Taken {
 	for name, b := range s.blocks {
 		r := b.leastAdvanced()
 		role := v.RoleOf(&b.config)
-		if r != nil && r.Reached() && role.State == vrrp.Master {
-			all[name] = Taken{r.Since, role.Since}
+		hasAll := r != nil && r.Reached()
+		if hasAll && role.State == vrrp.Master {
+			all[name] = Taken{At: r.Since, Master: role.Since}
 		}
 	}
 	return all

@@ -87,7 +87,9 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 			}
 		}
 	}
-	s.blocks, s.retired = next, retired
+	s.blocks = next
+	s.retired = retired
+
 	kept := s.all()
 	for _, r := range old {
 		r.failed = hindrance.Hindrance{}
@@ -100,9 +102,9 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 // leftovers returns a block for each exclusive resource that might run here, and that the next configuration does not
 // have.
 func (s *Set) leftovers(next *config.Config, now time.Time) (all []*block) {
-	for _, b := range slices.AppendSeq(slices.Clone(s.retired), maps.Values(s.blocks)) {
+	for _, b := range s.allBlocks() {
 		for r := range b.with(Exclusive) {
-			if rest, any := r.driver.Leftover(b.config, next); any && !r.stopped() {
+			if rest, found := r.driver.Leftover(b.config, next); found && !r.stopped() {
 				left := &resource{driver: r.driver, task: task{Removes: true}}
 				left.spec, _ = r.driver.Describe(&rest)
 				left.Set(Away, now)
@@ -131,7 +133,8 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 		if !known {
 			r = &resource{driver: driver, task: task{Removes: spec.Mode == Exclusive}}
 		}
-		if spec.Checks && !r.Checks && r.Reached() {
+		gainsChecks := spec.Checks && !r.Checks
+		if gainsChecks && r.Reached() {
 			r.Due = now // the first check
 		}
 		r.spec = spec
@@ -151,8 +154,14 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 	return b
 }
 
+// allBlocks returns the retired blocks, and then the configured ones.
+func (s *Set) allBlocks() []*block {
+	all := slices.Clone(s.retired)
+	return slices.AppendSeq(all, maps.Values(s.blocks))
+}
+
 func (s *Set) all() (all []*resource) {
-	for _, b := range slices.AppendSeq(slices.Clone(s.retired), maps.Values(s.blocks)) {
+	for _, b := range s.allBlocks() {
 		all = append(all, b.resources...)
 	}
 	return all
@@ -172,21 +181,23 @@ func (s *Set) Advance(v node.View, contested func(router string) bool) (work Wor
 	}
 	for _, b := range s.blocks {
 		role := v.RoleOf(&b.config)
-		second := contested(config.RouterName(b.config.Name, b.config.Six()))
+		hasSecondMaster := contested(b.routerName())
 		for r := range b.with(Pulled) {
-			s.followPulled(r, b, role, second, v.Now)
+			s.followPulled(r, b, role, hasSecondMaster, v.Now)
 		}
 		s.watchMaster(v, b, role)
 		for r := range b.with(Exclusive) {
 			s.followExclusive(r, b, role, v.Now)
 		}
 		for _, r := range b.resources {
-			// Otherwise two masters would take a resource from each other all the time.
-			if !second || r.spec.Mode != Pulled || !r.Reached() {
-				work.Start = s.startJob(work.Start, v, b, r)
+			pulledHere := r.spec.Mode == Pulled && r.Reached()
+			if hasSecondMaster && pulledHere {
+				continue // otherwise two masters would take it from each other all the time
 			}
+			work.Start = s.startJob(work.Start, v, b, r)
 		}
 	}
+
 	s.retired = slices.DeleteFunc(s.retired, func(b *block) bool { return b.running() == nil })
 	for _, b := range s.retired {
 		work.Start = s.startJob(work.Start, v, b, b.resources[0])
@@ -227,7 +238,8 @@ func (s *Set) wakeAt(at, now time.Time) {
 func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
 	if goal != Here && r.Failing() {
 		fault, _ := errors.AsType[Fault](r.Err)
-		r.failed = hindrance.Of(hindrance.FailedBefore, fault.Part).Described(r.failure(r.problem()))
+		detail := r.failure(r.problem())
+		r.failed = hindrance.Of(hindrance.FailedBefore, fault.Part).Described(detail)
 		r.failedAt = now
 	} else if r.Reached() && r.Err == nil {
 		r.failed = hindrance.Hindrance{}
@@ -268,17 +280,23 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 // node is not master.
 func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time.Time) {
 	// Wait until it has stopped on the previous master, unless that node is dead and cannot report it.
-	early := !b.arrived() || (b.others.Runs && role.Reason != vrrp.ReasonMasterDown)
+	runsElsewhere := b.others.Runs && role.Reason != vrrp.ReasonMasterDown
+	tooEarly := r.Goal() == Away && (!b.arrived() || runsElsewhere)
+	staysMaster := role.State == vrrp.Master && !b.releases()
+	justStalled := role.Reason == vrrp.ReasonStalled && role.Release.Pending
 	switch {
-	case role.State == vrrp.Master && !b.releases() && (r.Goal() != Away || !early):
+	case staysMaster && !tooEarly:
 		s.setGoal(r, Here, now)
-	case r.Goal() >= Here && role.Reason == vrrp.ReasonStalled && role.Release.Pending:
+	case r.Goal() >= Here && justStalled:
 		s.setGoal(r, Kept, now) // without another master, this node has the role again in a moment
 	default:
 		s.setGoal(r, Away, now)
 	}
 	r.missing = since(r.missing, r.Failing(), now)
-	r.gaveUp = r.gaveUp && (!r.Reached() || r.OnProbation(now) || r.Failing())
+	runsWell := r.Reached() && !r.OnProbation(now) && !r.Failing()
+	if runsWell {
+		r.gaveUp = false
+	}
 }
 
 // Done records the end of a job. It returns false if the resource is gone.
@@ -340,9 +358,12 @@ func (b *block) first(mode Mode, matches func(*resource) bool) *resource {
 	return nil
 }
 
-func (b *block) has(mode Mode) bool {
-	return b.first(mode, func(*resource) bool { return true }) != nil
-}
+func anyResource(*resource) bool { return true }
+
+func (b *block) has(mode Mode) bool { return b.first(mode, anyResource) != nil }
+
+// routerName returns the name of the virtual router that the resources of a block follow.
+func (b *block) routerName() string { return config.RouterName(b.config.Name, b.config.Six()) }
 
 // running returns an exclusive resource that might run here, or nil.
 func (b *block) running() *resource {
@@ -351,7 +372,8 @@ func (b *block) running() *resource {
 
 // arrived reports whether this node has the pulled resources that it should have.
 func (b *block) arrived() bool {
-	return b.first(Pulled, func(r *resource) bool { return r.Goal() == Here && !r.Reached() }) == nil
+	awaited := func(r *resource) bool { return r.Goal() == Here && !r.Reached() }
+	return b.first(Pulled, awaited) == nil
 }
 
 // since returns the time at which a condition became true, or zero if the condition is false. The argument before is

@@ -15,6 +15,8 @@ const (
 	checkInterval = time.Minute
 	rareCheck     = time.Hour
 	lossMemory    = 2 * rareCheck
+	// maxDoublings is enough to get from checkInterval to rareCheck, and prevents an overflow.
+	maxDoublings = 6
 	// probationInterval is how often Check is due during a probation.
 	probationInterval = time.Second
 	// recheckAfter is how soon Check is repeated after a doubt. Another node may have had a request under way, and
@@ -96,9 +98,11 @@ func (t *task) Set(goal Goal, now time.Time) (interrupt bool) {
 	case goal == Here && before == Kept:
 		t.Doubt(now) // the successor may have taken it
 	default:
-		t.Since, t.losses = time.Time{}, 0
+		t.Since = time.Time{}
+		t.losses = 0
 		if goal == Away && !t.Removes {
-			t.Since, t.Due = now, time.Time{}
+			t.Since = now
+			t.Due = time.Time{}
 		}
 	}
 	t.outdated = t.Running != None
@@ -121,7 +125,8 @@ func (t *task) Doubt(now time.Time) {
 	if t.goal != Here {
 		return
 	}
-	t.Due, t.doubted = now, t.Checks
+	t.Due = now
+	t.doubted = t.Checks
 	if !t.Checks {
 		t.Since = time.Time{}
 	}
@@ -141,7 +146,10 @@ func (t *task) OnProbation(now time.Time) bool { return t.Reached() && now.Sub(t
 
 // Failing reports whether this node should have the thing, and cannot get it or keep it.
 func (t *task) Failing() bool {
-	return t.goal == Here && t.Err != nil && (!t.Reached() || t.relapse != nil)
+	if t.goal != Here || t.Err == nil {
+		return false
+	}
+	return !t.Reached() || t.relapse != nil
 }
 
 // Settled reports whether this node has the thing, and a first Check of its probation has passed.
@@ -149,8 +157,9 @@ func (t *task) Settled() bool { return t.Reached() && (t.Probation == 0 || t.che
 
 // Next returns the action to start now. The caller reports its end to Done.
 func (t *task) Next(now time.Time) Action {
+	due := !t.Due.IsZero() && !now.Before(t.Due)
 	switch {
-	case t.Running != None || t.Due.IsZero() || now.Before(t.Due):
+	case t.Running != None || !due:
 		return None
 	case t.Since.IsZero():
 		t.Running = Apply
@@ -195,7 +204,8 @@ func (t *task) lose(err error, now time.Time) {
 	t.Err = nil
 	switch {
 	case early:
-		t.Err, t.relapse = err, err
+		t.Err = err
+		t.relapse = err
 		t.backOff(now)
 	case t.Removes:
 		if t.goal != Away {
@@ -205,7 +215,8 @@ func (t *task) lose(err error, now time.Time) {
 		if now.Sub(t.lostAt) > lossMemory {
 			t.losses = 0
 		}
-		t.losses, t.lostAt = t.losses+1, now
+		t.losses++
+		t.lostAt = now
 	}
 }
 
@@ -216,14 +227,16 @@ func (t *task) backOff(now time.Time) {
 
 // schedule sets the time of the next action while the goal is reached.
 func (t *task) schedule(now time.Time) {
+	interval := cmp.Or(t.Interval, checkInterval)
 	switch {
 	case t.OnProbation(now):
 		t.Due = now.Add(probationInterval)
 	case t.doubted:
-		t.Due = now.Add(min(recheckAfter, cmp.Or(t.Interval, checkInterval)))
+		t.Due = now.Add(min(recheckAfter, interval))
 		t.doubted = false
 	case t.Checks:
-		t.Due = now.Add(min(cmp.Or(t.Interval, checkInterval)<<min(t.losses, 6), rareCheck))
+		doublings := min(t.losses, maxDoublings)
+		t.Due = now.Add(min(interval<<doublings, rareCheck))
 		t.pause = firstPause
 	default:
 		t.Due = time.Time{}

@@ -18,6 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// exitNotHere is the exit status with which the program "here" reports that the addresses are elsewhere.
+const exitNotHere = 1
+
 // Driver implements resource.Driver.
 type Driver struct {
 	// RunProgram is script.RunSafe outside tests.
@@ -59,15 +62,17 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	reason := script.FirstLine(got.Output)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return errors.New(strings.TrimSuffix(fmt.Sprintf("killed after %v: %s", v.Move.Timeout, reason), ": "))
+		text := fmt.Sprintf("killed after %v: %s", v.Move.Timeout, reason)
+		return errors.New(strings.TrimSuffix(text, ": ")) // the reason may be empty
 	case err != nil:
 		return err
 	case got.Signal != "":
 		return errors.New(cmp.Or(reason, "ended by a signal: "+got.Signal))
-	case got.Exit == 1 && j.Action == resource.Check:
+	case got.Exit == exitNotHere && j.Action == resource.Check:
 		return resource.Lost("the cloud does not send it here any more")
 	case got.Exit != 0:
-		return errors.New(cmp.Or(reason, fmt.Sprintf("exit status %d", got.Exit)))
+		status := fmt.Sprintf("exit status %d", got.Exit)
+		return errors.New(cmp.Or(reason, status))
 	}
 	return nil
 }

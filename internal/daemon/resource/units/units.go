@@ -68,7 +68,8 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 		return err
 	}
 	err := d.Systemd.Check(ctx, units, j.Fresh)
-	switch failure, ofUnit := errors.AsType[systemd.UnitError](err); {
+	failure, ofUnit := errors.AsType[systemd.UnitError](err)
+	switch {
 	case !ofUnit:
 		return err
 	case failure.Stopped:
