@@ -64,17 +64,20 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		before.first = v.Now
 		d.beacons.due = v.Now
 	}
-	d.beacons.from[b.Node] = beaconSender{from, b.Routers, before.first, v.Now}
+	d.beacons.from[b.Node] = beaconSender{Location: from, routers: b.Routers, first: before.first, last: v.Now}
 	if b.Routers < before.routers {
 		d.winClientsBack(v)
 	}
-	// A beacon names no routers, so it proves a split brain only if its sender is master of all routers.
+
 	heard := slices.ContainsFunc(v.Alive(), func(p peer.Peer) bool { return p.Node == b.Node })
-	if heard || b.Routers < len(v.Own) || d.beacons.known[b.Node] != from {
+	// A beacon names no routers, so it proves a split brain only if its sender is master of all routers.
+	masterOfAll := b.Routers >= len(v.Own)
+	fromKnownPlace := d.beacons.known[b.Node] == from
+	if heard || !masterOfAll || !fromKnownPlace {
 		return
 	}
 	for name, r := range d.edit() {
-		if r.seen(v.Now, from.Address.String(), pair.ByBeacons) {
+		if begins := r.seen(v.Now, from.Address.String(), pair.ByBeacons); begins {
 			d.began(name, r, v.Now)
 		}
 	}
@@ -98,6 +101,7 @@ func (d *Detector) watchBeacons(v node.View) {
 			overdue = desired.Later(overdue, role.MasterSince) // the previous master might still be master
 		}
 	}
+
 	interval := max(urgentInterval, v.Interval)
 	for name, sender := range d.beacons.from {
 		if v.Now.Sub(sender.last) > (lostBeacons+1)*interval {
@@ -105,10 +109,11 @@ func (d *Detector) watchBeacons(v node.View) {
 			d.winClientsBack(v)
 		}
 	}
+
 	d.beacons.remember(v.Peers, v.Nodes)
 	missed := d.beacons.missed(v.Peers, overdue)
 	for to := range missed {
-		d.work.Beacons = append(d.work.Beacons, Beacon{own, to})
+		d.work.Beacons = append(d.work.Beacons, Beacon{Beacon: own, To: to})
 	}
 	d.beacons.due = time.Time{}
 	if len(d.beacons.from)+len(missed) > 0 {
@@ -127,7 +132,9 @@ func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[Location]bo
 		missed[sender.Location] = true
 	}
 	for _, p := range trusted {
-		if sender := b.from[p.Node]; !p.Last.Before(desired.Later(overdue, sender.first)) {
+		sender := b.from[p.Node]
+		expectedSince := desired.Later(overdue, sender.first)
+		if !p.Last.Before(expectedSince) {
 			delete(missed, sender.Location)
 			delete(missed, Location{p.Interface, p.From})
 		}
@@ -139,8 +146,9 @@ func (b *beacons) missed(trusted []peer.Peer, overdue time.Time) map[Location]bo
 // configuration names no nodes, it forgets directors that another director has replaced.
 func (b *beacons) remember(trusted []peer.Peer, named []string) {
 	known := make(map[string]Location)
+	nothingBetter := len(named) == 0 && len(trusted) == 0
 	for name, l := range b.known {
-		if slices.Contains(named, name) || len(named)+len(trusted) == 0 {
+		if slices.Contains(named, name) || nothingBetter {
 			known[name] = l
 		}
 	}

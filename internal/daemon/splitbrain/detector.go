@@ -73,7 +73,8 @@ func (d *Detector) edit() map[string]*otherMaster {
 
 // Next returns when Advance has work. Zero means never.
 func (d *Detector) Next() time.Time {
-	return desired.Earlier(desired.Earlier(d.workSince, d.beacons.due), d.nextQuery())
+	next := desired.Earlier(d.workSince, d.beacons.due)
+	return desired.Earlier(next, d.nextQuery())
 }
 
 // Advance ends the split brains that are over, and returns all work that is due.
@@ -92,7 +93,8 @@ func (d *Detector) Advance(v node.View) Work {
 		d.watchBeacons(v)
 	}
 	for _, l := range d.lines {
-		addresses := strings.Join(slicesx.Map(v.InForce(l.router).VIPs(), netip.Addr.String), ",")
+		vips := v.InForce(l.router).VIPs()
+		addresses := strings.Join(slicesx.Map(vips, netip.Addr.String), ",")
 		log := d.log.With("address", addresses, "router", l.router, "node", v.Config.Node)
 		log.Log(context.Background(), l.level, l.message, l.attrs...)
 	}
@@ -105,7 +107,7 @@ func (d *Detector) Advance(v node.View) Work {
 
 // Tick must be called once a second. It notices directors that have fallen silent.
 func (d *Detector) Tick(v node.View) {
-	d.outlast(v)
+	d.announceAfterSilence(v)
 	if d.beacons.due.IsZero() {
 		d.beacons.due = v.Now
 	}
@@ -113,18 +115,21 @@ func (d *Detector) Tick(v node.View) {
 
 // Adopt records the role that a router had before this process started.
 func (d *Detector) Adopt(router string, role desired.Role, interval time.Duration) {
-	if d.edit()[router] == nil {
-		d.edit()[router] = &otherMaster{}
+	others := d.edit()
+	if others[router] == nil {
+		others[router] = &otherMaster{}
 	}
-	d.edit()[router].enter(role, interval)
+	others[router].enter(role, interval)
 }
 
 // Transition records a transition of a router, and its role after it.
 func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval time.Duration, now time.Time) {
 	d.Adopt(t.Router, role, interval)
 	r := d.edit()[t.Router]
-	if t.Reason == vrrp.ReasonRival && r.seen(now, t.Master.String(), pair.ByAdverts) {
-		d.began(t.Router, r, now)
+	if t.Reason == vrrp.ReasonRival {
+		if begins := r.seen(now, t.Master.String(), pair.ByAdverts); begins {
+			d.began(t.Router, r, now)
+		}
 	}
 	d.endIfOver(t.Router, r, role, now)
 	if t.Reason == vrrp.ReasonStalled && role.Release.Pending {
@@ -161,7 +166,7 @@ type line struct {
 
 // note keeps a line for Advance, which knows the addresses. The event that belongs to the line makes Advance due.
 func (d *Detector) note(level slog.Level, router, message string, attrs ...any) {
-	d.lines = append(d.lines, line{level, router, message, attrs})
+	d.lines = append(d.lines, line{level: level, router: router, message: message, attrs: attrs})
 }
 
 func (d *Detector) record(e journal.Event, now time.Time) {
@@ -201,7 +206,7 @@ func (d *Detector) began(router string, r *otherMaster, now time.Time) {
 func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, now time.Time) {
 	began := r.Since
 	ended := r.end(now)
-	if !r.over(now) {
+	if !r.finishIfOver(now) {
 		return
 	}
 	outcome := "this node gave way: " + string(role.Reason)

@@ -29,6 +29,8 @@ const (
 	// minWait is the shortest delay between a claim and a query, and also the shortest timeout of a query. The delay is
 	// needed because the speaker might be about to report that this node is no longer master.
 	minWait = 20 * time.Millisecond
+	// releaseSlack is how long a previous master may take to remove its addresses after desired.ReleaseTimeout.
+	releaseSlack = 100 * time.Millisecond
 	// MaxQueryTimeout is how long a query waits for an answer at most.
 	MaxQueryTimeout = 200 * time.Millisecond
 )
@@ -61,7 +63,7 @@ type ownRole struct {
 // enter updates the evidence after a change of this node's role.
 func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 	previous := r.role
-	r.role = ownRole{role.State, role.Since, role.MasterSince}
+	r.role = ownRole{State: role.State, Since: role.Since, MasterSince: role.MasterSince}
 	r.interval = interval
 	switch {
 	case !role.State.Holds():
@@ -83,15 +85,17 @@ func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 // new master has announced them.
 func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	if reason == vrrp.ReasonMasterResigned {
-		return max(2*r.interval, desired.ReleaseTimeout+100*time.Millisecond)
+		return max(2*r.interval, desired.ReleaseTimeout+releaseSlack)
 	}
 	return max(2*r.interval, 2*minWait)
 }
 
 // suspect starts a query soon, because another host has claimed an address.
 func (r *otherMaster) suspect(now time.Time) {
-	soon := desired.Later(now.Add(max(minWait, r.interval/2)), r.settled)
-	if r.role.State.Holds() && !r.queryAt.IsZero() && soon.Before(r.queryAt) {
+	delay := max(minWait, r.interval/2)
+	soon := desired.Later(now.Add(delay), r.settled)
+	plannedLater := !r.queryAt.IsZero() && soon.Before(r.queryAt)
+	if r.role.State.Holds() && plannedLater {
 		r.queryAt = soon
 	}
 }
@@ -101,12 +105,13 @@ func (r *otherMaster) queryTimeout() time.Duration {
 	if !r.role.State.Holds() {
 		return MaxQueryTimeout
 	}
-	return min(max(r.interval/2, minWait), MaxQueryTimeout)
+	timeout := max(r.interval/2, minWait)
+	return min(timeout, MaxQueryTimeout)
 }
 
 func (r *otherMaster) queryStarted(addresses int) {
 	r.queryAt = time.Time{}
-	r.queries = r.queries + 1
+	r.queries++
 	r.addresses = addresses
 }
 
@@ -116,7 +121,9 @@ func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 	if r.role.State != vrrp.Master {
 		return false
 	}
-	begins = claimant != "" && r.seen(now, claimant, pair.ByARP)
+	if claimant != "" {
+		begins = r.seen(now, claimant, pair.ByARP)
+	}
 	next := max(queryInterval, time.Duration(routers)*querySpacing)
 	if !r.Since.IsZero() {
 		next = urgentInterval
@@ -145,10 +152,12 @@ func (r *otherMaster) seen(now time.Time, with, evidence string) (begins bool) {
 // reported records the mastership that the second master reports after it has given way. It may
 // have begun long before this node noticed it.
 func (r *otherMaster) reported(from, until time.Time) {
-	if !r.role.State.Holds() || r.Since.IsZero() || !from.Before(until) {
+	ongoing := r.role.State.Holds() && !r.Since.IsZero()
+	if !ongoing || !from.Before(until) {
 		return
 	}
-	r.Since = desired.Earlier(r.Since, desired.Later(from, r.role.MasterSince))
+	bothMasterSince := desired.Later(from, r.role.MasterSince)
+	r.Since = desired.Earlier(r.Since, bothMasterSince)
 	r.ended = until
 }
 
@@ -167,10 +176,11 @@ func (r *otherMaster) end(now time.Time) time.Time {
 // expiry returns when a second master counts as gone if it gives no further sign.
 func (r *otherMaster) expiry() time.Time {
 	last := desired.Later(r.Seen, r.settled) // earlier signs do not count
+	silence := max(forgetAfter, 2*r.interval)
 	if !r.ended.IsZero() {
-		return last.Add(max(endedForgetAfter, r.interval) + r.interval)
+		silence = max(endedForgetAfter, r.interval)
 	}
-	return last.Add(max(forgetAfter, 2*r.interval) + r.interval)
+	return last.Add(silence + r.interval)
 }
 
 // gone reports whether a second master that was found by queries has stopped answering for all addresses.
@@ -201,8 +211,14 @@ func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	r.unanswered++
 	if claimant != "" {
 		r.unanswered = 0
+		return false
 	}
-	return claimant == "" && r.Evidence == pair.ByARP && !r.lastRelease.After(r.Seen) && r.released(now, false)
+	alreadyReleased := r.lastRelease.After(r.Seen)
+	if r.Evidence != pair.ByARP || alreadyReleased {
+		return false
+	}
+	const led = false // a query does not show that
+	return r.released(now, led)
 }
 
 // overlap returns how long this node and its successor were both master. The parameter since is when the successor
@@ -220,11 +236,14 @@ func (r *otherMaster) overlap(since time.Time) time.Duration {
 	return overlap
 }
 
-// over ends a split brain if the second master is gone, or if this node is no longer master. It reports whether the
-// split brain has ended.
-func (r *otherMaster) over(now time.Time) bool {
-	if r.Since.IsZero() || r.role.State == vrrp.Leaving ||
-		(r.role.State.Holds() && now.Before(r.expiry()) && !r.gone()) {
+// finishIfOver ends a split brain if the second master is gone, or if this node is no longer master. It reports
+// whether the split brain has ended.
+func (r *otherMaster) finishIfOver(now time.Time) bool {
+	if r.Since.IsZero() || r.role.State == vrrp.Leaving {
+		return false
+	}
+	stillThere := now.Before(r.expiry()) && !r.gone()
+	if r.role.State.Holds() && stillThere {
 		return false
 	}
 	r.Since = time.Time{}

@@ -26,7 +26,7 @@ func TestOtherMaster(t *testing.T) {
 	if !r.seen(now.Add(2*interval), "x", "adverts") || r.seen(now.Add(3*interval), "x", "adverts") {
 		t.Error("a second master is news once")
 	}
-	if r.over(r.expiry().Add(-1)) || !r.over(r.expiry()) || r.over(r.expiry()) {
+	if r.finishIfOver(r.expiry().Add(-1)) || !r.finishIfOver(r.expiry()) || r.finishIfOver(r.expiry()) {
 		t.Error("it is over when nothing was seen for some time, and once")
 	}
 
@@ -53,12 +53,12 @@ func TestOtherMaster(t *testing.T) {
 	r.stoppedAnswering(later, "x")
 	r.seen(later, "x", "arp")
 	for n := range 3 {
-		if r.over(later.Add(time.Second)) {
+		if r.finishIfOver(later.Add(time.Second)) {
 			t.Errorf("it is over after %d queries without an answer, want 3", n)
 		}
 		r.stoppedAnswering(later.Add(time.Second), "")
 	}
-	if !r.over(later.Add(time.Second)) {
+	if !r.finishIfOver(later.Add(time.Second)) {
 		t.Error("it is not over after 3 queries without an answer")
 	}
 
@@ -69,7 +69,7 @@ func TestOtherMaster(t *testing.T) {
 		t.Errorf("it ends %v earlier if it reports that it gave way, want %v", late.Sub(early), forgetAfter-endedForgetAfter)
 	}
 	r.enter(desired.Role{State: vrrp.Backup, Since: later}, interval)
-	if !r.over(later) {
+	if !r.finishIfOver(later) {
 		t.Error("it is not over although this node gave way")
 	}
 	if at := r.next(); !at.IsZero() {

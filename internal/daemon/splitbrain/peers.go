@@ -32,11 +32,12 @@ const unnoticedAfter = 8 * time.Second
 // message.
 func (d *Detector) Message(v node.View, before []peer.Peer) {
 	d.compareMasterships(v, before)
-	d.welcome(v, before)
+	d.announceAfterReturn(v, before)
 }
 
-// outlast announces the addresses of this master again once another director has been silent for unnoticedAfter.
-func (d *Detector) outlast(v node.View) {
+// announceAfterSilence announces the addresses of this master again once another director has been silent for
+// unnoticedAfter.
+func (d *Detector) announceAfterSilence(v node.View) {
 	for _, p := range v.Peers {
 		if due := p.Last.Add(unnoticedAfter); !v.Now.Before(due) {
 			d.reannounce(v, func(r desired.Role) bool { return r.MasterSince.Before(p.Last) && r.Epoch.Before(due) })
@@ -44,17 +45,19 @@ func (d *Detector) outlast(v node.View) {
 	}
 }
 
-// welcome announces the addresses of this master again after a message from another director. It does so if that
-// director was silent until now, or if its configuration has just gained our addresses.
-func (d *Detector) welcome(v node.View, before []peer.Peer) {
+// announceAfterReturn announces the addresses of this master again after a message from another director. It does so
+// if that director was silent until now, or if its configuration has just gained our addresses.
+func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
 	back := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
 	// A director that has just got an address did not listen for its announcement.
 	extended := func(p peer.Peer) bool {
-		return p.At.Equal(v.Now) && p.Config == v.Config.Digest() &&
-			slices.ContainsFunc(before, func(b peer.Peer) bool {
-				reloaded := b.Run == p.Run && b.Config != p.Config
-				return reloaded && len(b.Addresses) > 0 && !slices.Equal(b.Addresses, v.Config.VIPs())
-			})
+		if !p.At.Equal(v.Now) || p.Config != v.Config.Digest() {
+			return false
+		}
+		return slices.ContainsFunc(before, func(old peer.Peer) bool {
+			reloaded := old.Run == p.Run && old.Config != p.Config
+			return reloaded && len(old.Addresses) > 0 && !slices.Equal(old.Addresses, v.Config.VIPs())
+		})
 	}
 	if slices.ContainsFunc(v.Peers, back) || slices.ContainsFunc(v.Peers, extended) {
 		// Forged messages must not cause endless announcements.
@@ -76,16 +79,19 @@ func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 		}
 		for _, theirs := range p.Routers {
 			r := d.edit()[theirs.Name]
-			since := v.Now.Add(-time.Duration(theirs.For) * time.Millisecond)
+			inState := time.Duration(theirs.For) * time.Millisecond
+			since := v.Now.Add(-inState)
 			switch {
 			case r == nil || theirs.State == vrrp.Leaving.String():
 			case theirs.State != vrrp.Master.String():
-				r.reported(since.Add(-time.Duration(theirs.Led)*time.Millisecond), since)
+				led := time.Duration(theirs.Led) * time.Millisecond
+				r.reported(since.Add(-led), since)
 				if r.released(since, theirs.Led > 0) {
 					d.changeRole(theirs.Name, desired.RoleEvent{Reannounce: true}, v.Now)
 				}
 			case v.Roles[theirs.Name].State == vrrp.Backup:
-				d.reportOverlap(theirs.Name, p.Node, r.overlap(since), v.Now)
+				overlap := r.overlap(since)
+				d.reportOverlap(theirs.Name, p.Node, overlap, v.Now)
 			}
 		}
 	}

@@ -42,7 +42,8 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	all := slicesx.Include(slices.Clone(q.Directors), q.servers...)
 	own, found := slicesx.Find(present, func(p netif.PresentAddress) bool {
 		a := p.Prefix.Addr()
-		return p.Interface == q.Interface && !p.Ours && a.Is4() == q.Addresses[0].Is4() && q.virtual[a] == nil
+		isVirtual := p.Ours || q.virtual[a] != nil
+		return p.Interface == q.Interface && !isVirtual && a.Is4() == q.is4()
 	})
 	isOwn := func(a netip.Addr) bool {
 		return slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Prefix.Addr() == a })
@@ -53,6 +54,9 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	}
 	return all
 }
+
+// is4 reports whether the addresses of the query are IPv4 addresses.
+func (q Query) is4() bool { return q.Addresses[0].Is4() }
 
 // serversOf returns the addresses of some real servers in one family.
 func serversOf(v node.View, four bool) (some []netip.Addr) {
@@ -109,10 +113,13 @@ func (d *Detector) startQueries(v node.View) {
 			r.queryAt = time.Time{}
 			continue
 		}
-		address := router.Addresses[r.queries%len(router.Addresses)].Addr()
+
+		turn := r.queries % len(router.Addresses)
+		address := router.Addresses[turn].Addr()
 		ifname := router.InterfaceOf(address)
 		n := slices.IndexFunc(due, func(q Query) bool {
-			return q.Interface == ifname && q.Addresses[0].Is4() == address.Is4() && len(q.routers) < maxQueryAddresses
+			hasRoom := len(q.routers) < maxQueryAddresses
+			return hasRoom && q.Interface == ifname && q.is4() == address.Is4()
 		})
 		if n < 0 {
 			if d.queries+len(due) == maxQueries {
@@ -138,9 +145,11 @@ func (d *Detector) startQueries(v node.View) {
 
 // directorsOf returns the addresses of other directors in one family.
 func directorsOf(v node.View, four bool) []netip.Addr {
-	all := append(slicesx.Map(v.Heard, func(p peer.Peer) netip.Addr { return p.From.Unmap() }), v.Masters...)
+	all := slicesx.Map(v.Heard, func(p peer.Peer) netip.Addr { return p.From.Unmap() })
+	all = append(all, v.Masters...)
 	slices.SortFunc(all, netip.Addr.Compare)
-	all = slices.DeleteFunc(slices.Compact(all), func(a netip.Addr) bool { return a.Is4() != four })
+	all = slices.Compact(all)
+	all = slices.DeleteFunc(all, func(a netip.Addr) bool { return a.Is4() != four })
 	return all[:min(len(all), maxQueryAddresses)]
 }
 
@@ -150,10 +159,11 @@ func (d *Detector) Answer(v node.View, a Answer) {
 	if a.Err != nil {
 		d.log.Debug("cannot query which hosts have our addresses", "addresses", a.Query.Addresses, "error", a.Err)
 	}
+
 	// Both maps are keyed by MAC address.
 	directors := make(map[string]netip.Addr)
 	servers := make(map[string]netip.Addr)
-	proxy := ""
+	proxy := "" // the MAC address of a station that answers in the name of others; see Query.Known
 	for address, mac := range a.Known {
 		switch {
 		case slices.Contains(a.Query.Directors, address):
@@ -164,6 +174,7 @@ func (d *Detector) Answer(v node.View, a Answer) {
 			proxy = mac
 		}
 	}
+
 	for i, name := range a.Query.routers {
 		address := a.Query.Addresses[i]
 		claimant := a.Claimants[address]
@@ -171,8 +182,10 @@ func (d *Detector) Answer(v node.View, a Answer) {
 			claimant = ""
 		}
 		if r := d.edit()[name]; r != nil {
-			if a.Err == nil && r.stoppedAnswering(v.Now, claimant) {
-				d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
+			if a.Err == nil {
+				if stopped := r.stoppedAnswering(v.Now, claimant); stopped {
+					d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
+				}
 			}
 			if claimant != "" {
 				director := directors[claimant]
@@ -184,7 +197,7 @@ func (d *Detector) Answer(v node.View, a Answer) {
 				}
 				r.Address = address
 			}
-			if r.queryEnded(v.Now, claimant, len(v.Own)) {
+			if begins := r.queryEnded(v.Now, claimant, len(v.Own)); begins {
 				d.began(name, r, v.Now)
 			}
 		}
