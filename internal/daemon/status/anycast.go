@@ -100,7 +100,8 @@ func (v *View) offer(a api.AnycastStatus) verdict.Offer {
 		o.Remedy = clients.Remedy
 		o.Failed = true
 	case v.Maintenance != nil:
-		o.Remedy = api.MaintenanceCommand(false, "")
+		const on = false
+		o.Remedy = api.MaintenanceCommand(on, "")
 	}
 	return o
 }

@@ -22,10 +22,11 @@ func (v *View) evidence(judged verdict.Verdict, facts pair.Facts) string {
 	var all evidence.Finding
 	for i, block := range v.Config.VRRP {
 		all = all.Add(v.Clients[block.Name])
-		master, found := slicesx.Find(facts.Routers[i].On, func(on pair.On) bool {
+		router := facts.Routers[i]
+		master, found := slicesx.Find(router.On, func(on pair.On) bool {
 			return on.Master && on.Node != v.Config.Node
 		})
-		if found && facts.Routers[i].Unwatched && v.Config.KnowsServers(block) {
+		if found && router.Unwatched && v.Config.KnowsServers(block) {
 			doubt := fmt.Sprintf("whether clients get answers: %s reports no evidence (haldir status there shows why)",
 				master.Node)
 			all = all.Add(evidence.Finding{Doubt: doubt})
@@ -38,7 +39,8 @@ func (v *View) evidence(judged verdict.Verdict, facts pair.Facts) string {
 	case all.Doubt != "":
 		return "Not known " + all.Doubt + "."
 	case all.Proof != "":
-		return fmt.Sprintf("Evidence: %s %v ago.", all.Proof, max(0, v.Now.Sub(all.At)).Round(time.Second))
+		age := max(0, v.Now.Sub(all.At))
+		return fmt.Sprintf("Evidence: %s %v ago.", all.Proof, age.Round(time.Second))
 	}
 	return ""
 }

@@ -12,8 +12,8 @@ import (
 
 // syncStatus reports on the synchronisation of connections, and returns nil if it is not configured.
 func (v *View) syncStatus() *api.SyncStatus {
-	desired := desired.SyncDaemons(v.Config)
-	if len(desired) == 0 {
+	daemons := desired.SyncDaemons(v.Config)
+	if len(daemons) == 0 {
 		return nil
 	}
 	out := &api.SyncStatus{
@@ -24,17 +24,17 @@ func (v *View) syncStatus() *api.SyncStatus {
 	}
 	if v.SyncDaemons.Err == nil {
 		runs := func(want ipvsctl.SyncDaemon) *bool {
-			return new(slices.ContainsFunc(v.SyncDaemons.Value, func(d ipvsctl.SyncDaemon) bool {
-				return d.Same(want)
-			}))
+			isWanted := func(d ipvsctl.SyncDaemon) bool { return d.Same(want) }
+			return new(slices.ContainsFunc(v.SyncDaemons.Value, isWanted))
 		}
-		out.Sends = runs(desired[0])
-		out.Listens = runs(desired[1])
+		out.Sends = runs(daemons[0])
+		out.Listens = runs(daemons[1])
 	}
 	if b := v.SyncBacklog; b.Err == nil && b.Value.Sockets > 0 {
 		out.Backlog = &api.SyncBacklog{Unsent: b.Value.Unsent, Unread: b.Value.Unread, Lost: b.Value.Lost}
 	}
-	if err := errors.Join(append(slices.Clone(v.Applied.Sync.Failed), v.Applied.SyncErr)...); err != nil {
+	failures := append(slices.Clone(v.Applied.Sync.Failed), v.Applied.SyncErr)
+	if err := errors.Join(failures...); err != nil {
 		out.Error = err.Error()
 	}
 	return out

@@ -15,7 +15,8 @@ func (v *View) addChecks(out *api.RealStatus, s config.Service, targets []health
 	if len(targets) == 0 {
 		return
 	}
-	all := Check(healthcheck.Target{}, desired.JudgeReal(&s, targets, v.Health), v.Now)
+	combined := desired.JudgeReal(&s, targets, v.Health)
+	all := Check(healthcheck.Target{}, combined, v.Now)
 	out.Health = all.Health
 	out.HealthSince = all.Since
 	out.Reason = all.Reason
@@ -52,13 +53,16 @@ func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api
 
 // staleAfter is how old a verdict can get while its checks run normally.
 func staleAfter(t healthcheck.Target) time.Duration {
-	return 2*max(t.Every, t.EveryDoubt, t.EveryDown, t.EverySteady) + t.Timeout + 2*time.Second
+	const slack = 2 * time.Second
+	longestPause := max(t.Every, t.EveryDoubt, t.EveryDown, t.EverySteady)
+	return 2*longestPause + t.Timeout + slack
 }
 
 // addReach updates a real server's status if the server does not answer at the virtual address.
 func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	reach := v.Health[id]
-	if id == "" || desired.Answers(reach) != healthcheck.Down || out.Health != string(healthcheck.Up) {
+	unreached := id != "" && desired.Answers(reach) == healthcheck.Down
+	if !unreached || out.Health != string(healthcheck.Up) {
 		return
 	}
 	out.Reason = string(cmp.Or(reach.Reason, healthcheck.ReasonVIP))

@@ -10,8 +10,8 @@ import (
 
 // moved returns the state of a router's moved addresses for the status. It is nil if there are none.
 func (v *View) moved(r config.VRRP) *api.MovedStatus {
-	m, any := v.Moves[config.Block(r.Name)]
-	if !any {
+	m, ok := v.Moves[config.Block(r.Name)]
+	if !ok {
 		return nil
 	}
 	out := &api.MovedStatus{Here: m.Here, Problem: m.Problem, Again: m.Again}

@@ -32,14 +32,21 @@ func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 				n = otherRole(&believed, on, r)
 			}
 			n.Node = on.Node
-			if p := believed.Latest(on.Node); on.Node == v.Config.Node || (p != nil && p.Config == v.Config.Digest()) {
+			p := believed.Latest(on.Node)
+			sameConfig := p != nil && p.Config == v.Config.Digest()
+			if on.Node == v.Config.Node || sameConfig {
 				n.Configured = priorities.For(on.Node)
 			}
-			n.AwaitsFailback = n.AwaitsFailback && n.State == vrrp.Backup.String() &&
-				desired.Favourite(priorities) == on.Node
+			ceded := n.AwaitsFailback && n.State == vrrp.Backup.String()
+			n.AwaitsFailback = ceded && desired.Favourite(priorities) == on.Node
 			r.Nodes = append(r.Nodes, n)
 		}
 	}
+}
+
+// masterOrLeaving reports whether a router has its addresses in the state with this name.
+func masterOrLeaving(state string) bool {
+	return state == vrrp.Master.String() || state == vrrp.Leaving.String()
 }
 
 // ownRole returns the role of this node, as its speaker reports it.
@@ -67,10 +74,12 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		reported = v.RoutersOf(p)[r.Name]
 		n.Maintenance = p.Maintenance
 	}
-	claims := reported.State == vrrp.Master.String() || reported.State == vrrp.Leaving.String()
+	claims := masterOrLeaving(reported.State)
 	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
+	reportsMaster := current && claims
+	advertises := v.Heard[r.Name].IsValid() && r.Peer != nil
 	switch {
-	case on.Master && !(current && claims) && v.Heard[r.Name].IsValid() && r.Peer != nil:
+	case on.Master && !reportsMaster && advertises:
 		n.State = vrrp.Master.String()
 		n.Priority = r.Peer.Priority
 		n.Advert = r.Peer.Address
@@ -82,7 +91,8 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		n.Hindrance = h.String()
 		n.HindranceKind = string(h.Kind)
 		if reported.For > 0 {
-			n.For = api.Of(time.Duration(reported.For)*time.Millisecond + v.Now.Sub(p.At))
+			inState := time.Duration(reported.For) * time.Millisecond
+			n.For = api.Of(inState + v.Now.Sub(p.At))
 		}
 	case p == nil:
 		n.Hindrance = "no message from it"

@@ -50,7 +50,8 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 		Reason:      p.Reason,
 		Unserved:    p.Unserved,
 	}
-	if i := slices.IndexFunc(v.Partners, func(r api.Partnership) bool { return r.Node == p.Node }); i >= 0 {
+	sameNode := func(r api.Partnership) bool { return r.Node == p.Node }
+	if i := slices.IndexFunc(v.Partners, sameNode); i >= 0 {
 		out.Sharing = &v.Partners[i]
 	}
 	if !out.SameConfig {
@@ -83,7 +84,9 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 // IPv4, any IPv6 address might belong to it.
 func (v *View) runsHaldir(from netip.Addr) bool {
 	return slices.ContainsFunc(v.Peers, func(p peer.Peer) bool {
-		return !p.Silent(v.Now) && (p.From.WithZone("") == from || (p.From.Is4() && from.Is6()))
+		sameAddress := p.From.WithZone("") == from
+		mightBeItsIPv6 := p.From.Is4() && from.Is6()
+		return !p.Silent(v.Now) && (sameAddress || mightBeItsIPv6)
 	})
 }
 
@@ -94,21 +97,25 @@ func (v *View) otherJudgements(p peer.Peer) []api.OtherJudgement {
 	for _, n := range p.NotUp {
 		theirs[n.ID] = n
 	}
+	// Only a whole message about the same targets shows that an unlisted one is up.
+	listIsComplete := !p.Partial && p.Config == v.Config.Digest()
 	var out []api.OtherJudgement
 	for _, id := range slices.Sorted(maps.Keys(v.Health)) {
 		ours := v.Health[id]
 		other, listed := theirs[id]
+		downThere := listed && other.Status == string(healthcheck.Down)
+		upThere := !listed && listIsComplete
 		switch {
 		case v.Probes.Tracked[id], v.Probes.Reached[id]: // these depend on the node that checks
 		case ours.Known || v.Now.Sub(ours.Since) < convergeTime:
-		case ours.Status == healthcheck.Up && listed && other.Status == string(healthcheck.Down):
+		case ours.Status == healthcheck.Up && downThere:
 			out = append(out, api.OtherJudgement{
 				Target: id,
 				Ours:   string(ours.Status),
 				Theirs: other.Status,
 				Reason: other.Reason,
 			})
-		case ours.Status == healthcheck.Down && !listed && !p.Partial && p.Config == v.Config.Digest():
+		case ours.Status == healthcheck.Down && upThere:
 			out = append(out, api.OtherJudgement{Target: id, Ours: string(ours.Status), Theirs: string(healthcheck.Up)})
 		}
 	}
@@ -121,7 +128,9 @@ func (v *View) otherOrders(p peer.Peer) []api.OtherOrder {
 	ours := v.Overrides.PeerOrders()
 	var out []api.OtherOrder
 	for i, o := range ours {
-		if v.Now.Sub(v.Overrides[i].At) > convergeTime && !p.Partial && !slices.Contains(p.Orders, o) {
+		hadTime := v.Now.Sub(v.Overrides[i].At) > convergeTime
+		missingThere := !p.Partial && !slices.Contains(p.Orders, o)
+		if hadTime && missingThere {
 			out = append(out, api.OtherOrder{Service: o.Service, Real: o.Real, What: o.What, Here: true})
 		}
 	}
@@ -141,39 +150,31 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		if d.Silent {
 			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
 			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
-			advertises := slices.ContainsFunc(slices.Collect(maps.Values(v.Heard)), isItsAddress)
-			if d.Sharing != nil && d.Age.Duration() > startTime && advertises {
+			senders := slices.Collect(maps.Values(v.Heard))
+			advertises := slices.ContainsFunc(senders, isItsAddress)
+			longSilent := d.Age.Duration() > startTime
+			if d.Sharing != nil && longSilent && advertises {
 				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared "+
 					"(remedy: open UDP port %d; haldir check --director shows how)",
 					d.Node, peer.Port)
 			}
 			continue
 		}
+
 		if d.Node == v.Config.Node {
 			addf("another node at %s is also called %s: node names must be unique", d.Address, d.Node)
 		} else if other := namesake(directors[:i], d); other != "" {
 			addf("the nodes at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
 		}
 		holders := slicesx.Filter(trusted, func(p peer.Peer) bool { return p.Node == d.Node })
-		at := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
-		if d.Node == v.Config.Node || (len(holders) > 0 && !slices.ContainsFunc(holders, at)) {
+		sameAddress := func(p peer.Peer) bool { return AddressText(p.From) == d.Address }
+		onlyUsesName := len(holders) > 0 && !slices.ContainsFunc(holders, sameAddress)
+		if d.Node == v.Config.Node || onlyUsesName {
 			continue
 		}
+
 		if !d.SameConfig {
-			remedy := "install the same files on both nodes, and reload"
-			if d.Sharing != nil {
-				remedy = "run haldir reload --pair on the node that has the right files"
-			}
-			addf("%s has a different configuration (%.8s, here %.8s) (remedy: %s)",
-				d.Node, d.Digest, v.Config.Digest(), remedy)
-			for i, line := range d.Differences {
-				if i == maxDifferences {
-					addf("%s differs from this node: %d more differences (haldir status --json has all)",
-						d.Node, len(d.Differences)-i)
-					break
-				}
-				addf("%s differs from this node: %s", d.Node, line)
-			}
+			v.configProblems(addf, d)
 		}
 		unshared := d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent
 		if unshared && d.Known.Duration() > startTime {
@@ -183,28 +184,51 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			addf("%s finds %s %s, here it is %s", d.Node, j.Target, j.Theirs, j.Ours)
 		}
 		for _, o := range d.Orders {
-			where := "here but not on " + d.Node
-			other := d.Node
-			if !o.Here {
-				where = "on " + d.Node + " but not here"
-				other = "this node"
-			}
-			action, weight, _ := strings.Cut(o.What, " ")
-			command := strings.TrimSpace(fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight))
-			remedy := fmt.Sprintf("run %s on %s too, or undo it; "+
-				"with a key from haldir pair key, one command applies to both nodes",
-				command, other)
-			if d.Sharing != nil {
-				remedy = "set or end it again, without --here"
-			}
-			addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)",
-				o.What, o.Real, o.Service, where, remedy)
+			overrideProblem(addf, d, o)
 		}
 		for _, address := range v.unheard(d) {
 			addf("%s has not heard the announcements of %s: check whether the network between the nodes filters them",
 				d.Node, address)
 		}
 	}
+}
+
+// configProblems adds how the configuration of another director differs.
+func (v *View) configProblems(addf func(string, ...any), d api.DirectorStatus) {
+	remedy := "install the same files on both nodes, and reload"
+	if d.Sharing != nil {
+		remedy = "run haldir reload --pair on the node that has the right files"
+	}
+	addf("%s has a different configuration (%.8s, here %.8s) (remedy: %s)",
+		d.Node, d.Digest, v.Config.Digest(), remedy)
+	for i, line := range d.Differences {
+		if i == maxDifferences {
+			addf("%s differs from this node: %d more differences (haldir status --json has all)",
+				d.Node, len(d.Differences)-i)
+			break
+		}
+		addf("%s differs from this node: %s", d.Node, line)
+	}
+}
+
+// overrideProblem adds an override that only one of the two directors has.
+func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.OtherOrder) {
+	where := "here but not on " + d.Node
+	other := d.Node
+	if !o.Here {
+		where = "on " + d.Node + " but not here"
+		other = "this node"
+	}
+	action, weight, _ := strings.Cut(o.What, " ")
+	command := strings.TrimSpace(fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight))
+	remedy := fmt.Sprintf("run %s on %s too, or undo it; "+
+		"with a key from haldir pair key, one command applies to both nodes",
+		command, other)
+	if d.Sharing != nil {
+		remedy = "set or end it again, without --here"
+	}
+	addf("the override %q of real server %s of service %q is set %s: a takeover changes it (remedy: %s)",
+		o.What, o.Real, o.Service, where, remedy)
 }
 
 // waitingOrders lists the orders that wait until the node they concern can be reached.
@@ -218,8 +242,9 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 		if o.Revoked {
 			what = "end its maintenance"
 		}
+		ago := v.Now.Sub(o.At).Round(time.Second)
 		addf("%s will %s as soon as it can be reached: %s requested that %s ago (%s replaces that)",
-			o.Real, what, o.By, v.Now.Sub(o.At).Round(time.Second), api.MaintenanceCommand(o.Revoked, o.Real))
+			o.Real, what, o.By, ago, api.MaintenanceCommand(o.Revoked, o.Real))
 	}
 }
 
@@ -227,8 +252,9 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 // that director might be an earlier process of d.
 func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	other, _ := slicesx.Find(directors, func(o api.DirectorStatus) bool {
-		bothLast := min(o.Known.Duration(), d.Known.Duration()) > peer.Silence
-		return o.Node == d.Node && !o.Silent && o.Address != d.Address && bothLast
+		sameNameElsewhere := o.Node == d.Node && o.Address != d.Address
+		bothLast := o.Known.Duration() > peer.Silence && d.Known.Duration() > peer.Silence
+		return sameNameElsewhere && !o.Silent && bothLast
 	})
 	return other.Address
 }
@@ -237,8 +263,11 @@ func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 // did not reach the other director. Only a director on the same link can hear them.
 func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 	var out []netip.Addr
+	firstMessage := v.Now.Add(-d.Known.Duration())
+	lastMessage := v.Now.Add(-d.Age.Duration())
 	for _, r := range v.Config.Routers() {
-		if v.Roles[r.Name].State != vrrp.Master || len(r.Peers) > 0 || r.Interface != d.Interface {
+		sameLink := len(r.Peers) == 0 && r.Interface == d.Interface
+		if v.Roles[r.Name].State != vrrp.Master || !sameLink {
 			continue
 		}
 		for _, prefix := range r.Addresses {
@@ -246,16 +275,20 @@ func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 				continue // it is not configured there, so the peer does not listen for it
 			}
 			ifname := desired.InterfaceOf(r, prefix.Addr())
-			if slices.ContainsFunc(v.Links.Value, func(l netif.Link) bool { return l.Name == ifname && l.NoARP }) {
+			lacksARP := func(l netif.Link) bool { return l.Name == ifname && l.NoARP }
+			if slices.ContainsFunc(v.Links.Value, lacksARP) {
 				continue // clients reach this address by routes
 			}
-			at := v.Announced.Value[arp.Target{Interface: ifname, Address: prefix.Addr()}].Last
-			reported := v.Now.Add(-d.Age.Duration())
-			if at.IsZero() || reported.Sub(at) < reportTime || at.Before(v.Now.Add(-d.Known.Duration())) {
+
+			target := arp.Target{Interface: ifname, Address: prefix.Addr()}
+			announced := v.Announced.Value[target].Last
+			tooRecent := lastMessage.Sub(announced) < reportTime
+			if announced.IsZero() || tooRecent || announced.Before(firstMessage) {
 				continue
 			}
 			heard := slices.ContainsFunc(d.Heard, func(h api.AnnouncementEar) bool {
-				return h.Address == prefix.Addr().String() && v.Now.Add(-h.Age.Duration()).After(at.Add(-reportTime))
+				heardAt := v.Now.Add(-h.Age.Duration())
+				return h.Address == prefix.Addr().String() && heardAt.After(announced.Add(-reportTime))
 			})
 			if !heard {
 				out = append(out, prefix.Addr())

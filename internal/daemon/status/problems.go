@@ -33,6 +33,7 @@ func (v *View) problems(s *api.Status) []string {
 			addf("the %s process is not running (last exit: %s)", p.Role, p.LastExit)
 		}
 	}
+
 	addIf := func(format string, texts ...string) {
 		for _, text := range texts {
 			if text != "" {
@@ -51,6 +52,7 @@ func (v *View) problems(s *api.Status) []string {
 	addIf("%s", v.KeyProblem)
 	addIf("%s", v.Ignored...)
 	addIf("%s", v.Standing...)
+
 	for _, r := range s.Routers {
 		v.routerProblems(addf, r)
 	}
@@ -59,41 +61,55 @@ func (v *View) problems(s *api.Status) []string {
 		anycastProblems(addf, a)
 	}
 	for _, service := range s.Services {
-		holds := v.Roles[service.Router].Holds()
-		what := fmt.Sprintf("service %q at %s", service.Name, service.Listen)
-		if service.Error != "" {
-			addf("%s: %s", what, service.Error)
-		} else if service.Loaded != nil && !*service.Loaded && holds {
-			addf("%s is not in the kernel", what)
-		}
-		able := 0
-		for _, real := range service.Real {
-			if real.Error != "" {
-				addf("%s: %s", what, real.Error)
-			}
-			if (real.Health == "up" || real.Health == "unchecked") && real.TakenOut() == "" {
-				able++
-			}
-			if real.Health == "down" && real.TakenOut() == "" {
-				addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
-			}
-			if real.Warning {
-				addf("%s: real server %s: %s",
-					what, real.Address, strings.TrimSuffix(real.Reason+", "+real.Detail, ", "))
-			}
-			if real.Stale {
-				addf("%s: real server %s has not been checked lately", what, real.Address)
-			}
-		}
-		trafficProblems(addf, what, service)
-		poolProblem(addf, what, service)
-		if able == 0 {
-			addf("%s has no real server for new connections", what)
-		}
+		v.serviceProblems(addf, service)
 	}
 	syncProblems(addf, s.Sync)
 	v.peerProblems(addf, s.Directors)
 	v.waitingOrders(addf)
+	v.reloadProblems(addf)
+	v.hostProblems(addf)
+	return out
+}
+
+func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceStatus) {
+	holds := v.Roles[service.Router].Holds()
+	missing := service.Loaded != nil && !*service.Loaded
+	what := fmt.Sprintf("service %q at %s", service.Name, service.Listen)
+	if service.Error != "" {
+		addf("%s: %s", what, service.Error)
+	} else if missing && holds {
+		addf("%s is not in the kernel", what)
+	}
+
+	able := 0
+	for _, real := range service.Real {
+		if real.Error != "" {
+			addf("%s: %s", what, real.Error)
+		}
+		healthy := real.Health == "up" || real.Health == "unchecked"
+		if healthy && real.TakenOut() == "" {
+			able++
+		}
+		if real.Health == "down" && real.TakenOut() == "" {
+			addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
+		}
+		if real.Warning {
+			addf("%s: real server %s: %s", what, real.Address, withDetail(real.Reason, real.Detail))
+		}
+		if real.Stale {
+			addf("%s: real server %s has not been checked lately", what, real.Address)
+		}
+	}
+
+	trafficProblems(addf, what, service)
+	poolProblem(addf, what, service)
+	if able == 0 {
+		addf("%s has no real server for new connections", what)
+	}
+}
+
+// reloadProblems adds an unconfirmed change, a rollback and a refused reload.
+func (v *View) reloadProblems(addf func(string, ...any)) {
 	if until := v.UndoneAt; !until.IsZero() {
 		addf("the last configuration change will be undone at %s unless you run haldir confirm",
 			until.Format(time.TimeOnly))
@@ -112,6 +128,10 @@ func (v *View) problems(s *api.Status) []string {
 		addf("the last reload was refused, and the next start will read the files as they are now: %s",
 			v.Reload.Errors[0])
 	}
+}
+
+// hostProblems adds the parts of the desired state that could not be applied to this host, or do not stay.
+func (v *View) hostProblems(addf func(string, ...any)) {
 	addError := func(what string, err error) {
 		if err != nil {
 			addf("%s: %v", what, err)
@@ -130,22 +150,22 @@ func (v *View) problems(s *api.Status) []string {
 			addf("another program keeps removing the %s (put back %d times within a minute)", what, times)
 		}
 	}
-	return out
 }
 
 // renamed describes how a change of the host name will affect the next start. It returns an empty string if the name is
 // unchanged, or if the change does not matter.
 func (v *View) renamed() string {
-	part := func(node string) bool {
+	takesPart := func(node string) bool {
 		return slices.ContainsFunc(v.Config.VRRP, func(r config.VRRP) bool { return r.Priorities.For(node) != 0 })
 	}
 	effect := "the next start of haldir will be refused, because no priority names " + v.HostName
+	changed := v.HostName != "" && v.HostName != v.Config.Node
 	switch {
-	case v.HostName == "" || v.HostName == v.Config.Node || !part(v.Config.Node):
+	case !changed || !takesPart(v.Config.Node):
 		return ""
 	case slices.Contains(v.Config.Nodes(), v.HostName):
 		effect = "the next start of haldir will give it the priorities of " + v.HostName
-	case part(v.HostName):
+	case takesPart(v.HostName):
 		return "" // the priorities apply to any node
 	}
 	return fmt.Sprintf("this host is called %s now, and haldir runs as %s: %s "+
@@ -173,7 +193,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	if r.Problem != "" {
 		addf("virtual router %q: %s", r.Name, r.Problem)
 	}
-	if p := r.Peer; p != nil && p.Age < 3*p.Interval {
+	if p := r.Peer; p != nil && p.Age < silentIntervals*p.Interval {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
 		window := vrrp.ClockWindow(r.Interval.Duration())
 		if ahead.Abs() > window/2 {
@@ -183,8 +203,8 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		}
 	}
 	if m := r.Moved; m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
-		addf("virtual router %q: unknown whether the cloud still sends %s here: %s",
-			r.Name, cmp.Or(m.Addresses...), m.Problem)
+		firstAddress := cmp.Or(m.Addresses...)
+		addf("virtual router %q: unknown whether the cloud still sends %s here: %s", r.Name, firstAddress, m.Problem)
 	}
 	if what := virtualMACProblem(r, v.Roles[r.Name].Release.Pending); what != "" {
 		addf("virtual router %q: %s", r.Name, what)
@@ -201,12 +221,22 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		addf("virtual router %q: "+what+", according to %s (since %s)",
 			r.Name, who, second.Evidence, second.Since.Format(time.DateTime))
 	}
-	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
+
+	holds := masterOrLeaving(r.State)
 	for _, u := range r.Units {
 		if holds && u.State == "failed" {
 			addf("virtual router %q: %s has failed (remedy: journalctl -u %[2]s shows why)", r.Name, u.Name)
 		}
 	}
+	v.addressProblems(addf, r)
+	v.conflictProblems(addf, r)
+}
+
+// addressProblems adds the addresses of a router that are missing on this host, or should not be on it.
+func (v *View) addressProblems(addf func(string, ...any), r api.RouterStatus) {
+	holds := masterOrLeaving(r.State)
+	role := v.Roles[r.Name]
+	moving := role.Release.Pending || role.Arriving // then a backup has the addresses on purpose
 	for _, a := range r.Addresses {
 		switch {
 		case a.Error != "":
@@ -214,7 +244,7 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		case a.Present == nil:
 		case holds && !*a.Present:
 			addf("virtual router %q is %s, but %s is not on %s", r.Name, r.State, a.Address, a.Interface)
-		case !holds && *a.Present && (v.Roles[r.Name].Release.Pending || v.Roles[r.Name].Arriving):
+		case !holds && *a.Present && moving:
 		case !holds && *a.Present && r.State != "unknown":
 			remedy := ""
 			if !a.Ours {
@@ -224,6 +254,10 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 			addf("virtual router %q is %s, but %s is on %s%s", r.Name, r.State, a.Address, a.Interface, remedy)
 		}
 	}
+}
+
+// conflictProblems adds the other hosts and programs that compete for the addresses of a router.
+func (v *View) conflictProblems(addf func(string, ...any), r api.RouterStatus) {
 	soleMaster := r.SplitBrain == nil && r.State == vrrp.Master.String()
 	for _, a := range r.Addresses {
 		// If this node has announced the address after the claim, clients send to this node again.
@@ -237,15 +271,22 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 			addf("virtual router %q: another program keeps removing %s from %s (put back %d times within a minute)",
 				r.Name, a.Address, a.Interface, a.PutBack)
 		}
-		recent := min(conflictTime, v.Now.Sub(r.Since)-desired.ReleaseTimeout)
+		// Until desired.ReleaseTimeout after a takeover, the previous master may still claim the address.
+		sinceRelease := v.Now.Sub(r.Since) - desired.ReleaseTimeout
+		recent := min(conflictTime, sinceRelease)
 		if claimed && soleMaster && a.Claimed.Duration() < recent {
 			addf("virtual router %q: %s also claims %s (%s ago)",
 				r.Name, a.ClaimedBy, a.Address, a.Claimed.Duration().Round(time.Millisecond))
 		}
 	}
+
 	p := r.Peer
-	advertises := p != nil && p.Priority > 0 && p.Age < 3*p.Interval
-	if soleMaster && advertises && v.Now.Sub(r.Since) > 3*p.Interval.Duration() {
+	if !soleMaster || p == nil {
+		return
+	}
+	advertises := p.Priority > 0 && p.Age < silentIntervals*p.Interval
+	electionOver := v.Now.Sub(r.Since) > silentIntervals*p.Interval.Duration()
+	if advertises && electionOver {
 		addf("virtual router %q: %s is also master (last advert %.0f ms ago)", r.Name, p.Address, float64(p.Age))
 	}
 }

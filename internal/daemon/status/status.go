@@ -108,6 +108,7 @@ func (v *View) Status() api.Status {
 
 		UpgradeProblem: v.Children.Problem,
 	}
+
 	if v.Children.Supervisor != 0 {
 		s.Processes = append(s.Processes, api.ProcessStatus{
 			Role:  string(supervisor.Supervisor),
@@ -121,6 +122,7 @@ func (v *View) Status() api.Status {
 			LastExit: c.LastExit, Down: api.Of(c.Down), Scheduling: c.Scheduling,
 		})
 	}
+
 	s.Routers = slicesx.Map(v.Config.Routers(), v.router)
 	for listen, service := range config.Listeners(v.Config.Services) {
 		s.Services = append(s.Services, v.service(service.At(listen), listen))
@@ -129,9 +131,11 @@ func (v *View) Status() api.Status {
 	s.Groups = slicesx.Map(v.Config.SyncGroups, v.group)
 	s.Removed = v.removed()
 	if v.Ours != nil {
-		s.Foreign = slicesx.Map(ipvsctl.Foreign(nil, v.Table.Value, v.Ours), ipvsctl.ServiceKey.String)
+		foreign := ipvsctl.Foreign(nil, v.Table.Value, v.Ours)
+		s.Foreign = slicesx.Map(foreign, ipvsctl.ServiceKey.String)
 	}
-	for what, err := range map[string]error{
+
+	readErrors := map[string]error{
 		"virtual routers":                v.Speaker.Err,
 		"announcements":                  v.Announced.Err,
 		"addresses":                      v.Addresses.Err,
@@ -142,12 +146,14 @@ func (v *View) Status() api.Status {
 		"synchronised connections":       v.SyncCounts.Err,
 		"backlog of the connection sync": v.SyncBacklog.Err,
 		"units of systemd":               v.Units.Err,
-	} {
+	}
+	for what, err := range readErrors {
 		if err != nil {
 			s.Unknown = append(s.Unknown, fmt.Sprintf("%s: %v", what, err))
 		}
 	}
 	slices.Sort(s.Unknown)
+
 	if v.Speaker.Err == nil {
 		s.Lateness = lateness(v.Speaker.Value.Lateness)
 	}
@@ -157,6 +163,7 @@ func (v *View) Status() api.Status {
 		s.ConnectionTable = &api.ConnectionTableStatus{Entries: v.Table.Value.Entries(), Buckets: v.Buckets.Value}
 	}
 	s.Drift = driftStatus(v.Applied.Drift, v.Now)
+
 	s.Pair = v.pairStatus(s.Routers...)
 	if !s.Pair.Well() && s.Pair.State != string(verdict.Unknown) { // an unknown state is no problem
 		s.Problems = append(s.Problems, s.Pair.Lines...)
@@ -164,6 +171,11 @@ func (v *View) Status() api.Status {
 	v.addAnycast(&s)
 	s.Problems = append(s.Problems, v.problems(&s)...)
 	return s
+}
+
+// ageNow adds the time since the report of the speaker to an age in that report.
+func (v *View) ageNow(reported time.Duration) time.Duration {
+	return reported + v.Now.Sub(v.Speaker.Value.At)
 }
 
 func (v *View) router(r config.VRRP) api.RouterStatus {
@@ -198,13 +210,14 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		if h := live.Heard; h != nil {
 			out.Peer = &api.PeerStatus{
 				Address: AddressText(h.From), Priority: h.Priority, Interval: api.Of(h.Interval),
-				Age: api.Of(h.Age + v.Now.Sub(v.Speaker.Value.At)), Checksum: string(h.Checksum),
+				Age: api.Of(v.ageNow(h.Age)), Checksum: string(h.Checksum),
 			}
 			if !v.runsHaldir(h.From) {
 				out.Peer.Ahead = api.Of(h.Ahead)
 			}
 		}
 	}
+
 	for i, a := range desired.HeldAddresses(r) {
 		status := v.address(a.Interface, a.Prefix)
 		status.Extra = i >= len(r.Addresses)
@@ -216,6 +229,7 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 	if r.Priority == 0 {
 		return out // the router belongs to other nodes
 	}
+
 	out.Units = slicesx.Map(r.Units, func(unit string) api.UnitStatus {
 		return api.UnitStatus{Name: unit, State: v.Units.Value[unit]}
 	})
@@ -261,10 +275,12 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 		Forward:   s.Forward,
 		Scheduler: s.Scheduler,
 	}
+
+	key := desired.ServiceKey(s, listen)
 	var live ipvsctl.LiveService
 	if v.Table.Err == nil {
 		loaded := false
-		live, loaded = v.Table.Value.Find(desired.ServiceKey(s, listen))
+		live, loaded = v.Table.Value.Find(key)
 		out.Loaded = &loaded
 		if loaded {
 			out.Scheduler = live.Scheduler
@@ -272,12 +288,13 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 		}
 	}
 	for _, f := range v.Applied.Table.Failed {
-		if f.Op.Service.Key == desired.ServiceKey(s, listen) && !f.Op.Kind.OnDest() {
+		if f.Op.Service.Key == key && !f.Op.Kind.OnDest() {
 			out.Error = f.Error()
 		}
 	}
-	pool := v.Pools[desired.ServiceKey(s, listen)]
-	traffic := v.Traffic[desired.ServiceKey(s, listen)]
+
+	pool := v.Pools[key]
+	traffic := v.Traffic[key]
 	out.Traffic = v.traffic(s, traffic.Outcome, traffic.Suspects...)
 	out.Pool = api.PoolStatus{
 		State:  string(cmp.Or(pool.State, desired.PoolUndecided)),
@@ -285,6 +302,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 		Up:     desired.Hundredths(pool.Up),
 		All:    desired.Hundredths(pool.All),
 	}
+
 	for i, real := range s.Real {
 		r := v.real(s, real, v.Probes.TargetsAt(&s, i, listen), listen, live)
 		if i < len(pool.Entries) {
@@ -301,7 +319,7 @@ func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatu
 	if sorry := s.Pool.Sorry; sorry != nil {
 		out.Sorry = new(v.real(s, *sorry, nil, listen, live))
 	}
-	out.Leaving = v.leavingServers(desired.ServiceKey(s, listen))
+	out.Leaving = v.leavingServers(key)
 	out.Notified = v.notified(notify.Subject{Service: true, Name: s.Name})
 	return out
 }
@@ -339,7 +357,7 @@ func (v *View) removed() []api.RemovedStatus {
 	var out []api.RemovedStatus
 	for _, p := range v.Removed {
 		if key := p.Service.Key; !configured[key] {
-			configured[key] = true
+			configured[key] = true // so that it is listed only once
 			out = append(out, api.RemovedStatus{Service: key.String(), Leaving: v.leavingServers(key)})
 		}
 	}
@@ -368,7 +386,9 @@ func (v *View) real(
 		}
 	}
 	for _, f := range v.Applied.Table.Failed {
-		if f.Op.Service.Key == desired.ServiceKey(s, listen) && f.Op.Kind.OnDest() && f.Op.Dest.Key == key {
+		ofService := f.Op.Service.Key == desired.ServiceKey(s, listen)
+		ofServer := f.Op.Kind.OnDest() && f.Op.Dest.Key == key
+		if ofService && ofServer {
 			out.Error = f.Error()
 		}
 	}
@@ -426,7 +446,7 @@ func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
 	out := api.InterfaceStatus{Interface: l.Interface, Family: l.Family.String(), Dropped: l.Dropped}
 	for _, s := range l.Strangers {
 		out.Strangers = append(out.Strangers, api.StrangerStatus{
-			VRID: s.VRID, Address: AddressText(s.From), Age: api.Of(s.Age + v.Now.Sub(v.Speaker.Value.At)),
+			VRID: s.VRID, Address: AddressText(s.From), Age: api.Of(v.ageNow(s.Age)),
 		})
 	}
 	return out

@@ -40,7 +40,8 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	anycast := v.Config.IsAnycast(r.Name)
 	out.NeverUp = f.Status == track.Down && f.NeverUp && !anycast
 	out.Follows = f.Follows
-	switch change := f.Change(); {
+	change := f.Change()
+	switch {
 	case f.Fails() && anycast:
 		out.Effect = string(node.Withdrawn)
 	case f.Fails():
@@ -127,8 +128,11 @@ func (v *View) trackingProblems(addf func(string, ...any), s *api.Status) {
 
 // result describes a tracker's last check. For a tracker without a check, it describes the state.
 func result(t api.TrackerStatus) string {
-	return cmp.Or(strings.TrimSuffix(t.Reason+", "+t.Detail, ", "), "it is "+t.State)
+	return cmp.Or(withDetail(t.Reason, t.Detail), "it is "+t.State)
 }
+
+// withDetail adds the detail of a check to its reason, if there is one.
+func withDetail(reason, detail string) string { return strings.TrimSuffix(reason+", "+detail, ", ") }
 
 // trackerState describes a tracker that makes its router ineligible.
 func trackerState(t api.TrackerStatus) string {

@@ -16,6 +16,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
+// silentIntervals is after how many advert intervals without an advert a master counts as silent.
+const silentIntervals = 3
+
 // pairStatus computes the verdict from what the kernel and the speaker report now, and adds the nodes to the routers.
 func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	v.Heard = make(map[string]netip.Addr)
@@ -23,11 +26,16 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 	v.Incompatible = make(map[string]*vrrp.Incompatible)
 	for _, r := range v.Speaker.Value.Routers {
 		v.Incompatible[r.Name] = r.Incompatible
-		if h := r.Heard; h != nil && h.Priority > 0 && h.Age+v.Now.Sub(v.Speaker.Value.At) < 3*h.Interval {
+		h := r.Heard
+		if h == nil || h.Priority == 0 { // a master resigns with priority 0
+			continue
+		}
+		if v.ageNow(h.Age) < silentIntervals*h.Interval {
 			v.Heard[r.Name] = h.From
 			v.Advertised[r.Name] = r.HeardAddresses
 		}
 	}
+
 	if v.Addresses.Err == nil {
 		present := make(map[netif.Address]bool, len(v.Addresses.Value))
 		for _, p := range v.Addresses.Value {
@@ -44,6 +52,7 @@ func (v *View) pairStatus(routers ...api.RouterStatus) api.PairStatus {
 			return netip.Addr{}
 		}
 	}
+
 	facts := v.Facts()
 	facts.Keyed = len(v.Partners) > 0
 	facts.Unconfirmed = v.OtherWaits || !v.UndoneAt.IsZero()
@@ -73,10 +82,11 @@ func (v *View) FirewallMatters() bool {
 // openFirewall returns how to open the firewall of this node, if that might improve the verdict.
 func (v *View) openFirewall(state verdict.State) string {
 	command := v.OpenFirewall.Value
+	dropsAdverts := v.Firewall != (vrrp.Blocked{})
 	switch {
-	case v.OpenFirewall.Err != nil && v.Firewall != (vrrp.Blocked{}):
+	case dropsAdverts && v.OpenFirewall.Err != nil:
 		return "unknown: " + v.OpenFirewall.Err.Error()
-	case v.Firewall != (vrrp.Blocked{}) && command != "":
+	case dropsAdverts && command != "":
 		return command
 	case v.Firewall.In:
 		return "no rule of nftables or iptables drops the adverts: see net.ipv4.conf.*.rp_filter"

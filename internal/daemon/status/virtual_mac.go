@@ -9,13 +9,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // virtualMAC returns the state of a router's virtual interface, or nil if the router has none.
 func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
-	link, any := desired.VirtualLink(r)
-	if !any {
+	link, has := desired.VirtualLink(r)
+	if !has {
 		return nil
 	}
 	out := &api.VirtualMAC{Interface: link.Name}
@@ -30,7 +29,9 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 	l, _ := slicesx.Find(v.Links.Value, func(l netif.Link) bool { return l.Name == link.Name && l.Virtual })
 	out.Up = new(l.Up)
 	out.MAC = l.MAC.String()
-	if want := net.HardwareAddr(link.MAC[:]).String(); out.MAC != "" && out.MAC != want && out.Error == "" {
+	want := net.HardwareAddr(link.MAC[:]).String()
+	wrongMAC := out.MAC != "" && out.MAC != want
+	if wrongMAC && out.Error == "" {
 		out.Error = fmt.Sprintf("virtual interface %s has the MAC address %s, not %s", link.Name, out.MAC, want)
 	}
 	return out
@@ -39,7 +40,7 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 // virtualMACProblem returns what is wrong with the virtual interface of a router, or an empty string.
 func virtualMACProblem(r api.RouterStatus, releasing bool) string {
 	m := r.VirtualMAC
-	holds := r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String() || releasing
+	holds := masterOrLeaving(r.State) || releasing
 	switch {
 	case m == nil:
 		return ""
