@@ -38,7 +38,8 @@ func JudgeOffers(offers []Offer) Verdict {
 		Remedy: offers[0].Remedy,
 	}
 	v.Served = v.State == OK
-	if slices.ContainsFunc(offers, func(o Offer) bool { return o.Offered }) {
+	isOffered := func(o Offer) bool { return o.Offered }
+	if slices.ContainsFunc(offers, isOffered) {
 		v.By = []string{offers[0].Node}
 	}
 	return v

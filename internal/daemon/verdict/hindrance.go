@@ -65,7 +65,8 @@ func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string
 	case hindrance.Silent:
 		return fmt.Sprintf("%s has been silent for %s", n.Name, silent)
 	case hindrance.Vanished:
-		return fmt.Sprintf("%s has been silent for %s", n.Name, phrase.Duration(f.Now.Sub(on.Silent), phrase.InWords))
+		vanished := phrase.Duration(f.Now.Sub(on.Silent), phrase.InWords)
+		return fmt.Sprintf("%s has been silent for %s", n.Name, vanished)
 	case hindrance.Untold:
 		return n.Name + " has too many virtual routers to report them all"
 	case hindrance.OtherConfig:

@@ -18,9 +18,11 @@ func (f facts) remedy(state State, r pair.Router) string {
 		compare = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
 	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool { return on.Deaf && len(on.Interfaces) > 0 })
-	switch drops := f.dropping(); {
+	drops := f.dropping()
+	switch {
 	case state == CutOff && misnamed >= 0:
-		step, _ := repairOf(r, r.On[misnamed], true)
+		const here = true // only this node can be known to be deaf
+		step, _ := repairOf(r, r.On[misnamed], here)
 		return step
 	case state == NotServed && outageOf(r).Remedy != "":
 		return outageOf(r).Remedy
@@ -58,14 +60,23 @@ func (f facts) remedy(state State, r pair.Router) string {
 	case state == Differs:
 		return "install the same file on both nodes, then run haldir reload on each"
 	}
+	return f.nodeRemedy(state, r)
+}
+
+// nodeRemedy returns the first step that makes one more node able to serve a router. It is empty if none is known.
+func (f facts) nodeRemedy(state State, r pair.Router) string {
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
 	var serve, ready, start, repair, elect []string
 	for _, on := range r.On {
 		complete := lacksNothing(on)
 		follows := on.Bar.Is(hindrance.NotLeader)
+		mayLead := on.Leader && !follows
 		able := on.Can && !on.Bar.Exists()
-		switch n, known := f.Node(on.Node); {
+		claimsToLead := on.Leader && able
+		aboutToTakeOver := able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)
+		n, known := f.Node(on.Node)
+		switch {
 		case !known, on.Master && complete:
 		case n.Stopped && !n.Maintenance:
 			start = append(start, "start haldir on "+n.Name)
@@ -80,20 +91,20 @@ func (f facts) remedy(state State, r pair.Router) string {
 					"if it is, run haldir check --director on both nodes to test their firewalls",
 					n.Name))
 			}
-		case n.Maintenance && state == NotServed && on.Leader && !follows:
+		case n.Maintenance && state == NotServed && mayLead:
 			ready = append(ready, fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+
 				"or make another node the leader", n.Name))
-		case n.Maintenance && !(state == NotServed && follows):
+		case n.Maintenance && (state != NotServed || !follows):
 			// The end of a replica's maintenance would not serve clients, so that case is left out.
 			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
 		case complete && follows:
 			if state == NotServed {
 				elect = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
 			}
-		case complete && on.Leader && able && state == NotRedundant:
+		case complete && claimsToLead && state == NotRedundant:
 			elect = []string{"find out which node is the leader; " +
 				"if only one is, correct the tracker, which must be up only there"}
-		case complete && (able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)): // it is about to take over
+		case complete && aboutToTakeOver:
 		default:
 			step, server := repairOf(r, on, n.Here)
 			switch {
@@ -115,7 +126,8 @@ func (f facts) remedy(state State, r pair.Router) string {
 // outageOf returns the master of a router if nothing but an outage keeps it from serving, and otherwise the zero value.
 func outageOf(r pair.Router) pair.On {
 	on, _ := slicesx.Find(r.On, func(on pair.On) bool {
-		return on.Master && on.Outage != "" && lacksNothing(on) && on.Untaken == ""
+		hasEverything := lacksNothing(on) && on.Untaken == ""
+		return on.Master && hasEverything && on.Outage != ""
 	})
 	return on
 }

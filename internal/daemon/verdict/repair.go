@@ -34,13 +34,17 @@ func repairOf(r pair.Router, on pair.On, here bool) (step string, server bool) {
 		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s",
 			on.Node, on.Bar, details), false
 	}
-	what := cmp.Or(phraseOf(cmp.Or(on.Lack, on.Gap, on.Bar)), "it takes no part in the election")
+	cause := cmp.Or(on.Lack, on.Gap, on.Bar)
+	what := cmp.Or(phraseOf(cause), "it takes no part in the election")
 	return fmt.Sprintf("repair %s: %s%s", on.Node, what, details), false
 }
 
 // trackerOf returns the tracker with a name. It is zero if only the configuration of another node has it.
 func trackerOf(r pair.Router, name string) config.Tracker {
-	t, _ := slicesx.Find(r.Trackers, func(t config.Tracker) bool { return hindrance.NamesOf(t.Name()).First() == name })
+	t, _ := slicesx.Find(r.Trackers, func(t config.Tracker) bool {
+		asSubject := hindrance.NamesOf(t.Name()).First()
+		return asSubject == name
+	})
 	return t
 }
 
@@ -55,7 +59,8 @@ var leaderPaths = []string{"primary", "leader", "master", "read-write"}
 
 // startServers returns how to start the servers that are down on a node.
 func startServers(r pair.Router, on pair.On) string {
-	verb, replica := "start ", false
+	verb := "start "
+	replica := false
 	var servers []string
 	for _, name := range on.Lack.Subjects.All() {
 		t := trackerOf(r, name)

@@ -64,17 +64,25 @@ func Judge(known pair.Facts) Verdict {
 	var groups []*group
 	var masters []pair.On // reused for each router
 	for _, r := range f.Routers {
-		masters = slices.DeleteFunc(append(masters[:0], r.On...), func(on pair.On) bool { return !on.Master })
-		r.Unwatched = r.Unwatched || r.Lost != "" ||
-			(len(masters) == 1 && len(f.unserved([]string{masters[0].Node})) > 0)
+		masters = append(masters[:0], r.On...)
+		masters = slices.DeleteFunc(masters, func(on pair.On) bool { return !on.Master })
+		r.Unwatched = r.Unwatched || r.Lost != ""
+		if !r.Unwatched && len(masters) == 1 {
+			unserved := f.unserved([]string{masters[0].Node})
+			r.Unwatched = len(unserved) > 0
+		}
+
 		found := f.judge(r, masters)
 		if found.state == NotServed && len(masters) > 0 {
 			r.Address = cmp.Or(lackedAddress(masters[0]), r.Address)
 		}
-		v.Served = v.Served && found.state != NotServed && found.state != CutOff
+		if found.state == NotServed || found.state == CutOff {
+			v.Served = false
+		}
 		if len(masters) > 0 && !slices.Contains(v.By, masters[0].Node) {
 			v.By = append(v.By, masters[0].Node)
 		}
+
 		i := slices.IndexFunc(groups, func(g *group) bool { return g.finding == found })
 		if i < 0 {
 			i = len(groups)
@@ -84,11 +92,16 @@ func Judge(known pair.Facts) Verdict {
 		g.names = append(g.names, r.Name)
 		g.addresses = append(g.addresses, r.Address)
 	}
-	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) })
+
+	worstFirst := func(a, b *group) int { return cmp.Compare(b.state.rank(), a.state.rank()) }
+	slices.SortStableFunc(groups, worstFirst)
 	services := f.unserved(v.By)
+	outage := !v.Served || len(services) > 0
+	named := len(groups) > 1
 	for _, g := range groups {
-		if g.state != OK || (v.Served && len(services) == 0) { // an outage is never followed by "OK"
-			v.Lines = append(v.Lines, g.sentence(list(g.names), list(g.addresses), len(groups) > 1))
+		if g.state != OK || !outage { // an outage is never followed by "OK"
+			line := g.sentence(list(g.names), list(g.addresses), named)
+			v.Lines = append(v.Lines, line)
 		}
 	}
 	if len(groups) == 0 {
@@ -97,6 +110,7 @@ func Judge(known pair.Facts) Verdict {
 		v.State = groups[0].state
 		v.Remedy = f.remedy(groups[0].state, groups[0].first)
 	}
+
 	if len(services) > 0 {
 		v.State = NotServed
 		v.Served = false
@@ -142,20 +156,23 @@ type finding struct {
 
 // judge returns the state of one virtual router.
 func (f facts) judge(r pair.Router, masters []pair.On) finding {
-	if len(masters) == 1 && r.Server != "" {
+	oneMaster := len(masters) == 1
+	if oneMaster && r.Server != "" {
 		text := fmt.Sprintf("real server %s answers for it, so clients may bypass %s", r.Server, masters[0].Node)
-		return finding{TwoMasters, text, masters[0].Node}
+		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
 	}
-	if len(masters) == 1 && r.Station != "" {
+	if oneMaster && r.Station != "" {
 		text := fmt.Sprintf("clients may reach the MAC address %s instead of %s", r.Station, masters[0].Node)
-		return finding{TwoMasters, text, masters[0].Node}
+		return finding{state: TwoMasters, text: text, holder: masters[0].Node}
 	}
-	if len(masters) == 1 && masters[0].Lack.Exists() && !masters[0].Without.IsValid() {
-		return finding{NotServed, masters[0].Lack.String(), masters[0].Node}
+	holdsAddresses := oneMaster && !masters[0].Without.IsValid()
+	if holdsAddresses && masters[0].Lack.Exists() {
+		return finding{state: NotServed, text: masters[0].Lack.String(), holder: masters[0].Node}
 	}
+
 	state, text := f.compare(r, masters)
-	if len(masters) == 1 && masters[0].Outage != "" && state != NotServed {
-		return finding{NotServed, masters[0].Outage, masters[0].Node}
+	if oneMaster && masters[0].Outage != "" && state != NotServed {
+		return finding{state: NotServed, text: masters[0].Outage, holder: masters[0].Node}
 	}
 	if r.Lost != "" && state.rank() <= Differs.rank() {
 		state = NotRedundant
@@ -172,8 +189,7 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 	if r.Unwatched {
 		serves = "has the address"
 	}
-	switch len(masters) {
-	case 0:
+	if len(masters) == 0 {
 		if on, deaf := f.deaf(r); deaf {
 			return CutOff, fmt.Sprintf("%s on %s, which cannot tell whether another node serves", on.Bar, on.Node)
 		}
@@ -183,10 +199,12 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 			why = append(why, reason)
 		}
 		return NotServed, strings.Join(why, ", ")
-	case 1:
-	default:
-		return TwoMasters, join(slicesx.Map(masters, func(on pair.On) string { return on.Node })) + " are master"
 	}
+	if len(masters) > 1 {
+		names := slicesx.Map(masters, func(on pair.On) string { return on.Node })
+		return TwoMasters, join(names) + " are master"
+	}
+
 	master := masters[0]
 	serving := master.Node + " " + serves
 	switch {
@@ -201,6 +219,7 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 	case len(r.On) == 1:
 		return OK, serving + "; no other node is configured"
 	}
+
 	best := NotServed
 	why := []string{}
 	ready := ""
@@ -208,15 +227,19 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 		if on.Master {
 			continue
 		}
-		state, reason := f.standby(r, on, f.unserved([]string{master.Node}))
+		unserved := f.unserved([]string{master.Node})
+		state, reason := f.standby(r, on, unserved)
 		if state.rank() < best.rank() {
-			best, ready = state, on.Node
+			best = state
+			ready = on.Node
 		}
 		why = append(why, reason)
 	}
+
 	follows := r.At(ready).Bar.Is(hindrance.NotLeader)
-	switch n, _ := f.Node(master.Node); {
-	case best == OK && n.OtherConfig:
+	masterNode, _ := f.Node(master.Node)
+	switch {
+	case best == OK && masterNode.OtherConfig:
 		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
 			serving, ready, master.Node)
 	case best == OK && follows:
@@ -236,7 +259,8 @@ func (f facts) deaf(r pair.Router) (here pair.On, deaf bool) {
 	for _, on := range r.On {
 		n, known := f.Node(on.Node)
 		if on.Deaf {
-			here, deaf = on, true
+			here = on
+			deaf = true
 		} else if known && f.Now.Sub(n.Heard) <= f.Silence {
 			return pair.On{}, false
 		}
