@@ -40,7 +40,8 @@ func (t *Table) WantEvents(since, now time.Time) {
 func EventsOfOthers(v node.View, asked time.Time) (all []api.OtherEvents, complete bool) {
 	complete = true
 	for _, p := range v.Alive() {
-		complete = complete && p.Tells > 0 && !p.At.Before(asked)
+		answered := p.Tells > 0 && !p.At.Before(asked)
+		complete = complete && answered
 		if p.Tells > 0 {
 			all = append(all, api.OtherEvents{Node: p.Node, Events: eventsOf(p)})
 		}
@@ -52,33 +53,44 @@ func EventsOfOthers(v node.View, asked time.Time) (all []api.OtherEvents, comple
 func eventsOf(p peer.Peer) []journal.Event {
 	events := []journal.Event{}
 	for _, e := range p.Events {
+		ago := time.Duration(e.Ago) * time.Microsecond
 		events = append(events, journal.Event{
-			At: p.At.Add(-time.Duration(e.Ago) * time.Microsecond), Kind: journal.Kind(e.Kind),
+			At: p.At.Add(-ago), Kind: journal.Kind(e.Kind),
 			Subject: e.Subject, From: e.From, To: e.To, Reason: e.Reason, Detail: e.Detail,
 		})
 	}
 	return events
 }
 
+// period returns a value for the fields Wants and Tells of a message, in milliseconds. It is never zero, which would
+// mean that the field is not set.
+func period(since, now time.Time) int64 {
+	milliseconds := max(now.Sub(since).Milliseconds(), 1)
+	return min(milliseconds, peer.MaxWants)
+}
+
 // addEvents adds the events that other directors have requested to a message. It also adds this node's own request for
 // events.
 func (t *Table) addEvents(m *peer.Message, v node.View, own *Own, now time.Time) {
 	if since := t.out.wants; !since.IsZero() {
-		m.Wants = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)
+		m.Wants = period(since, now)
 	}
 	var since time.Time // the earliest time that a director has requested
 	for _, p := range v.Alive() {
 		if p.Wants > 0 {
-			since = desired.Earlier(since, p.At.Add(-time.Duration(p.Wants)*time.Millisecond))
+			wanted := time.Duration(p.Wants) * time.Millisecond
+			since = desired.Earlier(since, p.At.Add(-wanted))
 		}
 	}
 	if since.IsZero() {
 		return
 	}
-	m.Tells = min(max(now.Sub(since).Milliseconds(), 1), peer.MaxWants)
+
+	m.Tells = period(since, now)
 	private := func(e journal.Event) bool { return !slices.Contains(sharedKinds, e.Kind) }
 	events := slices.DeleteFunc(own.Events(since), private)
-	for _, e := range events[max(0, len(events)-peer.MaxEvents):] {
+	excess := max(0, len(events)-peer.MaxEvents)
+	for _, e := range events[excess:] {
 		text := func(s string) string { return safetext.Line(s, peer.MaxReason) }
 		m.Events = append(m.Events, peer.Event{
 			Ago:     now.Sub(e.At).Microseconds(),

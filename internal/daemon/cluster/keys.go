@@ -59,32 +59,40 @@ func (k *advertKeys) signsNew() bool {
 // defines "ready" and "behind". renew reports whether the keys in use have changed.
 func (k *advertKeys) renew(ready, behind bool, now time.Time) bool {
 	first, second := k.file, k.used
+	replacedLongAgo := now.Sub(k.changed) >= keepReplaced
 	switch {
 	case !k.signsNew() && !ready:
 		first, second = second, first
-	case k.signsNew() && !behind && now.Sub(k.changed) >= keepReplaced:
+	case k.signsNew() && !behind && replacedLongAgo:
 		second = nil
 	}
 	next := slices.Clone(first)
 	for _, key := range second {
-		if !slices.ContainsFunc(next, func(n vrrp.HMACKey) bool { return reflect.DeepEqual(n, key) }) {
+		same := func(other vrrp.HMACKey) bool { return reflect.DeepEqual(other, key) }
+		if !slices.ContainsFunc(next, same) {
 			next = append(next, key)
 		}
 	}
 	if reflect.DeepEqual(next, k.used) {
 		return false
 	}
-	k.used, k.changed = next, now
+	k.used = next
+	k.changed = now
 	return true
 }
 
 // proofs returns the values with which a node proves in its messages that it has the keys. Only a node with the same
 // keys can compute them. They differ from node to node, so another host cannot use a copy of them.
 func proofs(keys []vrrp.HMACKey, node string) []string {
+	return slicesx.Map(keys, func(k vrrp.HMACKey) string { return proofOf(k, node) })
+}
+
+// proofOf returns the value of proofs for one key.
+func proofOf(k vrrp.HMACKey, node string) string {
 	const octets = 12
-	return slicesx.Map(keys, func(k vrrp.HMACKey) string {
-		return hex.EncodeToString(derive(k, fmt.Sprintf("vrrp key %d on %s", k.ID, node))[:octets])
-	})
+	purpose := fmt.Sprintf("vrrp key %d on %s", k.ID, node)
+	derived := derive(k, purpose)
+	return hex.EncodeToString(derived[:octets])
 }
 
 // derive derives a key for one purpose from an advert key.
@@ -114,7 +122,8 @@ func (k *advertKeys) compare(nodes []string, peers []peer.Peer) (lacking []strin
 		}
 		behind = behind || !signs
 	}
-	return lacking, len(nodes) > 0 && len(lacking) == 0, behind
+	ready = len(nodes) > 0 && len(lacking) == 0
+	return lacking, ready, behind
 }
 
 // heardNew reports whether another router signs with the first key of the file. keepalived sends no proofs, so its
@@ -128,8 +137,12 @@ func (k *advertKeys) heardNew() bool {
 // hear records which key signed the last advert from another router.
 func (k *advertKeys) hear(routers []vrrp.RouterStatus, at time.Time) {
 	for _, r := range routers {
-		if h := r.Heard; h != nil && h.Key != 0 && at.Add(-h.Age).After(k.changed) {
-			k.heard = h.Key
+		if r.Heard == nil || r.Heard.Key == 0 {
+			continue
+		}
+		heardAt := at.Add(-r.Heard.Age)
+		if heardAt.After(k.changed) {
+			k.heard = r.Heard.Key
 		}
 	}
 }

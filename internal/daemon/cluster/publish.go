@@ -91,19 +91,24 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 	valid := repeatAfter
 	out.periodic = false
 	switch {
-	case out.sentAt.IsZero():
+	case out.sentAt.IsZero(): // another director needs the whole message now
 	case !periodic:
-		if !t.urgent(v, own) || !out.urgent.take(maxUrgent, v.Now) {
+		if !t.urgent(v, own) {
+			return nil
+		}
+		if allowed := out.urgent.take(maxUrgent, v.Now); !allowed {
 			return nil
 		}
 	default:
-		if out.spare = t.message(v, own, out.sentAt, out.spare); out.spare.Equal(&out.sent) {
+		out.spare = t.message(v, own, out.sentAt, out.spare)
+		if out.spare.Equal(&out.sent) {
 			if v.Now.Sub(out.sentAt) < out.valid {
 				return t.sign(out.datagrams[:1], v.Now)
 			}
 			valid = min(2*out.valid, maxRepeat)
 		}
 	}
+
 	out.seq++
 	m := t.message(v, own, v.Now, peer.Message{Routers: []peer.Router{}})
 	datagrams, err := peer.Encode(m)
@@ -124,7 +129,8 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 func (t *Table) urgent(v node.View, own *Own) bool {
 	sent := &t.out.sent
 	wantsUnsent := sent.Wants == 0 && !t.out.wants.IsZero()
-	if sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers) || wantsUnsent {
+	reloaded := sent.Config != v.Config.Digest() || len(sent.Routers) != len(v.Routers)
+	if reloaded || wantsUnsent {
 		return true
 	}
 	if !slices.Equal(sent.Lingers, own.Lingers) {
@@ -137,7 +143,8 @@ func (t *Table) urgent(v node.View, own *Own) bool {
 		// that has just come up delays a handover.
 		role := v.Roles[published.Name]
 		matters := role.Led > 0 || role.State == vrrp.Init || role.Reason == vrrp.ReasonLinkUp
-		if matters && (role.State.String() != published.State || role.Since.After(t.out.sentAt)) {
+		changed := role.State.String() != published.State || role.Since.After(t.out.sentAt)
+		if matters && changed {
 			return true
 		}
 		// Resources move when the other node reports them.
@@ -157,16 +164,16 @@ func (t *Table) sign(datagrams [][]byte, now time.Time) [][]byte {
 }
 
 // message returns the state of this director. Its ages refer to the time at, so that it can be compared with an
-// earlier message. It overwrites the long lists of the message room.
-func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) peer.Message {
+// earlier message. It reuses and overwrites the long lists of the message spare.
+func (t *Table) message(v node.View, own *Own, at time.Time, spare peer.Message) peer.Message {
 	m := peer.Message{
 		Node:          v.Config.Node,
 		Run:           t.run,
 		Seq:           t.out.seq,
 		Release:       own.Release,
 		Config:        v.Config.Digest(),
-		Routers:       slices.Grow(room.Routers[:0], len(v.Routers)),
-		Heard:         slices.Grow(room.Heard[:0], len(own.Claims)),
+		Routers:       slices.Grow(spare.Routers[:0], len(v.Routers)),
+		Heard:         slices.Grow(spare.Heard[:0], len(own.Claims)),
 		Targets:       len(own.Probes.Users) - len(own.Probes.Reached),
 		Serves:        servesOf(v, own.Present),
 		Orders:        own.Orders.PeerOrders(),
@@ -186,25 +193,30 @@ func (t *Table) message(v node.View, own *Own, at time.Time, room peer.Message) 
 		}
 	}
 	if k := &t.keys; len(k.used) > 0 {
-		m.Keys = proofs(k.file[:min(len(k.file), peer.MaxKeys)], m.Node)
-		m.Signs = proofs(k.used[:1], m.Node)[0]
+		shown := min(len(k.file), peer.MaxKeys)
+		m.Keys = proofs(k.file[:shown], m.Node)
+		m.Signs = proofOf(k.used[0], m.Node)
 	}
 	if v.Maintenance != nil {
 		m.Maintenance = true
 		m.Reason = safetext.Line(v.Maintenance.Reason, peer.MaxReason)
 	}
+
 	m.Unserved = desired.Unserved(v.Config, v.Pools, v.Roles)
 	m.Unchecked = desired.Unchecked(v.Config, v.Pools)
-	if slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return p.Config != m.Config && !p.Silent(at) }) {
+	runsOtherConfig := func(p peer.Peer) bool { return p.Config != m.Config && !p.Silent(at) }
+	if slices.ContainsFunc(v.Heard, runsOtherConfig) {
 		if all := v.Config.VIPs(); len(all) <= peer.MaxAddresses {
 			m.Addresses = all
 		}
 	}
 	t.addEvents(&m, v, own, at)
+
 	for address, c := range own.Claims {
 		m.Heard = append(m.Heard, peer.Heard{Address: address, MAC: c.MAC, Ago: at.Sub(c.At).Milliseconds()})
 	}
 	slices.SortFunc(m.Heard, func(a, b peer.Heard) int { return a.Address.Compare(b.Address) })
+
 	for id := range own.Probes.Users {
 		if h := own.Health[id]; h.Status != healthcheck.Up && !own.Probes.Reached[id] {
 			m.NotUp = append(m.NotUp, peer.NotUp{
@@ -254,8 +266,9 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 // servesOf returns the addresses of this host that the configuration lists as real servers.
 func servesOf(v node.View, present []netif.PresentAddress) (all []netip.Addr) {
 	for _, a := range present {
-		if _, real := slices.BinarySearchFunc(v.Reals(), a.Prefix.Addr(), netip.Addr.Compare); real {
-			all = slicesx.Include(all, a.Prefix.Addr())
+		address := a.Prefix.Addr()
+		if _, isReal := slices.BinarySearchFunc(v.Reals(), address, netip.Addr.Compare); isReal {
+			all = slicesx.Include(all, address)
 		}
 	}
 	slices.SortFunc(all, netip.Addr.Compare)

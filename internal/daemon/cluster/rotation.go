@@ -21,7 +21,7 @@ func (t *Table) Keys() []vrrp.HMACKey { return t.keys.used }
 // SavedKeys returns the keys in use, in the form that may be saved. If credential is set, that form has no secret.
 func (t *Table) SavedKeys(credential bool) SavedKeys {
 	if credential && len(t.keys.used) > 0 {
-		return SavedKeys{Signs: proofs(t.keys.used, "")[0]}
+		return SavedKeys{Signs: proofOf(t.keys.used[0], "")}
 	}
 	return SavedKeys{Used: t.keys.used}
 }
@@ -43,7 +43,9 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 		t.log.Warn("the previous pair key is gone: the other nodes need the new one now")
 	}
 	k.read(file, now)
-	k.renew(false, true, now)
+	// No other director has been heard yet.
+	const ready, behind = false, true
+	k.renew(ready, behind, now)
 }
 
 // ReadKeys records the keys of the key file. If err says why it could not be read, the keys stay.
@@ -52,7 +54,7 @@ func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
 	if err == nil {
 		t.keys.read(file, now)
 	}
-	if t.renewKeys(now) {
+	if changed := t.renewKeys(now); changed {
 		t.due = now
 	}
 }
@@ -86,19 +88,23 @@ func (t *Table) otherNodes(now time.Time) (names []string, peers []peer.Peer) {
 	names = t.index.Nodes
 	if len(names) == 0 {
 		names = slicesx.Map(t.keyHolders(now), func(p peer.Peer) string { return p.Node })
-		names = slices.Compact(slices.Sorted(slices.Values(names)))
+		slices.Sort(names)
+		names = slices.Compact(names)
 	}
-	return slicesx.Filter(names, func(name string) bool { return name != t.index.Config.Node }), peers
+	names = slicesx.Filter(names, func(name string) bool { return name != t.index.Config.Node })
+	return names, peers
 }
 
 // keyHolders returns the directors whose keys matter. If no trusted director is alive, it includes senders whose
 // messages are ignored, because the other director might have a different key.
 func (t *Table) keyHolders(now time.Time) []peer.Peer {
 	_, trusted := t.Peers(now)
-	if slices.ContainsFunc(trusted, func(p peer.Peer) bool { return !p.Silent(now) }) {
+	isAlive := func(p peer.Peer) bool { return !p.Silent(now) }
+	if slices.ContainsFunc(trusted, isAlive) {
 		return trusted
 	}
-	return append(trusted, pair.Trusted(t.index.Config, t.masters, t.ignored(now))...)
+	ignored := pair.Trusted(t.index.Config, t.masters, t.ignored(now))
+	return append(trusted, ignored...)
 }
 
 // OtherKey returns a director that lacks the first key of the file, and the remedy.
@@ -110,7 +116,7 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 	for _, p := range t.keyHolders(now) {
 		switch {
 		case p.Node == t.index.Config.Node, p.Silent(now), len(p.Keys) == 0:
-		case slices.Contains(p.Keys, proofs(k.file[:1], p.Node)[0]):
+		case slices.Contains(p.Keys, proofOf(k.file[0], p.Node)): // it has the first key
 		case !k.signsNew():
 			return p.Node, "copy pair.key to " + p.Node
 		case slices.Contains(proofs(k.used, p.Node), p.Signs): // it has our key, and is replacing it

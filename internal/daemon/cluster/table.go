@@ -75,7 +75,10 @@ func (t *Table) Configure(x *node.Index) { t.index = x }
 func (t *Table) Next() time.Time { return t.due }
 
 // Tick must be called every peer.Every. It makes the next call of Publish send a sign of life.
-func (t *Table) Tick(now time.Time) { t.due, t.out.periodic = now, true }
+func (t *Table) Tick(now time.Time) {
+	t.due = now
+	t.out.periodic = true
+}
 
 // Advance draws the conclusions from the messages so far. It reports whether the other directors have changed, as far
 // as the desired state and the exchange of orders depend on them.
@@ -102,17 +105,23 @@ func (t *Table) Advance(now time.Time) (changed bool) {
 // director with the key has just sent it. Messages without this proof are kept apart, so that they cannot displace
 // the messages that count. They serve only to show which director has which key.
 func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Peer, complete bool) {
-	unsigned, proof, answer := t.signer.Verify(now, slicesx.Map(t.keys.used, messageKey), datagram.Payload)
+	keys := slicesx.Map(t.keys.used, messageKey)
+	unsigned, proof, answer := t.signer.Verify(now, keys, datagram.Payload)
 	datagram.Payload = unsigned
 	switch {
 	case proof == peer.Live || !t.index.Enforces:
 		before = t.book.Peers(now)
 		complete = t.book.Hear(now, datagram)
-		answer = answer || (complete && needsReply(before, t.book.Peers(now), now))
+		if complete && !answer {
+			answer = needsReply(before, t.book.Peers(now), now)
+		}
 	case proof == peer.Unproven:
 		// During the replacement of a key, the sender may accept only the new one.
-		if t.unproven.Hear(now, datagram) && t.renewKeys(now) {
-			answer, t.due = true, now
+		if whole := t.unproven.Hear(now, datagram); whole {
+			if changed := t.renewKeys(now); changed {
+				answer = true
+				t.due = now
+			}
 		}
 	}
 	if answer {
@@ -130,9 +139,10 @@ func (t *Table) Receive(datagram peer.Datagram, now time.Time) (before []peer.Pe
 // director waits for the other then.
 func needsReply(before, after []peer.Peer, now time.Time) bool {
 	return !slices.EqualFunc(before, after, func(a, b peer.Peer) bool {
-		return a.Run == b.Run && a.From == b.From && a.Silent(now) == b.Silent(now) &&
-			slices.Equal(a.Serves, b.Serves) &&
-			a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
+		sameSender := a.Run == b.Run && a.From == b.From
+		sameState := a.Silent(now) == b.Silent(now) && slices.Equal(a.Serves, b.Serves)
+		sameKeys := a.Signs == b.Signs && slices.Equal(a.Keys, b.Keys)
+		return sameSender && sameState && sameKeys
 	})
 }
 
@@ -156,11 +166,13 @@ func (a *allowance) take(limit int, now time.Time) bool {
 
 // HearMaster records the source address of an advert.
 func (t *Table) HearMaster(from netip.Addr) {
-	if from = from.WithZone(""); !from.IsValid() || slices.Contains(t.masters, from) {
+	from = from.WithZone("")
+	if !from.IsValid() || slices.Contains(t.masters, from) {
 		return
 	}
-	// A view may still have the previous slice.
-	t.masters = append(slices.Clone(t.masters[max(0, len(t.masters)+1-maxMasters):]), from)
+	excess := max(0, len(t.masters)+1-maxMasters)
+	kept := slices.Clone(t.masters[excess:]) // a view may still have the previous slice
+	t.masters = append(kept, from)
 }
 
 // HearAdverts records the senders and the keys of the last adverts, as the speaker has reported them at the given time.
@@ -178,7 +190,8 @@ func (t *Table) Masters() []netip.Addr { return t.masters }
 
 // Peers returns the last message of each sender whose messages count, and those of them that may influence this node.
 func (t *Table) Peers(now time.Time) (heard, trusted []peer.Peer) {
-	if heard = t.book.Peers(now); len(heard) == 0 {
+	heard = t.book.Peers(now)
+	if len(heard) == 0 {
 		return nil, nil
 	}
 	return heard, pair.Trusted(t.index.Config, t.masters, heard)
@@ -190,7 +203,8 @@ func (t *Table) Directors(now time.Time) (all []netip.Addr) {
 	_, trusted := t.Peers(now)
 	for _, other := range trusted {
 		if now.Sub(other.Last) < silentTimeout || pair.Proven(t.index.Config, t.masters, other.From) {
-			all = append(append(all, other.From.Unmap()), other.Serves...)
+			all = append(all, other.From.Unmap())
+			all = append(all, other.Serves...)
 		}
 	}
 	return all
@@ -206,7 +220,7 @@ func (t *Table) ignored(now time.Time) []peer.Peer {
 
 // IgnoredProblems returns a problem for each address whose messages do not count.
 func (t *Table) IgnoredProblems(now time.Time) []string {
-	return slices.Compact(slicesx.Map(t.ignored(now), func(p peer.Peer) string {
+	problems := slicesx.Map(t.ignored(now), func(p peer.Peer) string {
 		from := status.AddressText(p.From)
 		if slices.Contains(proofs(t.keys.used, p.Node), p.Signs) {
 			return fmt.Sprintf("%s at %s does not receive the messages of this node, "+
@@ -217,5 +231,6 @@ func (t *Table) IgnoredProblems(now time.Time) []string {
 		return fmt.Sprintf("messages from %s in the name of %s are ignored, "+
 			"because they are not signed with the pair key "+
 			"(remedy: if that is a node, check its pair.key and hmac)", from, p.Node)
-	}))
+	})
+	return slices.Compact(problems)
 }

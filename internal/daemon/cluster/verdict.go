@@ -39,7 +39,9 @@ func (w *VerdictWatch) Due(v node.View, generation uint64) bool {
 		w.open = v.Now.Add(steadyAfter(v.Config) + peer.Silence)
 	}
 	news := slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return !p.At.Before(w.checked) || p.Silent(v.Now) })
-	return news || w.latest != w.reported || !v.Now.After(w.open) || v.Now.Sub(w.checked) >= idleInterval
+	mayChange := w.latest != w.reported || !v.Now.After(w.open)
+	outdated := v.Now.Sub(w.checked) >= idleInterval
+	return news || mayChange || outdated
 }
 
 // Record records the present verdict. It returns an event if a new verdict has lasted long enough.
