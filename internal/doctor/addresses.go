@@ -46,7 +46,8 @@ func (p *examination) interfacesDown() {
 			"virtual router %s is on %s, which does not exist", v.Name, v.Interface)
 	}
 	for _, v := range p.routers {
-		switch link, _ := p.Host.Link(v.Interface); {
+		link, _ := p.Host.Link(v.Interface)
+		switch {
 		case !link.Up:
 			p.found("interface-down", "ip link shows "+v.Interface+" without UP", "ip link set "+v.Interface+" up",
 				"virtual router %s is on %s, which is down", v.Name, v.Interface)
@@ -61,8 +62,11 @@ func (p *examination) interfacesDown() {
 func (p *examination) ports() {
 	for _, name := range p.interfaces() {
 		link, _ := p.Host.Link(name)
-		above, is := slicesx.Find(p.Host.Links, func(l netif.Link) bool { return l.Index == link.Master })
-		if link.Master != 0 && is && above.Type != "vrf" {
+		if link.Master == 0 {
+			continue
+		}
+		above, exists := slicesx.Find(p.Host.Links, func(l netif.Link) bool { return l.Index == link.Master })
+		if exists && above.Type != "vrf" {
 			p.found("interface-is-port", fmt.Sprintf("ip link shows %s with master %s", name, above.Name),
 				fmt.Sprintf("write %s instead of %s in the configuration", above.Name, name),
 				"%s is a port of the %s %s", name, above.Type, above.Name)
@@ -76,7 +80,8 @@ func (p *examination) duplicates() {
 		addr := a.Prefix.Addr()
 		_, virtual := p.directs(addr)
 		real := slices.ContainsFunc(p.duties, func(d duty) bool { return d.real.Address == addr })
-		if a.Refused && (virtual || p.hides(addr) || real) {
+		configured := virtual || p.hides(addr) || real
+		if a.Refused && configured {
 			p.found("dad-failed", fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address),
 				fmt.Sprintf("find the other host with haldir arp %s and remove the address there; "+
 					"then run ip address del %s dev %s and add it here again",
@@ -91,8 +96,10 @@ func (p *examination) realServerAddresses() {
 		service := p.hidden[vip]
 		owned := p.Host.Has(vip)
 		_, director := p.directs(vip)
+		missing := len(owned) == 0 && p.Host.Addresses != nil
 		// On a running director, the VRRP role decides whether the host has the address.
-		if len(owned) == 0 && p.Host.Addresses != nil && !(director && p.Status != nil) {
+		roleDecides := director && p.Status != nil
+		if missing && !roleDecides {
 			p.found("vip-missing",
 				fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
 					vip, service.Name, service.Forward),
@@ -112,8 +119,9 @@ func (p *examination) hiddenAddress(a facts.Address) {
 	}
 	evidence := "ip address shows " + a.Address.String()
 	router, director := p.directs(a.Prefix.Addr())
+	heldAsDirector := director && addedByHaldir(a) && p.answersOn(router.Interface, a)
 	switch {
-	case answers(link) && director && addedByHaldir(a) && p.answersOn(router.Interface, a):
+	case answers(link) && heldAsDirector:
 		// This is right for a director. directorAddresses checks the rest.
 	case answers(link):
 		p.found("vip-on-segment", evidence,
@@ -136,8 +144,11 @@ func (p *examination) sortedHidden() []netip.Addr {
 // concealed returns the hidden IPv4 addresses that this host has on lo or a tunnel.
 func (p *examination) concealed() (all []facts.Address) {
 	for _, vip := range p.sortedHidden() {
+		if !vip.Is4() {
+			continue
+		}
 		for _, a := range p.Host.Has(vip) {
-			if link, ok := p.Host.Link(a.Interface); ok && !answers(link) && vip.Is4() {
+			if link, ok := p.Host.Link(a.Interface); ok && !answers(link) {
 				all = append(all, a)
 			}
 		}

@@ -19,7 +19,7 @@ func (p *examination) findOffers() []config.VRRP {
 	return slicesx.Map(p.Config.Anycast, func(a config.Anycast) config.VRRP {
 		block := a.Block()
 		block.Interface = ""
-		if routes := best(p.Host.Routes, a.Addresses[0]); len(routes) > 0 {
+		if routes := preferredRoutes(p.Host.Routes, a.Addresses[0]); len(routes) > 0 {
 			block.Interface = routes[0].Interface
 		}
 		return block
@@ -41,8 +41,10 @@ func (p *examination) deafFamily(v config.VRRP, s trackedServer) netip.AddrPort 
 			return p.listens(s.protocol, netip.AddrPortFrom(vip, port))
 		})
 	}
-	for _, is := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
-		if family := slicesx.Filter(v.VIPs(), is); len(family) > 0 && !slices.ContainsFunc(family, answers) {
+	ipv4 := slicesx.Filter(v.VIPs(), netip.Addr.Is4)
+	ipv6 := slicesx.Filter(v.VIPs(), netip.Addr.Is6)
+	for _, family := range [][]netip.Addr{ipv4, ipv6} {
+		if len(family) > 0 && !slices.ContainsFunc(family, answers) {
 			return netip.AddrPortFrom(family[0], s.at.Port())
 		}
 	}
@@ -64,7 +66,8 @@ func (p *examination) anycast() {
 	for _, block := range p.Config.Anycast {
 		link, exists := p.Host.Link(block.Interface)
 		expected := p.Status != nil || block.Interface != config.AnycastDummy
-		if expected && p.Host.Links != nil && !link.Up {
+		down := p.Host.Links != nil && !link.Up
+		if expected && down {
 			evidence := "ip link shows " + block.Interface + " without UP"
 			remedy := "ip link set " + block.Interface + " up"
 			if !exists {
@@ -76,7 +79,8 @@ func (p *examination) anycast() {
 		}
 		for _, address := range block.Addresses {
 			for _, a := range p.Host.Has(address) {
-				switch evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a)); {
+				evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a))
+				switch {
 				case !addedByHaldir(a) && !a.Prefix.IsSingleIP():
 					p.found("anycast-stuck", evidence, "give anycast "+block.Name+" an address that belongs to no host",
 						"%s is this host's own address on %s", address, a.Interface)

@@ -31,22 +31,42 @@ var arpKinds = []Kind{
 	{"director-silent", Fault, "while this host is master, it does not answer ARP for the virtual address"},
 }
 
+// The values of arp_ignore, by the addresses for which an interface answers; see ip-sysctl.rst in the kernel.
+const (
+	answerOwn          = 1 // its own addresses
+	answerOwnInNetwork = 2 // its own addresses, if the sender is in their network
+	answerNotHostScope = 3 // all addresses but those of scope host
+	answerNone         = 8
+)
+
+// announceOwn is the value of arp_announce with which an interface prefers its own addresses as sender.
+const announceOwn = 2
+
+// longestSegmentPrefix is the longest IPv4 prefix that is not a single host or a point-to-point link.
+const longestSegmentPrefix = 30
+
+// speaksARP reports whether an interface is up and uses ARP. Ports of a bridge or bond have no addresses of their own.
+func speaksARP(link netif.Link) bool { return link.Up && answers(link) && link.Master == 0 }
+
 // arpRules examine for which addresses this host answers ARP requests.
 type arpRules struct{ *examination }
 
 // hiding checks that this host does not reveal virtual addresses on lo or a tunnel.
 func (p arpRules) hiding() {
 	hidden := p.concealed()
+	if len(hidden) == 0 {
+		return
+	}
 	for _, link := range p.Host.Links {
-		// Ports of a bridge or bond have no addresses of their own.
-		if len(hidden) == 0 || !link.Up || !answers(link) || link.Master != 0 {
+		if !speaksARP(link) {
 			continue
 		}
 		if ignore, ok := p.Host.Larger(link.Name, "arp_ignore"); ok {
 			p.ignore(link, ignore, hidden)
 		}
-		if announce, ok := p.Host.Larger(link.Name, "arp_announce"); ok && announce < 2 {
-			p.found("arp-announce", p.effective(link.Name, "arp_announce"), bothSysctls(link.Name, "arp_announce", 2),
+		if announce, ok := p.Host.Larger(link.Name, "arp_announce"); ok && announce < announceOwn {
+			p.found("arp-announce", p.effective(link.Name, "arp_announce"),
+				bothSysctls(link.Name, "arp_announce", announceOwn),
 				"arp_announce is %d on %s, so ARP requests can have %s as sender",
 				announce, link.Name, hidden[0].Prefix.Addr())
 		}
@@ -55,13 +75,14 @@ func (p arpRules) hiding() {
 
 func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	evidence := p.effective(link.Name, "arp_ignore")
-	remedy := bothSysctls(link.Name, "arp_ignore", 1)
+	remedy := bothSysctls(link.Name, "arp_ignore", answerOwn)
 	switch ignore {
-	case 8:
+	case answerNone:
 		p.found("arp-ignore-deaf", evidence, remedy, "arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
-	case 1, 2:
-	case 3:
-		if a, found := slicesx.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" }); found {
+	case answerOwn, answerOwnInNetwork: // both hide the addresses
+	case answerNotHostScope:
+		a, found := slicesx.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" })
+		if found {
 			p.found("arp-ignore", evidence+fmt.Sprintf("; %s has scope %s", a.Address, a.Scope), remedy,
 				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope",
 				link.Name, a.Prefix.Addr())
@@ -91,12 +112,16 @@ func (p arpRules) flux() {
 	for _, a := range p.Host.Addresses {
 		prefix := a.Prefix.Masked()
 		link, ok := p.Host.Link(a.Interface)
-		if !ok || !link.Up || !answers(link) || link.Master != 0 || !prefix.Addr().Is4() || prefix.Bits() > 30 {
+		isSegment := prefix.Addr().Is4() && prefix.Bits() <= longestSegmentPrefix
+		if !ok || !speaksARP(link) || !isSegment {
 			continue
 		}
 		other := cmp.Or(first[prefix], a.Interface)
 		first[prefix] = other
-		if other == a.Interface || (p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface)) {
+		if other == a.Interface {
+			continue
+		}
+		if p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface) {
 			continue
 		}
 		p.found("arp-flux",
@@ -114,7 +139,10 @@ func (p arpRules) flux() {
 func (p arpRules) answersOwnOnly(name string) bool {
 	ignore, ok := p.Host.Larger(name, "arp_ignore")
 	filter, okFilter := p.Host.Larger(name, "arp_filter")
-	return !ok || !okFilter || ignore > 0 || filter > 0
+	if !ok || !okFilter {
+		return true // unknown facts lead to no finding
+	}
+	return ignore > 0 || filter > 0
 }
 
 // directorARP checks that a master answers ARP for its addresses. It checks one address
@@ -122,7 +150,7 @@ func (p arpRules) answersOwnOnly(name string) bool {
 func (p arpRules) directorARP() {
 	for _, v := range p.routers {
 		for _, vip := range v.Addresses {
-			if name := v.InterfaceOf(vip.Addr()); p.first("ARP of "+v.Name, name) {
+			if name := v.InterfaceOf(vip.Addr()); p.firstTime("ARP of "+v.Name, name) {
 				p.answersFor(vip, name)
 			}
 		}
@@ -150,9 +178,10 @@ func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 	}
 	ignore, ok := p.Host.Larger(ifname, "arp_ignore")
 	single := vip.Addr().Is4() && vip.Bits() == 32
-	if ok && (ignore == 8 || (ignore == 2 && single)) {
-		p.found("director-silent", p.effective(ifname, "arp_ignore"), fmt.Sprintf(
-			"sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", conf("ipv4", ifname, "arp_ignore")),
+	silent := ignore == answerNone || (ignore == answerOwnInNetwork && single)
+	if ok && silent {
+		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", conf("ipv4", ifname, "arp_ignore"))
+		p.found("director-silent", p.effective(ifname, "arp_ignore"), remedy,
 			"arp_ignore is %d on %s, so it does not answer for %s", ignore, ifname, vip)
 	}
 }

@@ -43,7 +43,7 @@ func (p *examination) outcomes() *outcomes {
 			o.way = o.other
 		}
 		switch {
-		case o.continues() && !opens[o.request]:
+		case o.continues() && !opens[o.request]: // omitted
 		case o.trial:
 			p.followed.trials = append(p.followed.trials, o)
 		default:
@@ -68,12 +68,13 @@ func (p *examination) traced() (all []outcome) {
 		}
 	}
 	for number, t := range p.tests() {
+		firstPacket := 2 * number // each test has two packets
 		way, seen := p.realPassage(t, between)
 		if !seen {
-			way, seen = numbered[2*number]
+			way, seen = numbered[firstPacket]
 		}
 		if seen {
-			all = append(all, outcome{t, way, numbered[2*number+1]})
+			all = append(all, outcome{test: t, way: way, other: numbered[firstPacket+1]})
 		}
 	}
 	return all
@@ -110,7 +111,7 @@ func (o outcome) exemptionMayHarm() bool {
 // reaches the rules that decide about the port.
 func (o outcome) exemptionHelps() bool {
 	by, dropped := o.way.Dropped()
-	if !dropped || (o.instead && o.way.ByDestination) {
+	if !dropped || o.dependsOnVIP() {
 		return false
 	}
 	later, droppedLater := o.other.Dropped()
@@ -126,9 +127,13 @@ func (o outcome) dropped() bool {
 // unclear reports whether real packets might fare better than the test packet, because they have other addresses. A
 // client whose first packet arrives is a real one.
 func (o outcome) unclear() bool {
-	bySource := o.way.Test >= 0 && o.anySource && o.way.BySource && !o.continues()
-	return bySource || (o.instead && o.way.ByDestination)
+	inventedSource := o.way.Test >= 0 && o.anySource && !o.continues()
+	dependsOnSource := inventedSource && o.way.BySource
+	return dependsOnSource || o.dependsOnVIP()
 }
+
+// dependsOnVIP reports whether rules look at the destination of a packet that could not go to the virtual address.
+func (o outcome) dependsOnVIP() bool { return o.instead && o.way.ByDestination }
 
 // needsTracking reports whether the packet would pass with net.ipv4.vs.conntrack = 1.
 func (o outcome) needsTracking() bool { return o.handicap == hiddenByIPVS && o.other.Arrived() }
@@ -167,7 +172,9 @@ func (all *outcomes) remedy(o outcome) string {
 		return o.accept()
 	}
 	endangered := slicesx.Filter(all.trials, func(o outcome) bool { return !o.nat && o.dropped() })
-	return firewall.Join(append(slicesx.Map(endangered, outcome.accept), trackIPVS)...)
+	commands := slicesx.Map(endangered, outcome.accept)
+	commands = append(commands, trackIPVS)
+	return firewall.Join(commands...)
 }
 
 // Obstacle is what the firewall of this host does to the connections of a listener.
@@ -190,7 +197,10 @@ func (all *outcomes) obstacles() map[request]Obstacle {
 	}
 	found := make(map[request]Obstacle)
 	for r, list := range dropped {
-		first := max(0, slices.IndexFunc(list, func(o outcome) bool { return o.stage != closing }))
+		first := slices.IndexFunc(list, func(o outcome) bool { return o.stage != closing })
+		if first < 0 { // only the ends of connections are dropped
+			first = 0
+		}
 		found[r] = Obstacle{
 			What:          "the firewall drops " + list[first].what,
 			Remedy:        firewall.Join(slicesx.Map(list, all.remedy)...),
@@ -220,7 +230,7 @@ func (p *examination) obstructed() (all []Blocked) {
 	for _, s := range p.served {
 		for _, listen := range s.Endpoints() {
 			if obstacle, found := obstacles[request{s.Protocol, listen}]; found {
-				all = append(all, Blocked{s.Name, s.Protocol, listen, obstacle})
+				all = append(all, Blocked{Service: s.Name, Protocol: s.Protocol, Listen: listen, Obstacle: obstacle})
 			}
 		}
 	}

@@ -51,8 +51,9 @@ func (t test) second() nftrace.Packet {
 	return p
 }
 
-// apart gives a packet with an entry of connection tracking its own client port, so that other packets miss the entry.
-func apart(p nftrace.Packet) nftrace.Packet {
+// withOwnPort gives a packet with an entry of connection tracking its own client port, so that other packets miss the
+// entry.
+func withOwnPort(p nftrace.Packet) nftrace.Packet {
 	if !p.Tracking.HasEntry() {
 		return p
 	}
@@ -84,7 +85,9 @@ func (p *examination) listeners() (all []listener) {
 		for _, at := range s.Endpoints() {
 			if protocol, tested := protocolNumbers[s.Protocol]; tested {
 				router, _ := p.directs(at.Addr())
-				all = append(all, listener{s, at, protocol, p.neighbour(router.Interface, at.Addr()), router.Interface})
+				front := router.Interface
+				client := p.neighbour(front, at.Addr())
+				all = append(all, listener{service: s, at: at, protocol: protocol, client: client, front: front})
 			}
 		}
 	}
@@ -106,15 +109,16 @@ func (f *tester) balanced() {
 	listeners := f.listeners()
 	tracked := f.tracksIPVS()
 	for _, l := range listeners {
-		f.arriving(l, l.test(opening, "requests for "+l.String(), received(l.front)))
+		requests := l.test(opening, "requests for "+l.String(), received(l.front))
+		f.arriving(l, requests)
 	}
 	for _, l := range listeners {
 		if l.protocol == rawip.TCP {
 			f.continuing(l, tracked)
 		}
 		servers := l.service.At(l.at).RemoteServers()
-		if f.onlyEntrances {
-			servers = servers[:min(1, len(servers))]
+		if f.onlyEntrances && len(servers) > 1 {
+			servers = servers[:1]
 		}
 		for _, real := range servers {
 			if way, ok := f.Host.Ways[real.Address]; ok && !way.Local {
@@ -128,9 +132,10 @@ func (f *tester) balanced() {
 // arriving adds a test with a packet of the client.
 func (f *tester) arriving(l listener, t test) {
 	to := l.at
-	if len(f.Host.Has(to.Addr())) == 0 {
+	if !f.hasAddress(to.Addr()) {
 		t.instead = true
-		to = netip.AddrPortFrom(f.own(l.front, to.Addr()).Addr(), to.Port())
+		own := f.own(l.front, to.Addr()).Addr()
+		to = netip.AddrPortFrom(own, to.Port())
 	}
 	t.anySource = true
 	f.add(t, l.protocol, l.client, to)
@@ -168,8 +173,10 @@ func (f *tester) continuing(l listener, tracked bool) {
 	case picksUp:
 		add(later, nftrace.NoEntry)
 	}
-	add(invalid(later, !bothWays && !picksUp), nftrace.HalfOpen)
-	add(invalid(end, !bothWays), nftrace.NoEntry)
+	laterIsInvalid := !bothWays && !picksUp
+	endIsInvalid := !bothWays
+	add(invalid(later, laterIsInvalid), nftrace.HalfOpen)
+	add(invalid(end, endIsInvalid), nftrace.NoEntry)
 }
 
 // conntrackPicksUp is 0 if connection tracking does not begin to track a connection in its middle.
@@ -229,7 +236,9 @@ func (f *tester) checks(l listener, real config.Real, back string) {
 			continue
 		}
 		what := "checks of " + real.Address.String() + " (service " + l.service.Name + ")"
-		to := netip.AddrPortFrom(real.Address, cmp.Or(c.Port, real.Port, l.at.Port()))
-		f.add(test{id: "firewall-checks", what: what, packet: sent(back)}, protocol, f.own(back, real.Address).Addr(), to)
+		t := test{id: "firewall-checks", what: what, packet: sent(back)}
+		from := f.own(back, real.Address).Addr()
+		port := cmp.Or(c.Port, real.Port, l.at.Port())
+		f.add(t, protocol, from, netip.AddrPortFrom(real.Address, port))
 	}
 }

@@ -54,22 +54,27 @@ func (p continuityRules) continuity() {
 // syncDaemons compares the kernel's sync daemons with the configuration.
 func (p continuityRules) syncDaemons() {
 	want := p.Config.Sync
-	if p.Host.SyncDaemons == nil || (p.Status == nil && len(p.Host.SyncDaemons) == 0) {
+	unknown := p.Host.SyncDaemons == nil
+	notStarted := p.Status == nil && len(p.Host.SyncDaemons) == 0
+	if unknown || notStarted {
 		return
 	}
-	at := func(ifname string, id uint8, group netip.Addr, port uint16) string {
+	describe := func(ifname string, id uint8, group netip.Addr, port uint16) string {
 		return fmt.Sprintf("interface %s, id %d, group %s, port %d", ifname, id, group, port)
 	}
-	configured := at(want.Interface, want.ID, want.Group, want.Port)
+	configured := describe(want.Interface, want.ID, want.Group, want.Port)
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
-		is := "does not run"
-		if d, runs := slicesx.Find(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role }); runs {
+		state := "does not run"
+		d, runs := slicesx.Find(p.Host.SyncDaemons, func(d ipvsctl.SyncDaemon) bool { return d.Role == role })
+		if runs {
 			d = d.Canonical()
-			if is = "has " + at(d.Interface, d.ID, d.Group, d.Port); is == "has "+configured {
+			actual := describe(d.Interface, d.ID, d.Group, d.Port)
+			if actual == configured {
 				continue
 			}
+			state = "has " + actual
 		}
-		p.found("sync-daemon", fmt.Sprintf("the %s daemon %s; the configuration has %s", role, is, configured),
+		p.found("sync-daemon", fmt.Sprintf("the %s daemon %s; the configuration has %s", role, state, configured),
 			fmt.Sprintf("ipvsadm --stop-daemon %s, then systemctl reload haldir, which starts it as configured", role),
 			"the kernel does not synchronise connections as configured")
 	}
@@ -83,8 +88,9 @@ func (p continuityRules) syncSettings() {
 			p.backupOnly()
 			continue
 		}
-		is, known := p.Host.Sysctls["net/ipv4/vs/"+s.Name]
-		if is = strings.Join(strings.Fields(is), " "); !known || is == s.Value {
+		raw, known := p.Host.Sysctls["net/ipv4/vs/"+s.Name]
+		actual := strings.Join(strings.Fields(raw), " ")
+		if !known || actual == s.Value {
 			continue
 		}
 		path := "net.ipv4.vs." + s.Name
@@ -92,8 +98,8 @@ func (p continuityRules) syncSettings() {
 		if strings.Contains(value, " ") {
 			value = strconv.Quote(value)
 		}
-		p.found("sync-settings", path+" = "+is, "sysctl -w "+path+"="+value,
-			"connection synchronisation differs from the configuration: %s is %s, not %s", s.Name, is, s.Value)
+		p.found("sync-settings", path+" = "+actual, "sysctl -w "+path+"="+value,
+			"connection synchronisation differs from the configuration: %s is %s, not %s", s.Name, actual, s.Value)
 	}
 }
 
@@ -110,7 +116,7 @@ func (p continuityRules) backupOnly() {
 // which stateless services need.
 func (p continuityRules) sloppy() {
 	stateless, exists := slicesx.Find(p.served, func(s config.Service) bool { return s.Stateless })
-	if v, ok := p.Host.Number("net/ipv4/vs/schedule_icmp"); ok && v == 0 && exists {
+	if exists && p.ipvsSettingOff("schedule_icmp") {
 		p.found("icmp-unscheduled", "net.ipv4.vs.schedule_icmp = 0", "sysctl -w net.ipv4.vs.schedule_icmp=1",
 			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows",
 			stateless.Name)
@@ -118,7 +124,7 @@ func (p continuityRules) sloppy() {
 	for _, protocol := range []string{"tcp", "sctp"} {
 		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
 		path := "net.ipv4.vs.sloppy_" + protocol
-		if v, ok := p.Host.Number("net/ipv4/vs/sloppy_" + protocol); ok && v == 0 && i >= 0 {
+		if i >= 0 && p.ipvsSettingOff("sloppy_"+protocol) {
 			p.found("sloppy-off", path+" = 0", "sysctl -w "+path+"=1",
 				"service %s is stateless, but the kernel schedules only the first packet of a connection",
 				p.served[i].Name)

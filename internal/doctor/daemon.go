@@ -22,9 +22,13 @@ func DaemonOf(s *api.Status) *Daemon {
 	}
 	var suspects []string
 	for _, service := range s.Services {
+		serviceFails := service.Traffic.Fails() || service.Pool.State == "unreached"
 		for _, r := range service.Real {
-			fails := r.Health == "down" || r.Traffic.Fails() || service.Traffic.Fails() || service.Pool.State == "unreached"
-			if fails && r.TakenOut() == "" && !r.Address.Addr().IsLoopback() {
+			if r.TakenOut() != "" || r.Address.Addr().IsLoopback() {
+				continue
+			}
+			serverFails := r.Health == "down" || r.Traffic.Fails()
+			if serverFails || serviceFails {
 				suspects = slicesx.Include(suspects, r.Address.Addr().String())
 			}
 		}

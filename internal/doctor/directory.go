@@ -52,8 +52,9 @@ func NewDirectory(in Input) *Directory {
 }
 
 func (d *Directory) add(p *examination, addr netip.Addr, name string) {
-	switch mac := p.Host.Neighbours[addr]; {
-	case len(p.Host.Has(addr)) > 0: // this host
+	mac := p.Host.Neighbours[addr]
+	switch {
+	case p.hasAddress(addr): // this host
 	case mac != nil:
 		d.Learn(mac, name)
 	default:

@@ -120,7 +120,7 @@ func Inspect(in Input) Inspection {
 	for _, b := range p.obstructed() {
 		router, _ := p.directs(b.Listen.Addr())
 		switch {
-		case len(p.Host.Has(b.Listen.Addr())) == 0:
+		case !p.hasAddress(b.Listen.Addr()): // no clients arrive here
 		case b.OnlyEnds:
 			unclosed = append(unclosed, b)
 		default:
@@ -142,7 +142,8 @@ func describeUnclosed(all []Blocked) error {
 	if len(all) > 1 {
 		what += " and others"
 	}
-	remedy := firewall.Join(slicesx.Map(all, func(b Blocked) string { return b.Remedy })...)
+	remedies := slicesx.Map(all, func(b Blocked) string { return b.Remedy })
+	remedy := firewall.Join(remedies...)
 	return fmt.Errorf("%s, so they stay open (remedy: %s)", what, remedy)
 }
 
@@ -171,25 +172,34 @@ type trackedServer struct {
 // meant to reach the real servers. A tracker with leader = true counts only if it is the only one, because it usually
 // asks the manager of a cluster, which clients do not use.
 func trackedServers(c *config.Config, v config.VRRP) (all []trackedServer) {
+	if v.Priority == 0 {
+		return nil
+	}
 	trackers := slicesx.Filter(c.Trackers(v), func(t config.Tracker) bool {
-		return v.Priority != 0 && t.Kind == config.TrackCheck && c.DecidesService(v, t) && t.Check.Port != 0
+		return t.Kind == config.TrackCheck && c.DecidesService(v, t) && t.Check.Port != 0
 	})
-	if others := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader }); len(others) > 0 {
+	others := slicesx.Filter(trackers, func(t config.Tracker) bool { return !t.Leader })
+	if len(others) > 0 {
 		trackers = others
 	}
 	for _, t := range trackers {
-		s := trackedServer{t.Name(), t.Target(), "tcp", netip.AddrPortFrom(t.Address, t.Check.Port)}
+		at := netip.AddrPortFrom(t.Address, t.Check.Port)
+		s := trackedServer{name: t.Name(), target: t.Target(), protocol: "tcp", at: at}
 		if t.Check.Type == "udp" || t.Check.Type == "dns" {
 			s.protocol = "udp"
 		}
 		all = append(all, s)
 	}
+	if len(all) == 0 {
+		return nil
+	}
+
 	together := []string{v.Name}
-	if group := c.GroupOf(v.Name); len(all) > 0 && group != nil {
+	if group := c.GroupOf(v.Name); group != nil {
 		together = group.Members
 	}
 	inGroup := func(s config.Service) bool { return slices.Contains(together, s.VRRP) }
-	if len(all) > 0 && slices.ContainsFunc(c.Services, inGroup) {
+	if slices.ContainsFunc(c.Services, inGroup) {
 		return nil
 	}
 	return all
@@ -210,7 +220,7 @@ func (p *examination) refusals() map[request]refusal {
 	for _, o := range p.outcomes().real {
 		if o.stage == opening && o.stops() {
 			by, _ := o.way.Dropped()
-			all[o.request] = refusal{o.what, by.String(), o.accept()}
+			all[o.request] = refusal{what: o.what, evidence: by.String(), remedy: o.accept()}
 		}
 	}
 	return all
@@ -230,7 +240,8 @@ const (
 func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 	group := p.Config.GroupOf(v.Name)
 	for _, other := range p.blocks() {
-		if other.Name == v.Name || (group != nil && slices.Contains(group.Members, other.Name)) {
+		inGroup := group != nil && slices.Contains(group.Members, other.Name)
+		if other.Name == v.Name || inGroup {
 			all = append(all, other.VIPs()...)
 		}
 	}
@@ -241,10 +252,13 @@ func (p *examination) clientAddresses(v config.VRRP) (all []netip.Addr) {
 // monitoring, while clients use another one.
 func (p *examination) clientPorts(s trackedServer) []uint16 {
 	ports := []uint16{s.at.Port()}
+	if s.protocol != "tcp" {
+		return ports
+	}
 	for _, l := range p.Host.Listeners {
 		port := l.At.Port()
 		administrative := port == sshPort || port == bgpPort || port == p.Config.API.Listen.Port()
-		if s.protocol == "tcp" && l.Protocol == "tcp" && !administrative {
+		if l.Protocol == "tcp" && !administrative {
 			ports = slicesx.Include(ports, port)
 		}
 	}
@@ -256,11 +270,14 @@ func (p *examination) clientPorts(s trackedServer) []uint16 {
 func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others []request) {
 	for _, port := range p.clientPorts(s) {
 		for _, vip := range p.clientAddresses(v) {
-			switch r := (request{s.protocol, netip.AddrPortFrom(vip, port)}); {
-			case len(tracked)+len(others) == mostPorts || !p.listens(r.protocol, r.to):
-			case port == s.at.Port():
+			r := request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)}
+			full := len(tracked)+len(others) == mostPorts
+			if full || !p.listens(r.protocol, r.to) {
+				continue
+			}
+			if port == s.at.Port() {
 				tracked = append(tracked, r)
-			default:
+			} else {
 				others = append(others, r)
 			}
 		}
@@ -273,15 +290,17 @@ func (f *tester) tracked(v config.VRRP) {
 	for _, s := range trackedServers(f.Config, v) {
 		tracked, others := f.offered(v, s)
 		for _, r := range slices.Concat(tracked, others) {
-			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool { return slices.Contains(v.VIPs(), r.to.Addr()) })
-			ifname := holder.InterfaceOf(r.to.Addr())
+			vip := r.to.Addr()
+			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool { return slices.Contains(v.VIPs(), vip) })
+			ifname := holder.InterfaceOf(vip)
 			to := r.to
 			t := test{what: "requests for " + r.to.String(), packet: received(ifname), anySource: true, request: r}
-			if len(f.Host.Has(to.Addr())) == 0 {
+			if !f.hasAddress(vip) {
 				t.instead = true
-				to = netip.AddrPortFrom(f.own(ifname, to.Addr()).Addr(), to.Port())
+				own := f.own(ifname, vip).Addr()
+				to = netip.AddrPortFrom(own, to.Port())
 			}
-			f.add(t, protocolNumbers[r.protocol], f.neighbour(ifname, r.to.Addr()), to)
+			f.add(t, protocolNumbers[r.protocol], f.neighbour(ifname, vip), to)
 		}
 	}
 }
@@ -316,7 +335,7 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		return e
 	case open >= 0 && s.protocol == "udp" && !boundToUDP(tracked[open].to):
 		e.What = "it listens on all addresses, and may answer from the wrong one"
-		if to := tracked[open].to; len(p.Host.Has(to.Addr())) > 0 {
+		if to := tracked[open].to; p.hasAddress(to.Addr()) {
 			e.Untested = to
 		}
 		return e
@@ -340,14 +359,19 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, at)
 		e.Remedy = fmt.Sprintf("let the server that %s checks listen on all addresses", s.name)
 	}
-	public := func(l facts.Listener) bool { // a port for monitoring is seldom bound to single addresses in the network
+
+	// The tracked port is closed. Clients may use another one, unless the tracked port is bound to single addresses in
+	// the network, which a port for monitoring seldom is.
+	public := func(l facts.Listener) bool {
 		single := !l.At.Addr().IsLoopback() && !l.At.Addr().IsUnspecified()
 		return l.Protocol == s.protocol && l.At.Port() == s.at.Port() && single
 	}
+	otherPortOpen := slices.ContainsFunc(others, passes)
+	mayBeForMonitoring := len(tracked) > 0 || !slices.ContainsFunc(p.Host.Listeners, public)
 	switch {
-	case slices.ContainsFunc(others, passes) && (len(tracked) > 0 || !slices.ContainsFunc(p.Host.Listeners, public)):
+	case otherPortOpen && mayBeForMonitoring:
 		e.id = "tracked-port-closed"
-	case len(tracked) == 0 && !slices.ContainsFunc(vips, func(a netip.Addr) bool { return len(p.Host.Has(a)) > 0 }):
+	case len(tracked) == 0 && !slices.ContainsFunc(vips, p.hasAddress):
 		e.id = "not-listening-yet"
 	default:
 		e.State = Closed
@@ -360,7 +384,8 @@ func (p *examination) trackedEntrances() {
 	refusals := sync.OnceValue(p.refusals)
 	for _, v := range p.blocks() {
 		for _, s := range trackedServers(p.Config, v) {
-			if e := p.entrance(v, s, refusals()); e.id != "" && p.first(e.id, e.What) {
+			e := p.entrance(v, s, refusals())
+			if e.id != "" && p.firstTime(e.id, e.What) {
 				p.found(e.id, e.evidence, e.Remedy, "%s, but tracker %s checks that port", e.What, s.name)
 			}
 		}

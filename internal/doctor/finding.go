@@ -94,15 +94,16 @@ func Examine(in Input) []Finding {
 // found adds a finding of the kind with this ID, which must exist.
 func (p *examination) found(id, evidence, remedy, title string, args ...any) {
 	kinds := Kinds()
-	k := kinds[slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })]
+	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })
+	k := kinds[i]
 	p.findings = append(p.findings, Finding{
 		ID: k.ID, Severity: k.Severity, Title: fmt.Sprintf(title, args...),
 		Evidence: evidence, Consequence: k.Consequence, Remedy: remedy,
 	})
 }
 
-// first reports whether this is the first call for a topic and subject, so that a mistake is reported only once.
-func (p *examination) first(topic string, subject any) bool {
+// firstTime records a topic and subject, and reports whether they are new, so that a mistake is reported only once.
+func (p *examination) firstTime(topic string, subject any) bool {
 	key := [2]any{topic, subject}
 	seen := p.seen[key]
 	p.seen[key] = true

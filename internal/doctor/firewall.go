@@ -139,14 +139,16 @@ func (p *examination) drops() {
 		if len(d.accept) > 1 {
 			d.title += " and others"
 		}
-		p.found(d.id, d.evidence, strings.Replace(d.remedy, "%s", d.blocker.Command(d.path, d.accept...), 1), "%s", d.title)
+		command := d.blocker.Command(d.path, d.accept...)
+		remedy := strings.Replace(d.remedy, "%s", command, 1)
+		p.found(d.id, d.evidence, remedy, "%s", d.title)
 	}
 }
 
 // unforwarded adds a finding if a reply cannot be tested because haldir has not enabled forwarding yet. While haldir
 // runs, other findings report a host that does not forward.
 func (p *examination) unforwarded(t test) {
-	if !p.active() && p.first("firewall-untested", nil) {
+	if !p.active() && p.firstTime("firewall-untested", nil) {
 		p.found("firewall-untested", "this host does not forward packets from "+t.packet.In+" until haldir runs",
 			"start haldir, and then run haldir doctor", "the firewall may drop %s", t.what)
 	}
@@ -157,7 +159,8 @@ func (p *examination) realPassage(t test, between []firewall.Passage) (way firew
 	in, _ := p.Host.Link(t.packet.In)
 	out, _ := p.Host.Link(t.packet.Out)
 	for _, w := range between {
-		if w.In != in.Index || w.Out != out.Index || !p.standsFor(t, w) {
+		sameInterfaces := w.In == in.Index && w.Out == out.Index
+		if !sameInterfaces || !p.standsFor(t, w) {
 			continue
 		}
 		if _, dropped := w.Dropped(); dropped {
@@ -185,7 +188,9 @@ func (p *examination) standsFor(t test, w firewall.Passage) bool {
 	case protocol != vrrp.Protocol:
 		return true
 	}
-	return len(w.Transport) > 1 && w.Transport[1] == t.router && !p.foreign(source, t.router)
+	const vridAt = 1 // the offset in an advert
+	sameVRID := len(w.Transport) > vridAt && w.Transport[vridAt] == t.router
+	return sameVRID && !p.foreign(source, t.router)
 }
 
 // matchOf returns a match for packets like this one.
@@ -195,7 +200,7 @@ func matchOf(p nftrace.Packet) firewall.Match {
 		name = "udp"
 	}
 	switch {
-	case p.Protocol == 0:
+	case p.Protocol == protocolARP:
 		return firewall.Match{NFT: "arp operation request"}
 	case p.Protocol == rawip.ICMPv6:
 		return firewall.Match{NFT: "icmpv6 type 135-136", IPTables: "-p icmpv6"}
@@ -212,7 +217,7 @@ func matchOf(p nftrace.Packet) firewall.Match {
 // unmarked adds a finding if packets of a firewall-mark service lack the mark when they reach IPVS.
 func (p *examination) unmarked(t test, way firewall.Passage) {
 	mark, by := way.Mark()
-	if mark == t.mark || !p.first(t.id, t.what) {
+	if mark == t.mark || !p.firstTime(t.id, t.what) {
 		return
 	}
 	evidence := "no rule at the hook prerouting marks them"

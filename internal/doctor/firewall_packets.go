@@ -16,6 +16,9 @@ import (
 // protocolNumbers lacks SCTP, for which there are no test packets.
 var protocolNumbers = map[string]uint8{"tcp": rawip.TCP, "udp": rawip.UDP}
 
+// protocolARP stands for ARP in a test packet, because ARP has no IP protocol number.
+const protocolARP = 0
+
 // test is a test packet, with the real packets that it stands for.
 type test struct {
 	id, what string  // the ID is empty for a tracked server, which trackedEntrances judges
@@ -48,7 +51,11 @@ func (p *examination) tests() []test {
 	f := &tester{examination: p}
 	if p.onlyEntrances {
 		f.entrances()
-		return slices.DeleteFunc(f.list, func(t test) bool { return !t.request.to.IsValid() || (t.instead && t.id == "") })
+		return slices.DeleteFunc(f.list, func(t test) bool {
+			ofClient := t.request.to.IsValid()
+			trackedOnBackup := t.instead && t.id == ""
+			return !ofClient || trackedOnBackup
+		})
 	}
 	for _, s := range p.served {
 		if p.active() && s.FWMark != 0 {
@@ -92,8 +99,9 @@ const clientPort = 61000
 // packets returns two packets for each test. The second one may be empty.
 func packets(tests []test) []nftrace.Packet {
 	var list []nftrace.Packet
-	for _, t := range tests[:min(len(tests), mostTests)] {
-		list = append(list, apart(t.packet), apart(t.second()))
+	count := min(len(tests), mostTests)
+	for _, t := range tests[:count] {
+		list = append(list, withOwnPort(t.packet), withOwnPort(t.second()))
 	}
 	return list
 }
@@ -106,10 +114,14 @@ func (f *tester) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort)
 		t.packet.Source = netip.AddrPortFrom(from, clientPort)
 	}
 	usable := func(name string) bool {
+		if name == "" {
+			return true
+		}
 		link, ok := f.Host.Link(name)
-		return name == "" || (ok && link.Up && link.Carrier)
+		return ok && link.Up && link.Carrier
 	}
-	if t.packet.Source.Addr().IsValid() && to.Addr().IsValid() && usable(t.packet.In) && usable(t.packet.Out) {
+	addressed := t.packet.Source.Addr().IsValid() && to.Addr().IsValid()
+	if addressed && usable(t.packet.In) && usable(t.packet.Out) {
 		f.list = append(f.list, t)
 	}
 }
@@ -131,7 +143,7 @@ func (f *tester) directors(v config.VRRP) {
 	}
 	for _, other := range v.Peers {
 		own := f.own(v.Interface, other).Addr()
-		if len(f.Host.Has(other)) == 0 {
+		if !f.hasAddress(other) {
 			add(" from "+other.String(), received(v.Interface), other, own)
 			add(" to "+other.String(), sent(v.Interface), own, other)
 		}
@@ -172,10 +184,14 @@ func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
 	network := p.own(ifname, like).Masked()
 	host := network.Addr().AsSlice()
 	for i := range host {
-		host[i] |= 0xa5 & (0xff >> min(8, max(0, network.Bits()-8*i)))
+		const pattern = 0xa5 // arbitrary bits for the host part
+		remainingBits := max(0, network.Bits()-8*i)
+		networkBits := min(8, remainingBits) // in this byte
+		hostMask := byte(0xff) >> networkBits
+		host[i] |= pattern & hostMask
 	}
 	addr, _ := netip.AddrFromSlice(host)
-	for len(p.Host.Has(addr)) > 0 || p.Host.Neighbours[addr] != nil {
+	for p.hasAddress(addr) || p.Host.Neighbours[addr] != nil {
 		addr = addr.Next()
 	}
 	if !network.Contains(addr) {
@@ -214,10 +230,10 @@ func (f *tester) connections() {
 func (f *tester) resolution(ifname string, addr netip.Addr) {
 	t := test{id: "firewall-arp", what: "ARP requests for " + addr.String(), packet: received(ifname)}
 	if addr.Is4() {
-		f.add(t, 0, f.neighbour(ifname, addr), netip.AddrPortFrom(addr, 0))
+		f.add(t, protocolARP, f.neighbour(ifname, addr), netip.AddrPortFrom(addr, 0))
 		return
 	}
-	if len(f.Host.Has(addr)) == 0 {
+	if !f.hasAddress(addr) {
 		addr = f.own(ifname, addr).Addr()
 	}
 	t.what = "neighbour solicitations for " + addr.String()
@@ -244,7 +260,7 @@ func (f *tester) delivered(d duty) {
 				in = a.Interface
 			}
 		}
-		if !tested || len(f.Host.Has(at.Addr())) == 0 {
+		if !tested || !f.hasAddress(at.Addr()) {
 			continue
 		}
 		requests := test{
@@ -260,7 +276,8 @@ func (f *tester) delivered(d duty) {
 // tunnel returns the protocol and the destination of the packets that carry packets for vip to a real server.
 func tunnel(s config.Service, real config.Real, vip netip.Addr) (uint8, netip.AddrPort) {
 	to := netip.AddrPortFrom(real.Address, s.Attributes.Tunnel.Port)
-	switch kind := s.Attributes.Tunnel.Type; {
+	kind := s.Attributes.Tunnel.Type
+	switch {
 	case kind == "gre":
 		return rawip.GRE, to
 	case kind == "gue":
@@ -278,7 +295,9 @@ func (f *tester) marked(s config.Service) {
 		loaded := slices.ContainsFunc(f.Host.Table, func(l ipvsctl.LiveService) bool {
 			return l.Key.FWMark == s.FWMark && l.Key.Family == ipvsctl.FamilyOf(r.From)
 		})
-		for _, at := range []netip.AddrPort{netip.AddrPortFrom(r.From, r.FromPort), netip.AddrPortFrom(r.To, r.ToPort)} {
+		first := netip.AddrPortFrom(r.From, r.FromPort)
+		last := netip.AddrPortFrom(r.To, r.ToPort)
+		for _, at := range []netip.AddrPort{first, last} {
 			router, _ := f.directs(at.Addr())
 			if protocol, tested := protocolNumbers[s.Protocol]; loaded && tested {
 				marked := test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: received(router.Interface)}

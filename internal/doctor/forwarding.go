@@ -41,7 +41,7 @@ func (p forwardingRules) routing() {
 	if !ok || !p.active() {
 		return
 	}
-	if !p.forwards(ipvsctl.NAT, true) {
+	if !p.forwards(ipvsctl.NAT, forIPv4) {
 		if global != 0 && len(p.served) > 0 {
 			p.found("forwarding-needless", fmt.Sprintf("net.ipv4.ip_forward = %d", global),
 				"sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons",
@@ -49,7 +49,7 @@ func (p forwardingRules) routing() {
 		}
 		return
 	}
-	for _, name := range p.replyInterfaces(true) {
+	for _, name := range p.replyInterfaces(forIPv4) {
 		if own, ok := p.Host.Conf("ipv4", name, "forwarding"); ok && own == 0 {
 			path := conf("ipv4", name, "forwarding")
 			p.found("forwarding-off", path+" = 0", "sysctl -w "+path+"=1, or start haldir, which sets it",
@@ -62,19 +62,22 @@ func (p forwardingRules) routing() {
 // The global setting also makes the host ignore Router Advertisements.
 func (p forwardingRules) routing6() {
 	global, ok := p.Host.Conf("ipv6", "all", "forwarding")
-	if !ok || !p.active() || !p.balances(false) {
+	if !ok || !p.active() || !p.balances(forIPv6) {
 		return
 	}
-	needed := p.forwards(ipvsctl.NAT, false)
+	needed := p.forwards(ipvsctl.NAT, forIPv6)
 	unforced := func(name string) bool {
 		own, _ := p.Host.Conf("ipv6", name, "force_forwarding")
 		return own == 0
 	}
-	inside := p.replyInterfaces(false)
-	if global == 0 && len(inside) > 0 && !slices.ContainsFunc(inside, unforced) {
+	replyInterfaces := p.replyInterfaces(forIPv6)
+	allForced := len(replyInterfaces) > 0 && !slices.ContainsFunc(replyInterfaces, unforced)
+	if global == 0 && allForced {
 		return
 	}
-	switch path := "net.ipv6.conf.all.forwarding"; {
+
+	path := "net.ipv6.conf.all.forwarding"
+	switch {
 	case needed && global == 0:
 		p.found("forwarding-off", path+" = 0", "sysctl -w "+path+"=1, or start haldir, which sets it",
 			"IPv6 packets are not forwarded, but NAT services need that")
@@ -83,7 +86,9 @@ func (p forwardingRules) routing6() {
 			"sysctl -w "+path+"=0, unless this host is a router for other reasons",
 			"this director routes IPv6, but no service needs that")
 	}
-	if global == 0 || slices.ContainsFunc(p.Host.Routes, func(r netif.Route) bool { return r.Gateway.Is6() }) {
+
+	hasDefaultRoute := slices.ContainsFunc(p.Host.Routes, func(r netif.Route) bool { return r.Gateway.Is6() })
+	if global == 0 || hasDefaultRoute {
 		return
 	}
 	for _, v := range p.families() {
@@ -106,7 +111,8 @@ func (p forwardingRules) replyInterfaces(four bool) []string {
 	for _, s := range p.served {
 		for _, real := range s.RemoteServers() {
 			way, ok := p.Host.Ways[real.Address]
-			if s.NAT() && ok && !way.Local && real.Address.Is4() == four {
+			remote := ok && !way.Local
+			if s.NAT() && remote && real.Address.Is4() == four {
 				names = slicesx.Include(names, way.Interface)
 			}
 		}
@@ -121,8 +127,10 @@ func (p forwardingRules) sendRedirects() {
 	for _, name := range p.interfaces() {
 		all, ok := p.Host.Conf("ipv4", "all", "send_redirects")
 		own, okOwn := p.Host.Conf("ipv4", name, "send_redirects")
+		known := ok && okOwn
 		// The kernel sends redirects if either value is set.
-		if !ok || !okOwn || (all == 0 && own == 0) {
+		sends := all != 0 || own != 0
+		if !known || !sends {
 			continue
 		}
 		p.found("send-redirects",
@@ -136,13 +144,17 @@ func (p forwardingRules) sendRedirects() {
 func (p forwardingRules) acceptRedirects() {
 	for _, d := range p.duties {
 		family := strings.ToLower(familyName(d.real.Address.Is4()))
-		if d.service.Forward != "nat" || p.sourceReplaced(d) || !p.first("redirects of "+family, d.ifname) {
+		if d.service.Forward != "nat" || p.sourceReplaced(d) {
+			continue
+		}
+		if !p.firstTime("redirects of "+family, d.ifname) {
 			continue
 		}
 		all, ok := p.Host.Conf(family, "all", "accept_redirects")
 		own, okOwn := p.Host.Conf(family, d.ifname, "accept_redirects")
 		router, okRouter := p.Host.Conf(family, d.ifname, "forwarding")
-		if !ok || !okOwn || !okRouter || !accepts(family, all, own, router) {
+		known := ok && okOwn && okRouter
+		if !known || !accepts(family, all, own, router) {
 			continue
 		}
 		every := conf(family, "all", "accept_redirects")

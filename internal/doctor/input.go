@@ -46,7 +46,7 @@ type examination struct {
 	followed      *outcomes // the result of the method outcomes; nil before its first call
 
 	findings []Finding
-	seen     map[any]bool // used by the method first
+	seen     map[any]bool // used by the method firstTime
 }
 
 // duty is an address at which this host is a real server of a service.
@@ -63,35 +63,47 @@ func newExamination(in Input) *examination {
 	for _, service := range in.Config.Services {
 		for _, real := range service.RemoteServers() {
 			for _, a := range in.Host.Has(real.Address) {
-				p.duties = append(p.duties, duty{service, real, a.Interface})
+				p.duties = append(p.duties, duty{service: service, real: real, ifname: a.Interface})
 			}
 		}
 	}
+
 	for _, d := range p.duties {
+		if !d.service.ServersHaveVIP() {
+			continue
+		}
 		for _, vip := range d.service.Addresses() {
-			if !p.hides(vip) && d.service.ServersHaveVIP() && d.serves(vip) {
+			if !p.hides(vip) && d.serves(vip) {
 				p.hidden[vip] = d.service
 			}
 		}
 	}
+
 	for _, v := range in.Config.VRRP {
 		// One priority for all nodes does not show which hosts are directors.
 		named := len(v.Priorities.ByNode) > 0
-		_, there := in.Host.Link(v.Interface)
+		surelyDirector := named || in.Status != nil
+		probablyDirector := surelyDirector || len(p.duties) == 0
+		_, linkExists := in.Host.Link(v.Interface)
+		linkMissing := !linkExists && in.Host.Links != nil
 		switch {
-		case v.Priority == 0:
-		case there && (named || in.Status != nil || len(p.duties) == 0):
+		case v.Priority == 0: // this host takes no part
+		case linkExists && probablyDirector:
 			p.routers = append(p.routers, v)
-		case !there && (named || in.Status != nil) && in.Host.Links != nil:
+		case linkMissing && surelyDirector:
 			p.absent = append(p.absent, v)
 		}
 	}
+
 	p.offers = p.findOffers()
 	p.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
 		return slices.ContainsFunc(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
 	})
 	return p
 }
+
+// hasAddress reports whether any interface of this host has the address.
+func (p *examination) hasAddress(addr netip.Addr) bool { return len(p.Host.Has(addr)) > 0 }
 
 // hides reports whether this host must have a virtual address without answering ARP for it.
 func (p *examination) hides(vip netip.Addr) bool {
@@ -113,7 +125,8 @@ func Roles(in Input) []string {
 // active reports whether this host balances services. Until it does, the settings that haldir applies at startup
 // might be missing.
 func (p *examination) active() bool {
-	return len(p.blocks()) > 0 && (p.Status != nil || len(p.Host.Table) > 0)
+	started := p.Status != nil || len(p.Host.Table) > 0
+	return len(p.blocks()) > 0 && started
 }
 
 // interfaces returns the interfaces for virtual addresses, each once.
@@ -124,6 +137,12 @@ func (p *examination) interfaces() []string {
 	}
 	return names
 }
+
+// The values for a parameter named four, which selects an IP family.
+const (
+	forIPv4 = true
+	forIPv6 = false
+)
 
 // balances reports whether this director has an IPv4 service if four is set, or an IPv6 service otherwise.
 func (p *examination) balances(four bool) bool {
@@ -138,7 +157,8 @@ func listens(s config.Service, four bool) bool {
 // configuration or in the kernel.
 func (p *examination) forwards(mode ipvsctl.Forward, four bool) bool {
 	configured := func(s config.Service) bool {
-		return (s.Forward == mode.String() || (s.NAT() && mode == ipvsctl.NAT)) && listens(s, four)
+		sameMode := s.Forward == mode.String() || (s.NAT() && mode == ipvsctl.NAT)
+		return sameMode && listens(s, four)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
 		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool {

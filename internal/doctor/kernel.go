@@ -36,7 +36,8 @@ var kernelKinds = []Kind{
 
 // Modules returns the kernel modules that the configuration needs on this host.
 func Modules(in Input) []string {
-	return slicesx.Map((kernelRules{newExamination(in)}).modulesFor(), func(n need) string { return n.module })
+	kernel := kernelRules{newExamination(in)}
+	return slicesx.Map(kernel.modulesFor(), func(n need) string { return n.module })
 }
 
 // need describes a required kernel module. The field id is the kind of finding if the module is missing, and the field
@@ -49,7 +50,8 @@ type kernelRules struct{ *examination }
 func (p kernelRules) modulesFor() []need {
 	var needs []need
 	add := func(module, id, of string) {
-		if !slices.ContainsFunc(needs, func(n need) bool { return n.module == module }) {
+		listed := slices.ContainsFunc(needs, func(n need) bool { return n.module == module })
+		if !listed {
 			needs = append(needs, need{module, id, of})
 		}
 	}
@@ -85,7 +87,8 @@ func (p kernelRules) modulesFor() []need {
 
 func (p kernelRules) modules() {
 	for _, n := range p.modulesFor() {
-		if p.Host.Modules[n.module] != netif.ModuleAbsent || (n.module == "ip_vs" && p.Host.HasIPVS) {
+		worksAnyway := n.module == "ip_vs" && p.Host.HasIPVS
+		if p.Host.Modules[n.module] != netif.ModuleAbsent || worksAnyway {
 			continue
 		}
 		p.found(n.id,
@@ -103,22 +106,23 @@ func (p kernelRules) ipvsSysctls() {
 	}
 	persistent := slices.ContainsFunc(p.Host.Table, func(s ipvsctl.LiveService) bool { return s.Persistence > 0 })
 	snat := slices.ContainsFunc(p.served, config.Service.SNAT)
-	for _, s := range []struct {
-		name, id, what string
-		matters        bool
-	}{
-		{"expire_nodest_conn", "expire-nodest", "connections to removed real servers stay open", true},
-		{"conn_reuse_mode", "conn-reuse", "a reused client port keeps its previous real server", true},
-		{
-			"expire_quiescent_template", "expire-quiescent",
-			"persistent clients stay with a real server of weight 0", persistent,
-		},
-		{"pmtu_disc", "pmtu-disc", "path MTU discovery is off for tunnels", p.forwards(ipvsctl.TUN, true)},
-		{"conntrack", "snat-untracked", "connections of IPVS are not tracked, but source NAT needs that", snat},
-	} {
-		if v, ok := p.Host.Number("net/ipv4/vs/" + s.name); ok && v == 0 && s.matters {
-			p.found(s.id, "net.ipv4.vs."+s.name+" = 0", "sysctl -w net.ipv4.vs."+s.name+"=1", "%s", s.what)
+	require := func(name, id, title string) {
+		if p.ipvsSettingOff(name) {
+			p.found(id, "net.ipv4.vs."+name+" = 0", "sysctl -w net.ipv4.vs."+name+"=1", "%s", title)
 		}
+	}
+
+	require("expire_nodest_conn", "expire-nodest", "connections to removed real servers stay open")
+	require("conn_reuse_mode", "conn-reuse", "a reused client port keeps its previous real server")
+	if persistent {
+		require("expire_quiescent_template", "expire-quiescent",
+			"persistent clients stay with a real server of weight 0")
+	}
+	if p.forwards(ipvsctl.TUN, forIPv4) {
+		require("pmtu_disc", "pmtu-disc", "path MTU discovery is off for tunnels")
+	}
+	if snat {
+		require("conntrack", "snat-untracked", "connections of IPVS are not tracked, but source NAT needs that")
 	}
 }
 
@@ -128,12 +132,18 @@ const fullPercent = 80
 func (p kernelRules) conntrack() {
 	count, ok := p.Host.Number("net/netfilter/nf_conntrack_count")
 	limit, okLimit := p.Host.Number("net/netfilter/nf_conntrack_max")
-	tracks := p.forwards(ipvsctl.NAT, true) || p.forwards(ipvsctl.NAT, false) || len(p.duties) > 0 || len(p.blocks()) > 0
-	if !ok || !okLimit || limit <= 0 || !tracks || count < limit*fullPercent/100 {
+	if !ok || !okLimit || limit <= 0 {
 		return
 	}
-	p.found("conntrack-full", fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d",
-		count, limit),
+	usesNAT := p.forwards(ipvsctl.NAT, forIPv4) || p.forwards(ipvsctl.NAT, forIPv6)
+	hasRole := len(p.duties) > 0 || len(p.blocks()) > 0
+	matters := usesNAT || hasRole
+	nearlyFull := count >= limit*fullPercent/100
+	if !matters || !nearlyFull {
+		return
+	}
+	p.found("conntrack-full",
+		fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit),
 		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, or exclude the services from tracking (nft notrack)",
 			4*limit),
 		"the kernel tracks %d connections, %d %% of its limit", count, count*100/limit)
@@ -150,7 +160,8 @@ const (
 func (p kernelRules) buckets() {
 	entries := p.Host.Table.Entries()
 	buckets := uint64(p.Host.Buckets)
-	if buckets == 0 || buckets >= 1<<mostBits || entries <= crowded*buckets {
+	canGrow := buckets > 0 && buckets < 1<<mostBits
+	if !canGrow || entries <= crowded*buckets {
 		return
 	}
 	p.found("conn-table-small",

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,7 +39,9 @@ func (p machineRules) time() {
 	}
 	shortest := time.Duration(0)
 	for _, v := range p.routers {
-		shortest = min(cmp.Or(shortest, v.Interval), v.Interval)
+		if shortest == 0 || v.Interval < shortest {
+			shortest = v.Interval
+		}
 	}
 	if late := p.Segment.Late; shortest > 0 && late >= shortest {
 		p.found("scheduler-late",
@@ -50,7 +51,9 @@ func (p machineRules) time() {
 				"give haldir real-time priority, or raise interval",
 			"this machine delays processes by more than an advert interval")
 	}
-	if c := p.Segment.Clock; c != nil && !c.Synchronised && len(p.routers)+len(p.duties) > 0 {
+	unsynchronised := p.Segment.Clock != nil && !p.Segment.Clock.Synchronised
+	hasRole := len(p.routers) > 0 || len(p.duties) > 0
+	if unsynchronised && hasRole {
 		p.found("clock-unsynchronised", "the kernel reports an unsynchronised clock (adjtimex: STA_UNSYNC)",
 			"timedatectl set-ntp true, or run chrony or another NTP client", "the clock is not synchronised")
 	}
@@ -71,13 +74,15 @@ func (p machineRules) managers() {
 		six := slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
 			return v.Six() && slices.Contains(v.Interfaces(), name)
 		})
-		if managed && !slices.Contains(yes, setting) && (six || setting != "static") {
+		keepsAddresses := slices.Contains(yes, setting) || (setting == "static" && !six)
+		if managed && !keepsAddresses {
 			p.found("networkd-drops",
 				fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting),
 				fmt.Sprintf("find the .network file with `networkctl status %s`, "+
 					"set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name),
 				"systemd-networkd manages %s, which gets virtual addresses", name)
 		}
+
 		routed := slices.ContainsFunc(p.routers, func(v config.VRRP) bool {
 			dropsRoutes := len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes))
 			dropsRules := len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules))
@@ -91,6 +96,7 @@ func (p machineRules) managers() {
 					"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd",
 				"systemd-networkd removes the routes and rules of virtual addresses on %s", name)
 		}
+
 		if slices.Contains(m.NetworkManager, name) {
 			p.found("networkmanager-drops", "NetworkManager reports that it manages "+name,
 				fmt.Sprintf("nmcli device set %s managed no; to make that permanent, "+

@@ -41,20 +41,27 @@ var pathKinds = []Kind{
 // strict is the value of rp_filter that requires the same interface in both directions.
 const strict = 1
 
+// filtersStrictly reports whether rp_filter is known to be strict on an interface.
+func (p *examination) filtersStrictly(ifname string) bool {
+	filter, known := p.Host.Larger(ifname, "rp_filter")
+	return known && filter == strict
+}
+
 func (p *examination) reversePath() {
 	for _, a := range p.concealed() {
 		link, _ := p.Host.Link(a.Interface)
-		if filter, ok := p.Host.Larger(a.Interface, "rp_filter"); ok && !link.Loopback && filter == strict {
+		if !link.Loopback && p.filtersStrictly(a.Interface) {
 			p.found("rp-filter-tunnel", p.effective(a.Interface, "rp_filter"),
 				fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2", conf("ipv4", a.Interface, "rp_filter")),
 				"rp_filter is strict on %s, which receives packets for %s", a.Interface, a.Prefix.Addr())
 		}
 	}
-	routes := best(p.Host.Routes, netip.IPv4Unspecified())
+
+	routes := preferredRoutes(p.Host.Routes, netip.IPv4Unspecified())
 	check := func(id, name string) {
 		other := slices.IndexFunc(routes, func(r netif.Route) bool { return r.Interface != name })
-		filter, ok := p.Host.Larger(name, "rp_filter")
-		if ok && filter == strict && other >= 0 && p.first("rp_filter", name) {
+		dropsClients := other >= 0 && p.filtersStrictly(name)
+		if dropsClients && p.firstTime("rp_filter", name) {
 			p.found(id,
 				fmt.Sprintf("%s; the default route leaves by %s", p.effective(name, "rp_filter"), routes[other].Interface),
 				fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter")),
@@ -64,8 +71,10 @@ func (p *examination) reversePath() {
 	for _, name := range p.entrances() {
 		check("rp-filter-path", name)
 	}
+
 	// If the default route leaves by an interface with virtual addresses, the other ones lead to inner networks.
-	if slices.ContainsFunc(routes, func(r netif.Route) bool { return slices.Contains(p.interfaces(), r.Interface) }) {
+	byVIPInterface := func(r netif.Route) bool { return slices.Contains(p.interfaces(), r.Interface) }
+	if slices.ContainsFunc(routes, byVIPInterface) {
 		return
 	}
 	for _, v := range p.routers {
@@ -95,8 +104,8 @@ func (p *examination) entrances() []string {
 	return names
 }
 
-// best returns the default routes that the kernel uses for the IP family of the given address.
-func best(routes []netif.Route, family netip.Addr) []netif.Route {
+// preferredRoutes returns the default routes that the kernel uses for the IP family of the given address.
+func preferredRoutes(routes []netif.Route, family netip.Addr) []netif.Route {
 	same := slicesx.Filter(routes, func(r netif.Route) bool {
 		return !r.Gateway.IsValid() || r.Gateway.Is4() == family.Is4()
 	})
@@ -120,14 +129,16 @@ func (p *examination) replyPath() {
 			}
 			through := p.throughDirector(from)
 			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", hop))
+			nat := d.service.Forward == "nat"
+			routeMissing := slices.Contains(used, netif.Route{})
 			switch {
-			case d.service.Forward == "nat" && !through && !p.sourceReplaced(d):
+			case nat && !through && !p.sourceReplaced(d):
 				if p.Segment == nil || p.Segment.Answers == nil {
 					evidence += "; it was not tested whether a rule of the director replaces the source"
 				}
 				p.found("nat-bypass", evidence, p.natRemedy(d, vips),
 					"replies of NAT service %s bypass the director", d.service.Name)
-			case d.service.Forward != "nat" && through:
+			case !nat && through:
 				p.found("reply-by-director", evidence,
 					fmt.Sprintf("ip%s route replace default via ROUTER, "+
 						"and the same in the system's network configuration; with NAT services on this host, "+
@@ -136,7 +147,7 @@ func (p *examination) replyPath() {
 						familyFlag(four), familyFlag(four), familyFlag(four), from),
 					"replies of service %s, which forwards by %s, are sent to the director",
 					d.service.Name, d.service.Forward)
-			case d.service.Forward != "nat" && slices.Contains(used, netif.Route{}) && p.first("no-way-back", four):
+			case !nat && routeMissing && p.firstTime("no-way-back", four):
 				p.found("no-way-back", evidence,
 					"ip"+familyFlag(four)+" route add default via ROUTER, "+
 						"and the same in the system's network configuration",
@@ -161,7 +172,8 @@ func (p *examination) throughDirector(from netip.Addr) bool {
 // They return all the same if the director has a masquerade rule of its own, which only a connection can show.
 func (p *examination) bypassed() (services []netip.AddrPort) {
 	for _, d := range p.duties {
-		if at, any := p.Config.NATListener(d.real.Address); any && !p.throughDirector(d.real.Address) {
+		at, found := p.Config.NATListener(d.real.Address)
+		if found && !p.throughDirector(d.real.Address) {
 			services = slicesx.Include(services, at)
 		}
 	}
@@ -209,8 +221,9 @@ func familyFlag(four bool) string {
 // natRemedy returns the command that makes replies pass the director. Its gateway is a virtual address in a network of
 // this host, preferably one on which no service listens.
 func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
+	own := p.Host.Has(d.real.Address)
 	near := slicesx.Filter(vips, func(vip netip.Addr) bool {
-		return slices.ContainsFunc(p.Host.Has(d.real.Address), func(a facts.Address) bool { return a.Prefix.Contains(vip) })
+		return slices.ContainsFunc(own, func(a facts.Address) bool { return a.Prefix.Contains(vip) })
 	})
 	if len(near) == 0 {
 		return "give the directors a virtual address in the network of " + d.real.Address.String() +

@@ -62,10 +62,16 @@ func (p *examination) unheard(d api.DirectorStatus) {
 			vip, _, _ := strings.Cut(a.Address, "/")
 			heard := slices.ContainsFunc(d.Heard, func(e api.AnnouncementEar) bool {
 				mac, err := net.ParseMAC(e.MAC)
+				if err != nil || e.Address != vip {
+					return false
+				}
 				id, virtual := arp.VirtualRouter(mac)
-				return e.Address == vip && err == nil && (mac.String() == link.MAC.String() || (virtual && id == r.VRID))
+				fromLink := mac.String() == link.MAC.String()
+				fromRouter := virtual && id == r.VRID
+				return fromLink || fromRouter
 			})
-			if a.Announced.IsZero() || announced < grace || heard {
+			due := !a.Announced.IsZero() && announced >= grace
+			if !due || heard {
 				continue
 			}
 			p.found("announcements-unheard",

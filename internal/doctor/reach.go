@@ -53,7 +53,8 @@ func (p *examination) portsInTable() {
 			continue
 		}
 		for _, d := range s.Dests {
-			if (d.Forward == ipvsctl.DR || d.Forward == ipvsctl.TUN) && d.Key.Port != s.Key.Port {
+			keepsPort := d.Forward == ipvsctl.DR || d.Forward == ipvsctl.TUN
+			if keepsPort && d.Key.Port != s.Key.Port {
 				p.found("port-mismatch", fmt.Sprintf("the IPVS table has %s with real server %s by %s", s.Key, d.Key, d.Forward),
 					fmt.Sprintf("let the real server listen on port %d, or forward by nat", s.Key.Port),
 					"%s forwards to port %d of %s, but %s does not change the port",
@@ -73,7 +74,10 @@ func (p *examination) listening() {
 		}
 		for _, listen := range d.endpoints() {
 			at := destination(d, listen)
-			if at.Port() == 0 || p.listens(d.service.Protocol, at) || !p.first("listener for "+d.service.Protocol, at) {
+			if at.Port() == 0 || p.listens(d.service.Protocol, at) {
+				continue
+			}
+			if !p.firstTime("listener for "+d.service.Protocol, at) {
 				continue
 			}
 			p.found("no-listener", p.listenersAt(d.service.Protocol, at.Port()),
@@ -98,8 +102,13 @@ func realPort(real config.Real, listen netip.AddrPort) netip.AddrPort {
 
 func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 	return slices.ContainsFunc(p.Host.Listeners, func(l facts.Listener) bool {
-		every := l.At.Addr().IsUnspecified() && (l.At.Addr().Is6() || at.Addr().Is4())
-		return l.Protocol == protocol && l.At.Port() == at.Port() && (every || l.At.Addr() == at.Addr())
+		if l.Protocol != protocol || l.At.Port() != at.Port() {
+			return false
+		}
+		bound := l.At.Addr()
+		coversFamily := bound.Is6() || at.Addr().Is4() // :: also accepts IPv4
+		wildcard := bound.IsUnspecified() && coversFamily
+		return wildcard || bound == at.Addr()
 	})
 }
 

@@ -47,11 +47,13 @@ func Look(in Input) facts.Look {
 			}
 		}
 		link, ok := p.Host.Link(v.Interface)
-		if !ok || !link.Up || link.Loopback || slices.Contains(look.Listen, v.Interface) {
+		usable := ok && link.Up && !link.Loopback
+		if !usable || slices.Contains(look.Listen, v.Interface) {
 			continue
 		}
 		look.Listen = append(look.Listen, v.Interface)
-		look.For = max(look.For, min(2*v.Interval, longestLook))
+		needed := min(2*v.Interval, longestLook)
+		look.For = max(look.For, needed)
 	}
 	return look
 }
@@ -64,7 +66,8 @@ const (
 // ownQuestion returns the question for an address of this host that is in the segment of a virtual address.
 func (p *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Question, found bool) {
 	own := p.own(ifname, vip).Addr()
-	return facts.Question{Interface: ifname, Address: own}, own.IsValid() && !slices.Contains(p.Config.VIPs(), own)
+	found = own.IsValid() && !slices.Contains(p.Config.VIPs(), own)
+	return facts.Question{Interface: ifname, Address: own}, found
 }
 
 // segmentOf returns the interface of this host in the segment of an address.
@@ -72,22 +75,28 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	for _, a := range p.Host.Addresses {
 		link, ok := p.Host.Link(a.Interface)
 		inNetwork := a.Prefix.Contains(addr) && a.Prefix.Bits() < a.Prefix.Addr().BitLen()
-		if ok && link.Up && !link.Virtual && answers(link) && inNetwork {
+		usable := ok && link.Up && answers(link)
+		if usable && !link.Virtual && inNetwork {
 			return a.Interface, true
 		}
 	}
 	_, director := p.directs(addr)
 	name := v.InterfaceOf(addr)
 	link, ok := p.Host.Link(name)
-	return name, director && ok && link.Up && answers(link)
+	usable := ok && link.Up && answers(link)
+	return name, director && usable
 }
 
 // answersOn reports whether this host answers for the given address on the interface ifname. That is the case if the
 // address is on ifname, or on a child interface of ifname with a virtual MAC address.
 func (p *examination) answersOn(ifname string, a facts.Address) bool {
-	above, ok := p.Host.Link(a.Interface)
-	link, there := p.Host.Link(ifname)
-	return a.Interface == ifname || (ok && there && above.Virtual && above.Up && above.Parent == link.Index)
+	if a.Interface == ifname {
+		return true
+	}
+	child, childExists := p.Host.Link(a.Interface)
+	parent, parentExists := p.Host.Link(ifname)
+	related := childExists && parentExists && child.Parent == parent.Index
+	return related && child.Virtual && child.Up
 }
 
 func (p *examination) segment() {
@@ -98,7 +107,8 @@ func (p *examination) segment() {
 	for _, v := range p.Config.Routers() {
 		for _, prefix := range v.Addresses {
 			name, ok := p.segmentOf(v, prefix.Addr())
-			if _, asked := p.Segment.Owners[facts.Question{Interface: name, Address: prefix.Addr()}]; ok && asked {
+			question := facts.Question{Interface: name, Address: prefix.Addr()}
+			if _, asked := p.Segment.Owners[question]; ok && asked {
 				p.owners(name, prefix.Addr(), directory)
 			}
 		}
@@ -112,10 +122,12 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
 	own, _ := p.ownQuestion(ifname, vip)
 	for _, proxy := range p.Segment.Owners[own] {
-		if !proxy.Own && slices.ContainsFunc(all, func(a arp.Answer) bool { return slices.Equal(a.MAC, proxy.MAC) }) {
+		fromProxy := func(a arp.Answer) bool { return slices.Equal(a.MAC, proxy.MAC) }
+		if !proxy.Own && slices.ContainsFunc(all, fromProxy) {
 			return // the answers show nothing about the hosts
 		}
 	}
+
 	stations := slicesx.Filter(all, func(a arp.Answer) bool { return !a.Own })
 	answersHere := func(a facts.Address) bool { return p.answersOn(ifname, a) }
 	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), answersHere)
@@ -135,6 +147,7 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 				"run haldir doctor and haldir realserver apply on that real server", "%s answers for %s", name, vip)
 		}
 	}
+
 	switch {
 	case len(who) > 1:
 		p.found("duplicate-vip", "hosts on "+ifname+": "+strings.Join(who, " and "),
@@ -157,7 +170,11 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 // alsoDirector reports whether a real server is also a director, as in a cluster of two machines. Such a server is
 // allowed to have virtual addresses.
 func (p *examination) alsoDirector(name string) bool {
-	return strings.Contains(name, "director ") || slices.ContainsFunc(p.Segment.Adverts, func(a facts.Advert) bool {
+	if strings.Contains(name, "director ") {
+		return true
+	}
+	// The name is a list such as "real server 192.0.2.1, real server 192.0.2.2".
+	return slices.ContainsFunc(p.Segment.Adverts, func(a facts.Advert) bool {
 		return strings.Contains(name+",", " "+a.Source.String()+",")
 	})
 }
@@ -170,7 +187,8 @@ func (p *examination) adverts(v config.VRRP) {
 	}
 	own := addressesOf(v)
 	for _, a := range p.Segment.Adverts {
-		if a.Interface != v.Interface || a.VRID != v.RouterID || a.Source.Is4() != own[0].Is4() {
+		sameRouter := a.Interface == v.Interface && a.VRID == v.RouterID
+		if !sameRouter || a.Source.Is4() != own[0].Is4() {
 			continue
 		}
 		evidence := fmt.Sprintf("heard on %s: %s, version %d, priority %d, every %s, addresses %s",
@@ -218,11 +236,18 @@ func sameAddresses(a, b []netip.Addr) bool {
 
 // foreign reports whether a source sends adverts with the VRID of a router, but for other addresses.
 func (p *examination) foreign(source netip.Addr, id uint8) bool {
-	return slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
-		return v.RouterID == id && slices.ContainsFunc(p.Segment.Adverts, func(a facts.Advert) bool {
-			return a.Source == source && a.VRID == id && v.Six() == source.Is6() && !sameAddresses(addressesOf(v), a.Addresses)
-		})
-	})
+	for _, v := range p.families() {
+		if v.RouterID != id || v.Six() != source.Is6() {
+			continue
+		}
+		for _, a := range p.Segment.Adverts {
+			fromSource := a.Source == source && a.VRID == id
+			if fromSource && !sameAddresses(addressesOf(v), a.Addresses) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (p *examination) foreignAdverts() {

@@ -7,3 +7,9 @@ import "strings"
 func conf(family, ifname, key string) string {
 	return "net." + family + ".conf." + strings.ReplaceAll(ifname, ".", "/") + "." + key
 }
+
+// ipvsSettingOff reports whether a kernel parameter in net.ipv4.vs is known to be 0.
+func (p *examination) ipvsSettingOff(name string) bool {
+	value, known := p.Host.Number("net/ipv4/vs/" + name)
+	return known && value == 0
+}

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -27,8 +26,11 @@ type device struct {
 
 // devices maps the default names of tunnel interfaces to their types and modules.
 var devices = map[string]device{
-	netif.DeviceIPIP: {"ipip", "ipip"}, netif.DeviceSIT: {"sit", "sit"}, netif.DeviceIP6: {"ip6tnl", "ip6_tunnel"},
-	netif.DeviceGRE: {"gre", "ip_gre"}, netif.DeviceIP6GRE: {"ip6gre", "ip6_gre"},
+	netif.DeviceIPIP:   {kind: "ipip", module: "ipip"},
+	netif.DeviceSIT:    {kind: "sit", module: "sit"},
+	netif.DeviceIP6:    {kind: "ip6tnl", module: "ip6_tunnel"},
+	netif.DeviceGRE:    {kind: "gre", module: "ip_gre"},
+	netif.DeviceIP6GRE: {kind: "ip6gre", module: "ip6_gre"},
 }
 
 // tunnel returns the interface that decapsulates packets for a virtual address, and the size
@@ -48,12 +50,12 @@ func (p tunnelRules) tunnels() {
 		}
 		for _, at := range d.endpoints() {
 			name, overhead := d.tunnel(at.Addr())
-			if !p.up(devices[name].kind) && p.first("tunnel", name) {
+			if !p.up(devices[name].kind) && p.firstTime("tunnel", name) {
 				p.found("tunnel-missing", "no interface of type "+devices[name].kind+" is up", "haldir realserver apply",
 					"this real server of TUN service %s has no tunnel", d.service.Name)
 			}
 			p.portOfGUE(d)
-			if d.service.Protocol == "tcp" && p.first("MTU of "+d.service.Name, at.Addr().Is4()) {
+			if d.service.Protocol == "tcp" && p.firstTime("MTU of "+d.service.Name, at.Addr().Is4()) {
 				p.tunnelMTU(d, at, overhead)
 			}
 		}
@@ -67,8 +69,11 @@ func (p tunnelRules) up(kind string) bool {
 // portOfGUE checks that the kernel has a socket that receives GUE.
 func (p tunnelRules) portOfGUE(d duty) {
 	tunnel := d.service.Attributes.Tunnel
+	if tunnel.Type != "gue" || p.Host.Listeners == nil {
+		return
+	}
 	at := netip.AddrPortFrom(d.real.Address, tunnel.Port)
-	if tunnel.Type == "gue" && p.Host.Listeners != nil && !p.listens("udp", at) && p.first("GUE", at) {
+	if !p.listens("udp", at) && p.firstTime("GUE", at) {
 		p.found("tunnel-missing", p.listenersAt("udp", at.Port()), "haldir realserver apply",
 			"this real server of TUN service %s does not receive GUE on port %d", d.service.Name, at.Port())
 	}
@@ -84,7 +89,7 @@ const (
 func (p tunnelRules) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 	vip := at.Addr()
 	link, ok := p.Host.Link(d.ifname)
-	used := best(p.Host.Routes, vip)
+	used := preferredRoutes(p.Host.Routes, vip)
 	if !ok || len(used) == 0 {
 		return
 	}
@@ -98,13 +103,17 @@ func (p tunnelRules) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 	}
 	// Clients send segments of the size that this host announces, which depends on the
 	// route of its replies.
-	largest := min(out.MTU, cmp.Or(used[0].MTU, out.MTU))
+	largest := out.MTU
+	if used[0].MTU != 0 {
+		largest = min(largest, used[0].MTU)
+	}
 	if used[0].MSS > 0 {
 		largest = min(largest, used[0].MSS+headers)
 	}
 	// haldir realserver adds rules that lower this size.
 	for _, c := range p.Host.Clamps.Rules {
-		if c.Address == vip && (c.Port == at.Port() || c.Port == 0) {
+		coversPort := c.Port == at.Port() || c.Port == 0
+		if c.Address == vip && coversPort {
 			largest = min(largest, int(c.MSS)+headers)
 		}
 	}

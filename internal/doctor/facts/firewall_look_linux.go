@@ -18,7 +18,8 @@ func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
 	defer oneLook.Unlock()
 	return undisturbed(func() *Segment {
 		s := &Segment{}
-		s.observeFirewall(ctx, packets)()
+		finish := s.observeFirewall(ctx, packets)
+		finish()
 		return s
 	})
 }
@@ -26,7 +27,8 @@ func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
 // undisturbed repeats a disturbed test once.
 func undisturbed(test func() *Segment) (s *Segment) {
 	for range 2 {
-		if s = test(); !s.Disturbed {
+		s = test()
+		if !s.Disturbed {
 			return s
 		}
 	}

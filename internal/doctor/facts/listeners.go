@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -17,6 +18,13 @@ import (
 // waitingState maps a protocol to the state that its waiting sockets show in /proc/net: listening for TCP, and
 // unconnected for UDP.
 var waitingState = map[string]string{"tcp": "0A", "udp": "07"}
+
+// The columns of a table of sockets in /proc/net.
+const (
+	addressColumn = 1
+	stateColumn   = 3
+	inodeColumn   = 9
+)
 
 // readListeners lists the sockets that wait for connections or datagrams.
 func (h *Host) readListeners(protocols ...string) error {
@@ -75,7 +83,8 @@ func readWaiting(path, protocol string) (string, error) {
 	lines.Scan() // the headings
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
-		if protocol == "tcp" && len(fields) > 3 && fields[3] != waitingState[protocol] {
+		connected := len(fields) > stateColumn && fields[stateColumn] != waitingState[protocol]
+		if protocol == "tcp" && connected {
 			break
 		}
 		table.WriteString(lines.Text() + "\n")
@@ -96,16 +105,16 @@ func parseSockets(protocol, table string) ([]socket, error) {
 	var found []socket
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[3] != waitingState[protocol] { // the line of headings has no state
+		if len(fields) <= stateColumn || fields[stateColumn] != waitingState[protocol] { // the headings have no state
 			continue
 		}
-		at, err := parseSocketAddress(fields[1])
+		at, err := parseSocketAddress(fields[addressColumn])
 		if err != nil {
 			return nil, err
 		}
 		s := socket{at: at}
-		if len(fields) > 9 {
-			s.inode = fields[9]
+		if len(fields) > inodeColumn {
+			s.inode = fields[inodeColumn]
 		}
 		found = append(found, s)
 	}
@@ -116,11 +125,13 @@ func parseSocketAddress(text string) (netip.AddrPort, error) {
 	address, port, _ := strings.Cut(text, ":")
 	words, err := hex.DecodeString(address)
 	number, portErr := strconv.ParseUint(port, 16, 16)
-	if err != nil || portErr != nil || (len(words) != 4 && len(words) != 16) {
+	validSize := len(words) == net.IPv4len || len(words) == net.IPv6len
+	if err != nil || portErr != nil || !validSize {
 		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", text)
 	}
 	for i := 0; i < len(words); i += 4 {
-		binary.BigEndian.PutUint32(words[i:], binary.NativeEndian.Uint32(words[i:]))
+		word := binary.NativeEndian.Uint32(words[i:])
+		binary.BigEndian.PutUint32(words[i:], word)
 	}
 	addr, _ := netip.AddrFromSlice(words)
 	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), nil

@@ -17,13 +17,25 @@ const (
 	diagMessageSize = 72
 )
 
+// The offsets of fields in these two structs.
+const (
+	diagFamilyAt   = 0 // in both
+	diagProtocolAt = 1 // in the request
+	diagStatesAt   = 4 // in the request
+	diagPortAt     = 4
+	diagAddressAt  = 8
+	diagInodeAt    = 68
+)
+
 // listeningTCP asks the kernel for the listening TCP sockets. For /proc/net/tcp, the kernel would also walk through its
 // table of connections, whose size grows with the memory of the host.
 func listeningTCP() ([]socket, error) {
 	var all []socket
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		request := []byte{0: family, 1: unix.IPPROTO_TCP, diagRequestSize - 1: 0}
-		binary.NativeEndian.PutUint32(request[4:], 1<<unix.BPF_TCP_LISTEN)
+		request := make([]byte, diagRequestSize)
+		request[diagFamilyAt] = family
+		request[diagProtocolAt] = unix.IPPROTO_TCP
+		binary.NativeEndian.PutUint32(request[diagStatesAt:], 1<<unix.BPF_TCP_LISTEN)
 		found, err := nldump.Sockets(context.Background(), request, decodeSocket)
 		if err != nil {
 			return nil, err
@@ -37,11 +49,12 @@ func decodeSocket(body []byte) (socket, bool) {
 	if len(body) < diagMessageSize {
 		return socket{}, false
 	}
-	address := netip.AddrFrom16([16]byte(body[8:])).Unmap()
-	if body[0] == unix.AF_INET {
-		address = netip.AddrFrom4([4]byte(body[8:]))
+	address := netip.AddrFrom16([16]byte(body[diagAddressAt:])).Unmap()
+	if body[diagFamilyAt] == unix.AF_INET {
+		address = netip.AddrFrom4([4]byte(body[diagAddressAt:]))
 	}
-	port := binary.BigEndian.Uint16(body[4:])
-	inode := strconv.FormatUint(uint64(nldump.Uint32(body[68:])), 10)
+	port := binary.BigEndian.Uint16(body[diagPortAt:])
+	inodeNumber := nldump.Uint32(body[diagInodeAt:])
+	inode := strconv.FormatUint(uint64(inodeNumber), 10)
 	return socket{at: netip.AddrPortFrom(address, port), inode: inode}, true
 }

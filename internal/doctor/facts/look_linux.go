@@ -36,6 +36,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 			s.Unknown = append(s.Unknown, Unknown{what, err.Error()})
 		}
 	}
+
 	finish := s.observeFirewall(ctx, want.Packets)
 	var wait sync.WaitGroup
 	for _, q := range slices.Concat(want.Ask, want.Own) {
@@ -69,6 +70,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	}
 	wait.Wait()
 	finish()
+
 	slices.SortFunc(s.Adverts, func(a, b Advert) int { return a.Source.Compare(b.Source) })
 	var err error
 	s.Clock, err = readClock()
@@ -88,10 +90,10 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 		return nil, err
 	}
 	etherType := rawip.EtherIPv4
-	protocolAt := uint32(9)
+	protocolAt := uint32(9) // the offset of Protocol in the IPv4 header
 	if family == vrrp.IPv6 {
 		etherType = rawip.EtherIPv6
-		protocolAt = 6
+		protocolAt = 6 // the offset of Next Header
 	}
 	leave := joinGroup(ifi, family.Group())
 	defer leave()
@@ -104,6 +106,7 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	if err != nil {
 		return nil, err
 	}
+
 	listening, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	context.AfterFunc(listening, func() { _ = conn.Close() })
@@ -143,7 +146,8 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		if ifi, err := net.InterfaceByName(p.In); err == nil && p.Destination.Addr().IsMulticast() {
 			leave = joinGroup(ifi, p.Destination.Addr())
 		}
-		err = cmp.Or(err, session.Send(i, p))
+		sendErr := session.Send(i, p)
+		err = cmp.Or(err, sendErr)
 		leave()
 	}
 	after, _ := nft.Generation()
@@ -176,7 +180,8 @@ const nap = time.Millisecond
 // lateness returns the largest delay of many short sleeps.
 func lateness(ctx context.Context, span time.Duration) time.Duration {
 	latest := time.Duration(0)
-	for begin := time.Now(); time.Since(begin) < span && ctx.Err() == nil; {
+	begin := time.Now()
+	for time.Since(begin) < span && ctx.Err() == nil {
 		slept := time.Now()
 		time.Sleep(nap)
 		latest = max(latest, time.Since(slept)-nap)
@@ -190,5 +195,6 @@ func readClock() (*Clock, error) {
 	if err != nil {
 		return nil, fmt.Errorf("adjtimex: %w", err)
 	}
-	return &Clock{Synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0}, nil
+	unsynchronised := state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0
+	return &Clock{Synchronised: !unsynchronised}, nil
 }

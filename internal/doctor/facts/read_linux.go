@@ -131,7 +131,8 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 	h.Neighbours = make(map[netip.Addr]net.HardwareAddr, len(list))
 	for _, n := range list {
 		const useless = netlink.NUD_FAILED | netlink.NUD_INCOMPLETE | netlink.NUD_NOARP
-		if addr, ok := netip.AddrFromSlice(n.IP); ok && len(n.HardwareAddr) > 0 && n.State&useless == 0 {
+		resolved := len(n.HardwareAddr) > 0 && n.State&useless == 0
+		if addr, ok := netip.AddrFromSlice(n.IP); ok && resolved {
 			h.Neighbours[addr.Unmap()] = n.HardwareAddr
 		}
 	}
@@ -170,8 +171,11 @@ func (h *Host) ReadModules(names ...string) {
 	for _, name := range names {
 		h.try("whether there is a kernel module "+name, func() error {
 			state, err := netif.Module(name)
-			if err != nil || state == netif.ModuleUnknown {
-				return cmp.Or(err, errors.New("the list of this kernel's modules is missing"))
+			if err != nil {
+				return err
+			}
+			if state == netif.ModuleUnknown {
+				return errors.New("the list of this kernel's modules is missing")
 			}
 			h.Modules[name] = state
 			return nil
@@ -201,7 +205,9 @@ var trackingPaths = []string{netif.IPVSConntrack, "net/netfilter/nf_conntrack_tc
 
 func (h *Host) readSysctls() error {
 	paths := slices.Concat(sysctlPaths, trackingPaths)
-	for _, l := range append([]netif.Link{{Name: "all"}, {Name: "default"}}, h.Links...) {
+	links := []netif.Link{{Name: "all"}, {Name: "default"}}
+	links = append(links, h.Links...)
+	for _, l := range links {
 		for family, keys := range sysctlKeys {
 			for _, key := range keys {
 				paths = append(paths, "net/"+family+"/conf/"+l.Name+"/"+key)

@@ -22,11 +22,15 @@ func readRivals() ([]string, error) {
 	var found []string
 	for _, name := range names {
 		comm, err := os.ReadFile(name)
-		program := strings.TrimSpace(string(comm))
-		if err != nil || !slices.Contains(rivals, program) || slices.Contains(found, program) {
+		if err != nil {
 			continue
 		}
-		if ns, err := os.Readlink(filepath.Join(filepath.Dir(name), "ns", "net")); err == nil && ns == own {
+		program := strings.TrimSpace(string(comm))
+		if !slices.Contains(rivals, program) || slices.Contains(found, program) {
+			continue
+		}
+		nsPath := filepath.Join(filepath.Dir(name), "ns", "net")
+		if ns, err := os.Readlink(nsPath); err == nil && ns == own {
 			found = append(found, program)
 		}
 	}

@@ -67,26 +67,46 @@ type Advert struct {
 	Addresses []netip.Addr
 }
 
+// The layout of a VRRP message (RFC 3768 and RFC 9568, section 5.1).
+const (
+	advertHeaderSize = 8
+	typeMask         = 0x0f // of the first byte, whose upper half is the version
+	typeAdvert       = 1
+	vridAt           = 1
+	priorityAt       = 2
+	countAt          = 3
+	centisecondsAt   = 4 // the interval of version 3
+	centisecondsMask = 0x0fff
+	secondsAt        = 5 // the interval of version 2
+)
+
 // parseAdvert parses the VRRP message in an IP packet, and ignores padding. It also accepts
 // adverts that a router would drop.
 func parseAdvert(packet []byte) (Advert, bool) {
 	p, ok := rawip.Parse(packet)
-	payload := p.Payload
-	if !ok || p.Protocol != vrrp.Protocol || len(payload) < 8 || payload[0]&0xf != 1 {
+	if !ok || p.Protocol != vrrp.Protocol {
 		return Advert{}, false
 	}
-	a := Advert{Source: p.Source, Version: payload[0] >> 4, VRID: payload[1], Priority: payload[2]}
+	payload := p.Payload
+	if len(payload) < advertHeaderSize || payload[0]&typeMask != typeAdvert {
+		return Advert{}, false
+	}
+
+	a := Advert{Source: p.Source, Version: payload[0] >> 4, VRID: payload[vridAt], Priority: payload[priorityAt]}
 	switch a.Version {
 	case 2:
-		a.Interval = time.Duration(payload[5]) * time.Second
+		a.Interval = time.Duration(payload[secondsAt]) * time.Second
 	case 3:
-		a.Interval = time.Duration(binary.BigEndian.Uint16(payload[4:])&0x0fff) * 10 * time.Millisecond
+		centiseconds := binary.BigEndian.Uint16(payload[centisecondsAt:]) & centisecondsMask
+		a.Interval = time.Duration(centiseconds) * 10 * time.Millisecond
 	default:
 		return Advert{}, false
 	}
+
+	addresses := payload[advertHeaderSize:]
 	size := p.Source.BitLen() / 8
-	count := min(int(payload[3]), len(payload[8:])/size)
-	for b := range slices.Chunk(payload[8:8+count*size], size) {
+	count := min(int(payload[countAt]), len(addresses)/size)
+	for b := range slices.Chunk(addresses[:count*size], size) {
 		addr, _ := netip.AddrFromSlice(b)
 		a.Addresses = append(a.Addresses, addr)
 	}

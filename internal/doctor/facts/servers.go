@@ -21,7 +21,8 @@ type Server struct {
 // Accepts reports whether a connection to an address of this host reaches the server.
 func (s Server) Accepts(a netip.Addr) bool {
 	at := s.At.Addr()
-	return at == a || at == netip.IPv6Unspecified() || (at == netip.IPv4Unspecified() && a.Is4())
+	wildcard := at == netip.IPv6Unspecified() || (at == netip.IPv4Unspecified() && a.Is4())
+	return at == a || wildcard
 }
 
 // Servers returns the servers in the caller's network namespace, sorted by port.
@@ -31,12 +32,19 @@ func Servers() ([]Server, error) {
 		return nil, err
 	}
 	owners := socketOwners("/proc")
-	servers := slicesx.Map(sockets, func(s socket) Server { return Server{owners[s.inode], s.at} })
+	servers := slicesx.Map(sockets, func(s socket) Server { return Server{Program: owners[s.inode], At: s.at} })
 	slices.SortFunc(servers, func(a, b Server) int {
-		return cmp.Or(cmp.Compare(a.At.Port(), b.At.Port()), a.At.Compare(b.At), strings.Compare(a.Program, b.Program))
+		return cmp.Or(
+			cmp.Compare(a.At.Port(), b.At.Port()),
+			a.At.Compare(b.At),
+			strings.Compare(a.Program, b.Program),
+		)
 	})
 	return slices.Compact(servers), nil
 }
+
+// maxProgramName limits the length of the name of a process.
+const maxProgramName = 64
 
 // socketOwners returns the name of a process for each socket, by inode. It omits processes that have ended or
 // that this user may not read.
@@ -57,7 +65,8 @@ func socketOwners(proc string) map[string]string {
 				if err != nil {
 					break
 				}
-				name = safetext.Line(strings.TrimSpace(string(comm)), 64) // any user can choose it
+				untrusted := strings.TrimSpace(string(comm)) // any user can choose it
+				name = safetext.Line(untrusted, maxProgramName)
 			}
 			owners[strings.TrimSuffix(inode, "]")] = name
 		}

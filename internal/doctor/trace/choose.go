@@ -14,8 +14,9 @@ import (
 // then any port. This function ignores firewall-mark services, although the kernel tries them first.
 func service(in Input) (ipvsctl.LiveService, bool) {
 	for _, port := range []uint16{in.Target.Port(), 0} {
+		key := ipvsctl.ServiceKey{Protocol: in.Protocol, Address: in.Target.Addr(), Port: port}
 		for _, s := range in.Host.Table {
-			if s.Key == (ipvsctl.ServiceKey{Protocol: in.Protocol, Address: in.Target.Addr(), Port: port}) {
+			if s.Key == key {
 				return s, true
 			}
 		}
@@ -29,8 +30,10 @@ func choose(in Input, s ipvsctl.LiveService) Choice {
 	candidates := candidatesOf(s, in.ReplacedSource().IsValid())
 	// Without the client's port, this finds any connection of the client.
 	existing := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
-		same := c.Client.Addr() == in.Client.Addr() && c.Virtual == in.Target && c.Protocol == in.Protocol
-		return same && !c.Template() && (in.Client.Port() == 0 || c.Client.Port() == in.Client.Port())
+		samePort := in.Client.Port() == 0 || c.Client.Port() == in.Client.Port()
+		sameClient := c.Client.Addr() == in.Client.Addr() && samePort
+		sameService := c.Virtual == in.Target && c.Protocol == in.Protocol
+		return sameClient && sameService && !c.Template()
 	})
 	if existing >= 0 && in.Client.Port() != 0 {
 		c := in.Connections[existing]
@@ -51,22 +54,29 @@ func choose(in Input, s ipvsctl.LiveService) Choice {
 // template finds the entry that binds the client, or its network, to a real server. With
 // expire_quiescent_template the kernel ignores an entry whose real server has weight 0.
 func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
-	all := in.Client.Addr().BitLen()
-	network, err := in.Client.Addr().Prefix(min(cmp.Or(int(s.PersistencePrefix), all), all))
+	prefixLen := in.Client.Addr().BitLen()
+	if s.PersistencePrefix != 0 {
+		prefixLen = min(prefixLen, int(s.PersistencePrefix))
+	}
+	network, err := in.Client.Addr().Prefix(prefixLen)
 	if err != nil || s.Persistence == 0 {
 		return ipvsctl.Connection{}, false
 	}
 	for _, c := range in.Connections {
-		same := c.Virtual.Addr() == in.Target.Addr() && (c.Virtual.Port() == in.Target.Port() || c.Virtual.Port() == 0)
-		if !c.Template() || !same || c.Client.Addr() != network.Addr() {
+		samePort := c.Virtual.Port() == in.Target.Port() || c.Virtual.Port() == 0
+		sameService := c.Virtual.Addr() == in.Target.Addr() && samePort
+		sameClient := c.Client.Addr() == network.Addr()
+		if !c.Template() || !sameService || !sameClient {
 			continue
 		}
 		i := slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Key.Address == c.Dest.Addr() })
 		quiescent, ok := in.Host.Number("net/ipv4/vs/expire_quiescent_template")
-		if i < 0 || (ok && quiescent != 0 && s.Dests[i].Weight == 0) {
+		expiresQuiescent := ok && quiescent != 0
+		if i < 0 || (expiresQuiescent && s.Dests[i].Weight == 0) {
 			continue
 		}
-		c.Dest = netip.AddrPortFrom(c.Dest.Addr(), cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port))
+		port := cmp.Or(c.Dest.Port(), s.Dests[i].Key.Port)
+		c.Dest = netip.AddrPortFrom(c.Dest.Addr(), port)
 		return c, true
 	}
 	return ipvsctl.Connection{}, false
@@ -99,11 +109,13 @@ func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 // active connection counts as much as 256 inactive ones. The other schedulers ignore inactive connections. The result
 // known is false for schedulers that look at more than connections.
 func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
+	const activeCost = 256
+	connections := activeCost*uint64(c.Active) + uint64(c.Inactive)
 	switch scheduler {
 	case "lc":
-		return uint64(c.Active)<<8 + uint64(c.Inactive), 1, true
+		return connections, 1, true
 	case "wlc":
-		return uint64(c.Active)<<8 + uint64(c.Inactive), uint64(c.Weight), true
+		return connections, uint64(c.Weight), true
 	case "sed", "nq":
 		return uint64(c.Active) + 1, uint64(c.Weight), true
 	case "fo", "ovf": // the highest weight wins
@@ -114,18 +126,18 @@ func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
 
 // schedule predicts the choice of the scheduler, as far as this is possible.
 func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
-	in := slicesx.Filter(candidates, func(c Candidate) bool { return c.Out == "" })
+	eligible := slicesx.Filter(candidates, func(c Candidate) bool { return c.Out == "" })
 	choice := Choice{By: "scheduler", Candidates: candidates}
-	switch len(in) {
+	switch len(eligible) {
 	case 0:
 		choice.Why = "no real server accepts new connections"
 		return choice
 	case 1:
-		choice.Real = in[0].Real
+		choice.Real = eligible[0].Real
 		choice.Why = "it is the only one that accepts new connections"
 		return choice
 	}
-	best, tied := winners(s.Scheduler, in)
+	best, tied := winners(s.Scheduler, eligible)
 	switch {
 	case hashes[s.Scheduler] != "":
 		choice.Why = s.Scheduler + " chooses by a hash of " + hashes[s.Scheduler] + ", which the kernel does not show"
@@ -156,12 +168,13 @@ var hashes = map[string]string{
 
 // winners returns a candidate with the lowest load, and how many have that load. It returns
 // nil for a scheduler that looks at more than the load.
-func winners(scheduler string, in []Candidate) (*Candidate, int) {
-	if _, _, known := load(scheduler, in[0]); !known {
+func winners(scheduler string, eligible []Candidate) (*Candidate, int) {
+	if _, _, known := load(scheduler, eligible[0]); !known {
 		return nil, 0
 	}
 	if scheduler == "nq" { // an idle server comes first
-		if idle := slicesx.Filter(in, func(c Candidate) bool { return c.Active == 0 }); len(idle) > 0 {
+		idle := slicesx.Filter(eligible, func(c Candidate) bool { return c.Active == 0 })
+		if len(idle) > 0 {
 			return &idle[0], len(idle)
 		}
 	}
@@ -170,7 +183,7 @@ func winners(scheduler string, in []Candidate) (*Candidate, int) {
 		loadB, weightB, _ := load(scheduler, b)
 		return cmp.Compare(loadA*weightB, loadB*weightA)
 	}
-	best := slices.MinFunc(in, compare)
-	tied := slicesx.Filter(in, func(c Candidate) bool { return compare(c, best) == 0 })
+	best := slices.MinFunc(eligible, compare)
+	tied := slicesx.Filter(eligible, func(c Candidate) bool { return compare(c, best) == 0 })
 	return &best, len(tied)
 }

@@ -20,19 +20,27 @@ var accept = bpf.RetConstant{Val: snap}
 // packets; Watch checks their inner addresses later.
 func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 	const ip = etherLen // where the IP header begins
-	ip4 := ifTunnel(ip+9, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
-	ip6 := ifTunnel(ip+6, bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2})
+	const (
+		protocol4At    = ip + 9
+		source4At      = ip + 12
+		destination4At = ip + 16
+		protocol6At    = ip + 6
+		source6At      = ip + 8
+		destination6At = ip + 24
+	)
+	ip4 := ifTunnel(protocol4At, bpf.LoadMemShift{Off: ip}, bpf.LoadIndirect{Off: ip + udpLen, Size: 2})
+	ip6 := ifTunnel(protocol6At, bpf.LoadAbsolute{Off: ip + rawip.Header6 + udpLen, Size: 2})
 	for _, addr := range addresses {
 		bytes := addr.AsSlice()
 		if addr.Is4() {
-			ip4 = slices.Concat(ip4, ifBytes(ip+12, bytes), ifBytes(ip+16, bytes))
+			ip4 = slices.Concat(ip4, ifBytes(source4At, bytes), ifBytes(destination4At, bytes))
 		} else if addr.Is6() {
-			ip6 = slices.Concat(ip6, ifBytes(ip+8, bytes), ifBytes(ip+24, bytes))
+			ip6 = slices.Concat(ip6, ifBytes(source6At, bytes), ifBytes(destination6At, bytes))
 		}
 	}
 	refuse := bpf.RetConstant{Val: 0}
 	return slices.Concat(
-		[]bpf.Instruction{bpf.LoadAbsolute{Off: 12, Size: 2}},
+		[]bpf.Instruction{bpf.LoadAbsolute{Off: etherTypeAt, Size: 2}},
 		ifEqual(rawip.EtherIPv4, append(ip4, refuse)...),
 		ifEqual(rawip.EtherIPv6, append(ip6, refuse)...),
 		[]bpf.Instruction{refuse})
@@ -40,25 +48,35 @@ func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 
 // ifEqual runs the instructions if the accumulator has this value.
 func ifEqual(value uint32, then ...bpf.Instruction) []bpf.Instruction {
-	return append([]bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(len(then))}}, then...)
+	jump := bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(len(then))}
+	return append([]bpf.Instruction{jump}, then...)
 }
 
 // ifTunnel accepts packets that carry another packet. It recognises them by their protocol, or by a UDP payload that
 // begins like GUE. The instructions in load fetch the first two bytes of that payload.
 func ifTunnel(protocolAt uint32, load ...bpf.Instruction) []bpf.Instruction {
-	gue := slices.Concat(load, []bpf.Instruction{bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: gueKind<<8 | 0xff}},
-		ifEqual(rawip.IPIP, accept), ifEqual(rawip.IPv6, accept))
+	// The mask leaves only the inner protocol if the bits of gueKind are 0.
+	mask := bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: gueKind<<8 | 0xff}
+	gue := slices.Concat(
+		load,
+		[]bpf.Instruction{mask},
+		ifEqual(rawip.IPIP, accept),
+		ifEqual(rawip.IPv6, accept))
 	return slices.Concat(
 		[]bpf.Instruction{bpf.LoadAbsolute{Off: protocolAt, Size: 1}},
-		ifEqual(rawip.IPIP, accept), ifEqual(rawip.IPv6, accept), ifEqual(rawip.GRE, accept), ifEqual(rawip.UDP, gue...))
+		ifEqual(rawip.IPIP, accept),
+		ifEqual(rawip.IPv6, accept),
+		ifEqual(rawip.GRE, accept),
+		ifEqual(rawip.UDP, gue...))
 }
 
 // ifBytes accepts packets that have these bytes at an offset.
 func ifBytes(at uint32, bytes []byte) []bpf.Instruction {
 	then := []bpf.Instruction{accept}
 	for i := len(bytes) - 4; i >= 0; i -= 4 {
-		then = append([]bpf.Instruction{bpf.LoadAbsolute{Off: at + uint32(i), Size: 4}},
-			ifEqual(binary.BigEndian.Uint32(bytes[i:]), then...)...)
+		loadWord := bpf.LoadAbsolute{Off: at + uint32(i), Size: 4}
+		word := binary.BigEndian.Uint32(bytes[i:])
+		then = append([]bpf.Instruction{loadWord}, ifEqual(word, then...)...)
 	}
 	return then
 }

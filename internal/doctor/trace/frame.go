@@ -32,8 +32,12 @@ type Frame struct {
 }
 
 const (
-	etherLen = 14
-	udpLen   = 8
+	macLen      = 6
+	etherTypeAt = 2 * macLen
+	etherLen    = 14
+	udpLen      = 8
+	portsLen    = 4 // the two ports at the start of a TCP, UDP or SCTP header
+	tcpFlagsAt  = 13
 )
 
 // parseFrame parses an Ethernet frame with an IP packet, and the packet inside a tunnel
@@ -42,28 +46,35 @@ func parseFrame(b []byte) (Frame, bool) {
 	if len(b) < etherLen {
 		return Frame{}, false
 	}
-	f := Frame{DestinationMAC: net.HardwareAddr(b[:6]).String(), SourceMAC: net.HardwareAddr(b[6:12]).String()}
-	kind := binary.BigEndian.Uint16(b[12:])
+	f := Frame{
+		DestinationMAC: net.HardwareAddr(b[:macLen]).String(),
+		SourceMAC:      net.HardwareAddr(b[macLen:etherTypeAt]).String(),
+	}
+	etherType := binary.BigEndian.Uint16(b[etherTypeAt:])
+	isIP := etherType == rawip.EtherIPv4 || etherType == rawip.EtherIPv6
 	p, ok := rawip.Parse(b[etherLen:])
-	if !ok || (kind != rawip.EtherIPv4 && kind != rawip.EtherIPv6) {
+	if !ok || !isIP {
 		return Frame{}, false
 	}
 	f.Length = p.Length
+
 	if by, header := tunnel(p); header >= 0 && header <= len(p.Payload) {
 		if inner, ok := rawip.Parse(p.Payload[header:]); ok {
-			f.Outer = &Outer{by.String(), p.Source, p.Destination}
+			f.Outer = &Outer{Type: by.String(), Source: p.Source, Destination: p.Destination}
 			p = inner
 		}
 	}
+
 	f.Protocol = p.Protocol
-	var ports [2]uint16
-	if carriesPorts(p.Protocol) && len(p.Payload) >= 4 {
-		ports = [2]uint16{binary.BigEndian.Uint16(p.Payload), binary.BigEndian.Uint16(p.Payload[2:])}
+	var sourcePort, destinationPort uint16
+	if carriesPorts(p.Protocol) && len(p.Payload) >= portsLen {
+		sourcePort = binary.BigEndian.Uint16(p.Payload)
+		destinationPort = binary.BigEndian.Uint16(p.Payload[2:])
 	}
-	f.Source = netip.AddrPortFrom(p.Source, ports[0])
-	f.Destination = netip.AddrPortFrom(p.Destination, ports[1])
-	if p.Protocol == rawip.TCP && len(p.Payload) >= 14 {
-		f.Flags = flags(p.Payload[13])
+	f.Source = netip.AddrPortFrom(p.Source, sourcePort)
+	f.Destination = netip.AddrPortFrom(p.Destination, destinationPort)
+	if p.Protocol == rawip.TCP && len(p.Payload) > tcpFlagsAt {
+		f.Flags = flags(p.Payload[tcpFlagsAt])
 	}
 	return f, true
 }
@@ -72,12 +83,15 @@ func carriesPorts(protocol uint8) bool {
 	return protocol == rawip.TCP || protocol == rawip.UDP || protocol == rawip.SCTP
 }
 
+// tcpFlags are the flags of a TCP header, in the order in which they are shown.
+var tcpFlags = []struct {
+	bit  byte
+	name string
+}{{0x02, "SYN"}, {0x10, "ACK"}, {0x01, "FIN"}, {0x04, "RST"}, {0x08, "PSH"}}
+
 func flags(bits byte) string {
 	var names []string
-	for _, f := range []struct {
-		bit  byte
-		name string
-	}{{2, "SYN"}, {16, "ACK"}, {1, "FIN"}, {4, "RST"}, {8, "PSH"}} {
+	for _, f := range tcpFlags {
 		if bits&f.bit != 0 {
 			names = append(names, f.name)
 		}
@@ -105,7 +119,8 @@ func (w Watch) belongs(f Frame) bool {
 	}
 	client := func(a netip.AddrPort) bool {
 		anyPort := a.Addr() == w.Client.Addr() && w.Client.Port() == 0
-		return anyPort || a == w.Client || a == netip.AddrPortFrom(w.Source, w.Client.Port())
+		translated := a == netip.AddrPortFrom(w.Source, w.Client.Port())
+		return anyPort || a == w.Client || translated
 	}
 	request := client(f.Source) && slices.Contains(w.Ends, f.Destination)
 	reply := client(f.Destination) && slices.Contains(w.Ends, f.Source)
@@ -119,6 +134,9 @@ const (
 	// gueKind are the bits in GUE's first byte that are 0 if it carries a packet: the version
 	// and the control flag. The other bits are the length of the options, in 32-bit words.
 	gueKind = 0xe0
+	// The lengths of the two headers without options.
+	greLen = 4
+	gueLen = 4
 )
 
 // tunnel returns the type of tunnel that p might belong to, and the length of the tunnel header. The length is -1 if p
@@ -130,9 +148,11 @@ func tunnel(p rawip.Packet) (by ipvsctl.TunnelType, header int) {
 	case p.Protocol == rawip.IPIP || p.Protocol == rawip.IPv6:
 		return ipvsctl.IPIP, 0
 	case p.Protocol == rawip.GRE && len(b) > 0:
-		return ipvsctl.GRE, 4 + 4*bits.OnesCount8(b[0]&greOptions)
+		optionWords := bits.OnesCount8(b[0] & greOptions)
+		return ipvsctl.GRE, greLen + 4*optionWords
 	case p.Protocol == rawip.UDP && beginsLikeGUE(b):
-		return ipvsctl.GUE, udpLen + 4 + 4*int(b[udpLen])
+		optionWords := int(b[udpLen])
+		return ipvsctl.GUE, udpLen + gueLen + 4*optionWords
 	}
 	return 0, -1
 }
@@ -143,5 +163,7 @@ func beginsLikeGUE(datagram []byte) bool {
 		return false
 	}
 	inner := datagram[udpLen+1]
-	return datagram[udpLen]&gueKind == 0 && (inner == rawip.IPIP || inner == rawip.IPv6)
+	carriesPacket := datagram[udpLen]&gueKind == 0
+	carriesIP := inner == rawip.IPIP || inner == rawip.IPv6
+	return carriesPacket && carriesIP
 }

@@ -40,7 +40,8 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 	for ifi, conn := range conns {
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
 		all.Go(func() error {
-			for buffer := make([]byte, snap); ; {
+			buffer := make([]byte, snap)
+			for {
 				n, _, err := conn.ReadFrom(buffer)
 				if ctx.Err() != nil {
 					return nil
@@ -50,8 +51,11 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 				}
 				if f, ok := parseFrame(buffer[:n]); ok && w.belongs(f) {
 					mu.Lock()
-					if ctx.Err() == nil && !sink(named(f, ifi, names)) {
-						cancel()
+					if ctx.Err() == nil {
+						wantsMore := sink(named(f, ifi, names))
+						if !wantsMore {
+							cancel()
+						}
 					}
 					mu.Unlock()
 				}
@@ -66,7 +70,8 @@ func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	f.At = time.Now()
 	f.Interface = ifi.Name
 	f.Out = f.SourceMAC == ifi.HardwareAddr.String()
-	for mac, name := range map[string]*string{f.SourceMAC: &f.From, f.DestinationMAC: &f.To} {
+	nameFields := map[string]*string{f.SourceMAC: &f.From, f.DestinationMAC: &f.To}
+	for mac, name := range nameFields {
 		if parsed, err := net.ParseMAC(mac); err == nil {
 			*name = names.Name(parsed)
 		}

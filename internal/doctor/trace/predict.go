@@ -111,7 +111,8 @@ func (r *route) arrives() {
 		Destination:    r.Target,
 		DestinationMAC: r.mac.String(),
 	}
-	switch way := r.Host.Ways[r.Client.Addr()]; {
+	way := r.Host.Ways[r.Client.Addr()]
+	switch {
 	case r.near(r.ifname, r.Client.Addr()):
 		hop.SourceMAC = r.Host.Neighbours[r.Client.Addr()].String()
 	case way.Gateway.IsValid():
@@ -152,7 +153,12 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 			r.Protocol, r.Target)
 		return live, false
 	}
-	r.journey.Service = &Service{named.Name, live.Key.String(), live.Scheduler, "the kernel"}
+	r.journey.Service = &Service{
+		Name:      named.Name,
+		Match:     live.Key.String(),
+		Scheduler: live.Scheduler,
+		From:      "the kernel",
+	}
 	for _, s := range r.Host.Table {
 		if s.Key.FWMark != 0 {
 			r.unknown("whether netfilter marks the packet for %s, which would take precedence", s.Key)
@@ -163,9 +169,17 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 
 // configured returns the configured service that listens on the target.
 func (r *route) configured() (config.Service, bool) {
-	return slicesx.Find(cmp.Or(r.Config, &config.Config{}).Services, func(s config.Service) bool {
+	return slicesx.Find(r.configuredServices(), func(s config.Service) bool {
 		return s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target)
 	})
+}
+
+// configuredServices returns the services of the configuration, or nil if this host has none.
+func (in Input) configuredServices() []config.Service {
+	if in.Config == nil {
+		return nil
+	}
+	return in.Config.Services
 }
 
 // ReplacedSource returns the address that replaces the client's, or the zero value if the target does not use source
@@ -173,11 +187,12 @@ func (r *route) configured() (config.Service, bool) {
 func (in Input) ReplacedSource() netip.Addr {
 	to := in.Target.Addr()
 	port := in.Target.Port()
-	for listen, s := range config.Listeners(cmp.Or(in.Config, &config.Config{}).Services) {
+	for listen, s := range config.Listeners(in.configuredServices()) {
 		for _, at := range s.RangesAt(listen) {
 			hasAddress := !to.Less(at.From) && !at.To.Less(to)
 			hasPort := at.FromPort <= port && port <= at.ToPort
-			if s.SNAT() && s.Protocol == in.Protocol.String() && hasAddress && hasPort {
+			matches := s.Protocol == in.Protocol.String() && hasAddress && hasPort
+			if s.SNAT() && matches {
 				return s.SourceFor(at.From)
 			}
 		}
@@ -199,6 +214,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 		r.journey.Ends = "there is no route to " + server
 		return
 	}
+
 	out, _ := r.Host.Link(way.Interface)
 	hop := Hop{
 		From:           "director " + strings.TrimPrefix(r.journey.Director, "director "),
@@ -213,6 +229,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 		hop.To = fmt.Sprintf("router %s on the way to %s", way.Gateway, server)
 		hop.DestinationMAC = r.Host.Neighbours[way.Gateway].String()
 	}
+
 	switch d.Forward {
 	case ipvsctl.DR:
 		if way.Gateway.IsValid() {
@@ -230,7 +247,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 		}
 		r.direct(server, hop, needs)
 	case ipvsctl.TUN:
-		hop.Outer = &Outer{d.Tunnel.Type.String(), way.Source, real.Addr()}
+		hop.Outer = &Outer{Type: d.Tunnel.Type.String(), Source: way.Source, Destination: real.Addr()}
 		r.direct(server, hop, tunnelNeeds(d, r.Target.Addr()))
 	case ipvsctl.NAT:
 		hop.Destination = real
