@@ -19,7 +19,10 @@ const hearingTimeout = 5 * time.Second
 // director returns the latest status of another director, unless that director is silent.
 func director(s api.Status, name string) (found api.DirectorStatus, heard bool) {
 	for _, d := range s.Directors {
-		if d.Node == name && !d.Silent && (!heard || d.Known < found.Known) {
+		if d.Node != name || d.Silent {
+			continue
+		}
+		if !heard || d.Known < found.Known {
 			found, heard = d, true
 		}
 	}
@@ -31,16 +34,16 @@ func director(s api.Status, name string) (found api.DirectorStatus, heard bool) 
 func Disturbance(before, now api.Status) string {
 	// A new director process may not have heard the other directors yet.
 	begun := now.Process(supervisor.Director).Since
-	same := before.Process(supervisor.Director).Since.Equal(begun)
+	sameProcess := before.Process(supervisor.Director).Since.Equal(begun)
 	for _, was := range before.Directors {
 		if was.Silent || now.At.Sub(begun) < hearingTimeout {
 			continue
 		}
-		is, heard := director(now, was.Node)
+		current, heard := director(now, was.Node)
 		if !heard {
 			return was.Node + " fell silent"
 		}
-		if same && is.Known < was.Known {
+		if sameProcess && current.Known < was.Known {
 			return was.Node + " was restarted"
 		}
 	}
@@ -70,16 +73,21 @@ func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
 			continue
 		}
 		for _, e := range node.Events {
+			if e.At.Before(c.record.Began) {
+				continue
+			}
 			name := config.TrackerOf(e.Subject)
+			healthDown := e.Kind == journal.KindHealth && e.From == "up" && e.To == "down"
 			transition := e.Kind == journal.KindTransition
 			linkDown := transition && e.Reason == string(vrrp.ReasonLinkDown)
+			byTracker := transition && e.Reason == string(vrrp.ReasonTracker)
+			sharedCable := d.Fault.Deafens && c.stepAt(e.At)
 			switch {
-			case e.At.Before(c.record.Began):
-			case e.Kind == journal.KindHealth && name != "" && e.From == "up" && e.To == "down":
+			case healthDown && name != "":
 				return fmt.Sprintf("the tracker %s went down on %s", name, node.Node)
-			case transition && e.Reason == string(vrrp.ReasonTracker) && e.From != vrrp.Init.String():
+			case byTracker && e.From != vrrp.Init.String():
 				return fmt.Sprintf("a tracker of %s went down on %s", e.Subject, node.Node)
-			case linkDown && node.Node != d.Plan.Node && !(d.Fault.Deafens && c.stepAt(e.At)):
+			case linkDown && node.Node != d.Plan.Node && !sharedCable:
 				return fmt.Sprintf("the link of %s went down on %s", e.Subject, node.Node)
 			}
 		}

@@ -90,9 +90,11 @@ func revive(ctx context.Context, n *Node, r Record) error {
 	killed := r.Began // the fallback if the process that killed the node is dead
 	if n.silence != nil {
 		_ = n.silence.Close()
-		killed, n.silence = n.killed, nil
+		n.silence = nil
+		killed = n.killed
 	}
-	for until := managerDeadline(killed, tried, time.Now()); ; {
+	until := managerDeadline(killed, tried, time.Now())
+	for {
 		if runs, err := supervisor.Running(n.RunDir); runs || err != nil {
 			return err
 		}

@@ -23,18 +23,20 @@ func lingerOf(cfg *config.Config) time.Duration {
 	if len(cfg.Services) > 0 || len(cfg.VRRP) == 0 {
 		return 0
 	}
-	return slices.Min(slicesx.Map(cfg.VRRP, func(v config.VRRP) time.Duration {
+	lingers := slicesx.Map(cfg.VRRP, func(v config.VRRP) time.Duration {
 		if cfg.LingerObstacle(v) != "" {
 			return 0
 		}
 		return v.Linger
-	}))
+	})
+	return slices.Min(lingers)
 }
 
 // foreseeConnections records what happens to open connections during a fault of the given duration.
 func (p *Plan) foreseeConnections(f Fault, lasts time.Duration, t Timers) {
+	losesRole := f.Moves && p.Master
 	switch {
-	case !f.Moves || !p.Master || !t.Forgets:
+	case !losesRole || !t.Forgets:
 		p.Breaks = f.Breaks
 	case !f.HandsOver || t.Linger == 0:
 		p.Breaks = "open connections are cut, because the other node does not know them"

@@ -127,9 +127,13 @@ func BudgetOf(p Plan, o probe.Options) report.Budget {
 	}
 	between := api.Milliseconds(0) // an outage is measured from one good request to the next
 	for _, t := range o.Targets {
-		between = max(between, api.Milliseconds(1000/float64(t.Rate)))
+		interval := api.Milliseconds(1000 / float64(t.Rate))
+		between = max(between, interval)
 	}
-	return BudgetFor(api.Milliseconds(10*math.Ceil(float64(outage+2*between)/10)), o)
+	const roundTo = 10 // milliseconds
+	measured := float64(outage + 2*between)
+	rounded := roundTo * math.Ceil(measured/roundTo)
+	return BudgetFor(api.Milliseconds(rounded), o)
 }
 
 // BudgetFor returns a budget for an outage and the requests that it costs.
@@ -139,7 +143,8 @@ func BudgetFor(outage api.Milliseconds, o probe.Options) report.Budget {
 		return b
 	}
 	for _, t := range o.Targets {
-		b.MaxLost += 1 + uint64(math.Ceil(float64(outage)*float64(t.Rate)/1000))
+		requests := float64(outage) * float64(t.Rate) / 1000
+		b.MaxLost += 1 + uint64(math.Ceil(requests))
 	}
 	return b
 }

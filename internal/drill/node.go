@@ -42,7 +42,10 @@ func (n *Node) note(fault, what, detail string) {
 	defer cancel()
 	for {
 		err := n.Client.NoteDrill(ctx, api.DrillNote{Fault: fault, What: what, Detail: detail})
-		if !api.Missing(err) || syncx.Sleep(ctx, pollInterval) != nil {
+		if !api.Missing(err) {
+			return
+		}
+		if syncx.Sleep(ctx, pollInterval) != nil {
 			return
 		}
 	}

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -51,7 +50,9 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 			p.Peers = append(p.Peers, d.Node)
 		}
 	}
-	lasts = cmp.Or(lasts, (shortest + 2*t.Crash).Round(time.Second))
+	if lasts == 0 {
+		lasts = (shortest + 2*t.Crash).Round(time.Second)
+	}
 	p.Lasts = api.Of(lasts)
 	if f.Silences && p.Master {
 		p.Notice = api.Of(t.Crash)
@@ -65,7 +66,11 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 	if f.Moves && p.Master && len(p.Stays) == 0 {
 		p.What += " At the end it becomes master again."
 	}
-	if err := cmp.Or(Unfit(s), preferredIsBackup(t, s)); err != nil {
+
+	if err := Unfit(s); err != nil {
+		return p, err
+	}
+	if err := preferredIsBackup(t, s); err != nil {
 		return p, err
 	}
 	if f.MasterOnly && !p.Master {
@@ -83,6 +88,7 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 
 // Unfit returns an error if this node knows a reason against a drill.
 func Unfit(s api.Status) error {
+	hearsPeer := slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return !d.Silent })
 	switch {
 	case s.Maintenance != nil:
 		return errors.New("this node is in maintenance: run haldir maintenance off first")
@@ -90,7 +96,7 @@ func Unfit(s api.Status) error {
 		return fmt.Errorf("the pair is not healthy, so a drill could interrupt the service: "+
 			"solve this first (see haldir status)\n%s",
 			strings.Join(s.Pair.Lines, "\n"))
-	case !slices.ContainsFunc(s.Directors, func(d api.DirectorStatus) bool { return !d.Silent }):
+	case !hearsPeer:
 		return errors.New("no other node can take over: a drill needs a pair")
 	case s.Config.Until != nil:
 		return errors.New("the running configuration is not confirmed yet: " +

@@ -98,12 +98,15 @@ func (n *Node) checkRestart(ctx context.Context, status api.Status, installed st
 			"run haldir upgrade first", status.Release, installed)
 	}
 	changed, err := n.Client.Reconfigure(ctx, api.ReconfigureRequest{DryRun: true})
-	if err == nil && len(changed.Errors)+len(changed.Changes) > 0 {
-		err = errors.New("the configuration files differ from the running configuration, " +
+	if err != nil {
+		return err
+	}
+	if len(changed.Errors) > 0 || len(changed.Changes) > 0 {
+		return errors.New("the configuration files differ from the running configuration, " +
 			"and a restarted process would read them: " +
 			"see haldir reload --dry-run, then run haldir reload or correct the files")
 	}
-	return err
+	return nil
 }
 
 // timersOf returns the failover times of this node from the simulated elections.
@@ -131,7 +134,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 // The result untested lists the services that the probe cannot test.
 func probeOptions(cfg *config.Config, r Request) (o probe.Options, untested []string, err error) {
 	for _, text := range r.Ask {
-		target, err := probe.Target{Rate: max(1, r.Rate/len(r.Ask)), Lasting: r.Lasting}.At(text)
+		rate := max(1, r.Rate/len(r.Ask))
+		target, err := probe.Target{Rate: rate, Lasting: r.Lasting}.At(text)
 		if err != nil {
 			return o, nil, fmt.Errorf("--ask: %w", err)
 		}

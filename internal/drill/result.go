@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,6 +77,7 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 			}
 		}
 	}
+
 	for _, m := range c.moments {
 		switch {
 		case m.Step == Begun: // clients may notice the fault from now on
@@ -104,6 +104,7 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 			}
 		}
 	}
+
 	reported := make(map[string]bool)
 	for _, other := range c.events {
 		reported[other.Node] = true
@@ -132,6 +133,9 @@ func (p Plan) Announced() report.Announced {
 	if p.Breaks != "" {
 		parts = append(parts, p.Breaks)
 	}
-	text := cmp.Or(strings.Join(parts, "; "), "nothing")
+	text := "nothing"
+	if len(parts) > 0 {
+		text = strings.Join(parts, "; ")
+	}
 	return report.Announced{Outage: p.Notice, Breaks: p.Breaks != "", Text: report.Capital(text) + "."}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -139,6 +140,7 @@ func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
 	c.record.Report = unfinished.ID
 	c.record.Began = time.Now()
 	c.record.Until = c.record.Began.Add(d.Plan.Lasts.Duration())
+
 	var g *supervisor.Detached
 	err := statefile.Save(history.RecordPath(d.RunDir), c.record)
 	if err == nil {
@@ -150,7 +152,9 @@ func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
 	}
 	d.Say("The drill has started. Press Ctrl-C to end the fault immediately.")
 	d.followGuard(ctx, g, c)
-	if len(c.moments) == 0 || c.moments[len(c.moments)-1].Step != Undone {
+
+	ended := len(c.moments) > 0 && c.moments[len(c.moments)-1].Step == Undone
+	if !ended {
 		c.disturbed = "the process that should end the fault died, so haldir drill ended the fault"
 		undone, _ := d.endFault(d.Fault, c.record) // undone.Problem also holds the error
 		c.moments = append(c.moments, undone)
@@ -161,7 +165,8 @@ func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
 
 // description returns the target, the fault and the operator's reason.
 func (d *Drill) description() string {
-	text := strings.Join(append(slices.Clone(d.Plan.Target), d.Plan.What), ": ")
+	parts := append(slices.Clone(d.Plan.Target), d.Plan.What)
+	text := strings.Join(parts, ": ")
 	if d.Reason != "" {
 		text += " Reason: " + d.Reason
 	}
@@ -172,20 +177,9 @@ func (d *Drill) description() string {
 // disturbed or interrupted, or if clients get no answer for too long.
 func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *progress) {
 	moments := make(chan Moment)
-	go func() {
-		defer close(moments)
-		for from := json.NewDecoder(g.Output); ; {
-			var m Moment
-			if from.Decode(&m) != nil {
-				return
-			}
-			moments <- m
-			if m.Step == Undone {
-				return
-			}
-		}
-	}()
+	go readMoments(g.Output, moments)
 	defer g.Output.Close()
+
 	var released sync.Once
 	release := func(why string) {
 		released.Do(func() {
@@ -197,6 +191,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 		c.disturbed = cmp.Or(c.disturbed, why)
 		release(why)
 	}
+
 	good := time.Now()
 	answered := uint64(0)
 	defer g.Hold.Close()
@@ -250,11 +245,28 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 	}
 }
 
+// readMoments passes on the steps that a guard reports, until the fault or the output ends. Then it closes the channel.
+func readMoments(output io.Reader, moments chan<- Moment) {
+	defer close(moments)
+	decoder := json.NewDecoder(output)
+	for {
+		var m Moment
+		if decoder.Decode(&m) != nil {
+			return
+		}
+		moments <- m
+		if m.Step == Undone {
+			return
+		}
+	}
+}
+
 // awaitRecovery waits until the pair is as it was before the drill.
 func (d *Drill) awaitRecovery(c *progress) {
 	said := ""
 	begun := time.Now()
-	for until := begun.Add(d.Timers.Return + settleTimeout); ; time.Sleep(pollInterval) {
+	until := begun.Add(d.Timers.Return + settleTimeout)
+	for {
 		s, err := d.status(context.Background())
 		if err == nil {
 			c.after = s
@@ -266,11 +278,14 @@ func (d *Drill) awaitRecovery(c *progress) {
 		// are over after the time that this node needs to become master again.
 		why := ""
 		if err == nil && time.Since(begun) > d.Timers.Return+hearingTimeout {
-			if why = Disturbance(c.before, s); why == "" {
-				why = d.otherFault(c, d.events(context.Background(), c.began))
+			why = Disturbance(c.before, s)
+			if why == "" {
+				events := d.events(context.Background(), c.began)
+				why = d.otherFault(c, events)
 			}
 		}
-		spoilt := why != "" || (c.disturbed != "" && err == nil && len(rolesLeft(d.Plan, c.before, s)) == 0)
+		rolesRestored := err == nil && len(rolesLeft(d.Plan, c.before, s)) == 0
+		spoilt := why != "" || (c.disturbed != "" && rolesRestored)
 		if c.left == "" || spoilt || time.Now().After(until) {
 			break
 		}
@@ -278,6 +293,7 @@ func (d *Drill) awaitRecovery(c *progress) {
 			said = c.left
 			d.Say("Waiting for the pair to recover: %s.", strings.TrimSuffix(said, "."))
 		}
+		time.Sleep(pollInterval)
 	}
 	if c.disturbed == "" && !c.after.At.IsZero() {
 		c.disturbed = Disturbance(c.before, c.after)
@@ -323,9 +339,12 @@ func (n *Node) Recover(ctx context.Context) (Record, error) {
 		return Record{}, err
 	}
 	defer lock.Close()
-	for until := time.Now().Add(settleTimeout); ; time.Sleep(undoAgain) {
-		if r, err := n.Restore(ctx); err == nil || time.Now().After(until) {
+	until := time.Now().Add(settleTimeout)
+	for {
+		r, err := n.Restore(ctx)
+		if err == nil || time.Now().After(until) {
 			return r, err
 		}
+		time.Sleep(undoAgain)
 	}
 }

@@ -60,9 +60,12 @@ var server = Fault{
 // spared reports whether the service has enough other real servers.
 func spared(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slices.DeleteFunc(slices.Clone(s.Real), func(r api.RealStatus) bool {
-		return (r.Health != "up" && r.Health != "unchecked") || r.Configured == 0
+		healthy := r.Health == "up" || r.Health == "unchecked"
+		return !healthy || r.Configured == 0
 	})
 	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool { return r.Address == real.Address })
-	keepsQuorum := s.Pool.State == "ok" && s.Pool.Up-float64(real.Configured) >= float64(s.Pool.Quorum)
-	return len(real.Overrides) == 0 && len(up) > 1 && isUp && keepsQuorum
+	remaining := s.Pool.Up - float64(real.Configured)
+	keepsQuorum := s.Pool.State == "ok" && remaining >= float64(s.Pool.Quorum)
+	inService := isUp && len(real.Overrides) == 0
+	return inService && len(up) > 1 && keepsQuorum
 }

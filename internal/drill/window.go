@@ -23,9 +23,9 @@ func ParseWindow(between string, notOn []string) (Window, error) {
 	var w Window
 	if between != "" {
 		from, to, _ := strings.Cut(between, "-")
-		begin, err := time.Parse("15:04", from)
-		end, err2 := time.Parse("15:04", to)
-		if err != nil || err2 != nil || begin.Equal(end) {
+		begin, beginErr := time.Parse("15:04", from)
+		end, endErr := time.Parse("15:04", to)
+		if beginErr != nil || endErr != nil || begin.Equal(end) {
 			return w, fmt.Errorf("%q: expected times of day such as 10:00-16:00, or 22:00-04:00 over midnight", between)
 		}
 		w.From = begin.Format("15:04")
@@ -59,7 +59,7 @@ func (w Window) Closed(now time.Time) string {
 	}
 	at := now.Format("15:04")
 	open := w.From <= at && at < w.To
-	if w.To < w.From {
+	if w.To < w.From { // over midnight
 		open = w.From <= at || at < w.To
 	}
 	if w.From != w.To && !open {

@@ -37,7 +37,8 @@ func reportPath(stateDir, id string) string { return filepath.Join(stateDir, "dr
 // Load reads the history in a state directory. The history is empty before the first drill.
 func Load(stateDir string) (History, error) {
 	var h History
-	return h, statefile.Load(indexPath(stateDir), &h)
+	err := statefile.Load(indexPath(stateDir), &h)
+	return h, err
 }
 
 // LoadWithoutTimeout is like Load, but waits for the disk as long as it takes.
@@ -80,10 +81,13 @@ func Report(stateDir, id string) (report.Report, error) {
 	}
 	id = cmp.Or(id, h.Drills[0].ID)
 	if !slices.ContainsFunc(h.Drills, func(f report.Figures) bool { return f.ID == id }) {
-		known := slicesx.Map(h.Drills[:min(len(h.Drills), 5)], func(f report.Figures) string { return f.ID })
+		const mostShown = 5
+		newest := h.Drills[:min(len(h.Drills), mostShown)]
+		known := slicesx.Map(newest, func(f report.Figures) string { return f.ID })
 		return r, fmt.Errorf("this node has no drill %q; the newest are %s", id, strings.Join(known, ", "))
 	}
-	return r, statefile.Load(reportPath(stateDir, id), &r)
+	err = statefile.Load(reportPath(stateDir, id), &r)
+	return r, err
 }
 
 // TakenBack records the end of the fault in the report of a drill.
@@ -127,7 +131,8 @@ func Accept(stateDir, by string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	h.Accepted, h.By = now, by
+	h.Accepted = now
+	h.By = by
 	return statefile.Save(indexPath(stateDir), h)
 }
 
@@ -143,8 +148,8 @@ func Underway(runDir string) (*api.DrillUnderway, error) {
 	if err := statefile.Load(RecordPath(runDir), &u); err != nil || u.Fault == "" {
 		return nil, err
 	}
-	lives, err := supervisor.Locked(runDir, LockName)
-	u.Abandoned = !lives
+	running, err := supervisor.Locked(runDir, LockName)
+	u.Abandoned = !running
 	return &u, err
 }
 
@@ -161,11 +166,11 @@ func (h History) Status(runDir string) (*api.DrillStatus, error) {
 	passed, _ := slicesx.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
 	s.Passed = passed.At
 	if h.Drills[0].Unfinished {
-		goesOn, err := supervisor.Locked(runDir, LockName)
+		running, err := supervisor.Locked(runDir, LockName)
 		if err != nil {
 			return s, err
 		}
-		if goesOn {
+		if running {
 			s.Last.Result = "under way"
 		}
 	}

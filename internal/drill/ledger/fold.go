@@ -46,7 +46,7 @@ func (l *Ledger) book(r record) {
 	}
 	p.Sent++
 	p.lateness = append(p.lateness, r.late)
-	if e := l.episode; e != nil && e.tail > 0 && r.sent-e.failed > Calm {
+	if l.episode != nil && l.episode.overAt(r.sent) {
 		l.endEpisode()
 	}
 	switch r.outcome {
@@ -88,7 +88,11 @@ func (l *Ledger) failed(p *phase, r record) {
 		l.good = r.sent // the first gap begins with the first request
 	}
 	if l.episode == nil {
-		l.episode = &episode{Episode: Episode{Start: l.begin.Add(l.good)}, from: l.good, failures: make(map[*phase]uint64)}
+		l.episode = &episode{
+			Episode:  Episode{Start: l.begin.Add(l.good)},
+			from:     l.good,
+			failures: make(map[*phase]uint64),
+		}
 	}
 	e := l.episode
 	if e.gap.Failed == 0 {
@@ -99,8 +103,12 @@ func (l *Ledger) failed(p *phase, r record) {
 	e.failures[p]++
 	e.count(r.outcome)
 	e.Answered += e.tail
-	e.failed, e.tail = r.sent, 0
+	e.failed = r.sent
+	e.tail = 0
 }
+
+// overAt reports whether requests have succeeded for long enough to end the episode.
+func (e *episode) overAt(sent time.Duration) bool { return e.tail > 0 && sent-e.failed > Calm }
 
 func (e *episode) succeeded(sent time.Duration) {
 	if e.tail == 0 {
@@ -132,7 +140,8 @@ func (l *Ledger) endEpisode() {
 	e := l.episode
 	l.episode = nil
 	if e.tail == 0 {
-		e.Open, e.gap.Open = true, true
+		e.Open = true
+		e.gap.Open = true
 		e.endGap(e.failed)
 	}
 	p := slices.MaxFunc(l.phases, func(a, b *phase) int { return cmp.Compare(e.failures[a], e.failures[b]) })

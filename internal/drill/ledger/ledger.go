@@ -82,8 +82,10 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 	defer l.mu.Unlock()
 	r := l.record(seq)
 	switch {
-	case outcome == Pending, r == nil, outcome == Answered && at-r.sent > l.timeout:
+	case outcome == Pending, r == nil:
 		// The request counts as lost.
+	case outcome == Answered && at-r.sent > l.timeout:
+		// The answer is too late, so the request counts as lost too.
 	case outcome == Answered:
 		r.outcome = Answered
 		r.done = at
@@ -101,7 +103,8 @@ func (l *Ledger) Done(seq uint64, at time.Duration, outcome Outcome, server stri
 func (l *Ledger) Surplus(seq uint64, outcome Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.phases[sort.Search(len(l.phases), func(i int) bool { return l.phases[i].first > seq })-1]
+	nextPhase := sort.Search(len(l.phases), func(i int) bool { return l.phases[i].first > seq })
+	p := l.phases[nextPhase-1]
 	if outcome == Answered {
 		p.Duplicates++
 	} else {
@@ -121,7 +124,7 @@ func (l *Ledger) settle(now time.Duration) {
 	for len(l.open) > 0 && now-l.open[0].sent > l.timeout {
 		l.book(l.open[0])
 		l.open = l.open[1:]
-		l.first = l.first + 1
+		l.first++
 	}
 }
 
@@ -130,7 +133,12 @@ func (l *Ledger) Waiting() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.open, func(r record) bool { return r.outcome == Pending })
-	return i >= 0 && l.first+uint64(i) < l.phases[len(l.phases)-1].first
+	if i < 0 {
+		return false
+	}
+	oldestPending := l.first + uint64(i)
+	latestPhase := l.phases[len(l.phases)-1]
+	return oldestPending < latestPhase.first
 }
 
 // record returns an open request, or nil.

@@ -13,7 +13,8 @@ func (l *Ledger) tick(sent time.Duration) *Tick {
 		return &Tick{Answered: map[string]int{}}
 	}
 	for len(l.ticks) <= i {
-		at := l.begin.Add(time.Duration(l.ticked+len(l.ticks)) * TickLength)
+		number := l.ticked + len(l.ticks)
+		at := l.begin.Add(time.Duration(number) * TickLength)
 		l.ticks = append(l.ticks, Tick{Stream: l.stream, At: at, Answered: map[string]int{}})
 	}
 	return &l.ticks[i]
@@ -25,10 +26,11 @@ func (l *Ledger) Ticks(now time.Duration) []Tick {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.settle(now)
-	l.tick(now) // there are also ticks without requests
-	n := max(0, int(now/TickLength)-1-l.ticked)
+	l.tick(now)                          // there are also ticks without requests
+	completed := int(now/TickLength) - 1 // the next tick must have passed too
+	n := max(0, completed-l.ticked)
 	done := l.ticks[:n:n]
 	l.ticks = l.ticks[n:]
-	l.ticked = l.ticked + n
+	l.ticked += n
 	return done
 }

@@ -76,8 +76,14 @@ type blind struct {
 
 // measured reports whether a request counts: it was sent, and did not fail in a blind time.
 func (r record) measured(times []blind) bool {
+	switch r.outcome {
+	case ledger.Answered:
+		return true
+	case ledger.Unsent:
+		return false
+	}
 	covers := func(b blind) bool { return r.sent >= b.from-edge && r.sent <= b.to }
-	return r.outcome == ledger.Answered || (r.outcome != ledger.Unsent && !slices.ContainsFunc(times, covers))
+	return !slices.ContainsFunc(times, covers)
 }
 
 // settled extends each blind time until the network had recovered.
@@ -88,7 +94,9 @@ func (b *book) settled(times []blind) []blind {
 			continue
 		}
 		for _, r := range b.records {
-			if r.sent > t.to && (r.outcome == ledger.Answered || r.sent > t.to+settling) {
+			recovered := r.sent > t.to && r.outcome == ledger.Answered
+			overdue := r.sent > t.to+settling
+			if recovered || overdue {
 				break
 			}
 			times[i].to = max(times[i].to, r.sent)
@@ -113,7 +121,8 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 			s.Unmeasured++
 			continue
 		}
-		l.Done(l.Sent(r.sent, r.late, 0), r.done, r.outcome, b.serverOf(r), 0)
+		seq := l.Sent(r.sent, r.late, 0)
+		l.Done(seq, r.done, r.outcome, b.serverOf(r), 0)
 	}
 	s.Add(l.Reports()[0])
 	s.Sent += s.Unmeasured
@@ -131,7 +140,7 @@ type span struct{ from, to time.Duration }
 const isolation = 5 * beatEvery
 
 // isolated returns the times in which neither a service nor the drill answered.
-func isolated(books []*book, touch []span) []blind {
+func isolated(books []*book, exchanges []span) []blind {
 	var all []record
 	for _, b := range books {
 		all = append(all, b.records...)
@@ -141,8 +150,8 @@ func isolated(books []*book, touch []span) []blind {
 	good := time.Duration(0)
 	failed := false
 	end := func(at time.Duration) {
-		touched := slices.ContainsFunc(touch, func(s span) bool { return s.from >= good && s.to <= at })
-		if failed && !touched && at-good > isolation {
+		drillAnswered := slices.ContainsFunc(exchanges, func(s span) bool { return s.from >= good && s.to <= at })
+		if failed && !drillAnswered && at-good > isolation {
 			times = append(times, blind{
 				from: good,
 				to:   at,
@@ -189,12 +198,19 @@ func (b *book) picture(begin time.Time, times []blind) report.Picture {
 
 // reported sorts blind times, and joins overlapping ones with the same reason.
 func reported(times []blind, begin time.Time) []report.Blind {
-	times = slices.SortedStableFunc(slices.Values(times), func(a, b blind) int { return cmp.Compare(a.from, b.from) })
+	times = slices.Clone(times)
+	slices.SortStableFunc(times, func(a, b blind) int { return cmp.Compare(a.from, b.from) })
 	var all []report.Blind
 	for len(times) > 0 {
 		t := times[0]
-		for times = times[1:]; len(times) > 0 && times[0].from <= t.to && times[0].why == t.why; times = times[1:] {
-			t.to = max(t.to, times[0].to)
+		times = times[1:]
+		for len(times) > 0 {
+			next := times[0]
+			if next.from > t.to || next.why != t.why {
+				break
+			}
+			t.to = max(t.to, next.to)
+			times = times[1:]
 		}
 		all = append(all, report.Blind{From: begin.Add(t.from), For: api.Of(t.to - t.from), Why: t.why})
 	}

@@ -49,8 +49,10 @@ func (t Target) judge(answer []byte, last bool) judgement {
 	}
 	line, _, ended := bytes.Cut(answer, []byte("\n"))
 	found := bytes.Contains(answer, t.Expect)
+	nameMissing := t.Who != "" && !ended
+	incomplete := !found || nameMissing
 	switch {
-	case !last && (!found || (t.Who != "" && !ended)):
+	case incomplete && !last:
 		return judgement{}
 	case !found:
 		wrong := fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)
@@ -62,13 +64,17 @@ func (t Target) judge(answer []byte, last bool) judgement {
 }
 
 func (t Target) judgeHTTP(answer []byte, last bool) judgement {
-	head, body, ended := bytes.Cut(answer, []byte("\r\n\r\n"))
-	line, _, lined := bytes.Cut(body, []byte("\n"))
-	if !last && (!ended || (t.Who == "line" && !lined) || !bytes.Contains(answer, t.Expect)) {
+	head, body, headEnded := bytes.Cut(answer, []byte("\r\n\r\n"))
+	line, _, lineEnded := bytes.Cut(body, []byte("\n"))
+	found := bytes.Contains(answer, t.Expect)
+	nameMissing := t.Who == "line" && !lineEnded
+	incomplete := !headEnded || nameMissing || !found
+	if incomplete && !last {
 		return judgement{}
 	}
+
 	status := statusOf(head)
-	if !ended || status == 0 {
+	if !headEnded || status == 0 {
 		return judgement{whole: true, wrong: "the answer is not HTTP"}
 	}
 	j := judgement{whole: true}
@@ -80,12 +86,20 @@ func (t Target) judgeHTTP(answer []byte, last bool) judgement {
 		j.who = safetext.Line(headerOf(head, t.Who), maxName)
 	}
 	switch {
-	case t.Status != 0 && status != t.Status, t.Status == 0 && status >= http.StatusInternalServerError:
+	case !t.acceptsStatus(status):
 		j.wrong = fmt.Sprintf("HTTP status %d", status)
-	case !bytes.Contains(answer, t.Expect):
+	case !found:
 		j.wrong = fmt.Sprintf("HTTP status %d without %q", status, t.Expect)
 	}
 	return j
+}
+
+// acceptsStatus reports whether a good answer may have this HTTP status.
+func (t Target) acceptsStatus(status int) bool {
+	if t.Status == 0 {
+		return status < http.StatusInternalServerError
+	}
+	return status == t.Status
 }
 
 // statusOf returns the status in the first line of a response, or 0 if it is invalid. Parsing the whole response with
@@ -95,7 +109,8 @@ func statusOf(head []byte) int {
 	version, rest, _ := bytes.Cut(line, []byte(" "))
 	code, _, _ := bytes.Cut(rest, []byte(" "))
 	status, err := strconv.Atoi(string(code))
-	if err != nil || status < 100 || status > 999 || !bytes.HasPrefix(version, []byte("HTTP/1.")) {
+	threeDigits := status >= 100 && status <= 999
+	if err != nil || !threeDigits || !bytes.HasPrefix(version, []byte("HTTP/1.")) {
 		return 0
 	}
 	return status

@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -55,8 +54,13 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 	mux.HandleFunc("POST "+beatPath, d.beat)
 	mux.HandleFunc("POST "+accountPath, d.account)
 	d.server = &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: gone, WriteTimeout: gone, IdleTimeout: gone,
-		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
+		Handler:           mux,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       gone,
+		WriteTimeout:      gone,
+		IdleTimeout:       gone,
+		MaxHeaderBytes:    16 << 10,
+		ErrorLog:          slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
 	api.Bound(d.server)
 	d.served.Go(func() { _ = d.server.Serve(tls.NewListener(listener, config)) }) // ends with Close
@@ -131,7 +135,10 @@ func (d *Door) Conclude(ctx context.Context, c Conclusion) {
 	ctx, cancel := context.WithTimeout(ctx, d.patience)
 	defer cancel()
 	// A probe that misses the result judges its measurements by itself.
-	_ = d.until(ctx, "passing on the result", func() (bool, error) { return d.result == nil || !d.latest.Waits, nil })
+	_ = d.until(ctx, "passing on the result", func() (bool, error) {
+		probeWaits := d.result != nil && d.latest.Waits
+		return !probeWaits, nil
+	})
 }
 
 // change calls fn with the lock held and wakes all calls of Door.until.
@@ -182,14 +189,15 @@ func (d *Door) until(ctx context.Context, what string, met func() (bool, error))
 func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 	var b beat
 	var now order
-	if !d.take(w, r, &b, &b.ID, func() {
-		b.Node = safetext.Line(b.Node, 100)
-		b.Problem = safetext.Line(b.Problem, 500)
+	taken := d.take(w, r, &b, &b.ID, func() {
+		b.Node = safetext.Line(b.Node, maxNodeName)
+		b.Problem = safetext.Line(b.Problem, maxProblem)
 		d.latest = b
 		d.heard = time.Now()
 		now = d.order
 		d.stopSent = d.order.Stop
-	}) {
+	})
+	if !taken {
 		return
 	}
 	now.Now = time.Now()
@@ -201,7 +209,7 @@ func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 func (d *Door) account(w http.ResponseWriter, r *http.Request) {
 	var a account
 	d.take(w, r, &a, &a.ID, func() {
-		a.Problem = safetext.Line(a.Problem, 500)
+		a.Problem = safetext.Line(a.Problem, maxProblem)
 		d.result = &a
 	})
 }
@@ -209,7 +217,8 @@ func (d *Door) account(w http.ResponseWriter, r *http.Request) {
 // take decodes a message, and calls the function note if the message is from the first probe. Otherwise take sends an
 // error and returns false.
 func (d *Door) take(w http.ResponseWriter, r *http.Request, into any, id *string, note func()) (taken bool) {
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAccount)).Decode(into)
+	body := http.MaxBytesReader(w, r.Body, maxAccount)
+	err := json.NewDecoder(body).Decode(into)
 	if err != nil {
 		if !errors.Is(err, io.EOF) {
 			http.Error(w, err.Error(), http.StatusBadRequest)
@@ -217,7 +226,9 @@ func (d *Door) take(w http.ResponseWriter, r *http.Request, into any, id *string
 		return false
 	}
 	d.change(func() {
-		d.id = cmp.Or(d.id, *id)
+		if d.id == "" {
+			d.id = *id
+		}
 		taken = *id != "" && d.id == *id
 		if taken {
 			note()

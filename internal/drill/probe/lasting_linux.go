@@ -131,7 +131,8 @@ func (c *connection) heardWithin(d time.Duration) (heard bool) {
 		if err != nil || info.State != unix.BPF_TCP_ESTABLISHED {
 			return
 		}
-		silent := time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
+		silentMs := min(info.Last_ack_recv, info.Last_data_recv)
+		silent := time.Duration(silentMs) * time.Millisecond
 		heard = silent < d
 	})
 	return heard

@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +57,8 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 	for i, t := range l.options.Targets {
 		s, err := newStream(t, l.options.Timeout, l.begin)
 		// A machine without IPv6 still probes the IPv4 addresses.
-		if errors.Is(err, errNoWay) && len(l.streams)+len(l.options.Targets)-i > 1 {
+		othersRemain := len(l.streams) > 0 || i+1 < len(l.options.Targets)
+		if errors.Is(err, errNoWay) && othersRemain {
 			l.untested = append(l.untested, fmt.Sprintf("The service at %s was not probed: %v.", t.Address, err))
 			continue
 		}
@@ -104,8 +104,11 @@ func (l *local) ready(ctx context.Context) error {
 	for _, s := range l.streams {
 		for s.counted.answered.Load() == 0 {
 			if syncx.Sleep(bounded, lookEvery) != nil {
-				why := cmp.Or(s.counted.why.Load(), new("no answer"))
-				return fmt.Errorf("%s does not answer the probe: %s", s.target.Address, *why)
+				why := "no answer"
+				if latest := s.counted.why.Load(); latest != nil {
+					why = *latest
+				}
+				return fmt.Errorf("%s does not answer the probe: %s", s.target.Address, why)
 			}
 		}
 	}
@@ -188,15 +191,19 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	if err := l.restore(); err != nil {
 		return c, fmt.Errorf("restoring the kernel parameters that the probe changed: %w", err)
 	}
+
 	var books []*book
 	for _, s := range l.streams {
 		times = append(times, s.held...)
 		books = append(books, &s.book)
 	}
-	touch := slicesx.Map(exchanges, func(e exchange) span { return span{e.asked.Sub(l.begin), e.answered.Sub(l.begin)} })
-	if touch != nil && !l.options.Silent {
-		times = append(times, isolated(books, touch)...)
+	spans := slicesx.Map(exchanges, func(e exchange) span {
+		return span{from: e.asked.Sub(l.begin), to: e.answered.Sub(l.begin)}
+	})
+	if spans != nil && !l.options.Silent {
+		times = append(times, isolated(books, spans)...)
 	}
+
 	for i, s := range l.streams {
 		account := s.account(s.target, l.begin, times)
 		if i < len(lasting) && s.target.Lasting > 0 {

@@ -27,6 +27,12 @@ const (
 	maxOrder = 1 << 20
 	// maxAccount is the maximum size of an account in bytes.
 	maxAccount = 32 << 20
+
+	// The maximum lengths of the texts in received messages.
+	maxNodeName = 100
+	maxProblem  = 500
+	maxResult   = 100
+	maxReason   = 1000
 )
 
 // beat is a message of a probe.

@@ -23,18 +23,20 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 	}
 	links := make(map[int]bool)               // the interfaces of the source addresses
 	current := make(map[string]time.Duration) // when each problem began, by its description
-	problem := func(what string, is bool) {
-		switch since, was := current[what]; {
-		case is && !was:
+	problem := func(what string, exists bool) {
+		since, existed := current[what]
+		switch {
+		case exists && !existed:
 			current[what] = time.Since(begin)
-		case !is && was:
+		case !exists && existed:
 			delete(current, what)
 			times = append(times, blind{from: since, to: time.Since(begin), why: what, network: true})
 		}
 	}
 	err := netif.Watch(ctx, func(e netif.Event) {
-		switch address := e.Address.Prefix.Addr(); e.Kind {
+		switch e.Kind {
 		case netif.AddressNew, netif.AddressGone:
+			address := e.Address.Prefix.Addr()
 			has := e.Kind == netif.AddressNew
 			problem(fmt.Sprintf("its machine had %s itself", address), targets[address] && has)
 			problem(fmt.Sprintf("its machine had lost its address %s", address), sources[address] && !has)
@@ -42,7 +44,8 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 				links[e.Link.Index] = true
 			}
 		case netif.LinkUp, netif.LinkDown:
-			problem(fmt.Sprintf("its interface %s was down", e.Link.Name), links[e.Link.Index] && e.Kind == netif.LinkDown)
+			down := e.Kind == netif.LinkDown
+			problem(fmt.Sprintf("its interface %s was down", e.Link.Name), links[e.Link.Index] && down)
 		}
 	})
 	<-ctx.Done()

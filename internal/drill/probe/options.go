@@ -81,10 +81,19 @@ func (o Options) Checked() (Options, error) {
 	return o, nil
 }
 
+func isSpaceOrControl(r rune) bool {
+	const del = 0x7f
+	return r <= ' ' || r == del
+}
+
 func (t Target) check() error {
 	address := t.Address.Addr()
+	hasAddressAndPort := t.Address.IsValid() && t.Address.Port() != 0
+	unicast := !address.IsUnspecified() && !address.IsMulticast()
+	hasHTTPOptions := t.Path != "" || t.Host != "" || t.Status != 0
+	namesHeader := t.Who != "" && t.Who != "line"
 	switch {
-	case !t.Address.IsValid() || t.Address.Port() == 0 || address.IsUnspecified() || address.IsMulticast():
+	case !hasAddressAndPort || !unicast:
 		return errors.New("expected the address and port of a service")
 	case t.Protocol != "udp" && t.Protocol != "tcp" && t.Protocol != "http":
 		return fmt.Errorf("protocol %q: legal is udp, tcp and http", t.Protocol)
@@ -98,13 +107,13 @@ func (t Target) check() error {
 		return errors.New("a UDP service needs a request: say what to send")
 	case t.Protocol == "http" && len(t.Send) > 0:
 		return errors.New("an HTTP request consists of host and path: remove the text to send")
-	case t.Protocol != "http" && (t.Path != "" || t.Host != "" || t.Status != 0):
+	case t.Protocol != "http" && hasHTTPOptions:
 		return fmt.Errorf("path, host and status are valid only for HTTP, not for %s", t.Protocol)
-	case t.Protocol != "http" && t.Who != "" && t.Who != "line":
+	case t.Protocol != "http" && namesHeader:
 		return fmt.Errorf("answers over %s have no header %q: use \"line\"", t.Protocol, t.Who)
 	case t.Path != "" && !strings.HasPrefix(t.Path, "/"):
 		return fmt.Errorf("path %q: must begin with /", t.Path)
-	case strings.ContainsFunc(t.Path+t.Host+t.Who, func(r rune) bool { return r <= ' ' || r == 0x7f }):
+	case strings.ContainsFunc(t.Path+t.Host+t.Who, isSpaceOrControl):
 		return errors.New("path, host and header must not contain spaces or control characters")
 	case t.Status != 0 && (t.Status < 100 || t.Status > 599):
 		return fmt.Errorf("HTTP status %d: legal is 100 to 599", t.Status)

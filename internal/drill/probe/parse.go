@@ -19,14 +19,18 @@ func (t Target) At(text string) (Target, error) {
 		text = "tcp://" + text
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.User != nil || u.Fragment != "" || (u.Scheme != "http" && u.RequestURI() != "/") {
+	if err != nil || u.User != nil || u.Fragment != "" {
+		return t, bad
+	}
+	if u.Scheme != "http" && u.RequestURI() != "/" { // only HTTP has paths
 		return t, bad
 	}
 	port := u.Port()
 	if port == "" && u.Scheme == "http" {
 		port = "80"
 	}
-	if t.Address, err = netip.ParseAddrPort(net.JoinHostPort(u.Hostname(), port)); err != nil {
+	hostPort := net.JoinHostPort(u.Hostname(), port)
+	if t.Address, err = netip.ParseAddrPort(hostPort); err != nil {
 		return t, bad
 	}
 	t.Protocol = u.Scheme

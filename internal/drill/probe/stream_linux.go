@@ -37,6 +37,10 @@ const (
 	// firstPort is the first source port of UDP requests. Each uses a new port, because a director forwards all
 	// packets from the same port to the same server.
 	firstPort = 16384
+	// portCount is the number of ports from firstPort on.
+	portCount = 1<<16 - firstPort
+	// bindAttempts is how many ports a UDP request tries.
+	bindAttempts = 100
 )
 
 // stream sends requests to one target and reads the answers. All of that happens on one thread, so there is nothing to
@@ -100,10 +104,17 @@ func newStreamFrom(sources []netip.Addr, t Target, timeout time.Duration, begin 
 	if err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
 	}
+	portOffset := begin.UnixMicro() % portCount // differs from run to run
 	return &stream{
-		book:   book{records: make([]record, 0, 1<<16)},
-		target: t, timeout: timeout, begin: begin, sources: sources, to: socketAddress(t.Address), request: t.request(),
-		poll: poll, port: uint16(firstPort + begin.UnixMicro()%(1<<16-firstPort)),
+		book:    book{records: make([]record, 0, 1<<16)},
+		target:  t,
+		timeout: timeout,
+		begin:   begin,
+		sources: sources,
+		to:      socketAddress(t.Address),
+		request: t.request(),
+		poll:    poll,
+		port:    uint16(firstPort + portOffset),
 	}, nil
 }
 
@@ -133,7 +144,8 @@ func (s *stream) elapsed() time.Duration { return time.Since(s.begin) }
 func (s *stream) run(ctx context.Context) {
 	osthread.Do(func() {
 		// Without the privilege the thread is delayed more often, and the report shows that.
-		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0)
+		realTime := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}
+		_ = unix.SchedSetAttr(0, &realTime, 0)
 		s.pace(ctx)
 	})
 }
@@ -141,9 +153,12 @@ func (s *stream) run(ctx context.Context) {
 func (s *stream) pace(ctx context.Context) {
 	defer s.close()
 	pacer := ledger.NewPacer(s.elapsed(), s.target.Rate)
-	for before := s.elapsed(); ctx.Err() == nil || len(s.open) > 0; {
-		expected := before + max(min(longestWait, pacer.Next()-before), 0)
-		events := s.wait(max(expected-s.elapsed(), 0)) // the previous request took some time too
+	before := s.elapsed()
+	for ctx.Err() == nil || len(s.open) > 0 {
+		untilDue := max(pacer.Next()-before, 0)
+		expected := before + min(untilDue, longestWait)
+		remaining := max(expected-s.elapsed(), 0) // the previous request took some time too
+		events := s.wait(remaining)
 		now := s.elapsed()
 		if now-expected > s.heldUp {
 			s.held = append(s.held, blind{from: expected, to: now, why: report.HeldUp})
@@ -163,13 +178,20 @@ func (s *stream) pace(ctx context.Context) {
 // handle reads the answers that have arrived, and only then lets requests expire.
 func (s *stream) handle(events []unix.EpollEvent) {
 	for _, e := range events {
-		s.event(*s.slot(int(e.Fd)), e.Events)
+		index := int(e.Fd)
+		s.event(*s.slot(index), e.Events)
 	}
 	s.expire()
 }
 
 // slot returns the element of s.open for the request with the given index.
-func (s *stream) slot(index int) **attempt { return &s.open[index-len(s.records)+len(s.open)] }
+func (s *stream) slot(index int) **attempt {
+	firstOpen := len(s.records) - len(s.open)
+	return &s.open[index-firstOpen]
+}
+
+// recordsUDP reports whether the stream sends UDP requests and has a ledger.
+func (s *stream) recordsUDP() bool { return s.ledger != nil && s.target.Protocol == "udp" }
 
 // wait waits for d, or until there is an event, and returns the events. Their field Fd is the index of the request.
 //
@@ -179,22 +201,27 @@ func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	ts := unix.NsecToTimespec(int64(d))
 	polled := make([]unix.PollFd, 0, maxYoung+1)
 	young := make([]*attempt, 0, maxYoung)
-	for _, a := range s.open[max(len(s.open)-maxYoung, 0):] {
+	firstYoung := max(len(s.open)-maxYoung, 0)
+	for _, a := range s.open[firstYoung:] {
 		if a != nil {
 			polled = append(polled, unix.PollFd{Fd: int32(a.fd), Events: int16(a.awaited())})
 			young = append(young, a)
 		}
 	}
-	if len(s.open) > maxYoung {
+	hasOld := len(s.open) > maxYoung
+	if hasOld {
 		polled = append(polled, unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
 	}
-	if s.target.Rate >= often || (s.ledger != nil && s.target.Protocol == "udp") {
+
+	if s.target.Rate >= often || s.recordsUDP() {
 		_ = unix.Nanosleep(&ts, nil)
 		ts = unix.Timespec{}
 	}
 	_, _ = unix.Ppoll(polled, &ts, nil)
+
 	events := s.events[:0]
-	if len(polled) > len(young) && polled[len(young)].Revents != 0 {
+	epollReady := hasOld && polled[len(young)].Revents != 0
+	if epollReady {
 		n, _ := unix.EpollWait(s.poll, s.events[:], 0)
 		events = s.events[:max(n, 0)]
 	}
@@ -229,8 +256,9 @@ func (s *stream) send(now, late time.Duration) {
 	s.records = append(s.records, record{sent: now, late: late})
 	s.open = append(s.open, nil)
 	s.counted.sent.Add(1)
-	if i := len(s.open) - 1 - maxYoung; i >= 0 && s.open[i] != nil {
-		s.age(s.open[i])
+	newestOld := len(s.open) - 1 - maxYoung
+	if newestOld >= 0 && s.open[newestOld] != nil {
+		s.age(s.open[newestOld])
 	}
 	fd, err := s.connect(index)
 	if err != nil {
@@ -291,8 +319,10 @@ func (s *stream) bind(fd, index int) error {
 		if err := unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1); err != nil {
 			return os.NewSyscallError("setsockopt", err)
 		}
-		return os.NewSyscallError("bind", unix.Bind(fd, socketAddress(netip.AddrPortFrom(source, 0))))
+		anyPort := socketAddress(netip.AddrPortFrom(source, 0))
+		return os.NewSyscallError("bind", unix.Bind(fd, anyPort))
 	}
+
 	if s.ledger != nil {
 		level := unix.SOL_IP
 		option := unix.IP_RECVTTL
@@ -305,21 +335,25 @@ func (s *stream) bind(fd, index int) error {
 		}
 	}
 	if index%len(s.sources) == 0 {
-		s.port = max(s.port+1, firstPort)
+		s.nextPort()
 	}
-	for range 100 {
-		err := unix.Bind(fd, socketAddress(netip.AddrPortFrom(source, s.port)))
+	for range bindAttempts {
+		local := netip.AddrPortFrom(source, s.port)
+		err := unix.Bind(fd, socketAddress(local))
 		if !errors.Is(err, unix.EADDRINUSE) && !errors.Is(err, unix.EACCES) {
 			return os.NewSyscallError("bind", err)
 		}
-		s.port = max(s.port+1, firstPort)
+		s.nextPort()
 	}
 	return errors.New("no free port")
 }
 
+// nextPort advances the source port. After the highest port it starts again at firstPort.
+func (s *stream) nextPort() { s.port = max(s.port+1, firstPort) }
+
 // read reads from the socket of a request. If there is a ledger, it also records the TTL of a UDP answer.
 func (s *stream) read(a *attempt) (n int, err error) {
-	if s.ledger == nil || s.target.Protocol != "udp" {
+	if !s.recordsUDP() {
 		return unix.Read(a.fd, s.buffer[:])
 	}
 	n, length, _, _, err := unix.Recvmsg(a.fd, s.buffer[:], s.control[:], 0)
@@ -328,7 +362,8 @@ func (s *stream) read(a *attempt) (n int, err error) {
 	}
 	messages, err := unix.ParseSocketControlMessage(s.control[:length])
 	for _, m := range messages {
-		if t := m.Header.Type; (t == unix.IP_TTL || t == unix.IPV6_HOPLIMIT) && len(m.Data) >= 4 {
+		isTTL := m.Header.Type == unix.IP_TTL || m.Header.Type == unix.IPV6_HOPLIMIT
+		if isTTL && len(m.Data) >= 4 {
 			s.records[a.index].ttl = uint8(binary.NativeEndian.Uint32(m.Data))
 		}
 	}
@@ -336,7 +371,10 @@ func (s *stream) read(a *attempt) (n int, err error) {
 }
 
 func (s *stream) event(a *attempt, events uint32) {
-	if !a.sent && events&unix.EPOLLOUT != 0 && events&(unix.EPOLLERR|unix.EPOLLHUP) == 0 {
+	writable := events&unix.EPOLLOUT != 0
+	failed := events&(unix.EPOLLERR|unix.EPOLLHUP) != 0
+	connected := writable && !failed
+	if connected && !a.sent {
 		if s.target.silent() {
 			s.end(a, ledger.Answered, "")
 			return
@@ -358,8 +396,9 @@ func (s *stream) event(a *attempt, events uint32) {
 			return
 		}
 		a.answer = append(a.answer, s.buffer[:n]...)
-		last := n == 0 || s.target.Protocol == "udp"
-		if last && len(a.answer) == 0 && s.target.Protocol != "udp" {
+		udp := s.target.Protocol == "udp"
+		last := n == 0 || udp
+		if !udp && last && len(a.answer) == 0 {
 			s.end(a, ledger.Reset, "closed without an answer")
 			return
 		}
@@ -388,7 +427,7 @@ func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 	}
 	*s.slot(a.index) = nil
 	s.finish(a.index, outcome, why)
-	if s.ledger == nil || s.target.Protocol != "udp" {
+	if !s.recordsUDP() {
 		_ = unix.Close(a.fd)
 		return
 	}
@@ -399,8 +438,9 @@ func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 // releaseEnded closes the sockets of ended requests, oldest first, until at most keep sockets remain. It counts the
 // unread answers in the sockets that it closes.
 func (s *stream) releaseEnded(keep int) {
-	for ; len(s.ended) > keep; s.ended = s.ended[1:] {
+	for len(s.ended) > keep {
 		a := s.ended[0]
+		s.ended = s.ended[1:]
 		for {
 			if _, err := unix.Read(a.fd, s.buffer[:]); err != nil {
 				break
@@ -418,7 +458,8 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	r.done = s.elapsed()
 	if s.ledger != nil {
 		// An answer that arrived in time counts, even if this thread read it late.
-		s.ledger.Done(uint64(index), min(r.done, r.sent+s.timeout), outcome, s.serverOf(*r), r.ttl)
+		done := min(r.done, r.sent+s.timeout)
+		s.ledger.Done(uint64(index), done, outcome, s.serverOf(*r), r.ttl)
 	}
 	if outcome == ledger.Answered {
 		s.counted.answered.Add(1)
@@ -426,14 +467,16 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 	}
 	s.explain(why)
 	s.counted.why.Store(new(why))
-	s.counted.troubled.Store(max(s.counted.troubled.Load(), int64(r.sent)))
+	troubled := max(s.counted.troubled.Load(), int64(r.sent))
+	s.counted.troubled.Store(troubled)
 	s.counted.failed.Add(1)
 }
 
 // expire gives up requests without an answer after the timeout, and shortens s.open to start at a pending request.
 func (s *stream) expire() {
 	now := s.elapsed()
-	known, over := now, 0
+	known := now
+	over := 0
 	for _, a := range s.open {
 		if a != nil {
 			if sent := s.records[a.index].sent; now-sent <= s.timeout {
@@ -454,7 +497,8 @@ func (s *stream) steadyFor() time.Duration {
 	if s.elapsed()-known > s.timeout/troubleShare {
 		return 0
 	}
-	return max(0, known-time.Duration(s.counted.troubled.Load()))
+	troubled := time.Duration(s.counted.troubled.Load())
+	return max(0, known-troubled)
 }
 
 // outcomeOf returns the outcome of a request for an error of its socket.
@@ -479,7 +523,8 @@ func sourceFor(target netip.AddrPort) (netip.Addr, error) {
 		return netip.Addr{}, fmt.Errorf("%w to %s: %w", errNoWay, target.Addr(), err)
 	}
 	defer conn.Close()
-	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
+	local := conn.LocalAddr().(*net.UDPAddr)
+	return local.AddrPort().Addr().Unmap(), nil
 }
 
 func family(a netip.Addr) int {

@@ -29,7 +29,8 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 		if t.Protocol != "udp" {
 			t.Lasting = lasting
 		}
-		for _, t.Address = range entrances(s) {
+		for _, address := range entrances(s) {
+			t.Address = address
 			if len(targets) < min(maxTargets, rate) {
 				targets = append(targets, t)
 				continue
@@ -65,33 +66,43 @@ func targetOf(s config.Service) (t Target, why string) {
 			// A check of a different port does not show how the service answers.
 		case s.Protocol == "tcp" && c.Type == "http":
 			var http healthcheck.HTTP
-			if optionsOf(c, &http) && (http.Method == "" || http.Method == "GET") {
+			if !decodeOptions(c, &http) {
+				continue
+			}
+			if http.Method == "" || http.Method == "GET" {
 				t.Protocol = "http"
 				t.Path = http.Path
 				t.Host = http.Host
-				if s := http.Expect.Status; len(s) == 1 && s[0].Low == s[0].High {
-					t.Status = s[0].Low
+				if ranges := http.Expect.Status; len(ranges) == 1 && ranges[0].Low == ranges[0].High {
+					t.Status = ranges[0].Low
 				}
 				return t, ""
 			}
 		case s.Protocol == "tcp" && c.Type == "tcp":
 			var tcp healthcheck.TCP
-			if optionsOf(c, &tcp) && len(tcp.Expect) > 0 && !secret.Hidden(string(tcp.Send)) {
+			if !decodeOptions(c, &tcp) {
+				return t, ""
+			}
+			if len(tcp.Expect) > 0 && !secret.Hidden(string(tcp.Send)) {
 				t.Send = tcp.Send
 				t.Expect = tcp.Expect
 			}
 			return t, ""
 		case s.Protocol == "udp" && c.Type == "udp":
 			var udp healthcheck.UDP
-			if optionsOf(c, &udp) && len(udp.Send) > 0 && !secret.Hidden(string(udp.Send)) && !udp.SilencePasses {
+			if !decodeOptions(c, &udp) {
+				continue
+			}
+			hasRequest := len(udp.Send) > 0 && !secret.Hidden(string(udp.Send))
+			if hasRequest && !udp.SilencePasses {
 				t.Send = udp.Send
 				t.Expect = udp.Expect
 				return t, ""
 			}
 		case s.Protocol == "udp" && c.Type == "dns":
 			var dns healthcheck.DNS
-			const id = 0x4864
-			if !optionsOf(c, &dns) {
+			const id = 0x4864 // arbitrary; the answer repeats it
+			if !decodeOptions(c, &dns) {
 				continue
 			}
 			if query, err := dns.Query(id); err == nil {
@@ -110,6 +121,7 @@ func targetOf(s config.Service) (t Target, why string) {
 	return t, "a probe does not support " + s.Protocol
 }
 
-func optionsOf(c config.Check, into any) bool {
+// decodeOptions reads the options of a check, and reports whether they are valid.
+func decodeOptions(c config.Check, into any) bool {
 	return c.Options == "" || json.Unmarshal([]byte(c.Options), into) == nil
 }

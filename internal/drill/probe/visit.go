@@ -64,13 +64,15 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		return report.Clients{}, err
 	}
 	name, _ := os.Hostname() // after an error, the report shows no name
-	p := &visit{Visit: v, said: beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}, quickest: time.Hour}
+	first := beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}
+	p := &visit{Visit: v, said: first, quickest: time.Hour}
 	p.http = http.Client{Timeout: beatTimeout, Transport: &http.Transport{
 		TLSClientConfig:     config,
 		TLSHandshakeTimeout: beatTimeout,
 		DialContext:         (&net.Dialer{Timeout: beatTimeout}).DialContext,
 	}}
 	defer p.http.CloseIdleConnections()
+
 	options, err := p.orders(ctx)
 	if err != nil {
 		return report.Clients{}, err
@@ -78,6 +80,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	for _, t := range options.Targets {
 		p.Say("Sending %d requests per second to %s over %s.", t.Rate, t.Address, t.Protocol)
 	}
+
 	prober := newLocal(p.Standby)
 	started := make(chan error, 1)
 	starting, giveUp := context.WithCancel(ctx)
@@ -90,6 +93,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		_, _, _ = prober.Stop(ctx)
 		return report.Clients{}, err
 	}
+
 	clients, err := prober.finish(p.exchanges)
 	result := account{
 		ID:      p.said.ID,
@@ -118,10 +122,14 @@ func (p *visit) awaitConclusion(ctx context.Context) {
 		if c := o.Conclusion; err == nil && c != nil {
 			p.said.Waits = false
 			_, _ = p.beat(ctx) // the drill may close its port before it answers
-			p.Concluded(Conclusion{report.Result(safetext.Line(string(c.Result), 100)), safetext.Line(c.Reason, 1000)})
+			result := safetext.Line(string(c.Result), maxResult)
+			p.Concluded(Conclusion{Result: report.Result(result), Reason: safetext.Line(c.Reason, maxReason)})
 			return
 		}
-		if final(err) || over(err) || syncx.Sleep(ctx, beatEvery) != nil {
+		if isRefusal(err) || drillEnded(err) {
+			return
+		}
+		if syncx.Sleep(ctx, beatEvery) != nil {
 			return
 		}
 	}
@@ -134,12 +142,14 @@ func (p *visit) orders(ctx context.Context) (Options, error) {
 	for {
 		every := beatEvery
 		o, err := p.beat(ctx)
+		stopped := err == nil && o.Stop
+		closed := drillEnded(err) && !met.IsZero()
 		switch {
 		case ctx.Err() != nil:
 			return Options{}, context.Cause(ctx)
-		case final(err):
+		case isRefusal(err):
 			return Options{}, err
-		case err == nil && o.Stop, over(err) && !met.IsZero():
+		case stopped || closed:
 			return Options{}, errors.New("the drill ended before it began")
 		case err != nil && !met.IsZero():
 			if time.Since(met) > lostAfter {
@@ -175,7 +185,8 @@ func (p *visit) orders(ctx context.Context) (Options, error) {
 func (p *visit) follow(ctx context.Context, prober *local, started <-chan error, options Options) error {
 	heard := time.Now()
 	missed := false
-	for until := time.Now().Add(options.Longest); time.Now().Before(until); {
+	until := time.Now().Add(options.Longest)
+	for time.Now().Before(until) {
 		select {
 		case err := <-started:
 			if err != nil {
@@ -183,7 +194,8 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 				_, _ = p.beat(ctx)
 				return err
 			}
-			p.said.Sending, started = true, nil
+			p.said.Sending = true
+			started = nil
 		default:
 		}
 		if p.said.Sending {
@@ -213,9 +225,9 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			if o.Stop && p.said.Sending {
 				return nil
 			}
-		case final(err):
+		case isRefusal(err):
 			return err
-		case over(err):
+		case drillEnded(err):
 			return fmt.Errorf("the drill ended without the measurements of this probe: %w", err)
 		case time.Now().After(limit):
 			return fmt.Errorf("the drill no longer answers: %w", err)
@@ -234,9 +246,13 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 // deliver sends the account. It retries for a while if the drill cannot be reached.
 func (p *visit) deliver(ctx context.Context, a account) error {
 	p.http.Timeout = gone
-	for until := time.Now().Add(gone); ; {
+	until := time.Now().Add(gone)
+	for {
 		err := p.post(ctx, accountPath, a, nil)
-		if err == nil || final(err) || over(err) || time.Now().After(until) {
+		if err == nil {
+			return nil
+		}
+		if isRefusal(err) || drillEnded(err) || time.Now().After(until) {
 			return err
 		}
 		if err := syncx.Sleep(ctx, beatEvery); err != nil {
@@ -271,7 +287,7 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 	}
 	response, err := p.http.Do(request)
 	if err != nil {
-		return reached(err)
+		return shortError(err)
 	}
 	defer func() { _ = response.Body.Close() }()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxOrder))
@@ -287,9 +303,9 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 	return json.Unmarshal(answer, into)
 }
 
-// reached returns a short error for a failed request to the drill. It keeps ECONNREFUSED, which the function over
-// tests for.
-func reached(err error) error {
+// shortError returns a short error for a failed request to the drill. It keeps ECONNREFUSED, which drillEnded tests
+// for.
+func shortError(err error) error {
 	if errors.Is(err, secret.ErrOtherKey) || strings.Contains(err.Error(), "bad certificate") {
 		return refused("the drill has a different key: copy the one that it shows now")
 	}
@@ -299,9 +315,9 @@ func reached(err error) error {
 	return errors.New(reason(err))
 }
 
-// over reports whether err shows that the port of the drill is closed, which means that the drill has ended. The
+// drillEnded reports whether err shows that the port of the drill is closed, which means that the drill has ended. The
 // process that listens there survives every fault.
-func over(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+func drillEnded(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
 // reason returns the message of the system call in an error, without addresses.
 func reason(err error) string {
@@ -314,7 +330,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-func final(err error) bool {
+func isRefusal(err error) bool {
 	_, is := errors.AsType[refused](err)
 	return is
 }

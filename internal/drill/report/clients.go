@@ -102,13 +102,13 @@ func troubles(streams []Stream) (all []Trouble) {
 
 // Add adds the results of a ledger. For each latency figure, it keeps the larger of the two values.
 func (s *Stream) Add(r ledger.Report) {
-	s.Sent = s.Sent + r.Sent
-	s.Answered = s.Answered + r.Answered
-	s.Unmeasured = s.Unmeasured + r.Unsent
-	s.Lost = s.Lost + r.Lost
-	s.Refused = s.Refused + r.Refused
-	s.Reset = s.Reset + r.Reset
-	s.Wrong = s.Wrong + r.Wrong
+	s.Sent += r.Sent
+	s.Answered += r.Answered
+	s.Unmeasured += r.Unsent
+	s.Lost += r.Lost
+	s.Refused += r.Refused
+	s.Reset += r.Reset
+	s.Wrong += r.Wrong
 	s.Median = max(s.Median, api.Of(r.Latency.Median))
 	s.P99 = max(s.P99, api.Of(r.Latency.P99))
 	s.Max = max(s.Max, api.Of(r.Latency.Max))
@@ -120,7 +120,8 @@ func (s *Stream) Add(r ledger.Report) {
 		})
 	}
 	for _, server := range r.Servers {
-		if i := slices.IndexFunc(s.Servers, func(known Server) bool { return known.Name == server.Name }); i >= 0 {
+		i := slices.IndexFunc(s.Servers, func(known Server) bool { return known.Name == server.Name })
+		if i >= 0 {
 			s.Servers[i].Answered += server.Answered
 		} else if server.Name != "" {
 			s.Servers = append(s.Servers, Server{Name: server.Name, Answered: server.Answered})

@@ -37,6 +37,8 @@ const (
 	markHeight  = 10.0
 	dotSize     = 7.0
 	laneGap     = 14.0
+	baseline    = 12.0 // of a text, below the top of its line
+	minBoxWidth = 0.8
 	mostRouters = 4 // per machine
 )
 
@@ -51,18 +53,32 @@ type window struct {
 
 func (w *window) x(at time.Time) float64 {
 	share := float64(at.Sub(w.from)) / float64(w.to.Sub(w.from))
-	return min(max(share, 0), 1) * w.width
+	return clamp(share, 1) * w.width
+}
+
+// clamp limits a value to the range from 0 to limit. It returns 0 if limit is negative.
+func clamp(value, limit float64) float64 { return max(0, min(value, limit)) }
+
+// textWidth returns the approximate width of a number of letters.
+func textWidth(letters int) float64 { return letter * float64(letters) }
+
+// duration returns the time that a number of pixels stands for.
+func (w *window) duration(pixels float64) time.Duration {
+	share := pixels / w.width
+	return time.Duration(share * float64(w.to.Sub(w.from)))
 }
 
 func (w *window) shows(from, to time.Time) bool { return to.After(w.from) && from.Before(w.to) }
 
 func (w *window) box(class string, x, y, width, height float64, tip string) {
-	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: x, Y: y, W: max(width, 0.8), H: height, Text: tip})
+	width = max(width, minBoxWidth)
+	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: x, Y: y, W: width, H: height, Text: tip})
 }
 
 // text adds a text with its baseline at y. It moves a text that would not fit at x.
 func (w *window) text(class string, x, y float64, text string) {
-	x = max(0, min(x, w.width-letter*float64(utf8.RuneCountInString(text))))
+	length := textWidth(utf8.RuneCountInString(text))
+	x = clamp(x, w.width-length)
 	w.out.Shapes = append(w.out.Shapes, shape{Class: class, X: x, Y: y, Text: text, IsText: true})
 }
 
@@ -73,12 +89,13 @@ func (r Report) draw(d drawing, from, to time.Time, requests float64) drawing {
 	top := w.y
 	r.drawMoments(w)
 	if r.Clients != nil {
-		w.text("label", 0, w.y+12, "Requests from "+cmp.Or(r.Clients.Node, "the probe"))
+		w.text("label", 0, w.y+baseline, "Requests from "+cmp.Or(r.Clients.Node, "the probe"))
 		w.y += lineHeight + 4
 		w.requests(*r.Clients, requests)
 	}
 	for _, node := range r.machines() {
-		w.machine(node, slicesx.Filter(r.Timeline, func(m Moment) bool { return m.Node == node }))
+		timeline := slicesx.Filter(r.Timeline, func(m Moment) bool { return m.Node == node })
+		w.machine(node, timeline)
 	}
 	w.axis(top)
 	d.Height = int(w.y) + 4
@@ -91,15 +108,15 @@ func (r Report) drawMoments(w *window) {
 	moments := append(r.faultMoments(), Moment{At: r.Fault.Restored, Kind: Restored})
 	free := 0.0 // where the next text may begin
 	for _, m := range moments {
-		if m.At.IsZero() || !w.shows(m.At, m.At.Add(1)) {
+		if m.At.IsZero() || !w.shows(m.At, m.At.Add(time.Nanosecond)) {
 			continue
 		}
 		x := w.x(m.At)
 		text := cmp.Or(m.Subject, string(m.Kind))
 		w.box("moment", x, lineHeight, 1, 0, m.Text)
 		if x >= free {
-			w.text("moment-name", x-2, 12, text)
-			free = x + letter*float64(utf8.RuneCountInString(text)+2)
+			w.text("moment-name", x-2, baseline, text)
+			free = x + textWidth(utf8.RuneCountInString(text)+2)
 		}
 	}
 }
@@ -107,7 +124,7 @@ func (r Report) drawMoments(w *window) {
 // requests draws the numbers of good and failed requests in each time step.
 func (w *window) requests(c Clients, height float64) {
 	const column = 3 // minimum width
-	wanted := time.Duration(column / w.width * float64(w.to.Sub(w.from)))
+	wanted := w.duration(column)
 	var begin time.Time
 	unit := time.Duration(1)
 	for _, s := range c.Streams {
@@ -117,29 +134,37 @@ func (w *window) requests(c Clients, height float64) {
 		}
 	}
 	// Each column consists of whole steps.
-	step := unit * max(1, (wanted+unit-1)/unit)
+	units := (wanted + unit - 1) / unit // rounded up
+	step := unit * max(1, units)
 	begin = begin.Add(w.from.Sub(begin).Truncate(step) - step)
+
 	n := int(w.to.Sub(begin)/step) + 1
 	good := make([]int, n)
 	bad := make([]int, n)
 	for _, s := range c.Streams {
 		for i := range s.Picture.Good {
 			at := s.Picture.From.Add(time.Duration(i) * s.Picture.Step.Duration())
-			if k := int(at.Sub(begin) / step); !at.Before(begin) && k < n {
+			k := int(at.Sub(begin) / step)
+			if !at.Before(begin) && k < n {
 				good[k] += s.Picture.Good[i]
 				bad[k] += s.Picture.Bad[i]
 			}
 		}
 	}
+
 	w.box("lane", 0, w.y, w.width, height, "")
 	for _, b := range c.Blind {
 		if end := b.end(); w.shows(b.From, end) {
-			w.box("blind", w.x(b.From), w.y, w.x(end)-w.x(b.From), height, "Not measured for "+Duration(b.For)+": "+b.Why)
+			x := w.x(b.From)
+			tip := "Not measured for " + Duration(b.For) + ": " + b.Why
+			w.box("blind", x, w.y, w.x(end)-x, height, tip)
 		}
 	}
+
+	const wideColumn = 5 // wider columns get a gap and a tooltip
 	full := usual(good, bad)
 	gap := 0.0
-	if w.width/float64(n) > 5 {
+	if w.width/float64(n) > wideColumn {
 		gap = 1
 	}
 	for i := range n {
@@ -172,7 +197,10 @@ func (w *window) requests(c Clients, height float64) {
 // them.
 func (w *window) column(class string, x, y, width, height float64, tip string) {
 	last := &w.out.Shapes[len(w.out.Shapes)-1]
-	if last.Class == class && last.Y == y && last.H == height && last.X+last.W >= x-0.01 {
+	const tolerance = 0.01 // for rounding errors
+	equal := last.Class == class && last.Y == y && last.H == height
+	adjacent := last.X+last.W >= x-tolerance
+	if equal && adjacent {
 		last.W = x + width - last.X
 		return
 	}
@@ -192,7 +220,8 @@ func usual(good, bad []int) float64 {
 		return 1
 	}
 	slices.Sort(sums)
-	return float64(sums[len(sums)*9/10])
+	percentile90 := sums[len(sums)*9/10]
+	return float64(percentile90)
 }
 
 // outages draws the outages below the requests. It joins simultaneous outages of several services and shows the
@@ -202,24 +231,31 @@ func (w *window) outages(c Clients) {
 	slices.SortFunc(all, func(a, b Trouble) int { return a.From.Compare(b.From) })
 	var shown []Trouble
 	for _, t := range all {
-		switch last := len(shown) - 1; {
-		case !w.shows(t.From, t.end()):
-		case last >= 0 && t.From.Before(shown[last].end()):
-			shown[last].For = max(shown[last].For, api.Of(t.end().Sub(shown[last].From)))
-			shown[last].Outage = max(shown[last].Outage, t.Outage)
-		default:
-			shown = append(shown, t)
+		if !w.shows(t.From, t.end()) {
+			continue
 		}
+		overlaps := len(shown) > 0 && t.From.Before(shown[len(shown)-1].end())
+		if !overlaps {
+			shown = append(shown, t)
+			continue
+		}
+		last := &shown[len(shown)-1]
+		together := t.end().Sub(last.From)
+		last.For = max(last.For, api.Of(together))
+		last.Outage = max(last.Outage, t.Outage)
 	}
+
 	free := 0.0 // where the next text may begin
 	for _, t := range shown {
 		x := w.x(t.From)
 		text := Duration(t.Outage)
 		width := max(w.x(t.end())-x, 2)
 		w.box("outage", x, w.y+3, width, 3, "No answer for "+text)
-		if at := max(x+width/2-letter*float64(len(text))/2, 0); at >= free {
+		centre := x + width/2
+		at := max(centre-textWidth(len(text))/2, 0)
+		if at >= free {
 			w.text("outage-name", at, w.y+lineHeight+4, text)
-			free = at + letter*float64(len(text)+2)
+			free = at + textWidth(len(text)+2)
 		}
 	}
 	if len(shown) > 0 {
@@ -253,7 +289,7 @@ func (w *window) machine(node string, timeline []Moment) {
 	if len(routers) > 0 && routers[0] != "" {
 		name += ": " + strings.Join(routers, ", ")
 	}
-	w.text("label", 0, w.y+12, name)
+	w.text("label", 0, w.y+baseline, name)
 	w.y += lineHeight + 4
 	for _, router := range routers {
 		w.roles(router, timeline)
@@ -272,7 +308,8 @@ func (w *window) marks(timeline []Moment) {
 			continue
 		}
 		tip := offset(m.At.Sub(w.origin)) + " ms: " + m.Text
-		switch x := w.x(m.At); m.Kind {
+		x := w.x(m.At)
+		switch m.Kind {
 		case Advert:
 			w.box("advert", x, w.y+2, 1, 6, tip)
 			used = max(used, 1)
@@ -281,7 +318,8 @@ func (w *window) marks(timeline []Moment) {
 			for row < len(free)-1 && free[row] > x {
 				row++
 			}
-			w.box(string(m.Kind), x-dotSize/2, w.y+2+float64(row)*markHeight, dotSize, dotSize, tip)
+			y := w.y + 2 + float64(row)*markHeight
+			w.box(string(m.Kind), x-dotSize/2, y, dotSize, dotSize, tip)
 			if m.Kind != IPVS {
 				w.out.Shapes[len(w.out.Shapes)-1].Round = dotSize / 2
 			}
@@ -294,7 +332,8 @@ func (w *window) marks(timeline []Moment) {
 
 // roles draws the states of a virtual router on a director.
 func (w *window) roles(router string, timeline []Moment) {
-	role, since := "", w.from
+	role := ""
+	since := w.from
 	flush := func(until time.Time) {
 		if role == "" || !w.shows(since, until) {
 			return
@@ -306,8 +345,8 @@ func (w *window) roles(router string, timeline []Moment) {
 			class = role
 		}
 		w.box("role "+class, x, w.y, width, roleHeight, role)
-		if width > letter*float64(len(role)+2) {
-			w.text("role-name "+class, x+6, w.y+12, role)
+		if width > textWidth(len(role)+2) {
+			w.text("role-name "+class, x+6, w.y+baseline, role)
 		}
 	}
 	for _, m := range timeline {
@@ -332,11 +371,7 @@ func (w *window) axis(top float64) {
 		}
 	}
 	const apart = 75 // minimum distance between two labels
-	wanted := time.Duration(apart / w.width * float64(w.to.Sub(w.from)))
-	step := time.Millisecond
-	for i := 0; step < wanted; i++ {
-		step = step * []time.Duration{2, 5, 2}[i%3] / []time.Duration{1, 2, 1}[i%3]
-	}
+	step := roundStep(w.duration(apart))
 	w.box("axis", 0, w.y, w.width, 1, "")
 	first := w.from.Sub(w.origin).Truncate(step)
 	free := 0.0
@@ -348,13 +383,25 @@ func (w *window) axis(top float64) {
 		x := w.x(at)
 		w.box("axis", x, w.y, 1, 4, "")
 		text := tickText(d, step)
-		length := letter * float64(len(text))
-		if at := max(0, min(x-length/2, w.width-length)); at >= free {
-			w.text("tick", at, w.y+lineHeight+2, text)
-			free = at + length + letter
+		length := textWidth(len(text))
+		left := clamp(x-length/2, w.width-length)
+		if left >= free {
+			w.text("tick", left, w.y+lineHeight+2, text)
+			free = left + length + letter
 		}
 	}
 	w.y += lineHeight + 4
+}
+
+// roundStep returns the first of 1, 2, 5, 10, 20, 50... milliseconds that is at least as long as wanted.
+func roundStep(wanted time.Duration) time.Duration {
+	for decade := time.Millisecond; ; decade *= 10 {
+		for _, factor := range []time.Duration{1, 2, 5} {
+			if step := factor * decade; step >= wanted {
+				return step
+			}
+		}
+	}
 }
 
 func tickText(d, step time.Duration) string {
@@ -384,19 +431,20 @@ func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble boo
 	)
 	end := fault
 	within := func(at time.Time) bool {
-		d := at.Sub(fault)
-		if d <= 0 || d >= around || (!until.IsZero() && !at.Before(until)) {
-			return false
-		}
-		end = latest(end, at)
-		return true
+		delay := at.Sub(fault)
+		soonAfter := delay > 0 && delay < around
+		beforeNext := until.IsZero() || at.Before(until)
+		return soonAfter && beforeNext
 	}
 	for _, t := range troubles(r.streams()) {
-		trouble = within(t.end()) || trouble
+		if within(t.end()) {
+			trouble = true
+			end = latest(end, t.end())
+		}
 	}
 	for _, m := range r.Timeline {
-		if m.Kind != Advert {
-			within(m.At)
+		if m.Kind != Advert && within(m.At) {
+			end = latest(end, m.At)
 		}
 	}
 	length := max(end.Sub(fault), least)

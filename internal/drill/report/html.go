@@ -1,8 +1,6 @@
 package report
 
 import (
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
-
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -13,6 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 //go:embed page.html
@@ -20,7 +19,7 @@ var pageText string
 
 // pageTemplate is parsed on first use, because few of the processes that contain this package need it.
 var pageTemplate = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("page").Funcs(template.FuncMap{
+	funcs := template.FuncMap{
 		"duration": Duration,
 		"moment":   moment,
 		"clock":    clock,
@@ -29,7 +28,8 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 		"blind":    Blindness,
 		"agreed":   agreed,
 		"joined":   joined,
-	}).Parse(pageText))
+	}
+	return template.Must(template.New("page").Funcs(funcs).Parse(pageText))
 })
 
 // joined replaces the space between a number and its unit with a non-breaking one.
@@ -43,6 +43,12 @@ var sizes = []struct {
 
 // mostRows is the maximum number of rows in the timeline.
 const mostRows = 300
+
+// The heights of the lane for requests, in pixels.
+const (
+	closeUpHeight  = 96
+	overviewHeight = 48
+)
 
 // picture shows a part of the drill. It has one drawing for each width.
 type picture struct {
@@ -75,7 +81,8 @@ func (r Report) HTML(w io.Writer) error { return HTML(w, r) }
 
 // HTML writes reports as one self-contained web page.
 func HTML(w io.Writer, reports ...Report) error {
-	if err := pageTemplate().Execute(w, slicesx.Map(reports, Report.view)); err != nil {
+	views := slicesx.Map(reports, Report.view)
+	if err := pageTemplate().Execute(w, views); err != nil {
 		return fmt.Errorf("writing the report as HTML: %w", err)
 	}
 	return nil
@@ -83,7 +90,10 @@ func HTML(w io.Writer, reports ...Report) error {
 
 func (r Report) view() view {
 	rows := r.rows()
-	first := max(0, slices.IndexFunc(rows, func(row Row) bool { return !row.At.Before(r.origin()) }))
+	first := slices.IndexFunc(rows, func(row Row) bool { return !row.At.Before(r.origin()) })
+	if first < 0 {
+		first = 0
+	}
 	earliest := rows[:first]
 	rows = rows[first:]
 	more := max(0, len(rows)-mostRows)
@@ -105,11 +115,11 @@ func (r Report) view() view {
 // pictures returns a picture around each fault, followed by a picture of the whole drill.
 func (r Report) pictures() []picture {
 	var all []picture
-	add := func(heading, note string, from, to time.Time, high float64) {
+	add := func(heading, note string, from, to time.Time, height float64) {
 		p := picture{Heading: heading, Note: note}
 		for _, size := range sizes {
 			blank := drawing{Class: size.class, Width: size.width, About: heading + ": " + r.Reason}
-			p.Drawings = append(p.Drawings, r.draw(blank, from, to, high))
+			p.Drawings = append(p.Drawings, r.draw(blank, from, to, height))
 		}
 		all = append(all, p)
 	}
@@ -125,11 +135,14 @@ func (r Report) pictures() []picture {
 			heading = Capital(f.Subject)
 		}
 		if len(faults) == 1 || trouble {
-			add(heading, fmt.Sprintf("%s, in steps of %s", Duration(api.Of(to.Sub(from))), r.step()), from, to, 96)
+			length := api.Of(to.Sub(from))
+			note := fmt.Sprintf("%s, in steps of %s", Duration(length), r.step())
+			add(heading, note, from, to, closeUpHeight)
 		}
 	}
 	from, to := r.span()
-	add("The whole drill", Duration(api.Of(to.Sub(from))), from, to, 48)
+	length := api.Of(to.Sub(from))
+	add("The whole drill", Duration(length), from, to, overviewHeight)
 	return all
 }
 

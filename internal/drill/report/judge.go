@@ -103,8 +103,16 @@ const (
 func (r Report) spoilt() []Blind {
 	allMeasured := !slices.ContainsFunc(r.Clients.Streams, func(s Stream) bool { return s.Unmeasured > 0 })
 	return slices.DeleteFunc(slices.Clone(r.Clients.Blind), func(b Blind) bool {
-		harmless := allMeasured && b.Why == HeldUp && (b.For+r.Clients.Outage() <= r.Budget.MaxOutage || !r.changes(b))
-		return harmless || !b.end().After(r.Fault.At)
+		beforeFault := !b.end().After(r.Fault.At)
+		if beforeFault {
+			return true
+		}
+		onlyDelayed := allMeasured && b.Why == HeldUp
+		if !onlyDelayed {
+			return false
+		}
+		withinBudget := b.For+r.Clients.Outage() <= r.Budget.MaxOutage
+		return withinBudget || !r.changes(b)
 	})
 }
 
@@ -113,7 +121,10 @@ func (r Report) changes(b Blind) bool {
 	kinds := []Kind{Role, IPVS, Injected, Restored}
 	moments := slices.Concat(r.faultMoments(), r.Timeline, []Moment{{At: r.Fault.Restored, Kind: Restored}})
 	return slices.ContainsFunc(moments, func(m Moment) bool {
-		return slices.Contains(kinds, m.Kind) && b.From.Before(m.At.Add(aftermath)) && b.end().After(m.At.Add(-inexact))
+		from := m.At.Add(-inexact)
+		to := m.At.Add(aftermath)
+		overlaps := b.From.Before(to) && b.end().After(from)
+		return slices.Contains(kinds, m.Kind) && overlaps
 	})
 }
 
@@ -134,8 +145,10 @@ func sentences(reasons []string) string {
 
 // Capital returns a text with its first letter in upper case.
 func Capital(text string) string {
-	first := min(1, len(text))
-	return strings.ToUpper(text[:first]) + text[first:]
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
 }
 
 func count(n uint64, thing string) string {

@@ -14,12 +14,22 @@ import (
 // width is the maximum number of columns, unless a single word is longer.
 const width = 80
 
+// The columns at which texts begin after their labels.
+const (
+	summaryIndent  = 16
+	clientsIndent  = 20
+	timelineIndent = 26
+	earlierIndent  = 28
+	listIndent     = 4
+)
+
 // page formats a text in lines.
 type page struct{ strings.Builder }
 
 // add appends a paragraph. The label, if any, is written into the indentation of the first line.
 func (p *page) add(label string, indent int, text string) {
-	line, gap := label, ""
+	line := label
+	gap := ""
 	if indent > 0 {
 		line = fmt.Sprintf("%-*s ", indent-1, label)
 	}
@@ -39,7 +49,8 @@ func (p *page) add(label string, indent int, text string) {
 func words(text string) []string {
 	var all []string
 	for _, word := range strings.Fields(text) {
-		if n := len(all); n > 0 && (strings.HasPrefix(word, "ms") || strings.TrimRight(word, ".,;:") == "s") {
+		isUnit := strings.HasPrefix(word, "ms") || strings.TrimRight(word, ".,;:") == "s"
+		if n := len(all); n > 0 && isUnit {
 			all[n-1] += "\u00a0" + word
 			continue
 		}
@@ -57,7 +68,7 @@ func (r Report) Text() string {
 	if rows := r.rows(); len(rows) > 0 {
 		p.heading(fmt.Sprintf("Timeline, in milliseconds from %s at %s", r.Since(), clock(r.origin())))
 		for _, row := range rows {
-			p.add(fmt.Sprintf("  %10s  %-12s", row.Offset, row.Node), 26, row.Text)
+			p.add(fmt.Sprintf("  %10s  %-12s", row.Offset, row.Node), timelineIndent, row.Text)
 		}
 	}
 	if r.Clients != nil {
@@ -70,13 +81,14 @@ func (r Report) Text() string {
 	if len(r.Earlier) > 0 {
 		p.heading("Previous drills with this fault")
 		for _, e := range r.Earlier {
-			p.add("  "+moment(e.At), 28, fmt.Sprintf("%s, outage %s, %d lost", e.Result, Duration(e.Outage), e.Lost))
+			figures := fmt.Sprintf("%s, outage %s, %d lost", e.Result, Duration(e.Outage), e.Lost)
+			p.add("  "+moment(e.At), earlierIndent, figures)
 		}
 	}
 	if len(r.Untested) > 0 {
 		p.heading("Not tested")
 		for _, u := range r.Untested {
-			p.add("  -", 4, u)
+			p.add("  -", listIndent, u)
 		}
 	}
 	return p.String()
@@ -98,30 +110,31 @@ func (p *page) summary(r Report) {
 		if i == 0 {
 			p.WriteByte('\n')
 		}
-		p.add("  "+f.Name, 16, f.Value+" "+f.Note)
+		p.add("  "+f.Name, summaryIndent, f.Value+" "+f.Note)
 	}
 	if steps := r.Connections(); len(steps) > 1 {
 		p.heading("Open connections at each step")
 		for _, f := range steps {
-			p.add("  "+f.Name, 16, f.Value+" "+f.Note)
+			p.add("  "+f.Name, summaryIndent, f.Value+" "+f.Note)
 		}
 	}
 	p.heading("Drill " + r.ID)
-	p.add("  Fault", 16, r.Fault.Text)
-	p.add("  Announced", 16, r.Announced.Text)
-	p.add("  When", 16, moment(r.From)+", on "+r.Node)
-	p.add("  By", 16, r.By)
+	p.add("  Fault", summaryIndent, r.Fault.Text)
+	p.add("  Announced", summaryIndent, r.Announced.Text)
+	p.add("  When", summaryIndent, moment(r.From)+", on "+r.Node)
+	p.add("  By", summaryIndent, r.By)
 	if r.Why != "" {
-		p.add("  Why", 16, r.Why)
+		p.add("  Why", summaryIndent, r.Why)
 	}
 }
 
 func (p *page) states(when string, states []State) {
 	if len(states) == 0 {
-		p.add("  "+when, 16, "unknown")
+		p.add("  "+when, summaryIndent, "unknown")
 	}
 	for _, s := range agreed(states) {
-		p.add("  "+when, 16, s.Node+": "+strings.Join(append([]string{s.Verdict}, s.Problems...), " "))
+		texts := append([]string{s.Verdict}, s.Problems...)
+		p.add("  "+when, summaryIndent, s.Node+": "+strings.Join(texts, " "))
 	}
 }
 
@@ -156,14 +169,14 @@ func (p *page) clients(c Clients, origin time.Time) {
 		}
 		p.add("  "+name, 0, "")
 		for _, f := range s.Facts(origin) {
-			p.add("    "+f.Name, 20, f.Value+" "+f.Note)
+			p.add("    "+f.Name, clientsIndent, f.Value+" "+f.Note)
 		}
 	}
 	for _, b := range Blindness(c.Blind) {
-		p.add("  Not measured", 20, b.Text()+": "+b.Why)
+		p.add("  Not measured", clientsIndent, b.Text()+": "+b.Why)
 	}
 	for _, u := range c.Untested {
-		p.add("  Not probed", 20, u)
+		p.add("  Not probed", clientsIndent, u)
 	}
 }
 
@@ -214,11 +227,13 @@ func (s Stream) Facts(origin time.Time) []Fact {
 		}
 		return fmt.Sprintf("from %s to %s ms", offset(from.Sub(origin)), offset(to.Sub(origin)))
 	}
-	facts := []Fact{{
-		Name: "requests", Value: fmt.Sprint(s.Sent),
-		Note: fmt.Sprintf("over %s, %d per second, %s", strings.ToUpper(s.Protocol), s.Rate, during(s.From, s.To)),
-	}, {Name: "answered", Value: fmt.Sprint(s.Answered), Note: answeredBy(s.Servers)}}
-	for _, f := range []struct {
+	how := fmt.Sprintf("over %s, %d per second, %s", strings.ToUpper(s.Protocol), s.Rate, during(s.From, s.To))
+	facts := []Fact{
+		{Name: "requests", Value: fmt.Sprint(s.Sent), Note: how},
+		{Name: "answered", Value: fmt.Sprint(s.Answered), Note: answeredBy(s.Servers)},
+	}
+
+	failures := []struct {
 		name string
 		n    uint64
 	}{
@@ -227,7 +242,8 @@ func (s Stream) Facts(origin time.Time) []Fact {
 		{"reset", s.Reset},
 		{"wrong answer", s.Wrong},
 		{"not measured", s.Unmeasured},
-	} {
+	}
+	for _, f := range failures {
 		if f.n > 0 {
 			facts = append(facts, Fact{Name: f.name, Value: fmt.Sprint(f.n)})
 		}
@@ -284,9 +300,9 @@ func (r Report) rows() []Row {
 	repeats := make(map[Moment]int) // index of rows
 	for _, m := range r.Timeline {
 		at := offset(m.At.Sub(r.origin()))
-		same := m
-		same.At = time.Time{}
-		if i, again := repeats[same]; again {
+		timeless := m
+		timeless.At = time.Time{}
+		if i, again := repeats[timeless]; again {
 			rows[i].times++
 			rows[i].Text = fmt.Sprintf("%s, %d times until %s", strings.TrimSuffix(m.Text, "."), rows[i].times, at)
 			continue
@@ -294,7 +310,7 @@ func (r Report) rows() []Row {
 		if m.Kind != Advert && m.Kind != Announcement {
 			clear(repeats)
 		}
-		repeats[same] = len(rows)
+		repeats[timeless] = len(rows)
 		rows = append(rows, Row{Offset: at, Moment: m, times: 1})
 	}
 	return rows

@@ -40,6 +40,29 @@ type Router struct {
 // advertisement is the type of neighbour advertisements in ICMPv6.
 const advertisement = 136
 
+// Sizes and offsets in an ARP packet for IPv4 (RFC 826).
+const (
+	arpSize     = 28
+	arpSenderAt = 14
+	arpTargetAt = 24
+)
+
+// Sizes and offsets in a neighbour advertisement (RFC 4861, section 4.4).
+const (
+	advertisementSize     = 24
+	advertisementFlagsAt  = 4
+	advertisementTargetAt = 8
+)
+
+// The layout of a VRRP packet (RFC 9568, section 5.1).
+const (
+	vrrpHeaderSize = 8
+	vrrpTypeMask   = 0x0f // of the first byte
+	vrrpTypeAdvert = 1
+	vrrpVRIDAt     = 1
+	vrrpPriorityAt = 2
+)
+
 // ear converts packets to moments.
 type ear struct {
 	Segment
@@ -62,22 +85,26 @@ func newEar(s Segment) *ear {
 
 // hear processes a packet without its Ethernet header. mac is the address of the sender. The parameter ours is true if
 // this machine sent the packet.
-func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, b []byte) {
-	p, isIP := rawip.Parse(b)
-	switch m := p.Payload; {
-	case protocol == rawip.EtherARP && len(b) >= 28:
-		sender := netip.AddrFrom4([4]byte(b[14:18]))
-		target := netip.AddrFrom4([4]byte(b[24:28]))
+func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, packet []byte) {
+	p, isIP := rawip.Parse(packet)
+	payload := p.Payload
+	isAdvertisement := len(payload) >= advertisementSize && payload[0] == advertisement
+	switch {
+	case protocol == rawip.EtherARP && len(packet) >= arpSize:
+		sender := netip.AddrFrom4([4]byte(packet[arpSenderAt:]))
+		target := netip.AddrFrom4([4]byte(packet[arpTargetAt:]))
 		if sender == target {
 			e.announced(at, e.sender(mac, ours), sender, "ARP")
 		}
 	case !isIP:
-	case p.Protocol == vrrp.Protocol && len(m) >= 8:
-		e.advert(at, p.Source, mac, ours, m)
-	case p.Protocol == rawip.ICMPv6 && len(m) >= 24 && m[0] == advertisement:
+	case p.Protocol == vrrp.Protocol && len(payload) >= vrrpHeaderSize:
+		e.advert(at, p.Source, mac, ours, payload)
+	case p.Protocol == rawip.ICMPv6 && isAdvertisement:
 		const solicited = 1 << 30
-		if binary.BigEndian.Uint32(m[4:])&solicited == 0 {
-			e.announced(at, e.sender(mac, ours), netip.AddrFrom16([16]byte(m[8:24])), "neighbour discovery")
+		flags := binary.BigEndian.Uint32(payload[advertisementFlagsAt:])
+		if flags&solicited == 0 {
+			target := netip.AddrFrom16([16]byte(payload[advertisementTargetAt:]))
+			e.announced(at, e.sender(mac, ours), target, "neighbour discovery")
 		}
 	}
 }
@@ -104,10 +131,10 @@ func (e *ear) announced(at time.Time, node string, address netip.Addr, how strin
 }
 
 // advert processes a VRRP packet. It does not validate the packet, which is only used for the timeline.
-func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m []byte) {
-	router := Router{VRID: m[1], IPv6: source.Is6()}
+func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, packet []byte) {
+	router := Router{VRID: packet[vrrpVRIDAt], IPv6: source.Is6()}
 	name := e.Routers[router]
-	if name == "" || m[0]&15 != 1 {
+	if name == "" || packet[0]&vrrpTypeMask != vrrpTypeAdvert {
 		return
 	}
 	node := e.Node
@@ -115,7 +142,7 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 		node = cmp.Or(e.Nodes[source], e.Other, source.String())
 		e.macs[mac] = node
 	}
-	priority := m[2]
+	priority := packet[vrrpPriorityAt]
 	advert := report.Moment{
 		At:      at,
 		Node:    node,
@@ -127,6 +154,7 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 		advert.Text = fmt.Sprintf("Advert for %s: the master resigns.", name)
 	}
 	e.add(advert)
+
 	before := e.masters[router]
 	resigned := e.resigns[router]
 	e.resigns[router] = priority == 0
@@ -139,7 +167,8 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, m 
 		e.role(at, node, name, "master")
 	}
 	e.ousted[router] = before == e.Node && !resigned
-	if before != "" && (before != e.Node || e.ousted[router]) {
+	inJournal := before == e.Node && !e.ousted[router]
+	if before != "" && !inJournal {
 		e.role(at, before, name, "not master")
 	}
 }
@@ -190,7 +219,8 @@ func Segments(s api.Status) []Segment {
 			}
 			all[i].Addresses[prefix.Addr()] = true
 			if !a.Extra {
-				all[i].Routers[Router{VRID: r.VRID, IPv6: prefix.Addr().Is6()}] = r.Name
+				router := Router{VRID: r.VRID, IPv6: prefix.Addr().Is6()}
+				all[i].Routers[router] = r.Name
 			}
 		}
 	}

@@ -23,6 +23,9 @@ import (
 // wait is the longest wait for a packet, so that listen notices the end of its context.
 const wait = 50 * time.Millisecond
 
+// captureSize is how many bytes of a packet are captured.
+const captureSize = 256
+
 // ListenAll captures packets on several segments. The returned function stops the capture and returns the results,
 // which are incomplete if there is an error. That function may be called twice.
 func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err error) {
@@ -42,7 +45,8 @@ func ListenAll(segments []Segment) (stop func() ([]report.Moment, error), err er
 		}
 		listening.Go(func() (err error) {
 			heard[i], err = listen(ctx, fd, s)
-			return errors.Join(err, os.NewSyscallError("close", unix.Close(fd)))
+			closeErr := os.NewSyscallError("close", unix.Close(fd))
+			return errors.Join(err, closeErr)
 		})
 	}
 	return stop, nil
@@ -59,40 +63,48 @@ func open(name string) (int, error) {
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
-	all := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
-	if err := cmp.Or(
+	timeout := unix.NsecToTimeval(int64(wait))
+	address := unix.SockaddrLinklayer{Protocol: swapNetworkOrder(unix.ETH_P_ALL), Ifindex: ifi.Index}
+	err = cmp.Or( // the first error
 		rawip.Filter(fd, filter),
 		os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)),
-		os.NewSyscallError("setsockopt",
-			unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(wait))))),
-		os.NewSyscallError("bind", unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: ifi.Index})),
-	); err != nil {
+		os.NewSyscallError("setsockopt", unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout)),
+		os.NewSyscallError("bind", unix.Bind(fd, &address)),
+	)
+	if err != nil {
 		_ = unix.Close(fd)
 		return -1, err
 	}
 	return fd, nil
 }
 
+// swapNetworkOrder converts a number from the byte order of the host to that of the network, or back.
+func swapNetworkOrder(n uint16) uint16 {
+	var bytes [2]byte
+	binary.BigEndian.PutUint16(bytes[:], n)
+	return binary.NativeEndian.Uint16(bytes[:])
+}
+
 // filter accepts ARP, VRRP and ICMPv6.
 var filter = []bpf.Instruction{
 	bpf.LoadExtension{Num: bpf.ExtProto},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherARP, SkipTrue: 9},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv4, SkipFalse: 2},
-	bpf.LoadAbsolute{Off: 9, Size: 1},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 6, SkipFalse: 5},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv6, SkipFalse: 4},
-	bpf.LoadAbsolute{Off: 6, Size: 1},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 3},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ICMPv6, SkipFalse: 1},
-	bpf.Jump{Skip: 1},
-	bpf.RetConstant{Val: 0},
-	bpf.RetConstant{Val: 256},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherARP, SkipTrue: 9},              // to accept
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv4, SkipFalse: 2},            // to IPv6
+	bpf.LoadAbsolute{Off: 9, Size: 1},                                              // the IPv4 protocol
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 6, SkipFalse: 5}, // to accept, or drop
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.EtherIPv6, SkipFalse: 4},            // to drop
+	bpf.LoadAbsolute{Off: 6, Size: 1},                                              // the IPv6 next header
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 3},               // to accept
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ICMPv6, SkipFalse: 1},               // to drop
+	bpf.Jump{Skip: 1},                 // to accept
+	bpf.RetConstant{Val: 0},           // drop
+	bpf.RetConstant{Val: captureSize}, // accept
 }
 
 // listen captures the packets of a segment until ctx ends.
 func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
 	e := newEar(s)
-	packet := make([]byte, 256)
+	packet := make([]byte, captureSize)
 	control := make([]byte, 128)
 	for {
 		flags := 0
@@ -109,9 +121,11 @@ func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
 			return e.moments, fmt.Errorf("listening on %s: %w", s.Interface, os.NewSyscallError("recvmsg", err))
 		}
 		sender := from.(*unix.SockaddrLinklayer)
-		protocol := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, sender.Protocol))
+		protocol := swapNetworkOrder(sender.Protocol)
 		outgoing := sender.Pkttype == unix.PACKET_OUTGOING
-		e.hear(arrival(control[:controlLength]), protocol, [6]byte(sender.Addr[:6]), outgoing, packet[:n])
+		at := arrival(control[:controlLength])
+		mac := [6]byte(sender.Addr[:6])
+		e.hear(at, protocol, mac, outgoing, packet[:n])
 	}
 }
 
@@ -121,7 +135,8 @@ func arrival(control []byte) time.Time {
 	for _, m := range messages {
 		var ts unix.Timespec
 		_, err := binary.Decode(m.Data, binary.NativeEndian, &ts)
-		if err == nil && m.Header.Level == unix.SOL_SOCKET && m.Header.Type == unix.SCM_TIMESTAMPNS {
+		isTimestamp := m.Header.Level == unix.SOL_SOCKET && m.Header.Type == unix.SCM_TIMESTAMPNS
+		if err == nil && isTimestamp {
 			return time.Unix(ts.Unix())
 		}
 	}
