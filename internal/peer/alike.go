@@ -59,18 +59,33 @@ func groupAlike(routers []Router) []Alike {
 		if at < 0 {
 			at = len(all)
 			all = append(all, alikeOf(*r))
-			all[at].Of = make([]byte, (len(sorted)+7)/8)
+			all[at].Of = newBitmap(len(sorted))
 		}
-		all[at].Of[i/8] |= 1 << (i % 8)
+		setBit(all[at].Of, i)
 	}
 	// Small groups would need more room than their Routers.
+	minMembers := len(sorted) / 16
 	return slices.DeleteFunc(all, func(a Alike) bool {
 		members := 0
 		for _, b := range a.Of {
 			members += bits.OnesCount8(b)
 		}
-		return members < len(sorted)/16
+		return members < minMembers
 	})
+}
+
+// newBitmap returns a bitmap with room for n bits.
+func newBitmap(n int) []byte { return make([]byte, (n+7)/8) }
+
+func setBit(bitmap []byte, i int) { bitmap[i/8] |= 1 << (i % 8) }
+
+// hasBit reports whether a bit is set. Bits beyond the end of the bitmap are not.
+func hasBit(bitmap []byte, i int) bool {
+	if i/8 >= len(bitmap) {
+		return false
+	}
+	mask := byte(1) << (i % 8)
+	return bitmap[i/8]&mask != 0
 }
 
 // States returns the state of the sender's virtual routers by name. The argument lists all router names in the
@@ -81,7 +96,7 @@ func (m *Message) States(names []string) map[string]Router {
 	slices.Sort(names)
 	for _, a := range m.Alike {
 		for i, name := range names {
-			if i/8 < len(a.Of) && a.Of[i/8]>>(i%8)&1 == 1 {
+			if hasBit(a.Of, i) {
 				states[name] = a.router(name)
 			}
 		}

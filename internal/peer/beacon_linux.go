@@ -19,9 +19,14 @@ import (
 func (d detour) send() error {
 	farAway := net.IPv4(1, 0, 0, 0) // only to look up the route
 	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: d.ifname})
-	if err != nil || len(routes) == 0 || routes[0].Gw.To4() == nil || cutOff(routes[0]) {
+	if err != nil || len(routes) == 0 {
 		return err
 	}
+	gateway := routes[0].Gw.To4()
+	if gateway == nil || cutOff(routes[0]) {
+		return nil
+	}
+
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
 	if err != nil {
 		return err
@@ -30,8 +35,14 @@ func (d detour) send() error {
 	if err := unix.BindToDevice(fd, d.ifname); err != nil {
 		return err
 	}
+
+	const (
+		udpHeaderSize = 8
+		noChecksum    = 0
+	)
 	payload := d.Encode()
-	udp, _ := binary.Append(nil, binary.BigEndian, []uint16{Port, Port, uint16(8 + len(payload)), 0})
+	length := uint16(udpHeaderSize + len(payload))
+	udp, _ := binary.Append(nil, binary.BigEndian, []uint16{Port, Port, length, noChecksum})
 	// The kernel fills in the source, and uses the address given to Sendto as the next hop, whatever the packet's
 	// destination is.
 	packet := rawip.Packet{
@@ -41,18 +52,30 @@ func (d detour) send() error {
 		TTL:         beaconTTL + 1,
 		Payload:     append(udp, payload...),
 	}
-	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(routes[0].Gw.To4())})
+	return unix.Sendto(fd, packet.Encode(), 0, &unix.SockaddrInet4{Addr: [4]byte(gateway)})
 }
+
+// The offsets of fields in struct ndmsg, in rtnetlink(7).
+const (
+	ndmFamilyAt  = 0
+	ndmIfindexAt = 4
+	ndmStateAt   = 8
+)
 
 // cutOff reports whether the link of a route has no carrier, or its gateway has stopped answering. Beacons would make
 // the kernel try to resolve that gateway's address continuously. When the link returns, the answers to clients would
 // then wait for the kernel's next ARP request, up to a second.
 func cutOff(r netlink.Route) bool {
-	if link, err := netlink.LinkByIndex(r.LinkIndex); err == nil && link.Attrs().RawFlags&unix.IFF_RUNNING == 0 {
+	link, err := netlink.LinkByIndex(r.LinkIndex)
+	noCarrier := err == nil && link.Attrs().RawFlags&unix.IFF_RUNNING == 0
+	if noCarrier {
 		return true
 	}
-	request := []byte{0: unix.AF_INET, unix.SizeofNdMsg - 1: 0}
-	request = append(request, nl.NewRtAttr(unix.NDA_IFINDEX, nl.Uint32Attr(uint32(r.LinkIndex))).Serialize()...)
+	request := make([]byte, unix.SizeofNdMsg)
+	request[ndmFamilyAt] = unix.AF_INET
+	index := nl.Uint32Attr(uint32(r.LinkIndex))
+	onlyThisLink := nl.NewRtAttr(unix.NDA_IFINDEX, index)
+	request = append(request, onlyThisLink.Serialize()...)
 	failed, _ := nldump.List(context.Background(), unix.RTM_GETNEIGH, request, func(body []byte) (struct{}, bool) {
 		return struct{}{}, failedGateway(body, r)
 	})
@@ -64,8 +87,8 @@ func failedGateway(body []byte, r netlink.Route) bool {
 	if len(body) < unix.SizeofNdMsg {
 		return false
 	}
-	index := int(nldump.Uint32(body[4:]))
-	state := binary.NativeEndian.Uint16(body[8:])
+	index := int(nldump.Uint32(body[ndmIfindexAt:]))
+	state := binary.NativeEndian.Uint16(body[ndmStateAt:])
 	address := nldump.Attribute(body[unix.SizeofNdMsg:], unix.NDA_DST)
 	return index == r.LinkIndex && state == unix.NUD_FAILED && r.Gw.Equal(address)
 }

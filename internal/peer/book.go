@@ -95,7 +95,10 @@ func (b *Book) Hear(now time.Time, d Datagram) bool {
 		b.peers[p.Run] = e
 	}
 	e.links[d.Interface] = now
-	return !d.Watched && e.add(now, d, p)
+	if d.Watched {
+		return false
+	}
+	return e.add(now, d, p)
 }
 
 // decode reads a datagram, unless it repeats the last one.
@@ -124,13 +127,16 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	if p.Seq == e.peer.Seq {
 		e.peer.Last = now
 	}
-	if now.Sub(e.began) > Silence {
-		e.seq, e.pages = 0, nil // the other pages were lost
+
+	if now.Sub(e.began) > Silence { // the other pages were lost
+		e.seq = 0
+		e.pages = nil
 	}
 	// If the last complete message is no longer repeated, it might have been forged. Its sequence number is then
 	// ignored.
 	known := !e.peer.At.IsZero() && !e.peer.Silent(now)
-	if (known && p.Seq <= e.peer.Seq) || p.Seq < e.seq {
+	notNewer := known && p.Seq <= e.peer.Seq
+	if notNewer || p.Seq < e.seq {
 		return false // late, or a copy
 	}
 	if p.Seq != e.seq || len(e.pages) != p.Pages {
@@ -145,7 +151,9 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	if slices.Contains(e.pages, nil) {
 		return false
 	}
-	if d.Interface != e.peer.Interface && now.Sub(e.onLink) <= Silence {
+
+	previousLinkWorks := now.Sub(e.onLink) <= Silence
+	if d.Interface != e.peer.Interface && previousLinkWorks {
 		// If two directors share several links, the first copy of a message can arrive on any of them.
 		// Keep the previous link.
 		d.From = e.peer.From
@@ -160,8 +168,12 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 
 // lost returns the value of Peer.Lost. After a silence on all links, each of them gets some time to work again.
 func (e *entry) lost(now time.Time) (all []string) {
+	justResumed := e.heard.Sub(e.resumed) <= lostAfter
+	if justResumed || e.peer.Silent(now) {
+		return nil
+	}
 	for name, at := range e.links {
-		if e.heard.Sub(at) > lostAfter && e.heard.Sub(e.resumed) > lostAfter && !e.peer.Silent(now) {
+		if e.heard.Sub(at) > lostAfter {
 			all = append(all, name)
 		}
 	}
@@ -174,23 +186,27 @@ func (e *entry) lost(now time.Time) (all []string) {
 // removed.
 func (b *Book) makeRoom(now time.Time, e *entry) bool {
 	var oldest, namesake string // runs
+	olderThan := func(other *entry, run string) bool {
+		return run == "" || other.heard.Before(b.peers[run].heard)
+	}
 	runs := 0
 	for run, other := range b.peers {
 		if other.node == e.node {
 			runs++
-			if namesake == "" || other.heard.Before(b.peers[namesake].heard) {
+			if olderThan(other, namesake) {
 				namesake = run
 			}
 		}
-		removable := !other.expected && (e.expected || now.Sub(other.heard) > Silence)
-		if removable && (oldest == "" || other.heard.Before(b.peers[oldest].heard)) {
+		silent := now.Sub(other.heard) > Silence
+		removable := !other.expected && (e.expected || silent)
+		if removable && olderThan(other, oldest) {
 			oldest = run
 		}
 	}
 	switch {
 	case runs >= maxRuns:
 		delete(b.peers, namesake)
-	case len(b.peers) < maxPeers:
+	case len(b.peers) < maxPeers: // there is room
 	case oldest == "":
 		return false
 	default:
@@ -240,7 +256,8 @@ func (b *Book) forget(now time.Time) {
 		silent := now.Sub(e.heard)
 		useless := e.peer.At.IsZero() || e.peer.At.Before(newest[e.peer.Node])
 		expected := b.Expects != nil && b.Expects(e.node, e.peer.From)
-		if (silent > forgetAfter && !expected) || (useless && silent > Silence) {
+		longGone := silent > forgetAfter && !expected
+		if longGone || (useless && silent > Silence) {
 			delete(b.peers, run)
 		}
 	}

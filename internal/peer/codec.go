@@ -45,8 +45,11 @@ type page struct {
 // Encode returns the datagrams of a message.
 func Encode(m Message) ([][]byte, error) {
 	m = printable(m)
-	unserved := m.Unserved[:min(len(m.Unserved), maxUnserved)]
-	m.Unserved = unserved[:min(len(unserved), pageUnserved)]
+	unserved := atMost(m.Unserved, maxUnserved)
+	unchecked := atMost(m.Unchecked, maxUnserved)
+	m.Unserved = atMost(unserved, pageUnserved)
+	moreUnserved := unserved[len(m.Unserved):]
+
 	p := &packer{head: m}
 	p.head.Unchecked = nil
 	p.head.Routers = nil
@@ -57,17 +60,19 @@ func Encode(m Message) ([][]byte, error) {
 	p.head.Addresses = nil
 	p.head.Lingers = nil
 	p.room = pageSize - slack - size(page{Version: Version, Message: p.head})
+
 	p.begin()
 	put(p, groupAlike(m.Routers), func(page *Message) *[]Alike { return &page.Alike })
-	put(p, unserved[len(m.Unserved):], func(page *Message) *[]string { return &page.MoreUnserved })
+	put(p, moreUnserved, func(page *Message) *[]string { return &page.MoreUnserved })
 	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
-	put(p, m.Unchecked[:min(len(m.Unchecked), maxUnserved)], func(page *Message) *[]string { return &page.Unchecked })
+	put(p, unchecked, func(page *Message) *[]string { return &page.Unchecked })
 	put(p, m.Heard, func(page *Message) *[]Heard { return &page.Heard })
 	put(p, m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
 	put(p, m.Orders, func(page *Message) *[]Order { return &page.Orders })
 	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
 	put(p, m.Events, func(page *Message) *[]Event { return &page.Events })
 	put(p, m.Addresses, func(page *Message) *[]netip.Addr { return &page.Addresses })
+
 	datagrams := make([][]byte, len(p.pages))
 	for i, m := range p.pages {
 		m.Partial = m.Partial || p.full
@@ -79,6 +84,9 @@ func Encode(m Message) ([][]byte, error) {
 	}
 	return datagrams, nil
 }
+
+// atMost returns the first n entries of a list, or all if there are fewer.
+func atMost[T any](list []T, n int) []T { return list[:min(len(list), n)] }
 
 // packer fills pages with entries.
 type packer struct {
@@ -117,11 +125,15 @@ func size(v any) int {
 // put adds entries to the last page, and to new pages if it is full.
 func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	for _, entry := range entries {
-		need := size(entry) + 1
-		if p.full = p.full || (need > p.left && (len(p.pages) == maxPages || need > p.room)); p.full {
+		if p.full {
 			return
 		}
+		need := size(entry) + len(",")
 		if need > p.left {
+			if len(p.pages) == maxPages || need > p.room {
+				p.full = true
+				return
+			}
 			p.begin()
 		}
 		p.left -= need
@@ -136,10 +148,14 @@ func decode(data []byte) (page, error) {
 	if err := json.Unmarshal(data, &p); err != nil {
 		return page{}, fmt.Errorf("reading a peer's message: %w", err)
 	}
+	validCount := p.Pages >= 1 && p.Pages <= maxPages
+	validPage := p.Page >= 0 && p.Page < p.Pages
+	validWants := p.Wants >= 0 && p.Wants <= MaxWants
+	validTells := p.Tells >= 0 && p.Tells <= MaxWants
 	switch {
 	case p.Version != Version:
 		return page{}, fmt.Errorf("reading a peer's message: version %d, want %d", p.Version, Version)
-	case p.Pages < 1 || p.Pages > maxPages || p.Page < 0 || p.Page >= p.Pages:
+	case !validCount || !validPage:
 		return page{}, fmt.Errorf("reading a peer's message: page %d of %d", p.Page, p.Pages)
 	case len(p.Serves) > MaxServes:
 		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed",
@@ -151,19 +167,21 @@ func decode(data []byte) (page, error) {
 		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed", len(p.Keys), MaxKeys)
 	case p.Connections != nil && (p.Connections.Ago < 0 || p.Connections.Ago > maxAgo):
 		return page{}, fmt.Errorf("reading a peer's message: connections counted %d ms ago", p.Connections.Ago)
-	case p.Wants < 0 || p.Wants > MaxWants || p.Tells < 0 || p.Tells > MaxWants || len(p.Events) > MaxEvents:
+	case !validWants || !validTells || len(p.Events) > MaxEvents:
 		return page{}, fmt.Errorf("reading a peer's message: invalid time of events: %d ms, requested %d ms",
 			p.Tells, p.Wants)
 	case p.Node == "" || p.Run == "":
 		return page{}, errors.New("reading a peer's message: the sender is missing")
 	}
+
 	p.limitDurations()
 	p.Message = printable(p.Message)
 	for i, r := range p.Routers {
 		p.Routers[i] = translate(r)
 	}
 	for i, a := range p.Alike {
-		p.Alike[i] = alikeOf(translate(a.router("")))
+		member := translate(a.router(""))
+		p.Alike[i] = alikeOf(member)
 		p.Alike[i].Of = a.Of
 	}
 	return p, nil

@@ -8,7 +8,10 @@ const maxDuration = 50 * 365 * 24 * time.Hour
 // limitDurations makes all durations of a received message lie between zero and maxDuration. Other values come from a
 // sender whose clock was set. They are no reason to ignore that sender.
 func (m *Message) limitDurations() {
-	limit := func(value *int64, unit time.Duration) { *value = min(max(*value, 0), int64(maxDuration/unit)) }
+	limit := func(value *int64, unit time.Duration) {
+		longest := int64(maxDuration / unit)
+		*value = min(max(*value, 0), longest)
+	}
 	for i := range m.Routers {
 		r := &m.Routers[i]
 		if r.For < 0 {

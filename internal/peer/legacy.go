@@ -30,9 +30,9 @@ var oldWords = map[hindrance.Kind]string{
 }
 
 // oldEndings has the words that follow the name of one server, and the names of several.
-var oldEndings = map[hindrance.Kind][2]string{
-	hindrance.ServerDown:    {" is down", " are down"},
-	hindrance.ServerNeverUp: {" was never up", " were never up"},
+var oldEndings = map[hindrance.Kind]struct{ one, several string }{
+	hindrance.ServerDown:    {one: " is down", several: " are down"},
+	hindrance.ServerNeverUp: {one: " was never up", several: " were never up"},
 }
 
 var (
@@ -67,11 +67,12 @@ func oldText(h hindrance.Hindrance) string {
 		return words
 	}
 	names := h.Subjects.All()
-	switch endings, servers := oldEndings[h.Kind]; {
+	endings, servers := oldEndings[h.Kind]
+	switch {
 	case servers && len(names) == 1:
-		return names[0] + endings[0]
+		return names[0] + endings.one
 	case servers:
-		return strings.Join(names, " and ") + endings[1]
+		return strings.Join(names, " and ") + endings.several
 	case h.Kind == hindrance.Starting && len(names) == 0:
 		return oldWaiting
 	case h.Kind == hindrance.Starting:
@@ -142,10 +143,10 @@ func oldLack(text string) hindrance.Hindrance {
 		return hindrance.Of(hindrance.Host, firstGroup(host))
 	}
 	for kind, endings := range oldEndings {
-		if name, one := strings.CutSuffix(text, endings[0]); one {
+		if name, one := strings.CutSuffix(text, endings.one); one {
 			return hindrance.Of(kind, name)
 		}
-		if names, several := strings.CutSuffix(text, endings[1]); several {
+		if names, several := strings.CutSuffix(text, endings.several); several {
 			return hindrance.Of(kind, strings.Split(names, " and ")...)
 		}
 	}

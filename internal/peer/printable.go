@@ -39,7 +39,9 @@ func makePrintable(v reflect.Value) {
 		}
 	case reflect.Slice:
 		if v.Len() > 0 {
-			v.Set(reflect.AppendSlice(reflect.Zero(v.Type()), v))
+			empty := reflect.Zero(v.Type())
+			copied := reflect.AppendSlice(empty, v)
+			v.Set(copied)
 		}
 		for i := range v.Len() {
 			makePrintable(v.Index(i))

@@ -26,15 +26,21 @@ const (
 	signatureStart = `{"signature":"`
 	signatureEnd   = `",`
 	macSize        = 16
+	numberSize     = 8
+	tagSize        = 4
+	// minSignatureSize is the size of a signature without the tags of other runs, before base64.
+	minSignatureSize = macSize + numberSize + tagSize
 	// maxSigners is how many runs are remembered. The runs with the highest numbers stay. They are the live runs,
 	// because each director continues from the highest number that it has heard.
-	maxSigners = 32
+	maxSigners       = 32
+	maxSignatureSize = minSignatureSize + tagSize*maxSigners
+	maxBase64Size    = (maxSignatureSize + 2) / 3 * 4 // four letters for three octets, rounded up
 	// maxSignature is how many bytes a signature adds to a datagram.
-	maxSignature = len(signatureStart+signatureEnd) + (macSize+8+4+4*maxSigners+2)/3*4
+	maxSignature = len(signatureStart+signatureEnd) + maxBase64Size
 )
 
 // tag identifies a run of a director.
-type tag [4]byte
+type tag [tagSize]byte
 
 // Proof is what the signature of a datagram shows.
 type Proof uint8
@@ -69,15 +75,18 @@ func NewSigner(run string) *Signer {
 // Sign returns signed copies of datagrams that are sent together.
 func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][]byte) {
 	s.number++
-	head := append(binary.BigEndian.AppendUint64(nil, s.number), s.self[:]...)
+	head := binary.BigEndian.AppendUint64(nil, s.number)
+	head = append(head, s.self[:]...)
 	for run, last := range s.heard {
 		if now.Sub(last.at) <= Silence {
 			head = append(head, run[:]...)
 		}
 	}
 	for _, d := range datagrams {
-		signature := base64.StdEncoding.AppendEncode([]byte(signatureStart), append(mac(key, head, d), head...))
-		signed = append(signed, slices.Concat(signature, []byte(signatureEnd), d[1:]))
+		signature := append(mac(key, head, d), head...)
+		opening := base64.StdEncoding.AppendEncode([]byte(signatureStart), signature)
+		fields := d[1:] // without the opening brace
+		signed = append(signed, slices.Concat(opening, []byte(signatureEnd), fields))
 	}
 	return signed
 }
@@ -86,22 +95,30 @@ func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][
 // sender and this director must hear each other again before their datagrams count as Live in both directions.
 func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned []byte, proof Proof, answer bool) {
 	signature, unsigned := cutSignature(datagram)
-	if len(signature) < macSize+8+len(tag{}) {
+	if len(signature) < minSignatureSize {
 		return unsigned, Unproven, false
 	}
 	sum := signature[:macSize]
 	head := signature[macSize:]
-	if !slices.ContainsFunc(keys, func(key []byte) bool { return hmac.Equal(sum, mac(key, head, unsigned)) }) {
+	signedWith := func(key []byte) bool { return hmac.Equal(sum, mac(key, head, unsigned)) }
+	if !slices.ContainsFunc(keys, signedWith) {
 		return unsigned, Unproven, false
 	}
+
 	number := binary.BigEndian.Uint64(head)
-	tags := slices.Collect(slices.Chunk(head[8:], len(tag{})))
+	tags := slices.Collect(slices.Chunk(head[numberSize:], tagSize))
 	run := tag(tags[0])
 	last := s.heard[run]
-	if run == s.self || !s.record(now, run, number) {
+	if run == s.self {
 		return unsigned, Replayed, false
 	}
-	if !slices.ContainsFunc(tags[1:], func(t []byte) bool { return bytes.Equal(t, s.self[:]) }) {
+	current := s.record(now, run, number)
+	if !current {
+		return unsigned, Replayed, false
+	}
+
+	heardUs := slices.ContainsFunc(tags[1:], func(t []byte) bool { return bytes.Equal(t, s.self[:]) })
+	if !heardUs {
 		return unsigned, Unproven, number > last.number
 	}
 	return unsigned, Live, now.Sub(last.at) > Silence
@@ -117,7 +134,8 @@ func (s *Signer) record(now time.Time, run tag, number uint64) bool {
 	s.number = max(s.number, number)
 	if len(s.heard) > maxSigners {
 		byNumber := func(a, b tag) int { return cmp.Compare(s.heard[a].number, s.heard[b].number) }
-		lowest := slices.MinFunc(slices.Collect(maps.Keys(s.heard)), byNumber)
+		runs := slices.Collect(maps.Keys(s.heard))
+		lowest := slices.MinFunc(runs, byNumber)
 		delete(s.heard, lowest)
 		return lowest != run
 	}
@@ -137,7 +155,8 @@ func cutSignature(datagram []byte) (signature, unsigned []byte) {
 
 func mac(key, head, datagram []byte) []byte {
 	h := hmac.New(sha256.New, key)
-	h.Write(binary.BigEndian.AppendUint16(nil, uint16(len(head))))
+	length := binary.BigEndian.AppendUint16(nil, uint16(len(head)))
+	h.Write(length)
 	h.Write(head)
 	h.Write(datagram)
 	return h.Sum(nil)[:macSize]

@@ -23,6 +23,9 @@ var (
 	group6 = netip.MustParseAddr("ff02::12")
 )
 
+// messageTTL is the TTL with which messages are sent. It is the highest one, so no forwarded packet has it.
+const messageTTL = 255
+
 // socket is the UDP socket of one interface and address family. Messages use the same interface as adverts,
 // even if it belongs to a VRF.
 type socket struct {
@@ -48,12 +51,21 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 		// the kernel miscounts them when IPv6 is restarted on the interface. Closing one socket would then stop the
 		// other from receiving.
 		s.v6 = ipv6.NewPacketConn(conn)
-		err = errors.Join(s.v6.SetMulticastHopLimit(255), s.v6.SetHopLimit(255), s.v6.SetMulticastLoopback(false),
-			s.v6.SetControlMessage(ipv6.FlagHopLimit, true))
+		err = errors.Join(
+			s.v6.SetMulticastHopLimit(messageTTL),
+			s.v6.SetHopLimit(messageTTL),
+			s.v6.SetMulticastLoopback(false),
+			s.v6.SetControlMessage(ipv6.FlagHopLimit, true),
+		)
 	} else {
 		s.v4 = ipv4.NewPacketConn(conn)
-		err = errors.Join(s.v4.SetMulticastTTL(255), s.v4.SetTTL(255), s.v4.SetMulticastLoopback(false),
-			s.v4.SetControlMessage(ipv4.FlagTTL, true), s.v4.JoinGroup(&ifi, &net.UDPAddr{IP: group4.AsSlice()}))
+		err = errors.Join(
+			s.v4.SetMulticastTTL(messageTTL),
+			s.v4.SetTTL(messageTTL),
+			s.v4.SetMulticastLoopback(false),
+			s.v4.SetControlMessage(ipv4.FlagTTL, true),
+			s.v4.JoinGroup(&ifi, &net.UDPAddr{IP: group4.AsSlice()}),
+		)
 	}
 	if err != nil {
 		err = fmt.Errorf("preparing the socket for messages between nodes on %s: %w", ifi.Name, err)
@@ -66,7 +78,7 @@ func open(ctx context.Context, ifi net.Interface, isIPv6 bool) (*socket, error) 
 func (s *socket) send(p Path, datagrams [][]byte) error {
 	switch {
 	case p.Watched:
-		return s.sendWatched(p, datagrams[:min(1, len(datagrams))])
+		return s.sendWatched(p, atMost(datagrams, 1))
 	case len(p.Peers) > 0:
 		return s.sendToPeers(p, datagrams)
 	case p.IPv6:
@@ -143,17 +155,17 @@ func (s *socket) writeAll(datagrams [][]byte, source netip.Addr, index int, host
 // read receives one datagram. Without a control message, ttl is 0.
 func (s *socket) read(buffer []byte) (n, ttl int, from netip.Addr, err error) {
 	if s.v6 != nil {
-		n, c, a, err := s.v6.ReadFrom(buffer)
-		if c != nil {
-			ttl = c.HopLimit
+		n, control, sender, err := s.v6.ReadFrom(buffer)
+		if control != nil {
+			ttl = control.HopLimit
 		}
-		return n, ttl, addrOf(a), err
+		return n, ttl, addrOf(sender), err
 	}
-	n, c, a, err := s.v4.ReadFrom(buffer)
-	if c != nil {
-		ttl = c.TTL
+	n, control, sender, err := s.v4.ReadFrom(buffer)
+	if control != nil {
+		ttl = control.TTL
 	}
-	return n, ttl, addrOf(a), err
+	return n, ttl, addrOf(sender), err
 }
 
 // link identifies an interface and an address family.

@@ -9,8 +9,9 @@ import (
 // bindTo binds a socket to an interface.
 func bindTo(c syscall.RawConn, ifname string) error {
 	var err error
-	if e := c.Control(func(fd uintptr) { err = unix.BindToDevice(int(fd), ifname) }); e != nil {
-		return e
+	bind := func(fd uintptr) { err = unix.BindToDevice(int(fd), ifname) }
+	if controlErr := c.Control(bind); controlErr != nil {
+		return controlErr
 	}
 	return err
 }
@@ -18,13 +19,17 @@ func bindTo(c syscall.RawConn, ifname string) error {
 // current reports whether the name of the socket's interface still belongs to that interface. It is called for each
 // message, so it does not list all interfaces: with vmac there is one for each virtual router.
 func (s *socket) current() (same bool) {
-	request, invalid := unix.NewIfreq(s.ifi.Name)
-	raw, closed := s.conn.(syscall.Conn).SyscallConn()
-	if invalid != nil || closed != nil {
+	request, err := unix.NewIfreq(s.ifi.Name)
+	if err != nil {
+		return false
+	}
+	raw, err := s.conn.(syscall.Conn).SyscallConn()
+	if err != nil {
 		return false
 	}
 	_ = raw.Control(func(fd uintptr) {
-		same = unix.IoctlIfreq(int(fd), unix.SIOCGIFINDEX, request) == nil && int(request.Uint32()) == s.ifi.Index
+		err := unix.IoctlIfreq(int(fd), unix.SIOCGIFINDEX, request)
+		same = err == nil && int(request.Uint32()) == s.ifi.Index
 	})
 	return same
 }

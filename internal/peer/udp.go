@@ -61,7 +61,8 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 		case <-u.wake:
 		}
 		previous := out
-		if out = u.last.Load(); out == previous {
+		out = u.last.Load()
+		if out == previous {
 			continue
 		}
 		r.closeStale(out.paths)
@@ -90,7 +91,9 @@ func (u *UDP) receive(s *socket, sink func(Datagram)) {
 			return
 		}
 		d := Datagram{From: from, Interface: s.ifi.Name, Payload: buffer[:n]}
-		if paths := u.last.Load().paths; err == nil && n < len(buffer) && accepts(paths, d, ttl) {
+		paths := u.last.Load().paths
+		whole := err == nil && n < len(buffer)
+		if whole && accepts(paths, d, ttl) {
 			d.Watched = slices.ContainsFunc(paths, func(p Path) bool { return p.Watched && p.Interface == d.Interface })
 			d.Payload = slices.Clone(d.Payload)
 			sink(d)
@@ -131,7 +134,7 @@ type Path struct {
 
 // Equal reports whether two paths are the same.
 func (p Path) Equal(q Path) bool {
-	return p.Interface == q.Interface && p.IPv6 == q.IPv6 && p.Watched == q.Watched && slices.Equal(p.Peers, q.Peers)
+	return p.link() == q.link() && p.Watched == q.Watched && slices.Equal(p.Peers, q.Peers)
 }
 
 // Link carries datagrams between directors.
@@ -158,6 +161,6 @@ func accepts(paths []Path, d Datagram, ttl int) bool {
 		if len(p.Peers) > 0 {
 			return slices.Contains(p.Peers, d.From.WithZone(""))
 		}
-		return p.Interface == d.Interface && ttl == 255
+		return p.Interface == d.Interface && ttl == messageTTL
 	})
 }
