@@ -107,7 +107,7 @@ func (h Hindrance) String() string {
 	return cmp.Or(h.Detail, string(h.Kind))
 }
 
-// agree returns the names, followed by the predicate in their number.
+// agree returns the names, followed by the singular or plural predicate that fits them.
 func agree(names []string, singular, plural string) string {
 	if len(names) == 1 {
 		return names[0] + " " + singular

@@ -20,7 +20,8 @@ func (d *Debounce) See(now time.Time, up bool) {
 		seen = Up
 	}
 	if seen != d.seen {
-		d.seen, d.at = seen, now
+		d.seen = seen
+		d.at = now
 	}
 	d.Advance(now)
 }
@@ -28,7 +29,8 @@ func (d *Debounce) See(now time.Time, up bool) {
 // Advance applies a change of the status that is due by the given time.
 func (d *Debounce) Advance(now time.Time) {
 	if due, waits := d.Deadline(); waits && !now.Before(due) {
-		d.status, d.since = d.seen, due
+		d.status = d.seen
+		d.since = due
 	}
 }
 

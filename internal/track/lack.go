@@ -61,14 +61,18 @@ func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	r.latest = cmp.Or(found.What, r.latest)
 	r.debounce.DownDelay = patience
 	r.debounce.See(now, found.What == "")
-	switch after := r.debounce.Status(); {
-	case before == Down && after == Up:
+
+	after := r.debounce.Status()
+	ends := before == Down && after == Up
+	begins := before != Down && after == Down
+	flaps := !r.ended.IsZero() && now.Sub(r.ended) <= flapTime
+	switch {
+	case ends:
 		r.ended = now
-	case before == after || after != Down:
-	case r.ended.IsZero() || now.Sub(r.ended) > flapTime:
-		r.debounce.UpDelay = patience
-	default:
+	case begins && flaps:
 		r.debounce.UpDelay = flapTime
+	case begins:
+		r.debounce.UpDelay = patience
 	}
 }
 

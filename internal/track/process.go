@@ -50,7 +50,8 @@ func (s Process) checker() (healthcheck.Checker, error) {
 	}
 	s.Root = cmp.Or(s.Root, "/proc")
 	s.AtLeast = max(s.AtLeast, 1)
-	return (&processCheck{Process: s}).check, nil
+	c := &processCheck{Process: s}
+	return c.check, nil
 }
 
 // processCheck searches all processes only if one of those that it has found does not match any more.
@@ -83,7 +84,8 @@ func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 	}
 	var found []string
 	for _, name := range names {
-		if name == "" || name[0] < '1' || name[0] > '9' {
+		isPID := name != "" && name[0] >= '1' && name[0] <= '9'
+		if !isPID {
 			continue
 		}
 		if ctx.Err() != nil {
@@ -98,7 +100,8 @@ func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 		}
 	}
 	detail := fmt.Sprintf("%d of %d", len(found), s.AtLeast)
-	if first, _ := os.ReadFile(filepath.Join(s.Root, "1", "comm")); string(first) == "haldir\n" {
+	initName, _ := os.ReadFile(filepath.Join(s.Root, "1", "comm"))
+	if string(initName) == "haldir\n" {
 		detail += "; " + OnlyContainer
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: ReasonNotRunning, Detail: detail}
@@ -106,28 +109,56 @@ func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 
 // matches reports whether the process in this directory of /proc matches and is alive.
 func (s Process) matches(folder string) bool {
-	comm, noComm := readProc(filepath.Join(folder, "comm"))
-	line, noLine := readProc(filepath.Join(folder, "cmdline"))
-	if noComm != nil || noLine != nil {
+	comm, commErr := readProc(filepath.Join(folder, "comm"))
+	line, lineErr := readProc(filepath.Join(folder, "cmdline"))
+	if commErr != nil || lineErr != nil {
 		return false // the process has ended
 	}
-	words := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
-	kept := string(bytes.TrimRight(comm, "\n"))
-	switch {
-	case filepath.Base(words[0]) == s.Name:
-	case len(s.Name) <= commLimit && kept == s.Name:
+	commandLine := strings.TrimRight(string(line), "\x00")
+	words := strings.Split(commandLine, "\x00")
+	kernelName := string(bytes.TrimRight(comm, "\n"))
+	return s.nameMatches(kernelName, words) && s.argumentsMatch(words[1:]) && alive(folder)
+}
+
+// nameMatches reports whether a process with this name in the kernel and this command line runs the program.
+func (s Process) nameMatches(kernelName string, words []string) bool {
+	if filepath.Base(words[0]) == s.Name {
+		return true
+	}
+	if len(s.Name) <= commLimit {
+		return kernelName == s.Name
+	}
 	// The command line of a script begins with its interpreter.
-	case len(words) > 1 && filepath.Base(words[1]) == s.Name && s.Name[:min(len(s.Name), commLimit)] == kept:
-	default:
-		return false
+	isScript := len(words) > 1 && filepath.Base(words[1]) == s.Name
+	return isScript && kernelName == s.Name[:commLimit]
+}
+
+// argumentsMatch reports whether the arguments of a process contain the wanted words in a row.
+func (s Process) argumentsMatch(arguments []string) bool {
+	if s.Arguments == "" {
+		return true
 	}
-	if s.Arguments != "" && !strings.Contains(" "+strings.Join(words[1:], " ")+" ", " "+s.Arguments+" ") {
-		return false
-	}
-	// Ignore zombies, and processes that have just ended.
+	all := " " + strings.Join(arguments, " ") + " "
+	return strings.Contains(all, " "+s.Arguments+" ")
+}
+
+// alive reports whether the process in this directory of /proc is no zombie, and has not just ended.
+func alive(folder string) bool {
+	// The file begins with "pid (name) state", and the name may contain parentheses.
 	stat, _ := readProc(filepath.Join(folder, "stat"))
-	_, rest, ok := bytes.Cut(stat[max(bytes.LastIndexByte(stat, ')'), 0):], []byte(") "))
-	return ok && len(rest) > 0 && rest[0] != 'Z' && rest[0] != 'X'
+	nameEnd := bytes.LastIndexByte(stat, ')')
+	if nameEnd < 0 {
+		return false
+	}
+	rest, ok := bytes.CutPrefix(stat[nameEnd:], []byte(") "))
+	if !ok || len(rest) == 0 {
+		return false
+	}
+	const (
+		zombie = 'Z'
+		dead   = 'X'
+	)
+	return rest[0] != zombie && rest[0] != dead
 }
 
 // readProc reads a file of /proc with three system calls. os.ReadFile needs ten.

@@ -107,7 +107,10 @@ func (f Factor) Best() int {
 
 // Fails reports whether the tracker makes the router ineligible now.
 func (f Factor) Fails() bool {
-	return (f.required() && f.Status == Down && !f.LastResort) || (f.Reads && f.Status == Up && f.Number <= -MaxWeight)
+	if f.Reads {
+		return f.Status == Up && f.Number <= -MaxWeight
+	}
+	return f.required() && f.Status == Down && !f.LastResort
 }
 
 // Lasts reports whether the tracker makes the router a last resort now.
@@ -181,31 +184,39 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 			}
 		case f.required() || !late:
 			if !before.Eligible {
-				s.Eligible, s.Waiting = false, true
+				s.Eligible = false
+				s.Waiting = true
 				why = append(why, f.Name+" not checked yet")
 			}
-			s.LastResort = s.LastResort || (before.LastResort && f.required())
-			unsure = unsure || !f.required()
+			if !f.required() {
+				unsure = true
+			} else if before.LastResort {
+				s.LastResort = true
+			}
 		case !f.Reads: // an unknown number changes nothing
 			sum += f.Worst()
 			why = append(why, fmt.Sprintf("%s not checked in time: %+d", f.Name, f.Worst()))
 		}
 	}
+
 	if s.Follows && s.Eligible {
 		s.Eligible = false
 		why = []string{hindrance.Of(hindrance.NotLeader).String()}
 	}
 	s.LastResort = s.LastResort && s.Eligible
+
+	hadOrdinaryPriority := before.Eligible && !before.LastResort && before.Priority != Owner
 	switch {
 	case s.LastResort: // even for the address owner, because its peers could not take over from priority 255
 		s.Priority = LastResort
 	case base == Owner:
 		s.Priority = Owner
-	case unsure && before.Eligible && !before.LastResort && before.Priority != Owner:
+	case unsure && hadOrdinaryPriority:
 		s.Priority = before.Priority
 	default:
 		s.Priority = Clamp(base, sum)
 	}
+
 	s.Waiting = s.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	s.Why = strings.Join(why, ", ")
 	s.Bar = s.bar(factors, late)
@@ -233,11 +244,12 @@ func (s EffectivePriority) bar(factors []Factor, late bool) hindrance.Hindrance 
 // serversDown returns the value of EffectivePriority.Servers.
 func serversDown(factors []Factor) hindrance.Hindrance {
 	down := func(f Factor) bool { return f.Server && f.Status == Down && !f.Follows }
+	wasUp := func(f Factor) bool { return down(f) && !f.NeverUp }
 	names := namesOf(factors, down)
 	switch {
 	case len(names) == 0:
 		return hindrance.Hindrance{}
-	case slices.ContainsFunc(factors, func(f Factor) bool { return down(f) && !f.NeverUp }):
+	case slices.ContainsFunc(factors, wasUp):
 		return hindrance.Of(hindrance.ServerDown, names...)
 	}
 	return hindrance.Of(hindrance.ServerNeverUp, names...)
@@ -266,5 +278,7 @@ func (f Factor) state() string {
 
 // Clamp limits the sum of a base priority and weights to the priorities between LastResort and Owner.
 func Clamp(base uint8, sum int) uint8 {
-	return uint8(min(max(sum, min(int(base), Floor)), Owner-1))
+	const highest = Owner - 1
+	lowest := min(int(base), Floor)
+	return uint8(min(max(sum, lowest), highest))
 }
