@@ -38,7 +38,9 @@ func (t Table) search(key ServiceKey) int {
 // changed. It ignores given services that are not in t. Both tables must be canonical.
 func (t Table) Replace(services Table) (changed Table) {
 	for _, s := range services {
-		if i := t.search(s.Key); i < len(t) && t[i].Key == s.Key && !same(&t[i], &s) {
+		i := t.search(s.Key)
+		found := i < len(t) && t[i].Key == s.Key
+		if found && !same(&t[i], &s) {
 			t[i] = s
 			changed = append(changed, s)
 		}
@@ -48,9 +50,9 @@ func (t Table) Replace(services Table) (changed Table) {
 
 // same reports whether two services are equal. It is fast if they share their destinations.
 func same(a, b *Service) bool {
-	if !a.sameHead(b) {
+	if !a.sameHead(b) || len(a.Dests) != len(b.Dests) {
 		return false
 	}
-	shared := len(a.Dests) == len(b.Dests) && (len(a.Dests) == 0 || &a.Dests[0] == &b.Dests[0])
+	shared := len(a.Dests) > 0 && &a.Dests[0] == &b.Dests[0]
 	return shared || slices.Equal(a.Dests, b.Dests)
 }

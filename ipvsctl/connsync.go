@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // SyncRole is the role of a synchronisation daemon, numbered as in the kernel.
@@ -108,37 +109,39 @@ func ReconcileSync(
 	if err != nil {
 		return result, fmt.Errorf("reading the sync daemons: %w", err)
 	}
-	do := func(word string, d SyncDaemon, act func(context.Context, SyncDaemon) error) bool {
+
+	// try records the outcome of a change, and reports whether it has succeeded.
+	try := func(verb string, d SyncDaemon, act func(context.Context, SyncDaemon) error) bool {
 		if err := act(ctx, d); err != nil {
-			result.Failed = append(result.Failed, fmt.Errorf("%s %v: %w", word, d, err))
+			result.Failed = append(result.Failed, fmt.Errorf("%s %v: %w", verb, d, err))
 			return false
 		}
-		result.Changes = append(result.Changes, fmt.Sprintf("%s %v", word, d))
+		result.Changes = append(result.Changes, fmt.Sprintf("%s %v", verb, d))
 		return true
 	}
 	for _, role := range []SyncRole{SyncMaster, SyncBackup} {
-		of := func(d SyncDaemon) bool { return d.Role == role }
-		running := slices.IndexFunc(live, of)
-		wanted := slices.IndexFunc(desired, of)
-		switch {
-		case running >= 0 && wanted >= 0 && live[running].Same(desired[wanted]):
-			continue
-		case running >= 0 && !owned(live[running]):
-			if wanted >= 0 {
-				result.Failed = append(result.Failed, fmt.Errorf("starting %v: "+
-					"another program has started %v (remedy: ipvsadm --stop-daemon %v)",
-					desired[wanted], live[running], role))
+		hasRole := func(d SyncDaemon) bool { return d.Role == role }
+		running, isRunning := slicesx.Find(live, hasRole)
+		wanted, isWanted := slicesx.Find(desired, hasRole)
+		if isRunning {
+			if isWanted && running.Same(wanted) {
+				continue
 			}
-			continue
-		case running >= 0:
-			if !do("stopping", live[running], h.StopSync) {
+			if !owned(running) {
+				if isWanted {
+					result.Failed = append(result.Failed, foreignDaemonError(wanted, running))
+				}
+				continue
+			}
+			if stopped := try("stopping", running, h.StopSync); !stopped {
 				continue
 			}
 		}
-		if wanted >= 0 {
-			do("starting", desired[wanted], h.StartSync)
+		if isWanted {
+			try("starting", wanted, h.StartSync)
 		}
 	}
+
 	if len(result.Changes) > 0 {
 		if live, err = h.SyncDaemons(ctx); err != nil {
 			return result, fmt.Errorf("reading the sync daemons back: %w", err)
@@ -146,6 +149,12 @@ func ReconcileSync(
 	}
 	result.Live = live
 	return result, nil
+}
+
+// foreignDaemonError explains that the wanted daemon cannot start, because a foreign one with its role is running.
+func foreignDaemonError(wanted, foreign SyncDaemon) error {
+	return fmt.Errorf("starting %v: another program has started %v (remedy: ipvsadm --stop-daemon %v)",
+		wanted, foreign, foreign.Role)
 }
 
 // SyncSetting is a kernel parameter in net/ipv4/vs for the synchronisation of connections.
@@ -168,7 +177,8 @@ func SyncSettings(refresh time.Duration, retries uint8, queue uint32) []SyncSett
 		{"backup_only", "0"},
 	}
 	if queue != 0 {
-		settings = append(settings, SyncSetting{"sync_qlen_max", strconv.FormatUint(uint64(queue), 10)})
+		limit := strconv.FormatUint(uint64(queue), 10)
+		settings = append(settings, SyncSetting{Name: "sync_qlen_max", Value: limit})
 	}
 	return settings
 }

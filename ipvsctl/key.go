@@ -140,8 +140,13 @@ func (k *ServiceKey) UnmarshalText(text []byte) (err error) {
 
 // Compare orders keys by mark, address, port, protocol and family. Services without a mark come first.
 func (k ServiceKey) Compare(o ServiceKey) int {
-	return cmp.Or(cmp.Compare(k.FWMark, o.FWMark), k.Address.Compare(o.Address),
-		cmp.Compare(k.Port, o.Port), cmp.Compare(k.Protocol, o.Protocol), cmp.Compare(k.Family, o.Family))
+	return cmp.Or(
+		cmp.Compare(k.FWMark, o.FWMark),
+		k.Address.Compare(o.Address),
+		cmp.Compare(k.Port, o.Port),
+		cmp.Compare(k.Protocol, o.Protocol),
+		cmp.Compare(k.Family, o.Family),
+	)
 }
 
 // DestKey identifies a destination (real server) within its service.

@@ -20,6 +20,8 @@ var opWords = map[OpKind]string{
 	AddDest: "adding", UpdateDest: "updating", DeleteDest: "deleting",
 }
 
+var opPrepositions = map[OpKind]string{AddDest: "to", UpdateDest: "of", DeleteDest: "from"}
+
 // OnDest reports whether the operation is on a destination.
 func (k OpKind) OnDest() bool { return k >= AddDest && k <= DeleteDest }
 
@@ -38,7 +40,7 @@ func (o Op) String() string {
 	case !known:
 		return fmt.Sprintf("operation %d on service %v", o.Kind, o.Service.Key)
 	case o.Kind.OnDest():
-		preposition := map[OpKind]string{AddDest: "to", UpdateDest: "of", DeleteDest: "from"}[o.Kind]
+		preposition := opPrepositions[o.Kind]
 		return fmt.Sprintf("%s destination %v %s service %v", word, o.Dest.Key, preposition, o.Service.Key)
 	}
 	return fmt.Sprintf("%s service %v", word, o.Service.Key)

@@ -20,17 +20,19 @@ func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 		switch {
 		case live == nil:
 			p.changes = append(p.changes, Op{Kind: AddService, Service: want.canonicalHead()})
-			p.adoptDests(want, nil)
+			p.planDests(want, nil)
 		case want != nil:
-			if now := live.canonicalHead(); live.Irregular != "" || !now.sameHead(want) {
+			current := live.canonicalHead()
+			if live.Irregular != "" || !current.sameHead(want) {
 				p.changes = append(p.changes, Op{Kind: UpdateService, Service: want.canonicalHead()})
 			}
-			p.adoptDests(want, live.Dests)
+			p.planDests(want, live.Dests)
 		case owned != nil && owned(live.Key):
-			p.services = append(p.services, Op{Kind: DeleteService, Service: Service{Key: live.Key}})
+			p.serviceDeletions = append(p.serviceDeletions, Op{Kind: DeleteService, Service: Service{Key: live.Key}})
 		}
 	}
-	return append(append(p.changes, p.dests...), p.services...)
+	ops := append(p.changes, p.destDeletions...)
+	return append(ops, p.serviceDeletions...)
 }
 
 // Foreign returns the sorted keys of the services that are neither desired nor owned. Plan does not
@@ -38,7 +40,10 @@ func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 func Foreign(desired Table, actual LiveTable, owned func(ServiceKey) bool) []ServiceKey {
 	var foreign []ServiceKey
 	for want, live := range servicePairs(desired.Canonical(), sorted(actual)) {
-		if want == nil && (owned == nil || !owned(live.Key)) {
+		if want != nil {
+			continue
+		}
+		if owned == nil || !owned(live.Key) {
 			foreign = append(foreign, live.Key)
 		}
 	}
@@ -60,13 +65,13 @@ func growth(desired Table, actual LiveTable) int {
 
 // planner collects the operations by phase.
 type planner struct {
-	changes  []Op // additions and updates
-	dests    []Op // deletions of destinations
-	services []Op // deletions of services
+	changes          []Op // additions and updates
+	destDeletions    []Op
+	serviceDeletions []Op
 }
 
-// adoptDests plans the destinations of one service: additions before updates.
-func (p *planner) adoptDests(s *Service, actual []LiveDest) {
+// planDests plans the destinations of one service: additions before updates.
+func (p *planner) planDests(s *Service, actual []LiveDest) {
 	service := Service{Key: s.Key}
 	var updates []Op
 	for want, live := range pairs(s.Dests, actual, (*Dest).key, (*LiveDest).key, DestKey.Compare) {
@@ -74,7 +79,7 @@ func (p *planner) adoptDests(s *Service, actual []LiveDest) {
 		case live == nil:
 			p.changes = append(p.changes, Op{Kind: AddDest, Service: service, Dest: *want})
 		case want == nil:
-			p.dests = append(p.dests, Op{Kind: DeleteDest, Service: service, Dest: live.Dest})
+			p.destDeletions = append(p.destDeletions, Op{Kind: DeleteDest, Service: service, Dest: live.Dest})
 		case *want != live.Dest:
 			updates = append(updates, Op{Kind: UpdateDest, Service: service, Dest: *want})
 		}

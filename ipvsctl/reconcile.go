@@ -36,7 +36,8 @@ type Result struct {
 
 // Err joins the failures. It returns nil if there are none.
 func (r Result) Err() error {
-	return errors.Join(slicesx.Map(r.Failed, func(f OpError) error { return f })...)
+	errs := slicesx.Map(r.Failed, func(f OpError) error { return f })
+	return errors.Join(errs...)
 }
 
 // Reconcile reads the table, applies the operations of Plan, and reads back what it changed. It returns an error only
@@ -103,7 +104,8 @@ func (r *Reconciler) readBack(
 	read func(context.Context) (LiveTable, error),
 ) (live LiveTable, err error) {
 	keys := touched(ops)
-	if stale(ops, errs) || 2*len(keys) > len(before) {
+	mostChanged := 2*len(keys) > len(before)
+	if stale(ops, errs) || mostChanged {
 		if live, err = read(ctx); err != nil {
 			return nil, err
 		}
@@ -152,9 +154,14 @@ func stale(ops []Op, errs []error) bool {
 		}
 	}
 	for i, err := range errs {
-		if errors.Is(err, ErrExist) || errors.Is(err, ErrNoDest) || errors.Is(err, ErrOutcomeUnknown) ||
-			(errors.Is(err, ErrNoService) && !(ops[i].Kind.OnDest() && failedServices[ops[i].Service.Key])) {
+		switch {
+		case errors.Is(err, ErrExist), errors.Is(err, ErrNoDest), errors.Is(err, ErrOutcomeUnknown):
 			return true
+		case errors.Is(err, ErrNoService):
+			ofFailedService := ops[i].Kind.OnDest() && failedServices[ops[i].Service.Key]
+			if !ofFailedService {
+				return true
+			}
 		}
 	}
 	return false
@@ -172,22 +179,25 @@ func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
 	}
 	objectOf := func(op Op) object {
 		if op.Kind.OnDest() {
-			return object{op.Service.Key, op.Dest.Key}
+			return object{service: op.Service.Key, dest: op.Dest.Key}
 		}
 		return object{service: op.Service.Key}
 	}
+
 	causes := make(map[object]error)
 	for i, err := range errs {
 		if err != nil {
 			causes[objectOf(ops[i])] = err
 		}
 	}
+
 	failed := make([]OpError, len(rest))
 	for i, op := range rest {
 		err := causes[objectOf(op)]
-		cause := causes[object{service: op.Service.Key}]
-		if op.Kind == AddDest && errors.Is(err, ErrNoService) && cause != nil {
-			err = fmt.Errorf("its service was not added: %w", cause)
+		serviceErr := causes[object{service: op.Service.Key}]
+		lacksService := op.Kind == AddDest && errors.Is(err, ErrNoService)
+		if lacksService && serviceErr != nil {
+			err = fmt.Errorf("its service was not added: %w", serviceErr)
 		}
 		if err == nil {
 			err = ignored(op, live)

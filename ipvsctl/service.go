@@ -96,10 +96,12 @@ const (
 	GRE  TunnelType = 2
 )
 
+var tunnelNames = [...]string{IPIP: "ipip", GUE: "gue", GRE: "gre"}
+
 // String returns "ipip", "gue", "gre", or "tunnel type N".
 func (t TunnelType) String() string {
-	if names := [...]string{IPIP: "ipip", GUE: "gue", GRE: "gre"}; int(t) < len(names) {
-		return names[t]
+	if int(t) < len(tunnelNames) {
+		return tunnelNames[t]
 	}
 	return fmt.Sprintf("tunnel type %d", uint8(t))
 }

@@ -24,7 +24,8 @@ func (t Table) Canonical() Table {
 
 func (t Table) isCanonical() bool {
 	for i := range t {
-		if !t[i].isCanonical() || (i > 0 && t[i-1].Key.Compare(t[i].Key) > 0) {
+		outOfOrder := i > 0 && t[i-1].Key.Compare(t[i].Key) > 0
+		if outOfOrder || !t[i].isCanonical() {
 			return false
 		}
 	}
@@ -36,8 +37,13 @@ func compareDests(a, b Dest) int       { return a.Key.Compare(b.Key) }
 
 // sameHead reports whether two services are equal, apart from their destinations.
 func (s *Service) sameHead(o *Service) bool {
-	return s.Key == o.Key && s.Scheduler == o.Scheduler && s.Flags == o.Flags && s.OnePacket == o.OnePacket &&
-		s.Persistence == o.Persistence && s.PersistencePrefix == o.PersistencePrefix && s.Engine == o.Engine
+	return s.Key == o.Key &&
+		s.Scheduler == o.Scheduler &&
+		s.Flags == o.Flags &&
+		s.OnePacket == o.OnePacket &&
+		s.Persistence == o.Persistence &&
+		s.PersistencePrefix == o.PersistencePrefix &&
+		s.Engine == o.Engine
 }
 
 // canonicalHead returns the service in canonical form without its destinations.
@@ -76,7 +82,8 @@ func (s *Service) isCanonical() bool {
 		return false
 	}
 	for i := range s.Dests {
-		if !s.Dests[i].isCanonical(s.Key) || (i > 0 && s.Dests[i-1].Key.Compare(s.Dests[i].Key) > 0) {
+		outOfOrder := i > 0 && s.Dests[i-1].Key.Compare(s.Dests[i].Key) > 0
+		if outOfOrder || !s.Dests[i].isCanonical(s.Key) {
 			return false
 		}
 	}
@@ -92,5 +99,6 @@ func (d Dest) canonical(service ServiceKey) Dest {
 }
 
 func (d *Dest) isCanonical(service ServiceKey) bool {
-	return !d.Key.Address.Is4In6() && (d.Key.Port != 0 || service.Port == 0)
+	lacksPort := d.Key.Port == 0 && service.Port != 0
+	return !d.Key.Address.Is4In6() && !lacksPort
 }

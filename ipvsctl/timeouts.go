@@ -1,7 +1,6 @@
 package ipvsctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -40,7 +39,9 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 		ours := f.of(&held.Set)
 		switch {
 		case want != 0:
-			*earlier = cmp.Or(*earlier, now)
+			if *earlier == 0 {
+				*earlier = now
+			}
 			*ours = want
 			if now != want {
 				*f.of(&set) = want
@@ -65,16 +66,12 @@ func KeepTimeouts(
 		return Timeouts{}, err
 	}
 	set, next := held.Plan(desired, live)
-	both := next
-	for _, f := range timeoutFields {
-		if *f.of(&both.Earlier) == 0 { // keep the original value until it is restored
-			*f.of(&both.Earlier) = *f.of(&held.Earlier)
-			*f.of(&both.Set) = *f.of(&held.Set)
-		}
-	}
-	if err := keep(both); err != nil {
+
+	// Keep each original value in the record until it is restored.
+	if err := keep(next.filledFrom(held)); err != nil {
 		return Timeouts{}, err
 	}
+
 	if set != (Timeouts{}) {
 		if err := h.SetTimeouts(ctx, set); err != nil {
 			return Timeouts{}, err
@@ -84,13 +81,27 @@ func KeepTimeouts(
 		}
 	}
 	for _, f := range timeoutFields {
-		if want := *f.of(&set); want != 0 && *f.of(&live) != want {
-			return set, fmt.Errorf("timeout %s = %v: %w: %v", f.name, want, ErrNotTaken, *f.of(&live))
+		want := *f.of(&set)
+		got := *f.of(&live)
+		if want != 0 && got != want {
+			return set, fmt.Errorf("timeout %s = %v: %w: %v", f.name, want, ErrNotTaken, got)
 		}
 	}
 	return set, keep(next)
 }
 
+// filledFrom returns h with the entries of previous for the timeouts that h does not record.
+func (h HeldTimeouts) filledFrom(previous HeldTimeouts) HeldTimeouts {
+	for _, f := range timeoutFields {
+		if *f.of(&h.Earlier) == 0 {
+			*f.of(&h.Earlier) = *f.of(&previous.Earlier)
+			*f.of(&h.Set) = *f.of(&previous.Set)
+		}
+	}
+	return h
+}
+
+// timeoutFields lists the fields of Timeouts. The function of returns a pointer to the field.
 var timeoutFields = []struct {
 	name string
 	of   func(*Timeouts) *time.Duration

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 )
 
@@ -55,7 +56,8 @@ func (s *Service) validate(duplicate bool) (p problems) {
 		p.refuse(s.Key.Port == 0 && s.Persistence == 0, "port 0, which stands for every port, needs persistence")
 	}
 	for i, d := range s.Dests { // sorted, so a duplicate follows the original
-		for _, err := range d.validate(s.Key, i > 0 && d.Key == s.Dests[i-1].Key) {
+		repeated := i > 0 && d.Key == s.Dests[i-1].Key
+		for _, err := range d.validate(s.Key, repeated) {
 			p.add(fmt.Errorf("destination %v: %w", d.Key, err))
 		}
 	}
@@ -63,13 +65,9 @@ func (s *Service) validate(duplicate bool) (p problems) {
 }
 
 func (k ServiceKey) validate() error {
-	switch marked := k.FWMark != 0; {
-	case marked && (k.Protocol != 0 || k.Address.IsValid() || k.Port != 0):
-		return errors.New("has both a firewall mark and a protocol, an address or a port")
-	case marked && k.Family != IPv4 && k.Family != IPv6:
-		return errors.New("a firewall mark needs the family ipv4 or ipv6")
-	case marked:
-		return nil
+	switch {
+	case k.FWMark != 0:
+		return k.validateMark()
 	case k.Family != 0:
 		return errors.New("has an address family, which requires a firewall mark")
 	case k.Protocol != TCP && k.Protocol != UDP && k.Protocol != SCTP:
@@ -78,13 +76,25 @@ func (k ServiceKey) validate() error {
 	return unicast(k.Address)
 }
 
+// validateMark checks the key of a firewall-mark service.
+func (k ServiceKey) validateMark() error {
+	switch {
+	case k.Protocol != 0, k.Address.IsValid(), k.Port != 0:
+		return errors.New("has both a firewall mark and a protocol, an address or a port")
+	case k.Family != IPv4 && k.Family != IPv6:
+		return errors.New("a firewall mark needs the family ipv4 or ipv6")
+	}
+	return nil
+}
+
 func unicast(a netip.Addr) error {
+	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
 	switch {
 	case !a.IsValid():
 		return errors.New("has no address")
 	case a.Zone() != "":
 		return fmt.Errorf("address %v has a zone, which ipvs does not support", a)
-	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
+	case a.IsUnspecified(), a.IsMulticast(), a == broadcast:
 		return fmt.Errorf("address %v is not a unicast address", a)
 	}
 	return nil
@@ -95,8 +105,9 @@ func validateName(what, name string) error {
 	if len(name) > maxNameLen {
 		return fmt.Errorf("%s %q is longer than %d bytes", what, name, maxNameLen)
 	}
+	const allowed = "abcdefghijklmnopqrstuvwxyz0123456789_-"
 	for _, r := range name {
-		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '_' && r != '-' {
+		if !strings.ContainsRune(allowed, r) {
 			return fmt.Errorf("%s %q may contain only a-z, 0-9, _ and -", what, name)
 		}
 	}
@@ -110,8 +121,9 @@ var flagless = map[string]bool{
 }
 
 func (s *Service) validateFlags() error {
-	if known := SchedFlag1 | SchedFlag2 | SchedFlag3; s.Flags&^known != 0 {
-		return fmt.Errorf("scheduler flags %q are unknown to the kernel", (s.Flags &^ known).String())
+	const known = SchedFlag1 | SchedFlag2 | SchedFlag3
+	if unknown := s.Flags &^ known; unknown != 0 {
+		return fmt.Errorf("scheduler flags %q are unknown to the kernel", unknown.String())
 	}
 	if s.Flags != 0 && flagless[s.Scheduler] {
 		return fmt.Errorf("scheduler %s has no flags, so %q would have no effect", s.Scheduler, s.Flags)
@@ -120,13 +132,16 @@ func (s *Service) validateFlags() error {
 }
 
 func (s *Service) validatePersistence() error {
-	switch most := hostPrefix(s.Key.AddressFamily()); {
+	inRange := s.Persistence >= 0 && s.Persistence <= maxPersistence
+	wholeSeconds := s.Persistence%time.Second == 0
+	maxPrefix := hostPrefix(s.Key.AddressFamily())
+	switch {
 	case s.Persistence == 0 && s.Engine != "":
 		return fmt.Errorf("persistence engine %q needs persistence", s.Engine)
-	case s.Persistence < 0 || s.Persistence > maxPersistence || s.Persistence%time.Second != 0:
+	case !inRange || !wholeSeconds:
 		return fmt.Errorf("persistence %v is not a number of whole seconds from 1s to 31 days", s.Persistence)
-	case s.Persistence != 0 && s.PersistencePrefix > most:
-		return fmt.Errorf("persistence prefix %d is longer than %d", s.PersistencePrefix, most)
+	case s.Persistence != 0 && s.PersistencePrefix > maxPrefix:
+		return fmt.Errorf("persistence prefix %d is longer than %d", s.PersistencePrefix, maxPrefix)
 	}
 	return nil
 }
@@ -139,13 +154,18 @@ func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
 	p.refuse(d.Forward > Local, "%v is not one of dr, tun, nat, local", d.Forward)
 	p.refuse(d.Weight > MaxWeight, "weight %d is above %d", d.Weight, MaxWeight)
 	p.refuse(d.Lower > d.Upper, "lower threshold %d is above the upper threshold %d", d.Lower, d.Upper)
+
 	family := service.AddressFamily()
 	own := FamilyOf(d.Key.Address)
-	p.refuse(d.Forward != TUN && family != 0 && own != 0 && own != family,
+	bothKnown := family != 0 && own != 0
+	mixedFamilies := bothKnown && own != family
+	p.refuse(d.Forward != TUN && mixedFamilies,
 		"an %v destination in an %v service requires forwarding method tun, not %v", own, family, d.Forward)
 	p.refuse(d.Forward != NAT && d.Key.Port != service.Port,
 		"forwarding method %v keeps the port, so the port of the destination must be %d", d.Forward, service.Port)
-	switch t := d.Tunnel; {
+
+	t := d.Tunnel
+	switch {
 	case d.Forward != TUN:
 		p.refuse(t != Tunnel{}, "tunnel options have no effect with forwarding by %v", d.Forward)
 	case t.Type > GRE:
@@ -155,8 +175,8 @@ func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
 		p.refuse(t.Type != GUE && t.Port != 0, "tunnel type %v has no port", t.Type)
 		unknown := t.Flags &^ tunnelFlags[t.Type]
 		p.refuse(unknown != 0, "tunnel type %v does not have the flags %#x", t.Type, uint16(unknown))
-		p.refuse(t.Flags&TunnelChecksum != 0 && t.Flags&TunnelRemoteChecksum != 0,
-			"tunnel checksums are either local or remote, not both")
+		const bothChecksums = TunnelChecksum | TunnelRemoteChecksum
+		p.refuse(t.Flags&bothChecksums == bothChecksums, "tunnel checksums are either local or remote, not both")
 	}
 	return p
 }

@@ -24,7 +24,7 @@ func (h *Handle) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 			errs[i] = fmt.Errorf("not tried: %w", err)
 		}
 	}
-	if cmp.Or(errs...) == nil {
+	if firstErr := cmp.Or(errs...); firstErr == nil {
 		return nil
 	}
 	return errs
@@ -78,16 +78,17 @@ func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 	var done sync.WaitGroup
 	done.Go(func() {
 		defer close(batches)
-		var made [2]batch // the kernel executes one while the other is encoded
-		i := 0
-		begin := 0
-		for most := firstBatch; begin < len(ops); most = maxBatch {
-			b := &made[i]
-			begin = b.fill(ops, errs, begin, min(most, l.batch), l.maxBytes)
+		var buffers [2]batch // the kernel executes one while the other is encoded
+		free := 0
+		size := firstBatch
+		for begin := 0; begin < len(ops); {
+			b := &buffers[free]
+			begin = b.fill(ops, errs, begin, min(size, l.batch), l.maxBytes)
+			size = maxBatch
 			if len(b.indices) == 0 {
 				continue
 			}
-			i = 1 - i
+			free = 1 - free
 			select {
 			case batches <- b:
 			case <-stop:
@@ -111,8 +112,13 @@ func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, most, maxBytes int) 
 	const longest = 1024 // more than any request
 	b.indices = b.indices[:0]
 	b.requests.reset()
-	for end = begin; end < len(ops) && len(b.indices) < most && len(b.requests.bytes) < maxBytes-longest; end++ {
-		if err := b.requests.add(func(to *buffer) error { return to.op(&ops[end]) }); err != nil {
+	for end = begin; end < len(ops); end++ {
+		full := len(b.indices) >= most || len(b.requests.bytes) >= maxBytes-longest
+		if full {
+			break
+		}
+		encodeOp := func(to *buffer) error { return to.op(&ops[end]) }
+		if err := b.requests.add(encodeOp); err != nil {
 			errs[end] = err
 			continue
 		}
@@ -124,7 +130,8 @@ func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, most, maxBytes int) 
 // familyGone reports whether the netlink family has disappeared or has a new number. It asks the kernel only if one of
 // the verdicts might mean that.
 func (l *link) familyGone(ctx context.Context, verdicts []error) (bool, error) {
-	if !slices.ContainsFunc(verdicts, func(v error) bool { return errors.Is(v, syscall.ENOENT) }) {
+	notFound := func(v error) bool { return errors.Is(v, syscall.ENOENT) }
+	if !slices.ContainsFunc(verdicts, notFound) {
 		return false, nil
 	}
 	before := l.family

@@ -24,6 +24,18 @@ const (
 	cmdZero       = 16
 )
 
+// An attribute begins with its length and its type, as two u16. It is padded to a multiple of attrAlignment bytes.
+const (
+	attrHeaderLength = 4
+	attrAlignment    = 4
+)
+
+// Flags in the type of an attribute.
+const (
+	nested       = 1 << 15 // the attribute contains other attributes
+	networkOrder = 1 << 14
+)
+
 // Attributes of the top level. Those of SET_INFO have numbers of their own.
 const (
 	attrService       = 1

@@ -2,6 +2,7 @@ package ipvsnl
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -37,7 +38,8 @@ func (b *buffer) daemon(cmd uint8, d ipvsctl.SyncDaemon, full bool) error {
 	}
 	d = d.Canonical()
 	b.header(cmd)
-	defer b.close(b.open(attrDaemon))
+	start := b.open(attrDaemon)
+	defer b.close(start)
 	b.u32(daemonState, uint32(d.Role))
 	if !full {
 		return nil
@@ -66,7 +68,7 @@ func decodeDaemon(message []byte) (ipvsctl.SyncDaemon, error) {
 			if err := v.u32(&n); err != nil {
 				return err
 			}
-			if n > 255 {
+			if n > math.MaxUint8 {
 				return fmt.Errorf("%d is above 255", n)
 			}
 			if typ == daemonState {

@@ -26,7 +26,8 @@ const connTable = "/proc/thread-self/net/ip_vs_conn_sync"
 // searches its table from the beginning for each page of text. Connections that open or close in the meantime may be
 // missing or appear twice.
 func Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error {
-	return readText(connTable, "the connection table", func(r io.Reader) error { return readConnections(ctx, r, fn) })
+	read := func(r io.Reader) error { return readConnections(ctx, r, fn) }
+	return readText(connTable, "the connection table", read)
 }
 
 // readText opens an IPVS file in /proc and passes it to the function read. The file is missing until the module is
@@ -54,12 +55,24 @@ func readConnections(ctx context.Context, r io.Reader, fn func(ipvsctl.Connectio
 			return err
 		}
 		c, err := parseConnection(lines.Text())
-		if err != nil || !fn(c) {
+		if err != nil {
 			return err
+		}
+		if !fn(c) {
+			return nil
 		}
 	}
 	return lines.Err()
 }
+
+// The columns of the connection table.
+const (
+	protocolColumn = 0
+	clientColumn   = 1 // the first of three pairs of address and port
+	stateColumn    = 7
+	originColumn   = 8
+	expiresColumn  = 9
+)
 
 // parseConnection reads a line such as
 //
@@ -67,24 +80,25 @@ func readConnections(ctx context.Context, r io.Reader, fn func(ipvsctl.Connectio
 func parseConnection(line string) (ipvsctl.Connection, error) {
 	var c ipvsctl.Connection
 	words := strings.Fields(line)
-	if len(words) < 10 {
+	if len(words) <= expiresColumn {
 		return c, fmt.Errorf("%q has %d words instead of 10", line, len(words))
 	}
-	c.Protocol, _ = ipvsctl.ParseProtocol(strings.ToLower(words[0]))
+	c.Protocol, _ = ipvsctl.ParseProtocol(strings.ToLower(words[protocolColumn]))
 	for i, to := range []*netip.AddrPort{&c.Client, &c.Virtual, &c.Dest} {
-		address, err := hexAddress(words[1+2*i])
-		port, portErr := strconv.ParseUint(words[2+2*i], 16, 16)
+		column := clientColumn + 2*i
+		address, err := hexAddress(words[column])
+		port, portErr := strconv.ParseUint(words[column+1], 16, 16)
 		if err := errors.Join(err, portErr); err != nil {
 			return c, fmt.Errorf("%q: %w", line, err)
 		}
 		*to = netip.AddrPortFrom(address, uint16(port))
 	}
-	seconds, err := strconv.ParseUint(words[9], 10, 32)
+	seconds, err := strconv.ParseUint(words[expiresColumn], 10, 32)
 	if err != nil {
 		return c, fmt.Errorf("%q: %w", line, err)
 	}
-	c.State = words[7]
-	c.Learned = words[8] == "SYNC"
+	c.State = words[stateColumn]
+	c.Learned = words[originColumn] == "SYNC"
 	c.Expires = time.Duration(seconds) * time.Second
 	return c, nil
 }

@@ -29,7 +29,7 @@ func (h *Handle) SyncDaemons(ctx context.Context) (daemons []ipvsctl.SyncDaemon,
 // StartSync implements ipvsctl.SyncHandle.
 func (h *Handle) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	var b buffer
-	if err := b.daemon(cmdNewDaemon, d, true); err != nil {
+	if err := b.daemon(cmdNewDaemon, d, withSettings); err != nil {
 		return err
 	}
 	return h.transact(ctx, func(l *link) error {
@@ -42,7 +42,7 @@ func (h *Handle) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 // gone, because the kernel does not acknowledge that it has stopped a daemon whose thread has not run yet.
 func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	var b buffer
-	if err := b.daemon(cmdDelDaemon, d, false); err != nil {
+	if err := b.daemon(cmdDelDaemon, d, keyOnly); err != nil {
 		return err
 	}
 	return h.transact(ctx, func(l *link) error {
@@ -57,7 +57,9 @@ func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 		if err := l.send(ctx, &twice, verdicts); err != nil {
 			return err
 		}
-		if verdicts[0] == nil && !errors.Is(verdicts[1], syscall.ESRCH) {
+		accepted := verdicts[0] == nil
+		gone := errors.Is(verdicts[1], syscall.ESRCH)
+		if accepted && !gone {
 			return fmt.Errorf("%w: the daemon is still running", ipvsctl.ErrNotTaken)
 		}
 		return explainDaemon(d, verdicts[0])
@@ -68,15 +70,15 @@ func (h *Handle) StopSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 func explainDaemon(d ipvsctl.SyncDaemon, err error) error {
 	switch errnoOf(err) {
 	case syscall.EEXIST:
-		return answer(ipvsctl.ErrExist, err, "")
+		return newKernelError(ipvsctl.ErrExist, err, "")
 	case syscall.ESRCH:
-		return answer(ipvsctl.ErrNoDaemon, err, "")
+		return newKernelError(ipvsctl.ErrNoDaemon, err, "")
 	case syscall.ENODEV:
-		return answer(ipvsctl.ErrInvalid, err, fmt.Sprintf("there is no interface %q", d.Interface))
+		return newKernelError(ipvsctl.ErrInvalid, err, fmt.Sprintf("there is no interface %q", d.Interface))
 	case syscall.EADDRNOTAVAIL:
-		return answer(ipvsctl.ErrInvalid, err, fmt.Sprintf("interface %q has no address to send from", d.Interface))
+		return newKernelError(ipvsctl.ErrInvalid, err, fmt.Sprintf("interface %q has no address to send from", d.Interface))
 	case syscall.EINVAL:
-		return answer(ipvsctl.ErrInvalid, err,
+		return newKernelError(ipvsctl.ErrInvalid, err,
 			"the group must be multicast, and no service may have a destination of the other address family")
 	}
 	return general(err)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -22,23 +23,27 @@ type attributes []byte
 // each calls fn with every attribute. If fn fails, the returned error includes the attribute's number. Each attribute
 // takes at least four bytes, so the loop terminates for any input.
 func (a attributes) each(what string, fn func(typ uint16, v value) error) error {
-	const flags = nested | 1<<14
+	const flags = nested | networkOrder
 	for len(a) > 0 {
 		length := 0
-		if len(a) >= 4 {
+		if len(a) >= attrHeaderLength {
 			length = int(binary.NativeEndian.Uint16(a))
 		}
-		if length < 4 || length > len(a) {
+		if length < attrHeaderLength || length > len(a) {
 			return fmt.Errorf("reading a %s: %w", what, errTruncated)
 		}
 		typ := binary.NativeEndian.Uint16(a[2:]) &^ flags
-		if err := fn(typ, value(a[4:length])); err != nil {
+		if err := fn(typ, value(a[attrHeaderLength:length])); err != nil {
 			return fmt.Errorf("reading a %s: attribute %d: %w", what, typ, err)
 		}
-		a = a[min((length+3)&^3, len(a)):]
+		next := min(padded(length), len(a)) // the last attribute may lack its padding
+		a = a[next:]
 	}
 	return nil
 }
+
+// padded rounds the length of an attribute up to a multiple of attrAlignment.
+func padded(length int) int { return (length + attrAlignment - 1) &^ (attrAlignment - 1) }
 
 // value is the value of an attribute.
 type value []byte
@@ -100,7 +105,8 @@ func eachNested(message []byte, typ uint16, what string, fn func(typ uint16, v v
 		return fmt.Errorf("reading a %s: %w", what, errTruncated)
 	}
 	var inner attributes
-	err := attributes(message[genlHeaderLength:]).each("message", func(t uint16, v value) error {
+	topLevel := attributes(message[genlHeaderLength:])
+	err := topLevel.each("message", func(t uint16, v value) error {
 		if t == typ {
 			inner = attributes(v)
 		}
@@ -136,7 +142,7 @@ func decodeService(message []byte) (ipvsctl.LiveService, error) {
 	}
 	live := raw.live
 	live.Key = key
-	live.Flags = ipvsctl.SchedFlags(raw.flags >> schedFlagShift & schedFlagMask)
+	live.Flags = ipvsctl.SchedFlags((raw.flags >> schedFlagShift) & schedFlagMask)
 	live.OnePacket = raw.flags&flagOnePacket != 0
 	if raw.flags&flagPersistent != 0 { // otherwise timeout and netmask have no meaning
 		live.Persistence = time.Duration(raw.timeout) * time.Second
@@ -161,7 +167,7 @@ func (r *rawService) take(typ uint16, v value) error {
 	case svcScheduler:
 		return v.text(&r.live.Scheduler)
 	case svcFlags:
-		if err := v.need(8); err != nil {
+		if err := v.need(8); err != nil { // the flags and their mask
 			return err
 		}
 		return v[:4].u32(&r.flags)
@@ -188,7 +194,7 @@ func (r *rawService) key() (ipvsctl.ServiceKey, error) {
 		return ipvsctl.ServiceKey{FWMark: r.mark, Family: ipvsctl.IPv4}, nil
 	case r.mark != 0:
 		return ipvsctl.ServiceKey{FWMark: r.mark, Family: ipvsctl.IPv6}, nil
-	case r.protocol > 255:
+	case r.protocol > math.MaxUint8:
 		return ipvsctl.ServiceKey{}, fmt.Errorf("protocol %d is above 255", r.protocol)
 	}
 	a, err := address(r.address, r.af)
@@ -295,10 +301,16 @@ func decodeStats(stats, stats64 attributes) (ipvsctl.Stats, error) {
 	}
 	var s ipvsctl.Stats
 	fields := [...]*uint64{
-		statConns: &s.Conns, statInPackets: &s.InPackets, statOutPackets: &s.OutPackets,
-		statInBytes: &s.InBytes, statOutBytes: &s.OutBytes,
-		statConnRate: &s.ConnsPerSec, statInPacketRate: &s.InPacketsPerSec, statOutPacketRate: &s.OutPacketsPerSec,
-		statInByteRate: &s.InBytesPerSec, statOutByteRate: &s.OutBytesPerSec,
+		statConns:         &s.Conns,
+		statInPackets:     &s.InPackets,
+		statOutPackets:    &s.OutPackets,
+		statInBytes:       &s.InBytes,
+		statOutBytes:      &s.OutBytes,
+		statConnRate:      &s.ConnsPerSec,
+		statInPacketRate:  &s.InPacketsPerSec,
+		statOutPacketRate: &s.OutPacketsPerSec,
+		statInByteRate:    &s.InBytesPerSec,
+		statOutByteRate:   &s.OutBytesPerSec,
 	}
 	err := stats64.each("statistic", func(typ uint16, v value) error {
 		if typ == 0 || int(typ) >= len(fields) {

@@ -3,14 +3,18 @@ package ipvsnl
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"net/netip"
 	"time"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// nested is the flag of an attribute that contains other attributes.
-const nested = 1 << 15
+// The values of the argument full, which selects how much of a service, destination or daemon is encoded.
+const (
+	keyOnly      = false
+	withSettings = true
+)
 
 // buffer holds the encoded requests of a whole batch. Allocating memory for each attribute would take longer than the
 // kernel needs to execute the request. For the same reason, each attribute with a fixed length is appended in one step,
@@ -18,10 +22,11 @@ const nested = 1 << 15
 type buffer []byte
 
 func (b *buffer) attr(typ uint16, data ...byte) {
-	var d [4]byte
-	attrHead(d[:], 4+len(data), typ)
-	*b = append(append(*b, d[:]...), data...)
-	for len(*b)%4 != 0 {
+	var head [attrHeaderLength]byte
+	attrHead(head[:], attrHeaderLength+len(data), typ)
+	*b = append(*b, head[:]...)
+	*b = append(*b, data...)
+	for len(*b)%attrAlignment != 0 {
 		*b = append(*b, 0)
 	}
 }
@@ -33,65 +38,72 @@ func attrHead(d []byte, length int, typ uint16) {
 
 func (b *buffer) u16(typ, v uint16) {
 	var d [8]byte
-	attrHead(d[:], 6, typ)
-	binary.NativeEndian.PutUint16(d[4:], v)
+	attrHead(d[:], attrHeaderLength+2, typ)
+	binary.NativeEndian.PutUint16(d[attrHeaderLength:], v)
 	*b = append(*b, d[:]...)
 }
 
 func (b *buffer) be16(typ, v uint16) {
 	var d [8]byte
-	attrHead(d[:], 6, typ)
-	binary.BigEndian.PutUint16(d[4:], v)
+	attrHead(d[:], attrHeaderLength+2, typ)
+	binary.BigEndian.PutUint16(d[attrHeaderLength:], v)
 	*b = append(*b, d[:]...)
 }
 
 func (b *buffer) u32(typ uint16, v uint32) {
 	var d [8]byte
-	attrHead(d[:], 8, typ)
-	binary.NativeEndian.PutUint32(d[4:], v)
+	attrHead(d[:], len(d), typ)
+	binary.NativeEndian.PutUint32(d[attrHeaderLength:], v)
 	*b = append(*b, d[:]...)
 }
 
 // u32s appends an attribute with two numbers.
 func (b *buffer) u32s(typ uint16, v, w uint32) {
 	var d [12]byte
-	attrHead(d[:], 12, typ)
-	binary.NativeEndian.PutUint32(d[4:], v)
-	binary.NativeEndian.PutUint32(d[8:], w)
+	attrHead(d[:], len(d), typ)
+	binary.NativeEndian.PutUint32(d[attrHeaderLength:], v)
+	binary.NativeEndian.PutUint32(d[attrHeaderLength+4:], w)
 	*b = append(*b, d[:]...)
 }
 
+// text appends a NUL-terminated string.
 func (b *buffer) text(typ uint16, s string) {
-	var d [4]byte
-	attrHead(d[:], 4+len(s)+1, typ)
-	*b = append(append(*b, d[:]...), s...)
-	*b = append(*b, "\x00\x00\x00\x00"[:4-len(s)%4]...)
+	var head [attrHeaderLength]byte
+	attrHead(head[:], attrHeaderLength+len(s)+1, typ)
+	*b = append(*b, head[:]...)
+	*b = append(*b, s...)
+
+	var zeros [attrAlignment]byte
+	nulAndPadding := padded(len(s)+1) - len(s)
+	*b = append(*b, zeros[:nulAndPadding]...)
 }
 
 // address appends 16 bytes. Every kernel accepts that length for both families.
 func (b *buffer) address(typ uint16, a netip.Addr) {
-	var d [20]byte
-	attrHead(d[:], 20, typ)
+	var d [attrHeaderLength + 16]byte
+	attrHead(d[:], len(d), typ)
 	if a.Is4() {
 		v4 := a.As4()
-		copy(d[4:], v4[:])
+		copy(d[attrHeaderLength:], v4[:])
 	} else {
 		v6 := a.As16()
-		copy(d[4:], v6[:])
+		copy(d[attrHeaderLength:], v6[:])
 	}
 	*b = append(*b, d[:]...)
 }
 
 // open starts an attribute that contains others. The result is the argument for close.
 func (b *buffer) open(typ uint16) (start int) {
-	var d [4]byte
-	attrHead(d[:], 0, typ|nested)
-	*b = append(*b, d[:]...)
-	return len(*b) - len(d)
+	var head [attrHeaderLength]byte
+	attrHead(head[:], 0, typ|nested)
+	*b = append(*b, head[:]...)
+	return len(*b) - len(head)
 }
 
+// close fills in the length of the attribute that open has started.
 func (b *buffer) close(start int) {
-	binary.NativeEndian.PutUint16((*b)[start:], uint16(len(*b)-start))
+	attribute := (*b)[start:]
+	binary.NativeEndian.PutUint16(attribute, uint16(len(attribute)))
 }
 
 // header starts a request. Its offset must be a multiple of four.
@@ -127,7 +139,8 @@ func (b *buffer) op(op *ipvsctl.Op) error {
 	b.header(commands[op.Kind])
 	b.service(&op.Service, full)
 	if op.Kind.OnDest() {
-		b.dest(&op.Dest, op.Kind != ipvsctl.DeleteDest)
+		fullDest := op.Kind != ipvsctl.DeleteDest
+		b.dest(&op.Dest, fullDest)
 	}
 	return nil
 }
@@ -147,7 +160,7 @@ func checkEncodable(op *ipvsctl.Op, full bool) error {
 		}
 	}
 	if full {
-		if s := op.Service.Persistence / time.Second; s < 0 || s > 1<<31-1 {
+		if seconds := op.Service.Persistence / time.Second; seconds < 0 || seconds > math.MaxInt32 {
 			return fmt.Errorf("%w: persistence %v", ipvsctl.ErrRange, op.Service.Persistence)
 		}
 		if most := prefixLimit(k); op.Service.PersistencePrefix > most {
@@ -167,7 +180,8 @@ func prefixLimit(k ipvsctl.ServiceKey) uint8 {
 
 // service appends the key of a service and, if full is true, its settings.
 func (b *buffer) service(s *ipvsctl.Service, full bool) {
-	defer b.close(b.open(attrService))
+	start := b.open(attrService)
+	defer b.close(start)
 	k := &s.Key
 	if k.FWMark != 0 {
 		b.u16(svcFamily, afOf(k.Family))
@@ -208,19 +222,20 @@ func (b *buffer) netmask(s *ipvsctl.Service) {
 	if prefix == 0 || s.Persistence == 0 {
 		prefix = limit
 	}
-	if limit == 128 {
+	if s.Key.AddressFamily() == ipvsctl.IPv6 {
 		b.u32(svcNetmask, uint32(prefix))
 		return
 	}
 	var mask [4]byte
-	binary.BigEndian.PutUint32(mask[:], ^uint32(0)<<(32-prefix))
+	binary.BigEndian.PutUint32(mask[:], math.MaxUint32<<(32-prefix))
 	b.u32(svcNetmask, binary.NativeEndian.Uint32(mask[:]))
 }
 
 // dest appends the key of a destination and, if full is true, its settings. The family is part of
 // the key: without it, the kernel assumes the family of the service.
 func (b *buffer) dest(d *ipvsctl.Dest, full bool) {
-	defer b.close(b.open(attrDest))
+	start := b.open(attrDest)
+	defer b.close(start)
 	b.address(dstAddress, d.Key.Address)
 	b.be16(dstPort, d.Key.Port)
 	b.u16(dstFamily, afOfAddress(d.Key.Address))

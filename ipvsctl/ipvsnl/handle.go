@@ -36,20 +36,24 @@ func Open() (*Handle, error) { return OpenNetNS(0) }
 // OpenNetNS is like Open for the network namespace of a file descriptor. The descriptor must stay open as long as
 // the Handle is in use.
 func OpenNetNS(fd int) (*Handle, error) {
-	return open(func() (wire, error) { return dial(fd) }, loadModule)
+	dialNetNS := func() (wire, error) { return dial(fd) }
+	return open(dialNetNS, loadModule)
 }
 
 // New returns a Handle like Open, but does not access the kernel before the first call. So it does not load the
 // module ip_vs on a host that may not need it.
 func New() *Handle {
-	return &Handle{dial: func() (wire, error) { return dial(0) }, loadModule: loadModule}
+	dialOwnNetNS := func() (wire, error) { return dial(0) }
+	return &Handle{dial: dialOwnNetNS, loadModule: loadModule}
 }
 
 func open(dial func() (wire, error), loadModule func(context.Context)) (*Handle, error) {
 	h := &Handle{dial: dial, loadModule: loadModule}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
 	defer cancel()
-	if err := h.transact(ctx, func(*link) error { return nil }); err != nil {
+	// An empty transaction opens the socket and finds the netlink family.
+	doNothing := func(*link) error { return nil }
+	if err := h.transact(ctx, doNothing); err != nil {
 		_ = h.Close()
 		return nil, err
 	}
@@ -89,6 +93,7 @@ func (h *Handle) transact(ctx context.Context, fn func(*link) error) error {
 		}
 		h.link = newLink(w)
 	}
+
 	err := h.link.resolve(ctx)
 	if errors.Is(err, ipvsctl.ErrUnavailable) && !h.loadTried {
 		h.loadTried = true
@@ -99,11 +104,15 @@ func (h *Handle) transact(ctx context.Context, fn func(*link) error) error {
 		h.loadTried = false
 		err = fn(h.link)
 	}
+
 	ctxErr := ctx.Err()
-	if _, verdict := isVerdict(err); ctxErr != nil || (err != nil && !verdict) {
+	_, refused := isVerdict(err)
+	linkFailed := err != nil && !refused
+	if ctxErr != nil || linkFailed {
 		_ = h.drop()
 	}
-	if err != nil && ctxErr != nil && !errors.Is(err, ctxErr) {
+	interrupted := err != nil && ctxErr != nil
+	if interrupted && !errors.Is(err, ctxErr) {
 		err = fmt.Errorf("%w: %w", ctxErr, err)
 	}
 	return err
@@ -167,7 +176,7 @@ func (l *link) find(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.Liv
 	found := make(ipvsctl.LiveTable, 0, len(keys))
 	for _, key := range keys {
 		b := newRequest(cmdGetService)
-		b.service(&ipvsctl.Service{Key: key}, false)
+		b.service(&ipvsctl.Service{Key: key}, keyOnly)
 		answers, err := l.ask(ctx, 0, b)
 		if errors.Is(err, syscall.ESRCH) {
 			continue
@@ -194,9 +203,10 @@ func (l *link) addDests(ctx context.Context, table ipvsctl.LiveTable) error {
 		live := &table[i]
 		b = b[:0]
 		b.header(cmdGetDest)
-		b.service(&live.Service, false)
+		b.service(&live.Service, keyOnly)
 		decode := func(data []byte) (ipvsctl.LiveDest, error) { return decodeDest(data, live.Key.AddressFamily()) }
-		dests, err := list(ctx, l, b, decode, func(d ipvsctl.LiveDest) ipvsctl.DestKey { return d.Key })
+		key := func(d ipvsctl.LiveDest) ipvsctl.DestKey { return d.Key }
+		dests, err := list(ctx, l, b, decode, key)
 		if err != nil {
 			return explain(fmt.Sprintf("listing the destinations of service %v", live.Key), err)
 		}
@@ -213,7 +223,7 @@ func loadModule(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	args := []string{strings.TrimSpace(string(modprobe)), "-q", "--", "ip_vs"}
 	_, _ = script.Run(ctx, script.Command{Args: args, User: "root"})

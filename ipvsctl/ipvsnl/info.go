@@ -25,7 +25,10 @@ func (h *Handle) Info(ctx context.Context) (Info, error) {
 		case infoVersion:
 			var n uint32
 			err = v.u32(&n)
-			info.Version = fmt.Sprintf("%d.%d.%d", n>>16&0xff, n>>8&0xff, n&0xff)
+			major := uint8(n >> 16)
+			minor := uint8(n >> 8)
+			patch := uint8(n)
+			info.Version = fmt.Sprintf("%d.%d.%d", major, minor, patch)
 		case infoConnTabSize:
 			err = v.u32(&info.ConnTableSize)
 		}
@@ -58,10 +61,14 @@ func timeoutFields(t *ipvsctl.Timeouts) map[uint16]*time.Duration {
 // SetTimeouts implements ipvsctl.TimeoutHandle. The timeouts must be whole seconds from 1 s to 31 days. An open
 // connection gets the new timeout with its next packet.
 func (h *Handle) SetTimeouts(ctx context.Context, t ipvsctl.Timeouts) error {
+	const maxTimeout = 31 * 24 * time.Hour
 	b := newRequest(cmdSetConfig)
+	fields := timeoutFields(&t)
 	for typ := uint16(attrTimeoutTCP); typ <= attrTimeoutUDP; typ++ {
-		d := *timeoutFields(&t)[typ]
-		if d < 0 || d > 31*24*time.Hour || d%time.Second != 0 {
+		d := *fields[typ]
+		inRange := d >= 0 && d <= maxTimeout
+		wholeSeconds := d%time.Second == 0
+		if !inRange || !wholeSeconds {
 			return fmt.Errorf("setting the ipvs timeouts: %v is not a number of whole seconds up to 31 days: %w",
 				d, ipvsctl.ErrRange)
 		}
@@ -79,15 +86,15 @@ func (h *Handle) SetTimeouts(ctx context.Context, t ipvsctl.Timeouts) error {
 // with ipvsctl.ErrNoService if the service does not exist.
 func (h *Handle) Zero(ctx context.Context, key ipvsctl.ServiceKey) error {
 	op := ipvsctl.Op{Service: ipvsctl.Service{Key: key}}
-	if err := checkEncodable(&op, false); err != nil {
+	if err := checkEncodable(&op, keyOnly); err != nil {
 		return err
 	}
 	b := newRequest(cmdZero)
-	b.service(&op.Service, false)
+	b.service(&op.Service, keyOnly)
 	return h.transact(ctx, func(l *link) error {
 		_, err := l.ask(ctx, netlink.Acknowledge, b)
 		if errnoOf(err) == syscall.ESRCH {
-			return fmt.Errorf("zeroing service %v: %w", key, answer(ipvsctl.ErrNoService, err, ""))
+			return fmt.Errorf("zeroing service %v: %w", key, newKernelError(ipvsctl.ErrNoService, err, ""))
 		}
 		return explain(fmt.Sprintf("zeroing service %v", key), err)
 	})
@@ -103,6 +110,7 @@ func (h *Handle) get(ctx context.Context, doing string, cmd uint8, take func(uin
 		if len(answers) != 1 || len(answers[0].Data) < genlHeaderLength {
 			return fmt.Errorf("%s: %w", doing, errTruncated)
 		}
-		return attributes(answers[0].Data[genlHeaderLength:]).each("message", take)
+		topLevel := attributes(answers[0].Data[genlHeaderLength:])
+		return topLevel.each("message", take)
 	})
 }

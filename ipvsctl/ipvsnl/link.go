@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// patience is the time limit for one reply. When a service is added, the kernel may first have to
+	// replyTimeout is the time limit for one reply. When a service is added, the kernel may first have to
 	// load the module of its scheduler.
-	patience = 10 * time.Second
+	replyTimeout = 10 * time.Second
 
 	// socketBuffer is the requested buffer size in both directions. The kernel charges about 1 KiB for each verdict
 	// that waits to be read, so with the default of 208 KiB a batch of 400 failing requests loses some verdicts.
@@ -81,26 +81,28 @@ func dial(netns int) (wire, error) {
 	if err != nil {
 		return wire{}, errors.Join(fmt.Errorf("opening a generic netlink socket: %w", err), conn.Close())
 	}
-	return wire{conn, func(b []byte) error { return writeTo(raw, b) }}, nil
+	writeRaw := func(b []byte) error { return writeTo(raw, b) }
+	return wire{conn: conn, write: writeRaw}, nil
 }
 
 // writeTo sends a datagram. If the buffer is full, it waits until the deadline of the socket.
 func writeTo(raw syscall.RawConn, b []byte) error {
 	var err error
-	waited := raw.Write(func(fd uintptr) bool {
+	waitErr := raw.Write(func(fd uintptr) (done bool) {
 		for {
 			if _, err = write(int(fd), b); !errors.Is(err, syscall.EINTR) {
 				return !errors.Is(err, syscall.EAGAIN)
 			}
 		}
 	})
-	return cmp.Or(waited, err)
+	return cmp.Or(waitErr, err)
 }
 
 func newLink(w wire) *link {
 	l := &link{wire: w, batch: maxBatch, maxBytes: socketBuffer / 2}
 	if n, err := w.conn.ReadBuffer(); err == nil {
-		l.batch = max(1, min(maxBatch, n/verdictCost))
+		roomForVerdicts := max(n/verdictCost, 1)
+		l.batch = min(roomForVerdicts, maxBatch)
 	}
 	if n, err := w.conn.WriteBuffer(); err == nil {
 		l.maxBytes = max(minBytes, n/2)
@@ -108,11 +110,12 @@ func newLink(w wire) *link {
 	return l
 }
 
-// limit makes all socket operations fail when ctx ends, or when the timeout in the constant patience expires. Calling
-// the returned function stops it from watching ctx.
+// limit makes all socket operations fail when ctx ends, or after replyTimeout. Calling the returned function stops it
+// from watching ctx.
 func (l *link) limit(ctx context.Context) (end func() bool, err error) {
-	end = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(time.Unix(1, 0)) })
-	err = l.conn.SetDeadline(time.Now().Add(patience))
+	longAgo := time.Unix(1, 0)
+	end = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(longAgo) })
+	err = l.conn.SetDeadline(time.Now().Add(replyTimeout))
 	// If ctx has ended, this call might have overwritten the expired deadline that aborts all operations.
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		end()
@@ -183,6 +186,7 @@ func (l *link) send(ctx context.Context, requests *messages, verdicts []error) e
 		return err
 	}
 	defer end()
+
 	first := l.sequence + 1
 	count := uint32(len(requests.starts))
 	l.sequence += count
@@ -190,15 +194,16 @@ func (l *link) send(ctx context.Context, requests *messages, verdicts []error) e
 	if err := l.write(requests.bytes); err != nil {
 		return fmt.Errorf("%w: %w", errNotSent, err)
 	}
+
 	for {
-		messages, err := l.conn.Receive()
+		replies, err := l.conn.Receive()
 		sequence := uint32(0)
 		if verdict, ok := isVerdict(err); ok {
 			sequence = verdict.Sequence
 		} else if err != nil {
 			return err
-		} else if len(messages) > 0 {
-			sequence = messages[len(messages)-1].Header.Sequence
+		} else if len(replies) > 0 {
+			sequence = replies[len(replies)-1].Header.Sequence
 		}
 		i := sequence - first
 		if i >= count {
@@ -254,11 +259,12 @@ func (m *messages) setHeaders(family uint16, first uint32) {
 	end := len(m.bytes)
 	flags := netlink.Request | netlink.Acknowledge
 	for i := len(m.starts) - 1; i >= 0; i-- {
-		header := m.bytes[m.starts[i]:end]
-		binary.NativeEndian.PutUint32(header, uint32(len(header)))
-		binary.NativeEndian.PutUint16(header[4:], family)
-		binary.NativeEndian.PutUint16(header[6:], uint16(flags))
-		binary.NativeEndian.PutUint32(header[8:], first+uint32(i))
+		// struct nlmsghdr: u32 length, u16 type, u16 flags, u32 sequence number, u32 port.
+		message := m.bytes[m.starts[i]:end]
+		binary.NativeEndian.PutUint32(message, uint32(len(message)))
+		binary.NativeEndian.PutUint16(message[4:], family)
+		binary.NativeEndian.PutUint16(message[6:], uint16(flags))
+		binary.NativeEndian.PutUint32(message[8:], first+uint32(i))
 		end = m.starts[i]
 		flags = netlink.Request
 	}

@@ -25,20 +25,28 @@ func ReadSyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 // syncBacklog parses a list of sockets in the format of proc(5), and sums up the sockets whose local or remote port is
 // the given one.
 func syncBacklog(r io.Reader, port uint16) (ipvsctl.SyncBacklog, error) {
+	const (
+		localColumn  = 1
+		remoteColumn = 2
+		queuesColumn = 4 // tx_queue:rx_queue
+		dropsColumn  = 12
+	)
 	var sum ipvsctl.SyncBacklog
 	suffix := fmt.Sprintf(":%04X", port)
 	lines := bufio.NewScanner(r)
 	lines.Scan() // skip the heading
 	for lines.Scan() {
-		f := strings.Fields(lines.Text())
-		if len(f) < 13 {
+		words := strings.Fields(lines.Text())
+		if len(words) <= dropsColumn {
 			return sum, fmt.Errorf("reading the list of udp sockets: unexpected line %q", lines.Text())
 		}
-		if !strings.HasSuffix(f[1], suffix) && !strings.HasSuffix(f[2], suffix) {
+		usesPort := strings.HasSuffix(words[localColumn], suffix) || strings.HasSuffix(words[remoteColumn], suffix)
+		if !usesPort {
 			continue
 		}
 		var unsent, unread, lost uint64
-		if _, err := fmt.Sscanf(f[4]+" "+f[12], "%x:%x %d\n", &unsent, &unread, &lost); err != nil {
+		counters := words[queuesColumn] + " " + words[dropsColumn]
+		if _, err := fmt.Sscanf(counters, "%x:%x %d\n", &unsent, &unread, &lost); err != nil {
 			return sum, fmt.Errorf("reading the list of udp sockets: %w", err)
 		}
 		sum.Unsent += unsent

@@ -55,7 +55,8 @@ func stores(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (bool,
 	if err != nil {
 		return false, err
 	}
-	removed, err := r.Reconcile(ctx, nil, func(ipvsctl.ServiceKey) bool { return true })
+	ownsAll := func(ipvsctl.ServiceKey) bool { return true }
+	removed, err := r.Reconcile(ctx, nil, ownsAll)
 	if err = errors.Join(err, removed.Err()); err != nil {
 		return false, err
 	}

@@ -13,24 +13,24 @@ import (
 func verdict(op *ipvsctl.Op, err error, gone bool) error {
 	switch errnoOf(err) {
 	case syscall.EEXIST:
-		return answer(ipvsctl.ErrExist, err, "")
+		return newKernelError(ipvsctl.ErrExist, err, "")
 	case syscall.ESRCH:
-		return answer(ipvsctl.ErrNoService, err, "")
+		return newKernelError(ipvsctl.ErrNoService, err, "")
 	case syscall.ENOENT:
 		switch {
 		case gone:
 			return general(err)
 		case op.Kind.OnDest():
-			return answer(ipvsctl.ErrNoDest, err, "")
+			return newKernelError(ipvsctl.ErrNoDest, err, "")
 		}
-		return answer(ipvsctl.ErrNoModule, err, missingModule(&op.Service))
+		return newKernelError(ipvsctl.ErrNoModule, err, missingModule(&op.Service))
 	case syscall.ERANGE:
 		values := fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower)
-		return answer(ipvsctl.ErrRange, err, values)
+		return newKernelError(ipvsctl.ErrRange, err, values)
 	case syscall.EINVAL:
-		return answer(ipvsctl.ErrInvalid, err, hint(op))
+		return newKernelError(ipvsctl.ErrInvalid, err, hint(op))
 	case syscall.EAFNOSUPPORT:
-		return answer(ipvsctl.ErrInvalid, err, "this kernel does not balance this address family")
+		return newKernelError(ipvsctl.ErrInvalid, err, "this kernel does not balance this address family")
 	}
 	return general(err)
 }
@@ -39,11 +39,11 @@ func verdict(op *ipvsctl.Op, err error, gone bool) error {
 func general(err error) error {
 	switch errnoOf(err) {
 	case syscall.ENOENT:
-		return answer(ipvsctl.ErrUnavailable, err, "the module ip_vs was unloaded")
+		return newKernelError(ipvsctl.ErrUnavailable, err, "the module ip_vs was unloaded")
 	case syscall.ENOPROTOOPT:
-		return answer(ipvsctl.ErrUnavailable, err, "the module is being unloaded")
+		return newKernelError(ipvsctl.ErrUnavailable, err, "the module is being unloaded")
 	case syscall.EPERM:
-		return answer(syscall.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, "+
+		return newKernelError(syscall.EPERM, err, "even reading requires CAP_NET_ADMIN in the initial user namespace, "+
 			"which root in an unprivileged container does not have")
 	}
 	return err
@@ -76,8 +76,10 @@ type kernelError struct {
 func (e *kernelError) Error() string   { return e.text }
 func (e *kernelError) Unwrap() []error { return []error{e.meaning, e.cause} }
 
-func answer(meaning, cause error, detail string) error {
-	text := fmt.Sprintf("%v (%s)", meaning, errnoName(errnoOf(cause)))
+// newKernelError combines a verdict of the kernel with its meaning. The detail may be empty.
+func newKernelError(meaning, cause error, detail string) error {
+	errno := errnoOf(cause)
+	text := fmt.Sprintf("%v (%s)", meaning, errnoName(errno))
 	if detail != "" {
 		text += ": " + detail
 	}

@@ -20,7 +20,7 @@ import (
 // Contract tests an implementation of ipvsctl.Handle. Each call of open must return a handle on a separate,
 // empty table.
 func Contract(t *testing.T, open func(t *testing.T) ipvsctl.Handle) {
-	for name, test := range map[string]func(*testing.T, ipvsctl.Handle){
+	tests := map[string]func(*testing.T, ipvsctl.Handle){
 		"an empty table reads as empty":                       emptyTable,
 		"every attribute reads back as written":               everyAttribute,
 		"an update replaces every attribute in place":         updates,
@@ -33,7 +33,8 @@ func Contract(t *testing.T, open func(t *testing.T) ipvsctl.Handle) {
 		"a closed handle returns os.ErrClosed":                closed,
 		"goroutines may share a handle":                       shared,
 		"the reconciler converges and then has nothing to do": reconciles,
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := open(t)
 			t.Cleanup(func() { _ = h.Close() })
@@ -186,7 +187,7 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 	})
 	multicast := with(other, func(d *ipvsctl.Dest) { d.Key = dest("224.0.0.1:80") })
 	linkLocal := with(other, func(d *ipvsctl.Dest) { d.Key = dest("[fe80::1]:80") })
-	for _, c := range []struct {
+	cases := []struct {
 		op   ipvsctl.Op
 		want error
 	}{
@@ -210,13 +211,15 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: linkLocal}, ipvsctl.ErrInvalid},
 		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: other}, ipvsctl.ErrInvalid},
 		{ipvsctl.Op{Kind: 99, Service: here}, ipvsctl.ErrInvalid},
-	} {
+	}
+	for _, c := range cases {
 		errs := h.Apply(bounded(t), []ipvsctl.Op{c.op})
 		if len(errs) != 1 || !errors.Is(errs[0], c.want) {
 			t.Errorf("%v = %v, want %v", c.op, errs, c.want)
 		}
 	}
-	if diff := cmp.Diff(before.Table(), mustRead(t, h).Table(), comparer); diff != "" {
+	after := mustRead(t, h)
+	if diff := cmp.Diff(before.Table(), after.Table(), comparer); diff != "" {
 		t.Errorf("refused operations changed the table (-before +after):\n%s", diff)
 	}
 }
@@ -262,7 +265,7 @@ func wantErrors(t *testing.T, ops []ipvsctl.Op, got, want []error) {
 		t.Fatalf("Apply returned %d errors, want %d", len(got), len(want))
 	}
 	for i := range want {
-		if !errors.Is(got[i], want[i]) || (want[i] == nil && got[i] != nil) {
+		if !errors.Is(got[i], want[i]) {
 			t.Errorf("operation %d, %v = %v, want %v", i, ops[i], got[i], want[i])
 		}
 	}
@@ -279,7 +282,8 @@ func readServices(t *testing.T, h ipvsctl.Handle) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(ipvsctl.Table{table[0], table[2]}.Canonical(), got.Table(), comparer); diff != "" {
+	want := ipvsctl.Table{table[0], table[2]}
+	if diff := cmp.Diff(want.Canonical(), got.Table(), comparer); diff != "" {
 		t.Errorf("unexpected services (-want +got):\n%s", diff)
 	}
 }
@@ -310,7 +314,9 @@ func closed(t *testing.T, h ipvsctl.Handle) {
 	if _, err := h.Read(bounded(t)); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Read = %v, want %v", err, os.ErrClosed)
 	}
-	if errs := h.Apply(bounded(t), addition(Pools(1, 0)[0])); len(errs) != 1 || !errors.Is(errs[0], os.ErrClosed) {
+	service := Pools(1, 0)[0]
+	errs := h.Apply(bounded(t), addition(service))
+	if len(errs) != 1 || !errors.Is(errs[0], os.ErrClosed) {
 		t.Errorf("Apply = %v, want %v", errs, os.ErrClosed)
 	}
 }
@@ -321,7 +327,8 @@ func shared(t *testing.T, h ipvsctl.Handle) {
 	errs := make([]error, len(table))
 	for i, s := range table {
 		wg.Go(func() {
-			errs[i] = errors.Join(h.Apply(bounded(t), addition(s))...)
+			failures := h.Apply(bounded(t), addition(s))
+			errs[i] = errors.Join(failures...)
 			if _, err := h.Read(bounded(t)); err != nil {
 				errs[i] = fmt.Errorf("reading: %w", err)
 			}
@@ -339,10 +346,10 @@ func reconciles(t *testing.T, h ipvsctl.Handle) {
 	foreign.Key = tcp("203.0.113.1:80")
 	mustApply(t, h, addition(foreign)...)
 	r := ipvsctl.NewReconciler(h)
-	everything := func(k ipvsctl.ServiceKey) bool { return k != foreign.Key }
+	owned := func(k ipvsctl.ServiceKey) bool { return k != foreign.Key }
 	for _, desired := range []ipvsctl.Table{Everything(), Pools(5, 3), Pools(4, 4), Everything(), {}} {
 		for _, second := range []bool{false, true} {
-			result, err := r.Reconcile(bounded(t), desired, everything)
+			result, err := r.Reconcile(bounded(t), desired, owned)
 			if err != nil || result.Err() != nil {
 				t.Fatalf("Reconcile: %v, failures: %v", err, result.Err())
 			}
@@ -350,11 +357,12 @@ func reconciles(t *testing.T, h ipvsctl.Handle) {
 				t.Errorf("reconciling again did %v, want nothing", result.Ops)
 			}
 			wantTable(t, h, append(slices.Clone(desired), foreign))
-			got := ipvsctl.Foreign(desired, result.Live, everything)
+			got := ipvsctl.Foreign(desired, result.Live, owned)
 			if diff := cmp.Diff([]ipvsctl.ServiceKey{foreign.Key}, got, comparer); diff != "" {
 				t.Errorf("unexpected foreign services (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(mustRead(t, h).Table(), result.Live.Table(), comparer); diff != "" {
+			live := mustRead(t, h)
+			if diff := cmp.Diff(live.Table(), result.Live.Table(), comparer); diff != "" {
 				t.Errorf("the result's table is not the live one (-live +result):\n%s", diff)
 			}
 		}

@@ -98,7 +98,8 @@ func (f *Fake) Replace(service ipvsctl.ServiceKey, change func(*ipvsctl.LiveServ
 
 // Read implements ipvsctl.Handle.
 func (f *Fake) Read(ctx context.Context) (ipvsctl.LiveTable, error) {
-	return f.read(ctx, func() []ipvsctl.ServiceKey { return slices.Collect(maps.Keys(f.services)) })
+	allKeys := func() []ipvsctl.ServiceKey { return slices.Collect(maps.Keys(f.services)) }
+	return f.read(ctx, allKeys)
 }
 
 // ReadServices implements ipvsctl.Handle.
@@ -143,7 +144,7 @@ func (f *Fake) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 			errs[i] = f.do(op)
 		}
 	}
-	if cmp.Or(errs...) == nil {
+	if firstErr := cmp.Or(errs...); firstErr == nil {
 		return nil
 	}
 	return errs
@@ -222,7 +223,8 @@ func indexOf(s *ipvsctl.LiveService, key ipvsctl.DestKey) int {
 // with a prefix only if the service is persistent.
 func asHeld(s ipvsctl.Service) ipvsctl.Service {
 	s.Dests = nil
-	s.PersistencePrefix = ipvsctl.Table{s}.Canonical()[0].PersistencePrefix
+	canonical := ipvsctl.Table{s}.Canonical()
+	s.PersistencePrefix = canonical[0].PersistencePrefix
 	return s
 }
 
@@ -235,14 +237,19 @@ var (
 )
 
 func checkService(s ipvsctl.Service) error {
-	k := s.Key
-	if k.AddressFamily() == 0 || len(s.Scheduler) > 15 {
+	const maxNameLen = 15
+	family := s.Key.AddressFamily()
+	if family == 0 || len(s.Scheduler) > maxNameLen {
 		return ipvsctl.ErrInvalid
 	}
 	if !slices.Contains(schedulers, s.Scheduler) || !slices.Contains(engines, s.Engine) {
 		return ipvsctl.ErrNoModule
 	}
-	if s.PersistencePrefix > 128 || (k.AddressFamily() == ipvsctl.IPv4 && s.PersistencePrefix > 32) {
+	maxPrefix := uint8(128)
+	if family == ipvsctl.IPv4 {
+		maxPrefix = 32
+	}
+	if s.PersistencePrefix > maxPrefix {
 		return ipvsctl.ErrInvalid
 	}
 	return nil
@@ -264,6 +271,10 @@ func checkDest(service ipvsctl.ServiceKey, d ipvsctl.Dest) error {
 }
 
 func unicast(a netip.Addr) bool {
-	return !a.IsUnspecified() && !a.IsMulticast() && a != netip.AddrFrom4([4]byte{255, 255, 255, 255}) &&
-		!(a.Is6() && a.IsLinkLocalUnicast())
+	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	if a.IsUnspecified() || a.IsMulticast() || a == broadcast {
+		return false
+	}
+	linkLocal6 := a.Is6() && a.IsLinkLocalUnicast()
+	return !linkLocal6
 }

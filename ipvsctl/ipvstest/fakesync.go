@@ -52,7 +52,8 @@ func (f *FakeSync) StartSync(ctx context.Context, d ipvsctl.SyncDaemon) error {
 	if !slices.Contains(f.Interfaces, d.Interface) || !d.Group.IsMulticast() {
 		return ipvsctl.ErrInvalid
 	}
-	d.MaxLen = cmp.Or(d.MaxLen, 1472)
+	const ethernetPayload = 1472 // an MTU of 1500 without the headers of IPv4 and UDP
+	d.MaxLen = cmp.Or(d.MaxLen, ethernetPayload)
 	f.daemons = append(f.daemons, d)
 	slices.SortFunc(f.daemons, func(a, b ipvsctl.SyncDaemon) int { return int(a.Role) - int(b.Role) })
 	return nil

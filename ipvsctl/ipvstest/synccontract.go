@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,11 +16,12 @@ import (
 // SyncContract tests an implementation of ipvsctl.SyncHandle. Each call of open must return a handle
 // without daemons, and the name of an interface with an address.
 func SyncContract(t *testing.T, open func(t *testing.T) (ipvsctl.SyncHandle, string)) {
-	for name, test := range map[string]func(*testing.T, ipvsctl.SyncHandle, string){
+	tests := map[string]func(*testing.T, ipvsctl.SyncHandle, string){
 		"both daemons read back as started":              syncReadsBack,
 		"each refusal has its reason":                    syncRefusals,
 		"reconciling converges and changes only our own": syncReconciles,
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			h, ifname := open(t)
 			test(t, h, ifname)
@@ -127,9 +129,11 @@ func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 		return result
 	}
 	name := func(word, role string, id int) string {
-		return word + " the " + role + " sync daemon on " + ifname + " with id " + string(rune('0'+id))
+		return word + " the " + role + " sync daemon on " + ifname + " with id " + strconv.Itoa(id)
 	}
-	if r := step(pair(1), name("starting", "master", 1), name("starting", "backup", 1)); len(r.Failed) > 0 {
+
+	r := step(pair(1), name("starting", "master", 1), name("starting", "backup", 1))
+	if len(r.Failed) > 0 {
 		t.Errorf("failures: %v", r.Failed)
 	}
 	step(pair(1)) // already as desired, so nothing changes
@@ -141,7 +145,7 @@ func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	if err := h.StartSync(bounded(t), foreign); err != nil {
 		t.Fatal(err)
 	}
-	r := step(pair(1), name("starting", "backup", 1))
+	r = step(pair(1), name("starting", "backup", 1))
 	if len(r.Failed) != 1 || !strings.Contains(r.Failed[0].Error(), "another program has started") {
 		t.Errorf("failures = %v, want that another program has started the master", r.Failed)
 	}

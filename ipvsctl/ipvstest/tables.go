@@ -87,14 +87,16 @@ func Everything() ipvsctl.Table {
 func Pools(n, m int) ipvsctl.Table {
 	table := make(ipvsctl.Table, n)
 	for i := range table {
-		address := netip.AddrFrom4([4]byte{10, byte((i + 1) >> 16), byte((i + 1) >> 8), byte(i + 1)})
+		host := i + 1
+		address := netip.AddrFrom4([4]byte{10, byte(host >> 16), byte(host >> 8), byte(host)})
 		table[i] = ipvsctl.Service{
 			Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: 80},
 			Scheduler: "wrr",
 		}
 		for j := range m {
-			table[i].Dests = append(table[i].Dests, ipvsctl.Dest{Key: ipvsctl.DestKey{
-				Address: netip.AddrFrom4([4]byte{198, 51, 100, byte(j + 1)}), Port: 80}, Weight: uint32(m + j)})
+			server := netip.AddrFrom4([4]byte{198, 51, 100, byte(j + 1)})
+			d := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: server, Port: 80}, Weight: uint32(m + j)}
+			table[i].Dests = append(table[i].Dests, d)
 		}
 	}
 	return table
