@@ -39,7 +39,7 @@ func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 	// mode (2) overrides both 0 and 1, and drops only packets from sources without a route back. IPv6 has no such
 	// filter.
 	if !inner6 {
-		n.set(service, "ipv4", device, "rp_filter", "2", "")
+		n.setSysctl(service, "ipv4", device, "rp_filter", "2")
 	}
 	n.addVIPs(service, device)
 }

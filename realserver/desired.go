@@ -57,7 +57,7 @@ type (
 	names   map[string]bool // a set
 	setting struct {
 		netif.Sysctl
-		also string
+		also string // as Sysctl.Also
 	}
 )
 
@@ -83,7 +83,8 @@ func newNeeds(hostMTU map[string]int) needs {
 // address.
 func (n needs) add(service Service, server netip.AddrPort, ifname string) error {
 	n.own[HostAddress{Interface: ifname, Address: server.Addr()}] = true
-	local := netip.AddrPortFrom(server.Addr(), cmp.Or(server.Port(), service.Listen.Port()))
+	port := cmp.Or(server.Port(), service.Listen.Port())
+	local := netip.AddrPortFrom(server.Addr(), port)
 	switch service.Forward {
 	case "dr":
 		if service.Redirect {
@@ -104,10 +105,10 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	case "nat":
 		// With a redirected route, replies would bypass the director.
 		if server.Addr().Is6() {
-			n.set(service, "ipv6", ifname, "accept_redirects", "0", "")
+			n.setSysctl(service, "ipv6", ifname, "accept_redirects", "0")
 		} else {
-			n.set(service, "ipv4", "all", "accept_redirects", "0", "")
-			n.set(service, "ipv4", ifname, "accept_redirects", "0", "")
+			n.setSysctl(service, "ipv4", "all", "accept_redirects", "0")
+			n.setSysctl(service, "ipv4", ifname, "accept_redirects", "0")
 		}
 		put(n.replies, server.Addr(), service.Name)
 		n.addEndpoint(service, local)
@@ -129,15 +130,17 @@ func (n needs) hideVIPs(service Service, ifname string) {
 	for _, name := range []string{"all", ifname} {
 		// The value 2 has the same effect, and also requires that the sender is in the subnet of
 		// the interface.
-		n.set(service, "ipv4", name, "arp_ignore", "1", "2")
-		n.set(service, "ipv4", name, "arp_announce", "2", "")
+		n.setSysctlOr(service, "ipv4", name, "arp_ignore", "1", "2")
+		n.setSysctl(service, "ipv4", name, "arp_announce", "2")
 	}
 }
 
 // addVIPs puts the virtual addresses of the service on an interface.
 func (n needs) addVIPs(service Service, ifname string) {
-	for _, vip := range append([]netip.Addr{service.Listen.Addr()}, service.VIPs...) {
-		put(n.addresses, netif.Address{Interface: ifname, Prefix: netip.PrefixFrom(vip, vip.BitLen())}, service.Name)
+	vips := append([]netip.Addr{service.Listen.Addr()}, service.VIPs...)
+	for _, vip := range vips {
+		address := netif.Address{Interface: ifname, Prefix: netip.PrefixFrom(vip, vip.BitLen())}
+		put(n.addresses, address, service.Name)
 	}
 	n.addEndpoint(service, service.Listen)
 }
@@ -150,12 +153,19 @@ func (n needs) addEndpoint(service Service, at netip.AddrPort) {
 	}
 }
 
-// set adds a sysctl of an interface. The version is "ipv4" or "ipv6".
-func (n needs) set(service Service, version, ifname, key, value, also string) {
-	path := "net/" + version + "/conf/" + ifname + "/" + key
-	put(n.sysctls, setting{netif.Sysctl{Path: path, Value: value}, also}, service.Name)
+// setSysctl adds a sysctl of an interface. The version is "ipv4" or "ipv6".
+func (n needs) setSysctl(service Service, version, ifname, key, value string) {
+	n.setSysctlOr(service, version, ifname, key, value, "")
 }
 
+// setSysctlOr is like setSysctl, with a second acceptable value.
+func (n needs) setSysctlOr(service Service, version, ifname, key, value, also string) {
+	path := "net/" + version + "/conf/" + ifname + "/" + key
+	sysctl := netif.Sysctl{Path: path, Value: value}
+	put(n.sysctls, setting{Sysctl: sysctl, also: also}, service.Name)
+}
+
+// put records that the services need the item with this key.
 func put[K comparable](m map[K]names, key K, services ...string) {
 	if m[key] == nil {
 		m[key] = names{}
@@ -166,35 +176,39 @@ func put[K comparable](m map[K]names, key K, services ...string) {
 }
 
 func (n needs) state(vips []netip.Addr) State {
-	via := slices.Compact(slices.SortedFunc(slices.Values(vips), netip.Addr.Compare))
+	via := slices.SortedFunc(slices.Values(vips), netip.Addr.Compare)
+	via = slices.Compact(via)
 	return State{
-		Own: slices.SortedFunc(maps.Keys(n.own), func(a, b HostAddress) int {
-			return cmp.Or(strings.Compare(a.Interface, b.Interface), a.Address.Compare(b.Address))
-		}),
+		Own:       slices.SortedFunc(maps.Keys(n.own), compareHostAddresses),
 		Endpoints: slices.SortedFunc(maps.Keys(n.endpoints), netip.AddrPort.Compare),
 		Sysctls: itemsOf(n.sysctls, setting.compare, func(s setting, by []string) Sysctl {
-			return Sysctl{s.Sysctl, s.also, by}
+			return Sysctl{Sysctl: s.Sysctl, Also: s.also, Services: by}
 		}),
 		Tunnels: itemsOf(n.tunnels, strings.Compare, func(name string, by []string) TunnelState {
-			return TunnelState{name, n.tunnelMTU[name], by}
+			return TunnelState{Name: name, MTU: n.tunnelMTU[name], Services: by}
 		}),
 		Ports: itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, by []string) Port {
-			return Port{at, by}
+			return Port{At: at, Services: by}
 		}),
 		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, by []string) Address {
-			return Address{a, by}
+			return Address{Address: a, Services: by}
 		}),
 		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, by []string) Redirect {
-			return Redirect{r, by}
+			return Redirect{Redirect: r, Services: by}
 		}),
 		Clamps: itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, by []string) Clamp {
-			return Clamp{c, by}
+			return Clamp{Clamp: c, Services: by}
 		}),
 		Replies: itemsOf(n.replies, netip.Addr.Compare, func(from netip.Addr, by []string) Reply {
-			sameFamily := slices.DeleteFunc(slices.Clone(via), func(a netip.Addr) bool { return a.Is4() != from.Is4() })
-			return Reply{from, sameFamily, by}
+			ofOtherFamily := func(a netip.Addr) bool { return a.Is4() != from.Is4() }
+			sameFamily := slices.DeleteFunc(slices.Clone(via), ofOtherFamily)
+			return Reply{From: from, Via: sameFamily, Services: by}
 		}),
 	}
+}
+
+func compareHostAddresses(a, b HostAddress) int {
+	return cmp.Or(strings.Compare(a.Interface, b.Interface), a.Address.Compare(b.Address))
 }
 
 // addSilences adds one silence for each IPv4 VIP, even if the VIP is on several interfaces.
@@ -206,7 +220,7 @@ func (s *State) addSilences() {
 		}
 	}
 	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, by []string) Silence {
-		return Silence{netif.Silence{Address: vip}, by}
+		return Silence{Silence: netif.Silence{Address: vip}, Services: by}
 	})
 }
 
@@ -216,7 +230,8 @@ func itemsOf[K comparable, T any](
 	needed map[K]names, compare func(a, b K) int, item func(key K, by []string) T,
 ) (all []T) {
 	for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
-		all = append(all, item(key, slices.Sorted(maps.Keys(needed[key]))))
+		services := slices.Sorted(maps.Keys(needed[key]))
+		all = append(all, item(key, services))
 	}
 	return all
 }

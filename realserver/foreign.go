@@ -28,7 +28,9 @@ func checkForeign(state State, present []netif.PresentAddress) error {
 	seen := map[netif.Address]bool{}
 	for _, want := range state.Addresses {
 		for _, has := range present {
-			if has.Prefix.Addr() != want.Prefix.Addr() || has.Ours || byDirector(has) || seen[has.Address] {
+			isVIP := has.Prefix.Addr() == want.Prefix.Addr()
+			byHaldir := has.Ours || byDirector(has)
+			if !isVIP || byHaldir || seen[has.Address] {
 				continue
 			}
 			seen[has.Address] = true

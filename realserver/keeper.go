@@ -90,8 +90,8 @@ func (k Keeper) withDefaults() *Keeper {
 	return &k
 }
 
-// keeping is the state of one Run.
-type keeping struct {
+// keeperRun is the state of one Run.
+type keeperRun struct {
 	*Keeper
 	log          *slog.Logger
 	cluster      Cluster
@@ -112,7 +112,11 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 		return errors.New("realserver: Keeper without Runner or Load")
 	}
 	now := time.Now()
-	run := &keeping{Keeper: k.withDefaults(), log: k.Runner.log(), record: Record{PID: os.Getpid(), Since: now}}
+	run := &keeperRun{
+		Keeper: k.withDefaults(),
+		log:    k.Runner.log(),
+		record: Record{PID: os.Getpid(), Since: now},
+	}
 	if err := run.begin(ctx, now); err != nil {
 		return err
 	}
@@ -120,12 +124,10 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	changed := make(chan struct{}, 1)
+	onChange := func() { syncx.Wake(changed) }
+	watch := func(ctx context.Context) error { return run.Watch(ctx, onChange) }
 	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		retry.Forever(watching, run.log, "watching links and addresses", func(ctx context.Context) error {
-			return run.Watch(ctx, func() { syncx.Wake(changed) })
-		})
-	})
+	watcher.Go(func() { retry.Forever(watching, run.log, "watching links and addresses", watch) })
 	defer watcher.Wait()
 	defer stopWatching()
 
@@ -138,7 +140,7 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 		case <-reload:
 			run.reload(ctx, time.Now())
 		case <-changed:
-			run.check(ctx, time.Now(), true)
+			run.check(ctx, time.Now(), fullCheck)
 		case <-sweep.C:
 			run.tick(ctx, time.Now())
 			run.Alive()
@@ -146,7 +148,7 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	}
 }
 
-func (k *keeping) begin(ctx context.Context, now time.Time) error {
+func (k *keeperRun) begin(ctx context.Context, now time.Time) error {
 	stamp, err := k.Stamp()
 	if err != nil {
 		return err
@@ -169,7 +171,7 @@ func (k *keeping) begin(ctx context.Context, now time.Time) error {
 }
 
 // desired returns the State for this host. The State is empty if no service lists the host.
-func (k *keeping) desired() (State, error) {
+func (k *keeperRun) desired() (State, error) {
 	host, err := k.Host()
 	if err != nil {
 		return State{}, err
@@ -186,7 +188,7 @@ func (k *keeping) desired() (State, error) {
 }
 
 // tick does the periodic checks.
-func (k *keeping) tick(ctx context.Context, now time.Time) {
+func (k *keeperRun) tick(ctx context.Context, now time.Time) {
 	if now.Sub(k.stampedAt) >= stampInterval {
 		k.stampedAt = now
 		// Ignore errors: an editor may be replacing the file.
@@ -195,11 +197,14 @@ func (k *keeping) tick(ctx context.Context, now time.Time) {
 			return
 		}
 	}
-	k.check(ctx, now, now.Sub(k.checkedAt) >= fullInterval || k.record.Problem != "" || !k.missingSince.IsZero())
+	due := now.Sub(k.checkedAt) >= fullInterval
+	troubled := k.record.Problem != "" || !k.missingSince.IsZero()
+	full := due || troubled
+	k.check(ctx, now, full)
 }
 
 // reload reads and applies the configuration. An invalid one changes nothing.
-func (k *keeping) reload(ctx context.Context, now time.Time) {
+func (k *keeperRun) reload(ctx context.Context, now time.Time) {
 	k.Reloading()
 	defer k.Ready()
 	if stamp, err := k.Stamp(); err == nil {
@@ -219,20 +224,23 @@ func (k *keeping) reload(ctx context.Context, now time.Time) {
 	k.log.Info("configuration read")
 	k.missingSince = time.Time{}
 	k.retryAt = time.Time{}
-	k.applyChanges(ctx, now, true)
+	k.applyChanges(ctx, now, always)
 }
+
+// fullCheck is the value of the parameter full that makes check verify everything.
+const fullCheck = true
 
 // check verifies the host and repairs it. If full is false, it checks only the items whose changes Watch does not
 // report.
-func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
+func (k *keeperRun) check(ctx context.Context, now time.Time, full bool) {
 	if now.Before(k.retryAt) {
 		return
 	}
-	read := k.Runner.silentFindings
+	read := k.Runner.unwatchedFindings
 	if full {
 		k.checkedAt = now
 		read = k.Runner.hostFindings
-		if k.applyChanges(ctx, now, false) {
+		if handled := k.applyChanges(ctx, now, ifChanged); handled {
 			return
 		}
 	}
@@ -241,6 +249,7 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 		k.failed(err, now)
 		return
 	}
+
 	wrong := slices.DeleteFunc(findings, func(f Finding) bool { return f.OK })
 	for _, f := range wrong {
 		k.log.Warn("another program changed a setting; repairing", "item", f.Item, "is", f.Got, "want", f.Want)
@@ -251,6 +260,7 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 		}
 		return
 	}
+
 	if err := k.Runner.Apply(ctx, k.state); err != nil {
 		k.failed(err, now)
 		return
@@ -262,10 +272,16 @@ func (k *keeping) check(ctx context.Context, now time.Time, full bool) {
 	k.succeeded(k.state, now)
 }
 
+// The values of the parameter asked of applyChanges.
+const (
+	always    = true
+	ifChanged = false
+)
+
 // applyChanges computes the State for the current configuration and addresses. It applies that State if it has
 // changed, or if the parameter asked is true. It returns false if there was nothing to do; the caller must then still
 // verify the host.
-func (k *keeping) applyChanges(ctx context.Context, now time.Time, asked bool) bool {
+func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, asked bool) bool {
 	next, err := k.desired()
 	if err != nil {
 		k.failed(err, now)
@@ -288,19 +304,22 @@ func (k *keeping) applyChanges(ctx context.Context, now time.Time, asked bool) b
 
 // brieflyMissing reports whether an address of this host disappeared less than lossDelay
 // ago.
-func (k *keeping) brieflyMissing(next State, now time.Time) bool {
-	own, missing := slicesx.Find(k.state.Own, func(a HostAddress) bool { return !slices.Contains(next.Own, a) })
+func (k *keeperRun) brieflyMissing(next State, now time.Time) bool {
+	isGone := func(a HostAddress) bool { return !slices.Contains(next.Own, a) }
+	own, missing := slicesx.Find(k.state.Own, isGone)
 	if !missing {
 		k.missingSince = time.Time{}
-	} else if k.missingSince.IsZero() {
+		return false
+	}
+	if k.missingSince.IsZero() {
 		k.missingSince = now
 		k.log.Warn("this host lost an address; waiting for its return",
 			"address", own.Address, "interface", own.Interface, "at_most", lossDelay)
 	}
-	return missing && now.Sub(k.missingSince) < lossDelay
+	return now.Sub(k.missingSince) < lossDelay
 }
 
-func (k *keeping) succeeded(state State, now time.Time) {
+func (k *keeperRun) succeeded(state State, now time.Time) {
 	k.state = state
 	k.missingSince = time.Time{}
 	k.record.Applied = now
@@ -309,7 +328,7 @@ func (k *keeping) succeeded(state State, now time.Time) {
 	k.report()
 }
 
-func (k *keeping) failed(err error, now time.Time) {
+func (k *keeperRun) failed(err error, now time.Time) {
 	k.retryAt = now.Add(retryDelay)
 	if k.record.Problem == err.Error() {
 		return
@@ -323,12 +342,13 @@ func (k *keeping) failed(err error, now time.Time) {
 }
 
 // report saves the record and passes a summary to Tell.
-func (k *keeping) report() {
+func (k *keeperRun) report() {
 	k.record.Lost = k.Runner.Lost
 	if err := k.record.save(k.Runner.StateDir); err != nil {
 		k.log.Warn("cannot save the status for haldir realserver status", "error", err)
 	}
-	switch r := k.record; {
+	r := k.record
+	switch {
 	case r.Problem != "":
 		k.Tell("not set up correctly: " + r.Problem)
 	case r.Refused != "":
@@ -341,7 +361,7 @@ func (k *keeping) report() {
 }
 
 // end waits for connections and undoes everything, depending on Drain and Leave.
-func (k *keeping) end(ctx context.Context, changed <-chan struct{}) error {
+func (k *keeperRun) end(ctx context.Context, changed <-chan struct{}) error {
 	if k.Drain > 0 {
 		k.drain(ctx, changed)
 	}
@@ -356,13 +376,14 @@ func (k *keeping) end(ctx context.Context, changed <-chan struct{}) error {
 }
 
 // drain waits for connections to end, and keeps the host set up in the meantime.
-func (k *keeping) drain(ctx context.Context, changed <-chan struct{}) {
+func (k *keeperRun) drain(ctx context.Context, changed <-chan struct{}) {
 	k.Draining()
 	until := time.Now().Add(k.Drain)
 	poll := time.NewTicker(drainPoll)
 	defer poll.Stop()
 	reported := -1
-	for now := time.Now(); ; now = time.Now() {
+	for {
+		now := time.Now()
 		all, err := k.Runner.kernel().Connections(ctx)
 		if err != nil {
 			k.log.Warn("cannot count connections; not waiting for their end", "error", err)
@@ -382,7 +403,7 @@ func (k *keeping) drain(ctx context.Context, changed <-chan struct{}) {
 		case <-changed:
 		case <-poll.C:
 		}
-		k.check(ctx, time.Now(), true)
+		k.check(ctx, time.Now(), fullCheck)
 		k.Alive()
 	}
 }

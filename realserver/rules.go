@@ -24,8 +24,14 @@ type ruleSet[T netif.Rule[T]] struct {
 }
 
 func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
-	s := ruleSet[netif.Redirect]{noun: "redirect", plural: "redirects", table: "inet " + netif.RedirectTable,
-		read: r.kernel().ReadRedirects, set: r.kernel().SetRedirects, log: r.log()}
+	s := ruleSet[netif.Redirect]{
+		noun:   "redirect",
+		plural: "redirects",
+		table:  "inet " + netif.RedirectTable,
+		read:   r.kernel().ReadRedirects,
+		set:    r.kernel().SetRedirects,
+		log:    r.log(),
+	}
 	for _, w := range state.Redirects {
 		s.want = append(s.want, w.Redirect)
 		s.services = append(s.services, w.Services)
@@ -34,8 +40,14 @@ func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
 }
 
 func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
-	s := ruleSet[netif.Clamp]{noun: "clamp of TCP segments for", plural: "MSS limits", table: "inet " + netif.ClampTable,
-		read: r.kernel().ReadClamps, set: r.kernel().SetClamps, log: r.log()}
+	s := ruleSet[netif.Clamp]{
+		noun:   "clamp of TCP segments for",
+		plural: "MSS limits",
+		table:  "inet " + netif.ClampTable,
+		read:   r.kernel().ReadClamps,
+		set:    r.kernel().SetClamps,
+		log:    r.log(),
+	}
 	for _, w := range state.Clamps {
 		s.want = append(s.want, w.Clamp)
 		s.services = append(s.services, w.Services)
@@ -44,8 +56,14 @@ func (r *Runner) clampRules(state State) ruleSet[netif.Clamp] {
 }
 
 func (r *Runner) silenceRules(state State) ruleSet[netif.Silence] {
-	s := ruleSet[netif.Silence]{noun: "ARP silence", plural: "ARP filters", table: "arp " + netif.SilenceTable,
-		read: r.kernel().ReadSilences, set: r.kernel().SetSilences, log: r.log()}
+	s := ruleSet[netif.Silence]{
+		noun:   "ARP silence",
+		plural: "ARP filters",
+		table:  "arp " + netif.SilenceTable,
+		read:   r.kernel().ReadSilences,
+		set:    r.kernel().SetSilences,
+		log:    r.log(),
+	}
 	for _, w := range state.Silences {
 		s.want = append(s.want, w.Silence)
 		s.services = append(s.services, w.Services)
@@ -78,22 +96,28 @@ func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 	}
 	var all []Finding
 	for i, want := range s.want {
-		f := Finding{Item: s.noun + " " + want.String(), Want: inForce, Got: inForce, OK: true, Services: s.services[i]}
-		if !slices.Contains(now.Rules, want) {
-			f.Got = absent
-			f.OK = false
-			f.Remedy = reapply
+		got := absent
+		if slices.Contains(now.Rules, want) {
+			got = inForce
 		}
-		all = append(all, f)
+		item := s.noun + " " + want.String()
+		all = append(all, compared(item, inForce, got, s.services[i]))
 	}
 	for _, rule := range now.Rules {
 		if !slices.Contains(s.want, rule) {
-			all = append(all, compared(s.noun+" "+rule.String(), absent, inForce, nil))
+			item := s.noun + " " + rule.String()
+			all = append(all, compared(item, absent, inForce, nil))
 		}
 	}
-	if now.Strange > 0 || (now.Present && len(s.want) == 0 && len(now.Rules) == 0) {
-		all = append(all, Finding{Item: "nftables table " + s.table, Want: "only " + s.plural,
-			Got: fmt.Sprintf("%d other objects in it", now.Strange), Remedy: reapply})
+	emptyTable := now.Present && len(now.Rules) == 0
+	leftover := emptyTable && len(s.want) == 0
+	if now.Strange > 0 || leftover {
+		all = append(all, Finding{
+			Item:   "nftables table " + s.table,
+			Want:   "only " + s.plural,
+			Got:    fmt.Sprintf("%d other objects in it", now.Strange),
+			Remedy: reapply,
+		})
 	}
 	return all, nil
 }
@@ -125,43 +149,57 @@ func (r *Runner) addSilences(ctx context.Context, state State) error {
 
 // anyRules reports whether one of our tables exists.
 func (r *Runner) anyRules(ctx context.Context) (bool, error) {
-	redirects, err := r.kernel().ReadRedirects(ctx)
-	clamps, err2 := r.kernel().ReadClamps(ctx)
-	silences, err3 := r.kernel().ReadSilences(ctx)
-	return redirects.Present || clamps.Present || silences.Present, errors.Join(err, err2, err3)
+	redirects, redirectsErr := r.kernel().ReadRedirects(ctx)
+	clamps, clampsErr := r.kernel().ReadClamps(ctx)
+	silences, silencesErr := r.kernel().ReadSilences(ctx)
+	found := redirects.Present || clamps.Present || silences.Present
+	return found, errors.Join(redirectsErr, clampsErr, silencesErr)
 }
 
-// ruleFindings checks each type of packet rule that occurs in state. If lacking is true, it checks the remaining
-// types instead. The kernel must hold no rules of those types.
-func (r *Runner) ruleFindings(lacking bool) finder {
-	return func(ctx context.Context, state State) ([]Finding, error) {
-		var finders []finder
-		if lacking == (len(state.Silences) == 0) {
-			finders = append(finders, r.silenceFindings)
+// usedRuleFindings checks each type of packet rule that occurs in state.
+func (r *Runner) usedRuleFindings(ctx context.Context, state State) ([]Finding, error) {
+	used, _ := r.ruleFinders(state)
+	return collect(ctx, state, used...)
+}
+
+// unusedRuleFindings checks that the kernel holds no rules of the remaining types.
+func (r *Runner) unusedRuleFindings(ctx context.Context, state State) ([]Finding, error) {
+	_, unused := r.ruleFinders(state)
+	return collect(ctx, state, unused...)
+}
+
+// ruleFinders returns a finder for each type of packet rule, divided by whether the type occurs in state.
+func (r *Runner) ruleFinders(state State) (used, unused []finder) {
+	add := func(rules int, find finder) {
+		if rules > 0 {
+			used = append(used, find)
+		} else {
+			unused = append(unused, find)
 		}
-		if lacking == (len(state.Redirects) == 0) {
-			finders = append(finders, r.redirectRules(state).findings)
-		}
-		if lacking == (len(state.Clamps) == 0) {
-			finders = append(finders, r.clampRules(state).findings)
-		}
-		return collect(ctx, state, finders...)
 	}
+	add(len(state.Silences), r.silenceFindings)
+	add(len(state.Redirects), r.redirectRules(state).findings)
+	add(len(state.Clamps), r.clampRules(state).findings)
+	return used, unused
 }
 
 // silenceFindings accepts missing silences if the kernel does not support them.
 func (r *Runner) silenceFindings(ctx context.Context, state State) ([]Finding, error) {
 	all, err := r.silenceRules(state).findings(ctx, state)
-	if err != nil || !slices.ContainsFunc(all, func(f Finding) bool { return f.Got == absent }) {
+	isAbsent := func(f Finding) bool { return f.Got == absent }
+	if err != nil || !slices.ContainsFunc(all, isAbsent) {
 		return all, err
 	}
 	supported, err := r.kernel().CanSilence()
+	if err != nil || supported {
+		return all, err
+	}
 	for i := range all {
-		if err == nil && !supported && all[i].Got == absent {
+		if isAbsent(all[i]) {
 			all[i].Got = "not possible with this kernel"
 			all[i].OK = true
 			all[i].Remedy = ""
 		}
 	}
-	return all, err
+	return all, nil
 }

@@ -60,7 +60,8 @@ func (r *Runner) file(name string) string { return filepath.Join(r.StateDir, nam
 // returns a *ForeignAddressError. After any other failure on such a host, it undoes its changes. On a host that is a
 // real server already, it undoes nothing.
 func (r *Runner) Apply(ctx context.Context, state State) error {
-	if _, err := r.setAsideDamaged(func() error { return r.apply(ctx, state) }); err != nil {
+	apply := func() error { return r.apply(ctx, state) }
+	if _, err := r.setAsideDamaged(apply); err != nil {
 		return fmt.Errorf("setting up the real server: %w", err)
 	}
 	return nil
@@ -74,19 +75,21 @@ func (r *Runner) apply(ctx context.Context, state State) error {
 	if err := os.MkdirAll(r.StateDir, 0o755); err != nil {
 		return fmt.Errorf("creating the directory for undo records: %w", err)
 	}
-	before, err := r.applied(ctx, present)
+	wasRealServer, err := r.applied(ctx, present)
 	if err != nil {
 		return err
 	}
-	if err := checkForeign(state, present); err != nil && !before {
+	if err := checkForeign(state, present); err != nil && !wasRealServer {
 		return err
 	}
-	if err = r.change(ctx, state); err == nil || before {
+
+	err = r.change(ctx, state)
+	if err == nil || wasRealServer {
 		return err
 	}
 	// Undo even if the failure is that ctx was cancelled.
-	if undo := r.remove(context.WithoutCancel(ctx)); undo != nil {
-		return fmt.Errorf("%w; undoing the changes failed too: %w", err, undo)
+	if undoErr := r.remove(context.WithoutCancel(ctx)); undoErr != nil {
+		return fmt.Errorf("%w; undoing the changes failed too: %w", err, undoErr)
 	}
 	return err
 }
@@ -100,10 +103,17 @@ func (r *Runner) change(ctx context.Context, state State) error {
 		}
 	}
 	return inOrder(ctx, state,
-		r.raiseTunnels, r.setSysctls, r.addSilences,
+		r.raiseTunnels,
+		r.setSysctls,
+		r.addSilences,
 		// Before removing VIPs, so that no packet is lost when a redirect replaces a VIP.
-		r.redirectRules(state).apply, r.clampRules(state).apply,
-		r.setAddresses, r.setSilences, r.restoreTunnels, r.readBack)
+		r.redirectRules(state).apply,
+		r.clampRules(state).apply,
+		r.setAddresses,
+		r.setSilences,
+		r.restoreTunnels,
+		r.readBack,
+	)
 }
 
 // inOrder runs steps until one fails.
@@ -124,7 +134,8 @@ func (r *Runner) setSysctls(_ context.Context, state State) error {
 		if err != nil {
 			return err
 		}
-		if s.Also == "" || now != s.Also {
+		hasAlternative := s.Also != "" && now == s.Also
+		if !hasAlternative {
 			want = append(want, s.Sysctl)
 		}
 	}
@@ -165,8 +176,12 @@ func (r *Runner) applied(ctx context.Context, present []netif.PresentAddress) (b
 		return found, err
 	}
 	for _, name := range []string{sysctlRecord, tunnelRecord} {
-		if _, err := os.Lstat(r.file(name)); !errors.Is(err, fs.ErrNotExist) {
-			return err == nil, err
+		_, err := os.Lstat(r.file(name))
+		if err == nil {
+			return true, nil
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return false, err
 		}
 	}
 	return false, nil
@@ -203,7 +218,12 @@ func (r *Runner) Remove(ctx context.Context) error {
 func (r *Runner) remove(ctx context.Context) error {
 	var none State
 	err := inOrder(ctx, none,
-		r.setAddresses, r.clampRules(none).apply, r.redirectRules(none).apply, r.setSilences, r.restoreTunnels)
+		r.setAddresses,
+		r.clampRules(none).apply,
+		r.redirectRules(none).apply,
+		r.setSilences,
+		r.restoreTunnels,
+	)
 	if err != nil {
 		return err
 	}
@@ -224,17 +244,19 @@ var recordContents = map[string]string{sysctlRecord: "kernel parameters", tunnel
 // setAsideDamaged calls the function do. If that finds a damaged record, setAsideDamaged moves the record aside and
 // tries again, because a damaged file must not stop the service. The result lost lists what cannot be restored.
 func (r *Runner) setAsideDamaged(do func() error) (lost, err error) {
-	for range 3 { // there are two records
+	const attempts = 3 // one more than there are records
+	for range attempts {
 		err = do()
 		damaged, ok := errors.AsType[*statefile.Damaged](err)
 		if !ok {
 			return lost, err
 		}
-		what := fmt.Errorf("%w: %s cannot be restored to their original state",
-			damaged.SetAside(), recordContents[filepath.Base(damaged.Path)])
-		r.log().Error("continuing without a damaged record", "error", what)
-		r.Lost = append(r.Lost, what.Error())
-		lost = errors.Join(lost, what)
+		cause := damaged.SetAside()
+		contents := recordContents[filepath.Base(damaged.Path)]
+		loss := fmt.Errorf("%w: %s cannot be restored to their original state", cause, contents)
+		r.log().Error("continuing without a damaged record", "error", loss)
+		r.Lost = append(r.Lost, loss.Error())
+		lost = errors.Join(lost, loss)
 	}
 	return lost, err
 }

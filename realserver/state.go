@@ -124,5 +124,6 @@ func (s State) Services() []string {
 
 // Connections counts the connections whose local address is in s.Endpoints.
 func (s State) Connections(all []netif.Connection) int {
-	return len(slicesx.Filter(all, func(c netif.Connection) bool { return slices.Contains(s.Endpoints, c.Local) }))
+	atEndpoint := func(c netif.Connection) bool { return slices.Contains(s.Endpoints, c.Local) }
+	return len(slicesx.Filter(all, atEndpoint))
 }

@@ -71,8 +71,9 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 			undo.Before = append(undo.Before, changedTunnel{Tunnel: now})
 			changed = true
 		}
-		if ours := &undo.Before[i].Ours; t.MTU != 0 && !slices.Contains(*ours, t.MTU) {
-			*ours = append(*ours, t.MTU)
+		recorded := &undo.Before[i]
+		if t.MTU != 0 && !slices.Contains(recorded.Ours, t.MTU) {
+			recorded.Ours = append(recorded.Ours, t.MTU)
 			changed = true
 		}
 	}
@@ -106,25 +107,30 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	if err != nil {
 		return err
 	}
+
 	kept := tunnelUndo{Version: undo.Version, Boot: undo.Boot}
 	for _, before := range slices.Backward(undo.Before) {
-		if slices.ContainsFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == before.Name }) {
+		needed := slices.ContainsFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == before.Name })
+		if needed {
 			kept.Before = append(kept.Before, before)
 		} else if err := r.restoreTunnel(ctx, before, present); err != nil {
 			return err
 		}
 	}
 	for _, port := range undo.Ports {
-		if slices.ContainsFunc(state.Ports, func(p Port) bool { return p.At == port }) {
+		needed := slices.ContainsFunc(state.Ports, func(p Port) bool { return p.At == port })
+		if needed {
 			kept.Ports = append(kept.Ports, port)
 		} else if err := r.kernel().RemoveGUEPort(ctx, port); err != nil {
 			return err
 		}
 	}
-	switch {
-	case len(kept.Before)+len(kept.Ports) == 0:
+
+	if len(kept.Before)+len(kept.Ports) == 0 {
 		return statefile.Remove(r.file(tunnelRecord))
-	case len(kept.Before) == len(undo.Before) && len(kept.Ports) == len(undo.Ports):
+	}
+	keptAll := len(kept.Before) == len(undo.Before) && len(kept.Ports) == len(undo.Ports)
+	if keptAll {
 		return nil
 	}
 	slices.Reverse(kept.Before)
@@ -136,7 +142,8 @@ func (r *Runner) restoreTunnel(ctx context.Context, before changedTunnel, presen
 		return err
 	}
 	for _, p := range present {
-		if !before.Up && p.Interface == before.Name && !netif.ByKernel(p.Address) {
+		goesDown := !before.Up && p.Interface == before.Name
+		if goesDown && !netif.ByKernel(p.Address) {
 			return fmt.Errorf("setting %s down: another program added %s to it "+
 				"(remedy: ip address del %s dev %s, or keep the device)", before.Name, p.Prefix, p.Prefix, before.Name)
 		}

@@ -69,14 +69,14 @@ func collect(ctx context.Context, state State, finders ...finder) ([]Finding, er
 	return all, nil
 }
 
-// silentFindings checks what Keeper.Watch does not report: sysctls, ports and packet rules.
-func (r *Runner) silentFindings(ctx context.Context, state State) ([]Finding, error) {
-	return collect(ctx, state, r.sysctlFindings, r.portFindings, r.ruleFindings(false))
+// unwatchedFindings checks what Keeper.Watch does not report: sysctls, ports and packet rules.
+func (r *Runner) unwatchedFindings(ctx context.Context, state State) ([]Finding, error) {
+	return collect(ctx, state, r.sysctlFindings, r.portFindings, r.usedRuleFindings)
 }
 
 // hostFindings checks everything that Apply sets.
 func (r *Runner) hostFindings(ctx context.Context, state State) ([]Finding, error) {
-	return collect(ctx, state, r.silentFindings, r.linkFindings, r.ruleFindings(true), r.addressFindings)
+	return collect(ctx, state, r.unwatchedFindings, r.linkFindings, r.unusedRuleFindings, r.addressFindings)
 }
 
 func (r *Runner) sysctlFindings(_ context.Context, state State) ([]Finding, error) {
@@ -128,9 +128,11 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		}
 		all = append(all, f)
 	}
+
 	for _, p := range present {
 		isWanted := slices.ContainsFunc(state.Addresses, func(a Address) bool { return a.Address == p.Address })
-		if isWanted || (!p.Ours && !vips[p.Prefix.Addr()]) {
+		unrelated := !p.Ours && !vips[p.Prefix.Addr()]
+		if isWanted || unrelated {
 			continue
 		}
 		f := Finding{Item: "address " + p.Address.String(), Want: absent, Got: byOthers}
@@ -168,13 +170,12 @@ func (r *Runner) portFindings(ctx context.Context, state State) ([]Finding, erro
 	}
 	var all []Finding
 	for _, p := range state.Ports {
-		f := Finding{Item: "GUE at UDP " + p.At.String(), Want: "received", Got: "received", OK: true, Services: p.Services}
-		if !slices.Contains(open, p.At) {
-			f.Got = "not received"
-			f.OK = false
-			f.Remedy = reapply
+		got := "not received"
+		if slices.Contains(open, p.At) {
+			got = "received"
 		}
-		all = append(all, f)
+		item := "GUE at UDP " + p.At.String()
+		all = append(all, compared(item, "received", got, p.Services))
 	}
 	return all, nil
 }
@@ -211,18 +212,36 @@ func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, erro
 			f.Got, f.Remedy = absent, reapply
 		}
 		all = append(all, f)
+
 		i := slices.IndexFunc(state.Tunnels, func(t TunnelState) bool { return t.Name == name })
-		if i < 0 || !link.Exists {
-			continue
-		}
-		want := state.Tunnels[i]
-		if want.MTU != 0 {
-			all = append(all, compared("MTU of interface "+name, strconv.Itoa(want.MTU), strconv.Itoa(link.MTU), want.Services))
-		}
-		if name == netif.DeviceIP6 {
-			inside := map[uint8]string{0: "IPv4 and IPv6", 4: "IPv4", 41: "IPv6"}
-			all = append(all, compared("contents of interface "+name, inside[0], inside[link.Inside], want.Services))
+		if i >= 0 && link.Exists {
+			all = append(all, tunnelFindings(state.Tunnels[i], link)...)
 		}
 	}
 	return all, nil
+}
+
+// The IP protocol numbers of the packets inside a tunnel.
+const (
+	anyProtocol  = 0
+	protocolIPv4 = 4
+	protocolIPv6 = 41
+)
+
+var tunnelContents = map[uint8]string{anyProtocol: "IPv4 and IPv6", protocolIPv4: "IPv4", protocolIPv6: "IPv6"}
+
+// tunnelFindings checks the settings of an existing tunnel device.
+func tunnelFindings(want TunnelState, link netif.Tunnel) []Finding {
+	var all []Finding
+	if want.MTU != 0 {
+		item := "MTU of interface " + want.Name
+		f := compared(item, strconv.Itoa(want.MTU), strconv.Itoa(link.MTU), want.Services)
+		all = append(all, f)
+	}
+	if want.Name == netif.DeviceIP6 {
+		item := "contents of interface " + want.Name
+		f := compared(item, tunnelContents[anyProtocol], tunnelContents[link.Inside], want.Services)
+		all = append(all, f)
+	}
+	return all
 }

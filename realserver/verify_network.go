@@ -44,13 +44,20 @@ func (r *Runner) claimFinding(ctx context.Context, own HostAddress) (Finding, er
 	return f, nil
 }
 
+func (r *Runner) sourceReplaced(ctx context.Context, server netip.Addr) bool {
+	return r.SourceReplaced != nil && r.SourceReplaced(ctx, server)
+}
+
 // replyFindings checks that replies to clients leave through a director.
 func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, error) {
 	var all []Finding
 	for _, reply := range state.Replies {
+		directors := slicesx.Map(reply.Via, netip.Addr.String)
 		f := Finding{
-			Item: "way of replies from " + reply.From.String() + " to clients",
-			Want: "via " + strings.Join(slicesx.Map(reply.Via, netip.Addr.String), " or "), OK: true, Services: reply.Services,
+			Item:     "way of replies from " + reply.From.String() + " to clients",
+			Want:     "via " + strings.Join(directors, " or "),
+			OK:       true,
+			Services: reply.Services,
 		}
 		ways, err := r.kernel().ReplyWays(ctx, reply.From)
 		if err != nil {
@@ -59,11 +66,13 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 		var got []string
 		for _, way := range ways {
 			got = append(got, cmp.Or(way.String(), noGateway))
-			f.OK = f.OK && slices.Contains(reply.Via, way.Gateway)
+			if !slices.Contains(reply.Via, way.Gateway) {
+				f.OK = false
+			}
 		}
 		f.Got = strings.Join(got, " and ")
-		if !f.OK && r.SourceReplaced != nil && r.SourceReplaced(ctx, reply.From) {
-			f.Got = f.Got + ", but the director replaces the source"
+		if !f.OK && r.sourceReplaced(ctx, reply.From) {
+			f.Got += ", but the director replaces the source"
 			f.OK = true
 		}
 		if !f.OK {
