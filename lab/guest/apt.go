@@ -93,7 +93,8 @@ func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 		if err != nil {
 			continue // not every release has both
 		}
-		images := imagePackage.FindAllString(dependsField.FindString(record), -1)
+		depends := dependsField.FindString(record)
+		images := imagePackage.FindAllString(depends, -1)
 		if len(images) == 0 {
 			return meta, nil // one release, such as 6.1.0-48
 		}
@@ -146,8 +147,10 @@ func run(ctx context.Context, dir string, argv ...string) (string, error) {
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive", "NEEDRESTART_MODE=l", "CGO_ENABLED=0")
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("running %s: %w%s",
-			strings.Join(argv, " "), cmp.Or(ctx.Err(), err), quote(messages.String(), 50))
+		const quotedLines = 50
+		cause := cmp.Or(ctx.Err(), err)
+		tail := quote(messages.String(), quotedLines)
+		return "", fmt.Errorf("running %s: %w%s", strings.Join(argv, " "), cause, tail)
 	}
 	return string(out), nil
 }

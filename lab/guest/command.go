@@ -40,7 +40,11 @@ type command struct {
 // Main runs the command line of guestrun, and returns the exit status. args[0] is the name of the command in messages.
 func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 	c := &command{name: args[0], options: Options{
-		Env: Environment(), Files: Files{}, Stdout: stdout, Stderr: stderr, Terminal: TerminalOf(stdout),
+		Env:      Environment(),
+		Files:    Files{},
+		Stdout:   stdout,
+		Stderr:   stderr,
+		Terminal: TerminalOf(stdout),
 		Progress: func(step string) { writeProgress(stderr, step) },
 	}}
 	flags := c.flags()
@@ -52,12 +56,14 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 	if c.kernelLog {
 		c.options.KernelLog = stderr
 	}
+
 	var status int
 	var err error
 	switch {
-	case c.prepare && Needed(ctx):
-		_, err = Prepare(ctx, c.options.Kernel, c.options.Progress)
 	case c.prepare:
+		if Needed(ctx) {
+			_, err = Prepare(ctx, c.options.Kernel, c.options.Progress)
+		}
 	case len(c.packages) > 0:
 		status, err = c.test(ctx, flags.Args())
 	case flags.NArg() > 0:
@@ -66,6 +72,7 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 		flags.Usage()
 		return statusUsage
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		return statusInterrupted
@@ -84,6 +91,7 @@ func (c *command) flags() *flag.FlagSet {
 		fmt.Fprintf(o.Stderr, usage, c.name)
 		flags.PrintDefaults()
 	}
+
 	addFile := func(s string) error {
 		at, host, ok := strings.Cut(s, "=")
 		if !ok {
@@ -101,8 +109,10 @@ func (c *command) flags() *flag.FlagSet {
 		o.Env = append(o.Env, s)
 		return nil
 	})
+
 	addPackage := func(s string) error {
-		if isDir(s) && !filepath.IsAbs(s) && !strings.HasPrefix(s, ".") {
+		looksLikePath := filepath.IsAbs(s) || strings.HasPrefix(s, ".")
+		if isDir(s) && !looksLikePath {
 			s = "./" + s // otherwise go takes it for an import path
 		}
 		c.packages = append(c.packages, s)
@@ -110,6 +120,7 @@ func (c *command) flags() *flag.FlagSet {
 	}
 	flags.Func("test",
 		"`PACKAGE` directory whose tests to build and run in the guest (repeatable; all run in one guest)", addPackage)
+
 	flags.StringVar(&o.Dir, "C", "", "working `directory` of the program in the guest")
 	flags.StringVar(&o.Kernel, "kernel", DefaultKernel,
 		"`series` of the kernel, 5.10, 6.1 or 6.12, or a release of Debian, such as 6.1.0-59")
@@ -134,7 +145,8 @@ func (c *command) program(ctx context.Context, name string, args []string) (int,
 	}
 	o.Args = append([]string{name}, args...)
 	result, err := Run(ctx, o)
-	if result.Problem != "" || result.TimedOut || result.Signal != 0 {
+	endedAbnormally := result.Problem != "" || result.TimedOut || result.Signal != 0
+	if endedAbnormally {
 		fmt.Fprintf(o.Stderr, "%s: %s: %s\n", c.name, name, result)
 	}
 	return result.ExitStatus(), err
@@ -149,9 +161,11 @@ func (c *command) test(ctx context.Context, flags []string) (status int, err err
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
+
 	var steps []Step
 	for i, pkg := range c.packages {
-		step, err := TestStep(ctx, o.Progress, o.Files, pkg, filepath.Join(dir, strconv.Itoa(i)), flags)
+		buildDir := filepath.Join(dir, strconv.Itoa(i))
+		step, err := TestStep(ctx, o.Progress, o.Files, pkg, buildDir, flags)
 		if errors.Is(err, ErrNoTests) {
 			fmt.Fprintf(o.Stdout, "?   \t%s\t[no test files]\n", pkg)
 			continue
@@ -161,6 +175,7 @@ func (c *command) test(ctx context.Context, flags []string) (status int, err err
 		}
 		steps = append(steps, step)
 	}
+
 	o.OnStart = func(s Step) { fmt.Fprintln(o.Stdout, "=== guest", s.Name) }
 	o.OnResult = func(r Result) {
 		if r.ExitStatus() == 0 {

@@ -13,7 +13,11 @@ import (
 //		os.Exit(status)
 //	}
 func Dispatch() (status int, ok bool) {
-	if _, inside := Inside(); !inside || os.Getpid() != 1 || os.Args[0] != initPath {
+	if _, inside := Inside(); !inside {
+		return 0, false
+	}
+	isInit := os.Getpid() == 1 && os.Args[0] == initPath
+	if !isInit {
 		return 0, false
 	}
 	pid1.Run() // the guest ends with process 1

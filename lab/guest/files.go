@@ -37,8 +37,11 @@ func lookProgram(name string) (string, error) {
 
 func (f Files) addProgram(name string) error {
 	path, err := lookProgram(name)
-	if _, there := f[path]; there || err != nil {
+	if err != nil {
 		return err
+	}
+	if _, added := f[path]; added {
+		return nil
 	}
 	contents, err := os.ReadFile(path)
 	if err != nil {

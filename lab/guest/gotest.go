@@ -27,11 +27,13 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 	if err != nil {
 		return Step{}, err
 	}
-	lines := append(strings.Split(strings.TrimSpace(listed), "\n"), "", "", "")
+	lines := strings.Split(strings.TrimSpace(listed), "\n")
+	lines = append(lines, "", "", "") // lines are missing if the package has no module
 	path := lines[0]
 	source := lines[1]
 	module := lines[2]
 	root := lines[3]
+
 	binary := filepath.Join(dir, filepath.Base(path)+".test")
 	progress.begin("building the tests of " + path)
 	if _, err := run(ctx, "", "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", binary, pkg); err != nil {
@@ -40,21 +42,26 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 	if _, err := os.Stat(binary); errors.Is(err, fs.ErrNotExist) {
 		return Step{}, ErrNoTests
 	}
-	at := sourceDir + "/" + path
-	files[at+"/"+filepath.Base(binary)] = binary
+
+	guestDir := sourceDir + "/" + path
+	guestBinary := guestDir + "/" + filepath.Base(binary)
+	files[guestBinary] = binary
 	if data := filepath.Join(source, "testdata"); isDir(data) {
-		files[at+"/testdata"] = data
+		files[guestDir+"/testdata"] = data
 	}
-	for _, name := range []string{"etc/examples", "etc/systemd", "docs", "README.md"} {
-		if file := filepath.Join(root, name); root != "" && (isDir(file) || isFile(file)) {
-			files[sourceDir+"/"+module+"/"+name] = file
+	if root != "" {
+		for _, name := range []string{"etc/examples", "etc/systemd", "docs", "README.md"} {
+			file := filepath.Join(root, name)
+			if isDir(file) || isFile(file) {
+				files[sourceDir+"/"+module+"/"+name] = file
+			}
 		}
 	}
 	return Step{
 		Name: path,
-		Args: append([]string{at + "/" + filepath.Base(binary)}, flags...),
+		Args: append([]string{guestBinary}, flags...),
 		Env:  []string{required},
-		Dir:  at,
+		Dir:  guestDir,
 	}, nil
 }
 

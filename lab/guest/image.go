@@ -60,6 +60,7 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 		img.dir(dir)
 	}
 	img["/var/run"] = symlink("../run")
+
 	needs := Files{}
 	if err := needs.addLibraries(executable); err != nil {
 		return nil, err
@@ -71,6 +72,7 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	}
 	needs[Self(executable)] = executable
 	needs[path.Join("/lib/modules", kernel.Release)] = kernel.Modules
+
 	for _, set := range []Files{needs, files} {
 		for _, at := range slices.Sorted(maps.Keys(set)) {
 			if err := img.add(at, set[at]); err != nil {
@@ -109,13 +111,16 @@ func (img image) copy(at, file string) error {
 	case info.Mode().IsRegular():
 		return img.put(at, entry{mode: info.Mode().Perm(), host: file})
 	case info.Mode().Type() == fs.ModeSymlink:
-		target, err := os.Readlink(file)
-		return cmp.Or(err, img.put(at, symlink(target)))
+		target, readErr := os.Readlink(file)
+		putErr := img.put(at, symlink(target))
+		return cmp.Or(readErr, putErr)
 	case info.IsDir():
 		img.dir(at)
 		children, err := os.ReadDir(file)
 		for _, child := range children {
-			err = errors.Join(err, img.copy(path.Join(at, child.Name()), filepath.Join(file, child.Name())))
+			name := child.Name()
+			childErr := img.copy(path.Join(at, name), filepath.Join(file, name))
+			err = errors.Join(err, childErr)
 		}
 		return err
 	}
@@ -132,6 +137,7 @@ func (img image) put(at string, e entry) error {
 	return nil
 }
 
+// dir adds a directory and its parents, unless they exist.
 func (img image) dir(at string) {
 	for ; at != "/"; at = path.Dir(at) {
 		if _, there := img[at]; !there {

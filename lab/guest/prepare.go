@@ -51,13 +51,16 @@ func Prepare(ctx context.Context, series string, progress Progress) (Kernel, err
 		return Kernel{}, fmt.Errorf("%w: this is %s/%s, but the guest runs x86-64 Linux programs of the host; "+
 			"use an x86-64 machine, or any Linux machine whose kernel has ip_vs", ErrUnprepared, runtime.GOOS, runtime.GOARCH)
 	}
-	defer lock(ctx, progress)()
+	unlock := lock(ctx, progress)
+	defer unlock()
+
 	if err := prepareProgram(ctx, progress, qemuProgram, "qemu-system-x86", "QEMU for x86-64"); err != nil {
 		return Kernel{}, err
 	}
 	if err := prepareProgram(ctx, progress, "depmod", "kmod", "kmod"); err != nil {
 		return Kernel{}, err
 	}
+
 	cache, err := cacheDir()
 	if err != nil {
 		return Kernel{}, err
@@ -78,7 +81,10 @@ func Prepare(ctx context.Context, series string, progress Progress) (Kernel, err
 // reason.
 func lock(ctx context.Context, progress Progress) (unlock func()) {
 	cache, err := cacheDir()
-	if err != nil || os.MkdirAll(cache, 0o755) != nil {
+	if err == nil {
+		err = os.MkdirAll(cache, 0o755)
+	}
+	if err != nil {
 		return func() {}
 	}
 	file, err := os.OpenFile(filepath.Join(cache, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
@@ -86,7 +92,11 @@ func lock(ctx context.Context, progress Progress) (unlock func()) {
 		return func() {}
 	}
 	announce := sync.OnceFunc(func() { progress.begin("waiting for another process that prepares a guest") })
-	for errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+	for {
+		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
+			break
+		}
 		announce()
 		if syncx.Sleep(ctx, 100*time.Millisecond) != nil {
 			break // the caller's next step reports that ctx has ended
@@ -175,10 +185,13 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 	if err := unpackKernel(ctx, file, tree); err != nil {
 		return fmt.Errorf("%w: unpacking %s: %w", ErrUnprepared, name, err)
 	}
-	link := filepath.Join(work, "link")
-	// Another process may have added the same tree already.
-	if err = os.Rename(tree, filepath.Join(cache, name)); err == nil || errors.Is(err, fs.ErrExist) {
-		err = cmp.Or(os.Symlink(name, link), os.Rename(link, filepath.Join(cache, series)))
+
+	err = os.Rename(tree, filepath.Join(cache, name))
+	if err == nil || errors.Is(err, fs.ErrExist) { // another process may have added the same tree already
+		link := filepath.Join(work, "link")
+		linkErr := os.Symlink(name, link)
+		renameErr := os.Rename(link, filepath.Join(cache, series))
+		err = cmp.Or(linkErr, renameErr)
 	}
 	if err != nil {
 		return fmt.Errorf("storing the guest's kernel: %w", err)
@@ -215,10 +228,14 @@ const workPrefix = "work-"
 // removeLeftovers removes temporary directories of interrupted runs, once they are so old that
 // no run can still use them.
 func removeLeftovers(cache string) {
+	const maxAge = 6 * time.Hour
 	entries, _ := os.ReadDir(cache)
 	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), workPrefix) {
+			continue
+		}
 		info, err := entry.Info()
-		if err == nil && strings.HasPrefix(entry.Name(), workPrefix) && time.Since(info.ModTime()) > 6*time.Hour {
+		if err == nil && time.Since(info.ModTime()) > maxAge {
 			_ = os.RemoveAll(filepath.Join(cache, entry.Name()))
 		}
 	}
@@ -227,8 +244,11 @@ func removeLeftovers(cache string) {
 // onlyFile returns the file that matches a pattern, if there is exactly one.
 func onlyFile(pattern string) (string, error) {
 	files, err := filepath.Glob(pattern)
-	if len(files) != 1 {
-		return "", cmp.Or(err, fmt.Errorf("%d files match %s, not 1", len(files), pattern))
+	if len(files) == 1 {
+		return files[0], nil
 	}
-	return files[0], nil
+	if err != nil {
+		return "", err
+	}
+	return "", fmt.Errorf("%d files match %s, not 1", len(files), pattern)
 }

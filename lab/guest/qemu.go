@@ -50,6 +50,15 @@ func (o Options) qemu(kernel Kernel) []string {
 	if o.KernelLog != nil {
 		verbosity = "ignore_loglevel"
 	}
+	kernelParameters := []string{
+		// A panic resets the machine, and -no-reboot then ends QEMU. The console stays on during a
+		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
+		// half of the memory.
+		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
+		verbosity, quickBoot, fixedAddresses, noCmpxchg16b, clock(),
+		wire.MarkVariable + "=" + kernel.Release,
+		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
+	}
 	return []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
 		"-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", processor,
@@ -58,14 +67,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		"-device", "virtio-serial-pci", "-device", "virtserialport,chardev=frames",
 		"-chardev", "file,id=console,path=" + consoleFD, "-serial", "chardev:console",
 		"-kernel", kernel.Image, "-initrd", initrdFD,
-		// A panic resets the machine, and -no-reboot then ends QEMU. The console stays on during a
-		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
-		// half of the memory.
-		"-append", strings.Join([]string{
-			"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
-			verbosity, quickBoot, fixedAddresses, noCmpxchg16b, clock(),
-			wire.MarkVariable + "=" + kernel.Release, wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
-		}, " "),
+		"-append", strings.Join(kernelParameters, " "),
 	}
 }
 
@@ -83,7 +85,8 @@ func clock() string {
 type machine struct {
 	argv      []string
 	initrd    *os.File
-	log, said strings.Builder // the kernel log and QEMU's messages; valid after run
+	log       strings.Builder // the kernel log; valid after run
+	stderr    strings.Builder // QEMU's messages; valid after run
 	kernelLog io.Writer       // also gets the whole log; may be nil
 	process   *os.Process
 }
@@ -97,9 +100,10 @@ func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames
 	}
 	defer console.Close()
 	cmd := exec.CommandContext(ctx, m.argv[0], m.argv[1:]...)
-	cmd.Stderr = &m.said
+	cmd.Stderr = &m.stderr
 	cmd.ExtraFiles = []*os.File{theirConsole, m.initrd}
 	isolate(cmd)
+
 	// QEMU ends with the thread that starts it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -111,8 +115,10 @@ func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames
 		return fmt.Errorf("starting QEMU: %w", err)
 	}
 	m.process = cmd.Process
+
+	logs := io.MultiWriter(&m.log, cmp.Or(m.kernelLog, io.Discard))
 	var logging sync.WaitGroup
-	logging.Go(func() { _, _ = io.Copy(io.MultiWriter(&m.log, cmp.Or(m.kernelLog, io.Discard)), console) })
+	logging.Go(func() { _, _ = io.Copy(logs, console) })
 	err = converse(stdin, frames)
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait() // converse returns the reason if QEMU ended by itself

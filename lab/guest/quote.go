@@ -10,5 +10,8 @@ func quote(output string, n int) string {
 			lines = append(lines, "\n\t"+line)
 		}
 	}
-	return strings.Join(lines[max(0, len(lines)-n):], "")
+	if len(lines) > n {
+		lines = lines[len(lines)-n:]
+	}
+	return strings.Join(lines, "")
 }

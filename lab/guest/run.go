@@ -95,15 +95,19 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// A file without a name disappears with this process, no matter how the process ends.
 	initrd, err := os.CreateTemp("", "haldir-guest-")
 	if err != nil {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
 	defer initrd.Close()
-	if err := cmp.Or(os.Remove(initrd.Name()), o.pack(initrd, kernel)); err != nil {
+	removeErr := os.Remove(initrd.Name())
+	packErr := o.pack(initrd, kernel)
+	if err := cmp.Or(removeErr, packErr); err != nil {
 		return nil, fmt.Errorf("creating the guest's image: %w", err)
 	}
+
 	return untilBooted(func() (bool, []Result, error) {
 		s := &session{options: o, steps: steps, kernel: kernel}
 		results, err := s.run(ctx, initrd)
@@ -117,9 +121,11 @@ const boots = 3
 
 // untilBooted repeats boot if the kernel panics or hangs before it is ready.
 func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Result, error) {
-	for left := boots - 1; ; left-- {
+	for attempt := 1; ; attempt++ {
 		ready, results, err := boot()
-		if ready || left == 0 || (!errors.Is(err, ErrPanic) && !errors.Is(err, ErrBoot)) {
+		panickedOrHung := errors.Is(err, ErrPanic) || errors.Is(err, ErrBoot)
+		bootFailed := !ready && panickedOrHung
+		if !bootFailed || attempt == boots {
 			return results, err
 		}
 	}
@@ -137,7 +143,10 @@ func (o Options) withDefaults() (Options, error) {
 	if o.OnResult == nil {
 		o.OnResult = func(Result) {}
 	}
-	if o.Memory < 256 || o.CPUs < 0 || o.Timeout < 0 || o.BootTimeout < 0 {
+
+	const minMemory = 256 // MiB
+	anyNegative := o.CPUs < 0 || o.Timeout < 0 || o.BootTimeout < 0
+	if o.Memory < minMemory || anyNegative {
 		return o, fmt.Errorf("guest options: memory %d MiB (at least 256), %d CPUs, timeouts %v and %v (not negative)",
 			o.Memory, o.CPUs, o.Timeout, o.BootTimeout)
 	}
@@ -164,9 +173,12 @@ func (o Options) pack(initrd *os.File, kernel Kernel) error {
 	if err != nil {
 		return err
 	}
+
 	// The archive and the unpacked files are in memory at the same time.
-	if need := 2*int(size>>20) + 160; o.Memory < need {
-		return fmt.Errorf("files of %d MiB need a guest of at least %d MiB of memory, not %d", size>>20, need, o.Memory)
+	const reserveMiB = 160
+	sizeMiB := int(size >> 20)
+	if need := 2*sizeMiB + reserveMiB; o.Memory < need {
+		return fmt.Errorf("files of %d MiB need a guest of at least %d MiB of memory, not %d", sizeMiB, need, o.Memory)
 	}
 	return nil
 }

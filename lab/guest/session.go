@@ -42,6 +42,7 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	m := &machine{argv: s.options.qemu(s.kernel), initrd: initrd, kernelLog: s.options.KernelLog}
 	s.ended = ctx.Done()
 	s.begin = func() { foreground(m.process.Pid) }
+
 	s.options.Progress.begin("booting Linux " + s.kernel.Release + " under QEMU")
 	s.started = time.Now()
 	err := m.run(ctx, s.converse)
@@ -51,7 +52,8 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	case parent.Err() != nil:
 		err = fmt.Errorf("running the guest: %w", context.Cause(parent))
 	default:
-		err = m.explain(cmp.Or(context.Cause(ctx), err), s.ready)
+		cause := cmp.Or(context.Cause(ctx), err)
+		err = m.explain(cause, s.ready)
 	}
 	return s.results, err
 }
@@ -60,14 +62,15 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 func (s *session) converse(to io.Writer, from io.Reader) error {
 	steps := gob.NewEncoder(to)
 	frames := gob.NewDecoder(from)
-	_, err := s.await(frames, s.options.BootTimeout, fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout))
-	if err != nil {
+	notBooted := fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout)
+	if _, err := s.await(frames, s.options.BootTimeout, notBooted); err != nil {
 		return err
 	}
 	s.ready = true
 	if err := s.hold(); err != nil {
 		return err
 	}
+
 	for _, step := range s.steps {
 		step.Env = slices.Concat(s.options.Env, step.Env)
 		step.Timeout = cmp.Or(step.Timeout, s.options.Timeout)
@@ -75,6 +78,7 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 			return fmt.Errorf("%w: sending it a program: %w", ErrStopped, err)
 		}
 		s.options.OnStart(step)
+
 		timeout := step.Timeout
 		if timeout > 0 {
 			timeout += grace
@@ -84,6 +88,7 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 		if err != nil {
 			return err
 		}
+
 		s.results = append(s.results, ended.Result)
 		if err := checkClock(time.Since(s.started), ended.Clock); err != nil {
 			return err
@@ -93,19 +98,26 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 	return nil
 }
 
-// await passes on the guest's output, and returns the next frame without output. The argument patience is the time
-// limit; zero means no limit. After that time, await ends the guest, with the error in hung as the cause. Only time
-// spent waiting for the guest counts. Time spent handling a frame does not count, because the host might be busy.
-func (s *session) await(frames *gob.Decoder, patience time.Duration, hung error) (wire.Frame, error) {
-	for patience = cmp.Or(patience, math.MaxInt64); ; {
+// await passes on the guest's output, and returns the next frame without output. After the timeout, it ends the guest
+// with the error in hung as the cause. A timeout of zero means no limit. Only time spent waiting for the guest counts.
+// Time spent handling a frame does not count, because the host might be busy.
+func (s *session) await(frames *gob.Decoder, timeout time.Duration, hung error) (wire.Frame, error) {
+	remaining := timeout
+	if timeout == 0 {
+		remaining = math.MaxInt64
+	}
+	for {
 		var f wire.Frame
 		started := time.Now()
-		deadline := time.AfterFunc(patience, func() { s.end(hung) })
+		deadline := time.AfterFunc(remaining, func() { s.end(hung) })
 		err := frames.Decode(&f)
 		deadline.Stop()
-		patience -= time.Since(started)
+		remaining -= time.Since(started)
+		if err != nil {
+			return f, err
+		}
+
 		switch {
-		case err != nil:
 		case f.Stdout != nil:
 			_, err = s.options.Stdout.Write(f.Stdout)
 		case f.Stderr != nil:
@@ -137,7 +149,8 @@ func (s *session) hold() error {
 // begins later, and frames can arrive late.
 func checkClock(host, guest time.Duration) error {
 	const slack = 500 * time.Millisecond
-	if guest > host+host/10+slack {
+	tolerance := host/10 + slack
+	if guest > host+tolerance {
 		return fmt.Errorf("%w: it advanced %v in %v", ErrClock, guest.Round(time.Millisecond), host.Round(time.Millisecond))
 	}
 	return nil
@@ -155,7 +168,7 @@ func (m *machine) explain(err error, ready bool) error {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		err = ErrStopped
 	}
-	text := quote(m.said.String(), logLines)
+	text := quote(m.stderr.String(), logLines)
 	if log := quote(m.log.String(), logLines); log != "" {
 		text += "\nthe end of its kernel log:" + log
 	}

@@ -132,7 +132,7 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := &machine{}
 			_, _ = m.log.Write([]byte(test.log))
-			_, _ = m.said.Write([]byte("qemu: a word\n"))
+			_, _ = m.stderr.Write([]byte("qemu: a word\n"))
 			err := m.explain(test.err, test.ready)
 			want := test.text + "\n\tqemu: a word"
 			if test.log != "" {

@@ -19,9 +19,10 @@ func withoutSignature(module []byte) []byte {
 	if !signed || len(body) < signatureInfoLen {
 		return module
 	}
-	rest := len(body) - signatureInfoLen - int(binary.BigEndian.Uint32(body[len(body)-4:]))
-	if rest < 0 {
+	signatureLen := binary.BigEndian.Uint32(body[len(body)-4:])
+	moduleLen := len(body) - signatureInfoLen - int(signatureLen)
+	if moduleLen < 0 {
 		return module
 	}
-	return module[:rest]
+	return module[:moduleLen]
 }

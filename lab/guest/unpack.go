@@ -36,30 +36,34 @@ var moduleFiles = [...]string{
 // unpackKernel unpacks the kernel and its modules from a Debian package to a new directory, and
 // indexes the modules. The files are on disk when it returns.
 func unpackKernel(ctx context.Context, deb, dir string) error {
-	whole := deb + ".d"
-	if _, err := run(ctx, "", "dpkg-deb", "--extract", deb, whole); err != nil {
+	extracted := deb + ".d"
+	if _, err := run(ctx, "", "dpkg-deb", "--extract", deb, extracted); err != nil {
 		return err
 	}
 	var found []string
 	for _, pattern := range []string{"boot/vmlinuz-*", modulesDir + "/*", "usr/" + modulesDir + "/*"} {
-		names, _ := filepath.Glob(filepath.Join(whole, pattern))
+		names, _ := filepath.Glob(filepath.Join(extracted, pattern))
 		found = append(found, names...)
 	}
 	if len(found) != 2 {
 		return fmt.Errorf("the package has %q, not one kernel and its modules", found)
 	}
-	release := filepath.Base(found[1])
+	extractedImage := found[0]
+	extractedModules := found[1]
+
+	release := filepath.Base(extractedModules)
 	modules := filepath.Join(dir, modulesDir, release)
 	err := errors.Join(
 		os.MkdirAll(filepath.Dir(modules), 0o755),
-		os.Rename(found[0], filepath.Join(dir, imageName)),
-		os.Rename(found[1], modules),
+		os.Rename(extractedImage, filepath.Join(dir, imageName)),
+		os.Rename(extractedModules, modules),
 		// depmod looks for the modules below lib or usr/lib, depending on the distribution.
 		os.Symlink(".", filepath.Join(dir, "usr")),
 	)
 	if err != nil {
 		return err
 	}
+
 	err = filepath.WalkDir(modules, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -72,6 +76,7 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	depmod, err := lookProgram("depmod")
 	if err != nil {
 		return err
@@ -86,8 +91,10 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 
 // wanted reports whether to keep a file in the modules directory.
 func wanted(name string) bool {
-	return strings.HasPrefix(name, "modules.") || // for depmod
-		slices.ContainsFunc(moduleFiles[:], func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	if strings.HasPrefix(name, "modules.") { // for depmod
+		return true
+	}
+	return slices.ContainsFunc(moduleFiles[:], func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // simplify decompresses a module, and removes its signature. Decompressing and verifying modules would be slow on the
@@ -106,5 +113,6 @@ func simplify(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	return os.Truncate(file, int64(len(withoutSignature(module))))
+	unsigned := withoutSignature(module)
+	return os.Truncate(file, int64(len(unsigned)))
 }

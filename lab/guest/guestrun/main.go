@@ -18,7 +18,8 @@ func main() {
 		os.Exit(status)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	status := guest.Main(ctx, append([]string{"guestrun"}, os.Args[1:]...), os.Stdout, os.Stderr)
+	args := append([]string{"guestrun"}, os.Args[1:]...)
+	status := guest.Main(ctx, args, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(status)
 }

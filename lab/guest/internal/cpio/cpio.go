@@ -25,8 +25,25 @@ func Write(w io.Writer, name string, mode fs.FileMode, contents []byte) (int, er
 		return 0, fmt.Errorf("size of %d bytes, at most %d", len(contents), uint32(math.MaxUint32))
 	}
 	name = strings.TrimPrefix(name, "/")
-	header := fmt.Appendf(nil, "070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%s\x00",
-		0, typeBits[mode.Type()]|uint32(mode.Perm()), 0, 0, 1, 0, len(contents), 0, 0, 0, 0, len(name)+1, 0, name)
+	modeBits := typeBits[mode.Type()] | uint32(mode.Perm())
+	fields := []uint32{
+		0, // inode
+		modeBits,
+		0, 0, // user and group
+		1, // number of links
+		0, // time of modification
+		uint32(len(contents)),
+		0, 0, // major and minor number of the file system's device
+		0, 0, // major and minor number of a device file
+		uint32(len(name) + 1), // including the NUL
+		0,                     // checksum
+	}
+
+	header := []byte("070701")
+	for _, field := range fields {
+		header = fmt.Appendf(header, "%08x", field)
+	}
+	header = append(header, name+"\x00"...)
 	return w.Write(slices.Concat(header, padding(header), contents, padding(contents)))
 }
 

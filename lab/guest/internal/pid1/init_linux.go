@@ -19,9 +19,10 @@ import (
 // Run is the init process. It runs steps until the host ends the guest, and powers the machine off after an error.
 // Errors go to the console, whose output the host receives as the kernel log.
 func Run() {
-	fmt.Fprintln(os.Stderr, "guest init:", run())
+	err := run()
+	fmt.Fprintln(os.Stderr, "guest init:", err)
 	unix.Sync()
-	err := unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
+	err = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	fmt.Fprintln(os.Stderr, "guest init: powering off:", err)
 }
 
@@ -41,6 +42,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
+
 	steps := gob.NewDecoder(port)
 	host := gob.NewEncoder(port)
 	var last wire.Result
@@ -92,10 +94,13 @@ func configure() error {
 	if err != nil {
 		return fmt.Errorf("setting up lo: %w", err)
 	}
+
+	const maxOpenFiles = 1 << 16
+	openFiles := unix.Rlimit{Cur: maxOpenFiles, Max: maxOpenFiles}
 	os.Clearenv()
 	return errors.Join(
 		os.NewSyscallError("sethostname", unix.Sethostname([]byte("guest"))),
-		os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 1 << 16, Max: 1 << 16})),
+		os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_NOFILE, &openFiles)),
 		os.Setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
 		os.Setenv("HOME", "/root"),
 		os.Setenv(wire.MarkVariable, unix.ByteSliceToString(name.Release[:])),

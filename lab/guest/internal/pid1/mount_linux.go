@@ -19,7 +19,7 @@ var mounts = [...]struct{ kind, at, options string }{
 }
 
 // devices are the links that devtmpfs does not create.
-var devices = [...][2]string{
+var devices = [...]struct{ target, link string }{
 	{"/proc/self/fd", "/dev/fd"},
 	{"/proc/self/fd/0", "/dev/stdin"},
 	{"/proc/self/fd/1", "/dev/stdout"},
@@ -39,11 +39,12 @@ func mountAll() error {
 	if err := os.Mkdir("/dev/net", 0o755); err != nil {
 		return err
 	}
-	if err := unix.Mknod("/dev/net/tun", unix.S_IFCHR|0o666, int(unix.Mkdev(10, 200))); err != nil {
+	tunDevice := unix.Mkdev(10, 200) // as in the kernel's Documentation/admin-guide/devices.txt
+	if err := unix.Mknod("/dev/net/tun", unix.S_IFCHR|0o666, int(tunDevice)); err != nil {
 		return fmt.Errorf("creating /dev/net/tun: %w", err)
 	}
 	for _, d := range devices {
-		if err := os.Symlink(d[0], d[1]); err != nil {
+		if err := os.Symlink(d.target, d.link); err != nil {
 			return err
 		}
 	}

@@ -28,13 +28,16 @@ func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 		}
 		defer finish()
 	}
+
 	started := time.Now()
 	if err := cmd.Start(); err != nil {
 		return wire.Result{Problem: err.Error()}
 	}
 	result := wait(cmd.Process.Pid, step.Timeout)
 	result.Took = time.Since(started)
-	_ = syscall.Kill(-1, syscall.SIGKILL)
+
+	const allProcesses = -1 // except this one
+	_ = syscall.Kill(allProcesses, syscall.SIGKILL)
 	reap(0)
 	_ = cmd.Wait() // only for the rest of the output: the process is already collected
 	return result
@@ -70,7 +73,8 @@ func wait(pid int, timeout time.Duration) (result wire.Result) {
 func reap(pid int) (status syscall.WaitStatus) {
 	for {
 		ended, err := syscall.Wait4(-1, &status, 0, nil)
-		if ended == pid || (err != nil && err != syscall.EINTR) {
+		failed := err != nil && err != syscall.EINTR
+		if ended == pid || failed {
 			return status
 		}
 	}

@@ -29,16 +29,18 @@ func attachTerminal(cmd *exec.Cmd, size wire.Terminal) (finish func(), err error
 	if err != nil {
 		return nil, errors.Join(err, master.Close())
 	}
-	peer, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.TIOCGPTPEER, unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC)
+	const peerFlags = unix.O_RDWR | unix.O_NOCTTY | unix.O_CLOEXEC
+	peer, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.TIOCGPTPEER, peerFlags)
 	if errno != 0 {
 		return nil, errors.Join(errno, master.Close())
 	}
+
 	terminal := os.NewFile(peer, "terminal")
 	out := cmd.Stdout
 	cmd.Stdout = terminal
 	cmd.Stderr = terminal
 	cmd.SysProcAttr.Setctty = true
-	cmd.SysProcAttr.Ctty = 1
+	cmd.SysProcAttr.Ctty = 1 // the program's standard output
 	var copying sync.WaitGroup
 	copying.Go(func() { _, _ = io.Copy(out, master) }) // ends when no process has the terminal open
 	return func() {

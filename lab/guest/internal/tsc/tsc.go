@@ -4,7 +4,10 @@
 // can be wrong by a factor of ten, and then all its clocks are wrong too.
 package tsc
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // span is the duration of the measurement. The constant tries is the number of readings at its start and at its end, so
 // that at least one reading is likely to be uninterrupted.
@@ -16,18 +19,20 @@ const (
 // KHz returns the frequency in kHz, or false if there is no such counter.
 func KHz() (int64, bool) {
 	origin := time.Now()
-	c0, t0 := reading(origin)
+	startCount, startTime := reading(origin)
 	time.Sleep(span)
-	c1, t1 := reading(origin)
-	if c1 <= c0 || t1 <= t0 {
+	endCount, endTime := reading(origin)
+	if endCount <= startCount || endTime <= startTime {
 		return 0, false
 	}
-	return int64(float64(c1-c0) / (t1 - t0).Seconds() / 1000), true
+	elapsed := endTime - startTime
+	hertz := float64(endCount-startCount) / elapsed.Seconds()
+	return int64(hertz / 1000), true
 }
 
 // reading returns the counter and the time since origin, read as close together as possible.
 func reading(origin time.Time) (counter uint64, at time.Duration) {
-	best := ^uint64(0)
+	best := uint64(math.MaxUint64)
 	for range tries {
 		before := read()
 		now := time.Since(origin)
