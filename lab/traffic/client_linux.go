@@ -37,20 +37,21 @@ func Start(cfg ClientConfig, namespace string, watch func(Tick)) (*Client, error
 	}
 	c := &Client{ended: make(chan struct{}), latest: make(map[string]Tick), ticked: make(chan struct{})}
 	c.sending, c.end = context.WithCancelCause(context.Background())
+
 	begin := time.Now()
 	var running sync.WaitGroup
-	for _, to := range streams {
+	for _, stream := range streams {
 		// The probe applies the timeout. The ledger allows more time, because a delayed probe reads answers late.
-		s := ledger.New(to.Name(), begin, 2*cfg.Timeout)
-		c.streams = append(c.streams, s)
-		target := probe.Target{Address: to.Target, Protocol: to.Protocol, Rate: to.Rate, Who: "line"}
-		if to.Protocol == "udp" {
+		outcomes := ledger.New(stream.Name(), begin, 2*cfg.Timeout)
+		c.streams = append(c.streams, outcomes)
+		target := probe.Target{Address: stream.Target, Protocol: stream.Protocol, Rate: stream.Rate, Who: "line"}
+		if stream.Protocol == "udp" {
 			target.Send = []byte(request)
 		}
+		send := func() error { return probe.Record(c.sending, target, stream.Sources, cfg.Timeout, begin, outcomes) }
 		running.Go(func() {
-			err := in(namespace, func() error { return probe.Record(c.sending, target, to.Sources, cfg.Timeout, begin, s) })
-			if err != nil {
-				c.end(fmt.Errorf("sending requests to %s: %w", to.Target, err))
+			if err := inNamespace(namespace, send); err != nil {
+				c.end(fmt.Errorf("sending requests to %s: %w", stream.Target, err))
 			}
 		})
 	}
@@ -83,7 +84,8 @@ func (c *Client) report(begin time.Time, watch func(Tick)) {
 // Until waits until a tick of the stream ("udp" or "tcp") meets the condition. It ignores ticks from before the call.
 // The parameter what describes the condition in error messages.
 func (c *Client) Until(ctx context.Context, stream, what string, condition func(Tick) bool) error {
-	for seen := time.Now(); ; {
+	seen := time.Now()
+	for {
 		c.mu.Lock()
 		tick := c.latest[stream]
 		ticked := c.ticked

@@ -56,9 +56,10 @@ type TCPConfig struct {
 
 // streams returns all streams of the client.
 func (c ClientConfig) streams() []StreamConfig {
-	return slices.Concat(c.Streams, slicesx.Map(c.TCP, func(t TCPConfig) StreamConfig {
+	tcp := slicesx.Map(c.TCP, func(t TCPConfig) StreamConfig {
 		return StreamConfig{Protocol: "tcp", Target: t.Target, Rate: t.Rate, Sources: t.Sources}
-	}))
+	})
+	return slices.Concat(c.Streams, tcp)
 }
 
 // Name returns the name of the stream in the reports.

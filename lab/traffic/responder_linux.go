@@ -28,7 +28,7 @@ type Responder struct {
 func Serve(cfg ServerConfig) (*Responder, error) {
 	s := &Responder{}
 	s.ctx, s.end = context.WithCancel(context.Background())
-	err := in(cfg.Namespace, func() (err error) {
+	err := inNamespace(cfg.Namespace, func() (err error) {
 		for _, port := range cfg.Ports {
 			err = errors.Join(err, s.answerUDP(cfg, port), s.answerTCP(cfg, port, greet))
 		}
@@ -124,8 +124,8 @@ func (s *Responder) answerTCP(cfg ServerConfig, port uint16, answer func(net.Con
 	return nil
 }
 
-// in runs fn on a thread in the network namespace with this path.
-func in(namespace string, fn func() error) (err error) {
+// inNamespace runs fn on a thread in the network namespace with this path.
+func inNamespace(namespace string, fn func() error) (err error) {
 	osthread.Do(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(namespace); err != nil {
@@ -165,13 +165,17 @@ func echo(fd int, name string) {
 func replySource(control []byte) []byte {
 	messages, _ := unix.ParseSocketControlMessage(control) // there are none after an error
 	for _, m := range messages {
+		isInfo4 := m.Header.Level == unix.SOL_IP && m.Header.Type == unix.IP_PKTINFO
+		isInfo6 := m.Header.Level == unix.SOL_IPV6 && m.Header.Type == unix.IPV6_PKTINFO
 		switch {
 		// struct in_pktinfo: interface, local address, destination of the header.
-		case m.Header.Level == unix.SOL_IP && m.Header.Type == unix.IP_PKTINFO && len(m.Data) >= unix.SizeofInet4Pktinfo:
-			return unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: [4]byte(m.Data[8:12])})
+		case isInfo4 && len(m.Data) >= unix.SizeofInet4Pktinfo:
+			destination := [4]byte(m.Data[8:12])
+			return unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: destination})
 		// struct in6_pktinfo: destination of the header, interface.
-		case m.Header.Level == unix.SOL_IPV6 && m.Header.Type == unix.IPV6_PKTINFO && len(m.Data) >= unix.SizeofInet6Pktinfo:
-			return unix.PktInfo6(&unix.Inet6Pktinfo{Addr: [16]byte(m.Data[:16])})
+		case isInfo6 && len(m.Data) >= unix.SizeofInet6Pktinfo:
+			destination := [16]byte(m.Data[:16])
+			return unix.PktInfo6(&unix.Inet6Pktinfo{Addr: destination})
 		}
 	}
 	return nil
@@ -183,8 +187,10 @@ func greet(conn net.Conn, name string) { _, _ = io.WriteString(conn, name+"\n") 
 // trickle sends the name, and then data until the connection ends.
 func trickle(conn net.Conn, name string) {
 	chunk := bytes.Repeat([]byte{'.'}, 512)
-	for _, err := io.WriteString(conn, name+"\n"); err == nil; _, err = conn.Write(chunk) {
+	_, err := io.WriteString(conn, name+"\n")
+	for err == nil {
 		time.Sleep(100 * time.Millisecond)
+		_, err = conn.Write(chunk)
 	}
 }
 
