@@ -109,7 +109,8 @@ func (w *ARPWatch) watch(ctx context.Context, address netip.Addr, every time.Dur
 		if err := w.client.WriteTo(question, broadcast); err != nil {
 			return fmt.Errorf("probing for %s: %w", address, err)
 		}
-		w.report.Probes = int(w.probes.Add(1))
+		probes := w.probes.Add(1)
+		w.report.Probes = int(probes)
 		answers, err := w.collect(address, at.Add(every))
 		if err != nil {
 			return err
@@ -117,7 +118,7 @@ func (w *ARPWatch) watch(ctx context.Context, address netip.Addr, every time.Dur
 		switch len(answers) {
 		case 0:
 			w.report.Unanswered++
-		case 1:
+		case 1: // as it should be
 		default:
 			w.report.Conflicts = append(w.report.Conflicts, ARPConflict{At: at, MACs: answers})
 		}
@@ -139,21 +140,23 @@ func (w *ARPWatch) collect(address netip.Addr, deadline time.Time) ([]net.Hardwa
 		if err != nil {
 			return answers, fmt.Errorf("listening for ARP: %w", err)
 		}
-		if p.SenderIP != address || (p.Operation == arp.OperationRequest && p.TargetIP != address) {
+		asksForOther := p.Operation == arp.OperationRequest && p.TargetIP != address
+		if p.SenderIP != address || asksForOther {
 			continue // a request for another address is no announcement
 		}
-		asked := p.Operation == arp.OperationReply && bytes.Equal(p.TargetHardwareAddr, w.own)
-		w.note(p.SenderHardwareAddr, asked)
+		isAnswer := p.Operation == arp.OperationReply && bytes.Equal(p.TargetHardwareAddr, w.own)
+		w.recordClaim(p.SenderHardwareAddr, isAnswer)
 		known := slices.ContainsFunc(answers, func(mac net.HardwareAddr) bool {
 			return bytes.Equal(mac, p.SenderHardwareAddr)
 		})
-		if asked && !known {
+		if isAnswer && !known {
 			answers = append(answers, slices.Clone(p.SenderHardwareAddr))
 		}
 	}
 }
 
-func (w *ARPWatch) note(mac net.HardwareAddr, asked bool) {
+// recordClaim counts an answer or an announcement of a station.
+func (w *ARPWatch) recordClaim(mac net.HardwareAddr, isAnswer bool) {
 	now := time.Now()
 	i := slices.IndexFunc(w.report.Owners, func(o ARPOwner) bool { return bytes.Equal(o.MAC, mac) })
 	if i < 0 {
@@ -162,7 +165,7 @@ func (w *ARPWatch) note(mac net.HardwareAddr, asked bool) {
 	}
 	o := &w.report.Owners[i]
 	o.Last = now
-	if asked {
+	if isAnswer {
 		o.Answers++
 		o.LastAnswer = now
 	} else {
@@ -173,8 +176,10 @@ func (w *ARPWatch) note(mac net.HardwareAddr, asked bool) {
 
 // nodeOf returns the name of the node with this MAC, or "".
 func (c *Cluster) nodeOf(mac net.HardwareAddr) string {
-	if i := slices.IndexFunc(c.order, func(n *Node) bool { return bytes.Equal(n.MAC, mac) }); i >= 0 {
-		return c.order[i].Name
+	for _, n := range c.order {
+		if bytes.Equal(n.MAC, mac) {
+			return n.Name
+		}
 	}
 	return ""
 }

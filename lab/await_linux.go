@@ -17,13 +17,16 @@ const pollEvery = 5 * time.Millisecond
 // Await polls a condition until it returns nil. If ctx ends first, Await returns the last error of the
 // condition.
 func Await(ctx context.Context, what string, condition func(context.Context) error) error {
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		looked := time.Now()
 		err := condition(ctx)
 		if err == nil {
 			return nil
 		}
-		if cause := syncx.Sleep(ctx, max(pollEvery, retry.PollPause(time.Since(looked), time.Since(began)))); cause != nil {
+		pause := retry.PollPause(time.Since(looked), time.Since(began))
+		pause = max(pause, pollEvery)
+		if cause := syncx.Sleep(ctx, pause); cause != nil {
 			return fmt.Errorf("waiting for %s: %w: %w", what, cause, err)
 		}
 	}
@@ -37,7 +40,8 @@ func (n *Node) AwaitState(ctx context.Context, state string) (api.Status, error)
 	var last api.Status
 	err := Await(ctx, fmt.Sprintf("%s to be %s", n.Name, state), func(ctx context.Context) error {
 		if !n.Running() {
-			cancel(fmt.Errorf("haldir run on %s: %w", n.Name, errors.Join(ErrNotRunning, n.exit())))
+			cause := errors.Join(ErrNotRunning, n.exit())
+			cancel(fmt.Errorf("haldir run on %s: %w", n.Name, cause))
 		}
 		status, err := n.Status(ctx)
 		if err != nil {
@@ -88,8 +92,11 @@ func (n *Node) exit() error {
 
 // awaitServing waits until the node is master, and has all real servers in its pool.
 func (n *Node) awaitServing(ctx context.Context) error {
-	if _, err := n.AwaitState(ctx, "master"); err != nil || !n.cluster.Spec.balances() {
+	if _, err := n.AwaitState(ctx, "master"); err != nil {
 		return err
+	}
+	if !n.cluster.Spec.balances() {
+		return nil
 	}
 	return n.AwaitPool(ctx, n.cluster.Spec.pool())
 }
@@ -103,14 +110,15 @@ func (n *Node) AwaitPool(ctx context.Context, size int) error {
 			return err
 		}
 		for _, s := range status.Services {
-			loaded := 0
+			inPool := 0
 			for _, r := range s.Real {
 				if r.Weight != nil && *r.Weight > 0 {
-					loaded++
+					inPool++
 				}
 			}
-			if s.Loaded == nil || !*s.Loaded || loaded != size {
-				return fmt.Errorf("service %s has %d", s.Name, loaded)
+			loaded := s.Loaded != nil && *s.Loaded
+			if !loaded || inPool != size {
+				return fmt.Errorf("service %s has %d", s.Name, inPool)
 			}
 		}
 		return nil

@@ -45,18 +45,24 @@ func (f networks) clientSources() []netip.Addr {
 	return sources
 }
 
+// service returns the first service of a protocol that does not stream.
 func (s Spec) service(protocol string) (Service, bool) {
-	return slicesx.Find(s.Services, func(service Service) bool { return service.Protocol == protocol && !service.Stream })
+	return slicesx.Find(s.Services, func(service Service) bool {
+		return service.Protocol == protocol && !service.Stream
+	})
 }
 
-// realPorts returns the real servers' ports for the services whose field Stream equals the argument streams.
-func (s Spec) realPorts(streams bool) []uint16 {
-	var ports []uint16
+// realPorts returns the real servers' ports for the services that answer requests, and for those that stream.
+func (s Spec) realPorts() (answering, streaming []uint16) {
 	for _, service := range s.Services {
-		if service.Stream == streams {
-			ports = append(ports, cmp.Or(service.RealPort, service.Port))
+		port := cmp.Or(service.RealPort, service.Port)
+		if service.Stream {
+			streaming = append(streaming, port)
+		} else {
+			answering = append(answering, port)
 		}
 	}
-	slices.Sort(ports)
-	return slices.Compact(ports)
+	slices.Sort(answering)
+	slices.Sort(streaming)
+	return slices.Compact(answering), slices.Compact(streaming)
 }

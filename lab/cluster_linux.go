@@ -49,6 +49,7 @@ func New(spec Spec, options Options) (*Cluster, error) {
 		}
 	}
 	options.Log = cmp.Or(options.Log, slog.New(slog.DiscardHandler))
+
 	swept, err := Sweep()
 	if err != nil {
 		options.Log.Warn("removing the leftovers of earlier labs", "error", err)
@@ -56,6 +57,7 @@ func New(spec Spec, options Options) (*Cluster, error) {
 	for _, id := range swept {
 		options.Log.Info("removed the leftovers of a killed lab", "lab", id)
 	}
+
 	lease, err := takeLease()
 	if err != nil {
 		return nil, err
@@ -106,11 +108,14 @@ func (c *Cluster) startDirectors() error {
 // directors.
 func (c *Cluster) StartServers(ctx context.Context) error {
 	for _, n := range c.servers() {
-		err := n.StartResponder(ctx)
-		if err == nil && c.Spec.serves(n.Kind) && c.Spec.Lab.Forward != ForwardSNAT {
-			err = n.ApplyRealServer(ctx)
+		if err := n.StartResponder(ctx); err != nil {
+			return err
 		}
-		if err != nil {
+		needsSetup := c.Spec.serves(n.Kind) && c.Spec.Lab.Forward != ForwardSNAT
+		if !needsSetup {
+			continue
+		}
+		if err := n.ApplyRealServer(ctx); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,7 @@ func (s Spec) withDownloads() Spec {
 	return s
 }
 
-// startDownloads opens the connections whose state shows what a step does to them. A cluster that balances gets none.
+// startDownloads opens connections, to show what a step does to them. It opens none if the cluster balances load.
 func (d *demo) startDownloads(ctx context.Context) (open probe.Lasting, err error) {
 	if d.spec.balances() {
 		return nil, nil

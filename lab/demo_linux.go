@@ -40,14 +40,17 @@ type DemoOptions struct {
 // table of the client's outages. It always removes the cluster, and returns an error if the cluster did not behave as
 // expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
-	if o.Spec.Lab.Directors < 2 || (o.Spec.balances() && o.Spec.Lab.RealServers < 2) || o.Spec.Client.UDP == 0 {
+	tooFewDirectors := o.Spec.Lab.Directors < 2
+	tooFewServers := o.Spec.balances() && o.Spec.Lab.RealServers < 2
+	if tooFewDirectors || tooFewServers || o.Spec.Client.UDP == 0 {
 		return errors.New("a demonstration needs two nodes, two real servers and UDP requests")
 	}
 	if !o.Spec.balances() {
 		o.Spec = o.Spec.withDownloads()
 	}
-	story, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done within %v", demoTimeout))
+	playCtx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done within %v", demoTimeout))
 	defer cancel()
+
 	begin := time.Now()
 	d := &demo{spec: o.Spec, out: o.Out, start: begin, answered: make(map[string]int)}
 	d.say("%s", d.title(o.Kernel))
@@ -55,6 +58,7 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.cluster.Close()) }()
+
 	if o.HTML != nil && o.Report == nil {
 		o.Report = new(report.Report)
 	}
@@ -66,15 +70,16 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 	d.say("%d machines, a switch, a router and a client were built in %v, each in a network namespace of its own.",
 		o.Spec.Lab.Directors+o.Spec.Lab.RealServers, time.Since(begin).Round(time.Millisecond))
 
-	reports, err := d.play(story)
+	reports, err := d.play(playCtx)
 	if err != nil {
-		return d.explain(story, err)
+		return d.explain(playCtx, err)
 	}
 	remarks, fault := d.judge(reports)
 	fmt.Fprintf(o.Out, "\n%s", d.result(reports, remarks))
 	if fault != nil {
 		fault = fmt.Errorf("the cluster did not behave as expected: %w", fault)
 	}
+
 	if o.Report == nil {
 		return fault
 	}
@@ -115,7 +120,8 @@ func (d *demo) tick(t traffic.Tick) {
 		d.answered[name] += n
 	}
 	d.ticks++
-	if d.ticks%10 != 0 {
+	const ticksPerSecond = 10
+	if d.ticks%ticksPerSecond != 0 {
 		return
 	}
 	parts := slicesx.Map(d.cluster.servers(), func(n *Node) string {
@@ -134,7 +140,7 @@ type act struct {
 	step Step
 	// floor is the outage that the timers cause; zero if no outage is expected.
 	floor time.Duration
-	// The text in why explains the floor.
+	// why explains the floor.
 	why string
 	// spotless is set if the act must lose neither a request nor an open connection.
 	spotless bool
@@ -160,7 +166,8 @@ func (d *demo) title(kernel string) string {
 
 // play runs all acts and returns the client's reports.
 func (d *demo) play(ctx context.Context) ([]traffic.Report, error) {
-	for _, prepare := range []func(context.Context) error{d.setUp, d.elect, d.chooseRate, d.send} {
+	preparations := []func(context.Context) error{d.setUp, d.elect, d.chooseRate, d.send}
+	for _, prepare := range preparations {
 		if err := prepare(ctx); err != nil {
 			return nil, err
 		}
@@ -181,7 +188,9 @@ func (d *demo) play(ctx context.Context) ([]traffic.Report, error) {
 func (d *demo) begin(ctx context.Context, a act) error {
 	d.acts = append(d.acts, a)
 	if a.step.Do != "" {
-		d.recorder.step(a.step, a.floor, a.budget(), uint64(float64(d.spec.Client.UDP)*a.budget().Seconds()))
+		budget := a.budget()
+		maxLost := float64(d.spec.Client.UDP) * budget.Seconds()
+		d.recorder.step(a.step, a.floor, budget, uint64(maxLost))
 	}
 	return d.client.Mark(ctx, a.phase)
 }
@@ -273,50 +282,66 @@ type scene struct {
 
 // scenes returns the faults and repairs while the client sends requests.
 func (d *demo) scenes() ([]scene, error) {
-	crash := []scene{d.masterCrashes(), {
-		act:    act{phase: "node", title: "d1 comes back", step: Step{Do: "reboot", Node: "d1"}, spotless: true},
-		name:   "It returns.",
-		begins: "d1 boots. It listens for adverts, and then takes over again, because it has the higher priority.",
-		master: "d1", ends: "d1 is master again.",
-	}}
 	if d.spec.balances() {
-		return crash, nil
+		return []scene{d.masterCrashes(), d.masterReturns()}, nil
 	}
 	running, err := d.cluster.Node("d1").Processes()
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat([]scene{{
+	pid := running[supervisor.Director]
+	return []scene{d.processDies(pid), d.masterCrashes(), d.masterReturns(), d.masterStops()}, nil
+}
+
+func (d *demo) processDies(pid int) scene {
+	return scene{
 		act: act{
 			phase: "process", title: "d1's director process is killed", spotless: true,
 			step: Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
 		},
 		name: "A process dies.",
 		begins: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. "+
-			"The address stays, and another process still sends adverts.",
-			running[supervisor.Director]),
-		master: "d1", ends: "The process has restarted, and d1 is still master.",
-	}}, crash, []scene{{
+			"The address stays, and another process still sends adverts.", pid),
+		master: "d1",
+		ends:   "The process has restarted, and d1 is still master.",
+	}
+}
+
+func (d *demo) masterStops() scene {
+	return scene{
 		act:    act{phase: "stop", title: "d1 is stopped", step: Step{Do: "stop", Node: "d1"}, spotless: true},
 		name:   "A planned stop.",
 		begins: "d1 resigns, and keeps serving until it receives adverts of d2. Then only its open connections finish there.",
-		master: "d2", ends: "d2 is master, and d1 has removed the address.",
-	}}), nil
+		master: "d2",
+		ends:   "d2 is master, and d1 has removed the address.",
+	}
 }
 
 func (d *demo) masterCrashes() scene {
 	interval := d.spec.Lab.Interval
 	masterDown := d.spec.MasterDown()
+	skew := masterDown - 3*interval
 	return scene{
 		act: act{
 			phase: "crash", title: "d1 crashes", step: Step{Do: "crash", Node: "d1"}, floor: masterDown,
 			why: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert",
-				interval, (masterDown - 3*interval).Round(time.Millisecond)),
+				interval, skew.Round(time.Millisecond)),
 		},
 		name: "The master crashes.",
 		begins: fmt.Sprintf("All processes of d1 are killed, and its cable is cut. d2 takes over %v after d1's last advert.",
 			masterDown.Round(time.Millisecond)),
-		master: "d2", ends: "d2 is master, and all requests are answered again.",
+		master: "d2",
+		ends:   "d2 is master, and all requests are answered again.",
+	}
+}
+
+func (d *demo) masterReturns() scene {
+	return scene{
+		act:    act{phase: "node", title: "d1 comes back", step: Step{Do: "reboot", Node: "d1"}, spotless: true},
+		name:   "It returns.",
+		begins: "d1 boots. It listens for adverts, and then takes over again, because it has the higher priority.",
+		master: "d1",
+		ends:   "d1 is master again.",
 	}
 }
 
@@ -351,21 +376,23 @@ func (d *demo) show(ctx context.Context, s scene) error {
 // startStep starts a step, and returns a function that waits for its end. A stop ends only after the downloads.
 func (d *demo) startStep(ctx context.Context, s Step) (finish func() error, err error) {
 	if s.Do != "stop" {
-		return func() error { return nil }, d.cluster.do(ctx, s)
+		finish = func() error { return nil }
+		return finish, d.cluster.do(ctx, s)
 	}
 	director := d.cluster.Node(s.Node).director
-	return func() error { return director.wait(ctx) }, director.signal(syscall.SIGTERM)
+	finish = func() error { return director.wait(ctx) }
+	return finish, director.signal(syscall.SIGTERM)
 }
 
 // awaitSteady waits until no request has failed for some time. Every real server must answer. If there are no real
 // servers, the master must answer.
 func (d *demo) awaitSteady(ctx context.Context, master string) error {
-	by := []string{master}
+	servers := []string{master}
 	if d.spec.balances() {
-		by = d.spec.nodeNames(KindReal)
+		servers = d.spec.nodeNames(KindReal)
 	}
-	period := calmPeriod{servers: by}
-	return d.client.Until(ctx, "udp", fmt.Sprintf("answers by %v to every request", by), period.add)
+	period := calmPeriod{servers: servers}
+	return d.client.Until(ctx, "udp", fmt.Sprintf("answers by %v to every request", servers), period.add)
 }
 
 // calmPeriod is the time in which only the expected servers have answered, and no request has failed.
@@ -390,5 +417,6 @@ func (p *calmPeriod) add(t traffic.Tick) bool {
 	}
 	p.ticks++
 	p.missing = slices.DeleteFunc(p.missing, func(name string) bool { return t.Answered[name] > 0 })
-	return p.ticks >= 20 && len(p.missing) == 0
+	const enoughTicks = 20 // two seconds
+	return p.ticks >= enoughTicks && len(p.missing) == 0
 }

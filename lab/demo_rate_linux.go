@@ -7,10 +7,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// trialLength is how long the client sends requests to find out what the machine can hold.
+// trialLength is how long the client sends requests to find out which rate the machine can sustain.
 const trialLength = time.Second
 
-// chooseRate tries the rates of the Spec, and lowers them if this machine cannot hold them.
+// chooseRate tries the rates of the Spec, and lowers them if this machine cannot sustain them.
 func (d *demo) chooseRate(ctx context.Context) error {
 	client, err := d.cluster.StartClient(ctx, nil)
 	if err != nil {
@@ -29,7 +29,8 @@ func (d *demo) chooseRate(ctx context.Context) error {
 		return err
 	}
 	trial, _ := Find(reports, "udp", "trial")
-	d.spec.Client = d.spec.Client.sustainable(float64(trial.Sent) / took.Seconds())
+	achieved := float64(trial.Sent) / took.Seconds()
+	d.spec.Client = d.spec.Client.sustainable(achieved)
 	d.cluster.Spec.Client = d.spec.Client
 	return nil
 }
@@ -37,10 +38,11 @@ func (d *demo) chooseRate(ctx context.Context) error {
 // roundRates are the rates of UDP requests for a slow machine, the highest first.
 var roundRates = []int{500, 200, 100, 50, 20, 10}
 
-// sustainable returns the requests for a machine that sent the given number of UDP requests a second when it tried r.
-// If that exhausted the machine, it gets at most a third of the number, because the nodes need its processors too.
+// sustainable returns the rates for a machine that achieved the given rate of UDP requests in a trial of r. If the
+// machine fell behind, the result is at most a third of that rate, because the nodes need its processors too.
 func (r Requests) sustainable(achieved float64) Requests {
-	if achieved >= 0.95*float64(r.UDP) {
+	keptUp := achieved >= 0.95*float64(r.UDP)
+	if keptUp {
 		return r
 	}
 	lower := r
@@ -51,7 +53,8 @@ func (r Requests) sustainable(achieved float64) Requests {
 		}
 	}
 	if r.TCP > 0 {
-		lower.TCP = max(r.TCP*lower.UDP/r.UDP, 1)
+		proportional := r.TCP * lower.UDP / r.UDP
+		lower.TCP = max(proportional, 1)
 	}
 	return lower
 }

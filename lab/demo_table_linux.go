@@ -24,19 +24,24 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	var connections, failed, sent, lost, skipped uint64
 	var notes []string
 	for _, a := range d.acts {
-		r, _ := Find(reports, "udp", a.phase)
+		udp, _ := Find(reports, "udp", a.phase)
 		tcp, _ := Find(reports, "tcp", a.phase)
-		late = max(late, r.Lateness.P99)
+		late = max(late, udp.Lateness.P99)
 		connections += tcp.Sent
 		failed += tcp.Failed()
-		sent = sent + r.Sent
-		lost = lost + r.Failed()
-		longest = max(longest, r.Gap.Duration)
+		sent += udp.Sent
+		lost += udp.Failed()
+		longest = max(longest, udp.Gap.Duration)
 		timers = max(timers, a.floor)
 		budget = max(budget, a.budget())
-		skipped += r.Skipped
+		skipped += udp.Skipped
 		rows = append(rows, []string{
-			a.title, outage(r.Gap.Duration), outage(a.floor), fmt.Sprint(r.Failed()), fmt.Sprint(r.Sent), served(r),
+			a.title,
+			outage(udp.Gap.Duration),
+			outage(a.floor),
+			fmt.Sprint(udp.Failed()),
+			fmt.Sprint(udp.Sent),
+			served(udp),
 		})
 		if a.floor > 0 {
 			notes = append(notes, outage(a.floor)+": "+a.why+".")
@@ -47,6 +52,7 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	})
 	notes = append(notes, fmt.Sprintf("The budget is %s: a busy machine may add %v to the timers.",
 		outage(budget), demoAllowance))
+
 	lines := []string{
 		"Outage: from the last answered UDP request to the next one.",
 		pace(d.spec.Client.UDP, sent, skipped),
@@ -95,12 +101,14 @@ func (d *demo) judge(reports []traffic.Report) (notes []string, fault error) {
 	for _, a := range d.acts {
 		r, _ := Find(reports, "udp", a.phase)
 		wrong := a.wrong(r)
-		switch {
-		case wrong == "":
-		case r.Sent > 0 && r.Lateness.P99 > d.spec.Lab.Interval:
+		if wrong == "" {
+			continue
+		}
+		machineBusy := r.Sent > 0 && r.Lateness.P99 > d.spec.Lab.Interval
+		if machineBusy {
 			notes = append(notes, fmt.Sprintf("%s: %s, but the machine was busy: the client itself was %v late",
 				a.title, wrong, r.Lateness.P99.Round(time.Millisecond)))
-		default:
+		} else {
 			faults = append(faults, fmt.Errorf("%s: %s", a.title, wrong))
 		}
 	}
@@ -129,14 +137,17 @@ func (d *demo) explain(ctx context.Context, err error) error {
 		return err
 	}
 	for _, n := range d.cluster.Nodes(KindDirector) {
-		text, readErr := os.ReadFile(n.LogPath("haldir"))
+		path := n.LogPath("haldir")
+		text, readErr := os.ReadFile(path)
 		if readErr != nil {
 			continue
 		}
 		const tail = 12
 		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		err = fmt.Errorf("%w\n%s of %s ends in:\n%s", err, filepath.Base(n.LogPath("haldir")), n.Name,
-			strings.Join(lines[max(0, len(lines)-tail):], "\n"))
+		if len(lines) > tail {
+			lines = lines[len(lines)-tail:]
+		}
+		err = fmt.Errorf("%w\n%s of %s ends in:\n%s", err, filepath.Base(path), n.Name, strings.Join(lines, "\n"))
 	}
 	return err
 }

@@ -27,9 +27,13 @@ func (n *Node) StartDirector() error {
 	if n.director.running() {
 		return fmt.Errorf("starting the director of %s: %w", n.Name, ErrRunning)
 	}
-	argv := []string{n.program(), "run",
+	argv := []string{
+		n.program(), "run",
 		"--uptime", "1h", // the guest kernel may have just booted
-		"-c", cmp.Or(n.ConfigPath, n.cluster.ConfigPath), "--run-dir", n.RunDir(), "--state-dir", n.StateDir()}
+		"-c", cmp.Or(n.ConfigPath, n.cluster.ConfigPath),
+		"--run-dir", n.RunDir(),
+		"--state-dir", n.StateDir(),
+	}
 	argv = append(argv, n.cluster.options.Flags...)
 	p, err := start(n.ns, "haldir run on "+n.Name, n.LogPath("haldir"), argv, nil, nil)
 	if err == nil {
@@ -57,7 +61,8 @@ func (n *Node) StopDirector(ctx context.Context) error {
 
 // Status returns the status of the node.
 func (n *Node) Status(ctx context.Context) (api.Status, error) {
-	status, err := api.NewClient(filepath.Join(n.RunDir(), api.SocketName)).Status(ctx)
+	socket := filepath.Join(n.RunDir(), api.SocketName)
+	status, err := api.NewClient(socket).Status(ctx)
 	if err != nil {
 		return status, fmt.Errorf("%s: %w", n.Name, err)
 	}
@@ -70,8 +75,8 @@ func (n *Node) Processes() (map[supervisor.Role]int, error) {
 	if !n.director.running() {
 		return found, nil
 	}
-	ours := n.director.cmd.Process.Pid
-	found[supervisor.Supervisor] = ours
+	supervisorPID := n.director.cmd.Process.Pid
+	found[supervisor.Supervisor] = supervisorPID
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("listing processes: %w", err)
@@ -79,13 +84,16 @@ func (n *Node) Processes() (map[supervisor.Role]int, error) {
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
 		state, parent := supervisor.StateOf(filepath.Join("/proc", entry.Name(), "stat"))
-		if err != nil || state == "Z" || parent != strconv.Itoa(ours) {
+		isZombie := state == "Z"
+		isChild := parent == strconv.Itoa(supervisorPID)
+		if err != nil || isZombie || !isChild {
 			continue
 		}
 		// The command line of a child shows its role: "haldir internal-speaker".
 		cmdline, _ := os.ReadFile(filepath.Join("/proc", entry.Name(), "cmdline"))
+		args := strings.Split(string(cmdline), "\x00")
 		for _, role := range everyRole {
-			if slices.Contains(strings.Split(string(cmdline), "\x00"), "internal-"+string(role)) {
+			if slices.Contains(args, "internal-"+string(role)) {
 				found[role] = pid
 			}
 		}

@@ -36,7 +36,8 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 		target := netip.AddrPortFrom(host(f.segment, hostVIP), service.Port)
 		sources := f.clientSources()
 		for n := range count {
-			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: sources[n%len(sources)].AsSlice()}, Timeout: 10 * time.Second}
+			source := sources[n%len(sources)]
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: source.AsSlice()}, Timeout: connectTimeout}
 			var conn net.Conn
 			err := c.Node(Client).Do(func() (err error) {
 				conn, err = dialer.DialContext(ctx, "tcp", target.String())
@@ -46,7 +47,8 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 				return nil, fmt.Errorf("starting a download: %w", err)
 			}
 			c.downloads = append(c.downloads, conn)
-			d := &download{state: traffic.Download{Source: conn.LocalAddr().(*net.TCPAddr).AddrPort()}, last: time.Now()}
+			local := conn.LocalAddr().(*net.TCPAddr)
+			d := &download{state: traffic.Download{Source: local.AddrPort()}, last: time.Now()}
 			all = append(all, d)
 			go d.read(conn)
 		}
@@ -57,7 +59,8 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 func (d *download) read(conn net.Conn) {
 	r := bufio.NewReader(conn)
 	name, err := r.ReadString('\n')
-	for buffer := make([]byte, 2048); err == nil; {
+	buffer := make([]byte, 2048)
+	for err == nil {
 		var n int
 		n, err = r.Read(buffer)
 		d.mu.Lock()

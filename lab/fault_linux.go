@@ -58,10 +58,12 @@ func (n *Node) KillAll() error {
 	roles := slices.Clone(everyRole)
 	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL} {
 		for _, role := range roles {
-			if pid, ok := processes[role]; ok {
-				if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-					errs = append(errs, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err))
-				}
+			pid, ok := processes[role]
+			if !ok {
+				continue
+			}
+			if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
+				errs = append(errs, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err))
 			}
 		}
 		slices.Reverse(roles)
@@ -126,7 +128,11 @@ func (n *Node) Silence() error {
 // Restore ends Cut, Silence and Partition for the node's port.
 func (n *Node) Restore() error {
 	return n.port(func(links *netlink.Handle, link netlink.Link) error {
-		return errors.Join(enslave(n.cluster.Node(Switch).ns, n.Name), isolate(links, link, false), links.LinkSetUp(link))
+		return errors.Join(
+			enslave(n.cluster.Node(Switch).ns, n.Name),
+			setIsolated(links, link, false),
+			links.LinkSetUp(link),
+		)
 	})
 }
 
@@ -141,7 +147,7 @@ func (n *Node) port(change func(*netlink.Handle, netlink.Link) error) error {
 	})
 }
 
-func isolate(links *netlink.Handle, link netlink.Link, on bool) error {
+func setIsolated(links *netlink.Handle, link netlink.Link, on bool) error {
 	err := links.LinkSetIsolated(link, on)
 	if errors.Is(err, syscall.EOPNOTSUPP) { // Silence has removed this port from the switch
 		return nil
@@ -156,10 +162,11 @@ func (c *Cluster) Partition() error { return c.isolateDirectors(true) }
 func (c *Cluster) Heal() error { return c.isolateDirectors(false) }
 
 func (c *Cluster) isolateDirectors(on bool) error {
+	// The switch does not forward between isolated ports.
+	change := func(links *netlink.Handle, link netlink.Link) error { return setIsolated(links, link, on) }
 	var errs []error
 	for _, n := range c.Nodes(KindDirector) {
-		// The switch does not forward between isolated ports.
-		errs = append(errs, n.port(func(links *netlink.Handle, link netlink.Link) error { return isolate(links, link, on) }))
+		errs = append(errs, n.port(change))
 	}
 	return errors.Join(errs...)
 }

@@ -20,13 +20,16 @@ const routerID = 51
 // it, so that all have a small skew.
 const topPriority = 254
 
+// priority returns the priority of the director with this index.
 func priority(i int) int { return topPriority - 4*i }
 
 // MasterDown returns the time without adverts after which the first backup takes over: 3 * interval + skew
 // (RFC 9568, section 6.1). A crash of the master right after an advert causes at least this outage.
 func (s Spec) MasterDown() time.Duration {
 	interval := s.Lab.Interval
-	return 3*interval + time.Duration(256-priority(1))*interval/256
+	backupPriority := priority(1)
+	skew := time.Duration(256-backupPriority) * interval / 256
+	return 3*interval + skew
 }
 
 // RemovalFloor returns the maximum time until a failed real server leaves the pool.
@@ -42,12 +45,14 @@ func (s Spec) Configuration() string {
 	var b strings.Builder
 	b.WriteString("[[vrrp]]\n")
 	fmt.Fprintf(&b, "name      = %q\ninterface = %q\nrouter_id = %d\n", routerName, Interface, routerID)
+
 	var priorities []string
 	for i := range s.Lab.Directors {
 		priorities = append(priorities, fmt.Sprintf("%s = %d", directorName(i), priority(i)))
 	}
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
 	fmt.Fprintf(&b, "interval  = %q\npreempt   = %v\n", s.Lab.Interval, s.Lab.Preempt)
+
 	var addresses []string
 	for _, f := range s.families() {
 		addresses = append(addresses, fmt.Sprintf("%q", within(f.segment, hostVIP)))
@@ -59,6 +64,7 @@ func (s Spec) Configuration() string {
 		b.WriteString("vmac      = true\n")
 	}
 	fmt.Fprintf(&b, "addresses = [%s]\n", strings.Join(addresses, ", "))
+
 	if s.Lab.Forward != ForwardNone {
 		for _, service := range s.Services {
 			for _, f := range s.families() {
@@ -81,18 +87,21 @@ func (s Spec) writeService(b *strings.Builder, service Service, f networks) {
 	if service.Extra != "" {
 		b.WriteString(strings.TrimSuffix(service.Extra, "\n") + "\n")
 	}
+
 	fmt.Fprintf(b, "\n[service.check]\ntype    = \"tcp\"\nevery   = %q\ntimeout = %q\nrise    = %d\nfall    = %d\n",
 		s.Lab.CheckEvery, s.Lab.CheckEvery, s.Lab.CheckRise, s.Lab.CheckFall)
 	if s.Lab.CheckVIP {
 		b.WriteString("via     = \"vip\"\n")
 	}
+
 	for _, p := range s.layout() {
 		if !s.serves(p.kind) {
 			continue
 		}
-		address := p.address(f).Addr().String()
+		server := p.address(f).Addr()
+		address := server.String()
 		if service.RealPort != 0 && service.RealPort != service.Port {
-			address = netip.AddrPortFrom(p.address(f).Addr(), service.RealPort).String()
+			address = netip.AddrPortFrom(server, service.RealPort).String()
 		}
 		fmt.Fprintf(b, "\n[[service.real]]\naddress = %q\nweight  = 1\n", address)
 	}

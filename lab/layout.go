@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -93,12 +92,20 @@ func host(network netip.Prefix, number int) netip.Addr {
 	b[len(b)-1] = byte(number)
 	if network.Addr().Is6() {
 		b[len(b)-2] = byte(number / 100)
-		b[len(b)-1] = byte(number/10%10<<4 | number%10)
+		b[len(b)-1] = decimalDigits(number % 100)
 	}
 	address, _ := netip.AddrFromSlice(b)
 	return address
 }
 
+// decimalDigits returns the byte whose hexadecimal digits are the decimal digits of a number below 100: 0x11 for 11.
+func decimalDigits(number int) byte {
+	tens := number / 10
+	ones := number % 10
+	return byte(tens<<4 | ones)
+}
+
+// within is like host, with the prefix length of the network.
 func within(network netip.Prefix, number int) netip.Prefix {
 	return netip.PrefixFrom(host(network, number), network.Bits())
 }
@@ -183,7 +190,8 @@ func (s Spec) serves(k Kind) bool {
 
 // pool returns the number of real servers of each service.
 func (s Spec) pool() int {
-	return len(slices.DeleteFunc(s.layout(), func(p place) bool { return !s.serves(p.kind) }))
+	servers := slicesx.Filter(s.layout(), func(p place) bool { return s.serves(p.kind) })
+	return len(servers)
 }
 
 func directorName(i int) string { return fmt.Sprintf("d%d", i+1) }
@@ -195,5 +203,5 @@ func mac(number int) net.HardwareAddr {
 	if number > 99 {
 		return net.HardwareAddr{2, 0, 0, 0, 0, byte(number)}
 	}
-	return net.HardwareAddr{2, 0, 0, 0, 0, byte(number/10<<4 | number%10)}
+	return net.HardwareAddr{2, 0, 0, 0, 0, decimalDigits(number)}
 }

@@ -36,24 +36,39 @@ func takeLease() (*lease, error) {
 	for serial := 1; ; serial++ {
 		id := fmt.Sprintf("%d-%d", os.Getpid(), serial)
 		l := &lease{id: id, dir: filepath.Join(leaseRoot, id)}
-		err := cmp.Or(os.MkdirAll(leaseRoot, 0o755), os.Mkdir(l.dir, 0o755))
+		rootErr := os.MkdirAll(leaseRoot, 0o755)
+		dirErr := os.Mkdir(l.dir, 0o755)
+		err := cmp.Or(rootErr, dirErr)
 		if errors.Is(err, os.ErrExist) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("making the folder of the lab: %w", err)
 		}
-		if l.lock, err = lockFile(filepath.Join(l.dir, lockName), os.O_CREATE); err == nil {
-			if _, err = os.Stat(l.dir); err == nil {
-				return l, nil
-			}
-			_ = l.lock.Close()
+		err = l.acquire()
+		if err == nil {
+			return l, nil
 		}
 		// Sweep in another process can lock and remove the new folder before this process locks it.
-		if !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, os.ErrNotExist) {
+		swept := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, os.ErrNotExist)
+		if !swept {
 			return nil, fmt.Errorf("locking the folder of the lab: %w", err)
 		}
 	}
+}
+
+// acquire takes the lock, and verifies that the directory still exists.
+func (l *lease) acquire() error {
+	lock, err := lockFile(filepath.Join(l.dir, lockName), os.O_CREATE)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(l.dir); err != nil {
+		_ = lock.Close()
+		return err
+	}
+	l.lock = lock
+	return nil
 }
 
 func lockFile(path string, flag int) (*os.File, error) {

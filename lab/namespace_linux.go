@@ -49,7 +49,9 @@ func mountNames() error {
 	if err := share(); !errors.Is(err, unix.EINVAL) {
 		return err
 	}
-	return errors.Join(unix.Mount(netnsRoot, netnsRoot, "none", unix.MS_BIND|unix.MS_REC, ""), share())
+	// EINVAL means that the directory is not a mount point yet.
+	bindErr := unix.Mount(netnsRoot, netnsRoot, "none", unix.MS_BIND|unix.MS_REC, "")
+	return errors.Join(bindErr, share())
 }
 
 // enter creates the namespaces, and moves the calling thread into them.
@@ -94,8 +96,10 @@ func (n *namespace) do(fn func() error) error {
 func (n *namespace) sysctl(settings ...[2]string) error {
 	return n.do(func() error {
 		for _, s := range settings {
-			if err := os.WriteFile(filepath.Join("/proc/sys", s[0]), []byte(s[1]), 0); err != nil {
-				return fmt.Errorf("setting %s to %s in %s: %w", s[0], s[1], n.name, err)
+			path := s[0]
+			value := s[1]
+			if err := os.WriteFile(filepath.Join("/proc/sys", path), []byte(value), 0); err != nil {
+				return fmt.Errorf("setting %s to %s in %s: %w", path, value, n.name, err)
 			}
 		}
 		return nil

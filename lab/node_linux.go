@@ -48,14 +48,15 @@ func (n *Node) Namespace() string { return n.ns.name }
 func (n *Node) program() string { return cmp.Or(n.Program, n.cluster.options.Haldir) }
 
 // LogPath returns the log of a program on the node, such as "haldir".
-func (n *Node) LogPath(sort string) string { return filepath.Join(n.RunDir(), sort+".log") }
+func (n *Node) LogPath(name string) string { return filepath.Join(n.RunDir(), name+".log") }
 
 // Do runs fn on a thread in the node's namespace. Sockets that fn opens belong to the node.
 func (n *Node) Do(fn func() error) error { return n.ns.do(fn) }
 
 // Rename changes the host name of the node. haldir finds its own part of the configuration by that name.
 func (n *Node) Rename(name string) error {
-	return n.Do(func() error { return os.NewSyscallError("sethostname", unix.Sethostname([]byte(name))) })
+	err := n.Do(func() error { return unix.Sethostname([]byte(name)) })
+	return os.NewSyscallError("sethostname", err)
 }
 
 // Has reports whether the node's kernel has an address, on any interface.

@@ -36,6 +36,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 			fmt.Fprintf(o.Out, format+"\n", args...)
 		}
 	}
+
 	cluster, err := New(o.Spec, o.Options)
 	if err != nil {
 		return err
@@ -43,6 +44,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	defer func() { err = errors.Join(err, cluster.Close()) }()
 	say("%d directors, %d real servers, forwarding by %s, an advert every %v",
 		o.Spec.Lab.Directors, o.Spec.Lab.RealServers, o.Spec.Lab.Forward, o.Spec.Lab.Interval)
+
 	recorder, err := cluster.record(o.HTML)
 	if err != nil {
 		return err
@@ -80,6 +82,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 			return err
 		}
 	}
+
 	reports, err := client.Stop(ctx)
 	if err != nil {
 		return err
@@ -163,7 +166,8 @@ func (c *Cluster) do(ctx context.Context, s Step) error {
 	case "open":
 		err = n.StartResponder(ctx)
 	case "failover", "failback", "reload", "upgrade", "maintenance on", "maintenance off":
-		_, err = n.Haldir(ctx, append(strings.Fields(s.Do), "--run-dir", n.RunDir())...)
+		args := append(strings.Fields(s.Do), "--run-dir", n.RunDir())
+		_, err = n.Haldir(ctx, args...)
 	default:
 		err = fmt.Errorf("%q is unknown", s.Do)
 	}

@@ -2,7 +2,6 @@ package lab
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +30,10 @@ func start(ns *namespace, name, log string, argv []string, in io.Reader, out io.
 	defer func() { _ = file.Close() }()
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin = in
-	cmd.Stdout = cmp.Or[io.Writer](out, file)
+	cmd.Stdout = out
+	if out == nil {
+		cmd.Stdout = file
+	}
 	cmd.Stderr = file
 	// Use a separate process group, so that Ctrl-C reaches only the lab, which ends its programs
 	// in order.

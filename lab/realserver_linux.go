@@ -19,7 +19,8 @@ func (n *Node) VerifyRealServer(ctx context.Context) error {
 func (n *Node) RemoveRealServer(ctx context.Context) error { return n.realServer(ctx, "remove") }
 
 func (n *Node) realServer(ctx context.Context, args ...string) error {
-	args = append(append([]string{"realserver"}, args...), "--run-dir", n.RunDir())
+	args = append([]string{"realserver"}, args...)
+	args = append(args, "--run-dir", n.RunDir())
 	if _, err := n.Haldir(ctx, args...); err != nil {
 		return fmt.Errorf("real server %s: %w", n.Name, err)
 	}
@@ -28,5 +29,6 @@ func (n *Node) realServer(ctx context.Context, args ...string) error {
 
 // Haldir runs the binary under test on the node, waits for it to end, and returns its output.
 func (n *Node) Haldir(ctx context.Context, args ...string) (string, error) {
-	return run(ctx, n.ns, append([]string{n.program()}, args...)...)
+	argv := append([]string{n.program()}, args...)
+	return run(ctx, n.ns, argv...)
 }

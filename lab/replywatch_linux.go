@@ -40,31 +40,39 @@ var (
 	format6 = format{etherType: 0x86dd, ttl: 21, source: 22, end: 54}
 )
 
+// filter returns a BPF program that accepts the headers of the packets from source.
+func (f format) filter(source netip.Addr) []bpf.Instruction {
+	drop := bpf.RetConstant{Val: 0}
+	accept := bpf.RetConstant{Val: uint32(f.end)}
+	var program []bpf.Instruction
+	address := source.AsSlice()
+	for at := 0; at < len(address); at += 4 {
+		program = append(program,
+			bpf.LoadAbsolute{Off: uint32(f.source + at), Size: 4},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(address[at:]), SkipTrue: 1},
+			drop,
+		)
+	}
+	if source.Is6() {
+		// Ignore ICMPv6, such as neighbour advertisements.
+		const offsetNextHeader = 20
+		const icmpv6 = 58
+		program = append(program,
+			bpf.LoadAbsolute{Off: offsetNextHeader, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: icmpv6, SkipTrue: 1},
+			drop,
+		)
+	}
+	return append(program, accept)
+}
+
 // WatchReplies starts to count the packets from source.
 func (c *Cluster) WatchReplies(source netip.Addr) (*ReplyWatch, error) {
 	f := format4
 	if source.Is6() {
 		f = format6
 	}
-	var program []bpf.Instruction
-	b := source.AsSlice()
-	for at := 0; at < len(b); at += 4 {
-		program = append(program,
-			bpf.LoadAbsolute{Off: uint32(f.source + at), Size: 4},
-			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(b[at:]), SkipTrue: 1},
-			bpf.RetConstant{Val: 0},
-		)
-	}
-	if source.Is6() {
-		// Ignore ICMPv6, such as neighbour advertisements.
-		const nextHeader, icmpv6 = 20, 58
-		program = append(program,
-			bpf.LoadAbsolute{Off: nextHeader, Size: 1},
-			bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: icmpv6, SkipTrue: 1},
-			bpf.RetConstant{Val: 0},
-		)
-	}
-	filter, err := bpf.Assemble(append(program, bpf.RetConstant{Val: uint32(f.end)}))
+	filter, err := bpf.Assemble(f.filter(source))
 	if err != nil {
 		return nil, fmt.Errorf("assembling a filter: %w", err)
 	}

@@ -22,9 +22,9 @@ type recorder struct {
 	cluster  *Cluster
 	report   report.Report
 	steps    []Step
-	pictures map[string]report.Picture // by stream
-	only     string                    // the one stream that the report is about; empty means all
-	heard    func() ([]report.Moment, error)
+	pictures map[string]report.Picture       // by stream
+	only     string                          // the one stream that the report is about; empty means all
+	heard    func() ([]report.Moment, error) // stops listening, and returns what happened on the segment
 	// connections has the states of the open connections after each step, if there were any.
 	connections []report.Step
 }
@@ -37,8 +37,13 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 		return r, nil
 	}
 	segment := wire.Segment{
-		Interface: bridgeName, Nodes: make(map[netip.Addr]string), Addresses: make(map[netip.Addr]bool),
-		Routers: map[wire.Router]string{{VRID: routerID}: routerName, {VRID: routerID, IPv6: true}: routerName + "/ipv6"},
+		Interface: bridgeName,
+		Nodes:     make(map[netip.Addr]string),
+		Addresses: make(map[netip.Addr]bool),
+		Routers: map[wire.Router]string{
+			{VRID: routerID}:             routerName,
+			{VRID: routerID, IPv6: true}: routerName + "/ipv6",
+		},
 	}
 	for _, vip := range c.Spec.VIPs() {
 		segment.Addresses[vip] = true
@@ -102,15 +107,15 @@ func (r *recorder) tick(t traffic.Tick) {
 	p := r.pictures[t.Stream]
 	r.pictures[t.Stream] = report.Picture{
 		From: cmp.Or(p.From, t.At),
-		Step: 100,
+		Step: 100, // milliseconds
 		Good: append(p.Good, t.Good()),
 		Bad:  append(p.Bad, t.Sent-t.Good()),
 	}
 }
 
-// step records the next fault, the outage that the timers cause, and the outage and the lost requests with which it
-// still passes.
-func (r *recorder) step(s Step, timers, outage time.Duration, lost uint64) {
+// step records the next fault. The argument timers is the outage that the timers cause. The step passes if it exceeds
+// neither maxOutage nor maxLost requests.
+func (r *recorder) step(s Step, timers, maxOutage time.Duration, maxLost uint64) {
 	now := time.Now()
 	name := s.String()
 	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
@@ -119,8 +124,8 @@ func (r *recorder) step(s Step, timers, outage time.Duration, lost uint64) {
 		At: now, Node: cmp.Or(s.Node, "the lab"), Kind: report.Injected, Subject: name, Text: "Step: " + name + ".",
 	})
 	r.report.Announced.Outage = max(r.report.Announced.Outage, api.Of(timers))
-	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(outage))
-	r.report.Budget.MaxLost += lost
+	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(maxOutage))
+	r.report.Budget.MaxLost += maxLost
 }
 
 // recoveryTimeout limits the wait for a healthy pair at the end.
@@ -141,12 +146,15 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	if err != nil {
 		return r.report, err
 	}
+
 	spec := r.cluster.Spec
-	r.report.Fault.Text = "In turn: " + strings.Join(slicesx.Map(r.steps, Step.String), ", ") + "."
+	steps := slicesx.Map(r.steps, Step.String)
+	r.report.Fault.Text = "In turn: " + strings.Join(steps, ", ") + "."
 	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.",
 		report.Duration(r.report.Announced.Outage))
 	r.report.To = time.Now()
 	r.report.After = r.cluster.states(ctx)
+
 	r.report.Clients = &report.Clients{Node: "the client", Steps: r.connections}
 	busy := ""
 	for _, cfg := range spec.clientConfig().Streams {
@@ -159,9 +167,12 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 			busy = fmt.Sprintf("This machine was too busy: the client itself was %s late.", report.Duration(stream.Late))
 		}
 	}
+
 	r.report.Timeline = slices.Concat(r.report.Timeline, r.happened(ctx), heard, r.report.Clients.Moments())
 	slices.SortStableFunc(r.report.Timeline, func(a, b report.Moment) int { return a.At.Compare(b.At) })
-	if r.report.Result, r.report.Reason = r.report.Judge(); r.report.Result == report.Failed && busy != "" {
+
+	r.report.Result, r.report.Reason = r.report.Judge()
+	if r.report.Result == report.Failed && busy != "" {
 		// On such a slow machine, adverts are late too.
 		r.report.Interrupted = busy
 		r.report.Result, r.report.Reason = r.report.Judge()
@@ -179,7 +190,9 @@ func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 			continue // the last step might have stopped this director
 		}
 		for _, e := range result.Events {
-			if m, news := report.MomentOf(n.Name, e); news && (m.Kind == report.IPVS || m.Kind == report.Notification) {
+			m, ok := report.MomentOf(n.Name, e)
+			wanted := m.Kind == report.IPVS || m.Kind == report.Notification
+			if ok && wanted {
 				all = append(all, m)
 			}
 		}
@@ -190,27 +203,45 @@ func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
 // allowed returns how long an outage a step may cause, and how many requests may be lost, according to the timers. It
 // adds a tenth for a busy machine.
 func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
-	slowest := cmp.Or(min(s.Client.UDP, s.Client.TCP), s.Client.UDP, s.Client.TCP) // of the streams with a rate
+	slowest := s.Client.lowestRate()
 	if slowest == 0 {
 		return 0, 0
 	}
-	between := time.Second / time.Duration(slowest)
+	requestInterval := time.Second / time.Duration(slowest)
+	withMargin := func(d time.Duration) time.Duration { return d * 11 / 10 }
+
 	director := slices.Contains(s.nodeNames(KindDirector), step.Node)
 	directorLost := director && slices.Contains([]string{"crash", "cut", "silence", "pause"}, step.Do)
+	serverLost := !director && slices.Contains([]string{"crash", "cut", "silence", "close"}, step.Do)
 	switch {
 	case directorLost, step.Do == "partition", step.Do == "heal":
-		outage = s.MasterDown()*11/10 + 2*between
+		outage = withMargin(s.MasterDown()) + 2*requestInterval
 		return outage, s.requests(outage) + 1
-	case !director && slices.Contains([]string{"crash", "cut", "silence", "close"}, step.Do):
+	case serverLost:
 		// The other real servers still answer, so only a few consecutive requests can fail.
-		return 5 * between, (s.requests(s.RemovalFloor()*11/10) + 1) / uint64(max(s.pool(), 1))
+		untilRemoval := withMargin(s.RemovalFloor())
+		sent := s.requests(untilRemoval) + 1
+		servers := max(s.pool(), 1)
+		return 5 * requestInterval, sent / uint64(servers)
 	}
 	return 0, 0
 }
 
+// lowestRate returns the lowest rate that is not zero, or zero if the client sends nothing.
+func (r Requests) lowestRate() int {
+	switch {
+	case r.UDP == 0:
+		return r.TCP
+	case r.TCP == 0:
+		return r.UDP
+	}
+	return min(r.UDP, r.TCP)
+}
+
 // requests returns the number of requests that the client sends during d.
 func (s Spec) requests(d time.Duration) uint64 {
-	return uint64(float64((s.Client.UDP+s.Client.TCP)*len(s.families())) * d.Seconds())
+	perSecond := (s.Client.UDP + s.Client.TCP) * len(s.families())
+	return uint64(float64(perSecond) * d.Seconds())
 }
 
 // stream combines one stream's reports from all steps.
@@ -222,7 +253,11 @@ func (r *recorder) stream(cfg traffic.StreamConfig, accounts []traffic.Report) r
 		Picture:  r.pictures[cfg.Name()],
 	}
 	for _, a := range accounts {
-		if a.Stream == cfg.Name() && a.Sent > 0 && !a.From.Before(r.report.From) { // not from before the drill
+		if a.Stream != cfg.Name() || a.Sent == 0 {
+			continue
+		}
+		duringDrill := !a.From.Before(r.report.From)
+		if duringDrill {
 			out.From = cmp.Or(out.From, a.From)
 			out.To = a.To
 			out.Add(a)

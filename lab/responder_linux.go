@@ -12,9 +12,13 @@ func (n *Node) StartResponder(context.Context) (err error) {
 	if n.responder != nil {
 		return fmt.Errorf("starting the responder of %s: %w", n.Name, ErrRunning)
 	}
+	answering, streaming := n.cluster.Spec.realPorts()
 	n.responder, err = traffic.Serve(traffic.ServerConfig{
-		Name: n.Name, Namespace: n.ns.path(), Ports: n.cluster.Spec.realPorts(false),
-		Streams: n.cluster.Spec.realPorts(true), IPv6: n.cluster.Spec.Lab.IPv6,
+		Name:      n.Name,
+		Namespace: n.ns.path(),
+		Ports:     answering,
+		Streams:   streaming,
+		IPv6:      n.cluster.Spec.Lab.IPv6,
 	})
 	return err
 }

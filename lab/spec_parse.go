@@ -40,6 +40,7 @@ func ParseSpec(text string) (Spec, error) {
 	if _, err := toml.Decode(text, &mode); err != nil {
 		return Spec{}, specError(err)
 	}
+
 	spec := DefaultSpec(cmp.Or(mode.Lab.Forward, ForwardDR))
 	defaults := spec.Services
 	spec.Services = nil
@@ -47,6 +48,7 @@ func ParseSpec(text string) (Spec, error) {
 	if err != nil {
 		return Spec{}, specError(err)
 	}
+
 	var errs []error
 	for _, key := range meta.Undecoded() {
 		legal := cmp.Or(legalKeys[key[0]], "[lab], [client], [[service]], [[step]]")
@@ -55,7 +57,8 @@ func ParseSpec(text string) (Spec, error) {
 	if len(spec.Services) == 0 {
 		spec.Services = defaults
 	}
-	if err := errors.Join(append(errs, spec.Validate())...); err != nil {
+	errs = append(errs, spec.Validate())
+	if err := errors.Join(errs...); err != nil {
 		return Spec{}, err
 	}
 	return spec, nil
@@ -66,15 +69,27 @@ func specError(err error) error {
 		return fmt.Errorf("line %d: %s", parse.Position.Line, parse.Message)
 	}
 	if m := mismatch.FindStringSubmatch(err.Error()); m != nil {
-		belongs := map[string]string{
-			"slice":   "a [[" + m[2] + "]] with two brackets",
-			"integer": "a whole number",
-			"string":  "a text in quotes",
-			"boolean": "true or false",
-		}[m[3]]
-		return fmt.Errorf("line %s: %s: expected %s", m[1], m[2], cmp.Or(belongs, m[3]))
+		line := m[1]
+		key := m[2]
+		goType := m[3]
+		return fmt.Errorf("line %s: %s: expected %s", line, key, describeType(goType, key))
 	}
 	return err
+}
+
+// describeType describes the values that a key of this type takes.
+func describeType(goType, key string) string {
+	switch goType {
+	case "slice":
+		return "a [[" + key + "]] with two brackets"
+	case "integer":
+		return "a whole number"
+	case "string":
+		return "a text in quotes"
+	case "boolean":
+		return "true or false"
+	}
+	return goType
 }
 
 // mismatch matches the library's error about a value of the wrong type.
@@ -106,15 +121,18 @@ func (s Spec) Validate() error {
 			bad(key, d, fmt.Sprintf("%s to %s", low, high))
 		}
 	}
+
 	between("lab.directors", s.Lab.Directors, 1, 8)
 	modes := []string{ForwardDR, ForwardTUN, ForwardNAT, ForwardSNAT, ForwardNone}
 	if !slices.Contains(modes, s.Lab.Forward) {
 		bad("lab.forward", fmt.Sprintf("%q", s.Lab.Forward), strings.Join(modes, ", "))
 	}
-	if s.Lab.DirectorsServe && s.Lab.Forward != ForwardDR && s.Lab.Forward != ForwardTUN {
+	directorsCanServe := s.Lab.Forward == ForwardDR || s.Lab.Forward == ForwardTUN
+	if s.Lab.DirectorsServe && !directorsCanServe {
 		bad("lab.directors_serve", true, "false with forward = "+s.Lab.Forward)
 	}
-	if s.Lab.PrivateReal && (s.Lab.Forward != ForwardDR || s.Lab.DirectorsServe) {
+	canBePrivate := s.Lab.Forward == ForwardDR && !s.Lab.DirectorsServe
+	if s.Lab.PrivateReal && !canBePrivate {
 		bad("lab.private_real", true, "false, except with forward = dr and without directors_serve")
 	}
 	switch {
@@ -125,6 +143,7 @@ func (s Spec) Validate() error {
 	case s.Lab.RealServers != 0:
 		bad("lab.real_servers", s.Lab.RealServers, "0 with forward = none")
 	}
+
 	span("lab.interval", s.Lab.Interval, 10*time.Millisecond, 40950*time.Millisecond)
 	if s.Lab.Interval%(10*time.Millisecond) != 0 {
 		bad("lab.interval", s.Lab.Interval, "a multiple of 10ms")
@@ -132,12 +151,14 @@ func (s Spec) Validate() error {
 	span("lab.check_every", s.Lab.CheckEvery, 100*time.Millisecond, time.Hour)
 	between("lab.check_fall", s.Lab.CheckFall, 1, 100)
 	between("lab.check_rise", s.Lab.CheckRise, 1, 100)
+
 	between("client.udp", s.Client.UDP, 0, 10000)
 	between("client.tcp", s.Client.TCP, 0, 10000)
 	if s.Client.UDP == 0 && s.Client.TCP == 0 {
 		errs = append(errs, errors.New("client: udp and tcp are both 0: nothing would be sent"))
 	}
 	span("client.timeout", s.Client.Timeout, 10*time.Millisecond, time.Minute)
+
 	errs = append(errs, s.validateServices()...)
 	for i, step := range s.Steps {
 		errs = append(errs, step.validate(s, i+1)...)
@@ -149,18 +170,23 @@ func (s Spec) validateServices() []error {
 	var errs []error
 	seen := map[string]bool{}
 	for i, service := range s.Services {
-		where := fmt.Sprintf("service %q", cmp.Or(service.Name, fmt.Sprintf("#%d", i+1)))
+		label := service.Name
+		if label == "" {
+			label = fmt.Sprintf("#%d", i+1)
+		}
+		where := fmt.Sprintf("service %q", label)
 		bad := func(key string, value any, legal string) {
 			errs = append(errs, fmt.Errorf("%s: %s = %v: legal is %s", where, key, value, legal))
 		}
+
 		if service.Name == "" || strings.ContainsAny(service.Name, "\"\\\n") {
 			bad("name", fmt.Sprintf("%q", service.Name), "a name")
 		}
 		if service.Protocol != "udp" && service.Protocol != "tcp" {
 			bad("protocol", fmt.Sprintf("%q", service.Protocol), "udp, tcp")
 		}
-		if service.Scheduler != strings.ToLower(service.Scheduler) {
-			bad("scheduler", fmt.Sprintf("%q", service.Scheduler), strconv.Quote(strings.ToLower(service.Scheduler)))
+		if lower := strings.ToLower(service.Scheduler); service.Scheduler != lower {
+			bad("scheduler", fmt.Sprintf("%q", service.Scheduler), strconv.Quote(lower))
 		}
 		if service.Port == 0 {
 			bad("port", 0, "1 to 65535")
@@ -168,10 +194,14 @@ func (s Spec) validateServices() []error {
 		if service.Stream && service.Protocol != "tcp" {
 			bad("stream", true, "false, except for tcp")
 		}
-		if service.RealPort != 0 && service.RealPort != service.Port && !translates(s.Lab.Forward) {
+		mapsPort := service.RealPort != 0 && service.RealPort != service.Port
+		if mapsPort && !translates(s.Lab.Forward) {
 			bad("real_port", service.RealPort, "the port of the service; only nat and snat map ports")
 		}
-		for _, key := range []string{"name " + service.Name, fmt.Sprintf("%s port %d", service.Protocol, service.Port)} {
+
+		name := "name " + service.Name
+		port := fmt.Sprintf("%s port %d", service.Protocol, service.Port)
+		for _, key := range []string{name, port} {
 			if seen[key] {
 				errs = append(errs, fmt.Errorf("%s: %s is taken by an earlier service", where, key))
 			}

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +23,12 @@ type Step struct {
 }
 
 // span returns For or its default.
-func (s Step) span() time.Duration { return *cmp.Or(s.For, new(stepTime)) }
+func (s Step) span() time.Duration {
+	if s.For == nil {
+		return stepTime
+	}
+	return *s.For
+}
 
 // stepTime is the default of For.
 const stepTime = 3 * time.Second
@@ -123,29 +127,40 @@ func (s Step) validate(spec Spec, number int) []error {
 	if s.span() < 0 || s.span() > maxStepTime {
 		bad("for = %v: legal is 0s to %v", s.span(), maxStepTime)
 	}
-	to, known := verbs[s.Do]
+	scope, known := verbs[s.Do]
 	if !known {
-		bad("do = %q: legal is %s", s.Do, strings.Join(slices.Sorted(maps.Keys(verbs)), ", "))
+		allVerbs := slices.Sorted(maps.Keys(verbs))
+		bad("do = %q: legal is %s", s.Do, strings.Join(allVerbs, ", "))
 		return errs
 	}
-	directors := spec.nodeNames(KindDirector)
-	reals := spec.nodeNames(KindReal)
-	legal := map[target][]string{
-		onProcess: directors, onDirector: directors, onReal: reals, onMachine: append(slices.Clone(directors), reals...),
-	}[to]
+
+	legal := spec.targetNames(scope)
 	switch {
-	case to == onCluster && s.Node != "":
+	case scope == onCluster && s.Node != "":
 		bad("node = %q: %s concerns the whole cluster", s.Node, s.Do)
-	case to != onCluster && !slices.Contains(legal, s.Node):
+	case scope != onCluster && !slices.Contains(legal, s.Node):
 		bad("node = %q: legal is %s", s.Node, strings.Join(legal, ", "))
 	}
 	switch {
-	case to == onProcess && !slices.Contains(roles, s.Process):
+	case scope == onProcess && !slices.Contains(roles, s.Process):
 		bad("process = %q: legal is %s", s.Process, strings.Join(roles, ", "))
-	case to != onProcess && s.Process != "":
+	case scope != onProcess && s.Process != "":
 		bad("process = %q: %s does not affect single processes", s.Process, s.Do)
 	}
 	return errs
+}
+
+// targetNames returns the names of the nodes that are legal for a kind of target.
+func (s Spec) targetNames(scope target) []string {
+	switch scope {
+	case onProcess, onDirector:
+		return s.nodeNames(KindDirector)
+	case onReal:
+		return s.nodeNames(KindReal)
+	case onMachine:
+		return slices.Concat(s.nodeNames(KindDirector), s.nodeNames(KindReal))
+	}
+	return nil
 }
 
 // nodeNames returns the names of the nodes of a kind, in order.

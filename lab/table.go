@@ -19,8 +19,10 @@ func table(rows [][]string) string {
 		}
 	}
 	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	for _, r := range slices.Insert(slices.Clone(rows), 1, rule) {
+	const padding = 2
+	w := tabwriter.NewWriter(&b, 0, 0, padding, ' ', 0)
+	withRule := slices.Insert(slices.Clone(rows), 1, rule)
+	for _, r := range withRule {
 		fmt.Fprintln(w, "  "+strings.Join(r, "\t"))
 	}
 	_ = w.Flush() // a Builder has no error

@@ -20,12 +20,14 @@ func (s Spec) baseline() [][2]string {
 	if s.Lab.IPv6 {
 		settings = append(settings, [2]string{"net/ipv6/conf/all/forwarding", "0"})
 	}
+	perInterface := []struct{ key, value string }{
+		{"rp_filter", "0"}, {"arp_ignore", "0"}, {"arp_announce", "0"}, {"arp_filter", "0"},
+		{"send_redirects", "1"}, {"accept_redirects", "1"}, {"accept_local", "0"},
+	}
 	for _, name := range []string{"all", "default"} {
-		for _, s := range [][2]string{
-			{"rp_filter", "0"}, {"arp_ignore", "0"}, {"arp_announce", "0"}, {"arp_filter", "0"},
-			{"send_redirects", "1"}, {"accept_redirects", "1"}, {"accept_local", "0"},
-		} {
-			settings = append(settings, [2]string{"net/ipv4/conf/" + name + "/" + s[0], s[1]})
+		for _, setting := range perInterface {
+			path := "net/ipv4/conf/" + name + "/" + setting.key
+			settings = append(settings, [2]string{path, setting.value})
 		}
 	}
 	return settings
@@ -82,7 +84,11 @@ func (c *Cluster) plug(n *Node, p place) error {
 			return err
 		}
 	}
-	return errors.Join(connect(n.ns, c.Node(Switch).ns, p.name, p.mac), enslave(c.Node(Switch).ns, p.name))
+	switchNS := c.Node(Switch).ns
+	return errors.Join(
+		connect(n.ns, switchNS, p.name, p.mac),
+		enslave(switchNS, p.name),
+	)
 }
 
 // address adds the node's addresses and routes of one family.
@@ -96,8 +102,11 @@ func (c *Cluster) address(n *Node, p place, f networks) error {
 		if f == ipv6 {
 			forwarding = "net/ipv6/conf/all/forwarding"
 		}
-		if err := n.ns.sysctl([2]string{forwarding, "1"}); err != nil || !p.private {
+		if err := n.ns.sysctl([2]string{forwarding, "1"}); err != nil {
 			return err
+		}
+		if !p.private {
+			return nil
 		}
 		return c.addressUplink(n, f)
 	case KindDirector:
@@ -111,7 +120,8 @@ func (c *Cluster) address(n *Node, p place, f networks) error {
 			return err
 		}
 	}
-	return addDefaultRoute(n.ns, host(p.network(f), p.gateway))
+	gateway := host(p.network(f), p.gateway)
+	return addDefaultRoute(n.ns, gateway)
 }
 
 // addressClient adds the client's other addresses, and the router's address on the link between them.
