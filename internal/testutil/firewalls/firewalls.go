@@ -28,8 +28,8 @@ var (
 
 // The firewalls. Strict is written by hand, and accepts only new and established connections.
 var (
-	Firewalld = Firewall{"firewalld", firewalld, nft}
-	UFW       = Firewall{"ufw", ufw, iptables}
-	Docker    = Firewall{"Docker", docker, iptables}
-	Strict    = Firewall{"strict", strict, nft}
+	Firewalld = Firewall{Name: "firewalld", Rules: firewalld, Loader: nft}
+	UFW       = Firewall{Name: "ufw", Rules: ufw, Loader: iptables}
+	Docker    = Firewall{Name: "Docker", Rules: docker, Loader: iptables}
+	Strict    = Firewall{Name: "strict", Rules: strict, Loader: nft}
 )

@@ -19,14 +19,15 @@ type Machine struct {
 	off  func()
 }
 
-// NewMachine makes a machine of a namespace. Its /run is empty. Each of the folders is a copy, which ends with the
-// test.
+// NewMachine turns a namespace into a machine. Its /run is empty. It gets its own copy of each of the folders, which is
+// discarded when the test ends.
 func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	tb.Helper()
 	const script = `mount --make-rprivate /; mount -t proc proc /proc; mount -t tmpfs -o mode=755 run /run; mkdir /run/lock
 		for folder; do copy=/run/copy$((++n)); cp -a "$folder/." "$copy"; mount --bind "$copy" "$folder"; done
 		echo ready; read -r _`
-	m := &Machine{Netns: n, init: exec.Command("bash", append([]string{"-ec", script, "init"}, folders...)...)}
+	args := append([]string{"-ec", script, "init"}, folders...)
+	m := &Machine{Netns: n, init: exec.Command("bash", args...)}
 	m.init.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS,
 	}
@@ -35,6 +36,7 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	out, err := m.init.StdoutPipe()
 	Must(tb, err)
 	m.init.Stderr = m.init.Stdout
+
 	n.Do(tb, func() { err = m.init.Start() })
 	Must(tb, err)
 	m.off = func() {

@@ -34,6 +34,7 @@ func Main(m *testing.M) int {
 	if os.Geteuid() != 0 {
 		return m.Run()
 	}
+
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
@@ -104,10 +105,9 @@ func (n *Netns) Connect(tb testing.TB, name string, other *Netns) {
 	tb.Helper()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
+	pair := &netlink.Veth{LinkAttrs: attrs, PeerName: name, PeerNamespace: netlink.NsFd(other.Fd())}
 	var err error
-	n.Do(tb, func() {
-		err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: name, PeerNamespace: netlink.NsFd(other.Fd())})
-	})
+	n.Do(tb, func() { err = netlink.LinkAdd(pair) })
 	Must(tb, err)
 }
 
@@ -116,11 +116,12 @@ func (n *Netns) Connect(tb testing.TB, name string, other *Netns) {
 func (n *Netns) Settle(tb testing.TB) {
 	tb.Helper()
 	const pending = unix.IFA_F_NODAD | unix.IFA_F_TENTATIVE
+	isPending := func(a netlink.Addr) bool { return a.Flags&pending == pending }
 	Await(tb, "the kernel to use the IPv6 addresses", func() bool {
 		var addresses []netlink.Addr
 		var err error
 		n.Do(tb, func() { addresses, err = netlink.AddrList(nil, netlink.FAMILY_V6) })
-		return err == nil && !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.Flags&pending == pending })
+		return err == nil && !slices.ContainsFunc(addresses, isPending)
 	})
 }
 

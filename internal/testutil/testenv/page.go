@@ -44,10 +44,26 @@ func (b Block) IsCommands() bool { return b.Language == "sh" || b.Language == "c
 
 // Untested reports whether the page says that the block is not tested, in the block or next to it.
 func (b Block) Untested() bool {
-	return strings.Contains(strings.ToLower(strings.Join(strings.Fields(b.Text+b.Around), " ")), "not tested")
+	words := strings.Fields(b.Text + b.Around)
+	oneLine := strings.Join(words, " ")
+	return strings.Contains(strings.ToLower(oneLine), "not tested")
 }
 
-var blockPattern = regexp.MustCompile("(?m)^( *)```(\\w*)\n((?s:.*?))^ *```$|^\n(( {4,})[^ `\n].*\n(?: {4}.*\n)*)")
+const (
+	fencedPattern   = "^( *)```(\\w*)\n((?s:.*?))^ *```$"
+	indentedPattern = "^\n(( {4,})[^ `\n].*\n(?: {4}.*\n)*)"
+)
+
+var blockPattern = regexp.MustCompile("(?m)" + fencedPattern + "|" + indentedPattern)
+
+// The groups of blockPattern.
+const (
+	fencedMargin = iota + 1
+	fencedLanguage
+	fencedText
+	indentedText
+	indentedMargin
+)
 
 // Blocks returns the blocks of a page.
 func Blocks(tb testing.TB, page string) []Block {
@@ -55,19 +71,30 @@ func Blocks(tb testing.TB, page string) []Block {
 	text := Page(tb, page)
 	var blocks []Block
 	for _, at := range blockPattern.FindAllStringSubmatchIndex(text, -1) {
-		group := func(i int) string { return text[max(at[2*i], 0):max(at[2*i+1], 0)] }
-		before := strings.Split(strings.TrimSpace(text[:at[0]]), "\n\n")
-		after, _, _ := strings.Cut(strings.TrimSpace(text[at[1]:]), "\n\n")
+		group := func(i int) string {
+			start := at[2*i]
+			end := at[2*i+1]
+			if start < 0 { // the group belongs to the other kind of block
+				return ""
+			}
+			return text[start:end]
+		}
+		above := text[:at[0]]
+		below := text[at[1]:]
+		before := strings.Split(strings.TrimSpace(above), "\n\n")
+		after, _, _ := strings.Cut(strings.TrimSpace(below), "\n\n")
 		b := Block{
-			Line:     strings.Count(text[:at[0]], "\n") + 2,
-			Language: group(2),
+			Line:     strings.Count(above, "\n") + 2, // the match begins one line above the text
+			Language: group(fencedLanguage),
 			Around:   before[len(before)-1] + "\n\n" + after,
 		}
-		if group(4) != "" {
+		if group(indentedText) != "" {
 			b.Language = "sh"
 		}
-		for line := range strings.Lines(group(3) + group(4)) {
-			b.Text += strings.TrimPrefix(line, group(1)+group(5))
+		body := group(fencedText) + group(indentedText)
+		margin := group(fencedMargin) + group(indentedMargin)
+		for line := range strings.Lines(body) {
+			b.Text += strings.TrimPrefix(line, margin)
 		}
 		blocks = append(blocks, b)
 	}
@@ -101,10 +128,11 @@ func InSentence(tb testing.TB, page, beginning string) string {
 // UserPages returns the names of the README and of all pages for users.
 func UserPages(tb testing.TB) []string {
 	tb.Helper()
+	repository := os.DirFS(Path(tb, "."))
 	var pages []string
 	patterns := []string{"README.md", "SECURITY.md", "docs/*.md", "docs/tutorials/*.md", "docs/reference/*.md"}
 	for _, pattern := range patterns {
-		found, err := fs.Glob(os.DirFS(Path(tb, ".")), pattern)
+		found, err := fs.Glob(repository, pattern)
 		Must(tb, err)
 		pages = append(pages, found...)
 	}

@@ -20,8 +20,10 @@ func Recordings(t *testing.T, test func(t *testing.T, folder string)) {
 
 // RecordingsSince is Recordings without the releases before first.
 func RecordingsSince(t *testing.T, first string, test func(t *testing.T, folder string)) {
-	for _, release := range recorded[slices.Index(recorded, first):] {
-		t.Run(release, func(t *testing.T) { test(t, filepath.Join("testdata", "releases", release)) })
+	start := slices.Index(recorded, first)
+	for _, release := range recorded[start:] {
+		folder := filepath.Join("testdata", "releases", release)
+		t.Run(release, func(t *testing.T) { test(t, folder) })
 	}
 }
 
@@ -70,7 +72,8 @@ func missing(path string, got, want any) (found []string) {
 	case []any:
 		if list, ok := got.([]any); ok && len(list) == len(want) {
 			for i := range want {
-				found = append(found, missing(fmt.Sprintf("%s[%d]", path, i), list[i], want[i])...)
+				element := fmt.Sprintf("%s[%d]", path, i)
+				found = append(found, missing(element, list[i], want[i])...)
 			}
 			return found
 		}

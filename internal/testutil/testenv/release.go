@@ -82,7 +82,9 @@ func unpackLastRelease(ctx context.Context, folder string) (number string, err e
 		return "", fmt.Errorf("%w: finding the source code: %w", ErrNoRelease, err)
 	}
 	var problem bytes.Buffer
-	unpack := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "unpack-release"), folder)
+	repository := strings.TrimSpace(string(root))
+	script := filepath.Join(repository, "scripts", "unpack-release")
+	unpack := exec.CommandContext(ctx, script, folder)
 	unpack.Stderr = &problem
 	out, err := unpack.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == noCommit {

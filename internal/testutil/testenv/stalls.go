@@ -55,7 +55,10 @@ func (s *Stalls) Within(from, to time.Time) (sum time.Duration) {
 	defer s.mu.Unlock()
 	for _, one := range s.all {
 		// The overlap of two periods is the shortest time from a beginning to an end.
-		sum += max(0, min(one.to.Sub(one.from), one.to.Sub(from), to.Sub(one.from), to.Sub(from)))
+		overlap := min(one.to.Sub(one.from), one.to.Sub(from), to.Sub(one.from), to.Sub(from))
+		if overlap > 0 {
+			sum += overlap
+		}
 	}
 	return sum
 }

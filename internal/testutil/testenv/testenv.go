@@ -29,11 +29,14 @@ const Patience = time.Minute
 func Await(tb testing.TB, what string, met func() bool) {
 	tb.Helper()
 	began := time.Now()
-	for looked := began; !met(); looked = time.Now() {
+	looked := began
+	for !met() {
 		if time.Since(began) > Patience {
 			tb.Fatalf("waited %v for %s", Patience, what)
 		}
-		time.Sleep(retry.PollPause(time.Since(looked), time.Since(began)))
+		pause := retry.PollPause(time.Since(looked), time.Since(began))
+		time.Sleep(pause)
+		looked = time.Now()
 	}
 }
 
@@ -67,7 +70,8 @@ func lack(tb testing.TB, need, what string) {
 
 // Required reports whether HALDIR_TEST_REQUIRE lists the given requirement.
 func Required(need string) bool {
-	return slices.Contains(strings.Split(os.Getenv(requireVariable), ","), need)
+	required := strings.Split(os.Getenv(requireVariable), ",")
+	return slices.Contains(required, need)
 }
 
 // Root skips the test unless it runs with user id 0.
