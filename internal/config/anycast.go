@@ -51,7 +51,9 @@ func (c *Config) Blocks() []VRRP {
 }
 
 func (c *Config) listBlocks() []VRRP {
-	return slices.Clip(append(slices.Clip(c.VRRP), slicesx.Map(c.Anycast, Anycast.Block)...))
+	anycast := slicesx.Map(c.Anycast, Anycast.Block)
+	all := append(slices.Clip(c.VRRP), anycast...) // Clip makes append copy c.VRRP
+	return slices.Clip(all)
 }
 
 // IsAnycast reports whether a name is that of an [[anycast]] block.
@@ -70,9 +72,9 @@ func (c *Config) ServicesOf(block string) []Service {
 	return slicesx.Filter(c.Services, func(s Service) bool { return s.VRRP == block })
 }
 
-// anycastIndex answers the questions that are asked for each [[anycast]] block.
+// anycastIndex speeds up the lookups that callers repeat for each [[anycast]] block.
 type anycastIndex struct {
-	of       *Config // a copy of it may differ
+	of       *Config // the index is not valid for a copy of this Config
 	once     sync.Once
 	blocks   []VRRP
 	names    map[string]bool
@@ -81,21 +83,22 @@ type anycastIndex struct {
 
 // indexed returns nil unless c is frozen and has [[anycast]] blocks.
 func (c *Config) indexed() *anycastIndex {
-	x := c.anycast
-	if x == nil || x.of != c || len(c.Anycast) == 0 {
+	index := c.anycast
+	frozen := index != nil && index.of == c
+	if !frozen || len(c.Anycast) == 0 {
 		return nil
 	}
-	x.once.Do(func() {
-		x.blocks = c.listBlocks()
-		x.names = make(map[string]bool, len(c.Anycast))
+	index.once.Do(func() {
+		index.blocks = c.listBlocks()
+		index.names = make(map[string]bool, len(c.Anycast))
 		for _, a := range c.Anycast {
-			x.names[a.Name] = true
+			index.names[a.Name] = true
 		}
-		x.services = make(map[string][]int)
+		index.services = make(map[string][]int)
 		for i := range c.Services {
 			block := c.Services[i].VRRP
-			x.services[block] = append(x.services[block], i)
+			index.services[block] = append(index.services[block], i)
 		}
 	})
-	return x
+	return index
 }

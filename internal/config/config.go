@@ -71,7 +71,8 @@ func (c *Config) Freeze() {
 // AboutVRRP returns a finding about a [[vrrp]] or [[anycast]] block as a whole.
 func (c *Config) AboutVRRP(block, message, legal string) Diagnostic {
 	var d Diagnostic
-	if i := slices.IndexFunc(c.Blocks(), func(v VRRP) bool { return v.Name == block }); i >= 0 && i < len(c.Heads) {
+	i := slices.IndexFunc(c.Blocks(), func(v VRRP) bool { return v.Name == block })
+	if i >= 0 && i < len(c.Heads) {
 		d = c.Heads[i]
 	}
 	d.Message, d.Legal = message, legal
@@ -200,7 +201,8 @@ func (p Priorities) Lowest() uint8 {
 	if len(p.ByNode) == 0 {
 		return p.All
 	}
-	return slices.Min(slices.Collect(maps.Values(p.ByNode)))
+	priorities := slices.Collect(maps.Values(p.ByNode))
+	return slices.Min(priorities)
 }
 
 // Nodes returns the names that ByNode lists, sorted.
@@ -349,11 +351,17 @@ func (c *Config) Elects() bool {
 // Uses reports whether a block or [connection_sync] uses an interface.
 func (c *Config) Uses(ifname string) bool {
 	uses := func(v VRRP) bool { return slices.Contains(v.Interfaces(), ifname) }
-	return slices.ContainsFunc(c.Blocks(), uses) || (c.Sync != nil && c.Sync.Interface == ifname)
+	if slices.ContainsFunc(c.Blocks(), uses) {
+		return true
+	}
+	return c.Sync != nil && c.Sync.Interface == ifname
 }
 
 // VIPs returns the addresses of all Blocks.
-func (c *Config) VIPs() []netip.Addr { return slices.Concat(slicesx.Map(c.Blocks(), VRRP.VIPs)...) }
+func (c *Config) VIPs() []netip.Addr {
+	perBlock := slicesx.Map(c.Blocks(), VRRP.VIPs)
+	return slices.Concat(perBlock...)
+}
 
 // Timeouts are how long the kernel keeps idle connections: whole seconds up to 31 days. Zero keeps the
 // kernel's value.

@@ -54,7 +54,8 @@ const MostShown = 100
 
 // Error formats each problem on its own line. After the first MostShown problems, it prints only how many remain.
 func (ds Diagnostics) Error() string {
-	lines := slicesx.Map(ds[:min(len(ds), MostShown)], Diagnostic.Error)
+	shown := ds[:min(len(ds), MostShown)]
+	lines := slicesx.Map(shown, Diagnostic.Error)
 	if more := len(ds) - MostShown; more > 0 {
 		lines = append(lines, "… "+phrase.More(more))
 	}

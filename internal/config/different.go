@@ -18,7 +18,7 @@ func idOf(services []Service) servicesID {
 	if len(services) == 0 {
 		return servicesID{}
 	}
-	return servicesID{weak.Make(&services[0]), len(services)}
+	return servicesID{first: weak.Make(&services[0]), count: len(services)}
 }
 
 // difference is a result of Different.
@@ -37,7 +37,8 @@ func Different(old, next *Config) (was, now []Service) {
 		return compareServices(old, next)
 	}
 	d := next.compared.Load()
-	if d == nil || d.old != idOf(old.Services) || d.next != idOf(next.Services) {
+	cached := d != nil && d.old == idOf(old.Services) && d.next == idOf(next.Services)
+	if !cached {
 		d = &difference{old: idOf(old.Services), next: idOf(next.Services)}
 		d.was, d.now = compareServices(old, next)
 		next.compared.Store(d)
@@ -57,7 +58,8 @@ func compareServices(old, next *Config) (was, now []Service) {
 			now = append(now, *s)
 		}
 	}
-	return slicesx.Filter(old.Services, func(s Service) bool { return unmatched[s.Name] != nil }), now
+	was = slicesx.Filter(old.Services, func(s Service) bool { return unmatched[s.Name] != nil })
+	return was, now
 }
 
 // equal reports whether two services have the same values. The other one may be nil. With reflect.DeepEqual, the
@@ -96,13 +98,19 @@ func (a Attributes) equal(o Attributes) bool {
 }
 
 func (p Pool) equal(o Pool) bool {
-	if p.Sorry != nil && o.Sorry != nil && p.Sorry.equal(*o.Sorry) {
-		o.Sorry = p.Sorry
+	bothHaveSorry := p.Sorry != nil && o.Sorry != nil
+	if bothHaveSorry && p.Sorry.equal(*o.Sorry) {
+		o.Sorry = p.Sorry // == compares the pointers
 	}
 	return p == o
 }
 
 func (r Real) equal(o Real) bool {
-	return r.Address == o.Address && r.Port == o.Port && r.Redirects == o.Redirects && r.Weight == o.Weight &&
-		r.Upper == o.Upper && r.Lower == o.Lower && slices.Equal(r.Checks, o.Checks)
+	return r.Address == o.Address &&
+		r.Port == o.Port &&
+		r.Redirects == o.Redirects &&
+		r.Weight == o.Weight &&
+		r.Upper == o.Upper &&
+		r.Lower == o.Lower &&
+		slices.Equal(r.Checks, o.Checks)
 }

@@ -38,7 +38,8 @@ func (c *Config) Digest() string { return c.digestWith(nil).text }
 // DigestAfter returns the same as Digest, but hashes only the services that differ from those of an earlier
 // configuration.
 func (c *Config) DigestAfter(earlier *Config) string {
-	return c.digestWith(earlier.digestWith(nil).services).text
+	known := earlier.digestWith(nil).services
+	return c.digestWith(known).text
 }
 
 func (c *Config) digestWith(known []serviceSum) *digest {
@@ -62,6 +63,7 @@ func (d *digest) compute(known []serviceSum) {
 		d.services[i].Service = &c.Services[i]
 	}
 	slices.SortFunc(d.services, func(a, b serviceSum) int { return strings.Compare(a.Name, b.Name) })
+
 	all := sha256.New()
 	head := c.Digester.Head(c)
 	all.Write(head[:])

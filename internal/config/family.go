@@ -10,6 +10,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// Values of the argument six, which selects an address family.
+const (
+	ipv4 = false
+	ipv6 = true
+)
+
 // Loopback returns the address that stands for the director itself in IPVS.
 func Loopback(six bool) netip.Addr {
 	if six {
@@ -36,7 +42,7 @@ func (c *Config) RouterNames() []string {
 	names := make([]string, 0, len(c.VRRP))
 	for i := range c.VRRP {
 		if v := &c.VRRP[i]; v.HasBothFamilies() {
-			names = append(names, RouterName(v.Name, false), RouterName(v.Name, true))
+			names = append(names, RouterName(v.Name, ipv4), RouterName(v.Name, ipv6))
 		} else {
 			names = append(names, RouterName(v.Name, v.Six()))
 		}
@@ -53,14 +59,14 @@ func (c *Config) WithPassword(v VRRP) VRRP {
 // Routers returns the virtual routers of a block. The IPv4 router comes first.
 func (v VRRP) Routers() []VRRP {
 	if !v.HasBothFamilies() {
-		r := v.of(v.Six())
+		r := v.ofFamily(v.Six())
 		r.Also = v.Also
 		r.Routes = v.Routes
 		r.Rules = v.Rules
 		return []VRRP{r}
 	}
 	v.Group = cmp.Or(v.Group, v.Name+"/") // the slash makes this unique, because names of blocks contain none
-	return []VRRP{v.of(false), v.of(true)}
+	return []VRRP{v.ofFamily(ipv4), v.ofFamily(ipv6)}
 }
 
 // HasBothFamilies reports whether the adverts of the block have addresses of IPv4 and of IPv6.
@@ -68,8 +74,8 @@ func (v VRRP) HasBothFamilies() bool {
 	return slices.ContainsFunc(v.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() != v.Six() })
 }
 
-// of returns the part of a block for one family.
-func (v VRRP) of(six bool) VRRP {
+// ofFamily returns the part of a block for one family.
+func (v VRRP) ofFamily(six bool) VRRP {
 	out := v
 	out.Name = RouterName(v.Name, six)
 	out.Addresses = slicesx.Filter(v.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() == six })
@@ -122,11 +128,14 @@ func (s Service) At(listen netip.AddrPort) Service {
 		}
 		return r
 	}
+	mustChange := func(r Real) bool { return !serves(r) || r.Local() }
+
 	if len(s.Listen) != 1 || s.Listen[0] != listen {
 		s.Listen = []netip.AddrPort{listen}
 	}
-	if slices.ContainsFunc(s.Real, func(r Real) bool { return !serves(r) || r.Local() }) {
-		s.Real = slicesx.Map(slicesx.Filter(s.Real, serves), inFamily)
+	if slices.ContainsFunc(s.Real, mustChange) {
+		serving := slicesx.Filter(s.Real, serves)
+		s.Real = slicesx.Map(serving, inFamily)
 	}
 	if sorry := s.Pool.Sorry; sorry != nil && serves(*sorry) {
 		s.Pool.Sorry = new(inFamily(*sorry))
@@ -161,5 +170,6 @@ func (r Real) fits(listen netip.AddrPort) bool {
 
 // tunnelsAcross reports whether a tunnel carries a listener's packets to servers of the other family.
 func (s *Service) tunnelsAcross(listen netip.AddrPort) bool {
-	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, func(r Real) bool { return !r.Local() && r.fits(listen) })
+	remoteInFamily := func(r Real) bool { return !r.Local() && r.fits(listen) }
+	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, remoteInFamily)
 }

@@ -70,7 +70,9 @@ func (c Check) text(options string) string {
 
 // Where returns the address that the check of a real server connects to.
 func (c Check) Where(r Real, listen netip.AddrPort) netip.AddrPort {
-	return netip.AddrPortFrom(cmp.Or(c.Address, r.Address), cmp.Or(c.Port, r.Port, listen.Port()))
+	address := cmp.Or(c.Address, r.Address)
+	port := cmp.Or(c.Port, r.Port, listen.Port())
+	return netip.AddrPortFrom(address, port)
 }
 
 // ChecksOf returns the checks of a real server: its own, or else those of the service. A server

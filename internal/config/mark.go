@@ -59,7 +59,10 @@ func (s Service) Endpoints() []netip.AddrPort {
 // Addresses yields all addresses of the range in order.
 func (r Range) Addresses() iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
-		for a := r.From; a.IsValid() && yield(a) && a != r.To; a = a.Next() {
+		for a := r.From; a.IsValid(); a = a.Next() {
+			if !yield(a) || a == r.To {
+				return
+			}
 		}
 	}
 }

@@ -31,34 +31,38 @@ func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
 	low := int(base)
 	high := int(base)
 	healthy := int(base)
-	s := PriorityRange{}
+	result := PriorityRange{}
 	for _, t := range c.Trackers(v) {
 		f := t.Factor()
-		s.Out = s.Out || f.Disables()
-		low = low + f.Worst()
-		high = high + f.Best()
-		healthy = healthy + max(f.Weight, 0)
-		effect := "out"
-		switch {
-		case f.Reads:
-			effect = "-253..+254, or out"
-		case f.Disables():
-		case base == track.Owner:
-			effect = "nothing"
-		case f.Weight > 0:
-			effect = fmt.Sprintf("%+d while up", f.Weight)
-		default:
-			effect = fmt.Sprintf("%+d", f.Weight)
-		}
-		s.Worst = append(s.Worst, TrackerEffect{Tracker: t.Name(), Effect: effect})
+		result.Out = result.Out || f.Disables()
+		low += f.Worst()
+		high += f.Best()
+		healthy += max(f.Weight, 0)
+		result.Worst = append(result.Worst, TrackerEffect{Tracker: t.Name(), Effect: worstEffect(f, base)})
 	}
-	s.Low = track.Clamp(base, low)
-	s.High = track.Clamp(base, high)
-	s.Healthy = track.Clamp(base, healthy)
+
+	result.Low = track.Clamp(base, low)
+	result.High = track.Clamp(base, high)
+	result.Healthy = track.Clamp(base, healthy)
 	if base == track.Owner {
-		s.Low = track.Owner
-		s.High = track.Owner
-		s.Healthy = track.Owner
+		result.Low = track.Owner
+		result.High = track.Owner
+		result.Healthy = track.Owner
 	}
-	return s
+	return result
+}
+
+// worstEffect returns the text for TrackerEffect.Effect.
+func worstEffect(f track.Factor, base uint8) string {
+	switch {
+	case f.Reads:
+		return "-253..+254, or out"
+	case f.Disables():
+		return "out"
+	case base == track.Owner:
+		return "nothing"
+	case f.Weight > 0:
+		return fmt.Sprintf("%+d while up", f.Weight)
+	}
+	return fmt.Sprintf("%+d", f.Weight)
 }

@@ -35,7 +35,8 @@ func (s Service) SNAT() bool { return s.Forward == "snat" }
 
 // SourceFor returns the address that replaces the source of requests to a virtual address, if SNAT is true.
 func (s Service) SourceFor(vip netip.Addr) netip.Addr {
-	if source, set := slicesx.Find(s.Sources, func(a netip.Addr) bool { return a.Is4() == vip.Is4() }); set {
+	sameFamily := func(a netip.Addr) bool { return a.Is4() == vip.Is4() }
+	if source, set := slicesx.Find(s.Sources, sameFamily); set {
 		return source
 	}
 	return vip
@@ -51,10 +52,13 @@ func (s Service) RangesAt(listen netip.AddrPort) []Range {
 
 // NATListener returns an address and port of a TCP service that forwards to a server by "nat", if there is one.
 func (c *Config) NATListener(server netip.Addr) (netip.AddrPort, bool) {
+	isServer := func(r Real) bool { return r.Address == server }
 	for _, s := range c.Services {
+		if s.Forward != "nat" || s.Protocol != "tcp" {
+			continue
+		}
 		for _, at := range s.Endpoints() {
-			isServer := func(r Real) bool { return r.Address == server }
-			if s.Forward == "nat" && s.Protocol == "tcp" && slices.ContainsFunc(s.At(at).Servers(), isServer) {
+			if slices.ContainsFunc(s.At(at).Servers(), isServer) {
 				return at, true
 			}
 		}

@@ -109,8 +109,8 @@ func (t Tracker) OfServer() bool {
 	return t.Kind == TrackProcess || (t.Kind == TrackCheck && t.Address.IsLoopback())
 }
 
-// DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. Next
-// to a check of a server without a weight, a tracker with a weight only chooses the better node.
+// DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. If the
+// router has a check of a server without a weight, a tracker with a weight only chooses the better node.
 func (c *Config) DecidesService(v VRRP, t Tracker) bool {
 	if !t.OfServer() {
 		return false

@@ -40,16 +40,19 @@ func Check(
 func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.RouterConfig) config.Diagnostics {
 	wrong := slices.Clone(next.Faults)
 	known := before.Faults
-	if !reflect.DeepEqual(before.VRRP, next.VRRP) || !reflect.DeepEqual(before.SyncGroups, next.SyncGroups) {
-		if _, wrong, _ = Check(next, routers); len(wrong) > 0 {
+	sameElections := reflect.DeepEqual(before.VRRP, next.VRRP) && reflect.DeepEqual(before.SyncGroups, next.SyncGroups)
+	if !sameElections {
+		_, wrong, _ = Check(next, routers)
+		if len(wrong) > 0 {
 			_, known, _ = Check(before, routers)
 		}
 	}
-	return slices.DeleteFunc(wrong, func(d config.Diagnostic) bool {
+	isKnown := func(d config.Diagnostic) bool {
 		return slices.ContainsFunc(known, func(k config.Diagnostic) bool {
 			return k.Path == d.Path && k.Message == d.Message
 		})
-	})
+	}
+	return slices.DeleteFunc(wrong, isKnown)
 }
 
 // RoundUp rounds up to milliseconds, so that the result is never shorter than the timers.

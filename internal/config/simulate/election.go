@@ -68,7 +68,7 @@ func Elections(
 	for _, p := range plans(cfg, own, routers) {
 		problems = append(problems, p.findProblems()...)
 		if len(p.blocks) > 1 {
-			problems = append(problems, p.members(own, problems)...)
+			problems = append(problems, p.memberProblems(own, problems)...)
 		}
 		nodes := p.failovers()
 		for _, v := range p.blocks {
@@ -78,6 +78,7 @@ func Elections(
 			outcomes = append(outcomes, o)
 		}
 	}
+
 	order := map[string]int{}
 	for i, v := range cfg.VRRP {
 		order[v.Name] = i
@@ -86,8 +87,11 @@ func Elections(
 	return outcomes, problems
 }
 
-// settled returns how long an election takes at most.
-func (p *plan) settled() time.Duration {
+// noNode is the index that stands for no node.
+const noNode = -1
+
+// settleTime returns how long an election takes at most.
+func (p *plan) settleTime() time.Duration {
 	longest := time.Duration(0)
 	for _, v := range p.blocks {
 		longest = max(longest, v.Interval)
@@ -102,7 +106,7 @@ func (p *plan) elect(s *segment, nodes ...*node) {
 			s.start(n)
 		}
 	}
-	s.run(p.settled())
+	s.run(p.settleTime())
 }
 
 // masters returns the indices of the nodes that are master of any router in a block.
@@ -130,24 +134,27 @@ func (p *plan) findProblems() []Problem {
 	}
 	check := func(s *segment, when string) {
 		for _, v := range p.blocks {
-			if slices.ContainsFunc(found, func(f Problem) bool { return f.VRRP == v.Name && !f.Unsure }) {
+			certain := func(f Problem) bool { return f.VRRP == v.Name && !f.Unsure }
+			if slices.ContainsFunc(found, certain) {
 				continue
 			}
 			alive := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.running && n.has(v.Name) })
-			switch masters := s.masters(v.Name); {
+			masters := s.masters(v.Name)
+			switch {
 			case len(masters) > 1:
-				found = append(found, p.split(v, masters, when))
+				found = append(found, p.splitBrain(v, masters, when))
 			case len(masters) == 0 && alive:
 				found = append(found, Problem{VRRP: v.Name, Message: when + ", no node is master"})
 			}
 		}
 	}
+
 	s := p.build()
 	p.elect(s, s.nodes...)
 	check(s, "with all nodes running")
 	for i, n := range s.nodes {
 		s.kill(n)
-		s.run(p.settled())
+		s.run(p.settleTime())
 		check(s, "after a crash of "+p.nameOf(i))
 		p.elect(s, n)
 		check(s, "after the return of "+p.nameOf(i))
@@ -157,12 +164,12 @@ func (p *plan) findProblems() []Problem {
 		p.elect(alone, alone.nodes[i])
 		check(alone, "with only "+p.nameOf(i)+" running")
 	}
-	return append(found, p.trackers()...)
+	return append(found, p.trackerProblems()...)
 }
 
-// members checks each member of a group as if it had no group. As long as the other members work, they can hide the
-// fact that one member does not hear the other nodes. Problems that are already known are omitted.
-func (p *plan) members(own []netip.Addr, known []Problem) []Problem {
+// memberProblems checks each member of a group as if it had no group. As long as the other members work, they can hide
+// the fact that one member does not hear the other nodes. Problems that are already known are omitted.
+func (p *plan) memberProblems(own []netip.Addr, known []Problem) []Problem {
 	alone := *p.cfg
 	alone.VRRP = p.blocks
 	alone.SyncGroups = nil
@@ -170,9 +177,10 @@ func (p *plan) members(own []netip.Addr, known []Problem) []Problem {
 	for _, member := range plans(&alone, own, p.routers) {
 		found = append(found, member.findProblems()...)
 	}
-	return slices.DeleteFunc(found, func(f Problem) bool {
+	isKnown := func(f Problem) bool {
 		return slices.ContainsFunc(known, func(k Problem) bool { return k.VRRP == f.VRRP && k.Unsure == f.Unsure })
-	})
+	}
+	return slices.DeleteFunc(found, isKnown)
 }
 
 func (n *node) has(block string) bool {
@@ -197,8 +205,8 @@ func (p *plan) allPeers() string {
 	return fmt.Sprintf("the addresses of all %d nodes, including this one; use the same list on each", len(p.names))
 }
 
-// split describes an election that ends with several masters.
-func (p *plan) split(v config.VRRP, masters []int, when string) Problem {
+// splitBrain describes an election that ends with several masters.
+func (p *plan) splitBrain(v config.VRRP, masters []int, when string) Problem {
 	names := slicesx.Map(masters, func(m int) string { return cmp.Or(p.names[m], "a node") })
 	out := Problem{
 		VRRP:    v.Name,
@@ -221,7 +229,7 @@ func (p *plan) winner(v config.VRRP) (name string, firstStays bool) {
 		return "", false
 	}
 	winner := masters[0]
-	if !p.equals(v, -1, winner) {
+	if !p.tied(v, winner, noNode) {
 		name = p.names[winner]
 	}
 	for i := range p.names {
@@ -231,7 +239,9 @@ func (p *plan) winner(v config.VRRP) (name string, firstStays bool) {
 		late := p.build()
 		p.elect(late, late.nodes[i])
 		p.elect(late, late.nodes...)
-		firstStays = firstStays || slices.Equal(late.masters(v.Name), []int{i})
+		if slices.Equal(late.masters(v.Name), []int{i}) {
+			firstStays = true
+		}
 	}
 	return name, firstStays
 }
@@ -240,32 +250,35 @@ func (p *plan) winner(v config.VRRP) (name string, firstStays bool) {
 func (p *plan) failovers() map[string][]Node {
 	out := map[string][]Node{}
 	for i := range p.names {
-		crash := p.master(i)
+		crash := p.withMaster(i)
 		dead := crash.nodes[i]
-		last := map[string]time.Time{}
+		lastAdvert := map[string]time.Time{}
 		for _, r := range dead.routers {
-			last[config.Block(r.cfg.Name)] = r.sent
+			lastAdvert[config.Block(r.cfg.Name)] = r.sent
 		}
 		crash.kill(dead)
-		crash.run(p.settled())
-		planned := p.master(i)
+		crash.run(p.settleTime())
+
+		planned := p.withMaster(i)
 		resigned := planned.now
 		planned.handOver(planned.nodes[i])
-		planned.run(p.settled())
+		planned.run(p.settleTime())
+
+		repeatsUnnamed := i > 0 && p.names[i] == "" // one Node stands for all unnamed nodes
 		for _, v := range p.blocks {
-			if !dead.has(v.Name) || (i > 0 && p.names[i] == "") {
+			if !dead.has(v.Name) || repeatsUnnamed {
 				continue
 			}
 			n := p.timers(v, i)
-			if taker, took := crash.taker(v.Name, i); taker >= 0 {
+			if taker, took := crash.taker(v.Name, i); taker != noNode {
 				n.Takes = true
 				n.Taker = p.names[taker]
-				n.Crash = took.Sub(last[v.Name])
-				if p.equals(v, i, taker) {
+				n.Crash = took.Sub(lastAdvert[v.Name])
+				if p.tied(v, taker, i) {
 					n.Taker = ""
 				}
 			}
-			if taker, took := planned.taker(v.Name, i); taker >= 0 {
+			if taker, took := planned.taker(v.Name, i); taker != noNode {
 				n.Planned = took.Sub(resigned)
 			}
 			out[v.Name] = append(out[v.Name], n)
@@ -279,13 +292,16 @@ func (p *plan) timers(v config.VRRP, i int) Node {
 	base := v.Priorities.For(p.names[i])
 	r := vrrp.RouterConfig{Version: v.Version, Priority: p.priority(v, i), Interval: v.Interval}
 	return Node{
-		Node: p.names[i], Priority: base, Skew: r.SkewTime(v.Interval), MasterDown: r.MasterDownInterval(v.Interval),
+		Node:          p.names[i],
+		Priority:      base,
+		Skew:          r.SkewTime(v.Interval),
+		MasterDown:    r.MasterDownInterval(v.Interval),
 		PriorityRange: p.cfg.PriorityRange(v, base),
 	}
 }
 
-// master returns a segment on which node i is master and the other nodes do not preempt.
-func (p *plan) master(i int) *segment {
+// withMaster returns a segment on which node i is master and the other nodes do not preempt.
+func (p *plan) withMaster(i int) *segment {
 	s := p.build()
 	for j, n := range s.nodes {
 		for _, r := range n.routers {
@@ -300,34 +316,37 @@ func (p *plan) master(i int) *segment {
 	return s
 }
 
-// taker returns the index of a master and the time at which it became master, or -1 if there is none. The argument
-// "but" is the index of a node to ignore.
-func (s *segment) taker(block string, but int) (int, time.Time) {
+// taker returns the index of a master and the time at which it became master, or noNode if there is none. It skips the
+// node with the index ignored.
+func (s *segment) taker(block string, ignored int) (int, time.Time) {
 	for i, n := range s.nodes {
-		if r := n.masterOf(block); r != nil && i != but {
+		if r := n.masterOf(block); r != nil && i != ignored {
 			return i, r.took
 		}
 	}
-	return -1, time.Time{}
+	return noNode, time.Time{}
 }
 
 // priority returns the priority of a node while all trackers are up.
 func (p *plan) priority(v config.VRRP, i int) uint8 { return p.effective(v, p.names[i], "").Priority }
 
-// equals reports whether another node has the same priority as the node with the index taker. The argument "but" is the
-// index of a node to ignore.
-func (p *plan) equals(v config.VRRP, but, taker int) bool {
+// tied reports whether another node has the same priority as the node with the index taker. It skips the node with the
+// index ignored.
+func (p *plan) tied(v config.VRRP, taker, ignored int) bool {
 	for i := range p.names {
-		if i != but && i != taker && p.priority(v, i) == p.priority(v, taker) {
+		if i == ignored || i == taker {
+			continue
+		}
+		if p.priority(v, i) == p.priority(v, taker) {
 			return true
 		}
 	}
 	return false
 }
 
-// trackers simulates the failure of each tracker on the master, and returns a problem if no other
+// trackerProblems simulates the failure of each tracker on the master, and returns a problem if no other
 // node takes over.
-func (p *plan) trackers() []Problem {
+func (p *plan) trackerProblems() []Problem {
 	v := p.blocks[0]
 	for _, tracker := range p.distinctTrackers() {
 		s := p.build()
@@ -359,5 +378,5 @@ func (p *plan) fail(s *segment, n *node, tracker string) {
 		}
 		s.step(n, r, vrrp.Event{Kind: vrrp.EventConfigure, Config: new(r.cfg)})
 	}
-	s.run(p.settled())
+	s.run(p.settleTime())
 }

@@ -54,12 +54,14 @@ func plans(cfg *config.Config, own []netip.Addr, routers func(*config.Config) []
 // findNodes determines the nodes and their source addresses. If the file does not name the nodes because all have the
 // same priority, findNodes assumes two unnamed nodes.
 func (p *plan) findNodes(own []netip.Addr) {
-	p.names = slices.DeleteFunc(p.cfg.Nodes(), func(name string) bool {
+	lacksPriority := func(name string) bool {
 		return !slices.ContainsFunc(p.blocks, func(v config.VRRP) bool { return v.Priorities.For(name) != 0 })
-	})
+	}
+	p.names = slices.DeleteFunc(p.cfg.Nodes(), lacksPriority)
 	if len(p.names) == 0 {
 		p.names = []string{"", ""}
 	}
+
 	p.sources = map[string][]netip.Addr{}
 	here := slices.Index(p.names, p.cfg.Node)
 	for _, r := range p.routersOf(0) {
@@ -71,17 +73,25 @@ func (p *plan) findNodes(own []netip.Addr) {
 		if !listed && len(free) >= len(p.names) {
 			own = nil // this host is not the node that it is configured to be
 		}
-		p.single = p.single || (here >= 0 && len(own) > 0 && !listed && len(free) == len(p.names)-1 && len(free) > 0)
+		hostIsNode := here >= 0 && len(own) > 0
+		onePeerPerOtherNode := len(free) > 0 && len(free) == len(p.names)-1
+		if hostIsNode && !listed && onePeerPerOtherNode {
+			p.single = true
+		}
+
 		if here >= 0 && listed {
 			sources[here] = free[mine]
 			free = slices.Delete(free, mine, mine+1)
 		}
 		for i := range p.names {
-			switch unknown := here != i || len(own) == 0; {
-			case sources[i].IsValid():
-			case unknown && len(free) > 0:
-				sources[i], free = free[0], free[1:]
-			default:
+			if sources[i].IsValid() {
+				continue
+			}
+			isThisHost := hostIsNode && i == here
+			if !isThisHost && len(free) > 0 {
+				sources[i] = free[0]
+				free = free[1:]
+			} else {
 				sources[i] = invented(r.Family(), i)
 			}
 		}
@@ -92,7 +102,7 @@ func (p *plan) findNodes(own []netip.Addr) {
 // elections with equal priorities.
 func invented(family vrrp.Family, i int) netip.Addr {
 	if family == vrrp.IPv6 {
-		return netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 14: 0xff, 15: byte(i + 1)})
+		return netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 14: 0xff, 15: byte(i + 1)}) // fe80::ff01 and so on
 	}
 	return netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)})
 }
@@ -108,7 +118,8 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 		if p.names[i] == "" {
 			v.Peers = nil // without names, the addresses cannot be assigned to nodes
 		}
-		if v.Priority = v.Priorities.For(p.names[i]); v.Priority != 0 {
+		v.Priority = v.Priorities.For(p.names[i])
+		if v.Priority != 0 {
 			v.Priority = p.priority(*v, i)
 		}
 	}
@@ -133,7 +144,8 @@ func (p *plan) effective(v config.VRRP, node, down string) track.EffectivePriori
 			factors[i].Status = track.Down
 		}
 	}
-	return track.Judge(v.Priorities.For(node), factors, track.EffectivePriority{}, true)
+	const late = true
+	return track.Judge(v.Priorities.For(node), factors, track.EffectivePriority{}, late)
 }
 
 // distinctTrackers returns the name of the first tracker for each effect that a failure can have. There are only a few
@@ -145,10 +157,14 @@ func (p *plan) distinctTrackers() (names []string) {
 	}
 	effects := map[string]effect{}
 	for _, up := range p.factors {
-		down, e := up, effects[up.Name]
+		down := up
 		down.Status = track.Down
-		effects[up.Name] = effect{e.change + down.Change() - up.Change(), e.ineligible || down.Fails()}
+		e := effects[up.Name]
+		e.change += down.Change() - up.Change()
+		e.ineligible = e.ineligible || down.Fails()
+		effects[up.Name] = e
 	}
+
 	seen := map[effect]bool{}
 	for _, f := range p.factors {
 		if e := effects[f.Name]; !seen[e] {

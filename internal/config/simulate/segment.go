@@ -12,6 +12,11 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
+const (
+	advertTTL  = 255 // RFC 9568, section 5.1.1.3
+	vridOffset = 1   // of the VRID in an advert; RFC 9568, section 5.1
+)
+
 // segment is a network segment with its nodes. An advert arrives at once, but only after all
 // other events of the same instant, so that two nodes can become master at the same time.
 type segment struct {
@@ -95,7 +100,8 @@ func (s *segment) handOver(n *node) {
 
 // run advances the time by d and handles all events until then.
 func (s *segment) run(d time.Duration) {
-	for until := s.now.Add(d); ; {
+	until := s.now.Add(d)
+	for {
 		s.deliver()
 		next := until
 		for _, n := range s.nodes {
@@ -157,7 +163,7 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 				from:      n,
 				ifname:    r.cfg.Interface,
 				multicast: !a.To.IsValid(),
-				Datagram:  vrrp.Datagram{Source: r.source, Destination: to, TTL: 255, Payload: a.Message},
+				Datagram:  vrrp.Datagram{Source: r.source, Destination: to, TTL: advertTTL, Payload: a.Message},
 			})
 		case vrrp.ActionTransition:
 			if a.Transition.To == vrrp.Master && a.Transition.From != vrrp.Master {
@@ -181,10 +187,18 @@ func (s *segment) deliver() {
 	s.flying = nil
 }
 
+// isFor reports whether the advert reaches a router, and belongs to its virtual router.
+func (f *flight) isFor(r *router) bool {
+	if r.cfg.VRID != f.Payload[vridOffset] || r.cfg.Interface != f.ifname {
+		return false
+	}
+	addressed := f.multicast || f.Destination == r.source
+	return addressed && r.cfg.Family() == vrrp.FamilyOf(f.Source)
+}
+
 func (s *segment) receive(n *node, f *flight) {
 	for _, r := range n.routers {
-		if r.cfg.VRID != f.Payload[1] || r.cfg.Interface != f.ifname || r.cfg.Family() != vrrp.FamilyOf(f.Source) ||
-			(!f.multicast && f.Destination != r.source) {
+		if !f.isFor(r) {
 			continue
 		}
 		var p vrrp.Packet

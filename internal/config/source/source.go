@@ -75,9 +75,10 @@ func ownAddresses() ([]load.HostAddress, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all, func(a load.HostAddress) bool {
+	addedByHaldir := func(a load.HostAddress) bool {
 		return slices.ContainsFunc(tagged, func(p netif.PresentAddress) bool {
 			return p.Ours && p.Interface == a.Interface.Name && p.Prefix == a.Prefix
 		})
-	}), nil
+	}
+	return slices.DeleteFunc(all, addedByHaldir), nil
 }

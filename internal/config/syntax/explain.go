@@ -1,14 +1,12 @@
 package syntax
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Schema is what the explanation of an error needs to know about the keys.
@@ -33,7 +31,8 @@ type Cause struct{ Message, Legal, Suggestion string }
 
 // Node returns the text of the error as a value, so that it can be reported like an error in a value.
 func (e *Error) Node() *Node {
-	n := &Node{KeyAt: uint32(e.Start), Start: uint32(e.Start), End: uint32(max(e.Start, e.End)), Key: e.Key}
+	end := max(e.Start, e.End) // End may be zero
+	n := &Node{KeyAt: uint32(e.Start), Start: uint32(e.Start), End: uint32(end), Key: e.Key}
 	if e.Key != "" {
 		n.Parent = &Node{Kind: Table}
 	}
@@ -61,16 +60,19 @@ var (
 )
 
 const (
-	noComma, noCommaLegal   = "a comma is missing between two elements", "a comma between them"
-	hiddenHere, hiddenLegal = " here, which is invisible", "delete it, or type an ordinary space"
+	noComma      = "a comma is missing between two elements"
+	noCommaLegal = "a comma between them"
+	hiddenHere   = " here, which is invisible"
+	hiddenLegal  = "delete it, or type an ordinary space"
 )
 
-// explain returns why the parser stopped at an offset, and what to write instead. In most cases the line at that offset
-// reveals the mistake. The argument said is the parser's error message.
-func explain(text string, at int, said string, schema Schema) *Error {
+// otherFormat returns an error if the text is the configuration of another program, YAML or JSON, and otherwise nil.
+func otherFormat(text string) *Error {
+	match := otherProgram().FindStringSubmatchIndex(text)
 	for i, program := range []string{"keepalived", "HAProxy", "nginx"} {
-		if m := otherProgram().FindStringSubmatchIndex(text); m != nil && m[2*i+2] >= 0 {
-			return &Error{Start: m[2*i+2], End: m[2*i+3], Cause: Cause{
+		group := 2 * (i + 1) // the match has two offsets for the whole text, and then two for each program
+		if match != nil && match[group] >= 0 {
+			return &Error{Start: match[group], End: match[group+1], Cause: Cause{
 				Message: "this is a configuration of " + program + ", not of haldir",
 				Legal:   "TOML, as in etc/haldir.toml; docs/keepalived.md explains how to translate it",
 			}}
@@ -86,78 +88,104 @@ func explain(text string, at int, said string, schema Schema) *Error {
 			}
 		}
 	}
+	return nil
+}
+
+// cutKey returns the key that a line assigns to, and the offset of the value in the line.
+func cutKey(line string) (key string, valueAt int, found bool) {
+	match := assignment().FindStringSubmatch(line)
+	if match == nil {
+		return "", 0, false
+	}
+	return match[1], len(match[0]), true
+}
+
+// explain returns why the parser stopped at an offset, and what to write instead. In most cases the line at that offset
+// reveals the mistake. The argument message is the parser's error message.
+func explain(text string, at int, message string, schema Schema) *Error {
+	if err := otherFormat(text); err != nil {
+		return err
+	}
+
 	at = min(at, len(text))
 	start := strings.LastIndexByte(text[:at], '\n') + 1
 	line, _, _ := strings.Cut(text[start:], "\n")
 	line = strings.TrimRight(line, " \t\r")
-	unseparated := strings.Contains(said, "after array value") || strings.Contains(said, "after inline table")
-	mayBeOpen := unseparated || strings.Contains(said, "inline table") || strings.Contains(said, "incomplete")
+	key, valueAt, hasKey := cutKey(line)
+
+	unseparated := strings.Contains(message, "after array value") || strings.Contains(message, "after inline table")
+	mayBeOpen := unseparated || strings.Contains(message, "inline table") || strings.Contains(message, "incomplete")
 	// If the parser has read past the equals sign of this line, no earlier list is open.
-	key := assignment().FindStringIndex(line)
-	pastEquals := key != nil && at >= start+key[1]
+	pastEquals := hasKey && at >= start+valueAt
 	if mayBeOpen && !pastEquals {
 		if open := openList(text, start, schema); open != nil {
 			return open
 		}
 	}
-	slip := &Error{Start: at}
+
+	err := &Error{Start: at}
 	body := strings.TrimLeft(line, " \t")
 	indent := len(line) - len(body)
-	switch m := assignment().FindStringSubmatchIndex(line); {
+	isHeader := strings.HasPrefix(body, "[")
+	switch {
 	case strings.HasPrefix(body, "```"):
-		slip.Cause = Cause{Message: "this is Markdown, not TOML", Legal: "the text without its fences"}
+		err.Cause = Cause{Message: "this is Markdown, not TOML", Legal: "the text without its fences"}
 	case numbered().MatchString(line):
-		slip.Cause = Cause{
+		err.Cause = Cause{
 			Message: "this line begins with its number",
 			Legal:   "the text without the numbers of its lines",
 		}
 	case otherComment().MatchString(line):
-		slip.Cause = Cause{Message: "not a key, and not a comment", Legal: "a comment begins with #"}
-	case m == nil && unseen(line) >= 0 && !strings.HasPrefix(body, "["):
-		slip.Start = start + unseen(line)
-		slip.Cause = Cause{Message: "there is " + FirstInvisible(line) + hiddenHere, Legal: hiddenLegal}
-	case m != nil && strings.HasPrefix(line[m[1]:], "="):
-		slip.Key = line[m[2]:m[3]]
-		slip.Cause = Cause{Message: "two equals signs between a key and its value", Legal: "key = value"}
-	case m != nil && m[1] == len(line):
-		slip.Cause = Cause{Message: "the value is missing", Legal: "key = value"}
-	case m != nil:
-		slip.Key = line[m[2]:m[3]]
-		slip.mend(text, start+m[1], start+len(line), slip.Key, schema)
-	case strings.HasPrefix(body, "["):
-		slip.header(start+indent, body)
+		err.Cause = Cause{Message: "not a key, and not a comment", Legal: "a comment begins with #"}
+	case !hasKey && !isHeader && invisibleBeforeValue(line) >= 0:
+		err.Start = start + invisibleBeforeValue(line)
+		err.Cause = Cause{Message: "there is " + FirstInvisible(line) + hiddenHere, Legal: hiddenLegal}
+	case hasKey && strings.HasPrefix(line[valueAt:], "="):
+		err.Key = key
+		err.Cause = Cause{Message: "two equals signs between a key and its value", Legal: "key = value"}
+	case hasKey && valueAt == len(line):
+		err.Cause = Cause{Message: "the value is missing", Legal: "key = value"}
+	case hasKey:
+		err.Key = key
+		err.explainValue(text, start+valueAt, start+len(line), key, schema)
+	case isHeader:
+		err.explainHeader(start+indent, body)
 	case unassigned().MatchString(line) && !strings.ContainsAny(body[:1], `"',`):
-		m := unassigned().FindStringSubmatch(line)
-		slip.Start = start + indent
-		slip.Cause = Cause{Message: "the equals sign is missing between a key and its value", Legal: "key = value"}
-		if value, _ := mend(m[2], schema.Wants(m[1])); value != "" && schema.Showable(m[1]) {
-			slip.End = start + len(line)
-			slip.Suggestion = m[1] + " = " + value
+		match := unassigned().FindStringSubmatch(line)
+		name := match[1]
+		written := match[2]
+		err.Start = start + indent
+		err.Cause = Cause{Message: "the equals sign is missing between a key and its value", Legal: "key = value"}
+		value, _ := mend(written, schema.Wants(name))
+		if value != "" && schema.Showable(name) {
+			err.End = start + len(line)
+			err.Suggestion = name + " = " + value
 		}
-	case strings.Contains(said, "'=' after key") && keyLike().MatchString(body):
-		slip.Cause = Cause{Message: "not a key with a value, and not a comment", Legal: "key = value"}
+	case strings.Contains(message, "'=' after key") && keyLike().MatchString(body):
+		err.Cause = Cause{Message: "not a key with a value, and not a comment", Legal: "key = value"}
 	case body != "":
-		slip.mend(text, start+indent, start+len(line), keyAbove(text[:start]), schema)
+		err.explainValue(text, start+indent, start+len(line), keyAbove(text[:start]), schema)
 	}
-	if slip.Message == "" && unseparated {
-		slip.Cause = Cause{Message: noComma, Legal: noCommaLegal}
+
+	if err.Message == "" && unseparated {
+		err.Cause = Cause{Message: noComma, Legal: noCommaLegal}
 	}
-	if slip.Message == "" {
-		slip.Cause = Cause{Message: "not TOML: " + plainly(said)}
+	if err.Message == "" {
+		err.Cause = Cause{Message: "not TOML: " + withoutContent(message)}
 	}
-	return slip
+	return err
 }
 
-// plainly removes quoted file content from a parser error, because that content may contain a secret.
-func plainly(said string) string {
-	said, _, _ = strings.Cut(said, " but got")
-	said, _, _ = strings.Cut(said, " U+")
-	said, _, _ = strings.Cut(said, ": ")
-	return said
+// withoutContent removes quoted file content from a parser error, because that content may contain a secret.
+func withoutContent(message string) string {
+	message, _, _ = strings.Cut(message, " but got")
+	message, _, _ = strings.Cut(message, " U+")
+	message, _, _ = strings.Cut(message, ": ")
+	return message
 }
 
-// mend finds the error in a value.
-func (e *Error) mend(text string, from, to int, key string, schema Schema) {
+// explainValue finds the error in a value.
+func (e *Error) explainValue(text string, from, to int, key string, schema Schema) {
 	value, cause := mend(text[from:to], schema.Wants(key))
 	if cause.Message == "" {
 		return
@@ -169,7 +197,7 @@ func (e *Error) mend(text string, from, to int, key string, schema Schema) {
 	}
 }
 
-func (e *Error) header(from int, line string) {
+func (e *Error) explainHeader(from int, line string) {
 	line = withoutComment(line)
 	e.Start = from
 	e.End = from + len(line)
@@ -194,29 +222,30 @@ func (e *Error) header(from int, line string) {
 func openList(text string, start int, schema Schema) *Error {
 	next, _, _ := strings.Cut(text[start:], "\n")
 	trimmed := strings.TrimSpace(next)
-	if !assignment().MatchString(next) && !strings.HasPrefix(trimmed, "[") && trimmed != "" {
+	endsList := assignment().MatchString(next) || strings.HasPrefix(trimmed, "[") || trimmed == ""
+	if !endsList {
 		return nil
 	}
 	for end := start - 1; end > 0; {
 		from := strings.LastIndexByte(text[:end], '\n') + 1
 		line := strings.TrimRight(text[from:end], " \t\r")
-		if m := assignment().FindStringSubmatchIndex(line); m != nil {
-			open := line[m[1]:]
+		if key, valueAt, found := cutKey(line); found {
+			open := line[valueAt:]
 			closing := "]"
 			if strings.HasPrefix(open, "{") {
 				closing = " }"
 			}
-			slip := &Error{Start: from + m[1], Key: line[m[2]:m[3]]}
-			slip.Cause = Cause{
+			err := &Error{Start: from + valueAt, Key: key}
+			err.Cause = Cause{
 				Message: "this list or table is never closed",
 				Legal:   strings.TrimSpace(closing) + " at its end",
 			}
 			fixed := strings.TrimRight(withoutComment(open), ", ") + closing
-			if readable(fixed) && schema.Showable(slip.Key) {
-				slip.End = from + len(withoutComment(line))
-				slip.Suggestion = fixed
+			if readable(fixed) && schema.Showable(err.Key) {
+				err.End = from + len(withoutComment(line))
+				err.Suggestion = fixed
 			}
-			return slip
+			return err
 		}
 		end = from - 1
 	}
@@ -226,8 +255,8 @@ func openList(text string, start int, schema Schema) *Error {
 // keyAbove returns the key of the last line that has one.
 func keyAbove(text string) string {
 	for _, line := range slices.Backward(strings.Split(text, "\n")) {
-		if m := assignment().FindStringSubmatch(line); m != nil {
-			return m[1]
+		if key, _, found := cutKey(line); found {
+			return key
 		}
 	}
 	return ""
@@ -281,12 +310,20 @@ func Visible(text string) string {
 	}, text)
 }
 
-// unseen returns the offset of the first invisible character before the value of a line, or -1.
-func unseen(line string) int {
-	return strings.IndexFunc(line[:strings.IndexAny(line+"=", "=\"'")], func(r rune) bool { return invisible(r) != "" })
+// invisibleBeforeValue returns the offset of the first invisible character before the value of a line, or -1.
+func invisibleBeforeValue(line string) int {
+	if end := strings.IndexAny(line, "=\"'"); end >= 0 {
+		line = line[:end]
+	}
+	return strings.IndexFunc(line, func(r rune) bool { return invisible(r) != "" })
 }
 
 // FirstInvisible returns the name of the first invisible character, or an empty string.
 func FirstInvisible(text string) string {
-	return cmp.Or(slicesx.Map([]rune(text), invisible)...)
+	for _, r := range text {
+		if name := invisible(r); name != "" {
+			return name
+		}
+	}
+	return ""
 }

@@ -32,7 +32,10 @@ func mend(text string, wants Kind) (string, Cause) {
 	if m.in != text {
 		m.blame("this was copied from the source of a web page", `plain characters: "text"`)
 	}
-	for m.at < len(m.in) && m.step() {
+	for m.at < len(m.in) {
+		if more := m.step(); !more {
+			break
+		}
 	}
 	out := strings.TrimRight(m.out.String(), ", \t\r")
 	if m.list {
@@ -44,6 +47,7 @@ func mend(text string, wants Kind) (string, Cause) {
 	return out, m.cause
 }
 
+// blame records the cause of the error. Only the first cause counts.
 func (m *mender) blame(message, legal string) {
 	if m.cause.Message == "" {
 		m.cause = Cause{Message: message, Legal: legal}
@@ -54,10 +58,11 @@ func (m *mender) blame(message, legal string) {
 func (m *mender) step() bool {
 	r, width := utf8.DecodeRuneInString(m.in[m.at:])
 	rest := m.in[m.at+width:]
+	topLevel := len(m.open) == 0
 	switch {
 	case r == '#':
 		return false
-	case m.value && len(m.open) == 0 && otherComment().MatchString(m.in[m.at:]):
+	case m.value && topLevel && otherComment().MatchString(m.in[m.at:]):
 		m.blame("unexpected text after the value", "a comment begins with #")
 		return false
 	case r == ' ' || r == '\t' || r == '\r':
@@ -76,16 +81,16 @@ func (m *mender) step() bool {
 		m.out.WriteRune(r)
 		m.value = true
 	case r == ',':
-		if len(m.open) == 0 && strings.TrimSpace(withoutComment(rest)) == "" {
+		if topLevel && strings.TrimSpace(withoutComment(rest)) == "" {
 			m.blame("unexpected text after the value", "only a value, or a comment after it")
 			return false
 		}
-		if len(m.open) == 0 && assignment().MatchString(rest) {
+		if topLevel && assignment().MatchString(rest) {
 			m.blame("several keys on one line", "each key on its own line")
 			m.out.Reset() // a suggestion with only one of them would be wrong
 			return false
 		}
-		if len(m.open) == 0 && !m.list {
+		if topLevel && !m.list {
 			m.blame("a list needs brackets", "[ ] around the values")
 			m.list = true
 		}
@@ -150,37 +155,43 @@ func (m *mender) quoted(quote byte, rest string) {
 		m.at = len(m.in)
 		return
 	}
-	whole := m.in[m.at : m.at+end+2]
+	length := end + len(`""`)
+	whole := m.in[m.at : m.at+length]
 	if !readable(whole) && quote == '"' {
 		m.blame(`in double quotes a \ starts an escape, and this is not one`, `\\, or single quotes`)
 		whole = "'" + rest[:end] + "'"
 	}
 	m.out.WriteString(whole)
-	m.at += end + 2
+	m.at += length
 }
 
 // word copies text without quotes: a key or a value. It adds quotes to a string.
 func (m *mender) word() {
 	rest := m.in[m.at:]
 	end := strings.IndexAny(rest, ",]}=#")
-	inTable := len(m.open) > 0 && m.open[len(m.open)-1] == '{'
 	if end < 0 {
 		end = len(rest)
 	}
+
+	inTable := len(m.open) > 0 && m.open[len(m.open)-1] == '{'
 	colon := strings.IndexByte(rest[:end], ':')
 	keyWithColon := inTable && colon > 0 && keyLike().MatchString(strings.TrimSpace(rest[:colon]))
-	if keyWithColon && strings.HasSuffix(strings.TrimSpace(m.out.String()+" "), "{") {
+	written := strings.TrimSpace(m.out.String())
+	if keyWithColon && strings.HasSuffix(written, "{") {
 		m.blame("expected an equals sign, not a colon", "key = value")
 		m.out.WriteString(rest[:colon] + " =")
 		m.at += colon + 1
 		return
 	}
+
 	m.at += end
 	word := strings.TrimRight(rest[:end], " \t\r")
-	if inTable && end < len(rest) && rest[end] == '=' {
+	isKey := inTable && strings.HasPrefix(rest[end:], "=")
+	if isKey {
 		m.out.WriteString(word + " ")
 		return
 	}
+
 	m.value = true
 	plain := strings.TrimSpace(strings.TrimRight(word, ";"))
 	lower := strings.ToLower(plain)
@@ -202,7 +213,8 @@ func (m *mender) word() {
 		m.out.WriteString(leadingDigits().FindString(plain))
 	default:
 		m.blame("a string needs quotes", "\"text\"")
-		m.quote(Visible(strings.Trim(plain, `"'`)))
+		unquoted := strings.Trim(plain, `"'`)
+		m.quote(Visible(unquoted))
 	}
 }
 

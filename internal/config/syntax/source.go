@@ -32,7 +32,8 @@ func (s *Source) Line(offset int) int {
 func (s *Source) Position(offset int) (line, column int) {
 	offset = min(max(offset, 0), len(s.Text))
 	line = s.Line(offset)
-	return line, 1 + utf8.RuneCountInString(s.Text[s.lines[line-1]:offset])
+	lineStart := s.lines[line-1]
+	return line, 1 + utf8.RuneCountInString(s.Text[lineStart:offset])
 }
 
 // Shorten returns the part of a text that fits into a message.

@@ -74,7 +74,8 @@ const fewKeys = 16
 
 // Child returns the value of the given key in a table, or nil.
 func (n *Node) Child(name string) *Node {
-	for _, c := range n.Children[:min(len(n.Children), fewKeys)] {
+	unindexed := n.Children[:min(len(n.Children), fewKeys)]
+	for _, c := range unindexed {
 		if c.Key == name {
 			return c
 		}
@@ -91,7 +92,8 @@ func (n *Node) Path() string {
 	if n.Parent.Kind == Array {
 		name := n.Child("name")
 		topLevel := n.Parent.Parent != nil && n.Parent.Parent.Parent == nil
-		if topLevel && name != nil && name.Kind == String && name.Text != "" {
+		named := name != nil && name.Kind == String && name.Text != ""
+		if topLevel && named {
 			return before + " " + Shorten(strconv.Quote(name.Text)) + " "
 		}
 		return before + "[" + strconv.Itoa(int(n.index)) + "]"
@@ -115,7 +117,8 @@ func (n *Node) Header() string {
 
 // keyText formats a key for a file.
 func keyText(key string) string {
-	if key == "" || strings.TrimLeft(key, bare) != "" {
+	isBare := key != "" && strings.TrimLeft(key, bare) == ""
+	if !isBare {
 		return strconv.Quote(key)
 	}
 	return key
@@ -150,6 +153,12 @@ func (n *Node) Holds(kind Kind) bool {
 	return n.Kind == kind || slices.ContainsFunc(n.Children, func(c *Node) bool { return c.Holds(kind) })
 }
 
+// isImplicitTable reports whether n is a table that has had no header of its own yet.
+func (n *Node) isImplicitTable() bool { return n.Kind == Table && n.Origin == Implicit }
+
+// isTableArray reports whether n is a list whose tables have [[headers]].
+func (n *Node) isTableArray() bool { return n.Kind == Array && n.Origin == Explicit }
+
 // add appends a child, and returns it.
 func (n *Node) add(c *Node) *Node {
 	c.Parent = n
@@ -178,16 +187,24 @@ type treeBuilder struct {
 // newNode returns a pointer to a copy of n. It allocates many nodes at once, because a large file has 300,000.
 func (g *treeBuilder) newNode(n Node) *Node {
 	if len(g.spare) == 0 {
-		g.spare = make([]Node, min(1+len(g.text)/16, 256))
+		const (
+			bytesPerNode = 16 // an estimate
+			maxBatch     = 256
+		)
+		expected := 1 + len(g.text)/bytesPerNode
+		g.spare = make([]Node, min(expected, maxBatch))
 	}
 	node := &g.spare[0]
-	*node, g.spare = n, g.spare[1:]
+	g.spare = g.spare[1:]
+	*node = n
 	return node
 }
 
 // keyOf returns the name of a key. A bare key is a part of the text, which needs no copy.
 func (g *treeBuilder) keyOf(key *unstable.Node) string {
-	if raw := g.text[key.Raw.Offset:][:key.Raw.Length]; raw == string(key.Data) {
+	start := key.Raw.Offset
+	raw := g.text[start : start+key.Raw.Length]
+	if raw == string(key.Data) {
 		return raw
 	}
 	return string(key.Data)
@@ -203,19 +220,20 @@ func Parse(text string, schema Schema) (*Node, *Error) {
 	p.Reset([]byte(text))
 	current := g.root
 	for p.NextExpression() {
-		var slip *Error
+		var err *Error
 		switch e := p.Expression(); e.Kind {
 		case unstable.KeyValue:
-			_, slip = g.pair(current, e, 0)
+			_, err = g.pair(current, e, 0)
 		case unstable.Table, unstable.ArrayTable:
-			current, slip = g.header(e)
+			current, err = g.header(e)
 		}
-		if slip != nil {
-			return nil, slip
+		if err != nil {
+			return nil, err
 		}
 	}
-	if slip, ok := errors.AsType[*unstable.ParserError](p.Error()); ok {
-		return nil, explain(text, int(p.Range(slip.Highlight).Offset), slip.Message, schema)
+	if parserErr, ok := errors.AsType[*unstable.ParserError](p.Error()); ok {
+		at := p.Range(parserErr.Highlight).Offset
+		return nil, explain(text, int(at), parserErr.Message, schema)
 	}
 	return g.root, nil
 }
@@ -224,15 +242,17 @@ func Parse(text string, schema Schema) (*Node, *Error) {
 func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 	keys := e.Key()
 	keys.Next()
-	start := uint32(strings.LastIndexByte(g.text[:keys.Node().Raw.Offset], '['))
+	beforeKey := g.text[:keys.Node().Raw.Offset]
+	start := uint32(strings.LastIndexByte(beforeKey, '['))
 	list := e.Kind == unstable.ArrayTable
 	if list {
-		start--
+		start-- // the header begins with two brackets
 	}
 	table, err := g.descend(g.root, &keys, start)
 	if err != nil {
 		return nil, err
 	}
+
 	name := g.keyOf(keys.Node())
 	old := table.Child(name)
 	switch {
@@ -241,12 +261,12 @@ func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 		if list {
 			old.Kind = Array
 		}
-	case !list && old.Kind == Table && old.Origin == Implicit:
+	case !list && old.isImplicitTable():
 		old.Origin = Explicit
 		old.KeyAt = start
 		old.Start = start
 		old.End = start
-	case !list || old.Kind != Array || old.Origin != Explicit:
+	case !list || !old.isTableArray():
 		return nil, g.secondHeader(old, start, list)
 	}
 	if !list {
@@ -264,18 +284,18 @@ func (g *treeBuilder) newTable(key string, at uint32, origin Origin) *Node {
 func (g *treeBuilder) descend(table *Node, keys *unstable.Iterator, at uint32) (*Node, *Error) {
 	for depth := 0; !keys.IsLast(); depth++ {
 		if depth == maxDepth {
-			return nil, g.deep(keys.Node().Raw.Offset)
+			return nil, g.tooDeep(keys.Node().Raw.Offset)
 		}
 		name := g.keyOf(keys.Node())
 		c := table.Child(name)
 		if c == nil {
 			c = table.add(g.newTable(name, at, Implicit))
 		}
-		if c.Kind == Array && c.Origin == Explicit {
+		if c.isTableArray() {
 			c = c.Children[len(c.Children)-1]
 		}
 		if c.Kind != Table || c.Origin == Inline {
-			return nil, g.twice(c, keys.Node().Raw.Offset)
+			return nil, g.setTwice(c, keys.Node().Raw.Offset)
 		}
 		table = c
 		keys.Next()
@@ -294,9 +314,10 @@ func (g *treeBuilder) pair(table *Node, e *unstable.Node, depth int) (uint32, *E
 	last := keys.Node()
 	name := g.keyOf(last)
 	if old := table.Child(name); old != nil {
-		return 0, g.twice(old, last.Raw.Offset)
+		return 0, g.setTwice(old, last.Raw.Offset)
 	}
-	n, err := g.value(e.Value(), g.skip(last.Raw.Offset+last.Raw.Length), depth)
+	keyEnd := last.Raw.Offset + last.Raw.Length
+	n, err := g.value(e.Value(), g.skip(keyEnd), depth)
 	if err != nil {
 		return 0, err
 	}
@@ -311,7 +332,7 @@ var scalarKinds = map[unstable.Kind]Kind{unstable.Bool: Bool, unstable.Integer: 
 // value creates the node for the value at the offset start.
 func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *Error) {
 	if depth == maxDepth {
-		return nil, g.deep(start)
+		return nil, g.tooDeep(start)
 	}
 	n := g.newNode(Node{KeyAt: start, Start: start, End: start + v.Raw.Length})
 	switch v.Kind {
@@ -319,16 +340,17 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 		n.Kind = String
 		n.Text = string(v.Data)
 		return n, nil
-	case unstable.Array, unstable.InlineTable:
+	case unstable.Array:
+		n.Kind = Array
+	case unstable.InlineTable:
+		n.Kind = Table
 	default:
 		n.Kind = cmp.Or(scalarKinds[v.Kind], DateTime)
 		n.Text = g.text[n.Start:n.End]
 		return n, nil
 	}
-	n.Kind, n.End = Array, start+1
-	if v.Kind == unstable.InlineTable {
-		n.Kind = Table
-	}
+
+	n.End = start + 1 // after the opening bracket
 	for children := v.Children(); children.Next(); {
 		child := children.Node()
 		if child.Kind == unstable.KeyValue {
@@ -346,7 +368,7 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 		n.add(item)
 		n.End = item.End
 	}
-	n.End = g.skip(n.End) + 1
+	n.End = g.skip(n.End) + 1 // after the closing bracket
 	return n, nil
 }
 
@@ -363,12 +385,12 @@ func (g *treeBuilder) skip(at uint32) uint32 {
 	}
 }
 
-func (g *treeBuilder) deep(at uint32) *Error {
+func (g *treeBuilder) tooDeep(at uint32) *Error {
 	return &Error{Start: int(at), Cause: Cause{Message: fmt.Sprintf("nested more than %d levels deep", maxDepth)}}
 }
 
-// twice returns the error of a second value with the same key.
-func (g *treeBuilder) twice(old *Node, at uint32) *Error {
+// setTwice returns the error of a second value with the same key.
+func (g *treeBuilder) setTwice(old *Node, at uint32) *Error {
 	return &Error{Start: int(at), Cause: Cause{
 		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), g.line(old)),
 		Legal:   "each key only once",
@@ -380,36 +402,37 @@ func (g *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
 	name := old.Header()
 	single := "[" + name + "]"
 	double := "[[" + name + "]]"
-	slip := &Error{Start: int(at), End: int(at) + strings.IndexByte(g.text[at:]+"\n", '\n')}
-	slip.End = int(at) + len(withoutComment(g.text[at:slip.End]))
+	line, _, _ := strings.Cut(g.text[at:], "\n")
+	header := withoutComment(line)
+	err := &Error{Start: int(at), End: int(at) + len(header)}
 	switch {
-	case list && old.Kind == Table && old.Origin == Implicit:
+	case list && old.isImplicitTable():
 		// A table inside the list has its header before the first header of the list.
 		inner := old.Children[0]
-		slip.Start = int(inner.KeyAt)
-		slip.End = int(inner.KeyAt)
-		slip.Cause = Cause{
+		err.Start = int(inner.KeyAt)
+		err.End = int(inner.KeyAt)
+		err.Cause = Cause{
 			Message: "this belongs to a " + double + ", but there is none above it",
 			Legal:   "below the " + double + " that it belongs to",
 		}
-	case !list && old.Kind == Array && old.Origin == Explicit:
-		slip.Cause = Cause{
+	case !list && old.isTableArray():
+		err.Cause = Cause{
 			Message:    "there are several tables with this name",
 			Legal:      double + " before each of them",
 			Suggestion: double,
 		}
 	case old.Kind == Table && g.schema.Repeats(name):
-		slip.Cause = Cause{
+		err.Cause = Cause{
 			Message: fmt.Sprintf("a second %s, after that of line %d", single, g.line(old)),
 			Legal:   double + " before each of them, including the first",
 		}
 	default:
-		slip.Cause = Cause{
+		err.Cause = Cause{
 			Message: fmt.Sprintf("the table %s exists already, at line %d", name, g.line(old)),
 			Legal:   "one " + single + " with all of its keys",
 		}
 	}
-	return slip
+	return err
 }
 
 func (g *treeBuilder) line(n *Node) int { return 1 + strings.Count(g.text[:n.KeyAt], "\n") }
