@@ -215,8 +215,8 @@ type Service struct {
 	Name string
 	VRRP string // name of the [[vrrp]] or [[anycast]] block with the addresses of Listen
 	// Single is set if the [[vrrp]] block has a virtual router for only one family, but Listen includes addresses of
-	// the other family. It is then the name of that virtual router. For an [[anycast]] block it is the name of the block.
-	// Otherwise it is empty.
+	// the other family. It is then the name of that virtual router. For an [[anycast]] block it is the name of the
+	// block. Otherwise it is empty.
 	Single string
 	// Protocol is "tcp", "udp" or "sctp".
 	Protocol string

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"net"
 	"net/netip"
 	"strconv"
@@ -19,50 +18,69 @@ const (
 	peerLegal = `a node's own address: "192.0.2.2", "2001:db8::2", "fe80::2"`
 )
 
+// maxInterfaceName is the kernel's limit for the length of an interface name or a label: IFNAMSIZ without the NUL.
+const maxInterfaceName = 15
+
 // parseVIP reads a virtual address. Host bits are kept.
 func parseVIP(text string) (netip.Prefix, problem) {
 	prefix, err := netip.ParsePrefix(text)
 	if err != nil {
-		addr, addrErr := netip.ParseAddr(text)
-		_, portErr := netip.ParseAddrPort(text)
-		switch {
-		case addrErr == nil && addr.Zone() != "":
-			return netip.Prefix{}, problem{zoned, vipLegal, ""}
-		case addrErr == nil:
-			return netip.Prefix{}, problem{
-				message:    "the prefix length is missing",
-				legal:      vipLegal,
-				suggestion: strconv.Quote(netip.PrefixFrom(addr, addr.BitLen()).String()),
-			}
-		case portErr == nil:
-			return netip.Prefix{}, problem{"a virtual address has no port", vipLegal, ""}
-		}
-		if host, mask, _ := strings.Cut(text, "/"); strings.Contains(mask, ".") {
-			if bits, _ := net.IPMask(net.ParseIP(mask).To4()).Size(); bits > 0 {
-				return netip.Prefix{}, problem{
-					message:    "expected a prefix length, not a mask",
-					legal:      vipLegal,
-					suggestion: strconv.Quote(host + "/" + strconv.Itoa(bits)),
-				}
-			}
-		}
-		return netip.Prefix{}, problem{"not an address with prefix length" + reason(err), vipLegal, ""}
+		return netip.Prefix{}, explainVIP(text, err)
 	}
-	addr := prefix.Addr()
-	network := prefix.Bits() < addr.BitLen()-1 && addr == prefix.Masked().Addr()
-	switch what := checkHost(addr, vipLegal); {
-	case what.message != "":
-		return netip.Prefix{}, problem{what.message, what.legal, ""}
-	case prefix.Bits() == 0:
-		return netip.Prefix{}, problem{"the prefix length must not be 0", vipLegal, ""}
-	case network && addr.Is6():
-		return netip.Prefix{}, problem{"this is the anycast address of all routers of the network", vipLegal, ""}
-	case network:
-		return netip.Prefix{}, problem{"this is the address of the network, not of a host", vipLegal, ""}
-	case addr.Is4() && prefix.Bits() < 31 && addr == broadcast(prefix):
-		return netip.Prefix{}, problem{"this is the broadcast address of the network, not of a host", vipLegal, ""}
+	if why := whyNotVIP(prefix); why != "" {
+		return netip.Prefix{}, problem{message: why, legal: vipLegal}
 	}
 	return prefix, problem{}
+}
+
+// explainVIP returns the problem of a text for which netip.ParsePrefix returned err.
+func explainVIP(text string, err error) problem {
+	addr, addrErr := netip.ParseAddr(text)
+	_, portErr := netip.ParseAddrPort(text)
+	switch {
+	case addrErr == nil && addr.Zone() != "":
+		return problem{message: zoned, legal: vipLegal}
+	case addrErr == nil:
+		return problem{
+			message:    "the prefix length is missing",
+			legal:      vipLegal,
+			suggestion: strconv.Quote(config.HostPrefix(addr).String()),
+		}
+	case portErr == nil:
+		return problem{message: "a virtual address has no port", legal: vipLegal}
+	}
+	if host, dotted, _ := strings.Cut(text, "/"); strings.Contains(dotted, ".") {
+		mask := net.ParseIP(dotted).To4()
+		if bits, _ := net.IPMask(mask).Size(); bits > 0 {
+			return problem{
+				message:    "expected a prefix length, not a mask",
+				legal:      vipLegal,
+				suggestion: strconv.Quote(host + "/" + strconv.Itoa(bits)),
+			}
+		}
+	}
+	return problem{message: "not an address with prefix length" + reason(err), legal: vipLegal}
+}
+
+// whyNotVIP returns why a prefix cannot be a virtual address, or an empty string if it can.
+func whyNotVIP(prefix netip.Prefix) string {
+	addr := prefix.Addr()
+	if what := checkHost(addr, vipLegal); what.message != "" {
+		return what.message
+	}
+	hasReserved := prefix.Bits() < addr.BitLen()-1 // in a network of one or two addresses, all are for hosts
+	isNetwork := hasReserved && addr == prefix.Masked().Addr()
+	switch {
+	case prefix.Bits() == 0:
+		return "the prefix length must not be 0"
+	case isNetwork && addr.Is6():
+		return "this is the anycast address of all routers of the network"
+	case isNetwork:
+		return "this is the address of the network, not of a host"
+	case hasReserved && addr.Is4() && addr == broadcast(prefix):
+		return "this is the broadcast address of the network, not of a host"
+	}
+	return ""
 }
 
 const zoned = "an address cannot have a zone here: another key names the interface"
@@ -71,56 +89,67 @@ const zoned = "an address cannot have a zone here: another key names the interfa
 func checkForm(addr netip.Addr, legal string) problem {
 	switch {
 	case addr.Zone() != "":
-		return problem{zoned, legal, ""}
+		return problem{message: zoned, legal: legal}
 	case addr.Is4In6():
-		return problem{"this is an IPv4 address in IPv6 form", legal, strconv.Quote(addr.Unmap().String())}
+		return problem{
+			message:    "this is an IPv4 address in IPv6 form",
+			legal:      legal,
+			suggestion: strconv.Quote(addr.Unmap().String()),
+		}
 	}
 	return problem{}
 }
 
 // checkHost is like checkForm, but also refuses addresses that no host can have.
 func checkHost(addr netip.Addr, legal string) problem {
-	if what := checkForm(addr, legal); what.message != "" || isHost(addr) {
+	if what := checkForm(addr, legal); what.message != "" {
 		return what
 	}
-	return problem{"no host can have this address", legal, ""}
+	if !isHost(addr) {
+		return problem{message: "no host can have this address", legal: legal}
+	}
+	return problem{}
 }
 
 // parseListen reads the address and port of a listener.
 func parseListen(text string) (netip.AddrPort, problem) {
 	listen, err := netip.ParseAddrPort(text)
 	if err != nil {
-		if addr, err := netip.ParseAddr(text); err == nil {
-			suggestion := ""
-			if addr.Is6() && addr.Zone() == "" {
-				suggestion = strconv.Quote(netip.AddrPortFrom(addr, 80).String())
-				if host, port, ok := portWithoutBrackets(text); ok {
-					return netip.AddrPort{}, problem{
-						message:    "an IPv6 address with a port needs brackets",
-						legal:      listenLegal,
-						suggestion: strconv.Quote(netip.AddrPortFrom(host, port).String()),
-					}
-				}
-			}
-			return netip.AddrPort{}, problem{"the port is missing", listenLegal, suggestion}
-		}
-		if strings.HasPrefix(text, "*") || strings.HasPrefix(text, ":") {
-			return netip.AddrPort{}, problem{
-				message: "a service cannot listen on all addresses: name its virtual addresses",
-				legal:   listenLegal,
-			}
-		}
-		return netip.AddrPort{}, problem{"not an address and port" + reason(err), listenLegal, ""}
+		return netip.AddrPort{}, explainListen(text, err)
 	}
-	switch what := checkForm(listen.Addr(), listenLegal); {
+	what := checkForm(listen.Addr(), listenLegal)
+	switch {
 	case what.message != "":
-		return netip.AddrPort{}, problem{what.message, what.legal, ""}
+		return netip.AddrPort{}, problem{message: what.message, legal: what.legal}
 	case listen.Addr().Is6() && listen.Addr().IsLinkLocalUnicast():
-		return netip.AddrPort{}, problem{"IPVS does not support link-local addresses", listenLegal, ""}
+		return netip.AddrPort{}, problem{message: "IPVS does not support link-local addresses", legal: listenLegal}
 	case listen.Port() == 0:
-		return netip.AddrPort{}, problem{"port 0 is not allowed", "1 to 65535", ""}
+		return netip.AddrPort{}, problem{message: "port 0 is not allowed", legal: "1 to 65535"}
 	}
 	return listen, problem{}
+}
+
+// explainListen returns the problem of a text for which netip.ParseAddrPort returned err.
+func explainListen(text string, err error) problem {
+	if addr, err := netip.ParseAddr(text); err == nil {
+		what := problem{message: "the port is missing", legal: listenLegal}
+		if addr.Is6() && addr.Zone() == "" {
+			meant := netip.AddrPortFrom(addr, httpPort)
+			if host, port, ok := portWithoutBrackets(text); ok {
+				what.message = "an IPv6 address with a port needs brackets"
+				meant = netip.AddrPortFrom(host, port)
+			}
+			what.suggestion = strconv.Quote(meant.String())
+		}
+		return what
+	}
+	if strings.HasPrefix(text, "*") || strings.HasPrefix(text, ":") {
+		return problem{
+			message: "a service cannot listen on all addresses: name its virtual addresses",
+			legal:   listenLegal,
+		}
+	}
+	return problem{message: "not an address and port" + reason(err), legal: listenLegal}
 }
 
 // portWithoutBrackets reads the last group of an IPv6 address as a port.
@@ -134,10 +163,15 @@ func portWithoutBrackets(text string) (host netip.Addr, port uint16, ok bool) {
 // bracketsAlone reports an address in brackets without a port.
 func bracketsAlone(text, legal string) problem {
 	inner := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
-	if _, err := netip.ParseAddr(inner); err != nil || len(inner) != len(text)-2 {
+	inBrackets := len(text) == len(inner)+len("[]")
+	if _, err := netip.ParseAddr(inner); err != nil || !inBrackets {
 		return problem{}
 	}
-	return problem{"only an address with a port needs brackets", legal, strconv.Quote(inner)}
+	return problem{
+		message:    "only an address with a port needs brackets",
+		legal:      legal,
+		suggestion: strconv.Quote(inner),
+	}
 }
 
 // parseReal reads the address of a real server. The port is 0 if the text gives none.
@@ -154,19 +188,24 @@ func parseReal(text string) (netip.AddrPort, problem) {
 		withPort, portErr := netip.ParseAddrPort(text)
 		switch {
 		case portErr != nil && strings.Contains(text, "/"):
-			return netip.AddrPort{}, problem{"a real server has no prefix length", realLegal, withoutLength(text)}
+			return netip.AddrPort{}, problem{
+				message:    "a real server has no prefix length",
+				legal:      realLegal,
+				suggestion: withoutLength(text),
+			}
 		case portErr != nil && strings.Contains(text, ":"):
-			return netip.AddrPort{}, problem{"not an address and port" + reason(portErr), realLegal, ""}
+			return netip.AddrPort{}, problem{message: "not an address and port" + reason(portErr), legal: realLegal}
 		case portErr != nil && isName(text) && strings.ContainsFunc(text, unicode.IsLetter):
-			return netip.AddrPort{}, problem{"host names are not supported", realLegal, ""}
+			return netip.AddrPort{}, problem{message: "host names are not supported", legal: realLegal}
 		case portErr != nil:
-			return netip.AddrPort{}, problem{"not an address" + reason(err), realLegal, ""}
+			return netip.AddrPort{}, problem{message: "not an address" + reason(err), legal: realLegal}
 		case withPort.Port() == 0:
-			return netip.AddrPort{}, problem{"port 0 is not allowed", "1 to 65535", ""}
+			return netip.AddrPort{}, problem{message: "port 0 is not allowed", legal: "1 to 65535"}
 		}
 		addr = withPort.Addr()
 		port = withPort.Port()
 	}
+
 	what := checkForm(addr, realLegal)
 	switch {
 	case what.message != "":
@@ -178,9 +217,9 @@ func parseReal(text string) (netip.AddrPort, problem) {
 			suggestion: strconv.Quote(config.Local),
 		}
 	case !isHost(addr):
-		return netip.AddrPort{}, problem{"no host can have this address", realLegal, ""}
+		return netip.AddrPort{}, problem{message: "no host can have this address", legal: realLegal}
 	case addr.Is6() && addr.IsLinkLocalUnicast():
-		return netip.AddrPort{}, problem{"IPVS does not forward to link-local addresses", realLegal, ""}
+		return netip.AddrPort{}, problem{message: "IPVS does not forward to link-local addresses", legal: realLegal}
 	}
 	return netip.AddrPortFrom(addr, port), problem{}
 }
@@ -193,11 +232,14 @@ func parsePeer(text string) (netip.Addr, problem) {
 	case err == nil:
 		return addr, checkHost(addr, peerLegal)
 	case strings.Contains(text, "/"):
-		return addr, problem{"a peer has no prefix length", peerLegal, withoutLength(text)}
+		return addr, problem{message: "a peer has no prefix length", legal: peerLegal, suggestion: withoutLength(text)}
 	case portErr == nil:
-		return addr, problem{"a peer has no port", peerLegal, ""}
+		return addr, problem{message: "a peer has no port", legal: peerLegal}
 	}
-	return addr, cmp.Or(bracketsAlone(text, peerLegal), problem{"not an address" + reason(err), peerLegal, ""})
+	if what := bracketsAlone(text, peerLegal); what.message != "" {
+		return addr, what
+	}
+	return addr, problem{message: "not an address" + reason(err), legal: peerLegal}
 }
 
 // withoutLength strips the prefix length from text and returns the quoted address. It returns an empty string if the
@@ -225,8 +267,9 @@ func reason(err error) string {
 
 // isHost reports whether a host on a network can have addr.
 func isHost(addr netip.Addr) bool {
-	return !addr.IsUnspecified() && !addr.IsLoopback() && !addr.IsMulticast() &&
-		addr != netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	limitedBroadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	ofManyHosts := addr.IsMulticast() || addr == limitedBroadcast
+	return !addr.IsUnspecified() && !addr.IsLoopback() && !ofManyHosts
 }
 
 // isUnicast reports whether packets can be sent to addr. Unlike isHost, it accepts loopback addresses.
@@ -238,7 +281,7 @@ func isUnicast(addr netip.Addr) bool {
 func broadcast(p netip.Prefix) netip.Addr {
 	a := p.Masked().Addr().As4()
 	for bit := p.Bits(); bit < 32; bit++ {
-		a[bit/8] |= 0x80 >> (bit % 8)
+		a[bit/8] |= 0x80 >> (bit % 8) // bit 0 is the highest bit of the first byte
 	}
 	return netip.AddrFrom4(a)
 }
@@ -254,7 +297,8 @@ func (t *table) iface() field[string] {
 // checkInterface returns what is wrong with an interface name, by the rules of the
 // kernel's dev_valid_name.
 func checkInterface(name string) problem {
-	if device, label, is := strings.Cut(name, ":"); is && isName(device) && isName(label) {
+	device, label, hasColon := strings.Cut(name, ":")
+	if hasColon && isName(device) && isName(label) {
 		return problem{
 			message:    "this is a label of an address, not an interface",
 			legal:      interfaceLegal + `; a label belongs in addresses: "192.0.2.100/24 label ` + name + `"`,
@@ -262,10 +306,16 @@ func checkInterface(name string) problem {
 		}
 	}
 	if device := strings.TrimSuffix(name, ":"); device != name && isName(device) {
-		return problem{"the colon does not belong to the name", interfaceLegal, strconv.Quote(device)}
+		return problem{
+			message:    "the colon does not belong to the name",
+			legal:      interfaceLegal,
+			suggestion: strconv.Quote(device),
+		}
 	}
-	if name == "" || len(name) > 15 || name == "." || name == ".." || strings.ContainsAny(name, "/: \t\r\n\v\f") {
-		return problem{"not an interface name", interfaceLegal, ""}
+	wrongLength := name == "" || len(name) > maxInterfaceName
+	reserved := name == "." || name == ".."
+	if wrongLength || reserved || strings.ContainsAny(name, "/: \t\r\n\v\f") {
+		return problem{message: "not an interface name", legal: interfaceLegal}
 	}
 	return problem{}
 }

@@ -45,14 +45,15 @@ const authenticationWarning = "simple-text authentication does not stop attacker
 // refusePeer returns a problem if a peer conflicts with an earlier peer in the list.
 func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 	for _, p := range before {
+		bothIPv6 := p.parsed.Is6() && f.parsed.Is6()
 		switch {
-		case p.is.Is6() && f.is.Is6() && p.is.IsLinkLocalUnicast() != f.is.IsLinkLocalUnicast():
+		case bothIPv6 && p.parsed.IsLinkLocalUnicast() != f.parsed.IsLinkLocalUnicast():
 			return problem{
 				message: "link-local and other peers need different source addresses, but all adverts come from one",
 				legal:   "IPv6 peers of one kind: all link-local, or none",
 			}
-		case p.is == f.is:
-			return problem{message: fmt.Sprintf("%s is already a peer, at %s", f.is, p.seenFrom(f.place))}
+		case p.parsed == f.parsed:
+			return problem{message: fmt.Sprintf("%s is already a peer, at %s", f.parsed, p.seenFrom(f.place))}
 		}
 	}
 	return problem{}
@@ -61,9 +62,9 @@ func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 // checkPeers checks that no peer is a virtual address, which moves between the directors.
 func (doc *document) checkPeers(b *vrrpBlock) {
 	for _, f := range b.peers {
-		if doc.host.vips[f.is] {
+		if doc.host.vips[f.parsed] {
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("%s is a virtual address, which moves between the nodes", f.is),
+				message: fmt.Sprintf("%s is a virtual address, which moves between the nodes", f.parsed),
 				legal:   "the node's own address",
 			})
 		}
@@ -73,7 +74,7 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 // checkOwnPeer finds peer lists that omit this node: there is a peer for each director, but none is an address of the
 // router's interface. The other directors would then drop this node's adverts.
 func (doc *document) checkOwnPeer(b *vrrpBlock) {
-	if len(b.peers) == 0 || b.peersUnread || !doc.names(b) {
+	if len(b.peers) == 0 || b.peersUnread || !doc.hasPriority(b) {
 		return
 	}
 	where := map[netip.Addr]string{}
@@ -81,25 +82,27 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 		where[a.Prefix.Addr()] = a.Interface.Name
 	}
 	for _, six := range []bool{false, true} {
-		peers := slicesx.Filter(b.peers, func(p listed[netip.Addr]) bool { return p.is.Is6() == six })
+		peers := slicesx.Filter(b.peers, func(p listed[netip.Addr]) bool { return p.parsed.Is6() == six })
 		if len(peers) == 0 {
 			continue
 		}
-		first := peers[0].is
+		first := peers[0].parsed
 		here := slicesx.Filter(doc.host.on(b.VRRP.Interface, first), func(a netip.Addr) bool {
 			return !doc.host.vips[a] && a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
 		})
-		isHere := func(p listed[netip.Addr]) bool { return slices.Contains(here, p.is) }
+		isHere := func(p listed[netip.Addr]) bool { return slices.Contains(here, p.parsed) }
 		if len(here) == 0 || slices.ContainsFunc(peers, isHere) {
 			continue
 		}
+
 		const consequence = "the other nodes drop its adverts, so there are several masters"
-		legal := fmt.Sprintf("this node's address on %s: %s",
-			b.VRRP.Interface, syntax.Shorten(list(sortedText(here, netip.Addr.Compare))))
-		if i := slices.IndexFunc(peers, func(p listed[netip.Addr]) bool { return where[p.is] != "" }); i >= 0 {
+		candidates := list(sortedText(here, netip.Addr.Compare))
+		legal := fmt.Sprintf("this node's address on %s: %s", b.VRRP.Interface, syntax.Shorten(candidates))
+		onThisHost := func(p listed[netip.Addr]) bool { return where[p.parsed] != "" }
+		if i := slices.IndexFunc(peers, onThisHost); i >= 0 {
 			doc.report.fault(peers[i].place, problem{
 				message: fmt.Sprintf("this node has this address on %s, but sends adverts on %s: %s",
-					where[peers[i].is], b.VRRP.Interface, consequence),
+					where[peers[i].parsed], b.VRRP.Interface, consequence),
 				legal: legal,
 			})
 		} else if nodes := len(b.Priorities.ByNode); nodes > 0 && len(peers) >= nodes {

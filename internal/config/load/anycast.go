@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -27,12 +26,15 @@ func (l *loader) decodeAnycast(t *table) *anycastBlock {
 	b := &anycastBlock{Anycast: defaultAnycast(), table: t}
 	t.fill(anycastKeys, &b.Anycast)
 	b.addresses, _ = readList[netip.Addr](t, "addresses", parsed[netip.Addr]{anycastLegal, parseAnycast}, nil)
-	b.Addresses = meanings(b.addresses)
+	b.Addresses = parsedValues(b.addresses)
 	list := t.child("addresses")
-	l.vipsUnknown = l.vipsUnknown || len(b.addresses) == 0 || len(b.addresses) < len(list.Children)
+	if len(b.addresses) == 0 || len(b.addresses) < len(list.Children) {
+		l.vipsUnknown = true
+	}
 	for _, a := range b.Addresses {
 		l.host.vips[a] = true
 	}
+
 	b.track = l.decodeTrack(t)
 	for _, tracker := range b.track {
 		if tracker.Weight != 0 || tracker.Leader || tracker.Kind == config.TrackNumber {
@@ -50,7 +52,7 @@ func (l *loader) decodeAnycast(t *table) *anycastBlock {
 // parseAnycast reads an address, which may have the prefix length of a single host.
 func parseAnycast(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
-	if prefix, wrong := netip.ParsePrefix(text); wrong == nil {
+	if prefix, prefixErr := netip.ParsePrefix(text); prefixErr == nil {
 		if !prefix.IsSingleIP() {
 			return addr, problem{
 				message:    "the routers would send the whole network to this node",
@@ -63,12 +65,12 @@ func parseAnycast(text string) (netip.Addr, problem) {
 	}
 	switch {
 	case err != nil:
-		return addr, cmp.Or(bracketsAlone(text, anycastLegal), problem{
-			message: "not an address" + reason(err),
-			legal:   anycastLegal,
-		})
+		if what := bracketsAlone(text, anycastLegal); what.message != "" {
+			return addr, what
+		}
+		return addr, problem{message: "not an address" + reason(err), legal: anycastLegal}
 	case addr.IsLinkLocalUnicast():
-		return addr, problem{"routers do not forward to a link-local address", anycastLegal, ""}
+		return addr, problem{message: "routers do not forward to a link-local address", legal: anycastLegal}
 	}
 	return addr, checkHost(addr, anycastLegal)
 }
@@ -83,8 +85,8 @@ func parseAnycastInterface(name string) (string, problem) {
 	return name, checkInterface(name)
 }
 
-// offerer returns the [[anycast]] block that has an address, or nil.
-func (doc *document) offerer(a netip.Addr) *anycastBlock {
+// anycastOf returns the [[anycast]] block that has an address, or nil.
+func (doc *document) anycastOf(a netip.Addr) *anycastBlock {
 	b, _ := slicesx.Find(doc.anycast, func(b *anycastBlock) bool { return slices.Contains(b.Addresses, a) })
 	return b
 }
@@ -94,7 +96,7 @@ func (doc *document) holderOf(a netip.Addr) (kind, name string) {
 	if b := doc.holders[a]; b != nil {
 		return "vrrp", b.VRRP.Name
 	}
-	if b := doc.offerer(a); b != nil {
+	if b := doc.anycastOf(a); b != nil {
 		return "anycast", b.Name
 	}
 	return "", ""
@@ -105,10 +107,10 @@ func (doc *document) checkAnycast() {
 	seen := firsts[netip.Addr]{}
 	for _, b := range doc.anycast {
 		for _, f := range b.addresses {
-			taken := problem{message: f.is.String() + " is already a virtual address"}
-			if doc.holders[f.is] != nil {
+			taken := problem{message: f.parsed.String() + " is already a virtual address"}
+			if doc.holders[f.parsed] != nil {
 				doc.report.add(f.place, taken)
-			} else if seen.claim(f.is, f.place, &doc.report, taken) {
+			} else if seen.claim(f.parsed, f.place, &doc.report, taken) {
 				doc.checkOutside(f)
 			}
 		}
@@ -122,7 +124,7 @@ func (doc *document) checkAnycast() {
 			}
 		}
 		named := b.Interface != config.AnycastDummy && b.isSet("interface")
-		interfacesKnown := doc.opt.Interfaces != nil && doc.unlisted == nil
+		interfacesKnown := doc.opt.Interfaces != nil && doc.listErr == nil
 		if named && doc.opt.RequireDirector && interfacesKnown {
 			doc.checkPresent(b.at("interface"), b.Interface)
 		}
@@ -132,9 +134,10 @@ func (doc *document) checkAnycast() {
 // checkOutside checks that an anycast address is not in a network of this host.
 func (doc *document) checkOutside(f listed[netip.Addr]) {
 	const legal = "an address outside the networks of the nodes"
-	near := slicesx.Filter(with(doc.host.addresses, f.is), func(a HostAddress) bool { return !a.Prefix.IsSingleIP() })
+	hasNetwork := func(a HostAddress) bool { return !a.Prefix.IsSingleIP() }
+	near := slicesx.Filter(containing(doc.host.addresses, f.parsed), hasNetwork)
 	switch {
-	case len(near) == 1 && near[0].Prefix.Addr() == f.is:
+	case len(near) == 1 && near[0].Prefix.Addr() == f.parsed:
 		doc.report.add(f.place, problem{
 			message: "this is the host's own address on " + near[0].Interface.Name,
 			legal:   legal,
@@ -156,7 +159,9 @@ func (b *serviceBlock) offerAt(block string) {
 	b.VRRP = block
 	b.Single = block
 	b.LoadAlways = true
-	b.Stateless = b.Stateless || b.child("stateless") == nil
+	if b.child("stateless") == nil {
+		b.Stateless = true
+	}
 	if b.NAT() {
 		b.found.add(b.at("forward"), problem{
 			message: "at an anycast address the answers of the real servers may reach another node, " +

@@ -11,8 +11,11 @@ const (
 	apiListenLegal = `an IP address with a port, such as "127.0.0.1:9512" or "[::1]:9512"`
 )
 
+// maxSocketPath is the size of sun_path in Linux, without the final NUL.
+const maxSocketPath = 107
+
 func parseSocket(path string) (string, problem) {
-	if !strings.HasPrefix(path, "/") || len(path) > 107 || strings.ContainsRune(path, 0) {
+	if !strings.HasPrefix(path, "/") || len(path) > maxSocketPath || strings.ContainsRune(path, 0) {
 		return "", problem{message: "not a valid path for a socket", legal: socketLegal}
 	}
 	return path, problem{}
@@ -34,8 +37,8 @@ func (l *loader) decodeAPI(t *table) {
 	t.fill(apiKeys, &l.config.API)
 	hostName := matching(hostNameLegal, "not a host name", hostNamePattern().MatchString)
 	hosts, _ := readList(t, "hosts", hostName, once[string]("this name occurs twice", hostNameLegal))
-	l.config.API.Hosts = meanings(hosts)
-	if len(hosts) > 0 && t.sound("listen") && !l.config.API.Listen.Addr().IsLoopback() {
+	l.config.API.Hosts = parsedValues(hosts)
+	if len(hosts) > 0 && t.valid("listen") && !l.config.API.Listen.Addr().IsLoopback() {
 		l.found.warn(t.at("hosts"), problem{message: "has no effect, because listen is not an address on loopback"})
 	}
 	if group := l.config.API.Group; group != "" {

@@ -23,7 +23,8 @@ func parseMask(text string) (uint8, problem) {
 	if err != nil || !addr.Is4() {
 		return 0, problem{message: "not a mask", legal: maskLegal}
 	}
-	switch bits, size := net.IPMask(addr.AsSlice()).Size(); {
+	bits, size := net.IPMask(addr.AsSlice()).Size()
+	switch {
 	case size == 0:
 		return 0, problem{message: "a mask with a gap", legal: maskLegal}
 	case bits == 0:
@@ -35,7 +36,8 @@ func parseMask(text string) (uint8, problem) {
 
 // checkAttributes checks that the keys for the service's kernel entry are consistent with one another.
 func (b *serviceBlock) checkAttributes() {
-	if b.sound("persistence") && b.Persistence == 0 {
+	notUDP := b.valid("protocol") && b.Protocol != "udp"
+	if b.valid("persistence") && b.Persistence == 0 {
 		for _, key := range []string{"persistence_mask", "persistence_prefix", "persistence_engine"} {
 			if b.isSet(key) {
 				b.found.add(b.at(key), problem{
@@ -44,27 +46,31 @@ func (b *serviceBlock) checkAttributes() {
 				})
 			}
 		}
-	} else if b.isSet("persistence_engine") && b.sound("protocol") && b.Protocol != "udp" {
+	} else if b.isSet("persistence_engine") && notUDP {
 		b.found.add(b.at("persistence_engine"), problem{
 			message: fmt.Sprintf("the engine %s supports only UDP", b.Attributes.PersistenceEngine),
 			legal:   `only with protocol = "udp"`,
 		})
 	}
-	if b.Attributes.OnePacket && b.sound("protocol") && b.Protocol != "udp" {
+
+	if b.Attributes.OnePacket && notUDP {
 		b.found.add(b.at("one_packet"), problem{
 			message: "only UDP datagrams can be balanced one by one",
 			legal:   `only with protocol = "udp"`,
 		})
 	}
-	// Syslog needs no answers. The engine for SIP translates them without an entry.
-	if b.Attributes.OnePacket && b.Protocol == "udp" && b.Forward == "nat" && b.Attributes.PersistenceEngine == "" {
+	// This is only a warning, because syslog needs no answers. The engine for SIP translates answers without an entry.
+	flowless := b.Attributes.OnePacket && b.Protocol == "udp"
+	needsFlow := b.Forward == "nat" && b.Attributes.PersistenceEngine == ""
+	if flowless && needsFlow {
 		b.found.warn(b.at("one_packet"), problem{
 			message: "with nat no client gets an answer, " +
 				"because the director needs the state of a flow to translate it",
 			legal: `forward = "dr" or "tun", or a protocol without answers, such as syslog`,
 		})
 	}
-	if b.child("receive") != nil && b.sound("forward") && b.Forward != "dr" {
+
+	if b.child("receive") != nil && b.valid("forward") && b.Forward != "dr" {
 		b.found.add(b.at("receive"), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
 			legal:   `only with forward = "dr"`,
@@ -78,8 +84,8 @@ func (b *serviceBlock) checkAttributes() {
 func (b *serviceBlock) checkTunnel(t *table) {
 	tunnel := b.Attributes.Tunnel
 	switch {
-	case !t.sound("type"):
-	case b.sound("forward") && b.Forward != "tun":
+	case !t.valid("type"):
+	case b.valid("forward") && b.Forward != "tun":
 		t.found.add(t.as(theBlock), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
 			legal:   `only with forward = "tun"`,

@@ -14,7 +14,8 @@ const keptSuffix = ".old"
 // Backups has a digest of each backup that Install has made, by its path. Install overwrites only these.
 type Backups map[string]string
 
-// keep makes the backup of a file with os.Link or os.Rename. Any other file with the name of that backup gets a number.
+// keep makes the backup of a file with os.Link or os.Rename. If a file that Install has not made has the name of the
+// backup, keep first renames that file by appending a number.
 func (made Backups) keep(path string, by func(from, to string) error) error {
 	backup := path + keptSuffix
 	var err error

@@ -47,7 +47,7 @@ func (s canonicalBlock) text() any {
 	values := make([]any, 0, len(s.keys))
 	for i, k := range s.keys {
 		value := s.values[i]
-		if k.traits&brief != 0 && empty(value) {
+		if k.traits&omitEmpty != 0 && empty(value) {
 			continue
 		}
 		switch inner := value.(type) {

@@ -16,25 +16,30 @@ import (
 // Changes returns the differences between two configurations, one per line, in the terms that the configuration files
 // use. Secrets are masked.
 func Changes(old, next *config.Config) []string {
+	routerName := func(v *config.VRRP) string { return v.Name }
+	groupName := func(g *config.SyncGroup) string { return g.Name }
+	anycastName := func(a *config.Anycast) string { return a.Name }
+	serviceName := func(s *config.Service) string { return s.Name }
+	noName := func(*config.ConnectionSync) string { return "" }
+
 	var c changes
 	c.keys("node", nodeKeys, old, next)
-	routerName := func(v *config.VRRP) string { return v.Name }
-	both(&c, `virtual router "%s"`, old.VRRP, next.VRRP, routerName, func(what string, a, b *config.VRRP) {
+	compareRouters := func(what string, a, b *config.VRRP) {
 		c.keys(what, vrrpKeys, a, b)
 		if a.InterfaceTemplate == b.InterfaceTemplate && a.InterfaceTemplate != "" {
 			c.value(what+": interface", "", a.Interface, b.Interface)
 		}
-	})
-	groupName := func(g *config.SyncGroup) string { return g.Name }
+	}
+	pairByName(&c, `virtual router "%s"`, old.VRRP, next.VRRP, routerName, compareRouters)
 	blocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, groupName)
-	blocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, func(a *config.Anycast) string { return a.Name })
+	blocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, anycastName)
 	was, now := config.Different(old, next)
-	blocks(&c, `service "%s"`, serviceKeys, was, now, func(s *config.Service) string { return s.Name })
-	noName := func(*config.ConnectionSync) string { return "" }
+	blocks(&c, `service "%s"`, serviceKeys, was, now, serviceName)
 	blocks(&c, "connection_sync%s", connectionSyncKeys, present(old.Sync), present(next.Sync), noName)
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
 	c.keys("api", apiKeys, &old.API, &next.API)
+
 	for placeholder, value := range next.Secrets {
 		if was, known := old.Secrets[placeholder]; known && was != value {
 			c.addf("content of %s: changed", secret.Where(placeholder))
@@ -58,8 +63,9 @@ func (c *changes) keys(what string, s *section, old, next any) {
 			continue
 		}
 		name := what + ": " + k.name
-		if was, ok := a.values[i].(map[string]any); ok && (k.name == "notify" || k.name == "move") {
-			c.table(name, "", was, b.values[i].(map[string]any)) // only some of its keys are secrets
+		partlySecret := k.name == "notify" || k.name == "move"
+		if was, isTable := a.values[i].(map[string]any); isTable && partlySecret {
+			c.table(name, "", was, b.values[i].(map[string]any))
 			continue
 		}
 		if k.name == "priority" {
@@ -80,7 +86,7 @@ func (c *changes) parts(what, key string, old, next any) {
 		compare := func(what string, a, b *config.Tracker) {
 			c.table(what+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
 		}
-		both(c, what+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, compare)
+		pairByName(c, what+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, compare)
 	case []config.Check:
 		c.checks(what, old, next.([]config.Check))
 	case []config.Real:
@@ -100,7 +106,7 @@ func (c *changes) checks(what string, old, next []config.Check) {
 		}
 		return fmt.Sprintf(" %s of port %d", k.Type, k.Port)
 	}
-	both(c, what+": check%s", old, next, name, func(what string, a, b *config.Check) {
+	pairByName(c, what+": check%s", old, next, name, func(what string, a, b *config.Check) {
 		c.table(what+":", b.Type, canonicalRealCheck(*a), canonicalRealCheck(*b))
 	})
 }
@@ -113,9 +119,9 @@ func (c *changes) value(what, kind string, old, next any) {
 			return
 		}
 	}
-	a, isList := elements(old)
-	b, both := elements(next)
-	if !isList || !both {
+	a, oldIsList := elements(old)
+	b, nextIsList := elements(next)
+	if !oldIsList || !nextIsList {
 		was := inWords(old)
 		now := inWords(next)
 		if was != now {
@@ -214,7 +220,8 @@ func inWords(v any) string {
 		return none
 	case map[string]any:
 		setting := func(key string) string { return fmt.Sprintf("%s = %v", key, v[key]) }
-		return strings.Join(slicesx.Map(slices.Sorted(maps.Keys(v)), setting), ", ")
+		keys := slices.Sorted(maps.Keys(v))
+		return list(slicesx.Map(keys, setting))
 	}
 	return cmp.Or(fmt.Sprint(v), none)
 }
@@ -224,12 +231,13 @@ func (k *key) shown(value any) any {
 	switch {
 	case value == "" && k.preset != "":
 		return strings.Trim(k.preset, `"`) // omitted in the canonical form
-	case value == int64(0) && k.traits&brief != 0:
+	case value == int64(0) && k.traits&omitEmpty != 0:
 		return nil
 	}
 	return value
 }
 
+// present returns an optional block as a list with at most one element.
 func present[T any](block *T) []T {
 	if block == nil {
 		return nil
@@ -237,17 +245,20 @@ func present[T any](block *T) []T {
 	return []T{*block}
 }
 
-// blocks compares two lists of blocks with the function both. It compares matching blocks by the keys of section s.
+// blocks compares two lists of blocks with pairByName. It compares matching blocks by the keys of section s.
 func blocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {
-	both(c, format, old, next, name, func(what string, a, b *T) { c.keys(what, s, a, b) })
+	pairByName(c, format, old, next, name, func(what string, a, b *T) { c.keys(what, s, a, b) })
 }
 
-// both matches the elements of two lists by name. It reports elements that are in only one list, and compares the
+// pairByName matches the elements of two lists by name. It reports elements that are in only one list, and compares the
 // matching pairs. Elements with the same name are matched in order.
-func both[T any](c *changes, format string, old, next []T, name func(*T) string, compare func(what string, a, b *T)) {
+func pairByName[T any](
+	c *changes, format string, old, next []T, name func(*T) string, compare func(what string, a, b *T),
+) {
 	earlier := make(map[string][]*T)
 	for i := range old {
-		earlier[name(&old[i])] = append(earlier[name(&old[i])], &old[i])
+		called := name(&old[i])
+		earlier[called] = append(earlier[called], &old[i])
 	}
 	for i := range next {
 		called := name(&next[i])

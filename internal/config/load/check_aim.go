@@ -9,7 +9,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/syntax"
 )
 
-// datagramPorts are ports where servers answer only by UDP.
+const (
+	httpPort  = 80
+	httpsPort = 443
+)
+
+// datagramPorts are ports where servers answer only by UDP: TFTP, NTP, SNMP, IKE, L2TP, RADIUS, IPsec and WireGuard.
 var datagramPorts = []uint16{69, 123, 161, 500, 1701, 1812, 1813, 4500, 51820}
 
 // warnCheckPorts warns of checks that an ordinary server cannot pass at their port.
@@ -25,13 +30,14 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 		}
 		for i, c := range b.Service.ChecksOf(*r.Real) {
 			for _, f := range b.listen {
-				what := whyCheckFails(c, c.Where(*r.Real, f.at).Port(), b.Protocol)
+				target := c.Where(*r.Real, f.at)
+				what := whyCheckFails(c, target.Port(), b.Protocol)
 				if what.message == "" || seen[at.node] {
 					continue
 				}
 				seen[at.node] = true
 				if at.node.Kind == syntax.Array {
-					at.node = value{place: at}.elements()[i].node
+					at.node = at.node.Children[i]
 				}
 				doc.report.warn(at.as(theBlock), what)
 			}
@@ -42,13 +48,14 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 // whyCheckFails returns why a check cannot pass at a port.
 func whyCheckFails(c config.Check, port uint16, protocol string) problem {
 	onlyUDP := protocol == "udp" && slices.Contains(datagramPorts, port)
+	usesTLS := c.Type == "https" || c.Type == "tls"
 	switch {
-	case c.Type == "http" && port == 443:
+	case c.Type == "http" && port == httpsPort:
 		return problem{
 			message: "servers expect TLS at port 443, but this check does not use it",
 			legal:   `type = "https", or another port`,
 		}
-	case (c.Type == "https" || c.Type == "tls") && port == 80:
+	case usesTLS && port == httpPort:
 		return problem{
 			message: "servers do not use TLS at port 80, but this check expects it",
 			legal:   `type = "http", or another port`,

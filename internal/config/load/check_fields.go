@@ -23,7 +23,8 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 		t.found.add(digits.place, problem{message: key + " is set as well", legal: key + " or " + key + "_hex"})
 	case digits.good:
 		f.place = digits.place
-		raw, err := hex.DecodeString(strings.Join(strings.Fields(digits.value), ""))
+		compact := strings.Join(strings.Fields(digits.value), "")
+		raw, err := hex.DecodeString(compact)
 		if err != nil || len(raw) == 0 {
 			t.found.add(digits.place, problem{
 				message: "not hexadecimal",
@@ -31,7 +32,8 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 			})
 			return f
 		}
-		f.value, f.good = raw, true
+		f.value = raw
+		f.good = true
 	case text.good && text.value == "":
 		t.found.add(text.place, problem{message: "an empty string", legal: "at least one character"})
 	case text.good:

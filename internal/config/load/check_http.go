@@ -21,26 +21,36 @@ func readHTTP(t *table) healthcheck.HTTP {
 	}
 	path := t.text("path", pathLegal)
 	path.value = strings.TrimSpace(path.value)
-	if f := path; f.good && !strings.HasPrefix(f.value, "/") {
+	if path.good && !strings.HasPrefix(path.value, "/") {
 		path.good = false
-		t.found.add(f.place, problem{message: "not a path", legal: pathLegal, suggestion: strconv.Quote("/" + f.value)})
+		t.found.add(path.place, problem{
+			message:    "not a path",
+			legal:      pathLegal,
+			suggestion: strconv.Quote("/" + path.value),
+		})
 	}
 	host := t.str("host", "the value of the Host header")
 	headers := t.words("headers", healthcheck.ValidHeader)
 	body := t.text("body", "the request's body")
+
 	t.checkHTTP(method, healthcheck.HTTP{Method: method.value}, "GET, HEAD, POST, OPTIONS or another method")
 	t.checkHTTP(path, healthcheck.HTTP{Path: path.value}, pathLegal)
 	t.checkHTTP(host, healthcheck.HTTP{Host: host.value}, "a host name, optionally with a port")
 	return healthcheck.HTTP{
-		Method: method.or("GET"), Path: path.or("/"), Host: host.value, Headers: headers, Body: body.value,
-		Expect: readExpect(t, method.value),
+		Method:  method.or("GET"),
+		Path:    path.or("/"),
+		Host:    host.value,
+		Headers: headers,
+		Body:    body.value,
+		Expect:  readExpect(t, method.value),
 	}
 }
 
 // checkHTTP reports an error at f if spec is invalid. The spec must contain only the value of f.
 func (t *table) checkHTTP(f field[string], spec healthcheck.HTTP, legal string) {
 	if f.good {
-		t.found.accept(f.place, problemOf(healthcheck.Encode(spec).Validate("http"), legal))
+		err := healthcheck.Encode(spec).Validate("http")
+		t.found.accept(f.place, problemOf(err, legal))
 	}
 }
 
@@ -99,8 +109,9 @@ func problemOf(err error, legal string) problem {
 func readTLSHandshake(t *table) healthcheck.Spec {
 	spec := healthcheck.TLSHandshake{TLS: readTLS(t)}
 	names, _ := t.strings("alpn", `the name of a protocol, such as "h2"`)
+	const maxLength = 255 // RFC 7301, section 3.1
 	for _, f := range names {
-		if f.good && (f.value == "" || len(f.value) > 255) {
+		if f.good && (f.value == "" || len(f.value) > maxLength) {
 			t.found.add(f.place, problem{message: "not the name of a protocol", legal: "1 to 255 bytes"})
 		}
 		spec.ALPN = append(spec.ALPN, f.value)
@@ -109,15 +120,17 @@ func readTLSHandshake(t *table) healthcheck.Spec {
 }
 
 func readTLS(t *table) healthcheck.TLS {
-	read := readTLSKeys(t)
-	t.warnCertificate(read)
-	return read
+	settings := readTLSKeys(t)
+	t.warnCertificate(settings)
+	return settings
 }
 
 // warnCertificate warns if the check needs a certificate for an IP address. Usually only private
 // authorities issue such certificates.
-func (t *table) warnCertificate(read healthcheck.TLS) {
-	if !t.has("host") && !t.has("sni") && !t.has("ca") && !read.SkipVerify {
+func (t *table) warnCertificate(settings healthcheck.TLS) {
+	namesServer := t.has("host") || t.has("sni")
+	trustsPublicCAs := !t.has("ca") && !settings.SkipVerify
+	if !namesServer && trustsPublicCAs {
 		t.found.warn(t.as(theBlock), problem{
 			message: "the certificate must contain the address that is checked, and few do",
 			legal:   `the server's name, as in sni = "www.example.org", or skip_verify = true`,
@@ -141,7 +154,8 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	if ca.good && skip.value {
 		t.found.add(ca.place, problem{message: "no effect with skip_verify = true", legal: "ca or skip_verify = true"})
 	}
-	if warning.good && failure.good && warning.value != 0 && warning.value <= failure.value {
+	warns := warning.good && warning.value != 0
+	if warns && failure.good && warning.value <= failure.value {
 		t.found.add(warning.place, problem{
 			message: fmt.Sprintf("not earlier than expiry_failure = %q: the warning would come too late",
 				phrase.Duration(failure.value, phrase.Exact)),
@@ -149,10 +163,16 @@ func readTLSKeys(t *table) healthcheck.TLS {
 				phrase.Duration(failure.value, phrase.Exact), "0s"),
 		})
 	}
+
+	defaultWarning := max(defaultExpiryWarning, 2*failure.value)
 	return healthcheck.TLS{
-		SNI: sni.value, SkipVerify: skip.value, CA: ca.value,
-		Certificate: certificate.value, Key: key.value, MinVersion: version.or("1.2"),
-		ExpiryWarning: healthcheck.Span(warning.or(max(defaultExpiryWarning, 2*failure.value))),
+		SNI:           sni.value,
+		SkipVerify:    skip.value,
+		CA:            ca.value,
+		Certificate:   certificate.value,
+		Key:           key.value,
+		MinVersion:    version.or("1.2"),
+		ExpiryWarning: healthcheck.Span(warning.or(defaultWarning)),
 		ExpiryFailure: healthcheck.Span(failure.value),
 	}
 }
@@ -160,4 +180,7 @@ func readTLSKeys(t *table) healthcheck.TLS {
 // defaultExpiryWarning is two weeks.
 const defaultExpiryWarning = 336 * time.Hour
 
-func expirySpan() span { return span{low: time.Minute, high: 87600 * time.Hour, zero: "never"} }
+func expirySpan() span {
+	const year = 365 * 24 * time.Hour
+	return span{low: time.Minute, high: 10 * year, zero: "never"}
+}

@@ -83,7 +83,8 @@ func checkTypes() []string { return slicesx.Map(checkKinds(), checkKind.String) 
 
 func kindOfCheck(name string) checkKind {
 	kinds := checkKinds()
-	return kinds[slices.IndexFunc(kinds, func(k checkKind) bool { return k.name == name })]
+	i := slices.IndexFunc(kinds, func(k checkKind) bool { return k.name == name })
+	return kinds[i]
 }
 
 // checkHome returns the table header, and the check types if they matter, under which a key is legal. It returns an
@@ -105,7 +106,8 @@ func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	spec := k.read(t)
 	options := healthcheck.Encode(spec)
 	revealed := healthcheck.Options(t.found.secrets.RevealJSON(string(options)))
-	if err := revealed.Validate(k.name); err != nil && !t.found.findings[before:].haveErrors() {
+	reported := t.found.findings[before:].haveErrors()
+	if err := revealed.Validate(k.name); err != nil && !reported {
 		t.found.add(t.as(theBlock), problem{message: err.Error()})
 	}
 	if exec, ok := spec.(healthcheck.Exec); ok {
@@ -136,8 +138,9 @@ func readUDP(t *table) healthcheck.Spec {
 	expect := t.bytes("expect")
 	silence := t.boolean("silence_passes")
 	t.warnEscapes("send", "expect")
-	if f := send; f.good && len(f.value) > 65507 {
-		t.found.add(f.place, problem{message: "too long for a datagram", legal: "up to 65507 bytes"})
+	const maxPayload = 65507 // of UDP over IPv4
+	if send.good && len(send.value) > maxPayload {
+		t.found.add(send.place, problem{message: "too long for a datagram", legal: "up to 65507 bytes"})
 	}
 	return healthcheck.UDP{Send: send.value, Expect: expect.value, SilencePasses: silence.value}
 }
@@ -148,7 +151,9 @@ func readDNS(t *table) healthcheck.Spec {
 	record := t.choice("record", healthcheck.DNSRecords())
 	tcp := t.boolean("tcp")
 	expect, _ := t.strings("expect", "a value of the record")
-	if u, err := url.Parse(name.value); name.good && err == nil && u.Host != "" {
+	u, err := url.Parse(name.value)
+	isURL := err == nil && u.Host != ""
+	if name.good && isURL {
 		t.found.warn(name.place, problem{
 			message:    "expected a domain name, not a URL: this check would always fail",
 			legal:      nameLegal,
@@ -156,10 +161,10 @@ func readDNS(t *table) healthcheck.Spec {
 		})
 	}
 	t.refuse(name, "dns", healthcheck.DNS{Name: name.value}, "not a domain name", nameLegal)
-	spec := healthcheck.DNS{
-		// Each name has one form, so that the digest is the same.
-		Name: strings.TrimSuffix(strings.ToLower(name.value), ".") + ".", Record: record.or("SOA"), TCP: tcp.value,
-	}
+
+	// Each name has one form, so that the digest is the same.
+	canonical := strings.TrimSuffix(strings.ToLower(name.value), ".") + "."
+	spec := healthcheck.DNS{Name: canonical, Record: record.or("SOA"), TCP: tcp.value}
 	for _, f := range slicesx.Filter(expect, field[string].isGood) {
 		if f.value == "" {
 			t.found.add(f.place, problem{message: "an empty string", legal: "a value of the record"})
@@ -202,7 +207,7 @@ func readSMTP(t *table) healthcheck.Spec {
 		return spec
 	}
 	for _, key := range secureKeys() {
-		if t.child(key) != nil && starttls.sound() {
+		if t.child(key) != nil && starttls.valid() {
 			t.found.add(t.at(key), problem{message: "no effect without starttls", legal: "set starttls = true too"})
 		}
 	}
@@ -212,7 +217,11 @@ func readSMTP(t *table) healthcheck.Spec {
 // readIdentifier reads the key "user" or "database". Database checks apply the same rules to both keys.
 func readIdentifier(t *table, key string) field[string] {
 	f := t.text(key, "the name of a "+key)
-	if f.good && (f.value == "" || healthcheck.Encode(healthcheck.MySQL{User: f.value}).Validate("mysql") != nil) {
+	if !f.good {
+		return f
+	}
+	options := healthcheck.Encode(healthcheck.MySQL{User: f.value})
+	if f.value == "" || options.Validate("mysql") != nil {
 		t.found.add(f.place, problem{message: "not the name of a " + key, legal: "1 to 63 bytes"})
 	}
 	return f

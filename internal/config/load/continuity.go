@@ -34,20 +34,22 @@ func parseGroup(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
-		return addr, problem{"not an address" + reason(err), groupLegal, ""}
+		return addr, problem{message: "not an address" + reason(err), legal: groupLegal}
 	case !addr.Is4() || !addr.IsMulticast():
-		return addr, problem{"not an IPv4 multicast address", groupLegal, ""}
+		return addr, problem{message: "not an IPv4 multicast address", legal: groupLegal}
 	}
 	return addr, problem{}
 }
 
 // checkContinuity checks that connections survive a takeover.
 func (doc *document) checkContinuity(b *serviceBlock) {
-	if doc.sync == nil || b.Service.Stateless || b.Service.LoadAlways || !b.sound("load") {
+	reliesOnSync := doc.sync != nil && !b.Service.Stateless
+	loadedOnlyOnMaster := b.valid("load") && !b.Service.LoadAlways
+	if !reliesOnSync || !loadedOnlyOnMaster {
 		return
 	}
 	switch {
-	case b.Service.Forward == "tun" && b.sound("forward"):
+	case b.Service.Forward == "tun" && b.valid("forward"):
 		doc.report.add(b.at("load"), problem{
 			message: "a takeover would break tunnelled connections, " +
 				"because a backup learns them before its kernel has the real servers",
@@ -91,7 +93,8 @@ func (doc *document) checkStateless(b *serviceBlock) {
 
 // checkSync checks that [connection_sync] has something to synchronise.
 func (doc *document) checkSync() {
-	if doc.sync != nil && len(doc.vrrp)+len(doc.anycast) > 0 && len(doc.services) == 0 {
+	hasBlocks := len(doc.vrrp)+len(doc.anycast) > 0
+	if doc.sync != nil && hasBlocks && len(doc.services) == 0 {
 		doc.report.add(doc.sync.place, problem{
 			message: "there is no [[service]], so there are no connections to synchronise",
 		})
@@ -101,7 +104,8 @@ func (doc *document) checkSync() {
 // takesPart reports whether this node is a director of a virtual router. Unless
 // Options.RequireDirector is set, a host is a director only if a priority names it.
 func (doc *document) takesPart(b *vrrpBlock) bool {
-	return b.Priorities.For(doc.node) != 0 && (doc.opt.RequireDirector || b.Priorities.All == 0)
+	byName := b.Priorities.All == 0
+	return doc.hasPriority(b) && (doc.opt.RequireDirector || byName)
 }
 
 // checkPresent checks that this host has an interface, if one is named. A missing one is an error unless the
@@ -122,12 +126,20 @@ func (doc *document) checkPresent(at place, name string) {
 			message: name + " is an alternative name, which only the key interface accepts",
 			legal:   strconv.Quote(doc.opt.KernelName(name)),
 		})
-	case !doc.opt.RequireDirector || (doc.opt.Awaited != nil && doc.opt.Awaited(name)):
+	case doc.mayWaitFor(name):
 		what.message += " now: haldir waits for it"
 		doc.report.warn(at, what)
 	default:
 		doc.report.add(at, what)
 	}
+}
+
+// mayWaitFor reports whether it is only a warning if an interface is missing.
+func (doc *document) mayWaitFor(ifname string) bool {
+	if !doc.opt.RequireDirector {
+		return true
+	}
+	return doc.opt.Awaited != nil && doc.opt.Awaited(ifname)
 }
 
 // alternatives lists the interfaces of this host. It returns an empty string if there is only lo, because lo cannot
@@ -160,7 +172,7 @@ func (l *loader) interfaceOf(f *field[string]) (name, template string) {
 
 // interfaceByTemplate returns the interface that a template yields, or an empty string.
 func (l *loader) interfaceByTemplate(f *field[string]) string {
-	name, what, ours := l.host.one(f.value, l.host.overAll)
+	name, what, ofHost := l.host.one(f.value, l.host.overAll)
 	if what.message == "" {
 		if what = checkInterface(name); what.message != "" {
 			what.message = fmt.Sprintf("the template yields %q: %s", name, what.message)
@@ -169,7 +181,7 @@ func (l *loader) interfaceByTemplate(f *field[string]) string {
 	switch {
 	case what.message == "":
 		return name
-	case ours && !l.opt.RequireDirector:
+	case ofHost && !l.opt.RequireDirector:
 		// This host may be a real server, which does not need the interface.
 		l.found.warn(f.place, what)
 	default:

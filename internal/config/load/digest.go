@@ -24,12 +24,13 @@ func (Digester) Head(c *config.Config) config.Sum { return sumOf(canonicalHead(c
 func (Digester) Service(s *config.Service) config.Sum { return sumOf(serviceKeys.canonical(s)) }
 
 func sumOf(canonical any) config.Sum {
-	return sha256.Sum256(appendJSON(make([]byte, 0, 1<<10), canonical))
+	buffer := make([]byte, 0, 1024)
+	return sha256.Sum256(appendJSON(buffer, canonical))
 }
 
 // appendJSON appends the text that json.Marshal makes of a canonical value. JSON sorts map keys as TOML does, but is
-// much faster to encode. A large table has a million of the simple values, and json.Marshal would take half of its
-// start.
+// much faster to encode. A large configuration has a million simple values, for which json.Marshal would take half of
+// the startup time.
 func appendJSON(text []byte, canonical any) []byte {
 	switch v := canonical.(type) {
 	case canonicalBlock:
@@ -38,7 +39,8 @@ func appendJSON(text []byte, canonical any) []byte {
 		if len(v) > 0 {
 			separator := byte('[')
 			for _, block := range v {
-				text = block.appendJSON(append(text, separator))
+				text = append(text, separator)
+				text = block.appendJSON(text)
 				separator = ','
 			}
 			return append(text, ']')
@@ -51,7 +53,9 @@ func appendJSON(text []byte, canonical any) []byte {
 		return strconv.AppendInt(text, v, 10)
 	case string:
 		if !strings.ContainsFunc(v, needsEscape) {
-			return append(append(append(text, '"'), v...), '"')
+			text = append(text, '"')
+			text = append(text, v...)
+			return append(text, '"')
 		}
 	}
 	encoded, err := json.Marshal(canonical)
@@ -63,20 +67,25 @@ func appendJSON(text []byte, canonical any) []byte {
 
 // needsEscape reports whether JSON might not write a character as it is.
 func needsEscape(r rune) bool {
-	return r < ' ' || r > '~' || r == '"' || r == '\\' || r == '<' || r == '>' || r == '&'
+	switch r {
+	case '"', '\\', '<', '>', '&':
+		return true
+	}
+	return r < ' ' || r > '~'
 }
 
 func (s canonicalBlock) appendJSON(text []byte) []byte {
 	text = append(text, '{')
 	start := len(text)
 	for i, value := range s.values {
-		if s.keys[i].traits&late != 0 && empty(value) {
+		if s.keys[i].traits&addedLater != 0 && empty(value) {
 			continue
 		}
 		if len(text) > start {
 			text = append(text, ',')
 		}
-		text = appendJSON(append(text, s.labels[i]...), value)
+		text = append(text, s.labels[i]...)
+		text = appendJSON(text, value)
 	}
 	return append(text, '}')
 }
@@ -130,7 +139,7 @@ func byName[T any](values []T, name func(T) string) []*T {
 	}
 	all := make([]named, len(values))
 	for i := range values {
-		all[i] = named{name(values[i]), &values[i]}
+		all[i] = named{name: name(values[i]), value: &values[i]}
 	}
 	slices.SortFunc(all, func(a, b named) int { return strings.Compare(a.name, b.name) })
 	return slicesx.Map(all, func(n named) *T { return n.value })
@@ -157,5 +166,9 @@ func plainTexts[T any](values []T) []string {
 // sortedText sorts values with the function compare and returns them as strings. It never returns nil, because nil and
 // an empty list have different digests.
 func sortedText[T fmt.Stringer](values []T, compare func(a, b T) int) []string {
-	return append([]string{}, slicesx.Map(slices.SortedFunc(slices.Values(values), compare), T.String)...)
+	if len(values) == 0 {
+		return []string{}
+	}
+	sorted := slices.SortedFunc(slices.Values(values), compare)
+	return slicesx.Map(sorted, T.String)
 }

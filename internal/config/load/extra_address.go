@@ -35,6 +35,7 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 			suggestion: strconv.Quote(words[i]),
 		}
 	}
+
 	prefix, what := parseVIP(words[0])
 	e := config.ExtraAddress{Prefix: prefix}
 	if what.message == "" {
@@ -45,12 +46,14 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 			optionInto("broadcast", &e.Broadcast, parseBroadcast),
 		)
 	}
+
+	hasIPv4Options := e.Label != "" || e.Broadcast.IsValid()
 	switch {
 	case what.message != "":
 		return e, what
-	case e.Prefix.Addr().Is6() && (e.Label != "" || e.Broadcast.IsValid()):
+	case e.Prefix.Addr().Is6() && hasIPv4Options:
 		return e, problem{message: "IPv6 addresses have no label and no broadcast address", legal: alsoLegal}
-	case e.Label != "" && e.Interface != "" && e.Label != e.Interface && !strings.HasPrefix(e.Label, e.Interface+":"):
+	case e.Label != "" && e.Interface != "" && !labelFits(e.Label, e.Interface):
 		return e, problem{
 			message:    "label " + e.Label + " does not begin with the name of the interface",
 			legal:      alsoLegal,
@@ -60,8 +63,13 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 	return e, problem{}
 }
 
+// labelFits reports whether a label is the name of an interface, or begins with that name and a colon.
+func labelFits(label, ifname string) bool {
+	return label == ifname || strings.HasPrefix(label, ifname+":")
+}
+
 func parseLabel(value string) (string, problem) {
-	if len(value) > 15 {
+	if len(value) > maxInterfaceName {
 		return "", problem{message: "longer than 15 characters"}
 	}
 	return value, problem{}
@@ -99,6 +107,6 @@ func (doc *document) checkDevices(b *vrrpBlock) {
 		check(doc.report.warn, b.iface.place, b.VRRP.Interface)
 	}
 	for _, f := range b.moving {
-		check(doc.report.fault, f.place, f.is.Interface)
+		check(doc.report.fault, f.place, f.parsed.Interface)
 	}
 }

@@ -13,14 +13,18 @@ import (
 // every real server can serve a listener.
 func (doc *document) checkFamilies(b *serviceBlock) {
 	unheld := func(f listenField) bool { return !doc.host.vips[f.at.Addr()] }
-	if !b.readWhole() || !b.sound("forward") || len(b.listen) == 0 || slices.ContainsFunc(b.listen, unheld) {
+	if !b.readWhole() || !b.valid("forward") {
 		return
 	}
+	if len(b.listen) == 0 || slices.ContainsFunc(b.listen, unheld) {
+		return
+	}
+
 	s := &b.Service
 	idle := func(r *config.Real) bool {
 		return !slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return s.Serves(at, *r) })
 	}
-	fits := func(r *config.Real) problem {
+	idleProblem := func(r *config.Real) problem {
 		what := problem{
 			message: fmt.Sprintf("an %s server, but no listener of the service is %s",
 				family(r.Address), family(r.Address)),
@@ -36,14 +40,15 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 	}
 	unused := slicesx.Filter(b.real, func(r realField) bool { return idle(r.Real) })
 	for _, r := range unused {
-		doc.report.add(r.place, fits(r.Real))
+		doc.report.add(r.place, idleProblem(r.Real))
 	}
 	if b.sorry != nil && idle(b.sorry.Real) {
-		doc.report.add(b.sorry.place, fits(b.sorry.Real))
+		doc.report.add(b.sorry.place, idleProblem(b.sorry.Real))
 	}
 	if len(unused) > 0 {
 		return
 	}
+
 	for _, f := range b.listen {
 		if len(s.At(f.at).Real) > 0 {
 			continue
@@ -60,6 +65,7 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 		doc.report.add(f.place, what)
 		return
 	}
+
 	// "The synchronization protocol is incompatible with mixed family services", says
 	// the kernel, and refuses such servers while a daemon runs.
 	if doc.sync == nil || s.Forward != "tun" {
@@ -90,37 +96,43 @@ func family(a netip.Addr) string {
 func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 	first := map[string]place{} // the first address of each family
 	for _, f := range slices.Backward(b.addresses) {
-		first[family(f.is.Prefix.Addr())] = f.place
-		if f.is.Prefix.Addr().Is6() && b.Version == 2 {
+		first[family(f.parsed.Prefix.Addr())] = f.place
+		if f.parsed.Prefix.Addr().Is6() && b.Version == 2 {
 			doc.report.add(f.place, problem{message: "version 2 supports only IPv4", legal: "version = 3"})
 		}
 	}
 	if b.addressesUnread {
 		return
 	}
-	if _, four := first["IPv4"]; b.isSet("checksum") && len(first) > 0 && !four {
+
+	_, hasIPv4 := first["IPv4"]
+	onlyIPv6 := len(first) > 0 && !hasIPv4
+	if b.isSet("checksum") && onlyIPv6 {
 		doc.report.add(b.at("checksum"), problem{
 			message: "no effect without an IPv4 address: IPv6 has only one form of checksum",
 			legal:   "leave it out",
 		})
 	}
 	for _, p := range b.peers {
-		switch _, has := first[family(p.is)]; {
-		case len(first) == 0 && p.is.Is6():
+		_, hasFamily := first[family(p.parsed)]
+		switch {
+		case len(first) == 0 && p.parsed.Is6():
 			doc.report.add(p.place, problem{
 				message: "without addresses the election uses IPv4",
 				legal:   "the IPv4 addresses of the directors",
 			})
-		case len(first) > 0 && !has:
+		case len(first) > 0 && !hasFamily:
 			doc.report.add(p.place, problem{
-				message: fmt.Sprintf("an %s peer, but no virtual address is %[1]s", family(p.is)),
+				message: fmt.Sprintf("an %s peer, but no virtual address is %[1]s", family(p.parsed)),
 				legal:   "peers of the same families as the addresses",
 			})
 		}
 	}
+
+	peersKnown := !b.peersUnread && len(b.peers) > 0
 	for name, at := range first {
 		ofFamily := func(p netip.Addr) bool { return family(p) == name }
-		if !b.peersUnread && len(b.peers) > 0 && !slices.ContainsFunc(b.Peers, ofFamily) {
+		if peersKnown && !slices.ContainsFunc(b.Peers, ofFamily) {
 			doc.report.add(at, problem{
 				message: fmt.Sprintf("an %s address, but no peer is %[1]s", name),
 				legal:   "peers of each family that has addresses, or none for multicast",

@@ -28,7 +28,8 @@ func read[T any](t *table, key string, k kind) field[T] {
 
 // str reads a string that must not be a template.
 func (t *table) str(key, legal string) field[string] {
-	return read[string](t, key, matching(legal, "", func(string) bool { return true }))
+	anyText := func(string) bool { return true }
+	return read[string](t, key, matching(legal, "", anyText))
 }
 
 // text reads any string, or a reference to a secret if the key allows that.
@@ -44,7 +45,8 @@ func (v value) text(legal string) field[string] {
 	f := field[string]{place: v.place, set: true}
 	switch {
 	case v.node.Kind == syntax.String:
-		f.value, f.good = v.node.Text, true
+		f.value = v.node.Text
+		f.good = true
 	case v.node.Kind == syntax.Table && takesReference(v.node):
 		f.value = v.reference()
 		f.good = f.value != ""
@@ -95,7 +97,9 @@ const nameLegal = "1 to 63 ASCII letters, digits, dots, underscores and hyphens,
 func isName(s string) bool {
 	for i, c := range []byte(s) {
 		alphanumeric := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
-		if !alphanumeric && (i == 0 || (c != '.' && c != '_' && c != '-')) {
+		punctuation := c == '.' || c == '_' || c == '-'
+		allowed := alphanumeric || (punctuation && i > 0)
+		if !allowed {
 			return false
 		}
 	}
@@ -142,8 +146,11 @@ func (s span) contains(d time.Duration) bool {
 	if d == 0 && s.zero != "" {
 		return true
 	}
-	return s.low <= d && d <= s.high && (s.step == 0 || d%s.step == 0)
+	onStep := s.step == 0 || d%s.step == 0
+	return s.inRange(d) && onStep
 }
+
+func (s span) inRange(d time.Duration) bool { return s.low <= d && d <= s.high }
 
 // duration reads a string such as "100ms" within s.
 func (t *table) duration(key string, s span) field[time.Duration] {
@@ -153,31 +160,37 @@ func (t *table) duration(key string, s span) field[time.Duration] {
 func parseDuration(text string, s span) (time.Duration, problem) {
 	d, err := time.ParseDuration(text)
 	switch {
-	case err == nil && s.contains(d):
+	case err != nil:
+		return 0, explainDuration(text, s)
+	case s.contains(d):
 		return d, problem{}
-	case err == nil && d < 0:
-		return 0, problem{"a duration cannot be negative", s.legal(), ""}
-	case err == nil && s.step > 0 && s.low <= d && d <= s.high:
+	case d < 0:
+		return 0, problem{message: "a duration cannot be negative", legal: s.legal()}
+	case s.step > 0 && s.inRange(d):
 		nearby := min(max(d.Round(s.step), s.low), s.high)
 		return 0, problem{
 			message:    fmt.Sprintf("not a multiple of %s", phrase.Duration(s.step, phrase.Exact)),
 			legal:      s.legal(),
 			suggestion: strconv.Quote(phrase.Duration(nearby, phrase.Exact)),
 		}
-	case err == nil:
-		return 0, problem{"out of range", s.legal(), ""}
 	}
-	what := problem{"not a duration", s.legal(), ""}
+	return 0, problem{message: "out of range", legal: s.legal()}
+}
+
+// explainDuration returns the problem of a text that time.ParseDuration refuses.
+func explainDuration(text string, s span) problem {
+	what := problem{message: "not a duration", legal: s.legal()}
 	if _, err := strconv.ParseFloat(text, 64); err == nil {
 		what.message = "expected a duration with a unit"
 		what.suggestion = withUnit(text, s)
-		return 0, what
+		return what
 	}
-	compact := otherUnits.Replace(strings.ToLower(strings.Join(strings.Fields(text), "")))
+	compact := strings.Join(strings.Fields(text), "")
+	compact = otherUnits.Replace(strings.ToLower(compact))
 	if d, err := time.ParseDuration(compact); err == nil && s.contains(d) {
 		what.suggestion = strconv.Quote(compact)
 	}
-	return 0, what
+	return what
 }
 
 // otherUnits replaces common names of units with those of Go.
@@ -218,17 +231,19 @@ func (t *table) strings(key, legal string) (fields []field[string], good bool) {
 		return nil, false
 	}
 	fields = slicesx.Map(v.elements(), func(element value) field[string] { return element.text(legal) })
-	return fields, !slices.ContainsFunc(fields, func(f field[string]) bool { return !f.good })
+	isBad := func(f field[string]) bool { return !f.good }
+	return fields, !slices.ContainsFunc(fields, isBad)
 }
 
 // listed is an element of a list with its place.
 type listed[T any] struct {
 	field[string]
-	is T
+	parsed T
 }
 
-func meanings[T any](list []listed[T]) []T {
-	return slicesx.Map(list, func(p listed[T]) T { return p.is })
+// parsedValues returns the parsed values of a list, without their places.
+func parsedValues[T any](list []listed[T]) []T {
+	return slicesx.Map(list, func(p listed[T]) T { return p.parsed })
 }
 
 // readList reads a list of strings that must not be templates. It omits elements with errors, and the result good is
@@ -242,7 +257,7 @@ func readList[T any](
 	fields, _ := t.strings(key, k.legal())
 	for _, f := range slicesx.Filter(fields, field[string].isGood) {
 		element := listed[T]{field: f}
-		what := k.read(value{f.place, t.found}, &element.is)
+		what := k.read(value{f.place, t.found}, &element.parsed)
 		if what.message == "" && refuse != nil {
 			what = refuse(element, all)
 		}
@@ -256,7 +271,7 @@ func readList[T any](
 // once returns a function for readList that refuses repeated elements.
 func once[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
 	return func(f listed[T], before []listed[T]) problem {
-		if slices.ContainsFunc(before, func(other listed[T]) bool { return other.is == f.is }) {
+		if slices.ContainsFunc(before, func(other listed[T]) bool { return other.parsed == f.parsed }) {
 			return problem{message: message, legal: legal}
 		}
 		return problem{}

@@ -53,7 +53,7 @@ func CandidatePath(path, name string) (string, error) {
 
 // readSources reads the configuration at path, which is a file or a folder that contains mainFile.
 func readSources(path string, opt Options) ([]*source, error) {
-	names, unlisted := fileNames(path)
+	names, listErr := fileNames(path)
 	if opt.As != "" && !slices.Contains(names, opt.As) {
 		names = append(names, opt.As)
 		slices.Sort(names[1:])
@@ -65,16 +65,17 @@ func readSources(path string, opt Options) ([]*source, error) {
 		if name == opt.As {
 			from = opt.Candidate
 		}
-		if src.unread = src.read(from); i == 0 && src.unread != nil {
+		src.unread = src.read(from)
+		if i == 0 && src.unread != nil {
 			return nil, fmt.Errorf("reading the configuration: %w", src.unread)
 		}
 		sources[i] = src
 	}
-	if unlisted != nil {
+	if listErr != nil {
 		sources = append(sources, &source{
 			name:   filepath.Join(filepath.Dir(names[0]), dropInFolder),
 			rank:   len(sources),
-			unread: unlisted,
+			unread: listErr,
 		})
 	}
 	return sources, nil
@@ -118,7 +119,8 @@ func (s *source) read(from string) error {
 	var text strings.Builder
 	if info, err := f.Stat(); err == nil {
 		s.mode = info.Mode()
-		text.Grow(int(min(info.Size(), maxFileSize)))
+		size := min(info.Size(), maxFileSize)
+		text.Grow(int(size))
 	}
 	if _, err := io.Copy(&text, io.LimitReader(f, maxFileSize+1)); err != nil {
 		return err
@@ -139,12 +141,13 @@ func parseSource(src *source, found *reading) *table {
 		found.add(place{src: src}, problem{message: fmt.Sprintf("cannot read this file: %v", why)})
 		return nil
 	}
-	root, slip := syntax.Parse(src.Text, schema{})
-	if slip != nil {
-		found.add(place{src: src, node: slip.Node()}, problem{slip.Message, slip.Legal, slip.Suggestion})
+	root, err := syntax.Parse(src.Text, schema{})
+	if err != nil {
+		what := problem{message: err.Message, legal: err.Legal, suggestion: err.Suggestion}
+		found.add(place{src: src, node: err.Node()}, what)
 		return nil
 	}
-	top := value{place{src: src, node: root}, found}
+	top := value{place: place{src: src, node: root}, found: found}
 	if !top.include() {
 		return nil
 	}

@@ -207,7 +207,8 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 			return problem{message: "unknown key: keys are case-sensitive", suggestion: key}
 		}
 	}
-	if n.Kind == syntax.Table && (t.section == nodeKeys || (t.section == vrrpKeys && t.hasPriorityFor(n.Key))) {
+	namesNode := t.section == nodeKeys || (t.section == vrrpKeys && t.hasPriorityFor(n.Key))
+	if n.Kind == syntax.Table && namesNode {
 		return problem{
 			message: "there are no tables for single nodes",
 			legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; " +
@@ -220,29 +221,23 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	if t.section == vrrpKeys && n.Key == "check" {
 		return t.checkOutside(n)
 	}
-	table := t.node.Header()
-	if keys := ofURL(n.Text); n.Kind == syntax.String && strings.HasSuffix("."+table, ".check") && keys != "" {
+
+	header := t.node.Header()
+	tableName := header[strings.LastIndexByte(header, '.')+1:]
+	if keys := ofURL(n.Text); keys != "" && n.Kind == syntax.String && tableName == "check" {
 		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
 	}
-	there := foreignByTable[table[strings.LastIndexByte(table, '.')+1:]]
-	if word := cmp.Or(there[strings.ToLower(n.Key)], foreign[strings.ToLower(n.Key)]); word != "" {
-		key, where, elsewhere := strings.Cut(word, " in ")
-		switch {
-		case strings.HasPrefix(word, "[") && n.Start == n.End: // n has a header, which word can replace
-			return problem{message: "unknown key: in haldir it is " + word, suggestion: word}
-		case slices.Contains(known, key) && (!elsewhere || where == "[service.check]" || where == "["+table+"]"):
-			return t.renamed(n, key)
-		case strings.HasPrefix(word, "not needed"):
-			return problem{message: "unknown key: it is " + word}
-		case elsewhere || homeOf(key) == "":
-			return problem{message: "unknown key: in haldir it is " + word}
-		}
-		return problem{message: "unknown key: in haldir it is " + key + " in " + homeOf(key)}
+	lower := strings.ToLower(n.Key)
+	if word := cmp.Or(foreignByTable[tableName][lower], foreign[lower]); word != "" {
+		return t.foreignKey(n, word)
 	}
-	if n.Kind == syntax.Table || (n.Kind == syntax.Array && n.Origin == syntax.Explicit) {
+
+	isTable := n.Kind == syntax.Table || (n.Kind == syntax.Array && n.Origin == syntax.Explicit)
+	topLevel := t.node.Parent == nil
+	if isTable && topLevel {
 		for _, s := range sections() {
 			inner := strings.Trim(s.header, "[]")
-			if _, last, ok := strings.Cut(inner, "."); ok && last == n.Key && t.node.Parent == nil {
+			if _, last, ok := strings.Cut(inner, "."); ok && last == n.Key {
 				return problem{
 					message:    "unknown table: it belongs to another table",
 					legal:      s.header + " below that table",
@@ -251,6 +246,7 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 			}
 		}
 	}
+
 	if near := spelling.Nearest(n.Key, known); near != "" {
 		return problem{message: "unknown key", suggestion: near}
 	}
@@ -258,6 +254,23 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 		return problem{message: "unknown key here", legal: list(known) + "; " + n.Key + " is a key of " + home}
 	}
 	return problem{message: "unknown key", legal: list(known)}
+}
+
+// foreignKey returns the problem of a keyword of another program. The argument word is its translation.
+func (t *table) foreignKey(n *syntax.Node, word string) problem {
+	key, where, elsewhere := strings.Cut(word, " in ")
+	belongsHere := !elsewhere || where == "[service.check]" || where == "["+t.node.Header()+"]"
+	switch {
+	case strings.HasPrefix(word, "[") && n.Start == n.End: // n has a header, which word can replace
+		return problem{message: "unknown key: in haldir it is " + word, suggestion: word}
+	case belongsHere && slices.Contains(t.known, key):
+		return t.renamed(n, key)
+	case strings.HasPrefix(word, "not needed"):
+		return problem{message: "unknown key: it is " + word}
+	case elsewhere || homeOf(key) == "":
+		return problem{message: "unknown key: in haldir it is " + word}
+	}
+	return problem{message: "unknown key: in haldir it is " + key + " in " + homeOf(key)}
 }
 
 func (t *table) hasPriorityFor(node string) bool {
@@ -268,11 +281,17 @@ func (t *table) hasPriorityFor(node string) bool {
 // opposite recognises the negation of a known key, such as nopreempt. It returns the equivalent setting of the known
 // key, such as "preempt = false", or an empty string.
 func (t *table) opposite(n *syntax.Node) string {
+	if t.section == nil {
+		return ""
+	}
 	for _, prefix := range []string{"no", "no_", "not_", "disable_", "without_"} {
-		if name, negated := strings.CutPrefix(strings.ToLower(n.Key), prefix); negated && t.section != nil {
-			if k := t.section.find(name); k != nil && k.kind == kind(boolean{}) {
-				return fmt.Sprintf("%s = %t", name, booleans[strings.ToLower(n.Text)] == "false")
-			}
+		name, negated := strings.CutPrefix(strings.ToLower(n.Key), prefix)
+		if !negated {
+			continue
+		}
+		if k := t.section.find(name); k != nil && k.kind == kind(boolean{}) {
+			inverse := booleans[strings.ToLower(n.Text)] == "false"
+			return fmt.Sprintf("%s = %t", name, inverse)
 		}
 	}
 	return ""
@@ -298,32 +317,45 @@ func (k *key) suggest(v value) string {
 	if k.traits&secretive != 0 {
 		return k.name
 	}
-	meant := ""
-	if _, ok := k.kind.(special); !ok {
-		what := k.kind.read(v, nil)
-		if what.message == "" {
-			return k.name
-		}
-		meant = what.suggestion
-	} else if root, slip := syntax.Parse("k = "+k.sample,
-		schema{}); slip != nil || root.Children[0].Kind == v.node.Kind {
+	meant, legal := k.correct(v)
+	switch {
+	case legal:
 		return k.name
-	} else if root.Children[0].Kind == syntax.Array && v.node.Kind == syntax.String {
-		meant = bracketed(v.node.Text)
-		if _, what := parseVIP(v.node.Text); k.name == "addresses" && what.suggestion != "" {
-			meant = "[" + what.suggestion + "]" // keepalived accepts addresses without a prefix length
-		}
-	}
-	if meant == "" {
+	case meant == "":
 		return ""
 	}
 	return k.name + " = " + meant
 }
 
+// correct reports whether v is a legal value for k. If it is not, meant is the corrected value, or empty.
+func (k *key) correct(v value) (meant string, legal bool) {
+	if _, isSpecial := k.kind.(special); !isSpecial {
+		what := k.kind.read(v, nil)
+		return what.suggestion, what.message == ""
+	}
+
+	// For a special key, only the sample shows the type of the value.
+	root, err := syntax.Parse("k = "+k.sample, schema{})
+	if err != nil {
+		return "", true
+	}
+	wanted := root.Children[0].Kind
+	if wanted == v.node.Kind {
+		return "", true
+	}
+	if wanted != syntax.Array || v.node.Kind != syntax.String {
+		return "", false
+	}
+	if _, what := parseVIP(v.node.Text); k.name == "addresses" && what.suggestion != "" {
+		return "[" + what.suggestion + "]", false // keepalived accepts addresses without a prefix length
+	}
+	return bracketed(v.node.Text), false
+}
+
 // withPort returns a real server's "address" setting with the port added.
 func (t *table) withPort(port string) string {
 	address := "192.0.2.11"
-	if n := t.child("address"); n != nil && n.Kind == syntax.String && !strings.Contains(n.Text, "{{") {
+	if n := t.child("address"); n != nil && n.Kind == syntax.String && !isTemplate(n.Text) {
 		address = strings.Trim(n.Text, "[]")
 	}
 	return `address = "` + net.JoinHostPort(address, port) + `"`

@@ -13,24 +13,37 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// checkOwner is the kind of table that a check belongs to.
+type checkOwner uint8
+
+const (
+	ofService checkOwner = iota
+	ofReal
+	ofTracker
+)
+
 // decodeChecks reads the checks of a service or of a real server: one table, or several. A single table inherits
 // missing keys from base, unless base is nil or has a different type. The second result holds that single table, so
 // that other checks can inherit from it.
-func (l *loader) decodeChecks(t *table, base *table, ofReal bool) (checks []config.Check, alone *table) {
+func (l *loader) decodeChecks(t *table, base *table, owner checkOwner) (checks []config.Check, alone *table) {
 	tables := t.oneOrMore("check")
 	for _, c := range tables {
 		if len(tables) == 1 {
 			c.base = baseOf(c, base)
 			alone = c
 		}
-		checks = append(checks, l.decodeCheck(c, ofReal))
+		checks = append(checks, l.decodeCheck(c, owner))
 	}
 	return checks, alone
 }
 
 // baseOf returns the table base if the table own describes a check of the same type, and otherwise nil.
 func baseOf(own, base *table) *table {
-	if base == nil || (own.has("type") && own.textOf("type", "") != base.textOf("type", defaultCheckType)) {
+	if base == nil {
+		return nil
+	}
+	baseType := base.textOf("type", defaultCheckType)
+	if own.has("type") && own.textOf("type", "") != baseType {
 		return nil
 	}
 	return base
@@ -38,17 +51,17 @@ func baseOf(own, base *table) *table {
 
 // decodeTarget reads the type of a check and its destination. Trackers cannot check through a
 // virtual address. The result good is false if the type is invalid, in which case the legal keys are unknown.
-func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check config.Check, own checkKind, good bool) {
+func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, own checkKind, good bool) {
 	kind := c.choice("type", checkTypes())
 	own = kindOfCheck(kind.or(defaultCheckType))
 	check.Type = own.name
 	if !own.portless {
 		check.Port = uint16(c.number("port", 1, 65535).value)
 	}
-	if addressed {
+	if owner != ofService {
 		check.Address = read[netip.Addr](c, "address", parsed[netip.Addr]{targetLegal, parseTarget}).value
 	}
-	if own.passable() && !ofTracker {
+	if own.passable() && owner != ofTracker {
 		via := c.choice("via", []string{"real", "vip"})
 		check.ThroughVIP = via.or("real") == "vip"
 		if check.ThroughVIP && check.Address.IsValid() {
@@ -63,21 +76,22 @@ func (l *loader) decodeTarget(c *table, addressed, ofTracker bool) (check config
 		origin := matching(sourceLegal, "not an address and not an interface name", isSource)
 		from := read[string](c, "source", origin)
 		check.Source = from.value
-		l.name(from, check.Source, "all checks from it fail")
+		l.expectOnHost(from, check.Source, "all checks from it fail")
 	}
 	if slices.Contains(healthcheck.ResettingTypes(), own.name) {
 		check.Reset = c.boolean("reset_connections").value
 	}
-	return check, own, kind.sound()
+	return check, own, kind.valid()
 }
 
-func (l *loader) decodeCheck(c *table, ofReal bool) config.Check {
-	check, own, known := l.decodeTarget(c, ofReal, false)
+func (l *loader) decodeCheck(c *table, owner checkOwner) config.Check {
+	check, own, known := l.decodeTarget(c, owner)
 	readTimes(&check, c, defaultTimes)
-	// Checks do not overlap.
-	defaultDoubt := min(check.Every, max(check.Timeout, check.Every/4, everySpan.low))
+	shortest := max(check.Timeout, check.Every/4, everySpan.low) // at least the timeout, because checks do not overlap
+	defaultDoubt := min(check.Every, shortest)
+	defaultDown := min(2*check.Every, everySpan.high)
 	check.EveryDoubt = c.duration("every_doubt", everySpan).or(defaultDoubt)
-	check.EveryDown = c.duration("every_down", everySpan).or(min(2*check.Every, everySpan.high))
+	check.EveryDown = c.duration("every_down", everySpan).or(defaultDown)
 	check.EverySteady = c.duration("every_steady", everySpan).or(check.Every)
 	check.FlapDamping = c.boolean("flap_damping").or(true)
 	if known {
@@ -122,7 +136,7 @@ func isSource(text string) bool {
 	if address, err := netip.ParseAddr(text); err == nil {
 		return isUnicast(address)
 	}
-	return text != "" && len(text) <= 15 && !strings.ContainsAny(text, "/ \t\n")
+	return text != "" && len(text) <= maxInterfaceName && !strings.ContainsAny(text, "/ \t\n")
 }
 
 // warnExec warns if this host cannot run the program of a check.
@@ -164,7 +178,7 @@ func canonicalChecks(checks []config.Check) any {
 	return tables
 }
 
-// canonicalRealCheck returns the canonical form of a real server's check. It extends Check.canonical with the keys
+// canonicalRealCheck returns the canonical form of a real server's check. It extends canonicalCheck with the keys
 // that trackers lack.
 func canonicalRealCheck(c config.Check) map[string]any {
 	keys := canonicalCheck(c)
@@ -185,7 +199,8 @@ func canonicalCheck(c config.Check) map[string]any {
 	keys["timeout"] = phrase.Duration(c.Timeout, phrase.Exact)
 	keys["rise"] = c.Rise
 	keys["fall"] = c.Fall
-	maps.Copy(keys, withoutEmpty(map[string]any{"port": int(c.Port), "source": c.Source, "reset_connections": c.Reset}))
+	optional := map[string]any{"port": int(c.Port), "source": c.Source, "reset_connections": c.Reset}
+	maps.Copy(keys, withoutEmpty(optional))
 	if c.ThroughVIP {
 		keys["via"] = "vip"
 	}

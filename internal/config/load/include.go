@@ -17,13 +17,16 @@ import (
 func (v value) include() (ok bool) {
 	ok = true
 	for _, n := range v.node.Children {
-		switch inner := v.below(n); {
-		case len(n.Children) == 0:
-		case !namesFile(n):
-			ok = inner.include() && ok
-		case !takesReference(n):
-			ok = inner.readValue() && ok
+		if len(n.Children) == 0 {
+			continue
 		}
+		read := true
+		if !namesFile(n) {
+			read = v.below(n).include()
+		} else if !takesReference(n) {
+			read = v.below(n).readValue()
+		}
+		ok = ok && read
 	}
 	return ok
 }
@@ -31,7 +34,8 @@ func (v value) include() (ok bool) {
 // namesFile reports whether n is { file = "..." } or { credential = "..." }, and not a file tracker.
 func namesFile(n *syntax.Node) bool {
 	tracker := n.Key == "track" || (n.Parent.Kind == syntax.Array && n.Parent.Key == "track")
-	return n.Kind == syntax.Table && n.Origin == syntax.Inline && !tracker && fileName(n) != nil
+	inlineTable := n.Kind == syntax.Table && n.Origin == syntax.Inline
+	return inlineTable && !tracker && fileName(n) != nil
 }
 
 // fileName returns the string value of a table whose only key is "file" or "credential". For any other
@@ -51,13 +55,15 @@ func (v value) readValue() (ok bool) {
 		return false
 	}
 	text, err := v.found.resolve(placeholder, secret.ResolveValue)
-	if text = strings.TrimSpace(text); err == nil && strings.Contains(text, "\n") {
+	text = strings.TrimSpace(text)
+	if err == nil && strings.Contains(text, "\n") {
 		err = errors.New("its file has more than one line")
 	}
 	if err != nil {
 		v.found.add(v.place, problem{message: fmt.Sprintf("cannot read this value: %v", err)})
 		return false
 	}
+
 	n := v.node
 	n.Kind = syntax.String
 	n.Text = text

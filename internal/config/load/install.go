@@ -20,8 +20,10 @@ func Placed(path string, files []config.Text) ([]config.Text, error) {
 		return nil, fmt.Errorf("this host reads only %s, and no files of %s", main, dropInFolder)
 	}
 	placed := make([]config.Text, len(files))
+	folder := filepath.Join(filepath.Dir(main), dropInFolder)
 	for i, f := range files {
-		placed[i] = config.Text{Name: filepath.Join(filepath.Dir(main), dropInFolder, filepath.Base(f.Name)), Text: f.Text}
+		name := filepath.Join(folder, filepath.Base(f.Name))
+		placed[i] = config.Text{Name: name, Text: f.Text}
 		if i == 0 {
 			placed[i].Name = main
 		}
@@ -33,14 +35,17 @@ func Placed(path string, files []config.Text) ([]config.Text, error) {
 // its content matches none of the known configurations.
 func Unloaded(path string, known ...[]config.Text) error {
 	names, err := fileNames(path)
+	loaded := slices.Concat(known...)
 	for _, name := range names {
 		now := source{name: name}
-		if e := now.read(name); errors.Is(e, fs.ErrNotExist) {
+		readErr := now.read(name)
+		if errors.Is(readErr, fs.ErrNotExist) {
 			continue
-		} else if e != nil {
-			return e
 		}
-		if !slices.Contains(slices.Concat(known...), config.Text{Name: name, Text: now.Text}) {
+		if readErr != nil {
+			return readErr
+		}
+		if !slices.Contains(loaded, config.Text{Name: name, Text: now.Text}) {
 			return fmt.Errorf("%s has changes that are not loaded, and that would be lost", name)
 		}
 	}
@@ -70,7 +75,8 @@ func Install(path string, files []config.Text, made Backups) (err error) {
 		undo = append(undo, back)
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(files, func(f config.Text) bool { return f.Name == name }) {
+		stays := slices.ContainsFunc(files, func(f config.Text) bool { return f.Name == name })
+		if !stays {
 			if err := made.keep(name, os.Rename); err != nil {
 				return err
 			}
@@ -80,7 +86,13 @@ func Install(path string, files []config.Text, made Backups) (err error) {
 	return nil
 }
 
-// closeForCredential takes all access to a file from other users, if its next text has a password or token.
+// The permission bits of users who are neither the owner of a file nor in its group.
+const (
+	othersRead fs.FileMode = 0o004
+	othersAll  fs.FileMode = 0o007
+)
+
+// closeForCredential removes the access of other users to a file, if its next text has a password or token.
 func closeForCredential(path, text string) error {
 	var next source
 	next.Text = text
@@ -88,7 +100,7 @@ func closeForCredential(path, text string) error {
 	if err != nil || !next.hasCredential() {
 		return err
 	}
-	return os.Chmod(path, info.Mode().Perm()&^0o007)
+	return os.Chmod(path, info.Mode().Perm()&^othersAll)
 }
 
 // installText replaces one file as a whole, unless the content is unchanged. It preserves the file's owner, group and
@@ -100,11 +112,13 @@ func installText(t config.Text, made Backups) (undo func() error, err error) {
 		if err := os.MkdirAll(filepath.Dir(t.Name), 0o755); err != nil {
 			return nil, err
 		}
-		return func() error { return os.Remove(t.Name) }, statefile.Install(t.Name, []byte(t.Text))
+		remove := func() error { return os.Remove(t.Name) }
+		return remove, statefile.Install(t.Name, []byte(t.Text))
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	before, err := os.ReadFile(at)
 	if err != nil || safetext.Decode(string(before)) == t.Text {
 		return func() error { return nil }, err
@@ -115,5 +129,6 @@ func installText(t config.Text, made Backups) (undo func() error, err error) {
 	if err := made.keep(at, os.Link); err != nil {
 		return nil, err
 	}
-	return func() error { return os.Rename(at+keptSuffix, at) }, statefile.Install(at, []byte(t.Text))
+	restore := func() error { return os.Rename(at+keptSuffix, at) }
+	return restore, statefile.Install(at, []byte(t.Text))
 }

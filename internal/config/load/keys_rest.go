@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -113,7 +114,7 @@ var connectionSyncKeys = newSection("[connection_sync]",
 	key{
 		name:   "interface",
 		kind:   special(interfaceLegal),
-		traits: must,
+		traits: mandatory,
 		sample: `"eth1"`,
 		value:  valueOf(func(s *config.ConnectionSync) any { return cmp.Or(s.InterfaceTemplate, s.Interface) }),
 		help: "The interface for the messages. Use a network that only the nodes can reach, " +
@@ -122,7 +123,7 @@ var connectionSyncKeys = newSection("[connection_sync]",
 	key{
 		name:   "id",
 		kind:   integer{1, 255},
-		traits: must,
+		traits: mandatory,
 		sample: "51",
 		in:     in(func(s *config.ConnectionSync) *uint8 { return &s.ID }),
 		help:   "The ID of the pair. It is the same on both nodes, and no other pair on that network may have it.",
@@ -169,8 +170,8 @@ var connectionSyncKeys = newSection("[connection_sync]",
 	},
 	key{
 		name:   "queue",
-		kind:   integer{1, 1<<31 - 1},
-		traits: brief,
+		kind:   integer{1, math.MaxInt32},
+		traits: omitEmpty,
 		sample: "65536",
 		in:     in(func(s *config.ConnectionSync) *uint32 { return &s.Queue }),
 		help:   "How many messages may wait to be sent. Default: the kernel chooses by its memory.",
@@ -242,7 +243,7 @@ var apiKeys = newSection("[api]",
 	key{
 		name:   "hosts",
 		kind:   special(hostNameLegal),
-		traits: brief | late,
+		traits: omitEmpty | addedLater,
 		sample: `["lvs1.example.org"]`,
 		with:   `listen = "127.0.0.1:9512"`,
 		value:  valueOf(func(a *config.API) any { return a.Hosts }),

@@ -17,7 +17,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "name",
 		kind:   name(),
-		traits: must,
+		traits: mandatory,
 		sample: `"edge"`,
 		in:     in(func(v *config.VRRP) *string { return &v.Name }),
 		help:   "The name of the virtual router in the status, the log and commands.",
@@ -25,7 +25,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "interface",
 		kind:   special(interfaceLegal),
-		traits: must,
+		traits: mandatory,
 		sample: `"eth0"`,
 		value:  valueOf(func(v *config.VRRP) any { return cmp.Or(v.InterfaceTemplate, v.Interface) }),
 		help: "The interface for the adverts and the addresses. " +
@@ -34,7 +34,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "router_id",
 		kind:   integer{1, 255},
-		traits: must,
+		traits: mandatory,
 		sample: "100",
 		in:     in(func(v *config.VRRP) *uint8 { return &v.RouterID }),
 		help: "The number of the virtual router in adverts (VRID). " +
@@ -54,7 +54,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		kind:   oneOf{"rfc5798", "rfc9568"},
 		preset: `"rfc5798"`,
 		sample: `"rfc9568"`,
-		traits: brief,
+		traits: omitEmpty,
 		in:     in(func(v *config.VRRP) *string { return &v.Checksum }),
 		help: `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, ` +
 			`as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
@@ -62,7 +62,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "authentication",
 		kind:   password{},
-		traits: brief | secretive,
+		traits: omitEmpty | secretive,
 		sample: `"k3eps0ut"`,
 		in:     in(func(v *config.VRRP) *config.Secret { return &v.Authentication }),
 		with:   "version = 2",
@@ -72,7 +72,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "hmac",
 		kind:   oneOf{"receive", "permissive", "enforce"},
-		traits: brief | late,
+		traits: omitEmpty | addedLater,
 		sample: `"enforce"`,
 		in:     in(func(v *config.VRRP) *string { return &v.HMAC }),
 		help: `Whether adverts are signed with the key of the pair (docs/security.md), so that a host without the ` +
@@ -112,7 +112,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		kind:   boolean{},
 		preset: "true",
 		in:     in(func(v *config.VRRP) *bool { return &v.Preempt }),
-		// 0.4.0 must compute the same digest.
+		// The digest ignores LeaderStays, because release 0.4.0 must compute the same one.
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Whether a node with a higher priority takes over from a working master. " +
@@ -123,18 +123,19 @@ var vrrpKeys = newSection("[[vrrp]]",
 		kind:   span{high: time.Hour},
 		preset: `"0s"`,
 		sample: `"30s"`,
-		traits: brief | implied,
+		traits: omitEmpty | omitPreset,
 		in:     in(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
 		help:   "How long a node with a higher priority waits before it takes over from a working master.",
 	},
 	key{
 		name:   "addresses",
 		kind:   special(vipLegal),
-		traits: must,
+		traits: mandatory,
 		sample: `["192.0.2.100/24", "2001:db8::100/64"]`,
 		value: valueOf(func(v *config.VRRP) any {
 			all := []string{}
-			for _, prefix := range slices.SortedFunc(slices.Values(v.Addresses), netip.Prefix.Compare) {
+			sorted := slices.SortedFunc(slices.Values(v.Addresses), netip.Prefix.Compare)
+			for _, prefix := range sorted {
 				all = append(all, v.Advertised(prefix).Text())
 			}
 			return all
@@ -150,7 +151,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "also",
 		kind:   special(alsoLegal),
-		traits: brief,
+		traits: omitEmpty,
 		sample: `["192.0.2.101/24 dev eth1 label eth1:web"]`,
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Also) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Also, config.ExtraAddress.Text) }),
@@ -161,7 +162,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "routes",
 		kind:   special(routeLegal),
-		traits: brief,
+		traits: omitEmpty,
 		sample: `["default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100"]`,
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Routes) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Routes, config.Route.Text) }),
@@ -173,7 +174,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "rules",
 		kind:   special(ruleLegal),
-		traits: brief,
+		traits: omitEmpty,
 		sample: `["from 192.0.2.100 lookup 100 priority 1000"]`,
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Rules) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
@@ -184,7 +185,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "peers",
 		kind:   special(peerLegal),
-		traits: brief,
+		traits: omitEmpty,
 		sample: `["192.0.2.1", "192.0.2.2"]`,
 		value:  valueOf(func(v *config.VRRP) any { return sortedText(v.Peers, netip.Addr.Compare) }),
 		form:   "a list of addresses without prefix length",
@@ -197,7 +198,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "min_ttl",
 		kind:   integer{1, 255},
-		traits: brief,
+		traits: omitEmpty,
 		sample: "255",
 		in:     in(func(v *config.VRRP) *uint8 { return &v.MinTTL }),
 		with:   `peers = ["192.0.2.1", "192.0.2.2"]`,
@@ -208,7 +209,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		name:   "vmac",
 		kind:   boolean{},
 		preset: "false",
-		traits: brief,
+		traits: omitEmpty,
 		in:     in(func(v *config.VRRP) *bool { return &v.VMAC }),
 		help: "Whether the addresses have the virtual MAC address of VRRP, 00:00:5e:00:01:VRID " +
 			"or 00:00:5e:00:02:VRID for IPv6. It moves with them, so hosts never have to learn a new one, " +
@@ -218,7 +219,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		name:   "without_carrier",
 		kind:   boolean{},
 		preset: "false",
-		traits: brief | late,
+		traits: omitEmpty | addedLater,
 		in:     in(func(v *config.VRRP) *bool { return &v.WithoutCarrier }),
 		help: "Whether a node keeps running while the interface has no carrier. " +
 			"Use this for a direct cable between the nodes, with the addresses on other interfaces: " +
@@ -229,7 +230,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		name:   "obey_firewall",
 		kind:   boolean{},
 		preset: "false",
-		traits: brief | late,
+		traits: omitEmpty | addedLater,
 		in:     in(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
 		help: "Whether this node ignores adverts that its own firewall drops. " +
 			"By default they count, because a node that misses the adverts of the master becomes a second one.",
@@ -243,7 +244,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "track",
 		kind:   special("[[vrrp.track]]"),
-		traits: brief | secretive,
+		traits: omitEmpty | secretive,
 		value:  valueOf(func(v *config.VRRP) any { return canonicalTrack(v.Track) }),
 		parts:  valueOf(func(v *config.VRRP) any { return v.Track }),
 		sample: "[{ check = { port = 80 } }]",
@@ -255,7 +256,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		name:   "keep_if_all_down",
 		kind:   boolean{},
 		preset: "false",
-		traits: brief | late,
+		traits: omitEmpty | addedLater,
 		in:     in(func(v *config.VRRP) *bool { return &v.KeepIfAllDown }),
 		with:   "track = [{ check = { port = 80 } }]",
 		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. " +
@@ -266,7 +267,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		kind:   span{high: time.Minute},
 		preset: `"0s"`,
 		sample: `"30s"`,
-		traits: brief | implied | late,
+		traits: omitEmpty | omitPreset | addedLater,
 		in:     in(func(v *config.VRRP) *time.Duration { return &v.Linger }),
 		help: "How long open TCP connections may finish on the old master after a handover, " +
 			"while new ones go to the new " +
@@ -277,7 +278,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "units",
 		kind:   special(unitLegal),
-		traits: brief | late,
+		traits: omitEmpty | addedLater,
 		sample: `["wg-quick@wg0.service"]`,
 		value:  valueOf(func(v *config.VRRP) any { return v.Units }),
 		form:   "a list of names of systemd units",
@@ -287,13 +288,13 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "move",
 		kind:   special("[vrrp.move]"),
-		traits: brief | late | secretive,
+		traits: omitEmpty | addedLater | secretive,
 		value:  valueOf(func(v *config.VRRP) any { return canonicalMove(v.Move) }),
 	},
 	key{
 		name:   "notify",
 		kind:   special("[vrrp.notify]"),
-		traits: brief | secretive,
+		traits: omitEmpty | secretive,
 		value:  valueOf(func(v *config.VRRP) any { return canonicalNotify(v.Notify) }),
 	},
 )
@@ -305,7 +306,7 @@ var moveKeys = newSection("[vrrp.move]",
 	key{
 		name:   "take",
 		kind:   special(commandLegal),
-		traits: must | secretive,
+		traits: mandatory | secretive,
 		sample: `["/usr/local/bin/take-address"]`,
 		form:   commandForm,
 		help: "The program that makes the cloud send the addresses to this node. The master runs it again after 1, " +
@@ -386,7 +387,7 @@ var syncGroupKeys = newSection("[[sync_group]]",
 	key{
 		name:   "name",
 		kind:   name(),
-		traits: must,
+		traits: mandatory,
 		sample: `"inside-out"`,
 		in:     in(func(g *config.SyncGroup) *string { return &g.Name }),
 		help:   "The name of the group in the status, the log and notifications.",
@@ -394,7 +395,7 @@ var syncGroupKeys = newSection("[[sync_group]]",
 	key{
 		name:   "members",
 		kind:   special("names of [[vrrp]] blocks"),
-		traits: must,
+		traits: mandatory,
 		sample: `["edge", "inside"]`,
 		value:  valueOf(func(g *config.SyncGroup) any { return slices.Sorted(slices.Values(g.Members)) }),
 		form:   "a list of names of [[vrrp]] blocks",
@@ -404,7 +405,7 @@ var syncGroupKeys = newSection("[[sync_group]]",
 	key{
 		name:   "track",
 		kind:   special("[[sync_group.track]]"),
-		traits: brief | secretive,
+		traits: omitEmpty | secretive,
 		sample: `[{ interface = "eth2" }]`,
 		value:  valueOf(func(g *config.SyncGroup) any { return canonicalTrack(g.Track) }),
 		parts:  valueOf(func(g *config.SyncGroup) any { return g.Track }),
@@ -414,7 +415,7 @@ var syncGroupKeys = newSection("[[sync_group]]",
 	key{
 		name:   "notify",
 		kind:   special("[sync_group.notify]"),
-		traits: brief | secretive,
+		traits: omitEmpty | secretive,
 		value:  valueOf(func(g *config.SyncGroup) any { return canonicalNotify(g.Notify) }),
 	},
 )
@@ -446,7 +447,7 @@ func intervalSpan(version uint8) span {
 	switch version {
 	case 2:
 		return span{low: time.Second, high: 255 * time.Second, step: time.Second, with: "version = 2"}
-	case 3:
+	case 3: // an advert has 12 bits for the interval, in centiseconds
 		return span{low: 10 * time.Millisecond, high: 40950 * time.Millisecond, step: 10 * time.Millisecond}
 	}
 	return span{low: 10 * time.Millisecond, high: 255 * time.Second, step: 10 * time.Millisecond}
@@ -459,7 +460,8 @@ func (password) legal() string { return authenticationLegal }
 
 func (k password) read(v value, into any) problem {
 	f := v.text(k.legal())
-	switch text, known := v.found.reveal(f.value); {
+	text, known := v.found.reveal(f.value)
+	switch {
 	case !f.good:
 		return problem{} // v.text has reported the error
 	case versionBeside(v.node) == 3:

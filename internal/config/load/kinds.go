@@ -41,7 +41,8 @@ func (k boolean) read(v value, into any) problem {
 	if v.node.Kind == syntax.Bool {
 		return store(into, v.node.Text == "true")
 	}
-	return v.unlike("true or false", k.legal(), booleans[strings.ToLower(v.string())])
+	meant := booleans[strings.ToLower(v.string())]
+	return v.unlike("true or false", k.legal(), meant)
 }
 
 // booleans maps the words that other programs use for true and false to their TOML form.
@@ -55,16 +56,18 @@ type integer struct{ low, high int64 }
 
 func (k integer) legal() string { return fmt.Sprintf("%d to %d", k.low, k.high) }
 
+func (k integer) contains(n int64) bool { return k.low <= n && n <= k.high }
+
 func (k integer) read(v value, into any) problem {
 	n, ok := v.node.Integer()
 	if !ok {
 		what := v.unlike("a whole number", k.legal(), "")
-		if n, err := strconv.ParseInt(v.string(), 10, 64); err == nil && k.low <= n && n <= k.high {
+		if n, err := strconv.ParseInt(v.string(), 10, 64); err == nil && k.contains(n) {
 			what.suggestion = strconv.FormatInt(n, 10)
 		}
 		return what
 	}
-	if n < k.low || n > k.high {
+	if !k.contains(n) {
 		return problem{message: "out of range", legal: k.legal()}
 	}
 	if to := reflect.Indirect(reflect.ValueOf(into)); to.CanInt() {
@@ -84,15 +87,21 @@ func (k oneOf) read(v value, into any) problem {
 	if i := slices.Index(k, v.string()); i >= 0 {
 		return store(into, k[i]) // shares memory
 	}
-	if v.node.Kind == syntax.Array && len(v.node.Children) > 0 && v.node.Key == "protocol" {
+	isList := v.node.Kind == syntax.Array && len(v.node.Children) > 0
+	if isList && v.node.Key == "protocol" {
 		v.found.add(v.as(theBlock), problem{message: "a service has one protocol", legal: "a [[service]] for each"})
 		return problem{} // it is reported here, because the message does not show the list
 	}
+	if what := v.plain(k.legal()); what.message != "" {
+		return what
+	}
+
 	suggestion := nearestQuoted(v.string(), k)
 	if known := foreignValues[strings.ToLower(v.string())]; slices.Contains(k, known) {
 		suggestion = strconv.Quote(known)
 	}
-	return cmp.Or(v.plain(k.legal()), problem{"unknown " + cmp.Or(v.node.Key, "flag"), k.legal(), suggestion})
+	noun := cmp.Or(v.node.Key, "flag") // an element of a list has no key
+	return problem{message: "unknown " + noun, legal: k.legal(), suggestion: suggestion}
 }
 
 // either is one of two words. It is stored as a bool, which is true for the second word.
@@ -116,7 +125,11 @@ func (s span) read(v value, into any) problem {
 		}
 		return store(into, d)
 	case syntax.Integer, syntax.Float:
-		return problem{"expected a duration with a unit", s.legal(), withUnit(v.node.Text, s)}
+		return problem{
+			message:    "expected a duration with a unit",
+			legal:      s.legal(),
+			suggestion: withUnit(v.node.Text, s),
+		}
 	}
 	return v.unlike("a duration", s.legal(), "")
 }
@@ -130,8 +143,11 @@ type parsed[T any] struct {
 func (k parsed[T]) legal() string { return k.rule }
 
 func (k parsed[T]) read(v value, into any) problem {
+	if what := v.plain(k.rule); what.message != "" {
+		return what
+	}
 	got, what := k.parse(v.string())
-	if what = cmp.Or(v.plain(k.rule), what); what.message != "" {
+	if what.message != "" {
 		return what
 	}
 	return store(into, got)
@@ -139,12 +155,13 @@ func (k parsed[T]) read(v value, into any) problem {
 
 // matching returns the kind for strings that the function valid accepts. Any other string gets message as its error.
 func matching(legal, message string, valid func(string) bool) parsed[string] {
-	return parsed[string]{legal, func(text string) (string, problem) {
+	parse := func(text string) (string, problem) {
 		if !valid(text) {
 			return "", problem{message: message, legal: legal}
 		}
 		return text, problem{}
-	}}
+	}
+	return parsed[string]{rule: legal, parse: parse}
 }
 
 // name is the name of a block, a node or a user.

@@ -21,7 +21,7 @@ func (doc *document) checkListeners() {
 	}
 	used := map[listener][]*listenField{} // sorted by their ports, which do not overlap
 	for _, b := range doc.services {
-		if !b.sound("protocol") {
+		if !b.valid("protocol") {
 			continue
 		}
 		var reported *syntax.Node // a range gets one message
@@ -29,12 +29,12 @@ func (doc *document) checkListeners() {
 			f := &b.listen[j]
 			key := listener{f.at.Addr(), b.Service.Protocol}
 			others := used[key]
-			i, _ := slices.BinarySearchFunc(others, f.at.Port(), func(o *listenField, port uint16) int {
-				return cmp.Compare(o.to, port)
-			})
+			byLastPort := func(o *listenField, port uint16) int { return cmp.Compare(o.to, port) }
+			i, _ := slices.BinarySearchFunc(others, f.at.Port(), byLastPort)
+			overlaps := i < len(others) && others[i].at.Port() <= f.to
 			switch {
 			case f.node == reported:
-			case i < len(others) && others[i].at.Port() <= f.to:
+			case overlaps:
 				doc.report.add(f.place, problem{
 					message: fmt.Sprintf("%s %s is already in use, at %s",
 						key.protocol, f.at, others[i].seenFrom(f.place)),
@@ -47,29 +47,37 @@ func (doc *document) checkListeners() {
 	}
 }
 
+// unheldListener returns the problem of a listener whose address belongs to no block.
+func (doc *document) unheldListener(listen netip.AddrPort) problem {
+	address := listen.Addr()
+	all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
+	what := problem{
+		message: fmt.Sprintf("no [[vrrp]] block has the address %s", address),
+		legal:   syntax.Shorten(list(all)),
+	}
+	if len(doc.anycast) > 0 {
+		what.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", address)
+	} else if len(doc.vrrp) == 0 {
+		what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], "+
+			"or an [[anycast]] block if all nodes have the address at the same time",
+			netip.PrefixFrom(address, address.BitLen()))
+	}
+	if near := spelling.Nearest(address.String(), all); near != "" && len(all) > 1 {
+		port := strconv.Itoa(int(listen.Port()))
+		what.suggestion = strconv.Quote(net.JoinHostPort(near, port))
+	}
+	return what
+}
+
 // checkHeld checks that one block holds all addresses of a service.
 func (doc *document) checkHeld(b *serviceBlock) {
 	var reported *syntax.Node // a range gets one message
 	for _, f := range b.listen {
-		switch kind, holder := doc.holderOf(f.at.Addr()); {
+		kind, holder := doc.holderOf(f.at.Addr())
+		switch {
 		case f.node == reported:
 		case kind == "" && !doc.vipsUnknown:
-			all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
-			what := problem{
-				message: fmt.Sprintf("no [[vrrp]] block has the address %s", f.at.Addr()),
-				legal:   syntax.Shorten(list(all)),
-			}
-			if len(doc.anycast) > 0 {
-				what.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", f.at.Addr())
-			} else if len(doc.vrrp) == 0 {
-				what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], "+
-					"or an [[anycast]] block if all nodes have the address at the same time",
-					netip.PrefixFrom(f.at.Addr(), f.at.Addr().BitLen()))
-			}
-			if near := spelling.Nearest(f.at.Addr().String(), all); near != "" && len(all) > 1 {
-				what.suggestion = strconv.Quote(net.JoinHostPort(near, strconv.Itoa(int(f.at.Port()))))
-			}
-			doc.report.add(f.place, what)
+			doc.report.add(f.place, doc.unheldListener(f.at))
 			reported = f.node
 		case kind == "" || holder == b.Service.VRRP:
 		case kind == "anycast" || b.anycast:

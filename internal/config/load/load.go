@@ -54,8 +54,8 @@ func loadSources(sources []*source, opt Options) (*config.Config, error) {
 	if err == nil || !opt.Begins || len(sources) == 1 {
 		return c, err
 	}
-	alone, wrong := newLoader(opt).load(sources[:1])
-	if wrong != nil {
+	alone, aloneErr := newLoader(opt).load(sources[:1])
+	if aloneErr != nil {
 		return nil, err
 	}
 	leaveOut(alone, sources, err)
@@ -69,22 +69,22 @@ func leaveOut(c *config.Config, sources []*source, why error) {
 	if more != "" {
 		first += "; …"
 	}
-	said := config.Diagnostic{
+	warning := config.Diagnostic{
 		File:    filepath.Dir(sources[1].name),
 		Message: "ignored, because it makes the configuration wrong: " + first,
 	}
-	c.LeftOut = said.Error()
-	c.Warnings = append(config.Diagnostics{said}, c.Warnings...)
+	c.LeftOut = warning.Error()
+	c.Warnings = append(config.Diagnostics{warning}, c.Warnings...)
 	c.Texts = textsIn(sources)
 }
 
 // document is the whole configuration as it was read, with everything that follows from it.
 // Rules check it, and change only its report.
 type document struct {
-	opt  Options
-	host *host
-	node string // the name of this node
-	here bool   // whether this host is, or has to be, a director
+	opt        Options
+	host       *host
+	node       string // the name of this node
+	isDirector bool   // whether this host is, or has to be, a director
 
 	main     *source // the first file
 	head     *table  // [node], or nil
@@ -98,12 +98,12 @@ type document struct {
 	unread   findings                       // secrets whose files or credentials could not be read
 	networks []HostAddress                  // see ownNetworks
 	holders  map[netip.Addr]*vrrpBlock      // by virtual address
-	givers   map[netip.Addr][]*serviceBlock // see giversOf
+	byVIP    map[netip.Addr][]*serviceBlock // see servicesByVIP
 	report   findings                       // of the rules
 
 	// The result of Options.Interfaces.
 	interfaces []string
-	unlisted   error
+	listErr    error
 
 	// These flags are set if an error may have hidden virtual addresses or node names. Rules then do not report
 	// addresses or names as missing, so that one mistake causes only one message.
@@ -148,7 +148,8 @@ func (l *loader) load(sources []*source) (*config.Config, error) {
 	if err := l.read(sources); err != nil {
 		return nil, err
 	}
-	found := slices.Concat(l.found.findings, l.check(rules()), l.checkSecrets())
+	ofRules := l.check(rules())
+	found := slices.Concat(l.found.findings, ofRules, l.checkSecrets())
 	if wrong := found.diagnose(isError); len(wrong) > 0 {
 		return nil, wrong
 	}
@@ -173,10 +174,12 @@ func (l *loader) read(sources []*source) error {
 	}
 	l.services = slicesx.Map(l.pending, l.decodeService)
 	var err error
-	if l.node, err = l.nodeName(); err == nil {
-		l.complete(sources)
+	l.node, err = l.nodeName()
+	if err != nil {
+		return err
 	}
-	return err
+	l.complete(sources)
+	return nil
 }
 
 // complete derives what depends on several blocks, and makes the result.
@@ -184,16 +187,18 @@ func (l *loader) complete(sources []*source) {
 	l.main = sources[0]
 	l.readErrors = l.found.haveErrors()
 	l.unread = l.found.unread
-	l.here = l.opt.RequireDirector || slices.ContainsFunc(l.vrrp, l.takesPart)
+	l.isDirector = l.opt.RequireDirector || slices.ContainsFunc(l.vrrp, l.takesPart)
 	l.networks = l.ownNetworks()
 	if l.opt.Interfaces != nil {
-		l.interfaces, l.unlisted = l.opt.Interfaces()
+		l.interfaces, l.listErr = l.opt.Interfaces()
 	}
+
 	c := &l.config
 	c.Node = l.node
 	c.Files = slicesx.Map(sources, func(s *source) string { return s.name })
 	c.Texts = textsIn(sources)
 	c.Secrets = l.found.secrets
+
 	l.holders = map[netip.Addr]*vrrpBlock{}
 	c.VRRP = slices.Grow(c.VRRP, len(l.vrrp))
 	c.Heads = slices.Grow(c.Heads, len(l.vrrp)+len(l.anycast))
@@ -214,6 +219,7 @@ func (l *loader) complete(sources []*source) {
 	}
 	c.SyncGroups = slicesx.Map(l.groups, func(g *groupBlock) config.SyncGroup { return g.SyncGroup })
 	l.keepLeaders()
+
 	c.Services = make([]config.Service, len(l.services))
 	for i, b := range l.services {
 		l.finishService(b)
@@ -231,7 +237,8 @@ func textsIn(sources []*source) []config.Text {
 // readBlocks reads all files, except for the services, which need the virtual addresses.
 func (l *loader) readBlocks(sources []*source) {
 	for _, src := range sources {
-		if top := parseSource(src, &l.found); top == nil || !l.readFile(top) {
+		top := parseSource(src, &l.found)
+		if top == nil || !l.readFile(top) {
 			l.vipsUnknown = true
 			l.nodesUnknown = true
 		}
@@ -252,7 +259,7 @@ func (l *loader) readFile(top *table) bool {
 		t.fill(nodeKeys, &l.config)
 		l.head = t
 	})
-	blocks, ok := top.tables("vrrp")
+	blocks, blocksRead := top.tables("vrrp")
 	l.vrrp = append(l.vrrp, slicesx.Map(blocks, l.decodeVRRP)...)
 	offers, offersRead := top.tables("anycast")
 	l.anycast = append(l.anycast, slicesx.Map(offers, l.decodeAnycast)...)
@@ -265,8 +272,13 @@ func (l *loader) readFile(top *table) bool {
 	single("checks", func(t *table) { t.fill(marksKeys, &l.config) })
 	single("api", l.decodeAPI)
 	top.finish()
+
+	if !blocksRead || !offersRead {
+		return false
+	}
 	misspelt := slices.Contains(top.meant, "vrrp") || slices.Contains(top.meant, "anycast")
-	return ok && offersRead && !misspelt && (len(top.meant) == 0 || len(l.vrrp) > 0)
+	mayBeMisspelt := top.hasUnknownKeys() && len(l.vrrp) == 0
+	return !misspelt && !mayBeMisspelt
 }
 
 // nodeName returns Config.Node.

@@ -25,7 +25,8 @@ func parseRange(text string) (config.Range, problem) {
 	hosts, ports, ok := cutPort(text)
 	fromHost, toHost, manyHosts := strings.Cut(hosts, "-")
 	fromPort, toPort, manyPorts := strings.Cut(ports, "-")
-	if !ok || (!manyHosts && !manyPorts) {
+	isRange := manyHosts || manyPorts
+	if !ok || !isRange {
 		at, what := parseListen(text)
 		return config.Range{From: at.Addr(), To: at.Addr(), FromPort: at.Port(), ToPort: at.Port()}, what
 	}
@@ -35,13 +36,17 @@ func parseRange(text string) (config.Range, problem) {
 	if !manyPorts {
 		toPort = fromPort
 	}
+
 	from, wrongFrom := parseListen(net.JoinHostPort(fromHost, fromPort))
 	to, wrongTo := parseListen(net.JoinHostPort(toHost, toPort))
 	r := config.Range{From: from.Addr(), To: to.Addr(), FromPort: from.Port(), ToPort: to.Port()}
-	switch wrong := cmp.Or(wrongFrom, wrongTo); {
+	wrong := cmp.Or(wrongFrom, wrongTo)
+	mixesFamilies := r.From.BitLen() != r.To.BitLen()
+	backwards := r.To.Less(r.From) || r.ToPort < r.FromPort
+	switch {
 	case wrong.message != "":
 		return r, problem{message: wrong.message, legal: rangeLegal}
-	case r.From.BitLen() != r.To.BitLen() || r.To.Less(r.From) || r.ToPort < r.FromPort:
+	case mixesFamilies || backwards:
 		return r, problem{message: "the range ends before it begins", legal: rangeLegal}
 	case !bounded(r):
 		return r, problem{message: fmt.Sprintf("the range has more than %d addresses", maxRange), legal: rangeLegal}
@@ -55,7 +60,9 @@ func cutPort(text string) (hosts, ports string, ok bool) {
 	if i < 0 || strings.HasSuffix(text, "]") {
 		return text, "", false
 	}
-	return strings.TrimSuffix(strings.TrimPrefix(text[:i], "["), "]"), text[i+1:], true
+	hosts = strings.TrimPrefix(text[:i], "[")
+	hosts = strings.TrimSuffix(hosts, "]")
+	return hosts, text[i+1:], true
 }
 
 // bounded reports whether r has at most maxRange addresses. It counts them as the listeners of a range
@@ -69,12 +76,14 @@ func bounded(r config.Range) bool {
 func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 	listen, _ := t.strings("listen", listenLegal)
 	for _, f := range slicesx.Filter(listen, field[string].isGood) {
-		switch r, ok := resolve(l, f, parseRange); {
+		r, ok := resolve(l, f, parseRange)
+		switch {
 		case !ok:
 		case b.has("fwmark"):
 			b.marked = append(b.marked, r)
 			for a := range r.Addresses() {
-				b.listen = append(b.listen, listenField{field: f, at: netip.AddrPortFrom(a, r.FromPort), to: r.ToPort})
+				at := netip.AddrPortFrom(a, r.FromPort)
+				b.listen = append(b.listen, listenField{field: f, at: at, to: r.ToPort})
 			}
 		default:
 			all := r.Listeners(maxListen)
@@ -101,18 +110,21 @@ func (b *serviceBlock) finishMark() {
 	s.Marked = sortedBy(b.marked, config.Range.String)
 	s.Listen = nil
 	for _, six := range []bool{false, true} {
-		if i := slices.IndexFunc(b.listen, func(f listenField) bool { return f.at.Addr().Is6() == six }); i >= 0 {
-			s.Listen = append(s.Listen, netip.AddrPortFrom(b.listen[i].at.Addr(), 0))
+		inFamily := func(f listenField) bool { return f.at.Addr().Is6() == six }
+		if first, found := slicesx.Find(b.listen, inFamily); found {
+			s.Listen = append(s.Listen, netip.AddrPortFrom(first.at.Addr(), 0))
 		}
 	}
+
 	port := b.marked[0].FromPort
-	if slices.ContainsFunc(b.marked, func(r config.Range) bool { return r.FromPort != port || r.ToPort != port }) {
+	hasOtherPorts := func(r config.Range) bool { return r.FromPort != port || r.ToPort != port }
+	if slices.ContainsFunc(b.marked, hasOtherPorts) {
 		port = 0
 	}
-	setPorts := func(checks []config.Check, mapped bool) {
+	setPorts := func(checks []config.Check, serversHavePorts bool) {
 		for i := range checks {
 			c := &checks[i]
-			if c.Port != 0 || mapped || kindOfCheck(c.Type).portless {
+			if c.Port != 0 || serversHavePorts || kindOfCheck(c.Type).portless {
 				continue
 			}
 			c.Port = port
@@ -152,14 +164,19 @@ func (doc *document) checkMark(b *serviceBlock) {
 			legal:   "port in [service.check]",
 		})
 	}
-	through := func(c config.Check) bool { return c.ThroughVIP }
-	checkedThrough := func(r config.Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }
-	if slices.ContainsFunc(b.Service.Real, checkedThrough) {
+	if b.checksThroughVIP() {
 		doc.report.add(b.at("fwmark"), problem{
 			message: `a check with via = "vip" does not work for a service by fwmark`,
 			legal:   `listen without fwmark, or via = "real"`,
 		})
 	}
+}
+
+// checksThroughVIP reports whether any real server has a check with via = "vip".
+func (b *serviceBlock) checksThroughVIP() bool {
+	through := func(c config.Check) bool { return c.ThroughVIP }
+	checkedThrough := func(r config.Real) bool { return slices.ContainsFunc(b.Service.ChecksOf(r), through) }
+	return slices.ContainsFunc(b.Service.Real, checkedThrough)
 }
 
 // checkMarks finds services with the same mark.

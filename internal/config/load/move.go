@@ -28,7 +28,7 @@ func (l *loader) decodeMove(t *table, own bool) *config.Move {
 	}
 	refuseTwice := once[netip.Addr]("this address occurs twice", movedLegal)
 	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, refuseTwice)
-	m.Addresses = meanings(addresses)
+	m.Addresses = parsedValues(addresses)
 	return m
 }
 
@@ -36,7 +36,11 @@ func (l *loader) decodeMove(t *table, own bool) *config.Move {
 func parseMoved(text string) (netip.Addr, problem) {
 	address, err := netip.ParseAddr(text)
 	if err != nil {
-		return address, problem{"not an address" + reason(err), movedLegal, withoutLength(text)}
+		return address, problem{
+			message:    "not an address" + reason(err),
+			legal:      movedLegal,
+			suggestion: withoutLength(text),
+		}
 	}
 	return address, checkHost(address, movedLegal)
 }
@@ -47,7 +51,10 @@ func canonicalMove(m *config.Move) map[string]any {
 		return nil
 	}
 	return withoutEmpty(map[string]any{
-		"take": []string(m.Take), "here": []string(m.Here), "addresses": sortedText(m.Addresses, netip.Addr.Compare),
-		"user": m.User, "timeout": phrase.Duration(m.Timeout, phrase.Exact),
+		"take":      []string(m.Take),
+		"here":      []string(m.Here),
+		"addresses": sortedText(m.Addresses, netip.Addr.Compare),
+		"user":      m.User,
+		"timeout":   phrase.Duration(m.Timeout, phrase.Exact),
 	})
 }

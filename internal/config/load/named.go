@@ -6,20 +6,22 @@ import (
 	"slices"
 )
 
-// name notes the interface or address in f as one that a director should have.
-func (l *loader) name(f field[string], name, consequence string) {
+// expectOnHost records that a director should have the interface or address in f.
+func (l *loader) expectOnHost(f field[string], name, consequence string) {
 	if f.good && name != "" {
-		l.deferred = append(l.deferred, func(doc *document) { doc.warnLacking(f.place, name, consequence) })
+		check := func(doc *document) { doc.warnLacking(f.place, name, consequence) }
+		l.deferred = append(l.deferred, check)
 	}
 }
 
 // warnLacking warns if this host is a director, and lacks an interface or address.
 func (doc *document) warnLacking(at place, name, consequence string) {
-	if !doc.here || doc.opt.Interfaces == nil || doc.unlisted != nil { // checkInterfaces reports that error
+	interfacesKnown := doc.opt.Interfaces != nil && doc.listErr == nil // checkInterfaces reports the error
+	if !doc.isDirector || !interfacesKnown {
 		return
 	}
 	if address, err := netip.ParseAddr(name); err == nil {
-		if doc.host.unlisted == nil && doc.host.lacks(address) {
+		if doc.host.listErr == nil && doc.host.lacks(address) {
 			doc.report.warn(at, problem{
 				message: "this host does not have this address: " + consequence,
 				legal:   "the name of an interface, which works on all nodes",

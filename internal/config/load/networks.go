@@ -15,20 +15,21 @@ import (
 // ownNetworks returns this host's addresses that belong to a network. It returns nil if the host is not a director or
 // its addresses are unknown.
 func (doc *document) ownNetworks() []HostAddress {
-	if !doc.here {
+	if !doc.isDirector {
 		return nil
 	}
 	return slicesx.Filter(doc.host.own(), func(a HostAddress) bool {
-		return a.Interface.Flags&net.FlagLoopback == 0 && !a.Prefix.IsSingleIP() && !a.Prefix.Addr().IsLinkLocalUnicast()
+		loopback := a.Interface.Flags&net.FlagLoopback != 0
+		return !loopback && !a.Prefix.IsSingleIP() && !a.Prefix.Addr().IsLinkLocalUnicast()
 	})
 }
 
-// with returns the networks that contain an address.
-func with(networks []HostAddress, a netip.Addr) []HostAddress {
+// containing returns the networks that contain an address.
+func containing(networks []HostAddress, a netip.Addr) []HostAddress {
 	return slicesx.Filter(networks, func(n HostAddress) bool { return n.Prefix.Contains(a) })
 }
 
-func on(iface string) func(HostAddress) bool {
+func onInterface(iface string) func(HostAddress) bool {
 	return func(n HostAddress) bool { return n.Interface.Name == iface }
 }
 
@@ -38,32 +39,35 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 	if len(networks) == 0 || b.VRRP.Interface == "" || !doc.takesPart(b) {
 		return
 	}
-	inside := false
+
+	anyInNetwork := false
 	for _, f := range b.moving {
-		iface := cmp.Or(f.is.Interface, b.VRRP.Interface)
-		near := with(networks, f.is.Prefix.Addr())
-		inside = inside || len(near) > 0
-		if here := slicesx.Filter(near, on(iface)); len(here) > 0 {
-			if f.is.Interface != "" || !b.VMAC { // with vmac, the address adds no route
+		iface := cmp.Or(f.parsed.Interface, b.VRRP.Interface)
+		near := containing(networks, f.parsed.Prefix.Addr())
+		anyInNetwork = anyInNetwork || len(near) > 0
+		if here := slicesx.Filter(near, onInterface(iface)); len(here) > 0 {
+			if f.parsed.Interface != "" || !b.VMAC { // with vmac, the address adds no route
 				doc.warnLength(f, here)
 			}
-		} else if len(near) > 0 && slices.ContainsFunc(networks, on(iface)) {
+		} else if len(near) > 0 && slices.ContainsFunc(networks, onInterface(iface)) {
 			doc.report.warn(f.place, problem{
 				message: fmt.Sprintf("this network is on %s, but the address would be on %s",
 					near[0].Interface.Name, iface),
 				legal: fmt.Sprintf(`interface = %q, or "%s dev %s"`,
-					near[0].Interface.Name, f.is.Prefix, near[0].Interface.Name),
+					near[0].Interface.Name, f.parsed.Prefix, near[0].Interface.Name),
 			})
 		}
 	}
-	if !inside {
+	if !anyInNetwork {
 		doc.warnForeignNetwork(b, networks)
 	}
+
 	for _, f := range b.routes {
 		doc.warnRoute(b, f, networks)
 	}
 	for _, p := range b.peers {
-		if near := with(networks, p.is); len(near) > 0 && !slices.ContainsFunc(near, on(b.VRRP.Interface)) {
+		near := containing(networks, p.parsed)
+		if len(near) > 0 && !slices.ContainsFunc(near, onInterface(b.VRRP.Interface)) {
 			doc.report.warn(p.place, problem{
 				message: fmt.Sprintf("the network of this peer is on %s, "+
 					"but adverts are sent on %s and do not reach it",
@@ -77,11 +81,12 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 // warnRoute warns of a route that the kernel refuses, because its gateway is not a neighbour or
 // this host does not have its source address.
 func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []HostAddress) {
-	gateway := f.is.Gateway
-	source := f.is.Source
-	needsNetwork := gateway.IsValid() && !f.is.OnLink && !gateway.IsLinkLocalUnicast()
+	gateway := f.parsed.Gateway
+	source := f.parsed.Source
+	needsNetwork := gateway.IsValid() && !f.parsed.OnLink && !gateway.IsLinkLocalUnicast()
+	isNeighbour := b.hasGatewayFor(gateway, nil) || len(containing(networks, gateway)) > 0 || b.isDirect(gateway)
 	switch {
-	case needsNetwork && !b.gateway(gateway, nil) && len(with(networks, gateway)) == 0 && !b.isDirect(gateway):
+	case needsNetwork && !isNeighbour:
 		doc.report.warn(f.place, problem{
 			message: fmt.Sprintf("the kernel refuses the gateway %s, because it is not in a network of this host",
 				gateway),
@@ -101,7 +106,7 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 // because the master gets a route for the prefix.
 func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddress) {
 	own := here[0].Prefix
-	prefix := f.is.Prefix
+	prefix := f.parsed.Prefix
 	sameLength := func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }
 	if prefix.IsSingleIP() || slices.ContainsFunc(here, sameLength) {
 		return
@@ -119,7 +124,7 @@ func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddres
 	}
 	what := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits())}
 	if !isTemplate(f.value) {
-		meant := f.is
+		meant := f.parsed
 		meant.Prefix = netip.PrefixFrom(prefix.Addr(), own.Bits())
 		what.suggestion = strconv.Quote(meant.Text())
 	}
@@ -130,8 +135,8 @@ func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddres
 // host with private ones. It also accepts single addresses (/32 or /128), because a router might have a route to them.
 func (doc *document) warnForeignNetwork(b *vrrpBlock, networks []HostAddress) {
 	for _, f := range b.addresses {
-		iface := cmp.Or(f.is.Interface, b.VRRP.Interface)
-		prefix := f.is.Prefix
+		iface := cmp.Or(f.parsed.Interface, b.VRRP.Interface)
+		prefix := f.parsed.Prefix
 		i := slices.IndexFunc(networks, func(n HostAddress) bool {
 			sameFamily := n.Prefix.Addr().Is4() == prefix.Addr().Is4()
 			sameScope := n.Prefix.Addr().IsPrivate() == prefix.Addr().IsPrivate()
@@ -183,17 +188,20 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	if b.sorry != nil {
 		reals = append(slices.Clip(reals), *b.sorry)
 	}
+	earlierError := !b.valid("forward") || doc.vipsUnknown || (b.anycast && b.NAT())
 	for _, r := range reals {
 		what := problem{}
 		switch {
-		case !b.sound("forward") || r.Local() || doc.vipsUnknown || (b.anycast && b.NAT()):
+		case earlierError || r.Local():
 		case b.Forward == "dr" && len(networks) > 0:
 			what = doc.unreachable(r.Address, networks)
 		case b.SNAT():
 			what = b.remoteSource(r.Address, networks)
 		case b.Forward == "nat":
-			what = cmp.Or(doc.noReturnPath(b.VRRP, r.Address, networks),
-				doc.unwatchedNetwork(b.VRRP, r.Address, networks))
+			what = doc.noReturnPath(b.VRRP, r.Address, networks)
+			if what.message == "" {
+				what = doc.unwatchedNetwork(b.VRRP, r.Address, networks)
+			}
 		}
 		if what.message != "" {
 			doc.report.warn(r.place, what)
@@ -204,11 +212,11 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 
 // unreachable returns the problem of a real server behind a router, which DR cannot reach.
 func (doc *document) unreachable(real netip.Addr, networks []HostAddress) problem {
-	contains := func(f listed[config.ExtraAddress]) bool { return f.is.Prefix.Contains(real) }
+	contains := func(f listed[config.ExtraAddress]) bool { return f.parsed.Prefix.Contains(real) }
 	routed := func(b *vrrpBlock) bool {
 		return b.isDirect(real) || slices.ContainsFunc(b.moving, contains)
 	}
-	if len(with(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
+	if len(containing(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
 		return problem{}
 	}
 	return problem{
@@ -220,16 +228,18 @@ func (doc *document) unreachable(real netip.Addr, networks []HostAddress) proble
 // noReturnPath returns the problem of a real server that cannot have an address of the virtual router
 // as its gateway.
 func (doc *document) noReturnPath(router string, real netip.Addr, networks []HostAddress) problem {
-	near := with(networks, real)
+	near := containing(networks, real)
 	other := ""
 	for _, b := range doc.vrrp {
-		if !b.gateway(real, near) {
+		if !b.hasGatewayFor(real, near) {
 			continue
 		}
 		if b.VRRP.Name == router || doc.grouped(b.VRRP.Name, router) {
 			return problem{}
 		}
-		other = cmp.Or(other, b.VRRP.Name)
+		if other == "" {
+			other = b.VRRP.Name
+		}
 	}
 	switch {
 	case other != "":
@@ -240,15 +250,15 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 			legal: fmt.Sprintf("a [[sync_group]] with members = [%q, %q]", router, other),
 		}
 	case len(near) > 0:
+		network := near[0].Prefix.Masked()
+		firstHost := netip.PrefixFrom(network.Addr().Next(), network.Bits())
 		return problem{
 			message: fmt.Sprintf("no virtual address is in its network %s: "+
 				"with nat its answers return through the same director, even if the other one is master",
-				near[0].Prefix.Masked()),
+				network),
 			legal: fmt.Sprintf("in vrrp %q an address of that network, such as also = [\"%s dev %s\"], "+
 				"as its default gateway",
-				router,
-				netip.PrefixFrom(near[0].Prefix.Masked().Addr().Next(), near[0].Prefix.Bits()),
-				near[0].Interface.Name),
+				router, firstHost, near[0].Interface.Name),
 		}
 	}
 	return problem{}
@@ -264,7 +274,7 @@ func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks [
 			continue
 		}
 		alone := len(b.Priorities.ByNode) == 1
-		if alone || b.gateway(real, with(networks, real)) {
+		if alone || b.hasGatewayFor(real, containing(networks, real)) {
 			return problem{}
 		}
 		if slices.ContainsFunc(doc.config.Trackers(b.VRRP), watches) {
@@ -284,12 +294,15 @@ func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks [
 	}
 }
 
-// gateway reports whether a block has an address that a host can use as its gateway, because it is
+// hasGatewayFor reports whether a block has an address that a host can use as its gateway, because it is
 // in the same network.
-func (b *vrrpBlock) gateway(host netip.Addr, near []HostAddress) bool {
+func (b *vrrpBlock) hasGatewayFor(host netip.Addr, near []HostAddress) bool {
 	return slices.ContainsFunc(b.moving, func(f listed[config.ExtraAddress]) bool {
-		a := f.is.Prefix.Addr()
-		return a.Is6() == host.Is6() && (a.IsLinkLocalUnicast() || f.is.Prefix.Contains(host) || len(with(near, a)) > 0)
+		a := f.parsed.Prefix.Addr()
+		if a.Is6() != host.Is6() {
+			return false
+		}
+		return a.IsLinkLocalUnicast() || f.parsed.Prefix.Contains(host) || len(containing(near, a)) > 0
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 // roleNames lists role names that users mistake for node names.
@@ -42,6 +44,7 @@ func (doc *document) warnNodes() {
 			})
 		}
 	}
+
 	if len(doc.report) == before {
 		doc.warnPart(names)
 	}
@@ -61,13 +64,16 @@ func (doc *document) warnNodes() {
 	}
 }
 
-// names reports whether this host has a priority in a block.
-func (doc *document) names(b *vrrpBlock) bool { return b.Priorities.For(doc.node) != 0 }
+// hasPriority reports whether this host has a priority in a block.
+func (doc *document) hasPriority(b *vrrpBlock) bool { return b.Priorities.For(doc.node) != 0 }
 
-// near reports whether this host is on the network of a virtual router, and so probably one of its directors. If the
-// configuration has services, the host might be a real server instead, so the result is false.
-func (doc *document) near(b *vrrpBlock) bool {
-	return len(doc.services) == 0 && slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
+// likelyDirector reports whether this host is on the network of a virtual router, and so probably one of its directors.
+// If the configuration has services, the host might be a real server instead, so the result is false.
+func (doc *document) likelyDirector(b *vrrpBlock) bool {
+	if len(doc.services) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(doc.host.addresses, func(a HostAddress) bool {
 		inNetwork := func(p netip.Prefix) bool { return a.Prefix.Contains(p.Addr()) }
 		return a.Interface.Name == b.VRRP.Interface && slices.ContainsFunc(b.VRRP.Addresses, inNetwork)
 	})
@@ -78,14 +84,18 @@ func (doc *document) near(b *vrrpBlock) bool {
 // only one node.
 func (doc *document) warnPart(names []string) {
 	for _, b := range doc.vrrp {
-		if p := b.Priorities.All; b.isSet("priority") && p != 0 && p != defaultPriority && p != 255 {
+		shared := b.Priorities.All
+		unusual := shared != 0 && shared != defaultPriority && shared != track.Owner
+		if b.isSet("priority") && unusual {
 			doc.report.warn(b.at("priority"), problem{
 				message: "a number is the priority of all nodes, also of the other one",
 				legal:   fmt.Sprintf("the same table on all nodes: { %s = 150, … = 100 }", doc.node),
 			})
 		}
-		leftOut := len(names) > 0 && !slices.ContainsFunc(doc.vrrp, doc.names)
-		if !leftOut || doc.nodesUnknown || doc.opt.RequireDirector || !doc.near(b) {
+
+		leftOut := len(names) > 0 && !slices.ContainsFunc(doc.vrrp, doc.hasPriority)
+		reportedElsewhere := doc.nodesUnknown || doc.opt.RequireDirector
+		if !leftOut || reportedElsewhere || !doc.likelyDirector(b) {
 			continue
 		}
 		misspelt := slices.ContainsFunc(names, func(name string) bool {
@@ -103,13 +113,15 @@ func (doc *document) warnPart(names []string) {
 // warnName reports a name that is probably a misspelt form of another one.
 func (doc *document) warnName(name, meant, message string) {
 	same := sameHost(name, meant)
-	if name == meant || (!same && !mistyped(name, meant) && !mistyped(meant, name)) {
+	similar := same || mistyped(name, meant) || mistyped(meant, name)
+	if name == meant || !similar {
 		return
 	}
 	for _, b := range doc.vrrp {
-		f, has := b.byNode[name]
-		switch _, both := b.byNode[meant]; {
-		case !has || both:
+		f, hasName := b.byNode[name]
+		_, hasMeant := b.byNode[meant]
+		switch {
+		case !hasName || hasMeant:
 		case same:
 			doc.report.fault(f.as(theKey), problem{message: message, suggestion: meant})
 		default:
@@ -134,10 +146,21 @@ func sameHost(a, b string) bool {
 // mistyped reports whether the name typed equals the name meant, except for one missing letter or two swapped letters.
 // It ignores digits and the first and last letter, which usually tell hosts apart.
 func mistyped(typed, meant string) bool {
-	letter := func(i int) bool { return i > 0 && i+1 < len(meant) && (meant[i] < '0' || meant[i] > '9') }
+	innerLetter := func(i int) bool {
+		if i == 0 || i >= len(meant)-1 {
+			return false
+		}
+		return meant[i] < '0' || meant[i] > '9'
+	}
 	for i := range meant {
-		missing := letter(i) && typed == meant[:i]+meant[i+1:]
-		swapped := letter(i) && letter(i+1) && typed == meant[:i]+meant[i+1:i+2]+meant[i:i+1]+meant[i+2:]
+		if !innerLetter(i) {
+			continue
+		}
+		before := meant[:i]
+		letter := meant[i : i+1]
+		after := meant[i+1:]
+		missing := typed == before+after
+		swapped := innerLetter(i+1) && typed == before+after[:1]+letter+after[1:]
 		if missing || swapped {
 			return true
 		}

@@ -96,7 +96,8 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 			legal:   `user = "root" in the same table`,
 		})
 	}
-	l.deferred = append(l.deferred, func(doc *document) { doc.checkProgram(words[0].place, command, user, isFault) })
+	check := func(doc *document) { doc.checkProgram(words[0].place, command, user, isFault) }
+	l.deferred = append(l.deferred, check)
 	return command
 }
 

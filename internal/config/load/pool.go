@@ -28,7 +28,8 @@ func (share) read(v value, into any) problem {
 		return what
 	}
 	digits, hasUnit := strings.CutSuffix(v.node.Text, "%")
-	switch n, err := strconv.ParseUint(digits, 10, 8); {
+	n, err := strconv.ParseUint(digits, 10, 8)
+	switch {
 	case v.node.Kind != syntax.String:
 		return v.unlike("a share", percentLegal, "")
 	case err != nil || !hasUnit:
@@ -72,7 +73,8 @@ func (doc *document) warnWeights(b *serviceBlock) {
 		return
 	}
 	weighted := slicesx.Filter(b.Real, func(r config.Real) bool { return r.Weight > 0 })
-	if slices.ContainsFunc(weighted, func(r config.Real) bool { return r.Weight != weighted[0].Weight }) {
+	differs := func(r config.Real) bool { return r.Weight != weighted[0].Weight }
+	if slices.ContainsFunc(weighted, differs) {
 		doc.report.warn(b.at("scheduler"), problem{
 			message:    "the real servers have different weights, which this scheduler ignores",
 			suggestion: strconv.Quote(instead),
@@ -90,7 +92,7 @@ func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint
 			message: fmt.Sprintf("the weights of all real servers are only %d: the quorum can never be met", total),
 			legal:   fmt.Sprintf("1 to %d", total),
 		})
-	case !b.isSet("hysteresis") || hysteresis == 0 || !b.sound("quorum"):
+	case !b.isSet("hysteresis") || hysteresis == 0 || !b.valid("quorum"):
 	case hysteresis >= quorum:
 		doc.report.add(b.at("hysteresis"), problem{
 			message: fmt.Sprintf("not less than the quorum of %d, which could never be lost", quorum),
@@ -113,8 +115,9 @@ func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField)
 		return
 	}
 	server := &config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}
-	sorry := &realField{field[string]{place: f.place}, server}
-	if !b.found.accept(f.place, b.finishReal(h, sorry)) {
+	sorry := &realField{field: field[string]{place: f.place}, Real: server}
+	what := b.finishReal(h, sorry)
+	if !b.found.accept(f.place, what) {
 		return
 	}
 	for _, listen := range b.listen {

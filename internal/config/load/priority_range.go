@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/track"
@@ -30,11 +29,13 @@ func ineffective(c *config.Config, v config.VRRP) (out []string) {
 	if len(nodes) < 2 || !v.Preempt {
 		return out
 	}
+
 	// A backup of equal priority does not preempt (RFC 9568, section 6.4.2).
-	of := func(node string) config.PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
-	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(of(b).Healthy, of(a).Healthy) })
-	first := of(nodes[0])
-	second := of(nodes[1])
+	rangeOf := func(node string) config.PriorityRange { return c.PriorityRange(v, v.Priorities.For(node)) }
+	highestFirst := func(a, b string) int { return cmp.Compare(rangeOf(b).Healthy, rangeOf(a).Healthy) }
+	slices.SortStableFunc(nodes, highestFirst)
+	first := rangeOf(nodes[0])
+	second := rangeOf(nodes[1])
 	switch {
 	case first.Healthy == track.Owner, notAboveFloor(c, v) != nil: // these have warnings of their own
 	case !first.Out && first.Low >= second.Healthy:
@@ -46,8 +47,8 @@ func ineffective(c *config.Config, v config.VRRP) (out []string) {
 }
 
 // notAboveFloor returns the nodes whose priority is at most track.Floor, if weights would lower another node below
-// that. They cannot, so such a node does not take over. An empty name stands for a number that is the priority of
-// this file.
+// that. Weights stop at the floor, so such a node does not take over. If the priority is a single number, the name of
+// the node is empty.
 func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 	worst := 0
 	for _, t := range c.Trackers(v) {
@@ -60,7 +61,8 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 	for _, node := range named {
 		sinks := func(other string) bool {
 			base := int(v.Priorities.For(other))
-			return other != node && base > track.LastResort && base != track.Owner && base+worst < track.Floor
+			weightsApply := base > track.LastResort && base != track.Owner
+			return other != node && weightsApply && base+worst < track.Floor
 		}
 		low := c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.
@@ -91,7 +93,11 @@ func (doc *document) warnLowPriorities(b *vrrpBlock) {
 	}
 	// With a shared table, all nodes know that the 1 was configured.
 	if named := b.Priorities.Nodes(); len(named) < 2 && b.Priorities.Lowest() == track.LastResort {
-		doc.report.warn(at(strings.Join(named, "")), problem{
+		node := ""
+		if len(named) == 1 {
+			node = named[0]
+		}
+		doc.report.warn(at(node), problem{
 			message: "1 marks a last resort: a node with a different file takes over from this one at once, " +
 				"also with preempt = false or preempt_delay",
 			legal: "3 or more, or the same table on all nodes",

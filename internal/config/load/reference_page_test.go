@@ -52,7 +52,7 @@ func referencePage(intro string) string {
 			fmt.Fprintf(&b, "- For the checks: %s\n", list(types))
 		}
 		switch {
-		case e.traits&must != 0:
+		case e.traits&mandatory != 0:
 			b.WriteString("- Required\n")
 		case e.preset != "":
 			fmt.Fprintf(&b, "- Default: `%s`\n", e.preset)

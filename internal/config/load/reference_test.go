@@ -152,7 +152,7 @@ func (e entry) document(lines []string) string {
 		seen[header] = true
 		var required []string
 		for _, r := range allEntries() {
-			if r.header == header && r.traits&must != 0 && (header != e.header || r.chapter.title == e.chapter.title) {
+			if r.header == header && r.traits&mandatory != 0 && (header != e.header || r.chapter.title == e.chapter.title) {
 				required = append(required, r.name+" = "+r.sample)
 			}
 		}

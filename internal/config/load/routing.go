@@ -2,6 +2,7 @@ package load
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -20,6 +21,9 @@ const (
 		`"from 192.0.2.100 lookup 100 priority 1000"`
 )
 
+// maxRulePriority puts a rule just before the kernel's rule for the main table.
+const maxRulePriority = 32765
+
 // routeKinds are the words that a route may begin with.
 var routeKinds = []netif.RouteKind{netif.Unicast, netif.Blackhole, netif.Unreachable, netif.Prohibit}
 
@@ -32,10 +36,11 @@ type option struct {
 
 // optionInto returns an option that stores the result of parse.
 func optionInto[T any](name string, to *T, parse func(value string) (T, problem)) option {
-	return option{name, func(value string) (what problem) {
+	read := func(value string) (what problem) {
 		*to, what = parse(value)
 		return what
-	}}
+	}
+	return option{name: name, read: read}
 }
 
 // readOptions reads options in the syntax of the ip command. Each may occur once, followed by its
@@ -44,7 +49,7 @@ func readOptions(words []string, legal string, options ...option) problem {
 	names := slicesx.Map(options, func(o option) string { return o.name })
 	var seen []string
 	for len(words) > 0 {
-		name, value := words[0], ""
+		name := words[0]
 		words = words[1:]
 		i := slices.Index(names, name)
 		if i < 0 {
@@ -58,11 +63,14 @@ func readOptions(words []string, legal string, options ...option) problem {
 			return problem{message: name + " occurs twice", legal: legal}
 		}
 		seen = append(seen, name)
-		if name != "onlink" {
+
+		value := ""
+		if name != "onlink" { // the only option without a value
 			if len(words) == 0 {
 				return problem{message: "the value of " + name + " is missing", legal: legal}
 			}
-			value, words = words[0], words[1:]
+			value = words[0]
+			words = words[1:]
 		}
 		what := options[i].read(value)
 		if what.message != "" && what.legal == "" {
@@ -86,16 +94,18 @@ func parseRoute(text string) (config.Route, problem) {
 	if len(words) == 0 {
 		return r, problem{message: "the destination is missing", legal: routeLegal}
 	}
+
+	setOnLink := func(string) problem {
+		r.OnLink = true
+		return problem{}
+	}
 	what := readOptions(words[1:], routeLegal,
 		optionInto("via", &r.Gateway, hostAddress),
 		optionInto("dev", &r.Interface, interfaceName),
 		optionInto("src", &r.Source, hostAddress),
-		optionInto("metric", &r.Metric, numberFrom(0, 1<<31-1)),
+		optionInto("metric", &r.Metric, numberFrom(0, math.MaxInt32)),
 		optionInto("table", &r.Table, routingTable),
-		option{"onlink", func(string) problem {
-			r.OnLink = true
-			return problem{}
-		}},
+		option{name: "onlink", read: setOnLink},
 	)
 	if what.message == "" {
 		what = completeRoute(&r, words[0])
@@ -118,7 +128,10 @@ func completeRoute(r *config.Route, destination string) problem {
 			return what
 		}
 	}
+
 	foreign := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
+	hasVia := r.Gateway.IsValid()
+	hasDev := r.Interface != ""
 	switch {
 	case foreign(r.Gateway):
 		return problem{
@@ -130,11 +143,11 @@ func completeRoute(r *config.Route, destination string) problem {
 			message: "src " + r.Source.String() + " and the destination have different families",
 			legal:   routeLegal,
 		}
-	case r.Kind == netif.Unicast && !r.Gateway.IsValid() && r.Interface == "":
+	case r.Kind == netif.Unicast && !hasVia && !hasDev:
 		return problem{message: "via or dev is missing", legal: routeLegal}
-	case r.Kind != netif.Unicast && (r.Gateway.IsValid() || r.Interface != "" || r.OnLink):
+	case r.Kind != netif.Unicast && (hasVia || hasDev || r.OnLink):
 		return problem{message: "a route with " + string(r.Kind) + " has no via, dev or onlink", legal: routeLegal}
-	case r.OnLink && (!r.Gateway.IsValid() || r.Interface == ""):
+	case r.OnLink && (!hasVia || !hasDev):
 		return problem{message: "onlink needs via and dev", legal: routeLegal}
 	}
 	return problem{}
@@ -150,14 +163,15 @@ func parseRule(text string) (config.Rule, problem) {
 		optionInto("fwmark", &r.Mark, packetMark),
 		optionInto("lookup", &r.Table, routingTable),
 		optionInto("table", &r.Table, routingTable),
-		optionInto("priority", &r.Priority, numberFrom(1, 32765)),
+		optionInto("priority", &r.Priority, numberFrom(1, maxRulePriority)),
 	)
+	hasBoth := r.From.IsValid() && r.To.IsValid()
 	switch {
 	case what.message != "":
 		return r, what
 	case !r.From.IsValid() && !r.To.IsValid():
 		return r, problem{message: "from or to is missing", legal: ruleLegal}
-	case r.From.IsValid() && r.To.IsValid() && r.From.Addr().Is4() != r.To.Addr().Is4():
+	case hasBoth && r.From.Addr().Is4() != r.To.Addr().Is4():
 		return r, problem{message: "from and to have different families", legal: ruleLegal}
 	case r.Table == 0:
 		return r, problem{message: "lookup is missing", legal: ruleLegal}
@@ -220,5 +234,6 @@ func routingTable(value string) (int, problem) {
 	case "local", "255":
 		return 0, problem{message: "only the kernel can use this table"}
 	}
-	return numberFrom(1, 1<<31-1)(value)
+	parse := numberFrom(1, math.MaxInt32)
+	return parse(value)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/spelling"
 )
@@ -111,7 +112,8 @@ func (doc *document) checkDeferred() {
 }
 
 func (doc *document) checkEmpty() {
-	if len(doc.vrrp)+len(doc.anycast) == 0 && len(doc.services) == 0 && !doc.readErrors {
+	blocks := len(doc.vrrp) + len(doc.anycast) + len(doc.services)
+	if blocks == 0 && !doc.readErrors {
 		doc.report.add(place{src: doc.main}, problem{message: "there is no [[vrrp]] or [[anycast]] block"})
 	}
 }
@@ -127,7 +129,9 @@ func (doc *document) checkNames() {
 			}
 		}
 	}
-	check("[[vrrp]] block", slicesx.Map(doc.vrrp, func(b *vrrpBlock) *table { return b.table }))
+	vrrpTables := slicesx.Map(doc.vrrp, func(b *vrrpBlock) *table { return b.table })
+	check("[[vrrp]] block", vrrpTables)
+
 	names := make(map[string]bool)
 	for _, v := range doc.config.VRRP {
 		names[v.Name] = true
@@ -138,8 +142,11 @@ func (doc *document) checkNames() {
 		}
 		names[b.Name] = true
 	}
-	check("[[service]] block", slicesx.Map(doc.services, func(b *serviceBlock) *table { return b.table }))
-	check("[[sync_group]]", slicesx.Map(doc.groups, func(b *groupBlock) *table { return b.table }))
+
+	serviceTables := slicesx.Map(doc.services, func(b *serviceBlock) *table { return b.table })
+	check("[[service]] block", serviceTables)
+	groupTables := slicesx.Map(doc.groups, func(b *groupBlock) *table { return b.table })
+	check("[[sync_group]]", groupTables)
 }
 
 // checkRouterIDs finds virtual routers with the same ID on the same interface. An IPv4 router and an IPv6 router are
@@ -161,7 +168,8 @@ func (doc *document) checkRouterIDs() {
 			legal:   "one router_id for each block on an interface",
 		}
 		for _, r := range b.Routers() {
-			if !seen.claim(router{iface, b.RouterID, r.Six()}, b.at("router_id"), &doc.report, taken) {
+			key := router{iface: iface, id: b.RouterID, six: r.Six()}
+			if !seen.claim(key, b.at("router_id"), &doc.report, taken) {
 				break
 			}
 		}
@@ -172,7 +180,7 @@ func (doc *document) checkRouterIDs() {
 // usually a cable between the nodes, where each node loses its carrier when the other is switched off.
 func (doc *document) warnSeparateInterface(b *vrrpBlock) {
 	here := func(f listed[config.ExtraAddress]) bool {
-		return f.is.Interface == "" || f.is.Interface == b.VRRP.Interface
+		return f.parsed.Interface == "" || f.parsed.Interface == b.VRRP.Interface
 	}
 	if b.child("without_carrier") != nil || len(b.addresses) == 0 || slices.ContainsFunc(b.addresses, here) {
 		return
@@ -192,9 +200,9 @@ func (doc *document) checkVIPs() {
 	}
 	seen := firsts[held]{}
 	claim := func(b *vrrpBlock, f listed[config.ExtraAddress]) bool {
-		key := held{Addr: f.is.Prefix.Addr()}
+		key := held{Addr: f.parsed.Prefix.Addr()}
 		if key.IsLinkLocalUnicast() {
-			key.iface = cmp.Or(f.is.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
+			key.iface = cmp.Or(f.parsed.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
 		}
 		return seen.claim(key, f.place, &doc.report, problem{
 			message: key.Addr.String() + " is already a virtual address",
@@ -202,7 +210,8 @@ func (doc *document) checkVIPs() {
 	}
 	for _, b := range doc.vrrp {
 		for _, f := range b.addresses {
-			if claim(b, f) && b.VMAC && f.is.Interface != "" {
+			unique := claim(b, f)
+			if unique && b.VMAC && f.parsed.Interface != "" {
 				doc.report.add(f.place, problem{
 					message: "with vmac all advertised addresses are on the interface with the virtual MAC address",
 					legal:   "an address without dev, or in the key also",
@@ -231,10 +240,11 @@ func (doc *document) checkRouting() {
 				message: "another route has this destination, table and metric",
 				legal:   "a different metric or table",
 			}
-			routes.claim(slot{f.is.Destination, f.is.Table, f.is.Metric}, f.place, &doc.report, taken)
+			key := slot{destination: f.parsed.Destination, table: f.parsed.Table, metric: f.parsed.Metric}
+			routes.claim(key, f.place, &doc.report, taken)
 		}
 		for _, f := range b.rules {
-			rules.claim(f.is, f.place, &doc.report, problem{message: "this rule exists already"})
+			rules.claim(f.parsed, f.place, &doc.report, problem{message: "this rule exists already"})
 		}
 	}
 }
@@ -255,7 +265,7 @@ func (doc *document) warnEqual(b *vrrpBlock) {
 			})
 		}
 	}
-	if b.Priorities.All == 255 {
+	if b.Priorities.All == track.Owner {
 		doc.report.warn(b.at("priority"), problem{
 			message: "255 makes every node an address owner: set 255 for only one node",
 		})
@@ -271,9 +281,9 @@ func (doc *document) checkInterfaces() {
 		if b.VRRP.Interface == "" || !doc.takesPart(b) {
 			continue
 		}
-		if doc.unlisted != nil {
+		if doc.listErr != nil {
 			doc.report.add(b.iface.place, problem{
-				message: fmt.Sprintf("cannot list the interfaces of this host: %v", doc.unlisted),
+				message: fmt.Sprintf("cannot list the interfaces of this host: %v", doc.listErr),
 			})
 			return
 		}
@@ -282,10 +292,10 @@ func (doc *document) checkInterfaces() {
 			doc.warnSource(b)
 		}
 		for _, f := range b.addresses {
-			doc.checkPresent(f.place, f.is.Interface)
+			doc.checkPresent(f.place, f.parsed.Interface)
 		}
 	}
-	if doc.sync == nil || doc.unlisted != nil {
+	if doc.sync == nil || doc.listErr != nil {
 		return
 	}
 	anycastDirector := len(doc.anycast) > 0 && doc.opt.RequireDirector
@@ -298,10 +308,10 @@ func (doc *document) checkInterfaces() {
 func (doc *document) checkMember() {
 	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
 	needsPriority := doc.opt.RequireDirector && len(doc.vrrp) > 0 && len(doc.anycast) == 0
-	if !needsPriority || doc.nodesUnknown || slices.ContainsFunc(doc.vrrp, doc.names) {
+	if !needsPriority || doc.nodesUnknown || slices.ContainsFunc(doc.vrrp, doc.hasPriority) {
 		return
 	}
-	if named && !doc.head.sound("name") {
+	if named && !doc.head.valid("name") {
 		return
 	}
 	at := doc.vrrp[0].at("priority")

@@ -15,7 +15,7 @@ var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 var schedulerFlagsKey = key{
 	name:   "scheduler_flags",
 	kind:   special(schedulerFlags.legal()),
-	traits: brief,
+	traits: omitEmpty,
 	sample: `["mh-fallback", "mh-port"]`,
 	digest: "Flags",
 	value:  valueOf(func(s *config.Service) any { return s.Attributes.SchedulerFlags }),
@@ -27,15 +27,18 @@ var schedulerFlagsKey = key{
 
 // schedulerFlags reads the flags and checks that the scheduler has them.
 func (b *serviceBlock) schedulerFlags() []string {
+	refuseTwice := once[string]("this flag is already in the list", "each flag once")
 	refuse := func(f listed[string], before []listed[string]) problem {
-		if scheduler, _, _ := strings.Cut(f.is, "-"); b.sound("scheduler") && scheduler != b.Scheduler {
+		if scheduler, _, _ := strings.Cut(f.parsed, "-"); b.valid("scheduler") && scheduler != b.Scheduler {
 			return problem{
 				message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler),
 				legal:   "only with scheduler = " + strconv.Quote(scheduler),
 			}
 		}
-		return once[string]("this flag is already in the list", "each flag once")(f, before)
+		return refuseTwice(f, before)
 	}
 	flags, _ := readList(b.table, "scheduler_flags", schedulerFlags, refuse)
-	return slices.Sorted(slices.Values(meanings(flags)))
+	names := parsedValues(flags)
+	slices.Sort(names)
+	return names
 }

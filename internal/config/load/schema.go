@@ -38,11 +38,11 @@ type key struct {
 type traits uint8
 
 const (
-	must      traits = 1 << iota // required
-	secretive                    // may be a secret; keys in a table have their own traits
-	brief                        // omitted in the canonical text if it is empty
-	implied                      // omitted there if it equals the preset
-	late                         // omitted in the digest too if it is empty, because earlier versions lack it
+	mandatory  traits = 1 << iota // must be present
+	secretive                     // may be a secret; keys in a table have their own traits
+	omitEmpty                     // omitted in the canonical text if it is empty
+	omitPreset                    // omitted there if it equals the preset
+	addedLater                    // omitted in the digest too if it is empty, because earlier versions lack it
 )
 
 // in returns the function for key.in.
@@ -68,8 +68,14 @@ type section struct {
 func newSection(header string, keys ...key) *section {
 	name := func(k key) string { return k.name }
 	label := func(k key) string { return `"` + k.digestName() + `":` }
-	required := slicesx.Filter(keys, func(k key) bool { return k.traits&must != 0 })
-	return &section{header, keys, slicesx.Map(keys, name), slicesx.Map(required, name), slicesx.Map(keys, label)}
+	required := slicesx.Filter(keys, func(k key) bool { return k.traits&mandatory != 0 })
+	return &section{
+		header:   header,
+		keys:     keys,
+		names:    slicesx.Map(keys, name),
+		required: slicesx.Map(required, name),
+		labels:   slicesx.Map(keys, label),
+	}
 }
 
 // find returns the key with the given name, or nil.
@@ -88,7 +94,8 @@ func (s *section) presets(block any) {
 			inner.presets(k.in(block))
 		} else if k.preset != "" {
 			root, _ := syntax.Parse(k.name+" = "+k.preset, schema{})
-			k.kind.read(value{place: place{node: root.Children[0]}}, k.in(block))
+			preset := value{place: place{node: root.Children[0]}}
+			k.kind.read(preset, k.in(block))
 		}
 	}
 }
@@ -110,7 +117,8 @@ func (t *table) fill(s *section, block any) {
 	for _, n := range t.node.Children {
 		if k := s.find(n.Key); k != nil && k.in != nil {
 			v := t.valueOf(n)
-			t.found.accept(v.place, k.kind.read(v, k.in(block)))
+			what := k.kind.read(v, k.in(block))
+			t.found.accept(v.place, what)
 		}
 	}
 	t.finish()
@@ -123,7 +131,7 @@ type canonicalBlock struct {
 }
 
 func (s *section) canonical(block any) canonicalBlock {
-	out := canonicalBlock{s, make([]any, len(s.keys))}
+	out := canonicalBlock{section: s, values: make([]any, len(s.keys))}
 	for i := range s.keys {
 		k := &s.keys[i]
 		switch {
@@ -132,7 +140,7 @@ func (s *section) canonical(block any) canonicalBlock {
 		case k.in != nil:
 			out.values[i] = written(k.kind, k.in(block))
 		}
-		if k.traits&implied != 0 && out.values[i] == strings.Trim(k.preset, `"`) {
+		if k.traits&omitPreset != 0 && out.values[i] == strings.Trim(k.preset, `"`) {
 			out.values[i] = ""
 		}
 	}
@@ -140,8 +148,11 @@ func (s *section) canonical(block any) canonicalBlock {
 }
 
 func empty(value any) bool {
+	if value == nil {
+		return true
+	}
 	v := reflect.ValueOf(value)
-	return value == nil || v.IsZero() || (v.Kind() == reflect.Slice && v.Len() == 0)
+	return v.IsZero() || (v.Kind() == reflect.Slice && v.Len() == 0)
 }
 
 // digestName returns the name of the key in the digest, such as SlowStart.
@@ -186,9 +197,10 @@ func sections() []*section {
 
 // homeOf returns the header of the table that a key belongs to, or an empty string.
 func homeOf(key string) string {
+	isHook := slices.Contains(config.NotifyStates(), key) || key == "take"
 	for _, s := range sections() {
-		own := slices.Contains(config.NotifyStates(), key) || key == "take"
-		if !own && (strings.HasSuffix(s.header, ".notify]") || s == moveKeys) {
+		holdsHooks := strings.HasSuffix(s.header, ".notify]") || s == moveKeys
+		if holdsHooks && !isHook {
 			continue // many tables have user and timeout
 		}
 		if s.find(key) != nil {
@@ -236,7 +248,9 @@ func (schema) Wants(key string) syntax.Kind {
 // Showable is false for an unknown key, which might be a misspelt key that holds a password.
 func (schema) Showable(key string) bool {
 	k := keyCalled(key)
-	return (k != nil || checkHome(key) != "") && !partIsSecret("", key) && (k == nil || k.traits&secretive == 0)
+	known := k != nil || checkHome(key) != ""
+	markedSecret := k != nil && k.traits&secretive != 0
+	return known && !markedSecret && !partIsSecret("", key)
 }
 
 func (schema) Repeats(name string) bool {

@@ -33,7 +33,9 @@ func mayBeSecret(n *syntax.Node) bool {
 // keyIsSecret reports whether the value of n's key may be a secret. If the value is a table, the answer
 // depends on the table's own keys.
 func keyIsSecret(n *syntax.Node) bool {
-	if k := described(n); k != nil && k.traits&secretive != 0 && !n.Holds(syntax.Table) {
+	k := described(n)
+	markedSecret := k != nil && k.traits&secretive != 0
+	if markedSecret && !n.Holds(syntax.Table) {
 		return true
 	}
 	kind := ""
@@ -56,13 +58,13 @@ var credential = lazyregexp.New(
 // warnExposed warns of world-readable files that contain a password or token.
 func warnExposed(sources []*source) (warnings config.Diagnostics) {
 	for _, src := range sources {
-		if src.mode.Perm()&0o004 != 0 && src.hasCredential() {
+		if src.mode.Perm()&othersRead != 0 && src.hasCredential() {
 			warnings = append(warnings, config.Diagnostic{
 				File: src.name, Rank: src.rank,
 				Message: fmt.Sprintf("all users of this host can read the password or token in this file: "+
 					"its mode is %04o",
 					src.mode.Perm()),
-				Legal: fmt.Sprintf("mode %04o", src.mode.Perm()&^0o007),
+				Legal: fmt.Sprintf("mode %04o", src.mode.Perm()&^othersAll),
 			})
 		}
 	}
@@ -75,9 +77,11 @@ func (s *source) hasCredential() bool {
 	if !slices.ContainsFunc([]string{"authentication", "headers", "url"}, occurs) {
 		return false // much cheaper than the regular expression, and enough for most files
 	}
-	for _, at := range credential().FindAllStringIndex(s.Text, -1) {
-		line := s.Text[strings.LastIndexByte(s.Text[:at[0]], '\n')+1 : at[0]]
-		if !strings.Contains(line, "#") {
+	for _, match := range credential().FindAllStringIndex(s.Text, -1) {
+		before := s.Text[:match[0]]
+		lineStart := strings.LastIndexByte(before, '\n') + 1
+		inComment := strings.Contains(before[lineStart:], "#")
+		if !inComment {
 			return true
 		}
 	}
@@ -115,24 +119,27 @@ func (v value) reference() string {
 // placeholder returns the placeholder for the file or credential that v names. It is empty if v is wrong.
 func (v value) placeholder() string {
 	const legal = `a string, { file = "/etc/haldir/secret" }, or { credential = "name" }`
-	switch at := fileName(v.node); {
-	case at == nil:
+	at := fileName(v.node)
+	if at == nil {
 		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
-	case at.Key == "file" && !filepath.IsAbs(at.Text),
-		at.Key == "credential" && (at.Text == "" || strings.Contains(at.Text, "/")):
+		return ""
+	}
+	wrongFile := at.Key == "file" && !filepath.IsAbs(at.Text)
+	wrongCredential := at.Key == "credential" && (at.Text == "" || strings.Contains(at.Text, "/"))
+	if wrongFile || wrongCredential {
 		v.found.add(v.as(theBlock), problem{
 			message: "not the absolute path of a file, or the name of a credential",
 			legal:   legal,
 		})
-	default:
-		return secret.Placeholder(at.Key + " " + at.Text)
+		return ""
 	}
-	return ""
+	return secret.Placeholder(at.Key + " " + at.Text)
 }
 
 // resolve returns and records the text that a placeholder stands for. It calls read only if the text is not known.
 func (r *reading) resolve(placeholder string, read func(string) (string, error)) (text string, err error) {
-	if text = cmp.Or(r.secrets.Reveal(placeholder), r.known.Reveal(placeholder)); text == "" {
+	text = cmp.Or(r.secrets.Reveal(placeholder), r.known.Reveal(placeholder))
+	if text == "" {
 		if text, err = read(placeholder); err != nil {
 			return "", err
 		}
@@ -154,12 +161,12 @@ func (r *reading) reveal(text string) (revealed string, known bool) {
 // checkSecrets reports secrets that this director needs and could not read. Without its password, a virtual router
 // would become a second master, so a missing password is an error. A node can start without the other secrets.
 func (doc *document) checkSecrets() (found findings) {
+	if !doc.isDirector {
+		return nil
+	}
 	for _, f := range doc.unread {
-		if !doc.here {
-			break
-		}
 		switch {
-		case f.severity == isWarning && doc.opt.Ahead:
+		case f.severity == isWarning && doc.opt.Ahead: // stays a warning
 		case f.node.Key == "authentication":
 			f.severity = isError
 		default:

@@ -50,7 +50,7 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 	if b.Forward != "tun" {
 		b.Attributes.Tunnel = config.Tunnel{}
 	}
-	checks, alone := l.decodeChecks(t, nil, false)
+	checks, alone := l.decodeChecks(t, nil, ofService)
 	b.Service.Checks = checks
 	b.Service.Notify = l.decodeNotify(t, serviceNotifyKeys, config.ServiceNotifyStates())
 	l.decodeReals(t, b, alone)
@@ -69,7 +69,7 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 		*rt = table{place: place{src: t.src, node: n}, found: t.found}
 		rt.fill(realKeys, r)
 		rt.checkThresholds(*r)
-		r.Checks, _ = l.decodeChecks(rt, check, true)
+		r.Checks, _ = l.decodeChecks(rt, check, ofReal)
 		address := rt.text("address", realLegal)
 		if address.good {
 			if at, ok := resolve(l, address, parseReal); ok {
@@ -104,8 +104,8 @@ func (l *loader) finishService(b *serviceBlock) {
 			s.Single = holder.single(b)
 			break
 		}
-		if offerer := l.offerer(at.Addr()); offerer != nil {
-			b.offerAt(offerer.Name)
+		if block := l.anycastOf(at.Addr()); block != nil {
+			b.offerAt(block.Name)
 			break
 		}
 	}
@@ -136,7 +136,9 @@ func (l *loader) finishReals(b *serviceBlock, seen map[netip.AddrPort]*realField
 			}
 			seen[key] = r
 		}
-		b.unread = !l.found.accept(r.place, what) || b.unread
+		if !l.found.accept(r.place, what) {
+			b.unread = true
+		}
 	}
 }
 
@@ -149,13 +151,15 @@ func (b *serviceBlock) finishReal(h *host, r *realField) problem {
 			legal:   "the real server's own address",
 		}
 	}
-	if r.Port == 0 || !b.sound("forward") {
+	if r.Port == 0 || !b.valid("forward") {
 		return problem{}
 	}
-	switch i := slices.IndexFunc(b.listen, func(f listenField) bool { return f.at.Port() != r.Port }); {
+	hasOtherPort := func(f listenField) bool { return f.at.Port() != r.Port }
+	i := slices.IndexFunc(b.listen, hasOtherPort)
+	switch {
 	case i < 0:
 		r.Port = 0
-	case !b.mapsPorts() && b.sound("receive"):
+	case !b.mapsPorts() && b.valid("receive"):
 		return problem{
 			message: fmt.Sprintf("port %d differs from port %d of the service, and %s cannot change ports",
 				r.Port, b.listen[i].at.Port(), b.Forward),

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,12 +14,19 @@ func parseSNATSource(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
-		return addr, cmp.Or(
-			bracketsAlone(text, snatSourceLegal),
-			problem{"not an address" + reason(err), snatSourceLegal, withoutLength(text)},
-		)
+		if what := bracketsAlone(text, snatSourceLegal); what.message != "" {
+			return addr, what
+		}
+		return addr, problem{
+			message:    "not an address" + reason(err),
+			legal:      snatSourceLegal,
+			suggestion: withoutLength(text),
+		}
 	case addr.IsLinkLocalUnicast():
-		return addr, problem{"the director cannot forward replies to a link-local address", snatSourceLegal, ""}
+		return addr, problem{
+			message: "the director cannot forward replies to a link-local address",
+			legal:   snatSourceLegal,
+		}
 	}
 	return addr, problem{}
 }
@@ -28,15 +34,16 @@ func parseSNATSource(text string) (netip.Addr, problem) {
 // decodeSNAT reads the key snat_source, and checks that the other keys of the service allow source NAT.
 func (b *serviceBlock) decodeSNAT() {
 	second := func(f listed[netip.Addr], before []listed[netip.Addr]) (what problem) {
-		if slices.ContainsFunc(before, func(other listed[netip.Addr]) bool { return other.is.Is4() == f.is.Is4() }) {
-			what = problem{message: "a second source for " + family(f.is), legal: snatSourceLegal}
+		sameFamily := func(other listed[netip.Addr]) bool { return other.parsed.Is4() == f.parsed.Is4() }
+		if slices.ContainsFunc(before, sameFamily) {
+			what = problem{message: "a second source for " + family(f.parsed), legal: snatSourceLegal}
 		}
 		return what
 	}
 	b.sources, _ = readList(b.table, "snat_source", parsed[netip.Addr]{snatSourceLegal, parseSNATSource}, second)
-	b.Sources = meanings(b.sources)
+	b.Sources = parsedValues(b.sources)
 	switch {
-	case !b.sound("forward"):
+	case !b.valid("forward"):
 	case !b.SNAT() && len(b.sources) > 0:
 		b.found.add(b.at("snat_source"), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
@@ -57,18 +64,18 @@ func (b *serviceBlock) decodeSNAT() {
 
 // checkSNAT checks that the replies to the sources of a service reach its master.
 func (doc *document) checkSNAT(b *serviceBlock) {
-	if !b.SNAT() || doc.vipsUnknown || b.VRRP == "" || b.anycast {
+	hasRouter := b.VRRP != "" && !b.anycast
+	if !b.SNAT() || doc.vipsUnknown || !hasRouter {
 		return
 	}
-	through := func(c config.Check) bool { return c.ThroughVIP }
-	if slices.ContainsFunc(b.Real, func(r config.Real) bool { return slices.ContainsFunc(b.ChecksOf(r), through) }) {
+	if b.checksThroughVIP() {
 		doc.report.add(b.at("forward"), problem{
 			message: `the replies to a check with via = "vip" would reach only the master`,
 			legal:   "checks without via: the real servers have no setup to test",
 		})
 	}
 	for _, f := range b.sources {
-		if what := doc.unfitSource(b, f.is); what.message != "" {
+		if what := doc.unfitSource(b, f.parsed); what.message != "" {
 			doc.report.add(f.place, what)
 			return
 		}
@@ -76,7 +83,7 @@ func (doc *document) checkSNAT(b *serviceBlock) {
 	for _, at := range b.Endpoints() {
 		source := b.SourceFor(at.Addr())
 		for _, server := range b.At(at).RemoteServers() {
-			if other := doc.givesAddress(server.Address, source); other != "" {
+			if other := doc.serviceWithVIP(server.Address, source); other != "" {
 				doc.report.add(b.at("forward"), problem{
 					message: fmt.Sprintf("%s has the source %s itself, as a server of service %q, "+
 						"so its replies would not leave it",
@@ -92,7 +99,9 @@ func (doc *document) checkSNAT(b *serviceBlock) {
 // unfitSource returns the problem of an address in snat_source, if it has one.
 func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
 	legal := fmt.Sprintf("an address in addresses or also of vrrp %q", b.VRRP)
-	switch holder := doc.holders[source]; {
+	holder := doc.holders[source]
+	sameFamily := func(at netip.AddrPort) bool { return at.Addr().Is4() == source.Is4() }
+	switch {
 	case holder == nil:
 		return problem{
 			message: "this address does not move with the virtual router, " +
@@ -105,7 +114,7 @@ func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
 				holder.VRRP.Name, b.VRRP),
 			legal: legal + ", or a [[sync_group]] with both",
 		}
-	case !slices.ContainsFunc(b.Listen, func(at netip.AddrPort) bool { return at.Addr().Is4() == source.Is4() }):
+	case !slices.ContainsFunc(b.Listen, sameFamily):
 		return problem{
 			message: "no effect: the service does not listen on " + family(source),
 			legal:   "only sources of the families in listen",
@@ -114,9 +123,9 @@ func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
 	return problem{}
 }
 
-// givesAddress returns the name of a service for which a server has a virtual address, or an empty string.
-func (doc *document) givesAddress(server, vip netip.Addr) string {
-	for _, b := range doc.giversOf()[vip] {
+// serviceWithVIP returns the name of a service for which a server has a virtual address, or an empty string.
+func (doc *document) serviceWithVIP(server, vip netip.Addr) string {
+	for _, b := range doc.servicesByVIP()[vip] {
 		if slices.ContainsFunc(b.Servers(), func(r config.Real) bool { return r.Address == server }) {
 			return b.Name
 		}
@@ -124,31 +133,34 @@ func (doc *document) givesAddress(server, vip netip.Addr) string {
 	return ""
 }
 
-// giversOf returns the services whose servers have a virtual address, by that address.
-func (doc *document) giversOf() map[netip.Addr][]*serviceBlock {
-	if doc.givers != nil {
-		return doc.givers
+// servicesByVIP returns the services whose servers have a virtual address, by that address.
+func (doc *document) servicesByVIP() map[netip.Addr][]*serviceBlock {
+	if doc.byVIP != nil {
+		return doc.byVIP
 	}
-	doc.givers = make(map[netip.Addr][]*serviceBlock)
+	doc.byVIP = make(map[netip.Addr][]*serviceBlock)
 	for _, b := range doc.services {
 		if !b.ServersHaveVIP() {
 			continue
 		}
 		for _, vip := range b.Addresses() {
-			doc.givers[vip] = append(doc.givers[vip], b)
+			doc.byVIP[vip] = append(doc.byVIP[vip], b)
 		}
 	}
-	return doc.givers
+	return doc.byVIP
 }
 
 // remoteSource returns the problem of a real server whose network is not on the interface of the source.
 func (b *serviceBlock) remoteSource(real netip.Addr, networks []HostAddress) problem {
-	near := with(networks, real)
+	near := containing(networks, real)
 	for _, at := range b.Endpoints() {
 		source := b.SourceFor(at.Addr())
-		home := with(networks, source)
+		home := containing(networks, source)
 		bothLocal := len(near) > 0 && len(home) > 0
-		if source.Is4() == real.Is4() && bothLocal && !slices.ContainsFunc(home, on(near[0].Interface.Name)) {
+		if source.Is4() != real.Is4() || !bothLocal {
+			continue
+		}
+		if !slices.ContainsFunc(home, onInterface(near[0].Interface.Name)) {
 			return problem{
 				message: fmt.Sprintf("the source %s is not in its network %s: "+
 					"its replies need a route to that address through the master",

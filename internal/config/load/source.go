@@ -160,21 +160,29 @@ func (f finding) diagnostic() config.Diagnostic {
 		return d
 	}
 	d.Path = strings.TrimSpace(f.node.Path())
-	if f.part == theValue && f.node.Kind == syntax.String && f.severity == isError {
+
+	isString := f.part == theValue && f.node.Kind == syntax.String
+	if isString && f.severity == isError {
 		meant := strings.TrimSpace(syntax.Visible(f.node.Text))
+		padded := meant != "" && meant != f.node.Text
 		if name := syntax.FirstInvisible(f.node.Text); name != "" {
 			d.Message += "; there is " + name + " in it, which is invisible"
 			d.Suggestion = strconv.Quote(meant)
-		} else if d.Suggestion == "" && meant != "" && meant != f.node.Text && !isTemplate(meant) {
+		} else if padded && d.Suggestion == "" && !isTemplate(meant) {
 			d.Message += "; it starts or ends with a space"
 			d.Suggestion = strconv.Quote(meant)
 		}
 	}
+
 	if f.part == theValue {
 		d.Value = syntax.Shorten(f.src.Text[f.node.Start:f.node.End])
 	}
-	if len(d.Value) > len("{}") && f.node.Holds(syntax.Table) && f.node.Holds(syntax.String) { // it may contain a secret
-		d.Value = map[syntax.Kind]string{syntax.Table: "{…}", syntax.Array: "[…]"}[f.node.Kind]
+	showsContent := len(d.Value) > len("{}")
+	if showsContent && f.node.Holds(syntax.Table) && f.node.Holds(syntax.String) { // it may contain a secret
+		d.Value = "{…}"
+		if f.node.Kind == syntax.Array {
+			d.Value = "[…]"
+		}
 	}
 	if len(d.Value) > 0 && mayBeSecret(f.node) {
 		d.Value = secret.Mask

@@ -42,7 +42,10 @@ func (doc *document) checkGroups() {
 		var blocks []*vrrpBlock
 		for _, m := range g.members {
 			taken := problem{message: "already a member of a group", legal: "each [[vrrp]] in one group"}
-			if !m.good || !member.claim(m.value, m.place, &doc.report, taken) {
+			if !m.good {
+				continue
+			}
+			if !member.claim(m.value, m.place, &doc.report, taken) {
 				continue
 			}
 			names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
@@ -85,24 +88,28 @@ func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
 			return true
 		}
 	}
+
 	for i, x := range nodes {
 		for _, y := range nodes[i+1:] {
 			if order(b, x, y) != order(other, x, y) {
+				deciding := min(b.VRRP.Name, other.VRRP.Name) // the member whose name sorts first
 				doc.report.warn(at, problem{
 					message: fmt.Sprintf("%s and %s have a different order in vrrp %q: the order in vrrp %q counts",
-						x, y, other.VRRP.Name, min(b.VRRP.Name, other.VRRP.Name)),
+						x, y, other.VRRP.Name, deciding),
 				})
 				return true
 			}
 		}
 	}
+
 	if b.VRRP.Preempt != other.VRRP.Preempt {
 		doc.report.warn(at, problem{
 			message: fmt.Sprintf("preempt differs from vrrp %q: the group preempts only if all members do",
 				other.VRRP.Name),
 		})
+		return true
 	}
-	return b.VRRP.Preempt != other.VRRP.Preempt
+	return false
 }
 
 // order compares the priorities of two nodes.

@@ -49,18 +49,18 @@ func (f field[T]) text() T { return f.value }
 
 func (f field[T]) isGood() bool { return f.good }
 
-// sound reports whether the value has no error, so that rules may use it or its default.
-func (f field[T]) sound() bool { return f.good || !f.set }
+// valid reports whether the value has no error, so that rules may use it or its default.
+func (f field[T]) valid() bool { return f.good || !f.set }
 
 // get returns the value of a key, and whether it is set.
 func (t *table) get(key string) (value, bool) {
 	if t.section == nil && !slices.Contains(t.known, key) {
 		t.known = append(t.known, key)
 	}
-	switch n := t.child(key); {
-	case n != nil:
+	if n := t.child(key); n != nil {
 		return t.valueOf(n), true
-	case t.base != nil:
+	}
+	if t.base != nil {
 		return t.base.get(key)
 	}
 	return value{t.place, t.found}, false
@@ -93,8 +93,8 @@ func (t *table) isSet(key string) bool {
 	return n != nil && !t.found.invalid[n]
 }
 
-// sound reports whether the value of key has no error, so that rules may use it or its default.
-func (t *table) sound(key string) bool {
+// valid reports whether the value of key has no error, so that rules may use it or its default.
+func (t *table) valid(key string) bool {
 	return len(t.found.invalid) == 0 || !t.found.invalid[t.child(key)]
 }
 
@@ -120,7 +120,11 @@ func (t *table) finish() {
 		t.found.add(t.at(n.Key).as(theKey), what)
 	}
 	for _, key := range t.needed {
-		if !t.has(key) && !slices.Contains(t.meant, key) && !t.belongsToParent(key) {
+		if t.has(key) {
+			continue
+		}
+		reported := slices.Contains(t.meant, key) || t.belongsToParent(key)
+		if !reported {
 			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the key %q is missing", key)})
 		}
 	}
@@ -129,7 +133,11 @@ func (t *table) finish() {
 // misnamed reports whether the table probably has key under a misspelt name.
 func (t *table) misnamed(key string) bool {
 	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
-		return !slices.Contains(t.known, n.Key) && strings.Trim(t.unknownKey(n).suggestion, "[]") == key
+		if slices.Contains(t.known, n.Key) {
+			return false
+		}
+		meant := t.unknownKey(n).suggestion
+		return strings.Trim(meant, "[]") == key
 	})
 }
 
@@ -137,7 +145,10 @@ func (t *table) misnamed(key string) bool {
 func (t *table) belongsToParent(key string) bool {
 	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
 		c := n.Child(key)
-		return c != nil && (t.found.invalid[c] || (n.Key == "priority" && isStray(c)))
+		if c == nil {
+			return false
+		}
+		return t.found.invalid[c] || (n.Key == "priority" && isStray(c))
 	})
 }
 
@@ -148,7 +159,11 @@ func (t *table) has(key string) bool {
 
 // unlike returns the problem of a value that has the wrong type.
 func (v value) unlike(wanted, legal, suggestion string) problem {
-	return problem{"expected " + wanted + ", not " + v.node.Kind.String(), legal, suggestion}
+	return problem{
+		message:    "expected " + wanted + ", not " + v.node.Kind.String(),
+		legal:      legal,
+		suggestion: suggestion,
+	}
 }
 
 // mismatch reports that v has the wrong type.

@@ -29,16 +29,16 @@ type host struct {
 
 	// The results of Options.Addresses: all addresses, including virtual ones, and the error.
 	addresses []HostAddress
-	unlisted  error
+	listErr   error
 }
 
 var errNoAddresses = errors.New("templates cannot be evaluated here")
 
 // newHost reads the addresses of this host.
 func newHost(opt Options) *host {
-	h := &host{opt: opt, vips: map[netip.Addr]bool{}, results: map[string]string{}, unlisted: errNoAddresses}
+	h := &host{opt: opt, vips: map[netip.Addr]bool{}, results: map[string]string{}, listErr: errNoAddresses}
 	if opt.Addresses != nil {
-		h.addresses, h.unlisted = opt.Addresses()
+		h.addresses, h.listErr = opt.Addresses()
 	}
 	return h
 }
@@ -72,8 +72,8 @@ func (h *host) preferIPv4(text string) (result string, what problem, ofHost bool
 	result, what, ofHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
 	if what.message == yieldsNothing {
 		global := func(a HostAddress) bool { return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast() }
-		if six, wrong, _ := h.evaluate(text, global); wrong.message == "" {
-			return six, wrong, false
+		if overIPv6, wrong, _ := h.evaluate(text, global); wrong.message == "" {
+			return overIPv6, problem{}, false
 		}
 	}
 	return result, what, ofHost
@@ -84,18 +84,18 @@ const yieldsNothing = "the template yields nothing on this host"
 func (h *host) evaluate(text string, use func(HostAddress) bool) (result string, what problem, ofHost bool) {
 	switch {
 	case h.opt.Addresses == nil:
-		return "", problem{message: h.unlisted.Error()}, true
-	case h.unlisted != nil:
-		return "", problem{message: "cannot evaluate the template: " + h.unlisted.Error()}, true
+		return "", problem{message: h.listErr.Error()}, true
+	case h.listErr != nil:
+		return "", problem{message: "cannot evaluate the template: " + h.listErr.Error()}, true
 	}
 	usable := slicesx.Filter(h.own(), use)
 	output, frame, err := h.expand(text, usable)
 	if err != nil {
 		return "", problem{message: "the template fails: " + templateReason(err)}, errors.Is(err, errHost)
 	}
-	words := strings.FieldsFunc(output, func(r rune) bool {
-		return r == ',' || r == ' ' || r == '\t' || r == '\n' || r == '\r'
-	})
+
+	isSeparator := func(r rune) bool { return strings.ContainsRune(", \t\n\r", r) }
+	words := strings.FieldsFunc(output, isSeparator)
 	slices.Sort(words)
 	words = slices.Compact(words)
 	if strings.TrimSpace(output) == frame {
@@ -166,8 +166,14 @@ func (h *host) expand(text string, addresses []HostAddress) (output, frame strin
 		}
 		all = append(all, sockaddr.IfAddr{SockAddr: ip, Interface: a.Interface})
 	}
-	t, err := template.New("").Option("missingkey=error").
-		Funcs(sockaddrtemplate.FilterFuncs).Funcs(sockaddrtemplate.HelperFuncs).Funcs(local{h, all}.functions()).Parse(text)
+
+	replacements := local{host: h, all: all}.functions()
+	t, err := template.New("").
+		Option("missingkey=error").
+		Funcs(sockaddrtemplate.FilterFuncs).
+		Funcs(sockaddrtemplate.HelperFuncs).
+		Funcs(replacements).
+		Parse(text)
 	if err != nil {
 		return "", "", err
 	}
@@ -252,8 +258,12 @@ func defaultInterface() (string, error) {
 	if len(routes) == 0 {
 		return "", errNoDefaultRoute
 	}
-	ipv4 := slices.IndexFunc(routes, func(r netif.Route) bool { return !r.Gateway.Is6() })
-	return routes[max(ipv4, 0)].Interface, nil
+	for _, r := range routes {
+		if !r.Gateway.Is6() {
+			return r.Interface, nil
+		}
+	}
+	return routes[0].Interface, nil
 }
 
 // reachable returns the usable addresses in a scope on the default route's interface.
@@ -281,7 +291,7 @@ func filter(list sockaddr.IfAddrs, filters ...addressFilter) (sockaddr.IfAddrs, 
 	return list, nil
 }
 
-// The filters that the go-sockaddr functions use.
+// The filters that the go-sockaddr functions use. RFC 6890 lists the addresses for special purposes.
 var (
 	private     = addressFilter{sockaddr.IncludeIfs, "rfc", "6890"}
 	public      = addressFilter{sockaddr.ExcludeIfs, "rfc", "6890"}
@@ -323,7 +333,8 @@ func attr(selector string, of any) (string, error) {
 // sortBy is go-sockaddr's sort without the key "default", which would run the ip program.
 func sortBy(keys string, list sockaddr.IfAddrs) (sockaddr.IfAddrs, error) {
 	for key := range strings.SplitSeq(keys, ",") {
-		if strings.TrimLeft(strings.ToLower(strings.TrimSpace(key)), "+-") == "default" {
+		key = strings.ToLower(strings.TrimSpace(key))
+		if strings.TrimLeft(key, "+-") == "default" {
 			return nil, errors.New(`the key "default" is not available: use GetDefaultInterfaces`)
 		}
 	}

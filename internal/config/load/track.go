@@ -53,10 +53,11 @@ var trackDecoders = map[string]func(*loader, *table, *trackBlock){
 // decodeTrack reads the list called track. It omits trackers with errors.
 func (l *loader) decodeTrack(t *table) []trackBlock {
 	n := t.child("track")
-	if n != nil && n.Kind == syntax.Array && len(n.Children) > 0 && n.Children[0].Kind == syntax.String {
+	isList := n != nil && n.Kind == syntax.Array && len(n.Children) > 0
+	if isList && n.Children[0].Kind == syntax.String {
 		for _, e := range n.Children {
 			if e.Kind == syntax.String {
-				t.found.add(place{src: t.src, node: e}.as(theBlock), trackedByName(e.Text))
+				t.found.add(t.valueOf(e).as(theBlock), trackedByName(e.Text))
 			}
 		}
 		return nil
@@ -96,14 +97,19 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 		})
 		return b, false
 	}
+
+	subject := given[0]
 	before := len(t.found.findings)
 	b.Label = t.name("name").value
 	b.weight = t.number("weight", -track.MaxWeight, track.MaxWeight)
-	trackDecoders[given[0]](l, t, &b)
-	if slices.Contains([]string{"check", "script", "file", "process"}, given[0]) || t.child("leader") != nil {
+	decode := trackDecoders[subject]
+	decode(l, t, &b)
+	mayLead := slices.Contains([]string{"check", "script", "file", "process"}, subject)
+	if mayLead || t.child("leader") != nil {
 		b.leader = t.boolean("leader")
 	}
 	t.finish()
+
 	b.Leader = b.leader.value
 	switch {
 	case !b.Leader:
@@ -169,9 +175,8 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 }
 
 func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
-	path := read[string](t, "file", matching("an absolute path", "not an absolute path", func(path string) bool {
-		return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}")
-	}))
+	isPath := func(path string) bool { return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}") }
+	path := read[string](t, "file", matching("an absolute path", "not an absolute path", isPath))
 	when := t.choice("up_when", healthcheck.FileStates())
 	number := t.boolean("number")
 	b.Kind = config.TrackFile
@@ -201,19 +206,22 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 	name := t.str("process", legal)
 	arguments := t.str("arguments", "words of the command line, separated by single spaces")
 	least := t.number("at_least", 1, 100000)
-	if f := name; f.good && (f.value == "" || strings.ContainsAny(f.value, "/\x00")) {
+	malformed := name.value == "" || strings.ContainsAny(name.value, "/\x00")
+	if name.good && malformed {
 		what := problem{message: "not the name of a program", legal: legal}
-		if base := filepath.Base(f.value); isName(base) {
+		if base := filepath.Base(name.value); isName(base) {
 			what.suggestion = strconv.Quote(base)
 		}
-		t.found.add(f.place, what)
+		t.found.add(name.place, what)
 	}
+
 	b.Kind = config.TrackProcess
 	b.Subject = name.value
 	b.subject = name.place
+	program, rest, hasSpace := strings.Cut(name.value, " ")
 	if what := wrongProcess(name.value); name.good && what.message != "" {
 		t.found.fault(t.at("process").as(theKey), what)
-	} else if program, rest, ok := strings.Cut(name.value, " "); ok && name.good && !arguments.set {
+	} else if name.good && hasSpace && !arguments.set {
 		t.found.warn(t.at("process").as(theKey), problem{
 			message: "the name of a program has no spaces",
 			legal:   "only the name, and a separate key for the arguments",
@@ -237,6 +245,7 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	if f.good && (!isUnicast(address) || address.Is4In6()) {
 		t.found.add(f.place, problem{message: "not the address of a host", legal: legal})
 	}
+
 	b.Kind = by.or(config.TrackPing)
 	b.Subject = f.value
 	b.subject = f.place
@@ -244,16 +253,16 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	kind := b.Kind
 	options := healthcheck.Options("")
 	switch {
-	case b.Kind == config.TrackARP && !iface.set && by.sound():
+	case b.Kind == config.TrackARP && !iface.set && by.valid():
 		t.found.add(by.place, problem{
 			message: "the interface of the gateway is missing",
 			legal:   `set interface too: interface = "eth0"`,
 		})
 	case b.Kind == config.TrackARP:
-		l.name(iface, iface.value, "the tracker is down")
+		l.expectOnHost(iface, iface.value, "the tracker is down")
 		kind = track.TypeNeighbour
 		options = track.Encode(track.Neighbour{Interface: iface.value})
-	case iface.set && by.sound():
+	case iface.set && by.valid():
 		t.found.add(iface.place, problem{
 			message: "no effect on a ping, which follows the routes",
 			legal:   `interface only with by = "arp"`,
@@ -283,7 +292,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 		return
 	}
 	c := v.table()
-	aim, own, known := l.decodeTarget(c, true, true)
+	target, own, known := l.decodeTarget(c, ofTracker)
 	if !known {
 		return
 	}
@@ -293,11 +302,12 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	if !own.portless {
 		c.require("port")
 	}
-	b.Check.Type = aim.Type
-	b.Check.Port = aim.Port
-	b.Check.Source = aim.Source
-	b.Check.Reset = aim.Reset
+	b.Check.Type = target.Type
+	b.Check.Port = target.Port
+	b.Check.Source = target.Source
+	b.Check.Reset = target.Reset
 	b.Check.Options = l.readOptions(own, c)
+
 	if own.portless && c.isSet("path") && strings.Contains(c.child("path").Text, "{port}") {
 		c.found.add(c.at("path"), problem{message: "{port} has no value here, because a tracker has no real server"})
 	}
@@ -311,7 +321,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 		}
 	}
 	c.finish()
-	b.Address = cmp.Or(aim.Address, config.Loopback(false))
+	b.Address = cmp.Or(target.Address, config.Loopback(false))
 	b.Subject = checkSubject(*b.Check, b.Address)
 }
 
@@ -383,8 +393,11 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string, services ma
 		if b.Kind == config.TrackCheck {
 			again.legal = "a different name for each, if the checks differ"
 		}
+		identity := b.Name() + strings.Join(b.command, " ")
+		if !seen.claim(identity, b.subject, &doc.report, again) {
+			continue
+		}
 		switch {
-		case !seen.claim(b.Name()+strings.Join(b.command, " "), b.subject, &doc.report, again):
 		case b.Kind == config.TrackInterface && b.Subject == primary:
 			what := problem{message: "the router's own interface is always tracked"}
 			if b.DownDelay > 0 {
@@ -425,13 +438,14 @@ func (doc *document) checkProgram(at place, command []string, user string, unsaf
 	if doc.opt.Program != nil {
 		err = doc.opt.Program(command, user)
 	}
-	known := doc.opt.Known.Node != ""
-	if err != nil && (doc.opt.RequireDirector || known) {
+	acceptedBefore := doc.opt.Known.Node != ""
+	if err != nil && (doc.opt.RequireDirector || acceptedBefore) {
 		severity := isFault
-		if errors.Is(err, script.ErrUnsafe) && !known {
+		if errors.Is(err, script.ErrUnsafe) && !acceptedBefore {
 			severity = unsafe
 		}
-		doc.report = append(doc.report, finding{at, problem{message: err.Error(), legal: programLegal}, severity})
+		what := problem{message: err.Error(), legal: programLegal}
+		doc.report = append(doc.report, finding{place: at, problem: what, severity: severity})
 		return
 	}
 	if err == nil && doc.opt.Runnable != nil && len(command) > 0 {

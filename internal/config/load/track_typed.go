@@ -40,19 +40,22 @@ func (t *table) insideCheck() string {
 	if len(inside) == 0 {
 		return ""
 	}
-	return strings.Join(append([]string{"check = { " + strings.Join(inside, ", ") + " }"}, beside...), ", ")
+	check := "check = { " + list(inside) + " }"
+	return list(append([]string{check}, beside...))
 }
 
 // untrackable returns the problem of a tracker without a subject.
 func (t *table) untrackable() problem {
-	if n := t.child("unit"); n != nil && n.Kind == syntax.String && isName(unitProgram(n.Text)) {
-		return t.instead("a tracker looks for a process, not for a unit",
-			"process = "+strconv.Quote(unitProgram(n.Text)))
+	if n := t.child("unit"); n != nil && n.Kind == syntax.String {
+		if program := unitProgram(n.Text); isName(program) {
+			return t.instead("a tracker looks for a process, not for a unit", "process = "+strconv.Quote(program))
+		}
 	}
 	if check := t.insideCheck(); check != "" {
 		return t.instead("the keys of a health check belong in check", check)
 	}
-	if slices.ContainsFunc(t.keys(), func(key string) bool { return key == "type" || checkHome(key) != "" }) {
+	isCheckKey := func(key string) bool { return key == "type" || checkHome(key) != "" }
+	if slices.ContainsFunc(t.keys(), isCheckKey) {
 		return problem{
 			message: "the keys of a health check belong in check",
 			legal:   `check = { type = "http", port = 80, path = "/health" }`,
@@ -85,7 +88,7 @@ func (t *table) checkOutside(n *syntax.Node) problem {
 	check := t.valueOf(n).table().insideCheck()
 	switch {
 	case check == "":
-	case n.Start == n.End:
+	case n.Start == n.End: // the table has a header
 		what.legal = "[[vrrp.track]], then " + check
 	default:
 		what.legal = ""
@@ -99,10 +102,14 @@ var webPorts = map[string]string{"http": "80", "https": "443"}
 
 // webURL parses an http or https URL. It returns nil for any other text.
 func webURL(text string) *url.URL {
-	if u, err := url.Parse(text); err == nil && webPorts[u.Scheme] != "" && u.Hostname() != "" {
-		return u
+	u, err := url.Parse(text)
+	if err != nil {
+		return nil
 	}
-	return nil
+	if _, isWeb := webPorts[u.Scheme]; !isWeb || u.Hostname() == "" {
+		return nil
+	}
+	return u
 }
 
 // ofURL converts a server URL to the keys of a health check, or returns an empty string. A path that may contain a
@@ -160,7 +167,8 @@ func trackedByName(text string) problem {
 		message: "expected a table, not a string",
 		legal:   `{ process = "haproxy" } or { check = { port = 80 } }`,
 	}
-	switch name := unitProgram(text); {
+	name := unitProgram(text)
+	switch {
 	case ethernet().MatchString(text):
 		what.legal = ""
 		what.suggestion = "{ interface = " + strconv.Quote(text) + " }"

@@ -87,6 +87,7 @@ func canonicalTracker(t config.Tracker) map[string]any {
 		c["service"] = t.Subject
 		c["below"] = "quorum"
 	}
-	maps.Copy(c, withoutEmpty(map[string]any{"name": t.Label, "weight": t.Weight, "leader": t.Leader}))
+	optional := map[string]any{"name": t.Label, "weight": t.Weight, "leader": t.Leader}
+	maps.Copy(c, withoutEmpty(optional))
 	return c
 }

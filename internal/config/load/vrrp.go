@@ -35,6 +35,9 @@ type vrrpBlock struct {
 // defaultPriority is from RFC 9568, section 5.2.4.
 const defaultPriority = 100
 
+// maxAdvertised is the most addresses that an advert can contain, because it counts them in one byte.
+const maxAdvertised = 255
+
 // byNetwork is an example of a template, which finds an interface by its network.
 const byNetwork = `: '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`
 
@@ -49,24 +52,16 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	}
 	b.iface = t.text("interface", legal)
 	b.checkAdverts()
+
 	peers, peersRead := readList(t, "peers", parsed[netip.Addr]{peerLegal, parsePeer}, refusePeer)
 	b.peers = peers
-	b.Peers = meanings(peers)
+	b.Peers = parsedValues(peers)
 	b.peersUnread = !peersRead
-	l.nodesUnknown = !l.decodePriority(t, b) || l.nodesUnknown
-	var addresses []field[string]
-	complete := true
-	if list := t.child("addresses"); list == nil || list.Kind != syntax.Array || len(list.Children) > 0 {
-		addresses, complete = t.strings("addresses", vipLegal)
+	if nodesKnown := l.decodePriority(t, b); !nodesKnown {
+		l.nodesUnknown = true
 	}
-	if len(addresses) > 255 {
-		t.found.add(addresses[255].place, problem{
-			message: "an advert can contain only 255 addresses",
-			legal:   "at most 255, and any others in the key also",
-		})
-		addresses = addresses[:255]
-		complete = false
-	}
+
+	addresses, complete := t.advertisedAddresses()
 	b.addresses = slicesx.Map(addresses, func(f field[string]) listed[config.ExtraAddress] {
 		return listed[config.ExtraAddress]{field: f}
 	})
@@ -76,19 +71,24 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.routes, _ = readList[config.Route](t, "routes", parsed[config.Route]{routeLegal, parseRoute}, nil)
 	b.rules, _ = readList[config.Rule](t, "rules", parsed[config.Rule]{ruleLegal, parseRule}, nil)
 	for _, f := range b.extra {
-		l.name(f.field, f.is.Interface, "the address is missing")
+		l.expectOnHost(f.field, f.parsed.Interface, "the address is missing")
 	}
 	for _, f := range b.routes {
-		l.name(f.field, f.is.Interface, "the route is missing")
+		l.expectOnHost(f.field, f.parsed.Interface, "the route is missing")
 	}
+
 	b.checkGARP()
 	b.track = l.decodeTrack(t)
 	b.VRRP.Notify = l.decodeNotify(t, vrrpNotifyKeys, config.NotifyStates())
 	refuseTwice := once[string]("this unit occurs twice", unitLegal)
 	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, refuseTwice)
-	b.VRRP.Units = meanings(units)
-	b.VRRP.Move = l.decodeMove(t, !complete || len(addresses)+len(b.extra) > 0)
-	l.vipsUnknown = l.vipsUnknown || !complete || !extraRead
+	b.VRRP.Units = parsedValues(units)
+	mayHaveAddresses := !complete || len(addresses)+len(b.extra) > 0
+	b.VRRP.Move = l.decodeMove(t, mayHaveAddresses)
+	if !complete || !extraRead {
+		l.vipsUnknown = true
+	}
+
 	if t.has("peers") && b.VMAC {
 		t.found.add(t.at("vmac"), problem{
 			message: "vmac does not work with peers, because switches learn the MAC address from multicast adverts",
@@ -109,26 +109,46 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 			legal:   vipLegal + "; or a program in [vrrp.move] that moves them",
 		})
 	}
+
 	b.VRRP.Track = trackers(b.track)
-	b.Also = meanings(b.extra)
-	b.Routes = meanings(b.routes)
-	b.Rules = meanings(b.rules)
+	b.Also = parsedValues(b.extra)
+	b.Routes = parsedValues(b.routes)
+	b.Rules = parsedValues(b.rules)
 	for _, e := range b.Also {
 		l.host.vips[e.Prefix.Addr()] = true
 	}
 	return b
 }
 
+// advertisedAddresses reads the list "addresses", which may be empty. The result complete is false after an error.
+func (t *table) advertisedAddresses() (addresses []field[string], complete bool) {
+	n := t.child("addresses")
+	isEmptyList := n != nil && n.Kind == syntax.Array && len(n.Children) == 0
+	if isEmptyList {
+		return nil, true
+	}
+	addresses, complete = t.strings("addresses", vipLegal)
+	if len(addresses) > maxAdvertised {
+		t.found.add(addresses[maxAdvertised].place, problem{
+			message: "an advert can contain only 255 addresses",
+			legal:   "at most 255, and any others in the key also",
+		})
+		return addresses[:maxAdvertised], false
+	}
+	return addresses, complete
+}
+
 // decodePriority reads one number, or a table of numbers by node name. It returns false if the node names are unknown
 // because of an error.
 func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
-	switch v, ok := t.get("priority"); {
+	v, ok := t.get("priority")
+	switch {
 	case !ok || v.node.Kind == syntax.Integer:
 		f := t.number("priority", 1, 255)
-		if f.sound() {
+		if f.valid() {
 			b.Priorities.All = uint8(f.or(defaultPriority))
 		}
-		return f.sound()
+		return f.valid()
 	case v.node.Kind != syntax.Table:
 		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
 	case len(v.node.Children) == 0:
@@ -136,7 +156,7 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 			message: "an empty table",
 			legal:   "a priority for each node: { lvs1 = 150, lvs2 = 100 }",
 		})
-	case !v.dotted():
+	case !v.reportDotted():
 		return l.decodePriorities(v.table(), b)
 	}
 	return false
@@ -146,13 +166,16 @@ func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 	b.byNode = map[string]field[int64]{}
 	b.Priorities.ByNode = map[string]uint8{}
 	for _, node := range nodes.keys() {
-		switch at := nodes.at(node).as(theKey); {
+		at := nodes.at(node).as(theKey)
+		switch {
 		case isStray(at.node):
 			l.found.add(at, problem{
 				message: "this key of [[vrrp]] is in the table of nodes",
 				legal:   "the key above [vrrp.priority], or priority = { lvs1 = 150, lvs2 = 100 }",
 			})
-			l.vipsUnknown = l.vipsUnknown || node == "addresses" || node == "also"
+			if node == "addresses" || node == "also" {
+				l.vipsUnknown = true
+			}
 		case !isName(node):
 			l.found.add(at, problem{message: "not the name of a node", legal: nameLegal})
 		default: // the name of a node is known even if its priority is wrong
@@ -171,17 +194,24 @@ func isStray(n *syntax.Node) bool { return vrrpKeys.find(n.Key) != nil }
 func (b *vrrpBlock) checkGARP() {
 	t := b.inner("garp")
 	g := b.GARP
-	if t == nil || !t.sound("burst") || !t.sound("spacing") {
+	if t == nil || !t.valid("burst") || !t.valid("spacing") {
 		return
 	}
 	length := time.Duration(g.Burst-1) * g.Spacing
-	next, after := "again", g.Again
-	if !t.sound(next) || after == 0 || after > length {
-		next, after = "refresh", g.Refresh
-	}
-	if !t.sound(next) || after == 0 || after > length {
+	tooEarly := func(key string, delay time.Duration) bool { return t.valid(key) && delay != 0 && delay <= length }
+	var next string
+	var after time.Duration
+	switch {
+	case tooEarly("again", g.Again):
+		next = "again"
+		after = g.Again
+	case tooEarly("refresh", g.Refresh):
+		next = "refresh"
+		after = g.Refresh
+	default:
 		return
 	}
+
 	at := t.at(next)
 	what := "the first burst is not complete by then"
 	if !t.has(next) {
@@ -201,10 +231,13 @@ func (l *loader) resolveVIPs() {
 		var vips []netip.Addr
 		for _, b := range l.vrrp {
 			for i := range b.addresses {
-				if f := &b.addresses[i]; f.good && isTemplate(f.value) == templates {
-					if f.is, f.good = resolve(l, f.field, b.parseAddress(l)); f.good {
-						vips = append(vips, f.is.Prefix.Addr())
-					}
+				f := &b.addresses[i]
+				if !f.good || isTemplate(f.value) != templates {
+					continue
+				}
+				f.parsed, f.good = resolve(l, f.field, b.parseAddress(l))
+				if f.good {
+					vips = append(vips, f.parsed.Prefix.Addr())
 				}
 			}
 		}
@@ -212,16 +245,17 @@ func (l *loader) resolveVIPs() {
 			l.host.vips[a] = true
 		}
 	}
+
 	for _, b := range l.vrrp {
 		good := slicesx.Filter(b.addresses, listed[config.ExtraAddress].isGood)
 		b.addressesUnread = len(good) < len(b.addresses)
 		l.vipsUnknown = l.vipsUnknown || b.addressesUnread
 		b.addresses = good
 		b.moving = slices.Concat(good, b.extra)
-		b.VRRP.Addresses = slicesx.Map(good, func(f listed[config.ExtraAddress]) netip.Prefix { return f.is.Prefix })
-		b.VRRP.Attributes = slicesx.Filter(meanings(good), func(e config.ExtraAddress) bool {
-			return e != config.ExtraAddress{Prefix: e.Prefix}
-		})
+		addresses := parsedValues(good)
+		hasOptions := func(e config.ExtraAddress) bool { return e != config.ExtraAddress{Prefix: e.Prefix} }
+		b.VRRP.Addresses = slicesx.Map(addresses, func(e config.ExtraAddress) netip.Prefix { return e.Prefix })
+		b.VRRP.Attributes = slicesx.Filter(addresses, hasOptions)
 	}
 }
 
@@ -243,7 +277,9 @@ func (b *vrrpBlock) parseAddress(l *loader) func(string) (config.ExtraAddress, p
 // in the block, or else from this host's addresses. It returns 0 if neither provides one.
 func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 	for _, n := range b.node.Children {
-		if mask := net.ParseIP(n.Text).To4(); foreignByTable["vrrp"][n.Key] == netmask && mask != nil && address.Is4() {
+		isNetmaskKey := foreignByTable["vrrp"][n.Key] == netmask
+		mask := net.ParseIP(n.Text).To4()
+		if isNetmaskKey && mask != nil && address.Is4() {
 			bits, _ := net.IPMask(mask).Size()
 			return bits
 		}
@@ -256,15 +292,16 @@ func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 	return 0
 }
 
-// dotted reports an error if v contains unquoted names with dots, which TOML reads as tables. It returns true in that
-// case.
-func (v value) dotted() bool {
+// reportDotted reports an error if v contains unquoted names with dots, which TOML reads as tables. It returns true in
+// that case.
+func (v value) reportDotted() bool {
 	var pairs []string
 	found := false
 	for _, n := range v.node.Children {
 		leaf := n
 		for leaf.Kind == syntax.Table && len(leaf.Children) > 0 {
-			leaf, found = leaf.Children[0], true
+			leaf = leaf.Children[0]
+			found = true
 		}
 		pairs = append(pairs, n.Key+" = "+leaf.Text)
 	}
@@ -275,7 +312,8 @@ func (v value) dotted() bool {
 		message: "expected the names of the nodes, not their addresses",
 		legal:   "short host names: { lvs1 = 150, lvs2 = 100 }",
 	}
-	if slices.ContainsFunc(v.table().keys(), func(key string) bool { return strings.Trim(key, "0123456789") != "" }) {
+	notNumeric := func(key string) bool { return strings.Trim(key, "0123456789") != "" }
+	if slices.ContainsFunc(v.table().keys(), notNumeric) {
 		what = problem{
 			message:    "TOML needs quotes around a name with dots, but the name of a node ends before the first dot",
 			legal:      "{ lvs1 = 150, lvs2 = 100 }",

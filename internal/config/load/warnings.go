@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -36,7 +37,7 @@ func bracketed(text string) string {
 func shellWords(line string) (words []string, ok bool) {
 	var word strings.Builder
 	quote := rune(0)
-	open := false
+	inWord := false
 	for _, r := range line {
 		switch {
 		case quote != 0 && r == quote:
@@ -44,21 +45,22 @@ func shellWords(line string) (words []string, ok bool) {
 		case quote != 0:
 			word.WriteRune(r)
 		case r == '"' || r == '\'':
-			quote, open = r, true
+			quote = r
+			inWord = true
 		case r == ' ' || r == '\t':
-			if open {
+			if inWord {
 				words = append(words, word.String())
 				word.Reset()
 			}
-			open = false
+			inWord = false
 		case strings.ContainsRune("|&;<>()$`*?~", r):
 			return nil, false
 		default:
-			open = true
+			inWord = true
 			word.WriteRune(r)
 		}
 	}
-	if open {
+	if inWord {
 		words = append(words, word.String())
 	}
 	return words, quote == 0 && len(words) > 0
@@ -129,8 +131,9 @@ var (
 // be a secret.
 func ownCheck(line string) string {
 	if m := localURL().FindStringSubmatch(line); m != nil {
-		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`,
-			m[1], cmp.Or(m[2], webPorts[m[1]]))
+		scheme := m[1]
+		port := cmp.Or(m[2], webPorts[scheme])
+		return fmt.Sprintf(`; or without a program: check = { type = "%s", port = %s, path = "/…" }`, scheme, port)
 	}
 	if m := localPort().FindStringSubmatch(line); m != nil {
 		return fmt.Sprintf(`; or without a program: check = { type = "tcp", port = %s }`, m[1])
@@ -141,13 +144,14 @@ func ownCheck(line string) string {
 // searchedProcess returns the name of the process that a command looks for, or an empty string. It accepts pgrep and
 // pkill only with -x, because otherwise they also match a part of a process name.
 func searchedProcess(words []string) string {
-	if len(words) < 2 || !isName(words[len(words)-1]) {
+	last := len(words) - 1
+	if len(words) < 2 || !isName(words[last]) {
 		return ""
 	}
-	options := strings.Join(words[1:len(words)-1], " ")
+	options := strings.Join(words[1:last], " ")
 	switch filepath.Base(words[0]) + " " + options {
 	case "killall -0", "pkill -0 -x", "pidof ", "pgrep -x":
-		return words[len(words)-1]
+		return words[last]
 	}
 	return ""
 }
@@ -155,11 +159,11 @@ func searchedProcess(words []string) string {
 // warnAddresses warns of a virtual address that is the host's only address on the interface.
 // Only the address owner can send adverts from it.
 func (doc *document) warnAddresses(b *vrrpBlock) {
-	if b.Priorities.For(doc.node) == 255 {
+	if b.Priorities.For(doc.node) == track.Owner {
 		return
 	}
 	for _, f := range b.addresses {
-		vip := f.is.Prefix.Addr()
+		vip := f.parsed.Prefix.Addr()
 		own := doc.host.on(b.Interface, vip)
 		other := func(a netip.Addr) bool { return a != vip && !a.IsLinkLocalUnicast() }
 		if slices.Contains(own, vip) && !slices.ContainsFunc(own, other) {
@@ -175,7 +179,7 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 // warnSource warns of an interface without an address to send adverts from.
 func (doc *document) warnSource(b *vrrpBlock) {
 	for _, p := range b.VRRP.Addresses {
-		if doc.host.unlisted == nil && len(doc.host.on(b.Interface, p.Addr())) == 0 {
+		if doc.host.listErr == nil && len(doc.host.on(b.Interface, p.Addr())) == 0 {
 			doc.report.warn(b.iface.place, problem{
 				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, "+
 					"so it cannot become master",
@@ -198,15 +202,15 @@ func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
 // warnLabels warns of labels that ifconfig does not show.
 func (doc *document) warnLabels(b *vrrpBlock) {
 	for _, f := range b.addresses {
-		label := f.is.Label
-		onMainInterface := f.is.Interface == "" && b.Interface != ""
-		fits := label == b.Interface || strings.HasPrefix(label, b.Interface+":")
-		if label != "" && onMainInterface && !fits {
+		label := f.parsed.Label
+		onMainInterface := f.parsed.Interface == "" && b.Interface != ""
+		if label != "" && onMainInterface && !labelFits(label, b.Interface) {
+			meant := strings.Replace(f.value, "label "+label, "label "+b.Interface+":"+label, 1)
 			doc.report.warn(f.place, problem{
 				message: "label " + label + " does not begin with the name of the interface, " +
 					"so ifconfig does not show it",
 				legal:      alsoLegal,
-				suggestion: strconv.Quote(strings.Replace(f.value, "label "+label, "label "+b.Interface+":"+label, 1)),
+				suggestion: strconv.Quote(meant),
 			})
 		}
 	}
@@ -220,7 +224,8 @@ func (doc *document) warnReals(b *serviceBlock) {
 		}
 		host, port, ok := portWithoutBrackets(r.value)
 		listens := slices.ContainsFunc(b.listen, func(f listenField) bool { return f.at.Port() == port })
-		if ok && (listens || slices.Contains([]uint16{80, 443, 8080, 8443}, port)) {
+		isWebPort := slices.Contains([]uint16{80, 443, 8080, 8443}, port)
+		if ok && (listens || isWebPort) {
 			doc.report.warn(r.place, problem{
 				message: fmt.Sprintf("this is the address %s without a port", r.Address),
 				legal:   strconv.Quote(netip.AddrPortFrom(host, port).String()) + " for an address with a port",
@@ -257,7 +262,11 @@ var escape = lazyregexp.New(`\\(r|n|t|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4})`)
 func (t *table) warnEscapes(keys ...string) {
 	for _, key := range keys {
 		n := t.child(key)
-		if n == nil || n.Kind != syntax.String || t.src.Text[n.Start] != '\'' || !escape().MatchString(n.Text) {
+		if n == nil || n.Kind != syntax.String {
+			continue
+		}
+		singleQuoted := t.src.Text[n.Start] == '\''
+		if !singleQuoted || !escape().MatchString(n.Text) {
 			continue
 		}
 		t.found.warn(t.at(key).as(theBlock), problem{
