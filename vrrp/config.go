@@ -1,7 +1,6 @@
 package vrrp
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -98,6 +97,7 @@ func (c *RouterConfig) Validate() error {
 		}
 	}
 	bad := func(format string, args ...any) { check(fmt.Errorf(format, args...)) }
+
 	if c.Name == "" {
 		errs = append(errs, errors.New("virtual router without a name"))
 	}
@@ -110,8 +110,12 @@ func (c *RouterConfig) Validate() error {
 	if c.Priority == 0 {
 		bad("priority 0: must be 1..255")
 	}
-	_, err := effectiveVersion(c.Version, c.Family())
-	check(cmp.Or(err, checkInterval(c.version(), c.Interval)))
+
+	if _, err := effectiveVersion(c.Version, c.Family()); err != nil {
+		check(err)
+	} else {
+		check(checkInterval(c.version(), c.Interval))
+	}
 	check(checkAuthentication(c.version(), c.Authentication))
 	check(c.HMAC.validate())
 	if c.HMAC != nil && c.Authentication != "" {
@@ -127,6 +131,7 @@ func (c *RouterConfig) Validate() error {
 	if c.PreemptDelay < 0 {
 		bad("preempt delay %v: must not be negative", c.PreemptDelay)
 	}
+
 	if n := len(c.Addresses); n == 0 || n > MaxAddresses {
 		bad("%d addresses: must be 1..%d", n, MaxAddresses)
 	}
@@ -138,6 +143,7 @@ func (c *RouterConfig) Validate() error {
 			bad("address %v: must be %v like the first one", a, c.Family())
 		}
 	}
+
 	for _, a := range c.Peers {
 		switch {
 		case !plain(a) || FamilyOf(a) != c.Family():
@@ -178,7 +184,8 @@ func (c *RouterConfig) advertised() []netip.Addr {
 	if c.Family() == IPv4 || i <= 0 {
 		return c.Addresses
 	}
-	return slices.Concat(c.Addresses[i:i+1], c.Addresses[:i], c.Addresses[i+1:])
+	linkLocal := c.Addresses[i : i+1]
+	return slices.Concat(linkLocal, c.Addresses[:i], c.Addresses[i+1:])
 }
 
 // equal reports whether both configurations are the same.
@@ -186,12 +193,18 @@ func (c *RouterConfig) equal(d *RouterConfig) bool { return reflect.DeepEqual(c,
 
 // sameRouter reports whether c and d describe the same router, whose parameters may differ.
 func (c *RouterConfig) sameRouter(d *RouterConfig) bool {
-	return c.Name == d.Name && c.Interface == d.Interface && c.VRID == d.VRID && c.Family() == d.Family()
+	sameLink := c.Interface == d.Interface && c.Family() == d.Family()
+	return sameLink && c.Name == d.Name && c.VRID == d.VRID
 }
 
 // sameAdvert reports whether c and d send the same adverts to the same destinations.
 func (c *RouterConfig) sameAdvert(d *RouterConfig) bool {
-	return c.VRID == d.VRID && c.Priority == d.Priority && c.Interval == d.Interval &&
-		slices.Equal(c.Addresses, d.Addresses) && slices.Equal(c.Peers, d.Peers) &&
-		c.Version == d.Version && c.Checksum == d.Checksum && c.Authentication == d.Authentication
+	return c.VRID == d.VRID &&
+		c.Priority == d.Priority &&
+		c.Interval == d.Interval &&
+		slices.Equal(c.Addresses, d.Addresses) &&
+		slices.Equal(c.Peers, d.Peers) &&
+		c.Version == d.Version &&
+		c.Checksum == d.Checksum &&
+		c.Authentication == d.Authentication
 }

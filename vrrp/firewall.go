@@ -43,8 +43,8 @@ func (r *router) earlyAt() (at time.Time, ok bool) {
 }
 
 // listenEarly makes the port of a link receive adverts before the firewall, for the routers whose earlyAt has come.
-func (l *loop) listenEarly(now time.Time, k *link) {
-	for _, r := range k.routers {
+func (l *loop) listenEarly(now time.Time, lnk *link) {
+	for _, r := range lnk.routers {
 		if r == nil || r.machine == nil {
 			continue
 		}
@@ -53,24 +53,24 @@ func (l *loop) listenEarly(now time.Time, k *link) {
 			l.schedule(r)
 		}
 	}
-	k.updateFilter()
+	lnk.updateFilter()
 }
 
 // arrived records whether a valid advert has passed the firewall.
 func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
-	a, blocked := &r.arrival, r.blocked
+	blocked := r.blocked
 	switch {
 	case !d.Early:
-		a.passed = now
-		a.lost = time.Time{}
+		r.arrival.passed = now
+		r.arrival.lost = time.Time{}
 		blocked.In = false
-		if a.early {
-			a.early = false
+		if r.arrival.early {
+			r.arrival.early = false
 			r.link.updateFilter()
 		}
-	case a.lost.IsZero():
-		a.lost = now
-	case now.Sub(a.lost) >= provenAfter:
+	case r.arrival.lost.IsZero():
+		r.arrival.lost = now
+	case now.Sub(r.arrival.lost) >= provenAfter:
 		blocked.In = true
 	}
 	l.setBlocked(r, blocked)
@@ -78,24 +78,25 @@ func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
 
 // forgetArrival withdraws the report that the firewall drops incoming adverts, once no more adverts arrive.
 func (l *loop) forgetArrival(now time.Time, r *router) {
-	if !r.arrival.lost.IsZero() && now.Sub(r.heard.at) > 3*r.heard.Interval {
+	silent := now.Sub(r.heard.at) > 3*r.heard.Interval
+	if silent && !r.arrival.lost.IsZero() {
 		r.arrival.lost = time.Time{}
 		l.setBlocked(r, Blocked{Out: r.blocked.Out})
 	}
 }
 
-func (l *loop) setBlocked(r *router, now Blocked) {
-	if now == r.blocked {
+func (l *loop) setBlocked(r *router, blocked Blocked) {
+	if blocked == r.blocked {
 		return
 	}
-	r.blocked = now
-	if now != (Blocked{}) {
+	r.blocked = blocked
+	if blocked.In || blocked.Out {
 		l.log.Warn("the firewall of this host drops adverts",
-			"router", r.cfg.Name, "interface", r.link.name, "received", now.In, "sent", now.Out)
+			"router", r.cfg.Name, "interface", r.link.name, "received", blocked.In, "sent", blocked.Out)
 	} else {
 		l.log.Info("the firewall of this host no longer drops adverts", "router", r.cfg.Name, "interface", r.link.name)
 	}
 	if l.onBlocked != nil {
-		l.onBlocked(r.cfg.Name, now)
+		l.onBlocked(r.cfg.Name, blocked)
 	}
 }

@@ -26,12 +26,16 @@ func (l *loop) next(now time.Time) time.Time {
 	if r.Due.Before(r.deadline) {
 		return r.Due
 	}
-	if l.foresee == nil || r.state() != Backup || r.deadline.Before(l.foreseen.Add(foreseeEvery)) {
+	if l.foresee == nil || r.state() != Backup {
+		return r.deadline
+	}
+	if allowed := l.foreseen.Add(foreseeEvery); r.deadline.Before(allowed) {
 		return r.deadline
 	}
 	if early := r.deadline.Add(-foresight); early.After(now) {
 		return early
 	}
+
 	l.foreseen = r.deadline
 	l.foresee(Transition{
 		Router:         r.cfg.Name,

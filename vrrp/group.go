@@ -54,7 +54,7 @@ type Move struct {
 func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 	var moves []Move
 	move := func(m *Machine, kind EventKind, reason Reason) {
-		moves = append(moves, Move{m, Event{Kind: kind, Reason: reason}})
+		moves = append(moves, Move{Member: m, Event: Event{Kind: kind, Reason: reason}})
 	}
 	moveOthers := func(in State, kind EventKind, reason Reason) {
 		for _, m := range g.members {
@@ -63,7 +63,10 @@ func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 			}
 		}
 	}
-	switch active := from == Backup || from == Master; {
+
+	wasActive := from == Backup || from == Master
+	handsOver := member.state == Leaving && member.asLeaving.rejoins
+	switch {
 	case member.state == from:
 	case member.state == Master:
 		moveOthers(Backup, EventRise, ReasonGroupMaster)
@@ -75,18 +78,23 @@ func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 		moveOthers(Master, EventYield, reason)
 	case member.state == Backup && g.any(Master):
 		move(member, EventRise, ReasonGroupMaster)
-	case active && member.state == Leaving && member.asLeaving.rejoins:
+	case wasActive && handsOver:
 		moveOthers(Master, EventHandover, ReasonHandover)
-	case active || member.state == Init:
+	case wasActive || member.state == Init:
 		reason := member.reason
-		if !active || reason == ReasonLinkDown || reason == ReasonNoSource {
+		linkFault := reason == ReasonLinkDown || reason == ReasonNoSource
+		if !wasActive || linkFault {
 			reason = ReasonGroupFault
 		}
 		moveOthers(Master, EventStop, reason)
 		moveOthers(Backup, EventStop, reason)
 		moveOthers(Leaving, EventStop, reason) // they do not rejoin the election by themselves
 	}
-	if len(moves) == 0 && member.asBackup.ready && g.ready() {
+	if len(moves) > 0 {
+		return moves
+	}
+
+	if member.asBackup.ready && g.ready() {
 		for _, m := range g.members {
 			if m.asBackup.ready {
 				move(m, EventRise, ReasonGroupMaster)
@@ -102,7 +110,12 @@ func (g *SyncGroup) any(state State) bool {
 
 // ready reports whether no member hears a master, so that the group may take over.
 func (g *SyncGroup) ready() bool {
-	return !slices.ContainsFunc(g.members, func(m *Machine) bool { return !m.asBackup.ready && m.state != Master })
+	for _, m := range g.members {
+		if !m.asBackup.ready && m.state != Master {
+			return false
+		}
+	}
+	return true
 }
 
 // awaitGroup ends a member's own wait. The member takes over as soon as the group is ready.
@@ -113,7 +126,7 @@ func (m *Machine) awaitGroup() {
 
 // rise takes over with the group. A router that is eligible again before it has heard a successor is master again.
 func (m *Machine) rise(now time.Time, reason Reason) {
-	if m.unsucceeded() && m.cfg.Ineligible == "" {
+	if m.leavesWithoutSuccessor() && m.cfg.Ineligible == "" {
 		m.enterMaster(now, reason, netip.Addr{})
 	}
 	if m.state != Backup {
@@ -145,13 +158,13 @@ func (m *Machine) mayYield(now time.Time, rivalInterval time.Duration) bool {
 		return true
 	}
 	wait := max(m.cfg.Interval, rivalInterval)
-	contested := &m.asMaster.contestedAt
-	if at := m.leader.asMaster.assertedAt; !at.IsZero() && now.Sub(at) < 2*wait {
-		*contested = time.Time{}
+	leaderWonAt := m.leader.asMaster.assertedAt
+	if !leaderWonAt.IsZero() && now.Sub(leaderWonAt) < 2*wait {
+		m.asMaster.contestedAt = time.Time{}
 		return false
 	}
-	if contested.IsZero() || now.Sub(*contested) > 3*wait {
-		*contested = now
+	if at := m.asMaster.contestedAt; at.IsZero() || now.Sub(at) > 3*wait {
+		m.asMaster.contestedAt = now
 	}
-	return now.Sub(*contested) >= wait
+	return now.Sub(m.asMaster.contestedAt) >= wait
 }

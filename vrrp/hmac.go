@@ -29,6 +29,15 @@ const (
 	schemeHMAC = 1
 )
 
+// Offsets of the fields in a trailer.
+const (
+	trailerScheme   = 0
+	trailerKeyID    = 1
+	trailerReserved = 2
+	trailerNumber   = 4
+	trailerMAC      = trailerLen - macLen
+)
+
 // HMACMode is what a router does with signed and unsigned adverts. To introduce signatures without an interruption,
 // go through the modes in the order below. Set each mode on all nodes before you go on to the next.
 type HMACMode string
@@ -83,11 +92,13 @@ func (h *HMAC) enforced() bool { return h != nil && h.Mode == HMACEnforce }
 
 // sign returns a copy of an advert with a trailer.
 func (h *HMAC) sign(advert []byte, source, destination netip.Addr, number uint64) []byte {
+	key := &h.Keys[0]
 	b := make([]byte, 0, len(advert)+trailerLen)
 	b = append(b, advert...)
-	b = append(b, schemeHMAC, h.Keys[0].ID, 0, 0)
+	b = append(b, schemeHMAC, key.ID)
+	b = append(b, 0, 0) // reserved
 	b = binary.BigEndian.AppendUint64(b, number)
-	b = append(b, h.Keys[0].mac(b, source)...)
+	b = append(b, key.mac(b, source)...)
 	// Only over IPv6 does the checksum include the trailer.
 	if source.Is6() {
 		writeChecksum(b, pseudoHeader(source, destination, len(b)))
@@ -99,8 +110,10 @@ func (h *HMAC) sign(advert []byte, source, destination netip.Addr, number uint64
 func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
 	var address [16]byte // an IPv4 address is followed by zeros
 	copy(address[:], source.AsSlice())
+	family := byte(FamilyOf(source))
+
 	h := hmac.New(sha256.New, k.Secret)
-	h.Write([]byte{byte(FamilyOf(source)), b[0] >> 4, b[1], 0})
+	h.Write([]byte{family, versionOf(b), b[vridStart], 0})
 	h.Write(address[:])
 	h.Write(b[:checksumStart])
 	h.Write([]byte{0, 0}) // in place of the checksum
@@ -111,19 +124,24 @@ func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
 
 // authenticate checks the trailer of an advert and returns its sequence number. The trailer begins at b[end].
 func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64, reason DropReason) {
-	t := b[end:]
-	if len(t) == 0 {
+	trailer := b[end:]
+	if len(trailer) == 0 {
 		return 0, DropUnsigned
 	}
-	if t[0] != schemeHMAC || t[2] != 0 || t[3] != 0 {
+	reserved := binary.BigEndian.Uint16(trailer[trailerReserved:])
+	if trailer[trailerScheme] != schemeHMAC || reserved != 0 {
 		return 0, DropTrailer
 	}
+
+	signed := b[:len(b)-macLen]
 	reason = DropKey
 	for i := range h.Keys {
-		if k := &h.Keys[i]; k.ID != t[1] {
+		key := &h.Keys[i]
+		if key.ID != trailer[trailerKeyID] {
 			continue
-		} else if hmac.Equal(k.mac(b[:len(b)-macLen], source), t[trailerLen-macLen:]) {
-			return binary.BigEndian.Uint64(t[4:]), Accepted
+		}
+		if hmac.Equal(key.mac(signed, source), trailer[trailerMAC:]) {
+			return binary.BigEndian.Uint64(trailer[trailerNumber:]), Accepted
 		}
 		reason = DropHMAC
 	}
@@ -136,7 +154,9 @@ func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64
 
 // numberAt returns the sequence number for a time.
 func numberAt(t time.Time) uint64 {
-	return uint64(uint32(t.Unix()))<<32 | uint64(t.Nanosecond())<<16/uint64(time.Second)<<16
+	seconds := uint32(t.Unix())
+	fraction := uint64(t.Nanosecond()) * 65536 / uint64(time.Second)
+	return uint64(seconds)<<32 | fraction<<16
 }
 
 // later reports whether number a comes after number b. The two numbers might encode the same nanosecond.
@@ -144,6 +164,9 @@ func later(a, b uint64) bool { return int64(a-b) > 0 } // the numbers overflow i
 
 // ahead returns the time encoded in number a minus the time encoded in number b.
 func ahead(a, b uint64) time.Duration {
-	d := int64(a - b)
-	return time.Duration(d>>32)*time.Second + time.Duration(uint64(uint32(d))*uint64(time.Second)>>32)
+	difference := int64(a - b)
+	seconds := difference >> 32
+	fraction := uint32(difference) // in units of 1/2^32 second
+	nanoseconds := (uint64(fraction) * uint64(time.Second)) >> 32
+	return time.Duration(seconds)*time.Second + time.Duration(nanoseconds)
 }

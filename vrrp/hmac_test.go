@@ -157,7 +157,8 @@ func TestSequenceNumbersAreTimes(t *testing.T) {
 }
 
 func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
-	l, at := &loop{number: nowhere("")}, time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC) // the first bit of the seconds is 1
+	l := &loop{number: unsavedNumber("")}
+	at := time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC) // the first bit of the seconds is 1
 	last := l.nextNumber(at)
 	if want := numberAt(at); last != want {
 		t.Errorf("the first number is %x, want the time %x", last, want)

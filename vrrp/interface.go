@@ -52,43 +52,51 @@ func (k *keeper) session(ctx context.Context) error {
 	}
 	early := earlyFilter{vrids: &k.early}
 	early.update(port)
+
 	ctx, fail := context.WithCancelCause(ctx)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	defer port.Close() // unblocks the reader
 	defer fail(nil)
-	k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, deaf: early.err})
-	again := time.Now().Add(keepEvery) // when to report even without a change
-	var lost time.Time                 // when a source disappeared; zero if none is missing
+	k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, earlyErr: early.err})
+
+	nextReport := time.Now().Add(keepEvery) // when to report even without a change
+	var lost time.Time                      // when a source disappeared; zero if none is missing
 	wait := keepEvery
 	reader.Go(func() { fail(k.read(ctx, port)) })
 	for k.pause(ctx, wait) {
-		if now := k.vrids.Load(); *now != *vrids {
-			if err := port.Listen(*now); err != nil {
+		if latest := k.vrids.Load(); *latest != *vrids {
+			if err := port.Listen(*latest); err != nil {
 				return err
 			}
-			vrids = now
+			vrids = latest
 		}
-		news := early.update(port)
+		earlyFailed := early.update(port)
+
 		found, err := k.sources(port, sources)
 		// Network managers delete an address and add it again, for example when they are restarted.
 		// That does no harm until the next advert is due.
-		if lacks(found, err, sources) {
+		if sourceLost(found, err, sources) {
 			if lost.IsZero() {
 				lost = time.Now()
 			}
-			if wait = k.wanted.Load().interval - time.Since(lost); wait > 0 {
+			wait = k.wanted.Load().interval - time.Since(lost)
+			if wait > 0 {
 				continue
 			}
 		}
-		lost, wait = time.Time{}, keepEvery
+		lost = time.Time{}
+		wait = keepEvery
 		if err != nil {
 			return err
 		}
-		if now := time.Now(); !slices.EqualFunc(found, sources, source.equal) || news || !now.Before(again) {
+
+		now := time.Now()
+		changed := earlyFailed || !slices.EqualFunc(found, sources, source.equal)
+		if changed || !now.Before(nextReport) {
 			sources = found
-			again = now.Add(strangersEvery)
-			k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, deaf: early.err})
+			nextReport = now.Add(strangersEvery)
+			k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, earlyErr: early.err})
 		}
 	}
 	return context.Cause(ctx)
@@ -102,7 +110,8 @@ func (k *keeper) sources(port Port, before []source) ([]source, error) {
 	var missing error
 	for _, peers := range want.peers {
 		rule := SourceRule{Virtual: want.virtual, Owned: want.owned, Peers: peers}
-		if i := slices.IndexFunc(before, func(s source) bool { return slices.Equal(s.peers, peers) }); i >= 0 {
+		samePeers := func(s source) bool { return slices.Equal(s.peers, peers) }
+		if i := slices.IndexFunc(before, samePeers); i >= 0 {
 			rule.Before = before[i].address
 		}
 		address, err := port.Source(rule)
@@ -116,23 +125,31 @@ func (k *keeper) sources(port Port, before []source) ([]source, error) {
 		}
 		found = append(found, s)
 	}
-	if !slices.ContainsFunc(found, func(s source) bool { return s.address.IsValid() || s.pending }) {
+	if !slices.ContainsFunc(found, source.validOrPending) {
 		return nil, missing
 	}
 	return found, nil
 }
 
-// lacks reports whether a source address has disappeared, according to the result of keeper.sources.
-func lacks(found []source, err error, before []source) bool {
+// sourceLost reports whether a source address has disappeared, according to the result of keeper.sources.
+func sourceLost(found []source, err error, before []source) bool {
 	if err != nil {
 		return errors.Is(err, ErrNoSource)
 	}
-	return slices.ContainsFunc(found, func(s source) bool {
-		return !s.address.IsValid() && !s.pending && slices.ContainsFunc(before, func(b source) bool {
-			return b.address.IsValid() && slices.Equal(b.peers, s.peers)
-		})
-	})
+	for _, s := range found {
+		if s.validOrPending() {
+			continue
+		}
+		for _, old := range before {
+			if old.address.IsValid() && slices.Equal(old.peers, s.peers) {
+				return true
+			}
+		}
+	}
+	return false
 }
+
+func (s source) validOrPending() bool { return s.address.IsValid() || s.pending }
 
 func (s source) equal(t source) bool {
 	return s.address == t.address && s.problem == t.problem && slices.Equal(s.peers, t.peers)
@@ -184,9 +201,9 @@ func (k *keeper) pause(ctx context.Context, wait time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-func (k *keeper) report(ctx context.Context, n linkUpdate) {
+func (k *keeper) report(ctx context.Context, update linkUpdate) {
 	select {
-	case k.updates <- n:
+	case k.updates <- update:
 	case <-ctx.Done():
 	}
 }
@@ -200,11 +217,15 @@ type earlyFilter struct {
 
 // update passes changed VRIDs to the port. If that fails, it returns true, and later calls do not try again.
 func (f *earlyFilter) update(port Port) (failed bool) {
-	early, able := port.(EarlyPort)
-	if now := *f.vrids.Load(); able && f.err == nil && now != f.set {
-		f.set = now
-		f.err = early.ListenEarly(now)
-		return f.err != nil
+	early, ok := port.(EarlyPort)
+	if !ok || f.err != nil {
+		return false
 	}
-	return false
+	latest := *f.vrids.Load()
+	if latest == f.set {
+		return false
+	}
+	f.set = latest
+	f.err = early.ListenEarly(latest)
+	return f.err != nil
 }

@@ -34,7 +34,8 @@ func (m *Machine) relieve(now time.Time, from netip.Addr, interval time.Duration
 		m.master = from
 	}
 	m.asBackup.lowerMasterUntil = now.Add(2 * interval)
-	if at := now.Add(m.cfg.SkewTime(m.masterInterval)); at.Before(m.deadline) {
+	skew := m.cfg.SkewTime(m.masterInterval)
+	if at := now.Add(skew); at.Before(m.deadline) {
 		m.deadline = at
 	}
 }

@@ -29,23 +29,23 @@ type link struct {
 	drained  uint64 // the last turn in which the waiting packets were handled
 	port     Port   // nil while it cannot be opened
 	// hearsEarly is true if the port can receive packets before the firewall. An error that prevents this is stored
-	// in deaf.
+	// in earlyErr.
 	hearsEarly bool
-	deaf       error
+	earlyErr   error
 	sources    []source // where adverts come from; empty while port is nil
 	noCarrier  bool     // the keeper found no carrier
 	problem    string   // why the port cannot be opened, or has no source address
 
-	out     [][]byte   // multicast adverts of this turn
-	outOf   []*router  // the sender of each
-	outTo   []Outgoing // adverts of this turn to peers, or through RouterConfig.Via
-	outToOf []*router  // the sender of each
-	dropped drops      // of all VRIDs
-	limits  [dropReasons]logLimit
-	// strangers holds the VRIDs that were received but have no router here. recalled is when the port was last opened
+	multicast        [][]byte   // multicast adverts of this turn
+	multicastSenders []*router  // the sender of each
+	directed         []Outgoing // adverts of this turn to peers, or through RouterConfig.Via
+	directedSenders  []*router  // the sender of each
+	dropped          drops      // of all VRIDs
+	limits           [dropReasons]logLimit
+	// strangers holds the VRIDs that were received but have no router here. reopened is when the port was last opened
 	// to such VRIDs again, or zero if that has never happened.
 	strangers map[uint8]stranger
-	recalled  time.Time
+	reopened  time.Time
 
 	keeper  *keeper
 	discard context.CancelFunc // ends the keeper
@@ -54,7 +54,10 @@ type link struct {
 // shortestInterval returns the shortest interval of the link's routers; zero if there is none.
 func (k *link) shortestInterval() (shortest time.Duration) {
 	for _, r := range k.routers {
-		if r != nil && (shortest == 0 || r.cfg.Interval < shortest) {
+		if r == nil {
+			continue
+		}
+		if shortest == 0 || r.cfg.Interval < shortest {
 			shortest = r.cfg.Interval
 		}
 	}
@@ -85,12 +88,12 @@ func (k *link) enqueue(r *router, o Outgoing) {
 		o.Via = r.cfg.Via
 	}
 	if o.To.IsValid() || o.Via != "" {
-		k.outTo = append(k.outTo, o)
-		k.outToOf = append(k.outToOf, r)
+		k.directed = append(k.directed, o)
+		k.directedSenders = append(k.directedSenders, r)
 		return
 	}
-	k.out = append(k.out, o.Message)
-	k.outOf = append(k.outOf, r)
+	k.multicast = append(k.multicast, o.Message)
+	k.multicastSenders = append(k.multicastSenders, r)
 }
 
 // logLimit allows one log line a minute.
@@ -146,11 +149,11 @@ type source struct {
 
 // linkUpdate is what a keeper found out about its link.
 type linkUpdate struct {
-	link    *link
-	port    Port     // nil if it cannot be opened
-	sources []source // at least one has an address or is pending
-	deaf    error    // the error of EarlyPort.ListenEarly
-	err     error    // why port is nil
+	link     *link
+	port     Port     // nil if it cannot be opened
+	sources  []source // at least one has an address or is pending
+	earlyErr error    // the error of EarlyPort.ListenEarly
+	err      error    // why port is nil
 }
 
 // received is the result of one Receive.

@@ -71,10 +71,21 @@ type loop struct {
 
 func newLoop(ctx context.Context, s *Speaker) *loop {
 	return &loop{
-		ctx: ctx, net: s.net, sink: s.sink, log: slog.New(s.log), speaker: s,
-		links: map[linkKey]*link{}, carriers: map[string]bool{}, routers: map[string]*router{}, groups: map[string]*group{},
-		actions: make([]Action, 0, 8), datagrams: Datagrams(batchLen), place: nowhere, number: nowhere(""),
-		updates: make(chan linkUpdate), ready: make(chan *link),
+		ctx:       ctx,
+		net:       s.net,
+		sink:      s.sink,
+		log:       slog.New(s.log),
+		speaker:   s,
+		links:     map[linkKey]*link{},
+		carriers:  map[string]bool{},
+		routers:   map[string]*router{},
+		groups:    map[string]*group{},
+		actions:   make([]Action, 0, 8),
+		datagrams: Datagrams(batchLen),
+		place:     unsavedNumber,
+		number:    unsavedNumber(""),
+		updates:   make(chan linkUpdate),
+		ready:     make(chan *link),
 	}
 }
 
@@ -90,10 +101,12 @@ func (l *loop) run(ctx context.Context) {
 		case <-l.timer.C():
 			armed = time.Time{}
 			l.beginTurn()
-		case k := <-l.ready:
-			k.keeper.received <- l.receiveBurst(l.beginTurn(), k)
-		case n := <-l.updates:
-			l.updateLink(l.beginTurn(), n)
+		case lnk := <-l.ready:
+			now := l.beginTurn()
+			lnk.keeper.received <- l.receiveBurst(now, lnk)
+		case update := <-l.updates:
+			now := l.beginTurn()
+			l.updateLink(now, update)
 		case <-l.speaker.wake:
 			now := l.beginTurn()
 			// After a stall, timers come first: a query must not return an outdated role.
@@ -104,11 +117,13 @@ func (l *loop) run(ctx context.Context) {
 				fn(now, l)
 			}
 		}
+
 		if now := time.Now(); l.due(now) {
 			l.advance(now)
 		}
 		l.flush()
-		if next := l.endTurn(time.Now()); !next.IsZero() && !next.Equal(armed) {
+		next := l.endTurn(time.Now())
+		if !next.IsZero() && !next.Equal(armed) {
 			armed = next
 			l.timer.Set(armed)
 		}
@@ -157,23 +172,23 @@ func (l *loop) schedule(r *router) {
 }
 
 // receiveBurst handles batches as long as they are full, up to drainLen. It returns the result of the last one.
-func (l *loop) receiveBurst(now time.Time, k *link) received {
-	r := l.receive(now, k)
-	for i := 1; i < drainLen && r.n == batchLen; i++ {
-		r = l.receive(now, k)
+func (l *loop) receiveBurst(now time.Time, lnk *link) received {
+	batch := l.receive(now, lnk)
+	for i := 1; i < drainLen && batch.n == batchLen; i++ {
+		batch = l.receive(now, lnk)
 	}
-	return r
+	return batch
 }
 
 // drain handles the packets that wait on a link, once in a turn.
-func (l *loop) drain(now time.Time, k *link) {
-	k.drained = l.turn
+func (l *loop) drain(now time.Time, lnk *link) {
+	lnk.drained = l.turn
 	for range drainLen {
-		r := l.receive(now, k)
-		if r.err != nil {
-			k.keeper.nudge()
+		batch := l.receive(now, lnk)
+		if batch.err != nil {
+			lnk.keeper.nudge()
 		}
-		if r.n == 0 {
+		if batch.n == 0 {
 			return
 		}
 	}
@@ -225,12 +240,13 @@ func (l *loop) step(now time.Time, r *router, ev Event) {
 	if r.machine == nil {
 		return
 	}
-	was := r.state()
+	wasMaster := r.state() == Master
 	late := now.Sub(r.deadline)
-	running := r.Queued()
+	hadTimer := r.Queued()
 	l.drive(now, r, &ev)
 	// If a stalled master hears its successor before it sends its overdue advert, that advert still counts as late.
-	if running && was == Master && r.state() == Backup && r.machine.reason == ReasonStalled {
+	stalled := wasMaster && r.state() == Backup && r.machine.reason == ReasonStalled
+	if hadTimer && stalled {
 		r.noteLateness(late)
 		l.lateness.add(late)
 	}
@@ -239,14 +255,15 @@ func (l *loop) step(now time.Time, r *router, ev Event) {
 // drive lets a machine handle an event, or its timer if ev is nil, and then makes its group follow.
 func (l *loop) drive(now time.Time, r *router, ev *Event) {
 	from := r.machine.state
-	ready := r.machine.asBackup.ready
+	wasReady := r.machine.asBackup.ready
 	if ev == nil {
 		r.machine.asBackup.blocked = from == Backup && l.takeoverBlocked()
 		l.perform(r, r.machine.Advance(now))
 	} else {
 		l.perform(r, r.machine.Step(now, *ev))
 	}
-	if r.group != nil && (r.machine.state != from || r.machine.asBackup.ready != ready) {
+	changed := r.machine.state != from || r.machine.asBackup.ready != wasReady
+	if changed && r.group != nil {
 		l.move(now, r, from)
 	}
 }
@@ -254,41 +271,54 @@ func (l *loop) drive(now time.Time, r *router, ev *Event) {
 // perform collects the actions of a machine for flush.
 func (l *loop) perform(r *router, actions []Action) {
 	for i := range actions {
-		switch a := &actions[i]; a.Kind {
+		action := &actions[i]
+		switch action.Kind {
 		case ActionSend:
-			if !r.source.IsValid() {
-				continue // the router runs without a source for now, see fit
-			}
-			if len(r.link.outOf) == 0 && len(r.link.outToOf) == 0 {
-				l.sending = append(l.sending, r.link)
-			}
-			out := a.Outgoing
-			if r.cfg.HMAC.signs() {
-				out.Message = l.sign(time.Now(), r, out.Message, cmp.Or(out.To, r.link.family.Group()))
-			}
-			r.link.enqueue(r, out)
+			l.queueAdvert(r, action.Outgoing)
 		case ActionTransition:
-			l.transitions = append(l.transitions, a.Transition)
-			if a.Transition.From != a.Transition.To {
-				r.entered[a.Transition.To]++
-			}
-			if !a.Transition.To.Holds() { // it stops sending, so it could not notice that the firewall is open again
-				l.setBlocked(r, Blocked{In: r.blocked.In})
-			}
-			l.sweep = l.sweep || a.Transition.To == Init || a.Transition.From == Leaving
+			l.queueTransition(r, &action.Transition)
 		}
 	}
 	l.schedule(r)
+}
+
+func (l *loop) queueAdvert(r *router, out Outgoing) {
+	if !r.source.IsValid() {
+		return // the router runs without a source for now, see fit
+	}
+	firstOfLink := len(r.link.multicastSenders) == 0 && len(r.link.directedSenders) == 0
+	if firstOfLink {
+		l.sending = append(l.sending, r.link)
+	}
+	if r.cfg.HMAC.signs() {
+		destination := cmp.Or(out.To, r.link.family.Group())
+		out.Message = l.sign(time.Now(), r, out.Message, destination)
+	}
+	r.link.enqueue(r, out)
+}
+
+func (l *loop) queueTransition(r *router, t *Transition) {
+	l.transitions = append(l.transitions, *t)
+	if t.From != t.To {
+		r.entered[t.To]++
+	}
+	if !t.To.Holds() { // it stops sending, so it could not notice that the firewall is open again
+		l.setBlocked(r, Blocked{In: r.blocked.In})
+	}
+	if t.To == Init || t.From == Leaving {
+		l.sweep = true
+	}
 }
 
 // flush sends the adverts of this turn, one batch for each link, and then reports the transitions.
 // It repeats this if the end of a router lets another one start.
 func (l *loop) flush() {
 	for len(l.sending) > 0 || len(l.transitions) > 0 || l.sweep {
-		for _, k := range l.sending {
-			l.send(k)
+		for _, lnk := range l.sending {
+			l.send(lnk)
 		}
 		l.sending = l.sending[:0]
+
 		for _, t := range l.transitions {
 			l.sink(t)
 		}
@@ -301,6 +331,7 @@ func (l *loop) flush() {
 				"reason", string(t.Reason), "master", t.Master)
 		}
 		l.transitions = nil // release the memory: there may be one for each router
+
 		if l.sweep {
 			l.sweep = false
 			l.finishRemovals(time.Now())
@@ -309,25 +340,27 @@ func (l *loop) flush() {
 }
 
 // send hands the adverts of a link to its port.
-func (l *loop) send(k *link) {
-	if k.port != nil {
-		l.sendAll(k, k.outOf, func(i int) (int, error) {
-			return k.port.Send(k.outOf[i].source, k.out[i:i+sameSource(k.outOf[i:])])
+func (l *loop) send(lnk *link) {
+	if lnk.port != nil {
+		l.sendAll(lnk, lnk.multicastSenders, func(i int) (int, error) {
+			end := i + sameSource(lnk.multicastSenders[i:])
+			return lnk.port.Send(lnk.multicastSenders[i].source, lnk.multicast[i:end])
 		})
-		l.sendAll(k, k.outToOf, func(i int) (int, error) {
-			return k.port.SendTo(k.outToOf[i].source, k.outTo[i:i+sameSource(k.outToOf[i:])])
+		l.sendAll(lnk, lnk.directedSenders, func(i int) (int, error) {
+			end := i + sameSource(lnk.directedSenders[i:])
+			return lnk.port.SendTo(lnk.directedSenders[i].source, lnk.directed[i:end])
 		})
 	}
-	k.out = k.out[:0]
-	k.outOf = k.outOf[:0]
-	k.outTo = k.outTo[:0]
-	k.outToOf = k.outToOf[:0]
+	lnk.multicast = lnk.multicast[:0]
+	lnk.multicastSenders = lnk.multicastSenders[:0]
+	lnk.directed = lnk.directed[:0]
+	lnk.directedSenders = lnk.directedSenders[:0]
 }
 
 // sameSource counts the routers at the start of the list that send from the same address.
-func sameSource(of []*router) int {
+func sameSource(senders []*router) int {
 	n := 1
-	for n < len(of) && of[n].source == of[0].source {
+	for n < len(senders) && senders[n].source == senders[0].source {
 		n++
 	}
 	return n
@@ -335,30 +368,34 @@ func sameSource(of []*router) int {
 
 // sendAll sends one message for each router in the list. A router can occur more than once. If a message cannot be
 // sent, sendAll continues with the next one.
-func (l *loop) sendAll(k *link, of []*router, send func(i int) (int, error)) {
-	for _, r := range of {
+func (l *loop) sendAll(lnk *link, senders []*router, send func(i int) (int, error)) {
+	for _, r := range senders {
 		r.sendFailed = false
 	}
-	for i := 0; i < len(of); {
+
+	for i := 0; i < len(senders); {
 		n, err := send(i)
-		for _, r := range of[i : i+n] {
+		for _, r := range senders[i : i+n] {
 			r.sent++
 		}
 		i += n
-		if err == nil || i == len(of) {
+		if err == nil || i == len(senders) {
 			continue
 		}
-		r := of[i]
+
+		r := senders[i]
 		if r.sendProblem == "" {
-			l.log.Warn("cannot send an advert", "router", r.cfg.Name, "interface", k.name, "error", err)
+			l.log.Warn("cannot send an advert", "router", r.cfg.Name, "interface", lnk.name, "error", err)
 		}
 		r.sendProblem = err.Error()
 		r.sendFailed = true
-		l.setBlocked(r, Blocked{In: r.blocked.In, Out: errors.Is(err, ErrFirewall) && r.state().Holds()})
-		k.keeper.nudge()
+		blockedOut := errors.Is(err, ErrFirewall) && r.state().Holds()
+		l.setBlocked(r, Blocked{In: r.blocked.In, Out: blockedOut})
+		lnk.keeper.nudge()
 		i++
 	}
-	for _, r := range of {
+
+	for _, r := range senders {
 		if !r.sendFailed {
 			r.sendProblem = ""
 			l.setBlocked(r, Blocked{In: r.blocked.In})

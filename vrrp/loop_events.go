@@ -12,61 +12,72 @@ import (
 )
 
 // updateLink applies what a keeper found out about its link.
-func (l *loop) updateLink(now time.Time, n linkUpdate) {
-	k := n.link
-	if !l.configured && n.err != nil {
-		l.discard(k) // Set opens the link again if it is needed, and reports the error
+func (l *loop) updateLink(now time.Time, update linkUpdate) {
+	lnk := update.link
+	if update.err != nil {
+		l.linkFailed(now, lnk, update.err)
 		return
 	}
-	if n.err != nil {
-		problem := n.err.Error()
-		if problem != k.problem {
-			l.log.Warn("cannot use interface; retrying", "interface", k.name, "family", k.family.String(), "error", n.err)
-		}
-		k.problem = problem
-		k.port = nil
-		k.sources = nil
-		k.noCarrier = errors.Is(n.err, ErrNoCarrier)
-		reason := ReasonLinkDown
-		if errors.Is(n.err, ErrNoSource) {
-			reason = ReasonNoSource
-		}
-		l.fault(now, k, reason)
-		l.startUsable(now, k)
-		return
-	}
-	before := k.sources
-	k.problem = ""
-	k.port = n.port
-	k.sources = n.sources
-	k.noCarrier = false
-	_, k.hearsEarly = n.port.(EarlyPort)
-	if n.deaf != nil {
-		k.hearsEarly = false
-		if k.deaf == nil {
+
+	before := lnk.sources
+	lnk.problem = ""
+	lnk.port = update.port
+	lnk.sources = update.sources
+	lnk.noCarrier = false
+
+	_, lnk.hearsEarly = update.port.(EarlyPort)
+	if update.earlyErr != nil {
+		lnk.hearsEarly = false
+		if lnk.earlyErr == nil {
 			l.log.Warn("cannot receive adverts before the firewall of this host, so it must not drop them",
-				"interface", k.name, "error", n.deaf)
+				"interface", lnk.name, "error", update.earlyErr)
 		}
 	}
-	k.deaf = n.deaf
+	lnk.earlyErr = update.earlyErr
+
 	switch {
 	case !l.configured:
-	case !slices.EqualFunc(before, k.sources, source.equal):
-		l.logUse(k, before)
+	case !slices.EqualFunc(before, lnk.sources, source.equal):
+		l.logUse(lnk, before)
 	default: // nothing changed; the keeper reports that too, once every strangersEvery
-		k.acceptUnknown(now)
+		lnk.acceptUnknown(now)
 	}
-	for _, r := range k.routers {
+	for _, r := range lnk.routers {
 		if r != nil {
 			l.updateSource(now, r)
 		}
 	}
-	l.startUsable(now, k)
+	l.startUsable(now, lnk)
+}
+
+// linkFailed stops the routers of a link whose port cannot be used.
+func (l *loop) linkFailed(now time.Time, lnk *link, err error) {
+	if !l.configured {
+		l.discard(lnk) // Set opens the link again if it is needed, and reports the error
+		return
+	}
+
+	problem := err.Error()
+	if problem != lnk.problem {
+		l.log.Warn("cannot use interface; retrying", "interface", lnk.name, "family", lnk.family.String(), "error", err)
+	}
+	lnk.problem = problem
+	lnk.port = nil
+	lnk.sources = nil
+	lnk.noCarrier = errors.Is(err, ErrNoCarrier)
+
+	reason := ReasonLinkDown
+	if errors.Is(err, ErrNoSource) {
+		reason = ReasonNoSource
+	}
+	l.fault(now, lnk, reason)
+	l.startUsable(now, lnk)
 }
 
 // updateSource gives a router the source address that was found for its peers.
 func (l *loop) updateSource(now time.Time, r *router) {
-	switch found := r.link.sourceFor(r.cfg.Peers); {
+	found := r.link.sourceFor(r.cfg.Peers)
+	switch {
 	case found.address.IsValid():
 		r.source = found.address
 		r.sourceProblem = ""
@@ -86,11 +97,11 @@ func (l *loop) updateSource(now time.Time, r *router) {
 }
 
 // logUse logs the source addresses of a link that are new compared with the list before.
-func (l *loop) logUse(k *link, before []source) {
-	for _, s := range k.sources {
+func (l *loop) logUse(lnk *link, before []source) {
+	for _, s := range lnk.sources {
 		known := slices.ContainsFunc(before, func(b source) bool { return b.address == s.address })
 		if s.address.IsValid() && !known {
-			l.log.Info("using interface", "interface", k.name, "family", k.family.String(), "source", s.address)
+			l.log.Info("using interface", "interface", lnk.name, "family", lnk.family.String(), "source", s.address)
 			before = append(before, s)
 		}
 	}
@@ -100,30 +111,31 @@ func (l *loop) logUse(k *link, before []source) {
 func (l *loop) carrier(now time.Time, ifname string, up bool) {
 	l.carriers[ifname] = up
 	for _, family := range []Family{IPv4, IPv6} {
-		if k := l.links[linkKey{ifname, family}]; k != nil {
-			l.carrierOf(now, k, up)
+		if lnk := l.links[linkKey{ifname, family}]; lnk != nil {
+			l.carrierOf(now, lnk, up)
 		}
 	}
 }
 
-func (l *loop) carrierOf(now time.Time, k *link, up bool) {
-	if up && !k.carrier && k.seenDown {
-		k.settled = now.Add(carrierSettle)
+func (l *loop) carrierOf(now time.Time, lnk *link, up bool) {
+	wasLost := !lnk.carrier && lnk.seenDown
+	if up && wasLost {
+		lnk.settled = now.Add(carrierSettle)
 	}
-	k.carrier = up
-	k.seenDown = k.seenDown || !up
+	lnk.carrier = up
 	if up {
-		k.keeper.nudge()
+		lnk.keeper.nudge()
 	} else {
-		l.fault(now, k, ReasonLinkDown)
+		lnk.seenDown = true
+		l.fault(now, lnk, ReasonLinkDown)
 	}
-	l.startUsable(now, k)
+	l.startUsable(now, lnk)
 }
 
 // startUsable starts the routers of a link that have become able to run.
-func (l *loop) startUsable(now time.Time, k *link) {
+func (l *loop) startUsable(now time.Time, lnk *link) {
 	var started []*router
-	for _, r := range k.routers {
+	for _, r := range lnk.routers {
 		if r != nil && !r.usable && r.fit() {
 			r.usable = true
 			started = append(started, r)
@@ -137,29 +149,46 @@ func (l *loop) startUsable(now time.Time, k *link) {
 // fit reports whether a router can run. It needs a carrier, a port and a source address; see
 // runsWithoutCarrier and coveredByGroup for the exceptions.
 func (r *router) fit() bool {
-	return r.runsWithoutCarrier() || (r.link.carrier && r.link.port != nil && (r.source.IsValid() || r.coveredByGroup()))
+	if r.runsWithoutCarrier() {
+		return true
+	}
+	if !r.link.carrier || r.link.port == nil {
+		return false
+	}
+	return r.source.IsValid() || r.coveredByGroup()
 }
 
 // runsWithoutCarrier reports whether a router keeps running without a carrier.
 func (r *router) runsWithoutCarrier() bool {
-	return r.cfg.WithoutCarrier && (!r.link.carrier || r.link.noCarrier)
+	if !r.cfg.WithoutCarrier {
+		return false
+	}
+	return !r.link.carrier || r.link.noCarrier
 }
 
 // coveredByGroup reports whether a router can run without a source address until the kernel has
 // checked the address for duplicates. The adverts of another member of its group keep other
 // nodes from taking over in the meantime.
 func (r *router) coveredByGroup() bool {
-	return r.group != nil && r.link.sourceFor(r.cfg.Peers).pending &&
-		slices.ContainsFunc(r.group.routers, func(m *router) bool { return m != r && m.usable && m.source.IsValid() })
+	if r.group == nil || !r.link.sourceFor(r.cfg.Peers).pending {
+		return false
+	}
+	for _, member := range r.group.routers {
+		canSend := member.usable && member.source.IsValid()
+		if member != r && canSend {
+			return true
+		}
+	}
+	return false
 }
 
 // fault stops the routers of a link that cannot carry adverts.
-func (l *loop) fault(now time.Time, k *link, reason Reason) {
-	for _, r := range k.routers {
+func (l *loop) fault(now time.Time, lnk *link, reason Reason) {
+	for _, r := range lnk.routers {
 		if r != nil && !r.runsWithoutCarrier() {
 			r.usable = false
 			r.silent = time.Time{}
-			if k.port == nil {
+			if lnk.port == nil {
 				r.source = netip.Addr{}
 				r.sourceProblem = ""
 			}
@@ -172,7 +201,8 @@ func (l *loop) fault(now time.Time, k *link, reason Reason) {
 // reportObstacle reports why a new router cannot run yet. Such a router has no machine yet that could report the
 // reason.
 func (l *loop) reportObstacle(now time.Time, r *router, reason Reason) {
-	if r.machine != nil || r.resume != nil || r.hindrance == reason {
+	isNew := r.machine == nil && r.resume == nil
+	if !isNew || r.hindrance == reason {
 		return
 	}
 	r.hindrance = reason
@@ -237,34 +267,38 @@ func (l *loop) begin(now time.Time, r *router, reason Reason) {
 
 // receive handles one batch of the datagrams that wait at a link's port. Before the first
 // Set it only records their VRIDs.
-func (l *loop) receive(now time.Time, k *link) (r received) {
-	if k.port == nil {
+func (l *loop) receive(now time.Time, lnk *link) (batch received) {
+	if lnk.port == nil {
 		return received{err: net.ErrClosed}
 	}
-	r.n, r.err = k.port.Receive(l.datagrams)
-	for i := range l.datagrams[:r.n] {
+	batch.n, batch.err = lnk.port.Receive(l.datagrams)
+	for i := range l.datagrams[:batch.n] {
 		d := &l.datagrams[i]
 		if l.configured {
-			l.packetIn(now, k, d)
+			l.packetIn(now, lnk, d)
 		} else if id, ok := vrid(d.Payload); ok {
-			k.heard.Add(id)
+			lnk.heard.Add(id)
 		}
 	}
-	return r
+	return batch
 }
 
 // packetIn checks one datagram and hands it to its router. Dropped ones are only counted.
-func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
+func (l *loop) packetIn(now time.Time, lnk *link, d *Datagram) {
 	// "MUST verify that the VRID is configured on the receiving interface"
 	id, _ := vrid(d.Payload)
-	r := k.routers[id]
+	r := lnk.routers[id]
 	if r == nil {
-		l.countUnknown(now, k, d)
+		l.countUnknown(now, lnk, d)
 		return
 	}
+
 	reason := l.packet.ParseFor(r.cfg, d)
-	if twin := now.Sub(r.arrival.passed) < twinSpan; d.Early && (twin || reason != Accepted) {
-		return // only packets that pass the firewall are counted
+	if d.Early {
+		twin := now.Sub(r.arrival.passed) < twinSpan
+		if twin || reason != Accepted {
+			return // only packets that pass the firewall are counted
+		}
 	}
 	switch {
 	case reason != Accepted:
@@ -279,14 +313,15 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 		}
 	}
 	if reason != Accepted {
-		k.dropped[reason]++
+		lnk.dropped[reason]++
 		r.dropped[reason]++
 		if reason != DropOwn {
 			r.rejected.reject(d, reason, now)
 		}
-		l.logDrop(now, k, d, reason)
+		l.logDrop(now, lnk, d, reason)
 		return
 	}
+
 	l.arrived(now, r, d)
 	r.received++
 	r.heard.Heard = Heard{
@@ -301,25 +336,33 @@ func (l *loop) packetIn(now time.Time, k *link, d *Datagram) {
 	if l.packet.number != 0 {
 		r.heard.Ahead = ahead(l.packet.number, numberAt(now))
 	}
+
 	if r.machine == nil {
 		return
 	}
-	if r.compare(d.Source, &l.packet) {
-		if ok, suppressed := r.mismatchLimit.pass(now); ok {
-			log := l.log.Warn
-			if !sameAddresses(r.cfg.Addresses, l.packet.Addresses) || l.packet.Interval != r.cfg.Interval {
-				log = l.log.Info // as while the routers get a new configuration one after the other
-			}
-			log("configuration mismatch with another router",
-				"router", r.cfg.Name, "difference", r.mismatch, "suppressed", suppressed)
-		}
+	if isNew := r.compare(d.Source, &l.packet); isNew {
+		l.logMismatch(now, r, &l.packet)
 	}
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
 }
 
+// logMismatch logs how an advert differs from the configuration of a router, at most once a minute.
+func (l *loop) logMismatch(now time.Time, r *router, p *Packet) {
+	ok, suppressed := r.mismatchLimit.pass(now)
+	if !ok {
+		return
+	}
+	log := l.log.Warn
+	if !sameAddresses(r.cfg.Addresses, p.Addresses) || p.Interval != r.cfg.Interval {
+		log = l.log.Info // this is normal while the routers get a new configuration one after the other
+	}
+	log("configuration mismatch with another router",
+		"router", r.cfg.Name, "difference", r.mismatch, "suppressed", suppressed)
+}
+
 // logDrop logs a dropped packet, at most one a minute for each link and reason. It reports whether it wrote a line.
-func (l *loop) logDrop(now time.Time, k *link, d *Datagram, reason DropReason) bool {
-	ok, suppressed := k.limits[reason].pass(now)
+func (l *loop) logDrop(now time.Time, lnk *link, d *Datagram, reason DropReason) bool {
+	ok, suppressed := lnk.limits[reason].pass(now)
 	if ok {
 		id, _ := vrid(d.Payload)
 		log := l.log.Warn
@@ -327,7 +370,7 @@ func (l *loop) logDrop(now time.Time, k *link, d *Datagram, reason DropReason) b
 			log = l.log.Info // other virtual routers may share the network
 		}
 		log("packet dropped",
-			"interface", k.name, "source", d.Source, "vrid", id, "reason", reason.String(), "suppressed", suppressed)
+			"interface", lnk.name, "source", d.Source, "vrid", id, "reason", reason.String(), "suppressed", suppressed)
 	}
 	return ok
 }
@@ -358,8 +401,8 @@ func (l *loop) answerShutdown() {
 // linkStatus implements Speaker.Links.
 func (l *loop) linkStatus(now time.Time) []LinkStatus {
 	all := make([]LinkStatus, 0, len(l.links))
-	for _, k := range l.links {
-		all = append(all, k.status(now))
+	for _, lnk := range l.links {
+		all = append(all, lnk.status(now))
 	}
 	slices.SortFunc(all, func(a, b LinkStatus) int {
 		return cmp.Or(strings.Compare(a.Interface, b.Interface), cmp.Compare(a.Family, b.Family))

@@ -15,7 +15,10 @@ func (s *Speaker) Call(fn func()) { s.post(func(time.Time, *loop) { fn() }) }
 // Heartbeat makes Run call fn whenever it has handled something, and at the latest after the time every. So the calls
 // show that Run works, and most of them need no wake-up of their own. fn must not block.
 func (s *Speaker) Heartbeat(every time.Duration, fn func()) {
-	s.post(func(_ time.Time, l *loop) { l.beatEvery, l.beat = every, fn })
+	s.post(func(_ time.Time, l *loop) {
+		l.beatEvery = every
+		l.beat = fn
+	})
 }
 
 // takeoverBlocked reports whether backups must not take over, and logs each time that the answer changes.

@@ -74,11 +74,14 @@ func (g *group) obstacle() *router {
 // problemOf returns why a member cannot start or take over because of another member of the
 // group; empty if the group is not the reason.
 func (g *group) problemOf(r *router) string {
-	if other := g.obstacle(); other != nil && other != r && r.state() == Init {
+	other := g.obstacle()
+	hindered := other != nil && other != r
+	if hindered && r.state() == Init {
 		problem := cmp.Or(other.ownProblem(), string(other.cfg.Ineligible), "it cannot run")
 		return "waits for " + other.cfg.Name + " of the same group: " + problem
 	}
-	if r.machine != nil && r.machine.asBackup.ready && !g.core.ready() {
+	ready := r.machine != nil && r.machine.asBackup.ready
+	if ready && !g.core.ready() {
 		return "hears no master, while another member of the group hears one"
 	}
 	return ""
@@ -89,7 +92,9 @@ func (g *group) problemOf(r *router) string {
 func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	g := r.group
 	for _, m := range g.routers {
-		m.usable = m.usable || (m.link != nil && m.fit())
+		if !m.usable && m.link != nil {
+			m.usable = m.fit()
+		}
 		if m.state() == Leaving {
 			return
 		}
@@ -98,6 +103,7 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 		l.hinderGroup(now, other)
 		return
 	}
+
 	for _, m := range g.routers {
 		l.makeMachine(now, m)
 	}
@@ -115,7 +121,8 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 // hinderGroup reports that the new members of a group cannot run because the given member cannot. It reports nothing
 // if that member is only waiting for its first check.
 func (l *loop) hinderGroup(now time.Time, other *router) {
-	if other.hindrance == "" && (other.cfg.Ineligible == "" || other.cfg.Ineligible == ReasonWaiting) {
+	ruledOut := other.cfg.Ineligible != "" && other.cfg.Ineligible != ReasonWaiting
+	if other.hindrance == "" && !ruledOut {
 		return
 	}
 	for _, m := range other.group.routers {
@@ -127,8 +134,9 @@ func (l *loop) hinderGroup(now time.Time, other *router) {
 
 // restartGroups starts the groups that waited for the end of a handover.
 func (l *loop) restartGroups(now time.Time) {
+	inInit := func(r *router) bool { return r.state() == Init }
 	for _, name := range slices.Sorted(maps.Keys(l.groups)) {
-		if r, found := slicesx.Find(l.groups[name].routers, func(r *router) bool { return r.state() == Init }); found {
+		if r, found := slicesx.Find(l.groups[name].routers, inInit); found {
 			l.startGroup(now, r, ReasonGroupFit)
 		}
 	}

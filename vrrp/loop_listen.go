@@ -30,7 +30,8 @@ func (s *Speaker) Listen(from Listening) {
 // zero if that time is unknown. The port might have lost packets before the loop began to read them. So the router
 // also waits until a running master must have sent another advert.
 func (l *loop) silentSince(r *router) time.Time {
-	if l.listening.IsZero() || r.link.port == nil || r.link.heard.Has(r.cfg.VRID) {
+	listened := !l.listening.IsZero() && r.link.port != nil
+	if !listened || r.link.heard.Has(r.cfg.VRID) {
 		return time.Time{}
 	}
 	if read := l.reading.Add(-2 * r.cfg.Interval); read.After(l.listening) {

@@ -28,9 +28,9 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 	}
 	l.listening = time.Time{}
 	l.reading = time.Time{}
-	for _, k := range l.links {
-		if k.port != nil {
-			l.logUse(k, nil)
+	for _, lnk := range l.links {
+		if lnk.port != nil {
+			l.logUse(lnk, nil)
 		}
 	}
 }
@@ -56,28 +56,32 @@ func (l *loop) finishRemovals(now time.Time) {
 func (l *loop) reconcile(now time.Time) {
 	want := make(map[string]*RouterConfig, len(l.desired))
 	for i := range l.desired {
-		if cfg := &l.desired[i]; want[cfg.Name] == nil {
+		cfg := &l.desired[i]
+		if want[cfg.Name] == nil {
 			want[cfg.Name] = cfg
 		} else {
 			l.log.Error("ignoring a virtual router: its name is not unique", "router", cfg.Name)
 		}
 	}
+
 	var kept, gone []*router
 	for _, name := range slices.Sorted(maps.Keys(l.routers)) {
 		r := l.routers[name]
-		switch cfg := want[name]; {
+		cfg := want[name]
+		switch {
 		case r.removing:
 		case cfg != nil && r.machine != nil && cfg.Validate() != nil:
 			r.refused = cfg.Validate().Error()
 			l.log.Error("virtual router keeps its previous configuration: the new one is invalid",
 				"router", name, "error", r.refused)
-		case cfg == nil || !cfg.sameRouter(r.cfg) || r.invalid != "" || cfg.Validate() != nil:
+		case r.canTake(cfg):
+			kept = append(kept, r)
+		default:
 			r.removing = true
 			gone = append(gone, r)
-		default:
-			kept = append(kept, r)
 		}
 	}
+
 	l.regroup() // without the removed routers, so that stopping them does not affect the rest of their groups
 	for _, r := range gone {
 		l.step(now, r, Event{Kind: EventStop, Reason: ReasonRemoved})
@@ -92,12 +96,15 @@ func (l *loop) reconcile(now time.Time) {
 		}
 		l.reconfigure(now, r, cfg)
 	}
+
 	var added []*router
 	for i := range l.desired {
-		if cfg := &l.desired[i]; l.routers[cfg.Name] == nil {
-			if r := l.add(now, cfg); r != nil {
-				added = append(added, r)
-			}
+		cfg := &l.desired[i]
+		if l.routers[cfg.Name] != nil {
+			continue
+		}
+		if r := l.add(now, cfg); r != nil {
+			added = append(added, r)
 		}
 	}
 	l.regroup()
@@ -107,12 +114,22 @@ func (l *loop) reconcile(now time.Time) {
 			l.start(now, r, ReasonStart)
 		}
 	}
+
 	l.updateWanted()
-	for _, k := range l.links {
-		if !k.updateFilter() {
-			l.discard(k)
+	for _, lnk := range l.links {
+		used := lnk.updateFilter()
+		if !used {
+			l.discard(lnk)
 		}
 	}
+}
+
+// canTake reports whether the router can continue with a new configuration, which is nil if there is none.
+func (r *router) canTake(cfg *RouterConfig) bool {
+	if cfg == nil || !cfg.sameRouter(r.cfg) {
+		return false
+	}
+	return r.invalid == "" && cfg.Validate() == nil
 }
 
 // warn logs the warnings about a new or changed configuration.
@@ -136,23 +153,24 @@ func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
 	if err := cfg.Validate(); err != nil {
 		return refuse(err.Error())
 	}
-	k := l.link(linkKey{cfg.Interface, cfg.Family()})
-	switch other := k.routers[cfg.VRID]; {
-	case other != nil && other.removing:
-		return nil
-	case other != nil:
+	lnk := l.link(linkKey{cfg.Interface, cfg.Family()})
+	if other := lnk.routers[cfg.VRID]; other != nil {
+		if other.removing {
+			return nil
+		}
 		return refuse(fmt.Sprintf("VRID %d on %s is already used by virtual router %q",
 			cfg.VRID, cfg.Interface, other.cfg.Name))
 	}
+
 	if resume, ok := l.resume[cfg.Name]; ok {
 		r.resume = &resume
 	}
-	r.link = k
-	r.source = k.sourceFor(cfg.Peers).address
+	r.link = lnk
+	r.source = lnk.sourceFor(cfg.Peers).address
 	r.usable = r.fit()
 	r.silent = l.silentSince(r)
-	k.routers[cfg.VRID] = r
-	delete(k.strangers, cfg.VRID)
+	lnk.routers[cfg.VRID] = r
+	delete(lnk.strangers, cfg.VRID)
 	l.routers[cfg.Name] = r
 	l.warn(cfg)
 	return r
@@ -171,8 +189,8 @@ func (l *loop) remove(r *router) {
 
 // link returns the link of an interface and family, and opens it if necessary.
 func (l *loop) link(key linkKey) *link {
-	if k := l.links[key]; k != nil {
-		return k
+	if lnk := l.links[key]; lnk != nil {
+		return lnk
 	}
 	return l.open(key, nil)
 }
@@ -181,7 +199,7 @@ func (l *loop) link(key linkKey) *link {
 // already open.
 func (l *loop) open(key linkKey, port Port) *link {
 	up, known := l.carriers[key.name]
-	k := &link{
+	lnk := &link{
 		linkKey:   key,
 		carrier:   up || !known,
 		seenDown:  known && !up,
@@ -189,8 +207,8 @@ func (l *loop) open(key linkKey, port Port) *link {
 		problem:   "interface " + key.name + " is not open yet",
 		strangers: map[uint8]stranger{},
 	}
-	k.keeper = &keeper{
-		link:     k,
+	lnk.keeper = &keeper{
+		link:     lnk,
 		linkKey:  key,
 		net:      l.net,
 		opened:   port,
@@ -199,25 +217,27 @@ func (l *loop) open(key linkKey, port Port) *link {
 		ready:    l.ready,
 		received: make(chan received, 1),
 	}
+
 	// Receive all VRIDs until the routers are known.
 	var all VRIDs
-	for vrid := range k.routers {
+	for vrid := range lnk.routers {
 		all.Add(uint8(vrid))
 	}
-	k.keeper.vrids.Store(&all)
-	k.keeper.early.Store(&VRIDs{})
+	lnk.keeper.vrids.Store(&all)
+	lnk.keeper.early.Store(&VRIDs{})
+
 	ctx, discard := context.WithCancel(l.ctx)
-	k.discard = discard
-	l.links[key] = k
-	k.keeper.wanted.Store(&wanted{virtual: l.virtual(), owned: l.owned(), peers: l.peerLists()[key]})
-	l.keepers.Go(func() { k.keeper.run(ctx) })
-	return k
+	lnk.discard = discard
+	l.links[key] = lnk
+	lnk.keeper.wanted.Store(&wanted{virtual: l.virtual(), owned: l.owned(), peers: l.peerLists()[key]})
+	l.keepers.Go(func() { lnk.keeper.run(ctx) })
+	return lnk
 }
 
 // discard closes a link.
-func (l *loop) discard(k *link) {
-	k.discard()
-	delete(l.links, k.linkKey)
+func (l *loop) discard(lnk *link) {
+	lnk.discard()
+	delete(l.links, lnk.linkKey)
 }
 
 // updateFilter updates the VRIDs that the port receives, and reports whether the link has routers.
@@ -228,11 +248,15 @@ func (k *link) updateFilter() bool {
 		if k.wants(uint8(vrid)) {
 			vrids.Add(uint8(vrid))
 		}
-		if r != nil && r.arrival.early && !r.cfg.ObeyFirewall {
+		if r == nil {
+			continue
+		}
+		used = true
+		if r.arrival.early && !r.cfg.ObeyFirewall {
 			early.Add(uint8(vrid))
 		}
-		used = used || r != nil
 	}
+
 	before := k.keeper.vrids.Swap(&vrids)
 	earlyBefore := k.keeper.early.Swap(&early)
 	if *before != vrids || *earlyBefore != early {
@@ -270,10 +294,9 @@ func (l *loop) owned() []netip.Addr {
 // Set. The keepers then look for others.
 func (l *loop) dropVirtualSources() {
 	virtual := l.virtual()
-	for _, k := range l.links {
-		k.sources = slices.DeleteFunc(slices.Clone(k.sources), func(s source) bool {
-			return slices.Contains(virtual, s.address)
-		})
+	isVirtual := func(s source) bool { return slices.Contains(virtual, s.address) }
+	for _, lnk := range l.links {
+		lnk.sources = slices.DeleteFunc(slices.Clone(lnk.sources), isVirtual)
 	}
 }
 
@@ -283,7 +306,8 @@ func (l *loop) peerLists() map[linkKey][][]netip.Addr {
 	lists := map[linkKey][][]netip.Addr{}
 	add := func(cfg *RouterConfig) {
 		key := linkKey{cfg.Interface, cfg.Family()}
-		if !slices.ContainsFunc(lists[key], func(known []netip.Addr) bool { return slices.Equal(known, cfg.Peers) }) {
+		samePeers := func(known []netip.Addr) bool { return slices.Equal(known, cfg.Peers) }
+		if !slices.ContainsFunc(lists[key], samePeers) {
 			lists[key] = append(lists[key], cfg.Peers)
 		}
 	}
@@ -306,12 +330,13 @@ func (l *loop) updateWanted() {
 	virtual := l.virtual()
 	owned := l.owned()
 	lists := l.peerLists()
-	for key, k := range l.links {
-		now := &wanted{virtual, owned, lists[key], k.shortestInterval()}
-		old := k.keeper.wanted.Swap(now)
-		sameLocal := slices.Equal(old.virtual, now.virtual) && slices.Equal(old.owned, now.owned)
-		if !sameLocal || !slices.EqualFunc(old.peers, now.peers, slices.Equal[[]netip.Addr]) {
-			k.keeper.nudge()
+	for key, lnk := range l.links {
+		want := &wanted{virtual: virtual, owned: owned, peers: lists[key], interval: lnk.shortestInterval()}
+		old := lnk.keeper.wanted.Swap(want)
+		sameLocal := slices.Equal(old.virtual, want.virtual) && slices.Equal(old.owned, want.owned)
+		samePeers := slices.EqualFunc(old.peers, want.peers, slices.Equal[[]netip.Addr])
+		if !sameLocal || !samePeers {
+			lnk.keeper.nudge()
 		}
 	}
 }
@@ -330,8 +355,14 @@ func (l *loop) standing(now time.Time, name string, priority uint8, ineligible R
 	cfg := &l.desired[i]
 	cfg.Priority = priority
 	cfg.Ineligible = ineligible
+
 	// If the last Set has not been applied to the router yet, the router gets these values when that happens.
-	if r := l.routers[name]; r != nil && !r.removing && r.invalid == "" && r.refused == "" && cfg.sameRouter(r.cfg) {
+	r := l.routers[name]
+	if r == nil || r.removing {
+		return
+	}
+	accepted := r.invalid == "" && r.refused == ""
+	if accepted && cfg.sameRouter(r.cfg) {
 		l.reconfigure(now, r, cfg)
 	}
 }
@@ -340,12 +371,14 @@ func (l *loop) standing(now time.Time, name string, priority uint8, ineligible R
 func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
 	r.refused = ""
 	if !cfg.equal(r.cfg) {
-		if !sameAddresses(cfg.Addresses, r.cfg.Addresses) || cfg.Interval != r.cfg.Interval {
+		newAddresses := !sameAddresses(cfg.Addresses, r.cfg.Addresses)
+		if newAddresses || cfg.Interval != r.cfg.Interval {
 			r.mismatch = "" // the next advert of the other router shows whether it still differs
 		}
-		if !sameAddresses(cfg.Addresses, r.cfg.Addresses) {
+		if newAddresses {
 			r.previous = r.cfg.Addresses
 		}
+
 		own := *cfg
 		wasIneligible := r.cfg.Ineligible != ""
 		r.cfg = &own
@@ -359,6 +392,7 @@ func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
 			l.stayMaster(now, r)
 		}
 	}
+
 	// A usable router in Init was not eligible before, or its group was not.
 	if r.state() == Init && r.usable && r.cfg.Ineligible == "" {
 		l.start(now, r, ReasonEligible)
@@ -372,9 +406,11 @@ func (l *loop) stayMaster(now time.Time, r *router) {
 	if r.group != nil {
 		members = r.group.routers
 	}
-	cannotStay := func(m *router) bool { return !m.canRun() || m.machine == nil || !m.machine.unsucceeded() }
-	if slices.ContainsFunc(members, cannotStay) {
-		return
+	for _, m := range members {
+		canStay := m.canRun() && m.machine != nil && m.machine.leavesWithoutSuccessor()
+		if !canStay {
+			return
+		}
 	}
 	for _, m := range members {
 		l.step(now, m, Event{Kind: EventRise, Reason: ReasonEligible})

@@ -107,10 +107,12 @@ func (m *Machine) Step(now time.Time, ev Event) []Action {
 		m.yieldIfStalled(now)
 		// Backups are silent, so only resigning shows whether there is a successor.
 		if m.state == Master {
-			m.enterLeaving(now, ReasonHandover, true)
+			m.enterLeaving(now, ReasonHandover, leavingMemory{rejoins: true})
 		}
 	case EventReclaim:
-		m.ceded = m.ceded && m.state == Leaving
+		if m.state != Leaving {
+			m.ceded = false
+		}
 	case EventFault:
 		if m.state != Init || m.reason == ReasonNotLeader { // that reason is no fault, so it must not hide one
 			m.enterInit(now, ev.Reason)
@@ -191,20 +193,24 @@ func (m *Machine) resume(now time.Time, r *Resume) {
 		reason = ReasonReplaced
 	}
 	eligible := m.cfg.Ineligible == ""
-	inTime := r.Silent > 0 && r.Silent < m.cfg.Patience()
+	silenceKnown := r.Silent > 0
+	inTime := silenceKnown && r.Silent < m.cfg.Patience()
+	owner := m.cfg.Priority == OwnerPriority
+	masterKnown := r.Master.IsValid() && r.MasterInterval > 0
+
 	switch {
 	case r.State == Master && inTime && !eligible:
 		m.resignFor(now, m.cfg.Ineligible)
 		return
 	case r.State == Master && inTime:
 		m.enterMaster(now, reason, r.Displaced)
-	case r.State == Master && r.Silent > 0 && m.cfg.Priority != OwnerPriority:
+	case r.State == Master && silenceKnown && !owner:
 		m.sentAt = now.Add(-r.Silent)
 		m.start(now, ReasonStalled)
 		return
 	case r.State == Leaving && m.cfg.Ineligible != ReasonNotLeader:
-		m.enterLeaving(now, reason, r.Ceded && eligible)
-	case r.State == Backup && eligible && r.Master.IsValid() && r.MasterInterval > 0:
+		m.enterLeaving(now, reason, leavingMemory{rejoins: r.Ceded && eligible})
+	case r.State == Backup && eligible && masterKnown:
 		m.master = r.Master
 		m.masterInterval = r.MasterInterval
 		if m.cfg.version() == 2 {
@@ -252,7 +258,7 @@ func (m *Machine) stop(now time.Time, reason Reason) {
 // all.
 func (m *Machine) resignFor(now time.Time, reason Reason) {
 	if reason != ReasonNotLeader {
-		m.enterLeaving(now, reason, false)
+		m.enterLeaving(now, reason, leavingMemory{rejoins: false})
 		return
 	}
 	m.send(now, m.resign)
@@ -268,25 +274,30 @@ func (m *Machine) endMaintenance() {
 
 // configure applies new parameters and keeps the role.
 func (m *Machine) configure(now time.Time, cfg *RouterConfig) {
-	old, own := m.cfg, *cfg
+	old := m.cfg
+	own := *cfg
 	m.cfg = &own
 	if !old.sameAdvert(cfg) {
 		m.encode()
 	}
+
 	if cfg.Ineligible != "" {
-		if m.state == Init && old.Ineligible != "" && old.Ineligible != cfg.Ineligible {
+		reasonChanged := old.Ineligible != "" && old.Ineligible != cfg.Ineligible
+		if m.state == Init && reasonChanged {
 			m.endMaintenance()
 			m.enterInit(now, cfg.Ineligible) // to report the new reason
 		}
 		m.stop(now, cfg.Ineligible)
 		return
 	}
+
 	switch m.state {
 	case Backup:
 		// The master's interval no longer applies after a change of version, and version 2 accepts
 		// only the local interval.
-		fixed := !m.master.IsValid() || cfg.version() == 2
-		if (old.Interval != cfg.Interval && fixed) || old.version() != cfg.version() {
+		usesOwnInterval := !m.master.IsValid() || cfg.version() == 2
+		newInterval := usesOwnInterval && old.Interval != cfg.Interval
+		if newInterval || old.version() != cfg.version() {
 			m.masterInterval = cfg.Interval
 			m.asBackup.ready = false
 			m.deadline = now.Add(cfg.MasterDownInterval(m.masterInterval))
@@ -296,7 +307,8 @@ func (m *Machine) configure(now time.Time, cfg *RouterConfig) {
 			return
 		}
 		// Keep the time waited so far; only Skew_Time changes with the priority.
-		m.deadline = m.deadline.Add(cfg.SkewTime(m.masterInterval) - old.SkewTime(m.masterInterval))
+		skewChange := cfg.SkewTime(m.masterInterval) - old.SkewTime(m.masterInterval)
+		m.deadline = m.deadline.Add(skewChange)
 	case Master:
 		m.masterInterval = cfg.Interval
 		if !old.sameAdvert(cfg) {
@@ -351,8 +363,15 @@ func (m *Machine) enter(now time.Time, to State, reason Reason, fresh memory) {
 // report appends a transition to the current state.
 func (m *Machine) report(now time.Time, from State, reason Reason, master netip.Addr) {
 	t := Transition{
-		Router: m.cfg.Name, From: from, To: m.state, Reason: reason, At: now,
-		Master: master, MasterInterval: m.masterInterval, Ceded: m.Ceded(), Displaced: m.asMaster.displaced,
+		Router:         m.cfg.Name,
+		From:           from,
+		To:             m.state,
+		Reason:         reason,
+		At:             now,
+		Master:         master,
+		MasterInterval: m.masterInterval,
+		Ceded:          m.Ceded(),
+		Displaced:      m.asMaster.displaced,
 	}
 	if reason == ReasonStalled {
 		t.Silent = now.Sub(m.sentAt)

@@ -22,13 +22,17 @@ func (m *Machine) enterBackup(now time.Time, reason Reason) {
 	m.enter(now, Backup, reason, memory{})
 }
 
+// awaitsMaster reports whether the router is a backup whose Active_Down_Timer is running.
+func (m *Machine) awaitsMaster() bool { return m.state == Backup && !m.asBackup.ready }
+
 // countSilence shortens a backup's first wait by the silent period before the backup started. The router waits at
 // least until a running master must have sent another advert.
 func (m *Machine) countSilence(now, since time.Time) {
-	if m.state != Backup || m.asBackup.ready || since.IsZero() {
+	if !m.awaitsMaster() || since.IsZero() {
 		return
 	}
-	if m.deadline = since.Add(m.cfg.MasterDownInterval(m.masterInterval)); m.deadline.Before(now) {
+	m.deadline = since.Add(m.cfg.MasterDownInterval(m.masterInterval))
+	if m.deadline.Before(now) {
 		m.deadline = m.nextAdvert(now)
 	}
 }
@@ -41,7 +45,7 @@ func (m *Machine) nextAdvert(now time.Time) time.Time {
 // listenUntil extends the wait of a new backup until the link is sure to forward. The
 // first advert ends the extension.
 func (m *Machine) listenUntil(until time.Time) {
-	if m.state == Backup && !m.asBackup.ready && m.deadline.Before(until) {
+	if m.awaitsMaster() && m.deadline.Before(until) {
 		m.deadline = until
 		m.asBackup.linkSettling = true
 	}

@@ -13,13 +13,13 @@ type leavingMemory struct {
 }
 
 // enterLeaving resigns and waits for a successor.
-func (m *Machine) enterLeaving(now time.Time, reason Reason, rejoins bool) {
+func (m *Machine) enterLeaving(now time.Time, reason Reason, fresh leavingMemory) {
 	// "Cancel the Adver_Timer; Send an ADVERTISEMENT with Priority = 0"
 	// (RFC 9568, section 6.4.3)
 	m.send(now, m.resign)
 	m.resetMaster()
 	m.deadline = now.Add(HandoverBound(m.cfg.Interval))
-	m.enter(now, Leaving, reason, memory{asLeaving: leavingMemory{rejoins: rejoins}})
+	m.enter(now, Leaving, reason, memory{asLeaving: fresh})
 }
 
 // receiveAsLeaving waits for the first advert of a successor.
@@ -34,13 +34,14 @@ func (m *Machine) receiveAsLeaving(now time.Time, from netip.Addr, p *Packet) {
 		return
 	}
 	m.asLeaving.successor = true
-	if at := now.Add(handoverLinger(m.cfg.Interval)); at.Before(m.deadline) {
+	linger := handoverLinger(m.cfg.Interval)
+	if at := now.Add(linger); at.Before(m.deadline) {
 		m.deadline = at
 	}
 }
 
-// unsucceeded reports whether the router is leaving the election, and has heard no successor yet.
-func (m *Machine) unsucceeded() bool {
+// leavesWithoutSuccessor reports whether the router is leaving the election, and has heard no successor yet.
+func (m *Machine) leavesWithoutSuccessor() bool {
 	return m.state == Leaving && !m.asLeaving.rejoins && !m.asLeaving.successor
 }
 

@@ -53,8 +53,10 @@ func (m *Machine) Join(now time.Time) []Action {
 	if m.state != Master {
 		return m.actions
 	}
-	nearlyDue := !m.deadline.After(now.Add(joinSlack(m.cfg.Interval)))
-	if nearlyDue && !now.Before(m.sentAt.Add(answerSpacing/2)) {
+	slack := joinSlack(m.cfg.Interval)
+	nearlyDue := !m.deadline.After(now.Add(slack))
+	justSent := now.Before(m.sentAt.Add(answerSpacing / 2))
+	if nearlyDue && !justSent {
 		m.advertise(now)
 	}
 	return m.actions
@@ -88,7 +90,8 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 	// Max Advertise Interval contained in the ADVERTISEMENT; ... Set
 	// Active_Down_Timer to Active_Down_Interval; Transition to the {Backup} state."
 	higher := p.Priority > m.cfg.Priority
-	better := higher || (p.Priority == m.cfg.Priority && from.Compare(m.source) > 0)
+	winsTie := p.Priority == m.cfg.Priority && from.Compare(m.source) > 0
+	better := higher || winsTie
 	switch {
 	case better && !m.mayYield(now, p.Interval):
 		// The leader of the sync group decides. Until then the regular adverts are enough.
@@ -114,8 +117,8 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 
 // reportRival reports a second master. The parameter spacing is the minimum time between two reports.
 func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Duration) {
-	if last := &m.asMaster.rivalAt; last.IsZero() || now.Sub(*last) >= spacing {
-		*last = now
+	if last := m.asMaster.rivalAt; last.IsZero() || now.Sub(last) >= spacing {
+		m.asMaster.rivalAt = now
 		m.report(now, Master, ReasonRival, rival)
 	}
 }
@@ -132,7 +135,10 @@ func (m *Machine) yield(now time.Time, to netip.Addr, interval time.Duration, re
 // yieldIfStalled turns a master into a backup if it was silent for longer than a backup waits,
 // because another router has taken over by now. The address owner stays master, because it wins in any case.
 func (m *Machine) yieldIfStalled(now time.Time) {
-	if m.state != Master || m.cfg.Priority == OwnerPriority || now.Sub(m.sentAt) <= m.cfg.Patience() {
+	if m.state != Master || m.cfg.Priority == OwnerPriority {
+		return
+	}
+	if silence := now.Sub(m.sentAt); silence <= m.cfg.Patience() {
 		return
 	}
 	m.resetMaster()

@@ -104,9 +104,10 @@ type Datagram struct {
 // Datagrams returns n Datagrams with buffers for the longest message of either family. Each buffer has one extra
 // octet, so that a message that is too long can be detected.
 func Datagrams(n int) []Datagram {
+	const size = max(MaxDatagram, MaxDatagram6) + 1
 	all := make([]Datagram, n)
 	for i := range all {
-		all[i].Buffer = make([]byte, max(MaxDatagram, MaxDatagram6)+1)
+		all[i].Buffer = make([]byte, size)
 	}
 	return all
 }
@@ -118,4 +119,7 @@ type VRIDs [8]uint32
 func (v *VRIDs) Add(vrid uint8) { v[vrid/32] |= 1 << (vrid % 32) }
 
 // Has reports whether the set contains the VRID.
-func (v *VRIDs) Has(vrid uint8) bool { return v[vrid/32]&(1<<(vrid%32)) != 0 }
+func (v *VRIDs) Has(vrid uint8) bool {
+	bit := uint32(1) << (vrid % 32)
+	return v[vrid/32]&bit != 0
+}

@@ -41,10 +41,12 @@ func (m *Machine) holdsOut(now time.Time, from netip.Addr, p *Packet) bool {
 	if m.cfg.Preempt || !m.leads() {
 		return false
 	}
-	if p.Priority == OwnerPriority || from == m.asMaster.displaced || m.cfg.relievedBy(p.Priority) {
+	rivalPrevails := p.Priority == OwnerPriority || m.cfg.relievedBy(p.Priority)
+	if rivalPrevails || from == m.asMaster.displaced {
 		return false
 	}
-	return m.asMaster.challenged.heard(now, p.Interval) < holdOut(p.Interval)
+	lasted := m.asMaster.challenged.heard(now, p.Interval)
+	return lasted < holdOut(p.Interval)
 }
 
 // givesBack reports whether a master gives way to a lesser master that it had displaced. It first waits for half an
@@ -53,8 +55,10 @@ func (m *Machine) givesBack(now time.Time, from netip.Addr, p *Packet) bool {
 	if m.cfg.Preempt || !m.leads() {
 		return false
 	}
-	if m.cfg.Priority == OwnerPriority || from != m.asMaster.displaced || m.cfg.relieves(p.Priority) {
+	prevails := m.cfg.Priority == OwnerPriority || m.cfg.relieves(p.Priority)
+	if prevails || from != m.asMaster.displaced {
 		return false
 	}
-	return m.asMaster.returned.heard(now, p.Interval) >= p.Interval/2
+	lasted := m.asMaster.returned.heard(now, p.Interval)
+	return lasted >= p.Interval/2
 }

@@ -1,7 +1,6 @@
 package vrrp
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -14,13 +13,27 @@ import (
 const Protocol = 112
 
 const (
-	typeAdvert    = 1
-	headerLen     = 8
-	authLen       = 8      // version 2: authentication data after the addresses
-	intervalMask  = 0x0fff // the other four bits are reserved
-	centisecond   = 10 * time.Millisecond
-	checksumStart = 6
+	typeAdvert   = 1
+	headerLen    = 8
+	authLen      = 8      // version 2: authentication data after the addresses
+	intervalMask = 0x0fff // the other four bits are reserved
+	centisecond  = 10 * time.Millisecond
 )
+
+// Offsets of the fields in the header, see Packet.
+const (
+	vridStart      = 1
+	priorityStart  = 2
+	countStart     = 3
+	intervalStart  = 4 // version 3
+	authTypeStart  = 4 // version 2
+	interval2Start = 5 // version 2
+	checksumStart  = 6
+)
+
+// versionOf and typeOf return the two halves of the first octet of a message.
+func versionOf(message []byte) uint8 { return message[0] >> 4 }
+func typeOf(message []byte) uint8    { return message[0] & 0xf }
 
 // Packet is an ADVERTISEMENT of VRRPv3 (RFC 9568, section 5) or VRRPv2 (RFC 3768,
 // section 5).
@@ -64,7 +77,7 @@ type Packet struct {
 // p.Checksum, the checksum covers the source and destination addresses.
 func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error) {
 	family := FamilyOf(source)
-	if !plain(source) || !plain(destination) || FamilyOf(destination) != family {
+	if !plainPair(source, destination) {
 		return nil, fmt.Errorf("encoding an advert from %v to %v: both must be IPv4 or both IPv6 addresses",
 			source, destination)
 	}
@@ -81,9 +94,13 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	if n := len(p.Addresses); n == 0 || n > MaxAddresses {
 		return nil, bad("%d addresses: must be 1..%d", n, MaxAddresses)
 	}
-	if err := cmp.Or(checkInterval(version, p.Interval), checkAuthentication(version, p.Authentication)); err != nil {
+	if err := checkInterval(version, p.Interval); err != nil {
 		return nil, bad("%w", err)
 	}
+	if err := checkAuthentication(version, p.Authentication); err != nil {
+		return nil, bad("%w", err)
+	}
+
 	start := len(b)
 	b = append(b, version<<4|typeAdvert, p.VRID, p.Priority, byte(len(p.Addresses)))
 	if version == 2 {
@@ -91,7 +108,7 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 	} else {
 		b = binary.BigEndian.AppendUint16(b, uint16(p.Interval/centisecond))
 	}
-	b = append(b, 0, 0)
+	b = append(b, 0, 0) // the checksum, see below
 	for _, a := range p.Addresses {
 		if !plain(a) || FamilyOf(a) != family {
 			return nil, bad("address %v: must be an %v address", a, family)
@@ -102,12 +119,14 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 		data := authData(p.Authentication)
 		b = append(b, data[:]...)
 	}
-	m := b[start:]
+
+	message := b[start:]
 	pseudo := uint32(0)
-	if version == 3 && (family == IPv6 || p.Checksum != ChecksumRFC9568) {
-		pseudo = pseudoHeader(source, destination, len(m))
+	messageOnly := family == IPv4 && p.Checksum == ChecksumRFC9568
+	if version == 3 && !messageOnly {
+		pseudo = pseudoHeader(source, destination, len(message))
 	}
-	writeChecksum(m, pseudo)
+	writeChecksum(message, pseudo)
 	return b, nil
 }
 
@@ -115,20 +134,23 @@ func (p *Packet) Append(b []byte, source, destination netip.Addr) ([]byte, error
 func writeChecksum(m []byte, pseudo uint32) {
 	m[checksumStart] = 0
 	m[checksumStart+1] = 0
-	binary.BigEndian.PutUint16(m[checksumStart:], ^rawip.Fold(rawip.Sum(pseudo, m)))
+	sum := rawip.Fold(rawip.Sum(pseudo, m))
+	binary.BigEndian.PutUint16(m[checksumStart:], ^sum)
 }
 
 // pseudoHeader sums the pseudo-header of either family: both addresses, zero, protocol and
 // length of the message (RFC 5798, section 5.2.8, which refers to RFC 793, and RFC 8200,
 // section 8.1). The length of a VRRP message always fits into 16 bits.
 func pseudoHeader(source, destination netip.Addr, length int) uint32 {
-	acc := Protocol + uint32(length)
+	sum := Protocol + uint32(length)
 	if source.Is4() {
 		src := source.As4()
 		dst := destination.As4()
-		return rawip.Sum(rawip.Sum(acc, src[:]), dst[:])
+		sum = rawip.Sum(sum, src[:])
+		return rawip.Sum(sum, dst[:])
 	}
 	src := source.As16()
 	dst := destination.As16()
-	return rawip.Sum(rawip.Sum(acc, src[:]), dst[:])
+	sum = rawip.Sum(sum, src[:])
+	return rawip.Sum(sum, dst[:])
 }

@@ -16,12 +16,13 @@ func (p *Packet) Parse(d *Datagram) DropReason { return p.ParseFor(&RouterConfig
 // ParseFor is like Parse, with the receive checks of a router with this configuration.
 func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	family := FamilyOf(d.Source)
-	if !plain(d.Source) || !plain(d.Destination) || FamilyOf(d.Destination) != family {
+	if !plainPair(d.Source, d.Destination) {
 		return DropFamily
 	}
 	if reason := checkPath(cfg, d, family); reason != Accepted {
 		return reason
 	}
+
 	b := d.Payload
 	// "MUST verify that the received packet contains the complete VRRP packet"
 	if len(b) < headerLen {
@@ -29,17 +30,20 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	}
 	// "MUST verify the VRRP version."
 	version := cfg.version()
-	if b[0]>>4 != version || (version == 2 && family == IPv6) {
+	unsupported := version == 2 && family == IPv6
+	if versionOf(b) != version || unsupported {
 		return DropVersion
 	}
 	// "MUST verify that the VRRP packet type is 1 (ADVERTISEMENT)."
-	if b[0]&0xf != typeAdvert {
+	if typeOf(b) != typeAdvert {
 		return DropType
 	}
 	end, length := layout(b, family)
-	if len(b) != length && (cfg.HMAC == nil || len(b) != length+trailerLen) {
+	hasTrailer := cfg.HMAC != nil && len(b) == length+trailerLen
+	if len(b) != length && !hasTrailer {
 		return DropLength
 	}
+
 	// "MUST verify the VRRP checksum."
 	summed := b
 	if family == IPv4 {
@@ -49,36 +53,41 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	if !ok {
 		return DropChecksum
 	}
+
 	p.number = 0
 	p.key = 0
 	p.unproven = Accepted
 	if cfg.HMAC != nil {
-		if p.number, p.unproven = cfg.HMAC.authenticate(b, length, d.Source); p.unproven != Accepted && cfg.HMAC.enforced() {
+		p.number, p.unproven = cfg.HMAC.authenticate(b, length, d.Source)
+		if p.unproven != Accepted && cfg.HMAC.enforced() {
 			return p.unproven
 		}
 		if p.number != 0 {
-			p.key = b[length+1]
+			p.key = b[length+trailerKeyID]
 		}
 	}
+
 	// "If the received count is 0, the VRRP advertisement MUST be ignored." (5.2.5)
-	if b[3] == 0 {
+	if b[countStart] == 0 {
 		return DropCount
 	}
 	if version == 2 {
 		if reason := check2(cfg, b, end); reason != Accepted {
 			return reason
 		}
-		p.Interval = time.Duration(b[5]) * time.Second
+		p.Interval = time.Duration(b[interval2Start]) * time.Second
 	} else {
 		// "MUST verify that Max Advertise Interval is not 0" (7.1, erratum 8301)
-		p.Interval = time.Duration(binary.BigEndian.Uint16(b[4:])&intervalMask) * centisecond
+		centiseconds := binary.BigEndian.Uint16(b[intervalStart:]) & intervalMask
+		p.Interval = time.Duration(centiseconds) * centisecond
 		if p.Interval == 0 {
 			return DropInterval
 		}
 	}
+
 	p.Version = version
-	p.VRID = b[1]
-	p.Priority = b[2]
+	p.VRID = b[vridStart]
+	p.Priority = b[priorityStart]
 	p.Checksum = form
 	p.Authentication = ""
 	p.Addresses = appendAddresses(p.Addresses[:0], b[headerLen:end], family)
@@ -94,8 +103,9 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 
 // layout computes from a message's header where the addresses end, and how long the message is without a trailer.
 func layout(header []byte, family Family) (end, length int) {
-	end = headerLen + family.addressLen()*int(header[3])
-	if header[0]>>4 == 2 {
+	count := int(header[countStart])
+	end = headerLen + count*family.addressLen()
+	if versionOf(header) == 2 {
 		return end, end + authLen
 	}
 	return end, end
@@ -114,37 +124,48 @@ func appendAddresses(all []netip.Addr, b []byte, family Family) []netip.Addr {
 // form of the checksum. The forms differ because RFC 9568 leaves out the pseudo-header that RFC 5798 and its
 // implementations include.
 func checkChecksum(version uint8, family Family, d *Datagram, b []byte) (Checksum, bool) {
-	own := rawip.Sum(0, b)
-	messageOnly := rawip.Fold(own) == 0xffff
+	messageSum := rawip.Sum(0, b)
+	messageOnly := isCorrect(messageSum)
 	if version == 2 {
 		return "", messageOnly
 	}
-	full := rawip.Fold(own+pseudoHeader(d.Source, d.Destination, len(b))) == 0xffff
+
+	correctFor := func(destination netip.Addr) bool {
+		return isCorrect(messageSum + pseudoHeader(d.Source, destination, len(b)))
+	}
+	full := correctFor(d.Destination)
 	switch {
 	case family == IPv6:
 		return "", full
 	case full:
 		return ChecksumRFC5798, true
-	case !d.Destination.IsMulticast() && rawip.Fold(own+pseudoHeader(d.Source, Group, len(b))) == 0xffff:
+	case !d.Destination.IsMulticast() && correctFor(Group):
 		return ChecksumGroup, true
 	}
 	return ChecksumRFC9568, messageOnly
 }
+
+// isCorrect reports whether a sum that includes the checksum field shows no error (RFC 1071).
+func isCorrect(sum uint32) bool { return rawip.Fold(sum) == 0xffff }
 
 // check2 makes the receive checks that only version 2 has (RFC 3768, section 7.1). The
 // authentication data begins at b[end].
 func check2(cfg *RouterConfig, b []byte, end int) DropReason {
 	// "MUST verify that the Auth Type matches the locally configured authentication
 	// method for the virtual router and perform that authentication method."
-	if b[4] != authType(cfg.Authentication) {
+	if b[authTypeStart] != authType(cfg.Authentication) {
 		return DropAuthentication
 	}
-	if data := authData(cfg.Authentication); cfg.Authentication != "" && [authLen]byte(b[end:]) != data {
-		return DropAuthentication
+	if cfg.Authentication != "" {
+		password := [authLen]byte(b[end:])
+		if password != authData(cfg.Authentication) {
+			return DropAuthentication
+		}
 	}
 	// "MUST verify that the Adver Interval in the packet is the same as the locally
 	// configured for this virtual router."
-	if time.Duration(b[5])*time.Second != cfg.Interval {
+	interval := time.Duration(b[interval2Start]) * time.Second
+	if interval != cfg.Interval {
 		return DropOtherInterval
 	}
 	return Accepted
@@ -177,8 +198,8 @@ func checkPath(cfg *RouterConfig, d *Datagram, family Family) DropReason {
 
 // vrid returns the VRID of a message that was not checked yet. It returns 0 and false if the message is too short.
 func vrid(payload []byte) (uint8, bool) {
-	if len(payload) < 2 {
+	if len(payload) <= vridStart {
 		return 0, false
 	}
-	return payload[1], true
+	return payload[vridStart], true
 }

@@ -22,31 +22,37 @@ type rejected struct {
 }
 
 // reject records a dropped advert.
-func (u *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
-	*u = rejected{from: d.Source, reason: reason, at: at, addresses: u.addresses[:0]}
+func (rej *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
+	*rej = rejected{from: d.Source, reason: reason, at: at, addresses: rej.addresses[:0]}
 	b := d.Payload
-	if len(b) < headerLen || b[0]&0xf != typeAdvert || reason == DropChecksum {
+	isAdvert := len(b) >= headerLen && typeOf(b) == typeAdvert
+	if !isAdvert || reason == DropChecksum {
 		return
 	}
-	u.version = b[0] >> 4
-	u.carp = isCARP(b)
-	if end, length := layout(b, FamilyOf(d.Source)); len(b) == length || len(b) == length+trailerLen {
-		u.addresses = appendAddresses(u.addresses, b[headerLen:end], FamilyOf(d.Source))
+	rej.version = versionOf(b)
+	rej.carp = isCARP(b)
+
+	family := FamilyOf(d.Source)
+	end, length := layout(b, family)
+	if len(b) == length || len(b) == length+trailerLen {
+		rej.addresses = appendAddresses(rej.addresses, b[headerLen:end], family)
 	}
 }
 
 // lasts reports whether adverts were still being dropped at a time, or later. The sender might use a longer interval
 // than this router: one second is usual.
-func (u *rejected) lasts(at time.Time, cfg *RouterConfig) bool {
-	return u.from.IsValid() && at.Sub(u.at) < 4*max(cfg.Interval, time.Second)
+func (rej *rejected) lasts(at time.Time, cfg *RouterConfig) bool {
+	senderInterval := max(cfg.Interval, time.Second)
+	return rej.from.IsValid() && at.Sub(rej.at) < 4*senderInterval
 }
 
 // isCARP reports whether a message belongs to CARP, which uses the same protocol number and multicast group as VRRP.
 // Where VRRP has the number of addresses, CARP puts the length of the data after the header, in units of 4 octets.
 // That data is a counter and an HMAC.
 func isCARP(b []byte) bool {
-	const rest = 7
-	return b[0]>>4 == 2 && b[3] == rest && len(b) == headerLen+4*rest
+	const dataWords = 7
+	carpHeader := versionOf(b) == 2 && b[countStart] == dataWords
+	return carpHeader && len(b) == headerLen+4*dataWords
 }
 
 // Incompatible describes the dropped adverts of a router that probably belongs to the same virtual router.
@@ -59,34 +65,34 @@ type Incompatible struct {
 
 // foreignUse returns what the sender uses the VRID for, if it belongs to a different virtual router. Otherwise the
 // result is empty. cfg is the configuration of the router that received the advert.
-func (u *rejected) foreignUse(cfg *RouterConfig) string {
-	if u.carp {
+func (rej *rejected) foreignUse(cfg *RouterConfig) string {
+	if rej.carp {
 		return "CARP"
 	}
-	if HaveCommon(cfg.Addresses, u.addresses) || slices.Contains(cfg.Peers, u.from) {
+	if HaveCommon(cfg.Addresses, rej.addresses) || slices.Contains(cfg.Peers, rej.from) {
 		return ""
 	}
-	return list(u.addresses)
+	return abridge(rej.addresses)
 }
 
 // incompatible describes the advert. It returns nil if the sender belongs to a different virtual router.
-func (u *rejected) incompatible(cfg *RouterConfig) *Incompatible {
-	if u.foreignUse(cfg) != "" {
+func (rej *rejected) incompatible(cfg *RouterConfig) *Incompatible {
+	if rej.foreignUse(cfg) != "" {
 		return nil
 	}
-	i := &Incompatible{From: u.from, Why: u.reason.String(), Remedy: dropRemedies[u.reason]}
-	if u.reason == DropVersion {
-		i.Why = fmt.Sprintf("version %d instead of %d", u.version, cfg.version())
+	i := &Incompatible{From: rej.from, Why: rej.reason.String(), Remedy: dropRemedies[rej.reason]}
+	if rej.reason == DropVersion {
+		i.Why = fmt.Sprintf("version %d instead of %d", rej.version, cfg.version())
 	}
 	return i
 }
 
 // problem describes the dropped adverts to an operator.
-func (u *rejected) problem(cfg *RouterConfig) string {
-	i := u.incompatible(cfg)
+func (rej *rejected) problem(cfg *RouterConfig) string {
+	i := rej.incompatible(cfg)
 	if i == nil {
 		const format = "router_id %d is also used by %s for %s: ignored (remedy: a router_id that is free in this network)"
-		return fmt.Sprintf(format, cfg.VRID, u.from, u.foreignUse(cfg))
+		return fmt.Sprintf(format, cfg.VRID, rej.from, rej.foreignUse(cfg))
 	}
 	text := fmt.Sprintf("the adverts of %s are dropped: %s", i.From, i.Why)
 	if i.Remedy != "" {
@@ -106,8 +112,8 @@ var dropRemedies = map[DropReason]string{
 	DropOtherInterval:  "the same interval on all nodes",
 }
 
-// list names the first three addresses.
-func list(addresses []netip.Addr) string {
+// abridge names the first three addresses.
+func abridge(addresses []netip.Addr) string {
 	const most = 3
 	return phrase.List(slicesx.Map(addresses, netip.Addr.String), most)
 }

@@ -16,8 +16,8 @@ func (s *Speaker) Remember(place func(name string) *atomic.Uint64) {
 	})
 }
 
-// nowhere returns a number that is forgotten when the Speaker ends.
-func nowhere(string) *atomic.Uint64 { return new(atomic.Uint64) }
+// unsavedNumber returns a number that is forgotten when the Speaker ends.
+func unsavedNumber(string) *atomic.Uint64 { return new(atomic.Uint64) }
 
 // nextNumber returns the sequence number of the next sent advert. It grows even if the clock goes back.
 func (l *loop) nextNumber(now time.Time) uint64 {
@@ -69,7 +69,13 @@ func (l *loop) answers(r *router, s *signer, number uint64) bool {
 // ClockWindow returns how far the clocks of keepalived and another node may differ before keepalived drops signed
 // adverts. The result is keepalived's default for this interval.
 func ClockWindow(interval time.Duration) time.Duration {
-	return min(max(3*interval.Truncate(time.Second), 5*time.Second), 5*time.Minute)
+	const (
+		shortest = 5 * time.Second
+		longest  = 5 * time.Minute
+	)
+	window := 3 * interval.Truncate(time.Second)
+	window = max(window, shortest)
+	return min(window, longest)
 }
 
 // checkNumber checks that a signed advert is not a recording: its number must be higher than the last one of the same
@@ -86,16 +92,21 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 		}
 		r.signers[d.Source] = s
 	}
+
 	clock := numberAt(now)
 	window := ClockWindow(r.cfg.Interval)
 	near := ahead(number, clock).Abs() <= window
 	newest := s.newest.Load()
 	wrong := s.wrong.Load()
+	unknown := newest == 0
+	grows := !unknown && later(number, newest)
+	beyondWrong := wrong == 0 || later(number, wrong)
+	passedFirewall := s.early && !d.Early
 	switch {
-	case newest == 0 && (near || l.answers(r, s, number)):
-	case newest != 0 && later(number, newest) && (near || wrong == 0 || later(number, wrong)):
-	case number == newest && s.early && !d.Early: // the same packet
-	case near && ahead(newest, clock) > window:
+	case unknown && (near || l.answers(r, s, number)):
+	case grows && (near || beyondWrong):
+	case number == newest && passedFirewall: // the same packet
+	case near && ahead(newest, clock) > window: // the sender's clock was ahead, and is right now
 		if wrong == 0 || later(newest, wrong) {
 			s.wrong.Store(newest)
 		}
@@ -104,12 +115,16 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	}
 	s.early = d.Early
 	s.newest.Store(number)
+
 	// The other node drops our adverts unless their numbers grow. If this node has forgotten its last number, it
 	// continues from the other node's number, because a director never sends a lower number than it has accepted.
 	// There is one exception: if the other node's number agrees with the clock while our number is far ahead, the
 	// other node is keepalived. keepalived accepts only numbers that agree with its clock, so this node goes back to
 	// numbers that match the clock.
-	if own := l.number.Load(); own == 0 || later(number, own) || (near && ahead(own, clock) > 2*window) {
+	own := l.number.Load()
+	ownBehind := own == 0 || later(number, own)
+	ownFarAhead := ahead(own, clock) > 2*window
+	if ownBehind || (near && ownFarAhead) {
 		l.number.Store(number)
 	}
 	return Accepted

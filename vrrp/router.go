@@ -91,6 +91,7 @@ func (r *router) differingAddresses(advertised []netip.Addr) []netip.Addr {
 // compare records how an advert differs from our configuration, and reports whether the difference is new. A
 // difference is no reason to drop the advert (RFC 9568, section 7.1).
 func (r *router) compare(from netip.Addr, p *Packet) bool {
+	ownChecksum := cmp.Or(r.cfg.Checksum, ChecksumRFC5798)
 	mismatch := ""
 	switch {
 	case !sameAddresses(r.cfg.Addresses, p.Addresses):
@@ -100,7 +101,7 @@ func (r *router) compare(from netip.Addr, p *Packet) bool {
 	case p.Checksum == ChecksumGroup:
 		mismatch = from.String() + " sends the checksums of keepalived up to 1.3.6, " +
 			"which drops the adverts of this node (remedy: version = 2 on both, or a newer keepalived)"
-	case p.Checksum != "" && p.Checksum != cmp.Or(r.cfg.Checksum, ChecksumRFC5798):
+	case p.Checksum != "" && p.Checksum != ownChecksum:
 		mismatch = fmt.Sprintf("%s uses a different form of checksums, "+
 			"and may drop the adverts of this node (remedy: checksum = %q)",
 			from, p.Checksum)
@@ -108,6 +109,7 @@ func (r *router) compare(from netip.Addr, p *Packet) bool {
 	case p.unproven != Accepted:
 		mismatch = fmt.Sprintf("the adverts of %s would be dropped with hmac = %q: %s", from, HMACEnforce, p.unproven)
 	}
+
 	// A matching advert clears the mismatch only if it comes from the same sender or from the
 	// current master.
 	if mismatch == "" && from != r.mismatchOf && from != r.machine.master {
@@ -149,15 +151,27 @@ func HaveCommon(a, b []netip.Addr) bool {
 			common = true
 		}
 	}
-	return common && (!slices.ContainsFunc(a, isUnique) || !slices.ContainsFunc(b, isUnique))
+	if !common {
+		return false
+	}
+	return allShared(a) || allShared(b)
 }
 
 // isShared reports whether unrelated virtual routers can all use this address. That is true of link-local addresses
 // such as fe80::1, and of 192.0.0.8, the placeholder for routers without an address (RFC 7600).
 func isShared(a netip.Addr) bool {
-	return a.IsLinkLocalUnicast() || a == netip.AddrFrom4([4]byte{192, 0, 0, 8})
+	placeholder := netip.AddrFrom4([4]byte{192, 0, 0, 8})
+	return a.IsLinkLocalUnicast() || a == placeholder
 }
-func isUnique(a netip.Addr) bool { return !isShared(a) }
+
+func allShared(addresses []netip.Addr) bool {
+	for _, a := range addresses {
+		if !isShared(a) {
+			return false
+		}
+	}
+	return true
+}
 
 // sameAddresses compares two lists as sets. It does not allocate if they are equal.
 func sameAddresses(a, b []netip.Addr) bool {
@@ -166,16 +180,27 @@ func sameAddresses(a, b []netip.Addr) bool {
 
 // sortedSet returns a sorted copy of the addresses without duplicates.
 func sortedSet(addresses []netip.Addr) []netip.Addr {
-	return slices.Compact(slices.SortedFunc(slices.Values(addresses), netip.Addr.Compare))
+	sorted := slices.SortedFunc(slices.Values(addresses), netip.Addr.Compare)
+	return slices.Compact(sorted)
 }
 
 func (r *router) status(now time.Time) RouterStatus {
 	s := RouterStatus{
-		RouterConfig: *r.cfg, State: Init, Since: r.created, Sent: r.sent, Received: r.received,
-		LatestLateness: r.late, MaxLateness: r.maxLate, Problem: r.problem(now), Source: r.source,
-		Dropped: r.dropped.byName(), Entered: map[string]uint64{}, Blocked: r.blocked,
+		RouterConfig:   *r.cfg,
+		State:          Init,
+		Since:          r.created,
+		Sent:           r.sent,
+		Received:       r.received,
+		LatestLateness: r.late,
+		MaxLateness:    r.maxLate,
+		Problem:        r.problem(now),
+		Source:         r.source,
+		Dropped:        r.dropped.byName(),
+		Entered:        map[string]uint64{},
+		Blocked:        r.blocked,
 	}
-	s.Authentication, s.HMAC = "", nil
+	s.Authentication = ""
+	s.HMAC = nil
 	s.Addresses = slices.Clone(r.cfg.Addresses)
 	s.Peers = slices.Clone(r.cfg.Peers)
 	if r.machine == nil {
@@ -186,15 +211,18 @@ func (r *router) status(now time.Time) RouterStatus {
 		s.Ceded = r.machine.Ceded()
 		s.Displaced = r.machine.asMaster.displaced
 	}
-	u := &r.rejected
-	mended := r.heard.From == u.from && r.heard.at.After(u.at)
-	sinceTakeover := s.State == Master && u.lasts(s.Since, r.cfg)
-	if sinceTakeover && !mended {
-		s.Rejected = u.problem(r.cfg)
+
+	acceptedSince := r.heard.From == r.rejected.from && r.heard.at.After(r.rejected.at)
+	if !acceptedSince {
+		droppedAsMaster := s.State == Master && r.rejected.lasts(s.Since, r.cfg)
+		if droppedAsMaster {
+			s.Rejected = r.rejected.problem(r.cfg)
+		}
+		if droppedAsMaster || r.rejected.lasts(now, r.cfg) {
+			s.Incompatible = r.rejected.incompatible(r.cfg)
+		}
 	}
-	if (sinceTakeover || u.lasts(now, r.cfg)) && !mended {
-		s.Incompatible = u.incompatible(r.cfg)
-	}
+
 	if r.heard.From.IsValid() {
 		s.Heard = new(r.heard.Heard)
 		s.Heard.Age = now.Sub(r.heard.at)
@@ -218,10 +246,16 @@ func (r *router) problem(now time.Time) string {
 	if r.rejected.lasts(now, r.cfg) {
 		mismatch = r.rejected.problem(r.cfg)
 	}
-	if own := r.ownProblem(); own != "" || r.group == nil {
-		return cmp.Or(own, mismatch)
+
+	if problem := r.ownProblem(); problem != "" {
+		return problem
 	}
-	return cmp.Or(r.group.problemOf(r), mismatch)
+	if r.group != nil {
+		if problem := r.group.problemOf(r); problem != "" {
+			return problem
+		}
+	}
+	return mismatch
 }
 
 // ownProblem returns the problem of this router, regardless of its group.

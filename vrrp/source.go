@@ -23,10 +23,9 @@ type SourceRule struct {
 func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 	source, err := r.choose(own)
 	if err != nil && len(r.Owned) > 0 {
+		isOwned := func(a netip.Addr) bool { return slices.Contains(r.Owned, a) }
 		owner := *r
-		owner.Virtual = slices.DeleteFunc(slices.Clone(r.Virtual), func(a netip.Addr) bool {
-			return slices.Contains(r.Owned, a)
-		})
+		owner.Virtual = slices.DeleteFunc(slices.Clone(r.Virtual), isOwned)
 		return owner.choose(own)
 	}
 	return source, err
@@ -34,9 +33,9 @@ func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 
 func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
 	var fit, near []netip.Addr
-	listed := len(r.Peers)
-	for _, p := range own {
-		a := p.Addr()
+	listed := len(r.Peers) // the index of the first own address in Peers
+	for _, prefix := range own {
+		a := prefix.Addr()
 		if slices.Contains(r.Virtual, a) {
 			continue
 		}
@@ -47,10 +46,11 @@ func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
 			continue
 		}
 		fit = append(fit, a)
-		if slices.ContainsFunc(r.Peers, p.Contains) {
+		if slices.ContainsFunc(r.Peers, prefix.Contains) {
 			near = append(near, a)
 		}
 	}
+
 	if listed < len(r.Peers) {
 		return r.Peers[listed], nil
 	}

@@ -43,8 +43,11 @@ type Speaker struct {
 // order and after sending the adverts that belong to the transition. The sink must not block.
 func NewSpeaker(net Network, sink func(Transition), log *slog.Logger) *Speaker {
 	return &Speaker{
-		net: net, sink: sink, log: newAsyncHandler(log.Handler()),
-		wake: make(chan struct{}, 1), done: make(chan struct{}),
+		net:  net,
+		sink: sink,
+		log:  newAsyncHandler(log.Handler()),
+		wake: make(chan struct{}, 1),
+		done: make(chan struct{}),
 	}
 }
 

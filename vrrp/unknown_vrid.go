@@ -20,7 +20,7 @@ type stranger struct {
 
 // acceptUnknown accepts all unknown VRIDs again, and forgets those that were not received lately.
 func (k *link) acceptUnknown(now time.Time) {
-	k.recalled = now
+	k.reopened = now
 	maps.DeleteFunc(k.strangers, func(_ uint8, s stranger) bool { return now.Sub(s.at) > 2*strangersEvery })
 	k.updateFilter()
 }
@@ -30,29 +30,32 @@ func (k *link) wants(vrid uint8) bool {
 	if k.routers[vrid] != nil {
 		return true
 	}
+	if k.reopened.IsZero() {
+		return false
+	}
 	s, known := k.strangers[vrid]
-	return !k.recalled.IsZero() && (!known || s.at.Before(k.recalled))
+	return !known || s.at.Before(k.reopened)
 }
 
 // countUnknown counts a packet with an unknown VRID, and logs the first one of each VRID.
-func (l *loop) countUnknown(now time.Time, k *link, d *Datagram) {
+func (l *loop) countUnknown(now time.Time, lnk *link, d *Datagram) {
 	id, whole := vrid(d.Payload)
 	reason := DropVRID
 	if !whole {
 		reason = DropLength
 	}
-	k.dropped[reason]++
-	s, known := k.strangers[id]
-	if known && !s.at.Before(k.recalled) {
+	lnk.dropped[reason]++
+	s, known := lnk.strangers[id]
+	if known && !s.at.Before(lnk.reopened) {
 		return // received before the port filtered it out
 	}
 	s.from = d.Source
 	s.at = now
 	if !s.logged {
-		s.logged = l.logDrop(now, k, d, reason)
+		s.logged = l.logDrop(now, lnk, d, reason)
 	}
-	k.strangers[id] = s
-	k.updateFilter()
+	lnk.strangers[id] = s
+	lnk.updateFilter()
 }
 
 // LinkStatus describes the dropped packets of one interface and family.
@@ -77,7 +80,8 @@ type Stranger struct {
 func (k *link) status(now time.Time) LinkStatus {
 	s := LinkStatus{Interface: k.name, Family: k.family, Dropped: k.dropped.byName()}
 	for _, id := range slices.Sorted(maps.Keys(k.strangers)) {
-		s.Strangers = append(s.Strangers, Stranger{VRID: id, From: k.strangers[id].from, Age: now.Sub(k.strangers[id].at)})
+		last := k.strangers[id]
+		s.Strangers = append(s.Strangers, Stranger{VRID: id, From: last.from, Age: now.Sub(last.at)})
 	}
 	return s
 }

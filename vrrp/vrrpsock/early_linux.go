@@ -49,13 +49,18 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
-	s := &earlySocket{file: os.NewFile(uintptr(fd), "early VRRP socket"), receiver: receiver{early: true}}
+	file := os.NewFile(uintptr(fd), "early VRRP socket")
+	s := &earlySocket{file: file, receiver: receiver{early: true}}
 	s.receiver.init(family)
-	if s.raw, err = s.file.SyscallConn(); err == nil {
+
+	s.raw, err = s.file.SyscallConn()
+	if err == nil {
 		err = setFilter(s.raw, program)
 	}
 	if err == nil {
-		err = errors.Join(setBuffers(fd), bind(fd, etherType(family), index))
+		buffersErr := setBuffers(fd)
+		bindErr := bind(fd, etherType(family), index)
+		err = errors.Join(buffersErr, bindErr)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.file.Close())
@@ -80,26 +85,32 @@ func bind(fd int, protocol uint16, index int) error {
 func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruction {
 	// The most frequent packets are rejected first. All offsets are relative to the IP header.
 	reject := bpf.RetConstant{Val: 0}
-	protocolAt := uint32(9)
-	start := bpf.Instruction(bpf.LoadMemShift{Off: 0})
+	protocolAt := uint32(9)                              // the field Protocol of IPv4
+	var start bpf.Instruction = bpf.LoadMemShift{Off: 0} // X = length of the IPv4 header
 	if family == vrrp.IPv6 {
-		protocolAt = 6
+		protocolAt = 6 // the field Next Header
 		start = bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
 	}
 	program := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 1}, reject,
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipTrue: 1},
+		reject,
 		// Packets to other hosts arrive in promiscuous mode.
 		bpf.LoadExtension{Num: bpf.ExtType},
-		bpf.JumpIf{Cond: bpf.JumpLessOrEqual, Val: unix.PACKET_MULTICAST, SkipTrue: 1}, reject,
+		bpf.JumpIf{Cond: bpf.JumpLessOrEqual, Val: unix.PACKET_MULTICAST, SkipTrue: 1},
+		reject,
 		// A socket on eth0 also receives the packets of eth0.100.
 		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(index), SkipTrue: 1}, reject,
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(index), SkipTrue: 1},
+		reject,
 	}
 	if family == vrrp.IPv4 {
-		const fragment = 0x3fff // the offset, and the flag for more fragments
+		const (
+			fragmentAt = 6
+			fragment   = 0x3fff // the offset, and the flag for more fragments
+		)
 		program = append(program,
-			bpf.LoadAbsolute{Off: 6, Size: 2},
+			bpf.LoadAbsolute{Off: fragmentAt, Size: 2},
 			bpf.JumpIf{Cond: bpf.JumpBitsNotSet, Val: fragment, SkipTrue: 1},
 			reject,
 		)

@@ -20,28 +20,41 @@ func filter(vrids vrrp.VRIDs, family vrrp.Family) []bpf.Instruction {
 // accepting returns a program that accepts these VRIDs. The parameter start is the instruction that loads the offset
 // of the VRRP message into X.
 func accepting(vrids vrrp.VRIDs, start bpf.Instruction) []bpf.Instruction {
-	const accept, words = 1 << 16, len(vrrp.VRIDs{})
+	const (
+		accept = 1 << 16 // the number of octets to keep: the whole packet
+		words  = len(vrrp.VRIDs{})
+	)
 	program := []bpf.Instruction{
 		start,
 		bpf.LoadExtension{Num: bpf.ExtLen},
 		bpf.ALUOpX{Op: bpf.ALUOpSub}, // A = length of the message
+
+		// A message of less than 2 octets counts as VRID 0.
 		bpf.JumpIf{Cond: bpf.JumpLessThan, Val: 2, SkipFalse: 2},
 		bpf.LoadConstant{Dst: bpf.RegA, Val: 0},
 		bpf.Jump{Skip: 1},
 		bpf.LoadIndirect{Off: 1, Size: 1}, // A = VRID
+
+		// Find the VRID's place in the set: bit VRID%32 of word VRID/32.
 		bpf.StoreScratch{Src: bpf.RegA, N: 0},
 		bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: 31},
 		bpf.TAX{}, // X = bit
 		bpf.LoadScratch{Dst: bpf.RegA, N: 0},
 		bpf.ALUOpConstant{Op: bpf.ALUOpShiftRight, Val: 5}, // A = word
 	}
+
+	// BPF has no tables, so a chain of comparisons loads that word into A.
 	for i, word := range vrids {
+		const instructionsPerWord = 3
+		wordsLeft := words - 1 - i
 		program = append(program,
 			bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(i), SkipFalse: 2},
 			bpf.LoadConstant{Dst: bpf.RegA, Val: word},
-			bpf.Jump{Skip: uint32(3 * (words - 1 - i))},
+			bpf.Jump{Skip: uint32(instructionsPerWord * wordsLeft)},
 		)
 	}
+
+	// Accept the packet if bit X of A is set.
 	return append(program,
 		bpf.ALUOpX{Op: bpf.ALUOpShiftRight},
 		bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: 1},

@@ -30,7 +30,8 @@ type frames struct {
 func (f *frames) open() bool {
 	if f.fd < 0 && !f.closed {
 		// Protocol 0: it receives nothing.
-		if fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err == nil {
+		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+		if err == nil {
 			f.fd = fd
 			f.deposit(fd)
 		}
@@ -44,7 +45,8 @@ func (f *frames) close() {
 	if f.fd >= 0 {
 		_ = unix.Close(f.fd)
 	}
-	f.fd, f.closed = -1, true
+	f.fd = -1
+	f.closed = true
 }
 
 // send sends each message through the interface that its field Via names. It returns the number of messages sent,
@@ -72,16 +74,17 @@ func (f *frames) send(source netip.Addr, messages []vrrp.Outgoing) int {
 func (f *frames) try(source netip.Addr, m vrrp.Outgoing) error {
 	index, known := f.indices[m.Via]
 	if !known {
-		r, err := unix.NewIfreq(m.Via)
-		if err == nil {
-			err = unix.IoctlIfreq(f.fd, unix.SIOCGIFINDEX, r)
-		}
+		request, err := unix.NewIfreq(m.Via)
 		if err != nil {
 			return err
 		}
-		index = int(r.Uint32())
+		if err := unix.IoctlIfreq(f.fd, unix.SIOCGIFINDEX, request); err != nil {
+			return err
+		}
+		index = int(request.Uint32())
 		f.indices[m.Via] = index
 	}
+
 	p := rawip.Packet{
 		Source:      source,
 		Destination: f.family.Group(),
@@ -111,5 +114,6 @@ func etherType(family vrrp.Family) uint16 {
 }
 
 func networkOrder(n uint16) uint16 {
-	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n))
+	octets := binary.BigEndian.AppendUint16(nil, n)
+	return binary.NativeEndian.Uint16(octets)
 }

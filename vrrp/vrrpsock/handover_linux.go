@@ -17,14 +17,16 @@ func Listen(ifname string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listening on %s: %w", ifname, err)
 	}
-	return p.socket.file, p.socket.ready.Close()
+	err = p.socket.ready.Close() // the other process makes its own epoll instance
+	return p.socket.file, err
 }
 
 // FilePort returns the port and the interface of a socket that Listen has opened, possibly in
 // another process. It closes the file.
 func FilePort(socket *os.File) (ifname string, _ vrrp.Port, err error) {
 	defer func() { _ = socket.Close() }() // FilePacketConn works on a duplicate
-	if ifname, err = unix.GetsockoptString(int(socket.Fd()), unix.SOL_SOCKET, unix.SO_BINDTODEVICE); err != nil {
+	ifname, err = unix.GetsockoptString(int(socket.Fd()), unix.SOL_SOCKET, unix.SO_BINDTODEVICE)
+	if err != nil {
 		return "", nil, fmt.Errorf("taking over a VRRP socket: finding its interface: %w", err)
 	}
 	conn, err := net.FilePacketConn(socket)

@@ -22,5 +22,12 @@ func parseHeader(b []byte, d *vrrp.Datagram) bool {
 // parseEarly is like parseHeader, but also verifies the IPv4 header checksum, because the packet was captured before
 // the kernel checked it.
 func parseEarly(b []byte, d *vrrp.Datagram) bool {
-	return parseHeader(b, d) && (d.Source.Is6() || rawip.Checksum(b[:int(b[0]&0xf)*4]) == 0)
+	if !parseHeader(b, d) {
+		return false
+	}
+	if d.Source.Is6() {
+		return true
+	}
+	headerLen := 4 * int(b[0]&0xf) // the field IHL counts words of 4 octets
+	return rawip.Checksum(b[:headerLen]) == 0
 }

@@ -47,6 +47,7 @@ func (q *rawSocket) readable(epoll uintptr) bool {
 	for _, e := range q.events[:q.reported] {
 		_ = watchOnce(int(epoll), unix.EPOLL_CTL_MOD, int(e.Fd)) // it fails only for a closed socket
 	}
+	// The timeout is 0, and there is no signal mask.
 	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll,
 		uintptr(unsafe.Pointer(&q.events)), uintptr(len(q.events)), 0, 0, 0)
 	q.reported = 0
@@ -65,24 +66,31 @@ func watchOnce(epoll, operation, fd int) error {
 // newRawSocket takes over the socket of conn by duplicating its descriptor, and closes conn.
 func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err error) {
 	fd := -1
-	if e := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); e != nil {
-		return nil, e
+	duplicate := func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }
+	if controlErr := raw.Control(duplicate); controlErr != nil {
+		return nil, controlErr
 	}
 	if err != nil {
 		return nil, os.NewSyscallError("fcntl", err)
 	}
-	if err := errors.Join(conn.Close(), unix.SetNonblock(fd, false)); err != nil {
+	closeErr := conn.Close()
+	blockErr := unix.SetNonblock(fd, false)
+	if err := errors.Join(closeErr, blockErr); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
+
 	// The runtime does not poll a blocking descriptor. Calls on it still never block, because
 	// all of them use MSG_DONTWAIT.
 	q = &rawSocket{file: os.NewFile(uintptr(fd), "VRRP socket")}
 	q.isReadable = q.readable
+
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, errors.Join(os.NewSyscallError("epoll_create1", err), q.file.Close())
 	}
-	err = errors.Join(watchOnce(epoll, unix.EPOLL_CTL_ADD, fd), unix.SetNonblock(epoll, true))
+	watchErr := watchOnce(epoll, unix.EPOLL_CTL_ADD, fd)
+	nonblockErr := unix.SetNonblock(epoll, true)
+	err = errors.Join(watchErr, nonblockErr)
 	q.ready = os.NewFile(uintptr(epoll), "VRRP socket's events")
 	if err == nil {
 		q.poll, err = q.ready.SyscallConn()

@@ -48,7 +48,8 @@ func (r *receiver) init(family vrrp.Family) {
 // Receive implements vrrp.Port with recvmmsg(2).
 func (p *port) Receive(into []vrrp.Datagram) (int, error) {
 	n, err := p.receiver.receive(p.raw, into)
-	if early := p.early.Load(); early != nil && n == 0 && err == nil {
+	empty := n == 0 && err == nil
+	if early := p.early.Load(); early != nil && empty {
 		n, err = early.receiver.receive(early.raw, into)
 		if errors.Is(err, unix.ENETDOWN) { // the interface went down, and the keeper notices that
 			err = nil
@@ -95,22 +96,25 @@ func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 		return false
 	}
 	received := d.Buffer[:h.len]
+	truncated := h.hdr.Flags&unix.MSG_TRUNC != 0
 	d.Early = r.early
 	if r.early {
-		return h.hdr.Flags&unix.MSG_TRUNC == 0 && parseEarly(received, d)
+		return !truncated && parseEarly(received, d)
 	}
 	if r.family == vrrp.IPv4 {
-		if h.hdr.Flags&unix.MSG_TRUNC != 0 && len(received) >= rawip.Header4 {
+		if truncated && len(received) >= rawip.Header4 {
 			// The packet is longer than the buffer, which is longer than any legal message. Cut the packet to the
 			// buffer's length, so that package vrrp counts it as too long.
-			binary.BigEndian.PutUint16(received[2:], uint16(len(received)))
+			const totalLengthAt = 2
+			binary.BigEndian.PutUint16(received[totalLengthAt:], uint16(len(received)))
 		}
 		return parseHeader(received, d)
 	}
+
 	d.Payload = received
-	b := &r.metadata[i]
-	d.Source = netip.AddrFrom16(b.from.Addr)
-	return parseControl(b.control[:h.hdr.Controllen], d)
+	metadata := &r.metadata[i]
+	d.Source = netip.AddrFrom16(metadata.from.Addr)
+	return parseControl(metadata.control[:h.hdr.Controllen], d)
 }
 
 // attach points the headers at the buffers of the datagrams.
@@ -174,7 +178,7 @@ func (m *metadata6) attach(h *unix.Msghdr) {
 
 // parseControl reads destination and hop limit, and reports whether it found both.
 func parseControl(b []byte, d *vrrp.Datagram) bool {
-	var limit, destination bool
+	var foundLimit, foundDestination bool
 	for len(b) > 0 {
 		header, data, rest, err := unix.ParseOneSocketControlMessage(b)
 		if err != nil {
@@ -187,11 +191,11 @@ func parseControl(b []byte, d *vrrp.Datagram) bool {
 		switch {
 		case header.Type == unix.IPV6_HOPLIMIT && len(data) >= 4:
 			d.TTL = uint8(binary.NativeEndian.Uint32(data))
-			limit = true
+			foundLimit = true
 		case header.Type == unix.IPV6_PKTINFO && len(data) >= 16:
 			d.Destination = netip.AddrFrom16([16]byte(data))
-			destination = true
+			foundDestination = true
 		}
 	}
-	return limit && destination
+	return foundLimit && foundDestination
 }

@@ -73,8 +73,9 @@ func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) 
 
 // sameWay counts the leading messages that are sent the same way as the first: all with Via set, or all without.
 func sameWay(messages []vrrp.Outgoing) int {
+	hasVia := func(i int) bool { return messages[i].Via != "" }
 	n := 1
-	for n < len(messages) && (messages[n].Via == "") == (messages[0].Via == "") {
+	for n < len(messages) && hasVia(n) == hasVia(0) {
 		n++
 	}
 	return n
@@ -103,9 +104,9 @@ func (s *sender) add(message []byte, to netip.Addr) {
 // write hands the batch to the kernel.
 func (p *port) write(source netip.Addr) (int, error) {
 	s := &p.sender
-	var err error
+	err := p.raw.Control(s.give)
 	switch {
-	case p.raw.Control(s.give) != nil:
+	case err != nil:
 		err = net.ErrClosed
 	case s.errno == 0:
 		return s.sent, nil
@@ -133,8 +134,10 @@ func (s *sender) sendmmsg(fd uintptr) {
 		}
 		s.headers = append(s.headers, mmsghdr{hdr: h})
 	}
+
+	first := unsafe.SliceData(s.headers)
 	n, _, errno := unix.RawSyscall6(unix.SYS_SENDMMSG, fd,
-		uintptr(unsafe.Pointer(unsafe.SliceData(s.headers))), uintptr(len(s.headers)), unix.MSG_DONTWAIT, 0, 0)
+		uintptr(unsafe.Pointer(first)), uintptr(len(s.headers)), unix.MSG_DONTWAIT, 0, 0)
 	s.sent = int(n)
 	s.errno = errno
 }
@@ -146,9 +149,11 @@ func (s *sender) begin(source netip.Addr, index int) {
 	case source == s.source:
 		return
 	case source.Is4():
-		s.control = (&ipv4.ControlMessage{Src: source.AsSlice(), IfIndex: index}).Marshal()
+		message := ipv4.ControlMessage{Src: source.AsSlice(), IfIndex: index}
+		s.control = message.Marshal()
 	default:
-		s.control = (&ipv6.ControlMessage{Src: source.AsSlice(), IfIndex: index}).Marshal()
+		message := ipv6.ControlMessage{Src: source.AsSlice(), IfIndex: index}
+		s.control = message.Marshal()
 	}
 	s.source = source
 }

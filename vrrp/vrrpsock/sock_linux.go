@@ -43,11 +43,15 @@ func open(ifname string, family vrrp.Family, deposit func(fd int)) (*port, error
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return control(c, func(fd int) error { return isolate(fd, ifname, family) })
 	}}
-	network, any := "ip4:", "0.0.0.0"
+	protocol := strconv.Itoa(vrrp.Protocol)
+	network := "ip4:" + protocol
+	wildcard := "0.0.0.0"
 	if family == vrrp.IPv6 {
-		network, any = "ip6:", "::"
+		network = "ip6:" + protocol
+		wildcard = "::"
 	}
-	conn, err := config.ListenPacket(context.Background(), network+strconv.Itoa(vrrp.Protocol), any)
+
+	conn, err := config.ListenPacket(context.Background(), network, wildcard)
 	switch {
 	case errors.Is(err, unix.ENODEV):
 		return nil, fmt.Errorf("interface %s does not exist", ifname)
@@ -82,6 +86,7 @@ func isolate(fd int, ifname string, family vrrp.Family) error {
 	if err := unix.BindToDevice(fd, ifname); err != nil {
 		return err
 	}
+
 	level := unix.IPPROTO_IP
 	option := unix.IP_MULTICAST_ALL
 	name := "IP_MULTICAST_ALL"
@@ -90,23 +95,28 @@ func isolate(fd int, ifname string, family vrrp.Family) error {
 		option = unix.IPV6_MULTICAST_ALL
 		name = "IPV6_MULTICAST_ALL"
 	}
-	if err := unix.SetsockoptInt(fd, level, option, 0); err != nil && !errors.Is(err, unix.ENOPROTOOPT) {
+	err := unix.SetsockoptInt(fd, level, option, 0)
+	if err != nil && !errors.Is(err, unix.ENOPROTOOPT) {
 		return fmt.Errorf("setting %s: %w", name, err)
 	}
+
 	// A raw socket receives packets as soon as it is created. Discard those that arrived before it was bound.
 	var b [1]byte
 	for {
 		if _, _, err := unix.Recvfrom(fd, b[:], unix.MSG_DONTWAIT); err != nil {
-			return setBuffers(fd)
+			break
 		}
 	}
+	return setBuffers(fd)
 }
 
 // setBuffers sets the size of the buffers: the kernel's usual limit is too low for 255 virtual routers.
 func setBuffers(fd int) error {
-	for _, buffer := range []struct{ forced, limited int }{
-		{unix.SO_RCVBUFFORCE, unix.SO_RCVBUF}, {unix.SO_SNDBUFFORCE, unix.SO_SNDBUF},
-	} {
+	buffers := []struct{ forced, limited int }{
+		{forced: unix.SO_RCVBUFFORCE, limited: unix.SO_RCVBUF},
+		{forced: unix.SO_SNDBUFFORCE, limited: unix.SO_SNDBUF},
+	}
+	for _, buffer := range buffers {
 		if unix.SetsockoptInt(fd, unix.SOL_SOCKET, buffer.forced, bufferSize) == nil {
 			continue
 		}
@@ -125,16 +135,19 @@ func (p *port) prepare(conn *net.IPConn) (err error) {
 	if p.index, err = p.checkInterface(); err != nil {
 		return err
 	}
+
 	options := options4
 	if p.family == vrrp.IPv6 {
 		options = options6
 	}
-	for _, o := range options(conn, &net.Interface{Index: p.index, Name: p.ifname}) {
+	ifi := &net.Interface{Index: p.index, Name: p.ifname}
+	for _, o := range options(conn, ifi) {
 		if err := o.set(); err != nil {
 			return fmt.Errorf("%s: %w", o.name, err)
 		}
 	}
 	p.frames = frames{family: p.family, deposit: p.deposit, fd: -1, indices: map[string]int{}}
+
 	// All options are set, so the socket can leave the runtime's poller.
 	if p.socket, err = newRawSocket(conn, p.raw); err != nil {
 		return err

@@ -33,10 +33,12 @@ func usable6(index int, a netip.Addr) (address6, error) {
 		return address6{}, fmt.Errorf("opening a netlink socket: %w", err)
 	}
 	defer conn.Close()
+
 	message := nl.NewIfAddrmsg(unix.AF_INET6)
 	message.Prefixlen = 128
 	message.Index = uint32(index)
-	data := slices.Concat(message.Serialize(), nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice()).Serialize())
+	attribute := nl.NewRtAttr(unix.IFA_ADDRESS, a.AsSlice())
+	data := slices.Concat(message.Serialize(), attribute.Serialize())
 	header := netlink.Header{Type: unix.RTM_GETADDR, Flags: netlink.Request}
 	replies, err := conn.Execute(netlink.Message{Header: header, Data: data})
 	if err != nil {
@@ -47,7 +49,7 @@ func usable6(index int, a netip.Addr) (address6, error) {
 
 // parseAddressReply reads the reply to the request of usable6.
 func parseAddressReply(replies []netlink.Message, index int) (a address6, err error) {
-	if len(replies) == 0 || replies[0].Header.Type != unix.RTM_NEWADDR || len(replies[0].Data) < unix.SizeofIfAddrmsg {
+	if len(replies) == 0 || !isAddressMessage(replies[0]) {
 		return a, errors.New("reading a netlink reply: it has no address")
 	}
 	message := nl.DeserializeIfAddrmsg(replies[0].Data)
@@ -59,16 +61,20 @@ func parseAddressReply(replies []netlink.Message, index int) (a address6, err er
 	return a, err
 }
 
+func isAddressMessage(m netlink.Message) bool {
+	return m.Header.Type == unix.RTM_NEWADDR && len(m.Data) >= unix.SizeofIfAddrmsg
+}
+
 // rejoin keeps the port in the multicast group. The kernel disables IPv6 on an interface while its MTU is below 1280,
 // and forgets the groups that sockets have joined there. When the kernel enables IPv6 again, it recreates the source
 // address. So a changed creation time shows that the port must join the group again.
 func (p *port) rejoin(source netip.Addr) {
-	now, err := usable6(p.index, source)
+	current, err := usable6(p.index, source)
 	if err != nil {
 		return
 	}
-	now.address = source
-	if before := p.known6; before.address.IsValid() && before != now {
+	current.address = source
+	if before := p.known6; before.address.IsValid() && before != current {
 		group := &unix.IPv6Mreq{Multiaddr: vrrp.Group6.As16(), Interface: uint32(p.index)}
 		_ = p.raw.Control(func(fd uintptr) {
 			_ = unix.SetsockoptIPv6Mreq(int(fd), unix.IPPROTO_IPV6, unix.IPV6_LEAVE_GROUP, group)
@@ -76,6 +82,6 @@ func (p *port) rejoin(source netip.Addr) {
 		})
 	}
 	if err == nil {
-		p.known6 = now
+		p.known6 = current
 	}
 }

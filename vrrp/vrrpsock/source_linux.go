@@ -17,7 +17,8 @@ import (
 // Source implements vrrp.Port. While nothing changes it makes only a few cheap system calls.
 func (p *port) Source(rule vrrp.SourceRule) (netip.Addr, error) {
 	source, err := p.source(rule)
-	if err == nil && p.family == vrrp.IPv6 && len(rule.Peers) == 0 {
+	multicast6 := p.family == vrrp.IPv6 && len(rule.Peers) == 0
+	if err == nil && multicast6 {
 		p.rejoin(source)
 	}
 	return source, err
@@ -31,18 +32,21 @@ func (p *port) source(rule vrrp.SourceRule) (netip.Addr, error) {
 	if index != p.index {
 		return netip.Addr{}, fmt.Errorf("interface %s was replaced", p.ifname)
 	}
+	allowed := func(a netip.Addr) bool { return a.IsValid() && !slices.Contains(rule.Virtual, a) }
+
 	// Try the best addresses first, without listing all.
 	best := rule.Peers
 	if len(best) == 0 {
 		best = []netip.Addr{rule.Before}
 	}
 	for _, a := range best {
-		if a.IsValid() && !slices.Contains(rule.Virtual, a) && p.has(a) {
+		if allowed(a) && p.has(a) {
 			return a, nil
 		}
 	}
+
 	addresses, pending, err := p.addresses()
-	if err != nil && rule.Before.IsValid() && !slices.Contains(rule.Virtual, rule.Before) {
+	if err != nil && allowed(rule.Before) {
 		// Keep the previous source if the addresses cannot be read. A read error is no reason to
 		// resign.
 		return rule.Before, nil
@@ -50,11 +54,12 @@ func (p *port) source(rule vrrp.SourceRule) (netip.Addr, error) {
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("reading the addresses of %s: %w", p.ifname, err)
 	}
+
 	source, err := rule.Choose(addresses)
-	if _, none := rule.Choose(pending); err != nil && none == nil {
-		err = vrrp.ErrSourcePending
-	}
 	if err != nil {
+		if _, pendingErr := rule.Choose(pending); pendingErr == nil {
+			err = vrrp.ErrSourcePending
+		}
 		return netip.Addr{}, fmt.Errorf("interface %s, %v: %w", p.ifname, p.family, err)
 	}
 	return source, nil
@@ -83,16 +88,19 @@ func (p *port) addresses() (addresses, pending []netip.Prefix, err error) {
 	all, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
 		return netlink.AddrList(link, family)
 	})
-	for _, one := range all {
-		a, ok := netip.AddrFromSlice(one.IP)
-		bits, _ := one.Mask.Size()
-		permanent := a.IsLinkLocalUnicast() || one.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) == 0
+
+	for _, entry := range all {
+		a, ok := netip.AddrFromSlice(entry.IP)
+		bits, _ := entry.Mask.Size()
+		transient := entry.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED) != 0
+		permanent := a.IsLinkLocalUnicast() || !transient
+		duplicate := entry.Flags&unix.IFA_F_DADFAILED != 0
 		switch {
 		case !ok:
 		case p.family == vrrp.IPv4:
 			addresses = append(addresses, netip.PrefixFrom(a.Unmap(), bits))
-		case !permanent || one.Flags&unix.IFA_F_DADFAILED != 0:
-		case usableFlags(uint32(one.Flags)):
+		case !permanent || duplicate:
+		case usableFlags(uint32(entry.Flags)):
 			addresses = append(addresses, netip.PrefixFrom(a, bits))
 		default:
 			pending = append(pending, netip.PrefixFrom(a, bits))
@@ -114,7 +122,8 @@ func (p *port) checkInterface() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	switch f := flags.Uint16(); {
+	f := flags.Uint16()
+	switch {
 	case f&unix.IFF_UP == 0:
 		return 0, noCarrier("interface " + p.ifname + " is down")
 	case f&unix.IFF_RUNNING == 0:
@@ -134,7 +143,13 @@ func (noCarrier) Is(target error) bool { return target == vrrp.ErrNoCarrier }
 // without a label, and the first address otherwise.
 func (p *port) has4(a netip.Addr) bool {
 	r, err := unix.NewIfreq(p.ifname)
-	if err != nil || r.SetInet4Addr(a.AsSlice()) != nil || p.ioctl(unix.SIOCGIFADDR, r) != nil {
+	if err != nil {
+		return false
+	}
+	if err := r.SetInet4Addr(a.AsSlice()); err != nil {
+		return false
+	}
+	if err := p.ioctl(unix.SIOCGIFADDR, r); err != nil {
 		return false
 	}
 	ip, err := r.Inet4Addr()

@@ -15,7 +15,7 @@ type timer struct {
 	sleep
 }
 
-func newTimer() vrrp.Timer { return &timer{alarm.Kernel(), newSleep()} }
+func newTimer() vrrp.Timer { return &timer{Timer: alarm.Kernel(), sleep: newSleep()} }
 
 // sleep measures how long this machine was suspended. After a suspension the wall clock, which can be read without a
 // system call, is ahead of the monotonic clock. But the wall clock also jumps when it is set, so Slept takes each
@@ -35,7 +35,9 @@ func newSleep() sleep {
 // Slept implements vrrp.Timer.
 func (s *sleep) Slept() time.Duration {
 	now := time.Now()
-	ahead := now.Round(0).Sub(s.began.Round(0)) - now.Sub(s.began)
+	wall := now.Round(0).Sub(s.began.Round(0)) // Round(0) removes the monotonic reading
+	monotonic := now.Sub(s.began)
+	ahead := wall - monotonic
 	if (ahead - s.ahead).Abs() >= vrrp.MinInterval {
 		s.measure()
 	}

@@ -78,12 +78,13 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		send(t, from, a, want...)
 		for i, d := range collect(t, to, len(want)) {
 			addressed := d.Source == a.Real && d.Destination == vrrp.FamilyOf(a.Real).Group()
-			if !addressed || d.TTL != 255 || !bytes.Equal(d.Payload, want[i]) {
+			intact := d.TTL == 255 && bytes.Equal(d.Payload, want[i])
+			if !addressed || !intact {
 				t.Errorf("datagram %d = %+v, want %x from %v", i, d, want[i], a.Real)
 			}
 		}
 		send(t, to, b, advert(t, b, 3))
-		if d := collect(t, from, 1)[0]; d.Source != b.Real {
+		if d := collectOne(t, from); d.Source != b.Real {
 			t.Errorf("the first that the sender receives is from %v, want %v", d.Source, b.Real)
 		}
 	})
@@ -96,7 +97,9 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			t.Fatalf("SendTo = %d, %v", n, err)
 		}
 		for i, d := range collect(t, to, len(want)) {
-			if d.Source != a.Real || d.Destination != b.Real || d.TTL != 255 || !bytes.Equal(d.Payload, want[i].Message) {
+			addressed := d.Source == a.Real && d.Destination == b.Real
+			intact := d.TTL == 255 && bytes.Equal(d.Payload, want[i].Message)
+			if !addressed || !intact {
 				t.Errorf("datagram %d = %+v, want %x from %v", i, d, want[i].Message, a.Real)
 			}
 		}
@@ -109,7 +112,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		vrids.Add(7)
 		must(t, to.Listen(vrids))
 		send(t, from, a, advert(t, a, 6), advert(t, a, 7), advert(t, a, 8))
-		if got := collect(t, to, 1)[0].Payload[1]; got != 7 {
+		message := collectOne(t, to).Payload
+		if got := message[vridStart]; got != 7 {
 			t.Errorf("received VRID %d, want 7", got)
 		}
 	})
@@ -122,7 +126,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			vrids.Add(interest)
 			must(t, to.Listen(vrids))
 			send(t, from, a, []byte{0x31}, advert(t, a, 7))
-			got := len(collect(t, to, 1)[0].Payload) == 1
+			message := collectOne(t, to).Payload
+			got := len(message) == 1
 			want := interest == 0
 			if got != want {
 				t.Errorf("with interest in VRID %d a message of one octet was received: %v, want %v", interest, got, want)
@@ -183,6 +188,12 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 			t.Errorf("Send = %d, %v, want net.ErrClosed", n, err)
 		}
 	})
+}
+
+// collectOne returns a copy of the next datagram.
+func collectOne(t *testing.T, p vrrp.Port) vrrp.Datagram {
+	t.Helper()
+	return collect(t, p, 1)[0]
 }
 
 // collect returns copies of the next n datagrams.

@@ -16,6 +16,9 @@ import (
 // queueLen is how many received datagrams a port can hold.
 const queueLen = 512
 
+// vridStart is the offset of the VRID in a message.
+const vridStart = 1
+
 // Host is a machine on a LAN. It implements vrrp.Network.
 type Host struct {
 	lan       *LAN
@@ -94,7 +97,8 @@ func (h *Host) OpenPorts() (n int) {
 func (h *Host) Listening(vrid uint8) int {
 	h.lan.mu.Lock()
 	defer h.lan.mu.Unlock()
-	return len(slicesx.Filter(h.ports, func(p *port) bool { return p.vrids.Has(vrid) }))
+	listening := slicesx.Filter(h.ports, func(p *port) bool { return p.vrids.Has(vrid) })
+	return len(listening)
 }
 
 // Open implements vrrp.Network.
@@ -104,7 +108,7 @@ func (h *Host) Open(ifname string) (vrrp.Port, error) { return h.open(ifname, vr
 func (h *Host) Open6(ifname string) (vrrp.Port, error) { return h.open(ifname, vrrp.IPv6) }
 
 // Timer implements vrrp.Network.
-func (h *Host) Timer() vrrp.Timer { return timer{vrrp.NewTimer(), h} }
+func (h *Host) Timer() vrrp.Timer { return timer{Timer: vrrp.NewTimer(), host: h} }
 
 type timer struct {
 	vrrp.Timer
@@ -135,7 +139,7 @@ func (h *Host) open(ifname string, family vrrp.Family) (vrrp.Port, error) {
 		slots:  make([]vrrp.Datagram, queueLen),
 	}
 	for i := range p.vrids {
-		p.vrids[i] = ^uint32(0)
+		p.vrids[i] = ^uint32(0) // all VRIDs
 	}
 	h.ports = append(h.ports, p)
 	return p, nil
@@ -176,10 +180,11 @@ func (p *port) Source(rule vrrp.SourceRule) (netip.Addr, error) {
 		return netip.Addr{}, fmt.Errorf("interface %s is gone", p.host.ifname)
 	}
 	source, err := rule.Choose(p.own(p.host.addresses))
-	if _, none := rule.Choose(p.own(p.host.pending)); err != nil && none == nil {
-		err = vrrp.ErrSourcePending
-	}
 	if err != nil {
+		pending := p.own(p.host.pending)
+		if _, pendingErr := rule.Choose(pending); pendingErr == nil {
+			err = vrrp.ErrSourcePending
+		}
 		return source, fmt.Errorf("interface %s: %w", p.host.ifname, err)
 	}
 	return source, nil
@@ -244,7 +249,10 @@ func (p *port) Wait() error {
 func (p *port) waiting() bool {
 	p.host.lan.mu.Lock()
 	defer p.host.lan.mu.Unlock()
-	return !p.host.starved && (p.used > 0 || p.host.recvError != nil)
+	if p.host.starved {
+		return false
+	}
+	return p.used > 0 || p.host.recvError != nil
 }
 
 func (p *port) Listen(vrids vrrp.VRIDs) error {
@@ -267,13 +275,14 @@ func (p *port) Close() error {
 // enqueue copies a datagram into the ring, if there is room.
 func (p *port) enqueue(d *vrrp.Datagram) {
 	vrid := uint8(0) // if the message is too short to have one
-	if len(d.Payload) >= 2 {
-		vrid = d.Payload[1]
+	if len(d.Payload) > vridStart {
+		vrid = d.Payload[vridStart]
 	}
 	if p.used == len(p.slots) || !p.vrids.Has(vrid) {
 		return
 	}
-	slot := &p.slots[(p.first+p.used)%len(p.slots)]
+	next := (p.first + p.used) % len(p.slots)
+	slot := &p.slots[next]
 	buffer := append(slot.Buffer[:0], d.Payload...)
 	*slot = *d
 	slot.Buffer = buffer
@@ -297,9 +306,10 @@ func (p *port) Receive(into []vrrp.Datagram) (int, error) {
 	for i := range n {
 		slot := &p.slots[p.first]
 		buffer := into[i].Buffer
+		length := copy(buffer, slot.Payload)
 		into[i] = *slot
 		into[i].Buffer = buffer
-		into[i].Payload = buffer[:copy(buffer, slot.Payload)]
+		into[i].Payload = buffer[:length]
 		p.first = (p.first + 1) % len(p.slots)
 		p.used--
 	}

@@ -26,15 +26,15 @@ type Frame struct {
 
 // LAN is a network segment. Its methods may be called at any time, from any goroutine.
 type LAN struct {
-	mu        sync.Mutex // guards the following fields and the hosts
-	hosts     []*Host
-	delay     time.Duration
-	lose      func(from, to string) bool
-	deaf      func(from, to string, family vrrp.Family) bool
-	copies    int
-	loopback  bool
-	partition [][]string
-	tap       func(Frame)
+	mu         sync.Mutex // guards the following fields and the hosts
+	hosts      []*Host
+	delay      time.Duration
+	lose       func(from, to string) bool
+	loseFamily func(from, to string, family vrrp.Family) bool
+	copies     int
+	loopback   bool
+	partition  [][]string
+	tap        func(Frame)
 }
 
 // NewLAN returns a segment without hosts. It delivers every datagram at once.
@@ -63,7 +63,7 @@ func (l *LAN) SetLoss(lose func(from, to string) bool) { l.locked(func() { l.los
 
 // SetFamilyLoss is like SetLoss, with the family as an argument. Both loss functions can be set at the same time.
 func (l *LAN) SetFamilyLoss(lose func(from, to string, family vrrp.Family) bool) {
-	l.locked(func() { l.deaf = lose })
+	l.locked(func() { l.loseFamily = lose })
 }
 
 // SetCopies delivers each later datagram n times.
@@ -107,14 +107,17 @@ func (l *LAN) send(from *Host, source netip.Addr, o vrrp.Outgoing) {
 	}
 	d := vrrp.Datagram{Source: source, Destination: destination, TTL: 255, Payload: message}
 	for _, to := range l.hosts {
+		if to == from && !l.loopback {
+			continue
+		}
 		addressed := destination.IsMulticast() || slices.Contains(to.addresses, destination)
-		if (to == from && !l.loopback) || !addressed || !l.together(from.name, to.name) {
+		if !addressed || !l.together(from.name, to.name) {
 			continue
 		}
 		if l.lose != nil && l.lose(from.name, to.name) {
 			continue
 		}
-		if l.deaf != nil && l.deaf(from.name, to.name, vrrp.FamilyOf(source)) {
+		if l.loseFamily != nil && l.loseFamily(from.name, to.name, vrrp.FamilyOf(source)) {
 			continue
 		}
 		for range l.copies {
@@ -131,7 +134,11 @@ func (l *LAN) transmit(to *Host, d vrrp.Datagram) {
 	}
 	later := d
 	later.Payload = slices.Clone(d.Payload)
-	time.AfterFunc(l.delay, func() { l.locked(func() { to.deliver(&later) }) })
+	time.AfterFunc(l.delay, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		to.deliver(&later)
+	})
 }
 
 // together reports whether no partition separates the two hosts.
