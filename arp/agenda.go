@@ -42,9 +42,11 @@ func (a *agenda) set(now time.Time, targets map[Target]Schedule) {
 			delete(a.entries, t)
 		}
 	}
+
 	for _, t := range slices.SortedFunc(maps.Keys(targets), compareTargets) {
 		schedule := targets[t]
-		switch e, known := a.entries[t]; {
+		e, known := a.entries[t]
+		switch {
 		case !known:
 			e = &entry{target: t, schedule: schedule}
 			a.entries[t] = e
@@ -71,7 +73,8 @@ func (a *agenda) begin(now time.Time, e *entry) {
 	a.queue.Remove(e) // its rank changes
 	a.serial++
 	e.Rank = a.serial
-	a.schedule(e, e.schedule.begin(&e.progress, now))
+	due := e.schedule.begin(&e.progress, now)
+	a.schedule(e, due)
 }
 
 // resume continues an entry with a changed schedule.
@@ -81,9 +84,11 @@ func (a *agenda) resume(now time.Time, e *entry) {
 		a.begin(now, e)
 		return
 	}
-	p.left = max(0, min(p.left, e.schedule.Burst))
+	p.left = min(p.left, e.schedule.Burst)
+	p.left = max(p.left, 0)
 	e.extra = false
-	a.schedule(e, e.schedule.next(p))
+	due := e.schedule.next(p)
+	a.schedule(e, due)
 }
 
 // take returns the target to announce now, if there is one. The caller must then call the method sent or failed.
@@ -99,20 +104,25 @@ func (a *agenda) take(now time.Time) (*entry, bool) {
 // have answered the request too, the target is announced again at once.
 func (a *agenda) requestSeen(now time.Time, t Target) {
 	e := a.entries[t]
-	if e == nil || e.extra || e.err != nil || e.progress.first.IsZero() || now.Sub(e.progress.first) > overlap {
+	if e == nil || e.extra || e.err != nil {
 		return
 	}
-	now = latest(now, e.progress.sent.Add(repeatSpacing))
+	takeover := e.progress.first
+	if takeover.IsZero() || now.Sub(takeover) > overlap {
+		return
+	}
+
+	due := latest(now, e.progress.sent.Add(repeatSpacing))
 	switch {
 	case !e.Queued():
 		e.regular = time.Time{}
-	case now.Before(e.Due):
+	case due.Before(e.Due):
 		e.regular = e.Due
 	default:
 		return
 	}
 	e.extra = true
-	a.schedule(e, now)
+	a.schedule(e, due)
 }
 
 // sent records that the round of e was sent, and schedules the next one.
@@ -125,7 +135,8 @@ func (a *agenda) sent(now time.Time, e *entry) {
 		a.schedule(e, e.regular)
 		return
 	}
-	a.schedule(e, e.schedule.advance(&e.progress, now))
+	due := e.schedule.advance(&e.progress, now)
+	a.schedule(e, due)
 }
 
 // failed postpones the round of e.

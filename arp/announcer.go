@@ -71,13 +71,14 @@ type portState struct {
 // announce on real interfaces.
 func NewAnnouncer(open Opener, log *slog.Logger) *Announcer {
 	return &Announcer{
-		open:   open,
-		log:    log,
-		macs:   map[string]net.HardwareAddr{},
-		wake:   make(chan struct{}, 1),
-		status: make(chan chan []TargetStatus),
-		agenda: newAgenda(defaultPace()),
-		ports:  map[string]*portState{}, expected: map[string]bool{},
+		open:     open,
+		log:      log,
+		macs:     map[string]net.HardwareAddr{},
+		wake:     make(chan struct{}, 1),
+		status:   make(chan chan []TargetStatus),
+		agenda:   newAgenda(defaultPace()),
+		ports:    map[string]*portState{},
+		expected: map[string]bool{},
 	}
 }
 
@@ -93,7 +94,8 @@ func (a *Announcer) Set(targets map[Target]Schedule) {
 // Expect opens an interface in advance and keeps it open, so that a later takeover does not
 // have to wait for that. It never blocks.
 func (a *Announcer) Expect(ifname string) {
-	a.post(func() { a.calls = append(a.calls, func(now time.Time) { a.prepare(now, ifname) }) })
+	call := func(now time.Time) { a.prepare(now, ifname) }
+	a.post(func() { a.calls = append(a.calls, call) })
 }
 
 // Repeat restarts the schedules of all targets, for example after a second master was heard. It
@@ -105,9 +107,10 @@ func (a *Announcer) Repeat() { a.post(func() { a.again = true }) }
 // new. Without Renew, the Announcer notices such a change only when the next round is due. Renew never
 // blocks.
 func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
+	call := func(now time.Time) { a.renew(now, ifname) }
 	a.post(func() {
 		a.macs[ifname] = mac
-		a.calls = append(a.calls, func(now time.Time) { a.renew(now, ifname) })
+		a.calls = append(a.calls, call)
 	})
 }
 
@@ -149,13 +152,14 @@ func (a *Announcer) Run(ctx context.Context) error {
 	defer a.closeAll()
 	for ctx.Err() == nil {
 		a.receive(time.Now())
-		if due, any := a.agenda.deadline(); any && a.Sure != nil {
+		if due, ok := a.agenda.deadline(); ok && a.Sure != nil {
 			if late := time.Since(due); late >= 0 {
 				a.Sure(ctx, late)
 				a.receive(time.Now())
 			}
 		}
 		a.announce(ctx)
+
 		timer.Stop()
 		if due, ok := a.agenda.deadline(); ok {
 			timer.Reset(time.Until(due))
@@ -181,12 +185,14 @@ func (a *Announcer) receive(now time.Time) {
 	a.again = false
 	a.calls = nil
 	a.mu.Unlock()
+
 	for _, call := range calls {
 		call(now)
 	}
 	if targets == nil && !again {
 		return
 	}
+
 	// A change may have fixed an earlier failure, so try again now.
 	for _, p := range a.ports {
 		p.retry = now
@@ -209,9 +215,10 @@ func (a *Announcer) announce(ctx context.Context) {
 		if !ok || ctx.Err() != nil {
 			return
 		}
+
 		p := a.port(e.target.Interface, now)
 		if p.err == nil {
-			err := round(p.port, e)
+			err := sendRound(p.port, e)
 			if p.outdated(now) {
 				p.close()
 				a.agenda.failed(e, nil, now)
@@ -225,6 +232,7 @@ func (a *Announcer) announce(ctx context.Context) {
 			a.agenda.failed(e, p.err, p.retry)
 			continue
 		}
+
 		if p.logged != "" {
 			a.log.Info("announcing addresses again", "interface", e.target.Interface)
 			p.logged = ""
@@ -233,7 +241,7 @@ func (a *Announcer) announce(ctx context.Context) {
 	}
 }
 
-func round(port Port, e *entry) error {
+func sendRound(port Port, e *entry) error {
 	for _, form := range formsOf(e.target.Address, e.schedule.MovingMAC) {
 		if err := port.Announce(form, e.target.Address); err != nil {
 			return err

@@ -24,6 +24,16 @@ const (
 
 	optionSourceMAC = 1
 	optionTargetMAC = 2
+	optionUnit      = 8 // options give their length in units of 8 octets
+)
+
+// Offsets of the fields in a message (RFC 4861, sections 4.3 and 4.4).
+const (
+	typeAt     = 0
+	codeAt     = 1
+	checksumAt = 2
+	flagsAt    = 4
+	targetAt   = 8
 )
 
 // allNodes is the destination of unsolicited advertisements.
@@ -36,16 +46,16 @@ var allNodes = netip.IPv6LinkLocalAllNodes()
 // address set to" our MAC address. Here R is set only if this host forwards packets. That matches the kernel's answers
 // to solicitations, because neighbours drop routes if the flag keeps changing.
 func advertisement(mac net.HardwareAddr, addr netip.Addr, router bool) ([]byte, net.HardwareAddr, error) {
-	if len(mac) != 6 {
+	if len(mac) != macLen {
 		return nil, nil, fmt.Errorf("building a neighbour advertisement for %s: %w", addr, ErrNoARP)
 	}
 	flags := byte(flagOverride)
 	if router {
 		flags |= flagRouter
 	}
-	m := message6(typeAdvertisement, flags, addr)
-	m = append(m, optionTargetMAC, 1) // in units of 8 octets
-	return encode6(addr, allNodes, addr, append(m, mac...))
+	message := message6(typeAdvertisement, flags, addr)
+	message = appendMACOption(message, optionTargetMAC, mac)
+	return encode6(addr, allNodes, addr, message)
 }
 
 // solicitation returns the IPv6 packet of a neighbour solicitation for addr, and its Ethernet
@@ -53,33 +63,53 @@ func advertisement(mac net.HardwareAddr, addr netip.Addr, router bool) ([]byte, 
 // detection, and neighbours learn nothing (RFC 4862, section 5.4.2). Otherwise the packet
 // carries this host's Ethernet address (RFC 4861, section 4.3).
 func solicitation(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, net.HardwareAddr, error) {
-	// The solicited-node group is ff02::1:ff00:0 and the last 24 bits (RFC 4291,
-	// section 2.7.1).
+	group := solicitedNodeGroup(addr)
+	message := message6(typeSolicitation, 0, addr)
+	if !from.IsValid() {
+		return encode6(netip.IPv6Unspecified(), group, addr, message)
+	}
+	message = appendMACOption(message, optionSourceMAC, mac)
+	return encode6(from, group, addr, message)
+}
+
+// solicitedNodeGroup returns ff02::1:ff00:0 with the last 24 bits of addr (RFC 4291, section 2.7.1).
+func solicitedNodeGroup(addr netip.Addr) netip.Addr {
 	octets := addr.As16()
 	group := [16]byte{0: 0xff, 1: 0x02, 11: 1, 12: 0xff}
 	copy(group[13:], octets[13:])
-	message := message6(typeSolicitation, 0, addr)
-	if !from.IsValid() {
-		return encode6(netip.IPv6Unspecified(), netip.AddrFrom16(group), addr, message)
-	}
-	message = append(message, optionSourceMAC, 1) // in units of 8 octets
-	return encode6(from, netip.AddrFrom16(group), addr, append(message, mac...))
+	return netip.AddrFrom16(group)
+}
+
+func appendMACOption(message []byte, option byte, mac net.HardwareAddr) []byte {
+	const units = 1
+	message = append(message, option, units)
+	return append(message, mac...)
 }
 
 // message6 returns a neighbour discovery message without options and checksum
 // (RFC 4861, sections 4.3 and 4.4).
 func message6(kind, flags byte, target netip.Addr) []byte {
 	octets := target.As16()
-	return append([]byte{kind, 0, 0, 0, flags, 0, 0, 0}, octets[:]...)
+	header := [targetAt]byte{typeAt: kind, flagsAt: flags}
+	return append(header[:], octets[:]...)
 }
+
+// isPlain6 reports whether an address is IPv6, has no zone, and is not mapped from IPv4.
+func isPlain6(addr netip.Addr) bool { return addr.Is6() && !addr.Is4In6() && addr.Zone() == "" }
 
 // encode6 returns the IPv6 packet with a message about target, and its Ethernet destination.
 func encode6(source, destination, target netip.Addr, message []byte) ([]byte, net.HardwareAddr, error) {
-	if !target.Is6() || target.Is4In6() || target.Zone() != "" {
+	if !isPlain6(target) {
 		return nil, nil, fmt.Errorf("%s is not a plain IPv6 address: %w", target, errors.ErrUnsupported)
 	}
-	p := rawip.Packet{Source: source, Destination: destination, Protocol: rawip.ICMPv6, TTL: hopLimit6, Payload: message}
-	binary.BigEndian.PutUint16(message[2:], p.Checksum())
+	p := rawip.Packet{
+		Source:      source,
+		Destination: destination,
+		Protocol:    rawip.ICMPv6,
+		TTL:         hopLimit6,
+		Payload:     message,
+	}
+	binary.BigEndian.PutUint16(message[checksumAt:], p.Checksum())
 	return p.Encode(), multicastMAC(destination), nil
 }
 
@@ -92,15 +122,25 @@ func multicastMAC(group netip.Addr) net.HardwareAddr {
 // parseMessage6 returns the neighbour discovery message in an IPv6 packet, and the target of that message. Padding may
 // follow the packet. The result ok is false for messages of other types, and for those that are invalid by RFC 4861,
 // section 7.1.
-func parseMessage6(data []byte, kind byte) (m []byte, target netip.Addr, ok bool) {
+func parseMessage6(data []byte, kind byte) (message []byte, target netip.Addr, ok bool) {
 	p, ok := rawip.Parse(data)
-	m = p.Payload
-	if !ok || p.Source.Is4() || p.Protocol != rawip.ICMPv6 || p.TTL != hopLimit6 || p.Length > len(data) ||
-		len(m) < messageLen6 || m[0] != kind || m[1] != 0 || p.Checksum() != 0 {
+	if !ok {
 		return nil, target, false
 	}
-	target = netip.AddrFrom16([16]byte(m[8:messageLen6]))
-	return m, target, !target.IsMulticast() && !target.IsUnspecified()
+	message = p.Payload
+	isICMPv6 := !p.Source.Is4() && p.Protocol == rawip.ICMPv6
+	complete := p.Length <= len(data) && len(message) >= messageLen6
+	if !isICMPv6 || !complete || p.TTL != hopLimit6 {
+		return nil, target, false
+	}
+	isKind := message[typeAt] == kind && message[codeAt] == 0
+	if !isKind || p.Checksum() != 0 {
+		return nil, target, false
+	}
+
+	target = netip.AddrFrom16([16]byte(message[targetAt:messageLen6]))
+	unicast := !target.IsMulticast() && !target.IsUnspecified()
+	return message, target, unicast
 }
 
 // parseDiscovery reads a neighbour advertisement or solicitation. A solicitation claims no
@@ -115,20 +155,29 @@ func parseDiscovery(data []byte, from net.HardwareAddr) (Claim, bool) {
 // parseAdvertisement reads the neighbour advertisement in an IPv6 packet. The parameter from is the sender's Ethernet
 // address. The function returns false for other packets, and for those that are invalid by RFC 4861, section 7.1.2.
 func parseAdvertisement(data []byte, from net.HardwareAddr) (Claim, bool) {
-	m, target, ok := parseMessage6(data, typeAdvertisement)
+	message, target, ok := parseMessage6(data, typeAdvertisement)
 	if !ok {
 		return Claim{}, false
 	}
-	claim := Claim{Address: target, MAC: slices.Clone(from), Announced: m[4]&flagSolicited == 0}
-	for options := m[messageLen6:]; len(options) > 0; {
-		// "All included options have a length that is greater than zero."
-		if len(options) < 8 || options[1] == 0 || len(options) < 8*int(options[1]) {
+	solicited := message[flagsAt]&flagSolicited != 0
+	claim := Claim{Address: target, MAC: slices.Clone(from), Announced: !solicited}
+
+	options := message[messageLen6:]
+	for len(options) > 0 {
+		if len(options) < optionUnit {
 			return Claim{}, false
 		}
-		if options[0] == optionTargetMAC && options[1] == 1 {
-			claim.MAC = slices.Clone(net.HardwareAddr(options[2:8]))
+		option := options[0]
+		length := optionUnit * int(options[1])
+		// "All included options have a length that is greater than zero."
+		if length == 0 || length > len(options) {
+			return Claim{}, false
 		}
-		options = options[8*int(options[1]):]
+		if option == optionTargetMAC && length == optionUnit {
+			mac := net.HardwareAddr(options[2:length])
+			claim.MAC = slices.Clone(mac)
+		}
+		options = options[length:]
 	}
 	return claim, true
 }

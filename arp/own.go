@@ -10,10 +10,13 @@ import (
 // VirtualRouter returns the VRID of a virtual MAC address (RFC 9568, section 7.3). ok is false for any other MAC
 // address. All hosts that run a virtual router share its virtual MAC address.
 func VirtualRouter(mac net.HardwareAddr) (vrid uint8, ok bool) {
-	if len(mac) != 6 || !bytes.HasPrefix(mac, []byte{0x00, 0x00, 0x5e, 0x00}) || (mac[4] != 1 && mac[4] != 2) {
+	prefix4 := []byte{0x00, 0x00, 0x5e, 0x00, 0x01}
+	prefix6 := []byte{0x00, 0x00, 0x5e, 0x00, 0x02}
+	hasPrefix := bytes.HasPrefix(mac, prefix4) || bytes.HasPrefix(mac, prefix6)
+	if len(mac) != macLen || !hasPrefix {
 		return 0, false
 	}
-	return mac[5], true
+	return mac[macLen-1], true
 }
 
 // ownMACs returns the set of MAC addresses that only this host has. The keys are string(mac).
@@ -84,7 +87,8 @@ func (a *Announcer) own(ifname string, mac net.HardwareAddr) bool {
 	defer a.mu.Unlock()
 	_, shared := VirtualRouter(mac)
 	for name, own := range a.macs {
-		if (name == ifname || !shared) && bytes.Equal(own, mac) {
+		counts := name == ifname || !shared
+		if counts && bytes.Equal(own, mac) {
 			return true
 		}
 	}

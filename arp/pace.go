@@ -17,7 +17,8 @@ func defaultPace() pace { return pace{interval: 500 * time.Microsecond, together
 
 // next returns the earliest time for the next round.
 func (p *pace) next() time.Time {
-	return p.full.Add(-time.Duration(p.together-1) * p.interval)
+	refill := time.Duration(p.together-1) * p.interval // from the first token to a full bucket
+	return p.full.Add(-refill)
 }
 
 func (p *pace) take(now time.Time) { p.full = latest(p.full, now).Add(p.interval) }

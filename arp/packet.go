@@ -12,6 +12,9 @@ import (
 	"github.com/mdlayher/arp"
 )
 
+// macLen is the length of an Ethernet address.
+const macLen = 6
+
 func broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
 
 // announcement returns the ARP packet that announces addr at mac.
@@ -19,7 +22,8 @@ func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, err
 	op := arp.OperationRequest
 	target := make(net.HardwareAddr, len(mac))
 	if form == ReplyForm {
-		op, target = arp.OperationReply, mac
+		op = arp.OperationReply
+		target = mac
 	}
 	return encode(op, mac, addr, target, addr)
 }
@@ -28,7 +32,8 @@ func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, err
 // 0.0.0.0, from which neighbours learn nothing (RFC 5227 section 2.1.1).
 func request(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, error) {
 	from = cmp.Or(from, netip.IPv4Unspecified())
-	return encode(arp.OperationRequest, mac, from, make(net.HardwareAddr, len(mac)), addr)
+	zeroMAC := make(net.HardwareAddr, len(mac))
+	return encode(arp.OperationRequest, mac, from, zeroMAC, addr)
 }
 
 func encode(
@@ -66,11 +71,29 @@ func parseClaim(data []byte) (Claim, bool) {
 	return claim, true
 }
 
+// isForEthernetAndIPv4 checks the types and lengths of addresses in the header of an ARP packet (RFC 826).
+func isForEthernetAndIPv4(data []byte) bool {
+	const (
+		headerLen = 8
+		ethernet  = 1
+		ipv4      = 0x0800
+	)
+	if len(data) < headerLen {
+		return false
+	}
+	hardwareType := binary.BigEndian.Uint16(data)
+	protocolType := binary.BigEndian.Uint16(data[2:])
+	hardwareLen := data[4]
+	protocolLen := data[5]
+
+	isEthernet := hardwareType == ethernet && hardwareLen == macLen
+	isIPv4 := protocolType == ipv4 && protocolLen == net.IPv4len
+	return isEthernet && isIPv4
+}
+
 // parsePacket is like parseClaim, but also reads a probe, which claims no address.
 func parsePacket(data []byte) (Claim, bool) {
-	const ethernet, ipv4 = 1, 0x0800
-	if len(data) < 8 || binary.BigEndian.Uint16(data) != ethernet || binary.BigEndian.Uint16(data[2:]) != ipv4 ||
-		data[4] != 6 || data[5] != 4 {
+	if !isForEthernetAndIPv4(data) {
 		return Claim{}, false
 	}
 	var p arp.Packet
@@ -80,7 +103,9 @@ func parsePacket(data []byte) (Claim, bool) {
 	if p.Operation != arp.OperationRequest && p.Operation != arp.OperationReply {
 		return Claim{}, false
 	}
-	claim := Claim{Address: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr), Announced: p.TargetIP == p.SenderIP}
+
+	gratuitous := p.TargetIP == p.SenderIP
+	claim := Claim{Address: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr), Announced: gratuitous}
 	if p.Operation == arp.OperationRequest && !claim.Announced {
 		claim.Asked = p.TargetIP
 	}

@@ -64,10 +64,11 @@ func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Con
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(ifi.HardwareAddr) != 6 || ifi.Flags&net.FlagLoopback != 0 {
+	if len(ifi.HardwareAddr) != macLen || ifi.Flags&net.FlagLoopback != 0 {
 		return nil, nil, ErrNoARP
 	}
-	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, append(ofThisLink(ifi.Index), filter...))
+	program := append(ofThisLink(ifi.Index), filter...)
+	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, program)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, nil, fmt.Errorf("%w (needs root or the capability CAP_NET_RAW)", err)
 	}
@@ -132,23 +133,31 @@ func awaitRoom(conn *packet.Conn) error {
 		return err
 	}
 	ready := 0
-	failed := raw.Control(func(fd uintptr) {
-		for ready, err = 0, unix.EINTR; errors.Is(err, unix.EINTR); {
-			ready, err = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, queueTimeout)
+	var pollErr error
+	controlErr := raw.Control(func(fd uintptr) {
+		for {
+			writable := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
+			ready, pollErr = unix.Poll(writable, queueTimeout)
+			if !errors.Is(pollErr, unix.EINTR) {
+				return
+			}
 		}
 	})
-	if err = errors.Join(failed, err); err == nil && ready == 0 {
-		err = errQueueFull
+	if err := errors.Join(controlErr, pollErr); err != nil {
+		return err
 	}
-	return err
+	if ready == 0 {
+		return errQueueFull
+	}
+	return nil
 }
 
 func (p *packetPort) Current() bool {
-	now, err := rawip.Interface(p.ifi.Name)
-	if err != nil || now.Index != p.ifi.Index {
+	current, err := rawip.Interface(p.ifi.Name)
+	if err != nil || current.Index != p.ifi.Index {
 		return false
 	}
-	return bytes.Equal(now.HardwareAddr, p.ifi.HardwareAddr) && forwards(p.ifi.Name) == p.router
+	return bytes.Equal(current.HardwareAddr, p.ifi.HardwareAddr) && forwards(p.ifi.Name) == p.router
 }
 
 func (p *packetPort) Close() error { return errors.Join(p.conn.Close(), p.conn6.Close()) }

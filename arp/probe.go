@@ -78,9 +78,13 @@ func ReachAll(
 	ctx context.Context, ifname string, addrs []netip.Addr, wait time.Duration,
 ) (map[netip.Addr]net.HardwareAddr, error) {
 	first := make(map[netip.Addr]net.HardwareAddr)
-	own := sync.OnceValue(ownMACs)
+	loadOwnMACs := sync.OnceValue(ownMACs)
+	isOwn := func(mac net.HardwareAddr) bool {
+		own := loadOwnMACs()
+		return own[string(mac)]
+	}
 	err := query(ctx, Question{Interface: ifname, Wait: wait}, addrs, func(c Claim, _ time.Duration) bool {
-		if _, known := first[c.Address]; !known && !own()[string(c.MAC)] {
+		if _, known := first[c.Address]; !known && !isOwn(c.MAC) {
 			first[c.Address] = c.MAC
 		}
 		return len(first) == len(addrs)

@@ -27,7 +27,7 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 	}
 	etherType := etherTypeARP
 	filter := anyARP()
-	parse := parser(func(data []byte, _ net.HardwareAddr) (Claim, bool) { return parsePacket(data) })
+	parse := func(data []byte, _ net.HardwareAddr) (Claim, bool) { return parsePacket(data) }
 	if addrs[0].Is6() {
 		etherType = etherTypeIPv6
 		filter = fromType(typeSolicitation)
@@ -38,23 +38,35 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
 	if addrs[0].Is6() && !q.From.IsValid() {
 		q.From = linkLocal(ifi)
 	}
 
-	returns := echoes{sender: ifi.HardwareAddr, unanswered: make(map[netip.Addr]int)}
+	echo := echoes{sender: ifi.HardwareAddr, unanswered: make(map[netip.Addr]int)}
 	start := time.Now()
 	count := cmp.Or(q.Count, probes)
 	for round := 1; round <= count && time.Since(start) < q.Wait; round++ {
 		err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs)
-		until := start.Add(q.Wait * time.Duration(round) / time.Duration(count))
+		roundEnd := q.Wait * time.Duration(round) / time.Duration(count)
+		until := start.Add(roundEnd)
 		for err == nil {
 			var claim Claim
 			claim, err = receive(conn, until, parse)
-			concerns := slices.Contains(addrs, claim.Address)
-			related := concerns || slices.Contains(addrs, claim.Asked)
-			if err == nil && related && !returns.own(claim) && concerns && heard(claim, time.Since(start)) {
+			if err != nil {
+				break
+			}
+			claims := slices.Contains(addrs, claim.Address)
+			asks := slices.Contains(addrs, claim.Asked)
+			if !claims && !asks {
+				continue
+			}
+			own := echo.own(claim) // it must see the requests too, because it counts them
+			if own || !claims {
+				continue
+			}
+			if enough := heard(claim, time.Since(start)); enough {
 				return nil
 			}
 		}
@@ -100,10 +112,12 @@ func (q Question) validate(addrs []netip.Addr) error {
 	}
 	is4 := addrs[0].Is4()
 	for _, addr := range addrs {
-		if addr.Is4() != is4 || (!is4 && (addr.Is4In6() || addr.Zone() != "" || !addr.IsValid())) {
+		plain := addr.Is4() || isPlain6(addr)
+		if !plain || addr.Is4() != is4 {
 			return fmt.Errorf("%s is not a plain IPv4 or IPv6 address: %w", addr, errors.ErrUnsupported)
 		}
-		if q.From.IsValid() && (q.From.Is4() != is4 || q.From.Zone() != "") {
+		fromFits := q.From.Is4() == is4 && q.From.Zone() == ""
+		if q.From.IsValid() && !fromFits {
 			return fmt.Errorf("cannot ask for %s from %s: %w", addr, q.From, errors.ErrUnsupported)
 		}
 	}
@@ -167,6 +181,7 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 		_ = conn.Close()
 		return fmt.Errorf("listening for neighbour advertisements on %s: %w", ifname, err)
 	}
+
 	listeners, ctx := errgroup.WithContext(ctx) // ends at the latest when Wait returns
 	context.AfterFunc(ctx, func() {
 		_ = conn.Close()
@@ -175,14 +190,17 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 	handle := func(c Claim) {
 		claims := c.Address.IsValid() && held(c.Address)
 		asks := c.Asked.IsValid() && held(c.Asked)
-		if (!claims && !asks) || a.own(ifname, c.MAC) {
+		if !claims && !asks {
+			return
+		}
+		if a.own(ifname, c.MAC) {
 			return
 		}
 		if claims {
 			sink(c)
 		}
 		if asks {
-			a.requestSeen(Target{ifname, c.Asked})
+			a.requestSeen(Target{Interface: ifname, Address: c.Asked})
 		}
 	}
 	listeners.Go(func() error { return listenForClaims(ctx, conn, parseARP, handle) })
@@ -213,8 +231,9 @@ func anyARP() []bpf.Instruction { return []bpf.Instruction{bpf.RetConstant{Val: 
 // withSender accepts the ARP packets that have a sender address. Probes have none, so they claim nothing, and a
 // master with hundreds of addresses would wake its backup for each of them.
 func withSender() []bpf.Instruction {
+	const senderAddressAt = 14
 	return []bpf.Instruction{
-		bpf.LoadAbsolute{Off: 14, Size: 4},
+		bpf.LoadAbsolute{Off: senderAddressAt, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 1},
 		bpf.RetConstant{Val: maxPacket},
 		bpf.RetConstant{Val: 0},
@@ -223,10 +242,11 @@ func withSender() []bpf.Instruction {
 
 // fromType accepts ICMPv6 messages whose type is at least kind and at most 136 (neighbour advertisement).
 func fromType(kind uint32) []bpf.Instruction {
+	const nextHeaderAt = 6
 	return []bpf.Instruction{
-		bpf.LoadAbsolute{Off: 6, Size: 1},
+		bpf.LoadAbsolute{Off: nextHeaderAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ICMPv6, SkipFalse: 4},
-		bpf.LoadAbsolute{Off: rawip.Header6, Size: 1},
+		bpf.LoadAbsolute{Off: rawip.Header6 + typeAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: kind, SkipFalse: 2},
 		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: typeAdvertisement, SkipTrue: 1},
 		bpf.RetConstant{Val: maxPacket6},

@@ -74,21 +74,28 @@ func (s Schedule) advance(p *progress, now time.Time) time.Time {
 	if p.first.IsZero() {
 		p.first = now
 	}
-	if p.quick = min(p.quick, s.Quick); p.quick > 0 {
+
+	p.quick = min(p.quick, s.Quick)
+	if p.quick > 0 {
+		doublings := s.Quick - p.quick
 		p.quick--
-		return now.Add(quickSpacing << (s.Quick - 1 - p.quick))
+		return now.Add(quickSpacing << doublings)
 	}
-	p.left = max(0, min(p.left, s.Burst)-1)
+
+	p.left = min(p.left, s.Burst)
+	p.left = max(p.left-1, 0)
 	return s.next(p)
 }
 
 // next returns when the round after p.sent is due, or zero if there is none.
 func (s Schedule) next(p *progress) time.Time {
+	hasSecondBurst := s.Burst > 0 && s.Again > 0
 	switch {
 	case p.left > 0:
 		return p.sent.Add(s.Spacing)
-	case s.Burst > 0 && s.Again > 0 && !p.again:
-		p.again, p.left = true, s.Burst
+	case hasSecondBurst && !p.again:
+		p.again = true
+		p.left = s.Burst
 		return latest(p.first.Add(s.Again), p.sent.Add(s.Spacing))
 	case s.Refresh > 0:
 		return p.sent.Add(s.Refresh)
