@@ -26,12 +26,15 @@ type Agent struct {
 func (s Agent) checker() (Checker, error) {
 	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result {
 		const awaited = "the agent's line"
-		if _, err := conn.Write(s.Send); len(s.Send) > 0 && err != nil {
+		if _, err := conn.Write(s.Send); err != nil && len(s.Send) > 0 {
 			return talkResult(err, awaited)
 		}
-		got, err := readUntil(conn, contains([]byte("\n")))
+		hasNewline := contains([]byte("\n"))
+		got, err := readUntil(conn, hasNewline)
 		if err != nil {
-			if r := talkResult(err, awaited); r.Reason != ReasonClosed || len(got) == 0 {
+			r := talkResult(err, awaited)
+			endedByClose := r.Reason == ReasonClosed && len(got) > 0 // the line needs no newline then
+			if !endedByClose {
 				return r
 			}
 		}
@@ -45,10 +48,12 @@ func judgeAgent(line string) Result {
 		line = line[:end]
 	}
 	words, why, _ := strings.Cut(line, "#")
+
 	var down, up, drain, understood bool
 	var unknown []string
 	var share Share
-	for _, word := range strings.FieldsFunc(words, func(r rune) bool { return r == ' ' || r == '\t' || r == ',' }) {
+	isSeparator := func(r rune) bool { return r == ' ' || r == '\t' || r == ',' }
+	for _, word := range strings.FieldsFunc(words, isSeparator) {
 		known := true
 		switch strings.ToLower(word) {
 		case "down", "fail", "failed", "stopped", "maint":
@@ -58,23 +63,28 @@ func judgeAgent(line string) Result {
 		case "drain":
 			drain = true
 		default:
-			if share, known = agentShare(word, share); !known {
-				unknown = append(unknown, word)
-			}
+			share, known = agentShare(word, share)
 		}
-		understood = understood || known
+		if known {
+			understood = true
+		} else {
+			unknown = append(unknown, word)
+		}
 	}
+
 	line = shorten(strings.TrimSpace(line))
 	switch {
 	case !understood:
 		return failure(ReasonMalformed, quoted([]byte(line)))
 	case down:
 		detail := strings.TrimSpace(words)
-		if why = strings.TrimSpace(why); why != "" {
+		why = strings.TrimSpace(why)
+		if why != "" {
 			detail += ": " + why
 		}
 		return Result{Outcome: Fail, Reason: ReasonAgent, Detail: shorten(detail), Decided: true}
 	}
+
 	if drain {
 		share = Percent(0)
 	}
@@ -95,7 +105,7 @@ func agentShare(word string, before Share) (Share, bool) {
 		return before, err == nil
 	}
 	digits, found := strings.CutSuffix(word, "%")
-	n, err := strconv.ParseUint(digits, 10, 31)
+	n, err := strconv.ParseUint(digits, 10, 31) // 31 bits fit into any int
 	if !found || err != nil {
 		return before, false
 	}

@@ -31,7 +31,9 @@ func Types() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // MarkedTypes returns the types that support Target.Mark.
 func MarkedTypes() []string {
-	return []string{"dns", "grpc", "grpcs", "http", "https", "mysql", "postgresql", "redis", "smtp", "tcp", "tls", "udp"}
+	return []string{
+		"dns", "grpc", "grpcs", "http", "https", "mysql", "postgresql", "redis", "smtp", "tcp", "tls", "udp",
+	}
 }
 
 // SourcedTypes returns the types that support Target.Source.
@@ -66,7 +68,7 @@ func (c checkerCache) prepare(t Target) (Checker, error) {
 	if err := t.validateTiming(); err != nil {
 		return nil, err
 	}
-	key := checkerKey{t.Type, t.Options}
+	key := checkerKey{kind: t.Type, options: t.Options}
 	made := c[key]
 	if made == nil {
 		var err error
@@ -85,7 +87,8 @@ func (c checkerCache) prepare(t Target) (Checker, error) {
 func (c checkerCache) keep(targets []Target) {
 	used := make(map[checkerKey]bool)
 	for _, t := range targets {
-		used[checkerKey{t.Type, t.Options}] = true
+		key := checkerKey{kind: t.Type, options: t.Options}
+		used[key] = true
 	}
 	maps.DeleteFunc(c, func(key checkerKey, _ Checker) bool { return !used[key] })
 }

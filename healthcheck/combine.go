@@ -18,12 +18,7 @@ func combine(verdicts []Verdict, order [3]Status) Verdict {
 		return verdicts[0]
 	}
 	for _, status := range order {
-		var decisive *Verdict
-		for i := range verdicts {
-			if v := &verdicts[i]; v.Status.normal() == status && (decisive == nil || (v.Warning && !decisive.Warning)) {
-				decisive = v
-			}
-		}
+		decisive := decisiveVerdict(verdicts, status)
 		if decisive == nil {
 			continue
 		}
@@ -38,15 +33,38 @@ func combine(verdicts []Verdict, order [3]Status) Verdict {
 	return Verdict{}
 }
 
+// decisiveVerdict returns the first verdict with this status, or nil. It prefers a verdict with a warning.
+func decisiveVerdict(verdicts []Verdict, status Status) *Verdict {
+	var first *Verdict
+	for i := range verdicts {
+		v := &verdicts[i]
+		if v.Status.normal() != status {
+			continue
+		}
+		if v.Warning {
+			return v
+		}
+		if first == nil {
+			first = v
+		}
+	}
+	return first
+}
+
 // include updates the fields that depend on all verdicts: the smallest share of the weight that the server requests,
 // the oldest check, and any warning.
 func (v *Verdict) include(other Verdict) {
-	if other.Share.Asked && (!v.Share.Asked || other.Share.Percent < v.Share.Percent) {
+	smaller := !v.Share.Asked || other.Share.Percent < v.Share.Percent
+	if other.Share.Asked && smaller {
 		v.Share = other.Share
 	}
 	if other.Checked.Before(v.Checked) {
 		v.Checked = other.Checked
 	}
-	v.Known = v.Known || other.Known
-	v.Warning = v.Warning || (other.Warning && v.Status == Up)
+	if other.Known {
+		v.Known = true
+	}
+	if other.Warning && v.Status == Up {
+		v.Warning = true
+	}
 }

@@ -21,7 +21,8 @@ func overTCP(talk func(ctx context.Context, now time.Time, t Target, conn *sessi
 		if err != nil {
 			return dialResult(err)
 		}
-		defer closeWith(ctx, conn)()
+		closeConn := closeWith(ctx, conn)
+		defer closeConn()
 		return talk(ctx, now, t, conn)
 	}
 }
@@ -111,6 +112,8 @@ func contains(part []byte) func([]byte) bool {
 
 // timedOut reports whether a network error is a timeout.
 func timedOut(err error) bool {
-	netErr, ok := errors.AsType[net.Error](err)
-	return (ok && netErr.Timeout()) || errors.Is(err, context.DeadlineExceeded)
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		return true
+	}
+	return errors.Is(err, context.DeadlineExceeded)
 }

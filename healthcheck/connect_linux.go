@@ -1,8 +1,6 @@
 package healthcheck
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,16 +25,19 @@ type attempt struct {
 // connectLimit returns the number of connections that may be pending. Each one needs a descriptor, so the limit leaves
 // half of this process's descriptors for other uses.
 func connectLimit() int {
+	const most = 32 << 10
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		return concurrency
 	}
-	return int(min(limit.Cur/2, 32<<10))
+	return int(min(limit.Cur/2, most))
 }
 
 // connects reports whether a connector can make the checks of t.
 func connects(t Target) bool {
-	return t.Type == "tcp" && t.Options == "" && t.Mark == 0 && t.Source == "" && t.Address.Addr().Zone() == ""
+	plainSocket := t.Mark == 0 && t.Source == ""
+	hasZone := t.Address.Addr().Zone() != ""
+	return t.onlyConnects() && plainSocket && !hasZone
 }
 
 func newConnector() (*connector, error) {
@@ -55,8 +56,10 @@ func (c *connector) close() {
 	for socket := range c.pending {
 		_ = unix.Close(socket)
 	}
-	for _, socket := range slices.Concat(slices.Collect(maps.Values(c.idle))...) {
-		_ = unix.Close(socket)
+	for _, sockets := range c.idle {
+		for _, socket := range sockets {
+			_ = unix.Close(socket)
+		}
 	}
 	c.poller.close()
 }
@@ -70,7 +73,7 @@ func (c *connector) begin(now time.Time, e *entry) error {
 		}
 		return err
 	}
-	c.pending[socket] = attempt{e, now}
+	c.pending[socket] = attempt{entry: e, begun: now}
 	e.socket = socket
 	return nil
 }
@@ -87,16 +90,18 @@ func (c *connector) each(f func(e *entry, begun time.Time, r Result)) {
 		return
 	}
 	c.poller.each(func(socket int, events uint32) {
-		this, found := c.pending[socket]
+		pending, found := c.pending[socket]
 		if !found {
 			return // an event of the previous connection
 		}
-		if events&(unix.EPOLLERR|unix.EPOLLHUP) == 0 {
+		failed := events&(unix.EPOLLERR|unix.EPOLLHUP) != 0
+		if !failed {
 			delete(c.pending, socket)
-			c.reset(socket, this.entry.target)
-			f(this.entry, this.begun, Result{Outcome: Pass, Reason: ReasonConnected})
+			c.reset(socket, pending.entry.target)
+			f(pending.entry, pending.begun, Result{Outcome: Pass, Reason: ReasonConnected})
 			return
 		}
+
 		errno, err := unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_ERROR)
 		switch {
 		case err != nil:
@@ -105,14 +110,17 @@ func (c *connector) each(f func(e *entry, begun time.Time, r Result)) {
 		default:
 			return // an event of a closed socket with the same number
 		}
-		c.end(this.entry)
-		f(this.entry, this.begun, connectResult(err))
+		c.end(pending.entry)
+		f(pending.entry, pending.begun, connectResult(err))
 	})
 }
 
 // wake asks for a signal on the ready channel as soon as a pending check has ended.
 func (c *connector) wake() {
-	if c != nil && len(c.pending) > 0 && !c.armed {
+	if c == nil || len(c.pending) == 0 {
+		return
+	}
+	if !c.armed {
 		c.armed = true
 		c.poller.wake()
 	}

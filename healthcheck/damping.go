@@ -27,7 +27,9 @@ func (f Flaps) at(now time.Time) float64 {
 	if f.Level <= 0 {
 		return 0
 	}
-	return f.Level * math.Exp2(-max(0, now.Sub(f.At).Seconds())/flapHalfLife.Seconds())
+	age := max(0, now.Sub(f.At))
+	halfLives := age.Seconds() / flapHalfLife.Seconds()
+	return f.Level * math.Exp2(-halfLives)
 }
 
 // Fell returns the record after the target went down at the time now.
@@ -40,5 +42,6 @@ func (f Flaps) Rise(now time.Time, rise int) int {
 	if over < 0 {
 		return rise
 	}
-	return rise << min(int(over)+1, flapLimit)
+	doublings := min(int(over)+1, flapLimit)
+	return rise << doublings
 }

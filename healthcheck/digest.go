@@ -21,7 +21,8 @@ func (d *Digest) add(v Verdict) {
 func (d Digest) Confirm(verdicts map[string]Verdict) {
 	for i, id := range d.IDs {
 		v, found := verdicts[id]
-		if !found || i >= len(d.Checked) || i >= len(d.Took) {
+		complete := i < len(d.Checked) && i < len(d.Took)
+		if !found || !complete {
 			continue
 		}
 		if at := time.UnixMilli(d.Checked[i]); at.After(v.Checked) {

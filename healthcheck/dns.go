@@ -32,8 +32,14 @@ type DNS struct {
 }
 
 var dnsRecords = map[string]dnsmessage.Type{
-	"A": dnsmessage.TypeA, "AAAA": dnsmessage.TypeAAAA, "CNAME": dnsmessage.TypeCNAME, "MX": dnsmessage.TypeMX,
-	"NS": dnsmessage.TypeNS, "PTR": dnsmessage.TypePTR, "SOA": dnsmessage.TypeSOA, "TXT": dnsmessage.TypeTXT,
+	"A":     dnsmessage.TypeA,
+	"AAAA":  dnsmessage.TypeAAAA,
+	"CNAME": dnsmessage.TypeCNAME,
+	"MX":    dnsmessage.TypeMX,
+	"NS":    dnsmessage.TypeNS,
+	"PTR":   dnsmessage.TypePTR,
+	"SOA":   dnsmessage.TypeSOA,
+	"TXT":   dnsmessage.TypeTXT,
 }
 
 // DNSRecords returns the legal values of DNS.Record, sorted.
@@ -53,7 +59,8 @@ func (s DNS) checker() (Checker, error) {
 		if s.TCP {
 			return s.queryTCP(ctx, t, id, question, packed)
 		}
-		return overUDP(ctx, t, packed, func(conn net.Conn) Result { return s.receiveUDP(ctx, conn, t, id, question, packed) })
+		receive := func(conn net.Conn) Result { return s.receiveUDP(ctx, conn, t, id, question, packed) }
+		return overUDP(ctx, t, packed, receive)
 	}, nil
 }
 
@@ -79,6 +86,8 @@ func (s DNS) question() (dnsmessage.Question, error) {
 	if !ok {
 		return dnsmessage.Question{}, fmt.Errorf("record %q: unknown (legal: %v)", s.Record, DNSRecords())
 	}
+
+	const longestName = 254 // with the final dot; 255 octets in a message (RFC 1035, section 2.3.4)
 	text := strings.TrimSuffix(s.Name, ".") + "."
 	name, err := dnsmessage.NewName(text)
 	question := dnsmessage.Question{Name: name, Type: record, Class: dnsmessage.ClassINET}
@@ -86,7 +95,7 @@ func (s DNS) question() (dnsmessage.Question, error) {
 		// Packing refuses names that NewName accepts, such as one with an empty label.
 		_, err = packQuery(0, question)
 	}
-	if err != nil || len(text) > 254 {
+	if err != nil || len(text) > longestName {
 		return dnsmessage.Question{}, fmt.Errorf("name %q: not a domain name", shorten(s.Name))
 	}
 	return question, nil
@@ -120,8 +129,10 @@ func (s DNS) receiveUDP(
 func isTruncated(message []byte, id uint16) bool {
 	var p dnsmessage.Parser
 	header, err := p.Start(message)
-	return err == nil && header.ID == id && header.Response && header.Truncated
+	return err == nil && respondsTo(header, id) && header.Truncated
 }
+
+func respondsTo(header dnsmessage.Header, id uint16) bool { return header.Response && header.ID == id }
 
 // afterTruncation repeats the query over TCP (RFC 2181, section 9). A server that does not listen on TCP passes with a
 // warning, because it has answered, and a long answer does not make it unhealthy.
@@ -131,8 +142,8 @@ func (s DNS) afterTruncation(ctx context.Context, t Target, id uint16, q dnsmess
 	case ReasonAnswered, ReasonUnexpected, ReasonMalformed:
 		return r
 	}
-	return Result{Outcome: Pass, Reason: ReasonAnswered, Warning: true,
-		Detail: fmt.Sprintf("the answer is too long for UDP, and the query over TCP failed: %s", r.Reason)}
+	detail := fmt.Sprintf("the answer is too long for UDP, and the query over TCP failed: %s", r.Reason)
+	return Result{Outcome: Pass, Reason: ReasonAnswered, Warning: true, Detail: detail}
 }
 
 func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Question, query []byte) Result {
@@ -140,12 +151,17 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 	if err != nil {
 		return dialResult(err)
 	}
-	defer closeWith(ctx, conn)()
+	closeConn := closeWith(ctx, conn)
+	defer closeConn()
+
 	const awaited = "the answer"
 	// RFC 1035, section 4.2.2: two bytes of length go before each message.
-	if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(query))), query...)); err != nil {
+	framed := binary.BigEndian.AppendUint16(nil, uint16(len(query)))
+	framed = append(framed, query...)
+	if _, err := conn.Write(framed); err != nil {
 		return talkResult(err, awaited)
 	}
+
 	var length [2]byte
 	if _, err := io.ReadFull(conn, length[:]); err != nil {
 		return talkResult(err, awaited)
@@ -175,8 +191,10 @@ func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, 
 		return failure(ReasonUnexpected, "no such record"), true
 	}
 	for _, expected := range s.Expect {
-		if !slices.ContainsFunc(records, func(got string) bool { return strings.EqualFold(got, expected) }) {
-			return failure(ReasonUnexpected, shorten(expected+" is not among "+strings.Join(records, ", "))), true
+		isExpected := func(got string) bool { return strings.EqualFold(got, expected) }
+		if !slices.ContainsFunc(records, isExpected) {
+			detail := expected + " is not among " + strings.Join(records, ", ")
+			return failure(ReasonUnexpected, shorten(detail)), true
 		}
 	}
 	return Result{Outcome: Pass, Reason: ReasonAnswered}, true
@@ -198,7 +216,7 @@ var errStray = errors.New("not an answer to this question")
 func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage.RCode, records []string, err error) {
 	var p dnsmessage.Parser
 	header, err := p.Start(message)
-	if err != nil || header.ID != id || !header.Response {
+	if err != nil || !respondsTo(header, id) {
 		return 0, nil, errStray
 	}
 	questions, err := p.AllQuestions()
@@ -208,25 +226,40 @@ func parseDNS(message []byte, id uint16, q dnsmessage.Question) (code dnsmessage
 	// A server that refuses the query may omit the question.
 	if len(questions) > 0 {
 		first := questions[0]
-		if first.Type != q.Type || !strings.EqualFold(first.Name.String(), q.Name.String()) {
+		sameName := strings.EqualFold(first.Name.String(), q.Name.String())
+		if first.Type != q.Type || !sameName {
 			return 0, nil, errStray
 		}
 	}
-	for err == nil {
-		var answer dnsmessage.Resource
-		if answer.Header, err = p.AnswerHeader(); err != nil {
-			break
-		}
-		if answer.Header.Type != q.Type {
-			err = p.SkipAnswer()
-		} else if answer, err = p.Answer(); err == nil {
-			records = append(records, recordText(answer.Body))
-		}
-	}
+
+	records, err = readAnswers(&p, q.Type)
 	if !errors.Is(err, dnsmessage.ErrSectionDone) {
 		return 0, nil, fmt.Errorf("reading the answer: %w", err)
 	}
 	return header.RCode, records, nil
+}
+
+// readAnswers returns the records of one type, and the error that ended the reading. After the last answer, that error
+// is dnsmessage.ErrSectionDone.
+func readAnswers(p *dnsmessage.Parser, wanted dnsmessage.Type) ([]string, error) {
+	var records []string
+	for {
+		header, err := p.AnswerHeader()
+		if err != nil {
+			return records, err
+		}
+		if header.Type != wanted {
+			if err := p.SkipAnswer(); err != nil {
+				return records, err
+			}
+			continue
+		}
+		answer, err := p.Answer()
+		if err != nil {
+			return records, err
+		}
+		records = append(records, recordText(answer.Body))
+	}
 }
 
 // recordText returns a record as it is written in DNS.Expect.

@@ -33,7 +33,7 @@ func (s Exec) checker() (Checker, error) {
 	switch {
 	case len(s.Command) == 0 || !filepath.IsAbs(s.Command[0]):
 		return nil, errors.New("command: does not begin with the absolute path of a program")
-	case slices.ContainsFunc(s.Command, func(word string) bool { return strings.ContainsRune(word, 0) }):
+	case slices.ContainsFunc(s.Command, hasNUL):
 		return nil, errors.New("command: has a NUL character")
 	case strings.ContainsAny(s.User, ":\x00\n"):
 		return nil, fmt.Errorf("user %q: not a user's name", shorten(s.User))
@@ -44,17 +44,20 @@ func (s Exec) checker() (Checker, error) {
 
 func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
 	var env []string
-	if !t.Address.Addr().IsUnspecified() {
-		env = []string{"HALDIR_ADDRESS=" + t.Address.Addr().String(), "HALDIR_PORT=" + strconv.Itoa(int(t.Address.Port()))}
+	if address := t.Address.Addr(); !address.IsUnspecified() {
+		port := strconv.Itoa(int(t.Address.Port()))
+		env = []string{"HALDIR_ADDRESS=" + address.String(), "HALDIR_PORT=" + port}
 	}
 	got, err := script.Run(ctx, script.Command{Args: s.Command, User: s.User, Env: env})
-	line, _, _ := strings.Cut(strings.TrimSpace(string(got.Output)), "\n")
+	output := string(got.Output)
+	line, _, _ := strings.Cut(strings.TrimSpace(output), "\n")
 	r := s.judge(got, err, shorten(line))
-	r.Output = safetext.Lines(string(got.Output), outputLimit)
+	r.Output = safetext.Lines(output, outputLimit)
 	return r
 }
 
 func (s Exec) judge(got script.Result, err error, line string) Result {
+	const exitZeroPercent = 2 // see ExitWeight
 	switch {
 	case errors.Is(err, script.ErrNotStarted):
 		return cannotCheck(err)
@@ -64,10 +67,12 @@ func (s Exec) judge(got script.Result, err error, line string) Result {
 		return failure(ReasonTimeout, withOutput("killed", line))
 	case got.Signal != "":
 		return failure(ReasonExit, withOutput("ended by a signal: "+got.Signal, line))
-	case s.ExitWeight && got.Exit >= 2:
-		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: line, Share: Percent(got.Exit - 2)}
+	case s.ExitWeight && got.Exit >= exitZeroPercent:
+		share := Percent(got.Exit - exitZeroPercent)
+		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: line, Share: share}
 	case got.Exit != 0:
-		return failure(ReasonExit, withOutput(fmt.Sprintf("exit status %d", got.Exit), line))
+		status := fmt.Sprintf("exit status %d", got.Exit)
+		return failure(ReasonExit, withOutput(status, line))
 	}
 	return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: line}
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,15 +25,18 @@ type File struct {
 func FileStates() []string { return []string{"absent", "present"} }
 
 func (s File) checker() (Checker, error) {
-	if !filepath.IsAbs(s.Path) || strings.ContainsRune(s.Path, 0) {
+	if !filepath.IsAbs(s.Path) || hasNUL(s.Path) {
 		return nil, fmt.Errorf("path %q: not an absolute path", shorten(s.Path))
 	}
-	if s.UpWhen != "" && s.UpWhen != "absent" && s.UpWhen != "present" {
+	if s.UpWhen != "" && !slices.Contains(FileStates(), s.UpWhen) {
 		return nil, fmt.Errorf("up_when %q: unknown (legal: %v)", s.UpWhen, FileStates())
 	}
+	wantPresent := s.UpWhen == "present"
 	return func(_ context.Context, _ time.Time, t Target) Result {
-		path := strings.NewReplacer("{address}", t.Address.Addr().String(),
-			"{port}", strconv.Itoa(int(t.Address.Port()))).Replace(s.Path)
+		address := t.Address.Addr().String()
+		port := strconv.Itoa(int(t.Address.Port()))
+		path := strings.NewReplacer("{address}", address, "{port}", port).Replace(s.Path)
+
 		_, err := os.Stat(path)
 		present := err == nil
 		if !present && !errors.Is(err, fs.ErrNotExist) {
@@ -42,7 +46,7 @@ func (s File) checker() (Checker, error) {
 		if present {
 			r.Reason = ReasonPresent
 		}
-		if present == (s.UpWhen == "present") {
+		if present == wantPresent {
 			r.Outcome = Pass
 		}
 		return r

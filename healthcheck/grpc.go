@@ -65,13 +65,16 @@ func (s GRPCS) checker() (Checker, error) {
 }
 
 func (s GRPC) check(ctx context.Context, t Target, scheme string, conn net.Conn) Result {
-	request := (&http.Request{
-		Method: http.MethodPost, Host: cmp.Or(s.Host, t.Address.String()),
+	body := bytes.NewReader(healthRequest(s.Service))
+	request := &http.Request{
+		Method: http.MethodPost,
+		Host:   cmp.Or(s.Host, t.Address.String()),
 		URL:    &url.URL{Scheme: scheme, Host: t.Address.String(), Path: "/grpc.health.v1.Health/Check"},
 		Header: http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"haldir"}},
-		Body:   io.NopCloser(bytes.NewReader(healthRequest(s.Service))),
-	}).WithContext(ctx)
-	return requestHTTP2(ctx, conn, request, func(response *http.Response) Result { return judgeGRPC(ctx, response) })
+		Body:   io.NopCloser(body),
+	}
+	judge := func(response *http.Response) Result { return judgeGRPC(ctx, response) }
+	return requestHTTP2(ctx, conn, request.WithContext(ctx), judge)
 }
 
 func judgeGRPC(ctx context.Context, response *http.Response) Result {
@@ -91,28 +94,52 @@ func judgeGRPC(ctx context.Context, response *http.Response) Result {
 		return talkResult(errTooLong, "the answer")
 	}
 	// An answer without a body has its status in the headers.
-	return judgeHealth(body, cmp.Or(response.Trailer.Get("Grpc-Status"), response.Header.Get("Grpc-Status")),
-		cmp.Or(response.Trailer.Get("Grpc-Message"), response.Header.Get("Grpc-Message")))
+	status := cmp.Or(response.Trailer.Get("Grpc-Status"), response.Header.Get("Grpc-Status"))
+	message := cmp.Or(response.Trailer.Get("Grpc-Message"), response.Header.Get("Grpc-Message"))
+	return judgeHealth(body, status, message)
 }
+
+// A frame of gRPC begins with a flag for compression and the length of the message in 4 bytes.
+const (
+	grpcUncompressed = 0
+	grpcHeaderLen    = 5
+)
+
+// Status codes of gRPC.
+const (
+	grpcOK            = "0"
+	grpcNotFound      = "5"
+	grpcUnimplemented = "12"
+)
+
+// Values of the status in a HealthCheckResponse.
+const (
+	healthServing        = 1
+	healthNotServing     = 2
+	healthServiceUnknown = 3
+)
 
 // healthRequest returns a framed HealthCheckRequest: field 1 is the service.
 func healthRequest(service string) []byte {
 	var message []byte
 	if service != "" {
-		message = protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), service)
+		message = protowire.AppendTag(message, 1, protowire.BytesType)
+		message = protowire.AppendString(message, service)
 	}
-	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...)
+	frame := []byte{grpcUncompressed}
+	frame = binary.BigEndian.AppendUint32(frame, uint32(len(message)))
+	return append(frame, message...)
 }
 
 // judgeHealth returns the result for the body and the status of a gRPC answer.
 func judgeHealth(body []byte, status, message string) Result {
 	switch status {
-	case "0":
+	case grpcOK:
 	case "":
 		return failure(ReasonMalformed, "no gRPC status")
-	case "5":
+	case grpcNotFound:
 		return failure(ReasonUnexpected, "the server does not know the service")
-	case "12":
+	case grpcUnimplemented:
 		return failure(ReasonUnexpected, "the server does not offer health checks")
 	default:
 		return failure(ReasonUnexpected, shorten("gRPC status "+status+" "+message))
@@ -122,25 +149,42 @@ func judgeHealth(body []byte, status, message string) Result {
 		return failure(ReasonMalformed, err.Error())
 	}
 	switch serving {
-	case 1:
+	case healthServing:
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: "SERVING"}
-	case 2:
+	case healthNotServing:
 		return failure(ReasonUnexpected, "NOT_SERVING")
-	case 3:
+	case healthServiceUnknown:
 		return failure(ReasonUnexpected, "SERVICE_UNKNOWN")
 	}
 	return failure(ReasonUnexpected, fmt.Sprintf("status of service %d", serving))
 }
 
+// unframe returns the message in the first frame of a body.
+func unframe(body []byte) ([]byte, error) {
+	errShort := errors.New("the message is cut short")
+	if len(body) < grpcHeaderLen {
+		return nil, errShort
+	}
+	compression := body[0]
+	length := binary.BigEndian.Uint32(body[1:])
+	rest := body[grpcHeaderLen:]
+	switch {
+	case uint64(len(rest)) < uint64(length):
+		return nil, errShort
+	case compression != grpcUncompressed:
+		return nil, errors.New("the message is compressed, but the request did not allow that")
+	}
+	return rest[:length], nil
+}
+
 // parseHealth reads a framed HealthCheckResponse: field 1 is the status.
 func parseHealth(body []byte) (serving uint64, err error) {
-	switch {
-	case len(body) < 5 || uint64(len(body)-5) < uint64(binary.BigEndian.Uint32(body[1:5])):
-		return 0, errors.New("the message is cut short")
-	case body[0] != 0:
-		return 0, errors.New("the message is compressed, but the request did not allow that")
+	message, err := unframe(body)
+	if err != nil {
+		return 0, err
 	}
-	for message := body[5 : 5+binary.BigEndian.Uint32(body[1:5])]; len(message) > 0; {
+	for len(message) > 0 {
+		// n is the number of bytes consumed, or negative after an error.
 		number, kind, n := protowire.ConsumeTag(message)
 		if n >= 0 {
 			message = message[n:]

@@ -72,20 +72,21 @@ func (t Target) Validate() error {
 
 // validateTiming validates all fields but Type and Options.
 func (t Target) validateTiming() error {
+	hasPort := func(a netip.AddrPort) bool { return a.IsValid() && a.Port() != 0 }
+	tooShort := func(optional time.Duration) bool { return optional != 0 && optional < MinEvery }
+	canMark := hasPort(t.Real) && slices.Contains(MarkedTypes(), t.Type)
 	switch {
 	case t.ID == "":
 		return fmt.Errorf("target without an id")
-	case !t.Address.IsValid() || t.Address.Port() == 0:
+	case !hasPort(t.Address):
 		return fmt.Errorf("address %s: not an address with a port", t.Address)
-	case t.Mark != 0 && (!t.Real.IsValid() || t.Real.Port() == 0 || !slices.Contains(MarkedTypes(), t.Type)):
+	case t.Mark != 0 && !canMark:
 		return fmt.Errorf("mark %d: type %s of %s cannot be checked through a virtual address", t.Mark, t.Type, t.Real)
 	case t.Source != "" && !slices.Contains(SourcedTypes(), t.Type):
 		return fmt.Errorf("source %s: type %s does not support a source", t.Source, t.Type)
 	case t.Every < MinEvery:
 		return fmt.Errorf("every %s: shorter than %s", t.Every, MinEvery)
-	case t.EveryDoubt != 0 && t.EveryDoubt < MinEvery,
-		t.EveryDown != 0 && t.EveryDown < MinEvery,
-		t.EverySteady != 0 && t.EverySteady < MinEvery:
+	case tooShort(t.EveryDoubt), tooShort(t.EveryDown), tooShort(t.EverySteady):
 		return fmt.Errorf("an interval is shorter than %s", MinEvery)
 	case t.Timeout <= 0:
 		return fmt.Errorf("timeout %s: must be more than 0", t.Timeout)
@@ -96,6 +97,9 @@ func (t Target) validateTiming() error {
 	}
 	return nil
 }
+
+// onlyConnects reports whether the check is a TCP handshake and nothing more.
+func (t Target) onlyConnects() bool { return t.Type == "tcp" && t.Options == "" }
 
 // Status is the health of a target.
 type Status string

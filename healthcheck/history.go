@@ -39,13 +39,22 @@ type history []Record
 
 func (h history) add(now time.Time, status Status, r Result, took time.Duration) history {
 	next := Record{
-		First: now, Last: now, Count: 1, Passed: r.Outcome == Pass, Failed: r.Outcome == Fail, Status: status,
-		Reason: r.Reason, Detail: r.Detail, Output: r.Output, Warning: r.Warning, Longest: took,
+		First:   now,
+		Last:    now,
+		Count:   1,
+		Passed:  r.Outcome == Pass,
+		Failed:  r.Outcome == Fail,
+		Status:  status,
+		Reason:  r.Reason,
+		Detail:  r.Detail,
+		Output:  r.Output,
+		Warning: r.Warning,
+		Longest: took,
 	}
 	if len(h) > 0 && h[len(h)-1].alike(next) {
 		last := &h[len(h)-1]
 		last.Last = now
-		last.Count = last.Count + 1
+		last.Count++
 		last.Detail = next.Detail
 		last.Output = next.Output
 		last.Longest = max(last.Longest, took)
@@ -74,6 +83,9 @@ func (h history) forget() history {
 }
 
 func (r Record) alike(other Record) bool {
-	return r.Passed == other.Passed && r.Failed == other.Failed && r.Status == other.Status &&
-		r.Reason == other.Reason && r.Warning == other.Warning
+	return r.Passed == other.Passed &&
+		r.Failed == other.Failed &&
+		r.Status == other.Status &&
+		r.Reason == other.Reason &&
+		r.Warning == other.Warning
 }

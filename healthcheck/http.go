@@ -84,8 +84,10 @@ func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	if !httpguts.ValidHeaderFieldName(s.Method) || s.Method == http.MethodConnect {
 		return nil, fmt.Errorf("method %q: not a method for a check", s.Method)
 	}
+
 	target, err := url.ParseRequestURI(s.Path)
-	if err != nil || !strings.HasPrefix(s.Path, "/") || strings.Contains(s.Path, "#") {
+	onlyPath := strings.HasPrefix(s.Path, "/") && !strings.Contains(s.Path, "#")
+	if err != nil || !onlyPath {
 		return nil, errors.New("path: not a path on a server")
 	}
 	target.Scheme = scheme
@@ -95,12 +97,14 @@ func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	if !isHost(s.Host) {
 		return nil, fmt.Errorf("host %q: not a value for the Host header", s.Host)
 	}
+
 	header := http.Header{}
 	for name, value := range s.Headers {
 		if err := ValidHeader(name, value); err != nil {
 			return nil, fmt.Errorf("headers: %w", err)
 		}
-		if name = http.CanonicalHeaderKey(name); len(header[name]) > 0 {
+		name = http.CanonicalHeaderKey(name)
+		if len(header[name]) > 0 {
 			return nil, fmt.Errorf("headers: %s is set twice", name)
 		}
 		header.Set(name, value)
@@ -108,12 +112,19 @@ func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	if header.Get("User-Agent") == "" {
 		header.Set("User-Agent", "haldir")
 	}
+
 	if p.expect, err = s.Expect.matcher(s.Method); err != nil {
 		return nil, fmt.Errorf("expect: %w", err)
 	}
 	p.request = http.Request{
-		Method: s.Method, URL: target, Host: s.Host, Header: header, Close: true,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Method:     s.Method,
+		URL:        target,
+		Host:       s.Host,
+		Header:     header,
+		Close:      true,
+		Proto:      "HTTP/1.1",
+		ProtoMajor: 1,
+		ProtoMinor: 1,
 	}
 	return p, nil
 }
@@ -154,18 +165,22 @@ func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) 
 	if err := request.Write(conn); err != nil {
 		return talkResult(err, "the server to read the request")
 	}
+
 	const awaited = "the answer"
 	limit := &limitedReader{from: conn}
 	reader := bufio.NewReaderSize(limit, 4096)
 	for range interimLimit {
 		limit.left = readLimit
 		response, err := http.ReadResponse(reader, request)
-		switch {
-		case err != nil && (limit.err != nil || (errors.Is(err, io.ErrUnexpectedEOF) && limit.taken == 0)):
-			return talkResult(errors.Join(limit.err, err), awaited)
-		case err != nil:
+		if err != nil {
+			closedSilently := errors.Is(err, io.ErrUnexpectedEOF) && limit.taken == 0
+			if limit.err != nil || closedSilently {
+				return talkResult(errors.Join(limit.err, err), awaited)
+			}
 			return failure(ReasonMalformed, shorten(err.Error()))
-		case response.StatusCode == http.StatusSwitchingProtocols || response.StatusCode >= 200:
+		}
+		final := response.StatusCode == http.StatusSwitchingProtocols || response.StatusCode >= http.StatusOK
+		if final {
 			limit.left = bodyFraming * readLimit
 			return p.expect.judge(response)
 		}
@@ -191,7 +206,10 @@ func (l *limitedReader) Read(b []byte) (int, error) {
 		l.err = errTooLong
 		return 0, errTooLong
 	}
-	n, err := l.from.Read(b[:min(len(b), l.left)])
+	if len(b) > l.left {
+		b = b[:l.left]
+	}
+	n, err := l.from.Read(b)
 	l.left -= n
 	l.taken += n
 	if err != nil && !errors.Is(err, io.EOF) {

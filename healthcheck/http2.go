@@ -16,9 +16,15 @@ func http2Transport(conn net.Conn) *http.Transport {
 	protocols.SetUnencryptedHTTP2(true)
 	dial := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 	return &http.Transport{
-		Protocols: &protocols, DialContext: dial, DialTLSContext: dial,
-		DisableCompression: true, MaxResponseHeaderBytes: readLimit,
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerConnection: readLimit, MaxReceiveBufferPerStream: readLimit},
+		Protocols:              &protocols,
+		DialContext:            dial,
+		DialTLSContext:         dial,
+		DisableCompression:     true,
+		MaxResponseHeaderBytes: readLimit,
+		HTTP2: &http.HTTP2Config{
+			MaxReceiveBufferPerConnection: readLimit,
+			MaxReceiveBufferPerStream:     readLimit,
+		},
 	}
 }
 
@@ -51,7 +57,8 @@ func http2Result(ctx context.Context, err error) Result {
 		err = io.EOF
 	}
 	r := talkResult(err, awaited)
-	if _, ofNetwork := errors.AsType[net.Error](err); r.Reason == ReasonError && !ofNetwork {
+	_, isNetError := errors.AsType[net.Error](err)
+	if r.Reason == ReasonError && !isNetError {
 		r.Reason = ReasonMalformed
 		r.Detail = shorten(err.Error())
 	}

@@ -55,19 +55,26 @@ func (r *StatusRange) UnmarshalText(text []byte) error {
 	if !isRange {
 		high = low
 	}
-	for _, bound := range []struct {
-		text string
-		into *int
-	}{{low, &r.Low}, {high, &r.High}} {
-		n, err := strconv.ParseUint(bound.text, 10, 16)
-		if err != nil || n < 100 || n > 599 || len(bound.text) != 3 {
-			return fmt.Errorf("%q is not a status code", shorten(bound.text))
-		}
-		*bound.into = int(n)
+	if err := parseStatusCode(low, &r.Low); err != nil {
+		return err
+	}
+	if err := parseStatusCode(high, &r.High); err != nil {
+		return err
 	}
 	if r.Low > r.High {
 		return fmt.Errorf("the range %s is upside down", shorten(string(text)))
 	}
+	return nil
+}
+
+// parseStatusCode reads a status code of three digits. After an error, the code is unchanged.
+func parseStatusCode(text string, code *int) error {
+	n, err := strconv.ParseUint(text, 10, 16)
+	threeDigits := err == nil && len(text) == 3
+	if !threeDigits || n < 100 || n > 599 {
+		return fmt.Errorf("%q is not a status code", shorten(text))
+	}
+	*code = int(n)
 	return nil
 }
 
@@ -82,7 +89,7 @@ type httpMatcher struct {
 func (e HTTPExpect) matcher(method string) (*httpMatcher, error) {
 	m := &httpMatcher{HTTPExpect: e}
 	if len(m.Status) == 0 {
-		m.Status = []StatusRange{{200, 299}}
+		m.Status = []StatusRange{{Low: 200, High: 299}}
 	}
 	for name := range e.Headers {
 		if !httpguts.ValidHeaderFieldName(name) {
@@ -90,13 +97,18 @@ func (e HTTPExpect) matcher(method string) (*httpMatcher, error) {
 		}
 	}
 	m.names = slices.Sorted(maps.Keys(e.Headers))
+
 	for path, value := range e.JSON {
-		if err := cmp.Or(ValidJSONPath(path), validJSONValue(value)); err != nil {
+		if err := ValidJSONPath(path); err != nil {
+			return nil, fmt.Errorf("json: %w", err)
+		}
+		if err := validJSONValue(value); err != nil {
 			return nil, fmt.Errorf("json: %w", err)
 		}
 	}
 	m.paths = slices.Sorted(maps.Keys(e.JSON))
-	if method == http.MethodHead && (e.Body != "" || e.BodyRegexp != "" || len(e.JSON) > 0) {
+
+	if method == http.MethodHead && e.needsBody() {
 		return nil, errors.New("an answer to HEAD has no body")
 	}
 	if e.BodyRegexp != "" {
@@ -108,18 +120,21 @@ func (e HTTPExpect) matcher(method string) (*httpMatcher, error) {
 	return m, nil
 }
 
+// needsBody reports whether there are conditions for the body.
+func (e HTTPExpect) needsBody() bool { return e.Body != "" || e.BodyRegexp != "" || len(e.JSON) > 0 }
+
 // judge compares the response with the conditions. It reads the body only if there are conditions for it.
 func (m *httpMatcher) judge(response *http.Response) Result {
 	status := "status " + strconv.Itoa(response.StatusCode)
-	if !slices.ContainsFunc(m.Status, func(r StatusRange) bool {
-		return r.Low <= response.StatusCode && response.StatusCode <= r.High
-	}) {
+	accepts := func(r StatusRange) bool { return r.Low <= response.StatusCode && response.StatusCode <= r.High }
+	if !slices.ContainsFunc(m.Status, accepts) {
 		detail := status
 		if location := response.Header.Get("Location"); location != "" {
 			detail += " to " + shorten(location)
 		}
 		return failure(ReasonStatus, detail)
 	}
+
 	for _, name := range m.names {
 		want := m.Headers[name]
 		values := response.Header.Values(name)
@@ -130,7 +145,8 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 			return failure(ReasonHeader, name+": "+quoted([]byte(values[0])))
 		}
 	}
-	if m.Body == "" && m.body == nil && len(m.paths) == 0 {
+
+	if !m.needsBody() {
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: status}
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, readLimit))
@@ -142,7 +158,7 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 			return r
 		}
 	}
-	if strings.Contains(string(body), m.Body) && (m.body == nil || m.body.Match(body)) {
+	if m.matchesText(body) {
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: status}
 	}
 	detail := fmt.Sprintf("not in %d bytes: %s", len(body), quoted(body))
@@ -150,6 +166,14 @@ func (m *httpMatcher) judge(response *http.Response) Result {
 		detail = fmt.Sprintf("not in the first %d bytes", readLimit)
 	}
 	return failure(ReasonBody, detail)
+}
+
+// matchesText reports whether a body meets the conditions Body and BodyRegexp.
+func (m *httpMatcher) matchesText(body []byte) bool {
+	if !strings.Contains(string(body), m.Body) {
+		return false
+	}
+	return m.body == nil || m.body.Match(body)
 }
 
 // bodyResult returns the result for an error that occurred while reading a body.

@@ -13,7 +13,8 @@ import (
 
 // ValidJSONPath returns an error if path is not a valid path in a JSON document.
 func ValidJSONPath(path string) error {
-	if slices.Contains(strings.Split(path, "."), "") {
+	names := strings.Split(path, ".")
+	if slices.Contains(names, "") {
 		return fmt.Errorf("%q is not a path of field names with dots between them", shorten(path))
 	}
 	return nil
@@ -36,20 +37,22 @@ func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) 
 	var document any
 	err := d.Decode(&document)
 	if err == nil {
-		if _, after := d.Token(); !errors.Is(after, io.EOF) {
+		if _, tokenErr := d.Token(); !errors.Is(tokenErr, io.EOF) {
 			err = errors.New("something follows the document")
 		}
 	}
 	switch {
 	case err != nil && len(body) == readLimit:
-		return failure(ReasonTooLong, fmt.Sprintf("the document does not end in the first %d bytes", readLimit)), false
+		detail := fmt.Sprintf("the document does not end in the first %d bytes", readLimit)
+		return failure(ReasonTooLong, detail), false
 	case err != nil:
 		return failure(ReasonMalformed, "not JSON: "+quoted(body)), false
 	}
+
 	for _, path := range paths {
-		got, there := lookUp(document, path)
+		got, found := lookUp(document, path)
 		switch {
-		case !there:
+		case !found:
 			return failure(ReasonBody, shorten(path)+" is missing"), false
 		case !equalJSON(got, want[path]):
 			text, _ := json.Marshal(got) // a decoded value can be encoded
@@ -62,18 +65,19 @@ func judgeJSON(body []byte, paths []string, want map[string]any) (Result, bool) 
 // lookUp returns the value at a path. The path consists of field names and list indices; indices start at 0.
 func lookUp(document any, path string) (any, bool) {
 	for name := range strings.SplitSeq(path, ".") {
-		switch at := document.(type) {
+		switch parent := document.(type) {
 		case map[string]any:
-			var there bool
-			if document, there = at[name]; !there {
+			field, found := parent[name]
+			if !found {
 				return nil, false
 			}
+			document = field
 		case []any:
 			i, err := strconv.Atoi(name)
-			if err != nil || i < 0 || i >= len(at) {
+			if err != nil || i < 0 || i >= len(parent) {
 				return nil, false
 			}
-			document = at[i]
+			document = parent[i]
 		default:
 			return nil, false
 		}

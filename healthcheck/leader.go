@@ -13,10 +13,10 @@ import (
 func (t Target) denies(r Result) bool {
 	switch r.Reason {
 	case ReasonRefused:
-		return t.Type == "tcp" && t.Options == "" // only the leader opens the port
+		return t.onlyConnects() // only the leader opens the port
 	case ReasonStatus:
-		// With 404 and its like the server has not understood the question. With the others it has failed, or a proxy
-		// has not reached it.
+		// A status 4xx means that the server has not understood the request. The other three mean that the server has
+		// failed, or that a proxy has not reached it.
 		unclear := []string{"status 4", "status 500", "status 502", "status 504"}
 		return !slices.ContainsFunc(unclear, func(s string) bool { return strings.HasPrefix(r.Detail, s) })
 	case ReasonTimeout, ReasonUnreachable, ReasonProhibited, ReasonClosed, ReasonReset, ReasonMalformed, ReasonTooLong,
@@ -29,13 +29,16 @@ func (t Target) denies(r Result) bool {
 // checkLeader makes a check of a target with Leader.
 func checkLeader(ctx context.Context, now time.Time, check Checker, t Target) Result {
 	r := check(ctx, now, t)
-	if r.Reason == ReasonRefused && t.Address.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 1}) && t.Source == "" {
+	localhost := netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	checksThisHost := t.Address.Addr() == localhost && t.Source == ""
+	if r.Reason == ReasonRefused && checksThisHost {
 		for _, own := range ownAddresses() {
 			// With this source the check fails if the address has just moved to another host.
 			t.Address = netip.AddrPortFrom(own, t.Address.Port())
 			t.Source = own.String()
-			if there := check(ctx, now, t); there.Reason != ReasonRefused && there.Outcome != Inconclusive {
-				r = there
+			retried := check(ctx, now, t)
+			if retried.Reason != ReasonRefused && retried.Outcome != Inconclusive {
+				r = retried
 				break
 			}
 		}
@@ -60,15 +63,19 @@ func (r Result) text() string {
 func ownAddresses() (own []netip.Addr) {
 	all, _ := net.InterfaceAddrs() // without them, the refusal is the result
 	for _, a := range all {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().Is4() && !p.Addr().IsLoopback() {
-			own = append(own, p.Addr())
+		prefix, err := netip.ParsePrefix(a.String())
+		if err != nil {
+			continue
+		}
+		if address := prefix.Addr(); address.Is4() && !address.IsLoopback() {
+			own = append(own, address)
 		}
 	}
 	return own
 }
 
-// excuse returns the result to record for a check. A server that has denied being the leader stays such a server until
-// it has not answered Fall times in a row.
+// excuse returns the result to record for a check. A server that has denied being the leader keeps the reason
+// ReasonNotLeader until Fall checks in a row got no answer.
 func (e *entry) excuse(r Result) Result {
 	if r.Outcome != Fail || r.Reason == ReasonNotLeader {
 		e.unanswered = 0

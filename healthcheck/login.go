@@ -18,6 +18,8 @@ type place struct {
 	mark    uint32
 }
 
+func placeOf(t Target) place { return place{address: t.Address, mark: t.Mark} }
+
 // loginDelays records the servers that delay the refusal of a login, and delay it longer each time. These servers keep
 // the connection open during the delay, so a login with each check would use up their connections. The checks
 // therefore log in to such a server less and less often, and only connect in between.
@@ -40,7 +42,8 @@ const (
 func (d *loginDelays) mustSkip(now time.Time, t Target) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return now.Before(d.until[place{t.Address, t.Mark}].next)
+	delay := d.until[placeOf(t)]
+	return now.Before(delay.next)
 }
 
 // record records the result of a login. It reports whether a timeout is really a delayed refusal: the server
@@ -48,7 +51,7 @@ func (d *loginDelays) mustSkip(now time.Time, t Target) bool {
 func (d *loginDelays) record(now time.Time, t Target, r Result, greeted bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at := place{t.Address, t.Mark}
+	at := placeOf(t)
 	before, refused := d.until[at]
 	switch {
 	case r.Reason == ReasonLogin:
@@ -56,8 +59,9 @@ func (d *loginDelays) record(now time.Time, t Target, r Result, greeted bool) bo
 	case r.Outcome == Pass:
 		delete(d.until, at)
 	case r.Reason == ReasonTimeout && greeted && refused:
-		wait := min(max(2*before.wait, firstDelay), lastDelay)
-		d.until[at] = loginDelay{wait, now.Add(wait)}
+		wait := max(2*before.wait, firstDelay)
+		wait = min(wait, lastDelay)
+		d.until[at] = loginDelay{wait: wait, next: now.Add(wait)}
 		return true
 	}
 	return false

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -25,7 +24,7 @@ func (s MySQL) checker() (Checker, error) {
 		return nil, err
 	}
 	delays := &loginDelays{until: make(map[place]loginDelay)}
-	login := overTCP(func(_ context.Context, now time.Time, t Target, conn *session) Result {
+	checkLogin := overTCP(func(_ context.Context, now time.Time, t Target, conn *session) Result {
 		login := &mysqlLogin{conn: conn, user: cmp.Or(s.User, "haldir")}
 		r := login.run()
 		if r.Reason == ReasonTimeout {
@@ -38,7 +37,8 @@ func (s MySQL) checker() (Checker, error) {
 		} else {
 			conn.letServerClose()
 		}
-		if delays.record(now, t, r, login.greeted) {
+		delayedRefusal := delays.record(now, t, r, login.greeted)
+		if delayedRefusal {
 			return delayedLogin(Result{Outcome: Pass})
 		}
 		return r
@@ -47,7 +47,7 @@ func (s MySQL) checker() (Checker, error) {
 		if delays.mustSkip(now, t) {
 			return delayedLogin(checkHandshake(ctx, now, t))
 		}
-		return login(ctx, now, t)
+		return checkLogin(ctx, now, t)
 	}, nil
 }
 
@@ -55,7 +55,7 @@ func (s MySQL) checker() (Checker, error) {
 const mysqlPatience = 10 * time.Second
 
 func validUser(name string) error {
-	if len(name) > 63 || strings.ContainsRune(name, 0) {
+	if len(name) > 63 || hasNUL(name) {
 		return fmt.Errorf("user %q: not a name of up to 63 bytes", shorten(name))
 	}
 	return nil
@@ -68,11 +68,18 @@ const (
 	mysqlAuthSwitch = 0xfe
 	mysqlERR        = 0xff
 	mysqlVersion10  = 0x0a
+	mysqlQuit       = 0x01 // COM_QUIT
 
 	clientLongPassword     = 1 << 0
 	clientProtocol41       = 1 << 9
 	clientSecureConnection = 1 << 15
 	clientPluginAuth       = 1 << 19
+)
+
+// Limits on the number of packets that a check reads from a server, and on the length of each.
+const (
+	mysqlPacketLimit = 6
+	mysqlLengthLimit = 4096
 )
 
 // mysqlLogin is a login without a password.
@@ -84,7 +91,7 @@ type mysqlLogin struct {
 
 // run continues until the server has accepted or refused the login. After a timeout it may be called again.
 func (l *mysqlLogin) run() Result {
-	for range 6 {
+	for range mysqlPacketLimit {
 		awaited := "the answer to the login"
 		if !l.greeted {
 			awaited = "the greeting"
@@ -96,18 +103,19 @@ func (l *mysqlLogin) run() Result {
 		if err != nil {
 			return talkResult(err, awaited)
 		}
+
 		var answer []byte // stays empty: no password is sent, whatever the authentication method
-		switch kind := packet[0]; {
+		kind := packet[0]
+		switch {
 		case kind == mysqlERR:
 			return mysqlRefusal(packet)
-		case !l.greeted && (kind != mysqlVersion10 || bytes.IndexByte(packet, 0) < 0):
+		case !l.greeted && !isMySQLGreeting(packet):
 			return failure(ReasonMalformed, "not a greeting of protocol 10")
 		case !l.greeted:
 			l.greeted = true
 			answer = l.response()
 		case kind == mysqlOK:
-			// COM_QUIT. The result is already known.
-			_ = writeMySQL(l.conn, 0, []byte{1})
+			_ = writeMySQL(l.conn, 0, []byte{mysqlQuit}) // the result is already known
 			return Result{Outcome: Pass, Reason: ReasonAnswered}
 		case kind != mysqlAuthSwitch && kind != mysqlMoreData:
 			return failure(ReasonMalformed, "unknown kind of answer to the login")
@@ -119,13 +127,21 @@ func (l *mysqlLogin) run() Result {
 	return failure(ReasonMalformed, "the login does not end")
 }
 
+// isMySQLGreeting reports whether a packet begins with protocol 10 and the server's version, which ends with NUL.
+func isMySQLGreeting(packet []byte) bool {
+	return packet[0] == mysqlVersion10 && bytes.IndexByte(packet, 0) >= 0
+}
+
 // response returns the answer to the greeting.
 func (l *mysqlLogin) response() []byte {
-	r := binary.LittleEndian.AppendUint32(nil, clientLongPassword|clientProtocol41|clientSecureConnection|clientPluginAuth)
+	const capabilities = clientLongPassword | clientProtocol41 | clientSecureConnection | clientPluginAuth
+	r := binary.LittleEndian.AppendUint32(nil, capabilities)
 	r = binary.LittleEndian.AppendUint32(r, 1<<24) // largest packet
 	r = append(r, 33)                              // utf8_general_ci
-	r = append(r, make([]byte, 23)...)
-	return append(r, l.user+"\x00\x00mysql_native_password\x00"...)
+	r = append(r, make([]byte, 23)...)             // reserved
+	r = append(r, l.user+"\x00"...)
+	r = append(r, 0) // the length of the password
+	return append(r, "mysql_native_password\x00"...)
 }
 
 // mysqlRefusals are the errors by which a working server refuses a user or a host. From 4000 on, the numbers have
@@ -142,13 +158,17 @@ var mysqlRefusals = []uint16{
 
 // mysqlRefusal returns the result for an ERR packet.
 func mysqlRefusal(packet []byte) Result {
-	if len(packet) < 3 {
+	const (
+		headerLen = 3 // the kind of packet, and the number of the error
+		stateLen  = 6 // "#" and the SQLSTATE, which are optional
+	)
+	if len(packet) < headerLen {
 		return failure(ReasonMalformed, "an error without a number")
 	}
 	code := binary.LittleEndian.Uint16(packet[1:])
-	text := packet[3:]
-	if len(text) > 6 && text[0] == '#' {
-		text = text[6:]
+	text := packet[headerLen:]
+	if len(text) > stateLen && text[0] == '#' {
+		text = text[stateLen:]
 	}
 	detail := fmt.Sprintf("error %d: %s", code, shorten(string(text)))
 	if slices.Contains(mysqlRefusals, code) {
@@ -161,12 +181,12 @@ var errMySQL = errors.New("not a packet of this protocol")
 
 // readMySQL reads one packet, which has at least one byte.
 func readMySQL(r io.Reader) (number byte, packet []byte, err error) {
-	var header [4]byte
+	var header [4]byte // the length in 3 bytes, little-endian, and the number of the packet
 	if _, err := io.ReadFull(r, header[:]); err != nil {
 		return 0, nil, err
 	}
 	length := int(header[0]) | int(header[1])<<8 | int(header[2])<<16
-	if length == 0 || length > 4096 {
+	if length == 0 || length > mysqlLengthLimit {
 		return 0, nil, errMySQL
 	}
 	packet = make([]byte, length)
@@ -176,6 +196,7 @@ func readMySQL(r io.Reader) (number byte, packet []byte, err error) {
 
 func writeMySQL(w io.Writer, number byte, packet []byte) error {
 	n := len(packet)
-	_, err := w.Write(append([]byte{byte(n), byte(n >> 8), byte(n >> 16), number}, packet...))
+	header := []byte{byte(n), byte(n >> 8), byte(n >> 16), number} // see readMySQL
+	_, err := w.Write(append(header, packet...))
 	return err
 }

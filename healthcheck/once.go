@@ -31,11 +31,13 @@ func (r *Runner) Once(
 	for _, t := range targets {
 		check, err := r.prepare(t)
 		if err != nil {
+			invalid := Result{Outcome: Inconclusive, Reason: ReasonInvalid, Detail: err.Error()}
 			reporting.Lock()
-			report(t, Result{Outcome: Inconclusive, Reason: ReasonInvalid, Detail: err.Error()}, 0)
+			report(t, invalid, 0)
 			reporting.Unlock()
 			continue
 		}
+
 		select {
 		case slots <- struct{}{}:
 		case <-ctx.Done():
@@ -49,6 +51,7 @@ func (r *Runner) Once(
 			begun := time.Now()
 			result := r.guarded(bounded, begun, check, t)
 			took := time.Since(begun)
+
 			reporting.Lock()
 			defer reporting.Unlock()
 			if ctx.Err() == nil {

@@ -33,7 +33,9 @@ func phase(id string, span time.Duration) time.Duration {
 // firstCheck returns the time of the first check of a target that is added at the time now. The parameter count is the
 // number of targets whose first checks are spread out.
 func firstCheck(now time.Time, t Target, count int) time.Time {
-	return now.Add(phase(t.ID, min(t.Every, max(firstWithin, time.Duration(count)*firstEach))))
+	span := max(firstWithin, time.Duration(count)*firstEach)
+	span = min(span, t.Every)
+	return now.Add(phase(t.ID, span))
 }
 
 // nextCheck returns the time of the next check: the first slot after the time now, plus jitter, rounded to a tick. A
@@ -43,14 +45,20 @@ func nextCheck(base, now time.Time, id string, every time.Duration, random *rand
 	slot := base.Add(phase(id, every))
 	// If the slot is in the future, it is already the next one.
 	if passed := now.Sub(slot); passed >= 0 {
-		slot = slot.Add((passed/every + 1) * every)
+		intervals := passed/every + 1
+		slot = slot.Add(intervals * every)
 	}
-	next := slot.Add(time.Duration(random.Int64N(int64(every/jitterShare) + 1)))
+
+	maxJitter := every / jitterShare
+	jitter := random.Int64N(int64(maxJitter) + 1)
+	next := slot.Add(time.Duration(jitter))
+
+	// Round up to a tick, or down if that would exceed the jitter.
 	tick := min(every/tickShare, longestTick)
 	if past := next.Sub(base) % tick; past > 0 {
 		next = next.Add(tick - past)
 	}
-	if next.Sub(slot) > every/jitterShare {
+	if next.Sub(slot) > maxJitter {
 		next = next.Add(-tick)
 	}
 	return next
@@ -59,15 +67,21 @@ func nextCheck(base, now time.Time, id string, every time.Duration, random *rand
 // doubtful reports whether recent results contradict the status.
 func (e *entry) doubtful() bool { return e.verdict.Rising > 0 || e.verdict.Falling > 0 }
 
+// steady reports whether the target has been up, and has passed all checks, for steadyAfter.
+func (e *entry) steady(now time.Time) bool {
+	longUp := e.verdict.Status == Up && now.Sub(e.verdict.Since) >= steadyAfter
+	return longUp && now.Sub(e.troubled) >= steadyAfter
+}
+
 // interval returns the time to the next check, which depends on the status.
 func (e *entry) interval(now time.Time) time.Duration {
-	t, v := e.target, e.verdict
+	t := e.target
 	switch {
 	case e.doubtful():
 		return cmp.Or(t.EveryDoubt, t.Every)
-	case v.Status == Down:
+	case e.verdict.Status == Down:
 		return cmp.Or(t.EveryDown, t.Every)
-	case v.Status == Up && now.Sub(v.Since) >= steadyAfter && now.Sub(e.troubled) >= steadyAfter:
+	case e.steady(now):
 		return cmp.Or(t.EverySteady, t.Every)
 	}
 	return t.Every

@@ -30,20 +30,22 @@ func (f *pemFiles[T]) get() (T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var none T
-	now := make([]version, len(f.paths))
+	current := make([]version, len(f.paths))
 	for i, path := range f.paths {
 		info, err := os.Stat(path)
 		switch {
 		case err != nil:
 			return none, fmt.Errorf("reading %s: %w: %w", f.what, errCannot, err)
 		case !info.Mode().IsRegular() || info.Size() > pemLimit:
-			return none, fmt.Errorf("reading %s: %w: %s is not a file of at most %d bytes", f.what, errCannot, path, pemLimit)
+			return none, fmt.Errorf("reading %s: %w: %s is not a file of at most %d bytes",
+				f.what, errCannot, path, pemLimit)
 		}
-		now[i] = version{info.ModTime().UnixNano(), info.Size()}
+		current[i] = version{changed: info.ModTime().UnixNano(), size: info.Size()}
 	}
-	if slices.Equal(now, f.seen) {
+	if slices.Equal(current, f.seen) {
 		return f.last, nil
 	}
+
 	texts := make([][]byte, len(f.paths))
 	for i, path := range f.paths {
 		var err error
@@ -55,7 +57,8 @@ func (f *pemFiles[T]) get() (T, error) {
 	if err != nil {
 		return none, err
 	}
-	f.last, f.seen = made, now
+	f.last = made
+	f.seen = current
 	return made, nil
 }
 

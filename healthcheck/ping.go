@@ -3,6 +3,7 @@ package healthcheck
 import (
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -134,9 +135,10 @@ func openPing(six bool) (*icmp.PacketConn, error) {
 }
 
 func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) error {
-	message := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{
-		ID: int(mine[0])<<8 | int(mine[1]), Seq: int(mine[2])<<8 | int(mine[3]), Data: mine[:],
-	}}
+	id := binary.BigEndian.Uint16(mine[0:])
+	sequence := binary.BigEndian.Uint16(mine[2:])
+	body := &icmp.Echo{ID: int(id), Seq: int(sequence), Data: mine[:]}
+	message := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: body}
 	if to.Is6() {
 		message.Type = ipv6.ICMPTypeEchoRequest
 	}
@@ -144,10 +146,12 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) e
 	if err != nil {
 		return err
 	}
+
 	var address net.Addr = &net.UDPAddr{IP: to.AsSlice(), Zone: to.Zone()}
 	if _, raw := conn.LocalAddr().(*net.IPAddr); raw {
 		address = &net.IPAddr{IP: to.AsSlice(), Zone: to.Zone()}
 	}
+
 	var from net.IP
 	iface := 0
 	if own, err := netip.ParseAddr(source); err == nil {
@@ -159,6 +163,7 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) e
 		}
 		iface = link.Index
 	}
+
 	if to.Is6() {
 		_, err = conn.IPv6PacketConn().WriteTo(packet, &ipv6.ControlMessage{Src: from, IfIndex: iface}, address)
 	} else {
@@ -166,9 +171,9 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) e
 	}
 	if err != nil && from != nil {
 		// The kernel returns the same error for a missing route and for a source that this host does not have.
-		probe, missing := net.ListenUDP("udp", &net.UDPAddr{IP: from})
-		if missing != nil {
-			return missing
+		probe, sourceErr := net.ListenUDP("udp", &net.UDPAddr{IP: from})
+		if sourceErr != nil {
+			return sourceErr
 		}
 		_ = probe.Close()
 	}
@@ -181,8 +186,10 @@ func (p *pinger) receive(conn *icmp.PacketConn) {
 	if p.six {
 		protocol = ipv6.ICMPTypeEchoReply.Protocol()
 	}
+
+	const failureLimit = 100 // in a row
 	buffer := make([]byte, 1500)
-	for failures := 0; failures < 100; {
+	for failures := 0; failures < failureLimit; {
 		n, from, err := conn.ReadFrom(buffer)
 		if errors.Is(err, net.ErrClosed) {
 			return
@@ -193,8 +200,9 @@ func (p *pinger) receive(conn *icmp.PacketConn) {
 		}
 		failures = 0
 		if mine, ok := parseEcho(protocol, buffer[:n]); ok {
+			reply := echo{from: sender(from), token: mine}
 			p.mu.Lock()
-			syncx.Wake(p.waiting[echo{sender(from), mine}]) // does nothing if no check waits for it
+			syncx.Wake(p.waiting[reply]) // does nothing if no check waits for it
 			p.mu.Unlock()
 		}
 	}
@@ -212,10 +220,13 @@ func sender(from net.Addr) netip.Addr {
 	return address.Unmap()
 }
 
-// parseEcho returns the token of an echo reply. The protocol is 1 or 58.
+// parseEcho returns the token of an echo reply. The protocol is the number of ICMP or ICMPv6.
 func parseEcho(protocol int, packet []byte) (mine token, ok bool) {
 	message, err := icmp.ParseMessage(protocol, packet)
-	if err != nil || (message.Type != ipv4.ICMPTypeEchoReply && message.Type != ipv6.ICMPTypeEchoReply) {
+	if err != nil {
+		return mine, false
+	}
+	if message.Type != ipv4.ICMPTypeEchoReply && message.Type != ipv6.ICMPTypeEchoReply {
 		return mine, false
 	}
 	echo, ok := message.Body.(*icmp.Echo)

@@ -32,11 +32,16 @@ func newPoller() (*poller, error) {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	p := &poller{
-		fd: fd, events: make([]unix.EpollEvent, 256), gate: gate,
-		arm: make(chan struct{}, 1), ready: make(chan struct{}, 1), done: make(chan struct{}),
+		fd:     fd,
+		events: make([]unix.EpollEvent, 256),
+		gate:   gate,
+		arm:    make(chan struct{}, 1),
+		ready:  make(chan struct{}, 1),
+		done:   make(chan struct{}),
 	}
 	if p.raw, err = gate.SyscallConn(); err != nil {
-		return nil, errors.Join(fmt.Errorf("preparing an epoll instance: %w", err), gate.Close(), unix.Close(fd))
+		err = fmt.Errorf("preparing an epoll instance: %w", err)
+		return nil, errors.Join(err, gate.Close(), unix.Close(fd))
 	}
 	go p.watch()
 	return p, nil
@@ -49,9 +54,11 @@ func newGate(other int) (*os.File, error) {
 		return nil, fmt.Errorf("creating an epoll instance: %w", err)
 	}
 	// The runtime polls only descriptors that are marked as non-blocking.
-	err = errors.Join(unix.SetNonblock(fd, true), unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, other, &unix.EpollEvent{}))
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("preparing an epoll instance: %w", err), unix.Close(fd))
+	nonblockErr := unix.SetNonblock(fd, true)
+	addErr := unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, other, &unix.EpollEvent{})
+	if err := errors.Join(nonblockErr, addErr); err != nil {
+		err = fmt.Errorf("preparing an epoll instance: %w", err)
+		return nil, errors.Join(err, unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), "epoll"), nil
 }
@@ -65,12 +72,14 @@ func (p *poller) watch() {
 			return
 		case <-p.arm:
 		}
-		var failed error
+
 		err := p.raw.Read(func(gate uintptr) bool {
 			// The gate opens for one event.
 			event := &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT}
-			failed = unix.EpollCtl(int(gate), unix.EPOLL_CTL_MOD, p.fd, event)
-			return failed != nil || readyNow(int(gate), passed) > 0
+			if err := unix.EpollCtl(int(gate), unix.EPOLL_CTL_MOD, p.fd, event); err != nil {
+				return true // stop waiting
+			}
+			return readyNow(int(gate), passed) > 0
 		})
 		if err != nil {
 			return // the gate was closed

@@ -28,34 +28,55 @@ func (s PostgreSQL) checker() (Checker, error) {
 	if err := validUser(s.Database); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
-	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result { return s.start(conn) }), nil
+	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result {
+		return s.start(conn)
+	}), nil
 }
 
-func (s PostgreSQL) start(conn io.ReadWriter) Result {
-	const awaited = "the answer to the login"
+const (
+	// postgresLengthLen is the size of a message's length, which counts its own bytes too.
+	postgresLengthLen = 4
+	// Limits on the number of messages that a check reads from a server, and on the length of each.
+	postgresMessageLimit = 64
+	postgresLengthLimit  = 8192
+)
+
+// startupMessage returns the message that begins the login.
+func (s PostgreSQL) startupMessage() []byte {
+	user := cmp.Or(s.User, "haldir")
 	body := binary.BigEndian.AppendUint32(nil, 3<<16) // protocol 3.0
-	body = append(body, "user\x00"+cmp.Or(s.User, "haldir")+"\x00"...)
+	body = append(body, "user\x00"+user+"\x00"...)
 	if s.Database != "" {
 		body = append(body, "database\x00"+s.Database+"\x00"...)
 	}
 	body = append(body, 0)
-	if _, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))), body...)); err != nil {
+
+	length := uint32(postgresLengthLen + len(body))
+	header := binary.BigEndian.AppendUint32(nil, length)
+	return append(header, body...)
+}
+
+func (s PostgreSQL) start(conn io.ReadWriter) Result {
+	const awaited = "the answer to the login"
+	if _, err := conn.Write(s.startupMessage()); err != nil {
 		return talkResult(err, awaited)
 	}
-	welcome := false
-	for range 64 {
-		var header [5]byte
+
+	loggedIn := false
+	for range postgresMessageLimit {
+		var header [1 + postgresLengthLen]byte // the kind of message, and its length
 		if _, err := io.ReadFull(conn, header[:]); err != nil {
 			return talkResult(err, awaited)
 		}
 		length := binary.BigEndian.Uint32(header[1:])
-		if length < 4 || length > 8192 {
+		if length < postgresLengthLen || length > postgresLengthLimit {
 			return failure(ReasonMalformed, "not a message of this protocol")
 		}
-		message := make([]byte, length-4)
+		message := make([]byte, length-postgresLengthLen)
 		if _, err := io.ReadFull(conn, message); err != nil {
 			return talkResult(err, awaited)
 		}
+
 		switch header[0] {
 		case 'R': // the authentication method; 0 if the login is complete
 			if len(message) < 4 {
@@ -65,9 +86,9 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 				// Close without a message: the server would log one.
 				return Result{Outcome: Pass, Reason: ReasonAnswered, Detail: "the server asks for a password"}
 			}
-			welcome = true
+			loggedIn = true
 		case 'Z': // ready for a query
-			if !welcome {
+			if !loggedIn {
 				return failure(ReasonMalformed, "ready without a login")
 			}
 			_, _ = conn.Write([]byte{'X', 0, 0, 0, 4}) // Terminate; the result is already known
@@ -87,17 +108,23 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 func postgresError(message []byte) Result {
 	var code, text string
 	for field := range bytes.SplitSeq(message, []byte{0}) {
-		switch {
-		case len(field) > 1 && field[0] == 'C':
+		if len(field) <= 1 {
+			continue
+		}
+		switch field[0] {
+		case 'C':
 			code = string(field[1:])
-		case len(field) > 1 && field[0] == 'M':
+		case 'M':
 			text = string(field[1:])
 		}
 	}
+
+	refusedByServer := strings.HasPrefix(code, "28") || code == "3D000"
+	aboutLogin := strings.HasPrefix(text, "no such ") || strings.HasSuffix(text, " authentication failed")
+	refusedByBouncer := code == "08P01" && aboutLogin
 	detail := shorten("error " + code + ": " + text)
 	switch {
-	case strings.HasPrefix(code, "28"), code == "3D000",
-		code == "08P01" && (strings.HasPrefix(text, "no such ") || strings.HasSuffix(text, " authentication failed")):
+	case refusedByServer, refusedByBouncer:
 		return loginRefused(detail)
 	case code == "":
 		return failure(ReasonMalformed, "an error without a code")

@@ -12,7 +12,9 @@ import (
 type Redis struct{}
 
 func (Redis) checker() (Checker, error) {
-	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result { return pingRedis(conn) }), nil
+	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result {
+		return pingRedis(conn)
+	}), nil
 }
 
 func pingRedis(conn io.ReadWriter) Result {
@@ -20,7 +22,8 @@ func pingRedis(conn io.ReadWriter) Result {
 	if _, err := io.WriteString(conn, "*1\r\n$4\r\nPING\r\n"); err != nil {
 		return talkResult(err, awaited)
 	}
-	line, err := bufio.NewReader(&limitedReader{from: conn, left: readLimit}).ReadString('\n')
+	reader := bufio.NewReader(&limitedReader{from: conn, left: readLimit})
+	line, err := reader.ReadString('\n')
 	if err != nil {
 		return talkResult(err, awaited)
 	}

@@ -65,7 +65,12 @@ type report struct {
 func NewRunner(sink func(Verdict), log *slog.Logger) *Runner {
 	made := checkerCache{}
 	return &Runner{
-		sink: sink, log: log, warned: map[string]Reason{}, made: made, prepare: made.prepare, isLight: connects,
+		sink:    sink,
+		log:     log,
+		warned:  map[string]Reason{},
+		made:    made,
+		prepare: made.prepare,
+		isLight: connects,
 		local:   map[string]bool{"file": true},
 		results: make(chan report, 64),
 		queries: make(chan func(*scheduler)),
@@ -129,7 +134,7 @@ func (r *Runner) Set(targets []Target, known map[string]Verdict) {
 // Snapshot returns the verdicts of all targets of the last Set, sorted by ID. It blocks until the loop in Run answers
 // or ctx ends.
 func (r *Runner) Snapshot(ctx context.Context) (verdicts []Verdict, err error) {
-	err = r.query(ctx, func(b *scheduler) { verdicts = b.verdicts() })
+	err = r.query(ctx, func(sched *scheduler) { verdicts = sched.verdicts() })
 	return verdicts, err
 }
 
@@ -137,9 +142,9 @@ func (r *Runner) Snapshot(ctx context.Context) (verdicts []Verdict, err error) {
 // ends.
 func (r *Runner) History(ctx context.Context, ids []string) (records map[string][]Record, err error) {
 	records = make(map[string][]Record, len(ids))
-	err = r.query(ctx, func(b *scheduler) {
+	err = r.query(ctx, func(sched *scheduler) {
 		for _, id := range ids {
-			if e := b.entries[id]; e != nil {
+			if e := sched.entries[id]; e != nil {
 				records[id] = slices.Clone([]Record(e.history))
 			}
 		}
@@ -150,9 +155,9 @@ func (r *Runner) History(ctx context.Context, ids []string) (records map[string]
 // query runs fn on the loop.
 func (r *Runner) query(ctx context.Context, fn func(*scheduler)) error {
 	done := make(chan struct{})
-	run := func(b *scheduler) {
+	run := func(sched *scheduler) {
 		defer close(done)
-		fn(b)
+		fn(sched)
 	}
 	select {
 	case r.queries <- run:
@@ -165,46 +170,51 @@ func (r *Runner) query(ctx context.Context, fn func(*scheduler)) error {
 
 // Run makes checks until ctx ends. Then it ends the running checks and returns nil. Call it only once.
 func (r *Runner) Run(ctx context.Context) error {
-	scheduler := newScheduler(time.Now(), concurrency, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), r.prepare)
-	scheduler.isLight = r.isLight
-	scheduler.light.limit = connectLimit()
-	scheduler.digests = r.digests != nil
-	scheduler.local = r.local
-	scheduler.review = r.review
+	source := rand.NewPCG(rand.Uint64(), rand.Uint64())
+	sched := newScheduler(time.Now(), concurrency, rand.New(source), r.prepare)
+	sched.isLight = r.isLight
+	sched.light.limit = connectLimit()
+	sched.digests = r.digests != nil
+	sched.local = r.local
+	sched.review = r.review
+
 	defer func() { r.connect.close() }()
 	stopped := make(chan struct{})
 	defer close(stopped)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+
 	for {
 		// Handle results before timeouts. If this loop is late, a server may have answered in time.
-		r.collectConnects(scheduler)
-		start, verdicts := scheduler.advance(time.Now())
+		r.collectConnects(sched)
+		start, verdicts := sched.advance(time.Now())
 		r.publish(verdicts)
 		for i, e := range start {
-			r.start(ctx, scheduler, e, stopped)
+			r.start(ctx, sched, e, stopped)
 			if i%connectBatch == connectBatch-1 {
-				r.collectConnects(scheduler)
+				r.collectConnects(sched)
 			}
 		}
-		r.collectConnects(scheduler)
+		r.collectConnects(sched)
 		r.connect.wake()
-		if next, ok := r.flushDigest(scheduler, time.Now()); ok {
+
+		if next, ok := r.flushDigest(sched, time.Now()); ok {
 			timer.Reset(time.Until(next))
 		} else {
 			timer.Stop()
 		}
 		select {
 		case <-ctx.Done():
-			r.drain(scheduler)
+			r.drain(sched)
 			return nil
 		case <-r.wake:
-			r.publish(r.take(scheduler))
+			r.applySet(sched)
 		case rep := <-r.results:
-			r.publish(scheduler.finish(time.Now(), rep.entry, rep.run, rep.result, rep.took))
+			verdicts := sched.finish(time.Now(), rep.entry, rep.run, rep.result, rep.took)
+			r.publish(verdicts)
 		case fn := <-r.queries:
-			r.publish(r.take(scheduler)) // the result must include the last Set
-			fn(scheduler)
+			r.applySet(sched) // the result must include the last Set
+			fn(sched)
 		case <-r.connect.ready():
 			r.connect.woken()
 		case <-timer.C:
@@ -213,9 +223,9 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 // flushDigest sends a digest if one is due, and returns when the loop has something to do next.
-func (r *Runner) flushDigest(b *scheduler, now time.Time) (time.Time, bool) {
-	next, ok := b.deadline()
-	if len(b.confirmed) == 0 {
+func (r *Runner) flushDigest(sched *scheduler, now time.Time) (time.Time, bool) {
+	next, ok := sched.deadline()
+	if len(sched.confirmed) == 0 {
 		return next, ok
 	}
 	due := r.flushed.Add(refreshEvery)
@@ -226,23 +236,24 @@ func (r *Runner) flushDigest(b *scheduler, now time.Time) (time.Time, bool) {
 		return next, true
 	}
 	r.flushed = now
-	r.digests(b.digest())
+	r.digests(sched.digest())
 	return next, ok
 }
 
-// take passes the targets of the last Set to the scheduler.
-func (r *Runner) take(b *scheduler) []Verdict {
+// applySet passes the targets of the last Set to the scheduler, and publishes the verdicts of invalid ones.
+func (r *Runner) applySet(sched *scheduler) {
 	r.mu.Lock()
 	next := r.pending
 	r.pending = nil
 	r.mu.Unlock()
 	if next == nil {
-		return nil
+		return
 	}
-	verdicts := b.set(time.Now(), next.targets, next.known)
+
+	verdicts := sched.set(time.Now(), next.targets, next.known)
 	r.made.keep(next.targets)
-	maps.DeleteFunc(r.warned, func(id string, _ Reason) bool { return b.entries[id] == nil })
-	return verdicts
+	maps.DeleteFunc(r.warned, func(id string, _ Reason) bool { return sched.entries[id] == nil })
+	r.publish(verdicts)
 }
 
 func (r *Runner) publish(verdicts []Verdict) {
@@ -264,9 +275,9 @@ func (r *Runner) warn(v Verdict) {
 }
 
 // start starts the check of e, in the connector or in its own goroutine.
-func (r *Runner) start(ctx context.Context, b *scheduler, e *entry, stopped <-chan struct{}) {
-	if e.lane == &b.light {
-		r.startLight(b, e)
+func (r *Runner) start(ctx context.Context, sched *scheduler, e *entry, stopped <-chan struct{}) {
+	if e.lane == &sched.light {
+		r.startLight(sched, e)
 		return
 	}
 	check := e.check
@@ -286,7 +297,7 @@ func (r *Runner) start(ctx context.Context, b *scheduler, e *entry, stopped <-ch
 }
 
 // startLight starts the check of e in the connector.
-func (r *Runner) startLight(b *scheduler, e *entry) {
+func (r *Runner) startLight(sched *scheduler, e *entry) {
 	var err error
 	if r.connect == nil {
 		r.connect, err = newConnector()
@@ -295,16 +306,18 @@ func (r *Runner) startLight(b *scheduler, e *entry) {
 		err = r.connect.begin(time.Now(), e)
 	}
 	if err != nil {
-		r.publish(b.finish(time.Now(), e, e.run, connectResult(err), 0))
+		verdicts := sched.finish(time.Now(), e, e.run, connectResult(err), 0)
+		r.publish(verdicts)
 		return
 	}
 	e.cancel = func() { r.connect.end(e) }
 }
 
-func (r *Runner) collectConnects(b *scheduler) {
+func (r *Runner) collectConnects(sched *scheduler) {
 	r.connect.each(func(e *entry, begun time.Time, result Result) {
 		now := time.Now()
-		r.publish(b.finish(now, e, e.run, result, now.Sub(begun)))
+		verdicts := sched.finish(now, e, e.run, result, now.Sub(begun))
+		r.publish(verdicts)
 	})
 }
 
@@ -324,14 +337,14 @@ func (r *Runner) guarded(ctx context.Context, now time.Time, check Checker, t Ta
 
 // drain waits for the running checks, whose contexts have ended. It does not wait long for one that
 // ignores its context.
-func (r *Runner) drain(b *scheduler) {
+func (r *Runner) drain(sched *scheduler) {
 	limit := time.After(abandonAfter)
-	for b.heavy.running > 0 {
+	for sched.heavy.running > 0 {
 		select {
 		case rep := <-r.results:
-			b.finish(time.Now(), rep.entry, rep.run, rep.result, rep.took)
+			sched.finish(time.Now(), rep.entry, rep.run, rep.result, rep.took)
 		case <-limit:
-			r.log.Warn("some checks did not end in time", "count", b.heavy.running)
+			r.log.Warn("some checks did not end in time", "count", sched.heavy.running)
 			return
 		}
 	}

@@ -90,13 +90,17 @@ const (
 
 func newScheduler(now time.Time, limit int, random *rand.Rand, prepare func(Target) (Checker, error)) *scheduler {
 	return &scheduler{
-		base: now, random: random, prepare: prepare, entries: map[string]*entry{}, heavy: lane{limit: limit},
+		base:    now,
+		random:  random,
+		prepare: prepare,
+		entries: map[string]*entry{},
+		heavy:   lane{limit: limit},
 		isLight: func(Target) bool { return false },
 	}
 }
 
 // set replaces the set of targets. It returns the verdicts to publish: those of invalid targets.
-func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdict) []Verdict {
+func (s *scheduler) set(now time.Time, targets []Target, known map[string]Verdict) []Verdict {
 	var out []Verdict
 	wanted := make(map[string]bool, len(targets))
 	for _, t := range targets {
@@ -104,40 +108,47 @@ func (b *scheduler) set(now time.Time, targets []Target, known map[string]Verdic
 			continue
 		}
 		wanted[t.ID] = true
-		e := b.entries[t.ID]
+		e := s.entries[t.ID]
 		if e != nil && e.target == t {
 			continue
 		}
-		check, err := b.prepare(t)
+
+		check, err := s.prepare(t)
 		switch {
 		case e == nil:
-			e = b.add(now, t, check, err, known[t.ID], len(targets))
-		case e.target.Type != t.Type, e.target.Address != t.Address, e.target.Real != t.Real,
-			e.state == refused, err != nil:
-			b.remove(e)
-			e = b.add(now, t, check, err, Verdict{}, len(targets))
+			e = s.add(now, t, check, err, known[t.ID], len(targets))
+		case !sameSubject(e.target, t), e.state == refused, err != nil:
+			s.remove(e)
+			e = s.add(now, t, check, err, Verdict{}, len(targets))
 		default:
 			e.check = check
-			e.light = b.isLight(t) && !t.Leader
-			b.retime(now, e, t)
+			e.light = s.isLight(t) && !t.Leader
+			s.retime(now, e, t)
 		}
 		if e.state == refused {
 			e.published = now
 			out = append(out, e.verdict)
 		}
 	}
-	for id, e := range b.entries {
+
+	for id, e := range s.entries {
 		if !wanted[id] {
-			b.remove(e)
+			s.remove(e)
 		}
 	}
 	return out
 }
 
+// sameSubject reports whether two targets check the same server with the same type of check.
+func sameSubject(old, t Target) bool {
+	return old.Type == t.Type && old.Address == t.Address && old.Real == t.Real
+}
+
 // add adds a new target; count is the total number of targets. If err is not nil, it explains why the target has no
 // checker, and the target is refused.
-func (b *scheduler) add(now time.Time, t Target, check Checker, err error, known Verdict, count int) *entry {
-	e := &entry{target: t, check: check, light: b.isLight(t) && !t.Leader, state: idle}
+func (s *scheduler) add(now time.Time, t Target, check Checker, err error, known Verdict, count int) *entry {
+	light := s.isLight(t) && !t.Leader
+	e := &entry{target: t, check: check, light: light, state: idle}
 	e.verdict = Verdict{ID: t.ID, Status: Unknown, Since: now}
 	if known.Status.normal() != Unknown {
 		e.verdict = known
@@ -146,30 +157,31 @@ func (b *scheduler) add(now time.Time, t Target, check Checker, err error, known
 		e.verdict.Rising = max(0, known.Rising)
 		e.verdict.Falling = max(0, known.Falling)
 	}
-	b.entries[t.ID] = e
+	s.entries[t.ID] = e
 	if err != nil {
 		e.state = refused
 		e.verdict.Reason = ReasonInvalid
 		e.verdict.Detail = err.Error()
 		return e
 	}
-	b.timers.Set(e, firstCheck(now, t, count))
+	s.timers.Set(e, firstCheck(now, t, count))
 	return e
 }
 
 // retime changes the timing, thresholds or options of an entry, and keeps its verdict.
-func (b *scheduler) retime(now time.Time, e *entry, t Target) {
+func (s *scheduler) retime(now time.Time, e *entry, t Target) {
 	before := e.interval(now)
 	e.target = t
-	if every := e.interval(now); e.state == idle && every != before {
-		b.timers.Set(e, nextCheck(b.base, now, t.ID, every, b.random))
+	every := e.interval(now)
+	if e.state == idle && every != before {
+		s.timers.Set(e, nextCheck(s.base, now, t.ID, every, s.random))
 	}
 }
 
 // remove removes an entry and ends its check.
-func (b *scheduler) remove(e *entry) {
-	delete(b.entries, e.target.ID)
-	b.timers.Remove(e)
+func (s *scheduler) remove(e *entry) {
+	delete(s.entries, e.target.ID)
+	s.timers.Remove(e)
 	if e.state == running {
 		e.lane.running--
 	}
@@ -187,62 +199,66 @@ func (e *entry) end() {
 
 // advance handles everything that is due at now. It returns the entries whose checks have to be
 // started, and the verdicts to publish.
-func (b *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
-	for len(b.timers) > 0 && !b.timers[0].Due.After(now) {
-		e := b.timers[0].Item
-		b.timers.Remove(e)
+func (s *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
+	for len(s.timers) > 0 && !s.timers[0].Due.After(now) {
+		e := s.timers[0].Item
+		s.timers.Remove(e)
 		switch {
 		case e.state == running:
 			e.end()
 			e.lane.running--
 			detail := ""
-			if e.lane == &b.heavy {
+			if e.lane == &s.heavy {
 				e.stuck = true
 				detail = "the check did not return in time"
 			}
-			out = b.judge(out, now, e, b.late(e, detail), e.target.Timeout)
+			result := s.late(e, detail)
+			out = s.judge(out, now, e, result, e.target.Timeout)
 		case e.stuck:
 			e.begun = now
-			out = b.judge(out, now, e, b.late(e, "the previous check has not returned yet"), 0)
+			result := s.late(e, "the previous check has not returned yet")
+			out = s.judge(out, now, e, result, 0)
 		default:
 			e.state = queued
 			if e.light {
-				b.light.waiting = append(b.light.waiting, e)
+				s.light.waiting = append(s.light.waiting, e)
 			} else {
-				b.heavy.waiting = append(b.heavy.waiting, e)
+				s.heavy.waiting = append(s.heavy.waiting, e)
 			}
 		}
 	}
-	for e := b.light.take(); e != nil; e = b.light.take() {
+
+	for e := s.light.take(); e != nil; e = s.light.take() {
 		// These checks end at once when they are cancelled, so the timeout is exact.
-		start = append(start, b.begin(now, e, e.target.Timeout))
+		s.begin(now, e, e.target.Timeout)
+		start = append(start, e)
 	}
-	for e := b.heavy.take(); e != nil; e = b.heavy.take() {
-		start = append(start, b.begin(now, e, e.target.Timeout+abandonAfter))
+	for e := s.heavy.take(); e != nil; e = s.heavy.take() {
+		s.begin(now, e, e.target.Timeout+abandonAfter)
+		start = append(start, e)
 	}
 	return start, out
 }
 
 // late returns the result of a check that did not return in time. If the check only reads this host, the delay means
 // that the host is busy, so the result is inconclusive.
-func (b *scheduler) late(e *entry, detail string) Result {
-	if b.local[e.target.Type] {
+func (s *scheduler) late(e *entry, detail string) Result {
+	if s.local[e.target.Type] {
 		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: detail}
 	}
 	return failure(ReasonTimeout, detail)
 }
 
 // begin records that the check of e starts at now. The check is abandoned if it takes longer than limit.
-func (b *scheduler) begin(now time.Time, e *entry, limit time.Duration) *entry {
+func (s *scheduler) begin(now time.Time, e *entry, limit time.Duration) {
 	e.run++
 	e.state = running
 	e.begun = now
-	b.timers.Set(e, now.Add(limit))
-	return e
+	s.timers.Set(e, now.Add(limit))
 }
 
 // finish records the result of a check. It returns the verdict if it has to be published.
-func (b *scheduler) finish(now time.Time, e *entry, run uint64, r Result, took time.Duration) []Verdict {
+func (s *scheduler) finish(now time.Time, e *entry, run uint64, r Result, took time.Duration) []Verdict {
 	switch {
 	case e.state == gone || e.run != run:
 		return nil
@@ -250,38 +266,59 @@ func (b *scheduler) finish(now time.Time, e *entry, run uint64, r Result, took t
 		e.stuck = false // its failure was recorded when it was abandoned
 		return nil
 	}
-	b.timers.Remove(e)
+	s.timers.Remove(e)
 	e.cancel = nil
 	e.lane.running--
-	return b.judge(nil, now, e, r, took)
+	return s.judge(nil, now, e, r, took)
 }
 
 // judge records a result, schedules the next check, and appends the verdict to out if it has to be published.
-func (b *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took time.Duration) []Verdict {
-	if r.Outcome == Fail && b.review != nil {
-		r = b.review(now, e.target, r)
+func (s *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took time.Duration) []Verdict {
+	if r.Outcome == Fail && s.review != nil {
+		r = s.review(now, e.target, r)
 	}
 	before := e.verdict
-	v := e.verdictAfter(now, e.excuse(r), took)
+	excused := e.excuse(r)
+	v := e.verdictAfter(now, excused, took)
 	e.verdict = v
 	if r.Outcome != Pass {
 		e.troubled = now
 	}
 	e.history = e.history.add(now, v.Status, r, took)
-	b.schedule(now, e)
-	changed := v.Status != before.Status || v.Reason != before.Reason || v.Warning != before.Warning ||
-		v.Share != before.Share || v.Known != before.Known
-	urgent := e.published.IsZero() || changed
-	e.unsent = e.unsent || v.Detail != before.Detail || v.Rising != before.Rising || v.Falling != before.Falling
+	s.schedule(now, e)
+
+	if minorChange(before, v) {
+		e.unsent = true
+	}
+	urgent := e.published.IsZero() || majorChange(before, v)
+	refreshDue := now.Sub(e.published) >= refreshEvery
+	digestSuffices := s.digests && !e.unsent
 	switch {
-	case urgent, now.Sub(e.published) >= refreshEvery && (e.unsent || !b.digests):
-		e.published, e.unsent = now, false
+	case urgent, refreshDue && !digestSuffices:
+		e.published = now
+		e.unsent = false
 		out = append(out, v)
-	case b.digests && !e.unsent && !e.confirmed:
+	case digestSuffices && !e.confirmed:
 		e.confirmed = true
-		b.confirmed = append(b.confirmed, e)
+		s.confirmed = append(s.confirmed, e)
 	}
 	return out
+}
+
+// majorChange reports whether a verdict has changed in a way that must be published at once.
+func majorChange(before, after Verdict) bool {
+	return after.Status != before.Status ||
+		after.Reason != before.Reason ||
+		after.Warning != before.Warning ||
+		after.Share != before.Share ||
+		after.Known != before.Known
+}
+
+// minorChange reports whether a verdict has changed in a way that can wait, but that a Digest cannot carry.
+func minorChange(before, after Verdict) bool {
+	return after.Detail != before.Detail ||
+		after.Rising != before.Rising ||
+		after.Falling != before.Falling
 }
 
 func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdict {
@@ -300,35 +337,38 @@ func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdic
 		v.Warning = r.Outcome != Moot
 		return v
 	}
+
+	passed := r.Outcome == Pass
 	current := Hysteresis{Status: v.Status, Rising: v.Rising, Falling: v.Falling}
-	h := current.Next(r.Outcome == Pass, e.rise(now), e.target.Fall)
+	next := current.Next(passed, e.rise(now), e.target.Fall)
 	if r.Decided {
-		h = Hysteresis{}.Next(r.Outcome == Pass, 1, 1)
+		next = Hysteresis{}.Next(passed, 1, 1) // this one check decides
 	}
-	if h.Status != v.Status {
+
+	if next.Status != v.Status {
 		v.Since = now
 	}
-	if v.Status == Up && h.Status != Up {
+	if v.Status == Up && next.Status != Up {
 		v.Flaps = v.Flaps.Fell(now)
 	}
-	v.Status = h.Status
-	v.Rising = h.Rising
-	v.Falling = h.Falling
+	v.Status = next.Status
+	v.Rising = next.Rising
+	v.Falling = next.Falling
 	v.Known = false
 	return v
 }
 
 // digest returns the verdicts that were confirmed since the last digest.
-func (b *scheduler) digest() Digest {
-	d := Digest{IDs: make([]string, 0, len(b.confirmed))}
-	for _, e := range b.confirmed {
+func (s *scheduler) digest() Digest {
+	d := Digest{IDs: make([]string, 0, len(s.confirmed))}
+	for _, e := range s.confirmed {
 		e.confirmed = false
 		if e.state != gone && !e.unsent {
 			d.add(e.verdict)
 		}
 	}
-	clear(b.confirmed)
-	b.confirmed = b.confirmed[:0]
+	clear(s.confirmed)
+	s.confirmed = s.confirmed[:0]
 	return d
 }
 
@@ -341,11 +381,11 @@ func (e *entry) rise(now time.Time) int {
 }
 
 // schedule sets the time of the next check.
-func (b *scheduler) schedule(now time.Time, e *entry) {
+func (s *scheduler) schedule(now time.Time, e *entry) {
 	e.state = idle
 	every := e.interval(now)
 	if !e.doubtful() {
-		b.timers.Set(e, nextCheck(b.base, now, e.target.ID, every, b.random))
+		s.timers.Set(e, nextCheck(s.base, now, e.target.ID, every, s.random))
 		return
 	}
 	// The interval counts from the start of the last check, so that the time to a new status does
@@ -354,23 +394,23 @@ func (b *scheduler) schedule(now time.Time, e *entry) {
 	if next.Before(now) {
 		next = now
 	}
-	b.timers.Set(e, next)
+	s.timers.Set(e, next)
 }
 
 // deadline returns when advance has to be called next.
-func (b *scheduler) deadline() (time.Time, bool) {
-	if len(b.timers) == 0 {
+func (s *scheduler) deadline() (time.Time, bool) {
+	if len(s.timers) == 0 {
 		return time.Time{}, false
 	}
-	return b.timers[0].Due, true
+	return s.timers[0].Due, true
 }
 
 // verdicts returns all verdicts, sorted by ID.
-func (b *scheduler) verdicts() []Verdict {
-	out := make([]Verdict, 0, len(b.entries))
-	for _, e := range b.entries {
+func (s *scheduler) verdicts() []Verdict {
+	out := make([]Verdict, 0, len(s.entries))
+	for _, e := range s.entries {
 		out = append(out, e.verdict)
 	}
-	slices.SortFunc(out, func(a, b Verdict) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(x, y Verdict) int { return strings.Compare(x.ID, y.ID) })
 	return out
 }

@@ -62,7 +62,8 @@ func (s *session) within(limit time.Duration, f func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	_ = s.SetDeadline(time.Time{})
-	defer context.AfterFunc(ctx, func() { _ = s.SetDeadline(longAgo) })()
+	stop := context.AfterFunc(ctx, func() { _ = s.SetDeadline(longAgo) })
+	defer stop()
 	f()
 }
 

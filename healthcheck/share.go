@@ -13,7 +13,9 @@ type Share struct {
 const MaxPercent = 1000
 
 // Percent returns the share of n percent, limited to the range from 0 to MaxPercent.
-func Percent(n int) Share { return Share{Asked: true, Percent: min(max(n, 0), MaxPercent)} }
+func Percent(n int) Share { return Share{Asked: true, Percent: clampPercent(n)} }
+
+func clampPercent(n int) int { return min(max(n, 0), MaxPercent) }
 
 // Of returns the share of a weight, at most 65535. It rounds up, so that the result is 0 only for a share or
 // a weight of 0.
@@ -21,5 +23,9 @@ func (s Share) Of(weight uint32) uint32 {
 	if !s.Asked {
 		return weight
 	}
-	return uint32(min((uint64(weight)*uint64(min(max(s.Percent, 0), MaxPercent))+99)/100, 65535))
+	const maxWeight = 65535
+	percent := clampPercent(s.Percent)
+	hundredths := uint64(weight) * uint64(percent)
+	roundedUp := (hundredths + 99) / 100
+	return uint32(min(roundedUp, maxWeight))
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/textproto"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,6 +23,13 @@ type SMTP struct {
 	// TLS is used only with StartTLS.
 	TLS
 }
+
+// Reply codes (RFC 5321, section 4.2.3).
+const (
+	smtpReady   = 220
+	smtpClosing = 221
+	smtpOK      = 250
+)
 
 func (s SMTP) checker() (Checker, error) {
 	if !isHost(s.Helo) {
@@ -65,10 +73,11 @@ func (s SMTP) begin(conn *session) (Result, *dialogue) {
 }
 
 func (s SMTP) greet(talk *dialogue) Result {
-	begun, _ := talk.reader.R.Peek(4)
-	_, r := talk.expect(220, "the banner")
+	const unfinishedBanner = "220-"
+	begun, _ := talk.reader.R.Peek(len(unfinishedBanner))
+	_, r := talk.expect(smtpReady, "the banner")
 	switch {
-	case r.Reason == ReasonTimeout && string(begun) == "220-":
+	case r.Reason == ReasonTimeout && string(begun) == unfinishedBanner:
 		return Result{
 			Outcome: Pass,
 			Reason:  ReasonAnswered,
@@ -86,7 +95,8 @@ const smtpPatience = 15 * time.Second
 
 // addressLiteral formats an address for use in place of a host name (RFC 5321, section 4.1.3).
 func addressLiteral(own net.Addr) string {
-	address := own.(*net.TCPAddr).AddrPort().Addr().Unmap().WithZone("")
+	addrPort := own.(*net.TCPAddr).AddrPort()
+	address := addrPort.Addr().Unmap().WithZone("")
 	if address.Is4() {
 		return "[" + address.String() + "]"
 	}
@@ -94,9 +104,13 @@ func addressLiteral(own net.Addr) string {
 }
 
 func (s SMTP) ehlo(talk *dialogue) Result {
-	extensions, r := talk.ask("EHLO "+talk.helo, 250)
-	offered := strings.Contains("\n"+strings.ToUpper(extensions)+"\n", "\nSTARTTLS\n")
-	if r.Outcome == Pass && s.StartTLS && !talk.secure && !offered {
+	extensions, r := talk.ask("EHLO "+talk.helo, smtpOK)
+	if r.Outcome != Pass {
+		return r
+	}
+	lines := strings.Split(strings.ToUpper(extensions), "\n")
+	needsStartTLS := s.StartTLS && !talk.secure
+	if needsStartTLS && !slices.Contains(lines, "STARTTLS") {
 		return failure(ReasonUnexpected, "the server does not offer STARTTLS")
 	}
 	return r
@@ -105,7 +119,7 @@ func (s SMTP) ehlo(talk *dialogue) Result {
 func (s SMTP) secure(
 	ctx context.Context, now time.Time, t Target, conn *session, talk *dialogue, client *tlsClient,
 ) Result {
-	if _, r := talk.ask("STARTTLS", 220); r.Outcome != Pass {
+	if _, r := talk.ask("STARTTLS", smtpReady); r.Outcome != Pass {
 		return r
 	}
 	// Data that came before TLS might be from an attacker.
@@ -115,13 +129,15 @@ func (s SMTP) secure(
 	if err := client.handshake(ctx, conn, t); err != nil {
 		return handshakeResult(err)
 	}
+
 	talk = newDialogue(conn.secure, talk.helo)
 	talk.secure = true
 	if r := s.ehlo(talk); r.Outcome != Pass {
 		return r
 	}
 	talk.quit()
-	return client.checkExpiry(now, conn.secure.ConnectionState(), Result{Outcome: Pass, Reason: ReasonAnswered})
+	answered := Result{Outcome: Pass, Reason: ReasonAnswered}
+	return client.checkExpiry(now, conn.secure.ConnectionState(), answered)
 }
 
 // dialogue sends lines and reads replies with a code.
@@ -139,21 +155,34 @@ const smtpLimit = 8 << 10
 
 func newDialogue(conn io.ReadWriter, helo string) *dialogue {
 	limit := &limitedReader{from: conn, left: smtpLimit}
-	return &dialogue{limit: limit, reader: textproto.NewReader(bufio.NewReader(limit)), writer: conn, helo: helo}
+	reader := textproto.NewReader(bufio.NewReader(limit))
+	return &dialogue{limit: limit, reader: reader, writer: conn, helo: helo}
 }
 
 // finish reads the rest of the banner and completes the dialogue, whatever the server replies.
 func (d *dialogue) finish() {
-	for _, next := range []string{"EHLO " + d.helo, "QUIT", ""} {
-		for more := true; more; {
-			line, err := d.reader.ReadLine()
-			if err != nil {
-				return
-			}
-			more = len(line) > 3 && line[3] == '-'
-		}
-		if next != "" && d.send(next).Outcome != Pass {
+	for _, command := range []string{"EHLO " + d.helo, "QUIT"} {
+		if err := d.skipReply(); err != nil {
 			return
+		}
+		if r := d.send(command); r.Outcome != Pass {
+			return
+		}
+	}
+	_ = d.skipReply()
+}
+
+// skipReply reads up to the last line of a reply. In all other lines, a hyphen follows the code.
+func (d *dialogue) skipReply() error {
+	const codeLen = 3
+	for {
+		line, err := d.reader.ReadLine()
+		if err != nil {
+			return err
+		}
+		more := len(line) > codeLen && line[codeLen] == '-'
+		if !more {
+			return nil
 		}
 	}
 }
@@ -174,7 +203,8 @@ func (d *dialogue) expect(code int, awaited string) (string, Result) {
 	case err == nil:
 		return text, Result{Outcome: Pass, Reason: ReasonAnswered}
 	case isReply:
-		return "", failure(ReasonUnexpected, shorten(fmt.Sprintf("%03d %s", other.Code, other.Msg)))
+		reply := fmt.Sprintf("%03d %s", other.Code, other.Msg)
+		return "", failure(ReasonUnexpected, shorten(reply))
 	case isMalformed:
 		return "", failure(ReasonMalformed, shorten(malformed.Error()))
 	}
@@ -191,4 +221,4 @@ func (d *dialogue) ask(line string, code int) (string, Result) {
 }
 
 // quit ends the dialogue as the protocol requires. The result is already known.
-func (d *dialogue) quit() { _, _ = d.ask("QUIT", 221) }
+func (d *dialogue) quit() { _, _ = d.ask("QUIT", smtpClosing) }

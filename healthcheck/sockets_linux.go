@@ -15,17 +15,19 @@ type pool struct {
 // connect starts a connection. It returns the socket even after an error, or -1 if there is no socket.
 func (c *connector) connect(t Target) (socket int, err error) {
 	family, to := addressOf(t.Address)
-	same := pool{family, t.Reset}
-	if idle := c.idle[same]; len(idle) > 0 {
+	key := pool{family: family, whole: t.Reset}
+	if idle := c.idle[key]; len(idle) > 0 {
 		socket = idle[len(idle)-1]
-		c.idle[same] = idle[:len(idle)-1]
+		c.idle[key] = idle[:len(idle)-1]
 		return socket, connectNow(socket, &to)
 	}
+
 	socket, err = unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
 	if err != nil {
 		return -1, err
 	}
-	if err := closing(t, neverComplete)(uintptr(socket)); err != nil {
+	prepare := closing(t, neverComplete)
+	if err := prepare(uintptr(socket)); err != nil {
 		return socket, err
 	}
 	if err := connectNow(socket, &to); err != nil {
@@ -37,10 +39,14 @@ func (c *connector) connect(t Target) (socket int, err error) {
 // reset ends the connection to t and keeps the socket for reuse.
 func (c *connector) reset(socket int, t Target) {
 	family, _ := addressOf(t.Address)
-	same := pool{family, t.Reset}
-	if len(c.idle[same]) == idleLimit || connectNow(socket, &nowhere) != nil {
+	key := pool{family: family, whole: t.Reset}
+	if len(c.idle[key]) == idleLimit {
 		_ = unix.Close(socket)
 		return
 	}
-	c.idle[same] = append(c.idle[same], socket)
+	if err := connectNow(socket, &nowhere); err != nil {
+		_ = unix.Close(socket)
+		return
+	}
+	c.idle[key] = append(c.idle[key], socket)
 }

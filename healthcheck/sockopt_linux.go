@@ -18,8 +18,10 @@ func resetOnClose(socket uintptr) error {
 // neither host keeps an entry. If the reset is lost, the server's host repeats its SYN-ACK and gets another reset.
 // Call it before the socket connects.
 func neverComplete(socket uintptr) error {
+	resetErr := resetOnClose(socket)
 	// On a client, TCP_DEFER_ACCEPT delays the last packet by up to 200 ms. The check closes the socket before that.
-	return errors.Join(resetOnClose(socket), unix.SetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 1))
+	deferErr := unix.SetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 1)
+	return errors.Join(resetErr, deferErr)
 }
 
 // markSocket sets the firewall mark of all packets of the socket.

@@ -19,14 +19,22 @@ var nowhere socketAddress
 
 // addressOf converts an address. The formats of both families begin with family and port.
 func addressOf(to netip.AddrPort) (family int, out socketAddress) {
+	// The offsets in struct sockaddr_in and struct sockaddr_in6.
+	const (
+		portAt     = 2
+		address4At = 4
+		address6At = 8
+	)
 	address := to.Addr().Unmap()
-	family, at := unix.AF_INET6, 8
+	family = unix.AF_INET6
+	addressAt := address6At
 	if address.Is4() {
-		family, at = unix.AF_INET, 4
+		family = unix.AF_INET
+		addressAt = address4At
 	}
 	binary.NativeEndian.PutUint16(out[:], uint16(family))
-	binary.BigEndian.PutUint16(out[2:], to.Port())
-	copy(out[at:], address.AsSlice())
+	binary.BigEndian.PutUint16(out[portAt:], to.Port())
+	copy(out[addressAt:], address.AsSlice())
 	return family, out
 }
 
@@ -42,6 +50,7 @@ func connectNow(socket int, to *socketAddress) error {
 // readyNow reads the present events of an epoll instance and returns their number.
 func readyNow(epoll int, events []unix.EpollEvent) int {
 	for {
+		// The timeout is 0, and there is no signal mask.
 		n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll),
 			uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), 0, 0, 0)
 		switch errno {

@@ -49,7 +49,8 @@ func (s TCP) check(_ context.Context, _ time.Time, t Target, conn *session) Resu
 	r := talkResult(err, awaited)
 	if len(got) > 0 {
 		// A replica, such as that of Redis, sends a different reply and keeps the connection open.
-		if r.Reason == ReasonClosed || (t.Leader && r.Reason == ReasonTimeout) {
+		fromReplica := t.Leader && r.Reason == ReasonTimeout
+		if r.Reason == ReasonClosed || fromReplica {
 			r.Reason = ReasonUnexpected
 		}
 		r.Detail += ", got " + quoted(got)

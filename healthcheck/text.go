@@ -16,12 +16,19 @@ func shorten(text string) string { return safetext.Line(text, detailLimit) }
 
 // quoted is like shorten for bytes, and adds quotation marks.
 func quoted(got []byte) string {
-	return `"` + shorten(string(got[:min(len(got), detailLimit+utf8.UTFMax)])) + `"`
+	const enough = detailLimit + utf8.UTFMax // so that shorten sees the last character whole
+	if len(got) > enough {
+		got = got[:enough]
+	}
+	return `"` + shorten(string(got)) + `"`
 }
+
+func hasNUL(text string) bool { return strings.ContainsRune(text, 0) }
 
 // isHost reports whether text is a valid value for the Host header or the :authority pseudo-header.
 func isHost(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool {
-		return r <= ' ' || r >= 0x7f || strings.ContainsRune(`/?#@\"<>`, r)
+		visibleASCII := '!' <= r && r <= '~'
+		return !visibleASCII || strings.ContainsRune(`/?#@\"<>`, r)
 	})
 }

@@ -19,8 +19,11 @@ func (s TLSHandshake) checker() (Checker, error) {
 		return nil, err
 	}
 	return client.overTLS(func(_ context.Context, _ Target, conn *session) Result {
-		if len(s.ALPN) > 0 && !slices.Contains(s.ALPN, conn.secure.ConnectionState().NegotiatedProtocol) {
-			return failure(ReasonUnexpected, "the server chose no application protocol")
+		if len(s.ALPN) > 0 {
+			chosen := conn.secure.ConnectionState().NegotiatedProtocol
+			if !slices.Contains(s.ALPN, chosen) {
+				return failure(ReasonUnexpected, "the server chose no application protocol")
+			}
 		}
 		return Result{Outcome: Pass, Reason: ReasonConnected}
 	}), nil

@@ -68,16 +68,21 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	if !known {
 		return nil, fmt.Errorf("min_version %q: unknown (legal: %v)", s.MinVersion, TLSVersions())
 	}
+
 	// VerifyConnection verifies the certificate instead, because the library cannot replace the authorities
 	// when their file changes.
 	c.config = &tls.Config{InsecureSkipVerify: true, NextProtos: protocols, MinVersion: version}
-	for _, suite := range append(tls.CipherSuites(), tls.InsecureCipherSuites()...) {
+	suites := append(tls.CipherSuites(), tls.InsecureCipherSuites()...)
+	for _, suite := range suites {
 		// A check sends nothing that needs forward secrecy, so servers that only support RSA key exchange
 		// are accepted. Servers with older versions may support only suites that the library calls insecure.
-		if !suite.Insecure || strings.HasPrefix(suite.Name, "TLS_RSA_WITH_AES_") || version < tls.VersionTLS12 {
+		rsaExchange := strings.HasPrefix(suite.Name, "TLS_RSA_WITH_AES_")
+		oldVersion := version < tls.VersionTLS12
+		if !suite.Insecure || rsaExchange || oldVersion {
 			c.config.CipherSuites = append(c.config.CipherSuites, suite.ID)
 		}
 	}
+
 	switch {
 	case s.SkipVerify && s.CA != "":
 		return nil, errors.New("ca together with skip_verify: it would be ignored")
@@ -92,6 +97,7 @@ func (s TLS) client(host string, protocols ...string) (*tlsClient, error) {
 	case s.ExpiryWarning < 0, s.ExpiryFailure < 0:
 		return nil, errors.New("an expiry margin is negative")
 	}
+
 	if s.Certificate != "" {
 		own := ownCertificate(s.Certificate, cmp.Or(s.Key, s.Certificate))
 		c.config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own.get() }
@@ -130,7 +136,9 @@ func (c *tlsClient) overTLS(talk func(ctx context.Context, t Target, conn *sessi
 		if err := c.handshake(ctx, conn, t); err != nil {
 			return handshakeResult(err)
 		}
-		return c.checkExpiry(now, conn.secure.ConnectionState(), talk(ctx, t, conn))
+		state := conn.secure.ConnectionState()
+		r := talk(ctx, t, conn)
+		return c.checkExpiry(now, state, r)
 	})
 }
 
@@ -143,15 +151,17 @@ func (c *tlsClient) verify(state tls.ConnectionState, names []string) error {
 			return err
 		}
 	}
+
+	leaf := state.PeerCertificates[0]
 	for _, name := range names {
-		if state.PeerCertificates[0].VerifyHostname(name) == nil {
+		if leaf.VerifyHostname(name) == nil {
 			options.DNSName = name
 		}
 	}
 	for _, certificate := range state.PeerCertificates[1:] {
 		options.Intermediates.AddCert(certificate)
 	}
-	if _, err := state.PeerCertificates[0].Verify(options); err != nil {
+	if _, err := leaf.Verify(options); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 	}
 	return nil
@@ -165,9 +175,10 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 	}
 	end := state.PeerCertificates[0].NotAfter
 	left := end.Sub(now)
-	detail := fmt.Sprintf("at %s, in %s", end.UTC().Format("2006-01-02 15:04 MST"), left.Round(time.Minute))
+	endText := end.UTC().Format("2006-01-02 15:04 MST")
+	detail := fmt.Sprintf("at %s, in %s", endText, left.Round(time.Minute))
 	if left < 0 {
-		detail = fmt.Sprintf("it expired at %s", end.UTC().Format("2006-01-02 15:04 MST"))
+		detail = fmt.Sprintf("it expired at %s", endText)
 	}
 	switch {
 	case c.ExpiryFailure > 0 && left < time.Duration(c.ExpiryFailure):

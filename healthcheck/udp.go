@@ -23,7 +23,8 @@ type UDP struct {
 const datagramLimit = 4 << 10
 
 func (s UDP) checker() (Checker, error) {
-	if len(s.Send) > 65507 {
+	const longestPayload = 65507 // 65535 bytes, less the headers of IPv4 and UDP
+	if len(s.Send) > longestPayload {
 		return nil, errors.New("send_hex is longer than a datagram can be")
 	}
 	return func(ctx context.Context, _ time.Time, t Target) Result {
@@ -42,7 +43,8 @@ func (s UDP) receive(ctx context.Context, conn net.Conn) Result {
 	}
 	r := datagramResult(err)
 	// Silence counts only after the whole timeout, and not if the check was cancelled.
-	if r.Reason == ReasonTimeout && s.SilencePasses && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	silent := r.Reason == ReasonTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if silent && s.SilencePasses {
 		return Result{Outcome: Pass, Reason: ReasonNotRefused}
 	}
 	return r
@@ -55,7 +57,8 @@ func overUDP(ctx context.Context, t Target, datagram []byte, receive func(net.Co
 	if err != nil {
 		return connectResult(err)
 	}
-	defer closeWith(ctx, conn)()
+	closeConn := closeWith(ctx, conn)
+	defer closeConn()
 	if _, err := conn.Write(datagram); err != nil {
 		return datagramResult(err)
 	}

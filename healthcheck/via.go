@@ -24,15 +24,20 @@ func throughVIP(check Checker) Checker {
 		default:
 			return r
 		}
+		if context.Cause(ctx) == context.Canceled {
+			return r
+		}
+
 		direct := t
 		direct.Address = t.Real
 		direct.Real = t.Address
 		direct.Mark = 0
-		second, cancel := context.WithTimeout(context.WithoutCancel(ctx), explainWithin)
+		directCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), explainWithin)
 		defer cancel()
-		if context.Cause(ctx) == context.Canceled || check(second, now, direct).Outcome != Pass {
+		if second := check(directCtx, now, direct); second.Outcome != Pass {
 			return r
 		}
+
 		r.Detail = fmt.Sprintf("%s for %s, but %s answers (remedy: run haldir realserver verify there, "+
 			"which checks the virtual address and the route of replies)",
 			r.Reason, t.Address, t.Real)
@@ -48,7 +53,7 @@ func throughVIP(check Checker) Checker {
 // Otherwise the source would be the virtual address, if this host has it. With a Source, connect sends the packets from
 // that address or interface.
 func connect(ctx context.Context, network string, t Target, prepare func(socket uintptr) error) (net.Conn, error) {
-	d := &net.Dialer{KeepAlive: -1}
+	d := &net.Dialer{KeepAlive: -1} // no keep-alive probes
 	source, err := netip.ParseAddr(t.Source)
 	iface := ""
 	if err != nil {
@@ -65,20 +70,21 @@ func connect(ctx context.Context, network string, t Target, prepare func(socket 
 			d.LocalAddr = &net.UDPAddr{IP: source.AsSlice()}
 		}
 	}
+
 	d.Control = func(_, _ string, raw syscall.RawConn) error {
-		var failed error
-		err := raw.Control(func(socket uintptr) {
+		var markErr, bindErr, prepareErr error
+		controlErr := raw.Control(func(socket uintptr) {
 			if t.Mark != 0 {
-				failed = markSocket(socket, t.Mark)
+				markErr = markSocket(socket, t.Mark)
 			}
 			if t.Source != "" {
-				failed = cmp.Or(failed, bindSocket(socket, iface))
+				bindErr = bindSocket(socket, iface)
 			}
 			if prepare != nil {
-				failed = cmp.Or(failed, prepare(socket))
+				prepareErr = prepare(socket)
 			}
 		})
-		return cmp.Or(err, failed)
+		return cmp.Or(controlErr, markErr, bindErr, prepareErr)
 	}
 	// Dialer.DialTCP would bind the socket before it connects. Then a local port could not be used
 	// for several servers at the same time.
@@ -92,5 +98,6 @@ func sourceTo(to netip.AddrPort) (netip.Addr, error) {
 		return netip.Addr{}, err
 	}
 	defer conn.Close()
-	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
+	local := conn.LocalAddr().(*net.UDPAddr).AddrPort()
+	return local.Addr().Unmap(), nil
 }
