@@ -75,7 +75,7 @@ func newConfigs(r *reload.Reloader, state *statefile.Folder, env node.Env, wake 
 	}
 	partners := c.partnersFile.Load("a reload of the pair is refused until the other node has answered")
 	confirmed := c.confirmedFile.Load("a node that was away may keep its old configuration")
-	c.sync = newConfigSync(confirmed, partners, describe(r.State()))
+	c.sync = newConfigSync(confirmed, partners, r.State().Settled)
 	return c
 }
 

@@ -112,8 +112,9 @@ func (confirm) isAction()       {}
 func (follow) isAction()        {}
 
 // newConfigSync continues from the stored state. A node that has started with other files no longer has an offer.
-func newConfigSync(confirmed api.Confirmed, partners map[string]acquaintance, local localConfig) configSync {
-	if confirmed.Digest != "" && confirmed.Digest != local.settled {
+// The function settled returns the digest of those files. It is slow, so a start without an offer does not call it.
+func newConfigSync(confirmed api.Confirmed, partners map[string]acquaintance, settled func() string) configSync {
+	if confirmed.Digest != "" && confirmed.Digest != settled() {
 		confirmed = api.Confirmed{Stamp: confirmed.Stamp}
 	}
 	return configSync{confirmed: confirmed, partners: partners}

@@ -177,10 +177,11 @@ func TestNewIntentionWinsAgainstAPartnerWhoseClockIsAhead(t *testing.T) {
 }
 
 func TestStartWithOtherFilesEndsTheOffer(t *testing.T) {
-	if s := newConfigSync(oldOffer, nil, runsOld); !reflect.DeepEqual(s.confirmed, oldOffer) {
+	settled := func() string { return runsOld.settled }
+	if s := newConfigSync(oldOffer, nil, settled); !reflect.DeepEqual(s.confirmed, oldOffer) {
 		t.Errorf("with the same files, the intention is %+v", s.confirmed)
 	}
-	if s := newConfigSync(newOffer, nil, runsOld); !reflect.DeepEqual(s.confirmed, api.Confirmed{Stamp: newOffer.Stamp}) {
+	if s := newConfigSync(newOffer, nil, settled); !reflect.DeepEqual(s.confirmed, api.Confirmed{Stamp: newOffer.Stamp}) {
 		t.Errorf("with other files, the intention is %+v", s.confirmed)
 	}
 }
