@@ -110,7 +110,8 @@ type addressKernel interface {
 // tag returns a tag that this kernel certainly stores. Kernels that store protocols set one
 // for 127.0.0.1.
 func (t addressTable) tag() addressTag {
-	if slices.ContainsFunc(t.held, func(h heldAddress) bool { return h.Proto != 0 && !h.byMetric }) {
+	hasProtocol := func(h heldAddress) bool { return h.Proto != 0 && !h.byMetric }
+	if slices.ContainsFunc(t.held, hasProtocol) {
 		return tagByProtocol
 	}
 	return tagByMetric
@@ -176,5 +177,6 @@ func (a Address) Compare(b Address) int {
 
 // ordered returns the links by index.
 func (t addressTable) ordered() []Link {
-	return slices.SortedFunc(maps.Values(t.links), func(a, b Link) int { return a.Index - b.Index })
+	byIndex := func(a, b Link) int { return a.Index - b.Index }
+	return slices.SortedFunc(maps.Values(t.links), byIndex)
 }

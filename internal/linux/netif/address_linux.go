@@ -95,19 +95,24 @@ func (h host) change(kind, flags int, message []byte) error {
 	}
 	shared.Socket.Lock()
 	defer shared.Socket.Unlock()
+
 	request := nl.NewNetlinkRequest(kind, flags|unix.NLM_F_ACK)
 	request.Seq = atomic.AddUint32(&shared.Seq, 1)
 	request.AddRawData(message)
 	if _, err := unix.Write(shared.Socket.GetFd(), request.Serialize()); err != nil {
 		return err
 	}
-	var answer [unix.SizeofNlMsghdr + 4]byte       // the kernel drops the rest, which repeats the request
-	for nldump.Uint32(answer[8:]) != request.Seq { // skip what an earlier request has left
+
+	// The answer is a header and an error code. The kernel drops the rest, which repeats the request.
+	const sequenceAt = 8 // in struct nlmsghdr
+	var answer [unix.SizeofNlMsghdr + 4]byte
+	for nldump.Uint32(answer[sequenceAt:]) != request.Seq { // skip the answers to earlier requests
 		if _, err := unix.Read(shared.Socket.GetFd(), answer[:]); err != nil {
 			return err
 		}
 	}
-	if code := int32(nldump.Uint32(answer[unix.SizeofNlMsghdr:])); code != 0 {
+	code := int32(nldump.Uint32(answer[unix.SizeofNlMsghdr:]))
+	if code != 0 {
 		return unix.Errno(-code)
 	}
 	return nil

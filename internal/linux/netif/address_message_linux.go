@@ -20,6 +20,14 @@ import (
 // ifaProto is IFA_PROTO of the kernel, which the libraries lack.
 const ifaProto = 11
 
+// Offsets in struct ifaddrmsg.
+const (
+	addressBitsAt  = 1
+	addressFlagsAt = 2
+	addressScopeAt = 3
+	addressIndexAt = 4
+)
+
 // scopeNames are the names that the ip command uses for scopes.
 var scopeNames = map[int]string{
 	unix.RT_SCOPE_UNIVERSE: "global", unix.RT_SCOPE_SITE: "site", unix.RT_SCOPE_LINK: "link", unix.RT_SCOPE_HOST: "host",
@@ -31,14 +39,15 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	if len(data) < unix.SizeofIfAddrmsg {
 		return heldAddress{}, false
 	}
-	bits := int(data[1])
-	flags := int(data[2])
-	scope := int(data[3])
-	index := binary.NativeEndian.Uint32(data[4:])
+	bits := int(data[addressBitsAt])
+	flags := int(data[addressFlagsAt])
+	scope := int(data[addressScopeAt])
+	index := binary.NativeEndian.Uint32(data[addressIndexAt:])
 	body := data[unix.SizeofIfAddrmsg:]
-	if index > 1<<31-1 {
+	if index > math.MaxInt32 {
 		return heldAddress{}, false
 	}
+
 	h := heldAddress{index: int(index)}
 	h.Scope = cmp.Or(scopeNames[scope], strconv.Itoa(scope))
 	h.has.Scope = h.Scope
@@ -61,6 +70,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 			flags = int(binary.NativeEndian.Uint32(value))
 		}
 	}
+
 	// If the address has a peer, the prefix length belongs to the peer, and the local address is a single address.
 	// Without a peer, IFA_LOCAL equals IFA_ADDRESS, or IFA_LOCAL is missing (IPv6).
 	h.Prefix = netip.PrefixFrom(address, bits)
@@ -68,15 +78,18 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 		h.peer = h.Prefix
 		h.Prefix = netip.PrefixFrom(local, local.BitLen())
 	}
+
 	h.byMetric = h.byMetric && h.Proto == 0
 	if h.byMetric {
 		h.Proto = Protocol
 	}
 	h.Ours = h.Proto == Protocol
-	h.Tentative = flags&unix.IFA_F_TENTATIVE != 0 && flags&unix.IFA_F_OPTIMISTIC == 0
-	h.secondary = h.Prefix.Addr().Is4() && flags&unix.IFA_F_SECONDARY != 0
-	h.Refused = flags&unix.IFA_F_DADFAILED != 0
-	h.has.NoRoute = flags&unix.IFA_F_NOPREFIXROUTE != 0
+
+	hasFlag := func(flag int) bool { return flags&flag != 0 }
+	h.Tentative = hasFlag(unix.IFA_F_TENTATIVE) && !hasFlag(unix.IFA_F_OPTIMISTIC)
+	h.secondary = h.Prefix.Addr().Is4() && hasFlag(unix.IFA_F_SECONDARY)
+	h.Refused = hasFlag(unix.IFA_F_DADFAILED)
+	h.has.NoRoute = hasFlag(unix.IFA_F_NOPREFIXROUTE)
 	return h, h.Prefix.IsValid()
 }
 
@@ -100,18 +113,20 @@ func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag)
 			scope = number
 		}
 	}
+	needsBroadcast := !hidden && prefix.Bits() < 31 // RFC 3021: /31 and /32 have no broadcast address
 	if prefix.Addr().Is6() {
 		// Usable at once: VRRP ensures that no other host has it.
 		flags = unix.IFA_F_NODAD
-	} else if !broadcast.IsValid() && !hidden && prefix.Bits() < 31 { // RFC 3021: /31 and /32 have no broadcast address
+	} else if needsBroadcast && !broadcast.IsValid() {
 		broadcast = lastAddress(prefix)
 	}
 	if with.NoRoute {
 		flags |= unix.IFA_F_NOPREFIXROUTE
 	}
-	m := addressBody(link.Index, prefix)
-	m[3] = byte(scope)
-	add := func(kind int, value []byte) { m = append(m, nl.NewRtAttr(kind, value).Serialize()...) }
+
+	body := addressBody(link.Index, prefix)
+	body[addressScopeAt] = byte(scope)
+	add := func(kind int, value []byte) { body = appendAttribute(body, kind, value) }
 	add(unix.IFA_FLAGS, binary.NativeEndian.AppendUint32(nil, uint32(flags)))
 	if prefix.Addr().Is6() {
 		// Always deprecated, so that connections of this host do not use an address that can
@@ -130,7 +145,7 @@ func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag)
 	if tag == tagByMetric {
 		add(unix.IFA_RT_PRIORITY, ourMetric)
 	}
-	return m
+	return body
 }
 
 // addressBody returns the body of a message about an address of an interface.
@@ -139,17 +154,23 @@ func addressBody(index int, prefix netip.Prefix) []byte {
 	if prefix.Addr().Is6() {
 		family = unix.AF_INET6
 	}
-	m := []byte{family, byte(prefix.Bits()), 0, 0}
-	m = binary.NativeEndian.AppendUint32(m, uint32(index))
-	for _, kind := range []int{unix.IFA_LOCAL, unix.IFA_ADDRESS} {
-		m = append(m, nl.NewRtAttr(kind, prefix.Addr().AsSlice()).Serialize()...)
-	}
-	return m
+	body := []byte{family, byte(prefix.Bits()), 0, 0} // no flags, global scope
+	body = binary.NativeEndian.AppendUint32(body, uint32(index))
+	address := prefix.Addr().AsSlice()
+	body = appendAttribute(body, unix.IFA_LOCAL, address)
+	return appendAttribute(body, unix.IFA_ADDRESS, address)
+}
+
+// appendAttribute appends a netlink attribute to the body of a message.
+func appendAttribute(body []byte, kind int, value []byte) []byte {
+	return append(body, nl.NewRtAttr(kind, value).Serialize()...)
 }
 
 // lastAddress returns the broadcast address of an IPv4 network.
 func lastAddress(prefix netip.Prefix) netip.Addr {
-	a := prefix.Addr().As4()
-	host := uint32(math.MaxUint32) >> prefix.Bits()
-	return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, binary.BigEndian.Uint32(a[:])|host)))
+	octets := prefix.Addr().As4()
+	hostBits := uint32(math.MaxUint32) >> prefix.Bits()
+	last := binary.BigEndian.Uint32(octets[:]) | hostBits
+	binary.BigEndian.PutUint32(octets[:], last)
+	return netip.AddrFrom4(octets)
 }

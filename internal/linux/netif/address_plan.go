@@ -3,6 +3,7 @@ package netif
 import (
 	"cmp"
 	"errors"
+	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -31,16 +32,16 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 			present[h.Address] = i
 		}
 	}
+
 	wanted := make([]bool, len(actual.held))
 	for _, want := range sortedSet(desired) {
 		i, there := present[want]
 		if there {
 			wanted[i] = true
 		}
-		addr := want.Prefix.Addr()
 		link, linkExists := actual.links[want.Interface]
 		switch {
-		case !want.Prefix.IsValid() || addr.Is4In6() || addr.IsUnspecified() || addr.IsMulticast():
+		case !want.Prefix.IsValid() || !isUnicast(want.Prefix.Addr()):
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", errNotUnicast))
 		case !linkExists:
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", ErrNoInterface))
@@ -49,13 +50,16 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 		case !there:
 			plan.add = append(plan.add, want)
 		case actual.held[i].Ours && !actual.held[i].has.suits(actual.attributes[want], link):
-			wanted[i] = false
+			wanted[i] = false // replace it
 			plan.add = append(plan.add, want)
 		}
 	}
-	for _, secondary := range []bool{true, false} {
+
+	for _, secondary := range []bool{true, false} { // secondary addresses first
 		for i := range actual.held {
-			if held := &actual.held[i]; held.Ours && held.secondary == secondary && !wanted[i] {
+			held := &actual.held[i]
+			surplus := held.Ours && !wanted[i]
+			if surplus && held.secondary == secondary {
 				plan.remove = append(plan.remove, *held)
 			}
 		}
@@ -63,13 +67,22 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 	return plan
 }
 
+// isUnicast reports whether an interface can have the address.
+func isUnicast(addr netip.Addr) bool {
+	return !addr.Is4In6() && !addr.IsUnspecified() && !addr.IsMulticast()
+}
+
 // suits reports whether an address has the desired attributes.
 func (a Attributes) suits(want Attributes, link Link) bool {
 	if a.Label != "" { // IPv6 has none
 		want.Label = cmp.Or(want.Label, link.Name) // the default of the kernel
 	}
-	return a.NoRoute == want.NoRoute && a.Label == want.Label && (want.Scope == "" || a.Scope == want.Scope) &&
-		(!want.Broadcast.IsValid() || a.Broadcast == want.Broadcast)
+	if a.NoRoute != want.NoRoute || a.Label != want.Label {
+		return false
+	}
+	scopeSuits := want.Scope == "" || a.Scope == want.Scope
+	broadcastSuits := !want.Broadcast.IsValid() || a.Broadcast == want.Broadcast
+	return scopeSuits && broadcastSuits
 }
 
 // forget removes from the plan the changes that have already failed in this reconciliation.
@@ -89,7 +102,10 @@ func (p *addressPlan) secondariesToKeep(held heldAddress, actual addressTable) [
 		return nil
 	}
 	return slicesx.Filter(actual.held, func(other heldAddress) bool {
-		return other.secondary && other.index == held.index && other.Prefix.Masked() == held.Prefix.Masked() &&
-			!slices.Contains(p.remove, other)
+		if !other.secondary || other.index != held.index {
+			return false
+		}
+		sameNetwork := other.Prefix.Masked() == held.Prefix.Masked()
+		return sameNetwork && !slices.Contains(p.remove, other)
 	})
 }

@@ -14,16 +14,26 @@ import (
 // peer sees.
 func clampTable() ruleTable[Clamp] {
 	return ruleTable[Clamp]{
-		family: nftables.TableFamilyINet, name: ClampTable, chain: "postrouting", kind: nftables.ChainTypeFilter,
-		hook: nftables.ChainHookPostrouting, priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 10),
-		exprs: clampExprs, parse: clampOf,
-		feature: "lowering the segment size of TCP by nftables", modules: "nf_tables",
+		family:   nftables.TableFamilyINet,
+		name:     ClampTable,
+		chain:    "postrouting",
+		kind:     nftables.ChainTypeFilter,
+		hook:     nftables.ChainHookPostrouting,
+		priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 10),
+		exprs:    clampExprs,
+		parse:    clampOf,
+		feature:  "lowering the segment size of TCP by nftables",
+		modules:  "nf_tables",
 	}
 }
 
+// Flags and options of TCP.
 const (
-	tcpSYN, tcpRST = 0x02, 0x04
-	optionMSS      = 2
+	tcpSYN = 0x02
+	tcpRST = 0x04
+
+	optionMSS     = 2
+	optionValueAt = 2 // after the kind and the length
 )
 
 // clampExprs returns the rule
@@ -33,18 +43,32 @@ func clampExprs(c Clamp) ([]expr.Any, error) {
 	if !c.Address.IsValid() || c.MSS == 0 {
 		return nil, fmt.Errorf("invalid clamp %s", c)
 	}
-	exprs := append(nft.MatchIP(c.Address, 12, 8, unix.IPPROTO_TCP),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
+	exprs := nft.MatchIP(c.Address, source4At, source6At, unix.IPPROTO_TCP)
+	exprs = append(exprs,
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: tcpFlagsAt, Len: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{tcpSYN | tcpRST}, Xor: []byte{0}},
 		nft.Equals([]byte{tcpSYN}))
 	if c.Port != 0 {
-		exprs = append(exprs, nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, be16(c.Port))...)
+		fromPort := nft.MatchBytes(expr.PayloadBaseTransportHeader, sourcePortAt, be16(c.Port))
+		exprs = append(exprs, fromPort...)
 	}
-	return append(exprs, &expr.Immediate{Register: 1, Data: be16(c.MSS)},
-		&expr.Exthdr{SourceRegister: 1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}), nil
+	exprs = append(exprs,
+		&expr.Immediate{Register: 1, Data: be16(c.MSS)},
+		&expr.Exthdr{SourceRegister: 1, Type: optionMSS, Offset: optionValueAt, Len: 2, Op: expr.ExthdrOpTcpopt})
+	return exprs, nil
 }
 
 // clampOf decodes such a rule.
 func clampOf(exprs []expr.Any) Clamp {
-	return Clamp{Address: addressAt(exprs, 3), Port: numberAt(exprs, 10), MSS: numberAt(exprs, len(exprs)-2)}
+	// The indexes of the expressions that hold the values.
+	const (
+		addressIndex = 3
+		portIndex    = 10
+	)
+	mssIndex := len(exprs) - 2
+	return Clamp{
+		Address: addressAt(exprs, addressIndex),
+		Port:    numberAt(exprs, portIndex),
+		MSS:     numberAt(exprs, mssIndex),
+	}
 }

@@ -58,11 +58,11 @@ func BenchmarkCrowdedHost(b *testing.B) {
 	ours := VirtualRoute{Destination: netip.MustParsePrefix("203.0.113.0/24"), Interface: "a0"}
 	measure("add a route at a takeover", func() (any, error) {
 		NewDirector().AddRouting(ctx, Routing{Routes: []VirtualRoute{ours}})
-		return nil, routingOf{}.removeRoute(ours.normal())
+		return nil, hostRouting{}.removeRoute(ours.normal())
 	})
-	measure("our routes", func() (any, error) { return routingOf{}.readRoutes(ctx, nil) })
+	measure("our routes", func() (any, error) { return hostRouting{}.readRoutes(ctx, nil) })
 	measure("default routes", func() (any, error) { return DefaultRoutes(ctx) })
-	measure("rules", func() (any, error) { return routingOf{}.readRules(ctx) })
+	measure("rules", func() (any, error) { return hostRouting{}.readRules(ctx) })
 	measure("links", func() (any, error) { return Links(ctx) })
 	measure("links and addresses", func() (any, error) { return NewAddresses().Read(ctx) })
 	measure("one link and its addresses", func() (any, error) {

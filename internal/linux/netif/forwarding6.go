@@ -80,7 +80,8 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 			return nil, err
 		}
 		// A value of 2 is ours, or already correct.
-		if accept == "2" || (accept == "1" && forwarding == "0") {
+		acceptsNow := accept == "1" && forwarding == "0"
+		if accept == "2" || acceptsNow {
 			first = append(first, Sysctl{path + "accept_ra", "2"})
 		}
 	}

@@ -41,16 +41,17 @@ func setInside(name string, proto uint8) error {
 	var parameters ip6tunnel
 	request := ifreq{data: unsafe.Pointer(&parameters)}
 	copy(request.name[:unix.IFNAMSIZ-1], name)
-	err = control(fd, getTunnel, &request)
+	err = ioctl(fd, getTunnel, &request)
 	if err == nil {
 		parameters.proto = proto
-		err = control(fd, changeTunnel, &request)
+		err = ioctl(fd, changeTunnel, &request)
 	}
 	return errors.Join(err, unix.Close(fd))
 }
 
-func control(fd int, number uintptr, request *ifreq) error {
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), number, uintptr(unsafe.Pointer(request))); errno != 0 {
+func ioctl(fd int, number uintptr, request *ifreq) error {
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), number, uintptr(unsafe.Pointer(request)))
+	if errno != 0 {
 		return errno
 	}
 	return nil

@@ -24,14 +24,17 @@ func complete[T any](ctx context.Context, list func() ([]T, error)) ([]T, error)
 func Links(ctx context.Context) ([]Link, error) {
 	const skipStatistics = 1 << 3 // RTEXT_FILTER_SKIP_STATS
 	request := make([]byte, unix.SizeofIfInfomsg)
-	request = append(request, nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStatistics)).Serialize()...)
-	var malformed error
+	request = appendAttribute(request, unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStatistics))
+	var malformed error // the first error of decodeLink
 	links, err := nldump.List(ctx, unix.RTM_GETLINK, request, func(body []byte) (Link, bool) {
 		link, err := decodeLink(body)
 		malformed = cmp.Or(malformed, err)
 		return link, true
 	})
-	if err = cmp.Or(err, malformed); err != nil {
+	if err == nil {
+		err = malformed
+	}
+	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", explain(err))
 	}
 	slices.SortFunc(links, func(a, b Link) int { return a.Index - b.Index })
@@ -49,7 +52,7 @@ func decodeLink(body []byte) (Link, error) {
 		switch kind {
 		case unix.IFLA_IFNAME, unix.IFLA_ADDRESS, unix.IFLA_MTU, unix.IFLA_MASTER, unix.IFLA_LINK, unix.IFLA_GROUP,
 			unix.IFLA_LINKINFO:
-			needed = append(needed, nl.NewRtAttr(int(kind), value).Serialize()...)
+			needed = appendAttribute(needed, int(kind), value)
 		}
 	}
 	link, err := netlink.LinkDeserialize(nil, needed)
@@ -61,11 +64,13 @@ func decodeLink(body []byte) (Link, error) {
 
 // virtual reports whether haldir added a link.
 func virtual(l netlink.Link) bool {
-	if dummy, ok := l.(*netlink.Dummy); ok {
-		return dummy.Group == virtualGroup
+	switch l := l.(type) {
+	case *netlink.Dummy:
+		return l.Group == virtualGroup
+	case *netlink.Macvlan:
+		return l.Group == virtualGroup && l.Mode == netlink.MACVLAN_MODE_BRIDGE
 	}
-	m, ok := l.(*netlink.Macvlan)
-	return ok && m.Group == virtualGroup && m.Mode == netlink.MACVLAN_MODE_BRIDGE
+	return false
 }
 
 func linkOf(l netlink.Link) Link {

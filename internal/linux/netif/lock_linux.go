@@ -14,8 +14,11 @@ func lockDirectory(dir string) (unlock func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("locking the directory of the record: %w", err)
 	}
-	for err = unix.EINTR; err == unix.EINTR; {
+	for {
 		err = unix.Flock(int(d.Fd()), unix.LOCK_EX)
+		if err != unix.EINTR {
+			break
+		}
 	}
 	if err != nil {
 		_ = d.Close()

@@ -45,6 +45,7 @@ func findModule(root fs.FS, name string) (ModuleState, error) {
 	if _, err := fs.Stat(root, "sys/module/"+name); err == nil {
 		return ModuleBuiltIn, nil
 	}
+
 	release, err := fs.ReadFile(root, "proc/sys/kernel/osrelease")
 	if err != nil {
 		return "", err
@@ -53,7 +54,10 @@ func findModule(root fs.FS, name string) (ModuleState, error) {
 	lists := []struct {
 		file  string
 		state ModuleState
-	}{{"modules.builtin", ModuleBuiltIn}, {"modules.dep", ModuleAvailable}}
+	}{
+		{"modules.builtin", ModuleBuiltIn},
+		{"modules.dep", ModuleAvailable},
+	}
 	state := ModuleAbsent
 	for _, l := range lists {
 		found, err := listed(root, path.Join(dir, l.file), name)
@@ -62,12 +66,14 @@ func findModule(root fs.FS, name string) (ModuleState, error) {
 			state = ModuleUnknown
 		case err != nil:
 			return "", err
-		case found && l.state == ModuleAvailable && loadingDisabled(root):
-			return ModuleAbsent, nil
 		case found:
+			if l.state == ModuleAvailable && loadingDisabled(root) {
+				return ModuleAbsent, nil
+			}
 			return l.state, nil
 		}
 	}
+
 	// A kernel without loadable modules has only built-in ones. A built-in ip_vs would have a directory in /sys/module,
 	// because it has parameters.
 	_, statErr := fs.Stat(root, "proc/modules")
@@ -91,8 +97,9 @@ func listed(root fs.FS, file, name string) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = f.Close() }()
+	const maxLine = 1 << 20
 	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20)
+	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		word, _, _ := strings.Cut(lines.Text(), " ")
 		if moduleName(strings.TrimSuffix(word, ":")) == name {

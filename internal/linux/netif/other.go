@@ -54,16 +54,16 @@ func RouteTo(context.Context, netip.Addr, netip.Addr) (Route, error) { return Ro
 type (
 	host        struct{ addressKernel }
 	kernelLinks struct{ virtualKernel }
-	routingOf   struct{ routingKernel }
+	hostRouting struct{ routingKernel }
 )
 
 func hostKernel() addressKernel { return host{} }
 
-func (host) read(context.Context) (addressTable, error)         { return addressTable{}, errOtherSystem }
-func (kernelLinks) links(context.Context) ([]Link, error)       { return nil, errOtherSystem }
-func (routingOf) readRules(context.Context) ([]heldRule, error) { return nil, errOtherSystem }
+func (host) read(context.Context) (addressTable, error)           { return addressTable{}, errOtherSystem }
+func (kernelLinks) links(context.Context) ([]Link, error)         { return nil, errOtherSystem }
+func (hostRouting) readRules(context.Context) ([]heldRule, error) { return nil, errOtherSystem }
 
-func (routingOf) readRoutes(context.Context, map[slot]bool) ([]heldRoute, error) {
+func (hostRouting) readRoutes(context.Context, map[slot]bool) ([]heldRoute, error) {
 	return nil, errOtherSystem
 }
 

@@ -27,78 +27,96 @@ func NewOutage(ctx context.Context, ifname string) (Outage, error) {
 	if err != nil {
 		return o, err
 	}
-	on := map[uint32]bool{} // the interface, and those above it, such as its VLANs
-	for range links {
+	affected := map[uint32]bool{} // the indexes of the interface, and of those above it, such as its VLANs
+	for range links {             // each pass finds at least one more layer
 		for _, l := range links {
 			if l.Name == ifname {
 				o.MAC = l.MAC.String()
 			}
-			if l.Name == ifname || (on[uint32(l.Parent)] && l.Parent != 0) {
-				on[uint32(l.Index)] = true
+			aboveAffected := l.Parent != 0 && affected[uint32(l.Parent)]
+			if l.Name == ifname || aboveAffected {
+				affected[uint32(l.Index)] = true
 			}
 		}
 	}
-	if len(on) == 0 {
+	if len(affected) == 0 {
 		return o, fmt.Errorf("%w: %s", ErrNoInterface, ifname)
 	}
-	addresses, err := host{}.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_INET6, unix.SizeofIfAddrmsg)
-	if err != nil {
-		return o, fmt.Errorf("listing addresses: %w", err)
+	if err := o.saveAddresses(ctx, affected); err != nil {
+		return o, err
 	}
-	for _, m := range addresses {
-		const flags = 2 // in struct ifaddrmsg
+	err = o.saveRoutes(ctx, affected)
+	return o, err
+}
+
+// saveAddresses saves the IPv6 addresses of the affected interfaces that neither the kernel nor haldir would add again.
+func (o *Outage) saveAddresses(ctx context.Context, affected map[uint32]bool) error {
+	messages, err := host{}.list(ctx, unix.RTM_GETADDR, unix.RTM_NEWADDR, unix.AF_INET6, unix.SizeofIfAddrmsg)
+	if err != nil {
+		return fmt.Errorf("listing addresses: %w", err)
+	}
+	for _, m := range messages {
 		a, ok := decodeAddress(m)
-		if !ok || !on[uint32(a.index)] {
+		if !ok || !affected[uint32(a.index)] {
 			continue
 		}
-		permanent := m[flags]&unix.IFA_F_PERMANENT != 0
-		if permanent && a.has.Scope != "link" && !a.Ours {
+		permanent := m[addressFlagsAt]&unix.IFA_F_PERMANENT != 0
+		linkLocal := a.has.Scope == "link"
+		if permanent && !linkLocal && !a.Ours {
 			o.Addresses = append(o.Addresses, m)
 		}
 	}
+	return nil
+}
+
+// saveRoutes saves the routes through the affected interfaces.
+func (o *Outage) saveRoutes(ctx context.Context, affected map[uint32]bool) error {
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		routes, err := host{}.list(ctx, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, family, unix.SizeofRtMsg)
+		messages, err := host{}.list(ctx, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, family, unix.SizeofRtMsg)
 		if err != nil {
-			return o, fmt.Errorf("listing routes: %w", err)
+			return fmt.Errorf("listing routes: %w", err)
 		}
-		for _, m := range routes {
-			const protocol, flags = 5, 8 // in struct rtmsg
-			switch m[protocol] {
+		for _, m := range messages {
+			switch m[routeProtocolAt] {
 			case unix.RTPROT_KERNEL, unix.RTPROT_REDIRECT, unix.RTPROT_RA, Protocol:
 				continue // the kernel or haldir adds them again
 			}
-			if binary.NativeEndian.Uint32(m[flags:])&unix.RTM_F_CLONED != 0 || !leadsTo(m[unix.SizeofRtMsg:], on) {
+			flags := binary.NativeEndian.Uint32(m[routeFlagsAt:])
+			cached := flags&unix.RTM_F_CLONED != 0
+			attributes := m[unix.SizeofRtMsg:]
+			if cached || !leadsTo(attributes, affected) {
 				continue
 			}
 			// The kernel also removes the nexthop object that another program added.
 			isNexthopObject := func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == nexthopObject }
-			if slices.ContainsFunc(attributesOf(m[unix.SizeofRtMsg:]), isNexthopObject) {
-				return o, fmt.Errorf("a route through %s uses a nexthop object "+
-					"(ip nexthop show), which haldir cannot restore", ifname)
+			if slices.ContainsFunc(attributesOf(attributes), isNexthopObject) {
+				return fmt.Errorf("a route through %s uses a nexthop object "+
+					"(ip nexthop show), which haldir cannot restore", o.Interface)
 			}
 			o.Routes = append(o.Routes, m)
 		}
 	}
 	if len(o.Routes) > maxOutage {
-		return o, fmt.Errorf("%s has %d routes, more than the %d that haldir can restore",
-			ifname, len(o.Routes), maxOutage)
+		return fmt.Errorf("%s has %d routes, more than the %d that haldir can restore",
+			o.Interface, len(o.Routes), maxOutage)
 	}
-	return o, nil
+	return nil
 }
 
 // leadsTo reports whether a route uses one of the interfaces.
-func leadsTo(attributes []byte, on map[uint32]bool) bool {
+func leadsTo(attributes []byte, interfaces map[uint32]bool) bool {
 	for _, a := range attributesOf(attributes) {
 		switch a.Attr.Type {
 		case unix.RTA_OIF:
-			return len(a.Value) == 4 && on[binary.NativeEndian.Uint32(a.Value)]
+			return len(a.Value) == 4 && interfaces[binary.NativeEndian.Uint32(a.Value)]
 		case unix.RTA_MULTIPATH:
-			const index = 4 // in struct rtnexthop, which begins with its length
 			for hops := a.Value; len(hops) >= unix.SizeofRtNexthop; {
-				if on[binary.NativeEndian.Uint32(hops[index:])] {
+				index := binary.NativeEndian.Uint32(hops[hopIndexAt:])
+				if interfaces[index] {
 					return true
 				}
-				size := (int(binary.NativeEndian.Uint16(hops)) + 3) &^ 3
+				length := int(binary.NativeEndian.Uint16(hops))
+				size := (length + 3) &^ 3 // padded to a multiple of 4
 				if size < unix.SizeofRtNexthop || size > len(hops) {
 					break
 				}
@@ -154,7 +172,8 @@ func putBack(kind int, messages [][]byte) error {
 		var left [][]byte
 		var errs []error
 		for _, m := range messages {
-			if err := (host{}).create(kind, m); err != nil && !errors.Is(err, unix.EEXIST) {
+			err := host{}.create(kind, m)
+			if err != nil && !errors.Is(err, unix.EEXIST) {
 				left = append(left, m)
 				errs = append(errs, err)
 			}

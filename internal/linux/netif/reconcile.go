@@ -61,8 +61,12 @@ type Change struct {
 // Begin plans the change.
 func (a *Addresses) Begin(ctx context.Context, desired []Address) (*Change, error) {
 	c := &Change{
-		addresses: a, desired: desired, failed: map[Address]*ChangeError{},
-		table: a.last, readAt: a.lastAt, reused: time.Since(a.lastAt) < maxReadingAge,
+		addresses: a,
+		desired:   desired,
+		failed:    map[Address]*ChangeError{},
+		table:     a.last,
+		readAt:    a.lastAt,
+		reused:    time.Since(a.lastAt) < maxReadingAge,
 	}
 	if !c.reused {
 		if err := c.read(ctx); err != nil {
@@ -85,11 +89,15 @@ func (c *Change) read(ctx context.Context) (err error) {
 // Add adds some missing addresses and returns them. It returns none when it is done. It does
 // not verify them, because that would double the time that clients wait for a takeover.
 func (c *Change) Add(ctx context.Context) ([]Address, error) {
-	for before := len(c.added); ; {
-		next := c.missing[:min(addBatch, len(c.missing))]
-		c.missing = c.missing[len(next):]
-		err := c.add(ctx, next)
-		if added := c.added[before:]; err != nil || len(added) > 0 || len(c.missing) == 0 {
+	before := len(c.added)
+	for {
+		size := min(addBatch, len(c.missing))
+		batch := c.missing[:size]
+		c.missing = c.missing[size:]
+		err := c.add(ctx, batch)
+		added := c.added[before:]
+		tryNextBatch := len(added) == 0 && len(c.missing) > 0
+		if err != nil || !tryNextBatch {
 			return added, err
 		}
 	}
@@ -102,7 +110,8 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 		round = 0
 		clear(c.failed) // the old reading might have caused the failures
 	}
-	for done := !c.reused && c.plan.empty(); !done; round++ {
+	done := !c.reused && c.plan.empty() // a fresh reading showed nothing to change
+	for ; !done; round++ {
 		if err := c.read(ctx); err != nil {
 			return c.result(), err
 		}
@@ -133,9 +142,13 @@ func (c *Change) fail(op string, addr Address, err error) {
 // repair carries out the whole plan. It fails only if ctx ends.
 func (c *Change) repair(ctx context.Context) error {
 	if c.addFirst {
-		return cmp.Or(c.add(ctx, c.plan.add), c.Remove(ctx))
+		addErr := c.add(ctx, c.plan.add)
+		removeErr := c.Remove(ctx)
+		return cmp.Or(addErr, removeErr)
 	}
-	return cmp.Or(c.Remove(ctx), c.add(ctx, c.plan.add))
+	removeErr := c.Remove(ctx)
+	addErr := c.add(ctx, c.plan.add)
+	return cmp.Or(removeErr, addErr)
 }
 
 // add adds some addresses of the plan. It fails only if ctx ends.
@@ -143,19 +156,16 @@ func (c *Change) add(ctx context.Context, addrs []Address) error {
 	for _, e := range c.plan.failed {
 		c.failed[e.Address] = e
 	}
-	defer func(before int) {
-		for _, addr := range c.added[before:] {
-			if addr.Prefix.Addr().Is6() {
-				c.addresses.kernel.await(ctx, c.table.links[addr.Interface], addr.Prefix.Addr())
-			}
-		}
-	}(len(c.added))
+	before := len(c.added)
+	defer func() { c.awaitIPv6(ctx, c.added[before:]) }()
+
 	tag := c.table.tag()
 	for _, addr := range addrs {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("adding address %s: %w", addr, err)
 		}
-		err := c.addresses.kernel.add(c.table.links[addr.Interface], addr.Prefix, c.table.attributes[addr], tag)
+		link := c.table.links[addr.Interface]
+		err := c.addresses.kernel.add(link, addr.Prefix, c.table.attributes[addr], tag)
 		switch {
 		case err == nil:
 			c.added = append(c.added, addr)
@@ -168,13 +178,23 @@ func (c *Change) add(ctx context.Context, addrs []Address) error {
 	return nil
 }
 
+// awaitIPv6 waits until the kernel accepts packets for those of the added addresses that are IPv6.
+func (c *Change) awaitIPv6(ctx context.Context, added []Address) {
+	for _, addr := range added {
+		if addr.Prefix.Addr().Is6() {
+			c.addresses.kernel.await(ctx, c.table.links[addr.Interface], addr.Prefix.Addr())
+		}
+	}
+}
+
 // Remove removes our addresses that are not desired.
 func (c *Change) Remove(ctx context.Context) error {
 	for _, held := range c.plan.remove {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("removing address %s: %w", held.Address, err)
 		}
-		if err := c.removeOne(held, c.plan.secondariesToKeep(held, c.table)); err != nil {
+		kept := c.plan.secondariesToKeep(held, c.table)
+		if err := c.removeOne(held, kept); err != nil {
 			c.fail("removing", held.Address, err)
 			continue
 		}
@@ -209,15 +229,16 @@ func (c *Change) checkTags() {
 		added[addr] = c.failed[addr] == nil
 	}
 	for _, held := range c.table.held {
-		if !added[held.Address] || held.Proto != 0 || held.peer.IsValid() {
+		isNew := added[held.Address] && !held.peer.IsValid() // haldir adds no address with a peer
+		if !isNew || held.Proto != 0 {
 			continue
 		}
-		err := error(&UnsupportedError{
+		var err error = &UnsupportedError{
 			Feature: "owners of addresses (IFA_PROTO or IFA_RT_PRIORITY)",
 			Remedy:  "run Linux 4.18 or newer",
-		})
-		if undo := c.addresses.kernel.remove(held); undo != nil {
-			err = fmt.Errorf("%w; removing it again failed too: %w", err, undo)
+		}
+		if removeErr := c.addresses.kernel.remove(held); removeErr != nil {
+			err = fmt.Errorf("%w; removing it again failed too: %w", err, removeErr)
 		}
 		c.fail("adding", held.Address, err)
 	}
@@ -242,10 +263,11 @@ func (c *Change) result() AddressResult {
 			there[p.Address] = true
 		}
 	}
-	result.Added = slicesx.Filter(sortedSet(c.added), func(a Address) bool { return there[a] && c.failed[a] == nil })
-	result.Removed = slicesx.Filter(sortedSet(c.removed), func(a Address) bool { return !there[a] })
-	result.Failed = slices.SortedFunc(maps.Values(c.failed), func(a, b *ChangeError) int {
-		return a.Address.Compare(b.Address)
-	})
+	verified := func(a Address) bool { return there[a] && c.failed[a] == nil }
+	gone := func(a Address) bool { return !there[a] }
+	byAddress := func(a, b *ChangeError) int { return a.Address.Compare(b.Address) }
+	result.Added = slicesx.Filter(sortedSet(c.added), verified)
+	result.Removed = slicesx.Filter(sortedSet(c.removed), gone)
+	result.Failed = slices.SortedFunc(maps.Values(c.failed), byAddress)
 	return result
 }

@@ -31,8 +31,12 @@ func (r Redirect) String() string {
 
 // Compare orders redirects.
 func (r Redirect) Compare(other Redirect) int {
-	return cmp.Or(strings.Compare(r.Protocol, other.Protocol), r.Address.Compare(other.Address),
-		cmp.Compare(r.Port, other.Port), cmp.Compare(r.To, other.To))
+	return cmp.Or(
+		strings.Compare(r.Protocol, other.Protocol),
+		r.Address.Compare(other.Address),
+		cmp.Compare(r.Port, other.Port),
+		cmp.Compare(r.To, other.To),
+	)
 }
 
 // Redirects are the redirects in the kernel.

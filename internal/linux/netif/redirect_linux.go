@@ -19,19 +19,24 @@ var redirectProtocols = map[string]byte{"tcp": unix.IPPROTO_TCP, "udp": unix.IPP
 
 func allRedirects() redirectTables {
 	return redirectTables{
-		redirectTable(nftables.TableFamilyINet),
-		redirectTable(nftables.TableFamilyIPv4),
-		redirectTable(nftables.TableFamilyIPv6),
+		inet: redirectTable(nftables.TableFamilyINet),
+		ip:   redirectTable(nftables.TableFamilyIPv4),
+		ip6:  redirectTable(nftables.TableFamilyIPv6),
 	}
 }
 
 func redirectTable(family nftables.TableFamily) ruleTable[Redirect] {
 	return ruleTable[Redirect]{
-		family: family, name: RedirectTable, chain: redirectChain, kind: nftables.ChainTypeNAT,
-		hook: nftables.ChainHookPrerouting, priority: nftables.ChainPriorityNATDest,
-		exprs: redirectExprs, parse: redirectOf,
-		feature: "redirects by nftables",
-		modules: "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
+		family:   family,
+		name:     RedirectTable,
+		chain:    redirectChain,
+		kind:     nftables.ChainTypeNAT,
+		hook:     nftables.ChainHookPrerouting,
+		priority: nftables.ChainPriorityNATDest,
+		exprs:    redirectExprs,
+		parse:    redirectOf,
+		feature:  "redirects by nftables",
+		modules:  "nf_tables, nft_redir and nft_fib_inet (before Linux 5.2 nft_fib_ipv4 and nft_fib_ipv6)",
 	}
 }
 
@@ -40,11 +45,12 @@ func redirectTable(family nftables.TableFamily) ruleTable[Redirect] {
 //	meta nfproto F F daddr A meta l4proto P th dport N fib daddr . iif type != local redirect to :T
 func redirectExprs(r Redirect) ([]expr.Any, error) {
 	protocol, known := redirectProtocols[r.Protocol]
-	if !known || !r.Address.IsValid() || r.Port == 0 || r.To == 0 {
+	hasPorts := r.Port != 0 && r.To != 0
+	if !known || !r.Address.IsValid() || !hasPorts {
 		return nil, fmt.Errorf("%s cannot be redirected", r)
 	}
-	toAddress := nft.MatchIP(r.Address, 16, 24, protocol)
-	toPort := nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, be16(r.Port))
+	toAddress := nft.MatchIP(r.Address, destination4At, destination6At, protocol)
+	toPort := nft.MatchBytes(expr.PayloadBaseTransportHeader, destinationPortAt, be16(r.Port))
 	return slices.Concat(toAddress, toPort, []expr.Any{
 		&expr.Fib{Register: 1, FlagDADDR: true, FlagIIF: true, ResultADDRTYPE: true},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)},
@@ -55,9 +61,20 @@ func redirectExprs(r Redirect) ([]expr.Any, error) {
 
 // redirectOf decodes a rule that redirectExprs built.
 func redirectOf(exprs []expr.Any) Redirect {
-	r := Redirect{Address: addressAt(exprs, 3), Port: numberAt(exprs, 7), To: numberAt(exprs, 10)}
+	// The indexes of the expressions that hold the values.
+	const (
+		addressIndex  = 3
+		protocolIndex = 5
+		portIndex     = 7
+		toIndex       = 10
+	)
+	r := Redirect{
+		Address: addressAt(exprs, addressIndex),
+		Port:    numberAt(exprs, portIndex),
+		To:      numberAt(exprs, toIndex),
+	}
 	for name, number := range redirectProtocols {
-		if bytes.Equal(dataAt(exprs, 5), []byte{number}) {
+		if bytes.Equal(dataAt(exprs, protocolIndex), []byte{number}) {
 			r.Protocol = name
 		}
 	}

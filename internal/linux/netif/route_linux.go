@@ -17,7 +17,8 @@ import (
 // ones first. It returns one Route for each next hop.
 func DefaultRoutes(ctx context.Context) ([]Route, error) {
 	list, err := listRoutes(ctx, anyProtocol, func(r routeMessage) bool {
-		return r.table == MainTable && r.kind == unix.RTN_UNICAST && r.destination.Bits() == 0
+		isDefault := r.kind == unix.RTN_UNICAST && r.destination.Bits() == 0
+		return isDefault && r.table == MainTable
 	})
 	if err != nil {
 		return nil, fmt.Errorf("reading default routes: %w", err)
@@ -108,7 +109,7 @@ func someClients(six bool) []netip.Addr {
 	var all []netip.Addr
 	for i := range byte(8) {
 		if six {
-			all = append(all, netip.AddrFrom16([16]byte{0x20, 0x01, 0, 2, 0, 0, 0, i, 15: 1}))
+			all = append(all, netip.AddrFrom16([16]byte{0x20, 0x01, 0, 2, 0, 0, 0, i, 15: 1})) // 2001:2:0:i::1
 		} else {
 			all = append(all, netip.AddrFrom4([4]byte{198, 18, i, 1}))
 		}
@@ -118,8 +119,10 @@ func someClients(six bool) []netip.Addr {
 
 // noRoute reports whether an error of the kernel means that there is no route.
 func noRoute(err error) bool {
-	return slices.ContainsFunc([]error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL},
-		func(target error) bool { return errors.Is(err, target) })
+	unreachable := errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.EHOSTUNREACH)
+	prohibited := errors.Is(err, unix.EACCES)
+	blackhole := errors.Is(err, unix.EINVAL)
+	return unreachable || prohibited || blackhole
 }
 
 // linkNames holds the names of interfaces by index. It reads only those that are needed.

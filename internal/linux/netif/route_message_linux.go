@@ -15,6 +15,20 @@ import (
 // anyProtocol makes listRoutes read the routes of all programs.
 const anyProtocol = 0
 
+// Offsets in struct rtmsg.
+const (
+	routeFamilyAt   = 0
+	routeBitsAt     = 1 // of the destination
+	routeTOSAt      = 3
+	routeTableAt    = 4
+	routeProtocolAt = 5
+	routeKindAt     = 7
+	routeFlagsAt    = 8
+)
+
+// hopIndexAt is the offset of the interface index in struct rtnexthop, which begins with its length.
+const hopIndexAt = 4
+
 // routeMessage is a route as the kernel lists it.
 type routeMessage struct {
 	destination         netip.Prefix
@@ -38,7 +52,8 @@ func listRoutes(ctx context.Context, protocol uint8, keep func(routeMessage) boo
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		decode := func(body []byte) (routeMessage, bool) {
 			r, ok := decodeRoute(body, family) // a kernel without IPv6 answers with the other families
-			return r, ok && (protocol == anyProtocol || r.protocol == protocol) && keep(r)
+			ofProtocol := protocol == anyProtocol || r.protocol == protocol
+			return r, ok && ofProtocol && keep(r)
 		}
 		list, err := nldump.List(ctx, unix.RTM_GETROUTE, routesRequest(family, protocol), decode)
 		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) {
@@ -51,17 +66,24 @@ func listRoutes(ctx context.Context, protocol uint8, keep func(routeMessage) boo
 
 // routesRequest returns the struct rtmsg that requests the routes of a protocol.
 func routesRequest(family, protocol uint8) []byte {
-	return []byte{0: family, 5: protocol, unix.SizeofRtMsg - 1: 0}
+	request := make([]byte, unix.SizeofRtMsg)
+	request[routeFamilyAt] = family
+	request[routeProtocolAt] = protocol
+	return request
 }
 
 // decodeRoute reads the body of RTM_NEWROUTE. It returns false for a different family, and for an entry of the cache.
 func decodeRoute(body []byte, family uint8) (routeMessage, bool) {
-	if len(body) < unix.SizeofRtMsg || body[0] != family {
+	if len(body) < unix.SizeofRtMsg || body[routeFamilyAt] != family {
 		return routeMessage{}, false
 	}
-	flags := nldump.Uint32(body[8:])
+	flags := nldump.Uint32(body[routeFlagsAt:])
 	r := routeMessage{
-		tos: body[3], table: int(body[4]), protocol: body[5], kind: body[7], onLink: flags&unix.RTNH_F_ONLINK != 0,
+		tos:      body[routeTOSAt],
+		table:    int(body[routeTableAt]),
+		protocol: body[routeProtocolAt],
+		kind:     body[routeKindAt],
+		onLink:   flags&unix.RTNH_F_ONLINK != 0,
 	}
 	destination := netip.IPv6Unspecified()
 	if family == unix.AF_INET {
@@ -88,8 +110,9 @@ func decodeRoute(body []byte, family uint8) (routeMessage, bool) {
 			r.mss = number(nldump.Attribute(value, unix.RTAX_ADVMSS))
 		}
 	}
-	r.destination = netip.PrefixFrom(destination, int(body[1]))
-	return r, r.destination.IsValid() && flags&unix.RTM_F_CLONED == 0
+	r.destination = netip.PrefixFrom(destination, int(body[routeBitsAt]))
+	cached := flags&unix.RTM_F_CLONED != 0
+	return r, r.destination.IsValid() && !cached
 }
 
 // decodeHops reads a list of struct rtnexthop, each with its attributes.
@@ -100,7 +123,7 @@ func decodeHops(data []byte) (hops []nextHop) {
 			break
 		}
 		gateway := nldump.Attribute(data[unix.SizeofRtNexthop:length], unix.RTA_GATEWAY)
-		hops = append(hops, nextHop{gateway: addrOf(gateway), index: number(data[4:])})
+		hops = append(hops, nextHop{gateway: addrOf(gateway), index: number(data[hopIndexAt:])})
 		data = nldump.After(data, length)
 	}
 	return hops

@@ -29,5 +29,6 @@ func (r Rules[T]) Are(want []T) bool {
 
 // sortedSet returns a sorted copy of a list of rules or addresses, without duplicates.
 func sortedSet[T Rule[T]](list []T) []T {
-	return slices.Compact(slices.SortedFunc(slices.Values(list), T.Compare))
+	sorted := slices.SortedFunc(slices.Values(list), T.Compare)
+	return slices.Compact(sorted)
 }

@@ -14,6 +14,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 )
 
+// Offsets in the headers of IPv4, IPv6 and TCP. UDP and SCTP have their ports in the same places as TCP.
+const (
+	source4At      = 12
+	destination4At = 16
+	source6At      = 8
+	destination6At = 24
+
+	sourcePortAt      = 0
+	destinationPortAt = 2
+	tcpFlagsAt        = 13
+)
+
 // ruleTable describes one of our nftables tables, and how to encode and decode its rules. The table has one chain.
 type ruleTable[T Rule[T]] struct {
 	family   nftables.TableFamily
@@ -37,7 +49,9 @@ func (t ruleTable[T]) read(ctx context.Context) (Rules[T], error) {
 
 func (t ruleTable[T]) load(ctx context.Context) (Rules[T], error) {
 	// Without the module there are no rules, and a request would load it.
-	if state, err := Module("nf_tables"); err == nil && (state == ModuleAvailable || state == ModuleAbsent) {
+	state, err := Module("nf_tables")
+	notLoaded := state == ModuleAvailable || state == ModuleAbsent
+	if err == nil && notLoaded {
 		return Rules[T]{}, nil
 	}
 	return nft.Read(ctx, t.dump)
@@ -55,6 +69,7 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 	if i < 0 {
 		return Rules[T]{}, nil
 	}
+
 	found := Rules[T]{Present: true}
 	chains, err := conn.ListChainsOfTableFamily(t.family)
 	if err != nil {
@@ -86,8 +101,12 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 
 // active reports whether a chain has the same name, type, hook and priority as our chain.
 func (t ruleTable[T]) active(c *nftables.Chain) bool {
-	return c.Name == t.chain && c.Type == t.kind && c.Hooknum != nil && *c.Hooknum == *t.hook &&
-		c.Priority != nil && *c.Priority == *t.priority
+	if c.Name != t.chain || c.Type != t.kind {
+		return false
+	}
+	sameHook := c.Hooknum != nil && *c.Hooknum == *t.hook
+	samePriority := c.Priority != nil && *c.Priority == *t.priority
+	return sameHook && samePriority
 }
 
 // decode decodes a rule. It returns false unless encoding the result gives the same expressions again.
@@ -106,6 +125,7 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	if err != nil || now.Are(want) {
 		return err
 	}
+
 	conn, err := nft.New()
 	if err != nil {
 		return err
@@ -131,7 +151,9 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 	if err := t.commit(conn); err != nil {
 		return err
 	}
-	if now, err = t.load(ctx); err == nil && !now.Are(want) {
+
+	now, err = t.load(ctx)
+	if err == nil && !now.Are(want) {
 		err = errors.New("another program changes it too (remedy: stop that program)")
 	}
 	return err

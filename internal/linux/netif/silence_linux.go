@@ -13,10 +13,16 @@ import (
 
 func silenceTable() ruleTable[Silence] {
 	return ruleTable[Silence]{
-		family: nftables.TableFamilyARP, name: SilenceTable, chain: "output", kind: nftables.ChainTypeFilter,
-		hook: arpOutput, priority: nftables.ChainPriorityFilter,
-		exprs: silenceExprs, parse: silenceOf,
-		feature: "rules for ARP by nftables", modules: "nf_tables with the family arp",
+		family:   nftables.TableFamilyARP,
+		name:     SilenceTable,
+		chain:    "output",
+		kind:     nftables.ChainTypeFilter,
+		hook:     arpOutput,
+		priority: nftables.ChainPriorityFilter,
+		exprs:    silenceExprs,
+		parse:    silenceOf,
+		feature:  "rules for ARP by nftables",
+		modules:  "nf_tables with the family arp",
 	}
 }
 
@@ -48,11 +54,15 @@ func silenceExprs(s Silence) ([]expr.Any, error) {
 	if !s.Address.Is4() {
 		return nil, fmt.Errorf("%s: ARP is only for IPv4", s.Address)
 	}
-	return slices.Concat(
-		nft.MatchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4}),
-		nft.MatchBytes(expr.PayloadBaseNetworkHeader, 14, s.Address.AsSlice()),
-		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}), nil
+	const senderAt = 14 // the offset of the sender's IP address
+	ipv4OverEthernet := nft.MatchBytes(expr.PayloadBaseNetworkHeader, 0, []byte{0, 1, 8, 0, 6, 4})
+	fromAddress := nft.MatchBytes(expr.PayloadBaseNetworkHeader, senderAt, s.Address.AsSlice())
+	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
+	return slices.Concat(ipv4OverEthernet, fromAddress, drop), nil
 }
 
 // silenceOf decodes a rule that silenceExprs built.
-func silenceOf(exprs []expr.Any) Silence { return Silence{addressAt(exprs, 3)} }
+func silenceOf(exprs []expr.Any) Silence {
+	const addressIndex = 3 // of the expression that holds the address
+	return Silence{Address: addressAt(exprs, addressIndex)}
+}

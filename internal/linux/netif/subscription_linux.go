@@ -37,7 +37,7 @@ func (s *subscription) receive() ([]syscall.NetlinkMessage, error) {
 		if err != nil {
 			return nil, err
 		}
-		if sender, ok := from.(*unix.SockaddrNetlink); ok && sender.Pid == 0 {
+		if sender, ok := from.(*unix.SockaddrNetlink); ok && sender.Pid == 0 { // the kernel
 			return syscall.ParseNetlinkMessage(s.buffer[:n])
 		}
 	}

@@ -81,7 +81,7 @@ func explainSysctl(err error) error {
 // sameValue compares values like the kernel, which ignores the kind of white space between
 // numbers.
 func sameValue(a, b string) bool {
-	return strings.Join(strings.Fields(a), " ") == strings.Join(strings.Fields(b), " ")
+	return slices.Equal(strings.Fields(a), strings.Fields(b))
 }
 
 // indexOf returns the index of the sysctl with a path, or -1.

@@ -23,6 +23,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 			return nil, err
 		}
 	}
+
 	if err := u.plan(record, want); err != nil {
 		return nil, &SysctlError{err}
 	}
@@ -32,6 +33,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	if err := u.save(record); err != nil {
 		return nil, err
 	}
+
 	// The previous values are on disk now, so changes can begin.
 	unwanted, kept := record.split(want)
 	if _, err := u.putBack(unwanted); err != nil {
@@ -41,6 +43,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	if err != nil {
 		return changes, &SysctlError{err}
 	}
+
 	if len(kept) == 0 {
 		return changes, u.discard()
 	}
@@ -59,7 +62,9 @@ func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
 	var out []Sysctl
 	for _, s := range want {
 		folder, name := path.Split(path.Dir(s.Path))
-		if folder = path.Clean(folder); folder != "net/ipv4/conf" && folder != "net/ipv6/conf" {
+		folder = path.Clean(folder)
+		ofInterface := folder == "net/ipv4/conf" || folder == "net/ipv6/conf"
+		if !ofInterface {
 			out = append(out, s)
 			continue
 		}
@@ -108,7 +113,9 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 // split divides the entries into two lists. An entry is kept if its sysctl or its Cause is still wanted.
 func (r *undoRecord) split(want []Sysctl) (unwanted, kept []undoEntry) {
 	for _, e := range r.Entries {
-		if indexOf(want, e.Path) >= 0 || (e.Cause != "" && indexOf(want, e.Cause) >= 0) {
+		wanted := indexOf(want, e.Path) >= 0
+		causeWanted := e.Cause != "" && indexOf(want, e.Cause) >= 0
+		if wanted || causeWanted {
 			kept = append(kept, e)
 		} else {
 			unwanted = append(unwanted, e)
@@ -125,7 +132,7 @@ const passes = 2
 func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 	var changes []SysctlChange
 	failed := map[string]error{}
-	for pass := range passes + 1 {
+	for pass := range passes + 1 { // the last pass only verifies
 		for _, s := range want {
 			if failed[s.Path] != nil {
 				continue
@@ -139,13 +146,15 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 				failed[s.Path] = fmt.Errorf("setting sysctl %s: the value is still %q", s, now)
 			default:
 				failed[s.Path] = u.sys.writeSysctl(s.Path, s.Value)
-				if failed[s.Path] == nil && !slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path }) {
+				changedBefore := slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path })
+				if failed[s.Path] == nil && !changedBefore {
 					changes = append(changes, SysctlChange{Path: s.Path, From: now, Value: s.Value})
 				}
 			}
 		}
 	}
-	return changes, errors.Join(slicesx.Map(want, func(s Sysctl) error { return failed[s.Path] })...)
+	errs := slicesx.Map(want, func(s Sysctl) error { return failed[s.Path] })
+	return changes, errors.Join(errs...)
 }
 
 // The kernel parameters of IPVS that depend on each other.
@@ -170,7 +179,8 @@ func (u undo) adaptReuse(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
 		return want, nil
 	}
 	theirs, err := u.after(record, nil, IPVSReuseMode)
-	if least, errLeast := strconv.Atoi(want[i].Value); errLeast == nil && theirs > least {
+	ours, parseErr := strconv.Atoi(want[i].Value)
+	if parseErr == nil && theirs > ours {
 		want[i].Value = strconv.Itoa(theirs)
 	}
 	return want, err
@@ -184,9 +194,10 @@ func (u undo) after(record *undoRecord, want []Sysctl, path string) (int, error)
 		return 0, err
 	}
 	if i := indexOf(want, path); i >= 0 {
-		value = want[i].Value
-	} else if e := record.find(path); e >= 0 && record.Entries[e].expects(value) {
-		value = record.Entries[e].Earlier
+		return strconv.Atoi(want[i].Value)
+	}
+	if i := record.find(path); i >= 0 && record.Entries[i].expects(value) {
+		return strconv.Atoi(record.Entries[i].Earlier)
 	}
 	return strconv.Atoi(value)
 }
@@ -220,17 +231,21 @@ func (u undo) putBack(entries []undoEntry) (SysctlRestore, error) {
 			// Write this value again if restoring another sysctl changes it.
 			target = append(target, Sysctl{e.Path, now})
 			ours := slices.Concat(e.Along, e.Ours)
-			result.Left = append(result.Left, SysctlLeft{e.Path, e.Earlier, ours[len(ours)-1], now})
+			left := SysctlLeft{Path: e.Path, Earlier: e.Earlier, Ours: ours[len(ours)-1], Now: now}
+			result.Left = append(result.Left, left)
 		}
 	}
 	if indexOf(target, Forwarding6) >= 0 {
 		forced, err := u.forced()
 		errs = append(errs, err)
-		target = append(target, slicesx.Filter(forced, func(s Sysctl) bool { return indexOf(target, s.Path) < 0 })...)
+		missing := slicesx.Filter(forced, func(s Sysctl) bool { return indexOf(target, s.Path) < 0 })
+		target = append(target, missing...)
 	}
+
 	changes, err := u.set(target)
+	errs = append(errs, err)
 	result.Restored = slicesx.Filter(changes, func(c SysctlChange) bool {
 		return !slices.ContainsFunc(result.Left, func(l SysctlLeft) bool { return l.Path == c.Path })
 	})
-	return result, errors.Join(append(errs, err)...)
+	return result, errors.Join(errs...)
 }

@@ -35,9 +35,8 @@ type undoEntry struct {
 
 // expects reports whether a value is the sysctl's original value, or the result of one of our changes.
 func (e undoEntry) expects(value string) bool {
-	return slices.ContainsFunc(slices.Concat([]string{e.Earlier}, e.Ours, e.Along), func(known string) bool {
-		return sameValue(known, value)
-	})
+	expected := slices.Concat([]string{e.Earlier}, e.Ours, e.Along)
+	return slices.ContainsFunc(expected, func(known string) bool { return sameValue(known, value) })
 }
 
 func (r *undoRecord) find(path string) int {
@@ -88,7 +87,9 @@ func decodeRecord(data []byte) (*undoRecord, error) {
 		if _, err := sysctlFile(e.Path); err != nil {
 			return nil, fmt.Errorf("entry %d: %q is %w", i, e.Path, err)
 		}
-		if len(e.Ours)+len(e.Along) == 0 || r.find(e.Path) != i {
+		hasValue := len(e.Ours)+len(e.Along) > 0
+		duplicate := r.find(e.Path) != i
+		if !hasValue || duplicate {
 			return nil, fmt.Errorf("entry %d: %s has no value or is a duplicate", i, e.Path)
 		}
 	}

@@ -44,10 +44,15 @@ func watchSysctl(ctx context.Context, path string, changed func()) error {
 	if _, err := unix.InotifyAddWatch(fd, name, unix.IN_MODIFY); err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(time.Unix(1, 0)) })()
-	for buffer := make([]byte, 4096); ; changed() {
+
+	// A deadline in the past interrupts Read.
+	stop := context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(time.Unix(1, 0)) })
+	defer stop()
+	buffer := make([]byte, 4096)
+	for {
 		if _, err := events.Read(buffer); err != nil {
 			return err
 		}
+		changed()
 	}
 }

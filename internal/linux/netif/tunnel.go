@@ -1,6 +1,10 @@
 package netif
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/util/rawip"
+)
 
 // The devices that decapsulate packets from any sender. Each comes with its kernel module. Packets
 // in GUE go to one of the first three.
@@ -36,17 +40,20 @@ var v4compatible = netip.MustParsePrefix("::/96")
 // the device goes down.
 func ByKernel(a Address) bool {
 	addr := a.Prefix.Addr()
-	return addr.IsLinkLocalUnicast() || (a.Interface == DeviceSIT && v4compatible.Contains(addr))
+	compatibleOnSIT := a.Interface == DeviceSIT && v4compatible.Contains(addr)
+	return addr.IsLinkLocalUnicast() || compatibleOnSIT
 }
 
 // TunnelDevice returns the device that decapsulates a tunnel's packets, and the number of bytes that encapsulation adds
 // to each packet. The argument kind is "ipip", "gue" or "gre", and checksum is "none", "full" or "remote". The flags
 // inner6 and outer6 are true if the inner or the outer packet is IPv6.
 func TunnelDevice(kind, checksum string, inner6, outer6 bool) (device string, overhead int) {
-	device, overhead = DeviceIPIP, 20
+	device = DeviceIPIP
+	overhead = rawip.Header4
 	switch {
 	case outer6:
-		device, overhead = DeviceIP6, 40
+		device = DeviceIP6
+		overhead = rawip.Header6
 	case inner6:
 		device = DeviceSIT
 	}
@@ -56,9 +63,9 @@ func TunnelDevice(kind, checksum string, inner6, outer6 bool) (device string, ov
 		if outer6 {
 			device = DeviceIP6GRE
 		}
-		overhead += 4
+		overhead += 4 // GRE
 		if checksum == "full" {
-			overhead += 4
+			overhead += 4 // the checksum, and a reserved field
 		}
 	case "gue":
 		overhead += 8 + 4 // UDP and GUE

@@ -22,11 +22,11 @@ type tunnelKind struct {
 
 // tunnelKinds maps the name of each tunnel device to its type.
 var tunnelKinds = map[string]tunnelKind{
-	DeviceIPIP:   {"ipip", "ipip", "IP-in-IP tunnels"},
-	DeviceSIT:    {"sit", "sit", "tunnels of IPv6 in IPv4"},
-	DeviceIP6:    {"ip6tnl", "ip6_tunnel", "tunnels over IPv6"},
-	DeviceGRE:    {"gre", "ip_gre", "GRE tunnels"},
-	DeviceIP6GRE: {"ip6gre", "ip6_gre", "GRE tunnels over IPv6"},
+	DeviceIPIP:   {link: "ipip", module: "ipip", feature: "IP-in-IP tunnels"},
+	DeviceSIT:    {link: "sit", module: "sit", feature: "tunnels of IPv6 in IPv4"},
+	DeviceIP6:    {link: "ip6tnl", module: "ip6_tunnel", feature: "tunnels over IPv6"},
+	DeviceGRE:    {link: "gre", module: "ip_gre", feature: "GRE tunnels"},
+	DeviceIP6GRE: {link: "ip6gre", module: "ip6_gre", feature: "GRE tunnels over IPv6"},
 }
 
 func kindOf(name string) tunnelKind {
@@ -89,6 +89,7 @@ func ensureTunnel(ctx context.Context, name string, mtu int) error {
 	if link.Type() != kind.link {
 		return fmt.Errorf("its type is %q, not %q", link.Type(), kind.link)
 	}
+
 	now := linkOf(link)
 	if !now.NoARP {
 		if err := netlink.LinkSetARPOff(link); err != nil {
@@ -150,7 +151,8 @@ func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {
 		}
 		return nil
 	}
-	if slices.Contains(ours, now.MTU) && now.MTU != before.MTU && before.MTU != 0 {
+	mtuChanged := before.MTU != 0 && now.MTU != before.MTU
+	if mtuChanged && slices.Contains(ours, now.MTU) {
 		if err := netlink.LinkSetMTU(link, before.MTU); err != nil {
 			return fmt.Errorf("restoring its MTU of %d: %w", before.MTU, err)
 		}
@@ -163,8 +165,9 @@ func findLink(ctx context.Context, name string) (netlink.Link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}
-	if link, found := slicesx.Find(list, func(l netlink.Link) bool { return l.Attrs().Name == name }); found {
-		return link, nil
+	link, found := slicesx.Find(list, func(l netlink.Link) bool { return l.Attrs().Name == name })
+	if !found {
+		return nil, ErrNoInterface
 	}
-	return nil, ErrNoInterface
+	return link, nil
 }

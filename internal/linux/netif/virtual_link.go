@@ -1,7 +1,6 @@
 package netif
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,14 +36,16 @@ func NewVirtualLink(parent string, vrid uint8, six bool) VirtualLink {
 	l := VirtualLink{Parent: parent, MAC: [6]byte{0x00, 0x00, 0x5e, 0x00, 0x01, vrid}, IPv6: six}
 	family := 4
 	if six {
-		family, l.MAC[4] = 6, 0x02
+		family = 6
+		l.MAC[4] = 0x02 // 00:00:5e:00:02:VRID
 	}
 	start := fmt.Sprintf("vr%d.%d.", family, vrid)
 	l.Name = start + parent
 	if len(l.Name) > maxLinkName {
 		sum := fnv.New64a()
 		_, _ = sum.Write([]byte(parent))
-		l.Name = (start + fmt.Sprintf("%016x", sum.Sum64()))[:maxLinkName]
+		hashed := start + fmt.Sprintf("%016x", sum.Sum64())
+		l.Name = hashed[:maxLinkName]
 	}
 	return l
 }
@@ -66,7 +67,7 @@ type Director struct {
 }
 
 // NewDirector returns a Director for this process's network namespace.
-func NewDirector() Director { return Director{kernelLinks{}, routingOf{}} }
+func NewDirector() Director { return Director{kernelLinks{}, hostRouting{}} }
 
 // VirtualLinkResult lists the changes and failures of a call.
 type VirtualLinkResult struct {
@@ -77,7 +78,8 @@ type VirtualLinkResult struct {
 // Err returns all failures as one error, nil if there are none.
 func (r VirtualLinkResult) Err() error { return joined(r.Failed) }
 
-func (r *VirtualLinkResult) note(op, past string, l VirtualLink, err error) {
+// record records the result of a change. The word op describes a failure, and the word past a success.
+func (r *VirtualLinkResult) record(op, past string, l VirtualLink, err error) {
 	if err != nil {
 		r.Failed = append(r.Failed, &ChangeError{
 			Op:      op,
@@ -125,57 +127,77 @@ func (v Director) PrepareLinks(ctx context.Context, desired []VirtualLink) (Virt
 	if err != nil {
 		return result, err
 	}
+
 	for _, l := range links {
-		if l.Virtual && !slices.ContainsFunc(desired, func(d VirtualLink) bool { return d.matches(l, links) }) {
-			result.note("removing", "removed", virtualOf(l, links), v.remove(l.Index))
+		describesLink := func(d VirtualLink) bool { return d.matches(l, links) }
+		if l.Virtual && !slices.ContainsFunc(desired, describesLink) {
+			err := v.remove(l.Index)
+			result.record("removing", "removed", virtualOf(l, links), err)
 		}
 	}
+
 	// Set links down first, because another node already answers for their addresses.
 	for _, d := range desired {
-		if l, found := find(links, d.Name); found && d.matches(l, links) && l.Up && !d.Up {
-			result.note("lowering", "lowered", d, v.setUp(l.Index, false))
+		l, exists := d.existing(links)
+		if exists && l.Up && !d.Up {
+			err := v.setUp(l.Index, false)
+			result.record("lowering", "lowered", d, err)
 		}
 	}
+
 	for _, d := range desired {
-		if _, found := find(links, d.Parent); !found && !d.Up {
-			continue
-		}
-		l, found := find(links, d.Name)
-		switch {
-		case d.dummy() && (!found || (l.Virtual && !d.matches(l, links))):
-			result.note("adding", "added", d, v.addDummy(d.Name))
-			continue
-		case d.dummy(): // it serves even if another program has added it
-			continue
-		case found && d.matches(l, links):
-			if l.Up && d.Up {
-				v.setMuted(d, l, &result)
-			}
-		case found && !l.Virtual:
-			result.note("adding", "", d, errTaken)
-			continue
-		default:
-			result.note("adding", "added", d, v.addTo(d, links))
-		}
-		if err := v.setParameters(d); err != nil {
-			result.note("setting up", "", d, err)
+		if _, hasParent := find(links, d.Parent); hasParent || d.Up {
+			v.prepareLink(d, links, &result)
 		}
 	}
 	return result, nil
 }
 
+// prepareLink adds a desired link if it is missing, and corrects its settings.
+func (v Director) prepareLink(d VirtualLink, links []Link, result *VirtualLinkResult) {
+	l, found := find(links, d.Name)
+	matches := found && d.matches(l, links)
+	foreign := found && !l.Virtual
+	if d.dummy() {
+		if !matches && !foreign { // a dummy serves even if another program has added it
+			err := v.addDummy(d.Name)
+			result.record("adding", "added", d, err)
+		}
+		return
+	}
+
+	switch {
+	case matches:
+		if l.Up && d.Up {
+			v.setMuted(d, l, result)
+		}
+	case foreign:
+		result.record("adding", "", d, errTaken)
+		return
+	default:
+		err := v.addTo(d, links)
+		result.record("adding", "added", d, err)
+	}
+	if err := v.setParameters(d); err != nil {
+		result.record("setting up", "", d, err)
+	}
+}
+
 // setMuted mutes or unmutes a link that is up. If muting fails, it sets the link down.
 func (v Director) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
-	switch changed, err := v.ensureMuted(l, d.Muted); {
+	changed, err := v.ensureMuted(l, d.Muted)
+	switch {
 	case err == nil && !changed:
 	case err == nil && d.Muted:
-		result.note("", "muted", d, nil)
+		result.record("", "muted", d, nil)
 	case err == nil:
-		result.note("", "unmuted", d, nil)
+		result.record("", "unmuted", d, nil)
 	case d.Muted:
-		result.note("lowering", fmt.Sprintf("lowered, since it cannot be muted (%v),", err), d, v.setUp(l.Index, false))
+		past := fmt.Sprintf("lowered, since it cannot be muted (%v),", err)
+		lowerErr := v.setUp(l.Index, false)
+		result.record("lowering", past, d, lowerErr)
 	default:
-		result.note("unmuting", "", d, err)
+		result.record("unmuting", "", d, err)
 	}
 }
 
@@ -208,16 +230,23 @@ func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (Virtua
 	}
 	var raised []int // with IPv6 addresses
 	for _, d := range desired {
-		// A muted link has no use while it is down.
-		if l, found := find(links, d.Name); found && d.matches(l, links) && !l.Up && d.Up && !d.Muted {
-			_, err := v.ensureMuted(l, false)
-			if err == nil {
-				err = v.setUp(l.Index, true)
-			}
-			result.note("raising", "raised", d, err)
-			if parent, _ := find(links, d.Parent); err == nil && d.IPv6 && parent.Running() {
-				raised = append(raised, l.Index)
-			}
+		if !d.Up || d.Muted { // raising a link only to mute it has no use
+			continue
+		}
+		l, exists := d.existing(links)
+		if !exists || l.Up {
+			continue
+		}
+		_, err := v.ensureMuted(l, false)
+		if err == nil {
+			err = v.setUp(l.Index, true)
+		}
+		result.record("raising", "raised", d, err)
+		if err != nil || !d.IPv6 {
+			continue
+		}
+		if parent, _ := find(links, d.Parent); parent.Running() {
+			raised = append(raised, l.Index)
 		}
 	}
 	if len(raised) > 0 {
@@ -228,11 +257,21 @@ func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (Virtua
 
 // matches reports whether the existing link l is the desired link d, regardless of whether it is up.
 func (d VirtualLink) matches(l Link, links []Link) bool {
+	if !l.Virtual || l.Name != d.Name {
+		return false
+	}
 	if d.dummy() {
-		return l.Virtual && l.Name == d.Name && l.Type == "dummy"
+		return l.Type == "dummy"
 	}
 	parent, found := find(links, d.Parent)
-	return l.Virtual && l.Name == d.Name && slices.Equal(l.MAC, d.MAC[:]) && found && l.Parent == parent.Index
+	sameParent := found && l.Parent == parent.Index
+	return sameParent && slices.Equal(l.MAC, d.MAC[:])
+}
+
+// existing returns the link that has the name of the desired link d, and whether it matches d.
+func (d VirtualLink) existing(links []Link) (Link, bool) {
+	l, found := find(links, d.Name)
+	return l, found && d.matches(l, links)
 }
 
 func find(links []Link, name string) (Link, bool) {
@@ -244,7 +283,11 @@ func virtualOf(l Link, links []Link) VirtualLink {
 	if l.Type == "dummy" {
 		return VirtualLink{Name: l.Name}
 	}
-	out := VirtualLink{Name: l.Name, Parent: cmp.Or(namesOf(links)[l.Parent], fmt.Sprintf("interface %d", l.Parent))}
+	parent := namesOf(links)[l.Parent]
+	if parent == "" {
+		parent = fmt.Sprintf("interface %d", l.Parent)
+	}
+	out := VirtualLink{Name: l.Name, Parent: parent}
 	copy(out.MAC[:], l.MAC)
 	return out
 }
@@ -269,7 +312,9 @@ func (v Director) setParameters(d VirtualLink) error {
 		}
 	}
 	// This value overrides arp_filter of the link.
-	if filter, err := v.readSysctl("net/ipv4/conf/all/arp_filter"); err == nil && !d.IPv6 && !sameValue(filter, "0") {
+	filter, err := v.readSysctl("net/ipv4/conf/all/arp_filter")
+	filtered := err == nil && !sameValue(filter, "0")
+	if filtered && !d.IPv6 {
 		return errFiltered
 	}
 	return nil

@@ -48,6 +48,9 @@ type VirtualRoute struct {
 // localTable is the number of the routing table "local".
 const localTable = 255
 
+// defaultMetric6 is the metric that the kernel gives an IPv6 route without one.
+const defaultMetric6 = 1024
+
 // LocalRoute returns a route with which this host accepts packets for an address and answers from it, even while no
 // interface has the address. Routing daemons ignore its table. Its metric lets it exist next to the kernel's own route.
 func LocalRoute(a netip.Addr) VirtualRoute {
@@ -56,7 +59,7 @@ func LocalRoute(a netip.Addr) VirtualRoute {
 		Destination: netip.PrefixFrom(a, a.BitLen()),
 		Interface:   "lo",
 		Table:       localTable,
-		Metric:      1024,
+		Metric:      defaultMetric6,
 	}
 }
 
@@ -103,7 +106,7 @@ func (r VirtualRoute) normal() VirtualRoute {
 	r.Table = cmp.Or(r.Table, MainTable)
 	r.Destination = r.Destination.Masked()
 	if r.Destination.Addr().Is6() && r.Metric == 0 {
-		r.Metric = 1024
+		r.Metric = defaultMetric6
 	}
 	return r
 }
@@ -170,8 +173,9 @@ func (r Routing) Without(other Routing) Routing {
 
 // Has reports whether a route or rule is desired. The argument is its text, as it appears in a RoutingResult.
 func (r Routing) Has(what string) bool {
-	return slices.ContainsFunc(r.Routes, func(d VirtualRoute) bool { return "route "+d.normal().String() == what }) ||
-		slices.ContainsFunc(r.Rules, func(d VirtualRule) bool { return "rule "+d.String() == what })
+	isRoute := func(d VirtualRoute) bool { return "route "+d.normal().String() == what }
+	isRule := func(d VirtualRule) bool { return "rule "+d.String() == what }
+	return slices.ContainsFunc(r.Routes, isRoute) || slices.ContainsFunc(r.Rules, isRule)
 }
 
 // RoutingResult is the result of SetRouting.
@@ -226,6 +230,7 @@ func planRouting(
 			})
 		}
 	}
+
 	for i, d := range desired.Rules {
 		exists := slices.ContainsFunc(rules, func(h heldRule) bool { return h.VirtualRule == d })
 		if !exists && !slices.Contains(desired.Rules[:i], d) {
@@ -235,6 +240,7 @@ func planRouting(
 			})
 		}
 	}
+
 	for _, h := range rules {
 		if h.ours && !slices.Contains(desired.Rules, h.VirtualRule) {
 			changes = append(changes, routingChange{
@@ -280,7 +286,7 @@ func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string
 		if c.op != "adding" {
 			continue
 		}
-		if c.do(v) != nil {
+		if err := c.do(v); err != nil {
 			return added, false
 		}
 		added = append(added, c.what)
@@ -308,11 +314,13 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 	if len(changes) == 0 {
 		return RoutingResult{Failed: failed}, nil
 	}
+
 	taken := make(map[slot]bool)
 	for _, c := range changes {
 		err := c.do(v)
+		addsRoute := c.slot.destination.IsValid()
 		switch {
-		case errors.Is(err, fs.ErrExist) && c.slot.destination.IsValid():
+		case addsRoute && errors.Is(err, fs.ErrExist):
 			taken[c.slot] = true // the next reading shows whether that route is the desired one
 		case err != nil:
 			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: explain(err)})
@@ -322,6 +330,8 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 			result.Added = append(result.Added, c.what)
 		}
 	}
+
+	// Verify the changes: a new plan should be empty.
 	maps.Copy(contested, taken)
 	left, failed, err := v.readAndPlan(ctx, desired, contested)
 	if err != nil {
@@ -329,7 +339,8 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 	}
 	result.Failed = append(failed, result.Failed...)
 	for _, c := range left {
-		if slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == c.what }) {
+		reported := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == c.what })
+		if reported {
 			continue
 		}
 		cause := errors.New("the kernel did not keep the change")

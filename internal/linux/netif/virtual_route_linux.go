@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
-// routingOf manages routes and rules in the network namespace of this process.
-type routingOf struct{}
+// hostRouting manages routes and rules in the network namespace of this process.
+type hostRouting struct{}
 
 var kindNumbers = map[RouteKind]int{
 	Unicast:     unix.RTN_UNICAST,
@@ -25,7 +25,7 @@ var kindNumbers = map[RouteKind]int{
 }
 
 // readRoutes leaves out routes that VirtualRoute cannot describe, because they are not ours.
-func (routingOf) readRoutes(ctx context.Context, contested map[slot]bool) ([]heldRoute, error) {
+func (hostRouting) readRoutes(ctx context.Context, contested map[slot]bool) ([]heldRoute, error) {
 	protocol := uint8(RouteProtocol)
 	if len(contested) > 0 {
 		protocol = anyProtocol
@@ -47,7 +47,7 @@ func (routingOf) readRoutes(ctx context.Context, contested map[slot]bool) ([]hel
 }
 
 // readRules leaves out rules that VirtualRule cannot describe, because they are not ours.
-func (routingOf) readRules(ctx context.Context) ([]heldRule, error) {
+func (hostRouting) readRules(ctx context.Context) ([]heldRule, error) {
 	var rules []heldRule
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		list, err := complete(ctx, func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
@@ -78,7 +78,8 @@ func heldRouteOf(r routeMessage, names linkNames) (heldRoute, bool) {
 			h.Kind = kind
 		}
 	}
-	if h.Kind == "" || len(r.hops) > 0 || r.tos != 0 {
+	multipath := len(r.hops) > 0
+	if h.Kind == "" || multipath || r.tos != 0 {
 		return heldRoute{}, false
 	}
 	if h.Kind == Unicast || h.Kind == Local {
@@ -90,7 +91,8 @@ func heldRouteOf(r routeMessage, names linkNames) (heldRoute, bool) {
 func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 	byTransport := r.IPProto != 0 || r.Sport != nil || r.Dport != nil
 	otherSelector := r.OifName != "" || r.Tos != 0 || r.UIDRange != nil
-	if byTransport || otherSelector || r.Invert || r.Goto > 0 {
+	otherAction := r.Invert || r.Goto > 0
+	if byTransport || otherSelector || otherAction {
 		return heldRule{}, false
 	}
 	h := heldRule{ours: r.Protocol == RouteProtocol}
@@ -104,7 +106,7 @@ func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 	return h, true
 }
 
-func (routingOf) setRoute(r VirtualRoute, replace bool) error {
+func (hostRouting) setRoute(r VirtualRoute, replace bool) error {
 	route, err := kernelRoute(r)
 	if err != nil {
 		return err
@@ -115,7 +117,7 @@ func (routingOf) setRoute(r VirtualRoute, replace bool) error {
 	return netlink.RouteAdd(route)
 }
 
-func (routingOf) removeRoute(r VirtualRoute) error {
+func (hostRouting) removeRoute(r VirtualRoute) error {
 	route, err := kernelRoute(r)
 	if err != nil {
 		return err
@@ -128,7 +130,8 @@ func kernelRoute(r VirtualRoute) (*netlink.Route, error) {
 		Protocol: RouteProtocol, Type: kindNumbers[r.Kind], Table: r.Table, Priority: r.Metric,
 		Dst: kernelPrefix(r.Destination), Gw: r.Gateway.AsSlice(), Src: r.Source.AsSlice(),
 	}
-	if r.Destination.Addr().Is4() && !r.Gateway.IsValid() && r.Kind == Unicast {
+	direct := r.Kind == Unicast && !r.Gateway.IsValid()
+	if direct && r.Destination.Addr().Is4() {
 		route.Scope = netlink.SCOPE_LINK
 	}
 	if r.Kind == Local {
@@ -154,9 +157,9 @@ func kernelPrefix(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-func (routingOf) addRule(r VirtualRule) error { return netlink.RuleAdd(kernelRule(r)) }
+func (hostRouting) addRule(r VirtualRule) error { return netlink.RuleAdd(kernelRule(r)) }
 
-func (routingOf) removeRule(r VirtualRule) error {
+func (hostRouting) removeRule(r VirtualRule) error {
 	return unlessGone(netlink.RuleDel(kernelRule(r)), unix.ENOENT)
 }
 

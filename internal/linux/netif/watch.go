@@ -154,7 +154,7 @@ func (t *tracker) sync(links []Link, held []heldAddress) []Event {
 	for _, h := range held {
 		present[h.key()] = true
 	}
-	for _, key := range sortedKeys(t.addresses, 0) {
+	for _, key := range sortedKeys(t.addresses, allLinks) {
 		if !present[key] {
 			events = append(events, t.addressGone(key)...)
 		}
@@ -165,16 +165,23 @@ func (t *tracker) sync(links []Link, held []heldAddress) []Event {
 	return append(events, Event{Kind: Synced})
 }
 
-// sortedKeys returns the keys of one link, or of all links if index is zero.
+// allLinks is the index with which sortedKeys selects every link.
+const allLinks = 0
+
+// sortedKeys returns the keys of one link, or of allLinks.
 func sortedKeys(addresses map[addressKey]PresentAddress, index int) []addressKey {
 	var keys []addressKey
 	for key := range addresses {
-		if index == 0 || key.index == index {
+		if index == allLinks || key.index == index {
 			keys = append(keys, key)
 		}
 	}
 	slices.SortFunc(keys, func(a, b addressKey) int {
-		return cmp.Or(cmp.Compare(a.index, b.index), comparePrefixes(a.prefix, b.prefix), comparePrefixes(a.peer, b.peer))
+		return cmp.Or(
+			cmp.Compare(a.index, b.index),
+			comparePrefixes(a.prefix, b.prefix),
+			comparePrefixes(a.peer, b.peer),
+		)
 	})
 	return keys
 }

@@ -46,7 +46,8 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 		return false, fmt.Errorf("subscribing: %w", err)
 	}
 	defer socket.close()
-	defer context.AfterFunc(ctx, socket.close)() // interrupts receive
+	stop := context.AfterFunc(ctx, socket.close) // interrupts receive
+	defer stop()
 	report := func(events []Event) {
 		for _, e := range events {
 			sink(e)
@@ -110,7 +111,8 @@ func WatchRouting(ctx context.Context, deleted func()) error {
 		return fmt.Errorf("watching routes: %w", err)
 	}
 	defer socket.Close()
-	defer context.AfterFunc(ctx, socket.Close)() // interrupts Receive
+	stop := context.AfterFunc(ctx, socket.Close) // interrupts Receive
+	defer stop()
 	for {
 		_, _, err := socket.Receive()
 		if ctx.Err() != nil {
@@ -141,18 +143,22 @@ func subscribeRouting() (*nl.NetlinkSocket, error) {
 // deleted rules. Rules are not filtered by protocol, because their header does not contain it and there are few of
 // them.
 func deletedRouting() []bpf.Instruction {
-	const typeAt, protocolAt = 4, unix.SizeofNlMsghdr + 5 // in struct nlmsghdr, and in struct rtmsg after it
+	const (
+		typeAt     = 4 // in struct nlmsghdr
+		protocolAt = unix.SizeofNlMsghdr + routeProtocolAt
+	)
 	// A filter loads numbers in network byte order, but netlink uses host byte order.
-	host := func(n uint16) uint32 {
-		return uint32(binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, n)))
+	asLoaded := func(n uint16) uint32 {
+		native := binary.NativeEndian.AppendUint16(nil, n)
+		return uint32(binary.BigEndian.Uint16(native))
 	}
 	return []bpf.Instruction{
 		bpf.LoadAbsolute{Off: typeAt, Size: 2},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: host(unix.RTM_DELRULE), SkipTrue: 3},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: host(unix.RTM_DELROUTE), SkipTrue: 3},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: asLoaded(unix.RTM_DELRULE), SkipTrue: 3},     // to accept
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: asLoaded(unix.RTM_DELROUTE), SkipTrue: 3}, // to drop
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: RouteProtocol, SkipTrue: 1},
-		bpf.RetConstant{Val: 1 << 16},
-		bpf.RetConstant{Val: 0},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: RouteProtocol, SkipTrue: 1}, // to drop
+		bpf.RetConstant{Val: 1 << 16},                                       // accept
+		bpf.RetConstant{Val: 0},                                             // drop
 	}
 }
