@@ -30,7 +30,8 @@ func Read() Table {
 // Full returns an error with a remedy if the table is full. The kernel then drops the first packets of connections.
 // The last percent counts as full, because entries expire all the time.
 func (t Table) Full() error {
-	if t.Limit == 0 || t.Count < t.Limit-t.Limit/100 {
+	threshold := t.Limit - t.Limit/100
+	if t.Limit == 0 || t.Count < threshold {
 		return nil
 	}
 	return fmt.Errorf("the conntrack table of this node is full (remedy: sysctl -w net.netfilter.nf_conntrack_max=%d)",

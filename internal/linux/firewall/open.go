@@ -56,7 +56,8 @@ func Join(lines ...string) string {
 		commands = slicesx.Include(commands, parts[0])
 		comments = slicesx.Include(comments, parts[1:]...)
 	}
-	return strings.Join(append([]string{strings.Join(commands, " && ")}, comments...), " # ")
+	command := strings.Join(commands, " && ")
+	return strings.Join(append([]string{command}, comments...), " # ")
 }
 
 // Adverts matches VRRP adverts.
@@ -71,11 +72,22 @@ var Adverts = Match{
 // text describes the rule.
 func (b Blocker) Command(p Path, accept ...Match) string {
 	for _, m := range accept {
-		if (b.Program == "firewalld" && m.Firewalld == "") || (b.Program == "ufw" && m.UFW == "") {
+		if !b.hasCommand(m) {
 			return fmt.Sprintf("accept %s in the configuration of %s", m.NFT, b.Program)
 		}
 	}
 	return commandLine(map[Path][]Blocker{p: {b}}, accept...)
+}
+
+// hasCommand reports whether the program that manages the chain has a command for a match.
+func (b Blocker) hasCommand(m Match) bool {
+	switch b.Program {
+	case "firewalld":
+		return m.Firewalld != ""
+	case "ufw":
+		return m.UFW != ""
+	}
+	return true
 }
 
 // drops is what a chain drops.
@@ -95,21 +107,25 @@ func (b Blocker) commands(p Path, accept []Match) []string {
 	switch b.Program {
 	case "firewalld":
 		// One call cannot add both a protocol and a port.
-		return each("firewall-cmd --permanent"+b.Zone+" %s", func(m Match) string { return m.Firewalld })
+		format := "firewall-cmd --permanent" + b.Zone + " %s"
+		return each(format, func(m Match) string { return m.Firewalld })
 	case "ufw":
 		direction := "in"
 		if p.Out {
 			direction = "out"
 		}
-		return each("ufw allow "+direction+" on "+p.Interface+" %s", func(m Match) string { return m.UFW })
+		format := "ufw allow " + direction + " on " + p.Interface + " %s"
+		return each(format, func(m Match) string { return m.UFW })
 	case "nft":
-		return each("nft insert rule "+b.Family+" "+b.Table+" "+b.Name+" %s accept", func(m Match) string { return m.NFT })
+		format := "nft insert rule " + b.Family + " " + b.Table + " " + b.Name + " %s accept"
+		return each(format, func(m Match) string { return m.NFT })
 	}
 	table := ""
 	if b.Table != "" && b.Table != "filter" {
 		table = " -t " + b.Table
 	}
-	return each(b.Program+table+" -I "+b.Name+" %s -j ACCEPT", func(m Match) string { return m.IPTables })
+	format := b.Program + table + " -I " + b.Name + " %s -j ACCEPT"
+	return each(format, func(m Match) string { return m.IPTables })
 }
 
 // commandLine joins the commands for all blockers. If one blocker on a path drops everything that no rule accepts,
@@ -118,10 +134,11 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 	var all []string
 	programs := make(map[string]bool)
 	byText := func(p, q Path) int { return cmp.Compare(fmt.Sprint(p), fmt.Sprint(q)) }
+	byDrops := func(b, c Blocker) int { return cmp.Compare(b.drops, c.drops) }
 	for _, p := range slices.SortedFunc(maps.Keys(blockers), byText) {
-		most := slices.MaxFunc(blockers[p], func(b, c Blocker) int { return cmp.Compare(b.drops, c.drops) })
+		strictest := slices.MaxFunc(blockers[p], byDrops)
 		for _, b := range blockers[p] {
-			if b.drops < most.drops {
+			if b.drops < strictest.drops {
 				continue
 			}
 			programs[b.Program] = true
@@ -131,13 +148,14 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 	if programs["firewalld"] {
 		all = append(all, "firewall-cmd --reload")
 	}
+
 	comment := ""
 	if programs["ufw"] && slices.Contains(accept, Adverts) {
 		comment = " # before ufw 0.36.2, replace proto vrrp by: from ADDRESS of the other node"
 	}
 	delete(programs, "firewalld")
 	delete(programs, "ufw")
-	if len(programs) > 0 {
+	if len(programs) > 0 { // the other programs do not save their rules
 		comment += " # and add these rules to the file of your firewall"
 	}
 	return strings.Join(all, " && ") + comment

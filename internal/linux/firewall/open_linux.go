@@ -61,7 +61,10 @@ func ReadRules(ctx context.Context) (Rules, error) {
 // loaded reports whether the kernel has nftables already. Reading the rules would load its module.
 func loaded() bool {
 	state, err := netif.Module("nf_tables")
-	return err != nil || (state != netif.ModuleAbsent && state != netif.ModuleAvailable)
+	if err != nil {
+		return true
+	}
+	return state != netif.ModuleAbsent && state != netif.ModuleAvailable
 }
 
 // Rules holds the nftables rules, which include the rules of iptables-nft.
@@ -112,17 +115,17 @@ func (r Rules) blockers(p Path) []Blocker {
 	if p.Out {
 		hooks = []*nftables.ChainHook{nftables.ChainHookOutput, nftables.ChainHookPostrouting}
 	}
-	other := nftables.TableFamilyIPv6
+	otherFamily := nftables.TableFamilyIPv6
 	if p.IPv6 {
-		other = nftables.TableFamilyIPv4
+		otherFamily = nftables.TableFamilyIPv4
 	}
+
 	var all []Blocker
 	for _, c := range r.chains {
-		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool {
-			return *h == *c.Hooknum
-		})
+		isHook := func(h *nftables.ChainHook) bool { return *h == *c.Hooknum }
+		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, isHook)
 		ours := strings.HasPrefix(c.Table.Name, "haldir") // drops nothing that directors send
-		if !passed || ours || c.Table.Family == other {
+		if !passed || ours || c.Table.Family == otherFamily {
 			continue
 		}
 		if !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
@@ -153,12 +156,13 @@ func (r Rules) manager(c *nftables.Chain) string {
 		_, found := r.rules[keyOf(c.Table, name)]
 		return found
 	}
+	namedByIPTables := c.Name == strings.ToUpper(c.Name) // such as INPUT
 	switch {
 	case c.Table.Name == "firewalld", slices.ContainsFunc(zoneChains, has):
 		return "firewalld"
 	case has("ufw-user-input"), has("ufw6-user-input"):
 		return "ufw"
-	case c.Table.Family != nftables.TableFamilyINet && c.Name == strings.ToUpper(c.Name):
+	case c.Table.Family != nftables.TableFamilyINet && namedByIPTables:
 		programs := map[nftables.TableFamily]string{
 			nftables.TableFamilyIPv4: "iptables",
 			nftables.TableFamilyIPv6: "ip6tables",
@@ -176,31 +180,33 @@ func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
 	}
 	found := nothing
 	for _, rule := range r.rules[chain] {
-		does, always := nothing, true
+		dropped := nothing
+		unconditional := true
 		for _, e := range rule {
 			switch e := e.(type) {
 			case *expr.Counter, *expr.Log:
 			case *expr.Reject:
-				does = everything
+				dropped = everything
 			case *expr.Target: // of iptables
 				if e.Name == "REJECT" || e.Name == "DROP" {
-					does = everything
+					dropped = everything
 				}
 			case *expr.Verdict:
 				switch e.Kind {
 				case expr.VerdictDrop:
-					does = everything
+					dropped = everything
 				case expr.VerdictJump, expr.VerdictGoto:
-					does = r.drops(nft.Chain{Family: chain.Family, Table: chain.Table, Name: e.Chain}, append(passed, chain))
+					target := nft.Chain{Family: chain.Family, Table: chain.Table, Name: e.Chain}
+					dropped = r.drops(target, append(passed, chain))
 				}
 			default:
-				always = false
+				unconditional = false
 			}
 		}
-		if !always {
-			does = min(does, some)
+		if dropped == everything && !unconditional {
+			dropped = some
 		}
-		found = max(found, does)
+		found = max(found, dropped)
 	}
 	return found
 }
@@ -219,7 +225,8 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 					matches = matches && isName(e.Data, ifname)
 				case *expr.Verdict:
 					_, zone, found := strings.Cut(e.Chain, "IN_")
-					if found && matches && identifier.MatchString(zone) && !strings.HasPrefix(zone, "policy_") {
+					isZone := found && !strings.HasPrefix(zone, "policy_")
+					if matches && isZone && identifier.MatchString(zone) {
 						return " --zone=" + zone
 					}
 				default:
@@ -235,7 +242,10 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 // name, and any other operand is a prefix.
 func isName(operand []byte, ifname string) bool {
 	name, _, complete := strings.Cut(string(operand), "\x00")
-	return name == ifname || (!complete && strings.HasPrefix(ifname, name))
+	if complete {
+		return name == ifname
+	}
+	return strings.HasPrefix(ifname, name)
 }
 
 // legacyBlockers returns the chain of the old iptables, whose rules nftables does not show.
@@ -249,7 +259,12 @@ func legacyBlockers(p Path) []Blocker {
 	if p.Out {
 		b.Name = "OUTPUT"
 	}
-	if names, err := os.ReadFile(list); err != nil || !slices.Contains(strings.Fields(string(names)), "filter") {
+	text, err := os.ReadFile(list)
+	if err != nil {
+		return nil
+	}
+	tables := strings.Fields(string(text))
+	if !slices.Contains(tables, "filter") {
 		return nil
 	}
 	return []Blocker{b}

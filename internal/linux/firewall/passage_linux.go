@@ -16,6 +16,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 )
 
+// The offsets of the addresses in the headers of IPv4 and IPv6.
+const (
+	source4At      = 12
+	destination4At = 16
+	source6At      = 8
+	destination6At = 24
+)
+
 // ReadTables lists the tables in the network namespace of this thread, except those of haldir. It loads no module.
 func ReadTables() (t Tables, err error) {
 	for _, family := range []string{"ip", "ip6"} {
@@ -55,8 +63,9 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 		return p
 	}
 	table := &nftables.Table{Name: by.Table, Family: nftables.TableFamily(by.Family)}
+	program := r.manager(&nftables.Chain{Name: by.Chain, Table: table})
 	p.Blocker = Blocker{
-		Program: cmp.Or(r.manager(&nftables.Chain{Name: by.Chain, Table: table}), "nft"),
+		Program: cmp.Or(program, "nft"),
 		Family:  nftrace.Families[by.Family],
 		Table:   by.Table,
 		Name:    by.Chain,
@@ -65,24 +74,28 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 		p.Blocker.Zone = r.zone(table, ifi.Name)
 	}
 	for _, step := range t.Steps {
-		for _, rule := range slices.Concat(r.rules[keyOf(table, step.Chain)], r.rules[keyOf(table, step.Jump)]) {
-			p.BySource = p.BySource || asks(rule, 12, 8)
-			p.ByDestination = p.ByDestination || asks(rule, 16, 24)
+		inChain := r.rules[keyOf(table, step.Chain)]
+		afterJump := r.rules[keyOf(table, step.Jump)]
+		for _, rule := range slices.Concat(inChain, afterJump) {
+			p.BySource = p.BySource || dependsOn(rule, source4At, source6At)
+			p.ByDestination = p.ByDestination || dependsOn(rule, destination4At, destination6At)
 		}
 	}
 	return p
 }
 
-// asks reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6 header.
-// Link-local and multicast addresses do not count, because neither clients nor services have them.
-func asks(rule []expr.Any, offset4, offset6 uint32) bool {
+// dependsOn reports whether a rule depends on the address at offset4 in the IPv4 header or at offset6 in the IPv6
+// header. Link-local and multicast addresses do not count, because neither clients nor services have them.
+func dependsOn(rule []expr.Any, offset4, offset6 uint32) bool {
 	found := false
 	for _, e := range rule {
 		switch e := e.(type) {
 		case *expr.Payload:
 			address4 := e.Offset == offset4 && e.Len <= 4
 			address6 := e.Offset == offset6 && e.Len > 1
-			found = found || (e.Base == expr.PayloadBaseNetworkHeader && (address4 || address6))
+			if e.Base == expr.PayloadBaseNetworkHeader && (address4 || address6) {
+				found = true
+			}
 		case *expr.Cmp:
 			if multicastOrLinkLocal(e.Data) {
 				return false
@@ -101,6 +114,6 @@ func multicastOrLinkLocal(addr []byte) bool {
 	}
 	multicast4 := addr[0] >= 224 && len(addr) <= 4
 	multicast6 := addr[0] == 0xff
-	linkLocal6 := addr[0] == 0xfe && addr[1]&0xc0 == 0x80
+	linkLocal6 := addr[0] == 0xfe && addr[1]&0xc0 == 0x80 // fe80::/10
 	return multicast4 || multicast6 || linkLocal6
 }

@@ -60,16 +60,21 @@ func canonical(rules []Rule) []Rule {
 }
 
 func merged(spans []Span) []Span {
-	spans = slices.SortedFunc(slices.Values(spans), func(a, b Span) int { return a.From.Compare(b.From) })
+	byStart := func(a, b Span) int { return a.From.Compare(b.From) }
+	spans = slices.SortedFunc(slices.Values(spans), byStart)
 	var out []Span
 	for _, s := range spans {
-		if n := len(out); n > 0 && !out[n-1].To.Next().Less(s.From) {
-			if out[n-1].To.Less(s.To) {
-				out[n-1].To = s.To
-			}
+		if len(out) == 0 {
+			out = append(out, s)
 			continue
 		}
-		out = append(out, s)
+		last := &out[len(out)-1]
+		hasGap := last.To.Next().Less(s.From)
+		if hasGap {
+			out = append(out, s)
+		} else if last.To.Less(s.To) {
+			last.To = s.To
+		}
 	}
 	return out
 }

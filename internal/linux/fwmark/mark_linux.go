@@ -20,6 +20,14 @@ const TableName = "haldir"
 
 const chainName = "mark"
 
+// Offsets in the headers of IPv4, IPv6 and the transport protocol.
+const (
+	protocol4At       = 9
+	destination4At    = 16
+	destination6At    = 24
+	destinationPortAt = 2
+)
+
 // family holds the parts of rules that depend on the address family.
 type family struct {
 	six      bool
@@ -32,14 +40,14 @@ type family struct {
 var families = []family{
 	{
 		table: nftables.TableFamilyIPv4, key: nftables.TypeIPAddr,
-		protocol: &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 9, Len: 1},
-		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4},
+		protocol: &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: protocol4At, Len: 1},
+		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination4At, Len: 4},
 	},
 	{
 		six: true, table: nftables.TableFamilyIPv6, key: nftables.TypeIP6Addr,
 		// IPv6 extension headers can precede the transport header.
 		protocol: &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
-		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 24, Len: 16},
+		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination6At, Len: 16},
 	},
 }
 
@@ -54,11 +62,12 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 		return false, fmt.Errorf("marking packets: %w", explain(err))
 	}
 	for _, f := range families {
-		one, err := f.set(ctx, conn, canonical(ofFamily(rules, f.six)))
+		familyRules := canonical(ofFamily(rules, f.six))
+		familyChanged, err := f.set(ctx, conn, familyRules)
 		if err != nil {
 			return false, err
 		}
-		changed = changed || one
+		changed = changed || familyChanged
 	}
 	if !changed {
 		return false, nil
@@ -74,7 +83,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (changed bool, err error) {
 	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return f.has(conn, rules) })
 	switch {
-	case same && err == nil, absent(err) && len(rules) == 0:
+	case same && err == nil:
+		return false, nil
+	case absent(err) && len(rules) == 0:
 		return false, nil
 	case err != nil && !errors.Is(err, unix.ENOENT):
 		return false, fmt.Errorf("reading the rules that mark packets: %w", explain(err))
@@ -83,7 +94,8 @@ func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (cha
 	if len(rules) == 0 {
 		return true, nil
 	}
-	if err := f.add(conn, conn.AddTable(f.own()), rules); err != nil {
+	table := conn.AddTable(f.own())
+	if err := f.add(conn, table, rules); err != nil {
 		return false, fmt.Errorf("marking packets: %w", err)
 	}
 	return true, nil
@@ -110,13 +122,15 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 	for i, r := range rules {
 		// Without an ID, the library takes one from a counter that all connections share, which is a data race.
 		set := &nftables.Set{ID: uint32(i + 1), Table: table, Name: r.set(), KeyType: f.key, Interval: true}
-		if last := r.Addresses[len(r.Addresses)-1].To; !last.Next().IsValid() {
+		last := r.Addresses[len(r.Addresses)-1].To
+		if !last.Next().IsValid() {
 			return fmt.Errorf("nftables does not support a set with the last address, %s", last)
 		}
 		if err := conn.AddSet(set, r.elements()); err != nil {
 			return fmt.Errorf("creating the set of addresses: %w", err)
 		}
-		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, UserData: []byte(r.set()), Exprs: f.expressions(r, set)})
+		exprs := f.expressions(r, set)
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, UserData: []byte(r.set()), Exprs: exprs})
 	}
 	return nil
 }
@@ -128,7 +142,7 @@ func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 		nft.Equals([]byte{r.Protocol}),
 		f.address,
 		&expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID},
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: destinationPortAt, Len: 2},
 		&expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: binaryutil.BigEndian.PutUint16(r.FromPort)},
 		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: binaryutil.BigEndian.PutUint16(r.ToPort)},
 		&expr.Counter{},
@@ -142,10 +156,11 @@ func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 	table := f.own()
 	tables, err := conn.ListTablesOfFamily(f.table)
+	isOurs := func(t *nftables.Table) bool { return t.Name == TableName }
 	switch {
 	case err != nil:
 		return false, err
-	case !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }):
+	case !slices.ContainsFunc(tables, isOurs):
 		return false, unix.ENOENT
 	case len(rules) == 0:
 		return false, nil
@@ -156,7 +171,8 @@ func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 	}
 	for i, r := range rules {
 		set := &nftables.Set{Table: table, Name: r.set()}
-		if string(live[i].UserData) != r.set() || !nft.Same(f.expressions(r, set), live[i].Exprs) {
+		sameName := string(live[i].UserData) == r.set()
+		if !sameName || !nft.Same(f.expressions(r, set), live[i].Exprs) {
 			return false, nil
 		}
 		elements, err := conn.GetSetElements(set)

@@ -18,7 +18,8 @@ func matchMeta(key expr.MetaKey, value byte) []expr.Any {
 
 // MatchBytes matches data at an offset in a header.
 func MatchBytes(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
-	return []expr.Any{&expr.Payload{DestRegister: 1, Base: header, Offset: offset, Len: uint32(len(data))}, Equals(data)}
+	load := &expr.Payload{DestRegister: 1, Base: header, Offset: offset, Len: uint32(len(data))}
+	return []expr.Any{load, Equals(data)}
 }
 
 // MatchIP matches a packet's IP family, one of its addresses, and its protocol. The address is expected at offset4 in
@@ -30,6 +31,9 @@ func MatchIP(address netip.Addr, offset4, offset6 uint32, protocol byte) []expr.
 		family = unix.NFPROTO_IPV6
 		offset = offset6
 	}
-	return slices.Concat(matchMeta(expr.MetaKeyNFPROTO, family),
-		MatchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice()), matchMeta(expr.MetaKeyL4PROTO, protocol))
+	return slices.Concat(
+		matchMeta(expr.MetaKeyNFPROTO, family),
+		MatchBytes(expr.PayloadBaseNetworkHeader, offset, address.AsSlice()),
+		matchMeta(expr.MetaKeyL4PROTO, protocol),
+	)
 }

@@ -19,9 +19,11 @@ import (
 // New returns a connection with buffers for the replies to thousands of rules.
 func New(options ...nftables.ConnOption) (*nftables.Conn, error) {
 	const size = 32 << 20 // the kernel allocates what is used
-	return nftables.New(append(options, nftables.WithSockOptions(func(c *netlink.Conn) error {
+	setBuffers := func(c *netlink.Conn) error {
 		return errors.Join(c.SetReadBuffer(size), c.SetWriteBuffer(size))
-	}))...)
+	}
+	options = append(options, nftables.WithSockOptions(setBuffers))
+	return nftables.New(options...)
 }
 
 // Read uses the given function to read the rules in the network namespace of this thread. It calls the function again
@@ -36,13 +38,14 @@ func Read[T any](ctx context.Context, read func(*nftables.Conn) (T, error)) (T, 
 		before, errBefore := generation()
 		all, err := read(conn)
 		after, errAfter := generation()
-		switch known := errors.Join(errBefore, errAfter); {
-		case known == nil && before != after:
+		errGeneration := errors.Join(errBefore, errAfter)
+		switch {
+		case errGeneration == nil && before != after:
 			return none, nldump.ErrInterrupted
 		case err != nil:
 			return none, err
 		default:
-			return all, known
+			return all, errGeneration
 		}
 	})
 }
@@ -56,6 +59,14 @@ type Chain struct {
 // header is the length of the nftables header, which follows the netlink header.
 const header = 4
 
+// attributesOf returns the part of a message that follows the nftables header.
+func attributesOf(m netlink.Message) []byte {
+	if len(m.Data) < header {
+		return nil
+	}
+	return m.Data[header:]
+}
+
 // generation returns the number of the last transaction.
 func generation() (uint32, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
@@ -68,7 +79,7 @@ func generation() (uint32, error) {
 		Data:   make([]byte, header),
 	})
 	for _, m := range replies {
-		attributes, err := netlink.NewAttributeDecoder(m.Data[min(header, len(m.Data)):])
+		attributes, err := netlink.NewAttributeDecoder(attributesOf(m))
 		for err == nil && attributes.Next() {
 			if attributes.Type() == unix.NFTA_GEN_ID {
 				attributes.ByteOrder = binary.BigEndian
@@ -103,10 +114,13 @@ func Same(want, read []expr.Any) bool {
 		case *expr.Redir:
 			// The kernel adds the end of the port range and a flag.
 			_, ok := w.(*expr.Redir)
-			return ok && r.RegisterProtoMin == 1 && (r.RegisterProtoMax == 0 || r.RegisterProtoMax == 1)
+			if !ok || r.RegisterProtoMin != 1 {
+				return false
+			}
+			return r.RegisterProtoMax == 0 || r.RegisterProtoMax == 1
 		}
-		x, errWant := expr.Marshal(unix.NFPROTO_INET, w)
-		y, errRead := expr.Marshal(unix.NFPROTO_INET, r)
-		return errWant == nil && errRead == nil && bytes.Equal(x, y)
+		wantBytes, errWant := expr.Marshal(unix.NFPROTO_INET, w)
+		readBytes, errRead := expr.Marshal(unix.NFPROTO_INET, r)
+		return errWant == nil && errRead == nil && bytes.Equal(wantBytes, readBytes)
 	})
 }

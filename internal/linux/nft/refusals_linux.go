@@ -18,7 +18,8 @@ func DropRefusals(addresses []netip.Addr) error {
 	if err == nil {
 		err = replaceRefusals(conn, addresses)
 	}
-	if err == nil || (len(addresses) == 0 && Unsupported(err)) {
+	nothingToRemove := len(addresses) == 0 && Unsupported(err)
+	if err == nil || nothingToRemove {
 		return nil
 	}
 	return fmt.Errorf("changing the nftables table haldir-units: %w", err)
@@ -35,7 +36,8 @@ func replaceRefusals(conn *nftables.Conn, addresses []netip.Addr) error {
 	}
 	same := func(a netip.Addr, r *nftables.Rule) bool { return Same(dropRefusal(a), r.Exprs) }
 	rules, readErr := conn.GetRules(table, chain)
-	if readErr == nil && len(addresses) > 0 && slices.EqualFunc(addresses, rules, same) {
+	unchanged := readErr == nil && slices.EqualFunc(addresses, rules, same)
+	if unchanged && len(addresses) > 0 {
 		return nil
 	}
 	Remove(conn, table)
@@ -52,9 +54,16 @@ func replaceRefusals(conn *nftables.Conn, addresses []netip.Addr) error {
 // dropRefusal returns the rule: saddr A, tcp flags == rst|ack, tcp sequence 0, drop. Only the answer to a SYN for a
 // closed port looks like that.
 func dropRefusal(a netip.Addr) []expr.Any {
-	const rstAck = 0x14
-	return slices.Concat(MatchIP(a, 12, 8, unix.IPPROTO_TCP),
-		MatchBytes(expr.PayloadBaseTransportHeader, 13, []byte{rstAck}),
-		MatchBytes(expr.PayloadBaseTransportHeader, 4, []byte{0, 0, 0, 0}),
+	const (
+		source4At  = 12 // in the header of IPv4
+		source6At  = 8  // in the header of IPv6
+		sequenceAt = 4  // in the header of TCP
+		flagsAt    = 13
+		rstAck     = 0x14
+	)
+	return slices.Concat(
+		MatchIP(a, source4At, source6At, unix.IPPROTO_TCP),
+		MatchBytes(expr.PayloadBaseTransportHeader, flagsAt, []byte{rstAck}),
+		MatchBytes(expr.PayloadBaseTransportHeader, sequenceAt, []byte{0, 0, 0, 0}),
 		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}})
 }

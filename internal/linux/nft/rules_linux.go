@@ -33,8 +33,12 @@ func Rules(chain Chain) ([][]expr.Any, error) {
 	})
 	rules := make([][]expr.Any, len(replies))
 	for i, m := range replies {
-		list := attribute(m.Data[min(header, len(m.Data)):], unix.NFTA_RULE_EXPRESSIONS)
-		for elements, err := netlink.NewAttributeDecoder(list); err == nil && elements.Next(); {
+		list := attribute(attributesOf(m), unix.NFTA_RULE_EXPRESSIONS)
+		elements, err := netlink.NewAttributeDecoder(list)
+		if err != nil {
+			continue
+		}
+		for elements.Next() {
 			rules[i] = append(rules[i], decode(chain.Family, elements.Bytes()))
 		}
 	}
@@ -43,7 +47,11 @@ func Rules(chain Chain) ([][]expr.Any, error) {
 
 // attribute returns the value of the first netlink attribute of a type, or nil.
 func attribute(attributes []byte, typ uint16) []byte {
-	for all, err := netlink.NewAttributeDecoder(attributes); err == nil && all.Next(); {
+	all, err := netlink.NewAttributeDecoder(attributes)
+	if err != nil {
+		return nil
+	}
+	for all.Next() {
 		if all.Type() == typ {
 			return all.Bytes()
 		}
@@ -54,15 +62,17 @@ func attribute(attributes []byte, typ uint16) []byte {
 // decode returns an expression of a kind that haldir writes or examines, or nil.
 func decode(family nftables.TableFamily, element []byte) expr.Any {
 	data := attribute(element, unix.NFTA_EXPR_DATA)
+	name := unix.ByteSliceToString(attribute(element, unix.NFTA_EXPR_NAME))
 	var e expr.Any
-	switch unix.ByteSliceToString(attribute(element, unix.NFTA_EXPR_NAME)) {
+	switch name {
 	case "ct":
 		return decodeCt(data)
 	case "notrack":
 		return &expr.Notrack{}
 	case "immediate":
 		e = &expr.Immediate{}
-		if attribute(attribute(data, unix.NFTA_IMMEDIATE_DATA), unix.NFTA_DATA_VERDICT) != nil {
+		value := attribute(data, unix.NFTA_IMMEDIATE_DATA)
+		if attribute(value, unix.NFTA_DATA_VERDICT) != nil {
 			e = &expr.Verdict{}
 		}
 	case "bitwise":

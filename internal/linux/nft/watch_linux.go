@@ -20,10 +20,15 @@ func Watch(ctx context.Context, changed func()) error {
 		return fmt.Errorf("watching nftables: %w", err)
 	}
 	defer func() { _ = conn.Close() }()
-	if err := errors.Join(conn.SetBPF(transactionsOnly()), conn.JoinGroup(unix.NFNLGRP_NFTABLES)); err != nil {
+	errFilter := conn.SetBPF(transactionsOnly())
+	errGroup := conn.JoinGroup(unix.NFNLGRP_NFTABLES)
+	if err := errors.Join(errFilter, errGroup); err != nil {
 		return fmt.Errorf("watching nftables: %w", err)
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
+
+	// A deadline in the past interrupts Receive.
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
+	defer stop()
 	for {
 		changed()
 		_, err := conn.Receive()
@@ -50,8 +55,8 @@ func transactionsOnly() []bpf.RawInstruction {
 	program, err := bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: typeAt, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(kind), SkipFalse: 1},
-		bpf.RetConstant{Val: 1 << 16},
-		bpf.RetConstant{Val: 0},
+		bpf.RetConstant{Val: 1 << 16}, // accept
+		bpf.RetConstant{Val: 0},       // drop
 	})
 	if err != nil {
 		panic("nft: " + err.Error()) // the program is constant

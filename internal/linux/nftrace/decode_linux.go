@@ -33,16 +33,7 @@ func decode(data []byte) (e event, err error) {
 		case unix.NFTA_TRACE_RULE_HANDLE:
 			e.step.Handle = ad.Uint64()
 		case unix.NFTA_TRACE_VERDICT:
-			ad.Nested(func(verdict *netlink.AttributeDecoder) error {
-				for verdict.Next() {
-					if verdict.Type() == unix.NFTA_VERDICT_CODE {
-						e.step.Drops = verdict.Uint32() == nfDrop
-					} else if verdict.Type() == unix.NFTA_VERDICT_CHAIN {
-						e.step.Jump = verdict.String()
-					}
-				}
-				return nil
-			})
+			ad.Nested(e.step.decodeVerdict)
 		case unix.NFTA_TRACE_POLICY:
 			e.step.Drops = ad.Uint32() == nfDrop
 		case unix.NFTA_TRACE_MARK:
@@ -58,6 +49,19 @@ func decode(data []byte) (e event, err error) {
 		}
 	}
 	return e, ad.Err()
+}
+
+// decodeVerdict reads the attributes of a rule's verdict.
+func (s *Step) decodeVerdict(verdict *netlink.AttributeDecoder) error {
+	for verdict.Next() {
+		switch verdict.Type() {
+		case unix.NFTA_VERDICT_CODE:
+			s.Drops = verdict.Uint32() == nfDrop
+		case unix.NFTA_VERDICT_CHAIN:
+			s.Jump = verdict.String()
+		}
+	}
+	return nil
 }
 
 // nfDrop is the verdict NF_DROP.

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
-// entrySeconds ends the entries of a process that was killed.
+// entrySeconds is the lifetime of an entry, so that the entries of a killed process expire.
 const entrySeconds = 60
 
 // The status bits of an entry, from the kernel's nf_conntrack_common.h.
@@ -37,7 +37,7 @@ type entries struct {
 
 // prepare creates the entry that a packet needs, if any. It never changes an existing entry.
 func (e *entries) prepare(p Packet) (err error) {
-	f := flow{p.Protocol, p.Source, p.Destination}
+	f := flow{protocol: p.Protocol, client: p.Source, server: p.Destination}
 	if p.Forwarded() {
 		f = f.reverse()
 	}
@@ -98,7 +98,7 @@ func (e *entries) request(
 	return err
 }
 
-func (f flow) reverse() flow { return flow{f.protocol, f.server, f.client} }
+func (f flow) reverse() flow { return flow{protocol: f.protocol, client: f.server, server: f.client} }
 
 // describe adds the attributes of a new entry.
 func (f flow) describe(a *netlink.AttributeEncoder, tracking Tracking) {

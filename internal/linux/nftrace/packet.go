@@ -2,6 +2,7 @@ package nftrace
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
@@ -11,6 +12,8 @@ const (
 	flagSYN = 0x02
 	flagRST = 0x04
 	flagACK = 0x10
+
+	tcpHeaderWords = 0x50 // the data offset of a TCP header without options: five words
 
 	solicitation = 135 // of a neighbour
 	maxHops      = 255 // which VRRP and neighbour discovery require
@@ -26,8 +29,12 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 	if p.Protocol == 0 {
 		// The number is in the MAC address of the sender. No neighbour learns that MAC address, because the request
 		// lacks the sender's IP address.
-		b = binary.BigEndian.AppendUint16([]byte{0, 1, 8, 0, 6, 4, 0, 1, 2, 0, 0, 0}, id)
-		return rawip.EtherARP, append(append(b, make([]byte, 10)...), p.Destination.Addr().AsSlice()...)
+		request := []byte{0, 1, 8, 0, 6, 4, 0, 1} // for IPv4 over Ethernet
+		senderMAC := binary.BigEndian.AppendUint16([]byte{2, 0, 0, 0}, id)
+		senderIP := make([]byte, 4)
+		targetMAC := make([]byte, 6)
+		targetIP := p.Destination.Addr().AsSlice()
+		return rawip.EtherARP, slices.Concat(request, senderMAC, senderIP, targetMAC, targetIP)
 	}
 	etherType = rawip.EtherIPv6
 	if p.Destination.Addr().Is4() {
@@ -40,9 +47,10 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 		TTL:         maxHops,
 		ID:          id,
 	}
-	var sum int
-	if packet.Payload, sum = p.payload(sequence); sum > 0 {
-		binary.BigEndian.PutUint16(packet.Payload[sum:], packet.Checksum())
+	payload, checksumAt := p.payload(sequence)
+	packet.Payload = payload
+	if checksumAt > 0 {
+		binary.BigEndian.PutUint16(payload[checksumAt:], packet.Checksum())
 	}
 	return etherType, packet.Encode()
 }
@@ -52,23 +60,47 @@ func numberOf(header []byte) int {
 	if len(header) < rawip.Header4 {
 		return -1
 	}
-	at := map[byte]int{0: 12, 0x45: 4, 0x60: 2}[header[0]]
-	return int(binary.BigEndian.Uint16(header[at:])) - 1
+	var idAt int
+	switch header[0] {
+	case 0: // ARP: the end of the sender's MAC address
+		idAt = 12
+	case 0x45: // IPv4: the identification
+		idAt = 4
+	case 0x60: // IPv6: the end of the flow label
+		idAt = 2
+	}
+	id := binary.BigEndian.Uint16(header[idAt:])
+	return int(id) - 1
 }
 
 // payload returns the header that follows the IP header, and the offset of its checksum, or zero if it has no checksum.
 // For protocols other than TCP, UDP and ICMPv6 the header begins with zeros, which no program accepts.
-func (p Packet) payload(sequence uint32) (b []byte, sum int) {
+func (p Packet) payload(sequence uint32) (b []byte, checksumAt int) {
+	const (
+		tcpChecksumAt  = 16
+		udpChecksumAt  = 6
+		icmpChecksumAt = 2
+		udpLength      = 12 // the header, and the sequence as data
+	)
 	b = binary.BigEndian.AppendUint16(nil, p.Source.Port())
 	b = binary.BigEndian.AppendUint16(b, p.Destination.Port())
 	switch p.Protocol {
 	case rawip.TCP:
-		b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, sequence), sequence)
-		return append(b, 0x50, partFlags[p.Part], 4, 0, 0, 0, 0, 0), 16
+		b = binary.BigEndian.AppendUint32(b, sequence)
+		b = binary.BigEndian.AppendUint32(b, sequence) // as the acknowledgement number
+		b = append(b, tcpHeaderWords, partFlags[p.Part])
+		b = binary.BigEndian.AppendUint16(b, 1024) // the window
+		b = append(b, 0, 0, 0, 0)                  // the checksum and the urgent pointer
+		return b, tcpChecksumAt
 	case rawip.UDP:
-		return binary.BigEndian.AppendUint32(append(b, 0, 12, 0, 0), sequence), 6
+		b = binary.BigEndian.AppendUint16(b, udpLength)
+		b = append(b, 0, 0) // the checksum
+		b = binary.BigEndian.AppendUint32(b, sequence)
+		return b, udpChecksumAt
 	case rawip.ICMPv6:
-		return append([]byte{solicitation, 0, 0, 0, 0, 0, 0, 0}, p.Destination.Addr().AsSlice()...), 2
+		header := []byte{solicitation, 0, 0, 0, 0, 0, 0, 0}
+		target := p.Destination.Addr().AsSlice()
+		return append(header, target...), icmpChecksumAt
 	}
 	b = make([]byte, 20)
 	binary.BigEndian.PutUint32(b[8:], sequence)

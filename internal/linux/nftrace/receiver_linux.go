@@ -64,16 +64,18 @@ func (r *receiver) redirect(name, ifname string) error {
 		MirredAction: netlink.TCA_INGRESS_REDIR,
 		Ifindex:      to.Attrs().Index,
 	}
-	if err := netlink.FilterAdd(&netlink.U32{
+	filter := &netlink.U32{
 		FilterAttrs: netlink.FilterAttrs{LinkIndex: index, Parent: ingress, Priority: 1, Protocol: unix.ETH_P_ALL},
 		Actions:     []netlink.Action{redirect},
-	}); err != nil {
+	}
+	if err := netlink.FilterAdd(filter); err != nil {
 		return err
 	}
 	return netlink.LinkSetUp(tap)
 }
 
 func (r *receiver) input(source [6]byte, etherType uint16, b []byte) error {
-	_, err := r.Write(slices.Concat(r.mac, source[:], binary.BigEndian.AppendUint16(nil, etherType), b))
+	frame := slices.Concat(r.mac, source[:], binary.BigEndian.AppendUint16(nil, etherType), b)
+	_, err := r.Write(frame)
 	return err
 }

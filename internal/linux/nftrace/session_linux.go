@@ -31,24 +31,25 @@ type Session struct {
 // ends.
 const lockName = "@haldir-doctor"
 
-// lockPatience is how long a session waits for another one. A session of the daemon is much shorter.
-const lockPatience = 2 * time.Second
+// lockTimeout is how long a session waits for another one. A session of the daemon is much shorter.
+const lockTimeout = 2 * time.Second
 
 // exclude prevents a second session, which would replace the rules of the first one.
 func (s *Session) exclude() (err error) {
 	if s.lock, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
 		return err
 	}
-	for end := time.Now().Add(lockPatience); ; time.Sleep(lockPatience / 100) {
+	deadline := time.Now().Add(lockTimeout)
+	for {
 		err = unix.Bind(s.lock, &unix.SockaddrUnix{Name: lockName})
-		if !errors.Is(err, unix.EADDRINUSE) || time.Now().After(end) {
-			break
+		if !errors.Is(err, unix.EADDRINUSE) {
+			return err
 		}
+		if time.Now().After(deadline) {
+			return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")
+		}
+		time.Sleep(lockTimeout / 100)
 	}
-	if errors.Is(err, unix.EADDRINUSE) {
-		return errors.New("another haldir doctor is testing this firewall (remedy: wait until it ends)")
-	}
-	return err
 }
 
 // Start begins to trace packets between directors. It works in the network namespace of this thread, like Send.
@@ -58,8 +59,8 @@ func Start() (*Session, error) {
 		refused:   map[string]error{},
 		signs:     signs{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()},
 	}
-	for i := range s.signs.mac[1:] {
-		s.signs.mac[i+1] = byte(rand.Uint32())
+	for i := 1; i < len(s.signs.mac); i++ { // the first byte marks a locally administered address
+		s.signs.mac[i] = byte(rand.Uint32())
 	}
 	err := s.open()
 	if err != nil {
@@ -98,19 +99,12 @@ func (s *Session) Send(number int, p Packet) error {
 	}
 	etherType, b := p.encode(number, s.signs.sequence)
 	if p.In == "" {
-		return errors.Join(s.output(p, b), s.collect())
+		err := s.output(p, b)
+		return errors.Join(err, s.collect())
 	}
-	r := s.receivers[p.In]
-	if r == nil {
-		err := s.refused[p.In]
-		if err == nil {
-			r, err = newReceiver(p.In)
-		}
-		s.refused[p.In] = err
-		if err != nil {
-			return err
-		}
-		s.receivers[p.In] = r
+	r, err := s.receiverFor(p.In)
+	if err != nil {
+		return err
 	}
 	kind := delivered
 	if p.Forwarded() {
@@ -118,7 +112,26 @@ func (s *Session) Send(number int, p Packet) error {
 	} else if p.Tracking == Untracked {
 		kind = deliveredUntracked
 	}
-	return errors.Join(r.input([6]byte(s.signs.source(kind)), etherType, b), s.collect())
+	source := [6]byte(s.signs.source(kind))
+	err = r.input(source, etherType, b)
+	return errors.Join(err, s.collect())
+}
+
+// receiverFor returns the receiver for an interface. It tries only once to create it.
+func (s *Session) receiverFor(ifname string) (*receiver, error) {
+	if r := s.receivers[ifname]; r != nil {
+		return r, nil
+	}
+	if err := s.refused[ifname]; err != nil {
+		return nil, err
+	}
+	r, err := newReceiver(ifname)
+	s.refused[ifname] = err
+	if err != nil {
+		return nil, err
+	}
+	s.receivers[ifname] = r
+	return r, nil
 }
 
 // Stop ends the session and returns the trace of each packet.
@@ -128,14 +141,16 @@ func (s *Session) Stop() ([]Trace, error) {
 	return assemble(s.events), err
 }
 
-// patience limits the time for reading events.
-const patience = 5 * time.Second
+// collectTimeout limits the time for reading events.
+const collectTimeout = 5 * time.Second
 
 // collect reads all pending events. To find their end it sends a request, whose reply arrives after the events.
 func (s *Session) collect() error {
 	request := netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request}
 	_, err := s.messages.Send(netlink.Message{Header: request, Data: make([]byte, headerLength)})
-	if err := errors.Join(err, s.messages.SetReadDeadline(time.Now().Add(patience))); err != nil {
+	deadline := time.Now().Add(collectTimeout)
+	err = errors.Join(err, s.messages.SetReadDeadline(deadline))
+	if err != nil {
 		return err
 	}
 	for {
@@ -145,7 +160,8 @@ func (s *Session) collect() error {
 			return err
 		}
 		for _, m := range messages {
-			if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_TRACE {
+			const traceMessage = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_TRACE
+			if m.Header.Type != traceMessage { // the reply
 				return nil
 			}
 			if e, err := decode(m.Data); err == nil {

@@ -54,7 +54,50 @@ func matchMeta(key expr.MetaKey, value ...byte) []expr.Any {
 }
 
 func setMeta(key expr.MetaKey, value ...byte) []expr.Any {
-	return []expr.Any{&expr.Immediate{Register: 1, Data: value}, &expr.Meta{Key: key, SourceRegister: true, Register: 1}}
+	return []expr.Any{
+		&expr.Immediate{Register: 1, Data: value},
+		&expr.Meta{Key: key, SourceRegister: true, Register: 1},
+	}
+}
+
+// Offsets in the headers of Ethernet and TCP. UDP has its ports in the same places as TCP.
+const (
+	sourceMACAt       = 6
+	destinationPortAt = 2
+	sequenceAt        = 4
+	ackAt             = 8
+)
+
+// rulesFor returns one rule for each match. All have the same action.
+func rulesFor(action []expr.Any, matches ...[]expr.Any) (list [][]expr.Any) {
+	for _, match := range matches {
+		list = append(list, slices.Concat(match, action))
+	}
+	return list
+}
+
+func native32(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
+
+// bySequence returns the matches that recognise our test packets, and the replies to them, by the sequence number.
+func (s signs) bySequence() [][]expr.Any {
+	const (
+		transport  = expr.PayloadBaseTransportHeader
+		icmpHeader = 8 // its length
+	)
+	number := binary.BigEndian.AppendUint32(nil, s.sequence)
+	next := binary.BigEndian.AppendUint32(nil, s.sequence+1)
+	noAck := []byte{0, 0, 0, 0}
+	reset := slices.Concat(number, noAck, []byte{tcpHeaderWords, flagRST})
+	resetWithAck := slices.Concat(next, []byte{tcpHeaderWords, flagRST | flagACK})
+	twice := slices.Concat(number, number)
+	return [][]expr.Any{
+		nft.MatchBytes(transport, ackAt, number), // if another rule has changed the priority
+		// Replies of rules that reject TCP: resets, and ICMP errors with the segment.
+		nft.MatchBytes(transport, sequenceAt, reset),
+		nft.MatchBytes(transport, ackAt, resetWithAck),
+		nft.MatchBytes(transport, icmpHeader+rawip.Header4+sequenceAt, twice),
+		nft.MatchBytes(transport, icmpHeader+rawip.Header6+sequenceAt, twice),
+	}
 }
 
 // chains returns the chains for each family.
@@ -65,54 +108,54 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 		first     = math.MinInt32
 		last      = math.MaxInt32
 	)
+
+	// The matches.
+	received := nft.MatchBytes(link, sourceMACAt, s.mac[:])
+	local := nft.MatchBytes(link, sourceMACAt, s.source(delivered))
+	localUntracked := nft.MatchBytes(link, sourceMACAt, s.source(deliveredUntracked))
+	sent := matchMeta(expr.MetaKeyPRIORITY, native32(s.priority)...)
+	sentUntracked := matchMeta(expr.MetaKeyPRIORITY, native32(s.priority+1)...)
+	advert := matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol)
+	toPeerPort := nft.MatchBytes(transport, destinationPortAt, binary.BigEndian.AppendUint16(nil, peer.Port))
+	peerMessage := slices.Concat(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), toPeerPort)
+
+	// The actions.
 	trace := setMeta(expr.MetaKeyNFTRACE, 1)
 	drop := []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
-	rules := func(then []expr.Any, matches ...[]expr.Any) (list [][]expr.Any) {
-		for _, m := range matches {
-			list = append(list, append(m, then...))
-		}
-		return list
-	}
-	received := nft.MatchBytes(link, 6, s.mac[:])
-	local := nft.MatchBytes(link, 6, s.source(delivered))
-	untracked := nft.MatchBytes(link, 6, s.source(deliveredUntracked))
-	unexempted := setMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, notrack.TestPriority)...)
-	sent := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority)...)
-	hidden := matchMeta(expr.MetaKeyPRIORITY, binary.NativeEndian.AppendUint32(nil, s.priority+1)...)
-	toPeerPort := nft.MatchBytes(transport, 2, binary.BigEndian.AppendUint16(nil, peer.Port))
-	directors := rules(trace,
-		matchMeta(expr.MetaKeyL4PROTO, vrrp.Protocol),
-		append(matchMeta(expr.MetaKeyL4PROTO, rawip.UDP), toPeerPort...))
-	number := binary.BigEndian.AppendUint32(nil, s.sequence)
-	twice := append(number, number...)
-	next := binary.BigEndian.AppendUint32(nil, s.sequence+1)
+	untrack := []expr.Any{&expr.Notrack{}}
+	setTestPriority := setMeta(expr.MetaKeyPRIORITY, native32(notrack.TestPriority)...)
 	forOtherHost := setMeta(expr.MetaKeyPKTTYPE, unix.PACKET_OTHERHOST)
+
+	// The rules of the longer chains.
+	directors := rulesFor(trace, advert, peerMessage)
+	beginReceived := [][]expr.Any{
+		slices.Concat(received, trace, setTestPriority),
+		slices.Concat(localUntracked, untrack),
+	}
+	beginSent := [][]expr.Any{
+		slices.Concat(sent, trace),
+		slices.Concat(sentUntracked, trace, untrack),
+	}
+	leaving := append([][]expr.Any{sent, sentUntracked}, s.bySequence()...)
+
 	arpInput := nftables.ChainHookRef(0) // NF_ARP_IN
 	return map[nftables.TableFamily][]chain{
 		nftables.TableFamilyARP: {
-			{testOf + "arp", arpInput, first, rules(trace, received)},
-			{endOf + "arp", arpInput, last, rules(drop, received)},
+			{testPrefix + "arp", arpInput, first, rulesFor(trace, received)},
+			{endPrefix + "arp", arpInput, last, rulesFor(drop, received)},
 		},
 		nftables.TableFamilyINet: {
-			{testOf + "received", nftables.ChainHookPrerouting, first, slices.Concat(
-				rules(slices.Concat(trace, unexempted), received), rules([]expr.Any{&expr.Notrack{}}, untracked))},
-			{realOf + "received", nftables.ChainHookPrerouting, first + 1, directors},
+			{testPrefix + "received", nftables.ChainHookPrerouting, first, beginReceived},
+			{directorsPrefix + "received", nftables.ChainHookPrerouting, first + 1, directors},
 			// The kernel does not forward packets of this type, and sends no ICMP error if a later rule rejects them.
-			{"received", nftables.ChainHookPrerouting, last, rules(forOtherHost, local, untracked)},
-			{endOf + "input", nftables.ChainHookInput, beforeIPVS, rules(drop, received)},
-			{endOf + "forward", nftables.ChainHookForward, beforeIPVS, rules(drop, received)},
-			{testOf + "sent", nftables.ChainHookOutput, first, append(
-				rules(trace, sent), rules(append(trace, &expr.Notrack{}), hidden)...)},
-			{realOf + "sent", nftables.ChainHookOutput, first + 1, directors},
+			{"received", nftables.ChainHookPrerouting, last, rulesFor(forOtherHost, local, localUntracked)},
+			{endPrefix + "input", nftables.ChainHookInput, beforeIPVS, rulesFor(drop, received)},
+			{endPrefix + "forward", nftables.ChainHookForward, beforeIPVS, rulesFor(drop, received)},
+			{testPrefix + "sent", nftables.ChainHookOutput, first, beginSent},
+			{directorsPrefix + "sent", nftables.ChainHookOutput, first + 1, directors},
 			// This chain comes before the last priority, at which connection tracking would record the
 			// packets.
-			{endOf + "sent", nftables.ChainHookPostrouting, last - 1, rules(drop, sent, hidden,
-				nft.MatchBytes(transport, 8, number), // if another rule has changed the priority
-				// Replies of rules that reject TCP: resets, and ICMP errors with the segment.
-				nft.MatchBytes(transport, 4, append(number, 0, 0, 0, 0, 0x50, flagRST)),
-				nft.MatchBytes(transport, 8, append(next, 0x50, flagRST|flagACK)),
-				nft.MatchBytes(transport, 8+rawip.Header4+4, twice),
-				nft.MatchBytes(transport, 8+rawip.Header6+4, twice))},
+			{endPrefix + "sent", nftables.ChainHookPostrouting, last - 1, rulesFor(drop, leaving...)},
 		},
 	}
 }

@@ -86,10 +86,10 @@ func (s Step) String() string {
 // tableName is the name of our tables. The prefixes of our chains show whether a packet is a test packet or
 // a packet between directors, and whether it has passed all rules.
 const (
-	tableName = "haldir-doctor"
-	testOf    = "test-"
-	realOf    = "directors-"
-	endOf     = "end-"
+	tableName       = "haldir-doctor"
+	testPrefix      = "test-"
+	directorsPrefix = "directors-"
+	endPrefix       = "end-"
 )
 
 func (t Trace) last() Step {
@@ -101,11 +101,14 @@ func (t Trace) last() Step {
 
 // Arrived reports whether the packet passed all rules.
 func (t Trace) Arrived() bool {
-	return t.last().Table == tableName && strings.HasPrefix(t.last().Chain, endOf)
+	return t.last().Table == tableName && strings.HasPrefix(t.last().Chain, endPrefix)
 }
 
 // Dropped returns the step that dropped the packet.
-func (t Trace) Dropped() (Step, bool) { return t.last(), t.last().Drops && t.last().Table != tableName }
+func (t Trace) Dropped() (Step, bool) {
+	last := t.last()
+	return last, last.Drops && last.Table != tableName
+}
 
 // Mark returns the last mark of the packet and the step that set it.
 func (t Trace) Mark() (mark uint32, by Step) {
@@ -136,8 +139,9 @@ func assemble(events []event) []Trace {
 	current := map[uint32]int{}
 	begun := map[uint32]bool{}
 	for _, e := range events {
-		test := strings.HasPrefix(e.step.Chain, testOf)
-		first := e.step.Table == tableName && (test || strings.HasPrefix(e.step.Chain, realOf))
+		test := strings.HasPrefix(e.step.Chain, testPrefix)
+		ofDirectors := strings.HasPrefix(e.step.Chain, directorsPrefix)
+		first := e.step.Table == tableName && (test || ofDirectors)
 		if first && !begun[e.id] {
 			e.packet.Test = -1
 			if test {

@@ -15,13 +15,22 @@ import (
 
 const chainName = "invalid"
 
+// Offsets in the headers of IPv4, IPv6 and TCP.
+const (
+	destination4At    = 16
+	destination6At    = 24
+	destinationPortAt = 2
+)
+
 // Set replaces all our rules in one transaction, or removes the table if there are no rules. It reports whether it
 // changed anything.
 func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 	want := chainRules(rules)
 	same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return has(conn, want) })
 	switch {
-	case same && err == nil, nft.Unsupported(err) && len(rules) == 0:
+	case same && err == nil:
+		return false, nil
+	case nft.Unsupported(err) && len(rules) == 0:
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("reading the table %s: %w", TableName, err)
@@ -36,7 +45,8 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 func has(conn *nftables.Conn, want [][]expr.Any) (bool, error) {
 	if len(want) == 0 {
 		tables, err := conn.ListTablesOfFamily(nftables.TableFamilyINet)
-		return !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }), err
+		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName })
+		return !exists, err
 	}
 	live, err := nft.Rules(nft.Chain{Family: nftables.TableFamilyINet, Table: TableName, Name: chainName})
 	return slices.EqualFunc(want, live, nft.Same), err
@@ -51,8 +61,11 @@ func replace(rules [][]expr.Any) error {
 	nft.Remove(conn, table)
 	if len(rules) > 0 {
 		chain := conn.AddChain(&nftables.Chain{
-			Name: chainName, Table: conn.AddTable(table), Type: nftables.ChainTypeFilter,
-			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityConntrack + 1),
+			Name:     chainName,
+			Table:    conn.AddTable(table),
+			Type:     nftables.ChainTypeFilter,
+			Hooknum:  nftables.ChainHookPrerouting,
+			Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityConntrack + 1),
 		})
 		for _, rule := range rules {
 			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
@@ -82,17 +95,18 @@ func chainRules(rules []Rule) [][]expr.Any {
 // expressions returns the rule: daddr FROM-TO, tcp dport FROM-TO, counter, notrack.
 func (r Rule) expressions() []expr.Any {
 	family := nftables.TableFamilyIPv4
-	destination := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4}
+	destination := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination4At, Len: 4}
 	if r.From.Is6() {
 		family = nftables.TableFamilyIPv6
-		destination = &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 24, Len: 16}
+		destination.Offset = destination6At
+		destination.Len = 16
 	}
 	port := binaryutil.BigEndian.PutUint16
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, nft.Equals([]byte{byte(family)}),
 		destination, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{syscall.IPPROTO_TCP}),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: destinationPortAt, Len: 2},
 		nft.CompareRange(expr.CmpOpEq, port(r.FromPort), port(r.ToPort)),
 		&expr.Counter{}, &expr.Notrack{},
 	}

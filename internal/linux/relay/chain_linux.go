@@ -30,11 +30,11 @@ type family struct {
 var (
 	ipv4 = family{
 		set: "own4", etherType: unix.ETH_P_IP, address: nftables.TypeIPAddr, sourceAt: 12, destinationAt: 16,
-		icmp: unix.IPPROTO_ICMP, tooBig: []byte{3, 4},
+		icmp: unix.IPPROTO_ICMP, tooBig: []byte{3, 4}, // destination unreachable, fragmentation needed
 	}
 	ipv6 = family{
 		set: "own6", etherType: unix.ETH_P_IPV6, address: nftables.TypeIP6Addr, sourceAt: 8, destinationAt: 24,
-		icmp: unix.IPPROTO_ICMPV6, tooBig: []byte{2, 0},
+		icmp: unix.IPPROTO_ICMPV6, tooBig: []byte{2, 0}, // packet too big
 	}
 )
 
@@ -82,14 +82,16 @@ func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
 // keyOf returns the element of a connection. Each part has a multiple of four bytes.
 func keyOf(c tcpconn.Connection) []byte {
 	padding := []byte{0, 0}
-	return slices.Concat(c.Remote.Addr().AsSlice(), be16(c.Remote.Port()), padding,
-		c.Local.Addr().AsSlice(), be16(c.Local.Port()), padding)
+	return slices.Concat(
+		c.Remote.Addr().AsSlice(), be16(c.Remote.Port()), padding,
+		c.Local.Addr().AsSlice(), be16(c.Local.Port()), padding,
+	)
 }
 
 // loadKey loads the element of a segment, in the form of keyOf.
 func (c relayChain) loadKey() []expr.Any {
 	size := c.family.address.Bytes
-	words := size / 4
+	words := size / 4 // the registers that an address fills; a port fills one
 	return []expr.Any{
 		load(unix.NFT_REG32_00, expr.PayloadBaseNetworkHeader, c.family.sourceAt, size),
 		load(unix.NFT_REG32_00+words, expr.PayloadBaseTransportHeader, sourcePortAt, 2),
@@ -115,20 +117,26 @@ func (c relayChain) record(conn *nftables.Conn) error {
 			return err
 		}
 	}
+
 	accept := verdict(expr.VerdictAccept)
+	notForThisHost := meta(expr.MetaKeyPKTTYPE, expr.CmpOpNeq, unix.PACKET_HOST)
+	otherFamily := meta(expr.MetaKeyPROTOCOL, expr.CmpOpNeq, be16(c.family.etherType)...)
 	otherAddress := []expr.Any{
 		load(1, expr.PayloadBaseNetworkHeader, c.family.destinationAt, c.family.address.Bytes),
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: c.Address.AsSlice()},
 	}
-	addRules(conn, conn.AddChain(c.chain),
-		slices.Concat(meta(expr.MetaKeyPKTTYPE, expr.CmpOpNeq, unix.PACKET_HOST), accept),
-		slices.Concat(meta(expr.MetaKeyPROTOCOL, expr.CmpOpNeq, be16(c.family.etherType)...), accept),
+	conn.AddChain(c.chain)
+	addRules(conn, c.chain,
+		slices.Concat(notForThisHost, accept),
+		slices.Concat(otherFamily, accept),
 		slices.Concat(c.isFamily(), otherAddress, accept))
 	for _, r := range c.Services {
 		if r.Protocol == tcp {
 			addRules(conn, c.chain, slices.Concat(c.carries(tcp), toPorts(r), accept))
 		}
 	}
+
+	fromOtherHost := nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:])
 	begins := slices.Concat(c.carries(tcp), []expr.Any{
 		load(1, expr.PayloadBaseTransportHeader, flagsAt, 1),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
@@ -137,7 +145,7 @@ func (c relayChain) record(conn *nftables.Conn) error {
 	addRules(conn, c.chain,
 		slices.Concat(begins, c.loadKey(), addTo(c.own), accept),
 		slices.Concat(begins, loadProtocol(), addTo(c.full), accept),
-		slices.Concat(isEthernet(), nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:]), accept))
+		slices.Concat(isEthernet(), fromOtherHost, accept))
 	return nil
 }
 

@@ -53,7 +53,8 @@ func hide(ctx context.Context, conn *nftables.Conn, want []Hidden) (changed bool
 	}
 	silences.removeSurplus(conn)
 	drops.removeSurplus(conn)
-	return silences.exists() || drops.exists(), conn.Flush()
+	changed = silences.exists() || drops.exists()
+	return changed, conn.Flush()
 }
 
 // addSilence adds a chain that drops the kernel's ARP replies for an address. A request that has the address as its
@@ -73,8 +74,10 @@ func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
 	})
 	ipv4OverEthernet := nft.MatchBytes(header, 0, []byte{0, 1, 8, 0, 6, 4})
 	fromAddress := slices.Concat(ipv4OverEthernet, nft.MatchBytes(header, senderAt, h.Address.AsSlice()))
+	isRequest := nft.MatchBytes(header, opcodeAt, be16(request))
+	clearSender := store(header, senderAt, make([]byte, 4))
 	addRules(conn, chain,
-		slices.Concat(fromAddress, nft.MatchBytes(header, opcodeAt, be16(request)), store(header, senderAt, make([]byte, 4))),
+		slices.Concat(fromAddress, isRequest, clearSender),
 		slices.Concat(fromAddress, verdict(expr.VerdictDrop)))
 }
 

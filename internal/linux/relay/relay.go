@@ -54,5 +54,8 @@ const tcp = 6
 
 // HasTCP reports whether the list contains a TCP port.
 func (p Ports) HasTCP(port uint16) bool {
-	return slices.ContainsFunc(p, func(r PortRange) bool { return r.Protocol == tcp && r.From <= port && port <= r.To })
+	return slices.ContainsFunc(p, func(r PortRange) bool {
+		inRange := r.From <= port && port <= r.To
+		return r.Protocol == tcp && inRange
+	})
 }

@@ -77,7 +77,8 @@ func recordOpen(conn *nftables.Conn, chains []relayChain) error {
 	}
 	elements := make(map[netip.Addr][]nftables.SetElement)
 	for _, c := range open {
-		elements[c.Local.Addr()] = append(elements[c.Local.Addr()], nftables.SetElement{Key: keyOf(c)})
+		address := c.Local.Addr()
+		elements[address] = append(elements[address], nftables.SetElement{Key: keyOf(c)})
 	}
 	for _, chain := range chains {
 		for some := range slices.Chunk(elements[chain.Address], perMessage) {

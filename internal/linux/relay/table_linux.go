@@ -95,7 +95,8 @@ func addRules(conn *nftables.Conn, chain *nftables.Chain, rules ...[]expr.Any) {
 func change(wanted int, do func(*nftables.Conn) (bool, error)) (changed bool, err error) {
 	if wanted == 0 {
 		state, err := netif.Module("nf_tables")
-		if err == nil && (state == netif.ModuleAvailable || state == netif.ModuleAbsent) {
+		notLoaded := state == netif.ModuleAvailable || state == netif.ModuleAbsent
+		if err == nil && notLoaded {
 			return false, nil
 		}
 	}
@@ -121,11 +122,14 @@ func Try() error {
 		example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
 		services := Ports{{Protocol: tcp, From: 1, To: 2}}
 		hidden := Hidden{Address: example, Services: services}
-		tables := []*nftables.Table{relayTable(), arpTable(), servicesTable()}
+		relays := relayTable()
+		silences := arpTable()
+		drops := servicesTable()
+		tables := []*nftables.Table{relays, silences, drops}
 		for _, table := range tables {
 			table.Name += "-trial"
 		}
-		r, err := newRelayChain(tables[0], Relay{Address: example, In: "lo", Out: "lo", Services: services})
+		r, err := newRelayChain(relays, Relay{Address: example, In: "lo", Out: "lo", Services: services})
 		if err == nil {
 			err = r.record(conn)
 		}
@@ -133,8 +137,8 @@ func Try() error {
 			return false, err
 		}
 		r.forward(conn)
-		addSilence(conn, tables[1], hidden)
-		addDrops(conn, tables[2], hidden, hidden.Services)
+		addSilence(conn, silences, hidden)
+		addDrops(conn, drops, hidden, hidden.Services)
 		for _, table := range tables {
 			conn.DelTable(table)
 		}
@@ -145,7 +149,11 @@ func Try() error {
 
 // explain adds the cause if the kernel lacks a feature. The kernel reports a missing expression as ENOENT.
 func explain(err error) error {
-	if number, is := errors.AsType[unix.Errno](err); is && (nft.Unsupported(err) || number == unix.ENOENT) {
+	number, ok := errors.AsType[unix.Errno](err)
+	if !ok {
+		return err
+	}
+	if nft.Unsupported(err) || number == unix.ENOENT {
 		return fmt.Errorf("this kernel lacks nftables, its families netdev and arp, or the expression dup "+
 			"(remedy: modprobe nft_dup_netdev; for a container, on its host): %w", number)
 	}

@@ -18,12 +18,14 @@ const (
 // service, this shows that the director replaces the source: otherwise this server, or its neighbour, would reply
 // directly.
 func Answers(ctx context.Context, service netip.AddrPort) bool {
+	dialer := net.Dialer{Timeout: connectTimeout}
 	for range connections {
-		conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", service.String())
+		conn, err := dialer.DialContext(ctx, "tcp", service.String())
 		if err != nil {
 			return false
 		}
-		own := conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+		local := conn.LocalAddr().(*net.TCPAddr).AddrPort()
+		own := local.Addr().Unmap()
 		_ = conn.Close()
 		if own == service.Addr() {
 			return false // this host has the virtual address, so the connection did not leave it

@@ -22,7 +22,10 @@ type family struct {
 	destination, length uint32
 }
 
-var families = []family{{nftables.TableFamilyIPv4, 16, 4}, {nftables.TableFamilyIPv6, 24, 16}}
+var families = []family{
+	{table: nftables.TableFamilyIPv4, destination: 16, length: 4},
+	{table: nftables.TableFamilyIPv6, destination: 24, length: 16},
+}
 
 // chain is one of our chains with its rules.
 type chain struct {
@@ -41,7 +44,9 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 		chains := f.chains(rules)
 		same, err := nft.Read(ctx, func(conn *nftables.Conn) (bool, error) { return f.has(conn, chains) })
 		switch {
-		case same && err == nil, nft.Unsupported(err) && len(chains) == 0:
+		case same && err == nil:
+			continue
+		case nft.Unsupported(err) && len(chains) == 0:
 			continue
 		case err != nil:
 			return false, fmt.Errorf("reading the rules for source NAT: %w", explain(err))
@@ -103,7 +108,8 @@ func add(conn *nftables.Conn, table *nftables.Table, chains []chain) {
 func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
 	if len(chains) == 0 {
 		tables, err := conn.ListTablesOfFamily(f.table)
-		return !slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName }), err
+		exists := slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Name == TableName })
+		return !exists, err
 	}
 	for _, c := range chains {
 		live, err := nft.Rules(nft.Chain{Family: f.table, Table: TableName, Name: c.Name})
@@ -130,18 +136,21 @@ func (f family) chains(rules []Rule) []chain {
 		Hooknum:  nftables.ChainHookInput,
 		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource + 1),
 	}}
+
 	type server struct {
 		source netip.Addr
 		ports  Ports
 	}
 	guarded := make(map[server]bool)
 	for _, r := range rules {
-		if r.Source.BitLen() != 8*int(f.length) {
+		ofFamily := r.Source.BitLen() == 8*int(f.length)
+		if !ofFamily {
 			continue
 		}
 		sources.rules = append(sources.rules, f.translate(r))
 		for _, ports := range r.ServerPorts {
-			if s := (server{r.Source, ports}); r.Protocol == unix.IPPROTO_TCP && !guarded[s] {
+			s := server{source: r.Source, ports: ports}
+			if r.Protocol == unix.IPPROTO_TCP && !guarded[s] {
 				guarded[s] = true
 				strays.rules = append(strays.rules, f.dropStrays(r, ports))
 			}
@@ -172,7 +181,11 @@ func (f family) translate(r Rule) []expr.Any {
 // After a takeover, connection tracking learns a connection from the next packet of its client. If the real server
 // sends first, this host would answer with a reset, which ends the connection.
 func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
-	const ack = 0x10
+	const (
+		sourcePortAt = 0 // in the header of TCP
+		flagsAt      = 13
+		ack          = 0x10
+	)
 	anyOf := func(bits []byte) []expr.Any {
 		none := make([]byte, len(bits))
 		return []expr.Any{
@@ -180,17 +193,24 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: none},
 		}
 	}
-	return slices.Concat(nft.MatchBytes(expr.PayloadBaseNetworkHeader, f.destination, r.Source.AsSlice()),
-		[]expr.Any{
-			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{unix.IPPROTO_TCP}),
-			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, ports.match(),
-			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-		}, anyOf([]byte{ack}),
-		[]expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}},
-		anyOf(binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW|expr.CtStateBitINVALID)),
-		[]expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}})
+
+	toSource := nft.MatchBytes(expr.PayloadBaseNetworkHeader, f.destination, r.Source.AsSlice())
+	isTCP := []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{unix.IPPROTO_TCP})}
+	fromPorts := []expr.Any{
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: sourcePortAt, Len: 2},
+		ports.match(),
+	}
+	loadFlags := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsAt, Len: 1}
+	hasAck := append([]expr.Any{loadFlags}, anyOf([]byte{ack})...)
+	loadState := &expr.Ct{Key: expr.CtKeySTATE, Register: 1}
+	states := binaryutil.NativeEndian.PutUint32(expr.CtStateBitNEW | expr.CtStateBitINVALID)
+	newOrInvalid := append([]expr.Any{loadState}, anyOf(states)...)
+	drop := []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictDrop}}
+	return slices.Concat(toSource, isTCP, fromPorts, hasAck, newOrInvalid, drop)
 }
 
 func (p Ports) match() expr.Any {
-	return nft.CompareRange(expr.CmpOpEq, binaryutil.BigEndian.PutUint16(p.From), binaryutil.BigEndian.PutUint16(p.To))
+	from := binaryutil.BigEndian.PutUint16(p.From)
+	to := binaryutil.BigEndian.PutUint16(p.To)
+	return nft.CompareRange(expr.CmpOpEq, from, to)
 }

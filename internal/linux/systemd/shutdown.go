@@ -18,8 +18,8 @@ func OrderShutdown(dir string, units []string) (changed bool, err error) {
 		return false, nil
 	}
 	folder := filepath.Join(dir, "haldir-handover.service.d")
-	text := ""
 	path := filepath.Join(folder, "units.conf")
+	text := ""
 	if len(units) > 0 {
 		text = "# Written by haldir: the units of its virtual routers.\n[Unit]\nAfter=" + strings.Join(units, " ") + "\n"
 	}
@@ -28,13 +28,16 @@ func OrderShutdown(dir string, units []string) (changed bool, err error) {
 	}
 	if text == "" {
 		err = os.Remove(path)
-	} else if err = os.MkdirAll(folder, 0o755); err == nil {
-		err = os.WriteFile(path, []byte(text), 0o644)
+		return err == nil, err
 	}
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return false, err
+	}
+	err = os.WriteFile(path, []byte(text), 0o644)
 	return err == nil, err
 }
 
 // Reload makes systemd read its settings again.
 func (s Systemd) Reload(ctx context.Context) error {
-	return failure(s.systemctl(ctx, false, "daemon-reload"))
+	return failure(s.systemctl(ctx, onlyErrors, "daemon-reload"))
 }

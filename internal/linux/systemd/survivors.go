@@ -27,6 +27,7 @@ func (s Systemd) Survivors(ctx context.Context, unit string, stopped []string) s
 		return ""
 	}
 	slices.Sort(left)
-	return "stopping this unit does not wait for the end of " + strings.Join(slices.Compact(left), ", ") +
+	left = slices.Compact(left)
+	return "stopping this unit does not wait for the end of " + strings.Join(left, ", ") +
 		", which could run on both nodes in a handover (remedy: list each service in units too)"
 }

@@ -25,6 +25,12 @@ type Systemd struct {
 	options, env []string
 }
 
+// The values of the argument output of systemctl.
+const (
+	allOutput  = true
+	onlyErrors = false
+)
+
 // systemctl runs systemctl as root. The result contains only standard error, unless the argument output is true.
 func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (script.Result, error) {
 	return s.Run(ctx, script.Command{
@@ -37,16 +43,19 @@ func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (sc
 
 // failure returns err, or an error for an exit status other than 0.
 func failure(got script.Result, err error) error {
-	if err == nil && got.Exit != 0 {
-		return errors.New(cmp.Or(script.FirstLine(got.Output), fmt.Sprintf("exit status %d", got.Exit)))
+	if err != nil || got.Exit == 0 {
+		return err
 	}
-	return err
+	if line := script.FirstLine(got.Output); line != "" {
+		return errors.New(line)
+	}
+	return fmt.Errorf("exit status %d", got.Exit)
 }
 
 // Start starts units in their order, and waits until they are up. It stops at the first one that fails.
 func (s Systemd) Start(ctx context.Context, units []string) error {
 	for _, unit := range units {
-		got, err := s.systemctl(ctx, false, "start", unit)
+		got, err := s.systemctl(ctx, onlyErrors, "start", unit)
 		if err != nil {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
@@ -73,8 +82,10 @@ func (s Systemd) complaint(ctx context.Context, unit string) string {
 	if err != nil || got.Exit != 0 {
 		return ""
 	}
-	newestFirst := strings.Split(strings.TrimSpace(string(got.Output)), "\n")
-	for _, line := range slices.Backward(newestFirst[:min(len(newestFirst), lastLines)]) {
+	text := strings.TrimSpace(string(got.Output))
+	newestFirst := strings.Split(text, "\n")
+	recent := newestFirst[:min(len(newestFirst), lastLines)]
+	for _, line := range slices.Backward(recent) {
 		if trouble().MatchString(line) {
 			return line
 		}
@@ -86,12 +97,14 @@ func (s Systemd) complaint(ctx context.Context, unit string) string {
 func (s Systemd) Stop(ctx context.Context, units []string) error {
 	args := []string{"stop"}
 	// During a shutdown, systemd might make the units wait for haldir, while haldir waits for the units.
-	if got, _ := s.systemctl(ctx, true, "is-system-running"); script.FirstLine(got.Output) == "stopping" {
+	state, _ := s.systemctl(ctx, allOutput, "is-system-running")
+	if script.FirstLine(state.Output) == "stopping" {
 		args = append(args, "--job-mode=ignore-dependencies")
 	}
 	var errs []error
 	for _, unit := range slices.Backward(units) {
-		got, err := s.systemctl(ctx, false, append(slices.Clip(args), unit)...)
+		stopUnit := append(slices.Clip(args), unit)
+		got, err := s.systemctl(ctx, onlyErrors, stopUnit...)
 		if err := failure(got, err); err != nil && got.Exit != notLoaded {
 			errs = append(errs, fmt.Errorf("%s did not stop: %w", unit, err))
 		}
@@ -106,7 +119,8 @@ func (s Systemd) Cleanup(ctx context.Context, units []string) error {
 
 // States returns the states of units, such as "active", "inactive" or "failed", in their order.
 func (s Systemd) States(ctx context.Context, units []string) ([]string, error) {
-	text, err := s.show(ctx, append([]string{"--property=ActiveState", "--value"}, units...)...)
+	args := append([]string{"--property=ActiveState", "--value"}, units...)
+	text, err := s.show(ctx, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +133,8 @@ func (s Systemd) States(ctx context.Context, units []string) ([]string, error) {
 
 // show returns properties of units.
 func (s Systemd) show(ctx context.Context, args ...string) (string, error) {
-	got, err := s.systemctl(ctx, true, append([]string{"show"}, args...)...)
+	args = append([]string{"show"}, args...)
+	got, err := s.systemctl(ctx, allOutput, args...)
 	if err := failure(got, err); err != nil {
 		return "", fmt.Errorf("cannot ask systemd: %w", err)
 	}

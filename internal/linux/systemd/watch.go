@@ -62,17 +62,19 @@ func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 		}
 		p := properties(text)
 		restarted := w.restarted(unit, p["NRestarts"])
-		switch ends := p["Type"] == "oneshot" && p["RemainAfterExit"] != "yes"; {
+		oneshot := p["Type"] == "oneshot"
+		meantToEnd := oneshot && p["RemainAfterExit"] != "yes"
+		switch {
 		case states[i] == "failed":
 			return w.failure(ctx, unit, "has failed")
 		case restarted, p["SubState"] == "auto-restart":
 			return w.failure(ctx, unit, "ended and was restarted by systemd")
-		case p["SubState"] == "exited" && p["Type"] != "oneshot": // the unit of an init script stays active
+		case p["SubState"] == "exited" && !oneshot: // the unit of an init script stays active
 			w.mu.Lock()
 			w.exited = slicesx.Include(w.exited, unit)
 			w.mu.Unlock()
 			return w.failure(ctx, unit, "ended, although systemd calls it active")
-		case states[i] != "inactive" || ends:
+		case states[i] != "inactive" || meantToEnd: // the unit is in order
 		case fresh:
 			return w.failure(ctx, unit, "ended at once, or has a condition that is not met")
 		default:
@@ -83,7 +85,8 @@ func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 }
 
 func (w *Watch) failure(ctx context.Context, unit, what string) UnitError {
-	return UnitError{Unit: unit, What: strings.TrimSuffix(what+": "+w.complaint(ctx, unit), ": ")}
+	text := what + ": " + w.complaint(ctx, unit)
+	return UnitError{Unit: unit, What: strings.TrimSuffix(text, ": ")} // the complaint may be empty
 }
 
 // restarted records the counter of a unit's restarts, and reports whether it has grown. Only services have one.

@@ -57,7 +57,7 @@ func parseTranslated(entry []byte) (Connection, bool) {
 		return Connection{}, false
 	}
 	state := attribute(entry, nl.CTA_PROTOINFO, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)
-	if len(state) != 1 || state[0] < nl.TCP_CONNTRACK_SYN_RECV || state[0] > nl.TCP_CONNTRACK_LAST_ACK {
+	if len(state) != 1 || !isOpen(state[0]) {
 		return Connection{}, false
 	}
 	tuple := attribute(entry, nl.CTA_TUPLE_ORIG)
@@ -66,6 +66,11 @@ func parseTranslated(entry []byte) (Connection, bool) {
 		Remote: tupleEnd(tuple, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT),
 	}
 	return c, c.Local.IsValid() && c.Remote.IsValid()
+}
+
+// isOpen reports whether a TCP state of connection tracking is that of an open connection.
+func isOpen(state byte) bool {
+	return nl.TCP_CONNTRACK_SYN_RECV <= state && state <= nl.TCP_CONNTRACK_LAST_ACK
 }
 
 // tupleEnd returns one end of a tuple. The arguments are the types of its attributes.

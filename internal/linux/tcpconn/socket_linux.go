@@ -64,7 +64,11 @@ func readSockets(wanted map[netip.Addr]bool) (all []Socket, err error) {
 
 // finished reports whether the server has closed a socket, and the client has received everything.
 func finished(message []byte) bool {
-	return message[stateAt] == unix.BPF_TCP_FIN_WAIT2 && binary.NativeEndian.Uint32(message[inodeAt:]) == 0
+	if message[stateAt] != unix.BPF_TCP_FIN_WAIT2 {
+		return false
+	}
+	inode := binary.NativeEndian.Uint32(message[inodeAt:])
+	return inode == 0 // no program has the socket open
 }
 
 func endpoint(family byte, address, port []byte) netip.AddrPort {
@@ -87,10 +91,11 @@ func Reset(sockets []Socket) error {
 	unsupported := 0
 	for _, s := range sockets {
 		_, err := conn.Execute(netlink.Message{Header: header, Data: s.Request})
+		gone := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE)
 		switch {
 		case errors.Is(err, unix.EOPNOTSUPP): // older kernels also answer this for a socket that is in TIME_WAIT by now
 			unsupported++
-		case err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ESTALE):
+		case err != nil && !gone:
 			return fmt.Errorf("closing the connection of %v to %v: %w", s.Remote, s.Local, err)
 		}
 	}

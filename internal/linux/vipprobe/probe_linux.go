@@ -25,7 +25,8 @@ const (
 	attempts = 3
 	// lowestPort is above the default range of ephemeral ports.
 	lowestPort = 61000
-	snap       = 128
+	// snap is how many bytes of a reply are read.
+	snap = 128
 )
 
 // probeServer sends SYNs to a real server, addressed to the server's own address and to a virtual address, and waits
@@ -46,7 +47,8 @@ func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now
 		if err := p.send(); err != nil {
 			return p.replies, err
 		}
-		if done, err := p.listen(now.Add(Wait * time.Duration(i+1) / attempts)); done || err != nil {
+		until := now.Add(Wait * time.Duration(i+1) / attempts)
+		if done, err := p.listen(until); done || err != nil {
 			return p.replies, errors.Join(err, ctx.Err())
 		}
 	}
@@ -83,11 +85,15 @@ func (p *probe) open(way Way) error {
 	}
 	local := source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0
 	onEthernetSegment := route.Gw == nil && len(ifi.HardwareAddr) == 6
-	if local || (way.Tunnel == "" && !onEthernetSegment) {
+	reachable := way.Tunnel != "" || onEthernetSegment
+	if local || !reachable {
 		return errNotApplicable
 	}
+
 	p.replies.routed = route.Gw != nil
-	p.from = netip.AddrPortFrom(source.Unmap(), lowestPort+uint16(rand.N(1<<16-lowestPort)))
+	const portCount = 1<<16 - lowestPort
+	port := lowestPort + uint16(rand.N(portCount))
+	p.from = netip.AddrPortFrom(source.Unmap(), port)
 	etherType := rawip.EtherIPv4
 	network := "ip4:"
 	inner := byte(rawip.IPIP)
@@ -96,6 +102,7 @@ func (p *probe) open(way Way) error {
 		network = "ip6:"
 		inner = rawip.IPv6
 	}
+
 	if p.tap, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
 		return fmt.Errorf("listening on %s: %w", ifi.Name, err)
 	}
@@ -132,13 +139,21 @@ func (p *probe) close() {
 
 // repliesTo returns a filter for TCP segments to a port of this host.
 func repliesTo(here netip.AddrPort) []bpf.Instruction {
-	protocol := []bpf.Instruction{bpf.LoadAbsolute{Off: 9, Size: 1}}
-	port := []bpf.Instruction{bpf.LoadMemShift{Off: 0}, bpf.LoadIndirect{Off: 2, Size: 2}}
-	if here.Addr().Is6() {
-		protocol = []bpf.Instruction{bpf.LoadAbsolute{Off: 6, Size: 1}}
-		port = []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + 2, Size: 2}}
+	const (
+		protocol4At = 9 // in the header of IPv4
+		protocol6At = 6 // in the header of IPv6
+	)
+	protocol := []bpf.Instruction{bpf.LoadAbsolute{Off: protocol4At, Size: 1}}
+	port := []bpf.Instruction{
+		bpf.LoadMemShift{Off: 0}, // the length of the IPv4 header
+		bpf.LoadIndirect{Off: destinationPortAt, Size: 2},
 	}
-	filter := append(protocol, bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: uint8(len(port) + 2)})
+	if here.Addr().Is6() {
+		protocol = []bpf.Instruction{bpf.LoadAbsolute{Off: protocol6At, Size: 1}}
+		port = []bpf.Instruction{bpf.LoadAbsolute{Off: rawip.Header6 + destinationPortAt, Size: 2}}
+	}
+	toDrop := uint8(len(port) + 2) // skips to the last instruction
+	filter := append(protocol, bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.TCP, SkipFalse: toDrop})
 	filter = append(filter, port...)
 	return append(filter,
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1},
@@ -151,7 +166,8 @@ func repliesTo(here netip.AddrPort) []bpf.Instruction {
 func (p *probe) send() error {
 	var err error
 	if p.replies.own == noReply {
-		_, err = p.direct.Write(segment{from: p.from, to: p.real, seq: p.number, flags: flagSYN}.packet().Payload)
+		syn := segment{from: p.from, to: p.real, seq: p.number, flags: flagSYN}
+		_, err = p.direct.Write(syn.packet().Payload)
 	} else if p.replies.virtual == noReply {
 		p.forwarded++
 		err = p.forward(segment{from: p.from, to: p.virtual, seq: p.number, flags: flagSYN})
@@ -193,7 +209,8 @@ func (p *probe) listen(until time.Time) (done bool, err error) {
 			return false, err
 		}
 		s, ok := parse(buffer[:n])
-		if !ok || s.to != p.from || s.ack != p.number+1 {
+		answersSYN := s.to == p.from && s.ack == p.number+1
+		if !ok || !answersSYN {
 			continue
 		}
 		got := accepted

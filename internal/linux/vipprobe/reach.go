@@ -80,21 +80,22 @@ type replies struct {
 var errNotApplicable = errors.New("this host cannot check the server")
 
 // judge returns the result of a check. It is a failure only if the cause is certain to be the virtual address.
-func judge(a replies, err error, virtual, real netip.Addr) healthcheck.Result {
+func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result {
+	skipped := errors.Is(err, errNotApplicable) || errors.Is(err, context.Canceled)
 	switch {
-	case err != nil && !errors.Is(err, errNotApplicable) && !errors.Is(err, context.Canceled):
+	case err != nil && !skipped:
 		return healthcheck.Result{Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot, Detail: err.Error()}
-	case err != nil || a.own == noReply:
+	case err != nil || got.own == noReply:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
-	case a.virtual == accepted:
+	case got.virtual == accepted:
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
-	case a.virtual == refused && a.own == refused: // the server has the address, and its port is not one of TCP
+	case got.virtual == refused && got.own == refused: // the server has the address, and its port is not one of TCP
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
-	case a.virtual == refused:
+	case got.virtual == refused:
 		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
 			"%s refuses connections to %s, but accepts those to its own address "+
 				"(remedy: configure its program to listen on all addresses)", real, virtual)}
-	case a.routed || a.fromOther || a.incomplete:
+	case got.routed || got.fromOther || got.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
