@@ -36,7 +36,10 @@ func (b *backoff) died(life time.Duration) (delay time.Duration, looping bool) {
 		b.shortLives = 0
 	}
 	if b.shortLives > freeRestarts {
-		delay = min(firstDelay<<min(b.shortLives-freeRestarts-1, 20), longestDelay)
+		const maxDoublings = 20 // avoids an overflow
+		doublings := min(b.shortLives-freeRestarts-1, maxDoublings)
+		delay = min(firstDelay<<doublings, longestDelay)
 	}
-	return delay, b.shortLives >= crashLoop || b.unsettledLives >= slowCrashLoop
+	looping = b.shortLives >= crashLoop || b.unsettledLives >= slowCrashLoop
+	return delay, looping
 }

@@ -16,14 +16,16 @@ const (
 // fragments calls write for each record of the message.
 func fragments(number uint32, data []byte, write func([]byte) error) error {
 	const room = recordSize - headerSize
-	count := max(1, (len(data)+room-1)/room)
+	count := (len(data) + room - 1) / room // rounded up
+	count = max(count, 1)                  // an empty message needs a record too
 	buf := make([]byte, 0, min(recordSize, headerSize+len(data)))
 	for i := range count {
-		part := data[i*room : min(len(data), (i+1)*room)]
+		start := i * room
+		end := min(start+room, len(data))
 		buf = binary.BigEndian.AppendUint32(buf[:0], number)
 		buf = binary.BigEndian.AppendUint32(buf, uint32(i))
 		buf = binary.BigEndian.AppendUint32(buf, uint32(count))
-		buf = append(buf, part...)
+		buf = append(buf, data[start:end]...)
 		if err := write(buf); err != nil {
 			return err
 		}
@@ -49,7 +51,9 @@ func (a *assembler) add(record []byte) ([]byte, bool) {
 	if index == 0 {
 		*a = assembler{number: number, count: count}
 	}
-	if count == 0 || count > maxRecords || number != a.number || index != a.next || count != a.count {
+	validCount := count > 0 && count <= maxRecords
+	sameMessage := number == a.number && count == a.count
+	if !validCount || !sameMessage || index != a.next {
 		*a = assembler{}
 		return nil, false
 	}

@@ -51,15 +51,18 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	planned := h.again
 	switch {
 	case late <= 0:
-		h.again, h.still = 0, 0
+		h.again = 0
+		h.still = 0
 		return false
 	case now < planned:
 		return false
 	}
+
 	h.again = now + lookAgain
 	first := planned == 0
 	if first { // the first check was planned for the time when the heartbeat was due
-		planned, h.still = now-late, 0
+		planned = now - late
+		h.still = 0
 	}
 	// If this check itself is late, the machine was suspended or has no free CPU. The process then gets extra time
 	// equal to the delay, because it might have been delayed for longer than the supervisor.
@@ -70,15 +73,21 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 	if first || now < h.spared {
 		return false
 	}
+
 	if now-h.last > seriesCalm {
 		h.series = 0
 	}
-	if h.series > 0 && late < seriesPause<<(h.series-1) {
-		return false
+	if h.series > 0 {
+		tolerated := seriesPause << (h.series - 1)
+		if late < tolerated {
+			return false
+		}
 	}
+
 	switch doing() {
 	case traced:
-		h.again, h.still = now+tracedLook, 0
+		h.again = now + tracedLook
+		h.still = 0
 		return false
 	case busy:
 		h.still = 0
@@ -92,6 +101,7 @@ func (h *hang) checkHang(now, late time.Duration, doing func() activity) bool {
 			return false
 		}
 	}
+
 	h.again = 0
 	h.still = 0
 	h.last = now
@@ -110,7 +120,8 @@ func (s *supervisor) killHung() time.Duration {
 	for _, role := range childRoles {
 		c := s.children[role]
 		due := s.pulse.due(role)
-		if c.PID == 0 || c.replaced || c.hung || due == 0 {
+		killed := c.replaced || c.hung
+		if c.PID == 0 || killed || due == 0 {
 			continue
 		}
 		doing := func() activity {
@@ -131,7 +142,8 @@ func (s *supervisor) killHung() time.Duration {
 		if c.hang.again != 0 {
 			wait = c.hang.again - now
 		}
-		next = min(next, max(wait, time.Millisecond))
+		wait = max(wait, time.Millisecond)
+		next = min(next, wait)
 	}
 	return next
 }

@@ -30,9 +30,18 @@ type ExecState struct {
 	Memory int `json:"memory,omitempty"`
 }
 
+// The indexes in ExecState.Files.
+const (
+	lockIndex = iota
+	lifelineIndex
+	heldIndex  // the other end of the lifeline
+	linksIndex // the first end of the first link
+)
+
 // descriptors returns all descriptors that the next program inherits.
 func (e ExecState) descriptors() []int {
-	return slices.DeleteFunc(append([]int{e.Pulse, e.Deposit, e.Memory}, e.Files...), func(fd int) bool { return fd == 0 })
+	all := append([]int{e.Pulse, e.Deposit, e.Memory}, e.Files...)
+	return slices.DeleteFunc(all, func(fd int) bool { return fd == 0 })
 }
 
 // Upgraded reports whether this process was already a supervisor before it executed this program.
@@ -46,8 +55,11 @@ const withoutPulse = -1
 // become executes the new program in this process. It returns only if that fails.
 func (s *supervisor) become() error {
 	state := ExecState{
-		Children: s.childStates(), Files: []int{int(s.lock.Fd()), int(s.lifeline.Fd()), int(s.held.Fd())},
-		Pulse: int(s.pulseEnd), Deposit: int(s.deposit), Memory: int(s.memory),
+		Children: s.childStates(),
+		Files:    []int{int(s.lock.Fd()), int(s.lifeline.Fd()), int(s.held.Fd())},
+		Pulse:    int(s.pulseEnd),
+		Deposit:  int(s.deposit),
+		Memory:   int(s.memory),
 	}
 	own, err := s.director.descriptor()
 	for _, peer := range peers[Director] {
@@ -57,13 +69,15 @@ func (s *supervisor) become() error {
 		}
 		state.Files = append(state.Files, int(s.ends[Director][peer]), int(other))
 	}
+
 	for _, fd := range state.descriptors() {
-		_, failed := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // keeps it open in the new program
-		err = errors.Join(err, os.NewSyscallError("fcntl", failed))
+		_, fcntlErr := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0) // keeps it open in the new program
+		err = errors.Join(err, os.NewSyscallError("fcntl", fcntlErr))
 		defer syscall.CloseOnExec(fd)
 	}
-	text, failed := json.Marshal(state)
-	if err = errors.Join(err, failed); err == nil {
+	text, encodeErr := json.Marshal(state)
+	err = errors.Join(err, encodeErr)
+	if err == nil {
 		err = s.Become(execStateVariable + "=" + string(text))
 	}
 	return fmt.Errorf("becoming the new program: %w", err)
@@ -79,27 +93,30 @@ func (s *supervisor) adopt() (bool, error) {
 	_ = os.Unsetenv(execStateVariable)
 	var state ExecState
 	err := json.Unmarshal([]byte(text), &state)
-	if want := 3 + 2*len(peers[Director]); err == nil && len(state.Files) != want {
+	want := linksIndex + 2*len(peers[Director])
+	if err == nil && len(state.Files) != want {
 		err = fmt.Errorf("%d descriptors instead of %d", len(state.Files), want)
 	}
 	if err != nil {
 		return false, fmt.Errorf("taking over from the previous program: %w", err)
 	}
+
 	for _, fd := range state.descriptors() {
 		syscall.CloseOnExec(fd)
 	}
 	file := func(i int, name string) *os.File { return os.NewFile(uintptr(state.Files[i]), name) }
-	s.lock = file(0, "lock")
-	s.lifeline = file(1, "lifeline")
-	s.held = file(2, "lifeline")
+	s.lock = file(lockIndex, "lock")
+	s.lifeline = file(lifelineIndex, "lifeline")
+	s.held = file(heldIndex, "lifeline")
 	for i, peer := range peers[Director] {
-		ends := state.Files[3+2*i:]
+		ends := state.Files[linksIndex+2*i:]
 		s.ends[Director][peer] = descriptor(ends[0])
 		s.ends[peer][Director] = descriptor(ends[1])
 	}
 	s.pulseEnd = descriptor(state.Pulse)
 	s.deposit = descriptor(state.Deposit)
 	s.memory = descriptor(state.Memory)
+
 	program := 0
 	if state.Pulse == 0 {
 		s.openPulse()
@@ -126,6 +143,7 @@ func (s *supervisor) adopt() (bool, error) {
 			return err
 		})
 	}
+
 	// The previous program waited until the following flags were true.
 	s.children[Director].knowsRoles = true
 	s.children[Speaker].knowsRoles = true

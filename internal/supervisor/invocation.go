@@ -24,11 +24,11 @@ type Invocation struct {
 // InvocationOf reads from /proc how a process was started.
 func InvocationOf(pid int) (Invocation, error) {
 	folder := fmt.Sprintf("/proc/%d", pid)
-	args, noArgs := os.ReadFile(folder + "/cmdline")
-	env, noEnv := os.ReadFile(folder + "/environ")
-	dir, noDir := os.Readlink(folder + "/cwd")
-	program, noProgram := os.Readlink(folder + "/exe")
-	if err := cmp.Or(noArgs, noEnv, noDir, noProgram); err != nil {
+	args, argsErr := os.ReadFile(folder + "/cmdline")
+	env, envErr := os.ReadFile(folder + "/environ")
+	dir, dirErr := os.Readlink(folder + "/cwd")
+	program, programErr := os.Readlink(folder + "/exe")
+	if err := cmp.Or(argsErr, envErr, dirErr, programErr); err != nil {
 		return Invocation{}, fmt.Errorf("reading how process %d was started: %w", pid, err)
 	}
 	// The name has this suffix if an update has replaced the file.
@@ -73,7 +73,9 @@ func (i Invocation) Again() error {
 func StateOf(stat string) (state, parent string) {
 	text, _ := os.ReadFile(stat)
 	// The name, in parentheses, can contain any character.
-	if fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])); len(fields) > 1 {
+	afterName := text[bytes.LastIndexByte(text, ')')+1:]
+	fields := strings.Fields(string(afterName))
+	if len(fields) > 1 {
 		return fields[0], fields[1]
 	}
 	return "", ""

@@ -22,7 +22,8 @@ func parseMessage(data []byte) (m Message, err error) {
 	rest, begins := bytes.CutPrefix(data, []byte(`{"kind":"`))
 	rest, ends := bytes.CutSuffix(rest, []byte(`}`))
 	kind, body, divided := bytes.Cut(rest, []byte(`","body":`))
-	if begins && ends && divided && !bytes.ContainsAny(kind, `"\`) {
+	outboxForm := begins && ends && divided
+	if outboxForm && !bytes.ContainsAny(kind, `"\`) {
 		return Message{Kind: string(kind), Body: body}, nil
 	}
 	err = json.Unmarshal(data, &m)

@@ -43,28 +43,39 @@ func OpenNumbers(path string) (Numbers, error) {
 	// Writing reserves the memory. If the tmpfs were full at a later write, the kernel would end this process. Two
 	// processes might write at the same time, and then the file is longer than necessary.
 	const size = mostNumbers * int(unsafe.Sizeof(entry{}))
-	if _, err := f.Write(make([]byte, max(0, size-int(info.Size())))); err != nil {
+	missing := max(0, size-int(info.Size()))
+	if _, err := f.Write(make([]byte, missing)); err != nil {
 		return failed(err)
 	}
 	memory, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return failed(os.NewSyscallError("mmap", err))
 	}
-	return unsafe.Slice((*entry)(unsafe.Pointer(unsafe.SliceData(memory))), mostNumbers), nil
+	start := unsafe.Pointer(unsafe.SliceData(memory))
+	return unsafe.Slice((*entry)(start), mostNumbers), nil
 }
 
 // Place returns the sequence number that is stored under a name. A new number starts at zero.
 func (n Numbers) Place(name string) *atomic.Uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(name))
-	return n.place(max(h.Sum64(), 1))
+	hash := h.Sum64()
+	if hash == 0 { // zero marks a free entry
+		hash = 1
+	}
+	return n.place(hash)
 }
 
 // place returns the sequence number that is stored under a hash. If the file has no room for it, place returns a number
 // that is not backed by the file.
 func (n Numbers) place(name uint64) *atomic.Uint64 {
-	for i := range uint64(min(probed, len(n))) {
-		if e := &n[(name+i)%mostNumbers]; e.name.Load() == name || e.name.CompareAndSwap(0, name) {
+	attempts := uint64(min(probed, len(n)))
+	for i := range attempts {
+		e := &n[(name+i)%mostNumbers]
+		if e.name.Load() == name {
+			return &e.number
+		}
+		if claimed := e.name.CompareAndSwap(0, name); claimed {
 			return &e.number
 		}
 	}

@@ -66,7 +66,8 @@ func (o *outbox) take() ([]byte, bool) {
 	if o.closed {
 		return nil, false
 	}
-	q := o.queue.Remove(o.queue.Front()).(queued)
+	oldest := o.queue.Front()
+	q := o.queue.Remove(oldest).(queued)
 	delete(o.waiting, q.name)
 	return q.data, true
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/alarm"
 )
 
+// pulseSize is the size of the shared memory, in bytes.
+const pulseSize = int(unsafe.Sizeof(beats{}))
+
 // newSharedPulse returns a Pulse and the descriptor that gives other processes access to it.
 func newSharedPulse() (*Pulse, descriptor, error) {
 	fd, err := newMemory("haldir-pulse")
@@ -19,7 +22,8 @@ func newSharedPulse() (*Pulse, descriptor, error) {
 		return nil, 0, err
 	}
 	var p *Pulse
-	if err = os.NewSyscallError("ftruncate", unix.Ftruncate(fd, int64(unsafe.Sizeof(beats{})))); err == nil {
+	err = os.NewSyscallError("ftruncate", unix.Ftruncate(fd, int64(pulseSize)))
+	if err == nil {
 		p, err = sharePulse(fd)
 	}
 	if err != nil {
@@ -31,11 +35,12 @@ func newSharedPulse() (*Pulse, descriptor, error) {
 
 // sharePulse opens the Pulse behind a descriptor. Its memory stays mapped until the process ends.
 func sharePulse(fd int) (*Pulse, error) {
-	memory, err := unix.Mmap(fd, 0, int(unsafe.Sizeof(beats{})), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	memory, err := unix.Mmap(fd, 0, pulseSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("mapping the memory of the heartbeats: %w", os.NewSyscallError("mmap", err))
 	}
-	return &Pulse{beats: (*beats)(unsafe.Pointer(unsafe.SliceData(memory))), clock: Monotonic, timer: alarm.Kernel}, nil
+	start := unsafe.Pointer(unsafe.SliceData(memory))
+	return &Pulse{beats: (*beats)(start), clock: Monotonic, timer: alarm.Kernel}, nil
 }
 
 // activityOf reads the states of all threads of a process. A process that has ended counts as busy, because the
@@ -43,10 +48,12 @@ func sharePulse(fd int) (*Pulse, error) {
 func activityOf(pid int) activity {
 	states := threadStates(pid)
 	has := func(state string) bool { return slices.Contains(states, state) }
+	working := has("R") || has("D") // running, or waiting for a disk
+	resting := has("S") || has("T") // sleeping, or stopped
 	switch {
 	case has("t"):
 		return traced
-	case has("R"), has("D"), !has("S") && !has("T"):
+	case working || !resting:
 		return busy
 	}
 	return asleep
@@ -54,9 +61,11 @@ func activityOf(pid int) activity {
 
 // threadStates returns the result of StateOf for each thread of a process.
 func threadStates(pid int) []string {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
-	for i, stat := range threads {
-		threads[i], _ = StateOf(stat)
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
+	var states []string
+	for _, file := range files {
+		state, _ := StateOf(file)
+		states = append(states, state)
 	}
-	return threads
+	return states
 }

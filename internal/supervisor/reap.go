@@ -48,13 +48,16 @@ func reapOrphans(ctx context.Context) {
 // zombies returns the children of this process that have ended and were not waited for.
 func zombies() map[int]bool {
 	found := make(map[int]bool)
-	parent := strconv.Itoa(os.Getpid())
+	self := strconv.Itoa(os.Getpid())
 	files, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, file := range files {
-		if state, of := StateOf(file); state == "Z" && of == parent {
-			if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file))); err == nil {
-				found[pid] = true
-			}
+		state, parent := StateOf(file)
+		if state != "Z" || parent != self {
+			continue
+		}
+		folder := filepath.Base(filepath.Dir(file))
+		if pid, err := strconv.Atoi(folder); err == nil {
+			found[pid] = true
 		}
 	}
 	return found

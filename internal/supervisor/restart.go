@@ -35,9 +35,12 @@ type exit struct {
 // launch starts a process for a role. If the kernel denies the process real-time scheduling, the result refused holds
 // that error.
 func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, refused, err error) {
-	cmd = s.Command(role, s.program != 0)
+	upgrading := s.program != 0
+	cmd = s.Command(role, upgrading)
 	cmd.ExtraFiles = []*os.File{s.lifeline}
-	cmd.Env = append(append(cmd.Environ(), roleVariable+"="+string(role)), environment...)
+	cmd.Env = append(cmd.Environ(), roleVariable+"="+string(role))
+	cmd.Env = append(cmd.Env, environment...)
+
 	var passed []descriptor
 	for _, peer := range peers[role] {
 		passed = append(passed, s.ends[role][peer])
@@ -53,7 +56,7 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 	pass(pulseVariable, s.pulseEnd)
 	switch role {
 	case Speaker:
-		if ours, theirs, failed := socketPair(); failed == nil {
+		if ours, theirs, pairErr := socketPair(); pairErr == nil {
 			pass(depositVariable, theirs)
 			defer s.replaceDeposit(ours)
 			defer theirs.close()
@@ -62,11 +65,12 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 		pass(memoryVariable, s.openMemory())
 	}
 	for _, d := range passed {
-		f, failed := d.file()
+		f, fileErr := d.file()
 		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
-		err = errors.Join(err, failed)
+		err = errors.Join(err, fileErr)
 		defer f.Close() // does nothing if f is nil
 	}
+
 	// Ctrl-C in a terminal must reach only the supervisor, which stops the node in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	switch {
@@ -100,6 +104,7 @@ func (s *supervisor) start(role Role) error {
 		}
 		return err
 	}
+
 	s.pulse.Beat(role, startTimeout)
 	now := time.Now()
 	if !c.died.IsZero() {
@@ -146,12 +151,14 @@ func (s *supervisor) handleExit(e exit) error {
 	}
 	status, exited := errors.AsType[*exec.ExitError](e.err)
 	refused := exited && status.ExitCode() == Refused
-	if refused && e.role == Director && c.died.IsZero() {
+	firstDirector := e.role == Director && c.died.IsZero()
+	if refused && firstDirector {
 		c.PID = 0
 		return ErrRefused
 	}
 	life := s.recordExit(e)
-	if c.program != 0 && c.program == s.program {
+	ranNewProgram := c.program != 0 && c.program == s.program
+	if ranNewProgram {
 		s.undo(fmt.Errorf("the %s process of the new program died: %s", c.Role, c.LastExit))
 	}
 	return s.restart(c, life)

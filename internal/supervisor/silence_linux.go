@@ -39,18 +39,23 @@ func Silence(dir string, processes []int) (*os.File, error) {
 			}
 		}
 	}()
+
 	err = signalAll(processes, unix.SIGSTOP)
-	for until := time.Now().Add(stoppedTimeout); err == nil && !allStopped(processes); time.Sleep(stoppedLook) {
-		if time.Now().After(until) {
+	deadline := time.Now().Add(stoppedTimeout)
+	for err == nil && !allStopped(processes) {
+		if time.Now().After(deadline) {
 			err = errors.New("they did not stop in time")
 		}
+		time.Sleep(stoppedLook)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("stopping the processes of the node: %w", err), signalAll(processes, unix.SIGCONT))
+		resumeErr := signalAll(processes, unix.SIGCONT)
+		return nil, errors.Join(fmt.Errorf("stopping the processes of the node: %w", err), resumeErr)
 	}
-	children := slices.Clone(processes)
-	slices.Reverse(children)
-	if err := signalAll(children, unix.SIGKILL); err != nil {
+
+	childrenFirst := slices.Clone(processes)
+	slices.Reverse(childrenFirst)
+	if err := signalAll(childrenFirst, unix.SIGKILL); err != nil {
 		return nil, fmt.Errorf("killing the processes of the node: %w", err)
 	}
 	select {
@@ -76,7 +81,12 @@ func signalAll(processes []int, signal unix.Signal) error {
 
 // allStopped reports whether all threads of the processes are stopped.
 func allStopped(processes []int) bool {
-	return !slices.ContainsFunc(processes, func(pid int) bool {
-		return slices.ContainsFunc(threadStates(pid), func(state string) bool { return state != "T" })
-	})
+	for _, pid := range processes {
+		for _, state := range threadStates(pid) {
+			if state != "T" {
+				return false
+			}
+		}
+	}
+	return true
 }

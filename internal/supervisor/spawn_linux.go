@@ -28,9 +28,9 @@ func socketPair() (a, b descriptor, err error) {
 // that forks, so they apply to the child from its first instruction. The thread ends with this function.
 func startSpeaker(cmd *exec.Cmd) (refused, err error) {
 	osthread.Do(func() {
-		refused = unix.SchedSetAttr(0, &unix.SchedAttr{
-			Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: realtimePriority,
-		}, 0)
+		const thisThread = 0
+		realtime := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: realtimePriority}
+		refused = unix.SchedSetAttr(thisThread, &realtime, 0)
 		confine()
 		err = cmd.Start()
 	})

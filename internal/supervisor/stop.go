@@ -93,6 +93,7 @@ func (s *supervisor) abandon() {
 	s.signal(Speaker, syscall.SIGKILL)
 	s.signal(Checker, syscall.SIGKILL)
 	for s.children[Speaker].PID != 0 || s.children[Checker].PID != 0 {
-		s.children[(<-s.exits).role].PID = 0
+		e := <-s.exits
+		s.children[e.role].PID = 0
 	}
 }

@@ -73,7 +73,10 @@ type supervisor struct {
 
 func newSupervisor(cfg Config) *supervisor {
 	return &supervisor{
-		Config: cfg, began: time.Now(), directorStop: directorStop, othersStop: othersStop,
+		Config:       cfg,
+		began:        time.Now(),
+		directorStop: directorStop,
+		othersStop:   othersStop,
 		children: map[Role]*child{
 			Speaker:  {Child: Child{Role: Speaker}},
 			Director: {Child: Child{Role: Director}},
@@ -97,6 +100,7 @@ func (s *supervisor) run() error {
 		defer ticker.Stop()
 		s.alive = ticker.C
 	}
+
 	adopted, err := s.adopt()
 	if err == nil && !adopted {
 		err = s.open()
@@ -113,7 +117,9 @@ func (s *supervisor) run() error {
 			return errors.Join(err, s.stop())
 		}
 	}
-	if err = s.supervise(); errors.Is(err, ErrRefused) {
+
+	err = s.supervise()
+	if errors.Is(err, ErrRefused) {
 		s.abandon()
 		return err
 	}
@@ -217,7 +223,9 @@ func (s *supervisor) supervise() error {
 		case <-s.alive:
 			s.Alive()
 		case <-hangs.C():
-			hangs.Set(time.Now().Add(s.killHung()))
+			now := time.Now()
+			untilNextCheck := s.killHung()
+			hangs.Set(now.Add(untilNextCheck))
 			if time.Since(relocked) >= relockEvery {
 				s.lock = relock(s.lock, s.RunDir)
 				relocked = time.Now()

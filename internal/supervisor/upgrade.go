@@ -79,6 +79,8 @@ func (s *supervisor) advanceUpgrade() {
 			next = c
 		}
 	}
+
+	rolesKnown := s.children[Director].knowsRoles && s.children[Speaker].knowsRoles
 	switch {
 	case next != nil:
 		next.replaced = true
@@ -89,7 +91,7 @@ func (s *supervisor) advanceUpgrade() {
 	case pending: // until the director and the speaker both know the roles
 	case s.program == 0:
 		s.late = nil
-	case s.proven == nil && s.children[Director].knowsRoles && s.children[Speaker].knowsRoles:
+	case s.proven == nil && rolesKnown:
 		s.proven = time.After(s.provenAfter)
 	}
 }
@@ -114,8 +116,11 @@ func (s *supervisor) handleReady(m Message) {
 	director := s.children[Director]
 	speaker := s.children[Speaker]
 	var ready Ready
+	if err := m.Decode(&ready); err != nil {
+		return
+	}
 	// The message might come from, or name, a process that has died since.
-	if m.Decode(&ready) == nil && ready.Director == director.PID && ready.Speaker == speaker.PID {
+	if ready.Director == director.PID && ready.Speaker == speaker.PID {
 		director.knowsRoles = true
 		speaker.knowsRoles = true
 		s.silent = nil
