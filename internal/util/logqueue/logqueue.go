@@ -113,7 +113,8 @@ func (q *Queue) deliver(lines []byte, dropped int) (unreported int) {
 
 // firstLines returns as many whole lines as fit into an atomic write, but at least one.
 func firstLines(lines []byte) []byte {
-	end := bytes.LastIndexByte(lines[:min(len(lines), atomicWrite)], '\n')
+	fitting := lines[:min(len(lines), atomicWrite)]
+	end := bytes.LastIndexByte(fitting, '\n')
 	if end < 0 {
 		end = bytes.IndexByte(lines, '\n')
 	}

@@ -29,21 +29,38 @@ type heap struct {
 }
 
 func readHeap() heap {
-	s := []metrics.Sample{
-		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+	samples := []metrics.Sample{
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
 	}
-	metrics.Read(s)
-	return heap{held: s[0].Value.Uint64() + s[1].Value.Uint64(), live: s[2].Value.Uint64(), allocated: s[3].Value.Uint64()}
+	metrics.Read(samples)
+	objects := samples[0].Value.Uint64()
+	free := samples[1].Value.Uint64()
+	live := samples[2].Value.Uint64()
+	allocated := samples[3].Value.Uint64()
+	return heap{held: objects + free, live: live, allocated: allocated}
 }
 
 // worthTrimming reports whether the heap has grown by a quarter since it was trimmed, and the work that made it grow
 // has ended. A busy process would need the memory again at once.
 func worthTrimming(trimmed, before, now heap) bool {
 	// The runtime could not return this, for example parts of large pages.
-	kept := trimmed.held - min(trimmed.held, trimmed.live)
-	spare := now.held - min(now.held, min(now.live, trimmed.live)+kept)
-	return spare >= max(leastSpare, trimmed.live/4) && now.allocated-before.allocated <= spare/8
+	kept := excess(trimmed.held, trimmed.live)
+	needed := min(now.live, trimmed.live) + kept
+	spare := excess(now.held, needed)
+	grown := spare >= max(leastSpare, trimmed.live/4)
+	idle := now.allocated-before.allocated <= spare/8
+	return grown && idle
+}
+
+// excess returns by how much a exceeds b, or zero if it does not.
+func excess(a, b uint64) uint64 {
+	if a < b {
+		return 0
+	}
+	return a - b
 }
 
 // Trim returns unused memory after each burst of work, until ctx ends. It then stops the timer.

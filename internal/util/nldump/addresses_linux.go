@@ -10,13 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Offsets in struct ifaddrmsg.
+const (
+	addressBitsAt  = 1
+	addressIndexAt = 4
+)
+
 // Addresses lists the addresses of the interface with an index, or of AllInterfaces, ordered by index. In contrast,
 // net.Interface.Addrs reads all addresses of the host for each interface.
 func Addresses(index int) ([]Address, error) {
-	request := binary.NativeEndian.AppendUint32(make([]byte, 4), uint32(index)) // struct ifaddrmsg
+	request := make([]byte, unix.SizeofIfAddrmsg)
+	binary.NativeEndian.PutUint32(request[addressIndexAt:], uint32(index))
 	all, err := List(context.Background(), unix.RTM_GETADDR, request, func(body []byte) (Address, bool) {
 		a := decodeAddress(body)
-		return a, a.Prefix.IsValid() && (index == AllInterfaces || a.Index == index)
+		wanted := index == AllInterfaces || a.Index == index
+		return a, wanted && a.Prefix.IsValid()
 	})
 	if errors.Is(err, unix.ENODEV) {
 		return nil, nil // the interface is gone
@@ -35,5 +43,7 @@ func decodeAddress(body []byte) Address {
 		value = Attribute(attributes, unix.IFA_ADDRESS)
 	}
 	address, _ := netip.AddrFromSlice(value)
-	return Address{Index: int(Uint32(body[4:])), Prefix: netip.PrefixFrom(address, int(body[1]))}
+	index := int(Uint32(body[addressIndexAt:]))
+	bits := int(body[addressBitsAt])
+	return Address{Index: index, Prefix: netip.PrefixFrom(address, bits)}
 }

@@ -16,6 +16,12 @@ import (
 // dumpBuffer has room for one part of a list. Only a link with very many names needs more than 32 KiB.
 const dumpBuffer = 68 << 10
 
+// Offsets in struct nlmsghdr, which begins with the length of the message.
+const (
+	kindAt  = 4
+	flagsAt = 6
+)
+
 var errMalformed = errors.New("the kernel sent a malformed list")
 
 // List requests a list of NETLINK_ROUTE, and returns the entries that the function keep accepts. The kernel filters by
@@ -50,13 +56,15 @@ func dumpOnce(protocol int, kind uint16, request []byte, each func(body []byte))
 	}
 	defer unix.Close(fd)
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1) // see List
+
 	header := make([]byte, unix.SizeofNlMsghdr)
 	binary.NativeEndian.PutUint32(header, uint32(len(header)+len(request)))
-	binary.NativeEndian.PutUint16(header[4:], kind)
-	binary.NativeEndian.PutUint16(header[6:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
+	binary.NativeEndian.PutUint16(header[kindAt:], kind)
+	binary.NativeEndian.PutUint16(header[flagsAt:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
 	if _, err := unix.Write(fd, append(header, request...)); err != nil {
 		return os.NewSyscallError("write", err)
 	}
+
 	buffer := make([]byte, dumpBuffer)
 	for {
 		n, err := unix.Read(fd, buffer)
@@ -73,8 +81,8 @@ func dumpOnce(protocol int, kind uint16, request []byte, each func(body []byte))
 func readPart(part []byte, each func(body []byte)) (done bool, err error) {
 	for len(part) >= unix.SizeofNlMsghdr {
 		length := int(binary.NativeEndian.Uint32(part))
-		kind := binary.NativeEndian.Uint16(part[4:])
-		flags := binary.NativeEndian.Uint16(part[6:])
+		kind := binary.NativeEndian.Uint16(part[kindAt:])
+		flags := binary.NativeEndian.Uint16(part[flagsAt:])
 		if length < unix.SizeofNlMsghdr || length > len(part) {
 			return false, errMalformed
 		}
@@ -82,13 +90,13 @@ func readPart(part []byte, each func(body []byte)) (done bool, err error) {
 		switch {
 		case flags&unix.NLM_F_DUMP_INTR != 0:
 			return false, ErrInterrupted
-		case kind != unix.NLMSG_DONE && kind != unix.NLMSG_ERROR:
-			each(body)
-		case Uint32(body) != 0:
-			return true, unix.Errno(-int32(Uint32(body)))
-		default:
+		case kind == unix.NLMSG_DONE || kind == unix.NLMSG_ERROR:
+			if code := int32(Uint32(body)); code != 0 {
+				return true, unix.Errno(-code)
+			}
 			return true, nil
 		}
+		each(body)
 		part = After(part, length)
 	}
 	return false, nil
@@ -100,7 +108,10 @@ func Attributes(data []byte) iter.Seq2[uint16, []byte] {
 		for rest := data; len(rest) >= unix.SizeofRtAttr; {
 			length := int(binary.NativeEndian.Uint16(rest))
 			kind := binary.NativeEndian.Uint16(rest[2:]) &^ unix.NLA_F_NESTED
-			if length < unix.SizeofRtAttr || length > len(rest) || !yield(kind, rest[unix.SizeofRtAttr:length]) {
+			if length < unix.SizeofRtAttr || length > len(rest) {
+				return
+			}
+			if !yield(kind, rest[unix.SizeofRtAttr:length]) {
 				return
 			}
 			rest = After(rest, length)

@@ -21,7 +21,8 @@ func InParentheses(text string) string { return IfSet(" (%s)", text) }
 
 // Join joins the notes that are not empty.
 func Join(notes ...string) string {
-	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), ", ")
+	notes = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+	return strings.Join(notes, ", ")
 }
 
 // Count returns a number with its noun, such as "2 errors".

@@ -40,7 +40,8 @@ func NewSet(log *slog.Logger) *Set { return &Set{log: log} }
 // Set records the result of an attempt. A nil error ends the problem. An error is logged unless it has the text of
 // the last one.
 func (s *Set) Set(kind Kind, err error) {
-	if s.replace(kind, err) && kind.Log != "" {
+	isNew := s.replace(kind, err)
+	if isNew && kind.Log != "" {
 		s.log.Log(context.Background(), kind.Level, kind.Log, "error", err)
 	}
 }

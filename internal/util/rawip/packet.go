@@ -27,6 +27,29 @@ const (
 	Header6 = 40
 )
 
+// Offsets in the header of IPv4 (RFC 791).
+const (
+	class4At       = 1
+	length4At      = 2
+	id4At          = 4
+	fragment4At    = 6 // three flags, then the offset of the fragment
+	ttl4At         = 8
+	protocol4At    = 9
+	checksum4At    = 10
+	source4At      = 12
+	destination4At = 16
+)
+
+// Offsets in the header of IPv6 (RFC 8200).
+const (
+	id6At          = 2 // the lower 16 bits of the flow label
+	length6At      = 4 // of the payload
+	protocol6At    = 6
+	ttl6At         = 7
+	source6At      = 8
+	destination6At = 24
+)
+
 // Packet is an IP packet. Extension headers of IPv6 are part of its payload.
 type Packet struct {
 	Source, Destination netip.Addr // of one family
@@ -41,18 +64,37 @@ type Packet struct {
 // Encode returns the packet without options.
 func (p Packet) Encode() []byte {
 	if p.Source.Is4() {
-		b := []byte{0x45, p.Class, 0, 0, 0, 0, 0, 0, p.TTL, p.Protocol, 0, 0}
-		binary.BigEndian.PutUint16(b[2:], uint16(Header4+len(p.Payload)))
-		binary.BigEndian.PutUint16(b[4:], p.ID)
-		if p.ID == 0 {
-			b[6] = 0x40
-		}
-		b = slices.Concat(b, p.Source.AsSlice(), p.Destination.AsSlice(), p.Payload)
-		binary.BigEndian.PutUint16(b[10:], Checksum(b[:Header4]))
-		return b
+		return p.encode4()
 	}
-	b := binary.BigEndian.AppendUint32(nil, 6<<28|uint32(p.Class)<<20|uint32(p.ID))
-	b = append(binary.BigEndian.AppendUint16(b, uint16(len(p.Payload))), p.Protocol, p.TTL)
+	return p.encode6()
+}
+
+func (p Packet) encode4() []byte {
+	const (
+		versionAndLength = 0x45 // version 4, and a header of five words
+		dontFragment     = 0x40
+	)
+	b := make([]byte, source4At) // the header up to the addresses
+	b[0] = versionAndLength
+	b[class4At] = p.Class
+	binary.BigEndian.PutUint16(b[length4At:], uint16(Header4+len(p.Payload)))
+	binary.BigEndian.PutUint16(b[id4At:], p.ID)
+	if p.ID == 0 {
+		b[fragment4At] = dontFragment
+	}
+	b[ttl4At] = p.TTL
+	b[protocol4At] = p.Protocol
+	b = slices.Concat(b, p.Source.AsSlice(), p.Destination.AsSlice(), p.Payload)
+	binary.BigEndian.PutUint16(b[checksum4At:], Checksum(b[:Header4]))
+	return b
+}
+
+func (p Packet) encode6() []byte {
+	// The first word has 4 bits for the version, 8 for the class and 20 for the flow label.
+	firstWord := 6<<28 | uint32(p.Class)<<20 | uint32(p.ID)
+	b := binary.BigEndian.AppendUint32(nil, firstWord)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(p.Payload)))
+	b = append(b, p.Protocol, p.TTL)
 	return slices.Concat(b, p.Source.AsSlice(), p.Destination.AsSlice(), p.Payload)
 }
 
@@ -60,39 +102,54 @@ func (p Packet) Encode() []byte {
 // complete.
 func Parse(b []byte) (p Packet, ok bool) {
 	switch {
-	case len(b) >= Header4 && b[0]>>4 == 4:
-		header := int(b[0]&0xf) * 4
-		fragment := binary.BigEndian.Uint16(b[6:]) & 0x1fff
-		p = Packet{
-			Source:      netip.AddrFrom4([4]byte(b[12:])),
-			Destination: netip.AddrFrom4([4]byte(b[16:])),
-			Protocol:    b[9],
-			TTL:         b[8],
-			Class:       b[1],
-			ID:          binary.BigEndian.Uint16(b[4:]),
-			Length:      int(binary.BigEndian.Uint16(b[2:])),
-		}
-		if header < Header4 || header > len(b) || p.Length < header {
-			return Packet{}, false
-		}
-		if fragment == 0 {
-			p.Payload = b[header:min(p.Length, len(b))]
-		}
-		return p, true
-	case len(b) >= Header6 && b[0]>>4 == 6:
-		p = Packet{
-			Source:      netip.AddrFrom16([16]byte(b[8:])),
-			Destination: netip.AddrFrom16([16]byte(b[24:])),
-			Protocol:    b[6],
-			TTL:         b[7],
-			Class:       b[0]<<4 | b[1]>>4,
-			ID:          binary.BigEndian.Uint16(b[2:]),
-			Length:      Header6 + int(binary.BigEndian.Uint16(b[4:])),
-		}
-		p.Payload = b[Header6:min(p.Length, len(b))]
-		return p, true
+	case len(b) >= Header4 && version(b) == 4:
+		return parse4(b)
+	case len(b) >= Header6 && version(b) == 6:
+		return parse6(b), true
 	}
 	return Packet{}, false
+}
+
+// version returns the IP version of a packet.
+func version(b []byte) byte { return b[0] >> 4 }
+
+func parse4(b []byte) (Packet, bool) {
+	const fragmentOffsetMask = 0x1fff
+	headerLength := int(b[0]&0xf) * 4 // the field counts words
+	fragmentOffset := binary.BigEndian.Uint16(b[fragment4At:]) & fragmentOffsetMask
+	p := Packet{
+		Source:      netip.AddrFrom4([4]byte(b[source4At:])),
+		Destination: netip.AddrFrom4([4]byte(b[destination4At:])),
+		Protocol:    b[protocol4At],
+		TTL:         b[ttl4At],
+		Class:       b[class4At],
+		ID:          binary.BigEndian.Uint16(b[id4At:]),
+		Length:      int(binary.BigEndian.Uint16(b[length4At:])),
+	}
+	hasHeader := Header4 <= headerLength && headerLength <= len(b)
+	if !hasHeader || p.Length < headerLength {
+		return Packet{}, false
+	}
+	if fragmentOffset == 0 {
+		end := min(p.Length, len(b))
+		p.Payload = b[headerLength:end]
+	}
+	return p, true
+}
+
+func parse6(b []byte) Packet {
+	p := Packet{
+		Source:      netip.AddrFrom16([16]byte(b[source6At:])),
+		Destination: netip.AddrFrom16([16]byte(b[destination6At:])),
+		Protocol:    b[protocol6At],
+		TTL:         b[ttl6At],
+		Class:       b[0]<<4 | b[1]>>4, // the 8 bits after the version
+		ID:          binary.BigEndian.Uint16(b[id6At:]),
+		Length:      Header6 + int(binary.BigEndian.Uint16(b[length6At:])),
+	}
+	end := min(p.Length, len(b))
+	p.Payload = b[Header6:end]
+	return p
 }
 
 // Checksum computes the TCP, UDP or ICMPv6 checksum of the payload and the pseudo-header. It is 0
@@ -125,7 +182,8 @@ func Sum(sum uint32, b []byte) uint32 {
 // Fold reduces a sum to 16 bits.
 func Fold(sum uint32) uint16 {
 	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
+		carry := sum >> 16
+		sum = (sum & 0xffff) + carry
 	}
 	return uint16(sum)
 }

@@ -31,7 +31,9 @@ type LastError struct{ err error }
 // Record records the result of an attempt. It reports whether err is an error whose text differs from the last one,
 // so that the caller can log each error once.
 func (l *LastError) Record(err error) (isNew bool) {
-	isNew = err != nil && (l.err == nil || l.err.Error() != err.Error())
+	if err != nil {
+		isNew = l.err == nil || l.err.Error() != err.Error()
+	}
 	l.err = err
 	return isNew
 }

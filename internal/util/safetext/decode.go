@@ -19,7 +19,8 @@ func Decode(text string) string {
 	if order != nil && len(text)%2 == 0 {
 		units := make([]uint16, len(text)/2)
 		for i := range units {
-			units[i] = order.Uint16([]byte(text[2*i : 2*i+2]))
+			pair := text[2*i : 2*i+2]
+			units[i] = order.Uint16([]byte(pair))
 		}
 		text = string(utf16.Decode(units))
 	}

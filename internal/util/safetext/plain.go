@@ -26,7 +26,9 @@ func Line(text string, most int) string {
 
 // Lines cuts text to the given number of bytes, and makes each line printable.
 func Lines(text string, most int) string {
-	lines := strings.Split(strings.TrimRight(text[:min(len(text), most)], "\r\n"), "\n")
+	text = text[:min(len(text), most)]
+	text = strings.TrimRight(text, "\r\n")
+	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		lines[i] = strings.Map(visible, line)
 	}

@@ -25,7 +25,8 @@ func start(args []string, c Command, as account, output *os.File) (*exec.Cmd, er
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: as.uid, Gid: as.gid, Groups: as.groups}
 	}
 	if err := cmd.Start(); err != nil {
-		if errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil && !canChangeUser() {
+		userRefused := errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil
+		if userRefused && !canChangeUser() {
 			// The capability names come first, because a status shows only the beginning of an error.
 			err = fmt.Errorf("requires CAP_SETUID and CAP_SETGID: %w", err)
 		}
@@ -63,6 +64,7 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
 	}
+
 	output, err := newOutput()
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
@@ -71,11 +73,13 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	cmd, err := start(c.Args, c, as, output.writer)
 	if errors.Is(err, unix.ENOEXEC) {
 		// The file does not begin with "#!". Shells run such a file as a script, too.
-		cmd, err = start(append([]string{plainShell}, c.Args...), c, as, output.writer)
+		withShell := append([]string{plainShell}, c.Args...)
+		cmd, err = start(withShell, c, as, output.writer)
 	}
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
 	}
+
 	group := cmd.Process.Pid
 	killed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -85,7 +89,8 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	// Wait for the program without reaping it, so that its process ID is not reused before the rest
 	// of the group is killed.
 	for {
-		if err = unix.Waitid(unix.P_PID, group, nil, unix.WEXITED|unix.WNOWAIT, nil); !errors.Is(err, unix.EINTR) {
+		err := unix.Waitid(unix.P_PID, group, nil, unix.WEXITED|unix.WNOWAIT, nil)
+		if !errors.Is(err, unix.EINTR) {
 			break
 		}
 	}
@@ -97,6 +102,7 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	}
 	// ProcessState holds the exit status. An error from Wait would only repeat it.
 	_ = cmd.Wait()
+
 	text, stillOpen := output.finish()
 	if stillOpen && c.KeepBackground {
 		output.discardRest()

@@ -18,6 +18,16 @@ var ErrUnsafe = errors.New("users other than root can modify it")
 // maxLinks is how many symbolic links a path may contain.
 const maxLinks = 40
 
+// Bits of a file's permissions.
+const (
+	ownerExecute  = 0o100
+	groupExecute  = 0o010
+	othersExecute = 0o001
+	anyExecute    = ownerExecute | groupExecute | othersExecute
+	groupWrite    = 0o020
+	othersWrite   = 0o002
+)
+
 // Safe returns nil if only root can change or replace a program. The program must be an executable regular file. That
 // file, and every folder and symbolic link on its path, must belong to root and be writable only by root. Otherwise the
 // error names the first unsafe component. A sticky folder such as /tmp is not safe, because all users can create files
@@ -29,7 +39,7 @@ func Safe(path string) error {
 		return err
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s: not a regular file", at)
-	case info.Mode().Perm()&0o111 == 0:
+	case info.Mode().Perm()&anyExecute == 0:
 		return fmt.Errorf("%s: not executable (mode %04o)", at, info.Mode().Perm())
 	}
 	return nil
@@ -49,8 +59,11 @@ func SafeCommand(args []string, user string) error {
 	if err := Safe(args[0]); err != nil {
 		return err
 	}
-	name := strings.TrimRight(filepath.Base(args[0]), ".0123456789")
-	if as, err := lookUp(user); err != nil || as.uid != 0 || !slices.Contains(interpreters, name) {
+	if as, err := lookUp(user); err != nil || as.uid != 0 {
+		return nil
+	}
+	name := strings.TrimRight(filepath.Base(args[0]), ".0123456789") // without a version, as in python3.12
+	if !slices.Contains(interpreters, name) {
 		return nil
 	}
 	for _, arg := range args[1:] {
@@ -81,15 +94,16 @@ func Runnable(program, user string) error {
 			return nil
 		}
 		owner, group := fileowner.Of(info)
-		may := info.Mode().Perm() & 0o001
+		var needed fs.FileMode = othersExecute
 		switch {
 		case owner == who.uid:
-			may = info.Mode().Perm() & 0o100
+			needed = ownerExecute
 		case group == who.gid || slices.Contains(who.groups, group):
-			may = info.Mode().Perm() & 0o010
+			needed = groupExecute
 		}
-		if may == 0 {
-			return fmt.Errorf("%s: user %s has no permission to enter or execute it (mode %04o)", at, user, info.Mode().Perm())
+		mode := info.Mode().Perm()
+		if mode&needed == 0 {
+			return fmt.Errorf("%s: user %s has no permission to enter or execute it (mode %04o)", at, user, mode)
 		}
 		if at == filepath.Dir(at) {
 			return nil
@@ -105,7 +119,7 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 	}
 	links := 0
 	at = "/"
-	rest := strings.Split(filepath.Clean(path), "/")[1:]
+	rest := components(path)
 	for {
 		info, err := os.Lstat(at)
 		if err != nil {
@@ -127,9 +141,10 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 				to = filepath.Join(filepath.Dir(at), to)
 			}
 			at = "/"
-			rest = append(strings.Split(filepath.Clean(to), "/")[1:], rest...)
+			rest = append(components(to), rest...)
 			continue
 		}
+
 		if err := safeComponent(at, info); err != nil {
 			return "", nil, err
 		}
@@ -147,14 +162,21 @@ func resolve(path string) (at string, info fs.FileInfo, err error) {
 	}
 }
 
+// components returns the names in an absolute path.
+func components(path string) []string {
+	names := strings.Split(filepath.Clean(path), "/")
+	return names[1:] // the first one is empty
+}
+
 func safeComponent(path string, info fs.FileInfo) error {
 	owner, group := fileowner.Of(info)
-	switch mode := info.Mode().Perm(); {
+	mode := info.Mode().Perm()
+	switch {
 	case owner != 0:
 		return fmt.Errorf("%s: %w: it belongs to user %d", path, ErrUnsafe, owner)
-	case mode&0o002 != 0:
+	case mode&othersWrite != 0:
 		return fmt.Errorf("%s: %w: all users can write there (mode %04o)", path, ErrUnsafe, mode)
-	case mode&0o020 != 0 && group != 0:
+	case mode&groupWrite != 0 && group != 0:
 		return fmt.Errorf("%s: %w: group %d can write there (mode %04o)", path, ErrUnsafe, group, mode)
 	}
 	return nil

@@ -45,7 +45,8 @@ const LineLimit = 200
 
 // FirstLine returns the first line of a program's output, shortened for a message.
 func FirstLine(output []byte) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(string(output)), "\n")
+	text := strings.TrimSpace(string(output))
+	line, _, _ := strings.Cut(text, "\n")
 	return safetext.Line(line, LineLimit)
 }
 
@@ -83,7 +84,8 @@ func lookUp(name string) (account, error) {
 		return account{}, fmt.Errorf("looking up the groups of the user %s: %w", name, err)
 	}
 	var numbers []uint32
-	for _, text := range append([]string{found.Uid, found.Gid}, groups...) {
+	ids := append([]string{found.Uid, found.Gid}, groups...)
+	for _, text := range ids {
 		n, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
 			return account{}, fmt.Errorf("looking up the user %s: %w", name, err)
@@ -101,6 +103,8 @@ type head struct{ kept []byte }
 
 // Write implements io.Writer. It never returns an error.
 func (h *head) Write(b []byte) (int, error) {
-	h.kept = append(h.kept, b[:min(OutputLimit-len(h.kept), len(b))]...)
+	room := OutputLimit - len(h.kept)
+	n := min(room, len(b))
+	h.kept = append(h.kept, b[:n]...)
 	return len(b), nil
 }

@@ -47,7 +47,8 @@ func readFile(path string, private bool) (Text, error) {
 		if user, _ := fileowner.Of(info); user != 0 && int(user) != os.Geteuid() {
 			return "", fmt.Errorf("%s belongs to another user, so it is not used (remedy: chown root %s)", path, path)
 		}
-		if info.Mode().Perm()&0o077 != 0 {
+		const groupAndOthers = 0o077
+		if info.Mode().Perm()&groupAndOthers != 0 {
 			return "", fmt.Errorf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path)
 		}
 	}

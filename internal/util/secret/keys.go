@@ -45,7 +45,9 @@ func (k Key) Derive(purpose string) []byte {
 func NewKey() string {
 	random := make([]byte, minKey+1)
 	_, _ = rand.Read(random) // never fails
-	return fmt.Sprintf("%d %x\n", 1+int(random[minKey])%255, random[:minKey])
+	key := random[:minKey]
+	id := 1 + int(random[minKey])%255 // from 1 to 255
+	return fmt.Sprintf("%d %x\n", id, key)
 }
 
 // ReadKeys returns the keys for connections between the directors, without those for adverts. It returns none if there
@@ -59,11 +61,12 @@ func ReadKeys(dir string) ([]Key, error) {
 // other keys.
 func ReadAdvertKeys(dir string) ([]Key, error) {
 	keys, err := readKeys(dir)
-	if slices.ContainsFunc(keys, func(k Key) bool { return k.Advert }) {
+	hasAdvertKeys := slices.ContainsFunc(keys, func(k Key) bool { return k.Advert })
+	if hasAdvertKeys {
 		return slices.DeleteFunc(keys, func(k Key) bool { return !k.Advert }), err
 	}
 	for i, k := range keys {
-		keys[i] = Key{k.ID, Text(k.Derive("vrrp hmac")), true}
+		keys[i] = Key{ID: k.ID, Secret: Text(k.Derive("vrrp hmac")), Advert: true}
 	}
 	return keys, err
 }
@@ -77,25 +80,25 @@ func KeyIsCredential() bool {
 
 // readKeys reads the keys from systemd's credential, or else from the file in dir.
 func readKeys(dir string) ([]Key, error) {
-	err := fs.ErrNotExist
-	var text Text
-	path := ""
-	for _, dir := range []string{os.Getenv(credentials), dir} {
-		if dir != "" && errors.Is(err, fs.ErrNotExist) {
-			path = filepath.Join(dir, PairKey)
-			text, err = ReadFile(path)
+	for _, folder := range []string{os.Getenv(credentials), dir} {
+		if folder == "" {
+			continue
 		}
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	var keys []Key
-	if err == nil {
-		if keys, err = parseKeys(string(text)); err != nil {
-			err = fmt.Errorf("%s: %w (remedy: copy the file from the other node)", path, err)
+		path := filepath.Join(folder, PairKey)
+		text, err := ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
 		}
+		if err != nil {
+			return nil, err
+		}
+		keys, err := parseKeys(string(text))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w (remedy: copy the file from the other node)", path, err)
+		}
+		return keys, nil
 	}
-	return keys, err
+	return nil, nil
 }
 
 // parseKeys reads one key from each line: its ID and its octets in hexadecimal. The line begins with "vrrp" if the key
@@ -111,20 +114,21 @@ func parseKeys(text string) (keys []Key, err error) {
 			fields = fields[1:]
 		}
 		if len(fields) != 2 {
-			fields = []string{"", ""}
+			fields = []string{"", ""} // fails the next check
 		}
-		id, wrong := strconv.ParseUint(fields[0], 10, 8)
-		if wrong != nil || id == 0 {
+		id, err := strconv.ParseUint(fields[0], 10, 8)
+		if err != nil || id == 0 {
 			return nil, fmt.Errorf("line %d is not a number from 1 to 255 and a key", i+1)
 		}
-		key, wrong := hex.DecodeString(fields[1])
-		if wrong != nil || len(key) < minKey || len(key) > maxKey {
+		key, err := hex.DecodeString(fields[1])
+		if err != nil || len(key) < minKey || len(key) > maxKey {
 			return nil, fmt.Errorf("line %d: the key is not %d to %d octets in hexadecimal", i+1, minKey, maxKey)
 		}
-		if slices.ContainsFunc(keys, func(k Key) bool { return k.ID == uint8(id) && k.Advert == advert }) {
+		sameNumber := func(k Key) bool { return k.ID == uint8(id) && k.Advert == advert }
+		if slices.ContainsFunc(keys, sameNumber) {
 			return nil, fmt.Errorf("line %d: another key has the number %d", i+1, id)
 		}
-		keys = append(keys, Key{uint8(id), Text(key), advert})
+		keys = append(keys, Key{ID: uint8(id), Secret: Text(key), Advert: advert})
 	}
 	if len(keys) == 0 {
 		return nil, errors.New("the file has no key")

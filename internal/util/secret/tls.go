@@ -25,7 +25,8 @@ func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 		accepted = append(accepted, private(k).Public().(ed25519.PublicKey))
 	}
 	own := private(keys[0])
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Unix(1<<33, 0)}
+	farFuture := time.Unix(1<<33, 0)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: farFuture}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, own.Public(), own)
 	if err != nil {
 		return nil, fmt.Errorf("making a certificate of the key: %w", err)

@@ -31,16 +31,21 @@ func Path(where string) string {
 // a digest, a saved file or an ID that is made from the configuration reveals nothing about the secrets.
 type Values map[string]Text
 
+// delimiter begins and ends a placeholder. It is a character of Unicode's private use area.
+const delimiter = "\uf8ff"
+
 // Placeholder returns the text that stands for a secret, given its place (see Path). JSON encoding does not change the
 // placeholder.
-func Placeholder(where string) string { return "\uf8ff" + hex.EncodeToString([]byte(where)) + "\uf8ff" }
+func Placeholder(where string) string {
+	return delimiter + hex.EncodeToString([]byte(where)) + delimiter
+}
 
 // Hidden reports whether a text is a placeholder.
-func Hidden(text string) bool { return strings.HasPrefix(text, "\uf8ff") }
+func Hidden(text string) bool { return strings.HasPrefix(text, delimiter) }
 
 // Where returns the text that Placeholder was called with.
 func Where(placeholder string) string {
-	where, _ := hex.DecodeString(strings.Trim(placeholder, "\uf8ff"))
+	where, _ := hex.DecodeString(strings.Trim(placeholder, delimiter))
 	return string(where)
 }
 
@@ -58,7 +63,8 @@ func resolve(text string, private bool) (string, error) {
 	where := Where(text)
 	path := Path(where)
 	found, err := readFile(path, private)
-	line := strings.TrimSuffix(strings.TrimSuffix(string(found), "\n"), "\r")
+	line := strings.TrimSuffix(string(found), "\n")
+	line = strings.TrimSuffix(line, "\r")
 	name, credential := strings.CutPrefix(where, "credential ")
 	switch {
 	case credential && errors.Is(err, fs.ErrNotExist):
@@ -96,9 +102,13 @@ func (v Values) Reveal(text string) string {
 // RevealJSON replaces each placeholder in JSON, also where strings are encoded in hexadecimal.
 func (v Values) RevealJSON(text string) string {
 	for placeholder, value := range v {
-		escaped, _ := json.Marshal(string(value)) // a string has no error
-		text = strings.ReplaceAll(text, placeholder, string(escaped[1:len(escaped)-1]))
-		text = strings.ReplaceAll(text, hex.EncodeToString([]byte(placeholder)), hex.EncodeToString([]byte(value)))
+		quoted, _ := json.Marshal(string(value)) // a string has no error
+		escaped := string(quoted[1 : len(quoted)-1])
+		text = strings.ReplaceAll(text, placeholder, escaped)
+
+		hexPlaceholder := hex.EncodeToString([]byte(placeholder))
+		hexValue := hex.EncodeToString([]byte(value))
+		text = strings.ReplaceAll(text, hexPlaceholder, hexValue)
 	}
 	return text
 }
@@ -126,7 +136,9 @@ func Save(memory *os.File, running, previous Values) error {
 // Load reads what Save wrote. An empty file has no secrets.
 func Load(memory *os.File) (running, previous Values, err error) {
 	var all [2]Values
-	if err = json.NewDecoder(io.NewSectionReader(memory, 0, math.MaxInt64)).Decode(&all); errors.Is(err, io.EOF) {
+	fromStart := io.NewSectionReader(memory, 0, math.MaxInt64)
+	err = json.NewDecoder(fromStart).Decode(&all)
+	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	return all[0], all[1], err

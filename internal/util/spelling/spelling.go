@@ -8,13 +8,15 @@ import (
 // Nearest returns the candidate that the user probably meant by a misspelt word, or an empty string if none is close.
 func Nearest(word string, candidates []string) string {
 	best := ""
-	bestDistance := 1 + max(1, len(word)/3)
+	tolerated := max(1, len(word)/3)
+	bestDistance := tolerated + 1
 	for _, c := range candidates {
 		if strings.EqualFold(word, c) {
 			return c
 		}
 		if d := distance(word, c); d < bestDistance {
-			best, bestDistance = c, d
+			best = c
+			bestDistance = d
 		}
 	}
 	return best
@@ -25,9 +27,12 @@ func Nearest(word string, candidates []string) string {
 func distance(a, b string) int {
 	a = strings.ToLower(a)
 	b = strings.ToLower(b)
-	if len(a) > 64 || len(b) > 64 {
+	const longestWord = 64
+	if len(a) > longestWord || len(b) > longestWord {
 		return len(a) + len(b)
 	}
+
+	// rows[i][j] is the distance between a[:i] and b[:j].
 	rows := make([][]int, len(a)+1)
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)
@@ -42,10 +47,15 @@ func distance(a, b string) int {
 			if a[i-1] == b[j-1] {
 				cost = 0
 			}
-			d := min(rows[i-1][j]+1, rows[i][j-1]+1, rows[i-1][j-1]+cost)
-			swapped := i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]
-			if swapped {
-				d = min(d, rows[i-2][j-2]+1)
+			deletion := rows[i-1][j] + 1
+			insertion := rows[i][j-1] + 1
+			substitution := rows[i-1][j-1] + cost
+			d := min(deletion, insertion, substitution)
+			if i > 1 && j > 1 {
+				swapped := a[i-1] == b[j-2] && a[i-2] == b[j-1]
+				if swapped {
+					d = min(d, rows[i-2][j-2]+1)
+				}
 			}
 			rows[i][j] = d
 		}

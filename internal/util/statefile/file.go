@@ -32,7 +32,8 @@ func (f *File[T]) Path() string { return f.folder.Path(f.entry.name) }
 // is set aside, and reported with the given consequence.
 func (f *File[T]) Load(consequence string) T {
 	var value T
-	f.folder.SetAsideDamaged(consequence, LoadWithin(f.folder.Timeout(), f.Path(), &value))
+	err := LoadWithin(f.folder.Timeout(), f.Path(), &value)
+	f.folder.SetAsideDamaged(consequence, err)
 	f.value, f.known = value, true
 	return value
 }
@@ -40,7 +41,7 @@ func (f *File[T]) Load(consequence string) T {
 // Set writes the value if it differs from the last one. It also repeats a write that has failed, so the owner calls
 // it regularly.
 func (f *File[T]) Set(value T) {
-	same := f.known && ((isEmpty(value) && isEmpty(f.value)) || reflect.DeepEqual(value, f.value))
+	same := f.known && sameContent(value, f.value)
 	if !same || f.retryDue() {
 		f.Replace(value)
 		f.value, f.known = value, true
@@ -59,21 +60,34 @@ func (f *File[T]) Replace(value T) {
 	}
 }
 
+// sameContent reports whether two values result in the same file.
+func sameContent(a, b any) bool {
+	bothEmpty := isEmpty(a) && isEmpty(b)
+	return bothEmpty || reflect.DeepEqual(a, b)
+}
+
 func isEmpty(value any) bool {
 	v := reflect.ValueOf(value)
-	return v.IsZero() || ((v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0)
+	if v.Kind() == reflect.Map || v.Kind() == reflect.Slice {
+		return v.Len() == 0
+	}
+	return v.IsZero()
 }
 
 func (f *File[T]) retryDue() bool {
 	f.folder.mu.Lock()
 	defer f.folder.mu.Unlock()
-	return f.entry.err != nil && !f.folder.pending(&f.entry) && time.Since(f.entry.ended) >= retryInterval
+	if f.entry.err == nil || f.folder.pending(&f.entry) {
+		return false
+	}
+	return time.Since(f.entry.ended) >= retryInterval
 }
 
 // Wait waits until the latest value is written, and returns the error of that write. It returns ErrStuck if ctx ends
 // first. Any goroutine may call it.
 func (f *File[T]) Wait(ctx context.Context) error {
-	if err := f.folder.await(ctx, func() bool { return !f.folder.pending(&f.entry) }); err != nil {
+	written := func() bool { return !f.folder.pending(&f.entry) }
+	if err := f.folder.await(ctx, written); err != nil {
 		return err
 	}
 	_, err := f.LastWrite()

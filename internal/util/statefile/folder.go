@@ -140,10 +140,11 @@ func (f *Folder) save(e *entry, value any) {
 	f.mu.Lock()
 	idle := f.writing == nil && len(f.queue) == 0
 	e.next = value
-	f.queue = append(slices.DeleteFunc(f.queue, func(queued *entry) bool { return queued == e }), e)
+	f.queue = slices.DeleteFunc(f.queue, func(queued *entry) bool { return queued == e })
+	f.queue = append(f.queue, e)
 	f.mu.Unlock()
 	switch {
-	case !idle:
+	case !idle: // the running call of work writes the value
 	case f.slow:
 		go f.work()
 	default:

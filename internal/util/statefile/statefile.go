@@ -46,7 +46,10 @@ func Stage(path string, v any) (Staged, error) {
 }
 
 // Commit replaces the file.
-func (s Staged) Commit() error { return writing(s.path, commit(unfinished(s.path), s.path)) }
+func (s Staged) Commit() error {
+	err := commit(unfinished(s.path), s.path)
+	return writing(s.path, err)
+}
 
 // Discard leaves the file as it is.
 func (s Staged) Discard() error { return os.Remove(unfinished(s.path)) }
@@ -161,7 +164,8 @@ func Overwrite(path string, data []byte) error {
 func Remove(path string) error {
 	removed := false
 	for _, p := range []string{unfinished(path), path} {
-		switch err := os.Remove(p); {
+		err := os.Remove(p)
+		switch {
 		case err == nil:
 			removed = true
 		case !errors.Is(err, fs.ErrNotExist):

@@ -44,14 +44,15 @@ func (r *Rounds[T]) join() *round[T] {
 func (r *Rounds[T]) work() {
 	for {
 		r.mu.Lock()
-		now := r.next
-		r.next, r.running = nil, now != nil
+		current := r.next
+		r.next = nil
+		r.running = current != nil
 		r.mu.Unlock()
-		if now == nil {
+		if current == nil {
 			return
 		}
-		now.result = r.Run()
-		close(now.ended)
+		current.result = r.Run()
+		close(current.ended)
 	}
 }
 

@@ -36,7 +36,10 @@ type Element[T Item] struct {
 
 func (e *Element[T]) before(other *Element[T]) bool {
 	c := e.Due.Compare(other.Due)
-	return c < 0 || (c == 0 && e.rank < other.rank)
+	if c != 0 {
+		return c < 0
+	}
+	return e.rank < other.rank
 }
 
 // Set sets when an item is due, and adds it if it is missing.
@@ -47,7 +50,7 @@ func (q *Queue[T]) Set(item T, at time.Time) {
 		s.place = len(*q)
 	}
 	s.Due = at
-	q.fill(s.place-1, Element[T]{item, at, s.Rank, s})
+	q.fill(s.place-1, Element[T]{Item: item, Due: at, rank: s.Rank, slot: s})
 }
 
 // Remove removes an item, if it is there.
@@ -68,7 +71,11 @@ func (q *Queue[T]) Remove(item T) {
 // fill moves the free index hole up or down until the element belongs there, and stores it. A backup does this for each
 // advert, so it avoids the swaps and the interface of container/heap.
 func (q Queue[T]) fill(hole int, e Element[T]) {
-	for parent := (hole - 1) / 2; hole > 0 && e.before(&q[parent]); parent = (hole - 1) / 2 {
+	for hole > 0 {
+		parent := (hole - 1) / 2
+		if !e.before(&q[parent]) {
+			break
+		}
 		q.put(hole, &q[parent])
 		hole = parent
 	}
@@ -85,4 +92,7 @@ func (q Queue[T]) fill(hole int, e Element[T]) {
 	q.put(hole, &e)
 }
 
-func (q Queue[T]) put(i int, e *Element[T]) { q[i], e.slot.place = *e, i+1 }
+func (q Queue[T]) put(i int, e *Element[T]) {
+	q[i] = *e
+	e.slot.place = i + 1
+}
