@@ -67,7 +67,8 @@ func SafeCommand(args []string, user string) error {
 		return nil
 	}
 	for _, arg := range args[1:] {
-		if strings.HasPrefix(arg, "-") && strings.HasSuffix(arg, "c") {
+		shortOptions := strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--")
+		if shortOptions && strings.HasSuffix(arg, "c") {
 			return nil // the next argument is the text of the script
 		}
 		if !filepath.IsAbs(arg) {

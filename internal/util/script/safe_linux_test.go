@@ -100,6 +100,7 @@ func TestSafeCommand(t *testing.T) {
 	}{
 		{"root", []string{"/bin/sh", script}, true},
 		{"root", []string{"/bin/sh", "-e", script, "x"}, true},
+		{"root", []string{"/bin/bash", "--norc", script}, true},
 		{"nobody", []string{"/bin/sh", script}, false},
 		{"root", []string{"/bin/sh", data, script}, false},
 		{"root", []string{"/bin/sh", "-ec", "cat $0", script}, false},
