@@ -74,10 +74,11 @@ func (s SMTP) begin(conn *session) (Result, *dialogue) {
 
 func (s SMTP) greet(talk *dialogue) Result {
 	const unfinishedBanner = "220-"
-	begun, _ := talk.reader.R.Peek(len(unfinishedBanner))
+	first, _ := talk.reader.R.Peek(len(unfinishedBanner))
+	unfinished := string(first) == unfinishedBanner // now, because the next read overwrites these bytes
 	_, r := talk.expect(smtpReady, "the banner")
 	switch {
-	case r.Reason == ReasonTimeout && string(begun) == unfinishedBanner:
+	case r.Reason == ReasonTimeout && unfinished:
 		return Result{
 			Outcome: Pass,
 			Reason:  ReasonAnswered,
