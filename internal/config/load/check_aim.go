@@ -32,14 +32,17 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 			for _, f := range b.listen {
 				target := c.Where(*r.Real, f.at)
 				what := whyCheckFails(c, target.Port(), b.Protocol)
-				if what.message == "" || seen[at.node] {
+				if what.message == "" {
 					continue
 				}
-				seen[at.node] = true
+				check := at
 				if at.node.Kind == syntax.Array {
-					at.node = at.node.Children[i]
+					check.node = at.node.Children[i]
 				}
-				doc.report.warn(at.as(theBlock), what)
+				if !seen[check.node] {
+					seen[check.node] = true
+					doc.report.warn(check.as(theBlock), what)
+				}
 			}
 		}
 	}

@@ -46,7 +46,9 @@ func parseRange(text string) (config.Range, problem) {
 	switch {
 	case wrong.message != "":
 		return r, problem{message: wrong.message, legal: rangeLegal}
-	case mixesFamilies || backwards:
+	case mixesFamilies:
+		return r, problem{message: "the range mixes IPv4 and IPv6", legal: rangeLegal}
+	case backwards:
 		return r, problem{message: "the range ends before it begins", legal: rangeLegal}
 	case !bounded(r):
 		return r, problem{message: fmt.Sprintf("the range has more than %d addresses", maxRange), legal: rangeLegal}

@@ -113,6 +113,21 @@ func TestNetworksAreCompared(t *testing.T) {
 	}
 }
 
+func TestEachCheckAtAWrongPortGetsItsOwnWarning(t *testing.T) {
+	service := usualListen + "\n" + `check = [{ type = "http", port = 443 }, { type = "tls", port = 80, sni = "a.example" }]`
+	text := pairWith(usualAddress, service, "192.0.2.11", "192.0.2.12")
+	said := complaints(Files(write(t, "a.toml", text), twoNetworks()))
+	wanted := []string{"check[0]: servers expect TLS", "check[1]: servers do not use TLS"}
+	if len(said) != len(wanted) {
+		t.Fatalf("got\n%v\nwant %q", said, wanted)
+	}
+	for i, want := range wanted {
+		if !strings.Contains(said[i].Error(), want) {
+			t.Errorf("got %v, want %q", said[i], want)
+		}
+	}
+}
+
 // The address owner may have the virtual address as its only address.
 func TestAnOwnerHasItsAddress(t *testing.T) {
 	opt := typedHost()
