@@ -55,8 +55,7 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 			continue
 		}
 
-		commandLine := strings.Join(words, " ")
-		stops := stopping().MatchString(commandLine) || stopping().Match(t.read(words[0]))
+		stops := hasStop(words, t.read(words[0]))
 		becomesTracker := h.key == "quorum_lost" || h.key == "real_down"
 		if stops && !becomesTracker {
 			t.notes.todo(h.line.Place, path.Base(words[0]),

@@ -40,10 +40,15 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 			"could not be read here: if it stops keepalived, import the file on its node, "+
 				"or copy the script next to it")
 	}
-	if stopping().MatchString(strings.Join(words, " ")) {
+	return hasStop(words, text)
+}
+
+// hasStop reports whether a command, or the text of its script, stops keepalived.
+func hasStop(command []string, script []byte) bool {
+	if stopping().MatchString(strings.Join(command, " ")) {
 		return true
 	}
-	code := comments().ReplaceAll(text, nil)
+	code := comments().ReplaceAll(script, nil)
 	return stopping().Match(code)
 }
 

@@ -137,3 +137,17 @@ func TestRefusedScripts(t *testing.T) {
 		t.Errorf("the report is\n%s", report)
 	}
 }
+
+func TestHookThatStopsKeepalivedOnlyInACommentIsNotReported(t *testing.T) {
+	text := strings.Replace(tracked, "\ttrack_script {", "\tnotify_fault /opt/fault.sh\n\ttrack_script {", 1)
+	text = strings.Replace(text, "COMMAND", "pidof nginx", 1)
+	for script, want := range map[string]bool{
+		"#!/bin/sh\nsystemctl stop keepalived\n":   true,
+		"#!/bin/sh\n# systemctl stop keepalived\n": false,
+	} {
+		_, report := imported(t, text, map[string]string{"/opt/fault.sh": script})
+		if got := strings.Contains(report, "stops keepalived"); got != want {
+			t.Errorf("for the script %q, the report is\n%s", script, report)
+		}
+	}
+}
