@@ -183,7 +183,7 @@ func (l *link) ask(ctx context.Context, flags netlink.HeaderFlags, data []byte) 
 func (l *link) send(ctx context.Context, requests *messages, verdicts []error) error {
 	end, err := l.limit(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errNotSent, err)
 	}
 	defer end()
 
