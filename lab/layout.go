@@ -160,7 +160,7 @@ func (s Spec) layout() []place {
 			name:    Router2,
 			kind:    KindRouter,
 			number:  hostRouter,
-			mac:     mac(hostRouter2),
+			mac:     mac(0xc2),
 			private: true,
 		})
 	}
