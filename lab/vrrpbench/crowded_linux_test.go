@@ -29,28 +29,32 @@ func BenchmarkForeignRoutes(b *testing.B) {
 			}
 			row("peak memory", "MB", h.peak, k.peak, "at most 10 more than without routes")
 			row("CPU of the idle master", "% of a core", h.idle, k.idle, "at most 1")
+			row("CPU of a master without a backup", "% of a core", h.alone, k.alone, "as without routes")
 			row("address after the death", "ms", ms(h.takeover), ms(k.takeover), "as without routes")
 		}
 	}
 }
 
-// newRouted returns a pair with one virtual router. Node b has so many routes of a routing daemon.
+// newRouted returns a pair with one virtual router. Each node has so many routes of a routing daemon.
 func newRouted(b *testing.B, routes int) *many {
 	m := newMany(b, 1, 1, 100*time.Millisecond)
 	var batch strings.Builder
 	for i := range routes {
 		fmt.Fprintf(&batch, "route add %d.%d.%d.0/24 via 10.0.0.9 proto bird\n", 11+i>>16, i>>8&255, i&255)
 	}
-	ip := exec.Command("ip", "-batch", "-")
-	ip.Stdin = strings.NewReader(batch.String())
-	m.b.Do(b, func() { testenv.Must(b, ip.Run()) })
+	for _, host := range []*testenv.Netns{m.a, m.b} {
+		ip := exec.Command("ip", "-batch", "-")
+		ip.Stdin = strings.NewReader(batch.String())
+		host.Do(b, func() { testenv.Must(b, ip.Run()) })
+	}
 	return m
 }
 
-// burden is what node b needs as the successor of node a.
+// burden is what node a needs as master, and node b as its successor.
 type burden struct {
 	takeover time.Duration // from the last advert of a to the address on b
-	idle     float64       // percent of a core, as master
+	idle     float64       // percent of a core on a, while b is backup
+	alone    float64       // percent of a core on b, which keeps looking for a
 	peak     float64       // MB, the sum of all processes
 }
 
@@ -60,13 +64,14 @@ func (m *many) beside(start func(node string) *program) (f burden) {
 	a := start("a")
 	adverts.all(m.count)
 	b := start("b")
-	during(3 * time.Second) // let the start finish
+	during(span(15 * time.Second)) // let the start and the announcements finish
+	f.idle = a.load(span(30 * time.Second))
 	got := watchAddresses(m.B, m.b)
 	a.kill()
 	_, last := got.all(m.count)
 	f.takeover = last.Sub(adverts.latest())
 	during(span(15 * time.Second)) // let the announcements finish
-	f.idle = b.load(span(30 * time.Second))
+	f.alone = b.load(span(10 * time.Second))
 	f.peak = b.memoryIn("status", "VmHWM")
 	b.stop()
 	return f
