@@ -4,14 +4,12 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -121,68 +119,6 @@ func (r *runner) onThisKernel(ctx context.Context, kernels []string) (lacking []
 		fetching.Wait()
 	}
 	return lacking, nil
-}
-
-// guests runs the tests of features that this machine's kernel lacks, in guests with these kernels. The first guest
-// leaves out those that are done.
-func (r *runner) guests(ctx context.Context, kernels []string, lacking, done []name) error {
-	for _, t := range done {
-		r.found.merge(outcomes{t: passed})
-	}
-	long := slices.DeleteFunc(slices.Clone(lacking), func(t name) bool { return slices.Contains(done, t) })
-	if len(long) > 0 {
-		r.heading("Long tests of features that this kernel lacks, on Linux " + kernels[0])
-		if _, err := r.tested(ctx, inGuest{kernels[0], false}, long); err != nil {
-			return err
-		}
-	}
-	return r.otherKernels(ctx, kernels[1:], r.onEveryKernel(lacking))
-}
-
-// otherKernels runs short tests in a guest for each kernel. The guests run side by side, because these tests
-// mostly wait. Their output is printed afterwards, one kernel at a time.
-func (r *runner) otherKernels(ctx context.Context, kernels []string, tests []name) error {
-	runs := make([]struct {
-		output    bytes.Buffer
-		execution *testjson.Execution
-		err       error
-	}, len(kernels))
-	var running sync.WaitGroup
-	for i, kernel := range kernels {
-		run := &runs[i]
-		running.Go(func() { run.execution, run.err = inGuest{kernel, true}.run(ctx, &runner{out: &run.output}, tests) })
-	}
-	running.Wait()
-	for i, kernel := range kernels {
-		run := &runs[i]
-		r.heading("The short ones of these tests, and the tests of addresses, on Linux " + kernel)
-		r.printf("%s", &run.output)
-		if run.err != nil {
-			return run.err
-		}
-		if err := r.record(ctx, inGuest{kernel, true}, tests, run.execution); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// aboutAddresses lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be
-// a regular expression.
-var aboutAddresses = []name{
-	{module + "cmd/haldir", "TestCleanup.*"},
-	{module + "internal/linux/netif", "TestKernel.*"},
-}
-
-// onEveryKernel returns the tests for the other kernels: tests of features that this machine's
-// kernel lacks, and tests of addresses.
-func (r *runner) onEveryKernel(lacking []name) []name {
-	if len(r.packages) > 0 {
-		return lacking
-	}
-	tests := slices.Concat(lacking, aboutAddresses)
-	slices.SortFunc(tests, compare)
-	return tests
 }
 
 // place runs tests on a kernel.

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"gotest.tools/gotestsum/testjson"
+)
+
+// longGuests is the number of guests that share the long tests.
+const longGuests = 2
+
+// guests runs the tests of features that this machine's kernel lacks, in guests with these kernels. On the first
+// kernel it leaves out those that are done.
+func (r *runner) guests(ctx context.Context, kernels []string, lacking, done []name) error {
+	for _, t := range done {
+		r.found.merge(outcomes{t: passed})
+	}
+	long := slices.DeleteFunc(slices.Clone(lacking), func(t name) bool { return slices.Contains(done, t) })
+	var jobs []guestJob
+	for i, share := range deal(long, longGuests) {
+		jobs = append(jobs, guestJob{
+			heading: fmt.Sprintf("Long tests of features that this kernel lacks, on Linux %s, part %d", kernels[0], i+1),
+			guest:   inGuest{kernel: kernels[0]},
+			tests:   share,
+		})
+	}
+	if err := r.sideBySide(ctx, jobs); err != nil {
+		return err
+	}
+
+	jobs = nil
+	for _, kernel := range kernels[1:] {
+		jobs = append(jobs, guestJob{
+			heading: "The short ones of these tests, and the tests of addresses, on Linux " + kernel,
+			guest:   inGuest{kernel: kernel, short: true},
+			tests:   r.onEveryKernel(lacking),
+		})
+	}
+	return r.sideBySide(ctx, jobs)
+}
+
+// deal distributes tests among at most n shares, in turn. No share is empty, because an empty list means all tests.
+func deal(tests []name, n int) [][]name {
+	shares := make([][]name, min(n, len(tests)))
+	for i, t := range tests {
+		shares[i%n] = append(shares[i%n], t)
+	}
+	return shares
+}
+
+// guestJob is what one guest has to run.
+type guestJob struct {
+	heading string
+	guest   inGuest
+	tests   []name
+}
+
+// guestResult is the result of a guestJob.
+type guestResult struct {
+	output    bytes.Buffer
+	execution *testjson.Execution
+	err       error
+}
+
+// sideBySide runs guests at the same time, because their tests wait a lot. It prints their output afterwards, one guest
+// at a time.
+func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
+	results := make([]guestResult, len(jobs))
+	var running sync.WaitGroup
+	for i, job := range jobs {
+		result := &results[i]
+		buffered := &runner{out: &result.output}
+		running.Go(func() { result.execution, result.err = job.guest.run(ctx, buffered, job.tests) })
+	}
+	running.Wait()
+
+	for i, job := range jobs {
+		result := &results[i]
+		r.heading(job.heading)
+		r.printf("%s", &result.output)
+		if result.err != nil {
+			return result.err
+		}
+		if err := r.record(ctx, job.guest, job.tests, result.execution); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// aboutAddresses lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be
+// a regular expression.
+var aboutAddresses = []name{
+	{module + "cmd/haldir", "TestCleanup.*"},
+	{module + "internal/linux/netif", "TestKernel.*"},
+}
+
+// onEveryKernel returns the tests for the other kernels: tests of features that this machine's
+// kernel lacks, and tests of addresses.
+func (r *runner) onEveryKernel(lacking []name) []name {
+	if len(r.packages) > 0 {
+		return lacking
+	}
+	tests := slices.Concat(lacking, aboutAddresses)
+	slices.SortFunc(tests, compare)
+	return tests
+}

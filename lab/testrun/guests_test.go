@@ -1,0 +1,24 @@
+package main
+
+import (
+	"reflect"
+	"testing"
+)
+
+func TestEachTestIsDealtToOneGuest(t *testing.T) {
+	one := name{"a", "TestOne"}
+	two := name{"a", "TestTwo"}
+	three := name{"b", "TestThree"}
+	for _, test := range []struct {
+		tests []name
+		want  [][]name
+	}{
+		{nil, [][]name{}},
+		{[]name{one}, [][]name{{one}}},
+		{[]name{one, two, three}, [][]name{{one, three}, {two}}},
+	} {
+		if got := deal(test.tests, 2); !reflect.DeepEqual(got, test.want) {
+			t.Errorf("deal(%v) = %v, want %v", test.tests, got, test.want)
+		}
+	}
+}
