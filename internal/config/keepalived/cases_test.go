@@ -54,8 +54,11 @@ func TestCases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if byHand, imported := meaning(t, string(want)), meaning(t, result.Text); byHand.Digest() != imported.Digest() {
-				t.Errorf("the result differs from the file written by hand:\n%s\n%s", strings.Join(load.Changes(byHand, imported), "\n"), result.Text)
+			byHand := meaning(t, string(want))
+			imported := meaning(t, result.Text)
+			if byHand.Digest() != imported.Digest() {
+				t.Errorf("the result differs from the file written by hand:\n%s\n%s",
+					strings.Join(load.Changes(byHand, imported), "\n"), result.Text)
 			}
 			must, err := os.ReadFile(path.Join(folder, "must-say"))
 			if err != nil {
@@ -64,7 +67,8 @@ func TestCases(t *testing.T) {
 			report := reported(result)
 			for l := range strings.Lines(string(must)) {
 				about, text, _ := strings.Cut(strings.TrimSpace(l), "\t")
-				if !regexp.MustCompile(`(?m)^[\w./:-]+: .*` + regexp.QuoteMeta(about) + `.*: .*` + regexp.QuoteMeta(text)).MatchString(report) {
+				pattern := `(?m)^[\w./:-]+: .*` + regexp.QuoteMeta(about) + `.*: .*` + regexp.QuoteMeta(text)
+				if !regexp.MustCompile(pattern).MatchString(report) {
 					t.Errorf("the report lacks %s: %s\n%s", about, text, report)
 				}
 			}

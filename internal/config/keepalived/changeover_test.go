@@ -64,11 +64,15 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		{"a weight below the limit", with("priority 150" + raised), with(raised), ""},
 		{"equal priorities with one master", with("state MASTER\npriority 100"), with(""), "a:8: priority 100: is the same"},
 		{"equal priorities without a master", with(""), with(""), ""},
-		{"a password that is cut in a letter", with(strings.Replace(password, "secret", "1234567ä", 1)), with(""), "are not UTF-8"},
+		{"a password that is cut in a letter", with(strings.Replace(password, "secret", "1234567ä", 1)), with(""),
+			"are not UTF-8"},
 		{"old checksums", with("version 3\nold_unicast_checksum"), with("version 3"), "old_unicast_checksum: with it"},
-		{"no_track", with("virtual_ipaddress_excluded {\n10.0.0.1 no_track dev eth1\n}"), with(""), "a:8: no_track: haldir has no such"},
-		{"no_track of a route", with("virtual_routes {\n10.0.0.0/8 dev eth1 no_track\n}"), with(""), "a:8: no_track: haldir has no such"},
-		{"no_track on the interface of the instance", with("virtual_ipaddress_excluded {\n10.0.0.1 dev eth0 no_track\n}"), with(""), ""},
+		{"no_track", with("virtual_ipaddress_excluded {\n10.0.0.1 no_track dev eth1\n}"), with(""),
+			"a:8: no_track: haldir has no such"},
+		{"no_track of a route", with("virtual_routes {\n10.0.0.0/8 dev eth1 no_track\n}"), with(""),
+			"a:8: no_track: haldir has no such"},
+		{"no_track on the interface of the instance",
+			with("virtual_ipaddress_excluded {\n10.0.0.1 dev eth0 no_track\n}"), with(""), ""},
 		{"a mail server without alerts", globals(mail) + with(""), with(""), ""},
 		{"alerts", globals(mail) + with("smtp_alert"), with(""), "a:2: smtp_server: haldir sends no mail"},
 		{"the default alerts of real servers", globals(mail) + with("") + service, with(""), "haldir sends no mail"},
@@ -98,9 +102,10 @@ func TestTimeoutAboveTheIntervalKeepsTheInterval(t *testing.T) {
 // Only the second of three nodes has programs.
 func TestProgramsOfGroupsAndServicesStayOnTheirNode(t *testing.T) {
 	file := func(group, service string) *fstest.MapFile {
-		return &fstest.MapFile{Data: []byte("vrrp_script ask {\nscript /bin/ask\n}\n" + instanceWith("1", "") + instanceWith("2", "") +
+		text := "vrrp_script ask {\nscript /bin/ask\n}\n" + instanceWith("1", "") + instanceWith("2", "") +
 			"vrrp_sync_group G {\ngroup {\nV1\nV2\n}\n" + group + "\n}\n" +
-			"virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\n" + service + "\nreal_server 192.0.2.11 80 {\n}\n}\n")}
+			"virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\n" + service + "\nreal_server 192.0.2.11 80 {\n}\n}\n"
+		return &fstest.MapFile{Data: []byte(text)}
 	}
 	files := fstest.MapFS{
 		"a": file("", ""), "c": file("", ""),

@@ -44,7 +44,8 @@ virtual_server 192.0.2.1 25 {
 }
 `, nil)
 	for _, want := range []string{
-		`expect = { body_regexp = "(?is)welcome" }` + "\n" + `every = "60s"` + "\n" + `every_doubt = "3s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
+		`expect = { body_regexp = "(?is)welcome" }` + "\n" +
+			`every = "60s"` + "\n" + `every_doubt = "3s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
 		`helo = "check"` + "\nport = 26\n",
 		`helo = "check"` + "\n" + `address = "192.0.2.12"` + "\n",
 	} {
@@ -52,7 +53,8 @@ virtual_server 192.0.2.1 25 {
 			t.Errorf("no %s in\n%s", want, text)
 		}
 	}
-	if !strings.Contains(report, "extended: regular expressions of Go do not have this option") || strings.Contains(report, "unknown") || strings.Contains(report, "mcast") {
+	explained := strings.Contains(report, "extended: regular expressions of Go do not have this option")
+	if !explained || strings.Contains(report, "unknown") || strings.Contains(report, "mcast") {
 		t.Errorf("the report is\n%s", report)
 	}
 }
@@ -60,8 +62,11 @@ virtual_server 192.0.2.1 25 {
 // TestDevices translates addresses on other interfaces. An address on lo moves to the interface of
 // the virtual router.
 func TestDevices(t *testing.T) {
-	text, report := imported(t, strings.Replace(instance, "192.0.2.1/24", "192.0.2.1/24 dev eth0\n\t\t192.0.2.2/32 dev lo\n\t\t192.0.2.3/32 dev eth1 label eth1:web", 1), nil)
-	if !strings.Contains(text, `addresses = ["192.0.2.1/24", "192.0.2.2/32", "192.0.2.3/32 dev eth1 label eth1:web"]`) || !strings.Contains(report, "keepalived.conf:6: dev lo: the address is on the interface of the virtual router") {
+	const addresses = "192.0.2.1/24 dev eth0\n\t\t192.0.2.2/32 dev lo\n\t\t192.0.2.3/32 dev eth1 label eth1:web"
+	text, report := imported(t, strings.Replace(instance, "192.0.2.1/24", addresses, 1), nil)
+	const want = `addresses = ["192.0.2.1/24", "192.0.2.2/32", "192.0.2.3/32 dev eth1 label eth1:web"]`
+	const says = "keepalived.conf:6: dev lo: the address is on the interface of the virtual router"
+	if !strings.Contains(text, want) || !strings.Contains(report, says) {
 		t.Errorf("got\n%s\n%s", text, report)
 	}
 }
@@ -69,8 +74,11 @@ func TestDevices(t *testing.T) {
 // TestRoutes keeps only the first of several next hops, and replaces the interface that use_vmac
 // creates by the one below it.
 func TestRoutes(t *testing.T) {
-	text, report := imported(t, strings.Replace(instance, "\tvirtual_ipaddress {\n\t\t192.0.2.1/24", "\tuse_vmac vrrp.51\n\tvirtual_routes {\n\t\tdefault nexthop via 192.0.2.8 dev vrrp.51 weight 1 nexthop via 192.0.2.9 dev vrrp.51 weight 2\n\t}\n\tvirtual_ipaddress {\n\t\t192.0.2.1/24 dev vrrp.51", 1), nil)
-	if !strings.Contains(text, `addresses = ["192.0.2.1/24"]`) || !strings.Contains(text, `routes = ["default via 192.0.2.8 dev eth0"]`) || !strings.Contains(report, "haldir uses only the first next hop of a route") {
+	const routed = "\tuse_vmac vrrp.51\n\tvirtual_routes {\n\t\tdefault nexthop via 192.0.2.8 dev vrrp.51 weight 1 nexthop via 192.0.2.9 dev vrrp.51 weight 2\n\t}\n\tvirtual_ipaddress {\n\t\t192.0.2.1/24 dev vrrp.51"
+	text, report := imported(t, strings.Replace(instance, "\tvirtual_ipaddress {\n\t\t192.0.2.1/24", routed, 1), nil)
+	hasAddress := strings.Contains(text, `addresses = ["192.0.2.1/24"]`)
+	hasRoute := strings.Contains(text, `routes = ["default via 192.0.2.8 dev eth0"]`)
+	if !hasAddress || !hasRoute || !strings.Contains(report, "haldir uses only the first next hop of a route") {
 		t.Errorf("got\n%s\n%s", text, report)
 	}
 }
@@ -89,7 +97,9 @@ func TestPorts(t *testing.T) {
 		if test.connect != "" {
 			connect = "connect_port " + test.connect
 		}
-		text, _ := imported(t, instance+"virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method "+test.method+"\nreal_server 192.0.2.11 "+test.real+" {\nTCP_CHECK {\n"+connect+"\n}\n}\n}\n", nil)
+		service := "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method " + test.method +
+			"\nreal_server 192.0.2.11 " + test.real + " {\nTCP_CHECK {\n" + connect + "\n}\n}\n}\n"
+		text, _ := imported(t, instance+service, nil)
 		if strings.Contains(text, "\nport = "+cmp.Or(test.connect, test.real)+"\n") != test.port {
 			t.Errorf("%+v:\n%s", test, text)
 		}
@@ -100,7 +110,9 @@ func TestPorts(t *testing.T) {
 func TestDynamicWeight(t *testing.T) {
 	const server = "virtual_server 192.0.2.1 80 {\n\tprotocol TCP\n\tlvs_method DR\n\treal_server 192.0.2.11 80 {\n\t\tweight 5\n\t\tMISC_CHECK {\n\t\t\tmisc_path /bin/ask\n\t\t\tmisc_dynamic\n\t\t}\n\t}\n}\n"
 	text, report := imported(t, instance+server, nil)
-	if !strings.Contains(text, "address = \"192.0.2.11\"\nweight = 100\n") || !strings.Contains(text, "exit_weight = true") || !strings.Contains(report, "After status 0 the weight is 100, not 5") {
+	hasWeight := strings.Contains(text, "address = \"192.0.2.11\"\nweight = 100\n")
+	dynamic := strings.Contains(text, "exit_weight = true")
+	if !hasWeight || !dynamic || !strings.Contains(report, "After status 0 the weight is 100, not 5") {
 		t.Errorf("got\n%s\n%s", text, report)
 	}
 }
@@ -110,8 +122,11 @@ func TestMiscCheckOfEachRealServer(t *testing.T) {
 	real := func(address string) string {
 		return "real_server " + address + " 0 {\nMISC_CHECK {\nmisc_path \"/bin/ask " + address + "\"\n}\n}\n"
 	}
-	text, report := imported(t, instance+"virtual_server 192.0.2.1 0 {\nprotocol TCP\nlvs_method DR\n"+real("192.0.2.11")+real("192.0.2.12")+"}\n", nil)
-	if strings.Count(text, "\n[service.real.check]\ntype = \"exec\"\n") != 2 || strings.Contains(text, "[service.check]") || strings.Contains(report, "is a comment") {
+	service := "virtual_server 192.0.2.1 0 {\nprotocol TCP\nlvs_method DR\n" +
+		real("192.0.2.11") + real("192.0.2.12") + "}\n"
+	text, report := imported(t, instance+service, nil)
+	ownChecks := strings.Count(text, "\n[service.real.check]\ntype = \"exec\"\n")
+	if ownChecks != 2 || strings.Contains(text, "[service.check]") || strings.Contains(report, "is a comment") {
 		t.Errorf("got\n%s\n%s", text, report)
 	}
 }
@@ -119,15 +134,18 @@ func TestMiscCheckOfEachRealServer(t *testing.T) {
 // TestReversedWeight omits a tracker with the option reverse. Without its weight, it would make the
 // node ineligible.
 func TestReversedWeight(t *testing.T) {
-	text, report := imported(t, strings.Replace(strings.Replace(tracked, "COMMAND", "/bin/ask", 1), "\t\task\n", "\t\task weight 10 reverse\n", 1), nil)
-	if strings.Contains(text, "track") || !strings.Contains(report, "keepalived.conf:11: ask weight 10 reverse: haldir does not support reverse") {
+	asked := strings.Replace(tracked, "COMMAND", "/bin/ask", 1)
+	text, report := imported(t, strings.Replace(asked, "\t\task\n", "\t\task weight 10 reverse\n", 1), nil)
+	const says = "keepalived.conf:11: ask weight 10 reverse: haldir does not support reverse"
+	if strings.Contains(text, "track") || !strings.Contains(report, says) {
 		t.Errorf("got\n%s\n%s", text, report)
 	}
 }
 
 // TestTrackedFiles accepts any name in a list of tracked files.
 func TestTrackedFiles(t *testing.T) {
-	text, report := imported(t, "track_file files {\n\tfile /run/load\n}\n"+strings.Replace(instance, "\tinterface", "\ttrack_file {\n\t\tfiles\n\t}\n\tinterface", 1), nil)
+	tracking := strings.Replace(instance, "\tinterface", "\ttrack_file {\n\t\tfiles\n\t}\n\tinterface", 1)
+	text, report := imported(t, "track_file files {\n\tfile /run/load\n}\n"+tracking, nil)
 	if !strings.Contains(text, `track = [{ file = "/run/load", number = true }]`) || strings.Contains(report, "unknown") {
 		t.Errorf("got\n%s\n%s", text, report)
 	}
@@ -175,7 +193,11 @@ virtual_server group G {
 	}
 }
 `, nil)
-	for _, want := range []string{`peers = ["192.0.2.11", "192.0.2.12"]`, `listen = ["192.0.2.64-192.0.2.67:80"]`, `address = "192.0.2.21"`} {
+	for _, want := range []string{
+		`peers = ["192.0.2.11", "192.0.2.12"]`,
+		`listen = ["192.0.2.64-192.0.2.67:80"]`,
+		`address = "192.0.2.21"`,
+	} {
 		if !strings.Contains(text, "\n"+want+"\n") {
 			t.Errorf("no %s in\n%s", want, text)
 		}
@@ -188,7 +210,8 @@ virtual_server group G {
 // TestRules gives each routing rule a different priority.
 func TestRules(t *testing.T) {
 	ruled := strings.Replace(instance, "\tinterface", "\tvirtual_rules {\n\t\tfrom 192.0.2.1 table 7\n\t}\n\tinterface", 1)
-	text, _ := imported(t, ruled+strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1", "192.0.2.2").Replace(ruled), nil)
+	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1", "192.0.2.2").Replace(ruled)
+	text, _ := imported(t, ruled+second, nil)
 	if !strings.Contains(text, "priority 16384") || !strings.Contains(text, "priority 16383") {
 		t.Errorf("got\n%s", text)
 	}
@@ -204,23 +227,41 @@ func TestTranslations(t *testing.T) {
 		return "virtual_server " + listen + " {\nprotocol TCP\nlvs_method DR\n" + more + "real_server 192.0.2.11 0 {\n}\n}\n"
 	}
 	for _, test := range []struct{ name, text, want, says string }{
-		{"auth_hmac", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"), "hmac = \"receive\"", "keepalived.conf:2: auth_hmac: write its keys to /etc/haldir/pair.key"},
-		{"auth_hmac that signs nothing", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"), "", "keepalived.conf:5: mode receive-only: haldir drops adverts with a wrong signature only with"},
-		{"auth_hmac that accepts unsigned adverts", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"), "hmac = \"permissive\"", "keepalived.conf:5: mode permissive: haldir drops adverts with a wrong signature only with"},
+		{"auth_hmac", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"),
+			"hmac = \"receive\"", "keepalived.conf:2: auth_hmac: write its keys to /etc/haldir/pair.key"},
+		{"auth_hmac that signs nothing", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"),
+			"", "keepalived.conf:5: mode receive-only: haldir drops adverts with a wrong signature only with"},
+		{"auth_hmac that accepts unsigned adverts",
+			inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"),
+			"hmac = \"permissive\"",
+			"keepalived.conf:5: mode permissive: haldir drops adverts with a wrong signature only with"},
 		{"auth_hmac without a key", inside("auth_hmac {\nkey 1 file:/x\n}"), "", "keepalived.conf:2: auth_hmac: left out"},
-		{"auth_hmac with an unknown key", inside("auth_hmac {\nkey 1 file:/x\nactive_key 2\n}"), "", "keepalived.conf:2: auth_hmac: left out"},
-		{"auth_hmac and a password", inside("version 2\nauthentication {\nauth_type PASS\nauth_pass x\n}\nauth_hmac {\nkey 1 file:/x\nactive_key 1\n}"), "version = 2\nhmac = \"enforce\"", "write its keys"},
-		{"auth_hmac in strict mode", inside("strict_mode on\nauth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"), "hmac = \"enforce\"", ""},
+		{"auth_hmac with an unknown key", inside("auth_hmac {\nkey 1 file:/x\nactive_key 2\n}"),
+			"", "keepalived.conf:2: auth_hmac: left out"},
+		{"auth_hmac and a password",
+			inside("version 2\nauthentication {\nauth_type PASS\nauth_pass x\n}\nauth_hmac {\nkey 1 file:/x\nactive_key 1\n}"),
+			"version = 2\nhmac = \"enforce\"", "write its keys"},
+		{"auth_hmac in strict mode", inside("strict_mode on\nauth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"),
+			"hmac = \"enforce\"", ""},
 		{"v3_checksum_as_v2", inside("version 3\nv3_checksum_as_v2"), "checksum = \"rfc9568\"", ""},
-		{"AH", inside("authentication {\nauth_type AH\nauth_pass x\n}"), "version = 2\npriority", "keepalived.conf:3: AH: haldir does not understand it"},
-		{"weight in a sync group", ask + instance + group + weighted + "}\n", "members = [\"VI_1\", \"VI_2\"]\ntrack = [{ script = [\"/bin/ask\"], every = \"1s\", fall = 1, rise = 1, user = \"root\", weight = -20 }]", ""},
-		{"weight in a member", ask + inside(weighted) + group + "}\n", "addresses = [\"192.0.2.1/24\"]\n\n", "keepalived.conf:6: ask weight -20: keepalived ignores this tracker"},
-		{"weight in a member, as in keepalived 1", ask + inside(weighted) + group + "global_tracking\n}\n", "weight = -20", ""},
-		{"quorum_max", "vrrp_track_process ask {\nprocess rogue\nquorum_max 0\n}\n" + inside("track_process {\nask\n}"), "[\"/bin/sh\", \"-c\", \"n=$(pgrep -cx rogue); [ $n -ge 0 ] && [ $n -le 0 ]\"]", ""},
-		{"track_file with weight 0", "track_file ask {\nfile /run/down\nweight 0\n}\n" + inside("track_file {\nask\n}"), `["/bin/sh", "-c", "! grep -qs '[1-9]' \"$0\"", "/run/down"]`, ""},
-		{"track_file with a weight", "track_file ask {\nfile /run/down\nweight 2\n}\n" + inside("track_file {\nask\n}"), `{ file = "/run/down", number = true }`, "keepalived.conf:3: weight 2: haldir adds the number"},
-		{"all ports", instance + service("fwmark 1", "") + service("192.0.2.1 0", ""), "fwmark = 2\nforward = \"dr\"\npersistence = \"6m\"\n", ""},
-		{"no vrrp_instance", service("192.0.2.1 80", ""), "load = \"always\"", "If routes (OSPF, BGP) lead clients to several nodes today"},
+		{"AH", inside("authentication {\nauth_type AH\nauth_pass x\n}"),
+			"version = 2\npriority", "keepalived.conf:3: AH: haldir does not understand it"},
+		{"weight in a sync group", ask + instance + group + weighted + "}\n",
+			"members = [\"VI_1\", \"VI_2\"]\ntrack = [{ script = [\"/bin/ask\"], every = \"1s\", fall = 1, rise = 1, user = \"root\", weight = -20 }]", ""},
+		{"weight in a member", ask + inside(weighted) + group + "}\n",
+			"addresses = [\"192.0.2.1/24\"]\n\n", "keepalived.conf:6: ask weight -20: keepalived ignores this tracker"},
+		{"weight in a member, as in keepalived 1", ask + inside(weighted) + group + "global_tracking\n}\n",
+			"weight = -20", ""},
+		{"quorum_max", "vrrp_track_process ask {\nprocess rogue\nquorum_max 0\n}\n" + inside("track_process {\nask\n}"),
+			"[\"/bin/sh\", \"-c\", \"n=$(pgrep -cx rogue); [ $n -ge 0 ] && [ $n -le 0 ]\"]", ""},
+		{"track_file with weight 0", "track_file ask {\nfile /run/down\nweight 0\n}\n" + inside("track_file {\nask\n}"),
+			`["/bin/sh", "-c", "! grep -qs '[1-9]' \"$0\"", "/run/down"]`, ""},
+		{"track_file with a weight", "track_file ask {\nfile /run/down\nweight 2\n}\n" + inside("track_file {\nask\n}"),
+			`{ file = "/run/down", number = true }`, "keepalived.conf:3: weight 2: haldir adds the number"},
+		{"all ports", instance + service("fwmark 1", "") + service("192.0.2.1 0", ""),
+			"fwmark = 2\nforward = \"dr\"\npersistence = \"6m\"\n", ""},
+		{"no vrrp_instance", service("192.0.2.1 80", ""),
+			"load = \"always\"", "If routes (OSPF, BGP) lead clients to several nodes today"},
 	} {
 		text, report := imported(t, test.text, nil)
 		if !strings.Contains(text, test.want) || !strings.Contains(report, test.says) {

@@ -28,42 +28,86 @@ func TestBadInput(t *testing.T) {
 		return strings.Replace(instance, "\tinterface", "\t"+text+"\n\tinterface", 1)
 	}
 	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1/", "192.0.2.2/").Replace(instance)
+	instanceAt := strings.Index(tracked, "vrrp_instance")
 	for _, test := range []struct{ name, text, want, says string }{
-		{"truncated", instance + "vrrp_instance VI_2 {\n\tinterface eth1\n", held, "keepalived.conf:8: vrrp_instance VI_2: the file ends inside this block"},
+		{"truncated", instance + "vrrp_instance VI_2 {\n\tinterface eth1\n", held,
+			"keepalived.conf:8: vrrp_instance VI_2: the file ends inside this block"},
 		{"Windows", strings.ReplaceAll(instance, "\n", "\r\n"), held, ""},
 		{"Latin-1", "# Gr\xfc\xdfe\n" + instance, held, ""},
 		{"byte order mark", "\xef\xbb\xbf" + instance, held, ""},
 		{"UTF-16", utf16(instance), held, ""},
-		{"missing include", instance + "include conf.d/*.conf\n", held, "keepalived.conf:8: conf.d/*.conf: keepalived ignores this include"},
-		{"circular include", instance + "include keepalived.conf\n", held, "keepalived.conf:8: keepalived.conf: keepalived.conf includes itself"},
-		{"missing closing brace", strings.Replace(instance, "\tvirtual_ipaddress", "\tauthentication {\n\tvirtual_ipaddress", 1), "addresses = []", "keepalived.conf:5: virtual_ipaddress: keepalived ignores this here"},
-		{"unknown block", strings.Replace(instance, "\tvirtual_ipaddress", "\tauthentcation {\n\t}\n\tvirtual_ipaddress", 1), "addresses = []", "keepalived.conf:4: authentcation: unknown to keepalived, which ignores it (did you mean authentication?)"},
+		{"missing include", instance + "include conf.d/*.conf\n", held,
+			"keepalived.conf:8: conf.d/*.conf: keepalived ignores this include"},
+		{"circular include", instance + "include keepalived.conf\n", held,
+			"keepalived.conf:8: keepalived.conf: keepalived.conf includes itself"},
+		{"missing closing brace",
+			strings.Replace(instance, "\tvirtual_ipaddress", "\tauthentication {\n\tvirtual_ipaddress", 1),
+			"addresses = []", "keepalived.conf:5: virtual_ipaddress: keepalived ignores this here"},
+		{"unknown block", strings.Replace(instance, "\tvirtual_ipaddress", "\tauthentcation {\n\t}\n\tvirtual_ipaddress", 1),
+			"addresses = []",
+			"keepalived.conf:4: authentcation: unknown to keepalived, which ignores it (did you mean authentication?)"},
 		{"extra closing brace", instance + "}\n", held, ""},
-		{"semicolon after an address", strings.Replace(instance, "/24", ";", 1), "addresses = []", "keepalived.conf:5: 192.0.2.1;: not an address, so keepalived ignores it"},
-		{"semicolon after a tracker", strings.Replace(strings.Replace(tracked, "COMMAND", "pidof nginx", 1), "\t\task\n", "\t\task;\n", 1), held, "keepalived.conf:11: ask;: keepalived ignores it, because no such script"},
-		{"unpaired quotation mark", line(`notify "/bin/ask`), held, "keepalived.conf:2: notify \"/bin/ask: has an unpaired quotation mark"},
-		{"address and port in one word", instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2:80 {\n}\n}\n", held, "keepalived.conf:11: real_server 192.0.2.2:80: not an address"},
-		{"names of other nodes", "@one global_defs {\n@one }\n" + instance, held, "keepalived.conf: @one: no line with @ is for lvs1"},
-		{"auth_type in lower case", line("authentication {\n\tauth_type pass\n\tauth_pass secret\n\t}"), held, "keepalived.conf:2: authentication: keepalived sends no password"},
-		{"block in one line", line("authentication { auth_type PASS auth_pass secret }"), held, "keepalived.conf:2: authentication: keepalived sends no password"},
-		{"lvs_method in lower case", instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind dr\nreal_server 192.0.2.2 80 {\n}\n}\n", `forward = "nat"`, "keepalived.conf:8: virtual_server 192.0.2.1 80: has no lvs_method that keepalived knows"},
-		{"scheduler in upper case", instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind DR\nlb_algo RR\nreal_server 192.0.2.2 80 {\n}\n}\n", held, "keepalived.conf:11: RR: unknown to keepalived, which uses wlc"},
-		{"no protocol", instance + "virtual_server 192.0.2.1 80 {\nlb_kind DR\nreal_server 192.0.2.2 80 {\n}\n}\n", `protocol = "udp"`, "keepalived.conf:8: virtual_server 192.0.2.1 80: has no protocol, so keepalived uses UDP"},
-		{"sync group without a list", instance + second + "vrrp_sync_group G {\nVI_1\n}\n", held, "keepalived.conf:16: VI_1: unknown to keepalived"},
-		{"not an address", strings.Replace(instance, "\t\t192.0.2.1/24\n", "\t\t192.0.2.1/24\n\t\t192.0.2.256\n", 1), held, "keepalived.conf:6: 192.0.2.256: not an address"},
-		{"not a number", line("priority 150;"), "priority = { lvs1 = 100, lvs2 = 90 }", "keepalived.conf:2: priority 150;: not a number from 1 to 255, so keepalived uses 100"},
-		{"misspelt priority of a master", line("state MASTER\n\tprioritiy 150"), "priority = { lvs1 = 255, lvs2 = 90 }", "keepalived.conf:1: vrrp_instance VI_1: has state MASTER and no priority, so its priority is 255"},
-		{"equals sign", line("priority = 150"), "priority = { lvs1 = 100, lvs2 = 90 }", "keepalived.conf:2: priority = 150: not a number"},
-		{"keyword of keepalived 1", line("notify_primary /bin/ask"), held, "keepalived.conf:2: notify_primary: unknown to keepalived"},
-		{"addresses of two families", strings.Replace(instance, "\t\t192.0.2.1/24\n", "\t\t192.0.2.1/24\n\t\t2001:db8::1/64\n", 1), held, "keepalived.conf:6: 2001:db8::1/64: keepalived ignores it, because the first address has a different family"},
-		{"no interface", second + strings.Replace(instance, "interface eth0", "", 1), `addresses = ["192.0.2.2/24"]`, "keepalived.conf:8: vrrp_instance VI_1: has no interface, so keepalived ignores it"},
-		{"hexadecimal virtual_router_id", second + strings.Replace(instance, "51", "0x33", 1), `addresses = ["192.0.2.2/24"]`, "keepalived.conf:8: vrrp_instance VI_1: has no virtual_router_id from 1 to 255"},
-		{"two names in a line", line("track_interface {\n\t\teth1 eth2 weight -9\n\t}"), held, "keepalived.conf:3: eth1 eth2 weight -9: keepalived ignores the line"},
-		{"undefined variable", line("authentication {\n\tauth_type PASS\n\tauth_pass $PASS\n\t}"), `authentication = "$PASS"`, "keepalived.conf:4: $PASS: is not defined, so keepalived reads it as text"},
-		{"script defined later", tracked[strings.Index(tracked, "vrrp_instance"):] + strings.Replace(tracked[:strings.Index(tracked, "vrrp_instance")], "COMMAND", "pidof nginx", 1), held, "keepalived.conf:8: ask: keepalived ignores it, because no such script is defined before it"},
-		{"arguments without quotes", line("notify_master /bin/ask master"), held, "keepalived.conf:2: notify_master /bin/ask master: keepalived reads master as a user"},
-		{"endless variables", instance + "$A=${B}\n$B=${A}\nvrrp_script ${A} {\n}\n", held, "keepalived.conf:10: vrrp_script ${"},
-		{"port that is in use", instance + "virtual_server 192.0.2.1 0 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2 0 {\n}\n}\nvirtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2 80 {\n}\n}\n", held, "keepalived.conf:14: [[service]]: is only a comment in the result: tcp 192.0.2.1:80 is already in use, at keepalived.conf:8"},
+		{"semicolon after an address", strings.Replace(instance, "/24", ";", 1), "addresses = []",
+			"keepalived.conf:5: 192.0.2.1;: not an address, so keepalived ignores it"},
+		{"semicolon after a tracker",
+			strings.Replace(strings.Replace(tracked, "COMMAND", "pidof nginx", 1), "\t\task\n", "\t\task;\n", 1), held,
+			"keepalived.conf:11: ask;: keepalived ignores it, because no such script"},
+		{"unpaired quotation mark", line(`notify "/bin/ask`), held,
+			"keepalived.conf:2: notify \"/bin/ask: has an unpaired quotation mark"},
+		{"address and port in one word",
+			instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2:80 {\n}\n}\n",
+			held, "keepalived.conf:11: real_server 192.0.2.2:80: not an address"},
+		{"names of other nodes", "@one global_defs {\n@one }\n" + instance, held,
+			"keepalived.conf: @one: no line with @ is for lvs1"},
+		{"auth_type in lower case", line("authentication {\n\tauth_type pass\n\tauth_pass secret\n\t}"), held,
+			"keepalived.conf:2: authentication: keepalived sends no password"},
+		{"block in one line", line("authentication { auth_type PASS auth_pass secret }"), held,
+			"keepalived.conf:2: authentication: keepalived sends no password"},
+		{"lvs_method in lower case",
+			instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind dr\nreal_server 192.0.2.2 80 {\n}\n}\n",
+			`forward = "nat"`,
+			"keepalived.conf:8: virtual_server 192.0.2.1 80: has no lvs_method that keepalived knows"},
+		{"scheduler in upper case",
+			instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind DR\nlb_algo RR\nreal_server 192.0.2.2 80 {\n}\n}\n",
+			held, "keepalived.conf:11: RR: unknown to keepalived, which uses wlc"},
+		{"no protocol", instance + "virtual_server 192.0.2.1 80 {\nlb_kind DR\nreal_server 192.0.2.2 80 {\n}\n}\n",
+			`protocol = "udp"`,
+			"keepalived.conf:8: virtual_server 192.0.2.1 80: has no protocol, so keepalived uses UDP"},
+		{"sync group without a list", instance + second + "vrrp_sync_group G {\nVI_1\n}\n", held,
+			"keepalived.conf:16: VI_1: unknown to keepalived"},
+		{"not an address", strings.Replace(instance, "\t\t192.0.2.1/24\n", "\t\t192.0.2.1/24\n\t\t192.0.2.256\n", 1), held,
+			"keepalived.conf:6: 192.0.2.256: not an address"},
+		{"not a number", line("priority 150;"), "priority = { lvs1 = 100, lvs2 = 90 }",
+			"keepalived.conf:2: priority 150;: not a number from 1 to 255, so keepalived uses 100"},
+		{"misspelt priority of a master", line("state MASTER\n\tprioritiy 150"),
+			"priority = { lvs1 = 255, lvs2 = 90 }",
+			"keepalived.conf:1: vrrp_instance VI_1: has state MASTER and no priority, so its priority is 255"},
+		{"equals sign", line("priority = 150"), "priority = { lvs1 = 100, lvs2 = 90 }",
+			"keepalived.conf:2: priority = 150: not a number"},
+		{"keyword of keepalived 1", line("notify_primary /bin/ask"), held,
+			"keepalived.conf:2: notify_primary: unknown to keepalived"},
+		{"addresses of two families",
+			strings.Replace(instance, "\t\t192.0.2.1/24\n", "\t\t192.0.2.1/24\n\t\t2001:db8::1/64\n", 1), held,
+			"keepalived.conf:6: 2001:db8::1/64: keepalived ignores it, because the first address has a different family"},
+		{"no interface", second + strings.Replace(instance, "interface eth0", "", 1), `addresses = ["192.0.2.2/24"]`,
+			"keepalived.conf:8: vrrp_instance VI_1: has no interface, so keepalived ignores it"},
+		{"hexadecimal virtual_router_id", second + strings.Replace(instance, "51", "0x33", 1),
+			`addresses = ["192.0.2.2/24"]`,
+			"keepalived.conf:8: vrrp_instance VI_1: has no virtual_router_id from 1 to 255"},
+		{"two names in a line", line("track_interface {\n\t\teth1 eth2 weight -9\n\t}"), held,
+			"keepalived.conf:3: eth1 eth2 weight -9: keepalived ignores the line"},
+		{"undefined variable", line("authentication {\n\tauth_type PASS\n\tauth_pass $PASS\n\t}"),
+			`authentication = "$PASS"`, "keepalived.conf:4: $PASS: is not defined, so keepalived reads it as text"},
+		{"script defined later", tracked[instanceAt:] + strings.Replace(tracked[:instanceAt], "COMMAND", "pidof nginx", 1),
+			held, "keepalived.conf:8: ask: keepalived ignores it, because no such script is defined before it"},
+		{"arguments without quotes", line("notify_master /bin/ask master"), held,
+			"keepalived.conf:2: notify_master /bin/ask master: keepalived reads master as a user"},
+		{"endless variables", instance + "$A=${B}\n$B=${A}\nvrrp_script ${A} {\n}\n", held,
+			"keepalived.conf:10: vrrp_script ${"},
+		{"port that is in use",
+			instance + "virtual_server 192.0.2.1 0 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2 0 {\n}\n}\nvirtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2 80 {\n}\n}\n",
+			held,
+			"keepalived.conf:14: [[service]]: is only a comment in the result: tcp 192.0.2.1:80 is already in use, at keepalived.conf:8"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			text, report := imported(t, test.text, nil)
@@ -81,17 +125,22 @@ func TestBadInput(t *testing.T) {
 // are never used.
 func TestIncludesOfAnotherNode(t *testing.T) {
 	const including = "include /etc/keepalived/conf.d/*.conf\n"
+	backup := strings.Replace(instance, "\tinterface", "\tpriority 90\n\tinterface", 1)
 	files := fstest.MapFS{
-		"etc/keepalived/keepalived.conf": {Data: []byte(including)}, "etc/keepalived/conf.d/a.conf": {Data: []byte(instance)},
-		"root/lvs2/keepalived.conf": {Data: []byte(including)}, "root/lvs2/conf.d/a.conf": {Data: []byte(strings.Replace(instance, "\tinterface", "\tpriority 90\n\tinterface", 1))},
-		"root/lvs2.conf": {Data: []byte(including)},
+		"etc/keepalived/keepalived.conf": {Data: []byte(including)},
+		"etc/keepalived/conf.d/a.conf":   {Data: []byte(instance)},
+		"root/lvs2/keepalived.conf":      {Data: []byte(including)},
+		"root/lvs2/conf.d/a.conf":        {Data: []byte(backup)},
+		"root/lvs2.conf":                 {Data: []byte(including)},
 	}
 	first := Source{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"}
-	result, err := Import(files, []Source{first, {Node: "lvs2", Path: "/root/lvs2/keepalived.conf", Name: "lvs2/keepalived.conf"}})
+	second := Source{Node: "lvs2", Path: "/root/lvs2/keepalived.conf", Name: "lvs2/keepalived.conf"}
+	result, err := Import(files, []Source{first, second})
 	if err != nil || !strings.Contains(result.Text, "priority = { lvs1 = 100, lvs2 = 90 }") {
 		t.Errorf("the whole folder: %v\n%v", err, result)
 	}
-	if _, err = Import(files, []Source{first, {Node: "lvs2", Path: "/root/lvs2.conf", Name: "lvs2.conf"}}); err == nil || !strings.Contains(err.Error(), "lvs2.conf:1: the included files are missing here") {
+	_, err = Import(files, []Source{first, {Node: "lvs2", Path: "/root/lvs2.conf", Name: "lvs2.conf"}})
+	if err == nil || !strings.Contains(err.Error(), "lvs2.conf:1: the included files are missing here") {
 		t.Errorf("only the file: %v", err)
 	}
 }
@@ -113,7 +162,8 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(both.Text, "peers = [\"192.0.2.11\", \"192.0.2.12\"]\n") || strings.Contains(reported(both), missing) {
+	hasPeers := strings.Contains(both.Text, "peers = [\"192.0.2.11\", \"192.0.2.12\"]\n")
+	if !hasPeers || strings.Contains(reported(both), missing) {
 		t.Errorf("of both:\n%s\n%s", both.Text, reported(both))
 	}
 	one, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Priority: 90}})
@@ -133,14 +183,17 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(itself.Text, "peers = [\"192.0.2.11\", \"192.0.2.12\"]") || !strings.Contains(reported(itself), "192.0.2.11 was added, which this machine has on eth0") {
+	completed := strings.Contains(itself.Text, "peers = [\"192.0.2.11\", \"192.0.2.12\"]")
+	if !completed || !strings.Contains(reported(itself), "192.0.2.11 was added, which this machine has on eth0") {
 		t.Errorf("on the node itself:\n%s\n%s", itself.Text, reported(itself))
 	}
 }
 
 // Notes with the same text are merged.
 func TestSameNotes(t *testing.T) {
-	_, report := pair(t, "global_defs {\n\tenable_traps\n}\n"+instance, "global_defs {\n\tenable_traps\n\tenable_dbus\n}\n"+instance)
+	_, report := pair(t,
+		"global_defs {\n\tenable_traps\n}\n"+instance,
+		"global_defs {\n\tenable_traps\n\tenable_dbus\n}\n"+instance)
 	const text = "haldir has no SNMP, D-Bus or dump files: use `haldir status --json`, or the metrics at [api] listen"
 	if want := "a:2: enable_traps, enable_dbus: " + text + " (also b:2, :3)\n"; report != want {
 		t.Errorf("got\n%s\nwant\n%s", report, want)
@@ -188,7 +241,10 @@ user = "root"
 // A program or script that differs between the nodes stays so.
 func TestCommandsThatDiffer(t *testing.T) {
 	on := func(address string) string {
-		return strings.NewReplacer("COMMAND", "/bin/ask "+address, "\tinterface", "\tnotify \"/bin/follow "+address+"\"\n\tinterface").Replace(tracked)
+		return strings.NewReplacer(
+			"COMMAND", "/bin/ask "+address,
+			"\tinterface", "\tnotify \"/bin/follow "+address+"\"\n\tinterface",
+		).Replace(tracked)
 	}
 	text, _ := pair(t, on("192.0.2.11"), on("192.0.2.12"))
 	for _, want := range []string{
@@ -204,7 +260,11 @@ func TestCommandsThatDiffer(t *testing.T) {
 // pair imports the files of two nodes.
 func pair(t *testing.T, a, b string) (string, string) {
 	t.Helper()
-	files := fstest.MapFS{"a": {Data: []byte(a)}, "b": {Data: []byte(b)}, "opt/stop": {Data: []byte("#!/bin/sh\nkillall keepalived\n")}}
+	files := fstest.MapFS{
+		"a":        {Data: []byte(a)},
+		"b":        {Data: []byte(b)},
+		"opt/stop": {Data: []byte("#!/bin/sh\nkillall keepalived\n")},
+	}
 	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Path: "/b", Name: "b"}})
 	if err != nil {
 		t.Fatal(err)
@@ -219,19 +279,34 @@ func TestPairs(t *testing.T) {
 	database := instance + "virtual_server 192.0.2.1 3306 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 3306 {\nnotify_down /opt/stop\nTCP_CHECK {\nconnect_timeout 3\n}\n}\n}\n"
 	process := strings.Replace(tracked, "COMMAND", "pidof nginx", 1)
 	for _, test := range []struct{ name, a, b, want, says string }{
-		{"interfaces with different names", instance, strings.Replace(instance, "eth0", "ens3", 1), `interface = '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`, ""},
-		{"interfaces with different names, and no network", without, strings.Replace(without, "eth0", "ens3", 1), `interface = '{{ GetAllInterfaces | include "name" "^(ens3|eth0)$" | attr "name" }}'`, ""},
-		{"an interface only on the second node, and no network", strings.Replace(without, "interface eth0", "unicast_peer {\n192.0.2.3\n}", 1), without, `interface = "eth0"`, `interface = "eth0": exists only on lvs2`},
-		{"nopreempt of a master", line(instance, "\tstate MASTER\n\tpriority 150\n\tnopreempt"), instance, "priority = { lvs1 = 150, lvs2 = 100 }\naddresses", "a:4: nopreempt: keepalived ignores it with state MASTER"},
-		{"nopreempt on both nodes, with weights", line(weighted, "\tnopreempt"), line(weighted, "\tnopreempt"), "preempt = false", ""},
-		{"nopreempt on one node, with weights", line(weighted, "\tnopreempt\n\tpriority 150"), weighted, "priority = { lvs1 = 150, lvs2 = 100 }\naddresses", "a:1: VI_1: only lvs1 has nopreempt, but haldir has one setting for all nodes. It was left out, because weights move the addresses only with preemption. So the addresses return to lvs1"},
-		{"nopreempt on the other node, with weights", line(weighted, "\tnopreempt"), line(weighted, "\tpriority 150"), "priority = { lvs1 = 100, lvs2 = 150 }\naddresses", "The node with the highest priority always takes over"},
+		{"interfaces with different names", instance, strings.Replace(instance, "eth0", "ens3", 1),
+			`interface = '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`, ""},
+		{"interfaces with different names, and no network", without, strings.Replace(without, "eth0", "ens3", 1),
+			`interface = '{{ GetAllInterfaces | include "name" "^(ens3|eth0)$" | attr "name" }}'`, ""},
+		{"an interface only on the second node, and no network",
+			strings.Replace(without, "interface eth0", "unicast_peer {\n192.0.2.3\n}", 1), without,
+			`interface = "eth0"`, `interface = "eth0": exists only on lvs2`},
+		{"nopreempt of a master", line(instance, "\tstate MASTER\n\tpriority 150\n\tnopreempt"), instance,
+			"priority = { lvs1 = 150, lvs2 = 100 }\naddresses",
+			"a:4: nopreempt: keepalived ignores it with state MASTER"},
+		{"nopreempt on both nodes, with weights", line(weighted, "\tnopreempt"), line(weighted, "\tnopreempt"),
+			"preempt = false", ""},
+		{"nopreempt on one node, with weights", line(weighted, "\tnopreempt\n\tpriority 150"), weighted,
+			"priority = { lvs1 = 150, lvs2 = 100 }\naddresses",
+			"a:1: VI_1: only lvs1 has nopreempt, but haldir has one setting for all nodes. It was left out, because weights move the addresses only with preemption. So the addresses return to lvs1"},
+		{"nopreempt on the other node, with weights", line(weighted, "\tnopreempt"), line(weighted, "\tpriority 150"),
+			"priority = { lvs1 = 100, lvs2 = 150 }\naddresses", "The node with the highest priority always takes over"},
 		{"nopreempt on the preferred node", line(instance, "\tnopreempt\n\tpriority 150"), instance, "preempt = false", ""},
-		{"nopreempt on the other node", line(instance, "\tnopreempt"), line(instance, "\tpriority 150"), "priority = { lvs1 = 100, lvs2 = 150 }\naddresses", ""},
-		{"virtual_router_id", instance, strings.Replace(instance, "51", "52", 1), "router_id = 51", "b:3: router_id = 52: is different on lvs2: 51 now applies to all nodes. In keepalived the nodes ignore each other"},
-		{"tracker on one node", process, instance, `track = [{ script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec pidof nginx \"$@\";; esac", "sh"]`, ""},
-		{"program on one node", line(instance, "\tnotify /bin/page"), instance, `any = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/page \"$@\";; esac", "sh"]`, ""},
-		{"database on each node", database, strings.Replace(database, "192.0.2.11", "192.0.2.12", 1), "[[service.real]]\naddress = \"local\"\n", `became "local", the node itself`},
+		{"nopreempt on the other node", line(instance, "\tnopreempt"), line(instance, "\tpriority 150"),
+			"priority = { lvs1 = 100, lvs2 = 150 }\naddresses", ""},
+		{"virtual_router_id", instance, strings.Replace(instance, "51", "52", 1), "router_id = 51",
+			"b:3: router_id = 52: is different on lvs2: 51 now applies to all nodes. In keepalived the nodes ignore each other"},
+		{"tracker on one node", process, instance,
+			`track = [{ script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec pidof nginx \"$@\";; esac", "sh"]`, ""},
+		{"program on one node", line(instance, "\tnotify /bin/page"), instance,
+			`any = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/page \"$@\";; esac", "sh"]`, ""},
+		{"database on each node", database, strings.Replace(database, "192.0.2.11", "192.0.2.12", 1),
+			"[[service.real]]\naddress = \"local\"\n", `became "local", the node itself`},
 		{"one database", database, database, `track = [{ service = "mysql", below = "quorum" }]`, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -252,11 +327,14 @@ func TestSeparatedRouters(t *testing.T) {
 	other := strings.Replace(instance, "51", "52", 1)
 	const ids = "a:3: virtual_router_id 51, virtual_router_id 52: lvs1 and lvs2 have different IDs and "
 	for name, test := range map[string]struct{ b, says string }{
-		"different addresses": {strings.Replace(other, "192.0.2.1/", "192.0.2.2/", 1), ids + "addresses for VI_1, so neither takes over from the other"},
-		"no address":          {strings.Replace(other, "\tvirtual_ipaddress", "\tauthentication {\n\tvirtual_ipaddress", 1), ids + "addresses for VI_1"},
-		"different names":     {strings.Replace(other, "VI_1", "VI_2", 1), ids + "names for 192.0.2.1"},
+		"different addresses": {strings.Replace(other, "192.0.2.1/", "192.0.2.2/", 1),
+			ids + "addresses for VI_1, so neither takes over from the other"},
+		"no address": {strings.Replace(other, "\tvirtual_ipaddress", "\tauthentication {\n\tvirtual_ipaddress", 1),
+			ids + "addresses for VI_1"},
+		"different names": {strings.Replace(other, "VI_1", "VI_2", 1), ids + "names for 192.0.2.1"},
 	} {
-		if _, report := pair(t, instance, test.b); !strings.Contains(report, test.says) || strings.Contains(report, "is known for only one node") {
+		_, report := pair(t, instance, test.b)
+		if !strings.Contains(report, test.says) || strings.Contains(report, "is known for only one node") {
 			t.Errorf("%s: the report does not have %q:\n%s", name, test.says, report)
 		}
 	}
@@ -265,7 +343,8 @@ func TestSeparatedRouters(t *testing.T) {
 // The kind of a note decides under which heading the user reads it.
 func TestLostNopreemptIsADecision(t *testing.T) {
 	weighted := strings.Replace(instance, "\tinterface", "\ttrack_interface {\n\t\teth1 weight -60\n\t}\n\tinterface", 1)
-	files := fstest.MapFS{"a": {Data: []byte(strings.Replace(weighted, "\tinterface", "\tnopreempt\n\tinterface", 1))}, "b": {Data: []byte(weighted)}}
+	nopreempt := strings.Replace(weighted, "\tinterface", "\tnopreempt\n\tinterface", 1)
+	files := fstest.MapFS{"a": {Data: []byte(nopreempt)}, "b": {Data: []byte(weighted)}}
 	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Path: "/b", Name: "b"}})
 	if err != nil || len(result.Notes) != 1 || result.Notes[0].Kind != Do {
 		t.Errorf("%v, %+v, want one decision", err, result)
@@ -275,16 +354,25 @@ func TestLostNopreemptIsADecision(t *testing.T) {
 func TestServicesThatDiffer(t *testing.T) {
 	const service = "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nweight 2\nTCP_CHECK {\n}\n}\n}\n"
 	other := strings.Replace(service, "weight 2", "weight 3", 1)
-	other = strings.Replace(other, "real_server", "lvs_sched rr\nreal_server 192.0.2.12 80 {\nTCP_CHECK {\n}\n}\nreal_server", 1)
+	other = strings.Replace(other, "real_server",
+		"lvs_sched rr\nreal_server 192.0.2.12 80 {\nTCP_CHECK {\n}\n}\nreal_server", 1)
 	files := fstest.MapFS{"a": {Data: []byte(instance + service)}, "b": {Data: []byte(instance + other)}}
 	for _, test := range []struct {
 		first, second string
 		says          []string
 	}{
-		{"a", "b", []string{`b:11: scheduler = "rr", [[service.real]] "192.0.2.12": exists only on lvs2, and now applies to all nodes (also :12)`, "b:17: weight = 3: is different on lvs2: 2 now applies to all nodes"}},
-		{"b", "a", []string{`b:11: scheduler = "rr", [[service.real]] "192.0.2.12": is missing on lvs2, and now applies to all nodes (also :12)`}},
+		{"a", "b", []string{
+			`b:11: scheduler = "rr", [[service.real]] "192.0.2.12": exists only on lvs2, and now applies to all nodes (also :12)`,
+			"b:17: weight = 3: is different on lvs2: 2 now applies to all nodes",
+		}},
+		{"b", "a", []string{
+			`b:11: scheduler = "rr", [[service.real]] "192.0.2.12": is missing on lvs2, and now applies to all nodes (also :12)`,
+		}},
 	} {
-		result, err := Import(files, []Source{{Node: "lvs1", Path: "/" + test.first, Name: test.first}, {Node: "lvs2", Path: "/" + test.second, Name: test.second}})
+		result, err := Import(files, []Source{
+			{Node: "lvs1", Path: "/" + test.first, Name: test.first},
+			{Node: "lvs2", Path: "/" + test.second, Name: test.second},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -297,26 +385,36 @@ func TestServicesThatDiffer(t *testing.T) {
 }
 
 func TestOtherFiles(t *testing.T) {
-	template := fstest.MapFS{"a": {Data: []byte("vrrp_script a {\nscript \"docker inspect -f '{{.State}}' a\"\n}\nvrrp_instance {{ name }} {\n}\n")}}
-	if _, err := Import(template, []Source{{Path: "/a", Name: "a"}}); err == nil || !strings.Contains(err.Error(), "a:4: this is a template") {
+	const templateText = "vrrp_script a {\nscript \"docker inspect -f '{{.State}}' a\"\n}\nvrrp_instance {{ name }} {\n}\n"
+	template := fstest.MapFS{"a": {Data: []byte(templateText)}}
+	_, err := Import(template, []Source{{Path: "/a", Name: "a"}})
+	if err == nil || !strings.Contains(err.Error(), "a:4: this is a template") {
 		t.Errorf("a template: %v", err)
 	}
-	container := fstest.MapFS{"a": {Data: []byte("@lvs1 $PRIORITY=150\n@lvs2 $PRIORITY=100\n" + strings.Replace(instance, "\tinterface", "\tpriority ${PRIORITY}\n\tinterface", 1))}}
-	if _, err := Import(container, []Source{{Node: "lvs3", Path: "/a", Name: "a"}}); err == nil || !strings.Contains(err.Error(), "a:4: ${PRIORITY} is not defined") || !strings.Contains(err.Error(), "no line with @ is for lvs3") {
+	variable := strings.Replace(instance, "\tinterface", "\tpriority ${PRIORITY}\n\tinterface", 1)
+	container := fstest.MapFS{"a": {Data: []byte("@lvs1 $PRIORITY=150\n@lvs2 $PRIORITY=100\n" + variable)}}
+	_, err = Import(container, []Source{{Node: "lvs3", Path: "/a", Name: "a"}})
+	undefined := err != nil && strings.Contains(err.Error(), "a:4: ${PRIORITY} is not defined")
+	if !undefined || !strings.Contains(err.Error(), "no line with @ is for lvs3") {
 		t.Errorf("a variable that is set for other nodes: %v", err)
 	}
 	if _, err := Import(container, []Source{{Path: "/a", Name: "a"}}); err != nil {
 		t.Errorf("a variable that is set for all nodes: %v", err)
 	}
 	for name, text := range map[string]string{
-		"empty": "", "nginx": "server {\n  listen 80;\n}\n", "haldir": "[[vrrp]]\nname = \"edge\"\n", "binary": "\x7fELF\x00\x01{}{}",
+		"empty":  "",
+		"nginx":  "server {\n  listen 80;\n}\n",
+		"haldir": "[[vrrp]]\nname = \"edge\"\n",
+		"binary": "\x7fELF\x00\x01{}{}",
 	} {
 		files := fstest.MapFS{"a": {Data: []byte(text)}}
-		if _, err := Import(files, []Source{{Path: "/a", Name: "a"}}); err == nil || !strings.Contains(err.Error(), "a: not a keepalived configuration") {
+		_, err := Import(files, []Source{{Path: "/a", Name: "a"}})
+		if err == nil || !strings.Contains(err.Error(), "a: not a keepalived configuration") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := Import(fstest.MapFS{}, []Source{{Path: "/a", Name: "a"}}); err == nil || !strings.Contains(err.Error(), "reading a: ") {
+	_, err = Import(fstest.MapFS{}, []Source{{Path: "/a", Name: "a"}})
+	if err == nil || !strings.Contains(err.Error(), "reading a: ") {
 		t.Errorf("a file that is missing: %v", err)
 	}
 }
@@ -337,7 +435,8 @@ func TestManyServers(t *testing.T) {
 	b.WriteString(instance)
 	const many = 10_000
 	for i := range many {
-		fmt.Fprintf(&b, "virtual_server 192.0.2.1 %d {\n\tlb_kind DR\n\tprotocol TCP\n\treal_server 192.0.2.11 %d {\n\t\tTCP_CHECK {\n\t\t}\n\t}\n}\n", i+1, i+1)
+		fmt.Fprintf(&b, "virtual_server 192.0.2.1 %d {\n\tlb_kind DR\n\tprotocol TCP\n\treal_server 192.0.2.11 %d {\n\t\tTCP_CHECK {\n\t\t}\n\t}\n}\n",
+			i+1, i+1)
 	}
 	text, _ := imported(t, b.String(), nil)
 	if n := strings.Count(text, "\n[[service]]\n"); n != many {
@@ -347,29 +446,39 @@ func TestManyServers(t *testing.T) {
 
 // Each keyword of keepalived that matters changes the result or the report.
 func TestNothingIsDroppedInSilence(t *testing.T) {
+	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1/", "192.0.2.2/").Replace(instance)
+	tracking := tracked[strings.Index(tracked, "vrrp_instance"):]
 	around := map[string]string{
-		"": "KEY\n" + instance, "global_defs": "global_defs {\nKEY\n}\n" + instance,
-		"vrrp_instance":      "vrrp_instance VI_1 {\nKEY\n" + strings.TrimPrefix(instance, "vrrp_instance VI_1 {\n"),
-		"vrrp_sync_group":    instance + strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1/", "192.0.2.2/").Replace(instance) + "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\nKEY\n}\n",
-		"vrrp_script":        strings.Replace(tracked, "script \"COMMAND\"", "script /bin/ask\nKEY", 1),
-		"virtual_server":     instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nlvs_sched sh\nquorum 2\nKEY\nreal_server 192.0.2.11 80 {\nweight 9\nHTTP_GET {\n}\n}\nreal_server 192.0.2.12 80 {\n}\n}\n",
-		"real_server":        instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nHTTP_GET {\n}\nKEY\n}\n}\n",
-		"url":                instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nHTTP_GET {\nurl {\nKEY\n}\n}\n}\n}\n",
-		"vrrp_track_process": "vrrp_track_process ask {\nprocess a\nKEY\n}\n" + strings.Replace(tracked[strings.Index(tracked, "vrrp_instance"):], "track_script", "track_process", 1),
-		"track_file":         "track_file ask {\nfile /a\nKEY\n}\n" + strings.Replace(tracked[strings.Index(tracked, "vrrp_instance"):], "track_script", "track_file", 1),
+		"":                "KEY\n" + instance,
+		"global_defs":     "global_defs {\nKEY\n}\n" + instance,
+		"vrrp_instance":   "vrrp_instance VI_1 {\nKEY\n" + strings.TrimPrefix(instance, "vrrp_instance VI_1 {\n"),
+		"vrrp_sync_group": instance + second + "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\nKEY\n}\n",
+		"vrrp_script":     strings.Replace(tracked, "script \"COMMAND\"", "script /bin/ask\nKEY", 1),
+		"virtual_server":  instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nlvs_sched sh\nquorum 2\nKEY\nreal_server 192.0.2.11 80 {\nweight 9\nHTTP_GET {\n}\n}\nreal_server 192.0.2.12 80 {\n}\n}\n",
+		"real_server":     instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nHTTP_GET {\n}\nKEY\n}\n}\n",
+		"url":             instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nHTTP_GET {\nurl {\nKEY\n}\n}\n}\n}\n",
+		"vrrp_track_process": "vrrp_track_process ask {\nprocess a\nKEY\n}\n" +
+			strings.Replace(tracking, "track_script", "track_process", 1),
+		"track_file": "track_file ask {\nfile /a\nKEY\n}\n" + strings.Replace(tracking, "track_script", "track_file", 1),
 	}
-	for _, check := range []string{"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK"} {
+	for _, check := range []string{
+		"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK",
+	} {
 		own := ""
 		if check == "MISC_CHECK" {
 			own = "misc_path /bin/ask\n"
 		}
-		around[check] = instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n" + check + " {\n" + own + "KEY\n}\n}\n}\n"
+		around[check] = instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n" +
+			check + " {\n" + own + "KEY\n}\n}\n}\n"
 	}
 	// These are the default, or have no effect in these files.
 	silent := map[string]bool{}
 	for _, s := range []string{
-		"global_defs script_user", "vrrp_instance accept", "vrrp_instance preempt", "vrrp_instance interface", "vrrp_instance virtual_router_id",
-		"vrrp_instance v3_checksum_as_v2", "vrrp_sync_group global_tracking", "vrrp_sync_group sync_group_tracking_weight", "url regex_options",
+		"global_defs script_user",
+		"vrrp_instance accept", "vrrp_instance preempt", "vrrp_instance interface", "vrrp_instance virtual_router_id",
+		"vrrp_instance v3_checksum_as_v2",
+		"vrrp_sync_group global_tracking", "vrrp_sync_group sync_group_tracking_weight",
+		"url regex_options",
 		"MISC_CHECK delay_before_retry", "PING_CHECK connect_port", "vrrp_instance old_unicast_checksum",
 	} {
 		silent[s] = true
@@ -424,12 +533,16 @@ func TestConnectionSyncLoadsServicesOnBackup(t *testing.T) {
 func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
 	text := []byte("vrrp_instance A {\ninterface eth0\nvirtual_router_id 51\n}\nvrrp_instance B {\ninterface eth1\nvirtual_router_id 51\n}\n")
 	files := fstest.MapFS{"a.conf": {Data: text}, "b.conf": {Data: text}}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a.conf", Name: "a.conf"}, {Node: "lvs2", Path: "/b.conf", Name: "b.conf"}})
+	result, err := Import(files, []Source{
+		{Node: "lvs1", Path: "/a.conf", Name: "a.conf"},
+		{Node: "lvs2", Path: "/b.conf", Name: "b.conf"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	routers := meaning(t, result.Text).VRRP
-	if len(routers) != 2 || routers[0].Interface != "eth0" || routers[1].Interface != "eth1" || len(routers[1].Priorities.ByNode) != 2 {
+	separate := len(routers) == 2 && routers[0].Interface == "eth0" && routers[1].Interface == "eth1"
+	if !separate || len(routers[1].Priorities.ByNode) != 2 {
 		t.Errorf("want a virtual router of both nodes on each interface:\n%s", result.Text)
 	}
 }
@@ -446,14 +559,16 @@ func TestEscapesInQuotes(t *testing.T) {
 
 func TestNestingIsLimited(t *testing.T) {
 	nested := func(depth int) error {
-		text := instance + strings.Repeat("vrrp_script a {\n", depth) + strings.Repeat("}\n", depth) + "include /missing/*.conf\n"
+		blocks := strings.Repeat("vrrp_script a {\n", depth) + strings.Repeat("}\n", depth)
+		text := instance + blocks + "include /missing/*.conf\n"
 		_, err := Import(fstest.MapFS{"a": {Data: []byte(text)}}, []Source{{Path: "/a", Name: "a"}})
 		return err
 	}
 	if err := nested(32); err == nil || !strings.Contains(err.Error(), "the included files are missing") {
 		t.Errorf("32 levels were not read to the end: %v", err)
 	}
-	if err := nested(33); err == nil || !strings.Contains(err.Error(), "a:40: blocks are nested more than 32 levels deep") {
+	err := nested(33)
+	if err == nil || !strings.Contains(err.Error(), "a:40: blocks are nested more than 32 levels deep") {
 		t.Errorf("33 levels: %v", err)
 	}
 
@@ -461,7 +576,8 @@ func TestNestingIsLimited(t *testing.T) {
 	for i := range 40 {
 		chain[fmt.Sprint("/etc/keepalived/", i)] = fmt.Sprint("include ", i+1)
 	}
-	if _, report := imported(t, instance+"include 0\n", chain); !strings.Contains(report, "includes are nested more than 32 levels deep: 31 was not read") {
+	_, report := imported(t, instance+"include 0\n", chain)
+	if !strings.Contains(report, "includes are nested more than 32 levels deep: 31 was not read") {
 		t.Errorf("a chain of includes:\n%s", report)
 	}
 }

@@ -39,15 +39,23 @@ bogus
 		}
 	}
 	report := reported(result)
-	for _, want := range []string{"table:6: fwmark 7: is a comment", "table:10: bogus: ", "-a -t lvs:http -r web1:http -g -w 1: lvs:http: not numeric: save the table with ipvsadm-save -n (also :12)", "table:13: -A -t 192.0.2.100:http -s rr: 192.0.2.100:http: not numeric", "addresses: belong to no vrrp_instance"} {
+	for _, want := range []string{
+		"table:6: fwmark 7: is a comment",
+		"table:10: bogus: ",
+		"-a -t lvs:http -r web1:http -g -w 1: lvs:http: not numeric: save the table with ipvsadm-save -n (also :12)",
+		"table:13: -A -t 192.0.2.100:http -s rr: 192.0.2.100:http: not numeric",
+		"addresses: belong to no vrrp_instance",
+	} {
 		if !strings.Contains(report, want) {
 			t.Errorf("the report lacks %q:\n%s", want, report)
 		}
 	}
-	if _, err := ImportIPVS("table", strings.NewReader("server {}\n")); err == nil || !strings.Contains(err.Error(), "not a table saved by ipvsadm-save") {
+	_, err = ImportIPVS("table", strings.NewReader("server {}\n"))
+	if err == nil || !strings.Contains(err.Error(), "not a table saved by ipvsadm-save") {
 		t.Errorf("another file: %v", err)
 	}
-	if _, err := ImportIPVS("table", strings.NewReader("-A -t lvs:http -s rr\n")); err == nil || !strings.Contains(err.Error(), "table:1: lvs:http: not numeric") {
+	_, err = ImportIPVS("table", strings.NewReader("-A -t lvs:http -s rr\n"))
+	if err == nil || !strings.Contains(err.Error(), "table:1: lvs:http: not numeric") {
 		t.Errorf("a table with names: %v", err)
 	}
 }
@@ -56,7 +64,9 @@ func TestTableWithManyAddresses(t *testing.T) {
 	const many = 300
 	var table strings.Builder
 	for i := range many {
-		for _, service := range []string{fmt.Sprintf("10.1.%d.%d:80", i/200, i%200+1), fmt.Sprintf("[2001:db8::%x]:80", i+1)} {
+		four := fmt.Sprintf("10.1.%d.%d:80", i/200, i%200+1)
+		six := fmt.Sprintf("[2001:db8::%x]:80", i+1)
+		for _, service := range []string{four, six} {
 			fmt.Fprintf(&table, "-A -t %s -s rr\n-a -t %[1]s -r 127.0.0.1:80 -g\n", service)
 		}
 	}

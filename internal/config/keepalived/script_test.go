@@ -10,21 +10,28 @@ import (
 
 // programs are the programs that exist on the node in these tests.
 var programs = []string{
-	"/usr/bin/killall", "/usr/bin/pidof", "/usr/bin/pgrep", "/usr/bin/timeout", "/usr/bin/test", "/bin/sh", "/bin/ask", "/bin/follow", "/bin/page", "/opt/ask.sh",
+	"/usr/bin/killall", "/usr/bin/pidof", "/usr/bin/pgrep", "/usr/bin/timeout", "/usr/bin/test",
+	"/bin/sh", "/bin/ask", "/bin/follow", "/bin/page", "/opt/ask.sh",
 	"/usr/local/bin/page", "/usr/local/bin/mysql.sh",
 }
 
 // imported translates a file on its node, which also has the scripts.
 func imported(t *testing.T, text string, scripts map[string]string) (string, string) {
 	t.Helper()
-	files := fstest.MapFS{"etc/keepalived/keepalived.conf": {Data: []byte(text)}, "etc/passwd": {Data: []byte("root:x:0:0::/:/bin/sh\nnobody:x:99:99::/:/bin/false\n")}}
+	files := fstest.MapFS{
+		"etc/keepalived/keepalived.conf": {Data: []byte(text)},
+		"etc/passwd":                     {Data: []byte("root:x:0:0::/:/bin/sh\nnobody:x:99:99::/:/bin/false\n")},
+	}
 	for _, name := range programs {
 		files[name[1:]] = &fstest.MapFile{Mode: 0o755}
 	}
 	for name, script := range scripts {
 		files[name[1:]] = &fstest.MapFile{Data: []byte(script), Mode: 0o755}
 	}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"}, {Node: "lvs2", Priority: 90}})
+	result, err := Import(files, []Source{
+		{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"},
+		{Node: "lvs2", Priority: 90},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +71,8 @@ func TestScripts(t *testing.T) {
 		{"</dev/tcp/127.0.0.1/80", `{ script = ["/bin/sh", "-c", "</dev/tcp/127.0.0.1/80"], `},
 		{"/opt/ask.sh", `{ script = ["/opt/ask.sh"], every = "1s", fall = 1, rise = 1, user = "root" }`},
 	} {
-		text, report := imported(t, strings.Replace(tracked, "COMMAND", test.command, 1), map[string]string{"/opt/ask.sh": "#!/bin/sh\nkillall -0 haproxy\n"})
+		scripts := map[string]string{"/opt/ask.sh": "#!/bin/sh\nkillall -0 haproxy\n"}
+		text, report := imported(t, strings.Replace(tracked, "COMMAND", test.command, 1), scripts)
 		if !strings.Contains(text, "track = ["+test.want) {
 			t.Errorf("%s: no %s in\n%s", test.command, test.want, text)
 		}
@@ -82,7 +90,8 @@ func TestPidofOnDebian(t *testing.T) {
 		"etc/keepalived/keepalived.conf": {Data: []byte(strings.Replace(tracked, "COMMAND", "pidof nginx", 1))},
 		"usr/bin/pidof":                  {Mode: fs.ModeSymlink, Data: []byte("/sbin/killall5")},
 	}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"}})
+	source := Source{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"}
+	result, err := Import(files, []Source{source})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,9 +101,15 @@ func TestPidofOnDebian(t *testing.T) {
 }
 
 func TestScriptsThatKeepalivedIgnores(t *testing.T) {
-	for _, command := range []string{"/opt/missing.sh", "missing", "[[ -f /etc/keepalived/down ]] && exit 1", "/etc/keepalived/keepalived.conf"} {
+	for _, command := range []string{
+		"/opt/missing.sh",
+		"missing",
+		"[[ -f /etc/keepalived/down ]] && exit 1",
+		"/etc/keepalived/keepalived.conf",
+	} {
 		text, report := imported(t, strings.Replace(tracked, "COMMAND", command, 1), nil)
-		if strings.Contains(text, "track") || !strings.Contains(report, "keepalived.conf:2: "+strings.Fields(command)[0]+": there is no such program") {
+		says := "keepalived.conf:2: " + strings.Fields(command)[0] + ": there is no such program"
+		if strings.Contains(text, "track") || !strings.Contains(report, says) {
 			t.Errorf("%s:\n%s\n%s", command, text, report)
 		}
 	}
@@ -102,13 +117,15 @@ func TestScriptsThatKeepalivedIgnores(t *testing.T) {
 
 // keepalived stops at the first failure of such a script, whatever its weight is.
 func TestScriptsThatStopKeepalived(t *testing.T) {
-	weighted := strings.Replace(strings.Replace(tracked, "COMMAND\"", "/opt/ask.sh\"\n\tfall 3", 1), "\t\task\n", "\t\task weight -20\n", 1)
+	asked := strings.Replace(tracked, "COMMAND\"", "/opt/ask.sh\"\n\tfall 3", 1)
+	weighted := strings.Replace(asked, "\t\task\n", "\t\task weight -20\n", 1)
 	for script, want := range map[string]string{
 		"#!/bin/sh\npidof nginx || killall keepalived\n": "fall = 1, rise = 1, user = \"root\" }]",
 		"#!/bin/sh\n# killall keepalived\npidof nginx\n": "rise = 1, user = \"root\", weight = -20 }]",
 	} {
 		text, report := imported(t, weighted, map[string]string{"/opt/ask.sh": script})
-		if !strings.Contains(text, want) || strings.Contains(report, "ask.sh: stops keepalived") != strings.Contains(want, "fall") {
+		stops := strings.Contains(report, "ask.sh: stops keepalived")
+		if !strings.Contains(text, want) || stops != strings.Contains(want, "fall") {
 			t.Errorf("no %s in\n%s\n%s", want, text, report)
 		}
 	}
@@ -116,8 +133,12 @@ func TestScriptsThatStopKeepalived(t *testing.T) {
 
 func TestUserOfScripts(t *testing.T) {
 	asked := strings.Replace(tracked, "COMMAND", "/bin/ask", 1)
-	for users, want := range map[string]string{"root:x:0:0::/:/bin/sh\nkeepalived_script:x:99:99::/:/bin/false\n": "keepalived_script", "root:x:0:0::/:/bin/sh\n": "root"} {
-		if text, _ := imported(t, asked, map[string]string{"/etc/passwd": users}); !strings.Contains(text, `user = "`+want+`"`) {
+	for users, want := range map[string]string{
+		"root:x:0:0::/:/bin/sh\nkeepalived_script:x:99:99::/:/bin/false\n": "keepalived_script",
+		"root:x:0:0::/:/bin/sh\n": "root",
+	} {
+		text, _ := imported(t, asked, map[string]string{"/etc/passwd": users})
+		if !strings.Contains(text, `user = "`+want+`"`) {
 			t.Errorf("no user %s in\n%s", want, text)
 		}
 	}
@@ -125,15 +146,20 @@ func TestUserOfScripts(t *testing.T) {
 
 // haldir refuses programs that other users can change, and keepalived only warns of them.
 func TestRefusedScripts(t *testing.T) {
-	files := fstest.MapFS{"etc/keepalived/keepalived.conf": {Data: []byte(strings.Replace(tracked, "COMMAND", "/bin/ask now", 1))}, "bin/ask": {Mode: 0o777}}
+	files := fstest.MapFS{
+		"etc/keepalived/keepalived.conf": {Data: []byte(strings.Replace(tracked, "COMMAND", "/bin/ask now", 1))},
+		"bin/ask":                        {Mode: 0o777},
+	}
 	refused := func(command []string, user string) error {
 		return errors.New(strings.Join(command, " ") + " as " + user)
 	}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf", Refused: refused}})
+	source := Source{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf", Refused: refused}
+	result, err := Import(files, []Source{source})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report := reported(result); !strings.Contains(report, "keepalived.conf:2: script: haldir does not run it: /bin/ask now as root") {
+	report := reported(result)
+	if !strings.Contains(report, "keepalived.conf:2: script: haldir does not run it: /bin/ask now as root") {
 		t.Errorf("the report is\n%s", report)
 	}
 }
