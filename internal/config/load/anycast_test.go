@@ -7,7 +7,8 @@ import (
 
 const (
 	anycastEdge    = "[[anycast]]\nname = 'routed'\naddresses = ['203.0.113.10']\n"
-	anycastService = anycastEdge + "[[service]]\nname = 'web'\nlisten = ['203.0.113.10:80']\nreal = [{ address = '192.0.2.11' }]\n"
+	anycastService = anycastEdge +
+		"[[service]]\nname = 'web'\nlisten = ['203.0.113.10:80']\nreal = [{ address = '192.0.2.11' }]\n"
 )
 
 func TestAnycastMistakeGivesOneMessage(t *testing.T) {
@@ -24,7 +25,8 @@ func TestAnycastMistakeGivesOneMessage(t *testing.T) {
 		{anycastEdge + "interface = 'lo'", "haldir realserver manages"},
 		{anycastEdge + "interface = 'any7'", `no interface "any7"`},
 		{addresses("'10.1.0.2'"), "the host's own address on eth10"},
-		{anycastEdge + "track = [{ check = { port = 80, address = '203.0.113.10' } }]", "another node answers at this address"},
+		{anycastEdge + "track = [{ check = { port = 80, address = '203.0.113.10' } }]",
+			"another node answers at this address"},
 		{anycastEdge + "linger = '2m'", "out of range"},
 		{anycastEdge + "track = [{ process = 'bird', weight = -10 }]", "no election and no priority"},
 		{anycastEdge + "track = [{ service = 'nothing' }]", "nothing"},
@@ -47,7 +49,8 @@ func TestServiceAtAnycastAddressIsStatelessByDefault(t *testing.T) {
 	for line, scheduler := range map[string]string{"": "mh", "stateless = false": "wlc"} {
 		s := load(t, write(t, "haldir.toml", anycastService+line), testHost()).Services[0]
 		if s.Stateless != (line == "") || s.Scheduler != scheduler || !s.LoadAlways {
-			t.Errorf("with %q: stateless is %t, the scheduler %s, and always loaded %t", line, s.Stateless, s.Scheduler, s.LoadAlways)
+			t.Errorf("with %q: stateless is %t, the scheduler %s, and always loaded %t",
+				line, s.Stateless, s.Scheduler, s.LoadAlways)
 		}
 	}
 }

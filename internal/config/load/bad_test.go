@@ -62,9 +62,13 @@ func testHost() Options {
 
 // otherHosts lists files of testdata/bad that are valid on testHost, and the hosts on which they are invalid.
 var otherHosts = map[string]func(*Options){
-	"node-unknown-host":         func(o *Options) { o.Hostname = func() (string, error) { return "lvs.example.org", nil } },
-	"template-no-default-route": func(o *Options) { o.DefaultInterface = func() (string, error) { return "", errNoDefaultRoute } },
-	"template-not-allowed":      func(o *Options) { o.Addresses = nil },
+	"node-unknown-host": func(o *Options) {
+		o.Hostname = func() (string, error) { return "lvs.example.org", nil }
+	},
+	"template-no-default-route": func(o *Options) {
+		o.DefaultInterface = func() (string, error) { return "", errNoDefaultRoute }
+	},
+	"template-not-allowed": func(o *Options) { o.Addresses = nil },
 }
 
 // TestBad loads each file of testdata/bad and compares the errors with its .txt file. Each mistake must

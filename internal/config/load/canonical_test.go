@@ -18,7 +18,8 @@ import (
 func canonicalText(c *config.Config) string {
 	head := canonicalHead(c)
 	var services []canonicalBlock
-	for _, s := range slices.SortedFunc(slices.Values(c.Services), func(a, b config.Service) int { return strings.Compare(a.Name, b.Name) }) {
+	byName := func(a, b config.Service) int { return strings.Compare(a.Name, b.Name) }
+	for _, s := range slices.SortedFunc(slices.Values(c.Services), byName) {
 		services = append(services, serviceKeys.canonical(&s))
 	}
 	doc := struct {
@@ -56,7 +57,11 @@ func (s canonicalBlock) text() any {
 		case []canonicalBlock:
 			value = texts(inner)
 		}
-		fields = append(fields, reflect.StructField{Name: k.digestName(), Type: reflect.TypeOf(value), Tag: reflect.StructTag(`toml:"` + k.name + `"`)})
+		fields = append(fields, reflect.StructField{
+			Name: k.digestName(),
+			Type: reflect.TypeOf(value),
+			Tag:  reflect.StructTag(`toml:"` + k.name + `"`),
+		})
 		values = append(values, value)
 	}
 	out := reflect.New(reflect.StructOf(fields)).Elem()

@@ -50,7 +50,9 @@ func TestAddressOnLoopbackCausesWarning(t *testing.T) {
 	host := testHost()
 	host.Interfaces = func() ([]string, error) { return []string{"lo", "eth0"}, nil }
 	for ifname, warned := range map[string]bool{"lo": true, "eth0": false} {
-		c := load(t, write(t, ifname+".toml", "[[vrrp]]\nname = \"edge\"\ninterface = \""+ifname+"\"\nrouter_id = 51\naddresses = [\"192.0.2.100/32\"]\n"), host)
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"" + ifname +
+			"\"\nrouter_id = 51\naddresses = [\"192.0.2.100/32\"]\n"
+		c := load(t, write(t, ifname+".toml", text), host)
 		if got := strings.Contains(c.Warnings.Error(), "directors cannot have a virtual address on lo"); got != warned {
 			t.Errorf("%s: warned %v: %v", ifname, got, c.Warnings)
 		}

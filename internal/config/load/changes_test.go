@@ -54,29 +54,47 @@ func TestChangesUseTheKeysOfTheFile(t *testing.T) {
 		old, next string
 		want      []string
 	}{
-		"nothing":           {`name = "edge"`, `name = "edge" # a comment`, nil},
-		"an address":        {`["192.0.2.100/24"]`, `["192.0.2.100/24", "192.0.2.101/24"]`, []string{edge + ": addresses: + 192.0.2.101/24"}},
-		"a priority":        {`lvs1 = 150`, `lvs1 = 160`, []string{edge + ": priority of lvs1: 150 -> 160"}},
-		"one priority":      {`{ lvs1 = 150, lvs2 = 100 }`, `90`, []string{edge + ": priority: lvs1 = 150, lvs2 = 100 -> 90"}},
-		"a node":            {`, lvs2 = 100`, `, lvs2 = 100, lvs3 = 50`, []string{edge + ": priority of lvs3: none -> 50"}},
-		"a default":         {`router_id = 51`, "router_id = 51\npreempt_delay = \"1m\"", []string{edge + ": preempt_delay: 0s -> 1m"}},
-		"a table":           {`[[vrrp.track]]`, "[vrrp.garp]\nburst = 3\n[[vrrp.track]]", []string{edge + ": garp burst: 5 -> 3"}},
-		"a route":           {`dev eth0 table 100`, `dev eth0 table 101`, []string{edge + ": routes: + default via 192.0.2.1 dev eth0 table 101", edge + ": routes: - default via 192.0.2.1 dev eth0 table 100"}},
-		"a tracker":         {`file = "/run/ok"`, "file = \"/run/ok\"\nweight = -60", []string{edge + ": tracker file /run/ok: weight: none -> -60"}},
-		"another tracker":   {`/run/ok`, `/run/fine`, []string{edge + ": tracker file /run/fine added", edge + ": tracker file /run/ok removed"}},
-		"a tracked check":   {`/ready/t0ken`, `/ready/t0ken2`, []string{edge + ": tracker http 127.0.0.1:8080/***: check path: ***, changed"}},
-		"a hook":            {`"/bin/page", "t0ken"`, `"/bin/page", "other"`, []string{edge + ": notify master command: /bin/page ***, changed"}},
-		"a new hook":        {`[vrrp.notify]`, "[vrrp.notify]\nfault = [\"/bin/page\", \"t0ken\"]", []string{edge + ": notify fault command: none -> /bin/page ***"}},
+		"nothing": {`name = "edge"`, `name = "edge" # a comment`, nil},
+		"an address": {`["192.0.2.100/24"]`, `["192.0.2.100/24", "192.0.2.101/24"]`,
+			[]string{edge + ": addresses: + 192.0.2.101/24"}},
+		"a priority": {`lvs1 = 150`, `lvs1 = 160`, []string{edge + ": priority of lvs1: 150 -> 160"}},
+		"one priority": {`{ lvs1 = 150, lvs2 = 100 }`, `90`,
+			[]string{edge + ": priority: lvs1 = 150, lvs2 = 100 -> 90"}},
+		"a node": {`, lvs2 = 100`, `, lvs2 = 100, lvs3 = 50`, []string{edge + ": priority of lvs3: none -> 50"}},
+		"a default": {`router_id = 51`, "router_id = 51\npreempt_delay = \"1m\"",
+			[]string{edge + ": preempt_delay: 0s -> 1m"}},
+		"a table": {`[[vrrp.track]]`, "[vrrp.garp]\nburst = 3\n[[vrrp.track]]",
+			[]string{edge + ": garp burst: 5 -> 3"}},
+		"a route": {`dev eth0 table 100`, `dev eth0 table 101`, []string{
+			edge + ": routes: + default via 192.0.2.1 dev eth0 table 101",
+			edge + ": routes: - default via 192.0.2.1 dev eth0 table 100",
+		}},
+		"a tracker": {`file = "/run/ok"`, "file = \"/run/ok\"\nweight = -60",
+			[]string{edge + ": tracker file /run/ok: weight: none -> -60"}},
+		"another tracker": {`/run/ok`, `/run/fine`,
+			[]string{edge + ": tracker file /run/fine added", edge + ": tracker file /run/ok removed"}},
+		"a tracked check": {`/ready/t0ken`, `/ready/t0ken2`,
+			[]string{edge + ": tracker http 127.0.0.1:8080/***: check path: ***, changed"}},
+		"a hook": {`"/bin/page", "t0ken"`, `"/bin/page", "other"`,
+			[]string{edge + ": notify master command: /bin/page ***, changed"}},
+		"a new hook": {`[vrrp.notify]`, "[vrrp.notify]\nfault = [\"/bin/page\", \"t0ken\"]",
+			[]string{edge + ": notify fault command: none -> /bin/page ***"}},
 		"a path of a check": {`path = "/t0ken"`, `path = "/t0ken2"`, []string{web + ": check: path: ***, changed"}},
 		"headers":           {`, headers = { Cookie = "t0ken" }`, ``, []string{web + ": check: headers: *** -> none"}},
 		"no check":          {`check = {`, "#", []string{web + ": check removed"}},
 		"a word":            {`listen =`, "load = \"always\"\nlisten =", []string{web + ": load: master -> always"}},
-		"a weight":          {`address = "192.0.2.11"`, "address = \"192.0.2.11\"\nweight = 7", []string{web + ": real server 192.0.2.11: weight: 1 -> 7"}},
-		"a server":          {`"192.0.2.12"`, `"192.0.2.13"`, []string{web + ": real server 192.0.2.13 added", web + ": real server 192.0.2.12 removed"}},
-		"the API":           {"[[vrrp]]", "[api]\nlisten = \"127.0.0.1:9512\"\n[[vrrp]]", []string{"api: listen: none -> 127.0.0.1:9512"}},
-		"timeouts":          {"[[vrrp]]", "[ipvs.timeouts]\ntcp = \"1m\"\n[[vrrp]]", []string{"ipvs timeouts: tcp: 0s -> 1m"}},
-		"synchronisation":   {"[[vrrp]]", "[connection_sync]\ninterface = \"eth1\"\nid = 5\n[[vrrp]]", []string{"connection_sync added"}},
-		"a password":        {`router_id = 51`, "router_id = 51\nversion = 2\nauthentication = \"t0ken\"", []string{edge + ": version: 3 -> 2", edge + ": authentication: none -> ***"}},
+		"a weight": {`address = "192.0.2.11"`, "address = \"192.0.2.11\"\nweight = 7",
+			[]string{web + ": real server 192.0.2.11: weight: 1 -> 7"}},
+		"a server": {`"192.0.2.12"`, `"192.0.2.13"`,
+			[]string{web + ": real server 192.0.2.13 added", web + ": real server 192.0.2.12 removed"}},
+		"the API": {"[[vrrp]]", "[api]\nlisten = \"127.0.0.1:9512\"\n[[vrrp]]",
+			[]string{"api: listen: none -> 127.0.0.1:9512"}},
+		"timeouts": {"[[vrrp]]", "[ipvs.timeouts]\ntcp = \"1m\"\n[[vrrp]]",
+			[]string{"ipvs timeouts: tcp: 0s -> 1m"}},
+		"synchronisation": {"[[vrrp]]", "[connection_sync]\ninterface = \"eth1\"\nid = 5\n[[vrrp]]",
+			[]string{"connection_sync added"}},
+		"a password": {`router_id = 51`, "router_id = 51\nversion = 2\nauthentication = \"t0ken\"",
+			[]string{edge + ": version: 3 -> 2", edge + ": authentication: none -> ***"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := Changes(load(t, changing), load(t, strings.Replace(changing, c.old, c.next, 1)))
@@ -89,7 +107,10 @@ func TestChangesUseTheKeysOfTheFile(t *testing.T) {
 
 // The order of the attributes may change.
 func TestRoutesAndRulesKeepTheirFormInChanges(t *testing.T) {
-	for _, text := range []string{"default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100 metric 5 onlink", "blackhole 198.51.100.0/24"} {
+	for _, text := range []string{
+		"default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100 metric 5 onlink",
+		"blackhole 198.51.100.0/24",
+	} {
 		if r, what := parseRoute(text); what.message != "" || r.Text() != text {
 			t.Errorf("%q %v, want %q", r.Text(), what, text)
 		}
@@ -104,13 +125,16 @@ func TestRoutesAndRulesKeepTheirFormInChanges(t *testing.T) {
 // changes.
 func TestNoDifferenceIsLeftOut(t *testing.T) {
 	// These fields are derived from others, or have no effect in this file.
-	idle := []string{"VRRP.LeaderStays",
-		"VRRP.Group", "VRRP.Priority", "VRRP.Attributes", "Services.VRRP", "Services.Single", "Services.Marked", "Services.Real.Redirects", "Services.Attributes.Tunnel",
+	idle := []string{
+		"VRRP.LeaderStays", "VRRP.Group", "VRRP.Priority", "VRRP.Attributes",
+		"Services.VRRP", "Services.Single", "Services.Marked", "Services.Real.Redirects", "Services.Attributes.Tunnel",
 		"VRRP.Track.UpDelay", "VRRP.Track.DownDelay", "VRRP.Track.Address", "VRRP.Track.Check.Type",
-		"VRRP.Track.Check.EveryDoubt", "VRRP.Track.Check.EveryDown", "VRRP.Track.Check.EverySteady", "VRRP.Track.Check.FlapDamping",
+		"VRRP.Track.Check.EveryDoubt", "VRRP.Track.Check.EveryDown",
+		"VRRP.Track.Check.EverySteady", "VRRP.Track.Check.FlapDamping",
 	}
 	load := func() *config.Config {
-		c, err := Texts([]config.Text{{Name: "haldir.toml", Text: changing + "[connection_sync]\ninterface = \"eth1\"\nid = 5\n"}}, Options{Node: "lvs1"})
+		text := changing + "[connection_sync]\ninterface = \"eth1\"\nid = 5\n"
+		c, err := Texts([]config.Text{{Name: "haldir.toml", Text: text}}, Options{Node: "lvs1"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,9 @@ real = [{ address = "192.0.2.11" }]
 func TestConnectionSyncValues(t *testing.T) {
 	c := load(t, write(t, "a.toml", continuityDoc+"[connection_sync]\ninterface = \"eth10\"\nid = 7\n"), testHost())
 	want := config.ConnectionSync{
-		Interface: "eth10", ID: 7, Group: netip.MustParseAddr("224.0.0.81"), Port: 8848, TTL: 1, Refresh: 10 * time.Second, Retries: 1,
+		Interface: "eth10", ID: 7,
+		Group: netip.MustParseAddr("224.0.0.81"), Port: 8848, TTL: 1,
+		Refresh: 10 * time.Second, Retries: 1,
 	}
 	if c.Sync == nil || *c.Sync != want {
 		t.Errorf("connection_sync = %+v, want %+v", c.Sync, want)
@@ -40,8 +42,9 @@ retries = 0
 queue = 2147483647
 `), Options{Node: "rs1", Hostname: testHost().Hostname, Addresses: testHost().Addresses})
 	want = config.ConnectionSync{
-		Interface: c.Sync.Interface, InterfaceTemplate: c.Sync.InterfaceTemplate, ID: 255, Group: netip.MustParseAddr("239.1.1.1"),
-		Port: 1, TTL: 255, Refresh: 10 * time.Minute, Queue: 1<<31 - 1,
+		Interface: c.Sync.Interface, InterfaceTemplate: c.Sync.InterfaceTemplate, ID: 255,
+		Group: netip.MustParseAddr("239.1.1.1"), Port: 1, TTL: 255,
+		Refresh: 10 * time.Minute, Queue: 1<<31 - 1,
 	}
 	if *c.Sync != want || c.Sync.InterfaceTemplate == "" {
 		t.Errorf("connection_sync = %+v, want %+v", *c.Sync, want)
@@ -52,7 +55,11 @@ queue = 2147483647
 }
 
 func TestAddressesMayUseOtherInterfaces(t *testing.T) {
-	c := config.Config{VRRP: []config.VRRP{{Interface: "eth0", Attributes: []config.ExtraAddress{{Interface: "eth1"}}, Also: []config.ExtraAddress{{Interface: "eth2"}}}}}
+	c := config.Config{VRRP: []config.VRRP{{
+		Interface:  "eth0",
+		Attributes: []config.ExtraAddress{{Interface: "eth1"}},
+		Also:       []config.ExtraAddress{{Interface: "eth2"}},
+	}}}
 	for ifname, want := range map[string]bool{"eth0": true, "eth1": true, "eth2": true, "eth3": false} {
 		if c.Uses(ifname) != want {
 			t.Errorf("Uses(%q) = %v", ifname, !want)
@@ -62,10 +69,12 @@ func TestAddressesMayUseOtherInterfaces(t *testing.T) {
 
 // The warning names the missing interface and suggests an existing one.
 func TestMissingInterfacesAreAwaited(t *testing.T) {
-	file := write(t, "a.toml", strings.Replace(continuityDoc, "eth0", "eth1", 1)+"[connection_sync]\ninterface = \"eth11\"\nid = 7\n")
+	const sync = "[connection_sync]\ninterface = \"eth11\"\nid = 7\n"
+	file := write(t, "a.toml", strings.Replace(continuityDoc, "eth0", "eth1", 1)+sync)
 	opt := testHost()
 	opt.Awaited = func(ifname string) bool { return ifname != "eth11" }
-	if _, err := Files(file, opt); err == nil || !strings.Contains(err.Error(), `no interface "eth11"`) || strings.Contains(err.Error(), "eth1\"") {
+	_, err := Files(file, opt)
+	if err == nil || !strings.Contains(err.Error(), `no interface "eth11"`) || strings.Contains(err.Error(), "eth1\"") {
 		t.Errorf("error %v, want one about only eth11", err)
 	}
 	opt.Awaited = func(string) bool { return true }
@@ -75,7 +84,8 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 	if other := load(t, file, opt); other.Warnings.Error() != c.Warnings.Error() {
 		t.Errorf("a host that need not be a director: %v, want %v", other.Warnings, c.Warnings)
 	}
-	everybody := write(t, "b.toml", strings.NewReplacer("eth0", "eth1", "{ lvs1 = 150, lvs2 = 100 }", "100").Replace(continuityDoc))
+	onePriority := strings.NewReplacer("eth0", "eth1", "{ lvs1 = 150, lvs2 = 100 }", "100").Replace(continuityDoc)
+	everybody := write(t, "b.toml", onePriority)
 	if other := load(t, everybody, opt); len(other.Warnings) > 0 {
 		t.Errorf("a host that may be none: %v", other.Warnings)
 	}
@@ -104,7 +114,8 @@ func TestMissingInterfaceWithoutAlternative(t *testing.T) {
 	opt.Awaited = func(string) bool { return true }
 	opt.Interfaces = func() ([]string, error) { return []string{"lo"}, nil }
 	c := load(t, write(t, "a.toml", continuityDoc), opt)
-	if want := `this host has no interface "eth0" now: haldir waits for it`; len(c.Warnings) != 1 || !strings.HasSuffix(c.Warnings[0].Error(), want) {
+	want := `this host has no interface "eth0" now: haldir waits for it`
+	if len(c.Warnings) != 1 || !strings.HasSuffix(c.Warnings[0].Error(), want) {
 		t.Errorf("warnings\n%v\nwant %s", c.Warnings, want)
 	}
 }
@@ -121,7 +132,9 @@ func TestStatelessPicksAScheduler(t *testing.T) {
 		"persistence = \"1s\"\nload = \"always\"\n": "wlc",
 	} {
 		s := load(t, write(t, "a.toml", continuityDoc+keys), testHost()).Services[0]
-		if s.Scheduler != want || s.Stateless != strings.Contains(keys, "stateless = true") || s.LoadAlways != strings.Contains(keys, "always") {
+		stateless := strings.Contains(keys, "stateless = true")
+		always := strings.Contains(keys, "always")
+		if s.Scheduler != want || s.Stateless != stateless || s.LoadAlways != always {
 			t.Errorf("%q gives scheduler %s, stateless %v, load always %v", keys, s.Scheduler, s.Stateless, s.LoadAlways)
 		}
 	}
@@ -130,7 +143,11 @@ func TestStatelessPicksAScheduler(t *testing.T) {
 // A backup cannot use the persistence templates that it receives while it lacks the real servers.
 func TestPersistenceWithSyncCausesWarning(t *testing.T) {
 	const sync = "[connection_sync]\ninterface = \"eth10\"\nid = 7\n"
-	for keys, want := range map[string]int{"persistence = \"5m\"\n": 1, "persistence = \"5m\"\nload = \"always\"\n": 0, "": 0} {
+	for keys, want := range map[string]int{
+		"persistence = \"5m\"\n":                    1,
+		"persistence = \"5m\"\nload = \"always\"\n": 0,
+		"": 0,
+	} {
 		c := load(t, write(t, "a.toml", continuityDoc+keys+sync), testHost())
 		if len(c.Warnings) != want {
 			t.Errorf("%q gives warnings %v, want %d", keys, c.Warnings, want)

@@ -64,7 +64,8 @@ func TestDocumentedTrackingAndNotifications(t *testing.T) {
 		}
 		for _, m := range examples {
 			doc := strings.Replace(withCheck("tcp", ""), "[[service]]", m[1]+"\n[[service]]", 1)
-			doc = strings.Replace(doc, "[sync_group.notify]", other+"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n[sync_group.notify]", 1)
+			const group = "[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n[sync_group.notify]"
+			doc = strings.Replace(doc, "[sync_group.notify]", other+group, 1)
 			if strings.HasPrefix(m[1], "[[sync_group]]") {
 				doc = strings.Replace(doc, "[[sync_group]]", other+"[[sync_group]]", 1)
 			}
@@ -87,9 +88,14 @@ func TestREADME(t *testing.T) {
 		file += m[1] + "\n"
 		on := testHost()
 		on.Node = "web1"
-		if c := load(t, write(t, "haldir.toml", file), on); len(c.VRRP) != 1 || len(c.Services) != services || len(c.Warnings) > 0 {
-			t.Errorf("%d virtual routers, %d services, want 1 and %d; warnings %q", len(c.VRRP), len(c.Services), services, c.Warnings)
-		} else if check := c.VRRP[0].Track[0].Check; !c.KnowsServers(c.VRRP[0]) || time.Duration(check.Fall)*check.Every > time.Second {
+		c := load(t, write(t, "haldir.toml", file), on)
+		if len(c.VRRP) != 1 || len(c.Services) != services || len(c.Warnings) > 0 {
+			t.Errorf("%d virtual routers, %d services, want 1 and %d; warnings %q",
+				len(c.VRRP), len(c.Services), services, c.Warnings)
+			continue
+		}
+		check := c.VRRP[0].Track[0].Check
+		if !c.KnowsServers(c.VRRP[0]) || time.Duration(check.Fall)*check.Every > time.Second {
 			t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", c.VRRP[0].Track[0])
 		}
 	}

@@ -41,7 +41,8 @@ func TestDropInFolderIsRead(t *testing.T) {
 		if len(c.Services) != 1 || len(c.Files) != 2 || len(c.Texts) != 2 {
 			t.Errorf("%s: %d services of %v", path, len(c.Services), c.Files)
 		}
-		if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Error(), "old.conf: this file is not read (legal: a name that ends in .toml)") {
+		const want = "old.conf: this file is not read (legal: a name that ends in .toml)"
+		if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Error(), want) {
 			t.Errorf("%s: %v", path, c.Warnings)
 		}
 	}
@@ -69,11 +70,13 @@ func TestStartIgnoresInvalidDropIns(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []*config.Config{c, again} {
-		if len(c.VRRP) != 1 || !strings.Contains(c.LeftOut, "conf.d: ignored") || !strings.Contains(c.LeftOut, "stale.toml:3:8") || !strings.Contains(c.Warnings.Error(), c.LeftOut) {
+		explained := strings.Contains(c.LeftOut, "conf.d: ignored") && strings.Contains(c.LeftOut, "stale.toml:3:8")
+		if len(c.VRRP) != 1 || !explained || !strings.Contains(c.Warnings.Error(), c.LeftOut) {
 			t.Errorf("%d routers, left out: %s, warnings %v", len(c.VRRP), c.LeftOut, c.Warnings)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(filepath.Dir(main), dropInFolder, "stale.toml"), []byte(dropIn), 0o600); err != nil {
+	stale := filepath.Join(filepath.Dir(main), dropInFolder, "stale.toml")
+	if err := os.WriteFile(stale, []byte(dropIn), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	mended, err := Files(main, testHost())
@@ -93,7 +96,8 @@ func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
 	if err := os.Symlink("/nowhere", filepath.Join(filepath.Dir(main), dropInFolder, "gone.toml")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Files(main, testHost()); err == nil || !strings.Contains(err.Error(), "gone.toml: cannot read this file: ") {
+	const unreadable = "gone.toml: cannot read this file: "
+	if _, err := Files(main, testHost()); err == nil || !strings.Contains(err.Error(), unreadable) {
 		t.Errorf("got %v", err)
 	}
 	options := testHost()
@@ -131,7 +135,12 @@ func TestCandidateIsReadInItsPlace(t *testing.T) {
 	main := withDropIn(t, map[string]string{"web.toml": "]"})
 	candidate := write(t, "tmp1234", dropIn)
 	for name, want := range map[string]string{
-		"conf.d/web.toml": "", "conf.d/other.toml": "web.toml:1", "haldir.toml": "web.toml:1", "web.toml": "is not read with", "conf.d/web.conf": "is not read with", "/etc/web.toml": "is not read with",
+		"conf.d/web.toml":   "",
+		"conf.d/other.toml": "web.toml:1",
+		"haldir.toml":       "web.toml:1",
+		"web.toml":          "is not read with",
+		"conf.d/web.conf":   "is not read with",
+		"/etc/web.toml":     "is not read with",
 	} {
 		options := testHost()
 		var err error

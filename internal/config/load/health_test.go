@@ -28,7 +28,8 @@ port = 8080
 type = "ping"
 every = "5s"
 `)
-	if len(s.Checks) != 2 || s.Checks[0].Type != "http" || s.Checks[1].Type != "ping" || s.Checks[1].Every != 5*time.Second || s.HealthyWhen != "any" {
+	httpAndPing := len(s.Checks) == 2 && s.Checks[0].Type == "http" && s.Checks[1].Type == "ping"
+	if !httpAndPing || s.Checks[1].Every != 5*time.Second || s.HealthyWhen != "any" {
 		t.Errorf("checks %v, healthy when %q", s.Checks, s.HealthyWhen)
 	}
 }
@@ -69,19 +70,22 @@ address = "192.0.2.13"
 	path := string(healthcheck.Encode(healthcheck.HTTP{Path: "/healthz"}))
 	path = strings.Trim(path, "{}")
 	own := s.ChecksOf(s.Real[0])
-	if c := own[0]; len(own) != 1 || c.Type != "http" || c.Every != 3*time.Second || c.Fall != 7 || c.Rise != int(defaultTimes.rise) ||
-		!strings.Contains(string(c.Options), path) {
+	first := own[0]
+	rightTimes := first.Every == 3*time.Second && first.Fall == 7 && first.Rise == int(defaultTimes.rise)
+	if len(own) != 1 || first.Type != "http" || !rightTimes || !strings.Contains(string(first.Options), path) {
 		t.Errorf("checks of the first: %v", own)
 	}
 	listen := netip.MustParseAddrPort("192.0.2.100:80")
-	if got, want := own[0].Where(s.Real[0], listen), netip.MustParseAddrPort("198.51.100.9:81"); got != want {
+	want := netip.MustParseAddrPort("198.51.100.9:81")
+	if got := own[0].Where(s.Real[0], listen); got != want {
 		t.Errorf("the first is checked at %s, want %s", got, want)
 	}
 	other := s.ChecksOf(s.Real[1])
 	if c := other[0]; c.Type != "tcp" || c.Every != defaultTimes.every || c.Options != "" {
 		t.Errorf("checks of the second: %v, want a tcp check with defaults", other)
 	}
-	if got, want := other[0].Where(s.Real[1], listen), netip.MustParseAddrPort("192.0.2.12:80"); got != want {
+	want = netip.MustParseAddrPort("192.0.2.12:80")
+	if got := other[0].Where(s.Real[1], listen); got != want {
 		t.Errorf("the second is checked at %s, want %s", got, want)
 	}
 	if got := s.ChecksOf(s.Real[2]); len(got) != 1 || got[0] != s.Checks[0] {
@@ -99,7 +103,8 @@ address = "192.0.2.11"
 [service.real.check]
 up_when = "present"
 `)
-	if c := s.Real[0].Checks[0]; !strings.Contains(string(c.Options), `"/run/a"`) || !strings.Contains(string(c.Options), "present") {
+	c := s.Real[0].Checks[0]
+	if !strings.Contains(string(c.Options), `"/run/a"`) || !strings.Contains(string(c.Options), "present") {
 		t.Errorf("check %v", c)
 	}
 }

@@ -19,7 +19,13 @@ func TestValuesComeFromFilesAndCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, text := range map[string]string{"name": `"7"`, "id": "077\n", "priority": "150", "vip": "\ufeff192.0.2.100/24 \r\n", "preempt": "false\n"} {
+	for name, text := range map[string]string{
+		"name":     `"7"`,
+		"id":       "077\n",
+		"priority": "150",
+		"vip":      "\ufeff192.0.2.100/24 \r\n",
+		"preempt":  "false\n",
+	} {
 		write(name, text)
 	}
 	load := func(known config.HostValues) (*config.Config, error) {
@@ -48,10 +54,14 @@ track = [{ file = "DIR/tracked" }]
 		t.Fatalf("got %q, want %q", got, want)
 	}
 	for text, message := range map[string]string{
-		"300": "out of range", "one": "expected a whole number, not a string", "1\n2\n": "its file has more than one line", "": "is empty",
+		"300":    "out of range",
+		"one":    "expected a whole number, not a string",
+		"1\n2\n": "its file has more than one line",
+		"":       "is empty",
 	} {
 		write("id", text)
-		if got := summary(load(config.HostValues{})); !strings.HasPrefix(got, "a.toml:4:") || !strings.Contains(got, message) || strings.Contains(got, "\n") {
+		got := summary(load(config.HostValues{}))
+		if !strings.HasPrefix(got, "a.toml:4:") || !strings.Contains(got, message) || strings.Contains(got, "\n") {
 			t.Errorf("with %q in the file: %s, want only %q", text, got, message)
 		}
 	}

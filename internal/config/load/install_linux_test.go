@@ -23,7 +23,8 @@ func TestFullDiskKeepsAllPreviousFiles(t *testing.T) {
 	path := filepath.Join(dir, mainFile)
 	testenv.Must(t, os.WriteFile(path, []byte("old"), 0o640))
 	drop := filepath.Join(dir, dropInFolder, "more.toml")
-	err := Install(path, []config.Text{{Name: path, Text: "new"}, {Name: drop, Text: strings.Repeat("#", 32<<10)}}, Backups{})
+	tooLarge := strings.Repeat("#", 32<<10)
+	err := Install(path, []config.Text{{Name: path, Text: "new"}, {Name: drop, Text: tooLarge}}, Backups{})
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("installing the files: %v, want %v", err, syscall.ENOSPC)
 	}

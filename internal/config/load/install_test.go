@@ -38,7 +38,11 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	files, err := Placed(dir, []config.Text{{Name: "/srv/haldir.toml", Text: "new"}, {Name: "/srv/conf.d/20-same.toml", Text: safetext.Decode("same\r")}, {Name: "/srv/conf.d/30-more.toml", Text: "more"}})
+	files, err := Placed(dir, []config.Text{
+		{Name: "/srv/haldir.toml", Text: "new"},
+		{Name: "/srv/conf.d/20-same.toml", Text: safetext.Decode("same\r")},
+		{Name: "/srv/conf.d/30-more.toml", Text: "more"},
+	})
 	if err == nil {
 		err = Install(dir, files, Backups{})
 	}
@@ -67,7 +71,9 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if owner := info.Sys().(*syscall.Stat_t); info.Mode().Perm() != 0o640 || (os.Geteuid() == 0 && (owner.Uid != user || owner.Gid != group)) {
+	owner := info.Sys().(*syscall.Stat_t)
+	ownerChanged := os.Geteuid() == 0 && (owner.Uid != user || owner.Gid != group)
+	if info.Mode().Perm() != 0o640 || ownerChanged {
 		t.Errorf("mode %v of user %d and group %d, want the previous ones", info.Mode(), owner.Uid, owner.Gid)
 	}
 	if _, err := Placed(real, files); err == nil {
@@ -86,7 +92,13 @@ func TestInstallOverwritesOnlyItsOwnBackups(t *testing.T) {
 	testenv.Must(t, os.WriteFile(path+".old", []byte("by bob"), 0o600))
 	install("4")
 	install("5")
-	for suffix, want := range map[string]string{"": "5", ".old": "4", ".old.1": "by alice", ".old.2": "by bob", ".old.3": ""} {
+	for suffix, want := range map[string]string{
+		"":       "5",
+		".old":   "4",
+		".old.1": "by alice",
+		".old.2": "by bob",
+		".old.3": "",
+	} {
 		if got, _ := os.ReadFile(path + suffix); string(got) != want {
 			t.Errorf("%s has %q, want %q", mainFile+suffix, got, want)
 		}

@@ -75,10 +75,15 @@ func TestLoadValues(t *testing.T) {
 			{
 				Name: "edge", Interface: "eth0", InterfaceTemplate: `{{ GetDefaultInterfaces | attr "name" }}`, RouterID: 255,
 				Version: 3, Checksum: "rfc9568",
-				Peers:      []netip.Addr{netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")},
+				Peers: []netip.Addr{
+					netip.MustParseAddr("192.0.2.3"),
+					netip.MustParseAddr("192.0.2.1"),
+					netip.MustParseAddr("192.0.2.2"),
+				},
 				MinTTL:     254,
-				Priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150, "lvs2": 255, "lvs3.example": 1}}, Priority: 255,
-				Interval: 40950 * time.Millisecond, Preempt: true, PreemptDelay: time.Hour,
+				Priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150, "lvs2": 255, "lvs3.example": 1}},
+				Priority:   255,
+				Interval:   40950 * time.Millisecond, Preempt: true, PreemptDelay: time.Hour,
 				Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.101/32"), netip.MustParsePrefix("192.0.2.100/24")},
 				GARP:      config.GARP{Burst: 100, Spacing: 10 * time.Millisecond, Again: 0, Refresh: 24 * time.Hour},
 			},
@@ -94,30 +99,51 @@ func TestLoadValues(t *testing.T) {
 		Services: []config.Service{
 			{
 				Name: "web", VRRP: "edge", Protocol: "tcp", Scheduler: "mh", Forward: "dr", Persistence: 744 * time.Hour,
-				Attributes: config.Attributes{SchedulerFlags: []string{"mh-fallback", "mh-port"}, PersistencePrefix: 24, PersistencePrefix6: 56},
-				Pool:       config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute}, HealthyWhen: "all",
+				Attributes: config.Attributes{
+					SchedulerFlags:     []string{"mh-fallback", "mh-port"},
+					PersistencePrefix:  24,
+					PersistencePrefix6: 56,
+				},
+				Pool: config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute}, HealthyWhen: "all",
 				Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443"), netip.MustParseAddrPort("192.0.2.100:80")},
-				Checks: []config.Check{{Type: "tcp", Port: 8080, Every: time.Hour, EveryDoubt: time.Hour, EveryDown: time.Hour, EverySteady: time.Hour, Timeout: time.Hour, Rise: 100, Fall: 1, FlapDamping: true}},
-				Real:   []config.Real{{Address: netip.MustParseAddr("192.0.2.12"), Port: 0, Weight: 65535, Upper: 100, Lower: 90}, {Address: netip.MustParseAddr("192.0.2.11"), Port: 0, Weight: 0}},
+				Checks: []config.Check{{
+					Type: "tcp", Port: 8080,
+					Every: time.Hour, EveryDoubt: time.Hour, EveryDown: time.Hour, EverySteady: time.Hour,
+					Timeout: time.Hour, Rise: 100, Fall: 1, FlapDamping: true,
+				}},
+				Real: []config.Real{
+					{Address: netip.MustParseAddr("192.0.2.12"), Port: 0, Weight: 65535, Upper: 100, Lower: 90},
+					{Address: netip.MustParseAddr("192.0.2.11"), Port: 0, Weight: 0},
+				},
 			},
 			{
 				Name: "dns", VRRP: "edge", Protocol: "udp", Scheduler: "wlc", Forward: "tun",
 				Attributes:  config.Attributes{OnePacket: true, Tunnel: config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"}},
 				HealthyWhen: "all",
 				Pool: config.Pool{
-					Quorum: 2, Hysteresis: 1, Sorry: &config.Real{Address: netip.MustParseAddr("198.51.100.9"), Weight: 1}, OnFailure: "quiesce",
-					SlowStart: 30 * time.Second, Panic: 50,
+					Quorum: 2, Hysteresis: 1,
+					Sorry:     &config.Real{Address: netip.MustParseAddr("198.51.100.9"), Weight: 1},
+					OnFailure: "quiesce", SlowStart: 30 * time.Second, Panic: 50,
 				},
 				Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.101:53")},
-				Real:   []config.Real{{Address: netip.MustParseAddr("198.51.100.1"), Port: 0, Weight: 1}, {Address: netip.MustParseAddr("198.51.100.2"), Port: 0, Weight: 3}},
+				Real: []config.Real{
+					{Address: netip.MustParseAddr("198.51.100.1"), Port: 0, Weight: 1},
+					{Address: netip.MustParseAddr("198.51.100.2"), Port: 0, Weight: 3},
+				},
 			},
 			{
 				Name: "dns-tcp", VRRP: "edge", Protocol: "tcp", Scheduler: "wlc", Forward: "nat",
 				Pool: config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute}, HealthyWhen: "all",
 				Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.101:53")},
-				Checks: []config.Check{{Type: "tcp", Every: 500 * time.Millisecond, EveryDoubt: 500 * time.Millisecond, EveryDown: time.Second, EverySteady: 500 * time.Millisecond, Timeout: 500 * time.Millisecond, Rise: 2, Fall: 3, FlapDamping: true}},
+				Checks: []config.Check{{
+					Type:  "tcp",
+					Every: 500 * time.Millisecond, EveryDoubt: 500 * time.Millisecond,
+					EveryDown: time.Second, EverySteady: 500 * time.Millisecond,
+					Timeout: 500 * time.Millisecond, Rise: 2, Fall: 3, FlapDamping: true,
+				}},
 				Real: []config.Real{
-					{Address: netip.MustParseAddr("10.1.0.11"), Port: 5353, Weight: 1}, {Address: netip.MustParseAddr("10.1.0.11"), Port: 5354, Weight: 1},
+					{Address: netip.MustParseAddr("10.1.0.11"), Port: 5353, Weight: 1},
+					{Address: netip.MustParseAddr("10.1.0.11"), Port: 5354, Weight: 1},
 					{Address: netip.MustParseAddr("10.1.0.2"), Port: 0, Weight: 1},
 				},
 			},
@@ -132,12 +158,16 @@ func TestLoadValues(t *testing.T) {
 		MarkBase: 0x48410000,
 		Files:    []string{"testdata/good/everything.toml"},
 		HostValues: config.HostValues{
-			Node:      "lvs2",
-			Templates: map[string]string{`{{ GetDefaultInterfaces | attr "name" }}`: "eth0", `{{ GetInterfaceIP "eth10" }}`: "10.1.0.2"},
+			Node: "lvs2",
+			Templates: map[string]string{
+				`{{ GetDefaultInterfaces | attr "name" }}`: "eth0",
+				`{{ GetInterfaceIP "eth10" }}`:             "10.1.0.2",
+			},
 		},
 	}
 	diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{}, netip.AddrPort{}, netip.Prefix{}),
-		cmpopts.IgnoreFields(config.Config{}, "Texts", "Warnings", "Heads", "Digester"), cmpopts.IgnoreUnexported(config.Config{}))
+		cmpopts.IgnoreFields(config.Config{}, "Texts", "Warnings", "Heads", "Digester"),
+		cmpopts.IgnoreUnexported(config.Config{}))
 	if diff != "" {
 		t.Errorf("configuration differs (-want +got):\n%s", diff)
 	}
@@ -156,11 +186,16 @@ func TestFolder(t *testing.T) {
 	if folder.Digest() != file.Digest() {
 		t.Errorf("the digests differ:\n%s", cmp.Diff(canonicalText(file), canonicalText(folder)))
 	}
-	want := []string{"testdata/folder/haldir.toml", "testdata/folder/conf.d/10-edge.toml", "testdata/folder/conf.d/20-web.toml"}
+	want := []string{
+		"testdata/folder/haldir.toml",
+		"testdata/folder/conf.d/10-edge.toml",
+		"testdata/folder/conf.d/20-web.toml",
+	}
 	if !cmp.Equal(folder.Files, want) {
 		t.Errorf("read %v, want %v", folder.Files, want)
 	}
-	if folder.Node != "lvs1" || folder.VRRP[0].Name != "inside" || folder.VRRP[0].Priority != 150 || folder.API.Socket != "/run/elsewhere.sock" {
+	insideOnLvs1 := folder.Node == "lvs1" && folder.VRRP[0].Name == "inside" && folder.VRRP[0].Priority == 150
+	if !insideOnLvs1 || folder.API.Socket != "/run/elsewhere.sock" {
 		t.Errorf("node %s, first block %+v, api %+v", folder.Node, folder.VRRP[0], folder.API)
 	}
 }
@@ -221,7 +256,8 @@ func TestUnreadable(t *testing.T) {
 	}
 	opt := testHost()
 	opt.Hostname = func() (string, error) { return "", errors.New("no name") }
-	if _, err := Files(write(t, "a.toml", minimal), opt); err == nil || !strings.Contains(err.Error(), "reading the host name, which is the name of this node: no name") {
+	const nameless = "reading the host name, which is the name of this node: no name"
+	if _, err := Files(write(t, "a.toml", minimal), opt); err == nil || !strings.Contains(err.Error(), nameless) {
 		t.Errorf("a host without name gave %v", err)
 	}
 }
@@ -250,7 +286,8 @@ func TestDirectorOnly(t *testing.T) {
 	opt := testHost()
 	opt.DefaultInterface = func() (string, error) { return "", errNoDefaultRoute }
 	opt.Node = "lvs8"
-	if _, err := Files(path, opt); err == nil || !strings.Contains(err.Error(), "no default route") || strings.Contains(err.Error(), "eth7") {
+	_, err := Files(path, opt)
+	if err == nil || !strings.Contains(err.Error(), "no default route") || strings.Contains(err.Error(), "eth7") {
 		t.Errorf("a director without default route gave %v", err)
 	}
 	opt.Node = "real1"
@@ -275,8 +312,10 @@ func TestInterfacesUnknown(t *testing.T) {
 
 func TestWarnings(t *testing.T) {
 	text := strings.Join([]string{
-		"[[vrrp]]", `name = "a"`, `interface = "eth0"`, "router_id = 1", "priority = { lvs1 = 100, lvs2 = 150, lvs3 = 100 }", `addresses = ["192.0.2.100/24"]`,
-		"[[vrrp]]", `name = "b"`, `interface = "eth0"`, "router_id = 2", "priority = 255", `addresses = ["192.0.2.101/24"]`,
+		"[[vrrp]]", `name = "a"`, `interface = "eth0"`, "router_id = 1",
+		"priority = { lvs1 = 100, lvs2 = 150, lvs3 = 100 }", `addresses = ["192.0.2.100/24"]`,
+		"[[vrrp]]", `name = "b"`, `interface = "eth0"`, "router_id = 2",
+		"priority = 255", `addresses = ["192.0.2.101/24"]`,
 		"version = 2", `authentication = "s3cret"`,
 		"[[service]]", `name = "web"`, `listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.11", weight = 0 }]`,
 	}, "\n")
@@ -323,7 +362,8 @@ func TestDigest(t *testing.T) {
 		"table":     minimal + "priority = { lvs1 = 100 }\n",
 		"garp":      minimal + "[vrrp.garp]\nburst = 4\n",
 		"host bits": strings.Replace(minimal, "100/24", "101/24", 1),
-		"service":   minimal + "[[service]]\nname = \"w\"\nlisten = [\"192.0.2.100:80\"]\nreal = [{ address = \"192.0.2.11\" }]\n",
+		"service": minimal +
+			"[[service]]\nname = \"w\"\nlisten = [\"192.0.2.100:80\"]\nreal = [{ address = \"192.0.2.11\" }]\n",
 	} {
 		if digest(text, testHost()) == base {
 			t.Errorf("%s does not change the digest", name)
@@ -392,7 +432,8 @@ func FuzzLoad(f *testing.F) {
 }
 
 func TestLoadTextsDoesNotReadTheFiles(t *testing.T) {
-	path := write(t, "haldir.toml", "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 1\naddresses = [\"192.0.2.1/24\"]\n")
+	const text = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 1\naddresses = [\"192.0.2.1/24\"]\n"
+	path := write(t, "haldir.toml", text)
 	first := load(t, path, testHost())
 	if err := os.WriteFile(path, []byte("half an ed"), 0o644); err != nil {
 		t.Fatal(err)
@@ -433,7 +474,8 @@ func TestKnownHostValuesReplaceThePresentOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again.Node != first.Node || !cmp.Equal(again.HostValues, first.HostValues) || len(Changes(first, again)) > 0 {
-		t.Errorf("node %s with %v, want the first configuration: %s with %v", again.Node, again.HostValues, first.Node, first.HostValues)
+		t.Errorf("node %s with %v, want the first configuration: %s with %v",
+			again.Node, again.HostValues, first.Node, first.HostValues)
 	}
 }
 

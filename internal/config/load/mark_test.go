@@ -19,11 +19,13 @@ func TestListenersOfFirewallMarkService(t *testing.T) {
 	one := byName["one-port"]
 	many := byName["many-ports"]
 	expanded := byName["expanded"]
-	if got, want := one.Addresses(), []netip.Addr{addr("192.0.2.100"), addr("192.0.2.101"), addr("192.0.2.102")}; !slices.Equal(got, want) {
-		t.Errorf("addresses %v, want %v", got, want)
+	wantAddresses := []netip.Addr{addr("192.0.2.100"), addr("192.0.2.101"), addr("192.0.2.102")}
+	if got := one.Addresses(); !slices.Equal(got, wantAddresses) {
+		t.Errorf("addresses %v, want %v", got, wantAddresses)
 	}
-	if got, want := one.Endpoints(), []netip.AddrPort{at("192.0.2.100:80"), at("192.0.2.102:80")}; !slices.Equal(got, want) {
-		t.Errorf("endpoints %v, want one of each range: %v", got, want)
+	wantEndpoints := []netip.AddrPort{at("192.0.2.100:80"), at("192.0.2.102:80")}
+	if got := one.Endpoints(); !slices.Equal(got, wantEndpoints) {
+		t.Errorf("endpoints %v, want one of each range: %v", got, wantEndpoints)
 	}
 	// The check uses the only port of the service. A service with many ports is pinged instead.
 	if one.Checks[0].Port != 80 || many.Checks[0].Port != 0 {

@@ -31,7 +31,8 @@ GROUP
 // All hooks are checked, with their arguments and their user.
 func TestHookProgramsAreChecked(t *testing.T) {
 	for _, test := range []struct{ name, router, group, want string }{
-		{"router", `notify = { any = ["/bin/bash", "/home/ops/x.sh"], user = "root" }`, "", "[/bin/bash /home/ops/x.sh] as root"},
+		{"router", `notify = { any = ["/bin/bash", "/home/ops/x.sh"], user = "root" }`, "",
+			"[/bin/bash /home/ops/x.sh] as root"},
 		{"router with a URL", `notify = { master = { command = ["/x"], url = "http://host" } }`, "", "[/x] as nobody"},
 		{"group", "", `notify = { stop = ["/x", "y"] }`, "[/x y] as nobody"},
 	} {
@@ -42,7 +43,8 @@ func TestHookProgramsAreChecked(t *testing.T) {
 				asked = append(asked, fmt.Sprintf("%v as %s", command, user))
 				return fmt.Errorf("/home: it belongs to user 1000")
 			}
-			c, err := Files(write(t, "a.toml", strings.NewReplacer("\nA\n", "\n"+test.router+"\n", "GROUP", test.group).Replace(notified)), opt)
+			text := strings.NewReplacer("\nA\n", "\n"+test.router+"\n", "GROUP", test.group).Replace(notified)
+			c, err := Files(write(t, "a.toml", text), opt)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -22,8 +22,8 @@ func TestPeersWithoutThisNodeAreAFault(t *testing.T) {
 	} {
 		opt := testHost()
 		opt.RequireDirector = false
-		path := write(t, "a.toml", fmt.Sprintf("[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = %s\npeers = [%s]\naddresses = [\"192.0.2.100/24\"]\n",
-			test.priority, test.peers))
+		const block = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = %s\npeers = [%s]\naddresses = [\"192.0.2.100/24\"]\n"
+		path := write(t, "a.toml", fmt.Sprintf(block, test.priority, test.peers))
 		got := ""
 		for _, w := range load(t, path, opt).Faults {
 			got += strings.TrimPrefix(w.Error(), path)
@@ -39,7 +39,8 @@ func TestPriorityInOneBlockIsEnough(t *testing.T) {
 	opt := testHost()
 	opt.RequireDirector = false
 	const block = "[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n"
-	text := fmt.Sprintf(block, "a", 100, 100) + "priority = { lvs2 = 150, lvs3 = 100 }\n" + fmt.Sprintf(block, "b", 101, 101)
+	text := fmt.Sprintf(block, "a", 100, 100) + "priority = { lvs2 = 150, lvs3 = 100 }\n" +
+		fmt.Sprintf(block, "b", 101, 101)
 	if warnings := load(t, write(t, "a.toml", text), opt).Warnings; len(warnings) > 0 {
 		t.Error(warnings)
 	}
@@ -48,9 +49,12 @@ func TestPriorityInOneBlockIsEnough(t *testing.T) {
 // These files work on the nodes that they name, so haldir check accepts them, also on a third host of the network.
 func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
 	for _, test := range []struct{ name, node, priority, want string }{
-		{"a third host", "build", "{ lvs1 = 150, lvs2 = 100 }", "this host is build, which has no priority, so it takes no part"},
-		{"hosts that are named like roles", "build", "{ primary = 150, standby = 100 }", "expected the name of a node, not its role"},
-		{"nodes that are named by addresses", "192.0.2.1", `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`, "expected the name of a node, not an address"},
+		{"a third host", "build", "{ lvs1 = 150, lvs2 = 100 }",
+			"this host is build, which has no priority, so it takes no part"},
+		{"hosts that are named like roles", "build", "{ primary = 150, standby = 100 }",
+			"expected the name of a node, not its role"},
+		{"nodes that are named by addresses", "192.0.2.1", `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`,
+			"expected the name of a node, not an address"},
 	} {
 		opt := testHost()
 		opt.RequireDirector = false

@@ -22,7 +22,8 @@ real = [{ address = "10.1.0.11" }]
 `
 
 func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
-	const four, six = `"10.1.0.100/16 broadcast 10.1.0.255 dev eth10 scope link label eth10:0"`, `"2001:db8:1::100/64 dev eth10"`
+	const four = `"10.1.0.100/16 broadcast 10.1.0.255 dev eth10 scope link label eth10:0"`
+	const six = `"2001:db8:1::100/64 dev eth10"`
 	read := func(addresses string) *config.Config {
 		t.Helper()
 		return load(t, write(t, "a.toml", fmt.Sprintf(placed, addresses)), testHost())
@@ -33,15 +34,19 @@ func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
 		Broadcast: netip.MustParseAddr("10.1.0.255"),
 	}
 	routers := c.Routers()
-	for i, want := range []config.ExtraAddress{edge, {Prefix: netip.MustParsePrefix("2001:db8:1::100/64"), Interface: "eth10"}} {
-		if r := routers[i]; !slices.Equal(r.Attributes, []config.ExtraAddress{want}) || !slices.Contains(r.Addresses, want.Prefix) {
+	edge6 := config.ExtraAddress{Prefix: netip.MustParsePrefix("2001:db8:1::100/64"), Interface: "eth10"}
+	for i, want := range []config.ExtraAddress{edge, edge6} {
+		r := routers[i]
+		if !slices.Equal(r.Attributes, []config.ExtraAddress{want}) || !slices.Contains(r.Addresses, want.Prefix) {
 			t.Errorf("%s has %v with %+v, want %+v among them", r.Name, r.Addresses, r.Attributes, want)
 		}
 	}
 	if got := routers[0].Interfaces(); !slices.Equal(got, []string{"eth0", "eth10", "eth1"}) {
 		t.Errorf("its interfaces are %v", got)
 	}
-	if one, other := routers[0].InterfaceOf(netip.MustParseAddr("192.0.2.100")), routers[0].InterfaceOf(edge.Prefix.Addr()); one != "eth0" || other != "eth10" {
+	one := routers[0].InterfaceOf(netip.MustParseAddr("192.0.2.100"))
+	other := routers[0].InterfaceOf(edge.Prefix.Addr())
+	if one != "eth0" || other != "eth10" {
 		t.Errorf("the addresses are on %s and %s, want eth0 and eth10", one, other)
 	}
 	if got := c.Services[0].VRRP; got != "edge" {

@@ -26,16 +26,27 @@ func TestPriorityRange(t *testing.T) {
 		want     config.PriorityRange
 	}{
 		{150, nil, config.PriorityRange{Low: 150, High: 150, Healthy: 150}},
-		{150, []config.Tracker{required}, config.PriorityRange{Low: 150, High: 150, Healthy: 150, Out: true, Worst: []config.TrackerEffect{{Tracker: "interface eth1", Effect: "out"}}}},
-		{150, []config.Tracker{preferred(-60)}, config.PriorityRange{Low: 90, High: 150, Healthy: 150, Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "-60"}}}},
-		{150, []config.Tracker{preferred(20)}, config.PriorityRange{Low: 150, High: 170, Healthy: 170, Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "+20 while up"}}}},
+		{150, []config.Tracker{required}, config.PriorityRange{Low: 150, High: 150, Healthy: 150, Out: true,
+			Worst: []config.TrackerEffect{{Tracker: "interface eth1", Effect: "out"}}}},
+		{150, []config.Tracker{preferred(-60)}, config.PriorityRange{Low: 90, High: 150, Healthy: 150,
+			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "-60"}}}},
+		{150, []config.Tracker{preferred(20)}, config.PriorityRange{Low: 150, High: 170, Healthy: 170,
+			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "+20 while up"}}}},
 		{150, []config.Tracker{preferred(-200), required}, config.PriorityRange{Low: 2, High: 150, Healthy: 150, Out: true,
-			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "-200"}, {Tracker: "interface eth1", Effect: "out"}}}},
-		{150, []config.Tracker{number}, config.PriorityRange{Low: 2, High: 254, Healthy: 150, Out: true, Worst: []config.TrackerEffect{{Tracker: "number in /shift", Effect: "-253..+254, or out"}}}},
+			Worst: []config.TrackerEffect{
+				{Tracker: "process named", Effect: "-200"},
+				{Tracker: "interface eth1", Effect: "out"},
+			}}},
+		{150, []config.Tracker{number}, config.PriorityRange{Low: 2, High: 254, Healthy: 150, Out: true,
+			Worst: []config.TrackerEffect{{Tracker: "number in /shift", Effect: "-253..+254, or out"}}}},
 		{255, []config.Tracker{preferred(-60), required}, config.PriorityRange{Low: 255, High: 255, Healthy: 255, Out: true,
-			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "nothing"}, {Tracker: "interface eth1", Effect: "out"}}}},
+			Worst: []config.TrackerEffect{
+				{Tracker: "process named", Effect: "nothing"},
+				{Tracker: "interface eth1", Effect: "out"},
+			}}},
 	} {
-		if diff := cmp.Diff(test.want, new(config.Config).PriorityRange(config.VRRP{Track: test.trackers}, test.base)); diff != "" {
+		got := new(config.Config).PriorityRange(config.VRRP{Track: test.trackers}, test.base)
+		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("base %d, %v (-want +got):\n%s", test.base, test.trackers, diff)
 		}
 	}
@@ -55,19 +66,25 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 	}{
 		{"no trackers", table(150, 100), true, nil, ""},
 		{"large enough", table(150, 100), true, []config.Tracker{preferred(-60)}, ""},
-		{"too small", table(150, 100), true, []config.Tracker{preferred(-20)}, "no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100"},
+		{"too small", table(150, 100), true, []config.Tracker{preferred(-20)},
+			"no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100"},
 		{"to a tie", table(150, 100), true, []config.Tracker{preferred(-50)}, "priority is at least 100, while lvs2 has 100"},
-		{"two are enough together", table(150, 100), true, []config.Tracker{preferred(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}}, ""},
+		{"two are enough together", table(150, 100), true,
+			[]config.Tracker{preferred(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}}, ""},
 		{"a bonus that both have", table(150, 100), true, []config.Tracker{preferred(60)}, ""},
-		{"a bonus too small", table(150, 100), true, []config.Tracker{preferred(40)}, "priority is at least 150, while lvs2 has 140"},
+		{"a bonus too small", table(150, 100), true, []config.Tracker{preferred(40)},
+			"priority is at least 150, while lvs2 has 140"},
 		{"too small besides one that disables", table(150, 100), true, []config.Tracker{preferred(-20), required}, ""},
-		{"no preemption", table(150, 100), false, []config.Tracker{preferred(-60)}, "with preempt = false the weights of trackers have no effect"},
+		{"no preemption", table(150, 100), false, []config.Tracker{preferred(-60)},
+			"with preempt = false the weights of trackers have no effect"},
 		{"no preemption and no weight", table(150, 100), false, []config.Tracker{required}, ""},
-		{"owner", table(255, 100), true, []config.Tracker{preferred(-200)}, "weights have no effect on the priority 255 of lvs1"},
+		{"owner", table(255, 100), true, []config.Tracker{preferred(-200)},
+			"weights have no effect on the priority 255 of lvs1"},
 		{"equal", config.Priorities{All: 100}, true, []config.Tracker{preferred(-1)}, ""},
 		{"alone", config.Priorities{ByNode: map[string]uint8{"lvs1": 150}}, true, []config.Tracker{preferred(-1)}, ""},
 	} {
-		c := &config.Config{VRRP: []config.VRRP{{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}}}
+		edge := config.VRRP{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}
+		c := &config.Config{VRRP: []config.VRRP{edge}}
 		got := ineffective(c, c.VRRP[0])
 		if len(got) > 1 || (test.want == "") != (len(got) == 0) || !strings.Contains(strings.Join(got, "\n"), test.want) {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)

@@ -37,7 +37,8 @@ func referencePage(intro string) string {
 	b.WriteString(intro + "\n## Tables\n\n")
 	for i, c := range chapters() {
 		if i == 0 || chapters()[i-1].header != c.header {
-			fmt.Fprintf(&b, "- [%s](#%s): `%s`\n", c.title, strings.ReplaceAll(strings.ToLower(c.title), " ", "-"), strings.Replace(c.header, trackHeader, "track", 1))
+			anchor := strings.ReplaceAll(strings.ToLower(c.title), " ", "-")
+			fmt.Fprintf(&b, "- [%s](#%s): `%s`\n", c.title, anchor, strings.Replace(c.header, trackHeader, "track", 1))
 		}
 	}
 	title := ""
@@ -67,7 +68,10 @@ func referencePage(intro string) string {
 // heading returns the full name of the key. If types of check use that name differently, it adds the first type.
 func (e entry) heading() string {
 	heading := strings.Trim(e.header, "[]") + "." + e.name
-	if slices.ContainsFunc(allEntries(), func(o entry) bool { return o.header == e.header && o.name == e.name && o.title != e.title }) {
+	namesake := func(o entry) bool {
+		return o.header == e.header && o.name == e.name && o.title != e.title
+	}
+	if slices.ContainsFunc(allEntries(), namesake) {
 		heading += " (" + e.types[0] + ")"
 	}
 	return heading
@@ -149,7 +153,8 @@ func (e entry) shownExample() string {
 
 // markup matches what markdown changes or must leave alone: code, a page, a string with or without its key, a table,
 // and a name with an underscore.
-var markup = regexp.MustCompile("`[^`]*`" + `|docs/[a-z/-]+\.md|(\b[a-z_]+ = )?"[^"]*"|\b[a-z_]+ = \w+|\[\[?[a-z_.]+\]\]?|\b[A-Za-z]+_\w+`)
+var markup = regexp.MustCompile("`[^`]*`" +
+	`|docs/[a-z/-]+\.md|(\b[a-z_]+ = )?"[^"]*"|\b[a-z_]+ = \w+|\[\[?[a-z_.]+\]\]?|\b[A-Za-z]+_\w+`)
 
 // markdown turns the names of pages into links, and marks code.
 func markdown(text string) string {

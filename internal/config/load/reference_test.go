@@ -80,7 +80,9 @@ func legalKeys(t *testing.T, document string) []string {
 
 func sameKeys(t *testing.T, of string, described, decoded []string) {
 	t.Helper()
-	if diff := cmp.Diff(slices.Sorted(slices.Values(described)), slices.Compact(slices.Sorted(slices.Values(decoded)))); diff != "" {
+	want := slices.Sorted(slices.Values(described))
+	got := slices.Compact(slices.Sorted(slices.Values(decoded)))
+	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%s: the decoder knows other keys (-described +decoder):\n%s", of, diff)
 	}
 }
@@ -125,7 +127,9 @@ func (e entry) document(lines []string) string {
 		vrrpKeys.header:          {`addresses = ["192.0.2.100/24"]`},
 		serviceKeys.header:       {`listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.21", weight = 9 }]`},
 		anycastNotifyKeys.header: {`any = ["/bin/true"]`},
-		vrrpNotifyKeys.header:    {`stop = ["/bin/true"]`}, groupNotifyKeys.header: {`stop = ["/bin/true"]`}, serviceNotifyKeys.header: {`real_up = ["/bin/true"]`},
+		vrrpNotifyKeys.header:    {`stop = ["/bin/true"]`},
+		groupNotifyKeys.header:   {`stop = ["/bin/true"]`},
+		serviceNotifyKeys.header: {`real_up = ["/bin/true"]`},
 	}
 	switch {
 	case e.header == realKeys.header:
@@ -140,7 +144,8 @@ func (e entry) document(lines []string) string {
 		needs[serviceKeys.header] = []string{`listen = ["[2001:db8::100]:80"]`, `real = [{ address = "2001:db8::21" }]`}
 	}
 	headers := []string{vrrpKeys.header, serviceKeys.header}
-	if parent, _, _ := strings.Cut(strings.Trim(e.header, "[]"), "."); slices.ContainsFunc(sections(), func(s *section) bool { return s.header == "[["+parent+"]]" }) {
+	parent, _, _ := strings.Cut(strings.Trim(e.header, "[]"), ".")
+	if slices.ContainsFunc(sections(), func(s *section) bool { return s.header == "[["+parent+"]]" }) {
 		headers = append(headers, "[["+parent+"]]")
 	}
 	text := other
@@ -189,8 +194,10 @@ func TestInstalledFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	enabled := regexp.MustCompile(`(?m)^#(\S)`).ReplaceAllString(string(text), "$1")
-	if c := load(t, write(t, "a.toml", enabled), testHost()); len(c.Warnings) > 0 || len(c.Services) != 1 || len(c.VRRP[0].Track) != 1 {
-		t.Errorf("with its disabled lines: %d services, trackers %v, warnings %v", len(c.Services), c.VRRP[0].Track, c.Warnings)
+	c := load(t, write(t, "a.toml", enabled), testHost())
+	if len(c.Warnings) > 0 || len(c.Services) != 1 || len(c.VRRP[0].Track) != 1 {
+		t.Errorf("with its disabled lines: %d services, trackers %v, warnings %v",
+			len(c.Services), c.VRRP[0].Track, c.Warnings)
 	}
 }
 

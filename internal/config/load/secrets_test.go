@@ -108,7 +108,12 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 func TestSecretsFromFiles(t *testing.T) {
 	folder := t.TempDir()
 	t.Setenv("CREDENTIALS_DIRECTORY", folder)
-	secrets := map[string]string{"password": "S3CR3T", "url": "https://hooks.example/S3CR3T", "token": "S3CR3T1", "login": "AUTH S3CR3T\r\nPING"}
+	secrets := map[string]string{
+		"password": "S3CR3T",
+		"url":      "https://hooks.example/S3CR3T",
+		"token":    "S3CR3T1",
+		"login":    "AUTH S3CR3T\r\nPING",
+	}
 	put := func(name, value string) {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(value+"\n"), 0o600); err != nil {
@@ -144,7 +149,11 @@ real = [{ address = "192.0.2.11" }]
 	}
 	c := read()
 	options := c.Secrets.RevealJSON(string(c.VRRP[0].Track[0].Check.Options) + string(c.Services[0].Checks[0].Options))
-	for _, got := range []string{string(c.Routers()[0].Authentication), c.Secrets.Reveal(string(c.VRRP[0].Notify.On["any"].URL)), options} {
+	for _, got := range []string{
+		string(c.Routers()[0].Authentication),
+		c.Secrets.Reveal(string(c.VRRP[0].Notify.On["any"].URL)),
+		options,
+	} {
 		if !secretText.MatchString(got) {
 			t.Errorf("the secret is missing in %s", got)
 		}
@@ -155,14 +164,16 @@ real = [{ address = "192.0.2.11" }]
 	}
 	put("password", "S3CR3T2")
 	next := read()
-	if c.Digest() != next.Digest() || !slices.Equal(Changes(c, next), []string{"content of file " + folder + "/password: changed"}) {
+	wantChanges := []string{"content of file " + folder + "/password: changed"}
+	if c.Digest() != next.Digest() || !slices.Equal(Changes(c, next), wantChanges) {
 		t.Errorf("after a change of the secret: %v, digests %s and %s", Changes(c, next), c.Digest(), next.Digest())
 	}
 
 	// Wrong content is reported like a wrong value, without the value.
 	for name, wrong := range map[string]string{"password": "S3CR3T789", "url": "S3CR3T", "token": "a\nS3CR3T"} {
 		put(name, wrong)
-		if _, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost()); err == nil || secretText.MatchString(err.Error()) {
+		_, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+		if err == nil || secretText.MatchString(err.Error()) {
 			t.Errorf("wrong %s: %v", name, err)
 		}
 		put(name, secrets[name])
@@ -174,13 +185,17 @@ real = [{ address = "192.0.2.11" }]
 			t.Fatal(err)
 		}
 		c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
-		if (name == "password" && err == nil) || (name != "password" && (err != nil || !strings.Contains(fmt.Sprint(c.Faults), "cannot read this secret"))) {
+		const unreadable = "cannot read this secret"
+		missedError := name == "password" && err == nil
+		missedFault := name != "password" && (err != nil || !strings.Contains(fmt.Sprint(c.Faults), unreadable))
+		if missedError || missedFault {
 			t.Errorf("without %s: %v", name, err)
 		}
 		ahead := testHost()
 		ahead.Ahead = true
-		if c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, ahead); name == "url" &&
-			(err != nil || len(c.Faults) > 0 || !strings.Contains(fmt.Sprint(c.Warnings), "is not running with this credential")) {
+		c, err = Texts([]config.Text{{Name: "a.toml", Text: text}}, ahead)
+		const notYet = "is not running with this credential"
+		if name == "url" && (err != nil || len(c.Faults) > 0 || !strings.Contains(fmt.Sprint(c.Warnings), notYet)) {
 			t.Errorf("without a credential, before the service starts: %v", err)
 		}
 		put(name, secrets[name])
@@ -190,7 +205,8 @@ real = [{ address = "192.0.2.11" }]
 	}
 	restarted := testHost()
 	restarted.Known = c.HostValues
-	if again, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, restarted); err != nil || !maps.Equal(again.Secrets, c.Secrets) {
+	again, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, restarted)
+	if err != nil || !maps.Equal(again.Secrets, c.Secrets) {
 		t.Errorf("a restarted director needs the files of secrets: %v", err)
 	}
 	elsewhere := testHost()
@@ -209,12 +225,14 @@ func TestWrongReferencesToSecrets(t *testing.T) {
 		`{ path = "/etc/password" }`:     "names no file with a secret",
 		`{}`:                             "names no file with a secret",
 	} {
-		_, err := Texts([]config.Text{{Name: "a.toml", Text: minimal + "version = 2\nauthentication = " + value + "\n"}}, testHost())
+		text := minimal + "version = 2\nauthentication = " + value + "\n"
+		_, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", value, err, want)
 		}
 	}
-	if _, err := Texts([]config.Text{{Name: "a.toml", Text: strings.Replace(minimal, `"eth0"`, `{ file = "/etc/hostname" }`, 1)}}, testHost()); err == nil {
+	fromFile := strings.Replace(minimal, `"eth0"`, `{ file = "/etc/hostname" }`, 1)
+	if _, err := Texts([]config.Text{{Name: "a.toml", Text: fromFile}}, testHost()); err == nil {
 		t.Error("a file can have the name of an interface")
 	}
 }

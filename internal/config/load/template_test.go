@@ -23,7 +23,8 @@ func TestTemplate(t *testing.T) {
 		{`{{ GetPrivateIPs }}`, "10.1.0.2"},
 		{`{{ GetPublicIPs }}`, "nothing"},
 		{`{{ GetPrivateIP }}`, "nothing"},
-		{`{{ GetAllInterfaces | exclude "flags" "loopback" | attr "address" }}`, "2 results on this host: 10.1.0.2, 192.0.2.1"},
+		{`{{ GetAllInterfaces | exclude "flags" "loopback" | attr "address" }}`,
+			"2 results on this host: 10.1.0.2, 192.0.2.1"},
 		{`{{ GetAllInterfaces | exclude "flags" "loopback" | sort "address" | limit 1 | attr "address" }}`, "10.1.0.2"},
 		{`{{ GetAllInterfaces | include "name" "eth10" | math "network" "+17" | attr "address" }}`, "10.1.0.17"},
 		{`{{ with index (GetAllInterfaces | include "name" "eth10") 0 }}{{ . | attr "address" }}{{ end }}`, "10.1.0.2"},
@@ -75,7 +76,8 @@ func TestTemplateRunsNoProgram(t *testing.T) {
 	opt := testHost()
 	opt.DefaultInterface = nil
 	for _, template := range []string{
-		`{{ GetDefaultInterfaces }}`, `{{ GetPrivateInterfaces }}`, `{{ GetPublicInterfaces }}`, `{{ GetPrivateIP }}`, `{{ GetPublicIP }}`,
+		`{{ GetDefaultInterfaces }}`, `{{ GetPrivateInterfaces }}`, `{{ GetPublicInterfaces }}`,
+		`{{ GetPrivateIP }}`, `{{ GetPublicIP }}`,
 		`{{ GetPrivateIPs }}`, `{{ GetPublicIPs }}`, `{{ GetInterfaceIP "eth0" }}`, `{{ GetInterfaceIPs "eth0" }}`,
 		`{{ GetAllInterfaces | sort "default" }}`, `{{ GetAllInterfaces | sort "-default" }}`,
 	} {

@@ -19,18 +19,30 @@ import (
 func TestTrackValues(t *testing.T) {
 	got := load(t, "testdata/good/track.toml", testHost())
 	check := func(kind string, every, timeout time.Duration, rise, fall int, options string) *config.Check {
-		return &config.Check{Type: kind, Every: every, Timeout: timeout, Rise: rise, Fall: fall, Options: healthcheck.Options(options)}
+		return &config.Check{
+			Type:  kind,
+			Every: every, Timeout: timeout, Rise: rise, Fall: fall,
+			Options: healthcheck.Options(options),
+		}
 	}
 	want := []config.Tracker{
 		{Kind: "interface", Subject: "eth10", Weight: -60, DownDelay: 500 * time.Millisecond, UpDelay: 2 * time.Second},
 		{Kind: "script", Subject: "/usr/lib/haldir/uplink ***",
-			Check: check("exec", 5*time.Second, 3*time.Second, 3, 2, `{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`)},
-		{Kind: "file", Subject: "/run/haldir/serve", Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/serve","up_when":"present"}`)},
-		{Kind: "file", Subject: "/etc/haldir/drain", Weight: -254, Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/etc/haldir/drain","up_when":"absent"}`)},
-		{Kind: "number", Subject: "/run/haldir/shift", Check: check("number", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/shift"}`)},
-		{Kind: "process", Subject: "named -u bind", Check: check("process", 200*time.Millisecond, 200*time.Millisecond, 1, 1, `{"name":"named","arguments":"-u bind","at_least":2}`)},
-		{Kind: "ping", Subject: "192.0.2.254", Address: netip.MustParseAddr("192.0.2.254"), Check: check("ping", time.Second, time.Second, 2, 3, "")},
-		{Kind: "arp", Subject: "2001:db8::1", Weight: 20, Address: netip.MustParseAddr("2001:db8::1"), Check: check("arp", time.Second, time.Second, 2, 3, `{"interface":"eth10"}`)},
+			Check: check("exec", 5*time.Second, 3*time.Second, 3, 2,
+				`{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`)},
+		{Kind: "file", Subject: "/run/haldir/serve",
+			Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/serve","up_when":"present"}`)},
+		{Kind: "file", Subject: "/etc/haldir/drain", Weight: -254,
+			Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/etc/haldir/drain","up_when":"absent"}`)},
+		{Kind: "number", Subject: "/run/haldir/shift",
+			Check: check("number", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/shift"}`)},
+		{Kind: "process", Subject: "named -u bind",
+			Check: check("process", 200*time.Millisecond, 200*time.Millisecond, 1, 1,
+				`{"name":"named","arguments":"-u bind","at_least":2}`)},
+		{Kind: "ping", Subject: "192.0.2.254", Address: netip.MustParseAddr("192.0.2.254"),
+			Check: check("ping", time.Second, time.Second, 2, 3, "")},
+		{Kind: "arp", Subject: "2001:db8::1", Weight: 20, Address: netip.MustParseAddr("2001:db8::1"),
+			Check: check("arp", time.Second, time.Second, 2, 3, `{"interface":"eth10"}`)},
 		{Kind: "service", Subject: "web"},
 	}
 	if diff := cmp.Diff(want, got.VRRP[0].Track, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
@@ -81,7 +93,12 @@ func TestTrackersWithDifferentSecretsAreDifferent(t *testing.T) {
 	c := &config.Config{SyncGroups: []config.SyncGroup{{Name: "all", Members: []string{"a", "b"}}}}
 	for _, name := range []string{"a", "b"} {
 		options := healthcheck.Encode(healthcheck.Exec{Command: []string{"/uplink", name}, User: "nobody"})
-		c.VRRP = append(c.VRRP, config.VRRP{Name: name, Track: []config.Tracker{{Kind: config.TrackScript, Subject: "/uplink ***", Check: &config.Check{Type: "exec", Options: options}}}})
+		script := config.Tracker{
+			Kind:    config.TrackScript,
+			Subject: "/uplink ***",
+			Check:   &config.Check{Type: "exec", Options: options},
+		}
+		c.VRRP = append(c.VRRP, config.VRRP{Name: name, Track: []config.Tracker{script}})
 	}
 	if got := c.Trackers(c.VRRP[0]); len(got) != 2 {
 		t.Errorf("the group tracks %v, want two scripts", got)
@@ -106,8 +123,10 @@ func TestTrackedThingsOfThisHost(t *testing.T) {
 	}{
 		{`{ script = ["/tmp/x"] }`, "/tmp/x: others can change it", "on this host: /tmp/x: others can change it", true},
 		{`{ interface = "eth7" }`, `this host has no interface "eth7" now`, "", false},
-		{`{ interface = "eth0" }`, "the router's own interface is always tracked", "the router's own interface is always tracked", false},
-		{`{ interface = "eth0", down_delay = "1s" }`, "always tracked, without down_delay", "always tracked, without down_delay", false},
+		{`{ interface = "eth0" }`,
+			"the router's own interface is always tracked", "the router's own interface is always tracked", false},
+		{`{ interface = "eth0", down_delay = "1s" }`,
+			"always tracked, without down_delay", "always tracked, without down_delay", false},
 	} {
 		for _, director := range []bool{true, false} {
 			opt := testHost()

@@ -221,9 +221,10 @@ func follow(text string, d config.Diagnostic) string {
 	old := d.Value
 	if old == "" || strings.HasPrefix(d.Suggestion, "process = ") {
 		old = line[at:]
+		inTable := strings.HasPrefix(old, "script") || strings.HasPrefix(old, "process") || strings.HasPrefix(old, "url")
 		if end := strings.IndexAny(old, "="); end > 0 && !strings.Contains(d.Suggestion, " = ") {
 			old = strings.TrimSpace(old[:end])
-		} else if strings.HasPrefix(line[at:], "script") || strings.HasPrefix(line[at:], "process") || strings.HasPrefix(line[at:], "url") {
+		} else if inTable {
 			old = old[:strings.IndexByte(old, '}')]
 		} else if strings.HasPrefix(line, "track = [") {
 			old = strings.TrimSuffix(line[at:], "]")
@@ -248,10 +249,12 @@ func TestManyMistakesAreCounted(t *testing.T) {
 	var text strings.Builder
 	text.WriteString(minimal)
 	for i := range 1000 {
-		fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"192.0.2.100:%d\"]\nwieght = 1\nreal = [{ address = \"192.0.2.11\" }]\n", i, i+1)
+		fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"192.0.2.100:%d\"]\nwieght = 1\nreal = [{ address = \"192.0.2.11\" }]\n",
+			i, i+1)
 	}
 	_, err := Files(write(t, "many.toml", text.String()), testHost())
-	if said := strings.Split(fmt.Sprint(err), "\n"); len(said) != config.MostShown+1 || !slices.Contains(said, "… and 900 more") {
+	said := strings.Split(fmt.Sprint(err), "\n")
+	if len(said) != config.MostShown+1 || !slices.Contains(said, "… and 900 more") {
 		t.Errorf("%d lines, the last is %q", len(said), said[len(said)-1])
 	}
 }

@@ -14,7 +14,8 @@ func TestVirtualMACIsOffUnlessAskedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	off := load(t, "testdata/good/groups.toml", testHost())
-	on := load(t, write(t, "vmac.toml", strings.Replace(string(text), "router_id", "vmac = true\nrouter_id", 1)), testHost())
+	withVMAC := strings.Replace(string(text), "router_id", "vmac = true\nrouter_id", 1)
+	on := load(t, write(t, "vmac.toml", withVMAC), testHost())
 	if off.VRRP[0].VMAC || !on.VRRP[0].VMAC {
 		t.Errorf("VMAC = %v without the key, %v with it", off.VRRP[0].VMAC, on.VRRP[0].VMAC)
 	}
