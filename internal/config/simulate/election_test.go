@@ -32,7 +32,8 @@ func play(t testing.TB, text string, own ...netip.Addr) ([]simulate.Outcome, []s
 
 // block returns a [[vrrp]] block with additional keys.
 func block(name string, id int, keys ...string) string {
-	return fmt.Sprintf("[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n%s\n", name, id, id, strings.Join(keys, "\n"))
+	return fmt.Sprintf("[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n%s\n",
+		name, id, id, strings.Join(keys, "\n"))
 }
 
 // line returns an outcome as one line of text.
@@ -96,7 +97,11 @@ func TestElections(t *testing.T) {
 			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
 		},
 		{
-			"trackers", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `track = [{ process = "named", weight = 20 }, { interface = "eth1" }]`},
+			"trackers",
+			[]string{
+				`priority = { lvs1 = 150, lvs2 = 100 }`,
+				`track = [{ process = "named", weight = 20 }, { interface = "eth1" }]`,
+			},
 			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.53125s, planned 531.25ms; lvs2 100 to "lvs1" after 3.3359375s, planned 335.9375ms`,
 		},
 	} {
@@ -120,11 +125,17 @@ func TestElectionsThatGoWrong(t *testing.T) {
 		want   string // empty: nothing is wrong
 		unsure bool
 	}{
-		{"one peer for two nodes", []string{pair, `peers = ["198.51.100.8"]`}, netip.Addr{}, "lvs1 and lvs2 are master at the same time: peers does not list all of their addresses", false},
-		{"this node's address as the only peer", []string{pair, `peers = ["198.51.100.7"]`}, first, "lvs1 and lvs2 are master at the same time", false},
-		{"the other node as the only peer, as in a file for each node", []string{pair, `peers = ["198.51.100.8"]`}, first, "if they use the same file, all become master", true},
-		{"a list of others on a host that is none of them", []string{pair, `peers = ["198.51.100.5", "198.51.100.6"]`}, first, "", false},
-		{"two peers for three nodes", []string{`priority = { lvs1 = 3, lvs2 = 2, lvs3 = 1 }`, `peers = ["198.51.100.7", "198.51.100.8"]`}, netip.Addr{}, "are master at the same time: peers does not list", false},
+		{"one peer for two nodes", []string{pair, `peers = ["198.51.100.8"]`}, netip.Addr{},
+			"lvs1 and lvs2 are master at the same time: peers does not list all of their addresses", false},
+		{"this node's address as the only peer", []string{pair, `peers = ["198.51.100.7"]`}, first,
+			"lvs1 and lvs2 are master at the same time", false},
+		{"the other node as the only peer, as in a file for each node", []string{pair, `peers = ["198.51.100.8"]`}, first,
+			"if they use the same file, all become master", true},
+		{"a list of others on a host that is none of them",
+			[]string{pair, `peers = ["198.51.100.5", "198.51.100.6"]`}, first, "", false},
+		{"two peers for three nodes",
+			[]string{`priority = { lvs1 = 3, lvs2 = 2, lvs3 = 1 }`, `peers = ["198.51.100.7", "198.51.100.8"]`}, netip.Addr{},
+			"are master at the same time: peers does not list", false},
 		{"both are peers", []string{pair, `peers = ["198.51.100.7", "198.51.100.8"]`}, second, "", false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -133,7 +144,10 @@ func TestElectionsThatGoWrong(t *testing.T) {
 				own = append(own, test.own)
 			}
 			_, problems := play(t, block("edge", 51, test.keys...), own...)
-			if (test.want == "" && len(problems) > 0) || (test.want != "" && (len(problems) != 1 || !strings.Contains(problems[0].Message, test.want) || problems[0].Unsure != test.unsure)) {
+			unexpected := test.want == "" && len(problems) > 0
+			named := len(problems) == 1 && strings.Contains(problems[0].Message, test.want)
+			missed := test.want != "" && (!named || problems[0].Unsure != test.unsure)
+			if unexpected || missed {
 				t.Errorf("%+v, want %q, unsure %v", problems, test.want, test.unsure)
 			}
 		})
@@ -143,9 +157,10 @@ func TestElectionsThatGoWrong(t *testing.T) {
 // The members of a group change their state together, even if only one of them has a
 // tracker.
 func TestGroupsMoveTogether(t *testing.T) {
+	edge := block("edge", 51, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`)
 	text := block("inside", 52, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`) +
 		block("other", 53, `priority = { lvs1 = 100, lvs2 = 150 }`) +
-		strings.Replace(block("edge", 51, `priority = { lvs1 = 150, lvs2 = 100 }`, `interval = "100ms"`), `"192.0.2.51/24"`, `"192.0.2.51/24", "2001:db8::51/64"`, 1) +
+		strings.Replace(edge, `"192.0.2.51/24"`, `"192.0.2.51/24", "2001:db8::51/64"`, 1) +
 		"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\ntrack = [{ interface = \"eth1\" }]\n"
 	outcomes, problems := play(t, text)
 	var got []string
@@ -180,7 +195,8 @@ func TestShippedExamplesElectOneMaster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if outcomes, problems := simulate.Elections(cfg, nil, desired.Routers); len(problems) > 0 || outcomes[0].Winner != first {
+		outcomes, problems := simulate.Elections(cfg, nil, desired.Routers)
+		if len(problems) > 0 || outcomes[0].Winner != first {
 			t.Errorf("%s: %+v, %+v", file, outcomes, problems)
 		}
 	}
@@ -189,7 +205,9 @@ func TestShippedExamplesElectOneMaster(t *testing.T) {
 func BenchmarkElections(b *testing.B) {
 	var text strings.Builder
 	for i := range 60 {
-		text.WriteString(block(fmt.Sprintf("r%d", i), i+1, `priority = { lvs1 = 150, lvs2 = 100 }`, `track = [{ interface = "eth1", weight = -60 }, { interface = "eth2" }]`))
+		text.WriteString(block(fmt.Sprintf("r%d", i), i+1,
+			`priority = { lvs1 = 150, lvs2 = 100 }`,
+			`track = [{ interface = "eth1", weight = -60 }, { interface = "eth2" }]`))
 	}
 	for b.Loop() {
 		if _, problems := play(b, text.String()); len(problems) > 0 {

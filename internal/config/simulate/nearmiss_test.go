@@ -29,7 +29,10 @@ type host struct {
 var hosts = []host{machine("lvs1", 1), machine("lvs2", 2)}
 
 func machine(name string, last byte) host {
-	return host{name, map[string]netip.Addr{"eth0": netip.AddrFrom4([4]byte{192, 0, 2, last}), "eth1": netip.AddrFrom4([4]byte{198, 51, 100, last})}}
+	return host{name, map[string]netip.Addr{
+		"eth0": netip.AddrFrom4([4]byte{192, 0, 2, last}),
+		"eth1": netip.AddrFrom4([4]byte{198, 51, 100, last}),
+	}}
 }
 
 // interfaces are the interfaces that each host has.
@@ -156,12 +159,20 @@ func (h host) check(text string) (refused bool, said []string) {
 func right(t *rapid.T) string {
 	var text strings.Builder
 	for i := range rapid.IntRange(1, 2).Draw(t, "routers") {
-		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d\"\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.10%d/24\"]\n", i, i+1, i)
-		fmt.Fprintf(&text, "priority = %s\n", rapid.SampledFrom([]string{"{ lvs1 = 150, lvs2 = 100 }", "{ lvs1 = 100, lvs2 = 150 }", "{ lvs1 = 255, lvs2 = 100 }"}).Draw(t, "priority"))
+		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d\"\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.10%d/24\"]\n",
+			i, i+1, i)
+		priorities := []string{"{ lvs1 = 150, lvs2 = 100 }", "{ lvs1 = 100, lvs2 = 150 }", "{ lvs1 = 255, lvs2 = 100 }"}
+		fmt.Fprintf(&text, "priority = %s\n", rapid.SampledFrom(priorities).Draw(t, "priority"))
 		text.WriteString(rapid.SampledFrom([]string{"", "peers = [\"192.0.2.1\", \"192.0.2.2\"]\n"}).Draw(t, "peers"))
 		text.WriteString(rapid.SampledFrom([]string{"", "interval = \"100ms\"\n"}).Draw(t, "interval"))
 		text.WriteString(rapid.SampledFrom([]string{"", "preempt = false\n"}).Draw(t, "preempt"))
-		text.WriteString(rapid.SampledFrom([]string{"", "track = [{ interface = \"eth1\" }]\n", "track = [{ interface = \"eth1\", weight = -60 }]\n", "track = [{ interface = \"eth1\", weight = 60 }]\n"}).Draw(t, "track"))
+		trackers := []string{
+			"",
+			"track = [{ interface = \"eth1\" }]\n",
+			"track = [{ interface = \"eth1\", weight = -60 }]\n",
+			"track = [{ interface = \"eth1\", weight = 60 }]\n",
+		}
+		text.WriteString(rapid.SampledFrom(trackers).Draw(t, "track"))
 	}
 	if strings.Contains(text.String(), "r1") && rapid.Bool().Draw(t, "group") {
 		text.WriteString("[[sync_group]]\nname = \"all\"\nmembers = [\"r0\", \"r1\"]\n")

@@ -22,7 +22,8 @@ func TestEachEffectOfTrackersIsSimulatedOnce(t *testing.T) {
 		add(fmt.Sprint("twice ", i), -10)
 	}
 	add("last", -30)
-	if got, want := p.distinctTrackers(), []string{"required 0", "penalty 0", "twice 0", "last"}; !slices.Equal(got, want) {
+	want := []string{"required 0", "penalty 0", "twice 0", "last"}
+	if got := p.distinctTrackers(); !slices.Equal(got, want) {
 		t.Errorf("simulated %q, want %q", got, want)
 	}
 }
