@@ -15,7 +15,8 @@ type generator struct {
 }
 
 var scalars = []string{
-	`true`, `false`, `0`, `-0`, `+17`, `1_000`, `0xdead_BEEF`, `0o755`, `0b1_01`, `9223372036854775807`, `-9223372036854775808`,
+	`true`, `false`, `0`, `-0`, `+17`, `1_000`, `0xdead_BEEF`, `0o755`, `0b1_01`,
+	`9223372036854775807`, `-9223372036854775808`,
 	`3.5`, `-0.0`, `+1e3`, `6.02_2E-2_3`, `inf`, `-inf`, `nan`, `+nan`, `-nan`,
 	`1979-05-27`, `07:32:00.5`, `1979-05-27 07:32:00`, `1979-05-27T07:32:00Z`, `1979-05-27t00:32:00-07:00`,
 	`""`, `''`, `"a # ] } , ="`, `"é \u00e9 \U0001F600 \t \" \\"`, `'C:\dir "x"'`, `"""a"b"""""`, `''''a''b''''`,
@@ -24,7 +25,8 @@ var scalars = []string{
 }
 
 // fragments are what mutate inserts.
-var fragments = append(strings.Split("[]{}=,.#\"'\\ \t\n\r_-+:0189abeExo\x00\x7f\u00a0é", ""), "\xff", "[[", "]]", `"""`, "'''", "\r\n", "e999")
+var fragments = append(strings.Split("[]{}=,.#\"'\\ \t\n\r_-+:0189abeExo\x00\x7f\u00a0é", ""),
+	"\xff", "[[", "]]", `"""`, "'''", "\r\n", "e999")
 
 func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 

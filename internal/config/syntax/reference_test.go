@@ -85,7 +85,8 @@ func hasLateHeader(text string, n *Node) bool {
 // withoutUnchecked replaces each date or number below n that the reference refuses by a string of the same length.
 func withoutUnchecked(text string, n *Node) string {
 	if n.Kind == DateTime || n.Kind == Integer || n.Kind == Float {
-		if _, err := decodeValue(n.Text); err != nil && (n.Kind == DateTime || strings.Contains(err.Error(), "out of range")) {
+		_, err := decodeValue(n.Text)
+		if err != nil && (n.Kind == DateTime || strings.Contains(err.Error(), "out of range")) {
 			return text[:n.Start] + "'" + strings.Repeat("x", len(n.Text)-2) + "'" + text[n.End:]
 		}
 	}
@@ -120,14 +121,16 @@ func sameValue(text string, n *Node, data any) error {
 	case []any:
 		return sameElements(text, n, data)
 	default:
-		if written, err := decodeValue(text[n.Start:n.End]); err != nil || fmt.Sprintf("%T %[1]v", written) != fmt.Sprintf("%T %[1]v", data) {
+		written, err := decodeValue(text[n.Start:n.End])
+		if err != nil || fmt.Sprintf("%T %[1]v", written) != fmt.Sprintf("%T %[1]v", data) {
 			return fmt.Errorf("%s: its position has %q, want %v", n.Path(), text[n.Start:n.End], data)
 		}
 		if sameScalar(n, data) {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s is %v with the text %q and %d children, want %#v", n.Path(), n.Kind, n.Text, len(n.Children), data)
+	return fmt.Errorf("%s is %v with the text %q and %d children, want %#v",
+		n.Path(), n.Kind, n.Text, len(n.Children), data)
 }
 
 func sameElements[T any](text string, n *Node, data []T) error {
@@ -199,7 +202,10 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 		"valid":         (*generator).document,
 		"mutated":       func(g *generator) string { return g.mutate(g.document()) },
 		"mutated files": func(g *generator) string { return g.mutate(g.pick(files...)) },
-		"repeated keys": func(g *generator) string { g.collide = true; return g.document() },
+		"repeated keys": func(g *generator) string {
+			g.collide = true
+			return g.document()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			counts := map[outcome]int{}
