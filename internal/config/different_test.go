@@ -57,7 +57,9 @@ listen = ["192.0.2.150:%d"]
 		next := read(c.after)
 		counting := &countingDigester{}
 		next.Digester = counting
-		if got, want := next.DigestAfter(old), read(c.after).Digest(); got != want || names(counting.hashed) != c.now {
+		got := next.DigestAfter(old)
+		want := read(c.after).Digest()
+		if got != want || names(counting.hashed) != c.now {
 			t.Errorf("%s: the digest is %s after hashing %q, want %s after %q", name, got, names(counting.hashed), want, c.now)
 		}
 		for range 2 { // the second result is remembered

@@ -13,7 +13,8 @@ import (
 func dualStack(t *testing.T) *config.Config {
 	t.Helper()
 	addresses := func() ([]load.HostAddress, error) {
-		return []load.HostAddress{{Interface: net.Interface{Name: "eth0", Flags: net.FlagUp}, Prefix: netip.MustParsePrefix("2001:db8::1/64")}}, nil
+		eth0 := net.Interface{Name: "eth0", Flags: net.FlagUp}
+		return []load.HostAddress{{Interface: eth0, Prefix: netip.MustParsePrefix("2001:db8::1/64")}}, nil
 	}
 	c, err := load.Files("load/testdata/good/dual.toml", load.Options{Node: "lvs1", Addresses: addresses})
 	if err != nil {
@@ -70,7 +71,8 @@ func TestServiceAtAListener(t *testing.T) {
 		for _, r := range at.Real {
 			real += " " + r.String()
 		}
-		if real != " "+test.real || (at.Pool.Sorry != nil) != test.sorry || !slices.Equal(at.Listen, []netip.AddrPort{listen}) {
+		hasSorry := at.Pool.Sorry != nil
+		if real != " "+test.real || hasSorry != test.sorry || !slices.Equal(at.Listen, []netip.AddrPort{listen}) {
 			t.Errorf("at %s: real servers%s, sorry server %v, listeners %v", listen, real, at.Pool.Sorry, at.Listen)
 		}
 		if got := test.service.Router(listen); got != test.router {
@@ -87,7 +89,8 @@ rules = ["from 2001:db8::100 lookup 100 priority 1000"]
 `
 	const service = "\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.200:80\", \"[2001:db8::f]:80\"]\nforward = \"tun\"\nreal = [{ address = \"192.0.2.11\" }]\n"
 	block := func(addresses string) *config.Config {
-		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" + also + service
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" +
+			also + service
 		c, err := load.Texts([]config.Text{{Name: "a.toml", Text: text}}, load.Options{Node: "lvs1"})
 		if err != nil {
 			t.Fatal(err)

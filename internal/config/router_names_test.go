@@ -14,9 +14,13 @@ func TestRouterNamesAreThoseOfTheRouters(t *testing.T) {
 	four := netip.MustParsePrefix("192.0.2.100/24")
 	six := netip.MustParsePrefix("2001:db8::100/64")
 	c := config.Config{VRRP: []config.VRRP{
-		{Name: "six", Addresses: []netip.Prefix{six}}, {Name: "both", Addresses: []netip.Prefix{six, four}}, {Name: "four", Addresses: []netip.Prefix{four}},
+		{Name: "six", Addresses: []netip.Prefix{six}},
+		{Name: "both", Addresses: []netip.Prefix{six, four}},
+		{Name: "four", Addresses: []netip.Prefix{four}},
 	}}
-	if got, want := c.RouterNames(), slicesx.Map(c.Routers(), func(r config.VRRP) string { return r.Name }); len(got) != 4 || !slices.Equal(got, want) {
+	got := c.RouterNames()
+	want := slicesx.Map(c.Routers(), func(r config.VRRP) string { return r.Name })
+	if len(got) != 4 || !slices.Equal(got, want) {
 		t.Errorf("the names are %q, want %q", got, want)
 	}
 }
