@@ -85,11 +85,17 @@ func TestARPNamesEveryOwner(t *testing.T) {
 	s.station(0x22, "192.0.2.22/24")
 
 	status, output := 0, ""
-	testenv.Await(s.t, "an answer by ARP", func() bool { status, output = s.arp("192.0.2.100"); return status == exitDone })
+	testenv.Await(s.t, "an answer by ARP", func() bool {
+		status, output = s.arp("192.0.2.100")
+		return status == exitDone
+	})
 	if want := "192.0.2.100  is at 02:00:00:00:00:11  real server 192.0.2.11  after "; !strings.HasPrefix(output, want) {
 		t.Errorf("output %q, want %q", output, want)
 	}
-	testenv.Await(s.t, "an answer by IPv6", func() bool { status, output = s.arp("2001:db8::100"); return status == exitDone })
+	testenv.Await(s.t, "an answer by IPv6", func() bool {
+		status, output = s.arp("2001:db8::100")
+		return status == exitDone
+	})
 	if want := "2001:db8::100  is at 02:00:00:00:00:11  real server 192.0.2.11  after "; !strings.HasPrefix(output, want) {
 		t.Errorf("output %q, want %q", output, want)
 	}
@@ -112,7 +118,10 @@ func TestARPNamesEveryOwner(t *testing.T) {
 	if list := neighbours(); len(list) != 0 {
 		t.Errorf("neighbours of the host = %v, want none", list)
 	}
-	testenv.Await(s.t, "an answer to 192.0.2.5", func() bool { status, _ = s.arp("192.0.2.100", "--own-address"); return status == exitDone })
+	testenv.Await(s.t, "an answer to 192.0.2.5", func() bool {
+		status, _ = s.arp("192.0.2.100", "--own-address")
+		return status == exitDone
+	})
 	if list := neighbours(); len(list) != 1 || !list[0].IP.Equal(net.IPv4(192, 0, 2, 5)) {
 		t.Errorf("neighbours of the host = %v, want 192.0.2.5", list)
 	}
@@ -135,7 +144,8 @@ func TestTwoOwnersAreAProblem(t *testing.T) {
 		}
 		return err == nil && len(names) == 2
 	})
-	if status != exitProblem || names["02:00:00:00:00:11"] != "real server 192.0.2.11" || names["02:00:00:00:00:22"] != "" {
+	named := names["02:00:00:00:00:11"] == "real server 192.0.2.11" && names["02:00:00:00:00:22"] == ""
+	if status != exitProblem || !named {
 		t.Errorf("status %d, answers %v, want %d and both hosts", status, names, exitProblem)
 	}
 	// If this host has the address, one other station is a conflict.
@@ -164,7 +174,8 @@ func TestARPCountsThisHostOnce(t *testing.T) {
 		status, output = s.arp("198.51.100.5")
 		return strings.Contains(output, "this host, eth1")
 	})
-	if status != exitDone || !strings.HasPrefix(output, "198.51.100.5  this host has it on eth0\n") || strings.Contains(output, "hosts have") {
+	hasIt := strings.HasPrefix(output, "198.51.100.5  this host has it on eth0\n")
+	if status != exitDone || !hasIt || strings.Contains(output, "hosts have") {
 		t.Errorf("status %d, output %q, want %d, since only this host has it", status, output, exitDone)
 	}
 }
@@ -198,7 +209,8 @@ func TestARPWatchPrintsWhatChanges(t *testing.T) {
 		}
 		return netlink.LinkSetDown(link)
 	})
-	testenv.Await(s.t, "the report that no host has the address", seen("  192.0.2.100: no host, previously 02:00:00:00:00:11\n"))
+	testenv.Await(s.t, "the report that no host has the address",
+		seen("  192.0.2.100: no host, previously 02:00:00:00:00:11\n"))
 	s.inside(two, func() error { return testenv.SetUp("eth0", "192.0.2.100/24") })
 	testenv.Await(s.t, "the other", seen("  192.0.2.100: 02:00:00:00:00:22, previously no host\n"))
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -230,7 +242,8 @@ func TestARPRefusesWhatItCannotAsk(t *testing.T) {
 	s.inside(s.ns, func() error {
 		return netlink.RouteAdd(&netlink.Route{Gw: net.IPv4(192, 0, 2, 1)})
 	})
-	if status, output := s.arp("198.51.100.1"); status != exitUsage || !strings.Contains(output, "behind router 192.0.2.1") {
+	status, output := s.arp("198.51.100.1")
+	if status != exitUsage || !strings.Contains(output, "behind router 192.0.2.1") {
 		t.Errorf("across a router: status %d, output %q", status, output)
 	}
 }

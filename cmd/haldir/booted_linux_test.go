@@ -41,8 +41,12 @@ func TestFirstSpeakerOfABootedHostWaitsForItsLinks(t *testing.T) {
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	next := pids(m.master(func(s api.Status) bool { return pids(s)["speaker"] != first && pids(s)["speaker"] != 0 }))["speaker"]
-	if arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", next)); err != nil || bytes.Contains(arguments, []byte("--booted")) {
+	restarted := m.master(func(s api.Status) bool {
+		speaker := pids(s)["speaker"]
+		return speaker != first && speaker != 0
+	})
+	arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pids(restarted)["speaker"]))
+	if err != nil || bytes.Contains(arguments, []byte("--booted")) {
 		t.Errorf("the restarted speaker has the arguments %q (%v), want no --booted", arguments, err)
 	}
 }

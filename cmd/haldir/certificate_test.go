@@ -26,7 +26,8 @@ func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
 	testenv.Must(t, err)
 	der[bytes.Index(der, template.SerialNumber.Bytes())] = 0x81 // Go does not create a negative one
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
-	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}})
+	certificates := []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}
+	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: certificates})
 	server.Start()
 	defer server.Close()
 

@@ -36,11 +36,19 @@ type network struct {
 }
 
 func newNetwork(t *testing.T, vip string) *network {
-	s := &network{T: t, hosts: map[string]*testenv.Netns{}, dir: t.TempDir(), running: map[string]*exec.Cmd{}, vip: netip.MustParseAddr(vip), stalls: new(testenv.Stalls)}
+	s := &network{
+		T:       t,
+		hosts:   map[string]*testenv.Netns{},
+		dir:     t.TempDir(),
+		running: map[string]*exec.Cmd{},
+		vip:     netip.MustParseAddr(vip),
+		stalls:  new(testenv.Stalls),
+	}
 	s.stalls.Watch(t)
 	t.Cleanup(func() {
 		for name := range s.running {
-			if text, _ := os.ReadFile(filepath.Join(s.dir, name+".log")); t.Failed() {
+			text, _ := os.ReadFile(filepath.Join(s.dir, name+".log"))
+			if t.Failed() {
 				t.Logf("%s:\n%s", name, text)
 			}
 		}
@@ -133,13 +141,15 @@ func (s *network) begin(node string, argv ...string) {
 func (s *network) keepalived(node, config string) {
 	s.Helper()
 	file := s.write(node+".conf", config)
-	s.begin(node, "keepalived", "--dont-fork", "--log-console", "--vrrp", "--use-file", file, "--pid", file+".pid", "--vrrp_pid", file+".vrrp.pid")
+	s.begin(node, "keepalived", "--dont-fork", "--log-console", "--vrrp",
+		"--use-file", file, "--pid", file+".pid", "--vrrp_pid", file+".vrrp.pid")
 }
 
 func (s *network) haldir(node, config string) {
 	s.Helper()
 	run := filepath.Join(s.dir, node)
-	s.begin(node, "/proc/self/exe", "run", "-c", s.write(node+".toml", config), "--node", node, "--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
+	s.begin(node, "/proc/self/exe", "run", "-c", s.write(node+".toml", config), "--node", node,
+		"--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
 	testenv.Await(s.T, "haldir on "+node, func() bool {
 		_, err := os.Stat(filepath.Join(run, api.SocketName))
 		return err == nil
@@ -276,7 +286,12 @@ func TestChangingOver(t *testing.T) {
 			s.await("lvs1", "lvs2")
 
 			var imported, report bytes.Buffer
-			if status := run([]string{"import", "keepalived", "lvs1=" + filepath.Join(s.dir, "lvs1.conf"), "lvs2=" + filepath.Join(s.dir, "lvs2.conf")}, &imported, &report); status != exitDone {
+			args := []string{
+				"import", "keepalived",
+				"lvs1=" + filepath.Join(s.dir, "lvs1.conf"),
+				"lvs2=" + filepath.Join(s.dir, "lvs2.conf"),
+			}
+			if status := run(args, &imported, &report); status != exitDone {
 				t.Fatalf("haldir import: status %d: %s", status, &report)
 			}
 			config := imported.String()
@@ -290,8 +305,13 @@ func TestChangingOver(t *testing.T) {
 				{"haldir on the backup", func() { s.haldir("lvs2", config) }, "lvs1"},
 				{"it takes over from keepalived", func() { s.reload("lvs2", higher) }, "lvs2"},
 				{"haldir on the former master", func() { s.haldir("lvs1", higher) }, "lvs2"},
-				{"the priorities as they were", func() { s.reload("lvs2", config); s.reload("lvs1", config) }, "lvs1"},
-				{"back: keepalived on the backup", func() { s.keepalived("lvs2", strings.Replace(second, "100\n", "200\n", 1)) }, "lvs2"},
+				{"the priorities as they were", func() {
+					s.reload("lvs2", config)
+					s.reload("lvs1", config)
+				}, "lvs1"},
+				{"back: keepalived on the backup", func() {
+					s.keepalived("lvs2", strings.Replace(second, "100\n", "200\n", 1))
+				}, "lvs2"},
 				{"back: keepalived on the former master", func() { s.keepalived("lvs1", first) }, "lvs2"},
 			} {
 				changeOver(t, step.what, step.do, map[*network]string{s: step.to})
@@ -321,7 +341,12 @@ func TestChangingOverCrosswise(t *testing.T) {
 	second.await("lvs2", "lvs1")
 
 	var imported, report bytes.Buffer
-	if status := run([]string{"import", "keepalived", "lvs1=" + filepath.Join(s.dir, "lvs1.conf"), "lvs2=" + filepath.Join(s.dir, "lvs2.conf")}, &imported, &report); status != exitDone {
+	args := []string{
+		"import", "keepalived",
+		"lvs1=" + filepath.Join(s.dir, "lvs1.conf"),
+		"lvs2=" + filepath.Join(s.dir, "lvs2.conf"),
+	}
+	if status := run(args, &imported, &report); status != exitDone {
 		t.Fatalf("haldir import: status %d: %s", status, &report)
 	}
 	config := imported.String()
@@ -341,9 +366,13 @@ func TestChangingOverCrosswise(t *testing.T) {
 		{"haldir on the backup", func() { s.haldir("lvs2", config) }, "lvs1", "lvs1"},
 		{"it takes over from keepalived", func() { s.reload("lvs2", higher) }, "lvs2", "lvs2"},
 		{"haldir on the former master", func() { s.haldir("lvs1", higher) }, "lvs2", "lvs2"},
-		{"the priorities as they were", func() { s.reload("lvs2", config); s.reload("lvs1", config) }, "lvs1", "lvs2"},
+		{"the priorities as they were", func() {
+			s.reload("lvs2", config)
+			s.reload("lvs1", config)
+		}, "lvs1", "lvs2"},
 		{"back: all addresses to lvs1", func() {
-			if status := run([]string{"failover", "--run-dir", filepath.Join(s.dir, "lvs2")}, &report, &report); status != exitDone {
+			failover := []string{"failover", "--run-dir", filepath.Join(s.dir, "lvs2")}
+			if status := run(failover, &report, &report); status != exitDone {
 				t.Errorf("haldir failover: status %d: %s", status, &report)
 			}
 		}, "lvs1", "lvs1"},

@@ -25,7 +25,9 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 		want = "cannot tell whether this host supports services"
 	}
 	status, out, errs := haldir("check", "-c", write(t, router+service), "--node", "lvs1", "--director")
-	if said := out + errs; status != code || !strings.Contains(said, want) || (want == "" && strings.Contains(said, "director of services")) {
+	said := out + errs
+	needless := want == "" && strings.Contains(said, "director of services")
+	if status != code || !strings.Contains(said, want) || needless {
 		t.Errorf("ip_vs is %s: exit status %d, %q; want %d, %q", state, status, said, code, want)
 	}
 	if status, out, errs := haldir("check", "-c", write(t, router), "--node", "lvs1", "--director"); status != exitDone {

@@ -18,7 +18,9 @@ func TestCheckAsksTheRunningDaemon(t *testing.T) {
 	check := func(want int, refusal string, args ...string) {
 		t.Helper()
 		args = append([]string{"check", "--config", m.config, "--node", "lvs1", "--run-dir", m.runDir}, args...)
-		if status, got := m.run(nil, args...); status != want || strings.Contains(got, "would refuse") != (refusal != "") || !strings.Contains(got, refusal) {
+		status, got := m.run(nil, args...)
+		refuses := strings.Contains(got, "would refuse")
+		if status != want || refuses != (refusal != "") || !strings.Contains(got, refusal) {
 			t.Errorf("%q: exit status %d, want %d: %q, want %q", args, status, want, got, refusal)
 		}
 	}

@@ -74,7 +74,8 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 	}
 	refuse := func(status int, code, message string) {
 		w.WriteHeader(status)
-		fmt.Fprintf(w, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors><RequestID>ea966190</RequestID></Response>", code, message)
+		fmt.Fprintf(w, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors><RequestID>ea966190</RequestID></Response>",
+			code, message)
 	}
 	body, _ := io.ReadAll(r.Body)
 	form, err := url.ParseQuery(string(body))
@@ -100,9 +101,11 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `<DescribeNetworkInterfacesResponse %s><requestId>fc45294c</requestId><networkInterfaceSet><item><networkInterfaceId>%s</networkInterfaceId>
 <privateIpAddress>192.0.2.1</privateIpAddress><privateIpAddressesSet><item><privateIpAddress>192.0.2.1</privateIpAddress><primary>true</primary></item>%s
 </privateIpAddressesSet></item></networkInterfaceSet></DescribeNetworkInterfacesResponse>`, xmlns, id, second)
-	case action == "AssignPrivateIpAddresses" && form.Get("PrivateIpAddress.1") == "192.0.2.100" && form.Get("AllowReassignment") == "true":
+	case action == "AssignPrivateIpAddresses" && form.Get("PrivateIpAddress.1") == "192.0.2.100" &&
+		form.Get("AllowReassignment") == "true":
 		c.move(form.Get("NetworkInterfaceId"))
-		fmt.Fprintf(w, `<AssignPrivateIpAddressesResponse %s><requestId>59dbff89</requestId><return>true</return></AssignPrivateIpAddressesResponse>`, xmlns)
+		fmt.Fprintf(w, `<AssignPrivateIpAddressesResponse %s><requestId>59dbff89</requestId><return>true</return></AssignPrivateIpAddressesResponse>`,
+			xmlns)
 	default:
 		refuse(http.StatusBadRequest, "InvalidAction", string(body))
 	}
@@ -130,20 +133,27 @@ func (c *cloud) metadata(w http.ResponseWriter, r *http.Request, path string) {
 // checkAWSSignature computes signature version 4 of a request, as the AWS General Reference describes it.
 func checkAWSSignature(r *http.Request, body []byte) error {
 	var credential, signed, signature string
-	_, err := fmt.Sscanf(strings.ReplaceAll(r.Header.Get("Authorization"), ",", " "), "AWS4-HMAC-SHA256 Credential=%s SignedHeaders=%s Signature=%s", &credential, &signed, &signature)
+	authorization := strings.ReplaceAll(r.Header.Get("Authorization"), ",", " ")
+	_, err := fmt.Sscanf(authorization, "AWS4-HMAC-SHA256 Credential=%s SignedHeaders=%s Signature=%s",
+		&credential, &signed, &signature)
 	if err != nil {
 		return fmt.Errorf("reading the header Authorization %q: %w", r.Header.Get("Authorization"), err)
 	}
 	key, scope, _ := strings.Cut(credential, "/")
 	at, err := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
-	if err != nil || time.Since(at).Abs() > 15*time.Minute || key != awsKey || scope != at.Format("20060102")+"/eu-central-1/ec2/aws4_request" {
+	skewed := time.Since(at).Abs() > 15*time.Minute
+	wantScope := at.Format("20060102") + "/eu-central-1/ec2/aws4_request"
+	if err != nil || skewed || key != awsKey || scope != wantScope {
 		return fmt.Errorf("the credential %s does not fit to the time %v (%w)", credential, at, err)
 	}
 	names := strings.Split(signed, ";")
 	if !slices.Contains(names, "host") || !slices.Contains(names, "x-amz-date") {
 		return fmt.Errorf("the signature lacks headers: %s", signed)
 	}
-	hash := func(data []byte) string { sum := sha256.Sum256(data); return hex.EncodeToString(sum[:]) }
+	hash := func(data []byte) string {
+		sum := sha256.Sum256(data)
+		return hex.EncodeToString(sum[:])
+	}
 	canonical := r.Method + "\n" + r.URL.EscapedPath() + "\n" + r.URL.RawQuery + "\n"
 	for _, name := range names {
 		value := r.Header.Get(name)
@@ -154,7 +164,8 @@ func checkAWSSignature(r *http.Request, body []byte) error {
 	}
 	canonical += "\n" + signed + "\n" + hash(body)
 	sum := []byte("AWS4" + awsSecret)
-	for _, part := range append(strings.Split(scope, "/"), "AWS4-HMAC-SHA256\n"+r.Header.Get("X-Amz-Date")+"\n"+scope+"\n"+hash([]byte(canonical))) {
+	toSign := "AWS4-HMAC-SHA256\n" + r.Header.Get("X-Amz-Date") + "\n" + scope + "\n" + hash([]byte(canonical))
+	for _, part := range append(strings.Split(scope, "/"), toSign) {
 		mac := hmac.New(sha256.New, sum)
 		mac.Write([]byte(part))
 		sum = mac.Sum(nil)
@@ -173,10 +184,13 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	refuse := func(status int, code, message string) {
 		w.WriteHeader(status)
-		fmt.Fprintf(w, "{\n  \"error\": {\n    \"message\": %q,\n    \"code\": %q,\n    \"details\": null\n  }\n}", message, code)
+		fmt.Fprintf(w, "{\n  \"error\": {\n    \"message\": %q,\n    \"code\": %q,\n    \"details\": null\n  }\n}",
+			message, code)
 	}
 	var request struct{ Server json.Number }
-	if r.Method == http.MethodPost && (json.NewDecoder(r.Body).Decode(&request) != nil || r.Header.Get("Content-Type") != "application/json") {
+	post := r.Method == http.MethodPost
+	declaresJSON := r.Header.Get("Content-Type") == "application/json"
+	if post && (json.NewDecoder(r.Body).Decode(&request) != nil || !declaresJSON) {
 		refuse(http.StatusBadRequest, "json_error", "invalid JSON")
 		return
 	}
@@ -186,9 +200,9 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusUnauthorized, "unauthorized", "unable to authenticate")
 	case status == http.StatusTooManyRequests:
 		refuse(status, "rate_limit_exceeded", "limit of 3600 requests per hour reached")
-	case status == http.StatusLocked, r.Method == http.MethodPost && c.polls > 0:
+	case status == http.StatusLocked, post && c.polls > 0:
 		refuse(http.StatusLocked, "locked", "floating IP is locked")
-	case r.Method == http.MethodPost && r.URL.Path == "/v1/floating_ips/4711/actions/assign" && c.owner != request.Server.String():
+	case post && r.URL.Path == "/v1/floating_ips/4711/actions/assign" && c.owner != request.Server.String():
 		c.move(request.Server.String())
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, "{\n  \"action\": %s\n}", action)
@@ -202,7 +216,8 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 		}
 		fmt.Fprintf(w, "{\n  \"actions\": [%s],\n  \"meta\": {\"pagination\": {\"page\": 1}}\n}", running)
 	case r.URL.Path == "/v1/floating_ips/4711":
-		fmt.Fprintf(w, "{\n  \"floating_ip\": {\n    \"id\": 4711,\n    \"name\": \"web\",\n    \"ip\": \"192.0.2.100\",\n    \"server\": %s,\n    \"labels\": {\n      \"server\": \"42\"\n    }\n  }\n}", c.owner)
+		fmt.Fprintf(w, "{\n  \"floating_ip\": {\n    \"id\": 4711,\n    \"name\": \"web\",\n    \"ip\": \"192.0.2.100\",\n    \"server\": %s,\n    \"labels\": {\n      \"server\": \"42\"\n    }\n  }\n}",
+			c.owner)
 	default:
 		refuse(http.StatusNotFound, "not_found", r.URL.Path)
 	}
@@ -211,9 +226,11 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 // settingsOf returns the file for a program, with the servers of both nodes.
 func settingsOf(program, endpoint string) string {
 	if program == "aws-address" {
-		return fmt.Sprintf("endpoint = %q\nmetadata = %q\nregion = \"eu-central-1\"\naccess_key = %q # of the user haldir\nsecret_key = %q\nlvs1 = \"eni-1\"\nlvs2 = \"eni-2\"\n", endpoint+"/", endpoint, awsKey, awsSecret)
+		return fmt.Sprintf("endpoint = %q\nmetadata = %q\nregion = \"eu-central-1\"\naccess_key = %q # of the user haldir\nsecret_key = %q\nlvs1 = \"eni-1\"\nlvs2 = \"eni-2\"\n",
+			endpoint+"/", endpoint, awsKey, awsSecret)
 	}
-	return fmt.Sprintf("endpoint = %q\ntoken = %q\n\nlvs1 = 42\nlvs2 = 43\n\"192.0.2.100\" = 4711\n", endpoint+"/v1", token)
+	return fmt.Sprintf("endpoint = %q\ntoken = %q\n\nlvs1 = 42\nlvs2 = 43\n\"192.0.2.100\" = 4711\n",
+		endpoint+"/v1", token)
 }
 
 // TestCloudProgramsTakeAddresses runs the programs for [vrrp.move] against imitated clouds. The namespace of the
@@ -236,7 +253,10 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 		},
 		"hetzner-address": {
 			(*cloud).hetzner, "42", "43", []int{429, 423},
-			[]string{"429 rate_limit_exceeded: limit of 3600 requests per hour reached\n", "423 locked: floating IP is locked\n"},
+			[]string{
+				"429 rate_limit_exceeded: limit of 3600 requests per hour reached\n",
+				"423 locked: floating IP is locked\n",
+			},
 			"POST /v1/floating_ips/4711/actions/assign", token, 1,
 		},
 	} {
@@ -287,7 +307,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			if owner != test.second {
 				t.Errorf("the address belongs to %s, want %s", owner, test.second)
 			}
-			if changes := slices.DeleteFunc(calls, func(call string) bool { return call != test.change }); len(changes) != test.changes {
+			changes := slices.DeleteFunc(calls, func(call string) bool { return call != test.change })
+			if len(changes) != test.changes {
 				t.Errorf("%d requests to move the address, want %d", len(changes), test.changes)
 			}
 
@@ -340,7 +361,10 @@ echo "sent a request" >&2; exit 1`
 	testenv.Must(t, os.WriteFile(filepath.Join(dir, "curl"), []byte(oldCurl), 0o700))
 	file := filepath.Join(dir, "cloud.toml")
 	testenv.Must(t, os.WriteFile(file, []byte(settingsOf("aws-address", "http://127.0.0.1:1")), 0o600))
-	for addresses, want := range map[string]string{"192.0.2.100": "curl: option --aws-sigv4", "192.0.2.100 2001:db8::100": "only IPv4 addresses"} {
+	for addresses, want := range map[string]string{
+		"192.0.2.100":               "curl: option --aws-sigv4",
+		"192.0.2.100 2001:db8::100": "only IPv4 addresses",
+	} {
 		cmd := exec.Command(testenv.Path(t, "etc/cloud/aws-address"), "take", file)
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HALDIR_NODE=lvs2", "HALDIR_ADDRESSES=" + addresses}
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.HasPrefix(string(out), want) {

@@ -32,7 +32,10 @@ func TestConnectionSyncFollowsItsInterface(t *testing.T) {
 		address string // of the interface, as the kernel lists it
 	}{
 		{"begun", func() {}, "016433C6"},
-		{"the interface is made anew", func() { m.ip("link", "delete", "late"); m.addLate() }, "016433C6"},
+		{"the interface is made anew", func() {
+			m.ip("link", "delete", "late")
+			m.addLate()
+		}, "016433C6"},
 		{"it has another address", func() {
 			m.ip("address", "del", "198.51.100.1/24", "dev", "late")
 			m.ip("address", "add", "198.51.100.9/24", "dev", "late")

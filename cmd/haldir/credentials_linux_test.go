@@ -64,7 +64,8 @@ notify = { any = { url = { credential = "webhook" } } }
 	}
 	log, err := os.ReadFile(filepath.Join(s.dir, "lvs1.log"))
 	testenv.Must(t, err)
-	files, _ := node.inside("sh", "-c", `cat /proc/[0-9]*/environ /proc/[0-9]*/cmdline; find /run/haldir "$0" -type f -exec cat {} +`,
+	files, _ := node.inside("sh", "-c",
+		`cat /proc/[0-9]*/environ /proc/[0-9]*/cmdline; find /run/haldir "$0" -type f -exec cat {} +`,
 		filepath.Join(s.dir, "lvs1-state")) // some processes end in the meantime
 	if !strings.Contains(files, "CREDENTIALS_DIRECTORY=") || !strings.Contains(files, "internal-director") {
 		t.Errorf("the environment or the arguments of haldir are missing: %q", files)
@@ -73,8 +74,12 @@ notify = { any = { url = { credential = "webhook" } } }
 		t.Errorf("the keys that sign adverts are saved: %s", files)
 	}
 	for what, text := range map[string]string{
-		"haldir check": running, "haldir status --json": node.haldir("status", "--json"), "haldir status --all": node.haldir("status", "--all"),
-		"haldir events": node.haldir("events"), "the log": string(log), "a process or a file of haldir": files,
+		"haldir check":                  running,
+		"haldir status --json":          node.haldir("status", "--json"),
+		"haldir status --all":           node.haldir("status", "--all"),
+		"haldir events":                 node.haldir("events"),
+		"the log":                       string(log),
+		"a process or a file of haldir": files,
 	} {
 		if strings.Contains(text, filepath.Base(path)) || strings.Contains(text, strings.Fields(key)[1]) {
 			t.Errorf("%s shows a secret: %s", what, text)

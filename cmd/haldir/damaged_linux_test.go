@@ -86,7 +86,9 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 					if slices.Contains(but, name) {
 						continue
 					}
-					replace := func() error { return errors.Join(os.RemoveAll(path), os.RemoveAll(path+".damaged"), damage.make(path)) }
+					replace := func() error {
+						return errors.Join(os.RemoveAll(path), os.RemoveAll(path+".damaged"), damage.make(path))
+					}
 					if replace() != nil { // a running director restores a missing file once a second
 						testenv.Must(t, replace())
 					}
@@ -121,8 +123,9 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = supervisor.Wait()
-			if _, output := m.run(nil, "cleanup", "--run-dir", m.runDir); slices.Contains(m.addresses(), "192.0.2.100/24") {
-				t.Errorf("after the death of the supervisor the address is still there: %s", output)
+			_, cleanup := m.run(nil, "cleanup", "--run-dir", m.runDir)
+			if slices.Contains(m.addresses(), "192.0.2.100/24") {
+				t.Errorf("after the death of the supervisor the address is still there: %s", cleanup)
 			}
 			spoil(live...)
 			m.startWithoutPrivilegeOverFiles()
@@ -153,9 +156,14 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 		before, after func(t *testing.T, run string)
 		problem       string
 	}{
-		{"full at the start", func(t *testing.T, run string) { mount(t, run, 0); fill(t, run) }, nil, "no space left on device"},
+		{"full at the start", func(t *testing.T, run string) {
+			mount(t, run, 0)
+			fill(t, run)
+		}, nil, "no space left on device"},
 		{"full later", func(t *testing.T, run string) { mount(t, run, 0) }, fill, ""},
-		{"a read-only state directory", func(t *testing.T, run string) { mount(t, filepath.Join(run, "state"), unix.MS_RDONLY) }, nil, "read-only file system"},
+		{"a read-only state directory", func(t *testing.T, run string) {
+			mount(t, filepath.Join(run, "state"), unix.MS_RDONLY)
+		}, nil, "read-only file system"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMachine(t)
@@ -193,7 +201,8 @@ func (m *machine) startWithoutPrivilegeOverFiles() *exec.Cmd {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	args := slices.Concat([]string{"setpriv", "--bounding-set=-dac_override,-dac_read_search", "--", self}, m.runArgs(m.config))
+	setpriv := []string{"setpriv", "--bounding-set=-dac_override,-dac_read_search", "--", self}
+	args := slices.Concat(setpriv, m.runArgs(m.config))
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), actVariable+"=1")
 	var output bytes.Buffer

@@ -28,7 +28,9 @@ func (s *segment) examined(args ...string) (int, []string) {
 	if err := json.Unmarshal([]byte(output), &e); err != nil {
 		s.t.Fatalf("%v: %s", err, output)
 	}
-	unknown := slices.DeleteFunc(e.Unknown, func(u facts.Unknown) bool { return strings.HasPrefix(u.What, "whether there is a kernel module") })
+	unknown := slices.DeleteFunc(e.Unknown, func(u facts.Unknown) bool {
+		return strings.HasPrefix(u.What, "whether there is a kernel module")
+	})
 	if len(unknown) != 1 || unknown[0].What != "the daemon's state" {
 		s.t.Errorf("unknown: %+v, want only the state of the daemon, which does not run", unknown)
 	}
@@ -74,7 +76,10 @@ func (s *segment) speak(from *testenv.Netns, source string, p vrrp.Packet) {
 // The tests of internal/doctor cover the findings themselves.
 func TestDoctorSeesTheSegment(t *testing.T) {
 	cluster := strings.Replace(router, `"lo"`, `"br0"`, 1)
-	ours := vrrp.Packet{Version: 3, VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")}}
+	ours := vrrp.Packet{
+		Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
+		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+	}
 	tests := []struct {
 		name   string
 		fault  func(*segment)
@@ -115,7 +120,8 @@ func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
 	nft := testenv.Program(t, "firewall", "nft")
 	s := newSegment(t, strings.Replace(router, `"lo"`, `"br0"`, 1))
 	s.station(0x22, "192.0.2.3/24") // for a carrier
-	s.inside(s.ns, exec.Command(nft, "add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }").Run)
+	const dropAll = "add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }"
+	s.inside(s.ns, exec.Command(nft, dropAll).Run)
 	status, kinds := s.examined("--node", "lvs1", "--no-probe")
 	if status != exitProblem || !slices.Contains(kinds, "firewall-vrrp") || slices.Contains(kinds, "vip-unanswered") {
 		t.Errorf("status %d, findings %v, want %d and firewall-vrrp, but no result of a probe", status, kinds, exitProblem)

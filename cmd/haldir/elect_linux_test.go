@@ -44,7 +44,8 @@ func TestAReloadRefusesTwoMastersAsCheckDoes(t *testing.T) {
 	if status, said := m.run(nil, "reload", m.config, "--run-dir", m.runDir); status != exitDone {
 		t.Errorf("with its own file: exit status %d, %s", status, said)
 	}
-	if status, said := m.run(nil, "reload", "-c", write(t, string(right)), "--run-dir", m.runDir); status != exitUsage || !strings.Contains(said, "a reload reads "+m.config) {
+	status, said := m.run(nil, "reload", "-c", write(t, string(right)), "--run-dir", m.runDir)
+	if status != exitUsage || !strings.Contains(said, "a reload reads "+m.config) {
 		t.Errorf("with another file: exit status %d, %s", status, said)
 	}
 }

@@ -38,7 +38,12 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			file := strings.NewReplacer(test.nodes[0]+" ", "lvs1 ", test.nodes[1]+" ", "lvs2 ", "/etc/kubernetes/pki/ca.crt", filepath.Join(s.dir, "ca.crt"), `"kubernetes"`, `"example.com"`).Replace(string(text))
+			file := strings.NewReplacer(
+				test.nodes[0]+" ", "lvs1 ",
+				test.nodes[1]+" ", "lvs2 ",
+				"/etc/kubernetes/pki/ca.crt", filepath.Join(s.dir, "ca.crt"),
+				`"kubernetes"`, `"example.com"`,
+			).Replace(string(text))
 			fail := test.serve(s, "lvs1")
 			if name == "database-pair" { // it has one leader
 				s.haldir("lvs1", file)
@@ -136,10 +141,12 @@ func TestExampleOfFirewalls(t *testing.T) {
 			testenv.Must(t, testenv.SetUp("eth1", fmt.Sprintf("10.0.0.%d/24", i+2)))
 		})
 		program := filepath.Join(folder, node)
-		if err := os.WriteFile(program, fmt.Appendf(nil, "#!/bin/sh\necho $1 >> %s/%s.told\n", s.dir, node), 0o700); err != nil {
+		script := fmt.Appendf(nil, "#!/bin/sh\necho $1 >> %s/%s.told\n", s.dir, node)
+		if err := os.WriteFile(program, script, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		s.haldir(node, strings.NewReplacer("fw1 ", "lvs1 ", "fw2 ", "lvs2 ", "/etc/conntrackd/primary-backup.sh", program).Replace(string(text)))
+		adapt := strings.NewReplacer("fw1 ", "lvs1 ", "fw2 ", "lvs2 ", "/etc/conntrackd/primary-backup.sh", program)
+		s.haldir(node, adapt.Replace(string(text)))
 	}
 	told := func(node, last string) {
 		t.Helper()

@@ -66,20 +66,26 @@ var hostPrograms = map[string]string{
 
 var importCases = []importCase{
 	{
-		name: "one address", inside: "notify_master \"/etc/keepalived/hook.sh master\"\nnotify_backup \"/etc/keepalived/hook.sh backup\"\nnotify_fault \"/etc/keepalived/hook.sh fault\"\nnotify_stop \"/etc/keepalived/hook.sh stop\"\n",
-		steps: "start both: lvs1\ndown lvs1 0: lvs2\nup lvs1 0: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1\ncrash lvs1: lvs1+lvs2",
+		name:   "one address",
+		inside: "notify_master \"/etc/keepalived/hook.sh master\"\nnotify_backup \"/etc/keepalived/hook.sh backup\"\nnotify_fault \"/etc/keepalived/hook.sh fault\"\nnotify_stop \"/etc/keepalived/hook.sh stop\"\n",
+		steps:  "start both: lvs1\ndown lvs1 0: lvs2\nup lvs1 0: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1\ncrash lvs1: lvs1+lvs2",
 	},
 	{
-		name: "version 2 with a password", inside: "version 2\nadvert_int 1\nauthentication {\n\tauth_type PASS\n\tauth_pass much-too-long\n}\n",
-		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name:   "version 2 with a password",
+		inside: "version 2\nadvert_int 1\nauthentication {\n\tauth_type PASS\n\tauth_pass much-too-long\n}\n",
+		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name: "process with a weight", definitions: checkedBy("killall -0 haproxy", "weight 60"), inside: trackList("script", "chk"),
-		steps: "run both: -\nstart both: lvs1\nkill lvs1: lvs2\nkill lvs2: lvs1\nrun lvs2: lvs2\nrun lvs1: lvs1",
+		name:        "process with a weight",
+		definitions: checkedBy("killall -0 haproxy", "weight 60"),
+		inside:      trackList("script", "chk"),
+		steps:       "run both: -\nstart both: lvs1\nkill lvs1: lvs2\nkill lvs2: lvs1\nrun lvs2: lvs2\nrun lvs1: lvs1",
 	},
 	{
-		name: "process without a weight", definitions: checkedBy("pgrep -x haproxy", "fall 2", "rise 2"), inside: trackList("script", "chk"),
-		steps: "run both: -\nstart both: lvs1\nkill lvs1: lvs2\nkill lvs2: -\nrun lvs1: lvs1",
+		name:        "process without a weight",
+		definitions: checkedBy("pgrep -x haproxy", "fall 2", "rise 2"),
+		inside:      trackList("script", "chk"),
+		steps:       "run both: -\nstart both: lvs1\nkill lvs1: lvs2\nkill lvs2: -\nrun lvs1: lvs1",
 	},
 	{
 		name: "pidof", definitions: checkedBy("pidof haproxy"), inside: trackList("script", "chk"),
@@ -90,44 +96,68 @@ var importCases = []importCase{
 		steps: "run both: -\nstart both: lvs1\nkill lvs1: lvs2\nrun lvs1: lvs1",
 	},
 	{
-		name: "script with a weight", definitions: checkedBy("/etc/keepalived/check.sh"), inside: trackList("script", "chk weight -60"),
-		steps: "start both: lvs1\nfail lvs1: lvs2\nfail lvs2: lvs1\nheal lvs2: lvs2\nheal lvs1: lvs1",
+		name:        "script with a weight",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      trackList("script", "chk weight -60"),
+		steps:       "start both: lvs1\nfail lvs1: lvs2\nfail lvs2: lvs1\nheal lvs2: lvs2\nheal lvs1: lvs1",
 	},
 	{
-		name: "script that stops keepalived", definitions: checkedBy("/etc/keepalived/stops.sh", "fall 3", "weight -20"), inside: trackList("script", "chk"),
-		steps: "run both: -\nstart both: lvs1\nkill lvs1: lvs2 but lvs2\nrun lvs1: lvs2 but lvs1", report: "stops.sh: stops keepalived",
+		name:        "script that stops keepalived",
+		definitions: checkedBy("/etc/keepalived/stops.sh", "fall 3", "weight -20"),
+		inside:      trackList("script", "chk"),
+		steps:       "run both: -\nstart both: lvs1\nkill lvs1: lvs2 but lvs2\nrun lvs1: lvs2 but lvs1",
+		report:      "stops.sh: stops keepalived",
 	},
 	{
-		name: "script that keepalived does not find", definitions: checkedBy("[[ -e /etc/keepalived/fail ]] && exit 1"), inside: trackList("script", "chk"),
-		steps: "start both: lvs1\nfail lvs1: lvs1", report: "[[: there is no such program",
+		name:        "script that keepalived does not find",
+		definitions: checkedBy("[[ -e /etc/keepalived/fail ]] && exit 1"),
+		inside:      trackList("script", "chk"),
+		steps:       "start both: lvs1\nfail lvs1: lvs1",
+		report:      "[[: there is no such program",
 	},
 	{
-		name: "script on one node", definitions: checkedBy("/etc/keepalived/check.sh"), inside: trackList("{script|interface}", "{chk|eth1}"),
-		steps: "start both: lvs1\nfail both: lvs2\nheal both: lvs1",
+		name:        "script on one node",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      trackList("{script|interface}", "{chk|eth1}"),
+		steps:       "start both: lvs1\nfail both: lvs2\nheal both: lvs1",
 	},
 	{
-		name: "script with different arguments", definitions: checkedBy("/etc/keepalived/node.sh {lvs1|lvs2}"), inside: trackList("script", "chk"),
-		steps: "start both: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs1",
+		name:        "script with different arguments",
+		definitions: checkedBy("/etc/keepalived/node.sh {lvs1|lvs2}"),
+		inside:      trackList("script", "chk"),
+		steps:       "start both: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs1",
 	},
 	{
-		name: "timeout above the interval", definitions: checkedBy("/etc/keepalived/check.sh", "timeout 3"), inside: trackList("script", "chk"),
-		steps: "start both: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs1",
+		name:        "timeout above the interval",
+		definitions: checkedBy("/etc/keepalived/check.sh", "timeout 3"),
+		inside:      trackList("script", "chk"),
+		steps:       "start both: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs1",
 	},
 	{
-		name: "nopreempt on both nodes", definitions: checkedBy("/etc/keepalived/check.sh"), inside: "nopreempt\n" + trackList("script", "chk"),
-		steps: "start lvs1: lvs1\nstart lvs2: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs2\nstop lvs2: lvs1",
+		name:        "nopreempt on both nodes",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      "nopreempt\n" + trackList("script", "chk"),
+		steps:       "start lvs1: lvs1\nstart lvs2: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs2\nstop lvs2: lvs1",
 	},
 	{
-		name: "nopreempt on the preferred node", definitions: checkedBy("/etc/keepalived/check.sh"), inside: "{nopreempt|preempt}\n" + trackList("script", "chk weight -60"),
-		steps: "start lvs1: lvs1\nstart lvs2: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs2 but lvs1", report: "only lvs1 has nopreempt",
+		name:        "nopreempt on the preferred node",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      "{nopreempt|preempt}\n" + trackList("script", "chk weight -60"),
+		steps:       "start lvs1: lvs1\nstart lvs2: lvs1\nfail lvs1: lvs2\nheal lvs1: lvs2 but lvs1",
+		report:      "only lvs1 has nopreempt",
 	},
 	{
-		name: "nopreempt on the other node", definitions: checkedBy("/etc/keepalived/check.sh"), inside: "{preempt|nopreempt}\n" + trackList("script", "chk weight -60"),
-		steps: "start lvs1: lvs1\nstart lvs2: lvs1\nfail lvs1: lvs1 but lvs2\nheal lvs1: lvs1", report: "only lvs2 has nopreempt",
+		name:        "nopreempt on the other node",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      "{preempt|nopreempt}\n" + trackList("script", "chk weight -60"),
+		steps:       "start lvs1: lvs1\nstart lvs2: lvs1\nfail lvs1: lvs1 but lvs2\nheal lvs1: lvs1",
+		report:      "only lvs2 has nopreempt",
 	},
 	{
-		name: "nopreempt of a master", inside: "state {MASTER|BACKUP}\nnopreempt\n",
-		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1", report: "nopreempt: keepalived ignores it with state MASTER",
+		name:   "nopreempt of a master",
+		inside: "state {MASTER|BACKUP}\nnopreempt\n",
+		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		report: "nopreempt: keepalived ignores it with state MASTER",
 	},
 	{
 		name: "preempt_delay", inside: "preempt_delay 5\n",
@@ -143,12 +173,18 @@ var importCases = []importCase{
 		steps: "start both: lvs1\ndown lvs1 1: lvs2\nup lvs1 1: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name: "weights in a sync group", definitions: checkedBy("/etc/keepalived/check.sh"), after: another("") + group + trackList("script", "chk weight -60") + "}\n",
-		steps: "start both: lvs1\nfail lvs1: lvs2\nfail lvs2: lvs1\nheal lvs2: lvs2\nheal lvs1: lvs1",
+		name:        "weights in a sync group",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		after:       another("") + group + trackList("script", "chk weight -60") + "}\n",
+		steps:       "start both: lvs1\nfail lvs1: lvs2\nfail lvs2: lvs1\nheal lvs2: lvs2\nheal lvs1: lvs1",
 	},
 	{
-		name: "weights in a member of a sync group", definitions: checkedBy("/etc/keepalived/check.sh"), inside: trackList("script", "chk weight -60"), after: another("") + group + "}\n",
-		steps: "start both: lvs1\nfail lvs1: lvs1\nfail lvs2: lvs1", report: "its weight does not count",
+		name:        "weights in a member of a sync group",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      trackList("script", "chk weight -60"),
+		after:       another("") + group + "}\n",
+		steps:       "start both: lvs1\nfail lvs1: lvs1\nfail lvs2: lvs1",
+		report:      "its weight does not count",
 	},
 	{
 		name: "weighted interface in a member of a sync group", inside: trackList("interface", "eth1 weight -60"),
@@ -161,12 +197,16 @@ var importCases = []importCase{
 		steps: "start both: lvs1\ndown lvs1 0: lvs2\nup lvs1 0: lvs1",
 	},
 	{
-		name: "number in a file", definitions: "track_file fil {\n\tfile /etc/keepalived/number\n}\n", inside: trackList("file", "fil"),
-		steps: "start both: lvs1\nwrite lvs1 -60: lvs2\nwrite lvs1 0: lvs1\nwrite lvs2 80: lvs2\nwrite lvs2 -254: lvs1",
+		name:        "number in a file",
+		definitions: "track_file fil {\n\tfile /etc/keepalived/number\n}\n",
+		inside:      trackList("file", "fil"),
+		steps:       "start both: lvs1\nwrite lvs1 -60: lvs2\nwrite lvs1 0: lvs1\nwrite lvs2 80: lvs2\nwrite lvs2 -254: lvs1",
 	},
 	{
-		name: "number in a file with weight 0", definitions: "track_file fil {\n\tfile /etc/keepalived/number\n\tweight 0\n}\n", inside: trackList("file", "fil"),
-		steps: "start both: lvs1\nwrite lvs1 1: lvs2\nwrite lvs1 0: lvs1",
+		name:        "number in a file with weight 0",
+		definitions: "track_file fil {\n\tfile /etc/keepalived/number\n\tweight 0\n}\n",
+		inside:      trackList("file", "fil"),
+		steps:       "start both: lvs1\nwrite lvs1 1: lvs2\nwrite lvs1 0: lvs1",
 	},
 	{
 		name: "interface", inside: trackList("interface", "eth1"),
@@ -177,8 +217,10 @@ var importCases = []importCase{
 		steps: "start both: lvs1\ndown lvs1 1: lvs2\ndown lvs2 1: lvs1\nup lvs2 1: lvs2",
 	},
 	{
-		name: "IPv4 and IPv6 with one router ID", inside: "virtual_router_id 52\n",
-		after: strings.NewReplacer("198.51.100.100/24", "2001:db8::100/64", "eth1", "eth0").Replace(another("notify_master \"/etc/keepalived/hook.sh six\"\n")),
+		name:   "IPv4 and IPv6 with one router ID",
+		inside: "virtual_router_id 52\n",
+		after: strings.NewReplacer("198.51.100.100/24", "2001:db8::100/64", "eth1", "eth0").
+			Replace(another("notify_master \"/etc/keepalived/hook.sh six\"\n")),
 		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
@@ -186,16 +228,19 @@ var importCases = []importCase{
 		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name: "routes and rules", inside: "virtual_routes {\n\t10.0.0.0/8 via 192.0.2.11 dev eth0 metric 50\n\tblackhole 198.18.1.0/24\n\tdefault via 192.0.2.12 dev eth0 onlink table 1\n}\nvirtual_rules {\n\tfrom 192.0.2.100 table 1 priority 100\n}\n",
-		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name:   "routes and rules",
+		inside: "virtual_routes {\n\t10.0.0.0/8 via 192.0.2.11 dev eth0 metric 50\n\tblackhole 198.18.1.0/24\n\tdefault via 192.0.2.12 dev eth0 onlink table 1\n}\nvirtual_rules {\n\tfrom 192.0.2.100 table 1 priority 100\n}\n",
+		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name: "excluded addresses", inside: "virtual_ipaddress_excluded {\n\t192.0.2.101\n\t198.51.100.101/24 dev eth1 label eth1:x\n\t2001:db8::101/64\n}\n",
-		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name:   "excluded addresses",
+		inside: "virtual_ipaddress_excluded {\n\t192.0.2.101\n\t198.51.100.101/24 dev eth1 label eth1:x\n\t2001:db8::101/64\n}\n",
+		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name: "different notifications", inside: "notify_master \"/etc/keepalived/hook.sh {first|second}\"\nnotify_backup \"/etc/keepalived/hook.sh backup\"\n",
-		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name:   "different notifications",
+		inside: "notify_master \"/etc/keepalived/hook.sh {first|second}\"\nnotify_backup \"/etc/keepalived/hook.sh backup\"\n",
+		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
 		name: "notification on one node", inside: "{preempt|notify_master \"/etc/keepalived/hook.sh promote\"}\n",
@@ -218,8 +263,11 @@ var importCases = []importCase{
 		steps: "start both: lvs2\nstop lvs2: lvs1",
 	},
 	{
-		name: "mistakes", definitions: checkedBy("/etc/keepalived/check.sh"), inside: "priority {150;|110}\nnopreemptt\n" + trackList("script", "chk;"),
-		steps: "start both: lvs2\nfail lvs2: lvs2", report: "priority 150;: not a number",
+		name:        "mistakes",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      "priority {150;|110}\nnopreemptt\n" + trackList("script", "chk;"),
+		steps:       "start both: lvs2\nfail lvs2: lvs2",
+		report:      "priority 150;: not a number",
 	},
 	{
 		name: "virtual MAC address", inside: "use_vmac\n",
@@ -233,12 +281,17 @@ var importCases = []importCase{
 		name: "start without a link", steps: "down lvs1 0: -\nstart lvs2: lvs2\nstart lvs1: lvs2\nup lvs1 0: lvs1",
 	},
 	{
-		name: "start while a tracker is down", definitions: checkedBy("killall -0 haproxy"), inside: trackList("script", "chk"),
-		steps: "run lvs2: -\nstart lvs2: lvs2\nstart lvs1: lvs2 but lvs2\nrun lvs1: lvs1", report: "until this was up once",
+		name:        "start while a tracker is down",
+		definitions: checkedBy("killall -0 haproxy"),
+		inside:      trackList("script", "chk"),
+		steps:       "run lvs2: -\nstart lvs2: lvs2\nstart lvs1: lvs2 but lvs2\nrun lvs1: lvs1",
+		report:      "until this was up once",
 	},
 	{
-		name: "start while a script fails", definitions: checkedBy("/etc/keepalived/check.sh"), inside: trackList("script", "chk"),
-		steps: "fail lvs1: -\nstart lvs1: -\nstart lvs2: lvs2\nstop lvs2: -\nheal lvs1: lvs1",
+		name:        "start while a script fails",
+		definitions: checkedBy("/etc/keepalived/check.sh"),
+		inside:      trackList("script", "chk"),
+		steps:       "fail lvs1: -\nstart lvs1: -\nstart lvs2: lvs2\nstop lvs2: -\nheal lvs1: lvs1",
 	},
 }
 
@@ -276,7 +329,11 @@ func (c importCase) files() nodeFiles {
 	config := beginning + c.definitions + instance + c.inside + "}\n" + c.after
 	files := nodeFiles{}
 	for node, choice := range map[string]string{"lvs1": "$1", "lvs2": "$2"} {
-		files[node] = map[string]string{"keepalived.conf": alternatives.ReplaceAllString(config, choice), "conf.d/a.conf": checkedBy("/etc/keepalived/check.sh"), "haldir/haldir.toml": ""}
+		files[node] = map[string]string{
+			"keepalived.conf":    alternatives.ReplaceAllString(config, choice),
+			"conf.d/a.conf":      checkedBy("/etc/keepalived/check.sh"),
+			"haldir/haldir.toml": "",
+		}
 		for name, text := range hostPrograms {
 			files[node][name] = text
 		}
@@ -287,8 +344,10 @@ func (c importCase) files() nodeFiles {
 func (c importCase) play(t *testing.T, haldir string) {
 	files := c.files()
 	k := newPair(t, "keepalived --dont-fork --log-console --log-detail --vrrp", files)
-	h := newPair(t, haldir+" run -c /etc/keepalived/haldir/haldir.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h", files)
-	cmd := h.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + h.hosts[1].dir + "/keepalived.conf")
+	const runArgs = " run -c /etc/keepalived/haldir/haldir.toml --run-dir /run/haldir --state-dir /run/state --uptime 1h"
+	h := newPair(t, haldir+runArgs, files)
+	peerFile := h.hosts[1].dir + "/keepalived.conf"
+	cmd := h.hosts[0].shell(haldir + " import keepalived lvs1=/etc/keepalived/keepalived.conf lvs2=" + peerFile)
 	var out, report strings.Builder
 	cmd.Stdout = &out
 	cmd.Stderr = &report
@@ -301,7 +360,8 @@ func (c importCase) play(t *testing.T, haldir string) {
 		}
 	}
 	t.Logf("%s\n%s", &out, &report)
-	if text, err := h.hosts[0].shell(haldir + " check --director -c /etc/keepalived/haldir/haldir.toml").CombinedOutput(); err != nil {
+	check := h.hosts[0].shell(haldir + " check --director -c /etc/keepalived/haldir/haldir.toml")
+	if text, err := check.CombinedOutput(); err != nil {
 		t.Errorf("haldir check: %v\n%s", err, text)
 	}
 	if !strings.Contains(report.String(), c.report) || (strings.Contains(c.steps, " but ") && c.report == "") {

@@ -24,8 +24,14 @@ type nodeFiles = map[string]map[string]string
 // unfitCases are kinds of configuration with which haldir and keepalived drop each other's adverts.
 var unfitCases = []importCase{
 	{name: "AH", inside: "version 2\nadvert_int 1\nauthentication {\nauth_type AH\nauth_pass secret\n}\n"},
-	{name: "password that is cut in a letter", inside: "version 2\nadvert_int 1\nauthentication {\nauth_type PASS\nauth_pass 1234567ä\n}\n"},
-	{name: "old checksums", inside: "old_unicast_checksum\nunicast_src_ip {192.0.2.11|192.0.2.12}\nunicast_peer {\n{192.0.2.12|192.0.2.11}\n}\n"},
+	{
+		name:   "password that is cut in a letter",
+		inside: "version 2\nadvert_int 1\nauthentication {\nauth_type PASS\nauth_pass 1234567ä\n}\n",
+	},
+	{
+		name:   "old checksums",
+		inside: "old_unicast_checksum\nunicast_src_ip {192.0.2.11|192.0.2.12}\nunicast_peer {\n{192.0.2.12|192.0.2.11}\n}\n",
+	},
 }
 
 // warning matches the notes which say that a pair has two masters if it switches as it is.

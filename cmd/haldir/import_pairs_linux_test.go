@@ -83,7 +83,9 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 			h.ns.Do(t, func() { testenv.Must(p.T, testenv.SetUp(inner, fmt.Sprintf("%s%d/24", net, 11+n))) })
 		}
 		h.init = exec.Command("/bin/bash", "-c", fmt.Sprintf(boot, h.dir, name))
-		h.init.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS}
+		h.init.SysProcAttr = &syscall.SysProcAttr{
+			Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS,
+		}
 		log, err := os.Create(filepath.Join(h.dir, "log"))
 		testenv.Must(p.T, err)
 		defer log.Close()
@@ -114,7 +116,8 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 
 // shell returns a command that runs on a host.
 func (h *host) shell(text string) *exec.Cmd {
-	cmd := exec.Command("nsenter", "-t", fmt.Sprint(h.init.Process.Pid), "-m", "-u", "-n", "-p", "--", "/bin/bash", "-c", text)
+	pid := fmt.Sprint(h.init.Process.Pid)
+	cmd := exec.Command("nsenter", "-t", pid, "-m", "-u", "-n", "-p", "--", "/bin/bash", "-c", text)
 	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
 	return cmd
 }
@@ -183,14 +186,16 @@ func (p *pair) state() (s state) {
 			}
 			addresses := testenv.List(p.T, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 			for _, a := range addresses {
-				if a.IP.IsLoopback() || a.IP.IsLinkLocalUnicast() || slices.Contains([]string{fmt.Sprint("192.0.2.", 11+i), fmt.Sprint("198.51.100.", 11+i)}, a.IP.String()) {
+				own := []string{fmt.Sprint("192.0.2.", 11+i), fmt.Sprint("198.51.100.", 11+i)}
+				if a.IP.IsLoopback() || a.IP.IsLinkLocalUnicast() || slices.Contains(own, a.IP.String()) {
 					continue
 				}
 				name := names[a.LinkIndex]
 				if !strings.HasPrefix(name, "eth") {
 					name = "vmac" // keepalived and haldir name this interface differently
 				}
-				lines = append(lines, fmt.Sprintf("%v %s %s scope %d", a.IPNet, name, strings.TrimPrefix(a.Label, names[a.LinkIndex]), a.Scope))
+				label := strings.TrimPrefix(a.Label, names[a.LinkIndex])
+				lines = append(lines, fmt.Sprintf("%v %s %s scope %d", a.IPNet, name, label, a.Scope))
 			}
 			if len(lines) > 0 {
 				holders = append(holders, h.name)
@@ -200,7 +205,8 @@ func (p *pair) state() (s state) {
 			})
 			for _, r := range routes {
 				if r.Protocol != unix.RTPROT_KERNEL && r.Table != unix.RT_TABLE_LOCAL {
-					lines = append(lines, fmt.Sprintf("route %v via %v dev %s src %v table %d metric %d type %d", r.Dst, r.Gw, names[r.LinkIndex], r.Src, r.Table, r.Priority, r.Type))
+					lines = append(lines, fmt.Sprintf("route %v via %v dev %s src %v table %d metric %d type %d",
+						r.Dst, r.Gw, names[r.LinkIndex], r.Src, r.Table, r.Priority, r.Type))
 				}
 			}
 			rules := testenv.List(p.T, func() ([]netlink.Rule, error) { return netlink.RuleList(netlink.FAMILY_V4) })
@@ -259,7 +265,8 @@ func step(t *testing.T, k, h *pair, text string) {
 		b = h.state()
 		return a.holders == inK && b.holders == inH && (differ || a.details == b.details)
 	}) {
-		t.Fatalf("after %s: want %s\nkeepalived: %s\n%s\nhaldir: %s\n%s", event, want, a.holders, a.details, b.holders, b.details)
+		t.Fatalf("after %s: want %s\nkeepalived: %s\n%s\nhaldir: %s\n%s",
+			event, want, a.holders, a.details, b.holders, b.details)
 	}
 }
 

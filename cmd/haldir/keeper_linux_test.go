@@ -202,7 +202,10 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	})
 	s.awaitVIPs("192.0.2.100/32")
 	// The address returns before the end of the repair, so wait for the status.
-	s.await("a repair in the status", func() bool { k := s.status().Keeper; return k != nil && k.Repairs == 1 })
+	s.await("a repair in the status", func() bool {
+		k := s.status().Keeper
+		return k != nil && k.Repairs == 1
+	})
 	s.ns.Do(t, func() {
 		if err := netif.WriteSysctl("net/ipv4/conf/lan/arp_ignore", "0"); err != nil {
 			t.Error(err)
@@ -214,20 +217,24 @@ func TestKeeperFromStartToStop(t *testing.T) {
 		return status.Keeper != nil && status.Keeper.Repairs == 2 && status.Running != nil && *status.Running &&
 			status.Keeper.PID == s.cmd.Process.Pid && status.Connections != nil && len(status.Problems) == 0
 	})
-	if status, output := s.realserver("status"); status != exitDone || !strings.Contains(output, "repaired 2 times, last ") ||
-		!strings.Contains(output, "address 192.0.2.100/32 on lo = present, set by haldir") {
+	status, output := s.realserver("status")
+	repaired := strings.Contains(output, "repaired 2 times, last ")
+	present := strings.Contains(output, "address 192.0.2.100/32 on lo = present, set by haldir")
+	if status != exitDone || !repaired || !present {
 		t.Errorf("status: %d, %s", status, output)
 	}
 
 	for _, command := range []string{"apply", "remove"} {
-		if status, output := s.realserver(command); status != exitUsage || !strings.Contains(output, "is managing this host") {
+		status, output := s.realserver(command)
+		if status != exitUsage || !strings.Contains(output, "is managing this host") {
 			t.Errorf("%s while the keeper runs: exit status %d, %q", command, status, output)
 		}
 	}
 
 	s.configure(strings.Replace(serverService, "192.0.2.100:80", "192.0.2.200:80", 1))
 	s.told("invalid configuration")
-	if status, output := s.realserver("status"); status != exitUsage || !strings.Contains(output, "no [[vrrp]] block has the address 192.0.2.200") {
+	status, output = s.realserver("status")
+	if status != exitUsage || !strings.Contains(output, "no [[vrrp]] block has the address 192.0.2.200") {
 		t.Errorf("status under a configuration that is refused: %d, %s", status, output)
 	}
 	if got := s.vips(); !slices.Equal(got, []string{"192.0.2.100/32"}) {
@@ -251,7 +258,8 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	}
 	<-s.ended
 	s.awaitVIPs("192.0.2.100/32")
-	if got := s.status(); len(got.Problems) != 1 || !strings.Contains(got.Problems[0], "ended without undoing its changes") {
+	got := s.status()
+	if len(got.Problems) != 1 || !strings.Contains(got.Problems[0], "ended without undoing its changes") {
 		t.Errorf("status after a crash: %+v", got)
 	}
 	s.keep("--leave")

@@ -29,10 +29,12 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 	if err != nil {
 		t.Errorf("the demonstration failed: %v", err)
 	}
-	if want := "lab demo --forward dr\n"; !strings.Contains(string(out), "d1 has removed the address") || strings.Count(string(out), want) != 1 {
+	const want = "lab demo --forward dr\n"
+	if !strings.Contains(string(out), "d1 has removed the address") || strings.Count(string(out), want) != 1 {
 		t.Errorf("the output lacks the first part, or one line that ends in %q:\n%s", want, out)
 	}
-	if text, err := os.ReadFile(page); err != nil || !strings.Contains(string(text), "<title>2 machines with one address: ") {
+	text, err := os.ReadFile(page)
+	if err != nil || !strings.Contains(string(text), "<title>2 machines with one address: ") {
 		t.Errorf("the page lacks its title: %v", err)
 	}
 }

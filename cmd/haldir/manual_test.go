@@ -18,7 +18,8 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	program := testenv.Program(t, "man", "man")
 	folder := t.TempDir()
 	const reference = "docs/reference/keys.md"
-	write := exec.Command("go", "run", "-tags", "manual", ".", folder, testenv.Path(t, reference), testenv.Path(t, "README.md"))
+	write := exec.Command("go", "run", "-tags", "manual", ".",
+		folder, testenv.Path(t, reference), testenv.Path(t, "README.md"))
 	if out, err := write.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

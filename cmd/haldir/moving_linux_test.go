@@ -71,7 +71,9 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	// If another program keeps removing an address, haldir restores it and reports that.
 	for range fightsShown {
 		m.ip("address", "del", "192.0.2.100/24", "dev", "lan")
-		testenv.Await(m.t, "the address to be put back", func() bool { return slices.Contains(m.addresses(), "192.0.2.100/24") })
+		testenv.Await(m.t, "the address to be put back", func() bool {
+			return slices.Contains(m.addresses(), "192.0.2.100/24")
+		})
 	}
 	testenv.Await(m.t, "a report that another program keeps removing the address", func() bool {
 		text := strings.Join(m.master(whatever).Problems, "\n")
@@ -118,7 +120,8 @@ func TestAdvertisedAddressMovesWithItsAttributes(t *testing.T) {
 	if a := status.Routers[0].Addresses[1]; a.Extra || a.Address != "198.51.100.8/24" || a.Interface != "peer" || !a.Ours {
 		t.Errorf("address %+v, want an advertised address of haldir on peer", a)
 	}
-	if got, want := m.ip("-4", "address", "show", "dev", "peer"), "inet 198.51.100.8/24 brd 198.51.100.127 scope link peer:0"; !strings.Contains(got, want) {
+	const want = "inet 198.51.100.8/24 brd 198.51.100.127 scope link peer:0"
+	if got := m.ip("-4", "address", "show", "dev", "peer"); !strings.Contains(got, want) {
 		t.Errorf("ip address shows %q, want %q", got, want)
 	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {

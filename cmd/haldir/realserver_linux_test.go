@@ -35,8 +35,10 @@ func TestRealserverByHand(t *testing.T) {
 		says   string // on stdout or stderr
 	}{
 		{[]string{"verify", "-c", config}, exitProblem, "WRONG  address 192.0.2.100/32 on lo = absent"},
-		{[]string{"apply", "-c", elsewhere}, exitUsage, "haldir: no service lists an address of this host (it has 192.0.2.1 on lan)\n"},
-		{[]string{"apply", "-c", config}, exitDone, "ok     redirect tcp 192.0.2.100:81 to port 8081 = in force  (redirected)"},
+		{[]string{"apply", "-c", elsewhere}, exitUsage,
+			"haldir: no service lists an address of this host (it has 192.0.2.1 on lan)\n"},
+		{[]string{"apply", "-c", config}, exitDone,
+			"ok     redirect tcp 192.0.2.100:81 to port 8081 = in force  (redirected)"},
 		{[]string{"verify", "-c", config}, exitDone, "ok     address 192.0.2.100/32 on lo = present, set by haldir  (held)"},
 		{[]string{"apply", "-c", elsewhere}, exitUsage, "an earlier setup still exists (remedy: haldir realserver remove)"},
 		{[]string{"remove"}, exitDone, "address removed"},
@@ -59,7 +61,8 @@ func TestRealserverIgnoresDamagedRecord(t *testing.T) {
 		args   []string
 		status int
 	}{{[]string{"apply", "-c", config}, exitDone}, {[]string{"remove"}, exitProblem}} {
-		if err := statefile.Write(filepath.Join(m.runDir, "realserver-sysctls.json"), func(io.Writer) error { return nil }); err != nil {
+		record := filepath.Join(m.runDir, "realserver-sysctls.json")
+		if err := statefile.Write(record, func(io.Writer) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		m.ns.Do(t, func() {

@@ -31,7 +31,8 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	// A virtual router with units cannot linger.
 	config := strings.Replace(proxyExample(t), "linger = \"30s\"\n", "", 1)
 	units := s.units("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
-	testenv.Must(t, os.WriteFile(filepath.Join(units, "systemd/user/held.service"), []byte("[Service]\nExecStart=/bin/sleep infinity\n"), 0o644))
+	const held = "[Service]\nExecStart=/bin/sleep infinity\n"
+	testenv.Must(t, os.WriteFile(filepath.Join(units, "systemd/user/held.service"), []byte(held), 0o644))
 	holds := func(c *container) {
 		t.Helper()
 		testenv.Await(t, "the unit of the master", func() bool {
@@ -44,13 +45,16 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	s.await("lvs1", "lvs2")
 	s.haproxy("lvs2")
 	s.haldir("lvs2", config)
-	testenv.Await(t, "lvs2 to be able to take over", func() bool { return strings.Contains(first.haldir("status"), "lvs2 can take over") })
+	testenv.Await(t, "lvs2 to be able to take over", func() bool {
+		return strings.Contains(first.haldir("status"), "lvs2 can take over")
+	})
 
 	// A restart of haldir does not stop the other unit.
 	const since = "InactiveExitTimestampMonotonic"
 	before := first.systemctl("show", "haldir-handover", "--property", since)
 	first.systemctl("restart", "haldir")
-	if after := first.systemctl("show", "haldir-handover", "--property", since); after != before || !strings.HasPrefix(after, since+"=") {
+	after := first.systemctl("show", "haldir-handover", "--property", since)
+	if after != before || !strings.HasPrefix(after, since+"=") {
 		t.Errorf("haldir-handover changed with a restart of haldir: %q, then %q", before, after)
 	}
 	s.await("lvs1", "lvs2")
@@ -148,7 +152,8 @@ units = ["haproxy.service"]
 		homes[node] = s.units(node, config)
 		units := filepath.Join(homes[node], "systemd/user")
 		testenv.Must(t, os.Remove(filepath.Join(units, "multi-user.target.wants/haproxy.service")))
-		proxy := fmt.Sprintf("[Service]\nType=notify\nExecStart=%s -Ws -f %s\nSuccessExitStatus=143\n", testenv.Program(t, "haproxy", "haproxy"), s.haproxyConfig(node))
+		proxy := fmt.Sprintf("[Service]\nType=notify\nExecStart=%s -Ws -f %s\nSuccessExitStatus=143\n",
+			testenv.Program(t, "haproxy", "haproxy"), s.haproxyConfig(node))
 		testenv.Must(t, os.WriteFile(filepath.Join(units, "haproxy.service"), []byte(proxy), 0o644))
 	}
 	runs := func(c *container) bool {
@@ -158,7 +163,9 @@ units = ["haproxy.service"]
 	first := s.boot("lvs1", homes["lvs1"])
 	testenv.Await(t, "the proxy on lvs1", func() bool { return runs(first) })
 	other := s.boot("lvs2", homes["lvs2"])
-	testenv.Await(t, "lvs2 to be able to take over", func() bool { return strings.Contains(first.haldir("status"), "lvs2 can take over") })
+	testenv.Await(t, "lvs2 to be able to take over", func() bool {
+		return strings.Contains(first.haldir("status"), "lvs2 can take over")
+	})
 
 	s.mayWait = true
 	first.systemctl("exit", "--no-block")
@@ -179,7 +186,9 @@ func (s *network) serveUntil(what string, met func() bool) {
 	testenv.Await(s.T, what, func() bool {
 		var conn net.Conn
 		var err error
-		s.hosts["client"].Do(s.T, func() { conn, err = net.DialTimeout("tcp", net.JoinHostPort(s.vip.String(), "80"), patience) })
+		s.hosts["client"].Do(s.T, func() {
+			conn, err = net.DialTimeout("tcp", net.JoinHostPort(s.vip.String(), "80"), patience)
+		})
 		if errors.Is(err, syscall.ECONNRESET) && !cut { // it was open, and cut before the client noticed that
 			cut = true
 			return false
@@ -211,7 +220,9 @@ func repeated(t testing.TB, conn net.Conn) (packets uint32) {
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	testenv.Must(t, err)
 	var info *unix.TCPInfo
-	testenv.Must(t, raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }))
+	testenv.Must(t, raw.Control(func(fd uintptr) {
+		info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	}))
 	testenv.Must(t, err)
 	return info.Total_retrans
 }
@@ -225,12 +236,14 @@ func (s *network) units(node, config string) string {
 	s.Helper()
 	self, err := os.Executable()
 	testenv.Must(s.T, err)
-	run := fmt.Sprintf("%s run -c %s --node %s --uptime 1h --state-dir %s/%s-state\n", self, s.write(node+".toml", config), node, s.dir, node)
+	run := fmt.Sprintf("%s run -c %s --node %s --uptime 1h --state-dir %s/%s-state\n",
+		self, s.write(node+".toml", config), node, s.dir, node)
 	home := filepath.Join(s.dir, node+"-home")
 	units := filepath.Join(home, "systemd/user")
 	log := filepath.Join(s.dir, node+".log")
 	s.Cleanup(func() {
-		if text, _ := os.ReadFile(log); s.Failed() {
+		text, _ := os.ReadFile(log)
+		if s.Failed() {
 			s.Logf("%s:\n%s", node, text)
 		}
 	})
@@ -245,7 +258,8 @@ func (s *network) units(node, config string) string {
 		unit := strings.NewReplacer("/usr/sbin/haldir run\n", run, "/usr/sbin/haldir", self,
 			"[Service]\n", "[Service]\nStandardOutput=append:"+log+"\nStandardError=append:"+log+"\n").Replace(string(text))
 		if filepath.Base(file) == "haldir-handover.service" {
-			unit = strings.Replace(unit, "ExecStop=", "ExecStop=-/bin/sh -c 'sleep 0.5; systemctl is-active held.service >>"+s.results()+"'\nExecStop=", 1)
+			stops := "ExecStop=-/bin/sh -c 'sleep 0.5; systemctl is-active held.service >>" + s.results() + "'\nExecStop="
+			unit = strings.Replace(unit, "ExecStop=", stops, 1)
 			unit += "ExecStopPost=/bin/sh -c 'echo $SERVICE_RESULT >>" + s.results() + "'\n"
 		}
 		testenv.Must(s.T, os.WriteFile(filepath.Join(units, filepath.Base(file)), []byte(unit), 0o644))
@@ -294,7 +308,8 @@ var systemdVariables = []string{"XDG_RUNTIME_DIR=/run/user/0", actVariable + "=1
 func (s *network) boot(node, home string) *container {
 	s.Helper()
 	testenv.Program(s, "systemd", "/lib/systemd/systemd")
-	c := &container{s, exec.Command("sh", "-c", manage, "sh", fmt.Sprintf("/sys/fs/cgroup/haldir-test-%d-%s", os.Getpid(), node)), make(chan struct{})}
+	cgroup := fmt.Sprintf("/sys/fs/cgroup/haldir-test-%d-%s", os.Getpid(), node)
+	c := &container{s, exec.Command("sh", "-c", manage, "sh", cgroup), make(chan struct{})}
 	var output bytes.Buffer
 	c.cmd.Stdout = &output
 	c.cmd.Stderr = &output
@@ -330,7 +345,8 @@ func (c *container) ended() bool {
 
 // inside runs a program on the node and returns its output.
 func (c *container) inside(args ...string) (string, error) {
-	cmd := exec.Command("nsenter", append([]string{"--target", fmt.Sprint(c.cmd.Process.Pid), "--mount", "--pid", "--net"}, args...)...)
+	namespaces := []string{"--target", fmt.Sprint(c.cmd.Process.Pid), "--mount", "--pid", "--net"}
+	cmd := exec.Command("nsenter", append(namespaces, args...)...)
 	cmd.Env = append(os.Environ(), systemdVariables...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -41,7 +41,8 @@ func TestPairWithLastRelease(t *testing.T) {
 	for _, node := range []string{"lvs1", "lvs2"} {
 		install(node, old)
 		run := filepath.Join(s.dir, node)
-		s.begin(node, program[node], "run", "-c", s.write(node+".toml", config), "--node", node, "--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
+		s.begin(node, program[node], "run", "-c", s.write(node+".toml", config), "--node", node,
+			"--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
 	}
 	s.settled("lvs1", "lvs2")
 	for _, step := range []struct {
@@ -49,11 +50,20 @@ func TestPairWithLastRelease(t *testing.T) {
 		do   func()
 		to   string
 	}{
-		{"the backup becomes this version", func() { install("lvs2", "/proc/self/exe"); command("lvs2", "upgrade") }, "lvs1"},
+		{"the backup becomes this version", func() {
+			install("lvs2", "/proc/self/exe")
+			command("lvs2", "upgrade")
+		}, "lvs1"},
 		{"the earlier one hands over to it", func() { command("lvs1", "failover") }, "lvs2"},
 		{"and has the addresses back", func() { command("lvs2", "failover") }, "lvs1"},
-		{"the master becomes this version", func() { install("lvs1", "/proc/self/exe"); command("lvs1", "upgrade") }, "lvs1"},
-		{"the master becomes the earlier one", func() { install("lvs1", old); command("lvs1", "upgrade") }, "lvs1"},
+		{"the master becomes this version", func() {
+			install("lvs1", "/proc/self/exe")
+			command("lvs1", "upgrade")
+		}, "lvs1"},
+		{"the master becomes the earlier one", func() {
+			install("lvs1", old)
+			command("lvs1", "upgrade")
+		}, "lvs1"},
 	} {
 		end := s.ask()
 		step.do()

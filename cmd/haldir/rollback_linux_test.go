@@ -18,7 +18,8 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	before := m.addresses()
 	text, err := os.ReadFile(m.config)
 	if err == nil {
-		err = os.WriteFile(m.config, []byte(strings.Replace(string(text), "addresses = [", `addresses = ["192.0.2.177/24", `, 1)), 0o644)
+		changed := strings.Replace(string(text), "addresses = [", `addresses = ["192.0.2.177/24", `, 1)
+		err = os.WriteFile(m.config, []byte(changed), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -26,7 +27,8 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	const change = `virtual router "edge": addresses: + 192.0.2.177/24`
 	expect := func(want string, args ...string) {
 		t.Helper()
-		if status, text := m.run(nil, append(args, "--run-dir", m.runDir)...); status != exitDone || !strings.Contains(text, want) {
+		status, text := m.run(nil, append(args, "--run-dir", m.runDir)...)
+		if status != exitDone || !strings.Contains(text, want) {
 			t.Errorf("%v: exit status %d, %q, want %q", args, status, text, want)
 		}
 	}

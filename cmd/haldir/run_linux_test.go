@@ -36,7 +36,11 @@ type machine struct {
 
 func newMachine(t *testing.T) *machine {
 	t.Helper()
-	m := &machine{t: t, ns: testenv.NewNetns(t), config: write(t, strings.Replace(router, `"lo"`, `"lan"`, 1)+"interval = \"100ms\"\n")}
+	m := &machine{
+		t:      t,
+		ns:     testenv.NewNetns(t),
+		config: write(t, strings.Replace(router, `"lo"`, `"lan"`, 1)+"interval = \"100ms\"\n"),
+	}
 	m.runDir = filepath.Join(t.TempDir(), "run")
 	m.ns.Do(t, func() {
 		testenv.Must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}))
@@ -72,7 +76,8 @@ func (m *machine) sysctls() string {
 	m.t.Helper()
 	var all strings.Builder
 	m.ns.Do(m.t, func() {
-		for _, name := range []string{"arp_ignore", "arp_announce", "arp_filter", "rp_filter", "forwarding", "send_redirects"} {
+		names := []string{"arp_ignore", "arp_announce", "arp_filter", "rp_filter", "forwarding", "send_redirects"}
+		for _, name := range names {
 			for _, where := range []string{"all", "lan"} {
 				path := "net/ipv4/conf/" + where + "/" + name
 				value, err := netif.ReadSysctl(path)
@@ -149,7 +154,10 @@ func (m *machine) serves() {
 }
 
 func (m *machine) runArgs(config string) []string {
-	return []string{"run", "-c", config, "--node", "lvs1", "--uptime", "1h", "--state-dir", filepath.Join(m.runDir, "state"), "--run-dir", m.runDir}
+	return []string{
+		"run", "-c", config, "--node", "lvs1", "--uptime", "1h",
+		"--state-dir", filepath.Join(m.runDir, "state"), "--run-dir", m.runDir,
+	}
 }
 
 // master waits until the daemon reports that it is master with the address, and want accepts its status.
@@ -198,7 +206,8 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(readable.Name()) })
-	if err := errors.Join(os.WriteFile(readable.Name(), text, 0o644), readable.Chmod(0o644), readable.Close()); err != nil {
+	err = errors.Join(os.WriteFile(readable.Name(), text, 0o644), readable.Chmod(0o644), readable.Close())
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, test := range []struct {
@@ -207,13 +216,23 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		sys    *syscall.SysProcAttr
 		want   []string
 	}{
-		{"two errors", with("51", "256\ncolour = \"red\""), nil, []string{"haldir: 2 errors in the configuration:\n", ":4:13: ", ":5:1: "}},
+		{"two errors", with("51", "256\ncolour = \"red\""), nil,
+			[]string{"haldir: 2 errors in the configuration:\n", ":4:13: ", ":5:1: "}},
 		{"no file", filepath.Join(t.TempDir(), "absent.toml"), nil, []string{"haldir: reading the configuration"}},
 		{"another node", with("lvs1", "lvs3"), nil, []string{`"lvs1"`, "lvs2, lvs3"}},
-		{"VRID twice", write(t, string(text)+strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(string(text))), nil, []string{"another [[vrrp]] block uses this router_id"}},
-		{"address twice", write(t, string(text)+strings.NewReplacer("edge", "other", "51", "52").Replace(string(text))), nil, []string{"192.0.2.100"}},
-		{"service on an address that nobody holds", write(t, string(text)+strings.ReplaceAll(service, ".100:80", ".200:80")), nil, []string{"192.0.2.200"}},
-		{"signed adverts without a key", with("router_id", "hmac = \"enforce\"\nrouter_id"), nil, []string{"haldir: hmac needs the key of the pair, and ", "pair.key does not exist (remedy: haldir pair key > "}},
+		{"VRID twice",
+			write(t, string(text)+strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(string(text))), nil,
+			[]string{"another [[vrrp]] block uses this router_id"}},
+		{"address twice",
+			write(t, string(text)+strings.NewReplacer("edge", "other", "51", "52").Replace(string(text))), nil,
+			[]string{"192.0.2.100"}},
+		{"service on an address that nobody holds",
+			write(t, string(text)+strings.ReplaceAll(service, ".100:80", ".200:80")), nil,
+			[]string{"192.0.2.200"}},
+		{"signed adverts without a key", with("router_id", "hmac = \"enforce\"\nrouter_id"), nil, []string{
+			"haldir: hmac needs the key of the pair, and ",
+			"pair.key does not exist (remedy: haldir pair key > ",
+		}},
 		{"no privilege", readable.Name(), nobody, []string{"not enough privilege: missing CAP_NET_ADMIN and CAP_NET_RAW"}},
 		{"run directory that is a file", m.config, nil, nil},
 	} {
@@ -260,7 +279,8 @@ func TestRunNeedsIPVSForServicesOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	status, output := m.run(nil, m.runArgs(write(t, string(text)+service))...)
-	if status != exitUsage || !strings.Contains(output, "haldir: the configuration has 1 service: ipvs is not available in this kernel") || !strings.Contains(output, "modprobe ip_vs") {
+	const problem = "haldir: the configuration has 1 service: ipvs is not available in this kernel"
+	if status != exitUsage || !strings.Contains(output, problem) || !strings.Contains(output, "modprobe ip_vs") {
 		t.Errorf("exit status %d, %q; want %d and a remedy", status, output, exitUsage)
 	}
 }
@@ -276,7 +296,8 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Dir(stale), 0o755), os.WriteFile(stale, text, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	if status, said := m.run(nil, "check", "-c", m.config, "--run-dir", m.runDir); status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
+	status, said := m.run(nil, "check", "-c", m.config, "--run-dir", m.runDir)
+	if status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
 		t.Errorf("check: exit status %d, %q", status, said)
 	}
 	m.serves()
@@ -284,7 +305,8 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "conf.d: ignored") })
 	}
 	m.master(complains)
-	if status, said := m.run(nil, "reload", "--run-dir", m.runDir); status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
+	status, said = m.run(nil, "reload", "--run-dir", m.runDir)
+	if status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
 		t.Errorf("reload: exit status %d, %q", status, said)
 	}
 	if err := os.Remove(stale); err != nil {
@@ -328,7 +350,8 @@ func TestDaemonFromStartToStop(t *testing.T) {
 		m.master(func(s api.Status) bool { return pids(s)[role] != before && pids(s)[role] != 0 })
 	}
 	if s := m.master(whatever); !s.Routers[0].Since.Equal(first.Routers[0].Since) {
-		t.Errorf("master since %v, before the kills since %v: the role has changed", s.Routers[0].Since, first.Routers[0].Since)
+		t.Errorf("master since %v, before the kills since %v: the role has changed",
+			s.Routers[0].Since, first.Routers[0].Since)
 	}
 
 	// Further signals, such as Ctrl-C, must not shorten the handover.
@@ -398,7 +421,8 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	if status != exitDone || strings.Contains(output, "resigned") {
 		t.Errorf("cleanup: exit status %d, %q; want it to leave the handover to the director", status, output)
 	}
-	if _, err := api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(t.Context()); !errors.Is(err, api.ErrNotRunning) {
+	client := api.NewClient(filepath.Join(m.runDir, api.SocketName))
+	if _, err := client.Status(t.Context()); !errors.Is(err, api.ErrNotRunning) {
 		t.Errorf("after the cleanup a director answers (%v)", err)
 	}
 	if got := m.addresses(); !slices.Equal(got, []string{"192.0.2.1/24"}) {
@@ -421,7 +445,8 @@ func TestRunningNodeIsFoundAfterItsRunDirectoryWasRemoved(t *testing.T) {
 	if !maps.Equal(before, pids(after)) {
 		t.Errorf("the processes are %v, were %v", pids(after), before)
 	}
-	if status, output := m.run(nil, "cleanup", "--run-dir", m.runDir); status != exitDone || !strings.Contains(output, "haldir is running") {
+	status, output := m.run(nil, "cleanup", "--run-dir", m.runDir)
+	if status != exitDone || !strings.Contains(output, "haldir is running") {
 		t.Errorf("cleanup: exit status %d, %q", status, output)
 	}
 }
@@ -437,7 +462,8 @@ func TestCleanupAfterTheDeathOfAll(t *testing.T) {
 		t.Fatal("the host lost the address when the processes were killed, so there is nothing to clean up")
 	}
 	status, output := m.run(nil, "status", "--run-dir", m.runDir)
-	if status != exitProblem || !strings.Contains(output, "haldir is not running here, but this host still has 192.0.2.100/24 on lan (remedy: start haldir, or run haldir cleanup)") {
+	const leftOver = "haldir is not running here, but this host still has 192.0.2.100/24 on lan (remedy: start haldir, or run haldir cleanup)"
+	if status != exitProblem || !strings.Contains(output, leftOver) {
 		t.Errorf("status: exit status %d, %q", status, output)
 	}
 	status, output = m.run(nil, "cleanup", "--run-dir", m.runDir)

@@ -20,11 +20,11 @@ func (s *segment) trace(args ...string) (int, string) {
 func TestTraceFindsTheDirector(t *testing.T) {
 	testenv.Long(t)
 	s := newSegment(t, webCluster)
-	if status, output := s.trace("192.0.2.77", "192.0.2.100:80"); status != exitProblem || !strings.Contains(output, "no host that this host can reach by ARP has 192.0.2.100") {
+	status, output := s.trace("192.0.2.77", "192.0.2.100:80")
+	if status != exitProblem || !strings.Contains(output, "no host that this host can reach by ARP has 192.0.2.100") {
 		t.Errorf("without a director: status %d, output:\n%s", status, output)
 	}
 	s.station(0x22, "192.0.2.3/24", "192.0.2.100/24")
-	status, output := 0, ""
 	testenv.Await(t, "an answer of the director", func() bool {
 		status, output = s.trace("192.0.2.77", "192.0.2.100:80")
 		return strings.Contains(output, "answers for 192.0.2.100")
@@ -61,10 +61,13 @@ func TestTraceRefuses(t *testing.T) {
 		want string
 	}{
 		{[]string{"x", "192.0.2.100:80"}, `haldir: "x": expected an address with or without port`},
-		{[]string{"192.0.2.7", "192.0.2.100"}, `haldir: "192.0.2.100": expected an address and port, such as "192.0.2.100:80"`},
-		{[]string{"192.0.2.7", "192.0.2.100:0"}, `haldir: "192.0.2.100:0": expected an address and port, such as "192.0.2.100:80"`},
+		{[]string{"192.0.2.7", "192.0.2.100"},
+			`haldir: "192.0.2.100": expected an address and port, such as "192.0.2.100:80"`},
+		{[]string{"192.0.2.7", "192.0.2.100:0"},
+			`haldir: "192.0.2.100:0": expected an address and port, such as "192.0.2.100:80"`},
 		{[]string{"2001:db8::7", "192.0.2.100:80"}, "haldir: 2001:db8::7 and 192.0.2.100 must both be IPv4 or both IPv6"},
-		{[]string{"192.0.2.7", "192.0.2.100:80", "--protocol", "icmp"}, `haldir: protocol "icmp" is not one of tcp, udp, sctp`},
+		{[]string{"192.0.2.7", "192.0.2.100:80", "--protocol", "icmp"},
+			`haldir: protocol "icmp" is not one of tcp, udp, sctp`},
 		{[]string{"192.0.2.7", "192.0.2.100:80", "--count", "0"}, "haldir: --count 0: must be between 1 and 10000"},
 		{[]string{"192.0.2.7", "192.0.2.100:80", "--timeout", "1ms"}, "haldir: --timeout 1ms: must be between 1s and 1h"},
 	} {
@@ -112,7 +115,8 @@ func TestTraceLiveCapturesBothDirections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd, _ := s.command(nil, "trace", "-c", s.config, "--run-dir", s.runDir, "192.0.2.77", "192.0.2.100:80", "--live", "--count", "4", "--json")
+	cmd, _ := s.command(nil, "trace", "-c", s.config, "--run-dir", s.runDir,
+		"192.0.2.77", "192.0.2.100:80", "--live", "--count", "4", "--json")
 	cmd.Stdout, cmd.Stderr = log, nil
 	s.ns.Do(t, func() { err = cmd.Start() })
 	if err != nil {

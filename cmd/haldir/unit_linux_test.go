@@ -91,10 +91,14 @@ mv `+report+`.new `+report+"\n"), 0o755)
 		}
 	})
 	m.master(whatever)
-	testenv.Await(m.t, "the notification", func() bool { _, err := os.Stat(report); return err == nil })
+	testenv.Await(m.t, "the notification", func() bool {
+		_, err := os.Stat(report)
+		return err == nil
+	})
 	said, err := os.ReadFile(report)
 	if err != nil || string(said) != "as root 0\n0\n" {
-		t.Errorf("the script reports %q, %v; want rights by a program that has them, and no mercy when memory is short", said, err)
+		t.Errorf("the script reports %q, %v; want rights by a program that has them, and no mercy when memory is short",
+			said, err)
 	}
 	confined(t, cmd.Process.Pid)
 }

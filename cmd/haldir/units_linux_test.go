@@ -46,7 +46,8 @@ units = ["held.service"]
 		home := s.units(node, config)
 		script := s.write(node+".sh", strings.NewReplacer("NODE", node, "MOMENTS", moments).Replace(moment))
 		testenv.Must(t, os.Chmod(script, 0o755))
-		unit := fmt.Sprintf("[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s start\nExecStop=%s stop\n", script, script)
+		unit := fmt.Sprintf("[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s start\nExecStop=%s stop\n",
+			script, script)
 		testenv.Must(t, os.WriteFile(filepath.Join(home, "systemd/user/held.service"), []byte(unit), 0o644))
 		nodes[node] = s.boot(node, home)
 		homes[node] = home
@@ -156,9 +157,12 @@ units = ["held.service"]
 	})
 	seen += len(all)
 	on := func(node string) string {
-		return strings.Join(slices.DeleteFunc(slices.Clone(all), func(line string) bool { return !strings.HasPrefix(line, node) }), ", ")
+		elsewhere := func(line string) bool { return !strings.HasPrefix(line, node) }
+		return strings.Join(slices.DeleteFunc(slices.Clone(all), elsewhere), ", ")
 	}
-	if one, two := on("lvs1"), on("lvs2"); one != stops1+", "+starts1 || (two != "" && two != starts2+", "+stops2) {
+	one := on("lvs1")
+	two := on("lvs2")
+	if one != stops1+", "+starts1 || (two != "" && two != starts2+", "+stops2) {
 		t.Errorf("after a crash of the supervisor: %q", all)
 	}
 	well()

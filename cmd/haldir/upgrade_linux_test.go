@@ -96,7 +96,10 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
 	first := m.master(whatever)
 	adverts := m.adverts()
 	upgrade := func(args ...string) (int, string) {
@@ -125,13 +128,17 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	}{
 		{"a configuration that is refused", replace(m.config, string(good)+"colour = \"red\"\n"), exitUsage,
 			[]string{"refused, nothing was changed", program, m.config, "colour", "1 error in the configuration"}, all},
-		{"no program", replace(program, "nonsense"), exitUsage, []string{"refused, nothing was changed", program, "exec format error"}, all},
-		{"a program that is too different", replace(program, "#!/bin/sh\n[ $1 != internal-successor ] || shift 2\nexec "+self+" internal-successor 0 \"$@\"\n"), exitUsage,
-			[]string{"not compatible with the running ones", "haldir failover"}, all},
+		{"no program", replace(program, "nonsense"), exitUsage,
+			[]string{"refused, nothing was changed", program, "exec format error"}, all},
+		{"a program that is too different",
+			replace(program, "#!/bin/sh\n[ $1 != internal-successor ] || shift 2\nexec "+self+" internal-successor 0 \"$@\"\n"),
+			exitUsage, []string{"not compatible with the running ones", "haldir failover"}, all},
 		{"a director that does not start", replace(program, "#!/bin/sh\n[ $1 = internal-successor ]\n"), exitProblem,
-			[]string{"is still running: the director process of the new program died: exit status 1"}, []string{"supervisor", "speaker"}},
+			[]string{"is still running: the director process of the new program died: exit status 1"},
+			[]string{"supervisor", "speaker"}},
 		// This case must be the last, because haldir is still undoing it when the command ends.
-		{"a speaker that does not start", replace(program, "#!/bin/sh\n[ $1 != internal-speaker ] || exit 1\nexec "+self+" \"$@\"\n"), exitProblem,
+		{"a speaker that does not start",
+			replace(program, "#!/bin/sh\n[ $1 != internal-speaker ] || exit 1\nexec "+self+" \"$@\"\n"), exitProblem,
 			[]string{"is still running: the speaker process of the new program died: exit status 1"}, []string{"supervisor"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -160,7 +167,8 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	before := pids(m.master(whatever))
 	status, text := upgrade("--json")
 	var report daemon.UpgradeReport
-	if err := json.Unmarshal([]byte(text), &report); err != nil || status != exitDone || len(report.Changed) > 0 || report.Silent <= 0 {
+	err = json.Unmarshal([]byte(text), &report)
+	if err != nil || status != exitDone || len(report.Changed) > 0 || report.Silent <= 0 {
 		t.Errorf("exit status %d, %v, %q, want a report without changes", status, err, text)
 	}
 	last := m.master(func(s api.Status) bool { return s.UpgradeProblem == "" })
@@ -177,12 +185,14 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		}
 	}
 	if !last.Routers[0].Since.Equal(first.Routers[0].Since) {
-		t.Errorf("master since %v, before the upgrades since %v: the role has changed", last.Routers[0].Since, first.Routers[0].Since)
+		t.Errorf("master since %v, before the upgrades since %v: the role has changed",
+			last.Routers[0].Since, first.Routers[0].Since)
 	}
 	if reason := last.Routers[0].Reason; reason != string(vrrp.ReasonReplaced) {
 		t.Errorf("master because of %q, want %q", reason, vrrp.ReasonReplaced)
 	}
-	if status, events := m.run(nil, "events", "--run-dir", m.runDir); status != exitDone || !strings.Contains(events, "director process replaced by an upgrade") {
+	status, events := m.run(nil, "events", "--run-dir", m.runDir)
+	if status != exitDone || !strings.Contains(events, "director process replaced by an upgrade") {
 		t.Errorf("events: exit status %d, %s; want that an upgrade ended the last director", status, events)
 	}
 	if n := m.vrrpSockets(); n != 1 {

@@ -43,7 +43,8 @@ func (m *machine) routers(want map[string]string) api.Status {
 	testenv.Await(m.t, "the routers to be as wanted", func() bool {
 		var err error
 		last, err = api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(m.t.Context())
-		return err == nil && !slices.ContainsFunc(last.Routers, func(r api.RouterStatus) bool { return r.State != want[r.Name] })
+		differs := func(r api.RouterStatus) bool { return r.State != want[r.Name] }
+		return err == nil && !slices.ContainsFunc(last.Routers, differs)
 	})
 	return last
 }
@@ -59,7 +60,8 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 		}
 	})
 	first := m.routers(map[string]string{"edge": "master", "inside": "init"})
-	if !slices.ContainsFunc(first.Problems, func(p string) bool { return strings.Contains(p, `"inside"`) && strings.Contains(p, "late") }) {
+	aboutInside := func(p string) bool { return strings.Contains(p, `"inside"`) && strings.Contains(p, "late") }
+	if !slices.ContainsFunc(first.Problems, aboutInside) {
 		t.Errorf("problems %q, want that of the router without an interface", first.Problems)
 	}
 
@@ -69,7 +71,9 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	if status, text := reload(); status != exitDone || !strings.Contains(text, "third") {
 		t.Errorf("reload: exit status %d, %q", status, text)
 	}
-	if status, text := m.run(nil, daemon.SuccessorCommand, strconv.Itoa(supervisor.Protocol), "-c", m.config, "--node", "lvs1", "--run-dir", m.runDir); status != exitDone {
+	status, text := m.run(nil, daemon.SuccessorCommand, strconv.Itoa(supervisor.Protocol),
+		"-c", m.config, "--node", "lvs1", "--run-dir", m.runDir)
+	if status != exitDone {
 		t.Errorf("the new program: exit status %d, %q", status, text)
 	}
 	right, err := os.ReadFile(m.config)
@@ -79,17 +83,24 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, text := reload(); status != exitUsage || !strings.Contains(text, `no interface "lam"`) || !strings.Contains(text, `did you mean "lan"?`) {
+	status, text = reload()
+	namesTypo := strings.Contains(text, `no interface "lam"`) && strings.Contains(text, `did you mean "lan"?`)
+	if status != exitUsage || !namesTypo {
 		t.Errorf("reload of a typo: exit status %d, %q", status, text)
 	}
 
 	for range 2 {
 		m.addLate()
 		now := m.routers(map[string]string{"edge": "master", "inside": "master", "third": "master"})
-		if got, want := pids(now), pids(first); got["supervisor"] != want["supervisor"] || got["speaker"] != want["speaker"] || got["director"] != want["director"] {
+		got := pids(now)
+		want := pids(first)
+		same := func(role string) bool { return got[role] == want[role] }
+		if !same("supervisor") || !same("speaker") || !same("director") {
 			t.Errorf("processes %v, were %v", got, want)
 		}
-		testenv.Await(t, "arp_ignore = 1 on the new interface", func() bool { return m.sysctl("net/ipv4/conf/late/arp_ignore") == "1" })
+		testenv.Await(t, "arp_ignore = 1 on the new interface", func() bool {
+			return m.sysctl("net/ipv4/conf/late/arp_ignore") == "1"
+		})
 		m.ip("link", "delete", "late")
 		m.routers(map[string]string{"edge": "master", "inside": "init", "third": "master"})
 	}

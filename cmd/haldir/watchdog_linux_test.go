@@ -63,7 +63,8 @@ func TestUpgradeTurnsTheWatchdogOffForTheNextProgram(t *testing.T) {
 	if err := os.WriteFile(program, []byte(vanishing), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if status, text := m.run(nil, "upgrade", "--run-dir", m.runDir); status != exitProblem || !strings.Contains(text, "becoming the new program") {
+	status, text := m.run(nil, "upgrade", "--run-dir", m.runDir)
+	if status != exitProblem || !strings.Contains(text, "becoming the new program") {
 		t.Errorf("upgrade to a program that disappears: exit status %d, %s", status, text)
 	}
 	if got := timeouts(2); !slices.Equal(got, offAndOn) {
