@@ -13,20 +13,25 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 	path := write(t, strings.Replace(router, `"lo"`, `"lp"`, 1))
 	const want = `this host has no interface "lp"`
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
-	if status != exitDone || !strings.HasPrefix(out, "warning: ") || !strings.Contains(out, want) || !strings.Contains(out, `did you mean "lo`) {
+	warns := strings.HasPrefix(out, "warning: ") && strings.Contains(out, want)
+	if status != exitDone || !warns || !strings.Contains(out, `did you mean "lo`) {
 		t.Errorf("exit status %d, %q, %q; want a warning", status, out, errs)
 	}
-	if status, out, errs = haldir("check", "-c", path, "--node", "lvs1", "--director"); status != exitUsage || !strings.Contains(errs, want) {
+	status, out, errs = haldir("check", "-c", path, "--node", "lvs1", "--director")
+	if status != exitUsage || !strings.Contains(errs, want) {
 		t.Errorf("with --director: exit status %d, %q, %q; want an error", status, out, errs)
 	}
-	if status, out, _ = haldir("check", "-c", path, "--node", "rs1"); status != exitDone || strings.Contains(out, "warning") {
+	status, out, _ = haldir("check", "-c", path, "--node", "rs1")
+	if status != exitDone || strings.Contains(out, "warning") {
 		t.Errorf("on a real server: exit status %d, %q; want no warning", status, out)
 	}
-	if !strings.Contains(out, `This host, "rs1", is not a node: priority names only lvs1`) || !strings.Contains(out, "haldir run does not start here") {
+	const notANode = `This host, "rs1", is not a node: priority names only lvs1`
+	if !strings.Contains(out, notANode) || !strings.Contains(out, "haldir run does not start here") {
 		t.Errorf("on a real server: %q lacks the note that this host is not a node", out)
 	}
 	path = write(t, router)
-	if status, out, errs = haldir("check", "-c", path, "--node", "rs1", "--director"); status != exitUsage || !strings.Contains(errs, `no priority names this node, "rs1"`) {
+	status, out, errs = haldir("check", "-c", path, "--node", "rs1", "--director")
+	if status != exitUsage || !strings.Contains(errs, `no priority names this node, "rs1"`) {
 		t.Errorf("on a real server with --director: exit status %d, %q, %q; want an error", status, out, errs)
 	}
 }
@@ -36,7 +41,11 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 	folder := t.TempDir()
 	main := filepath.Join(folder, "haldir.toml")
 	candidate := filepath.Join(folder, ".ansible_tmp1234")
-	if err := errors.Join(os.WriteFile(main, []byte(router), 0o600), os.WriteFile(candidate, []byte("[[service]]\n"), 0o600)); err != nil {
+	err := errors.Join(
+		os.WriteFile(main, []byte(router), 0o600),
+		os.WriteFile(candidate, []byte("[[service]]\n"), 0o600),
+	)
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -58,7 +67,8 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 
 func TestCheckNamesServiceThatTheMasterCannotTest(t *testing.T) {
 	for forward, named := range map[string]bool{"dr": true, "tun": true, "snat": false} {
-		text := router + "[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"" + forward + "\"\nreal = [{ address = \"192.0.2.11\" }]\n"
+		text := router + "[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"" + forward +
+			"\"\nreal = [{ address = \"192.0.2.11\" }]\n"
 		status, out, errs := haldir("check", "-c", write(t, text), "--node", "lvs1")
 		if status != exitDone || strings.Contains(out, `Test service "web" from a client: with `+forward) != named {
 			t.Errorf("%s: exit status %d, %s%s", forward, status, out, errs)

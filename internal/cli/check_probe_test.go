@@ -63,7 +63,9 @@ address = "127.0.0.2" # where no server listens
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil || status != exitProblem || len(report.Pools) != 2 {
 		t.Fatalf("status %d, %v, output:\n%s", status, err, stdout)
 	}
-	if c := report.Pools[1]; c.Health != healthcheck.Down || c.Checks[0].Reason != "connection refused" || c.Real.String() != "192.0.2.12:80" {
+	c := report.Pools[1]
+	refused := c.Health == healthcheck.Down && c.Checks[0].Reason == "connection refused"
+	if !refused || c.Real.String() != "192.0.2.12:80" {
 		t.Errorf("the second candidate is %+v", c)
 	}
 }
@@ -79,7 +81,8 @@ func TestCheckProbeRunsChecksWithSecrets(t *testing.T) {
 	if err := os.WriteFile(file, []byte("S3CR3T"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	path := probed(t, server.Listener.Addr().(*net.TCPAddr).Port, fmt.Sprintf("type = \"http\"\nheaders = { X-Token = { file = %q } }\n", file))
+	check := fmt.Sprintf("type = \"http\"\nheaders = { X-Token = { file = %q } }\n", file)
+	path := probed(t, server.Listener.Addr().(*net.TCPAddr).Port, check)
 	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitDone || !strings.Contains(stdout, "192.0.2.11:80  in  weight 3") {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
@@ -96,7 +99,8 @@ real = [{ address = "192.0.2.11" }]
 via = "vip"
 `)
 	status, stdout, _ := haldir("check", "--probe", "-c", path, "--node", "lvs1")
-	if status != exitProblem || !strings.Contains(stdout, "unknown  weight 1  check cannot be made, this check needs the IPVS of a running director") {
+	const want = "unknown  weight 1  check cannot be made, this check needs the IPVS of a running director"
+	if status != exitProblem || !strings.Contains(stdout, want) {
 		t.Errorf("status %d, output:\n%s", status, stdout)
 	}
 }

@@ -21,16 +21,20 @@ func TestCheckTriesTrackers(t *testing.T) {
 	}
 	defer func() { _ = listener.Close() }()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	path := write(t, router+"track = [{ check = { port = "+port+" } }, { check = { port = "+port+`, address = "127.0.0.2" } }]`+"\n")
+	track := "track = [{ check = { port = " + port + " } }, { check = { port = " + port + `, address = "127.0.0.2" } }]`
+	path := write(t, router+track+"\n")
 	want := "tracker tcp 127.0.0.1:" + port + " fails here now: connection refused; "
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
-	if status != exitDone || !strings.Contains(out, want) || !strings.Contains(out, " listens only on 127.0.0.2:"+port) || strings.Contains(out, "tracker tcp 127.0.0.2") {
+	explains := strings.Contains(out, want) && strings.Contains(out, " listens only on 127.0.0.2:"+port)
+	if status != exitDone || !explains || strings.Contains(out, "tracker tcp 127.0.0.2") {
 		t.Errorf("exit status %d, %q, %q; want a warning about one tracker", status, out, errs)
 	}
-	if status, out, errs = haldir("check", "-c", path, "--node", "lvs1", "--probe"); status != exitDone || !strings.Contains(out, want) {
+	status, out, errs = haldir("check", "-c", path, "--node", "lvs1", "--probe")
+	if status != exitDone || !strings.Contains(out, want) {
 		t.Errorf("with --probe: exit status %d, %q, %q; want the same", status, out, errs)
 	}
-	if status, out, _ = haldir("check", "-c", path, "--node", "elsewhere"); status != exitDone || strings.Contains(out, "fails here") {
+	status, out, _ = haldir("check", "-c", path, "--node", "elsewhere")
+	if status != exitDone || strings.Contains(out, "fails here") {
 		t.Errorf("on another host: exit status %d, %q; want no trial", status, out)
 	}
 }
@@ -49,7 +53,8 @@ func TestCheckTriesScriptsOnRequest(t *testing.T) {
 
 // haldir reload names the new and changed trackers that fail, and does not try those that the daemon has.
 func TestReloadTriesNewTrackers(t *testing.T) {
-	path := write(t, router+`track = [{ process = "no-such-program" }, { process = "nor-this-one" }, { process = "same" }, { process = "changed", at_least = 2 }]`+"\n")
+	const track = `track = [{ process = "no-such-program" }, { process = "nor-this-one" }, { process = "same" }, { process = "changed", at_least = 2 }]`
+	path := write(t, router+track+"\n")
 	cfg, err := load.Files(path, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
@@ -58,13 +63,15 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 		Node: "lvs1", Config: api.ConfigStatus{Path: path},
 		Routers: []api.RouterStatus{{Name: "edge", State: "master", Trackers: []api.TrackerStatus{
 			{Name: "process nor-this-one"}, // as older daemons report it
-			{Name: "process same", Target: cfg.VRRP[0].Track[2].Target()}, {Name: "process changed", Target: "track process changed #0a1b2c3d"},
+			{Name: "process same", Target: cfg.VRRP[0].Track[2].Target()},
+			{Name: "process changed", Target: "track process changed #0a1b2c3d"},
 		}}},
 	}
 	dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
 	want := "one\nno process \"changed\" runs here\nno process \"no-such-program\" runs here\n" +
 		"this node is master of edge: its addresses move to another node if one is ready and does not have this problem\n" +
-		"warning: " + path + `:3:13: vrrp "edge" interface = "lo": directors cannot have a virtual address on lo, which is for real servers ` +
+		"warning: " + path +
+		`:3:13: vrrp "edge" interface = "lo": directors cannot have a virtual address on lo, which is for real servers ` +
 		"(legal: an interface of a network, or a dummy interface (ip link add vip0 type dummy))\n"
 	status, out, errs := haldir("reload", "--run-dir", dir)
 	if status != exitDone || out != want {
@@ -77,16 +84,20 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 	const drained = `track = [{ process = "no-such-program" }, { file = "/no/such/file" }]` + "\n"
 	for _, test := range []struct{ name, keys, state, want string }{
-		{"master", drained, "master", "this node is master of edge: it gives up its addresses, and no node has them while all have this problem"},
+		{"master", drained, "master",
+			"this node is master of edge: it gives up its addresses, and no node has them while all have this problem"},
 		{"keep_if_all_down", drained + "keep_if_all_down = true\n", "master",
 			"this node is master of edge: its addresses move to another node if one is ready and does not have this problem"},
 		{"backup", drained, "backup", ""},
 		{"weight", `track = [{ file = "/no/such/file", weight = -60 }]` + "\n", "master", ""},
 	} {
 		running := api.Status{
-			Node: "lvs1", Config: api.ConfigStatus{Path: write(t, router+test.keys)}, Routers: []api.RouterStatus{{Name: "edge", State: test.state}},
+			Node:    "lvs1",
+			Config:  api.ConfigStatus{Path: write(t, router+test.keys)},
+			Routers: []api.RouterStatus{{Name: "edge", State: test.state}},
 		}
-		_, out, _ := haldir("reload", "--run-dir", serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}}))
+		dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
+		_, out, _ := haldir("reload", "--run-dir", dir)
 		if got := regexp.MustCompile(`this node is master.*`).FindAllString(out, -1); strings.Join(got, "\n") != test.want {
 			t.Errorf("%s: the output is %q, want %q in it", test.name, out, test.want)
 		}
@@ -104,14 +115,18 @@ func (r reconfigured) Reconfigure(context.Context, api.ReconfigureRequest) (api.
 func TestReloadShowsWarnings(t *testing.T) {
 	path := write(t, strings.Replace(router, "lvs2 = 100", "lvs2 = 150", 1))
 	running := api.Status{Node: "lvs1", Config: api.ConfigStatus{Path: path}}
-	dir := serveBackend(t, reconfigured{still{status: running, result: api.ReloadResult{Applied: true, Changes: []string{"one"}}}})
+	applied := api.ReloadResult{Applied: true, Changes: []string{"one"}}
+	dir := serveBackend(t, reconfigured{still{status: running, result: applied}})
 	for _, args := range [][]string{{"reload"}, {"reload", "--dry-run"}} {
-		if status, out, errs := haldir(append(args, "--run-dir", dir)...); status != exitDone || !strings.Contains(out, "warning: ") || !strings.Contains(out, "the same priority as lvs1") {
+		status, out, errs := haldir(append(args, "--run-dir", dir)...)
+		warns := strings.Contains(out, "warning: ") && strings.Contains(out, "the same priority as lvs1")
+		if status != exitDone || !warns {
 			t.Errorf("%q: exit status %d, %q, %q; want a warning", args, status, out, errs)
 		}
 	}
 	for _, command := range []string{"reload", "status"} {
-		if _, _, errs := haldir(command, "--run-dir", t.TempDir()); !strings.Contains(errs, "haldir check says whether the configuration is valid") {
+		_, _, errs := haldir(command, "--run-dir", t.TempDir())
+		if !strings.Contains(errs, "haldir check says whether the configuration is valid") {
 			t.Errorf("%s without a daemon: %q", command, errs)
 		}
 	}

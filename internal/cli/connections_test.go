@@ -17,10 +17,22 @@ import (
 func fourConnections(_ context.Context, fn func(ipvsctl.Connection) bool) error {
 	at := netip.MustParseAddrPort
 	for _, c := range []ipvsctl.Connection{
-		{Protocol: ipvsctl.TCP, Client: at("198.51.100.2:36156"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:8080"), State: "ESTABLISHED", Expires: 899 * time.Second},
-		{Protocol: ipvsctl.TCP, Client: at("198.51.100.3:36156"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:8080"), State: "FIN_WAIT", Expires: time.Minute},
-		{Protocol: ipvsctl.TCP, Client: at("198.51.100.2:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:8080"), State: "NONE", Expires: 295 * time.Second},
-		{Protocol: ipvsctl.UDP, Client: at("203.0.113.7:36156"), Virtual: at("192.0.2.101:53"), Dest: at("192.0.2.11:53"), State: "UDP", Expires: 298 * time.Second, Learned: true},
+		{
+			Protocol: ipvsctl.TCP, State: "ESTABLISHED", Expires: 899 * time.Second,
+			Client: at("198.51.100.2:36156"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:8080"),
+		},
+		{
+			Protocol: ipvsctl.TCP, State: "FIN_WAIT", Expires: time.Minute,
+			Client: at("198.51.100.3:36156"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:8080"),
+		},
+		{
+			Protocol: ipvsctl.TCP, State: "NONE", Expires: 295 * time.Second,
+			Client: at("198.51.100.2:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:8080"),
+		},
+		{
+			Protocol: ipvsctl.UDP, State: "UDP", Expires: 298 * time.Second, Learned: true,
+			Client: at("203.0.113.7:36156"), Virtual: at("192.0.2.101:53"), Dest: at("192.0.2.11:53"),
+		},
 	} {
 		if !fn(c) {
 			break
@@ -62,17 +74,20 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 			want += all[i] + "\n"
 		}
 		var out bytes.Buffer
-		if err := printConnections(t.Context(), &out, fourConnections, f, false); err != nil || out.String() != want+test.sum+"\n" {
+		err := printConnections(t.Context(), &out, fourConnections, f, false)
+		if err != nil || out.String() != want+test.sum+"\n" {
 			t.Errorf("%s: %v\n%swant\n%s%s", name, err, out.String(), want, test.sum)
 		}
 	}
 	var out bytes.Buffer
-	if err := printConnections(t.Context(), &out, fourConnections, connectionFilter{}, true); err != nil || strings.Count(out.String(), "\n") != 4 ||
-		!strings.HasPrefix(out.String(), `{"protocol":"tcp","client":"198.51.100.2:36156","virtual":"192.0.2.100:80","real":"192.0.2.11:8080","state":"ESTABLISHED","expires_s":899}`+"\n") {
+	const first = `{"protocol":"tcp","client":"198.51.100.2:36156","virtual":"192.0.2.100:80","real":"192.0.2.11:8080","state":"ESTABLISHED","expires_s":899}`
+	err := printConnections(t.Context(), &out, fourConnections, connectionFilter{}, true)
+	if err != nil || strings.Count(out.String(), "\n") != 4 || !strings.HasPrefix(out.String(), first+"\n") {
 		t.Errorf("as JSON: %v\n%s", err, out.String())
 	}
 	unreadable := func(context.Context, func(ipvsctl.Connection) bool) error { return ipvsctl.ErrUnavailable }
-	if err := printConnections(t.Context(), &out, unreadable, connectionFilter{}, false); !errors.Is(err, ipvsctl.ErrUnavailable) {
+	err = printConnections(t.Context(), &out, unreadable, connectionFilter{}, false)
+	if !errors.Is(err, ipvsctl.ErrUnavailable) {
 		t.Errorf("without ipvs: %v", err)
 	}
 }
@@ -91,7 +106,9 @@ func TestInvalidConnectionFlags(t *testing.T) {
 
 func TestServicesAreFoundByName(t *testing.T) {
 	status := api.Status{Services: []api.ServiceStatus{
-		{Name: "web", Listen: "192.0.2.100:80"}, {Name: "web", Listen: "192.0.2.100:443"}, {Name: "dns", Listen: "192.0.2.101:53"},
+		{Name: "web", Listen: "192.0.2.100:80"},
+		{Name: "web", Listen: "192.0.2.100:443"},
+		{Name: "dns", Listen: "192.0.2.101:53"},
 	}}
 	if got := listeners(status, "web"); len(got) != 2 || !got[netip.MustParseAddrPort("192.0.2.100:443")] {
 		t.Errorf("web is %v", got)

@@ -67,15 +67,18 @@ func TestRefusedDrillHasReason(t *testing.T) {
 		says    string
 	}{
 		{"the plan", "--dry-run", nil, nil, exitDone, "What clients may notice: Open connections are cut"},
-		{"the plan of a silent node", "node --dry-run", nil, nil, exitDone, "No answer for up to 3610 ms, according to the timers"},
-		{"another budget", "node --dry-run --max-outage 4s --max-lost 7", nil, nil, exitDone, "an outage of at most 4000 ms and at most 7 lost requests"},
+		{"the plan of a silent node", "node --dry-run", nil, nil, exitDone,
+			"No answer for up to 3610 ms, according to the timers"},
+		{"another budget", "node --dry-run --max-outage 4s --max-lost 7", nil, nil, exitDone,
+			"an outage of at most 4000 ms and at most 7 lost requests"},
 		{"no terminal", "", nil, nil, exitUsage, "use --yes"},
 		{"a pair that is not well", "--yes", func(s *api.Status) {
 			s.Pair = api.PairStatus{State: "not redundant", Lines: []string{"lvs2 is in maintenance"}}
 		}, nil, exitUsage, "lvs2 is in maintenance"},
 		{"another version", "--yes", func(s *api.Status) { s.Release = "0.9" }, nil, exitUsage, "haldir upgrade"},
 		{"other files", "--yes", nil, []string{"edge: priority 150 is 140"}, exitUsage, "haldir reload"},
-		{"an interface that no router uses", "interface eth9 --yes", nil, nil, exitUsage, `no virtual router uses interface "eth9": choose lo`},
+		{"an interface that no router uses", "interface eth9 --yes", nil, nil, exitUsage,
+			`no virtual router uses interface "eth9": choose lo`},
 		{"a time that is too long", "--for 1h", nil, nil, exitUsage, "between 1s and 10m0s"},
 		{"a wrong day", "--not-on tomorrow", nil, nil, exitUsage, "2030-12-24"},
 		{"a day without drills", "--yes --not-on 2000-01-01..2999-12-31", nil, nil, exitDone, "drills are not allowed on"},
@@ -100,7 +103,10 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	testenv.Root(t)
 	notes := make(chan api.DrillNote, 1)
 	dir := serveBackend(t, drilled{still: still{status: fit(write(t, router+service))}, t: t, notes: notes})
-	failed := report.Report{ID: "1", From: time.Now(), Fault: report.Fault{Name: "node"}, Result: report.Failed, Reason: "Too slow."}
+	failed := report.Report{
+		ID: "1", From: time.Now(), Fault: report.Fault{Name: "node"},
+		Result: report.Failed, Reason: "Too slow.",
+	}
 	if err := history.Keep(dir, failed); err != nil {
 		t.Fatal(err)
 	}
@@ -130,11 +136,15 @@ func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	testenv.Root(t)
 	dir := serveBackend(t, drilled{still: still{status: fit("")}, t: t, notes: make(chan api.DrillNote, 1)})
 	state := filepath.Join(dir, "state")
-	unfinished := report.Report{ID: "1", From: time.Now(), Fault: report.Fault{Name: "failover"}, Result: report.NotMeasured, Reason: "It did not end."}
+	unfinished := report.Report{
+		ID: "1", From: time.Now(), Fault: report.Fault{Name: "failover"},
+		Result: report.NotMeasured, Reason: "It did not end.",
+	}
 	if err := history.Keep(state, unfinished); err != nil {
 		t.Fatal(err)
 	}
-	if err := statefile.Save(history.RecordPath(dir), drill.Record{Report: "1", Fault: "failover", Began: time.Now()}); err != nil {
+	record := drill.Record{Report: "1", Fault: "failover", Began: time.Now()}
+	if err := statefile.Save(history.RecordPath(dir), record); err != nil {
 		t.Fatal(err)
 	}
 	says := func(command string, status int, want string) {

@@ -42,7 +42,10 @@ func TestEventsArePrinted(t *testing.T) {
 	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{
 		{ID: 7, At: at, Kind: journal.KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent"},
 		{ID: 8, At: at.Add(time.Second), Kind: journal.KindOperator, Subject: "failover", To: "handed over", By: "alice"},
-		{ID: 9, At: at.Add(time.Millisecond), Kind: journal.KindNotify, Subject: "edge", To: "MASTER", Detail: "sent to /bin/slow in 2s"},
+		{
+			ID: 9, At: at.Add(time.Millisecond), Kind: journal.KindNotify,
+			Subject: "edge", To: "MASTER", Detail: "sent to /bin/slow in 2s",
+		},
 	}})
 	got, stdout, stderr := haldir("events", "--run-dir", dir, "--since", "2030-01-01T00:00:00Z")
 	const want = "2030-01-02 12:00:00.005  transition edge: backup to master (master silent)\n" +
@@ -57,10 +60,12 @@ func TestEventsArePrinted(t *testing.T) {
 	got, stdout, _ = haldir("events", "--run-dir", dir, "--json")
 	first, _, _ := strings.Cut(stdout, "\n")
 	var e journal.Event
-	if err := json.Unmarshal([]byte(first), &e); got != exitDone || err != nil || e.ID != 7 || strings.Count(stdout, "\n") != 3 {
+	err := json.Unmarshal([]byte(first), &e)
+	if got != exitDone || err != nil || e.ID != 7 || strings.Count(stdout, "\n") != 3 {
 		t.Errorf("as JSON: exit status %d, %v, %q", got, err, stdout)
 	}
-	if got, _, stderr := haldir("events", "--run-dir", dir, "--since", "yesterday"); got != exitUsage || !strings.Contains(stderr, `"yesterday": expected an age`) {
+	got, _, stderr = haldir("events", "--run-dir", dir, "--since", "yesterday")
+	if got != exitUsage || !strings.Contains(stderr, `"yesterday": expected an age`) {
 		t.Errorf("a wrong time: exit status %d, %q", got, stderr)
 	}
 }
@@ -74,8 +79,10 @@ func TestEventsWithoutTheDaemon(t *testing.T) {
 	j.Add(journal.Event{At: at, Kind: journal.KindStart, Subject: "director"})
 	j.Add(journal.Event{At: at.Add(time.Hour), Kind: journal.KindStop, Subject: "node"})
 	j.Close(testenv.Patience)
-	got, stdout, stderr := haldir("events", "--run-dir", t.TempDir(), "--state-dir", state, "--since", at.Add(time.Minute).Format(time.RFC3339))
-	if want := "2030-01-02 13:00:00.000  stop node\n"; got != exitDone || stdout != want || !strings.Contains(stderr, "haldir is not running here") {
+	since := at.Add(time.Minute).Format(time.RFC3339)
+	got, stdout, stderr := haldir("events", "--run-dir", t.TempDir(), "--state-dir", state, "--since", since)
+	const want = "2030-01-02 13:00:00.000  stop node\n"
+	if got != exitDone || stdout != want || !strings.Contains(stderr, "haldir is not running here") {
 		t.Errorf("exit status %d, %q, %q; want %d, %q", got, stdout, stderr, exitDone, want)
 	}
 }
@@ -107,7 +114,10 @@ func (w *twoWrites) lines() int {
 func TestFollowRequestsNewerEvents(t *testing.T) {
 	var asked atomic.Pointer[api.EventsRequest]
 	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{{ID: 7, At: at, Kind: journal.KindStart}, {ID: 8, At: at, Kind: journal.KindStop}}})
+	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{
+		{ID: 7, At: at, Kind: journal.KindStart},
+		{ID: 8, At: at, Kind: journal.KindStop},
+	}})
 	ctx, stop := context.WithCancel(t.Context())
 	stdout := &twoWrites{}
 	client := api.NewClientIn(dir, filepath.Join(dir, api.SocketName))

@@ -11,10 +11,13 @@ import (
 func TestImport(t *testing.T) {
 	const cases = "../../internal/config/keepalived/testdata/cases/haproxy-killall/"
 	var out, report strings.Builder
-	if status := run([]string{"import", "keepalived", "lb1=" + cases + "keepalived.conf", "lb2=" + cases + "keepalived.peer.conf"}, &out, &report); status != exitDone {
+	args := []string{"import", "keepalived", "lb1=" + cases + "keepalived.conf", "lb2=" + cases + "keepalived.peer.conf"}
+	if status := run(args, &out, &report); status != exitDone {
 		t.Fatalf("status %d: %s", status, &report)
 	}
-	if !strings.Contains(out.String(), "priority = { lb1 = 101, lb2 = 100 }") || !strings.Contains(report.String(), "To decide or do:\n"+cases+"keepalived.conf: script_user: ") {
+	printed := strings.Contains(out.String(), "priority = { lb1 = 101, lb2 = 100 }")
+	reported := strings.Contains(report.String(), "To decide or do:\n"+cases+"keepalived.conf: script_user: ")
+	if !printed || !reported {
 		t.Errorf("printed\n%s\nreported\n%s", &out, &report)
 	}
 	file := filepath.Join(t.TempDir(), "haldir.toml")
@@ -22,7 +25,8 @@ func TestImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	out.Reset()
-	if status := run([]string{"check", "-c", file, "--node", "lb1"}, &out, &report); status != exitDone || !strings.Contains(out.String(), "lb2 takes over") {
+	status := run([]string{"check", "-c", file, "--node", "lb1"}, &out, &report)
+	if status != exitDone || !strings.Contains(out.String(), "lb2 takes over") {
 		t.Errorf("haldir check: status %d\n%s", status, &out)
 	}
 
@@ -36,7 +40,8 @@ func TestImport(t *testing.T) {
 		{"no such file", exitUsage, []string{"/nonexistent"}},
 	} {
 		report.Reset()
-		if status := run(append([]string{"import", "keepalived"}, test.args...), &out, &report); status != test.status || !strings.Contains(report.String(), test.says) {
+		status := run(append([]string{"import", "keepalived"}, test.args...), &out, &report)
+		if status != test.status || !strings.Contains(report.String(), test.says) {
 			t.Errorf("%v: status %d, %s", test.args, status, &report)
 		}
 	}

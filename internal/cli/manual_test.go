@@ -37,7 +37,9 @@ func TestManualNamesOnlyValidCommands(t *testing.T) {
 	if found < 100 {
 		t.Errorf("found only %d commands", found)
 	}
-	for _, wrong := range []string{"stats", "status --al", "realserver aply", "reload --confirm soon", "drain", "failback web now"} {
+	for _, wrong := range []string{
+		"stats", "status --al", "realserver aply", "reload --confirm soon", "drain", "failback web now",
+	} {
 		if accepts(wrong, true) == nil {
 			t.Errorf("haldir %s is accepted", wrong)
 		}

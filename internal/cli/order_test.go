@@ -34,7 +34,9 @@ func (s scripted) Server(context.Context, string, string) (api.Server, error) {
 }
 
 // ordering runs a command against a daemon that answers with the given servers.
-func ordering(t *testing.T, refuse error, servers []api.Server, args ...string) (status int, stdout, stderr string, orders []api.Order) {
+func ordering(
+	t *testing.T, refuse error, servers []api.Server, args ...string,
+) (status int, stdout, stderr string, orders []api.Order) {
 	t.Helper()
 	dir := serveBackend(t, scripted{servers: servers, orders: &orders, refuse: refuse, asked: new(int)})
 	status, stdout, stderr = haldir(append([]string{args[0], "--run-dir", dir}, args[1:]...)...)
@@ -86,7 +88,8 @@ func TestOrderCommands(t *testing.T) {
 		"weight web 192.0.2.11 65535":                 {Action: "weight", Weight: 65535},
 		"weight web 192.0.2.11 configured":            {Action: "configured"},
 		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.Of(time.Hour)},
-		"drain web 192.0.2.11 --no-wait --timeout 0":  {Action: "drain", Timeout: api.Of(time.Microsecond)}, // 0 means the drain time of the service
+		// 0 means the drain time of the service.
+		"drain web 192.0.2.11 --no-wait --timeout 0": {Action: "drain", Timeout: api.Of(time.Microsecond)},
 	} {
 		want.Service = "web"
 		want.Real = "192.0.2.11"
@@ -94,7 +97,8 @@ func TestOrderCommands(t *testing.T) {
 		if status != exitDone || !slices.Equal(orders, []api.Order{want}) {
 			t.Errorf("%s: status %d, orders %+v, want %+v; %s", line, status, orders, want, stderr)
 		}
-		if said := "web 192.0.2.11: as configured; in the kernel with weight 1, 2 active and 0 inactive connections\n"; stdout != said {
+		const said = "web 192.0.2.11: as configured; in the kernel with weight 1, 2 active and 0 inactive connections\n"
+		if stdout != said {
 			t.Errorf("%s: printed %q, want %q", line, stdout, said)
 		}
 	}
@@ -113,7 +117,8 @@ func TestInvalidOrderCommands(t *testing.T) {
 			t.Errorf("%s: status %d, %q, orders %v; want status %d and %q", line, status, stderr, orders, exitUsage, want)
 		}
 	}
-	status, _, stderr, _ := ordering(t, errors.New("drain: there is no service \"web\""), nil, "drain", "web", "192.0.2.11")
+	refusal := errors.New("drain: there is no service \"web\"")
+	status, _, stderr, _ := ordering(t, refusal, nil, "drain", "web", "192.0.2.11")
 	if status != exitProblem || stderr != "haldir: drain: there is no service \"web\"\n" {
 		t.Errorf("refused: status %d, %q", status, stderr)
 	}
@@ -133,10 +138,22 @@ func TestDrainCommandWaits(t *testing.T) {
 		status  int
 		says    string
 	}{
-		"ends":             {[]api.Server{realServer(0, 9, going), realServer(0, 1, going), realServer(0, 0, over)}, exitDone, "web 192.0.2.11: removed after 1m30s; no connection was cut\n"},
-		"deadline":         {[]api.Server{realServer(0, 9, going), realServer(0, 0, late)}, exitProblem, "web 192.0.2.11: removed after 5m; 3 connections cut\n"},
-		"not the master":   {[]api.Server{elsewhere}, exitDone, "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n"},
-		"undrained by one": {[]api.Server{realServer(0, 9, going), realServer(1, 9)}, exitProblem, "haldir: another user ended the drain of web 192.0.2.11\n"},
+		"ends": {
+			[]api.Server{realServer(0, 9, going), realServer(0, 1, going), realServer(0, 0, over)},
+			exitDone, "web 192.0.2.11: removed after 1m30s; no connection was cut\n",
+		},
+		"deadline": {
+			[]api.Server{realServer(0, 9, going), realServer(0, 0, late)},
+			exitProblem, "web 192.0.2.11: removed after 5m; 3 connections cut\n",
+		},
+		"not the master": {
+			[]api.Server{elsewhere},
+			exitDone, "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n",
+		},
+		"undrained by one": {
+			[]api.Server{realServer(0, 9, going), realServer(1, 9)},
+			exitProblem, "haldir: another user ended the drain of web 192.0.2.11\n",
+		},
 	} {
 		status, stdout, stderr, _ := ordering(t, nil, test.servers, "drain", "web", "192.0.2.11")
 		if status != test.status || stdout+stderr != test.says {

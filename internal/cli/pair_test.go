@@ -37,13 +37,18 @@ func TestNewPairKeyCanBeUsedAtOnce(t *testing.T) {
 type confirming struct{ still }
 
 func (confirming) Confirm(context.Context) (api.ConfirmResult, error) {
-	return api.ConfirmResult{Others: []api.Partnership{{Node: "lvs2"}}, Unstored: []api.Unstored{{Node: "lvs2", Problem: "a restart returns"}}}, nil
+	return api.ConfirmResult{
+		Others:   []api.Partnership{{Node: "lvs2"}},
+		Unstored: []api.Unstored{{Node: "lvs2", Problem: "a restart returns"}},
+	}, nil
 }
 
 func TestConfirmReportsANodeThatCannotStoreTheChange(t *testing.T) {
 	var out, errs bytes.Buffer
 	status := run([]string{"confirm", "--run-dir", serveBackend(t, confirming{})}, &out, &errs)
-	if status != exitProblem || out.String() != "confirmed: the running configuration stays; also on lvs2\n" || errs.String() != "haldir: lvs2 runs the change, but a restart returns\n" {
+	const wantOut = "confirmed: the running configuration stays; also on lvs2\n"
+	const wantErrs = "haldir: lvs2 runs the change, but a restart returns\n"
+	if status != exitProblem || out.String() != wantOut || errs.String() != wantErrs {
 		t.Errorf("status %d, %q, %q", status, out.String(), errs.String())
 	}
 }

@@ -16,7 +16,11 @@ func TestRealAndSorryServersHoldAddressesOfTheirFamily(t *testing.T) {
 		Real:   []config.Real{{Address: netip.MustParseAddr("192.0.2.11")}, {Address: netip.MustParseAddr("2001:db8::12")}},
 		Pool:   config.Pool{Sorry: &config.Real{Address: netip.MustParseAddr("192.0.2.9")}},
 	}}}
-	for own, holds := range map[string]string{"192.0.2.11": "192.0.2.100/32", "192.0.2.9": "192.0.2.100/32", "2001:db8::12": "2001:db8::100/128"} {
+	for own, holds := range map[string]string{
+		"192.0.2.11":   "192.0.2.100/32",
+		"192.0.2.9":    "192.0.2.100/32",
+		"2001:db8::12": "2001:db8::100/128",
+	} {
 		host := realserver.Host{Addresses: []realserver.HostAddress{{Interface: "eth0", Address: netip.MustParseAddr(own)}}}
 		state, err := realserver.Desired(realserverCluster(cfg), host)
 		if err != nil || len(state.Addresses) != 1 || state.Addresses[0].Prefix.String() != holds {
@@ -28,7 +32,9 @@ func TestRealAndSorryServersHoldAddressesOfTheirFamily(t *testing.T) {
 func TestRealServerHidesVirtualAddressesNextToAnycast(t *testing.T) {
 	cfg := configtest.Pair("rs1")
 	cfg.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}}
-	host := realserver.Host{Addresses: []realserver.HostAddress{{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")}}}
+	host := realserver.Host{Addresses: []realserver.HostAddress{
+		{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")},
+	}}
 	if state, err := realserver.Desired(realserverCluster(cfg), host); err != nil || len(state.Silences) != 1 {
 		t.Errorf("got the ARP rules %v (%v), want one for 192.0.2.100", state.Silences, err)
 	}

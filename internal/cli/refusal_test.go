@@ -19,7 +19,8 @@ func TestStatusPrintsWhyTheLastStartFailed(t *testing.T) {
 	f.recordRefusal(errors.New("haldir.toml:9:1: unknown key"))
 	var out strings.Builder
 	code := Run(t.Context(), "", []string{"status", "--run-dir", f.runDir}, io.Discard, &out)
-	if want := "because its last start failed:\nhaldir.toml:9:1: unknown key"; code != exitProblem || !strings.Contains(out.String(), want) {
+	const want = "because its last start failed:\nhaldir.toml:9:1: unknown key"
+	if code != exitProblem || !strings.Contains(out.String(), want) {
 		t.Errorf("status %d, %q, want %q", code, out.String(), want)
 	}
 }

@@ -24,10 +24,17 @@ func TestStatusOnARealServerSpeaksOfIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		c := statusCommand{output: output{stdout: &out, stderr: &out}, daemonFlags: daemonFlags{runDir: dir}, config: source.File{Path: file, Node: node}}
+		c := statusCommand{
+			output:      output{stdout: &out, stderr: &out},
+			daemonFlags: daemonFlags{runDir: dir},
+			config:      source.File{Path: file, Node: node},
+		}
 		err := c.status(t.Context())
-		if err == nil || strings.Contains(err.Error(), "real server of web, not a node (remedy: run haldir status on lvs1 or lvs2") != real || strings.Contains(err.Error(), "start haldir") == real ||
-			strings.HasPrefix(out.String(), "real server of web") != real {
+		says := func(text string) bool { return strings.Contains(err.Error(), text) }
+		const notANode = "real server of web, not a node (remedy: run haldir status on lvs1 or lvs2"
+		errorFits := err != nil && says(notANode) == real && says("start haldir") != real
+		outputFits := strings.HasPrefix(out.String(), "real server of web") == real
+		if !errorFits || !outputFits {
 			t.Errorf("on %s: %v\n%s", node, err, &out)
 		}
 	}

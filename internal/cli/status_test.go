@@ -27,10 +27,12 @@ func TestStatusExitStatus(t *testing.T) {
 			test.change(&status)
 			dir := serve(t, status, api.ReloadResult{})
 			got, stdout, stderr := haldir("status", "--run-dir", dir)
-			if got != test.want || stdout != render.Overview(status, false)+render.Outdated(status.Release, release) || stderr != "" {
+			overview := render.Overview(status, false) + render.Outdated(status.Release, release)
+			if got != test.want || stdout != overview || stderr != "" {
 				t.Errorf("exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)
 			}
-			if got, stdout, _ := haldir("status", "--run-dir", dir, "--json"); got != test.want || !strings.HasPrefix(stdout, "{\n  \"api\": \"v1\",") {
+			got, stdout, _ = haldir("status", "--run-dir", dir, "--json")
+			if got != test.want || !strings.HasPrefix(stdout, "{\n  \"api\": \"v1\",") {
 				t.Errorf("as JSON: exit status %d, want %d; %q", got, test.want, stdout)
 			}
 		})
@@ -57,10 +59,12 @@ func TestStatusForMonitoring(t *testing.T) {
 	} {
 		got, stdout, stderr := haldir("status", "--check", "--run-dir", serve(t, test.status, api.ReloadResult{}))
 		if got != test.want || stdout != test.stdout || stderr != "" {
-			t.Errorf("%s: exit status %d, %q, %q; want %d, %q", test.status.Pair.State, got, stdout, stderr, test.want, test.stdout)
+			t.Errorf("%s: exit status %d, %q, %q; want %d, %q",
+				test.status.Pair.State, got, stdout, stderr, test.want, test.stdout)
 		}
 	}
-	if got, stdout, _ := haldir("status", "--check", "--run-dir", t.TempDir()); got != 3 || !strings.HasPrefix(stdout, "Unknown: ") || strings.Count(stdout, "\n") != 1 {
+	got, stdout, _ := haldir("status", "--check", "--run-dir", t.TempDir())
+	if got != 3 || !strings.HasPrefix(stdout, "Unknown: ") || strings.Count(stdout, "\n") != 1 {
 		t.Errorf("without a daemon: exit status %d, %q", got, stdout)
 	}
 }
@@ -68,10 +72,12 @@ func TestStatusForMonitoring(t *testing.T) {
 func TestStatusOfSomeHasTheirDetails(t *testing.T) {
 	dir := serve(t, apitest.FullStatus(), api.ReloadResult{})
 	_, stdout, _ := haldir("status", "--run-dir", dir, "web", "edge")
-	if !strings.Contains(stdout, "\nedge MASTER") || !strings.Contains(stdout, "192.0.2.11:80         up") || strings.Contains(stdout, "inner") {
+	showsBoth := strings.Contains(stdout, "\nedge MASTER") && strings.Contains(stdout, "192.0.2.11:80         up")
+	if !showsBoth || strings.Contains(stdout, "inner") {
 		t.Errorf("of web and edge:\n%s", stdout)
 	}
-	if got, _, stderr := haldir("status", "--run-dir", dir, "wbe"); got != exitUsage || !strings.Contains(stderr, `is called "wbe"`) {
+	got, _, stderr := haldir("status", "--run-dir", dir, "wbe")
+	if got != exitUsage || !strings.Contains(stderr, `is called "wbe"`) {
 		t.Errorf("exit status %d, %q", got, stderr)
 	}
 }
@@ -98,7 +104,8 @@ func TestStatusWhileTheDirectorIsReplacedAdvisesNoCleanup(t *testing.T) {
 	}
 	defer lock.Close()
 	got, _, stderr := haldir("status", "--run-dir", dir)
-	if want := "unknown whether the pair is healthy: " + api.ErrNoDirector.Error(); got != exitProblem || !strings.Contains(stderr, want) || strings.Contains(stderr, "remedy") {
+	want := "unknown whether the pair is healthy: " + api.ErrNoDirector.Error()
+	if got != exitProblem || !strings.Contains(stderr, want) || strings.Contains(stderr, "remedy") {
 		t.Errorf("exit status %d, %q; want %q, and no remedy", got, stderr, want)
 	}
 }
@@ -112,8 +119,10 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 	}{
 		{"applied", api.ReloadResult{Applied: true, Changes: []string{"one", "two"}}, exitDone, "one\ntwo\n", ""},
 		{"nothing new", api.ReloadResult{Applied: true}, exitDone, "applied; no difference\n", ""},
-		{"not written down", api.ReloadResult{Applied: true, Changes: []string{"one"}, Problem: "a crash undoes it"}, exitProblem, "one\n", "haldir: applied, but a crash undoes it\n"},
-		{"refused", api.ReloadResult{Errors: []string{"f:1:2: x", "f:3:4: y"}}, exitUsage, "", "f:1:2: x\nf:3:4: y\nhaldir: refused; nothing was changed; the next start will read the files as they are now\n"},
+		{"not written down", api.ReloadResult{Applied: true, Changes: []string{"one"}, Problem: "a crash undoes it"},
+			exitProblem, "one\n", "haldir: applied, but a crash undoes it\n"},
+		{"refused", api.ReloadResult{Errors: []string{"f:1:2: x", "f:3:4: y"}}, exitUsage, "",
+			"f:1:2: x\nf:3:4: y\nhaldir: refused; nothing was changed; the next start will read the files as they are now\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			dir := serve(t, api.Status{}, test.result)
@@ -121,7 +130,8 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 			if got != test.want || stdout != test.stdout || stderr != test.stderr {
 				t.Errorf("exit status %d, %q, %q; want %d, %q, %q", got, stdout, stderr, test.want, test.stdout, test.stderr)
 			}
-			if got, stdout, stderr := haldir("reload", "--run-dir", dir, "--json"); got != test.want || !strings.HasPrefix(stdout, "{\n") || stderr != "" {
+			got, stdout, stderr = haldir("reload", "--run-dir", dir, "--json")
+			if got != test.want || !strings.HasPrefix(stdout, "{\n") || stderr != "" {
 				t.Errorf("as JSON: exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)
 			}
 		})

@@ -36,7 +36,8 @@ func (d *dying) Status(context.Context) (api.Status, error) {
 
 func TestUpgradeIsAskedForAgainIfTheDirectorDies(t *testing.T) {
 	daemon := &dying{}
-	if status, _, stderr := haldir("upgrade", "--run-dir", serveBackend(t, daemon)); status != exitDone || daemon.asked != 2 {
+	status, _, stderr := haldir("upgrade", "--run-dir", serveBackend(t, daemon))
+	if status != exitDone || daemon.asked != 2 {
 		t.Errorf("asked %d times: exit status %d, %q; want a second request, which succeeds", daemon.asked, status, stderr)
 	}
 }

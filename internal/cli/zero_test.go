@@ -19,7 +19,11 @@ func (z zeroing) Zero(_ context.Context, r api.ZeroRequest) (api.ZeroResult, err
 		return api.ZeroResult{}, fmt.Errorf("%w: there is no service \"wbe\"", api.ErrInvalid)
 	}
 	return api.ZeroResult{Services: []api.ZeroedService{
-		{Service: r.Service, Listen: "192.0.2.100:80", Before: &api.Stats{Connections: 7, InPackets: 70, OutPackets: 60}, Problem: z.problem},
+		{
+			Service: r.Service, Listen: "192.0.2.100:80",
+			Before:  &api.Stats{Connections: 7, InPackets: 70, OutPackets: 60},
+			Problem: z.problem,
+		},
 		{Service: r.Service, Listen: "[2001:db8::100]:80"},
 	}}, nil
 }
@@ -32,8 +36,12 @@ func TestZero(t *testing.T) {
 		stdout  string
 		stderr  string
 	}{
-		{"", []string{"web"}, exitDone, "web at 192.0.2.100:80: 0, after 7 connections, 70 packets in and 60 out\nweb at [2001:db8::100]:80: not in the kernel of this node\n", ""},
-		{"it burns", []string{"web"}, exitProblem, "web at 192.0.2.100:80: it burns\nweb at [2001:db8::100]:80: not in the kernel of this node\n", "haldir: not all counters were set to 0\n"},
+		{"", []string{"web"}, exitDone,
+			"web at 192.0.2.100:80: 0, after 7 connections, 70 packets in and 60 out\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
+			""},
+		{"it burns", []string{"web"}, exitProblem,
+			"web at 192.0.2.100:80: it burns\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
+			"haldir: not all counters were set to 0\n"},
 		{"", []string{"wbe"}, exitUsage, "", "haldir: invalid request: there is no service \"wbe\"\n"},
 	} {
 		dir := serveBackend(t, zeroing{problem: c.problem})

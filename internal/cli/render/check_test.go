@@ -17,11 +17,14 @@ import (
 func TestCheckLayouts(t *testing.T) {
 	const router = "[[vrrp]]\nname = 'edge'\ninterface = 'eth0'\nrouter_id = 51\npriority = { lvs1 = 150, lvs2 = 100 }\naddresses = ['192.0.2.100/24']\n"
 	for name, test := range map[string]struct{ node, text string }{
-		"plain":       {"lvs1", router},
-		"trackers":    {"lvs1", router + "track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, { process = 'ntpd', weight = 5 }]"},
-		"owner":       {"lvs1", strings.Replace(router, "150", "255", 1) + "track = [{ process = 'named', weight = -60 }]"},
-		"leader":      {"lvs1", router + "track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, { check = { port = 5432 } }]"},
-		"real-server": {"rs1", router + "[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nforward = 'dr'\nreal = [{ address = '192.0.2.11' }]"},
+		"plain": {"lvs1", router},
+		"trackers": {"lvs1", router +
+			"track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, { process = 'ntpd', weight = 5 }]"},
+		"owner": {"lvs1", strings.Replace(router, "150", "255", 1) + "track = [{ process = 'named', weight = -60 }]"},
+		"leader": {"lvs1", router +
+			"track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, { check = { port = 5432 } }]"},
+		"real-server": {"rs1", router +
+			"[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nforward = 'dr'\nreal = [{ address = '192.0.2.11' }]"},
 	} {
 		file := filepath.Join(t.TempDir(), "haldir.toml")
 		if err := os.WriteFile(file, []byte(test.text), 0o644); err != nil {
@@ -39,13 +42,24 @@ func TestCheckLayouts(t *testing.T) {
 func TestPrintPools(t *testing.T) {
 	at := netip.MustParseAddrPort
 	candidates := []desired.Candidate{
-		{Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.11:80"), Health: healthcheck.Up, Weight: 2, Checks: []desired.CandidateCheck{
-			{Target: "a", Health: healthcheck.Up, Reason: "answered as expected", Detail: "50%", Duration: 1230 * time.Microsecond},
-			{Target: "b", Health: healthcheck.Up, Reason: "certificate expires soon", Detail: "in 3h", Warning: true},
-		}},
-		{Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.12:80"), Health: healthcheck.Unknown, Weight: 1, Checks: []desired.CandidateCheck{
-			{Target: "c", Health: healthcheck.Unknown, Reason: "out of resources"},
-		}},
+		{
+			Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.11:80"),
+			Health: healthcheck.Up, Weight: 2,
+			Checks: []desired.CandidateCheck{
+				{
+					Target: "a", Health: healthcheck.Up, Reason: "answered as expected",
+					Detail: "50%", Duration: 1230 * time.Microsecond,
+				},
+				{Target: "b", Health: healthcheck.Up, Reason: "certificate expires soon", Detail: "in 3h", Warning: true},
+			},
+		},
+		{
+			Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.12:80"),
+			Health: healthcheck.Unknown, Weight: 1,
+			Checks: []desired.CandidateCheck{
+				{Target: "c", Health: healthcheck.Unknown, Reason: "out of resources"},
+			},
+		},
 		{Service: "dns", Listen: at("192.0.2.100:53"), Real: at("192.0.2.13:53"), Weight: 1},
 	}
 	want := `

@@ -26,7 +26,10 @@ func TestRenderExamination(t *testing.T) {
 	ill := Examination{
 		Node: "rs1", Roles: []string{"real server of web"},
 		Findings: []doctor.Finding{
-			{ID: "vip-mask", Severity: doctor.Fault, Title: "it is wide", Evidence: "seen", Consequence: "bad", Remedy: "narrow it"},
+			{
+				ID: "vip-mask", Severity: doctor.Fault, Title: "it is wide",
+				Evidence: "seen", Consequence: "bad", Remedy: "narrow it",
+			},
 			{ID: "arp-flux", Severity: doctor.Warning, Title: "it flaps", Evidence: "seen", Consequence: "bad", Remedy: "one"},
 		},
 		Unknown: []facts.Unknown{{What: "the firewall", Reason: "no privilege"}},
@@ -87,7 +90,11 @@ func sick(t *testing.T, node string, host *facts.Host) doctor.Input {
 }
 
 func has(ifname, prefix string, proto uint8) facts.Address {
-	return facts.Address{Scope: "global", Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)}, Proto: proto}
+	return facts.Address{
+		Scope:   "global",
+		Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)},
+		Proto:   proto,
+	}
 }
 
 func sickDirector(t *testing.T) doctor.Input {
@@ -95,18 +102,25 @@ func sickDirector(t *testing.T) doctor.Input {
 	real := netip.MustParseAddr("192.0.2.11")
 	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	in := sick(t, "d1", &facts.Host{
-		Addresses: []facts.Address{has("eth0", "192.0.2.2/24", 0), has("eth0", "2001:db8::2/64", 0), has("eth0", "192.0.2.100/24", 0)},
-		Routes:    []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
-		Ways:      map[netip.Addr]netif.Route{real: {Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
+		Addresses: []facts.Address{
+			has("eth0", "192.0.2.2/24", 0),
+			has("eth0", "2001:db8::2/64", 0),
+			has("eth0", "192.0.2.100/24", 0),
+		},
+		Routes: []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
+		Ways:   map[netip.Addr]netif.Route{real: {Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Sysctls: map[string]string{
 			"net/ipv4/ip_forward": "1", "net/ipv4/conf/all/send_redirects": "1", "net/ipv4/conf/eth0/send_redirects": "0",
-			"net/ipv4/vs/expire_nodest_conn": "0", "net/netfilter/nf_conntrack_count": "900", "net/netfilter/nf_conntrack_max": "1000",
+			"net/ipv4/vs/expire_nodest_conn":   "0",
+			"net/netfilter/nf_conntrack_count": "900", "net/netfilter/nf_conntrack_max": "1000",
 			"net/ipv6/conf/all/forwarding": "1", "net/ipv6/conf/eth0/accept_ra": "1",
 		},
 		HasIPVS: true, Modules: map[string]netif.ModuleState{"ip_vs": netif.ModuleLoaded, "ip_vs_wlc": netif.ModuleAbsent},
 		Table: ipvsctl.LiveTable{{
 			Service: ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: vip, Port: 80}},
-			Dests:   []ipvsctl.LiveDest{{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: 8080}, Forward: ipvsctl.DR}}},
+			Dests: []ipvsctl.LiveDest{
+				{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: 8080}, Forward: ipvsctl.DR}},
+			},
 		}},
 		Managers: facts.Managers{Networkd: map[string]string{"eth0": "no"}, NetworkManager: []string{"eth0"}},
 		Rivals:   []string{"keepalived"},
@@ -120,8 +134,11 @@ func sickDirector(t *testing.T) doctor.Input {
 		Owners: map[facts.Question][]arp.Answer{
 			{Interface: "eth0", Address: vip}: {{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 9}}},
 		},
-		Adverts: []facts.Advert{{Interface: "eth0", Source: netip.MustParseAddr("192.0.2.9"), Version: 3, VRID: 51, Priority: 90,
-			Interval: time.Second, Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.200")}}},
+		Adverts: []facts.Advert{{
+			Interface: "eth0", Source: netip.MustParseAddr("192.0.2.9"),
+			Version: 3, VRID: 51, Priority: 90, Interval: time.Second,
+			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.200")},
+		}},
 		Listened: 2 * time.Second, Late: 1500 * time.Millisecond, Clock: &facts.Clock{},
 	}
 	return in
@@ -129,9 +146,13 @@ func sickDirector(t *testing.T) doctor.Input {
 
 func sickRealServer(t *testing.T) doctor.Input {
 	return sick(t, "rs1", &facts.Host{
-		Addresses: []facts.Address{has("eth0", "192.0.2.11/24", 0), has("eth0", "2001:db8::11/64", 0), has("lo", "192.0.2.100/24", 0)},
-		Routes:    []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
-		Replies:   map[netip.Addr][]netif.Route{netip.MustParseAddr("2001:db8::100"): {{}}},
+		Addresses: []facts.Address{
+			has("eth0", "192.0.2.11/24", 0),
+			has("eth0", "2001:db8::11/64", 0),
+			has("lo", "192.0.2.100/24", 0),
+		},
+		Routes:  []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
+		Replies: map[netip.Addr][]netif.Route{netip.MustParseAddr("2001:db8::100"): {{}}},
 		Sysctls: map[string]string{
 			"net/ipv4/conf/all/arp_ignore": "0", "net/ipv4/conf/eth0/arp_ignore": "0",
 			"net/ipv4/conf/all/arp_announce": "0", "net/ipv4/conf/eth0/arp_announce": "1",
@@ -142,9 +163,17 @@ func sickRealServer(t *testing.T) doctor.Input {
 }
 
 func TestDoctorOutput(t *testing.T) {
-	for name, input := range map[string]func(*testing.T) doctor.Input{"director": sickDirector, "realserver": sickRealServer} {
+	for name, input := range map[string]func(*testing.T) doctor.Input{
+		"director":   sickDirector,
+		"realserver": sickRealServer,
+	} {
 		in := input(t)
-		e := Examination{Node: in.Config.Node, Roles: doctor.Roles(in), Findings: doctor.Examine(in), Unknown: append([]facts.Unknown{}, in.Host.Unknown...)}
+		e := Examination{
+			Node:     in.Config.Node,
+			Roles:    doctor.Roles(in),
+			Findings: doctor.Examine(in),
+			Unknown:  append([]facts.Unknown{}, in.Host.Unknown...),
+		}
 		golden(t, "doctor-"+name+".txt", []byte(Doctor(e, Paint(false))))
 		var text bytes.Buffer
 		if err := PrintJSON(&text, e); err != nil {
@@ -172,7 +201,10 @@ func golden(t *testing.T, name string, got []byte) {
 }
 
 func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
-	s := &api.Status{Pair: api.PairStatus{State: "not served"}, Problems: []string{"Not served: connections do not complete."}}
+	s := &api.Status{
+		Pair:     api.PairStatus{State: "not served"},
+		Problems: []string{"Not served: connections do not complete."},
+	}
 	s.Services = []api.ServiceStatus{{Real: []api.RealStatus{
 		{Address: netip.MustParseAddrPort("192.0.2.11:80"), Health: "up"},
 		{Address: netip.MustParseAddrPort("192.0.2.12:80"), Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,8 +18,10 @@ import (
 func TestJSONIsInOneStyle(t *testing.T) {
 	seen := map[reflect.Type]bool{}
 	for _, v := range []any{
-		CheckReport{}, Examination{}, VersionInfo{}, Ownership{}, ServerStatus{}, Connection{}, trace.Journey{}, trace.Frame{}, []realserver.Finding{},
-		api.Status{}, api.ReloadResult{}, api.ConfirmResult{}, api.Server{}, api.ChecksReport{}, api.FailoverResult{}, api.MaintenanceResult{}, api.EventsResult{},
+		CheckReport{}, Examination{}, VersionInfo{}, Ownership{}, ServerStatus{}, Connection{},
+		trace.Journey{}, trace.Frame{}, []realserver.Finding{},
+		api.Status{}, api.ReloadResult{}, api.ConfirmResult{}, api.Server{}, api.ChecksReport{},
+		api.FailoverResult{}, api.MaintenanceResult{}, api.EventsResult{},
 	} {
 		checkStyle(t, reflect.TypeOf(v), seen)
 	}
@@ -28,11 +31,14 @@ var lowerCase = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 
 func checkStyle(t *testing.T, of reflect.Type, seen map[reflect.Type]bool) {
 	t.Helper()
-	for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice || of.Kind() == reflect.Map || of.Kind() == reflect.Array {
+	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Array}
+	for slices.Contains(containers, of.Kind()) {
 		of = of.Elem()
 	}
 	own := reflect.PointerTo(of)
-	if of.Kind() != reflect.Struct || seen[of] || own.Implements(reflect.TypeFor[json.Marshaler]()) || own.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+	marshalsJSON := own.Implements(reflect.TypeFor[json.Marshaler]())
+	marshalsText := own.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	if of.Kind() != reflect.Struct || seen[of] || marshalsJSON || marshalsText {
 		return
 	}
 	seen[of] = true

@@ -27,7 +27,8 @@ func TestDescribeDrain(t *testing.T) {
 func TestOrderNamesOtherDirectors(t *testing.T) {
 	server := realServer(0)
 	server.Others = []api.Partnership{{Node: "lvs2"}, {Node: "lvs3", Problem: "it is silent"}}
-	if got, want := Server(server), "; also on lvs2; lvs3 will follow when it can be reached: it is silent"; !strings.HasSuffix(got, want) {
+	const want = "; also on lvs2; lvs3 will follow when it can be reached: it is silent"
+	if got := Server(server); !strings.HasSuffix(got, want) {
 		t.Errorf("%q, want it to end with %q", got, want)
 	}
 }
@@ -35,6 +36,7 @@ func TestOrderNamesOtherDirectors(t *testing.T) {
 // realServer returns a server in the kernel of the master.
 func realServer(active uint32, list ...api.Override) api.Server {
 	return api.Server{
-		Service: "web", Real: "192.0.2.11", Overrides: list, Master: true, Loaded: 1, Active: active, At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
+		Service: "web", Real: "192.0.2.11", Overrides: list, Master: true, Loaded: 1, Active: active,
+		At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
 	}
 }

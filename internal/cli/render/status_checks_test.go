@@ -15,13 +15,22 @@ func TestRenderChecks(t *testing.T) {
 	share := 50
 	report := api.ChecksReport{At: now, Unknown: "the checker does not answer", Checks: []api.CheckReport{{
 		CheckStatus: api.CheckStatus{
-			Target: "http 192.0.2.11:80", Health: "down", Stale: true, Since: ago(time.Minute), Checked: &recent, Reason: "unexpected status",
-			Detail: "status 503", Duration: api.Of(1234 * time.Microsecond), Rising: 1, Falling: 2, Flapping: 8, Share: &share,
+			Target: "http 192.0.2.11:80", Health: "down", Stale: true, Since: ago(time.Minute), Checked: &recent,
+			Reason: "unexpected status", Detail: "status 503", Duration: api.Of(1234 * time.Microsecond),
+			Rising: 1, Falling: 2, Flapping: 8, Share: &share,
 		},
 		Services: []string{"web", "shop"},
 		History: []api.CheckRecord{
-			{First: ago(time.Hour), Last: ago(time.Minute), Count: 1800, Outcome: "passed", Health: "up", Reason: "answered as expected", Longest: api.Of(20 * time.Millisecond)},
-			{First: ago(time.Second), Last: ago(time.Second), Count: 1, Outcome: "failed", Health: "down", Reason: "script failed", Detail: "exit status 3", Output: "a\nb", Longest: api.Of(time.Second)},
+			{
+				First: ago(time.Hour), Last: ago(time.Minute), Count: 1800,
+				Outcome: "passed", Health: "up", Reason: "answered as expected",
+				Longest: api.Of(20 * time.Millisecond),
+			},
+			{
+				First: ago(time.Second), Last: ago(time.Second), Count: 1,
+				Outcome: "failed", Health: "down", Reason: "script failed", Detail: "exit status 3", Output: "a\nb",
+				Longest: api.Of(time.Second),
+			},
 		},
 	}}}
 	want := `http 192.0.2.11:80 down for 1m  used by web, shop

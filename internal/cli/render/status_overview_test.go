@@ -18,15 +18,23 @@ func wellPair(servers int) api.Status {
 	s := api.Status{
 		Node: "lvs1", Release: "1.2.3", At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
 		Pair: api.PairStatus{State: "ok", Served: true, Lines: []string{"OK: lvs1 serves, lvs2 can take over."}},
-		Routers: []api.RouterStatus{{Name: "edge", State: "master", Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}}, Nodes: []api.NodeRole{
-			{Node: "lvs1", State: "master", Priority: 150, For: hours}, {Node: "lvs2", State: "backup", Priority: 100, For: hours},
-		}}},
+		Routers: []api.RouterStatus{{
+			Name: "edge", State: "master", Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}},
+			Nodes: []api.NodeRole{
+				{Node: "lvs1", State: "master", Priority: 150, For: hours},
+				{Node: "lvs2", State: "backup", Priority: 100, For: hours},
+			},
+		}},
 		Directors: []api.DirectorStatus{{Node: "lvs2", Release: "1.2.3", SameConfig: true, Age: 1200}},
-		Services:  []api.ServiceStatus{{Name: "web", Router: "edge", Listen: "192.0.2.100:80", Protocol: "tcp", Forward: "dr", Scheduler: "wlc", Loaded: new(true)}},
+		Services: []api.ServiceStatus{{
+			Name: "web", Router: "edge", Listen: "192.0.2.100:80", Protocol: "tcp",
+			Forward: "dr", Scheduler: "wlc", Loaded: new(true),
+		}},
 	}
 	for i := range servers {
 		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", 11+i))
-		s.Services[0].Real = append(s.Services[0].Real, api.RealStatus{Address: address, Health: "up", Weight: new(uint32(1)), Active: 37})
+		server := api.RealStatus{Address: address, Health: "up", Weight: new(uint32(1)), Active: 37}
+		s.Services[0].Real = append(s.Services[0].Real, server)
 	}
 	return s
 }
@@ -47,7 +55,9 @@ func TestOverviewLayouts(t *testing.T) {
 		"drained": func(s *api.Status) {
 			r := &s.Services[0].Real[0]
 			r.Weight, r.Active = nil, 0
-			r.Overrides = []api.Override{{What: api.OverrideDrain, By: "root", At: s.At.Add(-2 * time.Hour), Ended: s.At, Reason: "new kernel"}}
+			r.Overrides = []api.Override{
+				{What: api.OverrideDrain, By: "root", At: s.At.Add(-2 * time.Hour), Ended: s.At, Reason: "new kernel"},
+			}
 		},
 		"down": func(s *api.Status) {
 			down(s, 1)
@@ -56,12 +66,20 @@ func TestOverviewLayouts(t *testing.T) {
 		"failover": func(s *api.Status) {
 			s.Pair.Lines = []string{"OK: lvs2 serves, lvs1 can take over."}
 			r := &s.Routers[0]
-			r.State, r.Nodes[0].State, r.Nodes[0].AwaitsFailback, r.Nodes[1].State = "backup", "backup", true, "master"
-			s.Services[0].Loaded, s.Services[0].Real[0].Weight, s.Services[0].Real[1].Weight = new(false), nil, nil
+			r.State = "backup"
+			r.Nodes[0].State = "backup"
+			r.Nodes[0].AwaitsFailback = true
+			r.Nodes[1].State = "master"
+			s.Services[0].Loaded = new(false)
+			s.Services[0].Real[0].Weight = nil
+			s.Services[0].Real[1].Weight = nil
 		},
 		"takeover": func(s *api.Status) {
-			s.Pair = api.PairStatus{State: "not redundant", Served: true, Lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
-				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls"}
+			s.Pair = api.PairStatus{
+				State: "not redundant", Served: true,
+				Lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
+				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls",
+			}
 			s.Routers[0].Nodes[1] = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}
 			s.Directors[0].Age = 40000
 			s.Sync = &api.SyncStatus{Connections: &api.SyncConnections{Learned: 12}}
@@ -72,8 +90,8 @@ func TestOverviewLayouts(t *testing.T) {
 				down(s, i)
 				r := &s.Services[0].Real[i]
 				r.Reason = string(healthcheck.ReasonVIP)
-				s.Problems = append(s.Problems, fmt.Sprintf(`service "web" at 192.0.2.100:80: real server %s is down: %s: %s does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)`,
-					r.Address, r.Reason, r.Address.Addr()))
+				const problem = `service "web" at 192.0.2.100:80: real server %s is down: %s: %s does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)`
+				s.Problems = append(s.Problems, fmt.Sprintf(problem, r.Address, r.Reason, r.Address.Addr()))
 			}
 			s.Problems = FoldProblems(s.Problems)
 		},
@@ -101,9 +119,15 @@ func TestOverviewLayouts(t *testing.T) {
 			s.Services = nil
 			s.Pair.Lines = []string{"OK: lvs2 is the leader and serves; lvs1 follows if it becomes the leader."}
 			r := &s.Routers[0]
-			r.State, r.Nodes[0].State, r.Nodes[0].Hindrance, r.Nodes[1].State = "init", "init", "not the leader", "master"
+			r.State = "init"
+			r.Nodes[0].State = "init"
+			r.Nodes[0].Hindrance = "not the leader"
 			r.Nodes[0].HindranceKind = "not-leader"
-			r.Trackers = []api.TrackerStatus{{Name: "http 127.0.0.1:8008/primary", State: "down", Reason: "wrong status", Leader: true, Follows: true, Since: s.At.Add(-time.Hour)}}
+			r.Nodes[1].State = "master"
+			r.Trackers = []api.TrackerStatus{{
+				Name: "http 127.0.0.1:8008/primary", State: "down", Reason: "wrong status",
+				Leader: true, Follows: true, Since: s.At.Add(-time.Hour),
+			}}
 		},
 	} {
 		s := wellPair(2)

@@ -42,11 +42,16 @@ func TestRenderStatus(t *testing.T) {
 
 func TestOverviewShowsThePairKey(t *testing.T) {
 	s := api.Status{Directors: []api.DirectorStatus{
-		{Node: "lvs2", Sharing: &api.Partnership{Node: "lvs2"}}, {Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it has a different pair key"}},
+		{Node: "lvs2", Sharing: &api.Partnership{Node: "lvs2"}},
+		{Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it has a different pair key"}},
 		{Node: "lvs4", Sharing: &api.Partnership{Node: "lvs4", Problem: api.PartnerSilent}},
 	}}
 	got := Overview(s, false)
-	for _, want := range []string{"lvs2 was heard 0s ago: different configuration, pair key in use.\n", ", pair key not in use.\n", "lvs4 was heard 0s ago: different configuration.\n"} {
+	for _, want := range []string{
+		"lvs2 was heard 0s ago: different configuration, pair key in use.\n",
+		", pair key not in use.\n",
+		"lvs4 was heard 0s ago: different configuration.\n",
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nwant %q in it", got, want)
 		}
@@ -70,7 +75,8 @@ func TestColoursAddNothingButColour(t *testing.T) {
 func TestShort(t *testing.T) {
 	for in, want := range map[time.Duration]string{
 		-time.Second: "0s", 0: "0s", 1900 * time.Microsecond: "1ms", 999 * time.Millisecond: "999ms",
-		12345 * time.Millisecond: "12.3s", 59*time.Second + 990*time.Millisecond: "59.9s", time.Minute: "1m", 10 * time.Minute: "10m",
+		12345 * time.Millisecond: "12.3s", 59*time.Second + 990*time.Millisecond: "59.9s",
+		time.Minute: "1m", 10 * time.Minute: "10m",
 		90*time.Minute + 400*time.Millisecond: "1h30m", 20 * time.Hour: "20h", 70*time.Minute + time.Second: "1h10m1s",
 		24 * time.Hour: "1d0h", 25 * time.Hour: "1d1h", 48*time.Hour - time.Minute: "1d23h", 1000 * time.Hour: "41d16h",
 	} {
@@ -87,14 +93,18 @@ func TestRedrawFitsTheTerminal(t *testing.T) {
 	if got, want := Redraw("a\nb\n", 5), "\x1b[Ha\x1b[K\nb\x1b[K\n\x1b[J"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got, want := Redraw("1\n2\n3\n4\n5\n6\n", 5), "\x1b[H1\x1b[K\n2\x1b[K\n3\x1b[K\n… and 3 more lines\x1b[K\n\x1b[J"; got != want {
+	const want = "\x1b[H1\x1b[K\n2\x1b[K\n3\x1b[K\n… and 3 more lines\x1b[K\n\x1b[J"
+	if got := Redraw("1\n2\n3\n4\n5\n6\n", 5); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 func TestRenderSync(t *testing.T) {
 	yes, no := true, false
-	s := api.SyncStatus{Interface: "eth1", ID: 51, Sends: &yes, Listens: &no, Connections: &api.SyncConnections{Own: 14, Learned: 2}}
+	s := api.SyncStatus{
+		Interface: "eth1", ID: 51, Sends: &yes, Listens: &no,
+		Connections: &api.SyncConnections{Own: 14, Learned: 2},
+	}
 	s.Backlog = &api.SyncBacklog{Unread: 120, Lost: 7}
 	render := func() string {
 		var b strings.Builder
@@ -106,7 +116,9 @@ func TestRenderSync(t *testing.T) {
 	if got, want := render(), head+"  unknown how many the other node has: it does not report that\n"; got != want {
 		t.Errorf("without word from the other: %q, want %q", got, want)
 	}
-	s.Others = []api.SyncOther{{Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 2, Learned: 13}}}
+	s.Others = []api.SyncOther{
+		{Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 2, Learned: 13}},
+	}
 	if got, want := render(), head+"  lvs2 has learned 13 and has 2 of its own, as of 3s ago\n"; got != want {
 		t.Errorf("with word from the other: %q, want %q", got, want)
 	}
@@ -128,10 +140,16 @@ func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
 func TestOverviewDoesNotContradictItself(t *testing.T) {
 	s := api.Status{Pair: api.PairStatus{State: "ok", Lines: []string{"OK: lvs1 serves, lvs2 can take over."}}}
 	s.Routers = []api.RouterStatus{{Name: "edge", State: "master"}}
-	s.Services = []api.ServiceStatus{{Name: "web", Router: "edge", Leaving: make([]api.LeavingStatus, 1), Real: []api.RealStatus{
-		{Health: "up"}, {Health: "down"}, {Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},
-		{Health: "up", Overrides: []api.Override{{What: api.OverrideDrain}}}, {Health: "up", Overrides: []api.Override{{What: api.OverrideDisable}}},
-	}}}
+	s.Services = []api.ServiceStatus{{
+		Name: "web", Router: "edge", Leaving: make([]api.LeavingStatus, 1),
+		Real: []api.RealStatus{
+			{Health: "up"},
+			{Health: "down"},
+			{Health: "up", Traffic: &api.TrafficStatus{Failed: 3}},
+			{Health: "up", Overrides: []api.Override{{What: api.OverrideDrain}}},
+			{Health: "up", Overrides: []api.Override{{What: api.OverrideDisable}}},
+		},
+	}}
 	if got := Overview(s, false); !strings.HasPrefix(got, "OK: ") || !strings.Contains(got, "1 of 5 real servers in use") {
 		t.Errorf("without problems:\n%s", got)
 	}

@@ -29,7 +29,8 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 		"echo 'options ip_vs conn_tab_bits=20' > /etc/modprobe.d/ip_vs.conf",
 		"ip address del 192.0.2.100/24 dev eth0",
 	} {
-		line := "haldir is running, but something is wrong. Remedy: if that is the cause, run " + command + ", and look at the status again"
+		line := "haldir is running, but something is wrong. Remedy: if that is the cause, run " + command +
+			", and look at the status again"
 		for width := 20; width < 140; width++ {
 			got := Fit(line, width)
 			if !strings.Contains(got, command) || !slices.Equal(strings.Fields(got), strings.Fields(line)) {
@@ -48,7 +49,8 @@ func TestScreenLeavesJSONAlone(t *testing.T) {
 	var b bytes.Buffer
 	want := strings.Repeat("word ", 30) + "(remedy: none)"
 	got := ""
-	if err := PrintJSON(Screen{Raw: &b, Width: func() int { return 40 }}, want); err != nil || json.Unmarshal(b.Bytes(), &got) != nil || got != want {
+	err := PrintJSON(Screen{Raw: &b, Width: func() int { return 40 }}, want)
+	if err != nil || json.Unmarshal(b.Bytes(), &got) != nil || got != want {
 		t.Errorf("%v: %s", err, &b)
 	}
 }
