@@ -63,7 +63,10 @@ func TestErrorNamesUsersOfTheSocket(t *testing.T) {
 		t.Skip("no group to test with: ", err)
 	}
 	path, _ := serve(t, node("lvs1"))
-	for gid, want := range map[string]string{group.Gid: ", or as a member of the group nogroup", "0": "; to let others read the status, set group in [api]"} {
+	for gid, want := range map[string]string{
+		group.Gid: ", or as a member of the group nogroup",
+		"0":       "; to let others read the status, set group in [api]",
+	} {
 		id, err := strconv.Atoi(gid)
 		if err != nil {
 			t.Fatal(err)

@@ -79,10 +79,14 @@ func TestClientReturnsTheWholeStatus(t *testing.T) {
 		API: Version, Node: "lvs1", At: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Release: "1.0",
 		Config: ConfigStatus{Path: "/etc/haldir/haldir.toml", LastReload: &ReloadResult{Errors: []string{"line 1: wrong"}}},
 		Routers: []RouterStatus{{
-			Name: "edge", State: "master", VRID: 51, Interval: Of(time.Second), Peer: &PeerStatus{Address: "192.0.2.2", Age: checked},
+			Name: "edge", State: "master", VRID: 51, Interval: Of(time.Second),
+			Peer:      &PeerStatus{Address: "192.0.2.2", Age: checked},
 			Addresses: []AddressStatus{{Address: "192.0.2.100/24", Present: &yes, Ours: true}},
 		}},
-		Services: []ServiceStatus{{Name: "web", Loaded: &yes, Real: []RealStatus{{Health: "up", Weight: &weight, Checked: &checked}}}},
+		Services: []ServiceStatus{{
+			Name: "web", Loaded: &yes,
+			Real: []RealStatus{{Health: "up", Weight: &weight, Checked: &checked}},
+		}},
 		Problems: []string{"none really"},
 	}
 	path, _ := serve(t, backend{status: func(context.Context) (Status, error) { return want, nil }})
@@ -96,7 +100,11 @@ func TestClientReturnsTheWholeStatus(t *testing.T) {
 }
 
 func TestReloadArrivesAsItIs(t *testing.T) {
-	want := ReloadResult{At: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Errors: []string{"a", "b"}, Changes: []string{"c"}}
+	want := ReloadResult{
+		At:      time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC),
+		Errors:  []string{"a", "b"},
+		Changes: []string{"c"},
+	}
 	path, _ := serve(t, backend{reload: func(context.Context) (ReloadResult, error) { return want, nil }})
 	got, err := NewClient(path).Reload(t.Context())
 	if err != nil {
@@ -146,7 +154,9 @@ func TestEveryAnswerIsJSON(t *testing.T) {
 		answer            string
 	}{
 		{"success", "POST", "/v1/reload", fine, 200, `{"at":"0001-01-01T00:00:00Z","applied":true}` + "\n"},
-		{"error", "GET", "/v1/status", func(context.Context) (Status, error) { return Status{}, errors.New("no") }, 500, `{"error":"no"}` + "\n"},
+		{"error", "GET", "/v1/status", func(context.Context) (Status, error) {
+			return Status{}, errors.New("no")
+		}, 500, `{"error":"no"}` + "\n"},
 		{"no such request", "GET", "/v1/stats", fine, 404, `{"error":"no such request: GET /v1/stats"}` + "\n"},
 		{"no such version", "GET", "/v2/status", fine, 404, `{"error":"no such request: GET /v2/status"}` + "\n"},
 		{"reload by GET", "GET", "/v1/reload", fine, 404, `{"error":"no such request: GET /v1/reload"}` + "\n"},
@@ -215,7 +225,8 @@ func abandonedSocket(t *testing.T) string {
 func TestClientKeepsOtherErrors(t *testing.T) {
 	long := filepath.Join(t.TempDir(), strings.Repeat("x", 200))
 	_, err := NewClient(long).Status(t.Context())
-	if err == nil || errors.Is(err, ErrNotRunning) || !strings.HasPrefix(err.Error(), "requesting status at "+long+": dial unix") {
+	want := "requesting status at " + long + ": dial unix"
+	if err == nil || errors.Is(err, ErrNotRunning) || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("Status = %v, want the error of the connection, and not ErrNotRunning", err)
 	}
 	gone, cancel := context.WithCancel(t.Context())
@@ -254,7 +265,8 @@ func TestClientRejectsForeignResponses(t *testing.T) {
 	for _, test := range []struct{ name, answer, want string }{
 		{"no JSON", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "decoding the response to status"},
 		{"another program", "HTTP/1.1 418 I'm a teapot\r\nContent-Length: 6\r\n\r\nshort\n", `418 I'm a teapot: "short"`},
-		{"a long page", "HTTP/1.1 500 Oh\r\nContent-Length: 900\r\n\r\n" + strings.Repeat("x", 900), `500 Oh: "` + strings.Repeat("x", 200) + `"...`},
+		{"a long page", "HTTP/1.1 500 Oh\r\nContent-Length: 900\r\n\r\n" + strings.Repeat("x", 900),
+			`500 Oh: "` + strings.Repeat("x", 200) + `"...`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), SocketName)

@@ -74,7 +74,8 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 	if diff := cmp.Diff(MaintenanceResult{Done: true, Refused: "disk"}, maintenance); diff != "" || err != nil {
 		t.Errorf("%v, result (-want +got):\n%s", err, diff)
 	}
-	reloaded, err := NewClient(path).Reconfigure(t.Context(), ReconfigureRequest{Previous: true, Confirm: Of(2 * time.Minute)})
+	rollback := ReconfigureRequest{Previous: true, Confirm: Of(2 * time.Minute)}
+	reloaded, err := NewClient(path).Reconfigure(t.Context(), rollback)
 	if diff := cmp.Diff(ReloadResult{Applied: true, Changes: []string{"2m0s"}}, reloaded); diff != "" || err != nil {
 		t.Errorf("%v, result (-want +got):\n%s", err, diff)
 	}
@@ -82,7 +83,8 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 	if diff := cmp.Diff(ConfirmResult{Until: time.Unix(7, 0).UTC()}, confirmed); diff != "" || err != nil {
 		t.Errorf("%v, result (-want +got):\n%s", err, diff)
 	}
-	ordered, err := NewClient(path).Order(t.Context(), Order{Service: "web", Real: "192.0.2.11", Action: "weight", Weight: 7})
+	order := Order{Service: "web", Real: "192.0.2.11", Action: "weight", Weight: 7}
+	ordered, err := NewClient(path).Order(t.Context(), order)
 	if diff := cmp.Diff(Server{Service: "web", Real: "192.0.2.11", Weight: 7}, ordered); diff != "" || err != nil {
 		t.Errorf("%v, server (-want +got):\n%s", err, diff)
 	}
@@ -108,7 +110,12 @@ func TestRequestBodyIsOneValue(t *testing.T) {
 	b := node("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
-	for body, want := range map[string]int{`{"on":false}` + "\n": http.StatusOK, "{}": http.StatusOK, "null": http.StatusBadRequest, `{"on":true} {"on":false}`: http.StatusBadRequest} {
+	for body, want := range map[string]int{
+		`{"on":false}` + "\n":      http.StatusOK,
+		"{}":                       http.StatusOK,
+		"null":                     http.StatusBadRequest,
+		`{"on":true} {"on":false}`: http.StatusBadRequest,
+	} {
 		if status, _, answer := ask(t, path, http.MethodPost, "/v1/maintenance", body); status != want {
 			t.Errorf("for %s: %d %s, want %d", body, status, answer, want)
 		}
@@ -139,7 +146,8 @@ func TestOldDaemonIsNamed(t *testing.T) {
 	for request, body := range map[string]any{"from-tomorrow": nil, "maintenance": map[string]int{"from_tomorrow": 1}} {
 		var r ReloadResult
 		err := NewClient(path).do(t.Context(), "POST", request, body, &r)
-		if want := "the running daemon is too old for this command (" + request + "); nothing was changed"; err == nil || !strings.HasPrefix(err.Error(), want) {
+		want := "the running daemon is too old for this command (" + request + "); nothing was changed"
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

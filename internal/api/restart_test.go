@@ -49,7 +49,10 @@ func TestOnlyClientWithSupervisorWaitsForNextDirector(t *testing.T) {
 }
 
 func TestClientKnowsThatOnlyTheDirectorIsMissing(t *testing.T) {
-	for name, path := range map[string]string{"starting": filepath.Join(t.TempDir(), SocketName), "replaced": abandonedSocket(t)} {
+	for name, path := range map[string]string{
+		"starting": filepath.Join(t.TempDir(), SocketName),
+		"replaced": abandonedSocket(t),
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lock, err := supervisor.Lock(filepath.Dir(path))

@@ -23,7 +23,8 @@ func knock(t *testing.T, path, text string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	if _, err := io.WriteString(conn, text); err != nil && !errors.Is(err, net.ErrClosed) && !strings.Contains(err.Error(), "broken pipe") {
+	_, err = io.WriteString(conn, text)
+	if err != nil && !errors.Is(err, net.ErrClosed) && !strings.Contains(err.Error(), "broken pipe") {
 		t.Fatal(err)
 	}
 	return conn
@@ -228,7 +229,12 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 }
-func (l *pipeListener) Close() error   { l.once.Do(func() { close(l.closed) }); return nil }
+
+func (l *pipeListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 // timed serves on fake time and connects one client.
@@ -275,17 +281,22 @@ func TestNonReadingClientIsDisconnected(t *testing.T) {
 
 func TestSlowBackendTimesOut(t *testing.T) {
 	b := node("lvs1")
-	b.status = func(ctx context.Context) (Status, error) { <-ctx.Done(); return Status{}, ctx.Err() }
+	b.status = func(ctx context.Context) (Status, error) {
+		<-ctx.Done()
+		return Status{}, ctx.Err()
+	}
 	timed(t, b, func(client net.Conn) {
 		began := time.Now()
-		if _, err := io.WriteString(client, "GET /v1/status HTTP/1.1\r\nHost: haldir\r\nConnection: close\r\n\r\n"); err != nil {
+		const request = "GET /v1/status HTTP/1.1\r\nHost: haldir\r\nConnection: close\r\n\r\n"
+		if _, err := io.WriteString(client, request); err != nil {
 			t.Fatal(err)
 		}
 		data, err := io.ReadAll(client)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(data), fmt.Sprint(http.StatusServiceUnavailable)) || !strings.Contains(string(data), `{"error":"the request took too long"}`) {
+		unavailable := strings.Contains(string(data), fmt.Sprint(http.StatusServiceUnavailable))
+		if !unavailable || !strings.Contains(string(data), `{"error":"the request took too long"}`) {
 			t.Errorf("answer %q, want %d and an error", data, http.StatusServiceUnavailable)
 		}
 		if took := time.Since(began); took != requestTimeout {

@@ -56,7 +56,10 @@ func want(t *testing.T, j *Journal, when, want string) []Event {
 func TestEventsSurviveARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state", "events.jsonl")
 	j := opened(t, path)
-	full := Event{At: noon, Kind: KindOperator, Subject: "failover", From: "a", To: "b", Reason: "c", Detail: "d, e", By: "alice"}
+	full := Event{
+		At: noon, Kind: KindOperator, Subject: "failover",
+		From: "a", To: "b", Reason: "c", Detail: "d, e", By: "alice",
+	}
 	j.Add(full)
 	j.Add(event(1))
 	j.Close(patience)
@@ -185,8 +188,11 @@ func TestFilesAreBounded(t *testing.T) {
 // A crash may cut off a line, and a damaged disk may return any content.
 func TestInvalidLinesAreSkipped(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
-	text := `{"id":1,"at":"2030-01-02T12:00:00Z","kind":"start","subject":"a"}` + "\nnonsense\n" + `{"id":2}` + "\n" + `{"id":1,"subject":"again"}` +
-		"\n" + `{"id":3,"at":"2030-01-02T12:00:01Z","kind":"start","subject":"b"}` + "\n" + `{"id":4,"at":"2030-01-`
+	text := `{"id":1,"at":"2030-01-02T12:00:00Z","kind":"start","subject":"a"}` + "\nnonsense\n" +
+		`{"id":2}` + "\n" +
+		`{"id":1,"subject":"again"}` + "\n" +
+		`{"id":3,"at":"2030-01-02T12:00:01Z","kind":"start","subject":"b"}` + "\n" +
+		`{"id":4,"at":"2030-01-`
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -206,12 +212,18 @@ func TestFailedWriteIsRetried(t *testing.T) {
 	}
 	j := opened(t, path)
 	j.Add(event(1))
-	testenv.Await(t, "the trouble to be known", func() bool { problem, _ := j.Trouble(); return strings.Contains(problem, "not a directory") })
+	testenv.Await(t, "the trouble to be known", func() bool {
+		problem, _ := j.Trouble()
+		return strings.Contains(problem, "not a directory")
+	})
 	if err := os.Remove(filepath.Join(dir, "state")); err != nil {
 		t.Fatal(err)
 	}
 	j.Add(event(2))
-	testenv.Await(t, "the trouble to be over", func() bool { problem, _ := j.Trouble(); return problem == "" })
+	testenv.Await(t, "the trouble to be over", func() bool {
+		problem, _ := j.Trouble()
+		return problem == ""
+	})
 	j.Close(patience)
 	want(t, opened(t, path), "afterwards", "1 2")
 }
@@ -251,9 +263,14 @@ func TestStuckDiskDoesNotBlock(t *testing.T) {
 func TestLongLineDoesNotHideOthers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	line := func(id int, detail string) string {
-		return fmt.Sprintf(`{"id":%d,"at":"2030-01-02T12:00:00Z","kind":"start","subject":"%d","detail":"%s"}`+"\n", id, id, detail)
+		return fmt.Sprintf(`{"id":%d,"at":"2030-01-02T12:00:00Z","kind":"start","subject":"%d","detail":"%s"}`+"\n",
+			id, id, detail)
 	}
-	text := line(1, "") + strings.Repeat("\x00", 100_000) + "\n" + line(2, "") + line(3, strings.Repeat(`\u003c`, 50_000)) + line(4, `\u001b[31m`)
+	text := line(1, "") +
+		strings.Repeat("\x00", 100_000) + "\n" +
+		line(2, "") +
+		line(3, strings.Repeat(`\u003c`, 50_000)) +
+		line(4, `\u001b[31m`)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -284,9 +301,15 @@ func TestUnreadableFileIsSetAside(t *testing.T) {
 
 func TestEventString(t *testing.T) {
 	for text, e := range map[string]Event{
-		"transition edge: backup to master (master silent)":        {Kind: KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent"},
-		"operator maintenance: on (new kernel), by root for alice": {Kind: KindOperator, Subject: "maintenance", To: "on", Detail: "new kernel", By: "root for alice"},
-		"health web 192.0.2.11:80: up to down (timeout, after 1s)": {Kind: KindHealth, Subject: "web 192.0.2.11:80", From: "up", To: "down", Reason: "timeout", Detail: "after 1s"},
+		"transition edge: backup to master (master silent)": {
+			Kind: KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent",
+		},
+		"operator maintenance: on (new kernel), by root for alice": {
+			Kind: KindOperator, Subject: "maintenance", To: "on", Detail: "new kernel", By: "root for alice",
+		},
+		"health web 192.0.2.11:80: up to down (timeout, after 1s)": {
+			Kind: KindHealth, Subject: "web 192.0.2.11:80", From: "up", To: "down", Reason: "timeout", Detail: "after 1s",
+		},
 		"start": {Kind: KindStart},
 	} {
 		if got := e.String(); got != text {

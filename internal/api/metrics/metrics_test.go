@@ -25,20 +25,38 @@ func full() *api.Status {
 	weight := uint32(2)
 	stats := &api.Stats{Connections: 1, InPackets: 2, OutPackets: 3, InBytes: 1 << 40, OutBytes: 5}
 	return &api.Status{
-		Node: "lvs1", Pair: api.PairStatus{State: "ok", Served: true}, Release: `1.0 "beta" \n`, EventsLost: 3, Maintenance: &api.Maintenance{},
-		Config:          api.ConfigStatus{Digest: "abc", Loaded: time.UnixMilli(1893456000500), LastReload: &api.ReloadResult{}},
+		Node:        "lvs1",
+		Pair:        api.PairStatus{State: "ok", Served: true},
+		Release:     `1.0 "beta" \n`,
+		EventsLost:  3,
+		Maintenance: &api.Maintenance{},
+		Config: api.ConfigStatus{
+			Digest: "abc", Loaded: time.UnixMilli(1893456000500), LastReload: &api.ReloadResult{},
+		},
 		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
 		Processes:       []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
 		Directors:       []api.DirectorStatus{{Node: "lvs2", Age: api.Of(1500 * time.Millisecond), SameConfig: true}},
-		Lateness: &api.LatenessStatus{Count: 5, Sum: api.Of(1250 * time.Millisecond), Max: api.Of(time.Second), Buckets: []api.LatenessBucket{
-			{Bound: api.Of(time.Millisecond), Count: 3}, {Bound: api.Of(time.Second), Count: 5},
-		}},
+		Lateness: &api.LatenessStatus{
+			Count: 5, Sum: api.Of(1250 * time.Millisecond), Max: api.Of(time.Second),
+			Buckets: []api.LatenessBucket{
+				{Bound: api.Of(time.Millisecond), Count: 3},
+				{Bound: api.Of(time.Second), Count: 5},
+			},
+		},
 		Routers: []api.RouterStatus{
 			{
-				Name: "edge", State: "master", Since: time.UnixMilli(1893456000000), Priority: 150, Interval: api.Of(100 * time.Millisecond), Ineligible: "x",
-				Transitions: map[string]uint64{"master": 2, "backup": 1}, Sent: 10, Received: 11, Dropped: map[string]uint64{"checksum": 4},
-				Peer: &api.PeerStatus{Address: "192.0.2.2", Age: api.Of(30 * time.Millisecond)}, SplitBrain: &api.SplitBrain{}, SplitBrains: 6,
-				Trackers:  []api.TrackerStatus{{Name: "script /up ***", State: "up"}, {Name: "script /up ***", State: "down"}, {Name: "new", State: "unknown"}, {Name: "tcp 127.0.0.1:80", State: "up"}},
+				Name: "edge", State: "master", Since: time.UnixMilli(1893456000000),
+				Priority: 150, Interval: api.Of(100 * time.Millisecond), Ineligible: "x",
+				Transitions: map[string]uint64{"master": 2, "backup": 1},
+				Sent:        10, Received: 11, Dropped: map[string]uint64{"checksum": 4},
+				Peer:       &api.PeerStatus{Address: "192.0.2.2", Age: api.Of(30 * time.Millisecond)},
+				SplitBrain: &api.SplitBrain{}, SplitBrains: 6,
+				Trackers: []api.TrackerStatus{
+					{Name: "script /up ***", State: "up"},
+					{Name: "script /up ***", State: "down"},
+					{Name: "new", State: "unknown"},
+					{Name: "tcp 127.0.0.1:80", State: "up"},
+				},
 				MaxLate:   api.Of(2 * time.Millisecond),
 				Addresses: []api.AddressStatus{{Address: "192.0.2.100/24", Interface: "eth0", Present: &yes, Announcements: 20}},
 			},
@@ -46,13 +64,20 @@ func full() *api.Status {
 		},
 		Lingers: []api.LingerStatus{{Router: "edge", Connections: 3}},
 		Anycast: []api.AnycastStatus{{
-			Name: "routed", Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Present: &yes}}, Trackers: []api.TrackerStatus{{Name: "process bird", State: "up"}},
+			Name:      "routed",
+			Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Present: &yes}},
+			Trackers:  []api.TrackerStatus{{Name: "process bird", State: "up"}},
 		}},
-		Interfaces: []api.InterfaceStatus{{Interface: "eth0", Family: "IPv4", Dropped: map[string]uint64{"checksum": 5, "unknown VRID": 1}}},
+		Interfaces: []api.InterfaceStatus{
+			{Interface: "eth0", Family: "IPv4", Dropped: map[string]uint64{"checksum": 5, "unknown VRID": 1}},
+		},
 		Services: []api.ServiceStatus{{
 			Name: "web", Listen: "192.0.2.100:80", Protocol: "tcp", Loaded: &yes, Stats: stats,
 			Real: []api.RealStatus{
-				{Address: netip.MustParseAddrPort("192.0.2.11:80"), Health: "up", Weight: &weight, Active: 3, Inactive: 4, Stats: stats},
+				{
+					Address: netip.MustParseAddrPort("192.0.2.11:80"), Health: "up", Weight: &weight,
+					Active: 3, Inactive: 4, Stats: stats,
+				},
 				{Address: netip.MustParseAddrPort("192.0.2.12:80"), Health: "down", Stale: true},
 				{Address: netip.MustParseAddrPort("192.0.2.13:80"), Health: "unknown"},
 			},
@@ -126,12 +151,18 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 		"haldir_vrrp_interface_packets_dropped_total": {
 			"interface=eth0 family=IPv4 reason=checksum": 5, "interface=eth0 family=IPv4 reason=unknown VRID": 1,
 		},
-		"haldir_vrrp_adverts_sent_total":            {"router=edge": 10},
-		"haldir_tracker_up":                         {"router=edge tracker=script /up ***": 0, "router=edge tracker=tcp 127.0.0.1:80": 1},
-		"haldir_vrrp_split_brain":                   {"router=edge": 1},
-		"haldir_vrrp_address_present":               {"router=edge address=192.0.2.100/24 interface=eth0": 1},
-		"haldir_service_in_bytes_total":             {"service=web listen=192.0.2.100:80 protocol=tcp": 1 << 40},
-		"haldir_real_up":                            {"service=web listen=192.0.2.100:80 protocol=tcp real=192.0.2.11:80": 1, "service=web listen=192.0.2.100:80 protocol=tcp real=192.0.2.12:80": 0},
+		"haldir_vrrp_adverts_sent_total": {"router=edge": 10},
+		"haldir_tracker_up": {
+			"router=edge tracker=script /up ***":   0,
+			"router=edge tracker=tcp 127.0.0.1:80": 1,
+		},
+		"haldir_vrrp_split_brain":       {"router=edge": 1},
+		"haldir_vrrp_address_present":   {"router=edge address=192.0.2.100/24 interface=eth0": 1},
+		"haldir_service_in_bytes_total": {"service=web listen=192.0.2.100:80 protocol=tcp": 1 << 40},
+		"haldir_real_up": {
+			"service=web listen=192.0.2.100:80 protocol=tcp real=192.0.2.11:80": 1,
+			"service=web listen=192.0.2.100:80 protocol=tcp real=192.0.2.12:80": 0,
+		},
 		"haldir_real_weight":                        {"service=web listen=192.0.2.100:80 protocol=tcp real=192.0.2.11:80": 2},
 		"haldir_vrrp_state_since_timestamp_seconds": {"router=edge": 1893456000},
 	} {
@@ -140,11 +171,14 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 		}
 	}
 	states := values(families["haldir_vrrp_state"])
-	if states["router=edge state=master"] != 1 || states["router=edge state=backup"] != 0 || states["router=lost state=unknown"] != 1 || len(states) != 10 {
+	edgeIsMaster := states["router=edge state=master"] == 1 && states["router=edge state=backup"] == 0
+	if !edgeIsMaster || states["router=lost state=unknown"] != 1 || len(states) != 10 {
 		t.Errorf("states %v", states)
 	}
 	h := families["haldir_vrrp_advert_lateness_seconds"].GetMetric()[0].GetHistogram()
-	if h.GetSampleCount() != 5 || h.GetSampleSum() != 1.25 || len(h.GetBucket()) != 3 || h.GetBucket()[0].GetCumulativeCount() != 3 || h.GetBucket()[0].GetUpperBound() != 0.001 {
+	buckets := h.GetBucket()
+	bucketsFit := len(buckets) == 3 && buckets[0].GetCumulativeCount() == 3 && buckets[0].GetUpperBound() == 0.001
+	if h.GetSampleCount() != 5 || h.GetSampleSum() != 1.25 || !bucketsFit {
 		t.Errorf("histogram %v", h)
 	}
 }
@@ -170,8 +204,14 @@ func TestEveryMetricHasAValue(t *testing.T) {
 
 // A zero would be wrong for an unknown value.
 func TestUnknownValuesAreLeftOut(t *testing.T) {
-	families := parse(t, &api.Status{Routers: []api.RouterStatus{{Name: "lost", State: "unknown"}}, Services: []api.ServiceStatus{{Name: "web"}}})
-	for _, name := range []string{"haldir_vrrp_priority", "haldir_vrrp_adverts_sent_total", "haldir_vrrp_advert_lateness_seconds", "haldir_service_loaded", "haldir_service_connections_total"} {
+	families := parse(t, &api.Status{
+		Routers:  []api.RouterStatus{{Name: "lost", State: "unknown"}},
+		Services: []api.ServiceStatus{{Name: "web"}},
+	})
+	for _, name := range []string{
+		"haldir_vrrp_priority", "haldir_vrrp_adverts_sent_total", "haldir_vrrp_advert_lateness_seconds",
+		"haldir_service_loaded", "haldir_service_connections_total",
+	} {
 		if f, there := families[name]; there {
 			t.Errorf("%s = %v", name, values(f))
 		}
@@ -220,11 +260,17 @@ func TestDocumentationListsEveryMetric(t *testing.T) {
 func TestRestartedDirectorIsListedOnce(t *testing.T) {
 	var b bytes.Buffer
 	s := full()
-	s.Directors = []api.DirectorStatus{{Node: "lvs2", Age: api.Of(3 * time.Second)}, {Node: "lvs2", Age: api.Of(time.Second), SameConfig: true}}
+	s.Directors = []api.DirectorStatus{
+		{Node: "lvs2", Age: api.Of(3 * time.Second)},
+		{Node: "lvs2", Age: api.Of(time.Second), SameConfig: true},
+	}
 	if err := Write(&b, s); err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{`haldir_peer_last_message_seconds{peer="lvs2"} 1`, `haldir_peer_same_config{peer="lvs2"} 1`} {
+	for _, line := range []string{
+		`haldir_peer_last_message_seconds{peer="lvs2"} 1`,
+		`haldir_peer_same_config{peer="lvs2"} 1`,
+	} {
 		name, _, _ := strings.Cut(line, " ")
 		if strings.Count(b.String(), name) != 1 || !strings.Contains(b.String(), line+"\n") {
 			t.Errorf("want %s once in\n%s", line, b.String())

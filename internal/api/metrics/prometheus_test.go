@@ -20,7 +20,8 @@ import (
 
 func TestAlerts(t *testing.T) {
 	testenv.Long(t)
-	if out, err := exec.Command(testenv.Program(t, "prometheus", "promtool"), "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+	promtool := testenv.Program(t, "prometheus", "promtool")
+	if out, err := exec.Command(promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -64,7 +65,10 @@ func TestDashboardHasData(t *testing.T) {
 		"split":    {serve(state("two masters")), serve(state("two masters"))},
 		"anycast":  {serve(anycast(true)), serve(anycast(true))},
 		"drained":  {serve(anycast(true)), serve(anycast(false))},
-		"dead":     {serve(func(s *api.Status) { state("not served")(s); backup(s) }), vanished},
+		"dead": {serve(func(s *api.Status) {
+			state("not served")(s)
+			backup(s)
+		}), vanished},
 	}
 	var targets strings.Builder
 	for pair, nodes := range pairs {
@@ -72,14 +76,18 @@ func TestDashboardHasData(t *testing.T) {
 	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, "prometheus.yml")
-	testenv.Must(t, os.WriteFile(file, []byte("global: {scrape_interval: 1s}\nscrape_configs:\n  - job_name: haldir\n    static_configs:\n"+targets.String()), 0o644))
+	const head = "global: {scrape_interval: 1s}\nscrape_configs:\n  - job_name: haldir\n    static_configs:\n"
+	testenv.Must(t, os.WriteFile(file, []byte(head+targets.String()), 0o644))
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	testenv.Must(t, err)
 	address := free.Addr().String()
 	testenv.Must(t, free.Close())
 	cmd := exec.Command(program, "--config.file="+file, "--storage.tsdb.path="+dir, "--web.listen-address="+address)
 	testenv.Must(t, cmd.Start())
-	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	defer func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}()
 
 	// query returns the sorted values of an expression by pair.
 	query := func(expression string) map[string][]string {
@@ -145,7 +153,8 @@ func TestDashboardHasData(t *testing.T) {
 		expression := strings.NewReplacer("$pair", ".*", "$__rate_interval", "10s").Replace(panel.Targets[0].Expr)
 		testenv.Await(t, "data of every pair for "+panel.Title, func() bool {
 			values := query(expression)
-			got = fmt.Sprint(values["well"], values["degraded"], values["split"], values["dead"], values["anycast"], values["drained"])
+			got = fmt.Sprint(values["well"], values["degraded"], values["split"], values["dead"],
+				values["anycast"], values["drained"])
 			if wanted, known := want[panel.Title]; known {
 				return got == wanted
 			}

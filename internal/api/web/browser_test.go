@@ -22,9 +22,14 @@ const hostile = "<img src=x>"
 
 // troubled returns the status of a pair that is well, with 200 real servers of which one is down and one is drained.
 func troubled(now time.Time) api.Status {
-	service := api.ServiceStatus{Name: "web", Pool: api.PoolStatus{State: "ok"}, Stats: &api.Stats{InPacketRate: 12000, OutPacketRate: 345, InByteRate: 2_500_000}}
+	service := api.ServiceStatus{
+		Name:  "web",
+		Pool:  api.PoolStatus{State: "ok"},
+		Stats: &api.Stats{InPacketRate: 12000, OutPacketRate: 345, InByteRate: 2_500_000},
+	}
 	for i := range byte(200) {
-		service.Real = append(service.Real, api.RealStatus{Address: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80), Health: "up", Active: 2})
+		address := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80)
+		service.Real = append(service.Real, api.RealStatus{Address: address, Health: "up", Active: 2})
 	}
 	service.Real[150].Health = "down"
 	service.Real[150].Reason = "connection refused"
@@ -39,7 +44,11 @@ func troubled(now time.Time) api.Status {
 		}},
 		Routers: []api.RouterStatus{{
 			Name: hostile, Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
-			Nodes: []api.NodeRole{{Node: "lvs1", State: "master"}, {Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)}, {Node: "lvs3", State: "init", Hindrance: "not the leader", HindranceKind: "not-leader"}},
+			Nodes: []api.NodeRole{
+				{Node: "lvs1", State: "master"},
+				{Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)},
+				{Node: "lvs3", State: "init", Hindrance: "not the leader", HindranceKind: "not-leader"},
+			},
 		}},
 	}
 }
@@ -54,9 +63,12 @@ func TestPageInABrowser(t *testing.T) {
 		want    []string
 	}{
 		"alive": {1 << 40, []string{
-			`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it", "master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
-			"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>", "process bird is down, still accepts packets for 3 s",
-			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused", "draining", "by bob", "haldir undrain web 10.0.0.160:80",
+			`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it",
+			"master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
+			"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>",
+			"process bird is down, still accepts packets for 3 s",
+			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused",
+			"draining", "by bob", "haldir undrain web 10.0.0.160:80",
 			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart
 		}},
 		"dead": {1, []string{`class="unknown"><h1>`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`}},
@@ -72,11 +84,16 @@ func TestPageInABrowser(t *testing.T) {
 					return troubled(now.Add(time.Duration(n) * time.Second)), nil
 				},
 				events: func(api.EventsRequest) api.EventsResult {
-					return api.EventsResult{Events: []journal.Event{{ID: 1, At: now, Kind: journal.KindOperator, Subject: "failover", By: "alice"}}}
+					return api.EventsResult{Events: []journal.Event{
+						{ID: 1, At: now, Kind: journal.KindOperator, Subject: "failover", By: "alice"},
+					}}
 				},
 			}))
 			defer server.Close()
-			arguments := []string{"--headless", "--disable-gpu", "--disable-background-networking", "--no-first-run", "--user-data-dir=" + t.TempDir(), "--virtual-time-budget=6000", "--dump-dom", server.URL}
+			arguments := []string{
+				"--headless", "--disable-gpu", "--disable-background-networking", "--no-first-run",
+				"--user-data-dir=" + t.TempDir(), "--virtual-time-budget=6000", "--dump-dom", server.URL,
+			}
 			if os.Geteuid() == 0 {
 				arguments = append([]string{"--no-sandbox"}, arguments...) // Chromium does not start as root with it
 			}

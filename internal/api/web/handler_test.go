@@ -40,11 +40,14 @@ func TestHandler(t *testing.T) {
 	h := Handler(node{status: func(context.Context) (api.Status, error) {
 		return api.Status{Node: "lvs1", Problems: []string{"a", "b"}}, nil
 	}})
-	if w := get(h, "GET", "/metrics"); w.Code != http.StatusOK || w.Header().Get("Content-Type") != metrics.ContentType || !strings.Contains(w.Body.String(), "\nhaldir_problems 2\n") {
+	w := get(h, "GET", "/metrics")
+	isMetrics := w.Header().Get("Content-Type") == metrics.ContentType
+	if w.Code != http.StatusOK || !isMetrics || !strings.Contains(w.Body.String(), "\nhaldir_problems 2\n") {
 		t.Errorf("/metrics: %d %v", w.Code, w.Header())
 	}
 	var s api.Status
-	if w := get(h, "GET", "/status"); w.Code != http.StatusOK || json.Unmarshal(w.Body.Bytes(), &s) != nil || s.Node != "lvs1" {
+	w = get(h, "GET", "/status")
+	if w.Code != http.StatusOK || json.Unmarshal(w.Body.Bytes(), &s) != nil || s.Node != "lvs1" {
 		t.Errorf("/status: %d %.100s", w.Code, w.Body)
 	}
 	// The server accepts only reads.
@@ -53,8 +56,11 @@ func TestHandler(t *testing.T) {
 			t.Errorf("POST %s: %d", path, w.Code)
 		}
 	}
-	broken := Handler(node{status: func(context.Context) (api.Status, error) { return api.Status{}, errors.New("no such truth") }})
-	if w := get(broken, "GET", "/metrics"); w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "no such truth") {
+	broken := Handler(node{status: func(context.Context) (api.Status, error) {
+		return api.Status{}, errors.New("no such truth")
+	}})
+	w = get(broken, "GET", "/metrics")
+	if w.Code != http.StatusInternalServerError || !strings.Contains(w.Body.String(), "no such truth") {
 		t.Errorf("without a status: %d %s", w.Code, w.Body)
 	}
 }
@@ -75,13 +81,19 @@ func TestMaster(t *testing.T) {
 			{Name: "leaving", State: "leaving", Addresses: has(&yes)},
 			{Name: "takes over", State: "master", Addresses: has(&yes, &no)},
 			{Name: "unreadable", State: "master", Addresses: has(nil)},
-			{Name: "new speaker", State: "unknown", Addresses: has(&yes)}, {Name: "new speaker of a backup", State: "unknown", Addresses: has(&no)},
+			{Name: "new speaker", State: "unknown", Addresses: has(&yes)},
+			{Name: "new speaker of a backup", State: "unknown", Addresses: has(&no)},
 			{Name: "cloud", State: "master"}, {Name: "taken", State: "master", Moved: &api.MovedStatus{Here: true}},
 			{Name: "untaken", State: "master", Moved: &api.MovedStatus{Addresses: []string{"203.0.113.10"}}},
 		}}, nil
 	}})
 	for name, want := range map[string]int{
-		"web": 200, "web/ipv6": 200, "half": 503, "half/ipv6": 503, "standby": 503, "leaving": 503, "takes%20over": 503, "unreadable": 200, "new%20speaker": 200, "new%20speaker%20of%20a%20backup": 503, "cloud": 200, "taken": 200, "untaken": 503, "none": 404, "": 404,
+		"web": 200, "web/ipv6": 200,
+		"half": 503, "half/ipv6": 503,
+		"standby": 503, "leaving": 503, "takes%20over": 503, "unreadable": 200,
+		"new%20speaker": 200, "new%20speaker%20of%20a%20backup": 503,
+		"cloud": 200, "taken": 200, "untaken": 503,
+		"none": 404, "": 404,
 	} {
 		if w := get(h, "GET", "/master/"+name); w.Code != want {
 			t.Errorf("%s: %d %s, want %d", name, w.Code, w.Body, want)
@@ -150,7 +162,8 @@ func TestEventsAreReadWithoutWaiting(t *testing.T) {
 		return api.EventsResult{Events: []journal.Event{{ID: 8, Subject: "<b>edge"}}}
 	}})
 	w := get(h, "GET", "/events?after=7&wait=20s&others=true")
-	if want := (api.EventsRequest{After: 7}); w.Code != http.StatusOK || got != want || !strings.Contains(w.Body.String(), `"id":8`) {
+	want := api.EventsRequest{After: 7}
+	if w.Code != http.StatusOK || got != want || !strings.Contains(w.Body.String(), `"id":8`) {
 		t.Errorf("%d %s for %+v, want %+v", w.Code, w.Body, got, want)
 	}
 	if w := get(h, "GET", "/events?after=x"); w.Code != http.StatusBadRequest {
@@ -162,10 +175,14 @@ func TestEventsAreReadWithoutWaiting(t *testing.T) {
 func TestChecksAreShownWithoutTheOutputOfScripts(t *testing.T) {
 	h := Handler(node{checks: func(real string) (api.ChecksReport, error) {
 		record := api.CheckRecord{Reason: "exit status 1", Output: "password S3CR3T"}
-		return api.ChecksReport{Checks: []api.CheckReport{{CheckStatus: api.CheckStatus{Target: real}, History: []api.CheckRecord{record}}}}, nil
+		return api.ChecksReport{Checks: []api.CheckReport{
+			{CheckStatus: api.CheckStatus{Target: real}, History: []api.CheckRecord{record}},
+		}}, nil
 	}})
 	w := get(h, "GET", "/checks?real=192.0.2.11:80")
-	if body := w.Body.String(); w.Code != http.StatusOK || strings.Contains(body, "S3CR3T") || !strings.Contains(body, "exit status 1") || !strings.Contains(body, "192.0.2.11:80") {
+	body := w.Body.String()
+	hasRecord := strings.Contains(body, "exit status 1") && strings.Contains(body, "192.0.2.11:80")
+	if w.Code != http.StatusOK || strings.Contains(body, "S3CR3T") || !hasRecord {
 		t.Errorf("%d %s", w.Code, body)
 	}
 }

@@ -7,7 +7,8 @@ import (
 )
 
 func TestPageAnswersOnlyToItsOwnNames(t *testing.T) {
-	handler := OnlyFor(func() []string { return []string{"lvs1"} }, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	names := func() []string { return []string{"lvs1"} }
+	handler := OnlyFor(names, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for target, want := range map[string]bool{
 		"127.0.0.1:9512/status": true, "[::1]:9512/": true, "localhost/events": true, "LVS1.:9512/": true,
 		"example.org/metrics": true, "example.org/master/edge": true,

@@ -49,14 +49,22 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 			operation = d.operation(verb, strings.ToUpper(name[:1])+name[1:])
 		}
 		if _, name, found := strings.Cut(path, "{"); found {
-			operation["parameters"] = []object{{"name": strings.TrimSuffix(name, "}"), "in": "path", "required": true, "schema": object{"type": "string"}}}
+			operation["parameters"] = []object{{
+				"name":     strings.TrimSuffix(name, "}"),
+				"in":       "path",
+				"required": true,
+				"schema":   object{"type": "string"},
+			}}
 		}
 		if operation["description"] == "" {
 			t.Errorf("%s has no description", pattern)
 		}
 		paths[path] = object{strings.ToLower(verb): operation, "servers": []object{{"url": server}}}
 	}
-	for file, server := range map[string]string{"../routes.go": "http+unix://%2Frun%2Fhaldir%2Fhaldir.sock", "handler.go": "http://127.0.0.1:9512"} {
+	for file, server := range map[string]string{
+		"../routes.go": "http+unix://%2Frun%2Fhaldir%2Fhaldir.sock",
+		"handler.go":   "http://127.0.0.1:9512",
+	} {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -86,7 +94,8 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 	} else if !bytes.Equal(want.Bytes(), api.OpenAPI) {
 		t.Error("internal/api/openapi.json is outdated: go test ./internal/api/web -run OpenAPI -update")
 	}
-	if w := get(Handler(node{}), "GET", "/openapi.json"); w.Code != http.StatusOK || !bytes.Equal(w.Body.Bytes(), api.OpenAPI) {
+	w := get(Handler(node{}), "GET", "/openapi.json")
+	if w.Code != http.StatusOK || !bytes.Equal(w.Body.Bytes(), api.OpenAPI) {
 		t.Errorf("GET /openapi.json: %d %.100s", w.Code, w.Body)
 	}
 }
@@ -109,13 +118,19 @@ func (d describer) operation(verb, name string) object {
 		return object{}
 	}
 	about := d.comments["api.Backend."+name]
+	content := func(schema object) object { return object{"application/json": object{"schema": schema}} }
+	failure := object{"type": "object", "properties": object{"error": object{"type": "string"}}}
 	operation := object{"description": about, "responses": object{
-		"200":     object{"description": "The result.", "content": object{"application/json": object{"schema": d.schema(method.Type.Out(0))}}},
-		"default": object{"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.", "content": object{"application/json": object{"schema": object{"type": "object", "properties": object{"error": object{"type": "string"}}}}}},
+		"200": object{"description": "The result.", "content": content(d.schema(method.Type.Out(0)))},
+		"default": object{
+			"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.",
+			"content":     content(failure),
+		},
 	}}
 	var parameters []object
 	query := func(name, about string, t reflect.Type) {
-		parameters = append(parameters, object{"name": strings.ToLower(name), "in": "query", "description": about, "schema": d.schema(t)})
+		parameter := object{"name": strings.ToLower(name), "in": "query", "description": about, "schema": d.schema(t)}
+		parameters = append(parameters, parameter)
 	}
 	for i := 1; i < method.Type.NumIn(); i++ {
 		switch in := method.Type.In(i); {
@@ -126,7 +141,7 @@ func (d describer) operation(verb, name string) object {
 				query(f.Name, d.comment(in, f), f.Type)
 			}
 		default:
-			operation["requestBody"] = object{"required": true, "content": object{"application/json": object{"schema": d.schema(in)}}}
+			operation["requestBody"] = object{"required": true, "content": content(d.schema(in))}
 		}
 	}
 	if parameters != nil {

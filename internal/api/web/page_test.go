@@ -12,7 +12,8 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 	w := get(Handler(node{}), "GET", "/")
 	body := w.Body.String()
 	policy := w.Header().Get("Content-Security-Policy")
-	if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") || !strings.HasPrefix(policy, "default-src 'none'") {
+	isHTML := strings.HasPrefix(w.Header().Get("Content-Type"), "text/html")
+	if w.Code != http.StatusOK || !isHTML || !strings.HasPrefix(policy, "default-src 'none'") {
 		t.Fatalf("%d %v", w.Code, w.Header())
 	}
 	for _, part := range []string{"<style>" + style + "</style>", "<script>" + script + "</script>"} {
@@ -20,7 +21,8 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 			t.Errorf("the page lacks %.30q", part)
 		}
 	}
-	if found := regexp.MustCompile(`(?i)https?://|@import|url\(|src=|rel="stylesheet"|\son[a-z]+=|style=`).FindString(body); found != "" {
+	forbidden := regexp.MustCompile(`(?i)https?://|@import|url\(|src=|rel="stylesheet"|\son[a-z]+=|style=`)
+	if found := forbidden.FindString(body); found != "" {
 		t.Errorf("the page contains %q", found)
 	}
 	if strings.Contains(policy, "unsafe") || strings.Count(policy, "'sha256-") != 2 {
@@ -30,7 +32,8 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 
 // Names and messages come from outside, so they must not be parsed as HTML.
 func TestScriptOnlyWritesText(t *testing.T) {
-	if found := regexp.MustCompile(`(inner|outer)HTML|insertAdjacentHTML|document\.write|DOMParser|createContextualFragment|\beval\b|new Function`).FindString(script); found != "" {
+	parsers := regexp.MustCompile(`(inner|outer)HTML|insertAdjacentHTML|document\.write|DOMParser|createContextualFragment|\beval\b|new Function`)
+	if found := parsers.FindString(script); found != "" {
 		t.Errorf("page.js uses %s", found)
 	}
 }
