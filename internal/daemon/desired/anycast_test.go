@@ -17,7 +17,8 @@ func TestAddressThatBecomesAnycastIsNotLost(t *testing.T) {
 	next.VRRP = nil
 	next.Anycast = []config.Anycast{{Name: "edge", Addresses: []netip.Addr{configtest.VIP.Prefix.Addr()}}}
 	lines, _ := Losses(configtest.Pair("lvs1"), next, map[string]Role{"edge": {State: vrrp.Master}}, nil)
-	if text := strings.Join(lines, "\n"); !strings.Contains(text, "192.0.2.100 becomes an anycast address") || strings.Contains(text, "no longer answers") {
+	text := strings.Join(lines, "\n")
+	if !strings.Contains(text, "192.0.2.100 becomes an anycast address") || strings.Contains(text, "no longer answers") {
 		t.Errorf("got the losses %q", lines)
 	}
 }

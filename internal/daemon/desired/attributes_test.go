@@ -53,15 +53,23 @@ func TestAttributesReachTheTable(t *testing.T) {
 
 func TestTunnelsAndFlagsAsTheKernelHasThem(t *testing.T) {
 	for kind, want := range map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE} {
-		for checksum, flags := range map[string]ipvsctl.TunnelFlags{"none": 0, "full": ipvsctl.TunnelChecksum, "remote": ipvsctl.TunnelRemoteChecksum} {
-			s := config.Service{Forward: "tun", Attributes: config.Attributes{Tunnel: config.Tunnel{Type: kind, Checksum: checksum}}}
+		for checksum, flags := range map[string]ipvsctl.TunnelFlags{
+			"none":   0,
+			"full":   ipvsctl.TunnelChecksum,
+			"remote": ipvsctl.TunnelRemoteChecksum,
+		} {
+			tunnel := config.Tunnel{Type: kind, Checksum: checksum}
+			s := config.Service{Forward: "tun", Attributes: config.Attributes{Tunnel: tunnel}}
 			if got := Tunnel(&s, &config.Real{}); got != (ipvsctl.Tunnel{Type: want, Flags: flags}) {
 				t.Errorf("%s with checksum %s is %+v", kind, checksum, got)
 			}
 		}
 	}
 	for flag, want := range map[string]ipvsctl.SchedFlags{
-		"sh-fallback": ipvsctl.SchedFallback, "sh-port": ipvsctl.SchedPort, "mh-fallback": ipvsctl.SchedFallback, "mh-port": ipvsctl.SchedPort,
+		"sh-fallback": ipvsctl.SchedFallback,
+		"sh-port":     ipvsctl.SchedPort,
+		"mh-fallback": ipvsctl.SchedFallback,
+		"mh-port":     ipvsctl.SchedPort,
 	} {
 		s := config.Service{Attributes: config.Attributes{SchedulerFlags: []string{flag}}}
 		if got := s.SchedulerBits(); got != want {
@@ -71,7 +79,11 @@ func TestTunnelsAndFlagsAsTheKernelHasThem(t *testing.T) {
 }
 
 func TestClientsOfADrainedServerUseOthers(t *testing.T) {
-	for scheduler, want := range map[string]ipvsctl.SchedFlags{"mh": ipvsctl.SchedFallback, "sh": ipvsctl.SchedFallback, "wlc": 0} {
+	for scheduler, want := range map[string]ipvsctl.SchedFlags{
+		"mh":  ipvsctl.SchedFallback,
+		"sh":  ipvsctl.SchedFallback,
+		"wlc": 0,
+	} {
 		c := configtest.Pair("lvs1")
 		s := &c.Services[0]
 		s.Checks = nil
@@ -96,7 +108,9 @@ func TestServiceByMark(t *testing.T) {
 	s.Marked = []config.Range{{From: from, To: from.Next(), FromPort: 80, ToPort: 89}}
 	s.Real = s.Real[:1]
 	key := ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv4}
-	marks := []fwmark.Rule{{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: from, To: from.Next()}}}}
+	marks := []fwmark.Rule{
+		{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: from, To: from.Next()}}},
+	}
 
 	got := Compute(Inputs{Config: c, Roles: master(), Now: noon})
 	want := ipvsctl.Table{{Key: key, Scheduler: "wlc", Dests: []ipvsctl.Dest{

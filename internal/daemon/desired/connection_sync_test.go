@@ -37,8 +37,9 @@ func TestConnectionSysctls(t *testing.T) {
 	}
 	c.Sync = nil
 	c.Services[0].Protocol = "sctp"
-	if got, want := Sysctls(c), vs("sloppy_sctp", "1"); got[len(got)-2] != want {
-		t.Errorf("stateless sctp needs %v, want %v", got, want)
+	sloppy := vs("sloppy_sctp", "1")
+	if got := Sysctls(c); got[len(got)-2] != sloppy {
+		t.Errorf("stateless sctp needs %v, want %v", got, sloppy)
 	}
 }
 
@@ -60,7 +61,8 @@ func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
 		cfg.Services[0].LoadAlways = true
 		got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role}, Health: up("web 192.0.2.11:80")})
 		if len(got.Table) != c.want || len(got.Untouched) != 0 || len(got.Addresses) != 0 {
-			t.Errorf("%s: %d services, %d untouched, %d addresses, want %d, 0, 0", name, len(got.Table), len(got.Untouched), len(got.Addresses), c.want)
+			t.Errorf("%s: %d services, %d untouched, %d addresses, want %d, 0, 0",
+				name, len(got.Table), len(got.Untouched), len(got.Addresses), c.want)
 		}
 	}
 }

@@ -33,7 +33,11 @@ func master() map[string]Role {
 }
 
 func TestMasterHasAddressesTableAndAnnouncements(t *testing.T) {
-	got := Compute(Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: up("tcp 192.0.2.11:80", "tcp 192.0.2.12:80")})
+	got := Compute(Inputs{
+		Config: configtest.Pair("lvs1"),
+		Roles:  master(),
+		Health: up("tcp 192.0.2.11:80", "tcp 192.0.2.12:80"),
+	})
 	if want := []netif.Address{configtest.VIP}; !reflect.DeepEqual(got.Addresses, want) {
 		t.Errorf("addresses %v, want %v", got.Addresses, want)
 	}
@@ -57,7 +61,8 @@ func TestLeavingRouterKeepsEverythingButAnnouncements(t *testing.T) {
 	roles := map[string]Role{"edge": {State: vrrp.Leaving, Decided: true}}
 	got := Compute(Inputs{Config: configtest.Pair("lvs1"), Roles: roles, Health: up("tcp 192.0.2.11:80")})
 	if len(got.Addresses) != 1 || len(got.Table) != 1 || len(got.Announce) != 0 {
-		t.Errorf("%d addresses, %d services, %d announcements, want 1, 1, 0", len(got.Addresses), len(got.Table), len(got.Announce))
+		t.Errorf("%d addresses, %d services, %d announcements, want 1, 1, 0",
+			len(got.Addresses), len(got.Table), len(got.Announce))
 	}
 }
 
@@ -79,7 +84,12 @@ func TestUndecidedRoleLeavesServicesUntouched(t *testing.T) {
 }
 
 func TestOnlyJudgedServersAreInThePool(t *testing.T) {
-	for status, in := range map[healthcheck.Status]bool{healthcheck.Up: true, healthcheck.Down: false, healthcheck.Unknown: false, "": false} {
+	for status, in := range map[healthcheck.Status]bool{
+		healthcheck.Up:      true,
+		healthcheck.Down:    false,
+		healthcheck.Unknown: false,
+		"":                  false,
+	} {
 		health := map[string]healthcheck.Verdict{"tcp 192.0.2.11:80": {Status: status}}
 		got := Compute(Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: health})
 		if present := len(got.Table[0].Dests) == 1; present != in {
@@ -119,10 +129,12 @@ func TestTargets(t *testing.T) {
 	c.Services[0].Checks[0].Options = healthcheck.Encode(healthcheck.TCP{Expect: healthcheck.Hex("x")})
 	got := NewProbes(c).Targets
 	want := []healthcheck.Target{
-		{ID: "tcp 192.0.2.11:8000", Type: "tcp", Options: `{"expect_hex":"78"}`, Address: netip.MustParseAddrPort("192.0.2.11:8000"),
-			Every: 2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3},
-		{ID: "tcp 192.0.2.12:8000", Type: "tcp", Options: `{"expect_hex":"78"}`, Address: netip.MustParseAddrPort("192.0.2.12:8000"),
-			Every: 2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3},
+		{ID: "tcp 192.0.2.11:8000", Type: "tcp", Options: `{"expect_hex":"78"}`,
+			Address: netip.MustParseAddrPort("192.0.2.11:8000"),
+			Every:   2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3},
+		{ID: "tcp 192.0.2.12:8000", Type: "tcp", Options: `{"expect_hex":"78"}`,
+			Address: netip.MustParseAddrPort("192.0.2.12:8000"),
+			Every:   2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("targets %+v, want %+v", got, want)
@@ -214,8 +226,12 @@ func TestSysctls(t *testing.T) {
 	none := configtest.Pair("lvs1")
 	vmac := configtest.VirtualMAC("lvs1")
 	vmac.Services = nil
-	below := []netif.Sysctl{{Path: "net/ipv4/conf/eth0/arp_ignore", Value: "1"}, {Path: "net/ipv4/conf/eth0/arp_announce", Value: "2"}}
-	nat.Services[0].Forward, tun.Services[0].Forward = "nat", "tun"
+	below := []netif.Sysctl{
+		{Path: "net/ipv4/conf/eth0/arp_ignore", Value: "1"},
+		{Path: "net/ipv4/conf/eth0/arp_announce", Value: "2"},
+	}
+	nat.Services[0].Forward = "nat"
+	tun.Services[0].Forward = "tun"
 	none.Services = nil
 	for name, c := range map[string]struct {
 		config *config.Config

@@ -18,10 +18,12 @@ var (
 
 func TestEachFamilyIsARouterOfOneGroup(t *testing.T) {
 	got := Routers(configtest.DualStack("lvs1"))
-	if len(got) != 2 || got[0].Name != "edge" || got[1].Name != configtest.DualName || got[0].Group == "" || got[0].Group != got[1].Group {
+	bothFamilies := len(got) == 2 && got[0].Name == "edge" && got[1].Name == configtest.DualName
+	if !bothFamilies || got[0].Group == "" || got[0].Group != got[1].Group {
 		t.Fatalf("routers %+v, want edge and edge/ipv6 of one group", got)
 	}
-	if want := []netip.Addr{configtest.VIP6.Addr(), configtest.Local6.Addr()}; !slices.Equal(got[1].Addresses, want) || len(got[0].Addresses) != 1 {
+	want := []netip.Addr{configtest.VIP6.Addr(), configtest.Local6.Addr()}
+	if !slices.Equal(got[1].Addresses, want) || len(got[0].Addresses) != 1 {
 		t.Errorf("addresses %v and %v, want each family's", got[0].Addresses, got[1].Addresses)
 	}
 	for _, r := range got {
@@ -78,7 +80,11 @@ func TestEachFamilyIsCheckedAtItsOwnServers(t *testing.T) {
 	}
 	down := up(configtest.DualTargets[0])
 	down[configtest.DualTargets[1]] = healthcheck.Verdict{ID: configtest.DualTargets[1], Status: healthcheck.Down}
-	table := Compute(Inputs{Config: configtest.DualStack("lvs1"), Roles: map[string]Role{"edge": master6, configtest.DualName: master6}, Health: down}).Table
+	table := Compute(Inputs{
+		Config: configtest.DualStack("lvs1"),
+		Roles:  map[string]Role{"edge": master6, configtest.DualName: master6},
+		Health: down,
+	}).Table
 	if table[0].Key.Address.Is6() {
 		slices.Reverse(table)
 	}
@@ -93,7 +99,8 @@ func TestTunnelCarriesTheOtherFamily(t *testing.T) {
 	s := &c.Services[0]
 	s.Forward, s.Checks = "tun", nil
 	s.Real = s.Real[:1]
-	for _, got := range Compute(Inputs{Config: c, Roles: map[string]Role{"edge": master6, configtest.DualName: master6}}).Table {
+	roles := map[string]Role{"edge": master6, configtest.DualName: master6}
+	for _, got := range Compute(Inputs{Config: c, Roles: roles}).Table {
 		if len(got.Dests) != 1 || got.Dests[0].Key.Address != s.Real[0].Address {
 			t.Errorf("%v is served by %+v, want the IPv4 server", got.Key, got.Dests)
 		}
@@ -119,7 +126,8 @@ func TestSysctlsOfIPv6(t *testing.T) {
 	if four, six := forwards(listen4); !four || six {
 		t.Errorf("NAT of IPv4 forwards IPv4 %v, IPv6 %v", four, six)
 	}
-	if slices.ContainsFunc(Sysctls(configtest.DualStack("lvs1")), func(s netif.Sysctl) bool { return s == netif.ForwardIPv6("eth0") }) {
+	enablesForwarding := func(s netif.Sysctl) bool { return s == netif.ForwardIPv6("eth0") }
+	if slices.ContainsFunc(Sysctls(configtest.DualStack("lvs1")), enablesForwarding) {
 		t.Error("DR forwards IPv6")
 	}
 }

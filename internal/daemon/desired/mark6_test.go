@@ -45,7 +45,9 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 		want  result
 	}{
 		"both": {map[string]Role{"edge": holds, "edge/ipv6": holds}, result{
-			[]ipvsctl.ServiceKey{key(ipvsctl.IPv4), key(ipvsctl.IPv6)}, []netip.Addr{s.Real[0].Address, s.Real[1].Address}, []fwmark.Rule{rule(0), rule(1)},
+			[]ipvsctl.ServiceKey{key(ipvsctl.IPv4), key(ipvsctl.IPv6)},
+			[]netip.Addr{s.Real[0].Address, s.Real[1].Address},
+			[]fwmark.Rule{rule(0), rule(1)},
 		}},
 		"IPv6 alone": {map[string]Role{"edge": not, "edge/ipv6": holds}, result{
 			[]ipvsctl.ServiceKey{key(ipvsctl.IPv6)}, []netip.Addr{s.Real[1].Address}, []fwmark.Rule{rule(1)},
@@ -63,7 +65,8 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
-	if got, want := ListenerName(*s, s.Listen[1]), "fwmark 7: [2001:db8::100-2001:db8::10f]:80-89"; got != want {
-		t.Errorf("the listener is called %q, want %q", got, want)
+	name := ListenerName(*s, s.Listen[1])
+	if want := "fwmark 7: [2001:db8::100-2001:db8::10f]:80-89"; name != want {
+		t.Errorf("the listener is called %q, want %q", name, want)
 	}
 }

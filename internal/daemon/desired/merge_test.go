@@ -45,7 +45,9 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 			default:
 				order := api.Order{
 					Service: "web", Real: rapid.SampledFrom([]string{"192.0.2.11", "192.0.2.12"}).Draw(t, "real"),
-					Action: rapid.SampledFrom([]string{"drain", "undrain", "disable", "enable", "weight", "configured"}).Draw(t, "action"),
+					Action: rapid.SampledFrom([]string{
+						"drain", "undrain", "disable", "enable", "weight", "configured",
+					}).Draw(t, "action"),
 					Weight: 7, Stamp: n.all.NextStamp(now.Add(n.ahead)),
 				}
 				active, revoked := n.all.Split()
@@ -79,11 +81,15 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 				o.Until = time.Time{}
 				all = append(all, o)
 			}
-			slices.SortFunc(all, func(a, b Override) int { return slices.Compare([]string{a.Real, a.What}, []string{b.Real, b.What}) })
+			slices.SortFunc(all, func(a, b Override) int {
+				return slices.Compare([]string{a.Real, a.What}, []string{b.Real, b.What})
+			})
 			return all
 		}
 		for i := range nodes {
-			if a, b := same(nodes[0]), same(nodes[i]); !reflect.DeepEqual(a, b) {
+			a := same(nodes[0])
+			b := same(nodes[i])
+			if !reflect.DeepEqual(a, b) {
 				t.Fatalf("two nodes differ:\n%+v\n%+v", a, b)
 			}
 		}
@@ -93,7 +99,8 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 func TestOrdersOfOneNodeStayThere(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	give := func(all Overrides, action string, here bool) Overrides {
-		next, _, err := all.Obey(c, api.Order{Service: "web", Real: "192.0.2.11", Action: action, Here: here, Stamp: all.NextStamp(noon)}, "alice", noon)
+		order := api.Order{Service: "web", Real: "192.0.2.11", Action: action, Here: here, Stamp: all.NextStamp(noon)}
+		next, _, err := all.Obey(c, order, "alice", noon)
 		if err != nil {
 			t.Fatal(err)
 		}

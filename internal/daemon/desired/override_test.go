@@ -50,7 +50,8 @@ func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 			t.Errorf("%q is %s (%v), want %s", name, got, err, want)
 		}
 	}
-	if _, _, err := FindReal(c, "mail", "10.0.0.3"); !errors.Is(err, api.ErrInvalid) || err.Error() != `there is no service "mail"; there are: web` {
+	_, _, err := FindReal(c, "mail", "10.0.0.3")
+	if !errors.Is(err, api.ErrInvalid) || err.Error() != `there is no service "mail"; there are: web` {
 		t.Errorf("a service that is not there: %v", err)
 	}
 }
@@ -118,12 +119,18 @@ func TestOrdersThatAreWrongChangeNothing(t *testing.T) {
 
 func TestOverridesOfUnconfiguredServersAreDropped(t *testing.T) {
 	by := api.Override{What: "disable", By: "alice"}
-	all := Overrides{{Service: "web", Real: "192.0.2.11", Override: by}, {Service: "web", Real: "192.0.2.13", Override: by}, {Service: "mail", Real: "192.0.2.11", Override: by}, {Service: "web", Real: "192.0.2.12:80", Override: by}}
+	all := Overrides{
+		{Service: "web", Real: "192.0.2.11", Override: by},
+		{Service: "web", Real: "192.0.2.13", Override: by},
+		{Service: "mail", Real: "192.0.2.11", Override: by},
+		{Service: "web", Real: "192.0.2.12:80", Override: by},
+	}
 	kept, dropped := all.DropUnconfigured(configtest.Pair("lvs1"))
 	if len(kept) != 1 || kept[0].Real != "192.0.2.11" || len(dropped) != 3 {
 		t.Fatalf("kept %+v, dropped %q", kept, dropped)
 	}
-	if want := `removed the override "disabled" of real server 192.0.2.13 of service "web", set by alice: this real server is no longer configured`; dropped[0] != want {
+	want := `removed the override "disabled" of real server 192.0.2.13 of service "web", set by alice: this real server is no longer configured`
+	if dropped[0] != want {
 		t.Errorf("got %q, want %q", dropped[0], want)
 	}
 }
@@ -134,7 +141,9 @@ func TestDrainEnds(t *testing.T) {
 	live := func(weight, active, inactive uint32) ipvsctl.LiveTable {
 		return ipvsctl.LiveTable{{
 			Service: ipvsctl.Service{Key: configtest.WebKey},
-			Dests:   []ipvsctl.LiveDest{{Dest: ipvsctl.Dest{Key: key, Weight: weight}, ActiveConns: active, InactiveConns: inactive}},
+			Dests: []ipvsctl.LiveDest{
+				{Dest: ipvsctl.Dest{Key: key, Weight: weight}, ActiveConns: active, InactiveConns: inactive},
+			},
 		}}
 	}
 	bare := ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: configtest.WebKey}}}
@@ -157,7 +166,8 @@ func TestDrainEnds(t *testing.T) {
 		"deadline without a role":   {KernelReading{live(0, 2, 3), true}, nil, time.Minute, true, 0},
 		"deadline without reading":  {KernelReading{}, master(), time.Minute, true, 0},
 	} {
-		all := Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon, Until: noon.Add(time.Minute)}}}
+		drain := api.Override{What: "drain", At: noon, Until: noon.Add(time.Minute)}
+		all := Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 		now := noon.Add(test.after)
 		next, changed := all.EndDrains(c, test.KernelReading, test.roles, now)
 		if o := next[0]; changed != test.ended || !o.Ended.IsZero() != test.ended || o.Left != test.left {

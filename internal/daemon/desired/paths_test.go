@@ -37,7 +37,8 @@ func TestAPathLeadsToOneRealServerInEveryRole(t *testing.T) {
 	}
 	for i, target := range targets {
 		real := netip.AddrPortFrom(c.Services[0].Real[i].Address, 80)
-		if target.Address != c.Services[0].Listen[0] || target.Real != real || target.ID != fmt.Sprintf("tcp 192.0.2.100:80 via %s", real) {
+		id := fmt.Sprintf("tcp 192.0.2.100:80 via %s", real)
+		if target.Address != c.Services[0].Listen[0] || target.Real != real || target.ID != id {
 			t.Errorf("target %+v, want the virtual address via %s", target, real)
 		}
 		if target.Mark-c.MarkBase >= config.MarkCount {
@@ -72,7 +73,8 @@ func TestPathsAreSharedAndKeepTheirMarks(t *testing.T) {
 	c.Services = append(c.Services, c.Services[0])
 	c.Services[1].Name = "again"
 	c.Services[1].Listen = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443")}
-	c.Services[0].Real = slices.Insert(slices.Clone(c.Services[0].Real), 0, config.Real{Address: netip.MustParseAddr("192.0.2.9"), Weight: 1})
+	added := config.Real{Address: netip.MustParseAddr("192.0.2.9"), Weight: 1}
+	c.Services[0].Real = slices.Insert(slices.Clone(c.Services[0].Real), 0, added)
 	after := NewProbes(c)
 	if len(after.Paths) != 3 || len(after.Targets) != 5 {
 		t.Errorf("%d paths for %d targets, want 3 for 5", len(after.Paths), len(after.Targets))
@@ -140,7 +142,8 @@ func TestBackupAcceptsAdvertsOfTheOwner(t *testing.T) {
 	accept := netif.Sysctl{Path: "net/ipv4/conf/eth0/accept_local", Value: "1"}
 	for priority, want := range map[uint8]bool{100: true, 255: false, 0: false} {
 		cfg := &config.Config{VRRP: []config.VRRP{{
-			Name: "edge", Interface: "eth0", Priority: priority, Priorities: config.Priorities{ByNode: map[string]uint8{"a": 255, "b": 100}},
+			Name: "edge", Interface: "eth0", Priority: priority,
+			Priorities: config.Priorities{ByNode: map[string]uint8{"a": 255, "b": 100}},
 		}}}
 		if got := slices.Contains(Sysctls(cfg), accept); got != want {
 			t.Errorf("priority %d: %s is set: %v, want %v", priority, accept.Path, got, want)

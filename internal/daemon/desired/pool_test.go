@@ -52,33 +52,76 @@ func TestPoolPolicy(t *testing.T) {
 		"down is removed":   {config.Pool{Quorum: 1, OnFailure: "remove"}, servers("ud"), QuorumMet, PoolOK, "1-"},
 		"down is quiesced":  {config.Pool{Quorum: 1, OnFailure: "quiesce"}, servers("ud"), QuorumMet, PoolOK, "10"},
 		"not judged is out": {config.Pool{Quorum: 1, OnFailure: "quiesce"}, servers("u?"), QuorumMet, PoolOK, "1-"},
-		"quorum by weight":  {config.Pool{Quorum: 3}, []member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}}, QuorumUndecided, PoolOK, "21"},
-		"quorum lost":       {config.Pool{Quorum: 2}, servers("ud"), QuorumMet, PoolBelow, "1-"},
-		"open at the start": {config.Pool{Quorum: 2, Sorry: sorryServer}, servers("u?"), QuorumUndecided, PoolUndecided, "1-"},
+		"quorum by weight": {
+			config.Pool{Quorum: 3},
+			[]member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}},
+			QuorumUndecided, PoolOK, "21",
+		},
+		"quorum lost": {config.Pool{Quorum: 2}, servers("ud"), QuorumMet, PoolBelow, "1-"},
+		"open at the start": {
+			config.Pool{Quorum: 2, Sorry: sorryServer}, servers("u?"),
+			QuorumUndecided, PoolUndecided, "1-",
+		},
 		"lost at the start": {config.Pool{Quorum: 2}, servers("ud?d"), QuorumUndecided, PoolUndecided, "1---"},
 		"never met":         {config.Pool{Quorum: 3}, servers("ud?d"), QuorumUndecided, PoolBelow, "1---"},
 
-		"within the hysteresis, met":  {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uudd"), QuorumMet, PoolOK, "11--"},
-		"below the hysteresis":        {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uddd"), QuorumMet, PoolBelow, "1---"},
-		"within the hysteresis, lost": {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uuud"), QuorumLost, PoolBelow, "111-"},
-		"above the hysteresis":        {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uuuu"), QuorumLost, PoolOK, "1111"},
+		"within the hysteresis, met": {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uudd"), QuorumMet, PoolOK, "11--"},
+		"below the hysteresis":       {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uddd"), QuorumMet, PoolBelow, "1---"},
+		"within the hysteresis, lost": {
+			config.Pool{Quorum: 3, Hysteresis: 1}, servers("uuud"),
+			QuorumLost, PoolBelow, "111-",
+		},
+		"above the hysteresis": {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uuuu"), QuorumLost, PoolOK, "1111"},
 
-		"sorry":                      {config.Pool{Quorum: 2, Sorry: sorryServer, OnFailure: "remove"}, servers("ud"), QuorumMet, PoolSorry, "0-"},
-		"sorry comes before panic":   {config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"}, servers("ud"), QuorumMet, PoolSorry, "0-"},
-		"panic without a quorum":     {config.Pool{Quorum: 2, Panic: 60}, servers("ud"), QuorumMet, PoolPanic, "11"},
-		"panic with a quorum":        {config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer}, servers("uddd"), QuorumMet, PoolPanic, "1111"},
-		"no panic at the threshold":  {config.Pool{Quorum: 1, Panic: 50}, servers("ud"), QuorumMet, PoolOK, "1-"},
-		"panic with no server up":    {config.Pool{Quorum: 1, Panic: 50}, servers("dd"), QuorumMet, PoolPanic, "11"},
-		"not judged is no panic":     {config.Pool{Quorum: 1, Panic: 50}, servers("???"), QuorumUndecided, PoolUndecided, "---"},
+		"sorry": {
+			config.Pool{Quorum: 2, Sorry: sorryServer, OnFailure: "remove"}, servers("ud"),
+			QuorumMet, PoolSorry, "0-",
+		},
+		"sorry comes before panic": {
+			config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"}, servers("ud"),
+			QuorumMet, PoolSorry, "0-",
+		},
+		"panic without a quorum": {config.Pool{Quorum: 2, Panic: 60}, servers("ud"), QuorumMet, PoolPanic, "11"},
+		"panic with a quorum": {
+			config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer}, servers("uddd"),
+			QuorumMet, PoolPanic, "1111",
+		},
+		"no panic at the threshold": {config.Pool{Quorum: 1, Panic: 50}, servers("ud"), QuorumMet, PoolOK, "1-"},
+		"panic with no server up":   {config.Pool{Quorum: 1, Panic: 50}, servers("dd"), QuorumMet, PoolPanic, "11"},
+		"not judged is no panic": {
+			config.Pool{Quorum: 1, Panic: 50}, servers("???"),
+			QuorumUndecided, PoolUndecided, "---",
+		},
 		"not judged is out in panic": {config.Pool{Quorum: 1, Panic: 70}, servers("?dd"), QuorumMet, PoolPanic, "-11"},
 
-		"a share of 0 is no quorum": {config.Pool{Quorum: 1}, []member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}}, QuorumMet, PoolBelow, "0"},
-		"half of each is enough":    {config.Pool{Quorum: 1}, slices.Repeat([]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(50)}}, 2), QuorumUndecided, PoolOK, "11"},
-		"drained":                   {config.Pool{Quorum: 1}, append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}), QuorumMet, PoolOK, "10"},
-		"drained and down":          {config.Pool{Quorum: 1, OnFailure: "remove"}, append(servers("u"), member{weight: 1, health: healthcheck.Down, mode: draining}), QuorumMet, PoolOK, "1-"},
-		"taken out":                 {config.Pool{Quorum: 1}, append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: out}), QuorumMet, PoolOK, "1-"},
+		"a share of 0 is no quorum": {
+			config.Pool{Quorum: 1},
+			[]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}},
+			QuorumMet, PoolBelow, "0",
+		},
+		"half of each is enough": {
+			config.Pool{Quorum: 1},
+			slices.Repeat([]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(50)}}, 2),
+			QuorumUndecided, PoolOK, "11",
+		},
+		"drained": {
+			config.Pool{Quorum: 1},
+			append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}),
+			QuorumMet, PoolOK, "10",
+		},
+		"drained and down": {
+			config.Pool{Quorum: 1, OnFailure: "remove"},
+			append(servers("u"), member{weight: 1, health: healthcheck.Down, mode: draining}),
+			QuorumMet, PoolOK, "1-",
+		},
+		"taken out": {
+			config.Pool{Quorum: 1},
+			append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: out}),
+			QuorumMet, PoolOK, "1-",
+		},
 		"drained servers are no panic": {
-			config.Pool{Quorum: 1, Panic: 50}, append(servers("u"), slices.Repeat([]member{{weight: 1, health: healthcheck.Down, mode: draining}}, 3)...),
+			config.Pool{Quorum: 1, Panic: 50},
+			append(servers("u"), slices.Repeat([]member{{weight: 1, health: healthcheck.Down, mode: draining}}, 3)...),
 			QuorumMet, PoolOK, "1---",
 		},
 	} {
@@ -137,7 +180,9 @@ func TestSlowStart(t *testing.T) {
 func TestSlowStartKeepsTheProportionsOfLargeWeights(t *testing.T) {
 	members := []member{{weight: 30000, health: healthcheck.Up}, {weight: 10000, health: healthcheck.Up}}
 	p := decidePool(config.Pool{Quorum: 1, SlowStart: time.Minute}, members, QuorumMet, noon)
-	if a, b := p.Entries[0].Weight, p.Entries[1].Weight; a != 60000 || b != 20000 {
+	a := p.Entries[0].Weight
+	b := p.Entries[1].Weight
+	if a != 60000 || b != 20000 {
 		t.Errorf("weights %d and %d, want 60000 and 20000", a, b)
 	}
 }
@@ -145,8 +190,10 @@ func TestSlowStartKeepsTheProportionsOfLargeWeights(t *testing.T) {
 func drawMember(t *rapid.T) member {
 	m := member{
 		weight: uint32(rapid.IntRange(0, maxWeight).Draw(t, "weight")),
-		health: rapid.SampledFrom([]healthcheck.Status{healthcheck.Up, healthcheck.Down, healthcheck.Unknown}).Draw(t, "health"),
-		mode:   rapid.SampledFrom([]mode{serving, serving, serving, draining, out}).Draw(t, "mode"),
+		health: rapid.SampledFrom([]healthcheck.Status{
+			healthcheck.Up, healthcheck.Down, healthcheck.Unknown,
+		}).Draw(t, "health"),
+		mode: rapid.SampledFrom([]mode{serving, serving, serving, draining, out}).Draw(t, "mode"),
 	}
 	if rapid.Bool().Draw(t, "asks") {
 		m.share = healthcheck.Percent(rapid.IntRange(0, healthcheck.MaxPercent).Draw(t, "percent"))
@@ -216,7 +263,8 @@ func TestPoolProperties(t *testing.T) {
 // TestRampIsBounded follows a ramp to its end.
 func TestRampIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		policy := config.Pool{Quorum: 1, SlowStart: time.Duration(rapid.Int64Range(int64(time.Second), int64(time.Hour)).Draw(t, "slow_start"))}
+		slowStart := rapid.Int64Range(int64(time.Second), int64(time.Hour)).Draw(t, "slow_start")
+		policy := config.Pool{Quorum: 1, SlowStart: time.Duration(slowStart)}
 		m := []member{{weight: uint32(rapid.IntRange(1, maxWeight).Draw(t, "weight")), health: healthcheck.Up, risen: noon}}
 		now := noon
 		last := uint32(0)
@@ -241,7 +289,10 @@ func TestRampIsBounded(t *testing.T) {
 func TestSorryServerIsInTheTableWhileTheQuorumIsLost(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Pool.Sorry = sorryServer
-	down := map[string]healthcheck.Verdict{configtest.Web1: {Status: healthcheck.Down}, configtest.Web2: {Status: healthcheck.Down}}
+	down := map[string]healthcheck.Verdict{
+		configtest.Web1: {Status: healthcheck.Down},
+		configtest.Web2: {Status: healthcheck.Down},
+	}
 	got := Compute(Inputs{Config: c, Roles: master(), Health: down, Now: noon})
 	want := []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: sorryServer.Address, Port: 80}, Forward: ipvsctl.DR, Weight: 1}}
 	if !reflect.DeepEqual(got.Table[0].Dests, want) {
@@ -255,7 +306,10 @@ func TestSorryServerIsInTheTableWhileTheQuorumIsLost(t *testing.T) {
 
 func TestPoolIsDecidedOnABackupToo(t *testing.T) {
 	c := configtest.Pair("lvs2")
-	down := map[string]healthcheck.Verdict{configtest.Web1: {Status: healthcheck.Down}, configtest.Web2: {Status: healthcheck.Down}}
+	down := map[string]healthcheck.Verdict{
+		configtest.Web1: {Status: healthcheck.Down},
+		configtest.Web2: {Status: healthcheck.Down},
+	}
 	for name, want := range map[string]struct {
 		health map[string]healthcheck.Verdict
 		below  bool
@@ -270,7 +324,13 @@ func TestPoolIsDecidedOnABackupToo(t *testing.T) {
 func TestComputeReturnsTimeOfNextStep(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Pool.SlowStart = 20 * time.Second
-	in := Inputs{Config: c, Roles: master(), Health: up(configtest.Web1, configtest.Web2), Now: noon, Risen: map[string]time.Time{configtest.Web2: noon}}
+	in := Inputs{
+		Config: c,
+		Roles:  master(),
+		Health: up(configtest.Web1, configtest.Web2),
+		Now:    noon,
+		Risen:  map[string]time.Time{configtest.Web2: noon},
+	}
 	got := Compute(in)
 	if w := got.Table[0].Dests; w[0].Weight != 100 || w[1].Weight != 10 {
 		t.Errorf("weights %d and %d, want 100 and a twentieth of 200", w[0].Weight, w[1].Weight)

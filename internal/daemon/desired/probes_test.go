@@ -26,16 +26,19 @@ func TestServicesThatCheckTheSameShareOneTarget(t *testing.T) {
 	second.Listen = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80")}
 	c.Services = append(c.Services, second)
 	p := NewProbes(c)
-	if got, want := ids(p), []string{configtest.Web1, configtest.Web2}; !slices.Equal(got, want) {
+	want := []string{configtest.Web1, configtest.Web2}
+	if got := ids(p); !slices.Equal(got, want) {
 		t.Errorf("targets %q, want %q", got, want)
 	}
-	if got, want := p.Users[configtest.Web1], []string{"web", "web-again"}; !slices.Equal(got, want) {
+	want = []string{"web", "web-again"}
+	if got := p.Users[configtest.Web1]; !slices.Equal(got, want) {
 		t.Errorf("users of %s: %q, want %q", configtest.Web1, got, want)
 	}
 
 	c.Services[1].Checks = []config.Check{c.Services[0].Checks[0]}
 	c.Services[1].Checks[0].Fall = 9
-	if got, want := ids(NewProbes(c)), []string{configtest.Web1, configtest.Web2, configtest.Web1 + " #2", configtest.Web2 + " #2"}; !slices.Equal(got, want) {
+	want = []string{configtest.Web1, configtest.Web2, configtest.Web1 + " #2", configtest.Web2 + " #2"}
+	if got := ids(NewProbes(c)); !slices.Equal(got, want) {
 		t.Errorf("with another fall: targets %q, want %q", got, want)
 	}
 }
@@ -45,7 +48,8 @@ func TestAPingIsOneForAllListeners(t *testing.T) {
 	c.Services[0].Listen = append(c.Services[0].Listen, netip.MustParseAddrPort("192.0.2.100:443"))
 	c.Services[0].Checks = []config.Check{{Type: "ping", Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
 	p := NewProbes(c)
-	if got, want := ids(p), []string{"ping 192.0.2.11", "ping 192.0.2.12"}; !slices.Equal(got, want) {
+	want := []string{"ping 192.0.2.11", "ping 192.0.2.12"}
+	if got := ids(p); !slices.Equal(got, want) {
 		t.Errorf("targets %q, want %q", got, want)
 	}
 	for _, target := range p.Targets {
@@ -84,7 +88,8 @@ func TestARealServersOwnCheckCountsInsteadOfTheServices(t *testing.T) {
 	own.Port = 81
 	c.Services[0].Real[0].Checks = []config.Check{own}
 	const probe = "tcp 198.51.100.9:81"
-	if got, want := ids(NewProbes(c)), []string{probe, configtest.Web2}; !slices.Equal(got, want) {
+	want := []string{probe, configtest.Web2}
+	if got := ids(NewProbes(c)); !slices.Equal(got, want) {
 		t.Errorf("targets %q, want %q", got, want)
 	}
 	got := Compute(Inputs{Config: c, Roles: master(), Health: up(probe, configtest.Web1)})
@@ -112,7 +117,10 @@ func TestVerdictSurvivesChangedOptions(t *testing.T) {
 // TestVerdictSurvivesOldScriptID: earlier releases had the arguments of a script in the ID of its check.
 func TestVerdictSurvivesOldScriptID(t *testing.T) {
 	target := healthcheck.Target{ID: "track script /usr/lib/haldir/uplink *** #09373b3a"}
-	health := up("track script /usr/lib/haldir/uplink --fast #09373b3a", "track script /usr/lib/haldir/uplink --slow #00000001")
+	health := up(
+		"track script /usr/lib/haldir/uplink --fast #09373b3a",
+		"track script /usr/lib/haldir/uplink --slow #00000001",
+	)
 	if v, ok := KnownVerdict(target, health); !ok || v.ID != target.ID || v.Status != healthcheck.Up {
 		t.Errorf("known verdict %+v (%v), want that of the earlier ID", v, ok)
 	}

@@ -27,25 +27,43 @@ func TestLosses(t *testing.T) {
 		"a weight": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Real[0].Weight = 7 }, lvs2, nil},
 		"a server": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Real = c.Services[0].Real[1:] }, lvs2,
 			[]string{`real server 192.0.2.11 of service "web" is removed: open connections have 5m0s to end`}},
-		"a server of a backup": {"lvs2", vrrp.Backup, func(c *config.Config) { c.Services[0].Real = c.Services[0].Real[1:] }, lvs2, nil},
-		"a port": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Listen[0] = netip.MustParseAddrPort("192.0.2.100:81") }, lvs2,
+		"a server of a backup": {"lvs2", vrrp.Backup, func(c *config.Config) {
+			c.Services[0].Real = c.Services[0].Real[1:]
+		}, lvs2, nil},
+		"a port": {"lvs1", vrrp.Master, func(c *config.Config) {
+			c.Services[0].Listen[0] = netip.MustParseAddrPort("192.0.2.100:81")
+		}, lvs2,
 			[]string{`service "web" no longer listens on 192.0.2.100:80: open connections have 5m0s to end`}},
 		"another router ID": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, lvs2, twoMasters},
-		"another router ID, which the other one has": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, Others{Able: lvs2.Able},
+		"another router ID, which the other one has": {"lvs1", vrrp.Master, func(c *config.Config) {
+			c.VRRP[0].RouterID = 52
+		}, Others{Able: lvs2.Able},
 			[]string{`virtual router "edge": this node hands over its addresses`}},
-		"different router ID, and no node takes over": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, Others{},
+		"different router ID, and no node takes over": {"lvs1", vrrp.Master, func(c *config.Config) {
+			c.VRRP[0].RouterID = 52
+		}, Others{},
 			[]string{`virtual router "edge": no node holds its addresses for 3.414s, until this node is master again`}},
 		"unicast":                       {"lvs1", vrrp.Master, unicast, lvs2, twoMasters},
 		"unicast on a backup":           {"lvs1", vrrp.Backup, unicast, lvs2, twoMasters},
 		"unicast in maintenance":        {"lvs1", vrrp.Init, unicast, lvs2, nil},
 		"unicast, without another node": {"lvs1", vrrp.Master, unicast, Others{}, nil},
-		"no priority, without another node": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].Priority = 0 }, Others{},
+		"no priority, without another node": {"lvs1", vrrp.Master, func(c *config.Config) {
+			c.VRRP[0].Priority = 0
+		}, Others{},
 			[]string{`virtual router "edge": this node gives up its addresses, and no other node can take over`}},
-		"the same order":   {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs1"] = 101 }, lvs2, nil},
-		"equal priorities": {"lvs2", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs2"] = 150 }, lvs2, nil},
-		"a backup that is better": {"lvs2", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs2"] = 200 }, lvs2,
+		"the same order": {"lvs1", vrrp.Master, func(c *config.Config) {
+			c.VRRP[0].Priorities.ByNode["lvs1"] = 101
+		}, lvs2, nil},
+		"equal priorities": {"lvs2", vrrp.Backup, func(c *config.Config) {
+			c.VRRP[0].Priorities.ByNode["lvs2"] = 150
+		}, lvs2, nil},
+		"a backup that is better": {"lvs2", vrrp.Backup, func(c *config.Config) {
+			c.VRRP[0].Priorities.ByNode["lvs2"] = 200
+		}, lvs2,
 			[]string{`virtual router "edge": this node gets the highest priority and takes over`}},
-		"a backup that was already the best": {"lvs1", vrrp.Backup, func(c *config.Config) { c.VRRP[0].Priorities.ByNode["lvs1"] = 250 }, lvs2,
+		"a backup that was already the best": {"lvs1", vrrp.Backup, func(c *config.Config) {
+			c.VRRP[0].Priorities.ByNode["lvs1"] = 250
+		}, lvs2,
 			[]string{`virtual router "edge": this node gets a higher priority and may take over`}},
 		"the same without preemption": {"lvs2", vrrp.Backup, func(c *config.Config) {
 			c.VRRP[0].Priorities.ByNode["lvs2"] = 200
@@ -54,9 +72,11 @@ func TestLosses(t *testing.T) {
 	} {
 		old := configtest.Pair(c.node)
 		next := configtest.Pair(c.node)
-		old.Services[0].Pool.Drain, next.Services[0].Pool.Drain = 5*time.Minute, 5*time.Minute
+		old.Services[0].Pool.Drain = 5 * time.Minute
+		next.Services[0].Pool.Drain = 5 * time.Minute
 		c.change(next)
-		if got, _ := Losses(old, next, map[string]Role{"edge": {State: c.state}}, map[string]Others{"edge": c.others}); !slices.Equal(got, c.want) {
+		got, _ := Losses(old, next, map[string]Role{"edge": {State: c.state}}, map[string]Others{"edge": c.others})
+		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
@@ -69,7 +89,8 @@ func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 		for k, next := range modes {
 			a := configtest.Pair("lvs1")
 			b := configtest.Pair("lvs1")
-			a.VRRP[0].HMAC, b.VRRP[0].HMAC = string(old), string(next)
+			a.VRRP[0].HMAC = string(old)
+			b.VRRP[0].HMAC = string(next)
 			deaf := Deaf(a, b)
 			skips := max(i-k, k-i) > 1
 			steps := ""
@@ -117,7 +138,8 @@ func TestLossesNameTheNodeToReloadFirst(t *testing.T) {
 	behind := Others{Able: []string{"lvs2"}, Behind: []string{"lvs2"}}
 	want := []string{`address 192.0.2.101 moves to virtual router "back", of which this node is not master: ` +
 		`no node answers for it until this change is applied on lvs2 as well (remedy: reload there first)`}
-	if got, first := Losses(old, next, roles, map[string]Others{"back": behind}); !slices.Equal(got, want) || !slices.Equal(first, behind.Behind) {
+	got, first := Losses(old, next, roles, map[string]Others{"back": behind})
+	if !slices.Equal(got, want) || !slices.Equal(first, behind.Behind) {
 		t.Errorf("losses %q, first %q, want %q", got, first, want)
 	}
 	if got, _ := Losses(old, next, roles, nil); len(got) != 0 {

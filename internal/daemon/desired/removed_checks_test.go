@@ -24,12 +24,18 @@ func removeSecond(change func(*config.Config)) Inputs {
 	next.Services[0].Real = next.Services[0].Real[:1]
 	next.Services[0].Checks[0].Port = 81
 	next.Secrets = nil
-	in := Inputs{Config: old, Probes: NewProbes(old), Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}, Health: map[string]healthcheck.Verdict{}}
+	in := Inputs{
+		Config: old,
+		Probes: NewProbes(old),
+		Roles:  map[string]Role{"edge": {State: vrrp.Master, Decided: true}},
+		Health: map[string]healthcheck.Verdict{},
+	}
 	for _, t := range in.Probes.Targets {
 		in.Health[t.ID] = healthcheck.Verdict{Status: healthcheck.Up}
 	}
 	in.Removed = in.Probes.Removed(Compute(in).Table, old, next, in.Roles, in.Now)
-	in.Config, in.Probes = next, NewProbes(next, in.Removed...)
+	in.Config = next
+	in.Probes = NewProbes(next, in.Removed...)
 	return in
 }
 
@@ -39,13 +45,18 @@ func TestRemovedServerLeavesWhenItsOldCheckFails(t *testing.T) {
 		checked string
 		paths   int
 	}{
-		"a plain check":               {func(*config.Config) {}, configtest.Web2, 0},
-		"through the virtual address": {func(c *config.Config) { c.Services[0].Checks[0].ThroughVIP = true }, "tcp 192.0.2.100:80 via 192.0.2.12:80", 2},
-		"quiesce":                     {func(c *config.Config) { c.Services[0].Pool.OnFailure = "quiesce" }, "", 0},
+		"a plain check": {func(*config.Config) {}, configtest.Web2, 0},
+		"through the virtual address": {
+			func(c *config.Config) { c.Services[0].Checks[0].ThroughVIP = true },
+			"tcp 192.0.2.100:80 via 192.0.2.12:80", 2,
+		},
+		"quiesce": {func(c *config.Config) { c.Services[0].Pool.OnFailure = "quiesce" }, "", 0},
 	} {
 		in := removeSecond(c.change)
-		if _, left, _ := in.ComputeNext(nil); len(left) != 1 || len(in.Probes.Paths) != c.paths || in.Probes.Has(c.checked) != (c.checked != "") {
-			t.Fatalf("%s: %d servers drain, with the checks %v and the paths %v", name, len(left), in.Probes.Users, in.Probes.Paths)
+		_, left, _ := in.ComputeNext(nil)
+		if len(left) != 1 || len(in.Probes.Paths) != c.paths || in.Probes.Has(c.checked) != (c.checked != "") {
+			t.Fatalf("%s: %d servers drain, with the checks %v and the paths %v",
+				name, len(left), in.Probes.Users, in.Probes.Paths)
 		}
 		for id := range in.Health {
 			in.Health[id] = healthcheck.Verdict{Status: healthcheck.Down}
@@ -61,7 +72,10 @@ func TestSecretOfRemovedServerIsUsedButNotSaved(t *testing.T) {
 		c.Secrets = secret.Values{"PLACEHOLDER": "s3cret"}
 		c.Services[0].Checks[0].Options = `{"send":"PLACEHOLDER"}`
 	})
-	if !slices.ContainsFunc(in.Probes.Targets, func(t healthcheck.Target) bool { return t.ID == configtest.Web2 && t.Options == `{"send":"s3cret"}` }) {
+	withSecret := func(t healthcheck.Target) bool {
+		return t.ID == configtest.Web2 && t.Options == `{"send":"s3cret"}`
+	}
+	if !slices.ContainsFunc(in.Probes.Targets, withSecret) {
 		t.Error("the removed server is not checked with its secret")
 	}
 	saved, err := json.Marshal(in.Removed)

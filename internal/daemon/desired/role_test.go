@@ -22,7 +22,8 @@ func TestRoleNext(t *testing.T) {
 		holds, decided bool
 	}
 	to := func(from, to vrrp.State, reason vrrp.Reason) RoleEvent {
-		return RoleEvent{Held: true, Transition: &vrrp.Transition{From: from, To: to, Reason: reason, MasterInterval: time.Second}}
+		transition := &vrrp.Transition{From: from, To: to, Reason: reason, MasterInterval: time.Second}
+		return RoleEvent{Held: true, Transition: transition}
 	}
 	known := to(vrrp.Init, vrrp.Backup, vrrp.ReasonStart)
 	known.Transition.Master = peer
@@ -73,7 +74,8 @@ func TestRoleNext(t *testing.T) {
 		"units do not stop": {steps: cutOff(vrrp.ReasonLinkDown, true,
 			step{MoveTimeout - tick, stopping, vrrp.Init, true, true},
 			step{tick, stopping, vrrp.Init, false, true})},
-		"units stop while the link returns": {steps: cutOff(vrrp.ReasonLinkDown, true, step{time.Second, returned, vrrp.Backup, false, true})},
+		"units stop while the link returns": {steps: cutOff(vrrp.ReasonLinkDown, true,
+			step{time.Second, returned, vrrp.Backup, false, true})},
 		"units stop, a new master announces": {steps: cutOff(vrrp.ReasonNoSource, true,
 			step{time.Second, RoleEvent{Units: true, Announced: start}, vrrp.Init, true, true},
 			step{longestLinger, stopping, vrrp.Init, false, true})},
@@ -123,7 +125,8 @@ func TestRoleNext(t *testing.T) {
 				}
 				role = role.Next(v, s.event, now)
 				if role.State != s.state || role.Holds() != s.holds || role.Decided != s.decided {
-					t.Fatalf("step %d: %v, has the addresses: %v, decided: %v; want %v, %v, %v", i, role.State, role.Holds(), role.Decided, s.state, s.holds, s.decided)
+					t.Fatalf("step %d: %v, has the addresses: %v, decided: %v; want %v, %v, %v",
+						i, role.State, role.Holds(), role.Decided, s.state, s.holds, s.decided)
 				}
 				if due := role.Due(); !due.IsZero() && !due.After(now) {
 					t.Errorf("step %d: due %v ago, and nothing happened", i, now.Sub(due))
@@ -155,12 +158,16 @@ func TestMastershipContinues(t *testing.T) {
 		{vrrp.Master, vrrp.Master, vrrp.ReasonRival, 3 * time.Second, 4 * time.Second, 0, 0},
 		{vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority, 5 * time.Second, 5 * time.Second, -1, 5 * time.Second},
 	} {
-		role = role.Next(v, RoleEvent{Transition: &vrrp.Transition{From: step.from, To: step.to, Reason: step.reason, At: now}}, now)
+		transition := &vrrp.Transition{From: step.from, To: step.to, Reason: step.reason, At: now}
+		role = role.Next(v, RoleEvent{Transition: transition}, now)
 		masterSince := start.Add(step.masterSince)
 		if step.masterSince < 0 {
 			masterSince = time.Time{}
 		}
-		if !role.Since.Equal(start.Add(step.since)) || !role.Epoch.Equal(start.Add(step.epoch)) || !role.MasterSince.Equal(masterSince) || role.Led != step.led {
+		since := start.Add(step.since)
+		epoch := start.Add(step.epoch)
+		timesMatch := role.Since.Equal(since) && role.Epoch.Equal(epoch) && role.MasterSince.Equal(masterSince)
+		if !timesMatch || role.Led != step.led {
 			t.Errorf("after %q: %+v, want %+v", step.reason, role, step)
 		}
 		now = now.Add(time.Second)
@@ -200,9 +207,13 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	v := &config.VRRP{Interval: time.Second}
-	for before, want := range map[time.Duration]time.Duration{5 * time.Millisecond: longestLinger, time.Second: ReleaseTimeout} {
+	for before, want := range map[time.Duration]time.Duration{
+		5 * time.Millisecond: longestLinger,
+		time.Second:          ReleaseTimeout,
+	} {
 		lost := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: now}
-		role := Role{State: vrrp.Master, Decided: true}.Next(v, RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}, now)
+		event := RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}
+		role := Role{State: vrrp.Master, Decided: true}.Next(v, event, now)
 		if got := role.Due().Sub(now); got != want {
 			t.Errorf("announced %v earlier: the addresses stay for %v, want %v", before, got, want)
 		}

@@ -25,7 +25,10 @@ func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
 	four := s.Listen[0].Addr()
 	six := s.Listen[1].Addr()
 	rules := []snat.Rule{
-		{Protocol: 6, From: four, To: four, Ports: web, Source: inner, ServerPorts: []snat.Ports{{From: 8080, To: 8080}, web}},
+		{
+			Protocol: 6, From: four, To: four, Ports: web,
+			Source: inner, ServerPorts: []snat.Ports{{From: 8080, To: 8080}, web},
+		},
 		{Protocol: 6, From: six, To: six, Ports: web, Source: six, ServerPorts: []snat.Ports{web}},
 	}
 	for _, c := range []struct {
@@ -36,7 +39,8 @@ func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
 		{Role{State: vrrp.Backup, Decided: true}, rules},
 		{Role{Reason: vrrp.ReasonShutdown, Decided: true}, nil},
 	} {
-		if got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role, configtest.DualName: c.role}}).SNAT; !reflect.DeepEqual(got, c.want) {
+		roles := map[string]Role{"edge": c.role, configtest.DualName: c.role}
+		if got := Compute(Inputs{Config: cfg, Roles: roles}).SNAT; !reflect.DeepEqual(got, c.want) {
 			t.Errorf("as %v: the rules are %v, want %v", c.role.State, got, c.want)
 		}
 	}

@@ -30,14 +30,27 @@ func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
 		role, dual Role
 		want       string
 	}{
-		{"the other family has no address", Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource}, "no source address (edge/ipv6)"},
-		{"it handed over for that reason", stopped, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource}, "no source address (edge/ipv6)"},
-		{"the cause has just ended", Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Backup}, "the group cannot run"},
+		{
+			"the other family has no address",
+			Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource},
+			"no source address (edge/ipv6)",
+		},
+		{
+			"it handed over for that reason",
+			stopped, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource},
+			"no source address (edge/ipv6)",
+		},
+		{
+			"the cause has just ended",
+			Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Backup},
+			"the group cannot run",
+		},
 		{"haldir stops", stopped, stopped, hindrance.Of(hindrance.Stopped).String()},
 		{"the other family can run", Role{State: vrrp.Backup}, Role{State: vrrp.Backup}, ""},
 	} {
 		roles := map[string]Role{"edge": test.role, configtest.DualName: test.dual}
-		if got := Bar(configtest.DualStack("lvs1"), "edge", roles, track.EffectivePriority{Priority: 150, Eligible: true}).String(); got != test.want {
+		priority := track.EffectivePriority{Priority: 150, Eligible: true}
+		if got := Bar(configtest.DualStack("lvs1"), "edge", roles, priority).String(); got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
 	}
@@ -74,7 +87,10 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- runner.Run(ctx) }()
-	defer func() { stop(); <-ended }()
+	defer func() {
+		stop()
+		<-ended
+	}()
 	var proven map[string]bool
 	wait := func(eligible bool, priority uint8, why string) {
 		t.Helper()
@@ -85,7 +101,8 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 				r := TrackerStates{Health: map[string]healthcheck.Verdict{v.ID: v}, Proven: proven}
 				proven, _ = r.Prove(c, c.VRRP)
 				r.Proven = proven
-				if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible == eligible && s.Priority == priority && s.Why == why {
+				s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+				if s.Eligible == eligible && s.Priority == priority && s.Why == why {
 					return
 				}
 			case <-limit:
@@ -120,7 +137,8 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 		`{ gateway = "192.0.2.254", by = "arp", interface = "eth0" }`:       false,
 		`{ interface = "eth1" }`:                                            false,
 	} {
-		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" + tracker + "]\n"
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" +
+			tracker + "]\n"
 		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
 		if err != nil {
 			t.Fatal(err)
@@ -151,7 +169,9 @@ func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 	}{
 		"the check fails":         {healthcheck.Verdict{Reason: healthcheck.ReasonTimeout}, vrrp.ReasonTracker},
 		"the server is a replica": {healthcheck.Verdict{Reason: healthcheck.ReasonNotLeader}, vrrp.ReasonNotLeader},
-		"the check is rising":     {healthcheck.Verdict{Reason: healthcheck.ReasonConnected, Rising: 1}, vrrp.ReasonNotLeader},
+		"the check is rising": {
+			healthcheck.Verdict{Reason: healthcheck.ReasonConnected, Rising: 1}, vrrp.ReasonNotLeader,
+		},
 	} {
 		test.last.Status = healthcheck.Down
 		r := TrackerStates{Health: map[string]healthcheck.Verdict{leader.Target(): test.last}}
@@ -166,7 +186,13 @@ func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 	check := func(subject string, weight int) config.Tracker {
 		loopback := netip.MustParseAddr("127.0.0.1")
-		return config.Tracker{Kind: config.TrackCheck, Subject: subject, Address: loopback, Weight: weight, Check: &config.Check{Type: "http"}}
+		return config.Tracker{
+			Kind:    config.TrackCheck,
+			Subject: subject,
+			Address: loopback,
+			Weight:  weight,
+			Check:   &config.Check{Type: "http"},
+		}
 	}
 	readable := check("read-only", 0)
 	replica := check("replica", -60)
@@ -184,13 +210,19 @@ func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 
 func TestMisdirectedTrackerShowsNoOutage(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	proxy := config.Tracker{Kind: config.TrackCheck, Subject: "proxy", Address: netip.MustParseAddr("127.0.0.1"), Check: &config.Check{Type: "tcp"}}
+	proxy := config.Tracker{
+		Kind:    config.TrackCheck,
+		Subject: "proxy",
+		Address: netip.MustParseAddr("127.0.0.1"),
+		Check:   &config.Check{Type: "tcp"},
+	}
 	c.VRRP[0].Track = []config.Tracker{proxy}
 	r := TrackerStates{
 		Health:      map[string]healthcheck.Verdict{proxy.Target(): {Status: healthcheck.Down}},
 		Misdirected: map[string]bool{proxy.Target(): true},
 	}
-	if got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; got.Servers.Exists() || got.Why != "proxy asks the wrong address" {
+	got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+	if got.Servers.Exists() || got.Why != "proxy asks the wrong address" {
 		t.Errorf("%+v", got)
 	}
 }
@@ -201,7 +233,10 @@ func TestProvenTrackersAreThoseOfTheConfiguration(t *testing.T) {
 	eth1 := config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
 	eth2 := config.Tracker{Kind: config.TrackInterface, Subject: "eth2"}
 	c.VRRP[0].Track = []config.Tracker{eth1, eth2}
-	r := TrackerStates{Links: map[InterfaceTracker]track.Status{InterfaceTrackerOf(eth1): track.Up, InterfaceTrackerOf(eth2): track.Down}}
+	r := TrackerStates{Links: map[InterfaceTracker]track.Status{
+		InterfaceTrackerOf(eth1): track.Up,
+		InterfaceTrackerOf(eth2): track.Down,
+	}}
 	r.Proven = map[string]bool{"interface eth3": true}
 	proven, added := r.Prove(c, c.Routers())
 	if !added || !maps.Equal(proven, map[string]bool{"interface eth1": true}) {
@@ -215,7 +250,10 @@ func TestKeepIfAllDownLeavesALastResort(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	eth1 := config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
 	c.VRRP[0].Track = []config.Tracker{eth1}
-	r := TrackerStates{Links: map[InterfaceTracker]track.Status{InterfaceTrackerOf(eth1): track.Down}, Proven: map[string]bool{eth1.ID(): true}}
+	r := TrackerStates{
+		Links:  map[InterfaceTracker]track.Status{InterfaceTrackerOf(eth1): track.Down},
+		Proven: map[string]bool{eth1.ID(): true},
+	}
 	for _, keeps := range []bool{false, true} {
 		c.VRRP[0].KeepIfAllDown = keeps
 		if s := EffectivePriorities(c, c.Routers(), r, nil)["edge"]; s.Eligible != keeps || s.LastResort != keeps {
@@ -227,7 +265,11 @@ func TestKeepIfAllDownLeavesALastResort(t *testing.T) {
 func TestServiceIsTrackedByItsQuorum(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackService, Subject: "web"}}
-	for quorum, want := range map[Quorum]track.Status{QuorumUndecided: track.Unknown, QuorumMet: track.Up, QuorumLost: track.Down} {
+	for quorum, want := range map[Quorum]track.Status{
+		QuorumUndecided: track.Unknown,
+		QuorumMet:       track.Up,
+		QuorumLost:      track.Down,
+	} {
 		r := TrackerStates{Pools: map[ipvsctl.ServiceKey]Pool{configtest.WebKey: {Quorum: quorum}}}
 		if got := r.service(c, "web"); got != want {
 			t.Errorf("quorum %v: %v, want %v", quorum, got, want)

@@ -16,8 +16,15 @@ import (
 // movingConfig returns a pair whose router has extra addresses, routes and rules.
 func movingConfig() *config.Config {
 	c := configtest.Pair("lvs1")
-	c.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("198.51.100.7/24"), Interface: "eth1", Label: "eth1:also"}}
-	c.VRRP[0].Routes = []config.Route{{Kind: "unicast", Destination: netip.MustParsePrefix("0.0.0.0/0"), Gateway: netip.MustParseAddr("192.0.2.254"), Table: 100}}
+	c.VRRP[0].Also = []config.ExtraAddress{
+		{Prefix: netip.MustParsePrefix("198.51.100.7/24"), Interface: "eth1", Label: "eth1:also"},
+	}
+	c.VRRP[0].Routes = []config.Route{{
+		Kind:        "unicast",
+		Destination: netip.MustParsePrefix("0.0.0.0/0"),
+		Gateway:     netip.MustParseAddr("192.0.2.254"),
+		Table:       100,
+	}}
 	c.VRRP[0].Rules = []config.Rule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}}
 	return c
 }
@@ -36,8 +43,13 @@ func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
 		t.Errorf("announcements %v, want one of %v", got.Announce, extra)
 	}
 	want := netif.Routing{
-		Routes: []netif.VirtualRoute{{Kind: netif.Unicast, Destination: netip.MustParsePrefix("0.0.0.0/0"), Gateway: netip.MustParseAddr("192.0.2.254"), Table: 100}},
-		Rules:  []netif.VirtualRule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}},
+		Routes: []netif.VirtualRoute{{
+			Kind:        netif.Unicast,
+			Destination: netip.MustParsePrefix("0.0.0.0/0"),
+			Gateway:     netip.MustParseAddr("192.0.2.254"),
+			Table:       100,
+		}},
+		Rules: []netif.VirtualRule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}},
 	}
 	if !reflect.DeepEqual(got.Routing, want) {
 		t.Errorf("routing %+v, want %+v", got.Routing, want)
@@ -53,7 +65,9 @@ func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
 	with := netif.Attributes{Label: "eth1:0", Scope: "link", Broadcast: netip.MustParseAddr("198.51.100.127")}
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Addresses = append(c.VRRP[0].Addresses, placed.Prefix)
-	c.VRRP[0].Attributes = []config.ExtraAddress{{Prefix: placed.Prefix, Interface: "eth1", Label: with.Label, Scope: with.Scope, Broadcast: with.Broadcast}}
+	c.VRRP[0].Attributes = []config.ExtraAddress{
+		{Prefix: placed.Prefix, Interface: "eth1", Label: with.Label, Scope: with.Scope, Broadcast: with.Broadcast},
+	}
 	got := Compute(Inputs{Config: c, Roles: master()})
 	if want := []netif.Address{configtest.VIP, placed}; !reflect.DeepEqual(got.Addresses, want) {
 		t.Errorf("addresses %v, want %v", got.Addresses, want)
