@@ -107,7 +107,8 @@ func (p *signingPair) check(when string) {
 			want = 1
 		}
 		if len(r.Dropped) > 0 || r.Transitions["master"] != want {
-			p.Errorf("%s: %s has dropped %v, and was master %d times, want %d", when, name, r.Dropped, r.Transitions["master"], want)
+			p.Errorf("%s: %s has dropped %v, and was master %d times, want %d",
+				when, name, r.Dropped, r.Transitions["master"], want)
 		}
 	}
 }
@@ -141,14 +142,16 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 		p.lines.setKeys("192.0.2.1")
 		settle(2 * partner.ExchangeInterval)
 		p.check("without the file")
-		if s, err := p.nodes["lvs1"].director.backend.Status(t.Context()); err != nil || !strings.Contains(strings.Join(s.Problems, "\n"), "there is no key") {
+		s, err := p.nodes["lvs1"].director.backend.Status(t.Context())
+		if err != nil || !strings.Contains(strings.Join(s.Problems, "\n"), "there is no key") {
 			t.Errorf("the problems of a node that cannot start again: %q, %v", s.Problems, err)
 		}
 		p.lines.mu.Lock()
 		p.lines.wrong = errors.New("other users can read it")
 		p.lines.mu.Unlock()
 		settle(2 * partner.ExchangeInterval)
-		if got := p.nodes["lvs1"].problems(); !strings.Contains(got, "the next start of haldir will be refused: other users can read it") {
+		got := p.nodes["lvs1"].problems()
+		if !strings.Contains(got, "the next start of haldir will be refused: other users can read it") {
 			t.Errorf("the problems of a node whose file is readable: %q", got)
 		}
 	})
@@ -205,7 +208,8 @@ func (p *signingPair) signs(node string) (key secret.Text) {
 // Directors show their keys in their messages, so no connection between them is necessary.
 func TestKeyOnlyForAdvertsIsReplacedWithoutAnInterruption(t *testing.T) {
 	oldLine, newLine := oldKey, newKey
-	oldLine.Advert, newLine.Advert = true, true
+	oldLine.Advert = true
+	newLine.Advert = true
 	for name, pair := range map[string][]secret.Key{"with a pair key": {pairKey}, "without one": nil} {
 		synctest.Test(t, func(t *testing.T) {
 			p := startSigning(t)
@@ -272,7 +276,8 @@ func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
 		settle(time.Minute)
 		s, err := two.director.backend.Status(t.Context())
 		if err != nil || s.Routers[0].Transitions["master"] != 0 || p.signs("lvs1") != newKey.Secret {
-			t.Errorf("lvs2 has entered %v, %v, and lvs1 signs with the new key: %v", s.Routers[0].Transitions, err, p.signs("lvs1") == newKey.Secret)
+			t.Errorf("lvs2 has entered %v, %v, and lvs1 signs with the new key: %v",
+				s.Routers[0].Transitions, err, p.signs("lvs1") == newKey.Secret)
 		}
 	})
 }
@@ -299,11 +304,15 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 		for _, k := range []secret.Key{next, oldKey} {
 			router.HMAC.Keys = append(router.HMAC.Keys, vrrp.HMACKey{ID: k.ID, Secret: []byte(k.Secret)})
 		}
-		keepalived := vrrp.NewSpeaker(p.lan.Host("keepalived", "eth0", netip.MustParseAddr("192.0.2.3")), func(vrrp.Transition) {}, quiet())
+		host := p.lan.Host("keepalived", "eth0", netip.MustParseAddr("192.0.2.3"))
+		keepalived := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, quiet())
 		ctx, end := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- keepalived.Run(ctx) }()
-		defer func() { end(); <-ended }()
+		defer func() {
+			end()
+			<-ended
+		}()
 		keepalived.Set([]vrrp.RouterConfig{router}, nil)
 		settle(election + 2*partner.ExchangeInterval)
 		if p.signs("lvs1") != next.Secret {
@@ -345,7 +354,9 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 				when := fmt.Sprintf("%s, noticed: %v", name, noticed)
 				for range 20 {
 					settle(time.Second)
-					if first, second := one.stateOf("edge"), two.stateOf("edge"); first == vrrp.Master && second == vrrp.Master {
+					first := one.stateOf("edge")
+					second := two.stateOf("edge")
+					if first == vrrp.Master && second == vrrp.Master {
 						t.Fatalf("%s: two masters", when)
 					}
 				}
@@ -396,9 +407,11 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 			settle(3 * partner.ExchangeInterval)
 			for name, n := range p.nodes {
 				if dropped := p.status(name).Routers[0].Dropped; len(dropped) > 0 || p.signs(name) != step.signs.Secret {
-					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v", i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
+					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v",
+						i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
 				}
-				if text, err := os.ReadFile(filepath.Join(n.state, "advert-keys.json")); err != nil || strings.Contains(string(text), "secret") {
+				text, err := os.ReadFile(filepath.Join(n.state, "advert-keys.json"))
+				if err != nil || strings.Contains(string(text), "secret") {
 					t.Errorf("step %d: %s has saved %s, %v", i, name, text, err)
 				}
 			}
@@ -432,8 +445,10 @@ func TestKeyIsCopiedLate(t *testing.T) {
 		p.check("with the same key")
 		for name, n := range p.nodes {
 			accepted := 0
-			if err := n.director.do(t.Context(), func() { accepted = len(n.director.cluster.Keys()) }); err != nil || accepted != 1 || p.signs(name) != newKey.Secret {
-				t.Errorf("%s accepts %d keys, and signs with the new one: %v; %v", name, accepted, p.signs(name) == newKey.Secret, err)
+			err := n.director.do(t.Context(), func() { accepted = len(n.director.cluster.Keys()) })
+			if err != nil || accepted != 1 || p.signs(name) != newKey.Secret {
+				t.Errorf("%s accepts %d keys, and signs with the new one: %v; %v",
+					name, accepted, p.signs(name) == newKey.Secret, err)
 			}
 			if got := n.problems(); strings.Contains(got, "pair.key") {
 				t.Errorf("%s: problems with the same key: %q", name, got)
@@ -454,13 +469,16 @@ func TestDifferentKeysAreNamed(t *testing.T) {
 			"lvs1": "if 192.0.2.2 is lvs2, give both nodes the same pair.key; otherwise stop haldir there",
 			"lvs2": "if 192.0.2.1 is lvs1, give both nodes the same pair.key; otherwise stop haldir there",
 		} {
-			if s, err := p.nodes[name].director.backend.Status(t.Context()); err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
+			s, err := p.nodes[name].director.backend.Status(t.Context())
+			if err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
 				t.Errorf("%s: %s, remedy %q, %v; want %q", name, s.Pair.Text, s.Pair.Remedy, err, want)
 			}
 		}
 		p.lines.setKeys("192.0.2.2", oldKey)
 		settle(2 * partner.ExchangeInterval)
-		if one, two := p.nodes["lvs1"].stateOf("edge"), p.nodes["lvs2"].stateOf("edge"); one != vrrp.Master || two != vrrp.Backup {
+		one := p.nodes["lvs1"].stateOf("edge")
+		two := p.nodes["lvs2"].stateOf("edge")
+		if one != vrrp.Master || two != vrrp.Backup {
 			t.Errorf("with the same key lvs1 is %v, and lvs2 %v", one, two)
 		}
 	})

@@ -57,7 +57,8 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 		missed := func(when string) {
 			t.Helper()
 			settle(peer.Silence)
-			if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+			sent := link.takeBeacons()
+			if want := "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
 				t.Errorf("%s: beacons %q, want %q", when, sent, want)
 			}
 		}
@@ -127,7 +128,8 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 				t.Fatal(err)
 			}
 			second := status.Routers[0].SplitBrain
-			if (second != nil && second.Evidence == "beacons") != test.want || strings.Contains(status.Pair.Remedy, "gateway") != test.want {
+			byBeacons := second != nil && second.Evidence == "beacons"
+			if byBeacons != test.want || strings.Contains(status.Pair.Remedy, "gateway") != test.want {
 				t.Errorf("after the beacon %+v: split brain %+v, verdict %+v", test, second, status.Pair)
 			}
 		}
@@ -171,7 +173,8 @@ func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 		settle(time.Minute)
 		link.takeBeacons()
 		settle(time.Minute)
-		if sent, want := link.takeBeacons(), "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+		sent := link.takeBeacons()
+		if want := "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
 			t.Errorf("beacons %q, want only %q", sent, want)
 		}
 	})

@@ -24,7 +24,8 @@ import (
 func BenchmarkIdleSecond(b *testing.B) {
 	var text strings.Builder
 	for i := range 1000 {
-		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d\"\ninterface = \"eth%d\"\nrouter_id = %d\npriority = { lvs1 = 150, lvs2 = 100 }\ninterval = \"1s\"\naddresses = [\"10.0.%d.%d/16\"]\n",
+		fmt.Fprintf(&text,
+			"[[vrrp]]\nname = \"r%d\"\ninterface = \"eth%d\"\nrouter_id = %d\npriority = { lvs1 = 150, lvs2 = 100 }\ninterval = \"1s\"\naddresses = [\"10.0.%d.%d/16\"]\n",
 			i, i/250, i%250+1, i/250, i%250+1)
 	}
 	path := filepath.Join(b.TempDir(), "haldir.toml")
@@ -40,7 +41,12 @@ func BenchmarkIdleSecond(b *testing.B) {
 		d := stopped(b, c, Options{Peers: &memoryLink{}})
 		testenv.Must(b, os.WriteFile(d.files.run.Path(reload.InForceFile), nil, 0o600)) // otherwise each tick restores it
 		for _, v := range c.VRRP {
-			d.roles.of[v.Name] = desired.Role{State: state, Master: netip.MustParseAddr("192.0.2.1"), Since: time.Now().Add(-time.Hour), Decided: true}
+			d.roles.of[v.Name] = desired.Role{
+				State:   state,
+				Master:  netip.MustParseAddr("192.0.2.1"),
+				Since:   time.Now().Add(-time.Hour),
+				Decided: true,
+			}
 			d.splitBrain.Adopt(v.Name, d.roles.of[v.Name], v.Interval)
 		}
 		directors[node] = d
@@ -62,7 +68,8 @@ func BenchmarkIdleSecond(b *testing.B) {
 	for range 10 {
 		second()
 	}
-	if events, _ := d.journal.After(0, time.Time{}); !slices.ContainsFunc(events, func(e journal.Event) bool { return e.Kind == journal.KindPair }) {
+	events, _ := d.journal.After(0, time.Time{})
+	if !slices.ContainsFunc(events, func(e journal.Event) bool { return e.Kind == journal.KindPair }) {
 		b.Fatal("the pair was not judged")
 	}
 	b.ReportAllocs()

@@ -21,7 +21,9 @@ func BenchmarkStatus(b *testing.B) {
 	for _, services := range []int{100, 10000} {
 		b.Run(fmt.Sprint(services), func(b *testing.B) {
 			path := filepath.Join(b.TempDir(), "haldir.toml")
-			text := strings.ReplaceAll(largeText(services, 4, 10), "scheduler = \"wrr\"\n", "scheduler = \"wrr\"\n[service.check]\ntype = \"tcp\"\n")
+			text := strings.ReplaceAll(largeText(services, 4, 10),
+				"scheduler = \"wrr\"\n",
+				"scheduler = \"wrr\"\n[service.check]\ntype = \"tcp\"\n")
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				b.Fatal(err)
 			}

@@ -69,7 +69,10 @@ func BenchmarkReload(b *testing.B) {
 			}
 			weight := 10
 			var touched time.Time
-			n.host.FakeTable.Refuse(func(ipvsctl.Op) error { touched = time.Now(); return nil })
+			n.host.FakeTable.Refuse(func(ipvsctl.Op) error {
+				touched = time.Now()
+				return nil
+			})
 			var took []time.Duration
 			for b.Loop() {
 				b.StopTimer()

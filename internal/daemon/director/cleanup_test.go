@@ -40,7 +40,10 @@ func TestCleanupResignsAndWaitsForTheSuccessor(t *testing.T) {
 	for name, change := range map[string]func(*config.VRRP){
 		"version 3":         func(*config.VRRP) {},
 		"RFC 9568 checksum": func(v *config.VRRP) { v.Version, v.Checksum = 3, "rfc9568" },
-		"version 2":         func(v *config.VRRP) { v.Version, v.Interval = 2, 2*time.Second },
+		"version 2": func(v *config.VRRP) {
+			v.Version = 2
+			v.Interval = 2 * time.Second
+		},
 		"version 2, authentication, unicast": func(v *config.VRRP) {
 			v.Version = 2
 			v.Authentication = "s3cret"
@@ -84,7 +87,8 @@ func cleanupForSuccessor(t *testing.T, change func(*config.VRRP)) {
 	}
 	// The backup takes over one skew time after the advert with priority 0.
 	router := desired.Routers(theirs)[0]
-	if took, want := time.Since(began), router.SkewTime(router.Interval); took != want {
+	took := time.Since(began)
+	if want := router.SkewTime(router.Interval); took != want {
 		t.Errorf("cleanup took %v, want the skew time of the backup, %v", took, want)
 	}
 	synctest.Wait()
@@ -110,7 +114,8 @@ func TestCleanupHearsASuccessorWithTheMostAddresses(t *testing.T) {
 		time.AfterFunc(time.Second, func() { advertise(t, peer, router, other, self) })
 		host := applytest.NewHost()
 		dir := t.TempDir()
-		host.Present = []netif.PresentAddress{{Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(router.Addresses[0], 64)}, Ours: true}}
+		address := netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(router.Addresses[0], 64)}
+		host.Present = []netif.PresentAddress{{Address: address, Ours: true}}
 		if err := apply.SavePlan(dir, []vrrp.RouterConfig{router}, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +192,8 @@ func TestCleanupIsBoundedWithoutASuccessor(t *testing.T) {
 		})
 		host, dir := deadNode(t)
 		began := time.Now()
-		if err := apply.Cleanup(t.Context(), dir, host, lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), nil, quiet()); err != nil {
+		network := lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
+		if err := apply.Cleanup(t.Context(), dir, host, network, nil, quiet()); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took != vrrp.HandoverBound(time.Second) {
@@ -213,12 +219,16 @@ func TestCleanupOfACleanNodeSendsNothing(t *testing.T) {
 }
 
 func TestCleanupStopsUnits(t *testing.T) {
-	host, dir := applytest.NewHost(), t.TempDir() // a router without addresses may have units too
+	host := applytest.NewHost() // a router without addresses may have units too
+	dir := t.TempDir()
 	if err := apply.SavePlan(dir, nil, []string{"a.service", "b.service"}); err != nil {
 		t.Fatal(err)
 	}
 	var stopped []string
-	stop := func(_ context.Context, units []string) error { stopped = units; return nil }
+	stop := func(_ context.Context, units []string) error {
+		stopped = units
+		return nil
+	}
 	for range 2 {
 		if err := apply.Cleanup(t.Context(), dir, host, vrrptest.NewLAN().Host("lvs1", "eth0"), stop, quiet()); err != nil {
 			t.Fatal(err)

@@ -36,7 +36,8 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 		n := synced(t)
 		defer n.end()
 		status, err := n.director.backend.Status(t.Context())
-		if s := status.Sync; s != nil && (s.Backlog == nil || *s.Backlog != api.SyncBacklog{Unread: uint64(n.director.index.Config.Sync.Port), Lost: 3}) {
+		if s := status.Sync; s != nil && (s.Backlog == nil ||
+			*s.Backlog != api.SyncBacklog{Unread: uint64(n.director.index.Config.Sync.Port), Lost: 3}) {
 			t.Errorf("backlog %+v, want that of the port", s.Backlog)
 		}
 		if s := status.Sync; err != nil || s == nil || s.Sends == nil || !*s.Sends || s.Listens == nil || !*s.Listens {
@@ -48,7 +49,8 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 			t.Errorf("stopping: %v", err)
 		}
 		got := n.host.Did()
-		if i := slices.Index(got, syncStops[0]); i < 0 || !slices.Equal(got[i:], append(slices.Clone(syncStops), "restore sysctls")) {
+		i := slices.Index(got, syncStops[0])
+		if i < 0 || !slices.Equal(got[i:], append(slices.Clone(syncStops), "restore sysctls")) {
 			t.Errorf("the stop did %q, want the sync stopped at its end", got)
 		}
 		if took := time.Since(began); took < 2*time.Second {
@@ -84,7 +86,8 @@ func TestSyncFollowsAReload(t *testing.T) {
 		settle(time.Second)
 		wantCalls(t, n.host, "no sync any more", syncStops...)
 		settle(30 * time.Second)
-		if err := n.host.FakeSync.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 51}); err != nil {
+		daemon := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 51}
+		if err := n.host.FakeSync.StartSync(t.Context(), daemon); err != nil {
 			t.Fatal(err)
 		}
 		settle(30 * time.Second)
@@ -132,14 +135,16 @@ func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			n.config = configtest.ConnectionSync("lvs1")
-			if err := n.host.FakeSync.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 7}); err != nil {
+			foreign := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 7}
+			if err := n.host.FakeSync.StartSync(t.Context(), foreign); err != nil {
 				t.Fatal(err)
 			}
 		})
 		defer n.end()
 		settle(2 * election)
 		status, err := n.director.backend.Status(t.Context())
-		if err != nil || !strings.Contains(strings.Join(status.Problems, "\n"), "another program has started the master sync daemon on eth1 with id 7") {
+		const problem = "another program has started the master sync daemon on eth1 with id 7"
+		if err != nil || !strings.Contains(strings.Join(status.Problems, "\n"), problem) {
 			t.Errorf("problems = %q, %v, want the foreign daemon", status.Problems, err)
 		}
 		if state, _ := n.role(); state != vrrp.Master || !n.holds() {

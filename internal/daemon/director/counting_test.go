@@ -12,14 +12,18 @@ import (
 func TestMessageHasConnectionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link := &memoryLink{}
-		n := alone(t, func(n *testNode) { n.config, n.peers = configtest.ConnectionSync("lvs1"), link })
+		n := alone(t, func(n *testNode) {
+			n.config = configtest.ConnectionSync("lvs1")
+			n.peers = link
+		})
 		defer n.end()
 		n.host.Mu.Lock()
 		n.host.ConnTable = []ipvsctl.Connection{{}, {Learned: true}, {Learned: true}}
 		n.host.Mu.Unlock()
 		settle(2 * cluster.CountInterval)
 		got := link.message().Connections
-		if got == nil || got.Own != 1 || got.Learned != 2 || got.More || got.Ago < 0 || got.Ago > cluster.CountInterval.Milliseconds() {
+		counted := got != nil && got.Own == 1 && got.Learned == 2 && !got.More
+		if !counted || got.Ago < 0 || got.Ago > cluster.CountInterval.Milliseconds() {
 			t.Errorf("the message to the others has %+v, want 1 own and 2 learned connections", got)
 		}
 		n.reload(configtest.Pair("lvs1"))

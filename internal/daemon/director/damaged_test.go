@@ -22,7 +22,10 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 		"wrong type": func(path string) error { return os.WriteFile(path, []byte(`7`), 0o600) },
 		"a pipe":     func(path string) error { return syscall.Mkfifo(path, 0o600) },
 	}
-	for _, name := range []string{"state/overrides.json", "state/health.json", "run/services.json", "run/connection-sync.json", "run/timeouts.json", "run/in-force", "run/notify.json"} {
+	for _, name := range []string{
+		"state/overrides.json", "state/health.json",
+		"run/services.json", "run/connection-sync.json", "run/timeouts.json", "run/in-force", "run/notify.json",
+	} {
 		for damage, make := range damages {
 			t.Run(name+" "+damage, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {

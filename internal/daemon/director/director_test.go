@@ -134,11 +134,13 @@ func TestColdStartAdoptsTheTable(t *testing.T) {
 func TestBackupTakesStaleServicesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lan := vrrptest.NewLAN()
-		master := newNode(t, configtest.Pair("lvs1"), lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+		master := newNode(t, configtest.Pair("lvs1"),
+			lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
 		defer master.end()
 		master.start()
 		settle(election)
-		backup := newNode(t, configtest.Pair("lvs2"), lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+		backup := newNode(t, configtest.Pair("lvs2"),
+			lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
 		defer backup.end()
 		if _, err := setTable(backup.host, ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc"}}); err != nil {
 			t.Fatal(err)

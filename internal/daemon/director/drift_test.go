@@ -19,7 +19,11 @@ import (
 func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 	weight := func(h *applytest.Host) ipvsctl.Op {
 		live, _ := h.FakeTable.Read(t.Context())
-		op := ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: ipvsctl.Service{Key: configtest.WebKey}, Dest: live[0].Dests[0].Dest}
+		op := ipvsctl.Op{
+			Kind:    ipvsctl.UpdateDest,
+			Service: ipvsctl.Service{Key: configtest.WebKey},
+			Dest:    live[0].Dests[0].Dest,
+		}
 		op.Dest.Weight = 77
 		return op
 	}
@@ -46,7 +50,9 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 				_, last := n.events(0)
 				applytest.Meddle(t, n.host, c.op(n.host))
 				settle(2 * apply.DriftEvery)
-				if lines, _ := n.events(last); len(lines) != 1 || !strings.HasPrefix(lines[0], "drift ipvs: undone") || !strings.Contains(lines[0], strings.TrimPrefix(c.want[0], "ipvs ")) {
+				lines, _ := n.events(last)
+				undone := len(lines) == 1 && strings.HasPrefix(lines[0], "drift ipvs: undone")
+				if !undone || !strings.Contains(lines[0], strings.TrimPrefix(c.want[0], "ipvs ")) {
 					t.Errorf("the journal has %q, want one drift with its first repair", lines)
 				}
 				got := n.host.Did()
@@ -56,7 +62,9 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 					}
 				}
 				status, err := n.director.backend.Status(t.Context())
-				if d := status.Drift; err != nil || d == nil || d.Times != 1 || !slices.Contains(d.Repairs, strings.TrimPrefix(c.want[0], "ipvs ")) {
+				d := status.Drift
+				once := err == nil && d != nil && d.Times == 1
+				if !once || !slices.Contains(d.Repairs, strings.TrimPrefix(c.want[0], "ipvs ")) {
 					t.Errorf("the status has %+v, %v, want one drift with its repair", d, err)
 				}
 			})
@@ -67,7 +75,10 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 // Without services, the director does not look for drift. It must begin with the first service.
 func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config = configtest.Pair("lvs1"); n.config.Services = nil })
+		n := alone(t, func(n *testNode) {
+			n.config = configtest.Pair("lvs1")
+			n.config.Services = nil
+		})
 		defer n.end()
 		settle(election + 2*apply.SweepEvery)
 		n.reload(configtest.Pair("lvs1"))
@@ -75,7 +86,8 @@ func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 		n.host.Did()
 		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}})
 		settle(2 * apply.DriftEvery)
-		if got, want := n.host.Did(), "ipvs adding service tcp 192.0.2.100:80"; !slices.Contains(got, want) {
+		got := n.host.Did()
+		if want := "ipvs adding service tcp 192.0.2.100:80"; !slices.Contains(got, want) {
 			t.Errorf("it did %q, want %q among it", got, want)
 		}
 	})
@@ -89,7 +101,8 @@ func TestAForeignServiceIsShownAndLeft(t *testing.T) {
 		n.host.Did()
 		foreign := configtest.WebKey
 		foreign.Port = 8443
-		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
+		addForeign := ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}}
+		applytest.Meddle(t, n.host, addForeign)
 		settle(2 * apply.DriftEvery)
 		wantCalls(t, n.host, "after another program added a service")
 		status, err := n.director.backend.Status(t.Context())
@@ -114,7 +127,8 @@ func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
 				break
 			}
 		}
-		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
+		addForeign := ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}}
+		applytest.Meddle(t, n.host, addForeign)
 		settle(3 * apply.DriftEvery)
 		status, err := n.director.backend.Status(t.Context())
 		if err != nil || !slices.Contains(status.Foreign, foreign.String()) {

@@ -14,7 +14,10 @@ import (
 func TestStatusHasDrills(t *testing.T) {
 	d := Options{RunDir: t.TempDir(), StateDir: t.TempDir()}
 	drills := newDrills(d.StateDir, d.RunDir)
-	say := func() (s api.Status) { drills.addTo(t.Context(), &s); return s }
+	say := func() (s api.Status) {
+		drills.addTo(t.Context(), &s)
+		return s
+	}
 	if s := say(); s.Drill != nil || len(s.Problems)+len(s.Unknown) > 0 {
 		t.Errorf("the status of a node without drills is %+v", s)
 	}

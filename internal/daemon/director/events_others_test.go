@@ -31,7 +31,9 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		if err != nil || len(got.Others) != 1 || got.Others[0].Node != "lvs2" {
 			t.Fatalf("lvs1 knows of %+v, %v; want what has happened on lvs2", got.Others, err)
 		}
-		i := slices.IndexFunc(got.Others[0].Events, func(e journal.Event) bool { return e.Kind == journal.KindTransition && e.To == "master" })
+		i := slices.IndexFunc(got.Others[0].Events, func(e journal.Event) bool {
+			return e.Kind == journal.KindTransition && e.To == "master"
+		})
 		if i < 0 {
 			t.Fatalf("lvs2 sent %+v, without the event that it became master", got.Others[0].Events)
 		}
@@ -44,7 +46,10 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(theirs.Events, func(e journal.Event) bool { return e.To == "master" && e.At.Equal(got.Others[0].Events[i].At) }) {
+		sameChange := func(e journal.Event) bool {
+			return e.To == "master" && e.At.Equal(got.Others[0].Events[i].At)
+		}
+		if !slices.ContainsFunc(theirs.Events, sameChange) {
 			t.Errorf("lvs1 has the change at %v, lvs2 wrote down %+v", got.Others[0].Events[i].At, theirs.Events)
 		}
 
@@ -55,7 +60,8 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		p.kill("lvs2")
 		settle(5 * time.Second)
 		asked := time.Now()
-		if got, err := p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Others: true}); err != nil || len(got.Others) > 0 || time.Since(asked) > 0 {
+		got, err = p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Others: true})
+		if err != nil || len(got.Others) > 0 || time.Since(asked) > 0 {
 			t.Errorf("who is silent was waited for %v: %+v, %v", time.Since(asked), got.Others, err)
 		}
 	})

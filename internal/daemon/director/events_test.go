@@ -50,26 +50,42 @@ func TestEventsAreRecorded(t *testing.T) {
 			"health "+configtest.Web1+": unknown to up",
 			"transition edge: backup to master (master silent)")
 
-		v := healthcheck.Verdict{ID: configtest.Web1, Status: healthcheck.Down, Since: time.Now(), Reason: "connection refused", Detail: "3 times"}
+		v := healthcheck.Verdict{
+			ID:     configtest.Web1,
+			Status: healthcheck.Down,
+			Since:  time.Now(),
+			Reason: "connection refused",
+			Detail: "3 times",
+		}
 		if err := n.atChecker.Send("verdict", configtest.Web1, v); err != nil {
 			t.Fatal(err)
 		}
 		settle(time.Second)
 		changed, err := n.director.backend.Events(t.Context(), api.EventsRequest{After: last})
-		if e := changed.Events[len(changed.Events)-1]; err != nil || e.Kind != journal.KindIPVS || !strings.Contains(e.Detail, "192.0.2.11") {
+		e := changed.Events[len(changed.Events)-1]
+		if err != nil || e.Kind != journal.KindIPVS || !strings.Contains(e.Detail, "192.0.2.11") {
 			t.Errorf("the last event is %q, %v; want the change of the IPVS table", e, err)
 		}
-		last = n.wantEvents("a real server that fails", last, "health "+configtest.Web1+": up to down (connection refused, 3 times)")
+		last = n.wantEvents("a real server that fails", last,
+			"health "+configtest.Web1+": up to down (connection refused, 3 times)")
 
 		n.file(nil, errors.New("file.toml:1:1: wrong"))
 		if _, err := n.director.backend.Reload(as(t.Context(), "alice")); err != nil {
 			t.Fatal(err)
 		}
 		n.reload(configtest.Pair("lvs1"))
-		last = n.wantEvents("reloads", last, "reload: refused (file.toml:1:1: wrong), by alice", "reload: applied (no differences), by unknown")
+		last = n.wantEvents("reloads", last,
+			"reload: refused (file.toml:1:1: wrong), by alice",
+			"reload: applied (no differences), by unknown")
 
 		for restarts := range 2 {
-			children := supervisor.Children{Children: []supervisor.Child{{Role: supervisor.Checker, Restarts: restarts, LastExit: "signal: killed", Since: time.Now(), Down: 12 * time.Millisecond}}}
+			children := supervisor.Children{Children: []supervisor.Child{{
+				Role:     supervisor.Checker,
+				Restarts: restarts,
+				LastExit: "signal: killed",
+				Since:    time.Now(),
+				Down:     12 * time.Millisecond,
+			}}}
 			if err := n.atSupervisor.Send(supervisor.KindChildren, "", children); err != nil {
 				t.Fatal(err)
 			}

@@ -56,7 +56,8 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 		why    string
 	}{
 		"in maintenance": {func(n *testNode) {
-			if result, err := n.director.backend.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
+			result, err := n.director.backend.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true})
+			if err != nil || !result.Done {
 				n.t.Fatalf("maintenance: %+v, %v", result, err)
 			}
 		}, "maintenance"},
@@ -70,9 +71,13 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 				defer p.end()
 				c.hinder(p.nodes["lvs1"])
 				settle(10 * time.Second)
-				for asked, want := range map[string]string{"lvs1": "this node cannot take it now: " + c.why, "lvs2": "lvs1 cannot take it now: " + c.why} {
+				for asked, want := range map[string]string{
+					"lvs1": "this node cannot take it now: " + c.why,
+					"lvs2": "lvs1 cannot take it now: " + c.why,
+				} {
 					result, err := p.nodes[asked].director.backend.Failback(t.Context())
-					if err != nil || result.Done || len(result.Handovers) != 1 || !strings.HasPrefix(result.Handovers[0].Problem, want) {
+					oneRefusal := err == nil && !result.Done && len(result.Handovers) == 1
+					if !oneRefusal || !strings.HasPrefix(result.Handovers[0].Problem, want) {
 						t.Errorf("on %s: %+v, %v; want %q", asked, result, err, want)
 					}
 				}
@@ -109,7 +114,8 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairOn(t, &applytest.Segment{})
 		defer p.end()
-		if result, err := p.nodes["lvs2"].director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil || !result.Done {
+		result, err := p.nodes["lvs2"].director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+		if err != nil || !result.Done {
 			t.Fatalf("maintenance: %+v, %v", result, err)
 		}
 		settle(2 * time.Second)
@@ -122,7 +128,8 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 			t.Errorf("failover: %+v, %v; want %q", failover, err, want)
 		}
 		maintenance, err := master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		if err != nil || maintenance.Refused != handover.StillNeeded || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
+		stillNeeded := err == nil && maintenance.Refused == handover.StillNeeded
+		if !stillNeeded || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
 			t.Errorf("maintenance: %+v, %v; want %q", maintenance, err, want)
 		}
 		if _, now := master.role(); !now.Equal(since) || time.Since(began) > time.Second {

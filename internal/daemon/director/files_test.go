@@ -28,7 +28,8 @@ func TestCleanupPlanFollowsAReload(t *testing.T) {
 		if len(plan.Routers) != 1 {
 			t.Fatalf("the cleanup plan is %+v, want one router", plan)
 		}
-		if got, want := plan.Routers[0].Interval, next.VRRP[0].Interval; got != want {
+		got := plan.Routers[0].Interval
+		if want := next.VRRP[0].Interval; got != want {
 			t.Errorf("the cleanup plan has the interval %v, want %v", got, want)
 		}
 	})

@@ -15,15 +15,20 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
 		report := func(now vrrp.Blocked) {
-			if err := p.nodes["lvs2"].atSpeaker.Send(speaker.KindBlocked, "edge", speaker.Blocked{Router: "edge", Blocked: now}); err != nil {
+			blocked := speaker.Blocked{Router: "edge", Blocked: now}
+			if err := p.nodes["lvs2"].atSpeaker.Send(speaker.KindBlocked, "edge", blocked); err != nil {
 				t.Fatal(err)
 			}
 			settle(3 * election)
 		}
 		report(vrrp.Blocked{In: true})
-		const verdict, remedy = "Redundant with a difference: lvs1 has the address, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112).", "open [{eth0 false false}]"
+		const verdict = "Redundant with a difference: lvs1 has the address, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."
+		const remedy = "open [{eth0 false false}]"
 		p.want("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
-		for name, want := range map[string]string{"lvs1": "accept VRRP in that firewall; haldir status on its node prints the command", "lvs2": remedy} {
+		for name, want := range map[string]string{
+			"lvs1": "accept VRRP in that firewall; haldir status on its node prints the command",
+			"lvs2": remedy,
+		} {
 			if s, err := p.nodes[name].director.backend.Status(t.Context()); err != nil || s.Pair.Remedy != want {
 				t.Errorf("the remedy on %s is %q, %v, want %q", name, s.Pair.Remedy, err, want)
 			}
@@ -32,7 +37,11 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 		p.want("the firewall is open", map[string]string{"lvs1": "OK", "lvs2": "OK"})
 		events, _ := p.nodes["lvs2"].events(0)
 		events = slices.DeleteFunc(events, func(e string) bool { return !strings.HasPrefix(e, "firewall") })
-		if want := []string{"firewall lvs2: drops VRRP adverts (IP protocol 112, remedy: " + remedy + ")", "firewall lvs2: accepts adverts"}; !slices.Equal(events, want) {
+		want := []string{
+			"firewall lvs2: drops VRRP adverts (IP protocol 112, remedy: " + remedy + ")",
+			"firewall lvs2: accepts adverts",
+		}
+		if !slices.Equal(events, want) {
 			t.Errorf("the events are %q, want %q", events, want)
 		}
 	})

@@ -98,7 +98,13 @@ func TestSiblingsAnnounceAgainAfterASecondMaster(t *testing.T) {
 		defer one.end()
 		defer two.end()
 		one.host.Did()
-		rival := vrrp.Transition{Router: "inside", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: time.Now()}
+		rival := vrrp.Transition{
+			Router: "inside",
+			From:   vrrp.Master,
+			To:     vrrp.Master,
+			Reason: vrrp.ReasonRival,
+			At:     time.Now(),
+		}
 		if err := one.director.do(t.Context(), func() { one.director.recordTransition(rival) }); err != nil {
 			t.Fatal(err)
 		}

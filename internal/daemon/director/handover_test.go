@@ -66,7 +66,8 @@ func TestFailoverLosesNothing(t *testing.T) {
 			}
 		}
 		h := got.result.Handovers
-		if got.err != nil || !got.result.Done || len(h) != 1 || h[0].To != "192.0.2.2" || h[0].Priority != 100 || h[0].Problem != "" {
+		oneHandover := got.err == nil && got.result.Done && len(h) == 1
+		if !oneHandover || h[0].To != "192.0.2.2" || h[0].Priority != 100 || h[0].Problem != "" {
 			t.Errorf("result %+v, %v, want edge handed over to 192.0.2.2", got.result, got.err)
 		}
 		if got.result.By.User != "alice" {
@@ -94,7 +95,8 @@ func TestFailoverLosesNothing(t *testing.T) {
 		}
 
 		// Hand the role back.
-		if result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"edge"}}); err != nil || !result.Done {
+		result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"edge"}})
+		if err != nil || !result.Done {
 			t.Errorf("handing back: %+v, %v", result, err)
 		}
 		if !master.holds() || backup.holds() {
@@ -155,7 +157,8 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		master, backup := masterAndBackup(t)
 		defer master.end()
 		defer backup.end()
-		result, err := master.director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"})
+		request := api.MaintenanceRequest{On: true, Reason: "new kernel"}
+		result, err := master.director.backend.Maintenance(as(t.Context(), "alice"), request)
 		if err != nil || !result.Done || result.Maintenance == nil || len(result.Handovers) != 1 {
 			t.Fatalf("result %+v, %v", result, err)
 		}
@@ -196,14 +199,16 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		if err != nil || !result.Done || result.Maintenance != nil || result.WasOff {
 			t.Errorf("off: %+v, %v", result, err)
 		}
-		if result, err = master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{}); err != nil || !result.Done || !result.WasOff {
+		result, err = master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{})
+		if err != nil || !result.Done || !result.WasOff {
 			t.Errorf("off again: %+v, %v; want that there was none", result, err)
 		}
 		settle(election)
 		if !master.holds() {
 			t.Error("it does not take part again")
 		}
-		if _, err := os.Stat(filepath.Join(master.director.StateDir, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {
+		file := filepath.Join(master.director.StateDir, handover.MaintenanceFile)
+		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file is still there: %v", err)
 		}
 	})
@@ -214,7 +219,8 @@ func TestMaintenanceIsRefusedWhereTheNodeIsNeeded(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		if err != nil || result.Done || result.Maintenance != nil || result.Refused != "this node is still needed" || len(result.Handovers) != 1 {
+		refused := err == nil && !result.Done && result.Maintenance == nil
+		if !refused || result.Refused != "this node is still needed" || len(result.Handovers) != 1 {
 			t.Errorf("result %+v, %v, want it refused", result, err)
 		}
 		if _, err := os.Stat(filepath.Join(n.director.StateDir, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {

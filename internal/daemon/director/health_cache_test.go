@@ -19,7 +19,8 @@ func believer(t *testing.T, left healthCache) *Director {
 		t.Fatal(err)
 	}
 	d := New(Options{StateDir: dir, Log: quiet()})
-	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up} // from the checker
+	fromChecker := healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up}
+	d.health.verdicts[configtest.Web2] = fromChecker
 	d.health.recall(d.files.health.Load("the test fails"), time.Now())
 	return d
 }
@@ -33,7 +34,8 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 		"track tcp 127.0.0.1:80 #dabbcbfa": {Status: healthcheck.Up},
 	}}
 	d := believer(t, left)
-	if v := d.health.verdicts[configtest.Web1]; v.Status != healthcheck.Down || !v.Known || !v.Since.Equal(since) || v.Reason != "timeout" {
+	v := d.health.verdicts[configtest.Web1]
+	if v.Status != healthcheck.Down || !v.Known || !v.Since.Equal(since) || v.Reason != "timeout" {
 		t.Errorf("verdict of %s: %+v, want down, marked as Known", configtest.Web1, v)
 	}
 	if v := d.health.verdicts[configtest.Web2]; v.Status != healthcheck.Up || v.Known {
@@ -45,7 +47,10 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 	if v, there := d.health.verdicts["track tcp 127.0.0.1:80 #dabbcbfa"]; there {
 		t.Errorf("a tracker begins with %+v, want it unknown until its first check", v)
 	}
-	for name, at := range map[string]time.Time{"too old": time.Now().Add(-cacheLimit - time.Second), "from the future": time.Now().Add(time.Hour)} {
+	for name, at := range map[string]time.Time{
+		"too old":         time.Now().Add(-cacheLimit - time.Second),
+		"from the future": time.Now().Add(time.Hour),
+	} {
 		left.At = at
 		if v, there := believer(t, left).health.verdicts[configtest.Web1]; there {
 			t.Errorf("a verdict that is %s was loaded: %+v", name, v)
@@ -74,12 +79,15 @@ func TestVerdictsAreSaved(t *testing.T) {
 		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil {
 			t.Fatal(err)
 		}
-		if kept.Health[configtest.Web1].Status != healthcheck.Up || kept.Health[configtest.Web2].Status != healthcheck.Down || time.Since(kept.At) > 2*cacheInterval {
+		first := kept.Health[configtest.Web1]
+		second := kept.Health[configtest.Web2]
+		if first.Status != healthcheck.Up || second.Status != healthcheck.Down || time.Since(kept.At) > 2*cacheInterval {
 			t.Errorf("written down: %+v", kept)
 		}
 		at := kept.At
 		settle(2 * cacheRefresh)
-		if err := statefile.Load(filepath.Join(n.state, "health.json"), &kept); err != nil || !kept.At.After(at.Add(cacheRefresh)) {
+		err := statefile.Load(filepath.Join(n.state, "health.json"), &kept)
+		if err != nil || !kept.At.After(at.Add(cacheRefresh)) {
 			t.Errorf("written down at %s (%v), want again after a minute", kept.At, err)
 		}
 	})

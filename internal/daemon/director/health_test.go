@@ -19,14 +19,22 @@ func TestDigestOnlyRenewsVerdicts(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		state := func() (v healthcheck.Verdict, generation uint64) {
-			if err := n.director.do(context.Background(), func() { v, generation = n.director.health.verdicts[configtest.Web1], n.director.host.generation }); err != nil {
+			read := func() {
+				v = n.director.health.verdicts[configtest.Web1]
+				generation = n.director.host.generation
+			}
+			if err := n.director.do(context.Background(), read); err != nil {
 				t.Fatal(err)
 			}
 			return v, generation
 		}
 		before, generation := state()
 		at := before.Checked.Add(5 * time.Second).Truncate(time.Millisecond)
-		digest := healthcheck.Digest{IDs: []string{configtest.Web1, "nobody"}, Checked: []int64{at.UnixMilli(), at.UnixMilli()}, Took: []int64{250, 250}}
+		digest := healthcheck.Digest{
+			IDs:     []string{configtest.Web1, "nobody"},
+			Checked: []int64{at.UnixMilli(), at.UnixMilli()},
+			Took:    []int64{250, 250},
+		}
 		if err := n.atChecker.Send(checker.KindDigest, "", digest); err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +43,9 @@ func TestDigestOnlyRenewsVerdicts(t *testing.T) {
 		want := before
 		want.Checked = at
 		want.Duration = 250 * time.Microsecond
-		if !got.Checked.Equal(at) || got.Duration != want.Duration || got.Status != before.Status || !got.Since.Equal(before.Since) {
+		refreshed := got.Checked.Equal(at) && got.Duration == want.Duration
+		sameVerdict := got.Status == before.Status && got.Since.Equal(before.Since)
+		if !refreshed || !sameVerdict {
 			t.Errorf("after the digest %+v, want %+v", got, want)
 		}
 		if after != generation {

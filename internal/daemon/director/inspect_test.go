@@ -18,7 +18,11 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		now := time.Now()
 		n := alone(t, func(n *testNode) {
 			n.history = map[string][]healthcheck.Record{configtest.Web1: {
-				{First: now, Last: now.Add(time.Minute), Count: 7, Failed: true, Status: healthcheck.Down, Reason: "timeout", Detail: "a", Output: "b", Longest: time.Second},
+				{
+					First: now, Last: now.Add(time.Minute), Count: 7,
+					Failed: true, Status: healthcheck.Down,
+					Reason: "timeout", Detail: "a", Output: "b", Longest: time.Second,
+				},
 				{First: now, Last: now, Count: 1, Status: healthcheck.Down, Reason: "out of resources"},
 			}}
 		})
@@ -31,11 +35,16 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 			t.Fatalf("report %+v (%v), want the check and the question at the virtual address", report, err)
 		}
 		c := report.Checks[0]
-		if c.Target != configtest.Web1 || c.Health != "down" || len(c.Services) != 1 || c.Services[0] != "web" || c.Checked == nil {
+		onlyWeb := len(c.Services) == 1 && c.Services[0] == "web"
+		if c.Target != configtest.Web1 || c.Health != "down" || !onlyWeb || c.Checked == nil {
 			t.Errorf("check %+v", c)
 		}
 		want := []api.CheckRecord{
-			{First: now, Last: now.Add(time.Minute), Count: 7, Outcome: "failed", Health: "down", Reason: "timeout", Detail: "a", Output: "b", Longest: api.Of(time.Second)},
+			{
+				First: now, Last: now.Add(time.Minute), Count: 7,
+				Outcome: "failed", Health: "down",
+				Reason: "timeout", Detail: "a", Output: "b", Longest: api.Of(time.Second),
+			},
 			{First: now, Last: now, Count: 1, Outcome: "could not be made", Health: "down", Reason: "out of resources"},
 		}
 		if d := cmp.Diff(want, c.History); d != "" {

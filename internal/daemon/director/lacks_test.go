@@ -202,17 +202,26 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 			s.Listen = []netip.AddrPort{netip.AddrPortFrom(vip, 0)}
 			s.Checks[0].Port = 80
 			s.Marked = []config.Range{{From: vip, To: vip, FromPort: 80, ToPort: 89}}
-		}, func(h *applytest.Host, err error) { h.NoMarks = err }, errTest, "cannot mark packets for service web: refused by the test", reload},
-		{"source NAT", func(c *config.Config) { c.Services[0].Forward = "snat" }, func(h *applytest.Host, err error) { h.NoSNAT = err },
+		}, func(h *applytest.Host, err error) { h.NoMarks = err },
+			errTest, "cannot mark packets for service web: refused by the test", reload},
+		{"source NAT", func(c *config.Config) { c.Services[0].Forward = "snat" },
+			func(h *applytest.Host, err error) { h.NoSNAT = err },
 			errTest, "cannot replace the source for service web: refused by the test", nil},
 		{"a route", func(c *config.Config) {
-			c.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Interface: "eth1", Table: netif.MainTable}}
-		}, func(h *applytest.Host, err error) { h.NoRoutes = err }, errTest, "cannot add route 198.51.100.0/24 dev eth1: refused by the test",
+			c.VRRP[0].Routes = []config.Route{{
+				Destination: netip.MustParsePrefix("198.51.100.0/24"),
+				Interface:   "eth1",
+				Table:       netif.MainTable,
+			}}
+		}, func(h *applytest.Host, err error) { h.NoRoutes = err },
+			errTest, "cannot add route 198.51.100.0/24 dev eth1: refused by the test",
 			func(n *testNode, _ *config.Config) {
 				n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 			}},
-		{"kernel parameters", nil, func(h *applytest.Host, err error) { h.Refuse = err }, &netif.SysctlError{Err: errTest}, "cannot set kernel parameters", nil},
-		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) }, syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
+		{"kernel parameters", nil, func(h *applytest.Host, err error) { h.Refuse = err },
+			&netif.SysctlError{Err: errTest}, "cannot set kernel parameters", nil},
+		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) },
+			syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
 		{"a virtual MAC address", func(c *config.Config) { c.VRRP[0].VMAC = true }, func(h *applytest.Host, err error) {
 			h.NoAddress = func(a netif.Address) error {
 				if a.Interface == mac {
@@ -305,7 +314,9 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 func TestLinkThatReturnsLeavesNoLack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
-			n.config.VRRP[0].Routes = []config.Route{{Destination: netip.MustParsePrefix("198.51.100.0/24"), Table: netif.MainTable}}
+			n.config.VRRP[0].Routes = []config.Route{
+				{Destination: netip.MustParsePrefix("198.51.100.0/24"), Table: netif.MainTable},
+			}
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
@@ -378,7 +389,8 @@ func TestHostThatLackedSomethingReturnsAfterMaintenance(t *testing.T) {
 			defer p.end()
 			one := p.nodes["lvs1"]
 			maintain := func(on bool) {
-				if result, err := one.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: on}); err != nil || !result.Done {
+				result, err := one.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: on})
+				if err != nil || !result.Done {
 					t.Fatalf("maintenance %v: %+v, %v", on, result, err)
 				}
 				settle(time.Minute)

@@ -51,7 +51,8 @@ func TestUnsavedReloadIsAProblemUntilSaved(t *testing.T) {
 		defer n.end()
 		room := n.noRoom("in-force")
 		n.file(weighing(7), nil)
-		if result := n.reconfigure(api.ReconfigureRequest{}); !result.Applied || !strings.Contains(result.Problem, notWritten) {
+		result := n.reconfigure(api.ReconfigureRequest{})
+		if !result.Applied || !strings.Contains(result.Problem, notWritten) {
 			t.Errorf("%+v, want it applied, with a warning about the result of a crash", result)
 		}
 		settle(5 * time.Second)
@@ -126,7 +127,8 @@ func TestRestartedDirectorKeepsTheValuesOfTheHost(t *testing.T) {
 func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		password := filepath.Join(t.TempDir(), "password")
-		withPassword := strings.Replace(fileWith(51, 1), "router_id", fmt.Sprintf("version = 2\nauthentication = { file = %q }\nrouter_id", password), 1)
+		authenticated := fmt.Sprintf("version = 2\nauthentication = { file = %q }\nrouter_id", password)
+		withPassword := strings.Replace(fileWith(51, 1), "router_id", authenticated, 1)
 		n := alone(t, func(n *testNode) {
 			n.path = filepath.Join(t.TempDir(), "haldir.toml")
 			n.write(withPassword)
@@ -177,7 +179,8 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		}
 		restart()
 		want("after a crash without the file", "2nd")
-		if saved, err := os.ReadFile(n.director.files.run.Path(reload.InForceFile)); err != nil || bytes.Contains(saved, []byte("2nd")) {
+		saved, err := os.ReadFile(n.director.files.run.Path(reload.InForceFile))
+		if err != nil || bytes.Contains(saved, []byte("2nd")) {
 			t.Errorf("%v, saved is %s, want no password", err, saved)
 		}
 		n.write(fileWith(51, 1))
@@ -211,7 +214,9 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		n.killDirector()
-		if err := errors.Join(os.Remove(filepath.Join(n.runDir, "in-force")), os.CopyFS(n.runDir, os.DirFS("testdata/earlier/unconfirmed"))); err != nil {
+		removeErr := os.Remove(filepath.Join(n.runDir, "in-force"))
+		copyErr := os.CopyFS(n.runDir, os.DirFS("testdata/earlier/unconfirmed"))
+		if err := errors.Join(removeErr, copyErr); err != nil {
 			t.Fatal(err)
 		}
 		n.applied = map[string]*config.Config{"weight 1": weighing(1), "weight 7": weighing(7)}
@@ -231,7 +236,8 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 		}
 		// Older versions read the beginning of in-force, and ignore the rest.
 		old, _ := os.ReadFile("testdata/earlier/unconfirmed/in-force")
-		if now, err := os.ReadFile(filepath.Join(n.runDir, "in-force")); err != nil || !bytes.HasPrefix(now, old) || len(now) == len(old) {
+		now, err := os.ReadFile(filepath.Join(n.runDir, "in-force"))
+		if err != nil || !bytes.HasPrefix(now, old) || len(now) == len(old) {
 			t.Errorf("in-force is %q, %v, want it to begin with %q", now, err, old)
 		}
 		n.killDirector()

@@ -63,7 +63,9 @@ func TestMissingInterfaceIsNamed(t *testing.T) {
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(5 * time.Second)
 		s, err := n.director.backend.Status(t.Context())
-		if pair := s.Pair; err != nil || !strings.Contains(pair.Text, "eth0 does not exist on lvs1") || !strings.Contains(pair.Remedy, "it has ens18") {
+		pair := s.Pair
+		missing := err == nil && strings.Contains(pair.Text, "eth0 does not exist on lvs1")
+		if !missing || !strings.Contains(pair.Remedy, "it has ens18") {
 			t.Errorf("%s Remedy: %s (%v)", pair.Text, pair.Remedy, err)
 		}
 	})
@@ -117,10 +119,12 @@ func TestRemovedAddressIsPutBack(t *testing.T) {
 		n.host.Mu.Lock()
 		n.host.Present = nil
 		n.host.Mu.Unlock()
-		n.director.watchKernel(netif.Event{Kind: netif.AddressGone, Address: netif.PresentAddress{Address: configtest.VIP, Ours: true}})
+		gone := netif.PresentAddress{Address: configtest.VIP, Ours: true}
+		n.director.watchKernel(netif.Event{Kind: netif.AddressGone, Address: gone})
 		synctest.Wait()
 		wantCalls(t, n.host, "after another program removed the address", "add 192.0.2.100/24", "read back")
-		if lines, _ := n.events(0); lines[len(lines)-1] != "address 192.0.2.100/24: put back (another program had removed it, from eth0, 1 within a minute)" {
+		const putBack = "address 192.0.2.100/24: put back (another program had removed it, from eth0, 1 within a minute)"
+		if lines, _ := n.events(0); lines[len(lines)-1] != putBack {
 			t.Errorf("events %q, want one of the address at the end", lines)
 		}
 	})

@@ -30,13 +30,17 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		if r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1", Reason: "disk", For: api.Of(time.Hour)}); !r.Done || one.holds() || !two.holds() {
+		forAnHour := api.MaintenanceRequest{On: true, Node: "lvs1", Reason: "disk", For: api.Of(time.Hour)}
+		if r := two.maintain(forAnHour); !r.Done || one.holds() || !two.holds() {
 			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holds(), two.holds())
 		}
-		if m := one.director.maintenance; m == nil || m.By.User != "alice on lvs2" || m.Reason != "disk" || time.Until(m.Until) < 59*time.Minute {
+		m := one.director.maintenance
+		asOrdered := m != nil && m.By.User == "alice on lvs2" && m.Reason == "disk"
+		if !asOrdered || time.Until(m.Until) < 59*time.Minute {
 			t.Errorf("the maintenance is %+v, want the one by alice", m)
 		}
-		if r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"}); r.Done || !strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ") || !two.holds() {
+		r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"})
+		if r.Done || !strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ") || !two.holds() {
 			t.Errorf("the last node in the election: %+v, want it refused", r)
 		}
 		if events, _ := one.events(0); !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs2: refused there") {
@@ -59,7 +63,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		p.start("lvs2")
 		settle(2 * partner.ExchangeInterval)
 		if two.director.maintenance == nil || !one.holds() {
-			t.Errorf("after its return the maintenance is %+v, and lvs1 holds the address: %v", two.director.maintenance, one.holds())
+			t.Errorf("after its return the maintenance is %+v, and lvs1 holds the address: %v",
+				two.director.maintenance, one.holds())
 		}
 	})
 }
@@ -95,7 +100,8 @@ func TestWaitingMaintenance(t *testing.T) {
 				two.order("disable", "192.0.2.12")
 				p.lines.setKeys("192.0.2.2", other)
 				settle(2 * partner.ExchangeInterval)
-				if r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1"}); !strings.Contains(r.Later, "it has a different pair key") {
+				r := two.maintain(api.MaintenanceRequest{On: true, Node: "lvs1"})
+				if !strings.Contains(r.Later, "it has a different pair key") {
 					t.Errorf("with different keys: %+v, want it to wait", r)
 				}
 				settle(time.Minute)
@@ -107,7 +113,8 @@ func TestWaitingMaintenance(t *testing.T) {
 						t.Errorf("problems %q, want %q", got, want)
 					}
 				}
-				if events, _ := two.events(0); !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs1: on as soon as it can be reached") {
+				events, _ := two.events(0)
+				if !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs1: on as soon as it can be reached") {
 					t.Errorf("events %q do not show the order", events)
 				}
 				end(p)

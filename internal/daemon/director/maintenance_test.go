@@ -73,10 +73,12 @@ func TestReasonsOfOperatorsAreCleaned(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		const reason = "x\n2026-12-20 operator reload: applied\x1b[31m"
-		if _, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, Reason: reason}); err != nil {
+		request := api.MaintenanceRequest{On: true, Force: true, Reason: reason}
+		if _, err := n.director.backend.Maintenance(t.Context(), request); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.director.backend.Order(t.Context(), api.Order{Service: "web", Real: "192.0.2.11", Action: "disable", Reason: reason}); err != nil {
+		order := api.Order{Service: "web", Real: "192.0.2.11", Action: "disable", Reason: reason}
+		if _, err := n.director.backend.Order(t.Context(), order); err != nil {
 			t.Fatal(err)
 		}
 		status, err := n.director.backend.Status(t.Context())
@@ -97,7 +99,8 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)})
+		request := api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)}
+		result, err := n.director.backend.Maintenance(t.Context(), request)
 		if err != nil || !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {
 			t.Fatalf("result %+v, %v", result, err)
 		}
@@ -110,7 +113,8 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 			t.Error("it ended before its time")
 		}
 		settle(time.Minute + election)
-		if _, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile)); !n.holds() || !errors.Is(err, os.ErrNotExist) {
+		_, err = os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
+		if !n.holds() || !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("after an hour it holds its address: %v; the file: %v", n.holds(), err)
 		}
 	})

@@ -86,7 +86,13 @@ func (c *fakeCloud) in(n *testNode) {
 	v := &n.config.VRRP[0]
 	v.Addresses = nil
 	n.config.Services = nil
-	v.Move = &config.Move{Take: []string{"/take"}, Here: []string{"/here"}, User: "nobody", Timeout: 10 * time.Second, Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}
+	v.Move = &config.Move{
+		Take:      []string{"/take"},
+		Here:      []string{"/here"},
+		User:      "nobody",
+		Timeout:   10 * time.Second,
+		Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")},
+	}
 	n.answer = c.answer
 }
 
@@ -120,7 +126,12 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		if got := p.verdicts(); got != well {
 			t.Errorf("verdict %q, want %q", got, well)
 		}
-		if got := p.nodes["lvs1"].programs(); !slices.Equal(got, []string{"/backup", "/any INSTANCE edge BACKUP 150", "/take", "/take", "/peer_lost", "/take", "/master", "/any INSTANCE edge MASTER 150", "/take"}) {
+		wantPrograms := []string{
+			"/backup", "/any INSTANCE edge BACKUP 150",
+			"/take", "/take", "/peer_lost", "/take",
+			"/master", "/any INSTANCE edge MASTER 150", "/take",
+		}
+		if got := p.nodes["lvs1"].programs(); !slices.Equal(got, wantPrograms) {
 			t.Errorf("programs %q, want that the hook waits, but not for ever", got)
 		}
 
@@ -128,7 +139,8 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		c.set(func(c *fakeCloud) { c.owner, c.refuses = "", 100 })
 		settle(time.Minute)
 		settle(8 * time.Second)
-		if got := p.verdicts(); !strings.HasPrefix(got, "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in ") || !strings.HasSuffix(got, "false") {
+		const nobody = "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in "
+		if got := p.verdicts(); !strings.HasPrefix(got, nobody) || !strings.HasSuffix(got, "false") {
 			t.Errorf("verdict %q", got)
 		}
 		c.set(func(c *fakeCloud) { c.refuses = 0 })
@@ -167,7 +179,10 @@ func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 		defer p.end()
 		settle(time.Minute)
 		const failure = "the last attempt to take 203.0.113.10 failed (429 Too Many Requests)"
-		for _, want := range []string{"Not redundant: lvs2 has the address, but " + failure + " on lvs1.", "OK: lvs2 has the address, lvs1 can take over."} {
+		for _, want := range []string{
+			"Not redundant: lvs2 has the address, but " + failure + " on lvs1.",
+			"OK: lvs2 has the address, lvs1 can take over.",
+		} {
 			if got := p.verdicts(); c.has() != "lvs2" || !strings.HasPrefix(got, want) {
 				t.Errorf("the address is at %q, verdict %q, want %q", c.has(), got, want)
 			}
@@ -188,7 +203,11 @@ func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 			c.in(n)
 			v := &n.config.VRRP[0]
 			v.Move = nil
-			v.Notify = &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/take"}}}, User: "nobody", Timeout: 10 * time.Second}
+			v.Notify = &config.Notify{
+				On:      map[string]config.NotifyHook{"master": {Command: []string{"/take"}}},
+				User:    "nobody",
+				Timeout: 10 * time.Second,
+			}
 		})
 		defer p.end()
 		const want = "Not served: lvs1 has edge, but the notification of its master failed (/take: exit status 4: 429 Too Many Requests) there.false"
@@ -230,7 +249,8 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
 			addresses := n.config.VRRP[0].Addresses
 			c.in(n)
-			n.config.VRRP[0].Addresses, n.config.VRRP[0].Move.Addresses = addresses, nil // a second private address
+			n.config.VRRP[0].Addresses = addresses // a second private address
+			n.config.VRRP[0].Move.Addresses = nil
 			n.takes = time.Second
 		})
 		defer p.end()
@@ -247,7 +267,10 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 				}
 				return err
 			}},
-			{preemption, "lvs2", "lvs1", func(*testNode) error { _, err := p.nodes["lvs1"].director.backend.Failback(t.Context()); return err }},
+			{preemption, "lvs2", "lvs1", func(*testNode) error {
+				_, err := p.nodes["lvs1"].director.backend.Failback(t.Context())
+				return err
+			}},
 			{"a stop", "lvs1", "lvs2", func(n *testNode) error { return n.stopDirector() }},
 		} {
 			c.set(func(c *fakeCloud) { c.took = nil })
@@ -265,7 +288,8 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 					t.Fatalf("%s has not ended", way.what)
 				}
 				if !owner.holds() {
-					t.Fatalf("%s: after %v the cloud sends clients to %s, which does not have the address", way.what, time.Since(began), has)
+					t.Fatalf("%s: after %v the cloud sends clients to %s, which does not have the address",
+						way.what, time.Since(began), has)
 				}
 				if state, _ := to.role(); state == vrrp.Master && has == way.from && way.what != preemption {
 					t.Fatalf("%s: after %v %s is master without the address", way.what, time.Since(began), way.to)
@@ -301,7 +325,8 @@ func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 			t.Errorf("result %+v, %v", result, err)
 		}
 		settle(10 * time.Second)
-		if got := p.verdicts(); !strings.HasPrefix(got, "Not redundant: lvs1 has the address, but the last attempt to take 203.0.113.10 failed (429") {
+		const failed = "Not redundant: lvs1 has the address, but the last attempt to take 203.0.113.10 failed (429"
+		if got := p.verdicts(); !strings.HasPrefix(got, failed) {
 			t.Errorf("verdict %q after the attempt", got)
 		}
 		c.want(t, "attempts", slices.Repeat([]string{"lvs2 in vain"}, 5)...)

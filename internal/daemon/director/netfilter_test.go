@@ -64,7 +64,8 @@ func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 		if result.Applied || !strings.Contains(strings.Join(result.Errors, ""), "the firewall drops it") {
 			t.Errorf("reload: %+v, want it refused", result)
 		}
-		if result, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); err != nil || !result.Applied {
+		result, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true})
+		if err != nil || !result.Applied {
 			t.Errorf("rollback: %+v, %v, want it applied", result, err)
 		}
 	})

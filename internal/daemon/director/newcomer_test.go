@@ -64,7 +64,10 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			{"a newcomer", func() {}, 2},
 			{"one that is known", func() { other.Seq++ }, 2},
 			{"another run of it", func() { other.Run, other.Seq = "second", 1 }, 3},
-			{"an address of its own", func() { other.Seq, other.Serves = 2, []netip.Addr{netip.MustParseAddr("2001:db8::2")} }, 4},
+			{"an address of its own", func() {
+				other.Seq = 2
+				other.Serves = []netip.Addr{netip.MustParseAddr("2001:db8::2")}
+			}, 4},
 			{"the same address", func() { other.Seq++ }, 4},
 		} {
 			step.say()

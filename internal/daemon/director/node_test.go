@@ -16,11 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
-	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/evidence"
@@ -29,7 +27,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -40,135 +37,6 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
-
-// mortalLink is a link for one process. The process can die, and the link stays open.
-type mortalLink struct {
-	supervisor.Link
-	in   chan supervisor.Message
-	dead <-chan struct{}
-}
-
-func mortal(link supervisor.Link, dead <-chan struct{}) *mortalLink {
-	m := &mortalLink{Link: link, in: make(chan supervisor.Message, cap(link.Receive())), dead: dead}
-	go func() {
-		for {
-			select {
-			case message, ok := <-link.Receive():
-				if !ok {
-					close(m.in)
-					return
-				}
-				select {
-				case m.in <- message:
-				case <-dead:
-					return
-				}
-			case <-dead:
-				return
-			}
-		}
-	}()
-	return m
-}
-
-func (m *mortalLink) Receive() <-chan supervisor.Message { return m.in }
-
-func (m *mortalLink) Send(kind, key string, body any) error {
-	select {
-	case <-m.dead:
-		return supervisor.ErrClosed
-	default:
-		return m.Link.Send(kind, key, body)
-	}
-}
-
-// mortalHost is a host for one director. A dead director cannot change it any more.
-type mortalHost struct {
-	*applytest.Host
-	dead <-chan struct{}
-}
-
-func (h *mortalHost) alive() bool {
-	select {
-	case <-h.dead:
-		return false
-	default:
-		return true
-	}
-}
-
-func (h *mortalHost) ChangeAddresses(ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes) (netif.AddressChange, error) {
-	if !h.alive() {
-		return nil, applytest.ErrTest
-	}
-	return h.Host.ChangeAddresses(ctx, desired, with)
-}
-
-func (h *mortalHost) PrepareLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
-	if !h.alive() {
-		return netif.VirtualLinkResult{}, applytest.ErrTest
-	}
-	return h.Host.PrepareLinks(ctx, desired)
-}
-
-func (h *mortalHost) RaiseLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error) {
-	if !h.alive() {
-		return netif.VirtualLinkResult{}, applytest.ErrTest
-	}
-	return h.Host.RaiseLinks(ctx, desired)
-}
-
-// IPVS returns the IPVS table of the host. If the director is dead, reading it fails.
-func (h *mortalHost) IPVS() apply.IPVS {
-	if !h.alive() {
-		none := applytest.NewHost()
-		none.FakeTable.FailReads(applytest.ErrTest)
-		return none.IPVS()
-	}
-	return h.Host.IPVS()
-}
-
-func (h *mortalHost) SetSysctls(desired []netif.Sysctl) error {
-	if !h.alive() {
-		return applytest.ErrTest
-	}
-	return h.Host.SetSysctls(desired)
-}
-
-func (h *mortalHost) Announce(targets map[arp.Target]arp.Schedule, again bool) {
-	if h.alive() {
-		h.Host.Announce(targets, again)
-	}
-}
-
-func (h *mortalHost) RestoreSysctls() error {
-	if !h.alive() {
-		return applytest.ErrTest
-	}
-	return h.Host.RestoreSysctls()
-}
-
-// mortalPeers is one director's link to the others. A dead director sends nothing.
-type mortalPeers struct {
-	peer.Link
-	dead <-chan struct{}
-}
-
-func (l mortalPeers) Send(paths []peer.Path, datagrams [][]byte) {
-	select {
-	case <-l.dead:
-	default:
-		l.Link.Send(paths, datagrams)
-	}
-}
-
-func (l mortalPeers) SendBeacon(b peer.Beacon, ifname string, to netip.Addr) {
-	select {
-	case <-l.dead:
-	default:
-		l.Link.SendBeacon(b, ifname, to)
-	}
-}
 
 // testNode runs the processes of one node in a synctest bubble.
 type testNode struct {
@@ -256,8 +124,17 @@ func (n *testNode) programs() []string {
 }
 
 func newNode(t testing.TB, c *config.Config, network vrrp.Network, host *applytest.Host) *testNode {
-	n := &testNode{t: t, host: host, network: network, runDir: t.TempDir(), state: t.TempDir(), config: c, targets: make(chan checker.Targets, 16),
-		orphaned: make(chan struct{}), listen: listenToNobody}
+	n := &testNode{
+		t:        t,
+		host:     host,
+		network:  network,
+		runDir:   t.TempDir(),
+		state:    t.TempDir(),
+		config:   c,
+		targets:  make(chan checker.Targets, 16),
+		orphaned: make(chan struct{}),
+		listen:   listenToNobody,
+	}
 	n.toSpeaker, n.atSpeaker = supervisor.Pipe()
 	n.toChecker, n.atChecker = supervisor.Pipe()
 	n.toSupervisor, n.atSupervisor = supervisor.Pipe()
@@ -287,14 +164,17 @@ func (n *testNode) check() {
 
 // single returns lvs1 without a peer. It is not started.
 func single(t testing.TB) *testNode {
-	return newNode(t, configtest.Pair("lvs1"), vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+	network := vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
+	return newNode(t, configtest.Pair("lvs1"), network, applytest.NewHost())
 }
 
 // twins returns lvs1 and lvs2 on one LAN. They are not started.
 func twins(t testing.TB) (lan *vrrptest.LAN, one, two *testNode) {
 	lan = vrrptest.NewLAN()
-	one = newNode(t, configtest.Pair("lvs1"), lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
-	two = newNode(t, configtest.Pair("lvs2"), lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+	first := lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
+	one = newNode(t, configtest.Pair("lvs1"), first, applytest.NewHost())
+	second := lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2"))
+	two = newNode(t, configtest.Pair("lvs2"), second, applytest.NewHost())
 	one.host.Segment = &applytest.Segment{}
 	two.host.Segment = one.host.Segment
 	return lan, one, two
@@ -324,7 +204,12 @@ func (n *testNode) startSpeaker() {
 		_ = speaker.Run(ctx, mortal(n.atSpeaker, dead), killed, false, nil, n.pulse, func(bool) {}, quiet())
 	}()
 	var once sync.Once
-	n.killSpeaker = func() { once.Do(func() { close(dead); cancel() }) }
+	n.killSpeaker = func() {
+		once.Do(func() {
+			close(dead)
+			cancel()
+		})
+	}
 	n.cleanups = append(n.cleanups, n.killSpeaker, func() { <-ended })
 }
 
@@ -363,7 +248,8 @@ func (n *testNode) startDirector() {
 			found := n.inspection
 			for _, v := range c.VRRP {
 				if len(c.Services) == 0 && c.KnowsServers(v) {
-					found.Entrances = append(found.Entrances, doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"})
+					entrance := doctor.Entrance{Router: v.Name, State: doctor.Open, What: "a server listened"}
+					found.Entrances = append(found.Entrances, entrance)
 				}
 			}
 			return found
@@ -405,7 +291,10 @@ func (n *testNode) startDirector() {
 		wait.Do(func() { result = <-ended })
 		return result
 	}
-	n.stopDirector = func() error { cancel(); return join() }
+	n.stopDirector = func() error {
+		cancel()
+		return join()
+	}
 	n.endDirector = join
 	n.cleanups = append(n.cleanups, n.killDirector, func() { _ = join() })
 }
@@ -510,7 +399,11 @@ func (n *testNode) end() {
 	for _, f := range n.cleanups {
 		f()
 	}
-	for _, l := range []supervisor.Link{n.toSpeaker, n.atSpeaker, n.toChecker, n.atChecker, n.toSupervisor, n.atSupervisor} {
+	for _, l := range []supervisor.Link{
+		n.toSpeaker, n.atSpeaker,
+		n.toChecker, n.atChecker,
+		n.toSupervisor, n.atSupervisor,
+	} {
 		_ = l.Close()
 	}
 }

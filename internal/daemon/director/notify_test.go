@@ -65,14 +65,18 @@ func TestHooksRunInOrder(t *testing.T) {
 		n.wantPrograms("at the end of the handover")
 		n.judge(scripted.Target(), healthcheck.Up)
 		settle(election)
-		n.wantPrograms("with the tracker up", "/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
+		n.wantPrograms("with the tracker up",
+			"/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
 	})
 }
 
 // Stop hooks run while the addresses still exist, and the stop waits for them.
 func TestStopHooksRunBeforeExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config, n.takes = notifying(configtest.Pair("lvs1")), 6*time.Second })
+		n := alone(t, func(n *testNode) {
+			n.config = notifying(configtest.Pair("lvs1"))
+			n.takes = 6 * time.Second
+		})
 		defer n.end()
 		settle(6 * election)
 		n.programs()
@@ -103,7 +107,10 @@ func (n *testNode) beginFailover() {
 		defer close(done)
 		_, _ = n.director.backend.Failover(ctx, api.FailoverRequest{})
 	}()
-	n.cleanups = append(n.cleanups, func() { cancel(); <-done })
+	n.cleanups = append(n.cleanups, func() {
+		cancel()
+		<-done
+	})
 }
 
 // A virtual router that is not in the election, or is handed over, has no transition at a stop.
@@ -178,7 +185,10 @@ func TestFaultDuringHandoverIsReported(t *testing.T) {
 // A slow hook delays neither a takeover nor an advert.
 func TestSlowProgramDelaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, func(n *testNode) { n.config, n.takes = notifying(configtest.Pair("lvs1")), time.Hour })
+		n := alone(t, func(n *testNode) {
+			n.config = notifying(configtest.Pair("lvs1"))
+			n.takes = time.Hour
+		})
 		defer n.end()
 		settle(election)
 		if !n.holds() {
@@ -274,7 +284,8 @@ func TestBothFamiliesAreReportedAsOne(t *testing.T) {
 		})
 		defer n.end()
 		settle(2 * election)
-		n.wantPrograms("from the start to mastership", "/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
+		n.wantPrograms("from the start to mastership",
+			"/backup", "/any INSTANCE edge BACKUP 150", "/master", "/any INSTANCE edge MASTER 150")
 	})
 }
 
@@ -283,17 +294,25 @@ func TestTakeoverKeepsItsReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reason := ""
 		link := make(queued, 2)
-		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{Speaker: link, RunProgram: func(_ context.Context, c script.Command) (script.Result, error) {
+		run := func(_ context.Context, c script.Command) (script.Result, error) {
 			for _, v := range c.Env {
 				if value, found := strings.CutPrefix(v, "HALDIR_REASON="); found {
 					reason = value
 				}
 			}
 			return script.Result{}, nil
-		}})
+		}
+		d := stopped(t, notifying(configtest.Pair("lvs1")), Options{Speaker: link, RunProgram: run})
 		d.reconcile(time.Now())
 		link.transition(t, vrrp.Master)
-		body, err := json.Marshal(vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, At: time.Now()})
+		rival := vrrp.Transition{
+			Router: "edge",
+			From:   vrrp.Master,
+			To:     vrrp.Master,
+			Reason: vrrp.ReasonRival,
+			At:     time.Now(),
+		}
+		body, err := json.Marshal(rival)
 		testenv.Must(t, err)
 		link <- supervisor.Message{Kind: speaker.KindTransition, Body: body}
 
@@ -309,10 +328,11 @@ func TestTakeoverKeepsItsReason(t *testing.T) {
 
 func TestMissingLinkAtTheStartIsReported(t *testing.T) {
 	var ran []string
-	d := stopped(t, notifying(configtest.Pair("lvs1")), Options{RunProgram: func(_ context.Context, c script.Command) (script.Result, error) {
+	run := func(_ context.Context, c script.Command) (script.Result, error) {
 		ran = append(ran, c.Args[0])
 		return script.Result{}, nil
-	}})
+	}
+	d := stopped(t, notifying(configtest.Pair("lvs1")), Options{RunProgram: run})
 	d.reconcile(time.Now())
 	d.recordLink("eth0", false)
 	d.reconcile(time.Now())

@@ -74,7 +74,9 @@ func TestDrainWaitsForTheLastConnection(t *testing.T) {
 		defer n.end()
 		n.connections(dest("12"), 1)
 		server := n.order("drain", "192.0.2.12")
-		if d := server.Draining(); d == nil || d.By != "alice" || d.Reason != "a disk" || !server.Changed || server.Weight != 0 || server.Active != 1 {
+		d := server.Draining()
+		asOrdered := d != nil && d.By == "alice" && d.Reason == "a disk"
+		if !asOrdered || !server.Changed || server.Weight != 0 || server.Active != 1 {
 			t.Errorf("the answer is %+v with %+v, want a drain by alice, weight 0, 1 connection", server, d)
 		}
 		settle(10 * time.Second)
@@ -125,7 +127,8 @@ func TestOrdersSurviveCrashAndReload(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o := status.Services[0].Real[1].Overrides; len(o) != 1 || o[0].What != "disable" || o[0].By != "alice" || o[0].Reason != "a disk" {
+		o := status.Services[0].Real[1].Overrides
+		if len(o) != 1 || o[0].What != "disable" || o[0].By != "alice" || o[0].Reason != "a disk" {
 			t.Errorf("the status has %+v, want the order by alice", o)
 		}
 		if slices.ContainsFunc(status.Problems, func(p string) bool { return strings.Contains(p, "192.0.2.12") }) {
@@ -203,7 +206,8 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 		}
 		for _, action := range []string{"disable", "enable", "drain"} {
 			_, err := n.director.backend.Order(t.Context(), api.Order{Action: action, Service: "web", Real: "192.0.2.12"})
-			if err == nil || !strings.HasPrefix(err.Error(), action+": done, but it will not survive a restart: the disk does not answer") {
+			want := action + ": done, but it will not survive a restart: the disk does not answer"
+			if err == nil || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("the order: %v, want an error about the disk", err)
 			}
 		}
@@ -213,8 +217,10 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 		}
 		close(disk)
 		synctest.Wait()
-		var saved desired.Overrides // three files have waited behind the first write: the records, the overrides and the health
-		if err := statefile.Load(n.director.files.overrides.Path(), &saved); err != nil || len(saved) != 1 || saved[0].What != api.OverrideDrain || writes > 4 {
+		// Three files have waited behind the first write: the records, the overrides and the health.
+		var saved desired.Overrides
+		err := statefile.Load(n.director.files.overrides.Path(), &saved)
+		if err != nil || len(saved) != 1 || saved[0].What != api.OverrideDrain || writes > 4 {
 			t.Errorf("%d writes have saved %+v, %v; want the drain", writes, saved, err)
 		}
 	})
@@ -333,7 +339,8 @@ func TestSorryServerDrainsWhenTheQuorumIsBack(t *testing.T) {
 		sorry := func(what string) string { return strings.NewReplacer("192.0.2.12", "192.0.2.13").Replace(what) }
 		delete1 := strings.Replace(delete2, "12:80", "11:80", 1)
 		calls := n.host.Did()
-		if !slices.Contains(calls, sorry(add2)) || slices.Index(calls, sorry(add2)) > slices.Index(calls, delete2) || !slices.Contains(calls, delete1) {
+		added := slices.Index(calls, sorry(add2))
+		if added < 0 || added > slices.Index(calls, delete2) || !slices.Contains(calls, delete1) {
 			t.Errorf("with all down: %q, want the sorry server added before the last one goes", calls)
 		}
 		n.connections(dest("13"), 1)
@@ -374,14 +381,16 @@ func TestRemovedServerIsCutOff(t *testing.T) {
 				settle(time.Second)
 				wantCalls(t, n.host, "with a connection left", zero2)
 				status, err := n.director.backend.Status(t.Context())
-				if want := (api.ConnectionTableStatus{Entries: 1, Buckets: 4096}); err != nil || status.ConnectionTable == nil || *status.ConnectionTable != want {
+				want := api.ConnectionTableStatus{Entries: 1, Buckets: 4096}
+				if err != nil || status.ConnectionTable == nil || *status.ConnectionTable != want {
 					t.Errorf("the connection table is %+v (%v), want %+v", status.ConnectionTable, err, want)
 				}
 				cut(n)
 				settle(time.Second)
 				wantCalls(t, n.host, name, delete2)
 				checked := true
-				if err := n.director.do(t.Context(), func() { checked = n.director.health.probes.Has(configtest.Web2) }); err != nil || checked {
+				err = n.director.do(t.Context(), func() { checked = n.director.health.probes.Has(configtest.Web2) })
+				if err != nil || checked {
 					t.Errorf("the server is still checked (%v)", err)
 				}
 			})
@@ -400,7 +409,8 @@ func TestReloadRefusesSourceNATThatTheKernelLacks(t *testing.T) {
 		next.Services[0].Forward = "snat"
 		n.file(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
-		if err != nil || result.Applied || len(result.Errors) != 1 || !strings.Contains(result.Errors[0], `forward = "snat": no nftables`) {
+		oneError := err == nil && !result.Applied && len(result.Errors) == 1
+		if !oneError || !strings.Contains(result.Errors[0], `forward = "snat": no nftables`) {
 			t.Errorf("reload: %+v, %v, want it refused", result, err)
 		}
 		settle(time.Second)

@@ -170,35 +170,46 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		const three = 3*time.Second + 100*time.Millisecond
 		p := startPair(t)
 		defer p.end()
-		well := map[string]string{"lvs1": "OK: lvs1 has the address, lvs2 can take over.", "lvs2": "OK: lvs1 has the address, lvs2 can take over."}
+		well := map[string]string{
+			"lvs1": "OK: lvs1 has the address, lvs2 can take over.",
+			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
+		}
 		p.want("after the start", well)
 
 		p.kill("lvs2")
 		settle(three)
-		p.want("after the death of the standby", map[string]string{"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for"})
+		p.want("after the death of the standby", map[string]string{
+			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
+		})
 		p.start("lvs2")
 		settle(three)
 		p.want("after its return", well)
 
-		if _, err := p.nodes["lvs2"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Reason: "new kernel"}); err != nil {
+		alice := as(t.Context(), "alice")
+		newKernel := api.MaintenanceRequest{On: true, Reason: "new kernel"}
+		if _, err := p.nodes["lvs2"].director.backend.Maintenance(alice, newKernel); err != nil {
 			t.Fatal(err)
 		}
 		settle(three)
 		p.want("with the standby in maintenance", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).", "lvs2": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
+			"lvs1": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
+			"lvs2": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
 		})
-		if _, err := p.nodes["lvs2"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
+		if _, err := p.nodes["lvs2"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(three)
 		p.want("after the maintenance", well)
 
 		// lvs1 learns its successor at once, and becomes master again after the maintenance.
-		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+		forced := api.MaintenanceRequest{On: true, Force: true}
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, forced); err != nil {
 			t.Fatal(err)
 		}
-		p.want("right after the handover", map[string]string{"lvs1": "Not redundant: lvs2 has the address, but lvs1 is in maintenance."})
-		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{}); err != nil {
+		p.want("right after the handover", map[string]string{
+			"lvs1": "Not redundant: lvs2 has the address, but lvs1 is in maintenance.",
+		})
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(election + three)
@@ -207,7 +218,8 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.wire.setCut(true)
 		settle(three)
 		p.want("without messages", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for", "lvs2": "OK: lvs1 has the address, lvs2 can take over.",
+			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
+			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
 		})
 		p.wire.setCut(false)
 		settle(three)
@@ -215,7 +227,10 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 		p.wire.setCut(true)
 		settle(election + three)
-		p.want("in a partition", map[string]string{"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent", "lvs2": "Not redundant: lvs2 has the address, but lvs1 has been silent"})
+		p.want("in a partition", map[string]string{
+			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent",
+			"lvs2": "Not redundant: lvs2 has the address, but lvs1 has been silent",
+		})
 		p.lan.Heal()
 		p.wire.setCut(false)
 		settle(2 * three)
@@ -226,7 +241,9 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		frozen.killDirector()
 		_ = frozen.endDirector()
 		settle(three + time.Second)
-		p.want("with a frozen director", map[string]string{"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for"})
+		p.want("with a frozen director", map[string]string{
+			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
+		})
 		frozen.startDirector()
 		settle(three)
 		p.want("after that", well)
@@ -245,7 +262,8 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.want("with it", well)
 
 		for _, name := range []string{"lvs2", "lvs1"} {
-			if _, err := p.nodes[name].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+			forced := api.MaintenanceRequest{On: true, Force: true}
+			if _, err := p.nodes[name].director.backend.Maintenance(as(t.Context(), "alice"), forced); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -276,9 +294,10 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 			other := names[1]
 			ended := make(chan error, 1)
 			go func() { ended <- stopped.stopDirector() }()
-			wants(other, "Not redundant: "+other+" has the address, but haldir was stopped on "+names[0]+" ", "start haldir on "+names[0])
+			verdict := "Not redundant: " + other + " has the address, but haldir was stopped on " + names[0] + " "
+			wants(other, verdict, "start haldir on "+names[0])
 			settle(10 * time.Second)
-			wants(other, "Not redundant: "+other+" has the address, but haldir was stopped on "+names[0]+" ", "start haldir on "+names[0])
+			wants(other, verdict, "start haldir on "+names[0])
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
@@ -304,13 +323,16 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		p.nodes["lvs1"].reload(more)
 		settle(4 * time.Second)
 		p.want("after a reload of only the master", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.", "lvs2": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
+			"lvs1": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
+			"lvs2": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
 		})
 		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
-		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != "lvs2 cannot take it now: 192.0.2.103 is not configured there" {
+		const problem = "lvs2 cannot take it now: 192.0.2.103 is not configured there"
+		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != problem {
 			t.Errorf("a handover on request: %+v, %v", result, err)
 		}
-		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true}); err != nil {
+		forced := api.MaintenanceRequest{On: true, Force: true}
+		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), forced); err != nil {
 			t.Fatal(err)
 		}
 		settle(4 * time.Second)
@@ -379,7 +401,8 @@ func bothWereMaster(t *testing.T, arp bool, asked string) {
 			}
 		}
 		// The new master probes for a second one two intervals after its takeover.
-		if both := ended.Sub(began); len(told) != 1 || told[0] < both-2100*time.Millisecond || told[0] > both+100*time.Millisecond {
+		both := ended.Sub(began)
+		if len(told) != 1 || told[0] < both-2100*time.Millisecond || told[0] > both+100*time.Millisecond {
 			t.Errorf("%s reports %v (%q), want one split brain of about %v", name, told, n.splitBrainEvents(), both)
 		}
 	}
@@ -396,7 +419,10 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 		p.wire.setCut(true)
 		p.start("lvs1")
 		settle(3 * election)
-		unheard := map[string]string{"lvs1": "Unknown whether another node can take over: lvs1 has the address, but lvs2 has not been heard", "lvs2": "OK: lvs1 has the address, lvs2 can take over."}
+		unheard := map[string]string{
+			"lvs1": "Unknown whether another node can take over: lvs1 has the address, but lvs2 has not been heard",
+			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
+		}
 		p.want("behind a filter", unheard)
 		p.wire.mu.Lock()
 		sink := p.wire.sinks[netip.MustParseAddr("192.0.2.1")]

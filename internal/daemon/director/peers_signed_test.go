@@ -15,7 +15,10 @@ import (
 // startEnforcing starts a pair that accepts only signed adverts. Its master runs a unit.
 func startEnforcing(t *testing.T) (*signingPair, *fakeSystemd) {
 	s := newSystemd()
-	p := startSigningWith(t, func(n *testNode) { n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n) })
+	p := startSigningWith(t, func(n *testNode) {
+		n.config.VRRP[0].Units = []string{"wg.service"}
+		n.answer = s.of(n)
+	})
 	for _, address := range addressOf {
 		p.lines.setKeys(address, oldKey)
 	}
@@ -50,7 +53,8 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 		pretend := func() {
 			for i := range 20 { // more runs than a book keeps
 				datagrams, err := peer.Encode(peer.Message{
-					Node: "lvs2", Run: string(rune('a' + i)), Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 254, Units: peer.Wanted}},
+					Node: "lvs2", Run: string(rune('a' + i)), Seq: 1,
+					Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 254, Units: peer.Wanted}},
 				})
 				if err != nil {
 					t.Fatal(err)
@@ -135,7 +139,8 @@ func TestBothNodesNameAPortThatIsClosedOnOne(t *testing.T) {
 		p.wire.setMute("192.0.2.1")
 		settle(20 * time.Second)
 		for name, want := range map[string]string{
-			"lvs1": "lvs2 at 192.0.2.2 does not receive the messages of this node", "lvs2": "the adverts of lvs1 arrive, but its messages do not",
+			"lvs1": "lvs2 at 192.0.2.2 does not receive the messages of this node",
+			"lvs2": "the adverts of lvs1 arrive, but its messages do not",
 		} {
 			if got := p.nodes[name].problems(); !strings.Contains(got, want) {
 				t.Errorf("%s: problems %q, want %q", name, got, want)

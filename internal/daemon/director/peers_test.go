@@ -85,11 +85,13 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	if len(m.Routers) != 1 || m.Routers[0].State != "master" {
 		t.Errorf("routers %+v, want edge as master", m.Routers)
 	}
-	if want := (peer.NotUp{ID: configtest.Web2, Status: "down", Reason: "timeout"}); len(m.NotUp) != 1 || m.NotUp[0] != want {
-		t.Errorf("not up %+v, want only %+v", m.NotUp, want)
+	notUp := peer.NotUp{ID: configtest.Web2, Status: "down", Reason: "timeout"}
+	if len(m.NotUp) != 1 || m.NotUp[0] != notUp {
+		t.Errorf("not up %+v, want only %+v", m.NotUp, notUp)
 	}
-	if want := (peer.Heard{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:09", Ago: 5000}); len(m.Heard) != 1 || m.Heard[0] != want {
-		t.Errorf("heard %+v, want only %+v", m.Heard, want)
+	announced := peer.Heard{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:09", Ago: 5000}
+	if len(m.Heard) != 1 || m.Heard[0] != announced {
+		t.Errorf("heard %+v, want only %+v", m.Heard, announced)
 	}
 	if len(link.paths) != 1 || link.paths[0].Interface != "eth0" || link.paths[0].Peers != nil {
 		t.Errorf("paths %+v, want multicast on eth0", link.paths)
@@ -157,7 +159,8 @@ func TestTheLoopbackAddressIsNoServerOfAnotherDirector(t *testing.T) {
 			n.peers = link
 			n.config.Services[0].Real[0].Address = here
 			for _, prefix := range []string{"127.0.0.1/8", "192.0.2.12/24"} {
-				n.host.Present = append(n.host.Present, netif.PresentAddress{Address: netif.Address{Interface: "x", Prefix: netip.MustParsePrefix(prefix)}})
+				address := netif.Address{Interface: "x", Prefix: netip.MustParsePrefix(prefix)}
+				n.host.Present = append(n.host.Present, netif.PresentAddress{Address: address})
 			}
 		})
 		defer n.end()

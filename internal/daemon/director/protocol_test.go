@@ -32,9 +32,13 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	now := map[string]bool{fmt.Sprintf("protocol %d", supervisor.Protocol): true}
 	for _, message := range []any{
 		supervisor.Hello{}, supervisor.Children{},
-		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{}, speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{},
-		checker.Targets{}, checker.Verdicts{}, checker.HistoryRequest{}, checker.History{}, healthcheck.Verdict{}, healthcheck.Digest{},
-		supervisor.Ready{}, supervisor.ExecState{}, apply.CleanupPlan{}, apply.RecordedServices{}, desired.RemovedDest{}, desired.Override{}, ipvsctl.SyncDaemon{},
+		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{},
+		speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{},
+		checker.Targets{}, checker.Verdicts{}, checker.HistoryRequest{}, checker.History{},
+		healthcheck.Verdict{}, healthcheck.Digest{},
+		supervisor.Ready{}, supervisor.ExecState{},
+		apply.CleanupPlan{}, apply.RecordedServices{},
+		desired.RemovedDest{}, desired.Override{}, ipvsctl.SyncDaemon{},
 	} {
 		typ := reflect.TypeOf(message)
 		addFields(typ.String(), typ, now)
@@ -54,7 +58,9 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	for line := range strings.Lines(string(before)) {
 		line = strings.TrimSpace(line)
 		if !now[line] {
-			t.Errorf("%s: is no more. Where a released program has it, raise supervisor.Protocol; then write the file anew with -update", line)
+			t.Errorf(
+				"%s: is no more. Where a released program has it, raise supervisor.Protocol; then write the file anew with -update",
+				line)
 		}
 		delete(now, line)
 	}
@@ -69,7 +75,10 @@ var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"|^\t(Spe
 
 // addNames adds a line for each match in the source.
 func addNames(t *testing.T, all map[string]bool) {
-	for _, pattern := range []string{"../../supervisor/*.go", "../speaker/*.go", "../checker/*.go", "../../daemon/run.go", "../../daemon/successor.go"} {
+	for _, pattern := range []string{
+		"../../supervisor/*.go", "../speaker/*.go", "../checker/*.go",
+		"../../daemon/run.go", "../../daemon/successor.go",
+	} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no source at %s (%v)", pattern, err)

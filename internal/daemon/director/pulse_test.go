@@ -45,7 +45,8 @@ func TestDirectorSendsHeartbeats(t *testing.T) {
 		n.director.host.applier.Kick()
 		time.Sleep(desired.ReleaseTimeout)
 		if director, applier := late(); director || !applier {
-			t.Errorf("late: director %v, applier %v, want the applier, which is at the same thing for seconds", director, applier)
+			t.Errorf("late: director %v, applier %v, want the applier, which is at the same thing for seconds",
+				director, applier)
 		}
 		time.Sleep(stuckAfter)
 		if director, _ := late(); !director {

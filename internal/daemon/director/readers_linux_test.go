@@ -45,7 +45,9 @@ func TestGroupReadsTheStatus(t *testing.T) {
 		})
 		defer n.end()
 		settle(time.Second)
-		reader := api.NewPartner("lvs1", "", func(ctx context.Context) (net.Conn, error) { return bubbled.Dial(ctx, "", bubbled.own) })
+		reader := api.NewPartner("lvs1", "", func(ctx context.Context) (net.Conn, error) {
+			return bubbled.Dial(ctx, "", bubbled.own)
+		})
 		check := func(group, readers string) {
 			t.Helper()
 			want := fmt.Sprint(os.Getegid())
@@ -62,7 +64,8 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			if status, err := reader.Status(t.Context()); err != nil || status.Node != "lvs1" {
 				t.Errorf("group %q: reading the status of %q: %v", group, status.Node, err)
 			}
-			if _, err := reader.Failback(t.Context()); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "group "+readers+" can only read") {
+			_, err = reader.Failback(t.Context())
+			if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "group "+readers+" can only read") {
 				t.Errorf("group %q: an order: %v, want it refused", group, err)
 			}
 		}

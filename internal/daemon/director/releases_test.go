@@ -288,10 +288,12 @@ func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text := strings.Join(status.Problems, "\n"); !strings.Contains(text, overridesOf(n)) || !strings.Contains(text, "events are kept only in memory") {
+		text := strings.Join(status.Problems, "\n")
+		if !strings.Contains(text, overridesOf(n)) || !strings.Contains(text, "events are kept only in memory") {
 			t.Errorf("problems %s", text)
 		}
-		if result, err := n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true, Force: true}); err == nil && result.Done {
+		forced := api.MaintenanceRequest{On: true, Force: true}
+		if result, err := n.director.backend.Maintenance(t.Context(), forced); err == nil && result.Done {
 			t.Errorf("the maintenance was not saved, but the result is %+v", result)
 		}
 	})
@@ -302,10 +304,11 @@ func overridesOf(n *testNode) string { return filepath.Join(n.state, "overrides.
 // inForce returns the texts of the configuration that a director finds in a recording after a crash.
 func inForce(t *testing.T, folder string) (texts []config.Text) {
 	t.Helper()
-	d := New(Options{RunDir: t.TempDir(), Log: quiet(), LoadTexts: func(found []config.Text, _ config.HostValues) (*config.Config, error) {
+	loadTexts := func(found []config.Text, _ config.HostValues) (*config.Config, error) {
 		texts = found
 		return &config.Config{}, nil
-	}})
+	}
+	d := New(Options{RunDir: t.TempDir(), Log: quiet(), LoadTexts: loadTexts})
 	saved := testenv.Recorded(t, folder, "run", "in-force")
 	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), saved, 0o600))
 	_, err := d.reloader.First(true)

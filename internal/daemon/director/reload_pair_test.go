@@ -87,7 +87,9 @@ func (n *testNode) weights() string {
 
 func (p *pairOfNodes) wantWeights(when, one, two string) {
 	p.Helper()
-	if a, b := p.nodes["lvs1"].weights(), p.nodes["lvs2"].weights(); a != one || b != two {
+	a := p.nodes["lvs1"].weights()
+	b := p.nodes["lvs2"].weights()
+	if a != one || b != two {
 		p.Errorf("%s: running and in the file is %s on lvs1, %s on lvs2; want %s and %s", when, a, b, one, two)
 	}
 }
@@ -95,7 +97,8 @@ func (p *pairOfNodes) wantWeights(when, one, two string) {
 func (p *pairOfNodes) confirm(name string) {
 	p.Helper()
 	result, err := p.nodes[name].director.backend.Confirm(as(p.Context(), "alice"))
-	if err != nil || slices.ContainsFunc(result.Others, func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }) {
+	failed := func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }
+	if err != nil || slices.ContainsFunc(result.Others, failed) {
 		p.Errorf("confirm: %+v, %v", result, err)
 	}
 }
@@ -116,13 +119,15 @@ func TestReloadOfBothNodes(t *testing.T) {
 		one.write(fileWith(51, 7))
 		check := one.reconfigure(api.ReconfigureRequest{Pair: true, DryRun: true})
 		want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 7`}
-		if !slices.Equal(nodesOf(check), []string{"lvs2", "lvs1"}) || !slices.Equal(check.Nodes[0].Changes, want) || !slices.Equal(check.Nodes[1].Changes, want) {
+		backupFirst := slices.Equal(nodesOf(check), []string{"lvs2", "lvs1"})
+		if !backupFirst || !slices.Equal(check.Nodes[0].Changes, want) || !slices.Equal(check.Nodes[1].Changes, want) {
 			t.Fatalf("dry run: %+v, want the backup first, then the master, with %s", check, want)
 		}
 		p.wantWeights("after a dry run", "1 7", "1 1")
 
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
-		if !result.Applied || !slices.Equal(nodesOf(result), nodesOf(check)) || result.Nodes[0].Until == nil || result.Nodes[1].Until == nil {
+		appliedInOrder := result.Applied && slices.Equal(nodesOf(result), nodesOf(check))
+		if !appliedInOrder || result.Nodes[0].Until == nil || result.Nodes[1].Until == nil {
 			t.Errorf("reload: %+v, want it applied in the same order until it is confirmed", result)
 		}
 		p.wantWeights("before it is confirmed", "7 7", "7 1")
@@ -141,7 +146,8 @@ func TestReloadOfBothNodes(t *testing.T) {
 		}
 
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
-		if back := one.reconfigure(api.ReconfigureRequest{Previous: true}); !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) {
+		back := one.reconfigure(api.ReconfigureRequest{Previous: true})
+		if !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) {
 			t.Errorf("rollback: %+v, want it on lvs2 as well", back)
 		}
 		p.wantWeights("after a rollback", "1 7", "1 1")
@@ -156,7 +162,8 @@ func TestReloadOfBothNodes(t *testing.T) {
 		two.reconfigure(api.ReconfigureRequest{})
 		settle(3 * partner.ExchangeInterval)
 		p.wantWeights("after a change of one node", "7 7", "9 9")
-		if got := one.problems(); !strings.Contains(got, `lvs2 differs from this node: service "web": real server 192.0.2.11: weight: 7 -> 9`) {
+		const difference = `lvs2 differs from this node: service "web": real server 192.0.2.11: weight: 7 -> 9`
+		if got := one.problems(); !strings.Contains(got, difference) {
 			t.Errorf("problems %q do not show the difference", got)
 		}
 	})
@@ -188,7 +195,8 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				if dies != "before" {
 					reboot()
 				}
-				if kept, err := one.director.backend.Confirm(as(t.Context(), "alice")); err != nil || len(kept.Others) != 1 || kept.Others[0].Problem == "" {
+				kept, err := one.director.backend.Confirm(as(t.Context(), "alice"))
+				if err != nil || len(kept.Others) != 1 || kept.Others[0].Problem == "" {
 					t.Errorf("confirm: %+v, %v, want it to name lvs2", kept, err)
 				}
 				// The disk of the other node is full when it returns.
@@ -250,7 +258,8 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 		p.start("lvs2")
 		settle(2 * partner.ExchangeInterval)
 		for name, n := range p.nodes {
-			if status, err := n.director.backend.Status(t.Context()); err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
+			status, err := n.director.backend.Status(t.Context())
+			if err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
 				t.Errorf("%s: %+v, %v, want the remedy to confirm the change", name, status.Pair, err)
 			}
 		}
@@ -304,7 +313,8 @@ func TestReloadDuringAnExchange(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
-		answer, err := two.director.pair.Exchange(t.Context(), api.Exchange{Node: "lvs1", Digest: one.director.reloader.State().Config.Digest()})
+		exchange := api.Exchange{Node: "lvs1", Digest: one.director.reloader.State().Config.Digest()}
+		answer, err := two.director.pair.Exchange(t.Context(), exchange)
 		testenv.Must(t, err)
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{})
@@ -341,7 +351,8 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		refused("signed adverts at once", `reload all nodes with hmac = "receive", then`)
 		one.write(fileWith(52, 7))
 		refused("another router_id", `virtual router "edge" would have two masters`)
-		if errs := one.reconfigure(api.ReconfigureRequest{}).Errors; len(errs) != 1 || !strings.Contains(errs[0], `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`) {
+		errs := one.reconfigure(api.ReconfigureRequest{}).Errors
+		if len(errs) != 1 || !strings.Contains(errs[0], `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`) {
 			t.Errorf("another router_id only on this node: %q, want the place and the cause", errs)
 		}
 		p.wantWeights("after that", "1 7", "1 1")
@@ -368,7 +379,8 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 		one.write(fileWith(51, 7))
 		two.write(fileWith(51, 9))
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
-		want := "lvs2: " + two.path + " has changes that are not loaded, and that would be lost (remedy: run haldir reload on lvs2, or copy the file of lvs1 there)"
+		want := "lvs2: " + two.path +
+			" has changes that are not loaded, and that would be lost (remedy: run haldir reload on lvs2, or copy the file of lvs1 there)"
 		if result.Applied || !slices.Equal(result.Errors, []string{want}) {
 			t.Errorf("reload: %+v, want it refused: %s", result, want)
 		}
@@ -410,7 +422,8 @@ func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 			running := func() (all []uint32) {
 				for _, name := range []string{"lvs1", "lvs2"} {
 					n := p.nodes[name]
-					if err := n.director.do(t.Context(), func() { all = append(all, n.director.index.Config.Services[0].Real[0].Weight) }); err != nil {
+					read := func() { all = append(all, n.director.index.Config.Services[0].Real[0].Weight) }
+					if err := n.director.do(t.Context(), read); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -465,12 +478,15 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			result, err := p.nodes[on].director.backend.Confirm(as(t.Context(), "alice"))
-			if err != nil || len(result.Unstored) != 1 || result.Unstored[0].Node != "lvs2" ||
-				!strings.Contains(result.Unstored[0].Problem, "a restart returns to the previous configuration, because the files of lvs1 cannot be installed") {
+			const problem = "a restart returns to the previous configuration, because the files of lvs1 cannot be installed"
+			onlyLvs2 := err == nil && len(result.Unstored) == 1 && result.Unstored[0].Node == "lvs2"
+			if !onlyLvs2 ||
+				!strings.Contains(result.Unstored[0].Problem, problem) {
 				t.Errorf("confirmed on %s: %+v, %v; want the problem of lvs2", on, result, err)
 			}
 			p.wantWeights("after the confirmation", "7 7", "7 1")
-			if err := os.Rename(filepath.Dir(obstacle), filepath.Join(t.TempDir(), "away")); err != nil { // at once, because the node tries again
+			// At once, because the node tries again.
+			if err := os.Rename(filepath.Dir(obstacle), filepath.Join(t.TempDir(), "away")); err != nil {
 				t.Fatal(err)
 			}
 			settle(2 * partner.ExchangeInterval)
@@ -492,7 +508,8 @@ func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
 		p.lines.mu.Unlock()
 		began := time.Now()
 		result, err := one.director.backend.Confirm(as(t.Context(), "alice"))
-		if took := time.Since(began); err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" || took > keepTimeout {
+		took := time.Since(began)
+		if err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" || took > keepTimeout {
 			t.Errorf("%+v, %v after %v, want it confirmed here, and the problem of lvs2", result, err, took)
 		}
 	})
@@ -511,7 +528,8 @@ func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
 		p.confirm("lvs1")
 		two.maintain(api.MaintenanceRequest{})
 		settle(3 * election)
-		if result := one.reconfigure(api.ReconfigureRequest{Previous: true}); result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master") {
+		result := one.reconfigure(api.ReconfigureRequest{Previous: true})
+		if result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master") {
 			t.Errorf("rollback: %+v", result)
 		}
 	})
@@ -555,7 +573,8 @@ func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
 		weigh("7")
 		p.nodes["lvs2"].director.reloader.Reloading = func() { weigh("8") } // both nodes read the same path
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
-		if want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file; result.Applied || len(result.Errors) != 1 || !strings.HasPrefix(result.Errors[0], want) {
+		want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file
+		if result.Applied || len(result.Errors) != 1 || !strings.HasPrefix(result.Errors[0], want) {
 			t.Errorf("%+v, want the error %q", result, want)
 		}
 	})
@@ -572,7 +591,8 @@ func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
 			settle(10 * time.Second)
 		}
 		s, err := p.nodes["lvs1"].director.backend.Status(t.Context())
-		if err != nil || !slices.ContainsFunc(s.Directors[0].Heard, func(h api.AnnouncementEar) bool { return h.Address == "192.0.2.101" }) {
+		isAdded := func(h api.AnnouncementEar) bool { return h.Address == "192.0.2.101" }
+		if err != nil || !slices.ContainsFunc(s.Directors[0].Heard, isAdded) {
 			t.Errorf("the backup has heard %+v, %v", s.Directors, err)
 		}
 	})

@@ -92,7 +92,8 @@ func TestJournalHasChangesOfAReload(t *testing.T) {
 		n.reload(next)
 		many := configtest.Pair("lvs1")
 		for i := range 9 {
-			many.VRRP[0].Addresses = append(many.VRRP[0].Addresses, netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(101 + i)}), 24))
+			address := netip.AddrFrom4([4]byte{192, 0, 2, byte(101 + i)})
+			many.VRRP[0].Addresses = append(many.VRRP[0].Addresses, netip.PrefixFrom(address, 24))
 		}
 		n.reload(many)
 		events, _ := n.director.journal.After(0, time.Time{})
@@ -102,7 +103,8 @@ func TestJournalHasChangesOfAReload(t *testing.T) {
 				details = append(details, e.Detail)
 			}
 		}
-		if len(details) != 2 || details[0] != `virtual router "edge": addresses: + 192.0.2.101/24` || !strings.HasSuffix(details[1], "+ 192.0.2.106/24; and 3 more") {
+		const added = `virtual router "edge": addresses: + 192.0.2.101/24`
+		if len(details) != 2 || details[0] != added || !strings.HasSuffix(details[1], "+ 192.0.2.106/24; and 3 more") {
 			t.Errorf("%q, want the address, then five of eight", details)
 		}
 	})
@@ -118,7 +120,8 @@ func TestFirstServiceNeedsIPVS(t *testing.T) {
 		n.host.FakeTable.FailReads(ipvsctl.ErrUnavailable)
 		n.file(configtest.Pair("lvs1"), nil)
 		result, err := n.director.backend.Reload(t.Context())
-		if err != nil || result.Applied || len(result.Errors) != 1 || !strings.Contains(result.Errors[0], ipvsctl.ErrUnavailable.Error()) {
+		oneError := err == nil && !result.Applied && len(result.Errors) == 1
+		if !oneError || !strings.Contains(result.Errors[0], ipvsctl.ErrUnavailable.Error()) {
 			t.Errorf("reload: %+v, %v, want it refused for want of ip_vs", result, err)
 		}
 		settle(20 * time.Second)
@@ -162,14 +165,23 @@ func TestAbandonedReloadsEnd(t *testing.T) {
 		defer n.end()
 		disk := make(chan struct{})
 		load := n.director.reloader.Load
-		n.director.reloader.Load = func(before *config.Config, _ []config.Text) (*config.Config, error) { <-disk; return load(before, nil) }
+		n.director.reloader.Load = func(before *config.Config, _ []config.Text) (*config.Config, error) {
+			<-disk
+			return load(before, nil)
+		}
 		first := make(chan error, 1)
-		go func() { _, err := n.director.backend.Reload(t.Context()); first <- err }()
+		go func() {
+			_, err := n.director.backend.Reload(t.Context())
+			first <- err
+		}()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		second := make(chan error, 1)
-		go func() { _, err := n.director.backend.Reload(ctx); second <- err }()
+		go func() {
+			_, err := n.director.backend.Reload(ctx)
+			second <- err
+		}()
 		settle(2 * time.Second)
 		select {
 		case err := <-second:
@@ -203,7 +215,8 @@ func TestFullDiskKeepsServing(t *testing.T) {
 			t.Error("the master does not forward")
 		}
 		status, err := n.director.backend.Status(t.Context())
-		if err != nil || !slices.ContainsFunc(status.Problems, func(p string) bool { return strings.Contains(p, "services.json") }) {
+		namesFile := func(p string) bool { return strings.Contains(p, "services.json") }
+		if err != nil || !slices.ContainsFunc(status.Problems, namesFile) {
 			t.Errorf("problems %q, %v, want one with services.json", status.Problems, err)
 		}
 	})
@@ -231,7 +244,8 @@ func TestServicesOfForeignRouterAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			n.config.VRRP[0].Priority = 0
-			if err := statefile.Save(filepath.Join(n.runDir, "services.json"), apply.RecordedServices{Services: []ipvsctl.ServiceKey{configtest.WebKey}}); err != nil {
+			recorded := apply.RecordedServices{Services: []ipvsctl.ServiceKey{configtest.WebKey}}
+			if err := statefile.Save(filepath.Join(n.runDir, "services.json"), recorded); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := setTable(n.host, ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc"}}); err != nil {
@@ -340,7 +354,9 @@ func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 						p.nodes[crashes].startSpeaker()
 						settle(2 * election)
 					}
-					if one, two := p.nodes["lvs1"].stateOf("edge"), p.nodes["lvs2"].stateOf("edge"); one != vrrp.Master || two != vrrp.Backup {
+					one := p.nodes["lvs1"].stateOf("edge")
+					two := p.nodes["lvs2"].stateOf("edge")
+					if one != vrrp.Master || two != vrrp.Backup {
 						t.Errorf("after the reload of %s: lvs1 is %v, lvs2 is %v, want master and backup", name, one, two)
 					}
 				}

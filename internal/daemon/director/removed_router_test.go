@@ -94,9 +94,11 @@ func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
 		settle(2 * election)
 		n.reload(moved())
 		there := netif.Address{Interface: "eth1", Prefix: configtest.VIP.Prefix}
-		for began := time.Now(); n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup; settle(10 * time.Millisecond) {
+		leaving := func() bool { return n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup }
+		for began := time.Now(); leaving(); settle(10 * time.Millisecond) {
 			if got := n.addresses(); !slices.Equal(got, []netif.Address{configtest.VIP}) {
-				t.Fatalf("%v after the reload, state %v: addresses %v, want %v", time.Since(began), n.stateOf("edge"), got, configtest.VIP)
+				t.Fatalf("%v after the reload, state %v: addresses %v, want %v",
+					time.Since(began), n.stateOf("edge"), got, configtest.VIP)
 			}
 		}
 		settle(time.Second)

@@ -68,7 +68,8 @@ func TestDriverOfAnotherKindFollowsTheRole(t *testing.T) {
 		p := startPairWith(t, func(n *testNode) {
 			n.host.Segment = segment
 			n.drivers = []resource.Driver{
-				testDriver{l, resource.Spec{Mode: resource.Exclusive, Name: "the disk"}}, testDriver{l, resource.Spec{Mode: resource.Pulled, Name: "the name"}},
+				testDriver{l, resource.Spec{Mode: resource.Exclusive, Name: "the disk"}},
+				testDriver{l, resource.Spec{Mode: resource.Pulled, Name: "the name"}},
 			}
 		})
 		defer p.end()
@@ -76,11 +77,13 @@ func TestDriverOfAnotherKindFollowsTheRole(t *testing.T) {
 		moves := func(cause, from, to string) {
 			t.Helper()
 			settle(2 * election)
-			if got, want := l.take(), []string{to + " gets the name", from + " frees the disk", to + " gets the disk"}; !slices.Equal(got, want) {
+			want := []string{to + " gets the name", from + " frees the disk", to + " gets the disk"}
+			if got := l.take(); !slices.Equal(got, want) {
 				t.Errorf("%s: %q, want %q", cause, got, want)
 			}
 		}
-		if result, err := p.nodes["lvs1"].director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+		result, err := p.nodes["lvs1"].director.backend.Failover(t.Context(), api.FailoverRequest{})
+		if err != nil || !result.Done {
 			t.Errorf("failover: %+v, %v", result, err)
 		}
 		moves("a failover", "lvs1", "lvs2")

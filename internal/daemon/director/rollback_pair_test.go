@@ -33,8 +33,11 @@ func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 					}
 					if n := p.nodes[by]; n == nil {
 						settle(partner.DefaultConfirm + time.Second)
-					} else if back := n.reconfigure(api.ReconfigureRequest{Previous: true}); !back.Applied || (by == had) != (len(back.Others) == 1) {
-						t.Errorf("rollback: %+v, want it on the node that has changed", back)
+					} else {
+						back := n.reconfigure(api.ReconfigureRequest{Previous: true})
+						if !back.Applied || (by == had) != (len(back.Others) == 1) {
+							t.Errorf("rollback: %+v, want it on the node that has changed", back)
+						}
 					}
 					for name, n := range p.nodes {
 						if got := n.weights(); strings.HasPrefix(got, "7 ") != (name == had) {
@@ -85,7 +88,8 @@ func TestRollbackAfterARestart(t *testing.T) {
 		one.restarted = false
 		p.start("lvs1")
 		settle(election + 2*partner.ExchangeInterval)
-		if back := one.reconfigure(api.ReconfigureRequest{Previous: true}); !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) || len(back.Changes) > 0 {
+		back := one.reconfigure(api.ReconfigureRequest{Previous: true})
+		if !slices.Equal(back.Others, []api.Partnership{{Node: "lvs2"}}) || len(back.Changes) > 0 {
 			t.Errorf("rollback: %+v, want it only on lvs2", back)
 		}
 		if got := two.weights(); got != "1 1" {
@@ -103,10 +107,12 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one.write(fileWith(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		settle(partner.DefaultConfirm + 3*time.Second)
-		if got := one.problems(); !strings.Contains(got, fileDiffers) || !strings.Contains(got, "haldir reload --pair applies the file on both nodes") {
+		const remedy = "haldir reload --pair applies the file on both nodes"
+		if got := one.problems(); !strings.Contains(got, fileDiffers) || !strings.Contains(got, remedy) {
 			t.Errorf("problems %q, want how to apply the file", got)
 		}
-		if _, err := one.director.backend.Confirm(t.Context()); err == nil || !strings.Contains(err.Error(), "the last one was undone at") {
+		_, err := one.director.backend.Confirm(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "the last one was undone at") {
 			t.Errorf("a late confirmation: %v, want it to name the rollback", err)
 		}
 		disk := make(chan struct{})
@@ -153,7 +159,8 @@ func TestMissedConfirmationArrivesBeforeTheDeadline(t *testing.T) {
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		p.lines.setCut(true)
 		settle(3 * partner.ExchangeInterval)
-		if result, err := one.director.backend.Confirm(as(t.Context(), "alice")); err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" {
+		result, err := one.director.backend.Confirm(as(t.Context(), "alice"))
+		if err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" {
 			t.Errorf("%+v, %v, want it to name lvs2", result, err)
 		}
 		p.lines.setCut(false)

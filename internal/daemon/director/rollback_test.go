@@ -64,7 +64,8 @@ func TestRollbackRestoresPreviousConfiguration(t *testing.T) {
 		n.file(nil, applytest.ErrTest)
 		n.reconfigure(api.ReconfigureRequest{}) // refused
 		result := n.reconfigure(back)
-		if want := []string{`service "web": real server 192.0.2.11: weight: 7 -> 1`}; !result.Applied || !slices.Equal(result.Changes, want) {
+		want := []string{`service "web": real server 192.0.2.11: weight: 7 -> 1`}
+		if !result.Applied || !slices.Equal(result.Changes, want) {
 			t.Errorf("rollback: %+v, want %q", result, want)
 		}
 		n.wantWeight("after the rollback", 1)
@@ -115,7 +116,8 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 				if got := n.problems(); !strings.Contains(got, fileDiffers) {
 					t.Errorf("problems %q, want that the file is not in force", got)
 				}
-				if _, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
+				rollback := api.ReconfigureRequest{Previous: true}
+				if _, err := n.director.backend.Reconfigure(t.Context(), rollback); !errors.Is(err, api.ErrInvalid) {
 					t.Errorf("a rollback to an unconfirmed configuration: %v, want a refusal", err)
 				}
 			})
@@ -176,7 +178,8 @@ func TestStartAppliesFiles(t *testing.T) {
 		n.startDirector()
 		settle(5 * time.Minute)
 		n.wantWeight("long after", 7)
-		if _, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true}); !errors.Is(err, api.ErrInvalid) {
+		rollback := api.ReconfigureRequest{Previous: true}
+		if _, err := n.director.backend.Reconfigure(t.Context(), rollback); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("rollback: %v, want it refused: nothing was replaced since the start", err)
 		}
 	})
@@ -199,14 +202,16 @@ func TestDryRunChangesNothing(t *testing.T) {
 			`virtual router "edge": addresses: - 192.0.2.100/24`, `service "web" removed`,
 		}
 		wantLosses := []string{
-			"address 192.0.2.100 is removed: this node no longer answers for it", `virtual router "edge": lvs2 gets the highest priority and takes over`,
+			"address 192.0.2.100 is removed: this node no longer answers for it",
+			`virtual router "edge": lvs2 gets the highest priority and takes over`,
 			`service "web" is removed: open connections are cut`,
 		}
 		if result.Applied || !slices.Equal(result.Changes, wantChanges) || !slices.Equal(result.Losses, wantLosses) {
 			t.Errorf("%+v, want %q and %q", result, wantChanges, wantLosses)
 		}
 		n.file(nil, applytest.ErrTest)
-		if result := n.reconfigure(api.ReconfigureRequest{DryRun: true}); len(result.Errors) != 1 || result.Errors[0] != applytest.ErrTest.Error() {
+		result = n.reconfigure(api.ReconfigureRequest{DryRun: true})
+		if len(result.Errors) != 1 || result.Errors[0] != applytest.ErrTest.Error() {
 			t.Errorf("of a wrong file: %+v, want its error", result)
 		}
 		settle(20 * time.Second)

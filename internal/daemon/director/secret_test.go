@@ -49,7 +49,9 @@ func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		one.file(with("lvs1", "new"), nil)
-		if result := one.reconfigure(api.ReconfigureRequest{}); result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master until both have the new authentication") {
+		result := one.reconfigure(api.ReconfigureRequest{})
+		const refusal = "would both be master until both have the new authentication"
+		if result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), refusal) {
 			t.Errorf("beside a backup: %+v", result)
 		}
 		p.nodes["lvs2"].maintain(api.MaintenanceRequest{On: true})

@@ -31,9 +31,12 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 			programs []string
 		}{
 			{healthcheck.Up, healthcheck.Up, "OK: lvs1 serves, lvs2 can take over.true", nil},
-			{healthcheck.Up, healthcheck.Down, "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true", []string{"/peer_lost"}},
-			{healthcheck.Down, healthcheck.Down, "Not served: lvs1 has 192.0.2.100, but http 127.0.0.1:6443/healthz is down there.false", nil},
-			{healthcheck.Up, healthcheck.Down, "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true", nil},
+			{healthcheck.Up, healthcheck.Down,
+				"Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true", []string{"/peer_lost"}},
+			{healthcheck.Down, healthcheck.Down,
+				"Not served: lvs1 has 192.0.2.100, but http 127.0.0.1:6443/healthz is down there.false", nil},
+			{healthcheck.Up, healthcheck.Down,
+				"Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true", nil},
 			{healthcheck.Up, healthcheck.Up, "OK: lvs1 serves, lvs2 can take over.true", []string{"/peer_back"}},
 		} {
 			p.nodes["lvs2"].judge(server.Target(), step.two)

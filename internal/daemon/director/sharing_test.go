@@ -218,11 +218,14 @@ func TestOrdersHoldForThePair(t *testing.T) {
 			t.Errorf("after its return %q, want the order revoked on both", got)
 		}
 		ctx := as(t.Context(), "bob")
-		if _, err := one.director.backend.Order(ctx, api.Order{Action: "weight", Weight: 3, Service: "web", Real: "192.0.2.12", Here: true}); err != nil {
+		onlyHere := api.Order{Action: "weight", Weight: 3, Service: "web", Real: "192.0.2.12", Here: true}
+		if _, err := one.director.backend.Order(ctx, onlyHere); err != nil {
 			t.Fatal(err)
 		}
 		settle(2 * partner.ExchangeInterval)
-		if here, there := one.overrides(), two.overrides(); here != "weight 3 by bob on lvs1: " || there != "" {
+		here := one.overrides()
+		there := two.overrides()
+		if here != "weight 3 by bob on lvs1: " || there != "" {
 			t.Errorf("an order for one node: %q there, and %q on the other one", here, there)
 		}
 	})
@@ -244,7 +247,8 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 			want string       // in the problems of lvs1
 		}{
 			{"without a key there", nil, "lvs2 does not share overrides: it does not accept connections on TCP port 9513"},
-			{"with another key", []secret.Key{{ID: 1, Secret: "old"}}, "lvs2 does not share overrides: it has a different pair key"},
+			{"with another key", []secret.Key{{ID: 1, Secret: "old"}},
+				"lvs2 does not share overrides: it has a different pair key"},
 		} {
 			p.lines.setKeys("192.0.2.1", pairKey)
 			p.lines.setKeys("192.0.2.2", step.keys...)
@@ -294,7 +298,8 @@ func TestPortIsOpenOnlyWithAKey(t *testing.T) {
 		for _, keys := range [][]secret.Key{{pairKey}, nil, {pairKey}} {
 			p.lines.setKeys("192.0.2.1", keys...)
 			settle(2 * partner.ExchangeInterval)
-			conn, err := line{p.lines, netip.MustParseAddr("192.0.2.66")}.Dial(t.Context(), "eth0", netip.MustParseAddr("192.0.2.1"))
+			stranger := line{p.lines, netip.MustParseAddr("192.0.2.66")}
+			conn, err := stranger.Dial(t.Context(), "eth0", netip.MustParseAddr("192.0.2.1"))
 			if (err == nil) != (keys != nil) {
 				t.Errorf("with %d keys, a connection ends with %v", len(keys), err)
 			}
@@ -333,7 +338,10 @@ func TestStrangerChangesNothing(t *testing.T) {
 		p := startKeyed(t)
 		defer p.end()
 		stranger := netip.MustParseAddr("192.0.2.66")
-		forged, err := peer.Encode(peer.Message{Node: "lvs2", Run: "x", Seq: 1, Config: "another", Orders: []peer.Order{{Service: "web", Real: "192.0.2.12", What: "disable"}}})
+		forged, err := peer.Encode(peer.Message{
+			Node: "lvs2", Run: "x", Seq: 1, Config: "another",
+			Orders: []peer.Order{{Service: "web", Real: "192.0.2.12", What: "disable"}},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -342,8 +350,11 @@ func TestStrangerChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, secure := range map[string]func(net.Conn) net.Conn{
-			"without TLS":      func(c net.Conn) net.Conn { return c },
-			"with another key": func(c net.Conn) net.Conn { wrong.VerifyConnection = nil; return tls.Client(c, wrong) },
+			"without TLS": func(c net.Conn) net.Conn { return c },
+			"with another key": func(c net.Conn) net.Conn {
+				wrong.VerifyConnection = nil
+				return tls.Client(c, wrong)
+			},
 		} {
 			end{p.wire, stranger}.Send(nil, forged)
 			client := api.NewPartner("lvs1", "mallory", func(ctx context.Context) (net.Conn, error) {
@@ -353,11 +364,18 @@ func TestStrangerChangesNothing(t *testing.T) {
 				}
 				return secure(conn), nil
 			})
-			order := api.StandingOrder{Service: "web", Real: "192.0.2.12", Override: api.Override{What: "disable"}, Stamp: 1 << 60}
-			if answer, err := client.Exchange(t.Context(), api.Exchange{Node: "lvs2", At: time.Now(), Orders: []api.StandingOrder{order}}); err == nil {
+			order := api.StandingOrder{
+				Service:  "web",
+				Real:     "192.0.2.12",
+				Override: api.Override{What: "disable"},
+				Stamp:    1 << 60,
+			}
+			exchange := api.Exchange{Node: "lvs2", At: time.Now(), Orders: []api.StandingOrder{order}}
+			if answer, err := client.Exchange(t.Context(), exchange); err == nil {
 				t.Errorf("%s: the answer is %+v", name, answer)
 			}
-			if answer, err := client.Apply(t.Context(), api.ReconfigureRequest{Change: &api.Change{From: "lvs2", Files: []config.Text{{Text: "x"}}}}); err == nil {
+			change := &api.Change{From: "lvs2", Files: []config.Text{{Text: "x"}}}
+			if answer, err := client.Apply(t.Context(), api.ReconfigureRequest{Change: change}); err == nil {
 				t.Errorf("%s: the answer is %+v", name, answer)
 			}
 			settle(time.Second)
@@ -367,7 +385,8 @@ func TestStrangerChangesNothing(t *testing.T) {
 				}
 			}
 		}
-		if others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others; len(others) != 1 || others[0].Problem != "" || p.nodes["lvs2"].overrides() == "" {
+		others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others
+		if len(others) != 1 || others[0].Problem != "" || p.nodes["lvs2"].overrides() == "" {
 			t.Errorf("afterwards an order reaches %+v, want lvs2", others)
 		}
 	})

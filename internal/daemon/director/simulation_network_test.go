@@ -121,7 +121,9 @@ func (c simulatedClient) Apply(ctx context.Context, r api.ReconfigureRequest) (a
 }
 
 func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
-	return call(ctx, c, "keep", 0, func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) { return p.Keep(ctx) })
+	return call(ctx, c, "keep", 0, func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) {
+		return p.Keep(ctx)
+	})
 }
 
 // dial returns the link of the other director, if both live and have the same key.

@@ -36,7 +36,8 @@ func (s *simulation) filterServers(n *simulatedNode) {
 	}
 	s.setReach(n, reachesNone)
 	// A node may now refuse an order that waits for it.
-	n.maintenanceKnown, n.other.maintenanceKnown = false, false
+	n.maintenanceKnown = false
+	n.other.maintenanceKnown = false
 }
 
 func (s *simulation) setReach(n *simulatedNode, next reach) {

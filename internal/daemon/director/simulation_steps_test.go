@@ -44,7 +44,10 @@ func (s *simulation) step() {
 func (s *simulation) drawSteps() []func(*simulatedNode) {
 	subjects := [][]func(*simulatedNode){
 		{s.reloadHere, s.reloadHere, s.reloadPair, s.reloadPair, s.rollBack, s.powerOff},
-		{s.reloadHere, s.reloadPair, s.reloadPair, s.confirm, s.rollBack, s.editOften, s.wait, s.powerOff, s.crash, s.reinstall, s.disturb},
+		{
+			s.reloadHere, s.reloadPair, s.reloadPair, s.confirm, s.rollBack, s.editOften,
+			s.wait, s.powerOff, s.crash, s.reinstall, s.disturb,
+		},
 		{s.reloadHere, s.reloadPair, s.order, s.order, s.maintenance, s.rest, s.reinstall, s.reinstall},
 		{s.order, s.order, s.order, s.removeOnTrial, s.removeAndAdd, s.rollBack, s.stop, s.reinstall, s.disturb},
 		{s.maintenance, s.maintenance, s.maintenance, s.powerOff, s.stop, s.crash, s.reinstall, s.disturb},
@@ -63,7 +66,10 @@ func (s *simulation) wait(n *simulatedNode) {
 func (s *simulation) operator() context.Context { return as(s.Context(), "alice") }
 
 // forgetPromises records that the operator can no longer expect a node to follow.
-func (s *simulation) forgetPromises() { s.both[0].promised, s.both[1].promised = version{}, version{} }
+func (s *simulation) forgetPromises() {
+	s.both[0].promised = version{}
+	s.both[1].promised = version{}
+}
 
 func (s *simulation) edit(n *simulatedNode, v version) {
 	s.tell(n, "write %v", v)
@@ -109,7 +115,8 @@ func (s *simulation) reloadHere(n *simulatedNode) {
 	result := s.reconfigure(n, command, request)
 	s.changedHere(n, result)
 	if result.Applied {
-		n.runs, n.ran = n.file, append(n.ran, n.file)
+		n.runs = n.file
+		n.ran = append(n.ran, n.file)
 	}
 	s.pass(time.Second)
 }
@@ -138,7 +145,8 @@ func (s *simulation) send(n *simulatedNode, confirm bool) bool {
 func (s *simulation) stepHMAC(n *simulatedNode) {
 	file := n.file
 	next := s.fresh(n)
-	if slices.ContainsFunc([]version{n.runs, n.other.runs, n.other.file}, func(v version) bool { return v.hmac != file.hmac }) {
+	otherHMAC := func(v version) bool { return v.hmac != file.hmac }
+	if slices.ContainsFunc([]version{n.runs, n.other.runs, n.other.file}, otherHMAC) {
 		return
 	}
 	next.hmac++
@@ -233,9 +241,20 @@ func (s *simulation) removeAndAdd(n *simulatedNode) {
 }
 
 func (s *simulation) order(n *simulatedNode) {
-	kinds := [][2]string{{api.OverrideDisable, "enable"}, {api.OverrideDisable, "enable"}, {api.OverrideDrain, "undrain"}, {api.OverrideWeight, "configured"}}
+	kinds := [][2]string{
+		{api.OverrideDisable, "enable"},
+		{api.OverrideDisable, "enable"},
+		{api.OverrideDrain, "undrain"},
+		{api.OverrideWeight, "configured"},
+	}
 	kind := kinds[s.random.IntN(len(kinds))]
-	order := api.Order{Action: kind[0], Service: "web", Real: "192.0.2.12", Weight: 3, Reason: fmt.Sprint("order ", len(s.story))}
+	order := api.Order{
+		Action:  kind[0],
+		Service: "web",
+		Real:    "192.0.2.12",
+		Weight:  3,
+		Reason:  fmt.Sprint("order ", len(s.story)),
+	}
 	if order.Action == api.OverrideDrain {
 		order.Reason = "drain" // a drain that has ended keeps its reason
 	}
@@ -266,7 +285,8 @@ func (s *simulation) maintenance(n *simulatedNode) {
 	defer cancel()
 	was := target.inMaintenance
 	result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{Node: target.name, On: on})
-	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)", target.name, on, result.Done, result.Refused, result.Later, err)
+	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)",
+		target.name, on, result.Done, result.Refused, result.Later, err)
 	target.maintained = on
 	target.maintenanceKnown = result.Done || (!on && result.Later != "" && target.reach == reachesAll)
 	if result.Done && on && !was && (target.other.slow || target.other.inMaintenance) {
@@ -277,7 +297,9 @@ func (s *simulation) maintenance(n *simulatedNode) {
 
 // changeKey gives a node a new key, or copies the newer one if the nodes have different keys.
 func (s *simulation) changeKey(n *simulatedNode) {
-	if here, there := n.key.Load(), n.other.key.Load(); here == there {
+	here := n.key.Load()
+	there := n.other.key.Load()
+	if here == there {
 		s.tell(n, "make a new key")
 		n.key.Add(1)
 	} else {
@@ -338,7 +360,10 @@ func (s *simulation) boot(n *simulatedNode) {
 	if n.file.single {
 		clear(s.orders)
 	}
-	n.up, n.runs, n.ran, n.waits = true, n.file, append(n.ran, n.file), false
+	n.up = true
+	n.runs = n.file
+	n.ran = append(n.ran, n.file)
+	n.waits = false
 	n.start()
 	s.pass(time.Second)
 	s.pass(2 * time.Second)
@@ -383,7 +408,8 @@ func (s *simulation) reinstall(n *simulatedNode) {
 		n.state = s.TempDir()
 	}
 	n.runDir = s.TempDir()
-	n.maintenanceKnown = n.maintenanceKnown && !n.other.slow && n.other.reach == reachesAll // it refuses a maintenance while the other node cannot serve
+	// It refuses a maintenance while the other node cannot serve.
+	n.maintenanceKnown = n.maintenanceKnown && !n.other.slow && n.other.reach == reachesAll
 	s.forgetPromises()
 	s.editOften(n)
 	s.boot(n)

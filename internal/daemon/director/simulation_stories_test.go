@@ -23,7 +23,8 @@ func TestUncheckedTrackerStillCountsAfterACrashInMaintenance(t *testing.T) {
 		defer s.end()
 		n := s.both[0]
 		maintain := func(on bool) {
-			if result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: on}); err != nil || !result.Done {
+			result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: on})
+			if err != nil || !result.Done {
 				t.Fatalf("maintenance %v: %+v, %v", on, result, err)
 			}
 		}
@@ -57,7 +58,8 @@ func TestRollbackNamesANodeThatWasAwayAllTheTime(t *testing.T) {
 			s.fail("the change was refused")
 		}
 		result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
-		if want := []api.Partnership{{Node: n.other.name, Problem: api.PartnerSilent}}; !result.Applied || !slices.Equal(result.Others, want) {
+		want := []api.Partnership{{Node: n.other.name, Problem: api.PartnerSilent}}
+		if !result.Applied || !slices.Equal(result.Others, want) {
 			s.fail("want a rollback that names %v", want)
 		}
 	})
@@ -86,7 +88,8 @@ func TestWaitingMaintenanceBeginsWhenTheOtherNodeReportsThatItCanServe(t *testin
 		for range 3000 {
 			snapshot, err := handoverNode{n.director}.Snapshot(t.Context())
 			testenv.Must(t, err)
-			if slices.ContainsFunc(snapshot.Pair.Facts().Routers[0].On, func(on pair.On) bool { return on.Node == n.other.name && on.Can }) {
+			otherCan := func(on pair.On) bool { return on.Node == n.other.name && on.Can }
+			if slices.ContainsFunc(snapshot.Pair.Facts().Routers[0].On, otherCan) {
 				break
 			}
 			s.pass(time.Millisecond)
@@ -114,7 +117,8 @@ func TestMasterThatHasReportedItsHandoverDoesNotCountAsServing(t *testing.T) {
 		master.killSpeaker()
 		master.up = false
 		s.finishChecks(n)
-		if result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true}); err != nil || result.Done {
+		result, err := n.director.backend.Maintenance(s.operator(), api.MaintenanceRequest{On: true})
+		if err != nil || result.Done {
 			t.Errorf("the maintenance of the only node: %+v, %v, want a refusal", result, err)
 		}
 	})

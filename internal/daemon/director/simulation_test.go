@@ -140,25 +140,36 @@ const (
 
 func startSimulation(t *testing.T, seed uint64) *simulation {
 	s := &simulation{
-		random: rand.New(rand.NewPCG(seed, 0)), network: &simulatedNetwork{seed: seed, trouble: sound, links: map[string]*simulatedLink{}},
-		orders: map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""},
+		random:  rand.New(rand.NewPCG(seed, 0)),
+		network: &simulatedNetwork{seed: seed, trouble: sound, links: map[string]*simulatedLink{}},
+		orders:  map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""},
 	}
 	first := version{number: 1, hmac: max(0, s.random.IntN(7)-3)}
 	segment := &applytest.Segment{}
 	s.versions = map[string]version{first.text(): first}
 	s.pairOfNodes = bootPair(t, func(tn *testNode) {
-		n := &simulatedNode{testNode: tn, name: tn.config.Node, up: true, runs: first, file: first, ran: []version{first}, maintenanceKnown: true}
+		n := &simulatedNode{
+			testNode:         tn,
+			name:             tn.config.Node,
+			up:               true,
+			runs:             first,
+			file:             first,
+			ran:              []version{first},
+			maintenanceKnown: true,
+		}
 		s.both[slices.Index(s.both[:], nil)] = n
 		n.host.Segment = segment
 		n.path = filepath.Join(t.TempDir(), "haldir.toml")
-		n.peers, n.streams = lossyPeers{n.peers, s.network, n.name}, s.network.connector(n.name)
+		n.peers = lossyPeers{n.peers, s.network, n.name}
+		n.streams = s.network.connector(n.name)
 		n.keys = func() ([]secret.Key, error) {
 			return []secret.Key{{ID: 1, Secret: secret.Text(fmt.Sprintf("%032d", n.key.Load()))}}, nil
 		}
 		n.adverts = n.keys
 		n.write(first.text())
 	})
-	s.both[0].other, s.both[1].other = s.both[1], s.both[0]
+	s.both[0].other = s.both[1]
+	s.both[1].other = s.both[0]
 	s.steps = s.drawSteps()
 	s.tell(s.both[0], "both nodes start with %v", first)
 	s.pass(0)
@@ -230,7 +241,9 @@ func (n *simulatedNode) passChecks() {
 func (s *simulation) checkConfiguration(n *simulatedNode, asked []version) {
 	switch runs := s.running(n); {
 	case runs == n.runs, runs == s.intended, slices.Contains(asked, runs), n.waits && slices.Contains(n.ran, runs):
-		n.runs, n.ran, n.waits = runs, append(n.ran, runs), !n.director.reloader.State().Until.IsZero()
+		n.runs = runs
+		n.ran = append(n.ran, runs)
+		n.waits = !n.director.reloader.State().Until.IsZero()
 	case n.waits:
 		s.fail("rule 1: %s has returned to %v, which it never ran", n.name, runs)
 	default:
@@ -298,7 +311,10 @@ func (s *simulation) heal() {
 		status, err := n.director.backend.Status(s.Context())
 		testenv.Must(s, err)
 		standing := s.standing(n)
-		maps.DeleteFunc(standing, func(kind, _ string) bool { _, known := s.orders[kind]; return !known })
+		maps.DeleteFunc(standing, func(kind, _ string) bool {
+			_, known := s.orders[kind]
+			return !known
+		})
 		switch {
 		case n.promised != version{} && n.runs != n.promised:
 			s.fail("rule 3: %s runs %v, but was said to follow %v", n.name, n.runs, n.promised)
@@ -307,7 +323,8 @@ func (s *simulation) heal() {
 		case !n.runs.single && !n.other.runs.single && !maps.Equal(s.standing(n), s.standing(n.other)):
 			s.fail("rule 5: the overrides on %s are %q, but %q on the other node", n.name, s.standing(n), s.standing(n.other))
 		case n.maintenanceKnown && n.inMaintenance != n.maintained:
-			s.fail("rule 5: the maintenance of %s is %v, but the last order was on: %v", n.name, status.Maintenance, n.maintained)
+			s.fail("rule 5: the maintenance of %s is %v, but the last order was on: %v",
+				n.name, status.Maintenance, n.maintained)
 		case n.inMaintenance && !n.other.holds():
 			s.fail("rule 6: %s is in maintenance, but the other node does not serve", n.name)
 		case n.holds() == n.other.holds():

@@ -60,7 +60,8 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 					if second.Evidence != "arp" || second.With != "02:00:00:00:00:99" {
 						t.Errorf("split brain %+v, want it by arp", second)
 					}
-					if !slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, "split brain: 02:00:00:00:00:99 is also master") }) {
+					namesRival := func(p string) bool { return strings.Contains(p, "split brain: 02:00:00:00:00:99 is also master") }
+					if !slices.ContainsFunc(problems, namesRival) {
 						t.Errorf("problems %q", problems)
 					}
 					break
@@ -96,7 +97,8 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 		if !slices.Contains(master.host.Did(), "announce 192.0.2.100") {
 			t.Error("the one that stays does not announce its addresses again")
 		}
-		if got := backup.splitBrainEvents()[1]; !strings.HasPrefix(got, "split-brain edge: over (this node gave way: higher priority heard, it lasted 3") {
+		const over = "split-brain edge: over (this node gave way: higher priority heard, it lasted 3"
+		if got := backup.splitBrainEvents()[1]; !strings.HasPrefix(got, over) {
 			t.Errorf("the end on lvs2 is %q", got)
 		}
 	})
@@ -173,9 +175,11 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lan := vrrptest.NewLAN()
-				better := newNode(t, configtest.Pair("lvs1"), lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+				better := newNode(t, configtest.Pair("lvs1"),
+					lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
 				defer better.end()
-				lesser := newNode(t, configtest.Pair("lvs2"), lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+				lesser := newNode(t, configtest.Pair("lvs2"),
+					lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
 				defer lesser.end()
 				link := &memoryLink{}
 				lesser.peers = link
@@ -192,14 +196,18 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 				for lesser.stateOf("edge") != vrrp.Backup {
 					settle(10 * time.Millisecond)
 				}
-				if events := better.splitBrainEvents(); len(events) == 0 || events[0] != "split-brain edge: began (adverts, with 192.0.2.2)" {
+				events := better.splitBrainEvents()
+				if len(events) == 0 || events[0] != "split-brain edge: began (adverts, with 192.0.2.2)" {
 					t.Errorf("events %q of the one that stays, want that it heard the other", events)
 				}
-				said := peer.Message{Node: c.node, Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}}}
+				said := peer.Message{
+					Node: c.node, Run: "x", Seq: 1,
+					Routers: []peer.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}},
+				}
 				link.hear(t, said)
 				said.Seq++
 				link.hear(t, said) // the report is repeated each second
-				events := lesser.splitBrainEvents()
+				events = lesser.splitBrainEvents()
 				if len(events) != c.want {
 					t.Fatalf("events %q, want %d", events, c.want)
 				}

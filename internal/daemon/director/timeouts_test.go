@@ -60,13 +60,15 @@ func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 		defer n.end()
 		foreign := configtest.WebKey
 		foreign.Port = 8443
-		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}})
+		addForeign := ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: foreign, Scheduler: "rr"}}
+		applytest.Meddle(t, n.host, addForeign)
 		n.host.FakeTable.Replace(foreign, func(s *ipvsctl.LiveService) { s.Stats.Conns = 5 })
 		n.host.FakeTable.Traffic(configtest.WebKey, dest("12"), 7)
 		_, last := n.events(0)
 		ctx := api.WithCaller(t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
 		result, err := n.director.backend.Zero(ctx, api.ZeroRequest{Service: "web"})
-		if err != nil || len(result.Services) != 1 || result.Services[0].Before == nil || result.Services[0].Before.Connections != 7 || result.Services[0].Problem != "" {
+		oneCounted := err == nil && len(result.Services) == 1 && result.Services[0].Before != nil
+		if !oneCounted || result.Services[0].Before.Connections != 7 || result.Services[0].Problem != "" {
 			t.Fatalf("Zero = %+v, %v, want one service that had 7 connections", result, err)
 		}
 		live, err := n.host.FakeTable.Read(t.Context())
@@ -76,7 +78,8 @@ func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 		web, _ := live.Find(configtest.WebKey)
 		other, _ := live.Find(foreign)
 		if web.Stats.Conns != 0 || other.Stats.Conns != 5 {
-			t.Errorf("the counters are %d and, for another program's service, %d; want 0 and 5", web.Stats.Conns, other.Stats.Conns)
+			t.Errorf("the counters are %d and, for another program's service, %d; want 0 and 5",
+				web.Stats.Conns, other.Stats.Conns)
 		}
 		n.wantEvents("the order", last, "operator zero: web, by alice")
 		if _, err := n.director.backend.Zero(ctx, api.ZeroRequest{Service: "wbe"}); !errors.Is(err, api.ErrInvalid) {

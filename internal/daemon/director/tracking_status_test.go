@@ -46,8 +46,11 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		if len(r.Trackers) != 2 || r.Trackers[0].State != "up" || r.Trackers[0].Effect != "" || r.Trackers[0].Since.IsZero() {
 			t.Fatalf("trackers %+v", r.Trackers)
 		}
-		if got := r.Trackers[1]; got.State != "down" || got.Effect != "-20" || !got.Since.Equal(begin) || got.Checked == nil || *got.Checked != 500 || got.Weight != -20 {
-			t.Errorf("tracker %+v, checked %v", got, got.Checked)
+		second := r.Trackers[1]
+		downFromStart := second.State == "down" && second.Since.Equal(begin)
+		lowers := second.Effect == "-20" && second.Weight == -20
+		if !downFromStart || !lowers || second.Checked == nil || *second.Checked != 500 {
+			t.Errorf("tracker %+v, checked %v", second, second.Checked)
 		}
 		if n := r.Notified; n == nil || n.State != "master" || n.Took == nil || n.Problem != "" {
 			t.Errorf("notified %+v", n)
@@ -72,11 +75,19 @@ func TestStatusShowsUnknownTrackers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			n.config = trackedBy("lvs1", scripted)
-			n.config.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inside"}, Track: []config.Tracker{uplink}}}
+			n.config.SyncGroups = []config.SyncGroup{
+				{Name: "both", Members: []string{"edge", "inside"}, Track: []config.Tracker{uplink}},
+			}
 		})
 		defer n.end()
 		settle(time.Second)
-		v := healthcheck.Verdict{ID: scripted.Target(), Status: healthcheck.Unknown, Reason: healthcheck.ReasonCannot, Detail: "no such user", Warning: true}
+		v := healthcheck.Verdict{
+			ID:      scripted.Target(),
+			Status:  healthcheck.Unknown,
+			Reason:  healthcheck.ReasonCannot,
+			Detail:  "no such user",
+			Warning: true,
+		}
 		if err := n.atChecker.Send("verdict", v.ID, v); err != nil {
 			t.Fatal(err)
 		}

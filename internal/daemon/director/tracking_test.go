@@ -20,13 +20,21 @@ import (
 var (
 	uplink   = config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
 	scripted = config.Tracker{Kind: config.TrackScript, Subject: "/uplink",
-		Check: &config.Check{Type: "exec", Options: `{"command":["/uplink"]}`, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
-	checked = config.Tracker{Kind: config.TrackCheck, Subject: "http 127.0.0.1:6443/healthz", Address: netip.MustParseAddr("127.0.0.1"),
-		Check: &config.Check{Type: "http", Port: 6443, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
-	listening = config.Tracker{Kind: config.TrackCheck, Subject: "tcp 127.0.0.1:80", Address: netip.MustParseAddr("127.0.0.1"),
-		Check: &config.Check{Type: "tcp", Port: 80, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
+		Check: &config.Check{
+			Type: "exec", Options: `{"command":["/uplink"]}`,
+			Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1,
+		}}
+	checked = config.Tracker{Kind: config.TrackCheck, Subject: "http 127.0.0.1:6443/healthz",
+		Address: netip.MustParseAddr("127.0.0.1"),
+		Check:   &config.Check{Type: "http", Port: 6443, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
+	listening = config.Tracker{Kind: config.TrackCheck, Subject: "tcp 127.0.0.1:80",
+		Address: netip.MustParseAddr("127.0.0.1"),
+		Check:   &config.Check{Type: "tcp", Port: 80, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
 	shift = config.Tracker{Kind: config.TrackNumber, Subject: "/shift",
-		Check: &config.Check{Type: track.TypeNumber, Options: `{"path":"/shift"}`, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
+		Check: &config.Check{
+			Type: track.TypeNumber, Options: `{"path":"/shift"}`,
+			Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1,
+		}}
 	pool = config.Tracker{Kind: config.TrackService, Subject: "web"}
 )
 
@@ -231,7 +239,8 @@ func TestTrackerThatWasNeverUpTakesNoAddress(t *testing.T) {
 		n.judge(listening.Target(), healthcheck.Down)
 		want("after the first judgement", vrrp.Master, track.LastResort)
 		status, err := n.director.backend.Status(t.Context())
-		if problems := strings.Join(status.Problems, "\n"); err != nil || !strings.Contains(problems, "tcp 127.0.0.1:80 was never up here") {
+		problems := strings.Join(status.Problems, "\n")
+		if err != nil || !strings.Contains(problems, "tcp 127.0.0.1:80 was never up here") {
 			t.Errorf("problems %q, error %v, want the tracker", problems, err)
 		}
 		n.killDirector()
@@ -290,7 +299,8 @@ func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
 			n.judge(tracker.Target(), healthcheck.Down)
 			settle(time.Minute)
 			if state, reason := n.why(); n.holds() || state != vrrp.Init || reason != vrrp.ReasonTracker {
-				t.Errorf("%s: %v (%s), holds the address: %v, want init because of the tracker", tracker.Name(), state, reason, n.holds())
+				t.Errorf("%s: %v (%s), holds the address: %v, want init because of the tracker",
+					tracker.Name(), state, reason, n.holds())
 			}
 		})
 	}
@@ -307,7 +317,10 @@ func TestStopSavesThatTrackerWasUp(t *testing.T) {
 		if err := first.stopDirector(); err != nil || time.Since(began) >= cacheInterval {
 			t.Fatalf("the stop took %v: %v", time.Since(began), err)
 		}
-		second := alone(t, func(n *testNode) { n.config, n.state = trackedBy("lvs1", listening), first.state })
+		second := alone(t, func(n *testNode) {
+			n.config = trackedBy("lvs1", listening)
+			n.state = first.state
+		})
 		defer second.end()
 		second.judge(listening.Target(), healthcheck.Down)
 		settle(time.Minute)

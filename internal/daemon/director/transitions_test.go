@@ -83,7 +83,10 @@ func TestReplacedTransitionIsReported(t *testing.T) {
 		defer n.end()
 		_, last := n.events(0)
 		heard := func(from, to vrrp.State, reason vrrp.Reason) {
-			v := vrrp.Transition{Router: "edge", From: from, To: to, Reason: reason, At: time.Now(), Master: netip.MustParseAddr("192.0.2.2")}
+			v := vrrp.Transition{
+				Router: "edge", From: from, To: to, Reason: reason,
+				At: time.Now(), Master: netip.MustParseAddr("192.0.2.2"),
+			}
 			if err := n.director.do(t.Context(), func() {
 				n.director.recordTransition(v)
 			}); err != nil {
@@ -111,7 +114,10 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 			for _, v := range []vrrp.Transition{
 				{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority},
 				{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown},
-				{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, Master: netip.MustParseAddr("192.0.2.2")},
+				{
+					Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival,
+					Master: netip.MustParseAddr("192.0.2.2"),
+				},
 			} {
 				v.At = time.Now()
 				d.recordTransition(v)
@@ -127,7 +133,8 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 			t.Errorf("the reasons of the changes are %q, want %v", moved, want)
 		}
 		if role := n.director.roles.of["edge"]; role.Reason != vrrp.ReasonMasterDown {
-			t.Errorf("the reason of the role is %q, want %q: hooks get it again after a split brain", role.Reason, vrrp.ReasonMasterDown)
+			t.Errorf("the reason of the role is %q, want %q: hooks get it again after a split brain",
+				role.Reason, vrrp.ReasonMasterDown)
 		}
 	})
 }

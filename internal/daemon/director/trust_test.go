@@ -64,17 +64,26 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		n.start()
 		settle(election)
 		says := func(from, run string, seq uint64, state, why string) []api.Handover {
-			link.hearFrom(t, from, peer.Message{Node: "lvs2", Run: run, Seq: seq, Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, BarText: why}}})
+			link.hearFrom(t, from, peer.Message{
+				Node: "lvs2", Run: run, Seq: seq,
+				Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, BarText: why}},
+			})
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
 			testenv.Must(t, err)
 			// If nothing speaks against an attempt, it fails, because there is no second speaker.
-			return slicesx.Filter(result.Handovers, func(h api.Handover) bool { return !strings.HasPrefix(h.Problem, "no other node took over") })
+			return slicesx.Filter(result.Handovers, func(h api.Handover) bool {
+				return !strings.HasPrefix(h.Problem, "no other node took over")
+			})
 		}
-		link.hearFrom(t, "192.0.2.2", peer.Message{Node: "lvs2", Run: "a", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}}})
+		link.hearFrom(t, "192.0.2.2", peer.Message{
+			Node: "lvs2", Run: "a", Seq: 1,
+			Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}},
+		})
 		if got := says("192.0.2.66", "b", 1, "init", "made up"); len(got) > 0 {
 			t.Errorf("a forged message from another address counts: %+v", got)
 		}
-		if got := says("192.0.2.2", "a", 2, "init", "link down"); len(got) != 1 || got[0].Problem != "lvs2 cannot take it now: link down" {
+		got := says("192.0.2.2", "a", 2, "init", "link down")
+		if len(got) != 1 || got[0].Problem != "lvs2 cannot take it now: link down" {
 			t.Errorf("after a message of the node itself: %+v, want the problem that its link is down", got)
 		}
 	})
@@ -92,10 +101,12 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		const seconds = 3
 		before := link.sends()
 		for i := range 100 * seconds {
-			link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})}})
+			served := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+			link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{served}})
 			settle(10 * time.Millisecond)
 		}
-		if got, most := link.sends()-before, (seconds+1)*(maxReplies+1); got > most || got < seconds {
+		most := (seconds + 1) * (maxReplies + 1)
+		if got := link.sends() - before; got > most || got < seconds {
 			t.Errorf("it answered %d times in %d s, want %d at most", got, seconds, most)
 		}
 		settle(2 * peer.Every)

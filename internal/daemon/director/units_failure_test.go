@@ -15,7 +15,11 @@ import (
 
 // pairWithUnits starts a pair without services, whose master runs the given units.
 func pairWithUnits(t *testing.T, s *fakeSystemd, units ...string) *pairOfNodes {
-	return startPairWith(t, func(n *testNode) { n.config.VRRP[0].Units, n.config.Services, n.answer = units, nil, s.of(n) })
+	return startPairWith(t, func(n *testNode) {
+		n.config.VRRP[0].Units = units
+		n.config.Services = nil
+		n.answer = s.of(n)
+	})
 }
 
 func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
@@ -34,17 +38,20 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		}
 		settle(10 * time.Second)
 		s.want(t, "after half a minute", "", "app.service")
-		if got, want := p.verdicts(), "Not redundant: lvs2 has the address, but the last start failed ("+failure+") on lvs1."; !strings.HasPrefix(got, want) {
+		want := "Not redundant: lvs2 has the address, but the last start failed (" + failure + ") on lvs1."
+		if got := p.verdicts(); !strings.HasPrefix(got, want) {
 			t.Errorf("verdict %q, want %q", got, want)
 		}
 
 		result, err := one.director.backend.Failback(t.Context())
-		if err != nil || result.Done || !strings.HasPrefix(result.Handovers[0].Problem, "this node cannot take it now: the last start failed") {
+		const tooEarly = "this node cannot take it now: the last start failed"
+		if err != nil || result.Done || !strings.HasPrefix(result.Handovers[0].Problem, tooEarly) {
 			t.Errorf("failback just after the failure: %+v, %v", result, err)
 		}
 		one.reconfigure(api.ReconfigureRequest{})
 		result, err = one.director.backend.Failback(t.Context())
-		if err != nil || result.Done || result.Handovers[0].Problem != "this node is master, but the last start failed ("+failure+")" {
+		failedAgain := "this node is master, but the last start failed (" + failure + ")"
+		if err != nil || result.Done || result.Handovers[0].Problem != failedAgain {
 			t.Errorf("failback before the repair: %+v, %v", result, err)
 		}
 		s.mu.Lock()
@@ -110,7 +117,8 @@ func TestNodeWithoutTheUnitGivesTheRoleBack(t *testing.T) {
 		s := newSystemd()
 		s.lacks = "lvs2"
 		p := startPairWith(t, func(n *testNode) {
-			n.config.VRRP[0].Units, n.answer = []string{"wg.service"}, s.of(n)
+			n.config.VRRP[0].Units = []string{"wg.service"}
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		p.kill("lvs1")
@@ -156,7 +164,9 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystemd()
 		p := startPairWith(t, func(n *testNode) {
-			n.config.VRRP[0].Units, n.config.Services, n.answer = []string{"wg.service"}, nil, s.of(n)
+			n.config.VRRP[0].Units = []string{"wg.service"}
+			n.config.Services = nil
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]

@@ -136,7 +136,9 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		const both = "dhcpd.service wg.service"
 		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{"wg.service", "dhcpd.service"}
-			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+			n.host.Segment = segment
+			n.takes = time.Second
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		s.want(t, "at first", both, "")
@@ -148,8 +150,10 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		}
 		settle(5 * time.Second)
 		s.want(t, "after a failover", "", both)
-		if one, two := p.nodes["lvs1"].waiting.Load(), p.nodes["lvs2"].waiting.Load(); !one || two {
-			t.Errorf("refusals are dropped on the backup: %v, on the master: %v", one, two)
+		onBackup := p.nodes["lvs1"].waiting.Load()
+		onMaster := p.nodes["lvs2"].waiting.Load()
+		if !onBackup || onMaster {
+			t.Errorf("refusals are dropped on the backup: %v, on the master: %v", onBackup, onMaster)
 		}
 		if _, err := p.nodes["lvs1"].director.backend.Failback(t.Context()); err != nil {
 			t.Error(err)
@@ -162,7 +166,9 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		n.killDirector()
 		_ = n.endDirector()
 		s.mu.Lock()
-		s.runs["lvs1"]["wg.service"], s.runs["lvs1"]["dhcpd.service"] = true, true // a dead director stops nothing
+		// A dead director stops nothing.
+		s.runs["lvs1"]["wg.service"] = true
+		s.runs["lvs1"]["dhcpd.service"] = true
 		s.mu.Unlock()
 		n.programs()
 		n.startDirector()
@@ -225,7 +231,9 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 			v := &n.config.VRRP[0]
 			v.Units = []string{unit}
 			v.Track = []config.Tracker{scripted, shifted}
-			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+			n.host.Segment = segment
+			n.takes = time.Second
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
@@ -275,7 +283,8 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		// A dead node stops nothing, until it returns.
 		p.kill("lvs1")
 		s.mu.Lock()
-		s.runs["lvs1"][unit], s.bare = true, nil // the director of this test runs programs until its end
+		s.runs["lvs1"][unit] = true
+		s.bare = nil // the director of this test runs programs until its end
 		s.mu.Unlock()
 		settle(2 * election)
 		s.want(t, "after a crash", unit, unit)
@@ -300,11 +309,13 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 			t.Error("the address did not move")
 		}
 		s.want(t, "while a unit does not stop", unit, "")
-		if got, want := p.verdicts(), "but wg.service, which has not stopped on lvs1, cannot start there."; !strings.Contains(got, want) {
+		want := "but wg.service, which has not stopped on lvs1, cannot start there."
+		if got := p.verdicts(); !strings.Contains(got, want) {
 			t.Errorf("verdict %q, want %q in it", got, want)
 		}
 		for name, n := range p.nodes {
-			if got, err := n.director.backend.Status(t.Context()); err != nil || !strings.HasPrefix(got.Pair.Remedy, "end the unit on lvs1") {
+			got, err := n.director.backend.Status(t.Context())
+			if err != nil || !strings.HasPrefix(got.Pair.Remedy, "end the unit on lvs1") {
 				t.Errorf("the remedy on %s is %q (%v)", name, got.Pair.Remedy, err)
 			}
 		}
@@ -331,7 +342,9 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 			v.Track = []config.Tracker{scripted}
 			v.KeepIfAllDown = true
 			v.PreemptDelay = time.Minute
-			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+			n.host.Segment = segment
+			n.takes = time.Second
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
@@ -351,7 +364,8 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 		settle(time.Minute)
 		s.want(t, "after the delay", unit, "")
 
-		result, err := one.director.backend.Maintenance(as(t.Context(), "alice"), api.MaintenanceRequest{On: true, Force: true})
+		forced := api.MaintenanceRequest{On: true, Force: true}
+		result, err := one.director.backend.Maintenance(as(t.Context(), "alice"), forced)
 		if err != nil || !result.Done {
 			t.Errorf("forced maintenance: %+v, %v", result, err)
 		}
@@ -363,7 +377,8 @@ func TestWaitingNodeGetsTheRoleFromAMasterWithUnits(t *testing.T) {
 		s.gone = true
 		s.mu.Unlock()
 		status, err := one.director.backend.Status(t.Context())
-		if want := "units of systemd: cannot ask systemd: Failed to connect to bus"; err != nil || !slices.Contains(status.Unknown, want) {
+		want := "units of systemd: cannot ask systemd: Failed to connect to bus"
+		if err != nil || !slices.Contains(status.Unknown, want) {
 			t.Errorf("unknown: %q, %v, want %q", status.Unknown, err, want)
 		}
 	})
@@ -380,7 +395,9 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 			v.Units = []string{unit}
 			v.Track = []config.Tracker{scripted}
 			v.KeepIfAllDown = true
-			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+			n.host.Segment = segment
+			n.takes = time.Second
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
@@ -457,7 +474,9 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 		const unit = "wg.service"
 		p := startPairWith(t, func(n *testNode) {
 			n.config.VRRP[0].Units = []string{unit}
-			n.host.Segment, n.takes, n.answer = segment, time.Second, s.of(n)
+			n.host.Segment = segment
+			n.takes = time.Second
+			n.answer = s.of(n)
 		})
 		defer p.end()
 		one := p.nodes["lvs1"]
@@ -512,7 +531,9 @@ func TestShutdownIsOrderedAfterTheConfiguredUnits(t *testing.T) {
 			if _, got, _ := strings.Cut(string(text), "[Unit]\n"); got != setting {
 				t.Errorf("%s: the setting is %q, want %q", when, got, setting)
 			}
-			all := slices.DeleteFunc(n.programs(), func(program string) bool { return program != "/bin/systemctl daemon-reload" })
+			all := slices.DeleteFunc(n.programs(), func(program string) bool {
+				return program != "/bin/systemctl daemon-reload"
+			})
 			if len(all) != reloads {
 				t.Errorf("%s: systemd has read it %d times, want %d", when, len(all), reloads)
 			}

@@ -68,7 +68,9 @@ func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 		defer cancel()
 		// The supervisor would answer by ending the director, but not in this test.
 		result, err = n.director.backend.Upgrade(ctx)
-		if got := n.supervisorMessages(); !errors.Is(err, context.DeadlineExceeded) || result.Refused != "" || !slices.Equal(got, []string{supervisor.KindReady, supervisor.KindUpgrade}) {
+		got := n.supervisorMessages()
+		requested := slices.Equal(got, []string{supervisor.KindReady, supervisor.KindUpgrade})
+		if !errors.Is(err, context.DeadlineExceeded) || result.Refused != "" || !requested {
 			t.Errorf("result %+v, %v, and the supervisor got %q; want a ready director to request an upgrade", result, err, got)
 		}
 	})

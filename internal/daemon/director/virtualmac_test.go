@@ -43,7 +43,8 @@ func TestVirtualMACMoves(t *testing.T) {
 			"link "+vlink, "add 192.0.2.100/24", "read back", "raise "+vlink, "announce 192.0.2.100")
 		calls := worse.host.Did()
 		i := slices.Index(calls, vlink+" muted: true")
-		if want := []string{vlink + " muted: true", "lower " + vlink, "remove 192.0.2.100/24"}; i < 0 || !slices.Equal(calls[i:], want) {
+		want := []string{vlink + " muted: true", "lower " + vlink, "remove 192.0.2.100/24"}
+		if i < 0 || !slices.Equal(calls[i:], want) {
 			t.Errorf("giving way did %q, want %q at the end", calls, want)
 		}
 	})

@@ -27,7 +27,8 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 		masters := func() (all []string) {
 			for name, n := range p.nodes {
 				w := httptest.NewRecorder()
-				web.Handler(n.director.backend).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/master/edge", nil))
+				request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/master/edge", nil)
+				web.Handler(n.director.backend).ServeHTTP(w, request)
 				if w.Code == http.StatusOK {
 					all = append(all, name)
 				}
@@ -141,7 +142,8 @@ func TestPageAnswersToConfiguredHosts(t *testing.T) {
 				t.Fatalf("%+v, %v, want a change", result, err)
 			}
 			w := httptest.NewRecorder()
-			page.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://status.example.org:9512/status", nil))
+			const url = "http://status.example.org:9512/status"
+			page.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
 			if (w.Code == http.StatusOK) != strings.Contains(hosts, "status") {
 				t.Errorf("with the hosts %s: status %d", hosts, w.Code)
 			}
