@@ -16,7 +16,8 @@ func TestJournalGetsThePriorityOfEachLine(t *testing.T) {
 	log.Warn("b")
 	log.Info("c")
 	log.Debug("d")
-	if want := "<3>level=ERROR msg=a\n<4>level=WARN msg=b\n<6>level=INFO msg=c\n<7>level=DEBUG msg=d\n"; text.String() != want {
+	want := "<3>level=ERROR msg=a\n<4>level=WARN msg=b\n<6>level=INFO msg=c\n<7>level=DEBUG msg=d\n"
+	if text.String() != want {
 		t.Errorf("the journal gets %q, want %q", text.String(), want)
 	}
 }

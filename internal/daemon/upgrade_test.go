@@ -30,7 +30,8 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 				s.Services = append(s.Services, api.ServiceStatus{Name: "web", Listen: "vip", Stats: stats})
 				continue
 			}
-			s.Services[0].Real = append(s.Services[0].Real, api.RealStatus{Address: netip.MustParseAddrPort("192.0.2.11:80"), Stats: stats})
+			server := api.RealStatus{Address: netip.MustParseAddrPort("192.0.2.11:80"), Stats: stats}
+			s.Services[0].Real = append(s.Services[0].Real, server)
 		}
 		return s
 	}
@@ -45,7 +46,8 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	}
 	for tracker, changes := range map[string]int{"down": 0, "up": 1} {
 		backup := status("1", since)
-		backup.Routers[0].State, backup.Routers[0].Trackers = "backup", []api.TrackerStatus{{State: tracker}}
+		backup.Routers[0].State = "backup"
+		backup.Routers[0].Trackers = []api.TrackerStatus{{State: tracker}}
 		if r := JudgeUpgrade(backup, maintained("2", since)); len(r.Changed) != changes {
 			t.Errorf("a backup whose tracker was %s has left the election, changed: %q", tracker, r.Changed)
 		}
@@ -62,10 +64,22 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 		after api.Status
 		want  UpgradeReport
 	}{
-		{"all goes on", status("2", since, 7, 8), UpgradeReport{From: "1", To: "2", Silent: 4, Adopted: 2, Changed: []string{}}},
-		{"a server is loaded anew", status("2", since, 7, 0), UpgradeReport{From: "1", To: "2", Silent: 4, Adopted: 1, Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"}}},
-		{"a server is gone", status("2", since, 7), UpgradeReport{From: "1", To: "2", Silent: 4, Adopted: 1, Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"}}},
-		{"the role was lost meanwhile", status("2", since.Add(1), 7, 7), UpgradeReport{From: "1", To: "2", Silent: 4, Adopted: 2, Changed: []string{"edge was master and is master (no master heard)"}}},
+		{"all goes on", status("2", since, 7, 8), UpgradeReport{
+			From: "1", To: "2", Silent: 4, Adopted: 2,
+			Changed: []string{},
+		}},
+		{"a server is loaded anew", status("2", since, 7, 0), UpgradeReport{
+			From: "1", To: "2", Silent: 4, Adopted: 1,
+			Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"},
+		}},
+		{"a server is gone", status("2", since, 7), UpgradeReport{
+			From: "1", To: "2", Silent: 4, Adopted: 1,
+			Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"},
+		}},
+		{"the role was lost meanwhile", status("2", since.Add(1), 7, 7), UpgradeReport{
+			From: "1", To: "2", Silent: 4, Adopted: 2,
+			Changed: []string{"edge was master and is master (no master heard)"},
+		}},
 	} {
 		if diff := cmp.Diff(test.want, JudgeUpgrade(before, test.after)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
@@ -79,7 +93,8 @@ func TestNextProgramThatLeavesAProcessBehindIsNotWaitedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := Daemon{Log: OpenLog(io.Discard, "supervisor")}
-	if err := d.examineNext(t.Context(), program); !errors.Is(err, exec.ErrWaitDelay) || !strings.Contains(err.Error(), program) {
+	err := d.examineNext(t.Context(), program)
+	if !errors.Is(err, exec.ErrWaitDelay) || !strings.Contains(err.Error(), program) {
 		t.Errorf("examining it = %v, want %v", err, exec.ErrWaitDelay)
 	}
 }

@@ -76,10 +76,15 @@ func (m *machine) set(status healthcheck.Status, targets ...string) {
 
 func (m *machine) compute() {
 	m.state = desired.Compute(desired.Inputs{
-		Config: m.view.Config, Roles: map[string]desired.Role{"edge": m.Role("edge", m.view.Stopping)}, Health: m.in.Trackers.Health,
-		Probes: m.in.Probes, Anycast: m.Addresses, Now: m.view.Now,
+		Config:  m.view.Config,
+		Roles:   map[string]desired.Role{"edge": m.Role("edge", m.view.Stopping)},
+		Health:  m.in.Trackers.Health,
+		Probes:  m.in.Probes,
+		Anycast: m.Addresses,
+		Now:     m.view.Now,
 	})
-	m.view.Pools, m.in.Trackers.Pools = m.state.Pools, m.state.Pools
+	m.view.Pools = m.state.Pools
+	m.in.Trackers.Pools = m.state.Pools
 }
 
 // want advances the machine. It checks the state of the block "edge", a part of its reason, and what the host has for
@@ -100,7 +105,9 @@ func (m *machine) want(state node.OfferState, why string, onHost ...string) {
 		}
 	}
 	slices.Sort(has)
-	if got := m.Blocks["edge"]; got.State != state || !strings.Contains(got.Why, why) || (why == "" && got.Why != "") || !slices.Equal(has, onHost) {
+	got := m.Blocks["edge"]
+	wrongReason := !strings.Contains(got.Why, why) || (why == "" && got.Why != "")
+	if got.State != state || wrongReason || !slices.Equal(has, onHost) {
 		m.Fatalf("got %+v with %q, want %s because of %q with %q", got, has, state, why, onHost)
 	}
 }
@@ -141,8 +148,10 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 		"process bird is down":      {func(m *machine) { m.set(healthcheck.Down, m.bird()) }, true, []string{"service"}},
 		"all real servers are down": {func(m *machine) { m.set(healthcheck.Down, rs1, rs2) }, true, []string{"service"}},
 		"any0 is down":              {func(m *machine) { m.lack = "any0 is down" }, true, []string{"service"}},
-		"maintenance":               {func(m *machine) { m.view.Maintenance = &api.Maintenance{} }, false, []string{"service"}},
-		"stopping":                  {func(m *machine) { m.view.Stopping = true }, false, nil},
+		"maintenance": {func(m *machine) {
+			m.view.Maintenance = &api.Maintenance{}
+		}, false, []string{"service"}},
+		"stopping": {func(m *machine) { m.view.Stopping = true }, false, nil},
 	} {
 		t.Run(why, func(t *testing.T) {
 			m := offering(t, block+web)

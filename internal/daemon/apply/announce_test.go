@@ -26,7 +26,8 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 		Epochs:   map[arp.Target]time.Time{a: noon, b: noon, c: noon},
 	}
 	var address, link Outcome
-	address.Addresses.Failed = []*netif.ChangeError{{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}}}
+	refused := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
+	address.Addresses.Failed = []*netif.ChangeError{{Address: refused}}
 	link.Links.Failed = []*netif.ChangeError{{Address: netif.Address{Interface: "vr4.51.eth0"}}}
 	for name, test := range map[string]struct {
 		out  Outcome

@@ -20,7 +20,9 @@ func had(added bool) netif.AddressResult {
 	return r
 }
 
-func applied(f *conflicts[netif.Address], now time.Time, desired []netif.Address, result netif.AddressResult) []netif.Address {
+func applied(
+	f *conflicts[netif.Address], now time.Time, desired []netif.Address, result netif.AddressResult,
+) []netif.Address {
 	return f.applied(now, result.Added, heldAddress(desired, result))
 }
 
@@ -80,7 +82,8 @@ func TestAFightIsSlowedDown(t *testing.T) {
 		}
 	}
 	if took := now.Sub(noon); took < 90*conflictPause {
-		t.Errorf("100 removals were repaired within %v, want a pause of a second after each but the first %d", took, conflictMost)
+		t.Errorf("100 removals were repaired within %v, want a pause of a second after each but the first %d",
+			took, conflictMost)
 	}
 	if got := f.counts(now)[configtest.VIP]; got < conflictMost || got > conflictMost+2 {
 		t.Errorf("count = %d, want about %d, which is the limit", got, conflictMost)
@@ -99,10 +102,12 @@ func TestRoutingThatHadToBeAddedAgainWasRemoved(t *testing.T) {
 	failed := netif.RoutingResult{Failed: []*netif.ChangeError{{What: route}}}
 	var f conflicts[string]
 	f.applied(noon, []string{rule}, heldRouting(desired, failed, nil))
-	if back := f.applied(noon, []string{route, rule}, heldRouting(desired, netif.RoutingResult{}, nil)); !slices.Equal(back, []string{rule}) {
+	back := f.applied(noon, []string{route, rule}, heldRouting(desired, netif.RoutingResult{}, nil))
+	if !slices.Equal(back, []string{rule}) {
 		t.Errorf("restored %q, want only the rule: the route could not be added before", back)
 	}
-	if back := f.applied(noon, []string{route}, heldRouting(netif.Routing{}, netif.RoutingResult{}, nil)); !slices.Equal(back, []string{route}) {
+	back = f.applied(noon, []string{route}, heldRouting(netif.Routing{}, netif.RoutingResult{}, nil))
+	if !slices.Equal(back, []string{route}) {
 		t.Errorf("restored %q, want the route", back)
 	}
 	if back := f.applied(noon, []string{route, rule}, nil); len(back) != 0 {

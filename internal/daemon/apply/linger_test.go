@@ -17,7 +17,9 @@ import (
 var moving = netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
 
 // wantChanges applies a state, and checks the order of the changes by their beginnings.
-func wantChanges(t *testing.T, a *Applier, host *applytest.Host, holds bool, l desired.Lingering, want ...string) Outcome {
+func wantChanges(
+	t *testing.T, a *Applier, host *applytest.Host, holds bool, l desired.Lingering, want ...string,
+) Outcome {
 	t.Helper()
 	w := Work{Lingering: l, Generation: a.last.Generation + 1}
 	if holds {
@@ -48,7 +50,8 @@ func TestHandoverContinuesWithoutRefusedRules(t *testing.T) {
 	host.NoLinger = errors.New("refused")
 	a := applierOf(t, host)
 	wantChanges(t, a, host, true, desired.Lingering{Relays: []relay.Relay{{Address: moving.Prefix.Addr()}}}, "add")
-	out := wantChanges(t, a, host, false, desired.Lingering{Hidden: []relay.Hidden{{Address: moving.Prefix.Addr()}}}, "remove")
+	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: moving.Prefix.Addr()}}}
+	out := wantChanges(t, a, host, false, hidden, "remove")
 	if !errors.Is(out.Err(), host.NoLinger) {
 		t.Errorf("the outcome has the error %v", out.Err())
 	}

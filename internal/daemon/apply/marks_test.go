@@ -18,8 +18,9 @@ func TestRulesAreRestoredAfterAFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := crowd(1)
 		host := applytest.NewHost()
-		w.State.Marks = []fwmark.Rule{{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: netip.MustParseAddr("192.0.2.100"), To: netip.MustParseAddr("192.0.2.100")}}}}
 		vip := netip.MustParseAddr("192.0.2.100")
+		spans := []fwmark.Span{{From: vip, To: vip}}
+		w.State.Marks = []fwmark.Rule{{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: spans}}
 		w.State.SNAT = []snat.Rule{{Protocol: 6, From: vip, To: vip, Source: vip}}
 		a := applierOf(t, host)
 		ctx, cancel := context.WithCancel(t.Context())

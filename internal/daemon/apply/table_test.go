@@ -31,7 +31,11 @@ func TestDriftIsReportedUntilItIsUndone(t *testing.T) {
 	host := applytest.NewHost()
 	a := applierOf(t, host)
 	service := ipvsctl.Service{Key: configtest.WebKey, Scheduler: "rr"}
-	w := Work{State: desired.State{Table: ipvsctl.Table{service}}, Configured: map[ipvsctl.ServiceKey]bool{configtest.WebKey: true}, Generation: 1}
+	w := Work{
+		State:      desired.State{Table: ipvsctl.Table{service}},
+		Configured: map[ipvsctl.ServiceKey]bool{configtest.WebKey: true},
+		Generation: 1,
+	}
 	if _, err := a.setTable(t.Context(), w, false); err != nil {
 		t.Fatal(err)
 	}
@@ -89,12 +93,14 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 	next := w
 	next.Generation = 2
 	next.State.Table = slices.Clone(w.State.Table)
-	next.State.Table[3], next.State.Table[7] = weighed(w, 3, 5), weighed(w, 7, 9)
+	next.State.Table[3] = weighed(w, 3, 5)
+	next.State.Table[7] = weighed(w, 7, 9)
 	apply(next)
 	update := func(port int) string {
 		return fmt.Sprintf("ipvs updating destination 192.0.2.101:%[1]d of service tcp 192.0.2.100:%[1]d", port)
 	}
-	if got, want := host.Did(), []string{update(1003), update(1007)}; !slices.Equal(got, want) {
+	want := []string{update(1003), update(1007)}
+	if got := host.Did(); !slices.Equal(got, want) {
 		t.Errorf("operations %q, want %q", got, want)
 	}
 	if reads := host.FakeTable.Reads(); reads != 4 {
@@ -139,7 +145,10 @@ func TestChangesAreLoggedOnce(t *testing.T) {
 	var text strings.Builder
 	a := applierOf(t, applytest.NewHost())
 	a.log = slog.New(slog.NewTextHandler(&text, nil))
-	a.publish(Outcome{Links: netif.VirtualLinkResult{Changed: []string{"the link"}}, Routing: netif.RoutingResult{Added: []string{"a route"}, Removed: []string{"a rule"}}})
+	a.publish(Outcome{
+		Links:   netif.VirtualLinkResult{Changed: []string{"the link"}},
+		Routing: netif.RoutingResult{Added: []string{"a route"}, Removed: []string{"a rule"}},
+	})
 	a.publish(a.Outcome())
 	for _, what := range []string{"the link", "a route", "a rule"} {
 		if n := strings.Count(text.String(), what); n != 1 {
@@ -178,7 +187,8 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 			go func() { ended <- a.Run(ctx) }()
 			a.Set(w)
 			settle(time.Millisecond)
-			if out := a.Outcome(); len(out.Table.Failed) != lacking || !errors.Is(out.Err(), ipvsctl.ErrNotTaken) || out.Drift.Times != 0 {
+			out := a.Outcome()
+			if len(out.Table.Failed) != lacking || !errors.Is(out.Err(), ipvsctl.ErrNotTaken) || out.Drift.Times != 0 {
 				t.Errorf("%d lacking: %d failures, drift %+v, want as many and none", lacking, len(out.Table.Failed), out.Drift)
 			}
 			tried := len(host.FakeTable.Log())

@@ -161,7 +161,10 @@ func servers(t *testing.T) (answers, refuses netip.AddrPort) {
 }
 
 func target(id string, address netip.AddrPort) healthcheck.Target {
-	return healthcheck.Target{ID: id, Type: "tcp", Address: address, Every: healthcheck.MinEvery, Timeout: time.Second, Rise: 2, Fall: 3}
+	return healthcheck.Target{
+		ID: id, Type: "tcp", Address: address,
+		Every: healthcheck.MinEvery, Timeout: time.Second, Rise: 2, Fall: 3,
+	}
 }
 
 func TestTargetsAreCheckedAndVerdictsSent(t *testing.T) {
@@ -205,7 +208,8 @@ func TestLateProcessTrackerKeepsLastResult(t *testing.T) {
 		Known:   map[string]healthcheck.Verdict{late.ID: {ID: late.ID, Status: healthcheck.Up}},
 	})
 	var v healthcheck.Verdict
-	if err := r.next(KindVerdict).Decode(&v); err != nil || v.Status != healthcheck.Up || v.Reason != healthcheck.ReasonCannot {
+	err := r.next(KindVerdict).Decode(&v)
+	if err != nil || v.Status != healthcheck.Up || v.Reason != healthcheck.ReasonCannot {
 		t.Errorf("verdict %+v (%v), want up, because nothing else is known", v, err)
 	}
 	writer, err := os.OpenFile(name, os.O_WRONLY, 0) // ends the read
@@ -277,7 +281,8 @@ func TestHistoryAnswersRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	records := h.Records["b"]
-	if h.ID != 7 || len(h.Records) != 1 || len(records) == 0 || records[0].Reason != "connection refused" || !records[0].Failed {
+	refused := len(records) > 0 && records[0].Reason == "connection refused" && records[0].Failed
+	if h.ID != 7 || len(h.Records) != 1 || !refused {
 		t.Errorf("history %+v, want the refusals of b", h)
 	}
 }

@@ -26,14 +26,20 @@ func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
 		peers []peer.Peer
 		want  string // lacking, ready, behind
 	}{
-		"no other node":                          {nil, nil, "[] false false"},
-		"it was never heard":                     {pair, nil, "[lvs2] false true"},
-		"it has the key":                         {pair, []peer.Peer{shows("lvs2", has, has)}, "[] true false"},
-		"it still signs with the previous key":   {pair, []peer.Peer{shows("lvs2", has, had)}, "[] true true"},
-		"it lacks the key":                       {pair, []peer.Peer{shows("lvs2", had, had)}, "[lvs2] false true"},
-		"it repeats what lvs1 has shown":         {pair, []peer.Peer{shows("lvs2", proofs(next, "lvs1"), had)}, "[lvs2] false true"},
-		"another host says that it lacks it":     {pair, []peer.Peer{shows("lvs2", has, has), shows("lvs2", had, had)}, "[] true false"},
-		"a third director has not shown the key": {[]string{"lvs2", "lvs3"}, []peer.Peer{shows("lvs2", has, has)}, "[lvs3] false true"},
+		"no other node":                        {nil, nil, "[] false false"},
+		"it was never heard":                   {pair, nil, "[lvs2] false true"},
+		"it has the key":                       {pair, []peer.Peer{shows("lvs2", has, has)}, "[] true false"},
+		"it still signs with the previous key": {pair, []peer.Peer{shows("lvs2", has, had)}, "[] true true"},
+		"it lacks the key":                     {pair, []peer.Peer{shows("lvs2", had, had)}, "[lvs2] false true"},
+		"it repeats what lvs1 has shown": {
+			pair, []peer.Peer{shows("lvs2", proofs(next, "lvs1"), had)}, "[lvs2] false true",
+		},
+		"another host says that it lacks it": {
+			pair, []peer.Peer{shows("lvs2", has, has), shows("lvs2", had, had)}, "[] true false",
+		},
+		"a third director has not shown the key": {
+			[]string{"lvs2", "lvs3"}, []peer.Peer{shows("lvs2", has, has)}, "[lvs3] false true",
+		},
 	} {
 		keys := advertKeys{used: old, file: next}
 		lacking, ready, behind := keys.compare(c.nodes, c.peers)

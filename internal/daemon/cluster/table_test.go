@@ -37,10 +37,12 @@ func hear(t *testing.T, table *Table, m peer.Message, now time.Time) {
 func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
 	table := newTable()
 	for i := range 3 * maxMasters {
-		table.HearAdverts([]vrrp.RouterStatus{{}, {Heard: &vrrp.Heard{From: netip.MustParseAddr(fmt.Sprint("192.0.2.", i+1))}}}, noon)
+		from := netip.MustParseAddr(fmt.Sprint("192.0.2.", i+1))
+		table.HearAdverts([]vrrp.RouterStatus{{}, {Heard: &vrrp.Heard{From: from}}}, noon)
 	}
 	got := table.Masters()
-	if want := netip.MustParseAddr(fmt.Sprint("192.0.2.", 3*maxMasters)); len(got) != maxMasters || got[maxMasters-1] != want {
+	want := netip.MustParseAddr(fmt.Sprint("192.0.2.", 3*maxMasters))
+	if len(got) != maxMasters || got[maxMasters-1] != want {
 		t.Errorf("masters %v, want %d up to %s", got, maxMasters, want)
 	}
 }

@@ -56,7 +56,8 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := VerdictWatch{checked: noon}
-			if got := w.Due(node.View{Index: newTable().index, Now: noon.Add(c.after), Heard: c.heard}, c.generation); got != c.want {
+			v := node.View{Index: newTable().index, Now: noon.Add(c.after), Heard: c.heard}
+			if got := w.Due(v, c.generation); got != c.want {
 				t.Errorf("due: %v, want %v", got, c.want)
 			}
 		})

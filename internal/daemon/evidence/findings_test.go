@@ -32,8 +32,12 @@ func TestServesNeedsEvidence(t *testing.T) {
 	certain := func(o Outcome) func(*Inputs) { return seen(Service{Outcome: o, Outage: true}) }
 	questioned := func(ago time.Duration) func(*Inputs) { return seen(Service{Questioned: epoch.Add(-ago)}) }
 	dropped := func(in *Inputs) {
-		closed := doctor.Entrance{Router: "edge", Service: "web", Listen: vip, State: doctor.Closed, What: "the firewall drops it", Remedy: "open it"}
-		in.Report.Entrances = confirmed(age(epoch, age(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed}), []doctor.Entrance{closed}))
+		closed := doctor.Entrance{
+			Router: "edge", Service: "web", Listen: vip,
+			State: doctor.Closed, What: "the firewall drops it", Remedy: "open it",
+		}
+		before := age(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed})
+		in.Report.Entrances = confirmed(age(epoch, before, []doctor.Entrance{closed}))
 	}
 	nat := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }
 	udp := func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
@@ -52,22 +56,31 @@ func TestServesNeedsEvidence(t *testing.T) {
 		"only checks pass":      {nil, "no test at the virtual address has had a result", false},
 		"a test passes":         {changes{passes}, "passed a test", true},
 		"the test has no reply": {changes{tested("", time.Second)}, "no test at the virtual address", false},
-		"the test is old":       {changes{tested(healthcheck.ReasonConnected, time.Hour)}, "no test at the virtual address", false},
-		"the test just failed":  {changes{passes, falling}, "no test at the virtual address", false},
-		"UDP by DR":             {changes{udp, passes}, `via = "vip"`, false},
-		"NAT without clients":   {changes{nat, passes}, "only a client tests the way back", false},
-		"NAT with a client":     {changes{nat, traffic(Outcome{Completed: epoch})}, "a client of web at 192.0.2.100:80 got an answer", true},
-		"NAT an hour ago":       {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})}, "none was seen to complete a connection lately", false},
-		"NAT without a route":   {changes{nat, certain(Outcome{Failed: 5})}, "run haldir doctor on 192.0.2.11; probably the route back", false},
-		"NAT with refusals":     {changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})}, "start the program on 192.0.2.11", false},
-		"two readings":          {changes{passes, traffic(Outcome{Failed: 5, Symptom: OnlyNew})}, "get answers: some do not", false},
-		"full":                  {changes{passes, certain(Outcome{Full: true})}, "have reached their upper limit raise upper", false},
-		"full, but in use":      {changes{passes, traffic(Outcome{Full: true, Completed: epoch})}, "only open connections can", false},
+		"the test is old": {changes{tested(healthcheck.ReasonConnected, time.Hour)},
+			"no test at the virtual address", false},
+		"the test just failed": {changes{passes, falling}, "no test at the virtual address", false},
+		"UDP by DR":            {changes{udp, passes}, `via = "vip"`, false},
+		"NAT without clients":  {changes{nat, passes}, "only a client tests the way back", false},
+		"NAT with a client": {changes{nat, traffic(Outcome{Completed: epoch})},
+			"a client of web at 192.0.2.100:80 got an answer", true},
+		"NAT an hour ago": {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})},
+			"none was seen to complete a connection lately", false},
+		"NAT without a route": {changes{nat, certain(Outcome{Failed: 5})},
+			"run haldir doctor on 192.0.2.11; probably the route back", false},
+		"NAT with refusals": {changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})},
+			"start the program on 192.0.2.11", false},
+		"two readings": {changes{passes, traffic(Outcome{Failed: 5, Symptom: OnlyNew})},
+			"get answers: some do not", false},
+		"full": {changes{passes, certain(Outcome{Full: true})},
+			"have reached their upper limit raise upper", false},
+		"full, but in use": {changes{passes, traffic(Outcome{Full: true, Completed: epoch})},
+			"only open connections can", false},
 		"resets after the test": {changes{passes, questioned(0)}, "the latest connections were reset", false},
 		"a test after resets":   {changes{passes, questioned(time.Minute)}, "passed a test", true},
-		"clients refute a test": {changes{passes, certain(Outcome{Failed: 5})}, "connections to web at 192.0.2.100:80 do not complete", false},
-		"a firewall":            {changes{passes, dropped}, "the firewall drops it open it", false},
-		"clients pass it":       {changes{dropped, traffic(Outcome{Completed: epoch})}, "got an answer", true},
+		"clients refute a test": {changes{passes, certain(Outcome{Failed: 5})},
+			"connections to web at 192.0.2.100:80 do not complete", false},
+		"a firewall":      {changes{passes, dropped}, "the firewall drops it open it", false},
+		"clients pass it": {changes{dropped, traffic(Outcome{Completed: epoch})}, "got an answer", true},
 	} {
 		up := healthcheck.Verdict{Status: healthcheck.Up}
 		in := Inputs{
@@ -80,7 +93,8 @@ func TestServesNeedsEvidence(t *testing.T) {
 		in.Probes = desired.NewProbes(in.Config)
 		in.Pools = desired.Compute(desired.Inputs{Config: in.Config, Roles: in.Roles, Health: in.Health}).Pools
 		got := in.Findings()["edge"]
-		if got.Serves() != c.serves || !strings.Contains(strings.Join([]string{got.Outage, got.Remedy, got.Doubt, got.Proof}, " "), c.want) {
+		said := strings.Join([]string{got.Outage, got.Remedy, got.Doubt, got.Proof}, " ")
+		if got.Serves() != c.serves || !strings.Contains(said, c.want) {
 			t.Errorf("%s: %+v, want %q", name, got, c.want)
 		}
 		in.Roles["edge"] = (desired.Role{State: vrrp.Backup})

@@ -157,7 +157,8 @@ func (k *kernel) watch() {
 		}
 		if !k.large {
 			sample.Entries = append(sample.Entries, ipvsctl.Connection{
-				Protocol: k.listener.Protocol, Client: client, Virtual: vip, Dest: netip.AddrPortFrom(servers[e.server].Address, 80),
+				Protocol: k.listener.Protocol, Client: client, Virtual: vip,
+				Dest:  netip.AddrPortFrom(servers[e.server].Address, 80),
 				State: e.state, Expires: e.until.Sub(k.now).Truncate(time.Second), Learned: client.Addr() == remote,
 			})
 		}

@@ -61,8 +61,11 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 		modes []ipvsctl.Forward
 		begin func(*kernel)
 	}{
-		"from the start":         {both, givingUp},
-		"after good connections": {both, func(k *kernel) { earlier(k, requests, kept); givingUp(k) }},
+		"from the start": {both, givingUp},
+		"after good connections": {both, func(k *kernel) {
+			earlier(k, requests, kept)
+			givingUp(k)
+		}},
 		"after checks of a proxy": {both, func(k *kernel) {
 			earlier(k, checks)
 			k.every(3*second, func() { k.open(alice).giveUp() })
@@ -74,7 +77,11 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 			k.every(often, func() { k.open(self).request() })
 			k.every(second, func() { k.open(alice).wait() })
 		}},
-		"beside a deaf client": {direct, func(k *kernel) { earlier(k, requests, ignoring); ignoring(k); givingUp(k) }},
+		"beside a deaf client": {direct, func(k *kernel) {
+			earlier(k, requests, ignoring)
+			ignoring(k)
+			givingUp(k)
+		}},
 		"while an open connection repeats its data": {both, func(k *kernel) {
 			e := k.open(alice).connect()
 			earlier(k, func(k *kernel) { k.every(second/5, e.talk) })
@@ -89,8 +96,15 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 			k.dests[1].Key.Port = 0
 			givingUp(k)
 		}},
-		"in a large table": {both, func(k *kernel) { k.large = true; earlier(k, requests); givingUp(k) }},
-		"by refusals":      {translated, func(k *kernel) { earlier(k, requests); refusals(k) }},
+		"in a large table": {both, func(k *kernel) {
+			k.large = true
+			earlier(k, requests)
+			givingUp(k)
+		}},
+		"by refusals": {translated, func(k *kernel) {
+			earlier(k, requests)
+			refusals(k)
+		}},
 	} {
 		play(t, name, c.modes, func(t *testing.T, k *kernel) {
 			c.begin(k)
@@ -114,12 +128,18 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 	flood := func(k *kernel) { k.every(second/5, func() { k.open(k.stranger()).scan(60) }) }
 	for name, begin := range map[string]func(*kernel){
-		"checks of a proxy":           checks,
-		"checks and kept connections": func(k *kernel) { checks(k); kept(k) },
-		"checks from far away":        func(k *kernel) { k.every(often, func() { k.open(alice).check(0.4) }) },
-		"rare checks from far away":   func(k *kernel) { k.every(7*second, func() { k.open(alice).check(0.4) }) },
-		"checks on a busy machine":    func(k *kernel) { k.stall = 3 * second; checks(k) },
-		"a slow scan":                 func(k *kernel) { k.every(4*second, func() { k.open(k.stranger()).scan(60) }) },
+		"checks of a proxy": checks,
+		"checks and kept connections": func(k *kernel) {
+			checks(k)
+			kept(k)
+		},
+		"checks from far away":      func(k *kernel) { k.every(often, func() { k.open(alice).check(0.4) }) },
+		"rare checks from far away": func(k *kernel) { k.every(7*second, func() { k.open(alice).check(0.4) }) },
+		"checks on a busy machine": func(k *kernel) {
+			k.stall = 3 * second
+			checks(k)
+		},
+		"a slow scan": func(k *kernel) { k.every(4*second, func() { k.open(k.stranger()).scan(60) }) },
 		"a slow scan and kept connections": func(k *kernel) {
 			kept(k)
 			k.every(5*second, func() { k.open(bob).scan(60) })
@@ -131,7 +151,10 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 		},
 		"a flood":          flood,
 		"a single attempt": func(k *kernel) { k.every(100*second, func() { k.open(alice).wait() }) },
-		"a deaf client":    func(k *kernel) { ignoring(k); requests(k) },
+		"a deaf client": func(k *kernel) {
+			ignoring(k)
+			requests(k)
+		},
 		"a deaf client and a rare good one": func(k *kernel) {
 			ignoring(k)
 			k.run(4)
@@ -146,10 +169,20 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 				k.open(k.stranger()).refuse()
 			}
 		},
-		"clients of another director":    func(k *kernel) { k.every(second, func() { k.open(remote).wait() }) },
-		"a flood in a large table":       func(k *kernel) { k.large = true; flood(k) },
-		"checks in a large table":        func(k *kernel) { k.large = true; checks(k) },
-		"a deaf client in a large table": func(k *kernel) { k.large = true; ignoring(k); requests(k) },
+		"clients of another director": func(k *kernel) { k.every(second, func() { k.open(remote).wait() }) },
+		"a flood in a large table": func(k *kernel) {
+			k.large = true
+			flood(k)
+		},
+		"checks in a large table": func(k *kernel) {
+			k.large = true
+			checks(k)
+		},
+		"a deaf client in a large table": func(k *kernel) {
+			k.large = true
+			ignoring(k)
+			requests(k)
+		},
 	} {
 		play(t, name, both, func(t *testing.T, k *kernel) {
 			begin(k)
@@ -166,7 +199,11 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 		begin func(*kernel)
 		want  Symptom
 	}{
-		"a connection in use": {both, func(k *kernel) { kept(k); k.run(4); givingUp(k) }, OnlyNew},
+		"a connection in use": {both, func(k *kernel) {
+			kept(k)
+			k.run(4)
+			givingUp(k)
+		}, OnlyNew},
 		"a connection in rare use": {both, func(k *kernel) {
 			k.every(20*second, k.open(alice).connect().talk)
 			k.run(50)
@@ -184,7 +221,10 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 		}, Refused},
 		"a deaf client with a server of its own": {direct, func(k *kernel) {
 			k.large = true
-			k.every(often, func() { k.open(alice, 0).request(); k.open(bob, 1).ignore() })
+			k.every(often, func() {
+				k.open(alice, 0).request()
+				k.open(bob, 1).ignore()
+			})
 		}, Unanswered},
 		"answers that pass":       {translated, ignoring, Undelivered},
 		"refusals that bypass us": {direct, refusals, Abandoned},
@@ -200,7 +240,10 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 
 func TestOneFailingServerIsAWarning(t *testing.T) {
 	play(t, "no route", both, func(t *testing.T, k *kernel) {
-		k.every(second, func() { k.open(alice, 0).request(); k.open(alice, 1).giveUp() })
+		k.every(second, func() {
+			k.open(alice, 0).request()
+			k.open(alice, 1).giveUp()
+		})
 		if got := k.run(20); got != warning || k.failing() != [2]bool{false, true} || k.last.Failed > 0 {
 			t.Errorf("there was %v: %+v", got, k.last)
 		}
@@ -298,7 +341,10 @@ func TestAlarmEnds(t *testing.T) {
 	}{
 		"the clients give up":             {func(*kernel) {}, 64},
 		"the scheduler avoids one server": {func(k *kernel) { k.every(second, func() { k.open(alice, 0).request() }) }, 18},
-		"the servers leave the pool":      {func(k *kernel) { k.dests[0].Weight = 0; k.dests[1].Weight = 0 }, 4},
+		"the servers leave the pool": {func(k *kernel) {
+			k.dests[0].Weight = 0
+			k.dests[1].Weight = 0
+		}, 4},
 	} {
 		play(t, name, direct, func(t *testing.T, k *kernel) {
 			earlier(k, givingUp)
@@ -343,16 +389,32 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 		begin   func(*kernel)
 		want    level
 	}{
-		"syslog":                     {ipvsctl.NAT, lost, calm},
-		"syslog after an ICMP error": {ipvsctl.NAT, func(k *kernel) { k.open(alice).in(70, "UDP").out(98, "UDP"); lost(k) }, calm},
-		"keepalives":                 {ipvsctl.NAT, fromOnePort(3 * second), calm},
+		"syslog": {ipvsctl.NAT, lost, calm},
+		"syslog after an ICMP error": {ipvsctl.NAT, func(k *kernel) {
+			k.open(alice).in(70, "UDP").out(98, "UDP")
+			lost(k)
+		}, calm},
+		"keepalives": {ipvsctl.NAT, fromOnePort(3 * second), calm},
 		"stray datagrams": {ipvsctl.NAT, func(k *kernel) {
 			earlier(k, answered)
-			k.every(40*second, func() { k.open(bob).in(70, "UDP"); k.open(bob).in(70, "UDP"); k.open(bob).in(70, "UDP") })
+			k.every(40*second, func() {
+				k.open(bob).in(70, "UDP")
+				k.open(bob).in(70, "UDP")
+				k.open(bob).in(70, "UDP")
+			})
 		}, calm},
-		"answers that bypass us": {ipvsctl.DR, func(k *kernel) { k.listener.Replies = true; lost(k) }, calm},
-		"answers to checks":      {ipvsctl.NAT, func(k *kernel) { k.listener.Replies = true; lost(k) }, warning},
-		"answers before":         {ipvsctl.NAT, func(k *kernel) { earlier(k, answered); lost(k) }, warning},
+		"answers that bypass us": {ipvsctl.DR, func(k *kernel) {
+			k.listener.Replies = true
+			lost(k)
+		}, calm},
+		"answers to checks": {ipvsctl.NAT, func(k *kernel) {
+			k.listener.Replies = true
+			lost(k)
+		}, warning},
+		"answers before": {ipvsctl.NAT, func(k *kernel) {
+			earlier(k, answered)
+			lost(k)
+		}, warning},
 		"requests from one port": {ipvsctl.NAT, fromOnePort(often), warning},
 		"after a reset of the counters": {ipvsctl.NAT, func(k *kernel) {
 			earlier(k, answered)

@@ -40,10 +40,15 @@ type fakeMaster struct {
 
 func newFakeMaster() *fakeMaster {
 	successor := netip.MustParseAddr("192.0.2.2")
-	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Roles: map[string]desired.Role{"edge": {State: vrrp.Master}}}
+	v := node.View{
+		Index: node.NewIndex(configtest.Pair("lvs1")),
+		Roles: map[string]desired.Role{"edge": {State: vrrp.Master}},
+	}
 	return &fakeMaster{
-		state: Snapshot{View: v, Pair: pair.Pair{Config: v.Config, Roles: v.Roles}},
-		next:  desired.Role{State: vrrp.Backup, Master: successor}, heard: &vrrp.Heard{From: successor}, claimant: "02:00:00:00:00:02",
+		state:    Snapshot{View: v, Pair: pair.Pair{Config: v.Config, Roles: v.Roles}},
+		next:     desired.Role{State: vrrp.Backup, Master: successor},
+		heard:    &vrrp.Heard{From: successor},
+		claimant: "02:00:00:00:00:02",
 	}
 }
 
@@ -94,7 +99,9 @@ func (f *fakeMaster) Addresses(context.Context) ([]netif.PresentAddress, error) 
 
 func (f *fakeMaster) Links(context.Context) ([]netif.Link, error) { return f.links, nil }
 
-func (f *fakeMaster) Claimants(_ context.Context, _ string, of []netip.Addr, _ time.Duration) (map[netip.Addr]string, error) {
+func (f *fakeMaster) Claimants(
+	_ context.Context, _ string, of []netip.Addr, _ time.Duration,
+) (map[netip.Addr]string, error) {
 	return map[netip.Addr]string{of[0]: f.claimant}, nil
 }
 
@@ -110,8 +117,12 @@ func TestDecisionsOfAFailover(t *testing.T) {
 		{name: "success", resigns: true},
 		{name: "unknown router", routers: []string{"egde"}, err: api.ErrInvalid},
 		{name: "stopping", prepare: func(f *fakeMaster) { f.state.Stopping = true }, err: node.ErrStopping},
-		{name: "backup", prepare: func(f *fakeMaster) { f.state.Roles["edge"] = f.next }, why: "run haldir failover on the master, lvs2"},
-		{name: "single node", prepare: func(f *fakeMaster) { delete(f.state.Routers[0].Priorities.ByNode, "lvs2") }, why: "lists only this node"},
+		{name: "backup", why: "run haldir failover on the master, lvs2", prepare: func(f *fakeMaster) {
+			f.state.Roles["edge"] = f.next
+		}},
+		{name: "single node", why: "lists only this node", prepare: func(f *fakeMaster) {
+			delete(f.state.Routers[0].Priorities.ByNode, "lvs2")
+		}},
 		{name: "a resource does not stop", why: "db still runs: this node stays master", prepare: func(f *fakeMaster) {
 			f.state.Resources = map[string]resource.Report{"edge": {Unstopped: "db still runs"}}
 		}},
@@ -121,11 +132,14 @@ func TestDecisionsOfAFailover(t *testing.T) {
 		{name: "the address stays", resigns: true, why: "192.0.2.100/24 is still on eth0", prepare: func(f *fakeMaster) {
 			f.present = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
 		}},
-		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" }, why: "no host answers for 192.0.2.100; this node has taken it back"},
-		{name: "no host answers in a cloud", resigns: true, why: "it stays on lvs2 (remedy: if clients get no answer, run haldir failback there)", prepare: func(f *fakeMaster) {
-			f.claimant = ""
-			f.state.Routers[0].Move = &config.Move{}
-		}},
+		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" },
+			why: "no host answers for 192.0.2.100; this node has taken it back"},
+		{name: "no host answers in a cloud", resigns: true,
+			why: "it stays on lvs2 (remedy: if clients get no answer, run haldir failback there)",
+			prepare: func(f *fakeMaster) {
+				f.claimant = ""
+				f.state.Routers[0].Move = &config.Move{}
+			}},
 		{name: "no host answers for a better node", resigns: true, why: "it stays on lvs2", prepare: func(f *fakeMaster) {
 			f.claimant = ""
 			f.heard.Priority = 200
@@ -135,7 +149,9 @@ func TestDecisionsOfAFailover(t *testing.T) {
 			f.links = []netif.Link{{Name: "eth0", NoARP: true}}
 		}},
 		{name: "no advert", resigns: true, prepare: func(f *fakeMaster) { f.heard = nil }, why: "no advert of a successor"},
-		{name: "the speaker hangs", resigns: true, prepare: func(f *fakeMaster) { f.next.State = vrrp.Leaving }, err: context.DeadlineExceeded},
+		{name: "the speaker hangs", resigns: true, err: context.DeadlineExceeded, prepare: func(f *fakeMaster) {
+			f.next.State = vrrp.Leaving
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -164,7 +180,11 @@ func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
 	for shutdown, by := range map[bool]string{false: "alice", true: byShutdown} {
 		f := newFakeMaster()
 		var recorded journal.Event
-		env := node.Env{Background: t.Context(), Record: func(e journal.Event) { recorded = e }, Log: slog.New(slog.DiscardHandler)}
+		env := node.Env{
+			Background: t.Context(),
+			Record:     func(e journal.Event) { recorded = e },
+			Log:        slog.New(slog.DiscardHandler),
+		}
 		result, err := New(f, f, nil, env).Failover(env.As("alice"), api.FailoverRequest{Shutdown: shutdown})
 		if err != nil || !result.Done {
 			t.Fatalf("result %+v, %v", result, err)

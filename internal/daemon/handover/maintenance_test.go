@@ -30,7 +30,8 @@ func (n laggingNode) Snapshot(context.Context) (Snapshot, error) {
 }
 
 func (n laggingNode) SpeakerState(context.Context) (speaker.State, error) {
-	return speaker.State{Routers: []vrrp.RouterStatus{{RouterConfig: vrrp.RouterConfig{Name: "edge"}, State: n.state}}}, nil
+	edge := vrrp.RouterStatus{RouterConfig: vrrp.RouterConfig{Name: "edge"}, State: n.state}
+	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
 }
 
 // The router stays in Init if its link is down.
@@ -52,16 +53,19 @@ type keepalivedsNeighbour struct {
 }
 
 func (n keepalivedsNeighbour) Snapshot(context.Context) (Snapshot, error) {
-	return Snapshot{View: node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now(), Masters: []netip.Addr{n.heard.From}}}, nil
+	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now(), Masters: []netip.Addr{n.heard.From}}
+	return Snapshot{View: v}, nil
 }
 
 func (n keepalivedsNeighbour) SpeakerState(context.Context) (speaker.State, error) {
-	return speaker.State{Routers: []vrrp.RouterStatus{{RouterConfig: vrrp.RouterConfig{Name: "edge"}, Heard: &n.heard}}}, nil
+	edge := vrrp.RouterStatus{RouterConfig: vrrp.RouterConfig{Name: "edge"}, Heard: &n.heard}
+	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
 }
 
 func TestMasterWithoutMessagesServesOnlyWhileItAdvertises(t *testing.T) {
 	for age, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
-		p := &Procedures{node: keepalivedsNeighbour{heard: vrrp.Heard{From: netip.MustParseAddr("192.0.2.3"), Interval: time.Second, Age: age}}}
+		advert := vrrp.Heard{From: netip.MustParseAddr("192.0.2.3"), Interval: time.Second, Age: age}
+		p := &Procedures{node: keepalivedsNeighbour{heard: advert}}
 		if s, err := p.awaitElection(t.Context(), false); err != nil || s.servedElsewhere("edge") != want {
 			t.Errorf("%v after the last advert: served elsewhere is %v (%v), want %v", age, !want, err, want)
 		}

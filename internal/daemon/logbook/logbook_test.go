@@ -36,7 +36,8 @@ type book struct {
 func newBook(t *testing.T) *book {
 	b := &book{t: t, v: node.View{
 		Index: node.NewIndex(configtest.Pair("lvs2")), Now: start,
-		Roles: map[string]desired.Role{"edge": {State: vrrp.Master}}, Priorities: map[string]track.EffectivePriority{"edge": {Priority: 100, Eligible: true}},
+		Roles:      map[string]desired.Role{"edge": {State: vrrp.Master}},
+		Priorities: map[string]track.EffectivePriority{"edge": {Priority: 100, Eligible: true}},
 	}}
 	b.Book = New(slog.New(slog.NewTextHandler(&b.text, nil)))
 	return b
@@ -71,18 +72,26 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 		maintenance bool
 		want        []string
 	}{
-		"failover":    {vrrp.ReasonMasterResigned, peer.Router{State: "backup", Priority: 150}, false, []string{"INFO", "lvs1 handed over"}},
-		"stop":        {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)}, false, []string{"INFO", "stopped on lvs1"}},
-		"maintenance": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Maintenance)}, true, []string{"INFO", "lvs1 is in maintenance"}},
-		"new leader":  {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)}, false, []string{"INFO", "not the leader"}},
-		"tracker":     {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")}, false, []string{"WARN", "on lvs1, interface eth1 down"}},
-		"weight":      {vrrp.ReasonPreempted, peer.Router{State: "backup", Priority: 90}, false, []string{"WARN", "from 150 to 90"}},
-		"cleanup":     {vrrp.ReasonMasterResigned, peer.Router{}, false, []string{"WARN", "without a planned stop"}},
+		"failover": {vrrp.ReasonMasterResigned, peer.Router{State: "backup", Priority: 150}, false,
+			[]string{"INFO", "lvs1 handed over"}},
+		"stop": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)}, false,
+			[]string{"INFO", "stopped on lvs1"}},
+		"maintenance": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Maintenance)}, true,
+			[]string{"INFO", "lvs1 is in maintenance"}},
+		"new leader": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)}, false,
+			[]string{"INFO", "not the leader"}},
+		"tracker": {vrrp.ReasonMasterResigned,
+			peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")}, false,
+			[]string{"WARN", "on lvs1, interface eth1 down"}},
+		"weight": {vrrp.ReasonPreempted, peer.Router{State: "backup", Priority: 90}, false,
+			[]string{"WARN", "from 150 to 90"}},
+		"cleanup": {vrrp.ReasonMasterResigned, peer.Router{}, false, []string{"WARN", "without a planned stop"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBook(t)
 			b.hear(peer.Router{State: "master", Priority: 150}, false)
-			b.Transition(vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: test.reason, At: start}, desired.Role{}, start)
+			won := vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: test.reason, At: start}
+			b.Transition(won, desired.Role{}, start)
 			b.want()
 			b.v.Now = b.Next()
 			if test.report.State != "" {
@@ -100,7 +109,10 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 	b := newBook(t)
 	b.hear(peer.Router{State: "master"}, false)
-	yield := vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, Master: lvs1}
+	yield := vrrp.Transition{
+		Router: "edge", From: vrrp.Master, To: vrrp.Backup,
+		Reason: vrrp.ReasonHigherPriority, Master: lvs1,
+	}
 	b.Transition(yield, desired.Role{}, start)
 	b.want("INFO", "handed over", "to=lvs1")
 	b.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
@@ -197,7 +209,8 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 		want []string
 	}{
 		{node.Offer{State: node.Starting}, nil},
-		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true}, []string{"WARN", "not offering", "any0 is down"}},
+		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true},
+			[]string{"WARN", "not offering", "any0 is down"}},
 		{node.Offer{State: node.Withdrawn, Why: "the host is being set up"}, nil},
 		{node.Offer{State: node.Offered}, []string{"INFO", "offering", "address=203.0.113.10 node=lvs2 anycast=routed"}},
 		{node.Offer{State: node.Offered}, nil},

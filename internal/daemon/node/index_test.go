@@ -15,7 +15,8 @@ func TestPeerPathsOfFamilies(t *testing.T) {
 		t.Errorf("paths %+v, want one over IPv4", got)
 	}
 	c.VRRP[0].Addresses = c.VRRP[0].Addresses[1:]
-	if got, want := NewIndex(c).Paths, []peer.Path{{Interface: "eth0", IPv6: true}}; !reflect.DeepEqual(got, want) {
+	want := []peer.Path{{Interface: "eth0", IPv6: true}}
+	if got := NewIndex(c).Paths; !reflect.DeepEqual(got, want) {
 		t.Errorf("paths %+v, want %+v", got, want)
 	}
 }

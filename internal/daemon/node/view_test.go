@@ -97,8 +97,10 @@ func TestHeardIn(t *testing.T) {
 func TestSyncGroupMovesAsAWhole(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	inner, alone := c.VRRP[0], c.VRRP[0]
-	inner.Name, alone.Name = "inner", "alone"
-	c.VRRP[0].Group, inner.Group = "both", "both"
+	inner.Name = "inner"
+	alone.Name = "alone"
+	c.VRRP[0].Group = "both"
+	inner.Group = "both"
 	c.VRRP = append(c.VRRP, inner, alone)
 	c.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inner"}}}
 	x := NewIndex(c)

@@ -37,9 +37,14 @@ func newRig(t *testing.T, path string) *rig {
 	r.Notifier = New(Options{Path: path, Run: r.run, Post: r.post, Log: slog.New(slog.DiscardHandler)})
 	hook := func(state string) []Hook { return []Hook{{Command: []string{"/" + state}, Timeout: 10 * time.Second}} }
 	r.Set(map[Subject]Hooks{
-		edge:                       {Master: hook("master"), Backup: hook("backup"), Fault: hook("fault"), Stop: hook("stop")},
-		{Name: "other"}:            {Master: hook("other")},
-		{Name: "url"}:              {Master: {{Command: []string{"/program"}, URL: "http://host/x?secret", Timeout: time.Second}}, Backup: hook("down")},
+		edge: {
+			Master: hook("master"), Backup: hook("backup"), Fault: hook("fault"), Stop: hook("stop"),
+		},
+		{Name: "other"}: {Master: hook("other")},
+		{Name: "url"}: {
+			Master: {{Command: []string{"/program"}, URL: "http://host/x?secret", Timeout: time.Second}},
+			Backup: hook("down"),
+		},
 		{Name: "g", Group: true}:   {Master: {{Command: []string{"/any"}, Words: true, Timeout: time.Second}}},
 		{Name: "silent in backup"}: {Master: hook("loud")},
 		{Name: "unlimited"}:        {Master: {{Command: []string{"/promote"}}}, Backup: hook("backup")},
@@ -190,7 +195,9 @@ func TestProgramIsBoundedInTime(t *testing.T) {
 		r.tell("edge", Master)
 		time.Sleep(10 * time.Second)
 		r.want("after the timeout", "/master", "killed")
-		if got := r.Reports()[edge]; got.State != Master || got.Running || got.Took != 10*time.Second || got.Problem != "/master: killed after 10s" {
+		got := r.Reports()[edge]
+		killed := got.Took == 10*time.Second && got.Problem == "/master: killed after 10s"
+		if got.State != Master || got.Running || !killed {
 			t.Errorf("report %+v", got)
 		}
 		r.takes = 0
@@ -379,7 +386,10 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 
 func TestReadyComesBeforeTheHooks(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
-		r.Tell(Event{Subject: edge, State: Master}, func(context.Context) { time.Sleep(time.Second); r.say("ready") })
+		r.Tell(Event{Subject: edge, State: Master}, func(context.Context) {
+			time.Sleep(time.Second)
+			r.say("ready")
+		})
 		time.Sleep(time.Second)
 		r.want("in order", "ready", "/master")
 	})
@@ -388,12 +398,14 @@ func TestReadyComesBeforeTheHooks(t *testing.T) {
 // Scripts written for keepalived receive their usual arguments.
 func TestWordsAndEnvironment(t *testing.T) {
 	e := Event{
-		Subject: Subject{Group: true, Name: "g"}, Node: "lvs1", Old: Backup, State: Master, Priority: 150, Reason: "master silent", Detail: "script down: -60",
+		Subject: Subject{Group: true, Name: "g"}, Node: "lvs1", Old: Backup, State: Master, Priority: 150,
+		Reason: "master silent", Detail: "script down: -60",
 		At: time.Date(2020, 1, 2, 3, 4, 5, 600, time.UTC),
 	}
 	h := Hook{Command: []string{"/any", "x"}, Words: true}
-	if got, want := h.arguments(e), []string{"/any", "x", "GROUP", "g", "MASTER", "150"}; !slices.Equal(got, want) {
-		t.Errorf("arguments %q, want %q", got, want)
+	wantArguments := []string{"/any", "x", "GROUP", "g", "MASTER", "150"}
+	if got := h.arguments(e); !slices.Equal(got, wantArguments) {
+		t.Errorf("arguments %q, want %q", got, wantArguments)
 	}
 	h.Words = false
 	if got := h.arguments(e); !slices.Equal(got, h.Command) {
@@ -401,15 +413,17 @@ func TestWordsAndEnvironment(t *testing.T) {
 	}
 	want := []string{
 		"HALDIR_TYPE=GROUP", "HALDIR_NAME=g", "HALDIR_STATE=MASTER", "HALDIR_PRIORITY=150", "HALDIR_OLD_STATE=BACKUP",
-		"HALDIR_REASON=master silent", "HALDIR_DETAIL=script down: -60", "HALDIR_NODE=lvs1", "HALDIR_TIME=2020-01-02T03:04:05.0000006Z",
+		"HALDIR_REASON=master silent", "HALDIR_DETAIL=script down: -60",
+		"HALDIR_NODE=lvs1", "HALDIR_TIME=2020-01-02T03:04:05.0000006Z",
 		"HALDIR_TEXT=lvs1: group g is master (master silent: script down: -60)",
 	}
 	if got := e.environment(); !slices.Equal(got, want) {
 		t.Errorf("environment %q, want %q", got, want)
 	}
 	body, err := json.Marshal(e.body())
-	if want := `{"version":1,"type":"group","name":"g","node":"lvs1","old_state":"backup","state":"master","priority":150,"reason":"master silent","detail":"script down: -60","time":"2020-01-02T03:04:05.0000006Z","text":"lvs1: group g is master (master silent: script down: -60)"}`; err != nil || string(body) != want {
-		t.Errorf("body %s, want %s", body, want)
+	wantBody := `{"version":1,"type":"group","name":"g","node":"lvs1","old_state":"backup","state":"master","priority":150,"reason":"master silent","detail":"script down: -60","time":"2020-01-02T03:04:05.0000006Z","text":"lvs1: group g is master (master silent: script down: -60)"}`
+	if err != nil || string(body) != wantBody {
+		t.Errorf("body %s, want %s", body, wantBody)
 	}
 }
 
@@ -463,9 +477,13 @@ func TestRemovedHookIsNotTriedAgain(t *testing.T) {
 func TestTextOfAnEvent(t *testing.T) {
 	real := Subject{Service: true, Name: "web", Real: "192.0.2.11"}
 	for want, e := range map[string]Event{
-		"web2: edge is master (master resigned)":                                   {Subject: edge, State: Master, Reason: "master resigned"},
-		"web2: edge: no other node could take over (web1 has been silent for 4 s)": {Subject: Subject{Name: "edge", Peers: true}, State: PeerLost, Reason: "web1 has been silent for 4 s"},
-		"web2: real server 192.0.2.11 of web is down (&lt;!channel&gt; &amp; co)":  {Subject: real, State: RealDown, Reason: "<!channel> & co"},
+		"web2: edge is master (master resigned)": {Subject: edge, State: Master, Reason: "master resigned"},
+		"web2: edge: no other node could take over (web1 has been silent for 4 s)": {
+			Subject: Subject{Name: "edge", Peers: true}, State: PeerLost, Reason: "web1 has been silent for 4 s",
+		},
+		"web2: real server 192.0.2.11 of web is down (&lt;!channel&gt; &amp; co)": {
+			Subject: real, State: RealDown, Reason: "<!channel> & co",
+		},
 		"web2: edge is backup": {Subject: edge, State: Backup},
 	} {
 		e.Node = "web2"

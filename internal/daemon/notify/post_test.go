@@ -30,7 +30,8 @@ func TestPost(t *testing.T) {
 		case "/moved":
 			http.Redirect(w, r, "/ok", http.StatusTemporaryRedirect)
 		case "/refused", "/echo":
-			http.Error(w, map[string]string{"/refused": "invalid_payload\nmore", "/echo": "no such hook: secret"}[r.URL.Path], http.StatusBadRequest)
+			bodies := map[string]string{"/refused": "invalid_payload\nmore", "/echo": "no such hook: secret"}
+			http.Error(w, bodies[r.URL.Path], http.StatusBadRequest)
 		case "/slow":
 			<-r.Context().Done()
 		default:
@@ -39,7 +40,11 @@ func TestPost(t *testing.T) {
 	}))
 	defer server.Close()
 	for path, want := range map[string]string{
-		"/ok?token=secret": "", "/moved": "answered 307 Temporary Redirect", "/broken": "answered 500 Internal Server Error", "/refused": "answered 400 Bad Request: invalid_payload", "/echo?token=secret": "answered 400 Bad Request",
+		"/ok?token=secret":   "",
+		"/moved":             "answered 307 Temporary Redirect",
+		"/broken":            "answered 500 Internal Server Error",
+		"/refused":           "answered 400 Bad Request: invalid_payload",
+		"/echo?token=secret": "answered 400 Bad Request",
 		"/slow?token=secret": "deadline exceeded",
 	} {
 		timeout := testenv.Patience
@@ -55,15 +60,17 @@ func TestPost(t *testing.T) {
 		if err != nil && strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: the error shows a secret: %v", path, err)
 		}
-		if got, want := received.Load(), `POST application/json {"a":1}`; got != want {
-			t.Errorf("%s: the server got %q, want %q", path, got, want)
+		const request = `POST application/json {"a":1}`
+		if got := received.Load(); got != request {
+			t.Errorf("%s: the server got %q, want %q", path, got, request)
 		}
 	}
 	server.Close()
 	if err := Post(t.Context(), server.URL+"/x?secret", nil); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("without a server: %v", err)
 	}
-	if err := Post(t.Context(), "http://[::1]:namedport/secret", nil); err == nil || strings.Contains(err.Error(), "secret") {
+	const noURL = "http://[::1]:namedport/secret"
+	if err := Post(t.Context(), noURL, nil); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("no URL: %v", err)
 	}
 }
@@ -97,7 +104,11 @@ func TestMattermostGetsTheText(t *testing.T) {
 
 // The status line of a response is printed, so it must be cleaned and short.
 func TestResponsesAreCleanedAndBounded(t *testing.T) {
-	for name, reason := range map[string]string{"escapes": "\x1b[31mbad\x1b]0;x\a", "long": strings.Repeat("A", 10_000), "endless": strings.Repeat("A", 1<<20)} {
+	for name, reason := range map[string]string{
+		"escapes": "\x1b[31mbad\x1b]0;x\a",
+		"long":    strings.Repeat("A", 10_000),
+		"endless": strings.Repeat("A", 1<<20),
+	} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

@@ -42,10 +42,13 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 	testenv.Program(t, "postfix", "postfix")
 	m := testenv.NewMachine(t, testenv.NewNetns(t), "/var/spool/postfix", "/etc/postfix")
 	program := testenv.Commands(t, "docs/notify.md", "sendmail")
-	m.Run(t, "echo 'myhostname = web2.example.org' >/etc/postfix/main.cf; cat >/run/mail <<'END'\n"+program+"END\nchmod 755 /run/mail")
+	m.Run(t, "echo 'myhostname = web2.example.org' >/etc/postfix/main.cf; cat >/run/mail <<'END'\n"+
+		program+"END\nchmod 755 /run/mail")
 	e := Event{Subject: Subject{Name: "edge"}, Node: "web2", State: Master, Reason: "master silent"}
-	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), []string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/run/mail"})
-	if got, err := script.Run(t.Context(), script.Command{Args: args, Env: e.environment(), User: "root"}); err != nil || got.Exit != 0 {
+	mailAsNobody := []string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/run/mail"}
+	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), mailAsNobody)
+	command := script.Command{Args: args, Env: e.environment(), User: "root"}
+	if got, err := script.Run(t.Context(), command); err != nil || got.Exit != 0 {
 		t.Fatalf("%v, status %d: %s", err, got.Exit, got.Output)
 	}
 	mail := m.Run(t, "postcat /var/spool/postfix/maildrop/*")

@@ -57,7 +57,9 @@ func TestEventsOfARouter(t *testing.T) {
 		want    []string
 	}{
 		{"takeover", func(w *watched) { w.enter(vrrp.Master, won) }, []string{change("", Master, won, false)}},
-		{"no link at the start", func(w *watched) { w.in.LinkUp = map[string]bool{"eth0": false} }, []string{change("", Fault, vrrp.ReasonLinkDown, false)}},
+		{"no link at the start", func(w *watched) {
+			w.in.LinkUp = map[string]bool{"eth0": false}
+		}, []string{change("", Fault, vrrp.ReasonLinkDown, false)}},
 		{"handover for a maintenance", func(w *watched) {
 			master(w)
 			w.v.Maintenance = &api.Maintenance{}
@@ -103,7 +105,8 @@ func TestCostOfASyncGroupIsLinear(t *testing.T) {
 			router := configtest.Pair("lvs1").VRRP[0]
 			router.Name = fmt.Sprint("r", i)
 			router.Group = "all"
-			c.VRRP, c.SyncGroups[0].Members = append(c.VRRP, router), append(c.SyncGroups[0].Members, router.Name)
+			c.VRRP = append(c.VRRP, router)
+			c.SyncGroups[0].Members = append(c.SyncGroups[0].Members, router.Name)
 		}
 		w := newWatched(c)
 		var before, after runtime.MemStats
@@ -112,7 +115,9 @@ func TestCostOfASyncGroupIsLinear(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		return after.TotalAlloc - before.TotalAlloc
 	}
-	if few, many := allocated(100), allocated(1000); many > 30*few {
+	few := allocated(100)
+	many := allocated(1000)
+	if many > 30*few {
 		t.Errorf("a turn allocates %d bytes for 100 members, and %d for 1000", few, many)
 	}
 }

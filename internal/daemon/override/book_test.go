@@ -46,7 +46,8 @@ func TestNewestOrderWinsEvenIfItRevokedNothing(t *testing.T) {
 		enabled.Merge(v, api.Exchange{At: v.Now, Orders: disabled.Shared()})
 		disabled.Merge(v, api.Exchange{At: v.Now, Orders: enabled.Shared()})
 		if len(disabled.Active()) != want || len(enabled.Active()) != want {
-			t.Errorf("enabled at %d: %v and %v, want %d overrides on each node", enabledAt, disabled.Active(), enabled.Active(), want)
+			t.Errorf("enabled at %d: %v and %v, want %d overrides on each node",
+				enabledAt, disabled.Active(), enabled.Active(), want)
 		}
 	}
 }
@@ -105,7 +106,10 @@ func TestWaitingEndOfAMaintenanceOutlivesANewKey(t *testing.T) {
 }
 
 func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
-	for by, wantOff := range map[string]bool{"alice on lvs1": true, "bob": false} { // bob gives a command of his own on lvs2
+	for by, wantOff := range map[string]bool{
+		"alice on lvs1": true,
+		"bob":           false, // bob gives a command of his own on lvs2
+	} {
 		lvs1 := NewBook(nil, nil, quiet)
 		lvs2 := NewBook(nil, nil, quiet)
 		lvs1.RecordMaintenance("lvs2", true, api.Override{By: "alice on lvs1", At: viewAt(1).Now})

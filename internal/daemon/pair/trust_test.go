@@ -40,8 +40,10 @@ func TestTrusted(t *testing.T) {
 		{"who is a peer", unicast, nil, []peer.Peer{forged, second, invented}, []peer.Peer{second}},
 		{"a backup, by its name", named, nil, []peer.Peer{second, invented}, []peer.Peer{second}},
 		{"the node that has had the name longer", named, nil, []peer.Peer{second, forged}, []peer.Peer{forged}},
-		{"no other node with the name of this one", named, nil, []peer.Peer{said("lvs1", "192.0.2.66", time.Hour), second}, []peer.Peer{second}},
-		{"one where there are no names", unnamed, nil, []peer.Peer{second, said("lvs3", "192.0.2.3", time.Second)}, []peer.Peer{second}},
+		{"no other node with the name of this one", named, nil,
+			[]peer.Peer{said("lvs1", "192.0.2.66", time.Hour), second}, []peer.Peer{second}},
+		{"one where there are no names", unnamed, nil,
+			[]peer.Peer{second, said("lvs3", "192.0.2.3", time.Second)}, []peer.Peer{second}},
 		{"none of another pair where there are no names", unnamed, nil, []peer.Peer{unrelated, second}, []peer.Peer{second}},
 		{"a master where there are no names", unnamed, adverts, []peer.Peer{second, invented}, []peer.Peer{second}},
 	} {
@@ -55,7 +57,9 @@ func TestTrusted(t *testing.T) {
 // Without priorities by name, directors with a common virtual address belong together. Version 0.1.0 does not send its
 // addresses, so the names of its virtual routers decide.
 func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
-	c := &config.Config{Node: "lvs1", VRRP: []config.VRRP{{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}}}}
+	c := &config.Config{Node: "lvs1", VRRP: []config.VRRP{
+		{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}},
+	}}
 	ours := configtest.VIP.Prefix.Addr()
 	other := netip.MustParseAddr("192.0.2.200")
 	for _, test := range []struct {
@@ -71,7 +75,8 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 		{"other", []netip.Addr{other, ours}, false, true},
 	} {
 		p := peer.Peer{From: netip.MustParseAddr("192.0.2.2"), Message: peer.Message{
-			Node: "x", Config: "0123", Routers: []peer.Router{{Name: test.router}}, Addresses: test.addresses, Partial: test.partial,
+			Node: "x", Config: "0123", Routers: []peer.Router{{Name: test.router}},
+			Addresses: test.addresses, Partial: test.partial,
 		}}
 		if got := Concerns(c, nil, p); got != test.want {
 			t.Errorf("%+v: it concerns this one: %v", test, got)

@@ -39,7 +39,8 @@ func (fakeNode) RereadAdvertKeys(context.Context) {}
 
 func fakePair(t *testing.T) (*Pair, fakeNode) {
 	log := slog.New(slog.DiscardHandler)
-	n := fakeNode{node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}, override.NewBook(nil, nil, log)}
+	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
+	n := fakeNode{v, override.NewBook(nil, nil, log)}
 	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Log: log}
 	return &Pair{node: n, env: env, configs: &configs{}}, n
 }
@@ -51,8 +52,12 @@ func TestReinstalledNodeReturnsToItsMaintenance(t *testing.T) {
 		got = append(got, request)
 		return api.MaintenanceResult{Done: true}, nil
 	}
-	record := desired.Override{Real: "lvs1", Stamp: 1, Override: api.Override{What: api.OverrideMaintenance, Ended: n.view.Now, Reason: "disk"}}
-	testenv.Must(t, orders{p}.Merge(t.Context(), api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{record}}, true))
+	record := desired.Override{
+		Real: "lvs1", Stamp: 1,
+		Override: api.Override{What: api.OverrideMaintenance, Ended: n.view.Now, Reason: "disk"},
+	}
+	exchange := api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{record}}
+	testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true))
 	if want := []api.MaintenanceRequest{{On: true, Reason: "disk"}}; !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -61,13 +66,18 @@ func TestReinstalledNodeReturnsToItsMaintenance(t *testing.T) {
 func TestBackupReportsTheDrainOfTheMaster(t *testing.T) {
 	p, n := fakePair(t)
 	p.last.Store(&outcome{results: []api.Partnership{{Node: "lvs2"}}})
-	theirs := desired.Override{Service: "web", Real: "192.0.2.12", Stamp: 1, Override: api.Override{What: api.OverrideDrain}}
+	theirs := desired.Override{
+		Service: "web", Real: "192.0.2.12", Stamp: 1,
+		Override: api.Override{What: api.OverrideDrain},
+	}
 	ours := theirs
 	ours.Ended = n.view.Now // a backup ends a drain at its deadline, and knows no connections
 	for _, ended := range []time.Time{{}, n.view.Now} {
 		theirs.Ended, theirs.Left = ended, 3
-		testenv.Must(t, orders{p}.Merge(t.Context(), api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{theirs}}, true))
-		if got, others := p.DrainElsewhere(ours); !got.Ended.Equal(ended) || (got.Left == 3) == ended.IsZero() || len(others) != 1 {
+		exchange := api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{theirs}}
+		testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true))
+		got, others := p.DrainElsewhere(ours)
+		if !got.Ended.Equal(ended) || (got.Left == 3) == ended.IsZero() || len(others) != 1 {
 			t.Errorf("the master has ended it at %v: %+v, %v", ended, got, others)
 		}
 	}
@@ -132,7 +142,10 @@ func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 	long := n.view.Now.Add(-time.Minute)
 	n.view.Nodes = nil
 	n.view.Masters = []netip.Addr{from}
-	n.view.Heard = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: from, Last: long}, {Message: peer.Message{Node: "without a key"}, From: from, Last: long}}
+	n.view.Heard = []peer.Peer{
+		{Message: peer.Message{Node: "lvs2"}, From: from, Last: long},
+		{Message: peer.Message{Node: "without a key"}, From: from, Last: long},
+	}
 	p.node = n
 	p.configs.sync.partners = map[string]acquaintance{"lvs2": {Address: from}}
 	var o outcome

@@ -13,14 +13,15 @@ import (
 func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
 	var calls []string
 	step := func(name string, failure error) pairStep {
-		return pairStep{api.NodeReload{Node: name}, func(_ context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
+		apply := func(_ context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
 			if request.Previous {
 				calls = append(calls, "undo "+name)
 				return api.ReloadResult{Applied: true}, nil
 			}
 			calls = append(calls, "apply "+name)
 			return api.ReloadResult{Applied: failure == nil}, failure
-		}}
+		}
+		return pairStep{api.NodeReload{Node: name}, apply}
 	}
 	for _, test := range []struct {
 		failure error
@@ -30,7 +31,8 @@ func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
 		{api.Invalid("a change waits"), []string{"apply a", "apply b", "undo a"}}, // that change is not ours to undo
 	} {
 		calls = nil
-		wrong := applyAll(t.Context(), []pairStep{step("a", nil), step("b", test.failure), step("c", nil)}, api.ReconfigureRequest{})
+		steps := []pairStep{step("a", nil), step("b", test.failure), step("c", nil)}
+		wrong := applyAll(t.Context(), steps, api.ReconfigureRequest{})
 		if !slices.Equal(wrong, []string{"b: " + test.failure.Error()}) || !slices.Equal(calls, test.want) {
 			t.Errorf("the reasons are %q after %q, want the error of b after %q", wrong, calls, test.want)
 		}

@@ -27,7 +27,10 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Files = []string{"haldir.toml"}
 	advert := func(id uint8, address string) facts.Advert {
-		return facts.Advert{Interface: "eth0", Source: netip.MustParseAddr("192.0.2.7"), VRID: id, Addresses: []netip.Addr{netip.MustParseAddr(address)}}
+		return facts.Advert{
+			Interface: "eth0", Source: netip.MustParseAddr("192.0.2.7"),
+			VRID: id, Addresses: []netip.Addr{netip.MustParseAddr(address)},
+		}
 	}
 	const said = `haldir.toml: vrrp "edge" router_id = 51: 192.0.2.7 uses the same number for other addresses (did you mean router_id = `
 	for name, test := range map[string]struct {
@@ -57,7 +60,12 @@ func TestCheckNamesWhatTheKernelLacks(t *testing.T) {
 		s.Attributes.Tunnel.Type = kind
 		return s
 	}
-	cfg := &config.Config{Files: []string{"haldir.toml"}, Services: []config.Service{{Name: "web", Scheduler: "wlc", Real: real}, {Name: "mail", Scheduler: "twos"}, tunnels("ipip"), tunnels("gre")}}
+	cfg := &config.Config{Files: []string{"haldir.toml"}, Services: []config.Service{
+		{Name: "web", Scheduler: "wlc", Real: real},
+		{Name: "mail", Scheduler: "twos"},
+		tunnels("ipip"),
+		tunnels("gre"),
+	}}
 	ipvs := netif.ModuleLoaded
 	module := func(name string) (netif.ModuleState, error) {
 		if name == "ip_vs_twos" {

@@ -24,7 +24,8 @@ func TestKernelWithoutSourceNATIsAnError(t *testing.T) {
 		cfg := configtest.Pair("lvs1")
 		cfg.Services[0].Forward = c.forward
 		wrong, doubts := LacksSNAT(cfg, func([]snat.Rule) error { return c.refusal })
-		if (len(wrong) > 0) != (c.wrong != "") || (len(doubts) > 0) != (c.doubts != "") || !strings.Contains(append(wrong, doubts...).Error(), c.wrong+c.doubts) {
+		rightKind := (len(wrong) > 0) == (c.wrong != "") && (len(doubts) > 0) == (c.doubts != "")
+		if !rightKind || !strings.Contains(append(wrong, doubts...).Error(), c.wrong+c.doubts) {
 			t.Errorf("%s, %v: errors %v, doubts %v", c.forward, c.refusal, wrong, doubts)
 		}
 	}

@@ -22,7 +22,10 @@ func servers(all ...string) (out []facts.Server) {
 // The advice names what this host really runs.
 func TestFailedTrackersAreExplained(t *testing.T) {
 	check := func(kind string, port uint16) config.Tracker {
-		return config.Tracker{Kind: config.TrackCheck, Subject: kind, Address: loopback, Check: &config.Check{Type: kind, Port: port}}
+		return config.Tracker{
+			Kind: config.TrackCheck, Subject: kind, Address: loopback,
+			Check: &config.Check{Type: kind, Port: port},
+		}
 	}
 	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused, Detail: "from 127.0.0.1"}
 	status := func(text string) healthcheck.Result {
@@ -35,19 +38,28 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 		result  healthcheck.Result
 		want    string
 	}{
-		{"the virtual address", check("tcp", 80), refused, "tracker tcp fails here now: connection refused; haproxy listens only on 192.0.2.100:80: use bind *:80"},
-		{"another port", check("tcp", 81), refused, "tracker tcp fails here now: connection refused; nothing listens on port 81, but nginx on port 8080"},
-		{"a redirect", check("http", 80), status("status 302 to https://x/"), `tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`},
-		{"TLS", check("http", 6443), status("status 400"), `tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`},
-		{"a certificate", check("https", 6443), healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
+		{"the virtual address", check("tcp", 80), refused,
+			"tracker tcp fails here now: connection refused; haproxy listens only on 192.0.2.100:80: use bind *:80"},
+		{"another port", check("tcp", 81), refused,
+			"tracker tcp fails here now: connection refused; nothing listens on port 81, but nginx on port 8080"},
+		{"a redirect", check("http", 80), status("status 302 to https://x/"),
+			`tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`},
+		{"TLS", check("http", 6443), status("status 400"),
+			`tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`},
+		{"a certificate", check("https", 6443),
+			healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
 			"tracker https fails here now: certificate refused, for other names: sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true"},
-		{"a misspelt process", config.Tracker{Kind: config.TrackProcess, Subject: "haprox"}, healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
+		{"a misspelt process", config.Tracker{Kind: config.TrackProcess, Subject: "haprox"},
+			healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
 			`no process "haprox" runs here: did you mean "haproxy"?`},
-		{"a process outside the container", config.Tracker{Kind: config.TrackProcess, Subject: "haproxy"}, healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
+		{"a process outside the container", config.Tracker{Kind: config.TrackProcess, Subject: "haproxy"},
+			healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
 			`no process "haproxy" runs here: ` + track.OnlyContainer},
-		{"too few processes", config.Tracker{Kind: config.TrackProcess, Subject: "named"}, healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
+		{"too few processes", config.Tracker{Kind: config.TrackProcess, Subject: "named"},
+			healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
 			"tracker process named fails here now: process not running, 1 of 2"},
-		{"a process with arguments", config.Tracker{Kind: config.TrackProcess, Subject: "named -u bind"}, healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
+		{"a process with arguments", config.Tracker{Kind: config.TrackProcess, Subject: "named -u bind"},
+			healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
 			"tracker process named -u bind fails here now: process not running, 0 of 1"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -77,11 +89,14 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 		{"checked", func(c *config.Config) {
 			c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Subject: "tcp", Address: loopback}}
 		}, servers("nginx 0.0.0.0:80"), ""},
-		{"only its process", process("nginx"), servers("nginx 0.0.0.0:80"), "nothing tells haldir whether it answers: add track"},
+		{"only its process", process("nginx"), servers("nginx 0.0.0.0:80"),
+			"nothing tells haldir whether it answers: add track"},
 		{"a process on its own address", process("haproxy"), servers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
 			"haproxy listens only on 192.0.2.1:80: use bind *:80, and add track = [{ check = { port = 80 }"},
 		{"a process on the virtual address", process("haproxy"), servers("haproxy 192.0.2.100:80"), ""},
-		{"with a service", func(c *config.Config) { c.Services = []config.Service{{Name: "web", VRRP: "edge"}} }, servers("nginx 0.0.0.0:80"), ""},
+		{"with a service", func(c *config.Config) {
+			c.Services = []config.Service{{Name: "web", VRRP: "edge"}}
+		}, servers("nginx 0.0.0.0:80"), ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := &config.Config{VRRP: []config.VRRP{v}}

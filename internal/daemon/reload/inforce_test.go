@@ -24,7 +24,8 @@ func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
 		{pending.running, host, Rollback{previous: earlier}},
 	} {
 		path := filepath.Join(t.TempDir(), "in-force")
-		if err := errors.Join(pending.save(path), os.MkdirAll(filepath.Join(path+".new", "with something"), 0o755), next.save(path)); err != nil {
+		obstacle := filepath.Join(path+".new", "with something")
+		if err := errors.Join(pending.save(path), os.MkdirAll(obstacle, 0o755), next.save(path)); err != nil {
 			t.Error(err)
 		}
 		next.RolledBack = next.RolledBack.Truncate(time.Second)

@@ -41,7 +41,13 @@ func started(t *testing.T) *Reloader {
 	log := slog.New(slog.DiscardHandler)
 	path := filepath.Join(t.TempDir(), "haldir.toml")
 	as := load.Options{Node: "b"}
-	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Problems: problems.NewSet(log), Log: log}
+	env := node.Env{
+		Background: t.Context(),
+		Go:         func(f func()) { f() },
+		Record:     func(journal.Event) {},
+		Problems:   problems.NewSet(log),
+		Log:        log,
+	}
 	state := statefile.StateFolder(t.TempDir(), env.Problems)
 	t.Cleanup(func() { testenv.Must(t, state.Wait(context.Background())) })
 	r := New(willing{}, Options{
@@ -69,7 +75,10 @@ func reconfigure(t *testing.T, r *Reloader, request api.ReconfigureRequest) api.
 }
 
 func sent(files []config.Text) api.ReconfigureRequest {
-	return api.ReconfigureRequest{Confirm: api.Of(time.Minute), Change: &api.Change{From: "a", Files: files, Before: fileOf(250)}}
+	return api.ReconfigureRequest{
+		Confirm: api.Of(time.Minute),
+		Change:  &api.Change{From: "a", Files: files, Before: fileOf(250)},
+	}
 }
 
 func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
@@ -82,7 +91,10 @@ func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
 func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
 	r := started(t)
 	local := 0
-	r.OnLocalChange(func() []string { local++; return nil })
+	r.OnLocalChange(func() []string {
+		local++
+		return nil
+	})
 	for _, host := range []int{2, 3} {
 		result := reconfigure(t, r, sent(fileOf(host)))
 		_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
@@ -114,7 +126,8 @@ func TestTokenIsNotInstalledForAllUsers(t *testing.T) {
 	_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
 	testenv.Must(t, err)
 	text, _ := os.ReadFile(r.Path)
-	if info, err := os.Stat(r.Path); err != nil || info.Mode().Perm() != 0o640 || !strings.Contains(string(text), "TOKEN") {
+	info, err := os.Stat(r.Path)
+	if err != nil || info.Mode().Perm() != 0o640 || !strings.Contains(string(text), "TOKEN") {
 		t.Errorf("%v, %v: %s", info, err, text)
 	}
 }

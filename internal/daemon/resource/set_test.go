@@ -39,7 +39,8 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	c := configtest.Pair("lvs1")
-	r := &rig{t, NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}}, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}), node.View{
+	set := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}}, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}})
+	r := &rig{t, set, node.View{
 		Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
 	}}
 	r.Configure(c, noon)
@@ -166,7 +167,10 @@ func TestRemovedResourceIsStoppedUntilThatSucceeds(t *testing.T) {
 func TestTwoMastersDoNotTakeAnAddressFromEachOther(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address", Checks: true}})
-	v := node.View{Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}}}
+	v := node.View{
+		Index: node.NewIndex(c), Now: noon,
+		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
+	}
 	s.Configure(c, noon)
 	jobs := func(contested bool) []Job { return s.Advance(v, func(string) bool { return contested }).Start }
 	s.Done(jobs(false)[0], nil, noon)
@@ -183,7 +187,10 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 	for master, want := range map[time.Time]int{noon: 0, noon.Add(-time.Hour): 1} {
 		c := configtest.Pair("lvs1")
 		s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}})
-		v := node.View{Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: noon, Epoch: noon}}}
+		v := node.View{
+			Index: node.NewIndex(c), Now: noon,
+			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: noon, Epoch: noon}},
+		}
 		s.Configure(c, noon)
 		s.Resume(v, map[string]Taken{"edge": {At: master, Master: master}})
 		if got := s.Advance(v, func(string) bool { return false }).Start; len(got) != want {

@@ -11,7 +11,9 @@ import (
 var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // play runs a task until a time. Each action ends at once with the result of end. It returns when each action began.
-func play(task *task, from, until time.Duration, end func(Action) (problem string, lost bool)) (applied, checked []time.Duration) {
+func play(
+	task *task, from, until time.Duration, end func(Action) (problem string, lost bool),
+) (applied, checked []time.Duration) {
 	for at := from; at <= until; at += 100 * time.Millisecond {
 		now := noon.Add(at)
 		for action := task.Next(now); action != None; action = task.Next(now) {

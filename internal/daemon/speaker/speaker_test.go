@@ -137,7 +137,8 @@ func (r *rig) wantTransition(to vrrp.State, reason vrrp.Reason) {
 	r.t.Helper()
 	got := decode[vrrp.Transition](r, r.next(KindTransition))
 	if got.Router != "edge" || got.To != to || got.Reason != reason || !got.At.Equal(time.Now()) {
-		r.t.Fatalf("transition of %s to %v (%s) at %v, want edge to %v (%s) now", got.Router, got.To, got.Reason, got.At, to, reason)
+		r.t.Fatalf("transition of %s to %v (%s) at %v, want edge to %v (%s) now",
+			got.Router, got.To, got.Reason, got.At, to, reason)
 	}
 }
 
@@ -173,8 +174,14 @@ func (r *rig) backup() {
 	s.Set([]vrrp.RouterConfig{router(100)}, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { defer close(done); _ = s.Run(ctx) }()
-	r.t.Cleanup(func() { cancel(); <-done })
+	go func() {
+		defer close(done)
+		_ = s.Run(ctx)
+	}()
+	r.t.Cleanup(func() {
+		cancel()
+		<-done
+	})
 	synctest.Wait()
 }
 
@@ -187,7 +194,8 @@ func TestHelloIsAnsweredWithTheState(t *testing.T) {
 		r.master()
 		r.send(supervisor.KindHello, supervisor.Hello{PID: 2})
 		s := decode[State](r, r.next(KindState))
-		if !s.Configured || len(s.Routers) != 1 || s.Routers[0].Name != "edge" || s.Routers[0].State != vrrp.Master || s.Routers[0].Source != own {
+		onlyEdge := len(s.Routers) == 1 && s.Routers[0].Name == "edge"
+		if !s.Configured || !onlyEdge || s.Routers[0].State != vrrp.Master || s.Routers[0].Source != own {
 			t.Errorf("the state of a master is %+v", s)
 		}
 	})
@@ -206,7 +214,8 @@ func TestConfiguredRouterRunsOnTheWire(t *testing.T) {
 	play(t, func(r *rig) {
 		began := time.Now()
 		r.master()
-		if took, want := time.Since(began), vrrp.MasterDownInterval(200, time.Second); took != want {
+		took := time.Since(began)
+		if want := vrrp.MasterDownInterval(200, time.Second); took != want {
 			t.Errorf("master after %v, want %v", took, want)
 		}
 		time.Sleep(2500 * time.Millisecond)
@@ -220,7 +229,9 @@ func TestSuccessorOfADeadSpeakerContinuesItsRoles(t *testing.T) {
 	play(t, func(r *rig) {
 		r.send(KindConfigure, Configure{
 			Routers: []vrrp.RouterConfig{router(200)},
-			Resume:  map[string]vrrp.Resume{"edge": {State: vrrp.Master, Since: time.Now().Add(-time.Hour), Silent: time.Millisecond}},
+			Resume: map[string]vrrp.Resume{
+				"edge": {State: vrrp.Master, Since: time.Now().Add(-time.Hour), Silent: time.Millisecond},
+			},
 		})
 		r.wantTransition(vrrp.Master, vrrp.ReasonResumed)
 		if got := r.priorities(); !slices.Equal(got, []byte{200}) {
@@ -298,7 +309,8 @@ func TestEndOfTheContextHandsOver(t *testing.T) {
 		if got := r.priorities(); !slices.Equal(got, []byte{0}) {
 			t.Errorf("adverts of priorities %v, want one of 0", got)
 		}
-		if took, want := time.Since(began), vrrp.HandoverBound(time.Second); took != want {
+		took := time.Since(began)
+		if want := vrrp.HandoverBound(time.Second); took != want {
 			t.Errorf("without a successor it ended after %v, want %v", took, want)
 		}
 	})
@@ -413,7 +425,12 @@ func bubblePulse() *supervisor.Pulse {
 // director hangs.
 func TestSpeakerSendsHeartbeatsAndReadsThoseOfTheDirector(t *testing.T) {
 	pulse := make(chan *supervisor.Pulse, 1)
-	playWith(t, func() *supervisor.Pulse { p := bubblePulse(); pulse <- p; return p }, func(r *rig) {
+	sharedPulse := func() *supervisor.Pulse {
+		p := bubblePulse()
+		pulse <- p
+		return p
+	}
+	playWith(t, sharedPulse, func(r *rig) {
 		p := <-pulse
 		p.Beat(supervisor.Applier, time.Second)
 		r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200)}})
@@ -446,7 +463,8 @@ func TestOnlySmallConfigurationIsLimitedToOneProcessor(t *testing.T) {
 				routers = append(routers, c)
 			}
 			r.send(KindConfigure, Configure{Routers: routers})
-			if got, want := r.oneProcessor.Load(), count < 50; got != want {
+			want := count < 50
+			if got := r.oneProcessor.Load(); got != want {
 				t.Errorf("%d routers: the limit is %v, want %v", count, got, want)
 			}
 		}

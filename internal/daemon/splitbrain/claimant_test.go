@@ -17,13 +17,19 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 	const mac = "12:34:56:78:9a:bc"
 	vip := configtest.VIP.Prefix.Addr()
 	server := netip.MustParseAddr("192.0.2.11")
-	present := []netif.PresentAddress{{Address: configtest.VIP}, {Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}}}
+	present := []netif.PresentAddress{
+		{Address: configtest.VIP},
+		{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}},
+	}
 	for _, cloud := range []bool{false, true} {
 		v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
 		d := New(nil, slog.New(slog.DiscardHandler))
 		r := &otherMaster{role: ownRole{State: vrrp.Master}}
 		d.others["edge"] = r
-		q := Query{Interface: "eth0", Addresses: []netip.Addr{vip}, servers: serversOf(v, true), virtual: v.Holders, routers: []string{"edge"}}
+		q := Query{
+			Interface: "eth0", Addresses: []netip.Addr{vip},
+			servers: serversOf(v, true), virtual: v.Holders, routers: []string{"edge"},
+		}
 		a := Answer{Query: q, Claimants: map[netip.Addr]string{vip: mac}, Known: map[netip.Addr]string{}}
 		for _, address := range q.Known(present) {
 			if cloud || address == server {

@@ -52,7 +52,10 @@ func (r *rig) after(t *testing.T, d time.Duration) Work {
 }
 
 func (r *rig) hearRival() {
-	rival := vrrp.Transition{Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival, Master: lvs2.Address}
+	rival := vrrp.Transition{
+		Router: "edge", From: vrrp.Master, To: vrrp.Master,
+		Reason: vrrp.ReasonRival, Master: lvs2.Address,
+	}
 	r.Transition(rival, r.v.Roles["edge"], time.Second, r.v.Now)
 }
 
@@ -102,8 +105,10 @@ func TestEndOfASplitBrain(t *testing.T) {
 		outcome string
 	}{
 		{"won", desired.Role{State: vrrp.Master}, "this node stays master and announces its addresses again"},
-		{"lost", desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonPreempted}, "this node gave way: " + string(vrrp.ReasonPreempted)},
-		{"fault", desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}, "this node left the election: " + string(vrrp.ReasonLinkDown)},
+		{"lost", desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonPreempted},
+			"this node gave way: " + string(vrrp.ReasonPreempted)},
+		{"fault", desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown},
+			"this node left the election: " + string(vrrp.ReasonLinkDown)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
@@ -114,7 +119,8 @@ func TestEndOfASplitBrain(t *testing.T) {
 			}
 			if !won {
 				r.v.Roles["edge"] = c.role
-				r.Transition(vrrp.Transition{Router: "edge", From: vrrp.Master, To: c.role.State, Reason: c.role.Reason}, c.role, time.Second, r.v.Now)
+				left := vrrp.Transition{Router: "edge", From: vrrp.Master, To: c.role.State, Reason: c.role.Reason}
+				r.Transition(left, c.role, time.Second, r.v.Now)
 			}
 			work := r.after(t, time.Second)
 			if len(work.Events) != 1 || work.Events[0].To != "over" || work.Events[0].Reason != c.outcome {
@@ -142,10 +148,14 @@ func TestSilenceOfAnotherDirector(t *testing.T) {
 	} {
 		t.Run(c.silent.String(), func(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
-			r.v.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: lvs2.Address, Interface: "eth0", Last: r.v.Now.Add(-c.silent)}}
+			r.v.Peers = []peer.Peer{{
+				Message: peer.Message{Node: "lvs2"},
+				From:    lvs2.Address, Interface: "eth0", Last: r.v.Now.Add(-c.silent),
+			}}
 			r.Tick(r.v)
 			work := r.after(t, 0)
-			if sends := slices.Contains(work.Beacons, Beacon{peer.Beacon{Node: "lvs1", Routers: 1}, lvs2}); sends != c.beacons || announces(work) != c.announces {
+			sends := slices.Contains(work.Beacons, Beacon{peer.Beacon{Node: "lvs1", Routers: 1}, lvs2})
+			if sends != c.beacons || announces(work) != c.announces {
 				t.Errorf("beacons %+v, role events %+v; want %+v", work.Beacons, work.Roles, c)
 			}
 		})
@@ -162,7 +172,8 @@ func TestQueriesAreLimited(t *testing.T) {
 	}
 	r := newRig(c)
 	first := r.after(t, 0).Queries
-	if len(first) != maxQueries || slices.ContainsFunc(first, func(q Query) bool { return len(q.Addresses) != maxQueryAddresses }) {
+	notFull := func(q Query) bool { return len(q.Addresses) != maxQueryAddresses }
+	if len(first) != maxQueries || slices.ContainsFunc(first, notFull) {
 		t.Fatalf("queries %+v, want %d full ones", first, maxQueries)
 	}
 	r.Answer(r.v, Answer{Query: first[0]})

@@ -76,7 +76,8 @@ func TestOtherMaster(t *testing.T) {
 		t.Error("a backup has something to ask")
 	}
 	resigned := &otherMaster{}
-	resigned.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}, interval)
+	successor := desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}
+	resigned.enter(successor, interval)
 	if at := resigned.next(); at.Sub(now) <= desired.ReleaseTimeout {
 		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
 	}

@@ -19,11 +19,17 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 	c := configtest.Pair("lvs2")
 	message := func(age time.Duration, r peer.Router) []peer.Peer {
 		r.Name = "edge"
-		return []peer.Peer{{From: from, Last: now.Add(-age), At: now.Add(-age), Message: peer.Message{Node: "lvs1", Config: c.Digest(), Routers: []peer.Router{r}}}}
+		return []peer.Peer{{
+			From: from, Last: now.Add(-age), At: now.Add(-age),
+			Message: peer.Message{Node: "lvs1", Config: c.Digest(), Routers: []peer.Router{r}},
+		}}
 	}
 	master := desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
 	backup := desired.Role{State: vrrp.Backup, Since: now.Add(-time.Hour)}
-	tookOver := desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown, Interval: time.Second}
+	tookOver := desired.Role{
+		State: vrrp.Master, Since: now, MasterSince: now,
+		Reason: vrrp.ReasonMasterDown, Interval: time.Second,
+	}
 	for name, test := range map[string]struct {
 		role    desired.Role
 		peers   []peer.Peer
@@ -32,14 +38,18 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 	}{
 		"never heard":  {master, nil, false, api.NodeRole{State: "unknown", Hindrance: "no message from it"}},
 		"only adverts": {backup, nil, true, api.NodeRole{State: "master", Priority: 140, Advert: "192.0.2.1"}},
-		"after a failover": {master, message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}), false,
+		"after a failover": {master,
+			message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}), false,
 			api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true}},
 		"silent": {master, message(time.Minute, peer.Router{State: "backup", Priority: 150}), false,
 			api.NodeRole{State: "unknown", Configured: 150, Silent: 60000}},
 		"has just died as master": {tookOver, message(time.Second, peer.Router{State: "master", Priority: 150}), false,
 			api.NodeRole{State: "unknown", Configured: 150, Silent: 1000}},
 	} {
-		v := View{Pair: pair.Pair{Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers, Roles: map[string]desired.Role{"edge": test.role}}}
+		v := View{Pair: pair.Pair{
+			Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers,
+			Roles: map[string]desired.Role{"edge": test.role},
+		}}
 		routers := []api.RouterStatus{{Name: "edge", State: test.role.State.String()}}
 		if test.adverts {
 			v.Heard = map[string]netip.Addr{"edge": from}

@@ -46,7 +46,11 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 		if len(got.Table[0].Dests) != c.in || pool.State != c.state {
 			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, len(got.Table[0].Dests), pool.State, c.in, c.state)
 		}
-		v := View{Pair: pair.Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles}, Health: health, Probes: desired.NewProbes(cfg)}
+		v := View{
+			Pair:   pair.Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles},
+			Health: health,
+			Probes: desired.NewProbes(cfg),
+		}
 		service := v.service(cfg.Services[0], cfg.Services[0].Listen[0])
 		if r := service.Real[0]; r.Health+" "+map[bool]string{true: "true", false: "false"}[r.Warning] != c.health {
 			t.Errorf("%s: the status is %s, warning %v, want %s", name, r.Health, r.Warning, c.health)
@@ -63,7 +67,8 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 // Only the master can tell whether its clients reach a server.
 func TestOnlyMasterReportsUnreachedPool(t *testing.T) {
 	cfg := configtest.Pair("lvs1")
-	pools := map[ipvsctl.ServiceKey]desired.Pool{desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0]): {State: desired.PoolUnreached}}
+	key := desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])
+	pools := map[ipvsctl.ServiceKey]desired.Pool{key: {State: desired.PoolUnreached}}
 	for state, want := range map[vrrp.State]int{vrrp.Master: 1, vrrp.Backup: 0} {
 		if got := desired.Unserved(cfg, pools, map[string]desired.Role{"edge": {State: state}}); len(got) != want {
 			t.Errorf("%s: unserved %q, want %d", state, got, want)

@@ -37,14 +37,17 @@ func TestPartialConfigurationIsAProblem(t *testing.T) {
 	if part := desired.Routers(v.Config)[0]; !whole.Preempt || part.Preempt || part.Priority != vrrp.OwnerPriority-1 {
 		t.Errorf("the router with all files: %+v, with a part of them: %+v", whole, part)
 	}
-	if said := v.Status().Problems; !slices.ContainsFunc(said, func(p string) bool { return strings.HasPrefix(p, v.Config.LeftOut) }) {
+	namesLeftOut := func(p string) bool { return strings.HasPrefix(p, v.Config.LeftOut) }
+	if said := v.Status().Problems; !slices.ContainsFunc(said, namesLeftOut) {
 		t.Errorf("problems %q", said)
 	}
 }
 
 func TestFaultOfTheConfigurationIsAProblem(t *testing.T) {
 	v := healthy()
-	v.Config.Faults = config.Diagnostics{{File: "haldir.toml", Line: 8, Column: 9, Message: "no director has an address on lo"}}
+	v.Config.Faults = config.Diagnostics{
+		{File: "haldir.toml", Line: 8, Column: 9, Message: "no director has an address on lo"},
+	}
 	want := "the configuration has an error: haldir.toml:8:9: no director has an address on lo"
 	if got := v.Status().Problems; !slices.Contains(got, want) {
 		t.Errorf("problems are %q, want %q among them", got, want)
@@ -58,9 +61,10 @@ func TestDifferentHostNameIsAProblem(t *testing.T) {
 		all  uint8  // the priority of all nodes
 		want string // in the problem; empty if there is none
 	}{
-		"the same":             {"lvs1", 0, ""},
-		"given otherwise":      {"", 0, ""},
-		"unknown":              {"db7", 0, `this host is called db7 now, and haldir runs as lvs1: the next start of haldir will be refused, because no priority names db7 (remedy: the old host name, --node lvs1, or [node] name = "lvs1"`},
+		"the same":        {"lvs1", 0, ""},
+		"given otherwise": {"", 0, ""},
+		"unknown": {"db7", 0,
+			`this host is called db7 now, and haldir runs as lvs1: the next start of haldir will be refused, because no priority names db7 (remedy: the old host name, --node lvs1, or [node] name = "lvs1"`},
 		"of the other node":    {"lvs2", 0, "will give it the priorities of lvs2"},
 		"with equal priorites": {"db7", 100, ""},
 	} {
@@ -80,7 +84,10 @@ func TestDifferentHostNameIsAProblem(t *testing.T) {
 func healthy() *View {
 	ago := func(d time.Duration) time.Time { return noon.Add(-d) }
 	verdict := func(id string) healthcheck.Verdict {
-		return healthcheck.Verdict{ID: id, Status: healthcheck.Up, Since: ago(time.Hour), Checked: ago(time.Second), Reason: "connected"}
+		return healthcheck.Verdict{
+			ID: id, Status: healthcheck.Up, Reason: "connected",
+			Since: ago(time.Hour), Checked: ago(time.Second),
+		}
 	}
 	dest := func(address string, weight, active uint32) ipvsctl.LiveDest {
 		return ipvsctl.LiveDest{
@@ -98,13 +105,19 @@ func healthy() *View {
 		},
 		Loaded: ago(time.Hour),
 		Probes: desired.NewProbes(configtest.Pair("lvs1")),
-		Health: map[string]healthcheck.Verdict{configtest.Web1: verdict(configtest.Web1), configtest.Web2: verdict(configtest.Web2)},
+		Health: map[string]healthcheck.Verdict{
+			configtest.Web1: verdict(configtest.Web1),
+			configtest.Web2: verdict(configtest.Web2),
+		},
 		Children: supervisor.Children{Supervisor: 7, Children: []supervisor.Child{
 			{Role: supervisor.Speaker, PID: 8}, {Role: supervisor.Director, PID: 9}, {Role: supervisor.Checker, PID: 10},
 		}},
 		Speaker: ResultOf(speaker.State{At: ago(5 * time.Millisecond), Configured: true, Routers: []vrrp.RouterStatus{{
 			RouterConfig: desired.Routers(configtest.Pair("lvs1"))[0], State: vrrp.Master, Since: ago(time.Hour),
-			Heard: &vrrp.Heard{From: netip.MustParseAddr("192.0.2.2"), Priority: 100, Interval: time.Second, Age: time.Hour, Checksum: vrrp.ChecksumRFC9568},
+			Heard: &vrrp.Heard{
+				From: netip.MustParseAddr("192.0.2.2"), Priority: 100, Interval: time.Second,
+				Age: time.Hour, Checksum: vrrp.ChecksumRFC9568,
+			},
 		}}}, nil),
 		Addresses: ResultOf([]netif.PresentAddress{{Address: configtest.VIP, Ours: true}}, nil),
 		Table: ResultOf(ipvsctl.LiveTable{{
@@ -168,7 +181,8 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 			v.Peers = nil
 		}
 		problems := strings.Join(v.Status().Problems, "\n")
-		if got := strings.Contains(problems, "the clock of"); got != (test.want != "") || !strings.Contains(problems, test.want) {
+		blamesClock := strings.Contains(problems, "the clock of")
+		if blamesClock != (test.want != "") || !strings.Contains(problems, test.want) {
 			t.Errorf("%v ahead, runs haldir: %v: problems %q, want %q", test.ahead, test.director, problems, test.want)
 		}
 	}
@@ -199,11 +213,15 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 			`virtual router "edge" is master, but 192.0.2.100/24 is not on eth0`},
 		"address left": {func(v *View) { v.Speaker.Value.Routers[0].State = vrrp.Backup },
 			`virtual router "edge" is backup, but 192.0.2.100/24 is on eth0`},
-		"address added by hand": {func(v *View) { v.Speaker.Value.Routers[0].State, v.Addresses.Value[0].Ours = vrrp.Backup, false },
-			"by hand or by another program, and draws clients away; run ip address del 192.0.2.100/24 dev eth0)"},
+		"address added by hand": {func(v *View) {
+			v.Speaker.Value.Routers[0].State = vrrp.Backup
+			v.Addresses.Value[0].Ours = false
+		}, "by hand or by another program, and draws clients away; run ip address del 192.0.2.100/24 dev eth0)"},
 		"service missing": {func(v *View) { v.Table.Value = nil }, `service "web" at 192.0.2.100:80 is not in the kernel`},
 		"server down": {func(v *View) {
-			v.Health[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "connection refused", Checked: noon}
+			v.Health[configtest.Web1] = healthcheck.Verdict{
+				Status: healthcheck.Down, Reason: "connection refused", Checked: noon,
+			}
 		}, "real server 192.0.2.11:80 is down: connection refused"},
 		"warning": {func(v *View) {
 			old := v.Health[configtest.Web1]
@@ -223,10 +241,14 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		"fight": {func(v *View) { v.Applied.PutBack = map[netif.Address]int{configtest.VIP: manyRemovals} },
 			"another program keeps removing 192.0.2.100/24 from eth0 (put back 3 times within a minute)"},
 		"routing": {func(v *View) {
-			v.Applied.Routing.Failed = []*netif.ChangeError{{What: "route default via 192.0.2.254", Op: "adding", Err: applytest.ErrTest}}
+			v.Applied.Routing.Failed = []*netif.ChangeError{
+				{What: "route default via 192.0.2.254", Op: "adding", Err: applytest.ErrTest},
+			}
 		}, "routes and rules: adding route default via 192.0.2.254: refused by the test"},
-		"second master": {func(v *View) { v.Speaker.Value.Routers[0].Heard.Age = 100 * time.Millisecond }, "192.0.2.2 is also master"},
-		"router":        {func(v *View) { v.Speaker.Value.Routers[0].Problem = "interface eth0 does not exist" }, "interface eth0 does not exist"},
+		"second master": {func(v *View) { v.Speaker.Value.Routers[0].Heard.Age = 100 * time.Millisecond },
+			"192.0.2.2 is also master"},
+		"router": {func(v *View) { v.Speaker.Value.Routers[0].Problem = "interface eth0 does not exist" },
+			"interface eth0 does not exist"},
 		"reload": {func(v *View) { v.Reload = &api.ReloadResult{Errors: []string{"x.toml:1:2: wrong"}} },
 			"the last reload was refused, and the next start will read the files as they are now: x.toml:1:2: wrong"},
 		"address refused": {func(v *View) {
@@ -250,7 +272,9 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 func TestClaimFromBeforeTheTakeoverIsNoProblem(t *testing.T) {
 	v := healthy()
 	v.Speaker.Value.Routers[0].Since = noon.Add(-2 * time.Second)
-	v.Claims = map[netip.Addr]Claim{configtest.VIP.Prefix.Addr(): {MAC: "02:00:00:00:00:09", At: noon.Add(-1500 * time.Millisecond)}}
+	v.Claims = map[netip.Addr]Claim{
+		configtest.VIP.Prefix.Addr(): {MAC: "02:00:00:00:00:09", At: noon.Add(-1500 * time.Millisecond)},
+	}
 	s := v.Status()
 	if len(s.Problems) != 0 {
 		t.Errorf("problems %q, want none: the former master claimed the address until it gave way", s.Problems)
@@ -310,7 +334,8 @@ func TestAPeerThatAgreesIsShownAndNoProblem(t *testing.T) {
 		t.Fatalf("directors %+v, want one", s.Directors)
 	}
 	d := s.Directors[0]
-	if d.Node != "lvs2" || d.Age != 1000 || d.Silent || !d.SameConfig || d.Routers[0] != (api.PeerRouter{Name: "edge", State: "backup", Priority: 100}) {
+	backup := api.PeerRouter{Name: "edge", State: "backup", Priority: 100}
+	if d.Node != "lvs2" || d.Age != 1000 || d.Silent || !d.SameConfig || d.Routers[0] != backup {
 		t.Errorf("director %+v, want lvs2, heard 1000 ms ago, backup of edge, with our configuration", d)
 	}
 	// The age of the message is added to that of the announcement.
@@ -332,36 +357,52 @@ func TestNewDirectorMayShareOrdersLater(t *testing.T) {
 }
 
 func TestPeersDifferencesAreProblems(t *testing.T) {
-	down := healthcheck.Verdict{ID: configtest.Web1, Status: healthcheck.Down, Since: noon.Add(-time.Minute), Checked: noon}
+	down := healthcheck.Verdict{
+		ID: configtest.Web1, Status: healthcheck.Down,
+		Since: noon.Add(-time.Minute), Checked: noon,
+	}
 	for name, c := range map[string]struct {
 		spoil func(*View, *peer.Peer)
 		want  string // empty: no problem
 	}{
-		"configuration":          {func(_ *View, p *peer.Peer) { p.Config = "0123456789" }, "lvs2 has a different configuration (01234567"},
-		"of an independent pair": {func(_ *View, p *peer.Peer) { p.Node, p.Config = "db1", "0123456789" }, ""},
-		"same name":              {func(_ *View, p *peer.Peer) { p.Node = "lvs1" }, "another node at 192.0.2.2 is also called lvs1"},
+		"configuration": {func(_ *View, p *peer.Peer) { p.Config = "0123456789" },
+			"lvs2 has a different configuration (01234567"},
+		"of an independent pair": {func(_ *View, p *peer.Peer) {
+			p.Node = "db1"
+			p.Config = "0123456789"
+		}, ""},
+		"same name": {func(_ *View, p *peer.Peer) { p.Node = "lvs1" },
+			"another node at 192.0.2.2 is also called lvs1"},
 		"order here": {func(v *View, _ *peer.Peer) {
-			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon.Add(-time.Minute)}}}
+			drain := api.Override{What: "drain", At: noon.Add(-time.Minute)}
+			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 		}, `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2: a takeover changes it (remedy: run haldir drain web 192.0.2.11 on lvs2 too,`},
 		"order here just now": {func(v *View, _ *peer.Peer) {
-			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain", At: noon}}}
+			drain := api.Override{What: "drain", At: noon}
+			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 		}, ""},
 		"order there": {func(_ *View, p *peer.Peer) {
 			p.Orders = []peer.Order{{Service: "web", Real: "192.0.2.11", What: "disable"}}
 		},
 			`the override "disable" of real server 192.0.2.11 of service "web" is set on lvs2 but not here`},
 		"order on both": {func(v *View, p *peer.Peer) {
-			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "weight", Weight: 3, At: noon.Add(-time.Minute)}}}
+			weight := api.Override{What: "weight", Weight: 3, At: noon.Add(-time.Minute)}
+			v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: weight}}
 			p.Orders = []peer.Order{{Service: "web", Real: "192.0.2.11", What: "weight 3"}}
 		}, ""},
 		"down there": {func(_ *View, p *peer.Peer) {
 			p.NotUp = []peer.NotUp{{ID: configtest.Web1, Status: "down", Reason: "timeout"}}
 		},
 			"lvs2 finds " + configtest.Web1 + " down, here it is up"},
-		"unknown there":   {func(_ *View, p *peer.Peer) { p.NotUp = []peer.NotUp{{ID: configtest.Web1, Status: "unknown"}} }, ""},
-		"down here alone": {func(v *View, _ *peer.Peer) { v.Health[configtest.Web1] = down }, "lvs2 finds " + configtest.Web1 + " up, here it is down"},
-		"down here, it did not tell all": {func(v *View, p *peer.Peer) { v.Health[configtest.Web1] = down; p.Partial = true },
-			"!lvs2 finds"},
+		"unknown there": {func(_ *View, p *peer.Peer) {
+			p.NotUp = []peer.NotUp{{ID: configtest.Web1, Status: "unknown"}}
+		}, ""},
+		"down here alone": {func(v *View, _ *peer.Peer) { v.Health[configtest.Web1] = down },
+			"lvs2 finds " + configtest.Web1 + " up, here it is down"},
+		"down here, it did not tell all": {func(v *View, p *peer.Peer) {
+			v.Health[configtest.Web1] = down
+			p.Partial = true
+		}, "!lvs2 finds"},
 		"down here just now": {func(v *View, _ *peer.Peer) {
 			just := down
 			just.Since = noon.Add(-time.Second)
@@ -375,11 +416,23 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		"not heard": {func(_ *View, p *peer.Peer) { p.Heard = nil }, "lvs2 has not heard the announcements of 192.0.2.100"},
 		"heard long before": {func(_ *View, p *peer.Peer) { p.Heard[0].Ago = 60_000 },
 			"lvs2 has not heard the announcements of 192.0.2.100"},
-		"not heard yet":           {func(v *View, p *peer.Peer) { p.Heard = nil; announcedAgo(v, 2*time.Second) }, ""},
-		"not heard, another link": {func(_ *View, p *peer.Peer) { p.Heard = nil; p.Interface = "eth1" }, ""},
-		"silent": {func(_ *View, p *peer.Peer) { p.Config, p.Heard, p.Last = "old", nil, noon.Add(-time.Minute) },
-			"Not redundant: lvs1 has the address, but lvs2 has been silent for 1 min."},
-		"not heard, it began later": {func(_ *View, p *peer.Peer) { p.Heard, p.Since = nil, noon.Add(-10*time.Second) }, ""},
+		"not heard yet": {func(v *View, p *peer.Peer) {
+			p.Heard = nil
+			announcedAgo(v, 2*time.Second)
+		}, ""},
+		"not heard, another link": {func(_ *View, p *peer.Peer) {
+			p.Heard = nil
+			p.Interface = "eth1"
+		}, ""},
+		"silent": {func(_ *View, p *peer.Peer) {
+			p.Config = "old"
+			p.Heard = nil
+			p.Last = noon.Add(-time.Minute)
+		}, "Not redundant: lvs1 has the address, but lvs2 has been silent for 1 min."},
+		"not heard, it began later": {func(_ *View, p *peer.Peer) {
+			p.Heard = nil
+			p.Since = noon.Add(-10 * time.Second)
+		}, ""},
 	} {
 		v := healthy()
 		announcedAgo(v, 11*time.Second)
@@ -420,9 +473,13 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
 	told := peer.Message{Node: "lvs2", Connections: &peer.Connections{Own: 3, Learned: 40, More: true, Ago: 2000}}
 	silent, mute := told, told
-	silent.Node, mute.Node, mute.Connections = "lvs3", "lvs4", nil
+	silent.Node = "lvs3"
+	mute.Node = "lvs4"
+	mute.Connections = nil
 	v := View{Pair: pair.Pair{Now: noon, Peers: []peer.Peer{
-		{Message: told, At: noon.Add(-time.Second), Last: noon}, {Message: silent, At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)}, {Message: mute, At: noon, Last: noon},
+		{Message: told, At: noon.Add(-time.Second), Last: noon},
+		{Message: silent, At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)},
+		{Message: mute, At: noon, Last: noon},
 	}}}
 	want := []api.SyncOther{{
 		Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 3, Learned: 40, More: true},
@@ -439,7 +496,9 @@ func TestForgedMessageDoesNotHideSecondMaster(t *testing.T) {
 	forged := theBackup(v)
 	forged.From = netip.MustParseAddr("192.0.2.66")
 	v.Peers = []peer.Peer{forged}
-	v.Pair.OtherMasters = map[string]pair.OtherMaster{"edge": {Since: noon.Add(-time.Minute), Seen: noon, With: "192.0.2.2", Evidence: pair.ByAdverts}}
+	v.Pair.OtherMasters = map[string]pair.OtherMaster{
+		"edge": {Since: noon.Add(-time.Minute), Seen: noon, With: "192.0.2.2", Evidence: pair.ByAdverts},
+	}
 	if got := v.pairStatus(); !strings.HasPrefix(got.Text, "Two masters: lvs1 and 192.0.2.2") {
 		t.Errorf("the verdict is %q", got.Lines)
 	}

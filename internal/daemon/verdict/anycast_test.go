@@ -7,7 +7,10 @@ import (
 
 func TestWorstOfferIsTheVerdict(t *testing.T) {
 	well := Offer{Node: "lvs1", Addresses: []string{"203.0.113.10"}, Offered: true}
-	planned := Offer{Node: "lvs1", Addresses: []string{"203.0.113.11"}, Why: "it is in maintenance", Lingers: 3 * time.Second}
+	planned := Offer{
+		Node: "lvs1", Addresses: []string{"203.0.113.11"},
+		Why: "it is in maintenance", Lingers: 3 * time.Second,
+	}
 	failed := Offer{Node: "lvs1", Addresses: []string{"203.0.113.12"}, Why: "process bird is down", Failed: true}
 	kept := failed
 	kept.Offered = true
@@ -17,11 +20,14 @@ func TestWorstOfferIsTheVerdict(t *testing.T) {
 		text   string
 	}{
 		{[]Offer{well}, OK, "OK: lvs1 offers 203.0.113.10 to the routers."},
-		{[]Offer{well, planned}, Withdrawn, "Withdrawn: lvs1 does not offer 203.0.113.11, because it is in maintenance; it still accepts packets for 3 s."},
+		{[]Offer{well, planned}, Withdrawn,
+			"Withdrawn: lvs1 does not offer 203.0.113.11, because it is in maintenance; it still accepts packets for 3 s."},
 		{[]Offer{planned, failed}, NotServed, "Withdrawn: lvs1 does not offer 203.0.113.12, because process bird is down."},
 		{[]Offer{kept}, NotServed, "Not served: lvs1 offers 203.0.113.12 to the routers, but process bird is down."},
 	} {
-		if v := JudgeOffers(test.offers); v.State != test.state || v.Text != test.text || v.Served != (test.state == OK) || len(v.Lines) != len(test.offers) {
+		v := JudgeOffers(test.offers)
+		served := test.state == OK
+		if v.State != test.state || v.Text != test.text || v.Served != served || len(v.Lines) != len(test.offers) {
 			t.Errorf("got %+v, want %s and %q", v, test.state, test.text)
 		}
 	}

@@ -21,8 +21,10 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	now := time.Now()
 	known := pair.Pair{
 		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs1"),
-		Roles:        map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
-		OtherMasters: map[string]pair.OtherMaster{"edge": {Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp"}},
+		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
+		OtherMasters: map[string]pair.OtherMaster{
+			"edge": {Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp"},
+		},
 	}
 	got := Judge(known.Facts())
 	if got.State != TwoMasters || !strings.Contains(got.Text, "02:00:00:00:00:07") {
@@ -31,9 +33,13 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	// If the MAC address belongs to a director, the verdict names that director.
 	director := netip.MustParseAddr("192.0.2.2")
 	known.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: director, Last: now.Add(-time.Minute)}}
-	known.OtherMasters["edge"] = pair.OtherMaster{Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp", Director: director}
+	known.OtherMasters["edge"] = pair.OtherMaster{
+		Since: now, Seen: now,
+		With: "02:00:00:00:00:07", Evidence: "arp", Director: director,
+	}
 	got = Judge(known.Facts())
-	if want := "Two masters: lvs1 and lvs2 are master."; got.Text != want || !strings.HasPrefix(got.Remedy, "start haldir on lvs2, or run haldir cleanup there") {
+	const remedy = "start haldir on lvs2, or run haldir cleanup there"
+	if want := "Two masters: lvs1 and lvs2 are master."; got.Text != want || !strings.HasPrefix(got.Remedy, remedy) {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
 	}
 	delete(known.OtherMasters, "edge")
@@ -54,12 +60,18 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		priorities config.Priorities
 		want       string
 	}{
-		{"a printer", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{}, "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
-		{"without names", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{All: 100}, "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
-		{"lvs2 may be about to report it", "02:00:00:00:00:07", time.Second, 0, config.Priorities{}, "Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
-		{"perhaps lvs2", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{}, "Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
-		{"perhaps an unnamed node", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{All: 100}, "Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
-		{"a virtual MAC address", "00:00:5e:00:01:33", time.Minute, 0, config.Priorities{}, "Two masters: lvs1 and the host 00:00:5e:00:01:33 are master."},
+		{"a printer", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{},
+			"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
+		{"without names", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{All: 100},
+			"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
+		{"lvs2 may be about to report it", "02:00:00:00:00:07", time.Second, 0, config.Priorities{},
+			"Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
+		{"perhaps lvs2", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{},
+			"Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
+		{"perhaps an unnamed node", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{All: 100},
+			"Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
+		{"a virtual MAC address", "00:00:5e:00:01:33", time.Minute, 0, config.Priorities{},
+			"Two masters: lvs1 and the host 00:00:5e:00:01:33 are master."},
 	} {
 		c := configtest.Pair("lvs1")
 		if test.priorities.All != 0 {
@@ -67,8 +79,10 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		}
 		known := pair.Pair{
 			Now: now, Since: now.Add(-time.Hour), Config: c,
-			Roles:        map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
-			OtherMasters: map[string]pair.OtherMaster{"edge": {Since: now.Add(-test.since), Seen: now, With: test.mac, Evidence: "arp", Address: second}},
+			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
+			OtherMasters: map[string]pair.OtherMaster{
+				"edge": {Since: now.Add(-test.since), Seen: now, With: test.mac, Evidence: "arp", Address: second},
+			},
 			Peers: []peer.Peer{{Last: now.Add(-test.silent), Message: peer.Message{
 				Node: "lvs2", Config: c.Digest(), Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}},
 			}}},
@@ -92,10 +106,13 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
 		Peers: []peer.Peer{
 			{Last: now.Add(-time.Minute), From: netip.MustParseAddr("192.0.2.1"), Message: peer.Message{Node: "lvs1", Run: "1"}},
-			{Last: now, From: from, Message: peer.Message{Node: "lvs3", Run: "3", Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}}}},
+			{Last: now, From: from, Message: peer.Message{
+				Node: "lvs3", Run: "3", Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}},
+			}},
 		},
 	}
-	if got := Judge(known.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != "OK: lvs3 has the address, lvs2 can take over." {
+	const want = "OK: lvs3 has the address, lvs2 can take over."
+	if got := Judge(known.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != want {
 		t.Errorf("%q by %q, want lvs3", got.Text, got.By)
 	}
 }
@@ -108,7 +125,8 @@ func TestVerdictNamesMissingInterface(t *testing.T) {
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Init, Reason: vrrp.ReasonLinkDown}},
 	}
 	got := Judge(known.Facts())
-	if want := "Cut off: " + known.Config.VRRP[0].Interface + " does not exist on lvs1,"; !strings.HasPrefix(got.Text, want) || !strings.Contains(got.Remedy, "it has ens18") {
+	want := "Cut off: " + known.Config.VRRP[0].Interface + " does not exist on lvs1,"
+	if !strings.HasPrefix(got.Text, want) || !strings.Contains(got.Remedy, "it has ens18") {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
 	}
 }
@@ -160,14 +178,21 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	known := func(routers ...peer.Router) *pair.Pair {
 		return &pair.Pair{
 			Now: now, Since: now.Add(-time.Hour), Config: c,
-			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}, "back": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
-			Peers: []peer.Peer{{Last: now, From: from, Message: peer.Message{Node: "lvs2", Config: "old", Routers: routers, Addresses: c.VIPs()}}},
-			Heard: map[string]netip.Addr{"back": from}, Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
+			Roles: map[string]desired.Role{
+				"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)},
+				"back": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)},
+			},
+			Peers: []peer.Peer{{Last: now, From: from, Message: peer.Message{
+				Node: "lvs2", Config: "old", Routers: routers, Addresses: c.VIPs(),
+			}}},
+			Heard:      map[string]netip.Addr{"back": from},
+			Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
 		}
 	}
 	edge := peer.Router{Name: "edge", State: "backup"}
 	master := peer.Router{Name: "back", State: "master"}
-	if got, want := Judge(known(edge, master).Facts()).Text, `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`; got != want {
+	const want = `Nobody has 192.0.2.101: it is not in virtual router "back" on lvs2.`
+	if got := Judge(known(edge, master).Facts()).Text; got != want {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.

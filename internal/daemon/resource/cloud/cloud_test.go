@@ -17,9 +17,13 @@ func TestStatus1MeansLostOnlyForACheck(t *testing.T) {
 		return script.Result{Exit: 1, Output: []byte("quota exceeded\n")}, nil
 	}}
 	block := config.VRRP{Move: &config.Move{Timeout: time.Minute}}
-	for action, want := range map[resource.Action]string{resource.Apply: "quota exceeded", resource.Check: "the cloud does not send it here any more"} {
+	for action, want := range map[resource.Action]string{
+		resource.Apply: "quota exceeded",
+		resource.Check: "the cloud does not send it here any more",
+	} {
 		err := d.Run(t.Context(), resource.Job{Block: block, Action: action, Goal: resource.Here})
-		if _, lost := errors.AsType[resource.Lost](err); err == nil || err.Error() != want || lost != (action == resource.Check) {
+		_, lost := errors.AsType[resource.Lost](err)
+		if err == nil || err.Error() != want || lost != (action == resource.Check) {
 			t.Errorf("action %d: %#v, want %q", action, err, want)
 		}
 	}

@@ -10,12 +10,16 @@ import (
 )
 
 func TestUnitThatRunsOnABackupIsNoticed(t *testing.T) {
-	for states, want := range map[string]error{"inactive\nactive\n": resource.Lost("b.service is active"), "inactive\nfailed\n": nil} {
+	for states, want := range map[string]error{
+		"inactive\nactive\n": resource.Lost("b.service is active"),
+		"inactive\nfailed\n": nil,
+	} {
 		d := &Driver{}
 		d.Systemd.Run = func(context.Context, script.Command) (script.Result, error) {
 			return script.Result{Output: []byte(states)}, nil
 		}
-		job := resource.Job{Block: config.VRRP{Units: []string{"a.service", "b.service"}}, Action: resource.Check, Goal: resource.Away}
+		block := config.VRRP{Units: []string{"a.service", "b.service"}}
+		job := resource.Job{Block: block, Action: resource.Check, Goal: resource.Away}
 		if err := d.Run(t.Context(), job); err != want {
 			t.Errorf("%q: %v, want %v", states, err, want)
 		}
