@@ -17,8 +17,10 @@ func TestWhenTrimmingIsWorthIt(t *testing.T) {
 		trimmed, before, now heap
 		want                 bool
 	}{
-		{"after a load", heap{live: 40 * mb}, heap{allocated: 900 * mb}, heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb}, true},
-		{"during a load", heap{live: 40 * mb}, heap{allocated: 800 * mb}, heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb}, false},
+		{"after a load", heap{live: 40 * mb}, heap{allocated: 900 * mb},
+			heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb}, true},
+		{"during a load", heap{live: 40 * mb}, heap{allocated: 800 * mb},
+			heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb}, false},
 		{"little garbage in a large heap", heap{live: 40 * mb}, heap{}, heap{held: 45 * mb, live: 40 * mb}, false},
 		{"a heap that has shrunk", heap{live: 40 * mb}, heap{}, heap{held: 40 * mb, live: 5 * mb}, true},
 		{"free memory that cannot be returned", heap{held: 4 * mb, live: mb}, heap{}, heap{held: 4 * mb, live: mb}, false},

@@ -21,7 +21,10 @@ func TestWholeRetriesInterruptedReads(t *testing.T) {
 		t.Errorf("got %v, %v, want the fifth list", got, err)
 	}
 	calls = 0
-	got, err = Whole(t.Context(), func() ([]int, error) { calls++; return []int{1}, ErrInterrupted })
+	got, err = Whole(t.Context(), func() ([]int, error) {
+		calls++
+		return []int{1}, ErrInterrupted
+	})
 	if !errors.Is(err, ErrInterrupted) || got != nil || calls != Attempts {
 		t.Errorf("got %v, %v after %d calls, want an error after %d", got, err, calls, Attempts)
 	}
@@ -30,11 +33,19 @@ func TestWholeRetriesInterruptedReads(t *testing.T) {
 func TestWholeEndsWithOtherErrorsAndTheContext(t *testing.T) {
 	broken := errors.New("broken")
 	calls := 0
-	if got, err := Whole(t.Context(), func() ([]int, error) { calls++; return []int{1}, broken }); !errors.Is(err, broken) || got != nil || calls != 1 {
+	failing := func() ([]int, error) {
+		calls++
+		return []int{1}, broken
+	}
+	if got, err := Whole(t.Context(), failing); !errors.Is(err, broken) || got != nil || calls != 1 {
 		t.Errorf("got %v, %v after %d calls, want %v after one", got, err, calls, broken)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if _, err := Whole(ctx, func() ([]int, error) { cancel(); return nil, ErrInterrupted }); !errors.Is(err, context.Canceled) {
+	cancelling := func() ([]int, error) {
+		cancel()
+		return nil, ErrInterrupted
+	}
+	if _, err := Whole(ctx, cancelling); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v after a cancellation", err)
 	}
 }

@@ -28,8 +28,10 @@ func TestEachErrorIsLoggedOnceAndListedWhileItStands(t *testing.T) {
 		{web, errors.New("denied"), 4, []string{"no page: denied; retrying"}},
 	} {
 		s.Set(step.kind, step.err)
-		if got := strings.Count(log.String(), "\n"); got != step.logged || !slices.Equal(s.List(), step.listed) || !errors.Is(s.Err(step.kind), step.err) {
-			t.Fatalf("after %v the list is %q, want %q, and the log has %d lines, want %d:\n%s", step.err, s.List(), step.listed, got, step.logged, &log)
+		got := strings.Count(log.String(), "\n")
+		if got != step.logged || !slices.Equal(s.List(), step.listed) || !errors.Is(s.Err(step.kind), step.err) {
+			t.Fatalf("after %v the list is %q, want %q, and the log has %d lines, want %d:\n%s",
+				step.err, s.List(), step.listed, got, step.logged, &log)
 		}
 	}
 	if want := `level=WARN msg="cannot save" error="disk full"`; !strings.Contains(log.String(), want) {

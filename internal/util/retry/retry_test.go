@@ -32,7 +32,8 @@ func TestForeverLogsAnErrorOnce(t *testing.T) {
 		if took := time.Since(began); calls != 5 || took != 3*time.Second {
 			t.Errorf("%d calls within %v, want 5 within 3s: a second after each error", calls, took)
 		}
-		if got := log.String(); strings.Count(got, "listening failed; retrying") != 2 || strings.Count(got, "no interface") != 1 {
+		got := log.String()
+		if strings.Count(got, "listening failed; retrying") != 2 || strings.Count(got, "no interface") != 1 {
 			t.Errorf("unexpected log, want each error once:\n%s", got)
 		}
 	})

@@ -28,7 +28,11 @@ func shell(t *testing.T, timeout time.Duration, text string, args ...string) (Re
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	begun := time.Now()
-	r, err := Run(ctx, Command{Args: append([]string{"/bin/sh", "-c", text, "sh"}, args...), Env: []string{"A=1"}, User: "nobody"})
+	r, err := Run(ctx, Command{
+		Args: append([]string{"/bin/sh", "-c", text, "sh"}, args...),
+		Env:  []string{"A=1"},
+		User: "nobody",
+	})
 	return r, time.Since(begun), err
 }
 
@@ -42,14 +46,16 @@ func TestResults(t *testing.T) {
 		{"status", "exit 7", Result{Exit: 7}},
 		{"signal", "kill -SEGV $$", Result{Exit: -1, Signal: "segmentation fault"}},
 		{"both outputs", "echo a; echo b >&2", Result{Output: []byte("a\nb\n")}},
-		{"environment", "/usr/bin/env | /usr/bin/sort | /bin/grep -v -e ^PWD -e ^_ -e ^OLDPWD -e ^SHLVL", Result{Output: []byte("A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + path + "\nSHELL=/bin/sh\nUSER=nobody\n")}},
+		{"environment", "/usr/bin/env | /usr/bin/sort | /bin/grep -v -e ^PWD -e ^_ -e ^OLDPWD -e ^SHLVL",
+			Result{Output: []byte("A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + path + "\nSHELL=/bin/sh\nUSER=nobody\n")}},
 		{"user and groups", "/usr/bin/id -un; /usr/bin/id -Gn", Result{Output: []byte("nobody\nnogroup\n")}},
 		{"folder and input", "pwd; /bin/cat", Result{Output: []byte("/\n")}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, _, err := shell(t, testenv.Patience, tt.text)
-			if err != nil || got.Exit != tt.want.Exit || got.Signal != tt.want.Signal || !bytes.Equal(got.Output, tt.want.Output) {
+			sameEnd := got.Exit == tt.want.Exit && got.Signal == tt.want.Signal
+			if err != nil || !sameEnd || !bytes.Equal(got.Output, tt.want.Output) {
 				t.Errorf("result = %+v (output %q), error %v, want %+v", got, got.Output, err, tt.want)
 			}
 		})
@@ -58,7 +64,8 @@ func TestResults(t *testing.T) {
 
 func TestOnlyErrorsAreKept(t *testing.T) {
 	testenv.Root(t)
-	got, err := Run(t.Context(), Command{Args: []string{"/bin/sh", "-c", "echo out; echo wrong >&2"}, User: "nobody", OnlyErrors: true})
+	command := Command{Args: []string{"/bin/sh", "-c", "echo out; echo wrong >&2"}, User: "nobody", OnlyErrors: true}
+	got, err := Run(t.Context(), command)
 	if err != nil || string(got.Output) != "wrong\n" {
 		t.Errorf("output %q, %v, want only the standard error", got.Output, err)
 	}
@@ -110,7 +117,8 @@ func TestProgramIsNotProtectedFromOOMKiller(t *testing.T) {
 		t.Skipf("needs CAP_SYS_RESOURCE: %v", err)
 	}
 	t.Cleanup(func() { _ = os.WriteFile(own, before, 0) })
-	if got, _, err := shell(t, testenv.Patience, "until /bin/grep -qx 0 "+own+"; do :; done"); err != nil || got.Exit != 0 {
+	awaitZero := "until /bin/grep -qx 0 " + own + "; do :; done"
+	if got, _, err := shell(t, testenv.Patience, awaitZero); err != nil || got.Exit != 0 {
 		t.Errorf("the kernel spares the program too: %+v, %v", got, err)
 	}
 }
@@ -120,7 +128,8 @@ func TestOutputIsBounded(t *testing.T) {
 	if err != nil || got.Exit != 3 || len(got.Output) != OutputLimit {
 		t.Errorf("exit %d with %d bytes, error %v, want 3 with %d", got.Exit, len(got.Output), err, OutputLimit)
 	}
-	if _, took, err := shell(t, 300*time.Millisecond, "while :; do echo flood; done"); !errors.Is(err, context.DeadlineExceeded) || took > testenv.Patience {
+	_, took, err := shell(t, 300*time.Millisecond, "while :; do echo flood; done")
+	if !errors.Is(err, context.DeadlineExceeded) || took > testenv.Patience {
 		t.Errorf("error %v after %s, want the end of the context", err, took)
 	}
 }
@@ -203,7 +212,8 @@ func TestKeptBackgroundProcessGoesOn(t *testing.T) {
 	testenv.Root(t)
 	folder := t.TempDir()
 	const text = `cd "$0"; (until [ -e returned ]; do sleep 0.05; done; head -c 300000 /dev/zero && touch done) & echo started`
-	got, err := Run(t.Context(), Command{Args: []string{"/bin/sh", "-c", text, folder}, User: "root", KeepBackground: true})
+	command := Command{Args: []string{"/bin/sh", "-c", text, folder}, User: "root", KeepBackground: true}
+	got, err := Run(t.Context(), command)
 	if err != nil || string(got.Output) != "started\n" {
 		t.Errorf("output %q, error %v", got.Output, err)
 	}

@@ -26,7 +26,10 @@ func home(t *testing.T) string {
 func TestSafe(t *testing.T) {
 	folder := home(t)
 	at := func(name string) string { return filepath.Join(folder, name) }
-	must := func(err error) { t.Helper(); testenv.Must(t, err) }
+	must := func(err error) {
+		t.Helper()
+		testenv.Must(t, err)
+	}
 	file := func(name string, mode os.FileMode) {
 		t.Helper()
 		must(os.WriteFile(at(name), []byte("#!/bin/sh\n"), 0o755))
@@ -35,7 +38,8 @@ func TestSafe(t *testing.T) {
 	must(os.Mkdir(at("open"), 0o755))
 	must(os.Mkdir(at("strange"), 0o755))
 	for name, mode := range map[string]os.FileMode{
-		"good": 0o755, "plain": 0o644, "everybody": 0o757, "group": 0o775, "root-group": 0o775, "owned": 0o755, "open/good": 0o755, "strange/good": 0o755,
+		"good": 0o755, "plain": 0o644, "everybody": 0o757, "group": 0o775, "root-group": 0o775,
+		"owned": 0o755, "open/good": 0o755, "strange/good": 0o755,
 	} {
 		file(name, mode)
 	}
@@ -58,7 +62,8 @@ func TestSafe(t *testing.T) {
 		{at("link"), "", false},
 		{at("open/../good"), "", false},
 		{at("plain"), at("plain") + ": not executable (mode 0644)", false},
-		{at("everybody"), at("everybody") + ": users other than root can modify it: all users can write there (mode 0757)", true},
+		{at("everybody"),
+			at("everybody") + ": users other than root can modify it: all users can write there (mode 0757)", true},
 		{at("group"), at("group") + ": users other than root can modify it: group 1 can write there (mode 0775)", true},
 		{at("owned"), at("owned") + ": users other than root can modify it: it belongs to user 1", true},
 		{at("open/good"), at("open") + ": users other than root can modify it: all users can write there (mode 0777)", true},
@@ -74,7 +79,8 @@ func TestSafe(t *testing.T) {
 		{"good", "good: not an absolute path", false},
 	} {
 		err := Safe(test.path)
-		if (err == nil) != (test.want == "") || (err != nil && !strings.HasPrefix(err.Error(), test.want) && test.want != "symbolic links") {
+		wrongText := err != nil && !strings.HasPrefix(err.Error(), test.want) && test.want != "symbolic links"
+		if (err == nil) != (test.want == "") || wrongText {
 			t.Errorf("Safe(%s) = %v, want %q", test.path, err, test.want)
 		}
 		if errors.Is(err, ErrUnsafe) != test.unsafe {

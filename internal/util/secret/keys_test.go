@@ -31,7 +31,9 @@ func TestKeysOfAFile(t *testing.T) {
 		text, want string
 		ids        []uint8
 	}{
-		"two keys":          {"# old and new\r\n7 " + hexKey + "\r\n\r\n255  " + strings.Repeat(hexKey, 2) + "\n", "", []uint8{7, 255}},
+		"two keys": {
+			"# old and new\r\n7 " + hexKey + "\r\n\r\n255  " + strings.Repeat(hexKey, 2) + "\n", "", []uint8{7, 255},
+		},
 		"from Windows":      {"\xff\xfe" + utf16("7 "+strings.ToUpper("ab"+hexKey[2:])+"\r\n"), "", []uint8{7}},
 		"a byte-order mark": {"\ufeff7 " + hexKey, "", []uint8{7}},
 		"empty":             {"", "the file has no key", nil},
@@ -46,7 +48,9 @@ func TestKeysOfAFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		keys, err := ReadKeys(dir)
-		if (fmt.Sprint(err) != "<nil>" && (c.want == "" || !strings.HasPrefix(err.Error(), path+": "+c.want))) || len(keys) != len(c.ids) {
+		failed := fmt.Sprint(err) != "<nil>"
+		wrongError := failed && (c.want == "" || !strings.HasPrefix(err.Error(), path+": "+c.want))
+		if wrongError || len(keys) != len(c.ids) {
 			t.Errorf("%s: %d keys, %v, want %v, %s", name, len(keys), err, c.ids, c.want)
 		}
 		for i, id := range c.ids {
@@ -54,7 +58,8 @@ func TestKeysOfAFile(t *testing.T) {
 				t.Errorf("%s: key %d has the ID %d, want %d", name, i, keys[i].ID, id)
 			}
 		}
-		if shown := fmt.Sprintf("%v %+v %#v %v", keys, keys, keys, err); strings.Contains(shown, hexKey[:8]) || strings.Contains(shown, "aaaa") {
+		shown := fmt.Sprintf("%v %+v %#v %v", keys, keys, keys, err)
+		if strings.Contains(shown, hexKey[:8]) || strings.Contains(shown, "aaaa") {
 			t.Errorf("%s: printed as %s", name, shown)
 		}
 	}
@@ -65,7 +70,9 @@ func TestKeysOfAFile(t *testing.T) {
 	if err != nil || len(keys) != 1 || made == NewKey() {
 		t.Fatalf("a new key: %v, %v", keys, err)
 	}
-	if a, b := keys[0].Derive("a"), keys[0].Derive("b"); len(a) != 32 || bytes.Equal(a, b) || !bytes.Equal(a, keys[0].Derive("a")) {
+	a := keys[0].Derive("a")
+	b := keys[0].Derive("b")
+	if len(a) != 32 || bytes.Equal(a, b) || !bytes.Equal(a, keys[0].Derive("a")) {
 		t.Errorf("derived for two purposes: %x, %x", a, b)
 	}
 }
@@ -78,7 +85,8 @@ func TestKeysThatOthersCanRead(t *testing.T) {
 	}
 	t.Setenv(credentials, "")
 	keys, err := ReadKeys(dir)
-	if want := fmt.Sprintf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path); keys != nil || fmt.Sprint(err) != want {
+	want := fmt.Sprintf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path)
+	if keys != nil || fmt.Sprint(err) != want {
 		t.Errorf("mode 640: %v, %v, want %s", keys, err, want)
 	}
 	t.Setenv(credentials, dir) // systemd grants access by an ACL, which looks like mode 640
@@ -105,7 +113,8 @@ func TestKeysForAdverts(t *testing.T) {
 		return pair, adverts
 	}
 	pair, adverts := read("7 " + hexKey + "\n")
-	if len(pair) != 1 || len(adverts) != 1 || adverts[0].ID != 7 || len(adverts[0].Secret) != 32 || adverts[0].Secret == pair[0].Secret {
+	oneOfEach := len(pair) == 1 && len(adverts) == 1
+	if !oneOfEach || adverts[0].ID != 7 || len(adverts[0].Secret) != 32 || adverts[0].Secret == pair[0].Secret {
 		t.Errorf("%d keys of the pair, %d for adverts; want one of each, which differ", len(pair), len(adverts))
 	}
 	pair, adverts = read("7 " + hexKey + "\nvrrp 7 " + hexKey + "\n")

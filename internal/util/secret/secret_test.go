@@ -22,7 +22,12 @@ func TestNothingPrintsASecret(t *testing.T) {
 	h := holder{text, Command{"/usr/bin/page", hidden}, &text, map[string]Text{"Authorization": text}}
 	var written []string
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d"} {
-		written = append(written, fmt.Sprintf(verb, text), fmt.Sprintf(verb, h.Command), fmt.Sprintf(verb, h), fmt.Sprintf(verb, []Text{text}))
+		written = append(written,
+			fmt.Sprintf(verb, text),
+			fmt.Sprintf(verb, h.Command),
+			fmt.Sprintf(verb, h),
+			fmt.Sprintf(verb, []Text{text}),
+		)
 	}
 	data, err := json.Marshal(h)
 	if err != nil {

@@ -38,7 +38,8 @@ func TestRevealSecrets(t *testing.T) {
 		}
 	}
 	json := `{"body":"` + here + `","send":"` + hex.EncodeToString([]byte(here)) + `"}`
-	if got, want := v.RevealJSON(json), `{"body":"say \"hi\"","send":"`+hex.EncodeToString([]byte(`say "hi"`))+`"}`; got != want {
+	want := `{"body":"say \"hi\"","send":"` + hex.EncodeToString([]byte(`say "hi"`)) + `"}`
+	if got := v.RevealJSON(json); got != want {
 		t.Errorf("RevealJSON = %s, want %s", got, want)
 	}
 	path := filepath.Join(t.TempDir(), "password")
@@ -73,7 +74,8 @@ func TestSaveSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 		if running, previous, err := Load(memory); err != nil || !maps.Equal(running, want) || !maps.Equal(previous, before) {
-			t.Errorf("%d and %d secrets, %v, want the %d and %d that were saved", len(running), len(previous), err, len(want), len(before))
+			t.Errorf("%d and %d secrets, %v, want the %d and %d that were saved",
+				len(running), len(previous), err, len(want), len(before))
 		}
 		before = want
 	}

@@ -20,7 +20,9 @@ import (
 var unsaved = problems.Kind{Before: "not saved: "}
 
 // watched returns a folder whose writes are listed, and wait for the function before.
-func watched(t *testing.T, open func(string, *problems.Set) *Folder, before func() error) (f *Folder, writes *[]string) {
+func watched(
+	t *testing.T, open func(string, *problems.Set) *Folder, before func() error,
+) (f *Folder, writes *[]string) {
 	f = open(t.TempDir(), problems.NewSet(slog.New(slog.DiscardHandler)))
 	writes = new([]string)
 	f.Write = func(path string, value any) error {
@@ -45,7 +47,8 @@ func TestFileIsWrittenOnlyIfItsValueChanges(t *testing.T) {
 	next.Set([]int{1})
 	next.Set([]int{})
 	next.Set(nil)
-	if _, err := os.Stat(f.Path()); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(*writes, []string{"a [1]", "a <nil>"}) {
+	want := []string{"a [1]", "a <nil>"}
+	if _, err := os.Stat(f.Path()); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(*writes, want) {
 		t.Errorf("writes %q, and the file: %v; want one write and one removal", *writes, err)
 	}
 }
@@ -56,7 +59,8 @@ func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 		folder, writes := watched(t, StateFolder, func() error { return failure })
 		f := NewFile[int](folder, "a", unsaved)
 		f.Set(1)
-		if err := f.Wait(t.Context()); !errors.Is(err, failure) || !slices.Equal(folder.problems.List(), []string{"not saved: disk full"}) {
+		want := []string{"not saved: disk full"}
+		if err := f.Wait(t.Context()); !errors.Is(err, failure) || !slices.Equal(folder.problems.List(), want) {
 			t.Errorf("Wait = %v, and the problems are %q", err, folder.problems.List())
 		}
 		f.Set(1) // too early
@@ -64,7 +68,8 @@ func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 		failure = nil
 		f.Set(1)
 		if err := f.Wait(t.Context()); err != nil || len(*writes) != 2 || folder.problems.List() != nil {
-			t.Errorf("Wait = %v after %q, and the problems are %q; want a second write that ends the problem", err, *writes, folder.problems.List())
+			t.Errorf("Wait = %v after %q, and the problems are %q; want a second write that ends the problem",
+				err, *writes, folder.problems.List())
 		}
 	})
 }
@@ -72,7 +77,10 @@ func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 func TestStuckDiskGetsTheLatestValuesInTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := make(chan struct{})
-		folder, writes := watched(t, StateFolder, func() error { <-disk; return nil })
+		folder, writes := watched(t, StateFolder, func() error {
+			<-disk
+			return nil
+		})
 		a := NewFile[int](folder, "a", unsaved)
 		b := NewFile[int](folder, "b", unsaved)
 		a.Set(1)
@@ -86,7 +94,8 @@ func TestStuckDiskGetsTheLatestValuesInTheirOrder(t *testing.T) {
 			t.Errorf("Wait = %v, want %v", err, ErrStuck)
 		}
 		close(disk)
-		if err, want := folder.Wait(t.Context()), []string{"a 1", "a 2", "b 2"}; err != nil || !slices.Equal(*writes, want) {
+		want := []string{"a 1", "a 2", "b 2"}
+		if err := folder.Wait(t.Context()); err != nil || !slices.Equal(*writes, want) {
 			t.Errorf("writes %q, %v, want %q", *writes, err, want)
 		}
 	})
@@ -100,7 +109,8 @@ func TestDamagedFileIsSetAsideAndReported(t *testing.T) {
 	}
 	got := f.Load("the number is lost")
 	list := folder.problems.List()
-	if want := "the file is kept as " + f.Path() + ".damaged: the number is lost"; got != 0 || len(list) != 1 || !strings.HasSuffix(list[0], want) {
+	want := "the file is kept as " + f.Path() + ".damaged: the number is lost"
+	if got != 0 || len(list) != 1 || !strings.HasSuffix(list[0], want) {
 		t.Errorf("Load = %d, and the problems are %q, want one that ends with %q", got, list, want)
 	}
 }

@@ -47,7 +47,10 @@ func TestFullFolderKeepsFile(t *testing.T) {
 	}
 	refused(syscall.ENOSPC)
 	var text string
-	if err := errors.Join(Overwrite(path, []byte(`"change"`)), Load(path, &text), Overwrite(path, []byte(`"before"`))); err != nil || text != "change" {
+	changeErr := Overwrite(path, []byte(`"change"`))
+	loadErr := Load(path, &text)
+	restoreErr := Overwrite(path, []byte(`"before"`))
+	if err := errors.Join(changeErr, loadErr, restoreErr); err != nil || text != "change" {
 		t.Errorf("Overwrite with a text that fits: %v, and the file has %q", err, text)
 	}
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {

@@ -96,7 +96,8 @@ func TestRemoveIncludesUnfinishedFile(t *testing.T) {
 func TestObstaclesAreSetAside(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "note.json")
 	for _, kept := range []string{path + ".damaged", path + ".damaged.2"} {
-		if err := errors.Join(os.MkdirAll(filepath.Join(path, "with something"), 0o700), syscall.Mkfifo(unfinished(path), 0o600)); err != nil {
+		inside := filepath.Join(path, "with something")
+		if err := errors.Join(os.MkdirAll(inside, 0o700), syscall.Mkfifo(unfinished(path), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		var got note

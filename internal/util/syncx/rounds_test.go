@@ -13,7 +13,17 @@ func TestCallersDuringARunShareTheNextOne(t *testing.T) {
 		state := 0
 		started := 0
 		resume := make(chan struct{})
-		r := Rounds[int]{Start: func(f func()) { started++; go f() }, Run: func() int { now := state; <-resume; return now }}
+		r := Rounds[int]{
+			Start: func(f func()) {
+				started++
+				go f()
+			},
+			Run: func() int {
+				now := state
+				<-resume
+				return now
+			},
+		}
 		first := r.join()
 		synctest.Wait()
 		state = 1

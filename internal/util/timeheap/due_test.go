@@ -15,7 +15,9 @@ func TestTheFirstItemIsTheNextOneDue(t *testing.T) {
 	const count = 100
 	begin := time.Unix(1, 0)
 	random := rand.New(rand.NewPCG(1, 1))
-	someTime := func() time.Time { return begin.Add(time.Duration(random.IntN(count/2)) * time.Second) } // some are the same
+	someTime := func() time.Time {
+		return begin.Add(time.Duration(random.IntN(count/2)) * time.Second) // some are the same
+	}
 	var queue timeheap.Queue[*item]
 	var want []*item
 	for i := range count {
@@ -38,7 +40,8 @@ func TestTheFirstItemIsTheNextOneDue(t *testing.T) {
 	})
 	for i, e := range want {
 		if len(queue) != len(want)-i || queue[0].Item != e || !queue[0].Due.Equal(e.Due) || !e.Queued() {
-			t.Fatalf("item %d: %d items, the first is due at %v with rank %d, want %v with rank %d", i, len(queue), queue[0].Due, queue[0].Item.Rank, e.Due, e.Rank)
+			t.Fatalf("item %d: %d items, the first is due at %v with rank %d, want %v with rank %d",
+				i, len(queue), queue[0].Due, queue[0].Item.Rank, e.Due, e.Rank)
 		}
 		queue.Remove(e)
 		if e.Queued() {
