@@ -21,7 +21,8 @@ func TestBackoff(t *testing.T) {
 			{0, 160 * ms, false}, {0, 320 * ms, false}, {0, 640 * ms, false}, {0, time.Second, true}, {0, time.Second, true},
 		}},
 		{"a longer life forgives", []death{
-			{shortLife - 1, 0, false}, {0, 0, false}, {0, 10 * ms, false}, {shortLife, 0, false}, {0, 0, false}, {0, 0, false}, {0, 10 * ms, false},
+			{shortLife - 1, 0, false}, {0, 0, false}, {0, 10 * ms, false},
+			{shortLife, 0, false}, {0, 0, false}, {0, 0, false}, {0, 10 * ms, false},
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -45,7 +45,8 @@ func wantMessage(t *testing.T, l Link, kind string, body any) {
 	}
 	got := receive(t, l)
 	if got.Kind != kind || !bytes.Equal(got.Body, want) {
-		t.Fatalf("received %s with %d bytes (%.60s), want %s with %d bytes (%.60s)", got.Kind, len(got.Body), got.Body, kind, len(want), want)
+		t.Fatalf("received %s with %d bytes (%.60s), want %s with %d bytes (%.60s)",
+			got.Kind, len(got.Body), got.Body, kind, len(want), want)
 	}
 }
 
@@ -66,7 +67,10 @@ func newWire(t *testing.T) wire {
 		t.Fatal(err)
 	}
 	w := wire{os.NewFile(uintptr(a), "a"), os.NewFile(uintptr(b), "b")}
-	t.Cleanup(func() { _ = w.a.Close(); _ = w.b.Close() })
+	t.Cleanup(func() {
+		_ = w.a.Close()
+		_ = w.b.Close()
+	})
 	return w
 }
 
@@ -301,7 +305,12 @@ func TestReaderOutlivesAWriterThatDiedInAMessage(t *testing.T) {
 func TestReaderSkipsInvalidRecords(t *testing.T) {
 	w := newWire(t)
 	reader := conn(t, w.b)
-	for _, r := range [][]byte{[]byte("x"), bytes.Repeat([]byte{0xff}, 100), records(t, 1, []byte("{no json"))[0], records(t, 2, nil)[0]} {
+	for _, r := range [][]byte{
+		[]byte("x"),
+		bytes.Repeat([]byte{0xff}, 100),
+		records(t, 1, []byte("{no json"))[0],
+		records(t, 2, nil)[0],
+	} {
 		if _, err := w.a.Write(r); err != nil {
 			t.Fatal(err)
 		}

@@ -88,7 +88,8 @@ func TestAssemblerSkipsTornMessages(t *testing.T) {
 		{"the reader starts in the middle", slices.Concat(a[1:], b), []string{string(long('b'))}},
 		{"the reader starts at the last record", slices.Concat(a[2:], b), []string{string(long('b'))}},
 		{"the writer died in the middle", slices.Concat(a[:2], again), []string{string(long('c'))}},
-		{"the writer died, the next message has other records", slices.Concat(a[:1], shorter), []string{string(long('d')[:room+1])}},
+		{"the writer died, the next message has other records", slices.Concat(a[:1], shorter),
+			[]string{string(long('d')[:room+1])}},
 		{"a record is missing", slices.Concat(a[:1], a[2:], [][]byte{short}), []string{"short"}},
 		{"a record twice", [][]byte{a[0], a[1], a[1], a[2], short}, []string{"short"}},
 		{"two messages interleaved", [][]byte{a[0], b[0], a[1], b[1], a[2], b[2], short}, []string{"short"}},
@@ -120,7 +121,8 @@ func TestAssemblerRefusesCountsOutOfRange(t *testing.T) {
 
 // FuzzAssembler splits its input into records.
 func FuzzAssembler(f *testing.F) {
-	f.Add([]byte("\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02ab\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x02cd"), uint16(14))
+	f.Add([]byte("\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x02ab\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x02cd"),
+		uint16(14))
 	f.Add([]byte("\x00\x00\x00\x01\xff\xff\xff\xff\xff\xff\xff\xff"), uint16(12))
 	f.Add(bytes.Repeat([]byte{0}, 100), uint16(13))
 	f.Fuzz(func(t *testing.T, in []byte, size uint16) {

@@ -24,7 +24,8 @@ func TestHelloHasTheTimeWithoutAProcess(t *testing.T) {
 		{"no number", "yesterday", died, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			if got, want := hello(42, test.died, test.now), (Hello{PID: 42, Down: test.want}); got != want {
+			want := Hello{PID: 42, Down: test.want}
+			if got := hello(42, test.died, test.now); got != want {
 				t.Errorf("hello = %+v, want %+v", got, want)
 			}
 		})

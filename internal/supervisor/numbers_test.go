@@ -63,7 +63,9 @@ func TestNumbersAreRestoredAfterAReboot(t *testing.T) {
 	before.Place("both").Store(8)
 	after.Place("both").Store(9)
 	after.Restore(before.All())
-	if heard, both := after.Place("heard").Load(), after.Place("both").Load(); heard != 7 || both != 9 {
+	heard := after.Place("heard").Load()
+	both := after.Place("both").Load()
+	if heard != 7 || both != 9 {
 		t.Errorf("restored %d and %d, want 7 and 9", heard, both)
 	}
 	Numbers(nil).Restore(before.All()) // the file could not be opened

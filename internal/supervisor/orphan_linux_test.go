@@ -116,7 +116,9 @@ func TestRefusalOfRealTimeIsReported(t *testing.T) {
 	}
 	a, _ := supervise(t, uid)
 	c := a.told("the speaker's scheduling", Speaker, func(c Child) bool { return c.PID != 0 })
-	if !strings.HasPrefix(c.Scheduling, "ordinary, nice ") || !strings.Contains(c.Scheduling, "real-time scheduling refused: operation not permitted") {
+	ordinary := strings.HasPrefix(c.Scheduling, "ordinary, nice ")
+	refused := strings.Contains(c.Scheduling, "real-time scheduling refused: operation not permitted")
+	if !ordinary || !refused {
 		t.Errorf("the director got %q, want an ordinary policy and the refusal", c.Scheduling)
 	}
 	c = a.told("the checker's scheduling", Checker, func(c Child) bool { return c.PID != 0 })

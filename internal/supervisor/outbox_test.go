@@ -90,7 +90,8 @@ func TestOutboxTakeWaits(t *testing.T) {
 	if err := o.put("a", "", 1); err != nil {
 		t.Fatal(err)
 	}
-	if data, want := <-got, `{"kind":"a","body":1}`; data != want {
+	const want = `{"kind":"a","body":1}`
+	if data := <-got; data != want {
 		t.Errorf("take = %s, want %s", data, want)
 	}
 }

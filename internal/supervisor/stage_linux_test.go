@@ -179,7 +179,15 @@ func newStage(t *testing.T) *stage {
 		onTerm: make(map[Role]string), commands: make(map[Role]func() (*exec.Cmd, bool)),
 		next: make(map[Role]func() (*exec.Cmd, bool)), cleaned: make(chan struct{}),
 	}
-	s.supervisor = newSupervisor(Config{RunDir: t.TempDir(), Command: s.command, Become: s.become, Cleanup: s.cleanup, Stop: s.stop, Reload: s.reload, Log: quiet()})
+	s.supervisor = newSupervisor(Config{
+		RunDir:  t.TempDir(),
+		Command: s.command,
+		Become:  s.become,
+		Cleanup: s.cleanup,
+		Stop:    s.stop,
+		Reload:  s.reload,
+		Log:     quiet(),
+	})
 	s.supervisor.directorStop = patience / 4
 	s.supervisor.othersStop = patience / 4
 	s.supervisor.provenAfter = 10 * time.Millisecond

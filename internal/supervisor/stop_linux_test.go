@@ -80,7 +80,8 @@ func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
 
 func TestHungProcessesAreKilledInAStop(t *testing.T) {
 	s := newStage(t)
-	s.onTerm[Speaker], s.onTerm[Checker] = "hang", "hang"
+	s.onTerm[Speaker] = "hang"
+	s.onTerm[Checker] = "hang"
 	s.supervisor.othersStop = 10 * time.Millisecond
 	s.play()
 	s.ask()

@@ -67,7 +67,8 @@ func TestDirectorGetsTheStateOfAllProcesses(t *testing.T) {
 	})
 	told := childrenOf(t, e)
 	if told.Supervisor != os.Getpid() || told.Since.Before(began.Add(-patience)) || told.Since.After(time.Now()) {
-		t.Errorf("the supervisor is reported as process %d since %v, want %d since %v", told.Supervisor, told.Since, os.Getpid(), began)
+		t.Errorf("the supervisor is reported as process %d since %v, want %d since %v",
+			told.Supervisor, told.Since, os.Getpid(), began)
 	}
 	var pids []int
 	for _, c := range told.Children {
@@ -236,7 +237,8 @@ func TestStartThatFailsOnceIsMadeAgain(t *testing.T) {
 			next := s.successor(victim, before...)
 			s.told("the successor", victim, func(c Child) bool { return c.PID == next && c.Restarts == 1 })
 			s.told("why there was none", victim, func(c Child) bool {
-				return c.PID == 0 && strings.Contains(c.LastExit, "starting the "+string(victim)) && strings.Contains(c.LastExit, "no such file")
+				notStarted := strings.Contains(c.LastExit, "starting the "+string(victim))
+				return c.PID == 0 && notStarted && strings.Contains(c.LastExit, "no such file")
 			})
 			if n := asked.Load(); n != 2+failing {
 				t.Errorf("%d starts were tried, want %d", n, 2+failing)
@@ -276,7 +278,8 @@ func TestSupervisorCallsAlive(t *testing.T) {
 	testenv.Long(t) // it waits for the maximum time that a director may take to stop
 	s := newStage(t)
 	alive := make(chan struct{}, 1)
-	s.supervisor.AliveEvery, s.supervisor.Alive = time.Millisecond, func() {
+	s.supervisor.AliveEvery = time.Millisecond
+	s.supervisor.Alive = func() {
 		select {
 		case alive <- struct{}{}:
 		default: // never block the supervisor

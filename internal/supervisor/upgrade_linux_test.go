@@ -40,7 +40,9 @@ func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
 	askForUpgrade(t, director)
 	s.undone(errCannotBecome.Error())
 	speakers := s.started(Speaker)
-	c := s.told("of a speaker that was replaced twice", Speaker, func(c Child) bool { return c.PID == speakers[len(speakers)-1] })
+	c := s.told("of a speaker that was replaced twice", Speaker, func(c Child) bool {
+		return c.PID == speakers[len(speakers)-1]
+	})
 	if c.Restarts != 0 || c.LastExit != "" || c.Down <= 0 {
 		t.Errorf("got %+v, want no crash, and how long there was no speaker", c)
 	}
@@ -49,7 +51,8 @@ func TestUpgradeIsUndoneIfTheExecFails(t *testing.T) {
 		t.Errorf("the supervisor ended with %v", err)
 	}
 	order := []Role{Director, Speaker, Checker}
-	if got, want := s.commanded[3:], slices.Concat(order, order); !slices.Equal(got, want) {
+	want := slices.Concat(order, order)
+	if got := s.commanded[3:]; !slices.Equal(got, want) {
 		t.Errorf("after the first start, started were %v, want %v", got, want)
 	}
 	if n := s.became.Load(); n != 1 {
@@ -118,7 +121,8 @@ func TestOnlyProcessThatKnowsTheRolesIsNotReplaced(t *testing.T) {
 		{false, false, []Role{Director, Speaker}},
 	} {
 		s := newSupervisor(Config{})
-		s.children[Director].knowsRoles, s.children[Speaker].knowsRoles = test.director, test.speaker
+		s.children[Director].knowsRoles = test.director
+		s.children[Speaker].knowsRoles = test.speaker
 		var got []Role
 		for _, role := range []Role{Director, Speaker, Checker} {
 			if s.replaceable(role) {
@@ -126,7 +130,8 @@ func TestOnlyProcessThatKnowsTheRolesIsNotReplaced(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, test.want) {
-			t.Errorf("director knows the roles: %v, speaker: %v; replaceable are %v, want %v", test.director, test.speaker, got, test.want)
+			t.Errorf("director knows the roles: %v, speaker: %v; replaceable are %v, want %v",
+				test.director, test.speaker, got, test.want)
 		}
 	}
 }
@@ -142,7 +147,8 @@ func TestSupervisorFollowsOnlyOnceDirectorAndSpeakerKnowTheRoles(t *testing.T) {
 	if s.proven != nil {
 		t.Error("the supervisor switches although the speaker does not know the roles")
 	}
-	s.children[Director].knowsRoles, s.children[Speaker].knowsRoles = true, true
+	s.children[Director].knowsRoles = true
+	s.children[Speaker].knowsRoles = true
 	s.advanceUpgrade()
 	if s.proven == nil {
 		t.Error("the supervisor does not switch")
@@ -161,7 +167,9 @@ func TestOverdueUndoingReplacesAllProcesses(t *testing.T) {
 func TestStopJustBeforeTheExecIsNotLost(t *testing.T) {
 	t.Setenv(stopVariable, "1")
 	a, cmd := supervise(t, 0)
-	a.wait("the director to be ready", func(e event) bool { return e.Role == Director && e.Kind == "known" && e.Peer == Speaker })
+	a.wait("the director to be ready", func(e event) bool {
+		return e.Role == Director && e.Kind == "known" && e.Peer == Speaker
+	})
 	askForUpgrade(t, a.started(Director)[0])
 	bound := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
 	defer bound.Stop()
@@ -264,7 +272,8 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 	})
 	ownAlone("after it followed")
 	if n := sockets(); n != before {
-		t.Errorf("the supervisor has %d sockets after the upgrade, want the previous %d: the links, and the deposit of the speaker", n, before)
+		t.Errorf("the supervisor has %d sockets after the upgrade, want the previous %d: the links, and the deposit of the speaker",
+			n, before)
 	}
 	if now.Supervisor != cmd.Process.Pid || now.Problem != "" {
 		t.Errorf("got supervisor %d with problem %q, want %d without a problem", now.Supervisor, now.Problem, cmd.Process.Pid)
@@ -280,9 +289,11 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 		kill(t, c.PID)
 		next := a.successor(c.Role, all...)
 		a.told("the director to be told of the next", c.Role, func(c Child) bool { return c.PID == next && c.Restarts == 1 })
-		if files := descriptors(t, next); slices.Contains(files, filepath.Join(runDir, lockName)) {
+		files := descriptors(t, next)
+		shared := slices.ContainsFunc(files, func(f string) bool { return strings.Contains(f, "haldir-director") })
+		if slices.Contains(files, filepath.Join(runDir, lockName)) {
 			t.Errorf("the %s holds the lock of its supervisor: %v", c.Role, files)
-		} else if shared := slices.ContainsFunc(files, func(f string) bool { return strings.Contains(f, "haldir-director") }); shared != (c.Role == Director) {
+		} else if shared != (c.Role == Director) {
 			t.Errorf("the %s has the memory of the director: %v", c.Role, shared)
 		} else if shared && !os.SameFile(memory, memoryOf(next)) {
 			t.Error("the director has lost its memory")
