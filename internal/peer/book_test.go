@@ -39,7 +39,8 @@ func TestOwnMessagesAreNoPeer(t *testing.T) {
 func TestAnotherMachineOfTheSameNameIsAPeer(t *testing.T) {
 	b := NewBook("a")
 	b.Hear(epoch, says(t, "lvs1", "b", 1))
-	if got, want := names(b.Peers(epoch)), "lvs1/b#1 "; got != want {
+	got := names(b.Peers(epoch))
+	if want := "lvs1/b#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
 }
@@ -50,7 +51,8 @@ func TestLateMessagesAndCopiesChangeNothing(t *testing.T) {
 		b.Hear(epoch.Add(time.Duration(seq)), says(t, "lvs2", "b", seq))
 	}
 	peers := b.Peers(epoch)
-	if got, want := names(peers), "lvs2/b#5 "; got != want || !peers[0].At.Equal(epoch.Add(5)) {
+	const want = "lvs2/b#5 "
+	if got := names(peers); got != want || !peers[0].At.Equal(epoch.Add(5)) {
 		t.Errorf("peers = %q at %v, want %q", got, peers[0].At, want)
 	}
 }
@@ -102,7 +104,8 @@ func TestBookHasOnlyCompleteMessages(t *testing.T) {
 func TestASilentPeerIsKeptForAnHour(t *testing.T) {
 	b := NewBook("a")
 	b.Hear(epoch, says(t, "lvs2", "b", 1))
-	if got, want := names(b.Peers(epoch.Add(59*time.Minute))), "lvs2/b#1 "; got != want {
+	got := names(b.Peers(epoch.Add(59 * time.Minute)))
+	if want := "lvs2/b#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
 	if got := names(b.Peers(epoch.Add(61 * time.Minute))); got != "" {
@@ -115,7 +118,8 @@ func TestARestartedPeerReplacesItsFormerSelf(t *testing.T) {
 	b.Hear(epoch, says(t, "lvs2", "b", 100))
 	b.Hear(epoch.Add(time.Second), says(t, "lvs2", "c", 1))
 	later := epoch.Add(time.Second + Silence)
-	if got, want := names(b.Peers(later)), "lvs2/c#1 "; got != want {
+	got := names(b.Peers(later))
+	if want := "lvs2/c#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
 }
@@ -130,11 +134,13 @@ func TestForgottenDirectorIsHeardAgain(t *testing.T) {
 		b.Hear(epoch.Add(after), second)
 	}
 	now := epoch.Add(2 * Silence)
-	if got, want := names(b.Peers(now)), "lvs2/c#1 "; got != want {
+	got := names(b.Peers(now))
+	if want := "lvs2/c#1 "; got != want {
 		t.Fatalf("peers = %q, want %q", got, want)
 	}
 	b.Hear(now, first)
-	if got, want := names(b.Peers(now)), "lvs2/b#1 lvs2/c#1 "; got != want {
+	got = names(b.Peers(now))
+	if want := "lvs2/b#1 lvs2/c#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
 }
@@ -248,7 +254,8 @@ func TestAnInventedNumberDoesNotSilenceADirector(t *testing.T) {
 		b.Hear(at, real)
 	}
 	peers := b.Peers(at)
-	if got, want := names(peers), "lvs2/b#12 "; got != want || peers[0].Silent(at) {
+	const want = "lvs2/b#12 "
+	if got := names(peers); got != want || peers[0].Silent(at) {
 		t.Errorf("peers = %q, heard at %v, want %q and heard at %v", got, peers[0].Last, want, at)
 	}
 }
@@ -309,7 +316,8 @@ func TestOnlyExpectedNodesAreRemembered(t *testing.T) {
 	b.Expects = func(node string, _ netip.Addr) bool { return node == "lvs2" }
 	b.Hear(epoch, says(t, "lvs2", "b", 1))
 	b.Hear(epoch, says(t, "stranger", "c", 1))
-	if got, want := names(b.Peers(epoch.Add(24*time.Hour))), "lvs2/b#1 "; got != want {
+	got := names(b.Peers(epoch.Add(24 * time.Hour)))
+	if want := "lvs2/b#1 "; got != want {
 		t.Errorf("peers = %q, want %q", got, want)
 	}
 }

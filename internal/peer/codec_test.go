@@ -168,7 +168,8 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 		}
 	}
 	if some := heard.States(nil); len(some) < 100 || len(some) == len(names) || !heard.Partial {
-		t.Errorf("without the names, %d routers were received, partial = %v; want 100 or more, but not all, and true", len(some), heard.Partial)
+		t.Errorf("without the names, %d routers were received, partial = %v; want 100 or more, but not all, and true",
+			len(some), heard.Partial)
 	}
 }
 
@@ -176,7 +177,11 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 func TestRoutersThatAllDifferLeaveRoom(t *testing.T) {
 	var routers []Router
 	for i := range 1000 {
-		routers = append(routers, Router{Name: fmt.Sprintf("r%d", i), State: "init", BarText: fmt.Sprintf("tracker t%d is down", i)})
+		routers = append(routers, Router{
+			Name:    fmt.Sprintf("r%d", i),
+			State:   "init",
+			BarText: fmt.Sprintf("tracker t%d is down", i),
+		})
 	}
 	datagrams, err := Encode(Message{Node: "lvs2", Run: "1", Routers: routers})
 	if err != nil {

@@ -22,7 +22,12 @@ func TestOnlyAFailedGatewayCutsARouteOff(t *testing.T) {
 		index := link.Attrs().Index
 		states := map[string]int{"192.0.2.8": netlink.NUD_FAILED, "192.0.2.9": netlink.NUD_PERMANENT}
 		for address, state := range states {
-			entry := &netlink.Neigh{LinkIndex: index, IP: net.ParseIP(address), HardwareAddr: net.HardwareAddr{2, 5: 1}, State: state}
+			entry := &netlink.Neigh{
+				LinkIndex:    index,
+				IP:           net.ParseIP(address),
+				HardwareAddr: net.HardwareAddr{2, 5: 1},
+				State:        state,
+			}
 			testenv.Must(t, netlink.NeighSet(entry))
 		}
 		for address, state := range states {

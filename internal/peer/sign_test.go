@@ -16,7 +16,8 @@ func sign(s *Signer, now time.Time) []byte { return s.Sign(now, pairKey, [][]byt
 
 func verify(t *testing.T, what string, s *Signer, now time.Time, signed []byte, want Proof, wantAnswer bool) {
 	t.Helper()
-	if _, proof, answer := s.Verify(now, [][]byte{[]byte("another key"), pairKey}, signed); proof != want || answer != wantAnswer {
+	_, proof, answer := s.Verify(now, [][]byte{[]byte("another key"), pairKey}, signed)
+	if proof != want || answer != wantAnswer {
 		t.Errorf("%s: proof %d and answer %v, want %d and %v", what, proof, answer, want, wantAnswer)
 	}
 }
@@ -90,7 +91,8 @@ func TestChangedDatagramsProveNothing(t *testing.T) {
 	padding := bytes.IndexByte(signed, '=') - 1 // the last digit before it has unused bits
 	for i := range signed {
 		verify(t, fmt.Sprint("cut at ", i), a, now, signed[:i], Unproven, false)
-		if changed := bytes.Clone(signed); i != padding {
+		if i != padding {
+			changed := bytes.Clone(signed)
 			changed[i] ^= 2
 			verify(t, fmt.Sprint("changed at ", i), a, now, changed, Unproven, false)
 		}

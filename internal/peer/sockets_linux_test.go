@@ -61,7 +61,11 @@ func talk(t *testing.T, ns *testenv.Netns, paths []Path) <-chan Datagram {
 		}
 		ended <- struct{}{}
 	}()
-	t.Cleanup(func() { cancel(); <-ended; <-ended })
+	t.Cleanup(func() {
+		cancel()
+		<-ended
+		<-ended
+	})
 	return heard
 }
 

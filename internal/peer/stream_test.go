@@ -66,7 +66,9 @@ func TestBothSidesProveTheKey(t *testing.T) {
 				_, err = io.ReadAll(conn) // a server refuses a client only after the handshake
 			}
 			text := <-read
-			if (c.want == "" && (err != nil || text != "hello")) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || text != "")) {
+			delivered := err == nil && text == "hello"
+			refused := err != nil && strings.Contains(err.Error(), c.want) && text == ""
+			if (c.want == "" && !delivered) || (c.want != "" && !refused) {
 				t.Errorf("the client gets %v, and the server %q, want %q", err, text, c.want)
 			}
 		})

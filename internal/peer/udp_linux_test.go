@@ -16,7 +16,11 @@ import (
 
 // A peer accepts messages only from the address in its configuration. The kernel would choose a different source.
 func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
-	for _, peers := range [][2]string{{"10.9.0.1", "10.9.0.2"}, {"2001:db8:9::1", "2001:db8:9::2"}, {"fe80::9:1", "fe80::9:2"}} {
+	for _, peers := range [][2]string{
+		{"10.9.0.1", "10.9.0.2"},
+		{"2001:db8:9::1", "2001:db8:9::2"},
+		{"fe80::9:1", "fe80::9:2"},
+	} {
 		t.Run(peers[0], func(t *testing.T) {
 			from := netip.MustParseAddr(peers[0])
 			to := netip.MustParseAddr(peers[1])
@@ -37,7 +41,10 @@ func TestPeersGetMessagesFromTheListedAddress(t *testing.T) {
 					defer close(ended)
 					ns.Do(t, func() { must(t, u.Run(ctx, sink)) })
 				}()
-				t.Cleanup(func() { cancel(); <-ended })
+				t.Cleanup(func() {
+					cancel()
+					<-ended
+				})
 				go func() {
 					for again := time.NewTicker(20 * time.Millisecond); ctx.Err() == nil; <-again.C {
 						u.Send(paths, [][]byte{[]byte(text)})
