@@ -56,7 +56,8 @@ func TestNumber(t *testing.T) {
 			t.Errorf("%q: reason %q", test.text, got.Reason)
 		}
 	}
-	if got := run(t, TypeNumber, Encode(Number{Path: filepath.Join(folder, "none")})); got.Outcome != healthcheck.Pass || got.Detail != "0" {
+	got := run(t, TypeNumber, Encode(Number{Path: filepath.Join(folder, "none")}))
+	if got.Outcome != healthcheck.Pass || got.Detail != "0" {
 		t.Errorf("no file: %+v, want 0", got)
 	}
 	if got := run(t, TypeNumber, Encode(Number{Path: folder})); got.Outcome != healthcheck.Inconclusive {
@@ -128,11 +129,13 @@ func TestProcess(t *testing.T) {
 			t.Errorf("%+v: %+v, want outcome %v with %q", test.spec, got, want, test.detail)
 		}
 	}
-	if got := run(t, TypeProcess, Encode(Process{Name: "x", Root: filepath.Join(root, "none")})); got.Outcome != healthcheck.Inconclusive {
+	got := run(t, TypeProcess, Encode(Process{Name: "x", Root: filepath.Join(root, "none")}))
+	if got.Outcome != healthcheck.Inconclusive {
 		t.Errorf("without /proc: %+v, want inconclusive", got)
 	}
 	write(t, filepath.Join(root, "1", "comm"), "haldir\n") // in a container
-	if got := run(t, TypeProcess, Encode(Process{Name: "haproxy", Root: root})); got.Outcome != healthcheck.Fail || got.Detail != "0 of 1; "+OnlyContainer {
+	got = run(t, TypeProcess, Encode(Process{Name: "haproxy", Root: root}))
+	if got.Outcome != healthcheck.Fail || got.Detail != "0 of 1; "+OnlyContainer {
 		t.Errorf("in a container: %+v, want the reason", got)
 	}
 	check, _ := Process{Name: "x", Root: root}.checker()

@@ -16,7 +16,8 @@ func TestDebounce(t *testing.T) {
 		d.Advance(at(when))
 		due, waits := d.Deadline()
 		if d.Status() != status || waits != (deadline > 0) || (waits && !due.Equal(at(deadline))) {
-			t.Errorf("after %d ms: %v, deadline %v (%v), want %v and %d ms", when, d.Status(), due.Sub(begin), waits, status, deadline)
+			t.Errorf("after %d ms: %v, deadline %v (%v), want %v and %d ms",
+				when, d.Status(), due.Sub(begin), waits, status, deadline)
 		}
 	}
 	want(0, Unknown, 0)

@@ -104,7 +104,10 @@ func TestGatewayIsFollowed(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- runner.Run(ctx) }()
-	defer func() { cancel(); <-ended }()
+	defer func() {
+		cancel()
+		<-ended
+	}()
 
 	// On a busy machine, a late check can have a different reason. So await waits for the expected one.
 	type state struct {

@@ -46,7 +46,10 @@ func TestPriorityWithALack(t *testing.T) {
 	for _, base := range []uint8{1, 100, Owner} {
 		before := Judge(base, []Factor{{Name: "script", Weight: -1, Status: Down}}, EffectivePriority{}, false)
 		got := before.WithLack("eth1 does not exist")
-		want := EffectivePriority{Priority: LastResort, Eligible: true, LastResort: true, Why: "script down: -1, eth1 does not exist"}
+		want := EffectivePriority{
+			Priority: LastResort, Eligible: true, LastResort: true,
+			Why: "script down: -1, eth1 does not exist",
+		}
 		want.Bar = hindrance.Of(hindrance.LastResort).Described(want.Why)
 		if got != want {
 			t.Errorf("base %d: %+v, want %+v", base, got, want)
