@@ -23,7 +23,11 @@ func TestNamesSurviveJSON(t *testing.T) {
 }
 
 func TestWithinKeepsWholeNames(t *testing.T) {
-	for bytes, want := range map[int]Names{0: NamesOf("one"), 8: NamesOf("one", "two"), 99: NamesOf("one", "two", "three")} {
+	for bytes, want := range map[int]Names{
+		0:  NamesOf("one"),
+		8:  NamesOf("one", "two"),
+		99: NamesOf("one", "two", "three"),
+	} {
 		if got := NamesOf("one", "two", "three").Within(bytes); got != want {
 			t.Errorf("within %d bytes: %q, want %q", bytes, got.All(), want.All())
 		}
