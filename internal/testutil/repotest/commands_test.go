@@ -21,7 +21,8 @@ func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
 	}
 	// A test takes one block by its page and a text in it, or follows a whole page.
 	taken := make(map[string][]string)
-	for _, m := range regexp.MustCompile(`(?:Commands\(\w+, |\.printed\(|\(commands )"?([\w/-]+\.md)(?:",)? "([^"]+)"`).FindAllStringSubmatch(sources, -1) {
+	taking := regexp.MustCompile(`(?:Commands\(\w+, |\.printed\(|\(commands )"?([\w/-]+\.md)(?:",)? "([^"]+)"`)
+	for _, m := range taking.FindAllStringSubmatch(sources, -1) {
 		taken[m[1]] = append(taken[m[1]], testenv.Commands(t, m[1], m[2]))
 	}
 	if len(taken) < 10 {
@@ -34,7 +35,8 @@ func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
 				continue
 			}
 			const runsTheTests = "make test\n"
-			if b.IsCommands() && !b.Untested() && !slices.Contains(taken[page], b.Text) && !strings.HasSuffix(b.Text, runsTheTests) {
+			needsTest := b.IsCommands() && !b.Untested()
+			if needsTest && !slices.Contains(taken[page], b.Text) && !strings.HasSuffix(b.Text, runsTheTests) {
 				t.Errorf("%s:%d: no test runs these commands: take them with testenv.Commands, or write \"not tested\" next to them. "+
 					"If they are no commands, fence them as text\n%s", page, b.Line, b.Text)
 			}

@@ -9,8 +9,9 @@ import (
 
 // stateMachines are the parts of the director that its loop advances.
 var stateMachines = []string{
-	"internal/daemon/splitbrain", "internal/daemon/resource", "internal/daemon/anycast", "internal/daemon/cluster", "internal/daemon/override",
-	"internal/daemon/linger", "internal/daemon/logbook", "internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
+	"internal/daemon/splitbrain", "internal/daemon/resource", "internal/daemon/anycast",
+	"internal/daemon/cluster", "internal/daemon/override", "internal/daemon/linger", "internal/daemon/logbook",
+	"internal/daemon/notify/watcher.go", "internal/daemon/notify/states.go",
 }
 
 func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
@@ -23,7 +24,8 @@ func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 		found[stateMachines[i]] = true
 		for _, p := range f.imports() {
 			ours := strings.TrimPrefix(p, module+"/")
-			if slices.Contains([]string{"os", "net", "sync", "internal/util/statefile", "internal/daemon/notify"}, ours) || slices.Contains(stateMachines, ours) {
+			impure := []string{"os", "net", "sync", "internal/util/statefile", "internal/daemon/notify"}
+			if slices.Contains(impure, ours) || slices.Contains(stateMachines, ours) {
 				t.Errorf("%s imports %s: a state machine reads a node.View and returns work", f.name, p)
 			}
 		}

@@ -57,7 +57,8 @@ func TestPathsInContributingExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	paths := regexp.MustCompile("`((?:internal|cmd|lab|scripts|vrrp|ipvsctl|healthcheck)/[^` ]*)`").FindAllStringSubmatch(string(text), -1)
+	quotedPath := regexp.MustCompile("`((?:internal|cmd|lab|scripts|vrrp|ipvsctl|healthcheck)/[^` ]*)`")
+	paths := quotedPath.FindAllStringSubmatch(string(text), -1)
 	if len(paths) == 0 {
 		t.Fatal("found no paths")
 	}

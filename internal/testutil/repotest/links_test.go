@@ -25,7 +25,8 @@ var (
 // linksOf returns the targets of the links and pictures of a page, from the root of the repository and with their
 // anchors. It omits URLs.
 func linksOf(page, text string) (targets []string) {
-	for _, m := range linkOrPic.FindAllStringSubmatch(inlineCode.ReplaceAllString(fenced.ReplaceAllString(text, ""), ""), -1) {
+	prose := inlineCode.ReplaceAllString(fenced.ReplaceAllString(text, ""), "")
+	for _, m := range linkOrPic.FindAllStringSubmatch(prose, -1) {
 		switch target := m[1] + m[2]; {
 		case strings.Contains(target, "://"):
 		case target[0] == '#':
@@ -41,7 +42,8 @@ func linksOf(page, text string) (targets []string) {
 func anchors(text string) (names []string) {
 	punctuation := regexp.MustCompile(`[^\pL\pN_ -]`)
 	seen := map[string]int{}
-	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
+	headingLine := regexp.MustCompile(`(?m)^#+ (.*)$`)
+	for _, heading := range headingLine.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		name := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading[1]), ""), " ", "-")
 		seen[name]++
 		if seen[name] > 1 {

@@ -13,8 +13,10 @@ var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/n
 // groups lists the folders from the bottom to the top. A package may import packages of its own group and of lower
 // groups. A test may also import the helpers of tests, and compare its results with the desired state.
 var groups = []string{
-	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck", "internal/hindrance", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
-	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon", "internal/testutil", "lab", "internal/cli", "cmd",
+	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck",
+	"internal/hindrance", "internal/peer", "internal/supervisor", "internal/linux", "realserver", "internal/track",
+	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon",
+	"internal/testutil", "lab", "internal/cli", "cmd",
 }
 
 func groupOf(dir string) int {
@@ -61,24 +63,30 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"vrrp/loop.go": true, "vrrp/speaker.go": true, "vrrp/interface.go": true, "vrrp/timer.go": true,
 		"arp/announcer.go":      true,
 		"healthcheck/runner.go": true, "healthcheck/once.go": true,
-		"internal/drill/run.go": true, "internal/drill/guard.go": true, "internal/drill/death.go": true, "internal/drill/measure.go": true,
+		"internal/drill/run.go": true, "internal/drill/guard.go": true,
+		"internal/drill/death.go": true, "internal/drill/measure.go": true,
 		"internal/daemon/cleanup.go": true, "internal/daemon/evidence/watcher.go": true,
 	}
 	shells := []string{
-		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply", "internal/daemon/speaker", "internal/daemon/checker", "internal/api", "internal/daemon/notify",
-		"internal/linux/netif", "internal/api/journal", "internal/util/statefile", "ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
-		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/util/memory", "internal/testutil/testenv",
+		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
+		"internal/daemon/speaker", "internal/daemon/checker", "internal/api", "internal/daemon/notify",
+		"internal/linux/netif", "internal/api/journal", "internal/util/statefile",
+		"ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
+		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/util/memory",
+		"internal/testutil/testenv",
 		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
 	}
 	pure := map[string]bool{
-		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true, "internal/daemon/director/reconcile.go": true,
-		"internal/daemon/director/tracking.go": true, "internal/daemon/director/lacks.go": true,
+		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true,
+		"internal/daemon/director/reconcile.go": true,
+		"internal/daemon/director/tracking.go":  true, "internal/daemon/director/lacks.go": true,
 		"internal/drill/probe/account.go": true, "internal/supervisor/backoff.go": true,
 		"internal/linux/netif/address_plan.go": true, "internal/daemon/partner/sync.go": true,
 	}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {
-		allowed := f.test || loops[f.name] || f.dir == "internal/cli" || (under(f.dir, shells...) && !pure[f.name]) || strings.HasSuffix(f.name, "_linux.go")
+		inShell := under(f.dir, shells...) && !pure[f.name]
+		allowed := f.test || loops[f.name] || f.dir == "internal/cli" || inShell || strings.HasSuffix(f.name, "_linux.go")
 		if where, reads := f.calls("time", clock...); reads && !allowed {
 			t.Errorf("%s: the clock is read outside a loop; take the time as an argument", where)
 		}
@@ -87,7 +95,9 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 
 func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
 	for _, f := range tree(t) {
-		if f.test || under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil/testenv", "lab") || f.name == "internal/daemon/run.go" || f.name == "internal/daemon/successor.go" {
+		namedPackage := under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil/testenv", "lab")
+		namedFile := f.name == "internal/daemon/run.go" || f.name == "internal/daemon/successor.go"
+		if f.test || namedPackage || namedFile {
 			continue
 		}
 		if slices.Contains(f.imports(), "os/exec") {
@@ -99,11 +109,16 @@ func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
 func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	walled := []string{
 		"golang.org/x/sys/unix", "github.com/vishvananda/netlink", "github.com/mdlayher/netlink",
-		"github.com/mdlayher/genetlink", "github.com/mdlayher/packet", "github.com/mdlayher/arp", "github.com/vishvananda/netns",
+		"github.com/mdlayher/genetlink", "github.com/mdlayher/packet", "github.com/mdlayher/arp",
+		"github.com/vishvananda/netns",
 	}
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
-		"internal/util/script", "internal/peer", "internal/doctor/facts", "internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat", "internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm", "internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api", "internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
+		"internal/util/script", "internal/peer", "internal/doctor/facts",
+		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
+		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
+		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
+		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
 		"internal/linux/relay", "internal/linux/tcpconn",
 	}
 	for _, f := range tree(t) {

@@ -60,7 +60,8 @@ var parsed = sync.OnceValues(func() ([]*file, error) {
 		if _, err := os.Stat(filepath.Join(name, "go.mod")); err == nil && name != root {
 			return fs.SkipDir // a module of its own
 		}
-		if entry.IsDir() && (entry.Name() == "testdata" || name == filepath.Join(root, "dist") || (strings.HasPrefix(entry.Name(), ".") && name != root)) {
+		hidden := strings.HasPrefix(entry.Name(), ".") && name != root
+		if entry.IsDir() && (entry.Name() == "testdata" || name == filepath.Join(root, "dist") || hidden) {
 			return fs.SkipDir
 		}
 		if entry.IsDir() || !strings.HasSuffix(name, ".go") {
