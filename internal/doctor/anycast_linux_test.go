@@ -26,7 +26,11 @@ func proxyOfferer(t *testing.T, at string) *ward {
 }
 
 var anycastFaults = []fault{
-	{"a node that offers its address", offerer, "eth0", func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) }, nil, "", ""},
+	{
+		"a node that offers its address", offerer, "eth0",
+		func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) },
+		nil, "", "",
+	},
 	{
 		"an interface that is down", offerer, "any0", func(w *ward) { w.link("any0", netlink.LinkSetDown) },
 		[]string{"anycast-interface"}, "anycast edge is on any0, which does not work", "without UP",
@@ -46,11 +50,14 @@ var anycastFaults = []fault{
 	{"a server in both families", proxyOfferer, ":80", func(*ward) {}, nil, "", ""},
 	{
 		"a server without IPv6", proxyOfferer, "0.0.0.0:80", func(*ward) {},
-		[]string{"not-listening"}, "nothing listens on tcp [2001:db8:a::10]:80, but tracker tcp 127.0.0.1:80 checks that port", "0.0.0.0",
+		[]string{"not-listening"},
+		"nothing listens on tcp [2001:db8:a::10]:80, but tracker tcp 127.0.0.1:80 checks that port", "0.0.0.0",
 	},
 	{
-		"a server only on loopback", proxyOfferer, "127.0.0.1:80", func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) },
-		[]string{"not-listening"}, "nothing listens on tcp 203.0.113.10:80, but tracker tcp 127.0.0.1:80 checks that port", "127.0.0.1",
+		"a server only on loopback", proxyOfferer, "127.0.0.1:80",
+		func(w *ward) { w.hold(netip.MustParsePrefix("203.0.113.10/32")) },
+		[]string{"not-listening"},
+		"nothing listens on tcp 203.0.113.10:80, but tracker tcp 127.0.0.1:80 checks that port", "127.0.0.1",
 	},
 }
 

@@ -69,13 +69,20 @@ var connectionFaults = []fault{
 	{"tracked TUN behind ufw", tracking, "tun", installed(firewalls.UFW), nil, "", ""},
 	{"source NAT behind firewalld", tracking, "snat", installed(firewalls.Firewalld), nil, "", ""},
 	{"tracked NAT behind a strict firewall", tracking, "nat", installed(firewalls.Strict), nil, "", ""},
-	dropped("NAT behind firewalld", hiding, "nat", installed(firewalls.Firewalld), "ipvs-conntrack", natReplies, "of table inet firewalld"),
-	dropped("source NAT beside Docker", tracking, "snat", installed(firewalls.Docker), "firewall-service", natReplies, "policy of chain FORWARD"),
+	dropped("NAT behind firewalld", hiding, "nat", installed(firewalls.Firewalld),
+		"ipvs-conntrack", natReplies, "of table inet firewalld"),
+	dropped("source NAT beside Docker", tracking, "snat", installed(firewalls.Docker),
+		"firewall-service", natReplies, "policy of chain FORWARD"),
 	dropped("ends", hiding, "dr", rules(closed(letDirectors+letNewWeb)), "firewall-close", ends, "policy"),
-	dropped("later packets that are new", hiding, "dr", rules(chain("input", "accept", "ct state new tcp flags != syn drop")), "firewall-service", later, "rule"),
-	dropped("established packets", tracking, "nat", rules(closed(letDirectors+"ct state new accept")), "firewall-service", later, "policy").and("firewall-close"),
-	dropped("later packets that are invalid", tracking, "dr", rules(closed(letDirectors+letNewWeb)), "firewall-service", later, "policy").and("firewall-close"),
-	dropped("forwarded invalid packets", tracking, "dr", rules(chain("output", "accept", dropInvalid)), "firewall-service", forwarded, "rule"),
+	dropped("later packets that are new", hiding, "dr",
+		rules(chain("input", "accept", "ct state new tcp flags != syn drop")),
+		"firewall-service", later, "rule"),
+	dropped("established packets", tracking, "nat", rules(closed(letDirectors+"ct state new accept")),
+		"firewall-service", later, "policy").and("firewall-close"),
+	dropped("later packets that are invalid", tracking, "dr", rules(closed(letDirectors+letNewWeb)),
+		"firewall-service", later, "policy").and("firewall-close"),
+	dropped("forwarded invalid packets", tracking, "dr", rules(chain("output", "accept", dropInvalid)),
+		"firewall-service", forwarded, "rule"),
 	{
 		"replies before the first start", unstarted, "nat", installed(firewalls.Firewalld),
 		[]string{"firewall-untested"}, "the firewall may drop " + natReplies, "until haldir runs",
@@ -115,7 +122,8 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 		},
 		"ufw for some clients": {master, func(w *ward) {
 			installed(firewalls.UFW)(w)
-			w.load("*filter\n-F ufw-user-input\n-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT\nCOMMIT\n", "iptables-nft-restore", "-n")
+			w.load("*filter\n-F ufw-user-input\n-A ufw-user-input -s 198.51.100.0/24 -j ACCEPT\nCOMMIT\n",
+				"iptables-nft-restore", "-n")
 		}, true},
 		"our rules do not hide the need for them": {master, func(w *ward) {
 			w.nft(closed(dropInvalid + letWeb))
@@ -149,13 +157,18 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 		what, remedy, unclosed string
 	}{
 		"source NAT beside Docker": {
-			"snat", firewalls.Docker, natReplies, "iptables -I FORWARD -p tcp --sport 80 -m conntrack --ctstate ESTABLISHED -j ACCEPT #", "",
+			"snat", firewalls.Docker, natReplies,
+			"iptables -I FORWARD -p tcp --sport 80 -m conntrack --ctstate ESTABLISHED -j ACCEPT #", "",
 		},
 		"NAT behind ufw": {"nat", firewalls.UFW, natReplies, trackIPVS, ""},
 		"DR behind a strict firewall": {
-			"dr", firewalls.Strict, forwarded, inChain + "input tcp dport 80 accept && " + inChain + "output tcp dport 80 accept #", "",
+			"dr", firewalls.Strict, forwarded,
+			inChain + "input tcp dport 80 accept && " + inChain + "output tcp dport 80 accept #", "",
 		},
-		"TUN behind a strict firewall": {"tun", firewalls.Strict, "", "", ends + ", so they stay open (remedy: " + inChain + "input tcp dport 80 accept #"},
+		"TUN behind a strict firewall": {
+			"tun", firewalls.Strict, "", "",
+			ends + ", so they stay open (remedy: " + inChain + "input tcp dport 80 accept #",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -163,7 +176,8 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 			installed(c.firewall)(w)
 			got := w.inspect()
 			e := append(got.Entrances, Entrance{})[0]
-			if !strings.HasSuffix(e.What, c.what) || !strings.HasPrefix(e.Remedy, c.remedy) || (e.State == Closed) != (c.what != "") {
+			explained := strings.HasSuffix(e.What, c.what) && strings.HasPrefix(e.Remedy, c.remedy)
+			if !explained || (e.State == Closed) != (c.what != "") {
 				t.Errorf("got %+v, want %q and %q", e, c.what, c.remedy)
 			}
 			if !strings.Contains(fmt.Sprint(got.Unclosed), c.unclosed) || (got.Unclosed == nil) != (c.unclosed == "") {
@@ -177,10 +191,13 @@ func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 func TestRemedyOfNATKeepsDRWorking(t *testing.T) {
 	native(t)
 	w := master(t, "nat")
-	w.cfg = load(t, "d1", text("nat")+"[[service]]\nname = \"direct\"\nlisten = [\"192.0.2.100:81\"]\nreal = [{ address = \"192.0.2.11\" }]\n")
+	w.cfg = load(t, "d1", text("nat")+
+		"[[service]]\nname = \"direct\"\nlisten = [\"192.0.2.100:81\"]\nreal = [{ address = \"192.0.2.11\" }]\n")
 	installed(firewalls.Strict)(w)
 	remedy := w.inspect().Entrances[0].Remedy
-	if opens, tracks := strings.Index(remedy, "input tcp dport 81 accept"), strings.Index(remedy, "sysctl"); opens < 0 || tracks < opens {
+	opens := strings.Index(remedy, "input tcp dport 81 accept")
+	tracks := strings.Index(remedy, "sysctl")
+	if opens < 0 || tracks < opens {
 		t.Errorf("the remedy does not open the firewall for DR first: %s", remedy)
 	}
 }

@@ -24,7 +24,8 @@ func TestEveryKindIsDocumented(t *testing.T) {
 	for _, k := range Kinds() {
 		want = append(want, k.ID+" ("+string(k.Severity)+")")
 	}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| (fault|warning|note) \\| .+ \\|$").FindAllStringSubmatch(string(page), -1) {
+	row := regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| (fault|warning|note) \\| .+ \\|$")
+	for _, m := range row.FindAllStringSubmatch(string(page), -1) {
 		got = append(got, m[1]+" ("+m[2]+")")
 	}
 	if d := cmp.Diff(want, got); d != "" {

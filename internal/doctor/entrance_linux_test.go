@@ -38,12 +38,32 @@ const (
 
 var entranceFaults = []fault{
 	{"a server on all addresses", master, "dr", proxy(letWeb, "0.0.0.0:80"), nil, "", ""},
-	{"a server on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:22"), []string{"not-listening"}, notListening, "127.0.0.1"},
-	{"a server on single addresses", master, "dr", proxy("", "127.0.0.1:80", "192.0.2.2:80", "0.0.0.0:9100"), []string{"not-listening"}, notListening, "192.0.2.2"},
-	{"a server on loopback of a backup", director, "dr", proxy("", "127.0.0.1:80"), []string{"not-listening-yet"}, notListening, ""},
-	{"a port for monitoring on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:443"), []string{"tracked-port-closed"}, notListening, ""},
-	{"a server behind a firewall", master, "dr", proxy("tcp dport 22 accept\n", "0.0.0.0:80", "0.0.0.0:22", "0.0.0.0:9100"), []string{"firewall-service"}, notAccepted, "policy of chain c"},
-	{"a port for monitoring behind a firewall", master, "dr", proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443"), []string{"tracked-port-closed"}, notAccepted, ""},
+	{
+		"a server on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:22"),
+		[]string{"not-listening"}, notListening, "127.0.0.1",
+	},
+	{
+		"a server on single addresses", master, "dr", proxy("", "127.0.0.1:80", "192.0.2.2:80", "0.0.0.0:9100"),
+		[]string{"not-listening"}, notListening, "192.0.2.2",
+	},
+	{
+		"a server on loopback of a backup", director, "dr", proxy("", "127.0.0.1:80"),
+		[]string{"not-listening-yet"}, notListening, "",
+	},
+	{
+		"a port for monitoring on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:443"),
+		[]string{"tracked-port-closed"}, notListening, "",
+	},
+	{
+		"a server behind a firewall", master, "dr",
+		proxy("tcp dport 22 accept\n", "0.0.0.0:80", "0.0.0.0:22", "0.0.0.0:9100"),
+		[]string{"firewall-service"}, notAccepted, "policy of chain c",
+	},
+	{
+		"a port for monitoring behind a firewall", master, "dr",
+		proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443"),
+		[]string{"tracked-port-closed"}, notAccepted, "",
+	},
 	{"a server for some clients", master, "dr", proxy("ip saddr 198.51.100.0/24 accept\n", "0.0.0.0:80"), nil, "", ""},
 }
 
@@ -60,11 +80,17 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 		want EntranceState
 		what string
 	}{
-		"open":                    {proxy(letWeb, "0.0.0.0:80"), Open, "a server listened on 192.0.2.100:80"},
-		"on loopback":             {proxy("", "127.0.0.1:80"), Closed, "nothing listens on tcp 192.0.2.100:80"},
-		"another port is open":    {proxy("", "127.0.0.1:80", "0.0.0.0:443"), Doubtful, "whether clients reach tcp 127.0.0.1:80: nothing listens"},
-		"server behind firewall":  {proxy("\n", "0.0.0.0:80"), Closed, "the firewall drops requests for 192.0.2.100:80"},
-		"service behind firewall": {rules(closed("ip6 daddr 2001:db8::100 accept\n")), Closed, "the firewall drops requests for 192.0.2.100:80 (service web)"},
+		"open":        {proxy(letWeb, "0.0.0.0:80"), Open, "a server listened on 192.0.2.100:80"},
+		"on loopback": {proxy("", "127.0.0.1:80"), Closed, "nothing listens on tcp 192.0.2.100:80"},
+		"another port is open": {
+			proxy("", "127.0.0.1:80", "0.0.0.0:443"),
+			Doubtful, "whether clients reach tcp 127.0.0.1:80: nothing listens",
+		},
+		"server behind firewall": {proxy("\n", "0.0.0.0:80"), Closed, "the firewall drops requests for 192.0.2.100:80"},
+		"service behind firewall": {
+			rules(closed("ip6 daddr 2001:db8::100 accept\n")),
+			Closed, "the firewall drops requests for 192.0.2.100:80 (service web)",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

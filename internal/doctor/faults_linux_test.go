@@ -47,7 +47,8 @@ var hostFaults = []fault{
 	{
 		"a director's interface that is down", director, "dr",
 		func(w *ward) { w.link("eth0", netlink.LinkSetDown) },
-		[]string{"interface-down", "real-unreachable", "real-unreachable"}, "virtual router edge is on eth0, which is down", "without UP",
+		[]string{"interface-down", "real-unreachable", "real-unreachable"},
+		"virtual router edge is on eth0, which is down", "without UP",
 	},
 	{
 		"a director's interface that is gone", director, "dr",
@@ -56,12 +57,18 @@ var hostFaults = []fault{
 	},
 	{
 		"the VIP on lo with the network's mask", realServer, "dr",
-		func(w *ward) { w.without("lo", "192.0.2.100/32"); w.address("lo", "192.0.2.100/24") },
+		func(w *ward) {
+			w.without("lo", "192.0.2.100/32")
+			w.address("lo", "192.0.2.100/24")
+		},
 		[]string{"vip-mask"}, "192.0.2.100/24 on lo must be a /32", "",
 	},
 	{
 		"the VIP on a real server's interface", realServer, "dr",
-		func(w *ward) { w.without("lo", "192.0.2.100/32"); w.address("eth0", "192.0.2.100/32") },
+		func(w *ward) {
+			w.without("lo", "192.0.2.100/32")
+			w.address("eth0", "192.0.2.100/32")
+		},
 		[]string{"vip-on-segment"}, "192.0.2.100 is on eth0, which answers ARP for it", "",
 	},
 	{
@@ -71,7 +78,10 @@ var hostFaults = []fault{
 	},
 	{
 		"a VIP that a dead haldir left", director, "dr",
-		func(w *ward) { w.status = nil; w.hold(netip.MustParsePrefix("192.0.2.100/24")) },
+		func(w *ward) {
+			w.status = nil
+			w.hold(netip.MustParsePrefix("192.0.2.100/24"))
+		},
 		[]string{"vip-left-behind"}, "192.0.2.100 is left on eth0 from a haldir that no longer runs", "",
 	},
 	{
@@ -91,7 +101,8 @@ var hostFaults = []fault{
 	{
 		"arp_ignore only for scope host", realServer, "dr",
 		func(w *ward) { w.sysctl("net/ipv4/conf/eth0/arp_ignore", "3") },
-		[]string{"arp-ignore"}, "arp_ignore is 3 on eth0, which hides only addresses of scope host, but 192.0.2.100 has another scope", "",
+		[]string{"arp-ignore"},
+		"arp_ignore is 3 on eth0, which hides only addresses of scope host, but 192.0.2.100 has another scope", "",
 	},
 	{
 		"arp_ignore for everything", realServer, "dr",
@@ -135,24 +146,32 @@ var hostFaults = []fault{
 	},
 	{
 		"NAT without forwarding of IPv6", director, "nat", set("net/ipv6/conf/all/forwarding", "0"),
-		[]string{"forwarding-off"}, "IPv6 packets are not forwarded, but NAT services need that", "net.ipv6.conf.all.forwarding = 0",
+		[]string{"forwarding-off"},
+		"IPv6 packets are not forwarded, but NAT services need that", "net.ipv6.conf.all.forwarding = 0",
 	},
 	{
 		"DR with forwarding of IPv6", director, "dr", set("net/ipv6/conf/all/forwarding", "1"),
-		[]string{"forwarding-needless"}, "this director routes IPv6, but no service needs that", "net.ipv6.conf.all.forwarding = 1",
+		[]string{"forwarding-needless"},
+		"this director routes IPv6, but no service needs that", "net.ipv6.conf.all.forwarding = 1",
 	},
 	{
 		"forwarding that makes a host deaf to routers", director, "nat",
-		func(w *ward) { w.noRoute6(); w.sysctl("net/ipv6/conf/eth0/accept_ra", "1") },
-		[]string{"ra-ignored"}, "eth0 ignores Router Advertisements", "net.ipv6.conf.eth0.accept_ra = 1, net.ipv6.conf.all.forwarding = 1",
+		func(w *ward) {
+			w.noRoute6()
+			w.sysctl("net/ipv6/conf/eth0/accept_ra", "1")
+		},
+		[]string{"ra-ignored"}, "eth0 ignores Router Advertisements",
+		"net.ipv6.conf.eth0.accept_ra = 1, net.ipv6.conf.all.forwarding = 1",
 	},
 	{
 		"forwarding, and a router that was learned", director, "nat",
 		func(w *ward) { w.sysctl("net/ipv6/conf/eth0/accept_ra", "1") }, nil, "", "",
 	},
 	{
-		"a NAT real server that believes redirects of IPv6", realServer, "nat", set("net/ipv6/conf/eth0/accept_redirects", "1"),
-		[]string{"accept-redirects"}, "this real server of NAT service web accepts redirects on eth0", "net.ipv6.conf.eth0.accept_redirects = 1",
+		"a NAT real server that believes redirects of IPv6", realServer, "nat",
+		set("net/ipv6/conf/eth0/accept_redirects", "1"),
+		[]string{"accept-redirects"}, "this real server of NAT service web accepts redirects on eth0",
+		"net.ipv6.conf.eth0.accept_redirects = 1",
 	},
 	{
 		"NAT replies over IPv6 past the director", realServer, "nat",
@@ -161,7 +180,8 @@ var hostFaults = []fault{
 	},
 	{
 		"no way back over IPv6", realServer, "dr", (*ward).noRoute6,
-		[]string{"no-way-back"}, "this real server of web has no default route for IPv6", "route for replies from 2001:db8::100: none",
+		[]string{"no-way-back"}, "this real server of web has no default route for IPv6",
+		"route for replies from 2001:db8::100: none",
 	},
 	{
 		"no VIP of IPv6 on a real server", realServer, "dr",
@@ -183,7 +203,10 @@ var hostFaults = []fault{
 	},
 	{
 		"the VIP of IPv6 on lo with the network's mask", realServer, "dr",
-		func(w *ward) { w.without("lo", "2001:db8::100/128"); w.address("lo", "2001:db8::100/64") },
+		func(w *ward) {
+			w.without("lo", "2001:db8::100/128")
+			w.address("lo", "2001:db8::100/64")
+		},
 		[]string{"vip-mask"}, "2001:db8::100/64 on lo must be a /128", "",
 	},
 	{
@@ -193,7 +216,9 @@ var hostFaults = []fault{
 			w.address("eth0", "2001:db8:1::2/64")
 			w.route("2001:db8:1::1", "eth0")
 		},
-		[]string{"dr-across-router"}, "real server 2001:db8::11 of web is behind a router, but the service forwards by dr", "via 2001:db8:1::1 on eth0",
+		[]string{"dr-across-router"},
+		"real server 2001:db8::11 of web is behind a router, but the service forwards by dr",
+		"via 2001:db8:1::1 on eth0",
 	},
 	{
 		"DR with forwarding", director, "dr",
@@ -232,7 +257,9 @@ var hostFaults = []fault{
 	{
 		"a strict reverse path filter towards the real servers", director, "nat",
 		func(w *ward) {
-			w.cfg = load(w.t, "d1", strings.Replace(text("nat"), `"2001:db8::100/64"]`, `"2001:db8::100/64", "10.1.0.1/24 dev eth1"]`, 1))
+			twoArmed := strings.Replace(text("nat"),
+				`"2001:db8::100/64"]`, `"2001:db8::100/64", "10.1.0.1/24 dev eth1"]`, 1)
+			w.cfg = load(w.t, "d1", twoArmed)
 			w.cable("eth1", "10.1.0.2/24")
 			w.sysctl("net/ipv4/conf/all/rp_filter", "1")
 		}, nil, "", "",
@@ -250,11 +277,16 @@ var hostFaults = []fault{
 	{
 		"another service at the address that a real server has", realServer, "dr",
 		func(w *ward) {
-			w.cfg = load(w.t, "rs1", text("dr")+"[[service]]\nname = \"db\"\nlisten = [\"192.0.2.100:5432\"]\nreal = [{ address = \"192.0.2.21\" }]\n")
+			w.cfg = load(w.t, "rs1", text("dr")+
+				"[[service]]\nname = \"db\"\nlisten = [\"192.0.2.100:5432\"]\nreal = [{ address = \"192.0.2.21\" }]\n")
 		},
 		[]string{"vip-is-local"}, "this host cannot be a client of service db at 192.0.2.100", "as a server of service web",
 	},
-	{"a real server of source NAT without any setup", realServer, "snat", set("net/ipv4/conf/all/accept_redirects", "1"), nil, "", ""},
+	{
+		"a real server of source NAT without any setup", realServer, "snat",
+		set("net/ipv4/conf/all/accept_redirects", "1"),
+		nil, "", "",
+	},
 	{
 		"NAT replies past a director that masquerades", realServer, "nat",
 		func(w *ward) {
@@ -271,7 +303,11 @@ var hostFaults = []fault{
 	},
 	{
 		"NAT replies past a director that does not answer this host", realServer, "nat",
-		func(w *ward) { w.route("192.0.2.1", "eth0"); w.station("192.0.2.100/24"); w.look = w.connect },
+		func(w *ward) {
+			w.route("192.0.2.1", "eth0")
+			w.station("192.0.2.100/24")
+			w.look = w.connect
+		},
 		[]string{"nat-bypass"}, "replies of NAT service web bypass the director", "",
 	},
 	{
@@ -282,7 +318,8 @@ var hostFaults = []fault{
 	{
 		"DR replies to the director", realServer, "dr",
 		func(w *ward) { w.route("192.0.2.100", "eth0") },
-		[]string{"reply-by-director"}, "replies of service web, which forwards by dr, are sent to the director", "route for replies from 192.0.2.100: via 192.0.2.100 on eth0",
+		[]string{"reply-by-director"}, "replies of service web, which forwards by dr, are sent to the director",
+		"route for replies from 192.0.2.100: via 192.0.2.100 on eth0",
 	},
 	{
 		"no way back", realServer, "dr",
@@ -306,7 +343,8 @@ var hostFaults = []fault{
 	{
 		"systemd-networkd on the interface", director, "dr",
 		func(w *ward) {
-			w.file("run/systemd/netif/links/"+w.index("eth0"), "ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
+			w.file("run/systemd/netif/links/"+w.index("eth0"),
+				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
 			w.file("etc/systemd/network/lan.network", "[Network]\nDHCP=no\n")
 		},
 		[]string{"networkd-drops"}, "systemd-networkd manages eth0, which gets virtual addresses", "",
@@ -314,7 +352,8 @@ var hostFaults = []fault{
 	{
 		"systemd-networkd that keeps the settings of other programs", director, "dr",
 		func(w *ward) {
-			w.file("run/systemd/netif/links/"+w.index("eth0"), "ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
+			w.file("run/systemd/netif/links/"+w.index("eth0"),
+				"ADMIN_STATE=configured\nNETWORK_FILE=/etc/systemd/network/lan.network\n")
 			w.file("etc/systemd/network/lan.network", "[Network]\nKeepConfiguration=yes\n")
 		},
 		nil, "", "",
@@ -346,12 +385,19 @@ var hostFaults = []fault{
 	},
 	{
 		"a server that listens only on its own address", realServer, "dr",
-		func(w *ward) { w.deaf(); w.listen("192.0.2.11:80"); w.listen("[2001:db8::100]:80") },
+		func(w *ward) {
+			w.deaf()
+			w.listen("192.0.2.11:80")
+			w.listen("[2001:db8::100]:80")
+		},
 		[]string{"no-listener"}, "nothing listens on tcp 192.0.2.100:80 for service web", "port 80: 192.0.2.11",
 	},
 	{
 		"a server that listens only on IPv4", realServer, "dr",
-		func(w *ward) { w.deaf(); w.listen("0.0.0.0:80") },
+		func(w *ward) {
+			w.deaf()
+			w.listen("0.0.0.0:80")
+		},
 		[]string{"no-listener"}, "nothing listens on tcp [2001:db8::100]:80 for service web", "port 80: 0.0.0.0",
 	},
 	{
@@ -361,15 +407,18 @@ var hostFaults = []fault{
 	{"keepalived on a host of no part", bystander, "dr", func(w *ward) { w.runAs("keepalived") }, nil, "", ""},
 	{
 		"TUN of both families without tunnels", realServer, "tun6", func(w *ward) { w.mss(1440) },
-		[]string{"tunnel-missing", "tunnel-missing", "tunnel-mtu"}, "this real server of TUN service web has no tunnel", "no interface of type ipip is up",
+		[]string{"tunnel-missing", "tunnel-missing", "tunnel-mtu"},
+		"this real server of TUN service web has no tunnel", "no interface of type ipip is up",
 	},
 	{
 		"no socket for GUE", realServer, "gue", func(w *ward) { w.mss(1400) },
-		[]string{"tunnel-missing", "tunnel-missing"}, "this real server of TUN service web has no tunnel", "no interface of type ipip is up",
+		[]string{"tunnel-missing", "tunnel-missing"},
+		"this real server of TUN service web has no tunnel", "no interface of type ipip is up",
 	},
 	{
 		"segments too large for GRE", realServer, "gre", func(w *ward) { w.mss(1437) },
-		[]string{"tunnel-missing", "tunnel-mtu"}, "this real server of TUN service web has no tunnel", "no interface of type gre is up",
+		[]string{"tunnel-missing", "tunnel-mtu"},
+		"this real server of TUN service web has no tunnel", "no interface of type gre is up",
 	},
 	{
 		"segments that fit into GRE", realServer, "gre", func(w *ward) { w.mss(1436) },

@@ -44,7 +44,8 @@ func tables(program, rule string) func(*ward) {
 func closed(rules string) string { return chain("input", "drop", rules) }
 
 func chain(hook, policy, rules string) string {
-	return "table inet f {\nchain c {\ntype filter hook " + hook + " priority 0; policy " + policy + ";\n" + rules + "\n}\n}\n"
+	return "table inet f {\nchain c {\ntype filter hook " + hook + " priority 0; policy " + policy + ";\n" +
+		rules + "\n}\n}\n"
 }
 
 const (
@@ -94,7 +95,10 @@ func TestFirewallsThatDropAreFound(t *testing.T) {
 
 // dropped returns a fault with one finding: the firewall drops packets. what describes the packets, and by is the rule
 // or policy that drops them.
-func dropped(name string, host func(*testing.T, string) *ward, mode string, make func(*ward), id, what, by string) fault {
+func dropped(
+	name string, host func(*testing.T, string) *ward, mode string, make func(*ward),
+	id, what, by string,
+) fault {
 	verb := "drops"
 	if id == "firewall-unclear" {
 		verb = "may drop"
@@ -110,18 +114,41 @@ const (
 )
 
 var firewallFaults = []fault{
-	{"all necessary packets are accepted", checks(director), "dr", rules(closed(letVRRP + letND + letPeers + letWeb)), nil, "", ""},
-	{"replies are accepted by source port", director, "nat", rules(chain("forward", "drop", "tcp sport 80 accept")), nil, "", ""},
-	{"untracked packets are sent", director, "dr", rules(chain("output", "drop", "ct state new,related,established,untracked accept")), nil, "", ""},
-	dropped("adverts", director, "dr", rules(closed(letND+letPeers+letWeb)), "firewall-vrrp", adverts, "policy of chain c of table inet f"),
-	dropped("adverts over IPv6", director, "dr", rules(chain("input", "accept", "ip6 nexthdr 112 drop")), "firewall-vrrp", adverts, "rule with handle"),
-	dropped("own adverts", director, "dr", rules(chain("output", "accept", "meta l4proto 112 drop")), "firewall-vrrp", "VRRP adverts sent on eth0", "rule with handle"),
-	dropped("own adverts to a peer", peered, "dr", rules(chain("output", "accept", "ip saddr 198.51.100.2 ip protocol 112 drop")), "firewall-vrrp", "VRRP adverts to 198.51.100.1", "rule"),
-	dropped("adverts of unknown directors", director, "dr", rules(closed("ip saddr 192.0.2.3 ip protocol 112 accept\nmeta nfproto ipv6 accept\n"+letPeers+letWeb)), "firewall-unclear", adverts, "policy"),
-	dropped("messages of directors", director, "dr", rules(chain("output", "accept", "udp dport 9513 drop")), "firewall-peers", "messages between nodes sent on eth0", "rule"),
-	dropped("synchronised connections", syncing, "dr", rules(chain("input", "accept", "udp dport 8848 drop")), "firewall-sync", "connection synchronisation from the other node", "rule"),
-	dropped("neighbour discovery", director, "dr", rules(closed(letVRRP+letPeers+letWeb)), "firewall-arp", "neighbour solicitations for 2001:db8::2", "policy"),
-	dropped("ARP for the VIP", director, "dr", rules(arpHead+"arp daddr ip 192.0.2.100 drop\n}\n}\n"), "firewall-arp", "ARP requests for 192.0.2.100", "of table arp f"),
+	{
+		"all necessary packets are accepted", checks(director), "dr",
+		rules(closed(letVRRP + letND + letPeers + letWeb)),
+		nil, "", "",
+	},
+	{
+		"replies are accepted by source port", director, "nat",
+		rules(chain("forward", "drop", "tcp sport 80 accept")),
+		nil, "", "",
+	},
+	{
+		"untracked packets are sent", director, "dr",
+		rules(chain("output", "drop", "ct state new,related,established,untracked accept")),
+		nil, "", "",
+	},
+	dropped("adverts", director, "dr", rules(closed(letND+letPeers+letWeb)),
+		"firewall-vrrp", adverts, "policy of chain c of table inet f"),
+	dropped("adverts over IPv6", director, "dr", rules(chain("input", "accept", "ip6 nexthdr 112 drop")),
+		"firewall-vrrp", adverts, "rule with handle"),
+	dropped("own adverts", director, "dr", rules(chain("output", "accept", "meta l4proto 112 drop")),
+		"firewall-vrrp", "VRRP adverts sent on eth0", "rule with handle"),
+	dropped("own adverts to a peer", peered, "dr",
+		rules(chain("output", "accept", "ip saddr 198.51.100.2 ip protocol 112 drop")),
+		"firewall-vrrp", "VRRP adverts to 198.51.100.1", "rule"),
+	dropped("adverts of unknown directors", director, "dr",
+		rules(closed("ip saddr 192.0.2.3 ip protocol 112 accept\nmeta nfproto ipv6 accept\n"+letPeers+letWeb)),
+		"firewall-unclear", adverts, "policy"),
+	dropped("messages of directors", director, "dr", rules(chain("output", "accept", "udp dport 9513 drop")),
+		"firewall-peers", "messages between nodes sent on eth0", "rule"),
+	dropped("synchronised connections", syncing, "dr", rules(chain("input", "accept", "udp dport 8848 drop")),
+		"firewall-sync", "connection synchronisation from the other node", "rule"),
+	dropped("neighbour discovery", director, "dr", rules(closed(letVRRP+letPeers+letWeb)),
+		"firewall-arp", "neighbour solicitations for 2001:db8::2", "policy"),
+	dropped("ARP for the VIP", director, "dr", rules(arpHead+"arp daddr ip 192.0.2.100 drop\n}\n}\n"),
+		"firewall-arp", "ARP requests for 192.0.2.100", "of table arp f"),
 	dropped("requests", director, "dr", rules(closed(letVRRP+letND+letPeers)), "firewall-service", requests, "policy"),
 	dropped("requests for two services", func(t *testing.T, mode string) *ward {
 		w := director(t, mode)
@@ -130,27 +157,55 @@ var firewallFaults = []fault{
 		w.cfg.Services = append(w.cfg.Services, second)
 		return w
 	}, "dr", rules(closed(letVRRP+letND+letPeers)), "firewall-service", requests+" and others", "policy"),
-	dropped("requests to a real server", realServer, "dr", rules(closed("ip daddr 192.0.2.11 accept\n"+letND)), "firewall-service", requests, "policy"),
-	dropped("checks", checks(director), "dr", rules(chain("output", "accept", "ip daddr 192.0.2.11 tcp dport 80 drop")), "firewall-checks", "checks of 192.0.2.11 (service web)", "rule"),
-	dropped("forwarded packets", director, "dr", rules(chain("output", "accept", "ip daddr 192.0.2.100 drop")), "firewall-service", forwarded, "rule"),
-	dropped("IP in IP", director, "tun", rules(chain("output", "accept", "ip protocol 4 drop")), "firewall-service", forwarded, "rule"),
-	dropped("GUE", director, "gue", rules(chain("output", "accept", "udp dport 6080 drop")), "firewall-service", forwarded, "rule"),
-	dropped("untracked packets", hiding, "dr", rules(chain("output", "drop", "ct state new,related,established accept")), "ipvs-conntrack", forwarded, "policy of chain c of table inet f drops packets of connections"),
-	dropped("invalid packets", hiding, "nat", rules(chain("forward", "accept", "ct state invalid drop")), "ipvs-conntrack", natReplies, "net.ipv4.vs.conntrack = 0, and rule"),
-	dropped("what Docker does not forward", director, "nat", tables("iptables-nft-restore", "-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n-P FORWARD DROP"), "firewall-service", natReplies, "policy of chain FORWARD"),
-	dropped("adverts, by iptables", director, "dr", tables("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"), "firewall-vrrp", adverts, "of chain INPUT of table ip filter"),
-	{"the old iptables", blind(director), "dr", tables("iptables-legacy-restore", "-A INPUT -p vrrp -j DROP"), []string{"firewall-unclear"}, "the firewall may drop packets of the directors and of services", "has tables: ip filter"},
+	dropped("requests to a real server", realServer, "dr", rules(closed("ip daddr 192.0.2.11 accept\n"+letND)),
+		"firewall-service", requests, "policy"),
+	dropped("checks", checks(director), "dr", rules(chain("output", "accept", "ip daddr 192.0.2.11 tcp dport 80 drop")),
+		"firewall-checks", "checks of 192.0.2.11 (service web)", "rule"),
+	dropped("forwarded packets", director, "dr", rules(chain("output", "accept", "ip daddr 192.0.2.100 drop")),
+		"firewall-service", forwarded, "rule"),
+	dropped("IP in IP", director, "tun", rules(chain("output", "accept", "ip protocol 4 drop")),
+		"firewall-service", forwarded, "rule"),
+	dropped("GUE", director, "gue", rules(chain("output", "accept", "udp dport 6080 drop")),
+		"firewall-service", forwarded, "rule"),
+	dropped("untracked packets", hiding, "dr", rules(chain("output", "drop", "ct state new,related,established accept")),
+		"ipvs-conntrack", forwarded, "policy of chain c of table inet f drops packets of connections"),
+	dropped("invalid packets", hiding, "nat", rules(chain("forward", "accept", "ct state invalid drop")),
+		"ipvs-conntrack", natReplies, "net.ipv4.vs.conntrack = 0, and rule"),
+	dropped("what Docker does not forward", director, "nat",
+		tables("iptables-nft-restore",
+			"-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n-P FORWARD DROP"),
+		"firewall-service", natReplies, "policy of chain FORWARD"),
+	dropped("adverts, by iptables", director, "dr", tables("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"),
+		"firewall-vrrp", adverts, "of chain INPUT of table ip filter"),
+	{
+		"the old iptables", blind(director), "dr", tables("iptables-legacy-restore", "-A INPUT -p vrrp -j DROP"),
+		[]string{"firewall-unclear"},
+		"the firewall may drop packets of the directors and of services", "has tables: ip filter",
+	},
 	dropped("real adverts", outlook(director), "dr", func(w *ward) {
 		otherMaster(w)
 		w.nft(chain("input", "accept", "ip saddr 192.0.2.3 ip protocol 112 drop"))
 	}, "firewall-vrrp", adverts, "rule with handle"),
 	{"real adverts, and no others, are let in", outlook(director), "dr", func(w *ward) {
 		otherMaster(w)
-		w.nft(closed("ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\nip6 saddr fe80::3 meta l4proto 112 accept\n" + letND + letPeers + letWeb))
+		const letOther = "ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\nip6 saddr fe80::3 meta l4proto 112 accept\n"
+		w.nft(closed(letOther + letND + letPeers + letWeb))
 	}, nil, "", ""},
-	{"firewalld as installed", director, "dr", saved("firewalld"), []string{"firewall-vrrp", "firewall-service", "firewall-peers"}, "the firewall drops " + adverts, "of table inet firewalld"},
-	{"ufw as installed", director, "tun", saved("ufw"), []string{"firewall-vrrp", "firewall-service", "firewall-peers"}, "the firewall drops " + adverts, "policy of chain INPUT of table ip filter"},
-	{"Debian's example for workstations", master, "dr", saved("workstation"), []string{"firewall-vrrp", "firewall-service", "firewall-peers"}, "the firewall drops " + adverts, "of chain input of table inet filter"},
+	{
+		"firewalld as installed", director, "dr", saved("firewalld"),
+		[]string{"firewall-vrrp", "firewall-service", "firewall-peers"},
+		"the firewall drops " + adverts, "of table inet firewalld",
+	},
+	{
+		"ufw as installed", director, "tun", saved("ufw"),
+		[]string{"firewall-vrrp", "firewall-service", "firewall-peers"},
+		"the firewall drops " + adverts, "policy of chain INPUT of table ip filter",
+	},
+	{
+		"Debian's example for workstations", master, "dr", saved("workstation"),
+		[]string{"firewall-vrrp", "firewall-service", "firewall-peers"},
+		"the firewall drops " + adverts, "of chain input of table inet filter",
+	},
 }
 
 // peered is a director with a unicast peer, in a second network of its interface.

@@ -151,6 +151,7 @@ func bystander(t *testing.T, mode string) *ward {
 func (w *ward) role(state string) {
 	w.status = &api.Status{}
 	for _, v := range w.cfg.Routers() {
-		w.status.Routers = append(w.status.Routers, api.RouterStatus{Name: v.Name, State: state, Interface: v.Interface, VRID: v.RouterID})
+		router := api.RouterStatus{Name: v.Name, State: state, Interface: v.Interface, VRID: v.RouterID}
+		w.status.Routers = append(w.status.Routers, router)
 	}
 }

@@ -23,7 +23,8 @@ import (
 func balancer(t *testing.T, mode string) *ward {
 	w := director(t, mode)
 	w.status = nil
-	forward := map[string]ipvsctl.Forward{"dr": ipvsctl.DR, "nat": ipvsctl.NAT, "snat": ipvsctl.NAT, "tun": ipvsctl.TUN}[mode]
+	byMode := map[string]ipvsctl.Forward{"dr": ipvsctl.DR, "nat": ipvsctl.NAT, "snat": ipvsctl.NAT, "tun": ipvsctl.TUN}
+	forward := byMode[mode]
 	for _, listen := range w.cfg.Services[0].Listen {
 		for _, real := range w.cfg.Services[0].At(listen).Real {
 			w.balance(forward, listen, netip.AddrPortFrom(real.Address, listen.Port()))
@@ -58,7 +59,11 @@ func (w *ward) balance(forward ipvsctl.Forward, at, to netip.AddrPort) {
 		}
 		return errors.Join(handle.Apply(w.t.Context(), []ipvsctl.Op{
 			{Kind: ipvsctl.AddService, Service: service},
-			{Kind: ipvsctl.AddDest, Service: service, Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()}, Forward: forward, Weight: 1}},
+			{Kind: ipvsctl.AddDest, Service: service, Dest: ipvsctl.Dest{
+				Key:     ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()},
+				Forward: forward,
+				Weight:  1,
+			}},
 		})...)
 	})
 }
@@ -174,7 +179,8 @@ var ipvsFaults = []fault{
 	},
 	{
 		"persistence outlasts a weight", balancer, "dr", set("net/ipv4/vs/expire_quiescent_template", "0"),
-		[]string{"expire-quiescent"}, "persistent clients stay with a real server of weight 0", "net.ipv4.vs.expire_quiescent_template = 0",
+		[]string{"expire-quiescent"}, "persistent clients stay with a real server of weight 0",
+		"net.ipv4.vs.expire_quiescent_template = 0",
 	},
 	{
 		"fragments in tunnels", balancer, "tun", set("net/ipv4/vs/pmtu_disc", "0"),
@@ -185,21 +191,26 @@ var ipvsFaults = []fault{
 		func(w *ward) {
 			w.balance(ipvsctl.DR, netip.MustParseAddrPort("[2001:db8::99]:80"), netip.MustParseAddrPort("[2001:db8::11]:8080"))
 		},
-		[]string{"port-mismatch"}, "tcp [2001:db8::99]:80 forwards to port 8080 of 2001:db8::11, but dr does not change the port", "the IPVS table has tcp [2001:db8::99]:80",
+		[]string{"port-mismatch"},
+		"tcp [2001:db8::99]:80 forwards to port 8080 of 2001:db8::11, but dr does not change the port",
+		"the IPVS table has tcp [2001:db8::99]:80",
 	},
 	{
 		"source NAT without connection tracking", balancer, "snat", func(*ward) {},
-		[]string{"snat-untracked"}, "connections of IPVS are not tracked, but source NAT needs that", "net.ipv4.vs.conntrack = 0",
+		[]string{"snat-untracked"}, "connections of IPVS are not tracked, but source NAT needs that",
+		"net.ipv4.vs.conntrack = 0",
 	},
 	{"as many connections as the buckets allow", balancer, "dr", perBucket(8), nil, "", ""},
 	{
 		"too many connections for each bucket", balancer, "dr", perBucket(9),
-		[]string{"conn-table-small"}, "the connection table of IPVS has 9 connections for each bucket", "the hash table has 4096 buckets",
+		[]string{"conn-table-small"}, "the connection table of IPVS has 9 connections for each bucket",
+		"the hash table has 4096 buckets",
 	},
 	{"room for more connections", balancer, "nat", tracked(7), nil, "", ""},
 	{
 		"hardly room for more connections", balancer, "nat", tracked(8),
-		[]string{"conntrack-full"}, "the kernel tracks 8 connections, 80 % of its limit", "nf_conntrack_count = 8 of nf_conntrack_max = 10",
+		[]string{"conntrack-full"}, "the kernel tracks 8 connections, 80 % of its limit",
+		"nf_conntrack_count = 8 of nf_conntrack_max = 10",
 	},
 	{
 		"an unsynchronised clock", clocked(director), "dr", clock(unix.STA_UNSYNC),
@@ -213,28 +224,39 @@ var ipvsFaults = []fault{
 	},
 	{
 		"connections told seldom", told(51), "dr", set("net/ipv4/vs/sync_refresh_period", "777"),
-		[]string{"sync-settings"}, "connection synchronisation differs from the configuration: sync_refresh_period is 777, not 10", "net.ipv4.vs.sync_refresh_period = 777",
+		[]string{"sync-settings"},
+		"connection synchronisation differs from the configuration: sync_refresh_period is 777, not 10",
+		"net.ipv4.vs.sync_refresh_period = 777",
 	},
 	{
 		"a master that may not balance while it listens", told(51), "dr", set("net/ipv4/vs/backup_only", "1"),
-		[]string{"backup-only"}, "this director balances nothing while its backup sync daemon runs", "net.ipv4.vs.backup_only = 1",
+		[]string{"backup-only"}, "this director balances nothing while its backup sync daemon runs",
+		"net.ipv4.vs.backup_only = 1",
 	},
 	{"a stateless service", stateless, "dr", func(*ward) {}, nil, "", ""},
 	{
 		"a stateless service, and errors are not scheduled", stateless, "dr", set("net/ipv4/vs/schedule_icmp", "0"),
-		[]string{"icmp-unscheduled"}, "service web is stateless, but the kernel forwards ICMP errors only for connections that it knows", "net.ipv4.vs.schedule_icmp = 0",
+		[]string{"icmp-unscheduled"},
+		"service web is stateless, but the kernel forwards ICMP errors only for connections that it knows",
+		"net.ipv4.vs.schedule_icmp = 0",
 	},
 	{
 		"a stateless service, and first packets alone are scheduled", stateless, "dr", set("net/ipv4/vs/sloppy_tcp", "0"),
-		[]string{"sloppy-off"}, "service web is stateless, but the kernel schedules only the first packet of a connection", "net.ipv4.vs.sloppy_tcp = 0",
+		[]string{"sloppy-off"},
+		"service web is stateless, but the kernel schedules only the first packet of a connection",
+		"net.ipv4.vs.sloppy_tcp = 0",
 	},
 	{"a healthy tunnel", wrapped, "tun", func(*ward) {}, nil, "", ""},
-	dropped("tunnelled packets", wrapped, "tun", rules(closed(letND)), "firewall-service", "tunnelled packets of service web and others", "policy"),
-	dropped("untracked packets of IPVS", balancer, "dr", rules(chain("output", "drop", "ct state new,related,established accept")), "ipvs-conntrack", forwarded, "policy"),
+	dropped("tunnelled packets", wrapped, "tun", rules(closed(letND)),
+		"firewall-service", "tunnelled packets of service web and others", "policy"),
+	dropped("untracked packets of IPVS", balancer, "dr",
+		rules(chain("output", "drop", "ct state new,related,established accept")),
+		"ipvs-conntrack", forwarded, "policy"),
 	{"a healthy tunnel by GRE", wrapped, "gre", func(*ward) {}, nil, "", ""},
 	{
 		"a tunnel with a strict reverse path filter", wrapped, "tun", set("net/ipv4/conf/tunl0/rp_filter", "1"),
-		[]string{"rp-filter-tunnel"}, "rp_filter is strict on tunl0, which receives packets for 192.0.2.100", "net.ipv4.conf.tunl0.rp_filter = 1",
+		[]string{"rp-filter-tunnel"}, "rp_filter is strict on tunl0, which receives packets for 192.0.2.100",
+		"net.ipv4.conf.tunl0.rp_filter = 1",
 	},
 	{
 		"a tunnel that is down", wrapped, "tun", func(w *ward) { w.link("tunl0", netlink.LinkSetDown) },

@@ -60,19 +60,31 @@ var kernelFaults = []fault{
 	{"all modules that are needed", director, "dr", func(w *ward) { w.modules("ip_vs", "ip_vs_wlc") }, nil, "", ""},
 	{
 		"no ip_vs", director, "dr", func(w *ward) { w.modules("ip_vs_wlc") },
-		[]string{"module-missing"}, "this kernel has no module ip_vs, which a director with services needs", "ip_vs is neither loaded, built in nor among the modules that kernel",
+		[]string{"module-missing"}, "this kernel has no module ip_vs, which a director with services needs",
+		"ip_vs is neither loaded, built in nor among the modules that kernel",
 	},
 	{
 		"no scheduler", director, "dr", func(w *ward) { w.modules("ip_vs", "ip_vs_rr") },
-		[]string{"scheduler-missing"}, "this kernel has no module ip_vs_wlc, which scheduler wlc of service web needs", "ip_vs_wlc is neither",
+		[]string{"scheduler-missing"},
+		"this kernel has no module ip_vs_wlc, which scheduler wlc of service web needs", "ip_vs_wlc is neither",
 	},
 	{
-		"no IP in IP", realServer, "tun", func(w *ward) { w.mss(1440); w.modules() },
-		[]string{"module-missing", "tunnel-missing"}, "this kernel has no module ipip, which TUN service web needs", "ipip is neither",
+		"no IP in IP", realServer, "tun",
+		func(w *ward) {
+			w.mss(1440)
+			w.modules()
+		},
+		[]string{"module-missing", "tunnel-missing"},
+		"this kernel has no module ipip, which TUN service web needs", "ipip is neither",
 	},
 	{
-		"no GRE", realServer, "gre", func(w *ward) { w.mss(1400); w.modules("ipip") },
-		[]string{"module-missing", "tunnel-missing"}, "this kernel has no module ip_gre, which TUN service web needs", "ip_gre is neither",
+		"no GRE", realServer, "gre",
+		func(w *ward) {
+			w.mss(1400)
+			w.modules("ipip")
+		},
+		[]string{"module-missing", "tunnel-missing"},
+		"this kernel has no module ip_gre, which TUN service web needs", "ip_gre is neither",
 	},
 }
 

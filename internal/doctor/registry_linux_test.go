@@ -140,7 +140,11 @@ func TestEveryKindHasATestThatMakesTheFault(t *testing.T) {
 		t.Skip("this test binary runs outside the source tree")
 	}
 	made := literals(t, clusterFaults)
-	for _, f := range slices.Concat(hostFaults, anycastFaults, entranceFaults, firewallFaults, connectionFaults, segmentFaults, machineFaults, kernelFaults, markFaults, ipvsFaults) {
+	allFaults := slices.Concat(
+		hostFaults, anycastFaults, entranceFaults, firewallFaults, connectionFaults,
+		segmentFaults, machineFaults, kernelFaults, markFaults, ipvsFaults,
+	)
+	for _, f := range allFaults {
 		made = append(made, f.want...)
 	}
 	for _, k := range Kinds() {

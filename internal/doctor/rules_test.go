@@ -24,7 +24,8 @@ func cluster(mode string) *config.Config {
 	return &config.Config{
 		Node: "here",
 		VRRP: []config.VRRP{{
-			Name: "edge", Interface: "eth0", RouterID: 51, Priority: 100, Priorities: config.Priorities{ByNode: map[string]uint8{"here": 100}},
+			Name: "edge", Interface: "eth0", RouterID: 51,
+			Priority: 100, Priorities: config.Priorities{ByNode: map[string]uint8{"here": 100}},
 			Interval: time.Second, Addresses: []netip.Prefix{netip.PrefixFrom(vip, 24)},
 		}},
 		Services: []config.Service{{
@@ -65,8 +66,12 @@ func TestRulesOfDirectors(t *testing.T) {
 		want []string
 	}{
 		{"nothing is known", "dr", directorFacts(func(*facts.Host) {}), nil},
-		{"dr to another port", "dr", directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.DR, 8080) }), []string{"port-mismatch"}},
-		{"tun to another port", "tun", directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.TUN, 8080) }), []string{"port-mismatch"}},
+		{"dr to another port", "dr", directorFacts(func(h *facts.Host) {
+			h.Table = table(ipvsctl.DR, 8080)
+		}), []string{"port-mismatch"}},
+		{"tun to another port", "tun", directorFacts(func(h *facts.Host) {
+			h.Table = table(ipvsctl.TUN, 8080)
+		}), []string{"port-mismatch"}},
 		{"nat to another port", "nat", directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.NAT, 8080) }), nil},
 		{"dr to the same port", "dr", directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.DR, 80) }), nil},
 		{"no ip_vs", "dr", directorFacts(func(h *facts.Host) {
@@ -94,10 +99,12 @@ func TestRulesOfDirectors(t *testing.T) {
 			}
 		}), nil},
 		{"a full table of tracked connections", "dr", directorFacts(func(h *facts.Host) {
-			h.Sysctls["net/netfilter/nf_conntrack_count"], h.Sysctls["net/netfilter/nf_conntrack_max"] = "800", "1000"
+			h.Sysctls["net/netfilter/nf_conntrack_count"] = "800"
+			h.Sysctls["net/netfilter/nf_conntrack_max"] = "1000"
 		}), []string{"conntrack-full"}},
 		{"a table of tracked connections that has room", "dr", directorFacts(func(h *facts.Host) {
-			h.Sysctls["net/netfilter/nf_conntrack_count"], h.Sysctls["net/netfilter/nf_conntrack_max"] = "799", "1000"
+			h.Sysctls["net/netfilter/nf_conntrack_count"] = "799"
+			h.Sysctls["net/netfilter/nf_conntrack_max"] = "1000"
 		}), nil},
 	}
 	for _, tt := range tests {
@@ -113,7 +120,10 @@ func TestRulesOfDirectors(t *testing.T) {
 func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 	host := func(all, own string) *facts.Host {
 		return &facts.Host{
-			Links: []netif.Link{{Name: "eth0", Up: true, MTU: 1500}, {Name: "tunl0", Up: true, NoARP: true, Type: "ipip", MTU: 1480}},
+			Links: []netif.Link{
+				{Name: "eth0", Up: true, MTU: 1500},
+				{Name: "tunl0", Up: true, NoARP: true, Type: "ipip", MTU: 1480},
+			},
 			Addresses: []facts.Address{
 				{Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(real, 24)}, Scope: "global"},
 				{Address: netif.Address{Interface: "tunl0", Prefix: netip.PrefixFrom(vip, 32)}, Scope: "host"},
@@ -127,7 +137,12 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 	for _, tt := range []struct {
 		all, own string
 		want     []string
-	}{{"0", "0", nil}, {"1", "0", []string{"rp-filter-tunnel"}}, {"0", "1", []string{"rp-filter-tunnel"}}, {"1", "2", nil}} {
+	}{
+		{"0", "0", nil},
+		{"1", "0", []string{"rp-filter-tunnel"}},
+		{"0", "1", []string{"rp-filter-tunnel"}},
+		{"1", "2", nil},
+	} {
 		if d := cmp.Diff(tt.want, ids(Examine(Input{Host: host(tt.all, tt.own), Config: cfg}))); d != "" {
 			t.Errorf("all = %s, tunl0 = %s (-want +got):\n%s", tt.all, tt.own, d)
 		}

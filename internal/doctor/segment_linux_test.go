@@ -156,11 +156,13 @@ var segmentFaults = []fault{
 			w.station("192.0.2.11/24", "192.0.2.100/32", "2001:db8::100/64")
 			w.neighbour("192.0.2.11", w.stationMAC())
 		},
-		[]string{"vip-answered-by-real-server", "vip-answered-by-real-server"}, "real server 192.0.2.11 answers for 192.0.2.100", "(real server 192.0.2.11) answers for 192.0.2.100",
+		[]string{"vip-answered-by-real-server", "vip-answered-by-real-server"},
+		"real server 192.0.2.11 answers for 192.0.2.100", "(real server 192.0.2.11) answers for 192.0.2.100",
 	},
 	{
 		"no host has the addresses", outlook(director), "dr", func(*ward) {},
-		[]string{"vip-unanswered", "vip-unanswered"}, "no host has 192.0.2.100", "no host on eth0 answered for 192.0.2.100 within 1s",
+		[]string{"vip-unanswered", "vip-unanswered"}, "no host has 192.0.2.100",
+		"no host on eth0 answered for 192.0.2.100 within 1s",
 	},
 	{
 		"an entry of the neighbour table that is wrong", outlook(bystander), "dr",
@@ -168,7 +170,8 @@ var segmentFaults = []fault{
 			otherMaster(w)
 			w.neighbour("192.0.2.100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
 		},
-		[]string{"neighbour-wrong"}, "this host has the wrong MAC address for 192.0.2.100", "the neighbour table has 02:00:00:00:00:99, but ",
+		[]string{"neighbour-wrong"}, "this host has the wrong MAC address for 192.0.2.100",
+		"the neighbour table has 02:00:00:00:00:99, but ",
 	},
 	{
 		"an entry of the neighbour table of IPv6 that is wrong", outlook(bystander), "dr",
@@ -176,7 +179,8 @@ var segmentFaults = []fault{
 			otherMaster(w)
 			w.neighbour("2001:db8::100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
 		},
-		[]string{"neighbour-wrong"}, "this host has the wrong MAC address for 2001:db8::100", "the neighbour table has 02:00:00:00:00:99, but ",
+		[]string{"neighbour-wrong"}, "this host has the wrong MAC address for 2001:db8::100",
+		"the neighbour table has 02:00:00:00:00:99, but ",
 	},
 	{
 		"another cluster with our number", outlook(director), "dr",
@@ -185,7 +189,8 @@ var segmentFaults = []fault{
 			w.station("192.0.2.4/24")
 			w.speak("192.0.2.4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })
 		},
-		[]string{"vrid-duplicate"}, "192.0.2.4 sends adverts of virtual router 51 whose addresses differ from those of edge", "addresses 192.0.2.200; the configuration has 192.0.2.100",
+		[]string{"vrid-duplicate"}, "192.0.2.4 sends adverts of virtual router 51 whose addresses differ from those of edge",
+		"addresses 192.0.2.200; the configuration has 192.0.2.100",
 	},
 	{
 		"another cluster with our number over IPv6", outlook(director), "dr",
@@ -194,16 +199,24 @@ var segmentFaults = []fault{
 			w.station("fe80::4/64")
 			w.speak("fe80::4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::200")} })
 		},
-		[]string{"vrid-duplicate"}, "fe80::4 sends adverts of virtual router 51 whose addresses differ from those of edge/ipv6", "addresses 2001:db8::200; the configuration has 2001:db8::100",
+		[]string{"vrid-duplicate"},
+		"fe80::4 sends adverts of virtual router 51 whose addresses differ from those of edge/ipv6",
+		"addresses 2001:db8::200; the configuration has 2001:db8::100",
 	},
 	{
 		"a second master", outlook(master), "dr",
-		func(w *ward) { w.station(otherDirector + "/24"); w.speak(otherDirector, asWeDo) },
+		func(w *ward) {
+			w.station(otherDirector + "/24")
+			w.speak(otherDirector, asWeDo)
+		},
 		[]string{"two-masters"}, "edge has 2 masters", "adverts came from this host and 192.0.2.3",
 	},
 	{
 		"a second master over IPv6", outlook(master), "dr",
-		func(w *ward) { w.station(otherDirector6 + "/64"); w.speak(otherDirector6, asWeDo) },
+		func(w *ward) {
+			w.station(otherDirector6 + "/64")
+			w.speak(otherDirector6, asWeDo)
+		},
 		[]string{"two-masters"}, "edge/ipv6 has 2 masters", "adverts came from this host and fe80::3",
 	},
 	{
@@ -212,7 +225,8 @@ var segmentFaults = []fault{
 			w.station(otherDirector+"/24", "192.0.2.100/24", "2001:db8::100/64")
 			w.speak(otherDirector, func(p *vrrp.Packet) { p.Interval = time.Second })
 		},
-		[]string{"vrrp-mismatch"}, "the adverts of 192.0.2.3 for edge differ from this host's configuration", "every 1s, addresses 192.0.2.100; the configuration has version 3, every 100ms",
+		[]string{"vrrp-mismatch"}, "the adverts of 192.0.2.3 for edge differ from this host's configuration",
+		"every 1s, addresses 192.0.2.100; the configuration has version 3, every 100ms",
 	},
 	{
 		"other virtual routers", outlook(director), "dr",
@@ -250,5 +264,6 @@ var machineFaults = []fault{{
 			return seen
 		}
 	},
-	[]string{"scheduler-late"}, "this machine delays processes by more than an advert interval", "too late; adverts are due every 10ms",
+	[]string{"scheduler-late"}, "this machine delays processes by more than an advert interval",
+	"too late; adverts are due every 10ms",
 }}

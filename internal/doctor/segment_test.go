@@ -50,7 +50,10 @@ func answered(macs ...net.HardwareAddr) *facts.Segment {
 }
 
 func answeredBy(answers ...arp.Answer) *facts.Segment {
-	return &facts.Segment{Owners: map[facts.Question][]arp.Answer{{Interface: "eth0", Address: vip}: answers}, Listened: time.Second}
+	return &facts.Segment{
+		Owners:   map[facts.Question][]arp.Answer{{Interface: "eth0", Address: vip}: answers},
+		Listened: time.Second,
+	}
 }
 
 func heard(adverts ...facts.Advert) *facts.Segment {
@@ -62,7 +65,8 @@ func heard(adverts ...facts.Advert) *facts.Segment {
 // advert returns an advert of the peer.
 func advert(change func(*facts.Advert)) facts.Advert {
 	a := facts.Advert{
-		Interface: "eth0", Source: peerAddr, Version: 3, VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip},
+		Interface: "eth0", Source: peerAddr, Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
+		Addresses: []netip.Addr{vip},
 	}
 	if change != nil {
 		change(&a)
@@ -86,30 +90,44 @@ func TestFindingsOnTheSegment(t *testing.T) {
 	}{
 		{"the peer has it", onSegment(nothing), status("backup"), answered(peerMAC), nil, ""},
 		{"this host has it", onSegment(holdsVIP), status("master"), answered(), nil, ""},
-		{"nobody has it", onSegment(nothing), status("backup"), answered(), []string{"vip-unanswered"}, "no host on eth0 answered"},
+		{"nobody has it", onSegment(nothing), status("backup"), answered(),
+			[]string{"vip-unanswered"}, "no host on eth0 answered"},
 		{"nobody was asked", onSegment(nothing), status("backup"), &facts.Segment{}, nil, ""},
-		{"two have it", onSegment(nothing), status("backup"), answered(peerMAC, net.HardwareAddr{2, 0, 0, 0, 0, 9}), []string{"duplicate-vip"},
-			"02:00:00:00:00:03 and 02:00:00:00:00:09"},
-		{"this host and another have it", onSegment(holdsVIP), status("master"), answered(peerMAC), []string{"duplicate-vip"}, "this host and 02:00:00:00:00:03"},
-		{"this host has it, and answers on another interface too", onSegment(holdsVIP), status("master"), answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
-		{"this host has it on another interface", onSegment(nothing), status("master"), answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
-		{"a real server has it", onSegment(nothing), status("backup"), answered(realMAC), []string{"vip-answered-by-real-server"}, "real server 192.0.2.11"},
+		{"two have it", onSegment(nothing), status("backup"), answered(peerMAC, net.HardwareAddr{2, 0, 0, 0, 0, 9}),
+			[]string{"duplicate-vip"}, "02:00:00:00:00:03 and 02:00:00:00:00:09"},
+		{"this host and another have it", onSegment(holdsVIP), status("master"), answered(peerMAC),
+			[]string{"duplicate-vip"}, "this host and 02:00:00:00:00:03"},
+		{"this host has it, and answers on another interface too", onSegment(holdsVIP), status("master"),
+			answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
+		{"this host has it on another interface", onSegment(nothing), status("master"),
+			answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
+		{"a real server has it", onSegment(nothing), status("backup"), answered(realMAC),
+			[]string{"vip-answered-by-real-server"}, "real server 192.0.2.11"},
 		{"a neighbour that is wrong", onSegment(func(h *facts.Host) {
 			h.Neighbours[vip] = realMAC
-		}), status("backup"), answered(peerMAC), []string{"neighbour-wrong"}, "the neighbour table has 02:00:00:00:00:11, but 02:00:00:00:00:03 answers"},
+		}), status("backup"), answered(peerMAC),
+			[]string{"neighbour-wrong"}, "the neighbour table has 02:00:00:00:00:11, but 02:00:00:00:00:03 answers"},
 		{"the peer's adverts", onSegment(nothing), status("backup"), heard(advert(nil)), nil, ""},
 		{"a change of the priority is no second master", onSegment(nothing), status("backup"),
 			heard(advert(nil), advert(func(a *facts.Advert) { a.Priority = 90 })), nil, ""},
 		{"other addresses", onSegment(nothing), status("backup"),
-			heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })), []string{"vrid-duplicate"}, "addresses 192.0.2.200; the configuration has 192.0.2.100"},
-		{"another interval", onSegment(nothing), status("backup"), heard(advert(func(a *facts.Advert) { a.Interval = 100 * time.Millisecond })),
+			heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })),
+			[]string{"vrid-duplicate"}, "addresses 192.0.2.200; the configuration has 192.0.2.100"},
+		{"another interval", onSegment(nothing), status("backup"),
+			heard(advert(func(a *facts.Advert) { a.Interval = 100 * time.Millisecond })),
 			[]string{"vrrp-mismatch"}, "every 100ms"},
-		{"another version", onSegment(nothing), status("backup"), heard(advert(func(a *facts.Advert) { a.Version = 2 })), []string{"vrrp-mismatch"}, "version 2"},
+		{"another version", onSegment(nothing), status("backup"),
+			heard(advert(func(a *facts.Advert) { a.Version = 2 })),
+			[]string{"vrrp-mismatch"}, "version 2"},
 		{"two masters beside this one", onSegment(nothing), status("backup"),
-			heard(advert(nil), advert(func(a *facts.Advert) { a.Source = netip.MustParseAddr("192.0.2.4") })), []string{"two-masters"}, "192.0.2.3 and 192.0.2.4"},
-		{"another master beside this one", onSegment(nothing), status("master"), heard(advert(nil)), []string{"two-masters"}, "this host and 192.0.2.3"},
-		{"a resigning node is not a master", onSegment(nothing), status("master"), heard(advert(func(a *facts.Advert) { a.Priority = 0 })), nil, ""},
-		{"another cluster", onSegment(nothing), status("backup"), heard(advert(func(a *facts.Advert) { a.VRID = 7 })), []string{"vrrp-foreign"}, "virtual router 7 of 192.0.2.3"},
+			heard(advert(nil), advert(func(a *facts.Advert) { a.Source = netip.MustParseAddr("192.0.2.4") })),
+			[]string{"two-masters"}, "192.0.2.3 and 192.0.2.4"},
+		{"another master beside this one", onSegment(nothing), status("master"), heard(advert(nil)),
+			[]string{"two-masters"}, "this host and 192.0.2.3"},
+		{"a resigning node is not a master", onSegment(nothing), status("master"),
+			heard(advert(func(a *facts.Advert) { a.Priority = 0 })), nil, ""},
+		{"another cluster", onSegment(nothing), status("backup"), heard(advert(func(a *facts.Advert) { a.VRID = 7 })),
+			[]string{"vrrp-foreign"}, "virtual router 7 of 192.0.2.3"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -172,7 +190,10 @@ func TestStationThatAnswersForThisHostIsNoDuplicate(t *testing.T) {
 // Clients reach an address on a dummy interface by routes.
 func TestInterfaceWithoutARPByNatureIsNotSilent(t *testing.T) {
 	for kind, want := range map[string]int{"device": 1, "dummy": 0} {
-		host := onSegment(func(h *facts.Host) { h.Links[0].NoARP, h.Links[0].Type = true, kind })
+		host := onSegment(func(h *facts.Host) {
+			h.Links[0].NoARP = true
+			h.Links[0].Type = kind
+		})
 		if got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup")})); len(got) != want {
 			t.Errorf("findings for a %s = %v, want %d", kind, got, want)
 		}
@@ -182,7 +203,11 @@ func TestInterfaceWithoutARPByNatureIsNotSilent(t *testing.T) {
 func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 	cfg := cluster("dr")
 	cfg.VRRP[0].Interval = 2 * time.Second
-	want := facts.Look{Ask: []facts.Question{{Interface: "eth0", Address: vip}}, Listen: []string{"eth0"}, For: 4 * time.Second}
+	want := facts.Look{
+		Ask:    []facts.Question{{Interface: "eth0", Address: vip}},
+		Listen: []string{"eth0"},
+		For:    4 * time.Second,
+	}
 	own := netip.MustParseAddr("192.0.2.2")
 	want.Own = []facts.Question{{Interface: "eth0", Address: own}}
 	got := Look(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg})
@@ -195,7 +220,11 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 		h.Addresses[0].Interface = "lan"
 	})
 	cfg.VRRP[0].Priority = 0
-	want = facts.Look{Ask: []facts.Question{{Interface: "lan", Address: vip}}, Own: []facts.Question{{Interface: "lan", Address: own}}, For: time.Second}
+	want = facts.Look{
+		Ask: []facts.Question{{Interface: "lan", Address: vip}},
+		Own: []facts.Question{{Interface: "lan", Address: own}},
+		For: time.Second,
+	}
 	if d := cmp.Diff(want, Look(Input{Host: other, Config: cfg}), cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("look of another host (-want +got):\n%s", d)
 	}
@@ -216,14 +245,20 @@ func TestNoTestPacketsWithTheOldIptables(t *testing.T) {
 		t.Errorf("%d test packets with the old iptables, want none", n)
 	}
 	found := Examine(in)
-	if len(found) != 1 || found[0].ID != "firewall-unclear" || !strings.HasSuffix(found[0].Evidence, "has tables: ip filter, ip6 mangle") {
+	unclear := len(found) == 1 && found[0].ID == "firewall-unclear"
+	if !unclear || !strings.HasSuffix(found[0].Evidence, "has tables: ip filter, ip6 mangle") {
 		t.Errorf("found %+v, want that the firewall is unclear because of these tables", found)
 	}
 }
 
 func TestFirewallIsUnclearWithoutTraces(t *testing.T) {
 	examine := func(protocol, untraced string) []string {
-		in := Input{Host: onSegment(func(h *facts.Host) { h.Firewall.NFT = []string{"filter"} }), Config: cluster("dr"), Status: status("backup"), Segment: answered(peerMAC)}
+		in := Input{
+			Host:    onSegment(func(h *facts.Host) { h.Firewall.NFT = []string{"filter"} }),
+			Config:  cluster("dr"),
+			Status:  status("backup"),
+			Segment: answered(peerMAC),
+		}
 		in.Config.Services[0].Protocol = protocol
 		in.Segment.Untraced = untraced
 		var evidence []string
@@ -253,7 +288,8 @@ func TestAMachineThatIsLateOrHasTheWrongTime(t *testing.T) {
 		segment := answered(peerMAC)
 		segment.Late = late
 		segment.Clock = &facts.Clock{Synchronised: synchronised}
-		return ids(Examine(Input{Host: onSegment(func(*facts.Host) {}), Config: cluster("dr"), Status: status("backup"), Segment: segment}))
+		host := onSegment(func(*facts.Host) {})
+		return ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup"), Segment: segment}))
 	}
 	for _, tt := range []struct {
 		late         time.Duration
@@ -279,12 +315,21 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 		want      []string
 	}{
 		{"all is well", time.Minute, func(*api.DirectorStatus) {}, nil},
-		{"another configuration", time.Minute, func(d *api.DirectorStatus) { d.SameConfig = false }, []string{"config-differs"}},
-		{"another configuration of one that is silent", time.Minute, func(d *api.DirectorStatus) { d.SameConfig, d.Silent = false, true }, nil},
-		{"it heard no announcement", time.Minute, func(d *api.DirectorStatus) { d.Heard = nil }, []string{"announcements-unheard"}},
+		{"another configuration", time.Minute, func(d *api.DirectorStatus) {
+			d.SameConfig = false
+		}, []string{"config-differs"}},
+		{"another configuration of one that is silent", time.Minute, func(d *api.DirectorStatus) {
+			d.SameConfig = false
+			d.Silent = true
+		}, nil},
+		{"it heard no announcement", time.Minute, func(d *api.DirectorStatus) {
+			d.Heard = nil
+		}, []string{"announcements-unheard"}},
 		{"it may not have said so yet", time.Second, func(d *api.DirectorStatus) { d.Heard = nil }, nil},
 		{"it does not say all", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Partial = nil, true }, nil},
-		{"it heard another host", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "02:00:00:00:00:09" }, []string{"announcements-unheard"}},
+		{"it heard another host", time.Minute, func(d *api.DirectorStatus) {
+			d.Heard[0].MAC = "02:00:00:00:00:09"
+		}, []string{"announcements-unheard"}},
 		{"it heard the virtual MAC", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "00:00:5e:00:01:33" }, nil},
 		{"it is elsewhere", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Interface = nil, "eth1" }, nil},
 	}
@@ -294,7 +339,8 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 			s.At = now
 			s.Routers[0].Addresses = []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-tt.announced)}}
 			d := api.DirectorStatus{
-				Node: "d2", Interface: "eth0", SameConfig: true, Heard: []api.AnnouncementEar{{Address: "192.0.2.100", MAC: ownMAC.String()}},
+				Node: "d2", Interface: "eth0", SameConfig: true,
+				Heard: []api.AnnouncementEar{{Address: "192.0.2.100", MAC: ownMAC.String()}},
 			}
 			tt.change(&d)
 			s.Directors = []api.DirectorStatus{d}
@@ -312,8 +358,12 @@ func TestDirectoryNamesMachines(t *testing.T) {
 	cfg.Services[0].Real = append(cfg.Services[0].Real, config.Real{Address: netip.MustParseAddr("192.0.2.12")})
 	d := NewDirectory(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg})
 	for mac, want := range map[string]string{
-		"02:00:00:00:00:02": "this host, eth0", "02:00:00:00:00:03": "director 192.0.2.3", "02:00:00:00:00:11": "real server 192.0.2.11",
-		"00:00:5e:00:01:33": "virtual router 51", "00:00:5e:00:02:07": "virtual router 7", "02:00:00:00:00:12": "",
+		"02:00:00:00:00:02": "this host, eth0",
+		"02:00:00:00:00:03": "director 192.0.2.3",
+		"02:00:00:00:00:11": "real server 192.0.2.11",
+		"00:00:5e:00:01:33": "virtual router 51",
+		"00:00:5e:00:02:07": "virtual router 7",
+		"02:00:00:00:00:12": "",
 	} {
 		parsed, err := net.ParseMAC(mac)
 		if err != nil {
@@ -323,7 +373,8 @@ func TestDirectoryNamesMachines(t *testing.T) {
 			t.Errorf("Name(%s) = %q, want %q", mac, got, want)
 		}
 	}
-	if diff := cmp.Diff(map[netip.Addr]string{netip.MustParseAddr("192.0.2.12"): "real server 192.0.2.12"}, d.Ask(), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+	toAsk := map[netip.Addr]string{netip.MustParseAddr("192.0.2.12"): "real server 192.0.2.12"}
+	if diff := cmp.Diff(toAsk, d.Ask(), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Errorf("to be asked for (-want +got):\n%s", diff)
 	}
 }

@@ -22,7 +22,8 @@ func TestConfIsAsSysctlWantsIt(t *testing.T) {
 	}
 	testenv.Root(t)
 	testenv.NewNetns(t).Do(t, func() {
-		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0.100"}, PeerName: "other"}); err != nil {
+		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0.100"}, PeerName: "other"}
+		if err := netlink.LinkAdd(pair); err != nil {
 			t.Error(err)
 			return
 		}

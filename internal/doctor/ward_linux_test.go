@@ -45,8 +45,15 @@ type ward struct {
 
 func newWard(t *testing.T, node, mode string) *ward {
 	t.Helper()
-	w := &ward{t: t, ns: testenv.NewNetns(t), far: testenv.NewNetns(t), cfg: load(t, node, text(mode)), files: fstest.MapFS{}}
-	for _, key := range []string{"arp_filter", "arp_ignore", "arp_announce", "rp_filter", "send_redirects", "accept_redirects"} {
+	w := &ward{
+		t:     t,
+		ns:    testenv.NewNetns(t),
+		far:   testenv.NewNetns(t),
+		cfg:   load(t, node, text(mode)),
+		files: fstest.MapFS{},
+	}
+	keys := []string{"arp_filter", "arp_ignore", "arp_announce", "rp_filter", "send_redirects", "accept_redirects"}
+	for _, key := range keys {
 		for _, name := range []string{"all", "default"} {
 			w.sysctl("net/ipv4/conf/"+name+"/"+key, "0")
 		}
@@ -145,7 +152,8 @@ func (w *ward) collide() {
 	testenv.Await(w.t, "the kernel found the other host", func() bool {
 		refused := false
 		w.link("eth0", func(l netlink.Link) error {
-			for _, is := range testenv.List(w.t, func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_V6) }) {
+			listIPv6 := func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_V6) }
+			for _, is := range testenv.List(w.t, listIPv6) {
 				refused = refused || (is.Equal(*a) && is.Flags&unix.IFA_F_DADFAILED != 0)
 			}
 			return nil
@@ -232,7 +240,10 @@ func (w *ward) file(name, text string) { w.files[name] = &fstest.MapFile{Data: [
 // index returns the number of an interface as text.
 func (w *ward) index(name string) string {
 	index := 0
-	w.link(name, func(l netlink.Link) error { index = l.Attrs().Index; return nil })
+	w.link(name, func(l netlink.Link) error {
+		index = l.Attrs().Index
+		return nil
+	})
 	return strconv.Itoa(index)
 }
 

@@ -54,9 +54,12 @@ func TestParseSockets(t *testing.T) {
 }
 
 func TestParseSocketsRefusesWhatIsNoAddress(t *testing.T) {
-	for _, at := range []string{"", "0050", "00000000", "0000:0050", "0000000g:0050", "00000000:10000", "000000000000:0050"} {
+	malformed := []string{"", "0050", "00000000", "0000:0050", "0000000g:0050", "00000000:10000", "000000000000:0050"}
+	for _, at := range malformed {
 		table := "headings\n 0: " + at + " 00000000:0000 0A\n"
-		if got, err := parseSockets("tcp", table); at != "" && (err == nil || !strings.Contains(err.Error(), "is not a socket address")) {
+		got, err := parseSockets("tcp", table)
+		refused := err != nil && strings.Contains(err.Error(), "is not a socket address")
+		if at != "" && !refused {
 			t.Errorf("%q: %v, %v, want an error about the address", at, got, err)
 		}
 	}
@@ -77,7 +80,12 @@ func FuzzParseSockets(f *testing.F) {
 }
 
 func TestManagers(t *testing.T) {
-	links := []netif.Link{{Name: "lo", Index: 1}, {Name: "eth0", Index: 2}, {Name: "eth1", Index: 3}, {Name: "eth2", Index: 4}}
+	links := []netif.Link{
+		{Name: "lo", Index: 1},
+		{Name: "eth0", Index: 2},
+		{Name: "eth1", Index: 3},
+		{Name: "eth2", Index: 4},
+	}
 	text := func(s string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(s)} }
 	files := fstest.MapFS{
 		"run/systemd/netif/links/1":                     text("# This is private data.\nADMIN_STATE=unmanaged\n"),
@@ -97,7 +105,11 @@ func TestManagers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Managers{Networkd: map[string]string{"eth0": "", "eth1": "static"}, ForeignRoutes: "no", NetworkManager: []string{"eth2"}}
+	want := Managers{
+		Networkd:       map[string]string{"eth0": "", "eth1": "static"},
+		ForeignRoutes:  "no",
+		NetworkManager: []string{"eth2"},
+	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("managers (-want +got):\n%s", d)
 	}

@@ -32,12 +32,21 @@ func TestParseAdvert(t *testing.T) {
 		name, packet string
 		want         Advert
 	}{
-		{"version 3", advert4, Advert{Source: netip.MustParseAddr("192.0.2.2"), Version: 3, VRID: 51, Priority: 150, Interval: 100 * time.Millisecond,
-			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")}}},
-		{"version 2", advert2, Advert{Source: netip.MustParseAddr("192.0.2.9"), Version: 2, VRID: 51, Priority: 100, Interval: time.Second,
-			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")}}},
-		{"IPv6", advert6, Advert{Source: netip.MustParseAddr("fe80::2"), Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
-			Addresses: []netip.Addr{netip.MustParseAddr("fe80::33")}}},
+		{"version 3", advert4, Advert{
+			Source:  netip.MustParseAddr("192.0.2.2"),
+			Version: 3, VRID: 51, Priority: 150, Interval: 100 * time.Millisecond,
+			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		}},
+		{"version 2", advert2, Advert{
+			Source:  netip.MustParseAddr("192.0.2.9"),
+			Version: 2, VRID: 51, Priority: 100, Interval: time.Second,
+			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		}},
+		{"IPv6", advert6, Advert{
+			Source:  netip.MustParseAddr("fe80::2"),
+			Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
+			Addresses: []netip.Addr{netip.MustParseAddr("fe80::33")},
+		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -29,10 +29,13 @@ const (
 	outer = "4500003c00004000400400" + "00c0000202c000020b" // 192.0.2.2 to 192.0.2.11, IP in IP, 60 bytes
 	ip6   = "60000000001406ff" + "20010db8000000000000000000000007" + "20010db8000000000000000000000100"
 
-	outerGRE  = "4500004400004000402f00" + "00c0000202c000020b" + "80000800" + "00000000"                              // with a checksum, 68 bytes
-	outerGUE  = "4500005000004000401100" + "00c0000202c000020b" + "800017c0003c0000" + "02040000" + "0000000000000000" // with options of 8 bytes, 80 bytes
+	outerGRE = "4500004400004000402f00" + "00c0000202c000020b" +
+		"80000800" + "00000000" // with a checksum, 68 bytes
+	outerGUE = "4500005000004000401100" + "00c0000202c000020b" +
+		"800017c0003c0000" + "02040000" + "0000000000000000" // with options of 8 bytes, 80 bytes
 	outerGRE6 = "6000000000402fff" + "20010db8000000000000000000000002" + "20010db8000000000000000000000011" + "000086dd"
-	outerGUE6 = "60000000004811ff" + "20010db8000000000000000000000002" + "20010db8000000000000000000000011" + "800017c000480000" + "00290000"
+	outerGUE6 = "60000000004811ff" + "20010db8000000000000000000000002" + "20010db8000000000000000000000011" +
+		"800017c000480000" + "00290000"
 )
 
 func TestParseFrame(t *testing.T) {
@@ -78,7 +81,8 @@ func TestParseFrame(t *testing.T) {
 // A frame that begins like a tunnel packet but contains no packet is an ordinary frame.
 func TestParseFrameWithoutAPacketInIt(t *testing.T) {
 	for _, wrapped := range []string{outer, outerGRE, outerGRE[:42], outerGUE, outerGUE[:60]} {
-		if f, ok := parseFrame(unhex(t, macs, "0800", wrapped, ip4[:20])); !ok || f.Outer != nil || f.Source.Addr() != addr("192.0.2.2") {
+		f, ok := parseFrame(unhex(t, macs, "0800", wrapped, ip4[:20]))
+		if !ok || f.Outer != nil || f.Source.Addr() != addr("192.0.2.2") {
 			t.Errorf("frame %+v, %v, want one of the tunnel's ends", f, ok)
 		}
 	}
@@ -107,7 +111,11 @@ func FuzzParseFrame(f *testing.F) {
 }
 
 func TestWatchBelongs(t *testing.T) {
-	w := Watch{Client: at("198.51.100.7:0"), Ends: []netip.AddrPort{at("192.0.2.100:80"), at("192.0.2.11:8080")}, Protocol: 6}
+	w := Watch{
+		Client:   at("198.51.100.7:0"),
+		Ends:     []netip.AddrPort{at("192.0.2.100:80"), at("192.0.2.11:8080")},
+		Protocol: 6,
+	}
 	frame := func(from, to string) Frame { return Frame{Protocol: 6, Source: at(from), Destination: at(to)} }
 	for _, tt := range []struct {
 		frame Frame

@@ -59,26 +59,38 @@ func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 			addr("192.0.2.77"): mac(t, clientMAC),
 		},
 		Table: ipvsctl.LiveTable{{
-			Service: ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("192.0.2.100"), Port: 80}, Scheduler: "wlc"},
-			Dests:   []ipvsctl.LiveDest{dest("192.0.2.11", port, forward, 1)},
+			Service: ipvsctl.Service{
+				Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("192.0.2.100"), Port: 80},
+				Scheduler: "wlc",
+			},
+			Dests: []ipvsctl.LiveDest{dest("192.0.2.11", port, forward, 1)},
 		}},
 	}
 	cfg := &config.Config{Services: []config.Service{{
-		Name: "web", Protocol: "tcp", Scheduler: "wlc", Forward: forward.String(), Listen: []netip.AddrPort{at("192.0.2.100:80")},
-		Real: []config.Real{{Address: addr("192.0.2.11")}},
+		Name: "web", Protocol: "tcp", Scheduler: "wlc", Forward: forward.String(),
+		Listen: []netip.AddrPort{at("192.0.2.100:80")},
+		Real:   []config.Real{{Address: addr("192.0.2.11")}},
 	}}}
-	in := Input{Input: doctor.Input{Host: host, Config: cfg}, Client: at("198.51.100.7:40000"), Target: at("192.0.2.100:80"), Protocol: ipvsctl.TCP}
+	in := Input{
+		Input:  doctor.Input{Host: host, Config: cfg},
+		Client: at("198.51.100.7:40000"), Target: at("192.0.2.100:80"), Protocol: ipvsctl.TCP,
+	}
 	in.Directory = doctor.NewDirectory(in.Input)
 	return in
 }
 
 func dest(address string, port uint16, forward ipvsctl.Forward, weight uint32) ipvsctl.LiveDest {
-	return ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: addr(address), Port: port}, Forward: forward, Weight: weight}}
+	key := ipvsctl.DestKey{Address: addr(address), Port: port}
+	return ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: key, Forward: forward, Weight: weight}}
 }
 
 func TestHops(t *testing.T) {
 	const client, vip, inside = "198.51.100.7:40000", "192.0.2.100:80", "192.0.2.11:8080"
-	arrival := Hop{From: "router 192.0.2.1", To: "director this host", SourceMAC: routerMAC, DestinationMAC: directorMAC, Source: at(client), Destination: at(vip)}
+	arrival := Hop{
+		From: "router 192.0.2.1", To: "director this host",
+		SourceMAC: routerMAC, DestinationMAC: directorMAC,
+		Source: at(client), Destination: at(vip),
+	}
 	tests := []struct {
 		name    string
 		forward ipvsctl.Forward
@@ -89,20 +101,49 @@ func TestHops(t *testing.T) {
 	}{
 		{"dr", ipvsctl.DR, 80, []Hop{
 			arrival,
-			{From: "director this host", To: "real server 192.0.2.11", SourceMAC: directorMAC, DestinationMAC: realMAC, Source: at(client), Destination: at(vip)},
-			{From: "real server 192.0.2.11", To: "its own router", SourceMAC: realMAC, Source: at(vip), Destination: at(client), Assumed: true},
-		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director", "192.0.2.100/32 on lo, or its kernel drops the packet"},
+			{
+				From: "director this host", To: "real server 192.0.2.11",
+				SourceMAC: directorMAC, DestinationMAC: realMAC,
+				Source: at(client), Destination: at(vip),
+			},
+			{
+				From: "real server 192.0.2.11", To: "its own router",
+				SourceMAC: realMAC,
+				Source:    at(vip), Destination: at(client), Assumed: true,
+			},
+		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director",
+			"192.0.2.100/32 on lo, or its kernel drops the packet"},
 		{"tun", ipvsctl.TUN, 80, []Hop{
 			arrival,
-			{From: "director this host", To: "real server 192.0.2.11", SourceMAC: directorMAC, DestinationMAC: realMAC, Source: at(client), Destination: at(vip),
-				Outer: &Outer{"ipip", addr("192.0.2.2"), addr("192.0.2.11")}},
-			{From: "real server 192.0.2.11", To: "its own next hop to the client", Source: at(vip), Destination: at(client), Assumed: true},
-		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director", "tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet"},
+			{
+				From: "director this host", To: "real server 192.0.2.11",
+				SourceMAC: directorMAC, DestinationMAC: realMAC,
+				Source: at(client), Destination: at(vip),
+				Outer: &Outer{"ipip", addr("192.0.2.2"), addr("192.0.2.11")},
+			},
+			{
+				From: "real server 192.0.2.11", To: "its own next hop to the client",
+				Source: at(vip), Destination: at(client), Assumed: true,
+			},
+		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director",
+			"tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet"},
 		{"nat", ipvsctl.NAT, 8080, []Hop{
 			arrival,
-			{From: "director this host", To: "real server 192.0.2.11", SourceMAC: directorMAC, DestinationMAC: realMAC, Source: at(client), Destination: at(inside)},
-			{From: "real server 192.0.2.11", To: "director this host", SourceMAC: realMAC, DestinationMAC: directorMAC, Source: at(inside), Destination: at(client), Assumed: true},
-			{From: "director this host", To: "router 192.0.2.1", SourceMAC: directorMAC, DestinationMAC: routerMAC, Source: at(vip), Destination: at(client), Assumed: true},
+			{
+				From: "director this host", To: "real server 192.0.2.11",
+				SourceMAC: directorMAC, DestinationMAC: realMAC,
+				Source: at(client), Destination: at(inside),
+			},
+			{
+				From: "real server 192.0.2.11", To: "director this host",
+				SourceMAC: realMAC, DestinationMAC: directorMAC,
+				Source: at(inside), Destination: at(client), Assumed: true,
+			},
+			{
+				From: "director this host", To: "router 192.0.2.1",
+				SourceMAC: directorMAC, DestinationMAC: routerMAC,
+				Source: at(vip), Destination: at(client), Assumed: true,
+			},
 		}, "through the director, which changes its source to 192.0.2.100:80", "a server that listens on 192.0.2.11:8080"},
 	}
 	for _, tt := range tests {
@@ -128,7 +169,9 @@ func TestAClientOfTheSegmentIsAnsweredDirectly(t *testing.T) {
 	j := Predict(in)
 	first := j.Hops[0]
 	last := j.Hops[len(j.Hops)-1]
-	if first.From != "client 192.0.2.77" || first.SourceMAC != clientMAC || last.To != "client 192.0.2.77" || last.DestinationMAC != clientMAC {
+	fromClient := first.From == "client 192.0.2.77" && first.SourceMAC == clientMAC
+	toClient := last.To == "client 192.0.2.77" && last.DestinationMAC == clientMAC
+	if !fromClient || !toClient {
 		t.Errorf("first hop %+v, last hop %+v, want the client at both ends", first, last)
 	}
 }
@@ -193,23 +236,29 @@ func TestJourneysThatEnd(t *testing.T) {
 		change func(*Input)
 		want   string
 	}{
-		{"no host has the address", func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] }, "no host that this host can reach by ARP has 192.0.2.100"},
+		{"no host has the address", func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] },
+			"no host that this host can reach by ARP has 192.0.2.100"},
 		{"no host has the IPv6 address", func(in *Input) { in.Target = at("[2001:db8::100]:80") },
 			"no host that this host can reach by neighbour discovery has 2001:db8::100"},
 		{"no host could be queried", func(in *Input) {
 			in.Host.Addresses = in.Host.Addresses[:1]
-			in.Segment = &facts.Segment{Unknown: []facts.Unknown{{What: "who has 192.0.2.100", Reason: "operation not permitted"}}}
+			in.Segment = &facts.Segment{Unknown: []facts.Unknown{
+				{What: "who has 192.0.2.100", Reason: "operation not permitted"},
+			}}
 		}, "this host could not find out which host has 192.0.2.100"},
 		{"no service", func(in *Input) { in.Target = at("192.0.2.100:81") }, "IPVS has no service for tcp 192.0.2.100:81"},
 		{"another protocol", func(in *Input) { in.Protocol = ipvsctl.UDP }, "IPVS has no service for udp 192.0.2.100:80"},
 		{"no real server", func(in *Input) { in.Host.Table[0].Dests = nil }, "no real server accepts new connections"},
 		{"weight 0", func(in *Input) { in.Host.Table[0].Dests[0].Weight = 0 }, "no real server accepts new connections"},
-		{"no route", func(in *Input) { delete(in.Host.Ways, addr("192.0.2.11")) }, "there is no route to real server 192.0.2.11"},
+		{"no route", func(in *Input) { delete(in.Host.Ways, addr("192.0.2.11")) },
+			"there is no route to real server 192.0.2.11"},
 		{"DR across a router", func(in *Input) {
 			in.Host.Ways[addr("192.0.2.11")] = netif.Route{Gateway: addr("192.0.2.1"), Interface: "eth0"}
 		}, "real server 192.0.2.11 is behind router 192.0.2.1"},
 		{"its real server is gone", func(in *Input) {
-			in.Connections = []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Client: in.Client, Virtual: in.Target, Dest: at("192.0.2.99:80")}}
+			in.Connections = []ipvsctl.Connection{
+				{Protocol: ipvsctl.TCP, Client: in.Client, Virtual: in.Target, Dest: at("192.0.2.99:80")},
+			}
 		}, "192.0.2.99:80 is no longer a real server of the service"},
 	}
 	for _, tt := range tests {
@@ -232,11 +281,14 @@ func TestOtherHostCannotKnowRealServer(t *testing.T) {
 		{Interface: "eth0", Address: addr("192.0.2.100")}: {{MAC: mac(t, "02:00:00:00:00:03")}, {MAC: mac(t, realMAC)}},
 	}}
 	j := Predict(in)
-	if j.Here || j.Director != "director 192.0.2.3" || j.Choice != nil || j.Service == nil || j.Service.From != "the configuration" {
+	elsewhere := !j.Here && j.Director == "director 192.0.2.3"
+	fromConfig := j.Service != nil && j.Service.From == "the configuration"
+	if !elsewhere || j.Choice != nil || !fromConfig {
 		t.Errorf("journey %+v", j)
 	}
 	unknown := strings.Join(j.Unknown, "\n")
-	if !strings.Contains(unknown, "all of them answer for 192.0.2.100") || !strings.Contains(unknown, "run haldir trace there") {
+	saysWhy := strings.Contains(unknown, "all of them answer for 192.0.2.100")
+	if !saysWhy || !strings.Contains(unknown, "run haldir trace there") {
 		t.Errorf("unknown:\n%s", unknown)
 	}
 }
@@ -245,7 +297,10 @@ func TestChoice(t *testing.T) {
 	client := at("198.51.100.7:40000")
 	target := at("192.0.2.100:80")
 	entry := func(from, to string) ipvsctl.Connection {
-		return ipvsctl.Connection{Protocol: ipvsctl.TCP, Client: at(from), Virtual: target, Dest: at(to), State: "ESTABLISHED", Expires: 90 * time.Second}
+		return ipvsctl.Connection{
+			Protocol: ipvsctl.TCP, Client: at(from), Virtual: target, Dest: at(to),
+			State: "ESTABLISHED", Expires: 90 * time.Second,
+		}
 	}
 	load := func(d ipvsctl.LiveDest, active, inactive uint32) ipvsctl.LiveDest {
 		d.ActiveConns = active
@@ -258,7 +313,10 @@ func TestChoice(t *testing.T) {
 	two := func(active, inactive uint32) ipvsctl.LiveDest {
 		return load(dest("192.0.2.12", 80, ipvsctl.DR, 2), active, inactive)
 	}
-	persistent := func(s *ipvsctl.LiveService) { s.Persistence, s.PersistencePrefix = time.Minute, 24 }
+	persistent := func(s *ipvsctl.LiveService) {
+		s.Persistence = time.Minute
+		s.PersistencePrefix = 24
+	}
 	nothing := func(*ipvsctl.LiveService) {}
 	tests := []struct {
 		name        string
@@ -269,33 +327,53 @@ func TestChoice(t *testing.T) {
 		real        string // empty: not known
 		by, why     string
 	}{
-		{"a connection", "rr", []ipvsctl.LiveDest{one(0, 0), two(0, 0)}, []ipvsctl.Connection{entry("198.51.100.7:40000", "192.0.2.12:80")}, nothing,
+		{"a connection", "rr", []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
+			[]ipvsctl.Connection{entry("198.51.100.7:40000", "192.0.2.12:80")}, nothing,
 			"192.0.2.12:80", "connection", "the connection table has an entry: ESTABLISHED, expires in 1m30s"},
-		{"another connection of the client", "rr", []ipvsctl.LiveDest{one(0, 0)}, []ipvsctl.Connection{entry("198.51.100.7:40001", "192.0.2.12:80")}, nothing,
+		{"another connection of the client", "rr", []ipvsctl.LiveDest{one(0, 0)},
+			[]ipvsctl.Connection{entry("198.51.100.7:40001", "192.0.2.12:80")}, nothing,
 			"192.0.2.11:80", "scheduler", "it is the only one that accepts new connections"},
-		{"a template of the client's network", "rr", []ipvsctl.LiveDest{one(0, 0), two(0, 0)}, []ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")}, persistent,
+		{"a template of the client's network", "rr", []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
+			[]ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")}, persistent,
 			"192.0.2.12:80", "template", "the client is bound to it by persistence, which expires in 1m30s"},
-		{"a template of another network", "wlc", []ipvsctl.LiveDest{one(0, 0), two(9, 0)}, []ipvsctl.Connection{entry("198.51.101.0:0", "192.0.2.12:80")}, persistent,
+		{"a template of another network", "wlc", []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
+			[]ipvsctl.Connection{entry("198.51.101.0:0", "192.0.2.12:80")}, persistent,
 			"192.0.2.11:80", "scheduler", "wlc: it has the least load (0 active, 0 inactive connections, weight 1)"},
-		{"a template without persistence", "wlc", []ipvsctl.LiveDest{one(0, 0), two(9, 0)}, []ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")}, nothing,
+		{"a template without persistence", "wlc", []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
+			[]ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")}, nothing,
 			"192.0.2.11:80", "scheduler", "wlc: it has the least load"},
-		{"wlc by weight", "wlc", []ipvsctl.LiveDest{one(2, 0), two(3, 0)}, nil, nothing, "192.0.2.12:80", "scheduler", "wlc: it has the least load (3 active"},
-		{"wlc counts active ones 256 times", "wlc", []ipvsctl.LiveDest{one(1, 0), two(0, 511)}, nil, nothing, "192.0.2.12:80", "scheduler", "wlc: it has the least load"},
-		{"lc without weight", "lc", []ipvsctl.LiveDest{one(2, 0), two(3, 0)}, nil, nothing, "192.0.2.11:80", "scheduler", "lc: it has the least load"},
-		{"sed", "sed", []ipvsctl.LiveDest{one(0, 0), two(0, 0)}, nil, nothing, "192.0.2.12:80", "scheduler", "sed: it has the least load"},
-		{"nq takes an idle one", "nq", []ipvsctl.LiveDest{one(0, 0), two(1, 0)}, nil, nothing, "192.0.2.11:80", "scheduler", "nq: it has the least load"},
-		{"equals", "wlc", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing, "", "scheduler", "wlc: 2 candidates have the same load"},
-		{"rr", "rr", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing, "", "scheduler", "rr takes turns by weight"},
-		{"fo", "fo", []ipvsctl.LiveDest{one(0, 0), two(9, 0)}, nil, nothing, "192.0.2.12:80", "scheduler", "fo: it has the highest weight (2)"},
-		{"ovf", "ovf", []ipvsctl.LiveDest{one(0, 0), two(2, 0)}, nil, nothing, "192.0.2.12:80", "scheduler", "ovf: it has the highest weight (2)"},
-		{"ovf with a full server", "ovf", []ipvsctl.LiveDest{one(0, 0), two(3, 0)}, nil, nothing, "192.0.2.11:80", "scheduler", "it is the only one that accepts new connections"},
-		{"a hash", "mh", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing, "", "scheduler", "mh chooses by a hash of the client's address"},
+		{"wlc by weight", "wlc", []ipvsctl.LiveDest{one(2, 0), two(3, 0)}, nil, nothing,
+			"192.0.2.12:80", "scheduler", "wlc: it has the least load (3 active"},
+		{"wlc counts active ones 256 times", "wlc", []ipvsctl.LiveDest{one(1, 0), two(0, 511)}, nil, nothing,
+			"192.0.2.12:80", "scheduler", "wlc: it has the least load"},
+		{"lc without weight", "lc", []ipvsctl.LiveDest{one(2, 0), two(3, 0)}, nil, nothing,
+			"192.0.2.11:80", "scheduler", "lc: it has the least load"},
+		{"sed", "sed", []ipvsctl.LiveDest{one(0, 0), two(0, 0)}, nil, nothing,
+			"192.0.2.12:80", "scheduler", "sed: it has the least load"},
+		{"nq takes an idle one", "nq", []ipvsctl.LiveDest{one(0, 0), two(1, 0)}, nil, nothing,
+			"192.0.2.11:80", "scheduler", "nq: it has the least load"},
+		{"equals", "wlc", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing,
+			"", "scheduler", "wlc: 2 candidates have the same load"},
+		{"rr", "rr", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing,
+			"", "scheduler", "rr takes turns by weight"},
+		{"fo", "fo", []ipvsctl.LiveDest{one(0, 0), two(9, 0)}, nil, nothing,
+			"192.0.2.12:80", "scheduler", "fo: it has the highest weight (2)"},
+		{"ovf", "ovf", []ipvsctl.LiveDest{one(0, 0), two(2, 0)}, nil, nothing,
+			"192.0.2.12:80", "scheduler", "ovf: it has the highest weight (2)"},
+		{"ovf with a full server", "ovf", []ipvsctl.LiveDest{one(0, 0), two(3, 0)}, nil, nothing,
+			"192.0.2.11:80", "scheduler", "it is the only one that accepts new connections"},
+		{"a hash", "mh", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing,
+			"", "scheduler", "mh chooses by a hash of the client's address"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := ipvsctl.LiveService{Service: ipvsctl.Service{Scheduler: tt.scheduler}, Dests: tt.dests}
 			tt.change(&s)
-			in := Input{Input: doctor.Input{Host: &facts.Host{}}, Client: client, Target: target, Protocol: ipvsctl.TCP, Connections: tt.connections}
+			in := Input{
+				Input:  doctor.Input{Host: &facts.Host{}},
+				Client: client, Target: target, Protocol: ipvsctl.TCP,
+				Connections: tt.connections,
+			}
 			got := choose(in, s)
 			want := netip.AddrPort{}
 			if tt.real != "" {
@@ -312,7 +390,8 @@ func TestCandidatesThatAreOut(t *testing.T) {
 	full := dest("192.0.2.12", 80, ipvsctl.DR, 1)
 	full.Upper = 10
 	full.ActiveConns = 10
-	got := candidatesOf(ipvsctl.LiveService{Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}}, false)
+	dests := []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}
+	got := candidatesOf(ipvsctl.LiveService{Dests: dests}, false)
 	if got[0].Out != "weight 0" || got[1].Out != "it has reached its limit of 10 connections" || got[2].Out != "" {
 		t.Errorf("candidates = %+v", got)
 	}
@@ -323,9 +402,15 @@ func TestATemplateOfAQuiescentServer(t *testing.T) {
 	s := ipvsctl.LiveService{Service: ipvsctl.Service{Scheduler: "wlc", Persistence: time.Minute},
 		Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 1), dest("192.0.2.12", 80, ipvsctl.DR, 0)}}
 	for value, want := range map[string]string{"0": "192.0.2.12:80", "1": "192.0.2.11:80"} {
-		in := Input{Input: doctor.Input{Host: &facts.Host{Sysctls: map[string]string{"net/ipv4/vs/expire_quiescent_template": value}}},
+		host := &facts.Host{Sysctls: map[string]string{"net/ipv4/vs/expire_quiescent_template": value}}
+		in := Input{
+			Input:  doctor.Input{Host: host},
 			Client: at("198.51.100.7:40000"), Target: at("192.0.2.100:80"), Protocol: ipvsctl.TCP,
-			Connections: []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Client: at("198.51.100.7:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:80")}}}
+			Connections: []ipvsctl.Connection{{
+				Protocol: ipvsctl.TCP,
+				Client:   at("198.51.100.7:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:80"),
+			}},
+		}
 		if got := choose(in, s); got.Real != at(want) {
 			t.Errorf("expire_quiescent_template = %s: %s (%s), want %s", value, got.Real, got.Why, want)
 		}
