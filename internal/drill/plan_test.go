@@ -18,7 +18,9 @@ func well() api.Status {
 		Config:    api.ConfigStatus{Digest: "1"},
 		Processes: []api.ProcessStatus{{Role: "director", PID: 7, Since: begin.Add(-time.Hour)}},
 		Directors: []api.DirectorStatus{{Node: "lvs2", Known: api.Of(time.Hour)}},
-		Routers:   []api.RouterStatus{{Name: "edge", State: "master", Trackers: []api.TrackerStatus{{Name: "uplink", State: "up"}}}},
+		Routers: []api.RouterStatus{
+			{Name: "edge", State: "master", Trackers: []api.TrackerStatus{{Name: "uplink", State: "up"}}},
+		},
 	}
 }
 
@@ -40,7 +42,10 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 		"rolled back":         {func(s *api.Status) { s.Config.RolledBack = &begin }, "haldir reload"},
 		"partly unknown":      {func(s *api.Status) { s.Unknown = []string{"the IPVS table"} }, "the IPVS table"},
 		"without a director":  {func(s *api.Status) { s.Processes[0].PID = 0 }, "the director process is not running"},
-		"backup":              {func(s *api.Status) { s.Routers[0].State, s.Pair.By = "backup", []string{"lvs2"} }, "on lvs2, which is master"},
+		"backup": {func(s *api.Status) {
+			s.Routers[0].State = "backup"
+			s.Pair.By = []string{"lvs2"}
+		}, "on lvs2, which is master"},
 	} {
 		s := well()
 		test.change(&s)
@@ -54,7 +59,9 @@ func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 	s := well()
 	s.Routers[0].Priority = 100
 	s.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup", Priority: 150}}
-	if _, err := NewPlan(failover, nil, 0, Timers{Preempts: map[string]bool{"edge": true}}, s); err == nil || !strings.Contains(err.Error(), "lvs2 has the higher priority") {
+	preempting := Timers{Preempts: map[string]bool{"edge": true}}
+	_, err := NewPlan(failover, nil, 0, preempting, s)
+	if err == nil || !strings.Contains(err.Error(), "lvs2 has the higher priority") {
 		t.Errorf("the preferred node is backup: %v", err)
 	}
 	if _, err := NewPlan(failover, nil, 0, Timers{}, s); err != nil {
@@ -82,13 +89,16 @@ func TestDisturbance(t *testing.T) {
 		change func(*api.Status)
 		want   string
 	}{
-		"nothing":                  {func(*api.Status) {}, ""},
-		"the other fell silent":    {func(s *api.Status) { s.Directors[0].Silent = true }, "lvs2 fell silent"},
-		"the other is gone":        {func(s *api.Status) { s.Directors = nil }, "lvs2 fell silent"},
-		"the other was restarted":  {func(s *api.Status) { s.Directors[0].Known = 1 }, "lvs2 was restarted"},
-		"this director is another": {func(s *api.Status) { s.Directors[0].Known, s.Processes[0].Since = 1, begin }, ""},
-		"a tracker":                {func(s *api.Status) { s.Routers[0].Trackers[0].State = "down" }, "uplink"},
-		"a reload":                 {func(s *api.Status) { s.Config.Digest = "2" }, "the configuration was changed"},
+		"nothing":                 {func(*api.Status) {}, ""},
+		"the other fell silent":   {func(s *api.Status) { s.Directors[0].Silent = true }, "lvs2 fell silent"},
+		"the other is gone":       {func(s *api.Status) { s.Directors = nil }, "lvs2 fell silent"},
+		"the other was restarted": {func(s *api.Status) { s.Directors[0].Known = 1 }, "lvs2 was restarted"},
+		"this director is another": {func(s *api.Status) {
+			s.Directors[0].Known = 1
+			s.Processes[0].Since = begin
+		}, ""},
+		"a tracker": {func(s *api.Status) { s.Routers[0].Trackers[0].State = "down" }, "uplink"},
+		"a reload":  {func(s *api.Status) { s.Config.Digest = "2" }, "the configuration was changed"},
 	} {
 		s := well()
 		s.At = begin.Add(time.Minute)

@@ -39,7 +39,9 @@ func (r *rehearsed) Status(context.Context) (api.Status, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.status
-	s.At, s.Routers, s.Directors = time.Now(), slices.Clone(s.Routers), slices.Clone(s.Directors)
+	s.At = time.Now()
+	s.Routers = slices.Clone(s.Routers)
+	s.Directors = slices.Clone(s.Directors)
 	return s, nil
 }
 
@@ -88,13 +90,19 @@ type watcher struct {
 
 func (w *watcher) BeforeReturn() { w.returns = true }
 
-func (w *watcher) Start(context.Context, probe.Options) error { w.from = time.Now(); return nil }
+func (w *watcher) Start(context.Context, probe.Options) error {
+	w.from = time.Now()
+	return nil
+}
+
 func (w *watcher) Progress() probe.Progress {
 	return probe.Progress{Sent: 1, Answered: 1, Calm: steadyPeriod}
 }
 
 func (w *watcher) Stop(context.Context) (report.Clients, []report.Clock, error) {
-	c := report.Clients{Node: "client1", Streams: []report.Stream{{Address: "192.0.2.100:80", From: w.from, To: time.Now(), Sent: 100, Answered: 100}}}
+	c := report.Clients{Node: "client1", Streams: []report.Stream{
+		{Address: "192.0.2.100:80", From: w.from, To: time.Now(), Sent: 100, Answered: 100},
+	}}
 	if w.spoil != nil {
 		w.spoil(&c)
 	}
@@ -116,7 +124,10 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- api.Serve(ctx, listener, r, slog.New(slog.DiscardHandler)) }()
-	t.Cleanup(func() { stop(); <-served })
+	t.Cleanup(func() {
+		stop()
+		<-served
+	})
 
 	node := func() *Node {
 		return &Node{Client: api.NewClient(filepath.Join(dir, api.SocketName)), RunDir: dir}
@@ -144,7 +155,10 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 
 type closer func()
 
-func (c closer) Close() error { c(); return nil }
+func (c closer) Close() error {
+	c()
+	return nil
+}
 
 func TestDisturbedDrillDoesNotPass(t *testing.T) {
 	for _, test := range []struct {
@@ -156,27 +170,56 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 		reason string
 	}{
 		{name: "nothing", want: report.Passed, reason: "All 100 requests were answered."},
-		{name: "a tracker of this node fails", want: report.NotMeasured, reason: "the tracker uplink of edge went down", meddle: func(r *rehearsed) {
-			r.status.Routers[0].Trackers = []api.TrackerStatus{{Name: "uplink", State: "down"}}
-		}},
-		{name: "a tracker of the other node fails", want: report.NotMeasured, reason: "the tracker uplink went down on lvs2", meddle: func(r *rehearsed) {
-			r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
-				{At: time.Now(), Kind: journal.KindHealth, Subject: "192.0.2.11:80 tcp", From: "up", To: "down"},
-				{At: time.Now(), Kind: journal.KindHealth, Subject: "track uplink #1234", From: "up", To: "down"},
-			}}}
-		}},
-		{name: "the other node is cut off for a while", want: report.NotMeasured, reason: "the link of edge went down on lvs2", meddle: func(r *rehearsed) {
-			r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
-				{At: time.Now(), Kind: journal.KindTransition, Subject: "edge", From: "master", To: "init", Reason: "link down"},
-			}}}
-		}},
-		{name: "the other node dies", want: report.NotMeasured, reason: "lvs2 fell silent", meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true }},
+		{
+			name: "a tracker of this node fails",
+			want: report.NotMeasured, reason: "the tracker uplink of edge went down",
+			meddle: func(r *rehearsed) {
+				r.status.Routers[0].Trackers = []api.TrackerStatus{{Name: "uplink", State: "down"}}
+			},
+		},
+		{
+			name: "a tracker of the other node fails",
+			want: report.NotMeasured, reason: "the tracker uplink went down on lvs2",
+			meddle: func(r *rehearsed) {
+				r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
+					{At: time.Now(), Kind: journal.KindHealth, Subject: "192.0.2.11:80 tcp", From: "up", To: "down"},
+					{At: time.Now(), Kind: journal.KindHealth, Subject: "track uplink #1234", From: "up", To: "down"},
+				}}}
+			},
+		},
+		{
+			name: "the other node is cut off for a while",
+			want: report.NotMeasured, reason: "the link of edge went down on lvs2",
+			meddle: func(r *rehearsed) {
+				r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
+					{
+						At: time.Now(), Kind: journal.KindTransition, Subject: "edge",
+						From: "master", To: "init", Reason: "link down",
+					},
+				}}}
+			},
+		},
+		{
+			name: "the other node dies",
+			want: report.NotMeasured, reason: "lvs2 fell silent",
+			meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true },
+		},
 		{name: "the disk gets full", want: report.NotMeasured, reason: "The report could not be saved", full: true},
-		{name: "the probe goes away", want: report.NotMeasured, reason: "nothing was heard", probe: watcher{gone: errors.New("nothing was heard")}},
-		{name: "the probe loses its own network", want: report.NotMeasured, reason: "its interface eth0 was down", probe: watcher{spoil: func(c *report.Clients) {
-			c.Blind = []report.Blind{{From: time.Now().Add(-time.Second), For: 900, Why: "its interface eth0 was down"}}
-			c.Streams[0].Unmeasured = 90
-		}}},
+		{
+			name: "the probe goes away",
+			want: report.NotMeasured, reason: "nothing was heard",
+			probe: watcher{gone: errors.New("nothing was heard")},
+		},
+		{
+			name: "the probe loses its own network",
+			want: report.NotMeasured, reason: "its interface eth0 was down",
+			probe: watcher{spoil: func(c *report.Clients) {
+				c.Blind = []report.Blind{
+					{From: time.Now().Add(-time.Second), For: 900, Why: "its interface eth0 was down"},
+				}
+				c.Streams[0].Unmeasured = 90
+			}},
+		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			r := &rehearsed{meddle: test.meddle}

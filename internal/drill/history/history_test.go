@@ -17,7 +17,12 @@ import (
 var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 func drilled(n int, result report.Result) report.Report {
-	return report.Report{ID: fmt.Sprint("drill-", n), From: begin.Add(time.Duration(n) * time.Hour), Fault: report.Fault{Name: "failover"}, Result: result}
+	return report.Report{
+		ID:     fmt.Sprint("drill-", n),
+		From:   begin.Add(time.Duration(n) * time.Hour),
+		Fault:  report.Fault{Name: "failover"},
+		Result: result,
+	}
 }
 
 var must = testenv.Must
@@ -42,7 +47,8 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 	must(t, Keep(dir, drilled(2, report.Failed)))
 	must(t, Keep(dir, drilled(3, report.NotMeasured)))
 	s := status()
-	if len(load().Drills) != 3 || s.Failed == nil || s.Failed.ID != "drill-2" || !s.Passed.Equal(begin.Add(time.Hour)) || s.Last.ID != "drill-3" {
+	secondFailed := s.Failed != nil && s.Failed.ID == "drill-2"
+	if len(load().Drills) != 3 || !secondFailed || !s.Passed.Equal(begin.Add(time.Hour)) || s.Last.ID != "drill-3" {
 		t.Errorf("the status is %+v, failed %+v", s, s.Failed)
 	}
 	lock, err := supervisor.LockAs(dir, LockName) // as if the newest drill were still running

@@ -47,13 +47,16 @@ func TestEveryRequestIsAccountedFor(t *testing.T) {
 	r := only(t, l)
 	want := Report{Sent: 8, Answered: 4, Failures: Failures{Lost: 1, Refused: 1, Reset: 1}, Unsent: 1}
 	got := Report{Sent: r.Sent, Answered: r.Answered, Failures: r.Failures, Unsent: r.Unsent}
-	if got.Sent != want.Sent || got.Answered != want.Answered || got.Failures != want.Failures || got.Unsent != want.Unsent {
+	sameCounts := got.Sent == want.Sent && got.Answered == want.Answered && got.Unsent == want.Unsent
+	if !sameCounts || got.Failures != want.Failures {
 		t.Errorf("account = %+v, want %+v", got, want)
 	}
 	if r.Failed() != 3 {
 		t.Errorf("failed = %d, want 3: what the client could not send is not the cluster's", r.Failed())
 	}
-	if a, b := r.Server("a"), r.Server("b"); a.Answered != 2 || b.Answered != 2 || a.TTLs[63] != 2 {
+	a := r.Server("a")
+	b := r.Server("b")
+	if a.Answered != 2 || b.Answered != 2 || a.TTLs[63] != 2 {
 		t.Errorf("servers = %+v, want a and b with 2 each", r.Servers)
 	}
 	if r.Latency.Max != ms/2 {
@@ -112,7 +115,8 @@ func TestAnEpisodeLastsUntilCalm(t *testing.T) {
 	}
 	first := r.Episodes[0]
 	second := r.Episodes[1]
-	if !first.Start.Equal(begin.Add(3*ms)) || first.Duration != 20*ms || first.Lost != 10 || first.Answered != 9 || first.Open {
+	rightPeriod := first.Start.Equal(begin.Add(3*ms)) && first.Duration == 20*ms
+	if !rightPeriod || first.Lost != 10 || first.Answered != 9 || first.Open {
 		t.Errorf("first = %+v, want 20 ms from the last good request, 10 lost, 9 answered between", first)
 	}
 	if first.Gap.Duration != 2*ms {
@@ -156,8 +160,10 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 	if got := reports[1].Gap; got.Duration != 15*ms || got.Failed != 14 {
 		t.Errorf("gap = %+v, want the whole 15 ms", got)
 	}
-	if a, b := len(reports[0].Episodes), len(reports[2].Episodes); a != 0 || b != 0 {
-		t.Errorf("episodes before and after = %d, %d, want none of their own", a, b)
+	before := len(reports[0].Episodes)
+	after := len(reports[2].Episodes)
+	if before != 0 || after != 0 {
+		t.Errorf("episodes before and after = %d, %d, want none of their own", before, after)
 	}
 }
 
@@ -216,7 +222,9 @@ func TestTicksReportEachTenthOfASecondOnce(t *testing.T) {
 	if len(got) != 2 {
 		t.Fatalf("ticks at 350 ms = %+v, want two", got)
 	}
-	if a := got[0]; !a.At.Equal(begin) || a.Sent != 2 || a.Answered["a"] != 1 || a.Failed != 1 || a.Late != 3*ms || a.Good() != 1 {
+	a := got[0]
+	counted := a.Sent == 2 && a.Answered["a"] == 1 && a.Failed == 1
+	if !a.At.Equal(begin) || !counted || a.Late != 3*ms || a.Good() != 1 {
 		t.Errorf("first = %+v", a)
 	}
 	if b := got[1]; !b.At.Equal(begin.Add(100*ms)) || b.Sent != 1 || b.Answered["b"] != 1 {
@@ -237,7 +245,8 @@ func TestSpreadOfDurations(t *testing.T) {
 	for i := range 10_000 {
 		all = append(all, time.Duration(10_000-i)*time.Microsecond)
 	}
-	if got, want := spreadOf(all), (Spread{Median: 5001 * time.Microsecond, P99: 9901 * time.Microsecond, Max: 10 * ms}); got != want {
+	want := Spread{Median: 5001 * time.Microsecond, P99: 9901 * time.Microsecond, Max: 10 * ms}
+	if got := spreadOf(all); got != want {
 		t.Errorf("spread = %+v, want %+v", got, want)
 	}
 	if got := spreadOf(nil); got != (Spread{}) {

@@ -55,7 +55,8 @@ func TestPacerSkipsRequestsAfterLongDelay(t *testing.T) {
 		t.Errorf("skipped = %d, want 2998: those due at 2 ms to 2999 ms", skipped)
 	}
 	p.Sent(p.Next())
-	if got, want := p.Next(), 3*time.Second+time.Millisecond; got != want {
+	want := 3*time.Second + time.Millisecond
+	if got := p.Next(); got != want {
 		t.Errorf("next after the stall = %v, want %v", got, want)
 	}
 }

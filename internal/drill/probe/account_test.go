@@ -50,8 +50,10 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := story(script).account(Target{}, begin, c.blind)
-			if s.Lost != c.lost || s.Wrong != c.wrong || s.Unmeasured != c.unmeasured || s.Sent != s.Answered+s.Failed()+s.Unmeasured {
-				t.Errorf("%d are lost, %d wrong and %d unmeasured of %d, want %d, %d and %d", s.Lost, s.Wrong, s.Unmeasured, s.Sent, c.lost, c.wrong, c.unmeasured)
+			addsUp := s.Sent == s.Answered+s.Failed()+s.Unmeasured
+			if s.Lost != c.lost || s.Wrong != c.wrong || s.Unmeasured != c.unmeasured || !addsUp {
+				t.Errorf("%d are lost, %d wrong and %d unmeasured of %d, want %d, %d and %d",
+					s.Lost, s.Wrong, s.Unmeasured, s.Sent, c.lost, c.wrong, c.unmeasured)
 			}
 			if len(s.Troubles) != c.troubles {
 				t.Errorf("troubles are %+v, want %d", s.Troubles, c.troubles)
@@ -69,7 +71,10 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 }
 
 func TestIsolated(t *testing.T) {
-	books := []*book{story(times(100, "a") + times(400, ".") + times(100, "a")), story(times(100, "a") + times(400, ".") + times(100, "a"))}
+	books := []*book{
+		story(times(100, "a") + times(400, ".") + times(100, "a")),
+		story(times(100, "a") + times(400, ".") + times(100, "a")),
+	}
 	for _, c := range []struct {
 		name  string
 		touch []span
@@ -101,18 +106,24 @@ func TestAnswers(t *testing.T) {
 	}{
 		{"a page", Target{Protocol: "http"}, page, false, judgement{whole: true}},
 		{"half a head", Target{Protocol: "http"}, page[:20], false, judgement{}},
-		{"half a head at the end", Target{Protocol: "http"}, page[:20], true, judgement{whole: true, wrong: "the answer is not HTTP"}},
+		{"half a head at the end", Target{Protocol: "http"}, page[:20], true,
+			judgement{whole: true, wrong: "the answer is not HTTP"}},
 		{"who by a header", Target{Protocol: "http", Who: "x-served-by"}, page, false, judgement{whole: true, who: "rs1"}},
 		{"who by the body", Target{Protocol: "http", Who: "line"}, page, false, judgement{whole: true, who: "hello"}},
 		{"a body that follows", Target{Protocol: "http", Who: "line"}, page[:len(page)-3], false, judgement{}},
 		{"not found", Target{Protocol: "http"}, "HTTP/1.1 404 Not Found\r\n\r\n", false, judgement{whole: true}},
-		{"not the status", Target{Protocol: "http", Status: 200}, "HTTP/1.1 404 Not Found\r\n\r\n", false, judgement{whole: true, wrong: "HTTP status 404"}},
-		{"overloaded", Target{Protocol: "http"}, "HTTP/1.1 503 Busy\r\n\r\n", false, judgement{whole: true, wrong: "HTTP status 503"}},
-		{"another page", Target{Protocol: "http", Expect: []byte("bye")}, page, true, judgement{whole: true, wrong: `HTTP status 200 without "bye"`}},
-		{"no HTTP", Target{Protocol: "http"}, "220 mail\r\n\r\n", false, judgement{whole: true, wrong: "the answer is not HTTP"}},
+		{"not the status", Target{Protocol: "http", Status: 200}, "HTTP/1.1 404 Not Found\r\n\r\n", false,
+			judgement{whole: true, wrong: "HTTP status 404"}},
+		{"overloaded", Target{Protocol: "http"}, "HTTP/1.1 503 Busy\r\n\r\n", false,
+			judgement{whole: true, wrong: "HTTP status 503"}},
+		{"another page", Target{Protocol: "http", Expect: []byte("bye")}, page, true,
+			judgement{whole: true, wrong: `HTTP status 200 without "bye"`}},
+		{"no HTTP", Target{Protocol: "http"}, "220 mail\r\n\r\n", false,
+			judgement{whole: true, wrong: "the answer is not HTTP"}},
 		{"a greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "220 mail\r\n", false, judgement{whole: true}},
 		{"another greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", false, judgement{}},
-		{"another greeting and the end", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", true, judgement{whole: true, wrong: `the answer "500 busy" does not contain "220"`}},
+		{"another greeting and the end", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", true,
+			judgement{whole: true, wrong: `the answer "500 busy" does not contain "220"`}},
 		{"a datagram", Target{Protocol: "udp", Who: "line"}, "rs2", true, judgement{whole: true, who: "rs2"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

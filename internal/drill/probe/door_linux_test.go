@@ -54,7 +54,9 @@ func TestDrillUsesRemoteProbe(t *testing.T) {
 	if node, err := door.Arrived(t.Context()); err != nil || node == "" {
 		t.Fatalf("a probe on %q arrived, %v", node, err)
 	}
-	options := Options{Targets: []Target{{Service: "web", Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 100}}}
+	options := Options{Targets: []Target{
+		{Service: "web", Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 100},
+	}}
 	if err := door.Start(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +122,8 @@ func TestVisitEndsWithKilledDrill(t *testing.T) {
 		want := "before it began"
 		if begun {
 			want = "without the measurements of this probe: connection refused"
-			if err := door.Start(t.Context(), Options{Targets: []Target{{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}}}); err != nil {
+			web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}
+			if err := door.Start(t.Context(), Options{Targets: []Target{web}}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -146,7 +149,8 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 	said := make(chan string, 10)
 	visit.Say = func(format string, args ...any) { said <- fmt.Sprintf(format, args...) }
 	done := run(t.Context(), visit)
-	if err := door.Start(t.Context(), Options{Targets: []Target{{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}}}); err != nil {
+	web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 10}
+	if err := door.Start(t.Context(), Options{Targets: []Target{web}}); err != nil {
 		t.Fatal(err)
 	}
 	says := func(want string) {
@@ -205,7 +209,11 @@ func TestDoorAcceptsOneProbe(t *testing.T) {
 
 func TestParseKey(t *testing.T) {
 	key := NewKey()
-	for _, typed := range []string{string(key), " " + strings.ToUpper(string(key)) + "\n", strings.ReplaceAll(string(key), "-", "")} {
+	for _, typed := range []string{
+		string(key),
+		" " + strings.ToUpper(string(key)) + "\n",
+		strings.ReplaceAll(string(key), "-", ""),
+	} {
 		if got, err := ParseKey(typed); got != key || err != nil {
 			t.Errorf("%q is read as %q, %v", typed, got, err)
 		}
@@ -226,7 +234,8 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 		door, visit := opened(t)
 		visit.Concluded = func(c Conclusion) { got = c }
 		done := run(t.Context(), visit)
-		testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 100}}}))
+		web := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Rate: 100}
+		testenv.Must(t, door.Start(t.Context(), Options{Targets: []Target{web}}))
 		_, _, err := door.Stop(t.Context())
 		testenv.Must(t, err)
 		if want.Result != "" {

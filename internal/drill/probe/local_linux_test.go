@@ -35,7 +35,8 @@ func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prob
 	}
 	s := c.Streams[0]
 	if s.Sent != s.Answered+s.Failed()+s.Unmeasured {
-		t.Errorf("%d requests were sent, the account has %d answered, %d failed and %d unmeasured", s.Sent, s.Answered, s.Failed(), s.Unmeasured)
+		t.Errorf("%d requests were sent, the account has %d answered, %d failed and %d unmeasured",
+			s.Sent, s.Answered, s.Failed(), s.Unmeasured)
 	}
 	// A busy machine delays some answers, but not most of them.
 	if median := s.Median.Duration(); s.Answered >= 20 && median > 200*time.Millisecond {
@@ -86,7 +87,8 @@ func TestLocalMeasuresHTTP(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	s := measured(t, Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Who: "X-Served-By", Lasting: 3}, testenv.Patience, func(p Prober) {
+	target := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http", Who: "X-Served-By", Lasting: 3}
+	s := measured(t, target, testenv.Patience, func(p Prober) {
 		testenv.Await(t, "answers", func() bool { return p.Progress().Answered >= 20 })
 		broken.Store(true)
 		testenv.Await(t, "wrong answers", func() bool { return p.Progress().Failed >= 5 })
@@ -117,7 +119,8 @@ func TestChangedHTTPStatusIsWrongAnswer(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	s := measured(t, Target{Address: addressOf(server.Listener.Addr()), Protocol: "http"}, testenv.Patience, func(p Prober) {
+	target := Target{Address: addressOf(server.Listener.Addr()), Protocol: "http"}
+	s := measured(t, target, testenv.Patience, func(p Prober) {
 		testenv.Await(t, "answers", func() bool { return p.Progress().Answered >= 20 })
 		missing.Store(true)
 		testenv.Await(t, "wrong answers", func() bool { return p.Progress().Failed >= 5 })
@@ -146,7 +149,8 @@ func TestLocalMeasuresUDP(t *testing.T) {
 			}
 		}
 	}()
-	s := measured(t, Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Send: []byte("who?"), Who: "line"}, DefaultTimeout, func(p Prober) {
+	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Send: []byte("who?"), Who: "line"}
+	s := measured(t, target, DefaultTimeout, func(p Prober) {
 		silent.Store(true)
 		testenv.Await(t, "a trouble", func() bool { return p.Progress().Calm == 0 })
 		testenv.Await(t, "lost requests", func() bool { return p.Progress().Failed >= 5 })
@@ -186,10 +190,13 @@ func TestLocalMeasuresTCP(t *testing.T) {
 		testenv.Await(t, "connections that end without an answer", func() bool { return p.Progress().Failed >= 5 })
 		_ = listener.Close()
 		sent := p.Progress().Sent // some of them may still wait to be accepted
-		testenv.Await(t, "connections that are refused", func() bool { return p.Progress().Answered+p.Progress().Failed >= sent+5 })
+		testenv.Await(t, "connections that are refused", func() bool {
+			return p.Progress().Answered+p.Progress().Failed >= sent+5
+		})
 	})
 	if s.Reset < 5 || s.Refused < 5 || !s.Troubles[0].Open {
-		t.Errorf("%d requests are reset and %d refused in %+v, want 5 of each in a trouble that did not end", s.Reset, s.Refused, s.Troubles)
+		t.Errorf("%d requests are reset and %d refused in %+v, want 5 of each in a trouble that did not end",
+			s.Reset, s.Refused, s.Troubles)
 	}
 	err = On(nil).Start(t.Context(), Options{Targets: []Target{{Address: address, Protocol: "tcp", Rate: 10}}})
 	if err == nil || !strings.Contains(err.Error(), "does not answer the probe: connection refused") {

@@ -23,7 +23,8 @@ func TestOptionsAreChecked(t *testing.T) {
 		{Options{Targets: []Target{good}, Timeout: time.Hour}, "legal is 1ms to 1m"},
 		{Options{Targets: []Target{good}, Longest: time.Hour}, "legal is 0s to 10m"},
 		{Options{Targets: with(func(t *Target) { t.Address = netip.AddrPort{} })}, "expected the address and port"},
-		{Options{Targets: with(func(t *Target) { t.Address = netip.MustParseAddrPort("224.0.0.18:80") })}, "expected the address and port"},
+		{Options{Targets: with(func(t *Target) { t.Address = netip.MustParseAddrPort("224.0.0.18:80") })},
+			"expected the address and port"},
 		{Options{Targets: with(func(t *Target) { t.Protocol = "sctp" })}, "legal is udp, tcp and http"},
 		{Options{Targets: with(func(t *Target) { t.Rate = 0 })}, "legal is 1 to 1000"},
 		{Options{Targets: with(func(t *Target) { t.Path = "up" })}, "must begin with /"},
@@ -31,8 +32,14 @@ func TestOptionsAreChecked(t *testing.T) {
 		{Options{Targets: with(func(t *Target) { t.Host = "a\r\nX: y" })}, "spaces or control"},
 		{Options{Targets: with(func(t *Target) { t.Status = 42 })}, "legal is 100 to 599"},
 		{Options{Targets: with(func(t *Target) { t.Lasting = -1 })}, "legal is 0 to 100"},
-		{Options{Targets: with(func(t *Target) { t.Protocol = "tcp"; t.Status = 200 })}, "valid only for HTTP"},
-		{Options{Targets: with(func(t *Target) { t.Protocol = "tcp"; t.Who = "Server" })}, "have no header"},
+		{Options{Targets: with(func(t *Target) {
+			t.Protocol = "tcp"
+			t.Status = 200
+		})}, "valid only for HTTP"},
+		{Options{Targets: with(func(t *Target) {
+			t.Protocol = "tcp"
+			t.Who = "Server"
+		})}, "have no header"},
 		{Options{Targets: with(func(t *Target) { t.Protocol = "udp" })}, "say what to send"},
 	} {
 		if _, err := c.options.Checked(); err == nil || !strings.Contains(err.Error(), c.want) {

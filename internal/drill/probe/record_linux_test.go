@@ -69,7 +69,9 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 	go func() {
 		buffer := make([]byte, 100)
 		_, first, err := server.ReadFrom(buffer)
-		for began, from := time.Now(), first; err == nil; {
+		began := time.Now()
+		for err == nil {
+			var from net.Addr
 			if _, from, err = server.ReadFrom(buffer); err != nil {
 				return
 			}

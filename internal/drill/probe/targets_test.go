@@ -26,13 +26,16 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 		{"a connection", "tcp", config.Check{Type: "tcp"}, Target{Protocol: "tcp"}, ""},
 		{"a greeting", "tcp", config.Check{Type: "tcp", Options: healthcheck.Encode(healthcheck.TCP{Expect: []byte("220")})},
 			Target{Protocol: "tcp", Expect: []byte("220")}, ""},
-		{"a page", "tcp", config.Check{Type: "http", Options: healthcheck.Encode(healthcheck.HTTP{Path: "/up", Host: "a.example"})},
+		{"a page", "tcp",
+			config.Check{Type: "http", Options: healthcheck.Encode(healthcheck.HTTP{Path: "/up", Host: "a.example"})},
 			Target{Protocol: "http", Path: "/up", Host: "a.example"}, ""},
 		{"a page on another port", "tcp", config.Check{Type: "http", Port: 8080}, Target{Protocol: "tcp"}, ""},
 		{"a check that is no client", "tcp", config.Check{Type: "exec"}, Target{Protocol: "tcp"}, ""},
-		{"a datagram", "udp", config.Check{Type: "udp", Options: healthcheck.Encode(healthcheck.UDP{Send: []byte("?"), Expect: []byte("!")})},
+		{"a datagram", "udp",
+			config.Check{Type: "udp", Options: healthcheck.Encode(healthcheck.UDP{Send: []byte("?"), Expect: []byte("!")})},
 			Target{Protocol: "udp", Send: []byte("?"), Expect: []byte("!")}, ""},
-		{"a name", "udp", config.Check{Type: "dns", Options: healthcheck.Encode(healthcheck.DNS{Name: "example.net", Record: "A"})},
+		{"a name", "udp",
+			config.Check{Type: "dns", Options: healthcheck.Encode(healthcheck.DNS{Name: "example.net", Record: "A"})},
 			Target{Protocol: "udp", Send: query, Expect: binary.BigEndian.AppendUint16(nil, 0x4864)}, ""},
 		{"a datagram without an answer", "udp", config.Check{Type: "ping"}, Target{}, "with a request to send"},
 		{"another protocol", "sctp", config.Check{Type: "ping"}, Target{}, "does not support sctp"},
@@ -73,7 +76,9 @@ func TestTargetsShareTheRate(t *testing.T) {
 	if len(targets) != maxTargets || len(untested) != maxTargets {
 		t.Fatalf("%d addresses are asked and %d not, want %d of each", len(targets), len(untested), maxTargets)
 	}
-	if a, b := targets[0], targets[1]; a.Address != s.Listen[0] || b.Address != s.Listen[2] || a.Rate != MaxRate/maxTargets || a.Lasting != 5 {
+	a, b := targets[0], targets[1]
+	oneOfEachFamily := a.Address == s.Listen[0] && b.Address == s.Listen[2]
+	if !oneOfEachFamily || a.Rate != MaxRate/maxTargets || a.Lasting != 5 {
 		t.Errorf("%+v and %+v are asked, want one address of each family with an equal part", a, b)
 	}
 }

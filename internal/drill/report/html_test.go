@@ -15,7 +15,11 @@ import (
 func samples() map[string]Report {
 	failed := sample()
 	failed.Budget = Budget{MaxOutage: 300, MaxLost: 300}
-	failed.After = []State{{Node: "lvs1", Verdict: "Not redundant: lvs2 has been silent for 20 s.", Problems: []string{"edge: no advert was sent."}}}
+	failed.After = []State{{
+		Node:     "lvs1",
+		Verdict:  "Not redundant: lvs2 has been silent for 20 s.",
+		Problems: []string{"edge: no advert was sent."},
+	}}
 	blind := sample()
 	s := &blind.Clients.Streams[0]
 	blind.Clients.Blind = []Blind{{From: start.Add(5200 * time.Millisecond), For: 400, Why: "its interface eth0 was down"}}
@@ -41,7 +45,14 @@ func samples() map[string]Report {
 	unwatched.Clients = nil
 	unwatched.Earlier = nil
 	unwatched.Untested = nil
-	all := map[string]Report{"silence": sample(), "failed": failed, "blind": blind, "spotless": spotless, "unwatched": unwatched, "empty": {}}
+	all := map[string]Report{
+		"silence":   sample(),
+		"failed":    failed,
+		"blind":     blind,
+		"spotless":  spotless,
+		"unwatched": unwatched,
+		"empty":     {},
+	}
 	for name, r := range all {
 		r.Result, r.Reason = r.Judge()
 		all[name] = r
@@ -86,7 +97,8 @@ func TestHTMLIsSelfContained(t *testing.T) {
 func TestPageOfALabHasAllParts(t *testing.T) {
 	first := sample()
 	second := sample()
-	first.Title, second.Title = "2 machines with one address", "Balancing"
+	first.Title = "2 machines with one address"
+	second.Title = "Balancing"
 	var page bytes.Buffer
 	if err := HTML(&page, first, second); err != nil {
 		t.Fatal(err)

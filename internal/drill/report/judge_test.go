@@ -60,7 +60,8 @@ func TestJudge(t *testing.T) {
 		{"a pair that is not well afterwards", func(r *Report) {
 			r.After[1] = State{Node: "lvs2", Verdict: "Not redundant: lvs1 is silent."}
 		}, Failed, "After the drill, lvs2 reports: Not redundant: lvs1 is silent."},
-		{"a probe that was held up at the fault", blind(5*time.Second, HeldUp), NotMeasured, "The probe could not measure for 120 ms: its machine was held up. " + heldUp},
+		{"a probe that was held up at the fault", blind(5*time.Second, HeldUp), NotMeasured,
+			"The probe could not measure for 120 ms: its machine was held up. " + heldUp},
 		{"the same within the budget", func(r *Report) {
 			blind(5*time.Second, HeldUp)(r)
 			r.Budget.MaxOutage = 120
@@ -80,7 +81,8 @@ func TestJudge(t *testing.T) {
 		{"a probe that was blind twice", func(r *Report) {
 			blind(5500*time.Millisecond, HeldUp)(r)
 			r.Clients.Blind = append(r.Clients.Blind, r.Clients.Blind...)
-		}, NotMeasured, "The probe could not measure during 2 periods of up to 120 ms, 240 ms in total: its machine was held up. " + heldUp},
+		}, NotMeasured,
+			"The probe could not measure during 2 periods of up to 120 ms, 240 ms in total: its machine was held up. " + heldUp},
 		{"a failure beside a blind time", func(r *Report) {
 			r.Clients.Blind = []Blind{{From: start.Add(6 * time.Second), For: 120, Why: "its machine was held up"}}
 			r.Clients.Streams[0].Lost = 11

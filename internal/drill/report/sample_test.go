@@ -20,8 +20,9 @@ func sample() Report {
 	r.From = start
 	r.To = start.Add(16 * time.Second)
 	r.Fault = Fault{
-		Name: "silence", Target: "lvs1", Text: "Every process of haldir on lvs1 was killed; its addresses stayed where they were.",
-		At: at(0), Restored: at(8000),
+		Name: "silence", Target: "lvs1",
+		Text: "Every process of haldir on lvs1 was killed; its addresses stayed where they were.",
+		At:   at(0), Restored: at(8000),
 	}
 	r.Announced = Announced{Outage: 361, Text: "No answer for up to 361 ms, by the timers."}
 	r.Budget = Budget{MaxOutage: 400, MaxLost: 400}
@@ -29,7 +30,11 @@ func sample() Report {
 	r.Before = []State{{Node: "lvs1", Well: true, Verdict: ok}, {Node: "lvs2", Well: true, Verdict: ok}}
 	r.After = r.Before
 	add := func(ms float64, node string, kind Kind, to, text string) {
-		r.Timeline = append(r.Timeline, Moment{At: at(ms), Node: node, Kind: kind, Subject: map[bool]string{true: "edge"}[kind == Role], To: to, Text: text})
+		moment := Moment{At: at(ms), Node: node, Kind: kind, To: to, Text: text}
+		if kind == Role {
+			moment.Subject = "edge"
+		}
+		r.Timeline = append(r.Timeline, moment)
 	}
 	add(-5000, "lvs1", Role, "master", "edge is master.")
 	add(-5000, "lvs2", Role, "backup", "edge is backup.")
@@ -65,17 +70,25 @@ func sample() Report {
 		if i >= 500 && i < 535 {
 			bad = 10
 		}
-		s.Picture.Good, s.Picture.Bad = append(s.Picture.Good, 10-bad), append(s.Picture.Bad, bad)
+		s.Picture.Good = append(s.Picture.Good, 10-bad)
+		s.Picture.Bad = append(s.Picture.Bad, bad)
 	}
 	r.Clients.Node = "client1"
 	r.Clocks = []Clock{{Node: "client1", Ahead: 12.4, Error: 0.2}}
-	for i, f := range []Figures{{Result: Passed, Outage: 351, Lost: 350}, {Result: Passed, Outage: 348, Lost: 347}, {Result: Failed, Outage: 612, Lost: 611}} {
+	for i, f := range []Figures{
+		{Result: Passed, Outage: 351, Lost: 350},
+		{Result: Passed, Outage: 348, Lost: 347},
+		{Result: Failed, Outage: 612, Lost: 611},
+	} {
 		f.ID = fmt.Sprint(i)
 		f.At = start.AddDate(0, -1-i, 0)
 		f.Fault = r.Fault.Name
 		r.Earlier = append(r.Earlier, f)
 	}
-	r.Untested = []string{"A loss of power, in which the switch sees the cable go dead.", "The service dns was not probed: it has no check of type udp or dns that says what it answers to."}
+	r.Untested = []string{
+		"A loss of power, in which the switch sees the cable go dead.",
+		"The service dns was not probed: it has no check of type udp or dns that says what it answers to.",
+	}
 	r.Result, r.Reason = r.Judge()
 	return r
 }

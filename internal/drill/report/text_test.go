@@ -24,11 +24,13 @@ func TestTextFitsATerminal(t *testing.T) {
 func TestTimelineMergesRepetitions(t *testing.T) {
 	r := Report{From: start, Fault: Fault{At: start.Add(time.Second)}}
 	for i := range 5 {
-		r.Timeline = append(r.Timeline, Moment{At: start.Add(time.Duration(i) * 100 * time.Millisecond), Node: "lvs1", Kind: Advert, Text: "Advert sent."})
+		sent := start.Add(time.Duration(i) * 100 * time.Millisecond)
+		r.Timeline = append(r.Timeline, Moment{At: sent, Node: "lvs1", Kind: Advert, Text: "Advert sent."})
 	}
 	r.Timeline = append(r.Timeline, Moment{At: start.Add(time.Second), Node: "lvs1", Kind: Injected, Text: "Gone."})
 	rows := r.rows()
-	if len(rows) != 2 || rows[0].Text != "Advert sent, 5 times until -600" || rows[0].Offset != "-1000" || rows[1].Offset != "+0.0" {
+	folded := len(rows) == 2 && rows[0].Text == "Advert sent, 5 times until -600"
+	if !folded || rows[0].Offset != "-1000" || rows[1].Offset != "+0.0" {
 		t.Errorf("the timeline is %+v", rows)
 	}
 }
@@ -48,7 +50,8 @@ func TestTimesAreRelativeToFault(t *testing.T) {
 
 func TestMomentsOfRequests(t *testing.T) {
 	moments := sample().Clients.Moments()
-	if len(moments) != 2 || moments[1].At.Sub(moments[0].At) != 350*time.Millisecond || !strings.Contains(moments[1].Text, "again, after 350 ms and 349 failures") {
+	spanOutage := len(moments) == 2 && moments[1].At.Sub(moments[0].At) == 350*time.Millisecond
+	if !spanOutage || !strings.Contains(moments[1].Text, "again, after 350 ms and 349 failures") {
 		t.Errorf("moments are %+v", moments)
 	}
 }

@@ -33,12 +33,15 @@ func segment(name string) Segment {
 func advert(t *testing.T, source netip.Addr, priority uint8) []byte {
 	t.Helper()
 	group := netip.MustParseAddr("224.0.0.18")
-	body, err := (&vrrp.Packet{VRID: 51, Priority: priority, Interval: 100 * time.Millisecond, Addresses: []netip.Addr{vip}}).Append(nil, source, group)
+	packet := &vrrp.Packet{VRID: 51, Priority: priority, Interval: 100 * time.Millisecond, Addresses: []netip.Addr{vip}}
+	body, err := packet.Append(nil, source, group)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := make([]byte, 20, 20+len(body))
-	b[0], b[8], b[9] = 0x45, 255, vrrp.Protocol
+	b[0] = 0x45 // version and header length
+	b[8] = 255  // TTL
+	b[9] = vrrp.Protocol
 	binary.BigEndian.PutUint16(b[2:], uint16(20+len(body)))
 	copy(b[12:], source.AsSlice())
 	copy(b[16:], group.AsSlice())
@@ -95,7 +98,11 @@ func TestEarRecordsTakeover(t *testing.T) {
 func TestEarRecordsIPv6Announcement(t *testing.T) {
 	e := newEar(segment("eth0"))
 	b := make([]byte, 72)
-	b[0], b[5], b[6], b[40], b[44] = 0x60, 24, rawip.ICMPv6, advertisement, 0xa0 // router, override
+	b[0] = 0x60 // version
+	b[5] = 24   // payload length
+	b[6] = rawip.ICMPv6
+	b[40] = advertisement
+	b[44] = 0xa0 // router, override
 	copy(b[48:], vip6.AsSlice())
 	e.hear(begin, rawip.EtherIPv6, mac1, false, b)
 	b[44] |= 0x40 // a solicited answer

@@ -13,7 +13,10 @@ func TestSegmentsOfAStatus(t *testing.T) {
 		Node:      "lvs2",
 		Directors: []api.DirectorStatus{{Node: "lvs1", Address: "192.0.2.1"}},
 		Routers: []api.RouterStatus{
-			{Name: "edge", Interface: "eth0", VRID: 51, Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}, {Address: "2001:db8::100/64", Extra: true}}},
+			{Name: "edge", Interface: "eth0", VRID: 51, Addresses: []api.AddressStatus{
+				{Address: "192.0.2.100/24"},
+				{Address: "2001:db8::100/64", Extra: true},
+			}},
 			{Name: "edge/ipv6", Interface: "eth0", VRID: 51, Addresses: []api.AddressStatus{{Address: "2001:db8::200/64"}}},
 			{Name: "inside", Interface: "eth1", VRID: 52, Addresses: []api.AddressStatus{{Address: "10.0.0.1/24"}}},
 		},
