@@ -25,7 +25,10 @@ func newSite(t *testing.T, folders ...string) site {
 	return s
 }
 
-func (s site) run(script string) { s.Helper(); s.Machine.Run(s.T, script) }
+func (s site) run(script string) {
+	s.Helper()
+	s.Machine.Run(s.T, script)
+}
 
 // flow is a kind of packets from the neighbour.
 type flow struct{ network, address string }
@@ -122,11 +125,15 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 	s := newSite(t, "/etc/firewalld")
 	s.run("mkdir /run/dbus; dbus-daemon --system --fork; firewall-offline-cmd --zone=work --add-interface=eth0; firewall-offline-cmd --set-default-zone=work")
 	s.Start(t, "firewalld", "firewalld --nofork --nopid --log-target console")
-	testenv.Await(t, "firewalld", func() bool { _, err := s.Try("firewall-cmd --state"); return err == nil })
+	testenv.Await(t, "firewalld", func() bool {
+		_, err := s.Try("firewall-cmd --state")
+		return err == nil
+	})
 	if remedy := s.remedy("firewall-cmd"); !strings.Contains(remedy, " --zone=work ") {
 		t.Errorf("the remedy does not name the zone of the interface: %s", remedy)
 	}
-	s.opensAsPrinted("firewall-cmd", `sed -i '/<port\|<protocol/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
+	s.opensAsPrinted("firewall-cmd",
+		`sed -i '/<port\|<protocol/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
 }
 
 func TestCommandsOpenUFW(t *testing.T) {

@@ -24,10 +24,16 @@ func TestPacketsOfIPv6AreMarked(t *testing.T) {
 		must(t, err)
 		lo, err := netlink.LinkByName("lo")
 		must(t, err)
-		must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: lo.Attrs().Index, Dst: ours, Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL}))
+		must(t, netlink.RouteAdd(&netlink.Route{
+			LinkIndex: lo.Attrs().Index, Dst: ours,
+			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL,
+		}))
 		conn, err := nftables.New()
 		must(t, err)
-		four := Rule{Mark: 7, Protocol: unix.IPPROTO_UDP, FromPort: 5000, ToPort: 5009, Addresses: []Span{span("127.0.0.10", "127.0.0.19")}}
+		four := Rule{
+			Mark: 7, Protocol: unix.IPPROTO_UDP, FromPort: 5000, ToPort: 5009,
+			Addresses: []Span{span("127.0.0.10", "127.0.0.19")},
+		}
 		both := four
 		both.Addresses = append([]Span{span("fd00::10", "fd00::19")}, four.Addresses...)
 		set(t, true, both)

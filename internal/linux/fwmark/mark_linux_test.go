@@ -35,7 +35,8 @@ func foreign(t *testing.T, conn *nftables.Conn, mark uint32) func() uint64 {
 func foreignOf(t *testing.T, conn *nftables.Conn, family nftables.TableFamily, mark uint32) func() uint64 {
 	table := conn.AddTable(&nftables.Table{Family: family, Name: "foreign"})
 	chain := conn.AddChain(&nftables.Chain{
-		Name: "count", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
+		Name: "count", Table: table, Type: nftables.ChainTypeFilter,
+		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
 	})
 	conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
@@ -65,7 +66,10 @@ func TestPacketsAreMarked(t *testing.T) {
 		must(t, err)
 		marked := foreign(t, conn, 7)
 		set(t, false)
-		rules := []Rule{{Mark: 7, Protocol: unix.IPPROTO_UDP, FromPort: 5000, ToPort: 5009, Addresses: []Span{span("127.0.0.10", "127.0.0.19")}}}
+		rules := []Rule{{
+			Mark: 7, Protocol: unix.IPPROTO_UDP, FromPort: 5000, ToPort: 5009,
+			Addresses: []Span{span("127.0.0.10", "127.0.0.19")},
+		}}
 		set(t, true, rules...)
 		send := func(to string) uint64 {
 			before := marked()
@@ -104,7 +108,8 @@ func TestPacketsAreMarked(t *testing.T) {
 		must(t, err)
 		a := netip.MustParseAddr("127.0.0.40")
 		b := netip.MustParseAddr("127.0.0.41")
-		must(t, conn.SetDeleteElements(addresses, []nftables.SetElement{{Key: a.AsSlice()}, {Key: b.AsSlice(), IntervalEnd: true}}))
+		interval := []nftables.SetElement{{Key: a.AsSlice()}, {Key: b.AsSlice(), IntervalEnd: true}}
+		must(t, conn.SetDeleteElements(addresses, interval))
 		must(t, conn.Flush())
 		set(t, true, rules...)
 		set(t, false, rules...)

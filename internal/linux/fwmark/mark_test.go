@@ -12,7 +12,10 @@ func span(from, to string) Span { return Span{netip.MustParseAddr(from), netip.M
 
 func TestCanonical(t *testing.T) {
 	one := Rule{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 80}
-	with := func(r Rule, spans ...Span) Rule { r.Addresses = spans; return r }
+	with := func(r Rule, spans ...Span) Rule {
+		r.Addresses = spans
+		return r
+	}
 	other := Rule{Mark: 3, Protocol: 17, FromPort: 53, ToPort: 53}
 	got := canonical([]Rule{
 		with(one, span("192.0.2.10", "192.0.2.19")),

@@ -40,11 +40,13 @@ func TestKernelAddressesHaveTag(t *testing.T) {
 
 	result := apply(t, vip, adopted)
 	must(t, result.Err())
-	if !slices.Equal(result.Added, []Address{vip}) || !slices.Contains(result.Present, PresentAddress{Address: adopted, Scope: "global"}) {
+	untagged := PresentAddress{Address: adopted, Scope: "global"}
+	if !slices.Equal(result.Added, []Address{vip}) || !slices.Contains(result.Present, untagged) {
 		t.Errorf("added %v, present %v, want %v, and %v without our tag", result.Added, result.Present, vip, adopted)
 	}
 	added := kernelAddresses(t, link)["192.0.2.9/24"]
-	if added.Protocol != Protocol || added.Scope != unix.RT_SCOPE_UNIVERSE || !added.Broadcast.Equal(net.IPv4(192, 0, 2, 255)) {
+	broadcast := net.IPv4(192, 0, 2, 255)
+	if added.Protocol != Protocol || added.Scope != unix.RT_SCOPE_UNIVERSE || !added.Broadcast.Equal(broadcast) {
 		t.Errorf("protocol %#x, scope %d, broadcast %v, want %#x, %d, 192.0.2.255",
 			added.Protocol, added.Scope, added.Broadcast, Protocol, unix.RT_SCOPE_UNIVERSE)
 	}
@@ -135,7 +137,8 @@ func TestKernelAddressOnLoopbackIsHostScoped(t *testing.T) {
 	must(t, err)
 	got := kernelAddresses(t, lo)["192.0.2.9/32"]
 	if got.Scope != unix.RT_SCOPE_HOST || got.Broadcast != nil || got.Protocol != Protocol {
-		t.Errorf("scope %d, broadcast %v, protocol %#x, want %d, none, %#x", got.Scope, got.Broadcast, got.Protocol, unix.RT_SCOPE_HOST, Protocol)
+		t.Errorf("scope %d, broadcast %v, protocol %#x, want %d, none, %#x",
+			got.Scope, got.Broadcast, got.Protocol, unix.RT_SCOPE_HOST, Protocol)
 	}
 }
 
@@ -167,7 +170,8 @@ func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
 	}
 	must(t, WriteSysctl("net/ipv6/conf/eth0/disable_ipv6", "1"))
 	err = apply(t, vip).Err()
-	if err == nil || !strings.Contains(err.Error(), "IPv6 is disabled on the interface (net/ipv6/conf/eth0/disable_ipv6)") {
+	const disabled = "IPv6 is disabled on the interface (net/ipv6/conf/eth0/disable_ipv6)"
+	if err == nil || !strings.Contains(err.Error(), disabled) {
 		t.Errorf("error %v, want the sysctl named", err)
 	}
 }
@@ -202,7 +206,8 @@ func TestKernelMissingInterfaceAffectsOnlyItsAddress(t *testing.T) {
 	newVeth(t, "eth0", "eth0p")
 	vip := address("eth0", "192.0.2.9/32")
 	result := apply(t, address("eth7", "192.0.2.8/32"), vip)
-	if len(result.Failed) != 1 || !errors.Is(result.Failed[0], ErrNoInterface) || !slices.Equal(result.Added, []Address{vip}) {
+	oneMissing := len(result.Failed) == 1 && errors.Is(result.Failed[0], ErrNoInterface)
+	if !oneMissing || !slices.Equal(result.Added, []Address{vip}) {
 		t.Errorf("failed %v, added %v, want ErrNoInterface for eth7, %v", result.Failed, result.Added, vip)
 	}
 }
@@ -215,7 +220,9 @@ func TestKernelReportsMissingPrivilege(t *testing.T) {
 		result, err = NewAddresses().Reconcile(t.Context(), []Address{address("eth0", "192.0.2.9/32")})
 	})
 	must(t, err)
-	if err := result.Err(); !errors.Is(err, errPrivilege) || !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "CAP_NET_ADMIN") {
+	err = result.Err()
+	denied := errors.Is(err, errPrivilege) && errors.Is(err, fs.ErrPermission)
+	if !denied || !strings.Contains(err.Error(), "CAP_NET_ADMIN") {
 		t.Errorf("error %v, want a lack of permission that names CAP_NET_ADMIN", err)
 	}
 }

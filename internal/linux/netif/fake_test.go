@@ -53,7 +53,8 @@ func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag ad
 		proto = 0
 	}
 	err := k.put(addr, proto)
-	if i := slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr }); err == nil {
+	if err == nil {
+		i := slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr })
 		with.Label = cmp.Or(with.Label, link.Name)
 		k.held[i].has = with
 		k.held[i].byMetric = byMetric
@@ -115,7 +116,10 @@ func (k *fakeKernel) promote(string) (func() error, error) {
 		return nil, fmt.Errorf("switching: %w", syscall.EROFS)
 	}
 	k.promoted = true
-	return func() error { k.promoted = false; return nil }, nil
+	return func() error {
+		k.promoted = false
+		return nil
+	}, nil
 }
 
 func address(ifname, prefix string) Address { return Address{ifname, netip.MustParsePrefix(prefix)} }

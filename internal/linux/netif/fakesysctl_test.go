@@ -24,7 +24,13 @@ type fakeSystem struct {
 }
 
 func newFakeSystem(sysctls map[string]string) *fakeSystem {
-	return &fakeSystem{sysctls: maps.Clone(sysctls), files: map[string]string{}, id: "boot 1", steps: -1, refuse: map[string]error{}}
+	return &fakeSystem{
+		sysctls: maps.Clone(sysctls),
+		files:   map[string]string{},
+		id:      "boot 1",
+		steps:   -1,
+		refuse:  map[string]error{},
+	}
 }
 
 func (s *fakeSystem) step() error {

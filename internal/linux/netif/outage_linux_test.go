@@ -17,14 +17,18 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
 	index := link.Attrs().Index
 	addForeign(t, link, "192.0.2.1/24")
-	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: 2})) // without a search for duplicates
+	six := &netlink.Addr{IPNet: ipNet("2001:db8::1/64"), Flags: 2} // without a search for duplicates
+	must(t, netlink.AddrAdd(link, six))
 	for _, r := range []netlink.Route{
 		// The second needs the first.
 		{LinkIndex: index, Dst: ipNet("198.51.100.0/24"), Gw: net.ParseIP("192.0.2.254")},
 		{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 254), Priority: 100, Src: net.IPv4(192, 0, 2, 1), MTU: 1400},
 		{LinkIndex: index, Dst: ipNet("203.0.113.0/24"), Gw: net.IPv4(192, 0, 2, 253), Table: 100},
 		{LinkIndex: index, Dst: ipNet("2001:db8:1::/48"), Gw: net.ParseIP("2001:db8::fe")},
-		{Dst: ipNet("203.0.113.128/25"), MultiPath: []*netlink.NexthopInfo{{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 251)}, {LinkIndex: index, Gw: net.IPv4(192, 0, 2, 252)}}},
+		{Dst: ipNet("203.0.113.128/25"), MultiPath: []*netlink.NexthopInfo{
+			{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 251)},
+			{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 252)},
+		}},
 	} {
 		must(t, netlink.RouteAdd(&r))
 	}
@@ -32,7 +36,11 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 	state := func() string {
 		t.Helper()
 		var all []string
-		for _, args := range []string{"-4 -o route show table all", "-6 route show table all", "-6 -o address show scope global"} {
+		for _, args := range []string{
+			"-4 -o route show table all",
+			"-6 route show table all",
+			"-6 -o address show scope global",
+		} {
 			out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput()
 			if err != nil {
 				t.Fatalf("ip %s: %v: %s", args, err, out)

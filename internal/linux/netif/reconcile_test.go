@@ -57,10 +57,19 @@ func TestRemoveFirst(t *testing.T) {
 	k := newFakeKernel("eth0")
 	_ = k.put(address("eth0", "192.0.2.8/24"), Protocol)
 	a := &Addresses{kernel: k}
-	if _, err := inSteps(t.Context(), a, []Address{address("eth0", "198.51.100.9/24"), address("eth0", "2001:db8::9/64")}, func(step string) { k.ops = append(k.ops, step) }); err != nil {
+	desired := []Address{address("eth0", "198.51.100.9/24"), address("eth0", "2001:db8::9/64")}
+	noteStep := func(step string) { k.ops = append(k.ops, step) }
+	if _, err := inSteps(t.Context(), a, desired, noteStep); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"remove 192.0.2.8/24 on eth0", "adding", "add 198.51.100.9/24 on eth0", "add 2001:db8::9/64 on eth0", "await 2001:db8::9 on eth0", "added 2"}
+	want := []string{
+		"remove 192.0.2.8/24 on eth0",
+		"adding",
+		"add 198.51.100.9/24 on eth0",
+		"add 2001:db8::9/64 on eth0",
+		"await 2001:db8::9 on eth0",
+		"added 2",
+	}
 	if diff := cmp.Diff(want, k.ops); diff != "" {
 		t.Errorf("operations (-want +got):\n%s", diff)
 	}
@@ -121,7 +130,8 @@ func TestForeignAddressIsUsedAndKept(t *testing.T) {
 	vip := address("eth0", "192.0.2.9/24")
 	_ = k.put(vip, 0)
 	got := reconcile(t, k, vip)
-	if len(k.ops) > 0 || !slices.ContainsFunc(got.Present, func(p PresentAddress) bool { return p.Address == vip && !p.Ours }) || len(got.Added) > 0 {
+	isForeignVIP := func(p PresentAddress) bool { return p.Address == vip && !p.Ours }
+	if len(k.ops) > 0 || !slices.ContainsFunc(got.Present, isForeignVIP) || len(got.Added) > 0 {
 		t.Errorf("operations %v, present %v, added %v; want none, the foreign address, none", k.ops, got.Present, got.Added)
 	}
 	if got = reconcile(t, k); len(k.ops) > 0 || len(got.Present) != 1 {
@@ -142,7 +152,8 @@ func TestOtherInterfacesAreNotOurs(t *testing.T) {
 	if diff := cmp.Diff(want, k.ops); diff != "" {
 		t.Errorf("operations (-want +got):\n%s", diff)
 	}
-	if len(result.Failed) != 1 || !errors.Is(result.Failed[0], errExcluded) || result.Failed[0].Address.Interface != "eth0" {
+	oneExcluded := len(result.Failed) == 1 && errors.Is(result.Failed[0], errExcluded)
+	if !oneExcluded || result.Failed[0].Address.Interface != "eth0" {
 		t.Errorf("failures %v, want that of eth0", result.Failed)
 	}
 }
@@ -170,7 +181,9 @@ func TestFailureAffectsOnlyItsAddress(t *testing.T) {
 	if diff := cmp.Diff(want, text); diff != "" {
 		t.Errorf("failures (-want +got):\n%s", diff)
 	}
-	if err := got.Err(); !errors.Is(err, errPrivilege) || !errors.Is(err, fs.ErrPermission) || !errors.Is(err, ErrNoInterface) {
+	err := got.Err()
+	denied := errors.Is(err, errPrivilege) && errors.Is(err, fs.ErrPermission)
+	if !denied || !errors.Is(err, ErrNoInterface) {
 		t.Errorf("Err() = %v, want it to match errPrivilege and ErrNoInterface", err)
 	}
 	if tries := strings.Count(strings.Join(k.ops, "\n"), "192.0.2.8/32"); tries != 1 {
@@ -242,7 +255,10 @@ func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 			if !slices.Equal(got, test.want) {
 				t.Errorf("present %v, want %v", got, test.want)
 			}
-			if failure := fmt.Sprint(result.Err()); (result.Err() == nil) != (test.failure == "") || (!strings.HasPrefix(failure, test.failure) && test.failure != "") {
+			failure := fmt.Sprint(result.Err())
+			wrongOutcome := (result.Err() == nil) != (test.failure == "")
+			wrongFailure := test.failure != "" && !strings.HasPrefix(failure, test.failure)
+			if wrongOutcome || wrongFailure {
 				t.Errorf("failure %q, want %q", failure, test.failure)
 			}
 			if k.promoted {
@@ -265,7 +281,9 @@ func TestAddressRemovedByAnotherProgramIsReported(t *testing.T) {
 func TestReconcileEndsAtTheDesiredState(t *testing.T) {
 	names := []string{"eth0", "eth1"}
 	drawAddress := rapid.Custom(func(t *rapid.T) Address {
-		addr := netip.AddrFrom4([4]byte{10, 0, byte(rapid.IntRange(0, 1).Draw(t, "net")), byte(rapid.IntRange(1, 6).Draw(t, "host"))})
+		subnet := byte(rapid.IntRange(0, 1).Draw(t, "net"))
+		host := byte(rapid.IntRange(1, 6).Draw(t, "host"))
+		addr := netip.AddrFrom4([4]byte{10, 0, subnet, host})
 		return Address{
 			rapid.SampledFrom(names).Draw(t, "interface"),
 			netip.PrefixFrom(addr, rapid.SampledFrom([]int{24, 32}).Draw(t, "bits")),

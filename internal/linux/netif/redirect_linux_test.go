@@ -35,7 +35,11 @@ func TestKernelRedirects(t *testing.T) {
 		t.Fatalf("before: %+v", got)
 	}
 	sets := [][]Redirect{
-		{redirect("tcp", "192.0.2.100:80", 8080), redirect("udp", "[2001:db8::100]:53", 5353), redirect("sctp", "192.0.2.101:2905", 2905)},
+		{
+			redirect("tcp", "192.0.2.100:80", 8080),
+			redirect("udp", "[2001:db8::100]:53", 5353),
+			redirect("sctp", "192.0.2.101:2905", 2905),
+		},
 		{redirect("tcp", "192.0.2.100:80", 8081)},
 		nil,
 		nil,
@@ -82,7 +86,8 @@ func TestManyRedirectsAreOneTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := readTable(t); !got.Are(many) {
-		t.Errorf("%d redirects are in force, and %d other things, want only %d redirects", len(got.Rules), got.Strange, len(many))
+		t.Errorf("%d redirects are in force, and %d other things, want only %d redirects",
+			len(got.Rules), got.Strange, len(many))
 	}
 	// An invalid redirect prevents all changes.
 	if err := new(RealServer).SetRedirects(t.Context(), append(many[:1:1], Redirect{Protocol: "icmp"})); err == nil {
@@ -110,7 +115,9 @@ func TestUnknownRulesAreCountedAndOtherTablesKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn.AddRule(&nftables.Rule{Table: ours, Chain: chain, Exprs: append(exprs[:len(exprs)-1:len(exprs)-1], &expr.Verdict{Kind: expr.VerdictDrop})})
+	last := len(exprs) - 1
+	dropping := append(exprs[:last:last], &expr.Verdict{Kind: expr.VerdictDrop})
+	conn.AddRule(&nftables.Rule{Table: ours, Chain: chain, Exprs: dropping})
 	conn.AddChain(&nftables.Chain{Name: "idle", Table: ours})
 	if err := conn.Flush(); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,12 @@ import (
 )
 
 // eachIsReadBack sets several lists of rules in turn and verifies each. The last one is empty.
-func eachIsReadBack[T Rule[T]](t *testing.T, read func(context.Context) (Rules[T], error), set func(context.Context, []T) error, sets ...[]T) {
+func eachIsReadBack[T Rule[T]](
+	t *testing.T,
+	read func(context.Context) (Rules[T], error),
+	set func(context.Context, []T) error,
+	sets ...[]T,
+) {
 	t.Helper()
 	t.Cleanup(func() { _ = set(context.Background(), nil) })
 	for _, want := range append(sets, nil) {

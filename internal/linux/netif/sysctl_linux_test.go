@@ -128,8 +128,10 @@ func TestSysctlErrors(t *testing.T) {
 		message     string
 		is          error
 	}{
-		{"net/ipv4/conf/eth7/arp_ignore", "1", "writing sysctl net/ipv4/conf/eth7/arp_ignore: this kernel or interface does not have it", fs.ErrNotExist},
-		{"net/ipv4/conf/lo/arp_ignore", "many", `writing "many" to sysctl net/ipv4/conf/lo/arp_ignore: invalid argument`, syscall.EINVAL},
+		{"net/ipv4/conf/eth7/arp_ignore", "1",
+			"writing sysctl net/ipv4/conf/eth7/arp_ignore: this kernel or interface does not have it", fs.ErrNotExist},
+		{"net/ipv4/conf/lo/arp_ignore", "many",
+			`writing "many" to sysctl net/ipv4/conf/lo/arp_ignore: invalid argument`, syscall.EINVAL},
 		{"net/../../../etc/passwd", "1", "not a path below /proc/sys", nil},
 		{"/net/ipv4/ip_forward", "1", "not a path below /proc/sys", nil},
 		{"", "1", "not a path below /proc/sys", nil},

@@ -22,14 +22,20 @@ const (
 func found() map[string]string {
 	return map[string]string{
 		all + "arp_ignore": "0", all + "arp_announce": "0", eth0 + "arp_ignore": "8", eth0 + "arp_announce": "2",
-		Forwarding6: "0", "net/ipv6/conf/default/forwarding": "0", "net/ipv6/conf/eth0/forwarding": "1", "net/ipv6/conf/lo/forwarding": "0",
+		Forwarding6: "0", "net/ipv6/conf/default/forwarding": "0",
+		"net/ipv6/conf/eth0/forwarding": "1", "net/ipv6/conf/lo/forwarding": "0",
 		"net/ipv6/conf/default/accept_ra": "1", "net/ipv6/conf/eth0/accept_ra": "1", "net/ipv6/conf/lo/accept_ra": "1",
 		"net/ipv4/ip_local_port_range": "32768\t60999",
 	}
 }
 
 func realServer() []Sysctl {
-	return []Sysctl{{all + "arp_ignore", "1"}, {eth0 + "arp_ignore", "1"}, {all + "arp_announce", "2"}, {eth0 + "arp_announce", "2"}}
+	return []Sysctl{
+		{all + "arp_ignore", "1"},
+		{eth0 + "arp_ignore", "1"},
+		{all + "arp_announce", "2"},
+		{eth0 + "arp_announce", "2"},
+	}
 }
 
 // router contains a sysctl that the kernel changes together with another one.
@@ -153,13 +159,18 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 		want    []Sysctl
 		message string
 	}{
-		{"empty record", func(s *fakeSystem) { s.files[record] = "\n" }, realServer(), "is damaged, so the previous values are unknown; nothing was changed"},
+		{"empty record", func(s *fakeSystem) { s.files[record] = "\n" }, realServer(),
+			"is damaged, so the previous values are unknown; nothing was changed"},
 		{"cut record", func(s *fakeSystem) { s.files[record] = good[:40] }, realServer(), "unexpected EOF"},
 		{"two records", func(s *fakeSystem) { s.files[record] = good + good }, realServer(), "unexpected data after the end"},
-		{"unknown version", func(s *fakeSystem) { s.files[record] = strings.Replace(good, ":1", ":7", 1) }, realServer(), "version 7, want 1"},
-		{"path outside", func(s *fakeSystem) { s.files[record] = strings.Replace(good, "net/x", "../x", 1) }, realServer(), `"../x" is not a path below /proc/sys`},
-		{"missing new value", func(s *fakeSystem) { s.files[record] = strings.Replace(good, `"1"`, "", 1) }, realServer(), "has no value"},
-		{"unknown sysctl", func(*fakeSystem) {}, append(realServer(), Sysctl{eth0 + "arp_accept", "1"}), "reading sysctl net/ipv4/conf/eth0/arp_accept"},
+		{"unknown version", func(s *fakeSystem) { s.files[record] = strings.Replace(good, ":1", ":7", 1) },
+			realServer(), "version 7, want 1"},
+		{"path outside", func(s *fakeSystem) { s.files[record] = strings.Replace(good, "net/x", "../x", 1) },
+			realServer(), `"../x" is not a path below /proc/sys`},
+		{"missing new value", func(s *fakeSystem) { s.files[record] = strings.Replace(good, `"1"`, "", 1) },
+			realServer(), "has no value"},
+		{"unknown sysctl", func(*fakeSystem) {}, append(realServer(), Sysctl{eth0 + "arp_accept", "1"}),
+			"reading sysctl net/ipv4/conf/eth0/arp_accept"},
 		{"wanted twice", func(*fakeSystem) {}, append(realServer(), realServer()[0]), "is wanted twice"},
 		{"full disk", func(s *fakeSystem) { s.refuse[record] = syscall.ENOSPC }, realServer(), "no space left on device"},
 	}
@@ -194,7 +205,8 @@ func TestFailureAffectsOnlyItsSysctl(t *testing.T) {
 		t.Errorf("error %v, want a SysctlError because of EINVAL", err)
 	}
 	want := found()
-	want[all+"arp_ignore"], want[all+"arp_announce"] = "1", "2"
+	want[all+"arp_ignore"] = "1"
+	want[all+"arp_announce"] = "2"
 	if diff := cmp.Diff(want, s.sysctls); diff != "" {
 		t.Errorf("sysctls (-want +got):\n%s", diff)
 	}
@@ -211,7 +223,8 @@ func TestMissingInterfaceAffectsOnlyItsSysctls(t *testing.T) {
 	want := append(realServer(), Sysctl{late, "1"})
 	s := newFakeSystem(found())
 	u := undo{s, record}
-	for _, value := range []string{"", "0", "", "2"} { // the value of a new interface, or empty if the interface is missing
+	// The value of a new interface, or empty if the interface is missing.
+	for _, value := range []string{"", "0", "", "2"} {
 		delete(s.sysctls, late)
 		expected := with(found(), realServer())
 		if value != "" {
@@ -276,8 +289,14 @@ func TestCrashAtEveryStep(t *testing.T) {
 	// Start with a new host, or with different sysctls applied.
 	starts := map[string][]Sysctl{"first": nil, "after another set": realServer()}
 	runs := map[string]func(undo) error{
-		"apply":   func(u undo) error { _, err := u.apply(router()); return err },
-		"restore": func(u undo) error { _, err := u.restore(); return err },
+		"apply": func(u undo) error {
+			_, err := u.apply(router())
+			return err
+		},
+		"restore": func(u undo) error {
+			_, err := u.restore()
+			return err
+		},
 	}
 	for startName, start := range starts {
 		for firstName, first := range runs {
@@ -351,7 +370,12 @@ func checkConverges(t *testing.T, at string, s *fakeSystem, u undo) {
 
 func TestLargerValueOfAdministratorIsKept(t *testing.T) {
 	const reuse = "net/ipv4/vs/conn_reuse_mode"
-	for _, c := range []struct{ theirs, wanted, want string }{{"3", "1", "3"}, {"1", "3", "3"}, {"0", "1", "1"}, {"2", "1", "2"}} {
+	for _, c := range []struct{ theirs, wanted, want string }{
+		{"3", "1", "3"},
+		{"1", "3", "3"},
+		{"0", "1", "1"},
+		{"2", "1", "2"},
+	} {
 		s := newFakeSystem(map[string]string{reuse: c.theirs})
 		u := undo{s, record}
 		for _, wanted := range []string{"3", c.wanted, c.wanted} { // the 3 of an earlier configuration must have no effect
@@ -388,8 +412,11 @@ func TestReuseModeFollowsConntrack(t *testing.T) {
 }
 
 func TestOlderKernelForwardsIPv6OnAllInterfaces(t *testing.T) {
-	s := newFakeSystem(map[string]string{Forwarding6: "0", "net/ipv6/conf/all/accept_ra": "1",
-		"net/ipv6/conf/eth0/forwarding": "0", "net/ipv6/conf/eth0/accept_ra": "0", "net/ipv6/conf/eth1/forwarding": "0", "net/ipv6/conf/eth1/accept_ra": "0"})
+	s := newFakeSystem(map[string]string{
+		Forwarding6: "0", "net/ipv6/conf/all/accept_ra": "1",
+		"net/ipv6/conf/eth0/forwarding": "0", "net/ipv6/conf/eth0/accept_ra": "0",
+		"net/ipv6/conf/eth1/forwarding": "0", "net/ipv6/conf/eth1/accept_ra": "0",
+	})
 	u := undo{s, record}
 	if _, err := u.apply([]Sysctl{ForwardIPv6("eth0"), ForwardIPv6("eth1")}); err != nil {
 		t.Fatal(err)

@@ -24,7 +24,8 @@ func TestKernelWithoutTunnelsIsReported(t *testing.T) {
 	}
 	err := new(RealServer).EnsureTunnel(t.Context(), "tunl0", 0)
 	var unsupported *UnsupportedError
-	if !errors.As(err, &unsupported) || !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), "modprobe ipip") {
+	isUnsupported := errors.As(err, &unsupported) && errors.Is(err, errors.ErrUnsupported)
+	if !isUnsupported || !strings.Contains(err.Error(), "modprobe ipip") {
 		t.Errorf("error %v, want an UnsupportedError with the remedy", err)
 	}
 	before, err := new(RealServer).ReadTunnel(t.Context(), "tunl0")
@@ -36,7 +37,8 @@ func TestKernelWithoutTunnelsIsReported(t *testing.T) {
 
 func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 	needIPIP(t)
-	for device, kind := range map[string]string{"tunl0": "ipip", "sit0": "sit", "ip6tnl0": "ip6tnl", "gre0": "gre", "ip6gre0": "ip6gre"} {
+	kinds := map[string]string{"tunl0": "ipip", "sit0": "sit", "ip6tnl0": "ip6tnl", "gre0": "gre", "ip6gre0": "ip6gre"}
+	for device, kind := range kinds {
 		t.Run(device, func(t *testing.T) {
 			// The first call adds the device if necessary.
 			before, err := new(RealServer).ReadTunnel(t.Context(), device)

@@ -24,7 +24,8 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	bring := func(up, muted bool) {
 		t.Helper()
 		begun := time.Now()
-		four.Up, six.Up, four.Muted, six.Muted = up, up, muted, muted
+		four.Up, six.Up = up, up
+		four.Muted, six.Muted = muted, muted
 		desired := []VirtualLink{four, six}
 		for _, step := range []func() (VirtualLinkResult, error){
 			func() (VirtualLinkResult, error) { return NewDirector().PrepareLinks(t.Context(), desired) },
@@ -89,7 +90,10 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 	bring(true, true)
 	bring(true, false)
 	bring(false, false)
-	foreign := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Name: "other", ParentIndex: mustLink(t, "va").Attrs().Index}, Mode: netlink.MACVLAN_MODE_BRIDGE}
+	foreign := &netlink.Macvlan{
+		LinkAttrs: netlink.LinkAttrs{Name: "other", ParentIndex: mustLink(t, "va").Attrs().Index},
+		Mode:      netlink.MACVLAN_MODE_BRIDGE,
+	}
 	must(t, netlink.LinkAdd(foreign))
 	done, err := NewDirector().PrepareLinks(t.Context(), nil)
 	must(t, err)

@@ -43,7 +43,10 @@ type fakeLinks struct {
 
 func newFakeLinks() *fakeLinks {
 	return &fakeLinks{
-		list:    []Link{{Name: "eth0", Index: 2, Up: true, Type: "device"}, {Name: "mv0", Index: 3, Up: true, Type: "macvlan"}},
+		list: []Link{
+			{Name: "eth0", Index: 2, Up: true, Type: "device"},
+			{Name: "mv0", Index: 3, Up: true, Type: "macvlan"},
+		},
 		quiet:   map[int]bool{},
 		sysctls: map[string]string{"net/ipv4/conf/eth0/forwarding": "1", "net/ipv6/conf/eth0/forwarding": "0"},
 	}
@@ -63,7 +66,10 @@ func (f *fakeLinks) addDummy(name string) error {
 }
 func (f *fakeLinks) add(parent Link, l VirtualLink) error {
 	f.say("add %s", l.Name)
-	f.list = append(f.list, Link{Name: l.Name, Index: 10 + len(f.list), Parent: parent.Index, MAC: l.MAC[:], Type: "macvlan", Virtual: true})
+	f.list = append(f.list, Link{
+		Name: l.Name, Index: 10 + len(f.list), Parent: parent.Index,
+		MAC: l.MAC[:], Type: "macvlan", Virtual: true,
+	})
 	for _, path := range []string{"net/ipv4/conf/" + l.Name + "/forwarding", "net/ipv6/conf/" + l.Name + "/disable_ipv6"} {
 		f.sysctls[path] = "0"
 	}
@@ -99,13 +105,20 @@ func (f *fakeLinks) readSysctl(path string) (string, error) {
 	}
 	return "", fs.ErrNotExist
 }
-func (f *fakeLinks) writeSysctl(path, value string) error { f.sysctls[path] = value; return nil }
+
+func (f *fakeLinks) writeSysctl(path, value string) error {
+	f.sysctls[path] = value
+	return nil
+}
 
 // bring prepares and raises links, and returns the changes.
 func (f *fakeLinks) bring(t *testing.T, desired ...VirtualLink) []string {
 	t.Helper()
 	f.did = nil
-	for _, step := range []func(context.Context, []VirtualLink) (VirtualLinkResult, error){Director{virtualKernel: f}.PrepareLinks, Director{virtualKernel: f}.RaiseLinks} {
+	for _, step := range []func(context.Context, []VirtualLink) (VirtualLinkResult, error){
+		Director{virtualKernel: f}.PrepareLinks,
+		Director{virtualKernel: f}.RaiseLinks,
+	} {
 		result, err := step(t.Context(), desired)
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
@@ -143,7 +156,8 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 	}
 	f.bring(t, up)
 	f.noSilent = errors.New("no traffic control")
-	if got, want := f.bring(t, muted), []string{"vr4.51.eth0 up: false"}; !slices.Equal(got, want) {
+	want := []string{"vr4.51.eth0 up: false"}
+	if got := f.bring(t, muted); !slices.Equal(got, want) {
 		t.Errorf("if the kernel cannot mute a link: did %q, want %q", got, want)
 	}
 }
@@ -157,8 +171,13 @@ func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 	two := NewVirtualLink("eth0", 52, true)
 	four := NewVirtualLink("eth0", 51, false)
 	f.bring(t, one, two, four)
-	one.Up, two.Up, four.Up = true, true, true
-	want := []string{"vr6.51.eth0 up: true", "vr6.52.eth0 up: true", "vr4.51.eth0 up: true", "await addresses of vr6.51.eth0", "await addresses of vr6.52.eth0"}
+	one.Up = true
+	two.Up = true
+	four.Up = true
+	want := []string{
+		"vr6.51.eth0 up: true", "vr6.52.eth0 up: true", "vr4.51.eth0 up: true",
+		"await addresses of vr6.51.eth0", "await addresses of vr6.52.eth0",
+	}
 	if got := f.bring(t, one, two, four); !slices.Equal(got, want) {
 		t.Errorf("did %q, want %q", got, want)
 	}
@@ -169,7 +188,8 @@ func TestRaisedLinksAreAwaitedTogether(t *testing.T) {
 
 func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 	f := newFakeLinks()
-	f.list = append(f.list, Link{Name: "vr4.51.eth0", Index: 9, Parent: 2, Type: "macvlan", MAC: []byte{0, 0, 0x5e, 0, 1, 51}})
+	foreign := Link{Name: "vr4.51.eth0", Index: 9, Parent: 2, Type: "macvlan", MAC: []byte{0, 0, 0x5e, 0, 1, 51}}
+	f.list = append(f.list, foreign)
 	orphan := NewVirtualLink("eth9", 52, false)
 	orphan.Up = true
 	for _, test := range []struct {
@@ -197,7 +217,10 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 func TestVirtualLinkParameters(t *testing.T) {
 	f := newFakeLinks()
 	f.bring(t, NewVirtualLink("eth0", 51, false))
-	for path, want := range map[string]string{"net/ipv4/conf/vr4.51.eth0/forwarding": "1", "net/ipv6/conf/vr4.51.eth0/disable_ipv6": "1"} {
+	for path, want := range map[string]string{
+		"net/ipv4/conf/vr4.51.eth0/forwarding":   "1",
+		"net/ipv6/conf/vr4.51.eth0/disable_ipv6": "1",
+	} {
 		if got := f.sysctls[path]; got != want {
 			t.Errorf("%s = %q, want %q", path, got, want)
 		}

@@ -59,7 +59,11 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 	link, _ := newVeth(t, "vr0", "vr1")
 	addForeign(t, link, "192.0.2.1/24")
 	addForeign(t, link, "2001:db8::1/64")
-	must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: ipNet("198.51.100.0/24"), Gw: ipNet("192.0.2.9/32").IP}))
+	must(t, netlink.RouteAdd(&netlink.Route{
+		LinkIndex: link.Attrs().Index,
+		Dst:       ipNet("198.51.100.0/24"),
+		Gw:        ipNet("192.0.2.9/32").IP,
+	}))
 	// Ignore link-local addresses that the kernel adds.
 	everything := func() string {
 		return ip(t, "route") + ip(t, "-6", "route", "show", "2001:db8::/16") + ip(t, "-6", "route", "show", "proto", "72") +
@@ -101,7 +105,8 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 	}
 	// Replace the gateway without removing the route.
 	desired.Routes[0].Gateway = netip.MustParseAddr("192.0.2.253")
-	if changed := routing(t, desired); !slices.Equal(changed.Added, []string{"route default via 192.0.2.253 dev vr0 src 192.0.2.1 table 100"}) || len(changed.Removed) != 0 {
+	replacement := []string{"route default via 192.0.2.253 dev vr0 src 192.0.2.1 table 100"}
+	if changed := routing(t, desired); !slices.Equal(changed.Added, replacement) || len(changed.Removed) != 0 {
 		t.Errorf("another gateway: %+v, want it replaced", changed)
 	}
 	if gone := routing(t, Routing{}); len(gone.Removed) != 6 || len(gone.Failed) != 0 {
@@ -115,8 +120,15 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 	link, _ := newVeth(t, "vf0", "vf1")
 	addForeign(t, link, "192.0.2.1/24")
-	must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: ipNet("203.0.113.0/24"), Gw: ipNet("192.0.2.9/32").IP}))
-	result := routing(t, Routing{Routes: []VirtualRoute{route("203.0.113.0/24 via 192.0.2.254"), route("203.0.114.0/24 via 192.0.2.254")}})
+	must(t, netlink.RouteAdd(&netlink.Route{
+		LinkIndex: link.Attrs().Index,
+		Dst:       ipNet("203.0.113.0/24"),
+		Gw:        ipNet("192.0.2.9/32").IP,
+	}))
+	result := routing(t, Routing{Routes: []VirtualRoute{
+		route("203.0.113.0/24 via 192.0.2.254"),
+		route("203.0.114.0/24 via 192.0.2.254"),
+	}})
 	if len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), "another program's route") {
 		t.Errorf("failed %v, want the one that is in the way", result.Failed)
 	}
@@ -124,7 +136,8 @@ func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 	if !slices.Equal(result.Added, []string{"route 203.0.114.0/24 via 192.0.2.254"}) {
 		t.Errorf("added %q, want the other one", result.Added)
 	}
-	if got, want := ip(t, "route", "show", "203.0.113.0/24"), "203.0.113.0/24 via 192.0.2.9 dev vf0"; got != want {
+	want := "203.0.113.0/24 via 192.0.2.9 dev vf0"
+	if got := ip(t, "route", "show", "203.0.113.0/24"); got != want {
 		t.Errorf("route = %q, want %q", got, want)
 	}
 	routing(t, Routing{})
@@ -137,7 +150,8 @@ func TestInvalidRouteIsReported(t *testing.T) {
 		"203.0.113.0/24 dev none":         "no such interface: none",
 	} {
 		result := routing(t, Routing{Routes: []VirtualRoute{route(text)}})
-		if len(result.Failed) != 1 || !strings.Contains(result.Failed[0].Error(), want) || !strings.Contains(result.Failed[0].Error(), "203.0.113.0/24") {
+		explained := len(result.Failed) == 1 && strings.Contains(result.Failed[0].Error(), want)
+		if !explained || !strings.Contains(result.Failed[0].Error(), "203.0.113.0/24") {
 			t.Errorf("%s: failed %v, want %q", text, result.Failed, want)
 		}
 	}
@@ -165,10 +179,14 @@ func TestKernelFiltersRoutesByProtocol(t *testing.T) {
 	link, _ := newVeth(t, "vk0", "vk1")
 	addForeign(t, link, "192.0.2.1/24")
 	addForeign(t, link, "2001:db8::1/64")
-	routing(t, Routing{Routes: []VirtualRoute{route("203.0.113.0/24 via 192.0.2.9"), route("2001:db8:1::/48 via 2001:db8::9")}})
+	routing(t, Routing{Routes: []VirtualRoute{
+		route("203.0.113.0/24 via 192.0.2.9"),
+		route("2001:db8:1::/48 via 2001:db8::9"),
+	}})
 	defer routing(t, Routing{})
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		sent, err := nldump.List(t.Context(), unix.RTM_GETROUTE, routesRequest(family, RouteProtocol), func(body []byte) (routeMessage, bool) {
+		request := routesRequest(family, RouteProtocol)
+		sent, err := nldump.List(t.Context(), unix.RTM_GETROUTE, request, func(body []byte) (routeMessage, bool) {
 			r, _ := decodeRoute(body, family)
 			return r, true
 		})

@@ -60,9 +60,10 @@ func (k *fakeRouting) removeRule(r VirtualRule) error {
 }
 
 var drawRoute = rapid.Custom(func(t *rapid.T) VirtualRoute {
+	destinations := []string{"0.0.0.0/0", "203.0.113.0/24", "198.51.100.0/24"}
 	return VirtualRoute{
 		Kind:        Unicast,
-		Destination: netip.MustParsePrefix(rapid.SampledFrom([]string{"0.0.0.0/0", "203.0.113.0/24", "198.51.100.0/24"}).Draw(t, "to")),
+		Destination: netip.MustParsePrefix(rapid.SampledFrom(destinations).Draw(t, "to")),
 		Gateway:     netip.MustParseAddr(rapid.SampledFrom([]string{"192.0.2.1", "192.0.2.2"}).Draw(t, "via")),
 		Interface:   rapid.SampledFrom([]string{"", "eth0"}).Draw(t, "dev"),
 		Table:       rapid.SampledFrom([]int{MainTable, 100}).Draw(t, "table"),
@@ -71,7 +72,10 @@ var drawRoute = rapid.Custom(func(t *rapid.T) VirtualRoute {
 })
 
 var drawRule = rapid.Custom(func(t *rapid.T) VirtualRule {
-	return VirtualRule{Table: rapid.IntRange(100, 101).Draw(t, "table"), Priority: rapid.IntRange(1, 3).Draw(t, "priority")}
+	return VirtualRule{
+		Table:    rapid.IntRange(100, 101).Draw(t, "table"),
+		Priority: rapid.IntRange(1, 3).Draw(t, "priority"),
+	}
 })
 
 // TestRoutingMatchesDesired verifies for random routes and rules: all desired ones
@@ -107,7 +111,10 @@ func TestRoutingMatchesDesired(t *testing.T) {
 			return text
 		}
 		before := foreign()
-		desired := Routing{Routes: rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "wanted"), Rules: rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules")}
+		desired := Routing{
+			Routes: rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "wanted"),
+			Rules:  rapid.SliceOfN(drawRule, 0, 3).Draw(t, "rules"),
+		}
 		result, err := (Director{routingKernel: kernel}).SetRouting(t.Context(), desired)
 		if err != nil {
 			t.Fatal(err)
@@ -155,7 +162,10 @@ func TestAddRoutingOnlyAdds(t *testing.T) {
 	foreign := heldRule{VirtualRule{Table: 2, Priority: 2}, false}
 	kernel := &fakeRouting{rules: []heldRule{old, foreign}}
 	director := Director{routingKernel: kernel}
-	fresh := Routing{Routes: []VirtualRoute{to("203.0.113.0/24")}, Rules: []VirtualRule{foreign.VirtualRule, {Table: 3, Priority: 3}}}
+	fresh := Routing{
+		Routes: []VirtualRoute{to("203.0.113.0/24")},
+		Rules:  []VirtualRule{foreign.VirtualRule, {Table: 3, Priority: 3}},
+	}
 	added, all := director.AddRouting(t.Context(), fresh)
 	want := []string{"route 203.0.113.0/24 dev eth0", "rule lookup 3 priority 3"}
 	if !all || !slices.Equal(added, want) || len(kernel.rules) != 3 {

@@ -96,7 +96,8 @@ func TestWatchReportsANewMACAddressAndMTU(t *testing.T) {
 	wait(t, events, "the first reading", of(Synced, ""))
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 0x77}
 	must(t, netlink.LinkSetHardwareAddr(link, mac))
-	if e := wait(t, events, "another MAC address", of(LinkChanged, "eth0")); e.Link.MAC.String() != mac.String() || !e.Renews() {
+	e := wait(t, events, "another MAC address", of(LinkChanged, "eth0"))
+	if e.Link.MAC.String() != mac.String() || !e.Renews() {
 		t.Errorf("got an event with %v, renews %v, want %v, true", e.Link.MAC, e.Renews(), mac)
 	}
 	must(t, netlink.LinkSetMTU(link, 1000))
@@ -111,7 +112,8 @@ func TestWatchReportsEndOfTentativeAddress(t *testing.T) {
 	must(t, netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet("2001:db8::7/64")}))
 	for _, tentative := range []bool{true, false} {
 		wait(t, events, fmt.Sprintf("tentative: %v", tentative), func(e Event) bool {
-			return e.Kind == AddressNew && e.Address.Prefix.Addr() == netip.MustParseAddr("2001:db8::7") && e.Address.Tentative == tentative
+			added := e.Kind == AddressNew && e.Address.Prefix.Addr() == netip.MustParseAddr("2001:db8::7")
+			return added && e.Address.Tentative == tentative
 		})
 	}
 }
@@ -218,8 +220,12 @@ func addressMessage(bits uint8, attrs map[uint16][]byte) []byte {
 }
 
 func FuzzDecodeAddress(f *testing.F) {
-	f.Add(addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol}}))
-	f.Add(addressMessage(32, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 2}, unix.IFA_FLAGS: {0x80, 0, 0, 0}}))
+	f.Add(addressMessage(24, map[uint16][]byte{
+		unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol},
+	}))
+	f.Add(addressMessage(32, map[uint16][]byte{
+		unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 2}, unix.IFA_FLAGS: {0x80, 0, 0, 0},
+	}))
 	f.Add([]byte{2, 24, 0, 0, 1, 0, 0, 0, 5, 0, 11, 0, 72})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h, ok := decodeAddress(data)
@@ -236,18 +242,40 @@ func TestDecodeAddress(t *testing.T) {
 		want heldAddress
 		ok   bool
 	}{
-		{"plain", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol}}),
-			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol}, index: 7}, true},
-		{"tagged by its metric", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: ourMetric}),
-			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol}, index: 7, byMetric: true}, true},
-		{"with the metric of another program", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: {100, 0, 0, 0}}),
-			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7}, true},
-		{"secondary", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_FLAGS: {1, 0, 0, 0}}),
-			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7, secondary: true}, true},
-		{"peer", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {10, 0, 0, 1}}),
-			heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/32")}, index: 7, peer: netip.MustParsePrefix("10.0.0.1/24")}, true},
+		{"plain", addressMessage(24, map[uint16][]byte{
+			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol},
+		}), heldAddress{
+			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol},
+			index:          7,
+		}, true},
+		{"tagged by its metric", addressMessage(24, map[uint16][]byte{
+			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: ourMetric,
+		}), heldAddress{
+			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol},
+			index:          7,
+			byMetric:       true,
+		}, true},
+		{"with the metric of another program", addressMessage(24, map[uint16][]byte{
+			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: {100, 0, 0, 0},
+		}), heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7}, true},
+		{"secondary", addressMessage(24, map[uint16][]byte{
+			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_FLAGS: {1, 0, 0, 0},
+		}), heldAddress{
+			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")},
+			index:          7,
+			secondary:      true,
+		}, true},
+		{"peer", addressMessage(24, map[uint16][]byte{
+			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {10, 0, 0, 1},
+		}), heldAddress{
+			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/32")},
+			index:          7,
+			peer:           netip.MustParsePrefix("10.0.0.1/24"),
+		}, true},
 		{"no address", addressMessage(24, nil), heldAddress{}, false},
-		{"prefix too long", addressMessage(33, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}}), heldAddress{}, false},
+		{"prefix too long", addressMessage(33, map[uint16][]byte{
+			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1},
+		}), heldAddress{}, false},
 		{"cut", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}})[:14], heldAddress{}, false},
 	}
 	for _, test := range tests {

@@ -58,7 +58,12 @@ func TestOnlyDeletedRulesAndOurDeletedRoutesPassTheFilter(t *testing.T) {
 	queuedTypes(t, socket)      // from before the filter was set
 	newVeth(t, "eth0", "eth0p") // later, because the kernel adds its routes in the background
 	setRouting(t, virtualRouting)
-	other := &netlink.Route{Dst: ipNet("203.0.113.0/24"), Type: kindNumbers[Blackhole], Table: 100, Protocol: unix.RTPROT_BGP}
+	other := &netlink.Route{
+		Dst:      ipNet("203.0.113.0/24"),
+		Type:     kindNumbers[Blackhole],
+		Table:    100,
+		Protocol: unix.RTPROT_BGP,
+	}
 	must(t, netlink.RouteAdd(other))
 	must(t, netlink.RouteDel(other))
 	setRouting(t, Routing{})

@@ -18,7 +18,10 @@ func running(name string, index int) Link {
 
 func held(index int, prefix string, proto uint8) heldAddress {
 	p := netip.MustParsePrefix(prefix)
-	return heldAddress{PresentAddress: PresentAddress{Address: Address{"", p}, Ours: proto == Protocol, Proto: proto}, index: index}
+	return heldAddress{
+		PresentAddress: PresentAddress{Address: Address{"", p}, Ours: proto == Protocol, Proto: proto},
+		index:          index,
+	}
 }
 
 // told formats events as lines.
@@ -55,12 +58,16 @@ func TestTrackerReportsChanges(t *testing.T) {
 			l.MTU = 1000
 			return append(t.link(l), t.link(running("eth0", 2))...)
 		}, []string{"link changed eth0", "link changed eth0"}},
-		{"new and up", func(t *tracker) []Event { return t.link(running("eth1", 3)) }, []string{"link new eth1", "link up eth1"}},
+		{"new and up", func(t *tracker) []Event { return t.link(running("eth1", 3)) },
+			[]string{"link new eth1", "link up eth1"}},
 		{"new and down", func(t *tracker) []Event { return t.link(Link{Name: "eth1", Index: 3}) }, []string{"link new eth1"}},
 		{"gone with its address", func(t *tracker) []Event { return t.linkGone(2) },
 			[]string{"address gone eth0 192.0.2.1/24 0x48", "link gone eth0"}},
 		{"renamed", func(t *tracker) []Event { return t.link(running("lan", 2)) },
-			[]string{"address gone eth0 192.0.2.1/24 0x48", "link gone eth0", "link new lan", "link up lan", "address new lan 192.0.2.1/24 0x48"}},
+			[]string{
+				"address gone eth0 192.0.2.1/24 0x48", "link gone eth0",
+				"link new lan", "link up lan", "address new lan 192.0.2.1/24 0x48",
+			}},
 		{"address removed", func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/24", 0).key()) },
 			[]string{"address gone eth0 192.0.2.1/24 0x48"}},
 		{"another address removed", func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/32", 0).key()) }, nil},
@@ -95,7 +102,9 @@ func TestEventsMatchState(t *testing.T) {
 	})
 	drawHeld := rapid.Custom(func(t *rapid.T) heldAddress {
 		host := rapid.IntRange(1, 3).Draw(t, "host")
-		return held(rapid.IntRange(1, 4).Draw(t, "link"), fmt.Sprintf("10.0.0.%d/24", host), rapid.SampledFrom([]uint8{0, Protocol}).Draw(t, "tag"))
+		index := rapid.IntRange(1, 4).Draw(t, "link")
+		tag := rapid.SampledFrom([]uint8{0, Protocol}).Draw(t, "tag")
+		return held(index, fmt.Sprintf("10.0.0.%d/24", host), tag)
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		tr := newTracker()

@@ -44,7 +44,11 @@ func host(t *testing.T) *testenv.Netns {
 	far := testenv.NewNetns(t)
 	var err error
 	ns.Do(t, func() {
-		err = netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth0", PeerNamespace: netlink.NsFd(far.Fd())})
+		err = netlink.LinkAdd(&netlink.Veth{
+			LinkAttrs:     netlink.LinkAttrs{Name: "eth0"},
+			PeerName:      "eth0",
+			PeerNamespace: netlink.NsFd(far.Fd()),
+		})
 	})
 	far.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0")) })
 	ns.Do(t, func() { err = errors.Join(err, testenv.SetUp("eth0", "192.0.2.2/24", "2001:db8::2/64")) })
@@ -80,21 +84,49 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		packet Packet
 		want   string // what dropped it; empty if it passed
 	}{
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP}, "policy of chain input"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP},
+			"policy of chain input"},
 		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP}, ""},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP}, "of chain input"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:53"), Protocol: rawip.UDP}, "of chain input"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: Answer}, "rule with handle"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: End}, "rule with handle"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: End, Tracking: Untracked}, ""},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: Later}, ""},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40001"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: Later, Tracking: HalfOpen}, "rule with handle"},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40002"), Destination: at("192.0.2.2:22"), Protocol: rawip.TCP, Part: End, Tracking: Established}, ""},
-		{Packet{In: "eth0", Source: at("192.0.2.1:40002"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP, Part: End, Tracking: Established}, "of chain input"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:23"), Protocol: rawip.TCP},
+			"of chain input"},
+		{Packet{In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:53"), Protocol: rawip.UDP},
+			"of chain input"},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"),
+			Protocol: rawip.TCP, Part: Answer,
+		}, "rule with handle"},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"),
+			Protocol: rawip.TCP, Part: End,
+		}, "rule with handle"},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"),
+			Protocol: rawip.TCP, Part: End, Tracking: Untracked,
+		}, ""},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40000"), Destination: at("192.0.2.2:22"),
+			Protocol: rawip.TCP, Part: Later,
+		}, ""},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40001"), Destination: at("192.0.2.2:22"),
+			Protocol: rawip.TCP, Part: Later, Tracking: HalfOpen,
+		}, "rule with handle"},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40002"), Destination: at("192.0.2.2:22"),
+			Protocol: rawip.TCP, Part: End, Tracking: Established,
+		}, ""},
+		{Packet{
+			In: "eth0", Source: at("192.0.2.1:40002"), Destination: at("192.0.2.2:23"),
+			Protocol: rawip.TCP, Part: End, Tracking: Established,
+		}, "of chain input"},
 		{Packet{In: "eth0", Source: at("[2001:db8::1]:40000"), Destination: at("[2001:db8::2]:22"), Protocol: rawip.TCP}, ""},
 		{Packet{In: "eth0", Destination: at("192.0.2.2:0")}, ""},
 		{Packet{Out: "eth0", Source: at("192.0.2.2:40000"), Destination: at("192.0.2.1:80"), Protocol: rawip.TCP}, ""},
-		{Packet{Out: "eth0", Next: at("192.0.2.1:0").Addr(), Source: at("192.0.2.9:40000"), Destination: at("192.0.2.2:80"), Protocol: rawip.TCP, Tracking: Untracked}, "of chain output"},
+		{Packet{
+			Out: "eth0", Next: at("192.0.2.1:0").Addr(),
+			Source: at("192.0.2.9:40000"), Destination: at("192.0.2.2:80"),
+			Protocol: rawip.TCP, Tracking: Untracked,
+		}, "of chain output"},
 	}
 	ns.Do(t, func() {
 		nft := testenv.Program(t, "firewall", "nft")
@@ -118,7 +150,10 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		}
 		for i, trace := range traces {
 			want := tests[i].want
-			if by, dropped := trace.Dropped(); trace.Test != i || dropped != (want != "") || trace.Arrived() == dropped || (dropped && !strings.Contains(by.String(), want)) {
+			by, dropped := trace.Dropped()
+			wrongFate := dropped != (want != "") || trace.Arrived() == dropped
+			wrongRule := dropped && !strings.Contains(by.String(), want)
+			if trace.Test != i || wrongFate || wrongRule {
 				t.Errorf("packet %d: dropped %v, arrived %v, %s; want %q", i, dropped, trace.Arrived(), by, want)
 			}
 		}
@@ -128,7 +163,8 @@ func TestKernelReportsTheWayOfTestPackets(t *testing.T) {
 		if mark, by := traces[1].Mark(); mark != 7 || by.Chain != "ssh" {
 			t.Errorf("mark %d by %s, want 7 by chain ssh", mark, by)
 		}
-		if out, err := exec.Command(nft, "list", "chain", "inet", "filter", "leave").CombinedOutput(); err != nil || !strings.Contains(string(out), "packets 0 ") {
+		list := exec.Command(nft, "list", "chain", "inet", "filter", "leave")
+		if out, err := list.CombinedOutput(); err != nil || !strings.Contains(string(out), "packets 0 ") {
 			t.Errorf("%v, packets left the host: %s", err, out)
 		}
 	})

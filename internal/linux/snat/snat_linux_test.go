@@ -18,8 +18,14 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 var addr = netip.MustParseAddr
 
 var both = []Rule{
-	{Protocol: unix.IPPROTO_TCP, From: addr("192.0.2.100"), To: addr("192.0.2.100"), Ports: Ports{80, 80}, Source: addr("10.1.0.1"), ServerPorts: []Ports{{8080, 8080}}},
-	{Protocol: unix.IPPROTO_UDP, From: addr("2001:db8::100"), To: addr("2001:db8::10f"), Ports: Ports{53, 59}, Source: addr("2001:db8::100"), ServerPorts: []Ports{{53, 59}}},
+	{
+		Protocol: unix.IPPROTO_TCP, From: addr("192.0.2.100"), To: addr("192.0.2.100"), Ports: Ports{80, 80},
+		Source: addr("10.1.0.1"), ServerPorts: []Ports{{8080, 8080}},
+	},
+	{
+		Protocol: unix.IPPROTO_UDP, From: addr("2001:db8::100"), To: addr("2001:db8::10f"), Ports: Ports{53, 59},
+		Source: addr("2001:db8::100"), ServerPorts: []Ports{{53, 59}},
+	},
 }
 
 // The first chain that translates a connection decides. A masqueraded connection does not survive a takeover.
@@ -84,7 +90,9 @@ func TestRulesAreKeptAndRemoved(t *testing.T) {
 	}
 	set("again", false, both...)
 	for _, damage := range []string{
-		"delete table ip6 haldir-snat", "flush chain ip haldir-snat strays", "insert rule ip haldir-snat sources limit rate 1/second accept",
+		"delete table ip6 haldir-snat",
+		"flush chain ip haldir-snat strays",
+		"insert rule ip haldir-snat sources limit rate 1/second accept",
 	} {
 		nft(damage)
 		set("after "+damage, true, both...)

@@ -26,7 +26,10 @@ func TestOrderShutdownChangesOnlyWhatDiffers(t *testing.T) {
 			t.Errorf("step %d: changed %v, %v, want %v", i, changed, err, step.changed)
 		}
 		text, err := os.ReadFile(path)
-		if want := "[Unit]\nAfter=" + strings.Join(step.units, " ") + "\n"; (len(step.units) > 0 && !strings.HasSuffix(string(text), want)) || (len(step.units) == 0 && !os.IsNotExist(err)) {
+		want := "[Unit]\nAfter=" + strings.Join(step.units, " ") + "\n"
+		wrongText := len(step.units) > 0 && !strings.HasSuffix(string(text), want)
+		leftBehind := len(step.units) == 0 && !os.IsNotExist(err)
+		if wrongText || leftBehind {
 			t.Errorf("step %d: the file has %q, %v", i, text, err)
 		}
 	}

@@ -53,18 +53,24 @@ func TestSystemd(t *testing.T) {
 		testenv.Program(t, "systemd", "/lib/systemd/systemd")
 		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		defer cancel()
-		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", manager, os.Args[0], "^TestSystemd$")
+		cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
+			"bash", "-c", manager, os.Args[0], "^TestSystemd$")
 		cmd.Env = append(os.Environ(), inside+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: TestSystemd") {
 			t.Errorf("%v\n%s", err, out)
 		}
 		return
 	}
-	s := Systemd{Run: script.Run, options: []string{"--user"}, env: []string{"XDG_RUNTIME_DIR=" + os.Getenv("XDG_RUNTIME_DIR")}}
+	s := Systemd{
+		Run:     script.Run,
+		options: []string{"--user"},
+		env:     []string{"XDG_RUNTIME_DIR=" + os.Getenv("XDG_RUNTIME_DIR")},
+	}
 	ctx := t.Context()
 	is := func(unit, want string) {
 		t.Helper()
-		if got, err := s.States(ctx, []string{"boot.service", unit}); err != nil || !slices.Equal(got, []string{"inactive", want}) {
+		got, err := s.States(ctx, []string{"boot.service", unit})
+		if err != nil || !slices.Equal(got, []string{"inactive", want}) {
 			t.Errorf("%s is %q, %v, want %s", unit, got, err, want)
 		}
 	}
@@ -84,12 +90,18 @@ func TestSystemd(t *testing.T) {
 		t.Errorf("stopping a unit that does not exist: %v", err)
 	}
 	is("bad.service", "inactive")
-	if err := s.Start(ctx, []string{"bad.service", "good.service"}); err == nil || !strings.HasPrefix(err.Error(), "bad.service did not start: Job for bad.service failed") {
+	const badJob = "bad.service did not start: Job for bad.service failed"
+	withBad := []string{"bad.service", "good.service"}
+	if err := s.Start(ctx, withBad); err == nil || !strings.HasPrefix(err.Error(), badJob) {
 		t.Errorf("starting a unit that fails: %v", err)
 	}
 	is("bad.service", "failed")
 	is("good.service", "inactive")
-	for unit, want := range map[string]string{"good.service": "", "none.service": "does not have this unit", "boot.service": "at boot"} {
+	for unit, want := range map[string]string{
+		"good.service": "",
+		"none.service": "does not have this unit",
+		"boot.service": "at boot",
+	} {
 		if got := s.Problem(ctx, unit); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
 		}
@@ -150,7 +162,8 @@ func watchInitScript(t *testing.T, w *Watch) {
 	for err == nil { // the outer test limits the time
 		err = w.Check(ctx, units, false)
 	}
-	if failure, _ := errors.AsType[UnitError](err); failure.Stopped || !strings.HasPrefix(failure.What, "ended, although") {
+	failure, _ := errors.AsType[UnitError](err)
+	if failure.Stopped || !strings.HasPrefix(failure.What, "ended, although") {
 		t.Errorf("a unit without a process: %v", err)
 	}
 	if err := errors.Join(w.Start(ctx, units), w.Check(ctx, units, true), w.Stop(ctx, units)); err != nil {
@@ -188,7 +201,8 @@ func TestStopDuringAShutdownWaitsForNoOtherUnit(t *testing.T) {
 	if err := s.Stop(t.Context(), []string{"a.service", "b.service"}); err != nil {
 		t.Error(err)
 	}
-	if got, want := strings.Join(ran, "; "), "is-system-running; stop --job-mode=ignore-dependencies b.service; stop --job-mode=ignore-dependencies a.service"; got != want {
+	want := "is-system-running; stop --job-mode=ignore-dependencies b.service; stop --job-mode=ignore-dependencies a.service"
+	if got := strings.Join(ran, "; "); got != want {
 		t.Errorf("ran %q, want %q", got, want)
 	}
 }

@@ -24,7 +24,11 @@ func server(t testing.TB) *testenv.Netns {
 	t.Helper()
 	testenv.Root(t)
 	ns := testenv.NewNetns(t)
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer0", PeerNamespace: netlink.NsFd(ns.Fd())}
+	pair := &netlink.Veth{
+		LinkAttrs:     netlink.LinkAttrs{Name: "eth0"},
+		PeerName:      "peer0",
+		PeerNamespace: netlink.NsFd(ns.Fd()),
+	}
 	must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 	must(t, testenv.SetUp("eth0", "192.0.2.1/24", "2001:db8::1/64"))
@@ -43,8 +47,9 @@ func give(t testing.TB, link, text string) {
 	must(t, err)
 	address, err := netlink.ParseAddr(text)
 	must(t, err)
-	address.Flags = 2                                        // IFA_F_NODAD
-	address.ValidLft, address.PreferedLft = math.MaxInt32, 0 // deprecated, so this host does not use it as a source
+	address.Flags = 2 // IFA_F_NODAD
+	address.ValidLft = math.MaxInt32
+	address.PreferedLft = 0 // deprecated, so this host does not use it as a source
 	must(t, netlink.AddrAdd(to, address))
 }
 
@@ -56,7 +61,11 @@ func check(t *testing.T, virtual, real string, want healthcheck.Outcome) healthc
 
 func checkBy(t *testing.T, way Way, virtual, real string, want healthcheck.Outcome) healthcheck.Result {
 	t.Helper()
-	target := healthcheck.Target{Address: netip.MustParseAddrPort(virtual), Real: netip.MustParseAddrPort(real), Timeout: 5 * time.Second}
+	target := healthcheck.Target{
+		Address: netip.MustParseAddrPort(virtual),
+		Real:    netip.MustParseAddrPort(real),
+		Timeout: 5 * time.Second,
+	}
 	made, err := checker(way.Options())
 	must(t, err)
 	var got healthcheck.Result
@@ -95,7 +104,10 @@ func TestCheckWithoutRawSocketsIsInconclusive(t *testing.T) {
 	server(t)
 	made, err := checker(Way{}.Options())
 	must(t, err)
-	target := healthcheck.Target{Address: netip.MustParseAddrPort("192.0.2.100:80"), Real: netip.MustParseAddrPort("192.0.2.11:80")}
+	target := healthcheck.Target{
+		Address: netip.MustParseAddrPort("192.0.2.100:80"),
+		Real:    netip.MustParseAddrPort("192.0.2.11:80"),
+	}
 	var got healthcheck.Result
 	osthread.Do(func() {
 		var none [2]unix.CapUserData
