@@ -18,7 +18,10 @@ func TestLostLogLinesAreCounted(t *testing.T) {
 			log.Info("line")
 		}
 		done := make(chan struct{})
-		go func() { h.run(); close(done) }()
+		go func() {
+			h.run()
+			close(done)
+		}()
 		synctest.Wait()
 		log.Info("last")
 		h.stop()

@@ -24,14 +24,22 @@ func TestValidateNamesEveryFault(t *testing.T) {
 	bad := RouterConfig{Name: "edge", Interval: 15 * time.Millisecond, PreemptDelay: -1,
 		Addresses: []netip.Addr{vip, netip.IPv6Loopback(), alpha6.WithZone("eth0"), netip.AddrFrom16(vip.As16())}}
 	err := bad.Validate()
-	for _, want := range []string{"no interface configured", "VRID 0", "priority 0", "interval 15ms: must be a multiple of 10ms from 10ms to 40.95s",
-		"preempt delay -1ns", "address ::1: must be IPv4 like the first one", "address fe80::1%eth0: must be an IPv4 or IPv6 address without zone",
-		"address ::ffff:192.0.2.100: must be an IPv4 or IPv6 address without zone"} {
+	for _, want := range []string{
+		"no interface configured",
+		"VRID 0",
+		"priority 0",
+		"interval 15ms: must be a multiple of 10ms from 10ms to 40.95s",
+		"preempt delay -1ns",
+		"address ::1: must be IPv4 like the first one",
+		"address fe80::1%eth0: must be an IPv4 or IPv6 address without zone",
+		"address ::ffff:192.0.2.100: must be an IPv4 or IPv6 address without zone",
+	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate = %v, lacks %q", err, want)
 		}
 	}
-	if err := new(RouterConfig{}).Validate(); !strings.Contains(err.Error(), "without a name") || !strings.Contains(err.Error(), "0 addresses: must be 1..255") {
+	err = new(RouterConfig{}).Validate()
+	if !strings.Contains(err.Error(), "without a name") || !strings.Contains(err.Error(), "0 addresses: must be 1..255") {
 		t.Errorf("Validate of nothing = %v", err)
 	}
 }
@@ -84,11 +92,18 @@ func TestTypesSurviveJSON(t *testing.T) {
 		Status     RouterStatus
 	}
 	want := wire{
-		Config:     config(100),
-		Transition: Transition{Router: "edge", From: Backup, To: Master, Reason: ReasonMasterDown, At: at, Master: beta, MasterInterval: time.Second},
-		Resume:     Resume{State: Leaving, Since: at, Master: alpha, MasterInterval: time.Second, Silent: time.Millisecond},
-		Status: RouterStatus{RouterConfig: config(100), State: Master, Since: at, Reason: ReasonStart, Source: beta,
-			Heard: &Heard{From: alpha, Priority: 3, Interval: time.Second, Age: 5}, Sent: 1, Dropped: map[string]uint64{"version": 2}},
+		Config: config(100),
+		Transition: Transition{
+			Router: "edge", From: Backup, To: Master, Reason: ReasonMasterDown, At: at,
+			Master: beta, MasterInterval: time.Second,
+		},
+		Resume: Resume{State: Leaving, Since: at, Master: alpha, MasterInterval: time.Second, Silent: time.Millisecond},
+		Status: RouterStatus{
+			RouterConfig: config(100), State: Master, Since: at, Reason: ReasonStart, Source: beta,
+			Heard:   &Heard{From: alpha, Priority: 3, Interval: time.Second, Age: 5},
+			Sent:    1,
+			Dropped: map[string]uint64{"version": 2},
+		},
 	}
 	text, err := json.Marshal(want)
 	if err != nil {

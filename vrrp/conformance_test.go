@@ -73,7 +73,8 @@ func TestEveryRuleIsProvedOrADeviation(t *testing.T) {
 			t.Errorf("rule %d has neither a test nor a deviation: %s", number, row)
 		}
 		cells := strings.Split(row, "|")
-		if strings.Contains(row, "deviation") && !slices.ContainsFunc(sections(cells[3]), func(s string) bool { return told[s] }) {
+		isTold := func(s string) bool { return told[s] }
+		if strings.Contains(row, "deviation") && !slices.ContainsFunc(sections(cells[3]), isTold) {
 			t.Errorf("rule %d is a deviation of which docs/development/deviations.md has no row: %s", number, row)
 		}
 	}

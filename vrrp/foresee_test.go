@@ -20,7 +20,8 @@ func TestForeseeCallsBeforeTakeover(t *testing.T) {
 		w.want("4.21875s a sends 200", "5.21875s a sends 200")
 		a.crash()
 		time.Sleep(4 * time.Second)
-		w.want("8.823125s b: foresees backup to master in 5ms", "8.828125s b sends 100", "8.828125s b: backup to master: master silent",
+		w.want("8.823125s b: foresees backup to master in 5ms",
+			"8.828125s b sends 100", "8.828125s b: backup to master: master silent",
 			"9.828125s b sends 100")
 	})
 }

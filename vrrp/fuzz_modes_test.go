@@ -42,7 +42,8 @@ func FuzzParseFor(f *testing.F) {
 				acc += pseudoHeader(m.source, m.destination, len(payload))
 			}
 			check := ^rawip.Fold(acc)
-			d.Payload[6], d.Payload[7] = byte(check>>8), byte(check)
+			d.Payload[6] = byte(check >> 8)
+			d.Payload[7] = byte(check)
 			if reason = p.ParseFor(&m.cfg, d); reason == DropChecksum {
 				t.Fatalf("%x is dropped because of its checksum, which is correct", d.Payload)
 			}
@@ -56,8 +57,10 @@ func FuzzParseFor(f *testing.F) {
 			t.Fatalf("%x is accepted, but the parsed packet cannot be encoded: %v", d.Payload, err)
 		}
 		var again Packet
-		if reason := again.ParseFor(&m.cfg, &Datagram{Source: m.source, Destination: m.destination, TTL: 255, Payload: written}); reason != Accepted ||
-			again.VRID != p.VRID || again.Priority != p.Priority || again.Interval != p.Interval || !slices.Equal(again.Addresses, p.Addresses) {
+		encoded := &Datagram{Source: m.source, Destination: m.destination, TTL: 255, Payload: written}
+		reason = again.ParseFor(&m.cfg, encoded)
+		sameHeader := again.VRID == p.VRID && again.Priority == p.Priority && again.Interval == p.Interval
+		if reason != Accepted || !sameHeader || !slices.Equal(again.Addresses, p.Addresses) {
 			t.Errorf("%x is parsed as %+v, and after encoding as %+v (%v)", d.Payload, p, again, reason)
 		}
 		if m.cfg.version() == 2 && p.Interval != time.Second {

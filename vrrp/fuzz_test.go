@@ -24,7 +24,8 @@ func FuzzParse(f *testing.F) {
 			payload = slices.Clone(payload)
 			payload[6], payload[7] = 0, 0
 			check := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(payload)), payload))
-			payload[6], payload[7] = byte(check>>8), byte(check)
+			payload[6] = byte(check >> 8)
+			payload[7] = byte(check)
 			if reason = p.Parse(datagram(payload)); reason == DropChecksum {
 				t.Fatalf("%x has the right checksum and is dropped for it", payload)
 			}
@@ -37,8 +38,9 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%x is accepted, but the parsed packet cannot be encoded: %v", payload, err)
 		}
 		var again Packet
-		if reason := again.Parse(datagram(written)); reason != Accepted || again.VRID != p.VRID || again.Priority != p.Priority ||
-			again.Interval != p.Interval || !slices.Equal(again.Addresses, p.Addresses) {
+		reason = again.Parse(datagram(written))
+		sameHeader := again.VRID == p.VRID && again.Priority == p.Priority && again.Interval == p.Interval
+		if reason != Accepted || !sameHeader || !slices.Equal(again.Addresses, p.Addresses) {
 			t.Errorf("%x is parsed as %+v, and after encoding as %+v (%v)", payload, p, again, reason)
 		}
 		// Only the reserved bits and the form of the checksum may differ.
@@ -75,7 +77,8 @@ func FuzzMachine(f *testing.F) {
 				actions = m.Advance(now)
 			case 2:
 				from := []netip.Addr{alpha, gamma}[b%2]
-				actions = m.Step(now, Event{Kind: EventPacket, From: from, Packet: &Packet{VRID: 51, Priority: a, Interval: MinInterval * time.Duration(1+int(b)*16)}})
+				heard := &Packet{VRID: 51, Priority: a, Interval: MinInterval * time.Duration(1+int(b)*16)}
+				actions = m.Step(now, Event{Kind: EventPacket, From: from, Packet: heard})
 			case 3:
 				actions = m.Step(now, Event{Kind: EventStop, Reason: ReasonShutdown})
 			case 4:
@@ -114,7 +117,8 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 		switch a.Kind {
 		case ActionSend:
 			var p Packet
-			if reason := p.Parse(&Datagram{Source: m.source, Destination: Group, TTL: 255, Payload: a.Message}); reason != Accepted || p.VRID != m.cfg.VRID {
+			d := &Datagram{Source: m.source, Destination: Group, TTL: 255, Payload: a.Message}
+			if reason := p.Parse(d); reason != Accepted || p.VRID != m.cfg.VRID {
 				t.Fatalf("sent %x, which is dropped: %v", a.Message, reason)
 			}
 			sent = append(sent, p.Priority)
@@ -141,7 +145,8 @@ func checkInvariants(t *testing.T, m *Machine, now time.Time, state State, actio
 			t.Fatalf("sent %v on the way to %v", sent, m.state)
 		}
 	case Backup:
-		yielded := before == Master && slices.Contains([]Reason{ReasonHigherPriority, ReasonHigherAddress, ReasonSeniority}, m.reason)
+		reasonsToYield := []Reason{ReasonHigherPriority, ReasonHigherAddress, ReasonSeniority}
+		yielded := before == Master && slices.Contains(reasonsToYield, m.reason)
 		if yielded != (len(sent) == 1) {
 			t.Fatalf("sent %v on the way from %v to %v: %v", sent, before, m.state, m.reason)
 		}

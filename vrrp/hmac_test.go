@@ -95,7 +95,8 @@ func TestHMACMatchesKeepalived(t *testing.T) {
 func TestHMACIsEnforced(t *testing.T) {
 	key := HMACKey{ID: 1, Secret: bytes.Repeat([]byte{7}, 32)}
 	sender := &HMAC{Mode: HMACEnforce, Keys: []HMACKey{key}}
-	plain, err := (&Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, alpha, Group)
+	advert := Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{vip}}
+	plain, err := advert.Append(nil, alpha, Group)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +134,8 @@ func TestHMACIsEnforced(t *testing.T) {
 				want = test.want
 			}
 			var p Packet
-			if got := p.ParseFor(&cfg, &Datagram{Source: test.from, Destination: Group, TTL: 255, Payload: test.give}); got != want {
+			d := &Datagram{Source: test.from, Destination: Group, TTL: 255, Payload: test.give}
+			if got := p.ParseFor(&cfg, d); got != want {
 				t.Errorf("%s with %s: %v, want %v", test.what, mode, got, want)
 			}
 		}
@@ -146,7 +148,8 @@ func TestHMACIsEnforced(t *testing.T) {
 
 func TestSequenceNumbersAreTimes(t *testing.T) {
 	at := time.Unix(1797724389, 500_000_000)
-	if got, want := numberAt(at), uint64(1797724389)<<32|0x8000<<16; got != want {
+	want := uint64(1797724389)<<32 | 0x8000<<16
+	if got := numberAt(at); got != want {
 		t.Errorf("number %x, want %x", got, want)
 	}
 	for _, d := range []time.Duration{0, time.Second, -1500 * time.Millisecond, 24 * time.Hour} {
@@ -174,8 +177,10 @@ func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
 
 // One advert of a router with one address. A node with 500 routers at 100 ms sends or receives 5000 in a second.
 func BenchmarkHMAC(b *testing.B) {
-	cfg := RouterConfig{Interval: time.Second, HMAC: &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: 1, Secret: bytes.Repeat([]byte{7}, 32)}}}}
-	plain, err := (&Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, alpha, Group)
+	key := HMACKey{ID: 1, Secret: bytes.Repeat([]byte{7}, 32)}
+	cfg := RouterConfig{Interval: time.Second, HMAC: &HMAC{Mode: HMACEnforce, Keys: []HMACKey{key}}}
+	advert := Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{vip}}
+	plain, err := advert.Append(nil, alpha, Group)
 	if err != nil {
 		b.Fatal(err)
 	}

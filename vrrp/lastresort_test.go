@@ -25,7 +25,8 @@ func TestMasterOfLastResortIsRelieved(t *testing.T) {
 		w.took()
 		a.Standing("edge", vrrp.LastResort, "")
 		time.Sleep(700 * time.Millisecond)
-		w.want("3.21875s a sends 1", "3.828125s b sends 100", "3.828125s b: backup to master: took over from a lower priority",
+		w.want("3.21875s a sends 1",
+			"3.828125s b sends 100", "3.828125s b: backup to master: took over from a lower priority",
 			"3.828125s a sends 1", "3.828125s a: master to backup: higher priority heard",
 			"3.828125s b: master to master: second master heard, staying master", "3.838125s b sends 100")
 		a.Standing("edge", 200, "")

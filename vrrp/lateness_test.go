@@ -11,7 +11,13 @@ func TestLatenessIsCountedInItsBucket(t *testing.T) {
 		t.Fatalf("bounds %v", LatenessBounds())
 	}
 	for late, want := range map[time.Duration]int{
-		0: 0, 100 * time.Microsecond: 0, 100*time.Microsecond + 1: 1, time.Millisecond: 3, time.Second: 12, time.Second + 1: 13, time.Hour: 13,
+		0:                        0,
+		100 * time.Microsecond:   0,
+		100*time.Microsecond + 1: 1,
+		time.Millisecond:         3,
+		time.Second:              12,
+		time.Second + 1:          13,
+		time.Hour:                13,
 	} {
 		var l Lateness
 		l.add(late)

@@ -128,7 +128,8 @@ func TestTransitionHasWhatAResumeNeeds(t *testing.T) {
 	}
 	b = newBench(t, config(128))
 	resume := Resume{State: Master, Silent: time.Millisecond, Displaced: alpha}
-	if got := b.m.Step(b.now, Event{Kind: EventResume, Resume: &resume})[1].Transition; got.To != Master || got.Displaced != alpha {
+	resumed := b.m.Step(b.now, Event{Kind: EventResume, Resume: &resume})
+	if got := resumed[1].Transition; got.To != Master || got.Displaced != alpha {
 		t.Errorf("resumed master: transition = %+v, want the displaced master %v", got, alpha)
 	}
 }

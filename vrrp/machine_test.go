@@ -59,7 +59,8 @@ func (b *bench) words(actions []Action) did {
 		switch a.Kind {
 		case ActionSend:
 			var p Packet
-			if reason := p.Parse(&Datagram{Source: b.m.source, Destination: Group, TTL: 255, Payload: a.Message}); reason != Accepted {
+			sent := &Datagram{Source: b.m.source, Destination: Group, TTL: 255, Payload: a.Message}
+			if reason := p.Parse(sent); reason != Accepted {
 				b.Fatalf("sent a packet that is dropped: %v", reason)
 			}
 			word := "send " + strconv.Itoa(int(p.Priority))
@@ -111,7 +112,8 @@ func (b *bench) hear(from netip.Addr, priority uint8) did {
 
 func (b *bench) hearEvery(from netip.Addr, priority uint8, interval time.Duration) did {
 	b.Helper()
-	return b.step(Event{Kind: EventPacket, From: from, Packet: &Packet{VRID: 51, Priority: priority, Interval: interval, Addresses: []netip.Addr{vip}}})
+	p := &Packet{VRID: 51, Priority: priority, Interval: interval, Addresses: []netip.Addr{vip}}
+	return b.step(Event{Kind: EventPacket, From: from, Packet: p})
 }
 
 func (b *bench) wantState(want State) {
@@ -132,7 +134,8 @@ func (b *bench) wantDeadline(want time.Duration) {
 
 func (b *bench) want(got did, want ...string) {
 	b.Helper()
-	if d := cmp.Diff(did(want), got, cmp.Transformer("", func(d did) []string { return append([]string{}, d...) })); d != "" {
+	nilIsEmpty := cmp.Transformer("", func(d did) []string { return append([]string{}, d...) })
+	if d := cmp.Diff(did(want), got, nilIsEmpty); d != "" {
 		b.Errorf("unexpected actions (-want +got):\n%s", d)
 	}
 }

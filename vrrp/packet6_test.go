@@ -54,7 +54,9 @@ func TestIPv6AppendWritesLiteralOctets(t *testing.T) {
 
 func TestIPv6ParseReadsLiteralOctets(t *testing.T) {
 	var p Packet
-	if reason := p.Parse(datagram6(literal6)); reason != Accepted || p.VRID != 51 || p.Priority != 150 || p.Interval != time.Second || !slices.Equal(p.Addresses, []netip.Addr{local6}) {
+	reason := p.Parse(datagram6(literal6))
+	rightHeader := p.VRID == 51 && p.Priority == 150 && p.Interval == time.Second
+	if reason != Accepted || !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{local6}) {
 		t.Errorf("Parse = %+v, %v", p, reason)
 	}
 }
@@ -64,22 +66,28 @@ func TestIPv6ReceiveChecks(t *testing.T) {
 	plainSum := slices.Clone(literal6)
 	plainSum[6], plainSum[7] = 0, 0
 	check := ^rawip.Fold(rawip.Sum(0, plainSum))
-	plainSum[6], plainSum[7] = byte(check>>8), byte(check)
+	plainSum[6] = byte(check >> 8)
+	plainSum[7] = byte(check)
 	for _, test := range []struct {
 		rule string
 		give *Datagram
 		want DropReason
 	}{
-		{"MUST verify that the IPv6 Hop Limit is 255", &Datagram{Source: alpha6, Destination: Group6, TTL: 254, Payload: literal6}, DropTTL},
-		{"destination is the group", &Datagram{Source: alpha6, Destination: beta6, TTL: 255, Payload: literal6}, DropDestination},
+		{"MUST verify that the IPv6 Hop Limit is 255",
+			&Datagram{Source: alpha6, Destination: Group6, TTL: 254, Payload: literal6}, DropTTL},
+		{"destination is the group",
+			&Datagram{Source: alpha6, Destination: beta6, TTL: 255, Payload: literal6}, DropDestination},
 		{"one family", &Datagram{Source: alpha6, Destination: Group, TTL: 255, Payload: literal6}, DropFamily},
 		{"one family", &Datagram{Source: alpha, Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
-		{"addresses as they are on the wire", &Datagram{Source: netip.AddrFrom16(alpha.As16()), Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
-		{"addresses as they are on the wire", &Datagram{Source: alpha6.WithZone("eth0"), Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
+		{"addresses as they are on the wire",
+			&Datagram{Source: netip.AddrFrom16(alpha.As16()), Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
+		{"addresses as they are on the wire",
+			&Datagram{Source: alpha6.WithZone("eth0"), Destination: Group6, TTL: 255, Payload: literal6}, DropFamily},
 		{"no addresses at all", &Datagram{TTL: 255, Payload: literal6}, DropFamily},
 		{"list of 16 octets each", datagram6(literal6[:12]), DropLength},
 		{"list cut", datagram6(literal6[:23]), DropLength},
-		{"checksum of another source", &Datagram{Source: beta6, Destination: Group6, TTL: 255, Payload: literal6}, DropChecksum},
+		{"checksum of another source",
+			&Datagram{Source: beta6, Destination: Group6, TTL: 255, Payload: literal6}, DropChecksum},
 		{"checksum without pseudo-header, which is right over IPv4 alone", datagram6(plainSum), DropChecksum},
 		{"version 2 is of IPv4", datagram6(append([]byte{0x21}, literal6[1:]...)), DropVersion},
 	} {
@@ -102,7 +110,8 @@ func TestIPv6LinkLocalAddressIsSentFirst(t *testing.T) {
 		cfg := config(100)
 		cfg.Addresses = slices.Clone(test.give)
 		var p Packet
-		if reason := p.Parse(datagram6(resignation(t, cfg, alpha6))); reason != Accepted || !slices.Equal(p.Addresses, test.want) {
+		reason := p.Parse(datagram6(resignation(t, cfg, alpha6)))
+		if reason != Accepted || !slices.Equal(p.Addresses, test.want) {
 			t.Errorf("%v is sent as %v (%v), want %v", test.give, p.Addresses, reason, test.want)
 		}
 		if !slices.Equal(cfg.Addresses, test.give) {
@@ -146,13 +155,19 @@ func TestIPv6LongestMessage(t *testing.T) {
 func TestIPv6TieComparesAddresses(t *testing.T) {
 	cfg := config(100)
 	cfg.Addresses = []netip.Addr{local6}
-	for from, yields := range map[string]bool{"fe80::3": true, "fe80:0:0:1::": true, "fe80::1": false, "fe80::ffff:ffff:ffff:ffff": true} {
+	for from, yields := range map[string]bool{
+		"fe80::3":                   true,
+		"fe80:0:0:1::":              true,
+		"fe80::1":                   false,
+		"fe80::ffff:ffff:ffff:ffff": true,
+	} {
 		now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		m := NewMachine(cfg, beta6, now)
 		m.Step(now, Event{Kind: EventStart, Reason: ReasonStart})
 		now, _ = m.Deadline()
 		m.Advance(now)
-		m.Step(now, Event{Kind: EventPacket, From: netip.MustParseAddr(from), Packet: &Packet{VRID: 51, Priority: 100, Interval: time.Second}})
+		tie := &Packet{VRID: 51, Priority: 100, Interval: time.Second}
+		m.Step(now, Event{Kind: EventPacket, From: netip.MustParseAddr(from), Packet: tie})
 		if got := m.state == Backup; got != yields {
 			t.Errorf("tie with %s: yields %v, want %v", from, got, yields)
 		}

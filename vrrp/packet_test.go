@@ -78,7 +78,8 @@ func TestParseReadsLiteralOctets(t *testing.T) {
 			t.Errorf("%s: dropped for %v", name, reason)
 			continue
 		}
-		if p.VRID != 51 || p.Priority != 150 || p.Interval != time.Second || !slices.Equal(p.Addresses, []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, 100})}) {
+		rightHeader := p.VRID == 51 && p.Priority == 150 && p.Interval == time.Second
+		if !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, 100})}) {
 			t.Errorf("%s: Parse = %+v", name, p)
 		}
 	}
@@ -90,7 +91,8 @@ func TestReceiveChecks(t *testing.T) {
 	fix := func(b []byte) []byte {
 		b[6], b[7] = 0, 0
 		c := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(b)), b))
-		b[6], b[7] = byte(c>>8), byte(c)
+		b[6] = byte(c >> 8)
+		b[7] = byte(c)
 		return b
 	}
 	changed := func(i int, v byte) []byte {
@@ -104,10 +106,13 @@ func TestReceiveChecks(t *testing.T) {
 		give *Datagram
 		want DropReason
 	}{
-		{"MUST verify that the IPv4 TTL is 255", &Datagram{Source: alpha, Destination: Group, TTL: 254, Payload: literal}, DropTTL},
-		{"MUST verify that the IPv4 TTL is 255", &Datagram{Source: alpha, Destination: Group, TTL: 0, Payload: literal}, DropTTL},
+		{"MUST verify that the IPv4 TTL is 255",
+			&Datagram{Source: alpha, Destination: Group, TTL: 254, Payload: literal}, DropTTL},
+		{"MUST verify that the IPv4 TTL is 255",
+			&Datagram{Source: alpha, Destination: Group, TTL: 0, Payload: literal}, DropTTL},
 		{"IPv4 only", &Datagram{Source: six, Destination: Group, TTL: 255, Payload: literal}, DropFamily},
-		{"destination is the group", &Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: literal}, DropDestination},
+		{"destination is the group",
+			&Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: literal}, DropDestination},
 		{"MUST verify the VRRP version: 2", datagram(changed(0, 0x21)), DropVersion},
 		{"MUST verify the VRRP version: 0", datagram(changed(0, 0x01)), DropVersion},
 		{"MUST verify the VRRP version: 15", datagram(changed(0, 0xf1)), DropVersion},
@@ -120,11 +125,14 @@ func TestReceiveChecks(t *testing.T) {
 		{"complete packet: count promises more", datagram(changed(3, 2)), DropLength},
 		{"complete packet: more than promised", datagram(fix(append(slices.Clone(literal), 0, 0, 0, 0))), DropLength},
 		{"MUST verify the VRRP checksum: one bit", datagram(append(slices.Clone(literal[:11]), 101)), DropChecksum},
-		{"MUST verify the VRRP checksum: zero", datagram([]byte{0x31, 51, 150, 1, 0, 100, 0, 0, 192, 0, 2, 100}), DropChecksum},
-		{"MUST verify the VRRP checksum: of another source", &Datagram{Source: beta, Destination: Group, TTL: 255, Payload: literal}, DropChecksum},
+		{"MUST verify the VRRP checksum: zero",
+			datagram([]byte{0x31, 51, 150, 1, 0, 100, 0, 0, 192, 0, 2, 100}), DropChecksum},
+		{"MUST verify the VRRP checksum: of another source",
+			&Datagram{Source: beta, Destination: Group, TTL: 255, Payload: literal}, DropChecksum},
 		{"count 0 MUST be ignored", datagram(fix([]byte{0x31, 51, 150, 0, 0, 100, 0, 0})), DropCount},
 		{"MUST verify that Max Advertise Interval is not 0", datagram(changed(5, 0)), DropInterval},
-		{"reserved bits do not make an interval", datagram(fix([]byte{0x31, 51, 150, 1, 0xf0, 0, 0, 0, 192, 0, 2, 100})), DropInterval},
+		{"reserved bits do not make an interval",
+			datagram(fix([]byte{0x31, 51, 150, 1, 0xf0, 0, 0, 0, 192, 0, 2, 100})), DropInterval},
 		{"VRID is 1..255", datagram(changed(1, 0)), DropVRID},
 		{"reserved bits are ignored on reception", datagram(changed(4, 0xf0)), Accepted},
 		{"any priority, also 0", datagram(changed(2, 0)), Accepted},
@@ -150,18 +158,24 @@ func TestParseOfTheLongestMessage(t *testing.T) {
 	p.Interval = MaxInterval2
 	b2, err := p.Append(nil, alpha, Group)
 	if err != nil || len(b) != 8+4*255 || len(b2) != len(b)+8 || len(b2)+60+trailerLen != MaxDatagram {
-		t.Errorf("length = %d and %d (%v), want %d and 8 more, with a header and a trailer at most %d", len(b), len(b2), err, 8+4*255, MaxDatagram)
+		t.Errorf("length = %d and %d (%v), want %d and 8 more, with a header and a trailer at most %d",
+			len(b), len(b2), err, 8+4*255, MaxDatagram)
 	}
 	var got Packet
-	if reason := got.Parse(datagram(b)); reason != Accepted || got.Interval != 40950*time.Millisecond || !slices.Equal(got.Addresses, p.Addresses) {
+	reason := got.Parse(datagram(b))
+	if reason != Accepted || got.Interval != 40950*time.Millisecond || !slices.Equal(got.Addresses, p.Addresses) {
 		t.Errorf("Parse = %v, interval %v, %d addresses", reason, got.Interval, len(got.Addresses))
 	}
 }
 
 func TestResignationIsAnAdvertOfPriorityZero(t *testing.T) {
-	cfg := RouterConfig{Name: "edge", Interface: "eth0", VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip}}
+	cfg := RouterConfig{
+		Name: "edge", Interface: "eth0",
+		VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip},
+	}
 	var p Packet
-	if reason := p.Parse(datagram(resignation(t, cfg, alpha))); reason != Accepted || p.VRID != 51 || p.Priority != 0 || p.Interval != time.Second {
+	reason := p.Parse(datagram(resignation(t, cfg, alpha)))
+	if reason != Accepted || p.VRID != 51 || p.Priority != 0 || p.Interval != time.Second {
 		t.Errorf("it parses to %+v, %v", p, reason)
 	}
 }

@@ -175,7 +175,8 @@ func TestPreemptDelayDoesNotProlongAnOutage(t *testing.T) {
 	b.hear(gamma, 201) // a better master ends the delay
 	b.sleep(time.Second)
 	b.hear(alpha, 100)
-	if got, want := b.m.asBackup.preemptAt, b.now.Add(time.Minute); got != want {
+	want := b.now.Add(time.Minute)
+	if got := b.m.asBackup.preemptAt; got != want {
 		t.Errorf("preempt delay ends %v after start, want %v", got.Sub(b.start), want.Sub(b.start))
 	}
 }

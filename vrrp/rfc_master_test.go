@@ -222,7 +222,8 @@ func TestSecondMasterIsReportedOnceASecond(t *testing.T) {
 
 func TestReportOfASecondMasterNamesIt(t *testing.T) {
 	b := mastered(t, config(100))
-	actions := b.m.Step(b.now, Event{Kind: EventPacket, From: alpha, Packet: &Packet{VRID: 51, Priority: 1, Interval: time.Second}})
+	lesser := &Packet{VRID: 51, Priority: 1, Interval: time.Second}
+	actions := b.m.Step(b.now, Event{Kind: EventPacket, From: alpha, Packet: lesser})
 	if len(actions) != 2 || actions[1].Transition.Master != alpha {
 		t.Fatalf("actions = %+v, want a transition with master %v", actions, alpha)
 	}

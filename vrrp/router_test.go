@@ -72,7 +72,8 @@ func TestRouterOwnsItsConfiguration(t *testing.T) {
 	desired.Priority = 90
 	l.reconfigure(time.Time{}, r, &desired)
 	if r.cfg != r.machine.cfg || r.cfg == &desired || r.cfg.Priority != 90 {
-		t.Errorf("after a change the router does not use the configuration of its machine, or has priority %d instead of 90", r.cfg.Priority)
+		t.Errorf("after a change the router does not use the configuration of its machine, or has priority %d instead of 90",
+			r.cfg.Priority)
 	}
 }
 
@@ -166,12 +167,15 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 		reason  DropReason
 		want    string
 	}{
-		"version 2 for other addresses": {other, DropVersion, "router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
-		"version 2 for our address":     {literal2, DropVersion, "the adverts of 198.51.100.1 are dropped: version 2 instead of 3 (remedy: the same version on all nodes; keepalived calls it vrrp_version)"},
-		"unsigned, for other addresses": {other, DropUnsigned, "router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
-		"CARP":                          {carp, DropVersion, "router_id 51 is also used by 198.51.100.1 for CARP: " + free},
-		"damaged":                       {other, DropChecksum, "the adverts of 198.51.100.1 are dropped: checksum"},
-		"too short":                     {other[:5], DropLength, "the adverts of 198.51.100.1 are dropped: length"},
+		"version 2 for other addresses": {other, DropVersion,
+			"router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
+		"version 2 for our address": {literal2, DropVersion,
+			"the adverts of 198.51.100.1 are dropped: version 2 instead of 3 (remedy: the same version on all nodes; keepalived calls it vrrp_version)"},
+		"unsigned, for other addresses": {other, DropUnsigned,
+			"router_id 51 is also used by 198.51.100.1 for 192.0.2.200: " + free},
+		"CARP":      {carp, DropVersion, "router_id 51 is also used by 198.51.100.1 for CARP: " + free},
+		"damaged":   {other, DropChecksum, "the adverts of 198.51.100.1 are dropped: checksum"},
+		"too short": {other[:5], DropLength, "the adverts of 198.51.100.1 are dropped: length"},
 	} {
 		var u rejected
 		u.reject(&Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: test.payload}, test.reason, time.Time{})
@@ -185,7 +189,11 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 // router's own interval is shorter.
 func TestProblemWithRejectedAdvertsIsSteady(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	r := &router{cfg: &RouterConfig{Interval: 100 * time.Millisecond}, link: &link{carrier: true}, rejected: rejected{from: alpha, reason: DropVersion, at: now}}
+	r := &router{
+		cfg:      &RouterConfig{Interval: 100 * time.Millisecond},
+		link:     &link{carrier: true},
+		rejected: rejected{from: alpha, reason: DropVersion, at: now},
+	}
 	if got := r.problem(now.Add(2 * time.Second)); !strings.Contains(got, alpha.String()) {
 		t.Errorf("problem %q two seconds after the last advert, want its sender named", got)
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "rewrite the expected output of testdata/scenarios; commit only changes whose cause is understood")
+var update = flag.Bool("update", false,
+	"rewrite the expected output of testdata/scenarios; commit only changes whose cause is understood")
 
 // TestScenarios runs each file of testdata/scenarios: blocks of commands, a line of dashes,
 // and then the expected events on the wire and in the nodes. Lines that begin with # are

@@ -297,7 +297,8 @@ func (s *simulation) send(from *simNode, message []byte) {
 			continue
 		}
 		var p Packet
-		if reason := p.ParseFor(&to.cfg, &Datagram{Source: from.source, Destination: s.wire.group, TTL: 255, Payload: message}); reason != Accepted {
+		d := &Datagram{Source: from.source, Destination: s.wire.group, TTL: 255, Payload: message}
+		if reason := p.ParseFor(&to.cfg, d); reason != Accepted {
 			s.say(fmt.Sprintf("%s drops: %v", name, reason))
 			continue
 		}
@@ -311,7 +312,8 @@ func (s *simulation) deliver(f flight) {
 		if f.to.slept > 0 {
 			return
 		}
-		f.to.inbox, f.to.inboxFrom = append(f.to.inbox, f.packet), append(f.to.inboxFrom, f.from)
+		f.to.inbox = append(f.to.inbox, f.packet)
+		f.to.inboxFrom = append(f.to.inboxFrom, f.from)
 		return
 	}
 	s.step(f.to, Event{Kind: EventPacket, From: f.from, Packet: &f.packet})

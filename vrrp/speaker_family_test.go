@@ -42,7 +42,8 @@ func TestFamiliesAreIndependent(t *testing.T) {
 			}
 			for i, s := range all {
 				if s.State != want[name][i] || len(s.Dropped) != 0 || s.Problem != "" {
-					w.Errorf("%s on %s is %v, dropped %v, problem %q; want %v", s.Name, name, s.State, s.Dropped, s.Problem, want[name][i])
+					w.Errorf("%s on %s is %v, dropped %v, problem %q; want %v",
+						s.Name, name, s.State, s.Dropped, s.Problem, want[name][i])
 				}
 			}
 			if got := all[1].Source; (name == "a" && got != alpha6) || (name == "b" && got != beta6) {

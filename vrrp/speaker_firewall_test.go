@@ -59,13 +59,25 @@ func TestReportAboutTheFirewallEnds(t *testing.T) {
 		end      func(*walled, *vrrp.Speaker)
 		want     string
 	}{
-		{"the firewall accepts sent adverts again", 200, func(h *walled) { h.FailSends(vrrp.ErrFirewall) }, func(h *walled, _ *vrrp.Speaker) { h.FailSends(nil) }, sent},
-		{"the firewall accepts received adverts again", 50, func(h *walled) { h.drops.Store(true) }, func(h *walled, _ *vrrp.Speaker) { h.drops.Store(false) }, received},
-		{"a master that cannot send becomes backup", 200, func(h *walled) { h.FailSends(vrrp.ErrFirewall) }, func(_ *walled, s *vrrp.Speaker) { s.Standing("edge", 50, "") }, sent},
-		{"a master that cannot send loses its link", 200, func(h *walled) { h.FailSends(vrrp.ErrFirewall) }, func(_ *walled, s *vrrp.Speaker) { s.Link("eth0", false) }, sent},
+		{"the firewall accepts sent adverts again", 200,
+			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			func(h *walled, _ *vrrp.Speaker) { h.FailSends(nil) }, sent},
+		{"the firewall accepts received adverts again", 50,
+			func(h *walled) { h.drops.Store(true) },
+			func(h *walled, _ *vrrp.Speaker) { h.drops.Store(false) }, received},
+		{"a master that cannot send becomes backup", 200,
+			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			func(_ *walled, s *vrrp.Speaker) { s.Standing("edge", 50, "") }, sent},
+		{"a master that cannot send loses its link", 200,
+			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			func(_ *walled, s *vrrp.Speaker) { s.Link("eth0", false) }, sent},
 		{"the master falls silent", 50, func(h *walled) { h.drops.Store(true) }, nil, received},
-		{"a master that cannot send is removed", 200, func(h *walled) { h.FailSends(vrrp.ErrFirewall) }, func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) }, sent},
-		{"a backup that cannot receive is removed", 50, func(h *walled) { h.drops.Store(true) }, func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) }, received},
+		{"a master that cannot send is removed", 200,
+			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) }, sent},
+		{"a backup that cannot receive is removed", 50,
+			func(h *walled) { h.drops.Store(true) },
+			func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) }, received},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {

@@ -15,7 +15,9 @@ import (
 func dual(priority, priority6 uint8) []vrrp.RouterConfig {
 	four := config(priority)
 	six := config6(priority6)
-	four.Group, six.Name, six.Group = "edge", "edge/ipv6", "edge"
+	four.Group = "edge"
+	six.Name = "edge/ipv6"
+	six.Group = "edge"
 	return []vrrp.RouterConfig{four, six}
 }
 
@@ -127,9 +129,12 @@ func TestGroupFallsAsOne(t *testing.T) {
 		got := w.transitions()
 		slices.Sort(got)
 		want := []string{
-			"6.6328125s a edge/ipv6: master to backup: the group gave way", "6.6328125s a edge: master to backup: higher priority heard",
-			"6.6328125s b edge/ipv6: backup to master: took over from a lower priority", "6.6328125s b edge/ipv6: master to master: second master heard, staying master",
-			"6.6328125s b edge: backup to master: took over from a lower priority", "6.6328125s b edge: master to master: second master heard, staying master",
+			"6.6328125s a edge/ipv6: master to backup: the group gave way",
+			"6.6328125s a edge: master to backup: higher priority heard",
+			"6.6328125s b edge/ipv6: backup to master: took over from a lower priority",
+			"6.6328125s b edge/ipv6: master to master: second master heard, staying master",
+			"6.6328125s b edge: backup to master: took over from a lower priority",
+			"6.6328125s b edge: master to master: second master heard, staying master",
 		}
 		if !slices.Equal(got, want) {
 			w.Errorf("transitions:\n got %q\nwant %q", got, want)
@@ -228,7 +233,10 @@ func TestGroupRunsAsOne(t *testing.T) {
 			w.Errorf("problem of the member that could run = %q, want %q…", all[0].Problem, want)
 		}
 		got := w.transitions()
-		for _, want := range []string{"a edge/ipv6: master to init: no source address", "a edge: master to leaving: the group cannot run"} {
+		for _, want := range []string{
+			"a edge/ipv6: master to init: no source address",
+			"a edge: master to leaving: the group cannot run",
+		} {
 			if !slices.ContainsFunc(got, func(line string) bool { return strings.HasSuffix(line, want) }) {
 				w.Errorf("%q lacks %q", got, want)
 			}
@@ -249,10 +257,14 @@ func TestGroupLeavesAsOne(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		lines := w.took()
-		if n := len(slices.DeleteFunc(slices.Clone(lines), func(s string) bool { return !strings.HasSuffix(s, "a sends 0") })); n != 2 {
+		noResignation := func(s string) bool { return !strings.HasSuffix(s, "a sends 0") }
+		if n := len(slices.DeleteFunc(slices.Clone(lines), noResignation)); n != 2 {
 			w.Errorf("%d adverts of priority 0, want one over each family: %q", n, lines)
 		}
-		for _, want := range []string{"4s a edge: master to leaving: shutdown", "4s a edge/ipv6: master to leaving: shutdown"} {
+		for _, want := range []string{
+			"4s a edge: master to leaving: shutdown",
+			"4s a edge/ipv6: master to leaving: shutdown",
+		} {
 			if !slices.Contains(lines, want) {
 				w.Errorf("%q lacks %q", lines, want)
 			}
@@ -286,7 +298,8 @@ func TestLeavingMemberReleasesTheGroup(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Backup, b)
 		b.Set(dual(100, 100)[1:], nil)
-		w.wantTransitions("9s b edge: backup to init: removed from the configuration", "9s b edge/ipv6: backup to master: master silent",
+		w.wantTransitions("9s b edge: backup to init: removed from the configuration",
+			"9s b edge/ipv6: backup to master: master silent",
 			"9s a edge/ipv6: master to master: second master heard, staying master")
 	})
 }
@@ -297,7 +310,10 @@ func TestGroupResumesAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.groupNode("a", alpha, alpha6)
 		known := vrrp.Resume{State: vrrp.Master, Since: w.start, Silent: time.Millisecond}
-		half := vrrp.Resume{State: vrrp.Backup, Since: w.start, Master: beta6, MasterInterval: time.Second, Silent: time.Millisecond}
+		half := vrrp.Resume{
+			State: vrrp.Backup, Since: w.start, Silent: time.Millisecond,
+			Master: beta6, MasterInterval: time.Second,
+		}
 		a.Set(dual(200, 200), map[string]vrrp.Resume{"edge": known, "edge/ipv6": half})
 		w.took()
 		w.wantRoles(vrrp.Master, a)
@@ -309,7 +325,8 @@ func TestGroupHandsOverAsOne(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a, b := w.twins(dual(200, 200), dual(100, 100))
 		a.Handover([]string{"edge/ipv6"})
-		w.wantTransitions("4s a edge/ipv6: master to leaving: handed over on request", "4s a edge: master to leaving: handed over on request")
+		w.wantTransitions("4s a edge/ipv6: master to leaving: handed over on request",
+			"4s a edge: master to leaving: handed over on request")
 		time.Sleep(3 * time.Second)
 		w.wantRoles(vrrp.Backup, a)
 		w.wantRoles(vrrp.Master, b)

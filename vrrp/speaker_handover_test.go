@@ -20,7 +20,8 @@ func TestHandoverOnRequest(t *testing.T) {
 		a.Handover([]string{"edge", "no such router"})
 		time.Sleep(709375 * time.Microsecond)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: handed over on request",
-			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned", "3.928125s a: leaving to backup: successor heard")
+			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
+			"3.928125s a: leaving to backup: successor heard")
 		if got := a.status(); !got.Ceded || got.Master != beta {
 			w.Errorf("ceded %v to %v, want it ceded to %v", got.Ceded, got.Master, beta)
 		}
@@ -124,7 +125,8 @@ func TestIneligibleRouterTakesNoPartUntilItIsEligible(t *testing.T) {
 		// The return of a link does not start an ineligible router.
 		a.Set([]vrrp.RouterConfig{held}, nil)
 		time.Sleep(4 * time.Second)
-		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance", "17.21875s a: leaving to init: no successor heard")
+		w.want("13.21875s a sends 0", "13.21875s a: master to leaving: maintenance",
+			"17.21875s a: leaving to init: no successor heard")
 		a.Link("eth0", false)
 		a.Link("eth0", true)
 		time.Sleep(10 * time.Second)
@@ -156,7 +158,10 @@ func TestGroupStaysMasterWhenAllMembersAreEligibleAgain(t *testing.T) {
 		a := w.node("a", alpha)
 		first := config(200)
 		second := config(200)
-		first.Group, second.Group, second.Name, second.VRID = "both", "both", "second", first.VRID+1
+		first.Group = "both"
+		second.Group = "both"
+		second.Name = "second"
+		second.VRID = first.VRID + 1
 		a.Set([]vrrp.RouterConfig{first, second}, nil)
 		time.Sleep(5 * time.Second)
 		want := func(state vrrp.State) {
@@ -230,8 +235,9 @@ func TestCountersOfTransitionsAndLateness(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		time.Sleep(6 * time.Second) // the takeover after 3.2 s, and two adverts on time
 		w.took()
-		if got, want := a.status().Entered, map[string]uint64{"backup": 1, "master": 1}; !maps.Equal(got, want) {
-			w.Errorf("entered %v, want %v", got, want)
+		wantEntered := map[string]uint64{"backup": 1, "master": 1}
+		if got := a.status().Entered; !maps.Equal(got, wantEntered) {
+			w.Errorf("entered %v, want %v", got, wantEntered)
 		}
 		lateness, err := a.Lateness(w.Context())
 		if err != nil || lateness.Count() != 2 || lateness.Max != 0 {

@@ -48,7 +48,9 @@ func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
-		for _, mode := range []vrrp.HMACMode{vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce, vrrp.HMACPermissive, vrrp.HMACReceive} {
+		for _, mode := range []vrrp.HMACMode{
+			vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce, vrrp.HMACPermissive, vrrp.HMACReceive,
+		} {
 			b.Set(signed(100, mode, 1), nil)
 			time.Sleep(5 * time.Second)
 			a.Set(signed(200, mode, 1), nil)
@@ -85,7 +87,9 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 		} {
 			b.Set(test.routers, nil)
 			time.Sleep(5 * time.Second)
-			if got := a.status(); got.State != vrrp.Master || !strings.Contains(got.Problem, beta.String()) || !strings.Contains(got.Problem, test.want) {
+			got := a.status()
+			namesSender := strings.Contains(got.Problem, beta.String())
+			if got.State != vrrp.Master || !namesSender || !strings.Contains(got.Problem, test.want) {
 				w.Errorf("a is %v, problem %q; want a master that names the sender: %s", got.State, got.Problem, test.want)
 			}
 		}
@@ -151,8 +155,11 @@ func TestDamagedCopyDoesNotReplaceAnAdvert(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if got := b.status(); got.Entered["master"] != 0 || got.Received != 10 || len(got.Dropped) != 1 || got.Dropped["checksum"] != 10 {
-			w.Errorf("b was master %d times, has received %d adverts and dropped %v; want 10 of each", got.Entered["master"], got.Received, got.Dropped)
+		got := b.status()
+		droppedAsDamaged := len(got.Dropped) == 1 && got.Dropped["checksum"] == 10
+		if got.Entered["master"] != 0 || got.Received != 10 || !droppedAsDamaged {
+			w.Errorf("b was master %d times, has received %d adverts and dropped %v; want 10 of each",
+				got.Entered["master"], got.Received, got.Dropped)
 		}
 	})
 }
@@ -178,8 +185,10 @@ func TestRecordedAdvertsOfAnUnknownRouterDoNotEndAMaster(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		got := b.status()
-		if got.State != vrrp.Master || got.Entered["master"] != 1 || len(recorded) < 10 || got.Dropped["repeated"] != uint64(len(recorded)) {
-			w.Errorf("b is %v, was master %d times, and has dropped %v of %d recordings", got.State, got.Entered["master"], got.Dropped, len(recorded))
+		tookOverOnce := got.State == vrrp.Master && got.Entered["master"] == 1
+		if !tookOverOnce || len(recorded) < 10 || got.Dropped["repeated"] != uint64(len(recorded)) {
+			w.Errorf("b is %v, was master %d times, and has dropped %v of %d recordings",
+				got.State, got.Entered["master"], got.Dropped, len(recorded))
 		}
 	})
 }
@@ -203,7 +212,8 @@ func TestUnknownRouterIsHeardWhateverItsClock(t *testing.T) {
 			ofA := a.status()
 			ofB := b.status()
 			if ofA.State != vrrp.Master || ofB.State != vrrp.Backup || ofA.Dropped["repeated"]+ofB.Dropped["repeated"] > 1 {
-				w.Errorf("%v ahead: a is %v and has dropped %v, b is %v and has dropped %v", clocks, ofA.State, ofA.Dropped, ofB.State, ofB.Dropped)
+				w.Errorf("%v ahead: a is %v and has dropped %v, b is %v and has dropped %v",
+					clocks, ofA.State, ofA.Dropped, ofB.State, ofB.Dropped)
 			}
 		})
 	}
@@ -226,9 +236,13 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 		{"the master was ahead", memory{own: day}, memory{own: day, ofAlpha: day}, false},
 		{"the backup was ahead", memory{own: day, ofBeta: day}, memory{own: day}, false},
 		{"the backup was ahead, and has lost its file", memory{own: day, ofBeta: day}, nil, false},
-		{"the backup has booted in 1970", memory{own: since1970, ofBeta: since1970 - day}, memory{own: since1970 - day, ofAlpha: since1970 - day}, false},
+		{"the backup has booted in 1970",
+			memory{own: since1970, ofBeta: since1970 - day},
+			memory{own: since1970 - day, ofAlpha: since1970 - day}, false},
 		{"the backup has booted in 1970, and has lost its file", memory{own: since1970, ofBeta: since1970 - day}, nil, false},
-		{"the backup has an old copy of its file", memory{own: since1970, ofBeta: since1970 - day}, memory{own: since1970 - 3*day, ofAlpha: since1970 - 3*day}, false},
+		{"the backup has an old copy of its file",
+			memory{own: since1970, ofBeta: since1970 - day},
+			memory{own: since1970 - 3*day, ofAlpha: since1970 - 3*day}, false},
 		{"the master has booted in 1970, and has lost its file", nil, memory{own: since1970, ofAlpha: since1970}, true},
 	} {
 		inBubble(t, func(w *world) {
@@ -244,8 +258,11 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				ofA := a.status()
 				ofB := b.status()
-				if ofA.Entered["master"] != masterA || ofB.Entered["master"] != masterB || len(ofA.Dropped) > 0 || (len(ofB.Dropped) > 0 && !test.lost) {
-					w.Errorf("%s, %s: a was master %d times and dropped %v, b %d times and %v", test.what, when, ofA.Entered["master"], ofA.Dropped, ofB.Entered["master"], ofB.Dropped)
+				wrongTakeovers := ofA.Entered["master"] != masterA || ofB.Entered["master"] != masterB
+				wrongDrops := len(ofA.Dropped) > 0 || (len(ofB.Dropped) > 0 && !test.lost)
+				if wrongTakeovers || wrongDrops {
+					w.Errorf("%s, %s: a was master %d times and dropped %v, b %d times and %v",
+						test.what, when, ofA.Entered["master"], ofA.Dropped, ofB.Entered["master"], ofB.Dropped)
 				}
 			}
 			if !test.lost {

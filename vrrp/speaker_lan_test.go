@@ -69,7 +69,10 @@ func TestLossBelowThePatienceChangesNothing(t *testing.T) {
 	inBubble(t, func(w *world) {
 		w.pair()
 		n := 0
-		w.lan.SetLoss(func(_, _ string) bool { n++; return n%3 != 0 }) // two of three
+		w.lan.SetLoss(func(_, _ string) bool {
+			n++
+			return n%3 != 0 // two of three
+		})
 		time.Sleep(30 * time.Second)
 		for _, line := range w.took() {
 			if !strings.Contains(line, "a sends 200") {
@@ -132,11 +135,13 @@ func TestDroppedPacketsAreCountedAndHaveNoEffect(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		w.want("0s a: init to backup: start")
 		stranger := netip.MustParseAddr("198.51.100.9")
-		good, err := (&vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, stranger, vrrp.Group)
+		ours := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		good, err := ours.Append(nil, stranger, vrrp.Group)
 		if err != nil {
 			w.Fatal(err)
 		}
-		otherVRID, _ := (&vrrp.Packet{VRID: 52, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, stranger, vrrp.Group)
+		foreign := vrrp.Packet{VRID: 52, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		otherVRID, _ := foreign.Append(nil, stranger, vrrp.Group)
 		v2 := append([]byte{0x21}, good[1:]...)
 		inject := func(source netip.Addr, ttl uint8, payload []byte) {
 			w.lan.Inject(vrrp.Datagram{Source: source, Destination: vrrp.Group, TTL: ttl, Payload: payload})
@@ -173,7 +178,8 @@ func TestGarbageHasNoEffect(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(200)}, nil)
 		w.took()
 		stranger := netip.MustParseAddr("198.51.100.9")
-		good, err := (&vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, stranger, vrrp.Group)
+		advert := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		good, err := advert.Append(nil, stranger, vrrp.Group)
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -215,7 +221,8 @@ func keys(m map[string]uint64) (k []string) {
 // advert is one that another router sends, of priority 250.
 func (w *world) advert(from netip.Addr, ttl uint8, interval time.Duration, addresses ...netip.Addr) {
 	w.Helper()
-	m, err := (&vrrp.Packet{VRID: 51, Priority: 250, Interval: interval, Addresses: addresses}).Append(nil, from, vrrp.Group)
+	p := vrrp.Packet{VRID: 51, Priority: 250, Interval: interval, Addresses: addresses}
+	m, err := p.Append(nil, from, vrrp.Group)
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -279,7 +286,8 @@ func TestPreviousAddressesCountUntilTheOtherNodeHasTheNewOnes(t *testing.T) {
 		}
 		b.wantProblem("")
 		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, vip)
-		b.wantProblem("router_id 51 is also used by 198.51.100.9 for " + vip.String() + ": ignored (remedy: a router_id that is free in this network)")
+		b.wantProblem("router_id 51 is also used by 198.51.100.9 for " + vip.String() +
+			": ignored (remedy: a router_id that is free in this network)")
 	})
 }
 
@@ -293,7 +301,8 @@ func TestBackupFollowsItsMasterToNewAddresses(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, netip.MustParseAddr("198.51.100.201"))
 		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha || got.Dropped["other addresses"] != 1 {
-			w.Errorf("state %v, master %v, dropped %v, want backup of %v, and one advert of the stranger", got.State, got.Master, got.Dropped, alpha)
+			w.Errorf("state %v, master %v, dropped %v, want backup of %v, and one advert of the stranger",
+				got.State, got.Master, got.Dropped, alpha)
 		}
 	})
 }
@@ -328,7 +337,10 @@ func TestStatusShowsTheMasterAndItsAge(t *testing.T) {
 		_, b := w.pair()
 		time.Sleep(300 * time.Millisecond)
 		got := b.status()
-		want := vrrp.Heard{From: alpha, Priority: 200, Interval: time.Second, Age: 300 * time.Millisecond, Checksum: vrrp.ChecksumRFC5798}
+		want := vrrp.Heard{
+			From: alpha, Priority: 200, Interval: time.Second,
+			Age: 300 * time.Millisecond, Checksum: vrrp.ChecksumRFC5798,
+		}
 		if got.Heard == nil || *got.Heard != want {
 			w.Errorf("heard %+v, want %+v", got.Heard, want)
 		}

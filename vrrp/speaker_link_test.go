@@ -150,7 +150,8 @@ func TestSourceIsNoVirtualAddress(t *testing.T) {
 		second.VRID = 52
 		second.Addresses = []netip.Addr{beta}
 		first := config(254)
-		first.Interval, second.Interval = 10*time.Second, 10*time.Second
+		first.Interval = 10 * time.Second
+		second.Interval = 10 * time.Second
 		a.Set([]vrrp.RouterConfig{first, second}, nil)
 		time.Sleep(31 * time.Second)
 		w.took()
@@ -199,13 +200,17 @@ func TestOwnerOfLastResortSendsFromItsOnlyAddress(t *testing.T) {
 		cfg.Priority = vrrp.LastResort
 		a.Set([]vrrp.RouterConfig{cfg}, nil)
 		time.Sleep(10 * time.Second)
-		if owner, other := a.status(), b.status(); owner.State != vrrp.Backup || owner.Source != vip || other.State != vrrp.Master {
-			w.Errorf("next to another router, the owner is %v from %v, and the other one %v; want backup from %v, and master", owner.State, owner.Source, other.State, vip)
+		owner := a.status()
+		other := b.status()
+		if owner.State != vrrp.Backup || owner.Source != vip || other.State != vrrp.Master {
+			w.Errorf("next to another router, the owner is %v from %v, and the other one %v; want backup from %v, and master",
+				owner.State, owner.Source, other.State, vip)
 		}
 		b.crash()
 		time.Sleep(10 * time.Second)
 		if got := a.status(); got.State != vrrp.Master || got.Source != vip || got.Problem != "" {
-			w.Errorf("without a peer, the owner is %v from %v, problem %q; want master from %v", got.State, got.Source, got.Problem, vip)
+			w.Errorf("without a peer, the owner is %v from %v, problem %q; want master from %v",
+				got.State, got.Source, got.Problem, vip)
 		}
 	})
 }
@@ -249,7 +254,8 @@ func TestRouterStartsWithoutCarrier(t *testing.T) {
 		a.Link("eth0", true)
 		time.Sleep(time.Second)
 		if got := a.status(); got.State != vrrp.Master || got.Source != alpha || got.Sent == 0 {
-			w.Errorf("with the link there it is %v, source %v, sent %d; want master, %v, some", got.State, got.Source, got.Sent, alpha)
+			w.Errorf("with the link there it is %v, source %v, sent %d; want master, %v, some",
+				got.State, got.Source, got.Sent, alpha)
 		}
 	})
 }

@@ -79,7 +79,8 @@ func TestListeningBeforeTheFirstSetLeavesAnIntervalToHear(t *testing.T) {
 				a.Set([]vrrp.RouterConfig{config(200)}, nil)
 				w.want(fmt.Sprintf("%v a: init to backup: start", test.set))
 				time.Sleep(test.after)
-				w.want(fmt.Sprintf("%v a sends 200", test.master), fmt.Sprintf("%v a: backup to master: master silent", test.master))
+				w.want(fmt.Sprintf("%v a sends 200", test.master),
+					fmt.Sprintf("%v a: backup to master: master silent", test.master))
 			})
 		})
 	}
@@ -192,7 +193,8 @@ func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 				time.Sleep(test.master - test.later - time.Microsecond)
 				w.want()
 				time.Sleep(time.Microsecond)
-				w.want(fmt.Sprintf("%v a sends 200", test.master), fmt.Sprintf("%v a: backup to master: master silent", test.master))
+				w.want(fmt.Sprintf("%v a sends 200", test.master),
+					fmt.Sprintf("%v a: backup to master: master silent", test.master))
 			})
 		})
 	}

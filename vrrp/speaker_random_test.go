@@ -21,7 +21,9 @@ import (
 func TestGroupRecoversFromEventsDuringAHandover(t *testing.T) {
 	alone := []groupStep{{0, 1, "eth0 down"}, {0, 1, "eth1 down"}, {5 * time.Second, 0, "reload"}}
 	for name, steps := range map[string][]groupStep{
-		"short link failure":   {{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}, {100 * time.Millisecond, 0, "eth0 up"}},
+		"short link failure": {
+			{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}, {100 * time.Millisecond, 0, "eth0 up"},
+		},
 		"link failure":         {{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}},
 		"failed tracker":       {{0, 0, "handover"}, {100 * time.Millisecond, 0, "ineligible"}},
 		"member that is added": {{0, 0, "handover"}, {100 * time.Millisecond, 0, "third member"}},
@@ -45,7 +47,10 @@ func TestGroupRecoversFromRandomEvents(t *testing.T) {
 			after: time.Duration(rapid.IntRange(0, 40).Draw(t, "wait")) * 50 * time.Millisecond,
 			node:  rapid.IntRange(0, 1).Draw(t, "node"),
 			event: rapid.SampledFrom([]string{
-				"eth0 down", "eth0 up", "eth1 down", "eth1 up", "handover", "reclaim", "reload", "third member", "two members", "priority", "ineligible", "eligible", "crash",
+				"eth0 down", "eth0 up", "eth1 down", "eth1 up",
+				"handover", "reclaim",
+				"reload", "third member", "two members",
+				"priority", "ineligible", "eligible", "crash",
 			}).Draw(t, "event"),
 		}
 	})
@@ -95,7 +100,15 @@ type groupMember struct {
 func (n *groupMember) start(t *testing.T) {
 	resume := map[string]vrrp.Resume{}
 	for name, r := range n.roles {
-		resume[name] = vrrp.Resume{State: r.To, Since: r.At, Master: r.Master, MasterInterval: r.MasterInterval, Silent: 20 * time.Millisecond, Ceded: r.Ceded, Displaced: r.Displaced}
+		resume[name] = vrrp.Resume{
+			State:          r.To,
+			Since:          r.At,
+			Master:         r.Master,
+			MasterInterval: r.MasterInterval,
+			Silent:         20 * time.Millisecond,
+			Ceded:          r.Ceded,
+			Displaced:      r.Displaced,
+		}
 	}
 	n.Speaker = vrrp.NewSpeaker(n.links, func(r vrrp.Transition) { n.roles[r.Router] = r }, slog.New(slog.DiscardHandler))
 	ctx, crash := context.WithCancel(t.Context())
@@ -140,7 +153,12 @@ func playGroup(t *testing.T, steps []groupStep) string {
 	lans := map[string]*vrrptest.LAN{"eth0": vrrptest.NewLAN(), "eth1": vrrptest.NewLAN()}
 	var nodes []*groupMember
 	for i, name := range []string{"a", "b"} {
-		n := &groupMember{links: twoLinks{}, down: map[string]bool{}, roles: map[string]vrrp.Transition{}, priority: []uint8{150, 100}[i]}
+		n := &groupMember{
+			links:    twoLinks{},
+			down:     map[string]bool{},
+			roles:    map[string]vrrp.Transition{},
+			priority: []uint8{150, 100}[i],
+		}
 		for ifname, lan := range lans {
 			n.links[ifname] = lan.Host(name, ifname, netip.AddrFrom4([4]byte{198, 51, 100, byte(1 + i)}))
 		}

@@ -53,7 +53,9 @@ func TestPortsFollowTheRouters(t *testing.T) {
 		want := func(first, other int) {
 			w.Helper()
 			synctest.Wait()
-			if got, got2 := a.host.Listening(51), a.host.Listening(52); got != first || got2 != other {
+			got := a.host.Listening(51)
+			got2 := a.host.Listening(52)
+			if got != first || got2 != other {
 				w.Errorf("ports that listen to VRIDs 51 and 52: %d and %d, want %d and %d", got, got2, first, other)
 			}
 		}

@@ -61,7 +61,8 @@ func TestEachListOfPeersHasItsSource(t *testing.T) {
 		host.SetAddresses(global, alpha6)
 		time.Sleep(time.Second)
 		one, two = statuses()
-		if one.State != vrrp.Master || one.Source != alpha6 || two.State != vrrp.Master || two.Source != global || two.Problem != "" {
+		bothMasters := one.State == vrrp.Master && two.State == vrrp.Master
+		if !bothMasters || one.Source != alpha6 || two.Source != global || two.Problem != "" {
 			w.Errorf("routers = %+v and %+v, want masters that send from %v and %v", one, two, alpha6, global)
 		}
 		host.SetAddresses(alpha6)

@@ -49,7 +49,8 @@ func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 		a.Standing("edge", 200, vrrp.ReasonTracker)
 		time.Sleep(709375 * time.Microsecond)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: tracker down",
-			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned", "3.928125s a: leaving to init: successor heard")
+			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
+			"3.928125s a: leaving to init: successor heard")
 		a.Standing("edge", 200, "")
 		w.want("3.928125s a: init to backup: eligible again")
 	})

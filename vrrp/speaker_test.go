@@ -266,8 +266,9 @@ func TestSetIsIdempotentAndReconfigures(t *testing.T) {
 		// b heard 200 for the last time at 4.21875 s and waits 3.609375 s.
 		w.want("5.71875s a sends 50", "6.71875s a sends 50", "7.71875s a sends 50")
 		time.Sleep(200 * time.Millisecond)
-		w.want("7.828125s b sends 100", "7.828125s b: backup to master: took over from a lower priority", "7.828125s a sends 50",
-			"7.828125s a: master to backup: higher priority heard", "7.828125s b: master to master: second master heard, staying master",
+		w.want("7.828125s b sends 100", "7.828125s b: backup to master: took over from a lower priority",
+			"7.828125s a sends 50", "7.828125s a: master to backup: higher priority heard",
+			"7.828125s b: master to master: second master heard, staying master",
 			"7.838125s b sends 100")
 		if got := a.status().Priority; got != 50 {
 			w.Errorf("priority in the status = %d, want 50", got)
@@ -289,7 +290,8 @@ func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 			w.Errorf("status while handing over = %v, %v", got.State, got.Reason)
 		}
 		time.Sleep(609375*time.Microsecond + 100*time.Millisecond)
-		w.want("3.828125s b sends 100", "3.828125s b: backup to master: master resigned", "3.928125s a: leaving to init: successor heard")
+		w.want("3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
+			"3.928125s a: leaving to init: successor heard")
 		if all, err := a.Status(w.Context()); err != nil || len(all) != 0 {
 			w.Errorf("Status = %+v, %v, want none", all, err)
 		}
@@ -357,7 +359,8 @@ func TestResumedSpeakerStaysMaster(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		w.took()
 		a = w.on("a", host)
-		a.Set([]vrrp.RouterConfig{config(200)}, map[string]vrrp.Resume{"edge": {State: vrrp.Master, Since: since, Silent: 2 * time.Second}})
+		asMaster := vrrp.Resume{State: vrrp.Master, Since: since, Silent: 2 * time.Second}
+		a.Set([]vrrp.RouterConfig{config(200)}, map[string]vrrp.Resume{"edge": asMaster})
 		w.want("5.21875s a sends 200", "5.21875s a: init to master: resumed after a crash")
 		if got := a.status().Since; !got.Equal(since) {
 			w.Errorf("since = %v, want %v", got, since)
@@ -420,7 +423,8 @@ func TestManyRoutersOnOneLink(t *testing.T) {
 			w.Errorf("%d adverts in a second, from %q to %q, want 2550", len(lines), lines[0], lines[len(lines)-1])
 		}
 		all, err := a.Status(w.Context())
-		if err != nil || len(all) != 255 || !slices.IsSortedFunc(all, func(x, y vrrp.RouterStatus) int { return strings.Compare(x.Name, y.Name) }) {
+		byName := func(x, y vrrp.RouterStatus) int { return strings.Compare(x.Name, y.Name) }
+		if err != nil || len(all) != 255 || !slices.IsSortedFunc(all, byName) {
 			w.Errorf("Status has %d routers (%v), want 255 sorted by name", len(all), err)
 		}
 		for _, s := range all {

@@ -23,7 +23,8 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 	inBubble(t, func(w *world) {
 		a := w.node("a", alpha)
 		b := w.node("b", beta)
-		c := w.node("c", netip.MustParseAddr("198.51.100.9")) // a multicast router with the same VRID, which must not receive the adverts
+		// A multicast router with the same VRID, which must not receive the adverts.
+		c := w.node("c", netip.MustParseAddr("198.51.100.9"))
 		a.Set([]vrrp.RouterConfig{unicast(200)}, nil)
 		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)
 		w.took()
@@ -39,11 +40,13 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 			w.Error(err)
 		}
 		w.want("4.3s a sends 0", "4.3s a: master to leaving: shutdown",
-			"4.909375s b sends 100", "4.909375s b: backup to master: master resigned", "5.009375s a: leaving to init: successor heard")
+			"4.909375s b sends 100", "4.909375s b: backup to master: master resigned",
+			"5.009375s a: leaving to init: successor heard")
 		c.Set([]vrrp.RouterConfig{config(250)}, nil)
 		time.Sleep(10 * time.Second)
 		if got := b.status(); got.State != vrrp.Master || got.Dropped["destination"] == 0 || got.Received != 3 {
-			w.Errorf("b is %v, received %d, dropped %v; want master that ignores multicast", got.State, got.Received, got.Dropped)
+			w.Errorf("b is %v, received %d, dropped %v; want master that ignores multicast",
+				got.State, got.Received, got.Dropped)
 		}
 	})
 }
@@ -54,7 +57,8 @@ func TestUnicastStrangersAreDropped(t *testing.T) {
 		b.Set([]vrrp.RouterConfig{unicast(100)}, nil)
 		w.took()
 		stranger := netip.MustParseAddr("198.51.100.9")
-		m, err := (&vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, stranger, beta)
+		advert := vrrp.Packet{VRID: 51, Priority: 250, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		m, err := advert.Append(nil, stranger, beta)
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -84,7 +88,8 @@ func TestPeersChangeAtRunTime(t *testing.T) {
 		w.took()
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		w.want()
-		if d := cmp.Diff([]netip.Addr{vrrp.Group, beta, vrrp.Group}, destinations, cmp.Comparer(func(x, y netip.Addr) bool { return x == y })); d != "" {
+		sameAddress := cmp.Comparer(func(x, y netip.Addr) bool { return x == y })
+		if d := cmp.Diff([]netip.Addr{vrrp.Group, beta, vrrp.Group}, destinations, sameAddress); d != "" {
 			w.Errorf("destinations (-want +got):\n%s", d)
 		}
 	})
@@ -123,7 +128,8 @@ func TestReceiveChecksChangeAtRunTime(t *testing.T) {
 		cfg := unicast(100)
 		b.Set([]vrrp.RouterConfig{cfg}, nil)
 		w.took()
-		m, err := (&vrrp.Packet{VRID: 51, Priority: 50, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, alpha, beta)
+		advert := vrrp.Packet{VRID: 51, Priority: 50, Interval: time.Second, Addresses: []netip.Addr{vip}}
+		m, err := advert.Append(nil, alpha, beta)
 		if err != nil {
 			w.Fatal(err)
 		}

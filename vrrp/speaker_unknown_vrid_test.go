@@ -73,7 +73,8 @@ func TestManyOtherVRIDsAreLoggedOneByOne(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		got := a.link()
-		if d := cmp.Diff(map[string]uint64{"unknown VRID": 60, "length": 10}, got.Dropped); d != "" || len(got.Strangers) != 7 {
+		wantDropped := map[string]uint64{"unknown VRID": 60, "length": 10}
+		if d := cmp.Diff(wantDropped, got.Dropped); d != "" || len(got.Strangers) != 7 {
 			w.Errorf("%d others, dropped (-want +got):\n%s", len(got.Strangers), d)
 		}
 		another := config(255)

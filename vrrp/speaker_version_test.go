@@ -38,7 +38,9 @@ func TestVersion2ElectionAndFailover(t *testing.T) {
 		time.Sleep(3609375 * time.Microsecond)
 		w.want("6.828125s b sends 100", "6.828125s b: backup to master: master silent")
 		b.crash()
-		if text := b.log.String(); !strings.Contains(text, "everyone on the link can read the password") || strings.Contains(text, "secret") {
+		text := b.log.String()
+		warns := strings.Contains(text, "everyone on the link can read the password")
+		if !warns || strings.Contains(text, "secret") {
 			w.Errorf("the log does not warn of the password, or has it:\n%s", text)
 		}
 	})

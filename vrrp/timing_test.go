@@ -33,7 +33,8 @@ func TestTimingFormulas(t *testing.T) {
 
 func TestPatienceIsTheShortestDownInterval(t *testing.T) {
 	cfg := config(1) // the priority has no effect
-	if got, want := cfg.Patience(), 3007812500*time.Nanosecond; got != want {
+	want := 3007812500 * time.Nanosecond
+	if got := cfg.Patience(); got != want {
 		t.Errorf("Patience at 1s = %v, want %v", got, want)
 	}
 }

@@ -145,7 +145,9 @@ func TestResignReachesGroupOrPeers(t *testing.T) {
 		t.Errorf("Resign = %v, sent %x and %x", err, r.group, r.to)
 	}
 	r = recorder{}
-	if err := Resign(&r, new(unicast(100, alpha, beta, gamma)), beta); err != nil || len(r.group) != 0 || len(r.to) != 2 || r.to[1].To != gamma || r.to[1].Message[2] != 0 {
+	err := Resign(&r, new(unicast(100, alpha, beta, gamma)), beta)
+	toPeersOnly := len(r.group) == 0 && len(r.to) == 2
+	if err != nil || !toPeersOnly || r.to[1].To != gamma || r.to[1].Message[2] != 0 {
 		t.Errorf("Resign = %v, sent %x and %+v", err, r.group, r.to)
 	}
 	if err := Resign(&r, &RouterConfig{}, beta); err == nil {
@@ -172,12 +174,14 @@ func TestUnicastMachineDoesNotAllocate(t *testing.T) {
 func TestChecksumOfAnEarlyKeepalivedIsUnderstood(t *testing.T) {
 	cfg := config(100)
 	cfg.Peers = []netip.Addr{alpha, beta}
-	b, err := (&Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{vip}}).Append(nil, alpha, Group)
+	advert := Packet{VRID: 51, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{vip}}
+	b, err := advert.Append(nil, alpha, Group)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var p Packet
-	if reason := p.ParseFor(&cfg, &Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: b}); reason != Accepted || p.Checksum != ChecksumGroup {
+	reason := p.ParseFor(&cfg, &Datagram{Source: alpha, Destination: beta, TTL: 255, Payload: b})
+	if reason != Accepted || p.Checksum != ChecksumGroup {
 		t.Errorf("%v, checksum %q, want accepted, %q", reason, p.Checksum, ChecksumGroup)
 	}
 }

@@ -30,7 +30,10 @@ var (
 // pseudo-header, the authentication data included.
 func TestVersion2AppendWritesLiteralOctets(t *testing.T) {
 	for password, want := range map[string][]byte{"": literal2, "secret": literal2Auth} {
-		p := Packet{Version: 2, VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip}, Authentication: password}
+		p := Packet{
+			Version: 2, VRID: 51, Priority: 150, Interval: time.Second,
+			Addresses: []netip.Addr{vip}, Authentication: password,
+		}
 		got, err := p.Append(nil, alpha, Group)
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("Append with password %q = %x, %v, want %x", password, got, err, want)
@@ -43,8 +46,10 @@ func TestVersion2ParseReadsLiteralOctets(t *testing.T) {
 		cfg := config2(100)
 		cfg.Authentication = password
 		p := Packet{Authentication: "left over", Checksum: ChecksumRFC9568}
-		if reason := p.ParseFor(&cfg, datagram(octets)); reason != Accepted || p.Version != 2 || p.VRID != 51 || p.Priority != 150 || p.Interval != time.Second ||
-			!slices.Equal(p.Addresses, []netip.Addr{vip}) || p.Checksum != "" || p.Authentication != "" {
+		reason := p.ParseFor(&cfg, datagram(octets))
+		rightHeader := p.Version == 2 && p.VRID == 51 && p.Priority == 150 && p.Interval == time.Second
+		leftOver := p.Checksum != "" || p.Authentication != ""
+		if reason != Accepted || !rightHeader || !slices.Equal(p.Addresses, []netip.Addr{vip}) || leftOver {
 			t.Errorf("ParseFor with password %q = %+v, %v", password, p, reason)
 		}
 	}
@@ -54,9 +59,11 @@ func TestVersion2ParseReadsLiteralOctets(t *testing.T) {
 func TestVersion2ReceiveChecks(t *testing.T) {
 	changed := func(octets []byte, i int, v byte) []byte {
 		b := slices.Clone(octets)
-		b[i], b[6], b[7] = v, 0, 0
+		b[i] = v
+		b[6], b[7] = 0, 0
 		c := ^rawip.Fold(rawip.Sum(0, b))
-		b[6], b[7] = byte(c>>8), byte(c)
+		b[6] = byte(c >> 8)
+		b[7] = byte(c)
 		return b
 	}
 	secret := config2(100)
@@ -66,7 +73,8 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 	withPseudo := slices.Clone(literal2)
 	withPseudo[6], withPseudo[7] = 0, 0
 	c := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(withPseudo)), withPseudo))
-	withPseudo[6], withPseudo[7] = byte(c>>8), byte(c)
+	withPseudo[6] = byte(c >> 8)
+	withPseudo[7] = byte(c)
 	for _, test := range []struct {
 		rule string
 		cfg  RouterConfig
@@ -79,9 +87,11 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 		{"complete packet: authentication data is cut", config2(100), literal2[:19], DropLength},
 		{"complete packet: count promises more", config2(100), changed(literal2, 3, 2), DropLength},
 		{"MUST verify the VRRP checksum: of the message with pseudo-header", config2(100), withPseudo, DropChecksum},
-		{"MUST verify the VRRP checksum: one bit of the authentication data", secret, append(slices.Clone(literal2Auth[:19]), 1), DropChecksum},
+		{"MUST verify the VRRP checksum: one bit of the authentication data",
+			secret, append(slices.Clone(literal2Auth[:19]), 1), DropChecksum},
 		{"MUST verify that the Auth Type matches: none for a router with a password", secret, literal2, DropAuthentication},
-		{"MUST verify that the Auth Type matches: a password for a router without", config2(100), literal2Auth, DropAuthentication},
+		{"MUST verify that the Auth Type matches: a password for a router without",
+			config2(100), literal2Auth, DropAuthentication},
 		{"MUST verify that the Auth Type matches: 2", secret, changed(literal2Auth, 4, 2), DropAuthentication},
 		{"MUST verify that the Auth Type matches: 255", config2(100), changed(literal2, 4, 255), DropAuthentication},
 		{"perform that authentication method: another password", secret, changed(literal2Auth, 12, 'S'), DropAuthentication},
@@ -111,7 +121,8 @@ func TestVersion2Timers(t *testing.T) {
 	b.wantDeadline(30*time.Second + 500*time.Millisecond)
 	b.step2(alpha, 0, 10*time.Second)
 	b.wantDeadline(500 * time.Millisecond)
-	if got, want := cfg.Patience(), 30*time.Second+time.Second*2/256; got != want {
+	want := 30*time.Second + time.Second*2/256
+	if got := cfg.Patience(); got != want {
 		t.Errorf("patience = %v, want %v", got, want)
 	}
 }
@@ -119,7 +130,8 @@ func TestVersion2Timers(t *testing.T) {
 // step2 delivers an advert as version 2 would.
 func (b *bench) step2(from netip.Addr, priority uint8, interval time.Duration) {
 	b.Helper()
-	b.m.Step(b.now, Event{Kind: EventPacket, From: from, Packet: &Packet{Version: 2, VRID: 51, Priority: priority, Interval: interval}})
+	p := &Packet{Version: 2, VRID: 51, Priority: priority, Interval: interval}
+	b.m.Step(b.now, Event{Kind: EventPacket, From: from, Packet: p})
 }
 
 // A new interval counts at once, because adverts with the old one are dropped. After a
@@ -135,7 +147,8 @@ func TestVersionAndIntervalChangeAtRunTime(t *testing.T) {
 	b.m.Step(b.now, Event{Kind: EventConfigure, Config: &third})
 	b.wantDeadline(3500 * time.Millisecond)
 	resumed := newBench(t, slower)
-	resumed.m.Step(b.now, Event{Kind: EventResume, Resume: &Resume{State: Backup, Master: alpha, MasterInterval: time.Second}})
+	asBackup := &Resume{State: Backup, Master: alpha, MasterInterval: time.Second}
+	resumed.m.Step(b.now, Event{Kind: EventResume, Resume: asBackup})
 	resumed.wantDeadline(12500 * time.Millisecond)
 }
 
@@ -145,7 +158,8 @@ func TestVersion2TakesOverAndAdvertises(t *testing.T) {
 	actions := b.m.Advance(b.now)
 	var p Packet
 	d := &Datagram{Source: beta, Destination: Group, TTL: 255, Payload: actions[0].Message}
-	if reason := p.ParseFor(new(config2(1)), d); reason != Accepted || p.Priority != 128 || actions[1].Transition.To != Master {
+	reason := p.ParseFor(new(config2(1)), d)
+	if reason != Accepted || p.Priority != 128 || actions[1].Transition.To != Master {
 		t.Errorf("actions = %+v: %v", actions, reason)
 	}
 }
@@ -156,10 +170,16 @@ func TestValidateOfVersions(t *testing.T) {
 		fn(&cfg)
 		return &cfg
 	}
+	change2 := func(f func(*RouterConfig)) *RouterConfig {
+		return change(func(c *RouterConfig) {
+			c.Version = 2
+			f(c)
+		})
+	}
 	for _, good := range []*RouterConfig{
 		change(func(c *RouterConfig) { c.Version = 3 }),
-		change(func(c *RouterConfig) { c.Version, c.Interval = 2, MaxInterval2 }),
-		change(func(c *RouterConfig) { c.Version, c.Authentication = 2, "12345678" }),
+		change2(func(c *RouterConfig) { c.Interval = MaxInterval2 }),
+		change2(func(c *RouterConfig) { c.Authentication = "12345678" }),
 		change(func(c *RouterConfig) { c.Checksum = ChecksumRFC9568 }),
 		change(func(c *RouterConfig) { c.Checksum = ChecksumRFC5798 }),
 	} {
@@ -168,20 +188,31 @@ func TestValidateOfVersions(t *testing.T) {
 		}
 	}
 	for want, cfg := range map[string]*RouterConfig{
-		"version 4: must be 2 or 3":                                     change(func(c *RouterConfig) { c.Version = 4 }),
-		"version 2: supports only IPv4":                                 change(func(c *RouterConfig) { c.Version, c.Addresses = 2, []netip.Addr{vip6} }),
-		"interval 100ms: must be a multiple of 1s from 1s to 4m15s":     change(func(c *RouterConfig) { c.Version, c.Interval = 2, 100*time.Millisecond }),
-		"interval 4m16s: must be a multiple of 1s from 1s to 4m15s":     change(func(c *RouterConfig) { c.Version, c.Interval = 2, 256*time.Second }),
-		"authentication: version 3 does not support it":                 change(func(c *RouterConfig) { c.Authentication = "x" }),
-		"authentication: 9 octets: must be at most 8":                   change(func(c *RouterConfig) { c.Version, c.Authentication = 2, "123456789" }),
-		"authentication: must not contain NUL":                          change(func(c *RouterConfig) { c.Version, c.Authentication = 2, "a\x00b" }),
-		`checksum "none": must be "rfc5798" or "rfc9568"`:               change(func(c *RouterConfig) { c.Checksum = "none" }),
-		`checksum "rfc9568": only version 3 over IPv4 has this setting`: change(func(c *RouterConfig) { c.Version, c.Checksum = 2, ChecksumRFC9568 }),
+		"version 4: must be 2 or 3":     change(func(c *RouterConfig) { c.Version = 4 }),
+		"version 2: supports only IPv4": change2(func(c *RouterConfig) { c.Addresses = []netip.Addr{vip6} }),
+		"interval 100ms: must be a multiple of 1s from 1s to 4m15s": change2(func(c *RouterConfig) {
+			c.Interval = 100 * time.Millisecond
+		}),
+		"interval 4m16s: must be a multiple of 1s from 1s to 4m15s": change2(func(c *RouterConfig) {
+			c.Interval = 256 * time.Second
+		}),
+		"authentication: version 3 does not support it":   change(func(c *RouterConfig) { c.Authentication = "x" }),
+		"authentication: 9 octets: must be at most 8":     change2(func(c *RouterConfig) { c.Authentication = "123456789" }),
+		"authentication: must not contain NUL":            change2(func(c *RouterConfig) { c.Authentication = "a\x00b" }),
+		`checksum "none": must be "rfc5798" or "rfc9568"`: change(func(c *RouterConfig) { c.Checksum = "none" }),
+		`checksum "rfc9568": only version 3 over IPv4 has this setting`: change2(func(c *RouterConfig) {
+			c.Checksum = ChecksumRFC9568
+		}),
 	} {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate = %v, lacks %q", err, want)
-		} else if _, err := (&Packet{Version: cfg.Version, VRID: 1, Interval: cfg.Interval, Addresses: cfg.Addresses, Authentication: cfg.Authentication}).
-			Append(nil, alpha, Group); err == nil && cfg.Checksum == "" {
+			continue
+		}
+		p := Packet{
+			Version: cfg.Version, VRID: 1, Interval: cfg.Interval,
+			Addresses: cfg.Addresses, Authentication: cfg.Authentication,
+		}
+		if _, err := p.Append(nil, alpha, Group); err == nil && cfg.Checksum == "" {
 			t.Errorf("%s: a packet with this value can be encoded", want)
 		}
 	}
@@ -231,7 +262,10 @@ func TestVersion2SupportsOnlyIPv4(t *testing.T) {
 func TestVersion2CodecDoesNotAllocate(t *testing.T) {
 	cfg := config2(100)
 	cfg.Authentication = "secret"
-	p := Packet{Version: 2, VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip}, Authentication: "secret"}
+	p := Packet{
+		Version: 2, VRID: 51, Priority: 150, Interval: time.Second,
+		Addresses: []netip.Addr{vip}, Authentication: "secret",
+	}
 	b := make([]byte, 0, 64)
 	d := datagram(literal2Auth)
 	if n := testing.AllocsPerRun(100, func() {

@@ -39,12 +39,15 @@ func TestParseControl(t *testing.T) {
 		}
 	}
 	for name, bad := range map[string][]byte{
-		"nothing":                   nil,
-		"no hop limit":              info,
-		"no destination":            limit,
-		"cut":                       slices.Concat(limit, info)[:len(limit)+10],
-		"short destination":         slices.Concat(limit, controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 12))),
-		"hop limit of another kind": slices.Concat(controlOf(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, []byte{255, 0, 0, 0}), info),
+		"nothing":           nil,
+		"no hop limit":      info,
+		"no destination":    limit,
+		"cut":               slices.Concat(limit, info)[:len(limit)+10],
+		"short destination": slices.Concat(limit, controlOf(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 12))),
+		"hop limit of another kind": slices.Concat(
+			controlOf(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, []byte{255, 0, 0, 0}),
+			info,
+		),
 	} {
 		if parseControl(bad, &d) {
 			t.Errorf("%s: accepted", name)

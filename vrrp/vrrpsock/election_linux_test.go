@@ -142,7 +142,9 @@ func elect(a, b *host, first, second vrrp.RouterConfig) (master, backup *directo
 func TestElectionOnRealSockets(t *testing.T) {
 	s := newSegment(t)
 	a, b := elect(s.host("a", alpha), s.host("b", beta), config(200, fast), config(100, fast))
-	if got := b.status(); got.State != vrrp.Backup || got.Master != alpha || got.Heard.Priority != 200 || len(got.Dropped) != 0 || got.Problem != "" {
+	got := b.status()
+	followsA := got.State == vrrp.Backup && got.Master == alpha
+	if !followsA || got.Heard.Priority != 200 || len(got.Dropped) != 0 || got.Problem != "" {
 		t.Errorf("status of b = %+v", got)
 	}
 
@@ -162,7 +164,7 @@ func TestElectionOnRealSockets(t *testing.T) {
 	a.stop()
 	took := b.await(vrrp.Master, vrrp.ReasonMasterDown)
 	now := time.Now()
-	got := b.status()
+	got = b.status()
 	silent := took.At.Sub(now.Add(-got.Heard.Age))
 	if down := vrrp.MasterDownInterval(100, fast); silent < down || silent > 10*down {
 		t.Errorf("takeover after %v of silence, want %v or little more", silent, down)
@@ -186,12 +188,16 @@ func TestUnicastElectionBetweenListedAddresses(t *testing.T) {
 			first := config(200, fast)
 			second := config(100, fast)
 			if all[0].Is6() {
-				first.Addresses, second.Addresses = []netip.Addr{vip6}, []netip.Addr{vip6}
+				first.Addresses = []netip.Addr{vip6}
+				second.Addresses = []netip.Addr{vip6}
 			}
-			first.Peers, second.Peers = all[2:], all[2:]
+			first.Peers = all[2:]
+			second.Peers = all[2:]
 			s := newSegment(t)
 			a, b := elect(s.host("a", all[0], all[2]), s.host("b", all[1], all[3]), first, second)
-			if got := b.status(); got.State != vrrp.Backup || got.Master != all[2] || got.Source != all[3] || len(got.Dropped) != 0 || got.Problem != "" {
+			got := b.status()
+			followsA := got.State == vrrp.Backup && got.Master == all[2]
+			if !followsA || got.Source != all[3] || len(got.Dropped) != 0 || got.Problem != "" {
 				t.Errorf("status of b = %+v", got)
 			}
 			a.shutdown()

@@ -34,7 +34,8 @@ func TestFilterAcceptsItsVRIDsAndNoOther(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got, want := n > 0, slices.Contains(set, uint8(v)); got != want {
+				want := slices.Contains(set, uint8(v))
+				if got := n > 0; got != want {
 					t.Errorf("%v filter of %v accepts VRID %d: %v, want %v", test.family, set, v, got, want)
 				}
 			}
@@ -43,7 +44,8 @@ func TestFilterAcceptsItsVRIDsAndNoOther(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got, want := n > 0, slices.Contains(set, 0); got != want {
+				want := slices.Contains(set, 0)
+				if got := n > 0; got != want {
 					t.Errorf("%v filter of %v accepts %d octets without VRID: %v, want %v", test.family, set, len(short), got, want)
 				}
 			}

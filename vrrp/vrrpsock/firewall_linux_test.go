@@ -16,7 +16,8 @@ func (h *host) firewall(hook, policy string) {
 	nft := testenv.Program(h.TB, "firewall", "nft")
 	h.ns.Do(h.TB, func() {
 		cmd := exec.Command(nft, "-f", "-")
-		cmd.Stdin = strings.NewReader("flush ruleset\ntable inet filter { chain c { type filter hook " + hook + " priority 0; policy " + policy + ";\nicmpv6 type 133-137 accept\n}\n}\n")
+		cmd.Stdin = strings.NewReader("flush ruleset\ntable inet filter { chain c { type filter hook " + hook +
+			" priority 0; policy " + policy + ";\nicmpv6 type 133-137 accept\n}\n}\n")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			h.Errorf("nft: %v: %s", err, out)
 		}

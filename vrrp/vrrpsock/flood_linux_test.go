@@ -36,10 +36,19 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 
 	own := func(change func([]byte) []byte) []byte { return change(message(t, beta, 51)) }
 	kinds := map[vrrp.DropReason][]byte{
-		vrrp.DropChecksum: own(func(b []byte) []byte { b[6] ^= 0xff; return b }),
-		vrrp.DropLength:   own(func(b []byte) []byte { return b[:len(b)-1] }),
-		vrrp.DropVersion:  own(func(b []byte) []byte { b[0] = 0x41; return b }),
-		vrrp.DropType:     own(func(b []byte) []byte { b[0] = 0x3f; return b }),
+		vrrp.DropChecksum: own(func(b []byte) []byte {
+			b[6] ^= 0xff
+			return b
+		}),
+		vrrp.DropLength: own(func(b []byte) []byte { return b[:len(b)-1] }),
+		vrrp.DropVersion: own(func(b []byte) []byte {
+			b[0] = 0x41
+			return b
+		}),
+		vrrp.DropType: own(func(b []byte) []byte {
+			b[0] = 0x3f
+			return b
+		}),
 	}
 	before := status()
 	for round := range rounds {
@@ -73,7 +82,8 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 
 	after := status()
 	if after.State != vrrp.Master || !after.Since.Equal(before.Since) || after.Received != 0 {
-		t.Errorf("the router is %v since %v and accepted %d packets, want master since %v and none", after.State, after.Since, after.Received, before.Since)
+		t.Errorf("the router is %v since %v and accepted %d packets, want master since %v and none",
+			after.State, after.Since, after.Received, before.Since)
 	}
 	if len(after.Dropped) != len(kinds) {
 		t.Errorf("dropped %v, want the kinds that were sent and nothing of other VRIDs", after.Dropped)
@@ -109,7 +119,8 @@ func TestFloodIsCountedAndChangesNothing(t *testing.T) {
 		t.Error(err)
 	}
 	if got := strings.Count(log.String(), "packet dropped"); got != len(kinds)+1 {
-		t.Errorf("%d lines of log for %d packets, want one for each of %d kinds, and for the other VRID", got, rounds*together*len(kinds), len(kinds))
+		t.Errorf("%d lines of log for %d packets, want one for each of %d kinds, and for the other VRID",
+			got, rounds*together*len(kinds), len(kinds))
 	}
 }
 

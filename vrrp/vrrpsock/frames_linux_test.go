@@ -77,7 +77,11 @@ func TestForeignPacketsAreFilteredOut(t *testing.T) {
 			f := frame(t, 7, nil)
 			return append(append(bytes.Clone(f[:12]), 0x81, 0, 0, 9), f[12:]...)
 		}(),
-		"header checksum": func() []byte { f := frame(t, 8, nil); f[14+11]++; return f }(),
+		"header checksum": func() []byte {
+			f := frame(t, 8, nil)
+			f[14+11]++
+			return f
+		}(),
 	} {
 		t.Log(name)
 		a.inject(f)
@@ -97,12 +101,19 @@ func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 	a := s.host("a", alpha)
 	b := s.host("b", beta)
 	to := b.mustOpen()
-	odd := frame(t, 51, func(ip []byte) { ip[1], ip[4], ip[5], ip[6] = 0, 0xbe, 0xef, 0x40 })
+	odd := frame(t, 51, func(ip []byte) {
+		ip[1] = 0    // type of service
+		ip[4] = 0xbe // identification
+		ip[5] = 0xef
+		ip[6] = 0x40 // don't fragment
+	})
 	withOptions := frame(t, 51, nil)
 	withOptions = append(append(bytes.Clone(withOptions[:34]), 0x94, 4, 0, 0), withOptions[34:]...)
-	withOptions[14], withOptions[17] = 0x46, withOptions[17]+4
+	withOptions[14] = 0x46
+	withOptions[17] += 4
 	acc := uint32(0)
-	withOptions[24], withOptions[25] = 0, 0
+	withOptions[24] = 0
+	withOptions[25] = 0
 	for i := 14; i < 38; i += 2 {
 		acc += uint32(binary.BigEndian.Uint16(withOptions[i:]))
 	}

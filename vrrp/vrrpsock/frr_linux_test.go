@@ -142,7 +142,8 @@ func (f *frr) start(name, conf string) {
 		f.Fatal(err)
 	}
 	cmd := exec.Command(filepath.Join(frrPath, name), "-f", path, "-P", "0",
-		"-i", filepath.Join(f.dir, name+".pid"), "-z", filepath.Join(f.dir, "zserv"), "--vty_socket", f.dir, "--log", "stdout")
+		"-i", filepath.Join(f.dir, name+".pid"), "-z", filepath.Join(f.dir, "zserv"),
+		"--vty_socket", f.dir, "--log", "stdout")
 	cmd.Stdout, cmd.Stderr = f, f
 	var err error
 	f.ns.Do(f.TB, func() { err = cmd.Start() })
@@ -154,7 +155,8 @@ func (f *frr) start(name, conf string) {
 		_ = cmd.Wait() // it ends by a signal
 		close(ended)
 	}()
-	f.daemons, f.ended = append(f.daemons, cmd), append(f.ended, ended)
+	f.daemons = append(f.daemons, cmd)
+	f.ended = append(f.ended, ended)
 }
 
 func (f *frr) signal(i int, signal syscall.Signal) {
@@ -199,7 +201,9 @@ func TestInteroperabilityFRRAsMaster(t *testing.T) {
 				return got.State == vrrp.Backup && got.Heard != nil && got.Heard.Age < 2*m.cfg.Interval && got.Received > 4
 			})
 			got := d.status()
-			if got.Heard.Priority != 200 || got.Heard.Interval != m.cfg.Interval || got.Heard.Checksum != m.checksum() || len(got.Dropped) != 0 || got.Problem != "" {
+			heard := got.Heard
+			heardRight := heard.Priority == 200 && heard.Interval == m.cfg.Interval && heard.Checksum == m.checksum()
+			if !heardRight || len(got.Dropped) != 0 || got.Problem != "" {
 				t.Errorf("status = %+v, heard %+v, want a backup that heard nothing wrong", got, got.Heard)
 			}
 			if m.alpha.Is4() && got.Master != m.alpha {

@@ -25,17 +25,24 @@ func TestParseHeader(t *testing.T) {
 	if !parseHeader(withOption, &d) {
 		t.Fatal("a good packet is refused")
 	}
-	if d.TTL != 254 || d.Source != netip.MustParseAddr("198.51.100.1") || d.Destination != vrrp.Group || !bytes.Equal(d.Payload, []byte{0x31, 51}) {
+	rightAddresses := d.Source == netip.MustParseAddr("198.51.100.1") && d.Destination == vrrp.Group
+	if d.TTL != 254 || !rightAddresses || !bytes.Equal(d.Payload, []byte{0x31, 51}) {
 		t.Errorf("parseHeader = %+v", d)
+	}
+	setOctet := func(i int, v byte) func([]byte) []byte {
+		return func(b []byte) []byte {
+			b[i] = v
+			return b
+		}
 	}
 	for name, change := range map[string]func([]byte) []byte{
 		"nothing":                 func([]byte) []byte { return nil },
 		"19 octets":               func(b []byte) []byte { return b[:19] },
-		"version 6":               func(b []byte) []byte { b[0] = 0x66; return b },
-		"protocol 17":             func(b []byte) []byte { b[9] = 17; return b },
-		"header of 16 octets":     func(b []byte) []byte { b[0] = 0x44; return b },
-		"header beyond the total": func(b []byte) []byte { b[0] = 0x47; return b },
-		"total beyond the end":    func(b []byte) []byte { b[3] = 28; return b },
+		"version 6":               setOctet(0, 0x66),
+		"protocol 17":             setOctet(9, 17),
+		"header of 16 octets":     setOctet(0, 0x44),
+		"header beyond the total": setOctet(0, 0x47),
+		"total beyond the end":    setOctet(3, 28),
 	} {
 		if parseHeader(change(slices.Clone(withOption)), &d) {
 			t.Errorf("%s: accepted", name)

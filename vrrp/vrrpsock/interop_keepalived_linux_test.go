@@ -75,8 +75,11 @@ func TestInteroperabilityKeepalivedAsMaster(t *testing.T) {
 			d.await(vrrp.Backup, vrrp.ReasonStart)
 			testenv.Await(t, "adverts of keepalived", func() bool { return d.status().Received > 4 })
 			got := d.status()
-			if got.State != vrrp.Backup || got.Master != m.alpha || got.Heard.Priority != 200 || got.Heard.Interval != m.cfg.Interval ||
-				got.Heard.Checksum != m.checksum() || len(got.Dropped) != 0 || got.Problem != "" || got.Sent != 0 {
+			follows := got.State == vrrp.Backup && got.Master == m.alpha
+			heardRight := func(h *vrrp.Heard) bool {
+				return h.Priority == 200 && h.Interval == m.cfg.Interval && h.Checksum == m.checksum()
+			}
+			if !follows || !heardRight(got.Heard) || len(got.Dropped) != 0 || got.Problem != "" || got.Sent != 0 {
 				t.Errorf("status = %+v, heard %+v, want a backup that heard nothing wrong", got, got.Heard)
 			}
 
@@ -109,7 +112,9 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 			d := a.direct(m.of(200))
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
 			k := b.keepalived(m.cfg, 100)
-			testenv.Await(t, "keepalived to be a backup", func() bool { return strings.Contains(k.text(), "Entering BACKUP STATE") })
+			testenv.Await(t, "keepalived to be a backup", func() bool {
+				return strings.Contains(k.text(), "Entering BACKUP STATE")
+			})
 			sent := d.status().Sent
 			testenv.Await(t, "five adverts", func() bool { return d.status().Sent > sent+5 })
 			k.awaitRole(false)
@@ -126,7 +131,8 @@ func TestInteroperabilityHaldirAsMaster(t *testing.T) {
 
 			d.stop() // without a last advert
 			k.awaitRole(true)
-			if text := k.text(); strings.Contains(text, "Invalid") || strings.Contains(text, "bad ") || strings.Contains(text, "checksum") {
+			text := k.text()
+			if strings.Contains(text, "Invalid") || strings.Contains(text, "bad ") || strings.Contains(text, "checksum") {
 				t.Errorf("keepalived complains:\n%s", text)
 			}
 		})

@@ -114,5 +114,7 @@ func (k *keepalived) ended() {
 // awaitRole waits until keepalived holds the virtual address, or does not.
 func (k *keepalived) awaitRole(master bool) {
 	k.Helper()
-	testenv.Await(k.TB, fmt.Sprintf("keepalived to be master: %v", master), func() bool { return k.has(k.cfg.Addresses[0]) == master })
+	testenv.Await(k.TB, fmt.Sprintf("keepalived to be master: %v", master), func() bool {
+		return k.has(k.cfg.Addresses[0]) == master
+	})
 }

@@ -39,7 +39,8 @@ func TestIPv6AdvertOnTheWire(t *testing.T) {
 		t.Errorf("destination MAC = %s", got)
 	}
 	ip := frame[14:]
-	if ip[0] != 0x6c || ip[1]&0xf0 != 0 || ip[7] != 255 || !bytes.Equal(ip[8:24], alpha6.AsSlice()) || !bytes.Equal(ip[24:40], vrrp.Group6.AsSlice()) {
+	rightFields := ip[0] == 0x6c && ip[1]&0xf0 == 0 && ip[7] == 255
+	if !rightFields || !bytes.Equal(ip[8:24], alpha6.AsSlice()) || !bytes.Equal(ip[24:40], vrrp.Group6.AsSlice()) {
 		t.Errorf("IPv6 header = %x", ip[:40])
 	}
 	if !bytes.Equal(ip[40:40+len(want)], want) {
@@ -68,7 +69,8 @@ func TestIPv6WorksWithoutTheOptionMulticastAll(t *testing.T) {
 	s := newSegment(t)
 	a := s.host("a", alpha6)
 	b := s.host("b", beta6)
-	from, to := a.mustOpen6(), b.mustOpenWith(func(ifname string) (vrrp.Port, error) {
+	from := a.mustOpen6()
+	to := b.mustOpenWith(func(ifname string) (vrrp.Port, error) {
 		return b.open(ifname, func(ifname string) (vrrp.Port, error) {
 			refuseOption(t, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_ALL)
 			return vrrpsock.Network{}.Open6(ifname)
@@ -121,7 +123,9 @@ func TestIPv6SourceIsALinkLocalAddressThatIsNotVirtual(t *testing.T) {
 	h.remove(alpha6)
 	want(beta6)
 	h.remove(beta6)
-	if _, err := p.Source(vrrp.SourceRule{}); !errors.Is(err, vrrp.ErrNoSource) || !strings.Contains(err.Error(), "interface eth0, IPv6: no non-virtual address") {
+	const noSource = "interface eth0, IPv6: no non-virtual address"
+	_, err := p.Source(vrrp.SourceRule{})
+	if !errors.Is(err, vrrp.ErrNoSource) || !strings.Contains(err.Error(), noSource) {
 		t.Errorf("Source without a link-local address: %v, want ErrNoSource", err)
 	}
 }
@@ -190,7 +194,8 @@ func TestIPv6ResignationIsDelivered(t *testing.T) {
 	}
 	var got vrrp.Packet
 	for _, d := range receive(t, to) {
-		if reason := got.Parse(&d); reason != vrrp.Accepted || got.VRID != 51 || got.Priority != 0 || got.Addresses[0] != local6 {
+		reason := got.Parse(&d)
+		if reason != vrrp.Accepted || got.VRID != 51 || got.Priority != 0 || got.Addresses[0] != local6 {
 			t.Errorf("received %+v (%v), want priority 0 of VRID 51, %v first", got, reason, local6)
 		}
 	}
@@ -209,7 +214,9 @@ func TestIPv6ElectionOnRealSockets(t *testing.T) {
 		return cfg
 	}
 	a, b := elect(s.host("a", alpha6), s.host("b", beta6), six(200), six(100))
-	if got := b.status(); got.State != vrrp.Backup || got.Master != alpha6 || got.Source != beta6 || len(got.Dropped) != 0 || got.Problem != "" {
+	got := b.status()
+	followsA := got.State == vrrp.Backup && got.Master == alpha6
+	if !followsA || got.Source != beta6 || len(got.Dropped) != 0 || got.Problem != "" {
 		t.Errorf("status of b = %+v", got)
 	}
 	a.shutdown()
@@ -253,7 +260,10 @@ func TestIPv6AdvertsAreReceivedAfterTheMTUWasSmall(t *testing.T) {
 				}
 			}
 		}()
-		defer func() { close(ended); <-sending }()
+		defer func() {
+			close(ended)
+			<-sending
+		}()
 		receive(t, to)
 	}
 	source()

@@ -35,7 +35,8 @@ func TestAdvertOnTheWire(t *testing.T) {
 		t.Errorf("destination MAC = %s", got)
 	}
 	ip := frame[14:]
-	if ip[0] != 0x45 || ip[1] != 0xc0 || ip[8] != 255 || !bytes.Equal(ip[12:16], alpha.AsSlice()) || !bytes.Equal(ip[16:20], []byte{224, 0, 0, 18}) {
+	rightFields := ip[0] == 0x45 && ip[1] == 0xc0 && ip[8] == 255
+	if !rightFields || !bytes.Equal(ip[12:16], alpha.AsSlice()) || !bytes.Equal(ip[16:20], []byte{224, 0, 0, 18}) {
 		t.Errorf("IP header = %x", ip[:20])
 	}
 	if !bytes.Equal(ip[20:20+len(want)], want) {
@@ -140,7 +141,8 @@ func TestNoCrossTalkBetweenInterfaces(t *testing.T) {
 	onEth0 := b.mustOpen()
 	fromA := a.mustOpen()
 	fromC := c.mustOpen()
-	if _, err := fromC.Send(netip.MustParseAddr("203.0.113.3"), [][]byte{message(t, netip.MustParseAddr("203.0.113.3"), 7)}); err != nil {
+	sourceC := netip.MustParseAddr("203.0.113.3")
+	if _, err := fromC.Send(sourceC, [][]byte{message(t, sourceC, 7)}); err != nil {
 		t.Fatal(err)
 	}
 	if got := receive(t, onEth1); len(got) != 1 || got[0].Payload[1] != 7 {
@@ -165,7 +167,8 @@ func TestListenLimitsToVRIDs(t *testing.T) {
 	if err := to.Listen(vrids); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := from.Send(alpha, [][]byte{message(t, alpha, 51), message(t, alpha, 52), message(t, alpha, 53)}); err != nil {
+	adverts := [][]byte{message(t, alpha, 51), message(t, alpha, 52), message(t, alpha, 53)}
+	if _, err := from.Send(alpha, adverts); err != nil {
 		t.Fatal(err)
 	}
 	if got := receive(t, to); len(got) != 1 || got[0].Payload[1] != 52 {
@@ -206,7 +209,9 @@ func TestSourceIsTheFirstAddressThatIsNotVirtual(t *testing.T) {
 	h.remove(alpha)
 	want(other)
 	h.remove(other)
-	if _, err := p.Source(vrrp.SourceRule{}); !errors.Is(err, vrrp.ErrNoSource) || !strings.Contains(err.Error(), "interface eth0, IPv4: no non-virtual address") {
+	const noSource = "interface eth0, IPv4: no non-virtual address"
+	_, err := p.Source(vrrp.SourceRule{})
+	if !errors.Is(err, vrrp.ErrNoSource) || !strings.Contains(err.Error(), noSource) {
 		t.Errorf("Source without addresses: %v, want ErrNoSource", err)
 	}
 }
@@ -258,7 +263,8 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 	h.cable(true)
 	h.do(func(eth0 netlink.Link) { s.must(netlink.LinkSetDown(eth0)) })
 	wantError("interface eth0 is down")
-	if _, err := h.Open("eth0"); err == nil || !strings.Contains(err.Error(), "opening a VRRP socket on eth0: interface eth0 is down") {
+	const isDown = "opening a VRRP socket on eth0: interface eth0 is down"
+	if _, err := h.Open("eth0"); err == nil || !strings.Contains(err.Error(), isDown) {
 		t.Errorf("Open of an interface that is down: %v", err)
 	}
 	h.do(func(eth0 netlink.Link) { s.must(netlink.LinkDel(eth0)) })
@@ -293,8 +299,10 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 		changes := make(chan struct{}, 5)
 		changed := make(chan struct{})
 		h.do(func(eth0 netlink.Link) {
-			for a, n := test.more, 0; n < 200; a, n = a.Next(), n+1 {
-				h.must(netlink.AddrAdd(eth0, single(a)))
+			next := test.more
+			for range 200 {
+				h.must(netlink.AddrAdd(eth0, single(next)))
+				next = next.Next()
 			}
 		})
 		go func() {
@@ -322,7 +330,8 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 
 func TestOpenOfAMissingInterface(t *testing.T) {
 	h := newSegment(t).host("a", alpha)
-	if _, err := h.Open("eth7"); err == nil || err.Error() != "opening a VRRP socket on eth7: interface eth7 does not exist" {
+	_, err := h.Open("eth7")
+	if err == nil || err.Error() != "opening a VRRP socket on eth7: interface eth7 does not exist" {
 		t.Errorf("Open = %v", err)
 	}
 }
@@ -330,11 +339,14 @@ func TestOpenOfAMissingInterface(t *testing.T) {
 func TestSendReportsWhatTheKernelRefuses(t *testing.T) {
 	h := newSegment(t).host("a", alpha)
 	p := h.mustOpen()
-	if n, err := p.Send(beta, [][]byte{message(t, beta, 51)}); n != 0 || err == nil || !strings.Contains(err.Error(), "sending on eth0 from 198.51.100.2") {
+	n, err := p.Send(beta, [][]byte{message(t, beta, 51)})
+	if n != 0 || err == nil || !strings.Contains(err.Error(), "sending on eth0 from 198.51.100.2") {
 		t.Errorf("Send from a foreign address = %d, %v", n, err)
 	}
 	h.do(func(eth0 netlink.Link) { h.must(netlink.LinkSetDown(eth0)) })
-	if n, err := p.Send(alpha, [][]byte{message(t, alpha, 51)}); n != 0 || (!errors.Is(err, unix.ENETUNREACH) && !errors.Is(err, unix.ENETDOWN)) {
+	n, err = p.Send(alpha, [][]byte{message(t, alpha, 51)})
+	noNetwork := errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.ENETDOWN)
+	if n != 0 || !noNetwork {
 		t.Errorf("Send on an interface that is down = %d, %v", n, err)
 	}
 }
@@ -467,8 +479,11 @@ func TestContract(t *testing.T) {
 		t.Run(family.name, func(t *testing.T) {
 			vrrptest.Contract(t, func(t *testing.T) (a, b vrrptest.Endpoint) {
 				s := newSegment(t)
-				return vrrptest.Endpoint{Network: s.host("a", family.virtual, family.real), Interface: "eth0", Virtual: family.virtual, Real: family.real},
-					vrrptest.Endpoint{Network: s.host("b", family.virtual, family.real2), Interface: "eth0", Virtual: family.virtual, Real: family.real2}
+				hostA := s.host("a", family.virtual, family.real)
+				hostB := s.host("b", family.virtual, family.real2)
+				a = vrrptest.Endpoint{Network: hostA, Interface: "eth0", Virtual: family.virtual, Real: family.real}
+				b = vrrptest.Endpoint{Network: hostB, Interface: "eth0", Virtual: family.virtual, Real: family.real2}
+				return a, b
 			})
 		})
 	}

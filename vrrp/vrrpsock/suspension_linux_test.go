@@ -16,12 +16,17 @@ func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 	a := newSegment(t).host("a", alpha).direct(config(200, 100*time.Millisecond))
 	a.await(vrrp.Master, vrrp.ReasonMasterDown)
 	began := time.Now()
-	for _, order := range []struct{ file, text string }{{"/sys/class/rtc/rtc0/wakealarm", "+4"}, {"/sys/power/state", "mem"}} {
+	for _, order := range []struct{ file, text string }{
+		{"/sys/class/rtc/rtc0/wakealarm", "+4"},
+		{"/sys/power/state", "mem"},
+	} {
 		if err := os.WriteFile(order.file, []byte(order.text), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if monotonic, wall := time.Since(began), time.Now().Round(0).Sub(began.Round(0)); wall-monotonic < time.Second {
+	monotonic := time.Since(began)
+	wall := time.Now().Round(0).Sub(began.Round(0))
+	if wall-monotonic < time.Second {
 		t.Fatalf("it slept for %v at most", wall-monotonic)
 	}
 	if silent := a.await(vrrp.Backup, vrrp.ReasonStalled).Silent; silent < time.Second {

@@ -256,7 +256,8 @@ func message(tb testing.TB, source netip.Addr, vrid uint8) []byte {
 	if family == vrrp.IPv6 {
 		virtual = local6
 	}
-	m, err := (&vrrp.Packet{VRID: vrid, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{virtual}}).Append(nil, source, family.Group())
+	p := vrrp.Packet{VRID: vrid, Priority: 100, Interval: time.Second, Addresses: []netip.Addr{virtual}}
+	m, err := p.Append(nil, source, family.Group())
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -20,8 +20,11 @@ func TestContract(t *testing.T) {
 	contract := func(virtual, real, real2 netip.Addr) {
 		vrrptest.Contract(t, func(*testing.T) (a, b vrrptest.Endpoint) {
 			lan := vrrptest.NewLAN()
-			return vrrptest.Endpoint{Network: lan.Host("a", "eth0", virtual, real), Interface: "eth0", Virtual: virtual, Real: real},
-				vrrptest.Endpoint{Network: lan.Host("b", "eth0", virtual, real2), Interface: "eth0", Virtual: virtual, Real: real2}
+			hostA := lan.Host("a", "eth0", virtual, real)
+			hostB := lan.Host("b", "eth0", virtual, real2)
+			a = vrrptest.Endpoint{Network: hostA, Interface: "eth0", Virtual: virtual, Real: real}
+			b = vrrptest.Endpoint{Network: hostB, Interface: "eth0", Virtual: virtual, Real: real2}
+			return a, b
 		})
 	}
 	contract(vip, alpha, beta)
@@ -171,7 +174,8 @@ func TestTapSeesLostPackets(t *testing.T) {
 		w.lan.Tap(func(f vrrptest.Frame) { frames = append(frames, f) })
 		w.lan.SetLoss(func(_, _ string) bool { return true })
 		w.send(1)
-		if len(frames) != 1 || frames[0].From != "a" || frames[0].Source != alpha || string(frames[0].Message) != "\x31\x01\x02" {
+		oneFromA := len(frames) == 1 && frames[0].From == "a" && frames[0].Source == alpha
+		if !oneFromA || string(frames[0].Message) != "\x31\x01\x02" {
 			t.Errorf("frames = %+v", frames)
 		}
 		w.wantQueued(0)
