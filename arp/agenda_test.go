@@ -200,10 +200,12 @@ func TestEveryAddressIsAnnouncedOnceBeforeAnyIsTwice(t *testing.T) {
 	if atOnce != 256 {
 		t.Errorf("%d addresses are announced at once, want 256", atOnce)
 	}
-	if last, want := slices.Max(first), (count-256)*500*time.Microsecond; last != want {
+	want := (count - 256) * 500 * time.Microsecond
+	if last := slices.Max(first); last != want {
 		t.Errorf("the last address is first announced after %v, want %v", last, want)
 	}
-	if last, want := slices.Max(every), time.Duration(3*count-256)*500*time.Microsecond; last > want+100*ms {
+	want = time.Duration(3*count-256) * 500 * time.Microsecond
+	if last := slices.Max(every); last > want+100*ms {
 		t.Errorf("the last round is after %v, want about %v", last, want)
 	}
 	if slices.Min(second) < slices.Max(first) {
@@ -217,7 +219,10 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := pace{interval: 2 * ms, together: rapid.IntRange(1, 5).Draw(t, "together")}
 		a := newAgenda(p)
-		schedule := Schedule{Burst: rapid.IntRange(1, 4).Draw(t, "burst"), Spacing: time.Duration(rapid.IntRange(0, 20).Draw(t, "spacing")) * ms}
+		schedule := Schedule{
+			Burst:   rapid.IntRange(1, 4).Draw(t, "burst"),
+			Spacing: time.Duration(rapid.IntRange(0, 20).Draw(t, "spacing")) * ms,
+		}
 		now := start
 		var sent []time.Time
 		owed := map[Target]int{}
@@ -254,7 +259,10 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 					set[target(host)] = schedule
 				}
 				a.set(now, set)
-				maps.DeleteFunc(owed, func(target Target, _ int) bool { _, kept := set[target]; return !kept })
+				maps.DeleteFunc(owed, func(target Target, _ int) bool {
+					_, kept := set[target]
+					return !kept
+				})
 				for target := range set {
 					if _, known := owed[target]; !known {
 						owed[target] = schedule.Burst

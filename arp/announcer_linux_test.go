@@ -75,7 +75,8 @@ func TestNeighboursFollowAnAnnouncement(t *testing.T) {
 		}))
 	})
 	a := startAnnouncer(t)
-	a.Set(map[Target]Schedule{on("br0", "192.0.2.9"): {Burst: 3, Spacing: 1100 * ms}}) // the kernel ignores changes within its locktime of 1 s
+	// The kernel ignores changes within its locktime of 1 s.
+	a.Set(map[Target]Schedule{on("br0", "192.0.2.9"): {Burst: 3, Spacing: 1100 * ms}})
 	testenv.Await(t, "the neighbour's entry", func() bool {
 		return bytes.Equal(neighbours(t, h)["192.0.2.9"], l.bridge.HardwareAddr)
 	})
@@ -88,7 +89,9 @@ func neighbours(t *testing.T, h host) map[string]net.HardwareAddr {
 	h.ns.Do(t, func() {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)
-		list := testenv.List(t, func() ([]netlink.Neigh, error) { return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V4) })
+		list := testenv.List(t, func() ([]netlink.Neigh, error) {
+			return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V4)
+		})
 		for _, n := range list {
 			table[n.IP.String()] = n.HardwareAddr
 		}
@@ -238,8 +241,12 @@ func TestFullQueueEndsTheAttempt(t *testing.T) {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)
 		blocked := &netlink.Tbf{ // two frames per second, after a burst of a few
-			QdiscAttrs: netlink.QdiscAttrs{LinkIndex: eth0.Attrs().Index, Parent: netlink.HANDLE_ROOT, Handle: netlink.MakeHandle(1, 0)},
-			Rate:       100, Buffer: 1 << 25, Limit: 1 << 30,
+			QdiscAttrs: netlink.QdiscAttrs{
+				LinkIndex: eth0.Attrs().Index,
+				Parent:    netlink.HANDLE_ROOT,
+				Handle:    netlink.MakeHandle(1, 0),
+			},
+			Rate: 100, Buffer: 1 << 25, Limit: 1 << 30,
 		}
 		err = netlink.QdiscAdd(blocked)
 		if errors.Is(err, unix.ENOENT) {

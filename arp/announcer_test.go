@@ -132,7 +132,9 @@ func TestAnnouncerAdvertisesIPv6Addresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, lan, stop := run(t, &bytes.Buffer{})
 		defer stop()
-		a.Set(map[Target]Schedule{on("eth0", "2001:db8::1"): {Burst: 2, Spacing: 100 * ms, Again: time.Second, Refresh: time.Minute}})
+		a.Set(map[Target]Schedule{
+			on("eth0", "2001:db8::1"): {Burst: 2, Spacing: 100 * ms, Again: time.Second, Refresh: time.Minute},
+		})
 		pass(63 * time.Second)
 		want := []string{
 			"0s eth0 advertisement 2001:db8::1", "100ms eth0 advertisement 2001:db8::1",
@@ -231,7 +233,8 @@ func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 		lan.mu.Unlock()
 		pass(10 * time.Second)
 		if lan.opened != 2 || lan.closed != 1 || len(lan.frames) != 6 {
-			t.Errorf("opened %d, closed %d, frames %q; want 2, 1, and 6 frames: the second round is sent again on the new port", lan.opened, lan.closed, lan.frames)
+			t.Errorf("opened %d, closed %d, frames %q; want 2, 1, and 6 frames: the second round is sent again on the new port",
+				lan.opened, lan.closed, lan.frames)
 		}
 		a.Set(nil)
 		pass(0)
@@ -253,7 +256,8 @@ func TestAFailureInTheMiddleOfARoundRepeatsTheRound(t *testing.T) {
 		pass(time.Second)
 		status, err := a.Status(t.Context())
 		want := []TargetStatus{{Target: on("eth0", "192.0.2.1"), Frames: 4, Last: lan.begin.Add(600 * ms)}}
-		if diff := cmp.Diff(want, status, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); err != nil || diff != "" {
+		sameAddress := cmp.Comparer(func(a, b netip.Addr) bool { return a == b })
+		if diff := cmp.Diff(want, status, sameAddress); err != nil || diff != "" {
 			t.Errorf("status: %v (-want +got):\n%s", err, diff)
 		}
 	})

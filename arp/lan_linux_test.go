@@ -46,7 +46,9 @@ func (l *lan) add(t *testing.T, addrs ...string) host {
 	must(t, err)
 	h := host{ns: testenv.NewNetns(t)}
 	pair := &netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: bridge.Attrs().Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(h.ns.Fd()),
+		LinkAttrs:     netlink.LinkAttrs{Name: port, MasterIndex: bridge.Attrs().Index},
+		PeerName:      "eth0",
+		PeerNamespace: netlink.NsFd(h.ns.Fd()),
 	}
 	must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })

@@ -126,7 +126,9 @@ func TestNeighboursFollowAnAdvertisement(t *testing.T) {
 		h.ns.Do(t, func() {
 			eth0, err := netlink.LinkByName("eth0")
 			must(t, err)
-			list := testenv.List(t, func() ([]netlink.Neigh, error) { return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V6) })
+			list := testenv.List(t, func() ([]netlink.Neigh, error) {
+				return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V6)
+			})
 			for _, n := range list {
 				if n.IP.Equal(vip6.AsSlice()) {
 					found = n
@@ -194,7 +196,9 @@ func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 		}
 	}
 	client(func(eth0 netlink.Link) {
-		list := testenv.List(t, func() ([]netlink.Neigh, error) { return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V6) })
+		list := testenv.List(t, func() ([]netlink.Neigh, error) {
+			return netlink.NeighList(eth0.Attrs().Index, netlink.FAMILY_V6)
+		})
 		for _, n := range list {
 			if n.IP.Equal(vip6.AsSlice()) && !bytes.Equal(n.HardwareAddr, used) {
 				t.Errorf("the probes moved a client of %v from %v to %v", vip6, used, n.HardwareAddr)

@@ -44,9 +44,10 @@ func TestNeighbourDiscoveryOctets(t *testing.T) {
 		want  string
 		to    string
 	}{
-		{"unsolicited advertisement, RFC 9568 section 6.4.1: R set, S clear, O set", func() ([]byte, net.HardwareAddr, error) {
-			return advertisement(mac, vip6, true)
-		}, literalAdvertisement, "33:33:00:00:00:01"},
+		{"unsolicited advertisement, RFC 9568 section 6.4.1: R set, S clear, O set",
+			func() ([]byte, net.HardwareAddr, error) {
+				return advertisement(mac, vip6, true)
+			}, literalAdvertisement, "33:33:00:00:00:01"},
 		{"solicitation, RFC 4862 section 5.4.2: from the unspecified address", func() ([]byte, net.HardwareAddr, error) {
 			return solicitation(nil, netip.Addr{}, vip6)
 		}, literalSolicitation, "33:33:ff:00:00:09"},
@@ -111,7 +112,11 @@ func TestParseAdvertisement(t *testing.T) {
 		{"ICMP Checksum is valid", changed(71, 8), ""},
 		{"ICMP Code is 0", fixed(changed(41, 1)), ""},
 		{"a solicitation", octets(t, literalSolicitation), ""},
-		{"ICMP length is 24 or more octets", func() []byte { b := bytes.Clone(good[:63]); b[5] = 23; return fixed(b) }(), ""},
+		{"ICMP length is 24 or more octets", func() []byte {
+			b := bytes.Clone(good[:63])
+			b[5] = 23
+			return fixed(b)
+		}(), ""},
 		{"Target Address is not a multicast address", fixed(changed(48, 0xff)), ""},
 		{"All included options have a length that is greater than zero", fixed(changed(65, 0)), ""},
 		{"option beyond the end", fixed(changed(65, 2)), ""},

@@ -35,7 +35,8 @@ func TestPacketsOctetByOctet(t *testing.T) {
 			t.Errorf("%s: got % x, %v, want % x", test.name, got, err, test.want)
 		}
 	}
-	if _, err := announcement(RequestForm, mac, netip.MustParseAddr("2001:db8::1")); !errors.Is(err, errors.ErrUnsupported) {
+	six := netip.MustParseAddr("2001:db8::1")
+	if _, err := announcement(RequestForm, mac, six); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("IPv6: error %v, want ErrUnsupported", err)
 	}
 }

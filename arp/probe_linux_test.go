@@ -61,7 +61,11 @@ func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 	l := newLAN(t)
 	one := l.add(t, "192.0.2.1/24", "192.0.2.9/24")
 	two := l.add(t, "192.0.2.2/24")
-	asked := []netip.Addr{netip.MustParseAddr("192.0.2.9"), netip.MustParseAddr("192.0.2.77"), netip.MustParseAddr("192.0.2.2")}
+	asked := []netip.Addr{
+		netip.MustParseAddr("192.0.2.9"),
+		netip.MustParseAddr("192.0.2.77"),
+		netip.MustParseAddr("192.0.2.2"),
+	}
 	var got map[netip.Addr]net.HardwareAddr
 	testenv.Await(t, "the answers of both", func() (both bool) {
 		var err error
@@ -69,7 +73,9 @@ func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 		must(t, err)
 		return len(got) == 2
 	})
-	if diff := cmp.Diff(map[netip.Addr]net.HardwareAddr{asked[0]: one.mac, asked[2]: two.mac}, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
+	want := map[netip.Addr]net.HardwareAddr{asked[0]: one.mac, asked[2]: two.mac}
+	sameAddress := cmp.Comparer(func(a, b netip.Addr) bool { return a == b })
+	if diff := cmp.Diff(want, got, sameAddress); diff != "" {
 		t.Errorf("owners (-want +got):\n%s", diff)
 	}
 	if _, err := ReachAll(t.Context(), "br0", append(asked, netip.MustParseAddr("2001:db8::1")), 300*ms); err == nil {
@@ -156,7 +162,8 @@ func TestProbeEndsWithItsContextAndItsInterface(t *testing.T) {
 	must(t, err)
 	timer := time.AfterFunc(50*ms, func() { _ = netlink.LinkSetDown(bridge) })
 	defer timer.Stop()
-	if _, err := Probe(t.Context(), "br0", addr, time.Hour); err == nil || !strings.Contains(err.Error(), "network is down") {
+	_, err = Probe(t.Context(), "br0", addr, time.Hour)
+	if err == nil || !strings.Contains(err.Error(), "network is down") {
 		t.Errorf("error %v, want that the network is down", err)
 	}
 }
@@ -277,7 +284,11 @@ func TestAskFromAnAddress(t *testing.T) {
 	var listener *packet.Conn
 	owner.ns.Do(t, func() { listener = sniff(t, "eth0") })
 	answers, err := Ask(t.Context(), Question{
-		Interface: "br0", Address: netip.MustParseAddr("192.0.2.9"), Wait: 300 * ms, Count: 2, From: netip.MustParseAddr("192.0.2.5"),
+		Interface: "br0",
+		Address:   netip.MustParseAddr("192.0.2.9"),
+		Wait:      300 * ms,
+		Count:     2,
+		From:      netip.MustParseAddr("192.0.2.5"),
 	})
 	if err != nil || len(answers) != 1 || !bytes.Equal(answers[0].MAC, owner.mac) {
 		t.Fatalf("answers %v, %v, want that of the owner", answers, err)
