@@ -43,7 +43,8 @@ func TestAgentWords(t *testing.T) {
 			t.Errorf("%q: %+v, want share %+v, decided %v, no warning", test.said, got, test.share, test.decided)
 		}
 	}
-	if got := judgeAgent("50% s:3\n"); got.Outcome != Pass || !got.Warning || got.Share != Percent(50) || got.Reason != ReasonUnexpected {
+	got := judgeAgent("50% s:3\n")
+	if got.Outcome != Pass || !got.Warning || got.Share != Percent(50) || got.Reason != ReasonUnexpected {
 		t.Errorf("with a word that is not understood: %+v, want a pass with a warning", got)
 	}
 }
@@ -86,7 +87,9 @@ func FuzzAgent(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, said []byte) {
 		r := judgeAgent(string(said))
-		if (r.Outcome != Pass && r.Outcome != Fail) || r.Share.Percent > MaxPercent || len(r.Detail) > 400 || bytes.ContainsAny([]byte(r.Detail), "\n\x1b") {
+		conclusive := r.Outcome == Pass || r.Outcome == Fail
+		unsafeDetail := len(r.Detail) > 400 || bytes.ContainsAny([]byte(r.Detail), "\n\x1b")
+		if !conclusive || r.Share.Percent > MaxPercent || unsafeDetail {
 			t.Errorf("result = %+v", r)
 		}
 	})

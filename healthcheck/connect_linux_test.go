@@ -64,7 +64,11 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	defer six.Close()
 	refuses := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), 9)
 	at := func(id string, address netip.AddrPort) Target {
-		return target(id, func(t *Target) { t.Address, t.Every, t.Timeout = address, 50*time.Millisecond, patient })
+		return target(id, func(t *Target) {
+			t.Address = address
+			t.Every = 50 * time.Millisecond
+			t.Timeout = patient
+		})
 	}
 	drops := at("drops", netip.MustParseAddrPort("198.51.100.2:80"))
 	drops.Timeout = time.Second

@@ -69,7 +69,10 @@ func falls(b *table) (successes int) {
 func TestSchedulerAppliesDamping(t *testing.T) {
 	for _, damping := range []bool{true, false} {
 		b := newTable(t, 10)
-		b.assign(target("a", func(t *Target) { t.Every, t.Damping = time.Second, damping }))
+		b.assign(target("a", func(t *Target) {
+			t.Every = time.Second
+			t.Damping = damping
+		}))
 		b.check("a", pass)
 		var got []int
 		for range 4 {

@@ -20,7 +20,10 @@ func TestDigestConfirmsOnlyOlderVerdicts(t *testing.T) {
 	d.IDs = append(d.IDs, "old") // an invalid digest, whose lists differ in length
 	d.Confirm(verdicts)
 	want := map[string]Verdict{
-		"old":   {ID: "old", Status: Up, Since: at(1), Checked: at(5), Reason: ReasonConnected, Duration: 3 * time.Millisecond},
+		"old": {
+			ID: "old", Status: Up, Since: at(1),
+			Checked: at(5), Reason: ReasonConnected, Duration: 3 * time.Millisecond,
+		},
 		"later": {ID: "later", Status: Down, Checked: at(9), Duration: time.Second},
 	}
 	if d := cmp.Diff(want, verdicts); d != "" {

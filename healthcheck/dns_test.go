@@ -28,7 +28,10 @@ func zone(t testing.TB, change func(*dnsmessage.Message)) func([]byte) []byte {
 			m.RCode = dnsmessage.RCodeNameError
 		case q.Type == dnsmessage.TypeA:
 			m.Answers = []dnsmessage.Resource{
-				{Header: dnsmessage.ResourceHeader{Name: name, Type: dnsmessage.TypeCNAME, Class: dnsmessage.ClassINET}, Body: &dnsmessage.CNAMEResource{CNAME: name}},
+				{
+					Header: dnsmessage.ResourceHeader{Name: name, Type: dnsmessage.TypeCNAME, Class: dnsmessage.ClassINET},
+					Body:   &dnsmessage.CNAMEResource{CNAME: name},
+				},
 				{Header: header, Body: &dnsmessage.AResource{A: [4]byte{192, 0, 2, 1}}},
 				{Header: header, Body: &dnsmessage.AResource{A: [4]byte{192, 0, 2, 2}}},
 			}
@@ -72,8 +75,10 @@ func TestDNSAnswers(t *testing.T) {
 		detail  string
 	}{
 		{"any", DNS{Name: "a.example", Record: "A"}, Pass, ReasonAnswered, ""},
-		{"expected", DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.2", "192.0.2.1"}}, Pass, ReasonAnswered, ""},
-		{"not expected", DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.3"}}, Fail, ReasonUnexpected, "192.0.2.3 is not among 192.0.2.1, 192.0.2.2"},
+		{"expected", DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.2", "192.0.2.1"}},
+			Pass, ReasonAnswered, ""},
+		{"not expected", DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.3"}},
+			Fail, ReasonUnexpected, "192.0.2.3 is not among 192.0.2.1, 192.0.2.2"},
 		{"mx", DNS{Name: "a.example.", Record: "MX", Expect: []string{"10 a.example."}}, Pass, ReasonAnswered, ""},
 		{"txt", DNS{Name: "a.example.", Record: "TXT", Expect: []string{"v=1"}}, Pass, ReasonAnswered, ""},
 		{"none", DNS{Name: "a.example.", Record: "AAAA"}, Fail, ReasonUnexpected, "no such record"},
@@ -104,18 +109,25 @@ func TestDNSOverUDPWithHostileServers(t *testing.T) {
 	}{
 		{"silence", mute, Fail, ReasonTimeout, "no reply"},
 		{"garbage", func([]byte) [][]byte { return [][]byte{[]byte("garbage")} }, Fail, ReasonTimeout, ""},
-		{"garbage first", func(b []byte) [][]byte { return [][]byte{{}, []byte("garbage"), good(b)} }, Pass, ReasonAnswered, ""},
-		{"much garbage", func([]byte) [][]byte { return make([][]byte, 100) }, Fail, ReasonMalformed, "only answers to other questions"},
+		{"garbage first", func(b []byte) [][]byte { return [][]byte{{}, []byte("garbage"), good(b)} },
+			Pass, ReasonAnswered, ""},
+		{"much garbage", func([]byte) [][]byte { return make([][]byte, 100) },
+			Fail, ReasonMalformed, "only answers to other questions"},
 		{"the query itself", func(b []byte) [][]byte { return [][]byte{b} }, Fail, ReasonTimeout, ""},
 		{"another id", spoil(func(m *dnsmessage.Message) { m.ID++ }), Fail, ReasonTimeout, ""},
-		{"another question", spoil(func(m *dnsmessage.Message) { m.Questions[0].Type = dnsmessage.TypeNS }), Fail, ReasonTimeout, ""},
+		{"another question", spoil(func(m *dnsmessage.Message) { m.Questions[0].Type = dnsmessage.TypeNS }),
+			Fail, ReasonTimeout, ""},
 		{"refused without a question", spoil(func(m *dnsmessage.Message) {
 			m.RCode = dnsmessage.RCodeRefused
 			m.Questions = nil
 			m.Answers = nil
 		}), Fail, ReasonUnexpected, "REFUSED"},
-		{"broken", spoil(func(m *dnsmessage.Message) { m.RCode = dnsmessage.RCodeServerFailure }), Fail, ReasonUnexpected, "SERVFAIL"},
-		{"cut short", func(b []byte) [][]byte { r := good(b); return [][]byte{r[:len(r)-3]} }, Fail, ReasonMalformed, "reading the answer"},
+		{"broken", spoil(func(m *dnsmessage.Message) { m.RCode = dnsmessage.RCodeServerFailure }),
+			Fail, ReasonUnexpected, "SERVFAIL"},
+		{"cut short", func(b []byte) [][]byte {
+			r := good(b)
+			return [][]byte{r[:len(r)-3]}
+		}, Fail, ReasonMalformed, "reading the answer"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -133,7 +145,12 @@ func TestDNSOverTCPWithHostileServers(t *testing.T) {
 }
 
 func TestDNSRejectsInvalidNames(t *testing.T) {
-	for _, spec := range []DNS{{Name: "a..b"}, {Name: strings.Repeat("a", 64)}, {Name: strings.Repeat("a.", 150)}, {Record: "ANY"}} {
+	for _, spec := range []DNS{
+		{Name: "a..b"},
+		{Name: strings.Repeat("a", 64)},
+		{Name: strings.Repeat("a.", 150)},
+		{Record: "ANY"},
+	} {
 		if _, err := spec.checker(); err == nil {
 			t.Errorf("%+v is accepted", spec)
 		}
@@ -145,7 +162,11 @@ func FuzzDNS(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	query, err := (&dnsmessage.Message{Header: dnsmessage.Header{ID: 1, RecursionDesired: true}, Questions: []dnsmessage.Question{q}}).Pack()
+	message := dnsmessage.Message{
+		Header:    dnsmessage.Header{ID: 1, RecursionDesired: true},
+		Questions: []dnsmessage.Question{q},
+	}
+	query, err := message.Pack()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -39,7 +39,8 @@ func TestGRPCSendsTheRequestOfTheProtocol(t *testing.T) {
 	var got string
 	address := health(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		got = fmt.Sprintf("%s %s %s %s %s %x", r.Proto, r.Method, r.URL.Path, r.Header.Get("Content-Type"), r.Header.Get("Te"), body)
+		got = fmt.Sprintf("%s %s %s %s %s %x",
+			r.Proto, r.Method, r.URL.Path, r.Header.Get("Content-Type"), r.Header.Get("Te"), body)
 		replies(serving, "0")(w, r)
 	})
 	want(t, probe(t, GRPC{Service: "abc"}, address, patient), Pass, ReasonAnswered, "SERVING")

@@ -31,9 +31,16 @@ func TestHTTPSendsTheConfiguredRequest(t *testing.T) {
 	var got request
 	address := web(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		got = request{r.Method + " " + r.RequestURI + " " + r.Proto, r.Host, r.Header.Get("X-Key"), r.UserAgent(), string(body)}
+		line := r.Method + " " + r.RequestURI + " " + r.Proto
+		got = request{line, r.Host, r.Header.Get("X-Key"), r.UserAgent(), string(body)}
 	})
-	spec := HTTP{Method: "POST", Path: "/a%2Fb?c=d", Host: "www.example", Headers: map[string]string{"X-Key": "v"}, Body: "question"}
+	spec := HTTP{
+		Method:  "POST",
+		Path:    "/a%2Fb?c=d",
+		Host:    "www.example",
+		Headers: map[string]string{"X-Key": "v"},
+		Body:    "question",
+	}
 	for range 2 { // a checker is used repeatedly
 		want(t, probe(t, spec, address, patient), Pass, ReasonAnswered, "status 200")
 		want := request{"POST /a%2Fb?c=d HTTP/1.1", "www.example", "v", "haldir", "question"}
@@ -77,16 +84,20 @@ func TestHTTPExpectations(t *testing.T) {
 	}{
 		{"status", HTTP{}, Pass, ReasonAnswered, "status 200"},
 		{"other status", HTTP{Path: "/sick"}, Fail, ReasonStatus, "status 503"},
-		{"status wanted", HTTP{Path: "/sick", Expect: HTTPExpect{Status: []StatusRange{status("200"), status("500-599")}}}, Pass, ReasonAnswered, "status 503"},
+		{"status wanted", HTTP{Path: "/sick", Expect: HTTPExpect{Status: []StatusRange{status("200"), status("500-599")}}},
+			Pass, ReasonAnswered, "status 503"},
 		{"no redirect is followed", HTTP{Path: "/loop"}, Fail, ReasonStatus, "status 302 to /loop2"},
 		{"body", HTTP{Expect: HTTPExpect{Body: "is well"}}, Pass, ReasonAnswered, ""},
 		{"other body", HTTP{Expect: HTTPExpect{Body: "is ill"}}, Fail, ReasonBody, `not in 11 bytes: "all is well"`},
 		{"body by regexp", HTTP{Expect: HTTPExpect{BodyRegexp: "^all .* well$"}}, Pass, ReasonAnswered, ""},
 		{"other body by regexp", HTTP{Expect: HTTPExpect{BodyRegexp: "^well"}}, Fail, ReasonBody, ""},
 		{"header", HTTP{Expect: HTTPExpect{Headers: map[string]string{"x-role": "primary"}}}, Pass, ReasonAnswered, ""},
-		{"header with any value", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": ""}}}, Pass, ReasonAnswered, ""},
-		{"header with another value", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": "replica"}}}, Fail, ReasonHeader, `X-Role: "primary"`},
-		{"header missing", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Other": ""}}}, Fail, ReasonHeader, "X-Other is missing"},
+		{"header with any value", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": ""}}},
+			Pass, ReasonAnswered, ""},
+		{"header with another value", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": "replica"}}},
+			Fail, ReasonHeader, `X-Role: "primary"`},
+		{"header missing", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Other": ""}}},
+			Fail, ReasonHeader, "X-Other is missing"},
 		{"head", HTTP{Method: "HEAD"}, Pass, ReasonAnswered, "status 200"},
 	}
 	for _, tt := range tests {
@@ -114,13 +125,19 @@ func TestHTTPSurvivesHostileServers(t *testing.T) {
 		{"bad status", saysThenCloses("HTTP/1.1 2000 OK\r\n\r\n"), HTTP{}, ReasonMalformed, "status code"},
 		{"header without an end", floods("HTTP/1.1 200 OK\r\nX-A: ", "a"), HTTP{}, ReasonTooLong, "longer than"},
 		{"endless headers", floods("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), HTTP{}, ReasonTooLong, "longer than"},
-		{"dripping header", drips("HTTP/1.1 200 OK\r\nX-A: " + strings.Repeat("a", 1000)), HTTP{}, ReasonTimeout, "the answer"},
+		{"dripping header", drips("HTTP/1.1 200 OK\r\nX-A: " + strings.Repeat("a", 1000)),
+			HTTP{}, ReasonTimeout, "the answer"},
 		{"interim answers", floods("", "HTTP/1.1 100 Continue\r\n\r\n"), HTTP{}, ReasonTooLong, "interim"},
 		{"endless body", floods("HTTP/1.1 200 OK\r\n\r\n", "hay"), body, ReasonBody, "not in the first 65536 bytes"},
-		{"huge length", floods("HTTP/1.1 200 OK\r\nContent-Length: 9000000000000000000\r\n\r\n", "hay"), body, ReasonBody, "not in the first"},
-		{"endless tiny chunks", floods("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "1;"+strings.Repeat("x", 60)+"\r\na\r\n"), body, ReasonMalformed, "non-data"},
-		{"bad chunk", saysThenCloses("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"), body, ReasonMalformed, ""},
-		{"body cut short", saysThenCloses("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nneedle"), body, ReasonClosed, "end of the body"},
+		{"huge length", floods("HTTP/1.1 200 OK\r\nContent-Length: 9000000000000000000\r\n\r\n", "hay"),
+			body, ReasonBody, "not in the first"},
+		{"endless tiny chunks",
+			floods("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "1;"+strings.Repeat("x", 60)+"\r\na\r\n"),
+			body, ReasonMalformed, "non-data"},
+		{"bad chunk", saysThenCloses("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"),
+			body, ReasonMalformed, ""},
+		{"body cut short", saysThenCloses("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nneedle"),
+			body, ReasonClosed, "end of the body"},
 		{"dripping body", drips("HTTP/1.1 200 OK\r\n\r\n" + strings.Repeat("a", 1000)), body, ReasonTimeout, ""},
 	}
 	for _, tt := range tests {
@@ -198,7 +215,8 @@ func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 	})
 	for _, http2 := range []bool{false, true} {
 		spec := HTTPS{TLS: TLS{CA: ca}, HTTP2: http2}
-		spec.Host, spec.Expect.Body = "example.com", "well" // example.com is in httptest's certificate
+		spec.Host = "example.com" // it is in httptest's certificate
+		spec.Expect.Body = "well"
 		want(t, probe(t, spec, address, patient), Pass, ReasonAnswered, "status 200")
 		if want := map[bool]string{false: "HTTP/1.1", true: "HTTP/2.0"}[http2]; proto != want || name != "example.com" {
 			t.Errorf("the server saw %s for %q, want %s for example.com", proto, name, want)
@@ -212,8 +230,10 @@ func TestHTTPSMargins(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
 		address, ca := secureWeb(t, true, func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(204) })
 		ever := Span(100 * 365 * 24 * time.Hour) // httptest's certificate expires in 2084
-		want(t, probe(t, HTTPS{TLS: TLS{CA: ca, ExpiryWarning: ever}, HTTP2: http2}, address, patient), Pass, ReasonExpires, "at 2084-")
-		want(t, probe(t, HTTPS{TLS: TLS{CA: ca, ExpiryFailure: ever}, HTTP2: http2}, address, patient), Fail, ReasonExpires, "at 2084-")
+		warns := HTTPS{TLS: TLS{CA: ca, ExpiryWarning: ever}, HTTP2: http2}
+		want(t, probe(t, warns, address, patient), Pass, ReasonExpires, "at 2084-")
+		fails := HTTPS{TLS: TLS{CA: ca, ExpiryFailure: ever}, HTTP2: http2}
+		want(t, probe(t, fails, address, patient), Fail, ReasonExpires, "at 2084-")
 	}
 }
 

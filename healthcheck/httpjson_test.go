@@ -34,16 +34,20 @@ func TestJSONExpectations(t *testing.T) {
 		{"two documents", "{}{}", map[string]any{"a": "x"}, Fail, ReasonMalformed, "not JSON"},
 		{"deep", strings.Repeat("[", 20000), map[string]any{"a": "x"}, Fail, ReasonMalformed, "not JSON"},
 		{"a number beyond all bounds", `{"a":1e999}`, map[string]any{"a": 1.0}, Fail, ReasonBody, "a is 1e999"},
-		{"too long", `{"a":"` + strings.Repeat("x", readLimit) + `"}`, map[string]any{"a": "x"}, Fail, ReasonTooLong, "does not end"},
+		{"too long", `{"a":"` + strings.Repeat("x", readLimit) + `"}`, map[string]any{"a": "x"},
+			Fail, ReasonTooLong, "does not end"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			address := web(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, test.body) })
-			want(t, probe(t, HTTP{Expect: HTTPExpect{JSON: test.want}}, address, patient), test.outcome, test.reason, test.detail)
+			spec := HTTP{Expect: HTTPExpect{JSON: test.want}}
+			want(t, probe(t, spec, address, patient), test.outcome, test.reason, test.detail)
 		})
 	}
 	for _, bad := range []HTTP{
-		{Expect: HTTPExpect{JSON: map[string]any{"a..b": "x"}}}, {Expect: HTTPExpect{JSON: map[string]any{"": "x"}}},
-		{Expect: HTTPExpect{JSON: map[string]any{"a": nil}}}, {Method: "HEAD", Expect: HTTPExpect{JSON: map[string]any{"a": "x"}}},
+		{Expect: HTTPExpect{JSON: map[string]any{"a..b": "x"}}},
+		{Expect: HTTPExpect{JSON: map[string]any{"": "x"}}},
+		{Expect: HTTPExpect{JSON: map[string]any{"a": nil}}},
+		{Method: "HEAD", Expect: HTTPExpect{JSON: map[string]any{"a": "x"}}},
 	} {
 		if err := Encode(bad).Validate("http"); err == nil {
 			t.Errorf("%+v is accepted", bad)

@@ -79,10 +79,12 @@ func TestHysteresisStartsFromAnyStatus(t *testing.T) {
 		want Hysteresis
 	}{
 		{"the zero value is unknown", Hysteresis{}, false, Hysteresis{Status: Unknown, Falling: 1}},
-		{"a status of another program is unknown", Hysteresis{Status: "fine"}, false, Hysteresis{Status: Unknown, Falling: 1}},
+		{"a status of another program is unknown",
+			Hysteresis{Status: "fine"}, false, Hysteresis{Status: Unknown, Falling: 1}},
 		{"one step from down", Hysteresis{Status: Up, Falling: 2}, false, Hysteresis{Status: Down}},
 		{"one step from up", Hysteresis{Status: Down, Rising: 1}, true, Hysteresis{Status: Up}},
-		{"a count beyond the threshold, which was higher before", Hysteresis{Status: Down, Rising: 7}, true, Hysteresis{Status: Up}},
+		{"a count beyond the threshold, which was higher before",
+			Hysteresis{Status: Down, Rising: 7}, true, Hysteresis{Status: Up}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

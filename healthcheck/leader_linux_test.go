@@ -22,8 +22,13 @@ func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
 		status Status
 		reason Reason
 	}{
-		{pass, Up, ReasonConnected}, {slow, Up, ReasonTimeout}, {denied, Down, ReasonNotLeader},
-		{slow, Down, ReasonNotLeader}, {slow, Down, ReasonNotLeader}, {slow, Down, ReasonTimeout}, {denied, Down, ReasonNotLeader},
+		{pass, Up, ReasonConnected},
+		{slow, Up, ReasonTimeout},
+		{denied, Down, ReasonNotLeader},
+		{slow, Down, ReasonNotLeader},
+		{slow, Down, ReasonNotLeader},
+		{slow, Down, ReasonTimeout},
+		{denied, Down, ReasonNotLeader},
 	} {
 		b.check("a", step.result)
 		if v := b.entries["a"].verdict; v.Status != step.status || v.Reason != step.reason {
@@ -74,7 +79,8 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 			t.Timeout = testenv.Patience
 			t.Address = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), test.port)
 		})
-		testenv.Must(t, Once(t.Context(), []Target{asked}, slog.New(slog.DiscardHandler), func(_ Target, r Result, _ time.Duration) {
+		quiet := slog.New(slog.DiscardHandler)
+		testenv.Must(t, Once(t.Context(), []Target{asked}, quiet, func(_ Target, r Result, _ time.Duration) {
 			if r.Reason != test.want || r.Decided != (test.want == ReasonNotLeader) {
 				t.Errorf("%+v: %+v", test, r)
 			}
@@ -89,7 +95,10 @@ func TestDifferentReplyOfAReplicaIsNoTimeout(t *testing.T) {
 	server := &http.Server{Handler: http.NotFoundHandler()}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
-	for request, want := range map[string]Reason{"GET / HTTP/1.1\r\nHost: a\r\n\r\n": ReasonNotLeader, "GET": ReasonTimeout} {
+	for request, want := range map[string]Reason{
+		"GET / HTTP/1.1\r\nHost: a\r\n\r\n": ReasonNotLeader,
+		"GET":                               ReasonTimeout,
+	} {
 		asked := target("a", func(t *Target) {
 			t.Type = "tcp"
 			t.Options = Options(fmt.Sprintf(`{"send_hex":"%x","expect_hex":"%x"}`, request, "master"))
@@ -97,7 +106,8 @@ func TestDifferentReplyOfAReplicaIsNoTimeout(t *testing.T) {
 			t.Leader = true
 			t.Timeout = time.Second
 		})
-		testenv.Must(t, Once(t.Context(), []Target{asked}, slog.New(slog.DiscardHandler), func(_ Target, r Result, _ time.Duration) {
+		quiet := slog.New(slog.DiscardHandler)
+		testenv.Must(t, Once(t.Context(), []Target{asked}, quiet, func(_ Target, r Result, _ time.Duration) {
 			if r.Reason != want {
 				t.Errorf("%q: %+v, want %s", request, r, want)
 			}

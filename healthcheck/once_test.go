@@ -19,10 +19,13 @@ func TestOnceChecksEachTargetOneTime(t *testing.T) {
 	for i := range 3 * onceLimit {
 		good := target(fmt.Sprint("good ", i))
 		bad := target(fmt.Sprint("bad ", i))
-		good.Address, bad.Address = answers, refuses
-		good.Timeout, bad.Timeout = testenv.Patience, testenv.Patience
+		good.Address = answers
+		bad.Address = refuses
+		good.Timeout = testenv.Patience
+		bad.Timeout = testenv.Patience
 		targets = append(targets, good, bad)
-		want[good.ID], want[bad.ID] = ReasonConnected, ReasonRefused
+		want[good.ID] = ReasonConnected
+		want[bad.ID] = ReasonRefused
 	}
 	targets = append(targets, target("bad", func(t *Target) { t.Type = "pigeon" }))
 	got := make(map[string]Reason)
@@ -47,7 +50,9 @@ func TestOnceEndsWithItsContext(t *testing.T) {
 	cancel()
 	slow := target("slow", func(t *Target) { t.Timeout = time.Hour })
 	slow.Address = hostile(t, silent)
-	err := Once(ctx, []Target{slow}, slog.New(slog.DiscardHandler), func(Target, Result, time.Duration) { t.Error("got the result of an interrupted check") })
+	err := Once(ctx, []Target{slow}, slog.New(slog.DiscardHandler), func(Target, Result, time.Duration) {
+		t.Error("got the result of an interrupted check")
+	})
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, want %v", err, context.Canceled)
 	}

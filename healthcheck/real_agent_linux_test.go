@@ -20,7 +20,11 @@ import (
 // of an agent. Before each answer the server is up with its full weight.
 func TestAgentWordsAsHAProxyReadsThem(t *testing.T) {
 	program(t, "haproxy")
-	words := []string{"up", "ready", "75%", "up 50%", "0%", "drain", "down", "down # a disk", "fail", "stopped", "stopped 40%", "maint"}
+	words := []string{
+		"up", "ready", "75%", "up 50%",
+		"0%", "drain",
+		"down", "down # a disk", "fail", "stopped", "stopped 40%", "maint",
+	}
 	type asked struct {
 		line  atomic.Pointer[string]
 		calls atomic.Int64

@@ -45,7 +45,9 @@ func mariadb(t *testing.T) (address netip.AddrPort, said *journal, query func(st
 		"--no-defaults", "--user=root", "--datadir="+folder, "--port="+portOf(address), "--socket="+folder+"/socket",
 		"--max-connect-errors=3", "--innodb-buffer-pool-size=8M", "--performance-schema")
 	query = func(text string) string {
-		out, err := exec.Command("mariadb", "--no-defaults", "--user=root", "--socket="+folder+"/socket", "--skip-column-names", "--execute="+text).CombinedOutput()
+		client := exec.Command("mariadb", "--no-defaults", "--user=root", "--socket="+folder+"/socket",
+			"--skip-column-names", "--execute="+text)
+		out, err := client.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", text, err, out)
 		}
@@ -175,12 +177,14 @@ func postgres(t *testing.T) (address netip.AddrPort, said *journal, query func(s
 			t.Fatal(err)
 		}
 	}
-	prepare(t, "setpriv", append(as, found[0]+"/initdb", "-D", folder, "--auth=scram-sha-256", "--pwfile=/etc/hostname", "--no-sync")...)
+	prepare(t, "setpriv", append(as, found[0]+"/initdb", "-D", folder,
+		"--auth=scram-sha-256", "--pwfile=/etc/hostname", "--no-sync")...)
 	access := "local all postgres trust\nhost all trusted all trust\nhost all limited 192.0.2.0/24 trust\nhost all postgres,haldir all scram-sha-256\n"
 	if err := os.WriteFile(filepath.Join(folder, "pg_hba.conf"), []byte(access), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	said = serve(t, address, "setpriv", append(as, found[0]+"/postgres", "-D", folder, "-h", "127.0.0.1", "-p", portOf(address), "-k", folder,
+	said = serve(t, address, "setpriv", append(as, found[0]+"/postgres", "-D", folder,
+		"-h", "127.0.0.1", "-p", portOf(address), "-k", folder,
 		"-c", "fsync=off", "-c", "max_connections=13")...)
 	deadline := time.After(testenv.Patience)
 	for {
@@ -231,14 +235,16 @@ func TestPostgreSQLAgainstPostgreSQL(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if _, err := io.WriteString(conn, "\x00\x00\x00\x28\x00\x03\x00\x00user\x00trusted\x00database\x00postgres\x00\x00"); err != nil {
+		const startup = "\x00\x00\x00\x28\x00\x03\x00\x00user\x00trusted\x00database\x00postgres\x00\x00"
+		if _, err := io.WriteString(conn, startup); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := readUntil(conn, contains([]byte("Z\x00\x00\x00\x05I"))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	check(PostgreSQL{User: "trusted", Database: "postgres"}, Fail, ReasonUnexpected, "error 53300: remaining connection slots are reserved")
+	check(PostgreSQL{User: "trusted", Database: "postgres"},
+		Fail, ReasonUnexpected, "error 53300: remaining connection slots are reserved")
 }
 
 // PgBouncer refuses everything with the same error code.
@@ -246,10 +252,12 @@ func TestPostgreSQLAgainstPgBouncer(t *testing.T) {
 	address := freePort(t)
 	users := file(t, "users", `"known" ""`+"\n")
 	settings := filepath.Join(filepath.Dir(users), "pgbouncer.ini")
-	text := "[databases]\napp = host=127.0.0.1 port=1\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = " + portOf(address) +
-		"\nunix_socket_dir =\nauth_type = trust\nauth_file = " + users + "\n"
+	text := "[databases]\napp = host=127.0.0.1 port=1\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = " +
+		portOf(address) + "\nunix_socket_dir =\nauth_type = trust\nauth_file = " + users + "\n"
 	// PgBouncer refuses to run as root.
-	if err := errors.Join(os.WriteFile(settings, []byte(text), 0o644), os.Chmod(filepath.Dir(filepath.Dir(users)), 0o755)); err != nil {
+	writeErr := os.WriteFile(settings, []byte(text), 0o644)
+	chmodErr := os.Chmod(filepath.Dir(filepath.Dir(users)), 0o755)
+	if err := errors.Join(writeErr, chmodErr); err != nil {
 		t.Fatal(err)
 	}
 	serve(t, address, "pgbouncer", "--user=nobody", settings)

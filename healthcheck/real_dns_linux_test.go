@@ -22,14 +22,17 @@ func TestDNSAgainstUnbound(t *testing.T) {
 func TestDNSRepeatsTruncatedQueryOverTCP(t *testing.T) {
 	address := unbound(t)
 	last := "7" + strings.Repeat("x", 100)
-	want(t, probe(t, DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{last}}, address, patient), Pass, ReasonAnswered, "")
-	want(t, probe(t, DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{"8"}}, address, patient), Fail, ReasonUnexpected, "8 is not among")
+	present := DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{last}}
+	want(t, probe(t, present, address, patient), Pass, ReasonAnswered, "")
+	absent := DNS{Name: "long.haldir.example", Record: "TXT", Expect: []string{"8"}}
+	want(t, probe(t, absent, address, patient), Fail, ReasonUnexpected, "8 is not among")
 	// If TCP is refused, the truncated answer still counts.
 	udp := answer(t, func(query []byte) [][]byte {
 		query[2] |= 0x82 // a truncated answer
 		return [][]byte{query}
 	})
-	want(t, probe(t, DNS{Name: "long.haldir.example", Record: "TXT"}, udp, patient), Pass, ReasonAnswered, "the query over TCP failed: connection refused")
+	anyText := DNS{Name: "long.haldir.example", Record: "TXT"}
+	want(t, probe(t, anyText, udp, patient), Pass, ReasonAnswered, "the query over TCP failed: connection refused")
 }
 
 func unbound(t *testing.T) netip.AddrPort {

@@ -150,12 +150,17 @@ http {
 `, folder, plain, secure))
 	serve(t, secure, "nginx", "-e", "stderr", "-p", folder, "-c", config)
 	expect := func(proto string) HTTP {
-		return HTTP{Host: "www.example", Path: "/healthz", Expect: HTTPExpect{Body: "well", Headers: map[string]string{"X-Proto": proto}}}
+		return HTTP{
+			Host:   "www.example",
+			Path:   "/healthz",
+			Expect: HTTPExpect{Body: "well", Headers: map[string]string{"X-Proto": proto}},
+		}
 	}
 	trust := TLS{CA: authority(t, ca), ExpiryWarning: Span(time.Hour)}
 	want(t, probe(t, expect("HTTP/1.1"), plain, patient), Pass, ReasonAnswered, "status 200")
 	want(t, probe(t, HTTPS{HTTP: expect("HTTP/1.1"), TLS: trust}, secure, patient), Pass, ReasonAnswered, "status 200")
-	want(t, probe(t, HTTPS{HTTP: expect("HTTP/2.0"), TLS: trust, HTTP2: true}, secure, patient), Pass, ReasonAnswered, "status 200")
+	overHTTP2 := HTTPS{HTTP: expect("HTTP/2.0"), TLS: trust, HTTP2: true}
+	want(t, probe(t, overHTTP2, secure, patient), Pass, ReasonAnswered, "status 200")
 	want(t, probe(t, HTTP{}, plain, patient), Fail, ReasonStatus, "status 503")
 	want(t, probe(t, HTTPS{HTTP2: true}, secure, patient), Fail, ReasonCertificate, "")
 	want(t, probe(t, HTTP{}, secure, patient), Fail, ReasonStatus, "status 400")

@@ -104,7 +104,10 @@ func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 func TestRunnerKeepsItsPhaseThroughEqualSets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var starts atomic.Int32
-		h := run(t, func(context.Context, time.Time, Target) Result { starts.Add(1); return pass })
+		h := run(t, func(context.Context, time.Time, Target) Result {
+			starts.Add(1)
+			return pass
+		})
 		for range 100 {
 			h.Set([]Target{target("a")}, nil)
 			h.await(time.Second)
@@ -120,7 +123,11 @@ func TestSetDoesNotWaitForASlowSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		given := make(chan string, 10)
-		r := NewRunner(func(v Verdict) { given <- v.ID; <-release }, slog.New(slog.DiscardHandler))
+		stall := func(v Verdict) {
+			given <- v.ID
+			<-release
+		}
+		r := NewRunner(stall, slog.New(slog.DiscardHandler))
 		r.prepare = func(Target) (Checker, error) {
 			return func(context.Context, time.Time, Target) Result { return pass }, nil
 		}
@@ -219,7 +226,10 @@ func TestRunDoesNotWaitForChecksThatIgnoreCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // synctest fails the test if a goroutine remains
 		hang := make(chan struct{})
 		defer close(hang)
-		h := run(t, func(context.Context, time.Time, Target) Result { <-hang; return pass })
+		h := run(t, func(context.Context, time.Time, Target) Result {
+			<-hang
+			return pass
+		})
 		var targets []Target
 		for i := range 200 {
 			targets = append(targets, target(fmt.Sprint(i)))
@@ -324,7 +334,11 @@ func TestRunnerLogsAWarningOnce(t *testing.T) {
 			_, said, _ := strings.Cut(strings.TrimSpace(line), "reason=")
 			got = append(got, said)
 		}
-		want := []string{`"certificate expires soon" detail="in 9h"`, `"check cannot be made" detail="no such file"`, `"certificate expires soon" detail="in 8h"`}
+		want := []string{
+			`"certificate expires soon" detail="in 9h"`,
+			`"check cannot be made" detail="no such file"`,
+			`"certificate expires soon" detail="in 8h"`,
+		}
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("log (-want +got):\n%s", d)
 		}

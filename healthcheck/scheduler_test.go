@@ -73,19 +73,28 @@ func TestEveryStatusChangeIsGivenOutWithItsReason(t *testing.T) {
 	begun := b.now
 
 	got := b.check("a", refuse)
-	want := []Verdict{{ID: "a", Status: Unknown, Since: begun, Checked: b.now, Reason: ReasonRefused, Duration: time.Millisecond, Falling: 1}}
+	want := []Verdict{{
+		ID: "a", Status: Unknown, Since: begun, Falling: 1,
+		Checked: b.now, Reason: ReasonRefused, Duration: time.Millisecond,
+	}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("first verdict (-want +got):\n%s", d)
 	}
 	b.check("a", refuse)
 	got = b.check("a", refuse)
-	want = []Verdict{{ID: "a", Status: Down, Since: b.now, Checked: b.now, Reason: ReasonRefused, Duration: time.Millisecond}}
+	want = []Verdict{{
+		ID: "a", Status: Down, Since: b.now,
+		Checked: b.now, Reason: ReasonRefused, Duration: time.Millisecond,
+	}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("third verdict (-want +got):\n%s", d)
 	}
 	down := b.now
 	got = b.check("a", pass)
-	want = []Verdict{{ID: "a", Status: Down, Since: down, Checked: b.now, Reason: ReasonConnected, Duration: time.Millisecond, Rising: 1}}
+	want = []Verdict{{
+		ID: "a", Status: Down, Since: down, Rising: 1,
+		Checked: b.now, Reason: ReasonConnected, Duration: time.Millisecond,
+	}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("fourth verdict (-want +got):\n%s", d)
 	}
@@ -162,7 +171,10 @@ func TestOnlyChangedAddressResetsStatus(t *testing.T) {
 	b.check("a", pass)
 	b.check("a", refuse)
 
-	b.assign(target("a", func(t *Target) { t.Fall = 2; t.Every = time.Second }))
+	b.assign(target("a", func(t *Target) {
+		t.Fall = 2
+		t.Every = time.Second
+	}))
 	if got := b.verdicts()[0]; got.Status != Up || got.Falling != 1 {
 		t.Errorf("after new thresholds: %+v, want up with 1 failure", got)
 	}
@@ -296,12 +308,17 @@ func TestNoMoreChecksAtATimeThanTheLimit(t *testing.T) {
 func TestLateLocalCheckKeepsStatus(t *testing.T) {
 	b := newTable(t, 1)
 	b.local = map[string]bool{"file": true}
-	b.assign(target("a", func(t *Target) { t.Type, t.Options, t.Fall = "file", `{"path":"/drain"}`, 1 }))
+	b.assign(target("a", func(t *Target) {
+		t.Type = "file"
+		t.Options = `{"path":"/drain"}`
+		t.Fall = 1
+	}))
 	b.check("a", pass)
 	b.step()
 	for _, detail := range []string{"the check did not return in time", "the previous check has not returned yet"} {
 		b.step()
-		if got := b.verdicts()[0]; got.Status != Up || got.Falling != 0 || got.Reason != ReasonCannot || got.Detail != detail {
+		got := b.verdicts()[0]
+		if got.Status != Up || got.Falling != 0 || got.Reason != ReasonCannot || got.Detail != detail {
 			t.Errorf("verdict = %+v, want up, and the detail %q", got, detail)
 		}
 	}
@@ -371,10 +388,13 @@ func TestInvalidTargetIsNotCheckedAndHasTheReason(t *testing.T) {
 	}{
 		{func(t *Target) { t.ID = "" }, "target without an id"},
 		{func(t *Target) { t.Type = "smoke" }, fmt.Sprintf(`type "smoke": unknown (legal: %v)`, Types())},
-		{func(t *Target) { t.Options = `{"sned_hex":"00"}` }, `options of type "tcp": reading the options: json: unknown field "sned_hex"`},
-		{func(t *Target) { t.Options = Encode(TCP{Send: Hex("x")}) }, `options of type "tcp": send_hex without expect_hex: the reply would be ignored`},
+		{func(t *Target) { t.Options = `{"sned_hex":"00"}` },
+			`options of type "tcp": reading the options: json: unknown field "sned_hex"`},
+		{func(t *Target) { t.Options = Encode(TCP{Send: Hex("x")}) },
+			`options of type "tcp": send_hex without expect_hex: the reply would be ignored`},
 		{func(t *Target) { t.Address = netip.AddrPort{} }, "address invalid AddrPort: not an address with a port"},
-		{func(t *Target) { t.Address = netip.MustParseAddrPort("192.0.2.1:0") }, "address 192.0.2.1:0: not an address with a port"},
+		{func(t *Target) { t.Address = netip.MustParseAddrPort("192.0.2.1:0") },
+			"address 192.0.2.1:0: not an address with a port"},
 		{func(t *Target) { t.Every = time.Millisecond }, "every 1ms: shorter than 10ms"},
 		{func(t *Target) { t.Timeout = 0 }, "timeout 0s: must be more than 0"},
 		{func(t *Target) { t.Rise = 0 }, "rise 0: less than 1"},
@@ -420,7 +440,8 @@ func TestLightChecksEndAtTheirTimeout(t *testing.T) {
 		start = append(start, b.step()...)
 	}
 	if b.heavy.running != 1 || b.light.running != 2 {
-		t.Fatalf("%d heavy and %d light checks run, want 1 and 2: each kind has its own bound", b.heavy.running, b.light.running)
+		t.Fatalf("%d heavy and %d light checks run, want 1 and 2: each kind has its own bound",
+			b.heavy.running, b.light.running)
 	}
 	var first *entry
 	for _, e := range start {
@@ -437,6 +458,7 @@ func TestLightChecksEndAtTheirTimeout(t *testing.T) {
 		t.Errorf("given up %s after its begin, want its timeout", b.now.Sub(first.begun))
 	}
 	if first.verdict.Reason != ReasonTimeout || first.stuck || len(start) != 1 {
-		t.Errorf("judged %q, stuck = %v, and %d checks start in its place; want a timeout, false, 1", first.verdict.Reason, first.stuck, len(start))
+		t.Errorf("judged %q, stuck = %v, and %d checks start in its place; want a timeout, false, 1",
+			first.verdict.Reason, first.stuck, len(start))
 	}
 }

@@ -55,8 +55,10 @@ func TestShareIsKeptOverAFailureAndGivenOutAtOnce(t *testing.T) {
 
 func TestShareTravels(t *testing.T) {
 	for text, want := range map[string]Verdict{
-		`{"id":"a","status":"up","since":"0001-01-01T00:00:00Z","share":{"asked":true,"percent":0}}`: {ID: "a", Status: Up, Share: Percent(0)},
-		`{"id":"a","status":"up","since":"0001-01-01T00:00:00Z"}`:                                    {ID: "a", Status: Up},
+		`{"id":"a","status":"up","since":"0001-01-01T00:00:00Z","share":{"asked":true,"percent":0}}`: {
+			ID: "a", Status: Up, Share: Percent(0),
+		},
+		`{"id":"a","status":"up","since":"0001-01-01T00:00:00Z"}`: {ID: "a", Status: Up},
 	} {
 		got, err := json.Marshal(want)
 		if err != nil || string(got) != text {

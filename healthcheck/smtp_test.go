@@ -39,7 +39,11 @@ func mail(t *testing.T, banner string, replies map[string]string, config *tls.Co
 }
 
 func TestSMTP(t *testing.T) {
-	good := map[string]string{"EHLO": "250-mx\r\n250-SIZE\r\n250 STARTTLS\r\n", "STARTTLS": "220 go\r\n", "QUIT": "221 bye\r\n"}
+	good := map[string]string{
+		"EHLO":     "250-mx\r\n250-SIZE\r\n250 STARTTLS\r\n",
+		"STARTTLS": "220 go\r\n",
+		"QUIT":     "221 bye\r\n",
+	}
 	with := func(word, reply string) map[string]string {
 		m := map[string]string{word: reply}
 		for k, v := range good {
@@ -65,12 +69,19 @@ func TestSMTP(t *testing.T) {
 	}{
 		{"plain", "220-mx\r\n220 ready\r\n", good, SMTP{}, Pass, ReasonAnswered, "", "EHLO [127.0.0.1],QUIT"},
 		{"name", "220 mx\r\n", good, SMTP{Helo: "lvs.example"}, Pass, ReasonAnswered, "", "EHLO lvs.example,QUIT"},
-		{"STARTTLS", "220 mx\r\n", good, SMTP{StartTLS: true, TLS: trust}, Pass, ReasonAnswered, "", "EHLO [127.0.0.1],STARTTLS,EHLO [127.0.0.1],QUIT"},
-		{"STARTTLS, nearly expired", "220 mx\r\n", good, SMTP{StartTLS: true, TLS: TLS{CA: trust.CA, ExpiryWarning: Span(48 * time.Hour)}}, Pass, ReasonExpires, "", ""},
-		{"STARTTLS, unknown authority", "220 mx\r\n", good, SMTP{StartTLS: true}, Fail, ReasonCertificate, "", "EHLO [127.0.0.1],STARTTLS"},
-		{"no STARTTLS", "220 mx\r\n", with("EHLO", "250 mx\r\n"), SMTP{StartTLS: true}, Fail, ReasonUnexpected, "does not offer STARTTLS", ""},
-		{"STARTTLS refused", "220 mx\r\n", with("STARTTLS", "454 no\r\n"), SMTP{StartTLS: true}, Fail, ReasonUnexpected, "454 no", ""},
-		{"words injected", "220 mx\r\n", with("STARTTLS", "220 go\r\n250 evil\r\n"), SMTP{StartTLS: true}, Fail, ReasonMalformed, "more than", ""},
+		{"STARTTLS", "220 mx\r\n", good, SMTP{StartTLS: true, TLS: trust},
+			Pass, ReasonAnswered, "", "EHLO [127.0.0.1],STARTTLS,EHLO [127.0.0.1],QUIT"},
+		{"STARTTLS, nearly expired", "220 mx\r\n", good,
+			SMTP{StartTLS: true, TLS: TLS{CA: trust.CA, ExpiryWarning: Span(48 * time.Hour)}},
+			Pass, ReasonExpires, "", ""},
+		{"STARTTLS, unknown authority", "220 mx\r\n", good, SMTP{StartTLS: true},
+			Fail, ReasonCertificate, "", "EHLO [127.0.0.1],STARTTLS"},
+		{"no STARTTLS", "220 mx\r\n", with("EHLO", "250 mx\r\n"), SMTP{StartTLS: true},
+			Fail, ReasonUnexpected, "does not offer STARTTLS", ""},
+		{"STARTTLS refused", "220 mx\r\n", with("STARTTLS", "454 no\r\n"), SMTP{StartTLS: true},
+			Fail, ReasonUnexpected, "454 no", ""},
+		{"words injected", "220 mx\r\n", with("STARTTLS", "220 go\r\n250 evil\r\n"), SMTP{StartTLS: true},
+			Fail, ReasonMalformed, "more than", ""},
 		{"busy", "421 too busy\r\n", good, SMTP{}, Fail, ReasonUnexpected, "421 too busy", ""},
 		{"EHLO refused", "220 mx\r\n", with("EHLO", "502 what\r\n"), SMTP{}, Fail, ReasonUnexpected, "502 what", ""},
 		{"EHLO not answered", "220 mx\r\n", with("EHLO", ""), SMTP{}, Fail, ReasonTimeout, "EHLO", ""},
@@ -81,7 +92,10 @@ func TestSMTP(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			m, heard := mail(t, tt.banner, tt.replies, config)
 			ended := make(chan struct{})
-			address := hostile(t, func(conn *net.TCPConn) { defer close(ended); m(conn) })
+			address := hostile(t, func(conn *net.TCPConn) {
+				defer close(ended)
+				m(conn)
+			})
 			want(t, probe(t, tt.spec, address, within(tt.reason)), tt.outcome, tt.reason, tt.detail)
 			<-ended
 			if got := strings.Join(*heard, ","); tt.heard != "" && got != tt.heard {

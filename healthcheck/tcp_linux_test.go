@@ -146,7 +146,8 @@ func timeWait(t *testing.T, servers ...netip.AddrPort) (count int) {
 	for line := range bytes.Lines(table) {
 		fields := strings.Fields(string(line))
 		_, port, _ := strings.Cut(fields[2], ":")
-		if fields[3] == "06" && slices.ContainsFunc(servers, func(s netip.AddrPort) bool { return port == fmt.Sprintf("%04X", s.Port()) }) {
+		hasPort := func(s netip.AddrPort) bool { return port == fmt.Sprintf("%04X", s.Port()) }
+		if fields[3] == "06" && slices.ContainsFunc(servers, hasPort) {
 			count++
 		}
 	}

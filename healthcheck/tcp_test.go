@@ -30,7 +30,10 @@ func listen(t testing.TB, serve func(*net.TCPConn)) netip.AddrPort {
 			serve(conn)
 		}
 	}()
-	t.Cleanup(func() { _ = l.Close(); <-ended })
+	t.Cleanup(func() {
+		_ = l.Close()
+		<-ended
+	})
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
@@ -50,7 +53,10 @@ func TestTCPPassesOnAHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	reset := func(conn *net.TCPConn) { _ = conn.SetLinger(0); _ = conn.Close() }
+	reset := func(conn *net.TCPConn) {
+		_ = conn.SetLinger(0)
+		_ = conn.Close()
+	}
 	tests := []struct {
 		name    string
 		address netip.AddrPort
@@ -98,7 +104,8 @@ func TestEveryConnectErrorHasItsReason(t *testing.T) {
 		{syscall.ETIMEDOUT, Result{Outcome: Fail, Reason: ReasonTimeout, Detail: ""}},
 		{context.DeadlineExceeded, Result{Outcome: Fail, Reason: ReasonTimeout, Detail: ""}},
 		{os.ErrDeadlineExceeded, Result{Outcome: Fail, Reason: ReasonTimeout, Detail: ""}},
-		{syscall.EADDRNOTAVAIL, Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: noPort + syscall.EADDRNOTAVAIL.Error()}},
+		{syscall.EADDRNOTAVAIL,
+			Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: noPort + syscall.EADDRNOTAVAIL.Error()}},
 		{syscall.ENOBUFS, Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: syscall.ENOBUFS.Error()}},
 		{errors.New("something else"), Result{Outcome: Fail, Reason: ReasonError, Detail: "something else"}},
 	}

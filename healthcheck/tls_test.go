@@ -72,20 +72,29 @@ func TestTLSCertificates(t *testing.T) {
 	}{
 		{"its address", good, TLSHandshake{TLS: TLS{CA: authority(t, goodCA)}}, Pass, ReasonConnected, ""},
 		{"its name", named, TLSHandshake{TLS: TLS{CA: authority(t, namedCA), SNI: "a.example"}}, Pass, ReasonConnected, ""},
-		{"another name", named, TLSHandshake{TLS: TLS{CA: authority(t, namedCA), SNI: "b.example"}}, Fail, ReasonCertificate, "not b.example"},
+		{"another name", named, TLSHandshake{TLS: TLS{CA: authority(t, namedCA), SNI: "b.example"}},
+			Fail, ReasonCertificate, "not b.example"},
 		{"not its address", named, TLSHandshake{TLS: TLS{CA: authority(t, namedCA)}}, Fail, ReasonCertificate, "127.0.0.1"},
-		{"unknown authority", good, TLSHandshake{TLS: TLS{CA: authority(t, namedCA)}}, Fail, ReasonCertificate, "unknown authority"},
+		{"unknown authority", good, TLSHandshake{TLS: TLS{CA: authority(t, namedCA)}},
+			Fail, ReasonCertificate, "unknown authority"},
 		{"the system's authorities", good, TLSHandshake{}, Fail, ReasonCertificate, "unknown authority"},
 		{"anything", ended, TLSHandshake{TLS: TLS{SkipVerify: true}}, Pass, ReasonConnected, ""},
 		{"ended", ended, TLSHandshake{TLS: TLS{CA: authority(t, endedCA)}}, Fail, ReasonCertificate, "expired"},
 		{"not yet valid", early, TLSHandshake{TLS: TLS{CA: authority(t, earlyCA)}}, Fail, ReasonCertificate, "not yet valid"},
-		{"warning", good, TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(11 * day)}}, Pass, ReasonExpires, "in 2"},
-		{"no warning yet", good, TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(9 * day)}}, Pass, ReasonConnected, ""},
-		{"failure", good, TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(12 * day), ExpiryFailure: Span(11 * day)}}, Fail, ReasonExpires, "in 2"},
-		{"ended, unverified, with a margin", ended, TLSHandshake{TLS: TLS{SkipVerify: true, ExpiryFailure: 1}}, Fail, ReasonExpires, "it expired at"},
+		{"warning", good, TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(11 * day)}},
+			Pass, ReasonExpires, "in 2"},
+		{"no warning yet", good, TLSHandshake{TLS: TLS{CA: authority(t, goodCA), ExpiryWarning: Span(9 * day)}},
+			Pass, ReasonConnected, ""},
+		{"failure", good, TLSHandshake{TLS: TLS{
+			CA: authority(t, goodCA), ExpiryWarning: Span(12 * day), ExpiryFailure: Span(11 * day),
+		}}, Fail, ReasonExpires, "in 2"},
+		{"ended, unverified, with a margin", ended, TLSHandshake{TLS: TLS{SkipVerify: true, ExpiryFailure: 1}},
+			Fail, ReasonExpires, "it expired at"},
 		{"no authorities", good, TLSHandshake{TLS: TLS{CA: "/does/not/exist"}}, Inconclusive, ReasonCannot, "no such file"},
-		{"authorities of another kind", good, TLSHandshake{TLS: TLS{CA: "/dev/zero"}}, Inconclusive, ReasonCannot, "not a file"},
-		{"authorities without a certificate", good, TLSHandshake{TLS: TLS{CA: "/etc/passwd"}}, Inconclusive, ReasonCannot, "no certificate"},
+		{"authorities of another kind", good, TLSHandshake{TLS: TLS{CA: "/dev/zero"}},
+			Inconclusive, ReasonCannot, "not a file"},
+		{"authorities without a certificate", good, TLSHandshake{TLS: TLS{CA: "/etc/passwd"}},
+			Inconclusive, ReasonCannot, "no certificate"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -150,10 +159,17 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 	// In TLS 1.3 the handshake ends with the client, which does not learn that the server rejects its
 	// certificate. So use TLS 1.2.
 	address := serveTLS(t, &tls.Config{
-		Certificates: []tls.Certificate{server}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients, MaxVersion: tls.VersionTLS12,
+		Certificates: []tls.Certificate{server},
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		ClientCAs:    clients,
+		MaxVersion:   tls.VersionTLS12,
 	})
 	folder := t.TempDir()
-	pair := TLS{CA: authority(t, ca), Certificate: filepath.Join(folder, "cert.pem"), Key: filepath.Join(folder, "key.pem")}
+	pair := TLS{
+		CA:          authority(t, ca),
+		Certificate: filepath.Join(folder, "cert.pem"),
+		Key:         filepath.Join(folder, "key.pem"),
+	}
 	check, err := TLSHandshake{TLS: pair}.checker()
 	if err != nil {
 		t.Fatal(err)
@@ -217,13 +233,20 @@ func TestTLSVersionsAndProtocols(t *testing.T) {
 		reason Reason
 		detail string
 	}{
-		{"old server", &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11}, TLSHandshake{}, false, ReasonTLS, "version"},
-		{"old server is good enough", &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10}, TLSHandshake{TLS: TLS{MinVersion: "1.0"}}, true, ReasonConnected, ""},
-		{"1.1 wanted, 1.0 there", &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10}, TLSHandshake{TLS: TLS{MinVersion: "1.1"}}, false, ReasonTLS, "version"},
-		{"1.3 wanted, 1.2 there", &tls.Config{MaxVersion: tls.VersionTLS12}, TLSHandshake{TLS: TLS{MinVersion: "1.3"}}, false, ReasonTLS, "version"},
-		{"protocol", &tls.Config{NextProtos: []string{"h2"}}, TLSHandshake{ALPN: []string{"imap", "h2"}}, true, ReasonConnected, ""},
-		{"no common protocol", &tls.Config{NextProtos: []string{"h2"}}, TLSHandshake{ALPN: []string{"imap"}}, false, ReasonTLS, "no application protocol"},
-		{"no protocol at all", &tls.Config{}, TLSHandshake{ALPN: []string{"imap"}}, false, ReasonUnexpected, "no application protocol"},
+		{"old server", &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11},
+			TLSHandshake{}, false, ReasonTLS, "version"},
+		{"old server is good enough", &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10},
+			TLSHandshake{TLS: TLS{MinVersion: "1.0"}}, true, ReasonConnected, ""},
+		{"1.1 wanted, 1.0 there", &tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10},
+			TLSHandshake{TLS: TLS{MinVersion: "1.1"}}, false, ReasonTLS, "version"},
+		{"1.3 wanted, 1.2 there", &tls.Config{MaxVersion: tls.VersionTLS12},
+			TLSHandshake{TLS: TLS{MinVersion: "1.3"}}, false, ReasonTLS, "version"},
+		{"protocol", &tls.Config{NextProtos: []string{"h2"}},
+			TLSHandshake{ALPN: []string{"imap", "h2"}}, true, ReasonConnected, ""},
+		{"no common protocol", &tls.Config{NextProtos: []string{"h2"}},
+			TLSHandshake{ALPN: []string{"imap"}}, false, ReasonTLS, "no application protocol"},
+		{"no protocol at all", &tls.Config{},
+			TLSHandshake{ALPN: []string{"imap"}}, false, ReasonUnexpected, "no application protocol"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -237,8 +260,10 @@ func TestTLSVersionsAndProtocols(t *testing.T) {
 
 func TestTLSSurvivesHostileServers(t *testing.T) {
 	hostility(t, TLSHandshake{})
-	want(t, probe(t, TLSHandshake{}, hostile(t, saysThenCloses("220 mail.example ESMTP\r\n")), patient), Fail, ReasonMalformed, "not TLS")
-	want(t, probe(t, TLSHandshake{}, hostile(t, floods("\x16\x03\x03\x40\x00\x02\xff\xff\xff", "x")), patient), Fail, ReasonTLS, "")
+	mailServer := hostile(t, saysThenCloses("220 mail.example ESMTP\r\n"))
+	want(t, probe(t, TLSHandshake{}, mailServer, patient), Fail, ReasonMalformed, "not TLS")
+	endlessHello := hostile(t, floods("\x16\x03\x03\x40\x00\x02\xff\xff\xff", "x"))
+	want(t, probe(t, TLSHandshake{}, endlessHello, patient), Fail, ReasonTLS, "")
 }
 
 // writePair writes cert.pem and key.pem into folder.

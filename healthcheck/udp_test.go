@@ -29,7 +29,10 @@ func answer(t testing.TB, reply func([]byte) [][]byte) netip.AddrPort {
 			}
 		}
 	}()
-	t.Cleanup(func() { _ = conn.Close(); <-ended })
+	t.Cleanup(func() {
+		_ = conn.Close()
+		<-ended
+	})
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort()
 }
 

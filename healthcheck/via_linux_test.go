@@ -34,7 +34,9 @@ func TestServerWithoutTheVirtualAddressIsNamed(t *testing.T) {
 	want(t, through(t, "tcp", refusing(t), refusing(t), patient), Fail, ReasonRefused, "")
 	want(t, through(t, "redis", quiet, quiet, short), Fail, ReasonTimeout, "")
 	// A wrong answer proves that the server was reached.
-	want(t, through(t, "redis", hostile(t, says("-LOADING\r\n")), hostile(t, says("+PONG\r\n")), patient), Fail, ReasonUnexpected, "LOADING")
+	loading := hostile(t, says("-LOADING\r\n"))
+	ready := hostile(t, says("+PONG\r\n"))
+	want(t, through(t, "redis", loading, ready, patient), Fail, ReasonUnexpected, "LOADING")
 	// The server's own address must answer within explainWithin, which a busy machine may not manage at once.
 	named := func(kind string, address, real netip.AddrPort, detail string) {
 		t.Helper()
@@ -61,7 +63,8 @@ func TestPacketsOfACheckThroughAPathAreMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	mark := 0
-	if err := raw.Control(func(s uintptr) { mark, err = unix.GetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_MARK) }); err != nil {
+	readMark := func(s uintptr) { mark, err = unix.GetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_MARK) }
+	if err := raw.Control(readMark); err != nil {
 		t.Fatal(err)
 	}
 	if err != nil || mark != 0x48410001 {
@@ -73,8 +76,17 @@ func TestPacketsOfACheckThroughAPathAreMarked(t *testing.T) {
 }
 
 func TestMarkNeedsRealServerAndSupport(t *testing.T) {
-	good := Target{ID: "a", Type: "tcp", Address: netip.MustParseAddrPort("192.0.2.100:80"), Real: netip.MustParseAddrPort("192.0.2.1:80"),
-		Mark: 1, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}
+	good := Target{
+		ID:      "a",
+		Type:    "tcp",
+		Address: netip.MustParseAddrPort("192.0.2.100:80"),
+		Real:    netip.MustParseAddrPort("192.0.2.1:80"),
+		Mark:    1,
+		Every:   time.Second,
+		Timeout: time.Second,
+		Rise:    1,
+		Fall:    1,
+	}
 	if err := good.Validate(); err != nil {
 		t.Errorf("%+v: %v", good, err)
 	}
