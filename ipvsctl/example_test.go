@@ -14,9 +14,14 @@ import (
 func ExampleReconciler_Reconcile() {
 	web := ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.100"), Port: 80}
 	server := func(address string, weight uint32) ipvsctl.Dest {
-		return ipvsctl.Dest{Key: ipvsctl.DestKey{Address: netip.MustParseAddr(address), Port: 80}, Forward: ipvsctl.DR, Weight: weight}
+		key := ipvsctl.DestKey{Address: netip.MustParseAddr(address), Port: 80}
+		return ipvsctl.Dest{Key: key, Forward: ipvsctl.DR, Weight: weight}
 	}
-	desired := ipvsctl.Table{{Key: web, Scheduler: "wlc", Dests: []ipvsctl.Dest{server("192.0.2.11", 1), server("192.0.2.12", 1)}}}
+	desired := ipvsctl.Table{{
+		Key:       web,
+		Scheduler: "wlc",
+		Dests:     []ipvsctl.Dest{server("192.0.2.11", 1), server("192.0.2.12", 1)},
+	}}
 	owned := func(key ipvsctl.ServiceKey) bool { return key == web } // other services are never deleted
 
 	reconciler := ipvsctl.NewReconciler(ipvstest.NewFake())

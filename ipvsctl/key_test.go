@@ -59,13 +59,20 @@ func TestParseServiceKeyRefuses(t *testing.T) {
 func TestWords(t *testing.T) {
 	for want, v := range map[string]interface{ String() string }{
 		"tcp": ipvsctl.TCP, "udp": ipvsctl.UDP, "sctp": ipvsctl.SCTP, "protocol 47": ipvsctl.Protocol(47),
-		"dr": ipvsctl.DR, "tun": ipvsctl.TUN, "nat": ipvsctl.NAT, "local": ipvsctl.Local, "forwarding method 4": ipvsctl.Forward(4),
-		"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE, "tunnel type 3": ipvsctl.TunnelType(3),
+		"dr": ipvsctl.DR, "tun": ipvsctl.TUN, "nat": ipvsctl.NAT, "local": ipvsctl.Local,
+		"forwarding method 4": ipvsctl.Forward(4),
+		"ipip":                ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE, "tunnel type 3": ipvsctl.TunnelType(3),
 		"ipv4": ipvsctl.IPv4, "ipv6": ipvsctl.IPv6, "family 0": ipvsctl.Family(0),
 		"flag-1,flag-3": ipvsctl.SchedFlag1 | ipvsctl.SchedFlag3, "": ipvsctl.SchedFlags(0),
-		"adding service tcp 192.0.2.1:80": ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: tcp("192.0.2.1:80")}},
+		"adding service tcp 192.0.2.1:80": ipvsctl.Op{
+			Kind:    ipvsctl.AddService,
+			Service: ipvsctl.Service{Key: tcp("192.0.2.1:80")},
+		},
 		"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80": ipvsctl.Op{
-			Kind: ipvsctl.DeleteDest, Service: ipvsctl.Service{Key: tcp("192.0.2.1:80")}, Dest: ipvsctl.Dest{Key: destKey("198.51.100.1:80")}},
+			Kind:    ipvsctl.DeleteDest,
+			Service: ipvsctl.Service{Key: tcp("192.0.2.1:80")},
+			Dest:    ipvsctl.Dest{Key: destKey("198.51.100.1:80")},
+		},
 	} {
 		if got := v.String(); got != want {
 			t.Errorf("String = %q, want %q", got, want)

@@ -67,21 +67,60 @@ func TestPlan(t *testing.T) {
 			"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
 			"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80",
 		}},
-		"a weight is changed in place":     {dests(heavy), liveOf(dests(d1)), nil, []string{"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80"}},
-		"a scheduler is changed in place":  {change(a, func(s *ipvsctl.Service) { s.Scheduler = "mh" }), liveOf(ipvsctl.Table{a}), nil, []string{"updating service tcp 192.0.2.1:80"}},
-		"persistence is changed in place":  {change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }), liveOf(ipvsctl.Table{a}), nil, []string{"updating service tcp 192.0.2.1:80"}},
-		"an engine is taken away in place": {change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }), liveOf(change(a, func(s *ipvsctl.Service) { s.Persistence, s.Engine = time.Minute, "sip" })), nil, []string{"updating service tcp 192.0.2.1:80"}},
-		"what is not owned stays":          {nil, liveOf(ipvsctl.Table{a, b}), func(k ipvsctl.ServiceKey) bool { return k == b.Key }, []string{"deleting service tcp 192.0.2.2:80"}},
-		"nil owns nothing":                 {nil, liveOf(ipvsctl.Table{a, b}), nil, nil},
+		"a weight is changed in place": {dests(heavy), liveOf(dests(d1)), nil, []string{
+			"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80",
+		}},
+		"a scheduler is changed in place": {
+			change(a, func(s *ipvsctl.Service) { s.Scheduler = "mh" }),
+			liveOf(ipvsctl.Table{a}),
+			nil, []string{"updating service tcp 192.0.2.1:80"},
+		},
+		"persistence is changed in place": {
+			change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }),
+			liveOf(ipvsctl.Table{a}),
+			nil, []string{"updating service tcp 192.0.2.1:80"},
+		},
+		"an engine is taken away in place": {
+			change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }),
+			liveOf(change(a, func(s *ipvsctl.Service) {
+				s.Persistence = time.Minute
+				s.Engine = "sip"
+			})),
+			nil, []string{"updating service tcp 192.0.2.1:80"},
+		},
+		"what is not owned stays": {
+			nil, liveOf(ipvsctl.Table{a, b}),
+			func(k ipvsctl.ServiceKey) bool { return k == b.Key },
+			[]string{"deleting service tcp 192.0.2.2:80"},
+		},
+		"nil owns nothing": {nil, liveOf(ipvsctl.Table{a, b}), nil, nil},
 		"a desired service is adopted even if not owned": {dests(d2), liveOf(dests(d1)), nil, []string{
 			"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
 			"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
 		}},
 		"defaults are no difference": {
-			change(a, func(s *ipvsctl.Service) { s.Scheduler, s.Persistence, s.PersistencePrefix = "", time.Minute, 0 }),
-			liveOf(change(a, func(s *ipvsctl.Service) { s.Scheduler, s.Persistence, s.PersistencePrefix = "wlc", time.Minute, 32 })), nil, nil},
-		"the prefix means nothing without persistence": {ipvsctl.Table{a}, liveOf(change(a, func(s *ipvsctl.Service) { s.PersistencePrefix = 24 })), nil, nil},
-		"the first of two entries with one key counts": {ipvsctl.Table{a, change(a, func(s *ipvsctl.Service) { s.Scheduler = "sh" })[0]}, liveOf(ipvsctl.Table{a}), nil, nil},
+			change(a, func(s *ipvsctl.Service) {
+				s.Scheduler = ""
+				s.Persistence = time.Minute
+				s.PersistencePrefix = 0
+			}),
+			liveOf(change(a, func(s *ipvsctl.Service) {
+				s.Scheduler = "wlc"
+				s.Persistence = time.Minute
+				s.PersistencePrefix = 32
+			})),
+			nil, nil,
+		},
+		"the prefix means nothing without persistence": {
+			ipvsctl.Table{a},
+			liveOf(change(a, func(s *ipvsctl.Service) { s.PersistencePrefix = 24 })),
+			nil, nil,
+		},
+		"the first of two entries with one key counts": {
+			ipvsctl.Table{a, change(a, func(s *ipvsctl.Service) { s.Scheduler = "sh" })[0]},
+			liveOf(ipvsctl.Table{a}),
+			nil, nil,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(c.want, texts(ipvsctl.Plan(c.desired, c.actual, c.owned))); diff != "" {

@@ -36,7 +36,8 @@ func drawAddress(t *rapid.T, family ipvsctl.Family) netip.Addr {
 }
 
 func drawService(t *rapid.T, key ipvsctl.ServiceKey) ipvsctl.Service {
-	s := ipvsctl.Service{Key: key, Scheduler: rapid.SampledFrom([]string{"", "wlc", "rr", "sh", "mh"}).Draw(t, "scheduler")}
+	schedulers := rapid.SampledFrom([]string{"", "wlc", "rr", "sh", "mh"})
+	s := ipvsctl.Service{Key: key, Scheduler: schedulers.Draw(t, "scheduler")}
 	if s.Scheduler == "sh" || s.Scheduler == "mh" {
 		s.Flags = ipvsctl.SchedFlags(rapid.IntRange(0, 7).Draw(t, "flags"))
 	}

@@ -14,7 +14,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
 
-func mustReconcile(t *testing.T, h ipvsctl.Handle, desired ipvsctl.Table, owned func(ipvsctl.ServiceKey) bool) ipvsctl.Result {
+func mustReconcile(
+	t *testing.T, h ipvsctl.Handle, desired ipvsctl.Table, owned func(ipvsctl.ServiceKey) bool,
+) ipvsctl.Result {
 	t.Helper()
 	result, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), desired, owned)
 	if err := errors.Join(err, result.Err()); err != nil {
@@ -104,7 +106,8 @@ func TestIgnoredOperationIsAFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(result.Failed) != 2 || !errors.Is(result.Failed[0], ipvsctl.ErrNotTaken) || !errors.Is(result.Failed[1], ipvsctl.ErrNotTaken) {
+	notTaken := func(i int) bool { return errors.Is(result.Failed[i], ipvsctl.ErrNotTaken) }
+	if len(result.Failed) != 2 || !notTaken(0) || !notTaken(1) {
 		t.Errorf("failures = %v, want %v for both operations", result.Failed, ipvsctl.ErrNotTaken)
 	}
 }
@@ -117,7 +120,8 @@ func TestIgnoredTunnelIsNamed(t *testing.T) {
 	r := ipvsctl.NewReconciler(onlyIPIP{ipvstest.NewFake()})
 	for range 2 { // the second time the destination exists
 		result, err := r.Reconcile(t.Context(), table, nil)
-		if err != nil || len(result.Failed) != 1 || !errors.Is(result.Failed[0], ipvsctl.ErrNoTunnel) || !strings.Contains(result.Failed[0].Error(), "gre") {
+		noTunnel := len(result.Failed) == 1 && errors.Is(result.Failed[0], ipvsctl.ErrNoTunnel)
+		if err != nil || !noTunnel || !strings.Contains(result.Failed[0].Error(), "gre") {
 			t.Errorf("Reconcile = %v, %v, want %v with the type", result.Failed, err, ipvsctl.ErrNoTunnel)
 		}
 	}
@@ -214,7 +218,8 @@ func (b brittle) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 
 func TestReadingBackFails(t *testing.T) {
 	cause := errors.New("no luck")
-	result, err := ipvsctl.NewReconciler(brittle{ipvstest.NewFake(), cause}).Reconcile(t.Context(), ipvstest.Pools(1, 1), nil)
+	r := ipvsctl.NewReconciler(brittle{ipvstest.NewFake(), cause})
+	result, err := r.Reconcile(t.Context(), ipvstest.Pools(1, 1), nil)
 	if !errors.Is(err, cause) || err.Error() != "reading the ipvs table back: no luck" {
 		t.Errorf("Reconcile = %v", err)
 	}
@@ -251,14 +256,15 @@ func TestForeignServicesAreShownAndNotTouched(t *testing.T) {
 	ours := ipvsctl.Table{{Key: tcp("192.0.2.1:80"), Dests: []ipvsctl.Dest{{Key: destKey("198.51.100.1:0"), Weight: 1}}}}
 	owned := func(k ipvsctl.ServiceKey) bool { return k == ours[0].Key }
 	result := mustReconcile(t, fake, ours, owned)
-	if diff := cmp.Diff([]ipvsctl.ServiceKey{theirs[0].Key, theirs[1].Key}, ipvsctl.Foreign(ours, result.Live, owned), comparer); diff != "" {
+	foreign := ipvsctl.Foreign(ours, result.Live, owned)
+	if diff := cmp.Diff([]ipvsctl.ServiceKey{theirs[0].Key, theirs[1].Key}, foreign, comparer); diff != "" {
 		t.Errorf("unexpected foreign services (-want +got):\n%s", diff)
 	}
 	result = mustReconcile(t, fake, nil, owned)
 	if diff := cmp.Diff(theirs, result.Live.Table(), comparer); diff != "" {
 		t.Errorf("foreign services changed (-want +got):\n%s", diff)
 	}
-	if touched := slices.ContainsFunc(fake.Log(), func(op ipvsctl.Op) bool { return op.Service.Key != ours[0].Key }); touched {
+	if slices.ContainsFunc(fake.Log(), func(op ipvsctl.Op) bool { return op.Service.Key != ours[0].Key }) {
 		t.Error("an operation touched a foreign service")
 	}
 }

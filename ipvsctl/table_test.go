@@ -65,35 +65,100 @@ func TestValidate(t *testing.T) {
 		inD = in + "destination 198.51.100.1:80: "
 	)
 	for want, s := range map[string]ipvsctl.Service{
-		"service fwmark 7 family 0: a firewall mark needs the family ipv4 or ipv6":                                           {Key: ipvsctl.ServiceKey{FWMark: 7}},
-		"service fwmark 7 ipv4: has both a firewall mark and a protocol, an address or a port":                               {Key: ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv4, Port: 80}},
-		"service tcp invalid AddrPort: has no address":                                                                       {Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Port: 80}},
-		"service protocol 47 192.0.2.1:80: protocol 47 is not one of tcp, udp, sctp":                                         {Key: key(47, "192.0.2.1:80")},
-		"service tcp 224.0.0.18:80: address 224.0.0.18 is not a unicast address":                                             {Key: tcp("224.0.0.18:80")},
-		"service tcp 255.255.255.255:80: address 255.255.255.255 is not a unicast address":                                   {Key: tcp("255.255.255.255:80")},
-		"service tcp [fe80::1%eth0]:80: address fe80::1%eth0 has a zone, which ipvs does not support":                        {Key: tcp("[fe80::1%eth0]:80")},
-		"service tcp 192.0.2.1:0: port 0, which stands for every port, needs persistence":                                    {Key: tcp("192.0.2.1:0")},
-		in + "has an address family, which requires a firewall mark":                                                         service(func(s *ipvsctl.Service) { s.Key.Family = ipvsctl.IPv4 }),
-		in + `scheduler "sixteen-bytes-it" is longer than 15 bytes`:                                                          service(func(s *ipvsctl.Service) { s.Scheduler = "sixteen-bytes-it" }),
-		in + `scheduler "r r" may contain only a-z, 0-9, _ and -`:                                                            service(func(s *ipvsctl.Service) { s.Scheduler = "r r" }),
-		in + `scheduler rr has no flags, so "flag-1" would have no effect`:                                                   service(func(s *ipvsctl.Service) { s.Flags = ipvsctl.SchedFlag1 }),
-		in + `scheduler flags "flag-4" are unknown to the kernel`:                                                            service(func(s *ipvsctl.Service) { s.Scheduler, s.Flags = "mh", 8 }),
-		in + `persistence engine "sip" needs persistence`:                                                                    service(func(s *ipvsctl.Service) { s.Engine = "sip" }),
-		in + "persistence 1.5s is not a number of whole seconds from 1s to 31 days":                                          service(func(s *ipvsctl.Service) { s.Persistence = 1500 * time.Millisecond }),
-		in + "persistence 768h0m0s is not a number of whole seconds from 1s to 31 days":                                      service(func(s *ipvsctl.Service) { s.Persistence = 32 * 24 * time.Hour }),
-		in + "persistence prefix 33 is longer than 32":                                                                       service(func(s *ipvsctl.Service) { s.Persistence, s.PersistencePrefix = time.Minute, 33 }),
-		in + "one-packet scheduling works with udp and firewall marks, not with tcp":                                         service(func(s *ipvsctl.Service) { s.OnePacket = true }),
-		inD + "weight 65536 is above 65535":                                                                                  dest(func(d *ipvsctl.Dest) { d.Weight = 65536 }),
-		inD + "lower threshold 6 is above the upper threshold 5":                                                             dest(func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 }),
-		inD + "forwarding method 9 is not one of dr, tun, nat, local":                                                        dest(func(d *ipvsctl.Dest) { d.Forward = 9 }),
-		inD + "tunnel options have no effect with forwarding by dr":                                                          dest(func(d *ipvsctl.Dest) { d.Tunnel.Type = ipvsctl.GUE }),
-		inD + "tunnel type gue needs a port":                                                                                 dest(func(d *ipvsctl.Dest) { d.Forward, d.Tunnel.Type = ipvsctl.TUN, ipvsctl.GUE }),
-		inD + "tunnel type gre has no port":                                                                                  dest(func(d *ipvsctl.Dest) { d.Forward, d.Tunnel = ipvsctl.TUN, ipvsctl.Tunnel{Type: ipvsctl.GRE, Port: 9} }),
-		inD + "tunnel type 3 is not one of ipip, gue, gre":                                                                   dest(func(d *ipvsctl.Dest) { d.Forward, d.Tunnel.Type = ipvsctl.TUN, 3 }),
-		inD + "tunnel type gre does not have the flags 0x2":                                                                  dest(func(d *ipvsctl.Dest) { d.Forward, d.Tunnel = ipvsctl.TUN, ipvsctl.Tunnel{Type: ipvsctl.GRE, Flags: 2} }),
-		in + "destination 198.51.100.1:8080: forwarding method dr keeps the port, so the port of the destination must be 80": dest(func(d *ipvsctl.Dest) { d.Key.Port = 8080 }),
-		in + "destination [2001:db8::5]:80: an ipv6 destination in an ipv4 service requires forwarding method tun, not dr":   dest(func(d *ipvsctl.Dest) { d.Key = destKey("[2001:db8::5]:80") }),
-		in + "destination 0.0.0.0:80: address 0.0.0.0 is not a unicast address":                                              dest(func(d *ipvsctl.Dest) { d.Key = destKey("0.0.0.0:80") }),
+		"service fwmark 7 family 0: a firewall mark needs the family ipv4 or ipv6": {
+			Key: ipvsctl.ServiceKey{FWMark: 7},
+		},
+		"service fwmark 7 ipv4: has both a firewall mark and a protocol, an address or a port": {
+			Key: ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv4, Port: 80},
+		},
+		"service tcp invalid AddrPort: has no address": {
+			Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Port: 80},
+		},
+		"service protocol 47 192.0.2.1:80: protocol 47 is not one of tcp, udp, sctp": {
+			Key: key(47, "192.0.2.1:80"),
+		},
+		"service tcp 224.0.0.18:80: address 224.0.0.18 is not a unicast address": {
+			Key: tcp("224.0.0.18:80"),
+		},
+		"service tcp 255.255.255.255:80: address 255.255.255.255 is not a unicast address": {
+			Key: tcp("255.255.255.255:80"),
+		},
+		"service tcp [fe80::1%eth0]:80: address fe80::1%eth0 has a zone, which ipvs does not support": {
+			Key: tcp("[fe80::1%eth0]:80"),
+		},
+		"service tcp 192.0.2.1:0: port 0, which stands for every port, needs persistence": {
+			Key: tcp("192.0.2.1:0"),
+		},
+		in + "has an address family, which requires a firewall mark": service(func(s *ipvsctl.Service) {
+			s.Key.Family = ipvsctl.IPv4
+		}),
+		in + `scheduler "sixteen-bytes-it" is longer than 15 bytes`: service(func(s *ipvsctl.Service) {
+			s.Scheduler = "sixteen-bytes-it"
+		}),
+		in + `scheduler "r r" may contain only a-z, 0-9, _ and -`: service(func(s *ipvsctl.Service) {
+			s.Scheduler = "r r"
+		}),
+		in + `scheduler rr has no flags, so "flag-1" would have no effect`: service(func(s *ipvsctl.Service) {
+			s.Flags = ipvsctl.SchedFlag1
+		}),
+		in + `scheduler flags "flag-4" are unknown to the kernel`: service(func(s *ipvsctl.Service) {
+			s.Scheduler = "mh"
+			s.Flags = 8
+		}),
+		in + `persistence engine "sip" needs persistence`: service(func(s *ipvsctl.Service) {
+			s.Engine = "sip"
+		}),
+		in + "persistence 1.5s is not a number of whole seconds from 1s to 31 days": service(func(s *ipvsctl.Service) {
+			s.Persistence = 1500 * time.Millisecond
+		}),
+		in + "persistence 768h0m0s is not a number of whole seconds from 1s to 31 days": service(func(s *ipvsctl.Service) {
+			s.Persistence = 32 * 24 * time.Hour
+		}),
+		in + "persistence prefix 33 is longer than 32": service(func(s *ipvsctl.Service) {
+			s.Persistence = time.Minute
+			s.PersistencePrefix = 33
+		}),
+		in + "one-packet scheduling works with udp and firewall marks, not with tcp": service(func(s *ipvsctl.Service) {
+			s.OnePacket = true
+		}),
+		inD + "weight 65536 is above 65535": dest(func(d *ipvsctl.Dest) {
+			d.Weight = 65536
+		}),
+		inD + "lower threshold 6 is above the upper threshold 5": dest(func(d *ipvsctl.Dest) {
+			d.Upper = 5
+			d.Lower = 6
+		}),
+		inD + "forwarding method 9 is not one of dr, tun, nat, local": dest(func(d *ipvsctl.Dest) {
+			d.Forward = 9
+		}),
+		inD + "tunnel options have no effect with forwarding by dr": dest(func(d *ipvsctl.Dest) {
+			d.Tunnel.Type = ipvsctl.GUE
+		}),
+		inD + "tunnel type gue needs a port": dest(func(d *ipvsctl.Dest) {
+			d.Forward = ipvsctl.TUN
+			d.Tunnel.Type = ipvsctl.GUE
+		}),
+		inD + "tunnel type gre has no port": dest(func(d *ipvsctl.Dest) {
+			d.Forward = ipvsctl.TUN
+			d.Tunnel = ipvsctl.Tunnel{Type: ipvsctl.GRE, Port: 9}
+		}),
+		inD + "tunnel type 3 is not one of ipip, gue, gre": dest(func(d *ipvsctl.Dest) {
+			d.Forward = ipvsctl.TUN
+			d.Tunnel.Type = 3
+		}),
+		inD + "tunnel type gre does not have the flags 0x2": dest(func(d *ipvsctl.Dest) {
+			d.Forward = ipvsctl.TUN
+			d.Tunnel = ipvsctl.Tunnel{Type: ipvsctl.GRE, Flags: 2}
+		}),
+		in + "destination 198.51.100.1:8080: forwarding method dr keeps the port, so the port of the destination must be 80": dest(
+			func(d *ipvsctl.Dest) { d.Key.Port = 8080 },
+		),
+		in + "destination [2001:db8::5]:80: an ipv6 destination in an ipv4 service requires forwarding method tun, not dr": dest(
+			func(d *ipvsctl.Dest) { d.Key = destKey("[2001:db8::5]:80") },
+		),
+		in + "destination 0.0.0.0:80: address 0.0.0.0 is not a unicast address": dest(func(d *ipvsctl.Dest) {
+			d.Key = destKey("0.0.0.0:80")
+		}),
 	} {
 		err := ipvsctl.Table{s}.Validate()
 		if err == nil || err.Error() != want {

@@ -27,15 +27,20 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 		"one is desired": {
 			desired: ipvsctl.Timeouts{TCP: minute}, live: kernels, set: ipvsctl.Timeouts{TCP: minute}, next: ours,
 		},
-		"it is in force": {held: ours, desired: ipvsctl.Timeouts{TCP: minute}, live: ipvsctl.Timeouts{TCP: minute}, next: ours},
+		"it is in force": {
+			held: ours, desired: ipvsctl.Timeouts{TCP: minute}, live: ipvsctl.Timeouts{TCP: minute}, next: ours,
+		},
 		"somebody changed it": {
 			held: ours, desired: ipvsctl.Timeouts{TCP: minute}, live: kernels, set: ipvsctl.Timeouts{TCP: minute}, next: ours,
 		},
 		"another value is desired": {
-			held: ours, desired: ipvsctl.Timeouts{TCP: 2 * minute}, live: ipvsctl.Timeouts{TCP: minute}, set: ipvsctl.Timeouts{TCP: 2 * minute},
+			held: ours, desired: ipvsctl.Timeouts{TCP: 2 * minute}, live: ipvsctl.Timeouts{TCP: minute},
+			set:  ipvsctl.Timeouts{TCP: 2 * minute},
 			next: held{Earlier: ipvsctl.Timeouts{TCP: 15 * minute}, Set: ipvsctl.Timeouts{TCP: 2 * minute}},
 		},
-		"it is desired no longer":        {held: ours, live: ipvsctl.Timeouts{TCP: minute}, set: ipvsctl.Timeouts{TCP: 15 * minute}},
+		"it is desired no longer": {
+			held: ours, live: ipvsctl.Timeouts{TCP: minute}, set: ipvsctl.Timeouts{TCP: 15 * minute},
+		},
 		"and another program changed it": {held: ours, live: ipvsctl.Timeouts{TCP: 3 * minute}},
 		"another one is desired instead": {
 			held: ours, desired: ipvsctl.Timeouts{UDP: minute}, live: ipvsctl.Timeouts{TCP: minute, UDP: 5 * minute},
@@ -75,7 +80,8 @@ func (k *timeoutKernel) keep(h ipvsctl.HeldTimeouts) error {
 // So it can be restored after a crash in between.
 func TestTimeoutsAreRecordedBeforeTheyAreSet(t *testing.T) {
 	k := &timeoutKernel{live: kernels}
-	if _, err := ipvsctl.KeepTimeouts(t.Context(), k, ipvsctl.HeldTimeouts{}, ipvsctl.Timeouts{TCP: minute}, k.keep); err != nil {
+	desired := ipvsctl.Timeouts{TCP: minute}
+	if _, err := ipvsctl.KeepTimeouts(t.Context(), k, ipvsctl.HeldTimeouts{}, desired, k.keep); err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"keep tcp 1m0s", "set tcp 1m0s", "keep tcp 1m0s"}; !slices.Equal(k.calls, want) {

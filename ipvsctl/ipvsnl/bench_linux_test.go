@@ -75,7 +75,13 @@ func loadWithMoby(b *testing.B, h *moby.Handle, table ipvsctl.Table) {
 			b.Fatal(err)
 		}
 		for _, d := range s.Dests {
-			m2 := &moby.Destination{AddressFamily: 2, Address: net.IP(d.Key.Address.AsSlice()), Port: d.Key.Port, Weight: int(d.Weight), ConnectionFlags: 3}
+			m2 := &moby.Destination{
+				AddressFamily:   2,
+				Address:         net.IP(d.Key.Address.AsSlice()),
+				Port:            d.Key.Port,
+				Weight:          int(d.Weight),
+				ConnectionFlags: 3,
+			}
 			if err := h.NewDestination(m, m2); err != nil {
 				b.Fatal(err)
 			}

@@ -78,7 +78,8 @@ func unchangedWhile(t *testing.T, change func(apply func(ipvsctl.OpKind, ipvsctl
 // many returns n services at consecutive addresses.
 func many(first string, protocol ipvsctl.Protocol, n int) ipvsctl.Table {
 	table := make(ipvsctl.Table, n)
-	for i, address := 0, netip.MustParseAddr(first); i < n; i++ {
+	address := netip.MustParseAddr(first)
+	for i := range n {
 		address = address.Next()
 		table[i] = ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: protocol, Address: address, Port: 53}, Scheduler: "rr"}
 	}

@@ -78,7 +78,9 @@ func TestUnencodableOperationsAreRejected(t *testing.T) {
 	for want, op := range map[string]ipvsctl.Op{
 		"rejected as invalid: unknown kind of operation 99":                                {Kind: 99, Service: service},
 		"rejected as invalid: the service has neither an address nor a mark with a family": {Kind: ipvsctl.DeleteService},
-		"rejected as invalid: the destination has no address":                              {Kind: ipvsctl.DeleteDest, Service: service},
+		"rejected as invalid: the destination has no address": {
+			Kind: ipvsctl.DeleteDest, Service: service,
+		},
 		"rejected as invalid: forwarding method 4": {Kind: ipvsctl.AddDest, Service: service, Dest: ipvsctl.Dest{
 			Key: service.Dests[0].Key, Forward: 4}},
 		"value out of range: persistence -1s": {Kind: ipvsctl.AddService, Service: ipvsctl.Service{
@@ -113,7 +115,8 @@ func answerOf(s ipvsctl.Service, more func(*buffer)) []byte {
 
 func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
 	v4 := ipvsctl.Service{Key: ipvstest.Pools(1, 0)[0].Key, Scheduler: "rr", Persistence: time.Minute}
-	v6 := ipvsctl.Service{Key: ipvsctl.ServiceKey{FWMark: 1, Family: ipvsctl.IPv6}, Scheduler: "rr", Persistence: time.Minute}
+	mark6 := ipvsctl.ServiceKey{FWMark: 1, Family: ipvsctl.IPv6}
+	v6 := ipvsctl.Service{Key: mark6, Scheduler: "rr", Persistence: time.Minute}
 	for want, message := range map[string][]byte{
 		"persistence netmask 0.255.255.255": answerOf(v4, func(b *buffer) { b.attr(svcNetmask, 0, 255, 255, 255) }),
 		"persistence netmask 0.0.0.0":       answerOf(v4, func(b *buffer) { b.attr(svcNetmask, 0, 0, 0, 0) }),
@@ -164,8 +167,11 @@ func TestStatsPreferTheWideCounters(t *testing.T) {
 		want    ipvsctl.Stats
 	}{
 		"narrow only": {answerOf(s, narrow), ipvsctl.Stats{Conns: 5, InBytes: 6, OutBytesPerSec: 7}},
-		"both":        {answerOf(s, func(b *buffer) { wide(b); narrow(b) }), ipvsctl.Stats{Conns: 1 << 40, OutPackets: 9}},
-		"none":        {answerOf(s, nil), ipvsctl.Stats{}},
+		"both": {answerOf(s, func(b *buffer) {
+			wide(b)
+			narrow(b)
+		}), ipvsctl.Stats{Conns: 1 << 40, OutPackets: 9}},
+		"none": {answerOf(s, nil), ipvsctl.Stats{}},
 	} {
 		live, err := decodeService(c.message)
 		if err != nil || live.Stats != c.want {
@@ -202,14 +208,22 @@ func liveDestAnswer(d ipvsctl.Dest) []byte {
 func TestMalformedAnswersNameTheAttribute(t *testing.T) {
 	s := ipvstest.Pools(1, 0)[0]
 	for want, message := range map[string][]byte{
-		"reading a service: attribute 7: 4 bytes instead of 8":        answerOf(s, func(b *buffer) { b.u32(svcFlags, 1) }),
-		"reading a service: attribute 1: 4 bytes instead of 2":        answerOf(s, func(b *buffer) { b.u32(svcFamily, 2) }),
-		"reading a service: unknown address family 5":                 answerOf(s, func(b *buffer) { b.u16(svcFamily, 5) }),
-		"reading a service: protocol 256 is above 255":                answerOf(s, func(b *buffer) { b.u16(svcProtocol, 256) }),
-		"reading a service: no address: 3 bytes for address family 2": answerOf(s, func(b *buffer) { b.attr(svcAddress, 1, 2, 3) }),
-		"reading a statistic: attribute 1: 2 bytes instead of 4":      answerOf(s, func(b *buffer) { start := b.open(svcStats); b.u16(statConns, 1); b.close(start) }),
-		"reading a service: missing from the reply of the kernel":     {1, 1, 0, 0},
-		"reading a service: the reply of the kernel is truncated":     {1, 1},
+		"reading a service: attribute 7: 4 bytes instead of 8": answerOf(s, func(b *buffer) { b.u32(svcFlags, 1) }),
+		"reading a service: attribute 1: 4 bytes instead of 2": answerOf(s, func(b *buffer) { b.u32(svcFamily, 2) }),
+		"reading a service: unknown address family 5":          answerOf(s, func(b *buffer) { b.u16(svcFamily, 5) }),
+		"reading a service: protocol 256 is above 255": answerOf(s, func(b *buffer) {
+			b.u16(svcProtocol, 256)
+		}),
+		"reading a service: no address: 3 bytes for address family 2": answerOf(s, func(b *buffer) {
+			b.attr(svcAddress, 1, 2, 3)
+		}),
+		"reading a statistic: attribute 1: 2 bytes instead of 4": answerOf(s, func(b *buffer) {
+			start := b.open(svcStats)
+			b.u16(statConns, 1)
+			b.close(start)
+		}),
+		"reading a service: missing from the reply of the kernel": {1, 1, 0, 0},
+		"reading a service: the reply of the kernel is truncated": {1, 1},
 	} {
 		if _, err := decodeService(message); err == nil || err.Error() != want {
 			t.Errorf("decodeService = %v, want %s", err, want)

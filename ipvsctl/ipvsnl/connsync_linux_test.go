@@ -45,7 +45,10 @@ func TestConnectionSyncKeepsTheContractOnTheKernel(t *testing.T) {
 // everywhere else.
 func TestIpvsadmReadsTheDaemons(t *testing.T) {
 	h, ns, ifname := openSync(t)
-	d := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname, ID: 51, Group: addr("239.1.2.3"), Port: 9000, TTL: 3}
+	d := ipvsctl.SyncDaemon{
+		Role: ipvsctl.SyncMaster, Interface: ifname, ID: 51,
+		Group: addr("239.1.2.3"), Port: 9000, TTL: 3,
+	}
 	if err := h.StartSync(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +78,9 @@ func TestADaemonRefusesMixedFamilies(t *testing.T) {
 	reconcile(t, h, ipvsctl.Table{{
 		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("2001:db8::1"), Port: 80},
 		Scheduler: "rr",
-		Dests:     []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: addr("198.51.100.1"), Port: 80}, Forward: ipvsctl.TUN, Weight: 1}},
+		Dests: []ipvsctl.Dest{
+			{Key: ipvsctl.DestKey{Address: addr("198.51.100.1"), Port: 80}, Forward: ipvsctl.TUN, Weight: 1},
+		},
 	}}, nil)
 	err := h.StartSync(t.Context(), ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname})
 	if !errors.Is(err, ipvsctl.ErrInvalid) || !strings.Contains(err.Error(), "other address family") {
@@ -107,8 +112,13 @@ func TestIPVSBalancesWhileBothDaemonsRunOnTheKernel(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	reconcile(t, h, ipvsctl.Table{{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("198.51.100.1"), Port: 80}, Scheduler: "rr",
-		Dests: []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: addr("198.51.100.2"), Port: 8080}, Weight: 1, Forward: ipvsctl.NAT}}}}, nil)
+	reconcile(t, h, ipvsctl.Table{{
+		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("198.51.100.1"), Port: 80},
+		Scheduler: "rr",
+		Dests: []ipvsctl.Dest{
+			{Key: ipvsctl.DestKey{Address: addr("198.51.100.2"), Port: 8080}, Weight: 1, Forward: ipvsctl.NAT},
+		},
+	}}, nil)
 	for _, role := range []ipvsctl.SyncRole{ipvsctl.SyncMaster, ipvsctl.SyncBackup} {
 		d := ipvsctl.SyncDaemon{Role: role, Interface: ifname, ID: 1}
 		if err := h.StartSync(t.Context(), d); err != nil {

@@ -30,10 +30,22 @@ func TestReadConnections(t *testing.T) {
 	}
 	at := netip.MustParseAddrPort
 	want := []ipvsctl.Connection{
-		{Protocol: ipvsctl.TCP, Client: at("198.51.100.2:40000"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:80"), State: "ESTABLISHED", Expires: 899 * time.Second, Learned: false},
-		{Protocol: ipvsctl.UDP, Client: at("198.51.100.3:53"), Virtual: at("192.0.2.100:53"), Dest: at("192.0.2.12:8080"), State: "UDP", Expires: 300 * time.Second, Learned: true},
-		{Protocol: 0, Client: at("198.51.100.2:0"), Virtual: at("0.0.0.7:0"), Dest: at("192.0.2.11:0"), State: "NONE", Expires: 59 * time.Second, Learned: false},
-		{Protocol: ipvsctl.TCP, Client: at("[2001:db8::2]:40000"), Virtual: at("[2001:db8::64]:443"), Dest: at("192.0.2.16:443"), State: "FIN_WAIT", Expires: 119 * time.Second, Learned: true},
+		{
+			Protocol: ipvsctl.TCP, State: "ESTABLISHED", Expires: 899 * time.Second, Learned: false,
+			Client: at("198.51.100.2:40000"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:80"),
+		},
+		{
+			Protocol: ipvsctl.UDP, State: "UDP", Expires: 300 * time.Second, Learned: true,
+			Client: at("198.51.100.3:53"), Virtual: at("192.0.2.100:53"), Dest: at("192.0.2.12:8080"),
+		},
+		{
+			Protocol: 0, State: "NONE", Expires: 59 * time.Second, Learned: false,
+			Client: at("198.51.100.2:0"), Virtual: at("0.0.0.7:0"), Dest: at("192.0.2.11:0"),
+		},
+		{
+			Protocol: ipvsctl.TCP, State: "FIN_WAIT", Expires: 119 * time.Second, Learned: true,
+			Client: at("[2001:db8::2]:40000"), Virtual: at("[2001:db8::64]:443"), Dest: at("192.0.2.16:443"),
+		},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("connections:\n got %v\nwant %v", got, want)
@@ -45,7 +57,10 @@ func TestReadConnections(t *testing.T) {
 
 func TestReadingConnectionsEndsWhenAsked(t *testing.T) {
 	n := 0
-	count := func(ipvsctl.Connection) bool { n++; return n < 2 }
+	count := func(ipvsctl.Connection) bool {
+		n++
+		return n < 2
+	}
 	if err := readConnections(t.Context(), strings.NewReader(connText), count); err != nil || n != 2 {
 		t.Errorf("read %d connections, %v, want 2", n, err)
 	}

@@ -31,15 +31,19 @@ func TestFingerprintIgnoresTraffic(t *testing.T) {
 	}{
 		"size of the connection table": {"size=4096", "size=8192", true},
 		"counters":                     {"123456789  7         ", "0          3000000000", true},
-		"IPv6 counters":                {"Tunnel  1      0          0         ", "Tunnel  1      5          6         ", true},
-		"weight":                       {"Route   10     ", "Route   1      ", false},
-		"zero weight":                  {"Route   1      0", "Route   0      0", false},
-		"forwarding":                   {"C000020C:0050      Route", "C000020C:0050      Masq ", false},
-		"address":                      {"C000020C", "C000020D", false},
-		"scheduler":                    {"wlc", "rr", false},
-		"persistence":                  {"300", "30", false},
-		"one service gone":             {"FWM  00000007 rr\n", "", false},
-		"a server gone":                {"  -> C000020C:0050      Route   1      0          0         \n", "", false},
+		"IPv6 counters": {
+			"Tunnel  1      0          0         ",
+			"Tunnel  1      5          6         ",
+			true,
+		},
+		"weight":           {"Route   10     ", "Route   1      ", false},
+		"zero weight":      {"Route   1      0", "Route   0      0", false},
+		"forwarding":       {"C000020C:0050      Route", "C000020C:0050      Masq ", false},
+		"address":          {"C000020C", "C000020D", false},
+		"scheduler":        {"wlc", "rr", false},
+		"persistence":      {"300", "30", false},
+		"one service gone": {"FWM  00000007 rr\n", "", false},
+		"a server gone":    {"  -> C000020C:0050      Route   1      0          0         \n", "", false},
 	} {
 		text := strings.Replace(tableExample, c.old, c.next, 1)
 		if text == tableExample {

@@ -117,7 +117,8 @@ func TestLostVerdictsAreUnknownAndTheRestIsNotTried(t *testing.T) {
 		t.Fatalf("Apply returned %d errors, want %d", len(errs), len(ops))
 	}
 	for i, err := range errs {
-		if unknown := errors.Is(err, ipvsctl.ErrOutcomeUnknown); unknown != (i < firstBatch) || !errors.Is(err, unix.ENOBUFS) {
+		unknown := errors.Is(err, ipvsctl.ErrOutcomeUnknown)
+		if unknown != (i < firstBatch) || !errors.Is(err, unix.ENOBUFS) {
 			t.Fatalf("operation %d = %v, want ENOBUFS, its outcome unknown only in the first batch", i, err)
 		}
 	}
@@ -164,7 +165,8 @@ func TestBatchesKeepToTheBuffers(t *testing.T) {
 			end := b.fill(ops, errs, begin, c.link.batch, c.link.maxBytes)
 			bytes := len(b.requests.bytes)
 			if n := len(b.indices); n == 0 || n > c.requests || bytes > c.link.maxBytes {
-				t.Fatalf("%s: a batch of %d requests and %d bytes, want 1 to %d requests in %d bytes", name, n, bytes, c.requests, c.link.maxBytes)
+				t.Fatalf("%s: a batch of %d requests and %d bytes, want 1 to %d requests in %d bytes",
+					name, n, bytes, c.requests, c.link.maxBytes)
 			}
 			begin = end
 			total = total + len(b.indices)

@@ -63,7 +63,9 @@ func clearTable(t testing.TB, ns *testenv.Netns) {
 	}
 }
 
-func reconcile(t testing.TB, h *ipvsnl.Handle, desired ipvsctl.Table, owned func(ipvsctl.ServiceKey) bool) ipvsctl.Result {
+func reconcile(
+	t testing.TB, h *ipvsnl.Handle, desired ipvsctl.Table, owned func(ipvsctl.ServiceKey) bool,
+) ipvsctl.Result {
 	t.Helper()
 	result, err := ipvsctl.NewReconciler(h).Reconcile(t.Context(), desired, owned)
 	if err := errors.Join(err, result.Err()); err != nil {
@@ -104,7 +106,8 @@ func TestInfo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := fmt.Sprintf("IP Virtual Server version %s (size=%d)\n", info.Version, info.ConnTableSize); !strings.HasPrefix(string(proc), want) {
+	heading := fmt.Sprintf("IP Virtual Server version %s (size=%d)\n", info.Version, info.ConnTableSize)
+	if !strings.HasPrefix(string(proc), heading) {
 		t.Errorf("Info = %+v, but /proc/net/ip_vs starts with %.60q", info, proc)
 	}
 }
@@ -122,7 +125,8 @@ func TestTimeouts(t *testing.T) {
 	if got, err := h.Timeouts(t.Context()); err != nil || got != want {
 		t.Errorf("Timeouts = %+v, %v, want %+v", got, err, want)
 	}
-	if err := h.SetTimeouts(t.Context(), ipvsctl.Timeouts{TCP: 1500 * time.Millisecond}); !errors.Is(err, ipvsctl.ErrRange) {
+	fractional := ipvsctl.Timeouts{TCP: 1500 * time.Millisecond}
+	if err := h.SetTimeouts(t.Context(), fractional); !errors.Is(err, ipvsctl.ErrRange) {
 		t.Errorf("SetTimeouts of half seconds = %v, want %v", err, ipvsctl.ErrRange)
 	}
 }
@@ -131,7 +135,11 @@ func TestAdoptedServiceKeepsItsCounters(t *testing.T) {
 	h, ns := openKernel(t)
 	key := ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: addr("127.0.0.2"), Port: 8080}
 	here := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: addr("127.0.0.2"), Port: 8080}, Forward: ipvsctl.Local, Weight: 1}
-	standby := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: addr("127.0.0.3"), Port: 8080}, Forward: ipvsctl.Local, Weight: 0}
+	standby := ipvsctl.Dest{
+		Key:     ipvsctl.DestKey{Address: addr("127.0.0.3"), Port: 8080},
+		Forward: ipvsctl.Local,
+		Weight:  0,
+	}
 	reconcile(t, h, ipvsctl.Table{{Key: key, Scheduler: "wrr", Dests: []ipvsctl.Dest{here}}}, nil)
 
 	connect := serve(t, ns, "127.0.0.2:8080")

@@ -17,7 +17,11 @@ func TestSyncBacklogCountsOnlyItsPort(t *testing.T) {
 	if want := (ipvsctl.SyncBacklog{Sockets: 2, Unsent: 256, Unread: 2560, Lost: 7}); err != nil || got != want {
 		t.Errorf("backlog %+v, %v, want %+v", got, err, want)
 	}
-	for _, wrong := range []string{"x\n1: 2\n", strings.Replace(list, ":00000A00", "?", 1), strings.Replace(list, " 7\n", " x\n", 1)} {
+	for _, wrong := range []string{
+		"x\n1: 2\n",
+		strings.Replace(list, ":00000A00", "?", 1),
+		strings.Replace(list, " 7\n", " x\n", 1),
+	} {
 		if got, err := syncBacklog(strings.NewReader(wrong), 8848); err == nil {
 			t.Errorf("%q was read as %+v", wrong, got)
 		}

@@ -7,7 +7,11 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-var tunnels = []ipvsctl.Tunnel{{Type: ipvsctl.GRE}, {Type: ipvsctl.GUE, Port: 6080}, {Type: ipvsctl.GRE, Flags: ipvsctl.TunnelChecksum}}
+var tunnels = []ipvsctl.Tunnel{
+	{Type: ipvsctl.GRE},
+	{Type: ipvsctl.GUE, Port: 6080},
+	{Type: ipvsctl.GRE, Flags: ipvsctl.TunnelChecksum},
+}
 
 // Kernels before 5.3 ignore the attributes of tunnels.
 func TestTunnelsOfOlderKernels(t *testing.T) {

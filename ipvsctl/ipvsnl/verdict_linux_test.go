@@ -35,17 +35,39 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 		"exists already (EEXIST)":      {op(ipvsctl.AddDest, service, nil), unix.EEXIST, false, ipvsctl.ErrExist},
 		"no such service (ESRCH)":      {op(ipvsctl.AddDest, service, nil), unix.ESRCH, false, ipvsctl.ErrNoService},
 		"no such destination (ENOENT)": {op(ipvsctl.UpdateDest, service, nil), unix.ENOENT, false, ipvsctl.ErrNoDest},
-		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr)`:                                                   {op(ipvsctl.AddService, service, nil), unix.ENOENT, false, ipvsctl.ErrNoModule},
-		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr) or persistence engine "sip" (module ip_vs_pe_sip)`: {op(ipvsctl.UpdateService, sip, nil), unix.ENOENT, false, ipvsctl.ErrNoModule},
-		"ipvs is not available in this kernel (ENOENT): the module ip_vs was unloaded":                                                           {op(ipvsctl.UpdateService, service, nil), unix.ENOENT, true, ipvsctl.ErrUnavailable},
-		"ipvs is not available in this kernel (ENOPROTOOPT): the module is being unloaded":                                                       {op(ipvsctl.AddService, service, nil), unix.ENOPROTOOPT, false, ipvsctl.ErrUnavailable},
-		"value out of range (ERANGE): weight 1, thresholds 5 and 6":                                                                              {op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 }), unix.ERANGE, false, ipvsctl.ErrRange},
-		"rejected as invalid (EINVAL): an ipv6 destination in an ipv4 service requires forwarding method tun, and no running sync daemon":        {op(ipvsctl.AddDest, service, six), unix.EINVAL, false, ipvsctl.ErrInvalid},
-		"rejected as invalid (EINVAL): tunnel type gue needs a port":                                                                             {op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Tunnel.Type = ipvsctl.GUE }), unix.EINVAL, false, ipvsctl.ErrInvalid},
-		"rejected as invalid (EINVAL): address 198.51.100.1 must be unicast":                                                                     {op(ipvsctl.AddDest, service, nil), unix.EINVAL, false, ipvsctl.ErrInvalid},
+		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr)`: {
+			op(ipvsctl.AddService, service, nil), unix.ENOENT, false, ipvsctl.ErrNoModule,
+		},
+		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr) or persistence engine "sip" (module ip_vs_pe_sip)`: {
+			op(ipvsctl.UpdateService, sip, nil), unix.ENOENT, false, ipvsctl.ErrNoModule,
+		},
+		"ipvs is not available in this kernel (ENOENT): the module ip_vs was unloaded": {
+			op(ipvsctl.UpdateService, service, nil), unix.ENOENT, true, ipvsctl.ErrUnavailable,
+		},
+		"ipvs is not available in this kernel (ENOPROTOOPT): the module is being unloaded": {
+			op(ipvsctl.AddService, service, nil), unix.ENOPROTOOPT, false, ipvsctl.ErrUnavailable,
+		},
+		"value out of range (ERANGE): weight 1, thresholds 5 and 6": {
+			op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 }),
+			unix.ERANGE, false, ipvsctl.ErrRange,
+		},
+		"rejected as invalid (EINVAL): an ipv6 destination in an ipv4 service requires forwarding method tun, and no running sync daemon": {
+			op(ipvsctl.AddDest, service, six), unix.EINVAL, false, ipvsctl.ErrInvalid,
+		},
+		"rejected as invalid (EINVAL): tunnel type gue needs a port": {
+			op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Tunnel.Type = ipvsctl.GUE }),
+			unix.EINVAL, false, ipvsctl.ErrInvalid,
+		},
+		"rejected as invalid (EINVAL): address 198.51.100.1 must be unicast": {
+			op(ipvsctl.AddDest, service, nil), unix.EINVAL, false, ipvsctl.ErrInvalid,
+		},
 		"rejected as invalid (EINVAL)": {op(ipvsctl.AddService, service, nil), unix.EINVAL, false, ipvsctl.ErrInvalid},
-		"rejected as invalid (EAFNOSUPPORT): this kernel does not balance this address family":                                                                      {op(ipvsctl.AddService, service, nil), unix.EAFNOSUPPORT, false, ipvsctl.ErrInvalid},
-		"operation not permitted (EPERM): even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have": {op(ipvsctl.AddService, service, nil), unix.EPERM, false, fs.ErrPermission},
+		"rejected as invalid (EAFNOSUPPORT): this kernel does not balance this address family": {
+			op(ipvsctl.AddService, service, nil), unix.EAFNOSUPPORT, false, ipvsctl.ErrInvalid,
+		},
+		"operation not permitted (EPERM): even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have": {
+			op(ipvsctl.AddService, service, nil), unix.EPERM, false, fs.ErrPermission,
+		},
 		"netlink receive: cannot allocate memory": {op(ipvsctl.AddService, service, nil), unix.ENOMEM, false, unix.ENOMEM},
 	} {
 		err := verdict(c.op, &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}, c.gone)
@@ -57,7 +79,8 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 
 func TestTheKernelsOwnTextIsKept(t *testing.T) {
 	op := ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvstest.Pools(1, 0)[0]}
-	err := verdict(&op, &netlink.OpError{Op: "receive", Err: unix.EINVAL, Sequence: 1, Message: "unknown attribute"}, false)
+	refusal := &netlink.OpError{Op: "receive", Err: unix.EINVAL, Sequence: 1, Message: "unknown attribute"}
+	err := verdict(&op, refusal, false)
 	if want := "rejected as invalid (EINVAL): kernel message: unknown attribute"; err.Error() != want {
 		t.Errorf("verdict = %v, want %s", err, want)
 	}

@@ -155,7 +155,8 @@ func TestIpvsadmsDriftIsRepairedInPlace(t *testing.T) {
 	if diff := gocmp.Diff(want, got); diff != "" {
 		t.Errorf("unexpected operations (-want +got):\n%s", diff)
 	}
-	if foreign := ipvsctl.Foreign(desired, result.Live, nil); len(foreign) != 1 || foreign[0].String() != "tcp 203.0.113.1:80" {
+	foreign := ipvsctl.Foreign(desired, result.Live, nil)
+	if len(foreign) != 1 || foreign[0].String() != "tcp 203.0.113.1:80" {
 		t.Errorf("foreign services = %v, want tcp 203.0.113.1:80", foreign)
 	}
 }
@@ -175,13 +176,16 @@ func TestIpvsadmSeesTheSameCountersAndTimeouts(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := live[0].Stats
-		want := strings.Fields(fmt.Sprintf("TCP 127.0.0.2:8080 %d %d %d %d %d", s.Conns, s.InPackets, s.OutPackets, s.InBytes, s.OutBytes))
+		want := strings.Fields(fmt.Sprintf("TCP 127.0.0.2:8080 %d %d %d %d %d",
+			s.Conns, s.InPackets, s.OutPackets, s.InBytes, s.OutBytes))
 		got := ipvsadm(t, ns, "", "-L", "-n", "--stats", "--exact")
-		return s.Conns == 2 && slices.ContainsFunc(lines(got), func(l string) bool { return slices.Equal(strings.Fields(l), want) })
+		wanted := func(l string) bool { return slices.Equal(strings.Fields(l), want) }
+		return s.Conns == 2 && slices.ContainsFunc(lines(got), wanted)
 	})
 	ipvsadm(t, ns, "", "--set", "900", "120", "300")
 	timeouts, err := h.Timeouts(t.Context())
-	if err != nil || timeouts.TCP != 900*time.Second || timeouts.TCPFin != 120*time.Second || timeouts.UDP != 300*time.Second {
+	asSet := timeouts.TCP == 900*time.Second && timeouts.TCPFin == 120*time.Second && timeouts.UDP == 300*time.Second
+	if err != nil || !asSet {
 		t.Errorf("Timeouts = %+v, %v, want 900, 120 and 300 s", timeouts, err)
 	}
 }
@@ -248,18 +252,21 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			{"198.51.100.1", 80, 1, droute, 0, 0}, {"198.51.100.2", 80, 0, tunnel, 0, 0},
 			{"198.51.100.3", 8080, 65535, masq, 1000, 800}, {"127.0.0.1", 80, 7, local, 0, 0},
 		}},
-		{Family: inet, Protocol: 6, Address: "192.0.2.1", Port: 443, Scheduler: "sh", Netmask: net24, Timeout: 300, Flags: persist | sched1 | sched2},
+		{Family: inet, Protocol: 6, Address: "192.0.2.1", Port: 443, Scheduler: "sh", Netmask: net24,
+			Timeout: 300, Flags: persist | sched1 | sched2},
 		{Family: inet, Protocol: 6, Address: "192.0.2.2", Scheduler: "wlc", Netmask: host4, Timeout: 3600, Flags: persist,
 			Dests: []mobyDest{{"198.51.100.1", 0, 1, droute, 0, 0}}},
 		{Family: inet, Protocol: 17, Address: "192.0.2.1", Port: 53, Scheduler: "rr", Netmask: host4, Flags: ops,
 			Dests: []mobyDest{{"198.51.100.1", 53, 3, masq, 0, 0}}},
-		{Family: inet, Protocol: 17, Address: "192.0.2.1", Port: 5060, Scheduler: "rr", Netmask: host4, Timeout: 60, Flags: persist},
+		{Family: inet, Protocol: 17, Address: "192.0.2.1", Port: 5060, Scheduler: "rr", Netmask: host4,
+			Timeout: 60, Flags: persist},
 		{Family: inet, Protocol: 132, Address: "192.0.2.1", Port: 3868, Scheduler: "lc", Netmask: host4,
 			Dests: []mobyDest{{"198.51.100.1", 3868, 1, masq, 10, 0}}},
-		{Family: inet6, Protocol: 6, Address: "2001:db8::1", Port: 80, Scheduler: "mh", Netmask: prefix64, Timeout: 30, Flags: persist | sched2, Dests: []mobyDest{
-			{"2001:db8:1::1", 80, 1, droute, 0, 0}, {"198.51.100.4", 80, 1, tunnel, 0, 0},
-			{"2001:db8:1::2", 80, 1, tunnel, 0, 0}, {"2001:db8:1::3", 80, 1, tunnel, 0, 0},
-		}},
+		{Family: inet6, Protocol: 6, Address: "2001:db8::1", Port: 80, Scheduler: "mh", Netmask: prefix64,
+			Timeout: 30, Flags: persist | sched2, Dests: []mobyDest{
+				{"2001:db8:1::1", 80, 1, droute, 0, 0}, {"198.51.100.4", 80, 1, tunnel, 0, 0},
+				{"2001:db8:1::2", 80, 1, tunnel, 0, 0}, {"2001:db8:1::3", 80, 1, tunnel, 0, 0},
+			}},
 		{Family: inet, Mark: 7, Scheduler: "wlc", Netmask: host4, Dests: []mobyDest{
 			{"198.51.100.1", 0, 1, droute, 0, 0}, {"198.51.100.2", 8443, 1, masq, 0, 0}}},
 		{Family: inet6, Mark: 7, Scheduler: "sh", Netmask: host6, Timeout: 10, Flags: persist | sched1},
