@@ -39,8 +39,14 @@ func TestClampLowersSegmentSizeOfClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, read := range []func() (bool, error){
-		func() (bool, error) { c, err := new(netif.RealServer).ReadClamps(t.Context()); return c.Present, err },
-		func() (bool, error) { s, err := new(netif.RealServer).ReadSilences(t.Context()); return s.Present, err },
+		func() (bool, error) {
+			c, err := new(netif.RealServer).ReadClamps(t.Context())
+			return c.Present, err
+		},
+		func() (bool, error) {
+			s, err := new(netif.RealServer).ReadSilences(t.Context())
+			return s.Present, err
+		},
 	} {
 		if present, err := read(); present || err != nil {
 			t.Errorf("our table still exists: %v, %v", present, err)
@@ -64,7 +70,10 @@ func segmentSize(t *testing.T, far *testenv.Netns, at string) (size int) {
 			t.Error(err)
 			return
 		}
-		if err2 := raw.Control(func(fd uintptr) { size, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) }); err2 != nil || err != nil {
+		err2 := raw.Control(func(fd uintptr) {
+			size, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG)
+		})
+		if err2 != nil || err != nil {
 			t.Error(err2, err)
 		}
 	})
@@ -121,7 +130,10 @@ func TestSilenceHidesVIPWithWrongSysctls(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	asker.until("an answer without both locks", func() bool { n, _ := asker.counts(from(vip)); return n > 0 })
+	asker.until("an answer without both locks", func() bool {
+		n, _ := asker.counts(from(vip))
+		return n > 0
+	})
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +147,8 @@ func flap(t *testing.T, name string) {
 		err = errors.Join(netlink.LinkSetDown(link), netlink.LinkSetUp(link))
 	}
 	if err == nil { // addresses of IPv6 go with the interface
-		err = netlink.AddrReplace(link, &netlink.Addr{IPNet: &net.IPNet{IP: server6.AsSlice(), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD})
+		prefix := &net.IPNet{IP: server6.AsSlice(), Mask: net.CIDRMask(64, 128)}
+		err = netlink.AddrReplace(link, &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,11 @@ func service(name, forward, listen string, reals ...string) Service {
 }
 
 func cluster(services ...Service) Cluster {
-	vips := []netip.Addr{netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.101"), netip.MustParseAddr("10.0.0.1")}
+	vips := []netip.Addr{
+		netip.MustParseAddr("192.0.2.100"),
+		netip.MustParseAddr("192.0.2.101"),
+		netip.MustParseAddr("10.0.0.1"),
+	}
 	return Cluster{Services: services, VIPs: vips}
 }
 
@@ -100,15 +104,22 @@ func TestDesired(t *testing.T) {
 			State{
 				Sysctls: []Sysctl{sysctl("all/accept_redirects", "0", "", "web"), sysctl("eth1/accept_redirects", "0", "", "web")},
 				Replies: []Reply{{
-					From:     netip.MustParseAddr("10.0.0.11"),
-					Via:      []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.101")},
+					From: netip.MustParseAddr("10.0.0.11"),
+					Via: []netip.Addr{
+						netip.MustParseAddr("10.0.0.1"),
+						netip.MustParseAddr("192.0.2.100"),
+						netip.MustParseAddr("192.0.2.101"),
+					},
 					Services: []string{"web"},
 				}},
 			},
 		},
 		{
 			"redirect needs neither address nor silence",
-			[]Service{redirected("web", "192.0.2.100:80", "192.0.2.11", 8080), redirected("tls", "192.0.2.100:443", "192.0.2.11", 0)},
+			[]Service{
+				redirected("web", "192.0.2.100:80", "192.0.2.11", 8080),
+				redirected("tls", "192.0.2.100:443", "192.0.2.11", 0),
+			},
 			host("eth0", "192.0.2.11"),
 			State{Redirects: []Redirect{
 				{netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: 80, To: 8080}, []string{"web"}},
@@ -138,14 +149,19 @@ func TestDesired(t *testing.T) {
 				Tunnels:   []TunnelState{{"tunl0", 0, []string{"tun"}}},
 				Addresses: []Address{address("lo", "192.0.2.100/32", "dr"), address("tunl0", "192.0.2.100/32", "tun")},
 				Replies: []Reply{{
-					From:     netip.MustParseAddr("10.0.0.11"),
-					Via:      []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.101")},
+					From: netip.MustParseAddr("10.0.0.11"),
+					Via: []netip.Addr{
+						netip.MustParseAddr("10.0.0.1"),
+						netip.MustParseAddr("192.0.2.100"),
+						netip.MustParseAddr("192.0.2.101"),
+					},
 					Services: []string{"nat"},
 				}},
 			},
 		},
 		{
-			"a server address on two interfaces: the virtual address is hidden on both", []Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11")},
+			"a server address on two interfaces: the virtual address is hidden on both",
+			[]Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11")},
 			host("eth0", "192.0.2.11", "eth1", "192.0.2.11"),
 			State{
 				Sysctls: append(hidden("eth0", "web"),
@@ -168,9 +184,12 @@ func TestDesired(t *testing.T) {
 }
 
 func TestDesiredHasEndpointsOfConnections(t *testing.T) {
-	dr, nat, udp := service("dr", "dr", "192.0.2.100:80", "192.0.2.11"), service("nat", "nat", "192.0.2.101:80", "10.0.0.11"),
-		service("udp", "dr", "192.0.2.100:53", "192.0.2.11")
-	dr.Protocol, nat.Protocol, udp.Protocol = "tcp", "tcp", "udp"
+	dr := service("dr", "dr", "192.0.2.100:80", "192.0.2.11")
+	dr.Protocol = "tcp"
+	nat := service("nat", "nat", "192.0.2.101:80", "10.0.0.11")
+	nat.Protocol = "tcp"
+	udp := service("udp", "dr", "192.0.2.100:53", "192.0.2.11")
+	udp.Protocol = "udp"
 	second, mapped := nat, nat
 	second.Listen = netip.MustParseAddrPort("192.0.2.101:81")
 	mapped.Real = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.11:8080")}
@@ -249,7 +268,8 @@ func TestNATOverIPv6DisablesICMPRedirects(t *testing.T) {
 	if err != nil || len(state.Sysctls) != 1 || state.Sysctls[0].String() != "net/ipv6/conf/eth0/accept_redirects = 0" {
 		t.Errorf("sysctls %v (%v), want accept_redirects of eth0", state.Sysctls, err)
 	}
-	if len(state.Replies) != 1 || len(state.Replies[0].Via) != 1 || state.Replies[0].Via[0] != netip.MustParseAddr("fe80::100") {
+	oneGateway := len(state.Replies) == 1 && len(state.Replies[0].Via) == 1
+	if !oneGateway || state.Replies[0].Via[0] != netip.MustParseAddr("fe80::100") {
 		t.Errorf("replies %v, want a route via fe80::100", state.Replies)
 	}
 }
@@ -289,14 +309,18 @@ func TestTunnelsOfEachFamily(t *testing.T) {
 		}
 		web := []string{"web"}
 		want := State{
-			Tunnels:   []TunnelState{{tt.device, tt.mtu, web}},
-			Addresses: []Address{{netif.Address{Interface: tt.device, Prefix: netip.PrefixFrom(netip.MustParseAddr(tt.vip), netip.MustParseAddr(tt.vip).BitLen())}, web}},
-			Clamps:    []Clamp{{netif.Clamp{Address: netip.MustParseAddr(tt.vip), Port: 80, MSS: tt.mss}, web}},
+			Tunnels: []TunnelState{{tt.device, tt.mtu, web}},
+			Addresses: []Address{{netif.Address{
+				Interface: tt.device,
+				Prefix:    netip.PrefixFrom(netip.MustParseAddr(tt.vip), netip.MustParseAddr(tt.vip).BitLen()),
+			}, web}},
+			Clamps: []Clamp{{netif.Clamp{Address: netip.MustParseAddr(tt.vip), Port: 80, MSS: tt.mss}, web}},
 		}
 		if tt.port != "" {
 			want.Ports = []Port{{netip.MustParseAddrPort(tt.port), web}}
 		}
-		if d := cmp.Diff(want, got, equateNetip, cmpopts.IgnoreFields(State{}, "Own", "Endpoints", "Silences", "Sysctls")); d != "" {
+		ignored := cmpopts.IgnoreFields(State{}, "Own", "Endpoints", "Silences", "Sysctls")
+		if d := cmp.Diff(want, got, equateNetip, ignored); d != "" {
 			t.Errorf("%s of %s to %s (-want +got):\n%s", tt.kind, tt.vip, tt.own, d)
 		}
 		// Only IPv4 has ARP and the reverse path filter.

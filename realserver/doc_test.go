@@ -48,11 +48,12 @@ func TestDocumentedCommandsMatchDesired(t *testing.T) {
 				want = append(want, "ip link set "+tunnel.Name+" up")
 			}
 			for _, r := range state.Redirects {
-				want = append(want, fmt.Sprintf("nft add rule inet haldir_realserver prerouting ip daddr %s %s dport %d fib daddr . iif type != local redirect to :%d",
-					r.Address, r.Protocol, r.Port, r.To))
+				const rule = "nft add rule inet haldir_realserver prerouting ip daddr %s %s dport %d fib daddr . iif type != local redirect to :%d"
+				want = append(want, fmt.Sprintf(rule, r.Address, r.Protocol, r.Port, r.To))
 			}
 			for _, silence := range state.Silences {
-				if rule := "nft add rule arp haldir_realserver output arp saddr ip " + silence.Address.String() + " drop"; !strings.Contains(string(page), rule) {
+				rule := "nft add rule arp haldir_realserver output arp saddr ip " + silence.Address.String() + " drop"
+				if !strings.Contains(string(page), rule) {
 					t.Errorf("the page lacks %q", rule)
 				}
 			}

@@ -24,7 +24,9 @@ func Example() {
 		Listen: netip.MustParseAddrPort("192.0.2.100:80"),
 		Real:   []netip.AddrPort{netip.MustParseAddrPort("192.0.2.11:0"), netip.MustParseAddrPort("192.0.2.12:0")},
 	}}}
-	host := realserver.Host{Addresses: []realserver.HostAddress{{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")}}}
+	host := realserver.Host{Addresses: []realserver.HostAddress{
+		{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")},
+	}}
 	state, err := realserver.Desired(cluster, host)
 	if err != nil {
 		fmt.Println(err)

@@ -64,7 +64,9 @@ func (f *fake) takeTurn() {
 func newFake(t *testing.T) *fake {
 	f := &fake{t: t, sysctls: map[string]string{"kernel/random/boot_id": "boot-1"}}
 	for _, name := range append([]string{"all", "eth0", "eth1", "lo"}, netif.TunnelDevices()...) {
-		for key, value := range map[string]string{"arp_ignore": "0", "arp_announce": "0", "rp_filter": "1", "accept_redirects": "1"} {
+		for key, value := range map[string]string{
+			"arp_ignore": "0", "arp_announce": "0", "rp_filter": "1", "accept_redirects": "1",
+		} {
 			f.sysctls["net/ipv4/conf/"+name+"/"+key] = value
 		}
 	}
@@ -95,7 +97,10 @@ func present(ifname, prefix string, proto uint8) netif.PresentAddress {
 }
 
 // setForeign changes a sysctl like another program.
-func (f *fake) setForeign(path, value string) { f.sysctls[path], f.original[path] = value, value }
+func (f *fake) setForeign(path, value string) {
+	f.sysctls[path] = value
+	f.original[path] = value
+}
 
 // step is called before and after each operation, and kills the caller at step dieAt.
 func (f *fake) step() {
@@ -132,8 +137,11 @@ func (f *fake) change(format string, args ...any) {
 		if !Owns(a.Interface) || !a.Prefix.IsSingleIP() {
 			continue
 		}
-		if ignore, announce := f.effective("eth0", "arp_ignore"), f.effective("eth0", "arp_announce"); ignore == "0" || announce != "2" {
-			f.t.Errorf("after %q the segment can see %s: arp_ignore is %s, arp_announce is %s", last, a.Address, ignore, announce)
+		ignore := f.effective("eth0", "arp_ignore")
+		announce := f.effective("eth0", "arp_announce")
+		if ignore == "0" || announce != "2" {
+			f.t.Errorf("after %q the segment can see %s: arp_ignore is %s, arp_announce is %s",
+				last, a.Address, ignore, announce)
 		}
 	}
 	for _, a := range f.addresses {
@@ -423,7 +431,11 @@ func (f *fake) RemoveGUEPort(_ context.Context, port netip.AddrPort) error {
 func (f *fake) ReadRedirects(context.Context) (netif.Redirects, error) {
 	f.takeTurn()
 	f.step()
-	return netif.Redirects{Present: len(f.redirects)+f.strange > 0, Rules: slices.Clone(f.redirects), Strange: f.strange}, nil
+	return netif.Redirects{
+		Present: len(f.redirects)+f.strange > 0,
+		Rules:   slices.Clone(f.redirects),
+		Strange: f.strange,
+	}, nil
 }
 
 func (f *fake) SetRedirects(_ context.Context, want []netif.Redirect) error {

@@ -104,8 +104,13 @@ func expectAllOK(t *testing.T, r *Runner, state State) {
 func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 	native(t)
 	far := segment(t)
-	r, state := onHost(t, service("web", "dr", "192.0.2.100:80", "192.0.2.11"), service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
-	sysctls := setOdd(t, map[string]string{"all/arp_ignore": "0", "all/arp_announce": "1", "eth0/arp_ignore": "0", "eth0/arp_announce": "0"})
+	r, state := onHost(t,
+		service("web", "dr", "192.0.2.100:80", "192.0.2.11"),
+		service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
+	sysctls := setOdd(t, map[string]string{
+		"all/arp_ignore": "0", "all/arp_announce": "1",
+		"eth0/arp_ignore": "0", "eth0/arp_announce": "0",
+	})
 	holdAsDirector(t, "192.0.2.200/24")
 	before := addresses(t)
 	asker := hammer(t, far, vip, serverAddr)
@@ -153,7 +158,10 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 	if _, err := HostKernel().ReconcileAddresses(t.Context(), []netif.Address{state.Addresses[0].Address}); err != nil {
 		t.Fatal(err)
 	}
-	asker.until("an answer for a VIP that is not hidden", func() bool { n, _ := asker.counts(from(vip)); return n > 0 })
+	asker.until("an answer for a VIP that is not hidden", func() bool {
+		n, _ := asker.counts(from(vip))
+		return n > 0
+	})
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +184,10 @@ func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
 	for range 3 {
 		heard, _ := asker.counts(from(vip))
 		holdAsDirector(t, "192.0.2.100/24")
-		asker.until("an answer of the master", func() bool { n, _ := asker.counts(from(vip)); return n > heard })
+		asker.until("an answer of the master", func() bool {
+			n, _ := asker.counts(from(vip))
+			return n > heard
+		})
 		if err := r.Apply(t.Context(), state); err != nil {
 			t.Fatal(err)
 		}

@@ -111,7 +111,12 @@ func expectServed6(t *testing.T, far *testenv.Netns) {
 		if link, err = netlink.LinkByName("eth0"); err != nil {
 			return
 		}
-		entry := &netlink.Neigh{LinkIndex: link.Attrs().Index, IP: vip6.AsSlice(), State: netlink.NUD_PERMANENT, HardwareAddr: eth0.HardwareAddr}
+		entry := &netlink.Neigh{
+			LinkIndex:    link.Attrs().Index,
+			IP:           vip6.AsSlice(),
+			State:        netlink.NUD_PERMANENT,
+			HardwareAddr: eth0.HardwareAddr,
+		}
 		if err = netlink.NeighSet(entry); err == nil {
 			client, err = net.DialUDP("udp6", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip6, 80)))
 		}

@@ -98,9 +98,12 @@ func TestKeeperRunsWithoutOptionalFields(t *testing.T) {
 			Runner: &Runner{StateDir: b.StateDir, Kernel: b.fake}, // logs to slog.Default()
 			Load:   func() (Cluster, error) { return cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.11")), nil },
 			Host:   func() (Host, error) { return host("eth0", "192.0.2.11"), nil },
-			Watch:  func(ctx context.Context, _ func()) error { <-ctx.Done(); return nil },
-			Leave:  true,
-			Drain:  time.Second,
+			Watch: func(ctx context.Context, _ func()) error {
+				<-ctx.Done()
+				return nil
+			},
+			Leave: true,
+			Drain: time.Second,
 		}
 		time.AfterFunc(3*time.Second, stop)
 		if err := k.Run(ctx, nil); err != nil {
@@ -133,11 +136,13 @@ func (k *kept) holds(vip string) bool {
 func (k *kept) expect(when string, vips ...string) {
 	k.t.Helper()
 	for _, vip := range []string{"192.0.2.100", "192.0.2.101"} {
-		if got, want := k.holds(vip), slices.Contains(vips, vip); got != want {
+		want := slices.Contains(vips, vip)
+		if got := k.holds(vip); got != want {
 			k.t.Errorf("%s: the host has %s: %v, want %v", when, vip, got, want)
 		}
 	}
-	if got, want := k.sysctls[ignoreAll] == "1", len(vips) > 0; got != want {
+	ignoring := k.sysctls[ignoreAll] == "1"
+	if want := len(vips) > 0; ignoring != want {
 		k.t.Errorf("%s: arp_ignore = %s with %v", when, k.sysctls[ignoreAll], vips)
 	}
 }
@@ -164,12 +169,13 @@ func TestKeeperRepairsWithinASecond(t *testing.T) {
 		k.after(time.Second)
 		k.expect("a second after arp_ignore went", "192.0.2.100")
 
-		k.addresses = slices.DeleteFunc(k.addresses, func(p netif.PresentAddress) bool { return p.Interface == "lo" && p.Ours })
+		k.addresses = slices.DeleteFunc(k.addresses, oursOnLoopback)
 		k.event()
 		k.expect("at the event of its loss", "192.0.2.100")
 
-		if r := k.written(); r.Repairs != 2 || r.Repaired != "address 192.0.2.100/32 on lo was absent" || r.PID != os.Getpid() ||
-			!slices.Equal(r.Services, []string{"web"}) || r.Problem != "" {
+		r := k.written()
+		repaired := r.Repairs == 2 && r.Repaired == "address 192.0.2.100/32 on lo was absent"
+		if !repaired || r.PID != os.Getpid() || !slices.Equal(r.Services, []string{"web"}) || r.Problem != "" {
 			t.Errorf("record %+v", r)
 		}
 	})
@@ -180,17 +186,18 @@ func TestKeeperLimitsRepairsAgainstAnotherProgram(t *testing.T) {
 		// Another program removes every new address at once, with an event.
 		fights := 0
 		k.onChange = func() {
-			k.addresses = slices.DeleteFunc(k.addresses, func(p netif.PresentAddress) bool { return p.Interface == "lo" && p.Ours })
+			k.addresses = slices.DeleteFunc(k.addresses, oursOnLoopback)
 			fights++
 			k.changed()
 		}
-		k.addresses = slices.DeleteFunc(k.addresses, func(p netif.PresentAddress) bool { return p.Interface == "lo" && p.Ours })
+		k.addresses = slices.DeleteFunc(k.addresses, oursOnLoopback)
 		k.event()
 		k.after(10 * time.Second)
 		if fights < 5 || fights > 40 {
 			t.Errorf("%d attempts in ten seconds, want some each second and no storm", fights)
 		}
-		if r := k.written(); !strings.Contains(r.Problem, "address 192.0.2.100/32 on lo is absent instead of") || !strings.Contains(k.summary, r.Problem) {
+		const absent = "address 192.0.2.100/32 on lo is absent instead of"
+		if r := k.written(); !strings.Contains(r.Problem, absent) || !strings.Contains(k.summary, r.Problem) {
 			t.Errorf("record %+v, summary %q", r, k.summary)
 		}
 		k.onChange = nil
@@ -285,8 +292,13 @@ func TestOnlyFirstFailureEndsKeeper(t *testing.T) {
 	})
 }
 
+func oursOnLoopback(p netif.PresentAddress) bool { return p.Interface == "lo" && p.Ours }
+
 func TestKeeperDrainsAndRemovesAtEnd(t *testing.T) {
-	one := netif.Connection{Local: netip.MustParseAddrPort("192.0.2.100:80"), Remote: netip.MustParseAddrPort("198.51.100.7:4000")}
+	one := netif.Connection{
+		Local:  netip.MustParseAddrPort("192.0.2.100:80"),
+		Remote: netip.MustParseAddrPort("198.51.100.7:4000"),
+	}
 	t.Run("nothing", func(t *testing.T) {
 		keep(t, asItIs, func(k *kept) {
 			k.open = []netif.Connection{one} // without Drain, the keeper does not wait for its end

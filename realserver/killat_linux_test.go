@@ -22,14 +22,17 @@ var changing = []uint32{
 func mortal() error {
 	program := []bpf.Instruction{bpf.LoadAbsolute{Off: 0, Size: 4}} // the number
 	for _, number := range changing {
-		program = append(program, bpf.JumpIf{Cond: bpf.JumpEqual, Val: number, SkipFalse: 1}, bpf.RetConstant{Val: unix.SECCOMP_RET_TRACE})
+		program = append(program,
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: number, SkipFalse: 1},
+			bpf.RetConstant{Val: unix.SECCOMP_RET_TRACE})
 	}
 	raw, err := bpf.Assemble(append(program, bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW}))
 	if err != nil {
 		return err
 	}
 	filter := unix.SockFprog{Len: uint16(len(raw)), Filter: (*unix.SockFilter)(unsafe.Pointer(&raw[0]))}
-	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&filter)))
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP,
+		unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&filter)))
 	if errno != 0 {
 		return fmt.Errorf("filtering system calls: %w", errno)
 	}
@@ -74,7 +77,8 @@ func killAt(cmd *exec.Cmd, nth int) (killed bool, err error) {
 		switch stop := status.StopSignal(); {
 		case !begun:
 			begun = true
-			if err := unix.PtraceSetOptions(pid, unix.PTRACE_O_TRACESECCOMP|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL); err != nil {
+			const options = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_EXITKILL
+			if err := unix.PtraceSetOptions(pid, options); err != nil {
 				return false, fmt.Errorf("setting options: %w", err)
 			}
 		case status.TrapCause() == unix.PTRACE_EVENT_SECCOMP:
@@ -114,7 +118,8 @@ type callInfo struct {
 func changes(tid int) (bool, error) {
 	const getSyscallInfo = 0x420e
 	var info callInfo
-	_, _, errno := syscall.Syscall6(syscall.SYS_PTRACE, getSyscallInfo, uintptr(tid), unsafe.Sizeof(info), uintptr(unsafe.Pointer(&info)), 0, 0)
+	_, _, errno := syscall.Syscall6(syscall.SYS_PTRACE,
+		getSyscallInfo, uintptr(tid), unsafe.Sizeof(info), uintptr(unsafe.Pointer(&info)), 0, 0)
 	if errno != 0 {
 		return false, errno
 	}

@@ -19,7 +19,8 @@ func viaReal(t *testing.T, far *testenv.Netns) {
 	t.Helper()
 	var err error
 	far.Do(t, func() {
-		err = netlink.RouteAdd(&netlink.Route{Dst: &net.IPNet{IP: vip.AsSlice(), Mask: net.CIDRMask(32, 32)}, Gw: serverAddr.AsSlice()})
+		dst := &net.IPNet{IP: vip.AsSlice(), Mask: net.CIDRMask(32, 32)}
+		err = netlink.RouteAdd(&netlink.Route{Dst: dst, Gw: serverAddr.AsSlice()})
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +68,9 @@ func ask(t *testing.T, far *testenv.Netns, at string) (string, error) {
 
 func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 	far := segment(t)
-	r, state := onHost(t, redirected("web", "192.0.2.100:80", "192.0.2.11", 8080), redirected("tls", "192.0.2.100:443", "192.0.2.11", 0))
+	r, state := onHost(t,
+		redirected("web", "192.0.2.100:80", "192.0.2.11", 8080),
+		redirected("tls", "192.0.2.100:443", "192.0.2.11", 0))
 	sysctls := confSysctls(t)
 	before := addresses(t)
 	viaReal(t, far)
@@ -116,7 +119,9 @@ func TestKernelSwitchesBetweenRedirectAndVIP(t *testing.T) {
 	serve(t, "0.0.0.0:80", "web")
 	asker := hammer(t, far, vip, serverAddr)
 	// Another service may need the same VIP on this host.
-	_, both := onHost(t, redirected("web", "192.0.2.100:80", "192.0.2.11", 0), service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
+	_, both := onHost(t,
+		redirected("web", "192.0.2.100:80", "192.0.2.11", 0),
+		service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
 	for _, state := range []State{by, held, by, both, held} {
 		if err := r.Apply(t.Context(), state); err != nil {
 			t.Fatal(err)

@@ -128,7 +128,10 @@ func TestApplyWorksWithoutARPRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	findings, err := b.Verify(t.Context(), state)
-	want := Finding{Item: "ARP silence about 192.0.2.100", Want: "in force", Got: "not possible with this kernel", OK: true, Services: []string{"web"}}
+	want := Finding{
+		Item: "ARP silence about 192.0.2.100", Want: "in force", Got: "not possible with this kernel",
+		OK: true, Services: []string{"web"},
+	}
 	if err != nil || !slices.ContainsFunc(findings, func(f Finding) bool { return cmp.Equal(f, want) }) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
 	}
@@ -215,7 +218,8 @@ func TestFailedFirstApplyIsUndone(t *testing.T) {
 		{"no ipip in the kernel", func(b bench) { b.noIPIP = true }, "remedy: load the kernel module ipip"},
 		{"an address is refused", func(b bench) { b.addError = syscall.EPERM },
 			"adding address 192.0.2.100/32 on lo: operation not permitted"},
-		{"the interface has vanished", func(b bench) { b.vanish("eth0") }, "reading sysctl net/ipv4/conf/eth0/accept_redirects: file does not exist"},
+		{"the interface has vanished", func(b bench) { b.vanish("eth0") },
+			"reading sysctl net/ipv4/conf/eth0/accept_redirects: file does not exist"},
 		{"lo is down", func(b bench) { b.links["lo"] = netif.Tunnel{Name: "lo", Exists: true} },
 			"interface lo is down instead of up (remedy: ip link set lo up)"},
 	}
@@ -326,7 +330,8 @@ func TestRemoveKeepsChangesOfOtherPrograms(t *testing.T) {
 	if err := b.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if want := `msg="sysctl not restored: another program changed it" sysctl=net/ipv4/conf/eth0/arp_announce value=0 earlier=1`; !strings.Contains(log.String(), want) {
+	const want = `msg="sysctl not restored: another program changed it" sysctl=net/ipv4/conf/eth0/arp_announce value=0 earlier=1`
+	if !strings.Contains(log.String(), want) {
 		t.Errorf("log = %s\nwant %s in it", log.String(), want)
 	}
 	b.sysctls["net/ipv4/conf/eth0/arp_announce"] = "1"
@@ -409,7 +414,8 @@ func TestDamagedRecordIsSetAside(t *testing.T) {
 			b := newBench(t)
 			spoil := func() {
 				t.Helper()
-				if err := errors.Join(os.MkdirAll(b.StateDir, 0o700), os.RemoveAll(b.file(tunnelRecord)), damage(b.file(tunnelRecord))); err != nil {
+				path := b.file(tunnelRecord)
+				if err := errors.Join(os.MkdirAll(b.StateDir, 0o700), os.RemoveAll(path), damage(path)); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -35,7 +35,11 @@ func segment(t *testing.T) *testenv.Netns {
 	if err := netif.WriteSysctl("net/ipv6/conf/default/disable_ipv6", "1"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth0", PeerNamespace: netlink.NsFd(far.Fd())}
+	pair := &netlink.Veth{
+		LinkAttrs:     netlink.LinkAttrs{Name: "eth0"},
+		PeerName:      "eth0",
+		PeerNamespace: netlink.NsFd(far.Fd()),
+	}
 	if err := netlink.LinkAdd(pair); err != nil {
 		t.Fatal(err)
 	}
@@ -189,9 +193,15 @@ func from(addr netip.Addr) func(arpFrame) bool {
 func (a *asker) rounds(n int) {
 	a.t.Helper()
 	_, asked := a.counts(from(a.own))
-	a.until("asking", func() bool { _, now := a.counts(from(a.own)); return now >= asked+n })
+	a.until("asking", func() bool {
+		_, now := a.counts(from(a.own))
+		return now >= asked+n
+	})
 	answered, _ := a.counts(from(a.own))
-	a.until("an answer for the real server's own address", func() bool { now, _ := a.counts(from(a.own)); return now > answered+1 })
+	a.until("an answer for the real server's own address", func() bool {
+		now, _ := a.counts(from(a.own))
+		return now > answered+1
+	})
 }
 
 func (a *asker) until(what string, ok func() bool) {
@@ -219,7 +229,9 @@ func (a *asker) expectSilence(when string) {
 // sendFrom sends a datagram from the address src to dst.
 func sendFrom(t *testing.T, src, dst netip.Addr) {
 	t.Helper()
-	conn, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(src, 0)), net.UDPAddrFromAddrPort(netip.AddrPortFrom(dst, 9)))
+	local := net.UDPAddrFromAddrPort(netip.AddrPortFrom(src, 0))
+	remote := net.UDPAddrFromAddrPort(netip.AddrPortFrom(dst, 9))
+	conn, err := net.DialUDP("udp", local, remote)
 	if err != nil {
 		t.Fatal(err)
 	}
