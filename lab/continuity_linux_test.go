@@ -123,8 +123,12 @@ func (p *pair) learned(n *Node, count int) {
 	})
 	status, err := n.Status(bound(p.t, patience))
 	p.must(err)
-	if s := status.Sync; s == nil || s.Backlog == nil || s.Connections == nil || s.Connections.Own+s.Connections.Learned < count || s.Listens == nil || !*s.Listens {
-		p.t.Errorf("connection sync of %s is %+v, want it to listen, to report its backlog and to have %d connections", n.Name, s, count)
+	s := status.Sync
+	listens := s != nil && s.Listens != nil && *s.Listens
+	hasAll := s != nil && s.Connections != nil && s.Connections.Own+s.Connections.Learned >= count
+	if !listens || !hasAll || s.Backlog == nil {
+		p.t.Errorf("connection sync of %s is %+v, want it to listen, to report its backlog and to have %d connections",
+			n.Name, s, count)
 	}
 }
 

@@ -39,26 +39,37 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	var page strings.Builder
 	terminal := demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardNone), HTML: &page},
 		"Election. d1 becomes master", "d1 answers all of them", "A process dies.", "The master crashes.",
-		"d2 is master, and all requests are answered again", "d1 is master again", "d2 is master, and d1 has removed the address",
+		"d2 is master, and all requests are answered again", "d1 is master again",
+		"d2 is master, and d1 has removed the address",
 	)
-	for _, row := range []string{"is killed +5 +0 +0", "d1 crashes +0 +5 +0", "d1 comes back +5 +0 +0", "d1 is stopped +5 +0 +0"} {
+	for _, row := range []string{
+		"is killed +5 +0 +0",
+		"d1 crashes +0 +5 +0",
+		"d1 comes back +5 +0 +0",
+		"d1 is stopped +5 +0 +0",
+	} {
 		if !regexp.MustCompile(row + ` *\n`).MatchString(terminal) {
 			t.Errorf("the table of open connections lacks the row %q", row)
 		}
 	}
-	for _, want := range []string{"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>"} {
+	for _, want := range []string{
+		"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>",
+	} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	figures := regexp.MustCompile(`(?s)The whole run +(\d+ ms) +(\d+ ms) +(\d+) +(\d+).*The budget is (\d+ ms)`).FindStringSubmatch(terminal)
+	summary := regexp.MustCompile(`(?s)The whole run +(\d+ ms) +(\d+ ms) +(\d+) +(\d+).*The budget is (\d+ ms)`)
+	figures := summary.FindStringSubmatch(terminal)
 	if figures == nil {
 		t.Fatal("the output lacks the figures of the whole run")
 	}
 	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
-	want := fmt.Sprintf("Outage %s timers allow %s, the budget is %s Lost %s of %s requests", figures[1], figures[2], figures[5], figures[3], figures[4])
+	want := fmt.Sprintf("Outage %s timers allow %s, the budget is %s Lost %s of %s requests",
+		figures[1], figures[2], figures[5], figures[3], figures[4])
 	if !strings.Contains(text, want) {
-		t.Errorf("the page lacks the figures of the terminal, %q: %s", want, regexp.MustCompile(`Outage .{0,120}`).FindString(text))
+		t.Errorf("the page lacks the figures of the terminal, %q: %s",
+			want, regexp.MustCompile(`Outage .{0,120}`).FindString(text))
 	}
 }
 
@@ -95,7 +106,8 @@ func demonstrated(t *testing.T, o DemoOptions, wanted ...string) string {
 func TestADemonstrationNeedsAPairAndRealServers(t *testing.T) {
 	spec := DefaultSpec(ForwardDR)
 	spec.Lab.RealServers = 1
-	if err := Demo(t.Context(), DemoOptions{Spec: spec}); err == nil || !strings.Contains(err.Error(), "two real servers") {
+	err := Demo(t.Context(), DemoOptions{Spec: spec})
+	if err == nil || !strings.Contains(err.Error(), "two real servers") {
 		t.Errorf("error = %v, want it to ask for two real servers", err)
 	}
 }
@@ -119,11 +131,13 @@ func TestDemoReportsUnexpectedLosses(t *testing.T) {
 		{"well", act{spotless: true}, good, "", ""},
 		{"losses where none may be", act{title: "t", spotless: true}, lossy, "t: 10 requests were lost, expected none", ""},
 		{"an outage by the timers", act{floor: 302 * time.Millisecond}, short, "", ""},
-		{"an outage beyond", act{title: "t", floor: 302 * time.Millisecond}, long, "t: the outage was 5s, expected 302ms from the timers", ""},
+		{"an outage beyond", act{title: "t", floor: 302 * time.Millisecond}, long,
+			"t: the outage was 5s, expected 302ms from the timers", ""},
 		{"a broken download", act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Kept: 4}}, good,
 			"t: 4 of 5 downloads continued, expected all", ""},
 		{"nothing sent", act{title: "t"}, traffic.Report{Stream: "udp"}, "t: no request was sent", ""},
-		{"losses on a busy machine", act{title: "t", spotless: true}, busy, "", "t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late"},
+		{"losses on a busy machine", act{title: "t", spotless: true}, busy, "",
+			"t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

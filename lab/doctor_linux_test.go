@@ -46,7 +46,9 @@ func (p *pair) examine(n *Node, args ...string) []string {
 		if err := json.Unmarshal([]byte(output), &e); err != nil {
 			p.t.Errorf("doctor on %s: %v: %s", n.Name, err, output)
 		}
-		e.Unknown = slices.DeleteFunc(e.Unknown, func(u unknown) bool { return strings.HasPrefix(u.What, "whether there is a kernel module") })
+		e.Unknown = slices.DeleteFunc(e.Unknown, func(u unknown) bool {
+			return strings.HasPrefix(u.What, "whether there is a kernel module")
+		})
 		if len(e.Unknown) == 0 || time.Now().After(end) {
 			break
 		}
@@ -157,7 +159,11 @@ func (p *pair) examined() {
 // addService adds a DR service with one real server to the IPVS table, like another program.
 func (p *pair) addService(n *Node, at, to netip.AddrPort) {
 	p.t.Helper()
-	service := ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: at.Addr(), Port: at.Port()}, Scheduler: ipvsctl.DefaultScheduler}
+	service := ipvsctl.Service{
+		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: at.Addr(), Port: at.Port()},
+		Scheduler: ipvsctl.DefaultScheduler,
+	}
+	dest := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()}, Weight: 1}
 	p.must(n.Do(func() error {
 		handle, err := ipvsnl.Open()
 		if err != nil {
@@ -166,7 +172,7 @@ func (p *pair) addService(n *Node, at, to netip.AddrPort) {
 		defer func() { _ = handle.Close() }()
 		return errors.Join(handle.Apply(p.t.Context(), []ipvsctl.Op{
 			{Kind: ipvsctl.AddService, Service: service},
-			{Kind: ipvsctl.AddDest, Service: service, Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: to.Addr(), Port: to.Port()}, Weight: 1}},
+			{Kind: ipvsctl.AddDest, Service: service, Dest: dest},
 		})...)
 	}))
 }

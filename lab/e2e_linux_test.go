@@ -182,7 +182,8 @@ func (p *pair) losesRealServer() func([]traffic.Report) {
 			}
 			// Only the half of the requests that goes to rs1 may be lost.
 			if others := death.Server("rs2").Answered; others < death.Failed() {
-				p.t.Errorf("%s: %d requests were lost and rs2 answered %d, want it to answer half of them", stream, death.Failed(), others)
+				p.t.Errorf("%s: %d requests were lost and rs2 answered %d, want it to answer half of them",
+					stream, death.Failed(), others)
 			}
 			for _, phase := range []string{"without", "its return"} {
 				p.clean(p.report(reports, stream, phase))
@@ -236,7 +237,9 @@ func TestRemoveRestoresTheRealServer(t *testing.T) {
 func hostState(t *testing.T, n *Node) string {
 	t.Helper()
 	state := ""
-	addresses, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) { return n.ns.links.AddrList(nil, 2) })
+	addresses, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
+		return n.ns.links.AddrList(nil, 2)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

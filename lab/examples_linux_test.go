@@ -17,7 +17,8 @@ func example(t *testing.T, name string) *pair {
 	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
 	text, err := os.ReadFile("../etc/examples/" + name + ".toml")
 	p.must(err)
-	p.must(os.WriteFile(c.ConfigPath, []byte(strings.NewReplacer("lvs1 ", "d1 ", "lvs2 ", "d2 ", `"100ms"`, `"500ms"`).Replace(string(text))), 0o644))
+	adapted := strings.NewReplacer("lvs1 ", "d1 ", "lvs2 ", "d2 ", `"100ms"`, `"500ms"`).Replace(string(text))
+	p.must(os.WriteFile(c.ConfigPath, []byte(adapted), 0o644))
 	for _, n := range c.Nodes(KindReal) {
 		answer(t, n, 8080)
 	}

@@ -25,10 +25,14 @@ func (p *pair) lastWord(successor, former *Node) {
 		}
 	}
 	if owners[former.Name].Answers == 0 || owners[successor.Name].Gratuitous == 0 {
-		p.t.Fatalf("ARP during the handover: %+v, want answers by %s and announcements by %s", report.Owners, former.Name, successor.Name)
+		p.t.Fatalf("ARP during the handover: %+v, want answers by %s and announcements by %s",
+			report.Owners, former.Name, successor.Name)
 	}
-	if answered, announced := owners[former.Name].LastAnswer, owners[successor.Name].LastGratuitous; !announced.After(answered) {
-		p.t.Errorf("%s answered ARP %v after the last announcement of %s", former.Name, answered.Sub(announced), successor.Name)
+	answered := owners[former.Name].LastAnswer
+	announced := owners[successor.Name].LastGratuitous
+	if !announced.After(answered) {
+		p.t.Errorf("%s answered ARP %v after the last announcement of %s",
+			former.Name, answered.Sub(announced), successor.Name)
 	}
 	if len(owners) != 2 {
 		p.t.Errorf("ARP during the handover: %+v, want only %s and %s", report.Owners, former.Name, successor.Name)

@@ -47,10 +47,14 @@ func TestLogWarnsOnlyOfFailures(t *testing.T) {
 	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
 	d1 := &logReader{pair: p, node: p.d1}
 	d2 := &logReader{pair: p, node: p.d2}
-	do := func(n *Node, what string) { t.Helper(); p.must(c.do(bound(t, patience), Step{Do: what, Node: n.Name})) }
+	do := func(n *Node, what string) {
+		t.Helper()
+		p.must(c.do(bound(t, patience), Step{Do: what, Node: n.Name}))
+	}
 	line := func(r *logReader, level, message, rest string) {
 		t.Helper()
-		r.expect(`level=%s msg="?%s"? process=director address=%s router=lab node=%s %s`, level, message, spec.VIP(), r.node.Name, rest)
+		r.expect(`level=%s msg="?%s"? process=director address=%s router=lab node=%s %s`,
+			level, message, spec.VIP(), r.node.Name, rest)
 	}
 
 	p.must(c.Start(bound(t, patience)))

@@ -100,10 +100,12 @@ func (p *pair) narrows() {
 	p.must(err)
 	for _, f := range p.Spec.families() {
 		for i := range p.Spec.Lab.RealServers {
-			_, err := run(bound(p.t, patience), p.d1.ns, "ip", "route", "add", host(f.segment, hostReal+i).String(), "dev", Interface, "mtu", "1400")
+			server := host(f.segment, hostReal+i).String()
+			_, err := run(bound(p.t, patience), p.d1.ns, "ip", "route", "add", server, "dev", Interface, "mtu", "1400")
 			p.must(err)
 		}
-		vip, fits := host(f.segment, hostVIP), "mtu 1368" // for GUE, which has the largest header
+		vip := host(f.segment, hostVIP)
+		fits := "mtu 1368" // for GUE, which has the largest header
 		if vip.Is6() {
 			fits = "mtu 1348"
 		}
@@ -133,7 +135,8 @@ func (p *pair) received(target netip.AddrPort, by way) {
 	client := netip.AddrPortFrom(p.clientOf(target), 0)
 	passed := p.capture(p.d1, client, target)
 	heard := map[string]bool{}
-	err := Await(bound(p.t, patience), fmt.Sprintf("answers of both real servers at %s with %s", target, by.keys), func(context.Context) error {
+	what := fmt.Sprintf("answers of both real servers at %s with %s", target, by.keys)
+	err := Await(bound(p.t, patience), what, func(context.Context) error {
 		name, err := p.request(p.Node(Client), client, target)
 		heard[name] = true
 		if err == nil && !(heard["rs1"] && heard["rs2"]) {
@@ -145,7 +148,10 @@ func (p *pair) received(target netip.AddrPort, by way) {
 		p.t.Error(err)
 		return
 	}
-	if sent := passed()[1]; (by.tunnel == "" && sent.Outer != nil) || (by.tunnel != "" && (sent.Outer == nil || sent.Outer.Type != by.tunnel)) {
+	sent := passed()[1]
+	strayTunnel := by.tunnel == "" && sent.Outer != nil
+	lacksTunnel := by.tunnel != "" && (sent.Outer == nil || sent.Outer.Type != by.tunnel)
+	if strayTunnel || lacksTunnel {
 		p.t.Errorf("the director sent %+v, outer header %+v, want it in tunnel %q", sent, sent.Outer, by.tunnel)
 	}
 }

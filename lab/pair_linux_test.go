@@ -136,7 +136,8 @@ func (p *pair) udpStreams() []string {
 func (p *pair) served(by ...string) {
 	p.t.Helper()
 	for _, stream := range p.udpStreams() {
-		p.must(p.client.Until(bound(p.t, patience), stream, fmt.Sprintf("answers only by %v", by), func(tick traffic.Tick) bool {
+		what := fmt.Sprintf("answers only by %v", by)
+		p.must(p.client.Until(bound(p.t, patience), stream, what, func(tick traffic.Tick) bool {
 			for _, name := range by {
 				if tick.Answered[name] == 0 {
 					return false
@@ -224,7 +225,8 @@ func (p *pair) report(reports []traffic.Report, stream, phase string) traffic.Re
 		p.t.Fatalf("no report of %s in phase %s: %+v", stream, phase, reports)
 	}
 	p.t.Logf("%s, %s: sent %d, answered %d, lost %d, refused %d, reset %d, unsent %d; gap %v (at least %v); lateness %v",
-		stream, phase, r.Sent, r.Answered, r.Lost, r.Refused, r.Reset, r.Unsent, r.Gap.Duration, r.Gap.AtLeast, r.Lateness.Max)
+		stream, phase, r.Sent, r.Answered, r.Lost, r.Refused, r.Reset, r.Unsent,
+		r.Gap.Duration, r.Gap.AtLeast, r.Lateness.Max)
 	return r
 }
 

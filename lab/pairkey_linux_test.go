@@ -34,7 +34,8 @@ func TestOneKeyForThePair(t *testing.T) {
 	t.Run("with services", func(t *testing.T) {
 		testenv.IPVS(t)
 		spec = forwarded(ForwardDR)
-		spec.Services[1].Scheduler, spec.Services[1].Extra = "mh", "stateless = true" // so a handover resets no connection
+		spec.Services[1].Scheduler = "mh"
+		spec.Services[1].Extra = "stateless = true" // so a handover resets no connection
 		// An emulated processor also encrypts what the directors exchange.
 		spec.Client.UDP = 20
 		spec.Client.TCP = 4
@@ -55,7 +56,8 @@ func TestOneKeyForThePair(t *testing.T) {
 		k.served("rs1", "rs2")
 		k.phase("rs1 is drained")
 		for _, service := range spec.Services {
-			k.haldir(d1, "also on d2", "drain", service.Name, host(ipv4.segment, hostReal).String(), "--no-wait", "--reason", "disk")
+			rs1 := host(ipv4.segment, hostReal).String()
+			k.haldir(d1, "also on d2", "drain", service.Name, rs1, "--no-wait", "--reason", "disk")
 		}
 		k.served("rs2")
 	}
@@ -96,7 +98,9 @@ func TestOneKeyForThePair(t *testing.T) {
 	second := k.newKey(old)
 	third := k.newKey()
 	for _, step := range []struct{ what, keys, signs string }{
-		{"a second key is added", old + second, old}, {"the first key is removed", second, second}, {"the key is replaced", third, third},
+		{"a second key is added", old + second, old},
+		{"the first key is removed", second, second},
+		{"the key is replaced", third, third},
 	} {
 		k.phase(step.what)
 		k.undisturbed(func() {
@@ -253,7 +257,8 @@ func (k *keyed) shared() {
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(status.Directors, func(d api.DirectorStatus) bool { return d.Sharing != nil && d.Sharing.Problem == "" }) {
+			shares := func(d api.DirectorStatus) bool { return d.Sharing != nil && d.Sharing.Problem == "" }
+			if !slices.ContainsFunc(status.Directors, shares) {
 				return fmt.Errorf("%s: %+v", n.Name, status.Directors)
 			}
 		}

@@ -149,7 +149,8 @@ func (s *stranger) pretend(from netip.Addr) {
 	s.t.Helper()
 	for _, n := range []*Node{s.d1, s.d2} {
 		datagrams, err := peer.Encode(peer.Message{
-			Node: n.Name, Run: "made up by " + from.String() + " for " + n.Name, Seq: 1 << 40, Config: "another", Maintenance: true, Reason: "made up",
+			Node: n.Name, Run: "made up by " + from.String() + " for " + n.Name, Seq: 1 << 40,
+			Config: "another", Maintenance: true, Reason: "made up",
 			Routers: []peer.Router{{Name: routerName, State: "master", Priority: 254}},
 			Orders:  []peer.Order{{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), What: "disable"}},
 		})
@@ -171,7 +172,8 @@ func (s *stranger) ask() {
 	guessed.VerifyConnection = nil
 	for _, n := range []*Node{s.d1, s.d2} {
 		for how, secure := range map[string]func(net.Conn) net.Conn{
-			"without TLS": func(c net.Conn) net.Conn { return c }, "with another key": func(c net.Conn) net.Conn { return tls.Client(c, guessed) },
+			"without TLS":      func(c net.Conn) net.Conn { return c },
+			"with another key": func(c net.Conn) net.Conn { return tls.Client(c, guessed) },
 		} {
 			client := api.NewPartner(n.Name, "mallory", func(ctx context.Context) (conn net.Conn, err error) {
 				err = s.ns.do(func() error {
@@ -185,9 +187,15 @@ func (s *stranger) ask() {
 				return secure(conn), nil
 			})
 			ctx := bound(s.t, patience)
-			order := api.StandingOrder{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), Override: api.Override{What: "disable"}, Stamp: 1 << 60}
+			order := api.StandingOrder{
+				Service:  "udp",
+				Real:     host(ipv4.segment, hostReal+1).String(),
+				Override: api.Override{What: "disable"},
+				Stamp:    1 << 60,
+			}
 			_, one := client.Exchange(ctx, api.Exchange{Node: "d1", At: time.Now(), Orders: []api.StandingOrder{order}})
-			_, two := client.Apply(ctx, api.ReconfigureRequest{Change: &api.Change{From: "d1", Files: []config.Text{{Text: "x"}}}})
+			change := &api.Change{From: "d1", Files: []config.Text{{Text: "x"}}}
+			_, two := client.Apply(ctx, api.ReconfigureRequest{Change: change})
 			_, three := client.Keep(ctx)
 			if one == nil || two == nil || three == nil {
 				s.t.Errorf("%s answers a machine %s: %v, %v, %v", n.Name, how, one, two, three)

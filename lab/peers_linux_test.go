@@ -23,7 +23,8 @@ func TestDirectorsExchangeTheirState(t *testing.T) {
 				return fmt.Errorf("it heard %+v", status.Directors)
 			}
 			d := status.Directors[0]
-			if d.Node != c.node || d.Silent || !d.SameConfig || len(d.Routers) != 1 || d.Routers[0].State != c.state || len(d.Heard) < c.heard {
+			inState := len(d.Routers) == 1 && d.Routers[0].State == c.state
+			if d.Node != c.node || d.Silent || !d.SameConfig || !inState || len(d.Heard) < c.heard {
 				return fmt.Errorf("it heard %+v", d)
 			}
 			return nil

@@ -35,7 +35,8 @@ for = "3s"
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	if err := Play(t.Context(), PlayOptions{Options: Options{Haldir: haldirBinary(t)}, Spec: spec, Out: &out, JSON: true}); err != nil {
+	options := PlayOptions{Options: Options{Haldir: haldirBinary(t)}, Spec: spec, Out: &out, JSON: true}
+	if err := Play(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
 	var reports []traffic.Report
@@ -44,11 +45,13 @@ for = "3s"
 	}
 	killed, _ := Find(reports, "udp", "1 kill the director of d1")
 	if killed.Sent == 0 || killed.Failed() != 0 {
-		t.Errorf("with a process killed %d of %d requests failed, want 0: %+v until %v", killed.Failed(), killed.Sent, killed.Episodes, killed.To)
+		t.Errorf("with a process killed %d of %d requests failed, want 0: %+v until %v",
+			killed.Failed(), killed.Sent, killed.Episodes, killed.To)
 	}
 	crashed, _ := Find(reports, "udp", "2 crash d1")
 	if crashed.Gap.Duration < 2*spec.Lab.Interval || crashed.Server("d2").Answered == 0 {
-		t.Errorf("with the master crashed the gap is %v and d2 answered %d, want a gap and answers", crashed.Gap.Duration, crashed.Server("d2").Answered)
+		t.Errorf("with the master crashed the gap is %v and d2 answered %d, want a gap and answers",
+			crashed.Gap.Duration, crashed.Server("d2").Answered)
 	}
 	back, _ := Find(reports, "udp", "3 reboot d1")
 	if back.Server("d1").Answered == 0 {
@@ -72,12 +75,14 @@ node = "d1"
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	if err := Play(t.Context(), PlayOptions{Options: Options{Haldir: haldirBinary(t)}, Spec: spec, Out: &out, HTML: true}); err != nil {
+	options := PlayOptions{Options: Options{Haldir: haldirBinary(t)}, Spec: spec, Out: &out, HTML: true}
+	if err := Play(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
 	page := out.String()
 	for _, want := range []string{
-		"<!DOCTYPE html>", "Step: stop d1.", "Advert for lab: the master resigns.", "192.0.2.100 is announced by ARP", "by d1 ", "192.0.2.100:8000",
+		"<!DOCTYPE html>", "Step: stop d1.", "Advert for lab: the master resigns.",
+		"192.0.2.100 is announced by ARP", "by d1 ", "192.0.2.100:8000",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

@@ -129,7 +129,10 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	c := newCluster(t, held(), Options{Haldir: haldirBinary(t)})
-	must := func(err error) { t.Helper(); testenv.Must(t, err) }
+	must := func(err error) {
+		t.Helper()
+		testenv.Must(t, err)
+	}
 	ctx := bound(t, 4*patience)
 	must(c.StartServers(ctx))
 	greeters := make(map[string]net.Listener) // of the held service
@@ -174,9 +177,14 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	b := map[string]string{"rs1": "rs2", "rs2": "rs1"}[a]
 
 	// A drained server keeps its connection, but gets no new ones.
-	address := map[string]string{"rs1": host(ipv4.segment, hostReal).String(), "rs2": host(ipv4.segment, hostReal+1).String()}[a]
+	address := map[string]string{
+		"rs1": host(ipv4.segment, hostReal).String(),
+		"rs2": host(ipv4.segment, hostReal+1).String(),
+	}[a]
 	server := order("drain", "held", address, "--no-wait", "--reason", "a new disk")
-	if d := server.Draining(); d == nil || d.Reason != "a new disk" || d.By == "" || server.Weight != 0 || server.Active == 0 {
+	drain := server.Draining()
+	ordered := drain != nil && drain.Reason == "a new disk" && drain.By != ""
+	if !ordered || server.Weight != 0 || server.Active == 0 {
 		t.Fatalf("after the order: %+v", server)
 	}
 	for range 5 {
@@ -196,7 +204,8 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	}
 	table, err := d1.Haldir(ctx, "connections", "--service", "held", "--real", address, "--json", "--run-dir", d1.RunDir())
 	must(err)
-	if !strings.Contains(table, `"state":"ESTABLISHED"`) || strings.Contains(table, map[string]string{"rs1": "192.0.2.12", "rs2": "192.0.2.11"}[a]) {
+	otherAddress := map[string]string{"rs1": "192.0.2.12", "rs2": "192.0.2.11"}[a]
+	if !strings.Contains(table, `"state":"ESTABLISHED"`) || strings.Contains(table, otherAddress) {
 		t.Errorf("the connections to %s are\n%s, want only the open one", a, table)
 	}
 	client := api.NewClient(filepath.Join(d1.RunDir(), api.SocketName))

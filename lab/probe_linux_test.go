@@ -64,7 +64,8 @@ func TestProbeOnTheBackupContinuesAfterItsTakeover(t *testing.T) {
 				}
 			}
 			if late == 0 || len(s.Servers) != 2 {
-				t.Errorf("d2 had %d answers after it was master, by %+v, want some, by two servers; blind: %+v, errors: %q", late, s.Servers, clients.Blind, s.Errors)
+				t.Errorf("d2 had %d answers after it was master, by %+v, want some, by two servers; blind: %+v, errors: %q",
+					late, s.Servers, clients.Blind, s.Errors)
 			}
 			if accept() != "0" {
 				t.Error("accept_local is still set after the end of the probe")

@@ -170,7 +170,8 @@ func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alo
 		w.wrong, w.since = wrong, now
 	}
 	if wrong != "" && now.Sub(w.since)-w.stalls.within(w.since, now) > wrongFor {
-		w.found = append(w.found, fmt.Sprintf("%s since %s, but the director reports: %s", wrong, w.since.Format(time.TimeOnly), v.Text))
+		w.found = append(w.found, fmt.Sprintf("%s since %s, but the director reports: %s",
+			wrong, w.since.Format(time.TimeOnly), v.Text))
 		w.since = now
 	}
 }
@@ -207,5 +208,8 @@ func (p *struck) watch(n *Node) (stop func() []string) {
 		}
 		done <- w.found
 	}()
-	return func() []string { cancel(); return <-done }
+	return func() []string {
+		cancel()
+		return <-done
+	}
 }

@@ -53,7 +53,12 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			spec.Lab.IPv6 = random.IntN(2) == 0
 			spec.Lab.VMAC = random.IntN(2) == 0
 			spec.Lab.Extra = movingRoutes
-			p := &struck{pair: newPair(t, spec), stalls: watchStalls(t), off: make(map[string]bool), paused: make(map[string]bool)}
+			p := &struck{
+				pair:   newPair(t, spec),
+				stalls: watchStalls(t),
+				off:    make(map[string]bool),
+				paused: make(map[string]bool),
+			}
 			t.Cleanup(func() {
 				p.orders.Wait()
 				testenv.Must(t, p.stopStranger(context.WithoutCancel(t.Context())))
@@ -261,7 +266,8 @@ func (p *struck) agrees(ctx context.Context, n *Node, serving string) error {
 	}
 	// Some problems are reported for a while after their end.
 	problems := slices.DeleteFunc(status.Problems, func(text string) bool {
-		return strings.HasPrefix(text, "the last upgrade was undone") || strings.Contains(text, "another program keeps removing ")
+		return strings.HasPrefix(text, "the last upgrade was undone") ||
+			strings.Contains(text, "another program keeps removing ")
 	})
 	if !status.Pair.Well() || len(problems) > 0 {
 		return fmt.Errorf("%s answers; %s reports: %s %q", serving, n.Name, status.Pair.Text, problems)

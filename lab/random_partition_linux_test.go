@@ -47,7 +47,8 @@ func TestClientsLeaveAMasterThatEndsBehindAPartition(t *testing.T) {
 		ended := time.Now()
 		p.usesOver6(other)
 		now := time.Now()
-		if took, most := now.Sub(ended)-stalls.within(ended, now), spec.MasterDown()+neighbourLock; took > most {
+		took := now.Sub(ended) - stalls.within(ended, now)
+		if most := spec.MasterDown() + neighbourLock; took > most {
 			t.Errorf("clients use %s %v after the %s of %s, want %v at most", other.Name, took, how, used.Name, most)
 		}
 	}
@@ -56,10 +57,14 @@ func TestClientsLeaveAMasterThatEndsBehindAPartition(t *testing.T) {
 		for _, n := range []*Node{p.d1, p.d2} {
 			p.await(n.Name+" to report the partition", func(ctx context.Context) error {
 				status, err := n.Status(ctx)
-				if err == nil && !(strings.HasPrefix(status.Pair.Text, "Two masters") && strings.Contains(status.Pair.Remedy, "port isolation")) {
-					err = fmt.Errorf("it reports %+v", status.Pair)
+				if err != nil {
+					return err
 				}
-				return err
+				twoMasters := strings.HasPrefix(status.Pair.Text, "Two masters")
+				if !twoMasters || !strings.Contains(status.Pair.Remedy, "port isolation") {
+					return fmt.Errorf("it reports %+v", status.Pair)
+				}
+				return nil
 			})
 		}
 	}
@@ -109,7 +114,8 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	p.play(Step{Do: "reboot", Node: "d2"})
 	returned := time.Now()
 	p.usesOver6(p.d1)
-	if took, most := time.Since(returned), vrrp.HandoverBound(spec.Lab.Interval)+allowance; took > most {
+	took := time.Since(returned)
+	if most := vrrp.HandoverBound(spec.Lab.Interval) + allowance; took > most {
 		t.Errorf("clients use d1 %v after the return of d2, want %v at most", took, most)
 	}
 	p.mark("end")
@@ -128,7 +134,9 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 	down := time.Now()
 	p.must(flap(t.Context(), nil, p.d2))
 	up := time.Now()
-	p.router(p.d2, "to be backup again", func(r api.RouterStatus) bool { return r.State == "backup" && r.Since.After(down) })
+	p.router(p.d2, "to be backup again", func(r api.RouterStatus) bool {
+		return r.State == "backup" && r.Since.After(down)
+	})
 	p.await("d1 to know that", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)
 		if err == nil && status.Directors[0].Routers[0].For.Duration() > time.Since(up)+time.Second {

@@ -9,7 +9,9 @@ import (
 
 func TestADrillWithServicesByIPVS(t *testing.T) {
 	p := newPair(t, patient(DefaultSpec(ForwardDR)))
-	for _, fault := range []string{"server", "failover", "reload", "upgrade", "checker", "director", "speaker", "interface", "node"} {
+	for _, fault := range []string{
+		"server", "failover", "reload", "upgrade", "checker", "director", "speaker", "interface", "node",
+	} {
 		p.well()
 		p.drillUnmeasured(fault)
 		p.served(p.answerers()...)

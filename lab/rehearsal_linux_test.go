@@ -27,7 +27,8 @@ func (p *pair) well() {
 func (p *pair) drill(args ...string) (output string) {
 	p.t.Helper()
 	done := make(chan string, 1)
-	args = append([]string{"drill", "--run-dir", p.d1.RunDir(), "--state-dir", p.d1.StateDir(), "--yes", "--for", "2s"}, args...)
+	command := []string{"drill", "--run-dir", p.d1.RunDir(), "--state-dir", p.d1.StateDir(), "--yes", "--for", "2s"}
+	args = append(command, args...)
 	ctx := bound(p.t, patience)
 	go func() {
 		out, _ := p.d1.Haldir(ctx, args...)
@@ -164,7 +165,10 @@ func (p *pair) measured(fault string) {
 	ctx := bound(p.t, patience)
 	var probeErr error
 	go func() {
-		err := Await(ctx, "the key of the drill", func(context.Context) error { _, err := os.Stat(key); return err })
+		err := Await(ctx, "the key of the drill", func(context.Context) error {
+			_, err := os.Stat(key)
+			return err
+		})
 		out, failed := p.Nodes(KindClient)[0].Haldir(ctx, "drill", "probe", p.d1.Address.String(), "--key-file", key)
 		probeErr = failed
 		probed <- fmt.Sprint(out, err, failed)
@@ -174,6 +178,7 @@ func (p *pair) measured(fault string) {
 	p.must(err)
 	var r report.Report
 	p.must(json.Unmarshal([]byte(text), &r))
+	d2TakesOver := func(m report.Moment) bool { return m.Node == "d2" && m.To == "master" }
 	switch {
 	case r.Fault.Name != fault || r.Fault.At.IsZero() || r.Fault.Restored.IsZero():
 		p.t.Fatalf("%s: the latest report describes %+v", fault, r.Fault)
@@ -181,7 +186,7 @@ func (p *pair) measured(fault string) {
 		p.t.Errorf("%s: not measured: %s", fault, r.Reason)
 	case len(r.After) != 1 || !r.After[0].Well:
 		p.t.Errorf("%s: afterwards the pair is %+v", fault, r.After)
-	case fault == "failover" && !slices.ContainsFunc(r.Timeline, func(m report.Moment) bool { return m.Node == "d2" && m.To == "master" }):
+	case fault == "failover" && !slices.ContainsFunc(r.Timeline, d2TakesOver):
 		p.t.Errorf("%s: the report does not mention that d2 was master", fault)
 	}
 	if (probeErr == nil) != (r.Result == report.Passed) {

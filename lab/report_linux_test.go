@@ -50,7 +50,10 @@ func TestUnrepairedFaults(t *testing.T) {
 	for _, test := range []struct{ steps, want []Step }{
 		{[]Step{d1("crash"), d1("reboot"), d1("stop")}, []Step{d1("start")}},
 		{[]Step{{Do: "partition"}, {Do: "cut", Node: "rs1"}, {Do: "heal"}}, []Step{{Do: "restore", Node: "rs1"}}},
-		{[]Step{{Do: "pause", Node: "d1", Process: "speaker"}, {Do: "resume", Node: "d1", Process: "director"}}, []Step{{Do: "resume", Node: "d1", Process: "speaker"}}},
+		{
+			[]Step{{Do: "pause", Node: "d1", Process: "speaker"}, {Do: "resume", Node: "d1", Process: "director"}},
+			[]Step{{Do: "resume", Node: "d1", Process: "speaker"}},
+		},
 		{[]Step{d1("failover"), d1("stop"), d1("start")}, []Step{}},
 	} {
 		if got := unrepaired(test.steps); !slices.Equal(got, test.want) {

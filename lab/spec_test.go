@@ -17,7 +17,8 @@ func TestAnEmptySpecIsADRPair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Lab.Directors != 2 || s.Lab.RealServers != 2 || s.Lab.Forward != ForwardDR || s.Lab.Interval != 100*time.Millisecond || len(s.Services) != 2 {
+	twoOfEach := s.Lab.Directors == 2 && s.Lab.RealServers == 2
+	if !twoOfEach || s.Lab.Forward != ForwardDR || s.Lab.Interval != 100*time.Millisecond || len(s.Services) != 2 {
 		t.Errorf("spec = %+v, want two nodes, two real servers, dr, 100ms", s)
 	}
 }
@@ -51,14 +52,18 @@ scheduler = "wlc"
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Settings{3, 4, false, "nat", false, true, 50 * time.Millisecond, false, 200 * time.Millisecond, 3, 4, true, true, "# more"}
+	want := Settings{
+		3, 4, false, "nat", false, true, 50 * time.Millisecond, false,
+		200 * time.Millisecond, 3, 4, true, true, "# more",
+	}
 	if s.Lab != want {
 		t.Errorf("lab = %+v, want %+v", s.Lab, want)
 	}
 	if s.Client != (Requests{500, 0, 2 * time.Second}) {
 		t.Errorf("client = %+v", s.Client)
 	}
-	if len(s.Services) != 1 || s.Services[0] != (Service{Name: "web", Protocol: "tcp", Port: 80, RealPort: 8080, Scheduler: "wlc"}) {
+	web := Service{Name: "web", Protocol: "tcp", Port: 80, RealPort: 8080, Scheduler: "wlc"}
+	if len(s.Services) != 1 || s.Services[0] != web {
 		t.Errorf("services = %+v", s.Services)
 	}
 }
@@ -73,20 +78,28 @@ func TestSpecErrorsNameTheKeyAndWhatIsLegal(t *testing.T) {
 		{"no duration", "[lab]\ninterval = \"soon\"", `line 2: invalid duration: "soon"`},
 		{"directors", "[lab]\ndirectors = 9", "lab.directors = 9: legal is 1 to 8"},
 		{"real servers", "[lab]\nreal_servers = 0", "lab.real_servers = 0: legal is 1 to 32"},
-		{"directors that serve", "[lab]\nforward = \"nat\"\ndirectors_serve = true", "lab.directors_serve = true: legal is false with forward = nat"},
-		{"private real servers with nat", "[lab]\nforward = \"nat\"\nprivate_real = true", "lab.private_real = true: legal is false, except with forward = dr"},
-		{"real servers without forwarding", "[lab]\nforward = \"none\"\nreal_servers = 2", "lab.real_servers = 2: legal is 0 with forward = none"},
+		{"directors that serve", "[lab]\nforward = \"nat\"\ndirectors_serve = true",
+			"lab.directors_serve = true: legal is false with forward = nat"},
+		{"private real servers with nat", "[lab]\nforward = \"nat\"\nprivate_real = true",
+			"lab.private_real = true: legal is false, except with forward = dr"},
+		{"real servers without forwarding", "[lab]\nforward = \"none\"\nreal_servers = 2",
+			"lab.real_servers = 2: legal is 0 with forward = none"},
 		{"forward", "[lab]\nforward = \"dnat\"", `lab.forward = "dnat": legal is dr, tun, nat, snat, none`},
 		{"interval range", "[lab]\ninterval = \"41s\"", "lab.interval = 41s: legal is 10ms to 40.95s"},
 		{"interval step", "[lab]\ninterval = \"105ms\"", "lab.interval = 105ms: legal is a multiple of 10ms"},
 		{"check", "[lab]\ncheck_every = \"1ms\"", "lab.check_every = 1ms: legal is 100ms to 1h0m0s"},
 		{"rate", "[client]\nudp = -1", "client.udp = -1: legal is 0 to 10000"},
 		{"no requests", "[client]\nudp = 0\ntcp = 0", "client: udp and tcp are both 0"},
-		{"mapped port in dr", "[[service]]\nname = \"a\"\nprotocol = \"udp\"\nport = 1\nreal_port = 2", `service "a": real_port = 2: legal is the port of the service; only nat and snat map ports`},
-		{"protocol", "[[service]]\nname = \"a\"\nprotocol = \"icmp\"\nport = 1", `service "a": protocol = "icmp": legal is udp, tcp`},
+		{"mapped port in dr", "[[service]]\nname = \"a\"\nprotocol = \"udp\"\nport = 1\nreal_port = 2",
+			`service "a": real_port = 2: legal is the port of the service; only nat and snat map ports`},
+		{"protocol", "[[service]]\nname = \"a\"\nprotocol = \"icmp\"\nport = 1",
+			`service "a": protocol = "icmp": legal is udp, tcp`},
 		{"one step in single brackets", "[step]\ndo = \"crash\"", "line 1: step: expected a [[step]] with two brackets"},
-		{"capitals", "[[service]]\nname = \"a\"\nprotocol = \"udp\"\nport = 1\nscheduler = \"WRR\"", `scheduler = "WRR": legal is "wrr"`},
-		{"twice", "[[service]]\nname = \"a\"\nprotocol = \"udp\"\nport = 1\n[[service]]\nname = \"b\"\nprotocol = \"udp\"\nport = 1", `service "b": udp port 1 is taken by an earlier service`},
+		{"capitals", "[[service]]\nname = \"a\"\nprotocol = \"udp\"\nport = 1\nscheduler = \"WRR\"",
+			`scheduler = "WRR": legal is "wrr"`},
+		{"twice",
+			"[[service]]\nname = \"a\"\nprotocol = \"udp\"\nport = 1\n[[service]]\nname = \"b\"\nprotocol = \"udp\"\nport = 1",
+			`service "b": udp port 1 is taken by an earlier service`},
 		{"no name", "[[service]]\nprotocol = \"udp\"\nport = 1", `service "#1": name = "": legal is a name`},
 	}
 	for _, test := range tests {
@@ -135,7 +148,8 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 				t.Errorf("warnings: %v", cfg.Warnings)
 			}
 			v := cfg.VRRP[0]
-			if v.Interval != 100*time.Millisecond || v.Priority != uint8(priority(1)) || v.Addresses[0].Addr() != spec.VIP() || !v.Preempt {
+			elects := v.Interval == 100*time.Millisecond && v.Priority == uint8(priority(1)) && v.Preempt
+			if !elects || v.Addresses[0].Addr() != spec.VIP() {
 				t.Errorf("vrrp = %+v", v)
 			}
 			outcomes, problems := simulate.Elections(cfg, nil, desired.Routers)
@@ -180,7 +194,8 @@ func TestAddressesAndStationsAreDistinct(t *testing.T) {
 	spec.Lab.IPv6 = true
 	seen := map[string]string{}
 	for _, p := range spec.layout() {
-		for _, key := range []string{p.name, p.address(ipv4).Addr().String(), p.address(ipv6).Addr().String(), p.mac.String()} {
+		keys := []string{p.name, p.address(ipv4).Addr().String(), p.address(ipv6).Addr().String(), p.mac.String()}
+		for _, key := range keys {
 			if other, taken := seen[key]; taken && p.kind != KindSwitch {
 				t.Errorf("%s has %s, and so has %s", p.name, key, other)
 			}

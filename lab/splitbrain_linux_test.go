@@ -78,14 +78,17 @@ func deafDrill(t *testing.T, spec Spec) {
 		if r.SplitBrain.Evidence != "arp" || r.SplitBrain.With != mac.String() {
 			t.Errorf("%s: split brain with %s by %s, want %s by arp", n.Name, r.SplitBrain.With, r.SplitBrain.Evidence, mac)
 		}
-		if took, most := r.SplitBrain.Since.Sub(both), 3*p.Spec.Lab.Interval; took > most+allowance {
+		took := r.SplitBrain.Since.Sub(both)
+		if most := 3 * p.Spec.Lab.Interval; took > most+allowance {
 			t.Errorf("%s noticed after %v, want at most three intervals, %v, and %v more", n.Name, took, most, allowance)
 		}
 	}
 	p.must(p.Undeafen())
 	p.state(p.d2, "backup")
 	for _, n := range []*Node{p.d1, p.d2} {
-		p.router(n, "to report the end of the split brain", func(r api.RouterStatus) bool { return r.SplitBrain == nil && r.SplitBrains == 1 })
+		p.router(n, "to report the end of the split brain", func(r api.RouterStatus) bool {
+			return r.SplitBrain == nil && r.SplitBrains == 1
+		})
 		lines := p.happened(n, journal.KindSplitBrain)
 		if len(lines) != 2 || !strings.Contains(lines[0], "began (arp") || !strings.Contains(lines[1], ": over (") {
 			t.Errorf("%s: events %q, want the begin and the end", n.Name, lines)
@@ -114,11 +117,13 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 		p.must(err)
 	}
 	r := p.router(p.d1, "to be backup", func(r api.RouterStatus) bool { return r.State == "backup" })
-	if late, least := r.MaxLate.Duration(), p.Spec.Lab.Interval; late < least {
+	late := r.MaxLate.Duration()
+	if least := p.Spec.Lab.Interval; late < least {
 		t.Errorf("its reported maximum delay is %v, want %v at least", late, least)
 	}
 	const want = `transition lab: master to backup (own silence outlasted the peer's patience)`
-	if lines := p.happened(p.d1, journal.KindTransition); !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, want) }) {
+	lines := p.happened(p.d1, journal.KindTransition)
+	if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, want) }) {
 		t.Errorf("d1: transitions %q, want %q among them", lines, want)
 	}
 	after := p.state(p.d2, "master")
@@ -132,7 +137,8 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 	if l := status.Lateness; l == nil || l.Count == 0 {
 		t.Errorf("lateness %+v, want a histogram", l)
 	}
-	if i := slices.IndexFunc(status.Processes, func(s api.ProcessStatus) bool { return s.Role == "speaker" }); i < 0 || status.Processes[i].Scheduling == "" {
+	speaker := slices.IndexFunc(status.Processes, func(s api.ProcessStatus) bool { return s.Role == "speaker" })
+	if speaker < 0 || status.Processes[speaker].Scheduling == "" {
 		t.Error("the status lacks the scheduling of the speaker")
 	}
 }

@@ -33,7 +33,8 @@ func TestStepsOfTheExampleAreLegal(t *testing.T) {
 
 func TestStepErrorsNameLegalValues(t *testing.T) {
 	for text, want := range map[string]string{
-		`do = "explode"`:                             `step 1 (explode): do = "explode": legal is close, crash, cut, failback, failover, heal,`,
+		`do = "explode"`: `step 1 (explode): do = "explode": legal is close, crash, cut, failback, failover, heal,`,
+
 		`do = "stop"`:                                `node = "": legal is d1, d2`,
 		`do = "stop"` + "\n" + `node = "rs1"`:        `node = "rs1": legal is d1, d2`,
 		`do = "close"` + "\n" + `node = "d1"`:        `node = "d1": legal is rs1, rs2`,

@@ -87,7 +87,9 @@ func (n *Node) ipvsadm(args ...string) (out string, err error) {
 func (n *Node) rules() ([]string, error) {
 	out, err := n.ipvsadm("-S", "-n")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
-	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, fmt.Sprintf(":%d ", heldPort)) })
+	lines = slices.DeleteFunc(lines, func(line string) bool {
+		return strings.Contains(line, fmt.Sprintf(":%d ", heldPort))
+	})
 	slices.Sort(lines)
 	return lines, err
 }
@@ -106,7 +108,10 @@ func connectionsOf(status api.Status, name string) uint64 {
 // time the table must recover.
 func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back func() error) {
 	t.Helper()
-	must := func(err error) { t.Helper(); testenv.Must(t, err) }
+	must := func(err error) {
+		t.Helper()
+		testenv.Must(t, err)
+	}
 	d1 := c.Node("d1")
 	status := func() api.Status {
 		t.Helper()

@@ -25,25 +25,34 @@ func (p *pair) traced() {
 		p.must(err)
 		frames := passed()
 
-		output, err := p.d1.Haldir(bound(p.t, patience), "trace", "-c", p.ConfigPath, "--node", p.d1.Name, "--run-dir", p.d1.RunDir(),
+		output, err := p.d1.Haldir(bound(p.t, patience), "trace",
+			"-c", p.ConfigPath, "--node", p.d1.Name, "--run-dir", p.d1.RunDir(),
 			"--json", client.String(), target.String())
 		p.must(err)
 		var j trace.Journey
 		if err := json.Unmarshal([]byte(output), &j); err != nil {
 			p.t.Fatalf("%v: %s", err, output)
 		}
-		if !j.Here || j.Service == nil || j.Service.From != "the kernel" || j.Choice == nil || len(j.Choice.Candidates) != 2 || j.Ends != "" || len(j.Hops) < 2 {
+		fromKernel := j.Service != nil && j.Service.From == "the kernel"
+		twoCandidates := j.Choice != nil && len(j.Choice.Candidates) == 2
+		if !j.Here || !fromKernel || !twoCandidates || j.Ends != "" || len(j.Hops) < 2 {
 			p.t.Fatalf("trace of a connection that %s answered: %s", name, output)
 		}
 		if real := p.realAddress(name, vip); j.Choice.By != "connection" || j.Choice.Real.Addr() != real {
 			p.t.Errorf("trace reports %s by the %s, but %s answered, %s", j.Choice.Real, j.Choice.By, name, real)
 		}
 		for i, f := range frames {
-			was := trace.Hop{SourceMAC: f.SourceMAC, DestinationMAC: f.DestinationMAC, Outer: f.Outer, Source: f.Source, Destination: f.Destination}
+			was := trace.Hop{
+				SourceMAC: f.SourceMAC, DestinationMAC: f.DestinationMAC,
+				Outer:  f.Outer,
+				Source: f.Source, Destination: f.Destination,
+			}
 			if j.Hops[i].SourceMAC == "" {
 				was.SourceMAC = "" // the director does not know the router's MAC address if it never sends to it
 			}
-			if d := cmp.Diff(was, j.Hops[i], cmpopts.EquateComparable(netip.AddrPort{}, netip.Addr{}), cmpopts.IgnoreFields(trace.Hop{}, "From", "To", "Note")); d != "" {
+			addresses := cmpopts.EquateComparable(netip.AddrPort{}, netip.Addr{})
+			ignored := cmpopts.IgnoreFields(trace.Hop{}, "From", "To", "Note")
+			if d := cmp.Diff(was, j.Hops[i], addresses, ignored); d != "" {
 				p.t.Errorf("hop %d (-captured +traced):\n%s", i+1, d)
 			}
 		}
@@ -63,7 +72,12 @@ func (p *pair) realAddress(name string, family netip.Addr) netip.Addr {
 // two frames of the client: the first that the node receives, and the first that it forwards.
 func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Frame {
 	p.t.Helper()
-	w := trace.Watch{Interfaces: []string{Interface}, Client: client, Ends: []netip.AddrPort{target}, Protocol: unix.IPPROTO_TCP}
+	w := trace.Watch{
+		Interfaces: []string{Interface},
+		Client:     client,
+		Ends:       []netip.AddrPort{target},
+		Protocol:   unix.IPPROTO_TCP,
+	}
 	if p.Spec.Lab.Forward == ForwardSNAT {
 		w.Source = target.Addr()
 	}
@@ -77,7 +91,9 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 	go func() {
 		ended <- n.Do(func() error {
 			return trace.Capture(ctx, w, &doctor.Directory{}, func() { close(ready) }, func(f trace.Frame) bool {
-				if (f.Source.Addr() == client.Addr() || f.Source == netip.AddrPortFrom(w.Source, client.Port())) && f.Out == (len(frames) == 1) {
+				fromClient := f.Source.Addr() == client.Addr()
+				translated := f.Source == netip.AddrPortFrom(w.Source, client.Port())
+				if (fromClient || translated) && f.Out == (len(frames) == 1) {
 					frames = append(frames, f)
 				}
 				return len(frames) < 2

@@ -151,7 +151,8 @@ func (y *yard) add(name, mode, protocol, keys, serverKeys string) netip.AddrPort
 		keys += fmt.Sprintf("snat_source = [%q]\n", host(ipv4.segment, hostInside))
 	}
 	server := host(ipv4.segment, hostReal+slices.Index(yardModes, mode))
-	fmt.Fprintf(&y.config, "\n[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nprotocol = %q\n", name, listen, mode, protocol)
+	fmt.Fprintf(&y.config, "\n[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nprotocol = %q\n",
+		name, listen, mode, protocol)
 	fmt.Fprintf(&y.config, "%sreal = [{ address = %q%s }]\n", keys, server, serverKeys)
 	return listen
 }

@@ -60,9 +60,15 @@ const (
 var mistakes = []mistake{
 	{"none", forwards, func(*site, bool) error { return nil }, "", allThrough},
 	{"no virtual address", []string{ForwardDR, ForwardTUN}, (*site).unprepare, "no real server of", noneThrough},
-	{"no route back", forwards, func(s *site, wrong bool) error { return s.route(wrong, 0, "rs1", "rs2") }, "", noneThrough},
-	{"one server without a route back", forwards, func(s *site, wrong bool) error { return s.route(wrong, 0, "rs2") }, "", someThrough},
-	{"a route back past the director", []string{ForwardNAT}, func(s *site, wrong bool) error { return s.route(wrong, hostRouter, "rs1", "rs2") }, "", noneThrough},
+	{"no route back", forwards, func(s *site, wrong bool) error {
+		return s.route(wrong, 0, "rs1", "rs2")
+	}, "", noneThrough},
+	{"one server without a route back", forwards, func(s *site, wrong bool) error {
+		return s.route(wrong, 0, "rs2")
+	}, "", someThrough},
+	{"a route back past the director", []string{ForwardNAT}, func(s *site, wrong bool) error {
+		return s.route(wrong, hostRouter, "rs1", "rs2")
+	}, "", noneThrough},
 	{"a firewall on the director", forwards, (*site).firewall, "the firewall drops requests", noneThrough},
 }
 
@@ -135,7 +141,9 @@ func (s *site) fromTheStart(m mistake) {
 		if pool := status.Services[0].Pool; pool.Up != pool.All {
 			return errors.New("not all real servers are up")
 		}
-		if !strings.Contains(strings.Join(status.Pair.Lines, "\n"), want) || status.Pair.Served != (m.found == "") || (status.Pair.Served && len(status.Problems) > 0) {
+		said := strings.Contains(strings.Join(status.Pair.Lines, "\n"), want)
+		servedWithProblems := status.Pair.Served && len(status.Problems) > 0
+		if !said || status.Pair.Served != (m.found == "") || servedWithProblems {
 			return fmt.Errorf("want %q", want)
 		}
 		return nil
@@ -198,8 +206,9 @@ func (s *site) agree(what string, c *asker, want share) {
 		got, _ := c.latest()
 		problems := strings.Join(status.Problems, "\n")
 		agrees := map[share]bool{
-			allThrough:  status.Pair.Served && problems == "" && strings.Contains(status.Pair.Evidence, "a client of"),
-			someThrough: status.Pair.Served && strings.Contains(problems, rs2) && !strings.Contains(problems, rs1+":") && !strings.Contains(problems, rs1+"]"),
+			allThrough: status.Pair.Served && problems == "" && strings.Contains(status.Pair.Evidence, "a client of"),
+			someThrough: status.Pair.Served && strings.Contains(problems, rs2) &&
+				!strings.Contains(problems, rs1+":") && !strings.Contains(problems, rs1+"]"),
 			noneThrough: !status.Pair.Served && status.Pair.Remedy != "",
 		}
 		if s.protocol == "udp" { // datagrams may need no answer, so they cause only a warning
@@ -218,7 +227,11 @@ func (s *site) agree(what string, c *asker, want share) {
 // first give up waiting for the director.
 func (s *site) monitor(what string, got share) {
 	s.t.Helper()
-	want := map[share]string{allThrough: "0 OK: d1 serves", someThrough: "1 Warning: d1 serves", noneThrough: "2 Not served: "}[got]
+	want := map[share]string{
+		allThrough:  "0 OK: d1 serves",
+		someThrough: "1 Warning: d1 serves",
+		noneThrough: "2 Not served: ",
+	}[got]
 	if s.protocol == "udp" && got == noneThrough {
 		want = "1 Warning: d1 has the address"
 	}
@@ -272,7 +285,11 @@ func (s *site) firewall(wrong bool) error {
 			return
 		}
 		chain := conn.AddChain(&nftables.Chain{
-			Table: conn.AddTable(table), Name: "input", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
+			Table:    conn.AddTable(table),
+			Name:     "input",
+			Type:     nftables.ChainTypeFilter,
+			Hooknum:  nftables.ChainHookInput,
+			Priority: nftables.ChainPriorityFilter,
 		})
 		port := nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, binary.BigEndian.AppendUint16(nil, servicePort))
 		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: append(port, &expr.Verdict{Kind: expr.VerdictDrop})})
@@ -289,7 +306,10 @@ type asker struct {
 func (s *site) startClient() *asker {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var requests sync.WaitGroup
-	c := &asker{stop: func() { cancel(); requests.Wait() }}
+	c := &asker{stop: func() {
+		cancel()
+		requests.Wait()
+	}}
 	s.t.Cleanup(c.stop)
 	ns := s.Node(Client).ns.fd
 	to := netip.AddrPortFrom(host(s.family.segment, hostVIP), servicePort)

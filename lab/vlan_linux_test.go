@@ -40,7 +40,8 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 		t.Fatal(err)
 	}
 	var output bytes.Buffer
-	cmd := exec.Command(haldirBinary(t), "run", "--uptime", "1h", "-c", config, "--run-dir", filepath.Join(folder, "run"), "--state-dir", folder)
+	cmd := exec.Command(haldirBinary(t), "run", "--uptime", "1h", "-c", config,
+		"--run-dir", filepath.Join(folder, "run"), "--state-dir", folder)
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	cmd.WaitDelay = patience
@@ -75,7 +76,8 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 	}
 	router("master", "master silent")
 	peer.Do(t, func() {
-		if _, found, err := arp.Reach(t.Context(), "eth0.10", netip.MustParseAddr("192.0.2.100"), patience); err != nil || !found {
+		_, found, err := arp.Reach(t.Context(), "eth0.10", netip.MustParseAddr("192.0.2.100"), patience)
+		if err != nil || !found {
 			t.Errorf("no answer for the address in the VLAN: %v", err)
 		}
 		eth0, err := netlink.LinkByName("eth0")
@@ -102,5 +104,6 @@ func tagged(name string, address net.IP) error {
 	if err := errors.Join(netlink.LinkSetUp(below), netlink.LinkAdd(vlan)); err != nil {
 		return err
 	}
-	return errors.Join(netlink.AddrAdd(vlan, &netlink.Addr{IPNet: &net.IPNet{IP: address, Mask: net.CIDRMask(24, 32)}}), netlink.LinkSetUp(vlan))
+	prefix := &net.IPNet{IP: address, Mask: net.CIDRMask(24, 32)}
+	return errors.Join(netlink.AddrAdd(vlan, &netlink.Addr{IPNet: prefix}), netlink.LinkSetUp(vlan))
 }

@@ -78,7 +78,10 @@ func (p *pair) tap(n *Node) *tap {
 		defer close(tp.ended)
 		tp.listen(raw)
 	}()
-	p.t.Cleanup(func() { _ = tp.conn.Close(); <-tp.ended })
+	p.t.Cleanup(func() {
+		_ = tp.conn.Close()
+		<-tp.ended
+	})
 	return tp
 }
 
@@ -149,7 +152,9 @@ func parseVirtual(b []byte) (vframe, bool) {
 // portOf returns the port where the switch has learned a MAC address, or "".
 func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
 	links := p.Node(Switch).ns.links
-	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return links.NeighList(0, unix.AF_BRIDGE) })
+	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
+		return links.NeighList(0, unix.AF_BRIDGE)
+	})
 	if err != nil {
 		return "", err
 	}
@@ -182,7 +187,8 @@ func (p *pair) learnt(n *Node) {
 func (p *pair) atVirtualMAC() {
 	p.t.Helper()
 	for i, vip := range p.Spec.VIPs() {
-		if got, want := p.neighbour(vip), []net.HardwareAddr{vmac4, vmac6}[i].String(); got != want {
+		want := []net.HardwareAddr{vmac4, vmac6}[i].String()
+		if got := p.neighbour(vip); got != want {
 			p.t.Errorf("the router has %s at %q, want %s", vip, got, want)
 		}
 	}
@@ -195,7 +201,9 @@ func (p *pair) neighbour(a netip.Addr) string {
 	if a.Is6() {
 		family = unix.AF_INET6
 	}
-	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) { return p.Node(Router).ns.links.NeighList(0, family) })
+	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
+		return p.Node(Router).ns.links.NeighList(0, family)
+	})
 	p.must(err)
 	for _, e := range entries {
 		if e.IP.Equal(a.AsSlice()) {
@@ -248,7 +256,8 @@ func TestVirtualMAC(t *testing.T) {
 		p.atVirtualMAC()
 		from, to = to, from
 	}
-	t.Logf("the former master sent frames from the virtual MAC addresses for up to %v after the first announcement of the new one", late)
+	t.Logf("the former master sent frames from the virtual MAC addresses for up to %v after the first announcement of the new one",
+		late)
 	p.awaitSteady() // in this time the backup receives ARP requests and adverts
 	for _, f := range taps[to].take() {
 		t.Errorf("%s from %s of %s, which is backup", f.what, f.mac, to.Name)
@@ -257,7 +266,8 @@ func TestVirtualMAC(t *testing.T) {
 	p.must(err)
 	for _, o := range report.Owners {
 		if !bytes.Equal(o.MAC, vmac4) {
-			t.Errorf("%s claimed the address in %d answers and %d announcements, want only %s", o.MAC, o.Answers, o.Gratuitous, vmac4)
+			t.Errorf("%s claimed the address in %d answers and %d announcements, want only %s",
+				o.MAC, o.Answers, o.Gratuitous, vmac4)
 		}
 	}
 

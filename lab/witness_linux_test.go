@@ -25,11 +25,15 @@ func TestWitnessFindsLastingContradictions(t *testing.T) {
 		want    []string
 	}{
 		{"right", ok, good, false, nil},
-		{"served, but silent", ok, bad, false, []string{"the client gets no answer since 12:00:00, but the director reports: OK"}},
-		{"not served, but answered", down, good, false, []string{"the client gets all answers since 12:00:00, but the director reports: Nobody"}},
+		{"served, but silent", ok, bad, false,
+			[]string{"the client gets no answer since 12:00:00, but the director reports: OK"}},
+		{"not served, but answered", down, good, false,
+			[]string{"the client gets all answers since 12:00:00, but the director reports: Nobody"}},
 		{"it cannot know", cutOff, good, false, nil},
-		{"without another node", ok, good, true, []string{"all other nodes are off since 12:00:00, but the director reports: OK"}},
-		{"only one master", two, good, false, []string{"only one director has the address since 12:00:00, but the director reports: Two masters"}},
+		{"without another node", ok, good, true,
+			[]string{"all other nodes are off since 12:00:00, but the director reports: OK"}},
+		{"only one master", two, good, false,
+			[]string{"only one director has the address since 12:00:00, but the director reports: Two masters"}},
 	} {
 		w := witness{stalls: new(stalls)}
 		for s := range 9 {

@@ -45,10 +45,12 @@ func BenchmarkDeath(b *testing.B) {
 			f.awaitVisits(b)
 			during(2 * time.Second)
 			reportDeath(b, f, death.die, count, func(n int) {
-				for limit := time.Now().Add(testenv.Patience); destinations(b) > n; during(2 * time.Millisecond) { // the pauses of Await would count
+				limit := time.Now().Add(testenv.Patience)
+				for destinations(b) > n {
 					if time.Now().After(limit) {
 						b.Fatal("keepalived does not remove the servers")
 					}
+					during(2 * time.Millisecond) // the pauses of Await would count
 				}
 			})
 		})
@@ -76,7 +78,8 @@ func reportDeath(b *testing.B, f *farm, die func(*farm) error, count int, awaitU
 // drop makes the farm ignore all packets, like a host that was switched off.
 func (f *farm) drop() error {
 	nothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
-	return unix.SetsockoptSockFprog(f.socket, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &nothing})
+	filter := &unix.SockFprog{Len: 1, Filter: &nothing}
+	return unix.SetsockoptSockFprog(f.socket, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, filter)
 }
 
 // destinations returns the number of real servers in the IPVS table.

@@ -51,7 +51,8 @@ func startKeepalived(b *testing.B, f *farm, timeout time.Duration) observed {
 	}
 	var conf strings.Builder
 	fmt.Fprintf(&conf, "virtual_server 127.0.0.1 9999 {\n delay_loop 1\n lb_algo rr\n lb_kind NAT\n protocol TCP\n")
-	check := fmt.Sprintf("  TCP_CHECK {\n   connect_timeout %[1]v\n   retry 1\n   delay_before_retry %[1]v\n  }\n", timeout.Seconds())
+	check := fmt.Sprintf("  TCP_CHECK {\n   connect_timeout %[1]v\n   retry 1\n   delay_before_retry %[1]v\n  }\n",
+		timeout.Seconds())
 	for i := range f.visits {
 		fmt.Fprintf(&conf, " real_server %s %d {\n%s }\n", addressOf(i), f.port, check)
 	}

@@ -51,7 +51,8 @@ func BenchmarkSoak(b *testing.B) {
 	waits := timeWaits(b)
 	for left := *soakFor; left > 0; left -= time.Minute {
 		during(min(left, time.Minute))
-		b.Logf("%s: %d kB resident, %d descriptors, %d sockets in TIME_WAIT", time.Now().Format(time.TimeOnly), p.resident()>>10, p.descriptors(), timeWaits(b))
+		b.Logf("%s: %d kB resident, %d descriptors, %d sockets in TIME_WAIT",
+			time.Now().Format(time.TimeOnly), p.resident()>>10, p.descriptors(), timeWaits(b))
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(p.resident()-before)/1024, "kB-grown")

@@ -18,7 +18,13 @@ func BenchmarkTCP(b *testing.B) {
 	for _, c := range []struct {
 		targets int
 		every   time.Duration
-	}{{200, time.Second}, {1000, time.Second}, {5000, time.Second}, {10_000, 500 * time.Millisecond}, {100_000, 10 * time.Second}} {
+	}{
+		{200, time.Second},
+		{1000, time.Second},
+		{5000, time.Second},
+		{10_000, 500 * time.Millisecond},
+		{100_000, 10 * time.Second},
+	} {
 		b.Run(fmt.Sprintf("targets=%d/every=%s", c.targets, c.every), func(b *testing.B) {
 			f := newFarm(b, c.targets)
 			p := startChecker(b)

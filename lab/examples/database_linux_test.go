@@ -28,14 +28,19 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	db1.direct("database-pair.toml")
 	db2.direct("database-pair.toml")
 	c.patroni(db2, "192.0.2.3")
-	db2.await("haldir status | head -n 1", "Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
+	db2.await("haldir status | head -n 1",
+		"Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. Remedy: start or repair what listens on port 8008 and what listens on port 5432 on db1")
 	defer c.write()()
 	c.patroni(db1, "192.0.2.2")
 	c.leads(db2, db1)
 	if out := db1.run("haldir check --director; haldir upgrade"); strings.Contains(out, "tracker http") {
 		t.Errorf("haldir check warns of a healthy replica:\n%s", out)
 	}
-	for command, reason := range map[string]string{"failover": "not the leader", "maintenance on": "not the leader", "drill node --dry-run": "follows a leader"} {
+	for command, reason := range map[string]string{
+		"failover":             "not the leader",
+		"maintenance on":       "not the leader",
+		"drill node --dry-run": "follows a leader",
+	} {
 		if out, err := db2.Try("haldir " + command); err == nil || !strings.Contains(out, reason) {
 			t.Errorf("haldir %s on the leader: %v\n%s", command, err, out)
 		}
@@ -43,7 +48,8 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 
 	t.Log("a stalled API")
 	db2.run("kill -STOP $(cat /run/patroni.pid)")
-	db1.await("haldir status | head -n 1", "Nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
+	db1.await("haldir status | head -n 1",
+		"Nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
 	db2.run("kill -CONT $(cat /run/patroni.pid)")
 	c.leads(db2, db1)
 
@@ -86,7 +92,8 @@ func newCluster(t *testing.T) *cluster {
 		db1: s.host("db1").plug("eth0", "lan", "192.0.2.2/24"), db2: s.host("db2").plug("eth0", "lan", "192.0.2.3/24"),
 	}
 	c.client.run("ip address add 192.0.2.5/24 dev eth0")
-	c.client.Start(t, "etcd", "etcd --data-dir /var/lib/etcd --listen-client-urls http://192.0.2.5:2379 --advertise-client-urls http://192.0.2.5:2379")
+	c.client.Start(t, "etcd",
+		"etcd --data-dir /var/lib/etcd --listen-client-urls http://192.0.2.5:2379 --advertise-client-urls http://192.0.2.5:2379")
 	return c
 }
 
@@ -100,16 +107,21 @@ func (c *cluster) patroni(h host, address string) {
 		sed -i 's/ttl: 30/ttl: 14/; s/loop_wait: 10/loop_wait: 2/; s/retry_timeout: 10/retry_timeout: 4/; s/^#\( *- host .*\) md5/\1 trust/' ` + file + `
 		sed -i 's/^\( *\)unix_socket_directories:.*/&\n\1authentication_timeout: 5s\n\1wal_sender_timeout: 10s/' ` + file + `
 		grep -x '  listen: ` + address + `:8008' ` + file)
-	h.Start(c, "patroni", "setpriv --reuid=postgres --regid=postgres --init-groups env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
+	h.Start(c, "patroni",
+		"setpriv --reuid=postgres --regid=postgres --init-groups env -C / HOME=/var/lib/postgresql LC_ALL=C.UTF-8 patroni "+file)
 }
 
 // statement returns a command that writes to the virtual address, and prints the member that has accepted that.
 func (c *cluster) statement() string {
-	return "PGCONNECT_TIMEOUT=2 timeout 5 /usr/lib/postgresql/" + c.version + "/bin/psql -XAtq -h 192.0.2.100 -U postgres" +
+	return "PGCONNECT_TIMEOUT=2 timeout 5 /usr/lib/postgresql/" + c.version +
+		"/bin/psql -XAtq -h 192.0.2.100 -U postgres" +
 		` -c "create temporary table t(); select pg_read_file('/proc/sys/kernel/hostname')"`
 }
 
-func (c *cluster) takesWrites(leader host) { c.Helper(); c.client.await(c.statement(), leader.name) }
+func (c *cluster) takesWrites(leader host) {
+	c.Helper()
+	c.client.await(c.statement(), leader.name)
+}
 
 // leads waits until a leader takes writes, the replica follows it, and haldir finds no problem on either.
 func (c *cluster) leads(leader, replica host) {
@@ -117,7 +129,9 @@ func (c *cluster) leads(leader, replica host) {
 	c.takesWrites(leader)
 	leader.await(`su postgres -c "cd /; psql -XAtc 'select state from pg_stat_replication'"`, "streaming")
 	for _, h := range []host{leader, replica} {
-		h.await("haldir status --check", fmt.Sprintf("OK: %s is the leader and serves; %s follows if it becomes the leader.", leader.name, replica.name))
+		verdict := fmt.Sprintf("OK: %s is the leader and serves; %s follows if it becomes the leader.",
+			leader.name, replica.name)
+		h.await("haldir status --check", verdict)
 		h.await(`haldir status --json | grep -A 2 '"problems"' | tr -d ' \n'`, `"problems":[]`)
 	}
 }

@@ -27,14 +27,19 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 	lvs1 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
 	lvs2 := s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 	configure := func(h host, interval int) {
-		example := strings.NewReplacer("web1", "lvs1", "web2", "lvs2", `interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval))
+		example := strings.NewReplacer(
+			"web1", "lvs1",
+			"web2", "lvs2",
+			`interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval),
+		)
 		h.Write(t, "/etc/haldir/haldir.toml", example.Replace(testenv.Page(t, "etc/examples/proxy-pair.toml")), 0o644)
 	}
 	lvs1.each(testenv.Commands(t, "docs/security.md", "haldir pair key"))
 	lvs2.Write(t, "/etc/haldir/pair.key", lvs1.run("cat /etc/haldir/pair.key")+"\n", 0o600)
 	for _, h := range []host{lvs1, lvs2} {
 		configure(h, 300)
-		h.Write(t, "/etc/haproxy/haproxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.Write(t, "/etc/haproxy/haproxy.cfg",
+			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("systemctl start haproxy; systemctl start haldir")
 	}
 	healthy := func() {
@@ -62,7 +67,8 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 
 	healthy()
 	lvs1.run("cd /run\n" + testenv.Commands(t, "docs/troubleshooting.md", "haldir version"))
-	lvs1.run(testenv.InSentence(t, "docs/reference/host.md", "ip -d address") + testenv.InSentence(t, "docs/reference/host.md", "ip route show"))
+	lvs1.run(testenv.InSentence(t, "docs/reference/host.md", "ip -d address") +
+		testenv.InSentence(t, "docs/reference/host.md", "ip route show"))
 	for command, want := range map[string]string{
 		testenv.InSentence(t, "docs/troubleshooting.md", "tcpdump"):     "192.0.2.2 > 224.0.0.18: VRRP",
 		testenv.InSentence(t, "docs/reference/realserver.md", "arping"): "reply from 192.0.2.100",
@@ -105,7 +111,8 @@ func TestCommandsTranslateKeepalivedFiles(t *testing.T) {
 	const instance = "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n virtual_ipaddress {\n  192.0.2.100/24\n }\n}\n"
 	h.Write(t, "/etc/keepalived/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
 	h.Write(t, "/run/lvs2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
-	h.run("cd /run\n" + testenv.Commands(t, "docs/keepalived.md", "haldir import") + "grep 'lvs1 = 150, lvs2 = 100' haldir.toml")
+	h.run("cd /run\n" + testenv.Commands(t, "docs/keepalived.md", "haldir import") +
+		"grep 'lvs1 = 150, lvs2 = 100' haldir.toml")
 }
 
 // Package realserver compares these commands with what haldir sets. Here the programs and the kernel must accept them.

@@ -38,7 +38,8 @@ func TestGoingToProduction(t *testing.T) {
 		own := "/mnt/hosts/" + h.name
 		h.run("mkdir -p " + own + "/etc/haldir; mount --bind " + own + "/etc/haldir /etc/haldir")
 		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + testenv.Path(t, "etc/monitoring/alerts.yml"))
-		h.Write(t, "/etc/haproxy/haproxy.cfg", "frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
+		h.Write(t, "/etc/haproxy/haproxy.cfg",
+			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
 		h.run("firewall-cmd() { :; }\n" + firewall)
 	}

@@ -22,7 +22,9 @@ func (h host) mends(fault, command, pattern string) {
 	})
 	h.site.Logf("%s# %s", h.name, remedy)
 	h.run(remedy)
-	h.until(command, "success after "+remedy, func(out string, err error) bool { return err == nil && !printed.MatchString(out) })
+	h.until(command, "success after "+remedy, func(out string, err error) bool {
+		return err == nil && !printed.MatchString(out)
+	})
 }
 
 const remediesFile = `
@@ -73,5 +75,6 @@ real   = [{ address = "192.0.2.11" }]
 `, 0o644)
 	h.mends("ip address add 192.0.2.100/24 dev lo", "haldir realserver apply", `ip address del [^)]+`)
 	h.mends("ip address del 192.0.2.100/32 dev lo", "haldir realserver verify", `haldir realserver apply`)
-	h.mends("sysctl -w net.ipv4.conf.all.arp_ignore=0 net.ipv4.conf.eth0.arp_ignore=0", "haldir doctor --no-probe || haldir realserver verify", `sysctl -w [^\n]+`)
+	h.mends("sysctl -w net.ipv4.conf.all.arp_ignore=0 net.ipv4.conf.eth0.arp_ignore=0",
+		"haldir doctor --no-probe || haldir realserver verify", `sysctl -w [^\n]+`)
 }

@@ -37,7 +37,8 @@ func newSite(t *testing.T) *site {
 	s := &site{t, testenv.NewMachine(t, testenv.NewNetns(t)), os.Getenv("HALDIR_BINARY"), make(map[string]host)}
 	if s.haldir == "" {
 		s.haldir = filepath.Join(t.TempDir(), "haldir")
-		if out, err := exec.Command("go", "build", "-o", s.haldir, testenv.Path(t, "cmd/haldir")).CombinedOutput(); err != nil {
+		build := exec.Command("go", "build", "-o", s.haldir, testenv.Path(t, "cmd/haldir"))
+		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("building haldir: %v\n%s", err, out)
 		}
 	}
@@ -69,13 +70,17 @@ func (h host) plug(ifname, lan, address string) host {
 		testenv.Must(s, err)
 		attrs.Name = port
 		attrs.MasterIndex = bridge.Attrs().Index
-		testenv.Must(s, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: ifname, PeerNamespace: netlink.NsFd(h.Fd())}))
+		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: ifname, PeerNamespace: netlink.NsFd(h.Fd())}
+		testenv.Must(s, netlink.LinkAdd(veth))
 	})
 	h.Do(s, func() { testenv.Must(s, testenv.SetUp(ifname, address)) })
 	return h
 }
 
-func (h host) run(script string) string { h.site.Helper(); return h.Run(h.site, script) }
+func (h host) run(script string) string {
+	h.site.Helper()
+	return h.Run(h.site, script)
+}
 
 // direct runs haldir with a packaged example.
 func (h host) direct(example string) {
@@ -86,7 +91,9 @@ func (h host) direct(example string) {
 // await waits until a script succeeds, and its output begins with a text.
 func (h host) await(script, beginning string) {
 	h.site.Helper()
-	h.until(script, strconv.Quote(beginning), func(out string, err error) bool { return err == nil && strings.HasPrefix(out, beginning) })
+	h.until(script, strconv.Quote(beginning), func(out string, err error) bool {
+		return err == nil && strings.HasPrefix(out, beginning)
+	})
 }
 
 // until repeats a script until its result is good. want describes such a result.

@@ -44,7 +44,10 @@ func TestTUNTutorial(t *testing.T) {
 	s := newLVSSite(t)
 	// The router and the real servers filter strictly, as many distributions do.
 	const strict = "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter; "
-	s.host("router").plug("eth0", "lan", "192.0.2.1/24").plug("eth1", "far", "203.0.113.1/24").plug("eth2", "outside", "198.51.100.1/24").
+	s.host("router").
+		plug("eth0", "lan", "192.0.2.1/24").
+		plug("eth1", "far", "203.0.113.1/24").
+		plug("eth2", "outside", "198.51.100.1/24").
 		run(strict + "echo 1 >/proc/sys/net/ipv4/ip_forward")
 	s.host("client").plug("eth0", "outside", "198.51.100.7/24").run("ip route add default via 198.51.100.1")
 	s.hosts["lvs1"].run("ip route add default via 192.0.2.1")

@@ -98,7 +98,8 @@ func TestGuestRunsPrograms(t *testing.T) {
 		program(t, "variables", func(s *guest.Step) { s.Env = append(s.Env, "NO_COLOR=1") }),
 		program(t, "terminal", func(s *guest.Step) { s.Terminal = &guest.Terminal{Columns: 101, Rows: 33} }),
 		program(t, "modules", nil), program(t, "links", nil), program(t, "modprobe", nil), program(t, "cpuinfo", nil),
-		program(t, "forever", func(s *guest.Step) { s.Timeout = 5 * time.Second }), // until its runtime is up, SIGQUIT would end it silently
+		// Until its runtime is up, SIGQUIT would end it silently.
+		program(t, "forever", func(s *guest.Step) { s.Timeout = 5 * time.Second }),
 		{Name: "absent", Args: []string{"no-such-program"}},
 	}
 	if bash {
@@ -143,7 +144,8 @@ func TestGuestRunsPrograms(t *testing.T) {
 			t.Errorf("%s: unexpected outcome (-want +got)\n%s", name, diff)
 		}
 	}
-	if got := outcomes["ipvs"]; !strings.HasPrefix(got.Stdout, "IP Virtual Server version 1.2") || got.Result.ExitStatus() != 0 {
+	const heading = "IP Virtual Server version 1.2"
+	if got := outcomes["ipvs"]; !strings.HasPrefix(got.Stdout, heading) || got.Result.ExitStatus() != 0 {
 		t.Errorf("/proc/net/ip_vs: %+v", got)
 	}
 	if got := outcomes["modules"].Stdout; !strings.Contains(got, "sch_tbf ") || !strings.Contains(got, "sch_sfq ") {
@@ -152,8 +154,11 @@ func TestGuestRunsPrograms(t *testing.T) {
 	if got := outcomes["cpuinfo"].Stdout; !strings.Contains(got, " cx8 ") || strings.Contains(got, " cx16 ") {
 		t.Errorf("/proc/cpuinfo = %s, want a kernel that does not use cmpxchg16b", got)
 	}
-	if got := outcomes["forever"]; !got.Result.TimedOut || got.Result.ExitStatus() != 124 || !strings.Contains(got.Stderr, "SIGQUIT") {
-		t.Errorf("a program that exceeded its timeout: %+v, want it ended by SIGQUIT, with its goroutines on stderr", got)
+	forever := outcomes["forever"]
+	timedOut := forever.Result.TimedOut && forever.Result.ExitStatus() == 124
+	if !timedOut || !strings.Contains(forever.Stderr, "SIGQUIT") {
+		t.Errorf("a program that exceeded its timeout: %+v, want it ended by SIGQUIT, with its goroutines on stderr",
+			forever)
 	}
 	if got := outcomes["bash"]; bash && (got.Stdout == "\n" || got.Result.Status != 7) {
 		t.Errorf("bash: %+v, want its version and status 7", got)
@@ -162,8 +167,10 @@ func TestGuestRunsPrograms(t *testing.T) {
 
 func TestKernelPanicIsReportedWithItsLog(t *testing.T) {
 	prepared(t)
-	results, err := guest.RunAll(t.Context(), guest.Options{Memory: 512}, []guest.Step{program(t, "three", nil), program(t, "panic", nil)})
-	if !errors.Is(err, guest.ErrPanic) || !strings.Contains(err.Error(), "sysrq triggered crash") || !strings.Contains(err.Error(), "Call Trace") {
+	steps := []guest.Step{program(t, "three", nil), program(t, "panic", nil)}
+	results, err := guest.RunAll(t.Context(), guest.Options{Memory: 512}, steps)
+	crashed := errors.Is(err, guest.ErrPanic) && strings.Contains(err.Error(), "sysrq triggered crash")
+	if !crashed || !strings.Contains(err.Error(), "Call Trace") {
 		t.Errorf("RunAll = %v, want ErrPanic, the reason and the log", err)
 	}
 	if len(results) != 1 || results[0].Status != 3 {
@@ -174,7 +181,8 @@ func TestKernelPanicIsReportedWithItsLog(t *testing.T) {
 func TestBootTimeout(t *testing.T) {
 	prepared(t)
 	o := guest.Options{BootTimeout: 50 * time.Millisecond}
-	if _, err := guest.RunAll(t.Context(), o, []guest.Step{program(t, "true", nil)}); !errors.Is(err, guest.ErrBoot) || !strings.HasPrefix(err.Error(), "guest did not boot within 50ms") {
+	_, err := guest.RunAll(t.Context(), o, []guest.Step{program(t, "true", nil)})
+	if !errors.Is(err, guest.ErrBoot) || !strings.HasPrefix(err.Error(), "guest did not boot within 50ms") {
 		t.Errorf("RunAll = %v, want ErrBoot and the time", err)
 	}
 }

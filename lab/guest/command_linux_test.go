@@ -36,7 +36,8 @@ func guestrun(ctx context.Context, t *testing.T, args ...string) (status int, st
 func TestCommandRunsAProgramOfTheHost(t *testing.T) {
 	prepared(t)
 	const script = `read cpus </sys/devices/system/cpu/online; echo "$PWD $WORD $cpus"; echo warning >&2; exit 7`
-	status, stdout, stderr := guestrun(t.Context(), t, "-C", "/proc", "-cpus", "1", "-memory", "512", "-env", "WORD=hello", "--", "sh", "-c", script)
+	status, stdout, stderr := guestrun(t.Context(), t,
+		"-C", "/proc", "-cpus", "1", "-memory", "512", "-env", "WORD=hello", "--", "sh", "-c", script)
 	if want := "/proc hello 0\n"; status != 7 || stdout != want || !strings.HasSuffix(stderr, "QEMU\nwarning\n") {
 		t.Errorf("status %d, output %q and %q, want 7, %q and the warning", status, stdout, stderr, want)
 	}

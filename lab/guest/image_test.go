@@ -81,7 +81,8 @@ func TestImageRefusesTwoFilesAtOnePlace(t *testing.T) {
 	if err := img.add("/usr/bin/x", filepath.Join(dir, "a")); err != nil {
 		t.Errorf("the same file twice: %v", err)
 	}
-	if err := img.add("/usr/bin/x", filepath.Join(dir, "b")); err == nil || !strings.Contains(err.Error(), "/usr/bin/x already exists") {
+	const taken = "/usr/bin/x already exists"
+	if err := img.add("/usr/bin/x", filepath.Join(dir, "b")); err == nil || !strings.Contains(err.Error(), taken) {
 		t.Errorf("another file = %v, want a refusal that names the place", err)
 	}
 	if err := img.add("relative", filepath.Join(dir, "a")); err == nil {
@@ -109,14 +110,12 @@ func TestImageIsTheSameEveryTime(t *testing.T) {
 	if size != int64(first.Len()) || !bytes.Equal(first.Bytes(), second.Bytes()) {
 		t.Errorf("archives of %d and %d bytes differ, reported size %d", first.Len(), second.Len(), size)
 	}
-	at := slices.Sorted(maps.Keys(img))
-	if last := 0; len(at) > 0 {
-		for _, name := range at {
-			i := bytes.Index(first.Bytes(), []byte(name[1:]+"\x00"))
-			if i <= last {
-				t.Errorf("%s is at %d, want it after %d", name, i, last)
-			}
-			last = i
+	last := 0
+	for _, name := range slices.Sorted(maps.Keys(img)) {
+		i := bytes.Index(first.Bytes(), []byte(name[1:]+"\x00"))
+		if i <= last {
+			t.Errorf("%s is at %d, want it after %d", name, i, last)
 		}
+		last = i
 	}
 }

@@ -89,7 +89,8 @@ func (d *debian) pack(t *testing.T, files map[string]string) {
 	defer f.Close()
 	w := tar.NewWriter(f)
 	for name, text := range files {
-		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(text)), Typeflag: tar.TypeReg}); err != nil {
+		header := &tar.Header{Name: name, Mode: 0o644, Size: int64(len(text)), Typeflag: tar.TypeReg}
+		if err := w.WriteHeader(header); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := w.Write([]byte(text)); err != nil {
@@ -122,7 +123,8 @@ func (d *debian) ran(t *testing.T) []string {
 
 // signed appends a signature in the format of the kernel build.
 func signed(module, signature string) string {
-	return module + signature + "\x00\x00\x02\x00\x00\x00\x00\x00" + "\x00\x00\x00" + string(rune(len(signature))) + signatureMark
+	length := "\x00\x00\x00" + string(rune(len(signature)))
+	return module + signature + "\x00\x00\x02\x00\x00\x00\x00\x00" + length + signatureMark
 }
 
 func (d *debian) needsRoot(t *testing.T) {
@@ -139,7 +141,11 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantDid := []string{"looking up Debian's newest kernel 6.1", "downloading linux-image-6.1.0-9-cloud-amd64", "unpacking linux-image-6.1.0-9-cloud-amd64"}
+	wantDid := []string{
+		"looking up Debian's newest kernel 6.1",
+		"downloading linux-image-6.1.0-9-cloud-amd64",
+		"unpacking linux-image-6.1.0-9-cloud-amd64",
+	}
 	if diff := cmp.Diff(wantDid, did); diff != "" {
 		t.Errorf("unexpected progress (-want +got)\n%s", diff)
 	}
@@ -150,7 +156,8 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 	if diff := cmp.Diff(wantRan, d.ran(t)); diff != "" {
 		t.Errorf("unexpected commands (-want +got)\n%s", diff)
 	}
-	if image, err := os.ReadFile(kernel.Image); err != nil || string(image) != "the kernel" || kernel.Release != "6.1.0-9-cloud-amd64" {
+	image, err := os.ReadFile(kernel.Image)
+	if err != nil || string(image) != "the kernel" || kernel.Release != "6.1.0-9-cloud-amd64" {
 		t.Errorf("kernel %+v has the image %q, %v", kernel, image, err)
 	}
 
@@ -205,7 +212,13 @@ func TestPrepareKeepsTheWantedModulesUnsignedAndIndexed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"kernel/drivers/net/veth.ko", "kernel/lib/libcrc32c.ko", "kernel/net/netfilter/ipvs/ip_vs.ko", "modules.builtin", "modules.dep"}
+	want := []string{
+		"kernel/drivers/net/veth.ko",
+		"kernel/lib/libcrc32c.ko",
+		"kernel/net/netfilter/ipvs/ip_vs.ko",
+		"modules.builtin",
+		"modules.dep",
+	}
 	if diff := cmp.Diff(want, files); diff != "" {
 		t.Errorf("unexpected files (-want +got)\n%s", diff)
 	}
@@ -221,12 +234,16 @@ func TestPrepareKeepsTheWantedModulesUnsignedAndIndexed(t *testing.T) {
 func TestPrepareChoosesTheSeries(t *testing.T) {
 	d := newDebian(t)
 	d.write(t, "updated", "")
-	for series, want := range map[string]string{"6.1": "linux-image-6.1.0-9-cloud-amd64", "6.12": "linux-image-6.12.7-cloud-amd64"} {
+	for series, want := range map[string]string{
+		"6.1":  "linux-image-6.1.0-9-cloud-amd64",
+		"6.12": "linux-image-6.12.7-cloud-amd64",
+	} {
 		if got, err := kernelPackage(t.Context(), t.TempDir(), series); got != want || err != nil {
 			t.Errorf("kernelPackage(%s) = %q, %v, want %q", series, got, err, want)
 		}
 	}
-	if _, err := kernelPackage(t.Context(), t.TempDir(), "5.4"); !errors.Is(err, errNoPackage) || !strings.Contains(err.Error(), "linux-image-6.1.0-9-cloud-amd64") {
+	_, err := kernelPackage(t.Context(), t.TempDir(), "5.4")
+	if !errors.Is(err, errNoPackage) || !strings.Contains(err.Error(), "linux-image-6.1.0-9-cloud-amd64") {
 		t.Errorf("kernelPackage(5.4) = %v, want the available kernel", err)
 	}
 }
@@ -235,7 +252,8 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 	d := newDebian(t)
 	for i, mirror := range mirrors {
 		dir := t.TempDir()
-		if err := errors.Join(os.Mkdir(filepath.Join(dir, "lists"), 0o755), downloadLists(t.Context(), dir, "5.10")); err != nil {
+		lists := filepath.Join(dir, "lists")
+		if err := errors.Join(os.Mkdir(lists, 0o755), downloadLists(t.Context(), dir, "5.10")); err != nil {
 			t.Fatal(err)
 		}
 		source, err := os.ReadFile(filepath.Join(dir, sourcesName))
@@ -246,14 +264,16 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		journal, err := os.ReadFile(filepath.Join(d.dir, "journal"))
-		if err != nil || !strings.HasSuffix(string(journal), "Dir::Etc::SourceList="+filepath.Join(dir, sourcesName)+" -o Dir::Etc::SourceParts=/dev/null\n") {
+		ownSources := "Dir::Etc::SourceList=" + filepath.Join(dir, sourcesName) + " -o Dir::Etc::SourceParts=/dev/null\n"
+		if err != nil || !strings.HasSuffix(string(journal), ownSources) {
 			t.Errorf("the download used other sources, %v:\n%s", err, journal)
 		}
 		d.write(t, "archived", "") // The first mirror no longer has the release.
 	}
 	d.write(t, "refuse-apt-get-update", "")
 	_, err := refresh(t.Context(), t.TempDir(), "5.10")
-	if err == nil || !strings.Contains(err.Error(), "kernel 5.10 is in Debian's release bullseye, which no mirror has") || !strings.Contains(err.Error(), "E: refused") {
+	const noMirror = "kernel 5.10 is in Debian's release bullseye, which no mirror has"
+	if err == nil || !strings.Contains(err.Error(), noMirror) || !strings.Contains(err.Error(), "E: refused") {
 		t.Errorf("without any mirror: %v, want an error with the release and the output of apt", err)
 	}
 }
@@ -267,7 +287,8 @@ func TestPrepareStartsAgainAfterAFailure(t *testing.T) {
 	} {
 		d.write(t, name, "")
 		_, err := Prepare(t.Context(), "", nil)
-		if !errors.Is(err, ErrUnprepared) || !strings.Contains(err.Error(), what) || !strings.Contains(err.Error(), "E: refused") {
+		named := errors.Is(err, ErrUnprepared) && strings.Contains(err.Error(), what)
+		if !named || !strings.Contains(err.Error(), "E: refused") {
 			t.Errorf("Prepare with %s = %v, want ErrUnprepared that names %q and quotes the program", name, err, what)
 		}
 		entries, err := os.ReadDir(filepath.Join(d.cache, layout))
@@ -289,7 +310,8 @@ func TestPrepareWithoutDebianNamesRemedy(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Prepare(t.Context(), "", nil)
-	if !errors.Is(err, ErrUnprepared) || !strings.Contains(err.Error(), "no dpkg-deb") || !strings.Contains(err.Error(), filepath.Join(d.cache, layout, DefaultKernel)) {
+	namesProgram := errors.Is(err, ErrUnprepared) && strings.Contains(err.Error(), "no dpkg-deb")
+	if !namesProgram || !strings.Contains(err.Error(), filepath.Join(d.cache, layout, DefaultKernel)) {
 		t.Errorf("without dpkg-deb: %v, want the missing program, and the folder for a kernel", err)
 	}
 	if err := os.Remove(filepath.Join(d.dir, qemuProgram)); err != nil {
@@ -298,7 +320,8 @@ func TestPrepareWithoutDebianNamesRemedy(t *testing.T) {
 	if err := os.Remove(filepath.Join(d.dir, "apt-get")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Prepare(t.Context(), "", nil); !errors.Is(err, ErrUnprepared) || !strings.Contains(err.Error(), "install QEMU") {
+	_, err = Prepare(t.Context(), "", nil)
+	if !errors.Is(err, ErrUnprepared) || !strings.Contains(err.Error(), "install QEMU") {
 		t.Errorf("without QEMU: %v, want a remedy", err)
 	}
 }
@@ -311,7 +334,8 @@ func TestPrepareInstallsQEMUWhereItIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.write(t, "refuse-apt-get-install", "")
-	if _, err := Prepare(t.Context(), "", nil); !errors.Is(err, ErrUnprepared) || !strings.Contains(err.Error(), "--no-install-recommends qemu-system-x86") {
+	_, err := Prepare(t.Context(), "", nil)
+	if !errors.Is(err, ErrUnprepared) || !strings.Contains(err.Error(), "--no-install-recommends qemu-system-x86") {
 		t.Errorf("Prepare when it cannot be installed = %v, want the command to do it by hand", err)
 	}
 	if err := os.Remove(filepath.Join(d.dir, "refuse-apt-get-install")); err != nil {

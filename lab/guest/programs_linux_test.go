@@ -139,7 +139,8 @@ func processes() int {
 
 func variables() int {
 	release, inside := guest.Inside()
-	fmt.Println(os.Getenv("COMMON"), os.Getenv("NO_COLOR"), os.Getenv("HOME"), inside && strings.Contains(release, "cloud"), guest.Needed(context.Background()))
+	fmt.Println(os.Getenv("COMMON"), os.Getenv("NO_COLOR"), os.Getenv("HOME"),
+		inside && strings.Contains(release, "cloud"), guest.Needed(context.Background()))
 	return 0
 }
 
@@ -158,7 +159,12 @@ func links() int {
 	}
 	v0, err := netlink.LinkByName("v0")
 	if err == nil {
-		err = netlink.QdiscAdd(netlink.NewNetem(netlink.QdiscAttrs{LinkIndex: v0.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT}, netlink.NetemQdiscAttrs{Latency: 1000}))
+		root := netlink.QdiscAttrs{
+			LinkIndex: v0.Attrs().Index,
+			Handle:    netlink.MakeHandle(1, 0),
+			Parent:    netlink.HANDLE_ROOT,
+		}
+		err = netlink.QdiscAdd(netlink.NewNetem(root, netlink.NetemQdiscAttrs{Latency: 1000}))
 	}
 	fmt.Println("added", err)
 	lo, err := netlink.LinkByName("lo")

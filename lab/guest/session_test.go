@@ -47,7 +47,8 @@ func newSession(t *testing.T, stdout, stderr io.Writer) *session {
 
 func TestConverseCollectsOutputAndResults(t *testing.T) {
 	want := []Result{{Name: "first", Status: 3}, {Name: "second", Signal: 9, TimedOut: true, Took: 2 * time.Second}}
-	frames := sent(t, ready, wire.Frame{Stdout: []byte("\x1b[1mone\r")}, wire.Frame{Stderr: []byte("two\n")}, ended(0, want[0]),
+	frames := sent(t, ready,
+		wire.Frame{Stdout: []byte("\x1b[1mone\r")}, wire.Frame{Stderr: []byte("two\n")}, ended(0, want[0]),
 		wire.Frame{Stdout: []byte("three")}, ended(0, want[1]))
 	var steps, stdout, stderr bytes.Buffer
 	s := newSession(t, &stdout, &stderr)
@@ -124,7 +125,10 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 		want  error
 		text  string
 	}{
-		"panic":          {"[1.0] one\r\n[2.0] Kernel panic - not syncing: sysrq triggered crash\r\n", io.EOF, true, ErrPanic, "guest kernel panicked: sysrq triggered crash"},
+		"panic": {
+			"[1.0] one\r\n[2.0] Kernel panic - not syncing: sysrq triggered crash\r\n", io.EOF, true,
+			ErrPanic, "guest kernel panicked: sysrq triggered crash",
+		},
 		"QEMU ended":     {"", io.EOF, false, ErrBoot, "guest did not boot: QEMU ended"},
 		"stopped":        {"last\n", io.ErrUnexpectedEOF, true, ErrStopped, ErrStopped.Error()},
 		"other failures": {"", ErrHung, true, ErrHung, ErrHung.Error()},

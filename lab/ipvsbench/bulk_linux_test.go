@@ -30,9 +30,11 @@ func (s bulk) weight(i, j, special int) int {
 
 func (s bulk) haldir(special int, load string) string {
 	var t strings.Builder
-	fmt.Fprintf(&t, "[[vrrp]]\nname = \"edge\"\ninterface = \"lan\"\nrouter_id = 51\npriority = 150\ninterval = \"1s\"\naddresses = [\"%s/24\"]\n", bulkVIP)
+	fmt.Fprintf(&t, "[[vrrp]]\nname = \"edge\"\ninterface = \"lan\"\nrouter_id = 51\npriority = 150\ninterval = \"1s\"\naddresses = [\"%s/24\"]\n",
+		bulkVIP)
 	for i := range s.services {
-		fmt.Fprintf(&t, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"%s:%d\"]\nscheduler = \"wrr\"\nload = %q\n", i, bulkVIP, 10000+i, load)
+		fmt.Fprintf(&t, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"%s:%d\"]\nscheduler = \"wrr\"\nload = %q\n",
+			i, bulkVIP, 10000+i, load)
 		for j := range s.servers {
 			fmt.Fprintf(&t, "[[service.real]]\naddress = %q\nweight = %d\n", s.server(i, j), s.weight(i, j, special))
 		}

@@ -60,11 +60,16 @@ func haldirWith(b *testing.B, ns *testenv.Netns, text func(special int) string) 
 		b.Fatal("HALDIR_BINARY is not set: make bench-ipvs sets it")
 	}
 	dir := b.TempDir()
-	c := contender{config: filepath.Join(dir, "haldir.toml"), text: text, socket: filepath.Join(dir, "run", api.SocketName)}
+	c := contender{
+		config: filepath.Join(dir, "haldir.toml"),
+		text:   text,
+		socket: filepath.Join(dir, "run", api.SocketName),
+	}
 	if err := os.WriteFile(c.config, []byte(text(10)), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	c.pid, c.end = launch(b, ns, binary, "run", "-c", c.config, "--node", "lvs1", "--run-dir", filepath.Join(dir, "run"), "--state-dir", filepath.Join(dir, "state"))
+	c.pid, c.end = launch(b, ns, binary, "run", "-c", c.config, "--node", "lvs1",
+		"--run-dir", filepath.Join(dir, "run"), "--state-dir", filepath.Join(dir, "state"))
 	return c
 }
 

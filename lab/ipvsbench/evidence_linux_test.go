@@ -17,13 +17,18 @@ func BenchmarkTrafficReading(b *testing.B) {
 		b.Run(fmt.Sprint(entries), func(b *testing.B) {
 			w := newWay(b, false)
 			w.fill(entries)
-			kernel := evidence.Kernel{Services: w.ipvs.ReadServices, Connections: ipvsnl.Connections, Addresses: netif.NewAddresses().Read}
+			kernel := evidence.Kernel{
+				Services:    w.ipvs.ReadServices,
+				Connections: ipvsnl.Connections,
+				Addresses:   netif.NewAddresses().Read,
+			}
 			const readings = 20
 			begin := time.Now()
 			for range readings {
 				w.in(w.director, func() error {
+					listeners := []evidence.Listener{{Key: webKey, Protocol: ipvsctl.TCP}}
 					// Without earlier readings there is always a sample.
-					_, err := kernel.Read(b.Context(), new(evidence.Traffic), []evidence.Listener{{Key: webKey, Protocol: ipvsctl.TCP}})
+					_, err := kernel.Read(b.Context(), new(evidence.Traffic), listeners)
 					return err
 				})
 			}

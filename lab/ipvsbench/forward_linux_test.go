@@ -44,7 +44,12 @@ type way struct {
 
 func newWay(b *testing.B, replaceSource bool) *way {
 	testenv.IPVS(b)
-	w := &way{B: b, client: testenv.NewNetns(b), director: testenv.NewNetns(b), source: netip.MustParseAddr("198.51.100.2")}
+	w := &way{
+		B:        b,
+		client:   testenv.NewNetns(b),
+		director: testenv.NewNetns(b),
+		source:   netip.MustParseAddr("198.51.100.2"),
+	}
 	real := testenv.NewNetns(b)
 	w.director.Connect(b, "front", w.client)
 	w.director.Connect(b, "back", real)
@@ -57,7 +62,11 @@ func newWay(b *testing.B, replaceSource bool) *way {
 		for _, protocol := range []ipvsctl.Protocol{ipvsctl.TCP, ipvsctl.UDP} {
 			table = append(table, ipvsctl.Service{
 				Key: ipvsctl.ServiceKey{Protocol: protocol, Address: virtual.Addr(), Port: virtual.Port()}, Scheduler: "rr",
-				Dests: []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()}, Forward: ipvsctl.NAT, Weight: 1}},
+				Dests: []ipvsctl.Dest{{
+					Key:     ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()},
+					Forward: ipvsctl.NAT,
+					Weight:  1,
+				}},
 			})
 			rules = append(rules, snat.Rule{
 				Protocol: uint8(protocol), From: virtual.Addr(), To: virtual.Addr(), Ports: snat.Ports{From: 80, To: 80},
@@ -101,7 +110,8 @@ func (w *way) in(ns *testenv.Netns, do func() error) {
 }
 
 func (w *way) load(table ipvsctl.Table) error {
-	result, err := ipvsctl.NewReconciler(w.ipvs).Reconcile(w.Context(), table, func(ipvsctl.ServiceKey) bool { return true })
+	ownsAll := func(ipvsctl.ServiceKey) bool { return true }
+	result, err := ipvsctl.NewReconciler(w.ipvs).Reconcile(w.Context(), table, ownsAll)
 	return errors.Join(err, result.Err())
 }
 
@@ -238,7 +248,8 @@ func (w *way) fill(count uint32) {
 	defer run()
 	var conn *net.UDPConn
 	w.in(w.client, func() (err error) {
-		conn, err = net.DialUDP("udp", &net.UDPAddr{IP: w.source.AsSlice()}, net.UDPAddrFromAddrPort(netip.AddrPortFrom(daemon.Group, daemon.Port)))
+		group := net.UDPAddrFromAddrPort(netip.AddrPortFrom(daemon.Group, daemon.Port))
+		conn, err = net.DialUDP("udp", &net.UDPAddr{IP: w.source.AsSlice()}, group)
 		return err
 	})
 	defer func() { _ = conn.Close() }()
@@ -249,8 +260,12 @@ func (w *way) fill(count uint32) {
 		for range perMessage {
 			n++
 			message = append(message, 0, unix.IPPROTO_TCP, 0, size, 0, 0, 0, 0, 0, established)
-			message = be.AppendUint16(be.AppendUint16(be.AppendUint16(message, uint16(1024+n%60000)), virtual.Port()), server.Port())
-			message = be.AppendUint32(be.AppendUint32(be.AppendUint32(message, 0), lifetime), 100<<24|64<<16+n)
+			message = be.AppendUint16(message, uint16(1024+n%60000))
+			message = be.AppendUint16(message, virtual.Port())
+			message = be.AppendUint16(message, server.Port())
+			message = be.AppendUint32(message, 0)
+			message = be.AppendUint32(message, lifetime)
+			message = be.AppendUint32(message, 100<<24|64<<16+n)
 			message = slices.Concat(message, virtual.Addr().AsSlice(), server.Addr().AsSlice())
 		}
 		_, err := conn.Write(message)

@@ -47,7 +47,8 @@ func TestRouterFollowsNodesWithServers(t *testing.T) {
 			s.awaitRoutes(lvs1, lvs2, lvs3)
 			client.loseNone("an addition")
 
-			lvs1.command("maintenance on", 0, "cannot know whether other nodes serve", "offers no address until haldir maintenance off")
+			lvs1.command("maintenance on", 0,
+				"cannot know whether other nodes serve", "offers no address until haldir maintenance off")
 			lvs1.wantNoTraces("the linger")
 			s.awaitRoutes(lvs2, lvs3)
 			lvs1.command("status --check", 1, "because it is in maintenance. Remedy: haldir maintenance off")
@@ -171,7 +172,10 @@ func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 			h := loneNode(t, "10s", "")
 			crash(h)
 			h.wantLinger()
-			h.await("the end of the linger", func() (string, bool) { left := h.traces(); return fmt.Sprint(left), len(left) == 0 })
+			h.await("the end of the linger", func() (string, bool) {
+				left := h.traces()
+				return fmt.Sprint(left), len(left) == 0
+			})
 		})
 	}
 }
@@ -194,13 +198,15 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 		h.crash(role)
 		h.awaitVerdict("OK: lvs1 offers")
 	}
-	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, "1m", h.dir), `addresses = [`, `addresses = ["203.0.113.11", `, 1))
+	original := fmt.Sprintf(loneConfig, "1m", h.dir)
+	h.write("haldir.toml", strings.Replace(original, `addresses = [`, `addresses = ["203.0.113.11", `, 1))
 	h.command("reload", 0)
 	if has := h.ip("address show any0"); !strings.Contains(has, "203.0.113.11") {
 		t.Errorf("the reload has returned before the new address was offered:\n%s", has)
 	}
 	h.command("failover", 1, "haldir maintenance on withdraws them")
-	h.write("haldir.toml", strings.Replace(fmt.Sprintf(loneConfig, "1m", h.dir), "100ms", "200ms", 1)) // a new tracker has no result yet
+	slower := strings.Replace(fmt.Sprintf(loneConfig, "1m", h.dir), "100ms", "200ms", 1)
+	h.write("haldir.toml", slower) // a new tracker has no result yet
 	h.command("reload", 0)
 	h.awaitVerdict("OK: lvs1 offers")
 	h.command("doctor", 0, "director of edge", "whether the routers have the anycast routes")
@@ -214,11 +220,13 @@ func TestCrashesChangeNothingUntilCleanup(t *testing.T) {
 }
 
 func TestAnycastNextToVirtualRouter(t *testing.T) {
-	h := loneNode(t, "1m", "[[vrrp]]\nname = 'inner'\ninterface = 'eth0'\nrouter_id = 7\npriority = { lvs1 = 100 }\ninterval = '500ms'\naddresses = ['192.0.2.100/24']\n")
+	h := loneNode(t, "1m",
+		"[[vrrp]]\nname = 'inner'\ninterface = 'eth0'\nrouter_id = 7\npriority = { lvs1 = 100 }\ninterval = '500ms'\naddresses = ['192.0.2.100/24']\n")
 	h.command("status", 0, "OK: lvs1 has the address", "OK: lvs1 offers 203.0.113.10")
 	h.ip("link set any0 down")
 	h.awaitWithdrawal()
-	h.command("status --check", 1, "Problem: Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because any0 is down")
+	h.command("status --check", 1,
+		"Problem: Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because any0 is down")
 	h.command("events", 0, "anycast", "any0 is down")
 	h.ip("link set any0 up")
 	h.awaitWell("OK")

@@ -48,18 +48,23 @@ func (s *site) startRouter(neighbours ...netip.Addr) {
 	config := routerConfig
 	for _, a := range neighbours {
 		channel := map[bool]string{true: "ipv4", false: "ipv6"}[a.Is4()]
-		config += fmt.Sprintf("protocol bgp from node { neighbor %s as 64513; %s { import all; export none; }; }\n", a, channel)
+		config += fmt.Sprintf("protocol bgp from node { neighbor %s as 64513; %s { import all; export none; }; }\n",
+			a, channel)
 	}
 	s.router.bird(config)
 }
 
 // addresses returns the addresses of a member, in the order of vips.
 func (h *host) addresses() []netip.Addr {
-	return []netip.Addr{netip.MustParseAddr(fmt.Sprintf("192.0.2.%d", h.number)), netip.MustParseAddr(fmt.Sprintf("2001:db8::%d", h.number))}
+	return []netip.Addr{
+		netip.MustParseAddr(fmt.Sprintf("192.0.2.%d", h.number)),
+		netip.MustParseAddr(fmt.Sprintf("2001:db8::%d", h.number)),
+	}
 }
 
 func (h *host) bird(config string) {
-	h.start("bird", testenv.Program(h.T, "bird", "bird"), "-f", "-c", h.write("bird.conf", config), "-s", filepath.Join(h.dir, "bird.ctl"))
+	bird := testenv.Program(h.T, "bird", "bird")
+	h.start("bird", bird, "-f", "-c", h.write("bird.conf", config), "-s", filepath.Join(h.dir, "bird.ctl"))
 }
 
 func (h *host) startBIRD() {
@@ -69,8 +74,11 @@ func (h *host) startBIRD() {
 // startFRR starts the daemons. Each takes its part of the one file, as vtysh would give it to them. The longer hold
 // time tolerates a busy machine.
 func (h *host) startFRR() {
-	config := h.write("frr.conf", h.example("anycast-frr.conf", "router-id 192.0.2.2", "router-id "+h.addresses()[0].String()+"\n timers bgp 60 180"))
-	programs := slicesx.Map([]string{"zebra", "bfdd", "bgpd"}, func(name string) string { return testenv.Program(h.T, "frr", "/usr/lib/frr/"+name) })
+	settings := "router-id " + h.addresses()[0].String() + "\n timers bgp 60 180"
+	config := h.write("frr.conf", h.example("anycast-frr.conf", "router-id 192.0.2.2", settings))
+	programs := slicesx.Map([]string{"zebra", "bfdd", "bgpd"}, func(name string) string {
+		return testenv.Program(h.T, "frr", "/usr/lib/frr/"+name)
+	})
 	who, err := user.Lookup("frr")
 	testenv.Must(h.T, err)
 	uid, err := strconv.Atoi(who.Uid)
@@ -79,7 +87,13 @@ func (h *host) startFRR() {
 	testenv.Must(h.T, errors.Join(os.Mkdir(dir, 0o755), os.Chown(dir, uid, -1)))
 	for _, path := range programs {
 		name := filepath.Base(path)
-		args := []string{path, "-f", "/dev/null", "-P", "0", "-i", filepath.Join(dir, name+".pid"), "-z", filepath.Join(dir, "zserv"), "--vty_socket", dir, "--log", "stdout"}
+		args := []string{
+			path, "-f", "/dev/null", "-P", "0",
+			"-i", filepath.Join(dir, name+".pid"),
+			"-z", filepath.Join(dir, "zserv"),
+			"--vty_socket", dir,
+			"--log", "stdout",
+		}
 		switch name {
 		case "bgpd":
 			args[2] = config
@@ -124,13 +138,16 @@ func (s *site) routes() map[netip.Addr][]netip.Addr {
 	var list []netlink.Route
 	var err error
 	s.router.Do(s.T, func() {
-		list, err = nldump.Whole(s.Context(), func() ([]netlink.Route, error) { return netlink.RouteList(nil, netlink.FAMILY_ALL) })
+		list, err = nldump.Whole(s.Context(), func() ([]netlink.Route, error) {
+			return netlink.RouteList(nil, netlink.FAMILY_ALL)
+		})
 	})
 	testenv.Must(s.T, err)
 	all := make(map[netip.Addr][]netip.Addr)
 	for _, r := range slicesx.Filter(list, func(r netlink.Route) bool { return r.Protocol == unix.RTPROT_BIRD }) {
 		to, _ := netip.AddrFromSlice(r.Dst.IP)
-		for _, gateway := range append(slicesx.Map(r.MultiPath, func(hop *netlink.NexthopInfo) net.IP { return hop.Gw }), r.Gw) {
+		gateways := slicesx.Map(r.MultiPath, func(hop *netlink.NexthopInfo) net.IP { return hop.Gw })
+		for _, gateway := range append(gateways, r.Gw) {
 			if a, ok := netip.AddrFromSlice(gateway); ok {
 				all[to.Unmap()] = append(all[to.Unmap()], a.Unmap())
 			}
@@ -160,7 +177,8 @@ func (s *site) awaitSessions(n int) {
 	s.Helper()
 	for query, state := range map[string]string{"show protocols": "Established", "show bfd sessions": " Up "} {
 		s.router.await(query, func() (string, bool) {
-			out, _ := s.router.try(exec.Command(testenv.Program(s.T, "bird", "birdc"), "-s", filepath.Join(s.router.dir, "bird.ctl"), query))
+			birdc := testenv.Program(s.T, "bird", "birdc")
+			out, _ := s.router.try(exec.Command(birdc, "-s", filepath.Join(s.router.dir, "bird.ctl"), query))
 			return out, strings.Count(out, state) == n
 		})
 	}
@@ -250,7 +268,9 @@ func TestNodesWithDifferentKernelsShareTheLoad(t *testing.T) {
 
 func TestPageShowsTheExamplesThatTheTestsRun(t *testing.T) {
 	page := testenv.Page(t, "docs/anycast.md")
-	for _, name := range []string{"dr-anycast.toml", "proxy-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml"} {
+	for _, name := range []string{
+		"dr-anycast.toml", "proxy-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml",
+	} {
 		if !strings.Contains(page, testenv.Page(t, "etc/examples/"+name)) {
 			t.Errorf("docs/anycast.md does not contain etc/examples/%s as it is", name)
 		}

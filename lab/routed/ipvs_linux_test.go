@@ -170,7 +170,9 @@ func (s *site) wantErrorsThroughAnyDirector() {
 	}
 	routes("add")
 	s.router.ip("rule add from 198.51.100.7 lookup 7")
-	if out, status := s.router.try(exec.Command(testenv.Program(s.T, "root", "ip"), "-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")); status != 0 {
+	addRule := exec.Command(testenv.Program(s.T, "root", "ip"),
+		"-6", "rule", "add", "from", "2001:db8:c::7", "lookup", "7")
+	if out, status := s.router.try(addRule); status != 0 {
 		s.Fatal(out)
 	}
 	if err := exchange(s.connect(1), 5000); err != nil {

@@ -217,7 +217,9 @@ func (p *lingerPair) endsBothSides(keysOfOne, keysOfTwo string) {
 	idle := p.open(talkPort, "one")
 	p.one.command("failover --wait", 0)
 	p.wantReset(idle)
-	testenv.Await(p.T, "the server to see its sockets close", func() bool { return int(server.aborted.Load()) == len(idle) })
+	testenv.Await(p.T, "the server to see its sockets close", func() bool {
+		return int(server.aborted.Load()) == len(idle)
+	})
 	p.one.awaitNoTraces()
 	p.two.awaitNoTraces()
 }

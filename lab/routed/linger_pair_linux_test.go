@@ -123,7 +123,10 @@ type talker struct {
 // talk starts a talker at some addresses, which the host need not have.
 func (h *host) talk(addresses ...string) *talker {
 	free := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
-		return errors.Join(c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) }), err)
+		controlErr := c.Control(func(fd uintptr) {
+			err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1)
+		})
+		return errors.Join(controlErr, err)
 	}}
 	free.SetMultipathTCP(false)
 	t := &talker{}

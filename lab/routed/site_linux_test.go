@@ -68,12 +68,16 @@ func buildSite(t *testing.T) *site {
 			t.Fatalf("building haldir: %v\n%s", err, out)
 		}
 	}
-	s.router, s.client = s.host("router", 1), s.host("client", 7)
-	s.router.sysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding", "ipv4/fib_multipath_hash_policy", "ipv6/fib_multipath_hash_policy")
-	s.router.ip("link add lan up type bridge mcast_snooping 0", "link set lan address 02:00:00:00:00:01", "address add 192.0.2.1/24 dev lan", "address add 2001:db8::1/64 dev lan")
+	s.router = s.host("router", 1)
+	s.client = s.host("client", 7)
+	s.router.sysctl("ipv4/ip_forward", "ipv6/conf/all/forwarding",
+		"ipv4/fib_multipath_hash_policy", "ipv6/fib_multipath_hash_policy")
+	s.router.ip("link add lan up type bridge mcast_snooping 0", "link set lan address 02:00:00:00:00:01",
+		"address add 192.0.2.1/24 dev lan", "address add 2001:db8::1/64 dev lan")
 	s.router.Connect(t, "wan", s.client.Netns)
 	s.router.ip("link set wan up", "address add 198.51.100.1/24 dev wan", "address add 2001:db8:c::1/64 dev wan")
-	s.client.ip("link set wan up", "address add 198.51.100.7/24 dev wan", "address add 2001:db8:c::7/64 dev wan", "route add default via 198.51.100.1", "route add default via 2001:db8:c::1")
+	s.client.ip("link set wan up", "address add 198.51.100.7/24 dev wan", "address add 2001:db8:c::7/64 dev wan",
+		"route add default via 198.51.100.1", "route add default via 2001:db8:c::1")
 	return s
 }
 
@@ -81,7 +85,10 @@ func (s *site) host(name string, number int) *host {
 	h := &host{testenv.NewNetns(s.T), s, name, filepath.Join(s.dir, name), number, make(map[string]*program)}
 	testenv.Must(s.T, os.Mkdir(h.dir, 0o755))
 	h.Do(s.T, func() {
-		for _, path := range []string{"ipv6/conf/all/accept_dad", "ipv6/conf/default/accept_dad", "ipv4/conf/all/rp_filter", "ipv4/conf/default/rp_filter"} {
+		for _, path := range []string{
+			"ipv6/conf/all/accept_dad", "ipv6/conf/default/accept_dad",
+			"ipv4/conf/all/rp_filter", "ipv4/conf/default/rp_filter",
+		} {
 			_ = os.WriteFile("/proc/sys/net/"+path, []byte("0"), 0) // the test fails later if this matters
 		}
 	})
@@ -93,7 +100,9 @@ func (s *site) member(name string, number int) *host {
 	h := s.host(name, number)
 	s.router.Connect(s.T, name, h.Netns)
 	s.router.ip("link set " + name + " master lan up")
-	h.ip("link set "+name+" name eth0", "link set eth0 up", fmt.Sprintf("address add 192.0.2.%d/24 dev eth0", number), fmt.Sprintf("address add 2001:db8::%d/64 dev eth0", number),
+	h.ip("link set "+name+" name eth0", "link set eth0 up",
+		fmt.Sprintf("address add 192.0.2.%d/24 dev eth0", number),
+		fmt.Sprintf("address add 2001:db8::%d/64 dev eth0", number),
 		"route add default via 192.0.2.1", "route add default via 2001:db8::1")
 	return h
 }
@@ -159,7 +168,8 @@ func (h *host) start(name string, argv ...string) {
 	}()
 	h.programs[name] = p
 	h.Cleanup(func() {
-		if text, _ := os.ReadFile(log.Name()); h.Failed() {
+		if h.Failed() {
+			text, _ := os.ReadFile(log.Name())
 			h.Logf("%s on %s:\n%s", name, h.name, text[max(0, len(text)-3000):])
 		}
 		p.killAll()
@@ -234,7 +244,8 @@ func (s *site) example(name string, replacements ...string) string {
 
 // run starts haldir with a configuration.
 func (h *host) run(config string) {
-	h.start("haldir", h.haldir, "run", "--uptime", "1h", "--node", h.name, "-c", h.write("haldir.toml", config), "--run-dir", h.dir, "--state-dir", filepath.Join(h.dir, "state"))
+	h.start("haldir", h.haldir, "run", "--uptime", "1h", "--node", h.name, "-c", h.write("haldir.toml", config),
+		"--run-dir", h.dir, "--state-dir", filepath.Join(h.dir, "state"))
 }
 
 // command runs a command of haldir, and checks its exit status and parts of its output.
@@ -332,7 +343,10 @@ func (s *site) startRequests(protocol string, every time.Duration, enough int) *
 	r := &requests{site: s, enough: enough, ended: make(map[netip.Addr]int)}
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(s.Context())
-	r.stop = func() { cancel(); running.Wait() }
+	r.stop = func() {
+		cancel()
+		running.Wait()
+	}
 	for _, vip := range vips {
 		running.Go(func() {
 			for syncx.Sleep(ctx, every) == nil {

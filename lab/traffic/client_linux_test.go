@@ -56,7 +56,10 @@ func TestClientConnectsToTheTargetsInTCP(t *testing.T) {
 		}
 	}()
 	target := netip.MustParseAddrPort(listener.Addr().String())
-	cfg := ClientConfig{TCP: []TCPConfig{{Target: target, Rate: 50, Sources: []netip.Addr{target.Addr()}}}, Timeout: time.Second}
+	cfg := ClientConfig{
+		TCP:     []TCPConfig{{Target: target, Rate: 50, Sources: []netip.Addr{target.Addr()}}},
+		Timeout: time.Second,
+	}
 	client, err := Start(cfg, "/proc/thread-self/ns/net", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -67,5 +67,8 @@ func (p *pair) forgetful() (end func()) {
 			return err
 		})
 	}()
-	return func() { close(stop); p.must(<-ended) }
+	return func() {
+		close(stop)
+		p.must(<-ended)
+	}
 }

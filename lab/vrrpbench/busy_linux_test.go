@@ -65,6 +65,8 @@ func busyMachine(b *testing.B, routers int) {
 		}
 		h := measure(func(m *many) *program { return m.haldir(haldir, "a") })
 		k := measure(func(m *many) *program { return m.keepalived(keepalived, "a") })
-		record(fmt.Sprintf("busy machine: lateness of the adverts of %d routers at %v, p50/p99.9/max", routers, interval), "ms", h, k, "p99.9 at most 5")
+		title := fmt.Sprintf("busy machine: lateness of the adverts of %d routers at %v, p50/p99.9/max",
+			routers, interval)
+		record(title, "ms", h, k, "p99.9 at most 5")
 	}
 }

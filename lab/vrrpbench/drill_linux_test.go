@@ -54,7 +54,8 @@ func BenchmarkHostDeath(b *testing.B) {
 				}
 				h := outages["haldir"]
 				k := outages["keepalived"]
-				record(fmt.Sprintf("death of a host at %v, %d drills: outage p50/p99/max", interval, len(h)), "ms", quantiles(h), quantiles(k), required)
+				title := fmt.Sprintf("death of a host at %v, %d drills: outage p50/p99/max", interval, len(h))
+				record(title, "ms", quantiles(h), quantiles(k), required)
 			}
 		})
 	}
@@ -180,8 +181,10 @@ func killOne(b *testing.B, interval time.Duration, haldir string, role superviso
 	if interval < 100*time.Millisecond {
 		required = "-" // a backup can take over first
 	}
-	record(fmt.Sprintf("%d x SIGKILL of the %s at %v: requests lost, role changes, probes with two owners; pauses of the machine", n, role, interval), "",
-		fmt.Sprintf("%d, %s, %d; %s", lost, changes, shared, paused), "-", required)
+	title := fmt.Sprintf(
+		"%d x SIGKILL of the %s at %v: requests lost, role changes, probes with two owners; pauses of the machine",
+		n, role, interval)
+	record(title, "", fmt.Sprintf("%d, %s, %d; %s", lost, changes, shared, paused), "-", required)
 }
 
 // kill kills a process of the master for the i-th time.
@@ -224,7 +227,11 @@ func (p *pair) watchOwners() (conflicts func() []time.Time) {
 			return nil
 		})
 	}()
-	return func() []time.Time { stop(); p.must(<-ended); return found }
+	return func() []time.Time {
+		stop()
+		p.must(<-ended)
+		return found
+	}
 }
 
 // killKeepalived kills the VRRP process of keepalived on the master, and lets its parent restart it. Each kill gets a

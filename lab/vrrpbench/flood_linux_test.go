@@ -110,7 +110,8 @@ func (m *many) packets(kind string) [][]byte {
 	m.Helper()
 	source := netip.AddrFrom4([4]byte{10, 0, 0, 2})
 	advert := func(vrid uint8) []byte {
-		p := vrrp.Packet{VRID: vrid, Priority: 250, Interval: m.interval, Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 1, vrid})}}
+		vip := netip.AddrFrom4([4]byte{10, 0, 1, vrid})
+		p := vrrp.Packet{VRID: vrid, Priority: 250, Interval: m.interval, Addresses: []netip.Addr{vip}}
 		b, err := p.Append(nil, source, vrrp.Group)
 		if err != nil {
 			m.Fatal(err)
@@ -120,12 +121,21 @@ func (m *many) packets(kind string) [][]byte {
 	spoilt := func(change func([]byte) []byte) []byte { return change(advert(1)) }
 	foreign := [][]byte{advert(101), advert(102), advert(255)}
 	malformed := [][]byte{
-		spoilt(func(b []byte) []byte { b[6] ^= 0xff; return b }), // checksum
-		spoilt(func(b []byte) []byte { return b[:len(b)-1] }),    // short
-		spoilt(func(b []byte) []byte { return append(b, 0) }),    // long
-		spoilt(func(b []byte) []byte { b[0] = 0x41; return b }),  // version
-		spoilt(func(b []byte) []byte { b[0] = 0x3f; return b }),  // type
-		spoilt(func(b []byte) []byte { return b[:4] }),           // incomplete header
+		spoilt(func(b []byte) []byte { // checksum
+			b[6] ^= 0xff
+			return b
+		}),
+		spoilt(func(b []byte) []byte { return b[:len(b)-1] }), // short
+		spoilt(func(b []byte) []byte { return append(b, 0) }), // long
+		spoilt(func(b []byte) []byte { // version
+			b[0] = 0x41
+			return b
+		}),
+		spoilt(func(b []byte) []byte { // type
+			b[0] = 0x3f
+			return b
+		}),
+		spoilt(func(b []byte) []byte { return b[:4] }), // incomplete header
 	}
 	switch kind {
 	case "foreign":
@@ -184,5 +194,9 @@ func (m *many) send(packets [][]byte) (stop func() uint64) {
 			during(500 * time.Microsecond)
 		}
 	}()
-	return func() uint64 { cancel(); <-done; return sent.Load() }
+	return func() uint64 {
+		cancel()
+		<-done
+		return sent.Load()
+	}
 }

@@ -60,8 +60,10 @@ func (m *many) measure(start func(node string) *program) (f figures) {
 func (m *many) report(name string, h, k figures) {
 	percent := func(v float64) string { return fmt.Sprintf("%.1f", v) }
 	whole := func(d time.Duration) string { return fmt.Sprintf("%.0f", ms(d)) }
-	record(name+": CPU of the master", "% of a core", percent(h.cpuMaster), percent(k.cpuMaster), "no more than keepalived")
-	record(name+": CPU of the backup", "% of a core", percent(h.cpuBackup), percent(k.cpuBackup), "no more than keepalived")
+	record(name+": CPU of the master", "% of a core",
+		percent(h.cpuMaster), percent(k.cpuMaster), "no more than keepalived")
+	record(name+": CPU of the backup", "% of a core",
+		percent(h.cpuBackup), percent(k.cpuBackup), "no more than keepalived")
 	limit := "-"
 	if m.count == 1000 {
 		limit = "at most 30"
@@ -72,7 +74,8 @@ func (m *many) report(name string, h, k figures) {
 	}
 	record(name+": all master after the start", "ms", whole(h.start), whole(k.start), bound(priorityA))
 	record(name+": all master after the death", "ms", whole(h.death), whole(k.death), bound(priorityB))
-	record(name+": sockets for adverts", "", fmt.Sprint(h.sockets), fmt.Sprint(k.sockets), fmt.Sprintf("one for each of %d links", m.links))
+	record(name+": sockets for adverts", "",
+		fmt.Sprint(h.sockets), fmt.Sprint(k.sockets), fmt.Sprintf("one for each of %d links", m.links))
 	m.ReportMetric(h.cpuMaster/k.cpuMaster, "cpu-ratio")
 	m.ReportMetric(h.pss, "MB")
 }

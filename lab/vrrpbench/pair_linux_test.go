@@ -57,7 +57,13 @@ func newPairOf(b *testing.B, spec lab.Spec, haldir, keepalived string) *pair {
 			b.Error(err)
 		}
 	})
-	p := &pair{B: b, Cluster: cluster, ctx: b.Context(), keepalived: keepalived, nodes: [2]*lab.Node{cluster.Node("d1"), cluster.Node("d2")}}
+	p := &pair{
+		B:          b,
+		Cluster:    cluster,
+		ctx:        b.Context(),
+		keepalived: keepalived,
+		nodes:      [2]*lab.Node{cluster.Node("d1"), cluster.Node("d2")},
+	}
 	p.must(cluster.StartServers(p.ctx))
 	for i := range p.nodes {
 		p.start(i)
@@ -117,8 +123,17 @@ vrrp_instance lab {
 }
 `, p.yieldFile(i), lab.Interface, 254-4*i, p.Spec.Lab.Interval.Seconds(), mode, p.Spec.VIP(), lab.Interface)
 	p.must(os.WriteFile(p.keepalivedConf(i), []byte(text), 0o644))
-	inside := func(f func()) { p.must(n.Do(func() error { f(); return nil })) }
-	p.programs[i] = beginKeepalived(p.B, inside, n.LogPath("keepalived"), p.keepalived, p.keepalivedConf(i))
+	p.programs[i] = beginKeepalived(p.B, p.inside(n), n.LogPath("keepalived"), p.keepalived, p.keepalivedConf(i))
+}
+
+// inside returns a function that runs its argument in the network namespace of n.
+func (p *pair) inside(n *lab.Node) func(func()) {
+	return func(f func()) {
+		p.must(n.Do(func() error {
+			f()
+			return nil
+		}))
+	}
 }
 
 func (p *pair) keepalivedConf(i int) string {

@@ -84,8 +84,7 @@ func newProxyPair(b *testing.B, haldir, keepalived string) *pair {
 	config := filepath.Join(p.Dir(), "haproxy.cfg")
 	p.must(os.WriteFile(config, []byte(haproxyConfig), 0o644))
 	for _, n := range p.nodes {
-		inside := func(f func()) { p.must(n.Do(func() error { f(); return nil })) }
-		begin(b, inside, n.LogPath("haproxy"), haproxy, "-db", "-f", config)
+		begin(b, p.inside(n), n.LogPath("haproxy"), haproxy, "-db", "-f", config)
 		testenv.Await(b, "HAProxy on "+n.Name, func() bool {
 			conn, err := p.dial(n.Address.String())
 			return err == nil && conn.Close() == nil

@@ -40,8 +40,9 @@ func BenchmarkRehearsed(b *testing.B) {
 				if drill.name == "node" {
 					required = fmt.Sprintf("at most %.1f", ms(byTimers(interval)))
 				}
-				record(fmt.Sprintf("%s at %v, %d of %d times: requests lost; outage p50/p99/max", drill.name, interval, len(reports), tries), "ms",
-					fmt.Sprintf("%d; %s", lost, quantiles(outages)), "-", required)
+				title := fmt.Sprintf("%s at %v, %d of %d times: requests lost; outage p50/p99/max",
+					drill.name, interval, len(reports), tries)
+				record(title, "ms", fmt.Sprintf("%d; %s", lost, quantiles(outages)), "-", required)
 			}
 		})
 	}

@@ -28,7 +28,10 @@ func linkName(i int) string { return fmt.Sprint("link", i) }
 
 func newMany(b *testing.B, count, links int, interval time.Duration) *many {
 	b.Helper()
-	m := &many{B: b, a: testenv.NewNetns(b), b: testenv.NewNetns(b), dir: b.TempDir(), count: count, links: links, interval: interval}
+	m := &many{
+		B: b, a: testenv.NewNetns(b), b: testenv.NewNetns(b), dir: b.TempDir(),
+		count: count, links: links, interval: interval,
+	}
 	for i := range links {
 		m.a.Connect(b, linkName(i), m.b)
 		for host, ns := range []*testenv.Netns{m.a, m.b} {
@@ -99,7 +102,8 @@ func (m *many) haldirWith(binary, node, text string) *program {
 	conf := filepath.Join(m.dir, "haldir.toml")
 	run := filepath.Join(m.dir, node)
 	m.write(conf, text)
-	return begin(m.B, m.inside(node), m.logPath(node), binary, "run", "-c", conf, "--node", node, "--run-dir", run, "--state-dir", filepath.Join(run, "state"))
+	return begin(m.B, m.inside(node), m.logPath(node), binary,
+		"run", "-c", conf, "--node", node, "--run-dir", run, "--state-dir", filepath.Join(run, "state"))
 }
 
 // keepalived starts keepalived on node "a" or "b".

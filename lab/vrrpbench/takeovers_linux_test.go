@@ -37,7 +37,8 @@ type takeovers struct {
 }
 
 func (t *takeovers) add(died, first, last time.Time) {
-	t.spread, t.last = append(t.spread, last.Sub(first)), append(t.last, last.Sub(died))
+	t.spread = append(t.spread, last.Sub(first))
+	t.last = append(t.last, last.Sub(died))
 }
 
 // takeOver starts a program on both nodes and kills it on the master. It returns the time of the master's last
@@ -71,7 +72,8 @@ func watchAddresses(b *testing.B, host *testenv.Netns) *addresses {
 	done := make(chan struct{})
 	var err error
 	host.Do(b, func() {
-		err = netlink.AddrSubscribeWithOptions(news, done, netlink.AddrSubscribeOptions{ReceiveBufferSize: 16 << 20, ReceiveBufferForceSize: true})
+		options := netlink.AddrSubscribeOptions{ReceiveBufferSize: 16 << 20, ReceiveBufferForceSize: true}
+		err = netlink.AddrSubscribeWithOptions(news, done, options)
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -50,7 +50,10 @@ func listen(b *testing.B, at *testenv.Netns, links int, interval time.Duration) 
 			b.FailNow()
 		}
 		done := make(chan struct{})
-		go func() { defer close(done); w.read(fd, i) }()
+		go func() {
+			defer close(done)
+			w.read(fd, i)
+		}()
 		b.Cleanup(func() {
 			_ = unix.Shutdown(fd, unix.SHUT_RD)
 			<-done
@@ -94,7 +97,9 @@ func (w *wire) read(fd, link int) {
 		if err != nil {
 			return
 		}
-		if l, ok := from.(*unix.SockaddrLinklayer); !ok || l.Pkttype == unix.PACKET_OUTGOING || n < 28 || packet[9] != vrrp.Protocol {
+		l, ok := from.(*unix.SockaddrLinklayer)
+		incoming := ok && l.Pkttype != unix.PACKET_OUTGOING
+		if !incoming || n < 28 || packet[9] != vrrp.Protocol {
 			continue
 		}
 		head := int(packet[0]&15) * 4

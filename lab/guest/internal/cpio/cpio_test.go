@@ -32,10 +32,14 @@ func archive(t *testing.T) []byte {
 func TestWriterWritesTheseBytes(t *testing.T) {
 	field := func(values ...string) string { return "070701" + strings.Join(values, "") }
 	const zero = "00000000"
-	want := field(zero, "000041ed", zero, zero, "00000001", zero, "00000000", zero, zero, zero, zero, "00000004", zero) + "etc\x00\x00\x00" +
-		field(zero, "000081a0", zero, zero, "00000001", zero, "00000005", zero, zero, zero, zero, "00000008", zero) + "etc/odd\x00\x00\x00" + "hello\x00\x00\x00" +
-		field(zero, "0000a1ff", zero, zero, "00000001", zero, "00000007", zero, zero, zero, zero, "00000005", zero) + "link\x00\x00" + "etc/odd\x00" +
-		field(zero, "00008000", zero, zero, "00000001", zero, zero, zero, zero, zero, zero, "0000000b", zero) + "TRAILER!!!\x00" + "\x00\x00\x00"
+	want := field(zero, "000041ed", zero, zero, "00000001", zero, "00000000", zero, zero, zero, zero, "00000004", zero) +
+		"etc\x00\x00\x00" +
+		field(zero, "000081a0", zero, zero, "00000001", zero, "00000005", zero, zero, zero, zero, "00000008", zero) +
+		"etc/odd\x00\x00\x00" + "hello\x00\x00\x00" +
+		field(zero, "0000a1ff", zero, zero, "00000001", zero, "00000007", zero, zero, zero, zero, "00000005", zero) +
+		"link\x00\x00" + "etc/odd\x00" +
+		field(zero, "00008000", zero, zero, "00000001", zero, zero, zero, zero, zero, zero, "0000000b", zero) +
+		"TRAILER!!!\x00" + "\x00\x00\x00"
 	if diff := cmp.Diff(want, string(archive(t))); diff != "" {
 		t.Errorf("unexpected archive (-want +got)\n%s", diff)
 	}
@@ -66,7 +70,8 @@ func TestWriteRefusesAHugeFile(t *testing.T) {
 		t.Skip("a slice cannot be that long")
 	}
 	// The slice is never touched, so it takes no memory.
-	if _, err := cpio.Write(io.Discard, "a", 0o644, make([]byte, size)); err == nil || !strings.Contains(err.Error(), "4294967295") {
+	_, err := cpio.Write(io.Discard, "a", 0o644, make([]byte, size))
+	if err == nil || !strings.Contains(err.Error(), "4294967295") {
 		t.Errorf("a file of 4 GiB = %v, want the limit named", err)
 	}
 }
