@@ -39,7 +39,7 @@ func explainVIP(text string, err error) problem {
 	_, portErr := netip.ParseAddrPort(text)
 	switch {
 	case addrErr == nil && addr.Zone() != "":
-		return problem{message: zoned, legal: vipLegal}
+		return problem{message: zoneMessage, legal: vipLegal}
 	case addrErr == nil:
 		return problem{
 			message:    "the prefix length is missing",
@@ -65,8 +65,8 @@ func explainVIP(text string, err error) problem {
 // whyNotVIP returns why a prefix cannot be a virtual address, or an empty string if it can.
 func whyNotVIP(prefix netip.Prefix) string {
 	addr := prefix.Addr()
-	if what := checkHost(addr, vipLegal); what.message != "" {
-		return what.message
+	if prob := checkHost(addr, vipLegal); prob.message != "" {
+		return prob.message
 	}
 	hasReserved := prefix.Bits() < addr.BitLen()-1 // in a network of one or two addresses, all are for hosts
 	isNetwork := hasReserved && addr == prefix.Masked().Addr()
@@ -83,13 +83,13 @@ func whyNotVIP(prefix netip.Prefix) string {
 	return ""
 }
 
-const zoned = "an address cannot have a zone here: another key names the interface"
+const zoneMessage = "an address cannot have a zone here: another key names the interface"
 
 // checkForm refuses addresses with a zone, and IPv4 addresses written as IPv6.
 func checkForm(addr netip.Addr, legal string) problem {
 	switch {
 	case addr.Zone() != "":
-		return problem{message: zoned, legal: legal}
+		return problem{message: zoneMessage, legal: legal}
 	case addr.Is4In6():
 		return problem{
 			message:    "this is an IPv4 address in IPv6 form",
@@ -102,8 +102,8 @@ func checkForm(addr netip.Addr, legal string) problem {
 
 // checkHost is like checkForm, but also refuses addresses that no host can have.
 func checkHost(addr netip.Addr, legal string) problem {
-	if what := checkForm(addr, legal); what.message != "" {
-		return what
+	if prob := checkForm(addr, legal); prob.message != "" {
+		return prob
 	}
 	if !isHost(addr) {
 		return problem{message: "no host can have this address", legal: legal}
@@ -117,10 +117,10 @@ func parseListen(text string) (netip.AddrPort, problem) {
 	if err != nil {
 		return netip.AddrPort{}, explainListen(text, err)
 	}
-	what := checkForm(listen.Addr(), listenLegal)
+	prob := checkForm(listen.Addr(), listenLegal)
 	switch {
-	case what.message != "":
-		return netip.AddrPort{}, problem{message: what.message, legal: what.legal}
+	case prob.message != "":
+		return netip.AddrPort{}, problem{message: prob.message, legal: prob.legal}
 	case listen.Addr().Is6() && listen.Addr().IsLinkLocalUnicast():
 		return netip.AddrPort{}, problem{message: "IPVS does not support link-local addresses", legal: listenLegal}
 	case listen.Port() == 0:
@@ -132,16 +132,16 @@ func parseListen(text string) (netip.AddrPort, problem) {
 // explainListen returns the problem of a text for which netip.ParseAddrPort returned err.
 func explainListen(text string, err error) problem {
 	if addr, err := netip.ParseAddr(text); err == nil {
-		what := problem{message: "the port is missing", legal: listenLegal}
+		prob := problem{message: "the port is missing", legal: listenLegal}
 		if addr.Is6() && addr.Zone() == "" {
 			meant := netip.AddrPortFrom(addr, httpPort)
 			if host, port, ok := portWithoutBrackets(text); ok {
-				what.message = "an IPv6 address with a port needs brackets"
+				prob.message = "an IPv6 address with a port needs brackets"
 				meant = netip.AddrPortFrom(host, port)
 			}
-			what.suggestion = strconv.Quote(meant.String())
+			prob.suggestion = strconv.Quote(meant.String())
 		}
-		return what
+		return prob
 	}
 	if strings.HasPrefix(text, "*") || strings.HasPrefix(text, ":") {
 		return problem{
@@ -155,13 +155,18 @@ func explainListen(text string, err error) problem {
 // portWithoutBrackets reads the last group of an IPv6 address as a port.
 func portWithoutBrackets(text string) (host netip.Addr, port uint16, ok bool) {
 	i := strings.LastIndexByte(text, ':')
-	host, err := netip.ParseAddr(text[:max(i, 0)])
+	hostText := ""
+	if i >= 0 {
+		hostText = text[:i]
+	}
+	host, hostErr := netip.ParseAddr(hostText)
 	n, portErr := strconv.ParseUint(text[i+1:], 10, 16)
-	return host, uint16(n), err == nil && portErr == nil && n != 0
+	ok = hostErr == nil && portErr == nil && n != 0
+	return host, uint16(n), ok
 }
 
-// bracketsAlone reports an address in brackets without a port.
-func bracketsAlone(text, legal string) problem {
+// checkBrackets returns a problem if text is an address in brackets without a port.
+func checkBrackets(text, legal string) problem {
 	inner := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
 	inBrackets := len(text) == len(inner)+len("[]")
 	if _, err := netip.ParseAddr(inner); err != nil || !inBrackets {
@@ -182,8 +187,8 @@ func parseReal(text string) (netip.AddrPort, problem) {
 	addr, err := netip.ParseAddr(text)
 	port := uint16(0)
 	if err != nil {
-		if what := bracketsAlone(text, realLegal); what.message != "" {
-			return netip.AddrPort{}, what
+		if prob := checkBrackets(text, realLegal); prob.message != "" {
+			return netip.AddrPort{}, prob
 		}
 		withPort, portErr := netip.ParseAddrPort(text)
 		switch {
@@ -206,10 +211,10 @@ func parseReal(text string) (netip.AddrPort, problem) {
 		port = withPort.Port()
 	}
 
-	what := checkForm(addr, realLegal)
+	prob := checkForm(addr, realLegal)
 	switch {
-	case what.message != "":
-		return netip.AddrPort{}, what
+	case prob.message != "":
+		return netip.AddrPort{}, prob
 	case addr.IsLoopback():
 		return netip.AddrPort{}, problem{
 			message:    "a loopback address is a different host on each node",
@@ -236,8 +241,8 @@ func parsePeer(text string) (netip.Addr, problem) {
 	case portErr == nil:
 		return addr, problem{message: "a peer has no port", legal: peerLegal}
 	}
-	if what := bracketsAlone(text, peerLegal); what.message != "" {
-		return addr, what
+	if prob := checkBrackets(text, peerLegal); prob.message != "" {
+		return addr, prob
 	}
 	return addr, problem{message: "not an address" + reason(err), legal: peerLegal}
 }
@@ -252,7 +257,8 @@ func withoutLength(text string) string {
 	return strconv.Quote(before)
 }
 
-// reason extracts the cause from a netip parse error, without the text that was parsed.
+// reason extracts the cause from a netip parse error, without the text that was parsed. The result is a suffix for a
+// message: it begins with ": ", or is empty.
 func reason(err error) string {
 	text := err.Error()
 	if i := strings.LastIndex(text, "): "); i >= 0 {

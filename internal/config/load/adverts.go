@@ -53,7 +53,7 @@ func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 				legal:   "IPv6 peers of one kind: all link-local, or none",
 			}
 		case p.parsed == f.parsed:
-			return problem{message: fmt.Sprintf("%s is already a peer, at %s", f.parsed, p.seenFrom(f.place))}
+			return problem{message: fmt.Sprintf("%s is already a peer, at %s", f.parsed, p.relativeTo(f.place))}
 		}
 	}
 	return problem{}
@@ -74,12 +74,12 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 // checkOwnPeer finds peer lists that omit this node: there is a peer for each director, but none is an address of the
 // router's interface. The other directors would then drop this node's adverts.
 func (doc *document) checkOwnPeer(b *vrrpBlock) {
-	if len(b.peers) == 0 || b.peersUnread || !doc.hasPriority(b) {
+	if len(b.peers) == 0 || b.peersInvalid || !doc.hasPriority(b) {
 		return
 	}
-	where := map[netip.Addr]string{}
-	for _, a := range doc.host.own() {
-		where[a.Prefix.Addr()] = a.Interface.Name
+	interfaceOf := map[netip.Addr]string{}
+	for _, a := range doc.host.ownAddresses() {
+		interfaceOf[a.Prefix.Addr()] = a.Interface.Name
 	}
 	for _, six := range []bool{false, true} {
 		peers := slicesx.Filter(b.peers, func(p listed[netip.Addr]) bool { return p.parsed.Is6() == six })
@@ -87,22 +87,22 @@ func (doc *document) checkOwnPeer(b *vrrpBlock) {
 			continue
 		}
 		first := peers[0].parsed
-		here := slicesx.Filter(doc.host.on(b.VRRP.Interface, first), func(a netip.Addr) bool {
+		sources := slicesx.Filter(doc.host.addressesOn(b.VRRP.Interface, first), func(a netip.Addr) bool {
 			return !doc.host.vips[a] && a.IsLinkLocalUnicast() == first.IsLinkLocalUnicast()
 		})
-		isHere := func(p listed[netip.Addr]) bool { return slices.Contains(here, p.parsed) }
-		if len(here) == 0 || slices.ContainsFunc(peers, isHere) {
+		isOwnSource := func(p listed[netip.Addr]) bool { return slices.Contains(sources, p.parsed) }
+		if len(sources) == 0 || slices.ContainsFunc(peers, isOwnSource) {
 			continue
 		}
 
 		const consequence = "the other nodes drop its adverts, so there are several masters"
-		candidates := list(sortedText(here, netip.Addr.Compare))
+		candidates := commaList(sortedText(sources, netip.Addr.Compare))
 		legal := fmt.Sprintf("this node's address on %s: %s", b.VRRP.Interface, syntax.Shorten(candidates))
-		onThisHost := func(p listed[netip.Addr]) bool { return where[p.parsed] != "" }
+		onThisHost := func(p listed[netip.Addr]) bool { return interfaceOf[p.parsed] != "" }
 		if i := slices.IndexFunc(peers, onThisHost); i >= 0 {
 			doc.report.fault(peers[i].place, problem{
 				message: fmt.Sprintf("this node has this address on %s, but sends adverts on %s: %s",
-					where[peers[i].parsed], b.VRRP.Interface, consequence),
+					interfaceOf[peers[i].parsed], b.VRRP.Interface, consequence),
 				legal: legal,
 			})
 		} else if nodes := len(b.Priorities.ByNode); nodes > 0 && len(peers) >= nodes {

@@ -27,8 +27,8 @@ func (l *loader) decodeAnycast(t *table) *anycastBlock {
 	t.fill(anycastKeys, &b.Anycast)
 	b.addresses, _ = readList[netip.Addr](t, "addresses", parsed[netip.Addr]{anycastLegal, parseAnycast}, nil)
 	b.Addresses = parsedValues(b.addresses)
-	list := t.child("addresses")
-	if len(b.addresses) == 0 || len(b.addresses) < len(list.Children) {
+	listNode := t.child("addresses") // nil only if b.addresses is empty
+	if len(b.addresses) == 0 || len(b.addresses) < len(listNode.Children) {
 		l.vipsUnknown = true
 	}
 	for _, a := range b.Addresses {
@@ -65,8 +65,8 @@ func parseAnycast(text string) (netip.Addr, problem) {
 	}
 	switch {
 	case err != nil:
-		if what := bracketsAlone(text, anycastLegal); what.message != "" {
-			return addr, what
+		if prob := checkBrackets(text, anycastLegal); prob.message != "" {
+			return addr, prob
 		}
 		return addr, problem{message: "not an address" + reason(err), legal: anycastLegal}
 	case addr.IsLinkLocalUnicast():
@@ -104,14 +104,14 @@ func (doc *document) holderOf(a netip.Addr) (kind, name string) {
 
 // checkAnycast checks the [[anycast]] blocks against the other blocks and this host.
 func (doc *document) checkAnycast() {
-	seen := firsts[netip.Addr]{}
+	seen := firstPlaces[netip.Addr]{}
 	for _, b := range doc.anycast {
 		for _, f := range b.addresses {
 			taken := problem{message: f.parsed.String() + " is already a virtual address"}
 			if doc.holders[f.parsed] != nil {
 				doc.report.add(f.place, taken)
 			} else if seen.claim(f.parsed, f.place, &doc.report, taken) {
-				doc.checkOutside(f)
+				doc.checkOutsideNetworks(f)
 			}
 		}
 		for _, tracked := range b.track {
@@ -131,30 +131,30 @@ func (doc *document) checkAnycast() {
 	}
 }
 
-// checkOutside checks that an anycast address is not in a network of this host.
-func (doc *document) checkOutside(f listed[netip.Addr]) {
+// checkOutsideNetworks checks that an anycast address is not in a network of this host.
+func (doc *document) checkOutsideNetworks(f listed[netip.Addr]) {
 	const legal = "an address outside the networks of the nodes"
 	hasNetwork := func(a HostAddress) bool { return !a.Prefix.IsSingleIP() }
-	near := slicesx.Filter(containing(doc.host.addresses, f.parsed), hasNetwork)
+	localNetworks := slicesx.Filter(containing(doc.host.addresses, f.parsed), hasNetwork)
 	switch {
-	case len(near) == 1 && near[0].Prefix.Addr() == f.parsed:
+	case len(localNetworks) == 1 && localNetworks[0].Prefix.Addr() == f.parsed:
 		doc.report.add(f.place, problem{
-			message: "this is the host's own address on " + near[0].Interface.Name,
+			message: "this is the host's own address on " + localNetworks[0].Interface.Name,
 			legal:   legal,
 		})
-	case len(near) > 0:
+	case len(localNetworks) > 0:
 		doc.report.warn(f.place, problem{
 			message: fmt.Sprintf("this address is in the network of %s, so the hosts there look for it on the link, "+
 				"and do not follow the routes",
-				near[0].Interface.Name),
+				localNetworks[0].Interface.Name),
 			legal: legal,
 		})
 	}
 }
 
-// offerAt gives a service at the addresses of an [[anycast]] block its defaults. It is always loaded, so that it is
-// ready before the first packet, and connections from [connection_sync] find their real server.
-func (b *serviceBlock) offerAt(block string) {
+// assignToAnycast assigns the service to an [[anycast]] block, and sets the defaults for that. It is always loaded, so
+// that it is ready before the first packet, and connections from [connection_sync] find their real server.
+func (b *serviceBlock) assignToAnycast(block string) {
 	b.anycast = true
 	b.VRRP = block
 	b.Single = block
@@ -175,11 +175,11 @@ func (b *serviceBlock) offerAt(block string) {
 	}
 }
 
-// unlessDefault adds a hint to a problem with stateless if the file does not have that key.
-func (b *serviceBlock) unlessDefault(what problem) problem {
+// withStatelessHint adds a hint to a problem with stateless if the file does not have that key.
+func (b *serviceBlock) withStatelessHint(prob problem) problem {
 	if b.child("stateless") == nil {
-		what.message += ", and a service at an anycast address is stateless by default"
-		what.legal += "; or stateless = false, with which connections break when the routers choose another node"
+		prob.message += ", and a service at an anycast address is stateless by default"
+		prob.legal += "; or stateless = false, with which connections break when the routers choose another node"
 	}
-	return what
+	return prob
 }

@@ -26,17 +26,17 @@ func parseAPIListen(text string) (netip.AddrPort, problem) {
 	if err == nil && listen.Port() != 0 {
 		return listen, problem{}
 	}
-	what := problem{message: "not an address to listen on", legal: apiListenLegal}
+	prob := problem{message: "not an address to listen on", legal: apiListenLegal}
 	if rest, ok := strings.CutPrefix(text, "localhost:"); ok {
-		what.suggestion = `"127.0.0.1:` + rest + `"`
+		prob.suggestion = `"127.0.0.1:` + rest + `"`
 	}
-	return listen, what
+	return listen, prob
 }
 
 func (l *loader) decodeAPI(t *table) {
 	t.fill(apiKeys, &l.config.API)
 	hostName := matching(hostNameLegal, "not a host name", hostNamePattern().MatchString)
-	hosts, _ := readList(t, "hosts", hostName, once[string]("this name occurs twice", hostNameLegal))
+	hosts, _ := readList(t, "hosts", hostName, refuseDuplicates[string]("this name occurs twice", hostNameLegal))
 	l.config.API.Hosts = parsedValues(hosts)
 	if len(hosts) > 0 && t.valid("listen") && !l.config.API.Listen.Addr().IsLoopback() {
 		l.found.warn(t.at("hosts"), problem{message: "has no effect, because listen is not an address on loopback"})

@@ -76,7 +76,7 @@ func (b *serviceBlock) checkAttributes() {
 			legal:   `only with forward = "dr"`,
 		})
 	}
-	if t := b.inner("tunnel"); t != nil {
+	if t := b.subtable("tunnel"); t != nil {
 		b.checkTunnel(t)
 	}
 }
@@ -84,7 +84,7 @@ func (b *serviceBlock) checkAttributes() {
 func (b *serviceBlock) checkTunnel(t *table) {
 	tunnel := b.Attributes.Tunnel
 	switch {
-	case !t.valid("type"):
+	case !t.valid("type"): // already reported
 	case b.valid("forward") && b.Forward != "tun":
 		t.found.add(t.as(theBlock), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),

@@ -8,16 +8,16 @@ import (
 	"os"
 )
 
-// keptSuffix is added to the name of a file that Install replaces.
-const keptSuffix = ".old"
+// backupSuffix is added to the name of a file that Install replaces.
+const backupSuffix = ".old"
 
 // Backups has a digest of each backup that Install has made, by its path. Install overwrites only these.
 type Backups map[string]string
 
-// keep makes the backup of a file with os.Link or os.Rename. If a file that Install has not made has the name of the
-// backup, keep first renames that file by appending a number.
-func (made Backups) keep(path string, by func(from, to string) error) error {
-	backup := path + keptSuffix
+// backUp makes the backup of a file with os.Link or os.Rename. If a file that Install has not made has the name of the
+// backup, backUp first renames that file by appending a number.
+func (made Backups) backUp(path string, linkOrRename func(from, to string) error) error {
+	backup := path + backupSuffix
 	var err error
 	if digest := digestOfFile(backup); digest != "" && digest == made[backup] {
 		err = os.Remove(backup)
@@ -31,7 +31,7 @@ func (made Backups) keep(path string, by func(from, to string) error) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := by(path, backup); err != nil {
+	if err := linkOrRename(path, backup); err != nil {
 		return err
 	}
 	made[backup] = digestOfFile(backup)

@@ -24,18 +24,18 @@ func Changes(old, next *config.Config) []string {
 
 	var c changes
 	c.keys("node", nodeKeys, old, next)
-	compareRouters := func(what string, a, b *config.VRRP) {
-		c.keys(what, vrrpKeys, a, b)
+	compareRouters := func(label string, a, b *config.VRRP) {
+		c.keys(label, vrrpKeys, a, b)
 		if a.InterfaceTemplate == b.InterfaceTemplate && a.InterfaceTemplate != "" {
-			c.value(what+": interface", "", a.Interface, b.Interface)
+			c.value(label+": interface", "", a.Interface, b.Interface)
 		}
 	}
 	pairByName(&c, `virtual router "%s"`, old.VRRP, next.VRRP, routerName, compareRouters)
-	blocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, groupName)
-	blocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, anycastName)
+	compareBlocks(&c, `sync group "%s"`, syncGroupKeys, old.SyncGroups, next.SyncGroups, groupName)
+	compareBlocks(&c, `anycast "%s"`, anycastKeys, old.Anycast, next.Anycast, anycastName)
 	was, now := config.Different(old, next)
-	blocks(&c, `service "%s"`, serviceKeys, was, now, serviceName)
-	blocks(&c, "connection_sync%s", connectionSyncKeys, present(old.Sync), present(next.Sync), noName)
+	compareBlocks(&c, `service "%s"`, serviceKeys, was, now, serviceName)
+	compareBlocks(&c, "connection_sync%s", connectionSyncKeys, asList(old.Sync), asList(next.Sync), noName)
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
 	c.keys("api", apiKeys, &old.API, &next.API)
@@ -48,21 +48,23 @@ func Changes(old, next *config.Config) []string {
 	return c
 }
 
+// changes collects the lines of Changes. In its methods, label is the text that precedes a difference in its line,
+// and kind is the type of the enclosing tracker or check, or empty. The kind decides which keys are secret.
 type changes []string
 
 func (c *changes) addf(format string, args ...any) { *c = append(*c, fmt.Sprintf(format, args...)) }
 
 // keys compares two blocks, key by key.
-func (c *changes) keys(what string, s *section, old, next any) {
+func (c *changes) keys(label string, s *section, old, next any) {
 	a := s.canonical(old)
 	b := s.canonical(next)
 	for i := range s.keys {
 		k := &s.keys[i]
 		if k.parts != nil {
-			c.parts(what, k.name, k.parts(old), k.parts(next))
+			c.parts(label, k.name, k.parts(old), k.parts(next))
 			continue
 		}
-		name := what + ": " + k.name
+		name := label + ": " + k.name
 		partlySecret := k.name == "notify" || k.name == "move"
 		if was, isTable := a.values[i].(map[string]any); isTable && partlySecret {
 			c.table(name, "", was, b.values[i].(map[string]any))
@@ -71,8 +73,8 @@ func (c *changes) keys(what string, s *section, old, next any) {
 		if k.name == "priority" {
 			name += " of" // the name of the node follows
 		}
-		if k.traits&secretive != 0 {
-			c.hidden(name, a.values[i], b.values[i])
+		if k.traits&sensitive != 0 {
+			c.secretValue(name, a.values[i], b.values[i])
 		} else {
 			c.value(name, "", k.shown(a.values[i]), k.shown(b.values[i]))
 		}
@@ -80,23 +82,24 @@ func (c *changes) keys(what string, s *section, old, next any) {
 }
 
 // parts compares two results of key.parts.
-func (c *changes) parts(what, key string, old, next any) {
+func (c *changes) parts(label, key string, old, next any) {
 	switch old := old.(type) {
 	case []config.Tracker:
-		compare := func(what string, a, b *config.Tracker) {
-			c.table(what+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
+		compare := func(label string, a, b *config.Tracker) {
+			c.table(label+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
 		}
-		pairByName(c, what+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, compare)
+		pairByName(c, label+": tracker %s", old, next.([]config.Tracker), (*config.Tracker).Name, compare)
 	case []config.Check:
-		c.checks(what, old, next.([]config.Check))
+		c.checks(label, old, next.([]config.Check))
 	case []config.Real:
-		blocks(c, what+": real server %s", realKeys, old, next.([]config.Real), (*config.Real).String)
+		compareBlocks(c, label+": real server %s", realKeys, old, next.([]config.Real), (*config.Real).String)
 	default:
-		c.value(what+": "+key, "", old, next)
+		c.value(label+": "+key, "", old, next)
 	}
 }
 
-func (c *changes) checks(what string, old, next []config.Check) {
+// checks compares two lists of checks. It names the checks only if a list has several.
+func (c *changes) checks(label string, old, next []config.Check) {
 	name := func(k *config.Check) string {
 		if len(old) <= 1 && len(next) <= 1 {
 			return ""
@@ -106,50 +109,51 @@ func (c *changes) checks(what string, old, next []config.Check) {
 		}
 		return fmt.Sprintf(" %s of port %d", k.Type, k.Port)
 	}
-	pairByName(c, what+": check%s", old, next, name, func(what string, a, b *config.Check) {
-		c.table(what+":", b.Type, canonicalRealCheck(*a), canonicalRealCheck(*b))
+	pairByName(c, label+": check%s", old, next, name, func(label string, a, b *config.Check) {
+		c.table(label+":", b.Type, canonicalRealCheck(*a), canonicalRealCheck(*b))
 	})
 }
 
 // value compares two values of a key: tables by their keys, lists by their elements.
-func (c *changes) value(what, kind string, old, next any) {
+func (c *changes) value(label, kind string, old, next any) {
 	if a, ok := entries(old); ok {
 		if b, ok := entries(next); ok {
-			c.table(what, kind, a, b)
+			c.table(label, kind, a, b)
 			return
 		}
 	}
 	a, oldIsList := elements(old)
 	b, nextIsList := elements(next)
 	if !oldIsList || !nextIsList {
-		was := inWords(old)
-		now := inWords(next)
+		was := formatValue(old)
+		now := formatValue(next)
 		if was != now {
-			c.addf("%s: %s -> %s", strings.TrimSuffix(what, " of"), was, now)
+			c.addf("%s: %s -> %s", strings.TrimSuffix(label, " of"), was, now)
 		}
 		return
 	}
 	for _, e := range b {
 		if !slices.Contains(a, e) {
-			c.addf("%s: + %s", what, e)
+			c.addf("%s: + %s", label, e)
 		}
 	}
 	for _, e := range a {
 		if !slices.Contains(b, e) {
-			c.addf("%s: - %s", what, e)
+			c.addf("%s: - %s", label, e)
 		}
 	}
 }
 
-func (c *changes) table(what, kind string, old, next map[string]any) {
+// table compares two tables, in the order of their keys.
+func (c *changes) table(label, kind string, old, next map[string]any) {
 	keys := map[string]any{}
 	maps.Copy(keys, old)
 	maps.Copy(keys, next)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if partIsSecret(kind, key) {
-			c.hidden(what+" "+key, old[key], next[key])
+			c.secretValue(label+" "+key, old[key], next[key])
 		} else {
-			c.value(what+" "+key, kind, old[key], next[key])
+			c.value(label+" "+key, kind, old[key], next[key])
 		}
 	}
 }
@@ -171,6 +175,7 @@ func entries(v any) (map[string]any, bool) {
 	return nil, false
 }
 
+// elements returns the elements of a list as texts, and whether v is a list. Nil is an empty list.
 func elements(v any) ([]string, bool) {
 	switch v := v.(type) {
 	case nil:
@@ -178,28 +183,29 @@ func elements(v any) ([]string, bool) {
 	case []string:
 		return v, true
 	case []any:
-		return slicesx.Map(v, inWords), true
+		return slicesx.Map(v, formatValue), true
 	}
 	return nil, false
 }
 
-// hidden compares two values that may be secrets.
-func (c *changes) hidden(what string, old, next any) {
+// secretValue compares two values that may be secrets.
+func (c *changes) secretValue(label string, old, next any) {
 	if reflect.DeepEqual(old, next) {
 		return
 	}
 	was := masked(old)
 	now := masked(next)
 	if was == now {
-		c.addf("%s: %s, changed", what, now)
+		c.addf("%s: %s, changed", label, now)
 		return
 	}
-	c.addf("%s: %s -> %s", what, was, now)
+	c.addf("%s: %s -> %s", label, was, now)
 }
 
+// masked formats a value without its secret parts.
 func masked(v any) string {
-	if list, ok := v.([]any); ok {
-		v = slicesx.Map(list, func(e any) string { return fmt.Sprint(e) })
+	if values, ok := v.([]any); ok {
+		v = slicesx.Map(values, func(e any) string { return fmt.Sprint(e) })
 	}
 	switch v := v.(type) {
 	case nil:
@@ -214,14 +220,14 @@ func masked(v any) string {
 
 const none = "none"
 
-func inWords(v any) string {
+func formatValue(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return none
 	case map[string]any:
 		setting := func(key string) string { return fmt.Sprintf("%s = %v", key, v[key]) }
 		keys := slices.Sorted(maps.Keys(v))
-		return list(slicesx.Map(keys, setting))
+		return commaList(slicesx.Map(keys, setting))
 	}
 	return cmp.Or(fmt.Sprint(v), none)
 }
@@ -237,44 +243,44 @@ func (k *key) shown(value any) any {
 	return value
 }
 
-// present returns an optional block as a list with at most one element.
-func present[T any](block *T) []T {
+// asList returns an optional block as a list with at most one element.
+func asList[T any](block *T) []T {
 	if block == nil {
 		return nil
 	}
 	return []T{*block}
 }
 
-// blocks compares two lists of blocks with pairByName. It compares matching blocks by the keys of section s.
-func blocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {
-	pairByName(c, format, old, next, name, func(what string, a, b *T) { c.keys(what, s, a, b) })
+// compareBlocks compares two lists of blocks with pairByName. It compares matching blocks by the keys of section s.
+func compareBlocks[T any](c *changes, format string, s *section, old, next []T, name func(*T) string) {
+	pairByName(c, format, old, next, name, func(label string, a, b *T) { c.keys(label, s, a, b) })
 }
 
 // pairByName matches the elements of two lists by name. It reports elements that are in only one list, and compares the
 // matching pairs. Elements with the same name are matched in order.
 func pairByName[T any](
-	c *changes, format string, old, next []T, name func(*T) string, compare func(what string, a, b *T),
+	c *changes, format string, old, next []T, name func(*T) string, compare func(label string, a, b *T),
 ) {
-	earlier := make(map[string][]*T)
+	unmatched := make(map[string][]*T) // the elements of old that have no partner yet, by name
 	for i := range old {
-		called := name(&old[i])
-		earlier[called] = append(earlier[called], &old[i])
+		id := name(&old[i])
+		unmatched[id] = append(unmatched[id], &old[i])
 	}
 	for i := range next {
-		called := name(&next[i])
-		what := strings.Replace(format, "%s", called, 1)
-		if known := earlier[called]; len(known) > 0 {
-			earlier[called] = known[1:]
-			if !reflect.DeepEqual(known[0], &next[i]) {
-				compare(what, known[0], &next[i])
+		id := name(&next[i])
+		label := strings.Replace(format, "%s", id, 1)
+		if candidates := unmatched[id]; len(candidates) > 0 {
+			unmatched[id] = candidates[1:]
+			if !reflect.DeepEqual(candidates[0], &next[i]) {
+				compare(label, candidates[0], &next[i])
 			}
 			continue
 		}
-		c.addf("%s added", what)
+		c.addf("%s added", label)
 	}
 	for i := range old {
-		if called := name(&old[i]); slices.Contains(earlier[called], &old[i]) {
-			c.addf("%s removed", strings.Replace(format, "%s", called, 1))
+		if id := name(&old[i]); slices.Contains(unmatched[id], &old[i]) {
+			c.addf("%s removed", strings.Replace(format, "%s", id, 1))
 		}
 	}
 }

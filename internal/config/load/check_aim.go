@@ -22,7 +22,7 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 	if !b.Checked() {
 		return
 	}
-	seen := map[*syntax.Node]bool{}
+	warned := map[*syntax.Node]bool{} // each check gets one warning
 	for _, r := range b.real {
 		at := b.at("check")
 		if len(r.Checks) > 0 {
@@ -31,17 +31,17 @@ func (doc *document) warnCheckPorts(b *serviceBlock) {
 		for i, c := range b.Service.ChecksOf(*r.Real) {
 			for _, f := range b.listen {
 				target := c.Where(*r.Real, f.at)
-				what := whyCheckFails(c, target.Port(), b.Protocol)
-				if what.message == "" {
+				prob := whyCheckFails(c, target.Port(), b.Protocol)
+				if prob.message == "" {
 					continue
 				}
 				check := at
 				if at.node.Kind == syntax.Array {
 					check.node = at.node.Children[i]
 				}
-				if !seen[check.node] {
-					seen[check.node] = true
-					doc.report.warn(check.as(theBlock), what)
+				if !warned[check.node] {
+					warned[check.node] = true
+					doc.report.warn(check.as(theBlock), prob)
 				}
 			}
 		}

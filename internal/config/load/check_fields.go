@@ -43,8 +43,8 @@ func (t *table) bytes(key string) field[healthcheck.Hex] {
 	return f
 }
 
-// words reads a table of strings with arbitrary keys. The function valid checks each entry.
-func (t *table) words(key string, valid func(name, value string) error) map[string]string {
+// stringTable reads a table of strings with arbitrary keys. The function valid checks each entry.
+func (t *table) stringTable(key string, valid func(name, value string) error) map[string]string {
 	c := t.table(key)
 	if c == nil {
 		return nil
@@ -55,8 +55,8 @@ func (t *table) words(key string, valid func(name, value string) error) map[stri
 		if !f.good {
 			continue
 		}
-		what := problemOf(valid(name, f.value), "")
-		if t.found.accept(f.place, what) {
+		prob := problemOf(valid(name, f.value), "")
+		if t.found.accept(f.place, prob) {
 			words[name] = f.value
 		}
 	}
@@ -77,8 +77,8 @@ func readJSONFields(t *table, method string) map[string]any {
 	fields := make(map[string]any)
 	for _, path := range c.keys() {
 		v, _ := c.get(path)
-		what := problemOf(healthcheck.ValidJSONPath(path), "names of fields and indices, with dots between them")
-		if !t.found.accept(v.place, what) {
+		prob := problemOf(healthcheck.ValidJSONPath(path), "names of fields and indices, with dots between them")
+		if !t.found.accept(v.place, prob) {
 			continue
 		}
 		switch v.node.Kind {
@@ -93,7 +93,7 @@ func readJSONFields(t *table, method string) map[string]any {
 				fields[path] = number
 			}
 		default:
-			v.mismatch("the value of a field", legal, "")
+			v.reportType("the value of a field", legal, "")
 		}
 	}
 	return fields
@@ -107,22 +107,22 @@ func (t *table) statuses(key string) (ranges []healthcheck.StatusRange) {
 	case !ok:
 		return nil
 	case v.node.Kind != syntax.Array:
-		v.mismatch("a list", legal, "["+v.written()+"]")
+		v.reportType("a list", legal, "["+v.sourceText()+"]")
 		return nil
 	case len(v.node.Children) == 0:
 		t.found.add(v.place, problem{message: "an empty list", legal: legal})
 	}
 	for _, element := range v.elements() {
 		var r healthcheck.StatusRange
-		var what problem
+		var prob problem
 		switch element.node.Kind {
 		case syntax.String, syntax.Integer:
 			err := r.UnmarshalText([]byte(element.node.Text))
-			what = problemOf(err, legal)
+			prob = problemOf(err, legal)
 		default:
-			what = element.unlike("a status", legal, "")
+			prob = element.typeProblem("a status", legal, "")
 		}
-		if !t.found.accept(element.place, what) {
+		if !t.found.accept(element.place, prob) {
 			return nil
 		}
 		ranges = append(ranges, r)

@@ -30,7 +30,7 @@ func readHTTP(t *table) healthcheck.HTTP {
 		})
 	}
 	host := t.str("host", "the value of the Host header")
-	headers := t.words("headers", healthcheck.ValidHeader)
+	headers := t.stringTable("headers", healthcheck.ValidHeader)
 	body := t.text("body", "the request's body")
 
 	t.checkHTTP(method, healthcheck.HTTP{Method: method.value}, "GET, HEAD, POST, OPTIONS or another method")
@@ -58,8 +58,8 @@ const pathLegal = `a path that begins with one "/", optionally with a query`
 
 func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	e := healthcheck.HTTPExpect{Status: []healthcheck.StatusRange{{Low: 200, High: 299}}}
-	if v, there := parent.get("expect"); there && v.node.Kind == syntax.Integer {
-		v.mismatch("a table", "{ status = 200 }", "")
+	if v, present := parent.get("expect"); present && v.node.Kind == syntax.Integer {
+		v.reportType("a table", "{ status = 200 }", "")
 		return e
 	}
 	t := parent.table("expect")
@@ -81,7 +81,7 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	}
 	e.Body = body.value
 	e.BodyRegexp = pattern.value
-	e.Headers = t.words("headers", func(name, _ string) error {
+	e.Headers = t.stringTable("headers", func(name, _ string) error {
 		expect := healthcheck.HTTPExpect{Headers: map[string]string{name: ""}}
 		return healthcheck.Encode(healthcheck.HTTP{Expect: expect}).Validate("http")
 	})

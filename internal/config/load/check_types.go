@@ -42,14 +42,14 @@ func sharedCheckKeys() []string { return []string{"port", "via", "source", "rese
 // tcpKeys are the keys of the type tcp.
 func tcpKeys() []string { return []string{"send", "send_hex", "expect", "expect_hex"} }
 
-// secureKeys are the keys of every type that uses TLS.
-func secureKeys() []string {
+// tlsKeys are the keys of every type that uses TLS.
+func tlsKeys() []string {
 	return []string{"sni", "skip_verify", "ca", "certificate", "key", "min_version", "expiry_warning", "expiry_failure"}
 }
 
 func checkKinds() []checkKind {
 	http := []string{"method", "path", "host", "headers", "body", "expect"}
-	secure := secureKeys()
+	secure := tlsKeys()
 	return []checkKind{
 		{name: "tcp", keys: tcpKeys(), read: readTCP},
 		{name: "http", keys: http, read: func(t *table) healthcheck.Spec { return readHTTP(t) }},
@@ -74,22 +74,23 @@ func checkKinds() []checkKind {
 	}
 }
 
-// passable reports whether the type can be checked through the virtual address.
-func (k checkKind) passable() bool { return slices.Contains(healthcheck.MarkedTypes(), k.name) }
+// supportsViaVIP reports whether the type can be checked through the virtual address.
+func (k checkKind) supportsViaVIP() bool { return slices.Contains(healthcheck.MarkedTypes(), k.name) }
 
 func (k checkKind) String() string { return k.name }
 
 func checkTypes() []string { return slicesx.Map(checkKinds(), checkKind.String) }
 
+// kindOfCheck returns the type of check with a name, which must be one of checkTypes.
 func kindOfCheck(name string) checkKind {
 	kinds := checkKinds()
 	i := slices.IndexFunc(kinds, func(k checkKind) bool { return k.name == name })
 	return kinds[i]
 }
 
-// checkHome returns the table header, and the check types if they matter, under which a key is legal. It returns an
+// checkHeaderOf returns the table header, and the check types if they matter, under which a key is legal. It returns an
 // empty string if no check has the key.
-func checkHome(key string) string {
+func checkHeaderOf(key string) string {
 	if slices.Contains(sharedCheckKeys(), key) {
 		return "[service.check]"
 	}
@@ -97,7 +98,7 @@ func checkHome(key string) string {
 	if len(kinds) == 0 {
 		return ""
 	}
-	return "[service.check] of type " + list(slicesx.Map(kinds, checkKind.String))
+	return "[service.check] of type " + commaList(slicesx.Map(kinds, checkKind.String))
 }
 
 // readOptions reads the keys of a type of check.
@@ -116,10 +117,10 @@ func (l *loader) readOptions(k checkKind, t *table) healthcheck.Options {
 	return options
 }
 
-// refuse reports an error at f if spec, which holds the value of f, is invalid for this kind of check.
-func (t *table) refuse(f field[string], kind string, spec healthcheck.Spec, message, legal string) {
+// checkSpec reports prob at f if spec, which holds the value of f, is invalid for this kind of check.
+func (t *table) checkSpec(f field[string], kind string, spec healthcheck.Spec, prob problem) {
 	if f.good && healthcheck.Encode(spec).Validate(kind) != nil {
-		t.found.add(f.place, problem{message: message, legal: legal})
+		t.found.add(f.place, prob)
 	}
 }
 
@@ -160,7 +161,7 @@ func readDNS(t *table) healthcheck.Spec {
 			suggestion: strconv.Quote(u.Hostname()),
 		})
 	}
-	t.refuse(name, "dns", healthcheck.DNS{Name: name.value}, "not a domain name", nameLegal)
+	t.checkSpec(name, "dns", healthcheck.DNS{Name: name.value}, problem{message: "not a domain name", legal: nameLegal})
 
 	// Each name has one form, so that the digest is the same.
 	canonical := strings.TrimSuffix(strings.ToLower(name.value), ".") + "."
@@ -169,8 +170,8 @@ func readDNS(t *table) healthcheck.Spec {
 		if f.value == "" {
 			t.found.add(f.place, problem{message: "an empty string", legal: "a value of the record"})
 		}
-		named := []string{"CNAME", "MX", "NS", "PTR", "SOA"}
-		if slices.Contains(named, spec.Record) && !strings.HasSuffix(f.value, ".") {
+		holdsName := slices.Contains([]string{"CNAME", "MX", "NS", "PTR", "SOA"}, spec.Record)
+		if holdsName && !strings.HasSuffix(f.value, ".") {
 			t.found.add(f.place, problem{
 				message:    "the final dot is missing",
 				legal:      "a complete name",
@@ -187,8 +188,9 @@ func readGRPC(t *table) healthcheck.GRPC {
 	const legal = "a host name, optionally with a port"
 	service := t.text("service", "the name of a service")
 	host := t.str("host", legal)
-	t.refuse(service, "grpc", healthcheck.GRPC{Service: service.value}, "too long", "up to 1024 bytes")
-	t.refuse(host, "grpc", healthcheck.GRPC{Host: host.value}, "not a host name", legal)
+	tooLong := problem{message: "too long", legal: "up to 1024 bytes"}
+	t.checkSpec(service, "grpc", healthcheck.GRPC{Service: service.value}, tooLong)
+	t.checkSpec(host, "grpc", healthcheck.GRPC{Host: host.value}, problem{message: "not a host name", legal: legal})
 	return healthcheck.GRPC{Service: service.value, Host: host.value}
 }
 
@@ -206,7 +208,7 @@ func readSMTP(t *table) healthcheck.Spec {
 		spec.TLS = secure
 		return spec
 	}
-	for _, key := range secureKeys() {
+	for _, key := range tlsKeys() {
 		if t.child(key) != nil && starttls.valid() {
 			t.found.add(t.at(key), problem{message: "no effect without starttls", legal: "set starttls = true too"})
 		}
@@ -239,7 +241,8 @@ func readFile(t *table) healthcheck.Spec {
 	path := t.text("path", legal)
 	t.warnPlaceholders(path)
 	when := t.choice("up_when", healthcheck.FileStates())
-	t.refuse(path, "file", healthcheck.File{Path: path.value}, "not an absolute path", legal)
+	notAbsolute := problem{message: "not an absolute path", legal: legal}
+	t.checkSpec(path, "file", healthcheck.File{Path: path.value}, notAbsolute)
 	return healthcheck.File{Path: path.or("/"), UpWhen: when.or("absent")}
 }
 
@@ -250,7 +253,7 @@ func readExec(t *table) healthcheck.Spec {
 		t.found.add(command[0].place, problem{message: "not an absolute path", legal: commandLegal})
 	}
 	spec := healthcheck.Exec{
-		Command:    slicesx.Map(command, field[string].text),
+		Command:    slicesx.Map(command, field[string].getValue),
 		User:       t.name("user").or("nobody"),
 		ExitWeight: t.boolean("exit_weight").value,
 	}

@@ -18,11 +18,12 @@ type syncBlock struct {
 	iface field[string]
 }
 
+// statelessScheduler is the default scheduler of a stateless service.
 const statelessScheduler = "mh"
 
 func (l *loader) decodeConnectionSync(t *table) {
 	b := &syncBlock{table: t}
-	connectionSyncKeys.presets(&b.ConnectionSync)
+	connectionSyncKeys.setDefaults(&b.ConnectionSync)
 	t.fill(connectionSyncKeys, &b.ConnectionSync)
 	b.iface = t.text("interface", interfaceLegal)
 	l.sync = b
@@ -64,6 +65,7 @@ func (doc *document) checkContinuity(b *serviceBlock) {
 	}
 }
 
+// checkStateless refuses the settings that need state in a stateless service.
 func (doc *document) checkStateless(b *serviceBlock) {
 	if !b.Service.Stateless {
 		return
@@ -77,14 +79,14 @@ func (doc *document) checkStateless(b *serviceBlock) {
 			legal:   `forward = "dr" or "tun"; with NAT, [connection_sync]`,
 		})
 	case b.isSet("scheduler") && !slices.Contains(hashing, b.Scheduler):
-		doc.report.add(b.at("scheduler"), b.unlessDefault(problem{
+		doc.report.add(b.at("scheduler"), b.withStatelessHint(problem{
 			message:    "with stateless = true the scheduler has to choose the real server by the client's address",
-			legal:      list(hashing),
+			legal:      commaList(hashing),
 			suggestion: strconv.Quote(statelessScheduler),
 		}))
 	}
 	if b.Service.Persistence > 0 {
-		doc.report.add(at, b.unlessDefault(problem{
+		doc.report.add(at, b.withStatelessHint(problem{
 			message: "only one director knows the persistence of its clients",
 			legal:   "stateless or persistence; mh and sh keep a client on its real server anyway",
 		}))
@@ -115,7 +117,7 @@ func (doc *document) checkPresent(at place, name string) {
 		return
 	}
 	device, _, _ := strings.Cut(name, "@") // ip shows "eth0@if4"
-	what := problem{
+	prob := problem{
 		message:    fmt.Sprintf("this host has no interface %q", name),
 		legal:      alternatives(doc.interfaces),
 		suggestion: nearestQuoted(device, doc.interfaces),
@@ -127,10 +129,10 @@ func (doc *document) checkPresent(at place, name string) {
 			legal:   strconv.Quote(doc.opt.KernelName(name)),
 		})
 	case doc.mayWaitFor(name):
-		what.message += " now: haldir waits for it"
-		doc.report.warn(at, what)
+		prob.message += " now: haldir waits for it"
+		doc.report.warn(at, prob)
 	default:
-		doc.report.add(at, what)
+		doc.report.add(at, prob)
 	}
 }
 
@@ -148,7 +150,7 @@ func alternatives(interfaces []string) string {
 	if slices.Equal(interfaces, []string{"lo"}) {
 		return ""
 	}
-	return syntax.Shorten(list(interfaces))
+	return syntax.Shorten(commaList(interfaces))
 }
 
 // interfaceOf returns the name of an interface, and the template or alternative name that yielded
@@ -172,20 +174,20 @@ func (l *loader) interfaceOf(f *field[string]) (name, template string) {
 
 // interfaceByTemplate returns the interface that a template yields, or an empty string.
 func (l *loader) interfaceByTemplate(f *field[string]) string {
-	name, what, ofHost := l.host.one(f.value, l.host.overAll)
-	if what.message == "" {
-		if what = checkInterface(name); what.message != "" {
-			what.message = fmt.Sprintf("the template yields %q: %s", name, what.message)
+	name, prob, causedByHost := l.host.singleResult(f.value, l.host.evaluateAll)
+	if prob.message == "" {
+		if prob = checkInterface(name); prob.message != "" {
+			prob.message = fmt.Sprintf("the template yields %q: %s", name, prob.message)
 		}
 	}
 	switch {
-	case what.message == "":
+	case prob.message == "":
 		return name
-	case ofHost && !l.opt.RequireDirector:
+	case causedByHost && !l.opt.RequireDirector:
 		// This host may be a real server, which does not need the interface.
-		l.found.warn(f.place, what)
+		l.found.warn(f.place, prob)
 	default:
-		f.good = l.found.accept(f.place, what)
+		f.good = l.found.accept(f.place, prob)
 	}
 	return ""
 }

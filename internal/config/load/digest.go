@@ -23,6 +23,7 @@ func (Digester) Head(c *config.Config) config.Sum { return sumOf(canonicalHead(c
 // Service hashes one service.
 func (Digester) Service(s *config.Service) config.Sum { return sumOf(serviceKeys.canonical(s)) }
 
+// sumOf hashes the JSON text of a canonical value.
 func sumOf(canonical any) config.Sum {
 	buffer := make([]byte, 0, 1024)
 	return sha256.Sum256(appendJSON(buffer, canonical))
@@ -128,11 +129,12 @@ func canonicalHead(c *config.Config) canonicalConfig {
 
 // canonicalBlocks returns the canonical form of blocks, in the order of their names.
 func canonicalBlocks[T any](s *section, blocks []T, name func(T) string) []canonicalBlock {
-	return slicesx.Map(byName(blocks, name), func(block *T) canonicalBlock { return s.canonical(block) })
+	return slicesx.Map(sortedPointers(blocks, name), func(block *T) canonicalBlock { return s.canonical(block) })
 }
 
-// byName returns pointers to the values, sorted by their names. It computes each name once, and moves no values.
-func byName[T any](values []T, name func(T) string) []*T {
+// sortedPointers returns pointers to the values, sorted by their names. It computes each name once, and moves no
+// values.
+func sortedPointers[T any](values []T, name func(T) string) []*T {
 	type named struct {
 		name  string
 		value *T
@@ -147,7 +149,7 @@ func byName[T any](values []T, name func(T) string) []*T {
 
 // sortedBy returns a copy of values, sorted by the string that the function text returns for each element.
 func sortedBy[T any](values []T, text func(T) string) []T {
-	return slicesx.Map(byName(values, text), func(v *T) T { return *v })
+	return slicesx.Map(sortedPointers(values, text), func(v *T) T { return *v })
 }
 
 // withoutEmpty removes the keys with empty values from a canonical table, and returns it.

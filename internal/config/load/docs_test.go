@@ -45,7 +45,7 @@ func TestDocumentedOptions(t *testing.T) {
 		t.Errorf("found %d options", len(rows))
 	}
 	for _, row := range rows {
-		if homeOf(row[1]) != "[[vrrp]]" {
+		if headerOf(row[1]) != "[[vrrp]]" {
 			t.Errorf("docs/vrrp.md documents %s, which is no key of [[vrrp]]", row[1])
 		}
 	}
@@ -124,7 +124,7 @@ func TestComingFromKeepalived(t *testing.T) {
 	for _, row := range regexp.MustCompile(`(?m)^\| .* \| (.*) \|$`).FindAllStringSubmatch(table, -1) {
 		for _, key := range regexp.MustCompile("`([a-z_]+)`").FindAllStringSubmatch(row[1], -1) {
 			keys++
-			if homeOf(key[1]) == "" {
+			if headerOf(key[1]) == "" {
 				t.Errorf("there is no key %s", key[1])
 			}
 		}

@@ -36,11 +36,11 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 		}
 	}
 
-	prefix, what := parseVIP(words[0])
+	prefix, prob := parseVIP(words[0])
 	e := config.ExtraAddress{Prefix: prefix}
-	if what.message == "" {
-		what = readOptions(words[1:], alsoLegal,
-			optionInto("dev", &e.Interface, interfaceName),
+	if prob.message == "" {
+		prob = readOptions(words[1:], alsoLegal,
+			optionInto("dev", &e.Interface, parseInterfaceName),
 			optionInto("label", &e.Label, parseLabel),
 			optionInto("scope", &e.Scope, parseScope),
 			optionInto("broadcast", &e.Broadcast, parseBroadcast),
@@ -49,8 +49,8 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 
 	hasIPv4Options := e.Label != "" || e.Broadcast.IsValid()
 	switch {
-	case what.message != "":
-		return e, what
+	case prob.message != "":
+		return e, prob
 	case e.Prefix.Addr().Is6() && hasIPv4Options:
 		return e, problem{message: "IPv6 addresses have no label and no broadcast address", legal: alsoLegal}
 	case e.Label != "" && e.Interface != "" && !labelFits(e.Label, e.Interface):
@@ -79,7 +79,7 @@ func parseScope(value string) (string, problem) {
 	if scopes := []string{"global", "site", "link", "host"}; !slices.Contains(scopes, value) {
 		return "", problem{
 			message:    "unknown scope " + value,
-			legal:      list(scopes),
+			legal:      commaList(scopes),
 			suggestion: spelling.Nearest(value, scopes),
 		}
 	}
@@ -106,7 +106,7 @@ func (doc *document) checkDevices(b *vrrpBlock) {
 	if len(b.addresses) > 0 {
 		check(doc.report.warn, b.iface.place, b.VRRP.Interface)
 	}
-	for _, f := range b.moving {
+	for _, f := range b.allVIPs {
 		check(doc.report.fault, f.place, f.parsed.Interface)
 	}
 }

@@ -12,11 +12,11 @@ import (
 // checkFamilies checks that every listener has a real server that it can forward to, and that
 // every real server can serve a listener.
 func (doc *document) checkFamilies(b *serviceBlock) {
-	unheld := func(f listenField) bool { return !doc.host.vips[f.at.Addr()] }
-	if !b.readWhole() || !b.valid("forward") {
+	if !b.allRealsValid() || !b.valid("forward") {
 		return
 	}
-	if len(b.listen) == 0 || slices.ContainsFunc(b.listen, unheld) {
+	notAtVIP := func(f listenField) bool { return !doc.host.vips[f.at.Addr()] }
+	if len(b.listen) == 0 || slices.ContainsFunc(b.listen, notAtVIP) {
 		return
 	}
 
@@ -25,18 +25,18 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 		return !slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return s.Serves(at, *r) })
 	}
 	idleProblem := func(r *config.Real) problem {
-		what := problem{
+		prob := problem{
 			message: fmt.Sprintf("an %s server, but no listener of the service is %s",
 				family(r.Address), family(r.Address)),
 			legal: fmt.Sprintf("an %s address", family(s.Listen[0].Addr())),
 		}
 		served := slices.ContainsFunc(s.Listen, func(at netip.AddrPort) bool { return len(s.At(at).Real) > 0 })
 		if s.Forward != "tun" && !served {
-			what.message += fmt.Sprintf(", and %s cannot carry %s over %s",
+			prob.message += fmt.Sprintf(", and %s cannot carry %s over %s",
 				s.Forward, family(s.Listen[0].Addr()), family(r.Address))
-			what.legal += `, or forward = "tun"`
+			prob.legal += `, or forward = "tun"`
 		}
-		return what
+		return prob
 	}
 	unused := slicesx.Filter(b.real, func(r realField) bool { return idle(r.Real) })
 	for _, r := range unused {
@@ -53,16 +53,16 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 		if len(s.At(f.at).Real) > 0 {
 			continue
 		}
-		what := problem{
+		prob := problem{
 			message: fmt.Sprintf("an %s listener, but no real server is %s", family(f.at.Addr()), family(f.at.Addr())),
 			legal:   fmt.Sprintf("an %s real server for it", family(f.at.Addr())),
 		}
 		if s.Forward != "tun" {
-			what.message += fmt.Sprintf(", and %s cannot carry %s over %s",
+			prob.message += fmt.Sprintf(", and %s cannot carry %s over %s",
 				s.Forward, family(f.at.Addr()), family(s.Real[0].Address))
-			what.legal += `, or forward = "tun"`
+			prob.legal += `, or forward = "tun"`
 		}
-		doc.report.add(f.place, what)
+		doc.report.add(f.place, prob)
 		return
 	}
 
@@ -73,11 +73,11 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 	}
 	for _, f := range b.listen {
 		otherFamily := func(r config.Real) bool { return r.Address.Is4() != f.at.Addr().Is4() }
-		if foreign := slicesx.Filter(s.At(f.at).Real, otherFamily); foreign != nil {
+		if mismatched := slicesx.Filter(s.At(f.at).Real, otherFamily); mismatched != nil {
 			doc.report.add(f.place, problem{
 				message: fmt.Sprintf("an %s listener with %s servers, "+
 					"which the kernel refuses while it synchronises connections",
-					family(f.at.Addr()), family(foreign[0].Address)),
+					family(f.at.Addr()), family(mismatched[0].Address)),
 				legal: family(f.at.Addr()) + " real servers for it, or no [connection_sync]",
 			})
 			return
@@ -101,7 +101,7 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 			doc.report.add(f.place, problem{message: "version 2 supports only IPv4", legal: "version = 3"})
 		}
 	}
-	if b.addressesUnread {
+	if b.addressesInvalid {
 		return
 	}
 
@@ -129,7 +129,7 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 		}
 	}
 
-	peersKnown := !b.peersUnread && len(b.peers) > 0
+	peersKnown := !b.peersInvalid && len(b.peers) > 0
 	for name, at := range first {
 		ofFamily := func(p netip.Addr) bool { return family(p) == name }
 		if peersKnown && !slices.ContainsFunc(b.Peers, ofFamily) {
@@ -141,10 +141,10 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 	}
 }
 
-// single returns the name of the block's only virtual router if the service has listeners of the other
+// onlyRouterFor returns the name of the block's only virtual router if the service has listeners of the other
 // family. Such listeners use addresses from the key "also", whose family has no virtual router of its
-// own. Otherwise single returns an empty string.
-func (b *vrrpBlock) single(s *serviceBlock) string {
+// own. Otherwise it returns an empty string.
+func (b *vrrpBlock) onlyRouterFor(s *serviceBlock) string {
 	otherListener := func(f listenField) bool { return f.at.Addr().Is6() != b.Six() }
 	if slices.ContainsFunc(s.listen, otherListener) && !b.HasBothFamilies() {
 		return config.RouterName(b.Name, b.Six())

@@ -51,7 +51,7 @@ func (v value) text(legal string) field[string] {
 		f.value = v.reference()
 		f.good = f.value != ""
 	default:
-		v.mismatch("a string", legal, "")
+		v.reportType("a string", legal, "")
 	}
 	return f
 }
@@ -64,11 +64,11 @@ func (v value) string() string {
 	return v.node.Text
 }
 
-// plain returns a problem unless v is a string without a template.
-func (v value) plain(legal string) problem {
+// checkLiteral returns a problem unless v is a string without a template.
+func (v value) checkLiteral(legal string) problem {
 	switch {
 	case v.node.Kind != syntax.String:
-		return v.unlike("a string", legal, "")
+		return v.typeProblem("a string", legal, "")
 	case isTemplate(v.node.Text):
 		return problem{
 			message: "templates are not allowed here",
@@ -85,11 +85,11 @@ func parseName(text string) (string, problem) {
 	if isName(text) {
 		return text, problem{}
 	}
-	what := problem{message: "not a name", legal: nameLegal}
+	prob := problem{message: "not a name", legal: nameLegal}
 	if joined := strings.Join(strings.Fields(text), "-"); isName(joined) {
-		what.suggestion = strconv.Quote(joined)
+		prob.suggestion = strconv.Quote(joined)
 	}
-	return "", what
+	return "", prob
 }
 
 const nameLegal = "1 to 63 ASCII letters, digits, dots, underscores and hyphens, starting with a letter or digit"
@@ -167,7 +167,8 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 	case d < 0:
 		return 0, problem{message: "a duration cannot be negative", legal: s.legal()}
 	case s.step > 0 && s.inRange(d):
-		nearby := min(max(d.Round(s.step), s.low), s.high)
+		rounded := d.Round(s.step)
+		nearby := min(max(rounded, s.low), s.high)
 		return 0, problem{
 			message:    fmt.Sprintf("not a multiple of %s", phrase.Duration(s.step, phrase.Exact)),
 			legal:      s.legal(),
@@ -179,18 +180,18 @@ func parseDuration(text string, s span) (time.Duration, problem) {
 
 // explainDuration returns the problem of a text that time.ParseDuration refuses.
 func explainDuration(text string, s span) problem {
-	what := problem{message: "not a duration", legal: s.legal()}
+	prob := problem{message: "not a duration", legal: s.legal()}
 	if _, err := strconv.ParseFloat(text, 64); err == nil {
-		what.message = "expected a duration with a unit"
-		what.suggestion = withUnit(text, s)
-		return what
+		prob.message = "expected a duration with a unit"
+		prob.suggestion = withUnit(text, s)
+		return prob
 	}
 	compact := strings.Join(strings.Fields(text), "")
 	compact = otherUnits.Replace(strings.ToLower(compact))
 	if d, err := time.ParseDuration(compact); err == nil && s.contains(d) {
-		what.suggestion = strconv.Quote(compact)
+		prob.suggestion = strconv.Quote(compact)
 	}
-	return what
+	return prob
 }
 
 // otherUnits replaces common names of units with those of Go.
@@ -221,9 +222,9 @@ func (t *table) strings(key, legal string) (fields []field[string], good bool) {
 	if v.node.Kind != syntax.Array {
 		suggestion := ""
 		if v.node.Kind == syntax.String {
-			suggestion = bracketed(v.node.Text)
+			suggestion = asTOMLList(v.node.Text)
 		}
-		v.mismatch("a list", "a list of "+legal, suggestion)
+		v.reportType("a list", "a list of "+legal, suggestion)
 		return nil, false
 	}
 	if len(v.node.Children) == 0 {
@@ -235,7 +236,7 @@ func (t *table) strings(key, legal string) (fields []field[string], good bool) {
 	return fields, !slices.ContainsFunc(fields, isBad)
 }
 
-// listed is an element of a list with its place.
+// listed is an element of a list of strings: its text and place, and the value that was parsed from the text.
 type listed[T any] struct {
 	field[string]
 	parsed T
@@ -257,19 +258,19 @@ func readList[T any](
 	fields, _ := t.strings(key, k.legal())
 	for _, f := range slicesx.Filter(fields, field[string].isGood) {
 		element := listed[T]{field: f}
-		what := k.read(value{f.place, t.found}, &element.parsed)
-		if what.message == "" && refuse != nil {
-			what = refuse(element, all)
+		prob := k.read(value{place: f.place, found: t.found}, &element.parsed)
+		if prob.message == "" && refuse != nil {
+			prob = refuse(element, all)
 		}
-		if t.found.accept(f.place, what) {
+		if t.found.accept(f.place, prob) {
 			all = append(all, element)
 		}
 	}
 	return all, len(all) == len(fields)
 }
 
-// once returns a function for readList that refuses repeated elements.
-func once[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
+// refuseDuplicates returns a function for readList that refuses repeated elements.
+func refuseDuplicates[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
 	return func(f listed[T], before []listed[T]) problem {
 		if slices.ContainsFunc(before, func(other listed[T]) bool { return other.parsed == f.parsed }) {
 			return problem{message: message, legal: legal}

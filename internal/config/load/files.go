@@ -65,17 +65,17 @@ func readSources(path string, opt Options) ([]*source, error) {
 		if name == opt.As {
 			from = opt.Candidate
 		}
-		src.unread = src.read(from)
-		if i == 0 && src.unread != nil {
-			return nil, fmt.Errorf("reading the configuration: %w", src.unread)
+		src.readErr = src.read(from)
+		if i == 0 && src.readErr != nil {
+			return nil, fmt.Errorf("reading the configuration: %w", src.readErr)
 		}
 		sources[i] = src
 	}
 	if listErr != nil {
 		sources = append(sources, &source{
-			name:   filepath.Join(filepath.Dir(names[0]), dropInFolder),
-			rank:   len(sources),
-			unread: listErr,
+			name:    filepath.Join(filepath.Dir(names[0]), dropInFolder),
+			rank:    len(sources),
+			readErr: listErr,
 		})
 	}
 	return sources, nil
@@ -110,6 +110,7 @@ func inDropInFolder(main string) (names []string, err error) {
 	return names, err
 }
 
+// read sets the text and the mode of s from the file at the path from.
 func (s *source) read(from string) error {
 	f, err := os.Open(from)
 	if err != nil {
@@ -133,18 +134,18 @@ func (s *source) read(from string) error {
 }
 
 // parseSource parses one file. If that fails, it reports why and returns nil.
-func parseSource(src *source, found *reading) *table {
-	if why := src.unread; why != nil {
-		if at, ok := errors.AsType[*fs.PathError](why); ok {
-			why = at.Err
+func parseSource(src *source, found *collector) *table {
+	if err := src.readErr; err != nil {
+		if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+			err = pathErr.Err
 		}
-		found.add(place{src: src}, problem{message: fmt.Sprintf("cannot read this file: %v", why)})
+		found.add(place{src: src}, problem{message: fmt.Sprintf("cannot read this file: %v", err)})
 		return nil
 	}
 	root, err := syntax.Parse(src.Text, schema{})
 	if err != nil {
-		what := problem{message: err.Message, legal: err.Legal, suggestion: err.Suggestion}
-		found.add(place{src: src, node: err.Node()}, what)
+		prob := problem{message: err.Message, legal: err.Legal, suggestion: err.Suggestion}
+		found.add(place{src: src, node: err.Node()}, prob)
 		return nil
 	}
 	top := value{place: place{src: src, node: root}, found: found}

@@ -11,9 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/spelling"
 )
 
-// foreign translates the keywords of keepalived, HAProxy, ldirectord and nginx to haldir's keys or tables, or to
-// advice if there is no equivalent.
-var foreign = map[string]string{
+// foreignKeywords translates the keywords of keepalived, HAProxy, ldirectord and nginx to haldir's keys or tables, or
+// to advice if there is no equivalent.
+var foreignKeywords = map[string]string{
 	"vrrp_instance":              "[[vrrp]]",
 	"vrrp_sync_group":            "[[sync_group]]",
 	"virtual_server":             "[[service]]",
@@ -137,13 +137,13 @@ var foreignByTable = map[string]map[string]string{
 		"virtual_addresses": "addresses",
 		"vips":              "addresses",
 		"floating_ip":       "addresses",
-		"netmask":           netmask,
-		"mask":              netmask,
-		"subnet":            netmask,
-		"subnet_mask":       netmask,
-		"prefix":            netmask,
-		"prefix_length":     netmask,
-		"cidr":              netmask,
+		"netmask":           netmaskAdvice,
+		"mask":              netmaskAdvice,
+		"subnet":            netmaskAdvice,
+		"subnet_mask":       netmaskAdvice,
+		"prefix":            netmaskAdvice,
+		"prefix_length":     netmaskAdvice,
+		"cidr":              netmaskAdvice,
 		"service":           "not needed: listen of a service decides which virtual router it belongs to",
 		"services":          "not needed: listen of a service decides which virtual router it belongs to",
 	},
@@ -159,7 +159,8 @@ var foreignByTable = map[string]map[string]string{
 	},
 }
 
-const netmask = `a part of addresses: "192.0.2.100/24"`
+// netmaskAdvice is the translation of all keywords for a netmask.
+const netmaskAdvice = `a part of addresses: "192.0.2.100/24"`
 
 // foreignValues translates schedulers and forwarding methods.
 var foreignValues = map[string]string{
@@ -212,23 +213,23 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 		return problem{
 			message: "there are no tables for single nodes",
 			legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; " +
-				"for an interface or address that differs between nodes, use a template" + byNetwork,
+				"for an interface or address that differs between nodes, use a template" + templateExample,
 		}
 	}
 	if opposite := t.opposite(n); opposite != "" {
 		return problem{message: "unknown key: haldir has a key for the opposite", suggestion: opposite}
 	}
 	if t.section == vrrpKeys && n.Key == "check" {
-		return t.checkOutside(n)
+		return t.misplacedCheck(n)
 	}
 
 	header := t.node.Header()
 	tableName := header[strings.LastIndexByte(header, '.')+1:]
-	if keys := ofURL(n.Text); keys != "" && n.Kind == syntax.String && tableName == "check" {
+	if keys := checkKeysOfURL(n.Text); keys != "" && n.Kind == syntax.String && tableName == "check" {
 		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
 	}
 	lower := strings.ToLower(n.Key)
-	if word := cmp.Or(foreignByTable[tableName][lower], foreign[lower]); word != "" {
+	if word := cmp.Or(foreignByTable[tableName][lower], foreignKeywords[lower]); word != "" {
 		return t.foreignKey(n, word)
 	}
 
@@ -236,8 +237,8 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	topLevel := t.node.Parent == nil
 	if isTable && topLevel {
 		for _, s := range sections() {
-			inner := strings.Trim(s.header, "[]")
-			if _, last, ok := strings.Cut(inner, "."); ok && last == n.Key {
+			path := strings.Trim(s.header, "[]")
+			if _, last, ok := strings.Cut(path, "."); ok && last == n.Key {
 				return problem{
 					message:    "unknown table: it belongs to another table",
 					legal:      s.header + " below that table",
@@ -250,10 +251,10 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	if near := spelling.Nearest(n.Key, known); near != "" {
 		return problem{message: "unknown key", suggestion: near}
 	}
-	if home := homeOf(n.Key); home != "" {
-		return problem{message: "unknown key here", legal: list(known) + "; " + n.Key + " is a key of " + home}
+	if home := headerOf(n.Key); home != "" {
+		return problem{message: "unknown key here", legal: commaList(known) + "; " + n.Key + " is a key of " + home}
 	}
-	return problem{message: "unknown key", legal: list(known)}
+	return problem{message: "unknown key", legal: commaList(known)}
 }
 
 // foreignKey returns the problem of a keyword of another program. The argument word is its translation.
@@ -267,10 +268,10 @@ func (t *table) foreignKey(n *syntax.Node, word string) problem {
 		return t.renamed(n, key)
 	case strings.HasPrefix(word, "not needed"):
 		return problem{message: "unknown key: it is " + word}
-	case elsewhere || homeOf(key) == "":
+	case elsewhere || headerOf(key) == "":
 		return problem{message: "unknown key: in haldir it is " + word}
 	}
-	return problem{message: "unknown key: in haldir it is " + key + " in " + homeOf(key)}
+	return problem{message: "unknown key: in haldir it is " + key + " in " + headerOf(key)}
 }
 
 func (t *table) hasPriorityFor(node string) bool {
@@ -300,21 +301,21 @@ func (t *table) opposite(n *syntax.Node) string {
 // renamed returns the problem for a key n that has a different name in haldir. If possible, it suggests
 // the haldir key with a legal value.
 func (t *table) renamed(n *syntax.Node, name string) problem {
-	what := problem{message: "unknown key: in haldir it is called " + name}
+	prob := problem{message: "unknown key: in haldir it is called " + name}
 	if t.section != nil {
 		k := t.section.find(name)
-		what.legal = k.kind.legal()
-		what.suggestion = k.suggest(t.valueOf(n))
+		prob.legal = k.kind.legal()
+		prob.suggestion = k.suggest(t.valueOf(n))
 	} else if n.Kind == syntax.String {
-		what.suggestion = name
+		prob.suggestion = name
 	}
-	return what
+	return prob
 }
 
 // suggest returns the name of k if v is a legal value for k. Otherwise it returns "name = corrected value", or an empty
 // string if it cannot correct v.
 func (k *key) suggest(v value) string {
-	if k.traits&secretive != 0 {
+	if k.traits&sensitive != 0 {
 		return k.name
 	}
 	meant, legal := k.correct(v)
@@ -329,12 +330,12 @@ func (k *key) suggest(v value) string {
 
 // correct reports whether v is a legal value for k. If it is not, meant is the corrected value, or empty.
 func (k *key) correct(v value) (meant string, legal bool) {
-	if _, isSpecial := k.kind.(special); !isSpecial {
-		what := k.kind.read(v, nil)
-		return what.suggestion, what.message == ""
+	if _, isCustom := k.kind.(custom); !isCustom {
+		prob := k.kind.read(v, nil)
+		return prob.suggestion, prob.message == ""
 	}
 
-	// For a special key, only the sample shows the type of the value.
+	// For a key of the kind custom, only the sample shows the type of the value.
 	root, err := syntax.Parse("k = "+k.sample, schema{})
 	if err != nil {
 		return "", true
@@ -346,10 +347,10 @@ func (k *key) correct(v value) (meant string, legal bool) {
 	if wanted != syntax.Array || v.node.Kind != syntax.String {
 		return "", false
 	}
-	if _, what := parseVIP(v.node.Text); k.name == "addresses" && what.suggestion != "" {
-		return "[" + what.suggestion + "]", false // keepalived accepts addresses without a prefix length
+	if _, prob := parseVIP(v.node.Text); k.name == "addresses" && prob.suggestion != "" {
+		return "[" + prob.suggestion + "]", false // keepalived accepts addresses without a prefix length
 	}
-	return bracketed(v.node.Text), false
+	return asTOMLList(v.node.Text), false
 }
 
 // withPort returns a real server's "address" setting with the port added.

@@ -25,16 +25,16 @@ const (
 // decodeChecks reads the checks of a service or of a real server: one table, or several. A single table inherits
 // missing keys from base, unless base is nil or has a different type. The second result holds that single table, so
 // that other checks can inherit from it.
-func (l *loader) decodeChecks(t *table, base *table, owner checkOwner) (checks []config.Check, alone *table) {
+func (l *loader) decodeChecks(t *table, base *table, owner checkOwner) (checks []config.Check, single *table) {
 	tables := t.oneOrMore("check")
 	for _, c := range tables {
 		if len(tables) == 1 {
 			c.base = baseOf(c, base)
-			alone = c
+			single = c
 		}
 		checks = append(checks, l.decodeCheck(c, owner))
 	}
-	return checks, alone
+	return checks, single
 }
 
 // baseOf returns the table base if the table own describes a check of the same type, and otherwise nil.
@@ -51,17 +51,17 @@ func baseOf(own, base *table) *table {
 
 // decodeTarget reads the type of a check and its destination. Trackers cannot check through a
 // virtual address. The result good is false if the type is invalid, in which case the legal keys are unknown.
-func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, own checkKind, good bool) {
-	kind := c.choice("type", checkTypes())
-	own = kindOfCheck(kind.or(defaultCheckType))
-	check.Type = own.name
-	if !own.portless {
+func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, kind checkKind, good bool) {
+	typeName := c.choice("type", checkTypes())
+	kind = kindOfCheck(typeName.or(defaultCheckType))
+	check.Type = kind.name
+	if !kind.portless {
 		check.Port = uint16(c.number("port", 1, 65535).value)
 	}
 	if owner != ofService {
 		check.Address = read[netip.Addr](c, "address", parsed[netip.Addr]{targetLegal, parseTarget}).value
 	}
-	if own.passable() && owner != ofTracker {
+	if kind.supportsViaVIP() && owner != ofTracker {
 		via := c.choice("via", []string{"real", "vip"})
 		check.ThroughVIP = via.or("real") == "vip"
 		if check.ThroughVIP && check.Address.IsValid() {
@@ -71,21 +71,21 @@ func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, o
 			})
 		}
 	}
-	if slices.Contains(healthcheck.SourcedTypes(), own.name) {
+	if slices.Contains(healthcheck.SourcedTypes(), kind.name) {
 		const sourceLegal = "an IP address or an interface of this host"
 		origin := matching(sourceLegal, "not an address and not an interface name", isSource)
 		from := read[string](c, "source", origin)
 		check.Source = from.value
 		l.expectOnHost(from, check.Source, "all checks from it fail")
 	}
-	if slices.Contains(healthcheck.ResettingTypes(), own.name) {
+	if slices.Contains(healthcheck.ResettingTypes(), kind.name) {
 		check.Reset = c.boolean("reset_connections").value
 	}
-	return check, own, kind.valid()
+	return check, kind, typeName.valid()
 }
 
 func (l *loader) decodeCheck(c *table, owner checkOwner) config.Check {
-	check, own, known := l.decodeTarget(c, owner)
+	check, kind, typeValid := l.decodeTarget(c, owner)
 	readTimes(&check, c, defaultTimes)
 	shortest := max(check.Timeout, check.Every/4, everySpan.low) // at least the timeout, because checks do not overlap
 	defaultDoubt := min(check.Every, shortest)
@@ -94,8 +94,8 @@ func (l *loader) decodeCheck(c *table, owner checkOwner) config.Check {
 	check.EveryDown = c.duration("every_down", everySpan).or(defaultDown)
 	check.EverySteady = c.duration("every_steady", everySpan).or(check.Every)
 	check.FlapDamping = c.boolean("flap_damping").or(true)
-	if known {
-		check.Options = l.readOptions(own, c)
+	if typeValid {
+		check.Options = l.readOptions(kind, c)
 		c.finish()
 	}
 	return check

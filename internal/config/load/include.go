@@ -20,13 +20,13 @@ func (v value) include() (ok bool) {
 		if len(n.Children) == 0 {
 			continue
 		}
-		read := true
+		childOK := true
 		if !namesFile(n) {
-			read = v.below(n).include()
+			childOK = v.below(n).include()
 		} else if !takesReference(n) {
-			read = v.below(n).readValue()
+			childOK = v.below(n).readValue()
 		}
-		ok = ok && read
+		ok = ok && childOK
 	}
 	return ok
 }

@@ -34,22 +34,22 @@ func Placed(path string, files []config.Text) ([]config.Text, error) {
 // Unloaded returns an error if a file of the configuration at path has changes that are not loaded, which means that
 // its content matches none of the known configurations.
 func Unloaded(path string, known ...[]config.Text) error {
-	names, err := fileNames(path)
+	names, listErr := fileNames(path) // after an error, names still has the main file
 	loaded := slices.Concat(known...)
 	for _, name := range names {
-		now := source{name: name}
-		readErr := now.read(name)
+		onDisk := source{name: name}
+		readErr := onDisk.read(name)
 		if errors.Is(readErr, fs.ErrNotExist) {
 			continue
 		}
 		if readErr != nil {
 			return readErr
 		}
-		if !slices.Contains(loaded, config.Text{Name: name, Text: now.Text}) {
+		if !slices.Contains(loaded, config.Text{Name: name, Text: onDisk.Text}) {
 			return fmt.Errorf("%s has changes that are not loaded, and that would be lost", name)
 		}
 	}
-	return err
+	return listErr
 }
 
 // Install replaces the files of the configuration at path, and keeps the previous files as backups, which it adds to
@@ -62,25 +62,25 @@ func Install(path string, files []config.Text, made Backups) (err error) {
 	var undo []func() error
 	defer func() {
 		if err != nil {
-			for _, back := range slices.Backward(undo) {
-				err = errors.Join(err, back())
+			for _, restore := range slices.Backward(undo) {
+				err = errors.Join(err, restore())
 			}
 		}
 	}()
 	for _, f := range files {
-		back, err := installText(f, made)
+		restore, err := installText(f, made)
 		if err != nil {
 			return fmt.Errorf("writing %s: %w", f.Name, err)
 		}
-		undo = append(undo, back)
+		undo = append(undo, restore)
 	}
 	for _, name := range names {
 		stays := slices.ContainsFunc(files, func(f config.Text) bool { return f.Name == name })
 		if !stays {
-			if err := made.keep(name, os.Rename); err != nil {
+			if err := made.backUp(name, os.Rename); err != nil {
 				return err
 			}
-			undo = append(undo, func() error { return os.Rename(name+keptSuffix, name) })
+			undo = append(undo, func() error { return os.Rename(name+backupSuffix, name) })
 		}
 	}
 	return nil
@@ -92,13 +92,16 @@ const (
 	othersAll  fs.FileMode = 0o007
 )
 
-// closeForCredential removes the access of other users to a file, if its next text has a password or token.
-func closeForCredential(path, text string) error {
+// protectCredential removes the access of other users to a file, if its next text has a password or token.
+func protectCredential(path, text string) error {
 	var next source
 	next.Text = text
 	info, err := os.Stat(path)
-	if err != nil || !next.hasCredential() {
+	if err != nil {
 		return err
+	}
+	if !next.hasCredential() {
+		return nil
 	}
 	return os.Chmod(path, info.Mode().Perm()&^othersAll)
 }
@@ -107,7 +110,7 @@ func closeForCredential(path, text string) error {
 // mode, and any symbolic link to the file. Only a file that gets a password or token is closed to other users. It
 // returns a function that undoes the replacement.
 func installText(t config.Text, made Backups) (undo func() error, err error) {
-	at, err := filepath.EvalSymlinks(t.Name)
+	realPath, err := filepath.EvalSymlinks(t.Name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := os.MkdirAll(filepath.Dir(t.Name), 0o755); err != nil {
 			return nil, err
@@ -119,16 +122,21 @@ func installText(t config.Text, made Backups) (undo func() error, err error) {
 		return nil, err
 	}
 
-	before, err := os.ReadFile(at)
-	if err != nil || safetext.Decode(string(before)) == t.Text {
-		return func() error { return nil }, err
+	nothingToUndo := func() error { return nil }
+	before, err := os.ReadFile(realPath)
+	if err != nil {
+		return nothingToUndo, err
 	}
-	if err := closeForCredential(at, t.Text); err != nil {
+	if safetext.Decode(string(before)) == t.Text {
+		return nothingToUndo, nil
+	}
+
+	if err := protectCredential(realPath, t.Text); err != nil {
 		return nil, err
 	}
-	if err := made.keep(at, os.Link); err != nil {
+	if err := made.backUp(realPath, os.Link); err != nil {
 		return nil, err
 	}
-	restore := func() error { return os.Rename(at+keptSuffix, at) }
-	return restore, statefile.Install(at, []byte(t.Text))
+	restore := func() error { return os.Rename(realPath+backupSuffix, realPath) }
+	return restore, statefile.Install(realPath, []byte(t.Text))
 }

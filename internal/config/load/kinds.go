@@ -42,7 +42,7 @@ func (k boolean) read(v value, into any) problem {
 		return store(into, v.node.Text == "true")
 	}
 	meant := booleans[strings.ToLower(v.string())]
-	return v.unlike("true or false", k.legal(), meant)
+	return v.typeProblem("true or false", k.legal(), meant)
 }
 
 // booleans maps the words that other programs use for true and false to their TOML form.
@@ -61,16 +61,17 @@ func (k integer) contains(n int64) bool { return k.low <= n && n <= k.high }
 func (k integer) read(v value, into any) problem {
 	n, ok := v.node.Integer()
 	if !ok {
-		what := v.unlike("a whole number", k.legal(), "")
+		prob := v.typeProblem("a whole number", k.legal(), "")
 		if n, err := strconv.ParseInt(v.string(), 10, 64); err == nil && k.contains(n) {
-			what.suggestion = strconv.FormatInt(n, 10)
+			prob.suggestion = strconv.FormatInt(n, 10)
 		}
-		return what
+		return prob
 	}
 	if !k.contains(n) {
 		return problem{message: "out of range", legal: k.legal()}
 	}
-	if to := reflect.Indirect(reflect.ValueOf(into)); to.CanInt() {
+	to := reflect.Indirect(reflect.ValueOf(into)) // if into is nil, neither branch applies
+	if to.CanInt() {
 		to.SetInt(n)
 	} else if to.CanUint() {
 		to.SetUint(uint64(n))
@@ -81,19 +82,19 @@ func (k integer) read(v value, into any) problem {
 // oneOf is one of a few words.
 type oneOf []string
 
-func (k oneOf) legal() string { return list(k) }
+func (k oneOf) legal() string { return commaList(k) }
 
 func (k oneOf) read(v value, into any) problem {
 	if i := slices.Index(k, v.string()); i >= 0 {
-		return store(into, k[i]) // shares memory
+		return store(into, k[i]) // all blocks share the memory of this string
 	}
 	isList := v.node.Kind == syntax.Array && len(v.node.Children) > 0
 	if isList && v.node.Key == "protocol" {
 		v.found.add(v.as(theBlock), problem{message: "a service has one protocol", legal: "a [[service]] for each"})
 		return problem{} // it is reported here, because the message does not show the list
 	}
-	if what := v.plain(k.legal()); what.message != "" {
-		return what
+	if prob := v.checkLiteral(k.legal()); prob.message != "" {
+		return prob
 	}
 
 	suggestion := nearestQuoted(v.string(), k)
@@ -107,11 +108,11 @@ func (k oneOf) read(v value, into any) problem {
 // either is one of two words. It is stored as a bool, which is true for the second word.
 type either [2]string
 
-func (k either) legal() string { return list(k[:]) }
+func (k either) legal() string { return commaList(k[:]) }
 
 func (k either) read(v value, into any) problem {
-	if what := oneOf(k[:]).read(v, nil); what.message != "" {
-		return what
+	if prob := oneOf(k[:]).read(v, nil); prob.message != "" {
+		return prob
 	}
 	return store(into, v.string() == k[1])
 }
@@ -119,9 +120,9 @@ func (k either) read(v value, into any) problem {
 func (s span) read(v value, into any) problem {
 	switch v.node.Kind {
 	case syntax.String:
-		d, what := parseDuration(v.node.Text, s)
-		if what.message != "" {
-			return what
+		d, prob := parseDuration(v.node.Text, s)
+		if prob.message != "" {
+			return prob
 		}
 		return store(into, d)
 	case syntax.Integer, syntax.Float:
@@ -131,24 +132,24 @@ func (s span) read(v value, into any) problem {
 			suggestion: withUnit(v.node.Text, s),
 		}
 	}
-	return v.unlike("a duration", s.legal(), "")
+	return v.typeProblem("a duration", s.legal(), "")
 }
 
-// parsed is a string that a function parses.
+// parsed is the kind of a string that a function converts to a T.
 type parsed[T any] struct {
-	rule  string
+	rule  string // describes the legal values
 	parse func(string) (T, problem)
 }
 
 func (k parsed[T]) legal() string { return k.rule }
 
 func (k parsed[T]) read(v value, into any) problem {
-	if what := v.plain(k.rule); what.message != "" {
-		return what
+	if prob := v.checkLiteral(k.rule); prob.message != "" {
+		return prob
 	}
-	got, what := k.parse(v.string())
-	if what.message != "" {
-		return what
+	got, prob := k.parse(v.string())
+	if prob.message != "" {
+		return prob
 	}
 	return store(into, got)
 }
@@ -164,7 +165,7 @@ func matching(legal, message string, valid func(string) bool) parsed[string] {
 	return parsed[string]{rule: legal, parse: parse}
 }
 
-// name is the name of a block, a node or a user.
+// name returns the kind for the name of a block, a node or a user.
 func name() kind { return parsed[string]{nameLegal, parseName} }
 
 // group is a table with keys of its own.
@@ -179,20 +180,21 @@ func (k group) read(v value, into any) problem {
 	return problem{}
 }
 
-// special is a value that other code reads.
-type special string
+// custom is the kind of a key that table.fill skips, because a decode function reads it. The string describes the
+// legal values.
+type custom string
 
-func (k special) legal() string { return string(k) }
+func (k custom) legal() string { return string(k) }
 
-func (special) read(value, any) problem { return problem{} }
+func (custom) read(value, any) problem { return problem{} }
 
-// written returns the canonical form of a stored value.
-func written(k kind, from any) any {
+// canonicalValue returns the canonical form of the value that the pointer from refers to.
+func canonicalValue(k kind, from any) any {
 	switch from := from.(type) {
 	case *bool:
-		if two, ok := k.(either); ok {
+		if words, ok := k.(either); ok {
 			if *from {
-				return two[1]
+				return words[1]
 			}
 			return ""
 		}
@@ -210,7 +212,7 @@ func written(k kind, from any) any {
 		} else {
 			n = int64(v.Uint())
 		}
-		if k == kind(share{}) {
+		if k == kind(percentage{}) {
 			return fmt.Sprintf("%d%%", n)
 		}
 		return n

@@ -12,9 +12,9 @@ func (doc *document) followsLeader(b *vrrpBlock) bool {
 	return slices.ContainsFunc(doc.config.Trackers(b.VRRP), func(t config.Tracker) bool { return t.Leader })
 }
 
-// keepLeaders switches preemption off for the blocks that follow a leader, unless the file sets the key. A former
-// leader that restarts may claim to lead for some seconds, and writes to it would be lost.
-func (l *loader) keepLeaders() {
+// disableLeaderPreemption switches preemption off for the blocks that follow a leader, unless the file sets the
+// key. A former leader that restarts may claim to lead for some seconds, and writes to it would be lost.
+func (l *loader) disableLeaderPreemption() {
 	for i, b := range l.vrrp {
 		if !b.has("preempt") && l.followsLeader(b) {
 			b.Preempt = false

@@ -16,7 +16,7 @@ import (
 // checkListeners finds addresses and ports that belong to two services.
 func (doc *document) checkListeners() {
 	type listener struct {
-		at       netip.Addr
+		address  netip.Addr
 		protocol string
 	}
 	used := map[listener][]*listenField{} // sorted by their ports, which do not overlap
@@ -27,17 +27,17 @@ func (doc *document) checkListeners() {
 		var reported *syntax.Node // a range gets one message
 		for j := range b.listen {
 			f := &b.listen[j]
-			key := listener{f.at.Addr(), b.Service.Protocol}
+			key := listener{address: f.at.Addr(), protocol: b.Service.Protocol}
 			others := used[key]
-			byLastPort := func(o *listenField, port uint16) int { return cmp.Compare(o.to, port) }
+			byLastPort := func(o *listenField, port uint16) int { return cmp.Compare(o.lastPort, port) }
 			i, _ := slices.BinarySearchFunc(others, f.at.Port(), byLastPort)
-			overlaps := i < len(others) && others[i].at.Port() <= f.to
+			overlaps := i < len(others) && others[i].at.Port() <= f.lastPort
 			switch {
 			case f.node == reported:
 			case overlaps:
 				doc.report.add(f.place, problem{
 					message: fmt.Sprintf("%s %s is already in use, at %s",
-						key.protocol, f.at, others[i].seenFrom(f.place)),
+						key.protocol, f.at, others[i].relativeTo(f.place)),
 				})
 				reported = f.node
 			default:
@@ -47,37 +47,37 @@ func (doc *document) checkListeners() {
 	}
 }
 
-// unheldListener returns the problem of a listener whose address belongs to no block.
-func (doc *document) unheldListener(listen netip.AddrPort) problem {
+// unknownVIPProblem returns the problem of a listener whose address belongs to no block.
+func (doc *document) unknownVIPProblem(listen netip.AddrPort) problem {
 	address := listen.Addr()
 	all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
-	what := problem{
+	prob := problem{
 		message: fmt.Sprintf("no [[vrrp]] block has the address %s", address),
-		legal:   syntax.Shorten(list(all)),
+		legal:   syntax.Shorten(commaList(all)),
 	}
 	if len(doc.anycast) > 0 {
-		what.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", address)
+		prob.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", address)
 	} else if len(doc.vrrp) == 0 {
-		what.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], "+
+		prob.legal = fmt.Sprintf("a [[vrrp]] block with addresses = [%q], "+
 			"or an [[anycast]] block if all nodes have the address at the same time",
 			netip.PrefixFrom(address, address.BitLen()))
 	}
 	if near := spelling.Nearest(address.String(), all); near != "" && len(all) > 1 {
 		port := strconv.Itoa(int(listen.Port()))
-		what.suggestion = strconv.Quote(net.JoinHostPort(near, port))
+		prob.suggestion = strconv.Quote(net.JoinHostPort(near, port))
 	}
-	return what
+	return prob
 }
 
-// checkHeld checks that one block holds all addresses of a service.
-func (doc *document) checkHeld(b *serviceBlock) {
+// checkListenVIPs checks that one block holds all addresses of a service.
+func (doc *document) checkListenVIPs(b *serviceBlock) {
 	var reported *syntax.Node // a range gets one message
 	for _, f := range b.listen {
 		kind, holder := doc.holderOf(f.at.Addr())
 		switch {
 		case f.node == reported:
 		case kind == "" && !doc.vipsUnknown:
-			doc.report.add(f.place, doc.unheldListener(f.at))
+			doc.report.add(f.place, doc.unknownVIPProblem(f.at))
 			reported = f.node
 		case kind == "" || holder == b.Service.VRRP:
 		case kind == "anycast" || b.anycast:

@@ -32,7 +32,7 @@ func Files(path string, opt Options) (*config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Warnings = slices.Concat(c.Warnings, warnAside(path, len(c.Files)), warnExposed(sources))
+	c.Warnings = slices.Concat(c.Warnings, warnIgnoredFiles(path, len(c.Files)), warnWorldReadable(sources))
 	sortDiagnostics(c.Warnings)
 	return c, nil
 }
@@ -51,15 +51,20 @@ func Texts(texts []config.Text, opt Options) (*config.Config, error) {
 
 func loadSources(sources []*source, opt Options) (*config.Config, error) {
 	c, err := newLoader(opt).load(sources)
-	if err == nil || !opt.Begins || len(sources) == 1 {
-		return c, err
+	if err == nil {
+		return c, nil
 	}
-	alone, aloneErr := newLoader(opt).load(sources[:1])
-	if aloneErr != nil {
+	if !opt.Begins || len(sources) == 1 {
 		return nil, err
 	}
-	leaveOut(alone, sources, err)
-	return alone, nil
+
+	// A node that starts falls back to the main file.
+	mainOnly, mainErr := newLoader(opt).load(sources[:1])
+	if mainErr != nil {
+		return nil, err
+	}
+	leaveOut(mainOnly, sources, err)
+	return mainOnly, nil
 }
 
 // leaveOut records why c consists only of the first file. It keeps the texts of all files, so that
@@ -86,20 +91,29 @@ type document struct {
 	node       string // the name of this node
 	isDirector bool   // whether this host is, or has to be, a director
 
-	main     *source // the first file
-	head     *table  // [node], or nil
-	vrrp     []*vrrpBlock
-	anycast  []*anycastBlock
-	groups   []*groupBlock
-	services []*serviceBlock
-	sync     *syncBlock                     // or nil
-	config   config.Config                  // the result
-	deferred []rule                         // checks of single values against this host
-	unread   findings                       // secrets whose files or credentials could not be read
-	networks []HostAddress                  // see ownNetworks
-	holders  map[netip.Addr]*vrrpBlock      // by virtual address
-	byVIP    map[netip.Addr][]*serviceBlock // see servicesByVIP
-	report   findings                       // of the rules
+	main      *source // the first file
+	nodeTable *table  // [node], or nil
+	vrrp      []*vrrpBlock
+	anycast   []*anycastBlock
+	groups    []*groupBlock
+	services  []*serviceBlock
+	sync      *syncBlock // [connection_sync], or nil
+
+	// config is the result.
+	config config.Config
+	// deferred holds checks of single values against this host. They run with the rules, because only then is it
+	// known whether this host is a director.
+	deferred []rule
+	// secretErrors has a finding for each secret whose file or credential could not be read.
+	secretErrors findings
+	// networks lists this host's own addresses that belong to a network. It is nil unless the host is a director.
+	networks []HostAddress
+	// holders maps each virtual address to the [[vrrp]] block that has it.
+	holders map[netip.Addr]*vrrpBlock
+	// byVIP caches the result of servicesByVIP. It is nil until the first call.
+	byVIP map[netip.Addr][]*serviceBlock
+	// report collects the findings of the rules.
+	report findings
 
 	// The result of Options.Interfaces.
 	interfaces []string
@@ -115,13 +129,13 @@ type document struct {
 // loader reads the files into a document.
 type loader struct {
 	document
-	found   reading
-	pending []*table // [[service]] tables, which are read when the virtual addresses are known
-	tables  firsts[string]
+	found   collector           // the findings of reading; those of the rules are in document.report
+	pending []*table            // [[service]] tables, which are read when the virtual addresses are known
+	tables  firstPlaces[string] // the places of the tables that may occur only once, such as [api]
 }
 
-// remembered returns a function that calls lookUp only once for each name. Many blocks name the same interface.
-func remembered(lookUp func(string) string) func(string) string {
+// memoize returns a function that calls lookUp only once for each name. Many blocks name the same interface.
+func memoize(lookUp func(string) string) func(string) string {
 	results := make(map[string]string)
 	return func(name string) string {
 		if _, known := results[name]; !known {
@@ -133,14 +147,14 @@ func remembered(lookUp func(string) string) func(string) string {
 
 func newLoader(opt Options) *loader {
 	if opt.KernelName != nil {
-		opt.KernelName = remembered(opt.KernelName)
+		opt.KernelName = memoize(opt.KernelName)
 	}
 	l := &loader{
 		document: document{opt: opt, host: newHost(opt)},
-		found:    reading{known: opt.Known.Secrets, invalid: map[*syntax.Node]bool{}},
-		tables:   firsts[string]{},
+		found:    collector{known: opt.Known.Secrets, invalid: map[*syntax.Node]bool{}},
+		tables:   firstPlaces[string]{},
 	}
-	marksKeys.presets(&l.config)
+	marksKeys.setDefaults(&l.config)
 	return l
 }
 
@@ -148,14 +162,14 @@ func (l *loader) load(sources []*source) (*config.Config, error) {
 	if err := l.read(sources); err != nil {
 		return nil, err
 	}
-	ofRules := l.check(rules())
-	found := slices.Concat(l.found.findings, ofRules, l.checkSecrets())
-	if wrong := found.diagnose(isError); len(wrong) > 0 {
-		return nil, wrong
+	ruleFindings := l.check(rules())
+	found := slices.Concat(l.found.findings, ruleFindings, l.checkSecrets())
+	if errs := found.diagnose(severityError); len(errs) > 0 {
+		return nil, errs
 	}
 	c := l.config
-	c.Faults = found.diagnose(isFault)
-	c.Warnings = found.diagnose(isWarning)
+	c.Faults = found.diagnose(severityFault)
+	c.Warnings = found.diagnose(severityWarning)
 	c.HostValues = config.HostValues{Node: c.Node, Templates: l.host.results, Secrets: c.Secrets}
 	c.Digester = Digester{}
 	c.Freeze()
@@ -186,7 +200,7 @@ func (l *loader) read(sources []*source) error {
 func (l *loader) complete(sources []*source) {
 	l.main = sources[0]
 	l.readErrors = l.found.haveErrors()
-	l.unread = l.found.unread
+	l.secretErrors = l.found.secretErrors
 	l.isDirector = l.opt.RequireDirector || slices.ContainsFunc(l.vrrp, l.takesPart)
 	l.networks = l.ownNetworks()
 	if l.opt.Interfaces != nil {
@@ -218,7 +232,7 @@ func (l *loader) complete(sources []*source) {
 		c.Heads = append(c.Heads, finding{place: b.place}.diagnostic())
 	}
 	c.SyncGroups = slicesx.Map(l.groups, func(g *groupBlock) config.SyncGroup { return g.SyncGroup })
-	l.keepLeaders()
+	l.disableLeaderPreemption()
 
 	c.Services = make([]config.Service, len(l.services))
 	for i, b := range l.services {
@@ -257,12 +271,12 @@ func (l *loader) readFile(top *table) bool {
 	}
 	single("node", func(t *table) {
 		t.fill(nodeKeys, &l.config)
-		l.head = t
+		l.nodeTable = t
 	})
-	blocks, blocksRead := top.tables("vrrp")
-	l.vrrp = append(l.vrrp, slicesx.Map(blocks, l.decodeVRRP)...)
-	offers, offersRead := top.tables("anycast")
-	l.anycast = append(l.anycast, slicesx.Map(offers, l.decodeAnycast)...)
+	vrrpTables, vrrpOK := top.tables("vrrp")
+	l.vrrp = append(l.vrrp, slicesx.Map(vrrpTables, l.decodeVRRP)...)
+	anycastTables, anycastOK := top.tables("anycast")
+	l.anycast = append(l.anycast, slicesx.Map(anycastTables, l.decodeAnycast)...)
 	groups, _ := top.tables("sync_group")
 	l.groups = append(l.groups, slicesx.Map(groups, l.decodeGroup)...)
 	services, _ := top.tables("service")
@@ -273,10 +287,10 @@ func (l *loader) readFile(top *table) bool {
 	single("api", l.decodeAPI)
 	top.finish()
 
-	if !blocksRead || !offersRead {
+	if !vrrpOK || !anycastOK {
 		return false
 	}
-	misspelt := slices.Contains(top.meant, "vrrp") || slices.Contains(top.meant, "anycast")
+	misspelt := slices.Contains(top.suggested, "vrrp") || slices.Contains(top.suggested, "anycast")
 	mayBeMisspelt := top.hasUnknownKeys() && len(l.vrrp) == 0
 	return !misspelt && !mayBeMisspelt
 }

@@ -27,8 +27,8 @@ func parseRange(text string) (config.Range, problem) {
 	fromPort, toPort, manyPorts := strings.Cut(ports, "-")
 	isRange := manyHosts || manyPorts
 	if !ok || !isRange {
-		at, what := parseListen(text)
-		return config.Range{From: at.Addr(), To: at.Addr(), FromPort: at.Port(), ToPort: at.Port()}, what
+		at, prob := parseListen(text)
+		return config.Range{From: at.Addr(), To: at.Addr(), FromPort: at.Port(), ToPort: at.Port()}, prob
 	}
 	if !manyHosts {
 		toHost = fromHost
@@ -50,7 +50,7 @@ func parseRange(text string) (config.Range, problem) {
 		return r, problem{message: "the range mixes IPv4 and IPv6", legal: rangeLegal}
 	case backwards:
 		return r, problem{message: "the range ends before it begins", legal: rangeLegal}
-	case !bounded(r):
+	case !withinMaxRange(r):
 		return r, problem{message: fmt.Sprintf("the range has more than %d addresses", maxRange), legal: rangeLegal}
 	}
 	return r, problem{}
@@ -67,9 +67,9 @@ func cutPort(text string) (hosts, ports string, ok bool) {
 	return hosts, text[i+1:], true
 }
 
-// bounded reports whether r has at most maxRange addresses. It counts them as the listeners of a range
+// withinMaxRange reports whether r has at most maxRange addresses. It counts them as the listeners of a range
 // with a single port.
-func bounded(r config.Range) bool {
+func withinMaxRange(r config.Range) bool {
 	return config.Range{From: r.From, To: r.To}.Listeners(maxRange) != nil
 }
 
@@ -85,7 +85,7 @@ func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 			b.marked = append(b.marked, r)
 			for a := range r.Addresses() {
 				at := netip.AddrPortFrom(a, r.FromPort)
-				b.listen = append(b.listen, listenField{field: f, at: at, to: r.ToPort})
+				b.listen = append(b.listen, listenField{field: f, at: at, lastPort: r.ToPort})
 			}
 		default:
 			all := r.Listeners(maxListen)
@@ -96,7 +96,7 @@ func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 				})
 			}
 			for _, at := range all {
-				b.listen = append(b.listen, listenField{field: f, at: at, to: at.Port()})
+				b.listen = append(b.listen, listenField{field: f, at: at, lastPort: at.Port()})
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (b *serviceBlock) finishMark() {
 		}
 	}
 
-	port := b.marked[0].FromPort
+	port := b.marked[0].FromPort // the only port of the service, or 0 if it has several
 	hasOtherPorts := func(r config.Range) bool { return r.FromPort != port || r.ToPort != port }
 	if slices.ContainsFunc(b.marked, hasOtherPorts) {
 		port = 0
@@ -136,7 +136,8 @@ func (b *serviceBlock) finishMark() {
 		}
 	}
 	needsPort := func(r config.Real) bool { return r.Port == 0 && len(r.Checks) == 0 }
-	setPorts(s.Checks, !slices.ContainsFunc(s.Real, needsPort))
+	serversHavePorts := !slices.ContainsFunc(s.Real, needsPort)
+	setPorts(s.Checks, serversHavePorts)
 	for i := range s.Real {
 		setPorts(s.Real[i].Checks, s.Real[i].Port != 0)
 	}
@@ -148,7 +149,7 @@ func (doc *document) checkMark(b *serviceBlock) {
 		return
 	}
 	base := int64(doc.config.MarkBase)
-	if own := int64(b.FWMark); own >= base && own < base+config.MarkCount {
+	if mark := int64(b.FWMark); base <= mark && mark < base+config.MarkCount {
 		doc.report.add(b.at("fwmark"), problem{
 			message: fmt.Sprintf("the marks from %#x to %#x are reserved for checks through a virtual address",
 				base, base+config.MarkCount-1),
@@ -183,7 +184,7 @@ func (b *serviceBlock) checksThroughVIP() bool {
 
 // checkMarks finds services with the same mark.
 func (doc *document) checkMarks() {
-	seen := firsts[uint32]{}
+	seen := firstPlaces[uint32]{}
 	for _, b := range doc.services {
 		if b.isSet("fwmark") {
 			seen.claim(b.FWMark, b.at("fwmark"), &doc.report, problem{

@@ -9,24 +9,24 @@ import (
 
 const movedLegal = `an address without prefix length, as in "203.0.113.10"`
 
-// decodeMove reads the table "move". The argument own is true if the block has addresses of its own.
-func (l *loader) decodeMove(t *table, own bool) *config.Move {
+// decodeMove reads the table "move". It returns nil if there is none.
+func (l *loader) decodeMove(t *table, blockHasAddresses bool) *config.Move {
 	c := t.table("move")
 	if c == nil {
 		return nil
 	}
 	m := &config.Move{}
-	moveKeys.presets(m)
+	moveKeys.setDefaults(m)
 	c.fill(moveKeys, m)
 	m.Take = l.decodeProgram(c, "take", m.User)
 	m.Here = l.decodeProgram(c, "here", m.User)
-	if c.child("addresses") == nil && !own && !c.hasUnknownKeys() {
+	if c.child("addresses") == nil && !blockHasAddresses && !c.hasUnknownKeys() {
 		c.found.add(c.as(theBlock), problem{
 			message: "the virtual router has no addresses, so the ones that clients use are missing",
 			legal:   `addresses = ["203.0.113.10"] in this table`,
 		})
 	}
-	refuseTwice := once[netip.Addr]("this address occurs twice", movedLegal)
+	refuseTwice := refuseDuplicates[netip.Addr]("this address occurs twice", movedLegal)
 	addresses, _ := readList(c, "addresses", parsed[netip.Addr]{movedLegal, parseMoved}, refuseTwice)
 	m.Addresses = parsedValues(addresses)
 	return m

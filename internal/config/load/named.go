@@ -9,19 +9,19 @@ import (
 // expectOnHost records that a director should have the interface or address in f.
 func (l *loader) expectOnHost(f field[string], name, consequence string) {
 	if f.good && name != "" {
-		check := func(doc *document) { doc.warnLacking(f.place, name, consequence) }
+		check := func(doc *document) { doc.warnIfMissing(f.place, name, consequence) }
 		l.deferred = append(l.deferred, check)
 	}
 }
 
-// warnLacking warns if this host is a director, and lacks an interface or address.
-func (doc *document) warnLacking(at place, name, consequence string) {
+// warnIfMissing warns if this host is a director, and lacks an interface or address.
+func (doc *document) warnIfMissing(at place, name, consequence string) {
 	interfacesKnown := doc.opt.Interfaces != nil && doc.listErr == nil // checkInterfaces reports the error
 	if !doc.isDirector || !interfacesKnown {
 		return
 	}
 	if address, err := netip.ParseAddr(name); err == nil {
-		if doc.host.listErr == nil && doc.host.lacks(address) {
+		if doc.host.listErr == nil && doc.host.isUnknownAddress(address) {
 			doc.report.warn(at, problem{
 				message: "this host does not have this address: " + consequence,
 				legal:   "the name of an interface, which works on all nodes",
@@ -36,8 +36,8 @@ func (doc *document) warnLacking(at place, name, consequence string) {
 	}
 }
 
-// lacks reports whether an address is neither a virtual address nor an address of this host.
-func (h *host) lacks(address netip.Addr) bool {
+// isUnknownAddress reports whether an address is neither a virtual address nor an address of this host.
+func (h *host) isUnknownAddress(address netip.Addr) bool {
 	same := func(a HostAddress) bool { return a.Prefix.Addr() == address }
 	return !h.vips[address] && !slices.ContainsFunc(h.addresses, same)
 }

@@ -18,7 +18,7 @@ func (doc *document) ownNetworks() []HostAddress {
 	if !doc.isDirector {
 		return nil
 	}
-	return slicesx.Filter(doc.host.own(), func(a HostAddress) bool {
+	return slicesx.Filter(doc.host.ownAddresses(), func(a HostAddress) bool {
 		loopback := a.Interface.Flags&net.FlagLoopback != 0
 		return !loopback && !a.Prefix.IsSingleIP() && !a.Prefix.Addr().IsLinkLocalUnicast()
 	})
@@ -41,20 +41,20 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 	}
 
 	anyInNetwork := false
-	for _, f := range b.moving {
+	for _, f := range b.allVIPs {
 		iface := cmp.Or(f.parsed.Interface, b.VRRP.Interface)
-		near := containing(networks, f.parsed.Prefix.Addr())
-		anyInNetwork = anyInNetwork || len(near) > 0
-		if here := slicesx.Filter(near, onInterface(iface)); len(here) > 0 {
+		localNetworks := containing(networks, f.parsed.Prefix.Addr())
+		anyInNetwork = anyInNetwork || len(localNetworks) > 0
+		if here := slicesx.Filter(localNetworks, onInterface(iface)); len(here) > 0 {
 			if f.parsed.Interface != "" || !b.VMAC { // with vmac, the address adds no route
-				doc.warnLength(f, here)
+				doc.warnPrefixLength(f, here)
 			}
-		} else if len(near) > 0 && slices.ContainsFunc(networks, onInterface(iface)) {
+		} else if len(localNetworks) > 0 && slices.ContainsFunc(networks, onInterface(iface)) {
 			doc.report.warn(f.place, problem{
 				message: fmt.Sprintf("this network is on %s, but the address would be on %s",
-					near[0].Interface.Name, iface),
+					localNetworks[0].Interface.Name, iface),
 				legal: fmt.Sprintf(`interface = %q, or "%s dev %s"`,
-					near[0].Interface.Name, f.parsed.Prefix, near[0].Interface.Name),
+					localNetworks[0].Interface.Name, f.parsed.Prefix, localNetworks[0].Interface.Name),
 			})
 		}
 	}
@@ -66,12 +66,12 @@ func (doc *document) warnNetworks(b *vrrpBlock) {
 		doc.warnRoute(b, f, networks)
 	}
 	for _, p := range b.peers {
-		near := containing(networks, p.parsed)
-		if len(near) > 0 && !slices.ContainsFunc(near, onInterface(b.VRRP.Interface)) {
+		localNetworks := containing(networks, p.parsed)
+		if len(localNetworks) > 0 && !slices.ContainsFunc(localNetworks, onInterface(b.VRRP.Interface)) {
 			doc.report.warn(p.place, problem{
 				message: fmt.Sprintf("the network of this peer is on %s, "+
 					"but adverts are sent on %s and do not reach it",
-					near[0].Interface.Name, b.VRRP.Interface),
+					localNetworks[0].Interface.Name, b.VRRP.Interface),
 				legal: "the address of the other node on " + b.VRRP.Interface,
 			})
 		}
@@ -92,7 +92,7 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 				gateway),
 			legal: "a gateway in " + describe(networks) + "; or onlink",
 		})
-	case source.IsValid() && doc.host.lacks(source):
+	case source.IsValid() && doc.host.isUnknownAddress(source):
 		doc.report.warn(f.place, problem{
 			message: fmt.Sprintf("the kernel refuses src %s, "+
 				"because it is neither a virtual address nor an address of this host",
@@ -102,9 +102,9 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 	}
 }
 
-// warnLength warns of a virtual address whose prefix length differs from that of its network. The length matters
+// warnPrefixLength warns of a virtual address whose prefix length differs from that of its network. The length matters
 // because the master gets a route for the prefix.
-func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddress) {
+func (doc *document) warnPrefixLength(f listed[config.ExtraAddress], here []HostAddress) {
 	own := here[0].Prefix
 	prefix := f.parsed.Prefix
 	sameLength := func(a HostAddress) bool { return a.Prefix.Bits() == prefix.Bits() }
@@ -122,13 +122,13 @@ func (doc *document) warnLength(f listed[config.ExtraAddress], here []HostAddres
 	default: // the kernel never chooses a virtual IPv6 address as source
 		return
 	}
-	what := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits())}
+	prob := problem{message: message, legal: fmt.Sprintf("/%d", own.Bits())}
 	if !isTemplate(f.value) {
 		meant := f.parsed
 		meant.Prefix = netip.PrefixFrom(prefix.Addr(), own.Bits())
-		what.suggestion = strconv.Quote(meant.Text())
+		prob.suggestion = strconv.Quote(meant.Text())
 	}
-	doc.report.warn(f.place, what)
+	doc.report.warn(f.place, prob)
 }
 
 // warnForeignNetwork warns of a block without any address in a network of this host. It accepts public addresses on a
@@ -168,15 +168,15 @@ func (doc *document) checkTrackedAddress(b *vrrpBlock) {
 		if !slices.Contains(own, tracked.Address) {
 			continue
 		}
-		what := problem{
+		prob := problem{
 			message: "this is an address of the virtual router itself, which answers only on a master: " +
 				"if the server dies, the tracker fails on all nodes",
 			legal: "the address of another host",
 		}
 		if tracked.Kind == config.TrackCheck {
-			what.legal = "no address, so that each node checks its own server, which has to listen on all addresses"
+			prob.legal = "no address, so that each node checks its own server, which has to listen on all addresses"
 		}
-		doc.report.fault(tracked.subject, what)
+		doc.report.fault(tracked.subject, prob)
 	}
 }
 
@@ -190,21 +190,21 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	}
 	earlierError := !b.valid("forward") || doc.vipsUnknown || (b.anycast && b.NAT())
 	for _, r := range reals {
-		what := problem{}
+		prob := problem{}
 		switch {
 		case earlierError || r.Local():
 		case b.Forward == "dr" && len(networks) > 0:
-			what = doc.unreachable(r.Address, networks)
+			prob = doc.unreachable(r.Address, networks)
 		case b.SNAT():
-			what = b.remoteSource(r.Address, networks)
+			prob = b.remoteSource(r.Address, networks)
 		case b.Forward == "nat":
-			what = doc.noReturnPath(b.VRRP, r.Address, networks)
-			if what.message == "" {
-				what = doc.unwatchedNetwork(b.VRRP, r.Address, networks)
+			prob = doc.noReturnPath(b.VRRP, r.Address, networks)
+			if prob.message == "" {
+				prob = doc.unwatchedNetwork(b.VRRP, r.Address, networks)
 			}
 		}
-		if what.message != "" {
-			doc.report.warn(r.place, what)
+		if prob.message != "" {
+			doc.report.warn(r.place, prob)
 			return
 		}
 	}
@@ -214,7 +214,7 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 func (doc *document) unreachable(real netip.Addr, networks []HostAddress) problem {
 	contains := func(f listed[config.ExtraAddress]) bool { return f.parsed.Prefix.Contains(real) }
 	routed := func(b *vrrpBlock) bool {
-		return b.isDirect(real) || slices.ContainsFunc(b.moving, contains)
+		return b.isDirect(real) || slices.ContainsFunc(b.allVIPs, contains)
 	}
 	if len(containing(networks, real)) > 0 || slices.ContainsFunc(doc.vrrp, routed) {
 		return problem{}
@@ -228,10 +228,10 @@ func (doc *document) unreachable(real netip.Addr, networks []HostAddress) proble
 // noReturnPath returns the problem of a real server that cannot have an address of the virtual router
 // as its gateway.
 func (doc *document) noReturnPath(router string, real netip.Addr, networks []HostAddress) problem {
-	near := containing(networks, real)
-	other := ""
+	localNetworks := containing(networks, real)
+	other := "" // the first unrelated virtual router that could be the gateway
 	for _, b := range doc.vrrp {
-		if !b.hasGatewayFor(real, near) {
+		if !b.hasGatewayFor(real, localNetworks) {
 			continue
 		}
 		if b.VRRP.Name == router || doc.grouped(b.VRRP.Name, router) {
@@ -249,8 +249,8 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 				other, router),
 			legal: fmt.Sprintf("a [[sync_group]] with members = [%q, %q]", router, other),
 		}
-	case len(near) > 0:
-		network := near[0].Prefix.Masked()
+	case len(localNetworks) > 0:
+		network := localNetworks[0].Prefix.Masked()
 		firstHost := netip.PrefixFrom(network.Addr().Next(), network.Bits())
 		return problem{
 			message: fmt.Sprintf("no virtual address is in its network %s: "+
@@ -258,7 +258,7 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 				network),
 			legal: fmt.Sprintf("in vrrp %q an address of that network, such as also = [\"%s dev %s\"], "+
 				"as its default gateway",
-				router, firstHost, near[0].Interface.Name),
+				router, firstHost, localNetworks[0].Interface.Name),
 		}
 	}
 	return problem{}
@@ -267,22 +267,22 @@ func (doc *document) noReturnPath(router string, real netip.Addr, networks []Hos
 // unwatchedNetwork returns the problem of a pair that would not notice that its master has lost the way to a real
 // server. It notices that if an address of the virtual router is in that network, or by a tracker.
 func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks []HostAddress) problem {
-	watches := func(t config.Tracker) bool { return !t.OfServer() }
-	known := false
+	mayWatchNetwork := func(t config.Tracker) bool { return !t.OfServer() }
+	routerFound := false
 	for _, b := range doc.vrrp {
 		if b.VRRP.Name != router && !doc.grouped(b.VRRP.Name, router) {
 			continue
 		}
-		alone := len(b.Priorities.ByNode) == 1
-		if alone || b.hasGatewayFor(real, containing(networks, real)) {
+		singleNode := len(b.Priorities.ByNode) == 1
+		if singleNode || b.hasGatewayFor(real, containing(networks, real)) {
 			return problem{}
 		}
-		if slices.ContainsFunc(doc.config.Trackers(b.VRRP), watches) {
+		if slices.ContainsFunc(doc.config.Trackers(b.VRRP), mayWatchNetwork) {
 			return problem{}
 		}
-		known = true
+		routerFound = true
 	}
-	if !known {
+	if !routerFound {
 		return problem{}
 	}
 	return problem{
@@ -295,14 +295,14 @@ func (doc *document) unwatchedNetwork(router string, real netip.Addr, networks [
 }
 
 // hasGatewayFor reports whether a block has an address that a host can use as its gateway, because it is
-// in the same network.
-func (b *vrrpBlock) hasGatewayFor(host netip.Addr, near []HostAddress) bool {
-	return slices.ContainsFunc(b.moving, func(f listed[config.ExtraAddress]) bool {
+// in the same network. The argument localNetworks lists this director's networks that contain the host.
+func (b *vrrpBlock) hasGatewayFor(host netip.Addr, localNetworks []HostAddress) bool {
+	return slices.ContainsFunc(b.allVIPs, func(f listed[config.ExtraAddress]) bool {
 		a := f.parsed.Prefix.Addr()
 		if a.Is6() != host.Is6() {
 			return false
 		}
-		return a.IsLinkLocalUnicast() || f.parsed.Prefix.Contains(host) || len(containing(near, a)) > 0
+		return a.IsLinkLocalUnicast() || f.parsed.Prefix.Contains(host) || len(containing(localNetworks, a)) > 0
 	})
 }
 

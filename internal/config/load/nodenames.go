@@ -15,7 +15,7 @@ var roleNames = []string{"master", "backup", "primary", "secondary", "active", "
 // warnNodes finds node names in priorities that do not match any host.
 func (doc *document) warnNodes() {
 	node := doc.node
-	before := len(doc.report)
+	findingsBefore := len(doc.report)
 	var names []string // in the order of the tables
 	for _, b := range doc.vrrp {
 		listed := b.Priorities.Nodes()
@@ -45,8 +45,8 @@ func (doc *document) warnNodes() {
 		}
 	}
 
-	if len(doc.report) == before {
-		doc.warnPart(names)
+	if len(doc.report) == findingsBefore {
+		doc.warnParticipation(names)
 	}
 	for i, name := range names {
 		if !slices.Contains(names, node) {
@@ -54,7 +54,7 @@ func (doc *document) warnNodes() {
 		}
 		for _, other := range names[:i] {
 			wrong, right := name, other
-			if usual(name) && !usual(other) {
+			if isShortHostname(name) && !isShortHostname(other) {
 				wrong, right = other, name
 			}
 			doc.warnName(wrong, right, fmt.Sprintf("another priority has %s: "+
@@ -79,10 +79,10 @@ func (doc *document) likelyDirector(b *vrrpBlock) bool {
 	})
 }
 
-// warnPart warns if this host is on the network of the virtual addresses, but no priority names it. That is no error,
-// because a third host may check the file. It also warns if a priority that applies to all nodes is probably meant for
-// only one node.
-func (doc *document) warnPart(names []string) {
+// warnParticipation warns if this host is on the network of the virtual addresses, but no priority names it. That is
+// no error, because a third host may check the file. It also warns if a priority that applies to all nodes is probably
+// meant for only one node.
+func (doc *document) warnParticipation(names []string) {
 	for _, b := range doc.vrrp {
 		shared := b.Priorities.All
 		unusual := shared != 0 && shared != defaultPriority && shared != track.Owner
@@ -130,8 +130,10 @@ func (doc *document) warnName(name, meant, message string) {
 	}
 }
 
-// usual reports whether a name looks like a short host name.
-func usual(name string) bool { return strings.ToLower(name) == name && !strings.Contains(name, ".") }
+// isShortHostname reports whether a name looks like a short host name.
+func isShortHostname(name string) bool {
+	return strings.ToLower(name) == name && !strings.Contains(name, ".")
+}
 
 // sameHost reports whether two names belong to the same host: they differ only in case, or one
 // has a domain.
@@ -170,14 +172,14 @@ func mistyped(typed, meant string) bool {
 
 // warnOwnName warns if [node] name overrides a host name that has a priority of its own.
 func (doc *document) warnOwnName() {
-	named := doc.head != nil && doc.head.isSet("name") && doc.opt.Node == ""
+	named := doc.nodeTable != nil && doc.nodeTable.isSet("name") && doc.opt.Node == ""
 	hostUnknown := doc.opt.Hostname == nil && doc.opt.Addresses == nil
 	if !named || hostUnknown {
 		return
 	}
 	host, err := doc.opt.shortHostname()
 	if err == nil && host != doc.node && slices.Contains(doc.config.Nodes(), host) {
-		doc.report.warn(doc.head.at("name"), problem{
+		doc.report.warn(doc.nodeTable.at("name"), problem{
 			message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: "+
 				"two nodes may have the same priority now",
 				host, doc.node),

@@ -16,7 +16,7 @@ func (l *loader) decodeNotify(t *table, keys *section, states []string) *config.
 		return nil
 	}
 	n := &config.Notify{On: map[string]config.NotifyHook{}}
-	keys.presets(n)
+	keys.setDefaults(n)
 	c.fill(keys, n)
 	for _, state := range states {
 		if c.child(state) != nil {
@@ -26,7 +26,7 @@ func (l *loader) decodeNotify(t *table, keys *section, states []string) *config.
 	if !c.hasUnknownKeys() && len(n.On) == 0 {
 		c.found.add(c.as(theBlock), problem{
 			message: "this table has no hook",
-			legal:   "at least one of " + list(states),
+			legal:   "at least one of " + commaList(states),
 		})
 	}
 	return n
@@ -61,14 +61,15 @@ func (l *loader) decodeHook(t *table, state, user string) (hook config.NotifyHoo
 			t.found.add(v.place, problem{message: "this hook does nothing", legal: notifyLegal})
 		}
 	default:
-		v.mismatch("a program", notifyLegal, "")
+		v.reportType("a program", notifyLegal, "")
 	}
 	return hook
 }
 
+// decodeProgram reads a program with its arguments, and records a later check that user can run it safely.
 func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 	words := t.command(key)
-	runs := false
+	pathValid := false
 	for i, f := range words {
 		switch {
 		case !f.good:
@@ -77,17 +78,17 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 		case i == 0 && strings.Contains(f.value, "://"):
 			t.found.add(f.place, problem{message: "expected a program, not a URL", legal: `{ url = "https://..." }`})
 		case i == 0 && !filepath.IsAbs(f.value):
-			what := problem{message: "not an absolute path", legal: commandLegal}
+			prob := problem{message: "not an absolute path", legal: commandLegal}
 			if f.value == "systemctl" {
-				what.legal = `"/usr/bin/systemctl", with user = "root" in the same table`
+				prob.legal = `"/usr/bin/systemctl", with user = "root" in the same table`
 			}
-			t.found.add(f.place, what)
+			t.found.add(f.place, prob)
 		case i == 0:
-			runs = true
+			pathValid = true
 		}
 		command = append(command, f.value)
 	}
-	if !runs {
+	if !pathValid {
 		return command
 	}
 	if user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
@@ -96,7 +97,7 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 			legal:   `user = "root" in the same table`,
 		})
 	}
-	check := func(doc *document) { doc.checkProgram(words[0].place, command, user, isFault) }
+	check := func(doc *document) { doc.checkProgram(words[0].place, command, user, severityFault) }
 	l.deferred = append(l.deferred, check)
 	return command
 }

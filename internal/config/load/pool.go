@@ -14,24 +14,24 @@ import (
 
 const percentLegal = `a share from "1%" to "100%", or "0%" for never`
 
-// share is a percentage.
-type share struct{}
+// percentage is the kind of a string such as "50%". It is stored as a uint8.
+type percentage struct{}
 
-func (share) legal() string { return percentLegal }
+func (percentage) legal() string { return percentLegal }
 
-func (share) read(v value, into any) problem {
+func (percentage) read(v value, into any) problem {
 	if n, isNumber := v.node.Integer(); isNumber {
-		what := problem{message: "expected a share with a percent sign", legal: percentLegal}
+		prob := problem{message: "expected a share with a percent sign", legal: percentLegal}
 		if 0 <= n && n <= 100 {
-			what.suggestion = fmt.Sprintf(`"%d%%"`, n)
+			prob.suggestion = fmt.Sprintf(`"%d%%"`, n)
 		}
-		return what
+		return prob
 	}
 	digits, hasUnit := strings.CutSuffix(v.node.Text, "%")
 	n, err := strconv.ParseUint(digits, 10, 8)
 	switch {
 	case v.node.Kind != syntax.String:
-		return v.unlike("a share", percentLegal, "")
+		return v.typeProblem("a share", percentLegal, "")
 	case err != nil || !hasUnit:
 		return problem{message: "not a share", legal: percentLegal}
 	case n > 100:
@@ -43,22 +43,23 @@ func (share) read(v value, into any) problem {
 
 // checkPool checks the pool settings against the real servers and the scheduler.
 func (doc *document) checkPool(b *serviceBlock) {
-	if b.readWhole() {
+	if b.allRealsValid() {
 		doc.checkQuorum(b, uint64(b.Pool.Quorum), uint64(b.Pool.Hysteresis), b.totalWeight())
 	}
 	if !b.isSet("slow_start") || b.Pool.SlowStart == 0 || !b.isSet("scheduler") {
 		return
 	}
-	switch s := b.Scheduler; {
+	s := b.Scheduler
+	switch {
 	case slices.Contains([]string{"rr", "lc"}, s):
 		doc.report.add(b.at("slow_start"), problem{
 			message: fmt.Sprintf("no effect: scheduler %s ignores weights", s),
 			legal:   "scheduler = " + strconv.Quote("w"+s),
 		})
-	case !slices.Contains(ramping(), s):
+	case !slices.Contains(slowStartSchedulers(), s):
 		doc.report.add(b.at("slow_start"), problem{
 			message: fmt.Sprintf("with scheduler %s a changed weight moves clients to other servers", s),
-			legal:   list(ramping()),
+			legal:   commaList(slowStartSchedulers()),
 		})
 	}
 }
@@ -68,8 +69,8 @@ var withWeights = map[string]string{"rr": "wrr", "lc": "wlc", "dh": "lblc"}
 
 // warnWeights warns of different weights that have no effect.
 func (doc *document) warnWeights(b *serviceBlock) {
-	instead, ignored := withWeights[b.Scheduler]
-	if !ignored || b.Pool.Quorum > 1 || b.Pool.Panic > 0 {
+	alternative, ignoresWeights := withWeights[b.Scheduler]
+	if !ignoresWeights || b.Pool.Quorum > 1 || b.Pool.Panic > 0 {
 		return
 	}
 	weighted := slicesx.Filter(b.Real, func(r config.Real) bool { return r.Weight > 0 })
@@ -77,13 +78,15 @@ func (doc *document) warnWeights(b *serviceBlock) {
 	if slices.ContainsFunc(weighted, differs) {
 		doc.report.warn(b.at("scheduler"), problem{
 			message:    "the real servers have different weights, which this scheduler ignores",
-			suggestion: strconv.Quote(instead),
+			suggestion: strconv.Quote(alternative),
 		})
 	}
 }
 
-// ramping returns the schedulers that give a server connections in proportion to its weight.
-func ramping() []string { return []string{"wrr", "wlc", "lblc", "lblcr", "sed", "nq", "twos"} }
+// slowStartSchedulers returns the schedulers that give a server connections in proportion to its weight.
+func slowStartSchedulers() []string {
+	return []string{"wrr", "wlc", "lblc", "lblcr", "sed", "nq", "twos"}
+}
 
 func (doc *document) checkQuorum(b *serviceBlock, quorum, hysteresis, total uint64) {
 	switch {
@@ -116,15 +119,15 @@ func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField)
 	}
 	server := &config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}
 	sorry := &realField{field: field[string]{place: f.place}, Real: server}
-	what := b.finishReal(h, sorry)
-	if !b.found.accept(f.place, what) {
+	prob := b.finishReal(h, sorry)
+	if !b.found.accept(f.place, prob) {
 		return
 	}
 	for _, listen := range b.listen {
 		at := b.inKernel(*sorry.Real, listen.at)
 		if real, taken := reals[at]; taken {
 			b.found.add(f.place, problem{
-				message: fmt.Sprintf("%s is a real server of this service, at %s", at, real.seenFrom(f.place)),
+				message: fmt.Sprintf("%s is a real server of this service, at %s", at, real.relativeTo(f.place)),
 				legal:   "a server that is not one of the real servers",
 			})
 			return

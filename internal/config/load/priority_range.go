@@ -10,10 +10,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// ineffective returns warnings about the tracker weights of v that can never have an effect.
-func ineffective(c *config.Config, v config.VRRP) (out []string) {
-	shifts := func(t config.Tracker) bool { return t.Weight != 0 || t.Kind == config.TrackNumber }
-	if !slices.ContainsFunc(c.Trackers(v), shifts) {
+// ineffectiveWeights returns warnings about the tracker weights of v that can never have an effect.
+func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
+	changesPriority := func(t config.Tracker) bool { return t.Weight != 0 || t.Kind == config.TrackNumber }
+	if !slices.ContainsFunc(c.Trackers(v), changesPriority) {
 		return nil
 	}
 	if !v.Preempt {
@@ -59,15 +59,15 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 		named = []string{""}
 	}
 	for _, node := range named {
-		sinks := func(other string) bool {
+		dropsBelowFloor := func(other string) bool {
 			base := int(v.Priorities.For(other))
 			weightsApply := base > track.LastResort && base != track.Owner
 			return other != node && weightsApply && base+worst < track.Floor
 		}
 		low := c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.
-		unnamedSinks := len(named) == 1 && worst < 0
-		if low && (slices.ContainsFunc(named, sinks) || unnamedSinks) {
+		unnamedNodeDrops := len(named) == 1 && worst < 0
+		if low && (slices.ContainsFunc(named, dropsBelowFloor) || unnamedNodeDrops) {
 			nodes = append(nodes, node)
 		}
 	}
@@ -111,7 +111,7 @@ func (doc *document) warnIneffective(b *vrrpBlock) {
 	if len(b.track) > 0 {
 		at = b.track[0].head
 	}
-	for _, message := range ineffective(&doc.config, b.VRRP) {
+	for _, message := range ineffectiveWeights(&doc.config, b.VRRP) {
 		doc.report.warn(at, problem{message: message})
 	}
 }

@@ -85,7 +85,7 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 	} {
 		edge := config.VRRP{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}
 		c := &config.Config{VRRP: []config.VRRP{edge}}
-		got := ineffective(c, c.VRRP[0])
+		got := ineffectiveWeights(c, c.VRRP[0])
 		if len(got) > 1 || (test.want == "") != (len(got) == 0) || !strings.Contains(strings.Join(got, "\n"), test.want) {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}

@@ -50,7 +50,7 @@ func referencePage(intro string) string {
 		meaning, fallback, _ := strings.Cut(e.help, " Default: ")
 		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n- Type: %s\n", e.heading(), markdown(meaning), markdown(e.typeInWords()))
 		if types := e.checkTypes(); len(types) > 0 && len(types) < len(checkTypes()) {
-			fmt.Fprintf(&b, "- For the checks: %s\n", list(types))
+			fmt.Fprintf(&b, "- For the checks: %s\n", commaList(types))
 		}
 		switch {
 		case e.traits&mandatory != 0:
@@ -78,7 +78,7 @@ func (e entry) heading() string {
 }
 
 func (e entry) typeInWords() string {
-	words := func(all []string) string { return "one of " + list(slicesx.Map(all, strconv.Quote)) }
+	words := func(all []string) string { return "one of " + commaList(slicesx.Map(all, strconv.Quote)) }
 	text := e.kind.legal()
 	switch k := e.kind.(type) {
 	case boolean:
@@ -109,7 +109,7 @@ func (e entry) checkTypes() []string {
 		case e.name == "port":
 			return !k.portless
 		case e.name == "via":
-			return k.passable()
+			return k.supportsViaVIP()
 		case e.name == "source":
 			return slices.Contains(healthcheck.SourcedTypes(), name)
 		case e.name == "reset_connections":
@@ -142,7 +142,7 @@ func (e entry) lines(value string) []string {
 func (e entry) shownExample() string {
 	lines := e.lines(e.example())
 	if e.header == trackHeader {
-		return "`track = [{ " + list(lines) + " }]`"
+		return "`track = [{ " + commaList(lines) + " }]`"
 	}
 	text := "`" + lines[len(lines)-1] + "`"
 	if len(lines) > 1 {

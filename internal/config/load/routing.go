@@ -36,9 +36,9 @@ type option struct {
 
 // optionInto returns an option that stores the result of parse.
 func optionInto[T any](name string, to *T, parse func(value string) (T, problem)) option {
-	read := func(value string) (what problem) {
-		*to, what = parse(value)
-		return what
+	read := func(value string) (prob problem) {
+		*to, prob = parse(value)
+		return prob
 	}
 	return option{name: name, read: read}
 }
@@ -72,12 +72,12 @@ func readOptions(words []string, legal string, options ...option) problem {
 			value = words[0]
 			words = words[1:]
 		}
-		what := options[i].read(value)
-		if what.message != "" && what.legal == "" {
-			return problem{message: fmt.Sprintf("%s %s: %s", name, value, what.message), legal: legal}
+		prob := options[i].read(value)
+		if prob.message != "" && prob.legal == "" {
+			return problem{message: fmt.Sprintf("%s %s: %s", name, value, prob.message), legal: legal}
 		}
-		if what.message != "" {
-			return what
+		if prob.message != "" {
+			return prob
 		}
 	}
 	return problem{}
@@ -99,18 +99,18 @@ func parseRoute(text string) (config.Route, problem) {
 		r.OnLink = true
 		return problem{}
 	}
-	what := readOptions(words[1:], routeLegal,
-		optionInto("via", &r.Gateway, hostAddress),
-		optionInto("dev", &r.Interface, interfaceName),
-		optionInto("src", &r.Source, hostAddress),
-		optionInto("metric", &r.Metric, numberFrom(0, math.MaxInt32)),
-		optionInto("table", &r.Table, routingTable),
+	prob := readOptions(words[1:], routeLegal,
+		optionInto("via", &r.Gateway, parseHostAddress),
+		optionInto("dev", &r.Interface, parseInterfaceName),
+		optionInto("src", &r.Source, parseHostAddress),
+		optionInto("metric", &r.Metric, numberParser(0, math.MaxInt32)),
+		optionInto("table", &r.Table, parseRoutingTable),
 		option{name: "onlink", read: setOnLink},
 	)
-	if what.message == "" {
-		what = completeRoute(&r, words[0])
+	if prob.message == "" {
+		prob = completeRoute(&r, words[0])
 	}
-	return r, what
+	return r, prob
 }
 
 // completeRoute reads the destination and checks the options against one another. The family of
@@ -123,22 +123,22 @@ func completeRoute(r *config.Route, destination string) problem {
 		}
 		r.Destination = netip.PrefixFrom(addr, 0)
 	} else {
-		into := optionInto("destination", &r.Destination, network)
-		if what := readOptions([]string{"destination", destination}, routeLegal, into); what.message != "" {
-			return what
+		into := optionInto("destination", &r.Destination, parseNetwork)
+		if prob := readOptions([]string{"destination", destination}, routeLegal, into); prob.message != "" {
+			return prob
 		}
 	}
 
-	foreign := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
+	otherFamily := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
 	hasVia := r.Gateway.IsValid()
 	hasDev := r.Interface != ""
 	switch {
-	case foreign(r.Gateway):
+	case otherFamily(r.Gateway):
 		return problem{
 			message: "via " + r.Gateway.String() + " and the destination have different families",
 			legal:   routeLegal,
 		}
-	case foreign(r.Source):
+	case otherFamily(r.Source):
 		return problem{
 			message: "src " + r.Source.String() + " and the destination have different families",
 			legal:   routeLegal,
@@ -156,19 +156,19 @@ func completeRoute(r *config.Route, destination string) problem {
 // parseRule reads a routing rule.
 func parseRule(text string) (config.Rule, problem) {
 	var r config.Rule
-	what := readOptions(strings.Fields(text), ruleLegal,
-		optionInto("from", &r.From, network),
-		optionInto("to", &r.To, network),
-		optionInto("iif", &r.Interface, interfaceName),
-		optionInto("fwmark", &r.Mark, packetMark),
-		optionInto("lookup", &r.Table, routingTable),
-		optionInto("table", &r.Table, routingTable),
-		optionInto("priority", &r.Priority, numberFrom(1, maxRulePriority)),
+	prob := readOptions(strings.Fields(text), ruleLegal,
+		optionInto("from", &r.From, parseNetwork),
+		optionInto("to", &r.To, parseNetwork),
+		optionInto("iif", &r.Interface, parseInterfaceName),
+		optionInto("fwmark", &r.Mark, parsePacketMark),
+		optionInto("lookup", &r.Table, parseRoutingTable),
+		optionInto("table", &r.Table, parseRoutingTable),
+		optionInto("priority", &r.Priority, numberParser(1, maxRulePriority)),
 	)
 	hasBoth := r.From.IsValid() && r.To.IsValid()
 	switch {
-	case what.message != "":
-		return r, what
+	case prob.message != "":
+		return r, prob
 	case !r.From.IsValid() && !r.To.IsValid():
 		return r, problem{message: "from or to is missing", legal: ruleLegal}
 	case hasBoth && r.From.Addr().Is4() != r.To.Addr().Is4():
@@ -182,7 +182,7 @@ func parseRule(text string) (config.Rule, problem) {
 	return r, problem{}
 }
 
-func hostAddress(value string) (netip.Addr, problem) {
+func parseHostAddress(value string) (netip.Addr, problem) {
 	addr, _ := netip.ParseAddr(value)
 	if !isUnicast(addr) || addr.Is4In6() {
 		return addr, problem{message: "not the address of a host"}
@@ -190,8 +190,8 @@ func hostAddress(value string) (netip.Addr, problem) {
 	return addr, problem{}
 }
 
-// network reads a network, or a single address as a /32 or /128 network.
-func network(value string) (netip.Prefix, problem) {
+// parseNetwork reads a network, or a single address as a /32 or /128 network.
+func parseNetwork(value string) (netip.Prefix, problem) {
 	p, err := netip.ParsePrefix(value)
 	if addr, addrErr := netip.ParseAddr(value); addrErr == nil && addr.Zone() == "" {
 		p = netip.PrefixFrom(addr, addr.BitLen())
@@ -206,11 +206,11 @@ func network(value string) (netip.Prefix, problem) {
 	return p, problem{}
 }
 
-func interfaceName(value string) (string, problem) {
+func parseInterfaceName(value string) (string, problem) {
 	return value, problem{message: checkInterface(value).message}
 }
 
-func numberFrom(low, high int) func(string) (int, problem) {
+func numberParser(low, high int) func(string) (int, problem) {
 	return func(value string) (int, problem) {
 		if n, err := strconv.Atoi(value); err == nil && low <= n && n <= high {
 			return n, problem{}
@@ -219,21 +219,21 @@ func numberFrom(low, high int) func(string) (int, problem) {
 	}
 }
 
-func packetMark(value string) (uint32, problem) {
+func parsePacketMark(value string) (uint32, problem) {
 	if mark, err := strconv.ParseUint(value, 0, 32); err == nil && mark != 0 {
 		return uint32(mark), problem{}
 	}
 	return 0, problem{message: "not a mark from 1 to 0xffffffff"}
 }
 
-// routingTable reads the number of a routing table, or "main".
-func routingTable(value string) (int, problem) {
+// parseRoutingTable reads the number of a routing table, or "main".
+func parseRoutingTable(value string) (int, problem) {
 	switch value {
 	case "main":
 		return netif.MainTable, problem{}
 	case "local", "255":
 		return 0, problem{message: "only the kernel can use this table"}
 	}
-	parse := numberFrom(1, math.MaxInt32)
+	parse := numberParser(1, math.MaxInt32)
 	return parse(value)
 }

@@ -38,7 +38,7 @@ func rules() []rule {
 		(*document).checkMarks,
 		(*document).checkGroups,
 		(*document).checkSync,
-		(*document).checkMember,
+		(*document).checkHasPriority,
 		(*document).checkInterfaces,
 		(*document).checkEmpty,
 		(*document).checkTracks,
@@ -46,33 +46,33 @@ func rules() []rule {
 		(*document).warnNodes,
 		(*document).warnOwnName,
 		(*document).checkAnycast,
-		routers((*document).checkPeers),
-		routers((*document).checkRouterFamilies),
-		routers((*document).checkOwnPeer),
-		routers((*document).checkDevices),
-		routers((*document).checkTrackedAddress),
-		routers((*document).warnEqual),
-		routers((*document).warnSeparateInterface),
-		routers((*document).warnAddresses),
-		routers((*document).warnLabels),
-		routers((*document).warnNetworks),
-		routers((*document).warnIneffective),
-		routers((*document).warnTrackedUnits),
-		routers((*document).warnLowPriorities),
-		routers((*document).warnPreemptedLeader),
-		routers((*document).checkLinger),
-		services((*document).checkHeld),
-		services((*document).warnReals),
-		services((*document).checkMark),
-		services((*document).checkPool),
-		services((*document).checkContinuity),
-		services((*document).checkStateless),
-		services((*document).checkFamilies),
-		services((*document).warnPersistence),
-		services((*document).warnUnreachableReals),
-		services((*document).warnCheckPorts),
-		services((*document).checkSNAT),
-		services((*document).warnWeights),
+		forEachRouter((*document).checkPeers),
+		forEachRouter((*document).checkRouterFamilies),
+		forEachRouter((*document).checkOwnPeer),
+		forEachRouter((*document).checkDevices),
+		forEachRouter((*document).checkTrackedAddress),
+		forEachRouter((*document).warnEqualPriorities),
+		forEachRouter((*document).warnSeparateInterface),
+		forEachRouter((*document).warnAddresses),
+		forEachRouter((*document).warnLabels),
+		forEachRouter((*document).warnNetworks),
+		forEachRouter((*document).warnIneffective),
+		forEachRouter((*document).warnTrackedUnits),
+		forEachRouter((*document).warnLowPriorities),
+		forEachRouter((*document).warnPreemptedLeader),
+		forEachRouter((*document).checkLinger),
+		forEachService((*document).checkListenVIPs),
+		forEachService((*document).warnReals),
+		forEachService((*document).checkMark),
+		forEachService((*document).checkPool),
+		forEachService((*document).checkContinuity),
+		forEachService((*document).checkStateless),
+		forEachService((*document).checkFamilies),
+		forEachService((*document).warnPersistence),
+		forEachService((*document).warnUnreachableReals),
+		forEachService((*document).warnCheckPorts),
+		forEachService((*document).checkSNAT),
+		forEachService((*document).warnWeights),
 	}
 }
 
@@ -85,8 +85,8 @@ func (doc *document) check(rules []rule) findings {
 	return doc.report
 }
 
-// routers returns a rule that applies a check to each [[vrrp]] block.
-func routers(check func(*document, *vrrpBlock)) rule {
+// forEachRouter returns a rule that applies a check to each [[vrrp]] block.
+func forEachRouter(check func(*document, *vrrpBlock)) rule {
 	return func(doc *document) {
 		for _, b := range doc.vrrp {
 			check(doc, b)
@@ -94,8 +94,8 @@ func routers(check func(*document, *vrrpBlock)) rule {
 	}
 }
 
-// services returns a rule that applies a check to each [[service]] block.
-func services(check func(*document, *serviceBlock)) rule {
+// forEachService returns a rule that applies a check to each [[service]] block.
+func forEachService(check func(*document, *serviceBlock)) rule {
 	return func(doc *document) {
 		for _, b := range doc.services {
 			check(doc, b)
@@ -121,7 +121,7 @@ func (doc *document) checkEmpty() {
 // checkNames finds blocks of one kind with the same name.
 func (doc *document) checkNames() {
 	check := func(kind string, tables []*table) {
-		seen := make(firsts[string], len(tables))
+		seen := make(firstPlaces[string], len(tables))
 		taken := problem{message: "another " + kind + " has this name"}
 		for _, t := range tables {
 			if t.isSet("name") {
@@ -157,7 +157,7 @@ func (doc *document) checkRouterIDs() {
 		id    uint8
 		six   bool
 	}
-	seen := firsts[router]{}
+	seen := firstPlaces[router]{}
 	for _, b := range doc.vrrp {
 		iface := cmp.Or(b.VRRP.Interface, b.VRRP.InterfaceTemplate)
 		if !b.iface.good || !b.isSet("router_id") {
@@ -192,15 +192,16 @@ func (doc *document) warnSeparateInterface(b *vrrpBlock) {
 	})
 }
 
+// checkVIPs finds virtual addresses that occur twice, and advertised addresses with dev in a block with vmac.
 func (doc *document) checkVIPs() {
 	// The same link-local address may be on several interfaces.
-	type held struct {
+	type vipKey struct {
 		netip.Addr
 		iface string
 	}
-	seen := firsts[held]{}
+	seen := firstPlaces[vipKey]{}
 	claim := func(b *vrrpBlock, f listed[config.ExtraAddress]) bool {
-		key := held{Addr: f.parsed.Prefix.Addr()}
+		key := vipKey{Addr: f.parsed.Prefix.Addr()}
 		if key.IsLinkLocalUnicast() {
 			key.iface = cmp.Or(f.parsed.Interface, b.VRRP.Interface, b.VRRP.InterfaceTemplate)
 		}
@@ -232,8 +233,8 @@ func (doc *document) checkRouting() {
 		destination   netip.Prefix
 		table, metric int
 	}
-	routes := firsts[slot]{}
-	rules := firsts[config.Rule]{}
+	routes := firstPlaces[slot]{}
+	rules := firstPlaces[config.Rule]{}
 	for _, b := range doc.vrrp {
 		for _, f := range b.routes {
 			taken := problem{
@@ -249,10 +250,10 @@ func (doc *document) checkRouting() {
 	}
 }
 
-// warnEqual warns of nodes with the same priority. That is legal, because the higher source address breaks the tie (RFC
-// 9568, section 6.4.3), but it is rarely intended.
-func (doc *document) warnEqual(b *vrrpBlock) {
-	first := map[int64]string{}
+// warnEqualPriorities warns of nodes with the same priority. That is legal, because the higher source address breaks
+// the tie (RFC 9568, section 6.4.3), but it is rarely intended.
+func (doc *document) warnEqualPriorities(b *vrrpBlock) {
+	first := map[int64]string{} // the first node with each priority
 	for _, node := range b.Priorities.Nodes() {
 		f := b.byNode[node]
 		if other, equal := first[f.value]; !equal {
@@ -304,24 +305,24 @@ func (doc *document) checkInterfaces() {
 	}
 }
 
-// checkMember checks that a priority names this node, if it has to be a director.
-func (doc *document) checkMember() {
-	named := doc.opt.Node == "" && doc.head != nil && doc.head.has("name")
+// checkHasPriority checks that a priority names this node, if it has to be a director.
+func (doc *document) checkHasPriority() {
+	named := doc.opt.Node == "" && doc.nodeTable != nil && doc.nodeTable.has("name")
 	needsPriority := doc.opt.RequireDirector && len(doc.vrrp) > 0 && len(doc.anycast) == 0
 	if !needsPriority || doc.nodesUnknown || slices.ContainsFunc(doc.vrrp, doc.hasPriority) {
 		return
 	}
-	if named && !doc.head.valid("name") {
+	if named && !doc.nodeTable.valid("name") {
 		return
 	}
 	at := doc.vrrp[0].at("priority")
 	if named {
-		at = doc.head.at("name")
+		at = doc.nodeTable.at("name")
 	}
 	names := doc.config.Nodes()
 	doc.report.add(at, problem{
 		message:    fmt.Sprintf("no priority names this node, %q", doc.node),
-		legal:      "known nodes: " + list(names),
+		legal:      "known nodes: " + commaList(names),
 		suggestion: spelling.Nearest(doc.node, names),
 	})
 }

@@ -28,7 +28,7 @@ func TestOrderOfRulesHasNoEffect(t *testing.T) {
 		slices.Reverse(backward)
 		want := l.check(forward)
 		got := l.check(backward)
-		for _, severity := range []severity{isError, isFault, isWarning} {
+		for _, severity := range []severity{severityError, severityFault, severityWarning} {
 			if diff := cmp.Diff(want.diagnose(severity).Error(), got.diagnose(severity).Error()); diff != "" {
 				t.Errorf("%s: findings of severity %d differ (-forward +backward):\n%s", file, severity, diff)
 			}

@@ -14,7 +14,7 @@ var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 
 var schedulerFlagsKey = key{
 	name:   "scheduler_flags",
-	kind:   special(schedulerFlags.legal()),
+	kind:   custom(schedulerFlags.legal()),
 	traits: omitEmpty,
 	sample: `["mh-fallback", "mh-port"]`,
 	digest: "Flags",
@@ -27,7 +27,7 @@ var schedulerFlagsKey = key{
 
 // schedulerFlags reads the flags and checks that the scheduler has them.
 func (b *serviceBlock) schedulerFlags() []string {
-	refuseTwice := once[string]("this flag is already in the list", "each flag once")
+	refuseTwice := refuseDuplicates[string]("this flag is already in the list", "each flag once")
 	refuse := func(f listed[string], before []listed[string]) problem {
 		if scheduler, _, _ := strings.Cut(f.parsed, "-"); b.valid("scheduler") && scheduler != b.Scheduler {
 			return problem{

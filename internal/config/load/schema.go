@@ -17,9 +17,11 @@ type key struct {
 	name   string
 	kind   kind
 	preset string // the default in TOML; empty if there is none or it depends on other keys
-	// in returns a pointer to the key's value within a block. If this function is nil, other code reads the key, and
-	// the function value returns the key's canonical value.
-	in    func(block any) any
+	// ptr returns a pointer to the field of a block that stores the key's value. If ptr is nil, table.fill skips the
+	// key, and a decode function reads it.
+	ptr func(block any) any
+	// value returns the key's value in canonical form, which is the form that the digest covers. If value is nil, the
+	// canonical form is derived from the field behind ptr.
 	value func(block any) any
 	// parts returns the value that Changes compares. It is set if the value has named parts, or if the canonical form
 	// differs from the form in the file.
@@ -39,14 +41,14 @@ type traits uint8
 
 const (
 	mandatory  traits = 1 << iota // must be present
-	secretive                     // may be a secret; keys in a table have their own traits
+	sensitive                     // may be a secret; keys in a table have their own traits
 	omitEmpty                     // omitted in the canonical text if it is empty
 	omitPreset                    // omitted there if it equals the preset
 	addedLater                    // omitted in the digest too if it is empty, because earlier versions lack it
 )
 
-// in returns the function for key.in.
-func in[T, F any](field func(*T) *F) func(any) any {
+// ptrOf returns the function for key.ptr.
+func ptrOf[T, F any](field func(*T) *F) func(any) any {
 	return func(block any) any { return field(block.(*T)) }
 }
 
@@ -87,15 +89,15 @@ func (s *section) find(name string) *key {
 	return &s.keys[i]
 }
 
-// presets sets the defaults.
-func (s *section) presets(block any) {
+// setDefaults stores the default of each key in a block.
+func (s *section) setDefaults(block any) {
 	for _, k := range s.keys {
 		if inner, ok := k.kind.(group); ok {
-			inner.presets(k.in(block))
+			inner.setDefaults(k.ptr(block))
 		} else if k.preset != "" {
 			root, _ := syntax.Parse(k.name+" = "+k.preset, schema{})
 			preset := value{place: place{node: root.Children[0]}}
-			k.kind.read(preset, k.in(block))
+			k.kind.read(preset, k.ptr(block))
 		}
 	}
 }
@@ -103,7 +105,7 @@ func (s *section) presets(block any) {
 // defaults returns a function that returns a block with the presets of a section. It parses them only once.
 func defaults[T any](s *section) func() T {
 	return sync.OnceValue(func() (block T) {
-		s.presets(&block)
+		s.setDefaults(&block)
 		return block
 	})
 }
@@ -113,12 +115,12 @@ func defaults[T any](s *section) func() T {
 func (t *table) fill(s *section, block any) {
 	t.section = s
 	t.known = s.names
-	t.needed = s.required
+	t.required = s.required
 	for _, n := range t.node.Children {
-		if k := s.find(n.Key); k != nil && k.in != nil {
+		if k := s.find(n.Key); k != nil && k.ptr != nil {
 			v := t.valueOf(n)
-			what := k.kind.read(v, k.in(block))
-			t.found.accept(v.place, what)
+			prob := k.kind.read(v, k.ptr(block))
+			t.found.accept(v.place, prob)
 		}
 	}
 	t.finish()
@@ -137,8 +139,8 @@ func (s *section) canonical(block any) canonicalBlock {
 		switch {
 		case k.value != nil:
 			out.values[i] = k.value(block)
-		case k.in != nil:
-			out.values[i] = written(k.kind, k.in(block))
+		case k.ptr != nil:
+			out.values[i] = canonicalValue(k.kind, k.ptr(block))
 		}
 		if k.traits&omitPreset != 0 && out.values[i] == strings.Trim(k.preset, `"`) {
 			out.values[i] = ""
@@ -195,8 +197,8 @@ func sections() []*section {
 	}
 }
 
-// homeOf returns the header of the table that a key belongs to, or an empty string.
-func homeOf(key string) string {
+// headerOf returns the header of the table that a key belongs to, or an empty string.
+func headerOf(key string) string {
 	isHook := slices.Contains(config.NotifyStates(), key) || key == "take"
 	for _, s := range sections() {
 		holdsHooks := strings.HasSuffix(s.header, ".notify]") || s == moveKeys
@@ -207,11 +209,11 @@ func homeOf(key string) string {
 			return s.header
 		}
 	}
-	return checkHome(key)
+	return checkHeaderOf(key)
 }
 
-// described returns the description of n's key, or nil if there is none. The parent of n must be a table.
-func described(n *syntax.Node) *key {
+// keyOfNode returns the description of n's key, or nil if there is none. The parent of n must be a table.
+func keyOfNode(n *syntax.Node) *key {
 	header := n.Parent.Header()
 	hasHeader := func(s *section) bool { return strings.Trim(s.header, "[]") == header }
 	if s, found := slicesx.Find(sections(), hasHeader); found {
@@ -248,8 +250,8 @@ func (schema) Wants(key string) syntax.Kind {
 // Showable is false for an unknown key, which might be a misspelt key that holds a password.
 func (schema) Showable(key string) bool {
 	k := keyCalled(key)
-	known := k != nil || checkHome(key) != ""
-	markedSecret := k != nil && k.traits&secretive != 0
+	known := k != nil || checkHeaderOf(key) != ""
+	markedSecret := k != nil && k.traits&sensitive != 0
 	return known && !markedSecret && !partIsSecret("", key)
 }
 

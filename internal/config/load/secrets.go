@@ -33,8 +33,8 @@ func mayBeSecret(n *syntax.Node) bool {
 // keyIsSecret reports whether the value of n's key may be a secret. If the value is a table, the answer
 // depends on the table's own keys.
 func keyIsSecret(n *syntax.Node) bool {
-	k := described(n)
-	markedSecret := k != nil && k.traits&secretive != 0
+	k := keyOfNode(n)
+	markedSecret := k != nil && k.traits&sensitive != 0
 	if markedSecret && !n.Holds(syntax.Table) {
 		return true
 	}
@@ -50,13 +50,13 @@ func partIsSecret(kind, key string) bool {
 	return slices.Contains([]string{"url", "script", "send", "take", "here"}, key) || healthcheck.MayBeSecret(kind, key)
 }
 
-// credential matches keys whose value is almost always a secret.
-var credential = lazyregexp.New(
+// credentialKey matches keys whose value is almost always a secret.
+var credentialKey = lazyregexp.New(
 	`(?i)\b(url|authentication|[\w-]*(authorization|cookie|password|secret|token|api-?key))["']?[ \t]*=[ \t]*["']`,
 )
 
-// warnExposed warns of world-readable files that contain a password or token.
-func warnExposed(sources []*source) (warnings config.Diagnostics) {
+// warnWorldReadable warns of world-readable files that contain a password or token.
+func warnWorldReadable(sources []*source) (warnings config.Diagnostics) {
 	for _, src := range sources {
 		if src.mode.Perm()&othersRead != 0 && src.hasCredential() {
 			warnings = append(warnings, config.Diagnostic{
@@ -71,13 +71,13 @@ func warnExposed(sources []*source) (warnings config.Diagnostics) {
 	return warnings
 }
 
-// hasCredential reports whether the file contains a key that matches the pattern credential, outside of comments.
+// hasCredential reports whether the file contains a key that matches credentialKey, outside of comments.
 func (s *source) hasCredential() bool {
 	occurs := func(word string) bool { return strings.Contains(s.Text, word) }
 	if !slices.ContainsFunc([]string{"authentication", "headers", "url"}, occurs) {
 		return false // much cheaper than the regular expression, and enough for most files
 	}
-	for _, match := range credential().FindAllStringIndex(s.Text, -1) {
+	for _, match := range credentialKey().FindAllStringIndex(s.Text, -1) {
 		before := s.Text[:match[0]]
 		lineStart := strings.LastIndexByte(before, '\n') + 1
 		inComment := strings.Contains(before[lineStart:], "#")
@@ -93,8 +93,8 @@ func takesReference(n *syntax.Node) bool {
 	if n.Parent.Kind != syntax.Table {
 		return false
 	}
-	if k := described(n); k != nil && k.in != nil {
-		return k.traits&secretive != 0
+	if k := keyOfNode(n); k != nil && k.ptr != nil {
+		return k.traits&sensitive != 0
 	}
 	return slices.Contains([]string{"url", "send", "body"}, n.Key) || n.Parent.Key == "headers"
 }
@@ -107,9 +107,9 @@ func (v value) reference() string {
 		return ""
 	}
 	if _, err := v.found.resolve(placeholder, secret.Resolve); err != nil {
-		report := v.found.unread.add
+		report := v.found.secretErrors.add
 		if errors.Is(err, secret.ErrNoCredential) {
-			report = v.found.unread.warn
+			report = v.found.secretErrors.warn
 		}
 		report(v.as(theBlock), problem{message: fmt.Sprintf("cannot read this secret: %v", err)})
 	}
@@ -119,13 +119,13 @@ func (v value) reference() string {
 // placeholder returns the placeholder for the file or credential that v names. It is empty if v is wrong.
 func (v value) placeholder() string {
 	const legal = `a string, { file = "/etc/haldir/secret" }, or { credential = "name" }`
-	at := fileName(v.node)
-	if at == nil {
+	ref := fileName(v.node)
+	if ref == nil {
 		v.found.add(v.as(theBlock), problem{message: "this names no file with a secret", legal: legal})
 		return ""
 	}
-	wrongFile := at.Key == "file" && !filepath.IsAbs(at.Text)
-	wrongCredential := at.Key == "credential" && (at.Text == "" || strings.Contains(at.Text, "/"))
+	wrongFile := ref.Key == "file" && !filepath.IsAbs(ref.Text)
+	wrongCredential := ref.Key == "credential" && (ref.Text == "" || strings.Contains(ref.Text, "/"))
 	if wrongFile || wrongCredential {
 		v.found.add(v.as(theBlock), problem{
 			message: "not the absolute path of a file, or the name of a credential",
@@ -133,28 +133,28 @@ func (v value) placeholder() string {
 		})
 		return ""
 	}
-	return secret.Placeholder(at.Key + " " + at.Text)
+	return secret.Placeholder(ref.Key + " " + ref.Text)
 }
 
 // resolve returns and records the text that a placeholder stands for. It calls read only if the text is not known.
-func (r *reading) resolve(placeholder string, read func(string) (string, error)) (text string, err error) {
-	text = cmp.Or(r.secrets.Reveal(placeholder), r.known.Reveal(placeholder))
+func (c *collector) resolve(placeholder string, read func(string) (string, error)) (text string, err error) {
+	text = cmp.Or(c.secrets.Reveal(placeholder), c.known.Reveal(placeholder))
 	if text == "" {
 		if text, err = read(placeholder); err != nil {
 			return "", err
 		}
 	}
-	if r.secrets == nil {
-		r.secrets = make(secret.Values)
+	if c.secrets == nil {
+		c.secrets = make(secret.Values)
 	}
-	r.secrets[placeholder] = config.Secret(text)
+	c.secrets[placeholder] = config.Secret(text)
 	return text, nil
 }
 
 // reveal returns the text that a value stands for. The result known is false if the value is a secret
 // that could not be read.
-func (r *reading) reveal(text string) (revealed string, known bool) {
-	revealed = r.secrets.Reveal(text)
+func (c *collector) reveal(text string) (revealed string, known bool) {
+	revealed = c.secrets.Reveal(text)
 	return revealed, revealed != "" || text == ""
 }
 
@@ -164,13 +164,13 @@ func (doc *document) checkSecrets() (found findings) {
 	if !doc.isDirector {
 		return nil
 	}
-	for _, f := range doc.unread {
+	for _, f := range doc.secretErrors {
 		switch {
-		case f.severity == isWarning && doc.opt.Ahead: // stays a warning
+		case f.severity == severityWarning && doc.opt.Ahead: // stays a warning
 		case f.node.Key == "authentication":
-			f.severity = isError
+			f.severity = severityError
 		default:
-			f.severity = isFault
+			f.severity = severityFault
 		}
 		found = append(found, f)
 	}

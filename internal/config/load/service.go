@@ -14,26 +14,30 @@ import (
 type serviceBlock struct {
 	config.Service
 	*table
-	listen  []listenField
-	real    []realField
-	unread  bool       // some real server has an error
-	sorry   *realField // nil if there is none, or if it has an error
-	sources []listed[netip.Addr]
-	marked  []config.Range
-	anycast bool // its addresses are those of an [[anycast]] block
+	listen       []listenField
+	real         []realField
+	realsInvalid bool                 // some real server has an error
+	sorry        *realField           // nil if there is none, or if it has an error
+	sources      []listed[netip.Addr] // the key snat_source
+	marked       []config.Range       // the ranges in listen, if the service has the key fwmark
+	anycast      bool                 // its addresses are those of an [[anycast]] block
 	// withoutPort is the type of a check that lacks a port but needs one; empty if there is no such check.
 	withoutPort string
 }
 
+// listenField is one listener, with the element of the key "listen" that it comes from.
 type listenField struct {
 	field[string]
 	at netip.AddrPort
-	to uint16 // the last port of a range that is not split into single ports
+	// lastPort ends the range of ports that begins at the port of at. It is higher only in a service with fwmark,
+	// because other ranges are split into single ports.
+	lastPort uint16
 }
 
+// realField is one real server, with its key "address".
 type realField struct {
 	field[string]
-	*config.Real // in the result
+	*config.Real // points into the result, so changes take effect there
 }
 
 var defaultService = defaults[config.Service](serviceKeys)
@@ -50,15 +54,17 @@ func (l *loader) decodeService(t *table) *serviceBlock {
 	if b.Forward != "tun" {
 		b.Attributes.Tunnel = config.Tunnel{}
 	}
-	checks, alone := l.decodeChecks(t, nil, ofService)
+	checks, baseCheck := l.decodeChecks(t, nil, ofService)
 	b.Service.Checks = checks
 	b.Service.Notify = l.decodeNotify(t, serviceNotifyKeys, config.ServiceNotifyStates())
-	l.decodeReals(t, b, alone)
+	l.decodeReals(t, b, baseCheck)
 	b.Service.Listen = slicesx.Map(b.listen, func(f listenField) netip.AddrPort { return f.at })
 	return b
 }
 
-func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
+// decodeReals reads the real servers, and omits those without a valid address. Their checks inherit missing keys from
+// baseCheck, which may be nil.
+func (l *loader) decodeReals(t *table, b *serviceBlock, baseCheck *table) {
 	nodes, _ := t.tableNodes("real")
 	reals := make([]config.Real, len(nodes))
 	rt := new(table) // one table reads them all, because there may be 100,000
@@ -69,7 +75,7 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 		*rt = table{place: place{src: t.src, node: n}, found: t.found}
 		rt.fill(realKeys, r)
 		rt.checkThresholds(*r)
-		r.Checks, _ = l.decodeChecks(rt, check, ofReal)
+		r.Checks, _ = l.decodeChecks(rt, baseCheck, ofReal)
 		address := rt.text("address", realLegal)
 		if address.good {
 			if at, ok := resolve(l, address, parseReal); ok {
@@ -80,7 +86,7 @@ func (l *loader) decodeReals(t *table, b *serviceBlock, check *table) {
 		}
 	}
 	b.Service.Real = slices.Clip(reals[:len(b.real)])
-	b.unread = len(b.real) < len(nodes)
+	b.realsInvalid = len(b.real) < len(nodes)
 }
 
 func (t *table) checkThresholds(r config.Real) {
@@ -101,11 +107,11 @@ func (l *loader) finishService(b *serviceBlock) {
 	for _, at := range s.Listen {
 		if holder := l.holders[at.Addr()]; holder != nil {
 			s.VRRP = holder.VRRP.Name
-			s.Single = holder.single(b)
+			s.Single = holder.onlyRouterFor(b)
 			break
 		}
 		if block := l.anycastOf(at.Addr()); block != nil {
-			b.offerAt(block.Name)
+			b.assignToAnycast(block.Name)
 			break
 		}
 	}
@@ -124,20 +130,20 @@ func (l *loader) finishService(b *serviceBlock) {
 func (l *loader) finishReals(b *serviceBlock, seen map[netip.AddrPort]*realField) {
 	for i := range b.real {
 		r := &b.real[i]
-		what := b.finishReal(l.host, r)
+		prob := b.finishReal(l.host, r)
 		for _, listen := range b.listen {
-			if what.message != "" {
+			if prob.message != "" {
 				break
 			}
 			key := b.inKernel(*r.Real, listen.at)
 			if first, ok := seen[key]; ok && first.node != r.node {
-				what.message = fmt.Sprintf("%s is already a real server of this service, at %s",
-					key, first.seenFrom(r.place))
+				prob.message = fmt.Sprintf("%s is already a real server of this service, at %s",
+					key, first.relativeTo(r.place))
 			}
 			seen[key] = r
 		}
-		if !l.found.accept(r.place, what) {
-			b.unread = true
+		if !l.found.accept(r.place, prob) {
+			b.realsInvalid = true
 		}
 	}
 }
@@ -172,8 +178,8 @@ func (b *serviceBlock) finishReal(h *host, r *realField) problem {
 	return problem{}
 }
 
-// readWhole reports whether all real servers were read and nothing is wrong with them.
-func (b *serviceBlock) readWhole() bool { return len(b.real) > 0 && !b.unread }
+// allRealsValid reports whether all real servers were read and nothing is wrong with them.
+func (b *serviceBlock) allRealsValid() bool { return len(b.real) > 0 && !b.realsInvalid }
 
 // totalWeight is the sum of all real servers' weights.
 func (b *serviceBlock) totalWeight() (sum uint64) {

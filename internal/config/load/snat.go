@@ -14,8 +14,8 @@ func parseSNATSource(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
-		if what := bracketsAlone(text, snatSourceLegal); what.message != "" {
-			return addr, what
+		if prob := checkBrackets(text, snatSourceLegal); prob.message != "" {
+			return addr, prob
 		}
 		return addr, problem{
 			message:    "not an address" + reason(err),
@@ -33,14 +33,15 @@ func parseSNATSource(text string) (netip.Addr, problem) {
 
 // decodeSNAT reads the key snat_source, and checks that the other keys of the service allow source NAT.
 func (b *serviceBlock) decodeSNAT() {
-	second := func(f listed[netip.Addr], before []listed[netip.Addr]) (what problem) {
+	refuseSameFamily := func(f listed[netip.Addr], before []listed[netip.Addr]) (prob problem) {
 		sameFamily := func(other listed[netip.Addr]) bool { return other.parsed.Is4() == f.parsed.Is4() }
 		if slices.ContainsFunc(before, sameFamily) {
-			what = problem{message: "a second source for " + family(f.parsed), legal: snatSourceLegal}
+			prob = problem{message: "a second source for " + family(f.parsed), legal: snatSourceLegal}
 		}
-		return what
+		return prob
 	}
-	b.sources, _ = readList(b.table, "snat_source", parsed[netip.Addr]{snatSourceLegal, parseSNATSource}, second)
+	sourceKind := parsed[netip.Addr]{snatSourceLegal, parseSNATSource}
+	b.sources, _ = readList(b.table, "snat_source", sourceKind, refuseSameFamily)
 	b.Sources = parsedValues(b.sources)
 	switch {
 	case !b.valid("forward"):
@@ -75,8 +76,8 @@ func (doc *document) checkSNAT(b *serviceBlock) {
 		})
 	}
 	for _, f := range b.sources {
-		if what := doc.unfitSource(b, f.parsed); what.message != "" {
-			doc.report.add(f.place, what)
+		if prob := doc.sourceProblem(b, f.parsed); prob.message != "" {
+			doc.report.add(f.place, prob)
 			return
 		}
 	}
@@ -96,8 +97,8 @@ func (doc *document) checkSNAT(b *serviceBlock) {
 	}
 }
 
-// unfitSource returns the problem of an address in snat_source, if it has one.
-func (doc *document) unfitSource(b *serviceBlock, source netip.Addr) problem {
+// sourceProblem returns the problem of an address in snat_source, if it has one.
+func (doc *document) sourceProblem(b *serviceBlock, source netip.Addr) problem {
 	legal := fmt.Sprintf("an address in addresses or also of vrrp %q", b.VRRP)
 	holder := doc.holders[source]
 	sameFamily := func(at netip.AddrPort) bool { return at.Addr().Is4() == source.Is4() }
@@ -152,20 +153,21 @@ func (doc *document) servicesByVIP() map[netip.Addr][]*serviceBlock {
 
 // remoteSource returns the problem of a real server whose network is not on the interface of the source.
 func (b *serviceBlock) remoteSource(real netip.Addr, networks []HostAddress) problem {
-	near := containing(networks, real)
+	realNetworks := containing(networks, real)
 	for _, at := range b.Endpoints() {
 		source := b.SourceFor(at.Addr())
-		home := containing(networks, source)
-		bothLocal := len(near) > 0 && len(home) > 0
+		sourceNetworks := containing(networks, source)
+		bothLocal := len(realNetworks) > 0 && len(sourceNetworks) > 0
 		if source.Is4() != real.Is4() || !bothLocal {
 			continue
 		}
-		if !slices.ContainsFunc(home, onInterface(near[0].Interface.Name)) {
+		ifname := realNetworks[0].Interface.Name
+		if !slices.ContainsFunc(sourceNetworks, onInterface(ifname)) {
 			return problem{
 				message: fmt.Sprintf("the source %s is not in its network %s: "+
 					"its replies need a route to that address through the master",
-					source, near[0].Prefix.Masked()),
-				legal: fmt.Sprintf("snat_source with a virtual address of that network on %s", near[0].Interface.Name),
+					source, realNetworks[0].Prefix.Masked()),
+				legal: fmt.Sprintf("snat_source with a virtual address of that network on %s", ifname),
 			}
 		}
 	}

@@ -18,8 +18,8 @@ type source struct {
 	rank int
 	syntax.Source
 	mode fs.FileMode // zero if the text is not from a file
-	// unread is the error from reading the file, if any.
-	unread error
+	// readErr is the error from reading the file, if any.
+	readErr error
 }
 
 // part is the part of a node that a place refers to.
@@ -38,6 +38,7 @@ type place struct {
 	part part
 }
 
+// as returns the place of another part of the same node.
 func (p place) as(part part) place {
 	p.part = part
 	return p
@@ -53,8 +54,8 @@ func (p place) offset() int {
 	return int(p.node.Start)
 }
 
-// seenFrom formats p for a message about q: "line 7", or "file:7" if the files differ.
-func (p place) seenFrom(q place) string {
+// relativeTo formats p for a message about q: "line 7", or "file:7" if the files differ.
+func (p place) relativeTo(q place) string {
 	line := p.src.Line(p.offset())
 	if p.src == q.src {
 		return "line " + strconv.Itoa(line)
@@ -62,29 +63,28 @@ func (p place) seenFrom(q place) string {
 	return p.src.name + ":" + strconv.Itoa(line)
 }
 
-// firsts maps each thing to the place where it first occurs.
-type firsts[K comparable] map[K]place
+// firstPlaces maps each thing to the place where it first occurs.
+type firstPlaces[K comparable] map[K]place
 
 // claim records the place of a thing. If the thing already has a place, claim reports the given problem, mentions the
 // earlier place in it, and returns false.
-func (f firsts[K]) claim(thing K, at place, report *findings, what problem) bool {
-	first, again := f[thing]
-	if again {
-		what.message += ", at " + first.seenFrom(at)
-		report.add(at, what)
-	} else {
-		f[thing] = at
+func (f firstPlaces[K]) claim(thing K, at place, report *findings, prob problem) bool {
+	if first, taken := f[thing]; taken {
+		prob.message += ", at " + first.relativeTo(at)
+		report.add(at, prob)
+		return false
 	}
-	return !again
+	f[thing] = at
+	return true
 }
 
 // severity is the effect of a finding on the configuration; see rules.
 type severity uint8
 
 const (
-	isError severity = iota
-	isFault
-	isWarning
+	severityError   severity = iota // the configuration cannot be used
+	severityFault                   // haldir check and a reload refuse the configuration, but a node starts with it
+	severityWarning                 // legal, but probably a mistake
 )
 
 // finding is one problem and where it is.
@@ -96,19 +96,24 @@ type finding struct {
 
 // problem describes an error in a value, without its place. The zero value means that there is none.
 type problem struct {
-	message, legal, suggestion string
+	message    string // what is wrong; empty if nothing is
+	legal      string // what is allowed instead; may be empty
+	suggestion string // the text that the user probably meant; may be empty
 }
 
 type findings []finding
 
-func (f *findings) add(p place, what problem) { *f = append(*f, finding{p, what, isError}) }
+// add records an error.
+func (f *findings) add(p place, prob problem) { *f = append(*f, finding{p, prob, severityError}) }
 
-func (f *findings) fault(p place, what problem) { *f = append(*f, finding{p, what, isFault}) }
+// fault records an error that does not prevent a start.
+func (f *findings) fault(p place, prob problem) { *f = append(*f, finding{p, prob, severityFault}) }
 
-func (f *findings) warn(p place, what problem) { *f = append(*f, finding{p, what, isWarning}) }
+// warn records a warning.
+func (f *findings) warn(p place, prob problem) { *f = append(*f, finding{p, prob, severityWarning}) }
 
 func (f findings) haveErrors() bool {
-	return slices.ContainsFunc(f, func(f finding) bool { return f.severity == isError })
+	return slices.ContainsFunc(f, func(f finding) bool { return f.severity == severityError })
 }
 
 // diagnose returns the findings of one severity in the order of the files. It removes duplicates, which occur because a
@@ -120,31 +125,34 @@ func (f findings) diagnose(severity severity) config.Diagnostics {
 	return slices.Compact(all)
 }
 
-// reading collects findings while the files are read. It marks the values that have an
+// collector collects findings and secrets while the files are read. It marks the values that have an
 // error, so that one mistake gets one message.
-type reading struct {
+type collector struct {
 	findings
-	invalid map[*syntax.Node]bool
-	secrets secret.Values
-	known   secret.Values // see Options.Known
-	unread  findings      // why a secret has no value
+	invalid      map[*syntax.Node]bool // the values that have an error
+	secrets      secret.Values         // the secrets that the configuration uses, by placeholder
+	known        secret.Values         // secrets from an earlier load, which are not read again; see Options.Known
+	secretErrors findings              // a finding for each secret that could not be read
 }
 
-func (r *reading) add(p place, what problem) {
+// add records an error, and marks its value as invalid.
+func (c *collector) add(p place, prob problem) {
 	if p.node != nil {
-		r.invalid[p.node] = true
+		c.invalid[p.node] = true
 	}
-	r.findings.add(p, what)
+	c.findings.add(p, prob)
 }
 
 // accept returns true if the given problem is the zero value. Otherwise it adds the problem as an error.
-func (r *reading) accept(p place, what problem) bool {
-	if what.message != "" {
-		r.add(p, what)
+func (c *collector) accept(p place, prob problem) bool {
+	if prob.message == "" {
+		return true
 	}
-	return what.message == ""
+	c.add(p, prob)
+	return false
 }
 
+// diagnostic converts f to the form that users see. It masks a value that may be a secret.
 func (f finding) diagnostic() config.Diagnostic {
 	d := config.Diagnostic{
 		File:       f.src.name,
@@ -153,7 +161,7 @@ func (f finding) diagnostic() config.Diagnostic {
 		Suggestion: f.suggestion,
 		Rank:       f.src.rank,
 	}
-	if f.src.unread == nil {
+	if f.src.readErr == nil {
 		d.Line, d.Column = f.src.Position(f.offset())
 	}
 	if f.node == nil {
@@ -162,7 +170,7 @@ func (f finding) diagnostic() config.Diagnostic {
 	d.Path = strings.TrimSpace(f.node.Path())
 
 	isString := f.part == theValue && f.node.Kind == syntax.String
-	if isString && f.severity == isError {
+	if isString && f.severity == severityError {
 		meant := strings.TrimSpace(syntax.Visible(f.node.Text))
 		padded := meant != "" && meant != f.node.Text
 		if name := syntax.FirstInvisible(f.node.Text); name != "" {

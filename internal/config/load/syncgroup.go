@@ -25,7 +25,7 @@ func (l *loader) decodeGroup(t *table) *groupBlock {
 	g.track = l.decodeTrack(t)
 	g.Track = trackers(g.track)
 	g.Notify = l.decodeNotify(t, groupNotifyKeys, config.NotifyStates())
-	g.Members = slicesx.Map(g.members, field[string].text)
+	g.Members = slicesx.Map(g.members, field[string].getValue)
 	if len(g.members) == 1 {
 		t.found.add(g.members[0].place, problem{
 			message: "a group with one member has no effect",
@@ -37,7 +37,7 @@ func (l *loader) decodeGroup(t *table) *groupBlock {
 
 // checkGroups checks the members of all groups.
 func (doc *document) checkGroups() {
-	member := firsts[string]{}
+	seen := firstPlaces[string]{}
 	for _, g := range doc.groups {
 		var blocks []*vrrpBlock
 		for _, m := range g.members {
@@ -45,7 +45,7 @@ func (doc *document) checkGroups() {
 			if !m.good {
 				continue
 			}
-			if !member.claim(m.value, m.place, &doc.report, taken) {
+			if !seen.claim(m.value, m.place, &doc.report, taken) {
 				continue
 			}
 			names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
@@ -53,7 +53,7 @@ func (doc *document) checkGroups() {
 			if i < 0 {
 				doc.report.add(m.place, problem{
 					message:    "there is no [[vrrp]] with this name",
-					legal:      syntax.Shorten(list(names)),
+					legal:      syntax.Shorten(commaList(names)),
 					suggestion: nearestQuoted(m.value, names),
 				})
 				continue

@@ -13,11 +13,15 @@ import (
 // and missing keys.
 type table struct {
 	place
-	found   *reading
+	// found collects the findings. All tables and values of a configuration share it.
+	found *collector
+	// section describes the keys. It is nil unless fill reads the table.
 	section *section
-	known   []string // the allowed keys; shared with the field section, if that is set
-	needed  []string // the required keys; shared in the same way
-	meant   []string // the suggested names for the unknown keys, or "" for a key without a suggestion
+	// known lists the allowed keys, and required lists those that must be present. With a section, both are the
+	// section's own slices. Without one, the methods get and require add to them.
+	known, required []string
+	// suggested holds the names that finish suggests for the unknown keys, with "" for a key without a suggestion.
+	suggested []string
 	// base supplies the values of keys that this table lacks. It may be nil.
 	base *table
 }
@@ -25,16 +29,15 @@ type table struct {
 // value is one value of a table or a list.
 type value struct {
 	place
-	found *reading
+	found *collector
 }
 
-// field is a value that was read as a T. The flag set is true if the key is present, and the flag good is true if no
-// error was found in its value.
+// field is the result of reading a key as a T.
 type field[T any] struct {
 	place
 	value T
-	set   bool
-	good  bool
+	set   bool // the key is present
+	good  bool // the key is present, and its value has no error
 }
 
 // or returns the value, or fallback if the value is missing or has an error.
@@ -45,14 +48,15 @@ func (f field[T]) or(fallback T) T {
 	return fallback
 }
 
-func (f field[T]) text() T { return f.value }
+func (f field[T]) getValue() T { return f.value }
 
 func (f field[T]) isGood() bool { return f.good }
 
 // valid reports whether the value has no error, so that rules may use it or its default.
 func (f field[T]) valid() bool { return f.good || !f.set }
 
-// get returns the value of a key, and whether it is set.
+// get returns the value of a key, and whether it is set here or in the base. In a table without a section, it also
+// records the key as known, so that finish accepts it.
 func (t *table) get(key string) (value, bool) {
 	if t.section == nil && !slices.Contains(t.known, key) {
 		t.known = append(t.known, key)
@@ -63,10 +67,12 @@ func (t *table) get(key string) (value, bool) {
 	if t.base != nil {
 		return t.base.get(key)
 	}
-	return value{t.place, t.found}, false
+	return value{place: t.place, found: t.found}, false
 }
 
-func (t *table) valueOf(n *syntax.Node) value { return value{place{src: t.src, node: n}, t.found} }
+func (t *table) valueOf(n *syntax.Node) value {
+	return value{place: place{src: t.src, node: n}, found: t.found}
+}
 
 // child returns the value of key in the table itself, or nil.
 func (t *table) child(key string) *syntax.Node { return t.node.Child(key) }
@@ -104,7 +110,7 @@ func (t *table) keys() []string {
 }
 
 // require notes that key must be present.
-func (t *table) require(key string) { t.needed = append(t.needed, key) }
+func (t *table) require(key string) { t.required = append(t.required, key) }
 
 // finish reports unknown and missing keys.
 func (t *table) finish() {
@@ -112,18 +118,18 @@ func (t *table) finish() {
 		if slices.Contains(t.known, n.Key) {
 			continue
 		}
-		what := t.unknownKey(n)
-		for part := range strings.SplitSeq(what.suggestion, ", ") {
+		prob := t.unknownKey(n)
+		for part := range strings.SplitSeq(prob.suggestion, ", ") {
 			name, _, _ := strings.Cut(part, " ")
-			t.meant = append(t.meant, strings.Trim(name, "[]"))
+			t.suggested = append(t.suggested, strings.Trim(name, "[]"))
 		}
-		t.found.add(t.at(n.Key).as(theKey), what)
+		t.found.add(t.at(n.Key).as(theKey), prob)
 	}
-	for _, key := range t.needed {
+	for _, key := range t.required {
 		if t.has(key) {
 			continue
 		}
-		reported := slices.Contains(t.meant, key) || t.belongsToParent(key)
+		reported := slices.Contains(t.suggested, key) || t.belongsToParent(key)
 		if !reported {
 			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the key %q is missing", key)})
 		}
@@ -148,7 +154,7 @@ func (t *table) belongsToParent(key string) bool {
 		if c == nil {
 			return false
 		}
-		return t.found.invalid[c] || (n.Key == "priority" && isStray(c))
+		return t.found.invalid[c] || (n.Key == "priority" && isMisplacedKey(c))
 	})
 }
 
@@ -157,8 +163,8 @@ func (t *table) has(key string) bool {
 	return t.child(key) != nil || (t.base != nil && t.base.has(key))
 }
 
-// unlike returns the problem of a value that has the wrong type.
-func (v value) unlike(wanted, legal, suggestion string) problem {
+// typeProblem returns the problem of a value that has the wrong type.
+func (v value) typeProblem(wanted, legal, suggestion string) problem {
 	return problem{
 		message:    "expected " + wanted + ", not " + v.node.Kind.String(),
 		legal:      legal,
@@ -166,13 +172,13 @@ func (v value) unlike(wanted, legal, suggestion string) problem {
 	}
 }
 
-// mismatch reports that v has the wrong type.
-func (v value) mismatch(wanted, legal, suggestion string) {
-	v.found.add(v.place, v.unlike(wanted, legal, suggestion))
+// reportType reports that v has the wrong type.
+func (v value) reportType(wanted, legal, suggestion string) {
+	v.found.add(v.place, v.typeProblem(wanted, legal, suggestion))
 }
 
-// written returns the text of the value in the file.
-func (v value) written() string { return v.src.Text[v.node.Start:v.node.End] }
+// sourceText returns the text of the value in the file.
+func (v value) sourceText() string { return v.src.Text[v.node.Start:v.node.End] }
 
 // table returns the table called key, or nil if there is none.
 func (t *table) table(key string) *table {
@@ -182,8 +188,8 @@ func (t *table) table(key string) *table {
 	return nil
 }
 
-// inner returns a subtable that the method fill has already read, or nil if key is missing or is not a table.
-func (t *table) inner(key string) *table {
+// subtable returns a subtable that the method fill has already read, or nil if key is missing or is not a table.
+func (t *table) subtable(key string) *table {
 	if n := t.child(key); n != nil && n.Kind == syntax.Table {
 		return t.valueOf(n).table()
 	}
@@ -193,13 +199,14 @@ func (t *table) inner(key string) *table {
 // table returns v as a table. If v is not a table, it reports an error and returns nil.
 func (v value) table() *table {
 	if v.node.Kind != syntax.Table {
-		v.mismatch("a table", "["+v.node.Header()+"] followed by its keys", "")
+		v.reportType("a table", "["+v.node.Header()+"] followed by its keys", "")
 		return nil
 	}
 	return &table{place: v.place, found: v.found}
 }
 
-// tables returns the tables of the array of tables called key.
+// tables returns the tables of the array of tables called key. The result ok is false after an error. A missing key is
+// no error.
 func (t *table) tables(key string) (tables []*table, ok bool) {
 	nodes, ok := t.tableNodes(key)
 	return slicesx.Map(nodes, func(n *syntax.Node) *table { return t.valueOf(n).table() }), ok
@@ -211,27 +218,27 @@ func (t *table) tableNodes(key string) (nodes []*syntax.Node, ok bool) {
 	if !present {
 		return nil, true
 	}
-	opens := func() string { return "[[" + v.node.Header() + "]] before each" }
+	headerHint := func() string { return "[[" + v.node.Header() + "]] before each" }
 	switch {
 	case v.node.Origin == syntax.Implicit && t.misnamed(key):
 		return nil, false // finish reports the misspelt name of the parent
 	case v.node.Kind == syntax.Table:
-		legal := opens() + " of them"
-		if strings.HasPrefix(v.written(), "{") {
+		legal := headerHint() + " of them"
+		if strings.HasPrefix(v.sourceText(), "{") {
 			legal = "[ ] around it"
 		}
 		v.found.add(v.as(theBlock), problem{message: "expected a list of tables, not one table", legal: legal})
 		return nil, false
 	case v.node.Kind != syntax.Array:
-		v.mismatch("a list of tables", opens()+" of them", "")
+		v.reportType("a list of tables", headerHint()+" of them", "")
 		return nil, false
 	case len(v.node.Children) == 0:
-		v.found.add(v.place, problem{message: "an empty list", legal: opens() + " table"})
+		v.found.add(v.place, problem{message: "an empty list", legal: headerHint() + " table"})
 		return nil, false
 	}
 	for _, n := range v.node.Children {
 		if n.Kind != syntax.Table {
-			v.below(n).mismatch("a table", opens()+" of them", "")
+			v.below(n).reportType("a table", headerHint()+" of them", "")
 			return nil, false
 		}
 	}
@@ -253,7 +260,9 @@ func (t *table) oneOrMore(key string) []*table {
 func (v value) elements() []value { return slicesx.Map(v.node.Children, v.below) }
 
 // below returns the value of a node inside v.
-func (v value) below(n *syntax.Node) value { return value{place{src: v.src, node: n}, v.found} }
+func (v value) below(n *syntax.Node) value {
+	return value{place: place{src: v.src, node: n}, found: v.found}
+}
 
 // hasUnknownKeys reports whether the table has keys that may be misspelt.
-func (t *table) hasUnknownKeys() bool { return len(t.meant) > 0 }
+func (t *table) hasUnknownKeys() bool { return len(t.suggested) > 0 }

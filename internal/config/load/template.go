@@ -23,7 +23,7 @@ import (
 // change the result on the master.
 type host struct {
 	opt  Options
-	vips map[netip.Addr]bool
+	vips map[netip.Addr]bool // the virtual addresses of all blocks that have been read so far
 
 	results map[string]string // results by template
 
@@ -46,59 +46,62 @@ func newHost(opt Options) *host {
 // errHost marks errors that are caused by this host, not by the template.
 var errHost = errors.New("not on this host")
 
-// one returns and records the result of a template that must yield exactly one word. It evaluates the template only if
-// Options.Known lacks the result. ofHost is true if the problem is on this host and not in the template.
-func (h *host) one(
+// singleResult returns and records the result of a template that must yield exactly one word. It evaluates the
+// template only if Options.Known lacks the result. causedByHost is true if the problem is on this host and not in the
+// template.
+func (h *host) singleResult(
 	text string, evaluate func(text string) (string, problem, bool),
-) (result string, what problem, ofHost bool) {
+) (result string, prob problem, causedByHost bool) {
 	result, known := h.opt.Known.Templates[text]
 	if !known {
-		result, what, ofHost = evaluate(text)
+		result, prob, causedByHost = evaluate(text)
 	}
-	if what.message == "" {
+	if prob.message == "" {
 		h.results[text] = result
 	}
-	return result, what, ofHost
+	return result, prob, causedByHost
 }
 
-// overAll evaluates a template over all addresses.
-func (h *host) overAll(text string) (result string, what problem, ofHost bool) {
+// evaluateAll evaluates a template over all addresses.
+func (h *host) evaluateAll(text string) (result string, prob problem, causedByHost bool) {
 	return h.evaluate(text, func(HostAddress) bool { return true })
 }
 
 // preferIPv4 evaluates a template in a field that takes an address. It prefers IPv4 to IPv6, and ignores link-local
 // addresses.
-func (h *host) preferIPv4(text string) (result string, what problem, ofHost bool) {
-	result, what, ofHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
-	if what.message == yieldsNothing {
+func (h *host) preferIPv4(text string) (result string, prob problem, causedByHost bool) {
+	result, prob, causedByHost = h.evaluate(text, func(a HostAddress) bool { return a.Prefix.Addr().Is4() })
+	if prob.message == yieldsNothing {
 		global := func(a HostAddress) bool { return a.Prefix.Addr().Is6() && !a.Prefix.Addr().IsLinkLocalUnicast() }
 		if overIPv6, wrong, _ := h.evaluate(text, global); wrong.message == "" {
 			return overIPv6, problem{}, false
 		}
 	}
-	return result, what, ofHost
+	return result, prob, causedByHost
 }
 
 const yieldsNothing = "the template yields nothing on this host"
 
-func (h *host) evaluate(text string, use func(HostAddress) bool) (result string, what problem, ofHost bool) {
+// evaluate runs a template over the addresses that the function use accepts. It must yield exactly one word.
+func (h *host) evaluate(text string, use func(HostAddress) bool) (result string, prob problem, causedByHost bool) {
 	switch {
 	case h.opt.Addresses == nil:
 		return "", problem{message: h.listErr.Error()}, true
 	case h.listErr != nil:
 		return "", problem{message: "cannot evaluate the template: " + h.listErr.Error()}, true
 	}
-	usable := slicesx.Filter(h.own(), use)
-	output, frame, err := h.expand(text, usable)
+	usable := slicesx.Filter(h.ownAddresses(), use)
+	output, literalText, err := h.expand(text, usable)
 	if err != nil {
-		return "", problem{message: "the template fails: " + templateReason(err)}, errors.Is(err, errHost)
+		causedByHost = errors.Is(err, errHost)
+		return "", problem{message: "the template fails: " + templateReason(err)}, causedByHost
 	}
 
 	isSeparator := func(r rune) bool { return strings.ContainsRune(", \t\n\r", r) }
 	words := strings.FieldsFunc(output, isSeparator)
 	slices.Sort(words)
 	words = slices.Compact(words)
-	if strings.TrimSpace(output) == frame {
+	if strings.TrimSpace(output) == literalText {
 		words = nil // only text around the actions
 	}
 	switch len(words) {
@@ -112,13 +115,13 @@ func (h *host) evaluate(text string, use func(HostAddress) bool) (result string,
 	}
 	return "", problem{
 		message: fmt.Sprintf("the template yields %d results on this host: %s",
-			len(words), syntax.Shorten(list(words))),
+			len(words), syntax.Shorten(commaList(words))),
 		legal: `exactly one result; "include" and "exclude" narrow a list, "limit 1" takes its first`,
 	}, true
 }
 
-// own lists the addresses of this host without the virtual ones.
-func (h *host) own() []HostAddress {
+// ownAddresses lists the addresses of this host without the virtual ones.
+func (h *host) ownAddresses() []HostAddress {
 	return slicesx.Filter(h.addresses, func(a HostAddress) bool { return !h.vips[a.Prefix.Addr()] })
 }
 
@@ -127,9 +130,9 @@ func describe(addresses []HostAddress) string {
 	if len(addresses) == 0 {
 		return "no addresses"
 	}
-	const most = 8
+	const maxShown = 8
 	words := slicesx.Map(addresses, func(a HostAddress) string { return a.Prefix.String() + " on " + a.Interface.Name })
-	return list(phrase.Abridge(words, most))
+	return commaList(phrase.Abridge(words, maxShown))
 }
 
 // templateReason returns the text of an error without the position that text/template adds. That position counts from
@@ -156,8 +159,8 @@ func templateReason(err error) string {
 // the kernel's route table. The replacements are also stricter: an expression must match the whole interface name, and
 // they return all results, not only the first.
 //
-// The result frame is the literal text of the template, outside its actions.
-func (h *host) expand(text string, addresses []HostAddress) (output, frame string, err error) {
+// The result literalText is the literal text of the template, outside its actions.
+func (h *host) expand(text string, addresses []HostAddress) (output, literalText string, err error) {
 	all := make(sockaddr.IfAddrs, 0, len(addresses))
 	for _, a := range addresses {
 		ip, err := sockaddr.NewIPAddr(a.Prefix.String())
@@ -167,7 +170,7 @@ func (h *host) expand(text string, addresses []HostAddress) (output, frame strin
 		all = append(all, sockaddr.IfAddr{SockAddr: ip, Interface: a.Interface})
 	}
 
-	replacements := local{host: h, all: all}.functions()
+	replacements := templateFuncs{host: h, all: all}.functions()
 	t, err := template.New("").
 		Option("missingkey=error").
 		Funcs(sockaddrtemplate.FilterFuncs).
@@ -182,39 +185,39 @@ func (h *host) expand(text string, addresses []HostAddress) (output, frame strin
 	}
 	for _, node := range t.Root.Nodes {
 		if literal, ok := node.(*parse.TextNode); ok {
-			frame += string(literal.Text)
+			literalText += string(literal.Text)
 		}
 	}
 	var out strings.Builder
 	if err := t.Execute(&out, all); err != nil {
 		return "", "", err
 	}
-	return out.String(), strings.TrimSpace(frame), nil
+	return out.String(), strings.TrimSpace(literalText), nil
 }
 
 // resolve parses the value of f, or the result of its template.
 func resolve[T any](l *loader, f field[string], parse func(string) (T, problem)) (parsed T, ok bool) {
 	if !isTemplate(f.value) {
-		parsed, what := parse(f.value)
-		return parsed, l.found.accept(f.place, what)
+		parsed, prob := parse(f.value)
+		return parsed, l.found.accept(f.place, prob)
 	}
-	text, what, _ := l.host.one(f.value, l.host.preferIPv4)
-	if what.message == "" {
-		if parsed, what = parse(text); what.message != "" {
-			what = problem{message: fmt.Sprintf("the template yields %q: %s", text, what.message), legal: what.legal}
+	text, prob, _ := l.host.singleResult(f.value, l.host.preferIPv4)
+	if prob.message == "" {
+		if parsed, prob = parse(text); prob.message != "" {
+			prob = problem{message: fmt.Sprintf("the template yields %q: %s", text, prob.message), legal: prob.legal}
 		}
 	}
-	return parsed, l.found.accept(f.place, what)
+	return parsed, l.found.accept(f.place, prob)
 }
 
-// local provides the template functions that replace those of go-sockaddr. They use the field all, which holds the
-// host's addresses without the virtual ones.
-type local struct {
+// templateFuncs provides the template functions that replace those of go-sockaddr. They use the field all, which
+// holds the host's addresses without the virtual ones.
+type templateFuncs struct {
 	host *host
 	all  sockaddr.IfAddrs
 }
 
-func (l local) functions() template.FuncMap {
+func (l templateFuncs) functions() template.FuncMap {
 	return template.FuncMap{
 		"GetAllInterfaces":     func() sockaddr.IfAddrs { return l.all },
 		"GetDefaultInterfaces": l.onDefaultRoute,
@@ -225,16 +228,16 @@ func (l local) functions() template.FuncMap {
 		"GetPrivateIPs":        func() (string, error) { return addressesOf(filter(l.all, forwardable, private)) },
 		"GetPublicIPs":         func() (string, error) { return addressesOf(filter(l.all, forwardable, public)) },
 		"GetInterfaceIP": func(name string) (string, error) {
-			return addressesOf(filter(l.all, called(name), forwardable))
+			return addressesOf(filter(l.all, interfaceNamed(name), forwardable))
 		},
-		"GetInterfaceIPs": func(name string) (string, error) { return addressesOf(filter(l.all, called(name))) },
+		"GetInterfaceIPs": func(name string) (string, error) { return addressesOf(filter(l.all, interfaceNamed(name))) },
 		"attr":            attr,
 		"sort":            sortBy,
 	}
 }
 
 // onDefaultRoute returns the addresses of the default route's interface.
-func (l local) onDefaultRoute() (sockaddr.IfAddrs, error) {
+func (l templateFuncs) onDefaultRoute() (sockaddr.IfAddrs, error) {
 	find := l.host.opt.DefaultInterface
 	if find == nil {
 		find = defaultInterface
@@ -267,7 +270,7 @@ func defaultInterface() (string, error) {
 }
 
 // reachable returns the usable addresses in a scope on the default route's interface.
-func (l local) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
+func (l templateFuncs) reachable(scope addressFilter) (sockaddr.IfAddrs, error) {
 	list, err := l.onDefaultRoute()
 	if err != nil {
 		return nil, err
@@ -299,11 +302,12 @@ var (
 	up          = addressFilter{sockaddr.IncludeIfs, "flag", "up"}
 )
 
-// called matches interfaces whose whole name matches expression.
-func called(expression string) addressFilter {
+// interfaceNamed matches interfaces whose whole name matches expression.
+func interfaceNamed(expression string) addressFilter {
 	return addressFilter{sockaddr.IncludeIfs, "name", "^(?:" + expression + ")$"}
 }
 
+// addressesOf takes the results of filter, and returns the addresses, separated by spaces.
 func addressesOf(list sockaddr.IfAddrs, err error) (string, error) {
 	if err != nil {
 		return "", err

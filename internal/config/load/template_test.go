@@ -40,7 +40,7 @@ func TestTemplate(t *testing.T) {
 	} {
 		h := newHost(testHost())
 		h.vips[netip.MustParseAddr("192.0.2.100")] = true
-		got, what, _ := h.one(test.template, h.preferIPv4)
+		got, what, _ := h.singleResult(test.template, h.preferIPv4)
 		if what.message != "" {
 			got = what.message
 		}
@@ -81,7 +81,7 @@ func TestTemplateRunsNoProgram(t *testing.T) {
 		`{{ GetPrivateIPs }}`, `{{ GetPublicIPs }}`, `{{ GetInterfaceIP "eth0" }}`, `{{ GetInterfaceIPs "eth0" }}`,
 		`{{ GetAllInterfaces | sort "default" }}`, `{{ GetAllInterfaces | sort "-default" }}`,
 	} {
-		newHost(opt).overAll(template)
+		newHost(opt).evaluateAll(template)
 		if _, err := os.Stat(ran); err == nil {
 			t.Fatalf("%s ran the ip program", template)
 		}

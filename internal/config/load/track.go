@@ -23,12 +23,12 @@ import (
 // trackBlock is one element of a "track" list: the result, and the places of its parts.
 type trackBlock struct {
 	config.Tracker
-	head    place
-	subject place
+	head    place // of the tracker as a whole
+	subject place // of what the tracker watches, such as the name of the interface
 	weight  field[int64]
 	leader  field[bool]
-	command []string // of a script
-	user    string
+	command []string // the program of a script tracker, with its arguments
+	user    string   // the user that runs the script
 }
 
 // trackSubjects are the keys that say what to track. Each tracker has one of them.
@@ -86,10 +86,10 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 			t.known = trackSubjects()
 			t.finish() // suggests the right key
 		} else {
-			t.found.add(b.head, t.untrackable())
+			t.found.add(b.head, t.missingSubject())
 		}
 		return b, false
-	case 1:
+	case 1: // as it should be
 	default:
 		t.found.add(t.at(given[1]), problem{
 			message: "a tracker has only one subject, and this one already has " + given[0],
@@ -146,23 +146,23 @@ func (l *loader) decodeTrackInterface(t *table, b *trackBlock) {
 
 func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	words := t.command("script")
-	b.command = slicesx.Map(words, field[string].text)
+	b.command = slicesx.Map(words, field[string].getValue)
 	b.user = t.name("user").or("nobody")
 	if process := searchedProcess(b.command); process != "" {
-		what := problem{
+		prob := problem{
 			message:    "unless this runs as root, it may not find the process",
 			legal:      "a tracker without a script",
 			suggestion: "process = " + strconv.Quote(process),
 		}
 		if filepath.IsAbs(b.command[0]) {
-			t.found.warn(t.at("script").as(theKey), what)
+			t.found.warn(t.at("script").as(theKey), prob)
 		} else {
-			t.found.add(t.at("script").as(theKey), what)
+			t.found.add(t.at("script").as(theKey), prob)
 		}
 	} else if len(words) > 0 && words[0].good && !filepath.IsAbs(b.command[0]) {
 		t.found.add(words[0].place, problem{
 			message: "not an absolute path",
-			legal:   commandLegal + ownCheck(strings.Join(b.command, " ")),
+			legal:   commandLegal + builtinCheckHint(strings.Join(b.command, " ")),
 		})
 	}
 	b.Kind = config.TrackScript
@@ -205,22 +205,22 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 	const legal = "the name of a program, without its path"
 	name := t.str("process", legal)
 	arguments := t.str("arguments", "words of the command line, separated by single spaces")
-	least := t.number("at_least", 1, 100000)
+	atLeast := t.number("at_least", 1, 100000)
 	malformed := name.value == "" || strings.ContainsAny(name.value, "/\x00")
 	if name.good && malformed {
-		what := problem{message: "not the name of a program", legal: legal}
+		prob := problem{message: "not the name of a program", legal: legal}
 		if base := filepath.Base(name.value); isName(base) {
-			what.suggestion = strconv.Quote(base)
+			prob.suggestion = strconv.Quote(base)
 		}
-		t.found.add(name.place, what)
+		t.found.add(name.place, prob)
 	}
 
 	b.Kind = config.TrackProcess
 	b.Subject = name.value
 	b.subject = name.place
 	program, rest, hasSpace := strings.Cut(name.value, " ")
-	if what := wrongProcess(name.value); name.good && what.message != "" {
-		t.found.fault(t.at("process").as(theKey), what)
+	if prob := wrongProcess(name.value); name.good && prob.message != "" {
+		t.found.fault(t.at("process").as(theKey), prob)
 	} else if name.good && hasSpace && !arguments.set {
 		t.found.warn(t.at("process").as(theKey), problem{
 			message: "the name of a program has no spaces",
@@ -232,7 +232,7 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 	if arguments.good && arguments.value != "" {
 		b.Subject += " " + arguments.value
 	}
-	options := track.Encode(track.Process{Name: name.value, Arguments: arguments.value, AtLeast: int(least.or(1))})
+	options := track.Encode(track.Process{Name: name.value, Arguments: arguments.value, AtLeast: int(atLeast.or(1))})
 	b.Check = decodeTrackCheck(t, track.TypeProcess, options, checkTimes{every: time.Second, rise: 1, fall: 1})
 }
 
@@ -285,30 +285,30 @@ func (l *loader) decodeTrackService(t *table, b *trackBlock) {
 func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	b.Kind = config.TrackCheck
 	b.subject = t.at("check").as(theKey)
-	b.Check = decodeTrackCheck(t, "", "", defaultTimes)
+	b.Check = decodeTrackCheck(t, "", "", defaultTimes) // the type and the options follow below
 	v, _ := t.get("check")
 	if v.node.Kind != syntax.Table {
-		v.mismatch("a table", `{ type = "http", port = 8080, path = "/healthz" }`, "")
+		v.reportType("a table", `{ type = "http", port = 8080, path = "/healthz" }`, "")
 		return
 	}
 	c := v.table()
-	target, own, known := l.decodeTarget(c, ofTracker)
-	if !known {
+	target, kind, typeValid := l.decodeTarget(c, ofTracker)
+	if !typeValid {
 		return
 	}
-	if own.name == "ping" {
+	if kind.name == "ping" {
 		c.require("address") // a ping of this host always succeeds
 	}
-	if !own.portless {
+	if !kind.portless {
 		c.require("port")
 	}
 	b.Check.Type = target.Type
 	b.Check.Port = target.Port
 	b.Check.Source = target.Source
 	b.Check.Reset = target.Reset
-	b.Check.Options = l.readOptions(own, c)
+	b.Check.Options = l.readOptions(kind, c)
 
-	if own.portless && c.isSet("path") && strings.Contains(c.child("path").Text, "{port}") {
+	if kind.portless && c.isSet("path") && strings.Contains(c.child("path").Text, "{port}") {
 		c.found.add(c.at("path"), problem{message: "{port} has no value here, because a tracker has no real server"})
 	}
 	for _, key := range []string{"every", "timeout", "rise", "fall"} {
@@ -325,6 +325,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	b.Subject = checkSubject(*b.Check, b.Address)
 }
 
+// decodeTrackCheck returns a check with the given type and options, and with the times from the tracker's table.
 func decodeTrackCheck(t *table, kind string, options healthcheck.Options, times checkTimes) *config.Check {
 	c := &config.Check{Type: kind, Options: options}
 	readTimes(c, t, times)
@@ -355,7 +356,9 @@ func (doc *document) checkTracks() {
 
 // checkLeaders refuses a tracker with leader = true if one of the virtual routers that it affects has keep_if_all_down.
 func (doc *document) checkLeaders() {
-	keeper := make(map[string]string) // by router: the router of its group that has keep_if_all_down
+	// keepers maps the name of a router to that of the router whose keep_if_all_down applies to it: itself, or a
+	// member of its group.
+	keepers := make(map[string]string)
 	check := func(blocks []trackBlock, keeper string) {
 		for _, b := range blocks {
 			if b.Leader && keeper != "" {
@@ -369,25 +372,25 @@ func (doc *document) checkLeaders() {
 	}
 	for _, v := range doc.vrrp {
 		if v.KeepIfAllDown {
-			keeper[v.Name] = v.Name
+			keepers[v.Name] = v.Name
 		}
 	}
 	for _, g := range doc.groups {
-		keeps, _ := slicesx.Find(g.Members, func(member string) bool { return keeper[member] != "" })
+		keeper, _ := slicesx.Find(g.Members, func(member string) bool { return keepers[member] != "" })
 		for _, member := range g.Members {
-			keeper[member] = keeps
+			keepers[member] = keeper
 		}
-		check(g.track, keeps)
+		check(g.track, keeper)
 	}
 	for _, v := range doc.vrrp {
-		check(v.track, keeper[v.Name])
+		check(v.track, keepers[v.Name])
 	}
 }
 
 // checkTrack checks trackers against one another, the services and this host. primary is the
 // interface of the virtual router.
 func (doc *document) checkTrack(blocks []trackBlock, primary string, services map[string]bool) {
-	seen := firsts[string]{}
+	seen := firstPlaces[string]{}
 	for _, b := range blocks {
 		again := problem{message: "tracked already"}
 		if b.Kind == config.TrackCheck {
@@ -399,17 +402,17 @@ func (doc *document) checkTrack(blocks []trackBlock, primary string, services ma
 		}
 		switch {
 		case b.Kind == config.TrackInterface && b.Subject == primary:
-			what := problem{message: "the router's own interface is always tracked"}
+			prob := problem{message: "the router's own interface is always tracked"}
 			if b.DownDelay > 0 {
-				what.message += ", without down_delay"
+				prob.message += ", without down_delay"
 			}
-			doc.report.warn(b.subject, what)
+			doc.report.warn(b.subject, prob)
 		case b.Kind == config.TrackInterface:
-			doc.warnLacking(b.subject, b.Subject, "the tracker is down")
+			doc.warnIfMissing(b.subject, b.Subject, "the tracker is down")
 		case b.Kind == config.TrackService && !services[b.Subject]:
 			doc.reportUnknownService(b)
 		case b.Kind == config.TrackScript:
-			doc.checkProgram(b.subject, b.command, b.user, isError)
+			doc.checkProgram(b.subject, b.command, b.user, severityError)
 		}
 	}
 }
@@ -424,28 +427,28 @@ func (doc *document) reportUnknownService(b trackBlock) {
 	} else {
 		doc.report.add(b.subject, problem{
 			message:    "there is no [[service]] with this name",
-			legal:      syntax.Shorten(list(names)),
+			legal:      syntax.Shorten(commaList(names)),
 			suggestion: nearestQuoted(b.Subject, names),
 		})
 	}
 }
 
 // checkProgram checks that a user can run a program, and that no other user can change the program. If another user can
-// change it, the last argument is the severity. Without Options.RequireDirector, a problem is only a warning. In a
+// change it, ifUnsafe is the severity. Without Options.RequireDirector, a problem is only a warning. In a
 // configuration that was accepted before, it is only a fault, so that the configuration stays valid.
-func (doc *document) checkProgram(at place, command []string, user string, unsafe severity) {
+func (doc *document) checkProgram(at place, command []string, user string, ifUnsafe severity) {
 	var err error
 	if doc.opt.Program != nil {
 		err = doc.opt.Program(command, user)
 	}
 	acceptedBefore := doc.opt.Known.Node != ""
 	if err != nil && (doc.opt.RequireDirector || acceptedBefore) {
-		severity := isFault
+		severity := severityFault
 		if errors.Is(err, script.ErrUnsafe) && !acceptedBefore {
-			severity = unsafe
+			severity = ifUnsafe
 		}
-		what := problem{message: err.Error(), legal: programLegal}
-		doc.report = append(doc.report, finding{place: at, problem: what, severity: severity})
+		prob := problem{message: err.Error(), legal: programLegal}
+		doc.report = append(doc.report, finding{place: at, problem: prob, severity: severity})
 		return
 	}
 	if err == nil && doc.opt.Runnable != nil && len(command) > 0 {

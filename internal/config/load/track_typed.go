@@ -15,23 +15,23 @@ import (
 
 // This file recognises common mistakes in trackers, and suggests corrections.
 
-// besideCheck returns the tracker keys that belong next to the key "check", not inside it.
-func besideCheck() []string {
+// trackerLevelKeys returns the tracker keys that belong next to the key "check", not inside it.
+func trackerLevelKeys() []string {
 	return []string{"name", "weight", "leader", "every", "timeout", "rise", "fall"}
 }
 
-// insideCheck corrects a tracker whose health check keys are not inside a "check" table. It returns the same keys, with
-// that table added. It returns an empty string if a key may contain a secret, or belongs neither to a check nor to a
-// tracker.
-func (t *table) insideCheck() string {
+// wrapInCheck corrects a tracker whose health check keys are not inside a "check" table. It returns the same
+// keys, with that table added. It returns an empty string if a key may contain a secret, or belongs neither to a check
+// nor to a tracker.
+func (t *table) wrapInCheck() string {
 	var inside, beside []string
 	for _, n := range t.node.Children {
-		text := n.Key + " = " + t.valueOf(n).written()
+		text := n.Key + " = " + t.valueOf(n).sourceText()
 		switch {
-		case slices.Contains(besideCheck(), n.Key):
+		case slices.Contains(trackerLevelKeys(), n.Key):
 			beside = append(beside, text)
 		case slices.Contains([]string{"type", "port", "address"}, n.Key),
-			n.Key == "path" && ordinary().MatchString(n.Text):
+			n.Key == "path" && plainPath().MatchString(n.Text):
 			inside = append(inside, text)
 		default:
 			return ""
@@ -40,21 +40,21 @@ func (t *table) insideCheck() string {
 	if len(inside) == 0 {
 		return ""
 	}
-	check := "check = { " + list(inside) + " }"
-	return list(append([]string{check}, beside...))
+	check := "check = { " + commaList(inside) + " }"
+	return commaList(append([]string{check}, beside...))
 }
 
-// untrackable returns the problem of a tracker without a subject.
-func (t *table) untrackable() problem {
+// missingSubject returns the problem of a tracker without a subject.
+func (t *table) missingSubject() problem {
 	if n := t.child("unit"); n != nil && n.Kind == syntax.String {
 		if program := unitProgram(n.Text); isName(program) {
-			return t.instead("a tracker looks for a process, not for a unit", "process = "+strconv.Quote(program))
+			return t.suggestContent("a tracker looks for a process, not for a unit", "process = "+strconv.Quote(program))
 		}
 	}
-	if check := t.insideCheck(); check != "" {
-		return t.instead("the keys of a health check belong in check", check)
+	if check := t.wrapInCheck(); check != "" {
+		return t.suggestContent("the keys of a health check belong in check", check)
 	}
-	isCheckKey := func(key string) bool { return key == "type" || checkHome(key) != "" }
+	isCheckKey := func(key string) bool { return key == "type" || checkHeaderOf(key) != "" }
 	if slices.ContainsFunc(t.keys(), isCheckKey) {
 		return problem{
 			message: "the keys of a health check belong in check",
@@ -63,12 +63,12 @@ func (t *table) untrackable() problem {
 	}
 	return problem{
 		message: "the subject of the tracker is missing",
-		legal:   "one of " + list(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`,
+		legal:   "one of " + commaList(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`,
 	}
 }
 
-// instead returns a problem that suggests replacing the whole content of the table with the given keys.
-func (t *table) instead(message, keys string) problem {
+// suggestContent returns a problem that suggests replacing the whole content of the table with the given keys.
+func (t *table) suggestContent(message, keys string) problem {
 	if t.node.Start == t.node.End {
 		// A table with a header has its keys on separate lines, so there is no single text to replace.
 		return problem{message: message, legal: keys}
@@ -76,25 +76,25 @@ func (t *table) instead(message, keys string) problem {
 	return problem{message: message, suggestion: "{ " + keys + " }"}
 }
 
-// checkOutside returns the problem of a check that is not in a tracker.
-func (t *table) checkOutside(n *syntax.Node) problem {
-	what := problem{
+// misplacedCheck returns the problem of a check that is not in a tracker.
+func (t *table) misplacedCheck(n *syntax.Node) problem {
+	prob := problem{
 		message: "unknown key: a check of the server on this host belongs in a tracker",
 		legal:   "track = [{ check = { port = 80 } }]",
 	}
 	if n.Kind != syntax.Table {
-		return what
+		return prob
 	}
-	check := t.valueOf(n).table().insideCheck()
+	check := t.valueOf(n).table().wrapInCheck()
 	switch {
 	case check == "":
 	case n.Start == n.End: // the table has a header
-		what.legal = "[[vrrp.track]], then " + check
+		prob.legal = "[[vrrp.track]], then " + check
 	default:
-		what.legal = ""
-		what.suggestion = "track = [{ " + check + " }]"
+		prob.legal = ""
+		prob.suggestion = "track = [{ " + check + " }]"
 	}
-	return what
+	return prob
 }
 
 // webPorts maps URL schemes to their default ports.
@@ -112,9 +112,9 @@ func webURL(text string) *url.URL {
 	return u
 }
 
-// ofURL converts a server URL to the keys of a health check, or returns an empty string. A path that may contain a
-// secret is replaced with a placeholder.
-func ofURL(text string) string {
+// checkKeysOfURL converts a server URL to the keys of a health check, or returns an empty string. A path that may
+// contain a secret is replaced with a placeholder.
+func checkKeysOfURL(text string) string {
 	u := webURL(text)
 	if u == nil {
 		return ""
@@ -125,7 +125,7 @@ func ofURL(text string) string {
 	}
 	switch {
 	case u.Path == "" || u.Path == "/":
-	case ordinary().MatchString(u.Path) && u.RawQuery == "":
+	case plainPath().MatchString(u.Path) && u.RawQuery == "":
 		keys += fmt.Sprintf(", path = %q", u.Path)
 	default:
 		keys += `, path = "/…"`
@@ -163,21 +163,21 @@ func wrongProcess(name string) problem {
 
 // trackedByName returns the problem of a tracker that is a string, and suggests the table that was probably meant.
 func trackedByName(text string) problem {
-	what := problem{
+	prob := problem{
 		message: "expected a table, not a string",
 		legal:   `{ process = "haproxy" } or { check = { port = 80 } }`,
 	}
 	name := unitProgram(text)
 	switch {
-	case ethernet().MatchString(text):
-		what.legal = ""
-		what.suggestion = "{ interface = " + strconv.Quote(text) + " }"
+	case usualInterfaceName().MatchString(text):
+		prob.legal = ""
+		prob.suggestion = "{ interface = " + strconv.Quote(text) + " }"
 	case isName(name):
-		what.legal = ""
-		what.suggestion = "{ process = " + strconv.Quote(name) + " }"
+		prob.legal = ""
+		prob.suggestion = "{ process = " + strconv.Quote(name) + " }"
 	}
-	return what
+	return prob
 }
 
-// ethernet matches the usual names of interfaces.
-var ethernet = lazyregexp.New(`^(eth|en[opsx]|ens|bond|br|vlan|wlan|team)[0-9a-z.]*[0-9]$`)
+// usualInterfaceName matches the usual names of interfaces.
+var usualInterfaceName = lazyregexp.New(`^(eth|en[opsx]|ens|bond|br|vlan|wlan|team)[0-9a-z.]*[0-9]$`)

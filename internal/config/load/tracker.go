@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// ordinary matches paths of plain words. Any other path might contain a secret token.
-var ordinary = lazyregexp.New(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
+// plainPath matches paths of plain words. Any other path might contain a secret token.
+var plainPath = lazyregexp.New(`^(/(v[0-9]+|[a-z._-]{0,16}))+$`)
 
 // checkSubject describes a check and its destination without secrets.
 func checkSubject(c config.Check, address netip.Addr) string {
@@ -33,7 +33,7 @@ func checkSubject(c config.Check, address netip.Addr) string {
 			return fmt.Sprintf("%s by %s", where, command[0])
 		}
 	case "http", "https":
-		if !ordinary().MatchString(path) {
+		if !plainPath().MatchString(path) {
 			path = "/" + secret.Mask
 		}
 		return where + path
@@ -75,14 +75,14 @@ func canonicalTracker(t config.Tracker) map[string]any {
 		c["gateway"] = t.Address.String()
 		c["by"] = t.Kind
 	case config.TrackCheck:
-		own := c
-		c = map[string]any{"check": own}
+		check := c
+		c = map[string]any{"check": check}
 		for _, key := range []string{"every", "timeout", "rise", "fall"} {
-			c[key] = own[key]
-			delete(own, key)
+			c[key] = check[key]
+			delete(check, key)
 		}
-		own["type"] = t.Check.Type
-		own["address"] = t.Address.String()
+		check["type"] = t.Check.Type
+		check["address"] = t.Address.String()
 	case config.TrackService:
 		c["service"] = t.Subject
 		c["below"] = "quorum"

@@ -18,17 +18,17 @@ var unitPattern = lazyregexp.New(`^[\w:.\\@-]+$`)
 
 // parseUnit reads the name of a unit.
 func parseUnit(name string) (string, problem) {
-	at := strings.LastIndexByte(name, '.')
+	dot := strings.LastIndexByte(name, '.')
 	switch {
 	case !unitPattern().MatchString(name) || strings.HasPrefix(name, "-"):
 		return "", problem{message: "not the name of a unit", legal: unitLegal}
-	case at < 0 || !slices.Contains(unitTypes(), name[at+1:]):
+	case dot < 0 || !slices.Contains(unitTypes(), name[dot+1:]):
 		return "", problem{
 			message:    "the type of the unit is missing",
-			legal:      unitLegal + "; the types are " + list(unitTypes()),
+			legal:      unitLegal + "; the types are " + commaList(unitTypes()),
 			suggestion: strconv.Quote(name + ".service"),
 		}
-	case strings.HasSuffix(name[:at], "@"):
+	case strings.HasSuffix(name[:dot], "@"):
 		return "", problem{
 			message: "this is a template of units",
 			legal:   `a name after the "@", as in "wg-quick@wg0.service"`,

@@ -22,14 +22,14 @@ type vrrpBlock struct {
 	iface     field[string]
 	addresses []listed[config.ExtraAddress]
 	peers     []listed[netip.Addr]
-	extra     []listed[config.ExtraAddress]
-	moving    []listed[config.ExtraAddress] // addresses, then extra
+	extra     []listed[config.ExtraAddress] // the key also
+	allVIPs   []listed[config.ExtraAddress] // addresses, followed by extra
 	routes    []listed[config.Route]
 	rules     []listed[config.Rule]
-	byNode    map[string]field[int64]
+	byNode    map[string]field[int64] // the priority of each named node; nil if all share one number
 	track     []trackBlock
 	// These are true if errors left the list addresses or the list peers incomplete.
-	addressesUnread, peersUnread bool
+	addressesInvalid, peersInvalid bool
 }
 
 // defaultPriority is from RFC 9568, section 5.2.4.
@@ -38,8 +38,8 @@ const defaultPriority = 100
 // maxAdvertised is the most addresses that an advert can contain, because it counts them in one byte.
 const maxAdvertised = 255
 
-// byNetwork is an example of a template, which finds an interface by its network.
-const byNetwork = `: '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`
+// templateExample is an example of a template, which finds an interface by its network.
+const templateExample = `: '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}'`
 
 var defaultVRRP = defaults[config.VRRP](vrrpKeys)
 
@@ -48,7 +48,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	t.fill(vrrpKeys, &b.VRRP)
 	legal := interfaceLegal
 	if n := t.child("interface"); n != nil && n.Kind == syntax.Table {
-		legal += "; if the nodes have different ones, a template" + byNetwork
+		legal += "; if the nodes have different ones, a template" + templateExample
 	}
 	b.iface = t.text("interface", legal)
 	b.checkAdverts()
@@ -56,7 +56,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	peers, peersRead := readList(t, "peers", parsed[netip.Addr]{peerLegal, parsePeer}, refusePeer)
 	b.peers = peers
 	b.Peers = parsedValues(peers)
-	b.peersUnread = !peersRead
+	b.peersInvalid = !peersRead
 	if nodesKnown := l.decodePriority(t, b); !nodesKnown {
 		l.nodesUnknown = true
 	}
@@ -80,7 +80,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	b.checkGARP()
 	b.track = l.decodeTrack(t)
 	b.VRRP.Notify = l.decodeNotify(t, vrrpNotifyKeys, config.NotifyStates())
-	refuseTwice := once[string]("this unit occurs twice", unitLegal)
+	refuseTwice := refuseDuplicates[string]("this unit occurs twice", unitLegal)
 	units, _ := readList(t, "units", parsed[string]{unitLegal, parseUnit}, refuseTwice)
 	b.VRRP.Units = parsedValues(units)
 	mayHaveAddresses := !complete || len(addresses)+len(b.extra) > 0
@@ -150,25 +150,29 @@ func (l *loader) decodePriority(t *table, b *vrrpBlock) bool {
 		}
 		return f.valid()
 	case v.node.Kind != syntax.Table:
-		v.mismatch("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
+		v.reportType("a number or a table of nodes", "1 to 255, or { lvs1 = 150, lvs2 = 100 }", "")
 	case len(v.node.Children) == 0:
 		v.found.add(v.place, problem{
 			message: "an empty table",
 			legal:   "a priority for each node: { lvs1 = 150, lvs2 = 100 }",
 		})
-	case !v.reportDotted():
+	default:
+		if reported := v.reportDotted(); reported {
+			return false
+		}
 		return l.decodePriorities(v.table(), b)
 	}
 	return false
 }
 
+// decodePriorities reads a table of priorities. It returns false if a key is not the name of a node.
 func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 	b.byNode = map[string]field[int64]{}
 	b.Priorities.ByNode = map[string]uint8{}
 	for _, node := range nodes.keys() {
 		at := nodes.at(node).as(theKey)
 		switch {
-		case isStray(at.node):
+		case isMisplacedKey(at.node):
 			l.found.add(at, problem{
 				message: "this key of [[vrrp]] is in the table of nodes",
 				legal:   "the key above [vrrp.priority], or priority = { lvs1 = 150, lvs2 = 100 }",
@@ -186,40 +190,40 @@ func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 	return len(b.byNode) == len(nodes.node.Children)
 }
 
-// isStray reports whether an entry in a table of priorities is a key of [[vrrp]] that follows the
+// isMisplacedKey reports whether an entry in a table of priorities is a key of [[vrrp]] that follows the
 // header [vrrp.priority] by mistake.
-func isStray(n *syntax.Node) bool { return vrrpKeys.find(n.Key) != nil }
+func isMisplacedKey(n *syntax.Node) bool { return vrrpKeys.find(n.Key) != nil }
 
 // checkGARP checks that each burst of announcements ends before the next one.
 func (b *vrrpBlock) checkGARP() {
-	t := b.inner("garp")
+	t := b.subtable("garp")
 	g := b.GARP
 	if t == nil || !t.valid("burst") || !t.valid("spacing") {
 		return
 	}
 	length := time.Duration(g.Burst-1) * g.Spacing
 	tooEarly := func(key string, delay time.Duration) bool { return t.valid(key) && delay != 0 && delay <= length }
-	var next string
-	var after time.Duration
+	var key string // of the announcement that comes too early
+	var delay time.Duration
 	switch {
 	case tooEarly("again", g.Again):
-		next = "again"
-		after = g.Again
+		key = "again"
+		delay = g.Again
 	case tooEarly("refresh", g.Refresh):
-		next = "refresh"
-		after = g.Refresh
+		key = "refresh"
+		delay = g.Refresh
 	default:
 		return
 	}
 
-	at := t.at(next)
-	what := "the first burst is not complete by then"
-	if !t.has(next) {
+	at := t.at(key)
+	message := "the first burst is not complete by then"
+	if !t.has(key) {
 		at = t.place
-		what = fmt.Sprintf("the first burst takes longer than %s = %q", next, phrase.Duration(after, phrase.Exact))
+		message = fmt.Sprintf("the first burst takes longer than %s = %q", key, phrase.Duration(delay, phrase.Exact))
 	}
 	t.found.add(at, problem{
-		message: what,
+		message: message,
 		legal:   fmt.Sprintf("more than (burst - 1) * spacing = %q", phrase.Duration(length, phrase.Exact)),
 	})
 }
@@ -227,12 +231,12 @@ func (b *vrrpBlock) checkGARP() {
 // resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other
 // virtual addresses.
 func (l *loader) resolveVIPs() {
-	for _, templates := range []bool{false, true} {
+	for _, templatePass := range []bool{false, true} {
 		var vips []netip.Addr
 		for _, b := range l.vrrp {
 			for i := range b.addresses {
 				f := &b.addresses[i]
-				if !f.good || isTemplate(f.value) != templates {
+				if !f.good || isTemplate(f.value) != templatePass {
 					continue
 				}
 				f.parsed, f.good = resolve(l, f.field, b.parseAddress(l))
@@ -248,10 +252,10 @@ func (l *loader) resolveVIPs() {
 
 	for _, b := range l.vrrp {
 		good := slicesx.Filter(b.addresses, listed[config.ExtraAddress].isGood)
-		b.addressesUnread = len(good) < len(b.addresses)
-		l.vipsUnknown = l.vipsUnknown || b.addressesUnread
+		b.addressesInvalid = len(good) < len(b.addresses)
+		l.vipsUnknown = l.vipsUnknown || b.addressesInvalid
 		b.addresses = good
-		b.moving = slices.Concat(good, b.extra)
+		b.allVIPs = slices.Concat(good, b.extra)
 		addresses := parsedValues(good)
 		hasOptions := func(e config.ExtraAddress) bool { return e != config.ExtraAddress{Prefix: e.Prefix} }
 		b.VRRP.Addresses = slicesx.Map(addresses, func(e config.ExtraAddress) netip.Prefix { return e.Prefix })
@@ -263,13 +267,13 @@ func (l *loader) resolveVIPs() {
 // suggests the length of the address's network.
 func (b *vrrpBlock) parseAddress(l *loader) func(string) (config.ExtraAddress, problem) {
 	return func(text string) (config.ExtraAddress, problem) {
-		e, what := parseExtraAddress(text)
-		if address, err := netip.ParseAddr(text); err == nil && what.suggestion != "" {
+		e, prob := parseExtraAddress(text)
+		if address, err := netip.ParseAddr(text); err == nil && prob.suggestion != "" {
 			if bits := b.networkLength(l, address); bits > 0 {
-				what.suggestion = strconv.Quote(netip.PrefixFrom(address, bits).String())
+				prob.suggestion = strconv.Quote(netip.PrefixFrom(address, bits).String())
 			}
 		}
-		return e, what
+		return e, prob
 	}
 }
 
@@ -277,7 +281,7 @@ func (b *vrrpBlock) parseAddress(l *loader) func(string) (config.ExtraAddress, p
 // in the block, or else from this host's addresses. It returns 0 if neither provides one.
 func (b *vrrpBlock) networkLength(l *loader, address netip.Addr) int {
 	for _, n := range b.node.Children {
-		isNetmaskKey := foreignByTable["vrrp"][n.Key] == netmask
+		isNetmaskKey := foreignByTable["vrrp"][n.Key] == netmaskAdvice
 		mask := net.ParseIP(n.Text).To4()
 		if isNetmaskKey && mask != nil && address.Is4() {
 			bits, _ := net.IPMask(mask).Size()
@@ -308,18 +312,18 @@ func (v value) reportDotted() bool {
 	if !found {
 		return false
 	}
-	what := problem{
+	prob := problem{
 		message: "expected the names of the nodes, not their addresses",
 		legal:   "short host names: { lvs1 = 150, lvs2 = 100 }",
 	}
 	notNumeric := func(key string) bool { return strings.Trim(key, "0123456789") != "" }
 	if slices.ContainsFunc(v.table().keys(), notNumeric) {
-		what = problem{
+		prob = problem{
 			message:    "TOML needs quotes around a name with dots, but the name of a node ends before the first dot",
 			legal:      "{ lvs1 = 150, lvs2 = 100 }",
-			suggestion: "{ " + list(pairs) + " }",
+			suggestion: "{ " + commaList(pairs) + " }",
 		}
 	}
-	v.found.add(v.place, what)
+	v.found.add(v.place, prob)
 	return true
 }

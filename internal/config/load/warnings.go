@@ -16,9 +16,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// bracketed converts a comma-separated string to a TOML list. It returns an
+// asTOMLList converts a comma-separated string to a TOML list. It returns an
 // empty string if that cannot be what the user meant.
-func bracketed(text string) string {
+func asTOMLList(text string) string {
 	var words []string
 	for word := range strings.SplitSeq(text, ",") {
 		word = strings.TrimSpace(word)
@@ -29,14 +29,14 @@ func bracketed(text string) string {
 			words = append(words, strconv.Quote(word))
 		}
 	}
-	return "[" + list(words) + "]"
+	return "[" + commaList(words) + "]"
 }
 
 // shellWords splits a command line as a shell does, with quotes. It reports false if the line
 // needs a shell.
 func shellWords(line string) (words []string, ok bool) {
 	var word strings.Builder
-	quote := rune(0)
+	quote := rune(0) // the opening quote of the current string, or 0 outside of quotes
 	inWord := false
 	for _, r := range line {
 		switch {
@@ -73,8 +73,8 @@ const (
 
 // command reads a program with its arguments: a list, or one string as in other programs.
 func (t *table) command(key string) []field[string] {
-	v, there := t.get(key)
-	if !there || v.node.Kind != syntax.String {
+	v, present := t.get(key)
+	if !present || v.node.Kind != syntax.String {
 		words, _ := t.strings(key, commandLegal)
 		t.found.warnCommand(words)
 		return words
@@ -84,7 +84,7 @@ func (t *table) command(key string) []field[string] {
 	case !ok:
 		t.found.add(v.as(theBlock), problem{
 			message: "haldir does not run commands in a shell",
-			legal:   shellLegal + ownCheck(v.node.Text),
+			legal:   shellLegal + builtinCheckHint(v.node.Text),
 		})
 		return nil
 	case len(split) > 1:
@@ -100,21 +100,21 @@ func (t *table) command(key string) []field[string] {
 	return words
 }
 
-// variable matches a word that a shell would replace.
-var variable = lazyregexp.New(`^\$\{?([A-Z_]+)\}?$`)
+// shellVariable matches a word that a shell would replace.
+var shellVariable = lazyregexp.New(`^\$\{?([A-Z_]+)\}?$`)
 
 // warnCommand warns of commands that need a shell.
-func (f *reading) warnCommand(words []field[string]) {
+func (c *collector) warnCommand(words []field[string]) {
 	for i, w := range words {
 		switch {
 		case !w.good:
 		case i == 0 && len(words) == 1 && strings.ContainsAny(w.value, " \t"):
-			f.warn(w.as(theBlock), problem{
+			c.warn(w.as(theBlock), problem{
 				message: "the path of a program contains spaces: haldir does not split it",
 				legal:   `["/usr/lib/x", "--full"], or ` + shellLegal,
 			})
-		case i > 0 && variable().MatchString(w.value):
-			f.warn(w.as(theBlock), problem{
+		case i > 0 && shellVariable().MatchString(w.value):
+			c.warn(w.as(theBlock), problem{
 				message: "the program gets " + w.value + " unchanged, because no shell replaces it",
 				legal:   "read the variable in the program",
 			})
@@ -127,9 +127,9 @@ var (
 	localPort = lazyregexp.New(`\b(?:nc|ncat|netcat)\b.*\b(?:localhost|127\.0\.0\.1)\s+(\d+)`)
 )
 
-// ownCheck suggests the tracker that replaces a command. It omits the path of a URL, which may
+// builtinCheckHint suggests the tracker that replaces a command. It omits the path of a URL, which may
 // be a secret.
-func ownCheck(line string) string {
+func builtinCheckHint(line string) string {
 	if m := localURL().FindStringSubmatch(line); m != nil {
 		scheme := m[1]
 		port := cmp.Or(m[2], webPorts[scheme])
@@ -164,7 +164,7 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 	}
 	for _, f := range b.addresses {
 		vip := f.parsed.Prefix.Addr()
-		own := doc.host.on(b.Interface, vip)
+		own := doc.host.addressesOn(b.Interface, vip)
 		other := func(a netip.Addr) bool { return a != vip && !a.IsLinkLocalUnicast() }
 		if slices.Contains(own, vip) && !slices.ContainsFunc(own, other) {
 			doc.report.fault(f.place, problem{
@@ -179,7 +179,7 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 // warnSource warns of an interface without an address to send adverts from.
 func (doc *document) warnSource(b *vrrpBlock) {
 	for _, p := range b.VRRP.Addresses {
-		if doc.host.listErr == nil && len(doc.host.on(b.Interface, p.Addr())) == 0 {
+		if doc.host.listErr == nil && len(doc.host.addressesOn(b.Interface, p.Addr())) == 0 {
 			doc.report.warn(b.iface.place, problem{
 				message: fmt.Sprintf("this host has no %s address on this interface to send adverts from, "+
 					"so it cannot become master",
@@ -191,8 +191,8 @@ func (doc *document) warnSource(b *vrrpBlock) {
 	}
 }
 
-// on returns this host's addresses on an interface, limited to the address family of the argument like.
-func (h *host) on(ifname string, like netip.Addr) []netip.Addr {
+// addressesOn returns this host's addresses on an interface, limited to the address family of the argument like.
+func (h *host) addressesOn(ifname string, like netip.Addr) []netip.Addr {
 	own := slicesx.Filter(h.addresses, func(a HostAddress) bool {
 		return a.Interface.Name == ifname && a.Prefix.Addr().Is4() == like.Is4()
 	})
@@ -232,7 +232,7 @@ func (doc *document) warnReals(b *serviceBlock) {
 			})
 		}
 	}
-	if b.readWhole() && b.totalWeight() == 0 {
+	if b.allRealsValid() && b.totalWeight() == 0 {
 		doc.report.warn(b.place, problem{message: "all real servers have weight 0: the service accepts no connections"})
 	}
 }
@@ -255,8 +255,8 @@ func (doc *document) warnPersistence(b *serviceBlock) {
 	}
 }
 
-// escape matches an escape sequence, which works only in double quotes.
-var escape = lazyregexp.New(`\\(r|n|t|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4})`)
+// escapeSequence matches an escape sequence, which works only in double quotes.
+var escapeSequence = lazyregexp.New(`\\(r|n|t|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4})`)
 
 // warnEscapes warns of escape sequences in single quotes.
 func (t *table) warnEscapes(keys ...string) {
@@ -266,7 +266,7 @@ func (t *table) warnEscapes(keys ...string) {
 			continue
 		}
 		singleQuoted := t.src.Text[n.Start] == '\''
-		if !singleQuoted || !escape().MatchString(n.Text) {
+		if !singleQuoted || !escapeSequence().MatchString(n.Text) {
 			continue
 		}
 		t.found.warn(t.at(key).as(theBlock), problem{
@@ -287,9 +287,9 @@ func (t *table) warnPlaceholders(f field[string]) {
 	}
 }
 
-// warnAside warns of files in the drop-in folder that look like configuration but are not read.
+// warnIgnoredFiles warns of files in the drop-in folder that look like configuration but are not read.
 // rank is their place in the order of the files.
-func warnAside(path string, rank int) (warnings config.Diagnostics) {
+func warnIgnoredFiles(path string, rank int) (warnings config.Diagnostics) {
 	if filepath.Base(Main(path)) != mainFile {
 		return nil
 	}
