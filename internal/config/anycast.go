@@ -74,17 +74,17 @@ func (c *Config) ServicesOf(block string) []Service {
 
 // anycastIndex speeds up the lookups that callers repeat for each [[anycast]] block.
 type anycastIndex struct {
-	of       *Config // the index is not valid for a copy of this Config
+	owner    *Config // the frozen Config; the index is not valid for a copy of it
 	once     sync.Once
-	blocks   []VRRP
-	names    map[string]bool
-	services map[string][]int // indexes of Config.Services, by block
+	blocks   []VRRP           // the result of Config.Blocks
+	names    map[string]bool  // the names of the [[anycast]] blocks
+	services map[string][]int // maps the name of a block to the positions of its services in Config.Services
 }
 
-// indexed returns nil unless c is frozen and has [[anycast]] blocks.
+// indexed returns the index, and builds it on first use. It returns nil unless c is frozen and has [[anycast]] blocks.
 func (c *Config) indexed() *anycastIndex {
 	index := c.anycast
-	frozen := index != nil && index.of == c
+	frozen := index != nil && index.owner == c
 	if !frozen || len(c.Anycast) == 0 {
 		return nil
 	}

@@ -46,7 +46,8 @@ type Config struct {
 	Warnings Diagnostics
 	// Secrets maps placeholders to the secrets that were read from files. It omits secrets that could not be read.
 	Secrets secret.Values
-	// Heads holds the position of each element of Blocks, for AboutVRRP.
+	// Heads holds a Diagnostic without a message for each element of Blocks, in the same order. It says where the
+	// block begins in the files. AboutVRRP adds the message.
 	Heads []Diagnostic
 	// Digester hashes the parts of the digest. The loader sets it to load.Digester.
 	Digester Digester `json:"-"`
@@ -62,9 +63,9 @@ type Config struct {
 // Freeze declares that c will not change again, so that methods such as Digest and Blocks compute their results only
 // once.
 func (c *Config) Freeze() {
-	c.digest = &digest{of: c}
+	c.digest = &digest{config: c}
 	c.nodes = sync.OnceValue(c.findNodes)
-	c.anycast = &anycastIndex{of: c}
+	c.anycast = &anycastIndex{owner: c}
 	c.compared = new(atomic.Pointer[difference])
 }
 

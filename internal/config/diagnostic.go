@@ -19,7 +19,7 @@ type Diagnostic struct {
 	Legal      string `json:"legal,omitempty"`      // the legal values
 	Suggestion string `json:"suggestion,omitempty"` // what the user probably meant
 
-	Rank int `json:"-"` // of File in the order of reading
+	Rank int `json:"-"` // the position of File in the order of reading, from 0
 }
 
 // Error formats d on one line:
@@ -30,7 +30,7 @@ func (d Diagnostic) Error() string {
 		text += fmt.Sprintf(":%d:%d", d.Line, d.Column)
 	}
 	if d.Path != "" {
-		text += ": " + d.Path + given(d.Value != "", "=", d.Value)
+		text += ": " + d.Path + optionText(d.Value != "", "=", d.Value)
 	}
 	text += ": " + d.Message
 	var hints []string
@@ -65,9 +65,8 @@ func (ds Diagnostics) Error() string {
 // Unwrap lets errors.As find each Diagnostic.
 func (ds Diagnostics) Unwrap() []error { return slicesx.Map(ds, func(d Diagnostic) error { return d }) }
 
-// given formats an optional part of a text. It returns an empty string if the
-// argument set is false.
-func given(set bool, name, value string) string {
+// optionText returns " name value" for an option that is set, and otherwise an empty string.
+func optionText(set bool, name, value string) string {
 	if !set {
 		return ""
 	}

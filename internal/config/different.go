@@ -23,8 +23,8 @@ func idOf(services []Service) servicesID {
 
 // difference is a result of Different.
 type difference struct {
-	old, next servicesID
-	was, now  []Service
+	old, next servicesID // the lists that were compared
+	was, now  []Service  // what Different returned for them
 }
 
 // Different returns the services that differ between two configurations. The result was lists them as they are in old,
@@ -52,7 +52,8 @@ func compareServices(old, next *Config) (was, now []Service) {
 		unmatched[old.Services[i].Name] = &old.Services[i]
 	}
 	for i := range next.Services {
-		if s := &next.Services[i]; s.equal(unmatched[s.Name]) {
+		s := &next.Services[i]
+		if s.equal(unmatched[s.Name]) {
 			delete(unmatched, s.Name)
 		} else {
 			now = append(now, *s)

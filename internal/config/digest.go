@@ -20,9 +20,9 @@ type Digester interface {
 
 // digest is the digest of a configuration, which is computed on first use.
 type digest struct {
-	of       *Config
+	config   *Config
 	once     sync.Once
-	text     string
+	text     string       // in hexadecimal; empty without a Digester
 	services []serviceSum // sorted by name
 }
 
@@ -42,10 +42,12 @@ func (c *Config) DigestAfter(earlier *Config) string {
 	return c.digestWith(known).text
 }
 
+// digestWith returns the digest, and computes it if necessary. It reuses the sums in known, which is sorted by name,
+// for the services that have not changed.
 func (c *Config) digestWith(known []serviceSum) *digest {
 	d := c.digest
 	if d == nil {
-		d = &digest{of: c}
+		d = &digest{config: c}
 	}
 	d.once.Do(func() { d.compute(known) })
 	return d
@@ -54,7 +56,7 @@ func (c *Config) digestWith(known []serviceSum) *digest {
 // compute combines the sum of the head with those of the services, in the order of their names. Other releases
 // compute the same value, so it must not change.
 func (d *digest) compute(known []serviceSum) {
-	c := d.of
+	c := d.config
 	if c.Digester == nil {
 		return
 	}

@@ -45,8 +45,8 @@ func (v *VRRP) Interfaces() []string {
 // Text formats the address as in a configuration file.
 func (e ExtraAddress) Text() string {
 	return e.Prefix.String() +
-		given(e.Interface != "", "dev", e.Interface) +
-		given(e.Label != "", "label", e.Label) +
-		given(e.Scope != "", "scope", e.Scope) +
-		given(e.Broadcast.IsValid(), "broadcast", e.Broadcast.String())
+		optionText(e.Interface != "", "dev", e.Interface) +
+		optionText(e.Label != "", "label", e.Label) +
+		optionText(e.Scope != "", "scope", e.Scope) +
+		optionText(e.Broadcast.IsValid(), "broadcast", e.Broadcast.String())
 }

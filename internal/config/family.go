@@ -41,7 +41,8 @@ func (c *Config) Routers() []VRRP {
 func (c *Config) RouterNames() []string {
 	names := make([]string, 0, len(c.VRRP))
 	for i := range c.VRRP {
-		if v := &c.VRRP[i]; v.HasBothFamilies() {
+		v := &c.VRRP[i]
+		if v.HasBothFamilies() {
 			names = append(names, RouterName(v.Name, ipv4), RouterName(v.Name, ipv6))
 		} else {
 			names = append(names, RouterName(v.Name, v.Six()))
@@ -121,7 +122,7 @@ func (s Service) Router(listen netip.AddrPort) string {
 // other. The director itself can serve every listener. The result shares memory with s.
 func (s Service) At(listen netip.AddrPort) Service {
 	across := s.tunnelsAcross(listen)
-	serves := func(r Real) bool { return across || r.fits(listen) } // Serves would allocate
+	serves := func(r Real) bool { return across || r.fitsFamily(listen) } // Serves would allocate
 	inFamily := func(r Real) Real {
 		if r.Local() {
 			r.Address = Loopback(listen.Addr().Is6())
@@ -160,16 +161,16 @@ func Listeners(services []Service) iter.Seq2[netip.AddrPort, *Service] {
 
 // Serves reports whether a real server can serve a listener.
 func (s *Service) Serves(listen netip.AddrPort, r Real) bool {
-	return r.fits(listen) || s.tunnelsAcross(listen)
+	return r.fitsFamily(listen) || s.tunnelsAcross(listen)
 }
 
-// fits reports whether a real server can serve a listener without a tunnel between the families.
-func (r Real) fits(listen netip.AddrPort) bool {
+// fitsFamily reports whether a real server can serve a listener without a tunnel between the families.
+func (r Real) fitsFamily(listen netip.AddrPort) bool {
 	return r.Local() || r.Address.Is4() == listen.Addr().Is4()
 }
 
 // tunnelsAcross reports whether a tunnel carries a listener's packets to servers of the other family.
 func (s *Service) tunnelsAcross(listen netip.AddrPort) bool {
-	remoteInFamily := func(r Real) bool { return !r.Local() && r.fits(listen) }
+	remoteInFamily := func(r Real) bool { return !r.Local() && r.fitsFamily(listen) }
 	return s.Forward == "tun" && !slices.ContainsFunc(s.Real, remoteInFamily)
 }

@@ -47,11 +47,11 @@ func (c Check) Identity() string { return c.text(string(c.Options)) }
 
 func (c Check) text(options string) string {
 	text := c.Type +
-		given(c.Address.IsValid(), "of", c.Address.String()) +
-		given(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
-		given(c.ThroughVIP, "through", "the virtual address") +
-		given(c.Source != "", "from", c.Source) +
-		given(c.Reset, "with", "resets")
+		optionText(c.Address.IsValid(), "of", c.Address.String()) +
+		optionText(c.Port != 0, "at port", strconv.Itoa(int(c.Port))) +
+		optionText(c.ThroughVIP, "through", "the virtual address") +
+		optionText(c.Source != "", "from", c.Source) +
+		optionText(c.Reset, "with", "resets")
 	text += fmt.Sprintf(" every %s (in doubt %s, down %s, steady %s), timeout %s, rise %d, fall %d",
 		phrase.Duration(c.Every, phrase.Exact),
 		phrase.Duration(c.EveryDoubt, phrase.Exact),

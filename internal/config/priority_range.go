@@ -13,7 +13,7 @@ type PriorityRange struct {
 	High uint8 `json:"high"`
 	// Healthy is the priority while all trackers are up and no tracked file contains a number.
 	Healthy uint8 `json:"healthy"`
-	// Out is true if the node can become ineligible.
+	// Out is true if a tracker can make the node ineligible, which takes it out of the election.
 	Out bool `json:"out"`
 	// Worst lists the worst effect of each tracker: "out", or the change of the priority.
 	Worst []TrackerEffect `json:"worst,omitempty"`

@@ -37,13 +37,15 @@ func (c *Config) Trackers(v VRRP) []Tracker {
 			all = append(all, member.Track...)
 		}
 	}
+
 	seen := map[string]bool{}
-	return slices.DeleteFunc(all, func(t Tracker) bool {
+	isDuplicate := func(t Tracker) bool {
 		key := t.String() + t.Target() // the name does not show secrets, which may differ
 		again := seen[key]
 		seen[key] = true
 		return again
-	})
+	}
+	return slices.DeleteFunc(all, isDuplicate)
 }
 
 // KeepsIfAllDown reports whether a virtual router keeps its addresses while trackers are down on every node. In a

@@ -27,7 +27,7 @@ const (
 
 // Tracker is a condition that a virtual router depends on.
 type Tracker struct {
-	Kind string // one of the kinds
+	Kind string // one of the constants above, such as TrackInterface
 	// Subject is the name of an interface, process or service, a path, an address, a script without
 	// its arguments, or a check with its destination.
 	Subject string

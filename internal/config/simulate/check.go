@@ -12,38 +12,38 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Check simulates the elections of all nodes. The result wrong lists the known faults of the configuration, and an
+// Check simulates the elections of all nodes. The result errs lists the known faults of the configuration, and an
 // error for each election that ends with no master or with two. If the outcome of such an election depends on the files
-// of other nodes, the error goes into the result doubts instead. The function routers is the same as in Elections.
+// of other nodes, the error goes into the result unsure instead. The function routers is the same as in Elections.
 func Check(
 	cfg *config.Config, routers func(*config.Config) []vrrp.RouterConfig,
-) (outcomes []Outcome, wrong, doubts config.Diagnostics) {
+) (outcomes []Outcome, errs, unsure config.Diagnostics) {
 	var own []netip.Addr
 	if addresses, err := load.HostAddresses(); err == nil && cfg.Directs() {
 		own = slicesx.Map(addresses, func(a load.HostAddress) netip.Addr { return a.Prefix.Addr() })
 	}
-	wrong = slices.Clone(cfg.Faults)
+	errs = slices.Clone(cfg.Faults)
 	outcomes, problems := Elections(cfg, own, routers)
 	for _, p := range problems {
 		found := cfg.AboutVRRP(p.VRRP, p.Message, p.Legal)
 		if p.Unsure {
-			doubts = append(doubts, found)
+			unsure = append(unsure, found)
 		} else {
-			wrong = append(wrong, found)
+			errs = append(errs, found)
 		}
 	}
-	return outcomes, wrong, doubts
+	return outcomes, errs, unsure
 }
 
 // Worsened returns the errors of a new configuration that the running one does not have. Errors are faults of the
 // configuration, and elections that end with no master or with two.
 func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.RouterConfig) config.Diagnostics {
-	wrong := slices.Clone(next.Faults)
+	errs := slices.Clone(next.Faults)
 	known := before.Faults
 	sameElections := reflect.DeepEqual(before.VRRP, next.VRRP) && reflect.DeepEqual(before.SyncGroups, next.SyncGroups)
 	if !sameElections {
-		_, wrong, _ = Check(next, routers)
-		if len(wrong) > 0 {
+		_, errs, _ = Check(next, routers)
+		if len(errs) > 0 {
 			_, known, _ = Check(before, routers)
 		}
 	}
@@ -52,7 +52,7 @@ func Worsened(before, next *config.Config, routers func(*config.Config) []vrrp.R
 			return k.Path == d.Path && k.Message == d.Message
 		})
 	}
-	return slices.DeleteFunc(wrong, isKnown)
+	return slices.DeleteFunc(errs, isKnown)
 }
 
 // RoundUp rounds up to milliseconds, so that the result is never shorter than the timers.

@@ -124,7 +124,7 @@ func (s *segment) masters(block string) []int {
 // each kind for each block.
 func (p *plan) findProblems() []Problem {
 	var found []Problem
-	if p.single {
+	if p.filePerNode {
 		found = append(found, Problem{
 			VRRP:    p.blocks[0].Name,
 			Unsure:  true,
@@ -138,12 +138,12 @@ func (p *plan) findProblems() []Problem {
 			if slices.ContainsFunc(found, certain) {
 				continue
 			}
-			alive := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.running && n.has(v.Name) })
+			anyRunning := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.running && n.has(v.Name) })
 			masters := s.masters(v.Name)
 			switch {
 			case len(masters) > 1:
 				found = append(found, p.splitBrain(v, masters, when))
-			case len(masters) == 0 && alive:
+			case len(masters) == 0 && anyRunning:
 				found = append(found, Problem{VRRP: v.Name, Message: when + ", no node is master"})
 			}
 		}
@@ -183,6 +183,7 @@ func (p *plan) memberProblems(own []netip.Addr, known []Problem) []Problem {
 	return slices.DeleteFunc(found, isKnown)
 }
 
+// has reports whether the node runs a virtual router of a block.
 func (n *node) has(block string) bool {
 	return slices.ContainsFunc(n.routers, func(r *router) bool { return config.Block(r.cfg.Name) == block })
 }
@@ -254,7 +255,7 @@ func (p *plan) failovers() map[string][]Node {
 		dead := crash.nodes[i]
 		lastAdvert := map[string]time.Time{}
 		for _, r := range dead.routers {
-			lastAdvert[config.Block(r.cfg.Name)] = r.sent
+			lastAdvert[config.Block(r.cfg.Name)] = r.lastAdvertAt
 		}
 		crash.kill(dead)
 		crash.run(p.settleTime())
@@ -270,16 +271,16 @@ func (p *plan) failovers() map[string][]Node {
 				continue
 			}
 			n := p.timers(v, i)
-			if taker, took := crash.taker(v.Name, i); taker != noNode {
+			if successor, masterSince := crash.successor(v.Name, i); successor != noNode {
 				n.Takes = true
-				n.Taker = p.names[taker]
-				n.Crash = took.Sub(lastAdvert[v.Name])
-				if p.tied(v, taker, i) {
+				n.Taker = p.names[successor]
+				n.Crash = masterSince.Sub(lastAdvert[v.Name])
+				if p.tied(v, successor, i) {
 					n.Taker = ""
 				}
 			}
-			if taker, took := planned.taker(v.Name, i); taker != noNode {
-				n.Planned = took.Sub(resigned)
+			if successor, masterSince := planned.successor(v.Name, i); successor != noNode {
+				n.Planned = masterSince.Sub(resigned)
 			}
 			out[v.Name] = append(out[v.Name], n)
 		}
@@ -316,28 +317,31 @@ func (p *plan) withMaster(i int) *segment {
 	return s
 }
 
-// taker returns the index of a master and the time at which it became master, or noNode if there is none. It skips the
-// node with the index ignored.
-func (s *segment) taker(block string, ignored int) (int, time.Time) {
+// successor returns the index of a master and the time at which it became master, or noNode if there is none. It skips
+// the node with the index ignored.
+func (s *segment) successor(block string, ignored int) (int, time.Time) {
 	for i, n := range s.nodes {
 		if r := n.masterOf(block); r != nil && i != ignored {
-			return i, r.took
+			return i, r.masterSince
 		}
 	}
 	return noNode, time.Time{}
 }
 
 // priority returns the priority of a node while all trackers are up.
-func (p *plan) priority(v config.VRRP, i int) uint8 { return p.effective(v, p.names[i], "").Priority }
+func (p *plan) priority(v config.VRRP, i int) uint8 {
+	const noTrackerDown = ""
+	return p.effectivePriority(v, p.names[i], noTrackerDown).Priority
+}
 
-// tied reports whether another node has the same priority as the node with the index taker. It skips the node with the
-// index ignored.
-func (p *plan) tied(v config.VRRP, taker, ignored int) bool {
+// tied reports whether another node has the same priority as the node with the index successor. It skips the node with
+// the index ignored.
+func (p *plan) tied(v config.VRRP, successor, ignored int) bool {
 	for i := range p.names {
-		if i == ignored || i == taker {
+		if i == ignored || i == successor {
 			continue
 		}
-		if p.priority(v, i) == p.priority(v, taker) {
+		if p.priority(v, i) == p.priority(v, successor) {
 			return true
 		}
 	}
@@ -355,7 +359,7 @@ func (p *plan) trackerProblems() []Problem {
 		if len(s.nodes) < 2 || len(masters) != 1 {
 			break
 		}
-		p.fail(s, s.nodes[masters[0]], tracker)
+		p.failTracker(s, s.nodes[masters[0]], tracker)
 		if len(s.masters(v.Name)) != 1 {
 			return []Problem{{
 				VRRP:    v.Name,
@@ -366,12 +370,12 @@ func (p *plan) trackerProblems() []Problem {
 	return nil
 }
 
-// fail takes a tracker of a node down, and waits for the end of the election.
-func (p *plan) fail(s *segment, n *node, tracker string) {
+// failTracker takes a tracker of a node down, and waits for the end of the election.
+func (p *plan) failTracker(s *segment, n *node, tracker string) {
 	for _, r := range n.routers {
 		ofRouter := func(v config.VRRP) bool { return v.Name == config.Block(r.cfg.Name) }
-		v := p.blocks[slices.IndexFunc(p.blocks, ofRouter)]
-		effective := p.effective(v, n.name, tracker)
+		i := slices.IndexFunc(p.blocks, ofRouter)
+		effective := p.effectivePriority(p.blocks[i], n.name, tracker)
 		r.cfg.Priority = effective.Priority
 		if !effective.Eligible {
 			r.cfg.Ineligible = vrrp.ReasonTracker

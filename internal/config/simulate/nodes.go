@@ -13,11 +13,14 @@ import (
 type plan struct {
 	cfg    *config.Config
 	blocks []config.VRRP // one, or the members of a sync group
-	names  []string      // of the nodes
-	// sources maps each router's name to the addresses that the nodes send from.
+	// names lists the names of the nodes. They are empty strings if the file names no node. A node is identified by
+	// its index in this list.
+	names []string
+	// sources maps each router's name to the addresses that the nodes send from, in the order of names.
 	sources map[string][]netip.Addr
-	// single is true if each node seems to have a file of its own, which lists only the other nodes as peers.
-	single  bool
+	// filePerNode is true if each node seems to have a file of its own, which lists only the other nodes as peers.
+	filePerNode bool
+	// routers returns a node's virtual routers, given the configuration as that node reads it.
 	routers func(*config.Config) []vrrp.RouterConfig
 	// factors are the trackers, all of which are up. The members of a group have the same trackers.
 	factors []track.Factor
@@ -63,44 +66,45 @@ func (p *plan) findNodes(own []netip.Addr) {
 	}
 
 	p.sources = map[string][]netip.Addr{}
-	here := slices.Index(p.names, p.cfg.Node)
+	thisNode := slices.Index(p.names, p.cfg.Node)
 	for _, r := range p.routersOf(0) {
 		sources := make([]netip.Addr, len(p.names))
-		free := slices.Clone(r.Peers)
+		unassigned := slices.Clone(r.Peers)
 		p.sources[r.Name] = sources
-		mine := slices.IndexFunc(free, func(a netip.Addr) bool { return slices.Contains(own, a) })
-		listed := mine >= 0
-		if !listed && len(free) >= len(p.names) {
+		ownPeer := slices.IndexFunc(unassigned, func(a netip.Addr) bool { return slices.Contains(own, a) })
+		listed := ownPeer >= 0
+		if !listed && len(unassigned) >= len(p.names) {
 			own = nil // this host is not the node that it is configured to be
 		}
-		hostIsNode := here >= 0 && len(own) > 0
-		onePeerPerOtherNode := len(free) > 0 && len(free) == len(p.names)-1
+		hostIsNode := thisNode >= 0 && len(own) > 0
+		onePeerPerOtherNode := len(unassigned) > 0 && len(unassigned) == len(p.names)-1
 		if hostIsNode && !listed && onePeerPerOtherNode {
-			p.single = true
+			p.filePerNode = true
 		}
 
-		if here >= 0 && listed {
-			sources[here] = free[mine]
-			free = slices.Delete(free, mine, mine+1)
+		// This host keeps its own address. The other nodes get the remaining peers, and then invented addresses.
+		if thisNode >= 0 && listed {
+			sources[thisNode] = unassigned[ownPeer]
+			unassigned = slices.Delete(unassigned, ownPeer, ownPeer+1)
 		}
 		for i := range p.names {
 			if sources[i].IsValid() {
 				continue
 			}
-			isThisHost := hostIsNode && i == here
-			if !isThisHost && len(free) > 0 {
-				sources[i] = free[0]
-				free = free[1:]
+			isThisHost := hostIsNode && i == thisNode
+			if !isThisHost && len(unassigned) > 0 {
+				sources[i] = unassigned[0]
+				unassigned = unassigned[1:]
 			} else {
-				sources[i] = invented(r.Family(), i)
+				sources[i] = inventedAddress(r.Family(), i)
 			}
 		}
 	}
 }
 
-// invented returns an address for a node whose address is not in the file. It only matters for
+// inventedAddress returns an address for a node whose address is not in the file. It only matters for
 // elections with equal priorities.
-func invented(family vrrp.Family, i int) netip.Addr {
+func inventedAddress(family vrrp.Family, i int) netip.Addr {
 	if family == vrrp.IPv6 {
 		return netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 14: 0xff, 15: byte(i + 1)}) // fe80::ff01 and so on
 	}
@@ -128,16 +132,16 @@ func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 		r := &routers[j]
 		r.HMAC = nil // all nodes sign alike
 
-		if p.single && len(r.Peers) > 0 { // the addresses in the files of all nodes
+		if p.filePerNode && len(r.Peers) > 0 { // the addresses in the files of all nodes
 			r.Peers = slices.Clone(p.sources[r.Name])
 		}
 	}
 	return routers
 }
 
-// effective returns a node's effective priority while one tracker is down and all others are up. The argument down
-// names that tracker.
-func (p *plan) effective(v config.VRRP, node, down string) track.EffectivePriority {
+// effectivePriority returns a node's effective priority while one tracker is down and all others are up. The
+// argument down names that tracker.
+func (p *plan) effectivePriority(v config.VRRP, node, down string) track.EffectivePriority {
 	factors := slices.Clone(p.factors)
 	for i := range factors {
 		if factors[i].Name == down {

@@ -20,13 +20,13 @@ const (
 // segment is a network segment with its nodes. An advert arrives at once, but only after all
 // other events of the same instant, so that two nodes can become master at the same time.
 type segment struct {
-	now    time.Time
-	nodes  []*node
-	flying []flight
+	now      time.Time
+	nodes    []*node
+	inFlight []sentAdvert // the adverts that were sent and not yet delivered, oldest first
 }
 
-// flight is an advert on its way.
-type flight struct {
+// sentAdvert is an advert that is on its way to the other nodes.
+type sentAdvert struct {
 	from      *node
 	ifname    string
 	multicast bool
@@ -43,11 +43,11 @@ type node struct {
 
 // router is a virtual router of a node.
 type router struct {
-	cfg     vrrp.RouterConfig
-	source  netip.Addr
-	machine *vrrp.Machine
-	took    time.Time // when it last became master
-	sent    time.Time // its last advert
+	cfg          vrrp.RouterConfig
+	source       netip.Addr
+	machine      *vrrp.Machine // nil while the node is not running
+	masterSince  time.Time     // when it last became master
+	lastAdvertAt time.Time     // when it sent its last advert
 }
 
 func (r *router) master() bool {
@@ -64,12 +64,12 @@ func newSegment(nodes ...*node) *segment { return &segment{now: time.Unix(0, 0),
 func (s *segment) start(n *node) {
 	n.running = true
 	members := map[string][]*vrrp.Machine{}
-	hindered := map[string]bool{}
+	ineligible := map[string]bool{}
 	for _, r := range n.routers {
 		r.machine = vrrp.NewMachine(r.cfg, r.source, s.now)
 		if name := r.cfg.Group; name != "" {
 			members[name] = append(members[name], r.machine)
-			hindered[name] = hindered[name] || r.cfg.Ineligible != ""
+			ineligible[name] = ineligible[name] || r.cfg.Ineligible != ""
 		}
 	}
 	n.groups = map[string]*vrrp.SyncGroup{}
@@ -77,7 +77,7 @@ func (s *segment) start(n *node) {
 		n.groups[name] = vrrp.NewSyncGroup(machines...)
 	}
 	for _, r := range n.routers {
-		if !hindered[r.cfg.Group] {
+		if !ineligible[r.cfg.Group] {
 			s.step(n, r, vrrp.Event{Kind: vrrp.EventStart, Reason: vrrp.ReasonStart})
 		}
 	}
@@ -103,14 +103,7 @@ func (s *segment) run(d time.Duration) {
 	until := s.now.Add(d)
 	for {
 		s.deliver()
-		next := until
-		for _, n := range s.nodes {
-			for _, r := range n.routers {
-				if at, ok := r.deadline(); ok && at.Before(next) {
-					next = at
-				}
-			}
-		}
+		next := s.nextDeadline(until)
 		if !next.Before(until) {
 			s.now = until
 			return
@@ -118,11 +111,29 @@ func (s *segment) run(d time.Duration) {
 		if next.After(s.now) {
 			s.now = next
 		}
-		for _, n := range s.nodes {
-			for _, r := range n.routers {
-				if at, ok := r.deadline(); ok && !at.After(s.now) {
-					s.drive(n, r, func() []vrrp.Action { return r.machine.Advance(s.now) })
-				}
+		s.fireTimers()
+	}
+}
+
+// nextDeadline returns the earliest deadline of all routers, or limit if none is before it.
+func (s *segment) nextDeadline(limit time.Time) time.Time {
+	next := limit
+	for _, n := range s.nodes {
+		for _, r := range n.routers {
+			if at, ok := r.deadline(); ok && at.Before(next) {
+				next = at
+			}
+		}
+	}
+	return next
+}
+
+// fireTimers advances the routers whose deadline has come.
+func (s *segment) fireTimers() {
+	for _, n := range s.nodes {
+		for _, r := range n.routers {
+			if at, ok := r.deadline(); ok && !at.After(s.now) {
+				s.drive(n, r, func() []vrrp.Action { return r.machine.Advance(s.now) })
 			}
 		}
 	}
@@ -157,9 +168,9 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 	for _, a := range actions {
 		switch a.Kind {
 		case vrrp.ActionSend:
-			r.sent = s.now
+			r.lastAdvertAt = s.now
 			to := cmp.Or(a.To, r.cfg.Family().Group())
-			s.flying = append(s.flying, flight{
+			s.inFlight = append(s.inFlight, sentAdvert{
 				from:      n,
 				ifname:    r.cfg.Interface,
 				multicast: !a.To.IsValid(),
@@ -167,7 +178,7 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 			})
 		case vrrp.ActionTransition:
 			if a.Transition.To == vrrp.Master && a.Transition.From != vrrp.Master {
-				r.took = s.now
+				r.masterSince = s.now
 			}
 		}
 	}
@@ -175,20 +186,20 @@ func (s *segment) perform(n *node, r *router, actions []vrrp.Action) {
 
 // deliver delivers the adverts that were sent, and those sent in response.
 func (s *segment) deliver() {
-	for len(s.flying) > 0 {
-		f := s.flying[0]
-		s.flying = s.flying[1:]
+	for len(s.inFlight) > 0 {
+		f := s.inFlight[0]
+		s.inFlight = s.inFlight[1:]
 		for _, n := range s.nodes {
 			if n != f.from && n.running {
 				s.receive(n, &f)
 			}
 		}
 	}
-	s.flying = nil
+	s.inFlight = nil
 }
 
 // isFor reports whether the advert reaches a router, and belongs to its virtual router.
-func (f *flight) isFor(r *router) bool {
+func (f *sentAdvert) isFor(r *router) bool {
 	if r.cfg.VRID != f.Payload[vridOffset] || r.cfg.Interface != f.ifname {
 		return false
 	}
@@ -196,7 +207,7 @@ func (f *flight) isFor(r *router) bool {
 	return addressed && r.cfg.Family() == vrrp.FamilyOf(f.Source)
 }
 
-func (s *segment) receive(n *node, f *flight) {
+func (s *segment) receive(n *node, f *sentAdvert) {
 	for _, r := range n.routers {
 		if !f.isFor(r) {
 			continue

@@ -19,16 +19,22 @@ type File struct {
 	Node string
 }
 
+// Values of the argument director of File.Options.
+const (
+	anyHost      = false
+	directorOnly = true
+)
+
 // Load reads the configuration, without requiring that this host is a director, or that haldir is running.
 func (f File) Load() (*config.Config, error) {
-	options := f.Options(false)
+	options := f.Options(anyHost)
 	options.Ahead = true
 	return load.Files(f.Path, options)
 }
 
 // LenientOptions are the options for a configuration that has been accepted before and must keep working.
 func (f File) LenientOptions() load.Options {
-	options := f.Options(false)
+	options := f.Options(anyHost)
 	options.Begins = true
 	return options
 }
@@ -55,7 +61,7 @@ func (f File) Options(director bool) load.Options {
 // interface for the first time, that is an error. The name is probably a typo, which would stop a virtual router that
 // works on its present interface.
 func (f File) DirectorOptions(before *config.Config) load.Options {
-	options := f.Options(true)
+	options := f.Options(directorOnly)
 	options.Begins = before == nil
 	options.Awaited = func(ifname string) bool { return before == nil || before.Uses(ifname) }
 	return options

@@ -44,10 +44,10 @@ var (
 	keyLike = lazyregexp.New(`^[A-Za-z0-9][\w.-]{0,62}$`)
 	// assignment matches a key and its equals sign.
 	assignment = lazyregexp.New(`^\s*([\w.-]+)\s*=[ \t]*`)
-	// unassigned matches a key and a value without an equals sign.
-	unassigned = lazyregexp.New(`^\s*([\w-]+)\s*(?::=|=>|[:\s])\s*(\S.*)$`)
-	// numbered matches a line that was copied with its number.
-	numbered = lazyregexp.New(`^\s*\d+[.:|)]?\s+(?:\[|[\w.-]+\s*=)`)
+	// missingEquals matches a key and a value without an equals sign.
+	missingEquals = lazyregexp.New(`^\s*([\w-]+)\s*(?::=|=>|[:\s])\s*(\S.*)$`)
+	// numberedLine matches a line that was copied with its number.
+	numberedLine = lazyregexp.New(`^\s*\d+[.:|)]?\s+(?:\[|[\w.-]+\s*=)`)
 	// otherComment matches comments of other languages.
 	otherComment = lazyregexp.New(`^\s*(//|;|!|--|/\*)`)
 	// yamlText and jsonText match the beginning of a YAML file and of a JSON file.
@@ -60,10 +60,10 @@ var (
 )
 
 const (
-	noComma      = "a comma is missing between two elements"
-	noCommaLegal = "a comma between them"
-	hiddenHere   = " here, which is invisible"
-	hiddenLegal  = "delete it, or type an ordinary space"
+	noComma        = "a comma is missing between two elements"
+	noCommaLegal   = "a comma between them"
+	invisibleHere  = " here, which is invisible"
+	invisibleLegal = "delete it, or type an ordinary space"
 )
 
 // otherFormat returns an error if the text is the configuration of another program, YAML or JSON, and otherwise nil.
@@ -78,8 +78,10 @@ func otherFormat(text string) *Error {
 			}}
 		}
 	}
-	for name, begins := range map[string]*regexp.Regexp{"YAML": yamlText(), "JSON": jsonText()} {
-		if begins.MatchString(text) {
+
+	formats := map[string]*regexp.Regexp{"YAML": yamlText(), "JSON": jsonText()}
+	for name, pattern := range formats {
+		if pattern.MatchString(text) {
 			return &Error{
 				Cause: Cause{
 					Message: "this is " + name + ", not TOML",
@@ -113,12 +115,12 @@ func explain(text string, at int, message string, schema Schema) *Error {
 	line = strings.TrimRight(line, " \t\r")
 	key, valueAt, hasKey := cutKey(line)
 
-	unseparated := strings.Contains(message, "after array value") || strings.Contains(message, "after inline table")
-	mayBeOpen := unseparated || strings.Contains(message, "inline table") || strings.Contains(message, "incomplete")
+	commaMissing := strings.Contains(message, "after array value") || strings.Contains(message, "after inline table")
+	mayBeOpen := commaMissing || strings.Contains(message, "inline table") || strings.Contains(message, "incomplete")
 	// If the parser has read past the equals sign of this line, no earlier list is open.
 	pastEquals := hasKey && at >= start+valueAt
 	if mayBeOpen && !pastEquals {
-		if open := openList(text, start, schema); open != nil {
+		if open := unclosedList(text, start, schema); open != nil {
 			return open
 		}
 	}
@@ -130,7 +132,7 @@ func explain(text string, at int, message string, schema Schema) *Error {
 	switch {
 	case strings.HasPrefix(body, "```"):
 		err.Cause = Cause{Message: "this is Markdown, not TOML", Legal: "the text without its fences"}
-	case numbered().MatchString(line):
+	case numberedLine().MatchString(line):
 		err.Cause = Cause{
 			Message: "this line begins with its number",
 			Legal:   "the text without the numbers of its lines",
@@ -139,7 +141,7 @@ func explain(text string, at int, message string, schema Schema) *Error {
 		err.Cause = Cause{Message: "not a key, and not a comment", Legal: "a comment begins with #"}
 	case !hasKey && !isHeader && invisibleBeforeValue(line) >= 0:
 		err.Start = start + invisibleBeforeValue(line)
-		err.Cause = Cause{Message: "there is " + FirstInvisible(line) + hiddenHere, Legal: hiddenLegal}
+		err.Cause = Cause{Message: "there is " + FirstInvisible(line) + invisibleHere, Legal: invisibleLegal}
 	case hasKey && strings.HasPrefix(line[valueAt:], "="):
 		err.Key = key
 		err.Cause = Cause{Message: "two equals signs between a key and its value", Legal: "key = value"}
@@ -150,8 +152,8 @@ func explain(text string, at int, message string, schema Schema) *Error {
 		err.explainValue(text, start+valueAt, start+len(line), key, schema)
 	case isHeader:
 		err.explainHeader(start+indent, body)
-	case unassigned().MatchString(line) && !strings.ContainsAny(body[:1], `"',`):
-		match := unassigned().FindStringSubmatch(line)
+	case missingEquals().MatchString(line) && !strings.ContainsAny(body[:1], `"',`):
+		match := missingEquals().FindStringSubmatch(line)
 		name := match[1]
 		written := match[2]
 		err.Start = start + indent
@@ -167,7 +169,7 @@ func explain(text string, at int, message string, schema Schema) *Error {
 		err.explainValue(text, start+indent, start+len(line), keyAbove(text[:start]), schema)
 	}
 
-	if err.Message == "" && unseparated {
+	if err.Message == "" && commaMissing {
 		err.Cause = Cause{Message: noComma, Legal: noCommaLegal}
 	}
 	if err.Message == "" {
@@ -184,7 +186,7 @@ func withoutContent(message string) string {
 	return message
 }
 
-// explainValue finds the error in a value.
+// explainValue looks for a mistake in the value text[from:to] of a key. If it finds one, it describes it in e.
 func (e *Error) explainValue(text string, from, to int, key string, schema Schema) {
 	value, cause := mend(text[from:to], schema.Wants(key))
 	if cause.Message == "" {
@@ -197,13 +199,14 @@ func (e *Error) explainValue(text string, from, to int, key string, schema Schem
 	}
 }
 
+// explainHeader describes in e a malformed table header, which begins at the offset from.
 func (e *Error) explainHeader(from int, line string) {
 	line = withoutComment(line)
 	e.Start = from
 	e.End = from + len(line)
 	e.Cause = Cause{Message: "not the header of a table", Legal: "[name] or [[name]] on its own line"}
 	name := strings.Map(func(r rune) rune {
-		if strings.ContainsRune("[] \t", r) || invisible(r) != "" {
+		if strings.ContainsRune("[] \t", r) || invisibleName(r) != "" {
 			return -1
 		}
 		return r
@@ -217,15 +220,17 @@ func (e *Error) explainHeader(from int, line string) {
 	}
 }
 
-// openList finds an unclosed list or table above the line at offset start. It returns nil if that line could be part of
-// the list or table.
-func openList(text string, start int, schema Schema) *Error {
+// unclosedList finds an unclosed list or table above the line at offset start. It returns nil if that line could be
+// part of the list or table.
+func unclosedList(text string, start int, schema Schema) *Error {
 	next, _, _ := strings.Cut(text[start:], "\n")
 	trimmed := strings.TrimSpace(next)
 	endsList := assignment().MatchString(next) || strings.HasPrefix(trimmed, "[") || trimmed == ""
 	if !endsList {
 		return nil
 	}
+
+	// Search upwards, line by line, for the key whose value is still open.
 	for end := start - 1; end > 0; {
 		from := strings.LastIndexByte(text[:end], '\n') + 1
 		line := strings.TrimRight(text[from:end], " \t\r")
@@ -241,7 +246,7 @@ func openList(text string, start int, schema Schema) *Error {
 				Legal:   strings.TrimSpace(closing) + " at its end",
 			}
 			fixed := strings.TrimRight(withoutComment(open), ", ") + closing
-			if readable(fixed) && schema.Showable(err.Key) {
+			if isTOMLValue(fixed) && schema.Showable(err.Key) {
 				err.End = from + len(withoutComment(line))
 				err.Suggestion = fixed
 			}
@@ -264,7 +269,7 @@ func keyAbove(text string) string {
 
 // withoutComment returns a line without its comment and the space before it.
 func withoutComment(line string) string {
-	quote := rune(0)
+	quote := rune(0) // the opening quote of the current string, or 0 outside of strings
 	for i, r := range line {
 		switch {
 		case quote != 0 && r == quote:
@@ -279,8 +284,8 @@ func withoutComment(line string) string {
 	return strings.TrimRight(line, " \t\r")
 }
 
-// invisible returns the name of an invisible character, or an empty string for any other.
-func invisible(r rune) string {
+// invisibleName returns the name of an invisible character, or an empty string for any other.
+func invisibleName(r rune) string {
 	switch r {
 	case 0xA0, 0x202F, 0x2007:
 		return "a no-break space"
@@ -300,7 +305,7 @@ func invisible(r rune) string {
 // Visible removes invisible characters from a text, and replaces unusual spaces with ordinary ones.
 func Visible(text string) string {
 	return strings.Map(func(r rune) rune {
-		switch invisible(r) {
+		switch invisibleName(r) {
 		case "":
 			return r
 		case "a no-break space", "an unusual space":
@@ -315,13 +320,13 @@ func invisibleBeforeValue(line string) int {
 	if end := strings.IndexAny(line, "=\"'"); end >= 0 {
 		line = line[:end]
 	}
-	return strings.IndexFunc(line, func(r rune) bool { return invisible(r) != "" })
+	return strings.IndexFunc(line, func(r rune) bool { return invisibleName(r) != "" })
 }
 
 // FirstInvisible returns the name of the first invisible character, or an empty string.
 func FirstInvisible(text string) string {
 	for _, r := range text {
-		if name := invisible(r); name != "" {
+		if name := invisibleName(r); name != "" {
 			return name
 		}
 	}

@@ -13,14 +13,14 @@ import (
 
 // mender corrects the syntax of a value.
 type mender struct {
-	in    string
-	at    int
-	out   strings.Builder
-	open  []byte // the brackets that are open
-	value bool   // whether a value was written last, so that a comma or the end must follow
-	list  bool   // whether there are several values without brackets
-	wants Kind   // see Schema.Wants
-	cause Cause
+	in         string          // the text to correct
+	at         int             // the offset of the next byte to read from in
+	out        strings.Builder // the corrected text
+	open       []byte          // the brackets that are open, with the innermost last
+	afterValue bool            // whether a value was written last, so that a comma or the end must follow
+	bareList   bool            // whether there are several values without brackets
+	wants      Kind            // see Schema.Wants
+	cause      Cause           // the first mistake that was found, or the zero value
 }
 
 var leadingDigits = lazyregexp.New(`^\d+`)
@@ -30,7 +30,7 @@ var leadingDigits = lazyregexp.New(`^\d+`)
 func mend(text string, wants Kind) (string, Cause) {
 	m := &mender{in: html.UnescapeString(text), wants: wants}
 	if m.in != text {
-		m.blame("this was copied from the source of a web page", `plain characters: "text"`)
+		m.setCause("this was copied from the source of a web page", `plain characters: "text"`)
 	}
 	for m.at < len(m.in) {
 		if more := m.step(); !more {
@@ -38,17 +38,17 @@ func mend(text string, wants Kind) (string, Cause) {
 		}
 	}
 	out := strings.TrimRight(m.out.String(), ", \t\r")
-	if m.list {
+	if m.bareList {
 		out = "[" + out + "]"
 	}
-	if !readable(out) {
+	if !isTOMLValue(out) {
 		return "", m.cause
 	}
 	return out, m.cause
 }
 
-// blame records the cause of the error. Only the first cause counts.
-func (m *mender) blame(message, legal string) {
+// setCause records the cause of the error. Only the first cause counts.
+func (m *mender) setCause(message, legal string) {
 	if m.cause.Message == "" {
 		m.cause = Cause{Message: message, Legal: legal}
 	}
@@ -62,16 +62,16 @@ func (m *mender) step() bool {
 	switch {
 	case r == '#':
 		return false
-	case m.value && topLevel && otherComment().MatchString(m.in[m.at:]):
-		m.blame("unexpected text after the value", "a comment begins with #")
+	case m.afterValue && topLevel && otherComment().MatchString(m.in[m.at:]):
+		m.setCause("unexpected text after the value", "a comment begins with #")
 		return false
 	case r == ' ' || r == '\t' || r == '\r':
 		m.out.WriteByte(' ')
-	case invisible(r) != "":
-		m.blame("there is "+invisible(r)+hiddenHere, hiddenLegal)
+	case invisibleName(r) != "":
+		m.setCause("there is "+invisibleName(r)+invisibleHere, invisibleLegal)
 		m.out.WriteString(Visible(string(r)))
 	case r == '[' || r == '{':
-		m.separate()
+		m.beginValue()
 		m.open = append(m.open, byte(r))
 		m.out.WriteRune(r)
 	case r == ']' || r == '}':
@@ -79,94 +79,95 @@ func (m *mender) step() bool {
 			m.open = m.open[:len(m.open)-1]
 		}
 		m.out.WriteRune(r)
-		m.value = true
+		m.afterValue = true
 	case r == ',':
 		if topLevel && strings.TrimSpace(withoutComment(rest)) == "" {
-			m.blame("unexpected text after the value", "only a value, or a comment after it")
+			m.setCause("unexpected text after the value", "only a value, or a comment after it")
 			return false
 		}
 		if topLevel && assignment().MatchString(rest) {
-			m.blame("several keys on one line", "each key on its own line")
+			m.setCause("several keys on one line", "each key on its own line")
 			m.out.Reset() // a suggestion with only one of them would be wrong
 			return false
 		}
-		if topLevel && !m.list {
-			m.blame("a list needs brackets", "[ ] around the values")
-			m.list = true
+		if topLevel && !m.bareList {
+			m.setCause("a list needs brackets", "[ ] around the values")
+			m.bareList = true
 		}
 		m.out.WriteRune(r)
-		m.value = false
+		m.afterValue = false
 	case r == '=':
 		m.out.WriteRune(r)
-		m.value = false
+		m.afterValue = false
 	case strings.ContainsRune("“”„‟«»‘’‚‛`´", r):
-		m.blame("typographic quotes", `straight quotes: "…"`)
-		m.separate()
+		m.setCause("typographic quotes", `straight quotes: "…"`)
+		m.beginValue()
 		end := strings.IndexAny(rest, "“”„‟«»‘’‚‛`´\"'")
 		if end < 0 {
 			end = len(strings.TrimRight(rest, ",]} "))
 		}
-		m.quote(rest[:end])
-		_, closing := utf8.DecodeRuneInString(rest[end:])
-		m.at += end + closing
+		m.writeQuoted(rest[:end])
+		_, closingWidth := utf8.DecodeRuneInString(rest[end:])
+		m.at += end + closingWidth
 	case r == '"' || r == '\'':
-		m.separate()
-		m.quoted(byte(r), rest)
+		m.beginValue()
+		m.copyString(byte(r), rest)
 		return true
 	default:
-		m.separate()
-		m.word()
+		m.beginValue()
+		m.copyWord()
 		return true
 	}
 	m.at += width
 	return true
 }
 
-// separate writes a comma between two values.
-func (m *mender) separate() {
+// beginValue prepares for the next value. Inside brackets, it writes the comma if that is missing.
+func (m *mender) beginValue() {
 	switch {
-	case m.value && len(m.open) > 0:
-		m.blame(noComma, noCommaLegal)
+	case m.afterValue && len(m.open) > 0:
+		m.setCause(noComma, noCommaLegal)
 		m.out.WriteByte(',')
-	case m.value:
-		m.blame("unexpected text after the value", "only a value, or a comment after it")
+	case m.afterValue:
+		m.setCause("unexpected text after the value", "only a value, or a comment after it")
 	}
-	m.value = false
+	m.afterValue = false
 }
 
-func (m *mender) quote(text string) {
+// writeQuoted writes text as a string in double quotes.
+func (m *mender) writeQuoted(text string) {
 	m.out.WriteString(strconv.Quote(text))
-	m.value = true
+	m.afterValue = true
 }
 
-// quoted copies a string. It corrects a missing quote and backslashes that do not start a valid escape.
-func (m *mender) quoted(quote byte, rest string) {
+// copyString copies a string. It corrects a missing quote and backslashes that do not start a valid escape.
+func (m *mender) copyString(quote byte, rest string) {
 	end := 0
 	for end < len(rest) && rest[end] != quote {
 		if rest[end] == '\\' && quote == '"' {
-			end++
+			end++ // skip the escaped character
 		}
 		end++
 	}
-	m.value = true
+	m.afterValue = true
 	if end >= len(rest) {
-		m.blame("the closing quote is missing", "the same quote at both ends")
-		m.quote(strings.TrimRight(withoutComment(rest), ",]} '\""))
+		m.setCause("the closing quote is missing", "the same quote at both ends")
+		m.writeQuoted(strings.TrimRight(withoutComment(rest), ",]} '\""))
 		m.at = len(m.in)
 		return
 	}
 	length := end + len(`""`)
 	whole := m.in[m.at : m.at+length]
-	if !readable(whole) && quote == '"' {
-		m.blame(`in double quotes a \ starts an escape, and this is not one`, `\\, or single quotes`)
+	if !isTOMLValue(whole) && quote == '"' {
+		m.setCause(`in double quotes a \ starts an escape, and this is not one`, `\\, or single quotes`)
 		whole = "'" + rest[:end] + "'"
 	}
 	m.out.WriteString(whole)
 	m.at += length
 }
 
-// word copies text without quotes: a key or a value. It adds quotes to a string.
-func (m *mender) word() {
+// copyWord copies text without quotes: a key or a value. It adds quotes to a string.
+func (m *mender) copyWord() {
 	rest := m.in[m.at:]
 	end := strings.IndexAny(rest, ",]}=#")
 	if end < 0 {
@@ -178,7 +179,7 @@ func (m *mender) word() {
 	keyWithColon := inTable && colon > 0 && keyLike().MatchString(strings.TrimSpace(rest[:colon]))
 	written := strings.TrimSpace(m.out.String())
 	if keyWithColon && strings.HasSuffix(written, "{") {
-		m.blame("expected an equals sign, not a colon", "key = value")
+		m.setCause("expected an equals sign, not a colon", "key = value")
 		m.out.WriteString(rest[:colon] + " =")
 		m.at += colon + 1
 		return
@@ -192,39 +193,39 @@ func (m *mender) word() {
 		return
 	}
 
-	m.value = true
+	m.afterValue = true
 	plain := strings.TrimSpace(strings.TrimRight(word, ";"))
 	lower := strings.ToLower(plain)
 	switch {
-	case readable(word):
+	case isTOMLValue(word):
 		m.out.WriteString(word)
 	case m.wants == Bool:
-		m.blame("expected true or false", "true, false")
+		m.setCause("expected true or false", "true, false")
 		meant := map[string]string{
 			"yes": "true", "on": "true", "true": "true",
 			"no": "false", "off": "false", "false": "false",
 		}
 		m.out.WriteString(meant[lower])
-	case plain != word && readable(plain):
-		m.blame("unexpected text after the value", "only a value, or a comment after it")
+	case plain != word && isTOMLValue(plain):
+		m.setCause("unexpected text after the value", "only a value, or a comment after it")
 		m.out.WriteString(plain)
 	case m.wants == Integer && leadingDigits().MatchString(plain):
-		m.blame("expected a whole number", "only digits")
+		m.setCause("expected a whole number", "only digits")
 		m.out.WriteString(leadingDigits().FindString(plain))
 	default:
-		m.blame("a string needs quotes", "\"text\"")
+		m.setCause("a string needs quotes", "\"text\"")
 		unquoted := strings.Trim(plain, `"'`)
-		m.quote(Visible(unquoted))
+		m.writeQuoted(Visible(unquoted))
 	}
 }
 
-// readable reports whether text is a TOML value.
-func readable(text string) bool {
+// isTOMLValue reports whether text is a TOML value.
+func isTOMLValue(text string) bool {
 	var p unstable.Parser
 	p.Reset([]byte("k = " + text + "\n"))
-	n := 0
+	expressions := 0
 	for p.NextExpression() {
-		n++
+		expressions++
 	}
-	return p.Error() == nil && n == 1
+	return p.Error() == nil && expressions == 1
 }

@@ -23,8 +23,8 @@ func (s *Source) Line(offset int) int {
 			}
 		}
 	}
-	next, _ := slices.BinarySearch(s.lines, offset+1)
-	return next
+	linesBegun, _ := slices.BinarySearch(s.lines, offset+1) // counts the lines that begin at or before offset
+	return linesBegun
 }
 
 // Position converts a byte offset to line and column, which both start at 1. Columns count
@@ -38,14 +38,14 @@ func (s *Source) Position(offset int) (line, column int) {
 
 // Shorten returns the part of a text that fits into a message.
 func Shorten(text string) string {
-	const most = 60
-	text, _, more := strings.Cut(text, "\n")
+	const maxRunes = 60
+	text, _, truncated := strings.Cut(text, "\n")
 	text = strings.TrimRight(text, "\r")
-	if runes := []rune(text); len(runes) > most {
-		text = string(runes[:most])
-		more = true
+	if runes := []rune(text); len(runes) > maxRunes {
+		text = string(runes[:maxRunes])
+		truncated = true
 	}
-	if more {
+	if truncated {
 		text += "…"
 	}
 	return text

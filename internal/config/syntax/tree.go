@@ -3,7 +3,6 @@
 package syntax
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -60,7 +59,7 @@ type Node struct {
 	Children   []*Node          // of a table or a list
 	names      map[string]*Node // indexes a table's children by key, except the first fewKeys of them
 	KeyAt      uint32           // offset of the key, or of the header of a table
-	Start, End uint32           // offsets of the value; equal if the table has a header
+	Start, End uint32           // offsets of the value; equal for a table that a header or dotted key creates
 	index      uint32           // the position among the children of its parent
 	Kind       Kind
 	Origin     Origin
@@ -117,15 +116,15 @@ func (n *Node) Header() string {
 
 // keyText formats a key for a file.
 func keyText(key string) string {
-	isBare := key != "" && strings.TrimLeft(key, bare) == ""
+	isBare := key != "" && strings.TrimLeft(key, bareKeyChars) == ""
 	if !isBare {
 		return strconv.Quote(key)
 	}
 	return key
 }
 
-// bare lists the characters that an unquoted key may contain.
-const bare = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+// bareKeyChars lists the characters that an unquoted key may contain.
+const bareKeyChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 
 // Integer returns the value of an integer, and whether n is one.
 func (n *Node) Integer() (int64, bool) {
@@ -181,29 +180,29 @@ type treeBuilder struct {
 	text   string
 	root   *Node
 	schema Schema
-	spare  []Node // see newNode
+	spare  []Node // allocated nodes that newNode has not used yet
 }
 
 // newNode returns a pointer to a copy of n. It allocates many nodes at once, because a large file has 300,000.
-func (g *treeBuilder) newNode(n Node) *Node {
-	if len(g.spare) == 0 {
+func (b *treeBuilder) newNode(n Node) *Node {
+	if len(b.spare) == 0 {
 		const (
 			bytesPerNode = 16 // an estimate
 			maxBatch     = 256
 		)
-		expected := 1 + len(g.text)/bytesPerNode
-		g.spare = make([]Node, min(expected, maxBatch))
+		expected := 1 + len(b.text)/bytesPerNode
+		b.spare = make([]Node, min(expected, maxBatch))
 	}
-	node := &g.spare[0]
-	g.spare = g.spare[1:]
+	node := &b.spare[0]
+	b.spare = b.spare[1:]
 	*node = n
 	return node
 }
 
 // keyOf returns the name of a key. A bare key is a part of the text, which needs no copy.
-func (g *treeBuilder) keyOf(key *unstable.Node) string {
+func (b *treeBuilder) keyOf(key *unstable.Node) string {
 	start := key.Raw.Offset
-	raw := g.text[start : start+key.Raw.Length]
+	raw := b.text[start : start+key.Raw.Length]
 	if raw == string(key.Data) {
 		return raw
 	}
@@ -215,17 +214,17 @@ func Parse(text string, schema Schema) (*Node, *Error) {
 	if bad := invalidText(text); bad >= 0 {
 		return nil, &Error{Start: bad, Cause: Cause{Message: "not UTF-8 text", Legal: "a file in UTF-8"}}
 	}
-	g := &treeBuilder{text: text, schema: schema, root: &Node{Kind: Table, Origin: Explicit}}
+	b := &treeBuilder{text: text, schema: schema, root: &Node{Kind: Table, Origin: Explicit}}
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	current := g.root
+	current := b.root
 	for p.NextExpression() {
 		var err *Error
 		switch e := p.Expression(); e.Kind {
 		case unstable.KeyValue:
-			_, err = g.pair(current, e, 0)
+			_, err = b.addKeyValue(current, e, 0)
 		case unstable.Table, unstable.ArrayTable:
-			current, err = g.header(e)
+			current, err = b.header(e)
 		}
 		if err != nil {
 			return nil, err
@@ -235,67 +234,68 @@ func Parse(text string, schema Schema) (*Node, *Error) {
 		at := p.Range(parserErr.Highlight).Offset
 		return nil, explain(text, int(at), parserErr.Message, schema)
 	}
-	return g.root, nil
+	return b.root, nil
 }
 
 // header finds or creates the table of a header.
-func (g *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
+func (b *treeBuilder) header(e *unstable.Node) (*Node, *Error) {
 	keys := e.Key()
 	keys.Next()
-	beforeKey := g.text[:keys.Node().Raw.Offset]
+	beforeKey := b.text[:keys.Node().Raw.Offset]
 	start := uint32(strings.LastIndexByte(beforeKey, '['))
 	list := e.Kind == unstable.ArrayTable
 	if list {
 		start-- // the header begins with two brackets
 	}
-	table, err := g.descend(g.root, &keys, start)
+	table, err := b.descend(b.root, &keys, start)
 	if err != nil {
 		return nil, err
 	}
 
-	name := g.keyOf(keys.Node())
-	old := table.Child(name)
+	name := b.keyOf(keys.Node())
+	n := table.Child(name)
 	switch {
-	case old == nil:
-		old = table.add(g.newTable(name, start, Explicit))
+	case n == nil:
+		n = table.add(b.newTable(name, start, Explicit))
 		if list {
-			old.Kind = Array
+			n.Kind = Array
 		}
-	case !list && old.isImplicitTable():
-		old.Origin = Explicit
-		old.KeyAt = start
-		old.Start = start
-		old.End = start
-	case !list || !old.isTableArray():
-		return nil, g.secondHeader(old, start, list)
+	case !list && n.isImplicitTable():
+		n.Origin = Explicit
+		n.KeyAt = start
+		n.Start = start
+		n.End = start
+	case !list || !n.isTableArray():
+		return nil, b.secondHeader(n, start, list)
 	}
 	if !list {
-		return old, nil
+		return n, nil
 	}
-	return old.add(g.newTable("", start, Explicit)), nil
+	element := b.newTable("", start, Explicit)
+	return n.add(element), nil
 }
 
 // newTable returns a table that a header or a dotted key creates.
-func (g *treeBuilder) newTable(key string, at uint32, origin Origin) *Node {
-	return g.newNode(Node{Key: key, KeyAt: at, Start: at, End: at, Kind: Table, Origin: origin})
+func (b *treeBuilder) newTable(key string, at uint32, origin Origin) *Node {
+	return b.newNode(Node{Key: key, KeyAt: at, Start: at, End: at, Kind: Table, Origin: origin})
 }
 
 // descend follows all parts of a dotted key except the last one. It leaves the iterator keys at that last part.
-func (g *treeBuilder) descend(table *Node, keys *unstable.Iterator, at uint32) (*Node, *Error) {
+func (b *treeBuilder) descend(table *Node, keys *unstable.Iterator, at uint32) (*Node, *Error) {
 	for depth := 0; !keys.IsLast(); depth++ {
 		if depth == maxDepth {
-			return nil, g.tooDeep(keys.Node().Raw.Offset)
+			return nil, b.tooDeep(keys.Node().Raw.Offset)
 		}
-		name := g.keyOf(keys.Node())
+		name := b.keyOf(keys.Node())
 		c := table.Child(name)
 		if c == nil {
-			c = table.add(g.newTable(name, at, Implicit))
+			c = table.add(b.newTable(name, at, Implicit))
 		}
 		if c.isTableArray() {
 			c = c.Children[len(c.Children)-1]
 		}
 		if c.Kind != Table || c.Origin == Inline {
-			return nil, g.setTwice(c, keys.Node().Raw.Offset)
+			return nil, b.setTwice(c, keys.Node().Raw.Offset)
 		}
 		table = c
 		keys.Next()
@@ -303,21 +303,21 @@ func (g *treeBuilder) descend(table *Node, keys *unstable.Iterator, at uint32) (
 	return table, nil
 }
 
-// pair adds a key with its value to a table, and returns where the value ends.
-func (g *treeBuilder) pair(table *Node, e *unstable.Node, depth int) (uint32, *Error) {
+// addKeyValue adds a key with its value to a table, and returns where the value ends.
+func (b *treeBuilder) addKeyValue(table *Node, e *unstable.Node, depth int) (uint32, *Error) {
 	keys := e.Key()
 	keys.Next()
-	table, err := g.descend(table, &keys, keys.Node().Raw.Offset)
+	table, err := b.descend(table, &keys, keys.Node().Raw.Offset)
 	if err != nil {
 		return 0, err
 	}
 	last := keys.Node()
-	name := g.keyOf(last)
+	name := b.keyOf(last)
 	if old := table.Child(name); old != nil {
-		return 0, g.setTwice(old, last.Raw.Offset)
+		return 0, b.setTwice(old, last.Raw.Offset)
 	}
 	keyEnd := last.Raw.Offset + last.Raw.Length
-	n, err := g.value(e.Value(), g.skip(keyEnd), depth)
+	n, err := b.value(e.Value(), b.skipSeparators(keyEnd), depth)
 	if err != nil {
 		return 0, err
 	}
@@ -330,11 +330,11 @@ func (g *treeBuilder) pair(table *Node, e *unstable.Node, depth int) (uint32, *E
 var scalarKinds = map[unstable.Kind]Kind{unstable.Bool: Bool, unstable.Integer: Integer, unstable.Float: Float}
 
 // value creates the node for the value at the offset start.
-func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *Error) {
+func (b *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *Error) {
 	if depth == maxDepth {
-		return nil, g.tooDeep(start)
+		return nil, b.tooDeep(start)
 	}
-	n := g.newNode(Node{KeyAt: start, Start: start, End: start + v.Raw.Length})
+	n := b.newNode(Node{KeyAt: start, Start: start, End: start + v.Raw.Length})
 	switch v.Kind {
 	case unstable.String:
 		n.Kind = String
@@ -345,8 +345,11 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 	case unstable.InlineTable:
 		n.Kind = Table
 	default:
-		n.Kind = cmp.Or(scalarKinds[v.Kind], DateTime)
-		n.Text = g.text[n.Start:n.End]
+		n.Kind = DateTime // the parser has several kinds of dates and times
+		if kind, ok := scalarKinds[v.Kind]; ok {
+			n.Kind = kind
+		}
+		n.Text = b.text[n.Start:n.End]
 		return n, nil
 	}
 
@@ -354,55 +357,55 @@ func (g *treeBuilder) value(v *unstable.Node, start uint32, depth int) (*Node, *
 	for children := v.Children(); children.Next(); {
 		child := children.Node()
 		if child.Kind == unstable.KeyValue {
-			end, err := g.pair(n, child, depth+1)
+			end, err := b.addKeyValue(n, child, depth+1)
 			if err != nil {
 				return nil, err
 			}
 			n.End = end
 			continue
 		}
-		item, err := g.value(child, g.skip(n.End), depth+1)
+		item, err := b.value(child, b.skipSeparators(n.End), depth+1)
 		if err != nil {
 			return nil, err
 		}
 		n.add(item)
 		n.End = item.End
 	}
-	n.End = g.skip(n.End) + 1 // after the closing bracket
+	n.End = b.skipSeparators(n.End) + 1 // after the closing bracket
 	return n, nil
 }
 
-// skip returns the offset of the next value, or of the end of the list or table.
-func (g *treeBuilder) skip(at uint32) uint32 {
+// skipSeparators returns the offset of the next value, or of the end of the list or table.
+func (b *treeBuilder) skipSeparators(at uint32) uint32 {
 	for ; ; at++ {
-		switch g.text[at] {
+		switch b.text[at] {
 		case ' ', '\t', '\r', '\n', ',', '=':
 		case '#':
-			at += uint32(strings.IndexByte(g.text[at:], '\n'))
+			at += uint32(strings.IndexByte(b.text[at:], '\n'))
 		default:
 			return at
 		}
 	}
 }
 
-func (g *treeBuilder) tooDeep(at uint32) *Error {
+func (b *treeBuilder) tooDeep(at uint32) *Error {
 	return &Error{Start: int(at), Cause: Cause{Message: fmt.Sprintf("nested more than %d levels deep", maxDepth)}}
 }
 
 // setTwice returns the error of a second value with the same key.
-func (g *treeBuilder) setTwice(old *Node, at uint32) *Error {
+func (b *treeBuilder) setTwice(old *Node, at uint32) *Error {
 	return &Error{Start: int(at), Cause: Cause{
-		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), g.line(old)),
+		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), b.line(old)),
 		Legal:   "each key only once",
 	}}
 }
 
 // secondHeader returns the error of a header whose name is already in use.
-func (g *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
+func (b *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
 	name := old.Header()
 	single := "[" + name + "]"
 	double := "[[" + name + "]]"
-	line, _, _ := strings.Cut(g.text[at:], "\n")
+	line, _, _ := strings.Cut(b.text[at:], "\n")
 	header := withoutComment(line)
 	err := &Error{Start: int(at), End: int(at) + len(header)}
 	switch {
@@ -421,26 +424,26 @@ func (g *treeBuilder) secondHeader(old *Node, at uint32, list bool) *Error {
 			Legal:      double + " before each of them",
 			Suggestion: double,
 		}
-	case old.Kind == Table && g.schema.Repeats(name):
+	case old.Kind == Table && b.schema.Repeats(name):
 		err.Cause = Cause{
-			Message: fmt.Sprintf("a second %s, after that of line %d", single, g.line(old)),
+			Message: fmt.Sprintf("a second %s, after that of line %d", single, b.line(old)),
 			Legal:   double + " before each of them, including the first",
 		}
 	default:
 		err.Cause = Cause{
-			Message: fmt.Sprintf("the table %s exists already, at line %d", name, g.line(old)),
+			Message: fmt.Sprintf("the table %s exists already, at line %d", name, b.line(old)),
 			Legal:   "one " + single + " with all of its keys",
 		}
 	}
 	return err
 }
 
-func (g *treeBuilder) line(n *Node) int { return 1 + strings.Count(g.text[:n.KeyAt], "\n") }
+func (b *treeBuilder) line(n *Node) int { return 1 + strings.Count(b.text[:n.KeyAt], "\n") }
 
 // invalidText returns the offset of the first byte that is not UTF-8 text, or -1.
 func invalidText(text string) int {
-	if !utf8.ValidString(text) { // many times faster than the search
-		text = strings.ToValidUTF8(text, "\x00")
+	if !utf8.ValidString(text) { // many times faster than ToValidUTF8
+		text = strings.ToValidUTF8(text, "\x00") // NUL is not text either, so one search finds both
 	}
 	return strings.IndexByte(text, 0)
 }
