@@ -10,7 +10,7 @@ import (
 // addresses translates the virtual addresses, and the excluded ones, which adverts do not list.
 func (t *translator) addresses(s *statement, r *router) (listed, excluded []string) {
 	for _, a := range s.entries("virtual_ipaddress") {
-		p, ok := prefix(a.name)
+		p, ok := parsePrefix(a.name)
 		if ok && r.isOtherFamily(p) {
 			t.notes.todo(a.Place, a.name,
 				"keepalived ignores it, because the first address has a different family: "+
@@ -33,14 +33,14 @@ func (r *router) isOtherFamily(p netip.Prefix) bool {
 // address translates one line of virtual_ipaddress or virtual_ipaddress_excluded. It returns nil if keepalived ignores
 // the line.
 func (t *translator) address(a *statement, r *router) []string {
-	p, ok := prefix(a.name)
+	p, ok := parsePrefix(a.name)
 	if !ok {
 		t.notes.todo(a.Place, a.name, "not an address, so keepalived ignores it")
 		return nil
 	}
 	r.addresses = append(r.addresses, p)
 	text := p.String()
-	elsewhere := false
+	onOtherInterface := false
 	words := queue(a.args)
 	for len(words) > 0 {
 		word := words.next()
@@ -48,13 +48,13 @@ func (t *translator) address(a *statement, r *router) []string {
 		case "dev":
 			device := words.next()
 			switch device {
-			case r.ifname, r.mac:
+			case r.ifname, r.vmacName:
 			case "lo":
 				t.notes.differs(a.Place, "dev lo",
 					"the address is on the interface of the virtual router, because haldir puts none on lo")
 			default:
 				text += " dev " + device
-				elsewhere = true
+				onOtherInterface = true
 			}
 		case "label", "scope":
 			text += " " + word + " " + words.next()
@@ -74,14 +74,14 @@ func (t *translator) address(a *statement, r *router) []string {
 			t.notes.todo(a.Place, word, "keepalived ignores this in the line of an address")
 		}
 	}
-	if elsewhere {
-		t.noTrack(a)
+	if onOtherInterface {
+		t.reportNoTrack(a)
 	}
 	return []string{quote(text)}
 }
 
-// noTrack adds a note if an address or a route on another interface has no_track.
-func (t *translator) noTrack(s *statement) {
+// reportNoTrack adds a note if an address or a route on another interface has no_track.
+func (t *translator) reportNoTrack(s *statement) {
 	if slices.Contains(s.args, "no_track") {
 		t.notes.todo(s.Place, "no_track",
 			"haldir has no such option, so a node that loses this address or route with its "+
@@ -135,12 +135,12 @@ func (t *translator) route(s *statement, r *router) string {
 		case "dev":
 			device := words.next()
 			switch {
-			case hops > 1:
-			case device == r.mac, device == r.ifname:
+			case hops > 1: // the device of a further next hop
+			case device == r.vmacName, device == r.ifname:
 				rest += " dev " + r.ifname
 			default:
 				rest += " dev " + device
-				t.noTrack(s)
+				t.reportNoTrack(s)
 			}
 		case "src", "table", "metric":
 			rest += " " + word + " " + words.next()
@@ -152,7 +152,7 @@ func (t *translator) route(s *statement, r *router) string {
 			words.next()
 		case "inet", "inet6", "no_track":
 		default:
-			_, isPrefix := prefix(word)
+			_, isPrefix := parsePrefix(word)
 			if (isPrefix && to == "") || word == "default" {
 				to = word
 				continue
@@ -163,7 +163,7 @@ func (t *translator) route(s *statement, r *router) string {
 		}
 	}
 
-	if p, ok := prefix(to); ok && p.Bits() == 0 {
+	if p, ok := parsePrefix(to); ok && p.Bits() == 0 {
 		to = "default"
 	}
 	if to == "" {

@@ -14,11 +14,11 @@ const maxWeighted = 254
 // checkChangeover reports the properties of a virtual router that hinder the steps of docs/keepalived.md, or that
 // change which node is elected. The parameter others lists the nodes of which only the priority is known.
 func (t *translator) checkChangeover(r *router, others []Source) {
-	raise := 0
+	maxIncrease := 0
 	for _, k := range t.trackersOf(r) {
-		raise += max(k.weight, 0)
+		maxIncrease += max(k.weight, 0)
 	}
-	for _, own := range r.all {
+	for _, own := range r.perNode {
 		if !own.advertises {
 			t.notes.todo(own.Place, own.instance, "has no virtual_ipaddress, so this pair cannot switch node by node: "+
 				"haldir advertises a placeholder, and each program drops the adverts of the other. "+
@@ -26,7 +26,7 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 		}
 		at := own.item("priority").Place
 		about := fmt.Sprint("priority ", own.priority)
-		if own.priority >= takeoverPriority || own.priority+raise >= maxWeighted {
+		if own.priority >= takeoverPriority || own.priority+maxIncrease >= maxWeighted {
 			t.notes.todo(at, about, "is too high for the switch, in which the other node takes over with %d: "+
 				"first lower the priorities in keepalived, so that they stay below that with their weights, "+
 				"and import again", takeoverPriority)
@@ -43,5 +43,5 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 func (r *router) hasEqualBackup(priority int, others []Source) bool {
 	isEqualBackup := func(o *router) bool { return o.priority == priority && !o.startsAsMaster }
 	hasPriority := func(o Source) bool { return o.Priority == priority }
-	return slices.ContainsFunc(r.all, isEqualBackup) || slices.ContainsFunc(others, hasPriority)
+	return slices.ContainsFunc(r.perNode, isEqualBackup) || slices.ContainsFunc(others, hasPriority)
 }

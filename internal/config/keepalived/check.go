@@ -25,9 +25,10 @@ type real struct {
 	checks []*block
 }
 
+// real translates the real_server s of the virtual_server vs. It returns nil if keepalived ignores the server.
 func (t *translator) real(vs, s *statement, svc *service) *real {
 	port := s.arg(1)
-	a, err := netip.ParseAddr(host(s.arg(0)))
+	a, err := netip.ParseAddr(bareAddress(s.arg(0)))
 	if err != nil {
 		t.notes.todo(s.Place, s.text(), "not an address, so keepalived ignores the real server")
 		s.markAllUsed()
@@ -38,7 +39,7 @@ func (t *translator) real(vs, s *statement, svc *service) *real {
 		port = "" // the default is the port of the service
 	}
 	server := serverAddress(a, port, svc.forward)
-	if t.isItsOnlyRealServer(vs) {
+	if t.isOnlyRealServer(vs) {
 		server = "local"
 		t.notes.todo(s.Place, s.text(),
 			"differs between the nodes, and became \"local\", the node itself: "+
@@ -72,15 +73,15 @@ func (t *translator) real(vs, s *statement, svc *service) *real {
 	threshold("lower", "lthreshold")
 
 	for _, c := range s.all(checkers...) {
-		for _, one := range hosts(c) {
+		for _, one := range splitByHost(c) {
 			r.checks = append(r.checks, t.check(one, s, vs, port, svc)...)
 		}
 	}
 	return r
 }
 
-// hosts returns a checker for each host block of an SMTP_CHECK. No other checker can contain host blocks.
-func hosts(c *statement) []*statement {
+// splitByHost returns a checker for each host block of an SMTP_CHECK. No other checker can contain host blocks.
+func splitByHost(c *statement) []*statement {
 	if c.get("host") == nil {
 		return []*statement{c}
 	}
@@ -89,13 +90,13 @@ func hosts(c *statement) []*statement {
 	})
 }
 
-// check translates one checker. Its settings can come from the checker, the real server or the virtual server. Each url
-// block becomes a separate check.
+// check translates one checker. Its settings can come from the checker c, the real server rs or the virtual server vs.
+// Each url block becomes a separate check. The parameter port is the port of the real server, or "".
 func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*block {
 	lookup := func(name string) *statement { return cmp.Or(c.get(name), rs.get(name), vs.get(name)) }
 	b := newBlock(c.Place, "[service.check]")
 	retries := 1 // the default values of keepalived
-	pause := time.Second
+	retryDelay := time.Second
 	switch c.name {
 	case "TCP_CHECK":
 		b.text(c.Place, "type", "tcp")
@@ -105,10 +106,10 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		b.text(c.Place, "type", "smtp")
 		b.copy("helo", c.get("helo_name"))
 	case "HTTP_GET", "SSL_GET":
-		pause = 3 * time.Second
+		retryDelay = 3 * time.Second
 	case "DNS_CHECK":
 		retries = 3
-		pause = 0 // no different interval after a failure
+		retryDelay = 0 // no different interval after a failure
 		b.text(c.Place, "type", "dns")
 		t.notes.differs(c.Place, c.name, "also fails if the answer has no record of the requested type")
 		if n := c.get("name"); n != nil && n.arg(0) != "." {
@@ -127,8 +128,8 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	}
 
 	switch {
-	case c.name == "PING_CHECK":
-	case c.name != "MISC_CHECK":
+	case c.name == "PING_CHECK": // needs no port
+	case c.name != "MISC_CHECK": // connects to a port
 		defaultPort := svc.port // the port of a real server matters only with NAT
 		if svc.forward == "nat" && port != "" {
 			defaultPort = port
@@ -141,36 +142,39 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		if want != "" && want != defaultPort {
 			b.set(at.Place, "port", want)
 		}
-	case svc.mark || svc.port == allPorts:
+	case svc.byMark || svc.port == allPorts: // a MISC_CHECK of a service that has no single port
 		it := b.set(c.Place, "port", cmp.Or(port, "1"))
 		it.comment = "only for HALDIR_PORT"
 	}
 	if connectIP := c.get("connect_ip"); connectIP != nil {
-		address := host(connectIP.arg(0))
-		if address != host(rs.arg(0)) {
+		address := bareAddress(connectIP.arg(0))
+		if address != bareAddress(rs.arg(0)) {
 			b.text(connectIP.Place, "address", address)
 		}
 	}
 
-	delay, every := t.positive("delay_loop", time.Minute, c, rs, vs)
-	every = t.within(delay, every, 100*time.Millisecond, time.Hour, time.Millisecond)
-	pause = cmp.Or(pause, every)
-	name := "connect_timeout"
-	wait := 5 * time.Second
-	if c.name == "MISC_CHECK" {
-		name, wait = "misc_timeout", every
+	everyLine, every := t.findDuration("delay_loop", time.Minute, c, rs, vs)
+	every = t.clamp(everyLine, every, 100*time.Millisecond, time.Hour, time.Millisecond)
+	if retryDelay == 0 {
+		retryDelay = every
 	}
-	limit, timeout := t.positive(name, wait, c, rs, vs)
-	timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
+	timeoutKeyword := "connect_timeout"
+	defaultTimeout := 5 * time.Second
+	if c.name == "MISC_CHECK" {
+		timeoutKeyword = "misc_timeout"
+		defaultTimeout = every
+	}
+	timeoutLine, timeout := t.findDuration(timeoutKeyword, defaultTimeout, c, rs, vs)
+	timeout = t.clamp(timeoutLine, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
 	retry := cmp.Or(c.get("nb_get_retry"), lookup("retry"))
 	fall := 1 + t.number(retry, 0, between(0, 99), retries)
 
 	b.duration(c.Place, "every", every)
 	if fall > 1 {
-		doubt := lookup("delay_before_retry")
-		pause = t.seconds(doubt, 0, pause)
-		pause = t.within(doubt, pause, 100*time.Millisecond, time.Hour, time.Millisecond)
-		b.duration(c.Place, "every_doubt", pause)
+		retryLine := lookup("delay_before_retry")
+		retryDelay = t.seconds(retryLine, 0, retryDelay)
+		retryDelay = t.clamp(retryLine, retryDelay, 100*time.Millisecond, time.Hour, time.Millisecond)
+		b.duration(c.Place, "every_doubt", retryDelay)
 	}
 	b.duration(c.Place, "timeout", timeout)
 	b.number(c.Place, "fall", fall)
@@ -185,7 +189,7 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	}
 	return slicesx.Map(urls, func(u *statement) *block {
 		one := newBlock(u.Place, b.head)
-		t.page(c, u, lookup("virtualhost"), one)
+		t.httpCheck(c, u, lookup("virtualhost"), one)
 		for _, it := range b.items {
 			// A copy, because haldir might refuse the key in only one of the checks.
 			one.items = append(one.items, new(*it))
@@ -194,8 +198,9 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	})
 }
 
-// page translates one url of HTTP_GET or SSL_GET.
-func (t *translator) page(c, u, host *statement, b *block) {
+// httpCheck translates u, which is one url block of the HTTP_GET or SSL_GET c. The parameter host is the virtualhost
+// that applies if u has none, or nil.
+func (t *translator) httpCheck(c, u, host *statement, b *block) {
 	types := map[string]string{"HTTP_GET": "http", "SSL_GET": "https"}
 	b.text(c.Place, "type", types[c.name])
 	b.copy("path", u.get("path"))
@@ -218,7 +223,7 @@ func (t *translator) page(c, u, host *statement, b *block) {
 		}
 	}
 	if r := u.get("regex"); r != nil {
-		pattern := t.flags(u.get("regex_options")) + r.arg(0)
+		pattern := t.regexpFlags(u.get("regex_options")) + r.arg(0)
 		if _, err := regexp.Compile(pattern); err != nil || u.get("regex_no_match") != nil {
 			t.notes.todo(r.Place, r.name, noRegexp)
 		} else {
@@ -236,8 +241,8 @@ func (t *translator) page(c, u, host *statement, b *block) {
 	}
 }
 
-// flags converts the options of a regular expression to a prefix such as (?i).
-func (t *translator) flags(s *statement) string {
+// regexpFlags converts the options of a regular expression to a prefix such as (?i).
+func (t *translator) regexpFlags(s *statement) string {
 	if s == nil {
 		return ""
 	}
@@ -289,7 +294,7 @@ func (t *translator) misc(c *statement, b *block) bool {
 		return false
 	}
 	b.text(line.Place, "type", "exec")
-	b.set(line.Place, "command", quoted(words))
+	b.set(line.Place, "command", quoteList(words))
 	b.text(line.Place, "user", user)
 	if d := c.get("misc_dynamic"); d.isOn() {
 		b.set(d.Place, "exit_weight", "true")
@@ -301,13 +306,13 @@ func (t *translator) misc(c *statement, b *block) bool {
 // their own.
 func (svc *service) shareChecks() {
 	var shared []*block
-	if most := svc.commonChecks(); most != nil {
-		cannotInherit := func(r *real) bool { return !inherits(r.checks, most) }
-		if !slices.ContainsFunc(svc.real, cannotInherit) {
-			shared = most
+	if common := svc.commonChecks(); common != nil {
+		cannotOverride := func(r *real) bool { return !canOverride(r.checks, common) }
+		if !slices.ContainsFunc(svc.real, cannotOverride) {
+			shared = common
 		}
 	}
-	svc.ownChecks(shared)
+	svc.addOwnChecks(shared)
 	for _, c := range shared {
 		if len(shared) > 1 {
 			c.head = "[[service.check]]"
@@ -317,7 +322,7 @@ func (svc *service) shareChecks() {
 }
 
 // commonChecks returns the checks that most real servers have, or nil. Checks that name an address do not count.
-func (svc *service) commonChecks() (most []*block) {
+func (svc *service) commonChecks() (common []*block) {
 	count := map[string]int{}
 	for _, r := range svc.real {
 		text := rendered(r.checks)
@@ -328,44 +333,46 @@ func (svc *service) commonChecks() (most []*block) {
 		if len(r.checks) == 0 || namesAddress {
 			continue
 		}
-		if most == nil || count[text] > count[rendered(most)] {
-			most = r.checks
+		if common == nil || count[text] > count[rendered(common)] {
+			common = r.checks
 		}
 	}
-	return most
+	return common
 }
 
 // rendered returns the text of checks, which is the same for equal checks.
 func rendered(checks []*block) string {
-	w := &written{owner: map[int]owner{}}
+	w := &document{origins: map[int]lineOrigin{}}
 	for _, c := range checks {
 		w.topLevel(c)
 	}
 	return w.String()
 }
 
-// inherits reports whether a real server can keep exactly its own checks if its service gets the shared ones. If both
-// have a single check of the same type, the real server's check inherits every key that it does not set itself.
-func inherits(own, shared []*block) bool {
-	if !alike(own, shared) {
+// canOverride reports whether a real server can keep exactly its own checks if its service gets the shared ones. If
+// both have a single check of the same type, the real server's check inherits every key that it does not set itself.
+func canOverride(own, shared []*block) bool {
+	if !sameSingleType(own, shared) {
 		return len(own) > 0
 	}
 	wouldInherit := func(it *item) bool { return own[0].item(it.key) == nil }
 	return !slices.ContainsFunc(shared[0].items, wouldInherit)
 }
 
-// alike reports whether each list contains a single check, and both checks have the same type.
-func alike(own, shared []*block) bool {
+// sameSingleType reports whether each list contains a single check, and both checks have the same type.
+func sameSingleType(own, shared []*block) bool {
 	return len(own) == 1 && len(shared) == 1 && own[0].value("type") == shared[0].value("type")
 }
 
-// ownChecks adds the checks of each real server that differ from the shared ones.
-func (svc *service) ownChecks(shared []*block) {
+// addOwnChecks adds the checks of each real server that differ from the shared ones.
+func (svc *service) addOwnChecks(shared []*block) {
 	for _, r := range svc.real {
 		if rendered(r.checks) == rendered(shared) {
 			continue
 		}
-		inherited := func(it *item) bool { return alike(r.checks, shared) && shared[0].value(it.key) == it.value() }
+		inherited := func(it *item) bool {
+			return sameSingleType(r.checks, shared) && shared[0].value(it.key) == it.value()
+		}
 		for _, c := range r.checks {
 			own := newBlock(c.Place, "[service.real.check]")
 			own.items = slices.DeleteFunc(slices.Clone(c.items), inherited)

@@ -11,23 +11,23 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// block is a table of the result.
+// block is a TOML table of the result. Its Place is the line of the input from which it was translated.
 type block struct {
 	Place
 	head    string // such as [[vrrp]]
-	comment string // above it
+	comment string // written above the head
 	items   []*item
-	tables  []*block
-	leftOut string // why the table is commented out; empty if it is not
+	tables  []*block // its subtables
+	leftOut string   // why the table is commented out; empty if it is not
 }
 
 // item is a key of a table. It has one value, or a list.
 type item struct {
 	Place
 	key     string
-	values  []string // in TOML
-	list    bool
-	comment string
+	values  []string // in TOML syntax, so strings are quoted
+	list    bool     // the values are written as an array; otherwise there is exactly one
+	comment string   // written at the end of the line
 	leftOut string   // why the key is commented out; empty if it is not
 	command []string // the program of a notification
 }
@@ -127,22 +127,24 @@ func (it *item) value() string {
 	return "[\n  " + strings.Join(it.values, ",\n  ") + ",\n]"
 }
 
-// written is the text of the result. The field owner maps each line number to the origin of that line.
-type written struct {
+// document is the text of the result.
+type document struct {
 	strings.Builder
-	owner map[int]owner
+	origins map[int]lineOrigin // has an entry for each line number, starting with 1
 }
 
-type owner struct {
-	top, table *block
-	item       *item // nil for the head
+// lineOrigin is the table and the key from which a line was written. It is zero if the line belongs to no table.
+type lineOrigin struct {
+	top   *block // the top-level table
+	table *block // top, or the subtable that contains the line
+	item  *item  // nil for the head of the table
 }
 
 // line writes text, which may have several lines, and records its origin.
-func (w *written) line(text string, asComment bool, origin owner) {
+func (w *document) line(text string, asComment bool, origin lineOrigin) {
 	for part := range strings.SplitSeq(text, "\n") {
-		lineNumber := len(w.owner) + 1
-		w.owner[lineNumber] = origin
+		lineNumber := len(w.origins) + 1
+		w.origins[lineNumber] = origin
 		if asComment {
 			part = strings.TrimRight("# "+part, " ")
 		}
@@ -151,14 +153,14 @@ func (w *written) line(text string, asComment bool, origin owner) {
 }
 
 // plain writes text that belongs to no table.
-func (w *written) plain(text string) { w.line(text, false, owner{}) }
+func (w *document) plain(text string) { w.line(text, false, lineOrigin{}) }
 
 // comment writes a comment that belongs to no table.
-func (w *written) comment(text string) { w.line(text, true, owner{}) }
+func (w *document) comment(text string) { w.line(text, true, lineOrigin{}) }
 
 // write renders the document.
-func write(head string, blocks []*block) *written {
-	w := &written{owner: map[int]owner{}}
+func write(head string, blocks []*block) *document {
+	w := &document{origins: map[int]lineOrigin{}}
 	w.plain(head)
 	for _, b := range blocks {
 		w.plain("")
@@ -168,11 +170,11 @@ func write(head string, blocks []*block) *written {
 }
 
 // topLevel writes a table that is not part of another table.
-func (w *written) topLevel(b *block) { w.block(b, b, false) }
+func (w *document) topLevel(b *block) { w.block(b, b, false) }
 
 // block writes b, which is the table top or one of its subtables.
-func (w *written) block(top, b *block, asComment bool) {
-	origin := owner{top: top, table: b}
+func (w *document) block(top, b *block, asComment bool) {
+	origin := lineOrigin{top: top, table: b}
 	if b.comment != "" {
 		w.comment(b.comment)
 	}
@@ -207,8 +209,10 @@ func quote(s string) string {
 	return strings.ReplaceAll(encoded, "\x7f", `\u007F`)
 }
 
-// quoted returns a list of strings in TOML.
-func quoted(words []string) string { return "[" + strings.Join(slicesx.Map(words, quote), ", ") + "]" }
+// quoteList returns a list of strings in TOML.
+func quoteList(words []string) string {
+	return "[" + strings.Join(slicesx.Map(words, quote), ", ") + "]"
+}
 
 // readable returns a duration as people write it: "60s" and "5m".
 func readable(d time.Duration) string {

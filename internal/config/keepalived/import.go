@@ -39,23 +39,23 @@ var ErrSample = errors.New("this is the sample file of the keepalived package, u
 func Import(files fs.FS, sources []Source) (*Result, error) {
 	ns := &notes{}
 	var nodes []*translator
-	var others []Source // without a file
+	var others []Source // the nodes of which only the priority is known
 	for _, s := range sources {
 		if s.Priority > 0 {
 			others = append(others, s)
 			continue
 		}
-		t, conditions, err := translateSource(files, s, s.Node, ns)
+		t, conditions, err := parseSource(files, s, s.Node, ns)
 		if s.Node == "" && len(conditions) > 0 {
-			// This is one file for all nodes: a line with @NAME is only for that node. Read the
-			// file once for each of them.
+			// This is one file for all nodes: a line with @NAME is only for that node. Discard the
+			// result above, with its notes and its error, and read the file once for each node.
 			*ns = notes{}
 			for _, name := range conditions {
-				t, _, err := translateSource(files, s, name, ns)
+				t, _, err := parseSource(files, s, name, ns)
 				if err != nil {
 					return nil, err
 				}
-				t.Node = nameOf(name)
+				t.Node = validName(name)
 				nodes = append(nodes, t)
 			}
 			ns.todo(Place{File: s.Name}, strings.Join(conditions, ", "),
@@ -97,18 +97,19 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 // finish completes an import. The parameter program names the origin of the file: keepalived or ipvsadm.
 func finish(program, file string, blocks []*block, ns *notes) (*Result, error) {
 	head := "# From " + file + ", by `haldir import " + program + "`. `haldir check` shows the effect on each node."
-	text, err := renderValid(head, blocks, ns)
+	text, err := renderValid(head, blocks, ns) // with ErrNothing, there is still a text
 	return &Result{Text: text, Notes: ns.sorted()}, err
 }
 
-// translateSource reads a node's file and builds its tree. If a variable is undefined, it also returns the names
-// after @, because a line for one of these nodes might define the variable.
-func translateSource(files fs.FS, s Source, id string, ns *notes) (*translator, []string, error) {
-	r := &reader{files: files, id: id, notes: ns, variables: map[string]string{}, names: map[string]bool{}}
+// parseSource reads a file as the given node does, and builds its tree. It also returns the conditions, which are the
+// node names after @. It returns them even with the error for an undefined variable, because a line for one of these
+// nodes might define the variable.
+func parseSource(files fs.FS, s Source, node string, ns *notes) (*translator, []string, error) {
+	r := &reader{files: files, node: node, notes: ns, variables: map[string]string{}, conditions: map[string]bool{}}
 	if err := r.read(s.Path, s.Name); err != nil {
 		return nil, nil, err
 	}
-	conditions := slices.Sorted(maps.Keys(r.names))
+	conditions := slices.Sorted(maps.Keys(r.conditions))
 	for _, l := range r.lines {
 		if isTemplate(l.text) {
 			return nil, nil, fmt.Errorf(
@@ -130,7 +131,7 @@ func translateSource(files fs.FS, s Source, id string, ns *notes) (*translator, 
 	}
 
 	root := parse(r.lines, ns)
-	hasBlock := slices.ContainsFunc(root.block, func(b *statement) bool { return b.open })
+	hasBlock := slices.ContainsFunc(root.block, func(b *statement) bool { return b.hasBraces })
 	if !hasBlock {
 		hint := "it has no vrrp_instance, virtual_server or other block"
 		addsIPVSService := func(l line) bool { return strings.HasPrefix(l.text, "-A -") }

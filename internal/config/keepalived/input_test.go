@@ -490,7 +490,7 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 				continue
 			}
 			text := key + " 7"
-			if (&statement{known: keywords[block]}).hasBlock(key) {
+			if (&statement{known: keywords[block]}).takesBlock(key) {
 				text += " { 192.0.2.77 }"
 			}
 			after, report := imported(t, strings.Replace(file, "KEY", text, 1), nil)

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// errNames means that a table contains host names or port names instead of numbers.
-var errNames = errors.New("not numeric: save the table with ipvsadm-save -n")
+// errNotNumeric means that a table contains host names or port names instead of numbers.
+var errNotNumeric = errors.New("not numeric: save the table with ipvsadm-save -n")
 
 // ImportIPVS translates a table that ipvsadm-save or ipvsadm -S has written. It translates each service like a
 // virtual_server of keepalived.
@@ -23,7 +23,7 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 	}
 	t := &translator{notes: &notes{}}
 	var services []*statement
-	known := map[string]*statement{}
+	serviceByKey := map[string]*statement{}
 	var firstNameErr error // of the first line with a name instead of a number
 	for i, text := range decode(data) {
 		at := Place{name, i + 1}
@@ -34,20 +34,20 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 		if len(words) == 0 {
 			continue
 		}
-		s, service, err := entry(at, words)
+		s, service, err := parseIPVSLine(at, words)
 		switch {
 		case err != nil:
 			t.notes.todo(at, text, "%v", err)
-			if errors.Is(err, errNames) && firstNameErr == nil {
+			if errors.Is(err, errNotNumeric) && firstNameErr == nil {
 				firstNameErr = fmt.Errorf("%v: %w", at, err)
 			}
 		case s.name == "virtual_server":
-			known[service] = s
+			serviceByKey[service] = s
 			services = append(services, s)
-		case known[service] == nil:
+		case serviceByKey[service] == nil:
 			t.notes.todo(at, text, "there is no such service before this line")
 		default:
-			t.addReal(known[service], s)
+			t.addReal(serviceByKey[service], s)
 		}
 	}
 	if len(services) == 0 {
@@ -62,7 +62,7 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 		t.virtualServer(s)
 	}
 	t.nameServices()
-	t.holdAll()
+	t.assignAddresses()
 	t.notes.todo(Place{File: name}, "health checks",
 		"are not part of the table: "+
 			"add a [service.check] to each service, otherwise its real servers are always in the pool")
@@ -120,9 +120,9 @@ var (
 	optionProtocols = map[string]string{"-t": "TCP", "-u": "UDP", "--sctp-service": "SCTP"}
 )
 
-// entry translates the options of one line, short or long, to a virtual_server or real_server. It also returns
+// parseIPVSLine translates the options of one line, short or long, to a virtual_server or real_server. It also returns
 // the service that the line names.
-func entry(at Place, words queue) (s *statement, service string, err error) {
+func parseIPVSLine(at Place, words queue) (s *statement, service string, err error) {
 	s = &statement{Place: at}
 	add := func(name string, args ...string) {
 		s.block = append(s.block, &statement{Place: at, name: name, args: args})
@@ -196,10 +196,10 @@ func endpoint(text string) ([]string, error) {
 	if err != nil {
 		host = strings.Trim(text, "[]")
 	}
-	_, wrongHost := netip.ParseAddr(host)
-	_, wrongPort := strconv.Atoi(cmp.Or(port, "0"))
-	if wrongHost != nil || wrongPort != nil {
-		return nil, fmt.Errorf("%s: %w", shorten(text), errNames)
+	_, hostErr := netip.ParseAddr(host)
+	_, portErr := strconv.Atoi(cmp.Or(port, "0"))
+	if hostErr != nil || portErr != nil {
+		return nil, fmt.Errorf("%s: %w", shorten(text), errNotNumeric)
 	}
 	return []string{host, port}, nil
 }

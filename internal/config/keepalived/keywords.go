@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// keywords lists the keywords of each block in keepalived 2.0 to 2.4. It maps each keyword to a text that explains how
-// haldir behaves without it. The text is empty if the keyword is translated, and begins with the constant todo if the
-// user has to do something. The report omits the texts noNeed and aboutMail.
+// keywords lists the keywords of each block in keepalived 2.0 to 2.4. The block "" is the top level. It maps each
+// keyword to a text that explains how haldir behaves without it. The text is empty if the keyword is translated, and
+// begins with the constant todo if the user has to do something. The report omits the texts noNeed and aboutMail.
 var keywords = map[string]map[string]string{
 	"": textByKeyword(map[string]string{
 		"": `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
@@ -168,6 +168,7 @@ var listKeywords = strings.Fields(`virtual_ipaddress virtual_ipaddress_excluded 
 	interface_up_down_delays static_ipaddress static_routes static_rules track_group garp_group linkbeat_interfaces
 	bfd_instance SSL BFD_CHECK FILE_CHECK`)
 
+// init adds the keywords of the checkers, which have most of them in common.
 func init() {
 	const common = "retry delay_before_retry delay_loop "
 	const network = "connect_ip connect_port connect_timeout "
@@ -229,7 +230,7 @@ func reportUntranslated(s *statement, ns *notes) {
 				"only tracked interfaces can have a delay, not the interface of the virtual router")
 		case isToDo:
 			ns.todo(c.Place, c.name, "%s", action)
-		case text == "" && c.open:
+		case text == "" && c.hasBraces:
 			ns.todo(c.Place, c.text(), "keepalived does not use it, so it was left out")
 		case text != "":
 			ns.differs(c.Place, c.name, "%s", text)

@@ -16,8 +16,8 @@ import (
 // ErrNothing is returned if the result contains only comments.
 var ErrNothing = errors.New("haldir supports no part of this configuration: the result contains only comments")
 
-// essential lists the keys that a table cannot do without.
-var essential = []string{
+// requiredKeys lists the keys that a table cannot do without.
+var requiredKeys = []string{
 	"name", "interface", "router_id", "addresses", "priority", "listen", "address", "members", "fwmark", "type", "id",
 }
 
@@ -59,9 +59,9 @@ var resultLine = lazyregexp.New(`\bline [0-9]+\b`)
 const onlyComment = "is only a comment in the result: %s"
 
 // commentOut turns the subject of e into a comment. It reports whether that changed anything.
-func (w *written) commentOut(e config.Diagnostic, ns *notes) bool {
-	o := w.owner[e.Line]
-	if o.top == nil || o.isLeftOut() {
+func (w *document) commentOut(e config.Diagnostic, ns *notes) bool {
+	origin := w.origins[e.Line]
+	if origin.top == nil || origin.isLeftOut() {
 		return false
 	}
 
@@ -72,29 +72,29 @@ func (w *written) commentOut(e config.Diagnostic, ns *notes) bool {
 	why = strings.ReplaceAll(why, "\n", " ")
 	why = resultLine().ReplaceAllStringFunc(why, func(line string) string {
 		n, _ := strconv.Atoi(strings.TrimPrefix(line, "line "))
-		if of := w.owner[n]; of.table != nil {
-			return of.table.Place.String()
+		if table := w.origins[n].table; table != nil {
+			return table.Place.String()
 		}
 		return line
 	})
 
-	if i, ok := o.item.elementAt(e.Path); ok {
-		ns.todo(o.item.Place, o.item.key+" "+o.item.values[i], onlyComment, why)
-		o.item.values = slices.Delete(slices.Clone(o.item.values), i, i+1)
+	if i, ok := origin.item.elementAt(e.Path); ok {
+		ns.todo(origin.item.Place, origin.item.key+" "+origin.item.values[i], onlyComment, why)
+		origin.item.values = slices.Delete(slices.Clone(origin.item.values), i, i+1)
 		return true
 	}
-	if o.item != nil && !slices.Contains(essential, o.item.key) {
-		ns.todo(o.item.Place, o.item.key+" = "+o.item.value(), onlyComment, why)
-		o.item.leftOut = why
+	if origin.item != nil && !slices.Contains(requiredKeys, origin.item.key) {
+		ns.todo(origin.item.Place, origin.item.key+" = "+origin.item.value(), onlyComment, why)
+		origin.item.leftOut = why
 		return true
 	}
-	ns.todo(o.table.Place, o.table.head, onlyComment, why)
-	o.table.leftOut = why
+	ns.todo(origin.table.Place, origin.table.head, onlyComment, why)
+	origin.table.leftOut = why
 	return true
 }
 
 // isLeftOut reports whether the line is already a comment.
-func (o owner) isLeftOut() bool {
+func (o lineOrigin) isLeftOut() bool {
 	if o.top.leftOut != "" || o.table.leftOut != "" {
 		return true
 	}

@@ -11,7 +11,8 @@ import (
 )
 
 // merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting that only one
-// node has applies to all nodes. If the nodes differ in a setting, the first node's value applies.
+// node has applies to all nodes. If the nodes differ in a setting, the first node's value applies. The parameter others
+// lists the nodes of which only the priority is known.
 func merge(nodes []*translator, others []Source, ns *notes) []*block {
 	first := nodes[0]
 	for _, t := range nodes {
@@ -22,30 +23,31 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 				first.routers = append(first.routers, r)
 				same = r
 			}
-			same.all = append(same.all, r)
+			same.perNode = append(same.perNode, r)
 		}
 	}
 
 	mergePrograms(nodes, ns)
 	for _, t := range nodes[1:] {
-		first.mergeRest(t)
+		first.mergeNonRouters(t)
 	}
 
 	for _, r := range first.routers {
 		if r.instance == "" && first.Node == "" {
 			continue // its comment asks the user to set the priorities
 		}
-		tracks := slicesx.Map(r.all, func(r *router) []*tracker { return r.track })
+		tracks := slicesx.Map(r.perNode, func(r *router) []*tracker { return r.track })
 		r.track = mergeTrackers(tracks, r.nodes(), ns)
 		first.checkChangeover(r, others)
 		first.preemption(r)
-		blocks := slicesx.Map(r.all, func(r *router) *block { return r.block })
+		blocks := slicesx.Map(r.perNode, func(r *router) *block { return r.block })
 		r.mergeHooks(blocks, r.nodes(), ns)
-		for _, other := range r.all[1:] {
+		for _, other := range r.perNode[1:] {
 			r.mergeRouter(other, ns)
 		}
 		r.sortPeers()
-		first.checkPeers(r, len(r.all)+len(others))
+		nodeCount := len(r.perNode) + len(others)
+		first.checkPeers(r, nodeCount)
 		first.priorities(r, others)
 	}
 	return first.blocks()
@@ -105,12 +107,12 @@ func (t *translator) sameService(svc *service) *service {
 
 // nodes returns the names of the nodes that have the virtual router.
 func (r *router) nodes() []string {
-	return slicesx.Map(r.all, func(r *router) string { return r.node })
+	return slicesx.Map(r.perNode, func(r *router) string { return r.node })
 }
 
 // priorities writes the priority of each node.
 func (t *translator) priorities(r *router, others []Source) {
-	list := slicesx.Map(r.all, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
+	list := slicesx.Map(r.perNode, func(r *router) string { return fmt.Sprintf("%s = %d", r.node, r.priority) })
 	for _, o := range others {
 		list = append(list, fmt.Sprintf("%s = %d", o.Node, o.Priority))
 		if len(t.routers) > 1 {
@@ -177,10 +179,10 @@ func (r *router) isSame(other *router) bool {
 // preemption sets preempt and preempt_delay, which in haldir apply to all nodes. keepalived sets them for each node.
 // Without weights, these settings matter only on the node with the highest priority, because only that node preempts.
 func (t *translator) preemption(r *router) {
-	top := slices.MaxFunc(r.all, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
+	top := slices.MaxFunc(r.perNode, func(a, b *router) int { return cmp.Compare(a.priority, b.priority) })
 	topPreempts := top.item("preempt") == nil // the key is only ever set to false
 	var noPreempt []string
-	for _, own := range r.all {
+	for _, own := range r.perNode {
 		if own.item("preempt") != nil {
 			noPreempt = append(noPreempt, own.node)
 		}
@@ -193,7 +195,7 @@ func (t *translator) preemption(r *router) {
 		}
 	}
 
-	nodesAgree := len(noPreempt) == 0 || len(noPreempt) == len(r.all)
+	nodesAgree := len(noPreempt) == 0 || len(noPreempt) == len(r.perNode)
 	if nodesAgree || !t.weighted(r) {
 		return
 	}
@@ -234,11 +236,11 @@ func (r *router) mergeRouter(other *router, ns *notes) {
 		if n := r.network(); n.IsValid() {
 			own.values[0] = inNetwork(n)
 		} else {
-			r.names = append(r.names, nameOf(r.ifname), nameOf(other.ifname))
-			slices.Sort(r.names)
-			r.names = slices.Compact(r.names)
+			r.ifnames = append(r.ifnames, validName(r.ifname), validName(other.ifname))
+			slices.Sort(r.ifnames)
+			r.ifnames = slices.Compact(r.ifnames)
 			const byName = `'{{ GetAllInterfaces | include "name" "^(%s)$" | attr "name" }}'`
-			own.values[0] = fmt.Sprintf(byName, strings.Join(r.names, "|"))
+			own.values[0] = fmt.Sprintf(byName, strings.Join(r.ifnames, "|"))
 		}
 		other.remove("interface")
 	}
@@ -282,7 +284,7 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 	}
 
 	for _, table := range b.tables {
-		if !table.notifies() && other.sameTable(table) == nil {
+		if !table.isNotifyTable() && other.sameTable(table) == nil {
 			ns.differs(table.Place, table.subject(), "is missing on %s, and now applies to all nodes", node)
 		}
 	}
@@ -323,8 +325,8 @@ func (r *router) network() netip.Prefix {
 	return p.Masked()
 }
 
-// mergeRest adds the services, groups and global settings of another node.
-func (t *translator) mergeRest(other *translator) {
+// mergeNonRouters adds the services, groups and global settings of another node.
+func (t *translator) mergeNonRouters(other *translator) {
 	const only = "exists only on %s, and now applies to all nodes"
 	combine := func(own, theirs *block) {
 		theirs.remove("name")
@@ -353,7 +355,11 @@ func (t *translator) mergeRest(other *translator) {
 // checkPeers ensures that the list of peers contains the addresses of all nodes, or reports that some might be missing.
 func (t *translator) checkPeers(r *router, nodes int) {
 	it := r.item("peers")
-	if it == nil || it.comment == "" {
+	if it == nil {
+		return
+	}
+	ownMayBeMissing := it.comment != "" // translator.peers adds the comment if there is no unicast_src_ip
+	if !ownMayBeMissing {
 		return
 	}
 	own := t.addressHere(r, it)
@@ -417,7 +423,7 @@ func (t *translator) blocks() (all []*block) {
 	for _, b := range all {
 		b.sort(keyOrder[b.head])
 		for _, table := range b.tables {
-			if table.notifies() {
+			if table.isNotifyTable() {
 				table.sort(hookOrder)
 			}
 		}

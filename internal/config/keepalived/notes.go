@@ -49,9 +49,10 @@ const maxListed = 4
 func (n Note) String() string {
 	text := fmt.Sprintf("%v: %s: %s", n.Places[0], listed(n.About), n.Text)
 	var others []string
-	for i, p := range n.Places[1:] {
-		previous := n.Places[i]
-		short := strings.TrimPrefix(p.String(), previous.File) // only ":7" if the file is the same
+	for i := 1; i < len(n.Places); i++ {
+		previous := n.Places[i-1]
+		place := n.Places[i]
+		short := strings.TrimPrefix(place.String(), previous.File) // only ":7" if the file is the same
 		others = append(others, short)
 	}
 	if len(others) > 0 {
@@ -60,6 +61,7 @@ func (n Note) String() string {
 	return text
 }
 
+// listed joins the first maxListed words, followed by the number of the others.
 func listed(all []string) string {
 	shown := min(len(all), maxListed)
 	words := slices.Clone(all[:shown])
@@ -72,6 +74,7 @@ func listed(all []string) string {
 // notes collects the report. It merges notes with the same text.
 type notes []Note
 
+// add adds a note for a line. The parameter about quotes the word or value of that line to which the text refers.
 func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	i := slices.IndexFunc(*ns, func(n Note) bool { return n.Kind == kind && n.Text == text })
@@ -89,10 +92,12 @@ func (ns *notes) add(kind Kind, at Place, about, format string, args ...any) {
 	}
 }
 
+// todo adds a note on something that the user has to decide or do.
 func (ns *notes) todo(at Place, about, format string, args ...any) {
 	ns.add(Do, at, about, format, args...)
 }
 
+// differs adds a note on something in which haldir behaves differently.
 func (ns *notes) differs(at Place, about, format string, args ...any) {
 	ns.add(Differs, at, about, format, args...)
 }

@@ -43,14 +43,14 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 		if len(words) == 0 {
 			continue
 		}
-		if who := h.line.arg(1); who != "" && t.lacksUser(who) {
+		if runAs := h.line.arg(1); runAs != "" && t.isUnknownUser(runAs) {
 			t.notes.todo(h.line.Place, h.line.text(),
 				"keepalived reads %s as a user, which this machine does not have, and does not run the program: "+
-					"quote a command with its arguments", shorten(who))
+					"quote a command with its arguments", shorten(runAs))
 			continue
 		}
-		who := t.user(h.line, 1)
-		words = t.runnable(h.line, words, who)
+		runAs := t.user(h.line, 1)
+		words = t.runnable(h.line, words, runAs)
 		if words == nil {
 			continue
 		}
@@ -63,14 +63,14 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 		}
 
 		if user == "" {
-			user = who
+			user = runAs
 		}
-		if who != user {
+		if runAs != user {
 			t.notes.differs(h.line.Place, h.line.text(),
 				"runs as %s, because all programs of a notify table run as the same user", user)
 		}
 		table.Place = h.line.Place
-		program := table.set(h.line.Place, h.key, quoted(words))
+		program := table.set(h.line.Place, h.key, quoteList(words))
 		program.command = words
 	}
 	if len(table.items) == 0 {
@@ -82,20 +82,20 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 	b.tables = append(b.tables, table)
 }
 
-// lacksUser reports whether this machine is one of the nodes, and has no such user.
-func (t *translator) lacksUser(name string) bool { return t.onNode && !t.hasUser(name) }
+// isUnknownUser reports whether this machine is one of the nodes, and has no such user.
+func (t *translator) isUnknownUser(name string) bool { return t.onNode && !t.hasUser(name) }
 
 // mergeHooks combines the notifications that the same router, group or service has on each of the nodes. Each node
-// keeps its own programs.
-func (b *block) mergeHooks(own []*block, nodes []string, ns *notes) {
-	notifyTable := func(o *block) *block { return firstOf(o.tables, (*block).notifies) }
-	tables := slicesx.Map(own, notifyTable)
-	firstTable := cmp.Or(tables...)
+// keeps its own programs. The parameter perNode has one table for each of the nodes, which loses its notify table.
+func (b *block) mergeHooks(perNode []*block, nodes []string, ns *notes) {
+	notifyTable := func(o *block) *block { return firstOf(o.tables, (*block).isNotifyTable) }
+	tables := slicesx.Map(perNode, notifyTable)
+	firstTable := cmp.Or(tables...) // the first that is not nil
 	if firstTable == nil {
 		return
 	}
-	for i, o := range own {
-		o.tables = slices.DeleteFunc(o.tables, (*block).notifies)
+	for i, o := range perNode {
+		o.tables = slices.DeleteFunc(o.tables, (*block).isNotifyTable)
 		if tables[i] == nil {
 			tables[i] = &block{}
 		}
@@ -114,7 +114,7 @@ func (b *block) mergeHooks(own []*block, nodes []string, ns *notes) {
 		if it.command == nil {
 			continue // user or timeout
 		}
-		commands := make([][]string, len(own))
+		commands := make([][]string, len(perNode))
 		differ := false
 		for i, table := range tables {
 			if theirs := table.item(it.key); theirs != nil {
@@ -123,11 +123,11 @@ func (b *block) mergeHooks(own []*block, nodes []string, ns *notes) {
 			differ = differ || !slices.Equal(commands[i], it.command)
 		}
 		if differ {
-			script := byNode(nodes, commands)
-			it.values = []string{quoted(script)}
+			script := perNodeScript(nodes, commands)
+			it.values = []string{quoteList(script)}
 		}
 	}
 }
 
-// notifies reports whether the table has notifications.
-func (b *block) notifies() bool { return strings.HasSuffix(b.head, ".notify]") }
+// isNotifyTable reports whether b is a table such as [vrrp.notify].
+func (b *block) isNotifyTable() bool { return strings.HasSuffix(b.head, ".notify]") }

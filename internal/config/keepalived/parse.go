@@ -9,22 +9,24 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/spelling"
 )
 
-// statement is a keyword with its arguments and block.
+// statement is a keyword with its arguments and block. A nil *statement stands for a keyword that is absent: the
+// methods that look up its block or its arguments accept nil, and return nothing.
 type statement struct {
 	Place
 	name  string // the keyword, or the first word of a line in a list
 	args  []string
 	block []*statement
-	open  bool              // it has braces
-	known map[string]string // the keywords of its block; nil for a list
-	used  bool              // it was translated or reported
-	order int               // the number of statements before it
+
+	hasBraces bool              // a block follows the keyword, even if it is empty
+	known     map[string]string // the keywords that its block may contain, from the table keywords; nil for a list
+	used      bool              // it was translated or reported, so reportUntranslated does not report it
+	order     int               // the number of statements before it in the configuration
 }
 
 // parse builds the tree of statements as keepalived does. If a word that has no block is followed by an opening brace,
 // keepalived ignores the brace, and the next closing brace ends the enclosing block.
 func parse(lines []line, ns *notes) *statement {
-	root := &statement{open: true, known: keywords[""]}
+	root := &statement{hasBraces: true, known: keywords[""]}
 	stack := []*statement{root}
 	count := 0
 	var last *statement // the statement to which an opening brace belongs
@@ -57,10 +59,10 @@ func parse(lines []line, ns *notes) *statement {
 			}
 			endStatement()
 			top := stack[len(stack)-1]
-			awaitsBlock := last != nil && !last.open && top.hasBlock(last.name)
+			awaitsBlock := last != nil && !last.hasBraces && top.takesBlock(last.name)
 			switch {
 			case t.text == "{" && awaitsBlock:
-				last.open = true
+				last.hasBraces = true
 				listsFiles := last.name == "track_file" && top != root // at the top level, it defines a file
 				if !listsFiles {
 					last.known = keywords[last.name]
@@ -74,8 +76,8 @@ func parse(lines []line, ns *notes) *statement {
 		endStatement()
 	}
 	if len(stack) > 1 {
-		open := stack[len(stack)-1]
-		ns.todo(open.Place, open.text(), "the file ends inside this block: is it complete?")
+		unclosed := stack[len(stack)-1]
+		ns.todo(unclosed.Place, unclosed.text(), "the file ends inside this block: is it complete?")
 	}
 	return root
 }
@@ -97,8 +99,8 @@ func (s *statement) reportUnknown(c *statement, ns *notes) {
 	ns.todo(c.Place, c.name, "unknown to keepalived, which ignores it%s", meant)
 }
 
-// hasBlock reports whether a keyword can be followed by a block.
-func (s *statement) hasBlock(name string) bool {
+// takesBlock reports whether a keyword inside the block of s can be followed by a block of its own.
+func (s *statement) takesBlock(name string) bool {
 	if _, known := s.known[name]; !known {
 		return false
 	}
@@ -113,7 +115,8 @@ func (s *statement) named(names ...string) []*statement {
 	return slicesx.Filter(s.block, func(c *statement) bool { return slices.Contains(names, c.name) })
 }
 
-// get returns the last statement with one of these names, or nil. In keepalived the last one counts.
+// get returns the last statement with one of these names, or nil. In keepalived the last one counts. It marks all
+// statements with these names as used.
 func (s *statement) get(names ...string) *statement {
 	if found := s.all(names...); len(found) > 0 {
 		return found[len(found)-1]

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
-// stopping matches commands that stop keepalived.
-var stopping = lazyregexp.New(`\b(?:` +
+// stopCommand matches commands that stop keepalived.
+var stopCommand = lazyregexp.New(`\b(?:` +
 	`systemctl\s+(?:-\S+\s+)*stop\s+keepalived|` +
 	`service\s+keepalived\s+stop|` +
 	`init\.d/keepalived\s+stop|` +
@@ -34,7 +34,7 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 		script = words[1]
 	}
 	text := t.read(script)
-	isCustom := path.IsAbs(script) && !slices.Contains(directories, path.Dir(script))
+	isCustom := path.IsAbs(script) && !slices.Contains(searchPath, path.Dir(script))
 	if text == nil && isCustom {
 		t.notes.todo(line.Place, path.Base(script),
 			"could not be read here: if it stops keepalived, import the file on its node, "+
@@ -45,11 +45,11 @@ func (t *translator) stopsKeepalived(line *statement) bool {
 
 // hasStop reports whether a command, or the text of its script, stops keepalived.
 func hasStop(command []string, script []byte) bool {
-	if stopping().MatchString(strings.Join(command, " ")) {
+	if stopCommand().MatchString(strings.Join(command, " ")) {
 		return true
 	}
 	code := comments().ReplaceAll(script, nil)
-	return stopping().Match(code)
+	return stopCommand().Match(code)
 }
 
 // read returns the content of a file of the node, or nil if it is not on this machine.
@@ -66,22 +66,22 @@ func (t *translator) read(name string) []byte {
 	return nil
 }
 
-// directories is where keepalived looks for programs without a path.
-var directories = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
+// searchPath is where keepalived looks for programs without a path.
+var searchPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 
 // runnable returns a command as keepalived runs it: without a shell, except for "</path". It returns nil
 // if keepalived ignores the command because there is no such program.
 func (t *translator) runnable(line *statement, words []string, user string) []string {
-	if text := strings.Join(line.args, " "); openable().MatchString(text) {
+	if text := strings.Join(line.args, " "); openTest().MatchString(text) {
 		return []string{"/bin/sh", "-c", text}
 	}
 	program := words[0]
 	if !path.IsAbs(program) {
 		hasProgram := func(dir string) bool { return t.isExecutable(path.Join(dir, program)) }
-		i := slices.IndexFunc(directories, hasProgram)
+		i := slices.IndexFunc(searchPath, hasProgram)
 		switch {
 		case i >= 0:
-			program = path.Join(directories[i], program)
+			program = path.Join(searchPath[i], program)
 		case !isOriginal(t.Path) && programName().MatchString(program):
 			return append([]string{"/usr/bin/env"}, words...)
 		default:
@@ -103,7 +103,7 @@ func (t *translator) runnable(line *statement, words []string, user string) []st
 }
 
 var (
-	openable    = lazyregexp.New(`^<\s*/`) // tests whether a file can be opened
+	openTest    = lazyregexp.New(`^<\s*/`) // "</path", a command that tests whether a file can be opened
 	programName = lazyregexp.New(`^\w[\w.+-]*$`)
 )
 
@@ -145,7 +145,7 @@ func (t *translator) reportPidof(line *statement, words []string) {
 	if path.Base(words[0]) != "pidof" {
 		return
 	}
-	for _, dir := range directories {
+	for _, dir := range searchPath {
 		link := path.Join(dir, "pidof")
 		to, err := fs.ReadLink(t.files, fsPath(link))
 		if err == nil && path.Base(to) == "killall5" {
@@ -171,14 +171,14 @@ func (t *translator) user(s *statement, i int) string {
 		}
 		return name
 	}
-	const own = "keepalived_script"
-	if t.hasUser(own) {
-		return own
+	const defaultUser = "keepalived_script"
+	if t.hasUser(defaultUser) {
+		return defaultUser
 	}
 	if !t.onNode {
 		t.notes.todo(Place{File: t.Name}, "script_user",
 			"is not set, so scripts run as root: "+
-				"if the nodes have a user %s, set user, because keepalived runs them as that user", own)
+				"if the nodes have a user %s, set user, because keepalived runs them as that user", defaultUser)
 	}
 	return "root"
 }

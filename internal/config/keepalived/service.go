@@ -16,14 +16,15 @@ import (
 // service is a virtual_server as a [[service]] table.
 type service struct {
 	*block
-	label    string // its name in the file
+	label    string // its snmp_name, or a name from its group or mark; empty if it has none
 	protocol string
 	forward  string
 	port     string // of the first listener
-	holds    []netip.Addr
 	real     []*real
-	mark     bool
-	vital    *statement // the program that stops keepalived if the service fails
+
+	addresses []netip.Addr // the addresses on which it listens
+	byMark    bool         // the file selects its packets by a firewall mark, not by an address
+	stopHook  *statement   // the program that stops keepalived if the service fails, or nil
 }
 
 // loadAlways sets load = "always", with a comment that gives the reason.
@@ -47,7 +48,7 @@ func (t *translator) virtualServer(s *statement) {
 	svc.text(s.Place, "name", "")
 	t.listen(s, svc)
 	svc.protocol = strings.ToLower(s.get("protocol").arg(0))
-	if svc.protocol == "" && !svc.mark {
+	if svc.protocol == "" && !svc.byMark {
 		svc.protocol = "udp"
 		t.notes.todo(s.Place, s.text(),
 			"has no protocol, so keepalived uses UDP: if clients use TCP, remove protocol = \"udp\"")
@@ -59,24 +60,24 @@ func (t *translator) virtualServer(s *statement) {
 	t.scheduling(s, svc)
 	t.persistence(s, svc)
 	for _, r := range reals {
-		if one := t.real(s, r, svc); one != nil {
-			svc.real = append(svc.real, one)
+		if server := t.real(s, r, svc); server != nil {
+			svc.real = append(svc.real, server)
 		}
 	}
 	t.pool(s, svc, reals)
 
 	lost := s.get("quorum_down")
-	down := t.common(reals, "notify_down")
+	down := t.sharedProgram(reals, "notify_down")
 	for _, program := range []*statement{lost, down} {
 		if t.stopsKeepalived(program) {
-			svc.vital = program
+			svc.stopHook = program
 		}
 	}
 	t.hooks(s.Place, svc.block, "[service.notify]",
 		hook{"quorum_lost", lost},
 		hook{"quorum_regained", s.get("quorum_up")},
 		hook{"real_down", down},
-		hook{"real_up", t.common(reals, "notify_up")},
+		hook{"real_up", t.sharedProgram(reals, "notify_up")},
 	)
 
 	svc.shareChecks()
@@ -90,7 +91,7 @@ func (t *translator) virtualServer(s *statement) {
 func (t *translator) listen(s *statement, svc *service) {
 	switch s.arg(0) {
 	case "fwmark":
-		t.marked(s, s.arg(1), svc)
+		t.listenMark(s, s.arg(1), svc)
 	case "group":
 		t.listenGroup(s, svc)
 	default:
@@ -117,17 +118,17 @@ func (t *translator) listenGroup(s *statement, svc *service) {
 		case err != nil:
 			t.listener(m, m.name, m.arg(0), svc)
 		case p == p.Masked():
-			t.listener(m, span(p), m.arg(0), svc)
+			t.listener(m, rangeOf(p), m.arg(0), svc)
 		default:
 			t.notes.todo(m.Place, m.name, "not the first address of its network, so keepalived ignores it")
 		}
 	}
-	if len(svc.holds) > 0 {
+	if len(svc.addresses) > 0 {
 		svc.leftOut = "" // only the invalid lines were left out
 	}
 	for _, m := range marks {
-		if len(svc.holds) == 0 && !svc.mark {
-			t.marked(m, m.arg(0), svc)
+		if len(svc.addresses) == 0 && !svc.byMark {
+			t.listenMark(m, m.arg(0), svc)
 			continue
 		}
 		t.notes.todo(m.Place, m.text(),
@@ -135,9 +136,9 @@ func (t *translator) listenGroup(s *statement, svc *service) {
 	}
 }
 
-// marked translates a service for packets with a firewall mark.
-func (t *translator) marked(s *statement, mark string, svc *service) {
-	svc.mark = true
+// listenMark translates a service for packets with a firewall mark.
+func (t *translator) listenMark(s *statement, mark string, svc *service) {
+	svc.byMark = true
 	svc.label = cmp.Or(svc.label, "mark-"+mark)
 	svc.set(s.Place, "fwmark", mark)
 	svc.leftOut = "write into listen the addresses and ports to which your firewall gives mark " + mark
@@ -150,11 +151,11 @@ func (t *translator) marked(s *statement, mark string, svc *service) {
 
 // listener adds an address, or a range of them, with its port.
 func (t *translator) listener(s *statement, address, port string, svc *service) {
-	low, high, isRange := strings.Cut(host(address), "-")
+	low, high, isRange := strings.Cut(bareAddress(address), "-")
 	first, err := netip.ParseAddr(low)
 	last := first
 	if isRange && err == nil {
-		last = lastOf(first, high)
+		last = rangeEnd(first, high)
 	}
 	if err != nil || !last.IsValid() {
 		svc.leftOut = address + " is not an address"
@@ -169,10 +170,10 @@ func (t *translator) listener(s *statement, address, port string, svc *service) 
 	}
 	svc.port = cmp.Or(svc.port, port)
 
-	const maxHeld = 1024
+	const maxAddresses = 1024
 	inRange := func(a netip.Addr) bool { return a.IsValid() && a.Compare(last) <= 0 }
-	for a := first; inRange(a) && len(svc.holds) < maxHeld; a = a.Next() {
-		svc.holds = append(svc.holds, a)
+	for a := first; inRange(a) && len(svc.addresses) < maxAddresses; a = a.Next() {
+		svc.addresses = append(svc.addresses, a)
 	}
 	text := bracketed(first)
 	if last != first {
@@ -210,8 +211,8 @@ func (t *translator) freeMark() int {
 	return t.lastMark
 }
 
-// span returns a network as a range of all its addresses.
-func span(p netip.Prefix) string {
+// rangeOf returns a network as a range of all its addresses.
+func rangeOf(p netip.Prefix) string {
 	last := p.Addr().AsSlice()
 	for i := p.Bits(); i < p.Addr().BitLen(); i++ {
 		last[i/8] |= 0x80 >> (i % 8) // set host bit i, counted from the left
@@ -220,8 +221,8 @@ func span(p netip.Prefix) string {
 	return p.Addr().String() + "-" + to.String()
 }
 
-// lastOf returns the end of a range. In keepalived's syntax, high is only the last part of that address.
-func lastOf(first netip.Addr, high string) netip.Addr {
+// rangeEnd returns the end of a range. In keepalived's syntax, high is only the last part of that address.
+func rangeEnd(first netip.Addr, high string) netip.Addr {
 	if a, err := netip.ParseAddr(high); err == nil {
 		return a
 	}
@@ -231,6 +232,7 @@ func lastOf(first netip.Addr, high string) netip.Addr {
 	return a
 }
 
+// scheduling translates the forwarding method, the scheduler and its flags.
 func (t *translator) scheduling(s *statement, svc *service) {
 	svc.forward = "nat"
 	method := s.get("lvs_method", "lb_kind")
@@ -292,7 +294,7 @@ func (t *translator) persistence(s *statement, svc *service) {
 	d := time.Duration(0)
 	requested := timeout != nil || mask != nil
 	if requested || svc.port == allPorts { // keepalived requires persistence for all ports
-		d = 6 * time.Minute
+		d = 6 * time.Minute // the default of keepalived
 	}
 	if timeout != nil && len(timeout.args) > 0 {
 		const maxSeconds = 31 * 24 * 3600
@@ -304,8 +306,8 @@ func (t *translator) persistence(s *statement, svc *service) {
 	}
 
 	if mask != nil {
-		isIPv6 := len(svc.holds) > 0 && svc.holds[0].Is6()
-		takesPrefix := svc.mark || isIPv6
+		isIPv6 := len(svc.addresses) > 0 && svc.addresses[0].Is6()
+		takesPrefix := svc.byMark || isIPv6
 		n, err := strconv.Atoi(mask.arg(0))
 		isPrefix := err == nil && n > 0
 		if isPrefix && takesPrefix {
@@ -322,14 +324,14 @@ func (t *translator) persistence(s *statement, svc *service) {
 
 // pool translates quorum, sorry server and the effect of failures.
 func (t *translator) pool(s *statement, svc *service, reals []*statement) {
-	sum := 0
+	totalWeight := 0
 	for _, r := range svc.real {
-		sum += r.weight
+		totalWeight += r.weight
 	}
 	if q := s.get("quorum"); q != nil {
 		n := t.number(q, 0, between(1, math.MaxInt32), 1)
-		if sum > 0 {
-			n = min(n, sum) // as in keepalived
+		if totalWeight > 0 {
+			n = min(n, totalWeight) // as in keepalived
 		}
 		if n != 1 {
 			svc.number(q.Place, "quorum", n)
@@ -342,7 +344,7 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 	}
 
 	if sorry := s.get("sorry_server"); sorry != nil {
-		if a, err := netip.ParseAddr(host(sorry.arg(0))); err == nil {
+		if a, err := netip.ParseAddr(bareAddress(sorry.arg(0))); err == nil {
 			svc.text(sorry.Place, "sorry", serverAddress(a, sorry.arg(1), svc.forward))
 		} else {
 			t.notes.todo(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
@@ -350,18 +352,18 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 	}
 
 	inhibited := slicesx.Map(reals, func(r *statement) bool { return r.get("inhibit_on_failure").isOn() })
-	all := s.get("inhibit_on_failure").isOn()
-	if all || slices.Contains(inhibited, true) {
+	allInhibited := s.get("inhibit_on_failure").isOn()
+	if allInhibited || slices.Contains(inhibited, true) {
 		svc.text(s.Place, "on_failure", "quiesce")
-		if !all && slices.Contains(inhibited, false) {
+		if !allInhibited && slices.Contains(inhibited, false) {
 			t.notes.differs(s.Place, "inhibit_on_failure", "applies to all real servers of a service")
 		}
 	}
 }
 
-// common returns the program that all real servers of a service share, because haldir has one per
+// sharedProgram returns the program that all real servers of a service share, because haldir has one per
 // service.
-func (t *translator) common(reals []*statement, name string) *statement {
+func (t *translator) sharedProgram(reals []*statement, name string) *statement {
 	var first *statement
 	for _, r := range reals {
 		line := r.get(name)
@@ -418,25 +420,25 @@ var portNames = map[string]string{
 // protocol to the name.
 func (t *translator) nameServices() {
 	names := make([]string, len(t.services))
-	several := map[string]bool{} // services with different addresses have this name
+	ambiguous := map[string]bool{} // services with different addresses have this name
 	for i, svc := range t.services {
-		unknown := "port-" + svc.port
+		fallback := "port-" + svc.port
 		if svc.port == "" || svc.port == allPorts {
-			unknown = "service"
+			fallback = "service"
 		}
-		names[i] = cmp.Or(nameOf(svc.label), portNames[svc.port], unknown)
+		names[i] = cmp.Or(validName(svc.label), portNames[svc.port], fallback)
 		first := t.services[slices.Index(names, names[i])]
-		if !slices.Equal(first.holds, svc.holds) {
-			several[names[i]] = true
+		if !slices.Equal(first.addresses, svc.addresses) {
+			ambiguous[names[i]] = true
 		}
 	}
 
 	taken := map[string]bool{}
 	for i, svc := range t.services {
 		name := names[i]
-		if several[name] && len(svc.holds) > 0 {
-			address := strings.ReplaceAll(svc.holds[0].String(), ":", "-")
-			name += "-" + nameOf(address)
+		if ambiguous[name] && len(svc.addresses) > 0 {
+			address := strings.ReplaceAll(svc.addresses[0].String(), ":", "-")
+			name += "-" + validName(address)
 		}
 		if taken[name] && svc.protocol != "" {
 			name += "-" + svc.protocol
@@ -450,20 +452,22 @@ func (t *translator) nameServices() {
 	}
 }
 
-// holdAll finds the service addresses that belong to no instance. It adds them to a virtual router, because a service
-// needs a node that holds its addresses.
-func (t *translator) holdAll() {
+// assignAddresses finds the service addresses that belong to no instance. It adds them to a virtual router, because a
+// service needs a node that holds its addresses.
+func (t *translator) assignAddresses() {
 	if len(t.routers) == 0 {
-		if !slices.ContainsFunc(t.services, func(svc *service) bool { return svc.leftOut == "" }) {
+		isKept := func(svc *service) bool { return svc.leftOut == "" }
+		if !slices.ContainsFunc(t.services, isKept) {
 			return
 		}
-		t.routers = []*router{holder(t.services[0].Place)}
+		t.routers = []*router{newDefaultRouter(t.services[0].Place)}
 		t.notes.todo(t.services[0].Place, "addresses",
 			"belong to no vrrp_instance, so they are in a new [[vrrp]] table, "+
 				"and only one node at a time has them: see its comment. "+
 				"If routes (OSPF, BGP) lead clients to several nodes today, use [[anycast]] instead (docs/anycast.md)")
-		for _, svc := range t.services {
-			if t.root != nil {
+		fromKeepalived := t.root != nil
+		if fromKeepalived {
+			for _, svc := range t.services {
 				svc.loadAlways(svc.Place)
 			}
 		}
@@ -476,7 +480,7 @@ func (t *translator) holdAll() {
 		}
 	}
 	for _, svc := range t.services {
-		for _, a := range svc.holds {
+		for _, a := range svc.addresses {
 			if held[a] || svc.leftOut != "" {
 				continue
 			}
@@ -484,7 +488,7 @@ func (t *translator) holdAll() {
 			r := t.routerWith(func(p netip.Prefix) bool { return p.Contains(a) })
 			single := netip.PrefixFrom(a, a.BitLen())
 			text := quote(single.String())
-			if r.instance == "" {
+			if r.instance == "" { // the new router from above
 				r.add(svc.Place, r.keyForNext(a), text)
 				continue
 			}
@@ -510,8 +514,8 @@ func (r *router) keyForNext(a netip.Addr) string {
 	return "also"
 }
 
-// holder returns a new virtual router for addresses that belong to no instance.
-func holder(at Place) *router {
+// newDefaultRouter returns a new virtual router for addresses that belong to no instance.
+func newDefaultRouter(at Place) *router {
 	r := &router{block: newBlock(at, "[[vrrp]]"), id: 51, priority: 100}
 	r.comment = "This table is new. Set the interface, a router_id that no other virtual router of this\n" +
 		"network uses, and priorities, such as { lvs1 = 150, lvs2 = 100 }."

@@ -32,24 +32,24 @@ const (
 // reader reads the files of one node.
 type reader struct {
 	files fs.FS
-	id    string // the node name that is compared with the names after @
+	node  string // the node name that is compared with the names after @
 	notes *notes
 
-	lines     []line
-	variables map[string]string
-	open      []string        // the files that are being read, the outermost first
-	names     map[string]bool // all names after @
-	bytes     int
-	braces    int  // how many are open
-	full      bool // a limit was exceeded
+	lines      []line            // the result so far
+	variables  map[string]string // the values of the variables that are defined so far
+	fileStack  []string          // the files that are being read, the outermost first
+	conditions map[string]bool   // all node names after @
+	bytes      int               // the size of the expansion so far, which maxBytes limits
+	openBraces int               // the number of braces that are not closed yet
+	overLimit  bool              // a limit was exceeded, so all further lines are skipped
 }
 
-// folder is where keepalived's configuration is on a node.
-const folder = "/etc/keepalived"
+// configDir is the directory of keepalived's configuration on a node.
+const configDir = "/etc/keepalived"
 
 // isOriginal reports whether a keepalived.conf is the one that keepalived reads on this machine, and not
 // a copy from another node.
-func isOriginal(conf string) bool { return path.Dir(conf) == folder }
+func isOriginal(conf string) bool { return path.Dir(conf) == configDir }
 
 // locate returns where a file of a node is on this machine. If conf is a copy, either the whole folder was copied with
 // it, or the other files are directly next to it.
@@ -58,7 +58,7 @@ func locate(conf, name string) string {
 	if isOriginal(conf) || strings.HasPrefix(name, dir+"/") {
 		return name
 	}
-	if rest, ok := strings.CutPrefix(name, folder+"/"); ok {
+	if rest, ok := strings.CutPrefix(name, configDir+"/"); ok {
 		return path.Join(dir, rest)
 	}
 	return path.Join(dir, path.Base(name))
@@ -73,8 +73,8 @@ func (r *reader) read(name, shown string) error {
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", shown, err)
 	}
-	r.open = append(r.open, name)
-	defer func() { r.open = r.open[:len(r.open)-1] }()
+	r.fileStack = append(r.fileStack, name)
+	defer func() { r.fileStack = r.fileStack[:len(r.fileStack)-1] }()
 
 	lines := decode(data)
 	for i := 0; i < len(lines); i++ {
@@ -92,7 +92,7 @@ func (r *reader) read(name, shown string) error {
 				"contains the invisible character %U, which keepalived reads as part of a word: "+
 					"replace it by a space or remove it, and import again", c)
 		}
-		if err := r.line(at, text, 0); err != nil {
+		if err := r.expand(at, text, 0); err != nil {
 			return err
 		}
 	}
@@ -130,23 +130,25 @@ func isInvisible(c rune) bool { return c > unicode.MaxASCII && unicode.In(c, uni
 // fsPath converts a path to the form of fs.FS.
 func fsPath(name string) string { return strings.TrimPrefix(path.Clean("/"+name), "/") }
 
+// These match a definition ($NAME=), the use of a variable (${NAME} or $NAME), ${_ENV NAME}, and an include line.
 var (
 	definition  = lazyregexp.New(`^(?:@\S+\s+)?\$([A-Za-z_][A-Za-z0-9_]*)=`)
 	variable    = lazyregexp.New(`\$\{([A-Za-z_][A-Za-z0-9_]*)\}|\$([A-Za-z_][A-Za-z0-9_]*)(?:\s|$)`)
 	environment = lazyregexp.New(`\$\{_ENV\s+([^}\s]+)\s*\}`)
-	included    = lazyregexp.New(`^include[rmwba]?\s+(\S.*)$`)
+	includeLine = lazyregexp.New(`^include[rmwba]?\s+(\S.*)$`)
 )
 
-// line expands one line to any number of lines.
-func (r *reader) line(at Place, text string, depth int) error {
-	if r.full || text == "" {
+// expand expands one line to any number of lines, and appends them to r.lines. The parameter depth counts the
+// expansions that led to this line.
+func (r *reader) expand(at Place, text string, depth int) error {
+	if r.overLimit || text == "" {
 		return nil
 	}
 	const lineOverhead = 8 // so that empty lines count too
 	r.bytes += lineOverhead + len(text)
 	tooLarge := r.bytes > maxBytes || len(text) > maxLine
 	if tooLarge || depth > maxDepth {
-		r.full = true
+		r.overLimit = true
 		r.notes.todo(at, text, "its variables and includes make the configuration too large: the rest was not read")
 		return nil
 	}
@@ -158,22 +160,22 @@ func (r *reader) line(at Place, text string, depth int) error {
 		}
 	}
 
-	if m := included().FindStringSubmatch(text); m != nil {
+	if m := includeLine().FindStringSubmatch(text); m != nil {
 		return r.include(at, strings.Trim(m[1], `"'`))
 	}
 	if rest, ok := strings.CutPrefix(text, "@"); ok {
 		rest = strings.ReplaceAll(rest, "\t", " ")
 		name, guarded, _ := strings.Cut(rest, " ")
 		name, negated := strings.CutPrefix(name, "^")
-		r.names[name] = true
-		forThisNode := name == r.id
+		r.conditions[name] = true
+		forThisNode := name == r.node
 		if negated {
 			forThisNode = !forThisNode
 		}
 		if !forThisNode {
 			return nil
 		}
-		return r.line(at, strings.TrimSpace(guarded), depth)
+		return r.expand(at, strings.TrimSpace(guarded), depth)
 	}
 	if m := definition().FindStringSubmatch(text); m != nil {
 		name := m[1]
@@ -186,7 +188,7 @@ func (r *reader) line(at Place, text string, depth int) error {
 	}
 	if changed := r.substitute(text); changed != text {
 		for part := range strings.SplitSeq(changed, "\n") {
-			if err := r.line(at, strings.TrimSpace(part), depth+1); err != nil {
+			if err := r.expand(at, strings.TrimSpace(part), depth+1); err != nil {
 				return err
 			}
 		}
@@ -203,11 +205,11 @@ func (r *reader) countBraces(at Place, text string) error {
 		switch {
 		case !t.brace:
 		case t.text == "}":
-			r.braces = max(r.braces-1, 0)
-		case r.braces == maxDepth:
+			r.openBraces = max(r.openBraces-1, 0)
+		case r.openBraces == maxDepth:
 			return fmt.Errorf("%v: blocks are nested more than %d levels deep: close each { with a }", at, maxDepth)
 		default:
-			r.braces++
+			r.openBraces++
 		}
 	}
 	return nil
@@ -239,7 +241,7 @@ func (r *reader) substitute(text string) string {
 		if !ok {
 			builtIn := map[string]string{
 				"_PWD":      "/" + fsPath(path.Dir(r.currentFile())),
-				"_INSTANCE": r.id,
+				"_INSTANCE": r.node,
 				"_HASH":     "#",
 				"_BANG":     "!",
 			}
@@ -262,14 +264,14 @@ func continues(line string) bool {
 }
 
 // currentFile returns the file that is being read.
-func (r *reader) currentFile() string { return r.open[len(r.open)-1] }
+func (r *reader) currentFile() string { return r.fileStack[len(r.fileStack)-1] }
 
 // include reads the files that match a pattern.
 func (r *reader) include(at Place, pattern string) error {
 	from := r.currentFile()
 	located := path.Join(path.Dir(from), pattern)
 	if path.IsAbs(pattern) {
-		located = locate(r.open[0], pattern)
+		located = locate(r.fileStack[0], pattern)
 	}
 
 	var names []string
@@ -285,15 +287,15 @@ func (r *reader) include(at Place, pattern string) error {
 		dir := path.Dir(located)
 		info, err := fs.Stat(r.files, fsPath(dir))
 		dirExists := err == nil && info.IsDir()
-		dirWasCopied := dirExists && dir != path.Dir(r.open[0])
-		if isOriginal(r.open[0]) || dirWasCopied {
+		dirWasCopied := dirExists && dir != path.Dir(r.fileStack[0])
+		if isOriginal(r.fileStack[0]) || dirWasCopied {
 			r.notes.todo(at, pattern, "keepalived ignores this include, because there is no such file")
 			return nil
 		}
 		return fmt.Errorf(
 			"%v: the included files are missing here (%s): "+
 				"copy the whole folder %s of the node, and import the keepalived.conf in the copy",
-			at, shorten(pattern), folder)
+			at, shorten(pattern), configDir)
 	}
 
 	slices.Sort(names)
@@ -305,12 +307,12 @@ func (r *reader) include(at Place, pattern string) error {
 		if inFromDir && !path.IsAbs(at.File) {
 			shown = path.Join(path.Dir(at.File), rest)
 		}
-		if len(r.open) >= maxDepth {
+		if len(r.fileStack) >= maxDepth {
 			r.notes.todo(at, pattern, "includes are nested more than %d levels deep: %s was not read", maxDepth, shown)
 			continue
 		}
 		sameFile := func(open string) bool { return fsPath(open) == fsPath(name) }
-		if slices.ContainsFunc(r.open, sameFile) {
+		if slices.ContainsFunc(r.fileStack, sameFile) {
 			r.notes.todo(at, pattern, "%s includes itself: it was read once", shown)
 			continue
 		}
@@ -342,6 +344,7 @@ func alternatives(pattern string) []string {
 	return all
 }
 
+// These match the two loops of keepalived: ~SEQ(NAME, BOUNDS) and ~LST(NAMES, VALUES).
 var (
 	sequence = lazyregexp.New(`^~SEQ(x?)\(\s*([A-Za-z_][A-Za-z0-9_]*)\s*,([^)]*)\)\s*`)
 	choices  = lazyregexp.New(`^~LST\(\s*(\{[^}]*\}|[A-Za-z_][A-Za-z0-9_]*)\s*,([^)]*)\)\s*`)
@@ -377,7 +380,7 @@ func (r *reader) repeat(at Place, text string, depth int) error {
 		for i := range min(len(names), len(tuple)) {
 			r.variables[names[i]] = tuple[i]
 		}
-		if err := r.line(at, rest, depth+1); err != nil {
+		if err := r.expand(at, rest, depth+1); err != nil {
 			return err
 		}
 	}

@@ -15,38 +15,39 @@ import (
 type tracker struct {
 	Place
 	id      string   // the kind and the name in keepalived
-	subject string   // in TOML, such as `process = "haproxy"`
-	command []string // a command with the same result, or nil
-	options []string // in TOML
+	subject string   // the TOML key that names what is tracked, such as `process = "haproxy"`
+	command []string // a command that succeeds while the subject is up; nil if there is none
+	options []string // further TOML keys, such as `at_least = 2`
 
 	every, timeout time.Duration // zero if the tracker has no checks
 	fall, rise     int
-	user           string
+	user           string // runs the script; empty if the tracker runs none
 	weight         int
 }
 
+// String returns the tracker as an inline table of TOML, without the keys that have their default value.
 func (tr *tracker) String() string {
 	fields := append([]string{tr.subject}, tr.options...)
-	add := func(key, value, standard string) {
-		if value != standard {
+	add := func(key, value, defaultValue string) {
+		if value != defaultValue {
 			fields = append(fields, key+" = "+value)
 		}
 	}
-	addDuration := func(key string, value, standard time.Duration) {
-		add(key, quoteDuration(value), quoteDuration(standard))
+	addDuration := func(key string, value, defaultValue time.Duration) {
+		add(key, quoteDuration(value), quoteDuration(defaultValue))
 	}
 
 	if tr.every > 0 {
-		standard := tracker{every: time.Second, fall: 1, rise: 1}
+		defaults := tracker{every: time.Second, fall: 1, rise: 1}
 		if strings.HasPrefix(tr.subject, "script") {
-			standard = tracker{every: 2 * time.Second, fall: 3, rise: 2}
+			defaults = tracker{every: 2 * time.Second, fall: 3, rise: 2}
 		}
-		addDuration("every", tr.every, standard.every)
+		addDuration("every", tr.every, defaults.every)
 		if tr.user != "" {
 			addDuration("timeout", tr.timeout, min(time.Second, tr.every))
 		}
-		add("fall", strconv.Itoa(tr.fall), strconv.Itoa(standard.fall))
-		add("rise", strconv.Itoa(tr.rise), strconv.Itoa(standard.rise))
+		add("fall", strconv.Itoa(tr.fall), strconv.Itoa(defaults.fall))
+		add("rise", strconv.Itoa(tr.rise), strconv.Itoa(defaults.rise))
 		if tr.user != "" {
 			add("user", quote(tr.user), `"nobody"`)
 		}
@@ -58,23 +59,23 @@ func (tr *tracker) String() string {
 // quoteDuration returns a duration as a TOML string.
 func quoteDuration(d time.Duration) string { return quote(readable(d)) }
 
-// run makes the tracker run a command.
-func (tr *tracker) run(command ...string) {
+// setScript makes the tracker run a command.
+func (tr *tracker) setScript(command ...string) {
 	tr.command = command
-	tr.subject = "script = " + quoted(command)
+	tr.subject = "script = " + quoteList(command)
 	if tr.user == "" {
 		tr.user = "root"
 		tr.timeout = tr.every
 	}
 }
 
-// trackers translates the trackers of an instance or a group. It omits the instance's interface, named by the parameter
-// own, and the interfaces of the other group members, because haldir always tracks them.
-func (t *translator) trackers(s *statement, own string) []*tracker {
+// trackers translates the trackers of an instance or a group. It omits ownInterface, which is the instance's
+// interface, and the interfaces of the other group members, because haldir always tracks them.
+func (t *translator) trackers(s *statement, ownInterface string) []*tracker {
 	var all []*tracker
 	for _, kind := range []string{"interface", "script", "process", "file"} {
 		for _, use := range s.entries("track_" + kind) {
-			tr := t.tracker(s, kind, use, own)
+			tr := t.tracker(s, kind, use, ownInterface)
 			if tr != nil && findTracker(all, tr.id) == nil {
 				all = append(all, tr)
 			}
@@ -102,8 +103,9 @@ var definitions = map[string][]string{
 	"file":    {"track_file", "vrrp_track_file"},
 }
 
-// tracker translates one line of a track_ list. It returns nil if haldir needs no tracker for it.
-func (t *translator) tracker(s *statement, kind string, use *statement, own string) *tracker {
+// tracker translates use, which is one line of a track_ list in the instance or group s. It returns nil if haldir needs
+// no tracker for it.
+func (t *translator) tracker(s *statement, kind string, use *statement, ownInterface string) *tracker {
 	for i := 0; i < len(use.args); i++ {
 		switch use.args[i] {
 		case "weight":
@@ -117,7 +119,7 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 
 	tr := &tracker{Place: use.Place, id: kind + " " + use.name}
 	if kind == "interface" {
-		if use.name == own || t.inGroup(s, use.name) {
+		if use.name == ownInterface || t.groupTracks(s, use.name) {
 			return nil
 		}
 		tr.subject = "interface = " + quote(use.name)
@@ -129,7 +131,7 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 			}
 			tr.options = []string{"down_delay = " + quoteDuration(down), "up_delay = " + quoteDuration(up)}
 		}
-		return t.weigh(s, kind, tr, use, nil)
+		return t.withWeight(s, kind, tr, use, nil)
 	}
 
 	// keepalived ignores further definitions with the same name.
@@ -154,17 +156,17 @@ func (t *translator) tracker(s *statement, kind string, use *statement, own stri
 			return nil
 		}
 	}
-	return t.weigh(s, kind, tr, use, d)
+	return t.withWeight(s, kind, tr, use, d)
 }
 
-// inGroup reports whether another member of the instance's group has the interface, and tracks it.
-func (t *translator) inGroup(s *statement, ifname string) bool {
-	g := t.grouped[s.arg(0)]
+// groupTracks reports whether another member of the instance's group has the interface, and tracks it.
+func (t *translator) groupTracks(s *statement, ifname string) bool {
+	g := t.groupOf[s.arg(0)]
 	if g == nil || s.name != "vrrp_instance" {
 		return false
 	}
 	return slices.ContainsFunc(t.root.named("vrrp_instance"), func(other *statement) bool {
-		if other == s || t.grouped[other.arg(0)] != g {
+		if other == s || t.groupOf[other.arg(0)] != g {
 			return false
 		}
 		return other.get("interface").arg(0) == ifname && other.get("dont_track_primary") == nil
@@ -187,7 +189,7 @@ func (t *translator) weight(use, definition *statement, fallback int) (at *state
 
 // unweighted reports whether s is a member of a sync group in which the weights of members do not count.
 func (t *translator) unweighted(s *statement) bool {
-	g := t.grouped[s.arg(0)]
+	g := t.groupOf[s.arg(0)]
 	isMember := s.name == "vrrp_instance" && g != nil
 	return isMember && g.get("sync_group_tracking_weight", "global_tracking") == nil
 }
@@ -196,9 +198,9 @@ const noWeight = "keepalived ignores this tracker, " +
 	"because its weight does not count in a member of a vrrp_sync_group: " +
 	"track it in the [[sync_group]] if you need it"
 
-// weigh sets the weight of a tracker. It returns nil if keepalived ignores the tracker, or if haldir
+// withWeight sets the weight of tr, and returns tr. It returns nil if keepalived ignores the tracker, or if haldir
 // does not support its weight.
-func (t *translator) weigh(s *statement, kind string, tr *tracker, use, definition *statement) *tracker {
+func (t *translator) withWeight(s *statement, kind string, tr *tracker, use, definition *statement) *tracker {
 	at, weight, reverse := t.weight(use, definition, 0)
 	if weight == 0 && strings.HasPrefix(tr.subject, "process = ") {
 		t.notes.differs(tr.Place, use.name,
@@ -206,7 +208,8 @@ func (t *translator) weigh(s *statement, kind string, tr *tracker, use, definiti
 				"so the node still serves if no better one can. With keepalived, no node would have the addresses")
 	}
 	switch {
-	case weight == 0 || t.stopsKeepalived(definition.get("script")):
+	case weight == 0:
+	case t.stopsKeepalived(definition.get("script")): // the node stops serving, whatever the weight is
 	case t.unweighted(s) && kind != "process":
 		t.notes.todo(at.Place, at.text(), noWeight)
 		return nil
@@ -225,8 +228,8 @@ func (t *translator) weigh(s *statement, kind string, tr *tracker, use, definiti
 func (t *translator) script(d *statement, tr *tracker) bool {
 	line := d.get("script")
 	words := line.command()
-	interval, every := t.positive("interval", time.Second, d)
-	tr.every = t.within(interval, every, 100*time.Millisecond, time.Hour, time.Millisecond)
+	everyLine, every := t.findDuration("interval", time.Second, d)
+	tr.every = t.clamp(everyLine, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	tr.fall = t.number(d.get("fall"), 0, between(1, 100), 1)
 	tr.rise = t.number(d.get("rise"), 0, between(1, 100), 1)
 	user := t.user(d.get("user"), 0)
@@ -249,16 +252,17 @@ func (t *translator) script(d *statement, tr *tracker) bool {
 	if words == nil {
 		return false
 	}
-	limit, timeout := t.positive("timeout", tr.every, d)
-	tr.timeout = t.within(limit, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
+	timeoutLine, timeout := t.findDuration("timeout", tr.every, d)
+	tr.timeout = t.clamp(timeoutLine, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
 	tr.user = user
-	tr.run(words...)
+	tr.setScript(words...)
 	return true
 }
 
 // process translates a vrrp_track_process.
 func (t *translator) process(d *statement, tr *tracker) {
 	words := d.get("process").command()
+	// checks converts a delay to a number of checks, one per second.
 	checks := func(delay *statement) int {
 		const maxChecks = 100
 		seconds := int(t.seconds(delay, 0, 0) / time.Second)
@@ -274,7 +278,7 @@ func (t *translator) process(d *statement, tr *tracker) {
 		most := t.number(limit, 0, between(0, 65535), 0)
 		const count = "n=$(pgrep -cx %s); [ $n -ge %d ] && [ $n -le %d ]"
 		script := fmt.Sprintf(count, shellWord(name), min(least, most), most)
-		tr.run("/bin/sh", "-c", script)
+		tr.setScript("/bin/sh", "-c", script)
 		return
 	}
 	tr.subject = "process = " + quote(name)
@@ -305,7 +309,7 @@ func (t *translator) file(s, d, use *statement, tr *tracker) *tracker {
 		tr.every = time.Second
 		tr.fall = 1
 		tr.rise = 1
-		tr.run("/bin/sh", "-c", `! grep -qs '[1-9]' "$0"`, name)
+		tr.setScript("/bin/sh", "-c", `! grep -qs '[1-9]' "$0"`, name)
 		return tr
 	}
 	if weight != 1 || reverse {
@@ -347,7 +351,7 @@ func mergeTrackers(tracks [][]*tracker, nodes []string, ns *notes) (all []*track
 			canBeScript := tr.command != nil && len(tr.options) == 0
 			switch {
 			case differ && canBeScript:
-				merged.run(byNode(nodes, commands)...)
+				merged.setScript(perNodeScript(nodes, commands)...)
 			case differ:
 				ns.differs(tr.Place, tr.String(), "is not the same on all nodes, and now applies to all")
 			}
@@ -362,9 +366,9 @@ func (tr *tracker) hasSameSettings(other *tracker) bool {
 	return tr.weight == other.weight && tr.every == other.every && tr.fall == other.fall
 }
 
-// byNode returns a shell command that runs each node's own command. On a node without a command, it does nothing and
-// succeeds.
-func byNode(nodes []string, commands [][]string) []string {
+// perNodeScript returns a shell command that runs each node's own command. On a node without a command, it does nothing
+// and succeeds.
+func perNodeScript(nodes []string, commands [][]string) []string {
 	var cases strings.Builder
 	for i, name := range nodes {
 		if commands[i] != nil {

@@ -11,7 +11,7 @@ type translator struct {
 	Source
 	files  fs.FS
 	notes  *notes
-	root   *statement
+	root   *statement   // the whole file as one block; nil for a table of ipvsadm
 	others []*statement // roots of the other nodes
 	onNode bool         // this machine is one of the nodes
 
@@ -20,9 +20,9 @@ type translator struct {
 	routers       []*router
 	groups        []*group
 	services      []*service
-	sync          *block
-	timeouts      *block
-	grouped       map[string]*statement // sync groups, by the instances in them
+	sync          *block                // the table [connection_sync], or nil
+	timeouts      *block                // the table [ipvs.timeouts], or nil
+	groupOf       map[string]*statement // maps the name of an instance to its vrrp_sync_group
 	signingKey    []string              // the number and the value of the first active_key
 	numberedRules int                   // the number of rules that were given a priority
 	lastMark      int                   // the last firewall mark that was given to a service
@@ -33,11 +33,11 @@ type translator struct {
 func (t *translator) translate() {
 	t.global = t.root.joined("global_defs")
 	t.delays = t.root.joined("interface_up_down_delays")
-	t.grouped = map[string]*statement{}
+	t.groupOf = map[string]*statement{}
 	groups := t.root.all("vrrp_sync_group")
 	for _, g := range groups {
 		for _, name := range membersOf(g) {
-			t.grouped[name] = g
+			t.groupOf[name] = g
 		}
 	}
 	instances := t.root.all("vrrp_instance")
@@ -51,7 +51,7 @@ func (t *translator) translate() {
 		t.virtualServer(s)
 	}
 	t.nameServices()
-	t.holdAll()
+	t.assignAddresses()
 	t.addServiceTrackers()
 	t.globals(instances)
 }
@@ -70,7 +70,7 @@ func (t *translator) globals(instances []*statement) {
 	standardGroups := map[string]string{"vrrp_mcast_group4": "224.0.0.18", "vrrp_mcast_group6": "ff02::12"}
 	for key, standard := range standardGroups {
 		for _, s := range t.global.all(key) {
-			if a, ok := prefix(s.arg(0)); !ok || a.Addr().String() != standard {
+			if a, ok := parsePrefix(s.arg(0)); !ok || a.Addr().String() != standard {
 				t.notes.todo(s.Place, s.name, noGroup)
 			}
 		}

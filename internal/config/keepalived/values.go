@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// host returns an address without its prefix length, which keepalived ignores.
-func host(s string) string {
+// bareAddress returns an address without its prefix length, which keepalived ignores.
+func bareAddress(s string) string {
 	if p, err := netip.ParsePrefix(s); err == nil {
 		return p.Addr().String()
 	}
@@ -53,9 +53,9 @@ func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.D
 	return time.Duration(microseconds) * time.Microsecond
 }
 
-// positive reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from the
-// next block, or the default value.
-func (t *translator) positive(name string, fallback time.Duration, from ...*statement) (*statement, time.Duration) {
+// findDuration reads a time from the first block that sets it. keepalived ignores a time of 0, and uses the time from
+// the next block, or the default value. It also returns the line that sets the time, or nil for the default value.
+func (t *translator) findDuration(name string, fallback time.Duration, from ...*statement) (*statement, time.Duration) {
 	for _, s := range from {
 		if line := s.get(name); line != nil {
 			if d := t.seconds(line, 0, fallback); d > 0 {
@@ -66,8 +66,9 @@ func (t *translator) positive(name string, fallback time.Duration, from ...*stat
 	return nil, fallback
 }
 
-// within limits a duration to the range that haldir accepts, and adds a note if that changes the value.
-func (t *translator) within(s *statement, d, low, high, step time.Duration) time.Duration {
+// clamp limits a duration to the range that haldir accepts, and rounds it to a multiple of step. It adds a note if that
+// changes the value.
+func (t *translator) clamp(s *statement, d, low, high, step time.Duration) time.Duration {
 	legal := max(d, low)
 	legal = min(legal, high)
 	legal = max(legal.Round(step), low)
@@ -77,8 +78,8 @@ func (t *translator) within(s *statement, d, low, high, step time.Duration) time
 	return legal
 }
 
-// prefix reads an address with or without a prefix length.
-func prefix(s string) (p netip.Prefix, ok bool) {
+// parsePrefix reads an address with or without a prefix length.
+func parsePrefix(s string) (p netip.Prefix, ok bool) {
 	if p, err := netip.ParsePrefix(s); err == nil {
 		return p, true
 	}
@@ -91,8 +92,8 @@ func prefix(s string) (p netip.Prefix, ok bool) {
 
 var notInName = lazyregexp.New(`[^\w.-]`)
 
-// nameOf replaces the characters that a name in haldir cannot have.
-func nameOf(s string) string {
+// validName replaces the characters that a name in haldir cannot have.
+func validName(s string) string {
 	const maxLength = 63
 	s = notInName().ReplaceAllString(s, "-")
 	s = strings.TrimRight(s, "-")

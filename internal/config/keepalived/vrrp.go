@@ -15,8 +15,8 @@ type router struct {
 	*block
 	instance  string // the name of the vrrp_instance; empty if there is none
 	ifname    string
-	mac       string   // the interface that use_vmac creates, or else ifname
-	names     []string // the interface names, if they differ between the nodes
+	vmacName  string   // the interface that use_vmac creates, or else ifname
+	ifnames   []string // the interface names, if they differ between the nodes
 	id        int
 	version   int
 	priority  int
@@ -29,8 +29,8 @@ type router struct {
 	startsAsMaster bool // it has state MASTER, and keepalived obeys that
 
 	// These are set by merge.
-	node string    // the name of its node
-	all  []*router // the same virtual router on each node, starting with this one
+	node    string    // the name of its node
+	perNode []*router // the same virtual router on each node, starting with this one
 }
 
 // instance translates a vrrp_instance, unless keepalived ignores it.
@@ -50,8 +50,9 @@ func (t *translator) instance(s *statement) {
 	s.markAllUsed()
 }
 
+// router translates a valid vrrp_instance. The parameter iface is its interface line, or nil if it has none.
 func (t *translator) router(s, iface *statement, id int) *router {
-	name := cmp.Or(nameOf(s.arg(0)), "router")
+	name := cmp.Or(validName(s.arg(0)), "router")
 	if name != s.arg(0) {
 		t.notes.differs(s.Place, s.arg(0),
 			"became %s, because a name can contain only ASCII letters, digits, '.', '_' and '-'", name)
@@ -60,9 +61,9 @@ func (t *translator) router(s, iface *statement, id int) *router {
 	r.text(s.Place, "name", name)
 	r.copy("interface", iface)
 	r.number(s.get("virtual_router_id").Place, "router_id", id)
-	r.mac = r.ifname
+	r.vmacName = r.ifname
 	if name := s.get("use_vmac").arg(0); name != "" && !isMAC(name) {
-		r.mac = name
+		r.vmacName = name
 	}
 
 	addresses, excluded := t.addresses(s, r)
@@ -118,6 +119,7 @@ func (t *translator) strict(instance *statement) bool {
 	return on
 }
 
+// version translates the VRRP version and the options of the checksum.
 func (t *translator) version(s *statement, r *router) {
 	r.version = 2
 	at := s.Place
@@ -241,7 +243,7 @@ func (t *translator) election(s *statement, r *router) {
 	}
 	r.startsAsMaster = master
 
-	advert, interval := t.positive("advert_int", time.Second, s)
+	advert, interval := t.findDuration("advert_int", time.Second, s)
 	if r.version == 2 {
 		interval = max(interval.Round(time.Second), time.Second)
 	} else {
@@ -264,13 +266,14 @@ func (t *translator) election(s *statement, r *router) {
 		r.set(noPreempt.Place, "preempt", "false")
 	case delay != nil && !r.strict:
 		d := t.seconds(delay, 0, 0)
-		d = t.within(delay, d, 0, time.Hour, time.Millisecond)
+		d = t.clamp(delay, d, 0, time.Hour, time.Millisecond)
 		if d > 0 {
 			r.duration(delay.Place, "preempt_delay", d)
 		}
 	}
 }
 
+// peers translates the addresses for unicast adverts. In haldir, the list also contains the node's own address.
 func (t *translator) peers(s *statement, r *router) {
 	own := s.get("unicast_src_ip")
 	peers := s.get("unicast_peer")
@@ -281,7 +284,7 @@ func (t *translator) peers(s *statement, r *router) {
 		return
 	}
 	add := func(at Place, text string) {
-		if a, err := netip.ParseAddr(host(text)); err == nil {
+		if a, err := netip.ParseAddr(bareAddress(text)); err == nil {
 			r.add(at, "peers", quote(a.String()))
 		} else {
 			t.notes.todo(at, text, "not an address, so keepalived ignores it")
@@ -307,6 +310,7 @@ func (t *translator) peers(s *statement, r *router) {
 		}
 	}
 	if it := r.item("peers"); it != nil && own == nil {
+		// For checkPeers, this comment also means that the node's own address may be missing.
 		it.comment = "the addresses of all nodes, including this one"
 	}
 }
@@ -350,9 +354,9 @@ func (t *translator) garp(s *statement, r *router) {
 	g := newBlock(s.Place, "[vrrp.garp]")
 	burst := defaultBurst
 	spacing := defaultSpacing
-	again := defaultAgain
-	if least := t.global.get("vrrp_min_garp"); least.isOn() {
-		g.Place = least.Place
+	again := defaultAgain // the delay of the second burst; zero means no second burst
+	if minGARP := t.global.get("vrrp_min_garp"); minGARP.isOn() {
+		g.Place = minGARP.Place
 		burst = 1
 		again = 0
 	}
@@ -360,12 +364,12 @@ func (t *translator) garp(s *statement, r *router) {
 		burst = t.number(repeat, 0, between(1, 100), 1)
 	}
 	if d := t.seconds(interval, 0, 0); d > 0 {
-		spacing = t.within(interval, d, time.Millisecond, 10*time.Second, time.Millisecond)
+		spacing = t.clamp(interval, d, time.Millisecond, 10*time.Second, time.Millisecond)
 	}
 	if delay != nil {
 		again = t.seconds(delay, 0, defaultAgain)
 		if again > 0 {
-			again = t.within(delay, again, 100*time.Millisecond, time.Hour, time.Millisecond)
+			again = t.clamp(delay, again, 100*time.Millisecond, time.Hour, time.Millisecond)
 		}
 	}
 	burstLength := time.Duration(burst-1) * spacing
@@ -383,7 +387,8 @@ func (t *translator) garp(s *statement, r *router) {
 		g.duration(g.Place, "again", again)
 	}
 	if d := t.seconds(refresh, 0, 0); d > 0 {
-		g.duration(refresh.Place, "refresh", t.within(refresh, d, time.Second, 24*time.Hour, time.Second))
+		d = t.clamp(refresh, d, time.Second, 24*time.Hour, time.Second)
+		g.duration(refresh.Place, "refresh", d)
 	}
 	if len(g.items) > 0 {
 		r.tables = append(r.tables, g)
@@ -399,7 +404,7 @@ type group struct {
 // group translates a vrrp_sync_group.
 func (t *translator) group(s *statement) {
 	g := newBlock(s.Place, "[[sync_group]]")
-	g.text(s.Place, "name", nameOf(s.arg(0)))
+	g.text(s.Place, "name", validName(s.arg(0)))
 	for _, name := range membersOf(s) {
 		r := firstOf(t.routers, func(r *router) bool { return r.instance == name })
 		if r != nil {
@@ -416,14 +421,15 @@ func (t *translator) group(s *statement) {
 	}
 	if len(members.values) > 1 {
 		t.notify(s, g, "[sync_group.notify]")
-		t.groups = append(t.groups, &group{g, trackers})
+		t.groups = append(t.groups, &group{block: g, track: trackers})
 		return
 	}
 
 	// haldir has no groups with one member.
 	r := firstOf(t.routers, func(r *router) bool { return r.value("name") == members.values[0] })
 	tracked := func(k *tracker) bool { return findTracker(r.track, k.id) != nil }
-	r.track = append(r.track, slices.DeleteFunc(trackers, tracked)...)
+	trackers = slices.DeleteFunc(trackers, tracked)
+	r.track = append(r.track, trackers...)
 	t.notify(s, g, "[vrrp.notify]")
 	for _, table := range g.tables {
 		r.addHooks(table, t.notes)
@@ -432,13 +438,13 @@ func (t *translator) group(s *statement) {
 
 // addHooks adds the notifications of a group to those of its only member.
 func (r *router) addHooks(table *block, ns *notes) {
-	own := r.table(table.Place, table.head)
+	hooks := r.table(table.Place, table.head)
 	for _, it := range table.items {
-		mine := own.item(it.key)
+		existing := hooks.item(it.key)
 		switch {
-		case mine == nil:
-			own.items = append(own.items, it)
-		case mine.value() != it.value():
+		case existing == nil:
+			hooks.items = append(hooks.items, it)
+		case existing.value() != it.value():
 			ns.todo(it.Place, it.key+" = "+it.value(),
 				"was left out, because the only member of the group has its own program, "+
 					"and haldir runs one for each state")
@@ -454,9 +460,9 @@ func membersOf(s *statement) (all []string) {
 	return all
 }
 
-// isItsOnlyRealServer reports whether the node is the only real server of a virtual server. It concludes this if each
+// isOnlyRealServer reports whether the node is the only real server of a virtual server. It concludes this if each
 // other node lists a single, different real server there.
-func (t *translator) isItsOnlyRealServer(s *statement) bool {
+func (t *translator) isOnlyRealServer(s *statement) bool {
 	onlyReal := func(s *statement) string {
 		if reals := s.named("real_server"); len(reals) == 1 {
 			return reals[0].arg(0)
@@ -485,14 +491,14 @@ func (t *translator) isItsOnlyRealServer(s *statement) bool {
 // addServiceTrackers adds a tracker for each service whose failure makes keepalived stop itself.
 func (t *translator) addServiceTrackers() {
 	for _, svc := range t.services {
-		if svc.vital == nil || svc.leftOut != "" {
+		if svc.stopHook == nil || svc.leftOut != "" {
 			continue
 		}
-		holds := func(p netip.Prefix) bool { return slices.Contains(svc.holds, p.Addr()) }
-		r := t.routerWith(holds)
+		isServiceAddress := func(p netip.Prefix) bool { return slices.Contains(svc.addresses, p.Addr()) }
+		r := t.routerWith(isServiceAddress)
 		name := svc.value("name")
 		r.track = append(r.track, &tracker{
-			Place:   svc.vital.Place,
+			Place:   svc.stopHook.Place,
 			id:      "service " + name,
 			subject: "service = " + name,
 			options: []string{`below = "quorum"`},

@@ -52,9 +52,9 @@ func split(line string) []token { return tokens(line, "{}") }
 func tokens(line, braces string) []token {
 	var tokens []token
 	var word strings.Builder
-	var quote byte
+	var quote byte // the quotation mark that began the current string; zero outside of a string
 	inWord := false
-	end := func() {
+	endWord := func() {
 		if inWord {
 			tokens = append(tokens, token{text: word.String()})
 		}
@@ -67,7 +67,7 @@ func tokens(line, braces string) []token {
 		beginsEscape := c == '\\' && i+1 < len(line)
 		switch {
 		case inString && beginsEscape:
-			r, used := escaped(line[i+1:])
+			r, used := unescape(line[i+1:])
 			word.WriteString(r)
 			i += used
 		case inString && c == quote:
@@ -78,30 +78,30 @@ func tokens(line, braces string) []token {
 			quote = c
 			inWord = true
 		case isBlank(c):
-			end()
+			endWord()
 		case strings.IndexByte(braces, c) >= 0:
-			end()
+			endWord()
 			tokens = append(tokens, token{text: string(c), brace: true})
 		default:
 			word.WriteByte(c)
 			inWord = true
 		}
 	}
-	end()
+	endWord()
 	return tokens
 }
 
 // isBlank reports whether a character separates words.
 func isBlank(c byte) bool { return c == ' ' || c == '\t' || c == '\v' || c == '\f' }
 
-// escaped decodes the escape sequence after a backslash. It returns the character and the number of bytes that it read.
-func escaped(s string) (string, int) {
+// unescape decodes the escape sequence after a backslash. It returns the character and the number of bytes read.
+func unescape(s string) (string, int) {
 	const letters = "abEfnrtv"
 	const controls = "\a\b\x1b\f\n\r\t\v" // in the order of letters
 	if i := strings.IndexByte(letters, s[0]); i >= 0 {
 		return controls[i : i+1], 1
 	}
-	if m := numbered().FindStringSubmatch(s); m != nil {
+	if m := numericEscape().FindStringSubmatch(s); m != nil {
 		digits, base := m[1], 8
 		if digits == "" {
 			digits, base = m[2], 16
@@ -113,8 +113,8 @@ func escaped(s string) (string, int) {
 	return s[:1], 1
 }
 
-// numbered matches the octal or the hexadecimal number of a character.
-var numbered = lazyregexp.New(`^(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2}))`)
+// numericEscape matches the octal or the hexadecimal number of a character.
+var numericEscape = lazyregexp.New(`^(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2}))`)
 
 // command divides the text of a command into the program and its arguments.
 func command(args []string) []string {
