@@ -11,17 +11,17 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// explain makes a command and its subcommands accept the arguments in their usage lines, and no others. Arguments in
-// brackets are optional. A command that only has subcommands prints its help. An error that has no exit status gets one
-// from the function problem.
-func explain(cmd *cobra.Command) {
-	words := strings.Fields(cmd.Use)[1:]
+// enforceUsage makes a command and its subcommands accept the arguments in their usage lines, and no others. Arguments
+// in brackets are optional. A command that only has subcommands prints its help. An error that has no exit status gets
+// one from withExitStatus.
+func enforceUsage(cmd *cobra.Command) {
+	words := strings.Fields(cmd.Use)[1:] // the names of the arguments
 	if cmd.RunE == nil {
 		words = nil
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	}
 	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return problem(run(cmd, args)) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return withExitStatus(run(cmd, args)) }
 
 	required := len(words)
 	isOptional := func(word string) bool { return strings.HasPrefix(word, "[") }
@@ -40,8 +40,8 @@ func explain(cmd *cobra.Command) {
 		return fmt.Errorf("unexpected argument %q (usage: %s)", args[len(words)], usageOf(cmd))
 	}
 
-	for _, below := range cmd.Commands() {
-		explain(below)
+	for _, subcommand := range cmd.Commands() {
+		enforceUsage(subcommand)
 	}
 }
 

@@ -24,7 +24,7 @@ type arpCommand struct {
 	hostFlags
 	ifname string
 	watch  bool
-	own    bool
+	own    bool // --own-address
 	count  int
 	wait   time.Duration
 }
@@ -122,28 +122,29 @@ func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
 type ownerQuery struct {
 	question  arp.Question
 	directory *doctor.Directory
-	named     sync.Once // runs findMachines
+	findOnce  sync.Once // runs findMachines
 }
 
-func (a *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
+// probe asks once which stations have the address. The first call also looks up the known machines, in parallel.
+func (q *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 	var wait sync.WaitGroup
 	wait.Go(func() {
-		a.named.Do(func() { a.findMachines(ctx) })
+		q.findOnce.Do(func() { q.findMachines(ctx) })
 	})
 	found := render.Ownership{
 		At:        time.Now(),
-		Address:   a.question.Address,
-		Interface: a.question.Interface,
+		Address:   q.question.Address,
+		Interface: q.question.Interface,
 		Answers:   []render.Station{},
 	}
-	answers, err := arp.Ask(ctx, a.question)
+	answers, err := arp.Ask(ctx, q.question)
 	wait.Wait()
 	isAsked := func(p netip.Prefix) bool { return p.Addr().Unmap() == found.Address }
 	found.Here = slices.ContainsFunc(addressesOf(found.Interface), isAsked)
 	for _, answer := range answers {
 		found.Answers = append(found.Answers, render.Station{
 			MAC:   answer.MAC.String(),
-			Name:  a.directory.Name(answer.MAC),
+			Name:  q.directory.Name(answer.MAC),
 			Own:   answer.Own,
 			After: api.Of(answer.After),
 		})
@@ -156,33 +157,34 @@ const maxMachines = 32
 
 // findMachines looks up the MAC addresses of the machines in the configuration, so that answers can be
 // shown with names.
-func (a *ownerQuery) findMachines(ctx context.Context) {
+func (q *ownerQuery) findMachines(ctx context.Context) {
 	var wait sync.WaitGroup
 	var mu sync.Mutex
 	asked := 0
-	for addr, name := range a.directory.Ask() {
-		if addr == a.question.Address || asked == maxMachines {
+	for addr, name := range q.directory.Ask() {
+		if addr == q.question.Address || asked == maxMachines {
 			continue
 		}
 		asked++
 		wait.Go(func() {
-			answers, err := arp.Probe(ctx, a.question.Interface, addr, a.question.Wait)
+			answers, err := arp.Probe(ctx, q.question.Interface, addr, q.question.Wait)
 			if err != nil || len(answers) != 1 {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			a.directory.Learn(answers[0].MAC, name)
+			q.directory.Learn(answers[0].MAC, name)
 		})
 	}
 	wait.Wait()
 }
 
 // watchOwners keeps probing and prints changes until it is interrupted.
-func (c *arpCommand) watchOwners(ctx context.Context, a *ownerQuery) error {
-	last, conflict := "", false
+func (c *arpCommand) watchOwners(ctx context.Context, q *ownerQuery) error {
+	last := "" // the stations that were printed last
+	conflict := false
 	for ctx.Err() == nil {
-		found, err := a.probe(ctx)
+		found, err := q.probe(ctx)
 		if ctx.Err() != nil {
 			break
 		}

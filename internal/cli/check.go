@@ -30,7 +30,7 @@ type checkCommand struct {
 	probe     bool
 	director  bool   // check the configuration as a director would
 	as        string // with --as: the part of the configuration that the candidate file will become, else empty
-	candidate string
+	candidate string // with --as: the file to check
 }
 
 func newCheck(out output) *cobra.Command {
@@ -104,22 +104,22 @@ func (c *checkCommand) run(ctx context.Context) error {
 	options.As = c.as
 	options.Ahead = true
 	cfg, err := load.Files(c.config.Path, options)
-	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
-		return c.invalidConfig(wrong)
+	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
+		return c.invalidConfig(diagnostics)
 	}
 	if err != nil {
 		return usage(err)
 	}
 
-	elections, wrong, doubts := simulate.Check(cfg, desired.Routers)
-	if len(wrong) > 0 {
-		return c.invalidConfig(wrong)
+	elections, electionErrors, electionWarnings := simulate.Check(cfg, desired.Routers)
+	if len(electionErrors) > 0 {
+		return c.invalidConfig(electionErrors)
 	}
-	cfg.Warnings = append(cfg.Warnings, doubts...)
+	cfg.Warnings = append(cfg.Warnings, electionWarnings...)
 	if c.director {
-		lacks, warnings := preflight.Director(ctx, cfg)
-		if len(lacks) > 0 {
-			return c.invalidConfig(lacks)
+		hostErrors, warnings := preflight.Director(ctx, cfg)
+		if len(hostErrors) > 0 {
+			return c.invalidConfig(hostErrors)
 		}
 		cfg.Warnings = append(cfg.Warnings, warnings...)
 	}
@@ -130,16 +130,16 @@ func (c *checkCommand) run(ctx context.Context) error {
 			return fmt.Errorf("running the health checks: %w", err)
 		}
 	}
-	trackers, err := preflight.Trackers(ctx, cfg, c.probe)
+	trackerWarnings, err := preflight.Trackers(ctx, cfg, c.probe)
 	if err != nil {
-		c.say("haldir: %v", err)
+		c.progressf("haldir: %v", err)
 	}
-	cfg.Warnings = append(cfg.Warnings, trackers...)
+	cfg.Warnings = append(cfg.Warnings, trackerWarnings...)
 
 	running := c.dryRunReload(ctx, cfg)
 	refused := running != nil && !running.Accepts
-	someOut := slices.ContainsFunc(pools, func(real desired.Candidate) bool { return !real.In() })
-	well := !refused && !someOut
+	someNotInPool := slices.ContainsFunc(pools, func(real desired.Candidate) bool { return !real.In() })
+	success := !refused && !someNotInPool
 	if c.json {
 		report := render.CheckReport{
 			Right:    true,
@@ -150,7 +150,7 @@ func (c *checkCommand) run(ctx context.Context) error {
 			Pools:    pools,
 			Running:  running,
 		}
-		return c.print(report, "", well)
+		return c.print(report, "", success)
 	}
 	render.PrintWarnings(c.stdout, cfg.Warnings)
 	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg)))
@@ -158,7 +158,7 @@ func (c *checkCommand) run(ctx context.Context) error {
 	if refused {
 		fmt.Fprintf(c.stderr, "The running haldir would refuse it:\n%s\n", strings.Join(running.Errors, "\n"))
 	}
-	return outcome(well)
+	return failUnless(success)
 }
 
 // invalidConfig prints the errors of a configuration and ends the command with status 2.
@@ -199,7 +199,7 @@ func (c *checkCommand) dryRunReload(ctx context.Context, cfg *config.Config) *re
 func (c *checkCommand) probePools(ctx context.Context, cfg *config.Config) ([]desired.Candidate, error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	progress := &tally{to: c.stderr, printed: time.Now()}
+	progress := &checkProgress{to: c.stderr, printed: time.Now()}
 	defer showProgress(c.stderr, "")
 	log := slog.New(slog.NewTextHandler(c.stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	return preflight.Pools(ctx, cfg, log, func(p preflight.Progress) { progress.show(p, time.Now()) })
@@ -208,13 +208,13 @@ func (c *checkCommand) probePools(ctx context.Context, cfg *config.Config) ([]de
 // progressInterval is the time between two progress lines if the output is not a terminal.
 const progressInterval = 2 * time.Second
 
-// tally shows how many checks are done.
-type tally struct {
+// checkProgress shows how many checks are done.
+type checkProgress struct {
 	to      io.Writer
 	printed time.Time // when the last line was printed
 }
 
-func (t *tally) show(p preflight.Progress, now time.Time) {
+func (t *checkProgress) show(p preflight.Progress, now time.Time) {
 	text := fmt.Sprintf("%d of %s done, %d failed", p.Done, phrase.Count(p.All, "check"), p.Failed)
 	showProgress(t.to, text)
 	if !isTerminal(t.to) && now.Sub(t.printed) >= progressInterval {

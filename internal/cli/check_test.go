@@ -11,7 +11,7 @@ import (
 func TestCheckProbePrintsProgressWithoutATerminal(t *testing.T) {
 	var out strings.Builder
 	began := time.Now()
-	progress := tally{to: &out, printed: began}
+	progress := checkProgress{to: &out, printed: began}
 	progress.show(preflight.Progress{All: 3, Done: 1}, began)
 	progress.show(preflight.Progress{All: 3, Done: 2, Failed: 1}, began.Add(progressInterval))
 	progress.show(preflight.Progress{All: 3, Done: 3, Failed: 1}, began.Add(progressInterval+time.Millisecond))

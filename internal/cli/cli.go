@@ -19,9 +19,9 @@ func Run(ctx context.Context, release string, args []string, stdout, stderr io.W
 	root := New(release, stdout, stderr)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
-	stderr = fitted(stderr)
+	stderr = wrapIfTerminal(stderr)
 	var status *statusError
-	switch {
+	switch { // an error without a status comes from cobra, and concerns the command line
 	case err == nil:
 		return exitDone
 	case errors.As(err, &status):
@@ -40,7 +40,7 @@ func init() { cobra.EnableCommandSorting = false }
 // New returns the command haldir with all its subcommands.
 func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	// Logs, files and long lists are printed as they are. All other text fits the terminal.
-	out := output{stdout: fitted(stdout), stderr: fitted(stderr)}
+	out := output{stdout: wrapIfTerminal(stdout), stderr: wrapIfTerminal(stderr)}
 	raw := output{stdout: stdout, stderr: stderr}
 	root := &cobra.Command{
 		Use:           "haldir",
@@ -56,7 +56,8 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 
 	addGroup(root, "Daily work",
 		newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
-	addGroup(root, "Real servers", append(newOrders(out), newRealserver(out))...)
+	serverCommands := append(newOrders(out), newRealserver(out))
+	addGroup(root, "Real servers", serverCommands...)
 	addGroup(root, "Configuration",
 		newCheck(out), newReload(out), newConfirm(out), newRollback(out),
 		newImport(output{stdout: raw.stdout, stderr: out.stderr}), newPairing(raw))
@@ -65,7 +66,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 	addGroup(root, "The daemon", newRun(raw), newUpgrade(out), newCleanup(raw), newVersion(out, release))
 	root.AddCommand(newSpeaker(raw), newDirector(raw, release), newChecker(raw), newSuccessor(raw))
 
-	explain(root)
+	enforceUsage(root)
 	completeNames(root)
 	root.SetFlagErrorFunc(explainFlag)
 	return root

@@ -38,8 +38,8 @@ func listerOf(cmd *cobra.Command, word string) lister {
 
 // completeNames lets the shell complete the names that the running daemon knows, in a command and its subcommands.
 func completeNames(cmd *cobra.Command) {
-	for _, below := range cmd.Commands() {
-		completeNames(below)
+	for _, subcommand := range cmd.Commands() {
+		completeNames(subcommand)
 	}
 	if cmd.Flags().Lookup("socket") == nil {
 		return

@@ -61,6 +61,7 @@ type connectionFilter struct {
 	client  netip.Prefix            // the zero value matches any
 }
 
+// parse sets the filter from the flags --real and --client. An empty flag leaves the zero value, which matches any.
 func (f *connectionFilter) parse(real, client string) (err error) {
 	f.real, err = parseEndpoint(real)
 	if err != nil && real != "" {
@@ -97,6 +98,7 @@ func (c *connectionsCommand) resolveService(ctx context.Context, service string,
 	return nil
 }
 
+// listeners returns the addresses and ports of a service. It omits firewall marks.
 func listeners(status api.Status, service string) map[netip.AddrPort]bool {
 	found := make(map[netip.AddrPort]bool)
 	for _, s := range status.Services {

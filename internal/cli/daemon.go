@@ -21,7 +21,7 @@ type daemonCommand struct {
 	configFlags
 	daemonFlags
 	release string     // only the director reports it
-	log     daemon.Log // set by logged
+	log     daemon.Log // set by withLog
 }
 
 func (c *daemonCommand) daemon() daemon.Daemon {
@@ -31,16 +31,17 @@ func (c *daemonCommand) daemon() daemon.Daemon {
 	}
 }
 
-// logged runs the main function of a process with its log.
-func (c *daemonCommand) logged(process string, run func() error) error {
+// withLog runs the main function of a process with its log.
+func (c *daemonCommand) withLog(process string, run func() error) error {
 	c.log = daemon.OpenLog(c.stderr, process)
-	return afterLog(c.log, run())
+	return flushLog(c.log, run())
 }
 
-// afterLog waits for the last lines of a log, and returns the result of its command. If the log is blocked, only the
-// exit status remains, because printing the error would block too. In systemd's journal, the error is logged as one.
-func afterLog(log daemon.Log, err error) error {
-	status, failed := errors.AsType[*statusError](problem(err))
+// flushLog waits for the last lines of a log, and returns err, the result of its command. If the log is blocked, it
+// returns only the exit status, because printing the error would block too. If the log goes to systemd's journal, it
+// logs err with the level of an error, and also returns only the exit status.
+func flushLog(log daemon.Log, err error) error {
+	status, failed := errors.AsType[*statusError](withExitStatus(err))
 	hasMessage := failed && status.err != nil
 	if hasMessage && log.Journaled {
 		for line := range strings.Lines(status.err.Error()) {
@@ -77,7 +78,7 @@ adds details such as each VRRP transition and each change of a priority.`,
 			if debug {
 				daemon.EnableDebug()
 			}
-			return c.logged("supervisor", func() error { return c.run(cmd.Context(), uptime) })
+			return c.withLog("supervisor", func() error { return c.run(cmd.Context(), uptime) })
 		},
 	}
 	cmd.Flags().BoolVar(&debug, "debug", false, "add debug messages to the log")
@@ -116,7 +117,7 @@ handed over.`,
 			if err := privilege.Check(); err != nil {
 				return usage(err)
 			}
-			return c.logged("cleanup", func() error { return c.daemon().Cleanup(cmd.Context(), c.socketPath()) })
+			return c.withLog("cleanup", func() error { return c.daemon().Cleanup(cmd.Context(), c.socketPath()) })
 		},
 	}, c.addSocket)
 }
@@ -132,7 +133,7 @@ func (c *daemonCommand) newRole(
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM)
 			defer stop()
-			return c.logged(string(role), func() error {
+			return c.withLog(string(role), func() error {
 				inherited, err := supervisor.Inherit(role, c.log.Logger)
 				if err != nil {
 					return err

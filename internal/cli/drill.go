@@ -36,7 +36,7 @@ import (
 type drillCommand struct {
 	output
 	daemonFlags
-	// request gets the flags that need no conversion.
+	// Most flags are stored directly in request. The other fields hold the remaining flags.
 	request   drill.Request
 	yes       bool
 	dryRun    bool
@@ -88,36 +88,37 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 			return c.run(cmd.Context(), cmd.Flags().Changed("for"))
 		},
 	}
-	set := cmd.Flags()
-	set.DurationVar(&c.request.Lasts, "for", 0,
+	flags := cmd.Flags()
+	flags.DurationVar(&c.request.Lasts, "for", 0,
 		"end the fault after this time (default: some seconds, depending on the timers)")
-	set.StringVar(&c.request.Reason, "reason", "", "reason to show in the report")
-	set.BoolVarP(&c.yes, "yes", "y", false, "start without asking for confirmation")
-	set.BoolVar(&c.dryRun, "dry-run", false, "show the plan without doing anything")
-	set.BoolVar(&c.request.NoProbe, "no-probe", false, "do not measure; such a drill cannot pass")
-	set.StringArrayVar(&c.request.Ask, "ask", nil,
+	flags.StringVar(&c.request.Reason, "reason", "", "reason to show in the report")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "start without asking for confirmation")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "show the plan without doing anything")
+	flags.BoolVar(&c.request.NoProbe, "no-probe", false, "do not measure; such a drill cannot pass")
+	flags.StringArrayVar(&c.request.Ask, "ask", nil,
 		"send requests to this URL, such as http://192.0.2.100/up (default: to each service, like its health checks)")
-	set.IntVar(&c.request.Rate, "rate", 200,
+	flags.IntVar(&c.request.Rate, "rate", 200,
 		fmt.Sprintf("requests per second to all services together, 1 to %d", probe.MaxRate))
-	set.IntVar(&c.request.Lasting, "lasting", 5, "connections to keep open to each TCP service")
-	set.DurationVar(&c.maxOutage, "max-outage", 0,
+	flags.IntVar(&c.request.Lasting, "lasting", 5, "connections to keep open to each TCP service")
+	flags.DurationVar(&c.maxOutage, "max-outage", 0,
 		"fail if clients get no answer for longer than this (default: depends on the timers)")
-	set.Uint64Var(&c.maxLost, "max-lost", 0,
+	flags.Uint64Var(&c.maxLost, "max-lost", 0,
 		"fail if more requests than this get no good answer "+
 			"(default: as many as are sent during the longest allowed outage)")
-	set.StringVar(&c.between, "between", "", "run only at this time of day, such as 10:00-16:00")
-	set.StringSliceVar(&c.notOn, "not-on", nil, "do not run on these days, such as 2030-12-24 or 2030-12-20..2031-01-06")
+	flags.StringVar(&c.between, "between", "", "run only at this time of day, such as 10:00-16:00")
+	flags.StringSliceVar(&c.notOn, "not-on", nil,
+		"do not run on these days, such as 2030-12-24 or 2030-12-20..2031-01-06")
 	return withFlags(cmd, c.addSocket, c.addStateDir, c.addJSON)
 }
 
-// run plans the drill, and runs it after the confirmation. The parameter timed is set if --for was given.
-func (c *drillCommand) run(ctx context.Context, timed bool) error {
+// run plans the drill, and runs it after the confirmation. The parameter hasFor is set if --for was given.
+func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 	window, err := drill.ParseWindow(c.between, c.notOn)
 	lastsInRange := c.request.Lasts >= time.Second && c.request.Lasts <= drill.LongestFault
 	switch {
 	case err != nil:
 		return usage(err)
-	case timed && !lastsInRange:
+	case hasFor && !lastsInRange:
 		return usagef("--for %v: must be between 1s and %v", c.request.Lasts, drill.LongestFault)
 	case c.request.Rate < 1 || c.request.Rate > probe.MaxRate:
 		return usagef("--rate %d: must be between 1 and %d", c.request.Rate, probe.MaxRate)
@@ -177,14 +178,14 @@ func refusedDrill(err error) error { return usagef("no drill: %w", err) }
 // runDrill runs a drill, then saves and prints its report.
 func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 	d.Keep = func(r report.Report) error { return history.Keep(c.stateDir, r) }
-	d.Say = c.say
+	d.Say = c.progressf
 	d.Guard = c.startGuard
-	before, err := history.Load(c.stateDir)
+	pastDrills, err := history.Load(c.stateDir)
 	if err != nil {
 		return refusedDrill(err)
 	}
 	const maxEarlier = 5
-	d.Earlier = before.Earlier(d.Fault.Name, maxEarlier)
+	d.Earlier = pastDrills.Earlier(d.Fault.Name, maxEarlier)
 
 	r, err := d.Run(ctx)
 	if err != nil {
@@ -233,8 +234,9 @@ func operator() string {
 // arrivalTimeout is how long an unattended drill waits for its probe.
 const arrivalTimeout = time.Minute
 
-// awaitProbe waits until a probe on another machine connects.
-func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounded bool) (*probe.Door, error) {
+// awaitProbe waits until a probe on another machine connects. The result is the drill's end of that connection. An
+// unattended drill waits at most arrivalTimeout.
+func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unattended bool) (*probe.Door, error) {
 	key, err := c.drillKey()
 	if err != nil {
 		return nil, err
@@ -252,16 +254,18 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, bounde
 		return nil, errors.Join(err, listener.Close())
 	}
 
-	sending, _ := slicesx.Find(status.Routers, func(r api.RouterStatus) bool { return r.Source != "" })
+	// The source address of any adverts is an address of this node.
+	router, _ := slicesx.Find(status.Routers, func(r api.RouterStatus) bool { return r.Source != "" })
+	address := cmp.Or(router.Source, "ADDRESS")
 	runDir := "" // a probe on the other director needs this to ask its daemon which addresses that node might take over
 	if c.runDir != defaultRunDir {
 		runDir = " --run-dir " + c.runDir
 	}
 	fmt.Fprintf(c.stderr, "\nStart the probe on a client, or on the other node if you have none:\n\n"+
 		"    haldir drill probe %s --key %s%s\n\n",
-		cmp.Or(sending.Source, "ADDRESS"), key, runDir)
+		address, key, runDir)
 
-	if bounded {
+	if unattended {
 		var cancel context.CancelFunc
 		noProbe := fmt.Errorf("no probe connected within %v", arrivalTimeout)
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, noProbe)

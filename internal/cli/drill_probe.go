@@ -25,7 +25,7 @@ type probeCommand struct {
 	key, keyFile string
 	target       probe.Target
 	send, expect string
-	lasts        time.Duration
+	duration     time.Duration
 }
 
 func newDrillProbe(out output) *cobra.Command {
@@ -58,7 +58,7 @@ connection broke. 1: that is not so, or nothing could be measured. 2: wrong usag
 						return usagef("--%s cannot be used with a key, because the drill decides what to send", name)
 					}
 				}
-				return c.visitDrill(ctx, args[0])
+				return c.measureDrill(ctx, args[0])
 			}
 			return c.probeService(ctx, args[0])
 		},
@@ -67,7 +67,7 @@ connection broke. 1: that is not so, or nothing could be measured. 2: wrong usag
 	flags.StringVar(&c.key, "key", "", "key that haldir drill shows")
 	flags.StringVar(&c.keyFile, "key-file", "", "file with the key, for unattended drills")
 	flags.IntVar(&c.target.Rate, "rate", 100, fmt.Sprintf("requests per second, 1 to %d", probe.MaxRate))
-	flags.DurationVar(&c.lasts, "for", 10*time.Second, fmt.Sprintf("how long to send, at most %v", probe.MaxTime))
+	flags.DurationVar(&c.duration, "for", 10*time.Second, fmt.Sprintf("how long to send, at most %v", probe.MaxTime))
 	flags.IntVar(&c.target.Lasting, "lasting", 0, "connections to open at the start and keep until the end")
 	flags.StringVar(&c.send, "send", "", `text to send by TCP or UDP, with escapes such as \r, \n and \x00`)
 	flags.StringVar(&c.expect, "expect", "", "text that every answer must contain")
@@ -96,30 +96,33 @@ func (c *probeCommand) readKey() (probe.Key, error) {
 	return key, nil
 }
 
-// visitDrill measures a drill that runs on another machine.
-func (c *probeCommand) visitDrill(ctx context.Context, where string) error {
-	key, badKey := c.readKey()
-	at, badAddress := drillAddress(where)
-	if err := cmp.Or(badKey, badAddress); err != nil {
+// measureDrill measures a drill that runs on another machine.
+func (c *probeCommand) measureDrill(ctx context.Context, address string) error {
+	key, keyErr := c.readKey()
+	at, addressErr := drillAddress(address)
+	if err := cmp.Or(keyErr, addressErr); err != nil {
 		return usage(err)
 	}
-	var end probe.Conclusion
+	var conclusion probe.Conclusion
 	visit := probe.Visit{
 		Drill:     at,
 		Key:       key,
 		Standby:   c.standby(ctx),
-		Say:       c.say,
-		Concluded: func(c probe.Conclusion) { end = c },
+		Say:       c.progressf,
+		Concluded: func(c probe.Conclusion) { conclusion = c },
 	}
 	clients, err := visit.Run(ctx)
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted: the drill gets no results from this probe")
 	}
-	if err != nil || end.Result == "" {
-		return c.probed(clients, err)
+	if err != nil {
+		return err
 	}
-	text := fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), end.Result, end.Reason)
-	return c.print(clients, text, end.Result == report.Passed)
+	if conclusion.Result == "" { // the drill has sent no conclusion
+		return c.printMeasurements(clients)
+	}
+	text := fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), conclusion.Result, conclusion.Reason)
+	return c.print(clients, text, conclusion.Result == report.Passed)
 }
 
 // standby returns the addresses that this machine may take over. There are none if no director runs here.
@@ -144,12 +147,12 @@ func drillAddress(text string) (netip.AddrPort, error) {
 }
 
 // probeService measures one service.
-func (c *probeCommand) probeService(ctx context.Context, where string) error {
-	target, err := c.service(where)
+func (c *probeCommand) probeService(ctx context.Context, address string) error {
+	target, err := c.service(address)
 	if err != nil {
 		return usage(err)
 	}
-	options := probe.Options{Targets: []probe.Target{target}, Longest: c.lasts}
+	options := probe.Options{Targets: []probe.Target{target}, Longest: c.duration}
 	options, err = options.Checked()
 	if err != nil {
 		return usage(err)
@@ -158,9 +161,12 @@ func (c *probeCommand) probeService(ctx context.Context, where string) error {
 	if err := p.Start(ctx, options); err != nil {
 		return err
 	}
-	_ = syncx.Sleep(ctx, c.lasts) // an interrupt only ends the measurement early
+	_ = syncx.Sleep(ctx, c.duration) // an interrupt only ends the measurement early
 	clients, _, err := p.Stop(context.WithoutCancel(ctx))
-	return c.probed(clients, err)
+	if err != nil {
+		return err
+	}
+	return c.printMeasurements(clients)
 }
 
 // service returns the target that an address and the flags describe.
@@ -188,11 +194,8 @@ func unescape(text string) ([]byte, error) {
 	return []byte(plain), nil
 }
 
-// probed prints the measurements of a probe.
-func (c *probeCommand) probed(r report.Clients, err error) error {
-	if err != nil {
-		return err
-	}
+// printMeasurements prints the measurements of a probe.
+func (c *probeCommand) printMeasurements(r report.Clients) error {
 	flawless := r.Lost() == 0 && len(r.Blind) == 0 && r.Broken() == 0
 	return c.print(r, r.Text(), flawless)
 }

@@ -15,7 +15,7 @@ import (
 
 func newDrillReport(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
-	var page string
+	var htmlFile string
 	cmd := &cobra.Command{
 		Use:   "report [ID]",
 		Short: "Show the report of a drill on this node",
@@ -34,13 +34,13 @@ func newDrillReport(out output) *cobra.Command {
 			if awaited {
 				return usage(errors.New("a drill is running; it writes its report at the end"))
 			}
-			if page != "" {
-				return writePage(page, r)
+			if htmlFile != "" {
+				return writePage(htmlFile, r)
 			}
 			return c.print(r, r.Text(), true)
 		},
 	}
-	cmd.Flags().StringVar(&page, "html", "", "write the report to this file as a web page")
+	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
 	withFlags(cmd, c.addRunDir, c.addStateDir, c.addJSON)
 	cmd.MarkFlagsMutuallyExclusive("html", "json")
 	return cmd

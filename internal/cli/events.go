@@ -78,7 +78,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 
 func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) error {
 	result, err := c.client().Events(ctx, request)
-	if api.Missing(err) {
+	if api.Missing(err) { // no director runs
 		return c.storedEvents(request.Since, err)
 	}
 	printErr := c.printEvents(result.Events)
@@ -102,7 +102,7 @@ func (c *eventsCommand) storedEvents(since time.Time, daemonErr error) error {
 func (c *eventsCommand) follow(ctx context.Context, request api.EventsRequest) error {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	reached := false
+	reached := false // the daemon has answered at least once
 	for {
 		result, err := c.client().Events(ctx, request)
 		switch {
@@ -117,10 +117,10 @@ func (c *eventsCommand) follow(ctx context.Context, request api.EventsRequest) e
 			if n := len(result.Events); n > 0 {
 				request.After = result.Events[n-1].ID
 			}
-		case !reached || !api.Missing(err):
-			return err
-		default:
+		case reached && api.Missing(err): // the daemon may be restarting
 			_ = syncx.Sleep(ctx, followRetry)
+		default:
+			return err
 		}
 	}
 }

@@ -34,9 +34,9 @@ func (e *statusError) Error() string {
 
 func (e *statusError) Unwrap() error { return e.err }
 
-// problem ends a command with status 1, unless err is nil or has a status already. It is applied to the result of every
-// command. A missing permission is a usage error, because it reveals nothing about the host.
-func problem(err error) error {
+// withExitStatus ends a command with status 1, unless err is nil or has a status already. It is applied to the result
+// of every command. A missing permission is a usage error, because it reveals nothing about the host.
+func withExitStatus(err error) error {
 	_, hasStatus := errors.AsType[*statusError](err)
 	switch {
 	case err == nil, hasStatus:
@@ -57,9 +57,10 @@ func usage(err error) error {
 
 func usagef(format string, args ...any) error { return usage(fmt.Errorf(format, args...)) }
 
-// outcome ends a command that has printed its result, with status 1 unless all is well.
-func outcome(well bool) error {
-	if well {
+// failUnless ends a command that has printed its result: with status 0 after a success, and otherwise with status 1
+// and no further message.
+func failUnless(success bool) error {
+	if success {
 		return nil
 	}
 	return &statusError{code: exitProblem}
@@ -68,8 +69,8 @@ func outcome(well bool) error {
 // prefixed adds the name of the program to an error. For errors in a configuration, their count comes first and the
 // errors last, because a log is read from its end.
 func prefixed(err error) error {
-	if wrong, ok := errors.AsType[config.Diagnostics](err); ok {
-		return fmt.Errorf("haldir: %s in the configuration:\n%w", phrase.Count(len(wrong), "error"), err)
+	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
+		return fmt.Errorf("haldir: %s in the configuration:\n%w", phrase.Count(len(diagnostics), "error"), err)
 	}
 	return fmt.Errorf("haldir: %w", err)
 }

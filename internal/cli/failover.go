@@ -46,13 +46,13 @@ Exit status 0: the successor is master and this node has removed the addresses.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Routers = args
 			result, err := c.client().Failover(cmd.Context(), request)
-			outcome := c.printFailover(result, err)
+			exitErr := c.printFailover(result, err)
 			if wait && err == nil {
 				if err := c.awaitLinger(cmd.Context(), c.client(), ""); err != nil {
 					return err
 				}
 			}
-			return outcome
+			return exitErr
 		},
 	}, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVar(&request.Force, "force", false, forceUsage)

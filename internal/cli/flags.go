@@ -77,6 +77,7 @@ func (f *daemonFlags) drillNode() *drill.Node {
 	return &drill.Node{Client: f.client(), RunDir: f.runDir, StateDir: f.stateDir}
 }
 
+// sameFile reports whether two paths name the same configuration, after resolving symbolic links.
 func sameFile(a, b string) bool {
 	resolve := func(path string) string {
 		path = load.Main(path)

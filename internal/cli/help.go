@@ -24,7 +24,7 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 // printHelp prints the description and the usage of a command.
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
-	width := cmp.Or(columns(w), helpWidth)
+	width := cmp.Or(terminalWidth(w), helpWidth)
 	description := cmp.Or(cmd.Long, cmd.Short)
 	description = render.Paragraphs(description, min(width, helpWidth))
 	usage := render.Fit(cmd.UsageString(), width)

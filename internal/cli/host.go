@@ -23,29 +23,31 @@ type hostFlags struct {
 }
 
 // readHost reads everything that the doctor examines. This includes the routes to the real servers and to the addresses
-// in waysTo.
+// in routesTo. If configRequired is false, a missing configuration file is no error. The second result lists what could
+// not be read.
 func (f *hostFlags) readHost(
-	ctx context.Context, required bool, waysTo ...netip.Addr,
+	ctx context.Context, configRequired bool, routesTo ...netip.Addr,
 ) (doctor.Input, []facts.Unknown, error) {
 	cfg, err := f.config.Load()
 	in := doctor.Input{Config: cfg}
 	unknown := []facts.Unknown{}
-	if errors.Is(err, fs.ErrNotExist) && !required {
+	if errors.Is(err, fs.ErrNotExist) && !configRequired {
 		in.Config = nil
 		unknown = append(unknown, facts.Unknown{What: "the cluster", Reason: f.config.Path + " does not exist"})
 	} else if err != nil {
 		return in, nil, err
 	}
 
-	waysTo = append(waysTo, doctor.RealServers(in.Config)...)
-	in.Host = facts.Read(ctx, facts.Wants{WaysTo: waysTo})
+	routesTo = append(routesTo, doctor.RealServers(in.Config)...)
+	in.Host = facts.Read(ctx, facts.Wants{WaysTo: routesTo})
 	in.Host.ReadModules(doctor.Modules(in)...)
 
 	status, err := f.client().Status(ctx)
 	switch {
 	case err == nil:
 		in.Status = &status
-	case !errors.Is(err, api.ErrNotRunning), in.Config != nil && isNode(in.Config):
+	case errors.Is(err, api.ErrNotRunning) && !expectsDaemon(in.Config):
+	default:
 		unknown = append(unknown, facts.Unknown{What: "the daemon's state", Reason: err.Error()})
 	}
 	return in, unknown, nil
@@ -53,12 +55,12 @@ func (f *hostFlags) readHost(
 
 // segmentOf returns the interface on which to look for an address: the interface that the user named, or else the one
 // whose network contains the address.
-func segmentOf(h *facts.Host, addr netip.Addr, given string) (string, error) {
-	if given != "" {
-		if _, ok := h.Link(given); !ok {
-			return "", fmt.Errorf("no interface is called %q", given)
+func segmentOf(h *facts.Host, addr netip.Addr, ifname string) (string, error) {
+	if ifname != "" {
+		if _, ok := h.Link(ifname); !ok {
+			return "", fmt.Errorf("no interface is called %q", ifname)
 		}
-		return given, nil
+		return ifname, nil
 	}
 	// The kernel's route to an address of this host is local, and does not show the network. So first look for an
 	// interface whose network contains the address.
@@ -70,15 +72,15 @@ func segmentOf(h *facts.Host, addr netip.Addr, given string) (string, error) {
 			return a.Interface, nil
 		}
 	}
-	way, ok := h.Ways[addr]
+	route, ok := h.Ways[addr]
 	switch {
-	case !ok || way.Local:
+	case !ok || route.Local:
 		return "", fmt.Errorf("cannot tell which interface leads to %s: use --interface", addr)
-	case way.Gateway.IsValid():
+	case route.Gateway.IsValid():
 		return "", fmt.Errorf("%s is behind router %s, not on a network of this host: "+
-			"run this on a host of its network, or use --interface", addr, way.Gateway)
+			"run this on a host of its network, or use --interface", addr, route.Gateway)
 	}
-	return way.Interface, nil
+	return route.Interface, nil
 }
 
 // addressesOf returns the addresses of an interface in the kernel's order, or none if it does not exist.
@@ -92,9 +94,12 @@ func addressesOf(ifname string) (all []netip.Prefix) {
 	return all
 }
 
-// isNode reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file names no
-// nodes.
-func isNode(cfg *config.Config) bool {
+// expectsDaemon reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file
+// names no nodes. If cfg is nil, there is no configuration, and no daemon is expected.
+func expectsDaemon(cfg *config.Config) bool {
+	if cfg == nil {
+		return false
+	}
 	if cfg.Elects() {
 		return true
 	}
@@ -103,7 +108,7 @@ func isNode(cfg *config.Config) bool {
 
 // servedHere returns the services of which this host is a real server.
 func servedHere(cfg *config.Config) []config.Service {
-	addresses, _ := load.HostAddresses() // if they are unknown, nothing is claimed
+	addresses, _ := load.HostAddresses() // after an error there are none, so no service matches
 	return slicesx.Filter(cfg.Services, func(s config.Service) bool {
 		for _, a := range addresses {
 			hasAddress := func(r config.Real) bool { return r.Address == a.Prefix.Addr() }

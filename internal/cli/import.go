@@ -105,6 +105,8 @@ func (c *importCommand) importKeepalived(args []string) error {
 	return c.printImport(result, err)
 }
 
+// printImport prints the result of an import, and returns the error with its exit status. There can be a result even
+// with an error.
 func (c *importCommand) printImport(result *keepalived.Result, err error) error {
 	if result != nil {
 		render.PrintNotes(c.stderr, result.Notes)

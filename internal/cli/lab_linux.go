@@ -47,7 +47,7 @@ type guestLab struct {
 	progress guest.Progress
 	report   io.Writer       // receives the content of the guest's file labReport; may be nil
 	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
-	started  bool            // set by the method run
+	started  bool            // set by the method run once the guest has booted and started the lab
 }
 
 func (l *guestLab) run(ctx context.Context) error {
@@ -64,6 +64,7 @@ func (l *guestLab) run(ctx context.Context) error {
 		steps = append(steps, guest.Step{Name: labReport, Args: []string{"cat", labReport}})
 	}
 
+	// OnStart redirects the output for the step that prints the report.
 	type redirectable struct{ io.Writer }
 	out := &redirectable{os.Stdout}
 	errOut := &redirectable{os.Stderr}

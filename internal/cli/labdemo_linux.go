@@ -26,7 +26,7 @@ type labDemoCommand struct {
 
 func newLabDemo(out output) *cobra.Command {
 	c := &labDemoCommand{output: out}
-	var forward, page string
+	var forward, htmlFile string
 	interval := lab.DefaultSpec(lab.ForwardNone).Lab.Interval
 	cmd := &cobra.Command{
 		Use:   "demo",
@@ -57,13 +57,13 @@ With --forward, show only that mode.`,
 				}
 				specs = append(specs, spec)
 			}
-			if _, err := os.Stat(filepath.Dir(page)); err != nil {
+			if _, err := os.Stat(filepath.Dir(htmlFile)); err != nil {
 				return usagef("writing the report: %w", err)
 			}
 
-			reports, demoErr := c.labDemo(cmd.Context(), specs, page != "")
-			if page != "" && len(reports) > 0 {
-				if err := c.writeDemo(page, reports); err != nil && demoErr == nil {
+			reports, demoErr := c.labDemo(cmd.Context(), specs, htmlFile != "")
+			if htmlFile != "" && len(reports) > 0 {
+				if err := c.writeDemo(htmlFile, reports); err != nil && demoErr == nil {
 					return fmt.Errorf("writing the report: %w", err)
 				}
 			}
@@ -72,7 +72,7 @@ With --forward, show only that mode.`,
 	}
 	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun, nat or snat")
 	cmd.Flags().DurationVar(&interval, "interval", interval, "VRRP advertisement interval")
-	cmd.Flags().StringVar(&page, "html", "", "write the report to this file as a web page")
+	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
 	return cmd
 }
 
@@ -96,20 +96,20 @@ func (c *labDemoCommand) writeDemo(file string, reports []report.Report) error {
 }
 
 // labDemo shows the parts in order, and returns their reports. If the last part needs a guest, the guest boots while
-// the earlier parts run.
+// the earlier parts run. There are reports only if withReport is set.
 func (c *labDemoCommand) labDemo(
-	ctx context.Context, parts []lab.Spec, reported bool,
+	ctx context.Context, parts []lab.Spec, withReport bool,
 ) (reports []report.Report, err error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	var second *guestDemo
+	var inGuest *guestDemo
 	last := len(parts) - 1
 	if !labRunsHere(ctx, parts[last]) {
 		background := len(parts) > 1
-		second = bootDemo(ctx, parts[last], reported, background)
+		inGuest = bootDemo(ctx, parts[last], withReport, background)
 		defer func() {
 			stop() // ends the guest if an earlier part has failed
-			_ = second.running.Wait()
+			_ = inGuest.running.Wait()
 		}()
 		parts = parts[:last]
 	}
@@ -122,11 +122,11 @@ func (c *labDemoCommand) labDemo(
 		if _, inside := guest.Inside(); inside {
 			options.Kernel += " (an emulated guest, which is slow)"
 		}
-		if reported {
+		if withReport {
 			options.Report = new(report.Report)
 		}
 		err := lab.Demo(ctx, options)
-		if reported && options.Report.Result != "" {
+		if withReport && options.Report.Result != "" {
 			reports = append(reports, *options.Report)
 		}
 		if err != nil {
@@ -134,11 +134,11 @@ func (c *labDemoCommand) labDemo(
 		}
 	}
 
-	if second == nil {
+	if inGuest == nil {
 		return reports, nil
 	}
-	more, err := second.show()
-	noGuest := err != nil && !second.lab.started && ctx.Err() == nil
+	more, err := inGuest.show()
+	noGuest := err != nil && !inGuest.lab.started && ctx.Err() == nil
 	if noGuest && len(parts) > 0 {
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		fmt.Fprintf(c.stdout, "\n  Not shown: balancing, because this kernel has no ip_vs and no guest started (%s). "+
@@ -160,7 +160,7 @@ type guestDemo struct {
 
 // bootDemo boots the guest of a demonstration. If background is set, the guest boots while another demonstration is
 // shown, and starts its own demonstration when the method show is called.
-func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *guestDemo {
+func bootDemo(ctx context.Context, spec lab.Spec, withReport, background bool) *guestDemo {
 	d := &guestDemo{begin: make(chan struct{})}
 	d.lab = guestLab{
 		args:  []string{"lab", "demo", "--forward", spec.Lab.Forward, "--interval", spec.Lab.Interval.String()},
@@ -175,7 +175,7 @@ func bootDemo(ctx context.Context, spec lab.Spec, reported, background bool) *gu
 	if background {
 		d.lab.begin = d.begin
 	}
-	if reported {
+	if withReport {
 		d.lab.args = append(d.lab.args, "--html", labReport)
 		d.lab.report = &d.report
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func newLabRun(out output) *cobra.Command {
-	page := false
+	asHTML := false
 	cmd := &cobra.Command{
 		Use:   "run FILE",
 		Short: "Run the cluster and the faults that a file describes",
@@ -40,11 +40,11 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 			if err := privilege.Check(); err != nil {
 				return usage(err)
 			}
-			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: os.Stdout, JSON: out.json, HTML: page})
+			return lab.Play(ctx, lab.PlayOptions{Spec: spec, Out: os.Stdout, JSON: out.json, HTML: asHTML})
 		},
 	}
 	out.addJSON(cmd)
-	cmd.Flags().BoolVar(&page, "html", false, "print the report as a web page")
+	cmd.Flags().BoolVar(&asHTML, "html", false, "print the report as a web page")
 	cmd.MarkFlagsMutuallyExclusive("json", "html")
 	return cmd
 }

@@ -18,7 +18,7 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 	defer showProgress(o.stderr, "")
 	for first := true; ; first = false {
 		s, err := client.Status(ctx)
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil { // an interrupt is reported below
 			return fmt.Errorf("waiting for the connections that linger: %w", err)
 		}
 		progress, lingers := lingerProgress(s, node)
@@ -27,7 +27,7 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 		}
 		announce := first && !o.json
 		if announce && !isTerminal(o.stderr) { // a terminal shows the progress line instead
-			o.say("%s", progress)
+			o.progressf("%s", progress)
 		}
 		showProgress(o.stderr, progress)
 		if syncx.Sleep(ctx, drainPollInterval) != nil {

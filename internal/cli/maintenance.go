@@ -45,10 +45,10 @@ reason.`,
 		Example: "  haldir maintenance on --reason \"new kernel\" --for 2h\n  haldir maintenance off",
 	}
 	var request api.MaintenanceRequest
-	var lasts time.Duration
+	var duration time.Duration
 	run := func(cmd *cobra.Command, args []string) error {
 		request.On = cmd.Name() == "on"
-		request.For = api.Of(lasts)
+		request.For = api.Of(duration)
 		request.Node = optionalArgument(args)
 		return c.run(cmd.Context(), request)
 	}
@@ -59,7 +59,7 @@ reason.`,
 		RunE:    run,
 	}
 	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
-	on.Flags().DurationVar(&lasts, "for", 0, "end the maintenance after this time, such as 2h")
+	on.Flags().DurationVar(&duration, "for", 0, "end the maintenance after this time, such as 2h")
 	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+", or no other node takes over")
 	on.Flags().BoolVar(&c.noWait, "no-wait", false, "do not wait for the connections that linger after the handover")
 	off := &cobra.Command{

@@ -17,7 +17,8 @@ import (
 // drainPollInterval is how often haldir drain reads the connections that are left.
 const drainPollInterval = 500 * time.Millisecond
 
-// orderCommand is a command that overrides the configuration of one real server.
+// orderCommand is a command that overrides the configuration of one real server. An order is the request that sets or
+// revokes such an override.
 type orderCommand struct {
 	output
 	daemonFlags
@@ -109,12 +110,12 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 	if err != nil {
 		return err
 	}
-	return c.print(server, render.Server(server)+"\n", reachedAllThatRun(server.Others))
+	return c.print(server, render.Server(server)+"\n", reachedRunningNodes(server.Others))
 }
 
-// reachedAllThatRun reports whether a command has reached every other node that runs. A node that is off follows when
-// it returns, but one that runs acts without the command in the meantime.
-func reachedAllThatRun(others []api.Partnership) bool {
+// reachedRunningNodes reports whether a command has reached every other node that runs. A node that is off applies the
+// command when it returns, but one that runs acts without the command in the meantime.
+func reachedRunningNodes(others []api.Partnership) bool {
 	runsUnreached := func(o api.Partnership) bool { return o.Problem != "" && o.Problem != api.PartnerSilent }
 	return !slices.ContainsFunc(others, runsUnreached)
 }
@@ -163,31 +164,31 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 	}
 
 	defer showProgress(c.stderr, "")
-	others := server.Others
-	peak := uint32(0) // the largest number of connections so far
+	others := server.Others // the nodes that the order has reached or missed; the loop replaces server
+	peak := uint32(0)       // the largest number of connections so far
 	for {
 		d := server.Draining()
 		if d == nil {
 			return fmt.Errorf("another user ended the drain of %s %s", server.Service, server.Real)
 		}
-		elsewhere := !server.Master && len(server.Others) > 0
+		onOtherNode := !server.Master && len(server.Others) > 0 // the connections pass through another node
 		ended := !d.Ended.IsZero()
-		waitsForOther := elsewhere && !ended
+		waitsForOther := onOtherNode && !ended
 		missed := render.Missed(server.Others)
 		if waitsForOther && missed != "" {
 			return fmt.Errorf("%s %s is draining, but this node does not have its connections, and cannot ask %s",
 				server.Service, server.Real, missed)
 		}
-		nothingToWaitFor := !server.Master && !elsewhere
+		nothingToWaitFor := !server.Master && !onOtherNode
 		if nothingToWaitFor || ended {
 			showProgress(c.stderr, "")
 			server.Others = others
-			well := d.Left == 0 && reachedAllThatRun(others)
-			return c.print(server, render.Drained(server, *d), well)
+			success := d.Left == 0 && reachedRunningNodes(others)
+			return c.print(server, render.Drained(server, *d), success)
 		}
 
 		peak = max(peak, server.Active+server.Inactive)
-		if elsewhere {
+		if onOtherNode {
 			progress := fmt.Sprintf("draining %s %s: waiting for the connections on the other node",
 				server.Service, server.Real)
 			showProgress(c.stderr, progress)

@@ -24,14 +24,14 @@ func (o *output) addJSON(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.json, "json", false, "print JSON")
 }
 
-// print prints v as JSON if --json is set, and the text otherwise. The exit status is 1 unless all is well.
-func (o *output) print(v any, text string, well bool) (err error) {
+// print prints v as JSON if --json is set, and the text otherwise. The exit status is 1 unless success is true.
+func (o *output) print(v any, text string, success bool) (err error) {
 	if o.json {
 		err = render.PrintJSON(o.stdout, v)
 	} else {
 		_, err = io.WriteString(o.stdout, text)
 	}
-	return cmp.Or(err, outcome(well))
+	return cmp.Or(err, failUnless(success))
 }
 
 // printResult is like print for the result of a request. If the request was not completed, it prints the text and then
@@ -44,8 +44,8 @@ func (o *output) printResult(v any, text string, done bool, reason string) error
 	return errors.New(reason)
 }
 
-// say prints a line about the progress of a command.
-func (o *output) say(format string, args ...any) { fmt.Fprintf(o.stderr, format+"\n", args...) }
+// progressf prints a line about the progress of a command.
+func (o *output) progressf(format string, args ...any) { fmt.Fprintf(o.stderr, format+"\n", args...) }
 
 // printItem prints one value of a stream, as one line of JSON or as text.
 func (o *output) printItem(v any, text string) error {
@@ -79,8 +79,8 @@ const (
 	defaultColumns = 80
 )
 
-// lines returns the height of a terminal, or 0 if w is not a terminal.
-func lines(w io.Writer) int {
+// terminalHeight returns the number of lines of a terminal, or 0 if w is not a terminal.
+func terminalHeight(w io.Writer) int {
 	if !isTerminal(w) {
 		return 0
 	}
@@ -92,8 +92,8 @@ func lines(w io.Writer) int {
 	return height
 }
 
-// columns returns the width of a terminal, or 0 if w is not a terminal.
-func columns(w io.Writer) int {
+// terminalWidth returns the number of columns of a terminal, or 0 if w is not a terminal.
+func terminalWidth(w io.Writer) int {
 	file, ok := render.Raw(w).(*os.File)
 	if !ok || !isTerminalFile(file) {
 		return 0
@@ -105,12 +105,12 @@ func columns(w io.Writer) int {
 	return width
 }
 
-// fitted returns a writer that wraps text if w is a terminal. A pipe gets one line for each message.
-func fitted(w io.Writer) io.Writer {
-	if columns(w) == 0 {
+// wrapIfTerminal returns a writer that wraps text if w is a terminal. A pipe gets one line for each message.
+func wrapIfTerminal(w io.Writer) io.Writer {
+	if terminalWidth(w) == 0 {
 		return w
 	}
-	return render.Screen{Raw: w, Width: func() int { return columns(w) }}
+	return render.Screen{Raw: w, Width: func() int { return terminalWidth(w) }}
 }
 
 // colourful reports whether w is a terminal and the user wants colours.
@@ -121,6 +121,7 @@ func colourful(w io.Writer) bool { return isTerminal(w) && os.Getenv("NO_COLOR")
 func showProgress(w io.Writer, text string) {
 	if isTerminal(w) {
 		const clearLine = "\r\x1b[K"
-		fmt.Fprintf(render.Raw(w), clearLine+"%.*s", columns(w)-1, text)
+		maxLength := terminalWidth(w) - 1 // a full line could wrap
+		fmt.Fprintf(render.Raw(w), clearLine+"%.*s", maxLength, text)
 	}
 }

@@ -29,11 +29,11 @@ that, remove the old line, and restart them again.`,
 		RunE: func(*cobra.Command, []string) error {
 			if file, ok := regularFile(out.stdout); ok {
 				if err := file.Chmod(0o600); err != nil {
-					return problem(fmt.Errorf("hiding the key from other users: %w", err))
+					return withExitStatus(fmt.Errorf("hiding the key from other users: %w", err))
 				}
 			}
 			_, err := io.WriteString(out.stdout, secret.NewKey())
-			return problem(err)
+			return withExitStatus(err)
 		},
 	})
 	return cmd

@@ -192,6 +192,6 @@ func (c *realserverCommand) verifyState(ctx context.Context, state realserver.St
 	if err != nil {
 		return err
 	}
-	well := !slices.ContainsFunc(findings, func(f realserver.Finding) bool { return !f.OK })
-	return c.print(findings, render.Findings(findings, c.paint()), well)
+	success := !slices.ContainsFunc(findings, func(f realserver.Finding) bool { return !f.OK })
+	return c.print(findings, render.Findings(findings, c.paint()), success)
 }

@@ -25,6 +25,7 @@ import (
 // stopMargin is how long a stop may take in addition to draining.
 const stopMargin = 30 * time.Second
 
+// newKeeper returns haldir realserver run. The keeper is the process that keeps the setup of a real server in place.
 func newKeeper(out output) *cobra.Command {
 	c := &realserverCommand{output: out}
 	var leave bool
@@ -47,7 +48,7 @@ leaves the host unchanged, and the next run continues from there.`,
 			}
 			log := daemon.OpenLog(c.stderr, "realserver")
 			err := c.keep(cmd.Context(), log.Logger, leave, drain)
-			return afterLog(log, err)
+			return flushLog(log, err)
 		},
 	}
 	cmd.Flags().BoolVar(&leave, "leave", false, "do not undo anything at the end")
@@ -56,6 +57,7 @@ leaves the host unchanged, and the next run continues from there.`,
 	return withFlags(cmd, c.addConfig, c.addRunDir)
 }
 
+// keep runs the keeper until it is interrupted. The parameters leave and drain are the flags --leave and --drain.
 func (c *realserverCommand) keep(ctx context.Context, log *slog.Logger, leave bool, drain time.Duration) error {
 	options := c.config.LenientOptions()
 	if _, err := load.Files(c.config.Path, options); err != nil {
@@ -154,13 +156,13 @@ func (c *realserverCommand) status(ctx context.Context) error {
 		status.Keeper = &record
 	}
 
-	judgeServer(&status)
-	well := len(status.Problems) == 0 && len(status.Unknown) == 0
-	return c.print(status, render.Realserver(status, c.paint()), well)
+	addServerProblems(&status)
+	success := len(status.Problems) == 0 && len(status.Unknown) == 0
+	return c.print(status, render.Realserver(status, c.paint()), success)
 }
 
-// judgeServer fills in the problems.
-func judgeServer(s *render.ServerStatus) {
+// addServerProblems derives s.Problems from the findings and from the record of the keeper.
+func addServerProblems(s *render.ServerStatus) {
 	wrong := slicesx.Filter(s.Findings, func(f realserver.Finding) bool { return !f.OK })
 	if len(wrong) > 0 {
 		s.Problems = append(s.Problems, phrase.Count(len(wrong), "item")+" not as desired")

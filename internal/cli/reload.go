@@ -61,7 +61,7 @@ process crashes. 2: refused, nothing was changed.`,
 			}
 			file = cmp.Or(file, optionalArgument(args))
 			if file != "" {
-				if err := c.runsWith(cmd.Context(), file); err != nil {
+				if err := c.checkDaemonUses(cmd.Context(), file); err != nil {
 					return err
 				}
 			}
@@ -77,8 +77,8 @@ process crashes. 2: refused, nothing was changed.`,
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
-// runsWith returns an error unless the running daemon uses the file.
-func (c *reloadCommand) runsWith(ctx context.Context, file string) error {
+// checkDaemonUses returns an error unless the running daemon uses the file.
+func (c *reloadCommand) checkDaemonUses(ctx context.Context, file string) error {
 	status, err := c.client().Status(ctx)
 	if err != nil {
 		return requestError(err)
@@ -138,12 +138,13 @@ is waiting to be confirmed.`,
 			if result.Follows != "" {
 				text = "confirmed: this node now changes to the configuration of " + result.Follows
 			}
-			well := len(result.Unstored) == 0 && reachedAllThatRun(result.Others)
-			return c.print(result, text+"\n", well)
+			success := len(result.Unstored) == 0 && reachedRunningNodes(result.Others)
+			return c.print(result, text+"\n", success)
 		},
 	}, c.addSocket, c.addJSON)
 }
 
+// reload sends the request of a reload or a rollback, and prints the result.
 func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureRequest) error {
 	var result struct {
 		api.ReloadResult
@@ -156,7 +157,8 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if !request.Previous {
 		result.Trackers, result.Warnings = c.tryNewTrackers(ctx)
 	}
-	if request == (api.ReconfigureRequest{}) {
+	hasNoOptions := request == api.ReconfigureRequest{}
+	if hasNoOptions {
 		result.ReloadResult, err = c.client().Reload(ctx) // older daemons know only this request
 	} else {
 		result.ReloadResult, err = c.client().Reconfigure(ctx, request)
@@ -190,7 +192,7 @@ func (c *reloadCommand) reload(ctx context.Context, request api.ReconfigureReque
 	if refused {
 		return &statusError{code: exitUsage}
 	}
-	return outcome(result.Problem == "" && reachedAllThatRun(result.Others))
+	return failUnless(result.Problem == "" && reachedRunningNodes(result.Others))
 }
 
 // tryNewTrackers tries the new and changed trackers in the daemon's configuration file before a reload. It also returns

@@ -37,9 +37,9 @@ type statusCommand struct {
 	config  source.File // read only if no daemon runs
 	release string      // the version of this program
 	view    view
-	watches bool
-	check   bool
-	real    string
+	watches bool   // --watch
+	check   bool   // --check
+	real    string // --real
 }
 
 func newStatus(out output, release string) *cobra.Command {
@@ -104,11 +104,11 @@ type view struct {
 	names []string
 }
 
-// format returns a status as text. It fails if the status lacks one of the names.
+// format returns a status as text. It fails if a name on the command line matches nothing in the status.
 func (c *statusCommand) format(s api.Status) (string, error) {
 	p := c.paint()
 	if len(c.view.names) > 0 {
-		selected, unknown := only(s, c.view.names)
+		selected, unknown := filterByName(s, c.view.names)
 		if len(unknown) > 0 {
 			return "", usagef("no virtual router, service, sync group or node is called %q", unknown[0])
 		}
@@ -136,7 +136,10 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 		}
 		return status, c.explainRefusal(err)
 	}
-	if err == nil || ctx.Err() != nil {
+	if err == nil {
+		return status, nil
+	}
+	if ctx.Err() != nil { // interrupted
 		return status, err
 	}
 	timedOut := bounded.Err() != nil
@@ -149,15 +152,15 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	if noDirector {
 		why = api.ErrNoDirector.Error()
 	}
-	has := "this host has no virtual address"
+	held := "this host has no virtual address"
 	ours, err := c.heldAddresses(ctx)
 	switch {
 	case err != nil:
-		has = err.Error()
+		held = err.Error()
 	case len(ours) > 0:
-		has = "this host has " + safetext.List(ours)
+		held = "this host has " + safetext.List(ours)
 	}
-	return status, fmt.Errorf("unknown whether the pair is healthy: %s; %s", why, has)
+	return status, fmt.Errorf("unknown whether the pair is healthy: %s; %s", why, held)
 }
 
 // heldAddresses reads from the kernel which virtual addresses this host has.
@@ -190,11 +193,11 @@ func (c *statusCommand) status(ctx context.Context) error {
 		return err
 	}
 	text += render.Outdated(status.Release, c.release)
-	return c.print(status, text, allWell(status))
+	return c.print(status, text, hasNoProblems(status))
 }
 
-// allWell reports whether a status lists no problem and nothing unknown.
-func allWell(s api.Status) bool { return len(s.Problems) == 0 && len(s.Unknown) == 0 }
+// hasNoProblems reports whether a status lists no problem and nothing unknown.
+func hasNoProblems(s api.Status) bool { return len(s.Problems) == 0 && len(s.Unknown) == 0 }
 
 // realServerStatus prints the state of a host that is a real server but not a node. Its error, which is nil on any
 // other host, names the nodes that know the status of the pair.
@@ -207,7 +210,11 @@ func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	server := &realserverCommand{output: c.output, configFlags: configFlags{c.config}, daemonFlags: c.daemonFlags}
+	server := &realserverCommand{
+		output:      c.output,
+		configFlags: configFlags{config: c.config},
+		daemonFlags: c.daemonFlags,
+	}
 	_ = server.status(ctx) // with source NAT there is no setup to show
 	role := "not a node"
 	if cfg.Directs() {
@@ -238,10 +245,10 @@ func (c *statusCommand) monitor(ctx context.Context) error {
 		b.WriteString(render.Verdict(status))
 		state := verdict.State(status.Pair.State)
 		switch {
-		case state == verdict.CutOff:
+		case state == verdict.CutOff: // the code stays pluginUnknown
 		case !status.Pair.Served && state != verdict.Withdrawn:
 			code = pluginCritical
-		case state == verdict.OK && allWell(status):
+		case state == verdict.OK && hasNoProblems(status):
 			code = pluginOK
 		default:
 			code = pluginWarning
@@ -268,10 +275,10 @@ func (c *statusCommand) watch(ctx context.Context) error {
 		if err != nil {
 			text = render.Error(err, c.paint())
 		}
-		if width := columns(c.stdout); width > 0 {
+		if width := terminalWidth(c.stdout); width > 0 {
 			text = render.Fit(text, width)
 		}
-		text = render.Redraw(text, lines(c.stdout))
+		text = render.Redraw(text, terminalHeight(c.stdout))
 		if _, err := io.WriteString(render.Raw(c.stdout), text); err != nil {
 			return err
 		}
@@ -288,20 +295,20 @@ func (c *statusCommand) checks(ctx context.Context) error {
 		return err
 	}
 	bad := func(r api.CheckReport) bool { return r.Health != "up" || r.Stale }
-	well := report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad)
-	return c.print(report, render.Checks(report, c.paint()), well)
+	success := report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad)
+	return c.print(report, render.Checks(report, c.paint()), success)
 }
 
-// only filters a status down to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has two
-// entries, such as "edge" and "edge/ipv6", and the first name selects both. The second result lists the names that
+// filterByName reduces a status to the objects with the given names. A virtual router with IPv4 and IPv6 addresses has
+// two entries, such as "edge" and "edge/ipv6", and the first name selects both. The second result lists the names that
 // match nothing.
-func only(s api.Status, names []string) (api.Status, []string) {
+func filterByName(s api.Status, names []string) (api.Status, []string) {
 	found := map[string]bool{}
 	// wanted also records in found which name has matched.
 	wanted := func(name string) bool {
-		common, _, _ := strings.Cut(name, "/")
+		blockName, _, _ := strings.Cut(name, "/")
 		for _, n := range names {
-			if n == name || n == common {
+			if n == name || n == blockName {
 				found[n] = true
 				return true
 			}

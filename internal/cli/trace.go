@@ -91,19 +91,20 @@ func (c *traceCommand) run(cmd *cobra.Command, client, target string) error {
 	if c.live {
 		return c.traceLive(ctx, in, journey)
 	}
-	return c.print(journey, render.Journey(journey, c.paint()), journey.Ends == "")
+	arrives := journey.Ends == ""
+	return c.print(journey, render.Journey(journey, c.paint()), arrives)
 }
 
 func (c *traceCommand) parse(client, target string) (in trace.Input, err error) {
-	protocol, badProtocol := ipvsctl.ParseProtocol(c.protocol)
-	from, badClient := parseEndpoint(client)
-	to, badTarget := netip.ParseAddrPort(target)
+	protocol, protocolErr := ipvsctl.ParseProtocol(c.protocol)
+	from, clientErr := parseEndpoint(client)
+	to, targetErr := netip.ParseAddrPort(target)
 	from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 	to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
-	err = cmp.Or(badProtocol, badClient)
+	err = cmp.Or(protocolErr, clientErr)
 	switch {
 	case err != nil:
-	case badTarget != nil || to.Port() == 0:
+	case targetErr != nil || to.Port() == 0:
 		err = fmt.Errorf(`%q: expected an address and port, such as "192.0.2.100:80"`, target)
 	case from.Addr().Is4() != to.Addr().Is4():
 		err = fmt.Errorf("%s and %s must both be IPv4 or both IPv6", from.Addr(), to.Addr())
@@ -189,7 +190,7 @@ func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey tr
 	ctx, cancel := context.WithTimeout(ctx, c.wait)
 	defer cancel()
 	seen := 0
-	var failure error
+	var printErr error
 	ready := func() {
 		if !c.json {
 			fmt.Fprintf(c.stderr, "capturing on %s\n", strings.Join(w.Interfaces, ", "))
@@ -197,11 +198,11 @@ func (c *traceCommand) traceLive(ctx context.Context, in trace.Input, journey tr
 	}
 	err := trace.Capture(ctx, w, in.Directory, ready, func(frame trace.Frame) bool {
 		seen++
-		failure = c.printItem(frame, render.Frame(frame, c.paint()))
-		return failure == nil && seen < c.count
+		printErr = c.printItem(frame, render.Frame(frame, c.paint()))
+		return printErr == nil && seen < c.count
 	})
 	if err == nil && seen == 0 {
 		return fmt.Errorf("no frame from %s to %s was captured", in.Client.Addr(), in.Target)
 	}
-	return errors.Join(err, failure)
+	return errors.Join(err, printErr)
 }

@@ -57,6 +57,7 @@ func (c *upgradeCommand) run(ctx context.Context) error {
 	silence := report.Silent.Duration().Round(time.Millisecond)
 	text := fmt.Sprintf("now running haldir %s, previously %s\nno speaker for %s; %s kept unchanged\n",
 		report.To, report.From, silence, phrase.Count(report.Adopted, "IPVS object"))
-	problem := "changed in the meantime: " + strings.Join(report.Changed, "; ")
-	return c.printResult(report, text, len(report.Changed) == 0, problem)
+	unchanged := len(report.Changed) == 0
+	failure := "changed in the meantime: " + strings.Join(report.Changed, "; ")
+	return c.printResult(report, text, unchanged, failure)
 }

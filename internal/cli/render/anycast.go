@@ -18,8 +18,8 @@ func anycastTable(s api.Status, p Paint) string {
 	t := newTable("", "ANYCAST", "ADDRESS", "INTERFACE", "NODE", "STATE", "FOR")
 	for _, a := range s.Anycast {
 		addresses := addressesOf(api.RouterStatus{Addresses: a.Addresses})
-		if len(addresses) > unfolded {
-			addresses = phrase.Abridge(addresses, unfolded-1)
+		if len(addresses) > maxListed {
+			addresses = phrase.Abridge(addresses, maxListed-1)
 		}
 		state := paintAnycast(a, a.State, p)
 		t.add(p.head(a.Name), addresses[0], a.Addresses[0].Interface, s.Node, state, briefAge(a.Since, s.At))

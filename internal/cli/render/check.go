@@ -19,7 +19,7 @@ import (
 
 // CheckReport is the output of haldir check in JSON.
 type CheckReport struct {
-	Right    bool               `json:"right"`
+	Right    bool               `json:"right"` // the configuration is valid
 	Errors   config.Diagnostics `json:"errors"`
 	Warnings config.Diagnostics `json:"warnings"`
 	Digest   string             `json:"digest,omitempty"`
@@ -58,7 +58,7 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 			"haldir run does not start here with this file.\n", cfg.Node, strings.Join(cfg.Nodes(), ", "))
 	}
 	if !cfg.Elects() && len(serves) > 0 {
-		return sections(head, describeDuties(serves))
+		return sections(head, describeRealServer(serves))
 	}
 
 	texts := []string{head}
@@ -81,8 +81,8 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 	return sections(texts...)
 }
 
-// describeDuties describes the services of a real server, and the next step there.
-func describeDuties(serves []config.Service) string {
+// describeRealServer describes the services of a real server, and the next step there.
+func describeRealServer(serves []config.Service) string {
 	names := slicesx.Map(serves, func(s config.Service) string { return s.Name + " (" + s.Forward + ")" })
 	next := "haldir realserver apply sets it up; haldir realserver status shows its state."
 	needsSetup := slices.ContainsFunc(serves, func(s config.Service) bool { return !s.SNAT() })
@@ -134,7 +134,7 @@ func normalMaster(o simulate.Outcome) string {
 func trackerEffects(o simulate.Outcome, leader string) string {
 	t := newTable("  ", "tracker", "effect on its node")
 	lowest := slices.MinFunc(o.Nodes, func(a, b simulate.Node) int { return cmp.Compare(a.Priority, b.Priority) })
-	for _, e := range lowest.PriorityRange.Worst {
+	for _, e := range lowest.PriorityRange.Worst { // reword each effect of the simulation for the table
 		effect := "priority " + e.Effect
 		switch {
 		case e.Tracker == leader:
@@ -164,7 +164,8 @@ func trackerEffects(o simulate.Outcome, leader string) string {
 // PrintPools prints the pool of each listener as a table.
 func PrintPools(w io.Writer, candidates []desired.Candidate, p Paint) {
 	var b strings.Builder // a Screen wraps only whole lines
-	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	const padding = 2     // spaces between columns
+	table := tabwriter.NewWriter(&b, 0, 0, padding, ' ', 0)
 	head := ""
 	for _, c := range candidates {
 		title := fmt.Sprintf("service %q at %s", c.Service, c.Listen)
@@ -179,14 +180,14 @@ func PrintPools(w io.Writer, candidates []desired.Candidate, p Paint) {
 		case !c.In():
 			verdict = p.warning("unknown")
 		}
-		fmt.Fprintf(table, "  %s\t%s\tweight %d\t%s\n", c.Real, verdict, c.Weight, reasons(c))
+		fmt.Fprintf(table, "  %s\t%s\tweight %d\t%s\n", c.Real, verdict, c.Weight, checkResults(c))
 	}
 	_ = table.Flush()
 	fmt.Fprint(w, b.String())
 }
 
-// reasons returns the result of each check of a candidate.
-func reasons(c desired.Candidate) string {
+// checkResults returns the result of each check of a candidate.
+func checkResults(c desired.Candidate) string {
 	var out []string
 	for _, check := range c.Checks {
 		text := phrase.Join(string(check.Reason), check.Detail)

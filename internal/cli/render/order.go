@@ -88,14 +88,14 @@ func Drained(server api.Server, d api.Override) string {
 	return fmt.Sprintf("%s %s: %s%s\n", server.Service, server.Real, how, Others(server.Others))
 }
 
-// DrainProgress returns the progress line of a drain. The parameter most is the largest number of connections so far.
-func DrainProgress(server api.Server, d api.Override, most uint32) string {
+// DrainProgress returns the progress line of a drain. The parameter peak is the largest number of connections so far.
+func DrainProgress(server api.Server, d api.Override, peak uint32) string {
 	const width = 20
 	open := server.Active + server.Inactive
 	done := width
-	if most > 0 {
-		closed := uint64(most - open)
-		done = int(width * closed / uint64(most))
+	if peak > 0 {
+		closed := uint64(peak - open)
+		done = int(width * closed / uint64(peak))
 	}
 	bar := strings.Repeat("=", done) + strings.Repeat(" ", width-done)
 

@@ -61,7 +61,7 @@ func listChanges(result api.ReloadResult) string {
 // describeRollback names the nodes that have returned to their previous configuration.
 func describeRollback(result api.ReloadResult) string {
 	text := "rolled back on this node"
-	also := "also on"
+	also := "also on" // precedes the name of another node that has rolled back
 	switch {
 	case len(result.Others) == 0:
 		text = "rolled back only on this node"

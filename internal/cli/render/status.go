@@ -81,7 +81,7 @@ func verdictText(s api.Status, p Paint) string {
 	for i, line := range s.Pair.Lines {
 		rest, saysOK := strings.CutPrefix(line, "OK")
 		warns := saysOK && s.Pair.Well() && hasProblems
-		if warns { // to agree with the exit status
+		if warns { // "OK" would contradict the exit status
 			line = "Warning" + rest
 		}
 		if warns && i == 0 {
@@ -136,7 +136,7 @@ func renderRouter(b *strings.Builder, r api.RouterStatus, now time.Time, p Paint
 		age := inTwoUnits(peer.Age)
 		fmt.Fprintf(b, "  peer %s, priority %d, last advert %s ago%s\n",
 			peer.Address, peer.Priority, age, phrase.IfSet(", checksum %s", peer.Checksum))
-	} else if r.State != "master" { // a backup sends none
+	} else if r.State != "master" { // a master expects no adverts, because backups send none
 		fmt.Fprintf(b, "  %s\n", p.faint("no advert from a peer yet"))
 	}
 	if m := r.VirtualMAC; m != nil {
@@ -240,12 +240,14 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 	}
 }
 
-// describeTraffic returns what clients got from a real server, or an empty string if that is unknown.
+// describeTraffic returns what clients got from a real server, or an empty string if that is unknown. t may be nil.
 func describeTraffic(t *api.TrafficStatus) string {
 	switch {
+	case t == nil:
+		return ""
 	case t.Fails():
 		return fmt.Sprintf("%d attempts of clients failed", t.Failed)
-	case t == nil || t.Completed == nil:
+	case t.Completed == nil:
 		return ""
 	}
 	return "answered a client " + inTwoUnits(*t.Completed) + " ago"

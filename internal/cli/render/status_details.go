@@ -115,7 +115,7 @@ func renderTracker(b *strings.Builder, t api.TrackerStatus, now time.Time, p Pai
 	if t.Stale {
 		notes = phrase.Join(notes, "stale")
 	}
-	if t.Follows {
+	if t.Follows { // on a replica, it is normal that the tracker is down
 		t.Effect = ""
 	}
 	if t.Effect != "" {

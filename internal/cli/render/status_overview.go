@@ -14,26 +14,28 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// unfolded is how many virtual routers, services, or real servers of a service are shown one by one. More are folded.
-const unfolded = 8
+// maxListed is how many virtual routers, services, or real servers of a service are shown one by one. If there are
+// more, similar ones are folded into one line.
+const maxListed = 8
 
 // Overview shows the verdict, the role of each node for each address, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
-	named := hasSeveralBlocks(s)
-	// Evidence that clients are served needs no attention, unlike a doubt.
-	proof := ""
+	showNames := hasSeveralBlocks(s)
+	// Evidence that clients are served needs no attention, so it moves to the end. A text about missing evidence stays
+	// below the verdict.
+	evidence := ""
 	if strings.HasPrefix(s.Pair.Evidence, "Evidence: ") {
-		proof = p.faint(s.Pair.Evidence) + "\n"
+		evidence = p.faint(s.Pair.Evidence) + "\n"
 		s.Pair.Evidence = ""
 	}
 	return sections(
 		verdictText(s, p),
-		nodeTable(s, named, p),
+		nodeTable(s, showNames, p),
 		lingerNotes(s),
 		anycastTable(s, p),
-		conditionTables(s, named, p),
+		unitAndTrackerTables(s, showNames, p),
 		serviceTables(s, p),
-		proof+footer(s, p),
+		evidence+footer(s, p),
 	)
 }
 
@@ -47,29 +49,29 @@ func hasSeveralBlocks(s api.Status) bool {
 	})
 }
 
-// nodeTable shows each node of each virtual router. If named is false, the names of the routers are left out.
-func nodeTable(s api.Status, named bool, p Paint) string {
+// nodeTable shows each node of each virtual router. If showNames is false, the names of the routers are left out.
+func nodeTable(s api.Status, showNames bool, p Paint) string {
 	type entry struct {
 		api.RouterStatus
-		rows  [][]string
-		alike int // further routers that look the same
+		rows       [][]string
+		duplicates int // further routers that look the same
 	}
-	const age = 3 // the column in which routers that look the same may differ
+	const ageColumn = 3 // the only column in which routers that look the same may differ
 	var entries []*entry
 	byAppearance := make(map[string]*entry)
 	for _, r := range s.Routers {
 		e := &entry{RouterStatus: r}
-		appearance := ""
+		appearance := "" // all cells except for the ages
 		for _, n := range nodesOf(r, s) {
 			row := nodeRow(n, s, p)
 			e.rows = append(e.rows, row)
-			appearance = fmt.Sprint(appearance, row[:age], row[age+1:])
+			appearance = fmt.Sprint(appearance, row[:ageColumn], row[ageColumn+1:])
 		}
-		if first := byAppearance[appearance]; first != nil && len(s.Routers) > unfolded {
-			first.alike++
+		if first := byAppearance[appearance]; first != nil && len(s.Routers) > maxListed {
+			first.duplicates++
 			for i, row := range first.rows {
-				if row[age] != e.rows[i][age] {
-					row[age] = "-"
+				if row[ageColumn] != e.rows[i][ageColumn] {
+					row[ageColumn] = "-"
 				}
 			}
 			continue
@@ -82,34 +84,36 @@ func nodeTable(s api.Status, named bool, p Paint) string {
 	for _, e := range entries {
 		names := []string{}
 		addresses := addressesOf(e.RouterStatus)
-		if named {
-			names = []string{p.head(e.Name), phrase.More(e.alike)}
+		if showNames {
+			names = []string{p.head(e.Name), phrase.More(e.duplicates)}
 		}
-		if room := max(2, len(e.rows)); len(addresses) > room {
+		room := max(2, len(e.rows)) // the number of lines for addresses
+		if len(addresses) > room {
 			addresses = phrase.Abridge(addresses, room-1)
 		}
 		nameLines := 1
-		if e.alike > 0 {
+		if e.duplicates > 0 {
 			nameLines = 2 // the second line counts the routers that look the same
 		}
 		height := max(len(e.rows), len(addresses), nameLines)
 		for i := range height {
-			cells := []string{at(names, i), at(addresses, i)}
-			cells = append(cells, at(e.rows, i)...)
+			cells := []string{elementAt(names, i), elementAt(addresses, i)}
+			cells = append(cells, elementAt(e.rows, i)...)
 			t.add(cells...)
 		}
 	}
 	return t.text(p)
 }
 
-// at returns an element of a list, or the zero value if the list is shorter.
-func at[T any](all []T, i int) (element T) {
+// elementAt returns an element of a list, or the zero value if the list is shorter.
+func elementAt[T any](all []T, i int) (element T) {
 	if i < len(all) {
 		element = all[i]
 	}
 	return element
 }
 
+// addressesOf returns the addresses of a router without prefix lengths. Those that a cloud moves come first.
 func addressesOf(r api.RouterStatus) []string {
 	all := slicesx.Map(r.Addresses, func(a api.AddressStatus) string {
 		address, _, _ := strings.Cut(a.Address, "/")
@@ -192,8 +196,9 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 	return []string{name, role, priority, age, note}
 }
 
-// conditionTables shows the units and trackers of this node. Of many, it shows those that need attention.
-func conditionTables(s api.Status, named bool, p Paint) string {
+// unitAndTrackerTables shows the units and trackers of this node. If there are many routers, it only counts the
+// trackers that need no attention.
+func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 	owner := "ROUTER"
 	if len(s.Anycast) > 0 {
 		owner = "BLOCK"
@@ -202,35 +207,35 @@ func conditionTables(s api.Status, named bool, p Paint) string {
 	trackers := newTable("", "TRACKER", owner, "NODE", "STATE", "FOR", "NOTE")
 
 	seen := make(map[string]bool)
-	up := 0
-	offers := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
+	hiddenUp := 0 // the trackers that are only counted
+	anycastBlocks := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
 		return api.RouterStatus{Name: a.Name, Trackers: a.Trackers}
 	})
-	for _, r := range slices.Concat(s.Routers, offers) {
+	for _, r := range slices.Concat(s.Routers, anycastBlocks) {
 		block := config.Block(r.Name)
 		router := ""
 		if seen[block] {
 			continue // both families have the same trackers and units
 		}
 		seen[block] = true
-		if named {
+		if showNames {
 			router = block
 		}
 		for _, u := range r.Units {
 			units.add(u.Name, router, s.Node, unitState(u, r, p))
 		}
 		for _, t := range r.Trackers {
-			well := t.State == "up" && !t.Warning
-			if well && len(s.Routers) > unfolded {
-				up++
+			healthy := t.State == "up" && !t.Warning
+			if healthy && len(s.Routers) > maxListed {
+				hiddenUp++
 				continue
 			}
 			state := paintTracker(t, trackerState(t), p)
 			trackers.add(t.Name, router, s.Node, state, briefAge(t.Since, s.At), trackerProblem(t))
 		}
 	}
-	if up > 0 {
-		trackers.add(phrase.Count(up, "tracker"), "", s.Node, p.good("up"))
+	if hiddenUp > 0 {
+		trackers.add(phrase.Count(hiddenUp, "tracker"), "", s.Node, p.good("up"))
 	}
 	return sections(units.text(p), trackers.text(p))
 }

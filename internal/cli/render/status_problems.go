@@ -14,7 +14,7 @@ import (
 // problemsShown is how many problems a terminal gets. More would push the verdict off the screen.
 const problemsShown = 8
 
-// whyWarning returns the reason for a warning about a pair that is well.
+// whyWarning returns the reason for a warning about a pair whose verdict is OK.
 func whyWarning(s api.Status) string {
 	all := make(map[netip.AddrPort]bool)
 	down := make(map[netip.AddrPort]bool)
@@ -47,7 +47,7 @@ var serverDown = lazyregexp.New(`^(service .*?): real server (\[?([^\s\]]+)\]?:\
 func FoldProblems(problems []string) []string {
 	type cause struct{ service, reason string }
 	var folded []string
-	places := make(map[cause]int) // the index in folded
+	indexes := make(map[cause]int) // the index in folded
 	servers := make(map[cause][]string)
 	for _, text := range problems {
 		m := serverDown().FindStringSubmatch(text)
@@ -56,16 +56,16 @@ func FoldProblems(problems []string) []string {
 			continue
 		}
 		server, address := m[2], m[3]
-		alike := cause{service: m[1], reason: " " + m[4]}
-		alike.reason = strings.ReplaceAll(alike.reason, " "+address+" ", " the server ")
-		servers[alike] = append(servers[alike], server)
-		if len(servers[alike]) == 1 {
-			places[alike] = len(folded)
+		key := cause{service: m[1], reason: " " + m[4]}
+		key.reason = strings.ReplaceAll(key.reason, " "+address+" ", " the server ")
+		servers[key] = append(servers[key], server)
+		if len(servers[key]) == 1 {
+			indexes[key] = len(folded)
 			folded = append(folded, text)
 			continue
 		}
-		folded[places[alike]] = fmt.Sprintf("%s: real servers %s are down:%s",
-			alike.service, safetext.List(servers[alike]), alike.reason)
+		folded[indexes[key]] = fmt.Sprintf("%s: real servers %s are down:%s",
+			key.service, safetext.List(servers[key]), key.reason)
 	}
 	if more := len(folded) - problemsShown; more > 1 {
 		shown := slices.Clip(folded[:problemsShown])

@@ -13,15 +13,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// serviceTables shows each service with its real servers. Of many services, those that are well get one line each.
+// serviceTables shows each service with its real servers. If there are many, a healthy one gets only its heading.
 func serviceTables(s api.Status, p Paint) string {
 	var tables []string
 	var folded strings.Builder
 	for _, service := range s.Services {
 		rows := serverRows(service, s.At, p)
 		heading := serviceHeading(service, rows, isMaster(s, service), p)
-		needsAttention := slices.ContainsFunc(rows, func(r serverRow) bool { return !r.well })
-		if len(s.Services) > unfolded && !needsAttention {
+		needsAttention := slices.ContainsFunc(rows, func(r serverRow) bool { return !r.healthy })
+		if len(s.Services) > maxListed && !needsAttention {
 			folded.WriteString(heading)
 		} else {
 			loaded := service.Loaded == nil || *service.Loaded
@@ -35,18 +35,18 @@ func serviceTables(s api.Status, p Paint) string {
 // isMaster reports whether this node is the master for the address of a service, or has it as an anycast address.
 func isMaster(s api.Status, service api.ServiceStatus) bool {
 	offers := func(a api.AnycastStatus) bool { return a.Name == service.Router }
-	leads := func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" }
-	return slices.ContainsFunc(s.Anycast, offers) || slices.ContainsFunc(s.Routers, leads)
+	isMasterRouter := func(r api.RouterStatus) bool { return r.Name == service.Router && r.State == "master" }
+	return slices.ContainsFunc(s.Anycast, offers) || slices.ContainsFunc(s.Routers, isMasterRouter)
 }
 
 // serverRow is a real server in the overview, or several that were folded.
 type serverRow struct {
 	name, state, note string
-	paint             func(string) string
-	weight            *uint32 // nil if the kernel does not have the server
+	paint             func(string) string // colours the state
+	weight            *uint32             // nil if the kernel does not have the server
 	active            uint32
 	used              bool // gets new connections, and answers them
-	well              bool // needs no attention
+	healthy           bool // needs no attention
 }
 
 func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
@@ -74,6 +74,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 	return rows
 }
 
+// rowOf returns the row of the real server r in the service s.
 func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) serverRow {
 	row := serverRow{name: r.Address.String(), state: r.Health, paint: p.good, weight: r.Weight, active: r.Active}
 	var notes []string
@@ -124,7 +125,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 		notes = append(notes, "not checked lately")
 	}
 	row.note = strings.Join(notes, "; ")
-	row.well = row.used && len(notes) == 0
+	row.healthy = row.used && len(notes) == 0
 	return row
 }
 
@@ -165,14 +166,14 @@ func serverTable(rows []serverRow, loaded bool, p Paint) string {
 
 // fold shortens a large pool. It keeps the first servers of each state that need attention, and sums up the others.
 func fold(rows []serverRow) []serverRow {
-	if len(rows) <= unfolded {
+	if len(rows) <= maxListed {
 		return rows
 	}
 	var kept, sums []serverRow
-	shown := make(map[string]int)
-	summed := make(map[string]int)
+	shown := make(map[string]int)  // by state: how many servers are in kept
+	summed := make(map[string]int) // by state: how many servers its row in sums stands for
 	for _, r := range rows {
-		if !r.well && shown[r.state] < unfolded {
+		if !r.healthy && shown[r.state] < maxListed {
 			kept = append(kept, r)
 			shown[r.state]++
 			continue

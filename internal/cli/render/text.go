@@ -28,6 +28,7 @@ const (
 	ansiYellow  = "33"
 )
 
+// with returns the text in the style of an ANSI code, if colours are on.
 func (p Paint) with(code, text string) string {
 	if !p || text == "" {
 		return text

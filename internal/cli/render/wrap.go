@@ -46,21 +46,21 @@ func Fit(text string, width int) string {
 	return strings.Join(lines, "\n")
 }
 
-// Paragraphs fills the paragraphs of a text anew. Indented lines stay as they are.
+// Paragraphs rewraps the paragraphs of a text to a width. Indented lines stay as they are.
 func Paragraphs(text string, width int) string {
 	var lines []string
-	flows := func(line string) bool { return line != "" && indentOf(line) == 0 }
+	isRunningText := func(line string) bool { return line != "" && indentOf(line) == 0 }
 	for line := range strings.SplitSeq(text, "\n") {
 		last := len(lines) - 1
-		inParagraph := last >= 0 && flows(lines[last])
-		if inParagraph && flows(line) {
+		inParagraph := last >= 0 && isRunningText(lines[last])
+		if inParagraph && isRunningText(line) {
 			lines[last] += " " + line
 		} else {
 			lines = append(lines, line)
 		}
 	}
 	for i, line := range lines {
-		if flows(line) {
+		if isRunningText(line) {
 			lines[i] = wrap(line, width, 0)
 		}
 	}
@@ -87,11 +87,12 @@ func cutRemedy(line string) (rest, remedy string) {
 	return line, ""
 }
 
-// narrowestColumn is the least room in which the last column of a table is wrapped.
+// narrowestColumn is the minimum width for wrapping within the last column of a table.
 const narrowestColumn = 24
 
 // hangingIndent returns where the continuation of a line begins: below its last column, or a little to the right.
 func hangingIndent(line string, width int) int {
+	// Two spaces separate columns. Search from the right for a column that leaves enough room.
 	plain := uncoloured(line)
 	indent := indentOf(line)
 	end := len(plain)
@@ -136,12 +137,13 @@ func wrap(line string, width, indent int) string {
 var (
 	wordPattern = lazyregexp.New(` *[^ ]+| +`)
 	colours     = lazyregexp.New("\x1b\\[[0-9;]*m")
-	// program matches the first word of the commands that haldir prints.
-	program = lazyregexp.New("^[(`]?(haldir|chmod|chown|echo|ethtool|firewall-cmd|ip|ip6?tables[a-z-]*|ipvsadm|" +
+	// programName matches the first word of the commands that haldir prints.
+	programName = lazyregexp.New("^[(`]?(haldir|chmod|chown|echo|ethtool|firewall-cmd|ip|ip6?tables[a-z-]*|ipvsadm|" +
 		"journalctl|modprobe|networkctl|nft|nmcli|ss|sysctl|systemctl|timedatectl|ufw)$")
-	// prose lists the words with which a sentence continues after a command, or after the name of a program.
-	prose = strings.Fields("a again an and applies as at can cannot does finds for has here if in is lists may must " +
-		"now of on or runs says shows so stops tests that the then there to unless was when which will with would")
+	// proseWords lists the words with which a sentence continues after a command, or after the name of a program.
+	proseWords = strings.Fields(
+		"a again an and applies as at can cannot does finds for has here if in is lists may must " +
+			"now of on or runs says shows so stops tests that the then there to unless was when which will with would")
 )
 
 // pieces splits a line into the parts that stay together: words and commands, each with the spaces before it.
@@ -158,10 +160,10 @@ func pieces(line string) (all []string) {
 // commandLength returns how many of the first words are a command. It ends at punctuation, a column or prose.
 func commandLength(words []string) int {
 	word := func(i int) string { return strings.TrimSpace(uncoloured(words[i])) }
-	if !program().MatchString(word(0)) {
+	if !programName().MatchString(word(0)) {
 		return 0
 	}
-	rule := word(0) == "ufw" // the rules of ufw read like prose
+	isUFW := word(0) == "ufw" // the rules of ufw read like prose
 	quoted := false
 	for i := 1; i < len(words); i++ {
 		w := word(i)
@@ -169,12 +171,12 @@ func commandLength(words []string) int {
 			return len(words)
 		}
 
-		isArgument := rule || (w == "on" && word(i-1) == "maintenance")
+		isArgument := isUFW || (w == "on" && word(i-1) == "maintenance")
 		if !quoted {
 			beginsColumn := strings.HasPrefix(words[i], "  ")
-			aside := w == "" || beginsColumn || w[0] == '('
-			isProse := !isArgument && slices.Contains(prose, w)
-			if aside || isProse {
+			endsCommand := w == "" || beginsColumn || w[0] == '('
+			isProse := !isArgument && slices.Contains(proseWords, w)
+			if endsCommand || isProse {
 				return i
 			}
 		}
@@ -195,7 +197,7 @@ func commandLength(words []string) int {
 			continue
 		}
 		hasNext := i+1 < len(words)
-		chained := last == ";" && hasNext && program().MatchString(word(i+1))
+		chained := last == ";" && hasNext && programName().MatchString(word(i+1))
 		if !chained {
 			return i + 1
 		}
