@@ -36,25 +36,30 @@ func Missing(err error) bool { return errors.Is(err, ErrNotRunning) || errors.Is
 // maxResponse is the longest response that a client reads, in bytes.
 const maxResponse = 256 << 20
 
-// abandoned reports whether no process listens on a socket file.
-func abandoned(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
+// isStaleSocket reports whether an error means that the socket file exists, but no process listens on it.
+func isStaleSocket(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
-// unanswered reports whether no process listens at a path.
-func unanswered(err error) bool { return abandoned(err) || errors.Is(err, fs.ErrNotExist) }
+// isNoListener reports whether an error means that the socket file is stale or missing.
+func isNoListener(err error) bool { return isStaleSocket(err) || errors.Is(err, fs.ErrNotExist) }
 
-// cutError means that a connection was made, but ended before the whole response.
-type cutError struct{ error }
+// disconnectError means that a connection was made, but ended before the whole response.
+type disconnectError struct{ error }
 
-func (e cutError) Unwrap() error { return e.error }
+func (e disconnectError) Unwrap() error { return e.error }
 
 // Client sends requests to the daemon on a Unix socket.
 type Client struct {
 	path  string
-	waits bool                 // whether to wait for the next director if the current one has died
-	runs  func() (bool, error) // reports whether haldir is running, even without a director
-	by    string               // the operator's name, for another director; the local one gets it from the kernel
-	limit int64                // the longest response, in bytes
+	limit int64 // the longest response, in bytes
 	dial  func(context.Context) (net.Conn, error)
+
+	// waits is set if the client waits for the next director after the current one has died.
+	waits bool
+	// runs reports whether haldir is running, even without a director.
+	runs func() (bool, error)
+	// by is the name of the operator, which is sent to the director of another node. It is empty for the local
+	// director, which asks the kernel who the caller is.
+	by string
 }
 
 // NewClient returns a client of the API socket at path, in the run directory. If the director has just died, the client
@@ -85,9 +90,9 @@ const (
 	redialEvery = 20 * time.Millisecond
 	// restartTimeout is how long to wait for a director if it is unknown whether a supervisor will start one.
 	restartTimeout = time.Second
-	// maxCuts is how often to repeat a request whose connection ended. The socket of a killed process can accept
+	// maxRetries is how often to repeat a request whose connection ended. The socket of a killed process can accept
 	// connections for a moment.
-	maxCuts = 50
+	maxRetries = 50
 )
 
 // awaitDirector waits until a process listens on the socket. After a director dies, that takes milliseconds, or seconds
@@ -99,10 +104,10 @@ func (c *Client) awaitDirector(ctx context.Context) error {
 		if err == nil {
 			return conn.Close()
 		}
-		runs, _ := c.runs()
-		mayRestart := abandoned(err) && time.Now().Before(deadline)
-		mayReturn := runs || mayRestart
-		if !unanswered(err) || !mayReturn {
+		running, _ := c.runs()
+		mayRestart := isStaleSocket(err) && time.Now().Before(deadline)
+		mayReturn := running || mayRestart
+		if !isNoListener(err) || !mayReturn {
 			return err
 		}
 		if syncx.Sleep(ctx, redialEvery) != nil {
@@ -146,11 +151,11 @@ func post[Answer any](ctx context.Context, c *Client, path string, body any) (An
 	return call[Answer](ctx, c, requestTimeout, http.MethodPost, path, body)
 }
 
-// call sends a request and waits for the response, at most as long as the daemon may take.
+// call sends a request and waits for the response. The timeout is the time that the daemon may take for this request.
 func call[Answer any](
-	ctx context.Context, c *Client, bound time.Duration, method, path string, body any,
+	ctx context.Context, c *Client, timeout time.Duration, method, path string, body any,
 ) (answer Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, bound)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err = c.do(ctx, method, path, body, &answer)
 	return answer, err
@@ -158,26 +163,26 @@ func call[Answer any](
 
 // do sends body as JSON, if there is one, and decodes the response.
 func (c *Client) do(ctx context.Context, method, path string, body, into any) error {
-	what, _, _ := strings.Cut(path, "?")
+	name, _, _ := strings.Cut(path, "?")
 	var content []byte
 	var err error
 	if body != nil {
 		if content, err = json.Marshal(body); err != nil {
-			return fmt.Errorf("requesting %s: %w", what, err)
+			return fmt.Errorf("requesting %s: %w", name, err)
 		}
 	}
 	response, data, err := c.exchange(ctx, method, path, content)
 	if err != nil {
-		return fmt.Errorf("requesting %s at %s: %w", what, c.path, c.explain(err))
+		return fmt.Errorf("requesting %s at %s: %w", name, c.path, c.explain(err))
 	}
 	if int64(len(data)) > c.limit {
-		return fmt.Errorf("reading the response to %s: longer than %d bytes", what, c.limit)
+		return fmt.Errorf("reading the response to %s: longer than %d bytes", name, c.limit)
 	}
 	if response.StatusCode != http.StatusOK {
-		return refusal(what, response, data)
+		return responseError(name, response, data)
 	}
 	if err := json.Unmarshal(data, into); err != nil {
-		return fmt.Errorf("decoding the response to %s: %w", what, err)
+		return fmt.Errorf("decoding the response to %s: %w", name, err)
 	}
 	return nil
 }
@@ -186,18 +191,18 @@ func (c *Client) do(ctx context.Context, method, path string, body, into any) er
 // repeats it only if that does no harm. It gives up if the next director dies too, because the request might be the
 // cause.
 func (c *Client) exchange(ctx context.Context, method, path string, content []byte) (*http.Response, []byte, error) {
-	isNextDirector := false
-	for cuts := 0; ; cuts++ {
+	isNextDirector := false // the client has already waited for a new director
+	for retries := 0; ; retries++ {
 		response, data, err := c.send(ctx, method, path, content)
-		_, cut := errors.AsType[cutError](err)
-		mayRepeat := method == http.MethodGet && !isNextDirector && cuts < maxCuts
+		_, disconnected := errors.AsType[disconnectError](err)
+		mayRepeat := method == http.MethodGet && !isNextDirector && retries < maxRetries
 		switch {
-		case c.waits && unanswered(err):
+		case c.waits && isNoListener(err):
 			if err := c.awaitDirector(ctx); err != nil {
 				return nil, nil, err
 			}
 			isNextDirector = true
-		case cut && mayRepeat:
+		case disconnected && mayRepeat:
 			if syncx.Sleep(ctx, redialEvery) != nil {
 				return response, data, err
 			}
@@ -235,7 +240,7 @@ func (c *Client) send(ctx context.Context, method, path string, content []byte) 
 		_ = response.Body.Close()
 	}
 	if err != nil && ctx.Err() == nil {
-		err = cutError{err}
+		err = disconnectError{err}
 	}
 	return response, data, err
 }
@@ -245,14 +250,14 @@ func (c *Client) explain(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w (remedy: run this as root%s)", fs.ErrPermission, orAsMember(c.path))
 	}
-	if !unanswered(err) {
+	if !isNoListener(err) {
 		return err
 	}
-	runs, err := c.runs()
+	running, err := c.runs()
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w, or replaces its director process: only root can see which", ErrNotRunning)
-	case runs:
+	case running:
 		return ErrNoDirector
 	}
 	return ErrNotRunning
@@ -291,15 +296,15 @@ var errTooOld = errors.New("the running daemon is too old for this command")
 // unknownField is the start of the encoding/json error for a field that the daemon does not know.
 const unknownField = "json: unknown field"
 
-// refusal returns the error that an unsuccessful response stands for.
-func refusal(what string, response *http.Response, body []byte) error {
+// responseError returns the error that an unsuccessful response stands for.
+func responseError(name string, response *http.Response, body []byte) error {
 	var f failure
 	err := json.Unmarshal(body, &f)
 	switch {
 	case err != nil || f.Error == "":
-		return fmt.Errorf("requesting %s: %s: %s", what, response.Status, excerpt(body))
+		return fmt.Errorf("requesting %s: %s: %s", name, response.Status, excerpt(body))
 	case response.StatusCode == http.StatusNotFound || strings.Contains(f.Error, unknownField):
-		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", errTooOld, what)
+		return fmt.Errorf("%w (%s); nothing was changed (remedy: haldir upgrade)", errTooOld, name)
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("%w: %s", fs.ErrPermission, f.Error)
 	case response.StatusCode == http.StatusBadRequest:
@@ -318,10 +323,10 @@ func (e invalidError) Is(target error) bool { return target == ErrInvalid }
 
 // excerpt returns the start of a response that does not come from haldir, for an error message.
 func excerpt(body []byte) string {
-	const most = 200
+	const maxLength = 200
 	body = bytes.TrimSpace(body)
-	if len(body) > most {
-		return fmt.Sprintf("%q...", body[:most])
+	if len(body) > maxLength {
+		return fmt.Sprintf("%q...", body[:maxLength])
 	}
 	return fmt.Sprintf("%q", body)
 }

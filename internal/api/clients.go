@@ -34,16 +34,17 @@ func Bound(server *http.Server, urgent ...string) {
 // clients are the connected clients of one server.
 type clients struct {
 	handler     http.Handler
-	urgent      []string
+	urgent      []string                                        // the prefixes of the paths that are never refused
 	connContext func(context.Context, net.Conn) context.Context // may be nil
 
 	mu     sync.Mutex
-	idle   []net.Conn // guarded by mu: without a request, the longest idle first
-	active []net.Conn // guarded by mu: with a request
+	idle   []net.Conn // guarded by mu: the connections without a request; the first has been idle the longest
+	active []net.Conn // guarded by mu: the connections whose request is being handled, at most MaxRequests
 }
 
 type connKey struct{}
 
+// context adds a connection to the context of its requests, where ServeHTTP finds it.
 func (c *clients) context(ctx context.Context, conn net.Conn) context.Context {
 	if c.connContext != nil {
 		ctx = c.connContext(ctx, conn)
@@ -100,20 +101,21 @@ func (c *clients) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("busy with %d other requests: try again later", MaxRequests))
 		return
 	}
-	c.handler.ServeHTTP(&boundResponse{ResponseWriter: w}, r)
+	c.handler.ServeHTTP(&timedResponse{ResponseWriter: w}, r)
 }
 
 func (c *clients) isUrgent(path string) bool {
 	return slices.ContainsFunc(c.urgent, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
-// boundResponse is a response that the client must read within readTimeout.
-type boundResponse struct {
+// timedResponse is a response that the client must read within readTimeout.
+type timedResponse struct {
 	http.ResponseWriter
 	begun bool
 }
 
-func (b *boundResponse) begin() {
+// begin sets the write deadline before the first write.
+func (b *timedResponse) begin() {
 	if !b.begun {
 		b.begun = true
 		deadline := time.Now().Add(readTimeout)
@@ -122,15 +124,15 @@ func (b *boundResponse) begin() {
 	}
 }
 
-func (b *boundResponse) WriteHeader(status int) {
+func (b *timedResponse) WriteHeader(status int) {
 	b.begin()
 	b.ResponseWriter.WriteHeader(status)
 }
 
-func (b *boundResponse) Write(data []byte) (int, error) {
+func (b *timedResponse) Write(data []byte) (int, error) {
 	b.begin()
 	return b.ResponseWriter.Write(data)
 }
 
 // Unwrap supports http.ResponseController.
-func (b *boundResponse) Unwrap() http.ResponseWriter { return b.ResponseWriter }
+func (b *timedResponse) Unwrap() http.ResponseWriter { return b.ResponseWriter }

@@ -72,6 +72,7 @@ func ParseEventsRequest(query url.Values) (EventsRequest, error) {
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	r.Wait = max(0, min(r.Wait, maxWait))
+	r.Wait = min(r.Wait, maxWait)
+	r.Wait = max(r.Wait, 0)
 	return r, nil
 }

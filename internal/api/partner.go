@@ -84,7 +84,7 @@ const (
 // ServePartner answers requests of directors with the same key until ctx ends. The listener authenticates them.
 func ServePartner(ctx context.Context, listener net.Listener, partner Partner, log *slog.Logger) error {
 	a := newAPI(log)
-	a.bounded("POST /"+Version+"/exchange", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
+	a.register("POST /"+Version+"/exchange", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		var theirs Exchange // may have fields of later versions
 		body := http.MaxBytesReader(nil, r.Body, maxExchange)
 		if err := json.NewDecoder(body).Decode(&theirs); err != nil {
@@ -92,8 +92,8 @@ func ServePartner(ctx context.Context, listener net.Listener, partner Partner, l
 		}
 		return partner.Exchange(ctx, theirs)
 	})
-	a.bounded("POST /"+Version+"/apply", requestTimeout, withBody(maxExchange, partner.Apply))
-	a.bounded("POST /"+Version+"/keep", requestTimeout, withoutBody(partner.Keep))
+	a.register("POST /"+Version+"/apply", requestTimeout, withBody(maxExchange, partner.Apply))
+	a.register("POST /"+Version+"/keep", requestTimeout, withoutBody(partner.Keep))
 	return serveOn(ctx, listener, withHeaderCaller(a), log)
 }
 

@@ -30,16 +30,16 @@ func newAPI(log *slog.Logger) api {
 // endpoint handles a request, and returns the value to send as JSON.
 type endpoint func(context.Context, *http.Request) (any, error)
 
-// bounded registers the handler of a request, with the time limit bound.
-func (a api) bounded(pattern string, bound time.Duration, do endpoint) {
+// register adds the handler of a request, which may take at most the timeout.
+func (a api) register(pattern string, timeout time.Duration, do endpoint) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := do(r.Context(), r)
 		respond(w, a.log, body, err)
 	})
-	timed := http.TimeoutHandler(handler, bound, `{"error":"the request took too long"}`)
+	timed := http.TimeoutHandler(handler, timeout, `{"error":"the request took too long"}`)
 	a.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		// The response may start as late as the bound.
-		deadline := time.Now().Add(bound + requestTimeout)
+		// The response may start as late as the timeout, so writing it may take longer.
+		deadline := time.Now().Add(timeout + requestTimeout)
 		_ = http.NewResponseController(w).SetWriteDeadline(deadline)
 		timed.ServeHTTP(w, r)
 	})
@@ -53,28 +53,28 @@ var OpenAPI []byte
 // routes returns the handler of all requests.
 func routes(backend Backend, log *slog.Logger) http.Handler {
 	a := newAPI(log)
-	a.bounded("GET /"+Version+"/status", requestTimeout, withoutBody(backend.Status))
-	a.bounded("POST /"+Version+"/reload", requestTimeout, withoutBody(backend.Reload))
-	a.bounded("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
-	a.bounded("POST /"+Version+"/confirm", requestTimeout, withoutBody(backend.Confirm))
-	a.bounded("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
-	a.bounded("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
-	a.bounded("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
-	a.bounded("POST /"+Version+"/order", requestTimeout, withBody(maxRequest, backend.Order))
-	a.bounded("POST /"+Version+"/zero", requestTimeout, withBody(maxRequest, backend.Zero))
-	a.bounded("POST /"+Version+"/drill", requestTimeout, withBody(maxRequest, backend.NoteDrill))
-	a.bounded("POST /"+Version+"/upgrade", requestTimeout, withoutBody(backend.Upgrade))
-	a.bounded("GET /"+Version+"/server", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
+	a.register("GET /"+Version+"/status", requestTimeout, withoutBody(backend.Status))
+	a.register("POST /"+Version+"/reload", requestTimeout, withoutBody(backend.Reload))
+	a.register("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
+	a.register("POST /"+Version+"/confirm", requestTimeout, withoutBody(backend.Confirm))
+	a.register("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
+	a.register("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
+	a.register("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
+	a.register("POST /"+Version+"/order", requestTimeout, withBody(maxRequest, backend.Order))
+	a.register("POST /"+Version+"/zero", requestTimeout, withBody(maxRequest, backend.Zero))
+	a.register("POST /"+Version+"/drill", requestTimeout, withBody(maxRequest, backend.NoteDrill))
+	a.register("POST /"+Version+"/upgrade", requestTimeout, withoutBody(backend.Upgrade))
+	a.register("GET /"+Version+"/server", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Server(ctx, r.FormValue("service"), r.FormValue("real"))
 	})
-	a.bounded("GET /"+Version+"/events", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
+	a.register("GET /"+Version+"/events", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		request, err := ParseEventsRequest(r.URL.Query())
 		if err != nil {
 			return nil, err
 		}
 		return backend.Events(ctx, request)
 	})
-	a.bounded("GET /"+Version+"/checks", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
+	a.register("GET /"+Version+"/checks", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Checks(ctx, r.FormValue("real"))
 	})
 	a.HandleFunc("GET /"+Version+"/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
@@ -88,7 +88,9 @@ func authorize(backend Backend, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user := CallerOf(r.Context()).User
 		if r.Method != http.MethodGet && !isPrivileged(user) {
-			if group, err := backend.Readers(r.Context()); err != nil || group != "" {
+			group, err := backend.Readers(r.Context())
+			readOnly := err != nil || group != "" // if the group is unknown, refuse
+			if readOnly {
 				reason := fmt.Sprintf("members of the group %s can only read (remedy: run this as root)", group)
 				refuse(w, http.StatusForbidden, reason)
 				return

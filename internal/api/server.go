@@ -124,7 +124,7 @@ func removeAbandoned(path string) error {
 	case err == nil:
 		_ = conn.Close()
 		return fmt.Errorf("listening on %s: in use by another haldir: %w", path, fs.ErrExist)
-	case !abandoned(err):
+	case !isStaleSocket(err):
 		return fmt.Errorf("checking whether %s is in use: %w", path, err)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -161,9 +161,9 @@ func serveOn(ctx context.Context, listener net.Listener, handler http.Handler, l
 	case <-ctx.Done():
 	}
 
-	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
-	_ = server.Shutdown(bound) // Close ends the requests that take longer
+	_ = server.Shutdown(stopCtx) // Close ends the requests that take longer
 	<-ended
 	return nil
 }
@@ -173,6 +173,7 @@ type failure struct {
 	Error string `json:"error"` // what is wrong, and how to correct it
 }
 
+// respond sends body as JSON, or an error response if err is not nil.
 func respond(w http.ResponseWriter, log *slog.Logger, body any, err error) {
 	var data []byte
 	if err == nil {
@@ -190,8 +191,9 @@ func respond(w http.ResponseWriter, log *slog.Logger, body any, err error) {
 	}
 }
 
+// refuse sends an error response.
 func refuse(w http.ResponseWriter, status int, message string) {
-	data, _ := json.Marshal(failure{message}) // encoding a string cannot fail
+	data, _ := json.Marshal(failure{Error: message}) // encoding a string cannot fail
 	write(w, status, data)
 }
 

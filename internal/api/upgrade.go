@@ -19,8 +19,8 @@ type UpgradeResult struct {
 // director is replaced first, which closes the connection. Status then shows the progress.
 func (c *Client) Upgrade(ctx context.Context) (UpgradeResult, error) {
 	r, err := post[UpgradeResult](ctx, c, "upgrade", nil)
-	if _, cut := errors.AsType[cutError](err); cut {
-		err = nil
+	if _, disconnected := errors.AsType[disconnectError](err); disconnected {
+		err = nil // the director was replaced before it could respond
 	}
 	return r, err
 }
@@ -39,41 +39,41 @@ func (c *Client) GoOn(ctx context.Context) (before, after Status, err error) {
 	if before, err = c.Status(ctx); err != nil {
 		return before, before, err
 	}
-	after, err = c.upgraded(ctx, before)
+	after, err = c.upgradeAndWait(ctx, before)
 	return before, after, err
 }
 
-// upgraded requests an upgrade and waits until the supervisor has been replaced, which is the last step.
-func (c *Client) upgraded(ctx context.Context, before Status) (Status, error) {
-	begun, err := c.Upgrade(ctx)
+// upgradeAndWait requests an upgrade and waits until the supervisor has been replaced, which is the last step.
+func (c *Client) upgradeAndWait(ctx context.Context, before Status) (Status, error) {
+	result, err := c.Upgrade(ctx)
 	if err != nil {
 		return before, err
 	}
-	if begun.Refused != "" {
-		return before, RefusedError(begun.Refused)
+	if result.Refused != "" {
+		return before, RefusedError(result.Refused)
 	}
 
 	oldStart := before.Process(supervisor.Supervisor).Since
 	oldRestarts := before.Process(supervisor.Director).Restarts
 	for {
-		now, err := c.Status(ctx)
+		status, err := c.Status(ctx)
 		switch {
 		case err != nil: // the director is being replaced
-		case now.UpgradeProblem != "":
-			return now, errors.New("haldir " + now.Release + " is still running: " + now.UpgradeProblem)
+		case status.UpgradeProblem != "":
+			return status, errors.New("haldir " + status.Release + " is still running: " + status.UpgradeProblem)
 		default:
-			start := now.Process(supervisor.Supervisor).Since
+			start := status.Process(supervisor.Supervisor).Since
 			replaced := !start.IsZero() && !start.Equal(oldStart)
-			if replaced && !slices.ContainsFunc(now.Routers, stateUnknown) {
-				return now, nil
+			if replaced && !slices.ContainsFunc(status.Routers, stateUnknown) {
+				return status, nil
 			}
-			if now.Process(supervisor.Director).Restarts > oldRestarts {
+			if status.Process(supervisor.Director).Restarts > oldRestarts {
 				// The director died, perhaps before it had passed the request on. Repeating the request does no harm.
-				return c.upgraded(ctx, now)
+				return c.upgradeAndWait(ctx, status)
 			}
 		}
 		if syncx.Sleep(ctx, upgradePoll) != nil {
-			return now, errors.Join(errors.New("the upgrade did not finish in time: see haldir status"), err)
+			return status, errors.Join(errors.New("the upgrade did not finish in time: see haldir status"), err)
 		}
 	}
 }

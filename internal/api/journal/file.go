@@ -17,9 +17,9 @@ import (
 // maxFile bounds the size of a file, in octets.
 const maxFile = 4 << 20
 
-// predecessor returns the older of the two files of a journal. Each line of both files is an Event as JSON. Other lines
+// olderPath returns the older of the two files of a journal. Each line of both files is an Event as JSON. Other lines
 // are skipped, such as one that a crash cut off.
-func predecessor(path string) string { return path + ".1" }
+func olderPath(path string) string { return path + ".1" }
 
 // Path returns the newest file of the journal in a state directory.
 func Path(stateDir string) string { return filepath.Join(stateDir, "events.jsonl") }
@@ -43,7 +43,7 @@ func setAside(err error) error {
 func read(path string, failed func(error) error) ([]Event, error) {
 	var events []Event
 	var errs []error
-	for _, path := range []string{predecessor(path), path} {
+	for _, path := range []string{olderPath(path), path} {
 		data, err := statefile.Read(path, statefile.ReadTimeout)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, failed(err))
@@ -58,8 +58,8 @@ func read(path string, failed func(error) error) ([]Event, error) {
 				continue
 			}
 			events = append(events, e.cleaned())
-			if len(events) >= 2*keep {
-				newest := events[len(events)-keep:]
+			if len(events) >= 2*maxEvents { // drop old events in batches, to limit both memory and copying
+				newest := events[len(events)-maxEvents:]
 				events = append(events[:0], newest...)
 			}
 		}
@@ -93,14 +93,14 @@ func store(path string, events []Event) error {
 	return nil
 }
 
-// open opens the newest file, or starts a new one if the next write would not fit. The parameter more is the size of
-// that write, in octets.
-func open(path string, more int64) (*os.File, error) {
+// open opens the newest file, or starts a new one if the next write would not fit. The parameter writeSize is the size
+// of that write, in octets.
+func open(path string, writeSize int64) (*os.File, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	info, statErr := os.Stat(path)
 	hasContent := statErr == nil && info.Size() > 0
-	if hasContent && info.Size()+more > maxFile {
-		err = os.Rename(path, predecessor(path))
+	if hasContent && info.Size()+writeSize > maxFile {
+		err = os.Rename(path, olderPath(path))
 	}
 	if err != nil {
 		return nil, err

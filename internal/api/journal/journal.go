@@ -13,30 +13,30 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// keep is the number of events in memory.
-const keep = 4096
+// maxEvents is the maximum number of events in memory.
+const maxEvents = 4096
 
 // Journal is safe for concurrent use.
 type Journal struct {
 	path    string                                  // of the newest file
 	store   func(path string, events []Event) error // tests replace it
-	writing syncx.Busy
+	writing syncx.Busy                              // measures how long the current write has been running
 
 	mu      sync.Mutex
-	events  []Event       // guarded by mu; at most keep, by ID
+	events  []Event       // guarded by mu: the newest events, at most maxEvents, sorted by ID
 	last    uint64        // guarded by mu: the newest ID
 	written uint64        // guarded by mu: the newest ID on disk
-	lost    uint64        // guarded by mu: events that were never written
-	problem string        // guarded by mu: the last write error
-	damage  string        // guarded by mu: why earlier events could not be read
+	lost    uint64        // guarded by mu: the number of events that were dropped before they were written
+	problem string        // guarded by mu: the error of the last write; empty if that succeeded
+	damage  string        // guarded by mu: why earlier events could not be read; empty if they could
 	changed chan struct{} // guarded by mu; closed and replaced with each event
 	tried   chan struct{} // guarded by mu; closed and replaced after each write
 
-	wake     chan struct{}
+	wake     chan struct{} // wakes the goroutine run when there is a new event
 	recalled chan struct{} // closed when reading the earlier events has ended
-	stop     chan struct{}
-	stopped  chan struct{}
-	once     sync.Once
+	stop     chan struct{} // closed by Close
+	stopped  chan struct{} // closed when run has returned
+	stopOnce sync.Once
 }
 
 // New returns a journal whose newest file is path. It does not access the disk before Start.
@@ -60,16 +60,17 @@ func (j *Journal) Start() { go j.run() }
 func (j *Journal) Add(e Event) {
 	e = e.cleaned()
 	j.mu.Lock()
+	// An ID is the time in microseconds, so that IDs increase across restarts. It is raised if necessary to be unique.
 	e.ID = max(uint64(e.At.UnixMicro()), j.last+1)
 	j.last = e.ID
 	j.events = append(j.events, e)
-	if over := len(j.events) - keep; over > 0 {
-		for _, gone := range j.events[:over] {
+	if excess := len(j.events) - maxEvents; excess > 0 {
+		for _, gone := range j.events[:excess] {
 			if gone.ID > j.written {
 				j.lost++
 			}
 		}
-		j.events = j.events[over:] // moving the others would delay a takeover of many routers
+		j.events = j.events[excess:] // no copy, which would delay a takeover of many routers
 	}
 	close(j.changed)
 	j.changed = make(chan struct{})
@@ -109,7 +110,7 @@ func (j *Journal) Wait(ctx context.Context) error {
 	j.mu.Unlock()
 	for {
 		j.mu.Lock()
-		failed := j.problem != "" && j.writing.For() == 0
+		failed := j.problem != "" && j.writing.For() == 0 // the last write failed, and no other is running
 		done := failed || j.written >= last
 		tried := j.tried
 		j.mu.Unlock()
@@ -126,7 +127,7 @@ func (j *Journal) Wait(ctx context.Context) error {
 
 // Close writes the remaining events. It gives up after the bound, because a disk may be stuck.
 func (j *Journal) Close(bound time.Duration) {
-	j.once.Do(func() { close(j.stop) })
+	j.stopOnce.Do(func() { close(j.stop) })
 	select {
 	case <-j.stopped:
 	case <-time.After(bound):
@@ -144,8 +145,8 @@ func (j *Journal) recall(earlier []Event, err error) {
 	if len(earlier) > 0 {
 		j.raiseIDsAbove(earlier[len(earlier)-1].ID)
 	}
-	if over := len(earlier) + len(j.events) - keep; over > 0 {
-		earlier = earlier[over:]
+	if excess := len(earlier) + len(j.events) - maxEvents; excess > 0 {
+		earlier = earlier[excess:]
 	}
 	if n := len(earlier); n > 0 {
 		j.written = max(j.written, earlier[n-1].ID)
@@ -159,36 +160,36 @@ func (j *Journal) raiseIDsAbove(id uint64) {
 	if len(j.events) == 0 || j.events[0].ID > id {
 		return
 	}
-	behind := id + 1 - j.events[0].ID
+	offset := id + 1 - j.events[0].ID
 	for i := range j.events {
-		j.events[i].ID += behind
+		j.events[i].ID += offset
 	}
-	j.last += behind
+	j.last += offset
 }
 
-// Pauses between two attempts to write.
+// The pause after a failed write doubles from minRetryPause to maxRetryPause.
 const (
-	firstRetry = time.Second
-	lastRetry  = time.Minute
+	minRetryPause = time.Second
+	maxRetryPause = time.Minute
 )
 
-// run owns the files.
+// run reads the earlier events, and then writes new ones until Close. It is the only goroutine that uses the files.
 func (j *Journal) run() {
 	defer close(j.stopped)
 	earlier, err := read(j.path, setAside)
 	j.recall(earlier, err)
 	close(j.recalled)
 
-	pause := firstRetry
+	pause := minRetryPause
 	for {
 		added := j.wake
 		var retry <-chan time.Time
 		if j.write() {
-			pause = firstRetry
+			pause = minRetryPause
 		} else {
 			added = nil // new events do not shorten the pause
 			retry = time.After(pause)
-			pause = min(2*pause, lastRetry)
+			pause = min(2*pause, maxRetryPause)
 		}
 		select {
 		case <-j.stop:

@@ -136,12 +136,12 @@ func TestNewEventWakesFollowers(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	j := New("unused")
-	for i := range keep + 10 {
+	for i := range maxEvents + 10 {
 		j.Add(event(i))
 	}
 	all, _ := j.After(0, time.Time{})
-	if len(all) != keep || all[0].Subject != "10" {
-		t.Errorf("%d events from %s, want %d from 10", len(all), all[0].Subject, keep)
+	if len(all) != maxEvents || all[0].Subject != "10" {
+		t.Errorf("%d events from %s, want %d from 10", len(all), all[0].Subject, maxEvents)
 	}
 	// Nothing was written, so the removed events are lost.
 	if _, lost := j.Trouble(); lost != 10 {
@@ -236,12 +236,12 @@ func TestStuckDiskDoesNotBlock(t *testing.T) {
 	}
 	j := New(path)
 	j.Start()
-	for i := range 2 * keep {
+	for i := range 2 * maxEvents {
 		j.Add(event(i))
 	}
 	all, _ := j.After(0, time.Time{})
-	if len(all) != keep {
-		t.Errorf("%d events in memory, want %d", len(all), keep)
+	if len(all) != maxEvents {
+		t.Errorf("%d events in memory, want %d", len(all), maxEvents)
 	}
 	began := time.Now()
 	j.Close(50 * time.Millisecond)

@@ -16,7 +16,7 @@ var (
 var anycastFamilies = []family{
 	offered.gauge("haldir_anycast_offered",
 		"1 while the kernel has the anycast address on its interface, for the routing daemon to announce.",
-		truth),
+		booleanPointer),
 	anycastTrackers.gauge("haldir_anycast_tracker_up",
 		"1 while the tracker is up, 0 while it is down; absent if that is unknown.",
 		boolean),

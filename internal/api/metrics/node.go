@@ -13,20 +13,21 @@ var (
 	release = node.labelled(func(s *api.Status) []string { return []string{s.Node, s.Release} }, "node", "release")
 	digest  = node.labelled(func(s *api.Status) []string { return []string{s.Config.Digest} }, "digest")
 
+	// connected is the status if it has a verdict on the pair, and this node is not cut off.
 	connected = node.where(func(s *api.Status) bool {
 		hasPairVerdict := s.Pair.State != "" && !s.OnlyAnycast()
 		return hasPairVerdict && s.Pair.State != "cut off"
 	})
-	judged = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
-	drills = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
-	table  = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
-	passed = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
+	redundancyKnown = connected.where(func(s *api.Status) bool { return s.Pair.State != "unknown" })
+	drills          = optional(node, func(s *api.Status) *api.DrillStatus { return s.Drill })
+	connectionTable = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
+	passedDrills    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
 	processes = listed(node, func(s *api.Status) []api.ProcessStatus { return s.Processes }).
 			labelled(func(p *api.ProcessStatus) []string { return []string{p.Role} }, "process")
 	peers = listed(node, newestDirectors).
 		labelled(func(d *api.DirectorStatus) []string { return []string{d.Node} }, "peer")
-	heard = peers.where(func(d *api.DirectorStatus) bool { return !d.Silent })
+	heardPeers = peers.where(func(d *api.DirectorStatus) bool { return !d.Silent })
 )
 
 var nodeFamilies = []family{
@@ -39,7 +40,7 @@ var nodeFamilies = []family{
 			"and every service has enough real servers; "+
 			"absent if this node is cut off or has only anycast addresses.",
 		func(s *api.Status) float64 { return boolean(s.Pair.Served) }),
-	judged.gauge("haldir_redundant",
+	redundancyKnown.gauge("haldir_redundant",
 		"1 if another node can take over, 0 if none can; absent if that is unknown.",
 		redundant),
 	node.gauge("haldir_unknown",
@@ -48,7 +49,7 @@ var nodeFamilies = []family{
 	node.gauge("haldir_maintenance",
 		"1 while an operator keeps this node from becoming master.",
 		func(s *api.Status) float64 { return boolean(s.Maintenance != nil) }),
-	passed.gauge("haldir_drill_last_passed_timestamp_seconds",
+	passedDrills.gauge("haldir_drill_last_passed_timestamp_seconds",
 		"When a drill last passed on this node; absent if none did.",
 		func(d *api.DrillStatus) float64 { return timestamp(d.Passed) }),
 	drills.gauge("haldir_drill_failed",
@@ -61,10 +62,10 @@ var nodeFamilies = []family{
 	node.gauge("haldir_config_reload_refused", "1 if the last reload was refused.", func(s *api.Status) float64 {
 		return boolean(s.Config.LastReload != nil && !s.Config.LastReload.Applied)
 	}),
-	table.gauge("haldir_ipvs_table_entries",
+	connectionTable.gauge("haldir_ipvs_table_entries",
 		"Connections and persistence templates of all real servers in the kernel.",
 		func(t *api.ConnectionTableStatus) float64 { return float64(t.Entries) }),
-	table.gauge("haldir_ipvs_table_buckets",
+	connectionTable.gauge("haldir_ipvs_table_buckets",
 		"Size of the hash table for these entries.",
 		func(t *api.ConnectionTableStatus) float64 { return float64(t.Buckets) }),
 	processes.gauge("haldir_process_up",
@@ -79,7 +80,7 @@ var nodeFamilies = []family{
 	peers.gauge("haldir_peer_last_message_seconds",
 		"Age of the last message of another node.",
 		func(d *api.DirectorStatus) float64 { return seconds(d.Age) }),
-	heard.gauge("haldir_peer_same_config",
+	heardPeers.gauge("haldir_peer_same_config",
 		"1 if the other node has the same configuration.",
 		func(d *api.DirectorStatus) float64 { return boolean(d.SameConfig) }),
 }

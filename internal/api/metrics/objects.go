@@ -9,13 +9,14 @@ import (
 
 // objects are the parts of a status that a metric has one sample for, such as the real servers.
 type objects[T any] struct {
-	labels []string
-	each   func(*api.Status, visitor[T])
+	labels []string                      // the names of the labels
+	each   func(*api.Status, visitor[T]) // calls the visitor once for each object in the status
 }
 
 // visitor is called with an object and the values of its labels.
 type visitor[T any] func(object T, labels ...string)
 
+// gauge returns a metric with one sample for each object. The function value computes that sample.
 func (o objects[T]) gauge(name, help string, value func(T) float64) family {
 	collect := func(s *api.Status, out emit) {
 		o.each(s, func(object T, labels ...string) { out("", value(object), labels...) })
@@ -23,6 +24,7 @@ func (o objects[T]) gauge(name, help string, value func(T) float64) family {
 	return family{name: name, kind: "gauge", help: help, labels: o.labels, collect: collect}
 }
 
+// counter is like gauge, for a value that only increases.
 func (o objects[T]) counter(name, help string, value func(T) float64) family {
 	f := o.gauge(name, help, value)
 	f.kind = "counter"
@@ -77,7 +79,8 @@ func (o objects[T]) where(condition func(T) bool) objects[T] {
 	})
 }
 
-// labelled returns the objects with more labels.
+// labelled returns the objects with more labels. The parameter labels names them, and the function values returns their
+// values for an object, in the same order.
 func (o objects[T]) labelled(values func(T) []string, labels ...string) objects[T] {
 	return within(o, func(object T, visit visitor[T]) { visit(object, values(object)...) }, labels...)
 }

@@ -11,7 +11,7 @@ var (
 
 	reals = listed(services, func(s *api.ServiceStatus) []api.RealStatus { return s.Real }).
 		labelled(func(r *api.RealStatus) []string { return []string{r.Address.String()} }, "real")
-	checked = reals.where(func(r *api.RealStatus) bool {
+	knownReals = reals.where(func(r *api.RealStatus) bool {
 		return r.Health == "up" || r.Health == "unchecked" || r.Health == "down"
 	})
 	loadedReals = reals.where(func(r *api.RealStatus) bool { return r.Weight != nil })
@@ -19,7 +19,7 @@ var (
 )
 
 var serviceFamilies = []family{
-	loaded.gauge("haldir_service_loaded", "1 if the kernel has the IPVS service.", truth),
+	loaded.gauge("haldir_service_loaded", "1 if the kernel has the IPVS service.", booleanPointer),
 	serviceStats.counter("haldir_service_connections_total",
 		"Connections to the service, counted by IPVS.",
 		func(s *api.Stats) float64 { return float64(s.Connections) }),
@@ -35,7 +35,7 @@ var serviceFamilies = []family{
 	serviceStats.counter("haldir_service_out_bytes_total",
 		"Octets from the service, counted by IPVS (NAT only).",
 		func(s *api.Stats) float64 { return float64(s.OutBytes) }),
-	checked.gauge("haldir_real_up",
+	knownReals.gauge("haldir_real_up",
 		"1 if the real server is up or not checked, 0 if it is down; absent before the first check.",
 		func(r *api.RealStatus) float64 { return boolean(r.Health != "down") }),
 	reals.gauge("haldir_real_stale",

@@ -20,10 +20,11 @@ var (
 			"address", "interface")
 	present = optional(addresses, func(a *api.AddressStatus) *bool { return a.Present })
 
-	live        = routers.where(func(r *api.RouterStatus) bool { return r.State != "unknown" })
-	transitions = keyed(live, func(r *api.RouterStatus) map[string]uint64 { return r.Transitions }, "to")
-	dropped     = keyed(live, func(r *api.RouterStatus) map[string]uint64 { return r.Dropped }, "reason")
-	adverts     = optional(live, func(r *api.RouterStatus) *api.PeerStatus { return r.Peer }).
+	// knownRouters are the routers whose state is known.
+	knownRouters = routers.where(func(r *api.RouterStatus) bool { return r.State != "unknown" })
+	transitions  = keyed(knownRouters, func(r *api.RouterStatus) map[string]uint64 { return r.Transitions }, "to")
+	dropped      = keyed(knownRouters, func(r *api.RouterStatus) map[string]uint64 { return r.Dropped }, "reason")
+	adverts      = optional(knownRouters, func(r *api.RouterStatus) *api.PeerStatus { return r.Peer }).
 			labelled(func(p *api.PeerStatus) []string { return []string{p.Address} }, "peer")
 
 	interfaces = listed(node, func(s *api.Status) []api.InterfaceStatus { return s.Interfaces }).
@@ -39,26 +40,26 @@ var (
 
 var vrrpFamilies = []family{
 	states.gauge("haldir_vrrp_state", "1 for the current state of the virtual router, 0 for the others.", boolean),
-	live.gauge("haldir_vrrp_state_since_timestamp_seconds",
+	knownRouters.gauge("haldir_vrrp_state_since_timestamp_seconds",
 		"When the current state began.",
 		func(r *api.RouterStatus) float64 { return timestamp(r.Since) }),
-	live.gauge("haldir_vrrp_priority",
+	knownRouters.gauge("haldir_vrrp_priority",
 		"The effective priority.",
 		func(r *api.RouterStatus) float64 { return float64(r.Priority) }),
-	live.gauge("haldir_vrrp_interval_seconds",
+	knownRouters.gauge("haldir_vrrp_interval_seconds",
 		"The advertisement interval.",
 		func(r *api.RouterStatus) float64 { return seconds(r.Interval) }),
-	live.gauge("haldir_vrrp_ineligible",
+	knownRouters.gauge("haldir_vrrp_ineligible",
 		"1 while this node must not be master of the virtual router.",
 		func(r *api.RouterStatus) float64 { return boolean(r.Ineligible != "") }),
 	trackers.gauge("haldir_tracker_up",
 		"1 while the tracker is up, 0 while it is down; absent if that is unknown.",
 		boolean),
 	transitions.counter("haldir_vrrp_transitions_total", "State changes, by new state.", number),
-	live.counter("haldir_vrrp_adverts_sent_total",
+	knownRouters.counter("haldir_vrrp_adverts_sent_total",
 		"Adverts that were passed to the kernel for sending.",
 		func(r *api.RouterStatus) float64 { return float64(r.Sent) }),
-	live.counter("haldir_vrrp_adverts_received_total",
+	knownRouters.counter("haldir_vrrp_adverts_received_total",
 		"Valid adverts from other nodes.",
 		func(r *api.RouterStatus) float64 { return float64(r.Received) }),
 	dropped.counter("haldir_vrrp_packets_dropped_total",
@@ -71,13 +72,13 @@ var vrrpFamilies = []family{
 	adverts.gauge("haldir_vrrp_peer_advert_age_seconds",
 		"Age of the last valid advert from another node; absent if there was none.",
 		func(p *api.PeerStatus) float64 { return seconds(p.Age) }),
-	live.gauge("haldir_vrrp_split_brain",
+	knownRouters.gauge("haldir_vrrp_split_brain",
 		"1 while another node is also master, according to its adverts or ARP.",
 		func(r *api.RouterStatus) float64 { return boolean(r.SplitBrain != nil) }),
-	live.counter("haldir_vrrp_split_brains_total",
+	knownRouters.counter("haldir_vrrp_split_brains_total",
 		"Split brains since the director process started.",
 		func(r *api.RouterStatus) float64 { return float64(r.SplitBrains) }),
-	live.gauge("haldir_vrrp_timer_lateness_max_seconds",
+	knownRouters.gauge("haldir_vrrp_timer_lateness_max_seconds",
 		"Greatest delay in handling a timer of the virtual router.",
 		func(r *api.RouterStatus) float64 { return seconds(r.MaxLate) }),
 	{
@@ -92,7 +93,9 @@ var vrrpFamilies = []family{
 	lingers.gauge("haldir_vrrp_lingering_connections",
 		"TCP connections that finish on this node after a handover; absent outside a linger.",
 		func(l *api.LingerStatus) float64 { return float64(l.Connections) }),
-	present.gauge("haldir_vrrp_address_present", "1 if the kernel has the virtual address on the interface.", truth),
+	present.gauge("haldir_vrrp_address_present",
+		"1 if the kernel has the virtual address on the interface.",
+		booleanPointer),
 	addresses.counter("haldir_vrrp_announcements_total",
 		"Frames that have announced the address since this node holds it.",
 		func(a *api.AddressStatus) float64 { return float64(a.Announcements) }),
@@ -106,8 +109,8 @@ func trackersUp(r *api.RouterStatus) map[string]bool {
 			continue
 		}
 		wasUp, seen := up[t.Name]
-		namesakeDown := seen && !wasUp
-		up[t.Name] = t.State == "up" && !namesakeDown
+		sameNameIsDown := seen && !wasUp
+		up[t.Name] = t.State == "up" && !sameNameIsDown
 	}
 	return up
 }

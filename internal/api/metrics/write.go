@@ -54,14 +54,16 @@ type family struct {
 	name    string
 	kind    string // gauge, counter or histogram
 	help    string
-	labels  []string
-	collect func(*api.Status, emit)
+	labels  []string                // the names of its labels
+	collect func(*api.Status, emit) // calls emit once for each sample
 }
 
 // families lists all metrics in the order of the output.
 var families = slices.Concat(nodeFamilies, vrrpFamilies, anycastFamilies, serviceFamilies)
 
-func truth(b *bool) float64 { return boolean(*b) }
+// These functions convert a value of the status to the value of a sample.
+
+func booleanPointer(b *bool) float64 { return boolean(*b) }
 
 func number(n uint64) float64 { return float64(n) }
 

@@ -41,11 +41,11 @@ func Handler(node Node) http.Handler {
 	}
 	events := func(r *http.Request) (api.EventsResult, error) {
 		request, err := api.ParseEventsRequest(r.URL.Query())
-		request.Wait = 0       // do not hold a slot while waiting
-		request.Others = false // do not query other directors
 		if err != nil {
 			return api.EventsResult{}, err
 		}
+		request.Wait = 0       // do not hold a slot while waiting
+		request.Others = false // do not query other directors
 		return node.Events(r.Context(), request)
 	}
 	checks := func(r *http.Request) (api.ChecksReport, error) {
@@ -64,7 +64,7 @@ func Handler(node Node) http.Handler {
 	mux.HandleFunc("GET /status", read(slots, refuseIfBusy, status, sendJSON))
 	mux.HandleFunc("GET /events", read(slots, refuseIfBusy, events, sendJSON))
 	mux.HandleFunc("GET /checks", read(slots, refuseIfBusy, checks, sendJSON))
-	mux.HandleFunc("GET /master/{name...}", read(slots, waitIfBusy, status, master))
+	mux.HandleFunc("GET /master/{name...}", read(slots, waitIfBusy, status, sendMaster))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(api.OpenAPI) // the client may have disconnected
@@ -119,19 +119,19 @@ func sendJSON[T any](w http.ResponseWriter, _ *http.Request, result T) {
 }
 
 // send encodes a body before it sends the status 200, because encoding may fail.
-func send(w http.ResponseWriter, kind string, encode func(*bytes.Buffer) error) {
+func send(w http.ResponseWriter, contentType string, encode func(*bytes.Buffer) error) {
 	var body bytes.Buffer
 	if err := encode(&body); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	w.Header().Set("Content-Type", kind)
+	w.Header().Set("Content-Type", contentType)
 	_, _ = w.Write(body.Bytes()) // the client may have disconnected
 }
 
-// master answers 200 if this node is master of a virtual router, in each of its families, and has the
+// sendMaster answers 200 if this node is master of a virtual router, in each of its families, and has the
 // addresses. Otherwise it answers 503 with the reason, for a load balancer in front of the pair.
-func master(w http.ResponseWriter, r *http.Request, s api.Status) {
+func sendMaster(w http.ResponseWriter, r *http.Request, s api.Status) {
 	name := r.PathValue("name")
 	known := false
 	for _, router := range s.Routers {

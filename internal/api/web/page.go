@@ -20,7 +20,8 @@ var style string
 var script string
 
 // assemble returns page.html with the style and the script inside, and its Content-Security-Policy, which allows only
-// that style, that script, and requests to this server. Most processes never need them.
+// that style, that script, and requests to this server. Both are computed on first use, because most processes
+// never need them.
 var assemble = sync.OnceValues(func() ([]byte, string) {
 	inline := strings.NewReplacer(
 		`<link rel="stylesheet" href="page.css">`, "<style>"+style+"</style>",
