@@ -9,14 +9,14 @@ import (
 // advertNumbers holds the sequence numbers of signed adverts. The speaker keeps them in the run directory, and the
 // director saves a copy every minute, because a reboot empties that directory.
 type advertNumbers struct {
-	saved map[uint64]uint64  // before this director started
+	saved map[uint64]uint64  // the copy that this director found at its start
 	file  supervisor.Numbers // nil if adverts are not signed
 }
 
 // open prepares the speaker's file with the saved numbers, and returns its path. The path is empty if adverts are not
 // signed.
-func (n *advertNumbers) open(runDir string, used bool) string {
-	if !used {
+func (n *advertNumbers) open(runDir string, signed bool) string {
+	if !signed {
 		return ""
 	}
 	path := filepath.Join(runDir, "adverts")

@@ -14,9 +14,10 @@ import (
 // offers holds the state of the [[anycast]] blocks.
 type offers struct {
 	anycast.Offers
-	due    time.Time // when they change even without an event; zero if they do not
+	due    time.Time // when the offers change even without an event; zero means never
 	ending bool      // the loop has ended, perhaps without a planned stop
-	// shutdownUntil is the value of anycast.Inputs.ShutdownUntil.
+	// shutdownUntil is the time until which the host counts as shutting down, and offers no address. It is zero unless
+	// Withdraw has set it.
 	shutdownUntil time.Time
 }
 
@@ -24,7 +25,7 @@ type offers struct {
 func (n handoverNode) Withdraw(ctx context.Context, until time.Time) error {
 	return n.d.doUnlessStopping(ctx, func() error {
 		n.d.offers.shutdownUntil = until
-		n.d.touch()
+		n.d.markStale()
 		return nil
 	})
 }
@@ -54,29 +55,30 @@ func (d *Director) deriveOffers(now time.Time) (changed bool) {
 	}
 	o.Offers = step.Offers
 	o.due = step.Next
-	rolesChanged := d.roles.follow(before, o.Offers, v.Stopping)
+	rolesChanged := d.roles.followOffers(before, o.Offers, v.Stopping)
 	return rolesChanged || !reflect.DeepEqual(before.Addresses, o.Addresses)
 }
 
-// follow gives the [[anycast]] blocks their roles, and reports whether one has changed.
-func (r *roles) follow(before, now anycast.Offers, stopping bool) (changed bool) {
+// followOffers gives the [[anycast]] blocks their roles, and reports whether one has changed.
+func (r *roles) followOffers(before, after anycast.Offers, stopping bool) (changed bool) {
 	for name := range before.Blocks {
-		if _, stays := now.Blocks[name]; !stays && r.of[name].Anycast {
-			delete(r.of, name)
+		if _, stays := after.Blocks[name]; !stays && r.byName[name].Anycast {
+			delete(r.byName, name)
 			changed = true
 		}
 	}
-	for name := range now.Blocks {
+	for name := range after.Blocks {
 		// A virtual router of that name hands over first.
-		if role := now.Role(name, stopping); !r.isRemoved(name) && role != r.of[name] {
-			r.of[name] = role
+		if role := after.Role(name, stopping); !r.isRemoved(name) && role != r.byName[name] {
+			r.byName[name] = role
 			changed = true
 		}
 	}
 	return changed
 }
 
-// findAnycastLack implements anycast.Inputs.Lack. The dummy gets time to appear until it is late.
+// findAnycastLack implements anycast.Inputs.Lack. haldir creates the dummy interface itself, so its absence counts only
+// if late is true, which means that firstCheckTimeout has passed since the configuration was loaded.
 func (h *hostFacts) findAnycastLack(block config.Anycast, late bool) (what string, known bool) {
 	if lack := h.findServiceLack(block.Name); lack.What != "" {
 		return lack.What, true
@@ -89,7 +91,8 @@ func (h *hostFacts) findAnycastLack(block config.Anycast, late bool) (what strin
 	mayStillAppear := name == config.AnycastDummy && !late
 	switch {
 	case h.links.up[name]:
-		return "", h.outcome.TableErr == nil || len(h.Config.ServicesOf(block.Name)) == 0
+		servicesUnknown := h.outcome.TableErr != nil && len(h.Config.ServicesOf(block.Name)) > 0
+		return "", !servicesUnknown
 	case !h.links.synced || mayStillAppear:
 		return "", false
 	case h.links.exist[name]:

@@ -21,12 +21,12 @@ func TestLingerOfAnAnycastAddressEndsOnTime(t *testing.T) {
 		now := time.Now()
 		end := now.Add(10 * time.Millisecond)
 		d.offers.Addresses = []desired.AnycastAddress{{Address: address, Until: end}}
-		d.touch()
+		d.markStale()
 		d.reconcile(now)
 		if !accepts() {
 			t.Fatal("the lingering address has no local route")
 		}
-		if next := d.next(now); !next.Equal(end) {
+		if next := d.nextDeadline(now); !next.Equal(end) {
 			t.Errorf("the next turn is at %v, want %v", next, end)
 		}
 		d.reconcile(end)
@@ -42,11 +42,11 @@ func TestStopAllowsForTheLingerOfARemovedAddress(t *testing.T) {
 		d := stopped(t, configtest.Pair("lvs1"), Options{})
 		end := time.Now().Add(time.Minute)
 		d.offers.Addresses = []desired.AnycastAddress{{Address: netip.MustParseAddr("203.0.113.10"), Until: end}}
-		d.stop.resigns = true
-		d.touch()
+		d.stop.mayResign = true
+		d.markStale()
 		d.reconcile(time.Now())
-		if !d.stop.giveUp.After(end) {
-			t.Errorf("the stop gives up at %v, but the linger ends at %v", d.stop.giveUp, end)
+		if !d.stop.deadline.After(end) {
+			t.Errorf("the stop gives up at %v, but the linger ends at %v", d.stop.deadline, end)
 		}
 	})
 }

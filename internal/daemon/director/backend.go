@@ -95,7 +95,7 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 		result.Refused = err.Error()
 		return result, nil
 	}
-	if b.leavesSecrets() {
+	if b.filesLackSecrets() {
 		result.Refused = "the files do not have the secrets of the running configuration any more: " +
 			"run haldir reload first"
 		return result, nil
@@ -105,8 +105,8 @@ func (b backend) Upgrade(ctx context.Context) (api.UpgradeResult, error) {
 	if _, err := d.speakerState(ctx, speakerTimeout); err != nil {
 		return result, err
 	}
-	ask := func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }
-	if err := d.doUnlessStopping(ctx, ask); err != nil {
+	requestUpgrade := func() error { return d.Supervisor.Send(supervisor.KindUpgrade, "", nil) }
+	if err := d.doUnlessStopping(ctx, requestUpgrade); err != nil {
 		return result, err
 	}
 	<-ctx.Done()
@@ -125,10 +125,10 @@ func (b backend) awaitDisk(ctx context.Context) error {
 	return nil
 }
 
-// leavesSecrets reports whether the running configuration has secrets while the files on disk have none. An earlier
+// filesLackSecrets reports whether the running configuration has secrets while the files on disk have none. An earlier
 // version of haldir would accept these files, and leak Options.Memory, which holds the secrets, to the programs it
 // runs.
-func (b backend) leavesSecrets() bool {
+func (b backend) filesLackSecrets() bool {
 	running := b.d.reloader.State().Config
 	if len(running.Secrets) == 0 {
 		return false

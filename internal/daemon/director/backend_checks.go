@@ -41,7 +41,7 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 		return api.ChecksReport{}, fmt.Errorf("%w: no service checks a real server %s", api.ErrInvalid, real)
 	}
 	requestHistory := func() uint64 {
-		id := d.checker.requests.next()
+		id := d.checker.requests.newID()
 		ids := slicesx.Map(targets, func(t healthcheck.Target) string { return t.ID })
 		request := checker.HistoryRequest{ID: id, Targets: ids}
 		send(d.Checker, d.Log, checker.KindHistoryRequest, strconv.FormatUint(id, 10), request)

@@ -67,7 +67,10 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 			d.cluster.WantEvents(since, now) // again, because another request may have ended
 			all, complete = cluster.EventsOfOthers(d.view(now), asked)
 		})
-		if complete || err != nil {
+		if err != nil {
+			return all // the events that have arrived in time
+		}
+		if complete {
 			return all
 		}
 		if err := syncx.Sleep(ctx, othersInterval); err != nil {

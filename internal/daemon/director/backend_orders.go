@@ -31,7 +31,7 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 	by := api.CallerOf(ctx).String()
 	order.Reason = safetext.Line(order.Reason, api.MaxReason)
 	changed := false
-	var cut []desired.RemovedDest
+	var cut []desired.RemovedDest // the removed servers whose drain this order ends
 	err := d.doErr(ctx, func() error {
 		if d.pair.Keyed() {
 			by += " on " + d.index.Config.Node
@@ -39,7 +39,7 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 		cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order)
 		if len(cut) > 0 {
 			d.record(d.orders.Note(order, by))
-			d.touch()
+			d.markStale()
 			return nil
 		}
 		events, err := d.orders.Apply(d.view(time.Now()), order, by)
@@ -68,7 +68,7 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 	return server, err
 }
 
-// awaitCut waits until the kernel has lost the entries of a removed server that an operator has disabled.
+// awaitCut waits until the IPVS entries of a removed server that an operator has disabled are deleted.
 func (b backend) awaitCut(
 	ctx context.Context, order api.Order, by string, cut []desired.RemovedDest,
 ) (api.Server, error) {
@@ -89,9 +89,9 @@ func (b backend) awaitCut(
 		At:        time.Now(),
 	}
 	out.Overrides = []api.Override{{What: api.OverrideDisable, By: by, At: out.At, Reason: order.Reason}}
-	for _, p := range cut {
-		service, _ := live.Find(p.Service.Key)
-		if dest := desired.FindDest(service, p.Dest.Key); dest != nil {
+	for _, removed := range cut {
+		service, _ := live.Find(removed.Service.Key)
+		if dest := desired.FindDest(service, removed.Dest.Key); dest != nil {
 			out.Loaded++
 			out.Active += dest.ActiveConns
 			out.Inactive += dest.InactiveConns
@@ -132,14 +132,16 @@ func (b backend) Server(ctx context.Context, serviceName, realName string) (api.
 		out = api.Server{
 			Service:   service.Name,
 			Real:      real.String(),
-			Master:    desired.HoldsAny(service, real, d.roles.of),
+			Master:    desired.HoldsAny(service, real, d.roles.byName),
 			Overrides: d.orders.Active().Of(service.Name, real),
 		}
 		drain, found := slicesx.Find(d.orders.Active(), func(o desired.Override) bool {
 			return o.What == api.OverrideDrain && o.Service == out.Service && o.Real == out.Real
 		})
 		if found && !out.Master {
-			*out.Draining(), out.Others = d.pair.DrainElsewhere(drain)
+			progress, others := d.pair.DrainElsewhere(drain)
+			*out.Draining() = progress
+			out.Others = others
 		}
 		return nil
 	})
@@ -177,14 +179,16 @@ func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroRes
 			d.record(journal.Event{Kind: journal.KindOperator, Subject: "zero", To: request.Service, By: by.String()})
 		}
 	})
-	unknownService := request.Service != "" && len(services) == 0
-	if err == nil && unknownService {
-		err = fmt.Errorf("%w: there is no service %q; there are: %s",
+	result := api.ZeroResult{By: by, Services: []api.ZeroedService{}}
+	if err != nil {
+		return result, err
+	}
+	if request.Service != "" && len(services) == 0 {
+		return result, fmt.Errorf("%w: there is no service %q; there are: %s",
 			api.ErrInvalid, request.Service, safetext.List(names))
 	}
-	result := api.ZeroResult{By: by, Services: []api.ZeroedService{}}
-	if err != nil || len(services) == 0 {
-		return result, err
+	if len(services) == 0 {
+		return result, nil
 	}
 
 	kernel, cancel := context.WithTimeout(ctx, kernelTimeout)

@@ -105,7 +105,7 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 	d := b.d
 	now := time.Now()
 	v.Pair = d.pairOf(d.view(now).Clone())
-	v.Loaded = d.tracking.loaded
+	v.Loaded = d.tracking.loadedAt
 	v.Children = d.children
 	// These three are never changed, only replaced.
 	v.Overrides = d.orders.Active()
@@ -129,8 +129,8 @@ func (b backend) viewLoop(v *status.View) []peer.Path {
 		v.Tracking.Since[key] = link.Since()
 	}
 
-	_, unsaved := d.files.keys.LastWrite()
-	v.KeyProblem = d.cluster.KeyProblem(unsaved, now)
+	_, saveErr := d.files.keys.LastWrite()
+	v.KeyProblem = d.cluster.KeyProblem(saveErr, now)
 	v.Ignored = d.cluster.IgnoredProblems(now)
 	_, v.CopyKey = d.cluster.OtherKey(now)
 	return d.index.Paths

@@ -23,9 +23,9 @@ const (
 	// helloTimeout is how long a starting director waits for the state of the speaker and the checker. If one
 	// does not answer in time, it is also just starting and has no state.
 	helloTimeout = 2 * time.Second
-	// olderTimeout replaces helloTimeout for a speaker that was running before the director. Such a speaker might be
-	// master, and might be slow on a busy machine. If it hangs, the supervisor replaces it much earlier.
-	olderTimeout = time.Minute
+	// olderSpeakerTimeout replaces helloTimeout for a speaker that was running before the director. Such a speaker
+	// might be master, and might be slow on a busy machine. If it hangs, the supervisor replaces it much earlier.
+	olderSpeakerTimeout = time.Minute
 )
 
 // begin finds out whether this director replaces a crashed one or starts the node, and applies the
@@ -38,26 +38,27 @@ func (d *Director) begin(ctx context.Context) error {
 	c := d.index.Config
 	replacement := d.awaitStates(ctx)
 	if !replacement {
-		stop := func(ctx context.Context, names []string) error {
+		stopUnits := func(ctx context.Context, names []string) error {
 			d.Pulse.Beat(supervisor.Director, apply.UnitsTimeout+endTimeout)
 			stopErr := systemd.Systemd{Run: d.RunProgram}.Stop(ctx, names)
 			return errors.Join(stopErr, d.DropRefusals(nil))
 		}
-		if err := apply.RemoveLeftovers(ctx, d.RunDir, d.Host, stop, d.Log); err != nil {
+		if err := apply.RemoveLeftovers(ctx, d.RunDir, d.Host, stopUnits, d.Log); err != nil {
 			return err
 		}
 	}
 
+	// The argument of each Load is the consequence to report if the file is damaged.
 	cache := d.files.health.Load("until the first checks it is unknown which real servers are up, " +
 		"and which trackers have ever been up")
 	d.tracking.proven = cache.Proven
 	d.speaker.numbers.saved = cache.Adverts
 	if !replacement {
-		d.health.recall(cache, time.Now())
+		d.health.restore(cache, time.Now())
 	} else {
 		d.offers.Offers = d.files.offers.Load("anycast addresses are removed " +
 			"until this node has examined the host again")
-		d.roles.follow(anycast.Offers{}, d.offers.Offers, false /* stopping */)
+		d.roles.followOffers(anycast.Offers{}, d.offers.Offers, false /* stopping */)
 		lingering := d.files.lingers.Load("connections that linger are reset")
 		d.lingers.State = linger.Resume(lingering, time.Now())
 	}
@@ -86,7 +87,7 @@ func (d *Director) begin(ctx context.Context) error {
 	d.record(journal.Event{
 		Kind:    journal.KindStart,
 		Subject: c.Node,
-		To:      howBegun(replacement),
+		To:      describeStart(replacement),
 		Detail:  "haldir " + d.Release,
 	})
 
@@ -100,7 +101,7 @@ func (d *Director) begin(ctx context.Context) error {
 
 	now := time.Now()
 	d.cluster.since = now
-	d.files.healthSaved.first = now
+	d.files.healthSaved.startedAt = now
 	d.resources.Hear(d.view(now))
 	if replacement { // otherwise syncFiles removes these files
 		d.drains.removed = d.files.removed.Load("connections to removed real servers are cut instead of drained")
@@ -124,7 +125,8 @@ func (d *Director) setFirstSysctls() error {
 	return err
 }
 
-func howBegun(replacement bool) string {
+// describeStart returns the text for the journal on why this director process has started.
+func describeStart(replacement bool) string {
 	switch {
 	case replacement && supervisor.NewHello().Replaced:
 		return "director process replaced by an upgrade"
@@ -151,7 +153,7 @@ func (d *Director) awaitStates(ctx context.Context) (replacement bool) {
 			return replacement
 		case <-timeout.C:
 			mayBeMaster := !speakerKnown && d.Restarted && speakerIsOlder(d.children)
-			if mayBeMaster && time.Since(began) < olderTimeout {
+			if mayBeMaster && time.Since(began) < olderSpeakerTimeout {
 				d.Log.Warn("the speaker has not answered yet; keeping the host as it is, because it may be master")
 				d.Pulse.Beat(supervisor.Director, 5*helloTimeout)
 				timeout.Reset(helloTimeout)

@@ -41,13 +41,13 @@ func BenchmarkIdleSecond(b *testing.B) {
 		d := stopped(b, c, Options{Peers: &memoryLink{}})
 		testenv.Must(b, os.WriteFile(d.files.run.Path(reload.InForceFile), nil, 0o600)) // otherwise each tick restores it
 		for _, v := range c.VRRP {
-			d.roles.of[v.Name] = desired.Role{
+			d.roles.byName[v.Name] = desired.Role{
 				State:   state,
 				Master:  netip.MustParseAddr("192.0.2.1"),
 				Since:   time.Now().Add(-time.Hour),
 				Decided: true,
 			}
-			d.splitBrain.Adopt(v.Name, d.roles.of[v.Name], v.Interval)
+			d.splitBrain.Adopt(v.Name, d.roles.byName[v.Name], v.Interval)
 		}
 		directors[node] = d
 	}
@@ -62,7 +62,7 @@ func BenchmarkIdleSecond(b *testing.B) {
 		for _, page := range other.Peers.(*memoryLink).sent {
 			d.handleDatagram(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: page}, now)
 		}
-		d.tick = now
+		d.nextTick = now
 		d.reconcile(now)
 	}
 	for range 10 {

@@ -17,11 +17,11 @@ import (
 
 // claimListener receives the ARP packets in which other stations claim our addresses.
 type claimListener struct {
-	host     apply.Host
-	env      node.Env
-	received chan arp.Claim
-	on       map[string]bool                     // the interfaces on which it listens
-	vips     atomic.Pointer[map[netip.Addr]bool] // the addresses whose claims matter
+	host      apply.Host
+	env       node.Env
+	received  chan arp.Claim                      // the claims that the loop has not handled yet
+	listening map[string]bool                     // the interfaces on which it listens
+	vips      atomic.Pointer[map[netip.Addr]bool] // the addresses whose claims matter
 }
 
 // configure starts to listen on each interface of the configuration, unless it already listens there.
@@ -33,8 +33,8 @@ func (l *claimListener) configure(c *config.Config) {
 	l.vips.Store(&vips)
 	for i := range c.VRRP {
 		for _, ifname := range c.VRRP[i].Interfaces() {
-			if !l.on[ifname] {
-				l.on[ifname] = true
+			if !l.listening[ifname] {
+				l.listening[ifname] = true
 				l.env.Go(func() { l.listen(l.env.Background, ifname) })
 			}
 		}
@@ -46,13 +46,14 @@ func (l *claimListener) listen(ctx context.Context, ifname string) {
 		vips := *l.vips.Load()
 		return vips[a]
 	}
-	sink := func(c arp.Claim) { syncx.Offer(l.received, c) } // a station repeats its announcement
+	// If the queue is full, the claim is dropped. That does no harm, because a station repeats its announcement.
+	sink := func(c arp.Claim) { syncx.Offer(l.received, c) }
 	log := l.env.Log.With("interface", ifname)
 	retry.Forever(ctx, log, "listening for address conflicts", func(ctx context.Context) error {
 		err := l.host.Claims(ctx, ifname, held, sink)
 		if errors.Is(err, arp.ErrNoARP) { // an interface without ARP, such as lo, has no claims
-			err = nil
 			_ = syncx.Sleep(ctx, time.Second)
+			return nil
 		}
 		return err
 	})

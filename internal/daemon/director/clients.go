@@ -12,7 +12,8 @@ import (
 // clients holds what the kernel shows about the clients of this node.
 type clients struct {
 	report evidence.Report
-	// findings is derived at each tick, because each turn of the loop may need it.
+	// findings caches the conclusions from the report, because each turn of the loop may need them. The method derive
+	// renews them, at least once per tick.
 	findings map[string]evidence.Finding
 }
 
@@ -52,8 +53,8 @@ func watchClients(ctx context.Context, d *Director) {
 		_ = d.do(ctx, func() {
 			d.clients.report = r
 			for _, pool := range d.host.desired.Pools {
-				if pool.Unreached { // clients may refute the tests at the virtual address
-					d.touch()
+				if pool.Unreached { // the report may show that clients succeed where our checks fail
+					d.markStale()
 				}
 			}
 		})

@@ -25,12 +25,12 @@ func (d *Director) countConnections(ctx context.Context) {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for alarm.Sleep(ctx, timer, cluster.CountInterval) == nil {
-		var n *api.SyncConnections
+		var counted *api.SyncConnections
 		running := d.reloader.State().Config
 		if len(desired.SyncDaemons(running)) > 0 {
-			n, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
+			counted, _ = countLearned(ctx, d.Host) // after an error the other directors get no count
 		}
-		_ = d.do(ctx, func() { d.cluster.count = cluster.Count{At: time.Now(), SyncConnections: n} })
+		_ = d.do(ctx, func() { d.cluster.count = cluster.Count{At: time.Now(), SyncConnections: counted} })
 	}
 }
 

@@ -80,7 +80,8 @@ type Options struct {
 	Listen func(path string) (net.Listener, error)
 	// RunProgram runs a notify script; script.RunSafe outside tests.
 	RunProgram func(context.Context, script.Command) (script.Result, error)
-	// DropRefusals is nft.DropRefusals outside tests.
+	// DropRefusals makes the host drop the packets that would refuse connections to these addresses;
+	// nft.DropRefusals outside tests.
 	DropRefusals func([]netip.Addr) error
 	// Drivers adds kinds of resources to the addresses of a cloud and systemd units.
 	Drivers []resource.Driver
@@ -88,7 +89,7 @@ type Options struct {
 	Post func(ctx context.Context, url string, body []byte) error
 	// HowToOpen returns a command that opens the firewall; firewall.HowToOpen outside tests.
 	HowToOpen func(context.Context, ...firewall.Path) (string, error)
-	// Inspect finds what stops clients on this host; that of an evidence.Inspector outside tests.
+	// Inspect finds what stops clients on this host; evidence.Inspector.Inspect outside tests.
 	Inspect func(context.Context, time.Time, *config.Config) evidence.Inspection
 	// TestFirewall returns the services that a reload would stop; preflight.Firewall.Stopped outside tests.
 	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
@@ -112,7 +113,7 @@ type Director struct {
 	files   files
 
 	// The inputs of the desired state and of the priorities.
-	index       *node.Index      // with the running configuration
+	index       *node.Index      // the running configuration, and values derived from it
 	maintenance *api.Maintenance // nil if this node may be master
 	roles       roles
 	health      health
@@ -160,7 +161,7 @@ func New(o Options) *Director {
 	d.files = newFiles(o.RunDir, o.StateDir, d.env.Problems)
 	d.resources.init(o, d.env)
 	d.speaker.blocked = make(map[string]vrrp.Blocked)
-	d.lingers.count = make(chan struct{}, 1)
+	d.lingers.wakeCounter = make(chan struct{}, 1)
 	d.roles = newRoles(d.resources.Set)
 	d.handover = handover.New(handoverNode{d}, o.Host, d.files.state, d.env)
 	d.reloader = reload.New(reloadNode{d}, reload.Options{
@@ -209,7 +210,7 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	}
 	ended := make(chan error, len(parts))
 	for _, part := range parts {
-		d.parts.Go(func() { ended <- part() })
+		d.goroutines.Go(func() { ended <- part() })
 	}
 	d.listeners.web.serve(c.API.Listen)
 
@@ -226,10 +227,10 @@ func (d *Director) Run(ctx context.Context, orphaned <-chan struct{}, reload <-c
 	}
 	d.files.flush(d.Log) // before the API closes, because haldir cleanup takes that for the end of this process
 	d.end()
-	d.parts.Wait()
+	d.goroutines.Wait()
 	close(ended)
-	for late := range ended {
-		err = errors.Join(err, late)
+	for partErr := range ended {
+		err = errors.Join(err, partErr)
 	}
 	if err != nil {
 		return err
@@ -265,14 +266,14 @@ func (d *Director) prepare(c *config.Config) {
 }
 
 // configure records a new configuration.
-func (d *Director) configure(x *node.Index, now time.Time) {
-	d.index = x
-	d.roles.index = x
-	d.tracking.loaded = now
-	d.cluster.Configure(x)
-	d.resources.Configure(x.Config, now)
-	d.tracking.lacks.tryAgain(x.Config)
-	d.touch()
+func (d *Director) configure(index *node.Index, now time.Time) {
+	d.index = index
+	d.roles.index = index
+	d.tracking.loadedAt = now
+	d.cluster.Configure(index)
+	d.resources.Configure(index.Config, now)
+	d.tracking.lacks.forgetAttempts(index.Config)
+	d.markStale()
 }
 
 // view returns the state of this node for the state machines and the procedures.

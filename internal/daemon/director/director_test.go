@@ -169,7 +169,7 @@ func running(t *testing.T) *testNode {
 
 func (n *testNode) role() (vrrp.State, time.Time) {
 	var role desired.Role
-	if err := n.director.do(context.Background(), func() { role = n.director.roles.of["edge"] }); err != nil {
+	if err := n.director.do(context.Background(), func() { role = n.director.roles.byName["edge"] }); err != nil {
 		n.t.Fatal(err)
 	}
 	return role.State, role.Since

@@ -29,7 +29,7 @@ func newDrains() drains {
 // drainInterval is how often the connections of draining servers are counted.
 const drainInterval = 500 * time.Millisecond
 
-var uncounted = problems.Kind{
+var drainCountFailed = problems.Kind{
 	Log:   "cannot count the connections of draining servers",
 	Level: slog.LevelWarn,
 	Quiet: true,
@@ -50,15 +50,15 @@ func (d *Director) countDraining(ctx context.Context) {
 		if err != nil || len(keys) == 0 {
 			continue
 		}
-		syncx.Wake(d.drains.wake)
+		syncx.Wake(d.drains.wake) // count again after this round
 		live, err := readServices(ctx, d.Host, keys)
-		d.env.Problems.Set(uncounted, err)
+		d.env.Problems.Set(drainCountFailed, err)
 		_ = d.do(ctx, func() { // even after an error, because a drain also ends at its deadline
 			reading := desired.KernelReading{Live: live, OK: err == nil}
 			v := d.view(time.Now())
 			d.orders.EndDrains(v, reading)
 			if changed := d.drains.dropDrained(reading, v.Now); changed {
-				d.touch()
+				d.markStale()
 			}
 		})
 	}
@@ -79,7 +79,8 @@ func (s *drains) watch(ordered []ipvsctl.ServiceKey) {
 // dropDrained forgets the removed servers that have drained. It reports whether the desired state changes.
 func (s *drains) dropDrained(r desired.KernelReading, now time.Time) bool {
 	before := len(s.removed)
-	s.removed = slicesx.Filter(s.removed, func(p desired.RemovedDest) bool { return !r.OK || !p.Drained(r.Live) })
-	late := slices.ContainsFunc(s.removed, func(p desired.RemovedDest) bool { return !now.Before(p.Until) })
-	return len(s.removed) < before || late
+	mayHaveConnections := func(dest desired.RemovedDest) bool { return !r.OK || !dest.Drained(r.Live) }
+	s.removed = slicesx.Filter(s.removed, mayHaveConnections)
+	expired := func(dest desired.RemovedDest) bool { return !now.Before(dest.Until) }
+	return len(s.removed) < before || slices.ContainsFunc(s.removed, expired)
 }

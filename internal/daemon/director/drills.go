@@ -21,22 +21,23 @@ const drillsTimeout = 500 * time.Millisecond
 type drills struct {
 	stateDir, runDir string
 	load             func(stateDir string) (history.History, error)
-	readings         syncx.Rounds[status.Result[history.History]]
-	reading          syncx.Busy
+	readings         syncx.Rounds[status.Result[history.History]] // runs one read at a time for all requests
+	busy             syncx.Busy                                   // measures how long the current read has taken
 }
 
 func newDrills(stateDir, runDir string) *drills {
 	d := &drills{stateDir: stateDir, runDir: runDir, load: history.LoadWithoutTimeout}
 	d.readings.Start = func(work func()) { go work() } // the end of the process must not wait for it
 	d.readings.Run = func() (result status.Result[history.History]) {
-		d.reading.Do(func() { result = status.ResultOf(d.load(stateDir)) })
+		d.busy.Do(func() { result = status.ResultOf(d.load(stateDir)) })
 		return result
 	}
 	return d
 }
 
 func (d *drills) read(ctx context.Context) (history.History, error) {
-	result, err := d.readings.Wait(ctx, drillsTimeout-d.reading.For())
+	timeLeft := drillsTimeout - d.busy.For()
+	result, err := d.readings.Wait(ctx, timeLeft)
 	if err != nil {
 		return history.History{}, fmt.Errorf("reading %s: %w", d.stateDir, statefile.ErrStuck)
 	}

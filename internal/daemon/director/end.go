@@ -32,12 +32,13 @@ const (
 // stopRequested is the reason for a stop that no failure has caused.
 const stopRequested = "requested"
 
-// stop is how far a planned end of the node has come.
+// stop records the progress of a planned end of the node. It is zero while the node runs.
 type stop struct {
-	begun    bool
-	resigns  bool      // the resources have moved, so the speaker has to hand over
-	giveUp   time.Time // when the node ends even without that handover; zero until the speaker was told
-	finished bool      // the connection synchronisation may stop as well
+	begun        bool      // beginStop has been called
+	mayResign    bool      // the resources have moved, so the speaker has to hand over
+	shutdownSent bool      // the speaker has been asked to hand over
+	deadline     time.Time // when the node ends even without that handover; zero until shutdownSent
+	syncFlushed  bool      // the kernel has had time to send its connections, so the sync daemons may stop
 }
 
 // resignTimeout returns how long the speaker and the host may take to hand over and to withdraw at a stop.
@@ -64,21 +65,21 @@ func (d *Director) beginStop(reason string) {
 	d.cluster.FreezeKeys()
 	masters := d.resources.Masters(d.roles.view())
 	d.stop.begun = true
-	d.stop.resigns = len(masters) == 0
-	d.touch()
-	if d.stop.resigns {
+	d.stop.mayResign = len(masters) == 0
+	d.markStale()
+	if d.stop.mayResign {
 		return
 	}
 
 	resigning := resignTimeout(d.roles.effective())
 	timeout := max(0, stopBudget-resigning)
-	d.parts.Go(func() {
+	d.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(d.env.Background, timeout)
 		defer cancel()
 		d.handover.PrepareStop(ctx, masters)
 		d.doUnlessEnded(func() {
-			d.stop.resigns = true
-			d.touch()
+			d.stop.mayResign = true
+			d.markStale()
 		})
 	})
 }
@@ -94,7 +95,7 @@ func (d *Director) finish() error {
 		ctx, cancel := context.WithTimeout(context.Background(), finishTimeout)
 		defer cancel()
 		d.Pulse.Beat(supervisor.Director, endTimeout)
-		d.touch()
+		d.markStale()
 		d.reconcile(time.Now())
 		return d.host.applier.Wait(ctx, d.host.generation)
 	}
@@ -106,7 +107,7 @@ func (d *Director) finish() error {
 	if err == nil && len(desired.SyncDaemons(d.index.Config)) > 0 {
 		// Connections that the kernel has not sent yet would be lost with the daemon.
 		time.Sleep(syncFlush)
-		d.stop.finished = true
+		d.stop.syncFlushed = true
 		outcome, err = applyAndWait()
 	}
 	if err != nil {

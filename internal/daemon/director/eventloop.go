@@ -14,25 +14,25 @@ import (
 // batchLimit is how many waiting values handleBatch handles at most, so that a flood does not block the loop.
 const batchLimit = 1024
 
-// eventLoop is how other goroutines reach the director's state. Only changed and tick belong to the loop; the rest is
-// safe for concurrent use.
+// eventLoop is how other goroutines reach the director's state. Only the fields changed and nextTick belong to the
+// loop; the rest is safe for concurrent use.
 type eventLoop struct {
-	env      node.Env
-	end      context.CancelFunc // ends env.Background
-	parts    sync.WaitGroup     // the goroutines of env.Go
-	commands chan command
-	changed  chan struct{} // see node.View
-	tick     time.Time     // when the periodic steps of reconcile are due; zero until the loop runs
+	env        node.Env
+	end        context.CancelFunc // ends env.Background
+	goroutines sync.WaitGroup     // the goroutines of env.Go
+	commands   chan command
+	changed    chan struct{} // closed and replaced by wakeWaiters; see node.View.Changed
+	nextTick   time.Time     // when the periodic steps of reconcile are due; zero until the loop runs
 }
 
 // command is a function to run on the loop.
 type command struct {
 	run  func()
-	done chan struct{} // closed at the end of its turn
+	done chan struct{} // closed after run and the following reconcile have returned
 }
 
 func (l *eventLoop) init(record func(journal.Event), log *slog.Logger) {
-	l.env = node.Env{Go: l.parts.Go, Record: record, Problems: problems.NewSet(log), Log: log}
+	l.env = node.Env{Go: l.goroutines.Go, Record: record, Problems: problems.NewSet(log), Log: log}
 	l.env.Background, l.end = context.WithCancel(context.Background())
 	l.commands = make(chan command)
 	l.changed = make(chan struct{})
@@ -53,8 +53,9 @@ func (l *eventLoop) do(ctx context.Context, f func()) error {
 
 // doErr is do for a function that can fail.
 func (l *eventLoop) doErr(ctx context.Context, f func() error) (err error) {
-	if ended := l.do(ctx, func() { err = f() }); ended != nil {
-		return ended
+	run := func() { err = f() }
+	if ctxErr := l.do(ctx, run); ctxErr != nil {
+		return ctxErr
 	}
 	return err
 }
@@ -73,7 +74,7 @@ func (l *eventLoop) wakeWaiters() {
 // function closed once the channel is closed. Either function may be nil if it is never needed.
 func forward[T any](l *eventLoop, from <-chan T, handle func(T), closed func()) {
 	ctx := l.env.Background
-	l.parts.Go(func() {
+	l.goroutines.Go(func() {
 		for {
 			select {
 			case <-ctx.Done():

@@ -21,7 +21,7 @@ import (
 // files holds the state files of the loop. Package reload has the running configuration, package handover the
 // maintenance, and package partner the confirmed change.
 type files struct {
-	run, state *statefile.Folder
+	run, state *statefile.Folder // Options.RunDir and Options.StateDir
 	drills     *drills
 
 	// The director that follows a crash reads these.
@@ -48,6 +48,7 @@ var planUnsaved = problems.Kind{
 }
 
 func newFiles(runDir, stateDir string, p *problems.Set) files {
+	// unsaved describes the problem to report if a file cannot be written.
 	unsaved := func(level slog.Level, what string) problems.Kind {
 		return problems.Kind{Log: "cannot save " + what, Level: level, Quiet: true}
 	}
@@ -97,7 +98,7 @@ func (d *Director) syncFiles(v node.View) {
 	}
 	f.offers.Set(d.offers.Offers)
 	f.removed.Set(d.drains.removed)
-	f.lacks.Set(d.tracking.lacks.counting())
+	f.lacks.Set(d.tracking.lacks.inEffect())
 	if !v.Stopping {
 		f.taken.Set(d.resources.Taken(v))
 	}
@@ -106,9 +107,10 @@ func (d *Director) syncFiles(v node.View) {
 	f.overrides.Set(d.orders.Active())
 	f.directors.Set(d.splitBrain.Directors())
 	f.keys.Set(d.cluster.SavedKeys(d.KeyIsCredential))
-	took, err := f.health.LastWrite()
-	changes := d.health.changes + d.tracking.proofs
-	if due := f.healthSaved.take(v.Now, changes, took, err); due {
+	writeTook, writeErr := f.health.LastWrite()
+	changes := d.health.changes + d.tracking.provenChanges
+	if f.healthSaved.due(v.Now, changes, writeTook, writeErr) {
+		f.healthSaved.recordSave(v.Now, changes)
 		f.health.Replace(d.healthCache(v.Now))
 	}
 }

@@ -46,7 +46,7 @@ func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one
 func (n *testNode) states() []vrrp.State {
 	var states []vrrp.State
 	if err := n.director.do(n.t.Context(), func() {
-		states = []vrrp.State{n.director.roles.of["edge"].State, n.director.roles.of["inside"].State}
+		states = []vrrp.State{n.director.roles.byName["edge"].State, n.director.roles.byName["inside"].State}
 	}); err != nil {
 		n.t.Fatal(err)
 	}

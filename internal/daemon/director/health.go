@@ -27,9 +27,10 @@ type health struct {
 	numbers  map[string]int       // the last number that a check has read
 	changes  uint64               // the number of changed verdicts so far
 
-	// The field probes was derived from this configuration, with so many removed routers and removed servers.
-	index            *node.Index
-	removed, leaving int
+	// These are the inputs from which probes was derived: the configuration, and the numbers of removed routers and
+	// removed servers. The method configure derives probes again only if one of them differs.
+	index                          *node.Index
+	removedRouters, removedServers int
 }
 
 func newHealth() health {
@@ -42,15 +43,17 @@ func newHealth() health {
 
 // configure derives the targets from the effective configuration and the removed servers if these have changed, and
 // forgets all other targets.
-func (h *health) configure(effective *config.Config, x *node.Index, removed int, leaving []desired.RemovedDest) {
-	unchanged := h.index == x && h.removed == removed && h.leaving == len(leaving)
+func (h *health) configure(
+	effective *config.Config, index *node.Index, removedRouters int, removedServers []desired.RemovedDest,
+) {
+	unchanged := h.index == index && h.removedRouters == removedRouters && h.removedServers == len(removedServers)
 	if unchanged {
 		return
 	}
-	h.probes = desired.NewProbes(effective, leaving...)
-	h.index = x
-	h.removed = removed
-	h.leaving = len(leaving)
+	h.probes = desired.NewProbes(effective, removedServers...)
+	h.index = index
+	h.removedRouters = removedRouters
+	h.removedServers = len(removedServers)
 
 	known := make(map[string]healthcheck.Verdict, len(h.probes.Targets))
 	for _, t := range h.probes.Targets {
@@ -115,8 +118,11 @@ func (h *health) record(v healthcheck.Verdict, env node.Env, log *logbook.Book) 
 	h.changes++
 	from := cmp.Or(before.Status, healthcheck.Unknown)
 	to := cmp.Or(v.Status, healthcheck.Unknown)
-	expected := h.probes.Reached[v.ID] && to != healthcheck.Down && from != healthcheck.Down
-	if from != to && !expected {
+	// A check at the virtual address is worth an event only when it fails or recovers.
+	atVIP := h.probes.Reached[v.ID]
+	failsOrRecovers := to == healthcheck.Down || from == healthcheck.Down
+	worthEvent := !atVIP || failsOrRecovers
+	if from != to && worthEvent {
 		env.Record(journal.Event{
 			At:      v.Since,
 			Kind:    journal.KindHealth,
@@ -164,13 +170,13 @@ func (d *Director) handleCheckerMessages(first supervisor.Message) {
 func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	record := func(v healthcheck.Verdict) {
 		if matters := d.health.record(v, d.env, d.logbook); matters {
-			d.touch()
+			d.markStale()
 		}
 	}
 	switch m.Kind {
 	case supervisor.KindHello:
 		d.checker.sent = nil // a new checker knows neither its targets nor their last verdicts
-		d.touch()
+		d.markStale()
 		return nil
 	case checker.KindVerdict:
 		return supervisor.Handle(m, record)

@@ -16,8 +16,8 @@ const (
 	cacheRefresh  = time.Minute
 	// cacheShare limits the time spent on saving to 1/cacheShare of all time.
 	cacheShare = 50
-	// cacheLimit is the maximum age of saved verdicts that a starting node still uses.
-	cacheLimit = 10 * time.Minute
+	// cacheMaxAge is the maximum age of saved verdicts that a starting node still uses.
+	cacheMaxAge = 10 * time.Minute
 )
 
 // healthCache is the file with the verdicts of the real servers, and with other values that the next start of the
@@ -41,11 +41,11 @@ func (d *Director) healthCache(now time.Time) healthCache {
 	}
 }
 
-// recall takes the verdicts of the real servers from a node that was restarted within cacheLimit, unless the checker
+// restore takes the verdicts of the real servers from a cache that is at most cacheMaxAge old, unless the checker
 // has already sent newer ones. They are marked as Known until the first check. Verdicts of trackers are left out,
 // because after a reboot a server on this host may not be ready yet.
-func (h *health) recall(cache healthCache, now time.Time) {
-	if age := now.Sub(cache.At); age < 0 || age > cacheLimit {
+func (h *health) restore(cache healthCache, now time.Time) {
+	if age := now.Sub(cache.At); age < 0 || age > cacheMaxAge {
 		return
 	}
 	for id, v := range cache.Health {
@@ -62,21 +62,26 @@ func (h *health) recall(cache healthCache, now time.Time) {
 
 // cacheSchedule decides when the health cache is saved.
 type cacheSchedule struct {
-	first, last time.Time // the start of the director, and the last save
-	changes     uint64    // at the last save
+	startedAt    time.Time // when the director started
+	savedAt      time.Time // when the cache was last saved; zero before the first save
+	savedChanges uint64    // how many changes there had been at savedAt
 }
 
-// take reports whether a save is due, and if so records it. The other arguments are the number of changes so far, and
-// the duration and the error of the last write.
-func (s *cacheSchedule) take(now time.Time, changes uint64, took time.Duration, err error) bool {
-	pause := max(cacheInterval, cacheShare*took)
+// due reports whether the cache has to be saved now. The other arguments are the number of changes so far, and the
+// duration and the error of the last write.
+func (s *cacheSchedule) due(now time.Time, changes uint64, writeTook time.Duration, writeErr error) bool {
+	pause := max(cacheInterval, cacheShare*writeTook)
 	pause = min(pause, cacheRefresh)
-	tooSoon := now.Sub(desired.Later(s.first, s.last)) < pause
-	upToDate := changes == s.changes && err == nil && now.Sub(s.last) < cacheRefresh
-	if tooSoon || upToDate {
+	pauseBegan := desired.Later(s.startedAt, s.savedAt)
+	if now.Sub(pauseBegan) < pause {
 		return false
 	}
-	s.last = now
-	s.changes = changes
-	return true
+	outdated := changes != s.savedChanges || writeErr != nil
+	return outdated || now.Sub(s.savedAt) >= cacheRefresh
+}
+
+// recordSave records that the cache is being saved, after the given number of changes.
+func (s *cacheSchedule) recordSave(now time.Time, changes uint64) {
+	s.savedAt = now
+	s.savedChanges = changes
 }

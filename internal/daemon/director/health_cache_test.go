@@ -21,7 +21,7 @@ func believer(t *testing.T, left healthCache) *Director {
 	d := New(Options{StateDir: dir, Log: quiet()})
 	fromChecker := healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = fromChecker
-	d.health.recall(d.files.health.Load("the test fails"), time.Now())
+	d.health.restore(d.files.health.Load("the test fails"), time.Now())
 	return d
 }
 
@@ -48,7 +48,7 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 		t.Errorf("a tracker begins with %+v, want it unknown until its first check", v)
 	}
 	for name, at := range map[string]time.Time{
-		"too old":         time.Now().Add(-cacheLimit - time.Second),
+		"too old":         time.Now().Add(-cacheMaxAge - time.Second),
 		"from the future": time.Now().Add(time.Hour),
 	} {
 		left.At = at
@@ -63,7 +63,7 @@ func TestDamagedHealthCacheIsIgnored(t *testing.T) {
 	if err := statefile.Replace(filepath.Join(d.StateDir, "health.json"), []byte("{")); err != nil {
 		t.Fatal(err)
 	}
-	d.health.recall(d.files.health.Load("the test fails"), time.Now())
+	d.health.restore(d.files.health.Load("the test fails"), time.Now())
 	if len(d.health.verdicts) != 0 {
 		t.Errorf("believed: %+v, want nothing", d.health.verdicts)
 	}

@@ -62,7 +62,9 @@ func (d *Director) syncHooks(v node.View, derived bool) {
 		notifier.Set(work.Hooks)
 	}
 	for _, e := range work.Events {
-		var ready func(context.Context) // the hooks of a stop run at once, while a master still has its addresses
+		// The notifier calls ready before the hooks. It stays nil for other states, so that the hooks of a stop run at
+		// once, while a master still has its addresses.
+		var ready func(context.Context)
 		switch e.State {
 		case notify.Master, notify.Backup, notify.Offered:
 			ready = func(ctx context.Context) { d.awaitSettled(ctx, e.Subject) }
@@ -87,7 +89,10 @@ func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 			seen.Changed = d.changed
 			arriving = slices.ContainsFunc(s.Blocks(d.index.Config), isArriving)
 		})
-		if err != nil || !arriving {
+		if err != nil {
+			return
+		}
+		if !arriving {
 			return
 		}
 		if err := seen.AwaitChange(ctx); err != nil {

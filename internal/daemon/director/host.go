@@ -25,14 +25,14 @@ const kernelTimeout = 3 * time.Second
 type host struct {
 	applier    *apply.Applier // safe for concurrent use
 	desired    desired.State
-	generation uint64      // of desired
-	work       *apply.Work // what the applier has not got yet; nil if it has all
+	generation uint64      // counts the desired states so far; zero before the first one
+	work       *apply.Work // waits for syncHost to pass it to the applier; nil if the applier has the latest
 
-	firewall desired.Firewall // as last inspected
+	firewall desired.Firewall // the result of the last inspection of the firewall
 
-	stale  bool      // see Director.touch
-	orders uint64    // the revision of the orders in desired
-	due    time.Time // when desired changes by itself, as in a slow start
+	stale          bool      // an input has changed since desired was derived; see Director.markStale
+	ordersRevision uint64    // the revision of the operators' orders from which desired was derived
+	due            time.Time // when desired changes by itself, as in a slow start
 }
 
 // deriveState computes the desired state of the host.
@@ -42,7 +42,7 @@ func (d *Director) deriveState(now time.Time) {
 	d.health.configure(c, d.index, len(d.roles.removed), d.drains.removed)
 	in := desired.Inputs{
 		Config:    c,
-		Roles:     d.roles.of,
+		Roles:     d.roles.byName,
 		Health:    d.health.verdicts,
 		Risen:     d.health.risen,
 		Pools:     h.desired.Pools,
@@ -58,8 +58,8 @@ func (d *Director) deriveState(now time.Time) {
 	if c == d.index.Config {
 		in.Routers = d.index.Routers
 	}
-	state, draining, changed := in.ComputeNext(h.desired.Table)
-	if changed {
+	state, draining, drainingChanged := in.ComputeNext(h.desired.Table)
+	if drainingChanged {
 		d.drains.removed = draining
 	}
 	d.drains.watch(d.orders.Draining(d.index.Config))
@@ -68,11 +68,11 @@ func (d *Director) deriveState(now time.Time) {
 	h.generation++
 	h.desired = state
 	h.due = state.Next
-	h.orders = d.orders.Revision()
+	h.ordersRevision = d.orders.Revision()
 	h.stale = false
 	d.roles.stale = false
-	if changed {
-		d.touch() // the checks of removed servers have to follow
+	if drainingChanged {
+		d.markStale() // the checks of removed servers have to follow
 	}
 	h.work = &apply.Work{
 		Lingering:  d.lingers.Host,
@@ -84,7 +84,7 @@ func (d *Director) deriveState(now time.Time) {
 		Schedulers: d.index.Schedulers,
 	}
 	maps.Copy(h.work.Configured, state.Untouched) // with the services of removed anycast addresses
-	if !d.stop.finished {
+	if !d.stop.syncFlushed {
 		h.work.Sync = desired.SyncDaemons(d.index.Config)
 	}
 }
@@ -99,9 +99,12 @@ func (d *Director) syncHost() {
 
 // awaitHost waits until the host has the present desired state. It must not run on the loop.
 func (d *Director) awaitHost(ctx context.Context) (apply.Outcome, error) {
-	outcome, offers, err := d.awaitGeneration(ctx)
-	if err != nil || !offers {
+	outcome, hasAnycast, err := d.awaitGeneration(ctx)
+	if err != nil {
 		return outcome, err
+	}
+	if !hasAnycast {
+		return outcome, nil
 	}
 	// An anycast address is offered only after the host has its services.
 	advanceOffers := func() { d.offers.due = time.Now() }
@@ -112,18 +115,18 @@ func (d *Director) awaitHost(ctx context.Context) (apply.Outcome, error) {
 	return outcome, err
 }
 
-// awaitGeneration waits for the applier once. The result offers is true if there are [[anycast]] blocks.
-func (d *Director) awaitGeneration(ctx context.Context) (outcome apply.Outcome, offers bool, err error) {
+// awaitGeneration waits for the applier once. It also reports whether there are [[anycast]] blocks.
+func (d *Director) awaitGeneration(ctx context.Context) (outcome apply.Outcome, hasAnycast bool, err error) {
 	var generation uint64
 	read := func() {
 		generation = d.host.generation
-		offers = len(d.offers.Blocks) > 0
+		hasAnycast = len(d.offers.Blocks) > 0
 	}
 	if err := d.do(ctx, read); err != nil {
 		return outcome, false, err
 	}
 	outcome, err = d.host.applier.Wait(ctx, generation)
-	return outcome, offers, err
+	return outcome, hasAnycast, err
 }
 
 // mightHave reports whether the host might have an address of a router. The host has none if the router was master so
@@ -173,28 +176,28 @@ func reportPools(
 	services []config.Service,
 	old, next map[ipvsctl.ServiceKey]desired.Pool,
 ) {
-	quiet := func(s desired.PoolState) bool { return s == "" || s == desired.PoolUndecided }
+	undecided := func(s desired.PoolState) bool { return s == "" || s == desired.PoolUndecided }
 	for listen, s := range config.Listeners(services) {
 		key := desired.ServiceKey(*s, listen)
-		before, now := old[key], next[key]
-		if before.State == now.State {
+		before, after := old[key], next[key]
+		if before.State == after.State {
 			continue
 		}
-		up := desired.Hundredths(now.Up)
-		all := desired.Hundredths(now.All)
-		log.Pool(s, listen, now)
-		startsWell := quiet(before.State) && now.State == desired.PoolOK
-		if quiet(now.State) || startsWell {
+		up := desired.Hundredths(after.Up)
+		all := desired.Hundredths(after.All)
+		log.Pool(s, listen, after)
+		startsWell := undecided(before.State) && after.State == desired.PoolOK
+		if undecided(after.State) || startsWell {
 			continue
 		}
 		e := journal.Event{
 			Kind:    journal.KindPool,
 			Subject: s.Name,
-			To:      string(now.State),
+			To:      string(after.State),
 			Reason:  listen.String(),
 			Detail:  fmt.Sprintf("weight %v of %v is up", up, all),
 		}
-		if !quiet(before.State) {
+		if !undecided(before.State) {
 			e.From = string(before.State)
 		}
 		env.Record(e)

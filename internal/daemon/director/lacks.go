@@ -32,16 +32,16 @@ const (
 	retryInterval = time.Second
 )
 
-// lacks records what this host lacks to serve each virtual router, such as an interface or a kernel module. It is keyed
-// by block name. If a lack persists, the virtual router becomes a last resort: this node is its master only if no node
-// without a lack can be master; see track.Lack.
-type lacks map[string]*track.LackRecord
+// lackRecords maps the name of a [[vrrp]] block to the record of its lack. A lack is a missing prerequisite, such as an
+// interface or a kernel module, without which this host cannot serve the block; see track.Lack. If a lack persists, the
+// virtual router becomes a last resort: this node is its master only if no node without a lack can be master.
+type lackRecords map[string]*track.LackRecord
 
-// hostFacts is what shows the lacks of this host.
+// hostFacts holds the inputs from which the lacks of this host are found.
 type hostFacts struct {
 	node.View
 	links   *links
-	outcome apply.Outcome
+	outcome apply.Outcome // the applier's latest result; zero before its first one
 }
 
 // hostFacts adds the interfaces and the last outcome of the applier to a view.
@@ -51,7 +51,7 @@ func (d *Director) hostFacts(v node.View) hostFacts {
 
 // update compares the needs of all virtual routers with the host. It returns the time at which the priorities
 // change even without an event. Zero means never.
-func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
+func (l lackRecords) update(h hostFacts, now time.Time) (next time.Time) {
 	for i := range h.Config.VRRP {
 		v := &h.Config.VRRP[i]
 		if v.Priority == 0 {
@@ -72,11 +72,12 @@ func (l lacks) update(h hostFacts, now time.Time) (next time.Time) {
 			found = record.Lack
 		}
 
-		patience := lackIntervals * v.Interval
-		if found.Tried || !found.Address.IsValid() { // wait for two more attempts
-			patience = max(patience, 3*retryInterval)
+		gracePeriod := lackIntervals * v.Interval
+		foundByApplier := found.Tried || !found.Address.IsValid()
+		if foundByApplier { // wait for two more of its attempts
+			gracePeriod = max(gracePeriod, 3*retryInterval)
 		}
-		record.See(now, found, patience)
+		record.See(now, found, gracePeriod)
 		due, _ := record.Deadline()
 		next = desired.Earlier(next, due)
 		if found.Tried && h.RoleOf(v).Holds() {
@@ -225,8 +226,8 @@ func (h *hostFacts) examined() bool {
 	return h.links.synced && !h.outcome.At.IsZero()
 }
 
-// of returns what makes one of some blocks a last resort; empty if nothing does.
-func (l lacks) of(blocks []string) string {
+// firstReason describes the first lack that makes one of the blocks a last resort. It is empty if there is none.
+func (l lackRecords) firstReason(blocks []string) string {
 	for _, name := range blocks {
 		if record := l[name]; record != nil && record.Why() != "" {
 			return record.Why()
@@ -235,9 +236,9 @@ func (l lacks) of(blocks []string) string {
 	return ""
 }
 
-// tryAgain forgets failed attempts to serve. It is called when an interface or the configuration has changed. It also
-// forgets virtual routers that are no longer configured.
-func (l lacks) tryAgain(c *config.Config) {
+// forgetAttempts forgets failed attempts to serve. It is called when an interface or the configuration has changed. It
+// also forgets virtual routers that are no longer configured.
+func (l lackRecords) forgetAttempts(c *config.Config) {
 	for name, record := range l {
 		record.Tried = false
 		configured := slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return v.Name == name })
@@ -247,9 +248,9 @@ func (l lacks) tryAgain(c *config.Config) {
 	}
 }
 
-// counting returns what makes this node a last resort. It is saved, because otherwise a director that replaces this
-// one would raise the priorities until it finds the lacks again, and the roles would move twice.
-func (l lacks) counting() map[string]track.Lack {
+// inEffect returns the lacks that make this node a last resort. They are saved, because otherwise a director that
+// replaces this one would raise the priorities until it finds the lacks again, and the roles would move twice.
+func (l lackRecords) inEffect() map[string]track.Lack {
 	all := make(map[string]track.Lack)
 	for name, record := range l {
 		if record.Counts() {
@@ -259,17 +260,18 @@ func (l lacks) counting() map[string]track.Lack {
 	return all
 }
 
-// resume restores the lacks that the previous director saved; see counting.
-func (l lacks) resume(saved map[string]track.Lack, now time.Time) {
+// resume restores the lacks that the previous director saved; see inEffect.
+func (l lackRecords) resume(saved map[string]track.Lack, now time.Time) {
 	for name, lack := range saved {
 		l[name] = new(track.LackRecord)
-		l[name].See(now, lack, 0)
+		l[name].See(now, lack, 0) // without a grace period, so that it counts at once
 	}
 }
 
-// lacking returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only its
-// hooks do something for clients, such as moving an address. So a failed hook of such a block also counts as a lack.
-func (d *Director) lacking(v node.View) map[string]pair.Lack {
+// currentLacks returns what this host lacks now, by the name of the block. If a block has no addresses and routes, only
+// its hooks do something for clients, such as moving an address. So a failed hook of such a block also counts as a
+// lack.
+func (d *Director) currentLacks(v node.View) map[string]pair.Lack {
 	all := make(map[string]pair.Lack)
 	for name, lack := range d.resources.Lacks(v) {
 		all[name] = pair.Lack{Hindrance: lack}

@@ -26,7 +26,7 @@ const (
 	firstCountTimeout = 2 * time.Second
 )
 
-var lingerUncounted = problems.Kind{
+var lingerCountFailed = problems.Kind{
 	Log: "cannot count the connections that linger", Level: slog.LevelWarn,
 	After: ": a linger lasts its whole time",
 }
@@ -34,14 +34,14 @@ var lingerUncounted = problems.Kind{
 // lingers connects the state machine of package linger to the host.
 type lingers struct {
 	linger.Step
-	count chan struct{} // wakes countLingering; safe for concurrent use
+	wakeCounter chan struct{} // wakes countLingering; safe for concurrent use
 }
 
-// waits reports whether connections finish on this node.
-func (l *lingers) waits() bool { return len(l.Host.Hidden) > 0 }
+// inProgress reports whether this node still lets connections finish at addresses that it has handed over.
+func (l *lingers) inProgress() bool { return len(l.Host.Hidden) > 0 }
 
-// hear makes the state machine read a new message of another node.
-func (l *lingers) hear(now time.Time) {
+// notePeerMessage makes the state machine due, so that it reads a new message of another node.
+func (l *lingers) notePeerMessage(now time.Time) {
 	if len(l.Addresses) > 0 {
 		l.Next = now
 	}
@@ -61,7 +61,7 @@ func (d *Director) deriveLingers(now time.Time) (changed bool) {
 		d.Log.Info("linger "+e.To, "of", e.Subject, "detail", phrase.Join(e.Reason, e.Detail))
 	}
 	if len(l.Host.Hidden) > len(before.Hidden) {
-		syncx.Wake(l.count)
+		syncx.Wake(l.wakeCounter)
 	}
 	return !l.Host.Equal(before)
 }
@@ -69,20 +69,20 @@ func (d *Director) deriveLingers(now time.Time) (changed bool) {
 // countLingering counts the connections at the hidden addresses while there are any, until ctx ends.
 func (d *Director) countLingering(ctx context.Context) {
 	for {
-		var again <-chan time.Time
+		var again <-chan time.Time // nil, and so never ready, while no address is hidden
 		var hidden []relay.Hidden
 		err := d.do(ctx, func() { hidden = d.lingers.Host.Hidden })
 		if err != nil {
 			return
 		}
 		if len(hidden) == 0 {
-			d.env.Problems.Set(lingerUncounted, nil)
+			d.env.Problems.Set(lingerCountFailed, nil)
 		} else {
 			began := time.Now()
 			counts, err := countAt(d.Host, hidden)
 			pause := max(lingerCountInterval, lingerCountShare*time.Since(began))
 			again = time.After(pause)
-			d.env.Problems.Set(lingerUncounted, err)
+			d.env.Problems.Set(lingerCountFailed, err)
 			_ = d.do(ctx, func() {
 				d.lingers.State = d.lingers.Counted(counts, began)
 				d.lingers.Next = began
@@ -90,7 +90,7 @@ func (d *Director) countLingering(ctx context.Context) {
 		}
 		select {
 		case <-again:
-		case <-d.lingers.count:
+		case <-d.lingers.wakeCounter:
 		case <-ctx.Done():
 			return
 		}
@@ -149,7 +149,10 @@ func (b backend) countedLingers(ctx context.Context) (list []api.LingerStatus) {
 			uncounted = b.d.lingers.Addresses.Uncounted()
 			changed = b.d.changed
 		})
-		if err != nil || !uncounted {
+		if err != nil {
+			return list // the last list, whose counts may be missing
+		}
+		if !uncounted {
 			return list
 		}
 		select {

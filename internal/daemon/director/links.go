@@ -114,7 +114,7 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 				d.recordLink(c.VRRP[i].Interface, false)
 			}
 		}
-		d.touch()
+		d.markStale()
 	}
 }
 
@@ -122,7 +122,7 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 func (d *Director) recordChange(name string, link changedLink) {
 	l := &d.links
 	c := d.index.Config
-	hasRouter := hasRouter(c, name)
+	carriesRouter := hasRouter(c, name)
 	up := link.state == netif.LinkUp
 	exists := !link.gone
 	if exists != l.exist[name] {
@@ -131,28 +131,29 @@ func (d *Director) recordChange(name string, link changedLink) {
 		} else {
 			delete(l.exist, name)
 		}
-		used := hasForeignAddress(d.index, name)
-		if used {
-			d.touch()
+		carriesAddress := hasForeignAddress(d.index, name)
+		if carriesAddress {
+			d.markStale()
 		}
-		if exists && (used || hasRouter) {
-			d.tracking.lacks.tryAgain(c)
+		if exists && (carriesAddress || carriesRouter) {
+			d.tracking.lacks.forgetAttempts(c)
 		}
 	}
 
 	if link.state != "" {
 		if isTracked(c, name) || hasForeignAddress(d.index, name) {
-			d.touch()
+			d.markStale()
 		}
-		if up && hasRouter && l.synced { // an interface that was up at the start already has its kernel parameters
+		cameUpLater := up && l.synced // an interface that was up at the start already has its kernel parameters
+		if cameUpLater && carriesRouter {
 			d.host.applier.LinkCameUp()
 		}
 		if up && hasRoute(c, name) {
-			d.tracking.lacks.tryAgain(c)
-			d.touch()
+			d.tracking.lacks.forgetAttempts(c)
+			d.markStale()
 		}
 		d.recordLink(name, up)
-		if link.state == netif.LinkGone && !hasRouter {
+		if link.state == netif.LinkGone && !carriesRouter {
 			delete(l.up, name)
 		}
 	}
@@ -163,7 +164,7 @@ func (d *Director) recordChange(name string, link changedLink) {
 	// The sockets of the speaker and of the sync daemon are bound to the interface and its addresses. The events
 	// before links.synced describe the interfaces as they were at the start of this process, and the sync daemons
 	// already run on those.
-	if _, known := l.up[name]; known && hasRouter {
+	if _, known := l.up[name]; known && carriesRouter {
 		l.unsent[name] = true
 	}
 	hasSyncDaemon := c.Sync != nil && c.Sync.Interface == name

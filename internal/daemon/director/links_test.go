@@ -218,7 +218,7 @@ func (n *testNode) reload(c *config.Config) {
 func (n *testNode) stateOf(router string) vrrp.State {
 	n.t.Helper()
 	var role desired.Role
-	if err := n.director.do(context.Background(), func() { role = n.director.roles.of[router] }); err != nil {
+	if err := n.director.do(context.Background(), func() { role = n.director.roles.byName[router] }); err != nil {
 		n.t.Fatal(err)
 	}
 	return role.State

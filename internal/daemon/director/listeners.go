@@ -18,7 +18,7 @@ import (
 
 // listeners holds the sockets on which the director listens, besides those for other directors.
 type listeners struct {
-	config *config.Config // which they follow; nil at the start
+	config *config.Config // the configuration that syncListeners last applied; nil before its first call
 	socket apiSocket
 	web    webServer
 	claims claimListener
@@ -27,12 +27,17 @@ type listeners struct {
 func (l *listeners) init(d *Director) {
 	l.socket = apiSocket{env: d.env, listen: d.Listen, run: d.files.run, backend: d.backend}
 	names := func() []string {
-		host, _ := os.Hostname() // without it, the name of the node remains
+		host, _ := os.Hostname() // after an error, the other names still work
 		c := d.reloader.State().Config
 		return append([]string{host, c.Node}, c.API.Hosts...)
 	}
 	l.web = webServer{env: d.env, node: d.backend, names: names, end: func() {}}
-	l.claims = claimListener{host: d.Host, env: d.env, received: make(chan arp.Claim, 64), on: make(map[string]bool)}
+	l.claims = claimListener{
+		host:      d.Host,
+		env:       d.env,
+		received:  make(chan arp.Claim, 64),
+		listening: make(map[string]bool),
+	}
 }
 
 // syncListeners makes the listeners follow a new configuration.
@@ -70,8 +75,8 @@ type apiSocket struct {
 	backend api.Backend
 
 	configured string // the path according to the configuration
-	path       string // according to the listener
-	group      string // whose members may read
+	path       string // the path that the listener reports; empty until the socket is open
+	group      string // the group whose members may read the status; empty if there is none
 	readers    string // the last group that was given access, or empty
 }
 
@@ -91,11 +96,12 @@ func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
 		s.run.SetAsideDamaged("the socket of the API takes its place", damaged)
 	}
 	listener, err := s.listen(s.configured)
-	if err == nil {
-		s.path = listener.Addr().String()
-		s.setGroup(c.API.Group)
+	if err != nil {
+		return listener, err
 	}
-	return listener, err
+	s.path = listener.Addr().String()
+	s.setGroup(c.API.Group)
+	return listener, nil
 }
 
 // setGroup gives a group access to the socket, in place of the previous one.

@@ -18,17 +18,18 @@ import (
 func (d *Director) loop(ended <-chan error) error {
 	defer func() { d.Pulse.Beat(supervisor.Director, endTimeout) }()
 	now := time.Now()
-	d.tick = now.Add(peer.Every)
-	var heartbeat time.Time
+	d.nextTick = now.Add(peer.Every)
+	var nextHeartbeat time.Time // stays zero, which means never, without a pulse
 	if d.Pulse != nil {
-		heartbeat = now
+		nextHeartbeat = now
 	}
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
 	for {
-		periodic := desired.Earlier(d.tick, heartbeat)
-		timer.Set(desired.Earlier(periodic, d.next(now)))
-		var c command
+		periodic := desired.Earlier(d.nextTick, nextHeartbeat)
+		wakeAt := desired.Earlier(periodic, d.nextDeadline(now))
+		timer.Set(wakeAt)
+		var c command // stays zero if the timer starts this turn
 		select {
 		case <-timer.C():
 		case c = <-d.commands:
@@ -41,7 +42,7 @@ func (d *Director) loop(ended <-chan error) error {
 		now = time.Now()
 		if d.Pulse != nil { // in each turn, so that the next one seldom needs a wake-up of its own
 			interval := d.heartbeat(now)
-			heartbeat = now.Add(interval)
+			nextHeartbeat = now.Add(interval)
 		}
 		d.reconcile(now)
 		if c.done != nil {
@@ -49,9 +50,10 @@ func (d *Director) loop(ended <-chan error) error {
 		}
 
 		switch {
-		case d.speaker.lost != nil || d.handedOver():
-			return errors.Join(d.speaker.lost, d.finish())
-		case node.Reached(d.stop.giveUp, now):
+		case d.speaker.linkErr != nil || d.handedOver():
+			finishErr := d.finish()
+			return errors.Join(d.speaker.linkErr, finishErr)
+		case node.Reached(d.stop.deadline, now):
 			d.Log.Error("the speaker did not hand over in time")
 			return d.finish()
 		}
@@ -63,11 +65,11 @@ func (d *Director) handedOver() bool {
 	if !d.speaker.stopped || d.roles.releasing() {
 		return false
 	}
-	return !d.lingers.waits() && len(d.offers.Addresses) == 0
+	return !d.lingers.inProgress() && len(d.offers.Addresses) == 0
 }
 
-// next returns when the loop has to turn even if nothing happens. Zero means never.
-func (d *Director) next(now time.Time) (next time.Time) {
+// nextDeadline returns when the loop has to turn even if nothing happens. Zero means never.
+func (d *Director) nextDeadline(now time.Time) (next time.Time) {
 	if d.stale(now) {
 		return now
 	}
@@ -77,7 +79,7 @@ func (d *Director) next(now time.Time) (next time.Time) {
 		d.roles.due,
 		d.offers.due,
 		d.lingers.Next,
-		d.stop.giveUp,
+		d.stop.deadline,
 		d.resources.Next(),
 		d.cluster.Next(),
 		d.splitBrain.Next(),
@@ -99,7 +101,7 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(l, d.Supervisor.Receive(), d.handleSupervisorMessage, abandoned)
 	forward(l, d.Checker.Receive(), d.handleCheckerMessages, abandoned)
 	forward(l, d.Speaker.Receive(), d.handleSpeakerMessages, func() {
-		d.speaker.lost = fmt.Errorf("receiving from the speaker: %w", supervisor.ErrClosed)
+		d.speaker.linkErr = fmt.Errorf("receiving from the speaker: %w", supervisor.ErrClosed)
 	})
 	forward(l, reload, func(os.Signal) { go d.backend.reloadBySignal(ctx) }, nil)
 	forward(l, d.links.events, d.handleLinkEvents, nil)
@@ -107,16 +109,17 @@ func (d *Director) receive(ctx context.Context, orphaned <-chan struct{}, reload
 	forward(l, d.listeners.claims.received, d.handleClaims, nil)
 	forward(l, d.cluster.received, func(datagram peer.Datagram) { d.handleDatagram(datagram, time.Now()) }, nil)
 
-	d.parts.Go(func() { d.countDraining(d.env.Background) })
-	d.parts.Go(func() { d.countLingering(d.env.Background) })
-	d.parts.Go(func() { d.countConnections(d.env.Background) })
-	d.parts.Go(func() { watchClients(d.env.Background, d) })
+	d.goroutines.Go(func() { d.countDraining(d.env.Background) })
+	d.goroutines.Go(func() { d.countLingering(d.env.Background) })
+	d.goroutines.Go(func() { d.countConnections(d.env.Background) })
+	d.goroutines.Go(func() { watchClients(d.env.Background, d) })
 	if d.Streams != nil {
-		d.parts.Go(func() { d.pair.Run(d.env.Background) })
+		d.goroutines.Go(func() { d.pair.Run(d.env.Background) })
 	}
 }
 
-// doUnlessStopping runs a function on the loop that changes the node, and returns its error.
+// doUnlessStopping is doErr for a function that changes the node. Once a stop has begun, it returns node.ErrStopping
+// instead of calling the function.
 func (d *Director) doUnlessStopping(ctx context.Context, f func() error) error {
 	return d.doErr(ctx, func() error {
 		if d.stop.begun {

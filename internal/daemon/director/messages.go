@@ -15,7 +15,7 @@ import (
 
 var errUnknownKind = errors.New("unknown kind")
 
-// errNoAnswer is the end of the error about a process that has not answered in time.
+// errNoAnswer reports that a process has not answered in time. Its text follows the name of that process.
 var errNoAnswer = errors.New("does not answer")
 
 func send(to supervisor.Link, log *slog.Logger, kind, key string, body any) {
@@ -33,14 +33,14 @@ func logRefused(log *slog.Logger, from string, m supervisor.Message, err error) 
 
 // requests holds the requests that wait for an answer of another process.
 type requests[T any] struct {
-	waiting map[uint64]chan T
-	last    uint64
+	waiting map[uint64]chan T // maps the ID of each open request to the channel for its answer
+	lastID  uint64
 }
 
-// next returns the number of a new request.
-func (r *requests[T]) next() uint64 {
-	r.last++
-	return r.last
+// newID returns the ID for a new request.
+func (r *requests[T]) newID() uint64 {
+	r.lastID++
+	return r.lastID
 }
 
 // answer passes an answer to the goroutine that waits for it, if there is one.
@@ -51,8 +51,8 @@ func (r *requests[T]) answer(id uint64, answer T) {
 	}
 }
 
-// await sends a request to another process and waits for its answer. It calls the function request on the loop, which
-// returns the number of the request.
+// await sends a request to another process and waits for its answer. The function request runs on the loop. It sends
+// the request, and returns its ID.
 func (r *requests[T]) await(
 	ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64,
 ) (answer T, err error) {

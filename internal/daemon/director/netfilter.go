@@ -20,21 +20,23 @@ var (
 // inspectHost returns the function that inspects this host for an evidence.Watcher. It passes the findings about
 // netfilter to the loop.
 func inspectHost(d *Director) func(context.Context, time.Time, *config.Config) []doctor.Entrance {
-	var last desired.Firewall
-	var mistaken bool
+	// These are the results of the previous inspection.
+	var lastFirewall desired.Firewall
+	var hadMistakes bool
 	return func(ctx context.Context, now time.Time, c *config.Config) []doctor.Entrance {
 		found := d.Inspect(ctx, now, c)
 		d.env.Problems.Set(unclosedConnections, found.Unclosed)
 		d.env.Problems.Set(fullConntrack, found.Full)
-		if !reflect.DeepEqual(found.Firewall, last) {
-			last = found.Firewall
+		if !reflect.DeepEqual(found.Firewall, lastFirewall) {
+			lastFirewall = found.Firewall
 			_ = d.do(ctx, func() { // it fails only if the director ends
 				d.host.firewall = found.Firewall
-				d.touch()
+				d.markStale()
 			})
 		}
-		if mistaken || len(found.Mistakes) > 0 {
-			mistaken = len(found.Mistakes) > 0
+		hasMistakes := len(found.Mistakes) > 0
+		if hadMistakes || hasMistakes {
+			hadMistakes = hasMistakes
 			_ = d.do(ctx, func() { d.recordMistakes(found.Mistakes) })
 		}
 		return found.Entrances

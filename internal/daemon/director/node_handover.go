@@ -54,7 +54,7 @@ func (n handoverNode) Insist(ctx context.Context, routers []string) (relent func
 	d := n.d
 	set := func(routers []string) {
 		d.speaker.insisting = routers
-		d.touch()
+		d.markStale()
 	}
 	relent = func() {
 		d.doUnlessEnded(func() { set(nil) })

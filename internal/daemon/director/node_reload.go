@@ -30,11 +30,11 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	if p.Keys, err = readAdvertKeys(next, d.AdvertKeys); err != nil {
 		return p, err
 	}
-	if wrong, _ := preflight.LacksSNAT(next, d.Host.TrySNAT); len(wrong) > 0 {
-		return p, wrong
+	if errs, _ := preflight.LacksSNAT(next, d.Host.TrySNAT); len(errs) > 0 {
+		return p, errs
 	}
-	if wrong, _ := preflight.LacksLinger(next, d.Host.TryLinger); len(wrong) > 0 {
-		return p, wrong
+	if errs, _ := preflight.LacksLinger(next, d.Host.TryLinger); len(errs) > 0 {
+		return p, errs
 	}
 	p.Stopped = d.TestFirewall(ctx, running, next)
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a
@@ -68,7 +68,8 @@ func (n reloadNode) Activate(ctx context.Context, next reload.Candidate) (droppe
 		d.configure(index, now)
 		d.cluster.ReadKeys(next.Keys, nil, now)
 
-		removed := d.health.probes.Removed(d.host.desired.Table, effectiveBefore, d.roles.effective(), d.roles.of, now)
+		effectiveAfter := d.roles.effective()
+		removed := d.health.probes.Removed(d.host.desired.Table, effectiveBefore, effectiveAfter, d.roles.byName, now)
 		d.drains.removed = slices.Concat(d.drains.removed, removed)
 		if next.Differs() {
 			dropped = d.orders.Reconfigure(d.view(now), next.Back)

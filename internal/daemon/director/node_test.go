@@ -321,7 +321,7 @@ func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	d.health.configure(c, d.index, 0, nil)
 	t.Cleanup(func() {
 		d.end()
-		d.parts.Wait()
+		d.goroutines.Wait()
 		d.hooks.close(c, false)
 		d.files.flush(d.Log)
 	})

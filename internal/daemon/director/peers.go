@@ -24,10 +24,10 @@ import (
 // peers connects the table of the other directors to the network.
 type peers struct {
 	*cluster.Table
-	verdict  cluster.VerdictWatch
-	since    time.Time // when this director began to listen to the others
-	count    cluster.Count
-	received chan peer.Datagram
+	verdict  cluster.VerdictWatch // detects lasting changes of the verdict on the pair
+	since    time.Time            // when this director began to listen to the others
+	count    cluster.Count        // the last result of countConnections
+	received chan peer.Datagram   // the datagrams that the loop has not handled yet
 }
 
 func (p *peers) init(x *node.Index, log *slog.Logger) {
@@ -54,7 +54,7 @@ func (d *Director) handleDatagram(datagram peer.Datagram, now time.Time) {
 	v := d.view(now)
 	d.splitBrain.Message(v, before)
 	d.resources.Hear(v)
-	d.lingers.hear(now)
+	d.lingers.notePeerMessage(now)
 	if !d.logbook.Next().IsZero() {
 		d.logbook.Advance(v) // the message may have the cause of a takeover
 	}
@@ -74,10 +74,10 @@ func (d *Director) syncPeers(v node.View) {
 		Claims:   d.roles.claims,
 		Orders:   d.orders.Active(),
 		Present:  facts.outcome.Addresses.Present,
-		Firewall: d.speaker.drops(),
+		Firewall: d.speaker.firewallDrops(),
 		Count:    d.cluster.count,
 		Examined: facts.examined(),
-		Lacking:  d.lacking(v),
+		Lacking:  d.currentLacks(v),
 		Moves:    d.resources.Moves(),
 		Units:    d.resources.Units(),
 		Clients:  d.clients.findings,
@@ -106,8 +106,8 @@ func (d *Director) pairOf(v node.View) pair.Pair {
 		Pools:        v.Pools,
 		OtherMasters: d.splitBrain.Report(),
 		Offers:       v.Offers,
-		Firewall:     d.speaker.drops(),
-		Lacking:      d.lacking(v),
+		Firewall:     d.speaker.firewallDrops(),
+		Lacking:      d.currentLacks(v),
 		Moves:        d.resources.Moves(),
 		Clients:      d.clients.derive(v, &d.health),
 	}

@@ -64,7 +64,7 @@ func (l *memoryLink) message() peer.Message {
 func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	link := &memoryLink{}
 	d := stopped(t, configtest.Pair("lvs1"), Options{Release: "v1", Peers: link})
-	d.roles.of["edge"] = desired.Role{State: vrrp.Master}
+	d.roles.byName["edge"] = desired.Role{State: vrrp.Master}
 	d.health.verdicts[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "timeout"}
 	d.roles.claims[configtest.VIP.Prefix.Addr()] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
@@ -103,7 +103,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	link := &memoryLink{}
 	d := stopped(t, configtest.Pair("lvs1"), Options{Peers: link})
-	d.roles.of["edge"] = desired.Role{State: vrrp.Master, Since: noon.Add(-time.Hour)}
+	d.roles.byName["edge"] = desired.Role{State: vrrp.Master, Since: noon.Add(-time.Hour)}
 	for i := range 100 { // more than fit into one page
 		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
 		d.roles.claims[address] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-time.Minute)}
@@ -126,7 +126,7 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 		}
 	}
 	for range 2 {
-		d.roles.of["edge"] = desired.Role{State: vrrp.Backup, Since: now}
+		d.roles.byName["edge"] = desired.Role{State: vrrp.Backup, Since: now}
 		told(true)
 		told(false)
 		told(false)

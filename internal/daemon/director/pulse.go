@@ -50,7 +50,8 @@ func heartbeatInterval(advertInterval time.Duration) time.Duration {
 // Sure blocks until this node is certain that it may announce its addresses. The announcer calls it before each
 // announcement, with the delay of that announcement. After a long delay, another node may be master.
 func (d *Director) Sure(ctx context.Context, late time.Duration) {
-	if late < maxDelay && d.Pulse.Late(supervisor.Speaker) == 0 {
+	onTime := late < maxDelay && d.Pulse.Late(supervisor.Speaker) == 0
+	if onTime {
 		return
 	}
 	for ctx.Err() == nil {

@@ -12,11 +12,11 @@ import (
 // follow. No step calls another, and each passes on only what differs. A step that changes an input makes the loop
 // turn again.
 func (d *Director) reconcile(now time.Time) {
-	// Time and evidence become facts.
-	periodic := node.Reached(d.tick, now)
+	// First advance the inputs that depend on the time.
+	periodic := node.Reached(d.nextTick, now)
 	if periodic {
-		d.tick = now.Add(peer.Every)
-		d.passTime(now)
+		d.nextTick = now.Add(peer.Every)
+		d.runTick(now)
 	}
 	d.watchSplitBrain(now)
 	resourcesDue := node.Reached(d.resources.Next(), now)
@@ -25,10 +25,10 @@ func (d *Director) reconcile(now time.Time) {
 	}
 	due := resourcesDue || d.outputsDue(now)
 	if d.cluster.Advance(now) {
-		d.touch()
+		d.markStale()
 		d.pair.Wake()
 	}
-	derived := d.stale(now)
+	derived := d.stale(now) // true if this turn derives a new desired state
 	if !derived && !due && !periodic {
 		return
 	}
@@ -79,10 +79,10 @@ func (d *Director) outputsDue(now time.Time) bool {
 		node.Reached(d.lingers.Next, now)
 }
 
-// passTime is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
-func (d *Director) passTime(now time.Time) {
+// runTick is the first step of reconcile, once a second. It advances the parts that have no deadline of their own.
+func (d *Director) runTick(now time.Time) {
 	v := d.view(now)
-	if d.roles.lackMaster() {
+	if d.roles.masterUnknown() {
 		d.speaker.requestState(d.Speaker, d.Log)
 	}
 	d.clients.derive(v, &d.health)
@@ -91,8 +91,11 @@ func (d *Director) passTime(now time.Time) {
 	d.splitBrain.Tick(v)
 	d.handover.EndOverdue(d.maintenance, now)
 	// If the saved configuration is gone, the plan is gone too. Test this before the reloader saves it again.
-	if !v.Stopping && (d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil) {
-		d.files.planStale = true
+	if !v.Stopping {
+		planMissing := d.reloader.Forgotten() || d.env.Problems.Err(planUnsaved) != nil
+		if planMissing {
+			d.files.planStale = true
+		}
 	}
 	d.reloader.Tick(now)
 }
@@ -116,11 +119,11 @@ func (d *Director) judgePair(v node.View) {
 	}
 }
 
-// touch records that an input of the desired state has changed.
-func (d *Director) touch() { d.host.stale = true }
+// markStale records that an input of the desired state has changed.
+func (d *Director) markStale() { d.host.stale = true }
 
 // stale reports whether the desired state has to be derived again.
 func (d *Director) stale(now time.Time) bool {
-	changed := d.host.stale || d.roles.stale || d.orders.Revision() != d.host.orders
+	changed := d.host.stale || d.roles.stale || d.orders.Revision() != d.host.ordersRevision
 	return changed || node.Reached(d.host.due, now) || node.Reached(d.tracking.due, now)
 }

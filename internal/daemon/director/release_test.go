@@ -186,8 +186,8 @@ func TestOnlyTheSpeakerCreatesRoles(t *testing.T) {
 	d := stopped(t, configtest.Pair("lvs1"), Options{})
 	for _, e := range []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}} {
 		d.roles.change("edge", e, time.Now())
-		if d.roles.stale || len(d.roles.of) != 0 {
-			t.Errorf("after %+v the roles are %+v, want none", e, d.roles.of)
+		if d.roles.stale || len(d.roles.byName) != 0 {
+			t.Errorf("after %+v the roles are %+v, want none", e, d.roles.byName)
 		}
 	}
 }

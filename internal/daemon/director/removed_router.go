@@ -24,7 +24,7 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 		successor, configured := wanted[v.Name]
 		sameIdentity := successor.Interface == v.Interface && successor.RouterID == v.RouterID
 		stays := configured && successor.Priority != 0 && sameIdentity
-		if stays || !r.of[v.Name].Holds() || r.isRemoved(v.Name) {
+		if stays || !r.byName[v.Name].Holds() || r.isRemoved(v.Name) {
 			continue
 		}
 		removed := node.RemovedRouter{Router: v}
@@ -33,9 +33,9 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 		}
 		r.removed = append(r.removed, removed)
 	}
-	for name, role := range r.of {
+	for name, role := range r.byName {
 		if _, configured := wanted[name]; !configured && !role.Holds() {
-			delete(r.of, name)
+			delete(r.byName, name)
 		}
 	}
 }
@@ -62,16 +62,17 @@ func (r *roles) dropRemoved(router string) {
 
 // dropAllRemoved ends all removed routers. Only the speaker that has died knew them.
 func (r *roles) dropAllRemoved(now time.Time) {
-	for _, l := range r.removed {
-		r.of[l.Router.Name] = desired.EndedRole(vrrp.ReasonRemoved, now)
+	for _, removed := range r.removed {
+		r.byName[removed.Router.Name] = desired.EndedRole(vrrp.ReasonRemoved, now)
 	}
 	r.removed = nil
 }
 
-// effective returns the running configuration, extended by the removed routers that have not handed over yet.
+// effective returns the running configuration, extended by the removed routers that have not handed over yet. It
+// forgets the removed routers that have handed over.
 func (r *roles) effective() *config.Config {
 	running := r.index.Config
-	handedOver := func(removed node.RemovedRouter) bool { return !r.of[removed.Router.Name].Holds() }
+	handedOver := func(removed node.RemovedRouter) bool { return !r.byName[removed.Router.Name].Holds() }
 	r.removed = slices.DeleteFunc(r.removed, handedOver)
 	if len(r.removed) == 0 {
 		return running
@@ -80,9 +81,9 @@ func (r *roles) effective() *config.Config {
 	c := *running
 	c.VRRP = slices.DeleteFunc(c.Routers(), func(v config.VRRP) bool { return r.isRemoved(v.Name) })
 	c.Services = slices.Clone(c.Services)
-	served := make(map[ipvsctl.ServiceKey]bool) // the router of the service has its addresses
+	served := make(map[ipvsctl.ServiceKey]bool) // true if the running configuration serves it on this node
 	for listen, s := range config.Listeners(running.Services) {
-		role := r.of[s.Router(listen)]
+		role := r.byName[s.Router(listen)]
 		served[desired.ServiceKey(*s, listen)] = role.Holds()
 	}
 	for _, removed := range r.removed {

@@ -181,17 +181,17 @@ func TestReloadWithoutIPv6MovesOnlyIPv6(t *testing.T) {
 	next.Services[0].Real = old.Services[0].Real[:1]
 	d := stopped(t, next, Options{})
 	master := desired.Role{State: vrrp.Master, Decided: true}
-	d.roles.of = map[string]desired.Role{"edge": master, configtest.DualName: master}
+	d.roles.byName = map[string]desired.Role{"edge": master, configtest.DualName: master}
 	d.roles.keepRemoved(old, next)
 	if len(d.roles.removed) != 1 || d.roles.removed[0].Router.Name != configtest.DualName {
 		t.Fatalf("leavers %+v, want edge/ipv6", d.roles.removed)
 	}
-	got := desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.of})
+	got := desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.byName})
 	if len(got.Addresses) != 3 || len(got.Table) != 2 {
 		t.Errorf("addresses %v, table %v, want all as before", got.Addresses, got.Table)
 	}
-	d.roles.of[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor, Decided: true}
-	got = desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.of})
+	d.roles.byName[configtest.DualName] = desired.Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor, Decided: true}
+	got = desired.Compute(desired.Inputs{Config: d.roles.effective(), Roles: d.roles.byName})
 	if len(got.Addresses) != 1 || len(got.Table) != 1 {
 		t.Errorf("addresses %v, table %v, want only IPv4", got.Addresses, got.Table)
 	}

@@ -21,13 +21,15 @@ import (
 // settleTimeout is how long a resource or a hook waits until the host is in the desired state of the new role.
 const settleTimeout = 5 * time.Second
 
-// resources runs the jobs of the set.
+// resources runs the jobs that a resource.Set asks for, such as starting systemd units or moving the addresses of a
+// cloud.
 type resources struct {
 	*resource.Set
-	units    *units.Driver
-	ordered  *config.Config                // whose units systemd stops after haldir
-	running  map[uint64]context.CancelFunc // by the ID of the job
-	refusals refusals
+	units *units.Driver
+	// shutdownOrderFor is the configuration whose units systemd stops after haldir; nil before the first turn.
+	shutdownOrderFor *config.Config
+	running          map[uint64]context.CancelFunc // maps the ID of each running job to the function that interrupts it
+	refusals         refusals
 }
 
 func (r *resources) init(o Options, env node.Env) {
@@ -44,8 +46,8 @@ func (r *resources) init(o Options, env node.Env) {
 // syncResources starts the jobs that are due, and interrupts those whose result is no longer wanted.
 func (d *Director) syncResources(v node.View) {
 	r := &d.resources
-	if r.ordered != v.Config {
-		r.ordered = v.Config
+	if r.shutdownOrderFor != v.Config {
+		r.shutdownOrderFor = v.Config
 		r.units.OrderShutdown(d.env, d.UnitDir, v.Config)
 	}
 	work := r.Advance(v, d.splitBrain.Ongoing)
@@ -57,7 +59,7 @@ func (d *Director) syncResources(v node.View) {
 	for _, j := range work.Start {
 		ctx, interrupt := context.WithCancel(d.env.Background)
 		r.running[j.ID] = interrupt
-		d.parts.Go(func() {
+		d.goroutines.Go(func() {
 			defer interrupt()
 			d.runJob(ctx, j)
 		})
@@ -87,7 +89,7 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	})
 }
 
-var refusing = problems.Kind{
+var dropRefusalsFailed = problems.Kind{
 	Log:   "clients may be refused while units move to another node",
 	Level: slog.LevelWarn,
 	Quiet: true,
@@ -96,10 +98,10 @@ var refusing = problems.Kind{
 // refusals keeps clients from failing while exclusive resources move to another node: this host drops the packets
 // that would refuse connections to the addresses of resource.Set.Closed.
 type refusals struct {
-	drop     func([]netip.Addr) error
+	drop     func([]netip.Addr) error // Options.DropRefusals
 	problems *problems.Set
-	changes  syncx.Rounds[error]
-	dropped  atomic.Pointer[[]netip.Addr] // nil if there never were any
+	changes  syncx.Rounds[error]          // runs apply in the background, one call at a time
+	dropped  atomic.Pointer[[]netip.Addr] // the latest addresses; nil if there never were any
 }
 
 func (r *refusals) addresses() []netip.Addr {
@@ -120,7 +122,7 @@ func (r *refusals) set(addresses []netip.Addr) {
 // apply passes the latest addresses to the kernel. Only refusals.changes calls it.
 func (r *refusals) apply() error {
 	err := r.drop(r.addresses())
-	r.problems.Set(refusing, err)
+	r.problems.Set(dropRefusalsFailed, err)
 	return err
 }
 

@@ -16,8 +16,8 @@ import (
 // roles owns the roles of all virtual routers of this node, including those that a reload has removed.
 type roles struct {
 	index     *node.Index
-	resources *resource.Set               // only read
-	of        map[string]desired.Role     // by the name of the virtual router or the [[anycast]] block
+	resources *resource.Set               // the methods of roles never change it
+	byName    map[string]desired.Role     // the role of each virtual router and [[anycast]] block
 	removed   []node.RemovedRouter        // the removed routers that have not handed over yet
 	claims    map[netip.Addr]status.Claim // the last announcement of each of our addresses by another station
 
@@ -26,13 +26,17 @@ type roles struct {
 }
 
 func newRoles(resources *resource.Set) roles {
-	return roles{resources: resources, of: make(map[string]desired.Role), claims: make(map[netip.Addr]status.Claim)}
+	return roles{
+		resources: resources,
+		byName:    make(map[string]desired.Role),
+		claims:    make(map[netip.Addr]status.Claim),
+	}
 }
 
 // advance brings all roles up to date with the time and the claims.
 func (r *roles) advance(now time.Time) {
 	r.due = time.Time{}
-	for name := range r.of {
+	for name := range r.byName {
 		r.change(name, desired.RoleEvent{}, now)
 	}
 }
@@ -40,7 +44,7 @@ func (r *roles) advance(now time.Time) {
 // change applies an event to the role of a router.
 func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	v := r.router(name)
-	before := r.of[name]
+	before := r.byName[name]
 	if e.Announced.IsZero() {
 		e.Announced = r.announced(v, now)
 	}
@@ -53,7 +57,7 @@ func (r *roles) change(name string, e desired.RoleEvent, now time.Time) {
 	if role == before {
 		return // this does not add a router that had no role
 	}
-	r.of[name] = role
+	r.byName[name] = role
 	if changesHost(v, before, role) {
 		r.stale = true
 	}
@@ -70,23 +74,24 @@ func changesHost(v *config.VRRP, before, after desired.Role) bool {
 	return false
 }
 
-// lackMaster reports whether a backup might be following a master that this director does not know. If a backup hears a
-// master after its start, no transition reports that. The director must still learn of that master, to pass it on to
-// the next speaker.
-func (r *roles) lackMaster() bool {
-	return anyRole(r.of, func(role desired.Role) bool { return role.State == vrrp.Backup && !role.Master.IsValid() })
+// masterUnknown reports whether a backup might be following a master that this director does not know. If a backup
+// hears a master after its start, no transition reports that. The director must still learn of that master, to pass it
+// on to the next speaker.
+func (r *roles) masterUnknown() bool {
+	withoutMaster := func(role desired.Role) bool { return role.State == vrrp.Backup && !role.Master.IsValid() }
+	return anyRole(r.byName, withoutMaster)
 }
 
 // recordMasters records which masters the backups follow.
 func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 	for _, s := range routers {
-		role := r.of[s.Name]
+		role := r.byName[s.Name]
 		followsMaster := s.State == vrrp.Backup && s.Master.IsValid()
 		if role.State == vrrp.Backup && followsMaster {
 			reported := desired.ReportedRole(s)
 			role.Master = reported.Master
 			role.Interval = reported.Interval
-			r.of[s.Name] = role
+			r.byName[s.Name] = role
 		}
 	}
 }
@@ -96,13 +101,13 @@ func (r *roles) recordMasters(routers []vrrp.RouterStatus) {
 // instead.
 func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
 	others := r.resources.Report(config.Block(v.Name)).Others
-	if others.Has {
+	if others.Has { // another director has taken the addresses from the cloud
 		return now
 	}
-	if others.Reports {
+	if others.Reports { // another director would report it if it had them
 		return time.Time{}
 	}
-	since := now
+	since := now // becomes the oldest announcement, which is zero if one is missing
 	for _, prefix := range v.Addresses {
 		if at := r.claims[prefix.Addr()].At; at.Before(since) {
 			since = at
@@ -113,7 +118,7 @@ func (r *roles) announced(v *config.VRRP, now time.Time) time.Time {
 
 // releasing reports whether any router keeps its addresses until the new master has announced them.
 func (r *roles) releasing() bool {
-	return anyRole(r.of, func(role desired.Role) bool { return role.Release.Pending })
+	return anyRole(r.byName, func(role desired.Role) bool { return role.Release.Pending })
 }
 
 // anyRole reports whether one of the roles matches.
@@ -130,23 +135,25 @@ func anyRole(roles map[string]desired.Role, matches func(desired.Role) bool) boo
 func (r *roles) router(name string) *config.VRRP { return r.view().InForce(name) }
 
 // view returns a view with only the configuration and the roles.
-func (r *roles) view() node.View { return node.View{Index: r.index, Roles: r.of, Removed: r.removed} }
+func (r *roles) view() node.View {
+	return node.View{Index: r.index, Roles: r.byName, Removed: r.removed}
+}
 
 // adopt takes a role from a speaker that was running before this director.
 func (r *roles) adopt(s vrrp.RouterStatus, now time.Time) {
 	role := desired.ReportedRole(s)
-	role.Decided = role.Decided || r.of[s.Name].Decided
-	r.of[s.Name] = role
+	role.Decided = role.Decided || r.byName[s.Name].Decided
+	r.byName[s.Name] = role
 	r.stale = true
 	r.change(s.Name, desired.RoleEvent{}, now)
 }
 
-// reclaim makes the roles of routers that were handed over on request want the mastership again.
+// reclaim records that routers that were handed over on request may preempt again.
 func (r *roles) reclaim(routers []string) {
 	for _, name := range routers {
-		role := r.of[name]
+		role := r.byName[name]
 		role.Ceded = false
-		r.of[name] = role
+		r.byName[name] = role
 		r.stale = true
 	}
 }
@@ -155,7 +162,7 @@ func (r *roles) reclaim(routers []string) {
 func (r *roles) resume(hello supervisor.Hello, now time.Time) map[string]vrrp.Resume {
 	r.dropAllRemoved(now)
 	resume := make(map[string]vrrp.Resume)
-	for name, role := range r.of {
+	for name, role := range r.byName {
 		if r.index.Config.IsAnycast(name) {
 			continue
 		}
@@ -176,10 +183,10 @@ func (r *roles) resume(hello supervisor.Hello, now time.Time) map[string]vrrp.Re
 // stop ends all roles once the node has handed over.
 func (r *roles) stop(now time.Time) {
 	ended := desired.EndedRole(vrrp.ReasonShutdown, now)
-	for name := range r.of {
-		r.of[name] = ended
+	for name := range r.byName {
+		r.byName[name] = ended
 	}
 	for _, v := range r.index.Routers {
-		r.of[v.Name] = ended
+		r.byName[v.Name] = ended
 	}
 }

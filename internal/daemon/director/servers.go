@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-var mistakenServer = problems.Kind{Log: "a server on this node is set up wrongly", Level: slog.LevelWarn}
+var misconfiguredServer = problems.Kind{Log: "a server on this node is set up wrongly", Level: slog.LevelWarn}
 
 // recordMistakes records what is wrong with the tracked servers of this host.
 func (d *Director) recordMistakes(all []evidence.Mistake) {
@@ -22,6 +22,7 @@ func (d *Director) recordMistakes(all []evidence.Mistake) {
 		if m.Misdirected {
 			misdirected[m.Target] = true
 		}
+		// A server that listens only at a virtual address is a problem only once its tracker is down.
 		if !m.Misdirected || d.health.verdicts[m.Target].Status == healthcheck.Down {
 			texts = slicesx.Include(texts, m.Text)
 		}
@@ -34,5 +35,5 @@ func (d *Director) recordMistakes(all []evidence.Mistake) {
 	if len(texts) > 0 {
 		err = errors.New(strings.Join(texts, "; "))
 	}
-	d.env.Problems.Set(mistakenServer, err)
+	d.env.Problems.Set(misconfiguredServer, err)
 }

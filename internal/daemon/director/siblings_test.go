@@ -48,7 +48,7 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 		holds bool // after the start
 	}{
 		{"slow", time.Hour, 5 * helloTimeout, true},
-		{"silent for good", time.Hour, 3 * olderTimeout, false},
+		{"silent for good", time.Hour, 3 * olderSpeakerTimeout, false},
 		{"started after the director", -time.Millisecond, 5 * helloTimeout, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {

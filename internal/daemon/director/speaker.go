@@ -32,23 +32,26 @@ type speakerLink struct {
 	blocked  map[string]vrrp.Blocked // which adverts this host's firewall drops, by router
 
 	sent      *speakerSettings            // nil while the speaker lacks its configuration
-	standings map[string]speaker.Standing // by router
+	standings map[string]speaker.Standing // the priority and eligibility that were last sent, by router
 	resume    map[string]vrrp.Resume      // the roles that a new speaker has to continue
-	proof     uint64                      // the number of the request that followed the last configuration
+	// configAckID is the ID of the status request that was sent right after the last configuration. An answer with
+	// this ID or a higher one shows that the speaker has received that configuration.
+	configAckID uint64
 
 	insisting []string // the routers that preempt at once; see handover.Node.Insist
 
-	stopped bool  // it has handed over and stopped
-	lost    error // set once the link is closed
+	stopped bool  // the speaker has handed over and stopped
+	linkErr error // nil until the link to the speaker is closed
 }
 
-// speakerSettings is what the speaker can learn only by a whole configuration.
+// speakerSettings holds the settings that have no message of their own. If one changes, the speaker needs a whole
+// speaker.Configure.
 type speakerSettings struct {
-	config      *config.Config
-	keys        []vrrp.HMACKey
-	maintenance bool     // all routers leave the election at once
-	patient     []string // the routers that wait for a handover instead of preempting; see resource.Others.Awaited
-	insisting   []string
+	config        *config.Config
+	keys          []vrrp.HMACKey
+	maintenance   bool     // all routers leave the election at once
+	nonPreempting []string // the routers that wait for a handover instead; see resource.Others.Awaited
+	insisting     []string // the routers that preempt at once, unless they are in nonPreempting
 }
 
 // speakerSettings returns the present settings, and whether the speaker needs them.
@@ -62,7 +65,7 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 	if !d.resources.Empty() {
 		for i := range v.Own {
 			if name := v.Own[i].Name; awaitsHandover(d.resources.Set, name) {
-				next.patient = append(next.patient, name)
+				next.nonPreempting = append(next.nonPreempting, name)
 			}
 		}
 	}
@@ -79,8 +82,9 @@ func (d *Director) speakerSettings(v node.View) (next speakerSettings, needed bo
 			return next, true
 		}
 	}
-	preemptsAlike := slices.Equal(sent.patient, next.patient) && slices.Equal(sent.insisting, next.insisting)
-	if sent.maintenance != next.maintenance || !preemptsAlike {
+	samePreemption := slices.Equal(sent.nonPreempting, next.nonPreempting) &&
+		slices.Equal(sent.insisting, next.insisting)
+	if sent.maintenance != next.maintenance || !samePreemption {
 		return next, true
 	}
 	return next, !reflect.DeepEqual(sent.keys, next.keys)
@@ -99,8 +103,8 @@ func standingOf(v *node.View, r *vrrp.RouterConfig, resources *resource.Set) spe
 		Priority:   cmp.Or(v.Priorities[r.Name].Priority, r.Priority),
 		Ineligible: v.Barred(r.Name),
 	}
-	canWait := s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader
-	if canWait && resources.KeepsRole(*v, r.Name) {
+	mayResignLater := s.Ineligible != "" && s.Ineligible != vrrp.ReasonNotLeader
+	if mayResignLater && resources.KeepsRole(*v, r.Name) {
 		s.Ineligible = ""
 	}
 	return s
@@ -147,11 +151,13 @@ func (d *Director) syncSpeaker(v node.View) {
 		}
 	}
 
-	if d.stop.resigns && d.stop.giveUp.IsZero() {
+	if d.stop.mayResign && !d.stop.shutdownSent {
 		send(d.Speaker, d.Log, speaker.KindShutdown, "", struct{}{})
-		resigned := v.Now.Add(resignTimeout(d.roles.effective()))
-		lingered := d.offers.LingerEnd().Add(stopSlack)
-		d.stop.giveUp = desired.Later(resigned, lingered)
+		d.stop.shutdownSent = true
+		timeout := resignTimeout(d.roles.effective())
+		resignedBy := v.Now.Add(timeout)
+		lingeredBy := d.offers.LingerEnd().Add(stopSlack)
+		d.stop.deadline = desired.Later(resignedBy, lingeredBy)
 	}
 }
 
@@ -162,7 +168,7 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 	s.standings = make(map[string]speaker.Standing, len(routers))
 	for i, r := range routers {
 		insists := slices.Contains(settings.insisting, r.Name)
-		if insists && !slices.Contains(settings.patient, r.Name) {
+		if insists && !slices.Contains(settings.nonPreempting, r.Name) {
 			routers[i].Preempt = true
 			routers[i].PreemptDelay = 0
 		}
@@ -175,12 +181,12 @@ func (d *Director) configureSpeaker(v node.View, settings speakerSettings, down 
 	message := speaker.Configure{Routers: routers, Down: down, Resume: s.resume, Numbers: numbers}
 	send(d.Speaker, d.Log, speaker.KindConfigure, "", message)
 	s.resume = nil
-	s.proof = s.requestState(d.Speaker, d.Log)
+	s.configAckID = s.requestState(d.Speaker, d.Log)
 }
 
-// requestState requests the state of the speaker. The answer carries the number that it returns.
+// requestState requests the state of the speaker. It returns the ID of the request, which the answer repeats.
 func (s *speakerLink) requestState(link supervisor.Link, log *slog.Logger) uint64 {
-	id := s.requests.next()
+	id := s.requests.newID()
 	send(link, log, speaker.KindStatusRequest, strconv.FormatUint(id, 10), speaker.StatusRequest{ID: id})
 	return id
 }
@@ -192,8 +198,8 @@ func (d *Director) speakerState(ctx context.Context, timeout time.Duration) (spe
 	return s.requests.await(ctx, &d.eventLoop, "speaker", timeout, request)
 }
 
-// drops reports whether the firewall drops received or sent adverts of any router.
-func (s *speakerLink) drops() (all vrrp.Blocked) {
+// firewallDrops reports whether the firewall drops received or sent adverts of any router.
+func (s *speakerLink) firewallDrops() (all vrrp.Blocked) {
 	for _, b := range s.blocked {
 		all.In = all.In || b.In
 		all.Out = all.Out || b.Out

@@ -22,7 +22,7 @@ func (d *Director) watchSplitBrain(now time.Time) {
 	}
 	for _, router := range work.Won {
 		d.hooks.Repeat(router)
-		d.touch()
+		d.markStale()
 	}
 	for _, e := range work.Events {
 		d.record(e)
@@ -33,7 +33,7 @@ func (d *Director) watchSplitBrain(now time.Time) {
 		}
 	}
 	for _, q := range work.Queries {
-		d.parts.Go(func() {
+		d.goroutines.Go(func() {
 			answer := findClaimants(d.env.Background, d.Host, q)
 			d.doUnlessEnded(func() { d.splitBrain.Answer(d.view(time.Now()), answer) })
 		})
@@ -47,7 +47,8 @@ func findClaimants(ctx context.Context, host apply.Host, q splitbrain.Query) spl
 	if len(a.Claimants) == 0 {
 		return a
 	}
-	present, _ := host.Addresses(ctx) // after an error, or without an answer, the name is unknown
+	// Ask for the addresses of known nodes too, to name the claimant. If that fails, only its name is unknown.
+	present, _ := host.Addresses(ctx)
 	if known := q.Known(present); len(known) > 0 {
 		a.Known, _ = host.Claimants(ctx, q.Interface, known, q.Timeout)
 	}

@@ -11,23 +11,24 @@ import (
 
 // tracking owns the states of the trackers and the effective priorities that follow from them.
 type tracking struct {
-	priorities map[string]track.EffectivePriority // by the name of the virtual router
-	links      map[desired.InterfaceTracker]*track.Debounce
-	lacks      lacks
+	priorities map[string]track.EffectivePriority           // by the name of the virtual router
+	links      map[desired.InterfaceTracker]*track.Debounce // delays the changes of each tracked interface
+	lacks      lackRecords
 	// proven contains the trackers that have been up on this node at least once since they were configured; see
 	// TrackerStates.Factor. It is saved with the health of the real servers, because it has to outlive a crash and a
 	// reboot. It is replaced, never changed.
-	proven map[string]bool
-	proofs uint64 // how often proven has changed
-	// misdirected is the value of TrackerStates.Misdirected. It is replaced, never changed.
+	proven        map[string]bool
+	provenChanges uint64 // how often proven has changed
+	// misdirected contains the targets of the trackers whose servers listen only at a virtual address. It is replaced,
+	// never changed.
 	misdirected map[string]bool
 
-	loaded time.Time // when the running configuration was loaded
-	stale  bool      // an error of the applier has appeared or ended
-	due    time.Time // when the priorities change even without an event; zero if they do not
+	loadedAt time.Time // when the running configuration was loaded
+	stale    bool      // the applier's errors or misdirected have changed, so the priorities have to be derived again
+	due      time.Time // when the priorities change even without an event; zero if they do not
 }
 
-func newTracking() tracking { return tracking{lacks: make(lacks)} }
+func newTracking() tracking { return tracking{lacks: make(lackRecords)} }
 
 // firstCheckTimeout is how long a router that has just started waits for the first result of a tracker with a weight.
 const firstCheckTimeout = 10 * time.Second
@@ -41,7 +42,7 @@ func (d *Director) derivePriorities(now time.Time) {
 	if added || len(proven) != len(states.Proven) {
 		t.proven = proven
 		states.Proven = proven
-		t.proofs++
+		t.provenChanges++
 	}
 
 	before := t.priorities
@@ -55,7 +56,7 @@ func (d *Director) derivePriorities(now time.Time) {
 		name := index.Own[i].Name
 		p := t.priorities[name]
 		if p.Waiting && !states.Late {
-			next = desired.Earlier(next, t.loaded.Add(firstCheckTimeout))
+			next = desired.Earlier(next, t.loadedAt.Add(firstCheckTimeout))
 		}
 		last, known := before[name]
 		worthLogging := known || p.Why != ""
@@ -79,7 +80,7 @@ func (t *tracking) applyLacks(index *node.Index) map[string]string {
 		if v.Priority == 0 {
 			continue
 		}
-		if what := t.lacks.of(index.MovingWith(v)); what != "" {
+		if what := t.lacks.firstReason(index.MovingWith(v)); what != "" {
 			t.priorities[v.Name] = t.priorities[v.Name].WithLack(what)
 			lacking[v.Name] = what
 		}
@@ -89,18 +90,18 @@ func (t *tracking) applyLacks(index *node.Index) map[string]string {
 
 // trackerStates returns the states of the trackers, and the next time at which a state changes even without an event.
 // Zero means never.
-func (d *Director) trackerStates(now time.Time) (r desired.TrackerStates, next time.Time) {
+func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, next time.Time) {
 	t := &d.tracking
-	r = desired.TrackerStates{
+	states = desired.TrackerStates{
 		Health:  d.health.verdicts,
 		Pools:   d.host.desired.Pools,
 		Numbers: d.health.numbers,
 		Proven:  t.proven,
-		Late:    now.Sub(t.loaded) >= firstCheckTimeout,
+		Late:    now.Sub(t.loadedAt) >= firstCheckTimeout,
 	}
-	r.Misdirected = t.misdirected
-	r.Links, next = t.readLinks(now, d.index.Config, &d.links)
-	return r, next
+	states.Misdirected = t.misdirected
+	states.Links, next = t.readLinks(now, d.index.Config, &d.links)
+	return states, next
 }
 
 // readLinks returns the states of the tracked interfaces, and the next time at which a state changes even without an

@@ -47,7 +47,7 @@ func trackedBy(node string, trackers ...config.Tracker) *config.Config {
 // why returns the state of the router and the reason of its last transition.
 func (n *testNode) why() (vrrp.State, vrrp.Reason) {
 	var role desired.Role
-	if err := n.director.do(n.t.Context(), func() { role = n.director.roles.of["edge"] }); err != nil {
+	if err := n.director.do(n.t.Context(), func() { role = n.director.roles.byName["edge"] }); err != nil {
 		n.t.Fatal(err)
 	}
 	return role.State, role.Reason

@@ -36,13 +36,13 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 			clear(s.blocked)
 			s.sent = nil
 			s.resume = d.roles.resume(hello, time.Now())
-			d.touch()
+			d.markStale()
 		})
 	case speaker.KindTransition:
 		return supervisor.Handle(m, d.recordTransition)
 	case speaker.KindBlocked:
 		return supervisor.Handle(m, d.recordBlocked)
-	case speaker.KindForeseen:
+	case speaker.KindForeseen: // only old speakers send it
 		return nil
 	case speaker.KindState:
 		return supervisor.Handle(m, d.adopt)
@@ -50,7 +50,7 @@ func (d *Director) handleSpeakerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(state speaker.State) {
 			// Until the speaker has the latest configuration, neither process may be replaced: the message would
 			// reach a new process that does not know the roles.
-			hasLatest := s.sent != nil && state.ID >= s.proof
+			hasLatest := s.sent != nil && state.ID >= s.configAckID
 			if state.Configured && hasLatest {
 				send(d.Supervisor, d.Log, supervisor.KindReady, "", supervisor.Ready{
 					Director: os.Getpid(),
@@ -79,7 +79,7 @@ func (d *Director) adopt(s speaker.State) {
 		now := time.Now()
 		r.Since = monotonic(r.Since, now)
 		d.roles.adopt(r, now)
-		d.splitBrain.Adopt(r.Name, d.roles.of[r.Name], d.roles.router(r.Name).Interval)
+		d.splitBrain.Adopt(r.Name, d.roles.byName[r.Name], d.roles.router(r.Name).Interval)
 		d.speaker.blocked[r.Name] = r.Blocked
 		if r.Ineligible == vrrp.ReasonMaintenance {
 			continue // this reason hides any other, so the router waits for its trackers as after a start
@@ -97,10 +97,11 @@ func (d *Director) adopt(s speaker.State) {
 // recordTransition changes the role of a router as the speaker reports.
 func (d *Director) recordTransition(t vrrp.Transition) {
 	now := time.Now()
-	before := d.roles.of[t.Router]
+	before := d.roles.byName[t.Router]
 	t.At = monotonic(t.At, now)
-	d.touch()
-	if t.Reason != vrrp.ReasonRival {
+	d.markStale()
+	secondMaster := t.Reason == vrrp.ReasonRival
+	if !secondMaster {
 		d.hooks.Transition(t)
 		if t.From != t.To {
 			d.record(transitionEvent(t, d.tracking.priorities[t.Router]))
@@ -113,7 +114,7 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 		takeover.From = before.State
 		takeover.Reason = vrrp.ReasonPreempted
 		d.recordTransition(takeover)
-		before = d.roles.of[t.Router]
+		before = d.roles.byName[t.Router]
 	}
 
 	if t.To == vrrp.Master && t.From != vrrp.Master {
@@ -121,17 +122,17 @@ func (d *Director) recordTransition(t vrrp.Transition) {
 	}
 	held := before.Holds() && d.host.mightHave(d.roles.router(t.Router))
 	d.roles.change(t.Router, desired.RoleEvent{Transition: &t, Held: held}, now)
-	if t.To == vrrp.Backup || t.Reason == vrrp.ReasonRival {
+	if t.To == vrrp.Backup || secondMaster {
 		d.cluster.HearMaster(t.Master)
 	}
-	if t.Reason == vrrp.ReasonRival {
+	if secondMaster {
 		// A second master of one router is also a second master of every router in its sync group.
 		group := d.roles.router(t.Router).Group
 		for _, name := range d.index.ByGroup[group] {
 			d.roles.change(name, desired.RoleEvent{Reannounce: true}, now)
 		}
 	}
-	d.splitBrain.Transition(t, d.roles.of[t.Router], d.roles.router(t.Router).Interval, now)
+	d.splitBrain.Transition(t, d.roles.byName[t.Router], d.roles.router(t.Router).Interval, now)
 }
 
 // monotonic returns a past time of another process with a reading of this process's monotonic clock. Its age then stays
@@ -165,16 +166,16 @@ func transitionEvent(t vrrp.Transition, p track.EffectivePriority) journal.Event
 
 // recordBlocked records what the speaker reports, and adds an event if the state of the firewall has changed.
 func (d *Director) recordBlocked(b speaker.Blocked) {
-	before := d.speaker.drops()
+	before := d.speaker.firewallDrops()
 	d.speaker.blocked[b.Router] = b.Blocked
-	after := d.speaker.drops()
+	after := d.speaker.firewallDrops()
 	paths := d.index.Paths
 	name := d.index.Config.Node
 	if after == before {
 		return
 	}
 	at := time.Now()
-	d.parts.Go(func() {
+	d.goroutines.Go(func() {
 		e := journal.Event{At: at, Kind: journal.KindFirewall, Subject: name, To: "accepts adverts"}
 		if after != (vrrp.Blocked{}) {
 			e.To = "drops VRRP adverts"
@@ -191,11 +192,11 @@ func (d *Director) recordBlocked(b speaker.Blocked) {
 }
 
 // howToOpen returns a command that makes the firewall of this host accept packets between directors
-// on these paths. The command covers outgoing packets if the argument sent is true, and incoming packets otherwise.
-func (o *Options) howToOpen(ctx context.Context, paths []peer.Path, sent bool) (string, error) {
+// on these paths. The command covers either outgoing or incoming packets.
+func (o *Options) howToOpen(ctx context.Context, paths []peer.Path, outgoing bool) (string, error) {
 	paths = slicesx.Filter(paths, func(p peer.Path) bool { return !p.Watched })
 	all := slicesx.Map(paths, func(p peer.Path) firewall.Path {
-		return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: sent}
+		return firewall.Path{Interface: p.Interface, IPv6: p.IPv6, Out: outgoing}
 	})
 	return o.HowToOpen(ctx, all...)
 }

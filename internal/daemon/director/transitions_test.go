@@ -47,7 +47,7 @@ func TestWaitingTransitionsNeedOneUpdate(t *testing.T) {
 	if len(link) != 0 || d.host.generation != 1 {
 		t.Errorf("%d messages are left and the host got %d desired states, want 0 and 1", len(link), d.host.generation)
 	}
-	if got := d.roles.of["edge"]; got.State != vrrp.Master {
+	if got := d.roles.byName["edge"]; got.State != vrrp.Master {
 		t.Errorf("the role is %v, want that of the last message", got.State)
 	}
 	if got := d.host.desired.Addresses; len(got) != 1 {
@@ -132,7 +132,7 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 		if want := []vrrp.Reason{vrrp.ReasonHigherPriority, vrrp.ReasonMasterDown}; !slices.Equal(moved, want) {
 			t.Errorf("the reasons of the changes are %q, want %v", moved, want)
 		}
-		if role := n.director.roles.of["edge"]; role.Reason != vrrp.ReasonMasterDown {
+		if role := n.director.roles.byName["edge"]; role.Reason != vrrp.ReasonMasterDown {
 			t.Errorf("the reason of the role is %q, want %q: hooks get it again after a split brain",
 				role.Reason, vrrp.ReasonMasterDown)
 		}

@@ -19,8 +19,8 @@ import (
 const (
 	// webTimeout is how long a client may take to send a request.
 	webTimeout = 10 * time.Second
-	// listenAgain is the pause after listening on the address has failed.
-	listenAgain = time.Second
+	// listenRetryInterval is the pause after listening on the address has failed.
+	listenRetryInterval = time.Second
 	// maxHeaderBytes limits the size of the header of a request.
 	maxHeaderBytes = 16 << 10
 )
@@ -35,10 +35,10 @@ var webDown = problems.Kind{
 type webServer struct {
 	env     node.Env
 	node    web.Node
-	names   func() []string // of this node
-	address netip.AddrPort  // zero if it is off
+	names   func() []string // returns the host names that a request to a loopback address may use
+	address netip.AddrPort  // where the server listens; zero if it is off
 	end     func()          // stops the server
-	turn    sync.Mutex      // held by the running server; the next one waits for it
+	running sync.Mutex      // held by the running server; the next one waits for it
 }
 
 // serve moves the server to a new address, or stops it if at is zero. If the server cannot listen
@@ -55,8 +55,8 @@ func (s *webServer) serve(at netip.AddrPort) {
 		return
 	}
 	s.env.Go(func() {
-		s.turn.Lock()
-		defer s.turn.Unlock()
+		s.running.Lock()
+		defer s.running.Unlock()
 		defer s.env.Problems.Set(webDown, nil)
 		for ctx.Err() == nil {
 			listener, err := net.Listen("tcp", at.String())
@@ -67,7 +67,7 @@ func (s *webServer) serve(at netip.AddrPort) {
 					s.env.Problems.Set(webDown, err)
 				}
 			}
-			_ = syncx.Sleep(ctx, listenAgain)
+			_ = syncx.Sleep(ctx, listenRetryInterval)
 		}
 	})
 }
