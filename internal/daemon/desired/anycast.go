@@ -68,7 +68,7 @@ func (d *State) addAnycast(in *Inputs) {
 				return r.Mark == key.FWMark && ipvsctl.FamilyOf(r.Addresses[0].From) == key.Family
 			}
 			d.Marks = append(d.Marks, slicesx.Filter(a.Marks, ofService)...)
-			// Weight 0 would refuse clients.
+			// Do not drain the servers of this service, because weight 0 would refuse clients.
 			in.Removed = slicesx.Filter(in.Removed, func(p RemovedDest) bool { return p.Service.Key != key })
 		}
 	}

@@ -90,7 +90,7 @@ func Compute(in Inputs) State {
 	}
 
 	elsewhere := make(map[string]bool) // the routers that only other nodes run
-	handovers := make(map[string]bool)
+	handovers := make(map[string]bool) // the routers whose IPVS entries two directors may have at the moment
 	for _, v := range in.Routers {
 		role := in.Roles[v.Name]
 		elsewhere[v.Name] = v.Priority == 0
@@ -112,8 +112,11 @@ func Compute(in Inputs) State {
 		role := in.Roles[router]
 		servers = members(servers, &s, listen, &in)
 		pool := decidePool(s.Pool, servers, in.Pools[key].Quorum, in.Now)
-		if pool.Unreached && in.Completed[key].After(in.unreachedSince(&s, listen)) {
-			pool.State = PoolOK
+		if pool.Unreached {
+			clientsGetThrough := in.Completed[key].After(in.unreachedSince(&s, listen))
+			if clientsGetThrough {
+				pool.State = PoolOK
+			}
 		}
 		d.Pools[key] = pool
 		d.Next = Earlier(d.Next, pool.Next)
@@ -196,6 +199,7 @@ func ServiceKey(s config.Service, listen netip.AddrPort) ipvsctl.ServiceKey {
 	return ipvsctl.ServiceKey{Protocol: protocolOf(s), Address: listen.Addr(), Port: listen.Port()}
 }
 
+// service returns the IPVS service of a listener, with the servers of its pool as destinations.
 func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Service {
 	out := ipvsctl.Service{
 		Key:               ServiceKey(*s, listen),

@@ -37,8 +37,8 @@ func newer(a, b Override) bool {
 }
 
 // Merge adds the orders from the list others that are unknown or newer. The result next is the merged list, and the
-// result news lists only the adopted orders.
-func (all Overrides) Merge(others Overrides) (next, news Overrides) {
+// result adopted lists only the orders that it took from others.
+func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 	type subject struct{ service, real, what string }
 	next = slices.Clone(all)
 	position := make(map[subject]int, len(all)) // in next
@@ -57,9 +57,9 @@ func (all Overrides) Merge(others Overrides) (next, news Overrides) {
 		default:
 			continue
 		}
-		news = append(news, o)
+		adopted = append(adopted, o)
 	}
-	return next, news
+	return next, adopted
 }
 
 // Split separates the overrides in effect from the records for other directors: revoked overrides and maintenance
@@ -72,9 +72,9 @@ func (all Overrides) Split() (active, records Overrides) {
 			active = append(active, o)
 		}
 	}
-	if more := len(records) - maxRecords; more > 0 {
+	if excess := len(records) - maxRecords; excess > 0 { // drop the oldest
 		slices.SortFunc(records, func(a, b Override) int { return cmp.Compare(stampOf(a), stampOf(b)) })
-		records = records[more:]
+		records = records[excess:]
 	}
 	return active, records
 }
@@ -101,8 +101,8 @@ func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Over
 		case api.OverrideDrain, api.OverrideDisable, api.OverrideWeight:
 			applies = o.Revoked || configured
 		case api.OverrideMaintenance:
-			applies = o.Service == ""
-		default: // of a later version
+			applies = o.Service == "" // it concerns a node
+		default: // a kind of order that only a later version knows
 			applies = false
 		}
 		if !applies || o.Weight > maxWeight {

@@ -43,15 +43,18 @@ func (all Overrides) PeerOrders() []peer.Order {
 	})
 }
 
+// apply changes the weight and the mode of a member as its overrides demand.
 func (m *member) apply(list []api.Override) {
 	for _, o := range list {
 		switch {
 		case o.What == api.OverrideWeight:
 			m.weight = o.Weight
 		case o.What == api.OverrideDrain && o.Ended.IsZero():
-			m.mode = max(m.mode, draining)
-		default:
-			m.mode = out
+			if m.mode == serving {
+				m.mode = draining
+			}
+		default: // disabled, or its drain has ended
+			m.mode = excluded
 		}
 	}
 }
@@ -203,13 +206,14 @@ func (all Overrides) EndDrains(
 			continue
 		}
 		count := CountReal(s, real, r.Live)
-		known := r.OK && holdsAll(s, real, roles) && count.services == len(ListenersOf(s, real))
-		late := !o.Until.IsZero() && !now.Before(o.Until)
-		drained := known && count.Weight == 0 && count.connections() == 0
-		if drained || late {
+		allLoaded := count.services == len(ListenersOf(s, real))
+		countIsComplete := r.OK && holdsAll(s, real, roles) && allLoaded
+		timedOut := !o.Until.IsZero() && !now.Before(o.Until)
+		drained := countIsComplete && count.Weight == 0 && count.connections() == 0
+		if drained || timedOut {
 			o.Ended = now.Round(0)
 			changed = true
-			if known {
+			if countIsComplete {
 				o.Left = count.connections()
 			}
 		}
@@ -225,9 +229,10 @@ type KernelReading struct {
 
 // RealCount sums up the entries of one real server at all listeners.
 type RealCount struct {
-	services, Dests  int
-	Weight           uint32 // the highest
-	Active, Inactive uint32
+	services         int    // how many of the server's listeners have their service in the kernel
+	Dests            int    // how many of these services have an entry for the server
+	Weight           uint32 // the highest weight of these entries
+	Active, Inactive uint32 // connections
 }
 
 func (c RealCount) connections() uint32 { return c.Active + c.Inactive }

@@ -20,10 +20,11 @@ import (
 type path struct {
 	real    netip.Addr
 	port    uint16 // the port that NAT maps to; zero keeps the port
-	forward string
+	forward string // the name of the forwarding method; see forwardBy
 	tunnel  ipvsctl.Tunnel
 }
 
+// pathOf returns the path that a check through the virtual address takes to a real server.
 func pathOf(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) path {
 	p := path{real: real.Address, forward: forwardBy(&s, &real), tunnel: Tunnel(&s, &real)}
 	if p.forward == "nat" {
@@ -45,36 +46,37 @@ func (p *Probes) addPaths(cfg *config.Config) {
 		}
 		for _, real := range s.At(listen).Real {
 			for _, c := range s.ChecksOf(real) {
-				if way := pathOf(*s, c, real, listen); c.ThroughVIP && schedulers[way] == "" {
-					schedulers[way] = s.Scheduler // the service needs its kernel module anyway
+				checkPath := pathOf(*s, c, real, listen)
+				if c.ThroughVIP && schedulers[checkPath] == "" {
+					schedulers[checkPath] = s.Scheduler // the service needs its kernel module anyway
 				}
 			}
 		}
 	}
 
 	byName := func(a, b path) int { return cmp.Compare(a.String(), b.String()) }
-	ways := slices.SortedFunc(maps.Keys(schedulers), byName)
-	if len(ways) > config.MarkCount {
-		ways = ways[:config.MarkCount]
+	paths := slices.SortedFunc(maps.Keys(schedulers), byName)
+	if len(paths) > config.MarkCount {
+		paths = paths[:config.MarkCount]
 	}
-	taken := make(map[uint32]bool, len(ways))
-	for _, way := range ways {
+	taken := make(map[uint32]bool, len(paths))
+	for _, checkPath := range paths {
 		h := fnv.New32a()
-		h.Write([]byte(way.String()))
+		h.Write([]byte(checkPath.String()))
 		offset := h.Sum32() % config.MarkCount
 		for taken[offset] {
 			offset = (offset + 1) % config.MarkCount
 		}
 		taken[offset] = true
-		p.marks[way] = cfg.MarkBase + offset
+		p.marks[checkPath] = cfg.MarkBase + offset
 		p.Paths = append(p.Paths, ipvsctl.Service{
-			Key:       ipvsctl.ServiceKey{FWMark: cfg.MarkBase + offset, Family: ipvsctl.FamilyOf(way.real)},
-			Scheduler: schedulers[way],
+			Key:       ipvsctl.ServiceKey{FWMark: cfg.MarkBase + offset, Family: ipvsctl.FamilyOf(checkPath.real)},
+			Scheduler: schedulers[checkPath],
 			Dests: []ipvsctl.Dest{{
-				Key:     ipvsctl.DestKey{Address: way.real, Port: way.port},
-				Forward: forwardOf(way.forward),
+				Key:     ipvsctl.DestKey{Address: checkPath.real, Port: checkPath.port},
+				Forward: forwardOf(checkPath.forward),
 				Weight:  1,
-				Tunnel:  way.tunnel,
+				Tunnel:  checkPath.tunnel,
 			}},
 		})
 	}
@@ -111,10 +113,10 @@ func ownedElsewhere(v config.VRRP) bool {
 func pathSysctls(cfg *config.Config) []netif.Sysctl {
 	checked := make(map[string]bool) // the virtual routers with checks through the virtual address
 	for _, s := range cfg.Services {
-		through := func(r config.Real) bool {
+		checkedThroughVIP := func(r config.Real) bool {
 			return slices.ContainsFunc(s.ChecksOf(r), func(c config.Check) bool { return c.ThroughVIP })
 		}
-		if !s.NAT() && slices.ContainsFunc(s.Real, through) {
+		if !s.NAT() && slices.ContainsFunc(s.Real, checkedThroughVIP) {
 			checked[s.VRRP] = true
 		}
 	}

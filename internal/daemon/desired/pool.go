@@ -42,10 +42,10 @@ const (
 
 // member is a real server with everything that determines its place in the pool.
 type member struct {
-	weight uint32 // configured, or set by an operator
-	share  healthcheck.Share
+	weight uint32             // configured, or set by an operator
+	share  healthcheck.Share  // the percentage of its weight that the server asks for, if it does
 	health healthcheck.Status // Up without checks
-	reach  healthcheck.Status // at the virtual address; Unknown or empty without a check there
+	reach  healthcheck.Status // whether it answers at the virtual address; Unknown or empty without a check there
 	risen  time.Time          // when a director saw it come up; zero if no director saw that
 	mode   mode
 	blamed bool // down only because it does not answer at the virtual address
@@ -57,11 +57,12 @@ type mode uint8
 const (
 	serving  mode = iota
 	draining      // no new connections
-	out           // not in the pool
+	excluded      // not in the pool
 )
 
 // Entry is the entry of a member in the kernel's table.
 type Entry struct {
+	// In is true if the table has an entry for the member, even one with weight 0.
 	In bool
 	// Blamed is true if the member is down only because it does not answer at the virtual address.
 	Blamed bool
@@ -95,7 +96,7 @@ func (p Pool) Below() bool { return p.Quorum == QuorumLost }
 
 // decidePool applies a policy to the members of a pool. The argument before is the previous quorum.
 func decidePool(policy config.Pool, members []member, before Quorum, now time.Time) Pool {
-	var sum strengths
+	var sum weightSums
 	for _, m := range members {
 		sum.add(m)
 	}
@@ -122,16 +123,17 @@ func decidePool(policy config.Pool, members []member, before Quorum, now time.Ti
 	for i, m := range members {
 		p.Entries[i] = ramp.entry(m, now)
 		switch {
-		case m.mode == out || m.health == healthcheck.Unknown:
+		case m.mode == excluded || m.health == healthcheck.Unknown:
 			p.Entries[i] = Entry{}
 		case m.health == healthcheck.Down && !panics:
-			p.Entries[i] = Entry{In: policy.OnFailure == "quiesce"}
+			keepsEntry := policy.OnFailure == "quiesce" // with weight 0
+			p.Entries[i] = Entry{In: keepsEntry}
 		case m.mode == draining || p.Sorry:
 			p.Entries[i] = Entry{In: true}
 		}
 		p.Entries[i].Health = m.health
 		p.Entries[i].Blamed = m.blamed
-		if p.Entries[i].Full > 0 {
+		if p.Entries[i].Full > 0 { // in a slow start
 			p.Next = Earlier(p.Next, ramp.next(m, now))
 		}
 	}
@@ -157,15 +159,15 @@ func Later(a, b time.Time) time.Time {
 	return a
 }
 
-// strengths sums up the weights of a pool by health, in hundredths. Drained and disabled members do
+// weightSums sums up the weights of a pool by health, in hundredths. Drained and disabled members do
 // not count.
-type strengths struct {
+type weightSums struct {
 	all, down uint64
 	up        uint64 // with the shares that the servers ask for
 	unknown   uint64 // without a verdict
 }
 
-func (s *strengths) add(m member) {
+func (s *weightSums) add(m member) {
 	if m.mode != serving {
 		return
 	}
@@ -187,21 +189,21 @@ func (s *strengths) add(m member) {
 }
 
 // belowPanic reports whether members are down, and the others have less of the weight than the panic threshold.
-func (s *strengths) belowPanic(policy config.Pool) bool {
+func (s *weightSums) belowPanic(policy config.Pool) bool {
 	notDown := s.all - s.down
 	return s.down > 0 && notDown*100 < uint64(policy.Panic)*s.all // the threshold is a percentage
 }
 
 // quorum returns whether the pool has its quorum. The previous result stays as long as the members
 // without a verdict could change it.
-func (s *strengths) quorum(policy config.Pool, before Quorum) Quorum {
+func (s *weightSums) quorum(policy config.Pool, before Quorum) Quorum {
 	need := uint64(policy.Quorum) * 100
-	slack := uint64(policy.Hysteresis) * 100
+	hysteresis := uint64(policy.Hysteresis) * 100
 	atBest := s.up + s.unknown
 	switch {
-	case before == QuorumMet && atBest < need-slack:
+	case before == QuorumMet && atBest < need-hysteresis:
 		return QuorumLost
-	case before == QuorumLost && s.up >= need+slack:
+	case before == QuorumLost && s.up >= need+hysteresis:
 		return QuorumMet
 	case before == QuorumUndecided && atBest < need:
 		return QuorumLost
@@ -251,7 +253,7 @@ const maxWeight = 65535
 // ramp computes the growing weight of members during a slow start.
 type ramp struct {
 	length time.Duration // zero without a slow start
-	scale  uint32
+	scale  uint32        // multiplies all weights: at most rampScale, and 1 without a slow start
 }
 
 func newRamp(length time.Duration, members []member) ramp {
@@ -260,7 +262,7 @@ func newRamp(length time.Duration, members []member) ramp {
 		r.scale = rampScale
 		for _, m := range members {
 			if m.weight > 0 {
-				highest := max(1, maxWeight/m.weight) // at which IPVS still accepts this weight
+				highest := max(1, maxWeight/m.weight) // the highest scale at which IPVS accepts this weight
 				r.scale = min(r.scale, highest)
 			}
 		}

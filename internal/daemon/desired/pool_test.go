@@ -116,7 +116,7 @@ func TestPoolPolicy(t *testing.T) {
 		},
 		"taken out": {
 			config.Pool{Quorum: 1},
-			append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: out}),
+			append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: excluded}),
 			QuorumMet, PoolOK, "1-",
 		},
 		"drained servers are no panic": {
@@ -193,7 +193,7 @@ func drawMember(t *rapid.T) member {
 		health: rapid.SampledFrom([]healthcheck.Status{
 			healthcheck.Up, healthcheck.Down, healthcheck.Unknown,
 		}).Draw(t, "health"),
-		mode: rapid.SampledFrom([]mode{serving, serving, serving, draining, out}).Draw(t, "mode"),
+		mode: rapid.SampledFrom([]mode{serving, serving, serving, draining, excluded}).Draw(t, "mode"),
 	}
 	if rapid.Bool().Draw(t, "asks") {
 		m.share = healthcheck.Percent(rapid.IntRange(0, healthcheck.MaxPercent).Draw(t, "percent"))
@@ -225,7 +225,7 @@ func TestPoolProperties(t *testing.T) {
 			switch {
 			case seat.Weight > maxWeight || seat.Full > maxWeight:
 				t.Fatalf("member %d has %+v", i, seat)
-			case m.mode == out && seat.In, m.health == healthcheck.Unknown && seat.In:
+			case m.mode == excluded && seat.In, m.health == healthcheck.Unknown && seat.In:
 				t.Fatalf("member %d is in the pool: %+v", i, m)
 			case m.mode == draining && seat.Weight > 0:
 				t.Fatalf("member %d drains with weight %d", i, seat.Weight)

@@ -24,7 +24,7 @@ type Probes struct {
 	// of these checks. The function blame decides whether their verdicts take a server out of its pool.
 	Questions []healthcheck.Target
 	Reached   map[string]bool
-	marks     map[path]uint32
+	marks     map[path]uint32            // the firewall mark of each path
 	Paths     []ipvsctl.Service          // one firewall-mark service for each path
 	reals     map[listener][]checkedReal // the real servers of listeners with checks
 }
@@ -40,7 +40,7 @@ type checkedReal struct {
 	address netip.Addr
 	port    uint16
 	targets []healthcheck.Target
-	reach   string // see Probes.ReachOf
+	reach   string // the ID of its check at the virtual address; empty if it has none
 }
 
 // NewProbes returns the Probes of a configuration, and of the servers that are no longer in it but still drain.
@@ -52,7 +52,7 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 		Reached: make(map[string]bool),
 		reals:   make(map[listener][]checkedReal),
 	}
-	taken := make(map[string]int)
+	nameUses := make(map[string]int)
 	p.addPaths(cfg)
 	for listen, s := range config.Listeners(cfg.Services) {
 		if !s.Checked() {
@@ -63,7 +63,7 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 			checked := checkedReal{address: real.Address, port: real.Port}
 			for _, check := range s.ChecksOf(real) {
 				unnamed := p.probe(*s, check, real, listen)
-				target := p.add(s.Name, unnamed, taken)
+				target := p.add(s.Name, unnamed, nameUses)
 				checked.targets = append(checked.targets, target)
 			}
 			checked.reach = p.addReach(s, &real, listen)
@@ -71,17 +71,17 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 		}
 		key := listener{service: s.Name, listen: listen}
 		if _, twice := p.reals[key]; twice { // after a reload, the removed version of a service may still serve
-			reals = nil
+			reals = nil // the versions may differ, so cache neither
 		}
 		p.reals[key] = reals
 	}
 
-	p.track(cfg)
+	p.addTrackers(cfg)
 	for i, t := range p.Targets {
 		p.Targets[i].Options = revealed(t.Options, cfg.Secrets)
 	}
 	for _, r := range removed {
-		p.addRemoved(r, taken)
+		p.addRemoved(r, nameUses)
 	}
 	return p
 }
@@ -92,14 +92,15 @@ func revealed(options healthcheck.Options, secrets secret.Values) healthcheck.Op
 }
 
 // add adds a target unless it exists, and returns it with its ID. The ID consists of the type and the address. If
-// checks of the same address differ in their options, a number is appended.
-func (p *Probes) add(service string, t healthcheck.Target, taken map[string]int) healthcheck.Target {
+// checks of the same address differ in their options, a number is appended. For that, the map nameUses counts the
+// targets of each type and address.
+func (p *Probes) add(service string, t healthcheck.Target, nameUses map[string]int) healthcheck.Target {
 	id, exists := p.ids[t]
 	if !exists {
 		id = probeName(t)
-		taken[id]++
-		if taken[id] > 1 {
-			id += fmt.Sprintf(" #%d", taken[id])
+		nameUses[id]++
+		if nameUses[id] > 1 {
+			id += fmt.Sprintf(" #%d", nameUses[id])
 		}
 		p.ids[t] = id
 		named := t
@@ -117,6 +118,7 @@ func (p *Probes) addUser(id, service string) {
 	}
 }
 
+// probeName returns the ID of a target without the number that the method add may append.
 func probeName(t healthcheck.Target) string {
 	if t.Mark != 0 {
 		return fmt.Sprintf("%s %s via %s", t.Type, t.Address, t.Real)
@@ -149,11 +151,11 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 		t.Address = netip.AddrPortFrom(t.Address.Addr(), 1)
 	}
 	if c.ThroughVIP {
-		way := pathOf(s, c, real, listen)
-		t.Mark = p.marks[way]
+		checkPath := pathOf(s, c, real, listen)
+		t.Mark = p.marks[checkPath]
 		t.Real = t.Address
 		t.Address = listen
-		if c.Port != 0 && way.port == 0 {
+		if c.Port != 0 && checkPath.port == 0 {
 			t.Address = netip.AddrPortFrom(listen.Addr(), c.Port)
 		}
 	}
@@ -210,7 +212,8 @@ func KnownVerdict(t healthcheck.Target, health map[string]healthcheck.Verdict) (
 	if !ok {
 		v, ok = health[probeName(t)]
 	}
-	if program, digest, masked := strings.Cut(t.ID, secret.Mask); !ok && masked {
+	program, digest, masked := strings.Cut(t.ID, secret.Mask)
+	if !ok && masked {
 		// In earlier releases, the ID contained the arguments of a script.
 		for id, earlier := range health {
 			if strings.HasPrefix(id, program) && strings.HasSuffix(id, digest) {
@@ -234,8 +237,8 @@ func (p *Probes) TargetsOfAddress(cfg *config.Config, wanted netip.AddrPort) []h
 				continue
 			}
 			targets := p.TargetsOf(*s, real, listen)
-			if question, asked := reachTarget(s, &real, listen); asked {
-				targets = append(targets, question)
+			if atVIP, ok := reachTarget(s, &real, listen); ok {
+				targets = append(targets, atVIP)
 			}
 			for _, t := range targets {
 				if !slices.Contains(found, t) {

@@ -84,7 +84,7 @@ func Answers(v healthcheck.Verdict) healthcheck.Status {
 // blame marks a member as down if it passes its health checks but does not answer at the virtual address. If no member
 // answers there, blame changes nothing: this node may be the cause, and the pool would be empty.
 func blame(members []member) {
-	answers := func(m member) bool { return m.able() && m.reach == healthcheck.Up }
+	answers := func(m member) bool { return m.canServe() && m.reach == healthcheck.Up }
 	if !slices.ContainsFunc(members, answers) {
 		return
 	}
@@ -96,8 +96,10 @@ func blame(members []member) {
 	}
 }
 
-// able reports whether a member could get new connections.
-func (m member) able() bool { return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up }
+// canServe reports whether a member could get new connections.
+func (m member) canServe() bool {
+	return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up
+}
 
 // failsAtVIP reports whether a member is up but does not answer at the virtual address.
 func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach == healthcheck.Down }
@@ -105,8 +107,8 @@ func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach
 // unreached reports whether there are members that could serve, but none of them answers at the
 // virtual address.
 func unreached(members []member) bool {
-	mayAnswer := func(m member) bool { return m.able() && !m.failsAtVIP() }
-	return slices.ContainsFunc(members, member.able) && !slices.ContainsFunc(members, mayAnswer)
+	mayAnswer := func(m member) bool { return m.canServe() && !m.failsAtVIP() }
+	return slices.ContainsFunc(members, member.canServe) && !slices.ContainsFunc(members, mayAnswer)
 }
 
 // unreachedSince returns when the last real server of a listener stopped answering at the virtual address.

@@ -66,7 +66,7 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 		}
 		changed := wanted[v.Name]
 		peers := others[config.Block(v.Name)]
-		if line := moves(next.Node, v, changed, role, peers); line != "" {
+		if line := describeRoleChange(next.Node, v, changed, role, peers); line != "" {
 			addf("virtual router %q: %s", v.Name, line)
 			preferred := Favourite(changed.Priorities)
 			if worse := peers.Worse[preferred]; worse != "" {
@@ -92,12 +92,12 @@ func Losses(old, next *config.Config, roles map[string]Role, others map[string]O
 // configuration lacks.
 func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
 	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	was, now := config.Different(old, next)
-	for _, s := range was {
-		kept, stays := slicesx.Find(now, func(n config.Service) bool { return n.Name == s.Name })
-		ends := "open connections are cut"
+	before, after := config.Different(old, next)
+	for _, s := range before {
+		kept, stays := slicesx.Find(after, func(n config.Service) bool { return n.Name == s.Name })
+		consequence := "open connections are cut"
 		if s.Pool.Drain > 0 {
-			ends = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
+			consequence = fmt.Sprintf("open connections have %v to end", s.Pool.Drain)
 		}
 		withdrawn := old.IsAnycast(s.VRRP) && !slices.Contains(next.VIPs(), s.Listen[0].Addr())
 		held := func(l netip.AddrPort) bool { return roles[s.Router(l)].Holds() }
@@ -105,18 +105,18 @@ func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []str
 			continue
 		}
 		if !stays {
-			addf("service %q is removed: %s", s.Name, ends)
+			addf("service %q is removed: %s", s.Name, consequence)
 			continue
 		}
 		for _, l := range s.Listen {
 			if !slices.Contains(kept.Listen, l) {
-				addf("service %q no longer listens on %s: %s", s.Name, l, ends)
+				addf("service %q no longer listens on %s: %s", s.Name, l, consequence)
 			}
 		}
 		for _, r := range s.Real {
 			same := func(other config.Real) bool { return other.String() == r.String() }
 			if !slices.ContainsFunc(kept.Real, same) {
-				addf("real server %s of service %q is removed: %s", r, s.Name, ends)
+				addf("real server %s of service %q is removed: %s", r, s.Name, consequence)
 			}
 		}
 	}
@@ -130,7 +130,7 @@ type Deafness struct {
 	// reason.
 	Steps    string
 	key      string // the configuration key that causes the deafness
-	priority uint8  // of this node
+	priority uint8  // this node's new priority; zero if it does not run the block
 }
 
 // Deaf returns the blocks in which nodes with the old and the new configuration ignore each other's adverts.
@@ -188,6 +188,7 @@ func hmacSteps(old, next config.VRRP) string {
 	}
 	modes := []string{"", string(vrrp.HMACReceive), string(vrrp.HMACPermissive), string(vrrp.HMACEnforce)}
 	steps := []string{"without hmac", `with hmac = "receive"`, `with hmac = "permissive"`, `with hmac = "enforce"`}
+	// The nodes have to go through each mode after the old one, up to the new one.
 	from := slices.Index(modes, old.HMAC)
 	to := slices.Index(modes, next.HMAC)
 	if from > to {
@@ -198,12 +199,13 @@ func hmacSteps(old, next config.VRRP) string {
 	return "reload all nodes " + strings.Join(steps[from+1:to+1], ", then ")
 }
 
-// moves describes how the role of a virtual router moves with a new configuration. It is empty if
-// the role stays. Trackers are not considered.
-func moves(node string, old, next config.VRRP, role Role, others Others) string {
+// describeRoleChange describes how the role of a virtual router moves with a new configuration. It is empty if
+// the role stays. Trackers are not considered. The argument next is zero if the router is removed.
+func describeRoleChange(node string, old, next config.VRRP, role Role, others Others) string {
 	oldPreferred := Favourite(old.Priorities)
 	preferred := Favourite(next.Priorities)
-	ends := next.Priority == 0 || next.Interface != old.Interface || next.RouterID != old.RouterID
+	newIdentity := next.Interface != old.Interface || next.RouterID != old.RouterID
+	routerStops := next.Priority == 0 || newIdentity
 	inElection := role.State == vrrp.Master || role.State == vrrp.Backup
 	staysInElection := inElection && next.Priority > 0
 	staysPreferred := oldPreferred == node && preferred == node
@@ -219,11 +221,11 @@ func moves(node string, old, next config.VRRP, role Role, others Others) string 
 			line += " (remedy: " + steps + ")"
 		}
 		return line
-	case role.State == vrrp.Master && ends && len(others.Able) > 0:
+	case role.State == vrrp.Master && routerStops && len(others.Able) > 0:
 		return "this node hands over its addresses"
 	case role.State == vrrp.Master && next.Priority == 0:
 		return "this node gives up its addresses, and no other node can take over"
-	case role.State == vrrp.Master && ends:
+	case role.State == vrrp.Master && routerStops:
 		gap := vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond)
 		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", gap)
 	case mayPreempt && preferredRises:

@@ -35,11 +35,11 @@ func (in Inputs) ComputeNext(was ipvsctl.Table) (next State, removed []RemovedDe
 	kept := slices.DeleteFunc(draining, func(p RemovedDest) bool {
 		return in.Probes.failed(p.Checks, in.Health) && next.Pools[p.Service.Key].State != PoolPanic
 	})
-	fresh := unneededSorry(in.Config, was, in.Pools, next.Pools, in.Roles, in.Now)
-	if len(kept) == len(in.Removed) && len(fresh) == 0 {
+	newlyRemoved := unneededSorry(in.Config, was, in.Pools, next.Pools, in.Roles, in.Now)
+	if len(kept) == len(in.Removed) && len(newlyRemoved) == 0 {
 		return next, in.Removed, false
 	}
-	in.Removed = append(kept, fresh...)
+	in.Removed = append(kept, newlyRemoved...)
 	return Compute(in), in.Removed, true
 }
 
@@ -53,8 +53,8 @@ func (p *Probes) Removed(
 	withSorry := func(ipvsctl.ServiceKey) bool { return true }
 	stays := entriesOf(after, withSorry)
 	for listen, s := range config.Listeners(before) {
-		left := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool { return !stays[tableEntry{key, dest}] }
-		for _, r := range removedAt(was, s.At(listen), listen, roles, now, left) {
+		hasLeft := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool { return !stays[tableEntry{key, dest}] }
+		for _, r := range removedAt(was, s.At(listen), listen, roles, now, hasLeft) {
 			r.Checks = p.checksOfRemoved(s.At(listen), listen, r.Dest.Key, old, next)
 			gone = append(gone, r)
 		}
@@ -66,9 +66,9 @@ func (p *Probes) Removed(
 func unneededSorry(
 	c *config.Config,
 	was ipvsctl.Table,
-	before, now map[ipvsctl.ServiceKey]Pool,
+	before, after map[ipvsctl.ServiceKey]Pool,
 	roles map[string]Role,
-	at time.Time,
+	now time.Time,
 ) []RemovedDest {
 	var gone []RemovedDest
 	for listen, s := range config.Listeners(c.Services) {
@@ -76,11 +76,11 @@ func unneededSorry(
 			continue
 		}
 		s := s.At(listen)
-		left := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
-			recovered := before[key].Sorry && !now[key].Sorry
+		hasLeft := func(key ipvsctl.ServiceKey, dest ipvsctl.DestKey) bool {
+			recovered := before[key].Sorry && !after[key].Sorry
 			return recovered && s.Pool.Sorry != nil && dest == DestKey(*s.Pool.Sorry, listen)
 		}
-		gone = append(gone, removedAt(was, s, listen, roles, at, left)...)
+		gone = append(gone, removedAt(was, s, listen, roles, now, hasLeft)...)
 	}
 	return gone
 }
@@ -93,7 +93,7 @@ func removedAt(
 	listen netip.AddrPort,
 	roles map[string]Role,
 	now time.Time,
-	left func(ipvsctl.ServiceKey, ipvsctl.DestKey) bool,
+	hasLeft func(ipvsctl.ServiceKey, ipvsctl.DestKey) bool,
 ) []RemovedDest {
 	router := s.Router(listen)
 	key := ServiceKey(s, listen)
@@ -102,12 +102,12 @@ func removedAt(
 	if s.Pool.Drain == 0 || !roles[router].Holds() || !found {
 		return nil
 	}
+	now = now.Round(0) // strips the reading of the monotonic clock
 	service := was[i]
-	now = now.Round(0)
 	service.Dests = nil
 	var gone []RemovedDest
 	for _, dest := range was[i].Dests {
-		if left(key, dest.Key) {
+		if hasLeft(key, dest.Key) {
 			dest.Weight = 0
 			gone = append(gone, RemovedDest{
 				Service: service,

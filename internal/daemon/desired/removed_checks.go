@@ -55,15 +55,15 @@ func (p *Probes) checksOfRemoved(
 }
 
 // addRemoved adds the targets of a removed server.
-func (p *Probes) addRemoved(r RemovedDest, taken map[string]int) {
+func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 	if r.Checks.Secret && r.Checks.secrets == nil {
-		return
+		return // the secrets were lost with the previous director process
 	}
 	for _, t := range r.Checks.Targets {
-		known := len(p.Targets)
-		p.add(r.Name, t, taken)
-		if len(p.Targets) > known {
-			p.Targets[known].Options = revealed(t.Options, r.Checks.secrets)
+		next := len(p.Targets) // where add puts the target if it is new
+		p.add(r.Name, t, nameUses)
+		if len(p.Targets) > next {
+			p.Targets[next].Options = revealed(t.Options, r.Checks.secrets)
 		}
 	}
 	for _, path := range r.Checks.Paths {

@@ -24,9 +24,9 @@ const (
 	// mutedLinger replaces Linger and longestLinger if the MAC address moves with the role. This host stops sending
 	// from that address at the announcement, but its last packets may have misled the switches.
 	mutedLinger = 200 * time.Millisecond
-	// overtaking is how much earlier than its first advert the announcements of a new master may be handled. keepalived
-	// sends them all at once, directly after that advert.
-	overtaking = 50 * time.Millisecond
+	// reorderWindow is how much earlier than its first advert the announcements of a new master may be handled.
+	// keepalived sends them all at once, directly after that advert.
+	reorderWindow = 50 * time.Millisecond
 	// shortFault is how long a link may fail before the other nodes notice the silence.
 	shortFault = 3 * time.Second
 	// electionMargin is added to the time that a backup waits for a silent master.
@@ -141,7 +141,7 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	switch {
 	case r.State == vrrp.Backup && !r.Decided:
 		r.DecidedBy = r.ElectionEnd(v)
-	case r.AwaitsUnits() && (!e.Units || e.LinkUp):
+	case r.AwaitsUnits() && (!e.Units || e.LinkUp): // the units have stopped, or there may be a new master
 		r.Release.Ends = now
 	case r.givesWay():
 		r.Release = r.releaseAfter(v, e.Announced, now)
@@ -161,7 +161,7 @@ func (r Role) givesWay() bool { return r.State == vrrp.Leaving || r.Release.Pend
 // releaseAfter returns the release of a router that gives way. The argument announced is RoleEvent.Announced.
 func (r Role) releaseAfter(v *config.VRRP, announced, now time.Time) Release {
 	release := r.Release
-	if announced.Before(release.Began.Add(-overtaking)) {
+	if announced.Before(release.Began.Add(-reorderWindow)) {
 		return release // the new master has not announced the addresses yet
 	}
 	if release.Announced.IsZero() {
@@ -219,7 +219,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		next.Release.Began = r.Release.Began
 	}
 	losesRole := r.Holds() && !t.To.Holds()
-	if e.Held && losesRole && r.keeps(v, e) {
+	if e.Held && losesRole && r.keepsAddresses(v, e) {
 		next.Release.Pending = true
 		next.Release.Announced = r.Release.Announced
 		timeout := ReleaseTimeout
@@ -234,10 +234,10 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	return next
 }
 
-// keeps reports whether a router that loses its role keeps the addresses for now, because a living
+// keepsAddresses reports whether a router that loses its role keeps the addresses for now, because a living
 // master has yet to announce them. The master announces them only when it has the addresses and the IPVS services, so
 // no packet is lost. After any other loss of the role, the addresses are removed at once, unless units still need them.
-func (r Role) keeps(v *config.VRRP, e RoleEvent) bool {
+func (r Role) keepsAddresses(v *config.VRRP, e RoleEvent) bool {
 	t := e.Transition
 	switch t.Reason {
 	case vrrp.ReasonSuccessor, vrrp.ReasonHigherPriority, vrrp.ReasonHigherAddress,

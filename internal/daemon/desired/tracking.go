@@ -31,13 +31,13 @@ type TrackerStates struct {
 
 // InterfaceTracker identifies the tracker of an interface with its delays.
 type InterfaceTracker struct {
-	name     string
-	up, down time.Duration
+	name               string
+	upDelay, downDelay time.Duration
 }
 
 // InterfaceTrackerOf returns the InterfaceTracker of a configured tracker.
 func InterfaceTrackerOf(t config.Tracker) InterfaceTracker {
-	return InterfaceTracker{name: t.Subject, up: t.UpDelay, down: t.DownDelay}
+	return InterfaceTracker{name: t.Subject, upDelay: t.UpDelay, downDelay: t.DownDelay}
 }
 
 // EffectivePriorities returns the effective priority and eligibility of this node's virtual routers
@@ -79,8 +79,8 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 		last := r.Health[t.Target()]
 		f.NeverUp = false
 		f.LastResort = false
-		answers := last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0
-		f.Follows = f.Status == track.Down && answers
+		serverAnswers := last.Reason == healthcheck.ReasonNotLeader || last.Rising > 0
+		f.Follows = f.Status == track.Down && serverAnswers
 	}
 	return f
 }
@@ -106,6 +106,8 @@ func (r TrackerStates) Prove(c *config.Config, routers []config.VRRP) (proven ma
 	return proven, added
 }
 
+// status returns the status of a tracker. The second result is the number that a config.TrackNumber has read, and zero
+// for other kinds.
 func (r TrackerStates) status(c *config.Config, t config.Tracker) (track.Status, int) {
 	switch t.Kind {
 	case config.TrackInterface:
@@ -147,8 +149,8 @@ func (r TrackerStates) service(c *config.Config, name string) track.Status {
 	return status
 }
 
-// track adds the targets of this node's trackers.
-func (p *Probes) track(c *config.Config) {
+// addTrackers adds the targets of this node's trackers.
+func (p *Probes) addTrackers(c *config.Config) {
 	for _, v := range c.Blocks() {
 		if v.Priority == 0 {
 			continue

@@ -33,17 +33,17 @@ func extraAddress(v config.VRRP, e config.ExtraAddress) netif.Address {
 func attributes(v config.VRRP) map[netif.Address]netif.Attributes {
 	all := make(map[netif.Address]netif.Attributes)
 	for _, e := range slices.Concat(v.Attributes, v.Also) {
-		with := netif.Attributes{Label: e.Label, Scope: e.Scope, Broadcast: e.Broadcast}
-		if with != (netif.Attributes{}) {
-			all[extraAddress(v, e)] = with
+		attrs := netif.Attributes{Label: e.Label, Scope: e.Scope, Broadcast: e.Broadcast}
+		if attrs != (netif.Attributes{}) {
+			all[extraAddress(v, e)] = attrs
 		}
 	}
 	for _, a := range HeldAddresses(v) {
 		// The route to the network stays on the parent interface.
 		if link, ok := VirtualLink(v); ok && a.Interface == link.Name {
-			with := all[a]
-			with.NoRoute = true
-			all[a] = with
+			attrs := all[a]
+			attrs.NoRoute = true
+			all[a] = attrs
 		}
 	}
 	return all

@@ -44,11 +44,13 @@ func gcd(a, b uint32) uint32 {
 
 // fits reports whether the table of sh has enough rounds with these weights, or no weights would give it more.
 func fits(dests []ipvsctl.Dest) bool {
-	round := 0
+	bucketsPerRound := 0
 	for _, d := range dests {
-		round += max(1, int(d.Weight))
+		bucketsPerRound += max(1, int(d.Weight))
 	}
-	return round*shRounds <= shBuckets || round == len(dests)
+	enoughRounds := bucketsPerRound*shRounds <= shBuckets
+	oneBucketEach := bucketsPerRound == len(dests)
+	return enoughRounds || oneBucketEach
 }
 
 // apportion replaces the weights by numbers of buckets that fill the table in one round. Each server starts with one
