@@ -12,12 +12,13 @@ import (
 
 // announcements announces addresses, and remembers when this node became master for each address.
 type announcements struct {
-	host   Host
-	epochs map[arp.Target]time.Time // see desired.State.Epochs; nil before the first call of set
+	host Host
+	// epochs maps each announced address to the start of its mastership. It is nil before the first call of set.
+	epochs map[arp.Target]time.Time
 }
 
-// silence stops the announcements that are no longer desired. It starts none.
-func (n *announcements) silence(d desired.State) {
+// stopUnwanted stops the announcements that are no longer desired. It starts none.
+func (n *announcements) stopUnwanted(d desired.State) {
 	kept := n.continuing(d)
 	first := n.epochs == nil
 	if first || len(kept) < len(n.epochs) {
@@ -58,8 +59,9 @@ func (n *announcements) set(d desired.State, out *Outcome) {
 	if unknown || someFailed {
 		announced = maps.Clone(announced)
 		epochs = maps.Clone(epochs)
-		maps.DeleteFunc(announced, func(t arp.Target, _ arp.Schedule) bool { return unknown || out.lacks(t) })
-		maps.DeleteFunc(epochs, func(t arp.Target, _ time.Time) bool { return unknown || out.lacks(t) })
+		mayBeMissing := func(t arp.Target) bool { return unknown || out.failedFor(t) }
+		maps.DeleteFunc(announced, func(t arp.Target, _ arp.Schedule) bool { return mayBeMissing(t) })
+		maps.DeleteFunc(epochs, func(t arp.Target, _ time.Time) bool { return mayBeMissing(t) })
 	}
 	again := false
 	for target, epoch := range epochs {

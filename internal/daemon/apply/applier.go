@@ -2,7 +2,8 @@
 // addresses, routes, the IPVS table, firewall marks, source NAT, kernel parameters and announcements. After a
 // crash of the node it removes what the node left behind.
 //
-// All changes are made by one goroutine, so a slow kernel delays nothing else.
+// All changes are made by one goroutine, so a slow kernel delays nothing else. One run of these changes is called an
+// application. A sweep is an application that compares everything with the kernel, even what has not changed.
 package apply
 
 import (
@@ -31,9 +32,9 @@ const (
 	// SweepEvery is how often the whole host is compared with its desired state, to repair
 	// changes that no event reports.
 	SweepEvery = 10 * time.Second
-	// opsLogged limits how many changes of the IPVS table one application logs. A takeover
+	// maxOpsLogged limits how many changes of the IPVS table one application logs. A takeover
 	// of many services has no time for more.
-	opsLogged = 100
+	maxOpsLogged = 100
 )
 
 // Applier applies the desired state to a host in one goroutine, Run.
@@ -51,14 +52,14 @@ type Applier struct {
 
 	mu      sync.Mutex                    // guards the fields of this block
 	work    Work                          // the latest desired state
-	applied Outcome                       // written only by Run
+	applied Outcome                       // the latest outcome; only Run writes it, so Run reads it without mu
 	changed chan struct{}                 // closed and replaced with each outcome
-	trouble chan struct{}                 // see Troubles
-	owned   func(ipvsctl.ServiceKey) bool // see Owned
+	trouble chan struct{}                 // gets a value when the failures change
+	owned   func(ipvsctl.ServiceKey) bool // reports whether a service is ours; nil until there have been services
 
 	// Run owns all fields from here on.
 
-	last  Work      // of the last application
+	last  Work      // the work of the last application that was not interrupted
 	swept time.Time // when the last sweep began
 
 	// mayExist records which kinds of our objects might exist on the host. The Applier does not
@@ -73,8 +74,8 @@ type Applier struct {
 	routeConflicts conflicts[string]
 	schedulers     map[string]bool // the schedulers that the kernel supports, as far as is known
 	services       *serviceRecord
-	syncs          []ipvsctl.SyncDaemon            // the content of syncsPath
-	watches        struct{ rules, conntrack bool } // see watch
+	syncs          []ipvsctl.SyncDaemon            // our sync daemons, as the file at syncsPath records them
+	watches        struct{ rules, conntrack bool } // which goroutines the method watch has started
 }
 
 // New returns an Applier that starts with the records that a previous process left in the run directory. For each
@@ -238,6 +239,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 		return SweepEvery // change nothing before the first Set
 	}
 	now := time.Now()
+	// While another program keeps removing our objects, only new work is applied without a pause.
 	pause := max(a.conflicts.pause(now), a.routeConflicts.pause(now))
 	if pause > 0 && w.Generation == a.last.Generation {
 		return pause
@@ -281,7 +283,7 @@ func (a *Applier) sweepEvery() time.Duration { return max(SweepEvery, costShare*
 // the desired state has changed or another program may have interfered.
 func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	out := Outcome{Generation: w.Generation}
-	a.announcements.silence(w.State)
+	a.announcements.stopUnwanted(w.State)
 	a.setLinks(ctx, w, &out)
 	a.beginLinger(ctx, w, &out)
 	w.State.Routing = a.linger.withLocalRoutes(w.State.Routing, w.Lingering.Hidden)
@@ -351,7 +353,7 @@ func (a *Applier) logOps(ops []ipvsctl.Op, failures []ipvsctl.OpError) {
 		}
 		ops = slices.DeleteFunc(ops, func(op ipvsctl.Op) bool { return failed[op.String()] })
 	}
-	shown := min(opsLogged, len(ops))
+	shown := min(maxOpsLogged, len(ops))
 	for _, op := range ops[:shown] {
 		a.log.Info("ipvs", "op", op.String())
 	}
@@ -362,14 +364,14 @@ func (a *Applier) logOps(ops []ipvsctl.Op, failures []ipvsctl.OpError) {
 
 // logFailures logs the failures of an application unless the previous application had the same failures. It reports
 // whether the failures have changed.
-func (a *Applier) logFailures(before, now error) (changed bool) {
+func (a *Applier) logFailures(previous, current error) (changed bool) {
 	switch {
-	case now == nil && before == nil:
+	case current == nil && previous == nil:
 		return false
-	case now == nil:
+	case current == nil:
 		a.log.Info("the host is in its desired state again")
-	case before == nil || before.Error() != now.Error():
-		a.log.Error("applying the desired state failed; retrying", "error", now)
+	case previous == nil || previous.Error() != current.Error():
+		a.log.Error("applying the desired state failed; retrying", "error", current)
 	default:
 		return false
 	}

@@ -197,8 +197,8 @@ func awaitSuccessor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr)
 			return false
 		}
 		for _, d := range datagrams[:n] {
-			if drop := advert.ParseFor(&router, &d); drop != 0 {
-				continue
+			if dropReason := advert.ParseFor(&router, &d); dropReason != 0 {
+				continue // not a valid advert
 			}
 			fromMaster := advert.VRID == router.VRID && advert.Priority > 0
 			if fromMaster && d.Source != source {

@@ -13,27 +13,27 @@ import (
 const (
 	// conflictMemory is how long a removal by another program is remembered.
 	conflictMemory = time.Minute
-	// conflictMost is how many removals within conflictMemory are repaired immediately. Later
+	// maxQuickRepairs is how many removals within conflictMemory are repaired immediately. Later
 	// ones are repaired once every conflictPause.
-	conflictMost  = 10
-	conflictPause = time.Second
+	maxQuickRepairs = 10
+	conflictPause   = time.Second
 )
 
 // conflicts counts how often another program removed one of our objects: addresses, or routes and rules.
 // It has no side effects, and is not safe for concurrent use.
 type conflicts[T comparable] struct {
-	held    func(T) bool // reports whether the host had an object after the last application
-	removed map[T][]time.Time
+	held    func(T) bool      // reports whether the host had an object after the last application; nil before the first
+	removed map[T][]time.Time // when each object was recently found removed, the oldest time first
 }
 
 // applied records the result of an application. It returns the added objects that the host already had
 // after the previous application, because another program must have removed those. The function held
 // reports whether the host has an object now.
 func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T {
-	var back []T
+	var restored []T
 	for _, a := range added {
 		if f.held != nil && f.held(a) {
-			back = append(back, a)
+			restored = append(restored, a)
 			if f.removed == nil {
 				f.removed = make(map[T][]time.Time)
 			}
@@ -42,7 +42,7 @@ func (f *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T 
 	}
 	f.held = held
 	maps.DeleteFunc(f.removed, func(a T, _ []time.Time) bool { return len(f.recent(now, a)) == 0 })
-	return back
+	return restored
 }
 
 // heldAddress returns a function that reports whether an address was desired and is present after an application.
@@ -62,10 +62,10 @@ func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) f
 	}
 }
 
-// recent returns the removals within conflictMemory, but at most the last conflictMost+1.
+// recent returns the removals within conflictMemory, but at most the last maxQuickRepairs+1.
 func (f *conflicts[T]) recent(now time.Time, a T) []time.Time {
 	times := f.removed[a]
-	if excess := len(times) - (conflictMost + 1); excess > 0 {
+	if excess := len(times) - (maxQuickRepairs + 1); excess > 0 {
 		times = times[excess:]
 	}
 	for len(times) > 0 && now.Sub(times[0]) > conflictMemory {
@@ -79,7 +79,7 @@ func (f *conflicts[T]) recent(now time.Time, a T) []time.Time {
 func (f *conflicts[T]) pause(now time.Time) time.Duration {
 	for a := range f.removed {
 		times := f.recent(now, a)
-		if len(times) < conflictMost {
+		if len(times) < maxQuickRepairs {
 			continue
 		}
 		last := times[len(times)-1]
@@ -102,33 +102,35 @@ func (f *conflicts[T]) counts(now time.Time) map[T]int {
 }
 
 // noteConflicts logs the addresses, routes and rules that another program had removed, and adds them to the
-// journal. Each address, route or rule gets at most conflictMost events within a minute.
+// journal. Each address, route or rule gets at most maxQuickRepairs events within a minute.
 func (a *Applier) noteConflicts(w Work, out *Outcome) {
 	now := time.Now()
-	record := func(kind journal.Kind, subject, from string, times int) {
-		if times <= conflictMost {
+	record := func(kind journal.Kind, subject, detailPrefix string, times int) {
+		if times <= maxQuickRepairs {
 			a.record(journal.Event{
 				Kind:    kind,
 				Subject: subject,
 				To:      "put back",
 				Reason:  "another program had removed it",
-				Detail:  fmt.Sprintf("%s%d within a minute", from, times),
+				Detail:  fmt.Sprintf("%s%d within a minute", detailPrefix, times),
 			})
 		}
 	}
 
-	back := a.conflicts.applied(now, out.Addresses.Added, heldAddress(w.State.Addresses, out.Addresses))
+	hasAddress := heldAddress(w.State.Addresses, out.Addresses)
+	restoredAddresses := a.conflicts.applied(now, out.Addresses.Added, hasAddress)
 	out.PutBack = a.conflicts.counts(now)
-	for _, address := range back {
+	for _, address := range restoredAddresses {
 		a.log.Warn("restored an address that another program had removed", "address", address.String())
-		record(journal.KindAddress, address.Prefix.String(), "from "+address.Interface+", ", out.PutBack[address])
+		detailPrefix := "from " + address.Interface + ", "
+		record(journal.KindAddress, address.Prefix.String(), detailPrefix, out.PutBack[address])
 	}
 
-	isHeld := heldRouting(w.State.Routing, out.Routing, out.RoutingErr)
-	restored := a.routeConflicts.applied(now, out.Routing.Added, isHeld)
+	hasRouting := heldRouting(w.State.Routing, out.Routing, out.RoutingErr)
+	restoredRouting := a.routeConflicts.applied(now, out.Routing.Added, hasRouting)
 	out.RoutingPutBack = a.routeConflicts.counts(now)
-	for _, what := range restored {
+	for _, what := range restoredRouting {
 		a.log.Warn("restored a route or rule that another program had removed", "removed", what)
-		record(journal.KindRouting, what, "", out.RoutingPutBack[what])
+		record(journal.KindRouting, what, "" /* detailPrefix */, out.RoutingPutBack[what])
 	}
 }

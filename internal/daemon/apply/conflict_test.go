@@ -77,16 +77,16 @@ func TestAFightIsSlowedDown(t *testing.T) {
 	for i := range 100 {
 		now = now.Add(f.pause(now) + 10*time.Millisecond)
 		applied(&f, now, desired, had(true))
-		if i < conflictMost-1 && f.pause(now) != 0 {
+		if i < maxQuickRepairs-1 && f.pause(now) != 0 {
 			t.Fatalf("pause after %d removals = %v, want none", i+1, f.pause(now))
 		}
 	}
 	if took := now.Sub(noon); took < 90*conflictPause {
 		t.Errorf("100 removals were repaired within %v, want a pause of a second after each but the first %d",
-			took, conflictMost)
+			took, maxQuickRepairs)
 	}
-	if got := f.counts(now)[configtest.VIP]; got < conflictMost || got > conflictMost+2 {
-		t.Errorf("count = %d, want about %d, which is the limit", got, conflictMost)
+	if got := f.counts(now)[configtest.VIP]; got < maxQuickRepairs || got > maxQuickRepairs+2 {
+		t.Errorf("count = %d, want about %d, which is the limit", got, maxQuickRepairs)
 	}
 	if got := f.pause(now.Add(conflictMemory)); got != 0 {
 		t.Errorf("pause after a quiet minute = %v, want none", got)

@@ -20,8 +20,8 @@ const resetBatch = 500
 
 // lingerState is what the Applier has done for desired.Lingering.
 type lingerState struct {
-	relays []relay.Relay  // in the kernel
-	hidden []relay.Hidden // in the kernel
+	relays []relay.Relay  // the relays that were last set in the kernel
+	hidden []relay.Hidden // the hidden addresses that were last set in the kernel
 	// clean is true if the kernel is known to have none of these rules. A previous process may have left some.
 	clean bool
 	// cleared has the addresses of desired.Lingering.Gone at which no socket is left.
@@ -39,7 +39,7 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	}
 	notHidden := func(h relay.Hidden) bool { return !a.linger.hides(h) }
 	if slices.ContainsFunc(w.Lingering.Hidden, notHidden) {
-		err := a.accept(ctx, w.State.Routing, w.Lingering.Hidden)
+		err := a.acceptHidden(ctx, w.State.Routing, w.Lingering.Hidden)
 		out.LingerErr = errors.Join(out.LingerErr, err)
 	}
 }
@@ -89,6 +89,7 @@ func (a *Applier) setHidden(ctx context.Context, hidden []relay.Hidden) error {
 	return nil
 }
 
+// hides reports whether the kernel already has the rules that hide this address.
 func (l *lingerState) hides(h relay.Hidden) bool {
 	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool { return other.Address == h.Address })
 }
@@ -103,8 +104,9 @@ func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.H
 	return routing
 }
 
-// accept hides further addresses, and then lets the host use them although no interface has them.
-func (a *Applier) accept(ctx context.Context, routing netif.Routing, addresses []relay.Hidden) error {
+// acceptHidden hides further addresses, and then adds local routes, so that the host accepts packets for them although
+// no interface has them.
+func (a *Applier) acceptHidden(ctx context.Context, routing netif.Routing, addresses []relay.Hidden) error {
 	further := slicesx.Filter(addresses, func(h relay.Hidden) bool { return !a.linger.hides(h) })
 	if err := a.setHidden(ctx, slices.Concat(a.linger.hidden, further)); err != nil {
 		return err
@@ -147,10 +149,11 @@ func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) e
 		addresses = slicesx.Include(addresses, s.Local.Addr())
 	}
 	hidden := slicesx.Map(addresses, func(address netip.Addr) relay.Hidden { return relay.Hidden{Address: address} })
-	if err := a.accept(ctx, w.State.Routing, hidden); err != nil {
+	if err := a.acceptHidden(ctx, w.State.Routing, hidden); err != nil {
 		a.log.Warn("clients learn of closed connections only when they send next", "error", err)
 	}
-	defer a.setRouting(ctx, w, new(Outcome)) // if that fails, the next application tries again
+	// Remove the local routes again at the end. If that fails, the next application tries again.
+	defer a.setRouting(ctx, w, new(Outcome))
 
 	closed := 0
 	for batch := range slices.Chunk(sockets, resetBatch) {

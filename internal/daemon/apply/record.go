@@ -35,16 +35,16 @@ func openServiceRecord(runDir string) (*serviceRecord, error) {
 // add records services before they are loaded. The caller must not modify the map afterwards.
 func (r *serviceRecord) add(services map[ipvsctl.ServiceKey]bool) error {
 	if maps.Equal(services, r.current) {
-		r.current = services // frees the copy
+		r.current = services // share the caller's map, so that the equal one can be freed
 		return nil
 	}
 	union := maps.Clone(r.current)
 	maps.Copy(union, services)
-	return r.keep(union)
+	return r.replace(union)
 }
 
-// keep replaces the record. The caller must not modify the map afterwards.
-func (r *serviceRecord) keep(services map[ipvsctl.ServiceKey]bool) error {
+// replace makes the record hold exactly these services. The caller must not modify the map afterwards.
+func (r *serviceRecord) replace(services map[ipvsctl.ServiceKey]bool) error {
 	if maps.Equal(services, r.current) {
 		return nil
 	}

@@ -37,9 +37,9 @@ func (a *Applier) keepTimeouts(ctx context.Context, w Work, sweep bool) error {
 	if alreadySet && !sweep {
 		return nil
 	}
-	set, err := setTimeouts(ctx, a.runDir, a.host.IPVS(), w.Timeouts)
-	if set != (ipvsctl.Timeouts{}) {
-		a.log.Info("ipvs timeouts", "set", set.String())
+	changed, err := setTimeouts(ctx, a.runDir, a.host.IPVS(), w.Timeouts)
+	if changed != (ipvsctl.Timeouts{}) {
+		a.log.Info("ipvs timeouts", "set", changed.String())
 	}
 	return err
 }
@@ -76,7 +76,8 @@ func setTimeouts(
 // compare is true, it does not read unchanged rules for source NAT, which would delay a takeover.
 func (a *Applier) setRules(ctx context.Context, state desired.State, compare bool, out *Outcome) {
 	out.MarkErr = setKind(ctx, a.log, "firewall marks", a.host.SetMarks, state.Marks, &a.mayExist.marks)
-	if compare || a.applied.SNATErr != nil || !reflect.DeepEqual(state.SNAT, a.last.State.SNAT) {
+	inDoubt := compare || a.applied.SNATErr != nil
+	if inDoubt || !reflect.DeepEqual(state.SNAT, a.last.State.SNAT) {
 		out.SNATErr = setKind(ctx, a.log, "source NAT", a.host.SetSNAT, state.SNAT, &a.mayExist.snat)
 	}
 	out.NoTrackErr = a.setNoTrack(ctx, state.NoTrack, compare)
@@ -186,7 +187,8 @@ func (a *Applier) setSync(ctx context.Context, desired []ipvsctl.SyncDaemon) (ip
 	recordErr := a.recordSyncs(slices.Concat(a.syncs, added))
 
 	var stopped []string
-	if a.staleSync.Swap(false) {
+	restart := a.staleSync.Swap(false)
+	if restart { // stop all our daemons first
 		result, err := ipvsctl.ReconcileSync(ctx, a.host.IPVS(), nil, a.ownsSync)
 		if err != nil || len(result.Failed) > 0 {
 			a.staleSync.Store(true)

@@ -19,8 +19,8 @@ const (
 	DriftEvery = time.Second
 	// costShare limits periodic work to 1/costShare of the time.
 	costShare = 50
-	// driftShown limits how many repairs a status shows.
-	driftShown = 10
+	// maxRepairsShown limits how many repairs a status shows.
+	maxRepairsShown = 10
 )
 
 // Drift describes changes of the IPVS table that another program made and haldir undid.
@@ -35,7 +35,7 @@ type Drift struct {
 // tableState is what the Applier knows about the kernel's IPVS table. It is not a copy of the table:
 // a service is read again before it is changed, and each sweep reads them all.
 type tableState struct {
-	asDesired bool // after the last application; false without services
+	asDesired bool // the last application left the table in its desired state; false without services
 	changes   int  // number of operations since the start
 	// suspect is true if another program may have changed the table since it was last
 	// read. It stays true after a repair, until a comparison finds nothing to repair,
@@ -67,15 +67,15 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 	inDoubt := t.suspect || !wasAsDesired
 	whole := sweep || inDoubt || !managesSameServices(a.last, w)
 	result, err := a.reconcileTable(ctx, w, whole)
-	fresh := w.Generation != a.last.Generation
+	newWork := w.Generation != a.last.Generation
 	switch {
 	case len(result.Ops) == 0:
 		if whole && err == nil {
 			t.suspect = false
 		}
-	case fresh: // a retry adds no event, because it repeats the operations that the kernel has refused
+	case newWork: // a retry adds no event, because it repeats the operations that the kernel has refused
 		a.record(journal.Event{At: time.Now(), Kind: journal.KindIPVS, To: "changed", Detail: summary(result.Ops)})
-	case wasAsDesired:
+	case wasAsDesired: // the work is the same, so another program has changed the table
 		a.noteDrift(result.Ops)
 	}
 	if len(result.Ops) > 0 {
@@ -85,7 +85,7 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 
 	reconciled := err == nil && len(result.Failed) == 0
 	if reconciled && recordErr == nil {
-		err = a.services.keep(w.Configured)
+		err = a.services.replace(w.Configured)
 		t.asDesired = err == nil
 	}
 	return result, errors.Join(recordErr, err)
@@ -96,6 +96,7 @@ func managesSameServices(a, b Work) bool {
 	return maps.Equal(a.Configured, b.Configured) && maps.Equal(a.State.Untouched, b.State.Untouched)
 }
 
+// reconcileTable compares either the whole table or only the changed services with the kernel, and fixes what differs.
 func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsctl.Result, error) {
 	kernel := ipvsctl.NewReconciler(a.host.IPVS())
 	deletable := func(key ipvsctl.ServiceKey) bool { return a.owned(key) && !w.State.Untouched[key] }
@@ -143,7 +144,7 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 	now := time.Now()
 	t.suspect = true
 	t.drift = Drift{At: now, Times: t.drift.Times + 1, Operations: len(ops)}
-	shown := min(driftShown, len(ops))
+	shown := min(maxRepairsShown, len(ops))
 	t.drift.Repairs = slicesx.Map(ops[:shown], ipvsctl.Op.String)
 	a.record(journal.Event{At: now, Kind: journal.KindDrift, Subject: "ipvs", To: "undone", Detail: summary(ops)})
 	a.log.Warn("undid another program's changes to the IPVS table", "operations", len(ops), "first", ops[0].String())
@@ -168,7 +169,7 @@ func (a *Applier) readFingerprint(ctx context.Context, changes int) fingerprint 
 	return fingerprint{sum: sum, err: err, took: time.Since(began), changes: changes}
 }
 
-// suspicious reports whether another program may have changed the table.
+// suspicious records a new fingerprint, and reports whether another program may have changed the table.
 func (t *tableState) suspicious(f fingerprint) bool {
 	if !t.asDesired || f.changes != t.changes {
 		return false // haldir itself has changed the table in the meantime

@@ -43,23 +43,25 @@ func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) net
 func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
 	hasLinks := len(w.State.Links) > 0
 	hasRouting := !w.State.Routing.Empty()
-	var all, added []netif.Address
+	announceEachBatch := !hasLinks && !hasRouting
+	announceAfterRoutes := !hasLinks && hasRouting
+	var added, batch []netif.Address
 	for out.AddressErr == nil {
-		added, out.AddressErr = change.Add(ctx)
-		if len(added) == 0 {
+		batch, out.AddressErr = change.Add(ctx)
+		if len(batch) == 0 {
 			break
 		}
-		all = append(all, added...)
-		if !hasLinks && !hasRouting {
-			a.announcements.add(w.State, all)
+		added = append(added, batch...)
+		if announceEachBatch {
+			a.announcements.add(w.State, added)
 		}
 	}
-	if len(all) > 0 && !hasLinks && hasRouting {
+	if announceAfterRoutes && len(added) > 0 {
 		fresh := w.State.Routing.Without(a.last.State.Routing)
 		var routed bool
 		out.Routing.Added, routed = a.host.AddRouting(ctx, fresh)
 		if routed {
-			a.announcements.add(w.State, all)
+			a.announcements.add(w.State, added)
 		}
 	}
 	if out.AddressErr == nil {
@@ -67,11 +69,12 @@ func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.Address
 	}
 }
 
+// setRouting replaces our routes and rules, and records whether any may exist now.
 func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
 	if w.State.Routing.Empty() && !a.mayExist.routes {
 		return
 	}
-	added := out.Routing.Added // with the addresses
+	added := out.Routing.Added // the ones that addAddresses has already added
 	out.Routing, out.RoutingErr = a.host.SetRouting(ctx, w.State.Routing)
 	out.Routing.Added = append(added, out.Routing.Added...)
 	a.mayExist.routes = !w.State.Routing.Empty() || out.RoutingErr != nil || len(out.Routing.Failed) > 0

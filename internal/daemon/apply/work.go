@@ -25,8 +25,8 @@ type Work struct {
 
 // Outcome is the result of the latest application.
 type Outcome struct {
-	Generation uint64
-	At         time.Time
+	Generation uint64    // of the Work that was applied; zero before the first application
+	At         time.Time // when the application ended
 	Links      netif.VirtualLinkResult
 	Addresses  netif.AddressResult
 	// PutBack counts, for each address, how often it was restored within the last minute
@@ -50,8 +50,8 @@ type Outcome struct {
 	NoTrackErr error
 }
 
-// lacks reports whether setting up an address, or its link, has failed.
-func (o *Outcome) lacks(t arp.Target) bool {
+// failedFor reports whether setting up an address, or its link, has failed.
+func (o *Outcome) failedFor(t arp.Target) bool {
 	onLink := func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface }
 	ofAddress := func(f *netif.ChangeError) bool { return onLink(f) && f.Address.Prefix.Addr() == t.Address }
 	return slices.ContainsFunc(o.Addresses.Failed, ofAddress) || slices.ContainsFunc(o.Links.Failed, onLink)
@@ -62,9 +62,9 @@ func (o *Outcome) ok() bool { return o.Err() == nil }
 
 // unsupported reports whether everything that failed needs a feature that the kernel lacks.
 func (o *Outcome) unsupported() bool {
-	others := *o
-	others.Table.Failed = nil
-	if o.ok() || !others.ok() {
+	rest := *o // the outcome without the failed operations on the IPVS table
+	rest.Table.Failed = nil
+	if o.ok() || !rest.ok() {
 		return false
 	}
 	for _, f := range o.Table.Failed {

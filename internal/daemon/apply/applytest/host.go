@@ -26,15 +26,15 @@ import (
 
 // Host is a machine in memory. It continues to exist when the processes of its node end.
 type Host struct {
-	release   <-chan struct{} // see Hang
+	release   <-chan struct{} // ChangeAddresses waits until it is closed; nil unless Hang was called
 	FakeTable *ipvstest.Fake
 	Kernel    Kernel // replaces FakeTable if it is not nil
 	FakeSync  *ipvstest.FakeSync
 	Segment   *Segment
 
-	ConnTable []ipvsctl.Connection
+	ConnTable []ipvsctl.Connection // the entries that Connections reports
 
-	Mu sync.Mutex
+	Mu sync.Mutex // guards the state of the host
 	Lingering
 	calls        []string // the changes, in order; see Did
 	Present      []netif.PresentAddress
@@ -50,10 +50,10 @@ type Host struct {
 	Refuse       error // the error that SetSysctls returns
 	// RefuseSome returns the error with which SetSysctls fails after it has set the first parameter.
 	RefuseSome func([]netif.Sysctl) error
-	NoMarks    error // the error that SetMarks returns if it is given any rules
-	NoSNAT     error // the error that SetSNAT and TrySNAT return if they are given any rules
-	NoRoutes   error // the error with which adding any route fails
-	NoModules  map[string]bool
+	NoMarks    error           // the error that SetMarks returns if it is given any rules
+	NoSNAT     error           // the error that SetSNAT and TrySNAT return if they are given any rules
+	NoRoutes   error           // the error with which adding any route fails
+	NoModules  map[string]bool // the kernel modules that Module reports as absent
 	// NoAddress returns the error with which adding an address fails. If NoAddress is nil, all addresses are added.
 	NoAddress func(netif.Address) error
 	// HeardOn and AskedOn record the interfaces for which Claims and Claimants were called.
@@ -511,11 +511,11 @@ func (s *Segment) listen(h *Host) <-chan arp.Claim {
 }
 
 // others returns the listeners of all hosts but one.
-func (s *Segment) others(but *Host) map[*Host]chan arp.Claim {
+func (s *Segment) others(except *Host) map[*Host]chan arp.Claim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	others := maps.Clone(s.listeners)
-	delete(others, but)
+	delete(others, except)
 	return others
 }
 
