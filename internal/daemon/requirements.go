@@ -21,9 +21,9 @@ import (
 // answerTimeout is how long a running haldir may take to answer at its API socket.
 const answerTimeout = 5 * time.Second
 
-// examine checks that this host meets the requirements of the configuration, and that no other haldir is running.
+// checkStart checks that this host meets the requirements of the configuration, and that no other haldir is running.
 // It changes nothing.
-func (d Daemon) examine(ctx context.Context, cfg *config.Config) error {
+func (d Daemon) checkStart(ctx context.Context, cfg *config.Config) error {
 	if err := d.checkHost(ctx, cfg); err != nil {
 		return err
 	}

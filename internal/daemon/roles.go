@@ -41,12 +41,12 @@ import (
 // RunSpeaker runs the speaker process. The parameter booted is set if the host has just booted.
 func (d Daemon) RunSpeaker(ctx context.Context, in *supervisor.Inherited, booted bool) error {
 	go memory.Trim(ctx, alarm.Kernel())
-	all := runtime.GOMAXPROCS(0)
+	allProcessors := runtime.GOMAXPROCS(0)
 	oneProcessor := func(one bool) {
 		if one {
 			runtime.GOMAXPROCS(1)
 		} else {
-			runtime.GOMAXPROCS(all)
+			runtime.GOMAXPROCS(allProcessors)
 		}
 	}
 	network := vrrpsock.Network{Deposit: in.Deposit}
@@ -70,9 +70,9 @@ func (d Daemon) RunChecker(ctx context.Context, in *supervisor.Inherited) error 
 // director of a node cannot start with the configuration, the error contains a RefusedError.
 func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next string) error {
 	log := d.Log.Logger
-	resumeCollections := memory.Postpone()
+	resumeGC := memory.Postpone()
 	ready := func() {
-		resumeCollections()
+		resumeGC()
 		NotifySystemd(log, sd.SdNotifyReady)
 	}
 	reload := make(chan os.Signal, 1)
@@ -88,7 +88,7 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 			return c, err
 		}
 		if err == nil {
-			err = d.examine(ctx, c)
+			err = d.checkStart(ctx, c)
 		}
 		if err != nil {
 			return nil, RefusedError{err}
@@ -147,14 +147,14 @@ func (d Daemon) loadForDirector(before *config.Config, files []config.Text, log 
 	if err != nil {
 		return c, err
 	}
-	doubts := slices.Concat(c.Faults, c.Warnings)
-	shown := min(len(doubts), config.MostShown)
-	for _, doubt := range doubts[:shown] {
-		log.Warn(doubt.Error())
+	warnings := slices.Concat(c.Faults, c.Warnings)
+	shown := min(len(warnings), config.MostShown)
+	for _, warning := range warnings[:shown] {
+		log.Warn(warning.Error())
 	}
 	if before != nil {
-		if wrong := simulate.Worsened(before, c, desired.Routers); len(wrong) > 0 {
-			return nil, wrong
+		if newFaults := simulate.Worsened(before, c, desired.Routers); len(newFaults) > 0 {
+			return nil, newFaults
 		}
 	}
 	return c, nil

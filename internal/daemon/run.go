@@ -45,7 +45,7 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 
 	go memory.Trim(ctx, alarm.Kernel())
 
-	watchdog, err := sd.SdWatchdogEnabled(false) // zero without systemd's watchdog
+	watchdog, err := sd.SdWatchdogEnabled(false /* unsetEnvironment */) // zero without systemd's watchdog
 	if err != nil {
 		log.Warn("reading the timeout of systemd's watchdog", "error", err)
 	}
@@ -79,8 +79,9 @@ func (d Daemon) Supervise(ctx context.Context, uptime time.Duration) error {
 	case errors.Is(err, supervisor.ErrRefused):
 		undo()
 	case errors.Is(err, supervisor.ErrLocked):
-		if clearer := notRunning(ctx, d.defaultSocket()); clearer != nil {
-			return RefusedError{clearer}
+		// If the other haldir answers, that makes a clearer message than the lock.
+		if runningErr := notRunning(ctx, d.defaultSocket()); runningErr != nil {
+			return RefusedError{runningErr}
 		}
 		return RefusedError{err}
 	}
@@ -142,9 +143,12 @@ func (d Daemon) configArgs() []string {
 // recoverDrill starts a process that ends the fault of a killed drill. The current process cannot end the fault itself,
 // because that might require the director, which has not started yet.
 func (d Daemon) recoverDrill() error {
-	left, err := history.Underway(d.RunDir)
-	if err != nil || left == nil || !left.Abandoned {
+	drill, err := history.Underway(d.RunDir)
+	if err != nil {
 		return err
+	}
+	if drill == nil || !drill.Abandoned {
+		return nil
 	}
 	args := []string{"drill", RestoreCommand, "--run-dir", d.RunDir, "--state-dir", d.StateDir}
 	p, err := supervisor.Detach(RunningProgram, args)

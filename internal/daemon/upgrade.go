@@ -40,7 +40,8 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool {
 			return t.State == "down" && t.Weight == 0
 		})
-		if hindered && was.State == vrrp.Backup.String() && is.State == vrrp.Init.String() {
+		leftElection := was.State == vrrp.Backup.String() && is.State == vrrp.Init.String()
+		if hindered && leftElection {
 			continue
 		}
 		// Only a master has something to lose. It does not matter if a backup has started again.
@@ -51,11 +52,11 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		}
 	}
 
-	was := counters(before)
-	now := counters(after)
-	for _, entry := range slices.Sorted(maps.Keys(was)) {
+	countsBefore := counters(before)
+	countsAfter := counters(after)
+	for _, entry := range slices.Sorted(maps.Keys(countsBefore)) {
 		// The counters of an entry that was deleted and added again would start at zero.
-		if n, exists := now[entry]; !exists || n < was[entry] {
+		if n, exists := countsAfter[entry]; !exists || n < countsBefore[entry] {
 			r.Changed = append(r.Changed, entry+" is gone, or was deleted and added again")
 			continue
 		}

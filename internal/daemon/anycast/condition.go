@@ -27,12 +27,13 @@ type Inputs struct {
 
 // condition is whether this node can serve the clients of a block. The zero value means that it can.
 type condition struct {
-	why        string
-	waits      bool // nothing is known to be wrong, and why names a fact that is still missing
-	failed     bool // why is a failure
-	lastResort bool // the node offers the addresses in spite of the failure
+	why        string // what keeps the node from serving; empty if nothing does
+	pending    bool   // nothing is known to be wrong, and why names a fact that is still missing
+	failed     bool   // why is a failure
+	lastResort bool   // the node offers the addresses in spite of the failure
 }
 
+// offers reports whether the node offers the addresses in this condition.
 func (c condition) offers() bool { return c.why == "" || c.lastResort }
 
 // judge returns the condition of a block.
@@ -55,11 +56,11 @@ func (in Inputs) judge(v node.View, block config.Anycast) condition {
 	case len(down) > 0 && !block.KeepIfAllDown:
 		return condition{why: strings.Join(down, ", "), failed: true}
 	case unknown != "":
-		return condition{why: unknown + " has not been checked yet", waits: true}
+		return condition{why: unknown + " has not been checked yet", pending: true}
 	case !in.checked(services, v.Pools):
-		return condition{why: "the real servers have not been checked yet", waits: true}
+		return condition{why: "the real servers have not been checked yet", pending: true}
 	case !known || !in.Applied:
-		return condition{why: "the host is being set up", waits: true}
+		return condition{why: "the host is being set up", pending: true}
 	case len(down) > 0:
 		return condition{why: strings.Join(down, ", "), failed: true, lastResort: true}
 	}
@@ -93,29 +94,31 @@ func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Poo
 	return true
 }
 
-// checked reports whether the pools are settled. A node with an incomplete pool would hash connections to other
-// servers than the other nodes do. A verdict that was only remembered, or that the last check contradicts, might hide
-// a dead service. Once it is late, any server that is up is enough.
+// checked reports whether all real servers have a reliable verdict. A node with an incomplete pool would hash
+// connections to other servers than the other nodes do. A verdict that was only remembered, or that the last check
+// contradicts, might hide a dead service. Once the time for the first checks is over (Trackers.Late), one server that
+// is reliably up is enough.
 func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
-	unsettled := func(t healthcheck.Target) bool {
+	unreliable := func(t healthcheck.Target) bool {
 		verdict := in.Trackers.Health[t.ID]
+		onlyRemembered := verdict.Known
 		contradicted := verdict.Status == healthcheck.Up && verdict.Falling > 0
-		return verdict.Known || contradicted
+		return onlyRemembered || contradicted
 	}
-	settled := true
+	allReliable := true
 	serves := len(services) == 0
 	for listen, s := range config.Listeners(services) {
 		at := s.At(listen)
 		pool := pools[desired.ServiceKey(*s, listen)]
 		for i, entry := range pool.Entries {
 			doubtful := entry.Health == healthcheck.Unknown ||
-				slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), unsettled)
+				slices.ContainsFunc(in.Probes.TargetsAt(&at, i, listen), unreliable)
 			if doubtful {
-				settled = false
+				allReliable = false
 			} else if entry.Health == healthcheck.Up {
 				serves = true
 			}
 		}
 	}
-	return settled || (serves && in.Trackers.Late)
+	return allReliable || (serves && in.Trackers.Late)
 }

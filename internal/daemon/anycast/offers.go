@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// lookAgain is how soon a block that waits for facts is judged again. Not all of them cause an event.
-const lookAgain = 50 * time.Millisecond
+// recheckInterval is how soon a block that waits for facts is judged again, because not every fact causes an event.
+const recheckInterval = 50 * time.Millisecond
 
 // Offers is the state of all blocks. The zero value offers nothing. A director that replaces another one continues with
 // its value. The map and the slice are replaced, never changed.
@@ -37,21 +37,24 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 	if len(v.Config.Anycast) == 0 && len(o.Addresses) == 0 {
 		return s
 	}
+
+	// Offer the addresses of the blocks that can serve.
 	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition { return in.judge(v, block) })
 	for i, block := range v.Config.Anycast {
 		for _, a := range desired.Offer(v.Config, block) {
 			before, known := o.find(a.Address)
 			wasOffered := known && before.Offered()
-			staysOffered := wasOffered && conditions[i].waits
+			staysOffered := wasOffered && conditions[i].pending
 			if conditions[i].offers() || staysOffered {
 				s.Addresses = append(s.Addresses, a)
 			}
 		}
-		if conditions[i].waits {
-			s.Next = v.Now.Add(lookAgain)
+		if conditions[i].pending {
+			s.Next = v.Now.Add(recheckInterval)
 		}
 	}
 
+	// Let the other addresses linger.
 	for _, a := range o.Addresses {
 		// A backup must not answer for an address that a reload has given to a virtual router.
 		if _, stays := s.find(a.Address); stays || len(v.Holders[a.Address]) > 0 {
@@ -69,6 +72,7 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 		s.Next = desired.Earlier(s.Next, in.ShutdownUntil)
 	}
 
+	// Record and report the state of each block.
 	s.Blocks = make(map[string]node.Offer)
 	for i, block := range v.Config.Anycast {
 		s.record(block, o.Blocks[block.Name], conditions[i], v.Now)
@@ -85,7 +89,7 @@ func (o Offers) Advance(v node.View, in Inputs) (s Step) {
 func (s *Step) record(block config.Anycast, before node.Offer, c condition, now time.Time) {
 	next := node.Offer{State: node.Withdrawn, Since: before.Since, Why: c.why, Failed: c.failed}
 	undecided := before.State == "" || before.State == node.Starting
-	if c.waits && undecided {
+	if c.pending && undecided {
 		next.State = node.Starting
 	}
 	for _, address := range block.Addresses {
@@ -95,13 +99,13 @@ func (s *Step) record(block config.Anycast, before node.Offer, c condition, now 
 			next.State = node.Offered
 		}
 	}
-	if c.waits && next.State == node.Offered {
+	if c.pending && next.State == node.Offered {
 		next.Why = before.Why
 		next.Failed = before.Failed
 	}
 
 	newState := next.State != before.State
-	newReason := next.Why != before.Why && !c.waits
+	newReason := next.Why != before.Why && !c.pending
 	if newState {
 		next.Since = now
 	}
@@ -111,6 +115,7 @@ func (s *Step) record(block config.Anycast, before node.Offer, c condition, now 
 	s.Blocks[block.Name] = next
 }
 
+// report adds an event about the state of a block.
 func (s *Step) report(name string, before, next node.Offer) {
 	e := journal.Event{Kind: journal.KindAnycast, Subject: name, To: string(next.State), Reason: next.Why}
 	if before.State != next.State {

@@ -67,6 +67,7 @@ func Run(ctx context.Context, director supervisor.Link, pulse *supervisor.Pulse,
 	}
 }
 
+// server handles the messages of the director.
 type server struct {
 	runner   *healthcheck.Runner
 	director supervisor.Link

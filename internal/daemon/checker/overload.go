@@ -29,8 +29,9 @@ type overload struct {
 	trackers atomic.Pointer[map[string]bool]
 
 	// The Runner's loop owns these fields.
-	readAt, fullAt time.Time
-	full           error // found at fullAt
+	readAt  time.Time // when the size of the table was last read
+	fullAt  time.Time // when the table was last found full
+	fullErr error     // describes the table at fullAt; nil if it has never been found full
 }
 
 // review returns an inconclusive result in place of a failure that a full table explains.
@@ -41,17 +42,17 @@ func (o *overload) review(now time.Time, t healthcheck.Target, failure healthche
 	if now.Sub(o.readAt) >= rereadAfter {
 		o.readAt = now
 		if err := o.read().Full(); err != nil {
-			o.full = err
+			o.fullErr = err
 			o.fullAt = now
 		}
 	}
-	if o.full == nil || now.Sub(o.fullAt) > fullFor {
+	if o.fullErr == nil || now.Sub(o.fullAt) > fullFor {
 		return failure
 	}
 	return healthcheck.Result{
 		Outcome: healthcheck.Inconclusive,
 		Reason:  healthcheck.ReasonResources,
-		Detail:  o.full.Error(),
+		Detail:  o.fullErr.Error(),
 	}
 }
 

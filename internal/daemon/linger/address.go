@@ -18,24 +18,24 @@ type Addresses map[netip.Addr]Address
 
 // Address is the state of one virtual address.
 type Address struct {
-	Block  string `json:"block"`
-	Held   bool   `json:"held,omitempty"`
+	Block  string `json:"block"`           // the name of its [[vrrp]] block
+	Held   bool   `json:"held,omitempty"`  // this node has the address
 	Linger Linger `json:"linger,omitzero"` // zero unless this node is the old master
 	Relay  Relay  `json:"relay,omitzero"`  // zero unless this node is the new master
 }
 
-// Linger is the part of the old master.
+// Linger is the state of the old master, which lets its connections at an address finish until the time Until.
 type Linger struct {
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"`
 	// Expires is when the linger ends unless the new master confirms that it relays.
 	Expires     time.Time `json:"-"`
-	Counted     bool      `json:"counted,omitempty"`
+	Counted     bool      `json:"counted,omitempty"` // Connections is the result of a count
 	Connections int       `json:"connections,omitempty"`
 	Reported    bool      `json:"reported,omitempty"` // an event has reported its connections
 }
 
-// Relay is the part of the new master.
+// Relay is the state of the new master, which passes the segments of these connections on to the old master.
 type Relay struct {
 	Node string  `json:"node"` // the old master
 	MAC  [6]byte `json:"mac"`
@@ -73,7 +73,7 @@ type situation struct {
 	*node.View
 	router *config.VRRP
 	role   desired.Role
-	others []report
+	others []report // what the other living nodes report about the address
 }
 
 // advance returns the next state of an address. If a linger ends, it also returns the reason.
@@ -133,7 +133,7 @@ func (a Address) nextRelay(s situation) Relay {
 	if s.role.State != vrrp.Master {
 		return Relay{}
 	}
-	if a.Held {
+	if a.Held { // this node had the address before this step
 		return s.relayTo(peer.LingerLingers)
 	}
 	if s.followsSilence() {

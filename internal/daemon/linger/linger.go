@@ -31,8 +31,8 @@ type State struct {
 	// Addresses has the addresses of the blocks with a linger. The director that follows a crash resumes them.
 	Addresses Addresses
 
-	gone   map[string]bool // the routers that another node has taken since this node last held them
-	paused time.Time       // this node takes no part until then
+	gone        map[string]bool // the routers that another node has taken since this node last held them
+	pausedUntil time.Time       // until then this node neither lingers nor relays; see failurePause
 }
 
 // Inputs are the facts that the view lacks.
@@ -47,20 +47,20 @@ type Inputs struct {
 // Step is the result of Advance.
 type Step struct {
 	State
-	Host   desired.Lingering
-	Report []peer.Linger // for the other nodes
+	Host   desired.Lingering // what the applier has to set up
+	Report []peer.Linger     // for the other nodes
 	Events []journal.Event
 	Next   time.Time // when Advance is due even without news; zero if it is not
 }
 
 // Advance returns the state that follows from the roles, the messages of the other nodes and the time.
 func (s State) Advance(v node.View, in Inputs) Step {
-	step := Step{State: State{Addresses: Addresses{}, gone: make(map[string]bool), paused: s.paused}}
+	step := Step{State: State{Addresses: Addresses{}, gone: make(map[string]bool), pausedUntil: s.pausedUntil}}
 	if in.Failed != nil && s.Addresses.active() {
-		step.paused = v.Now.Add(failurePause)
+		step.pausedUntil = v.Now.Add(failurePause)
 		step.Events = append(step.Events, failureEvent(v, in.Failed))
 	}
-	paused := v.Now.Before(step.paused)
+	paused := v.Now.Before(step.pausedUntil)
 
 	others := readReports(v)
 	endings := make(map[string]ending) // by block

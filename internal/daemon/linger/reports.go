@@ -27,7 +27,8 @@ func readReports(v node.View) map[netip.Addr][]report {
 		replaced := slices.ContainsFunc(v.Peers, func(q peer.Peer) bool {
 			return q.Node == p.Node && q.Last.After(p.Last)
 		})
-		if replaced || node.Reached(expires, v.Now) || p.Node == v.Config.Node {
+		silent := node.Reached(expires, v.Now)
+		if replaced || silent || p.Node == v.Config.Node {
 			continue
 		}
 		for _, l := range p.Lingers {

@@ -65,17 +65,17 @@ func (all Addresses) Relays() (list []api.RelayStatus) {
 
 // events reports the blocks whose connections have begun or ceased to linger. A linger without connections is no event.
 func events(before, after Addresses, endings map[string]ending, now time.Time) (list []journal.Event) {
-	was := before.blocks()
-	is := after.blocks()
-	for _, name := range slices.Sorted(maps.Keys(is)) {
-		if l := is[name]; l.Reported && !was[name].Reported {
+	previous := before.blocks()
+	current := after.blocks()
+	for _, name := range slices.Sorted(maps.Keys(current)) {
+		if l := current[name]; l.Reported && !previous[name].Reported {
 			left := l.Until.Sub(now).Round(time.Second)
 			detail := fmt.Sprintf("%s may finish here within %v", phrase.Count(l.Connections, "connection"), left)
 			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "began", Detail: detail})
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(was)) {
-		if was[name].Reported && !is[name].Reported {
+	for _, name := range slices.Sorted(maps.Keys(previous)) {
+		if previous[name].Reported && !current[name].Reported {
 			reason := string(cmp.Or(endings[name], withdrawn))
 			list = append(list, journal.Event{Kind: journal.KindLinger, Subject: name, To: "ended", Reason: reason})
 		}

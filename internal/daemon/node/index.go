@@ -18,14 +18,14 @@ import (
 // of a thousand virtual routers would derive all of them a thousand times. It is immutable.
 type Index struct {
 	Config  *config.Config
-	Routers []config.VRRP           // Config.Routers
-	Own     []vrrp.RouterConfig     // desired.Routers
-	ByBlock map[string][]string     // names of routers
+	Routers []config.VRRP           // all virtual routers: one for each IP family of each [[vrrp]] block
+	Own     []vrrp.RouterConfig     // the routers that this node runs, in the form for the speaker
+	ByBlock map[string][]string     // names of routers by the name of their block
 	ByGroup map[string][]string     // names of routers by VRRP.Group
 	Holders map[netip.Addr][]string // names of routers by virtual address
-	Paths   []peer.Path             // to the other directors
-	Nodes   []string                // Config.Nodes
-	Sysctls []netif.Sysctl          // desired.Sysctls
+	Paths   []peer.Path             // the paths to the other directors
+	Nodes   []string                // the names of the nodes; see Config.Nodes
+	Sysctls []netif.Sysctl          // the kernel parameters that the configuration needs
 	// Elsewhere maps each block to those of its addresses that are not on the block's own interface.
 	Elsewhere  map[string][]netif.Address
 	Schedulers []string      // of all services, sorted
@@ -87,6 +87,7 @@ func NewIndex(c *config.Config) *Index {
 	return x
 }
 
+// remoteReals returns the sorted addresses of the real servers, except for the director itself.
 func remoteReals(c *config.Config) (all []netip.Addr) {
 	for i := range c.Services {
 		for _, real := range c.Services[i].Real {
@@ -96,7 +97,8 @@ func remoteReals(c *config.Config) (all []netip.Addr) {
 		}
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
-	return slices.Clone(slices.Compact(all)) // services often share their servers
+	// Services often share their servers, so the copy is much smaller than the array behind all.
+	return slices.Clone(slices.Compact(all))
 }
 
 // Router returns a virtual router by its name, or nil if there is none.

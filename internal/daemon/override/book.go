@@ -25,11 +25,11 @@ import (
 // Book holds the orders. Its lists are replaced, never changed, so callers may keep them.
 type Book struct {
 	log      *slog.Logger
-	active   desired.Overrides
-	records  desired.Overrides
-	dropped  desired.Overrides // by the last change of the configuration; a rollback restores them
-	keys     []string          // the IDs of the pair keys
-	revision uint64
+	active   desired.Overrides // the overrides that are in effect
+	records  desired.Overrides // the revoked overrides, and the orders about maintenance
+	dropped  desired.Overrides // the overrides whose servers the last reload removed; a rollback restores them
+	keys     []string          // the IDs of the pair keys; empty if this node has none
+	revision uint64            // grows with each change of the orders
 }
 
 // NewBook returns a book with the results of Active and Records in an earlier process.
@@ -123,14 +123,14 @@ func (b *Book) Note(order api.Order, by string) journal.Event {
 func (b *Book) Merge(v node.View, theirs api.Exchange) (events []journal.Event, maintenance bool) {
 	clockAhead := theirs.At.Sub(v.Now)
 	received := desired.Overrides(theirs.Orders).Received(v.Config, clockAhead)
-	next, news := b.all().Merge(received)
-	if len(news) == 0 {
+	next, adopted := b.all().Merge(received)
+	if len(adopted) == 0 {
 		return nil, false
 	}
-	events = b.refusals(v, news)
+	events = b.refusals(v, adopted)
 	b.active, b.records = next.Split()
 	b.revision++
-	for _, o := range news {
+	for _, o := range adopted {
 		if o.What == api.OverrideMaintenance {
 			if nodeOf(o) == v.Config.Node {
 				maintenance = true
@@ -185,7 +185,7 @@ func (b *Book) EndDrains(v node.View, r desired.KernelReading) {
 		return
 	}
 	for i, o := range next {
-		if o != b.active[i] {
+		if justEnded := o != b.active[i]; justEnded {
 			b.log.Info("drained",
 				"service", o.Service,
 				"real", o.Real,

@@ -42,8 +42,8 @@ func (b *Book) RecordMaintenance(name string, on bool, o api.Override) int64 {
 
 // refusals returns an event for each new record in which another node refuses a maintenance that still waits in this
 // book.
-func (b *Book) refusals(v node.View, news desired.Overrides) (events []journal.Event) {
-	for _, o := range news {
+func (b *Book) refusals(v node.View, adopted desired.Overrides) (events []journal.Event) {
+	for _, o := range adopted {
 		ofOtherNode := o.What == api.OverrideMaintenance && nodeOf(o) != v.Config.Node
 		refuses := !o.Waits() && o.Revoked && o.Reason != ""
 		if !ofOtherNode || !refuses {

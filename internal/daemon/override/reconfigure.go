@@ -14,10 +14,10 @@ import (
 // have, and returns a line of text for each. If back is set, that configuration may be the previous one, and gets the
 // overrides back that the last change has removed.
 func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
-	var waiting desired.Overrides
+	var stillDropped desired.Overrides
 	if back {
 		restored, _ := b.dropped.DropUnconfigured(v.Config)
-		waiting = without(b.dropped, restored)
+		stillDropped = without(b.dropped, restored)
 		next, _ := b.all().Merge(restored)
 		b.active, b.records = next.Split()
 	} else {
@@ -28,7 +28,7 @@ func (b *Book) Reconfigure(v node.View, back bool) (lines []string) {
 	for _, line := range lines {
 		b.log.Info("override dropped", "what", line)
 	}
-	b.dropped = slices.Concat(waiting, without(b.active, kept))
+	b.dropped = slices.Concat(stillDropped, without(b.active, kept))
 	b.active = kept
 	b.revision++
 	return lines
@@ -48,6 +48,7 @@ func (b *Book) retire(ended desired.Overrides, now time.Time) {
 	_, b.records = records.Split()
 }
 
+// retired reports whether a record is one that retire has made.
 func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.IsZero() }
 
 // resolveRetired decides about the retired overrides whose real server is configured again. A node that is away, or
@@ -55,13 +56,13 @@ func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.I
 // if a running node has the override: that node has kept the server, so the override still holds.
 func (b *Book) resolveRetired(v node.View, back bool) {
 	allRetired := desired.Overrides(slicesx.Filter(b.records, retired))
-	again, _ := allRetired.DropUnconfigured(v.Config)
-	b.records = without(b.records, again)
+	configuredAgain, _ := allRetired.DropUnconfigured(v.Config)
+	b.records = without(b.records, configuredAgain)
 	if back {
 		return
 	}
-	orders := again.PeerOrders()
-	for i, o := range again {
+	orders := configuredAgain.PeerOrders()
+	for i, o := range configuredAgain {
 		if !heldElsewhere(v, orders[i]) {
 			o.Here = false
 			o.Ended = time.Time{}

@@ -45,7 +45,8 @@ func Run(
 	if booted {
 		s.speaker.Listen(vrrp.Listening{Since: time.Now(), Fresh: true})
 	}
-	s.speaker.Follow(func() bool { return pulse.Late(supervisor.Applier) == 0 })
+	applierKeepsUp := func() bool { return pulse.Late(supervisor.Applier) == 0 }
+	s.speaker.Follow(applierKeepsUp)
 
 	loop, stopLoop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopLoop()
@@ -125,13 +126,14 @@ const smallConfigure = 4 << 10
 // next one.
 var errNewDirector = errors.New("a new director process has started after this speaker handed over")
 
+// server handles the messages of the director.
 type server struct {
 	speaker      *vrrp.Speaker
 	handedOver   chan struct{} // closed after the final handover; nil before it is requested
 	newDirector  bool          // another director has started since that request
 	director     supervisor.Link
-	configured   bool
-	remembers    bool // sequence numbers are kept in a file
+	configured   bool // a Configure has arrived
+	numbersOpen  bool // the file with the sequence numbers of signed adverts is open
 	pulse        *supervisor.Pulse
 	oneProcessor func(bool)
 	handling     atomic.Pointer[time.Time] // since when a message is being handled; nil if none is
@@ -145,12 +147,12 @@ func (s *server) beat(every time.Duration) {
 		return
 	}
 	s.speaker.Heartbeat(every, func() {
-		within := every * 5 / 2
+		timeout := every * 5 / 2
 		if since := s.handling.Load(); since != nil {
-			within -= time.Since(*since)
+			timeout -= time.Since(*since)
 		}
-		if within > 0 {
-			s.pulse.Beat(supervisor.Speaker, within)
+		if timeout > 0 {
+			s.pulse.Beat(supervisor.Speaker, timeout)
 		}
 	})
 }
@@ -159,11 +161,11 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 	switch m.Kind {
 	case supervisor.KindHello:
 		s.newDirector = s.handedOver != nil
-		return s.state(ctx, KindState, 0)
+		return s.sendState(ctx, KindState, 0 /* id */)
 	case KindConfigure:
 		s.oneProcessor(len(m.Body) <= smallConfigure)
 		return supervisor.Handle(m, func(c Configure) {
-			s.remember(c.Numbers)
+			s.openNumbers(c.Numbers)
 			for _, name := range c.Down {
 				s.speaker.Link(name, false /* up */)
 			}
@@ -184,7 +186,7 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 		if err := m.Decode(&r); err != nil {
 			return err
 		}
-		return s.state(ctx, KindStatus, r.ID)
+		return s.sendState(ctx, KindStatus, r.ID)
 	case KindShutdown:
 		if s.handedOver != nil {
 			return nil
@@ -203,9 +205,9 @@ func (s *server) handle(ctx context.Context, m supervisor.Message) error {
 	return nil
 }
 
-// remember keeps the sequence numbers of signed adverts in the file at path, if there is one.
-func (s *server) remember(path string) {
-	if s.remembers || path == "" {
+// openNumbers makes the speaker keep the sequence numbers of signed adverts in the file at path, unless path is empty.
+func (s *server) openNumbers(path string) {
+	if s.numbersOpen || path == "" {
 		return
 	}
 	numbers, err := supervisor.OpenNumbers(path)
@@ -213,14 +215,15 @@ func (s *server) remember(path string) {
 		s.log.Warn("a restarted speaker may accept recorded adverts", "error", err)
 		return
 	}
-	s.remembers = true
+	s.numbersOpen = true
 	s.speaker.Remember(numbers.Place)
 }
 
 // shutdown hands over all routers. The state machines limit how long that takes.
 func (s *server) shutdown() error { return s.speaker.Shutdown(context.Background()) }
 
-func (s *server) state(ctx context.Context, kind string, id uint64) error {
+// sendState sends the director the state of all routers, in a message of the given kind.
+func (s *server) sendState(ctx context.Context, kind string, id uint64) error {
 	routers, routersErr := s.speaker.Status(ctx)
 	links, linksErr := s.speaker.Links(ctx)
 	lateness, latenessErr := s.speaker.Lateness(ctx)
