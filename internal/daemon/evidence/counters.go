@@ -25,7 +25,7 @@ type counters struct {
 	conns                uint64
 	inPackets, inBytes   uint64
 	outPackets, outBytes uint64
-	active, inactive     uint32 // always the present numbers
+	active, inactive     uint32 // connections; these are the present numbers even in a growth
 }
 
 func countersOf(d ipvsctl.LiveDest) counters {
@@ -103,7 +103,7 @@ func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 		s.nat = d.Forward == ipvsctl.NAT
 	}
 	if sum.inPackets > s.sum.inPackets || sum.inactive > s.sum.inactive { // the counters of packets lag
-		s.asked = now
+		s.lastInbound = now
 	}
 	if sum.outPackets > s.sum.outPackets {
 		s.answered = now
@@ -144,7 +144,7 @@ func (r *server) countDatagrams(now time.Time, growth counters) {
 	}
 	keepalives := int(r.counters.inactive)
 	count := max(int(growth.conns), int(growth.inPackets)-keepalives)
-	if count == 0 && now.Sub(r.unreplied.last) > lapse {
+	if count == 0 && now.Sub(r.unreplied.last) > shortFailureTTL {
 		r.unreplied = failures{}
 	}
 	r.unreplied.add(failuresAt(now, count))
@@ -153,7 +153,7 @@ func (r *server) countDatagrams(now time.Time, growth counters) {
 // countRefusals counts the new connections while nothing but resets returns through NAT.
 func (r *server) countRefusals(now time.Time, growth counters, header uint64) {
 	onlyResets := growth.outBytes == growth.outPackets*(header+resetLength)
-	if !onlyResets || now.Sub(r.refused.last) > lapse {
+	if !onlyResets || now.Sub(r.refused.last) > shortFailureTTL {
 		r.refused = failures{}
 	}
 	if onlyResets && growth.outPackets > 0 {
@@ -164,14 +164,14 @@ func (r *server) countRefusals(now time.Time, growth counters, header uint64) {
 // streak is a series of readings in which a server got nothing but SYNs of one length. A client that gets an answer
 // sends packets of other lengths, even if it only resets the connection.
 type streak struct {
-	length         uint64
+	length         uint64 // of each SYN, without its IP header
 	conns, packets uint64
 	first, last    time.Time
 }
 
 // add continues, ends or begins a streak.
 func (s *streak) add(now time.Time, growth counters, header uint64) {
-	if now.Sub(s.last) > memory {
+	if now.Sub(s.last) > failureTTL {
 		*s = streak{}
 	}
 	if growth.inPackets == 0 {

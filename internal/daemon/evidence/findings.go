@@ -42,7 +42,8 @@ type Finding struct {
 	Outage, Remedy string
 	// Doubt is the reason why it is unknown whether some clients are served.
 	Doubt string
-	// Proof describes the oldest evidence that clients are served, and At is its time.
+	// Proof describes an observation which shows that clients are served, such as a completed connection, and At is
+	// its time. Of several observations it keeps the oldest. It is empty if there is none.
 	Proof string
 	At    time.Time
 }
@@ -56,7 +57,7 @@ func (f Finding) Add(other Finding) Finding {
 		f.Outage = other.Outage
 		f.Remedy = other.Remedy
 	}
-	if other.Proof != "" && f.needsProofOf(other.At) {
+	if other.Proof != "" && f.isOldestEvidence(other.At) {
 		f.Proof = other.Proof
 		f.At = other.At
 	}
@@ -64,8 +65,8 @@ func (f Finding) Add(other Finding) Finding {
 	return f
 }
 
-// needsProofOf reports whether evidence of this time is the oldest so far.
-func (f Finding) needsProofOf(at time.Time) bool { return f.Proof == "" || at.Before(f.At) }
+// isOldestEvidence reports whether evidence of this time is the oldest so far.
+func (f Finding) isOldestEvidence(at time.Time) bool { return f.Proof == "" || at.Before(f.At) }
 
 // Inputs holds everything that the findings depend on.
 type Inputs struct {
@@ -117,7 +118,7 @@ func (in Inputs) entrance(e Entrance) Finding {
 			continue
 		}
 		traffic := in.Report.Services[desired.ServiceKey(*s, listen)]
-		if traffic.Completed.Sub(e.Since) > patience {
+		if traffic.Completed.Sub(e.Since) > alarmDelay { // a client got through after the entrance was found closed
 			return Finding{}
 		}
 	}
@@ -161,14 +162,14 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 
 	recent := func(at time.Time) bool { return at.After(traffic.Questioned) && in.Now.Sub(at) <= Lifetime }
 	if recent(traffic.Completed) { // clients prove more than a test
-		if f.needsProofOf(traffic.Completed) {
+		if f.isOldestEvidence(traffic.Completed) {
 			f.Proof = "a client of " + name() + " got an answer"
 			f.At = traffic.Completed
 		}
 		return f
 	}
-	if tested := in.tested(&s, listen, pool); recent(tested) {
-		if f.needsProofOf(tested) {
+	if tested := in.lastTested(&s, listen, pool); recent(tested) {
+		if f.isOldestEvidence(tested) {
 			f.Proof = "a real server of " + name() + " passed a test at that address"
 			f.At = tested
 		}
@@ -180,9 +181,9 @@ func (in Inputs) addListener(f Finding, s config.Service, listen netip.AddrPort)
 	return f
 }
 
-// tested returns when a server in use last passed a test along the path of clients. No test takes their path with NAT,
-// where a server answers the director directly, whatever its route to clients is.
-func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
+// lastTested returns when a server in use last passed a test along the path of clients, or zero. No test takes their
+// path with NAT, where a server answers the director directly, whatever its route to clients is.
+func (in Inputs) lastTested(s *config.Service, listen netip.AddrPort, pool desired.Pool) (at time.Time) {
 	direct := s.Forward == "dr" || s.Forward == "tun"
 	if !direct || !s.Checked() {
 		return at
@@ -193,13 +194,13 @@ func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.P
 		}
 		// The test at the virtual address is a TCP handshake, which shows nothing about other protocols.
 		v := in.Health[in.Probes.ReachOf(s, i, listen)]
-		connected := passed(v) && v.Reason == healthcheck.ReasonConnected
+		connected := passedLastCheck(v) && v.Reason == healthcheck.ReasonConnected
 		if s.Protocol == "tcp" && connected {
 			at = later(at, v.Checked)
 		}
 		for _, t := range in.Probes.TargetsAt(s, i, listen) {
 			v := in.Health[t.ID]
-			answered := passed(v) && v.Reason != healthcheck.ReasonNotRefused
+			answered := passedLastCheck(v) && v.Reason != healthcheck.ReasonNotRefused
 			if t.Mark != 0 && answered {
 				at = later(at, v.Checked)
 			}
@@ -208,7 +209,8 @@ func (in Inputs) tested(s *config.Service, listen netip.AddrPort, pool desired.P
 	return at
 }
 
-func passed(v healthcheck.Verdict) bool {
+// passedLastCheck reports whether a target is up, and its last check in this process has succeeded.
+func passedLastCheck(v healthcheck.Verdict) bool {
 	return v.Status == healthcheck.Up && v.Falling == 0 && !v.Known
 }
 
@@ -235,16 +237,22 @@ func (in Inputs) doubt(s config.Service, traffic Service) string {
 // Listeners returns the listeners whose traffic this node has to watch: those whose addresses it holds.
 func (in Inputs) Listeners() (all []Listener) {
 	for listen, s := range config.Listeners(in.Config.Services) {
-		if in.Roles[s.Router(listen)].Holds() {
-			protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
-			l := Listener{Key: desired.ServiceKey(*s, listen), Protocol: protocol, Marked: s.MarkedAt(listen)}
-			l.Replies = protocol == ipvsctl.UDP && in.replies(s.At(listen), listen)
-			l.Tested = protocol == ipvsctl.TCP && !in.tested(s, listen, in.Pools[l.Key]).IsZero()
-			if all == nil {
-				all = make([]Listener, 0, len(in.Config.Services))
-			}
-			all = append(all, l)
+		if !in.Roles[s.Router(listen)].Holds() {
+			continue
 		}
+		protocol, _ := ipvsctl.ParseProtocol(s.Protocol) // the configuration has validated it
+		l := Listener{Key: desired.ServiceKey(*s, listen), Protocol: protocol, Marked: s.MarkedAt(listen)}
+		switch protocol {
+		case ipvsctl.UDP:
+			l.Replies = in.replies(s.At(listen), listen)
+		case ipvsctl.TCP:
+			testedAt := in.lastTested(s, listen, in.Pools[l.Key])
+			l.Tested = !testedAt.IsZero()
+		}
+		if all == nil {
+			all = make([]Listener, 0, len(in.Config.Services))
+		}
+		all = append(all, l)
 	}
 	return all
 }

@@ -36,8 +36,8 @@ func TestServesNeedsEvidence(t *testing.T) {
 			Router: "edge", Service: "web", Listen: vip,
 			State: doctor.Closed, What: "the firewall drops it", Remedy: "open it",
 		}
-		before := age(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed})
-		in.Report.Entrances = confirmed(age(epoch, before, []doctor.Entrance{closed}))
+		before := withTimes(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed})
+		in.Report.Entrances = confirmed(withTimes(epoch, before, []doctor.Entrance{closed}))
 	}
 	nat := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }
 	udp := func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
@@ -119,11 +119,11 @@ func TestCompletedOmitsFailingAndIdleListeners(t *testing.T) {
 
 func TestServerGetsTimeToBindANewAddress(t *testing.T) {
 	closed := []doctor.Entrance{{State: doctor.Closed, What: "nothing listens"}}
-	first := age(epoch, nil, closed)
+	first := withTimes(epoch, nil, closed)
 	if got := confirmed(first)[0]; got.State != doctor.Doubtful {
 		t.Errorf("at first: %+v", got)
 	}
-	if got := confirmed(age(epoch.Add(inspectEvery), first, closed))[0]; got.Entrance != closed[0] {
+	if got := confirmed(withTimes(epoch.Add(inspectEvery), first, closed))[0]; got.Entrance != closed[0] {
 		t.Errorf("at the next inspection: %+v", got)
 	}
 }

@@ -30,7 +30,7 @@ type flowKey struct{ client, virtual, dest netip.AddrPort }
 type flow struct {
 	state    string
 	since    time.Time     // when it was first seen in this state; zero if its age is unknown
-	expires  time.Time     // at the latest
+	expires  time.Time     // the latest time at which its timer in the kernel can run out
 	pause    time.Duration // between the last two packets that the samples have shown
 	renewed  bool          // a packet has passed later than a round trip after the first one
 	repeated bool          // the counters show that the client has sent its SYN again
@@ -63,19 +63,19 @@ func (f *flow) renew(began, now time.Time, left time.Duration) (steady bool) {
 func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.ServiceKey]*service) {
 	find := finder(services)
 	covered := f.covered(sample)
-	known := f.remember()
-	news := newRound(now, sample.Whole)
+	known := f.carryOver()
+	current := newRound(now, sample.Whole)
 	f.pending = false
 	for i, c := range sample.Entries {
 		if c.Protocol != ipvsctl.TCP || c.Template() {
 			continue
 		}
 		old := f.known[keyOf(c)]
-		fresh := old != nil || i < covered
+		ageKnown := old != nil || i < covered // the previous sample had it, or would have had it if it had existed
 		next := old
 		if old == nil || old.state != c.State {
 			next = &flow{state: c.State, expires: now.Add(c.Expires + time.Second), pause: longestPause}
-			if fresh {
+			if ageKnown {
 				next.since = now
 			}
 		}
@@ -94,17 +94,19 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 		case r == nil || c.Learned || c.State == "NONE": // no evidence about a watched server
 		case next.halfOpen():
 			f.pending = true
-			if next == old && !next.since.IsZero() {
-				news.attempts = append(news.attempts, attempt{flow: next, client: c.Client.Addr(), service: s, server: r})
+			sameState := next == old
+			if sameState && !next.since.IsZero() {
+				a := attempt{flow: next, client: c.Client.Addr(), service: s, server: r}
+				current.attempts = append(current.attempts, a)
 			}
-		case old.halfOpen() || (old == nil && fresh):
-			news.addAnswer(c, s, r)
+		case old.halfOpen() || (old == nil && ageKnown):
+			current.addAnswer(c, s, r)
 		}
 	}
 
 	f.known = known
 	f.whole = sample.Whole
-	news.record(services)
+	current.record(services)
 	for _, s := range services {
 		for _, r := range s.servers {
 			if r.waiting.count+r.abandoned.count > 0 {
@@ -114,8 +116,8 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 	}
 }
 
-// remember returns the flows of the last sample, and marks them as missed until the next sample has them.
-func (f *flows) remember() map[flowKey]*flow {
+// carryOver returns the flows of the last sample, and marks them as missed until the next sample has them.
+func (f *flows) carryOver() map[flowKey]*flow {
 	known := make(map[flowKey]*flow, len(f.known))
 	for key, old := range f.known {
 		if !old.missed {

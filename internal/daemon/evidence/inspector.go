@@ -23,8 +23,8 @@ type Entrance struct {
 	Since, At time.Time // when it was first and last found
 }
 
-// age adds the times to new findings about entrances.
-func age(now time.Time, before []Entrance, found []doctor.Entrance) []Entrance {
+// withTimes adds the times to new findings about entrances.
+func withTimes(now time.Time, before []Entrance, found []doctor.Entrance) []Entrance {
 	return slicesx.Map(found, func(e doctor.Entrance) Entrance {
 		same := func(old Entrance) bool { return old.Entrance == e }
 		if old, known := slicesx.Find(before, same); known {
@@ -57,11 +57,11 @@ const (
 // Inspector examines the sockets and the firewall of this host. The zero value is ready to use.
 type Inspector struct {
 	servers    localServers
-	packets    []nftrace.Packet // of the last test of the firewall
-	result     *facts.Segment
-	generation uint32 // of the rules after that test
-	at         time.Time
-	pause      time.Duration
+	packets    []nftrace.Packet        // of the last test of the firewall
+	result     *facts.Segment          // of that test; nil before the first one
+	generation uint32                  // of the rules after that test
+	at         time.Time               // when that test ran
+	pause      time.Duration           // the least time from that test to the next one with the same packets
 	closed     bool                    // the last inspection found an entrance closed
 	exempt     map[netip.AddrPort]bool // see desired.Firewall
 }
@@ -80,7 +80,7 @@ type Inspection struct {
 func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config) Inspection {
 	protocols, needed := doctor.EntranceProtocols(c)
 	if !needed {
-		i.remember(nil)
+		i.addExemptions(nil)
 		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt}}
 	}
 	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
@@ -105,7 +105,7 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	case noFirewall:
 		i.exempt = make(map[netip.AddrPort]bool)
 	case len(found.Exempt) > 0 || traced:
-		i.remember(found.Exempt)
+		i.addExemptions(found.Exempt)
 	}
 
 	result := Inspection{
@@ -119,16 +119,16 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	return result
 }
 
-// remember adds new decisions about exemptions to the earlier ones. These stay while they make no difference, so that
-// clients do not notice the moment in which a firewall reloads its rules.
-func (i *Inspector) remember(decided map[netip.AddrPort]bool) {
+// addExemptions adds new decisions about exemptions to the earlier ones. These stay while they make no difference, so
+// that clients do not notice the moment in which a firewall reloads its rules.
+func (i *Inspector) addExemptions(decided map[netip.AddrPort]bool) {
 	all := make(map[netip.AddrPort]bool)
 	maps.Copy(all, i.exempt)
 	maps.Copy(all, decided)
 	i.exempt = all
 }
 
-// due reports whether the firewall has to be tested now.
+// due reports whether the firewall has to be tested now. It also updates the pause between two tests.
 func (i *Inspector) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
 	waited := now.Sub(i.at)
 	switch {

@@ -65,7 +65,7 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 		out.Completed = later(out.Completed, r.completed)
 		out.Full = out.Full && r.full
 		lastSuccess := later(r.completed, r.closed)
-		if f.count == 0 && now.Sub(lastSuccess) < memory {
+		if f.count == 0 && now.Sub(lastSuccess) < failureTTL {
 			works = true
 		}
 	}
@@ -79,7 +79,7 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 		out.Symptom = Unanswered
 	}
 	if out.Full && s.Protocol == ipvsctl.TCP { // the kernel drops new connections without counting them
-		out.Outage = s.sum.active == 0 && now.Sub(s.asked) >= patience
+		out.Outage = s.sum.active == 0 && now.Sub(s.lastInbound) >= alarmDelay
 	}
 	if s.alarming(abandoned, now) {
 		out.Questioned = abandoned.first
@@ -91,7 +91,8 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 	return out
 }
 
-// addServers adds the outcomes of the servers, and the suspects.
+// addServers adds the outcomes of the servers, and the suspects. The argument works is true if some server of the
+// listener is known to work. For whole, see failuresOf.
 func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
 	for key, r := range s.servers {
 		f, symptom := s.failuresOf(r, now, whole)
@@ -100,7 +101,7 @@ func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
 			out.Suspects = append(out.Suspects, key.Address)
 		}
 		o := Outcome{Completed: r.completed}
-		current := !works || now.Sub(f.last) < lapse
+		current := !works || now.Sub(f.last) < shortFailureTTL
 		if suspect || (s.alarming(f, now) && current) {
 			o.Failed = f.count
 			o.Symptom = symptom
@@ -123,13 +124,13 @@ func (s *service) alarming(f failures, now time.Time) bool {
 	if s.Protocol == ipvsctl.UDP {
 		enough = minDatagrams
 	}
-	return f.count >= enough && now.Sub(f.first) >= patience
+	return f.count >= enough && now.Sub(f.first) >= alarmDelay
 }
 
 // inUse reports whether clients may get answers on open connections.
 func (s *service) inUse(now time.Time) bool {
-	mute := s.nat && now.Sub(s.answered) > longestPause+patience
-	return now.Before(s.inUseUntil) && !mute
+	answersStopped := s.nat && now.Sub(s.answered) > longestPause+alarmDelay
+	return now.Before(s.inUseUntil) && !answersStopped
 }
 
 // failuresOf returns the failed attempts at a server. The argument whole is false if the connection table is too large
@@ -142,8 +143,8 @@ func (s *service) failuresOf(r *server, now time.Time, whole bool) (failures, Sy
 		waiting = counted
 	}
 	// The counters lag, so they may show the answers to earlier clients at the first attempt.
-	answeredAfterLag := r.answered.After(waiting.first.Add(patience / 2))
-	answeredLately := r.answered.After(waiting.last.Add(-patience))
+	answeredAfterLag := r.answered.After(waiting.first.Add(alarmDelay / 2))
+	answeredLately := r.answered.After(waiting.last.Add(-alarmDelay))
 	keepsRefusing := r.refused.last.After(r.refused.first) // a restart takes only a moment
 	switch {
 	case s.Protocol == ipvsctl.UDP && (s.Replies || s.replied):

@@ -31,7 +31,7 @@ func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	case s.Forward == "dr":
 		cause = "the virtual address or the route to clients is missing there"
 	}
-	const deaf = "these clients ignore the answers"
+	const ignored = "these clients ignore the answers"
 	either := func(where, fault, harmless string) string {
 		return fmt.Sprintf("run haldir doctor on %s; either %s, or %s", where, fault, harmless)
 	}
@@ -39,11 +39,14 @@ func Remedy(s config.Service, o Outcome, servers ...netip.Addr) string {
 	case Refused:
 		return fmt.Sprintf("start the program on %s, or correct its port: it refuses all connections", where)
 	case OnlyNew:
-		return either(where, cause, deaf+", because open connections still carry packets")
+		return either(where, cause, ignored+", because open connections still carry packets")
 	case Undelivered:
-		return either("this director", "the answers pass it but have no route to the clients", deaf)
+		const fault = "the answers pass it but have no route to the clients"
+		return either("this director", fault, ignored)
 	case Abandoned:
-		return either(where, "it refuses the connections or its answers get lost", "a monitor ignores the answers")
+		const fault = "it refuses the connections or its answers get lost"
+		const harmless = "a monitor ignores the answers"
+		return either(where, fault, harmless)
 	case Unreplied:
 		return either(where, cause, "these datagrams need no answer")
 	}

@@ -16,9 +16,9 @@ type round struct {
 	whole    bool // the sample is the whole table
 	attempts []attempt
 	served   map[netip.Addr]bool // the clients that got an answer
-	answered map[*server]bool
-	resets   map[*service]int
-	complete map[*service]bool
+	answered map[*server]bool    // the servers with a new connection that is past its handshake
+	resets   map[*service]int    // how many new connections through NAT were reset
+	complete map[*service]bool   // the services with such a connection that was not reset
 }
 
 // attempt is a half-open connection that was also in an earlier sample.
@@ -51,9 +51,9 @@ func (n *round) addAnswer(c ipvsctl.Connection, s *service, r *server) {
 
 // record updates the services and their servers.
 func (n *round) record(services map[ipvsctl.ServiceKey]*service) {
-	deaf := n.deaf()
+	unresponsive := n.unresponsive()
 	for _, s := range services {
-		s.deaf = deaf[s]
+		s.unresponsive = unresponsive[s]
 		s.resets.add(failuresAt(n.now, n.resets[s]))
 		if n.complete[s] {
 			s.resets = failures{}
@@ -69,7 +69,7 @@ func (n *round) record(services map[ipvsctl.ServiceKey]*service) {
 		for _, r := range s.servers {
 			// A sample that ends early, as on a busy machine, does not refute a larger one.
 			refutes := n.whole || waiting[r].count >= r.waiting.count
-			outdated := n.now.Sub(r.waiting.last) > memory
+			outdated := n.now.Sub(r.waiting.last) > failureTTL
 			if refutes || outdated {
 				r.waiting = waiting[r]
 			}
@@ -78,21 +78,21 @@ func (n *round) record(services map[ipvsctl.ServiceKey]*service) {
 	}
 }
 
-// deaf returns the clients that keep failing although their server has served another client.
-func (n *round) deaf() map[*service]map[netip.Addr]bool {
-	deaf := make(map[*service]map[netip.Addr]bool)
+// unresponsive returns the clients that keep failing although their server has served another client.
+func (n *round) unresponsive() map[*service]map[netip.Addr]bool {
+	unresponsive := make(map[*service]map[netip.Addr]bool)
 	for _, a := range n.attempts {
-		overtaken := n.answered[a.server] && !a.since.Before(a.server.cleared)
-		suspect := overtaken || a.service.deaf[a.client]
+		servedOthers := n.answered[a.server] && !a.since.Before(a.server.cleared)
+		suspect := servedOthers || a.service.unresponsive[a.client]
 		if n.served[a.client] || !suspect {
 			continue
 		}
-		if deaf[a.service] == nil {
-			deaf[a.service] = make(map[netip.Addr]bool)
+		if unresponsive[a.service] == nil {
+			unresponsive[a.service] = make(map[netip.Addr]bool)
 		}
-		deaf[a.service][a.client] = true
+		unresponsive[a.service][a.client] = true
 	}
-	return deaf
+	return unresponsive
 }
 
 // failures counts the failed attempts at each server. A client that waits for an answer repeats its SYN, which scans
@@ -112,7 +112,7 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 	counted := make(map[netip.Addr]bool)
 	for _, a := range n.attempts {
 		outdated := a.since.Before(a.server.cleared)
-		if outdated || a.service.deaf[a.client] || counted[a.client] {
+		if outdated || a.service.unresponsive[a.client] || counted[a.client] {
 			continue
 		}
 		// The timer misses most clients that repeat their SYN only once, but the counters may show them.
@@ -121,8 +121,8 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 		// With NAT the repeated answers of the server also renew the timer.
 		unanswered := a.since.After(a.server.answered)
 		// The answers on open connections hide whether an attempt got one. But no ordinary scan tries so often.
-		insists := tries[a.client] >= manyTries && a.service.inUse(n.now)
-		timerShowsRepeat := a.renewed && (unanswered || insists)
+		keepsTrying := tries[a.client] >= manyTries && a.service.inUse(n.now)
+		timerShowsRepeat := a.renewed && (unanswered || keepsTrying)
 		switch {
 		case a.repeated || timerShowsRepeat:
 			count(waiting, a)

@@ -24,16 +24,19 @@ const (
 
 // Mistake is a mistake in the setup of a tracked server on this host.
 type Mistake struct {
-	Target string // of the tracker
+	Target string // the target of the tracker; see config.Tracker.Target
 	// Misdirected is true if the tracker asks where the server does not listen. That matters only while it is down.
 	Misdirected bool
-	Text        string // with the remedy
+	Text        string // describes the mistake and its remedy
 }
 
 // localServers examines the tracked servers whose sockets are not enough evidence. The zero value is ready to use.
 type localServers struct {
-	programs map[netip.AddrPort]string // of the sockets that trackers miss; a search reads the files of all processes
-	failures map[netip.AddrPort]int    // how many tests in a row have had no answer from a virtual address
+	// programs caches the name of the program behind each socket that a tracker misses. Finding a name is expensive,
+	// because it reads the files of all processes.
+	programs map[netip.AddrPort]string
+	// failures counts, for each virtual address, the tests in a row that got no answer from it.
+	failures map[netip.AddrPort]int
 }
 
 // examine returns the mistakes of the tracked servers, and opens the entrances whose servers pass a test.
@@ -94,6 +97,7 @@ func programAt(at netip.AddrPort) string {
 
 // testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a
 // server that leaves the choice to the kernel answers from there, and the check ignores that as a client would.
+// The result misanswered is true if the request to the virtual address times out, but one to loopback gets an answer.
 func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort) (answered, misanswered bool) {
 	loopback := netip.IPv6Loopback()
 	if vip.Addr().Is4() {

@@ -17,13 +17,14 @@ const (
 	minFailures = 3
 	// minDatagrams replaces minFailures for UDP, where any stray datagram may get no answer.
 	minDatagrams = 10
-	// patience is how long attempts must fail.
-	patience = 5 * time.Second
-	// memory is how long a failed attempt counts. The kernel keeps a half-open connection as long.
-	memory = time.Minute
-	// lapse replaces memory for datagrams and refusals, and for a real server while other servers answer. A scheduler
-	// such as wlc avoids a server with half-open connections, so it could not show in time that it was repaired.
-	lapse = 12 * time.Second
+	// alarmDelay is how long attempts must keep failing before they raise an alarm.
+	alarmDelay = 5 * time.Second
+	// failureTTL is how long a failed attempt counts. The kernel keeps a half-open connection as long.
+	failureTTL = time.Minute
+	// shortFailureTTL replaces failureTTL for datagrams and refusals, and for a real server while other servers answer.
+	// A scheduler such as wlc avoids a server with half-open connections, so that server could not show in time that it
+	// was repaired.
+	shortFailureTTL = 12 * time.Second
 )
 
 // Listener is a service of the IPVS table.
@@ -44,7 +45,7 @@ type Sample struct {
 	Began   time.Time // when the reading began
 	Entries []ipvsctl.Connection
 	Whole   bool         // the table has no further entries
-	Own     []netip.Addr // of this host, whose checks are no clients
+	Own     []netip.Addr // the addresses of this host; connections from them are health checks, not clients
 }
 
 // Traffic derives outcomes from successive readings of the kernel. The zero value is ready to use.
@@ -54,36 +55,38 @@ type Traffic struct {
 	readTook [2]time.Duration // how long the last two readings of the counters took
 }
 
+// service is what Traffic remembers about one listener between two readings.
 type service struct {
 	Listener
-	servers  map[ipvsctl.DestKey]*server // those that get new connections
-	readings uint32                      // how often the servers were counted
-	sum      counters                    // of all servers, at the last reading
-	nat      bool                        // the answers return through this director
-	asked    time.Time                   // when packets last arrived
-	answered time.Time                   // when packets last returned through NAT
-	replied  bool                        // a server has answered most datagrams
-	resets   failures                    // the new connections through NAT that were reset since one completed
+	servers     map[ipvsctl.DestKey]*server // those that get new connections
+	readings    uint32                      // how often the servers were counted
+	sum         counters                    // of all servers, at the last reading
+	nat         bool                        // the answers return through this director
+	lastInbound time.Time                   // when packets last arrived
+	answered    time.Time                   // when packets last returned through NAT
+	replied     bool                        // a server has answered most datagrams
+	resets      failures                    // the new connections through NAT that were reset since one completed
 	// inUseUntil is when the next packet of the open connections is overdue.
 	inUseUntil time.Time
-	// deaf holds the clients that failed at a server which then served another client.
-	deaf map[netip.Addr]bool
+	// unresponsive holds the clients that failed at a server which then served another client.
+	unresponsive map[netip.Addr]bool
 }
 
+// server is what Traffic remembers about one real server of a listener.
 type server struct {
-	counters  counters // at the last reading
-	reading   uint32   // the last one that had this server; see service.readings
-	completed time.Time
+	counters  counters  // at the last reading
+	reading   uint32    // the value of service.readings when this server was last seen
+	completed time.Time // when a connection last completed, or a datagram got an answer
 	closed    time.Time // when the counters last showed more closed connections
 	answered  time.Time // when packets last returned through NAT
-	cleared   time.Time // earlier attempts do not count
+	cleared   time.Time // when its failures were last reset; attempts that began earlier do not count
 	full      bool      // it has reached its upper limit
-	syns      streak
+	syns      streak    // the latest readings in which it got nothing but SYNs
 	// The failed attempts by their symptoms. The first two come from the sample, the others from the counters.
 	waiting, abandoned, refused, unreplied failures
 }
 
-// failures are failed attempts.
+// failures counts failed attempts, and holds the times of the first and the last one.
 type failures struct {
 	count       int
 	first, last time.Time

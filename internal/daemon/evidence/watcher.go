@@ -19,7 +19,8 @@ const (
 	// readEvery is the pause between two readings of the traffic. The kernel updates its counters every two seconds,
 	// and shows timers in whole seconds. The fraction reveals a packet that comes a round trip after a reading.
 	readEvery = 2*time.Second + roundTrip
-	// readShare lengthens that pause for a huge table, to so many times the duration of reading its counters.
+	// readShare limits the load of a huge table: the pause is at least this many times as long as a reading of the
+	// counters.
 	readShare = 10
 	// inspectEvery is the pause between two inspections of this host.
 	inspectEvery = 4 * time.Second
@@ -36,7 +37,7 @@ type Kernel struct {
 	Services    func(context.Context, []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
 	Connections func(context.Context, func(ipvsctl.Connection) bool) error
 	Addresses   func(context.Context) ([]netif.PresentAddress, error)
-	// Inspect is the method of an Inspector.
+	// Inspect returns what clients find on this host; see Inspector.Inspect.
 	Inspect func(context.Context, time.Time, *config.Config) []doctor.Entrance
 }
 
@@ -80,7 +81,7 @@ func (w Watcher) Run(ctx context.Context) {
 	inspectHost := func(c *config.Config, _ []Listener) time.Duration {
 		now := time.Now()
 		before := entrances
-		entrances = age(now, before, w.Inspect(ctx, now, c))
+		entrances = withTimes(now, before, w.Inspect(ctx, now, c))
 		if len(before) > 0 || len(entrances) > 0 {
 			publish(func() { report.Entrances = confirmed(entrances) })
 		}
@@ -122,13 +123,16 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 	table, err := k.Services(ctx, keys)
 	t.readTook[0] = t.readTook[1]
 	t.readTook[1] = min(time.Since(began), kernelTimeout)
-
-	var sample *Sample
-	if err == nil && t.NeedsSample(listeners, table) {
-		sample, err = k.sample(ctx)
-	}
 	if err != nil {
 		return nil, err
+	}
+
+	var sample *Sample
+	if t.NeedsSample(listeners, table) {
+		sample, err = k.sample(ctx)
+		if err != nil {
+			return nil, err
+		}
 	}
 	return t.Record(time.Now(), listeners, table, sample), nil
 }
