@@ -45,19 +45,19 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 		preferred := s.preferredNode(v)
 		h := api.Handover{Router: v.Name}
 		switch {
-		case preferred == "":
+		case preferred == "": // the router is right on any node
 		case role.State == vrrp.Master && preferred != s.Config.Node:
-			h = j.giving(v, preferred)
+			h = j.checkGiving(v, preferred)
 			h.Problem = cmp.Or(h.Problem, s.whyOutranked(v, preferred))
 			if h.Problem == "" {
 				p.give = append(p.give, v)
 			}
 		case preferred != s.Config.Node || role.State.Holds(): // this node has nothing to move
-		case s.failure(v) != "":
-			h.Problem = "this node cannot take it now: " + s.failure(v) +
+		case s.resourceFailure(v) != "":
+			h.Problem = "this node cannot take it now: " + s.resourceFailure(v) +
 				" (remedy: mend the cause, then run haldir reload)"
 		case role.Ceded:
-			h = j.taking(v)
+			h = j.checkTaking(v)
 			if h.Problem == "" {
 				p.take = append(p.take, v)
 			}
@@ -76,8 +76,8 @@ func (s *Snapshot) misplacedRouters() (p plan) {
 	return p
 }
 
-// failure returns why this node would probably not get the resources of a router; empty if nothing is known.
-func (s *Snapshot) failure(v config.VRRP) string {
+// resourceFailure returns why this node would probably not get the resources of a router; empty if nothing is known.
+func (s *Snapshot) resourceFailure(v config.VRRP) string {
 	block := config.Block(v.Name)
 	if _, has := s.Resources[block]; !has {
 		return ""

@@ -43,10 +43,10 @@ type plan struct {
 	shutdown   bool           // the host shuts down, so this node takes nothing back
 }
 
-// carryOut handles a request of an operator, and reports its result. The argument e is the event to record if all
-// routers have moved.
+// carryOut handles a request of an operator, and reports its result. The argument event is what the journal gets
+// if all routers have moved.
 func (p *Procedures) carryOut(
-	ctx context.Context, e journal.Event, force bool, choose func(*Snapshot) (plan, error),
+	ctx context.Context, event journal.Event, force bool, choose func(*Snapshot) (plan, error),
 ) (api.FailoverResult, error) {
 	result := api.FailoverResult{By: api.CallerOf(ctx), Handovers: []api.Handover{}}
 	release, err := p.TakeTurn(ctx)
@@ -64,8 +64,11 @@ func (p *Procedures) carryOut(
 
 	plan, err := choose(&s)
 	result.Refused = plan.refused
-	if err != nil || plan.refused != "" {
+	if err != nil {
 		return result, err
+	}
+	if plan.refused != "" {
+		return result, nil
 	}
 	var given, taken []api.Handover
 	if len(plan.give) > 0 {
@@ -79,14 +82,14 @@ func (p *Procedures) carryOut(
 
 	switch {
 	case ctx.Err() != nil:
-		e.To = "interrupted" // the client did not wait for the result
+		event.To = "interrupted" // the client did not wait for the result
 	case !result.Done:
-		e.To = "not " + e.To
+		event.To = "not " + event.To
 	}
-	e.Kind = journal.KindOperator
-	e.By = cmp.Or(e.By, result.By.String())
-	p.env.Record(e)
-	p.env.Log.Info(e.Subject, "by", e.By, "done", result.Done)
+	event.Kind = journal.KindOperator
+	event.By = cmp.Or(event.By, result.By.String())
+	p.env.Record(event)
+	p.env.Log.Info(event.Subject, "by", event.By, "done", result.Done)
 	return result, err
 }
 

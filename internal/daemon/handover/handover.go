@@ -44,22 +44,25 @@ func (p *Procedures) PrepareStop(ctx context.Context, routers []config.VRRP) {
 // answer.
 func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api.Handover, error) {
 	results, lost, err := p.resign(ctx, routers)
-	if err != nil || len(lost) == 0 {
+	if err != nil {
 		return results, err
+	}
+	if len(lost) == 0 {
+		return results, nil
 	}
 	return results, p.takeBack(ctx, lost, results)
 }
 
 // resign hands routers over, and reads the result back. The result lost lists the routers that this node should take
-// back.
+// back, because no host answers for one of their addresses.
 func (p *Procedures) resign(
 	ctx context.Context, routers []config.VRRP,
 ) (results []api.Handover, lost []config.VRRP, err error) {
 	if err := p.awaitSettled(ctx, routers); err != nil {
 		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
 	}
-	routers, problems, stay, err := p.leave(ctx, routers, resource.Planned)
-	defer stay()
+	routers, problems, endLeave, err := p.leave(ctx, routers, resource.Planned)
+	defer endLeave()
 	if err != nil {
 		return nil, nil, fmt.Errorf("preparing the handover: %w", err)
 	}
@@ -89,17 +92,20 @@ func (p *Procedures) resign(
 }
 
 // leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the
-// routers that can be handed over now, and a problem for each remaining one. The function stay is never nil.
+// routers that can be handed over now, and a problem for each remaining one. The function endLeave is never nil.
 func (p *Procedures) leave(
 	ctx context.Context, routers []config.VRRP, cause resource.Cause,
-) (ready []config.VRRP, problems []api.Handover, stay func(), err error) {
+) (ready []config.VRRP, problems []api.Handover, endLeave func(), err error) {
 	s, err := p.node.Snapshot(ctx)
-	if err != nil || len(s.Resources) == 0 {
+	if err != nil {
 		return routers, nil, func() {}, err
+	}
+	if len(s.Resources) == 0 {
+		return routers, nil, func() {}, nil
 	}
 	leave := resource.NewLeave(cause, s.Now)
 	blocks := s.MovingWith(routers...)
-	if stay, err = p.node.Leave(ctx, blocks, leave); err != nil {
+	if endLeave, err = p.node.Leave(ctx, blocks, leave); err != nil {
 		return nil, nil, func() {}, err
 	}
 
@@ -108,11 +114,11 @@ func (p *Procedures) leave(
 	_, err = p.await(limited, func(s Snapshot) bool { return s.resourcesMoved(blocks) })
 	timedOut := err != nil && ctx.Err() == nil
 	if !timedOut || !leave.Refusable() {
-		return routers, nil, stay, ctx.Err()
+		return routers, nil, endLeave, ctx.Err()
 	}
 
 	if s, err = p.node.Snapshot(ctx); err != nil {
-		return nil, nil, stay, err
+		return nil, nil, endLeave, err
 	}
 	for _, v := range routers {
 		if why := s.whyStays(v); why != "" {
@@ -121,7 +127,7 @@ func (p *Procedures) leave(
 			ready = append(ready, v)
 		}
 	}
-	return ready, problems, stay, nil
+	return ready, problems, endLeave, nil
 }
 
 // resourcesMoved reports whether the resources of all given blocks have moved away.

@@ -77,13 +77,16 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 // whyNotRejoin returns the virtual routers whose clients would be worse off after the end of the maintenance.
 func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
 	s, err := p.running(ctx)
-	if err != nil || s.Maintenance == nil {
+	if err != nil {
 		return nil, err
+	}
+	if s.Maintenance == nil {
+		return nil, nil
 	}
 	if s, err = p.awaitChecks(ctx, s); err != nil {
 		return nil, err
 	}
-	return s.judge().rejoining(), nil
+	return s.judge().checkRejoining(), nil
 }
 
 // awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched
@@ -145,9 +148,9 @@ func (p *Procedures) maintenanceOn(
 		next.Since = s.Maintenance.Since // only the reason and the end change
 	}
 
-	careful := !request.Force && s.Maintenance == nil
+	needsSuccessor := !request.Force && s.Maintenance == nil
 	var masters []config.VRRP
-	if careful && slices.ContainsFunc(s.Routers, s.IsMaster) {
+	if needsSuccessor && slices.ContainsFunc(s.Routers, s.IsMaster) {
 		masters, result.Refused, _ = s.mastersToHandOver(nil)
 		if result.Refused != "" {
 			return result, nil
@@ -159,7 +162,7 @@ func (p *Procedures) maintenanceOn(
 	if request.Force {
 		p.WarnOfLosses(s, s.Routers)
 	}
-	if problems := s.withoutServer(); careful && len(problems) > 0 {
+	if problems := s.unservedRouters(); needsSuccessor && len(problems) > 0 {
 		return refuse(result, problems), nil
 	}
 
@@ -171,7 +174,7 @@ func (p *Procedures) maintenanceOn(
 		result.Handovers, err = p.handOver(ctx, masters)
 	}
 	var regained []api.Handover
-	if err == nil && careful && allDone(result.Handovers) {
+	if err == nil && needsSuccessor && allDone(result.Handovers) {
 		// The other node may have entered maintenance as well, and handed over to this one.
 		regained, err = p.masterAgain(ctx)
 	}
@@ -199,8 +202,11 @@ func (p *Procedures) enterMaintenance(
 	}
 	result.Maintenance = m
 	orphaned, err := p.awaitMaintenance(ctx, &result)
-	if err != nil || force || len(orphaned) == 0 {
+	if err != nil {
 		return result, err
+	}
+	if force || len(orphaned) == 0 {
+		return result, nil
 	}
 	_, err = p.maintenanceOff(ctx)
 	return refuse(result, orphaned), err
@@ -237,15 +243,22 @@ const (
 func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, error) {
 	for {
 		s, err := p.running(ctx)
-		if err != nil || force {
+		if err != nil {
 			return s, err
+		}
+		if force {
+			return s, nil
 		}
 		if err := p.forgetSilentMasters(ctx, &s); err != nil {
 			return s, err
 		}
 		if !s.electing() {
-			if joined, err := p.joinedSince(ctx, &s); err != nil || !joined {
+			joined, err := p.joinedSince(ctx, &s)
+			if err != nil {
 				return s, err
+			}
+			if !joined {
+				return s, nil
 			}
 		}
 		select {
@@ -279,8 +292,8 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 // joinedSince reports whether the speaker has a virtual router in the election that is still outside it in a
 // snapshot. That is so just after a tracker has come up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
-	free := func(router string) bool { return s.Roles[router].State == vrrp.Init && s.Barred(router) == "" }
-	mayJoin := func(r vrrp.RouterConfig) bool { return free(r.Name) }
+	aboutToJoin := func(router string) bool { return s.Roles[router].State == vrrp.Init && s.Barred(router) == "" }
+	mayJoin := func(r vrrp.RouterConfig) bool { return aboutToJoin(r.Name) }
 	if !slices.ContainsFunc(s.Own, mayJoin) {
 		return false, nil
 	}
@@ -288,7 +301,7 @@ func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error)
 	if err != nil {
 		return false, fmt.Errorf("nothing was changed: %w", err)
 	}
-	takesPart := func(r vrrp.RouterStatus) bool { return r.State != vrrp.Init && free(r.Name) }
+	takesPart := func(r vrrp.RouterStatus) bool { return r.State != vrrp.Init && aboutToJoin(r.Name) }
 	return slices.ContainsFunc(state.Routers, takesPart), nil
 }
 
@@ -321,9 +334,9 @@ func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 	return s.Now.Before(end)
 }
 
-// withoutServer returns the virtual routers from which only a tracker keeps this node, while no other node is known
-// to serve. That tracker may be about to come up.
-func (s *Snapshot) withoutServer() (problems []api.Handover) {
+// unservedRouters returns a problem for each virtual router that no other node is known to serve, while only a tracker
+// keeps this node out of its election. That tracker may be about to come up.
+func (s *Snapshot) unservedRouters() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
 		barredByTracker := role.State == vrrp.Init && s.Barred(r.Name) == vrrp.ReasonTracker
@@ -344,7 +357,8 @@ func (s *Snapshot) servedElsewhere(router string) bool {
 		return len(s.Masters) > 0
 	}
 	return s.elsewhere(router, func(on pair.On, standing pair.Standing) bool {
-		return on.Master || len(standing.Bars()) == 0 // this node does not serve, so no harm makes clients worse off
+		// Only bars count. This node does not serve, so clients cannot be worse off with the other one.
+		return on.Master || len(standing.Bars()) == 0
 	})
 }
 
@@ -431,6 +445,7 @@ func anycastAddresses(c *config.Config) (all []netip.Addr) {
 	return all
 }
 
+// maintenanceOff removes the maintenance file, returns this node to the election, and reads the result back.
 func (p *Procedures) maintenanceOff(ctx context.Context) (result api.MaintenanceResult, err error) {
 	s, err := p.running(ctx)
 	if err != nil {

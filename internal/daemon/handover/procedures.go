@@ -33,15 +33,15 @@ const slack = 5 * time.Second
 type Node interface {
 	// Snapshot returns the present state.
 	Snapshot(ctx context.Context) (Snapshot, error)
-	// Leave begins to move the resources of some blocks to a successor, also while the node stops. The function stay
-	// ends that.
-	Leave(ctx context.Context, blocks []string, l resource.Leave) (stay func(), err error)
+	// Leave begins to move the resources of some blocks to a successor, also while the node stops. The function
+	// endLeave ends that.
+	Leave(ctx context.Context, blocks []string, l resource.Leave) (endLeave func(), err error)
 	// Resign makes the speaker hand routers over.
 	Resign(ctx context.Context, routers []string) error
 	// Reclaim makes the speaker preempt the master of routers that it has handed over.
 	Reclaim(ctx context.Context, routers []string) error
-	// Insist makes routers preempt without delay, whatever their configuration is, until the function relent is called.
-	Insist(ctx context.Context, routers []string) (relent func(), err error)
+	// Insist makes routers preempt without delay, whatever their configuration is, until the function undo is called.
+	Insist(ctx context.Context, routers []string) (undo func(), err error)
 	// Exclude keeps this node out of all elections. A nil argument ends that.
 	Exclude(ctx context.Context, m *api.Maintenance) error
 	// Withdraw withdraws the anycast addresses until a time, because the host shuts down.
@@ -76,7 +76,7 @@ type Procedures struct {
 	host    Host
 	env     node.Env
 	state   *statefile.Folder
-	turn    syncx.Turn
+	turn    syncx.Turn // a lock that the running procedure holds
 	pending pendingRequests
 }
 
@@ -96,7 +96,7 @@ func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 // Busy reports whether a procedure runs.
 func (p *Procedures) Busy() bool { return p.turn.Taken() }
 
-// running returns the state of a node that does not stop.
+// running returns the state of the node. It fails with node.ErrStopping if the node is stopping.
 func (p *Procedures) running(ctx context.Context) (Snapshot, error) {
 	s, err := p.node.Snapshot(ctx)
 	if err == nil && s.Stopping {
@@ -109,8 +109,11 @@ func (p *Procedures) running(ctx context.Context) (Snapshot, error) {
 func (p *Procedures) await(ctx context.Context, done func(Snapshot) bool) (Snapshot, error) {
 	for {
 		s, err := p.node.Snapshot(ctx)
-		if err != nil || done(s) {
+		if err != nil {
 			return s, err
+		}
+		if done(s) {
+			return s, nil
 		}
 		if err := s.AwaitChange(ctx); err != nil {
 			return s, err

@@ -21,12 +21,18 @@ func (p *Procedures) awaitSettled(ctx context.Context, routers []config.VRRP) er
 	deadline := time.Now().Add(3 * settledAfter)
 	for {
 		s, err := p.node.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
 		left := time.Duration(0)
 		for _, name := range namesOf(routers) {
 			left = max(left, untilSettled(s.Now, name, s.Peers))
 		}
-		if err != nil || left == 0 || s.Now.After(deadline) {
-			return err
+		if left == 0 {
+			return nil
+		}
+		if s.Now.After(deadline) {
+			return nil // give up waiting, and let the handover try
 		}
 		if err := syncx.Sleep(ctx, min(left, settledAfter)); err != nil {
 			return err

@@ -25,8 +25,10 @@ const checksTimeout = 5 * time.Second
 type judge struct {
 	*Snapshot
 	facts pair.Facts
-	force bool // it tolerates all that only harms clients
-	wary  bool // it does not tolerate silence, although an attempt might succeed
+	// force ignores the hindrances that harm clients, but do not keep a node from taking over.
+	force bool
+	// rejectSilent rules out a successor that sends no messages, although a handover to it might succeed.
+	rejectSilent bool
 }
 
 // judge returns a judge for a step that is not forced.
@@ -46,7 +48,7 @@ func (j judge) withSuccessor(routers []config.VRRP) (ready []config.VRRP, proble
 				others = append(others, on.Node)
 			}
 		}
-		if refusal := j.giving(v, others...); refusal.Problem != "" {
+		if refusal := j.checkGiving(v, others...); refusal.Problem != "" {
 			problems = append(problems, refusal)
 			continue
 		}
@@ -55,16 +57,16 @@ func (j judge) withSuccessor(routers []config.VRRP) (ready []config.VRRP, proble
 	return ready, problems
 }
 
-// giving returns why none of the given nodes should take a router over from this one. The result has no problem if
+// checkGiving returns why none of the given nodes should take a router over from this one. The result has no problem if
 // nothing is known against one of them.
-func (j judge) giving(v config.VRRP, nodes ...string) api.Handover {
+func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 	refusal := api.Handover{Router: v.Name}
 	var all []string
 	remedy := ""
 	for _, name := range nodes {
 		objections := j.ofGroup(v, func(r pair.Router) pair.Standing {
 			candidate := r.At(name)
-			if j.wary && j.facts.Standing(r, candidate).Has(hindrance.Silent) {
+			if j.rejectSilent && j.facts.Standing(r, candidate).Has(hindrance.Silent) {
 				return pair.Standing{hindrance.Of(hindrance.Silent)}
 			}
 			return j.facts.Objections(r, r.At(j.Config.Node), candidate)
@@ -86,9 +88,9 @@ func (j judge) giving(v config.VRRP, nodes ...string) api.Handover {
 	return refusal
 }
 
-// taking returns what clients would lose if this node took a router from its master. The result has no problem if they
-// would lose nothing. Only the election shows whether this node gets the router.
-func (j judge) taking(v config.VRRP) api.Handover {
+// checkTaking returns what clients would lose if this node took a router from its master. The result has no problem if
+// they would lose nothing. Only the election shows whether this node gets the router.
+func (j judge) checkTaking(v config.VRRP) api.Handover {
 	losses := j.ofGroup(v, func(r pair.Router) pair.Standing {
 		master, served := r.Master()
 		if !served {
@@ -114,27 +116,27 @@ func (j judge) ofGroup(v config.VRRP, find func(pair.Router) pair.Standing) pair
 	return all
 }
 
-// rejoining returns a problem for each router that this node would take from its master after a maintenance, and would
-// serve worse.
-func (j judge) rejoining() (problems []api.Handover) {
+// checkRejoining returns a problem for each router that this node would take from its master after a maintenance, and
+// would serve worse.
+func (j judge) checkRejoining() (problems []api.Handover) {
 	for _, own := range j.Own {
-		master, _ := j.facts.Router(own.Name).Master()
+		master, _ := j.facts.Router(own.Name).Master() // without a master, the priority is zero
 		effective := j.Priorities[own.Name]
 		outranks := effective.Eligible && master.Priority != 0 && effective.Priority > master.Priority
 		preempts := own.Preempt || effective.Priority == vrrp.OwnerPriority || master.Priority == vrrp.LastResort
 		if !outranks || !preempts {
 			continue
 		}
-		if refusal := j.taking(*j.Router(own.Name)); refusal.Problem != "" {
+		if refusal := j.checkTaking(*j.Router(own.Name)); refusal.Problem != "" {
 			problems = append(problems, refusal)
 		}
 	}
 	return problems
 }
 
-// checking reports whether a node that could take a router over has yet to check real servers that the master has
+// checksPending reports whether a node that could take a router over has yet to check real servers that the master has
 // checked.
-func (j judge) checking() bool {
+func (j judge) checksPending() bool {
 	for _, r := range j.facts.Routers {
 		master, served := r.Master()
 		if !served {
@@ -154,12 +156,12 @@ func (j judge) checking() bool {
 // awaitChecks returns the state of the node once all candidates have checked their real servers, or after
 // checksTimeout.
 func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, error) {
-	if !s.judge().checking() {
+	if !s.judge().checksPending() {
 		return s, nil
 	}
 	limited, cancel := context.WithTimeout(ctx, checksTimeout)
 	defer cancel()
-	_, _ = p.await(limited, func(s Snapshot) bool { return s.Stopping || !s.judge().checking() })
+	_, _ = p.await(limited, func(s Snapshot) bool { return s.Stopping || !s.judge().checksPending() })
 	return p.running(ctx)
 }
 
@@ -167,7 +169,7 @@ func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, err
 // step that goes ahead all the same, such as a stop.
 func (p *Procedures) WarnOfLosses(s Snapshot, routers []config.VRRP) {
 	j := s.judge()
-	j.wary = true
+	j.rejectSilent = true
 	_, problems := j.withSuccessor(slicesx.Filter(routers, s.IsMaster))
 	var causes []string
 	names := make(map[string][]string) // by cause

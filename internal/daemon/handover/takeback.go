@@ -29,8 +29,8 @@ func (p *Procedures) unanswered(ctx context.Context, v config.VRRP) (address net
 		if slices.ContainsFunc(links, lacksARP) {
 			return false
 		}
-		who, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
-		return err == nil && who[prefix.Addr()] == ""
+		claimants, err := p.host.Claimants(ctx, ifname, []netip.Addr{prefix.Addr()}, splitbrain.MaxQueryTimeout)
+		return err == nil && claimants[prefix.Addr()] == ""
 	})
 }
 
@@ -86,11 +86,11 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 		}
 	}
 
-	relent, err := p.node.Insist(ctx, namesOf(routers))
+	undo, err := p.node.Insist(ctx, namesOf(routers))
 	if err != nil {
 		return fmt.Errorf("taking the addresses back: %w", err)
 	}
-	defer relent()
+	defer undo()
 	taken, err := p.reclaim(ctx, routers, s.Resources)
 	if err != nil {
 		return err
