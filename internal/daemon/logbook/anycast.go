@@ -20,8 +20,9 @@ type loggedOffer struct {
 }
 
 // aboutAnycast returns a line about an [[anycast]] block.
-func aboutAnycast(block config.Anycast, level slog.Level, message, tracker, cause string) line {
-	s := say(level, message, attr{"anycast", block.Name}, attr{"tracker", tracker}, attr{"cause", cause})
+func aboutAnycast(block config.Anycast, level slog.Level, message string, about trackerAttrs) line {
+	s := newSentence(level, message,
+		attr{"anycast", block.Name}, attr{"tracker", about.tracker}, attr{"cause", about.cause})
 	return line{sentence: s, addresses: slicesx.Map(block.Addresses, netip.Addr.String)}
 }
 
@@ -37,10 +38,11 @@ func (b *Book) anycastTrackerLines(
 			switch {
 			case f.Status == before[key].status, f.Status == track.Unknown:
 			case f.Status == track.Down:
-				cause := downCause(t, states)
-				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", f.Name, cause))
+				about := trackerAttrs{tracker: f.Name, cause: downCause(t, states)}
+				lines = append(lines, aboutAnycast(block, slog.LevelWarn, "tracker is down", about))
 			default:
-				lines = append(lines, aboutAnycast(block, slog.LevelInfo, "tracker is up", f.Name, ""))
+				about := trackerAttrs{tracker: f.Name}
+				lines = append(lines, aboutAnycast(block, slog.LevelInfo, "tracker is up", about))
 			}
 		}
 	}
@@ -72,7 +74,7 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 		case now.Failed:
 			message = "offering to the routers in spite of a failure"
 		}
-		lines = append(lines, aboutAnycast(block, level, message, "", now.Why))
+		lines = append(lines, aboutAnycast(block, level, message, trackerAttrs{cause: now.Why}))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(b.offers)) {
@@ -80,8 +82,8 @@ func (b *Book) offerLines(v node.View) (lines []line) {
 			last := b.offers[name]
 			delete(b.offers, name)
 			if last.State == node.Offered {
-				withdrawal := aboutAnycast(last.block, slog.LevelInfo,
-					"withdrew from the routers", "", "removed from the configuration")
+				about := trackerAttrs{cause: "removed from the configuration"}
+				withdrawal := aboutAnycast(last.block, slog.LevelInfo, "withdrew from the routers", about)
 				lines = append(lines, withdrawal)
 			}
 		}

@@ -38,7 +38,7 @@ func (b *Book) Check(p *desired.Probes, v healthcheck.Verdict) {
 		v.Detail = ""
 	}
 	b.checks = append(b.checks, line{
-		sentence: say(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
+		sentence: newSentence(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
 		services: p.Users[v.ID],
 	})
 }
@@ -46,6 +46,7 @@ func (b *Book) Check(p *desired.Probes, v healthcheck.Verdict) {
 // result describes the last result of a check.
 func result(v healthcheck.Verdict) string { return phrase.Join(string(v.Reason), v.Detail) }
 
+// checkLines takes the recorded lines about health checks, and adds the addresses of their services.
 func (b *Book) checkLines(v node.View) []line {
 	lines := b.checks
 	b.checks = nil
@@ -90,27 +91,30 @@ func (b *Book) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) 
 		cause = "the servers pass their health checks, but ignore packets for this address"
 	}
 	b.pools = append(b.pools, line{
-		sentence:  say(level, message, attr{"cause", cause}),
+		sentence:  newSentence(level, message, attr{"cause", cause}),
 		services:  []string{s.Name},
 		addresses: []string{listen.String()},
 	})
 }
 
-// factorKey identifies a tracker of a router. The tracker is empty for what the host lacks.
+// factorKey identifies a tracker of a router. A key with an empty tracker stands for a fault of the host.
 type factorKey struct{ router, tracker string }
 
 // factor is the logged state of a tracker.
 type factor struct {
 	status  track.Status
-	follows bool
-	number  int
+	follows bool // the tracker reports that this node is not the leader
+	number  int  // the number that the tracker has read from its file
 }
 
-// Trackers records the states from which the present priorities were derived. The map lacks has what the host lacks,
-// by router.
-func (b *Book) Trackers(states desired.TrackerStates, lacks map[string]string) {
+// trackerAttrs holds the values of the attributes "tracker" and "cause" of a line. Either may be empty.
+type trackerAttrs struct{ tracker, cause string }
+
+// Trackers records the states from which the present priorities were derived. The map hostFaults describes, for each
+// router that this host cannot serve, what the host is missing.
+func (b *Book) Trackers(states desired.TrackerStates, hostFaults map[string]string) {
 	b.states = &states
-	b.lacks = lacks
+	b.hostFaults = hostFaults
 }
 
 // trackerLines reports the trackers that have changed, and renews the failures.
@@ -128,9 +132,10 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 		if router.Priority == 0 {
 			continue
 		}
-		report := func(level slog.Level, message, tracker, cause string) {
+		report := func(level slog.Level, message string, about trackerAttrs) {
 			consequence := effect(v.Priorities[router.Name])
-			s := say(level, message, attr{"tracker", tracker}, attr{"cause", cause}, attr{"effect", consequence})
+			s := newSentence(level, message,
+				attr{"tracker", about.tracker}, attr{"cause", about.cause}, attr{"effect", consequence})
 			lines = append(lines, s.about(v, router.Name))
 		}
 		for _, t := range v.Config.Trackers(*router) {
@@ -148,27 +153,27 @@ func (b *Book) trackerLines(v node.View) (lines []line) {
 			switch {
 			case now == last, f.Status == track.Unknown:
 			case f.Follows:
-				report(slog.LevelInfo, "this node is not the leader", f.Name, "")
+				report(slog.LevelInfo, "this node is not the leader", trackerAttrs{tracker: f.Name})
 			case f.Status == track.Down:
-				report(slog.LevelWarn, "tracker is down", f.Name, cause)
+				report(slog.LevelWarn, "tracker is down", trackerAttrs{tracker: f.Name, cause: cause})
 			case f.Reads:
-				report(slog.LevelInfo, "tracker has read a number", f.Name,
-					fmt.Sprintf("the file contains %d", f.Number))
+				content := fmt.Sprintf("the file contains %d", f.Number)
+				report(slog.LevelInfo, "tracker has read a number", trackerAttrs{tracker: f.Name, cause: content})
 			default:
-				report(slog.LevelInfo, "tracker is up", f.Name, "")
+				report(slog.LevelInfo, "tracker is up", trackerAttrs{tracker: f.Name})
 			}
 		}
 
 		key := factorKey{router: router.Name}
-		_, lacked := before[key]
-		if what := b.lacks[router.Name]; what != "" {
+		_, hadFault := before[key]
+		if fault := b.hostFaults[router.Name]; fault != "" {
 			b.factors[key] = factor{}
-			b.failures[router.Name] = phrase.Join(b.failures[router.Name], what)
-			if !lacked {
-				report(slog.LevelWarn, "this node cannot serve", "", what)
+			b.failures[router.Name] = phrase.Join(b.failures[router.Name], fault)
+			if !hadFault {
+				report(slog.LevelWarn, "this node cannot serve", trackerAttrs{cause: fault})
 			}
-		} else if lacked {
-			report(slog.LevelInfo, "this node can serve again", "", "")
+		} else if hadFault {
+			report(slog.LevelInfo, "this node can serve again", trackerAttrs{})
 		}
 	}
 	return append(lines, b.anycastTrackerLines(v.Config, states, before)...)

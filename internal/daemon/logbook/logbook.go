@@ -24,24 +24,34 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// mostNames is how many addresses or routers a line lists.
-const mostNames = 8
+// maxNames is how many addresses or routers a line lists.
+const maxNames = 8
 
 // Book holds the changes that are not logged yet, and what is needed to explain later ones.
 type Book struct {
 	log *slog.Logger
 
+	// transitions, checks and pools hold the changes that wait for Advance. The lines in checks do not have the
+	// addresses of their services yet.
 	transitions []transition
-	leaving     map[string]vrrp.Reason // by router: why it has resigned
-	checks      []line                 // still without the addresses of their services
+	checks      []line
 	pools       []line
-	states      *desired.TrackerStates // nil unless the priorities are new
-	lacks       map[string]string      // by router: belongs to states
-	factors     map[factorKey]factor
-	failures    map[string]string      // by router: its failed trackers and what the host lacks for it
-	offers      map[string]loggedOffer // by the name of the [[anycast]] block
-	verdict     loggedVerdict
+	// states and hostFaults hold the arguments of the last call of Trackers. Advance logs what has changed in them, and
+	// sets states to nil.
+	states     *desired.TrackerStates
+	hostFaults map[string]string
 
+	// leaving maps each router that is in a handover to the reason why it resigned.
+	leaving map[string]vrrp.Reason
+	// failures maps a router to a text that lists its failed trackers and the fault of the host, if it has any.
+	failures map[string]string
+
+	// factors, offers and verdict hold the states that Book has seen last, so that it logs only changes.
+	factors map[factorKey]factor
+	offers  map[string]loggedOffer // by the name of the [[anycast]] block
+	verdict loggedVerdict
+
+	// due is the earliest time at which a transition stops waiting for its cause. It is zero if none waits.
 	due time.Time
 }
 
@@ -75,7 +85,8 @@ type sentence struct {
 // attr is an attribute of a line. It is left out if its value is empty.
 type attr struct{ key, value string }
 
-func say(level slog.Level, message string, attrs ...attr) sentence {
+// newSentence returns a sentence with at most three attributes.
+func newSentence(level slog.Level, message string, attrs ...attr) sentence {
 	s := sentence{level: level, message: message}
 	copy(s.attrs[:], attrs)
 	return s
@@ -99,7 +110,7 @@ func (s sentence) about(v node.View, router string) line {
 // write logs lines. Those with the same sentence become one, because a thousand routers may change for one cause.
 func (b *Book) write(v node.View, lines []line) {
 	var joined []line
-	places := make(map[sentence]int)
+	places := make(map[sentence]int) // the index of each sentence in joined
 	for _, l := range lines {
 		i, known := places[l.sentence]
 		if !known {
@@ -134,8 +145,8 @@ func (b *Book) write(v node.View, lines []line) {
 func list(names []string) string {
 	slices.Sort(names)
 	names = slices.Compact(names)
-	if more := len(names) - mostNames; more > 0 {
-		return strings.Join(names[:mostNames], ",") + " " + phrase.More(more)
+	if more := len(names) - maxNames; more > 0 {
+		return strings.Join(names[:maxNames], ",") + " " + phrase.More(more)
 	}
 	return strings.Join(names, ",")
 }

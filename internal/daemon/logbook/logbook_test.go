@@ -153,7 +153,7 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 
 	judge(0, true, pair.Node{OtherConfig: true}, able)
 	b.want("INFO", "state=differs")
-	judge(patience-time.Second, false, pair.Node{OtherConfig: true}, able)
+	judge(gracePeriod-time.Second, false, pair.Node{OtherConfig: true}, able)
 	b.want()
 	judge(settleTime, false, pair.Node{OtherConfig: true}, able)
 	b.want("WARN", "address=192.0.2.100", "state=differs")
@@ -188,9 +188,9 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 		}
 		judge(0)
 		b.want("INFO", "not redundant")
-		judge(patience - time.Second)
+		judge(gracePeriod - time.Second)
 		b.want()
-		judge(patience + settleTime)
+		judge(gracePeriod + settleTime)
 		if maintenance {
 			b.want()
 		} else {

@@ -27,7 +27,7 @@ const causeTimeout = peer.Silence + peer.Every/10
 type transition struct {
 	vrrp.Transition
 	before desired.Role
-	seen   time.Time
+	seen   time.Time // when Book recorded it
 }
 
 // Transition records that a router has changed its state.
@@ -38,7 +38,7 @@ func (b *Book) Transition(t vrrp.Transition, before desired.Role, now time.Time)
 // transitionLines explains the recorded transitions, and keeps those whose cause is not known yet.
 func (b *Book) transitionLines(v node.View) (lines []line) {
 	all := b.transitions
-	o := others{View: v}
+	o := peerView{View: v}
 	b.transitions = nil
 	b.due = time.Time{}
 	for _, t := range all {
@@ -48,16 +48,16 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 			b.leaving[t.Router] = t.Reason
 			continue
 		case t.Reason.Resumes():
-			s = say(slog.LevelInfo, "continuing as "+t.To.String(), attr{"cause", string(t.Reason)})
+			s = newSentence(slog.LevelInfo, "continuing as "+t.To.String(), attr{"cause", string(t.Reason)})
 		case t.From.Holds():
-			s = b.gaveUp(&o, t)
+			s = b.explainResignation(&o, t)
 			delete(b.leaving, t.Router)
 		case t.To != vrrp.Master:
-			s = b.standsBy(v, t)
+			s = b.explainStandby(v, t)
 		default:
 			deadline := t.seen.Add(causeTimeout)
 			known := false
-			s, known = o.becameMaster(t)
+			s, known = o.explainTakeover(t)
 			stillMaster := !v.Stopping && v.Roles[t.Router].State == vrrp.Master
 			mayWait := stillMaster && v.Now.Before(deadline)
 			if !known && mayWait {
@@ -71,20 +71,20 @@ func (b *Book) transitionLines(v node.View) (lines []line) {
 	return lines
 }
 
-// standsBy explains a transition between the states init and backup.
-func (b *Book) standsBy(v node.View, t transition) sentence {
+// explainStandby explains a transition between the states init and backup.
+func (b *Book) explainStandby(v node.View, t transition) sentence {
 	if t.To == vrrp.Backup {
-		return say(slog.LevelInfo, "became backup", attr{"cause", string(t.Reason)})
+		return newSentence(slog.LevelInfo, "became backup", attr{"cause", string(t.Reason)})
 	}
 	cause, failed := b.ownCause(v, t.Router, t.Reason)
 	if failed && t.Reason != vrrp.ReasonTracker { // the tracker has its own warning
-		return say(slog.LevelWarn, "cannot take over", attr{"cause", cause})
+		return newSentence(slog.LevelWarn, "cannot take over", attr{"cause", cause})
 	}
-	return say(slog.LevelInfo, "left the election", attr{"cause", cause})
+	return newSentence(slog.LevelInfo, "left the election", attr{"cause", cause})
 }
 
-// gaveUp explains the end of a mastership, or of a handover.
-func (b *Book) gaveUp(o *others, t transition) sentence {
+// explainResignation explains the end of a mastership, or of a handover.
+func (b *Book) explainResignation(o *peerView, t transition) sentence {
 	reason := t.Reason
 	if t.From == vrrp.Leaving {
 		reason = cmp.Or(b.leaving[t.Router], reason) // a previous director process may have seen the beginning
@@ -93,21 +93,21 @@ func (b *Book) gaveUp(o *others, t transition) sentence {
 	successor := attr{"to", o.name(t.Router, t.Master)}
 	switch {
 	case t.To == vrrp.Master && t.Reason == vrrp.ReasonHandoverTimeout:
-		return say(slog.LevelWarn, "handover failed; staying master", attr{"cause", "no other node took over"})
+		return newSentence(slog.LevelWarn, "handover failed; staying master", attr{"cause", "no other node took over"})
 	case t.To == vrrp.Master:
-		return say(slog.LevelInfo, "handover cancelled; staying master", attr{"cause", string(t.Reason)})
+		return newSentence(slog.LevelInfo, "handover cancelled; staying master", attr{"cause", string(t.Reason)})
 	case failed:
-		return say(slog.LevelWarn, "gave up the master role", successor, attr{"cause", cause})
+		return newSentence(slog.LevelWarn, "gave up the master role", successor, attr{"cause", cause})
 	case !t.Master.IsValid():
-		return say(slog.LevelInfo, "resigned; no successor was heard", attr{"cause", cause})
+		return newSentence(slog.LevelInfo, "resigned; no successor was heard", attr{"cause", cause})
 	}
-	return say(slog.LevelInfo, "handed over", successor, attr{"cause", cause})
+	return newSentence(slog.LevelInfo, "handed over", successor, attr{"cause", cause})
 }
 
 // ownCause returns what is behind the reason for which a router of this node steps back, and whether that is a failure.
 func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause string, failed bool) {
 	if reason == vrrp.ReasonGroupYielded {
-		router, reason = leaderOf(v, router, reason)
+		router, reason = initiatorOf(v, router, reason)
 	}
 	failure := b.failures[router]
 	priority := v.Priorities[router]
@@ -133,8 +133,8 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 	return string(reason), false
 }
 
-// leaderOf returns the member of a sync group that has caused the transition of the others, and its reason.
-func leaderOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.Reason) {
+// initiatorOf returns the member of a sync group that has caused the transition of the others, and its reason.
+func initiatorOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.Reason) {
 	group := v.InForce(router).Group
 	for _, name := range v.ByGroup[group] {
 		if role := v.Roles[name]; role.State == v.Roles[router].State && role.Reason != reason {
@@ -144,13 +144,15 @@ func leaderOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.Reas
 	return router, reason
 }
 
-// others is a view with the routers that the other nodes report.
-type others struct {
+// peerView is a view with the routers that the other nodes report.
+type peerView struct {
 	node.View
-	routers map[string]map[string]peer.Router // by run and name; filled on demand
+	// routers caches the routers of each message, by peer.Peer.Run and then by the name of the router.
+	routers map[string]map[string]peer.Router
 }
 
-func (o *others) router(p *peer.Peer, name string) peer.Router {
+// router returns what another node reports about a router. It is zero if the message does not have that router.
+func (o *peerView) router(p *peer.Peer, name string) peer.Router {
 	if o.routers[p.Run] == nil {
 		var names []string
 		if p.Config == o.Config.Digest() {
@@ -166,7 +168,7 @@ func (o *others) router(p *peer.Peer, name string) peer.Router {
 
 // find returns the newest message of the node that is or was master of a router, or nil. The source address of its
 // adverts may be unknown, or differ from that of its messages.
-func (o *others) find(router string, source netip.Addr) *peer.Peer {
+func (o *peerView) find(router string, source netip.Addr) *peer.Peer {
 	hasSource := func(p *peer.Peer) bool { return p.From.Unmap().WithZone("") == source.WithZone("") }
 	if p := o.newest(hasSource); p != nil {
 		return p
@@ -183,7 +185,7 @@ func (o *others) find(router string, source netip.Addr) *peer.Peer {
 }
 
 // newest returns the newest message that matches, or nil.
-func (o *others) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
+func (o *peerView) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
 	for i := range o.Peers {
 		p := &o.Peers[i]
 		if !matches(p) {
@@ -197,7 +199,7 @@ func (o *others) newest(matches func(*peer.Peer) bool) (found *peer.Peer) {
 }
 
 // name returns the name of the node that sends adverts from an address. It is the address if the node is unknown.
-func (o *others) name(router string, source netip.Addr) string {
+func (o *peerView) name(router string, source netip.Addr) string {
 	if !source.IsValid() {
 		return ""
 	}
@@ -207,22 +209,23 @@ func (o *others) name(router string, source netip.Addr) string {
 	return source.String()
 }
 
+// holds reports whether another node is master of a router, or is still handing it over.
 func holds(r peer.Router) bool {
 	return r.State == vrrp.Master.String() || r.State == vrrp.Leaving.String()
 }
 
-// becameMaster explains why a backup became master. The result known is false if a message of the previous master may
-// still tell more.
-func (o *others) becameMaster(t transition) (s sentence, known bool) {
+// explainTakeover explains why a backup became master. The result known is false if a message of the previous master
+// may still tell more.
+func (o *peerView) explainTakeover(t transition) (s sentence, known bool) {
 	router := t.Router
 	reason := t.Reason
 	source := t.Displaced
 	if reason == vrrp.ReasonGroupMaster {
-		router, reason = leaderOf(o.View, router, reason)
+		router, reason = initiatorOf(o.View, router, reason)
 		source = o.Roles[router].Displaced
 	}
 	if reason == vrrp.ReasonMasterDown && !source.IsValid() {
-		return say(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
+		return newSentence(slog.LevelInfo, "became master", attr{"cause", "no other master was heard"}), true
 	}
 
 	source = cmp.Or(source, t.before.Master)
@@ -254,13 +257,13 @@ func (o *others) becameMaster(t transition) (s sentence, known bool) {
 		cause, failed = o.reportedCause(p, router, reason)
 	}
 	if failed {
-		return say(slog.LevelWarn, "took over", attr{"from", from}, attr{"cause", cause}), known
+		return newSentence(slog.LevelWarn, "took over", attr{"from", from}, attr{"cause", cause}), known
 	}
-	return say(slog.LevelInfo, "became master", attr{"from", from}, attr{"cause", cause}), known
+	return newSentence(slog.LevelInfo, "became master", attr{"from", from}, attr{"cause", cause}), known
 }
 
 // reportedCause returns why another node is no longer master according to its message, and whether that is a failure.
-func (o *others) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
+func (o *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason) (cause string, failed bool) {
 	r := o.router(p, router)
 	block := o.InForce(router)
 	var down []string

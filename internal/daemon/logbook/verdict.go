@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// patience is how long a verdict may last that is normal while an operator starts, reboots or reloads one node
-	// after the other.
-	patience = 5 * time.Minute
+	// gracePeriod is how long a planned step excuses a bad verdict. Such verdicts are normal while an operator starts,
+	// reboots or reloads one node after the other.
+	gracePeriod = 5 * time.Minute
 	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a
 	// moment.
 	settleTime = 10 * time.Second
@@ -23,9 +23,12 @@ const (
 
 // loggedVerdict is the last verdict in the log.
 type loggedVerdict struct {
-	state   verdict.State
-	since   time.Time
-	excused time.Time // when it last had an excuse; zero if no warning is owed
+	state verdict.State
+	since time.Time
+	// warningDeferred is true if the verdict was logged only as information, because a planned step excused it.
+	// lastExcused is when that excuse last applied.
+	warningDeferred bool
+	lastExcused     time.Time
 }
 
 // Verdict must be called with each verdict that is computed. The argument lasting is true if it is new, and has
@@ -37,27 +40,28 @@ func (b *Book) Verdict(v node.View, f pair.Facts, present verdict.Verdict, lasti
 	switch {
 	case lasting:
 		// A verdict that has only improved is no news to those who were warned.
-		isNews := last.state == "" || present.State.Worse(last.state) || !last.excused.IsZero()
+		isNews := last.state == "" || present.State.Worse(last.state) || last.warningDeferred
 		alarming := present.State != verdict.OK && isNews
 		*last = loggedVerdict{state: present.State, since: v.Now}
 		if excused(f, present, 0) {
-			last.excused = v.Now
+			last.warningDeferred = true
+			last.lastExcused = v.Now
 		} else if alarming || outage(present.State) {
 			level = levelOf(present.State)
 		}
-	case present.State != last.state || last.excused.IsZero():
+	case present.State != last.state || !last.warningDeferred:
 		return
 	case excused(f, present, v.Now.Sub(last.since)):
-		last.excused = v.Now
+		last.lastExcused = v.Now
 		return
-	case v.Now.Sub(last.excused) < settleTime:
+	case v.Now.Sub(last.lastExcused) < settleTime:
 		return
 	default:
 		level = levelOf(present.State)
-		last.excused = time.Time{}
+		last.warningDeferred = false
 	}
 
-	s := say(level, "verdict",
+	s := newSentence(level, "verdict",
 		attr{"state", string(present.State)}, attr{"text", present.Text}, attr{"remedy", present.Remedy})
 	l := line{sentence: s}
 	for _, r := range concerned(v, f, present.State) {
@@ -82,7 +86,7 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 	starting := func(r pair.Router) bool {
 		return slices.ContainsFunc(r.On, func(on pair.On) bool { return on.Bar.Is(hindrance.Starting) })
 	}
-	young := age < patience
+	young := age < gracePeriod
 	switch present.State {
 	case verdict.Differs, verdict.Unknown:
 		return young
@@ -90,11 +94,11 @@ func excused(f pair.Facts, present verdict.Verdict, age time.Duration) bool {
 		return young && len(present.By) == 0 && slices.ContainsFunc(f.Routers, starting)
 	case verdict.NotRedundant:
 		standby := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return !slices.Contains(present.By, n.Name) })
-		missed := func(n pair.Node) bool {
-			rebooting := n.Stopped && f.Now.Sub(n.Heard) < patience
+		unexplained := func(n pair.Node) bool {
+			rebooting := n.Stopped && f.Now.Sub(n.Heard) < gracePeriod
 			return !rebooting && !n.Maintenance
 		}
-		planned := len(standby) > 0 && !slices.ContainsFunc(standby, missed)
+		planned := len(standby) > 0 && !slices.ContainsFunc(standby, unexplained)
 		return planned || (young && slices.ContainsFunc(f.Routers, starting))
 	}
 	return false
