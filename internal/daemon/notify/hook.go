@@ -20,9 +20,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// patience is the longest time for which a program without a timeout delays other hooks. It is also the timeout of an
-// HTTP request if the hook sets none.
-const patience = 10 * time.Second
+// defaultTimeout is the longest time for which a program without a timeout delays other hooks. It is also the timeout
+// of an HTTP request if the hook sets none.
+const defaultTimeout = 10 * time.Second
 
 const (
 	// maxResponse limits the size of the header and of the body of an HTTP response.
@@ -31,7 +31,7 @@ const (
 	minSecretLength = 6
 )
 
-// runProgram runs the program of a hook. If a program without a timeout takes longer than the constant patience,
+// runProgram runs the program of a hook. If a program without a timeout takes longer than defaultTimeout,
 // runProgram returns and the program continues.
 func (n *Notifier) runProgram(e Event, h Hook) error {
 	if h.Timeout > 0 {
@@ -54,7 +54,7 @@ func (n *Notifier) runProgram(e Event, h Hook) error {
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(patience):
+	case <-time.After(defaultTimeout):
 		close(gaveUp)
 		return nil
 	}
@@ -102,7 +102,7 @@ func (n *Notifier) execute(ctx context.Context, e Event, h Hook) error {
 
 // post delivers an event to the URL of a hook.
 func (n *Notifier) post(e Event, h Hook) error {
-	ctx, cancel := context.WithTimeout(n.base, cmp.Or(h.Timeout, patience))
+	ctx, cancel := context.WithTimeout(n.base, cmp.Or(h.Timeout, defaultTimeout))
 	defer cancel()
 	body, err := json.Marshal(e.body())
 	if err != nil {

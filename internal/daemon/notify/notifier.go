@@ -21,7 +21,7 @@ import (
 const (
 	// The first and the longest pause between attempts to deliver a state.
 	firstPause = time.Second
-	lastPause  = time.Minute
+	maxPause   = time.Minute
 	// killTimeout is how long Close waits for killed programs to end.
 	killTimeout = time.Second
 	// maxServiceHooks is how many hooks of services run at the same time. There may be thousands of real servers. Hooks
@@ -49,7 +49,7 @@ type Notifier struct {
 	Options
 	// Lost is the reason why the file of delivered states could not be read, or nil.
 	Lost   error
-	base   context.Context // of all hooks
+	base   context.Context // the parent context of all hooks; Close cancels it
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 
@@ -60,8 +60,8 @@ type Notifier struct {
 	// delivered maps each Subject.String to the state that was delivered last. That state is empty while the subject's
 	// hooks run, because a crash would leave the result unknown. Guarded by mu.
 	delivered map[string]State
-	// owed lists the hooks that must run even though the state was delivered. Guarded by mu.
-	owed    map[Subject][]Hook
+	// mustRun lists the hooks that must run even though the state was delivered. Guarded by mu.
+	mustRun map[Subject][]Hook
 	changes uint64 // how many times delivered has changed; guarded by mu
 	// running counts the running programs without a timeout. Guarded by mu.
 	running map[Subject]int
@@ -74,11 +74,11 @@ type Notifier struct {
 
 // queue holds the latest undelivered event of a subject.
 type queue struct {
-	pending *task
+	pending *task         // nil if no event waits
 	busy    bool          // a goroutine serves it
-	news    chan struct{} // capacity 1: pending was replaced
-	report  *Report
-	last    *task // the event of the report
+	wake    chan struct{} // ends the pause before a retry; it has capacity 1
+	report  *Report       // the result of the last delivery, or nil
+	last    *task         // the task that report is about
 }
 
 func (q *queue) dropReport() {
@@ -90,16 +90,16 @@ func (q *queue) dropReport() {
 type task struct {
 	Event
 	hooks []Hook
-	ready func(context.Context)
-	done  map[string]bool // programs and URLs that need no further attempt
-	tried bool
+	ready func(context.Context) // blocks until the hooks may run; may be nil
+	done  map[string]bool       // programs and URLs that need no further attempt
+	tried bool                  // the first attempt is over
 }
 
 // New returns a Notifier without hooks. It reads which states were delivered before.
 func New(o Options) *Notifier {
 	n := &Notifier{
 		Options:      o,
-		owed:         make(map[Subject][]Hook),
+		mustRun:      make(map[Subject][]Hook),
 		running:      make(map[Subject]int),
 		serviceHooks: semaphore.NewWeighted(maxServiceHooks),
 		queues:       make(map[Subject]*queue),
@@ -125,7 +125,7 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 		}
 		for _, h := range next[state] {
 			if !slices.ContainsFunc(n.hooks[s][state], h.same) {
-				n.owed[s] = append(n.owed[s], h)
+				n.mustRun[s] = append(n.mustRun[s], h)
 			}
 		}
 	}
@@ -134,7 +134,7 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 		aboutRemovedHook := q.last != nil && len(n.configured(q.last)) < len(q.last.hooks)
 		if aboutRemovedHook {
 			q.dropReport()
-			syncx.Wake(q.news)
+			syncx.Wake(q.wake)
 		}
 	}
 }
@@ -157,18 +157,18 @@ func (n *Notifier) Tell(e Event, ready func(context.Context)) {
 		return
 	}
 	if e.Again {
-		n.owed[e.Subject] = hooks[e.State]
+		n.mustRun[e.Subject] = hooks[e.State]
 	}
 	q := n.queues[e.Subject]
 	if q == nil {
-		q = &queue{news: make(chan struct{}, 1)}
+		q = &queue{wake: make(chan struct{}, 1)}
 		n.queues[e.Subject] = q
 	}
 	if p := q.pending; p != nil && p.State == e.State {
 		e = p.Event // keep the reason of the change
 	}
 	q.pending = &task{Event: e, hooks: hooks[e.State], ready: ready, done: make(map[string]bool)}
-	syncx.Wake(q.news)
+	syncx.Wake(q.wake)
 	if !q.busy {
 		q.busy = true
 		n.work.Go(func() { n.serve(e.Subject, q) })
@@ -230,19 +230,19 @@ func (n *Notifier) Close(ctx context.Context) {
 // serve delivers the events of one subject until none is waiting.
 func (n *Notifier) serve(s Subject, q *queue) {
 	pause := firstPause
-	var again *task
+	var retry *task
 	for {
-		t := n.next(s, q, again)
+		t := n.next(s, q, retry)
 		if t == nil {
 			return
 		}
-		if t != again {
+		if t != retry {
 			pause = firstPause
 			if t.ready != nil {
 				t.ready(n.base)
 			}
 		}
-		again = nil
+		retry = nil
 		if len(t.hooks) == 0 {
 			n.recordDelivered(s, t.State)
 			continue
@@ -276,51 +276,51 @@ func (n *Notifier) serve(s Subject, q *queue) {
 
 		report.Again = time.Now().Add(pause)
 		n.setReport(q, t, report)
-		again = t
+		retry = t
 		n.awaitRetry(q, pause)
-		pause = min(2*pause, lastPause)
+		pause = min(2*pause, maxPause)
 	}
 }
 
-// next returns the waiting event. If there is none, it returns the argument "again", which is the event whose delivery
+// next returns the waiting event. If there is none, it returns the argument retry, which is the event whose delivery
 // failed. If neither exists, it returns nil, and the caller must stop serving the queue. Hooks that were removed from
 // the configuration are not retried.
-func (n *Notifier) next(s Subject, q *queue, again *task) *task {
+func (n *Notifier) next(s Subject, q *queue, retry *task) *task {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if again != nil {
-		again.hooks = n.configured(again)
-		if len(again.hooks) == 0 {
+	if retry != nil {
+		retry.hooks = n.configured(retry)
+		if len(retry.hooks) == 0 {
 			q.dropReport()
 		}
 	}
 	for {
-		t := again
+		t := retry
 		if q.pending != nil {
 			t = q.pending
 			q.pending = nil
-			sameState := again != nil && again.State == t.State
-			if sameState && len(n.owed[s]) == 0 {
-				t.done = again.done // do not repeat its finished hooks
+			sameState := retry != nil && retry.State == t.State
+			if sameState && len(n.mustRun[s]) == 0 {
+				t.done = retry.done // do not repeat its finished hooks
 			}
 		}
-		again = nil
+		retry = nil
 		if t == nil || n.base.Err() != nil {
 			q.busy = false
 			return nil
 		}
 
 		select {
-		case <-q.news: // discard the wake-up for this event
+		case <-q.wake: // discard the wake-up for this event
 		default:
 		}
-		owed := n.owed[s]
-		delete(n.owed, s)
+		mustRun := n.mustRun[s]
+		delete(n.mustRun, s)
 		if n.delivered[s.String()] != t.State {
 			return t
 		}
-		if len(owed) > 0 {
-			t.hooks = owed
+		if len(mustRun) > 0 {
+			t.hooks = mustRun
 			t.done = make(map[string]bool)
 			return t
 		}
@@ -331,7 +331,7 @@ func (n *Notifier) next(s Subject, q *queue, again *task) *task {
 func (n *Notifier) awaitRetry(q *queue, pause time.Duration) {
 	select {
 	case <-time.After(pause):
-	case <-q.news:
+	case <-q.wake:
 	case <-n.base.Done():
 	}
 }
@@ -348,12 +348,12 @@ func (n *Notifier) recordDelivered(s Subject, state State) {
 	n.mu.Lock()
 	n.delivered[s.String()] = state
 	n.changes++
-	own := n.changes
+	thisChange := n.changes
 	n.mu.Unlock()
 
 	n.saving.Lock()
 	defer n.saving.Unlock()
-	if n.saved >= own {
+	if n.saved >= thisChange {
 		return // saved together with a later change
 	}
 
@@ -396,8 +396,9 @@ func (n *Notifier) runHooks(t *task) error {
 
 // complete reports whether all hooks have finished.
 func (t *task) complete() bool {
-	open := func(key string) bool { return key != "" && !t.done[key] }
-	return !slices.ContainsFunc(t.hooks, func(h Hook) bool { return open(h.program()) || open(h.URL) })
+	pending := func(key string) bool { return key != "" && !t.done[key] }
+	unfinished := func(h Hook) bool { return pending(h.program()) || pending(h.URL) }
+	return !slices.ContainsFunc(t.hooks, unfinished)
 }
 
 // recipients returns the names of the hooks for Report.To.

@@ -218,7 +218,7 @@ func TestProgramWithoutLimit(t *testing.T) {
 		synctest.Wait()
 		r.takes = 0
 		r.tell("unlimited", Backup)
-		time.Sleep(patience - time.Second)
+		time.Sleep(defaultTimeout - time.Second)
 		r.want("while the next state waits", "/promote")
 		time.Sleep(time.Second)
 		r.want("when it no longer waits", "/backup")
@@ -296,7 +296,7 @@ func TestURLIsTriedUntilItAnswers(t *testing.T) {
 		}
 		r.did, r.deaf = nil, false
 		r.mu.Unlock()
-		time.Sleep(lastPause)
+		time.Sleep(maxPause)
 		r.want("once it answers", "POST http://host/x?secret")
 		time.Sleep(time.Hour)
 		r.want("then")

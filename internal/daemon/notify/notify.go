@@ -38,6 +38,7 @@ func (s State) upper() string { return strings.ToUpper(string(s)) }
 
 // Subject is what an event is about.
 type Subject struct {
+	// Group is set if Name is a sync group. If none of Group, Service and Anycast is set, Name is a [[vrrp]] block.
 	Group bool
 	Name  string
 	// Peers is set for events about the other nodes. These events have a separate queue.
@@ -118,12 +119,13 @@ type Hooks map[State][]Hook
 // arguments returns the command line of a hook.
 func (h Hook) arguments(e Event) []string {
 	if h.Words {
-		return slices.Concat(h.Command, e.words())
+		return slices.Concat(h.Command, e.keepalivedArguments())
 	}
 	return h.Command
 }
 
-func (e Event) words() []string {
+// keepalivedArguments returns the arguments that Hook.Words describes.
+func (e Event) keepalivedArguments() []string {
 	return []string{e.Subject.kind(), e.Subject.Name, e.State.upper(), strconv.Itoa(int(e.Priority))}
 }
 

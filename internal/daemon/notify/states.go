@@ -25,9 +25,9 @@ func hookState(role desired.Role) State {
 		return Backup
 	case vrrp.ReasonShutdown, vrrp.ReasonRemoved, vrrp.ReasonMaintenance:
 		return Stop
-		// A router that is starting has no state yet. A handover that ends was already reported when it began.
 	case "", vrrp.ReasonStart, vrrp.ReasonWaiting, vrrp.ReasonHandover, vrrp.ReasonResumed,
 		vrrp.ReasonReplaced, vrrp.ReasonSuccessor, vrrp.ReasonHandoverTimeout:
+		// A router that is starting has no state yet. A handover that ends was already reported when it began.
 		return ""
 	}
 	return Fault

@@ -17,13 +17,14 @@ import (
 // Watcher decides which events the hooks get. It is a state machine: it has no goroutine, clock or file. Its methods
 // record what has happened, and Advance returns the events that follow from it.
 type Watcher struct {
-	config  *config.Config    // whose hooks are set; nil before the first call of Advance
-	latest  map[Subject]State // the last state that was returned
-	stopped bool              // the stop of the node was returned
+	config  *config.Config    // the configuration in the last call of Advance; nil before the first
+	latest  map[Subject]State // the state in the last event of each subject
+	stopped bool              // Advance has returned the events for the stop of the node
 
+	// These fields hold what was recorded since the last call of Advance.
 	transitions []vrrp.Transition
-	again       []string // routers
-	redundancy  *verdict.Verdict
+	toRepeat    []string         // the routers whose hooks must run again; see Repeat
+	redundancy  *verdict.Verdict // nil if there is no new verdict
 }
 
 // Inputs is what the states of the subjects depend on, besides the view of the node.
@@ -32,14 +33,14 @@ type Inputs struct {
 	// Probes is nil if the pools have not changed since the last call.
 	Probes *desired.Probes
 	Health map[string]healthcheck.Verdict
-	// Told is Notifier.Told.
+	// Told returns the state that was last delivered for a subject; see Notifier.Told.
 	Told func(Subject) State
 }
 
 // Work is what the caller of Advance passes to the Notifier, in the order of the fields.
 type Work struct {
 	Removed []Event           // for the hooks of subjects that the configuration no longer has
-	Hooks   map[Subject]Hooks // nil if they stay
+	Hooks   map[Subject]Hooks // the new hooks; nil if they have not changed
 	Events  []Event
 }
 
@@ -51,7 +52,7 @@ func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.trans
 
 // Repeat makes the hooks of a master run again after a split brain. The hooks of the second master might have moved a
 // resource to that node, such as a floating cloud address.
-func (w *Watcher) Repeat(router string) { w.again = append(w.again, router) }
+func (w *Watcher) Repeat(router string) { w.toRepeat = append(w.toRepeat, router) }
 
 // Redundancy records a new verdict on the pair.
 func (w *Watcher) Redundancy(v verdict.Verdict) { w.redundancy = &v }
@@ -86,7 +87,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 			events = append(events, news...)
 		}
 	}
-	for _, name := range w.again {
+	for _, name := range w.toRepeat {
 		for _, e := range roles.events(name, v.Roles[name].Reason) {
 			e.Again = true
 			if e.State == Master {
@@ -115,7 +116,7 @@ func (w *Watcher) Advance(v node.View, in Inputs) (work Work) {
 	}
 
 	w.transitions = nil
-	w.again = nil
+	w.toRepeat = nil
 	w.redundancy = nil
 	w.stopped = v.Stopping
 	work.Events = w.complete(v, events)
@@ -226,7 +227,7 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 	effective := v.Priorities[router]
 	block := config.Block(router)
 	role.Reason = reason // the role may have changed since
-	role = v.seen(router, role)
+	role = v.forHooks(router, role)
 	e := Event{Subject: Subject{Name: block}, Reason: string(role.Reason), Detail: effective.Why, At: role.Since}
 	if state := groupState(v.rolesOf(block)); state != "" {
 		e.State = state
@@ -256,9 +257,9 @@ func (v *rolesView) stateOf(group *config.SyncGroup) State {
 	return state
 }
 
-// seen returns the role of a virtual router for its hooks. While the node stops, every role is a shutdown. If
+// forHooks returns the role of a virtual router as hooks see it. While the node stops, every role is a shutdown. If
 // something keeps the virtual router out of the election after a handover, that cause becomes the reason of the role.
-func (v *rolesView) seen(router string, role desired.Role) desired.Role {
+func (v *rolesView) forHooks(router string, role desired.Role) desired.Role {
 	if v.Stopping {
 		return desired.Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Since: v.Now}
 	}
@@ -280,7 +281,7 @@ func (v *rolesView) seen(router string, role desired.Role) desired.Role {
 func (v *rolesView) rolesOf(blocks ...string) (roles []desired.Role) {
 	for _, block := range blocks {
 		for _, name := range v.ByBlock[block] {
-			roles = append(roles, v.seen(name, v.Roles[name]))
+			roles = append(roles, v.forHooks(name, v.Roles[name]))
 		}
 	}
 	return roles
