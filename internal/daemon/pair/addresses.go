@@ -22,7 +22,7 @@ func (v *Pair) compareAddresses(block config.VRRP, nodes []On) {
 			continue
 		}
 		missing := firstMissing(block.VIPs(), v.configured(on.Node))
-		if on.Node == v.Config.Node && !on.Master {
+		if on.Node == v.Config.Node && !on.Master { // a backup here must have the addresses of the master
 			for _, other := range nodes {
 				if !other.Master {
 					continue
@@ -105,7 +105,7 @@ func (v *Pair) Omits(node string, address netip.Addr) bool {
 	return firstMissing([]netip.Addr{address}, v.configured(node)).IsValid()
 }
 
-// gap returns the value of On.Gap.
+// gap returns the value of On.Gap. The predicate completes a sentence that begins with the address, as in "is missing".
 func gap(address netip.Addr, predicate string) hindrance.Hindrance {
 	return hindrance.Of(hindrance.Address, address.String()).Described(predicate)
 }

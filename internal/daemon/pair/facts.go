@@ -86,9 +86,9 @@ type On struct {
 	Master bool
 	// Leaving is set if another node has last reported that it gives the role up. It may have stopped since.
 	Leaving bool
-	// Lack is what the node's host lacks to serve the router. Without is the address that the node cannot hold for that
-	// reason. It is zero if the lack concerns only the services.
-	Lack    hindrance.Hindrance
+	// Lack is what the node's host is missing to serve the router. It is zero if nothing is missing.
+	Lack hindrance.Hindrance
+	// Without is the address that the node cannot hold because of Lack. It is zero if Lack concerns only the services.
 	Without netip.Addr
 	// Servers names the servers on this node that are down, even if Lack has another cause. It is zero for other nodes.
 	Servers hindrance.Hindrance
@@ -101,8 +101,9 @@ type On struct {
 	// Untaken is set if a cloud does not route the addresses to the node. It completes a sentence that begins with the
 	// node's name, as in "is taking it".
 	Untaken string
-	// Can is set if the node is a backup in the election. Bar is what keeps it out, or makes it the last resort.
+	// Can is set if the node can take over: it is a backup that takes part in the election.
 	Can bool
+	// Bar is what keeps the node out of the election, or makes it the last resort. It is zero if nothing does.
 	Bar hindrance.Hindrance
 	// Priority is the effective priority, or zero if it is unknown.
 	Priority uint8

@@ -16,7 +16,10 @@ import (
 
 // OtherMaster is a second master of a virtual router of which this node is master.
 type OtherMaster struct {
-	Since, Seen    time.Time // Since is zero if there is no second master now
+	// Since is when the split brain began. It is zero if there is no second master now. Seen is when the last evidence
+	// of it arrived.
+	Since, Seen time.Time
+	// With is the IP or MAC address of the second master. Evidence is ByAdverts, ByARP or ByBeacons.
 	With, Evidence string
 	// Director is the IP address of the director whose MAC address is in the field With. It is zero if there is no such
 	// director, or if With already holds the IP address.
@@ -25,7 +28,8 @@ type OtherMaster struct {
 	Server netip.Addr
 	// Address is the virtual address for which the second master answered. It is zero if the second master sends
 	// adverts.
-	Address  netip.Addr
+	Address netip.Addr
+	// Episodes counts the split brains of the router.
 	Episodes uint64
 }
 

@@ -34,7 +34,7 @@ const reportDelay = peer.Every + peer.Every/2
 
 // Pair holds what this director has observed and heard.
 type Pair struct {
-	Now, Since   time.Time
+	Now, Since   time.Time // Since is when this node started to listen to the other nodes
 	Config       *config.Config
 	Roles        map[string]desired.Role
 	Priorities   map[string]track.EffectivePriority
@@ -81,7 +81,7 @@ type Lack struct {
 	Address netip.Addr
 }
 
-// Believing returns the pair without the messages of directors that are not Trusted.
+// Believing returns a copy of the pair that has only the messages of Trusted directors.
 func (v Pair) Believing() Pair {
 	v.Peers = Trusted(v.Config, v.Masters, v.Peers)
 	return v
@@ -89,8 +89,8 @@ func (v Pair) Believing() Pair {
 
 // Facts combines the state of this node with the reports of the other nodes.
 func (v *Pair) Facts() Facts {
-	believing := v.Believing()
-	v = &believing
+	trusted := v.Believing()
+	v = &trusted // work on a copy, so that the Pair of the caller stays unchanged
 	v.nodes = v.Config.Nodes()
 	if len(v.nodes) == 0 {
 		v.nodes = []string{v.Config.Node}
@@ -169,6 +169,7 @@ func (v *Pair) newest(matches func(*peer.Peer) bool) *peer.Peer {
 	return newest
 }
 
+// routerFacts returns the state of a block's virtual router on each node.
 func (v *Pair) routerFacts(block config.VRRP) Router {
 	out := Router{Name: block.Name, Address: block.Name, Unnamed: v.unnamed, On: make([]On, 0, len(v.nodes))}
 	if moved := block.Moved(); len(moved) > 0 {
@@ -335,7 +336,8 @@ func (v *Pair) localState(block config.VRRP, name string, role desired.Role) On 
 	return on
 }
 
-// remoteState returns the state of a router on another node, from its messages and its adverts.
+// remoteState returns the state of a router on another node, from its messages and its adverts. The argument role is
+// that of this node, and master is the result of masterHeard.
 func (v *Pair) remoteState(node, name string, role desired.Role, master string) On {
 	on := On{Node: node, Master: node == master}
 	p := v.alive(node)
@@ -388,7 +390,7 @@ func (v *Pair) silentSince(p *peer.Peer, role desired.Role) time.Time {
 
 // RoutersOf returns the routers that another director reports, by name.
 func (v *Pair) RoutersOf(p *peer.Peer) map[string]peer.Router {
-	if all, derived := v.reported[p.Node]; derived {
+	if all, cached := v.reported[p.Node]; cached {
 		return all
 	}
 	if v.reported == nil {

@@ -10,7 +10,8 @@ import (
 )
 
 // Standing lists all that hinders a node from taking a virtual router over and serving its clients, the most basic
-// cause first. It is empty if nothing does.
+// cause first. It is empty if nothing does. A hindrance that keeps the node out of the election is called a bar. One
+// that makes clients fail while the node is master is called a harm.
 type Standing []hindrance.Hindrance
 
 // Has reports whether there is a hindrance of one of the given kinds.
@@ -74,7 +75,7 @@ func (f Facts) Standing(r Router, on On) Standing {
 	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
-	takesPart := on.Master || on.Can
+	takesPart := on.Master || on.Can // in the election
 	absenceExplained := on.Untold || on.Bar.Bars()
 	claimsToLead := on.Leader && !on.Master && !replica
 

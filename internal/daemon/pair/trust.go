@@ -47,7 +47,8 @@ func related(c *config.Config, p peer.Peer) bool {
 // names no nodes, only the earliest related sender is trusted.
 func Trusted(c *config.Config, masters []netip.Addr, all []peer.Peer) []peer.Peer {
 	named := c.Nodes()
-	holders := map[string]netip.Addr{c.Node: {}} // by node name; no other sender may use the name of this node
+	// holders maps each node name to the sender that may use it. No sender may use the name of this node.
+	holders := map[string]netip.Addr{c.Node: {}}
 	nameOf := func(p peer.Peer) string {
 		if len(named) == 0 {
 			return ""
