@@ -14,7 +14,8 @@ import (
 // would. That node last ran the configuration with the digest theirs. The argument replaced lists the digests from
 // which a node may follow.
 //
-// No accepted change alters how the nodes hear each other, so no series of such changes does.
+// It compares only two successive configurations. That is enough: no accepted change alters how the nodes hear each
+// other, so a series of accepted changes cannot alter it either.
 func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
 	const later = "repeat this when it is back"
 	const alone = later + ", or change each node with haldir reload"
@@ -32,7 +33,7 @@ func whyNotFollowed(running, next *config.Config, theirs string, replaced []stri
 	return ""
 }
 
-// channels describes the ways on which a director talks to others, in a fixed order.
+// channels returns the settings with which a director reaches the others, as sorted texts that can be compared.
 func channels(c *config.Config) []string {
 	all := slicesx.Map(c.VRRP, func(v config.VRRP) string { return fmt.Sprintln(v.Interface, v.HMAC, v.Peers) })
 	slices.Sort(all)

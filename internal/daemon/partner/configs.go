@@ -23,7 +23,7 @@ import (
 const ConfirmedFile = "confirmed.json"
 
 var (
-	// unfollowed stands while this node cannot apply a change that it has missed.
+	// unfollowed is the problem that this node cannot apply a change that it has missed.
 	unfollowed = problems.Kind{
 		Log:   "cannot apply the configuration of the other node; retrying",
 		Level: slog.LevelError,
@@ -42,8 +42,8 @@ var (
 type otherConfig struct {
 	digest       string
 	files        []config.Text
-	differences  []string
-	comparedWith string // the digest of our configuration at that time
+	differences  []string // from our configuration, one line each
+	comparedWith string   // the digest of our configuration when the differences were computed
 }
 
 // configs feeds a configSync, and carries out its actions. It also knows how the configurations of the partners
@@ -60,7 +60,7 @@ type configs struct {
 	mu            sync.Mutex
 	sync          configSync
 	confirmedFile *statefile.File[api.Confirmed]
-	partnersFile  *statefile.File[map[string]acquaintance]
+	partnersFile  *statefile.File[map[string]partnerInfo]
 	different     map[string]otherConfig // by node
 }
 
@@ -70,7 +70,7 @@ func newConfigs(r *reload.Reloader, state *statefile.Folder, env node.Env, wake 
 		env:           env,
 		wake:          wake,
 		confirmedFile: statefile.NewFile[api.Confirmed](state, ConfirmedFile, unsavedChange),
-		partnersFile:  statefile.NewFile[map[string]acquaintance](state, "partners.json", unsavedPartners),
+		partnersFile:  statefile.NewFile[map[string]partnerInfo](state, "partners.json", unsavedPartners),
 		different:     make(map[string]otherConfig),
 	}
 	partners := c.partnersFile.Load("a reload of the pair is refused until the other node has answered")
@@ -79,7 +79,7 @@ func newConfigs(r *reload.Reloader, state *statefile.Folder, env node.Env, wake 
 	return c
 }
 
-func describe(s reload.State) localConfig {
+func localConfigOf(s reload.State) localConfig {
 	return localConfig{
 		digest:      s.Config.Digest(),
 		settled:     s.Settled(),
@@ -88,7 +88,7 @@ func describe(s reload.State) localConfig {
 	}
 }
 
-// state returns a copy of the state machine, for questions.
+// state returns a copy of the state machine, which the caller may read without the mutex.
 func (c *configs) state() configSync {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,11 +107,11 @@ func (c *configs) handle(in input) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	local := describe(c.reloader.State())
+	local := localConfigOf(c.reloader.State())
 	c.carryOut(c.sync.step(now, local, in))
 }
 
-// carryOut does not block. The caller holds the mutex.
+// carryOut performs the actions of the state machine. It does not block. The caller holds the mutex.
 func (c *configs) carryOut(actions []action) {
 	for _, a := range actions {
 		switch a := a.(type) {
@@ -123,7 +123,7 @@ func (c *configs) carryOut(actions []action) {
 		case ask:
 			c.wake()
 		case confirm:
-			c.env.Go(func() { _, _ = c.reloader.Confirm(c.asOn(a.as), reload.AllNodes, c.installed) })
+			c.env.Go(func() { _, _ = c.reloader.Confirm(c.onBehalfOf(a.confirmedOn), reload.AllNodes, c.installed) })
 		case follow:
 			files := c.different[a.from].files
 			c.env.Go(func() { c.follow(a, files) })
@@ -131,8 +131,8 @@ func (c *configs) carryOut(actions []action) {
 	}
 }
 
-// asOn returns the context of a step that an operator has ordered on another node.
-func (c *configs) asOn(name string) context.Context { return c.env.As("haldir, as on " + name) }
+// onBehalfOf returns the context of a step that an operator has ordered on another node.
+func (c *configs) onBehalfOf(name string) context.Context { return c.env.As("haldir, as on " + name) }
 
 // Export implements Shared. Only an answer carries files, and only if the other node needs them.
 func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchange) error {
@@ -142,7 +142,8 @@ func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchang
 	to.Digest = s.Config.Digest()
 	to.Confirmed = c.sync.confirmed
 	to.Waits = s.WaitsOnPair() || c.confirming.Load() > 0
-	if theirs.Digest == "" {
+	isRequest := theirs.Digest == ""
+	if isRequest {
 		to.Known = c.different[theirs.Node].digest
 	} else if theirs.Digest != to.Digest && theirs.Known != to.Digest {
 		to.Files = s.Config.Texts
@@ -170,7 +171,7 @@ func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) e
 		haveFiles: other.digest == theirs.Digest,
 		overtaken: s.Config != compared,
 	}
-	c.carryOut(c.sync.step(time.Now(), describe(s), answer))
+	c.carryOut(c.sync.step(time.Now(), localConfigOf(s), answer))
 	return nil
 }
 
@@ -199,7 +200,7 @@ func (c *configs) compare(running *config.Config, known otherConfig, theirs api.
 // follow applies a change that was confirmed on another node while this node was away. Only the first failure is
 // reported.
 func (c *configs) follow(f follow, files []config.Text) {
-	ctx := c.asOn(f.from)
+	ctx := c.onBehalfOf(f.from)
 	request := api.ReconfigureRequest{DryRun: true, Change: &api.Change{From: f.from, Files: files}}
 	if f.again {
 		check, err := c.reloader.Reconfigure(ctx, request, reload.AllNodes)

@@ -20,7 +20,7 @@ import (
 // keepTimeout is how long the other nodes may take to confirm a change.
 const keepTimeout = 10 * time.Second
 
-// The values of the argument all of endWaits.
+// The values of the argument includeReached of endWaits.
 const (
 	knownToWait = false
 	alsoReached = true
@@ -47,21 +47,24 @@ func (p *Pair) RollBack(ctx context.Context, request api.ReconfigureRequest) (ap
 	return result, err
 }
 
-// endWaits confirms or undoes a change of the pair on the partners on which it is known to wait. If all is set, it
-// also asks those that answered last. It uses the addresses at which they last answered, because the change may keep
-// the nodes from hearing each other. It returns the partners that had such a change, and those that did not answer.
-func (p *Pair) endWaits(ctx context.Context, all bool, end func(api.Partner) error) (asked []api.Partnership) {
+// endWaits confirms or undoes a change of the pair on the partners on which it is known to wait. If includeReached
+// is set, it also asks those that answered the last exchange. It uses the addresses at which they last answered,
+// because the change may keep the nodes from hearing each other. It returns the partners that had such a change, and
+// those that did not answer.
+func (p *Pair) endWaits(
+	ctx context.Context, includeReached bool, end func(api.Partner) error,
+) (asked []api.Partnership) {
 	known := p.configs.state().partners
 	reached := p.last.Load().reached
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		last := known[name]
 		answered := slices.ContainsFunc(reached, func(r peer.Peer) bool { return r.Node == name })
-		mayWait := last.Waits || (all && answered)
+		mayWait := last.Waits || (includeReached && answered)
 		if !mayWait {
 			continue
 		}
 		other := peer.Peer{Message: peer.Message{Node: name}, Interface: last.Interface, From: last.Address}
-		client := p.link.Client(other, p.signature(ctx))
+		client := p.link.Client(other, p.operatorName(ctx))
 		err := end(client)
 		switch {
 		case errors.Is(err, api.ErrInvalid): // it has no such change
@@ -99,7 +102,7 @@ func (p *Pair) withdrawOffer() (warnings []string) {
 	return warnings
 }
 
-// Keep implements api.Partner.
+// Keep implements api.Partner. It confirms a change of the pair on this node, at the request of a partner.
 func (p *Pair) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	return p.Reloader.Confirm(ctx, reload.AllNodes, p.configs.installed)
 }
@@ -131,7 +134,10 @@ func (p *Pair) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 			result.Others = append(result.Others, o)
 		}
 	}
-	if err == nil || len(result.Others) == 0 {
+	if err == nil {
+		return result, nil
+	}
+	if len(result.Others) == 0 {
 		return result, err
 	}
 

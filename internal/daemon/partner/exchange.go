@@ -74,7 +74,7 @@ func (p *Pair) exchangeOnce() []api.Partnership {
 	defer cancel()
 	if p.Keyed() {
 		p.exchangeWithAll(ctx, &next)
-		next.excuse(p.last.Load())
+		next.setShown(p.last.Load())
 		p.Reloader.Install(p.configs.installed)
 	}
 	before := p.last.Swap(&next)
@@ -86,9 +86,9 @@ func (p *Pair) exchangeOnce() []api.Partnership {
 	return next.results
 }
 
-// excuse sets the results for the status. A node that could not be reached keeps its previous result, until an exchange
-// fails that begins an ExchangeInterval later. A link that has just returned loses the first packets.
-func (o *outcome) excuse(before *outcome) {
+// setShown sets the results for the status. A node that could not be reached keeps its previous result until it has
+// been unreachable for an ExchangeInterval, because a link that has just returned loses the first packets.
+func (o *outcome) setShown(before *outcome) {
 	o.shown = slices.Clone(o.results)
 	for i, r := range o.results {
 		began, unreached := o.unreached[r.Node]
@@ -150,7 +150,7 @@ func (p *Pair) exchangeWithAll(ctx context.Context, o *outcome) {
 		case errs[i] != nil && pair.Stopped(other): // it counts as silent
 		case errs[i] != nil:
 			problems[other.Node] = reason(errs[i])
-			if lostOnTheWay(errs[i]) {
+			if isUnreachable(errs[i]) {
 				o.unreached[other.Node] = began
 			}
 		default:
@@ -191,6 +191,7 @@ func (p *Pair) Exchange(ctx context.Context, theirs api.Exchange) (api.Exchange,
 	return p.export(ctx, theirs)
 }
 
+// export builds a message with the records of this node. For theirs, see Shared.Export.
 func (p *Pair) export(ctx context.Context, theirs api.Exchange) (api.Exchange, error) {
 	ours := api.Exchange{Node: p.name()}
 	for _, s := range p.Shared {
@@ -202,6 +203,7 @@ func (p *Pair) export(ctx context.Context, theirs api.Exchange) (api.Exchange, e
 	return ours, nil
 }
 
+// merge checks that a message is from the expected node, and adopts its newer records. For answered, see Shared.Merge.
 func (p *Pair) merge(ctx context.Context, from string, theirs api.Exchange, answered bool) error {
 	if name := p.name(); theirs.Node != from || from == name {
 		return api.Invalid("the node that answers is called %q, and this one %q", theirs.Node, name)

@@ -78,7 +78,7 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	}
 
 	var stamp int64
-	by := p.signature(ctx)
+	by := p.operatorName(ctx)
 	err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
 		switch {
 		case v.Stopping:
@@ -122,7 +122,7 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 	if err != nil {
 		return result, fmt.Errorf("waiting for %s: %w", request.Node, err)
 	}
-	inMaintenance := !answer.Revoked
+	inMaintenance := !answer.Revoked // a revoked record means that the maintenance is off
 	result.Done = inMaintenance == request.On
 	if !result.Done {
 		result.Refused = answer.Reason
@@ -139,19 +139,23 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 
 // awaitAnswer waits until the record of a node's maintenance is newer than the order with the given stamp.
 func (p *Pair) awaitAnswer(ctx context.Context, name string, stamp int64) (answer desired.Override, err error) {
-	for err == nil {
+	for {
 		var seen node.View
 		err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
 			answer = b.MaintenanceOf(name)
 			seen.Changed = v.Changed
 			return nil
 		})
-		if err != nil || answer.Stamp > stamp {
-			break
+		if err != nil {
+			return answer, err
 		}
-		err = seen.AwaitChange(ctx)
+		if answer.Stamp > stamp {
+			return answer, nil
+		}
+		if err := seen.AwaitChange(ctx); err != nil {
+			return answer, err
+		}
 	}
-	return answer, err
 }
 
 // resumeMaintenance compares the maintenance with its record at a start. It runs in Node.Visit.
@@ -195,8 +199,8 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 		}
 
 		failed := func(h api.Handover) bool { return h.Problem != "" }
-		if stays, found := slicesx.Find(result.Handovers, failed); found {
-			result.Refused += fmt.Sprintf(" (%s: %s)", stays.Router, stays.Problem)
+		if first, found := slicesx.Find(result.Handovers, failed); found {
+			result.Refused += fmt.Sprintf(" (%s: %s)", first.Router, first.Problem)
 		}
 		p.env.Log.Warn("maintenance refused", "by", order.By, "reason", result.Refused)
 		p.env.Record(journal.Event{

@@ -65,16 +65,16 @@ type Pair struct {
 	wake      chan struct{} // starts an exchange
 	exchanges syncx.Rounds[[]api.Partnership]
 
-	last   atomic.Pointer[outcome]
-	drains sync.Map // the drains of each partner as desired.Overrides, by node
+	last   atomic.Pointer[outcome] // the outcome of the last exchange; never nil
+	drains sync.Map                // the drains of each partner as desired.Overrides, by node
 }
 
 // outcome is the result of an exchange with all other directors. It is replaced, never changed.
 type outcome struct {
 	results []api.Partnership
 	reached []peer.Peer       // the directors that answered
-	shown   []api.Partnership // the results for the status; see excuse
-	// unreached is, by node, since when no packet of an exchange has arrived there.
+	shown   []api.Partnership // the results that the status shows; see setShown
+	// unreached maps each node that gives no answer at all to the start of the first exchange that failed in that way.
 	unreached map[string]time.Time
 	keyErr    error // why the keys are not used
 }
@@ -130,8 +130,8 @@ func (p *Pair) Report() Report {
 // name returns the name of this node.
 func (p *Pair) name() string { return p.Reloader.State().Config.Node }
 
-// signature returns the text that tells the other directors which operator made a request, and on which node.
-func (p *Pair) signature(ctx context.Context) string {
+// operatorName returns the text that tells the other directors which operator made a request, and on which node.
+func (p *Pair) operatorName(ctx context.Context) string {
 	return api.CallerOf(ctx).String() + " on " + p.name()
 }
 

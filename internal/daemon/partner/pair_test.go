@@ -147,7 +147,7 @@ func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 		{Message: peer.Message{Node: "without a key"}, From: from, Last: long},
 	}
 	p.node = n
-	p.configs.sync.partners = map[string]acquaintance{"lvs2": {Address: from}}
+	p.configs.sync.partners = map[string]partnerInfo{"lvs2": {Address: from}}
 	var o outcome
 	p.exchangeWithAll(t.Context(), &o)
 	if !slices.Equal(o.results, []api.Partnership{{Node: "lvs2", Problem: silent}}) {

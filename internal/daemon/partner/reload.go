@@ -31,9 +31,9 @@ type pairStep struct {
 	apply func(context.Context, api.ReconfigureRequest) (api.ReloadResult, error)
 }
 
-// run performs the step. The result wrong lists all errors, each prefixed with the node name. The result err is set if
-// the node has not answered.
-func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (wrong []string, err error) {
+// run performs the step. The result errorLines lists all errors, each prefixed with the node name. The result err is
+// set if the node has not answered.
+func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (errorLines []string, err error) {
 	s.ReloadResult, err = s.apply(ctx, request)
 	if err != nil {
 		s.Errors = []string{err.Error()}
@@ -56,15 +56,15 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	}
 	steps := []pairStep{{NodeReload: api.NodeReload{Node: next.Config.Node}, apply: p.Apply}}
 	for _, other := range p.last.Load().reached {
-		client := p.link.Client(other, p.signature(ctx))
+		client := p.link.Client(other, p.operatorName(ctx))
 		steps = append(steps, pairStep{NodeReload: api.NodeReload{Node: other.Node}, apply: client.Apply})
 	}
 
-	result := api.ReloadResult{At: time.Now(), Errors: p.obstacles(others, next.Config)}
+	result := api.ReloadResult{At: time.Now(), Errors: p.partnersLeftBehind(others, next.Config)}
 	master := false
 	err = p.node.Visit(ctx, func(v node.View, b *override.Book) error {
 		master = slices.ContainsFunc(v.Routers, v.IsMaster)
-		result.Errors = append(result.Errors, splits(v, b, next)...)
+		result.Errors = append(result.Errors, splitBrainErrors(v, b, next)...)
 		return nil
 	})
 	if err != nil {
@@ -75,12 +75,14 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 		change.Digest = next.Config.Digest()
 	}
 	for i := range steps {
-		wrong, _ := steps[i].run(ctx, api.ReconfigureRequest{DryRun: true, Change: change})
-		result.Errors = append(result.Errors, wrong...)
+		errorLines, _ := steps[i].run(ctx, api.ReconfigureRequest{DryRun: true, Change: change})
+		result.Errors = append(result.Errors, errorLines...)
 	}
 
 	if master { // apply the change on the backups first, because clients do not notice a failure there
-		steps = append(steps[1:], steps[0])
+		local := steps[0]
+		remote := steps[1:]
+		steps = append(remote, local)
 	}
 	slices.SortStableFunc(steps, func(a, b pairStep) int { return cmp.Compare(a.rank(), b.rank()) })
 	if len(result.Errors) == 0 && !request.DryRun {
@@ -99,13 +101,14 @@ func (p *Pair) Reload(ctx context.Context, request api.ReconfigureRequest) (api.
 	return result, nil
 }
 
-// obstacles returns an error for each partner that would get the next configuration neither now nor at its return.
-func (p *Pair) obstacles(others []api.Partnership, next *config.Config) (wrong []string) {
+// partnersLeftBehind returns an error for each partner that would get the next configuration neither now nor at its
+// return.
+func (p *Pair) partnersLeftBehind(others []api.Partnership, next *config.Config) (errorLines []string) {
 	running := p.Reloader.State().Config
 	sync := p.configs.state()
 	replaced := sync.replacing(running.Digest())
 	if running.Digest() == next.Digest() { // nothing will be confirmed, so only the present offer counts
-		replaced = replaced[:len(replaced)-1]
+		replaced = replaced[:len(replaced)-1] // drop the digest of the running configuration
 	}
 	for _, o := range others {
 		why := o.Problem
@@ -113,10 +116,10 @@ func (p *Pair) obstacles(others []api.Partnership, next *config.Config) (wrong [
 			why = whyNotFollowed(running, next, sync.partners[o.Node].Digest, replaced)
 		}
 		if why != "" {
-			wrong = append(wrong, o.Node+": "+why)
+			errorLines = append(errorLines, o.Node+": "+why)
 		}
 	}
-	return wrong
+	return errorLines
 }
 
 func silentAmong(partners []api.Partnership) []api.Partnership {
@@ -143,16 +146,23 @@ func (p *Pair) applyChange(ctx context.Context, steps []pairStep, r api.Reconfig
 	}
 }
 
+// The ranks of steps, in the order in which the steps run.
+const (
+	rankNormal      = iota
+	rankAfterOthers // other nodes must have the change first
+	rankUnchanged   // the node already has the change
+)
+
 // rank returns when a node applies a change: nodes with a low rank come first. A node that already has the change comes
 // last, because nothing may change there if another node fails.
 func (s pairStep) rank() int {
 	switch {
 	case len(s.Changes) == 0:
-		return 2
-	case len(s.First) > 0: // other nodes must have the change first
-		return 1
+		return rankUnchanged
+	case len(s.First) > 0:
+		return rankAfterOthers
 	}
-	return 0
+	return rankNormal
 }
 
 // applyAll applies a change on one node after the other. If one node fails, all nodes return to their previous
@@ -161,9 +171,9 @@ func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequ
 	for i := range steps {
 		s := &steps[i]
 		losses := s.Losses
-		wrong, err := s.run(ctx, request)
+		errorLines, err := s.run(ctx, request)
 		s.Losses = losses // from the first check, before any node had the change
-		if len(wrong) == 0 {
+		if len(errorLines) == 0 {
 			continue
 		}
 
@@ -176,17 +186,18 @@ func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequ
 		for _, s := range changed {
 			_, err := s.apply(undo, api.ReconfigureRequest{Previous: true})
 			if err != nil && !errors.Is(err, api.ErrInvalid) {
-				wrong = append(wrong, fmt.Sprintf("%s returns to its previous configuration within %v: %v",
+				errorLines = append(errorLines, fmt.Sprintf("%s returns to its previous configuration within %v: %v",
 					s.Node, request.Confirm.Duration(), err))
 			}
 		}
-		return wrong
+		return errorLines
 	}
 	return nil
 }
 
-// splits returns an error for each [[vrrp]] block that would have two masters while only some nodes have a change.
-func splits(v node.View, b *override.Book, next reload.Candidate) (wrong []string) {
+// splitBrainErrors returns an error for each [[vrrp]] block that would have two masters while only some nodes have a
+// change.
+func splitBrainErrors(v node.View, b *override.Book, next reload.Candidate) (errorLines []string) {
 	routerElects := func(router string) bool { return v.Roles[router].State != vrrp.Init }
 	nodeElects := func(name string) bool { return !b.MaintenanceOf(name).Followed() }
 	for _, deaf := range desired.Deaf(v.Config, next.Config) {
@@ -195,10 +206,10 @@ func splits(v node.View, b *override.Book, next reload.Candidate) (wrong []strin
 		if electsHere && electsThere {
 			const format = "virtual router %q would have two masters until all nodes have this change (remedy: %s)"
 			remedy := cmp.Or(deaf.Steps, "haldir maintenance on for one node, until the change is confirmed")
-			wrong = append(wrong, fmt.Sprintf(format, deaf.Block, remedy))
+			errorLines = append(errorLines, fmt.Sprintf(format, deaf.Block, remedy))
 		}
 	}
-	return wrong
+	return errorLines
 }
 
 // Apply implements api.Partner.

@@ -32,9 +32,9 @@ func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
 	} {
 		calls = nil
 		steps := []pairStep{step("a", nil), step("b", test.failure), step("c", nil)}
-		wrong := applyAll(t.Context(), steps, api.ReconfigureRequest{})
-		if !slices.Equal(wrong, []string{"b: " + test.failure.Error()}) || !slices.Equal(calls, test.want) {
-			t.Errorf("the reasons are %q after %q, want the error of b after %q", wrong, calls, test.want)
+		errorLines := applyAll(t.Context(), steps, api.ReconfigureRequest{})
+		if !slices.Equal(errorLines, []string{"b: " + test.failure.Error()}) || !slices.Equal(calls, test.want) {
+			t.Errorf("the reasons are %q after %q, want the error of b after %q", errorLines, calls, test.want)
 		}
 	}
 }

@@ -25,15 +25,15 @@ const (
 // single node since, and ends all older offers.
 type configSync struct {
 	confirmed api.Confirmed
-	partners  map[string]acquaintance // by node; replaced, never changed
+	partners  map[string]partnerInfo // by node; replaced, never changed
 
 	tried   int64     // the stamp of the last offer that this node tried to follow
 	retryAt time.Time // when it may try that offer again
 }
 
-// acquaintance is what this node last knew of a partner. It is all that this node has while the partner is away, or
+// partnerInfo is what this node last knew of a partner. It is all that this node has while the partner is away, or
 // while a change keeps the nodes from hearing each other. It outlives a reboot.
-type acquaintance struct {
+type partnerInfo struct {
 	// Interface and Address are where the partner last answered.
 	Interface string     `json:"interface,omitempty"`
 	Address   netip.Addr `json:"address,omitzero"`
@@ -59,7 +59,7 @@ type (
 		api.Exchange
 		isAnswer  bool // it answers a request of this node
 		haveFiles bool // this node has the files that the partner runs
-		overtaken bool // this node has reloaded since it compared those files with its own
+		overtaken bool // this node has reloaded since it compared those files with its own, so the result is outdated
 	}
 	// answeredAt says where a partner has answered.
 	answeredAt struct {
@@ -73,7 +73,8 @@ type (
 	}
 	// changedAlone says that an operator has changed only this node.
 	changedAlone struct{}
-	// installed says that a confirmed change of the pair is in the files of this node.
+	// installed says that a confirmed change of the pair is in the files of this node. The field before is the digest
+	// of the configuration that the change replaced.
 	installed struct{ digest, before string }
 	// followed says that this node has applied the offer of a partner.
 	followed struct{ offer api.Confirmed }
@@ -96,7 +97,7 @@ type (
 	// ask starts an exchange.
 	ask struct{}
 	// confirm confirms the change that waits here, because a partner has confirmed it.
-	confirm struct{ as string }
+	confirm struct{ confirmedOn string }
 	// follow applies the files of a partner.
 	follow struct {
 		from  string
@@ -113,7 +114,7 @@ func (follow) isAction()        {}
 
 // newConfigSync continues from the stored state. A node that has started with other files no longer has an offer.
 // The function settled returns the digest of those files. It is slow, so a start without an offer does not call it.
-func newConfigSync(confirmed api.Confirmed, partners map[string]acquaintance, settled func() string) configSync {
+func newConfigSync(confirmed api.Confirmed, partners map[string]partnerInfo, settled func() string) configSync {
 	if confirmed.Digest != "" && confirmed.Digest != settled() {
 		confirmed = api.Confirmed{Stamp: confirmed.Stamp}
 	}
@@ -175,7 +176,7 @@ func (s *configSync) consider(now time.Time, local localConfig, theirs heard) []
 	runsOffer := offer.Digest == local.digest
 	replacesOurs := slices.Contains(offer.Replaced, local.settled)
 	if local.waitsOnPair && runsOffer && replacesOurs { // this node has missed only the confirmation
-		return []action{confirm{as: theirs.Node}}
+		return []action{confirm{confirmedOn: theirs.Node}}
 	}
 	if local.waits { // the operator decides first
 		return nil
@@ -220,8 +221,9 @@ func (s *configSync) announce(intention api.Confirmed) []action {
 	return append(s.adopt(intention), ask{})
 }
 
-func (s *configSync) remember(name string, known acquaintance) []action {
-	partners := make(map[string]acquaintance)
+// remember replaces what is known of a partner. It copies the map, because readers may hold the old one.
+func (s *configSync) remember(name string, known partnerInfo) []action {
+	partners := make(map[string]partnerInfo)
 	maps.Copy(partners, s.partners)
 	partners[name] = known
 	s.partners = partners
@@ -237,8 +239,8 @@ func (s configSync) nextStamp(now time.Time) int64 {
 	return next
 }
 
-// replacing returns the digests from which a node may follow, once a change of the configurations with these digests
-// is confirmed.
+// replacing returns the value of api.Confirmed.Replaced for a change that replaces the configurations with the given
+// digests. A node that runs one of the listed configurations may follow that change.
 func (s configSync) replacing(digests ...string) []string {
 	all := slices.Concat(s.confirmed.Replaced, digests)
 	if excess := len(all) - maxReplaced; excess > 0 {

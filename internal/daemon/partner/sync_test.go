@@ -90,7 +90,7 @@ func TestOfferOfAPartner(t *testing.T) {
 		{
 			name:  "only the confirmation was missed",
 			local: localConfig{digest: "new", settled: "old", waits: true, waitsOnPair: true}, heard: answer(nil),
-			want: []action{confirm{as: "lvs2"}}, keeps: oldOffer,
+			want: []action{confirm{confirmedOn: "lvs2"}}, keeps: oldOffer,
 		},
 		{
 			name:  "the same files wait here, but replace another configuration",

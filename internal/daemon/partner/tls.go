@@ -30,10 +30,10 @@ type tlsLink struct {
 	server  api.Partner
 	env     node.Env
 
-	keys    []secret.Key
-	close   func() // closes the port for other directors
-	tls     atomic.Pointer[tls.Config]
-	serving atomic.Bool // other directors can connect
+	keys    []secret.Key               // the keys from which tls was made
+	close   func()                     // closes the port for other directors
+	tls     atomic.Pointer[tls.Config] // nil while there is no key
+	serving atomic.Bool                // other directors can connect
 }
 
 func (l *tlsLink) Close() { l.close() }
@@ -99,10 +99,11 @@ func (l keyedListener) Accept() (net.Conn, error) {
 	return keyedConn{Conn: conn, current: l.current, opened: l.current.Load()}, nil
 }
 
+// keyedConn is a connection whose reads fail once the keys have changed.
 type keyedConn struct {
 	net.Conn
 	current *atomic.Pointer[tls.Config]
-	opened  *tls.Config
+	opened  *tls.Config // the value of current when the connection was accepted
 }
 
 func (c keyedConn) Read(data []byte) (int, error) {
@@ -122,7 +123,7 @@ func reason(err error) string {
 			err = errors.New("it has no usable pair key (remedy: copy pair.key there, with mode 600)")
 		}
 	}
-	if lostOnTheWay(err) {
+	if isUnreachable(err) {
 		const remedy = "open that port in the firewalls of both nodes"
 		return fmt.Sprintf("it does not answer on TCP port %d (remedy: %s)", peer.Port, remedy)
 	}
@@ -132,9 +133,9 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// lostOnTheWay reports whether a request has failed without an answer of the other node, as it does while a link is
+// isUnreachable reports whether a request has failed without an answer of the other node, as it does while a link is
 // down.
-func lostOnTheWay(err error) bool {
+func isUnreachable(err error) bool {
 	causes := []error{
 		context.DeadlineExceeded, os.ErrDeadlineExceeded,
 		syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN, syscall.EADDRNOTAVAIL,
@@ -151,7 +152,7 @@ func (l *tlsLink) Client(other peer.Peer, by string) api.Partner {
 		ctx, cancel := context.WithTimeout(ctx, exchangeTimeout) // the node may have disappeared
 		defer cancel()
 		conn, err := l.streams.Dial(ctx, other.Interface, other.From)
-		if lostOnTheWay(err) {
+		if isUnreachable(err) {
 			return nil, err
 		}
 		if err != nil {
