@@ -27,7 +27,8 @@ func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) con
 	return stopped(running, next, test)
 }
 
-// blocked sends the test packets of a configuration. The result known is false if some were not traced.
+// blocked sends the test packets of a configuration, and returns the listeners that the firewall blocks. The argument
+// tracking is the value of net.ipv4.vs.conntrack to assume. The result known is false if some packets were not traced.
 func blocked(ctx context.Context, c *config.Config, tracking int) (all []doctor.Blocked, known bool) {
 	servers := func() []netip.Addr { return doctor.EntranceServers(c) }
 	in := doctor.Input{Config: c, Host: facts.ReadEntrances(ctx, nil, servers)}
@@ -48,9 +49,10 @@ type listener struct {
 	at       netip.AddrPort
 }
 
+// stopped does the work of Firewall.Stopped. It calls test only if a forwarding mode or the use of source NAT changes.
 func stopped(
 	running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool),
-) (wrong config.Diagnostics) {
+) (errs config.Diagnostics) {
 	before := modes(running)
 	after := modes(next)
 	changes := hasSNAT(running) != hasSNAT(next)
@@ -63,8 +65,8 @@ func stopped(
 		return nil
 	}
 
-	blockedThen, _ := test(next)
-	if len(blockedThen) == 0 {
+	blockedNext, _ := test(next)
+	if len(blockedNext) == 0 {
 		return nil
 	}
 	blockedNow, known := test(running)
@@ -72,22 +74,22 @@ func stopped(
 		return nil
 	}
 
-	for _, b := range blockedNow {
+	for _, b := range blockedNow { // keep only the listeners that work now
 		delete(before, listener{b.Protocol, b.Listen})
 	}
-	for _, b := range blockedThen {
+	for _, b := range blockedNext {
 		if _, works := before[listener{b.Protocol, b.Listen}]; !works {
 			continue
 		}
 		if b.NeedsTracking && hasSNAT(running) {
 			b.Remedy = keepTracking
 		}
-		wrong = append(wrong, config.Diagnostic{
+		errs = append(errs, config.Diagnostic{
 			File: next.Files[0], Path: fmt.Sprintf("service %q", b.Service),
 			Message: fmt.Sprintf("this change would stop the service, because then %s (remedy: %s)", b.What, b.Remedy),
 		})
 	}
-	return wrong
+	return errs
 }
 
 // modes returns the forwarding mode of each listener.

@@ -28,7 +28,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		running.Services[0].Forward = c.from
 		next.Services[0].Forward = c.to
 		next.Files = []string{"haldir.toml"}
-		wrong := stopped(running, next, func(tested *config.Config) ([]doctor.Blocked, bool) {
+		errs := stopped(running, next, func(tested *config.Config) ([]doctor.Blocked, bool) {
 			s := tested.Services[0]
 			if !slices.Contains(c.blocked, s.Forward) {
 				return nil, c.known
@@ -36,8 +36,8 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 			obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it", NeedsTracking: s.Forward == "nat"}
 			return []doctor.Blocked{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}}, c.known
 		})
-		if (len(wrong) > 0) != (c.want != "") || !strings.Contains(wrong.Error(), c.want) {
-			t.Errorf("%s: got %v, want %q", name, wrong, c.want)
+		if (len(errs) > 0) != (c.want != "") || !strings.Contains(errs.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", name, errs, c.want)
 		}
 	}
 }

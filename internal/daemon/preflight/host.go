@@ -25,38 +25,38 @@ import (
 
 // Director checks whether this host can be a director with a configuration. It returns either errors or warnings. If
 // there are no errors, it listens to the network for a few seconds.
-func Director(ctx context.Context, cfg *config.Config) (wrong, warnings config.Diagnostics) {
+func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Diagnostics) {
 	supports := func(t ipvsctl.Tunnel) (bool, error) { return ipvsnl.SupportsTunnel(ctx, t) }
-	wrong, ipvsWarnings := lacksIPVS(cfg, netif.Module, supports)
-	if len(wrong) > 0 {
-		return wrong, nil
+	errs, ipvsWarnings := checkIPVS(cfg, netif.Module, supports)
+	if len(errs) > 0 {
+		return errs, nil
 	}
 	manager := systemd.Systemd{Run: script.RunSafe}
-	wrong, snatWarnings := LacksSNAT(cfg, trySNAT)
-	if len(wrong) > 0 {
-		return wrong, nil
+	errs, snatWarnings := LacksSNAT(cfg, trySNAT)
+	if len(errs) > 0 {
+		return errs, nil
 	}
-	wrong, lingerWarnings := LacksLinger(cfg, relay.Try)
-	if len(wrong) > 0 {
-		return wrong, nil
+	errs, lingerWarnings := LacksLinger(cfg, relay.Try)
+	if len(errs) > 0 {
+		return errs, nil
 	}
 	unitProblem := func(unit string, listed []string) string {
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
 	kernelWarnings := slices.Concat(ipvsWarnings, snatWarnings, lingerWarnings)
 	segmentWarnings := warnSegment(ctx, cfg)
-	unitWarnings := unfitUnits(cfg, unitProblem)
+	unitWarnings := checkUnits(cfg, unitProblem)
 	return nil, slices.Concat(kernelWarnings, segmentWarnings, unitWarnings)
 }
 
-// lacksIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
-// module of a scheduler, or a type of tunnel. The result doubts lists the features that might be missing. lacksIPVS
-// does not make the kernel load a module.
-func lacksIPVS(
+// checkIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
+// module of a scheduler, or a type of tunnel. The warnings list the features that might be missing. checkIPVS does not
+// make the kernel load a module.
+func checkIPVS(
 	cfg *config.Config,
 	module func(string) (netif.ModuleState, error),
 	supports func(ipvsctl.Tunnel) (bool, error),
-) (wrong, doubts config.Diagnostics) {
+) (errs, warnings config.Diagnostics) {
 	if len(cfg.Services) == 0 {
 		return nil, nil
 	}
@@ -78,15 +78,15 @@ func lacksIPVS(
 			return false, errors.New("ip_vs is not loaded (remedy: modprobe ip_vs)")
 		}
 	}
-	wrong, doubts = lacksTunnels(cfg, supports)
-	return append(lacksSchedulers(cfg, module), wrong...), doubts
+	errs, warnings = checkTunnels(cfg, supports)
+	return append(checkSchedulers(cfg, module), errs...), warnings
 }
 
-// lacksSchedulers returns an error for each service whose scheduler this kernel does not have.
-func lacksSchedulers(cfg *config.Config, module func(string) (netif.ModuleState, error)) (wrong config.Diagnostics) {
+// checkSchedulers returns an error for each service whose scheduler this kernel does not have.
+func checkSchedulers(cfg *config.Config, module func(string) (netif.ModuleState, error)) (errs config.Diagnostics) {
 	for _, s := range cfg.Services {
 		if state, _ := module("ip_vs_" + s.Scheduler); state == netif.ModuleAbsent {
-			wrong = append(wrong, config.Diagnostic{
+			errs = append(errs, config.Diagnostic{
 				File:    cfg.Files[0],
 				Path:    fmt.Sprintf("service %q scheduler", s.Name),
 				Value:   fmt.Sprintf("%q", s.Scheduler),
@@ -95,11 +95,11 @@ func lacksSchedulers(cfg *config.Config, module func(string) (netif.ModuleState,
 			})
 		}
 	}
-	return wrong
+	return errs
 }
 
-// lacksTunnels returns an error for each service whose tunnels this kernel does not support.
-func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error)) (wrong, doubts config.Diagnostics) {
+// checkTunnels returns an error for each service whose tunnels this kernel does not support.
+func checkTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error)) (errs, warnings config.Diagnostics) {
 	for _, s := range cfg.Services {
 		for _, real := range s.Real {
 			tunnel := desired.Tunnel(&s, &real)
@@ -113,28 +113,29 @@ func lacksTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 			}
 			if has, err := supports(tunnel); err != nil {
 				found.Message = "cannot tell whether this kernel supports these tunnels: " + err.Error()
-				doubts = append(doubts, found)
+				warnings = append(warnings, found)
 			} else if !has {
 				found.Message = "this kernel does not support these tunnels or their checksum"
 				found.Legal = "\"ipip\", without checksum"
-				wrong = append(wrong, found)
+				errs = append(errs, found)
 			}
 			break // the other real servers have the same tunnel
 		}
 	}
-	return wrong, doubts
+	return errs, warnings
 }
 
-// unfitUnits returns a warning for each unit that cannot follow its virtual router on this host.
-func unfitUnits(cfg *config.Config, problem func(unit string, listed []string) string) (found config.Diagnostics) {
+// checkUnits returns a warning for each unit that cannot follow its virtual router on this host.
+func checkUnits(cfg *config.Config, problem func(unit string, listed []string) string) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		for i, unit := range v.Units {
-			if what := problem(unit, v.Units); v.Priority != 0 && what != "" {
+			message := problem(unit, v.Units)
+			if v.Priority != 0 && message != "" {
 				found = append(found, config.Diagnostic{
 					File:    cfg.Files[0],
 					Path:    fmt.Sprintf("vrrp %q units[%d]", v.Name, i),
 					Value:   strconv.Quote(unit),
-					Message: what,
+					Message: message,
 				})
 			}
 		}
@@ -216,7 +217,7 @@ func isRival(v config.VRRP, a facts.Advert) bool {
 // freeRouterID returns a router_id that neither the configuration nor the network uses. It prefers the last byte of the
 // first virtual address, because virtual addresses are unique.
 func freeRouterID(cfg *config.Config, v config.VRRP, heard []facts.Advert) uint8 {
-	const routerIDs = 255 // from 1 on
+	const routerIDs = 255 // the valid ones are 1 to 255
 	octets := v.VIPs()[0].AsSlice()
 	lastOctet := octets[len(octets)-1]
 	id := max(1, lastOctet)

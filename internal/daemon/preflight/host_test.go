@@ -17,7 +17,7 @@ func TestCheckNamesUnfitUnits(t *testing.T) {
 		{Name: "edge", Priority: 100, Units: []string{"good.service", "boot.service"}},
 		{Name: "elsewhere", Units: []string{"boot.service"}},
 	}}
-	found := unfitUnits(cfg, func(unit string, _ []string) string { return strings.TrimPrefix(unit, "good.service") })
+	found := checkUnits(cfg, func(unit string, _ []string) string { return strings.TrimPrefix(unit, "good.service") })
 	if len(found) != 1 || found[0].Error() != `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service` {
 		t.Errorf("found %v, want only boot.service of the router that this node runs", found)
 	}
@@ -78,12 +78,12 @@ func TestCheckNamesWhatTheKernelLacks(t *testing.T) {
 		gre     = `haldir.toml: service "gre" tunnel.type = "gre": this kernel does not support these tunnels or their checksum (legal: "ipip", without checksum)`
 		unknown = `haldir.toml: service "gre" tunnel.type = "gre": cannot tell whether this kernel supports these tunnels: ip_vs is not loaded (remedy: modprobe ip_vs)`
 	)
-	wrong, doubts := lacksIPVS(cfg, module, func(ipvsctl.Tunnel) (bool, error) { return false, nil })
-	if len(wrong) != 2 || wrong[0].Error() != twos || wrong[1].Error() != gre || len(doubts) != 0 {
-		t.Errorf("lacksIPVS = %v, %v; want\n%s\n%s", wrong, doubts, twos, gre)
+	errs, warnings := checkIPVS(cfg, module, func(ipvsctl.Tunnel) (bool, error) { return false, nil })
+	if len(errs) != 2 || errs[0].Error() != twos || errs[1].Error() != gre || len(warnings) != 0 {
+		t.Errorf("checkIPVS = %v, %v; want\n%s\n%s", errs, warnings, twos, gre)
 	}
 	ipvs = netif.ModuleAvailable
-	if wrong, doubts := lacksIPVS(cfg, module, nil); len(wrong) != 1 || len(doubts) != 1 || doubts[0].Error() != unknown {
-		t.Errorf("before ip_vs is loaded: %v, %v; want\n%s", wrong, doubts, unknown)
+	if errs, warnings := checkIPVS(cfg, module, nil); len(errs) != 1 || len(warnings) != 1 || warnings[0].Error() != unknown {
+		t.Errorf("before ip_vs is loaded: %v, %v; want\n%s", errs, warnings, unknown)
 	}
 }

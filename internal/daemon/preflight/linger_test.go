@@ -12,9 +12,9 @@ import (
 func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 	lack := errors.New("no dup")
 	for _, c := range []struct {
-		linger        time.Duration
-		refusal       error
-		wrong, doubts int
+		linger         time.Duration
+		refusal        error
+		errs, warnings int
 	}{
 		{0, lack, 0, 0},
 		{time.Second, nil, 0, 0},
@@ -23,9 +23,9 @@ func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 	} {
 		cfg := configtest.Pair("lvs1")
 		cfg.VRRP[0].Linger = c.linger
-		wrong, doubts := LacksLinger(cfg, func() error { return c.refusal })
-		if len(wrong) != c.wrong || len(doubts) != c.doubts {
-			t.Errorf("%+v: errors %v, doubts %v", c, wrong, doubts)
+		errs, warnings := LacksLinger(cfg, func() error { return c.refusal })
+		if len(errs) != c.errs || len(warnings) != c.warnings {
+			t.Errorf("%+v: errors %v, doubts %v", c, errs, warnings)
 		}
 	}
 }

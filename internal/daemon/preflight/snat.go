@@ -13,8 +13,8 @@ import (
 )
 
 // LacksSNAT returns an error if a service has source NAT, and the function try shows that the kernel refuses its rules.
-// Without the privilege to try them, it returns a doubt instead.
-func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (wrong, doubts config.Diagnostics) {
+// Without the privilege to try them, it returns a warning instead.
+func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (errs, warnings config.Diagnostics) {
 	i := slices.IndexFunc(cfg.Services, config.Service.SNAT)
 	if i < 0 {
 		return nil, nil

@@ -12,9 +12,9 @@ import (
 
 func TestKernelWithoutSourceNATIsAnError(t *testing.T) {
 	for _, c := range []struct {
-		forward       string
-		refusal       error
-		wrong, doubts string
+		forward        string
+		refusal        error
+		errs, warnings string
 	}{
 		{"snat", nil, "", ""},
 		{"nat", errors.New("no nftables"), "", ""},
@@ -23,10 +23,10 @@ func TestKernelWithoutSourceNATIsAnError(t *testing.T) {
 	} {
 		cfg := configtest.Pair("lvs1")
 		cfg.Services[0].Forward = c.forward
-		wrong, doubts := LacksSNAT(cfg, func([]snat.Rule) error { return c.refusal })
-		rightKind := (len(wrong) > 0) == (c.wrong != "") && (len(doubts) > 0) == (c.doubts != "")
-		if !rightKind || !strings.Contains(append(wrong, doubts...).Error(), c.wrong+c.doubts) {
-			t.Errorf("%s, %v: errors %v, doubts %v", c.forward, c.refusal, wrong, doubts)
+		errs, warnings := LacksSNAT(cfg, func([]snat.Rule) error { return c.refusal })
+		rightKind := (len(errs) > 0) == (c.errs != "") && (len(warnings) > 0) == (c.warnings != "")
+		if !rightKind || !strings.Contains(append(errs, warnings...).Error(), c.errs+c.warnings) {
+			t.Errorf("%s, %v: errors %v, doubts %v", c.forward, c.refusal, errs, warnings)
 		}
 	}
 }

@@ -123,9 +123,9 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 		}
 	case t.Kind != config.TrackCheck || !t.Address.IsLoopback(): // the other remedies are for checks of this host
 	case r.Reason == healthcheck.ReasonRefused:
-		where, how := findServer(t, servers)
-		return string(r.Reason) + where, how
-	case r.Reason == healthcheck.ReasonStatus && strings.HasPrefix(r.Detail, "status 3"):
+		clue, advice := findServer(t, servers)
+		return string(r.Reason) + clue, advice
+	case r.Reason == healthcheck.ReasonStatus && strings.HasPrefix(r.Detail, "status 3"): // a redirect
 		remedy = `expect = { status = ["200-399"] }, or type = "tcp"`
 	case r.Reason == healthcheck.ReasonStatus && r.Detail == "status 400" && t.Check.Type == "http":
 		remedy = `type = "https" if this server expects TLS`
@@ -136,8 +136,9 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 }
 
 // findServer looks for the server that a refused check was meant for. It prefers a server that listens on the same port
-// at another address. Otherwise it names well-known servers on other ports.
-func findServer(t config.Tracker, servers []facts.Server) (where, how string) {
+// at another address. Otherwise it names well-known servers on other ports. The clue continues the reason of the
+// failure, and the remedy may be empty.
+func findServer(t config.Tracker, servers []facts.Server) (clue, remedy string) {
 	port := t.Check.Port
 	var elsewhere []string
 	for _, s := range servers {
@@ -189,7 +190,8 @@ func proposeTrackers(cfg *config.Config, servers []facts.Server) (found config.D
 			})
 		}
 		serves := func(s facts.Server) bool { return slices.ContainsFunc(v.VIPs(), s.Accepts) }
-		s, runs := slicesx.Find(servers, func(s facts.Server) bool { return usualServers[s.Program] && serves(s) })
+		isUsualServer := func(s facts.Server) bool { return usualServers[s.Program] && serves(s) }
+		s, runs := slicesx.Find(servers, isUsualServer)
 		if !runs { // a tracked program that clients do not reach
 			s, runs = slicesx.Find(servers, func(s facts.Server) bool {
 				meantForClients := !s.At.Addr().IsLoopback() && s.At.Port() != bgpPort
