@@ -37,22 +37,22 @@ func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*conf
 			change.From, strings.Join(places, ", or in "))
 	}
 	if change.From != running.Node {
-		return next, r.wouldLose(change.From, running, next.Texts)
+		return next, r.checkUnedited(change.From, running, next.Texts)
 	}
 	return next, nil
 }
 
-// wouldLose returns an error if an operator has edited the files on this node without loading them, because the files
-// of another node would overwrite these edits. The files count as unedited if they contain the running configuration,
-// the texts that were last loaded from them, or the texts in the parameter known.
-func (r *Reloader) wouldLose(from string, running *config.Config, known []config.Text) error {
-	if err := load.Unloaded(r.Path, running.Texts, r.State().filed, known); err != nil {
+// checkUnedited returns an error if an operator has edited the files on this node without loading them, because the
+// files of another node would overwrite these edits. The files count as unedited if they contain the running
+// configuration, the texts that were last loaded from them, or the texts in the parameter known.
+func (r *Reloader) checkUnedited(from string, running *config.Config, known []config.Text) error {
+	if err := load.Unloaded(r.Path, running.Texts, r.State().fileTexts, known); err != nil {
 		return fmt.Errorf("%w (remedy: run haldir reload on %s, or copy the file of %s there)", err, running.Node, from)
 	}
 	return nil
 }
 
-// uninstalled stands while the running files are confirmed, but not installed.
+// uninstalled is the problem that the running files are confirmed, but not installed.
 var uninstalled = problems.Kind{Log: "cannot install the confirmed files; retrying", Level: slog.LevelError}
 
 // Installed is a change of the pair that is confirmed, and that a restart of this node keeps.
@@ -89,10 +89,10 @@ func (r *Reloader) install(installed func(Installed)) {
 		return
 	}
 	if !s.Until.IsZero() {
-		return
+		return // the change is not confirmed yet
 	}
 	if s.From != s.Config.Node {
-		err := r.wouldLose(s.From, s.Config, s.previous)
+		err := r.checkUnedited(s.From, s.Config, s.previous)
 		if err == nil {
 			err = r.installFiles(s.Config.Texts)
 		}
@@ -107,7 +107,7 @@ func (r *Reloader) install(installed func(Installed)) {
 	installed(Installed{Digest: s.Config.Digest(), Before: s.Before})
 	r.change(func(s *State) {
 		s.From = ""
-		s.filed = s.Config.Texts
+		s.fileTexts = s.Config.Texts
 	})
 	_ = r.Remember()
 }

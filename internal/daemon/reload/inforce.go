@@ -103,11 +103,13 @@ func readLastConfig(path string) (l lastConfig, err error) {
 	return l, nil
 }
 
+// cutLine decodes the first line of data as JSON into v, and returns the rest.
 func cutLine[T any](data []byte, v *T) (rest []byte, err error) {
 	line, rest, _ := bytes.Cut(data, []byte("\n"))
 	return rest, json.Unmarshal(line, v)
 }
 
+// cutTexts takes the texts that the headers describe from the beginning of data, and returns the rest.
 func cutTexts(data []byte, headers []textHeader) (texts []config.Text, rest []byte, err error) {
 	for _, h := range headers {
 		if h.Size < 0 || h.Size > len(data) {

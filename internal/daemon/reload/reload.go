@@ -27,7 +27,7 @@ import (
 // hostTimeout is how long a client waits for the kernel after a reload.
 const hostTimeout = 20 * time.Second
 
-// Scope says which nodes get a change.
+// Scope selects the nodes that get a change.
 type Scope uint8
 
 // The scopes.
@@ -76,8 +76,8 @@ func (r *Reloader) reconfigure(
 
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
-	outcome, err := r.node.AwaitHost(ctx)
-	if err = errors.Join(err, outcome.Err()); err != nil {
+	outcome, waitErr := r.node.AwaitHost(ctx)
+	if err := errors.Join(waitErr, outcome.Err()); err != nil {
 		return result, fmt.Errorf("the new configuration is running, but the kernel has not followed: %w", err)
 	}
 	return result, nil
@@ -87,10 +87,10 @@ func (r *Reloader) reconfigure(
 type Candidate struct {
 	Config *config.Config
 	Preview
-	Others map[string]desired.Others // see othersOf
-	Back   bool                      // it is the previous configuration
+	Others map[string]desired.Others // what the other directors run, by virtual router; see othersOf
+	Back   bool                      // it is the previous configuration, so this is a rollback
 
-	changes     []string           // compared with the running one
+	changes     []string           // its differences from the running configuration, one line each
 	before      *config.Config     // what a rollback returns to; nil if nothing has to be undone
 	losses      []string           // what clients lose by these changes
 	first       []string           // directors that must apply these changes first
@@ -101,8 +101,8 @@ type Candidate struct {
 // Differs reports whether the candidate changes anything, and so becomes what a rollback undoes.
 func (c Candidate) Differs() bool { return c.before != nil }
 
-// foreign reports whether a request brings the files of another node.
-func foreign(request api.ReconfigureRequest, running *config.Config) bool {
+// isFromOtherNode reports whether a request brings the files of another node.
+func isFromOtherNode(request api.ReconfigureRequest, running *config.Config) bool {
 	return request.Change != nil && request.Change.From != running.Node
 }
 
@@ -142,7 +142,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 
 	next.changes = load.Changes(running, next.Config)
 	next.Back = request.Previous
-	textsMatter := foreign(request, running) || (s.WaitsOnPair() && request.Previous)
+	textsMatter := isFromOtherNode(request, running) || (s.WaitsOnPair() && request.Previous)
 	textsDiffer := textsMatter && !slices.Equal(running.Texts, next.Config.Texts)
 	if len(next.changes) == 0 && textsDiffer {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
@@ -180,7 +180,7 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 		r.env.Log.Error("configuration refused; nothing was changed",
 			"errors", len(result.Errors), "first", result.Errors[0])
 		e := eventOf(result, request, api.CallerOf(ctx).String())
-		if foreign(request, r.State().Config) { // the status must not blame the files of this node
+		if isFromOtherNode(request, r.State().Config) { // the status must not blame the files of this node
 			e.Detail = "the files of " + request.Change.From + ": " + e.Detail
 		} else {
 			r.change(func(s *State) { s.Last = new(result) })
@@ -209,7 +209,7 @@ func (r *Reloader) activate(
 			s.RolledBack = at
 		}
 		if request.Change == nil && !request.Previous {
-			s.filed = next.Config.Texts
+			s.fileTexts = next.Config.Texts
 		}
 		result.Until = status.OptionalTime(s.Until)
 		result.RolledBack = status.OptionalTime(s.RolledBack)
@@ -261,9 +261,9 @@ func summary(changes []string) string {
 // running. It is not listed in Rivals.
 func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 	facts := known.Facts()
-	follows := make(map[string]bool)
+	hasDigest := make(map[string]bool) // by node
 	for _, p := range known.Peers {
-		follows[p.Node] = p.Config == digest
+		hasDigest[p.Node] = p.Config == digest
 	}
 	all := make(map[string]desired.Others)
 	for _, r := range facts.Routers {
@@ -277,7 +277,7 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 				continue
 			}
 			others.Able = append(others.Able, on.Node)
-			if follows[on.Node] {
+			if hasDigest[on.Node] {
 				continue
 			}
 			others.Behind = append(others.Behind, on.Node)
@@ -296,7 +296,7 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 	return all
 }
 
-// worseThanMaster returns the value of desired.Others.Worse.
+// worseThanMaster maps each node that would serve clients worse than the present master to a warning about that.
 func worseThanMaster(facts pair.Facts, r pair.Router) map[string]string {
 	master, served := r.Master()
 	if !served {

@@ -60,7 +60,7 @@ type State struct {
 	Rollback
 	Last *api.ReloadResult // nil before the first reload
 
-	filed []config.Text // what was last loaded from the files of this node, or installed there
+	fileTexts []config.Text // what was last loaded from the files of this node, or installed there
 }
 
 // Settled returns the digest of the running configuration, without a change of the pair that waits to be confirmed.
@@ -76,11 +76,11 @@ type Reloader struct {
 	Options
 	node Node
 	env  node.Env
-	turn syncx.Turn
+	turn syncx.Turn // the lock that a reload, a confirmation or an installation holds
 
 	stopping  atomic.Bool
-	rereading syncx.Turn
-	reread    string // the stamp of the files that were read last; guarded by rereading
+	rereading syncx.Turn // the lock that rereadFiles holds
+	lastStamp string     // the stamp of the files that were read last; guarded by rereading
 
 	// The backups of the files, from the first installation on; guarded by turn.
 	backups     load.Backups
@@ -114,6 +114,7 @@ func (r *Reloader) State() State {
 	return r.state
 }
 
+// change calls f to modify the state, with the mutex held.
 func (r *Reloader) change(f func(*State)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 	oldStaged   = "previous.staged"  // left by a crash during a reload
 )
 
-// unsaved stands while the next director would not find the running configuration.
+// unsaved is the problem that the next director would not find the running configuration.
 var unsaved = problems.Kind{Log: "cannot save the running configuration; retrying", Level: slog.LevelError}
 
 // First loads the configuration to start with. If this director replaces one that died, it ignores the files, because
@@ -44,7 +44,7 @@ func (r *Reloader) First(restarted bool) (*config.Config, error) {
 	r.state.RolledBack = time.Time{}
 	r.state.Config, err = r.Load(nil, nil)
 	if err == nil {
-		r.state.filed = r.state.Config.Texts
+		r.state.fileTexts = r.state.Config.Texts
 	}
 	return r.state.Config, err
 }
@@ -69,6 +69,7 @@ func (r *Reloader) resume(last lastConfig) *config.Config {
 	return c
 }
 
+// readOldFiles completes last from the files that versions up to 0.2.0 wrote.
 func (r *Reloader) readOldFiles(last *lastConfig) {
 	read := func(name string) []config.Text {
 		old, err := readLastConfig(r.RunFolder.Path(name))
@@ -87,8 +88,8 @@ func (r *Reloader) readOldFiles(last *lastConfig) {
 	r.RunFolder.SetAsideDamaged("an unconfirmed change stays", damage)
 }
 
-// Remember saves the running and the previous configuration for the director that follows a crash. An error also
-// stands as a problem, and Tick tries again. Only the holder of the turn calls it, and the director at its start.
+// Remember saves the running and the previous configuration for the director that follows a crash. An error is also
+// shown as a problem, and Tick tries again. Only the holder of the turn calls it, and the director at its start.
 func (r *Reloader) Remember() error {
 	s := r.State()
 	last := lastConfig{running: s.Config.Texts, host: s.Config.HostValues, Rollback: s.Rollback}

@@ -100,17 +100,23 @@ func (r *Reloader) Confirm(
 }
 
 // rereadFiles checks whether the files match the running configuration again, because an operator has corrected them.
-// If so, the status stops reporting a difference. Only the holder of the turn rereading calls it.
+// If so, the status stops reporting a difference. The caller holds r.rereading, which this releases.
 func (r *Reloader) rereadFiles(running *config.Config) {
 	defer r.rereading.Release()
 	stamp, err := load.Stamp(r.Path)
-	if err != nil || stamp == r.reread {
+	if err != nil {
 		return
 	}
-	r.reread = stamp
+	if stamp == r.lastStamp {
+		return // the files have not changed since the last reading
+	}
+	r.lastStamp = stamp
 	files, err := r.Load(running, nil)
-	if err != nil || len(load.Changes(running, files)) > 0 {
+	if err != nil {
 		return
+	}
+	if len(load.Changes(running, files)) > 0 {
+		return // they still differ
 	}
 	r.change(func(s *State) {
 		if s.Config == running {
