@@ -65,7 +65,7 @@ type Job struct {
 	Node   string // the name of this node
 	Action Action // Apply or Check
 	Goal   Goal
-	// Fresh is true during the probation.
+	// Fresh is true if the resource was acquired less than Spec.Probation ago.
 	Fresh bool
 }
 

@@ -23,7 +23,7 @@ const (
 	Ineligible              // a tracker or a maintenance bars this node; the set finds that out by itself
 )
 
-// causes says how each way to give up a role goes. All of them wait for the resources, at most until Leave.Deadline.
+// causes holds the rules for each Cause. Every leave waits for the resources, at most until Leave.Deadline.
 var causes = [...]struct {
 	refusable      bool // this node stays master if the resources have not moved by then
 	successorFirst bool // the successor takes the pulled resources before the exclusive ones stop here
@@ -54,7 +54,7 @@ func (l Leave) Refusable() bool { return causes[l.Cause].refusable }
 func (s *Set) Leave(v node.View, blocks []string, l Leave) {
 	for _, name := range blocks {
 		if b := s.blocks[name]; b != nil {
-			own := l
+			own := l // each block needs its own copy
 			if causes[l.Cause].successorFirst && b.has(Pulled) {
 				own.successor = b.bestBackup(v)
 			}

@@ -21,7 +21,7 @@ const offerInterval = 5 * time.Minute
 // hosts may have forged it.
 type Others struct {
 	Runs    bool // exclusive resources run, or might run, on another node
-	Awaited bool // this node does not preempt, because the master hands over once these have stopped
+	Awaited bool // this node waits for them instead of preempting: the master hands over once they have stopped
 	Reports bool // another node reports where the pulled resources are
 	Has     bool // another node has them
 	Asks    bool // the master asks this node to take them
@@ -32,13 +32,18 @@ type Others struct {
 	problem string // why a successor cannot take the pulled resources
 }
 
-// rivalry replaces the preemption of a master with exclusive resources, which must stop before the role moves. A
-// better backup reports that it wants the role, and the master hands over.
-type rivalry struct {
-	offered  time.Time // when this master last offered its role to a better node; zero if it did not
-	outranks time.Time // since when this backup has had a higher priority than the master; zero otherwise
-	relieves time.Time // since when this node has been ready to replace a master of last resort; zero otherwise
-	wants    bool      // this backup would preempt the master now
+// preemption holds the state of a negotiated takeover. A master with exclusive resources is not preempted as in plain
+// VRRP, because these must stop first. Instead a better backup reports that it wants the role, and the master hands
+// over.
+type preemption struct {
+	// offeredAt is when this master last offered its role to a better node. It is zero if it has not.
+	offeredAt time.Time
+	// outranksSince is since when this backup has had a higher priority than the master. It is zero otherwise.
+	outranksSince time.Time
+	// canRelieveSince is since when this node has been ready to replace a master of last resort. It is zero otherwise.
+	canRelieveSince time.Time
+	// wants is true if this backup would preempt the master now.
+	wants bool
 }
 
 // Hear reads the reports of the other directors. It must be called after each of their messages, and once a second.
@@ -70,7 +75,7 @@ func (s *Set) Hear(v node.View) {
 				o = Others{Runs: true}
 			}
 			// If a master of last resort has not handed over within this time, it might not be receiving our messages.
-			overdue := !b.relieves.IsZero() && v.Now.Sub(b.relieves) >= 2*desired.MoveTimeout
+			overdue := !b.canRelieveSince.IsZero() && v.Now.Sub(b.canRelieveSince) >= 2*desired.MoveTimeout
 			o.Awaited = o.Runs && !overdue
 		}
 		if o != b.others {
@@ -106,25 +111,25 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 		return
 	}
 	if role.State != vrrp.Master {
-		b.offered = time.Time{}
+		b.offeredAt = time.Time{}
 	}
 
 	name := b.routerName()
-	master := b.others.master
+	masterPriority := b.others.master
 	i := slices.IndexFunc(v.Own, func(r vrrp.RouterConfig) bool { return r.Name == name })
-	runsOnMaster := b.others.Runs && master != 0
-	outranks := i >= 0 && runsOnMaster && v.Priorities[name].Priority > master
-	masterIsLastResort := outranks && v.Own[i].LastResort && master == vrrp.LastResort
+	runsOnMaster := b.others.Runs && masterPriority != 0
+	outranks := i >= 0 && runsOnMaster && v.Priorities[name].Priority > masterPriority
+	masterIsLastResort := outranks && v.Own[i].LastResort && masterPriority == vrrp.LastResort
 	relieves := masterIsLastResort && role.State != vrrp.Init
 	mayReplace := role.State == vrrp.Backup && (!role.Ceded || relieves)
-	b.relieves = since(b.relieves, relieves, v.Now)
-	b.outranks = since(b.outranks, outranks && mayReplace, v.Now)
-	if b.outranks.IsZero() {
+	b.canRelieveSince = trueSince(b.canRelieveSince, relieves, v.Now)
+	b.outranksSince = trueSince(b.outranksSince, outranks && mayReplace, v.Now)
+	if b.outranksSince.IsZero() {
 		b.wants = false
 		return
 	}
 
-	preemptAt := b.outranks.Add(v.Own[i].PreemptDelay)
+	preemptAt := b.outranksSince.Add(v.Own[i].PreemptDelay)
 	preempts := v.Own[i].Preempt && !v.Now.Before(preemptAt)
 	b.wants = relieves || preempts
 	s.wakeAt(preemptAt, v.Now)
@@ -132,22 +137,25 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 
 // Offer returns the routers that this master should hand over now. These are the routers whose resources it has been
 // failing to get for desired.MoveTimeout, if another node can take over, and those for which a better node waits.
+// It records each offer, so that the next call does not repeat it.
 func (s *Set) Offer(v node.View) []config.VRRP {
 	if s.Empty() {
 		return nil
 	}
-	overdue := func(r *resource) bool { return !r.missing.IsZero() && v.Now.Sub(r.missing) >= desired.MoveTimeout }
+	overdue := func(r *resource) bool {
+		return !r.missingSince.IsZero() && v.Now.Sub(r.missingSince) >= desired.MoveTimeout
+	}
 	return slicesx.Filter(s.Masters(v), func(router config.VRRP) bool {
 		b := s.blocks[config.Block(router.Name)]
 		refused := b.first(Pulled, func(r *resource) bool { return r.Err != nil && overdue(r) })
 		broken := b.first(Exclusive, func(r *resource) bool { return !r.gaveUp && overdue(r) })
 		betterNodeWaits := b.has(Exclusive) && b.others.wants
-		offeredLately := !b.offered.IsZero() && v.Now.Sub(b.offered) < offerInterval
+		offeredLately := !b.offeredAt.IsZero() && v.Now.Sub(b.offeredAt) < offerInterval
 		switch {
 		case refused != nil && b.bestBackup(v) != "":
-			refused.missing = v.Now // wait as long again before the next attempt
+			refused.missingSince = v.Now // wait as long again before the next attempt
 		case betterNodeWaits && !offeredLately:
-			b.offered = v.Now
+			b.offeredAt = v.Now
 		case broken != nil && b.bestBackup(v) != "":
 			broken.gaveUp = true
 		default:

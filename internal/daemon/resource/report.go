@@ -30,8 +30,8 @@ type Report struct {
 	// empty otherwise.
 	Settled bool
 	Failure string
-	// Untaken and Unstopped say what a leave still waits for: the successor, or a resource on this node. They are
-	// worded for the time when the deadline has passed.
+	// Untaken is set while a leave waits for the successor to take the pulled resources, and Unstopped while it waits
+	// for an exclusive resource to stop on this node. Each is the message to show if the deadline passes.
 	Untaken, Unstopped string
 }
 
@@ -43,7 +43,8 @@ func (s *Set) Report(name string) Report {
 	}
 	running := b.running()
 	report := Report{Others: b.others, Exclusive: b.has(Exclusive), Running: running != nil, Arriving: !b.arrived()}
-	report.Settled = !slices.ContainsFunc(b.resources, func(r *resource) bool { return !r.Settled() })
+	unsettled := func(r *resource) bool { return !r.Settled() }
+	report.Settled = !slices.ContainsFunc(b.resources, unsettled)
 	if r, found := slicesx.Find(b.resources, (*resource).Failing); found {
 		report.Failure = r.failure(r.problem())
 	}
@@ -123,6 +124,7 @@ func (s *Set) Lacks(v node.View) map[string]hindrance.Hindrance {
 	return all
 }
 
+// lack returns the entry of a block in the result of Lacks. It is zero if nothing hinders this node.
 func (b *block) lack(v node.View) hindrance.Hindrance {
 	hasError := func(r *resource) bool { return r.Err != nil }
 	if r := b.first(Exclusive, hasError); r != nil {
@@ -177,7 +179,7 @@ func (s *Set) Closed() (all []netip.Addr) {
 		b := s.blocks[name]
 		pending := func(r *resource) bool {
 			starting := !r.Reached() && r.Err == nil
-			return r.Goal() < Here || starting
+			return !r.mayHave() || starting
 		}
 		if b.first(Exclusive, pending) != nil {
 			all = append(all, b.config.VIPs()...)

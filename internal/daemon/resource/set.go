@@ -23,9 +23,9 @@ type Set struct {
 	blocks  map[string]*block // by name; only those with resources
 	began   time.Time         // of the first call of Hear
 	due     time.Time         // see Next
-	lastJob uint64
-	// retired holds the exclusive resources that the configuration has lost, one in each block, until they have
-	// stopped.
+	lastJob uint64            // the ID of the latest job
+	// retired holds the exclusive resources that were removed from the configuration, until they have stopped. Each
+	// of these blocks has one resource.
 	retired []*block
 	// interrupted lists the running jobs whose result is no longer wanted.
 	interrupted []uint64
@@ -36,8 +36,8 @@ type block struct {
 	config    config.VRRP
 	resources []*resource
 	others    Others
-	leaves    map[Cause]*Leave
-	rivalry
+	leaves    map[Cause]*Leave // the reasons for which this node is giving up the role now
+	preemption
 }
 
 // resource is one thing that follows a block.
@@ -45,12 +45,12 @@ type resource struct {
 	task
 	driver Driver
 	spec   Spec
-	job    uint64 // the running one
+	job    uint64 // the ID of its latest job
 	// epoch is the Role.Epoch after which a pulled resource was last taken or checked.
 	epoch     time.Time
 	contested bool // there was a second master at the last call of Advance
-	// missing is the time since which this master has been failing to get the resource; zero otherwise.
-	missing time.Time
+	// missingSince is the time since which this master has been failing to get the resource; zero otherwise.
+	missingSince time.Time
 	// gaveUp is set when this node has offered its role because an exclusive resource did not start. It stays set
 	// until the resource starts here, so that the role does not move back and forth if it starts nowhere.
 	gaveUp bool
@@ -160,6 +160,7 @@ func (s *Set) allBlocks() []*block {
 	return slices.AppendSeq(all, maps.Values(s.blocks))
 }
 
+// all returns the resources of all blocks, including the retired ones.
 func (s *Set) all() (all []*resource) {
 	for _, b := range s.allBlocks() {
 		all = append(all, b.resources...)
@@ -235,6 +236,8 @@ func (s *Set) wakeAt(at, now time.Time) {
 	}
 }
 
+// setGoal changes the goal of a resource, and interrupts a job for the old goal. If this node gives up on a failing
+// resource, setGoal remembers the failure.
 func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
 	if goal != Here && r.Failing() {
 		fault, _ := errors.AsType[Fault](r.Err)
@@ -265,14 +268,14 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 		r.epoch = time.Time{}
 	case r.epoch.IsZero():
 		r.epoch = role.Epoch
-	case !contested && r.contested:
+	case !contested && r.contested: // a split brain has just ended
 		r.epoch = role.Epoch
 		r.Retake(now)
 	case !contested && role.Epoch.After(r.epoch): // an unnoticed second master may have taken the resource
 		r.epoch = role.Epoch
 		r.Doubt(now)
 	}
-	r.missing = since(r.missing, master && !r.Reached(), now)
+	r.missingSince = trueSince(r.missingSince, master && !r.Reached(), now)
 	r.contested = contested
 }
 
@@ -287,12 +290,12 @@ func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time
 	switch {
 	case staysMaster && !tooEarly:
 		s.setGoal(r, Here, now)
-	case r.Goal() >= Here && justStalled:
+	case r.mayHave() && justStalled:
 		s.setGoal(r, Kept, now) // without another master, this node has the role again in a moment
 	default:
 		s.setGoal(r, Away, now)
 	}
-	r.missing = since(r.missing, r.Failing(), now)
+	r.missingSince = trueSince(r.missingSince, r.Failing(), now)
 	runsWell := r.Reached() && !r.OnProbation(now) && !r.Failing()
 	if runsWell {
 		r.gaveUp = false
@@ -376,9 +379,9 @@ func (b *block) arrived() bool {
 	return b.first(Pulled, awaited) == nil
 }
 
-// since returns the time at which a condition became true, or zero if the condition is false. The argument before is
-// the previous result.
-func since(before time.Time, condition bool, now time.Time) time.Time {
+// trueSince returns the time at which a condition became true, or zero if the condition is false. The argument before
+// is the previous result.
+func trueSince(before time.Time, condition bool, now time.Time) time.Time {
 	switch {
 	case !condition:
 		return time.Time{}

@@ -8,14 +8,14 @@ import (
 const (
 	// The first and the longest pause between attempts.
 	firstPause = time.Second
-	lastPause  = time.Minute
+	maxPause   = time.Minute
 	// checkInterval is how often Check is due. For a thing that another node can take, the time doubles at each loss,
-	// up to rareCheck. Otherwise two nodes that do not hear each other would take an address from each other all the
-	// time. The count of losses is reset if none occurs for lossMemory.
-	checkInterval = time.Minute
-	rareCheck     = time.Hour
-	lossMemory    = 2 * rareCheck
-	// maxDoublings is enough to get from checkInterval to rareCheck, and prevents an overflow.
+	// up to maxCheckInterval. Otherwise two nodes that do not hear each other would take an address from each other all
+	// the time. The count of losses is reset if none occurs for lossMemory.
+	checkInterval    = time.Minute
+	maxCheckInterval = time.Hour
+	lossMemory       = 2 * maxCheckInterval
+	// maxDoublings is enough to get from checkInterval to maxCheckInterval, and prevents an overflow.
 	maxDoublings = 6
 	// probationInterval is how often Check is due during a probation.
 	probationInterval = time.Second
@@ -62,21 +62,24 @@ type task struct {
 	// Running is the action that was started and has not ended.
 	Running Action
 
-	goal     Goal
-	outdated bool // Running was for a different goal
-	pause    time.Duration
-	losses   int
-	lostAt   time.Time
-	doubted  bool  // one more Check has to follow soon
-	checked  bool  // a Check has passed since the last Apply
-	relapse  error // why the last probation failed; nil once one is passed
+	goal         Goal
+	outdated     bool          // Running was started for a different goal, so its result is ignored
+	pause        time.Duration // before the next attempt after a failure; it doubles each time
+	losses       int           // how often a Check has found that another node has taken the thing
+	lostAt       time.Time     // the time of the last such loss
+	doubted      bool          // one more Check has to follow soon
+	checked      bool          // a Check has passed since the last Apply
+	probationErr error         // why the last probation failed; nil once one is passed
 }
 
 // Goal returns the latest goal.
 func (t *task) Goal() Goal { return t.goal }
 
+// mayHave reports whether the goal allows this node to have the thing.
+func (t *task) mayHave() bool { return t.goal == Here || t.goal == Kept }
+
 // Reached reports whether this node has the thing, according to the last action.
-func (t *task) Reached() bool { return t.goal >= Here && !t.Since.IsZero() }
+func (t *task) Reached() bool { return t.mayHave() && !t.Since.IsZero() }
 
 // Set changes the goal. It reports whether to interrupt the running action.
 func (t *task) Set(goal Goal, now time.Time) (interrupt bool) {
@@ -89,7 +92,7 @@ func (t *task) Set(goal Goal, now time.Time) (interrupt bool) {
 	t.Due = now
 	if goal != Kept {
 		t.Err = nil
-		t.relapse = nil
+		t.probationErr = nil
 		t.doubted = false
 	}
 	switch {
@@ -149,7 +152,7 @@ func (t *task) Failing() bool {
 	if t.goal != Here || t.Err == nil {
 		return false
 	}
-	return !t.Reached() || t.relapse != nil
+	return !t.Reached() || t.probationErr != nil
 }
 
 // Settled reports whether this node has the thing, and a first Check of its probation has passed.
@@ -182,30 +185,30 @@ func (t *task) Done(err error, now time.Time) {
 		t.Err = err
 		t.backOff(now)
 	case ran == Apply:
-		t.Err = t.relapse
+		t.Err = t.probationErr
 		t.Since = now
 		t.checked = false
 		t.schedule(now)
-	default:
+	default: // a Check has passed, or its result is unknown
 		t.checked = t.checked || err == nil
 		if err == nil && !t.OnProbation(now) {
-			t.relapse = nil
+			t.probationErr = nil
 		}
-		t.Err = cmp.Or(err, t.relapse)
+		t.Err = cmp.Or(err, t.probationErr)
 		t.schedule(now)
 	}
 }
 
 // lose records that a Check has not found the goal reached.
 func (t *task) lose(err error, now time.Time) {
-	early := t.OnProbation(now) || t.relapse != nil
+	failedProbation := t.OnProbation(now) || t.probationErr != nil
 	t.Since = time.Time{}
 	t.Due = now
 	t.Err = nil
 	switch {
-	case early:
+	case failedProbation:
 		t.Err = err
-		t.relapse = err
+		t.probationErr = err
 		t.backOff(now)
 	case t.Removes:
 		if t.goal != Away {
@@ -222,7 +225,7 @@ func (t *task) lose(err error, now time.Time) {
 
 func (t *task) backOff(now time.Time) {
 	t.Due = now.Add(t.pause)
-	t.pause = min(2*t.pause, lastPause)
+	t.pause = min(2*t.pause, maxPause)
 }
 
 // schedule sets the time of the next action while the goal is reached.
@@ -236,7 +239,7 @@ func (t *task) schedule(now time.Time) {
 		t.doubted = false
 	case t.Checks:
 		doublings := min(t.losses, maxDoublings)
-		t.Due = now.Add(min(interval<<doublings, rareCheck))
+		t.Due = now.Add(min(interval<<doublings, maxCheckInterval))
 		t.pause = firstPause
 	default:
 		t.Due = time.Time{}

@@ -60,13 +60,15 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 		return err
 	case j.Action == resource.Apply:
 		return d.Systemd.Stop(ctx, units)
-	case j.Goal == resource.Away:
+	case j.Goal == resource.Away: // check that no unit runs
 		states, err := d.Systemd.States(ctx, units)
 		if i := slices.Index(states, "active"); i >= 0 {
 			return resource.Lost(units[i] + " is active")
 		}
 		return err
 	}
+
+	// Check that all units run.
 	err := d.Systemd.Check(ctx, units, j.Fresh)
 	failure, ofUnit := errors.AsType[systemd.UnitError](err)
 	switch {
