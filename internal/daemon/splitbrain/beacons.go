@@ -27,9 +27,9 @@ const (
 
 // beacons holds the senders and the receivers of beacons. Its maps are keyed by node name.
 type beacons struct {
-	from  map[string]beaconSender
-	known map[string]Location // the directors that were heard, also before a reboot; replaced as a whole
-	due   time.Time           // of watchBeacons; zero while no beacons are sent or received
+	from  map[string]beaconSender // the directors whose beacons arrive
+	known map[string]Location     // the directors that were heard, also before a reboot; replaced as a whole
+	due   time.Time               // when watchBeacons runs next; zero while no beacons are sent or received
 }
 
 // Location is where another director is.
@@ -56,8 +56,8 @@ func (d *Detector) Directors() map[string]Location { return d.beacons.known }
 
 // Beacon records a beacon. The first beacon from a director is answered at once.
 func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
-	before, again := d.beacons.from[b.Node]
-	if !again {
+	before, seenBefore := d.beacons.from[b.Node]
+	if !seenBefore {
 		if _, known := d.beacons.known[b.Node]; !known && len(d.beacons.from) >= maxSenders {
 			return // forged beacons must neither fill the memory nor displace those of a director
 		}
@@ -76,9 +76,9 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 	if heard || !masterOfAll || !fromKnownPlace {
 		return
 	}
-	for name, r := range d.edit() {
-		if begins := r.seen(v.Now, from.Address.String(), pair.ByBeacons); begins {
-			d.began(name, r, v.Now)
+	for name, r := range d.mutableOthers() {
+		if begins := r.recordEvidence(v.Now, from.Address.String(), pair.ByBeacons); begins {
+			d.reportBegin(name, r, v.Now)
 		}
 	}
 }

@@ -30,13 +30,13 @@ const clockFormat = "15:04:05.000"
 type Detector struct {
 	log     *slog.Logger
 	lines   []line                  // not logged yet
-	others  map[string]*otherMaster // by the name of the virtual router; see edit
+	others  map[string]*otherMaster // by the name of the virtual router; to change an entry, use mutableOthers
 	soonest *time.Time              // caches the earliest result of otherMaster.next; nil after a change
 	queries int                     // the number of running queries
 	beacons beacons
 
-	work      Work
-	workSince time.Time // zero while there is no work
+	work      Work      // what the next call of Advance returns
+	workSince time.Time // when an event was last added to work; zero if there is none
 }
 
 // Work is what the caller of Advance has to do.
@@ -65,8 +65,8 @@ func New(directors map[string]Location, log *slog.Logger) *Detector {
 	}
 }
 
-// edit returns the map others to a caller that might change its entries.
-func (d *Detector) edit() map[string]*otherMaster {
+// mutableOthers returns the map others to a caller that might change its entries. It drops the cached time soonest.
+func (d *Detector) mutableOthers() map[string]*otherMaster {
 	d.soonest = nil
 	return d.others
 }
@@ -80,11 +80,11 @@ func (d *Detector) Next() time.Time {
 // Advance ends the split brains that are over, and returns all work that is due.
 func (d *Detector) Advance(v node.View) Work {
 	if node.Reached(d.nextQuery(), v.Now) {
-		for name, r := range d.edit() {
+		for name, r := range d.mutableOthers() {
 			role, exists := v.Roles[name]
 			d.endIfOver(name, r, role, v.Now)
 			if !exists {
-				delete(d.edit(), name)
+				delete(d.mutableOthers(), name)
 			}
 		}
 		d.startQueries(v)
@@ -115,20 +115,20 @@ func (d *Detector) Tick(v node.View) {
 
 // Adopt records the role that a router had before this process started.
 func (d *Detector) Adopt(router string, role desired.Role, interval time.Duration) {
-	others := d.edit()
+	others := d.mutableOthers()
 	if others[router] == nil {
 		others[router] = &otherMaster{}
 	}
-	others[router].enter(role, interval)
+	others[router].setRole(role, interval)
 }
 
 // Transition records a transition of a router, and its role after it.
 func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval time.Duration, now time.Time) {
 	d.Adopt(t.Router, role, interval)
-	r := d.edit()[t.Router]
+	r := d.mutableOthers()[t.Router]
 	if t.Reason == vrrp.ReasonRival {
-		if begins := r.seen(now, t.Master.String(), pair.ByAdverts); begins {
-			d.began(t.Router, r, now)
+		if begins := r.recordEvidence(now, t.Master.String(), pair.ByAdverts); begins {
+			d.reportBegin(t.Router, r, now)
 		}
 	}
 	d.endIfOver(t.Router, r, role, now)
@@ -164,16 +164,19 @@ type line struct {
 	attrs           []any
 }
 
-// note keeps a line for Advance, which knows the addresses. The event that belongs to the line makes Advance due.
-func (d *Detector) note(level slog.Level, router, message string, attrs ...any) {
+// logLater queues a line for Advance, which adds the addresses and logs it. It does not make Advance due, so the
+// caller also records an event.
+func (d *Detector) logLater(level slog.Level, router, message string, attrs ...any) {
 	d.lines = append(d.lines, line{level: level, router: router, message: message, attrs: attrs})
 }
 
+// record adds an event for the journal to the work.
 func (d *Detector) record(e journal.Event, now time.Time) {
 	d.work.Events = append(d.work.Events, e)
 	d.workSince = now
 }
 
+// changeRole adds an event for the role of a router to the work.
 func (d *Detector) changeRole(router string, e desired.RoleEvent, now time.Time) {
 	d.work.Roles = append(d.work.Roles, RoleEvent{router, e})
 	d.workSince = now
@@ -188,8 +191,9 @@ func (d *Detector) reannounce(v node.View, needs func(desired.Role) bool) {
 	}
 }
 
-func (d *Detector) began(router string, r *otherMaster, now time.Time) {
-	d.note(slog.LevelError, router, "split brain: another host has the virtual addresses too",
+// reportBegin logs and records that a split brain has begun.
+func (d *Detector) reportBegin(router string, r *otherMaster, now time.Time) {
+	d.logLater(slog.LevelError, router, "split brain: another host has the virtual addresses too",
 		"with", r.With, "evidence", r.Evidence)
 	d.record(journal.Event{
 		At:      r.Since,
@@ -205,7 +209,7 @@ func (d *Detector) began(router string, r *otherMaster, now time.Time) {
 // again: hosts may have learned the MAC address of the second master.
 func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, now time.Time) {
 	began := r.Since
-	ended := r.end(now)
+	ended := r.endTime(now)
 	if !r.finishIfOver(now) {
 		return
 	}
@@ -218,7 +222,7 @@ func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, n
 		d.changeRole(router, desired.RoleEvent{Reannounce: true}, now)
 		d.work.Won = append(d.work.Won, router)
 	}
-	d.note(slog.LevelInfo, router, "split brain is over", "outcome", outcome)
+	d.logLater(slog.LevelInfo, router, "split brain is over", "outcome", outcome)
 	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
 	d.record(journal.Event{
 		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: outcome,

@@ -37,13 +37,13 @@ const (
 
 // otherMaster is what a master knows of a second one.
 type otherMaster struct {
-	role     ownRole       // of this node; while it hands over, evidence does not count
-	interval time.Duration // between the adverts of the router
-	settled  time.Time     // until then, the previous master may still have the addresses
-	queryAt  time.Time     // when the next query is due; zero while one runs
-	queries  int           // the number of queries so far; they ask for the router's addresses in turn
-	// addresses is the number of the router's addresses. The field unanswered counts the queries since the last answer.
-	addresses, unanswered int
+	role       ownRole       // of this node; while it hands over, evidence does not count
+	interval   time.Duration // between the adverts of the router
+	graceUntil time.Time     // until then, the previous master may still have the addresses
+	queryAt    time.Time     // when the next query is due; zero while one runs
+	queries    int           // the number of queries so far; they ask for the router's addresses in turn
+	addresses  int           // how many addresses the router has
+	unanswered int           // the number of queries since the last answer
 
 	// ledFrom and ledUntil are the start and end of this node's last mastership. They are compared with the successor's
 	// report, and are zero after that comparison. They are also zero if this node already saw a second master.
@@ -51,7 +51,7 @@ type otherMaster struct {
 
 	pair.OtherMaster
 	lastRelease time.Time // when the second master last seemed to have released the addresses
-	ended       time.Time // when it gave way, as it reports; zero if it has not reported that
+	ended       time.Time // when it stopped being master, as it reports; zero if it has not reported that
 }
 
 // ownRole is the part of a desired.Role that the evidence depends on.
@@ -60,8 +60,8 @@ type ownRole struct {
 	Since, MasterSince time.Time
 }
 
-// enter updates the evidence after a change of this node's role.
-func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
+// setRole updates the evidence after a change of this node's role.
+func (r *otherMaster) setRole(role desired.Role, interval time.Duration) {
 	previous := r.role
 	r.role = ownRole{State: role.State, Since: role.Since, MasterSince: role.MasterSince}
 	r.interval = interval
@@ -73,8 +73,8 @@ func (r *otherMaster) enter(role desired.Role, interval time.Duration) {
 		}
 		r.queryAt = time.Time{}
 	case !previous.State.Holds() || !previous.Since.Equal(role.Since):
-		r.settled = role.Since.Add(r.grace(role.Reason))
-		r.queryAt = r.settled
+		r.graceUntil = role.Since.Add(r.grace(role.Reason))
+		r.queryAt = r.graceUntil
 		if role.State == vrrp.Leaving {
 			r.queryAt = time.Time{}
 		}
@@ -93,7 +93,7 @@ func (r *otherMaster) grace(reason vrrp.Reason) time.Duration {
 // suspect starts a query soon, because another host has claimed an address.
 func (r *otherMaster) suspect(now time.Time) {
 	delay := max(minWait, r.interval/2)
-	soon := desired.Later(now.Add(delay), r.settled)
+	soon := desired.Later(now.Add(delay), r.graceUntil)
 	plannedLater := !r.queryAt.IsZero() && soon.Before(r.queryAt)
 	if r.role.State.Holds() && plannedLater {
 		r.queryAt = soon
@@ -109,6 +109,7 @@ func (r *otherMaster) queryTimeout() time.Duration {
 	return min(timeout, MaxQueryTimeout)
 }
 
+// queryStarted records the start of a query about a router with the given number of addresses.
 func (r *otherMaster) queryStarted(addresses int) {
 	r.queryAt = time.Time{}
 	r.queries++
@@ -122,7 +123,7 @@ func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 		return false
 	}
 	if claimant != "" {
-		begins = r.seen(now, claimant, pair.ByARP)
+		begins = r.recordEvidence(now, claimant, pair.ByARP)
 	}
 	next := max(queryInterval, time.Duration(routers)*querySpacing)
 	if !r.Since.IsZero() {
@@ -132,9 +133,9 @@ func (r *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 	return begins
 }
 
-// seen records evidence of a second master. It reports whether a split brain begins.
-func (r *otherMaster) seen(now time.Time, with, evidence string) (begins bool) {
-	if r.role.State != vrrp.Master || now.Before(r.settled) {
+// recordEvidence records evidence of a second master. It reports whether a split brain begins.
+func (r *otherMaster) recordEvidence(now time.Time, with, evidence string) (begins bool) {
+	if r.role.State != vrrp.Master || now.Before(r.graceUntil) {
 		return false
 	}
 	r.Seen = now
@@ -149,9 +150,9 @@ func (r *otherMaster) seen(now time.Time, with, evidence string) (begins bool) {
 	return true
 }
 
-// reported records the mastership that the second master reports after it has given way. It may
+// recordMastership records the mastership that the second master reports after it has given way. It may
 // have begun long before this node noticed it.
-func (r *otherMaster) reported(from, until time.Time) {
+func (r *otherMaster) recordMastership(from, until time.Time) {
 	ongoing := r.role.State.Holds() && !r.Since.IsZero()
 	if !ongoing || !from.Before(until) {
 		return
@@ -161,9 +162,9 @@ func (r *otherMaster) reported(from, until time.Time) {
 	r.ended = until
 }
 
-// end returns when a split brain ended. If this node stays master, that is the time of the last sign
+// endTime returns when a split brain ended. If this node stays master, that is the time of the last sign
 // of the second master.
-func (r *otherMaster) end(now time.Time) time.Time {
+func (r *otherMaster) endTime(now time.Time) time.Time {
 	switch {
 	case !r.role.State.Holds():
 		return now
@@ -175,7 +176,7 @@ func (r *otherMaster) end(now time.Time) time.Time {
 
 // expiry returns when a second master counts as gone if it gives no further sign.
 func (r *otherMaster) expiry() time.Time {
-	last := desired.Later(r.Seen, r.settled) // earlier signs do not count
+	last := desired.Later(r.Seen, r.graceUntil) // earlier signs do not count
 	silence := max(forgetAfter, 2*r.interval)
 	if !r.ended.IsZero() {
 		silence = max(endedForgetAfter, r.interval)
@@ -188,11 +189,11 @@ func (r *otherMaster) gone() bool {
 	return r.Evidence == pair.ByARP && r.unanswered >= r.addresses+spareQueries
 }
 
-// released reports whether the second master seems to have released the addresses at the given time, so that this node
-// must announce them again. The parameter led is true if the second master reported that it was master until then. The
-// method returns true only once for each release. It can be wrong, but an unnecessary announcement does no harm.
-func (r *otherMaster) released(at time.Time, led bool) bool {
-	since := r.settled
+// recordRelease records that the second master may have released the addresses at the given time. It reports whether
+// this node must announce them again, and does so only once for each release. The parameter led is true if the second
+// master reported that it was master until then. The result can be wrong, but a needless announcement does no harm.
+func (r *otherMaster) recordRelease(at time.Time, led bool) bool {
+	since := r.graceUntil
 	if !r.Since.IsZero() {
 		since = r.Since
 	}
@@ -206,7 +207,7 @@ func (r *otherMaster) released(at time.Time, led bool) bool {
 }
 
 // stoppedAnswering records whether a query got an answer. At the first query that the second master no longer
-// answers, it returns the result of r.released.
+// answers, it returns the result of recordRelease.
 func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	r.unanswered++
 	if claimant != "" {
@@ -218,7 +219,7 @@ func (r *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 		return false
 	}
 	const led = false // a query does not show that
-	return r.released(now, led)
+	return r.recordRelease(now, led)
 }
 
 // overlap returns how long this node and its successor were both master. The parameter since is when the successor

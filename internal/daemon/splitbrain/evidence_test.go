@@ -13,17 +13,17 @@ func TestOtherMaster(t *testing.T) {
 	const interval = 100 * time.Millisecond
 	fresh := func() *otherMaster {
 		r := &otherMaster{}
-		r.enter(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown}, interval)
+		r.setRole(desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterDown}, interval)
 		return r
 	}
 	r := fresh()
 	if at := r.next(); at.Sub(now) != 2*interval {
 		t.Errorf("first question after %v, want two intervals", at.Sub(now))
 	}
-	if r.seen(now.Add(interval), "x", "adverts") {
+	if r.recordEvidence(now.Add(interval), "x", "adverts") {
 		t.Error("the last advert of the node that gave way counts as a second master")
 	}
-	if !r.seen(now.Add(2*interval), "x", "adverts") || r.seen(now.Add(3*interval), "x", "adverts") {
+	if !r.recordEvidence(now.Add(2*interval), "x", "adverts") || r.recordEvidence(now.Add(3*interval), "x", "adverts") {
 		t.Error("a second master is news once")
 	}
 	if r.finishIfOver(r.expiry().Add(-1)) || !r.finishIfOver(r.expiry()) || r.finishIfOver(r.expiry()) {
@@ -51,7 +51,7 @@ func TestOtherMaster(t *testing.T) {
 	}
 
 	r.stoppedAnswering(later, "x")
-	r.seen(later, "x", "arp")
+	r.recordEvidence(later, "x", "arp")
 	for n := range 3 {
 		if r.finishIfOver(later.Add(time.Second)) {
 			t.Errorf("it is over after %d queries without an answer, want 3", n)
@@ -62,13 +62,13 @@ func TestOtherMaster(t *testing.T) {
 		t.Error("it is not over after 3 queries without an answer")
 	}
 
-	r.seen(later, "x", "adverts")
+	r.recordEvidence(later, "x", "adverts")
 	late := r.expiry()
-	r.reported(later.Add(-time.Minute), later.Add(time.Millisecond))
+	r.recordMastership(later.Add(-time.Minute), later.Add(time.Millisecond))
 	if early := r.expiry(); late.Sub(early) != forgetAfter-endedForgetAfter {
 		t.Errorf("it ends %v earlier if it reports that it gave way, want %v", late.Sub(early), forgetAfter-endedForgetAfter)
 	}
-	r.enter(desired.Role{State: vrrp.Backup, Since: later}, interval)
+	r.setRole(desired.Role{State: vrrp.Backup, Since: later}, interval)
 	if !r.finishIfOver(later) {
 		t.Error("it is not over although this node gave way")
 	}
@@ -77,7 +77,7 @@ func TestOtherMaster(t *testing.T) {
 	}
 	resigned := &otherMaster{}
 	successor := desired.Role{State: vrrp.Master, Since: now, MasterSince: now, Reason: vrrp.ReasonMasterResigned}
-	resigned.enter(successor, interval)
+	resigned.setRole(successor, interval)
 	if at := resigned.next(); at.Sub(now) <= desired.ReleaseTimeout {
 		t.Errorf("asked %v after a handover, while the other may still have the address", at.Sub(now))
 	}

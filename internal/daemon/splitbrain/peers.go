@@ -39,18 +39,24 @@ func (d *Detector) Message(v node.View, before []peer.Peer) {
 // unnoticedAfter.
 func (d *Detector) announceAfterSilence(v node.View) {
 	for _, p := range v.Peers {
-		if due := p.Last.Add(unnoticedAfter); !v.Now.Before(due) {
-			d.reannounce(v, func(r desired.Role) bool { return r.MasterSince.Before(p.Last) && r.Epoch.Before(due) })
+		due := p.Last.Add(unnoticedAfter)
+		if v.Now.Before(due) {
+			continue
 		}
+		d.reannounce(v, func(r desired.Role) bool {
+			masterBeforeSilence := r.MasterSince.Before(p.Last)
+			announcedSince := !r.Epoch.Before(due)
+			return masterBeforeSilence && !announcedSince
+		})
 	}
 }
 
 // announceAfterReturn announces the addresses of this master again after a message from another director. It does so
 // if that director was silent until now, or if its configuration has just gained our addresses.
 func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
-	back := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
+	justReturned := func(p peer.Peer) bool { return p.At.Equal(v.Now) && !node.HeardIn(before, p, v.Now) }
 	// A director that has just got an address did not listen for its announcement.
-	extended := func(p peer.Peer) bool {
+	gainedAddresses := func(p peer.Peer) bool {
 		if !p.At.Equal(v.Now) || p.Config != v.Config.Digest() {
 			return false
 		}
@@ -59,7 +65,7 @@ func (d *Detector) announceAfterReturn(v node.View, before []peer.Peer) {
 			return reloaded && len(old.Addresses) > 0 && !slices.Equal(old.Addresses, v.Config.VIPs())
 		})
 	}
-	if slices.ContainsFunc(v.Peers, back) || slices.ContainsFunc(v.Peers, extended) {
+	if slices.ContainsFunc(v.Peers, justReturned) || slices.ContainsFunc(v.Peers, gainedAddresses) {
 		// Forged messages must not cause endless announcements.
 		d.reannounce(v, func(r desired.Role) bool { return v.Now.Sub(r.Epoch) > peer.Every })
 	}
@@ -78,15 +84,15 @@ func (d *Detector) compareMasterships(v node.View, before []peer.Peer) {
 			continue
 		}
 		for _, theirs := range p.Routers {
-			r := d.edit()[theirs.Name]
+			r := d.mutableOthers()[theirs.Name]
 			inState := time.Duration(theirs.For) * time.Millisecond
 			since := v.Now.Add(-inState)
 			switch {
 			case r == nil || theirs.State == vrrp.Leaving.String():
 			case theirs.State != vrrp.Master.String():
 				led := time.Duration(theirs.Led) * time.Millisecond
-				r.reported(since.Add(-led), since)
-				if r.released(since, theirs.Led > 0) {
+				r.recordMastership(since.Add(-led), since)
+				if mustAnnounce := r.recordRelease(since, theirs.Led > 0); mustAnnounce {
 					d.changeRole(theirs.Name, desired.RoleEvent{Reannounce: true}, v.Now)
 				}
 			case v.Roles[theirs.Name].State == vrrp.Backup:
@@ -104,7 +110,7 @@ func (d *Detector) reportOverlap(router, other string, overlap time.Duration, no
 		return
 	}
 	overlap = overlap.Round(time.Millisecond)
-	d.note(slog.LevelWarn, router, "split brain, discovered after its end: another node was master too",
+	d.logLater(slog.LevelWarn, router, "split brain, discovered after its end: another node was master too",
 		"with", other, "for", overlap)
 	d.record(journal.Event{
 		At:      now,

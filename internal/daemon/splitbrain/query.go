@@ -31,8 +31,8 @@ type Query struct {
 	Directors []netip.Addr
 
 	servers []netip.Addr            // real servers of the same family
-	virtual map[netip.Addr][]string // node.Index.Holders
-	routers []string
+	virtual map[netip.Addr][]string // its keys are all virtual addresses; see node.Index.Holders
+	routers []string                // the router of each entry of Addresses
 }
 
 // Known returns the addresses whose answers identify a claimant: those of the directors and real servers, and one of
@@ -59,9 +59,9 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 func (q Query) is4() bool { return q.Addresses[0].Is4() }
 
 // serversOf returns the addresses of some real servers in one family.
-func serversOf(v node.View, four bool) (some []netip.Addr) {
+func serversOf(v node.View, ipv4 bool) (some []netip.Addr) {
 	for _, a := range v.Reals() {
-		if a.Is4() == four && len(some) < maxQueryAddresses {
+		if a.Is4() == ipv4 && len(some) < maxQueryAddresses {
 			some = append(some, a)
 		}
 	}
@@ -80,7 +80,7 @@ type Answer struct {
 // Suspect schedules a query for each of these routers, because another host has claimed one of their addresses.
 func (d *Detector) Suspect(routers []string, now time.Time) {
 	for _, name := range routers {
-		if r := d.edit()[name]; r != nil {
+		if r := d.mutableOthers()[name]; r != nil {
 			r.suspect(now)
 		}
 	}
@@ -103,7 +103,7 @@ func (d *Detector) nextQuery() (next time.Time) {
 // startQueries adds the queries that are due to the work.
 func (d *Detector) startQueries(v node.View) {
 	var due []Query
-	for name, r := range d.edit() {
+	for name, r := range d.mutableOthers() {
 		if !node.Reached(r.queryAt, v.Now) {
 			continue
 		}
@@ -114,10 +114,10 @@ func (d *Detector) startQueries(v node.View) {
 			continue
 		}
 
-		turn := r.queries % len(router.Addresses)
+		turn := r.queries % len(router.Addresses) // successive queries ask for the addresses in turn
 		address := router.Addresses[turn].Addr()
 		ifname := router.InterfaceOf(address)
-		n := slices.IndexFunc(due, func(q Query) bool {
+		n := slices.IndexFunc(due, func(q Query) bool { // find a query that can take this address too
 			hasRoom := len(q.routers) < maxQueryAddresses
 			return hasRoom && q.Interface == ifname && q.is4() == address.Is4()
 		})
@@ -144,12 +144,12 @@ func (d *Detector) startQueries(v node.View) {
 }
 
 // directorsOf returns the addresses of other directors in one family.
-func directorsOf(v node.View, four bool) []netip.Addr {
+func directorsOf(v node.View, ipv4 bool) []netip.Addr {
 	all := slicesx.Map(v.Heard, func(p peer.Peer) netip.Addr { return p.From.Unmap() })
 	all = append(all, v.Masters...)
 	slices.SortFunc(all, netip.Addr.Compare)
 	all = slices.Compact(all)
-	all = slices.DeleteFunc(all, func(a netip.Addr) bool { return a.Is4() != four })
+	all = slices.DeleteFunc(all, func(a netip.Addr) bool { return a.Is4() != ipv4 })
 	return all[:min(len(all), maxQueryAddresses)]
 }
 
@@ -181,8 +181,8 @@ func (d *Detector) Answer(v node.View, a Answer) {
 		if claimant == proxy {
 			claimant = ""
 		}
-		if r := d.edit()[name]; r != nil {
-			if a.Err == nil {
+		if r := d.mutableOthers()[name]; r != nil {
+			if a.Err == nil { // a failed query does not show that the second master is gone
 				if stopped := r.stoppedAnswering(v.Now, claimant); stopped {
 					d.changeRole(name, desired.RoleEvent{Reannounce: true}, v.Now)
 				}
@@ -198,7 +198,7 @@ func (d *Detector) Answer(v node.View, a Answer) {
 				r.Address = address
 			}
 			if begins := r.queryEnded(v.Now, claimant, len(v.Own)); begins {
-				d.began(name, r, v.Now)
+				d.reportBegin(name, r, v.Now)
 			}
 		}
 		// After a stall this node keeps its addresses for a while. It may have missed the new master's announcement.
