@@ -75,23 +75,24 @@ func (v *View) offer(a api.AnycastStatus) verdict.Offer {
 		Failed:  state.Failed,
 		Lingers: a.Lingers.Duration(),
 	}
-	text := func(address api.AddressStatus) string {
+	withoutLength := func(address api.AddressStatus) string {
 		host, _, _ := strings.Cut(address.Address, "/")
 		return host
 	}
-	o.Addresses = slicesx.Map(a.Addresses, text)
+	o.Addresses = slicesx.Map(a.Addresses, withoutLength)
+	// These addresses are missing although the block is offered, or present although it is withdrawn.
 	wrong := slicesx.Filter(a.Addresses, func(address api.AddressStatus) bool {
 		return address.Present != nil && *address.Present != o.Offered
 	})
 	switch {
 	case len(wrong) > 0 && o.Offered:
 		o.Offered = false
-		o.Addresses = slicesx.Map(wrong, text)
+		o.Addresses = slicesx.Map(wrong, withoutLength)
 		o.Failed = wrong[0].Error != ""
 		o.Why = cmp.Or(wrong[0].Error, "it is not on "+wrong[0].Interface+" yet")
 	case len(wrong) > 0 && !wrong[0].Ours:
 		o.Offered = true
-		o.Addresses = slicesx.Map(wrong, text)
+		o.Addresses = slicesx.Map(wrong, withoutLength)
 		o.Failed = true
 		o.Why = o.Why + ", and another program has added the address"
 		o.Remedy = fmt.Sprintf("ip address del %s dev %s", wrong[0].Address, wrong[0].Interface)

@@ -14,7 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// evidence returns the value of api.PairStatus.Evidence.
+// evidence returns a sentence about the evidence that clients are served, or about why there is none. It is empty if
+// the verdict already reports an outage or two masters, or if nothing is known.
 func (v *View) evidence(judged verdict.Verdict, facts pair.Facts) string {
 	if !judged.Served || judged.State == verdict.TwoMasters {
 		return ""

@@ -27,8 +27,10 @@ func (v *View) syncStatus() *api.SyncStatus {
 			isWanted := func(d ipvsctl.SyncDaemon) bool { return d.Same(want) }
 			return new(slices.ContainsFunc(v.SyncDaemons.Value, isWanted))
 		}
-		out.Sends = runs(daemons[0])
-		out.Listens = runs(daemons[1])
+		sender := daemons[0]
+		listener := daemons[1]
+		out.Sends = runs(sender)
+		out.Listens = runs(listener)
 	}
 	if b := v.SyncBacklog; b.Err == nil && b.Value.Sockets > 0 {
 		out.Backlog = &api.SyncBacklog{Unsent: b.Value.Unsent, Unread: b.Value.Unread, Lost: b.Value.Lost}

@@ -15,8 +15,8 @@ import (
 
 // addNodes adds the role of each node to the virtual routers. It uses the facts of the verdict, so that both agree.
 func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
-	believed := v.Believing()
-	blocks := make(map[string]int)
+	trusted := v.Believing()
+	blocks := make(map[string]int) // the index of each block, in both the configuration and the facts
 	for i, block := range v.Config.VRRP {
 		blocks[block.Name] = i
 	}
@@ -29,10 +29,10 @@ func (v *View) addNodes(routers []api.RouterStatus, facts pair.Facts) {
 			if on.Node == v.Config.Node {
 				n = v.ownRole(r)
 			} else {
-				n = otherRole(&believed, on, r)
+				n = otherRole(&trusted, on, r)
 			}
 			n.Node = on.Node
-			p := believed.Latest(on.Node)
+			p := trusted.Latest(on.Node)
 			sameConfig := p != nil && p.Config == v.Config.Digest()
 			if on.Node == v.Config.Node || sameConfig {
 				n.Configured = priorities.For(on.Node)
@@ -74,16 +74,16 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		reported = v.RoutersOf(p)[r.Name]
 		n.Maintenance = p.Maintenance
 	}
-	claims := masterOrLeaving(reported.State)
+	claimsMaster := masterOrLeaving(reported.State)
 	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
-	reportsMaster := current && claims
+	reportsMaster := current && claimsMaster
 	advertises := v.Heard[r.Name].IsValid() && r.Peer != nil
 	switch {
 	case on.Master && !reportsMaster && advertises:
 		n.State = vrrp.Master.String()
 		n.Priority = r.Peer.Priority
 		n.Advert = r.Peer.Address
-	case current && (on.Master || !claims):
+	case current && (on.Master || !claimsMaster):
 		h := cmp.Or(reported.Lack, reported.Bar)
 		n.State = reported.State
 		n.Priority = reported.Priority

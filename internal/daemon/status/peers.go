@@ -234,6 +234,7 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 // waitingOrders lists the orders that wait until the node they concern can be reached.
 func (v *View) waitingOrders(addf func(string, ...any)) {
 	for _, o := range v.Records {
+		// In an order about maintenance, the field Real holds the name of the node.
 		reached := slices.Contains(v.Partners, api.Partnership{Node: o.Real})
 		if !o.Waits() || o.Real == v.Config.Node || reached {
 			continue
@@ -253,8 +254,8 @@ func (v *View) waitingOrders(addf func(string, ...any)) {
 func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	other, _ := slicesx.Find(directors, func(o api.DirectorStatus) bool {
 		sameNameElsewhere := o.Node == d.Node && o.Address != d.Address
-		bothLast := o.Known.Duration() > peer.Silence && d.Known.Duration() > peer.Silence
-		return sameNameElsewhere && !o.Silent && bothLast
+		bothLongKnown := o.Known.Duration() > peer.Silence && d.Known.Duration() > peer.Silence
+		return sameNameElsewhere && !o.Silent && bothLongKnown
 	})
 	return other.Address
 }

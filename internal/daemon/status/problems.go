@@ -81,14 +81,14 @@ func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceSta
 		addf("%s is not in the kernel", what)
 	}
 
-	able := 0
+	usable := 0 // the real servers that can get new connections
 	for _, real := range service.Real {
 		if real.Error != "" {
 			addf("%s: %s", what, real.Error)
 		}
 		healthy := real.Health == "up" || real.Health == "unchecked"
 		if healthy && real.TakenOut() == "" {
-			able++
+			usable++
 		}
 		if real.Health == "down" && real.TakenOut() == "" {
 			addf("%s: real server %s is down: %s", what, real.Address, whyDown(real))
@@ -103,7 +103,7 @@ func (v *View) serviceProblems(addf func(string, ...any), service api.ServiceSta
 
 	trafficProblems(addf, what, service)
 	poolProblem(addf, what, service)
-	if able == 0 {
+	if usable == 0 {
 		addf("%s has no real server for new connections", what)
 	}
 }
@@ -210,15 +210,15 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 		addf("virtual router %q: %s", r.Name, what)
 	}
 	if second := r.SplitBrain; second != nil {
-		what := "split brain: %s is also master"
+		format := "split brain: %s is also master"
 		if v.IsForeign(v.OtherMasters[r.Name]) {
-			what = "the host %s has the virtual address too"
+			format = "the host %s has the virtual address too"
 		}
 		who := second.With
 		if server := v.OtherMasters[r.Name].Server; server.IsValid() {
 			who += " (real server " + server.String() + ")"
 		}
-		addf("virtual router %q: "+what+", according to %s (since %s)",
+		addf("virtual router %q: "+format+", according to %s (since %s)",
 			r.Name, who, second.Evidence, second.Since.Format(time.DateTime))
 	}
 
@@ -261,7 +261,11 @@ func (v *View) conflictProblems(addf func(string, ...any), r api.RouterStatus) {
 	soleMaster := r.SplitBrain == nil && r.State == vrrp.Master.String()
 	for _, a := range r.Addresses {
 		// If this node has announced the address after the claim, clients send to this node again.
-		claimed := a.Claimed != nil && a.Announced.Before(v.Now.Add(-a.Claimed.Duration()))
+		claimed := false
+		if a.Claimed != nil {
+			claimedAt := v.Now.Add(-a.Claimed.Duration())
+			claimed = a.Announced.Before(claimedAt)
+		}
 		// Some switches return our own announcements. A second master with the same virtual MAC address shows as a
 		// split brain.
 		if r.VirtualMAC != nil && a.ClaimedBy == r.VirtualMAC.MAC {

@@ -42,8 +42,8 @@ type View struct {
 	pair.Pair
 	Path    string // of the configuration, as shown to operators
 	Release string
-	Loaded  time.Time
-	Reload  *api.ReloadResult
+	Loaded  time.Time         // when the running configuration was loaded
+	Reload  *api.ReloadResult // the result of the last reload, or nil
 	// UndoneAt is when the previous configuration returns unless an operator confirms the running
 	// one. Zero means that there is nothing to confirm.
 	UndoneAt time.Time
@@ -54,18 +54,18 @@ type View struct {
 	Probes     *desired.Probes
 	Children   supervisor.Children
 	Applied    apply.Outcome
-	Ours       func(ipvsctl.ServiceKey) bool
+	Ours       func(ipvsctl.ServiceKey) bool // reports whether an IPVS service belongs to haldir; may be nil
 	Claims     map[netip.Addr]Claim
 	Tracking   Tracking
 	Traffic    map[ipvsctl.ServiceKey]evidence.Service
 
-	Standing       []string // see problems.Set
+	Standing       []string // the unresolved problems of the daemon; see problems.Set
 	Overrides      desired.Overrides
 	Records        desired.Overrides // see desired.Overrides.Split
 	Removed        []desired.RemovedDest
 	KeyProblem     string              // why the pair key is not used
 	Ignored        []string            // problems with senders whose messages do not count
-	CopyKey        string              // see pair.Facts
+	CopyKey        string              // the remedy if the pair keys differ; see pair.Facts
 	Partners       []api.Partnership   // empty without a pair key
 	Different      map[string][]string // how the configurations of partners differ, by node
 	OtherWaits     bool                // a change waits to be confirmed on a partner
@@ -178,6 +178,7 @@ func (v *View) ageNow(reported time.Duration) time.Duration {
 	return reported + v.Now.Sub(v.Speaker.Value.At)
 }
 
+// router returns the status of a virtual router. Its state is "unknown" if the speaker has not reported it.
 func (v *View) router(r config.VRRP) api.RouterStatus {
 	out := api.RouterStatus{
 		Name: r.Name, Interface: r.Interface, VRID: r.RouterID, Priority: r.Priority,
@@ -241,6 +242,7 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 	return out
 }
 
+// address returns the status of a virtual address on an interface of this host.
 func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 	address := netif.Address{Interface: ifname, Prefix: prefix}
 	out := api.AddressStatus{Address: prefix.String(), Interface: ifname}
@@ -266,6 +268,7 @@ func (v *View) address(ifname string, prefix netip.Prefix) api.AddressStatus {
 	return out
 }
 
+// service returns the status of one listener of a service, with its real servers.
 func (v *View) service(s config.Service, listen netip.AddrPort) api.ServiceStatus {
 	out := api.ServiceStatus{
 		Name:      s.Name,
@@ -364,6 +367,8 @@ func (v *View) removed() []api.RemovedStatus {
 	return out
 }
 
+// real returns the status of a real server. The argument targets lists its checks, and live is its service in the
+// kernel.
 func (v *View) real(
 	s config.Service,
 	real config.Real,

@@ -18,7 +18,7 @@ import (
 // Tracking holds the states of trackers and notifications.
 type Tracking struct {
 	Readings desired.TrackerStates
-	Since    map[desired.InterfaceTracker]time.Time
+	Since    map[desired.InterfaceTracker]time.Time // when each tracker of an interface got its present state
 	Reports  map[notify.Subject]notify.Report
 }
 
@@ -68,6 +68,7 @@ func (v *View) tracker(t config.Tracker, r config.VRRP) api.TrackerStatus {
 	return out
 }
 
+// notified returns the result of the last notification about a subject, or nil if there was none.
 func (v *View) notified(s notify.Subject) *api.NotifyStatus {
 	r, ok := v.Tracking.Reports[s]
 	if !ok {
@@ -142,6 +143,7 @@ func trackerState(t api.TrackerStatus) string {
 	return t.State
 }
 
+// notifyProblem adds the error of a notification, if it has failed. The argument what names its subject.
 func notifyProblem(addf func(string, ...any), what string, n *api.NotifyStatus) {
 	if n != nil && n.Problem != "" {
 		addf("%s: notification %q: %s", what, n.State, n.Problem)
