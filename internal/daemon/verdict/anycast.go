@@ -20,8 +20,8 @@ type Offer struct {
 	Offered   bool
 	// Why is the reason why the addresses are withdrawn, or why their clients are not served.
 	Why     string
-	Failed  bool // Why is a failure
-	Lingers time.Duration
+	Failed  bool          // Why is a failure
+	Lingers time.Duration // how much longer this node accepts packets for the withdrawn addresses
 	Remedy  string
 }
 

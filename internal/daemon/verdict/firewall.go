@@ -8,7 +8,7 @@ import (
 // withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
 // firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
 func (f facts) withFirewalls(r pair.Router, state State, text string) (State, string) {
-	drops := f.dropping()
+	drops := f.droppingFirewalls()
 	switch {
 	case drops == "":
 	case state == OK && len(r.On) > 1:
@@ -19,8 +19,8 @@ func (f facts) withFirewalls(r pair.Router, state State, text string) (State, st
 	return state, text
 }
 
-// dropping lists the firewalls that drop adverts.
-func (f facts) dropping() string {
+// droppingFirewalls lists the firewalls that drop adverts.
+func (f facts) droppingFirewalls() string {
 	var all []string
 	add := func(what string, drops func(pair.Node) bool) {
 		nodes := slicesx.Filter(f.Nodes, func(n pair.Node) bool { return drops(n) && !f.Silent(n) })

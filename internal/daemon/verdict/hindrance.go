@@ -82,6 +82,7 @@ func (f facts) describe(r pair.Router, on pair.On, h hindrance.Hindrance) string
 	return fmt.Sprintf("%s on %s", phraseOf(h), n.Name)
 }
 
+// unheard returns a clause about a node from which no message has arrived.
 func (f facts) unheard(name string, configured bool) string {
 	listened := f.Now.Sub(f.Since)
 	switch {

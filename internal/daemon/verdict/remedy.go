@@ -12,13 +12,13 @@ import (
 
 // remedy returns the first step towards a better state of a virtual router. It is empty if none is known.
 func (f facts) remedy(state State, r pair.Router) string {
-	compare := ""
+	compareFirst := "" // a step that precedes some remedies
 	differs := func(n pair.Node) bool { return n.OtherConfig && f.Now.Sub(n.Heard) <= f.Silence }
 	if state == TwoMasters && slices.ContainsFunc(f.Nodes, differs) {
-		compare = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
+		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
 	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool { return on.Deaf && len(on.Interfaces) > 0 })
-	drops := f.dropping()
+	drops := f.droppingFirewalls()
 	switch {
 	case state == CutOff && misnamed >= 0:
 		const here = true // only this node can be known to be deaf
@@ -26,7 +26,7 @@ func (f facts) remedy(state State, r pair.Router) string {
 		return step
 	case state == NotServed && outageOf(r).Remedy != "":
 		return outageOf(r).Remedy
-	case state == NotRedundant && r.Lost != "" && f.ready(r) != "":
+	case state == NotRedundant && r.Lost != "" && f.readyBackup(r) != "":
 		return fmt.Sprintf("check the switch ports and the VLAN of %s on both nodes; "+
 			"if the master has lost that network, run haldir failover there", r.Lost)
 	case state == TwoMasters && r.Server != "":
@@ -43,15 +43,15 @@ func (f facts) remedy(state State, r pair.Router) string {
 	case state == CutOff:
 		return "check the cable and the network of this node; the status of the other node shows whether it serves"
 	case (state == TwoMasters || state == Differs) && drops != "":
-		return compare + "accept VRRP in that firewall; haldir status on its node prints the command"
-	case state == TwoMasters && f.abandoned(r) != "":
+		return compareFirst + "accept VRRP in that firewall; haldir status on its node prints the command"
+	case state == TwoMasters && f.crashedHolder(r) != "":
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; "+
-			"if haldir runs there, run haldir doctor on both nodes", f.abandoned(r))
-	case state == TwoMasters && f.stray(r) != "":
+			"if haldir runs there, run haldir doctor on both nodes", f.crashedHolder(r))
+	case state == TwoMasters && f.strayHolder(r) != "":
 		return fmt.Sprintf("the address was probably added by hand on %s; haldir status there shows how to remove it",
-			f.stray(r))
+			f.strayHolder(r))
 	case state == TwoMasters:
-		return compare + "run haldir doctor on both nodes: it finds what drops VRRP adverts " +
+		return compareFirst + "run haldir doctor on both nodes: it finds what drops VRRP adverts " +
 			"(IP protocol 112), and other hosts with the address"
 	case state == Differs && f.Keyed && f.Unconfirmed:
 		return "run haldir confirm to keep the last change on all nodes, or haldir rollback to undo it"
@@ -67,9 +67,9 @@ func (f facts) remedy(state State, r pair.Router) string {
 func (f facts) nodeRemedy(state State, r pair.Router) string {
 	// Prefer the fastest step. A node that already holds the addresses only needs its server started. Next comes ending
 	// a maintenance, then starting a node. A repair takes longest.
-	var serve, ready, start, repair, elect []string
+	var startServer, endMaintenance, startNode, repair, findLeader []string
 	for _, on := range r.On {
-		complete := lacksNothing(on)
+		intact := lacksNothing(on)
 		follows := on.Bar.Is(hindrance.NotLeader)
 		mayLead := on.Leader && !follows
 		able := on.Can && !on.Bar.Exists()
@@ -77,39 +77,41 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 		aboutToTakeOver := able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)
 		n, known := f.Node(on.Node)
 		switch {
-		case !known, on.Master && complete:
+		case !known, on.Master && intact:
 		case n.Stopped && !n.Maintenance:
-			start = append(start, "start haldir on "+n.Name)
+			startNode = append(startNode, "start haldir on "+n.Name)
 		case f.Silent(n) && n.Heard.IsZero() && r.Incompatible != nil:
-			start = append(start, cmp.Or(r.Incompatible.Remedy, "the same settings on all nodes"))
+			startNode = append(startNode, cmp.Or(r.Incompatible.Remedy, "the same settings on all nodes"))
 		case f.Silent(n), !on.Silent.IsZero():
 			if n.Maintenance {
-				start = append(start, fmt.Sprintf("when the work is done, "+
+				startNode = append(startNode, fmt.Sprintf("when the work is done, "+
 					"start haldir on %s and run haldir maintenance off there", n.Name))
 			} else if !n.Heard.IsZero() || f.Now.Sub(f.Since) > f.Silence {
-				start = append(start, fmt.Sprintf("make sure that %s is on, connected and runs haldir; "+
+				startNode = append(startNode, fmt.Sprintf("make sure that %s is on, connected and runs haldir; "+
 					"if it is, run haldir check --director on both nodes to test their firewalls",
 					n.Name))
 			}
 		case n.Maintenance && state == NotServed && mayLead:
-			ready = append(ready, fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+
-				"or make another node the leader", n.Name))
+			step := fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+
+				"or make another node the leader", n.Name)
+			endMaintenance = append(endMaintenance, step)
 		case n.Maintenance && (state != NotServed || !follows):
 			// The end of a replica's maintenance would not serve clients, so that case is left out.
-			ready = append(ready, fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name))
-		case complete && follows:
+			step := fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name)
+			endMaintenance = append(endMaintenance, step)
+		case intact && follows:
 			if state == NotServed {
-				elect = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
+				findLeader = []string{"find out why the cluster has no leader; if it has one, correct the tracker"}
 			}
-		case complete && claimsToLead && state == NotRedundant:
-			elect = []string{"find out which node is the leader; " +
+		case intact && claimsToLead && state == NotRedundant:
+			findLeader = []string{"find out which node is the leader; " +
 				"if only one is, correct the tracker, which must be up only there"}
-		case complete && aboutToTakeOver:
+		case intact && aboutToTakeOver:
 		default:
 			step, server := repairOf(r, on, n.Here)
 			switch {
 			case on.Master && server:
-				serve = append(serve, step)
+				startServer = append(startServer, step)
 			case on.Master:
 				repair = slices.Insert(repair, 0, step)
 			default:
@@ -117,8 +119,9 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 			}
 		}
 	}
-	if all := slices.Concat(serve, ready, start, repair, elect); state != OK && len(all) > 0 {
-		return all[0]
+	steps := slices.Concat(startServer, endMaintenance, startNode, repair, findLeader)
+	if state != OK && len(steps) > 0 {
+		return steps[0]
 	}
 	return ""
 }
@@ -132,8 +135,9 @@ func outageOf(r pair.Router) pair.On {
 	return on
 }
 
-// ready returns a node that could take a router over and reaches the real servers of all services, or an empty string.
-func (f facts) ready(r pair.Router) string {
+// readyBackup returns a node that could take a router over and reaches the real servers of all services, or an empty
+// string.
+func (f facts) readyBackup(r pair.Router) string {
 	on, _ := slicesx.Find(r.On, func(on pair.On) bool {
 		state, _ := f.standby(r, on, nil)
 		return !on.Master && state.rank() <= Differs.rank()
@@ -152,16 +156,16 @@ func (f facts) poolRemedy() string {
 		master, found := slicesx.Find(r.On, func(on pair.On) bool {
 			return on.Master && f.Standing(r, on).Has(hindrance.Pools)
 		})
-		if ready := f.ready(r); found && ready != "" {
+		if ready := f.readyBackup(r); found && ready != "" {
 			return fmt.Sprintf("%s reaches them: run haldir failover on %s", ready, master.Node)
 		}
 	}
 	return "repair the real servers; haldir doctor on each of them finds the usual causes"
 }
 
-// abandoned returns the node whose haldir has probably died without removing the addresses of a router, or an empty
+// crashedHolder returns the node whose haldir has probably died without removing the addresses of a router, or an empty
 // string.
-func (f facts) abandoned(r pair.Router) string {
+func (f facts) crashedHolder(r pair.Router) string {
 	for _, on := range r.On {
 		if n, known := f.Node(on.Node); on.Quiet && known && f.Silent(n) {
 			return on.Node
@@ -170,9 +174,9 @@ func (f facts) abandoned(r pair.Router) string {
 	return ""
 }
 
-// stray returns the node whose host answers for the addresses of a router, although it reports that it is not master.
-// It is empty if there is none.
-func (f facts) stray(r pair.Router) string {
+// strayHolder returns the node whose host answers for the addresses of a router, although it reports that it is not
+// master. It is empty if there is none.
+func (f facts) strayHolder(r pair.Router) string {
 	for _, on := range r.On {
 		if n, known := f.Node(on.Node); on.Quiet && known && !f.Silent(n) {
 			return on.Node
@@ -181,4 +185,5 @@ func (f facts) stray(r pair.Router) string {
 	return ""
 }
 
+// lacksNothing reports whether the host of a node has all that it needs to serve a router, including the addresses.
 func lacksNothing(on pair.On) bool { return !on.Lack.Exists() && !on.Gap.Exists() }

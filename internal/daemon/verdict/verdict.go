@@ -49,7 +49,7 @@ type Verdict struct {
 	Remedy string
 }
 
-// facts adds the sentences for people to what is known.
+// facts wraps pair.Facts, so that this package can add the methods that turn them into sentences.
 type facts struct{ pair.Facts }
 
 // Judge returns the verdict. Virtual routers in the same state share one line.
@@ -183,7 +183,8 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 	return finding{state: state, text: text}
 }
 
-// compare compares the states of a virtual router on all nodes.
+// compare derives the state of a virtual router from its masters and the standing of its backups. It also returns the
+// reason.
 func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 	serves := "serves"
 	if r.Unwatched {
@@ -222,7 +223,7 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 
 	best := NotServed
 	why := []string{}
-	ready := ""
+	bestBackup := ""
 	for _, on := range r.On {
 		if on.Master {
 			continue
@@ -231,22 +232,22 @@ func (f facts) compare(r pair.Router, masters []pair.On) (State, string) {
 		state, reason := f.standby(r, on, unserved)
 		if state.rank() < best.rank() {
 			best = state
-			ready = on.Node
+			bestBackup = on.Node
 		}
 		why = append(why, reason)
 	}
 
-	follows := r.At(ready).Bar.Is(hindrance.NotLeader)
+	follows := r.At(bestBackup).Bar.Is(hindrance.NotLeader)
 	masterNode, _ := f.Node(master.Node)
 	switch {
 	case best == OK && masterNode.OtherConfig:
 		return Differs, fmt.Sprintf("%s, %s can take over, but %s has a different configuration",
-			serving, ready, master.Node)
+			serving, bestBackup, master.Node)
 	case best == OK && follows:
 		return OK, fmt.Sprintf("%s is the leader and %s; %s follows if it becomes the leader",
-			master.Node, serves, ready)
+			master.Node, serves, bestBackup)
 	case best == OK:
-		return OK, fmt.Sprintf("%s, %s can take over", serving, ready)
+		return OK, fmt.Sprintf("%s, %s can take over", serving, bestBackup)
 	case best == Differs:
 		return Differs, serving + ", " + strings.Join(why, ", ")
 	}
@@ -268,8 +269,8 @@ func (f facts) deaf(r pair.Router) (here pair.On, deaf bool) {
 	return here, deaf
 }
 
-// beginnings maps a state to the first words of its line in the verdict.
-var beginnings = map[State]string{
+// linePrefixes maps a state to the first words of its line in the verdict.
+var linePrefixes = map[State]string{
 	OK: "OK", Differs: "Redundant with a difference", Unknown: "Unknown whether another node can take over",
 	NotRedundant: "Not redundant", TwoMasters: "Two masters", CutOff: "Cut off",
 }
@@ -285,18 +286,18 @@ func (g finding) sentence(names, addresses string, named bool) string {
 	case g.state == NotServed:
 		return fmt.Sprintf("Nobody has %s: %s.", addresses, g.text)
 	case named:
-		return fmt.Sprintf("%s (%s): %s.", beginnings[g.state], names, g.text)
+		return fmt.Sprintf("%s (%s): %s.", linePrefixes[g.state], names, g.text)
 	}
-	return fmt.Sprintf("%s: %s.", beginnings[g.state], g.text)
+	return fmt.Sprintf("%s: %s.", linePrefixes[g.state], g.text)
 }
 
-// shown is how many names a sentence lists.
-const shown = 3
+// maxListed is how many names a sentence lists.
+const maxListed = 3
 
 // list joins the first names, and counts the others.
 func list(all []string) string {
-	if len(all) > shown {
-		return phrase.List(all, shown)
+	if len(all) > maxListed {
+		return phrase.List(all, maxListed)
 	}
 	return join(all)
 }
