@@ -23,7 +23,7 @@ type advertKeys struct {
 	file    []vrrp.HMACKey // the keys in the file, as last read
 	changed time.Time      // when either list last changed
 	heard   uint8          // the key ID in another router's last advert since that change; 0 if there was none
-	unread  error          // why the file could not be read
+	readErr error          // why the file could not be read, or nil
 }
 
 // SavedKeys preserves the keys in use across restarts. Otherwise a director that starts during a key replacement would
@@ -31,7 +31,7 @@ type advertKeys struct {
 type SavedKeys struct {
 	Used []vrrp.HMACKey `json:"used"`
 	// Signs replaces Used if the keys come from a credential, which may be encrypted. It holds only the proof of the
-	// signing key, so the credential has to contain the previous key until the replacement is over.
+	// signing key (see proofs), so the credential has to contain the previous key until the replacement is over.
 	Signs string `json:"signs,omitempty"`
 }
 
@@ -45,7 +45,7 @@ func (k *advertKeys) read(file []vrrp.HMACKey, now time.Time) {
 		k.changed = now
 		k.heard = 0
 	}
-	k.unread = nil
+	k.readErr = nil
 }
 
 // signsNew reports whether adverts are signed with the first key of the file, rather than with the key that it
@@ -58,6 +58,7 @@ func (k *advertKeys) signsNew() bool {
 // other directors are ready for the new one. It is accepted as long as any director is behind. The method compare
 // defines "ready" and "behind". renew reports whether the keys in use have changed.
 func (k *advertKeys) renew(ready, behind bool, now time.Time) bool {
+	// The next list has the keys of first, of which the first one signs, and then the other keys of second.
 	first, second := k.file, k.used
 	replacedLongAgo := now.Sub(k.changed) >= keepReplaced
 	switch {
@@ -109,18 +110,18 @@ func (k *advertKeys) compare(nodes []string, peers []peer.Peer) (lacking []strin
 	}
 	for _, node := range nodes {
 		expected := proofs(k.file, node)
-		has := false
-		signs := false
+		hasFirstKey := false
+		signsWithFileKey := false
 		for _, p := range peers { // another host may use the name, but it has no valid proofs
 			if p.Node == node {
-				has = has || slices.Contains(p.Keys, expected[0])
-				signs = signs || slices.Contains(expected, p.Signs)
+				hasFirstKey = hasFirstKey || slices.Contains(p.Keys, expected[0])
+				signsWithFileKey = signsWithFileKey || slices.Contains(expected, p.Signs)
 			}
 		}
-		if !has {
+		if !hasFirstKey {
 			lacking = append(lacking, node)
 		}
-		behind = behind || !signs
+		behind = behind || !signsWithFileKey
 	}
 	ready = len(nodes) > 0 && len(lacking) == 0
 	return lacking, ready, behind

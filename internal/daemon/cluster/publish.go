@@ -43,17 +43,17 @@ const CountInterval = 5 * time.Second
 
 // outbox is what this director has sent.
 type outbox struct {
-	seq       uint64
-	sent      peer.Message
-	sentAt    time.Time     // zero if another director lacks the message
-	valid     time.Duration // how long after sentAt the whole message is repeated
-	datagrams [][]byte      // the encoded form of sent
-	encoding  retry.LastError
-	spare     peer.Message // its lists are reused for the comparison at each tick
+	seq       uint64          // the sequence number of the last whole message
+	sent      peer.Message    // the last whole message
+	sentAt    time.Time       // zero if another director lacks the message
+	repeatIn  time.Duration   // how long after sentAt the whole message is repeated
+	datagrams [][]byte        // the encoded form of sent
+	encoding  retry.LastError // the last error of peer.Encode, so that it is logged only once
+	spare     peer.Message    // its lists are reused for the comparison at each tick
 
-	periodic bool      // a sign of life is due
-	urgent   allowance // of messages between two ticks
-	wants    time.Time // this node asks for the events since then; zero if it does not
+	periodic bool        // a sign of life is due
+	urgent   rateLimiter // limits the messages between two ticks to maxUrgent a second
+	wants    time.Time   // this node asks for the events since then; zero if it does not
 }
 
 // Own is the state of this director that the others learn, besides the view of the node. Publish does not keep it.
@@ -88,7 +88,7 @@ type Count struct {
 func (t *Table) Publish(v node.View, own *Own) [][]byte {
 	out := &t.out
 	periodic := out.periodic
-	valid := repeatAfter
+	repeatIn := repeatAfter
 	out.periodic = false
 	switch {
 	case out.sentAt.IsZero(): // another director needs the whole message now
@@ -102,10 +102,10 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 	default:
 		out.spare = t.message(v, own, out.sentAt, out.spare)
 		if out.spare.Equal(&out.sent) {
-			if v.Now.Sub(out.sentAt) < out.valid {
+			if v.Now.Sub(out.sentAt) < out.repeatIn { // the first datagram is enough as a sign of life
 				return t.sign(out.datagrams[:1], v.Now)
 			}
-			valid = min(2*out.valid, maxRepeat)
+			repeatIn = min(2*out.repeatIn, maxRepeat)
 		}
 	}
 
@@ -120,7 +120,7 @@ func (t *Table) Publish(v node.View, own *Own) [][]byte {
 	}
 	out.sent = m
 	out.sentAt = v.Now
-	out.valid = valid
+	out.repeatIn = repeatIn
 	out.datagrams = datagrams
 	return t.sign(datagrams, v.Now)
 }

@@ -34,7 +34,7 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 	k.file = saved.Used
 	if err != nil {
 		t.log.Error("cannot read the keys for adverts; using the previous ones", "error", err)
-		k.unread = err
+		k.readErr = err
 		return
 	}
 	if i := slices.Index(proofs(file, ""), saved.Signs); i >= 0 {
@@ -50,7 +50,7 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 
 // ReadKeys records the keys of the key file. If err says why it could not be read, the keys stay.
 func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
-	t.keys.unread = err
+	t.keys.readErr = err
 	if err == nil {
 		t.keys.read(file, now)
 	}
@@ -134,9 +134,9 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 func (t *Table) KeyProblem(unsaved error, now time.Time) string {
 	k := &t.keys
 	switch {
-	case k.unread != nil:
+	case k.readErr != nil:
 		return "adverts are signed with the previous key, " +
-			"and the next start of haldir will be refused: " + k.unread.Error()
+			"and the next start of haldir will be refused: " + k.readErr.Error()
 	case !k.signsNew():
 		lacking, _, _ := k.compare(t.otherNodes(now))
 		nodes := cmp.Or(strings.Join(lacking, " and "), "the other node")

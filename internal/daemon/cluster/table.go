@@ -42,11 +42,11 @@ type Table struct {
 	unproven *peer.Book   // holds the messages that do not count; see Receive
 	masters  []netip.Addr // the source addresses of adverts, the latest last
 	keys     advertKeys
-	frozen   bool // the keys in use stay
+	frozen   bool // the keys in use are no longer replaced; see FreezeKeys
 
 	due       time.Time    // see Next
 	news      bool         // a director has appeared or changed since the last call of Advance
-	replies   allowance    // of immediate replies
+	replies   rateLimiter  // limits the immediate replies to maxReplies a second
 	directors []netip.Addr // the result of Directors at the last call of Advance
 	out       outbox
 }
@@ -149,16 +149,16 @@ func needsReply(before, after []peer.Peer, now time.Time) bool {
 // messageKey derives the key that signs messages from an advert key.
 func messageKey(k vrrp.HMACKey) []byte { return derive(k, "messages") }
 
-// allowance counts what has happened within one second.
-type allowance struct {
-	from time.Time
-	used int
+// rateLimiter limits how often something happens within one second.
+type rateLimiter struct {
+	from time.Time // the start of the present second
+	used int       // the calls of take since then
 }
 
-// take reports whether something may happen now, if it may happen limit times a second.
-func (a *allowance) take(limit int, now time.Time) bool {
+// take counts one attempt, and reports whether it is within the limit for the present second.
+func (a *rateLimiter) take(limit int, now time.Time) bool {
 	if now.Sub(a.from) >= time.Second {
-		*a = allowance{from: now}
+		*a = rateLimiter{from: now}
 	}
 	a.used++
 	return a.used <= limit
@@ -214,7 +214,10 @@ func (t *Table) Directors(now time.Time) (all []netip.Addr) {
 func (t *Table) ignored(now time.Time) []peer.Peer {
 	counted := t.book.Peers(now)
 	return slices.DeleteFunc(t.unproven.Peers(now), func(p peer.Peer) bool {
-		return node.HeardIn(counted, p, now) || p.Silent(now) || !pair.Concerns(t.index.Config, t.masters, p)
+		if node.HeardIn(counted, p, now) || p.Silent(now) {
+			return true
+		}
+		return !pair.Concerns(t.index.Config, t.masters, p)
 	})
 }
 

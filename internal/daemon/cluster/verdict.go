@@ -22,13 +22,13 @@ const (
 
 // VerdictWatch finds each lasting change of the verdict on the pair.
 type VerdictWatch struct {
-	reported verdict.State
-	latest   verdict.State
-	changed  time.Time // when the field latest last changed
-	checked  time.Time // when the verdict was last computed
+	reported verdict.State // the state in the last event that Record has returned
+	latest   verdict.State // the state of the last verdict, which may not have lasted long enough yet
+	changed  time.Time     // when the field latest last changed
+	checked  time.Time     // when the verdict was last computed
 
 	generation uint64    // of the latest desired state
-	open       time.Time // until then, the verdict is computed every second: the new state might change it
+	watchUntil time.Time // until then, the verdict is computed every second: the new state might change it
 }
 
 // Due reports whether Record needs a new verdict. It is called every second, with the generation of the desired
@@ -36,10 +36,11 @@ type VerdictWatch struct {
 func (w *VerdictWatch) Due(v node.View, generation uint64) bool {
 	if generation != w.generation {
 		w.generation = generation
-		w.open = v.Now.Add(steadyAfter(v.Config) + peer.Silence)
+		w.watchUntil = v.Now.Add(steadyAfter(v.Config) + peer.Silence)
 	}
-	news := slices.ContainsFunc(v.Heard, func(p peer.Peer) bool { return !p.At.Before(w.checked) || p.Silent(v.Now) })
-	mayChange := w.latest != w.reported || !v.Now.After(w.open)
+	changedOrSilent := func(p peer.Peer) bool { return !p.At.Before(w.checked) || p.Silent(v.Now) }
+	news := slices.ContainsFunc(v.Heard, changedOrSilent)
+	mayChange := w.latest != w.reported || !v.Now.After(w.watchUntil)
 	outdated := v.Now.Sub(w.checked) >= idleInterval
 	return news || mayChange || outdated
 }
@@ -64,6 +65,7 @@ func (w *VerdictWatch) Record(v node.View, present verdict.Verdict) (journal.Eve
 	return e, true
 }
 
+// steadyAfter returns how long a verdict must last before it is reported.
 func steadyAfter(c *config.Config) time.Duration {
 	steady := minSteady
 	for i := range c.VRRP {
