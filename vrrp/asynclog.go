@@ -14,7 +14,7 @@ const logQueueLen = 256
 type asyncHandler struct {
 	slog.Handler // writes the lines
 	queue        chan slog.Record
-	lost         atomic.Int64
+	lost         atomic.Int64 // the number of lines dropped since the last one that was written
 }
 
 func newAsyncHandler(next slog.Handler) *asyncHandler {

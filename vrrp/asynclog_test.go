@@ -41,7 +41,7 @@ func TestLogLimitPassesOneALinePerMinute(t *testing.T) {
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	passed, suppressed := 0, 0
 	for range 121 { // seconds 0..120
-		if ok, n := g.pass(now); ok {
+		if ok, n := g.allow(now); ok {
 			passed++
 			suppressed += n
 		}

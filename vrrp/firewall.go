@@ -7,11 +7,11 @@ import "time"
 // passes the firewall, so it usually receives each advert only once.
 
 const (
-	// provenAfter is how long the firewall must drop every arriving advert before the Speaker reports the blockage.
-	provenAfter = time.Second
-	// twinSpan is the longest time between receiving an advert before the firewall and receiving it again behind the
-	// firewall. The next advert of the same master comes later than that.
-	twinSpan = MinInterval / 2
+	// blockedAfter is how long the firewall must drop every arriving advert before the Speaker reports the blockage.
+	blockedAfter = time.Second
+	// duplicateSpan is the longest time between receiving an advert before the firewall and receiving it again behind
+	// the firewall. The next advert of the same master comes later than that.
+	duplicateSpan = MinInterval / 2
 )
 
 // Blocked tells which adverts the firewall of this host drops.
@@ -28,18 +28,19 @@ func (s *Speaker) Blocked(fn func(router string, now Blocked)) {
 
 // arrival records whether the adverts of other routers pass the firewall.
 type arrival struct {
-	early  bool      // the port also receives adverts before the firewall
-	passed time.Time // when the last advert passed the firewall
-	lost   time.Time // when the first advert after that was dropped; zero if there is none
+	early        bool      // the port also receives adverts before the firewall
+	passedAt     time.Time // when the last advert passed the firewall
+	droppedSince time.Time // when the first advert after that was dropped; zero if there is none
 }
 
 // earlyAt returns the time at which a router must start to listen early if no advert passes the firewall until then.
-// That leaves time for at least one more advert from a running master before the backup's timer expires.
+// That leaves time for at least one more advert from a running master before the backup's timer expires. The result ok
+// is false if the router already listens early, or cannot or must not do so.
 func (r *router) earlyAt() (at time.Time, ok bool) {
 	if r.arrival.early || !r.link.hearsEarly || r.cfg.ObeyFirewall {
 		return at, false
 	}
-	return r.arrival.passed.Add(r.machine.masterInterval * 3 / 2), true
+	return r.arrival.passedAt.Add(r.machine.masterInterval * 3 / 2), true
 }
 
 // listenEarly makes the port of a link receive adverts before the firewall, for the routers whose earlyAt has come.
@@ -56,21 +57,21 @@ func (l *loop) listenEarly(now time.Time, lnk *link) {
 	lnk.updateFilter()
 }
 
-// arrived records whether a valid advert has passed the firewall.
-func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
+// recordArrival records whether a valid advert has passed the firewall.
+func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 	blocked := r.blocked
 	switch {
 	case !d.Early:
-		r.arrival.passed = now
-		r.arrival.lost = time.Time{}
+		r.arrival.passedAt = now
+		r.arrival.droppedSince = time.Time{}
 		blocked.In = false
 		if r.arrival.early {
 			r.arrival.early = false
 			r.link.updateFilter()
 		}
-	case r.arrival.lost.IsZero():
-		r.arrival.lost = now
-	case now.Sub(r.arrival.lost) >= provenAfter:
+	case r.arrival.droppedSince.IsZero():
+		r.arrival.droppedSince = now
+	case now.Sub(r.arrival.droppedSince) >= blockedAfter:
 		blocked.In = true
 	}
 	l.setBlocked(r, blocked)
@@ -79,12 +80,13 @@ func (l *loop) arrived(now time.Time, r *router, d *Datagram) {
 // forgetArrival withdraws the report that the firewall drops incoming adverts, once no more adverts arrive.
 func (l *loop) forgetArrival(now time.Time, r *router) {
 	silent := now.Sub(r.heard.at) > 3*r.heard.Interval
-	if silent && !r.arrival.lost.IsZero() {
-		r.arrival.lost = time.Time{}
+	if silent && !r.arrival.droppedSince.IsZero() {
+		r.arrival.droppedSince = time.Time{}
 		l.setBlocked(r, Blocked{Out: r.blocked.Out})
 	}
 }
 
+// setBlocked records which of a router's adverts the firewall drops, and logs and reports each change.
 func (l *loop) setBlocked(r *router, blocked Blocked) {
 	if blocked == r.blocked {
 		return

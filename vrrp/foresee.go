@@ -3,10 +3,10 @@ package vrrp
 import "time"
 
 const (
-	// foresight is how long before a likely takeover the callback runs. It is long enough for sleeping processes to
+	// foreseeAhead is how long before a likely takeover the callback runs. It is long enough for sleeping processes to
 	// warm up, and too short for them to cool down again. If the master is running, its next advert arrives long
 	// before the callback is due.
-	foresight = 5 * time.Millisecond
+	foreseeAhead = 5 * time.Millisecond
 	// foreseeEvery is the shortest time between two calls of the callback, because many routers might take over one
 	// after the other.
 	foreseeEvery = time.Second
@@ -19,24 +19,24 @@ func (s *Speaker) Foresee(fn func(Transition)) {
 	s.post(func(_ time.Time, l *loop) { l.foresee = fn })
 }
 
-// next returns when the loop has to run next: for the first timer, or shortly before a
-// takeover to call foresee.
-func (l *loop) next(now time.Time) time.Time {
+// nextWakeup returns when the loop has to run next: for the first timer, or shortly before a takeover. If a takeover
+// is already that close, nextWakeup calls the callback of Speaker.Foresee. There must be at least one timer.
+func (l *loop) nextWakeup(now time.Time) time.Time {
 	r := l.timers[0].Item
-	if r.Due.Before(r.deadline) {
+	if r.Due.Before(r.deadline) { // the router is due to start listening early, see earlyAt
 		return r.Due
 	}
 	if l.foresee == nil || r.state() != Backup {
 		return r.deadline
 	}
-	if allowed := l.foreseen.Add(foreseeEvery); r.deadline.Before(allowed) {
+	if allowed := l.foreseenAt.Add(foreseeEvery); r.deadline.Before(allowed) {
 		return r.deadline
 	}
-	if early := r.deadline.Add(-foresight); early.After(now) {
+	if early := r.deadline.Add(-foreseeAhead); early.After(now) {
 		return early
 	}
 
-	l.foreseen = r.deadline
+	l.foreseenAt = r.deadline
 	l.foresee(Transition{
 		Router:         r.cfg.Name,
 		From:           Backup,

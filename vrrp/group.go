@@ -33,9 +33,9 @@ func NewSyncGroup(members ...*Machine) *SyncGroup {
 // leads reports whether the machine decides for itself: it leads a group or has none.
 func (m *Machine) leads() bool { return m.leader == nil || m.leader == m }
 
-// leave removes a machine from its group. If it was waiting only for the other members, its timer
+// leaveGroup removes a machine from its group. If it was waiting only for the other members, its timer
 // expires now.
-func (m *Machine) leave(now time.Time) {
+func (m *Machine) leaveGroup(now time.Time) {
 	m.leader = nil
 	if m.asBackup.ready {
 		m.asBackup.ready = false
@@ -67,7 +67,7 @@ func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 	wasActive := from == Backup || from == Master
 	handsOver := member.state == Leaving && member.asLeaving.rejoins
 	switch {
-	case member.state == from:
+	case member.state == from: // no transition for the others to follow
 	case member.state == Master:
 		moveOthers(Backup, EventRise, ReasonGroupMaster)
 	case member.state == Backup && from == Master:
@@ -76,7 +76,7 @@ func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 			reason = ReasonStalled
 		}
 		moveOthers(Master, EventYield, reason)
-	case member.state == Backup && g.any(Master):
+	case member.state == Backup && g.hasMemberIn(Master):
 		move(member, EventRise, ReasonGroupMaster)
 	case wasActive && handsOver:
 		moveOthers(Master, EventHandover, ReasonHandover)
@@ -104,7 +104,7 @@ func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 	return moves
 }
 
-func (g *SyncGroup) any(state State) bool {
+func (g *SyncGroup) hasMemberIn(state State) bool {
 	return slices.ContainsFunc(g.members, func(m *Machine) bool { return m.state == state })
 }
 
@@ -124,8 +124,9 @@ func (m *Machine) awaitGroup() {
 	m.deadline = time.Time{}
 }
 
-// rise takes over with the group. A router that is eligible again before it has heard a successor is master again.
-func (m *Machine) rise(now time.Time, reason Reason) {
+// takeOverWithGroup handles EventRise: a backup becomes master. So does a leaving router that is eligible again before
+// it has heard a successor.
+func (m *Machine) takeOverWithGroup(now time.Time, reason Reason) {
 	if m.leavesWithoutSuccessor() && m.cfg.Ineligible == "" {
 		m.enterMaster(now, reason, netip.Addr{})
 	}
@@ -138,8 +139,9 @@ func (m *Machine) rise(now time.Time, reason Reason) {
 	m.takeOver(now, reason)
 }
 
-// fall gives way with the group. Like the method yield, it sends a last advert, except after a stall.
-func (m *Machine) fall(now time.Time, reason Reason) {
+// yieldWithGroup handles EventYield: a master becomes backup. Like the method yield, it sends a last advert, except
+// after a stall.
+func (m *Machine) yieldWithGroup(now time.Time, reason Reason) {
 	if m.state != Master {
 		return
 	}
@@ -163,7 +165,9 @@ func (m *Machine) mayYield(now time.Time, rivalInterval time.Duration) bool {
 		m.asMaster.contestedAt = time.Time{}
 		return false
 	}
-	if at := m.asMaster.contestedAt; at.IsZero() || now.Sub(at) > 3*wait {
+	contestedAt := m.asMaster.contestedAt
+	isNewContest := contestedAt.IsZero() || now.Sub(contestedAt) > 3*wait
+	if isNewContest {
 		m.asMaster.contestedAt = now
 	}
 	return now.Sub(m.asMaster.contestedAt) >= wait

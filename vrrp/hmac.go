@@ -134,7 +134,7 @@ func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64
 	}
 
 	signed := b[:len(b)-macLen]
-	reason = DropKey
+	reason = DropKey // unless a key has the number in the trailer
 	for i := range h.Keys {
 		key := &h.Keys[i]
 		if key.ID != trailer[trailerKeyID] {
@@ -159,11 +159,11 @@ func numberAt(t time.Time) uint64 {
 	return uint64(seconds)<<32 | fraction<<16
 }
 
-// later reports whether number a comes after number b. The two numbers might encode the same nanosecond.
-func later(a, b uint64) bool { return int64(a-b) > 0 } // the numbers overflow in 2106
+// isNewer reports whether number a comes after number b. The two numbers might encode the same nanosecond.
+func isNewer(a, b uint64) bool { return int64(a-b) > 0 } // the numbers overflow in 2106
 
-// ahead returns the time encoded in number a minus the time encoded in number b.
-func ahead(a, b uint64) time.Duration {
+// timeAhead returns the time encoded in number a minus the time encoded in number b.
+func timeAhead(a, b uint64) time.Duration {
 	difference := int64(a - b)
 	seconds := difference >> 32
 	fraction := uint32(difference) // in units of 1/2^32 second

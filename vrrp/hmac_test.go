@@ -153,14 +153,14 @@ func TestSequenceNumbersAreTimes(t *testing.T) {
 		t.Errorf("number %x, want %x", got, want)
 	}
 	for _, d := range []time.Duration{0, time.Second, -1500 * time.Millisecond, 24 * time.Hour} {
-		if got := ahead(numberAt(at.Add(d)), numberAt(at)); got != d {
+		if got := timeAhead(numberAt(at.Add(d)), numberAt(at)); got != d {
 			t.Errorf("%v later is %v ahead", d, got)
 		}
 	}
 }
 
 func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
-	l := &loop{number: unsavedNumber("")}
+	l := &loop{lastNumber: unsavedNumber("")}
 	at := time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC) // the first bit of the seconds is 1
 	last := l.nextNumber(at)
 	if want := numberAt(at); last != want {
@@ -168,7 +168,7 @@ func TestNumbersGrowWhateverTheClockDoes(t *testing.T) {
 	}
 	for _, step := range []time.Duration{0, -24 * time.Hour, time.Second, time.Second + time.Microsecond} {
 		next := l.nextNumber(at.Add(step))
-		if !later(next, last) || (step > 0 && ahead(next, numberAt(at.Add(step))) > time.Millisecond) {
+		if !isNewer(next, last) || (step > 0 && timeAhead(next, numberAt(at.Add(step))) > time.Millisecond) {
 			t.Errorf("%v after the first number, %x follows %x", step, next, last)
 		}
 		last = next

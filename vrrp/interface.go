@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// keepEvery is how often a keeper checks an open interface, or tries to open it.
-	keepEvery = time.Second
+	// checkEvery is how often a keeper checks an open interface, or tries to open it.
+	checkEvery = time.Second
 	// Two wake-ups within gatherSpan mean that a peer sends the adverts of many routers, or a
 	// flood. The reader then waits for gatherPause and reads the rest together, because waking up
 	// costs more CPU time than many adverts.
@@ -29,7 +29,7 @@ func (k *keeper) run(ctx context.Context) {
 			return
 		}
 		k.report(ctx, linkUpdate{link: k.link, err: err})
-		if !k.pause(ctx, keepEvery) {
+		if !k.pause(ctx, checkEvery) {
 			return
 		}
 	}
@@ -60,9 +60,9 @@ func (k *keeper) session(ctx context.Context) error {
 	defer fail(nil)
 	k.report(ctx, linkUpdate{link: k.link, port: port, sources: sources, earlyErr: early.err})
 
-	nextReport := time.Now().Add(keepEvery) // when to report even without a change
-	var lost time.Time                      // when a source disappeared; zero if none is missing
-	wait := keepEvery
+	nextReport := time.Now().Add(checkEvery) // when to report even without a change
+	var lostAt time.Time                     // when a source disappeared; zero if none is missing
+	wait := checkEvery
 	reader.Go(func() { fail(k.read(ctx, port)) })
 	for k.pause(ctx, wait) {
 		if latest := k.vrids.Load(); *latest != *vrids {
@@ -77,16 +77,16 @@ func (k *keeper) session(ctx context.Context) error {
 		// Network managers delete an address and add it again, for example when they are restarted.
 		// That does no harm until the next advert is due.
 		if sourceLost(found, err, sources) {
-			if lost.IsZero() {
-				lost = time.Now()
+			if lostAt.IsZero() {
+				lostAt = time.Now()
 			}
-			wait = k.wanted.Load().interval - time.Since(lost)
+			wait = k.wanted.Load().interval - time.Since(lostAt)
 			if wait > 0 {
 				continue
 			}
 		}
-		lost = time.Time{}
-		wait = keepEvery
+		lostAt = time.Time{}
+		wait = checkEvery
 		if err != nil {
 			return err
 		}
@@ -155,6 +155,7 @@ func (s source) equal(t source) bool {
 	return s.address == t.address && s.problem == t.problem && slices.Equal(s.peers, t.peers)
 }
 
+// open opens a port. If the keeper was given a port that is already open, the first call returns that one.
 func (k *keeper) open() (Port, error) {
 	if port := k.opened; port != nil {
 		k.opened = nil
@@ -210,9 +211,9 @@ func (k *keeper) report(ctx context.Context, update linkUpdate) {
 
 // earlyFilter passes the wanted VRIDs to an EarlyPort, until that fails.
 type earlyFilter struct {
-	vrids *atomic.Pointer[VRIDs]
-	set   VRIDs
-	err   error
+	vrids   *atomic.Pointer[VRIDs] // the wanted VRIDs, which the loop sets
+	applied VRIDs                  // the VRIDs that were last passed to the port
+	err     error                  // the error of ListenEarly; nil as long as it has not failed
 }
 
 // update passes changed VRIDs to the port. If that fails, it returns true, and later calls do not try again.
@@ -222,10 +223,10 @@ func (f *earlyFilter) update(port Port) (failed bool) {
 		return false
 	}
 	latest := *f.vrids.Load()
-	if latest == f.set {
+	if latest == f.applied {
 		return false
 	}
-	f.set = latest
+	f.applied = latest
 	f.err = early.ListenEarly(latest)
 	return f.err != nil
 }

@@ -15,17 +15,18 @@ const LastResort = 1
 
 // relieves reports whether the router takes over from a master with the given priority because that master's priority
 // is LastResort.
-func (c *RouterConfig) relieves(master uint8) bool {
-	return c.LastResort && master == LastResort && c.Priority > LastResort
+func (c *RouterConfig) relieves(masterPriority uint8) bool {
+	return c.LastResort && masterPriority == LastResort && c.Priority > LastResort
 }
 
 // relievedBy reports whether the router, as master, gives way to a router with the given priority
 // because its own priority is LastResort.
-func (c *RouterConfig) relievedBy(other uint8) bool {
-	return c.LastResort && c.Priority == LastResort && other > LastResort
+func (c *RouterConfig) relievedBy(otherPriority uint8) bool {
+	return c.LastResort && c.Priority == LastResort && otherPriority > LastResort
 }
 
-// relieve handles an advert that a backup receives from a master with the priority LastResort.
+// relieve handles an advert that a backup receives from a master with the priority LastResort. It shortens the
+// backup's timer to Skew_Time.
 func (m *Machine) relieve(now time.Time, from netip.Addr, interval time.Duration) {
 	if m.asBackup.ready { // waits for the rest of its group
 		return

@@ -19,15 +19,14 @@ type linkKey struct {
 // link is the loop's state of one interface and family.
 type link struct {
 	linkKey
-	routers [256]*router // by VRID
-	heard   VRIDs        // those that were received before the first call of Speaker.Set
-	carrier bool
-	// seenDown is true if the carrier was ever lost. From the time in settled, the link is trusted to pass packets
-	// again.
-	seenDown bool
-	settled  time.Time
-	drained  uint64 // the last turn in which the waiting packets were handled
-	port     Port   // nil while it cannot be opened
+	routers        [256]*router // by VRID
+	heardBeforeSet VRIDs        // the VRIDs that were received before the first call of Speaker.Set
+	carrier        bool         // as reported by Speaker.Link; true until the first report
+	seenDown       bool         // Speaker.Link has reported a missing carrier at least once
+	// settledAt is the time from which the link is trusted to pass packets after it came up, see carrierSettle.
+	settledAt     time.Time
+	drainedInTurn uint64 // the last loop.turn in which the waiting packets were handled
+	port          Port   // nil while it cannot be opened
 	// hearsEarly is true if the port can receive packets before the firewall. An error that prevents this is stored
 	// in earlyErr.
 	hearsEarly bool
@@ -40,20 +39,20 @@ type link struct {
 	multicastSenders []*router  // the sender of each
 	directed         []Outgoing // adverts of this turn to peers, or through RouterConfig.Via
 	directedSenders  []*router  // the sender of each
-	dropped          drops      // of all VRIDs
-	limits           [dropReasons]logLimit
-	// strangers holds the VRIDs that were received but have no router here. reopened is when the port was last opened
-	// to such VRIDs again, or zero if that has never happened.
+	dropped          drops      // counts the dropped packets of all VRIDs
+	dropLogLimits    [dropReasons]logLimit
+	// strangers holds the VRIDs that were received but have no router here.
 	strangers map[uint8]stranger
-	reopened  time.Time
+	// filterOpenedAt is when the port's filter was last opened to such VRIDs again; zero if that has never happened.
+	filterOpenedAt time.Time
 
-	keeper  *keeper
-	discard context.CancelFunc // ends the keeper
+	keeper     *keeper
+	stopKeeper context.CancelFunc
 }
 
 // shortestInterval returns the shortest interval of the link's routers; zero if there is none.
-func (k *link) shortestInterval() (shortest time.Duration) {
-	for _, r := range k.routers {
+func (lnk *link) shortestInterval() (shortest time.Duration) {
+	for _, r := range lnk.routers {
 		if r == nil {
 			continue
 		}
@@ -65,14 +64,14 @@ func (k *link) shortestInterval() (shortest time.Duration) {
 }
 
 // sourceFor returns the source of adverts to these peers; zero if it is unknown.
-func (k *link) sourceFor(peers []netip.Addr) source {
-	for _, s := range k.sources {
+func (lnk *link) sourceFor(peers []netip.Addr) source {
+	for _, s := range lnk.sources {
 		if slices.Equal(s.peers, peers) {
 			return s
 		}
 	}
 	// Until the keeper has found it, use any source that is in the list.
-	for _, s := range k.sources {
+	for _, s := range lnk.sources {
 		if slices.Contains(peers, s.address) {
 			return source{peers: peers, address: s.address}
 		}
@@ -81,39 +80,39 @@ func (k *link) sourceFor(peers []netip.Addr) source {
 }
 
 // enqueue keeps an advert of a router for the end of the turn.
-func (k *link) enqueue(r *router, o Outgoing) {
+func (lnk *link) enqueue(r *router, o Outgoing) {
 	// Only a master uses the virtual MAC address. A router that gives way does not: its
 	// successor may have announced the addresses already.
 	if !o.To.IsValid() && r.state() == Master {
 		o.Via = r.cfg.Via
 	}
 	if o.To.IsValid() || o.Via != "" {
-		k.directed = append(k.directed, o)
-		k.directedSenders = append(k.directedSenders, r)
+		lnk.directed = append(lnk.directed, o)
+		lnk.directedSenders = append(lnk.directedSenders, r)
 		return
 	}
-	k.multicast = append(k.multicast, o.Message)
-	k.multicastSenders = append(k.multicastSenders, r)
+	lnk.multicast = append(lnk.multicast, o.Message)
+	lnk.multicastSenders = append(lnk.multicastSenders, r)
 }
 
 // logLimit allows one log line a minute.
 type logLimit struct {
-	next       time.Time
-	suppressed int
+	next       time.Time // the earliest time for the next line
+	suppressed int       // the number of lines that were not allowed since the last one
 }
 
 const logEvery = time.Minute
 
-// pass reports whether to write a line now, and how many were suppressed since the last one.
-func (g *logLimit) pass(now time.Time) (bool, int) {
+// allow reports whether to write a line now, and how many were suppressed since the last one.
+func (g *logLimit) allow(now time.Time) (ok bool, suppressed int) {
 	if now.Before(g.next) {
 		g.suppressed++
 		return false, 0
 	}
-	n := g.suppressed
+	suppressed = g.suppressed
 	g.suppressed = 0
 	g.next = now.Add(logEvery)
-	return true, n
+	return true, suppressed
 }
 
 // keeper keeps the port of a link open, in a goroutine of its own. The loop passes it the
@@ -124,9 +123,9 @@ type keeper struct {
 	net      Network
 	opened   Port // the first port, if it is already open
 	wanted   atomic.Pointer[wanted]
-	vrids    atomic.Pointer[VRIDs]
+	vrids    atomic.Pointer[VRIDs] // the VRIDs to receive
 	early    atomic.Pointer[VRIDs] // the VRIDs to receive before the firewall too
-	kick     chan struct{}         // capacity 1, see nudge
+	kick     chan struct{}         // capacity 1: ends the keeper's pause, see nudge
 	updates  chan<- linkUpdate
 	ready    chan<- *link  // reports that the link has packets to receive
 	received chan received // capacity 1: the loop's answer to a message on the channel ready

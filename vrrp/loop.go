@@ -21,7 +21,8 @@ const (
 	drainLen = 8
 )
 
-// loop is the state of Speaker.Run. Only that goroutine touches it.
+// loop is the state of Speaker.Run. Only that goroutine touches it. A turn is one iteration of the loop: it handles
+// one wake-up and the timers that are due, and then sends the adverts and reports the transitions that resulted.
 type loop struct {
 	ctx     context.Context // for the keepers
 	net     Network
@@ -34,58 +35,64 @@ type loop struct {
 	carriers   map[string]bool // as reported by Speaker.Link, also of interfaces without routers
 	routers    map[string]*router
 	groups     map[string]*group
-	desired    []RouterConfig    // the last Set, sorted by name
-	resume     map[string]Resume // of the last Set
+	desired    []RouterConfig    // the routers of the last call of Speaker.Set, sorted by name
+	resume     map[string]Resume // the roles to resume, from the same call, by router name
 	configured bool              // Set was called
-	// listening is when the ports given to Speaker.Listen began to receive, and reading is when the loop began to
-	// read them. The first Set resets both times to zero.
-	listening, reading time.Time
-	settled            time.Time // when those links are sure to forward; zero if they already do
-	stopping           bool
-	waiting            []chan<- struct{} // calls of Shutdown
+	// listeningSince is when the ports given to Speaker.Listen began to receive, and readingSince is when the loop
+	// began to read them. The first Set resets both times to zero.
+	listeningSince, readingSince time.Time
+	settledAt                    time.Time         // when those links are sure to forward; zero if they already do
+	stopping                     bool              // Shutdown was called
+	shutdownReplies              []chan<- struct{} // one for each waiting Shutdown; closed when all are in Init
 
 	timer       Timer
 	slept       time.Duration // the last value of timer.Slept
 	timers      timeheap.Queue[*router]
-	turn        uint64     // number of the current iteration of run
-	datagrams   []Datagram // reused for every Receive
-	packet      Packet     // reused for every datagram
-	sending     []*link    // with adverts to send at the end of the turn
-	transitions []Transition
-	actions     []Action // shared by all machines
-	sweep       bool     // a router reached Init or ended a handover in this turn
+	turn        uint64       // number of the current iteration of run
+	datagrams   []Datagram   // reused for every Receive
+	packet      Packet       // reused for every datagram
+	sending     []*link      // the links with adverts to send at the end of the turn
+	transitions []Transition // to be reported at the end of the turn
+	actions     []Action     // the buffer that all machines share
 	lateness    Lateness
-	foresee     func(Transition) // may be nil
-	foreseen    time.Time        // when the last foreseen takeover was due
-	able        func() bool      // see Speaker.Follow; may be nil
-	beat        func()           // see Speaker.Heartbeat; may be nil
-	beatEvery   time.Duration
-	blocked     bool                             // able returned false the last time
-	onBlocked   func(router string, now Blocked) // may be nil
-	place       func(name string) *atomic.Uint64 // see Speaker.Remember
-	number      *atomic.Uint64                   // the last number that this node has sent or accepted
+	// needsCleanup makes flush call finishRemovals. It is set when a router reaches Init or ends a handover, when a new
+	// router cannot start, and by Shutdown.
+	needsCleanup bool
 
-	updates chan linkUpdate
-	ready   chan *link
+	foresee            func(Transition) // see Speaker.Foresee; may be nil
+	foreseenAt         time.Time        // when the last foreseen takeover was due
+	canTakeOver        func() bool      // see Speaker.Follow; may be nil
+	takeoverWasBlocked bool             // canTakeOver returned false the last time
+	heartbeat          func()           // see Speaker.Heartbeat; may be nil
+	heartbeatEvery     time.Duration
+	onBlocked          func(router string, now Blocked) // see Speaker.Blocked; may be nil
+
+	// numberStorage returns the storage for the sequence number with this name, see Speaker.Remember.
+	numberStorage func(name string) *atomic.Uint64
+	// lastNumber is the last sequence number that this node has sent, or adopted from a signed advert; zero if none.
+	lastNumber *atomic.Uint64
+
+	updates chan linkUpdate // from the keepers
+	ready   chan *link      // from the keepers: a link has packets to receive
 }
 
 func newLoop(ctx context.Context, s *Speaker) *loop {
 	return &loop{
-		ctx:       ctx,
-		net:       s.net,
-		sink:      s.sink,
-		log:       slog.New(s.log),
-		speaker:   s,
-		links:     map[linkKey]*link{},
-		carriers:  map[string]bool{},
-		routers:   map[string]*router{},
-		groups:    map[string]*group{},
-		actions:   make([]Action, 0, 8),
-		datagrams: Datagrams(batchLen),
-		place:     unsavedNumber,
-		number:    unsavedNumber(""),
-		updates:   make(chan linkUpdate),
-		ready:     make(chan *link),
+		ctx:           ctx,
+		net:           s.net,
+		sink:          s.sink,
+		log:           slog.New(s.log),
+		speaker:       s,
+		links:         map[linkKey]*link{},
+		carriers:      map[string]bool{},
+		routers:       map[string]*router{},
+		groups:        map[string]*group{},
+		actions:       make([]Action, 0, 8),
+		datagrams:     Datagrams(batchLen),
+		numberStorage: unsavedNumber,
+		lastNumber:    unsavedNumber(""),
+		updates:       make(chan linkUpdate),
+		ready:         make(chan *link),
 	}
 }
 
@@ -93,7 +100,7 @@ func (l *loop) run(ctx context.Context) {
 	l.timer = l.net.Timer()
 	defer l.timer.Stop()
 	l.slept = l.timer.Slept()
-	var armed time.Time
+	var armed time.Time // the time that the timer is set to; zero if it is not running
 	for ; ; l.turn++ {
 		select {
 		case <-ctx.Done():
@@ -133,13 +140,13 @@ func (l *loop) run(ctx context.Context) {
 // endTurn sends the heartbeat, and returns when the next turn is due. Zero means never.
 func (l *loop) endTurn(now time.Time) (next time.Time) {
 	if len(l.timers) > 0 {
-		next = l.next(now)
+		next = l.nextWakeup(now)
 	}
-	if l.beat == nil {
+	if l.heartbeat == nil {
 		return next
 	}
-	l.beat()
-	if beat := now.Add(l.beatEvery); next.IsZero() || beat.Before(next) {
+	l.heartbeat()
+	if beat := now.Add(l.heartbeatEvery); next.IsZero() || beat.Before(next) {
 		return beat
 	}
 	return next
@@ -153,6 +160,7 @@ func (l *loop) beginTurn() time.Time {
 	return now
 }
 
+// due reports whether the timer of any router has expired.
 func (l *loop) due(now time.Time) bool {
 	return len(l.timers) > 0 && !l.timers[0].Due.After(now)
 }
@@ -182,7 +190,7 @@ func (l *loop) receiveBurst(now time.Time, lnk *link) received {
 
 // drain handles the packets that wait on a link, once in a turn.
 func (l *loop) drain(now time.Time, lnk *link) {
-	lnk.drained = l.turn
+	lnk.drainedInTurn = l.turn
 	for range drainLen {
 		batch := l.receive(now, lnk)
 		if batch.err != nil {
@@ -199,11 +207,11 @@ func (l *loop) drain(now time.Time, lnk *link) {
 func (l *loop) advance(now time.Time) {
 	for l.due(now) {
 		r := l.timers[0].Item
-		if r.link.drained != l.turn {
+		if r.link.drainedInTurn != l.turn {
 			l.drain(now, r.link)
 			continue
 		}
-		if now.Before(r.deadline) {
+		if now.Before(r.deadline) { // the router is due only to start listening early, see earlyAt
 			l.listenEarly(now, r.link)
 			l.schedule(r) // it may no longer have to listen early
 			continue
@@ -215,11 +223,11 @@ func (l *loop) advance(now time.Time) {
 		}
 		l.drive(now, r, nil)
 	}
-	l.join(now)
+	l.joinNearlyDue(now)
 }
 
-// join sends adverts that are almost due in the same batch as the adverts of this turn.
-func (l *loop) join(now time.Time) {
+// joinNearlyDue sends adverts that are almost due in the same batch as the adverts of this turn.
+func (l *loop) joinNearlyDue(now time.Time) {
 	if len(l.sending) == 0 {
 		return
 	}
@@ -264,7 +272,7 @@ func (l *loop) drive(now time.Time, r *router, ev *Event) {
 	}
 	changed := r.machine.state != from || r.machine.asBackup.ready != wasReady
 	if changed && r.group != nil {
-		l.move(now, r, from)
+		l.moveGroup(now, r, from)
 	}
 }
 
@@ -284,7 +292,7 @@ func (l *loop) perform(r *router, actions []Action) {
 
 func (l *loop) queueAdvert(r *router, out Outgoing) {
 	if !r.source.IsValid() {
-		return // the router runs without a source for now, see fit
+		return // the router runs without a source for now, see isUsable
 	}
 	firstOfLink := len(r.link.multicastSenders) == 0 && len(r.link.directedSenders) == 0
 	if firstOfLink {
@@ -306,14 +314,14 @@ func (l *loop) queueTransition(r *router, t *Transition) {
 		l.setBlocked(r, Blocked{In: r.blocked.In})
 	}
 	if t.To == Init || t.From == Leaving {
-		l.sweep = true
+		l.needsCleanup = true
 	}
 }
 
 // flush sends the adverts of this turn, one batch for each link, and then reports the transitions.
 // It repeats this if the end of a router lets another one start.
 func (l *loop) flush() {
-	for len(l.sending) > 0 || len(l.transitions) > 0 || l.sweep {
+	for len(l.sending) > 0 || len(l.transitions) > 0 || l.needsCleanup {
 		for _, lnk := range l.sending {
 			l.send(lnk)
 		}
@@ -332,8 +340,8 @@ func (l *loop) flush() {
 		}
 		l.transitions = nil // release the memory: there may be one for each router
 
-		if l.sweep {
-			l.sweep = false
+		if l.needsCleanup {
+			l.needsCleanup = false
 			l.finishRemovals(time.Now())
 		}
 	}
@@ -343,11 +351,11 @@ func (l *loop) flush() {
 func (l *loop) send(lnk *link) {
 	if lnk.port != nil {
 		l.sendAll(lnk, lnk.multicastSenders, func(i int) (int, error) {
-			end := i + sameSource(lnk.multicastSenders[i:])
+			end := i + countSameSource(lnk.multicastSenders[i:])
 			return lnk.port.Send(lnk.multicastSenders[i].source, lnk.multicast[i:end])
 		})
 		l.sendAll(lnk, lnk.directedSenders, func(i int) (int, error) {
-			end := i + sameSource(lnk.directedSenders[i:])
+			end := i + countSameSource(lnk.directedSenders[i:])
 			return lnk.port.SendTo(lnk.directedSenders[i].source, lnk.directed[i:end])
 		})
 	}
@@ -357,8 +365,8 @@ func (l *loop) send(lnk *link) {
 	lnk.directedSenders = lnk.directedSenders[:0]
 }
 
-// sameSource counts the routers at the start of the list that send from the same address.
-func sameSource(senders []*router) int {
+// countSameSource counts the routers at the start of the list that send from the same address.
+func countSameSource(senders []*router) int {
 	n := 1
 	for n < len(senders) && senders[n].source == senders[0].source {
 		n++
@@ -367,7 +375,8 @@ func sameSource(senders []*router) int {
 }
 
 // sendAll sends one message for each router in the list. A router can occur more than once. If a message cannot be
-// sent, sendAll continues with the next one.
+// sent, sendAll continues with the next one. The callback send sends some messages, beginning with message i. It
+// returns how many it has sent, and the error of the first message that it could not send.
 func (l *loop) sendAll(lnk *link, senders []*router, send func(i int) (int, error)) {
 	for _, r := range senders {
 		r.sendFailed = false
@@ -383,7 +392,7 @@ func (l *loop) sendAll(lnk *link, senders []*router, send func(i int) (int, erro
 			continue
 		}
 
-		r := senders[i]
+		r := senders[i] // its message has failed
 		if r.sendProblem == "" {
 			l.log.Warn("cannot send an advert", "router", r.cfg.Name, "interface", lnk.name, "error", err)
 		}

@@ -36,9 +36,9 @@ func (l *loop) updateLink(now time.Time, update linkUpdate) {
 	lnk.earlyErr = update.earlyErr
 
 	switch {
-	case !l.configured:
+	case !l.configured: // the first Set logs the sources
 	case !slices.EqualFunc(before, lnk.sources, source.equal):
-		l.logUse(lnk, before)
+		l.logNewSources(lnk, before)
 	default: // nothing changed; the keeper reports that too, once every strangersEvery
 		lnk.acceptUnknown(now)
 	}
@@ -82,7 +82,7 @@ func (l *loop) updateSource(now time.Time, r *router) {
 		r.source = found.address
 		r.sourceProblem = ""
 		l.step(now, r, Event{Kind: EventSource, From: r.source})
-	case found.pending && r.fit():
+	case found.pending && r.isUsable(): // it keeps running without a source for now
 		r.source = netip.Addr{}
 		r.sourceProblem = found.problem
 	case found.problem != "":
@@ -96,8 +96,8 @@ func (l *loop) updateSource(now time.Time, r *router) {
 	}
 }
 
-// logUse logs the source addresses of a link that are new compared with the list before.
-func (l *loop) logUse(lnk *link, before []source) {
+// logNewSources logs the source addresses of a link that are missing from the list before.
+func (l *loop) logNewSources(lnk *link, before []source) {
 	for _, s := range lnk.sources {
 		known := slices.ContainsFunc(before, func(b source) bool { return b.address == s.address })
 		if s.address.IsValid() && !known {
@@ -107,20 +107,20 @@ func (l *loop) logUse(lnk *link, before []source) {
 	}
 }
 
-// carrier implements Speaker.Link.
-func (l *loop) carrier(now time.Time, ifname string, up bool) {
+// setCarrier implements Speaker.Link.
+func (l *loop) setCarrier(now time.Time, ifname string, up bool) {
 	l.carriers[ifname] = up
 	for _, family := range []Family{IPv4, IPv6} {
 		if lnk := l.links[linkKey{ifname, family}]; lnk != nil {
-			l.carrierOf(now, lnk, up)
+			l.setLinkCarrier(now, lnk, up)
 		}
 	}
 }
 
-func (l *loop) carrierOf(now time.Time, lnk *link, up bool) {
+func (l *loop) setLinkCarrier(now time.Time, lnk *link, up bool) {
 	wasLost := !lnk.carrier && lnk.seenDown
 	if up && wasLost {
-		lnk.settled = now.Add(carrierSettle)
+		lnk.settledAt = now.Add(carrierSettle)
 	}
 	lnk.carrier = up
 	if up {
@@ -136,7 +136,7 @@ func (l *loop) carrierOf(now time.Time, lnk *link, up bool) {
 func (l *loop) startUsable(now time.Time, lnk *link) {
 	var started []*router
 	for _, r := range lnk.routers {
-		if r != nil && !r.usable && r.fit() {
+		if r != nil && !r.usable && r.isUsable() {
 			r.usable = true
 			started = append(started, r)
 		}
@@ -146,9 +146,9 @@ func (l *loop) startUsable(now time.Time, lnk *link) {
 	}
 }
 
-// fit reports whether a router can run. It needs a carrier, a port and a source address; see
+// isUsable reports whether a router's link lets it run. It needs a carrier, a port and a source address; see
 // runsWithoutCarrier and coveredByGroup for the exceptions.
-func (r *router) fit() bool {
+func (r *router) isUsable() bool {
 	if r.runsWithoutCarrier() {
 		return true
 	}
@@ -187,7 +187,7 @@ func (l *loop) fault(now time.Time, lnk *link, reason Reason) {
 	for _, r := range lnk.routers {
 		if r != nil && !r.runsWithoutCarrier() {
 			r.usable = false
-			r.silent = time.Time{}
+			r.silentSince = time.Time{}
 			if lnk.port == nil {
 				r.source = netip.Addr{}
 				r.sourceProblem = ""
@@ -202,17 +202,17 @@ func (l *loop) fault(now time.Time, lnk *link, reason Reason) {
 // reason.
 func (l *loop) reportObstacle(now time.Time, r *router, reason Reason) {
 	isNew := r.machine == nil && r.resume == nil
-	if !isNew || r.hindrance == reason {
+	if !isNew || r.obstacle == reason {
 		return
 	}
-	r.hindrance = reason
+	r.obstacle = reason
 	l.transitions = append(l.transitions, Transition{
 		Router:         r.cfg.Name,
 		Reason:         reason,
 		At:             now,
 		MasterInterval: r.cfg.Interval,
 	})
-	l.sweep = true // its group cannot run either
+	l.needsCleanup = true // its group cannot run either
 }
 
 // start starts a usable router, with its group if it has one.
@@ -224,7 +224,7 @@ func (l *loop) start(now time.Time, r *router, reason Reason) {
 		l.startGroup(now, r, reason)
 		return
 	}
-	l.begin(now, r, reason)
+	l.startMachine(now, r, reason)
 }
 
 // makeMachine gives a usable router its machine, if it has none.
@@ -241,12 +241,12 @@ func (l *loop) makeMachine(now time.Time, r *router) {
 	}
 }
 
-// begin starts the machine of a router. The first start reports ReasonStart, or resumes the role
+// startMachine starts the machine of a router. The first start reports ReasonStart, or resumes the role
 // of an earlier process.
-func (l *loop) begin(now time.Time, r *router, reason Reason) {
+func (l *loop) startMachine(now time.Time, r *router, reason Reason) {
 	l.makeMachine(now, r)
-	if !r.began {
-		r.began = true
+	if !r.started {
+		r.started = true
 		reason = ReasonStart
 	}
 	if r.resume != nil {
@@ -258,11 +258,12 @@ func (l *loop) begin(now time.Time, r *router, reason Reason) {
 		l.step(now, r, Event{Kind: EventResume, Resume: &resume})
 		return
 	}
-	if !r.heard.at.IsZero() {
-		r.silent = time.Time{}
+	heardAnother := !r.heard.at.IsZero()
+	if heardAnother {
+		r.silentSince = time.Time{}
 	}
-	l.step(now, r, Event{Kind: EventStart, Reason: reason, Silent: r.silent, Settled: r.link.settled})
-	r.silent = time.Time{}
+	l.step(now, r, Event{Kind: EventStart, Reason: reason, Silent: r.silentSince, Settled: r.link.settledAt})
+	r.silentSince = time.Time{}
 }
 
 // receive handles one batch of the datagrams that wait at a link's port. Before the first
@@ -275,16 +276,16 @@ func (l *loop) receive(now time.Time, lnk *link) (batch received) {
 	for i := range l.datagrams[:batch.n] {
 		d := &l.datagrams[i]
 		if l.configured {
-			l.packetIn(now, lnk, d)
+			l.handleDatagram(now, lnk, d)
 		} else if id, ok := vrid(d.Payload); ok {
-			lnk.heard.Add(id)
+			lnk.heardBeforeSet.Add(id)
 		}
 	}
 	return batch
 }
 
-// packetIn checks one datagram and hands it to its router. Dropped ones are only counted.
-func (l *loop) packetIn(now time.Time, lnk *link, d *Datagram) {
+// handleDatagram checks one datagram and hands it to its router. Dropped ones are only counted.
+func (l *loop) handleDatagram(now time.Time, lnk *link, d *Datagram) {
 	// "MUST verify that the VRID is configured on the receiving interface"
 	id, _ := vrid(d.Payload)
 	r := lnk.routers[id]
@@ -295,21 +296,22 @@ func (l *loop) packetIn(now time.Time, lnk *link, d *Datagram) {
 
 	reason := l.packet.ParseFor(r.cfg, d)
 	if d.Early {
-		twin := now.Sub(r.arrival.passed) < twinSpan
-		if twin || reason != Accepted {
+		duplicate := now.Sub(r.arrival.passedAt) < duplicateSpan
+		if duplicate || reason != Accepted {
 			return // only packets that pass the firewall are counted
 		}
 	}
+	signed := l.packet.number != 0
 	switch {
 	case reason != Accepted:
 	case d.Source == r.source:
 		reason = DropOwn
 	case r.isStranger(d.Source, l.packet.Addresses):
 		reason = DropStranger
-	case l.packet.number != 0:
-		l.packet.unproven = l.checkNumber(now, r, d, l.packet.number)
+	case signed:
+		l.packet.signatureFailure = l.checkNumber(now, r, d, l.packet.number)
 		if r.cfg.HMAC.enforced() {
-			reason = l.packet.unproven
+			reason = l.packet.signatureFailure
 		}
 	}
 	if reason != Accepted {
@@ -322,7 +324,7 @@ func (l *loop) packetIn(now time.Time, lnk *link, d *Datagram) {
 		return
 	}
 
-	l.arrived(now, r, d)
+	l.recordArrival(now, r, d)
 	r.received++
 	r.heard.Heard = Heard{
 		From:     d.Source,
@@ -333,14 +335,14 @@ func (l *loop) packetIn(now time.Time, lnk *link, d *Datagram) {
 	}
 	r.heard.at = now
 	r.heard.addresses = r.differingAddresses(l.packet.Addresses)
-	if l.packet.number != 0 {
-		r.heard.Ahead = ahead(l.packet.number, numberAt(now))
+	if signed {
+		r.heard.Ahead = timeAhead(l.packet.number, numberAt(now))
 	}
 
 	if r.machine == nil {
 		return
 	}
-	if isNew := r.compare(d.Source, &l.packet); isNew {
+	if isNew := r.recordMismatch(d.Source, &l.packet); isNew {
 		l.logMismatch(now, r, &l.packet)
 	}
 	l.step(now, r, Event{Kind: EventPacket, From: d.Source, Packet: &l.packet})
@@ -348,7 +350,7 @@ func (l *loop) packetIn(now time.Time, lnk *link, d *Datagram) {
 
 // logMismatch logs how an advert differs from the configuration of a router, at most once a minute.
 func (l *loop) logMismatch(now time.Time, r *router, p *Packet) {
-	ok, suppressed := r.mismatchLimit.pass(now)
+	ok, suppressed := r.mismatchLimit.allow(now)
 	if !ok {
 		return
 	}
@@ -362,7 +364,7 @@ func (l *loop) logMismatch(now time.Time, r *router, p *Packet) {
 
 // logDrop logs a dropped packet, at most one a minute for each link and reason. It reports whether it wrote a line.
 func (l *loop) logDrop(now time.Time, lnk *link, d *Datagram, reason DropReason) bool {
-	ok, suppressed := lnk.limits[reason].pass(now)
+	ok, suppressed := lnk.dropLogLimits[reason].allow(now)
 	if ok {
 		id, _ := vrid(d.Payload)
 		log := l.log.Warn
@@ -378,11 +380,11 @@ func (l *loop) logDrop(now time.Time, lnk *link, d *Datagram, reason DropReason)
 // shutdown implements Speaker.Shutdown.
 func (l *loop) shutdown(now time.Time, reply chan<- struct{}) {
 	l.stopping = true
-	l.waiting = append(l.waiting, reply)
+	l.shutdownReplies = append(l.shutdownReplies, reply)
 	for _, name := range slices.Sorted(maps.Keys(l.routers)) {
 		l.step(now, l.routers[name], Event{Kind: EventStop, Reason: ReasonShutdown})
 	}
-	l.sweep = true
+	l.needsCleanup = true
 }
 
 // answerShutdown makes Shutdown return once all routers are in Init.
@@ -392,10 +394,10 @@ func (l *loop) answerShutdown() {
 			return
 		}
 	}
-	for _, reply := range l.waiting {
+	for _, reply := range l.shutdownReplies {
 		close(reply)
 	}
-	l.waiting = nil
+	l.shutdownReplies = nil
 }
 
 // linkStatus implements Speaker.Links.

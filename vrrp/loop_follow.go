@@ -6,7 +6,7 @@ import "time"
 // not be set up, so the router stays backup for as long as able returns false. A master stays master in any case. The
 // function must not block.
 func (s *Speaker) Follow(able func() bool) {
-	s.post(func(_ time.Time, l *loop) { l.able = able })
+	s.post(func(_ time.Time, l *loop) { l.canTakeOver = able })
 }
 
 // Call makes Run call fn, and returns at once.
@@ -16,16 +16,16 @@ func (s *Speaker) Call(fn func()) { s.post(func(time.Time, *loop) { fn() }) }
 // show that Run works, and most of them need no wake-up of their own. fn must not block.
 func (s *Speaker) Heartbeat(every time.Duration, fn func()) {
 	s.post(func(_ time.Time, l *loop) {
-		l.beatEvery = every
-		l.beat = fn
+		l.heartbeatEvery = every
+		l.heartbeat = fn
 	})
 }
 
 // takeoverBlocked reports whether backups must not take over, and logs each time that the answer changes.
 func (l *loop) takeoverBlocked() bool {
-	blocked := l.able != nil && !l.able()
-	if blocked != l.blocked {
-		l.blocked = blocked
+	blocked := l.canTakeOver != nil && !l.canTakeOver()
+	if blocked != l.takeoverWasBlocked {
+		l.takeoverWasBlocked = blocked
 		if blocked {
 			l.log.Warn("not taking over: the director process does not respond, so the addresses would be missing")
 		} else {

@@ -11,8 +11,8 @@ import (
 
 // group holds the routers with the same RouterConfig.Group. The first one leads.
 type group struct {
-	routers []*router
-	core    *SyncGroup // of the members that have a machine
+	routers   []*router
+	syncGroup *SyncGroup // holds the machines of those routers that have one
 }
 
 // regroup rebuilds the groups from the configuration. The routers keep their state.
@@ -41,10 +41,10 @@ func (l *loop) releaseWaiting(now time.Time) {
 		switch {
 		case r.machine == nil:
 		case r.group == nil && r.machine.leader != nil:
-			r.machine.leave(now)
+			r.machine.leaveGroup(now)
 			l.schedule(r)
 		case r.group != nil && r.machine.asBackup.ready:
-			l.move(now, r, Backup)
+			l.moveGroup(now, r, Backup)
 		}
 	}
 }
@@ -57,12 +57,12 @@ func (g *group) bind() {
 			machines = append(machines, r.machine)
 		}
 	}
-	g.core = NewSyncGroup(machines...)
+	g.syncGroup = NewSyncGroup(machines...)
 }
 
 // canRun reports whether a router may take part in the election.
 func (r *router) canRun() bool {
-	return r.invalid == "" && r.cfg.Ineligible == "" && r.usable
+	return r.configProblem == "" && r.cfg.Ineligible == "" && r.usable
 }
 
 // obstacle returns the first member that cannot run, or nil. Such a member keeps the other members in Init.
@@ -75,13 +75,13 @@ func (g *group) obstacle() *router {
 // group; empty if the group is not the reason.
 func (g *group) problemOf(r *router) string {
 	other := g.obstacle()
-	hindered := other != nil && other != r
-	if hindered && r.state() == Init {
+	waitsForOther := other != nil && other != r
+	if waitsForOther && r.state() == Init {
 		problem := cmp.Or(other.ownProblem(), string(other.cfg.Ineligible), "it cannot run")
 		return "waits for " + other.cfg.Name + " of the same group: " + problem
 	}
 	ready := r.machine != nil && r.machine.asBackup.ready
-	if ready && !g.core.ready() {
+	if ready && !g.syncGroup.ready() {
 		return "hears no master, while another member of the group hears one"
 	}
 	return ""
@@ -93,14 +93,14 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	g := r.group
 	for _, m := range g.routers {
 		if !m.usable && m.link != nil {
-			m.usable = m.fit()
+			m.usable = m.isUsable()
 		}
 		if m.state() == Leaving {
 			return
 		}
 	}
 	if other := g.obstacle(); other != nil {
-		l.hinderGroup(now, other)
+		l.reportGroupObstacle(now, other)
 		return
 	}
 
@@ -111,22 +111,22 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 		switch {
 		case m.state() != Init:
 		case m == r:
-			l.begin(now, m, reason)
+			l.startMachine(now, m, reason)
 		default:
-			l.begin(now, m, ReasonGroupFit)
+			l.startMachine(now, m, ReasonGroupFit)
 		}
 	}
 }
 
-// hinderGroup reports that the new members of a group cannot run because the given member cannot. It reports nothing
-// if that member is only waiting for its first check.
-func (l *loop) hinderGroup(now time.Time, other *router) {
+// reportGroupObstacle reports that the new members of a group cannot run because the given member cannot. It reports
+// nothing if that member is only waiting for its first check.
+func (l *loop) reportGroupObstacle(now time.Time, other *router) {
 	ruledOut := other.cfg.Ineligible != "" && other.cfg.Ineligible != ReasonWaiting
-	if other.hindrance == "" && !ruledOut {
+	if other.obstacle == "" && !ruledOut {
 		return
 	}
 	for _, m := range other.group.routers {
-		if m != other && m.hindrance == "" {
+		if m != other && m.obstacle == "" {
 			l.reportObstacle(now, m, ReasonGroupFault)
 		}
 	}
@@ -142,10 +142,10 @@ func (l *loop) restartGroups(now time.Time) {
 	}
 }
 
-// move makes the group of r follow after r has changed its state.
-func (l *loop) move(now time.Time, r *router, from State) {
+// moveGroup hands the members of r's group the events that follow from r's change of state, see SyncGroup.Moves.
+func (l *loop) moveGroup(now time.Time, r *router, from State) {
 	g := r.group
-	for _, move := range g.core.Moves(r.machine, from) {
+	for _, move := range g.syncGroup.Moves(r.machine, from) {
 		for _, other := range g.routers {
 			if other.machine == move.Member {
 				l.step(now, other, move.Event)

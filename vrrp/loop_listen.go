@@ -16,11 +16,11 @@ type Listening struct {
 func (s *Speaker) Listen(from Listening) {
 	s.post(func(now time.Time, l *loop) {
 		if from.Fresh {
-			l.settled = from.Since.Add(carrierSettle)
+			l.settledAt = from.Since.Add(carrierSettle)
 		}
 		for name, port := range from.Ports {
-			l.listening = from.Since
-			l.reading = now
+			l.listeningSince = from.Since
+			l.readingSince = now
 			l.open(linkKey{name, IPv4}, port)
 		}
 	})
@@ -30,12 +30,13 @@ func (s *Speaker) Listen(from Listening) {
 // zero if that time is unknown. The port might have lost packets before the loop began to read them. So the router
 // also waits until a running master must have sent another advert.
 func (l *loop) silentSince(r *router) time.Time {
-	listened := !l.listening.IsZero() && r.link.port != nil
-	if !listened || r.link.heard.Has(r.cfg.VRID) {
+	listened := !l.listeningSince.IsZero() && r.link.port != nil
+	if !listened || r.link.heardBeforeSet.Has(r.cfg.VRID) {
 		return time.Time{}
 	}
-	if read := l.reading.Add(-2 * r.cfg.Interval); read.After(l.listening) {
-		return read
+	// A backup waits three intervals, so at least one of them is left after the loop began to read.
+	if earliest := l.readingSince.Add(-2 * r.cfg.Interval); earliest.After(l.listeningSince) {
+		return earliest
 	}
-	return l.listening
+	return l.listeningSince
 }

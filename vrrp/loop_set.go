@@ -23,14 +23,16 @@ func (l *loop) set(now time.Time, routers []RouterConfig, resume map[string]Resu
 		l.dropVirtualSources()
 	}
 	l.reconcile(now)
-	if l.listening.IsZero() {
+
+	usedListen := !l.listeningSince.IsZero() // this is the first Set after Speaker.Listen
+	if !usedListen {
 		return
 	}
-	l.listening = time.Time{}
-	l.reading = time.Time{}
+	l.listeningSince = time.Time{}
+	l.readingSince = time.Time{}
 	for _, lnk := range l.links {
 		if lnk.port != nil {
-			l.logUse(lnk, nil)
+			l.logNewSources(lnk, nil)
 		}
 	}
 }
@@ -71,10 +73,10 @@ func (l *loop) reconcile(now time.Time) {
 		switch {
 		case r.removing:
 		case cfg != nil && r.machine != nil && cfg.Validate() != nil:
-			r.refused = cfg.Validate().Error()
+			r.reconfigProblem = cfg.Validate().Error()
 			l.log.Error("virtual router keeps its previous configuration: the new one is invalid",
-				"router", name, "error", r.refused)
-		case r.canTake(cfg):
+				"router", name, "error", r.reconfigProblem)
+		case r.canReconfigure(cfg):
 			kept = append(kept, r)
 		default:
 			r.removing = true
@@ -92,7 +94,7 @@ func (l *loop) reconcile(now time.Time) {
 	for _, r := range kept {
 		cfg := want[r.cfg.Name]
 		if !cfg.equal(r.cfg) {
-			l.warn(cfg)
+			l.logWarnings(cfg)
 		}
 		l.reconfigure(now, r, cfg)
 	}
@@ -124,16 +126,16 @@ func (l *loop) reconcile(now time.Time) {
 	}
 }
 
-// canTake reports whether the router can continue with a new configuration, which is nil if there is none.
-func (r *router) canTake(cfg *RouterConfig) bool {
+// canReconfigure reports whether the router can continue with a new configuration. It is false if cfg is nil.
+func (r *router) canReconfigure(cfg *RouterConfig) bool {
 	if cfg == nil || !cfg.sameRouter(r.cfg) {
 		return false
 	}
-	return r.invalid == "" && cfg.Validate() == nil
+	return r.configProblem == "" && cfg.Validate() == nil
 }
 
-// warn logs the warnings about a new or changed configuration.
-func (l *loop) warn(cfg *RouterConfig) {
+// logWarnings logs the warnings about a new or changed configuration.
+func (l *loop) logWarnings(cfg *RouterConfig) {
 	for _, w := range cfg.Warnings() {
 		l.log.Warn("configuration warning", "router", cfg.Name, "warning", w)
 	}
@@ -145,7 +147,7 @@ func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
 	own := *cfg // the original may be modified later, see Standing
 	r := &router{cfg: &own, created: now}
 	refuse := func(problem string) *router {
-		r.invalid = problem
+		r.configProblem = problem
 		l.routers[cfg.Name] = r
 		l.log.Error("virtual router cannot run", "router", cfg.Name, "error", problem)
 		return nil
@@ -167,12 +169,12 @@ func (l *loop) add(now time.Time, cfg *RouterConfig) *router {
 	}
 	r.link = lnk
 	r.source = lnk.sourceFor(cfg.Peers).address
-	r.usable = r.fit()
-	r.silent = l.silentSince(r)
+	r.usable = r.isUsable()
+	r.silentSince = l.silentSince(r)
 	lnk.routers[cfg.VRID] = r
 	delete(lnk.strangers, cfg.VRID)
 	l.routers[cfg.Name] = r
-	l.warn(cfg)
+	l.logWarnings(cfg)
 	return r
 }
 
@@ -203,7 +205,7 @@ func (l *loop) open(key linkKey, port Port) *link {
 		linkKey:   key,
 		carrier:   up || !known,
 		seenDown:  known && !up,
-		settled:   l.settled,
+		settledAt: l.settledAt,
 		problem:   "interface " + key.name + " is not open yet",
 		strangers: map[uint8]stranger{},
 	}
@@ -226,26 +228,27 @@ func (l *loop) open(key linkKey, port Port) *link {
 	lnk.keeper.vrids.Store(&all)
 	lnk.keeper.early.Store(&VRIDs{})
 
-	ctx, discard := context.WithCancel(l.ctx)
-	lnk.discard = discard
+	ctx, cancel := context.WithCancel(l.ctx)
+	lnk.stopKeeper = cancel
 	l.links[key] = lnk
-	lnk.keeper.wanted.Store(&wanted{virtual: l.virtual(), owned: l.owned(), peers: l.peerLists()[key]})
+	want := &wanted{virtual: l.virtualAddresses(), owned: l.ownedAddresses(), peers: l.peerLists()[key]}
+	lnk.keeper.wanted.Store(want)
 	l.keepers.Go(func() { lnk.keeper.run(ctx) })
 	return lnk
 }
 
 // discard closes a link.
 func (l *loop) discard(lnk *link) {
-	lnk.discard()
+	lnk.stopKeeper()
 	delete(l.links, lnk.linkKey)
 }
 
 // updateFilter updates the VRIDs that the port receives, and reports whether the link has routers.
-func (k *link) updateFilter() bool {
+func (lnk *link) updateFilter() bool {
 	var vrids, early VRIDs
 	used := false
-	for vrid, r := range k.routers {
-		if k.wants(uint8(vrid)) {
+	for vrid, r := range lnk.routers {
+		if lnk.wants(uint8(vrid)) {
 			vrids.Add(uint8(vrid))
 		}
 		if r == nil {
@@ -257,17 +260,17 @@ func (k *link) updateFilter() bool {
 		}
 	}
 
-	before := k.keeper.vrids.Swap(&vrids)
-	earlyBefore := k.keeper.early.Swap(&early)
+	before := lnk.keeper.vrids.Swap(&vrids)
+	earlyBefore := lnk.keeper.early.Swap(&early)
 	if *before != vrids || *earlyBefore != early {
-		k.keeper.nudge()
+		lnk.keeper.nudge()
 	}
 	return used
 }
 
-// virtual returns the sorted addresses of all routers, including routers that are still handing over. These addresses
-// must not be the source of an advert.
-func (l *loop) virtual() []netip.Addr {
+// virtualAddresses returns the sorted addresses of all routers, including routers that are still handing over. These
+// addresses must not be the source of an advert.
+func (l *loop) virtualAddresses() []netip.Addr {
 	var all []netip.Addr
 	for i := range l.desired {
 		all = append(all, l.desired[i].Addresses...)
@@ -278,9 +281,9 @@ func (l *loop) virtual() []netip.Addr {
 	return sortedSet(all)
 }
 
-// owned returns the sorted virtual addresses that this node owns. The node has these addresses even when it is not
-// master.
-func (l *loop) owned() []netip.Addr {
+// ownedAddresses returns the sorted virtual addresses that this node owns. The node has these addresses even when it
+// is not master.
+func (l *loop) ownedAddresses() []netip.Addr {
 	var all []netip.Addr
 	for i := range l.desired {
 		if l.desired[i].Owner || l.desired[i].Priority == OwnerPriority {
@@ -293,7 +296,7 @@ func (l *loop) owned() []netip.Addr {
 // dropVirtualSources drops virtual addresses from the sources that were found before the first
 // Set. The keepers then look for others.
 func (l *loop) dropVirtualSources() {
-	virtual := l.virtual()
+	virtual := l.virtualAddresses()
 	isVirtual := func(s source) bool { return slices.Contains(virtual, s.address) }
 	for _, lnk := range l.links {
 		lnk.sources = slices.DeleteFunc(slices.Clone(lnk.sources), isVirtual)
@@ -327,8 +330,8 @@ func (l *loop) peerLists() map[linkKey][][]netip.Addr {
 
 // updateWanted updates what the keepers need to find the source addresses.
 func (l *loop) updateWanted() {
-	virtual := l.virtual()
-	owned := l.owned()
+	virtual := l.virtualAddresses()
+	owned := l.ownedAddresses()
 	lists := l.peerLists()
 	for key, lnk := range l.links {
 		want := &wanted{virtual: virtual, owned: owned, peers: lists[key], interval: lnk.shortestInterval()}
@@ -347,6 +350,7 @@ func (s *Speaker) Standing(router string, priority uint8, ineligible Reason) {
 	s.post(func(now time.Time, l *loop) { l.standing(now, router, priority, ineligible) })
 }
 
+// standing implements Speaker.Standing.
 func (l *loop) standing(now time.Time, name string, priority uint8, ineligible Reason) {
 	i := slices.IndexFunc(l.desired, func(c RouterConfig) bool { return c.Name == name })
 	if l.stopping || i < 0 || priority == 0 {
@@ -361,7 +365,7 @@ func (l *loop) standing(now time.Time, name string, priority uint8, ineligible R
 	if r == nil || r.removing {
 		return
 	}
-	accepted := r.invalid == "" && r.refused == ""
+	accepted := r.configProblem == "" && r.reconfigProblem == ""
 	if accepted && cfg.sameRouter(r.cfg) {
 		l.reconfigure(now, r, cfg)
 	}
@@ -369,14 +373,14 @@ func (l *loop) standing(now time.Time, name string, priority uint8, ineligible R
 
 // reconfigure applies a changed configuration to a router, which keeps its role.
 func (l *loop) reconfigure(now time.Time, r *router, cfg *RouterConfig) {
-	r.refused = ""
+	r.reconfigProblem = ""
 	if !cfg.equal(r.cfg) {
 		newAddresses := !sameAddresses(cfg.Addresses, r.cfg.Addresses)
 		if newAddresses || cfg.Interval != r.cfg.Interval {
 			r.mismatch = "" // the next advert of the other router shows whether it still differs
 		}
 		if newAddresses {
-			r.previous = r.cfg.Addresses
+			r.previousAddresses = r.cfg.Addresses
 		}
 
 		own := *cfg

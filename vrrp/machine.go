@@ -36,21 +36,22 @@ type Machine struct {
 	source netip.Addr
 
 	state    State
-	since    time.Time
-	reason   Reason
-	deadline time.Time // of the only timer; zero while it is stopped
-	sentAt   time.Time // the last advert
+	since    time.Time // when the state was entered
+	reason   Reason    // why the state was entered
+	deadline time.Time // when the only timer expires; zero while it is stopped
+	sentAt   time.Time // when the last advert was sent
 
 	master         netip.Addr    // zero if unknown
 	masterInterval time.Duration // Active_Adver_Interval
-	ceded          bool          // see Ceded
+	ceded          bool          // it has handed over on request, so it does not preempt; see Ceded
 
 	memory
 
-	leader *Machine // of the SyncGroup, possibly this one; nil outside of a group
+	leader *Machine // the leader of its SyncGroup, possibly this machine; nil outside of a group
 
+	// advert is the encoded advert, once for each destination. resign is the same with priority 0.
 	advert, resign []Outgoing
-	actions        []Action // reused
+	actions        []Action // the result of the current call; the next call reuses the slice
 }
 
 // memory is what a router remembers only as long as it stays in one state. Entering a
@@ -114,7 +115,8 @@ func (m *Machine) Step(now time.Time, ev Event) []Action {
 			m.ceded = false
 		}
 	case EventFault:
-		if m.state != Init || m.reason == ReasonNotLeader { // that reason is no fault, so it must not hide one
+		// A router in Init reports the fault only if it is there for ReasonNotLeader, which is no fault itself.
+		if m.state != Init || m.reason == ReasonNotLeader {
 			m.enterInit(now, ev.Reason)
 		}
 	case EventConfigure:
@@ -124,11 +126,11 @@ func (m *Machine) Step(now time.Time, ev Event) []Action {
 		m.yieldIfStalled(now)
 		m.setSource(now, ev.From)
 	case EventRise:
-		m.rise(now, ev.Reason)
+		m.takeOverWithGroup(now, ev.Reason)
 	case EventYield:
-		m.fall(now, ev.Reason)
+		m.yieldWithGroup(now, ev.Reason)
 	case EventWake:
-		m.sleep(ev.Slept)
+		m.shiftTimesBack(ev.Slept)
 	default:
 		panic(fmt.Sprintf("vrrp: unknown event %d", ev.Kind))
 	}
@@ -360,7 +362,7 @@ func (m *Machine) enter(now time.Time, to State, reason Reason, fresh memory) {
 	m.report(now, from, reason, m.master)
 }
 
-// report appends a transition to the current state.
+// report appends an action that reports the transition from the given state to the current one.
 func (m *Machine) report(now time.Time, from State, reason Reason, master netip.Addr) {
 	t := Transition{
 		Router:         m.cfg.Name,

@@ -8,10 +8,10 @@ import (
 // backupMemory is what a router remembers in state Backup.
 type backupMemory struct {
 	resigned         bool      // the master sent priority 0: the timer is Skew_Time
-	overslept        bool      // the timer was late: listening once more
+	overslept        bool      // the timer was handled late, so it was restarted once; see masterDown
 	linkSettling     bool      // the link has just come up, and no advert was heard yet
 	blocked          bool      // the Speaker must not take over, see Speaker.Follow
-	ready            bool      // the timer has ended: waiting for the rest of the SyncGroup
+	ready            bool      // the router would take over, but waits for the rest of its SyncGroup
 	lowerMasterUntil time.Time // a master of lower priority was heard, and counts as running until then
 	preemptAt        time.Time // end of the preempt delay; zero if it is not running
 }

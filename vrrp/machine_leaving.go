@@ -45,6 +45,7 @@ func (m *Machine) leavesWithoutSuccessor() bool {
 	return m.state == Leaving && !m.asLeaving.rejoins && !m.asLeaving.successor
 }
 
+// endLeaving handles the expiry of the timer in state Leaving.
 func (m *Machine) endLeaving(now time.Time) {
 	reason := ReasonHandoverTimeout
 	if m.asLeaving.successor {

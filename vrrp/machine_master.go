@@ -7,12 +7,12 @@ import (
 
 // masterMemory is what a router remembers in state Master.
 type masterMemory struct {
-	displaced   netip.Addr // the silent master that it took over from; zero if there was none
-	rivalAt     time.Time  // last report of a second master
-	assertedAt  time.Time  // last time that it stayed master against a second one
-	contestedAt time.Time  // when a better master was heard while the group's leader had not decided
-	challenged  contest    // with better masters, see holdsOut
-	returned    contest    // with the displaced master, see givesBack
+	displaced     netip.Addr // the silent master that it took over from; zero if there was none
+	rivalAt       time.Time  // when a second master was last reported; zero if none was
+	assertedAt    time.Time  // last time that it stayed master against a second one
+	contestedAt   time.Time  // when a better master was heard while the group's leader had not decided
+	withBetter    contest    // since when it hears a better master, see holdsOut
+	withDisplaced contest    // since when it hears the displaced master again, see givesBack
 }
 
 // enterMaster advertises first and then reports the transition, so that the advert is on

@@ -18,18 +18,21 @@ import (
 // If the better master does not give way in time, because it preempts or displaced no
 // master, the lesser one yields.
 
-// holdOut is how long a master holds out against a better master, counted from the first advert that it hears. The
+// holdOutTime is how long a master stays master against a better one, counted from the first advert that it hears. The
 // better master gives way at the second advert that it hears, because half an interval must pass after the first.
 // That leaves room for one lost advert.
-func holdOut(interval time.Duration) time.Duration { return 3 * interval }
+func holdOutTime(interval time.Duration) time.Duration { return 3 * interval }
 
 // contest is a period in which two masters hear each other. Its zero value means none.
-type contest struct{ since, last time.Time }
+type contest struct {
+	since time.Time // when the first advert of the other master was heard
+	last  time.Time // when its latest advert was heard
+}
 
 // heard records an advert of the other master and returns how long the contest has lasted.
 // After a long silence a new contest starts.
 func (c *contest) heard(now time.Time, interval time.Duration) time.Duration {
-	if c.since.IsZero() || now.Sub(c.last) > holdOut(interval) {
+	if c.since.IsZero() || now.Sub(c.last) > holdOutTime(interval) {
 		c.since = now
 	}
 	c.last = now
@@ -45,8 +48,8 @@ func (m *Machine) holdsOut(now time.Time, from netip.Addr, p *Packet) bool {
 	if rivalPrevails || from == m.asMaster.displaced {
 		return false
 	}
-	lasted := m.asMaster.challenged.heard(now, p.Interval)
-	return lasted < holdOut(p.Interval)
+	lasted := m.asMaster.withBetter.heard(now, p.Interval)
+	return lasted < holdOutTime(p.Interval)
 }
 
 // givesBack reports whether a master gives way to a lesser master that it had displaced. It first waits for half an
@@ -59,6 +62,6 @@ func (m *Machine) givesBack(now time.Time, from netip.Addr, p *Packet) bool {
 	if prevails || from != m.asMaster.displaced {
 		return false
 	}
-	lasted := m.asMaster.returned.heard(now, p.Interval)
+	lasted := m.asMaster.withDisplaced.heard(now, p.Interval)
 	return lasted >= p.Interval/2
 }

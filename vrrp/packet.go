@@ -68,9 +68,9 @@ type Packet struct {
 	number uint64
 	// key is the number of the key of a signed packet; zero if it is not signed.
 	key uint8
-	// unproven is the reason why an advert failed the signature check. Only ParseFor sets it, for a router that
-	// accepts such adverts anyway.
-	unproven DropReason
+	// signatureFailure is the reason why an advert failed the signature check, or Accepted if it did not fail. It is
+	// for routers that accept such adverts anyway.
+	signatureFailure DropReason
 }
 
 // Append encodes the message and appends it to b. Depending on version, family and

@@ -38,14 +38,14 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	if typeOf(b) != typeAdvert {
 		return DropType
 	}
-	end, length := layout(b, family)
+	addressesEnd, length := layout(b, family)
 	hasTrailer := cfg.HMAC != nil && len(b) == length+trailerLen
 	if len(b) != length && !hasTrailer {
 		return DropLength
 	}
 
 	// "MUST verify the VRRP checksum."
-	summed := b
+	summed := b // only over IPv6 does the checksum include the trailer
 	if family == IPv4 {
 		summed = b[:length]
 	}
@@ -56,11 +56,11 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 
 	p.number = 0
 	p.key = 0
-	p.unproven = Accepted
+	p.signatureFailure = Accepted
 	if cfg.HMAC != nil {
-		p.number, p.unproven = cfg.HMAC.authenticate(b, length, d.Source)
-		if p.unproven != Accepted && cfg.HMAC.enforced() {
-			return p.unproven
+		p.number, p.signatureFailure = cfg.HMAC.authenticate(b, length, d.Source)
+		if p.signatureFailure != Accepted && cfg.HMAC.enforced() {
+			return p.signatureFailure
 		}
 		if p.number != 0 {
 			p.key = b[length+trailerKeyID]
@@ -72,7 +72,7 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 		return DropCount
 	}
 	if version == 2 {
-		if reason := check2(cfg, b, end); reason != Accepted {
+		if reason := checkVersion2(cfg, b, addressesEnd); reason != Accepted {
 			return reason
 		}
 		p.Interval = time.Duration(b[interval2Start]) * time.Second
@@ -90,7 +90,7 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	p.Priority = b[priorityStart]
 	p.Checksum = form
 	p.Authentication = ""
-	p.Addresses = appendAddresses(p.Addresses[:0], b[headerLen:end], family)
+	p.Addresses = appendAddresses(p.Addresses[:0], b[headerLen:addressesEnd], family)
 	if slices.ContainsFunc(p.Addresses, netip.Addr.Is4In6) {
 		return DropFamily
 	}
@@ -148,9 +148,9 @@ func checkChecksum(version uint8, family Family, d *Datagram, b []byte) (Checksu
 // isCorrect reports whether a sum that includes the checksum field shows no error (RFC 1071).
 func isCorrect(sum uint32) bool { return rawip.Fold(sum) == 0xffff }
 
-// check2 makes the receive checks that only version 2 has (RFC 3768, section 7.1). The
+// checkVersion2 makes the receive checks that only version 2 has (RFC 3768, section 7.1). The
 // authentication data begins at b[end].
-func check2(cfg *RouterConfig, b []byte, end int) DropReason {
+func checkVersion2(cfg *RouterConfig, b []byte, end int) DropReason {
 	// "MUST verify that the Auth Type matches the locally configured authentication
 	// method for the virtual router and perform that authentication method."
 	if b[authTypeStart] != authType(cfg.Authentication) {

@@ -39,9 +39,9 @@ func (rej *rejected) reject(d *Datagram, reason DropReason, at time.Time) {
 	}
 }
 
-// lasts reports whether adverts were still being dropped at a time, or later. The sender might use a longer interval
-// than this router: one second is usual.
-func (rej *rejected) lasts(at time.Time, cfg *RouterConfig) bool {
+// ongoingAt reports whether adverts were still being dropped at the given time, or later. The sender might use a longer
+// interval than this router: one second is usual.
+func (rej *rejected) ongoingAt(at time.Time, cfg *RouterConfig) bool {
 	senderInterval := max(cfg.Interval, time.Second)
 	return rej.from.IsValid() && at.Sub(rej.at) < 4*senderInterval
 }

@@ -11,8 +11,8 @@ import (
 // the given name, and must not block. A new number is zero. Call Remember before the first Set.
 func (s *Speaker) Remember(place func(name string) *atomic.Uint64) {
 	s.post(func(_ time.Time, l *loop) {
-		l.place = place
-		l.number = place("")
+		l.numberStorage = place
+		l.lastNumber = place("")
 	})
 }
 
@@ -22,11 +22,11 @@ func unsavedNumber(string) *atomic.Uint64 { return new(atomic.Uint64) }
 // nextNumber returns the sequence number of the next sent advert. It grows even if the clock goes back.
 func (l *loop) nextNumber(now time.Time) uint64 {
 	number := numberAt(now)
-	last := l.number.Load()
-	if last != 0 && !later(number, last) {
+	last := l.lastNumber.Load()
+	if last != 0 && !isNewer(number, last) {
 		number = last + 1
 	}
-	l.number.Store(number)
+	l.lastNumber.Store(number)
 	return number
 }
 
@@ -35,10 +35,10 @@ func (l *loop) nextNumber(now time.Time) uint64 {
 func (l *loop) sign(now time.Time, r *router, advert []byte, destination netip.Addr) []byte {
 	if r.signedFrom != r.source {
 		r.signedFrom = r.source
-		r.signed = l.place(numberName(r, r.source))
+		r.signedNumber = l.numberStorage(numberName(r, r.source))
 	}
 	number := l.nextNumber(now)
-	r.signed.Store(number)
+	r.signedNumber.Store(number)
 	return r.cfg.HMAC.sign(advert, r.source, destination, number)
 }
 
@@ -49,21 +49,22 @@ func numberName(r *router, source netip.Addr) string { return r.cfg.Name + " " +
 type signer struct {
 	newest *atomic.Uint64 // the last one accepted; zero if there is none
 	early  bool           // that advert was received before the firewall, so it might arrive again
-	wrong  *atomic.Uint64 // the highest one from a time when the clock was wrong; zero if it never was
-	asked  uint64         // see answers
+	wrong  *atomic.Uint64 // the highest one from a time when the sender's clock was ahead; zero if it never was
+	// challenge is this node's own number when isLive first tested the sender; zero before that.
+	challenge uint64
 }
 
-// answers reports whether an unknown sender has heard this node since the sender's first advert arrived. A live
+// isLive reports whether an unknown sender has heard this node since the sender's first advert arrived. A live
 // sender then uses higher numbers than this node had reached at that time, but a recording does not. Only a master
 // can tell, because a backup sends no adverts.
-func (l *loop) answers(r *router, s *signer, number uint64) bool {
+func (l *loop) isLive(r *router, s *signer, number uint64) bool {
 	if r.state() != Master || !r.cfg.HMAC.signs() {
 		return true
 	}
-	if s.asked == 0 {
-		s.asked = l.number.Load()
+	if s.challenge == 0 {
+		s.challenge = l.lastNumber.Load()
 	}
-	return later(number, s.asked)
+	return isNewer(number, s.challenge)
 }
 
 // ClockWindow returns how far the clocks of keepalived and another node may differ before keepalived drops signed
@@ -79,14 +80,14 @@ func ClockWindow(interval time.Duration) time.Duration {
 }
 
 // checkNumber checks that a signed advert is not a recording: its number must be higher than the last one of the same
-// sender. If the last number is unknown, the method answers decides. This works whatever the clocks show, with one
+// sender. If the last number is unknown, the method isLive decides. This works whatever the clocks show, with one
 // exception: keepalived returns to lower numbers after its clock was ahead. Such numbers are accepted if they agree
 // with the clock of this node.
 func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64) DropReason {
 	s := r.signers[d.Source]
 	if s == nil {
 		name := numberName(r, d.Source)
-		s = &signer{newest: l.place(name), wrong: l.place(name + " wrong")}
+		s = &signer{newest: l.numberStorage(name), wrong: l.numberStorage(name + " wrong")}
 		if r.signers == nil {
 			r.signers = map[netip.Addr]*signer{}
 		}
@@ -95,19 +96,19 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 
 	clock := numberAt(now)
 	window := ClockWindow(r.cfg.Interval)
-	near := ahead(number, clock).Abs() <= window
+	matchesClock := timeAhead(number, clock).Abs() <= window
 	newest := s.newest.Load()
 	wrong := s.wrong.Load()
 	unknown := newest == 0
-	grows := !unknown && later(number, newest)
-	beyondWrong := wrong == 0 || later(number, wrong)
+	grows := !unknown && isNewer(number, newest)
+	newerThanWrongClock := wrong == 0 || isNewer(number, wrong)
 	passedFirewall := s.early && !d.Early
 	switch {
-	case unknown && (near || l.answers(r, s, number)):
-	case grows && (near || beyondWrong):
-	case number == newest && passedFirewall: // the same packet
-	case near && ahead(newest, clock) > window: // the sender's clock was ahead, and is right now
-		if wrong == 0 || later(newest, wrong) {
+	case unknown && (matchesClock || l.isLive(r, s, number)): // the first advert of this sender
+	case grows && (matchesClock || newerThanWrongClock): // the usual case
+	case number == newest && passedFirewall: // the same packet, received before and now behind the firewall
+	case matchesClock && timeAhead(newest, clock) > window: // the sender's clock was ahead, and has been corrected
+		if wrong == 0 || isNewer(newest, wrong) {
 			s.wrong.Store(newest)
 		}
 	default:
@@ -121,11 +122,11 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	// There is one exception: if the other node's number agrees with the clock while our number is far ahead, the
 	// other node is keepalived. keepalived accepts only numbers that agree with its clock, so this node goes back to
 	// numbers that match the clock.
-	own := l.number.Load()
-	ownBehind := own == 0 || later(number, own)
-	ownFarAhead := ahead(own, clock) > 2*window
-	if ownBehind || (near && ownFarAhead) {
-		l.number.Store(number)
+	own := l.lastNumber.Load()
+	ownBehind := own == 0 || isNewer(number, own)
+	ownFarAhead := timeAhead(own, clock) > 2*window
+	if ownBehind || (matchesClock && ownFarAhead) {
+		l.lastNumber.Store(number)
 	}
 	return Accepted
 }

@@ -13,46 +13,46 @@ import (
 
 // router is the loop's state of one virtual router.
 type router struct {
-	timeheap.Slot               // when the loop has to handle the router: at the deadline, or before it
-	cfg           *RouterConfig // shared with the machine, if there is one; never modified
-	invalid       string        // why the configuration is invalid; machine is nil then
-	refused       string        // why the latest configuration was not applied
-	machine       *Machine      // nil until the router could run for the first time
-	link          *link
+	timeheap.Slot                 // when the loop has to handle the router: at the deadline, or before it
+	cfg             *RouterConfig // shared with the machine, if there is one; never modified
+	configProblem   string        // why the configuration is invalid; if it is set, machine and link are nil
+	reconfigProblem string        // why the latest configuration was not applied; empty if it was
+	machine         *Machine      // nil until the router could run for the first time
+	link            *link
 	// source is the address that adverts are sent from. If there is none, sourceProblem gives the reason.
 	source        netip.Addr
 	sourceProblem string
-	usable        bool   // has all that it needs to run, see fit
+	usable        bool   // its link lets it run, see isUsable
 	group         *group // nil if it has none
 	created       time.Time
-	resume        *Resume   // until the first start; may be nil
-	silent        time.Time // until the first start, see loop.silentSince
-	began         bool      // was started before
-	hindrance     Reason    // why it could not run yet, see loop.reportObstacle
+	resume        *Resume   // the role to resume at the first start; nil if there is none, and afterwards
+	silentSince   time.Time // before the first start: no advert was heard since this time; zero if unknown
+	started       bool      // its machine was started at least once
+	obstacle      Reason    // why it could not start yet, as reported by loop.reportObstacle; may be empty
 	removing      bool      // is removed once it is in Init
 
-	deadline time.Time // of the machine
+	deadline time.Time // when the machine's timer expires, as of the last loop.schedule
 
 	arrival arrival
 	blocked Blocked
 
-	// previous holds the addresses from before the latest change. It is cleared when another router advertises one of
-	// the new addresses.
-	previous       []netip.Addr
-	heard          heard
-	rejected       rejected
-	signers        map[netip.Addr]*signer // by address; nil before the first one
-	signed         *atomic.Uint64         // the number of the last advert that was signed for signedFrom
-	signedFrom     netip.Addr
-	sent, received uint64
-	dropped        drops
-	sendProblem    string
-	sendFailed     bool   // in this turn
-	mismatch       string // how the adverts of another router differ from ours
-	mismatchOf     netip.Addr
-	mismatchLimit  logLimit
-	late, maxLate  time.Duration
-	entered        [len(stateNames)]uint64
+	// previousAddresses holds the addresses from before the latest change. It is cleared when another router advertises
+	// one of the new addresses.
+	previousAddresses []netip.Addr
+	heard             heard
+	rejected          rejected
+	signers           map[netip.Addr]*signer // by address; nil before the first one
+	signedNumber      *atomic.Uint64         // the number of the last signed advert from signedFrom
+	signedFrom        netip.Addr             // the source of the last signed advert; zero before the first one
+	sent, received    uint64
+	dropped           drops
+	sendProblem       string     // why the last advert could not be sent; empty if it was sent
+	sendFailed        bool       // an advert failed in the current call of loop.sendAll
+	mismatch          string     // how the adverts of another router differ from ours; empty if they do not
+	mismatchFrom      netip.Addr // the sender of those adverts
+	mismatchLimit     logLimit
+	late, maxLate     time.Duration           // how late its timer was handled: the last time, and at worst
+	entered           [len(stateNames)]uint64 // how often it has entered each State
 }
 
 // heard is the last valid advert of another router.
@@ -88,9 +88,9 @@ func (r *router) differingAddresses(advertised []netip.Addr) []netip.Addr {
 	return slices.Clone(advertised)
 }
 
-// compare records how an advert differs from our configuration, and reports whether the difference is new. A
+// recordMismatch records how an advert differs from our configuration, and reports whether the difference is new. A
 // difference is no reason to drop the advert (RFC 9568, section 7.1).
-func (r *router) compare(from netip.Addr, p *Packet) bool {
+func (r *router) recordMismatch(from netip.Addr, p *Packet) bool {
 	ownChecksum := cmp.Or(r.cfg.Checksum, ChecksumRFC5798)
 	mismatch := ""
 	switch {
@@ -105,33 +105,38 @@ func (r *router) compare(from netip.Addr, p *Packet) bool {
 		mismatch = fmt.Sprintf("%s uses a different form of checksums, "+
 			"and may drop the adverts of this node (remedy: checksum = %q)",
 			from, p.Checksum)
-	case p.unproven == DropUnsigned && !r.cfg.HMAC.signs(): // no node signs yet
-	case p.unproven != Accepted:
-		mismatch = fmt.Sprintf("the adverts of %s would be dropped with hmac = %q: %s", from, HMACEnforce, p.unproven)
+	case p.signatureFailure == DropUnsigned && !r.cfg.HMAC.signs(): // no node signs yet
+	case p.signatureFailure != Accepted:
+		mismatch = fmt.Sprintf("the adverts of %s would be dropped with hmac = %q: %s",
+			from, HMACEnforce, p.signatureFailure)
 	}
 
 	// A matching advert clears the mismatch only if it comes from the same sender or from the
 	// current master.
-	if mismatch == "" && from != r.mismatchOf && from != r.machine.master {
-		return false
+	if mismatch == "" {
+		clears := from == r.mismatchFrom || from == r.machine.master
+		if !clears {
+			return false
+		}
 	}
 	if mismatch == r.mismatch {
 		return false
 	}
 	r.mismatch = mismatch
-	r.mismatchOf = from
+	r.mismatchFrom = from
 	return mismatch != ""
 }
 
 // isStranger reports whether an advert comes from a different virtual router that happens to use the same VRID. Such
 // a router has no address in common with ours. Because addresses are changed on one node after the other, our
-// previous addresses count as well, and the current master is never a stranger.
+// previous addresses count as well, and the current master is never a stranger. An advert with one of our current
+// addresses makes the router forget the previous ones.
 func (r *router) isStranger(from netip.Addr, addresses []netip.Addr) bool {
 	switch {
 	case HaveCommon(r.cfg.Addresses, addresses):
-		r.previous = nil
+		r.previousAddresses = nil
 		return false
-	case HaveCommon(r.previous, addresses), slices.Contains(r.cfg.Peers, from):
+	case HaveCommon(r.previousAddresses, addresses), slices.Contains(r.cfg.Peers, from):
 		return false
 	case r.machine != nil && r.machine.master == from:
 		return false
@@ -199,12 +204,12 @@ func (r *router) status(now time.Time) RouterStatus {
 		Entered:        map[string]uint64{},
 		Blocked:        r.blocked,
 	}
-	s.Authentication = ""
+	s.Authentication = "" // a status contains no secrets
 	s.HMAC = nil
 	s.Addresses = slices.Clone(r.cfg.Addresses)
 	s.Peers = slices.Clone(r.cfg.Peers)
 	if r.machine == nil {
-		s.Reason = r.hindrance
+		s.Reason = r.obstacle
 	} else {
 		s.State, s.Since, s.Reason = r.machine.State()
 		s.Master, _ = r.machine.Master()
@@ -212,13 +217,13 @@ func (r *router) status(now time.Time) RouterStatus {
 		s.Displaced = r.machine.asMaster.displaced
 	}
 
-	acceptedSince := r.heard.From == r.rejected.from && r.heard.at.After(r.rejected.at)
-	if !acceptedSince {
-		droppedAsMaster := s.State == Master && r.rejected.lasts(s.Since, r.cfg)
+	acceptedAfterDrop := r.heard.From == r.rejected.from && r.heard.at.After(r.rejected.at)
+	if !acceptedAfterDrop {
+		droppedAsMaster := s.State == Master && r.rejected.ongoingAt(s.Since, r.cfg)
 		if droppedAsMaster {
 			s.Rejected = r.rejected.problem(r.cfg)
 		}
-		if droppedAsMaster || r.rejected.lasts(now, r.cfg) {
+		if droppedAsMaster || r.rejected.ongoingAt(now, r.cfg) {
 			s.Incompatible = r.rejected.incompatible(r.cfg)
 		}
 	}
@@ -243,7 +248,7 @@ func (r *router) problem(now time.Time) string {
 	if now.Sub(r.heard.at) > 4*r.heard.Interval {
 		mismatch = ""
 	}
-	if r.rejected.lasts(now, r.cfg) {
+	if r.rejected.ongoingAt(now, r.cfg) {
 		mismatch = r.rejected.problem(r.cfg)
 	}
 
@@ -261,10 +266,10 @@ func (r *router) problem(now time.Time) string {
 // ownProblem returns the problem of this router, regardless of its group.
 func (r *router) ownProblem() string {
 	switch {
-	case r.invalid != "":
-		return r.invalid
-	case r.refused != "":
-		return r.refused
+	case r.configProblem != "":
+		return r.configProblem
+	case r.reconfigProblem != "":
+		return r.reconfigProblem
 	case r.link.problem != "":
 		return r.link.problem
 	case r.sourceProblem != "":

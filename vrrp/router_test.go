@@ -27,7 +27,7 @@ func TestAddressListsAreComparedAsSets(t *testing.T) {
 		{[]netip.Addr{vip, other, alpha}, false},
 	} {
 		r.mismatch = ""
-		r.compare(alpha, &Packet{Interval: time.Second, Addresses: test.list})
+		r.recordMismatch(alpha, &Packet{Interval: time.Second, Addresses: test.list})
 		if got := r.mismatch == ""; got != test.same {
 			t.Errorf("%v is the same as %v: %v, want %v", test.list, cfg.Addresses, got, test.same)
 		}
@@ -39,15 +39,15 @@ func TestMismatchIsOfOneRouter(t *testing.T) {
 	cfg := config(100)
 	r := &router{cfg: &cfg, machine: NewMachine(cfg, beta, time.Time{})}
 	good := &Packet{Interval: time.Second, Addresses: []netip.Addr{vip}}
-	if !r.compare(alpha, &Packet{Interval: 2 * time.Second, Addresses: []netip.Addr{vip}}) {
+	if !r.recordMismatch(alpha, &Packet{Interval: 2 * time.Second, Addresses: []netip.Addr{vip}}) {
 		t.Error("a different interval is not reported")
 	}
-	r.compare(gamma, good)
+	r.recordMismatch(gamma, good)
 	if r.mismatch == "" {
 		t.Error("an advert of a router that is not the master cleared the mismatch")
 	}
 	r.machine.master = gamma
-	r.compare(gamma, good)
+	r.recordMismatch(gamma, good)
 	if r.mismatch != "" {
 		t.Errorf("mismatch = %q, want none: the master agrees", r.mismatch)
 	}
@@ -84,7 +84,7 @@ func TestProblemsAreCleared(t *testing.T) {
 	r := &router{cfg: &desired, source: alpha, link: &link{carrier: true}, usable: true}
 	l.makeMachine(time.Time{}, r)
 	added := netip.MustParseAddr("192.0.2.101")
-	r.compare(beta, &Packet{Interval: time.Second, Addresses: []netip.Addr{vip, added}})
+	r.recordMismatch(beta, &Packet{Interval: time.Second, Addresses: []netip.Addr{vip, added}})
 	if r.problem(time.Time{}) == "" {
 		t.Error("a peer with different addresses is not reported as a problem")
 	}
@@ -119,7 +119,7 @@ func TestAnotherFormOfChecksumIsAProblem(t *testing.T) {
 		cfg := config(100)
 		cfg.Checksum = test.ours
 		r := &router{cfg: &cfg, machine: NewMachine(cfg, beta, time.Time{})}
-		r.compare(alpha, &Packet{Interval: time.Second, Addresses: []netip.Addr{vip}, Checksum: test.theirs})
+		r.recordMismatch(alpha, &Packet{Interval: time.Second, Addresses: []netip.Addr{vip}, Checksum: test.theirs})
 		if !strings.Contains(r.mismatch, test.want) || (test.want == "") != (r.mismatch == "") {
 			t.Errorf("ours %q, theirs %q: %q, want %q", test.ours, test.theirs, r.mismatch, test.want)
 		}

@@ -32,8 +32,8 @@ func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 }
 
 func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
-	var fit, near []netip.Addr
-	listed := len(r.Peers) // the index of the first own address in Peers
+	var candidates, inPeerNetwork []netip.Addr
+	listed := len(r.Peers) // the index of the first own address in Peers; len(r.Peers) if there is none
 	for _, prefix := range own {
 		a := prefix.Addr()
 		if slices.Contains(r.Virtual, a) {
@@ -45,25 +45,25 @@ func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
 		if a.Is6() && a.IsLinkLocalUnicast() != r.linkLocal() {
 			continue
 		}
-		fit = append(fit, a)
+		candidates = append(candidates, a)
 		if slices.ContainsFunc(r.Peers, prefix.Contains) {
-			near = append(near, a)
+			inPeerNetwork = append(inPeerNetwork, a)
 		}
 	}
 
 	if listed < len(r.Peers) {
 		return r.Peers[listed], nil
 	}
-	if len(near) > 0 {
-		fit = near
+	if len(inPeerNetwork) > 0 {
+		candidates = inPeerNetwork
 	}
 	switch {
-	case len(fit) == 0:
+	case len(candidates) == 0:
 		return netip.Addr{}, ErrNoSource
-	case slices.Contains(fit, r.Before):
+	case slices.Contains(candidates, r.Before):
 		return r.Before, nil
 	}
-	return fit[0], nil
+	return candidates[0], nil
 }
 
 // linkLocal reports whether IPv6 adverts stay on the link.

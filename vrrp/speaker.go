@@ -96,7 +96,7 @@ func (s *Speaker) Set(routers []RouterConfig, resume map[string]Resume) {
 // call. Call it also after a change of the interface's addresses, which the Speaker
 // otherwise notices within a second.
 func (s *Speaker) Link(ifname string, up bool) {
-	s.post(func(now time.Time, l *loop) { l.carrier(now, ifname, up) })
+	s.post(func(now time.Time, l *loop) { l.setCarrier(now, ifname, up) })
 }
 
 // Handover makes the named routers resign if they are master. Each sends priority 0, stays

@@ -15,38 +15,39 @@ const strangersEvery = time.Minute
 type stranger struct {
 	from   netip.Addr
 	at     time.Time
-	logged bool
+	logged bool // a packet with this VRID was logged
 }
 
 // acceptUnknown accepts all unknown VRIDs again, and forgets those that were not received lately.
-func (k *link) acceptUnknown(now time.Time) {
-	k.reopened = now
-	maps.DeleteFunc(k.strangers, func(_ uint8, s stranger) bool { return now.Sub(s.at) > 2*strangersEvery })
-	k.updateFilter()
+func (lnk *link) acceptUnknown(now time.Time) {
+	lnk.filterOpenedAt = now
+	maps.DeleteFunc(lnk.strangers, func(_ uint8, s stranger) bool { return now.Sub(s.at) > 2*strangersEvery })
+	lnk.updateFilter()
 }
 
 // wants reports whether the port has to receive packets with this VRID.
-func (k *link) wants(vrid uint8) bool {
-	if k.routers[vrid] != nil {
+func (lnk *link) wants(vrid uint8) bool {
+	if lnk.routers[vrid] != nil {
 		return true
 	}
-	if k.reopened.IsZero() {
+	acceptsUnknown := !lnk.filterOpenedAt.IsZero()
+	if !acceptsUnknown {
 		return false
 	}
-	s, known := k.strangers[vrid]
-	return !known || s.at.Before(k.reopened)
+	s, known := lnk.strangers[vrid]
+	return !known || s.at.Before(lnk.filterOpenedAt)
 }
 
 // countUnknown counts a packet with an unknown VRID, and logs the first one of each VRID.
 func (l *loop) countUnknown(now time.Time, lnk *link, d *Datagram) {
-	id, whole := vrid(d.Payload)
+	id, hasVRID := vrid(d.Payload)
 	reason := DropVRID
-	if !whole {
+	if !hasVRID {
 		reason = DropLength
 	}
 	lnk.dropped[reason]++
 	s, known := lnk.strangers[id]
-	if known && !s.at.Before(lnk.reopened) {
+	if known && !s.at.Before(lnk.filterOpenedAt) {
 		return // received before the port filtered it out
 	}
 	s.from = d.Source
@@ -77,10 +78,10 @@ type Stranger struct {
 	Age  time.Duration `json:"age"`
 }
 
-func (k *link) status(now time.Time) LinkStatus {
-	s := LinkStatus{Interface: k.name, Family: k.family, Dropped: k.dropped.byName()}
-	for _, id := range slices.Sorted(maps.Keys(k.strangers)) {
-		last := k.strangers[id]
+func (lnk *link) status(now time.Time) LinkStatus {
+	s := LinkStatus{Interface: lnk.name, Family: lnk.family, Dropped: lnk.dropped.byName()}
+	for _, id := range slices.Sorted(maps.Keys(lnk.strangers)) {
+		last := lnk.strangers[id]
 		s.Strangers = append(s.Strangers, Stranger{VRID: id, From: last.from, Age: now.Sub(last.at)})
 	}
 	return s

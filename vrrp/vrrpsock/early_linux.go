@@ -85,11 +85,11 @@ func bind(fd int, protocol uint16, index int) error {
 func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruction {
 	// The most frequent packets are rejected first. All offsets are relative to the IP header.
 	reject := bpf.RetConstant{Val: 0}
-	protocolAt := uint32(9)                              // the field Protocol of IPv4
-	var start bpf.Instruction = bpf.LoadMemShift{Off: 0} // X = length of the IPv4 header
+	protocolAt := uint32(9)                                   // the field Protocol of IPv4
+	var loadOffset bpf.Instruction = bpf.LoadMemShift{Off: 0} // X = length of the IPv4 header
 	if family == vrrp.IPv6 {
 		protocolAt = 6 // the field Next Header
-		start = bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
+		loadOffset = bpf.LoadConstant{Dst: bpf.RegX, Val: rawip.Header6}
 	}
 	program := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
@@ -115,5 +115,5 @@ func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruct
 			reject,
 		)
 	}
-	return append(program, accepting(vrids, start)...)
+	return append(program, acceptVRIDs(vrids, loadOffset)...)
 }

@@ -10,22 +10,22 @@ import (
 // that other virtual routers on the link do not wake this process. Messages that are too short to
 // have a VRID count as VRID 0. Package vrrp checks and counts the accepted packets.
 func filter(vrids vrrp.VRIDs, family vrrp.Family) []bpf.Instruction {
-	var start bpf.Instruction = bpf.LoadMemShift{Off: 0} // X = length of the IPv4 header
+	var loadOffset bpf.Instruction = bpf.LoadMemShift{Off: 0} // X = length of the IPv4 header
 	if family == vrrp.IPv6 {
-		start = bpf.LoadConstant{Dst: bpf.RegX} // the kernel removes the header
+		loadOffset = bpf.LoadConstant{Dst: bpf.RegX} // the kernel removes the header
 	}
-	return accepting(vrids, start)
+	return acceptVRIDs(vrids, loadOffset)
 }
 
-// accepting returns a program that accepts these VRIDs. The parameter start is the instruction that loads the offset
-// of the VRRP message into X.
-func accepting(vrids vrrp.VRIDs, start bpf.Instruction) []bpf.Instruction {
+// acceptVRIDs returns a program that accepts these VRIDs. The instruction loadOffset must load the offset of the VRRP
+// message into X.
+func acceptVRIDs(vrids vrrp.VRIDs, loadOffset bpf.Instruction) []bpf.Instruction {
 	const (
 		accept = 1 << 16 // the number of octets to keep: the whole packet
 		words  = len(vrrp.VRIDs{})
 	)
 	program := []bpf.Instruction{
-		start,
+		loadOffset,
 		bpf.LoadExtension{Num: bpf.ExtLen},
 		bpf.ALUOpX{Op: bpf.ALUOpSub}, // A = length of the message
 

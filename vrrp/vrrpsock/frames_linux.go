@@ -18,12 +18,12 @@ import (
 // The packet socket is not opened until the first advert is sent.
 type frames struct {
 	family  vrrp.Family
-	deposit func(fd int)
+	deposit func(fd int) // see Network.Deposit
 
-	mu      sync.Mutex // close may be called while another goroutine sends
-	fd      int        // guarded by mu; -1 while the socket is not open
-	closed  bool       // guarded by mu
-	indices map[string]int
+	mu      sync.Mutex     // close may be called while another goroutine sends
+	fd      int            // guarded by mu; -1 while the socket is not open
+	closed  bool           // guarded by mu
+	indices map[string]int // guarded by mu; caches the index of each interface, by name
 }
 
 // open opens the socket if necessary, and reports whether it is open.
@@ -58,11 +58,11 @@ func (f *frames) send(source netip.Addr, messages []vrrp.Outgoing) int {
 		return 0
 	}
 	for i, m := range messages {
-		err := f.try(source, m)
+		err := f.sendOne(source, m)
 		if errors.Is(err, unix.ENXIO) || errors.Is(err, unix.ENODEV) {
 			// The interface was replaced by a new one.
 			delete(f.indices, m.Via)
-			err = f.try(source, m)
+			err = f.sendOne(source, m)
 		}
 		if err != nil {
 			return i
@@ -71,7 +71,8 @@ func (f *frames) send(source netip.Addr, messages []vrrp.Outgoing) int {
 	return len(messages)
 }
 
-func (f *frames) try(source netip.Addr, m vrrp.Outgoing) error {
+// sendOne sends one message. The caller holds the lock.
+func (f *frames) sendOne(source netip.Addr, m vrrp.Outgoing) error {
 	index, known := f.indices[m.Via]
 	if !known {
 		request, err := unix.NewIfreq(m.Via)

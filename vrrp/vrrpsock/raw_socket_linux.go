@@ -28,7 +28,7 @@ import (
 type rawSocket struct {
 	file       *os.File
 	ready      *os.File                 // the epoll instance
-	poll       syscall.RawConn          // of the file ready
+	poll       syscall.RawConn          // gives access to the descriptor of ready
 	isReadable func(epoll uintptr) bool // the method readable, bound only once to avoid garbage
 	events     [2]unix.EpollEvent       // room for this socket and an earlySocket
 	reported   int                      // how many events the last Wait has filled
@@ -43,16 +43,17 @@ func (p *port) Wait() error {
 }
 
 // readable reports whether there are packets or an error to receive.
-func (q *rawSocket) readable(epoll uintptr) bool {
-	for _, e := range q.events[:q.reported] {
+func (s *rawSocket) readable(epoll uintptr) bool {
+	// The sockets that were reported last time are no longer watched, so watch them again.
+	for _, e := range s.events[:s.reported] {
 		_ = watchOnce(int(epoll), unix.EPOLL_CTL_MOD, int(e.Fd)) // it fails only for a closed socket
 	}
 	// The timeout is 0, and there is no signal mask.
 	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, epoll,
-		uintptr(unsafe.Pointer(&q.events)), uintptr(len(q.events)), 0, 0, 0)
-	q.reported = 0
+		uintptr(unsafe.Pointer(&s.events)), uintptr(len(s.events)), 0, 0, 0)
+	s.reported = 0
 	if errno == 0 {
-		q.reported = int(n)
+		s.reported = int(n)
 	}
 	return n != 0
 }
@@ -64,7 +65,7 @@ func watchOnce(epoll, operation, fd int) error {
 }
 
 // newRawSocket takes over the socket of conn by duplicating its descriptor, and closes conn.
-func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err error) {
+func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (s *rawSocket, err error) {
 	fd := -1
 	duplicate := func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }
 	if controlErr := raw.Control(duplicate); controlErr != nil {
@@ -81,40 +82,40 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (q *rawSocket, err erro
 
 	// The runtime does not poll a blocking descriptor. Calls on it still never block, because
 	// all of them use MSG_DONTWAIT.
-	q = &rawSocket{file: os.NewFile(uintptr(fd), "VRRP socket")}
-	q.isReadable = q.readable
+	s = &rawSocket{file: os.NewFile(uintptr(fd), "VRRP socket")}
+	s.isReadable = s.readable
 
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, errors.Join(os.NewSyscallError("epoll_create1", err), q.file.Close())
+		return nil, errors.Join(os.NewSyscallError("epoll_create1", err), s.file.Close())
 	}
 	watchErr := watchOnce(epoll, unix.EPOLL_CTL_ADD, fd)
 	nonblockErr := unix.SetNonblock(epoll, true)
 	err = errors.Join(watchErr, nonblockErr)
-	q.ready = os.NewFile(uintptr(epoll), "VRRP socket's events")
+	s.ready = os.NewFile(uintptr(epoll), "VRRP socket's events")
 	if err == nil {
-		q.poll, err = q.ready.SyscallConn()
+		s.poll, err = s.ready.SyscallConn()
 	}
 	if err != nil {
-		return nil, errors.Join(err, q.close())
+		return nil, errors.Join(err, s.close())
 	}
-	return q, nil
+	return s, nil
 }
 
 // watch makes Wait return for packets of another socket too.
-func (q *rawSocket) watch(other syscall.RawConn) error {
-	return control(q.poll, func(epoll int) error {
+func (s *rawSocket) watch(other syscall.RawConn) error {
+	return control(s.poll, func(epoll int) error {
 		return control(other, func(fd int) error { return watchOnce(epoll, unix.EPOLL_CTL_ADD, fd) })
 	})
 }
 
-func (q *rawSocket) close() error { return errors.Join(q.ready.Close(), q.file.Close()) }
+func (s *rawSocket) close() error { return errors.Join(s.ready.Close(), s.file.Close()) }
 
 // control calls f with the descriptor of a socket.
 func control(socket syscall.RawConn, f func(fd int) error) error {
-	var failed error
-	err := socket.Control(func(fd uintptr) { failed = f(int(fd)) })
-	return cmp.Or(err, failed)
+	var callErr error
+	controlErr := socket.Control(func(fd uintptr) { callErr = f(int(fd)) })
+	return cmp.Or(controlErr, callErr)
 }
 
 // setFilter replaces the BPF program of a socket.

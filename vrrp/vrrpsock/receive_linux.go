@@ -25,15 +25,15 @@ type mmsghdr struct {
 // receiver holds the data that Receive reuses. The batch reader of x/net would allocate two objects
 // for each packet, only to return an address that the IP header already contains.
 type receiver struct {
-	early    bool // of an earlySocket
+	early    bool // the socket is an earlySocket
 	family   vrrp.Family
 	headers  []mmsghdr
 	vectors  []unix.Iovec
-	metadata []metadata6 // only of raw IPv6 sockets
-	n        int
-	errno    unix.Errno
+	metadata []metadata6      // only of raw IPv6 sockets
+	n        int              // before recvmmsg: the room in packets; after it: the packets received
+	errno    unix.Errno       // the error of the last recvmmsg
 	streak   int              // the number of packets since the socket was last empty
-	take     func(fd uintptr) // recvmmsg, bound only once to avoid garbage
+	recvFunc func(fd uintptr) // the method recvmmsg, bound only once to avoid garbage
 }
 
 // floodStreak is more than the adverts of all virtual routers of a link. If so many packets arrive without a pause, the
@@ -42,7 +42,7 @@ const floodStreak = 512
 
 func (r *receiver) init(family vrrp.Family) {
 	r.family = family
-	r.take = r.recvmmsg
+	r.recvFunc = r.recvmmsg
 }
 
 // Receive implements vrrp.Port with recvmmsg(2).
@@ -64,7 +64,7 @@ func (p *port) Receive(into []vrrp.Datagram) (int, error) {
 func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, error) {
 	for {
 		r.attach(into)
-		if socket.Control(r.take) != nil {
+		if socket.Control(r.recvFunc) != nil {
 			return 0, net.ErrClosed
 		}
 		switch r.errno {
@@ -141,7 +141,7 @@ func (r *receiver) attach(into []vrrp.Datagram) {
 // recvmmsg receives the packets that have arrived.
 func (r *receiver) recvmmsg(fd uintptr) {
 	call := unix.RawSyscall6
-	if r.streak == floodStreak {
+	if r.streak == floodStreak { // an ordinary system call wakes the monitor thread
 		call = unix.Syscall6
 	}
 	n, _, errno := call(unix.SYS_RECVMMSG, fd,

@@ -18,14 +18,14 @@ import (
 // sender holds the data that Send and SendTo reuse. The batch writer of x/net would make an ordinary system call; see
 // rawSocket.
 type sender struct {
-	group   netip.Addr
-	source  netip.Addr
-	control []byte // the control message with the source address and interface
-	batch   []envelope
-	headers []mmsghdr
-	sent    int
-	errno   unix.Errno
-	give    func(fd uintptr) // sendmmsg, bound only once to avoid garbage
+	group    netip.Addr // the family's multicast group
+	source   netip.Addr // the address in control
+	control  []byte     // the control message with the source address and interface
+	batch    []envelope
+	headers  []mmsghdr
+	sent     int              // the number of messages that the last sendmmsg has sent, if errno is 0
+	errno    unix.Errno       // the error of the last sendmmsg
+	sendFunc func(fd uintptr) // the method sendmmsg, bound only once to avoid garbage
 }
 
 // envelope is a message and its destination, in the form of the kernel.
@@ -37,7 +37,7 @@ type envelope struct {
 
 func (s *sender) init(family vrrp.Family) {
 	s.group = family.Group()
-	s.give = s.sendmmsg
+	s.sendFunc = s.sendmmsg
 }
 
 // Send implements vrrp.Port with sendmmsg(2).
@@ -54,25 +54,28 @@ func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
 func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	for sent := 0; sent < len(messages); {
 		rest := messages[sent:]
-		run := rest[:sameWay(rest)]
-		if run[0].Via != "" {
-			if n := p.frames.send(source, run); n > 0 {
+		batch := rest[:countSameWay(rest)]
+		if batch[0].Via != "" {
+			if n := p.frames.send(source, batch); n > 0 {
 				sent += n
 				continue
 			}
-			run = run[:1]
+			batch = batch[:1] // only the message that has failed goes through the port's interface
 		}
-		n, err := p.sendTo(source, run)
+		n, err := p.sendTo(source, batch)
 		sent += n
-		if err != nil || n == 0 {
+		if err != nil {
 			return sent, err
+		}
+		if n == 0 { // no progress, so leave the rest to the caller
+			return sent, nil
 		}
 	}
 	return len(messages), nil
 }
 
-// sameWay counts the leading messages that are sent the same way as the first: all with Via set, or all without.
-func sameWay(messages []vrrp.Outgoing) int {
+// countSameWay counts the leading messages that are sent the same way as the first: all with Via set, or all without.
+func countSameWay(messages []vrrp.Outgoing) int {
 	hasVia := func(i int) bool { return messages[i].Via != "" }
 	n := 1
 	for n < len(messages) && hasVia(n) == hasVia(0) {
@@ -104,7 +107,7 @@ func (s *sender) add(message []byte, to netip.Addr) {
 // write hands the batch to the kernel.
 func (p *port) write(source netip.Addr) (int, error) {
 	s := &p.sender
-	err := p.raw.Control(s.give)
+	err := p.raw.Control(s.sendFunc)
 	switch {
 	case err != nil:
 		err = net.ErrClosed

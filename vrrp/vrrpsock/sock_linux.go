@@ -25,13 +25,13 @@ const (
 
 // port implements vrrp.Port on a raw socket.
 type port struct {
-	ifname  string
-	family  vrrp.Family
-	index   int
-	socket  *rawSocket
-	raw     syscall.RawConn
-	deposit func(fd int) // see Network
-	known6  address6     // the last source of multicast adverts over IPv6, see rejoin
+	ifname      string
+	family      vrrp.Family
+	index       int // the index that the interface had when the port was opened
+	socket      *rawSocket
+	raw         syscall.RawConn
+	deposit     func(fd int) // see Network.Deposit
+	lastSource6 address6     // the last source of multicast adverts over IPv6, see rejoin
 
 	sender   sender
 	frames   frames
@@ -116,6 +116,7 @@ func setBuffers(fd int) error {
 		{forced: unix.SO_RCVBUFFORCE, limited: unix.SO_RCVBUF},
 		{forced: unix.SO_SNDBUFFORCE, limited: unix.SO_SNDBUF},
 	}
+	// The forced option can exceed the kernel's limit, but needs CAP_NET_ADMIN.
 	for _, buffer := range buffers {
 		if unix.SetsockoptInt(fd, unix.SOL_SOCKET, buffer.forced, bufferSize) == nil {
 			continue

@@ -13,6 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
+// usableFlags reports whether an IPv6 address with these flags can be the source of packets. It cannot if it is a
+// duplicate, or while the kernel checks it for duplicates, unless it is optimistic (RFC 4429).
 func usableFlags(flags uint32) bool {
 	tentative := flags&unix.IFA_F_TENTATIVE != 0 && flags&unix.IFA_F_OPTIMISTIC == 0
 	return !tentative && flags&unix.IFA_F_DADFAILED == 0
@@ -25,9 +27,9 @@ type address6 struct {
 	created uint32 // in 1/100 s since the host was started
 }
 
-// usable6 reads one address of an interface, and fails if the interface does not have it. With a thousand virtual
+// readAddress6 reads one address of an interface, and fails if the interface does not have it. With a thousand virtual
 // addresses, listing all addresses every second would produce a lot of garbage.
-func usable6(index int, a netip.Addr) (address6, error) {
+func readAddress6(index int, a netip.Addr) (address6, error) {
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
 	if err != nil {
 		return address6{}, fmt.Errorf("opening a netlink socket: %w", err)
@@ -47,7 +49,7 @@ func usable6(index int, a netip.Addr) (address6, error) {
 	return parseAddressReply(replies, index)
 }
 
-// parseAddressReply reads the reply to the request of usable6.
+// parseAddressReply reads the reply to the request of readAddress6.
 func parseAddressReply(replies []netlink.Message, index int) (a address6, err error) {
 	if len(replies) == 0 || !isAddressMessage(replies[0]) {
 		return a, errors.New("reading a netlink reply: it has no address")
@@ -69,12 +71,12 @@ func isAddressMessage(m netlink.Message) bool {
 // and forgets the groups that sockets have joined there. When the kernel enables IPv6 again, it recreates the source
 // address. So a changed creation time shows that the port must join the group again.
 func (p *port) rejoin(source netip.Addr) {
-	current, err := usable6(p.index, source)
+	current, err := readAddress6(p.index, source)
 	if err != nil {
 		return
 	}
 	current.address = source
-	if before := p.known6; before.address.IsValid() && before != current {
+	if before := p.lastSource6; before.address.IsValid() && before != current {
 		group := &unix.IPv6Mreq{Multiaddr: vrrp.Group6.As16(), Interface: uint32(p.index)}
 		_ = p.raw.Control(func(fd uintptr) {
 			_ = unix.SetsockoptIPv6Mreq(int(fd), unix.IPPROTO_IPV6, unix.IPV6_LEAVE_GROUP, group)
@@ -82,6 +84,6 @@ func (p *port) rejoin(source netip.Addr) {
 		})
 	}
 	if err == nil {
-		p.known6 = current
+		p.lastSource6 = current
 	}
 }

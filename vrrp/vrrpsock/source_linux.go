@@ -69,8 +69,8 @@ func (p *port) source(rule vrrp.SourceRule) (netip.Addr, error) {
 // address exists.
 func (p *port) has(a netip.Addr) bool {
 	if p.family == vrrp.IPv6 {
-		found, err := usable6(p.index, a)
-		return found.usable && err == nil
+		found, err := readAddress6(p.index, a)
+		return err == nil && found.usable
 	}
 	return p.has4(a)
 }

@@ -23,7 +23,7 @@ func newTimer() vrrp.Timer { return &timer{Timer: alarm.Kernel(), sleep: newSlee
 type sleep struct {
 	began time.Time
 	ahead time.Duration // how much the wall clock has gained on the monotonic clock since the start
-	slept time.Duration
+	slept time.Duration // the result of the last measurement
 }
 
 func newSleep() sleep {

@@ -24,15 +24,15 @@ type Host struct {
 	lan       *LAN
 	name      string
 	ifname    string
-	up        bool
-	gone      bool
+	up        bool // the cable is connected, see SetCable
+	gone      bool // the interface was removed, see SetExists
 	sendError error
-	failTo    map[netip.Addr]error
+	failTo    map[netip.Addr]error // by destination: the error of sending there
 	recvError error
-	starved   bool
-	slept     time.Duration
+	starved   bool          // Wait does not return, see Starve
+	slept     time.Duration // the sum of all suspensions, see Sleep
 	addresses []netip.Addr
-	pending   []netip.Addr
+	pending   []netip.Addr // the addresses that cannot be sent from yet, see SetPending
 	ports     []*port
 }
 
@@ -164,11 +164,13 @@ type port struct {
 	family vrrp.Family
 	ready  chan struct{} // capacity 1: wakes Wait
 	closed chan struct{}
-	stale  bool // the interface was removed
-	ended  bool
-	vrids  vrrp.VRIDs
+	stale  bool       // the interface was removed
+	ended  bool       // Close was called
+	vrids  vrrp.VRIDs // the VRIDs to receive
 
-	slots       []vrrp.Datagram // ring; Buffer holds the octets
+	// slots is a ring of the queued datagrams, each with its octets in its Buffer. The oldest one has the index first,
+	// and used is their number.
+	slots       []vrrp.Datagram
 	first, used int
 }
 
@@ -235,7 +237,7 @@ func (p *port) send(source netip.Addr, n int, message func(i int) vrrp.Outgoing)
 }
 
 func (p *port) Wait() error {
-	for !p.waiting() {
+	for !p.readable() {
 		select {
 		case <-p.ready:
 		case <-p.closed:
@@ -245,8 +247,8 @@ func (p *port) Wait() error {
 	return nil
 }
 
-// waiting reports whether Receive has datagrams or an error to return.
-func (p *port) waiting() bool {
+// readable reports whether Receive has datagrams or an error to return.
+func (p *port) readable() bool {
 	p.host.lan.mu.Lock()
 	defer p.host.lan.mu.Unlock()
 	if p.host.starved {
