@@ -15,7 +15,7 @@ type agenda struct {
 	entries map[Target]*entry
 	queue   timeheap.Queue[*entry]
 	pace    pace
-	serial  uint64
+	serial  uint64 // the Rank of the entry that began last; of two entries with equal times, the lower Rank is first
 }
 
 // entry is one target.
@@ -25,10 +25,10 @@ type entry struct {
 	schedule      Schedule
 	progress      progress
 	extra         bool      // the next round is an additional one, see requestSeen
-	regular       time.Time // when the round after the additional one is due; zero if there is none
+	regularDue    time.Time // when the round after the additional one is due; zero if there is none
 
-	frames uint64
-	err    error // the error of the last attempt
+	frames uint64 // the number of frames sent
+	err    error  // the error of the last attempt
 }
 
 func newAgenda(p pace) *agenda { return &agenda{entries: map[Target]*entry{}, pace: p} }
@@ -68,6 +68,7 @@ func (a *agenda) repeat(now time.Time, ifname string) {
 	}
 }
 
+// begin starts the schedule of e from its first round.
 func (a *agenda) begin(now time.Time, e *entry) {
 	e.extra = false
 	a.queue.Remove(e) // its rank changes
@@ -80,7 +81,8 @@ func (a *agenda) begin(now time.Time, e *entry) {
 // resume continues an entry with a changed schedule.
 func (a *agenda) resume(now time.Time, e *entry) {
 	p := &e.progress
-	if p.sent.IsZero() { // the first round was not sent yet
+	started := !p.sent.IsZero()
+	if !started {
 		a.begin(now, e)
 		return
 	}
@@ -108,17 +110,18 @@ func (a *agenda) requestSeen(now time.Time, t Target) {
 		return
 	}
 	takeover := e.progress.first
-	if takeover.IsZero() || now.Sub(takeover) > overlap {
+	recentTakeover := !takeover.IsZero() && now.Sub(takeover) <= overlap
+	if !recentTakeover {
 		return
 	}
 
 	due := latest(now, e.progress.sent.Add(repeatSpacing))
 	switch {
 	case !e.Queued():
-		e.regular = time.Time{}
+		e.regularDue = time.Time{}
 	case due.Before(e.Due):
-		e.regular = e.Due
-	default:
+		e.regularDue = e.Due
+	default: // the regular round is soon enough
 		return
 	}
 	e.extra = true
@@ -132,7 +135,7 @@ func (a *agenda) sent(now time.Time, e *entry) {
 	if e.extra {
 		e.extra = false
 		e.progress.sent = now
-		a.schedule(e, e.regular)
+		a.schedule(e, e.regularDue)
 		return
 	}
 	due := e.schedule.advance(&e.progress, now)

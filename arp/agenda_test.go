@@ -43,7 +43,7 @@ func follow(a *agenda, from, until time.Time) map[Target][]time.Duration {
 	}
 }
 
-func unpaced() pace { return pace{interval: 0, together: 1} }
+func unpaced() pace { return pace{interval: 0, burst: 1} }
 
 func TestSchedule(t *testing.T) {
 	tests := []struct {
@@ -217,7 +217,7 @@ func TestEveryAddressIsAnnouncedOnceBeforeAnyIsTwice(t *testing.T) {
 // after its last start.
 func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := pace{interval: 2 * ms, together: rapid.IntRange(1, 5).Draw(t, "together")}
+		p := pace{interval: 2 * ms, burst: rapid.IntRange(1, 5).Draw(t, "together")}
 		a := newAgenda(p)
 		schedule := Schedule{
 			Burst:   rapid.IntRange(1, 4).Draw(t, "burst"),
@@ -277,9 +277,9 @@ func TestAgendaKeepsPaceAndCounts(t *testing.T) {
 				t.Fatalf("%v has %d rounds left", target, left)
 			}
 		}
-		for i := p.together; i < len(sent); i++ {
-			if gap := sent[i].Sub(sent[i-p.together]); gap < p.interval {
-				t.Fatalf("%d rounds within %v", p.together+1, gap)
+		for i := p.burst; i < len(sent); i++ {
+			if gap := sent[i].Sub(sent[i-p.burst]); gap < p.interval {
+				t.Fatalf("%d rounds within %v", p.burst+1, gap)
 			}
 		}
 	})

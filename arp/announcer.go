@@ -18,8 +18,8 @@ const (
 	// recheckAfter is how often to check that the interface of an open port still exists, with
 	// the same hardware address.
 	recheckAfter = time.Second
-	// batch is how many rounds the loop sends before it checks for a newer set of targets.
-	batch = 64
+	// batchLen is how many rounds the loop sends before it checks for a newer set of targets.
+	batchLen = 64
 )
 
 // Announcer announces a set of addresses, each by its schedule. Its methods may be called from
@@ -33,18 +33,18 @@ type Announcer struct {
 	Sure func(ctx context.Context, late time.Duration)
 
 	mu      sync.Mutex
-	targets map[Target]Schedule   // from the latest Set; nil once the loop has received them
-	again   bool                  // Repeat was called
-	calls   []func(now time.Time) // work that Expect, Renew and requestSeen queue for the loop
-	macs    map[string]net.HardwareAddr
+	targets map[Target]Schedule         // from the latest Set; nil once the loop has received them
+	repeat  bool                        // Repeat was called
+	calls   []func(now time.Time)       // work that Expect, Renew and requestSeen queue for the loop
+	macs    map[string]net.HardwareAddr // this host's MAC addresses by interface, from Renew and Claims
 	wake    chan struct{}
 
-	status chan chan []TargetStatus
+	status chan chan []TargetStatus // carries the requests of Status, each a channel for the answer
 
 	// Only for the goroutine of Run.
 	agenda   *agenda
-	ports    map[string]*portState
-	expected map[string]bool
+	ports    map[string]*portState // by interface name
+	expected map[string]bool       // the interfaces that were passed to Expect
 }
 
 // TargetStatus is the progress of one target.
@@ -100,7 +100,7 @@ func (a *Announcer) Expect(ifname string) {
 
 // Repeat restarts the schedules of all targets, for example after a second master was heard. It
 // never blocks.
-func (a *Announcer) Repeat() { a.post(func() { a.again = true }) }
+func (a *Announcer) Repeat() { a.post(func() { a.repeat = true }) }
 
 // Renew reports that an interface came up, or that its MAC address changed to mac. If the
 // interface was replaced or its MAC address changed, its targets are announced as if they were
@@ -118,7 +118,7 @@ func (a *Announcer) Renew(ifname string, mac net.HardwareAddr) {
 // to Set. requestSeen never blocks.
 func (a *Announcer) requestSeen(t Target) {
 	a.post(func() {
-		if len(a.calls) < batch {
+		if len(a.calls) < batchLen { // a flood of requests must not fill the memory
 			a.calls = append(a.calls, func(now time.Time) { a.agenda.requestSeen(now, t) })
 		}
 	})
@@ -179,17 +179,17 @@ func (a *Announcer) Run(ctx context.Context) error {
 func (a *Announcer) receive(now time.Time) {
 	a.mu.Lock()
 	targets := a.targets
-	again := a.again
+	repeat := a.repeat
 	calls := a.calls
 	a.targets = nil
-	a.again = false
+	a.repeat = false
 	a.calls = nil
 	a.mu.Unlock()
 
 	for _, call := range calls {
 		call(now)
 	}
-	if targets == nil && !again {
+	if targets == nil && !repeat {
 		return
 	}
 
@@ -201,7 +201,7 @@ func (a *Announcer) receive(now time.Time) {
 		a.agenda.set(now, targets)
 		a.closeUnused(targets)
 	}
-	if again {
+	if repeat {
 		a.agenda.repeat(now, "")
 	}
 	a.agenda.retry(now)
@@ -209,7 +209,7 @@ func (a *Announcer) receive(now time.Time) {
 
 // announce sends the rounds that are due, up to one batch of them.
 func (a *Announcer) announce(ctx context.Context) {
-	for range batch {
+	for range batchLen {
 		now := time.Now()
 		e, ok := a.agenda.take(now)
 		if !ok || ctx.Err() != nil {
@@ -221,7 +221,7 @@ func (a *Announcer) announce(ctx context.Context) {
 			err := sendRound(p.port, e)
 			if p.outdated(now) {
 				p.close()
-				a.agenda.failed(e, nil, now)
+				a.agenda.failed(e, nil, now) // no error: send the round again at once, through a new port
 				continue
 			}
 			if err != nil {
@@ -251,7 +251,7 @@ func sendRound(port Port, e *entry) error {
 	return nil
 }
 
-// port returns the interface's port, and opens it if necessary.
+// port returns the interface's port, and opens it if necessary. If that fails, the field err holds the reason.
 func (a *Announcer) port(ifname string, now time.Time) *portState {
 	p := a.ports[ifname]
 	if p == nil {
@@ -346,6 +346,7 @@ func (a *Announcer) closeAll() {
 	a.closeUnused(nil)
 }
 
+// report returns the result of Status.
 func (a *Announcer) report() []TargetStatus {
 	list := make([]TargetStatus, 0, len(a.agenda.entries))
 	for _, e := range a.agenda.entries {

@@ -32,15 +32,18 @@ func ownMACs() map[string]bool {
 }
 
 // echoes recognises the packets of this host's virtual MAC addresses, on a switch that returns frames to their sender.
-// They equal those of a second master. But this host answers each request only once, so only a further answer proves
-// that there is one.
+// These packets look like those of a second master. But this host answers each request only once, so a further answer
+// proves that there is a second master.
 type echoes struct {
-	sender     net.HardwareAddr   // of the probes
-	reflects   bool               // a probe has returned
-	unanswered map[netip.Addr]int // the requests that this host has received since, and not yet answered
+	sender   net.HardwareAddr // the MAC address that this host sends the probes from
+	reflects bool             // one of the probes came back, so the switch returns frames
+	// unanswered counts, for each address, the requests that were received since then, less the answers that were taken
+	// for this host's own.
+	unanswered map[netip.Addr]int
 }
 
-// own reports whether a packet is a probe of this host, or may come from one of its virtual MAC addresses.
+// own reports whether a packet is a probe of this host, or may come from one of its virtual MAC addresses. It also
+// counts requests and answers, so call it once for each packet.
 func (e *echoes) own(c Claim) bool {
 	request := c.Asked.IsValid()
 	probe := request && bytes.Equal(c.MAC, e.sender)
@@ -87,8 +90,8 @@ func (a *Announcer) own(ifname string, mac net.HardwareAddr) bool {
 	defer a.mu.Unlock()
 	_, shared := VirtualRouter(mac)
 	for name, own := range a.macs {
-		counts := name == ifname || !shared
-		if counts && bytes.Equal(own, mac) {
+		identifiesHost := name == ifname || !shared
+		if identifiesHost && bytes.Equal(own, mac) {
 			return true
 		}
 	}

@@ -8,17 +8,17 @@ import "time"
 // announced once before any is announced twice.
 type pace struct {
 	interval time.Duration // between rounds in the long run
-	together int           // size of the bucket: rounds that can be sent at once
-	full     time.Time     // when the bucket is full again
+	burst    int           // size of the bucket: rounds that can be sent at once
+	fullAt   time.Time     // when the bucket is full again
 }
 
 // defaultPace allows 256 rounds at once and 2,000 a second.
-func defaultPace() pace { return pace{interval: 500 * time.Microsecond, together: 256} }
+func defaultPace() pace { return pace{interval: 500 * time.Microsecond, burst: 256} }
 
 // next returns the earliest time for the next round.
 func (p *pace) next() time.Time {
-	refill := time.Duration(p.together-1) * p.interval // from the first token to a full bucket
-	return p.full.Add(-refill)
+	refill := time.Duration(p.burst-1) * p.interval // from the first token to a full bucket
+	return p.fullAt.Add(-refill)
 }
 
-func (p *pace) take(now time.Time) { p.full = latest(p.full, now).Add(p.interval) }
+func (p *pace) take(now time.Time) { p.fullAt = latest(p.fullAt, now).Add(p.interval) }

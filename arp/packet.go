@@ -20,12 +20,12 @@ func broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0x
 // announcement returns the ARP packet that announces addr at mac.
 func announcement(form Form, mac net.HardwareAddr, addr netip.Addr) ([]byte, error) {
 	op := arp.OperationRequest
-	target := make(net.HardwareAddr, len(mac))
+	targetMAC := make(net.HardwareAddr, len(mac))
 	if form == ReplyForm {
 		op = arp.OperationReply
-		target = mac
+		targetMAC = mac
 	}
-	return encode(op, mac, addr, target, addr)
+	return encode(op, mac, addr, targetMAC, addr)
 }
 
 // request returns the ARP request for addr. If the address from is zero, the request is a probe with sender address
@@ -37,14 +37,14 @@ func request(mac net.HardwareAddr, from, addr netip.Addr) ([]byte, error) {
 }
 
 func encode(
-	op arp.Operation, mac net.HardwareAddr, sender netip.Addr, target net.HardwareAddr, addr netip.Addr,
+	op arp.Operation, senderMAC net.HardwareAddr, sender netip.Addr, targetMAC net.HardwareAddr, target netip.Addr,
 ) ([]byte, error) {
-	if !addr.Is4() {
-		return nil, fmt.Errorf("%s: ARP supports only IPv4 addresses: %w", addr, errors.ErrUnsupported)
+	if !target.Is4() {
+		return nil, fmt.Errorf("%s: ARP supports only IPv4 addresses: %w", target, errors.ErrUnsupported)
 	}
-	p, err := arp.NewPacket(op, mac, sender, target, addr)
+	p, err := arp.NewPacket(op, senderMAC, sender, targetMAC, target)
 	if err != nil {
-		return nil, fmt.Errorf("building an ARP packet for %s: %w", addr, err)
+		return nil, fmt.Errorf("building an ARP packet for %s: %w", target, err)
 	}
 	return p.MarshalBinary()
 }

@@ -31,8 +31,8 @@ var errQueueFull = errors.New("the queue of the interface is full")
 // packetPort has a packet socket for each family; the kernel writes the Ethernet header. Unlike
 // the clients of the arp and ndp libraries, it works on an interface without any address.
 type packetPort struct {
-	conn   *packet.Conn
-	conn6  *packet.Conn
+	conn   *packet.Conn // for ARP
+	conn6  *packet.Conn // for IPv6
 	ifi    *net.Interface
 	router bool // the interface forwards IPv6
 }
@@ -59,6 +59,7 @@ func forwards(ifname string) bool {
 	return err == nil && strings.TrimSpace(string(value)) != "0"
 }
 
+// listen opens a packet socket for one EtherType on an Ethernet interface. It receives the frames that filter accepts.
 func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Conn, *net.Interface, error) {
 	ifi, err := rawip.Interface(ifname)
 	if err != nil {
@@ -67,7 +68,7 @@ func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Con
 	if len(ifi.HardwareAddr) != macLen || ifi.Flags&net.FlagLoopback != 0 {
 		return nil, nil, ErrNoARP
 	}
-	program := append(ofThisLink(ifi.Index), filter...)
+	program := append(dropVLANFrames(ifi.Index), filter...)
 	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, program)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, nil, fmt.Errorf("%w (needs root or the capability CAP_NET_RAW)", err)
@@ -78,10 +79,10 @@ func listen(ifname string, etherType int, filter []bpf.Instruction) (*packet.Con
 	return conn, ifi, nil
 }
 
-// ofThisLink returns a filter that drops VLAN frames on this interface. The kernel removes their tags before the filter
-// runs. If the VLAN has its own interface, the frames carry the index of that interface. Otherwise they are marked as
-// frames for another host.
-func ofThisLink(index int) []bpf.Instruction {
+// dropVLANFrames returns a filter that drops VLAN frames on this interface. The kernel removes their tags before the
+// filter runs. If the VLAN has its own interface, the frames carry the index of that interface. Otherwise they are
+// marked as frames for another host.
+func dropVLANFrames(index int) []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(index), SkipFalse: 2},

@@ -64,7 +64,7 @@ func Reach(
 	err = query(ctx, question, []netip.Addr{addr}, func(c Claim, after time.Duration) bool {
 		first = Answer{MAC: c.MAC, After: after}
 		found = true
-		return true
+		return true // one answer is enough
 	})
 	if err != nil && !found {
 		return Answer{}, false, fmt.Errorf("asking for %s on %s: %w", addr, ifname, err)
@@ -111,7 +111,7 @@ func Ask(ctx context.Context, q Question) ([]Answer, error) {
 	var answers []Answer
 	err := query(ctx, q, []netip.Addr{q.Address}, func(c Claim, after time.Duration) bool {
 		answers = collect(answers, c.MAC, after)
-		return false
+		return false // keep listening until the wait is over
 	})
 	if len(answers) > 0 {
 		own := ownMACs()

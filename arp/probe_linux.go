@@ -30,7 +30,7 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 	parse := func(data []byte, _ net.HardwareAddr) (Claim, bool) { return parsePacket(data) }
 	if addrs[0].Is6() {
 		etherType = etherTypeIPv6
-		filter = fromType(typeSolicitation)
+		filter = icmpTypesFrom(typeSolicitation)
 		parse = parseDiscovery
 	}
 	conn, ifi, err := listen(q.Interface, etherType, filter)
@@ -51,7 +51,7 @@ func query(ctx context.Context, q Question, addrs []netip.Addr, heard func(Claim
 		err := sendProbes(conn, ifi.HardwareAddr, q.From, addrs)
 		roundEnd := q.Wait * time.Duration(round) / time.Duration(count)
 		until := start.Add(roundEnd)
-		for err == nil {
+		for err == nil { // receive until the round ends with os.ErrDeadlineExceeded
 			var claim Claim
 			claim, err = receive(conn, until, parse)
 			if err != nil {
@@ -176,7 +176,7 @@ func (a *Announcer) Claims(ctx context.Context, ifname string, held func(netip.A
 	a.mu.Lock()
 	a.macs[ifname] = ifi.HardwareAddr
 	a.mu.Unlock()
-	conn6, _, err := listen(ifname, etherTypeIPv6, fromType(typeSolicitation))
+	conn6, _, err := listen(ifname, etherTypeIPv6, icmpTypesFrom(typeSolicitation))
 	if err != nil {
 		_ = conn.Close()
 		return fmt.Errorf("listening for neighbour advertisements on %s: %w", ifname, err)
@@ -240,14 +240,14 @@ func withSender() []bpf.Instruction {
 	}
 }
 
-// fromType accepts ICMPv6 messages whose type is at least kind and at most 136 (neighbour advertisement).
-func fromType(kind uint32) []bpf.Instruction {
+// icmpTypesFrom accepts ICMPv6 messages whose type is at least lowest and at most 136 (neighbour advertisement).
+func icmpTypesFrom(lowest uint32) []bpf.Instruction {
 	const nextHeaderAt = 6
 	return []bpf.Instruction{
 		bpf.LoadAbsolute{Off: nextHeaderAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: rawip.ICMPv6, SkipFalse: 4},
 		bpf.LoadAbsolute{Off: rawip.Header6 + typeAt, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: kind, SkipFalse: 2},
+		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: lowest, SkipFalse: 2},
 		bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: typeAdvertisement, SkipTrue: 1},
 		bpf.RetConstant{Val: maxPacket6},
 		bpf.RetConstant{Val: 0},

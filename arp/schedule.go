@@ -49,11 +49,12 @@ const (
 
 // progress is the position of a target in its schedule.
 type progress struct {
-	first time.Time // when the first round of the burst was sent
-	quick int       // remaining early repetitions of the first round
-	left  int       // remaining rounds of the current burst
-	again bool      // the second burst has begun
-	sent  time.Time // when the last round was sent
+	first       time.Time // when the first round was sent; zero before that
+	quick       int       // remaining early repetitions of the first round
+	left        int       // remaining rounds of the current burst
+	secondBurst bool      // the second burst has begun
+	// sent is when the last round was sent. Before the first round it is zero, or the start of a schedule without burst.
+	sent time.Time
 }
 
 // begin starts the schedule. It returns when the first round is due, or zero if there is none.
@@ -93,8 +94,8 @@ func (s Schedule) next(p *progress) time.Time {
 	switch {
 	case p.left > 0:
 		return p.sent.Add(s.Spacing)
-	case hasSecondBurst && !p.again:
-		p.again = true
+	case hasSecondBurst && !p.secondBurst:
+		p.secondBurst = true
 		p.left = s.Burst
 		return latest(p.first.Add(s.Again), p.sent.Add(s.Spacing))
 	case s.Refresh > 0:
