@@ -27,12 +27,12 @@ func (s Agent) checker() (Checker, error) {
 	return overTCP(func(_ context.Context, _ time.Time, _ Target, conn *session) Result {
 		const awaited = "the agent's line"
 		if _, err := conn.Write(s.Send); err != nil && len(s.Send) > 0 {
-			return talkResult(err, awaited)
+			return exchangeResult(err, awaited)
 		}
 		hasNewline := contains([]byte("\n"))
 		got, err := readUntil(conn, hasNewline)
 		if err != nil {
-			r := talkResult(err, awaited)
+			r := exchangeResult(err, awaited)
 			endedByClose := r.Reason == ReasonClosed && len(got) > 0 // the line needs no newline then
 			if !endedByClose {
 				return r
@@ -98,7 +98,7 @@ func judgeAgent(line string) Result {
 }
 
 // agentShare parses a percentage. It accepts and ignores HAProxy's connection limit (maxconn), and returns false
-// for all other words.
+// for all other words. If the word is no percentage, the share stays as before.
 func agentShare(word string, before Share) (Share, bool) {
 	if limit, found := strings.CutPrefix(strings.ToLower(word), "maxconn:"); found {
 		_, err := strconv.ParseUint(limit, 10, 32)

@@ -8,22 +8,22 @@ import (
 
 // kinds maps each target type to the function that makes a checker from the target's options.
 var kinds = map[string]func(Options) (Checker, error){
-	"agent":      kind[Agent],
-	"dns":        kind[DNS],
-	"exec":       kind[Exec],
-	"file":       kind[File],
-	"grpc":       kind[GRPC],
-	"grpcs":      kind[GRPCS],
-	"http":       kind[HTTP],
-	"https":      kind[HTTPS],
-	"mysql":      kind[MySQL],
-	"ping":       kind[Ping],
-	"postgresql": kind[PostgreSQL],
-	"redis":      kind[Redis],
-	"smtp":       kind[SMTP],
-	"tcp":        kind[TCP],
-	"tls":        kind[TLSHandshake],
-	"udp":        kind[UDP],
+	"agent":      checkerFor[Agent],
+	"dns":        checkerFor[DNS],
+	"exec":       checkerFor[Exec],
+	"file":       checkerFor[File],
+	"grpc":       checkerFor[GRPC],
+	"grpcs":      checkerFor[GRPCS],
+	"http":       checkerFor[HTTP],
+	"https":      checkerFor[HTTPS],
+	"mysql":      checkerFor[MySQL],
+	"ping":       checkerFor[Ping],
+	"postgresql": checkerFor[PostgreSQL],
+	"redis":      checkerFor[Redis],
+	"smtp":       checkerFor[SMTP],
+	"tcp":        checkerFor[TCP],
+	"tls":        checkerFor[TLSHandshake],
+	"udp":        checkerFor[UDP],
 }
 
 // Types returns the legal values of Target.Type, sorted.
@@ -44,8 +44,8 @@ func ResettingTypes() []string {
 	return slices.DeleteFunc(SourcedTypes(), func(kind string) bool { return kind == "ping" || kind == "udp" })
 }
 
-// kind makes a checker from the options of a type whose Spec is S.
-func kind[S Spec](o Options) (Checker, error) {
+// checkerFor makes a checker from the options of a type whose Spec is S.
+func checkerFor[S Spec](o Options) (Checker, error) {
 	var spec S
 	if err := o.Decode(&spec); err != nil {
 		return nil, err
@@ -65,26 +65,26 @@ type checkerCache map[checkerKey]Checker
 
 // prepare returns the checker of t, or an error that names the invalid field.
 func (c checkerCache) prepare(t Target) (Checker, error) {
-	if err := t.validateTiming(); err != nil {
+	if err := t.validateCommon(); err != nil {
 		return nil, err
 	}
 	key := checkerKey{kind: t.Type, options: t.Options}
-	made := c[key]
-	if made == nil {
+	checker := c[key]
+	if checker == nil {
 		var err error
-		if made, err = newChecker(t.Type, t.Options); err != nil {
+		if checker, err = newChecker(t.Type, t.Options); err != nil {
 			return nil, err
 		}
-		c[key] = made
+		c[key] = checker
 	}
 	if t.Mark != 0 {
-		return throughVIP(made), nil
+		return throughVIP(checker), nil
 	}
-	return made, nil
+	return checker, nil
 }
 
-// keep removes the checkers that no target uses.
-func (c checkerCache) keep(targets []Target) {
+// removeUnused removes the checkers that none of the targets uses.
+func (c checkerCache) removeUnused(targets []Target) {
 	used := make(map[checkerKey]bool)
 	for _, t := range targets {
 		key := checkerKey{kind: t.Type, options: t.Options}
@@ -98,9 +98,9 @@ func newChecker(name string, o Options) (Checker, error) {
 	if build == nil {
 		return nil, fmt.Errorf("type %q: unknown (legal: %v)", name, Types())
 	}
-	made, err := build(o)
+	checker, err := build(o)
 	if err != nil {
 		return nil, fmt.Errorf("options of type %q: %w", name, err)
 	}
-	return made, nil
+	return checker, nil
 }

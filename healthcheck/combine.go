@@ -38,7 +38,7 @@ func decisiveVerdict(verdicts []Verdict, status Status) *Verdict {
 	var first *Verdict
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.Status.normal() != status {
+		if v.Status.normalized() != status {
 			continue
 		}
 		if v.Warning {

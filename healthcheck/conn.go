@@ -29,16 +29,16 @@ func overTCP(talk func(ctx context.Context, now time.Time, t Target, conn *sessi
 
 // dial connects to the target.
 func dial(ctx context.Context, t Target) (*session, error) {
-	conn, err := connect(ctx, "tcp", t, closing(t, nil))
+	conn, err := connect(ctx, "tcp", t, closeOption(t, nil))
 	if err != nil {
 		return nil, err
 	}
 	return &session{TCPConn: conn.(*net.TCPConn), reset: t.Reset}, nil
 }
 
-// closing returns the function that prepares a TCP socket for the end of its connection. That is resetOnClose if
-// t.Reset is set, and the parameter usual otherwise.
-func closing(t Target, usual func(socket uintptr) error) func(socket uintptr) error {
+// closeOption returns the function that prepares a TCP socket for the end of its connection. That is resetOnClose if
+// t.Reset is set, and otherwise the parameter usual, which may be nil.
+func closeOption(t Target, usual func(socket uintptr) error) func(socket uintptr) error {
 	if t.Reset {
 		return resetOnClose
 	}
@@ -57,9 +57,9 @@ func closeWith(ctx context.Context, conn net.Conn) (end func()) {
 	}
 }
 
-// talkResult returns the result for an error on an open connection. The parameter awaited names what the check waited
-// for, such as "the banner".
-func talkResult(err error, awaited string) Result {
+// exchangeResult returns the result for an error on an open connection. The parameter awaited names what the check
+// waited for, such as "the banner".
+func exchangeResult(err error, awaited string) Result {
 	if alert := tlsAlert(err); alert != "" {
 		return failure(ReasonTLS, alert)
 	}

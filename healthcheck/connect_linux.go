@@ -11,9 +11,9 @@ import (
 // connector.
 type connector struct {
 	poller  *poller
-	idle    map[pool][]int  // sockets for later connections
-	pending map[int]attempt // by socket
-	armed   bool            // the poller will send on its channel ready
+	idle    map[poolKey][]int // sockets for later connections
+	pending map[int]attempt   // by socket
+	armed   bool              // the poller will send on its channel ready
 }
 
 // attempt is a connection that is being established.
@@ -33,8 +33,8 @@ func connectLimit() int {
 	return int(min(limit.Cur/2, most))
 }
 
-// connects reports whether a connector can make the checks of t.
-func connects(t Target) bool {
+// connectorCanCheck reports whether a connector can make the checks of t.
+func connectorCanCheck(t Target) bool {
 	plainSocket := t.Mark == 0 && t.Source == ""
 	hasZone := t.Address.Addr().Zone() != ""
 	return t.onlyConnects() && plainSocket && !hasZone
@@ -45,7 +45,7 @@ func newConnector() (*connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &connector{poller: p, idle: make(map[pool][]int), pending: make(map[int]attempt)}, nil
+	return &connector{poller: p, idle: make(map[poolKey][]int), pending: make(map[int]attempt)}, nil
 }
 
 // close cancels all checks. A nil connector has none.
@@ -104,7 +104,7 @@ func (c *connector) each(f func(e *entry, begun time.Time, r Result)) {
 
 		errno, err := unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_ERROR)
 		switch {
-		case err != nil:
+		case err != nil: // the check ends with the error of the call
 		case errno != 0:
 			err = unix.Errno(errno)
 		default:

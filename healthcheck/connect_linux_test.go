@@ -25,7 +25,7 @@ func judged(t *testing.T, targets ...Target) map[string]Verdict {
 		}
 	}, slog.New(slog.DiscardHandler))
 	for _, target := range targets {
-		if !connects(target) {
+		if !connectorCanCheck(target) {
 			t.Fatalf("%s is not for the connector", target.ID)
 		}
 	}
@@ -106,7 +106,7 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 
 func TestConnectorMakesOnlyConnectChecks(t *testing.T) {
 	plain := target("a")
-	if !connects(plain) {
+	if !connectorCanCheck(plain) {
 		t.Error("a plain check is not for the connector")
 	}
 	for what, change := range map[string]func(*Target){
@@ -117,7 +117,7 @@ func TestConnectorMakesOnlyConnectChecks(t *testing.T) {
 	} {
 		other := plain
 		change(&other)
-		if connects(other) {
+		if connectorCanCheck(other) {
 			t.Errorf("%s is for the connector", what)
 		}
 	}

@@ -13,7 +13,7 @@ type connector struct{}
 
 func connectLimit() int { return 0 }
 
-func connects(Target) bool { return false }
+func connectorCanCheck(Target) bool { return false }
 
 func newConnector() (*connector, error) { return nil, errors.ErrUnsupported }
 
@@ -32,9 +32,9 @@ func resetOnClose(uintptr) error {
 func neverComplete(socket uintptr) error { return resetOnClose(socket) }
 
 func markSocket(uintptr, uint32) error {
-	return fmt.Errorf("%w: marking its packets: %w", errCannot, errors.ErrUnsupported)
+	return fmt.Errorf("%w: marking its packets: %w", errCannotCheck, errors.ErrUnsupported)
 }
 
 func bindSocket(uintptr, string) error {
-	return fmt.Errorf("%w: choosing its source: %w", errCannot, errors.ErrUnsupported)
+	return fmt.Errorf("%w: choosing its source: %w", errCannotCheck, errors.ErrUnsupported)
 }

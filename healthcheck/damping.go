@@ -8,9 +8,9 @@ import (
 const (
 	// flapHalfLife is the time after which a fall (a change from up to down) counts only half as much.
 	flapHalfLife = 5 * time.Minute
-	// flapPatience is the level up to which Rise is not raised: two falls, or three with some minutes
+	// flapThreshold is the level below which Rise is not raised: two falls, or three with some minutes
 	// between them.
-	flapPatience = 2.5
+	flapThreshold = 2.5
 	// flapLimit is the maximum number of times that Rise is doubled.
 	flapLimit = 3
 )
@@ -38,7 +38,7 @@ func (f Flaps) Fell(now time.Time) Flaps { return Flaps{Level: f.at(now) + 1, At
 // Rise returns the number of successes after which the target is up again. Normally that is the parameter rise. If the
 // target went down often, it is two, four or eight times as many.
 func (f Flaps) Rise(now time.Time, rise int) int {
-	over := f.at(now) - flapPatience
+	over := f.at(now) - flapThreshold
 	if over < 0 {
 		return rise
 	}

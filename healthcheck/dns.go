@@ -118,7 +118,7 @@ func (s DNS) receiveUDP(
 		}
 		// A late answer to an earlier check cannot arrive here, because that socket is closed. But other
 		// hosts can send forged answers.
-		if r, ours := s.judge(reply[:n], id, q); ours {
+		if r, isAnswer := s.judge(reply[:n], id, q); isAnswer {
 			return r
 		}
 	}
@@ -159,26 +159,26 @@ func (s DNS) queryTCP(ctx context.Context, t Target, id uint16, q dnsmessage.Que
 	framed := binary.BigEndian.AppendUint16(nil, uint16(len(query)))
 	framed = append(framed, query...)
 	if _, err := conn.Write(framed); err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
 
 	var length [2]byte
 	if _, err := io.ReadFull(conn, length[:]); err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
 	reply := make([]byte, binary.BigEndian.Uint16(length[:]))
 	if _, err := io.ReadFull(conn, reply); err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
-	if r, ours := s.judge(reply, id, q); ours {
+	if r, isAnswer := s.judge(reply, id, q); isAnswer {
 		return r
 	}
 	return failure(ReasonMalformed, "the answer to another question")
 }
 
-// judge compares a message with the expected records. The boolean result is false if the message does not answer the
+// judge compares a message with the expected records. The result isAnswer is false if the message does not answer the
 // question.
-func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, ours bool) {
+func (s DNS) judge(message []byte, id uint16, q dnsmessage.Question) (r Result, isAnswer bool) {
 	code, records, err := parseDNS(message, id, q)
 	switch {
 	case errors.Is(err, errStray):

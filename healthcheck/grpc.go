@@ -87,11 +87,11 @@ func judgeGRPC(ctx context.Context, response *http.Response) Result {
 	body, err := io.ReadAll(io.LimitReader(response.Body, readLimit))
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return talkResult(ctx.Err(), "the answer")
+		return exchangeResult(ctx.Err(), "the answer")
 	case err != nil:
 		return bodyResult(err)
 	case len(body) == readLimit:
-		return talkResult(errTooLong, "the answer")
+		return exchangeResult(errTooLong, "the answer")
 	}
 	// An answer without a body has its status in the headers.
 	status := cmp.Or(response.Trailer.Get("Grpc-Status"), response.Header.Get("Grpc-Status"))
@@ -119,11 +119,17 @@ const (
 	healthServiceUnknown = 3
 )
 
-// healthRequest returns a framed HealthCheckRequest: field 1 is the service.
+// Numbers of the protobuf fields.
+const (
+	healthServiceField = 1 // in a HealthCheckRequest
+	healthStatusField  = 1 // in a HealthCheckResponse
+)
+
+// healthRequest returns a framed HealthCheckRequest for the service.
 func healthRequest(service string) []byte {
 	var message []byte
 	if service != "" {
-		message = protowire.AppendTag(message, 1, protowire.BytesType)
+		message = protowire.AppendTag(message, healthServiceField, protowire.BytesType)
 		message = protowire.AppendString(message, service)
 	}
 	frame := []byte{grpcUncompressed}
@@ -177,7 +183,7 @@ func unframe(body []byte) ([]byte, error) {
 	return rest[:length], nil
 }
 
-// parseHealth reads a framed HealthCheckResponse: field 1 is the status.
+// parseHealth returns the status in a framed HealthCheckResponse.
 func parseHealth(body []byte) (serving uint64, err error) {
 	message, err := unframe(body)
 	if err != nil {
@@ -188,7 +194,7 @@ func parseHealth(body []byte) (serving uint64, err error) {
 		number, kind, n := protowire.ConsumeTag(message)
 		if n >= 0 {
 			message = message[n:]
-			if number == 1 && kind == protowire.VarintType {
+			if number == healthStatusField && kind == protowire.VarintType {
 				serving, n = protowire.ConsumeVarint(message)
 			} else {
 				n = protowire.ConsumeFieldValue(number, kind, message)

@@ -70,8 +70,8 @@ func (t Target) Validate() error {
 	return err
 }
 
-// validateTiming validates all fields but Type and Options.
-func (t Target) validateTiming() error {
+// validateCommon validates the fields that targets of all types have: all but Type and Options.
+func (t Target) validateCommon() error {
 	hasPort := func(a netip.AddrPort) bool { return a.IsValid() && a.Port() != 0 }
 	tooShort := func(optional time.Duration) bool { return optional != 0 && optional < MinEvery }
 	canMark := hasPort(t.Real) && slices.Contains(MarkedTypes(), t.Type)
@@ -111,8 +111,8 @@ const (
 	Down    Status = "down"
 )
 
-// normal returns Unknown for every status other than Up and Down, such as the empty status of the zero Verdict.
-func (s Status) normal() Status {
+// normalized returns Unknown for every status other than Up and Down, such as the empty status of the zero Verdict.
+func (s Status) normalized() Status {
 	if s == Up || s == Down {
 		return s
 	}

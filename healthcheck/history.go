@@ -37,6 +37,7 @@ type Record struct {
 // history holds the recent records of one target, the newest last.
 type history []Record
 
+// add returns the history with one more result. A result that is like the last one only updates the last record.
 func (h history) add(now time.Time, status Status, r Result, took time.Duration) history {
 	next := Record{
 		First:   now,
@@ -62,22 +63,23 @@ func (h history) add(now time.Time, status Status, r Result, took time.Duration)
 	}
 	h = append(h, next)
 	if len(h) > historyLimit || h.passes() > passLimit {
-		return h.forget()
+		return h.dropOne()
 	}
 	return h
 }
 
-// plain reports whether the checks passed without a warning.
-func (r Record) plain() bool { return r.Passed && !r.Warning }
+// passedCleanly reports whether the checks passed without a warning.
+func (r Record) passedCleanly() bool { return r.Passed && !r.Warning }
 
-func (h history) passes() int { return len(slicesx.Filter(h, Record.plain)) }
+// passes counts the records that passed without a warning.
+func (h history) passes() int { return len(slicesx.Filter(h, Record.passedCleanly)) }
 
-// forget removes the oldest record that passed without a warning, if there are at least two of these. Otherwise it
+// dropOne removes the oldest record that passed without a warning, if there are at least two of these. Otherwise it
 // removes the oldest record.
-func (h history) forget() history {
+func (h history) dropOne() history {
 	drop := 0
 	if h.passes() > 1 {
-		drop = slices.IndexFunc(h, Record.plain)
+		drop = slices.IndexFunc(h, Record.passedCleanly)
 	}
 	return slices.Delete(h, drop, drop+1)
 }

@@ -77,6 +77,7 @@ type httpProbe struct {
 	expect  *httpMatcher
 }
 
+// probe validates the options and compiles them for the scheme "http" or "https".
 func (s HTTP) probe(scheme string) (*httpProbe, error) {
 	p := &httpProbe{body: s.Body}
 	s.Method = cmp.Or(s.Method, http.MethodGet)
@@ -163,7 +164,7 @@ const interimLimit = 5
 func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) Result {
 	request := p.newRequest(ctx, t)
 	if err := request.Write(conn); err != nil {
-		return talkResult(err, "the server to read the request")
+		return exchangeResult(err, "the server to read the request")
 	}
 
 	const awaited = "the answer"
@@ -175,7 +176,7 @@ func (p *httpProbe) exchange(ctx context.Context, conn io.ReadWriter, t Target) 
 		if err != nil {
 			closedSilently := errors.Is(err, io.ErrUnexpectedEOF) && limit.taken == 0
 			if limit.err != nil || closedSilently {
-				return talkResult(errors.Join(limit.err, err), awaited)
+				return exchangeResult(errors.Join(limit.err, err), awaited)
 			}
 			return failure(ReasonMalformed, shorten(err.Error()))
 		}
@@ -196,9 +197,9 @@ const bodyFraming = 8
 // ended the reading.
 type limitedReader struct {
 	from  io.Reader
-	left  int
-	taken int
-	err   error // except io.EOF
+	left  int   // the number of bytes that may still be read
+	taken int   // the number of bytes read so far
+	err   error // the last error other than io.EOF; nil if there was none
 }
 
 func (l *limitedReader) Read(b []byte) (int, error) {

@@ -43,20 +43,20 @@ func requestHTTP2(ctx context.Context, conn net.Conn, request *http.Request, jud
 	return judge(response)
 }
 
-// endedBefore is the error text of net/http for a connection that ended before the request was sent. That error has no
-// type to test for.
-const endedBefore = "http2: client conn could not be established"
+// endedEarlyText is the error text of net/http for a connection that ended before the request was sent. That error
+// has no type to test for.
+const endedEarlyText = "http2: client conn could not be established"
 
 // http2Result returns the result for an error of an HTTP/2 request.
 func http2Result(ctx context.Context, err error) Result {
 	const awaited = "the answer"
 	if ctx.Err() != nil {
-		return talkResult(ctx.Err(), awaited)
+		return exchangeResult(ctx.Err(), awaited)
 	}
-	if err.Error() == endedBefore {
+	if err.Error() == endedEarlyText {
 		err = io.EOF
 	}
-	r := talkResult(err, awaited)
+	r := exchangeResult(err, awaited)
 	_, isNetError := errors.AsType[net.Error](err)
 	if r.Reason == ReasonError && !isNetError {
 		r.Reason = ReasonMalformed

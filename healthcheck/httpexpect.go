@@ -81,9 +81,9 @@ func parseStatusCode(text string, code *int) error {
 // httpMatcher is a compiled HTTPExpect.
 type httpMatcher struct {
 	HTTPExpect
-	names []string // the keys of Headers, sorted
-	paths []string // the keys of JSON, sorted
-	body  *regexp.Regexp
+	names []string       // the keys of Headers, sorted
+	paths []string       // the keys of JSON, sorted
+	body  *regexp.Regexp // the compiled BodyRegexp; nil if there is none
 }
 
 func (e HTTPExpect) matcher(method string) (*httpMatcher, error) {
@@ -178,7 +178,7 @@ func (m *httpMatcher) matchesText(body []byte) bool {
 
 // bodyResult returns the result for an error that occurred while reading a body.
 func bodyResult(err error) Result {
-	r := talkResult(err, "the end of the body")
+	r := exchangeResult(err, "the end of the body")
 	if r.Reason == ReasonError {
 		r.Reason = ReasonMalformed
 	}

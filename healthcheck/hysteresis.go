@@ -21,7 +21,7 @@ func (h Hysteresis) Next(ok bool, rise, fall int) Hysteresis {
 	case ok:
 		return Hysteresis{Status: Up}
 	case h.Status != Down && h.Falling+1 < fall:
-		return Hysteresis{Status: h.Status.normal(), Falling: h.Falling + 1}
+		return Hysteresis{Status: h.Status.normalized(), Falling: h.Falling + 1}
 	}
 	return Hysteresis{Status: Down}
 }

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// denies reports whether a failure is an answer of the server, and not the lack of one.
-func (t Target) denies(r Result) bool {
+// deniesLeadership reports whether a result means that the server is not the leader. That is so if the server has
+// answered and the answer fails the check, but not if there is no proper answer.
+func (t Target) deniesLeadership(r Result) bool {
 	switch r.Reason {
 	case ReasonRefused:
 		return t.onlyConnects() // only the leader opens the port
@@ -43,7 +44,7 @@ func checkLeader(ctx context.Context, now time.Time, check Checker, t Target) Re
 			}
 		}
 	}
-	if t.denies(r) {
+	if t.deniesLeadership(r) {
 		r.Detail = r.text()
 		r.Reason = ReasonNotLeader
 		r.Decided = true
@@ -74,9 +75,9 @@ func ownAddresses() (own []netip.Addr) {
 	return own
 }
 
-// excuse returns the result to record for a check. A server that has denied being the leader keeps the reason
-// ReasonNotLeader until Fall checks in a row got no answer.
-func (e *entry) excuse(r Result) Result {
+// keepNotLeader counts the consecutive failures without an answer, and returns the result to record for a check. A
+// server that has denied being the leader keeps the reason ReasonNotLeader until Fall checks in a row got no answer.
+func (e *entry) keepNotLeader(r Result) Result {
 	if r.Outcome != Fail || r.Reason == ReasonNotLeader {
 		e.unanswered = 0
 		return r

@@ -12,27 +12,29 @@ func loginRefused(detail string) Result {
 	return Result{Outcome: Pass, Reason: ReasonLogin, Detail: detail, Warning: true}
 }
 
-// place identifies the server that a check reaches.
-type place struct {
+// serverKey identifies the server that a check reaches.
+type serverKey struct {
 	address netip.AddrPort
 	mark    uint32
 }
 
-func placeOf(t Target) place { return place{address: t.Address, mark: t.Mark} }
+func serverOf(t Target) serverKey { return serverKey{address: t.Address, mark: t.Mark} }
 
 // loginDelays records the servers that delay the refusal of a login, and delay it longer each time. These servers keep
 // the connection open during the delay, so a login with each check would use up their connections. The checks
 // therefore log in to such a server less and less often, and only connect in between.
 type loginDelays struct {
-	mu    sync.Mutex
-	until map[place]loginDelay // the servers that have refused a login
+	mu      sync.Mutex
+	servers map[serverKey]loginDelay // the servers that have refused a login
 }
 
+// loginDelay is the pause between two logins to one server.
 type loginDelay struct {
 	wait time.Duration // 0 if the server refuses without a delay
 	next time.Time     // time of the next login
 }
 
+// The pause between two logins begins with firstDelay, and doubles up to lastDelay.
 const (
 	firstDelay = time.Minute
 	lastDelay  = 24 * time.Hour
@@ -42,7 +44,7 @@ const (
 func (d *loginDelays) mustSkip(now time.Time, t Target) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delay := d.until[placeOf(t)]
+	delay := d.servers[serverOf(t)]
 	return now.Before(delay.next)
 }
 
@@ -51,17 +53,17 @@ func (d *loginDelays) mustSkip(now time.Time, t Target) bool {
 func (d *loginDelays) record(now time.Time, t Target, r Result, greeted bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at := placeOf(t)
-	before, refused := d.until[at]
+	server := serverOf(t)
+	before, refusedBefore := d.servers[server]
 	switch {
 	case r.Reason == ReasonLogin:
-		d.until[at] = loginDelay{}
+		d.servers[server] = loginDelay{}
 	case r.Outcome == Pass:
-		delete(d.until, at)
-	case r.Reason == ReasonTimeout && greeted && refused:
+		delete(d.servers, server)
+	case r.Reason == ReasonTimeout && greeted && refusedBefore:
 		wait := max(2*before.wait, firstDelay)
 		wait = min(wait, lastDelay)
-		d.until[at] = loginDelay{wait: wait, next: now.Add(wait)}
+		d.servers[server] = loginDelay{wait: wait, next: now.Add(wait)}
 		return true
 	}
 	return false

@@ -23,17 +23,17 @@ func (s MySQL) checker() (Checker, error) {
 	if err := validUser(s.User); err != nil {
 		return nil, err
 	}
-	delays := &loginDelays{until: make(map[place]loginDelay)}
+	delays := &loginDelays{servers: make(map[serverKey]loginDelay)}
 	checkLogin := overTCP(func(_ context.Context, now time.Time, t Target, conn *session) Result {
 		login := &mysqlLogin{conn: conn, user: cmp.Or(s.User, "haldir")}
 		r := login.run()
 		if r.Reason == ReasonTimeout {
-			// The server counts interrupted logins, and finally blocks this host.
-			conn.last = func() {
+			// Finish the login in the background: the server counts interrupted logins, and finally blocks this host.
+			conn.finalStep = func() {
 				login.run()
 				conn.drain()
 			}
-			conn.lastFor = mysqlPatience
+			conn.finalTimeout = mysqlFinishTimeout
 		} else {
 			conn.letServerClose()
 		}
@@ -51,8 +51,8 @@ func (s MySQL) checker() (Checker, error) {
 	}, nil
 }
 
-// mysqlPatience is how long a login may continue after its check has ended.
-const mysqlPatience = 10 * time.Second
+// mysqlFinishTimeout is how long a login may continue after its check has ended.
+const mysqlFinishTimeout = 10 * time.Second
 
 func validUser(name string) error {
 	if len(name) > 63 || hasNUL(name) {
@@ -86,7 +86,7 @@ const (
 type mysqlLogin struct {
 	conn    io.ReadWriter
 	user    string
-	greeted bool
+	greeted bool // the server's greeting has arrived
 }
 
 // run continues until the server has accepted or refused the login. After a timeout it may be called again.
@@ -101,7 +101,7 @@ func (l *mysqlLogin) run() Result {
 			return failure(ReasonMalformed, err.Error())
 		}
 		if err != nil {
-			return talkResult(err, awaited)
+			return exchangeResult(err, awaited)
 		}
 
 		var answer []byte // stays empty: no password is sent, whatever the authentication method
@@ -121,7 +121,7 @@ func (l *mysqlLogin) run() Result {
 			return failure(ReasonMalformed, "unknown kind of answer to the login")
 		}
 		if err := writeMySQL(l.conn, number+1, answer); err != nil {
-			return talkResult(err, awaited)
+			return exchangeResult(err, awaited)
 		}
 	}
 	return failure(ReasonMalformed, "the login does not end")

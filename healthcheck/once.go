@@ -25,7 +25,7 @@ func Once(
 func (r *Runner) Once(
 	ctx context.Context, targets []Target, report func(t Target, r Result, took time.Duration),
 ) error {
-	var reporting sync.Mutex
+	var reporting sync.Mutex // allows one call of report at a time
 	var all sync.WaitGroup
 	slots := make(chan struct{}, onceLimit)
 	for _, t := range targets {
@@ -49,7 +49,7 @@ func (r *Runner) Once(
 			bounded, cancel := context.WithTimeout(ctx, t.Timeout)
 			defer cancel()
 			begun := time.Now()
-			result := r.guarded(bounded, begun, check, t)
+			result := r.runCheck(bounded, begun, check, t)
 			took := time.Since(begun)
 
 			reporting.Lock()

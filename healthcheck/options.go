@@ -45,6 +45,7 @@ func (o Options) Shown(kind string) string {
 	return string(text)
 }
 
+// mask replaces the values that may contain a secret, also in nested tables.
 func mask(kind string, keys map[string]any) {
 	for key, value := range keys {
 		if MayBeSecret(kind, key) {

@@ -74,7 +74,7 @@ func TestTargetsWithEqualOptionsShareAChecker(t *testing.T) {
 	if len(made) != 2 {
 		t.Errorf("%d checkers were made, want 2", len(made))
 	}
-	made.keep([]Target{b})
+	made.removeUnused([]Target{b})
 	if len(made) != 1 || made[checkerKey{"http", b.Options}] == nil {
 		t.Errorf("kept %v, want only the checker of b", made)
 	}

@@ -44,8 +44,8 @@ func firstCheck(now time.Time, t Target, count int) time.Time {
 func nextCheck(base, now time.Time, id string, every time.Duration, random *rand.Rand) time.Time {
 	slot := base.Add(phase(id, every))
 	// If the slot is in the future, it is already the next one.
-	if passed := now.Sub(slot); passed >= 0 {
-		intervals := passed/every + 1
+	if elapsed := now.Sub(slot); elapsed >= 0 {
+		intervals := elapsed/every + 1
 		slot = slot.Add(intervals * every)
 	}
 
@@ -55,8 +55,8 @@ func nextCheck(base, now time.Time, id string, every time.Duration, random *rand
 
 	// Round up to a tick, or down if that would exceed the jitter.
 	tick := min(every/tickShare, longestTick)
-	if past := next.Sub(base) % tick; past > 0 {
-		next = next.Add(tick - past)
+	if sinceTick := next.Sub(base) % tick; sinceTick > 0 {
+		next = next.Add(tick - sinceTick)
 	}
 	if next.Sub(slot) > maxJitter {
 		next = next.Add(-tick)
@@ -70,7 +70,7 @@ func (e *entry) doubtful() bool { return e.verdict.Rising > 0 || e.verdict.Falli
 // steady reports whether the target has been up, and has passed all checks, for steadyAfter.
 func (e *entry) steady(now time.Time) bool {
 	longUp := e.verdict.Status == Up && now.Sub(e.verdict.Since) >= steadyAfter
-	return longUp && now.Sub(e.troubled) >= steadyAfter
+	return longUp && now.Sub(e.lastTrouble) >= steadyAfter
 }
 
 // interval returns the time to the next check, which depends on the status.

@@ -23,21 +23,21 @@ import (
 type Ping struct{}
 
 func (Ping) checker() (Checker, error) {
-	four := &pinger{waiting: map[echo]chan struct{}{}}
-	six := &pinger{six: true, waiting: map[echo]chan struct{}{}}
+	pinger4 := &pinger{waiting: map[echo]chan struct{}{}}
+	pinger6 := &pinger{isIPv6: true, waiting: map[echo]chan struct{}{}}
 	return func(ctx context.Context, _ time.Time, t Target) Result {
 		address := t.Address.Addr().Unmap()
 		if address.Is6() {
-			return six.check(ctx, address, t.Source)
+			return pinger6.check(ctx, address, t.Source)
 		}
-		return four.check(ctx, address, t.Source)
+		return pinger4.check(ctx, address, t.Source)
 	}, nil
 }
 
 // pinger shares one socket between all running checks of an address family. The first check opens it, and
 // the last one closes it.
 type pinger struct {
-	six bool
+	isIPv6 bool
 
 	mu      sync.Mutex             // guards the following fields
 	conn    *icmp.PacketConn       // open while the map waiting has entries
@@ -82,7 +82,7 @@ func (p *pinger) join(awaited echo, reply chan struct{}) (conn *icmp.PacketConn,
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.waiting) == 0 {
-		if p.conn, err = openPing(p.six); err != nil {
+		if p.conn, err = openPing(p.isIPv6); err != nil {
 			return nil, fmt.Errorf("opening an ICMP socket: %w", err)
 		}
 		go p.receive(p.conn)
@@ -103,11 +103,11 @@ func (p *pinger) leave(awaited echo) {
 
 // openPing opens a raw socket or, if that is not permitted, a socket that can only send echo requests
 // (net.ipv4.ping_group_range).
-func openPing(six bool) (*icmp.PacketConn, error) {
+func openPing(isIPv6 bool) (*icmp.PacketConn, error) {
 	network := "ip4:icmp"
 	fallback := "udp4"
 	local := "0.0.0.0"
-	if six {
+	if isIPv6 {
 		network = "ip6:ipv6-icmp"
 		fallback = "udp6"
 		local = "::"
@@ -120,7 +120,7 @@ func openPing(six bool) (*icmp.PacketConn, error) {
 		return icmp.ListenPacket(fallback, local)
 	case err != nil:
 		return nil, err
-	case six:
+	case isIPv6:
 		var filter ipv6.ICMPFilter
 		filter.SetAll(true)
 		filter.Accept(ipv6.ICMPTypeEchoReply)
@@ -134,10 +134,11 @@ func openPing(six bool) (*icmp.PacketConn, error) {
 	return conn, nil
 }
 
-func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) error {
-	id := binary.BigEndian.Uint16(mine[0:])
-	sequence := binary.BigEndian.Uint16(mine[2:])
-	body := &icmp.Echo{ID: int(id), Seq: int(sequence), Data: mine[:]}
+// sendEcho sends an echo request that carries the token. The source is an address, an interface name, or empty.
+func sendEcho(conn *icmp.PacketConn, to netip.Addr, payload token, source string) error {
+	id := binary.BigEndian.Uint16(payload[0:])
+	sequence := binary.BigEndian.Uint16(payload[2:])
+	body := &icmp.Echo{ID: int(id), Seq: int(sequence), Data: payload[:]}
 	message := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: body}
 	if to.Is6() {
 		message.Type = ipv6.ICMPTypeEchoRequest
@@ -159,7 +160,7 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) e
 	} else if source != "" {
 		link, err := net.InterfaceByName(source)
 		if err != nil {
-			return fmt.Errorf("%w: its source %s: %w", errCannot, source, err)
+			return fmt.Errorf("%w: its source %s: %w", errCannotCheck, source, err)
 		}
 		iface = link.Index
 	}
@@ -183,7 +184,7 @@ func sendEcho(conn *icmp.PacketConn, to netip.Addr, mine token, source string) e
 // receive passes replies to the waiting checks, until the socket is closed.
 func (p *pinger) receive(conn *icmp.PacketConn) {
 	protocol := ipv4.ICMPTypeEchoReply.Protocol()
-	if p.six {
+	if p.isIPv6 {
 		protocol = ipv6.ICMPTypeEchoReply.Protocol()
 	}
 
@@ -199,8 +200,8 @@ func (p *pinger) receive(conn *icmp.PacketConn) {
 			continue
 		}
 		failures = 0
-		if mine, ok := parseEcho(protocol, buffer[:n]); ok {
-			reply := echo{from: sender(from), token: mine}
+		if payload, ok := parseEcho(protocol, buffer[:n]); ok {
+			reply := echo{from: sender(from), token: payload}
 			p.mu.Lock()
 			syncx.Wake(p.waiting[reply]) // does nothing if no check waits for it
 			p.mu.Unlock()
@@ -221,17 +222,17 @@ func sender(from net.Addr) netip.Addr {
 }
 
 // parseEcho returns the token of an echo reply. The protocol is the number of ICMP or ICMPv6.
-func parseEcho(protocol int, packet []byte) (mine token, ok bool) {
+func parseEcho(protocol int, packet []byte) (payload token, ok bool) {
 	message, err := icmp.ParseMessage(protocol, packet)
 	if err != nil {
-		return mine, false
+		return token{}, false
 	}
 	if message.Type != ipv4.ICMPTypeEchoReply && message.Type != ipv6.ICMPTypeEchoReply {
-		return mine, false
+		return token{}, false
 	}
 	echo, ok := message.Body.(*icmp.Echo)
-	if !ok || len(echo.Data) != len(mine) {
-		return mine, false
+	if !ok || len(echo.Data) != len(payload) {
+		return token{}, false
 	}
 	return token(echo.Data), true
 }

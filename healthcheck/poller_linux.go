@@ -13,13 +13,13 @@ import (
 // because the runtime polls a second epoll instance, the gate, which watches the first. The gate passes events on only
 // while a caller waits, so that the runtime does not wake up for every socket.
 type poller struct {
-	fd     int
-	events []unix.EpollEvent
+	fd     int               // the epoll instance that watches the sockets
+	events []unix.EpollEvent // the buffer of the method each
 	gate   *os.File
-	raw    syscall.RawConn // of the gate
-	arm    chan struct{}
-	ready  chan struct{}
-	done   chan struct{}
+	raw    syscall.RawConn // gives access to the descriptor of the gate
+	arm    chan struct{}   // from wake to watch: start to wait
+	ready  chan struct{}   // from watch to the caller of wake: a socket is ready
+	done   chan struct{}   // closed by close
 }
 
 func newPoller() (*poller, error) {
@@ -65,7 +65,7 @@ func newGate(other int) (*os.File, error) {
 
 // watch waits for a ready socket after each call of wake.
 func (p *poller) watch() {
-	passed := make([]unix.EpollEvent, 1)
+	gateEvents := make([]unix.EpollEvent, 1)
 	for {
 		select {
 		case <-p.done:
@@ -79,7 +79,7 @@ func (p *poller) watch() {
 			if err := unix.EpollCtl(int(gate), unix.EPOLL_CTL_MOD, p.fd, event); err != nil {
 				return true // stop waiting
 			}
-			return readyNow(int(gate), passed) > 0
+			return readyNow(int(gate), gateEvents) > 0
 		})
 		if err != nil {
 			return // the gate was closed
@@ -105,6 +105,7 @@ func (p *poller) add(socket int) error {
 	return unix.EpollCtl(p.fd, unix.EPOLL_CTL_ADD, socket, event)
 }
 
+// each calls f for each socket that has become ready. It does not wait.
 func (p *poller) each(f func(socket int, events uint32)) {
 	for {
 		n := readyNow(p.fd, p.events)

@@ -59,14 +59,14 @@ func (s PostgreSQL) startupMessage() []byte {
 func (s PostgreSQL) start(conn io.ReadWriter) Result {
 	const awaited = "the answer to the login"
 	if _, err := conn.Write(s.startupMessage()); err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
 
 	loggedIn := false
 	for range postgresMessageLimit {
 		var header [1 + postgresLengthLen]byte // the kind of message, and its length
 		if _, err := io.ReadFull(conn, header[:]); err != nil {
-			return talkResult(err, awaited)
+			return exchangeResult(err, awaited)
 		}
 		length := binary.BigEndian.Uint32(header[1:])
 		if length < postgresLengthLen || length > postgresLengthLimit {
@@ -74,7 +74,7 @@ func (s PostgreSQL) start(conn io.ReadWriter) Result {
 		}
 		message := make([]byte, length-postgresLengthLen)
 		if _, err := io.ReadFull(conn, message); err != nil {
-			return talkResult(err, awaited)
+			return exchangeResult(err, awaited)
 		}
 
 		switch header[0] {

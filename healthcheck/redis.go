@@ -20,12 +20,12 @@ func (Redis) checker() (Checker, error) {
 func pingRedis(conn io.ReadWriter) Result {
 	const awaited = "the answer to PING"
 	if _, err := io.WriteString(conn, "*1\r\n$4\r\nPING\r\n"); err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
 	reader := bufio.NewReader(&limitedReader{from: conn, left: readLimit})
 	line, err := reader.ReadString('\n')
 	if err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
 	line = strings.TrimRight(line, "\r\n")
 	switch {

@@ -26,17 +26,17 @@ const (
 // Runner checks a set of targets, each at its own interval. The loop, one goroutine, owns all state
 // and makes the plain connect checks. Each other check runs in its own goroutine.
 type Runner struct {
-	sink    func(Verdict)
-	log     *slog.Logger
-	warned  map[string]Reason             // the last reason that was logged, by ID; owned by the loop
-	made    checkerCache                  // owned by the loop
-	prepare func(Target) (Checker, error) // made.prepare, unless Extend wraps it or a test replaces it
-	isLight func(Target) bool             // reports whether the connector can check a target
-	local   map[string]bool               // types whose checks only read this host
-	connect *connector                    // owned by the loop; nil until it is needed
-	digests func(Digest)
-	review  func(time.Time, Target, Result) Result // nil unless Review was called
-	flushed time.Time                              // when the last digest was sent; owned by the loop
+	sink     func(Verdict)
+	log      *slog.Logger
+	warned   map[string]Reason                      // the last reason that was logged, by ID; owned by the loop
+	checkers checkerCache                           // owned by the loop
+	prepare  func(Target) (Checker, error)          // checkers.prepare, unless Extend wraps it or a test replaces it
+	isLight  func(Target) bool                      // reports whether the connector can check a target
+	local    map[string]bool                        // types whose checks only read this host
+	connect  *connector                             // owned by the loop; nil until it is needed
+	digests  func(Digest)                           // nil unless Digest was called
+	review   func(time.Time, Target, Result) Result // nil unless Review was called
+	flushed  time.Time                              // when the last digest was sent; owned by the loop
 
 	results chan report
 	queries chan func(*scheduler)
@@ -46,6 +46,7 @@ type Runner struct {
 	pending *assignment // the arguments of the latest call of Set, until the loop takes them; guarded by mu
 }
 
+// assignment holds the arguments of one call of Set.
 type assignment struct {
 	targets []Target
 	known   map[string]Verdict
@@ -54,7 +55,7 @@ type assignment struct {
 // report is the result that the goroutine of a check sends to the loop.
 type report struct {
 	entry  *entry
-	run    uint64
+	run    uint64 // the value of entry.run when the check started
 	result Result
 	took   time.Duration
 }
@@ -63,31 +64,31 @@ type report struct {
 // first check and after each change of its status. An unchanged verdict is reported at most once a second. The call
 // comes from the Runner's loop, so sink must not block.
 func NewRunner(sink func(Verdict), log *slog.Logger) *Runner {
-	made := checkerCache{}
+	checkers := checkerCache{}
 	return &Runner{
-		sink:    sink,
-		log:     log,
-		warned:  map[string]Reason{},
-		made:    made,
-		prepare: made.prepare,
-		isLight: connects,
-		local:   map[string]bool{"file": true},
-		results: make(chan report, 64),
-		queries: make(chan func(*scheduler)),
-		wake:    make(chan struct{}, 1),
+		sink:     sink,
+		log:      log,
+		warned:   map[string]Reason{},
+		checkers: checkers,
+		prepare:  checkers.prepare,
+		isLight:  connectorCanCheck,
+		local:    map[string]bool{"file": true},
+		results:  make(chan report, 64),
+		queries:  make(chan func(*scheduler)),
+		wake:     make(chan struct{}, 1),
 	}
 }
 
 // Extend adds types of targets that this package does not have, each with the function that makes its
 // Checker. Call it before Run.
 func (r *Runner) Extend(types map[string]func(Options) (Checker, error)) {
-	own := r.prepare
+	previous := r.prepare
 	r.prepare = func(t Target) (Checker, error) {
 		build := types[t.Type]
 		if build == nil {
-			return own(t)
+			return previous(t)
 		}
-		if err := t.validateTiming(); err != nil {
+		if err := t.validateCommon(); err != nil {
 			return nil, err
 		}
 		return build(t.Options)
@@ -122,6 +123,7 @@ func (r *Runner) Review(fn func(now time.Time, t Target, failure Result) Result)
 func (r *Runner) Set(targets []Target, known map[string]Verdict) {
 	next := &assignment{targets: slices.Clone(targets), known: maps.Clone(known)}
 	r.mu.Lock()
+	// If the loop has not taken the previous Set yet, keep its known verdicts.
 	if earlier := r.pending; earlier != nil && earlier.known != nil {
 		maps.Copy(earlier.known, next.known)
 		next.known = earlier.known
@@ -187,11 +189,12 @@ func (r *Runner) Run(ctx context.Context) error {
 	for {
 		// Handle results before timeouts. If this loop is late, a server may have answered in time.
 		r.collectConnects(sched)
-		start, verdicts := sched.advance(time.Now())
+		toStart, verdicts := sched.advance(time.Now())
 		r.publish(verdicts)
-		for i, e := range start {
+		for i, e := range toStart {
 			r.start(ctx, sched, e, stopped)
-			if i%connectBatch == connectBatch-1 {
+			lastOfBatch := i%connectBatch == connectBatch-1
+			if lastOfBatch {
 				r.collectConnects(sched)
 			}
 		}
@@ -222,7 +225,8 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 }
 
-// flushDigest sends a digest if one is due, and returns when the loop has something to do next.
+// flushDigest sends a digest if one is due. It returns when the loop has something to do next, and false if nothing
+// is scheduled.
 func (r *Runner) flushDigest(sched *scheduler, now time.Time) (time.Time, bool) {
 	next, ok := sched.deadline()
 	if len(sched.confirmed) == 0 {
@@ -251,7 +255,7 @@ func (r *Runner) applySet(sched *scheduler) {
 	}
 
 	verdicts := sched.set(time.Now(), next.targets, next.known)
-	r.made.keep(next.targets)
+	r.checkers.removeUnused(next.targets)
 	maps.DeleteFunc(r.warned, func(id string, _ Reason) bool { return sched.entries[id] == nil })
 	r.publish(verdicts)
 }
@@ -288,7 +292,7 @@ func (r *Runner) start(ctx context.Context, sched *scheduler, e *entry, stopped 
 	go func() {
 		defer cancel()
 		begun := time.Now()
-		result := r.guarded(ctx, begun, check, target)
+		result := r.runCheck(ctx, begun, check, target)
 		select {
 		case r.results <- report{entry: e, run: run, result: result, took: time.Since(begun)}:
 		case <-stopped:
@@ -313,6 +317,7 @@ func (r *Runner) startLight(sched *scheduler, e *entry) {
 	e.cancel = func() { r.connect.end(e) }
 }
 
+// collectConnects records the results of the connector's checks that have ended.
 func (r *Runner) collectConnects(sched *scheduler) {
 	r.connect.each(func(e *entry, begun time.Time, result Result) {
 		now := time.Now()
@@ -321,8 +326,8 @@ func (r *Runner) collectConnects(sched *scheduler) {
 	})
 }
 
-// guarded makes one check. It recovers from a panic, so that other checks continue.
-func (r *Runner) guarded(ctx context.Context, now time.Time, check Checker, t Target) (result Result) {
+// runCheck makes one check. It recovers from a panic, so that other checks continue.
+func (r *Runner) runCheck(ctx context.Context, now time.Time, check Checker, t Target) (result Result) {
 	defer func() {
 		if p := recover(); p != nil {
 			r.log.Error("checker panicked", "target", t.ID, "type", t.Type, "panic", p, "stack", string(debug.Stack()))

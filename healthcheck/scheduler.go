@@ -20,14 +20,14 @@ const (
 // scheduler holds the state of all targets and their schedule. It is pure: the time is an argument, and
 // the Runner starts the checks.
 type scheduler struct {
-	base    time.Time // slots are counted from here
+	base    time.Time // the times of all checks are computed from this one, see nextCheck
 	random  *rand.Rand
 	prepare func(Target) (Checker, error)
-	entries map[string]*entry
+	entries map[string]*entry // by target ID
 	timers  timeheap.Queue[*entry]
-	heavy   lane // checks with a goroutine each
-	light   lane // checks that the connector makes
-	isLight func(Target) bool
+	heavy   lane                                   // checks with a goroutine each
+	light   lane                                   // checks that the connector makes
+	isLight func(Target) bool                      // reports whether the connector can check a target
 	local   map[string]bool                        // types whose checks only read this host
 	review  func(time.Time, Target, Result) Result // see Runner.Review; may be nil
 	// If digests is set, the scheduler collects unchanged verdicts in the list confirmed instead of returning them.
@@ -60,32 +60,33 @@ func (l *lane) take() *entry {
 type entry struct {
 	timeheap.Slot // when the check is due or, if it is running, when it is abandoned
 	target        Target
-	check         Checker // nil if refused
+	check         Checker // nil if the target is invalid
 	verdict       Verdict
 	published     time.Time // when the verdict was last returned
 	unsent        bool      // the verdict has changed since then, in more than the time of its check
-	confirmed     bool      // in scheduler.confirmed
+	confirmed     bool      // the entry is in the list scheduler.confirmed, and waits for the next digest
 	run           uint64    // number of the running check, or of the last one
 	state         entryState
 	stuck         bool      // an abandoned check has not returned yet
 	begun         time.Time // start of the running check, or of the last one
-	troubled      time.Time // time of the last check that did not pass
+	lastTrouble   time.Time // time of the last check that did not pass
 	history       history
-	unanswered    int    // consecutive failures without an answer, see excuse
+	unanswered    int    // consecutive failures without an answer, see keepNotLeader
 	light         bool   // the connector can make the check
-	lane          *lane  // of the running check, or of the last one
-	socket        int    // of the running check in the light lane
+	lane          *lane  // the lane of the running check, or of the last one
+	socket        int    // the socket of the running check, if the connector makes it
 	cancel        func() // ends the running check; nil if there is none
 }
 
+// entryState is the place of an entry in the cycle of its checks.
 type entryState uint8
 
 const (
-	idle    entryState = iota + 1 // in timers
-	queued                        // in waiting
-	running                       // in timers
-	gone                          // removed; may still be in waiting
-	refused                       // invalid: never checked
+	idle    entryState = iota + 1 // in scheduler.timers, until its next check is due
+	queued                        // in lane.waiting, until the lane has room for its check
+	running                       // in scheduler.timers, until its check ends or is abandoned
+	gone                          // the target was removed; the entry may still be in lane.waiting
+	refused                       // the target is invalid, and is never checked
 )
 
 func newScheduler(now time.Time, limit int, random *rand.Rand, prepare func(Target) (Checker, error)) *scheduler {
@@ -150,7 +151,7 @@ func (s *scheduler) add(now time.Time, t Target, check Checker, err error, known
 	light := s.isLight(t) && !t.Leader
 	e := &entry{target: t, check: check, light: light, state: idle}
 	e.verdict = Verdict{ID: t.ID, Status: Unknown, Since: now}
-	if known.Status.normal() != Unknown {
+	if known.Status.normalized() != Unknown {
 		e.verdict = known
 		e.verdict.ID = t.ID
 		e.verdict.Known = true
@@ -204,7 +205,7 @@ func (s *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
 		e := s.timers[0].Item
 		s.timers.Remove(e)
 		switch {
-		case e.state == running:
+		case e.state == running: // abandon the check
 			e.end()
 			e.lane.running--
 			detail := ""
@@ -212,12 +213,12 @@ func (s *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
 				e.stuck = true
 				detail = "the check did not return in time"
 			}
-			result := s.late(e, detail)
-			out = s.judge(out, now, e, result, e.target.Timeout)
-		case e.stuck:
+			result := s.overdueResult(e, detail)
+			out = s.record(out, now, e, result, e.target.Timeout)
+		case e.stuck: // the next check is due, but a target never has two checks at the same time
 			e.begun = now
-			result := s.late(e, "the previous check has not returned yet")
-			out = s.judge(out, now, e, result, 0)
+			result := s.overdueResult(e, "the previous check has not returned yet")
+			out = s.record(out, now, e, result, 0)
 		default:
 			e.state = queued
 			if e.light {
@@ -240,9 +241,9 @@ func (s *scheduler) advance(now time.Time) (start []*entry, out []Verdict) {
 	return start, out
 }
 
-// late returns the result of a check that did not return in time. If the check only reads this host, the delay means
-// that the host is busy, so the result is inconclusive.
-func (s *scheduler) late(e *entry, detail string) Result {
+// overdueResult returns the result of a check that did not return in time. If the check only reads this host, the delay
+// means that the host is busy, so the result is inconclusive.
+func (s *scheduler) overdueResult(e *entry, detail string) Result {
 	if s.local[e.target.Type] {
 		return Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: detail}
 	}
@@ -269,20 +270,20 @@ func (s *scheduler) finish(now time.Time, e *entry, run uint64, r Result, took t
 	s.timers.Remove(e)
 	e.cancel = nil
 	e.lane.running--
-	return s.judge(nil, now, e, r, took)
+	return s.record(nil, now, e, r, took)
 }
 
-// judge records a result, schedules the next check, and appends the verdict to out if it has to be published.
-func (s *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took time.Duration) []Verdict {
+// record records a result, schedules the next check, and appends the verdict to out if it has to be published.
+func (s *scheduler) record(out []Verdict, now time.Time, e *entry, r Result, took time.Duration) []Verdict {
 	if r.Outcome == Fail && s.review != nil {
 		r = s.review(now, e.target, r)
 	}
 	before := e.verdict
-	excused := e.excuse(r)
-	v := e.verdictAfter(now, excused, took)
+	adjusted := e.keepNotLeader(r)
+	v := e.verdictAfter(now, adjusted, took)
 	e.verdict = v
 	if r.Outcome != Pass {
-		e.troubled = now
+		e.lastTrouble = now
 	}
 	e.history = e.history.add(now, v.Status, r, took)
 	s.schedule(now, e)
@@ -290,7 +291,8 @@ func (s *scheduler) judge(out []Verdict, now time.Time, e *entry, r Result, took
 	if minorChange(before, v) {
 		e.unsent = true
 	}
-	urgent := e.published.IsZero() || majorChange(before, v)
+	neverPublished := e.published.IsZero()
+	urgent := neverPublished || majorChange(before, v)
 	refreshDue := now.Sub(e.published) >= refreshEvery
 	digestSuffices := s.digests && !e.unsent
 	switch {
@@ -321,6 +323,7 @@ func minorChange(before, after Verdict) bool {
 		after.Falling != before.Falling
 }
 
+// verdictAfter returns the verdict that follows from one more result. It does not change the entry.
 func (e *entry) verdictAfter(now time.Time, r Result, took time.Duration) Verdict {
 	v := e.verdict
 	v.Checked = now

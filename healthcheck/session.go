@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-// patience is the time that a server has to close its side of a connection.
-const patience = time.Second
+// closeTimeout is the time that a server has to close its side of a connection.
+const closeTimeout = time.Second
 
 // session is a connection to a server. It is closed in the background, so that neither the check nor
 // the server has to wait.
 type session struct {
 	*net.TCPConn
-	reset  bool
+	reset  bool // Close resets the connection at once, see Target.Reset
 	closed atomic.Bool
 	secure *tls.Conn // TLS on the connection, if any
-	// last is the final step, which Close runs with the time limit lastFor. It is nil if there is nothing left to do.
-	last    func()
-	lastFor time.Duration
+	// Close first runs finalStep in the background, for at most finalTimeout. It is nil if there is nothing left to do.
+	finalStep    func()
+	finalTimeout time.Duration
 }
 
 // letServerClose makes Close wait until the server closes the connection, as HTTP/1.0 and others do. Then no
 // TIME_WAIT entry is left on this host.
 func (s *session) letServerClose() {
-	s.last = s.drain
-	s.lastFor = patience
+	s.finalStep = s.drain
+	s.finalTimeout = closeTimeout
 }
 
 // Close ends the connection properly in the background: it reads the rest of the data, and both sides close
@@ -42,10 +42,10 @@ func (s *session) Close() error {
 	}
 	go func() {
 		defer s.TCPConn.Close()
-		if s.last != nil {
-			s.within(s.lastFor, s.last)
+		if s.finalStep != nil {
+			s.within(s.finalTimeout, s.finalStep)
 		}
-		s.within(patience, func() {
+		s.within(closeTimeout, func() {
 			if s.secure != nil {
 				_ = s.secure.CloseWrite()
 			}

@@ -45,9 +45,9 @@ func (s SMTP) checker() (Checker, error) {
 	return overTCP(func(ctx context.Context, now time.Time, t Target, conn *session) Result {
 		r, talk := s.begin(conn)
 		switch {
-		case r.Outcome != Pass || r.Warning:
+		case r.Outcome != Pass || r.Warning: // the dialogue does not continue, see begin
 		case s.StartTLS:
-			r = s.secure(ctx, now, t, conn, talk, client)
+			r = s.checkStartTLS(ctx, now, t, conn, talk, client)
 		default:
 			talk.quit()
 		}
@@ -66,8 +66,8 @@ func (s SMTP) begin(conn *session) (Result, *dialogue) {
 	r := s.greet(talk)
 	if r.Warning {
 		// Finish the dialogue, or Postfix's postscreen delays the next check too.
-		conn.last = talk.finish
-		conn.lastFor = smtpPatience
+		conn.finalStep = talk.finish
+		conn.finalTimeout = smtpFinishTimeout
 	}
 	return r, talk
 }
@@ -91,8 +91,8 @@ func (s SMTP) greet(talk *dialogue) Result {
 	return s.ehlo(talk)
 }
 
-// smtpPatience is how long to wait for a server that delays unknown clients.
-const smtpPatience = 15 * time.Second
+// smtpFinishTimeout is how long to wait for a server that delays unknown clients.
+const smtpFinishTimeout = 15 * time.Second
 
 // addressLiteral formats an address for use in place of a host name (RFC 5321, section 4.1.3).
 func addressLiteral(own net.Addr) string {
@@ -117,7 +117,8 @@ func (s SMTP) ehlo(talk *dialogue) Result {
 	return r
 }
 
-func (s SMTP) secure(
+// checkStartTLS switches the dialogue to TLS, repeats EHLO, and checks when the certificate expires.
+func (s SMTP) checkStartTLS(
 	ctx context.Context, now time.Time, t Target, conn *session, talk *dialogue, client *tlsClient,
 ) Result {
 	if _, r := talk.ask("STARTTLS", smtpReady); r.Outcome != Pass {
@@ -146,8 +147,8 @@ type dialogue struct {
 	limit  *limitedReader
 	reader *textproto.Reader
 	writer io.Writer
-	helo   string
-	secure bool
+	helo   string // the name in EHLO
+	secure bool   // the dialogue runs over TLS
 }
 
 // smtpLimit limits how many bytes of a server's replies are read. It is small because net/textproto is
@@ -190,7 +191,7 @@ func (d *dialogue) skipReply() error {
 
 func (d *dialogue) send(line string) Result {
 	if _, err := io.WriteString(d.writer, line+"\r\n"); err != nil {
-		return talkResult(err, "the server to read "+line)
+		return exchangeResult(err, "the server to read "+line)
 	}
 	return Result{Outcome: Pass}
 }
@@ -209,7 +210,7 @@ func (d *dialogue) expect(code int, awaited string) (string, Result) {
 	case isMalformed:
 		return "", failure(ReasonMalformed, shorten(malformed.Error()))
 	}
-	return "", talkResult(cmp.Or(d.limit.err, err), awaited)
+	return "", exchangeResult(cmp.Or(d.limit.err, err), awaited)
 }
 
 // ask sends a command and reads the reply like expect.

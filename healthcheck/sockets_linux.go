@@ -6,16 +6,16 @@ import "golang.org/x/sys/unix"
 // to the poller and closing it would take a third of the time of a check.
 const idleLimit = 2 * connectBatch
 
-// pool identifies sockets that can replace one another.
-type pool struct {
-	family int
-	whole  bool // the sockets complete the handshake; see neverComplete
+// poolKey identifies sockets that can replace one another.
+type poolKey struct {
+	family        int
+	fullHandshake bool // the sockets complete the handshake; see neverComplete
 }
 
 // connect starts a connection. It returns the socket even after an error, or -1 if there is no socket.
 func (c *connector) connect(t Target) (socket int, err error) {
 	family, to := addressOf(t.Address)
-	key := pool{family: family, whole: t.Reset}
+	key := poolKey{family: family, fullHandshake: t.Reset}
 	if idle := c.idle[key]; len(idle) > 0 {
 		socket = idle[len(idle)-1]
 		c.idle[key] = idle[:len(idle)-1]
@@ -26,7 +26,7 @@ func (c *connector) connect(t Target) (socket int, err error) {
 	if err != nil {
 		return -1, err
 	}
-	prepare := closing(t, neverComplete)
+	prepare := closeOption(t, neverComplete)
 	if err := prepare(uintptr(socket)); err != nil {
 		return socket, err
 	}
@@ -39,7 +39,7 @@ func (c *connector) connect(t Target) (socket int, err error) {
 // reset ends the connection to t and keeps the socket for reuse.
 func (c *connector) reset(socket int, t Target) {
 	family, _ := addressOf(t.Address)
-	key := pool{family: family, whole: t.Reset}
+	key := poolKey{family: family, fullHandshake: t.Reset}
 	if len(c.idle[key]) == idleLimit {
 		_ = unix.Close(socket)
 		return

@@ -27,7 +27,7 @@ func neverComplete(socket uintptr) error {
 // markSocket sets the firewall mark of all packets of the socket.
 func markSocket(socket uintptr, mark uint32) error {
 	if err := unix.SetsockoptInt(int(socket), unix.SOL_SOCKET, unix.SO_MARK, int(mark)); err != nil {
-		return fmt.Errorf("%w: marking its packets: %w", errCannot, err)
+		return fmt.Errorf("%w: marking its packets: %w", errCannotCheck, err)
 	}
 	return bindSocket(socket, "")
 }
@@ -40,7 +40,7 @@ func bindSocket(socket uintptr, iface string) error {
 		err = errors.Join(err, unix.BindToDevice(int(socket), iface))
 	}
 	if err != nil {
-		return fmt.Errorf("%w: binding its socket to %q: %w", errCannot, iface, err)
+		return fmt.Errorf("%w: binding its socket to %q: %w", errCannotCheck, iface, err)
 	}
 	return nil
 }

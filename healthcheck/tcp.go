@@ -29,7 +29,7 @@ func (s TCP) checker() (Checker, error) {
 
 // checkHandshake checks only whether the server accepts a connection; see neverComplete.
 func checkHandshake(ctx context.Context, _ time.Time, t Target) Result {
-	conn, err := connect(ctx, "tcp", t, closing(t, neverComplete))
+	conn, err := connect(ctx, "tcp", t, closeOption(t, neverComplete))
 	if err != nil {
 		return connectResult(err)
 	}
@@ -40,13 +40,13 @@ func checkHandshake(ctx context.Context, _ time.Time, t Target) Result {
 func (s TCP) check(_ context.Context, _ time.Time, t Target, conn *session) Result {
 	const awaited = "the expected reply"
 	if _, err := conn.Write(s.Send); err != nil {
-		return talkResult(err, awaited)
+		return exchangeResult(err, awaited)
 	}
 	got, err := readUntil(conn, contains(s.Expect))
 	if err == nil {
 		return Result{Outcome: Pass, Reason: ReasonAnswered}
 	}
-	r := talkResult(err, awaited)
+	r := exchangeResult(err, awaited)
 	if len(got) > 0 {
 		// A replica, such as that of Redis, sends a different reply and keeps the connection open.
 		fromReplica := t.Leader && r.Reason == ReasonTimeout
@@ -66,12 +66,13 @@ func dialResult(err error) Result {
 	return connectResult(err)
 }
 
+// noPort begins the detail of a check that could not get a local port or address.
 const noPort = "no free local port or address: "
 
 // connectResult returns the result for a connection error.
 func connectResult(err error) Result {
 	switch {
-	case errors.Is(err, errCannot):
+	case errors.Is(err, errCannotCheck):
 		return cannotCheck(err)
 	case errors.Is(err, syscall.ECONNRESET):
 		// The server accepted the connection and then reset it. (A reset without acceptance is ECONNREFUSED.) The check

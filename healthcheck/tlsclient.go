@@ -51,9 +51,9 @@ var tlsVersions = map[string]uint16{
 // tlsClient is a compiled TLS.
 type tlsClient struct {
 	TLS
-	name   string // empty for the target's address
+	name   string // the server name to send and verify; empty means the target's address
 	config *tls.Config
-	roots  *pemFiles[*x509.CertPool]
+	roots  *pemFiles[*x509.CertPool] // the authorities in the file CA; unused if CA is empty
 }
 
 // client compiles the options for the given application protocols. The argument host is the default for
@@ -191,7 +191,7 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 
 // handshakeResult returns the result for a TLS handshake error.
 func handshakeResult(err error) Result {
-	if errors.Is(err, errCannot) {
+	if errors.Is(err, errCannotCheck) {
 		return cannotCheck(err)
 	}
 	if certificate, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
@@ -200,7 +200,7 @@ func handshakeResult(err error) Result {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return failure(ReasonMalformed, "not TLS")
 	}
-	r := talkResult(err, "the TLS handshake")
+	r := exchangeResult(err, "the TLS handshake")
 	if r.Reason == ReasonError {
 		r = failure(ReasonTLS, shorten(err.Error()))
 	}
@@ -216,5 +216,5 @@ func tlsAlert(err error) string {
 	return shorten("the server: " + remote.Err.Error())
 }
 
-// errCannot marks errors of this host, which do not depend on the server.
-var errCannot = errors.New("check cannot be made")
+// errCannotCheck marks errors of this host, which do not depend on the server.
+var errCannotCheck = errors.New("check cannot be made")

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// explainWithin is the timeout for the second check, which runs if a server does not answer at the virtual address. It
-// is less than abandonAfter.
-const explainWithin = 200 * time.Millisecond
+// directCheckTimeout is the timeout for the second check, which runs if a server does not answer at the virtual
+// address. It is less than abandonAfter.
+const directCheckTimeout = 200 * time.Millisecond
 
 // throughVIP wraps a Checker for targets with a Mark. If a server fails at the virtual address, its own address is
 // checked too. A server that answers only there lacks the virtual address, or cannot be reached at it.
@@ -21,6 +21,7 @@ func throughVIP(check Checker) Checker {
 		r := check(ctx, now, t)
 		switch r.Reason {
 		case ReasonTimeout, ReasonRefused, ReasonUnreachable, ReasonReset, ReasonClosed:
+			// The server has not answered, so its own address is worth a check.
 		default:
 			return r
 		}
@@ -32,7 +33,7 @@ func throughVIP(check Checker) Checker {
 		direct.Address = t.Real
 		direct.Real = t.Address
 		direct.Mark = 0
-		directCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), explainWithin)
+		directCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), directCheckTimeout)
 		defer cancel()
 		if second := check(directCtx, now, direct); second.Outcome != Pass {
 			return r
@@ -56,7 +57,7 @@ func connect(ctx context.Context, network string, t Target, prepare func(socket 
 	d := &net.Dialer{KeepAlive: -1} // no keep-alive probes
 	source, err := netip.ParseAddr(t.Source)
 	iface := ""
-	if err != nil {
+	if err != nil { // the source is the name of an interface, or empty
 		iface = t.Source
 	}
 	if t.Mark != 0 && !source.IsValid() {

@@ -37,7 +37,7 @@ func TestServerWithoutTheVirtualAddressIsNamed(t *testing.T) {
 	loading := hostile(t, says("-LOADING\r\n"))
 	ready := hostile(t, says("+PONG\r\n"))
 	want(t, through(t, "redis", loading, ready, patient), Fail, ReasonUnexpected, "LOADING")
-	// The server's own address must answer within explainWithin, which a busy machine may not manage at once.
+	// The server's own address must answer within directCheckTimeout, which a busy machine may not manage at once.
 	named := func(kind string, address, real netip.AddrPort, detail string) {
 		t.Helper()
 		testenv.Await(t, "the name of the address that does not answer", func() bool {
