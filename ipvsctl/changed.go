@@ -6,12 +6,12 @@ import "slices"
 // canonical.
 func Changed(a, b Table) []ServiceKey {
 	var keys []ServiceKey
-	for x, y := range pairs(a, b, (*Service).key, (*Service).key, ServiceKey.Compare) {
+	for inA, inB := range pairs(a, b, (*Service).key, (*Service).key, ServiceKey.Compare) {
 		switch {
-		case x == nil:
-			keys = append(keys, y.Key)
-		case y == nil || !same(x, y):
-			keys = append(keys, x.Key)
+		case inA == nil:
+			keys = append(keys, inB.Key)
+		case inB == nil || !equalServices(inA, inB):
+			keys = append(keys, inA.Key)
 		}
 	}
 	return keys
@@ -40,7 +40,7 @@ func (t Table) Replace(services Table) (changed Table) {
 	for _, s := range services {
 		i := t.search(s.Key)
 		found := i < len(t) && t[i].Key == s.Key
-		if found && !same(&t[i], &s) {
+		if found && !equalServices(&t[i], &s) {
 			t[i] = s
 			changed = append(changed, s)
 		}
@@ -48,9 +48,9 @@ func (t Table) Replace(services Table) (changed Table) {
 	return changed
 }
 
-// same reports whether two services are equal. It is fast if they share their destinations.
-func same(a, b *Service) bool {
-	if !a.sameHead(b) || len(a.Dests) != len(b.Dests) {
+// equalServices reports whether two services are equal. It is fast if they share their destinations.
+func equalServices(a, b *Service) bool {
+	if !a.sameSettings(b) || len(a.Dests) != len(b.Dests) {
 		return false
 	}
 	shared := len(a.Dests) > 0 && &a.Dests[0] == &b.Dests[0]

@@ -108,13 +108,14 @@ func ParseServiceKey(s string) (ServiceKey, error) {
 		return parseMarkKey(s, rest)
 	}
 	protocol, protocolErr := ParseProtocol(kind)
-	ap, err := netip.ParseAddrPort(rest)
-	if err = cmp.Or(protocolErr, err); err != nil {
+	ap, addressErr := netip.ParseAddrPort(rest)
+	if err := cmp.Or(protocolErr, addressErr); err != nil {
 		return ServiceKey{}, fmt.Errorf("reading service key %q: %w", s, err)
 	}
 	return ServiceKey{Protocol: protocol, Address: ap.Addr(), Port: ap.Port()}, nil
 }
 
+// parseMarkKey parses rest, the part of the key s after the word "fwmark".
 func parseMarkKey(s, rest string) (ServiceKey, error) {
 	number, family, _ := strings.Cut(rest, " ")
 	mark, err := strconv.ParseUint(number, 10, 32)

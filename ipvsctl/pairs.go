@@ -17,15 +17,15 @@ func pairs[A, B, K any](a []A, b []B, keyOfA func(*A) K, keyOfB func(*B) K, comp
 			default:
 				side = compare(keyOfA(&a[0]), keyOfB(&b[0]))
 			}
-			var x *A
-			var y *B
+			var inA *A
+			var inB *B
 			if side <= 0 {
-				x, a = next(a, keyOfA, compare)
+				inA, a = popFirst(a, keyOfA, compare)
 			}
 			if side >= 0 {
-				y, b = next(b, keyOfB, compare)
+				inB, b = popFirst(b, keyOfB, compare)
 			}
-			if !yield(x, y) {
+			if !yield(inA, inB) {
 				return
 			}
 		}
@@ -37,8 +37,8 @@ func servicePairs(desired Table, actual LiveTable) iter.Seq2[*Service, *LiveServ
 	return pairs(desired, actual, (*Service).key, (*LiveService).key, ServiceKey.Compare)
 }
 
-// next returns the first entry, and the rest of the list without further entries of the same key.
-func next[T, K any](list []T, keyOf func(*T) K, compare func(K, K) int) (first *T, rest []T) {
+// popFirst returns the first entry, and the rest of the list without further entries of the same key.
+func popFirst[T, K any](list []T, keyOf func(*T) K, compare func(K, K) int) (first *T, rest []T) {
 	first, rest = &list[0], list[1:]
 	for len(rest) > 0 && compare(keyOf(first), keyOf(&rest[0])) == 0 {
 		rest = rest[1:]

@@ -18,16 +18,16 @@ func plan(desired Table, actual LiveTable, owned func(ServiceKey) bool) []Op {
 	p := planner{changes: make([]Op, 0, growth(desired, actual))}
 	for want, live := range servicePairs(desired, actual) {
 		switch {
-		case live == nil:
-			p.changes = append(p.changes, Op{Kind: AddService, Service: want.canonicalHead()})
+		case live == nil: // desired, but not in the kernel
+			p.changes = append(p.changes, Op{Kind: AddService, Service: want.canonicalSettings()})
 			p.planDests(want, nil)
-		case want != nil:
-			current := live.canonicalHead()
-			if live.Irregular != "" || !current.sameHead(want) {
-				p.changes = append(p.changes, Op{Kind: UpdateService, Service: want.canonicalHead()})
+		case want != nil: // in both tables
+			current := live.canonicalSettings()
+			if live.Irregular != "" || !current.sameSettings(want) {
+				p.changes = append(p.changes, Op{Kind: UpdateService, Service: want.canonicalSettings()})
 			}
 			p.planDests(want, live.Dests)
-		case owned != nil && owned(live.Key):
+		case owned != nil && owned(live.Key): // in the kernel, but not desired
 			p.serviceDeletions = append(p.serviceDeletions, Op{Kind: DeleteService, Service: Service{Key: live.Key}})
 		}
 	}

@@ -82,12 +82,12 @@ func (r *Reconciler) reconcile(
 		if live, err = r.readBack(ctx, desired, live, todo, errs, read); err != nil {
 			return result, fmt.Errorf("reading the ipvs table back: %w", err)
 		}
-		rest := plan(desired, live, owned)
-		result.Failed = failures(todo, errs, rest, live)
-		if round == maxRounds || !stale(todo, errs) {
+		remaining := plan(desired, live, owned)
+		result.Failed = failures(todo, errs, remaining, live)
+		if round == maxRounds || !needsReplan(todo, errs) {
 			break
 		}
-		todo = rest
+		todo = remaining
 	}
 	result.Live = live
 	return result, nil
@@ -103,13 +103,13 @@ func (r *Reconciler) readBack(
 	errs []error,
 	read func(context.Context) (LiveTable, error),
 ) (live LiveTable, err error) {
-	keys := touched(ops)
+	keys := changedKeys(ops)
 	mostChanged := 2*len(keys) > len(before)
-	if stale(ops, errs) || mostChanged {
+	if needsReplan(ops, errs) || mostChanged {
 		if live, err = read(ctx); err != nil {
 			return nil, err
 		}
-		keys = missing(desired, live)
+		keys = missingKeys(desired, live)
 	} else {
 		live = slicesx.Filter(before, func(s LiveService) bool {
 			_, changed := slices.BinarySearchFunc(keys, s.Key, ServiceKey.Compare)
@@ -119,16 +119,16 @@ func (r *Reconciler) readBack(
 	if len(keys) == 0 {
 		return live, nil
 	}
-	rest, err := r.handle.ReadServices(ctx, keys)
-	live = append(live, rest...)
+	reread, err := r.handle.ReadServices(ctx, keys)
+	live = append(live, reread...)
 	slices.SortFunc(live, compareLiveServices)
 	return live, err
 }
 
-// missing returns the keys of the desired services that a list lacks. These services might still exist. The kernel
+// missingKeys returns the keys of the desired services that a list lacks. These services might still exist. The kernel
 // lists services in parts, and resumes by position in a hash table that all network namespaces share. So while a
 // container deletes its services, any listing might skip some of our services.
-func missing(desired Table, listed LiveTable) (keys []ServiceKey) {
+func missingKeys(desired Table, listed LiveTable) (keys []ServiceKey) {
 	for want, got := range servicePairs(desired, listed) {
 		if got == nil {
 			keys = append(keys, want.Key)
@@ -137,16 +137,16 @@ func missing(desired Table, listed LiveTable) (keys []ServiceKey) {
 	return keys
 }
 
-// touched returns the sorted keys of the services that the operations change.
-func touched(ops []Op) []ServiceKey {
+// changedKeys returns the sorted keys of the services that the operations change.
+func changedKeys(ops []Op) []ServiceKey {
 	keys := slicesx.Map(ops, func(op Op) ServiceKey { return op.Service.Key })
 	slices.SortFunc(keys, ServiceKey.Compare)
 	return slices.Compact(keys)
 }
 
-// stale reports whether an error shows that the table has changed since it was read, or that an answer of
+// needsReplan reports whether an error shows that the table has changed since it was read, or that an answer of
 // the kernel was lost. It ignores destinations that failed only because their service was not added.
-func stale(ops []Op, errs []error) bool {
+func needsReplan(ops []Op, errs []error) bool {
 	failedServices := make(map[ServiceKey]bool)
 	for i, err := range errs {
 		if err != nil && !ops[i].Kind.OnDest() {
@@ -167,10 +167,10 @@ func stale(ops []Op, errs []error) bool {
 	return false
 }
 
-// failures returns an OpError for each operation in the list rest, which holds the operations that are still necessary.
-// The causes are the errors of the previous attempt. The argument live is the table after that attempt.
-func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
-	if len(rest) == 0 {
+// failures returns an OpError for each remaining operation, that is, for each one that is still necessary. The causes
+// come from the previous attempt, in which ops returned errs. The argument live is the table after that attempt.
+func failures(ops []Op, errs []error, remaining []Op, live LiveTable) []OpError {
+	if len(remaining) == 0 {
 		return nil
 	}
 	type object struct {
@@ -191,8 +191,8 @@ func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
 		}
 	}
 
-	failed := make([]OpError, len(rest))
-	for i, op := range rest {
+	failed := make([]OpError, len(remaining))
+	for i, op := range remaining {
 		err := causes[objectOf(op)]
 		serviceErr := causes[object{service: op.Service.Key}]
 		lacksService := op.Kind == AddDest && errors.Is(err, ErrNoService)
@@ -200,15 +200,15 @@ func failures(ops []Op, errs []error, rest []Op, live LiveTable) []OpError {
 			err = fmt.Errorf("its service was not added: %w", serviceErr)
 		}
 		if err == nil {
-			err = ignored(op, live)
+			err = notTakenError(op, live)
 		}
 		failed[i] = OpError{Op: op, Err: err}
 	}
 	return failed
 }
 
-// ignored returns the error of an operation that the kernel has not executed, although it reported success.
-func ignored(op Op, live LiveTable) error {
+// notTakenError returns the error of an operation that the kernel has not executed, although it reported success.
+func notTakenError(op Op, live LiveTable) error {
 	service, _ := live.Find(op.Service.Key)
 	otherTunnel := func(d LiveDest) bool { return d.Key == op.Dest.Key && d.Tunnel != op.Dest.Tunnel }
 	if slices.ContainsFunc(service.Dests, otherTunnel) {

@@ -35,8 +35,8 @@ func (t Table) isCanonical() bool {
 func compareServices(a, b Service) int { return a.Key.Compare(b.Key) }
 func compareDests(a, b Dest) int       { return a.Key.Compare(b.Key) }
 
-// sameHead reports whether two services are equal, apart from their destinations.
-func (s *Service) sameHead(o *Service) bool {
+// sameSettings reports whether two services are equal, apart from their destinations.
+func (s *Service) sameSettings(o *Service) bool {
 	return s.Key == o.Key &&
 		s.Scheduler == o.Scheduler &&
 		s.Flags == o.Flags &&
@@ -46,8 +46,8 @@ func (s *Service) sameHead(o *Service) bool {
 		s.Engine == o.Engine
 }
 
-// canonicalHead returns the service in canonical form without its destinations.
-func (s Service) canonicalHead() Service {
+// canonicalSettings returns the service in canonical form without its destinations.
+func (s Service) canonicalSettings() Service {
 	s.Dests = nil
 	s.Key.Address = s.Key.Address.Unmap()
 	s.Scheduler = cmp.Or(s.Scheduler, DefaultScheduler)
@@ -60,6 +60,7 @@ func (s Service) canonicalHead() Service {
 	return s
 }
 
+// hostPrefix returns the prefix length of a single address.
 func hostPrefix(f Family) uint8 {
 	if f == IPv6 {
 		return 128
@@ -68,7 +69,7 @@ func hostPrefix(f Family) uint8 {
 }
 
 func (s Service) canonical() Service {
-	c := s.canonicalHead()
+	c := s.canonicalSettings()
 	c.Dests = make([]Dest, len(s.Dests))
 	for i, d := range s.Dests {
 		c.Dests[i] = d.canonical(c.Key)
@@ -78,7 +79,7 @@ func (s Service) canonical() Service {
 }
 
 func (s *Service) isCanonical() bool {
-	if c := s.canonicalHead(); !c.sameHead(s) {
+	if c := s.canonicalSettings(); !c.sameSettings(s) {
 		return false
 	}
 	for i := range s.Dests {

@@ -24,8 +24,8 @@ type TimeoutHandle interface {
 // HeldTimeouts records changed timeouts: their original values, and the new ones. Both are zero for
 // timeouts that were not changed.
 type HeldTimeouts struct {
-	Earlier Timeouts `json:"earlier"`
-	Set     Timeouts `json:"set"`
+	Earlier Timeouts `json:"earlier"` // the values before our first change
+	Set     Timeouts `json:"set"`     // the values that we set
 }
 
 // Plan returns the timeouts to set, and the updated record. A timeout that is no longer desired is restored to its
@@ -33,33 +33,34 @@ type HeldTimeouts struct {
 func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeouts) {
 	held = h
 	for _, f := range timeoutFields {
-		want := *f.of(&desired)
-		now := *f.of(&live)
-		earlier := f.of(&held.Earlier)
-		ours := f.of(&held.Set)
+		want := *f.field(&desired)
+		current := *f.field(&live)
+		original := f.field(&held.Earlier)
+		ours := f.field(&held.Set)
 		switch {
 		case want != 0:
-			if *earlier == 0 {
-				*earlier = now
+			if *original == 0 { // not recorded yet
+				*original = current
 			}
 			*ours = want
-			if now != want {
-				*f.of(&set) = want
+			if current != want {
+				*f.field(&set) = want
 			}
-		case *earlier != 0:
-			if now == *ours && now != *earlier {
-				*f.of(&set) = *earlier
+		case *original != 0: // recorded, but no longer desired
+			stillOurs := current == *ours
+			if stillOurs && current != *original {
+				*f.field(&set) = *original
 			}
-			*earlier, *ours = 0, 0
+			*original, *ours = 0, 0
 		}
 	}
 	return set, held
 }
 
-// KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. The function keep
-// must save the record. It is called before a timeout is changed, and again after a timeout was restored.
+// KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. The function save
+// must store the record. It is called before a timeout is changed, and again after a timeout was restored.
 func KeepTimeouts(
-	ctx context.Context, h TimeoutHandle, held HeldTimeouts, desired Timeouts, keep func(HeldTimeouts) error,
+	ctx context.Context, h TimeoutHandle, held HeldTimeouts, desired Timeouts, save func(HeldTimeouts) error,
 ) (Timeouts, error) {
 	live, err := h.Timeouts(ctx)
 	if err != nil {
@@ -68,7 +69,7 @@ func KeepTimeouts(
 	set, next := held.Plan(desired, live)
 
 	// Keep each original value in the record until it is restored.
-	if err := keep(next.filledFrom(held)); err != nil {
+	if err := save(next.filledFrom(held)); err != nil {
 		return Timeouts{}, err
 	}
 
@@ -81,30 +82,30 @@ func KeepTimeouts(
 		}
 	}
 	for _, f := range timeoutFields {
-		want := *f.of(&set)
-		got := *f.of(&live)
+		want := *f.field(&set)
+		got := *f.field(&live)
 		if want != 0 && got != want {
 			return set, fmt.Errorf("timeout %s = %v: %w: %v", f.name, want, ErrNotTaken, got)
 		}
 	}
-	return set, keep(next)
+	return set, save(next)
 }
 
 // filledFrom returns h with the entries of previous for the timeouts that h does not record.
 func (h HeldTimeouts) filledFrom(previous HeldTimeouts) HeldTimeouts {
 	for _, f := range timeoutFields {
-		if *f.of(&h.Earlier) == 0 {
-			*f.of(&h.Earlier) = *f.of(&previous.Earlier)
-			*f.of(&h.Set) = *f.of(&previous.Set)
+		if *f.field(&h.Earlier) == 0 {
+			*f.field(&h.Earlier) = *f.field(&previous.Earlier)
+			*f.field(&h.Set) = *f.field(&previous.Set)
 		}
 	}
 	return h
 }
 
-// timeoutFields lists the fields of Timeouts. The function of returns a pointer to the field.
+// timeoutFields lists the fields of Timeouts. Each entry has a function that returns a pointer to its field.
 var timeoutFields = []struct {
-	name string
-	of   func(*Timeouts) *time.Duration
+	name  string
+	field func(*Timeouts) *time.Duration
 }{
 	{"tcp", func(t *Timeouts) *time.Duration { return &t.TCP }},
 	{"tcp_fin", func(t *Timeouts) *time.Duration { return &t.TCPFin }},
@@ -115,7 +116,7 @@ var timeoutFields = []struct {
 func (t Timeouts) String() string {
 	var parts []string
 	for _, f := range timeoutFields {
-		if d := *f.of(&t); d != 0 {
+		if d := *f.field(&t); d != 0 {
 			parts = append(parts, fmt.Sprintf("%s %v", f.name, d))
 		}
 	}

@@ -37,23 +37,24 @@ func (p *problems) add(err error) {
 	}
 }
 
-func (p *problems) refuse(bad bool, format string, args ...any) {
+// addIf adds an error if bad is true.
+func (p *problems) addIf(bad bool, format string, args ...any) {
 	if bad {
 		p.add(fmt.Errorf(format, args...))
 	}
 }
 
 func (s *Service) validate(duplicate bool) (p problems) {
-	p.refuse(duplicate, "is in the table twice")
+	p.addIf(duplicate, "is in the table twice")
 	p.add(s.Key.validate())
 	p.add(validateName("scheduler", s.Scheduler))
 	p.add(validateName("persistence engine", s.Engine))
 	p.add(s.validateFlags())
 	p.add(s.validatePersistence())
 	if s.Key.FWMark == 0 {
-		p.refuse(s.OnePacket && s.Key.Protocol != UDP,
+		p.addIf(s.OnePacket && s.Key.Protocol != UDP,
 			"one-packet scheduling works with udp and firewall marks, not with %v", s.Key.Protocol)
-		p.refuse(s.Key.Port == 0 && s.Persistence == 0, "port 0, which stands for every port, needs persistence")
+		p.addIf(s.Key.Port == 0 && s.Persistence == 0, "port 0, which stands for every port, needs persistence")
 	}
 	for i, d := range s.Dests { // sorted, so a duplicate follows the original
 		repeated := i > 0 && d.Key == s.Dests[i-1].Key
@@ -73,7 +74,7 @@ func (k ServiceKey) validate() error {
 	case k.Protocol != TCP && k.Protocol != UDP && k.Protocol != SCTP:
 		return fmt.Errorf("%v is not one of tcp, udp, sctp", k.Protocol)
 	}
-	return unicast(k.Address)
+	return validateUnicast(k.Address)
 }
 
 // validateMark checks the key of a firewall-mark service.
@@ -87,7 +88,7 @@ func (k ServiceKey) validateMark() error {
 	return nil
 }
 
-func unicast(a netip.Addr) error {
+func validateUnicast(a netip.Addr) error {
 	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
 	switch {
 	case !a.IsValid():
@@ -147,36 +148,37 @@ func (s *Service) validatePersistence() error {
 }
 
 func (d *Dest) validate(service ServiceKey, duplicate bool) (p problems) {
-	p.refuse(duplicate, "is in the service twice")
-	p.add(unicast(d.Key.Address))
-	p.refuse(d.Key.Address.Is6() && d.Key.Address.IsLinkLocalUnicast(),
+	p.addIf(duplicate, "is in the service twice")
+	p.add(validateUnicast(d.Key.Address))
+	p.addIf(d.Key.Address.Is6() && d.Key.Address.IsLinkLocalUnicast(),
 		"ipvs cannot reach a link-local address, because it stores no interface")
-	p.refuse(d.Forward > Local, "%v is not one of dr, tun, nat, local", d.Forward)
-	p.refuse(d.Weight > MaxWeight, "weight %d is above %d", d.Weight, MaxWeight)
-	p.refuse(d.Lower > d.Upper, "lower threshold %d is above the upper threshold %d", d.Lower, d.Upper)
+	p.addIf(d.Forward > Local, "%v is not one of dr, tun, nat, local", d.Forward)
+	p.addIf(d.Weight > MaxWeight, "weight %d is above %d", d.Weight, MaxWeight)
+	p.addIf(d.Lower > d.Upper, "lower threshold %d is above the upper threshold %d", d.Lower, d.Upper)
 
-	family := service.AddressFamily()
-	own := FamilyOf(d.Key.Address)
-	bothKnown := family != 0 && own != 0
-	mixedFamilies := bothKnown && own != family
-	p.refuse(d.Forward != TUN && mixedFamilies,
-		"an %v destination in an %v service requires forwarding method tun, not %v", own, family, d.Forward)
-	p.refuse(d.Forward != NAT && d.Key.Port != service.Port,
+	serviceFamily := service.AddressFamily()
+	destFamily := FamilyOf(d.Key.Address)
+	bothKnown := serviceFamily != 0 && destFamily != 0
+	mixedFamilies := bothKnown && destFamily != serviceFamily
+	p.addIf(d.Forward != TUN && mixedFamilies,
+		"an %v destination in an %v service requires forwarding method tun, not %v",
+		destFamily, serviceFamily, d.Forward)
+	p.addIf(d.Forward != NAT && d.Key.Port != service.Port,
 		"forwarding method %v keeps the port, so the port of the destination must be %d", d.Forward, service.Port)
 
 	t := d.Tunnel
 	switch {
 	case d.Forward != TUN:
-		p.refuse(t != Tunnel{}, "tunnel options have no effect with forwarding by %v", d.Forward)
+		p.addIf(t != Tunnel{}, "tunnel options have no effect with forwarding by %v", d.Forward)
 	case t.Type > GRE:
 		p.add(fmt.Errorf("%v is not one of ipip, gue, gre", t.Type))
 	default:
-		p.refuse(t.Type == GUE && t.Port == 0, "tunnel type gue needs a port")
-		p.refuse(t.Type != GUE && t.Port != 0, "tunnel type %v has no port", t.Type)
+		p.addIf(t.Type == GUE && t.Port == 0, "tunnel type gue needs a port")
+		p.addIf(t.Type != GUE && t.Port != 0, "tunnel type %v has no port", t.Type)
 		unknown := t.Flags &^ tunnelFlags[t.Type]
-		p.refuse(unknown != 0, "tunnel type %v does not have the flags %#x", t.Type, uint16(unknown))
+		p.addIf(unknown != 0, "tunnel type %v does not have the flags %#x", t.Type, uint16(unknown))
 		const bothChecksums = TunnelChecksum | TunnelRemoteChecksum
-		p.refuse(t.Flags&bothChecksums == bothChecksums, "tunnel checksums are either local or remote, not both")
+		p.addIf(t.Flags&bothChecksums == bothChecksums, "tunnel checksums are either local or remote, not both")
 	}
 	return p
 }

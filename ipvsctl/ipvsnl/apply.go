@@ -41,20 +41,20 @@ func (l *link) apply(ctx context.Context, ops []ipvsctl.Op, errs []error) error 
 	for b := range batches {
 		verdicts := make([]error, len(b.indices))
 		err := l.send(ctx, &b.requests, verdicts)
-		complete := err == nil
+		allAnswered := err == nil
 		sent := !errors.Is(err, errNotSent)
-		gone := false
-		if complete {
-			gone, err = l.familyGone(ctx, verdicts)
+		familyGone := false
+		if allAnswered {
+			familyGone, err = l.familyGone(ctx, verdicts)
 		}
-		for i, op := range b.indices {
+		for i, opIndex := range b.indices {
 			switch {
 			case verdicts[i] != nil:
-				errs[op] = verdict(&ops[op], verdicts[i], gone)
-			case complete:
-				errs[op] = nil
+				errs[opIndex] = explainOp(&ops[opIndex], verdicts[i], familyGone)
+			case allAnswered:
+				errs[opIndex] = nil
 			case sent:
-				errs[op] = fmt.Errorf("%w: %w", ipvsctl.ErrOutcomeUnknown, err)
+				errs[opIndex] = fmt.Errorf("%w: %w", ipvsctl.ErrOutcomeUnknown, err)
 			}
 		}
 		if err != nil {
@@ -66,7 +66,7 @@ func (l *link) apply(ctx context.Context, ops []ipvsctl.Op, errs []error) error 
 
 // batch holds the requests that are sent in one system call.
 type batch struct {
-	indices  []int // of the operations
+	indices  []int // request i encodes the operation ops[indices[i]]
 	requests messages
 }
 
@@ -79,12 +79,12 @@ func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 	done.Go(func() {
 		defer close(batches)
 		var buffers [2]batch // the kernel executes one while the other is encoded
-		free := 0
-		size := firstBatch
+		free := 0            // the index of the buffer that the kernel is not executing
+		size := firstBatchSize
 		for begin := 0; begin < len(ops); {
 			b := &buffers[free]
-			begin = b.fill(ops, errs, begin, min(size, l.batch), l.maxBytes)
-			size = maxBatch
+			begin = b.fill(ops, errs, begin, min(size, l.maxRequests), l.maxBytes)
+			size = maxBatchSize
 			if len(b.indices) == 0 {
 				continue
 			}
@@ -102,18 +102,18 @@ func (l *link) encode(ops []ipvsctl.Op, errs []error) (<-chan *batch, func()) {
 	}
 }
 
-// firstBatch is the number of requests in the first batch. It is small, because the kernel is idle until it
+// firstBatchSize is the number of requests in the first batch. It is small, because the kernel is idle until it
 // arrives.
-const firstBatch = 100
+const firstBatchSize = 100
 
-// fill encodes operations, starting with ops[begin], until the batch is full. The argument most limits the number of
-// requests, and maxBytes roughly limits their total size. fill returns the index of the next operation.
-func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, most, maxBytes int) (end int) {
-	const longest = 1024 // more than any request
+// fill encodes operations, starting with ops[begin], until the batch is full. A batch holds at most maxRequests
+// requests, and roughly maxBytes bytes. fill returns the index of the next operation.
+func (b *batch) fill(ops []ipvsctl.Op, errs []error, begin, maxRequests, maxBytes int) (end int) {
+	const maxRequestBytes = 1024 // more than any request
 	b.indices = b.indices[:0]
 	b.requests.reset()
 	for end = begin; end < len(ops); end++ {
-		full := len(b.indices) >= most || len(b.requests.bytes) >= maxBytes-longest
+		full := len(b.indices) >= maxRequests || len(b.requests.bytes) >= maxBytes-maxRequestBytes
 		if full {
 			break
 		}

@@ -28,12 +28,12 @@ const (
 	cmdGetDaemon = 11
 )
 
-// maxInterface is the maximum length of an interface name (IFNAMSIZ without its NUL).
-const maxInterface = 15
+// maxInterfaceLen is the maximum length of an interface name (IFNAMSIZ without its NUL).
+const maxInterfaceLen = 15
 
 // daemon appends a request about a daemon. It includes the settings if full is true, and otherwise only the role.
 func (b *buffer) daemon(cmd uint8, d ipvsctl.SyncDaemon, full bool) error {
-	if d.Interface == "" || len(d.Interface) > maxInterface {
+	if d.Interface == "" || len(d.Interface) > maxInterfaceLen {
 		return fmt.Errorf("%w: %q is not the name of an interface", ipvsctl.ErrInvalid, d.Interface)
 	}
 	d = d.Canonical()

@@ -86,9 +86,9 @@ func parseConnection(line string) (ipvsctl.Connection, error) {
 	c.Protocol, _ = ipvsctl.ParseProtocol(strings.ToLower(words[protocolColumn]))
 	for i, to := range []*netip.AddrPort{&c.Client, &c.Virtual, &c.Dest} {
 		column := clientColumn + 2*i
-		address, err := hexAddress(words[column])
+		address, addressErr := hexAddress(words[column])
 		port, portErr := strconv.ParseUint(words[column+1], 16, 16)
-		if err := errors.Join(err, portErr); err != nil {
+		if err := errors.Join(addressErr, portErr); err != nil {
 			return c, fmt.Errorf("%q: %w", line, err)
 		}
 		*to = netip.AddrPortFrom(address, uint16(port))

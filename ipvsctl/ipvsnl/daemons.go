@@ -81,5 +81,5 @@ func explainDaemon(d ipvsctl.SyncDaemon, err error) error {
 		return newKernelError(ipvsctl.ErrInvalid, err,
 			"the group must be multicast, and no service may have a destination of the other address family")
 	}
-	return general(err)
+	return explainCommon(err)
 }

@@ -48,26 +48,29 @@ func padded(length int) int { return (length + attrAlignment - 1) &^ (attrAlignm
 // value is the value of an attribute.
 type value []byte
 
-func (v value) need(n int) error {
+// checkLength returns an error unless the value has exactly n bytes.
+func (v value) checkLength(n int) error {
 	if len(v) != n {
 		return fmt.Errorf("%d bytes instead of %d", len(v), n)
 	}
 	return nil
 }
 
-// fixed reads a value with a fixed size.
-func fixed[T any](v value, size int, read func([]byte) T, to *T) error {
-	if err := v.need(size); err != nil {
+// decodeFixed reads a value with a fixed size.
+func decodeFixed[T any](v value, size int, read func([]byte) T, to *T) error {
+	if err := v.checkLength(size); err != nil {
 		return err
 	}
 	*to = read(v)
 	return nil
 }
 
-func (v value) u8(to *uint8) error    { return fixed(v, 1, func(b []byte) uint8 { return b[0] }, to) }
-func (v value) u16(to *uint16) error  { return fixed(v, 2, binary.NativeEndian.Uint16, to) }
-func (v value) be16(to *uint16) error { return fixed(v, 2, binary.BigEndian.Uint16, to) }
-func (v value) u32(to *uint32) error  { return fixed(v, 4, binary.NativeEndian.Uint32, to) }
+func (v value) u8(to *uint8) error {
+	return decodeFixed(v, 1, func(b []byte) uint8 { return b[0] }, to)
+}
+func (v value) u16(to *uint16) error  { return decodeFixed(v, 2, binary.NativeEndian.Uint16, to) }
+func (v value) be16(to *uint16) error { return decodeFixed(v, 2, binary.BigEndian.Uint16, to) }
+func (v value) u32(to *uint32) error  { return decodeFixed(v, 4, binary.NativeEndian.Uint32, to) }
 
 // counter reads 32 or 64 bits.
 func (v value) counter(to *uint64) error {
@@ -133,7 +136,7 @@ type rawService struct {
 
 func decodeService(message []byte) (ipvsctl.LiveService, error) {
 	var raw rawService
-	if err := eachNested(message, attrService, "service", raw.take); err != nil {
+	if err := eachNested(message, attrService, "service", raw.setAttr); err != nil {
 		return ipvsctl.LiveService{}, err
 	}
 	key, err := raw.key()
@@ -152,7 +155,8 @@ func decodeService(message []byte) (ipvsctl.LiveService, error) {
 	return live, err
 }
 
-func (r *rawService) take(typ uint16, v value) error {
+// setAttr stores one attribute. It ignores unknown types.
+func (r *rawService) setAttr(typ uint16, v value) error {
 	switch typ {
 	case svcFamily:
 		return v.u16(&r.af)
@@ -167,7 +171,7 @@ func (r *rawService) take(typ uint16, v value) error {
 	case svcScheduler:
 		return v.text(&r.live.Scheduler)
 	case svcFlags:
-		if err := v.need(8); err != nil { // the flags and their mask
+		if err := v.checkLength(8); err != nil { // the flags and their mask
 			return err
 		}
 		return v[:4].u32(&r.flags)
@@ -175,7 +179,7 @@ func (r *rawService) take(typ uint16, v value) error {
 		return v.u32(&r.timeout)
 	case svcNetmask:
 		r.netmask = v
-		return v.need(4)
+		return v.checkLength(4)
 	case svcStats:
 		r.stats = attributes(v)
 	case svcEngine:
@@ -226,7 +230,7 @@ func (r *rawService) persistencePrefix() (prefix uint8, irregular string) {
 // send a family for the destination, which then has the family of the service.
 func decodeDest(message []byte, family ipvsctl.Family) (ipvsctl.LiveDest, error) {
 	raw := rawDest{af: afOf(family)}
-	if err := eachNested(message, attrDest, "destination", raw.take); err != nil {
+	if err := eachNested(message, attrDest, "destination", raw.setAttr); err != nil {
 		return ipvsctl.LiveDest{}, err
 	}
 	a, err := address(raw.address, raw.af)
@@ -238,6 +242,7 @@ func decodeDest(message []byte, family ipvsctl.Family) (ipvsctl.LiveDest, error)
 	return raw.live, err
 }
 
+// rawDest collects the attributes of a destination, like rawService.
 type rawDest struct {
 	live           ipvsctl.LiveDest
 	af             uint16
@@ -245,7 +250,8 @@ type rawDest struct {
 	stats, stats64 attributes
 }
 
-func (r *rawDest) take(typ uint16, v value) error {
+// setAttr stores one attribute. It ignores unknown types.
+func (r *rawDest) setAttr(typ uint16, v value) error {
 	d := &r.live
 	switch typ {
 	case dstAddress:
@@ -296,8 +302,9 @@ func forwardOf(n uint32) ipvsctl.Forward {
 
 // decodeStats prefers the 64-bit form, because the 32-bit counters overflow. Kernels before 4.1 do not send it.
 func decodeStats(stats, stats64 attributes) (ipvsctl.Stats, error) {
-	if stats64 == nil {
-		stats64 = stats
+	encoded := stats64
+	if encoded == nil {
+		encoded = stats
 	}
 	var s ipvsctl.Stats
 	fields := [...]*uint64{
@@ -312,7 +319,7 @@ func decodeStats(stats, stats64 attributes) (ipvsctl.Stats, error) {
 		statInByteRate:    &s.InBytesPerSec,
 		statOutByteRate:   &s.OutBytesPerSec,
 	}
-	err := stats64.each("statistic", func(typ uint16, v value) error {
+	err := encoded.each("statistic", func(typ uint16, v value) error {
 		if typ == 0 || int(typ) >= len(fields) {
 			return nil
 		}

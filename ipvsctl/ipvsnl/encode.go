@@ -23,7 +23,7 @@ type buffer []byte
 
 func (b *buffer) attr(typ uint16, data ...byte) {
 	var head [attrHeaderLength]byte
-	attrHead(head[:], attrHeaderLength+len(data), typ)
+	putAttrHeader(head[:], attrHeaderLength+len(data), typ)
 	*b = append(*b, head[:]...)
 	*b = append(*b, data...)
 	for len(*b)%attrAlignment != 0 {
@@ -31,28 +31,29 @@ func (b *buffer) attr(typ uint16, data ...byte) {
 	}
 }
 
-func attrHead(d []byte, length int, typ uint16) {
+// putAttrHeader writes the header of an attribute to d. The length includes the header, but not the padding.
+func putAttrHeader(d []byte, length int, typ uint16) {
 	binary.NativeEndian.PutUint16(d, uint16(length))
 	binary.NativeEndian.PutUint16(d[2:], typ)
 }
 
 func (b *buffer) u16(typ, v uint16) {
 	var d [8]byte
-	attrHead(d[:], attrHeaderLength+2, typ)
+	putAttrHeader(d[:], attrHeaderLength+2, typ)
 	binary.NativeEndian.PutUint16(d[attrHeaderLength:], v)
 	*b = append(*b, d[:]...)
 }
 
 func (b *buffer) be16(typ, v uint16) {
 	var d [8]byte
-	attrHead(d[:], attrHeaderLength+2, typ)
+	putAttrHeader(d[:], attrHeaderLength+2, typ)
 	binary.BigEndian.PutUint16(d[attrHeaderLength:], v)
 	*b = append(*b, d[:]...)
 }
 
 func (b *buffer) u32(typ uint16, v uint32) {
 	var d [8]byte
-	attrHead(d[:], len(d), typ)
+	putAttrHeader(d[:], len(d), typ)
 	binary.NativeEndian.PutUint32(d[attrHeaderLength:], v)
 	*b = append(*b, d[:]...)
 }
@@ -60,7 +61,7 @@ func (b *buffer) u32(typ uint16, v uint32) {
 // u32s appends an attribute with two numbers.
 func (b *buffer) u32s(typ uint16, v, w uint32) {
 	var d [12]byte
-	attrHead(d[:], len(d), typ)
+	putAttrHeader(d[:], len(d), typ)
 	binary.NativeEndian.PutUint32(d[attrHeaderLength:], v)
 	binary.NativeEndian.PutUint32(d[attrHeaderLength+4:], w)
 	*b = append(*b, d[:]...)
@@ -69,7 +70,7 @@ func (b *buffer) u32s(typ uint16, v, w uint32) {
 // text appends a NUL-terminated string.
 func (b *buffer) text(typ uint16, s string) {
 	var head [attrHeaderLength]byte
-	attrHead(head[:], attrHeaderLength+len(s)+1, typ)
+	putAttrHeader(head[:], attrHeaderLength+len(s)+1, typ)
 	*b = append(*b, head[:]...)
 	*b = append(*b, s...)
 
@@ -81,7 +82,7 @@ func (b *buffer) text(typ uint16, s string) {
 // address appends 16 bytes. Every kernel accepts that length for both families.
 func (b *buffer) address(typ uint16, a netip.Addr) {
 	var d [attrHeaderLength + 16]byte
-	attrHead(d[:], len(d), typ)
+	putAttrHeader(d[:], len(d), typ)
 	if a.Is4() {
 		v4 := a.As4()
 		copy(d[attrHeaderLength:], v4[:])
@@ -95,7 +96,7 @@ func (b *buffer) address(typ uint16, a netip.Addr) {
 // open starts an attribute that contains others. The result is the argument for close.
 func (b *buffer) open(typ uint16) (start int) {
 	var head [attrHeaderLength]byte
-	attrHead(head[:], 0, typ|nested)
+	putAttrHeader(head[:], 0, typ|nested)
 	*b = append(*b, head[:]...)
 	return len(*b) - len(head)
 }
@@ -163,9 +164,9 @@ func checkEncodable(op *ipvsctl.Op, full bool) error {
 		if seconds := op.Service.Persistence / time.Second; seconds < 0 || seconds > math.MaxInt32 {
 			return fmt.Errorf("%w: persistence %v", ipvsctl.ErrRange, op.Service.Persistence)
 		}
-		if most := prefixLimit(k); op.Service.PersistencePrefix > most {
+		if limit := prefixLimit(k); op.Service.PersistencePrefix > limit {
 			return fmt.Errorf("%w: persistence prefix %d is longer than %d",
-				ipvsctl.ErrInvalid, op.Service.PersistencePrefix, most)
+				ipvsctl.ErrInvalid, op.Service.PersistencePrefix, limit)
 		}
 	}
 	return nil
@@ -253,10 +254,12 @@ func (b *buffer) dest(d *ipvsctl.Dest, full bool) {
 	}
 }
 
+// forwardNumbers maps each forwarding method to the kernel's number for it.
 var forwardNumbers = [...]uint32{
 	ipvsctl.DR: fwdDirect, ipvsctl.TUN: fwdTunnel, ipvsctl.NAT: fwdNAT, ipvsctl.Local: fwdLocal,
 }
 
+// afOf returns the kernel's AF_* number of a family.
 func afOf(f ipvsctl.Family) uint16 {
 	if f == ipvsctl.IPv6 {
 		return afInet6

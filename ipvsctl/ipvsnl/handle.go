@@ -22,7 +22,7 @@ type Handle struct {
 
 	mu        sync.Mutex
 	link      *link // nil until needed, and after a failure
-	loadTried bool  // true after loadModule was called, until the netlink family exists
+	loadTried bool  // loadModule was called, and the netlink family has not been found since
 	closed    bool
 }
 
@@ -65,10 +65,11 @@ func (h *Handle) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.closed = true
-	return h.drop()
+	return h.closeLink()
 }
 
-func (h *Handle) drop() error {
+// closeLink closes the link, if there is one. The caller must hold h.mu.
+func (h *Handle) closeLink() error {
 	if h.link == nil {
 		return nil
 	}
@@ -109,7 +110,7 @@ func (h *Handle) transact(ctx context.Context, fn func(*link) error) error {
 	_, refused := isVerdict(err)
 	linkFailed := err != nil && !refused
 	if ctxErr != nil || linkFailed {
-		_ = h.drop()
+		_ = h.closeLink()
 	}
 	interrupted := err != nil && ctxErr != nil
 	if interrupted && !errors.Is(err, ctxErr) {
@@ -126,10 +127,10 @@ func (h *Handle) Read(ctx context.Context) (ipvsctl.LiveTable, error) {
 // ReadServices implements ipvsctl.Handle.
 func (h *Handle) ReadServices(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	return h.read(ctx, func(l *link) (ipvsctl.LiveTable, error) {
-		if len(keys) > listFrom {
-			return l.pick(ctx, keys)
+		if len(keys) > maxSingleReads {
+			return l.listAndFilter(ctx, keys)
 		}
-		return l.find(ctx, keys)
+		return l.getEach(ctx, keys)
 	})
 }
 
@@ -150,9 +151,9 @@ func (h *Handle) read(
 	return table, nil
 }
 
-// If more than listFrom services are requested, ReadServices reads the list of all services instead of each one
-// separately. Before a takeover, the table contains none of the requested services, so the list is short.
-const listFrom = 200
+// maxSingleReads is the largest number of services that ReadServices reads one by one. For more, it reads the list of
+// all services. Before a takeover, the table contains none of the requested services, so the list is short.
+const maxSingleReads = 200
 
 // list reads all services without their destinations.
 func (l *link) list(ctx context.Context) (ipvsctl.LiveTable, error) {
@@ -161,8 +162,8 @@ func (l *link) list(ctx context.Context) (ipvsctl.LiveTable, error) {
 	return services, explain("listing the services", err)
 }
 
-// pick reads all services and returns those with the given keys.
-func (l *link) pick(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+// listAndFilter reads all services and returns those with the given keys.
+func (l *link) listAndFilter(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	wanted := make(map[ipvsctl.ServiceKey]bool, len(keys))
 	for _, key := range keys {
 		wanted[key] = true
@@ -171,8 +172,8 @@ func (l *link) pick(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.Liv
 	return slices.DeleteFunc(all, func(s ipvsctl.LiveService) bool { return !wanted[s.Key] }), err
 }
 
-// find reads the given services one by one, and skips those that do not exist.
-func (l *link) find(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
+// getEach reads the given services one by one, and skips those that do not exist.
+func (l *link) getEach(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	found := make(ipvsctl.LiveTable, 0, len(keys))
 	for _, key := range keys {
 		b := newRequest(cmdGetService)

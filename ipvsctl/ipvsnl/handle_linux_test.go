@@ -118,7 +118,7 @@ func TestLostVerdictsAreUnknownAndTheRestIsNotTried(t *testing.T) {
 	}
 	for i, err := range errs {
 		unknown := errors.Is(err, ipvsctl.ErrOutcomeUnknown)
-		if unknown != (i < firstBatch) || !errors.Is(err, unix.ENOBUFS) {
+		if unknown != (i < firstBatchSize) || !errors.Is(err, unix.ENOBUFS) {
 			t.Fatalf("operation %d = %v, want ENOBUFS, its outcome unknown only in the first batch", i, err)
 		}
 	}
@@ -128,8 +128,8 @@ func TestLostVerdictsAreUnknownAndTheRestIsNotTried(t *testing.T) {
 	if err != nil || result.Err() != nil || len(result.Live) != 750 {
 		t.Errorf("Reconcile = %d services, %v, %v", len(result.Live), err, result.Err())
 	}
-	if len(result.Ops) != len(ops)-firstBatch {
-		t.Errorf("reconciling took %d operations, want the %d that were not done", len(result.Ops), len(ops)-firstBatch)
+	if len(result.Ops) != len(ops)-firstBatchSize {
+		t.Errorf("reconciling took %d operations, want the %d that were not done", len(result.Ops), len(ops)-firstBatchSize)
 	}
 	if k.dials != dials+1 {
 		t.Errorf("%d sockets were opened after the loss, want 1", k.dials-dials)
@@ -155,14 +155,14 @@ func TestBatchesKeepToTheBuffers(t *testing.T) {
 		link     link
 		requests int // at most, in one batch
 	}{
-		"receive buffer": {link{batch: 3, maxBytes: 1 << 20}, 3},
-		"send buffer":    {link{batch: 1000, maxBytes: minBytes}, 9},
+		"receive buffer": {link{maxRequests: 3, maxBytes: 1 << 20}, 3},
+		"send buffer":    {link{maxRequests: 1000, maxBytes: minBytes}, 9},
 	} {
 		errs := make([]error, len(ops))
 		total := 0
 		for begin := 0; begin < len(ops); {
 			var b batch
-			end := b.fill(ops, errs, begin, c.link.batch, c.link.maxBytes)
+			end := b.fill(ops, errs, begin, c.link.maxRequests, c.link.maxBytes)
 			bytes := len(b.requests.bytes)
 			if n := len(b.indices); n == 0 || n > c.requests || bytes > c.link.maxBytes {
 				t.Fatalf("%s: a batch of %d requests and %d bytes, want 1 to %d requests in %d bytes",

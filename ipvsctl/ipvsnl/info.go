@@ -100,8 +100,8 @@ func (h *Handle) Zero(ctx context.Context, key ipvsctl.ServiceKey) error {
 	})
 }
 
-// get sends a request, and calls the function take with each top-level attribute of the reply.
-func (h *Handle) get(ctx context.Context, doing string, cmd uint8, take func(uint16, value) error) error {
+// get sends a request, and calls the function visit with each top-level attribute of the reply.
+func (h *Handle) get(ctx context.Context, doing string, cmd uint8, visit func(uint16, value) error) error {
 	return h.transact(ctx, func(l *link) error {
 		answers, err := l.ask(ctx, 0, newRequest(cmd))
 		if err != nil {
@@ -111,6 +111,6 @@ func (h *Handle) get(ctx context.Context, doing string, cmd uint8, take func(uin
 			return fmt.Errorf("%s: %w", doing, errTruncated)
 		}
 		topLevel := attributes(answers[0].Data[genlHeaderLength:])
-		return topLevel.each("message", take)
+		return topLevel.each("message", visit)
 	})
 }

@@ -28,9 +28,9 @@ const (
 	socketBuffer = 4 << 20
 	verdictCost  = 1100
 
-	// maxBatch is the number of requests in one send. The kernel takes its lock for each request, so
+	// maxBatchSize is the number of requests in one send. The kernel takes its lock for each request, so
 	// a batch does not block other users of the table.
-	maxBatch = 1000
+	maxBatchSize = 1000
 
 	// minBytes always fits into one send, even with the kernel's smallest buffer, and has room for any
 	// request.
@@ -48,10 +48,10 @@ const remedy = "load it with \"modprobe ip_vs\" (in a container: on the host), o
 // be discarded.
 type link struct {
 	wire
-	family   uint16
-	sequence uint32 // of the last request in a batch
-	batch    int    // maximum number of requests in one send
-	maxBytes int    // maximum number of bytes in one send
+	family      uint16 // the number of the generic netlink family, set by resolve
+	sequence    uint32 // the sequence number of the last request in the latest batch
+	maxRequests int    // maximum number of requests in one send
+	maxBytes    int    // maximum number of bytes in one send
 }
 
 // wire is a netlink socket that can also send many encoded messages at once. The library can only send separate
@@ -90,19 +90,22 @@ func writeTo(raw syscall.RawConn, b []byte) error {
 	var err error
 	waitErr := raw.Write(func(fd uintptr) (done bool) {
 		for {
-			if _, err = write(int(fd), b); !errors.Is(err, syscall.EINTR) {
-				return !errors.Is(err, syscall.EAGAIN)
+			_, err = write(int(fd), b)
+			if errors.Is(err, syscall.EINTR) {
+				continue
 			}
+			bufferFull := errors.Is(err, syscall.EAGAIN)
+			return !bufferFull
 		}
 	})
 	return cmp.Or(waitErr, err)
 }
 
 func newLink(w wire) *link {
-	l := &link{wire: w, batch: maxBatch, maxBytes: socketBuffer / 2}
+	l := &link{wire: w, maxRequests: maxBatchSize, maxBytes: socketBuffer / 2}
 	if n, err := w.conn.ReadBuffer(); err == nil {
 		roomForVerdicts := max(n/verdictCost, 1)
-		l.batch = min(roomForVerdicts, maxBatch)
+		l.maxRequests = min(roomForVerdicts, maxBatchSize)
 	}
 	if n, err := w.conn.WriteBuffer(); err == nil {
 		l.maxBytes = max(minBytes, n/2)
@@ -110,9 +113,9 @@ func newLink(w wire) *link {
 	return l
 }
 
-// limit makes all socket operations fail when ctx ends, or after replyTimeout. Calling the returned function stops it
-// from watching ctx.
-func (l *link) limit(ctx context.Context) (end func() bool, err error) {
+// setDeadline makes all socket operations fail when ctx ends, or after replyTimeout. Calling the returned function
+// stops it from watching ctx.
+func (l *link) setDeadline(ctx context.Context) (end func() bool, err error) {
 	longAgo := time.Unix(1, 0)
 	end = context.AfterFunc(ctx, func() { _ = l.conn.SetDeadline(longAgo) })
 	err = l.conn.SetDeadline(time.Now().Add(replyTimeout))
@@ -127,7 +130,7 @@ func (l *link) limit(ctx context.Context) (end func() bool, err error) {
 // resolve reads the number of the netlink family. The number changes when the module is reloaded. This request makes
 // the kernel load the module if possible, from Linux 5.15 on.
 func (l *link) resolve(ctx context.Context) error {
-	end, err := l.limit(ctx)
+	end, err := l.setDeadline(ctx)
 	if err != nil {
 		return err
 	}
@@ -168,7 +171,7 @@ func list[T any, K comparable](
 
 // ask sends one request and returns the replies.
 func (l *link) ask(ctx context.Context, flags netlink.HeaderFlags, data []byte) ([]netlink.Message, error) {
-	end, err := l.limit(ctx)
+	end, err := l.setDeadline(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +184,7 @@ func (l *link) ask(ctx context.Context, flags netlink.HeaderFlags, data []byte) 
 // kernel executes them in order, continues after a failure, and reports each failure with the sequence number of the
 // request. It acknowledges only the last request. If send returns an error, some verdicts are missing.
 func (l *link) send(ctx context.Context, requests *messages, verdicts []error) error {
-	end, err := l.limit(ctx)
+	end, err := l.setDeadline(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNotSent, err)
 	}
@@ -206,7 +209,7 @@ func (l *link) send(ctx context.Context, requests *messages, verdicts []error) e
 			sequence = replies[len(replies)-1].Header.Sequence
 		}
 		i := sequence - first
-		if i >= count {
+		if i >= count { // a number below first wraps around, and is caught too
 			return fmt.Errorf("receiving the verdicts of a batch: unexpected sequence number %d", sequence)
 		}
 		verdicts[i] = err
@@ -243,8 +246,8 @@ func (m *messages) reset() {
 // add appends the request that write encodes. If write fails, it appends nothing.
 func (m *messages) add(write func(*buffer) error) error {
 	start := len(m.bytes)
-	const header = 16 // NLMSG_HDRLEN
-	m.bytes = append(m.bytes, make([]byte, header)...)
+	const headerLength = 16 // NLMSG_HDRLEN; setHeaders fills in the header
+	m.bytes = append(m.bytes, make([]byte, headerLength)...)
 	if err := write(&m.bytes); err != nil {
 		m.bytes = m.bytes[:start]
 		return err

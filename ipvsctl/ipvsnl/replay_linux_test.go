@@ -26,7 +26,7 @@ func NewReplay(netns int, ops []ipvsctl.Op) (*Replay, error) {
 	}
 	for begin := 0; begin < len(ops); {
 		b := &batch{}
-		begin = b.fill(ops, make([]error, len(ops)), begin, r.link.batch, r.link.maxBytes)
+		begin = b.fill(ops, make([]error, len(ops)), begin, r.link.maxRequests, r.link.maxBytes)
 		b.requests.setHeaders(r.link.family, 1)
 		r.batches = append(r.batches, b)
 	}

@@ -36,13 +36,13 @@ func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	supported, err := stores(ctx, h, tunnel)
+	supported, err := keepsTunnel(ctx, h, tunnel)
 	return supported, errors.Join(err, h.Close())
 }
 
-// stores adds a destination with the given encapsulation to an empty table, and reports whether the encapsulation is
-// kept. It then empties the table, because the kernel removes a namespace only some time after its last user is gone.
-func stores(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (bool, error) {
+// keepsTunnel adds a destination with the given encapsulation to an empty table, and reports whether the kernel keeps
+// it. It then empties the table, because the kernel removes a namespace only some time after its last user is gone.
+func keepsTunnel(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (bool, error) {
 	address := netip.AddrFrom4([4]byte{192, 0, 2, 1})
 	service := ipvsctl.Service{
 		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: address, Port: 80},
@@ -60,8 +60,12 @@ func stores(ctx context.Context, h ipvsctl.Handle, tunnel ipvsctl.Tunnel) (bool,
 	if err = errors.Join(err, removed.Err()); err != nil {
 		return false, err
 	}
-	if err := result.Err(); err != nil && !errors.Is(err, ipvsctl.ErrNoTunnel) {
+	err = result.Err()
+	if errors.Is(err, ipvsctl.ErrNoTunnel) {
+		return false, nil
+	}
+	if err != nil {
 		return false, err
 	}
-	return result.Err() == nil, nil
+	return true, nil
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// verdict translates the kernel's error for an operation. The meaning of a number depends on the command. The
-// argument gone is true if the netlink family has disappeared in the meantime.
-func verdict(op *ipvsctl.Op, err error, gone bool) error {
+// explainOp translates the kernel's error for an operation. The meaning of a number depends on the command. The
+// argument familyGone is true if the netlink family has disappeared in the meantime.
+func explainOp(op *ipvsctl.Op, err error, familyGone bool) error {
 	switch errnoOf(err) {
 	case syscall.EEXIST:
 		return newKernelError(ipvsctl.ErrExist, err, "")
@@ -18,8 +18,8 @@ func verdict(op *ipvsctl.Op, err error, gone bool) error {
 		return newKernelError(ipvsctl.ErrNoService, err, "")
 	case syscall.ENOENT:
 		switch {
-		case gone:
-			return general(err)
+		case familyGone:
+			return explainCommon(err)
 		case op.Kind.OnDest():
 			return newKernelError(ipvsctl.ErrNoDest, err, "")
 		}
@@ -28,15 +28,15 @@ func verdict(op *ipvsctl.Op, err error, gone bool) error {
 		values := fmt.Sprintf("weight %d, thresholds %d and %d", op.Dest.Weight, op.Dest.Upper, op.Dest.Lower)
 		return newKernelError(ipvsctl.ErrRange, err, values)
 	case syscall.EINVAL:
-		return newKernelError(ipvsctl.ErrInvalid, err, hint(op))
+		return newKernelError(ipvsctl.ErrInvalid, err, invalidReason(op))
 	case syscall.EAFNOSUPPORT:
 		return newKernelError(ipvsctl.ErrInvalid, err, "this kernel does not balance this address family")
 	}
-	return general(err)
+	return explainCommon(err)
 }
 
-// general translates the errors that every command may return.
-func general(err error) error {
+// explainCommon translates the errors that every command may return.
+func explainCommon(err error) error {
 	switch errnoOf(err) {
 	case syscall.ENOENT:
 		return newKernelError(ipvsctl.ErrUnavailable, err, "the module ip_vs was unloaded")
@@ -49,12 +49,12 @@ func general(err error) error {
 	return err
 }
 
-// explain translates the failure of a request for information.
+// explain translates an error like explainCommon, and puts the text doing before it. It returns nil if err is nil.
 func explain(doing string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: %w", doing, general(err))
+	return fmt.Errorf("%s: %w", doing, explainCommon(err))
 }
 
 // errnoOf returns the error number in a verdict of the kernel, and zero for any other error.
@@ -68,8 +68,8 @@ func errnoOf(err error) (errno syscall.Errno) {
 // kernelError is an error of the kernel with its meaning. It does not use the standard text of the error number,
 // which is misleading: "no such file" for a missing scheduler.
 type kernelError struct {
-	meaning error
-	cause   error
+	meaning error // the error that callers test for, such as ipvsctl.ErrExist
+	cause   error // the kernel's verdict
 	text    string
 }
 
@@ -89,6 +89,7 @@ func newKernelError(meaning, cause error, detail string) error {
 	return &kernelError{meaning: meaning, cause: cause, text: text}
 }
 
+// missingModule names the modules that a service needs. The kernel does not report which of them is missing.
 func missingModule(s *ipvsctl.Service) string {
 	text := fmt.Sprintf("scheduler %q (module ip_vs_%s)", s.Scheduler, s.Scheduler)
 	if s.Engine != "" {
@@ -97,8 +98,8 @@ func missingModule(s *ipvsctl.Service) string {
 	return text
 }
 
-// hint returns the likely reason for EINVAL, if it can be derived from the operation.
-func hint(op *ipvsctl.Op) string {
+// invalidReason returns the likely reason for EINVAL, if it can be derived from the operation.
+func invalidReason(op *ipvsctl.Op) string {
 	if !op.Kind.OnDest() {
 		return ""
 	}

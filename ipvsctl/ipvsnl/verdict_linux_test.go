@@ -70,7 +70,7 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 		},
 		"netlink receive: cannot allocate memory": {op(ipvsctl.AddService, service, nil), unix.ENOMEM, false, unix.ENOMEM},
 	} {
-		err := verdict(c.op, &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}, c.gone)
+		err := explainOp(c.op, &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}, c.gone)
 		if err.Error() != want || !errors.Is(err, c.meaning) || !errors.Is(err, c.errno) {
 			t.Errorf("%v, %v:\n got %v\nwant %s", c.op, c.errno, err, want)
 		}
@@ -80,7 +80,7 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 func TestTheKernelsOwnTextIsKept(t *testing.T) {
 	op := ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvstest.Pools(1, 0)[0]}
 	refusal := &netlink.OpError{Op: "receive", Err: unix.EINVAL, Sequence: 1, Message: "unknown attribute"}
-	err := verdict(&op, refusal, false)
+	err := explainOp(&op, refusal, false)
 	if want := "rejected as invalid (EINVAL): kernel message: unknown attribute"; err.Error() != want {
 		t.Errorf("verdict = %v, want %s", err, want)
 	}

@@ -46,7 +46,8 @@ func Contract(t *testing.T, open func(t *testing.T) ipvsctl.Handle) {
 // timeout is the time limit of each call in the suite.
 const timeout = time.Minute
 
-func bounded(t *testing.T) context.Context {
+// callContext returns a context that ends after timeout, or with the test.
+func callContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
 	return ctx
@@ -58,8 +59,8 @@ var comparer = cmp.Options{
 	cmpopts.EquateEmpty(),
 }
 
-// addition returns the operations that add a service with its destinations.
-func addition(s ipvsctl.Service) []ipvsctl.Op {
+// opsToAdd returns the operations that add a service with its destinations.
+func opsToAdd(s ipvsctl.Service) []ipvsctl.Op {
 	dests := s.Dests
 	s.Dests = nil
 	ops := []ipvsctl.Op{{Kind: ipvsctl.AddService, Service: s}}
@@ -71,7 +72,7 @@ func addition(s ipvsctl.Service) []ipvsctl.Op {
 
 func mustApply(t *testing.T, h ipvsctl.Handle, ops ...ipvsctl.Op) {
 	t.Helper()
-	for i, err := range h.Apply(bounded(t), ops) {
+	for i, err := range h.Apply(callContext(t), ops) {
 		if err != nil {
 			t.Errorf("%v: %v", ops[i], err)
 		}
@@ -83,7 +84,7 @@ func mustApply(t *testing.T, h ipvsctl.Handle, ops ...ipvsctl.Op) {
 
 func mustRead(t *testing.T, h ipvsctl.Handle) ipvsctl.LiveTable {
 	t.Helper()
-	live, err := h.Read(bounded(t))
+	live, err := h.Read(callContext(t))
 	if err != nil {
 		t.Fatalf("reading the table: %v", err)
 	}
@@ -105,7 +106,7 @@ func wantTable(t *testing.T, h ipvsctl.Handle, want ipvsctl.Table) {
 
 func emptyTable(t *testing.T, h ipvsctl.Handle) {
 	wantTable(t, h, ipvsctl.Table{})
-	got, err := h.ReadServices(bounded(t), []ipvsctl.ServiceKey{tcp("192.0.2.1:80")})
+	got, err := h.ReadServices(callContext(t), []ipvsctl.ServiceKey{tcp("192.0.2.1:80")})
 	if err != nil || len(got) != 0 {
 		t.Errorf("ReadServices of a service that is not there = %v, %v, want nothing", got, err)
 	}
@@ -113,7 +114,7 @@ func emptyTable(t *testing.T, h ipvsctl.Handle) {
 
 func everyAttribute(t *testing.T, h ipvsctl.Handle) {
 	for _, s := range Everything() {
-		mustApply(t, h, addition(s)...)
+		mustApply(t, h, opsToAdd(s)...)
 	}
 	wantTable(t, h, Everything())
 }
@@ -129,7 +130,7 @@ func updates(t *testing.T, h ipvsctl.Handle) {
 			Tunnel: ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelChecksum},
 		}},
 	}
-	mustApply(t, h, addition(plain)...)
+	mustApply(t, h, opsToAdd(plain)...)
 	for _, s := range []ipvsctl.Service{rich, plain} {
 		mustApply(t, h,
 			ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: s},
@@ -141,7 +142,7 @@ func updates(t *testing.T, h ipvsctl.Handle) {
 func deletions(t *testing.T, h ipvsctl.Handle) {
 	table := Pools(3, 2)
 	for _, s := range table {
-		mustApply(t, h, addition(s)...)
+		mustApply(t, h, opsToAdd(s)...)
 	}
 	mustApply(t, h,
 		ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: table[0], Dest: table[0].Dests[1]},
@@ -150,70 +151,70 @@ func deletions(t *testing.T, h ipvsctl.Handle) {
 	wantTable(t, h, ipvsctl.Table{table[0], table[2]})
 	// A service that is added again does not get its previous destinations back.
 	bare := ipvsctl.Service{Key: table[1].Key, Scheduler: "rr"}
-	mustApply(t, h, addition(bare)...)
+	mustApply(t, h, opsToAdd(bare)...)
 	wantTable(t, h, ipvsctl.Table{table[0], bare, table[2]})
 }
 
 func refusals(t *testing.T, h ipvsctl.Handle) {
-	here := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "rr"}
-	here6 := ipvsctl.Service{Key: tcp("[2001:db8::1]:80"), Scheduler: "rr"}
+	existing := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "rr"}
+	existing6 := ipvsctl.Service{Key: tcp("[2001:db8::1]:80"), Scheduler: "rr"}
 	missing := ipvsctl.Service{Key: tcp("192.0.2.9:80"), Scheduler: "rr"}
-	there := ipvsctl.Dest{Key: dest("198.51.100.1:80"), Weight: 1}
-	other := ipvsctl.Dest{Key: dest("198.51.100.2:80"), Weight: 1}
+	existingDest := ipvsctl.Dest{Key: dest("198.51.100.1:80"), Weight: 1}
+	newDest := ipvsctl.Dest{Key: dest("198.51.100.2:80"), Weight: 1}
 	with := func(d ipvsctl.Dest, change func(*ipvsctl.Dest)) ipvsctl.Dest {
 		change(&d)
 		return d
 	}
-	unknown := here
-	unknown.Scheduler = "nosuch"
-	newUnknown := unknown
+	unknownScheduler := existing
+	unknownScheduler.Scheduler = "nosuch"
+	newUnknown := unknownScheduler
 	newUnknown.Key = missing.Key
-	engine := here
-	engine.Persistence = time.Minute
-	engine.Engine = "nosuch"
-	mustApply(t, h, addition(here)...)
-	mustApply(t, h, addition(here6)...)
-	mustApply(t, h, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: there})
+	unknownEngine := existing
+	unknownEngine.Persistence = time.Minute
+	unknownEngine.Engine = "nosuch"
+	mustApply(t, h, opsToAdd(existing)...)
+	mustApply(t, h, opsToAdd(existing6)...)
+	mustApply(t, h, ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing, Dest: existingDest})
 	before := mustRead(t, h)
 
-	crossed := with(other, func(d *ipvsctl.Dest) {
+	lowerAboveUpper := with(newDest, func(d *ipvsctl.Dest) {
 		d.Upper = 5
 		d.Lower = 6
 	})
-	heavy := with(there, func(d *ipvsctl.Dest) { d.Weight = 1 << 31 })
-	portless := with(other, func(d *ipvsctl.Dest) {
+	overweight := with(existingDest, func(d *ipvsctl.Dest) { d.Weight = 1 << 31 })
+	portless := with(newDest, func(d *ipvsctl.Dest) {
 		d.Forward = ipvsctl.TUN
 		d.Tunnel.Type = ipvsctl.GUE
 	})
-	multicast := with(other, func(d *ipvsctl.Dest) { d.Key = dest("224.0.0.1:80") })
-	linkLocal := with(other, func(d *ipvsctl.Dest) { d.Key = dest("[fe80::1]:80") })
+	multicast := with(newDest, func(d *ipvsctl.Dest) { d.Key = dest("224.0.0.1:80") })
+	linkLocal := with(newDest, func(d *ipvsctl.Dest) { d.Key = dest("[fe80::1]:80") })
 	cases := []struct {
 		op   ipvsctl.Op
 		want error
 	}{
-		{ipvsctl.Op{Kind: ipvsctl.AddService, Service: here}, ipvsctl.ErrExist},
+		{ipvsctl.Op{Kind: ipvsctl.AddService, Service: existing}, ipvsctl.ErrExist},
 		{ipvsctl.Op{Kind: ipvsctl.AddService, Service: newUnknown}, ipvsctl.ErrNoModule},
-		{ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: unknown}, ipvsctl.ErrNoModule},
-		{ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: engine}, ipvsctl.ErrNoModule},
+		{ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: unknownScheduler}, ipvsctl.ErrNoModule},
+		{ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: unknownEngine}, ipvsctl.ErrNoModule},
 		{ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: missing}, ipvsctl.ErrNoService},
 		{ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: missing}, ipvsctl.ErrNoService},
 		{ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Scheduler: "rr"}}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: missing, Dest: there}, ipvsctl.ErrNoService},
-		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: missing, Dest: there}, ipvsctl.ErrNoService},
-		{ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: missing, Dest: there}, ipvsctl.ErrNoService},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: there}, ipvsctl.ErrExist},
-		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: here, Dest: other}, ipvsctl.ErrNoDest},
-		{ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: here, Dest: other}, ipvsctl.ErrNoDest},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: crossed}, ipvsctl.ErrRange},
-		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: here, Dest: heavy}, ipvsctl.ErrRange},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: portless}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here, Dest: multicast}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: linkLocal}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: here6, Dest: other}, ipvsctl.ErrInvalid},
-		{ipvsctl.Op{Kind: 99, Service: here}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: missing, Dest: existingDest}, ipvsctl.ErrNoService},
+		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: missing, Dest: existingDest}, ipvsctl.ErrNoService},
+		{ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: missing, Dest: existingDest}, ipvsctl.ErrNoService},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing, Dest: existingDest}, ipvsctl.ErrExist},
+		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: existing, Dest: newDest}, ipvsctl.ErrNoDest},
+		{ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: existing, Dest: newDest}, ipvsctl.ErrNoDest},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing, Dest: lowerAboveUpper}, ipvsctl.ErrRange},
+		{ipvsctl.Op{Kind: ipvsctl.UpdateDest, Service: existing, Dest: overweight}, ipvsctl.ErrRange},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing, Dest: portless}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing, Dest: multicast}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing6, Dest: linkLocal}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: ipvsctl.AddDest, Service: existing6, Dest: newDest}, ipvsctl.ErrInvalid},
+		{ipvsctl.Op{Kind: 99, Service: existing}, ipvsctl.ErrInvalid},
 	}
 	for _, c := range cases {
-		errs := h.Apply(bounded(t), []ipvsctl.Op{c.op})
+		errs := h.Apply(callContext(t), []ipvsctl.Op{c.op})
 		if len(errs) != 1 || !errors.Is(errs[0], c.want) {
 			t.Errorf("%v = %v, want %v", c.op, errs, c.want)
 		}
@@ -226,8 +227,8 @@ func refusals(t *testing.T, h ipvsctl.Handle) {
 
 func failuresApart(t *testing.T, h ipvsctl.Handle) {
 	table := Pools(2, 1)
-	ops := slices.Concat(addition(table[0]), addition(table[0]), addition(table[1]))
-	errs := h.Apply(bounded(t), ops)
+	ops := slices.Concat(opsToAdd(table[0]), opsToAdd(table[0]), opsToAdd(table[1]))
+	errs := h.Apply(callContext(t), ops)
 	want := []error{nil, nil, ipvsctl.ErrExist, ipvsctl.ErrExist, nil, nil}
 	wantErrors(t, ops, errs, want)
 	wantTable(t, h, table)
@@ -237,7 +238,7 @@ func manyOperations(t *testing.T, h ipvsctl.Handle) {
 	s := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "wrr"}
 	var ops []ipvsctl.Op
 	var want []error
-	ops = append(ops, addition(s)...)
+	ops = append(ops, opsToAdd(s)...)
 	want = append(want, nil)
 	for i := range 2500 {
 		address := netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
@@ -255,7 +256,7 @@ func manyOperations(t *testing.T, h ipvsctl.Handle) {
 			want = append(want, ipvsctl.ErrNoDest)
 		}
 	}
-	wantErrors(t, ops, h.Apply(bounded(t), ops), want)
+	wantErrors(t, ops, h.Apply(callContext(t), ops), want)
 	wantTable(t, h, ipvsctl.Table{s})
 }
 
@@ -275,10 +276,10 @@ func readServices(t *testing.T, h ipvsctl.Handle) {
 	table := Pools(3, 2)
 	var keys []ipvsctl.ServiceKey
 	for _, s := range table {
-		mustApply(t, h, addition(s)...)
+		mustApply(t, h, opsToAdd(s)...)
 		keys = append(keys, s.Key)
 	}
-	got, err := h.ReadServices(bounded(t), []ipvsctl.ServiceKey{keys[2], tcp("203.0.113.9:9"), keys[0]})
+	got, err := h.ReadServices(callContext(t), []ipvsctl.ServiceKey{keys[2], tcp("203.0.113.9:9"), keys[0]})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +292,7 @@ func readServices(t *testing.T, h ipvsctl.Handle) {
 func cancelled(t *testing.T, h ipvsctl.Handle) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	ops := addition(Pools(1, 1)[0])
+	ops := opsToAdd(Pools(1, 1)[0])
 	errs := h.Apply(ctx, ops)
 	if len(errs) != len(ops) {
 		t.Fatalf("Apply = %v, want an error for each of %d operations", errs, len(ops))
@@ -311,11 +312,11 @@ func closed(t *testing.T, h ipvsctl.Handle) {
 	if err := h.Close(); err != nil {
 		t.Errorf("Close = %v", err)
 	}
-	if _, err := h.Read(bounded(t)); !errors.Is(err, os.ErrClosed) {
+	if _, err := h.Read(callContext(t)); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Read = %v, want %v", err, os.ErrClosed)
 	}
 	service := Pools(1, 0)[0]
-	errs := h.Apply(bounded(t), addition(service))
+	errs := h.Apply(callContext(t), opsToAdd(service))
 	if len(errs) != 1 || !errors.Is(errs[0], os.ErrClosed) {
 		t.Errorf("Apply = %v, want %v", errs, os.ErrClosed)
 	}
@@ -327,9 +328,9 @@ func shared(t *testing.T, h ipvsctl.Handle) {
 	errs := make([]error, len(table))
 	for i, s := range table {
 		wg.Go(func() {
-			failures := h.Apply(bounded(t), addition(s))
+			failures := h.Apply(callContext(t), opsToAdd(s))
 			errs[i] = errors.Join(failures...)
-			if _, err := h.Read(bounded(t)); err != nil {
+			if _, err := h.Read(callContext(t)); err != nil {
 				errs[i] = fmt.Errorf("reading: %w", err)
 			}
 		})
@@ -344,12 +345,12 @@ func shared(t *testing.T, h ipvsctl.Handle) {
 func reconciles(t *testing.T, h ipvsctl.Handle) {
 	foreign := Pools(1, 1)[0]
 	foreign.Key = tcp("203.0.113.1:80")
-	mustApply(t, h, addition(foreign)...)
+	mustApply(t, h, opsToAdd(foreign)...)
 	r := ipvsctl.NewReconciler(h)
 	owned := func(k ipvsctl.ServiceKey) bool { return k != foreign.Key }
 	for _, desired := range []ipvsctl.Table{Everything(), Pools(5, 3), Pools(4, 4), Everything(), {}} {
 		for _, second := range []bool{false, true} {
-			result, err := r.Reconcile(bounded(t), desired, owned)
+			result, err := r.Reconcile(callContext(t), desired, owned)
 			if err != nil || result.Err() != nil {
 				t.Fatalf("Reconcile: %v, failures: %v", err, result.Err())
 			}

@@ -22,10 +22,10 @@ import (
 type Fake struct {
 	mu       sync.Mutex
 	services map[ipvsctl.ServiceKey]*ipvsctl.LiveService
-	log      []ipvsctl.Op
-	reads    int
-	refuse   func(ipvsctl.Op) error
-	readErr  error
+	log      []ipvsctl.Op           // the operations since the last call of Log
+	reads    int                    // the number of services read since the last call of Reads
+	refuse   func(ipvsctl.Op) error // set by Refuse; may be nil
+	readErr  error                  // set by FailReads; nil lets reads succeed
 	closed   bool
 }
 
@@ -110,7 +110,7 @@ func (f *Fake) ReadServices(ctx context.Context, keys []ipvsctl.ServiceKey) (ipv
 func (f *Fake) read(ctx context.Context, keys func() []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := cmp.Or(f.usable(ctx), f.readErr); err != nil {
+	if err := cmp.Or(f.checkUsable(ctx), f.readErr); err != nil {
 		return nil, err
 	}
 	var table ipvsctl.LiveTable
@@ -126,7 +126,7 @@ func (f *Fake) read(ctx context.Context, keys func() []ipvsctl.ServiceKey) (ipvs
 	return table, nil
 }
 
-func (f *Fake) usable(ctx context.Context) error {
+func (f *Fake) checkUsable(ctx context.Context) error {
 	if f.closed {
 		return errClosed
 	}
@@ -139,10 +139,12 @@ func (f *Fake) Apply(ctx context.Context, ops []ipvsctl.Op) []error {
 	defer f.mu.Unlock()
 	errs := make([]error, len(ops))
 	for i, op := range ops {
-		if errs[i] = f.usable(ctx); errs[i] == nil {
-			f.log = append(f.log, op)
-			errs[i] = f.do(op)
+		if err := f.checkUsable(ctx); err != nil {
+			errs[i] = err
+			continue
 		}
+		f.log = append(f.log, op)
+		errs[i] = f.applyOp(op)
 	}
 	if firstErr := cmp.Or(errs...); firstErr == nil {
 		return nil
@@ -156,7 +158,7 @@ func (f *Fake) Close() error {
 	return nil
 }
 
-func (f *Fake) do(op ipvsctl.Op) error {
+func (f *Fake) applyOp(op ipvsctl.Op) error {
 	if f.refuse != nil {
 		if err := f.refuse(op); err != nil {
 			return err
@@ -174,38 +176,39 @@ func (f *Fake) do(op ipvsctl.Op) error {
 		if err := checkService(op.Service); err != nil {
 			return err
 		}
-		f.services[op.Service.Key] = &ipvsctl.LiveService{Service: asHeld(op.Service)}
+		f.services[op.Service.Key] = &ipvsctl.LiveService{Service: asStored(op.Service)}
 	case ipvsctl.UpdateService:
 		if err := checkService(op.Service); err != nil {
 			return err
 		}
-		s.Service = asHeld(op.Service)
+		s.Service = asStored(op.Service)
 		s.Irregular = ""
 	case ipvsctl.DeleteService:
 		delete(f.services, op.Service.Key)
 	case ipvsctl.AddDest, ipvsctl.UpdateDest, ipvsctl.DeleteDest:
-		return doDest(s, op)
+		return applyDestOp(s, op)
 	default:
 		return fmt.Errorf("%v: %w", op, ipvsctl.ErrInvalid)
 	}
 	return nil
 }
 
-func doDest(s *ipvsctl.LiveService, op ipvsctl.Op) error {
+func applyDestOp(s *ipvsctl.LiveService, op ipvsctl.Op) error {
 	if op.Kind != ipvsctl.DeleteDest {
 		if err := checkDest(s.Key, op.Dest); err != nil {
 			return err
 		}
 	}
 	i := indexOf(s, op.Dest.Key)
+	exists := i >= 0
 	switch {
-	case op.Kind == ipvsctl.AddDest && i >= 0:
+	case op.Kind == ipvsctl.AddDest && exists:
 		return ipvsctl.ErrExist
-	case op.Kind == ipvsctl.AddDest && !unicast(op.Dest.Key.Address):
+	case op.Kind == ipvsctl.AddDest && !isUnicast(op.Dest.Key.Address):
 		return ipvsctl.ErrInvalid
 	case op.Kind == ipvsctl.AddDest:
 		s.Dests = append(s.Dests, ipvsctl.LiveDest{Dest: op.Dest})
-	case i < 0:
+	case !exists:
 		return ipvsctl.ErrNoDest
 	case op.Kind == ipvsctl.UpdateDest:
 		s.Dests[i].Dest = op.Dest
@@ -219,9 +222,9 @@ func indexOf(s *ipvsctl.LiveService, key ipvsctl.DestKey) int {
 	return slices.IndexFunc(s.Dests, func(d ipvsctl.LiveDest) bool { return d.Key == key })
 }
 
-// asHeld returns a service as the kernel stores it: without destinations, which are separate objects, and
+// asStored returns a service as the kernel stores it: without destinations, which are separate objects, and
 // with a prefix only if the service is persistent.
-func asHeld(s ipvsctl.Service) ipvsctl.Service {
+func asStored(s ipvsctl.Service) ipvsctl.Service {
 	s.Dests = nil
 	canonical := ipvsctl.Table{s}.Canonical()
 	s.PersistencePrefix = canonical[0].PersistencePrefix
@@ -270,7 +273,7 @@ func checkDest(service ipvsctl.ServiceKey, d ipvsctl.Dest) error {
 	return nil
 }
 
-func unicast(a netip.Addr) bool {
+func isUnicast(a netip.Addr) bool {
 	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
 	if a.IsUnspecified() || a.IsMulticast() || a == broadcast {
 		return false

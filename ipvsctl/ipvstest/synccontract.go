@@ -26,7 +26,7 @@ func SyncContract(t *testing.T, open func(t *testing.T) (ipvsctl.SyncHandle, str
 			h, ifname := open(t)
 			test(t, h, ifname)
 			for _, d := range syncDaemons(t, h) {
-				if err := h.StopSync(bounded(t), d); err != nil {
+				if err := h.StopSync(callContext(t), d); err != nil {
 					t.Errorf("stopping %v: %v", d, err)
 				}
 			}
@@ -36,7 +36,7 @@ func SyncContract(t *testing.T, open func(t *testing.T) (ipvsctl.SyncHandle, str
 
 func syncDaemons(t *testing.T, h ipvsctl.SyncHandle) []ipvsctl.SyncDaemon {
 	t.Helper()
-	daemons, err := h.SyncDaemons(bounded(t))
+	daemons, err := h.SyncDaemons(callContext(t))
 	if err != nil {
 		t.Fatalf("reading the daemons: %v", err)
 	}
@@ -70,7 +70,7 @@ func syncReadsBack(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	master := fullSync(ipvsctl.SyncMaster, ifname)
 	backup := ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: ifname}
 	for _, d := range []ipvsctl.SyncDaemon{backup, master} {
-		if err := h.StartSync(bounded(t), d); err != nil {
+		if err := h.StartSync(callContext(t), d); err != nil {
 			t.Fatalf("starting %v: %v", d, err)
 		}
 	}
@@ -78,7 +78,7 @@ func syncReadsBack(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	backup.Port = 8848
 	backup.TTL = 1
 	wantSync(t, h, master, backup)
-	if err := h.StopSync(bounded(t), master); err != nil {
+	if err := h.StopSync(callContext(t), master); err != nil {
 		t.Errorf("stopping %v: %v", master, err)
 	}
 	wantSync(t, h, backup)
@@ -86,23 +86,23 @@ func syncReadsBack(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 
 func syncRefusals(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	d := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname, ID: 7}
-	if err := h.StopSync(bounded(t), d); !errors.Is(err, ipvsctl.ErrNoDaemon) {
+	if err := h.StopSync(callContext(t), d); !errors.Is(err, ipvsctl.ErrNoDaemon) {
 		t.Errorf("stopping a daemon that is not running = %v, want %v", err, ipvsctl.ErrNoDaemon)
 	}
 	elsewhere := d
 	elsewhere.Interface = "nosuch0"
-	if err := h.StartSync(bounded(t), elsewhere); !errors.Is(err, ipvsctl.ErrInvalid) {
+	if err := h.StartSync(callContext(t), elsewhere); !errors.Is(err, ipvsctl.ErrInvalid) {
 		t.Errorf("starting on an interface that is not there = %v, want %v", err, ipvsctl.ErrInvalid)
 	}
 	unicast := d
 	unicast.Group = netip.MustParseAddr("192.0.2.1")
-	if err := h.StartSync(bounded(t), unicast); !errors.Is(err, ipvsctl.ErrInvalid) {
+	if err := h.StartSync(callContext(t), unicast); !errors.Is(err, ipvsctl.ErrInvalid) {
 		t.Errorf("starting with a group that is not multicast = %v, want %v", err, ipvsctl.ErrInvalid)
 	}
-	if err := h.StartSync(bounded(t), d); err != nil {
+	if err := h.StartSync(callContext(t), d); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.StartSync(bounded(t), d); !errors.Is(err, ipvsctl.ErrExist) {
+	if err := h.StartSync(callContext(t), d); !errors.Is(err, ipvsctl.ErrExist) {
 		t.Errorf("starting twice = %v, want %v", err, ipvsctl.ErrExist)
 	}
 }
@@ -116,7 +116,7 @@ func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	ours := func(d ipvsctl.SyncDaemon) bool { return d.ID == 1 || d.ID == 2 }
 	step := func(desired []ipvsctl.SyncDaemon, changes ...string) ipvsctl.SyncResult {
 		t.Helper()
-		result, err := ipvsctl.ReconcileSync(bounded(t), h, desired, ours)
+		result, err := ipvsctl.ReconcileSync(callContext(t), h, desired, ours)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +142,7 @@ func syncReconciles(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	step(nil, name("stopping", "master", 2), name("stopping", "backup", 2))
 
 	foreign := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: ifname, ID: 9}
-	if err := h.StartSync(bounded(t), foreign); err != nil {
+	if err := h.StartSync(callContext(t), foreign); err != nil {
 		t.Fatal(err)
 	}
 	r = step(pair(1), name("starting", "backup", 1))
