@@ -20,16 +20,16 @@ const minIPv6MTU = 1280
 const minMSS = 28
 
 // decapsulate adds the tunnel device that receives the packets of a TUN service, with
-// the VIPs on it.
+// the VIPs on it. outer6 is true if the outer header is IPv6. ifname is the interface that has the server's address.
 func (n needs) decapsulate(service Service, outer6 bool, ifname string) {
 	inner6 := service.Listen.Addr().Is6()
 	device, overhead := netif.TunnelDevice(service.Tunnel.Type, service.Tunnel.Checksum, inner6, outer6)
 	if service.Tunnel.Type == "gue" {
-		put(n.ports, netif.GUEPort(service.Tunnel.Port, outer6), service.Name)
+		addNeed(n.ports, netif.GUEPort(service.Tunnel.Port, outer6), service.Name)
 	}
 	// A director in the same segment would send ARP requests for the VIP to this host too.
 	n.hideVIPs(service, ifname)
-	put(n.tunnels, device, service.Name)
+	addNeed(n.tunnels, device, service.Name)
 	if n.hostMTU[ifname] > 0 {
 		n.limitSize(service, device, n.hostMTU[ifname]-overhead)
 	}
@@ -59,6 +59,6 @@ func (n needs) limitSize(service Service, device string, mtu int) {
 	mss := min(mtu-header-tcpHeader, math.MaxUint16)
 	if service.Protocol == "tcp" && mss >= minMSS {
 		clamp := netif.Clamp{Address: service.Listen.Addr(), Port: service.Listen.Port(), MSS: uint16(mss)}
-		put(n.clamps, clamp, service.Name)
+		addNeed(n.clamps, clamp, service.Name)
 	}
 }

@@ -38,40 +38,41 @@ func Desired(cluster Cluster, host Host) (State, error) {
 	return state, nil
 }
 
-// needs collects the items of a State, each with the services that need it.
+// needs collects the items of a State. Most of its maps lead from an item to the services that need it.
 type needs struct {
-	sysctls   map[setting]names
-	tunnels   map[string]names
-	addresses map[netif.Address]names
-	replies   map[netip.Addr]names
-	redirects map[netif.Redirect]names
-	clamps    map[netif.Clamp]names
-	ports     map[netip.AddrPort]names
-	own       map[HostAddress]bool
-	endpoints map[netip.AddrPort]bool
-	hostMTU   map[string]int // by interface
-	tunnelMTU map[string]int // by tunnel device
+	sysctls   map[setting]serviceSet
+	tunnels   map[string]serviceSet
+	addresses map[netif.Address]serviceSet
+	replies   map[netip.Addr]serviceSet
+	redirects map[netif.Redirect]serviceSet
+	clamps    map[netif.Clamp]serviceSet
+	ports     map[netip.AddrPort]serviceSet
+	own       map[HostAddress]bool    // the host's addresses that services list as real servers
+	endpoints map[netip.AddrPort]bool // the local addresses of the services' TCP connections
+	hostMTU   map[string]int          // the current MTU of each interface
+	tunnelMTU map[string]int          // the MTU to set on each tunnel device; missing if unknown
 }
 
-type (
-	names   map[string]bool // a set
-	setting struct {
-		netif.Sysctl
-		also string // as Sysctl.Also
-	}
-)
+// serviceSet is a set of service names.
+type serviceSet map[string]bool
+
+// setting is a Sysctl without its services, so that it can be the key of a map.
+type setting struct {
+	netif.Sysctl
+	also string // a second acceptable value, or empty
+}
 
 func (s setting) compare(other setting) int { return strings.Compare(s.Path, other.Path) }
 
 func newNeeds(hostMTU map[string]int) needs {
 	return needs{
-		sysctls:   map[setting]names{},
-		tunnels:   map[string]names{},
-		addresses: map[netif.Address]names{},
-		replies:   map[netip.Addr]names{},
-		redirects: map[netif.Redirect]names{},
-		clamps:    map[netif.Clamp]names{},
-		ports:     map[netip.AddrPort]names{},
+		sysctls:   map[setting]serviceSet{},
+		tunnels:   map[string]serviceSet{},
+		addresses: map[netif.Address]serviceSet{},
+		replies:   map[netip.Addr]serviceSet{},
+		redirects: map[netif.Redirect]serviceSet{},
+		clamps:    map[netif.Clamp]serviceSet{},
+		ports:     map[netip.AddrPort]serviceSet{},
 		own:       map[HostAddress]bool{},
 		endpoints: map[netip.AddrPort]bool{},
 		hostMTU:   hostMTU,
@@ -94,12 +95,12 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 				Port:     service.Listen.Port(),
 				To:       local.Port(),
 			}
-			put(n.redirects, redirect, service.Name)
+			addNeed(n.redirects, redirect, service.Name)
 			n.addEndpoint(service, local)
-			break
+		} else {
+			n.hideVIPs(service, ifname)
+			n.addVIPs(service, Loopback)
 		}
-		n.hideVIPs(service, ifname)
-		n.addVIPs(service, Loopback)
 	case "tun":
 		n.decapsulate(service, server.Addr().Is6(), ifname)
 	case "nat":
@@ -110,7 +111,7 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 			n.setSysctl(service, "ipv4", "all", "accept_redirects", "0")
 			n.setSysctl(service, "ipv4", ifname, "accept_redirects", "0")
 		}
-		put(n.replies, server.Addr(), service.Name)
+		addNeed(n.replies, server.Addr(), service.Name)
 		n.addEndpoint(service, local)
 	case "snat": // the server replies to the director as to any client
 		n.addEndpoint(service, local)
@@ -140,7 +141,7 @@ func (n needs) addVIPs(service Service, ifname string) {
 	vips := append([]netip.Addr{service.Listen.Addr()}, service.VIPs...)
 	for _, vip := range vips {
 		address := netif.Address{Interface: ifname, Prefix: netip.PrefixFrom(vip, vip.BitLen())}
-		put(n.addresses, address, service.Name)
+		addNeed(n.addresses, address, service.Name)
 	}
 	n.addEndpoint(service, service.Listen)
 }
@@ -162,47 +163,48 @@ func (n needs) setSysctl(service Service, version, ifname, key, value string) {
 func (n needs) setSysctlOr(service Service, version, ifname, key, value, also string) {
 	path := "net/" + version + "/conf/" + ifname + "/" + key
 	sysctl := netif.Sysctl{Path: path, Value: value}
-	put(n.sysctls, setting{Sysctl: sysctl, also: also}, service.Name)
+	addNeed(n.sysctls, setting{Sysctl: sysctl, also: also}, service.Name)
 }
 
-// put records that the services need the item with this key.
-func put[K comparable](m map[K]names, key K, services ...string) {
+// addNeed records that the services need the item with this key.
+func addNeed[K comparable](m map[K]serviceSet, key K, services ...string) {
 	if m[key] == nil {
-		m[key] = names{}
+		m[key] = serviceSet{}
 	}
 	for _, name := range services {
 		m[key][name] = true
 	}
 }
 
+// state returns the collected items as a State. vips are the virtual addresses of the directors.
 func (n needs) state(vips []netip.Addr) State {
 	via := slices.SortedFunc(slices.Values(vips), netip.Addr.Compare)
 	via = slices.Compact(via)
 	return State{
 		Own:       slices.SortedFunc(maps.Keys(n.own), compareHostAddresses),
 		Endpoints: slices.SortedFunc(maps.Keys(n.endpoints), netip.AddrPort.Compare),
-		Sysctls: itemsOf(n.sysctls, setting.compare, func(s setting, by []string) Sysctl {
-			return Sysctl{Sysctl: s.Sysctl, Also: s.also, Services: by}
+		Sysctls: itemsOf(n.sysctls, setting.compare, func(s setting, services []string) Sysctl {
+			return Sysctl{Sysctl: s.Sysctl, Also: s.also, Services: services}
 		}),
-		Tunnels: itemsOf(n.tunnels, strings.Compare, func(name string, by []string) TunnelState {
-			return TunnelState{Name: name, MTU: n.tunnelMTU[name], Services: by}
+		Tunnels: itemsOf(n.tunnels, strings.Compare, func(name string, services []string) TunnelState {
+			return TunnelState{Name: name, MTU: n.tunnelMTU[name], Services: services}
 		}),
-		Ports: itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, by []string) Port {
-			return Port{At: at, Services: by}
+		Ports: itemsOf(n.ports, netip.AddrPort.Compare, func(at netip.AddrPort, services []string) Port {
+			return Port{At: at, Services: services}
 		}),
-		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, by []string) Address {
-			return Address{Address: a, Services: by}
+		Addresses: itemsOf(n.addresses, netif.Address.Compare, func(a netif.Address, services []string) Address {
+			return Address{Address: a, Services: services}
 		}),
-		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, by []string) Redirect {
-			return Redirect{Redirect: r, Services: by}
+		Redirects: itemsOf(n.redirects, netif.Redirect.Compare, func(r netif.Redirect, services []string) Redirect {
+			return Redirect{Redirect: r, Services: services}
 		}),
-		Clamps: itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, by []string) Clamp {
-			return Clamp{Clamp: c, Services: by}
+		Clamps: itemsOf(n.clamps, netif.Clamp.Compare, func(c netif.Clamp, services []string) Clamp {
+			return Clamp{Clamp: c, Services: services}
 		}),
-		Replies: itemsOf(n.replies, netip.Addr.Compare, func(from netip.Addr, by []string) Reply {
+		Replies: itemsOf(n.replies, netip.Addr.Compare, func(from netip.Addr, services []string) Reply {
 			ofOtherFamily := func(a netip.Addr) bool { return a.Is4() != from.Is4() }
 			sameFamily := slices.DeleteFunc(slices.Clone(via), ofOtherFamily)
-			return Reply{From: from, Via: sameFamily, Services: by}
+			return Reply{From: from, Via: sameFamily, Services: services}
 		}),
 	}
 }
@@ -213,21 +215,21 @@ func compareHostAddresses(a, b HostAddress) int {
 
 // addSilences adds one silence for each IPv4 VIP, even if the VIP is on several interfaces.
 func (s *State) addSilences() {
-	needed := map[netip.Addr]names{}
+	needed := map[netip.Addr]serviceSet{}
 	for _, a := range s.Addresses {
 		if vip := a.Prefix.Addr(); vip.Is4() {
-			put(needed, vip, a.Services...)
+			addNeed(needed, vip, a.Services...)
 		}
 	}
-	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, by []string) Silence {
-		return Silence{Silence: netif.Silence{Address: vip}, Services: by}
+	s.Silences = itemsOf(needed, netip.Addr.Compare, func(vip netip.Addr, services []string) Silence {
+		return Silence{Silence: netif.Silence{Address: vip}, Services: services}
 	})
 }
 
 // itemsOf builds an item for each key, in the order that the function compare defines. Each item gets the sorted
 // names of the services that need it.
 func itemsOf[K comparable, T any](
-	needed map[K]names, compare func(a, b K) int, item func(key K, by []string) T,
+	needed map[K]serviceSet, compare func(a, b K) int, item func(key K, services []string) T,
 ) (all []T) {
 	for _, key := range slices.SortedFunc(maps.Keys(needed), compare) {
 		services := slices.Sorted(maps.Keys(needed[key]))

@@ -59,7 +59,7 @@ type Keeper struct {
 
 	// Run calls these functions, which may be nil.
 
-	Ready     func()       // the host is set up, or the configuration has been read again
+	Ready     func()       // after the first setup, and after each attempt to read the configuration again
 	Tell      func(string) // with each new human-readable summary
 	Draining  func()       // before waiting for connections
 	Reloading func()       // before reading the configuration again
@@ -94,10 +94,10 @@ func (k Keeper) withDefaults() *Keeper {
 type keeperRun struct {
 	*Keeper
 	log          *slog.Logger
-	cluster      Cluster
-	stamp        string
-	state        State
-	record       Record
+	cluster      Cluster   // the latest valid configuration
+	stamp        string    // the result of Stamp before the latest call of Load
+	state        State     // what the host should have; it may not have it yet after a failure
+	record       Record    // the status that report saves
 	missingSince time.Time // when an address of this host disappeared; zero if none is missing
 	retryAt      time.Time // the earliest time of the next attempt
 	checkedAt    time.Time // the last check of everything
@@ -148,6 +148,7 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	}
 }
 
+// begin loads and applies the first configuration.
 func (k *keeperRun) begin(ctx context.Context, now time.Time) error {
 	stamp, err := k.Stamp()
 	if err != nil {
@@ -181,10 +182,11 @@ func (k *keeperRun) desired() (State, error) {
 		k.record.Idle = err.Error()
 		return State{}, nil
 	}
-	if err == nil {
-		k.record.Idle = ""
+	if err != nil {
+		return State{}, err
 	}
-	return state, err
+	k.record.Idle = ""
+	return state, nil
 }
 
 // tick does the periodic checks.
@@ -198,8 +200,9 @@ func (k *keeperRun) tick(ctx context.Context, now time.Time) {
 		}
 	}
 	due := now.Sub(k.checkedAt) >= fullInterval
-	troubled := k.record.Problem != "" || !k.missingSince.IsZero()
-	full := due || troubled
+	hasProblem := k.record.Problem != ""
+	addressMissing := !k.missingSince.IsZero()
+	full := due || hasProblem || addressMissing
 	k.check(ctx, now, full)
 }
 
@@ -272,25 +275,25 @@ func (k *keeperRun) check(ctx context.Context, now time.Time, full bool) {
 	k.succeeded(k.state, now)
 }
 
-// The values of the parameter asked of applyChanges.
+// The values of the parameter force of applyChanges.
 const (
 	always    = true
 	ifChanged = false
 )
 
 // applyChanges computes the State for the current configuration and addresses. It applies that State if it has
-// changed, or if the parameter asked is true. It returns false if there was nothing to do; the caller must then still
+// changed, or if the parameter force is true. It returns false if there was nothing to do; the caller must then still
 // verify the host.
-func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, asked bool) bool {
+func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, force bool) (handled bool) {
 	next, err := k.desired()
 	if err != nil {
 		k.failed(err, now)
 		return true
 	}
-	if !asked && k.brieflyMissing(next, now) {
+	if !force && k.brieflyMissing(next, now) {
 		return true
 	}
-	if !asked && reflect.DeepEqual(next, k.state) {
+	if !force && reflect.DeepEqual(next, k.state) {
 		return false
 	}
 	if err := k.Runner.Apply(ctx, next); err != nil {
@@ -303,7 +306,7 @@ func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, asked bool)
 }
 
 // brieflyMissing reports whether an address of this host disappeared less than lossDelay
-// ago.
+// ago. It also updates missingSince, and logs a new loss.
 func (k *keeperRun) brieflyMissing(next State, now time.Time) bool {
 	isGone := func(a HostAddress) bool { return !slices.Contains(next.Own, a) }
 	own, missing := slicesx.Find(k.state.Own, isGone)
@@ -319,6 +322,7 @@ func (k *keeperRun) brieflyMissing(next State, now time.Time) bool {
 	return now.Sub(k.missingSince) < lossDelay
 }
 
+// succeeded records and reports that the host matches state.
 func (k *keeperRun) succeeded(state State, now time.Time) {
 	k.state = state
 	k.missingSince = time.Time{}
@@ -328,6 +332,7 @@ func (k *keeperRun) succeeded(state State, now time.Time) {
 	k.report()
 }
 
+// failed schedules the next attempt. It records and reports the error, unless that is the current problem already.
 func (k *keeperRun) failed(err error, now time.Time) {
 	k.retryAt = now.Add(retryDelay)
 	if k.record.Problem == err.Error() {
@@ -381,7 +386,7 @@ func (k *keeperRun) drain(ctx context.Context, changed <-chan struct{}) {
 	until := time.Now().Add(k.Drain)
 	poll := time.NewTicker(drainPoll)
 	defer poll.Stop()
-	reported := -1
+	reported := -1 // the number of connections in the latest message; -1 before the first one
 	for {
 		now := time.Now()
 		all, err := k.Runner.kernel().Connections(ctx)

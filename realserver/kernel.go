@@ -27,7 +27,9 @@ type Kernel interface {
 
 	// ReadTunnel reads the state of an interface of any type.
 	ReadTunnel(ctx context.Context, name string) (netif.Tunnel, error)
+	// EnsureTunnel creates a tunnel device if necessary, and sets it up.
 	EnsureTunnel(ctx context.Context, name string, mtu int) error
+	// RestoreTunnel returns a tunnel device to its previous state. The argument ours lists the MTUs that we set.
 	RestoreTunnel(ctx context.Context, before netif.Tunnel, ours ...int) error
 
 	// ReadRedirects and SetRedirects read and replace all rules of our nftables table.
@@ -42,10 +44,12 @@ type Kernel interface {
 	SetSilences(ctx context.Context, want []netif.Silence) error
 	CanSilence() (bool, error)
 
+	// These methods list, add and remove the UDP ports that receive GUE (Generic UDP Encapsulation).
 	GUEPorts(ctx context.Context) ([]netip.AddrPort, error)
 	AddGUEPort(ctx context.Context, port netip.AddrPort) error
 	RemoveGUEPort(ctx context.Context, port netip.AddrPort) error
 
+	// ReplyWays returns the routes that replies from an address of this host to clients would take.
 	ReplyWays(ctx context.Context, from netip.Addr) ([]netif.Route, error)
 	// Claimants returns the MAC addresses of other machines in the segment that have the
 	// address.
@@ -69,6 +73,7 @@ func (hostKernel) RestoreSysctls(record string) (netif.SysctlRestore, error) {
 	return netif.RestoreSysctls(record)
 }
 
+// ourAddresses returns a manager for the addresses on the interfaces that Owns accepts.
 func ourAddresses() *netif.Addresses {
 	a := netif.NewAddresses()
 	a.Interfaces = Owns

@@ -14,13 +14,14 @@ import (
 // ruleSet holds the wanted packet rules of one type, and functions that read and replace the rules in
 // the kernel.
 type ruleSet[T netif.Rule[T]] struct {
-	noun, plural string
-	table        string // with its family, as for the nft command
-	want         []T
-	services     [][]string // services[i] lists the services that need want[i]
-	read         func(context.Context) (netif.Rules[T], error)
-	set          func(context.Context, []T) error
-	log          *slog.Logger
+	noun     string // begins the name of one rule in a Finding
+	plural   string // names all rules of this type in messages
+	table    string // the nftables table with its family, as for the nft command
+	want     []T
+	services [][]string // services[i] lists the services that need want[i]
+	read     func(context.Context) (netif.Rules[T], error)
+	set      func(context.Context, []T) error
+	log      *slog.Logger
 }
 
 func (r *Runner) redirectRules(state State) ruleSet[netif.Redirect] {
@@ -73,21 +74,24 @@ func (r *Runner) silenceRules(state State) ruleSet[netif.Silence] {
 
 // apply replaces the rules of the kernel with the wanted ones.
 func (s ruleSet[T]) apply(ctx context.Context, _ State) error {
-	now, err := s.read(ctx)
-	if err != nil || now.Are(s.want) {
+	current, err := s.read(ctx)
+	if err != nil {
 		return err
+	}
+	if current.Are(s.want) {
+		return nil
 	}
 	if err := s.set(ctx, s.want); err != nil {
 		return err
 	}
-	s.log.Info(s.plural+" set", "from", len(now.Rules), "to", len(s.want))
+	s.log.Info(s.plural+" set", "from", len(current.Rules), "to", len(s.want))
 	return nil
 }
 
 // findings returns one finding for each rule. It adds one more if the table contains other objects or should not
 // exist.
 func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
-	now, err := s.read(ctx)
+	current, err := s.read(ctx)
 	if errors.Is(err, fs.ErrPermission) && len(s.want) == 0 {
 		return nil, nil // verify must work without root if no rules are wanted
 	}
@@ -97,25 +101,25 @@ func (s ruleSet[T]) findings(ctx context.Context, _ State) ([]Finding, error) {
 	var all []Finding
 	for i, want := range s.want {
 		got := absent
-		if slices.Contains(now.Rules, want) {
+		if slices.Contains(current.Rules, want) {
 			got = inForce
 		}
 		item := s.noun + " " + want.String()
-		all = append(all, compared(item, inForce, got, s.services[i]))
+		all = append(all, newFinding(item, inForce, got, s.services[i]))
 	}
-	for _, rule := range now.Rules {
+	for _, rule := range current.Rules {
 		if !slices.Contains(s.want, rule) {
 			item := s.noun + " " + rule.String()
-			all = append(all, compared(item, absent, inForce, nil))
+			all = append(all, newFinding(item, absent, inForce, nil))
 		}
 	}
-	emptyTable := now.Present && len(now.Rules) == 0
+	emptyTable := current.Present && len(current.Rules) == 0
 	leftover := emptyTable && len(s.want) == 0
-	if now.Strange > 0 || leftover {
+	if current.Strange > 0 || leftover {
 		all = append(all, Finding{
 			Item:   "nftables table " + s.table,
 			Want:   "only " + s.plural,
-			Got:    fmt.Sprintf("%d other objects in it", now.Strange),
+			Got:    fmt.Sprintf("%d other objects in it", current.Strange),
 			Remedy: reapply,
 		})
 	}
@@ -136,12 +140,12 @@ func (r *Runner) setSilences(ctx context.Context, state State) error {
 // addSilences adds the silences that state lists. It keeps the existing silences, which are needed until their
 // addresses are removed.
 func (r *Runner) addSilences(ctx context.Context, state State) error {
-	now, err := r.kernel().ReadSilences(ctx)
+	current, err := r.kernel().ReadSilences(ctx)
 	if err != nil {
 		return err
 	}
 	state.Silences = slices.Clone(state.Silences)
-	for _, s := range now.Rules {
+	for _, s := range current.Rules {
 		state.Silences = append(state.Silences, Silence{Silence: s})
 	}
 	return r.setSilences(ctx, state)
@@ -170,8 +174,8 @@ func (r *Runner) unusedRuleFindings(ctx context.Context, state State) ([]Finding
 
 // ruleFinders returns a finder for each type of packet rule, divided by whether the type occurs in state.
 func (r *Runner) ruleFinders(state State) (used, unused []finder) {
-	add := func(rules int, find finder) {
-		if rules > 0 {
+	add := func(ruleCount int, find finder) {
+		if ruleCount > 0 {
 			used = append(used, find)
 		} else {
 			unused = append(unused, find)
@@ -186,13 +190,19 @@ func (r *Runner) ruleFinders(state State) (used, unused []finder) {
 // silenceFindings accepts missing silences if the kernel does not support them.
 func (r *Runner) silenceFindings(ctx context.Context, state State) ([]Finding, error) {
 	all, err := r.silenceRules(state).findings(ctx, state)
-	isAbsent := func(f Finding) bool { return f.Got == absent }
-	if err != nil || !slices.ContainsFunc(all, isAbsent) {
+	if err != nil {
 		return all, err
 	}
+	isAbsent := func(f Finding) bool { return f.Got == absent }
+	if !slices.ContainsFunc(all, isAbsent) {
+		return all, nil
+	}
 	supported, err := r.kernel().CanSilence()
-	if err != nil || supported {
+	if err != nil {
 		return all, err
+	}
+	if supported {
+		return all, nil
 	}
 	for i := range all {
 		if isAbsent(all[i]) {

@@ -84,7 +84,10 @@ func (r *Runner) apply(ctx context.Context, state State) error {
 	}
 
 	err = r.change(ctx, state)
-	if err == nil || wasRealServer {
+	if err == nil {
+		return nil
+	}
+	if wasRealServer {
 		return err
 	}
 	// Undo even if the failure is that ctx was cancelled.
@@ -103,7 +106,7 @@ func (r *Runner) change(ctx context.Context, state State) error {
 		}
 	}
 	return inOrder(ctx, state,
-		r.raiseTunnels,
+		r.setUpTunnels,
 		r.setSysctls,
 		r.addSilences,
 		// Before removing VIPs, so that no packet is lost when a redirect replaces a VIP.
@@ -130,11 +133,11 @@ func inOrder(ctx context.Context, state State, steps ...func(context.Context, St
 func (r *Runner) setSysctls(_ context.Context, state State) error {
 	var want []netif.Sysctl
 	for _, s := range state.Sysctls {
-		now, err := r.kernel().ReadSysctl(s.Path)
+		current, err := r.kernel().ReadSysctl(s.Path)
 		if err != nil {
 			return err
 		}
-		hasAlternative := s.Also != "" && now == s.Also
+		hasAlternative := s.Also != "" && current == s.Also
 		if !hasAlternative {
 			want = append(want, s.Sysctl)
 		}
@@ -172,8 +175,12 @@ func (r *Runner) applied(ctx context.Context, present []netif.PresentAddress) (b
 	if slices.ContainsFunc(present, func(p netif.PresentAddress) bool { return p.Ours }) {
 		return true, nil
 	}
-	if found, err := r.anyRules(ctx); found || err != nil {
-		return found, err
+	hasRules, err := r.anyRules(ctx)
+	if err != nil {
+		return hasRules, err
+	}
+	if hasRules {
+		return true, nil
 	}
 	for _, name := range []string{sysctlRecord, tunnelRecord} {
 		_, err := os.Lstat(r.file(name))

@@ -15,7 +15,8 @@ import (
 type tunnelUndo struct {
 	Version int `json:"version"`
 	// Boot identifies the boot of the kernel, because a reboot undoes everything.
-	Boot   string          `json:"boot"`
+	Boot string `json:"boot"`
+	// Before holds the original state of each device, in the order in which Apply first needed them.
 	Before []changedTunnel `json:"before"`
 	// Ports are the UDP ports on which Apply has enabled GUE.
 	Ports []netip.AddrPort `json:"ports,omitempty"`
@@ -28,8 +29,8 @@ type changedTunnel struct {
 
 const tunnelUndoVersion = 2
 
-// raiseTunnels saves the state of the tunnel devices and sets them up.
-func (r *Runner) raiseTunnels(ctx context.Context, state State) error {
+// setUpTunnels saves the state of the tunnel devices and sets them up.
+func (r *Runner) setUpTunnels(ctx context.Context, state State) error {
 	if len(state.Tunnels)+len(state.Ports) == 0 {
 		return nil
 	}
@@ -38,12 +39,15 @@ func (r *Runner) raiseTunnels(ctx context.Context, state State) error {
 		return err
 	}
 	changed, err := r.recordTunnels(ctx, &undo, state)
-	if changed {
-		err = r.saveTunnels(undo)
-	}
 	if err != nil {
 		return err
 	}
+	if changed {
+		if err := r.saveTunnels(undo); err != nil {
+			return err
+		}
+	}
+
 	for _, p := range state.Ports {
 		if err := r.kernel().AddGUEPort(ctx, p.At); err != nil {
 			return err
@@ -63,12 +67,12 @@ func (r *Runner) recordTunnels(ctx context.Context, undo *tunnelUndo, state Stat
 	for _, t := range state.Tunnels {
 		i := slices.IndexFunc(undo.Before, func(b changedTunnel) bool { return b.Name == t.Name })
 		if i < 0 {
-			now, err := r.kernel().ReadTunnel(ctx, t.Name)
+			current, err := r.kernel().ReadTunnel(ctx, t.Name)
 			if err != nil {
 				return false, err
 			}
 			i = len(undo.Before)
-			undo.Before = append(undo.Before, changedTunnel{Tunnel: now})
+			undo.Before = append(undo.Before, changedTunnel{Tunnel: current})
 			changed = true
 		}
 		recorded := &undo.Before[i]
@@ -137,9 +141,14 @@ func (r *Runner) restoreTunnels(ctx context.Context, state State) error {
 	return r.saveTunnels(kept)
 }
 
+// restoreTunnel returns one device to its recorded state. The argument present lists the addresses of this host.
 func (r *Runner) restoreTunnel(ctx context.Context, before changedTunnel, present []netif.PresentAddress) error {
-	if now, err := r.kernel().ReadTunnel(ctx, before.Name); err != nil || now == before.Tunnel {
+	current, err := r.kernel().ReadTunnel(ctx, before.Name)
+	if err != nil {
 		return err
+	}
+	if current == before.Tunnel {
+		return nil
 	}
 	for _, p := range present {
 		goesDown := !before.Up && p.Interface == before.Name
@@ -155,6 +164,7 @@ func (r *Runner) restoreTunnel(ctx context.Context, before changedTunnel, presen
 	return nil
 }
 
+// loadTunnels reads the undo record. The result is empty if there is no record, or if it is from an earlier boot.
 func (r *Runner) loadTunnels() (tunnelUndo, error) {
 	boot, err := r.kernel().ReadSysctl("kernel/random/boot_id")
 	if err != nil {

@@ -25,19 +25,22 @@ type Finding struct {
 	Services []string `json:"services,omitempty"`
 }
 
+// reapply is the remedy for an item that Apply sets.
+const reapply = "haldir realserver apply"
+
+// Values of Finding.Want and Finding.Got.
 const (
-	reapply   = "haldir realserver apply"
-	byUs      = "present, set by haldir"
-	byOthers  = "present, set by somebody else"
-	absent    = "absent"
-	alone     = "this host alone"
-	inForce   = "in force"
-	asMaster  = "present, held by the director of this host"
-	noGateway = "none"
+	byUs            = "present, set by haldir"
+	byOthers        = "present, set by somebody else"
+	absent          = "absent"
+	onlyThisHost    = "this host alone"
+	inForce         = "in force"
+	byLocalDirector = "present, held by the director of this host"
+	noGateway       = "none"
 )
 
-// compared returns the Finding for an item that Apply sets. The Finding is OK if got equals want.
-func compared(item, want, got string, services []string) Finding {
+// newFinding returns the Finding for an item that Apply sets. The Finding is OK if got equals want.
+func newFinding(item, want, got string, services []string) Finding {
 	if got == want {
 		return Finding{Item: item, Want: want, Got: got, OK: true, Services: services}
 	}
@@ -57,6 +60,7 @@ func (r *Runner) Verify(ctx context.Context, state State) ([]Finding, error) {
 // finder verifies items of one type.
 type finder func(context.Context, State) ([]Finding, error)
 
+// collect runs the finders in order and joins their findings. It stops at the first error.
 func collect(ctx context.Context, state State, finders ...finder) ([]Finding, error) {
 	var all []Finding
 	for _, find := range finders {
@@ -82,16 +86,16 @@ func (r *Runner) hostFindings(ctx context.Context, state State) ([]Finding, erro
 func (r *Runner) sysctlFindings(_ context.Context, state State) ([]Finding, error) {
 	var all []Finding
 	for _, s := range state.Sysctls {
-		now, err := r.kernel().ReadSysctl(s.Path)
+		current, err := r.kernel().ReadSysctl(s.Path)
 		if errors.Is(err, fs.ErrNotExist) {
-			now = absent
+			current = absent
 		} else if err != nil {
 			return nil, err
 		}
-		f := compared("sysctl "+s.Path, s.Value, now, s.Services)
+		f := newFinding("sysctl "+s.Path, s.Value, current, s.Services)
 		if s.Also != "" {
 			f.Want += " or " + s.Also
-			if now == s.Also {
+			if current == s.Also {
 				f.OK, f.Remedy = true, ""
 			}
 		}
@@ -124,7 +128,7 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 			f.Remedy = ""
 		case i >= 0:
 			f.Got = byOthers
-			f.Remedy = "stop the program that added it, then: " + deletion(want.Address) + " and " + reapply
+			f.Remedy = "stop the program that added it, then: " + deleteCommand(want.Address) + " and " + reapply
 		}
 		all = append(all, f)
 	}
@@ -140,22 +144,23 @@ func (r *Runner) addressFindings(ctx context.Context, state State) ([]Finding, e
 		case p.Ours:
 			f.Got, f.Remedy = byUs, reapply
 		case byDirector(p) && state.Directs:
-			f.Want = absent + ", or " + asMaster
-			f.Got = asMaster
+			f.Want = absent + ", or " + byLocalDirector
+			f.Got = byLocalDirector
 			f.OK = true
 		case byDirector(p):
 			f.Got = byUs
 			f.Remedy = "this host answers ARP for an address that a director did not remove: run haldir cleanup"
 		default:
 			f.Remedy = "this host answers ARP for the VIP instead of the director; " +
-				"stop the program that added it, then: " + deletion(p.Address)
+				"stop the program that added it, then: " + deleteCommand(p.Address)
 		}
 		all = append(all, f)
 	}
 	return all, nil
 }
 
-func deletion(a netif.Address) string {
+// deleteCommand returns the shell command that removes an address.
+func deleteCommand(a netif.Address) string {
 	return fmt.Sprintf("ip address del %s dev %s", a.Prefix, a.Interface)
 }
 
@@ -175,7 +180,7 @@ func (r *Runner) portFindings(ctx context.Context, state State) ([]Finding, erro
 			got = "received"
 		}
 		item := "GUE at UDP " + p.At.String()
-		all = append(all, compared(item, "received", got, p.Services))
+		all = append(all, newFinding(item, "received", got, p.Services))
 	}
 	return all, nil
 }
@@ -183,9 +188,9 @@ func (r *Runner) portFindings(ctx context.Context, state State) ([]Finding, erro
 // linkFindings checks the interfaces with VIPs, and the settings of tunnel devices. The kernel does not accept packets
 // for a VIP on an interface that is down.
 func (r *Runner) linkFindings(ctx context.Context, state State) ([]Finding, error) {
-	needed := map[string]names{} // by interface
+	needed := map[string]serviceSet{} // by interface
 	for _, a := range state.Addresses {
-		put(needed, a.Interface, a.Services...)
+		addNeed(needed, a.Interface, a.Services...)
 	}
 	var all []Finding
 	for _, name := range append([]string{Loopback}, netif.TunnelDevices()...) {
@@ -235,12 +240,12 @@ func tunnelFindings(want TunnelState, link netif.Tunnel) []Finding {
 	var all []Finding
 	if want.MTU != 0 {
 		item := "MTU of interface " + want.Name
-		f := compared(item, strconv.Itoa(want.MTU), strconv.Itoa(link.MTU), want.Services)
+		f := newFinding(item, strconv.Itoa(want.MTU), strconv.Itoa(link.MTU), want.Services)
 		all = append(all, f)
 	}
 	if want.Name == netif.DeviceIP6 {
 		item := "contents of interface " + want.Name
-		f := compared(item, tunnelContents[anyProtocol], tunnelContents[link.Inside], want.Services)
+		f := newFinding(item, tunnelContents[anyProtocol], tunnelContents[link.Inside], want.Services)
 		all = append(all, f)
 	}
 	return all

@@ -28,7 +28,8 @@ func (r *Runner) claimFindings(ctx context.Context, state State) ([]Finding, err
 }
 
 func (r *Runner) claimFinding(ctx context.Context, own HostAddress) (Finding, error) {
-	f := Finding{Item: fmt.Sprintf("holders of %s on %s", own.Address, own.Interface), Want: alone, Got: alone, OK: true}
+	item := fmt.Sprintf("holders of %s on %s", own.Address, own.Interface)
+	f := Finding{Item: item, Want: onlyThisHost, Got: onlyThisHost, OK: true}
 	others, err := r.kernel().Claimants(ctx, own.Interface, own.Address)
 	switch {
 	case errors.Is(err, fs.ErrPermission) || ctx.Err() != nil:
@@ -59,14 +60,14 @@ func (r *Runner) replyFindings(ctx context.Context, state State) ([]Finding, err
 			OK:       true,
 			Services: reply.Services,
 		}
-		ways, err := r.kernel().ReplyWays(ctx, reply.From)
+		routes, err := r.kernel().ReplyWays(ctx, reply.From)
 		if err != nil {
 			return nil, err
 		}
 		var got []string
-		for _, way := range ways {
-			got = append(got, cmp.Or(way.String(), noGateway))
-			if !slices.Contains(reply.Via, way.Gateway) {
+		for _, route := range routes {
+			got = append(got, cmp.Or(route.String(), noGateway))
+			if !slices.Contains(reply.Via, route.Gateway) {
 				f.OK = false
 			}
 		}
