@@ -19,10 +19,10 @@ import (
 // ARPWatch sends ARP probes for an address from the router, and records all answers.
 type ARPWatch struct {
 	client *arp.Client
-	own    net.HardwareAddr
-	ended  chan struct{}
+	own    net.HardwareAddr // the router's address, from which the probes come
+	ended  chan struct{}    // closed when report and err are complete
 	stop   context.CancelFunc
-	probes atomic.Int64
+	probes atomic.Int64 // the number of probes so far; may be read while the watch runs
 	report ARPReport
 	err    error
 }

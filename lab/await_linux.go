@@ -19,12 +19,12 @@ const pollEvery = 5 * time.Millisecond
 func Await(ctx context.Context, what string, condition func(context.Context) error) error {
 	began := time.Now()
 	for {
-		looked := time.Now()
+		checkBegan := time.Now()
 		err := condition(ctx)
 		if err == nil {
 			return nil
 		}
-		pause := retry.PollPause(time.Since(looked), time.Since(began))
+		pause := retry.PollPause(time.Since(checkBegan), time.Since(began))
 		pause = max(pause, pollEvery)
 		if cause := syncx.Sleep(ctx, pause); cause != nil {
 			return fmt.Errorf("waiting for %s: %w: %w", what, cause, err)
@@ -40,7 +40,7 @@ func (n *Node) AwaitState(ctx context.Context, state string) (api.Status, error)
 	var last api.Status
 	err := Await(ctx, fmt.Sprintf("%s to be %s", n.Name, state), func(ctx context.Context) error {
 		if !n.Running() {
-			cause := errors.Join(ErrNotRunning, n.exit())
+			cause := errors.Join(ErrNotRunning, n.exitError())
 			cancel(fmt.Errorf("haldir run on %s: %w", n.Name, cause))
 		}
 		status, err := n.Status(ctx)
@@ -82,8 +82,8 @@ func inState(status api.Status, state string) error {
 	return nil
 }
 
-// exit returns the error of a supervisor that is not running, if it has ever run.
-func (n *Node) exit() error {
+// exitError returns the error of a supervisor that is not running, if it has ever run.
+func (n *Node) exitError() error {
 	if n.director == nil {
 		return nil
 	}

@@ -30,10 +30,10 @@ type Cluster struct {
 	ConfigPath string
 
 	options   Options
-	lease     *lease
-	order     []*Node // all nodes, in the order of their creation
-	clients   []*ClientRun
-	downloads []net.Conn
+	lease     *lease       // nil after Close
+	order     []*Node      // all nodes, in the order of their creation
+	clients   []*ClientRun // the started clients, which Close stops
+	downloads []net.Conn   // the connections of StartDownloads, which Close closes
 }
 
 // New builds a lab: namespaces, links, addresses and the configuration. It

@@ -66,7 +66,7 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 		return err
 	}
 	defer d.recorder.stop()
-	d.recorder.only = "udp" // as in the table: the few TCP connections would overstate an outage
+	d.recorder.onlyStream = "udp" // as in the table: the few TCP connections would overstate an outage
 	d.say("%d machines, a switch, a router and a client were built in %v, each in a network namespace of its own.",
 		o.Spec.Lab.Directors+o.Spec.Lab.RealServers, time.Since(begin).Round(time.Millisecond))
 
@@ -90,18 +90,21 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 	return errors.Join(fault, err)
 }
 
+// demo is the state of one demonstration.
 type demo struct {
 	spec    Spec
 	out     io.Writer
 	start   time.Time
 	cluster *Cluster
 	client  *ClientRun
-	acts    []act
+	acts    []act // those that have begun; the last one is the current one
 	// recorder collects the data for the page.
 	recorder *recorder
-	// The counts of UDP requests since tick last printed a line.
-	ticks, failed int
-	answered      map[string]int
+	// ticks counts all ticks of the UDP stream.
+	ticks int
+	// failed and answered count the UDP requests since tick last printed a line. The key of answered is a server's name.
+	failed   int
+	answered map[string]int
 }
 
 // say prints a line with the time since the start.
@@ -134,14 +137,15 @@ func (d *demo) tick(t traffic.Tick) {
 
 // act is a part of the demonstration and a row of the table.
 type act struct {
+	// phase is the name of the act in the client's reports, and title is its name in the table.
 	phase string
 	title string
 	// step is the fault or repair; empty in the first act.
 	step Step
 	// floor is the outage that the timers cause; zero if no outage is expected.
 	floor time.Duration
-	// why explains the floor.
-	why string
+	// floorReason explains how the timers add up to floor.
+	floorReason string
 	// spotless is set if the act must lose neither a request nor an open connection.
 	spotless bool
 	// downloads counts the connections that were open at the step.
@@ -166,7 +170,7 @@ func (d *demo) title(kernel string) string {
 
 // play runs all acts and returns the client's reports.
 func (d *demo) play(ctx context.Context) ([]traffic.Report, error) {
-	preparations := []func(context.Context) error{d.setUp, d.elect, d.chooseRate, d.send}
+	preparations := []func(context.Context) error{d.setUp, d.elect, d.chooseRate, d.startTraffic}
 	for _, prepare := range preparations {
 		if err := prepare(ctx); err != nil {
 			return nil, err
@@ -177,7 +181,7 @@ func (d *demo) play(ctx context.Context) ([]traffic.Report, error) {
 		return nil, err
 	}
 	for _, s := range scenes {
-		if err := d.show(ctx, s); err != nil {
+		if err := d.playScene(ctx, s); err != nil {
 			return nil, err
 		}
 	}
@@ -195,6 +199,7 @@ func (d *demo) begin(ctx context.Context, a act) error {
 	return d.client.Mark(ctx, a.phase)
 }
 
+// setUp starts the servers, and prints how they are set up.
 func (d *demo) setUp(ctx context.Context) error {
 	if err := d.cluster.StartServers(ctx); err != nil {
 		return err
@@ -217,6 +222,7 @@ func (d *demo) setUp(ctx context.Context) error {
 	return nil
 }
 
+// elect starts the directors, and waits until d1 is master and has all real servers in its pool.
 func (d *demo) elect(ctx context.Context) error {
 	began := time.Now()
 	if err := d.cluster.startDirectors(); err != nil {
@@ -242,7 +248,8 @@ func (d *demo) elect(ctx context.Context) error {
 	return nil
 }
 
-func (d *demo) send(ctx context.Context) error {
+// startTraffic starts the client, and plays the first act, which has no fault.
+func (d *demo) startTraffic(ctx context.Context) error {
 	var err error
 	if d.client, err = d.cluster.StartClient(ctx, d.tick); err != nil {
 		return err
@@ -273,11 +280,13 @@ func (d *demo) send(ctx context.Context) error {
 // scene is an act with its text.
 type scene struct {
 	act
-	name   string
-	begins string
+	// name and opening are printed before the step.
+	name    string
+	opening string
 	// When the scene ends, the node named in the field master must be the VRRP master, and answer all requests.
 	master string
-	ends   string
+	// closing is printed at the end of the scene.
+	closing string
 }
 
 // scenes returns the faults and repairs while the client sends requests.
@@ -300,20 +309,21 @@ func (d *demo) processDies(pid int) scene {
 			step: Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
 		},
 		name: "A process dies.",
-		begins: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. "+
+		opening: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. "+
 			"The address stays, and another process still sends adverts.", pid),
-		master: "d1",
-		ends:   "The process has restarted, and d1 is still master.",
+		master:  "d1",
+		closing: "The process has restarted, and d1 is still master.",
 	}
 }
 
 func (d *demo) masterStops() scene {
 	return scene{
-		act:    act{phase: "stop", title: "d1 is stopped", step: Step{Do: "stop", Node: "d1"}, spotless: true},
-		name:   "A planned stop.",
-		begins: "d1 resigns, and keeps serving until it receives adverts of d2. Then only its open connections finish there.",
-		master: "d2",
-		ends:   "d2 is master, and d1 has removed the address.",
+		act:  act{phase: "stop", title: "d1 is stopped", step: Step{Do: "stop", Node: "d1"}, spotless: true},
+		name: "A planned stop.",
+		opening: "d1 resigns, and keeps serving until it receives adverts of d2. " +
+			"Then only its open connections finish there.",
+		master:  "d2",
+		closing: "d2 is master, and d1 has removed the address.",
 	}
 }
 
@@ -324,28 +334,29 @@ func (d *demo) masterCrashes() scene {
 	return scene{
 		act: act{
 			phase: "crash", title: "d1 crashes", step: Step{Do: "crash", Node: "d1"}, floor: masterDown,
-			why: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert",
+			floorReason: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert",
 				interval, skew.Round(time.Millisecond)),
 		},
 		name: "The master crashes.",
-		begins: fmt.Sprintf("All processes of d1 are killed, and its cable is cut. d2 takes over %v after d1's last advert.",
+		opening: fmt.Sprintf("All processes of d1 are killed, and its cable is cut. d2 takes over %v after d1's last advert.",
 			masterDown.Round(time.Millisecond)),
-		master: "d2",
-		ends:   "d2 is master, and all requests are answered again.",
+		master:  "d2",
+		closing: "d2 is master, and all requests are answered again.",
 	}
 }
 
 func (d *demo) masterReturns() scene {
 	return scene{
-		act:    act{phase: "node", title: "d1 comes back", step: Step{Do: "reboot", Node: "d1"}, spotless: true},
-		name:   "It returns.",
-		begins: "d1 boots. It listens for adverts, and then takes over again, because it has the higher priority.",
-		master: "d1",
-		ends:   "d1 is master again.",
+		act:     act{phase: "node", title: "d1 comes back", step: Step{Do: "reboot", Node: "d1"}, spotless: true},
+		name:    "It returns.",
+		opening: "d1 boots. It listens for adverts, and then takes over again, because it has the higher priority.",
+		master:  "d1",
+		closing: "d1 is master again.",
 	}
 }
 
-func (d *demo) show(ctx context.Context, s scene) error {
+// playScene runs the step of a scene, waits until the cluster is steady again, and prints the scene's text.
+func (d *demo) playScene(ctx context.Context, s scene) error {
 	downloads, err := d.startDownloads(ctx)
 	if err != nil {
 		return err
@@ -354,7 +365,7 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	if err := d.begin(ctx, s.act); err != nil {
 		return err
 	}
-	d.say("%s %s", s.name, s.begins)
+	d.say("%s %s", s.name, s.opening)
 	finish, err := d.startStep(ctx, s.step)
 	if err != nil {
 		return err
@@ -369,7 +380,7 @@ func (d *demo) show(ctx context.Context, s scene) error {
 	if err := finish(); err != nil {
 		return err
 	}
-	d.say("%s", s.ends)
+	d.say("%s", s.closing)
 	return nil
 }
 
@@ -398,7 +409,7 @@ func (d *demo) awaitSteady(ctx context.Context, master string) error {
 // calmPeriod is the time in which only the expected servers have answered, and no request has failed.
 type calmPeriod struct {
 	servers []string
-	ticks   int
+	ticks   int      // the length of the period so far
 	missing []string // the servers that have not answered in this time
 }
 

@@ -20,15 +20,16 @@ const demoAllowance = time.Second
 // result formats the result of the demonstration.
 func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	rows := [][]string{{"what happened", "outage", "timers allow", "lost", "of", "answered by"}}
-	var late, longest, timers, budget time.Duration
-	var connections, failed, sent, lost, skipped uint64
+	var late, longest, timers, budget time.Duration // the maximum of all acts
+	var connections, failedConnections uint64       // the sums for TCP
+	var sent, lost, skipped uint64                  // the sums for UDP
 	var notes []string
 	for _, a := range d.acts {
 		udp, _ := Find(reports, "udp", a.phase)
 		tcp, _ := Find(reports, "tcp", a.phase)
 		late = max(late, udp.Lateness.P99)
 		connections += tcp.Sent
-		failed += tcp.Failed()
+		failedConnections += tcp.Failed()
 		sent += udp.Sent
 		lost += udp.Failed()
 		longest = max(longest, udp.Gap.Duration)
@@ -44,7 +45,7 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 			served(udp),
 		})
 		if a.floor > 0 {
-			notes = append(notes, outage(a.floor)+": "+a.why+".")
+			notes = append(notes, outage(a.floor)+": "+a.floorReason+".")
 		}
 	}
 	rows = append(rows, []string{
@@ -59,7 +60,7 @@ func (d *demo) result(reports []traffic.Report, remarks []string) string {
 	}
 	lines = append(lines, notes...)
 	if connections > 0 {
-		lines = append(lines, fmt.Sprintf("TCP: %d connections, %d without an answer.", connections, failed))
+		lines = append(lines, fmt.Sprintf("TCP: %d connections, %d without an answer.", connections, failedConnections))
 	}
 	for _, remark := range remarks {
 		lines = append(lines, remark+".")
@@ -89,6 +90,7 @@ func outage(d time.Duration) string {
 	return fmt.Sprintf("%.0f ms", float64(d)/float64(time.Millisecond))
 }
 
+// served lists how many requests each server has answered.
 func served(r traffic.Report) string {
 	describe := func(s traffic.Server) string { return fmt.Sprintf("%s %d", s.Name, s.Answered) }
 	return strings.Join(slicesx.Map(r.Servers, describe), ", ")
@@ -100,23 +102,23 @@ func (d *demo) judge(reports []traffic.Report) (notes []string, fault error) {
 	var faults []error
 	for _, a := range d.acts {
 		r, _ := Find(reports, "udp", a.phase)
-		wrong := a.wrong(r)
-		if wrong == "" {
+		problem := a.problem(r)
+		if problem == "" {
 			continue
 		}
 		machineBusy := r.Sent > 0 && r.Lateness.P99 > d.spec.Lab.Interval
 		if machineBusy {
 			notes = append(notes, fmt.Sprintf("%s: %s, but the machine was busy: the client itself was %v late",
-				a.title, wrong, r.Lateness.P99.Round(time.Millisecond)))
+				a.title, problem, r.Lateness.P99.Round(time.Millisecond)))
 		} else {
-			faults = append(faults, fmt.Errorf("%s: %s", a.title, wrong))
+			faults = append(faults, fmt.Errorf("%s: %s", a.title, problem))
 		}
 	}
 	return notes, errors.Join(faults...)
 }
 
-// wrong describes the unexpected result of an act; empty if there is none.
-func (a act) wrong(r traffic.Report) string {
+// problem describes the unexpected result of an act. It returns an empty string if there is none.
+func (a act) problem(r traffic.Report) string {
 	switch {
 	case r.Sent == 0:
 		return "no request was sent"

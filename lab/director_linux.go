@@ -36,10 +36,11 @@ func (n *Node) StartDirector() error {
 	}
 	argv = append(argv, n.cluster.options.Flags...)
 	p, err := start(n.ns, "haldir run on "+n.Name, n.LogPath("haldir"), argv, nil, nil)
-	if err == nil {
-		n.director = p
+	if err != nil {
+		return err
 	}
-	return err
+	n.director = p
+	return nil
 }
 
 // Running reports whether the node's supervisor is running.
@@ -83,10 +84,13 @@ func (n *Node) Processes() (map[supervisor.Role]int, error) {
 	}
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue // not the directory of a process
+		}
 		state, parent := supervisor.StateOf(filepath.Join("/proc", entry.Name(), "stat"))
 		isZombie := state == "Z"
 		isChild := parent == strconv.Itoa(supervisorPID)
-		if err != nil || isZombie || !isChild {
+		if isZombie || !isChild {
 			continue
 		}
 		// The command line of a child shows its role: "haldir internal-speaker".

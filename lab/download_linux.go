@@ -22,7 +22,7 @@ type Downloads struct{ all []*download }
 type download struct {
 	mu    sync.Mutex
 	state traffic.Download
-	last  time.Time // of the latest read
+	last  time.Time // when the latest read returned; at first, when the connection was opened
 }
 
 // StartDownloads opens count connections in each IP family to the first streaming service.
@@ -53,7 +53,7 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 			go d.read(conn)
 		}
 	}
-	return &Downloads{all}, nil
+	return &Downloads{all: all}, nil
 }
 
 func (d *download) read(conn net.Conn) {
@@ -97,7 +97,7 @@ func (d *Downloads) GoOn(ctx context.Context) error {
 			if one.Broken != "" {
 				broken = fmt.Errorf("the download by %s from %q broke after %d bytes: %s",
 					one.Source, one.Server, one.Bytes, one.Broken)
-				return nil
+				return nil // stop waiting
 			}
 			if one.Bytes == before[i].Bytes {
 				waiting = fmt.Errorf("%s has received %d bytes", one.Source, one.Bytes)

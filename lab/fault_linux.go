@@ -66,7 +66,7 @@ func (n *Node) KillAll() error {
 				errs = append(errs, fmt.Errorf("sending %s to the %s of %s: %w", sig, role, n.Name, err))
 			}
 		}
-		slices.Reverse(roles)
+		slices.Reverse(roles) // SIGKILL goes to the supervisor last
 	}
 	<-n.director.ended
 	return errors.Join(errs...)
@@ -84,12 +84,15 @@ func (n *Node) Reboot(ctx context.Context) error {
 	}
 	err := Await(ctx, n.Name+" to give up the address it had", func(context.Context) error {
 		present, err := n.addresses("")
+		if err != nil {
+			return err
+		}
 		for _, vip := range n.cluster.Spec.VIPs() {
 			if slices.Contains(present, vip) {
 				return fmt.Errorf("it still has %s", vip)
 			}
 		}
-		return err
+		return nil
 	})
 	return errors.Join(err, n.Restore(), n.ForgetNeighbours())
 }
@@ -116,18 +119,18 @@ func (n *Node) ForgetNeighbours() error {
 
 // Cut cuts the node's cable: both ends lose carrier. Restore ends it.
 func (n *Node) Cut() error {
-	return n.port((*netlink.Handle).LinkSetDown)
+	return n.changeSwitchPort((*netlink.Handle).LinkSetDown)
 }
 
 // Silence removes the node's port from the switch: no packet passes, but both ends keep their carrier.
 // Restore ends it.
 func (n *Node) Silence() error {
-	return n.port((*netlink.Handle).LinkSetNoMaster)
+	return n.changeSwitchPort((*netlink.Handle).LinkSetNoMaster)
 }
 
 // Restore ends Cut, Silence and Partition for the node's port.
 func (n *Node) Restore() error {
-	return n.port(func(links *netlink.Handle, link netlink.Link) error {
+	return n.changeSwitchPort(func(links *netlink.Handle, link netlink.Link) error {
 		return errors.Join(
 			enslave(n.cluster.Node(Switch).ns, n.Name),
 			setIsolated(links, link, false),
@@ -136,8 +139,8 @@ func (n *Node) Restore() error {
 	})
 }
 
-// port changes the switch's end of the node's cable.
-func (n *Node) port(change func(*netlink.Handle, netlink.Link) error) error {
+// changeSwitchPort changes the switch's end of the node's cable.
+func (n *Node) changeSwitchPort(change func(*netlink.Handle, netlink.Link) error) error {
 	if n.Kind == KindSwitch || n.Kind == KindClient {
 		return fmt.Errorf("%s has no port at the switch", n.Name)
 	}
@@ -166,7 +169,7 @@ func (c *Cluster) isolateDirectors(on bool) error {
 	change := func(links *netlink.Handle, link netlink.Link) error { return setIsolated(links, link, on) }
 	var errs []error
 	for _, n := range c.Nodes(KindDirector) {
-		errs = append(errs, n.port(change))
+		errs = append(errs, n.changeSwitchPort(change))
 	}
 	return errors.Join(errs...)
 }

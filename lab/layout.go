@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// networks are the networks of the lab in one IP family.
+// networks are the networks of the lab in one IP family. The comments list the nodes in each network.
 type networks struct {
 	segment    netip.Prefix // router, directors, real servers
 	private    netip.Prefix // with PrivateReal: second router, directors, real servers
@@ -122,7 +122,7 @@ func (s Spec) VIPs() []netip.Addr {
 type place struct {
 	name   string
 	kind   Kind
-	number int // of the host in its network
+	number int // the host number in its network, as for the function host
 	// gateway is the host number of the default router in that network; 0 for none.
 	gateway int
 	mac     net.HardwareAddr

@@ -30,7 +30,7 @@ type lease struct {
 
 // takeLease creates the directory of a new lab.
 func takeLease() (*lease, error) {
-	if err := mountNames(); err != nil {
+	if err := mountNetnsRoot(); err != nil {
 		return nil, fmt.Errorf("preparing %s: %w", netnsRoot, err)
 	}
 	for serial := 1; ; serial++ {
@@ -88,7 +88,7 @@ func (l *lease) namespace(node string) string { return namePrefix + l.id + "-" +
 
 // release removes the lab's namespaces and folder.
 func (l *lease) release() error {
-	return errors.Join(removeTraces(l.id), l.lock.Close())
+	return errors.Join(removeLab(l.id), l.lock.Close())
 }
 
 // Sweep removes the leftovers of labs whose process was killed, and returns their identifiers.
@@ -104,7 +104,7 @@ func Sweep() ([]string, error) {
 		if err != nil {
 			continue // the lab is in use, or is being created or removed
 		}
-		if err := removeTraces(entry.Name()); err != nil {
+		if err := removeLab(entry.Name()); err != nil {
 			errs = append(errs, err)
 		} else {
 			swept = append(swept, entry.Name())
@@ -114,8 +114,8 @@ func Sweep() ([]string, error) {
 	return swept, errors.Join(errs...)
 }
 
-// removeTraces removes the namespaces of a lab and then, if that succeeded, its directory.
-func removeTraces(id string) error {
+// removeLab removes the namespaces of a lab and then, if that succeeded, its directory.
+func removeLab(id string) error {
 	mounts, err := filepath.Glob(filepath.Join(netnsRoot, namePrefix+id+"-*"))
 	errs := []error{err}
 	for _, path := range mounts {

@@ -18,9 +18,9 @@ import (
 type namespace struct {
 	name  string // below netnsRoot
 	fd    netns.NsHandle
-	links *netlink.Handle
-	calls chan func()
-	ended chan struct{}
+	links *netlink.Handle // netlink inside the namespace; usable from any thread
+	calls chan func()     // the functions for the namespace's thread to run
+	ended chan struct{}   // closed when the thread has run its last function
 }
 
 // newNamespace creates a named namespace with lo up.
@@ -39,9 +39,9 @@ func newNamespace(name string) (*namespace, error) {
 	return n, nil
 }
 
-// mountNames makes the directory of named namespaces a mount point, as ip-netns(8) does at its first use. If ip-netns
-// did that while a lab runs, the new mount would hide the lab's mounts, and they could no longer be removed.
-func mountNames() error {
+// mountNetnsRoot makes the directory of named namespaces a mount point, as ip-netns(8) does at its first use. If
+// ip-netns did that while a lab runs, the new mount would hide the lab's mounts, and they could no longer be removed.
+func mountNetnsRoot() error {
 	if err := os.MkdirAll(netnsRoot, 0o755); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type Node struct {
 
 	cluster   *Cluster
 	ns        *namespace
-	director  *program           // haldir run: the supervisor
+	director  *program           // the latest "haldir run", which may have ended; nil before the first start
 	responder *traffic.Responder // nil if it does not run
 }
 

@@ -63,7 +63,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	if err := client.Mark(ctx, quiet); err != nil {
 		return err
 	}
-	if err := syncx.Sleep(ctx, stepTime); err != nil {
+	if err := syncx.Sleep(ctx, defaultStepTime); err != nil {
 		return err
 	}
 	for i, step := range o.Spec.Steps {
@@ -99,7 +99,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 		encoder.SetIndent("", "  ")
 		return encoder.Encode(reports)
 	}
-	_, err = io.WriteString(o.Out, "\n"+accountTable(reports, phases))
+	_, err = io.WriteString(o.Out, "\n"+reportTable(reports, phases))
 	return err
 }
 
@@ -174,8 +174,8 @@ func (c *Cluster) do(ctx context.Context, s Step) error {
 	return err
 }
 
-// accountTable formats the results of the requests.
-func accountTable(reports []traffic.Report, phases []string) string {
+// reportTable formats the results of the requests.
+func reportTable(reports []traffic.Report, phases []string) string {
 	rows := [][]string{{"step", "stream", "sent", "answered", "lost", "refused", "reset", "longest gap", "answered by"}}
 	for _, phase := range phases {
 		for _, stream := range []string{"udp", "tcp"} {

@@ -31,8 +31,10 @@ const offsetSourceMAC = 6
 
 // format has the offsets of an IPv4 or IPv6 header's fields in an Ethernet frame.
 type format struct {
-	etherType        int
-	ttl, source, end int
+	etherType int
+	ttl       int // the offset of the TTL or hop limit
+	source    int // the offset of the source address
+	end       int // the offset of the first byte after the IP header
 }
 
 var (

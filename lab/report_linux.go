@@ -19,12 +19,13 @@ import (
 
 // recorder collects the data for a drill report about a lab.
 type recorder struct {
-	cluster  *Cluster
-	report   report.Report
-	steps    []Step
-	pictures map[string]report.Picture       // by stream
-	only     string                          // the one stream that the report is about; empty means all
-	heard    func() ([]report.Moment, error) // stops listening, and returns what happened on the segment
+	cluster    *Cluster
+	report     report.Report
+	steps      []Step                    // the steps so far
+	pictures   map[string]report.Picture // the good and bad requests of each tick, by stream
+	onlyStream string                    // the one stream that the report is about; empty means all
+	// stopListening ends the capture and returns the events on the segment. It is nil if no report was requested.
+	stopListening func() ([]report.Moment, error)
 	// connections has the states of the open connections after each step, if there were any.
 	connections []report.Step
 }
@@ -58,7 +59,7 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 		}
 	}
 	err := c.Node(Switch).Do(func() (err error) {
-		r.heard, err = wire.ListenAll([]wire.Segment{segment})
+		r.stopListening, err = wire.ListenAll([]wire.Segment{segment})
 		return err
 	})
 	if err != nil {
@@ -84,8 +85,8 @@ func (r *recorder) begin(ctx context.Context) {
 
 // stop stops listening.
 func (r *recorder) stop() {
-	if r.heard != nil {
-		_, _ = r.heard()
+	if r.stopListening != nil {
+		_, _ = r.stopListening()
 	}
 }
 
@@ -133,7 +134,7 @@ const recoveryTimeout = 10 * time.Second
 
 // finish compares the client's outages with the timers. It repairs what the steps have left broken, because
 // the report also says whether the pair has recovered.
-func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (report.Report, error) {
+func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report.Report, error) {
 	for _, s := range unrepaired(r.steps) {
 		if err := r.cluster.do(ctx, s); err != nil {
 			return r.report, fmt.Errorf("%s at the end: %w", s, err)
@@ -142,7 +143,7 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	wait, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	_ = r.cluster.AwaitWell(wait) // if the wait fails, the report shows the problem
-	heard, err := r.heard()
+	captured, err := r.stopListening()
 	if err != nil {
 		return r.report, err
 	}
@@ -158,17 +159,17 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	r.report.Clients = &report.Clients{Node: "the client", Steps: r.connections}
 	busy := ""
 	for _, cfg := range spec.clientConfig().Streams {
-		if r.only != "" && cfg.Name() != r.only {
+		if r.onlyStream != "" && cfg.Name() != r.onlyStream {
 			continue
 		}
-		stream := r.stream(cfg, accounts)
+		stream := r.stream(cfg, reports)
 		r.report.Clients.Streams = append(r.report.Clients.Streams, stream)
 		if stream.Late > api.Of(spec.Lab.Interval) {
 			busy = fmt.Sprintf("This machine was too busy: the client itself was %s late.", report.Duration(stream.Late))
 		}
 	}
 
-	r.report.Timeline = slices.Concat(r.report.Timeline, r.happened(ctx), heard, r.report.Clients.Moments())
+	r.report.Timeline = slices.Concat(r.report.Timeline, r.directorEvents(ctx), captured, r.report.Clients.Moments())
 	slices.SortStableFunc(r.report.Timeline, func(a, b report.Moment) int { return a.At.Compare(b.At) })
 
 	r.report.Result, r.report.Reason = r.report.Judge()
@@ -180,9 +181,9 @@ func (r *recorder) finish(ctx context.Context, accounts []traffic.Report) (repor
 	return r.report, nil
 }
 
-// happened returns the directors' events about IPVS and notifications. Role changes are left out, because the
+// directorEvents returns the directors' events about IPVS and notifications. Role changes are left out, because the
 // recorded adverts show them.
-func (r *recorder) happened(ctx context.Context) (all []report.Moment) {
+func (r *recorder) directorEvents(ctx context.Context) (all []report.Moment) {
 	for _, n := range r.cluster.Nodes(KindDirector) {
 		client := api.NewSoleClient(filepath.Join(n.RunDir(), api.SocketName))
 		result, err := client.Events(ctx, api.EventsRequest{Since: r.report.From})
@@ -210,9 +211,9 @@ func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 	requestInterval := time.Second / time.Duration(slowest)
 	withMargin := func(d time.Duration) time.Duration { return d * 11 / 10 }
 
-	director := slices.Contains(s.nodeNames(KindDirector), step.Node)
-	directorLost := director && slices.Contains([]string{"crash", "cut", "silence", "pause"}, step.Do)
-	serverLost := !director && slices.Contains([]string{"crash", "cut", "silence", "close"}, step.Do)
+	isDirector := slices.Contains(s.nodeNames(KindDirector), step.Node)
+	directorLost := isDirector && slices.Contains([]string{"crash", "cut", "silence", "pause"}, step.Do)
+	serverLost := !isDirector && slices.Contains([]string{"crash", "cut", "silence", "close"}, step.Do)
 	switch {
 	case directorLost, step.Do == "partition", step.Do == "heal":
 		outage = withMargin(s.MasterDown()) + 2*requestInterval
@@ -245,22 +246,22 @@ func (s Spec) requests(d time.Duration) uint64 {
 }
 
 // stream combines one stream's reports from all steps.
-func (r *recorder) stream(cfg traffic.StreamConfig, accounts []traffic.Report) report.Stream {
+func (r *recorder) stream(cfg traffic.StreamConfig, reports []traffic.Report) report.Stream {
 	out := report.Stream{
 		Address:  cfg.Target.String(),
 		Protocol: cfg.Protocol,
 		Rate:     cfg.Rate,
 		Picture:  r.pictures[cfg.Name()],
 	}
-	for _, a := range accounts {
-		if a.Stream != cfg.Name() || a.Sent == 0 {
+	for _, phase := range reports {
+		if phase.Stream != cfg.Name() || phase.Sent == 0 {
 			continue
 		}
-		duringDrill := !a.From.Before(r.report.From)
+		duringDrill := !phase.From.Before(r.report.From)
 		if duringDrill {
-			out.From = cmp.Or(out.From, a.From)
-			out.To = a.To
-			out.Add(a)
+			out.From = cmp.Or(out.From, phase.From)
+			out.To = phase.To
+			out.Add(phase)
 		}
 	}
 	return out

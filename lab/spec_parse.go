@@ -68,7 +68,7 @@ func specError(err error) error {
 	if parse, ok := errors.AsType[toml.ParseError](err); ok {
 		return fmt.Errorf("line %d: %s", parse.Position.Line, parse.Message)
 	}
-	if m := mismatch.FindStringSubmatch(err.Error()); m != nil {
+	if m := typeMismatch.FindStringSubmatch(err.Error()); m != nil {
 		line := m[1]
 		key := m[2]
 		goType := m[3]
@@ -92,8 +92,8 @@ func describeType(goType, key string) string {
 	return goType
 }
 
-// mismatch matches the library's error about a value of the wrong type.
-var mismatch = regexp.MustCompile(
+// typeMismatch matches the library's error about a value of the wrong type.
+var typeMismatch = regexp.MustCompile(
 	`line (\d+) \(last key "([^"]*)"\): incompatible types: .* destination has type (\w+)`)
 
 // legalKeys lists the keys of each table.
@@ -116,7 +116,7 @@ func (s Spec) Validate() error {
 			bad(key, n, fmt.Sprintf("%d to %d", low, high))
 		}
 	}
-	span := func(key string, d, low, high time.Duration) {
+	durationBetween := func(key string, d, low, high time.Duration) {
 		if d < low || d > high {
 			bad(key, d, fmt.Sprintf("%s to %s", low, high))
 		}
@@ -144,11 +144,11 @@ func (s Spec) Validate() error {
 		bad("lab.real_servers", s.Lab.RealServers, "0 with forward = none")
 	}
 
-	span("lab.interval", s.Lab.Interval, 10*time.Millisecond, 40950*time.Millisecond)
+	durationBetween("lab.interval", s.Lab.Interval, 10*time.Millisecond, 40950*time.Millisecond)
 	if s.Lab.Interval%(10*time.Millisecond) != 0 {
 		bad("lab.interval", s.Lab.Interval, "a multiple of 10ms")
 	}
-	span("lab.check_every", s.Lab.CheckEvery, 100*time.Millisecond, time.Hour)
+	durationBetween("lab.check_every", s.Lab.CheckEvery, 100*time.Millisecond, time.Hour)
 	between("lab.check_fall", s.Lab.CheckFall, 1, 100)
 	between("lab.check_rise", s.Lab.CheckRise, 1, 100)
 
@@ -157,7 +157,7 @@ func (s Spec) Validate() error {
 	if s.Client.UDP == 0 && s.Client.TCP == 0 {
 		errs = append(errs, errors.New("client: udp and tcp are both 0: nothing would be sent"))
 	}
-	span("client.timeout", s.Client.Timeout, 10*time.Millisecond, time.Minute)
+	durationBetween("client.timeout", s.Client.Timeout, 10*time.Millisecond, time.Minute)
 
 	errs = append(errs, s.validateServices()...)
 	for i, step := range s.Steps {

@@ -22,16 +22,16 @@ type Step struct {
 	For *time.Duration `toml:"for"`
 }
 
-// span returns For or its default.
+// span returns the time until the next step: For or its default.
 func (s Step) span() time.Duration {
 	if s.For == nil {
-		return stepTime
+		return defaultStepTime
 	}
 	return *s.For
 }
 
-// stepTime is the default of For.
-const stepTime = 3 * time.Second
+// defaultStepTime is the default of For.
+const defaultStepTime = 3 * time.Second
 
 // maxStepTime is the maximum of For.
 const maxStepTime = 10 * time.Minute
@@ -48,7 +48,7 @@ func (s Step) String() string {
 	return strings.Join(words, " ")
 }
 
-// The kinds of targets of a verb.
+// target is the kind of object that a verb acts on.
 type target uint8
 
 const (
@@ -111,6 +111,7 @@ func unrepaired(steps []Step) (left []Step) {
 	return left
 }
 
+// roles lists the legal values of Step.Process.
 var roles = []string{
 	string(supervisor.Supervisor),
 	string(supervisor.Speaker),

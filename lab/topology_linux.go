@@ -13,9 +13,9 @@ import (
 
 const bridgeName = "lan"
 
-// baseline returns the initial kernel parameters of every node. Without them, a new namespace inherits the host's
-// values.
-func (s Spec) baseline() [][2]string {
+// baselineSysctls returns the initial kernel parameters of every node. Without them, a new namespace inherits the
+// host's values.
+func (s Spec) baselineSysctls() [][2]string {
 	settings := [][2]string{{"net/ipv4/ip_forward", "0"}}
 	if s.Lab.IPv6 {
 		settings = append(settings, [2]string{"net/ipv6/conf/all/forwarding", "0"})
@@ -48,25 +48,26 @@ func (c *Cluster) build() error {
 		if err := errors.Join(node.Rename(p.name), os.MkdirAll(node.RunDir(), 0o755)); err != nil {
 			return err
 		}
-		if err := c.wire(node, p); err != nil {
+		if err := c.setUpNetwork(node, p); err != nil {
 			return fmt.Errorf("connecting %s: %w", p.name, err)
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) wire(n *Node, p place) error {
+// setUpNetwork sets up a node's sysctls, links, addresses and routes. The switch gets only its bridge.
+func (c *Cluster) setUpNetwork(n *Node, p place) error {
 	if p.kind == KindSwitch {
 		return makeBridge(n.ns)
 	}
-	if err := n.ns.sysctl(c.Spec.baseline()...); err != nil {
+	if err := n.ns.sysctl(c.Spec.baselineSysctls()...); err != nil {
 		return err
 	}
 	if err := c.plug(n, p); err != nil {
 		return err
 	}
 	for _, f := range c.Spec.families() {
-		if err := c.address(n, p, f); err != nil {
+		if err := c.addAddresses(n, p, f); err != nil {
 			return err
 		}
 	}
@@ -91,8 +92,8 @@ func (c *Cluster) plug(n *Node, p place) error {
 	)
 }
 
-// address adds the node's addresses and routes of one family.
-func (c *Cluster) address(n *Node, p place, f networks) error {
+// addAddresses adds the node's addresses and routes of one family.
+func (c *Cluster) addAddresses(n *Node, p place, f networks) error {
 	if err := addAddress(n.ns, Interface, p.address(f)); err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (c *Cluster) address(n *Node, p place, f networks) error {
 		if !p.private {
 			return nil
 		}
-		return c.addressUplink(n, f)
+		return c.setUpUplink(n, f)
 	case KindDirector:
 		if c.Spec.Lab.PrivateReal {
 			if err := addAddress(n.ns, Interface, within(f.private, p.number)); err != nil {
@@ -116,7 +117,7 @@ func (c *Cluster) address(n *Node, p place, f networks) error {
 			}
 		}
 	case KindClient:
-		if err := c.addressClient(n, f); err != nil {
+		if err := c.addClientAddresses(n, f); err != nil {
 			return err
 		}
 	}
@@ -124,8 +125,8 @@ func (c *Cluster) address(n *Node, p place, f networks) error {
 	return addDefaultRoute(n.ns, gateway)
 }
 
-// addressClient adds the client's other addresses, and the router's address on the link between them.
-func (c *Cluster) addressClient(n *Node, f networks) error {
+// addClientAddresses adds the client's other addresses, and the router's address on the link between them.
+func (c *Cluster) addClientAddresses(n *Node, f networks) error {
 	for i := 1; i < clientAddresses; i++ {
 		if err := addAddress(n.ns, Interface, within(f.clientSide, hostClient+i)); err != nil {
 			return err
@@ -134,8 +135,8 @@ func (c *Cluster) addressClient(n *Node, f networks) error {
 	return addAddress(c.Node(Router).ns, clientPort, within(f.clientSide, hostRouter))
 }
 
-// addressUplink routes the second router's packets through the first one.
-func (c *Cluster) addressUplink(n *Node, f networks) error {
+// setUpUplink routes the second router's packets through the first one.
+func (c *Cluster) setUpUplink(n *Node, f networks) error {
 	return errors.Join(
 		addAddress(n.ns, uplinkPort, within(f.uplink, hostRouter2)),
 		addAddress(c.Node(Router).ns, uplinkPort, within(f.uplink, hostRouter)),
@@ -177,6 +178,7 @@ func setUp(ns *namespace, name string) error {
 	return ns.change("setting up", name, ns.links.LinkSetUp)
 }
 
+// enslave makes an interface a port of the bridge.
 func enslave(ns *namespace, port string) error {
 	return ns.change("connecting the bridge to port", port, func(link netlink.Link) error {
 		bridge, err := ns.links.LinkByName(bridgeName)

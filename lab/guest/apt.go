@@ -23,13 +23,16 @@ func install(ctx context.Context, progress Progress, pkg string) error {
 		_, err := apt(ctx, "", "apt-get", "install", "-y", "-q", "--no-install-recommends", pkg)
 		return err
 	}
-	first := try()
-	if first == nil || ctx.Err() != nil {
-		return first
+	firstErr := try()
+	if firstErr == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return firstErr
 	}
 	progress.begin("refreshing the package lists")
 	if _, err := apt(ctx, "", "apt-get", "update", "-q"); err != nil {
-		return errors.Join(first, err)
+		return errors.Join(firstErr, err)
 	}
 	return try()
 }
@@ -70,7 +73,10 @@ func downloadLists(ctx context.Context, dir, series string) error {
 			return err
 		}
 		_, err := apt(ctx, dir, "apt-get", "update", "-q", "--error-on=any")
-		if err == nil || ctx.Err() != nil {
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
 			return err
 		}
 		failures = append(failures, err)
@@ -96,7 +102,7 @@ func kernelPackage(ctx context.Context, dir, series string) (string, error) {
 		depends := dependsField.FindString(record)
 		images := imagePackage.FindAllString(depends, -1)
 		if len(images) == 0 {
-			return meta, nil // one release, such as 6.1.0-48
+			return meta, nil // the series names one release, such as 6.1.0-48, so this package is the kernel itself
 		}
 		for _, name := range images {
 			if strings.HasPrefix(name, "linux-image-"+series+".") {

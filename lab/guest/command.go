@@ -48,9 +48,10 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 		Progress: func(step string) { writeProgress(stderr, step) },
 	}}
 	flags := c.flags()
-	if err := flags.Parse(args[1:]); errors.Is(err, flag.ErrHelp) {
-		return 0
-	} else if err != nil {
+	if err := flags.Parse(args[1:]); err != nil {
+		if errors.Is(err, flag.ErrHelp) {
+			return 0
+		}
 		return statusUsage
 	}
 	if c.kernelLog {
@@ -93,11 +94,11 @@ func (c *command) flags() *flag.FlagSet {
 	}
 
 	addFile := func(s string) error {
-		at, host, ok := strings.Cut(s, "=")
+		guestPath, hostPath, ok := strings.Cut(s, "=")
 		if !ok {
 			return errors.New("not GUEST=HOST")
 		}
-		o.Files[at] = host
+		o.Files[guestPath] = hostPath
 		return nil
 	}
 	flags.Func("file", "`GUEST=HOST`: copy a file or directory of the host to the guest (repeatable)", addFile)

@@ -8,13 +8,15 @@ import (
 	"golang.org/x/term"
 )
 
-// passedOn lists the host's environment variables that are passed on to programs in the guest.
-var passedOn = [...]string{"TERM", "COLORTERM", "NO_COLOR", "CLICOLOR_FORCE", "LANG", "TZ", "GOTRACEBACK", "GODEBUG"}
+// inheritedVariables lists the host's environment variables that are passed on to programs in the guest.
+var inheritedVariables = [...]string{
+	"TERM", "COLORTERM", "NO_COLOR", "CLICOLOR_FORCE", "LANG", "TZ", "GOTRACEBACK", "GODEBUG",
+}
 
 // Environment returns the variables of this process that affect output, for Options.Env.
 func Environment() []string {
 	var env []string
-	for _, key := range passedOn {
+	for _, key := range inheritedVariables {
 		if value, ok := os.LookupEnv(key); ok {
 			env = append(env, key+"="+value)
 		}

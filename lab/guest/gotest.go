@@ -29,13 +29,13 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 	}
 	lines := strings.Split(strings.TrimSpace(listed), "\n")
 	lines = append(lines, "", "", "") // lines are missing if the package has no module
-	path := lines[0]
-	source := lines[1]
-	module := lines[2]
-	root := lines[3]
+	importPath := lines[0]
+	packageDir := lines[1]
+	modulePath := lines[2]
+	moduleDir := lines[3]
 
-	binary := filepath.Join(dir, filepath.Base(path)+".test")
-	progress.begin("building the tests of " + path)
+	binary := filepath.Join(dir, filepath.Base(importPath)+".test")
+	progress.begin("building the tests of " + importPath)
 	if _, err := run(ctx, "", "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", binary, pkg); err != nil {
 		return Step{}, err
 	}
@@ -43,22 +43,22 @@ func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir stri
 		return Step{}, ErrNoTests
 	}
 
-	guestDir := sourceDir + "/" + path
+	guestDir := sourceDir + "/" + importPath
 	guestBinary := guestDir + "/" + filepath.Base(binary)
 	files[guestBinary] = binary
-	if data := filepath.Join(source, "testdata"); isDir(data) {
+	if data := filepath.Join(packageDir, "testdata"); isDir(data) {
 		files[guestDir+"/testdata"] = data
 	}
-	if root != "" {
+	if moduleDir != "" {
 		for _, name := range []string{"etc/examples", "etc/systemd", "docs", "README.md"} {
-			file := filepath.Join(root, name)
+			file := filepath.Join(moduleDir, name)
 			if isDir(file) || isFile(file) {
-				files[sourceDir+"/"+module+"/"+name] = file
+				files[sourceDir+"/"+modulePath+"/"+name] = file
 			}
 		}
 	}
 	return Step{
-		Name: path,
+		Name: importPath,
 		Args: append([]string{guestBinary}, flags...),
 		Env:  []string{required},
 		Dir:  guestDir,

@@ -21,8 +21,8 @@ const (
 	programDir = "/usr/bin/"
 )
 
-// merged lists the paths that are links to the directories of the same name in /usr.
-var merged = [...]string{"/bin", "/sbin", "/lib", "/lib64"}
+// usrLinks lists the paths that are links to the directories of the same name in /usr.
+var usrLinks = [...]string{"/bin", "/sbin", "/lib", "/lib64"}
 
 // emptyDirs lists the directories that always exist. The init process mounts file systems on some of them.
 var emptyDirs = [...]string{
@@ -53,7 +53,7 @@ type image map[string]entry
 // caller's files.
 func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	img := image{}
-	for _, dir := range merged {
+	for _, dir := range usrLinks {
 		img[dir] = symlink("usr" + dir)
 	}
 	for _, dir := range emptyDirs {
@@ -61,27 +61,27 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	}
 	img["/var/run"] = symlink("../run")
 
-	needs := Files{}
-	if err := needs.addLibraries(executable); err != nil {
+	baseFiles := Files{}
+	if err := baseFiles.addLibraries(executable); err != nil {
 		return nil, err
 	}
 	for _, table := range hostTables {
 		if _, given := files[table]; !given && isFile(table) {
-			needs[table] = table
+			baseFiles[table] = table
 		}
 	}
-	needs[Self(executable)] = executable
-	needs[path.Join("/lib/modules", kernel.Release)] = kernel.Modules
+	baseFiles[Self(executable)] = executable
+	baseFiles[path.Join("/lib/modules", kernel.Release)] = kernel.Modules
 
-	for _, set := range []Files{needs, files} {
-		for _, at := range slices.Sorted(maps.Keys(set)) {
-			if err := img.add(at, set[at]); err != nil {
-				return nil, fmt.Errorf("adding %s to the guest: %w", at, err)
+	for _, set := range []Files{baseFiles, files} {
+		for _, guestPath := range slices.Sorted(maps.Keys(set)) {
+			if err := img.add(guestPath, set[guestPath]); err != nil {
+				return nil, fmt.Errorf("adding %s to the guest: %w", guestPath, err)
 			}
 		}
 	}
 	img[initPath] = symlink(Self(executable))
-	if _, there := img["/etc/hosts"]; !there {
+	if _, exists := img["/etc/hosts"]; !exists {
 		img["/etc/hosts"] = entry{mode: 0o644, text: "127.0.0.1 localhost guest\n::1 localhost\n"}
 	}
 	return img, nil
@@ -91,35 +91,35 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 func Self(executable string) string { return programDir + filepath.Base(executable) }
 
 // add adds a file or directory of the host.
-func (img image) add(at, host string) error {
-	if !path.IsAbs(at) {
+func (img image) add(guestPath, host string) error {
+	if !path.IsAbs(guestPath) {
 		return errors.New("not an absolute path")
 	}
 	root, err := filepath.EvalSymlinks(host)
 	if err != nil {
 		return err
 	}
-	return img.copy(inUsr(path.Clean(at)), root)
+	return img.copy(inUsr(path.Clean(guestPath)), root)
 }
 
 // copy adds a file of the host, or a directory with everything below it. It follows no links.
-func (img image) copy(at, file string) error {
+func (img image) copy(guestPath, file string) error {
 	info, err := os.Lstat(file)
 	switch {
 	case err != nil:
 		return err
 	case info.Mode().IsRegular():
-		return img.put(at, entry{mode: info.Mode().Perm(), host: file})
+		return img.put(guestPath, entry{mode: info.Mode().Perm(), host: file})
 	case info.Mode().Type() == fs.ModeSymlink:
 		target, readErr := os.Readlink(file)
-		putErr := img.put(at, symlink(target))
+		putErr := img.put(guestPath, symlink(target))
 		return cmp.Or(readErr, putErr)
 	case info.IsDir():
-		img.dir(at)
+		img.dir(guestPath)
 		children, err := os.ReadDir(file)
 		for _, child := range children {
 			name := child.Name()
-			childErr := img.copy(path.Join(at, name), filepath.Join(file, name))
+			childErr := img.copy(path.Join(guestPath, name), filepath.Join(file, name))
 			err = errors.Join(err, childErr)
 		}
 		return err
@@ -128,42 +128,42 @@ func (img image) copy(at, file string) error {
 }
 
 // put adds an entry and its parents. Adding the same file twice is allowed.
-func (img image) put(at string, e entry) error {
-	if old, there := img[at]; there && old != e {
-		return fmt.Errorf("%s already exists, from %s%s", at, old.host, old.text)
+func (img image) put(guestPath string, e entry) error {
+	if old, exists := img[guestPath]; exists && old != e {
+		return fmt.Errorf("%s already exists, from %s%s", guestPath, old.host, old.text)
 	}
-	img.dir(path.Dir(at))
-	img[at] = e
+	img.dir(path.Dir(guestPath))
+	img[guestPath] = e
 	return nil
 }
 
 // dir adds a directory and its parents, unless they exist.
-func (img image) dir(at string) {
-	for ; at != "/"; at = path.Dir(at) {
-		if _, there := img[at]; !there {
-			img[at] = entry{mode: fs.ModeDir | 0o755}
+func (img image) dir(guestPath string) {
+	for ; guestPath != "/"; guestPath = path.Dir(guestPath) {
+		if _, exists := img[guestPath]; !exists {
+			img[guestPath] = entry{mode: fs.ModeDir | 0o755}
 		}
 	}
 }
 
-// inUsr resolves the links in the list merged, so that /bin/sh becomes /usr/bin/sh.
-func inUsr(at string) string {
-	for _, dir := range merged {
-		if at == dir || strings.HasPrefix(at, dir+"/") {
-			return "/usr" + at
+// inUsr resolves the links in the list usrLinks, so that /bin/sh becomes /usr/bin/sh.
+func inUsr(guestPath string) string {
+	for _, dir := range usrLinks {
+		if guestPath == dir || strings.HasPrefix(guestPath, dir+"/") {
+			return "/usr" + guestPath
 		}
 	}
-	return at
+	return guestPath
 }
 
 // write writes the image as a cpio archive, parents first, and returns its size. It does not
 // compress the archive, because decompression on the emulated processor takes longer than
 // writing more data on the host.
 func (img image) write(w io.Writer) (size int64, err error) {
-	for _, at := range slices.Sorted(maps.Keys(img)) {
-		n, err := img[at].write(w, at)
+	for _, guestPath := range slices.Sorted(maps.Keys(img)) {
+		n, err := img[guestPath].write(w, guestPath)
 		if err != nil {
-			return 0, fmt.Errorf("adding %s to an archive: %w", at, err)
+			return 0, fmt.Errorf("adding %s to an archive: %w", guestPath, err)
 		}
 		size += int64(n)
 	}
@@ -171,13 +171,13 @@ func (img image) write(w io.Writer) (size int64, err error) {
 	return size + int64(n), err
 }
 
-func (e entry) write(w io.Writer, at string) (int, error) {
+func (e entry) write(w io.Writer, guestPath string) (int, error) {
 	if e.host == "" {
-		return cpio.Write(w, at, e.mode, []byte(e.text))
+		return cpio.Write(w, guestPath, e.mode, []byte(e.text))
 	}
 	contents, err := os.ReadFile(e.host)
 	if err != nil {
 		return 0, err
 	}
-	return cpio.Write(w, at, e.mode, contents)
+	return cpio.Write(w, guestPath, e.mode, contents)
 }

@@ -11,13 +11,13 @@ import (
 // Needed tries to load ip_vs, and reports whether this machine's kernel lacks it. It returns
 // false in the guest.
 func Needed(ctx context.Context) bool {
-	if !present() {
-		_ = exec.CommandContext(ctx, "modprobe", "-q", "ip_vs").Run() // present checks the result
+	if !hasIPVS() {
+		_ = exec.CommandContext(ctx, "modprobe", "-q", "ip_vs").Run() // hasIPVS checks the result
 	}
-	return !present()
+	return !hasIPVS()
 }
 
-func present() bool { return isFile("/proc/net/ip_vs") }
+func hasIPVS() bool { return isFile("/proc/net/ip_vs") }
 
 // Inside returns the release of the guest's kernel, and whether this process
 // runs in a guest.

@@ -25,9 +25,9 @@ const CacheVariable = "HALDIR_GUEST_CACHE"
 // DefaultKernel is the default series of kernels.
 const DefaultKernel = "6.1"
 
-// layout is the version of the cache's format. Change it together with the unpacked files, so
+// cacheVersion is the version of the cache's format. Change it together with the unpacked files, so
 // that old caches are not used.
-const layout = "v2"
+const cacheVersion = "v2"
 
 const qemuProgram = "qemu-system-x86_64"
 
@@ -65,10 +65,13 @@ func Prepare(ctx context.Context, series string, progress Progress) (Kernel, err
 	if err != nil {
 		return Kernel{}, err
 	}
-	cache = filepath.Join(cache, layout)
+	cache = filepath.Join(cache, cacheVersion)
 	kernel, err := openKernel(filepath.Join(cache, series))
+	if err == nil {
+		return kernel, nil
+	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return kernel, err
+		return Kernel{}, err
 	}
 	if err := fetchKernel(ctx, cache, series, progress); err != nil {
 		return Kernel{}, err
@@ -143,16 +146,16 @@ func prepareProgram(ctx context.Context, progress Progress, program, pkg, what s
 	if _, err := lookProgram(program); err == nil {
 		return nil
 	}
-	byHand := "apt-get install --no-install-recommends " + pkg
+	installCommand := "apt-get install --no-install-recommends " + pkg
 	if _, err := exec.LookPath("apt-get"); err != nil {
 		return fmt.Errorf("%w: %s is not installed; install %s with this system's package manager",
 			ErrUnprepared, program, what)
 	}
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: %s is not installed, and only root can install it: %s", ErrUnprepared, program, byHand)
+		return fmt.Errorf("%w: %s is not installed, and only root can install it: %s", ErrUnprepared, program, installCommand)
 	}
 	if err := install(ctx, progress, pkg); err != nil {
-		return fmt.Errorf("%w: %s is missing; %s: %w", ErrUnprepared, program, byHand, err)
+		return fmt.Errorf("%w: %s is missing; %s: %w", ErrUnprepared, program, installCommand, err)
 	}
 	return nil
 }
@@ -202,7 +205,8 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 // download downloads the newest kernel of a series to dir. It returns the name of the package, and its file.
 func download(ctx context.Context, dir, series string, progress Progress) (name, file string, err error) {
 	progress.begin("looking up Debian's newest kernel " + series)
-	if name, err = kernelPackage(ctx, dir, series); err != nil && ctx.Err() == nil {
+	name, err = kernelPackage(ctx, dir, series)
+	if err != nil && ctx.Err() == nil { // the machine's own lists may be missing or outdated
 		name, err = refresh(ctx, dir, series)
 	}
 	if err != nil {
@@ -211,7 +215,8 @@ func download(ctx context.Context, dir, series string, progress Progress) (name,
 	progress.begin("downloading " + name)
 	_, err = apt(ctx, dir, "apt-get", "download", "-q", name)
 	if err != nil && ctx.Err() == nil { // the mirror has replaced the package
-		if name, err = refresh(ctx, dir, series); err == nil {
+		name, err = refresh(ctx, dir, series)
+		if err == nil {
 			_, err = apt(ctx, dir, "apt-get", "download", "-q", name)
 		}
 	}

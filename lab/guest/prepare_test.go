@@ -171,7 +171,7 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 	if ran := d.ran(t); ran != nil {
 		t.Errorf("the second time ran %v, want nothing", ran)
 	}
-	if left, _ := filepath.Glob(filepath.Join(d.cache, layout, workPrefix+"*")); left != nil {
+	if left, _ := filepath.Glob(filepath.Join(d.cache, cacheVersion, workPrefix+"*")); left != nil {
 		t.Errorf("left behind: %v", left)
 	}
 }
@@ -291,7 +291,7 @@ func TestPrepareStartsAgainAfterAFailure(t *testing.T) {
 		if !named || !strings.Contains(err.Error(), "E: refused") {
 			t.Errorf("Prepare with %s = %v, want ErrUnprepared that names %q and quotes the program", name, err, what)
 		}
-		entries, err := os.ReadDir(filepath.Join(d.cache, layout))
+		entries, err := os.ReadDir(filepath.Join(d.cache, cacheVersion))
 		if err != nil || len(entries) != 0 {
 			t.Errorf("with %s the cache has %v, %v, want nothing", name, entries, err)
 		}
@@ -311,7 +311,7 @@ func TestPrepareWithoutDebianNamesRemedy(t *testing.T) {
 	}
 	_, err := Prepare(t.Context(), "", nil)
 	namesProgram := errors.Is(err, ErrUnprepared) && strings.Contains(err.Error(), "no dpkg-deb")
-	if !namesProgram || !strings.Contains(err.Error(), filepath.Join(d.cache, layout, DefaultKernel)) {
+	if !namesProgram || !strings.Contains(err.Error(), filepath.Join(d.cache, cacheVersion, DefaultKernel)) {
 		t.Errorf("without dpkg-deb: %v, want the missing program, and the folder for a kernel", err)
 	}
 	if err := os.Remove(filepath.Join(d.dir, qemuProgram)); err != nil {

@@ -55,7 +55,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
-		verbosity, quickBoot, fixedAddresses, noCmpxchg16b, clock(),
+		verbosity, quickBoot, fixedAddresses, noCmpxchg16b, tscParameter(),
 		wire.MarkVariable + "=" + kernel.Release,
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 	}
@@ -71,9 +71,9 @@ func (o Options) qemu(kernel Kernel) []string {
 	}
 }
 
-// clock returns the kernel parameter with the frequency of the time stamp counter, which the
+// tscParameter returns the kernel parameter with the frequency of the time stamp counter, which the
 // guest cannot measure reliably.
-func clock() string {
+func tscParameter() string {
 	khz, ok := tsc.KHz()
 	if !ok {
 		return ""
@@ -88,20 +88,20 @@ type machine struct {
 	log       strings.Builder // the kernel log; valid after run
 	stderr    strings.Builder // QEMU's messages; valid after run
 	kernelLog io.Writer       // also gets the whole log; may be nil
-	process   *os.Process
+	process   *os.Process     // QEMU; nil until run has started it
 }
 
 // run starts QEMU, and ends it when ctx is done or converse returns. It returns the error of
 // converse, after QEMU has ended.
 func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames io.Reader) error) error {
-	console, theirConsole, err := os.Pipe()
+	console, consoleWriter, err := os.Pipe()
 	if err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)
 	}
 	defer console.Close()
 	cmd := exec.CommandContext(ctx, m.argv[0], m.argv[1:]...)
 	cmd.Stderr = &m.stderr
-	cmd.ExtraFiles = []*os.File{theirConsole, m.initrd}
+	cmd.ExtraFiles = []*os.File{consoleWriter, m.initrd}
 	isolate(cmd)
 
 	// QEMU ends with the thread that starts it.
@@ -110,7 +110,7 @@ func (m *machine) run(ctx context.Context, converse func(steps io.Writer, frames
 	stdin, inErr := cmd.StdinPipe()
 	frames, outErr := cmd.StdoutPipe()
 	err = errors.Join(inErr, outErr, cmd.Start())
-	theirConsole.Close()
+	consoleWriter.Close()
 	if err != nil {
 		return fmt.Errorf("starting QEMU: %w", err)
 	}

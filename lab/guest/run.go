@@ -115,9 +115,9 @@ func runAll(ctx context.Context, o Options, steps []Step) ([]Result, error) {
 	})
 }
 
-// boots is the maximum number of attempts to boot a guest. Emulation sometimes fails; a broken
+// maxBootAttempts is the maximum number of attempts to boot a guest. Emulation sometimes fails; a broken
 // kernel fails each time.
-const boots = 3
+const maxBootAttempts = 3
 
 // untilBooted repeats boot if the kernel panics or hangs before it is ready.
 func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Result, error) {
@@ -125,8 +125,11 @@ func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Resul
 		ready, results, err := boot()
 		panickedOrHung := errors.Is(err, ErrPanic) || errors.Is(err, ErrBoot)
 		bootFailed := !ready && panickedOrHung
-		if !bootFailed || attempt == boots {
+		if !bootFailed {
 			return results, err
+		}
+		if attempt == maxBootAttempts {
+			return results, err // give up
 		}
 	}
 }

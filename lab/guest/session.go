@@ -16,9 +16,9 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// grace is the additional time after a step's timeout in which the guest must end the step and
+// stepGrace is the additional time after a step's timeout in which the guest must end the step and
 // report that. After that the host ends the guest.
-const grace = 30 * time.Second
+const stepGrace = 30 * time.Second
 
 // session is one boot: it reads the guest's frames and ends a guest that is silent for too long.
 type session struct {
@@ -29,7 +29,7 @@ type session struct {
 	ended   <-chan struct{}         // closed by end
 	begin   func()                  // gives QEMU normal priority after Options.Begin
 
-	started time.Time // before the guest's clock began
+	started time.Time // taken before QEMU starts, so the guest's clock cannot be older
 	ready   bool      // the guest has booted
 	results []Result
 }
@@ -63,11 +63,11 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 	steps := gob.NewEncoder(to)
 	frames := gob.NewDecoder(from)
 	notBooted := fmt.Errorf("%w within %v", ErrBoot, s.options.BootTimeout)
-	if _, err := s.await(frames, s.options.BootTimeout, notBooted); err != nil {
+	if _, err := s.awaitFrame(frames, s.options.BootTimeout, notBooted); err != nil {
 		return err
 	}
 	s.ready = true
-	if err := s.hold(); err != nil {
+	if err := s.waitForBegin(); err != nil {
 		return err
 	}
 
@@ -81,27 +81,27 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 
 		timeout := step.Timeout
 		if timeout > 0 {
-			timeout += grace
+			timeout += stepGrace
 		}
 		hung := fmt.Errorf("%w: %s has not ended %v after its start", ErrHung, step.Args[0], timeout)
-		ended, err := s.await(frames, timeout, hung)
+		last, err := s.awaitFrame(frames, timeout, hung)
 		if err != nil {
 			return err
 		}
 
-		s.results = append(s.results, ended.Result)
-		if err := checkClock(time.Since(s.started), ended.Clock); err != nil {
+		s.results = append(s.results, last.Result)
+		if err := checkClock(time.Since(s.started), last.Clock); err != nil {
 			return err
 		}
-		s.options.OnResult(ended.Result)
+		s.options.OnResult(last.Result)
 	}
 	return nil
 }
 
-// await passes on the guest's output, and returns the next frame without output. After the timeout, it ends the guest
-// with the error in hung as the cause. A timeout of zero means no limit. Only time spent waiting for the guest counts.
-// Time spent handling a frame does not count, because the host might be busy.
-func (s *session) await(frames *gob.Decoder, timeout time.Duration, hung error) (wire.Frame, error) {
+// awaitFrame passes on the guest's output, and returns the next frame without output. After the timeout, it ends the
+// guest with the error in hung as the cause. A timeout of zero means no limit. Only time spent waiting for the guest
+// counts. Time spent handling a frame does not count, because the host might be busy.
+func (s *session) awaitFrame(frames *gob.Decoder, timeout time.Duration, hung error) (wire.Frame, error) {
 	remaining := timeout
 	if timeout == 0 {
 		remaining = math.MaxInt64
@@ -131,8 +131,8 @@ func (s *session) await(frames *gob.Decoder, timeout time.Duration, hung error) 
 	}
 }
 
-// hold waits for Options.Begin, if there is one.
-func (s *session) hold() error {
+// waitForBegin waits for Options.Begin, if there is one.
+func (s *session) waitForBegin() error {
 	if s.options.Begin == nil {
 		return nil
 	}

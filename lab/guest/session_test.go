@@ -170,8 +170,8 @@ func TestSilentGuestIsEnded(t *testing.T) {
 		if err := s.converse(io.Discard, frames); !errors.Is(err, ErrHung) {
 			t.Errorf("converse = %v, want ErrHung", err)
 		}
-		if took := time.Since(started); took != time.Second+grace {
-			t.Errorf("ended after %v, want %v", took, time.Second+grace)
+		if took := time.Since(started); took != time.Second+stepGrace {
+			t.Errorf("ended after %v, want %v", took, time.Second+stepGrace)
 		}
 	})
 }
@@ -179,13 +179,13 @@ func TestSilentGuestIsEnded(t *testing.T) {
 func TestBusyHostDoesNotCountAgainstTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, frames := newSilentGuest(t, ready, ended(0, Result{}))
-		s.options.OnResult = func(Result) { time.Sleep(2 * grace) }
+		s.options.OnResult = func(Result) { time.Sleep(2 * stepGrace) }
 		started := time.Now()
 		if err := s.converse(io.Discard, frames); !errors.Is(err, ErrHung) {
 			t.Errorf("converse = %v, want ErrHung", err)
 		}
-		if took := time.Since(started); took != time.Second+3*grace {
-			t.Errorf("ended after %v, want the host's %v and then %v of silence", took, 2*grace, time.Second+grace)
+		if took := time.Since(started); took != time.Second+3*stepGrace {
+			t.Errorf("ended after %v, want the host's %v and then %v of silence", took, 2*stepGrace, time.Second+stepGrace)
 		}
 	})
 }

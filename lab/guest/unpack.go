@@ -71,7 +71,7 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 		if !wanted(strings.TrimPrefix(file, modules+"/")) {
 			return os.Remove(file)
 		}
-		return simplify(ctx, file)
+		return stripModule(ctx, file)
 	})
 	if err != nil {
 		return err
@@ -97,9 +97,9 @@ func wanted(name string) bool {
 	return slices.ContainsFunc(moduleFiles[:], func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// simplify decompresses a module, and removes its signature. Decompressing and verifying modules would be slow on the
-// emulated processor: 100 ms for each signed module.
-func simplify(ctx context.Context, file string) error {
+// stripModule decompresses a module, and removes its signature. Decompressing and verifying modules would be slow on
+// the emulated processor: 100 ms for each signed module.
+func stripModule(ctx context.Context, file string) error {
 	if name, compressed := strings.CutSuffix(file, ".xz"); compressed {
 		if _, err := run(ctx, "", "xz", "--decompress", file); err != nil {
 			return err

@@ -23,9 +23,9 @@ func (n name) String() string {
 	return short(n.pkg) + " " + n.test
 }
 
-// among returns the tests to repeat for n: the test itself, or all tests of a package. If the list tests is not
+// toRepeat returns the tests to repeat for n: the test itself, or all tests of a package. If the list tests is not
 // empty, a package's tests are limited to that list.
-func (n name) among(tests []name) []name {
+func (n name) toRepeat(tests []name) []name {
 	if n.test == "" && len(tests) > 0 {
 		return slices.DeleteFunc(slices.Clone(tests), func(t name) bool { return t.pkg != n.pkg })
 	}
@@ -38,14 +38,15 @@ func compare(a, b name) int {
 
 const module = "github.com/haldir-lb/haldir/"
 
+// short returns the import path of a package without the module.
 func short(pkg string) string { return strings.TrimPrefix(pkg, module) }
 
 // outcome is the result of a test. If a test has several results, the highest value counts.
 type outcome int
 
 const (
-	left    outcome = iota // left to make test-all
-	skipped                // something was missing
+	leftToTestAll outcome = iota // a long test that make test skips, and make test-all runs
+	skipped                      // skipped because this machine or kernel lacks something
 	passed
 	flaky // failed, then passed alone
 	failed
@@ -54,15 +55,15 @@ const (
 // outcomes maps tests to their results.
 type outcomes map[name]outcome
 
-// read returns the results in the output of go test.
-func read(e *testjson.Execution) outcomes {
+// outcomesOf returns the results in the output of go test.
+func outcomesOf(e *testjson.Execution) outcomes {
 	found := skips(e)
 	for _, pkg := range e.Packages() {
 		for _, t := range e.Package(pkg).Passed {
 			found[nameOf(t)] = passed
 		}
 		if endedEarly(e.Package(pkg)) {
-			found[name{pkg, ""}] = failed
+			found[name{pkg: pkg}] = failed
 		}
 	}
 	for _, t := range e.Failed() {
@@ -74,7 +75,7 @@ func read(e *testjson.Execution) outcomes {
 // nameOf returns the name of a test, or for a subtest the name of its top-level test.
 func nameOf(t testjson.TestCase) name {
 	root, _ := t.Test.Split()
-	return name{t.Package, root}
+	return name{pkg: t.Package, test: root}
 }
 
 // skips returns the results of the tests that skipped, or some of whose subtests skipped.
@@ -83,7 +84,7 @@ func skips(e *testjson.Execution) outcomes {
 	for _, t := range e.Skipped() {
 		how := skipped
 		if t.Attributes[testenv.LongAttribute] != "" {
-			how = left
+			how = leftToTestAll
 		}
 		found[nameOf(t)] = max(found[nameOf(t)], how)
 	}
@@ -94,8 +95,12 @@ func skips(e *testjson.Execution) outcomes {
 // ran to the end with failed tests, its output contains the line FAIL.
 func endedEarly(p *testjson.Package) bool {
 	log := packageLog(p)
-	crashed := func(line string) bool { return strings.HasPrefix(line, crashMark) }
-	return p.Result() == testjson.ActionFail && (!slices.Contains(log, "FAIL\n") || slices.ContainsFunc(log, crashed))
+	if p.Result() != testjson.ActionFail {
+		return false
+	}
+	ranToEnd := slices.Contains(log, "FAIL\n")
+	crashed := slices.ContainsFunc(log, func(line string) bool { return strings.HasPrefix(line, crashMark) })
+	return !ranToEnd || crashed
 }
 
 // crashMark begins the message about a test binary that crashed or was killed.
@@ -127,16 +132,17 @@ func (o outcomes) merge(other outcomes) {
 	}
 }
 
-// repeated replaces the failure of n by the results of its repetition, which can include tests that
-// did not run the first time.
-func (o outcomes) repeated(n name, again outcomes) {
+// mergeRepetition replaces the failure of n by the results of its repetition, which can include tests that
+// did not run the first time. It changes nothing if the repetition failed too, or ran no test.
+func (o outcomes) mergeRepetition(n name, again outcomes) {
 	if len(again.of(failed)) > 0 || len(again) == 0 {
 		return
 	}
 	o[n] = flaky
 	for t, got := range again {
-		switch before, there := o[t]; {
-		case !there:
+		before, ranBefore := o[t]
+		switch {
+		case !ranBefore:
 			o[t] = got
 		case before == failed: // it failed together with its package
 			o[t] = flaky
@@ -147,7 +153,7 @@ func (o outcomes) repeated(n name, again outcomes) {
 // summary prints the results. Other programs also read the last line of this output.
 func (o outcomes) summary(w io.Writer) {
 	fmt.Fprintln(w)
-	if n := len(o.of(left)); n > 0 {
+	if n := len(o.of(leftToTestAll)); n > 0 {
 		fmt.Fprintf(w, "make test-all runs %d tests more.\n", n)
 	}
 	for _, n := range o.of(skipped) {
@@ -159,6 +165,6 @@ func (o outcomes) summary(w io.Writer) {
 	for _, n := range o.of(failed) {
 		fmt.Fprintf(w, "FAILED %s\n", n)
 	}
-	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n",
-		len(o.of(passed))+len(o.of(flaky)), len(o.of(failed)), len(o.of(skipped)))
+	count := func(want outcome) int { return len(o.of(want)) }
+	fmt.Fprintf(w, "%d passed, %d failed, %d skipped\n", count(passed)+count(flaky), count(failed), count(skipped))
 }

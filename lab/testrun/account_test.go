@@ -41,8 +41,8 @@ func scan(t *testing.T, text string) *testjson.Execution {
 func TestOutcomesIgnoreSubtests(t *testing.T) {
 	e := scan(t, said+`{"Action":"output","Package":"p","Output":"FAIL\n"}
 {"Action":"fail","Package":"p"}`)
-	want := outcomes{{"p", "TestLong"}: left, {"p", "TestLacks"}: skipped, {"p", "TestLacksAPart"}: passed, {"p", "TestFails"}: failed}
-	if diff := cmp.Diff(want, read(e)); diff != "" {
+	want := outcomes{{"p", "TestLong"}: leftToTestAll, {"p", "TestLacks"}: skipped, {"p", "TestLacksAPart"}: passed, {"p", "TestFails"}: failed}
+	if diff := cmp.Diff(want, outcomesOf(e)); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)
 	}
 	if diff := cmp.Diff([]name{{"p", "TestLacks"}, {"p", "TestLacksAPart"}}, skippedTests(e), cmp.AllowUnexported(name{})); diff != "" {
@@ -54,14 +54,14 @@ func TestAPackageThatCrashesHasFailed(t *testing.T) {
 	for _, status := range []string{"exit status 2", "signal: killed", "FAIL p [build failed]"} {
 		e := scan(t, `{"Action":"output","Package":"p","Output":"`+status+`\n"}
 {"Action":"fail","Package":"p"}`)
-		if diff := cmp.Diff(outcomes{{"p", ""}: failed}, read(e)); diff != "" {
+		if diff := cmp.Diff(outcomes{{"p", ""}: failed}, outcomesOf(e)); diff != "" {
 			t.Errorf("%s: unexpected outcomes (-want +got)\n%s", status, diff)
 		}
 	}
 }
 
 func TestTheLastLineCountsEachTestOnce(t *testing.T) {
-	here := outcomes{{"p", "A"}: passed, {"p", "B"}: skipped, {"p", "C"}: skipped, {"p", "D"}: flaky, {"p", "E"}: failed, {"p", "F"}: left}
+	here := outcomes{{"p", "A"}: passed, {"p", "B"}: skipped, {"p", "C"}: skipped, {"p", "D"}: flaky, {"p", "E"}: failed, {"p", "F"}: leftToTestAll}
 	here.merge(outcomes{{"p", "B"}: passed, {"p", "A"}: skipped})
 	var out bytes.Buffer
 	here.summary(&out)
@@ -88,7 +88,7 @@ func TestRepetitionOfAPackageHasTheSameTests(t *testing.T) {
 		{name{"p", "B"}, tests, tests[1:2]},
 		{name{"p", ""}, nil, []name{{"p", ""}}},
 	} {
-		if diff := cmp.Diff(test.want, test.failed.among(test.tests), cmp.AllowUnexported(name{})); diff != "" {
+		if diff := cmp.Diff(test.want, test.failed.toRepeat(test.tests), cmp.AllowUnexported(name{})); diff != "" {
 			t.Errorf("%q among %v: unexpected tests (-want +got)\n%s", test.failed, test.tests, diff)
 		}
 	}
@@ -100,7 +100,7 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 	t.Setenv("STORY_MARK", filepath.Join(t.TempDir(), "mark"))
 	var out bytes.Buffer
 	r := runner{all: true, out: &out, found: make(outcomes)}
-	if _, err := r.tested(t.Context(), here{}, []name{{pkg: "./testdata/story"}}); err != nil {
+	if _, err := r.runAndRecord(t.Context(), here{}, []name{{pkg: "./testdata/story"}}); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	const pkg = "github.com/haldir-lb/haldir/lab/testrun/testdata/story"
@@ -118,7 +118,7 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 
 func TestRepeatedPackageIncludesItsFailedTests(t *testing.T) {
 	found := outcomes{{"p", ""}: failed, {"p", "A"}: failed, {"p", "B"}: passed, {"q", "C"}: failed}
-	found.repeated(name{"p", ""}, outcomes{{"p", "A"}: passed, {"p", "B"}: passed, {"p", "D"}: passed})
+	found.mergeRepetition(name{"p", ""}, outcomes{{"p", "A"}: passed, {"p", "B"}: passed, {"p", "D"}: passed})
 	want := outcomes{{"p", ""}: flaky, {"p", "A"}: flaky, {"p", "B"}: passed, {"p", "D"}: passed, {"q", "C"}: failed}
 	if diff := cmp.Diff(want, found); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)

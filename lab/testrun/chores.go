@@ -35,7 +35,7 @@ func (r *runner) beginChores(ctx context.Context) {
 			r.chores.results.Store(c, result)
 		}
 	}
-	// the last one runs haldir, so it must not starve while the tests compile
+	// testPackages runs haldir, so it comes after lint: it must not starve while the tests compile.
 	r.chores.running.Go(func() { run(lint, testPackages) })
 	r.chores.running.Go(func() { run(testSequences) })
 }
@@ -47,7 +47,8 @@ func (r *runner) finishChores(ctx context.Context) {
 	for key, value := range r.chores.results.Range {
 		c := key.(chore)
 		result := value.(outcome)
-		if c == testPackages && result == failed && ctx.Err() == nil {
+		repeat := c == testPackages && result == failed
+		if repeat && ctx.Err() == nil {
 			r.heading("Once more, alone: " + string(c))
 			if r.tool(ctx, "make", string(c)) == nil {
 				result = flaky

@@ -22,16 +22,18 @@ func passedInFull(e *testjson.Execution) []name {
 	for _, pkg := range e.Packages() {
 		for _, t := range e.Package(pkg).Passed {
 			if t.Attributes[testenv.LongAttribute] != "" {
-				partial[nameOf(t)] = left
+				partial[nameOf(t)] = leftToTestAll
 			}
 		}
 	}
-	return slices.DeleteFunc(read(e).of(passed), func(n name) bool {
+	allPassed := outcomesOf(e).of(passed)
+	return slices.DeleteFunc(allPassed, func(n name) bool {
 		_, found := partial[n]
 		return found
 	})
 }
 
+// writeDone writes a list of tests to a file, one in each line.
 func writeDone(file string, tests []name) error {
 	var text strings.Builder
 	for _, t := range tests {
@@ -52,7 +54,7 @@ func takeDone(file string) ([]name, error) {
 	var tests []name
 	for line := range strings.Lines(string(text)) {
 		pkg, test, _ := strings.Cut(strings.TrimSpace(line), " ")
-		tests = append(tests, name{pkg, test})
+		tests = append(tests, name{pkg: pkg, test: test})
 	}
 	return tests, os.Remove(file)
 }

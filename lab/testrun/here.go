@@ -23,9 +23,9 @@ const required = "HALDIR_TEST_REQUIRE=root,keepalived,frr,bird,guest,firewall,ng
 // packageTimeout limits how long the tests of one package can run.
 const packageTimeout = 30 * time.Minute
 
-// atOnce is how many programs the go command runs at the same time. It exceeds the number of processors, because
+// parallelism is how many programs the go command runs at the same time. It exceeds the number of processors, because
 // the tests wait more than they compute.
-var atOnce = strconv.Itoa(2 * runtime.NumCPU())
+var parallelism = strconv.Itoa(2 * runtime.NumCPU())
 
 // longestFirst selects all packages, in the order that ends soonest.
 var longestFirst = []string{"./cmd/haldir", "./lab", "./lab/examples", "./internal/daemon/director", "./..."}
@@ -60,7 +60,7 @@ func (withoutRoot) run(ctx context.Context, r *runner, tests []name) (*testjson.
 
 // goTest returns the arguments of the go command that runs the tests, or all if the list is empty.
 func (r *runner) goTest(mode string, tests []name) []string {
-	args := []string{"test", "-json", "-vet=off", "-p=" + atOnce, "-timeout=" + packageTimeout.String(), mode}
+	args := []string{"test", "-json", "-vet=off", "-p=" + parallelism, "-timeout=" + packageTimeout.String(), mode}
 	if len(tests) == 0 {
 		packages := r.packages
 		if len(packages) == 0 {
@@ -91,15 +91,19 @@ func pattern(tests ...name) string {
 
 // scan runs go test and prints the results of the tests.
 func (r *runner) scan(cmd *exec.Cmd) (*testjson.Execution, error) {
-	stdout, err1 := cmd.StdoutPipe()
-	stderr, err2 := cmd.StderrPipe()
-	if err := errors.Join(err1, err2, cmd.Start()); err != nil {
+	stdout, stdoutErr := cmd.StdoutPipe()
+	stderr, stderrErr := cmd.StderrPipe()
+	startErr := cmd.Start()
+	if err := errors.Join(stdoutErr, stderrErr, startErr); err != nil {
 		return nil, fmt.Errorf("running go test: %w", err)
 	}
 	e, err := testjson.ScanTestOutput(testjson.ScanConfig{Stdout: stdout, Stderr: stderr, Handler: r.show()})
-	var exit *exec.ExitError
-	if ended := cmd.Wait(); ended != nil && (!errors.As(ended, &exit) || len(e.Failed()) == 0) {
-		err = errors.Join(err, fmt.Errorf("running go test: %w", ended))
+	waitErr := cmd.Wait()
+	if waitErr == nil {
+		return e, err
 	}
-	return e, err
+	if _, exited := errors.AsType[*exec.ExitError](waitErr); exited && len(e.Failed()) > 0 {
+		return e, err // the failed tests explain the exit status
+	}
+	return e, errors.Join(err, fmt.Errorf("running go test: %w", waitErr))
 }

@@ -51,6 +51,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+
 	files := guest.Files{"/data/haldir": binary}
 	programs := guestPrograms
 	if !g.short {
@@ -67,19 +68,21 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	}
 	env := append(guest.Environment(), guestEnv...)
 	if !g.short { // the short tests do not run the last release
-		const inside = "/data/last-release"
+		const guestPath = "/data/last-release"
 		program := filepath.Join(dir, "last-release")
-		switch err := testenv.BuildLastRelease(ctx, program); {
+		err := testenv.BuildLastRelease(ctx, program)
+		switch {
 		case err == nil:
-			files[inside] = program
-			env = append(env, testenv.ReleaseVariable+"="+inside)
+			files[guestPath] = program
+			env = append(env, testenv.ReleaseVariable+"="+guestPath)
 		case !errors.Is(err, testenv.ErrNoRelease): // without the release, the tests that need it skip
 			return nil, err
 		}
 	}
+
 	packages := byPackage(tests)
 	steps := make([]guest.Step, len(packages))
-	brought := make([]guest.Files, len(packages))
+	packageFiles := make([]guest.Files, len(packages)) // one map for each package, because they are built concurrently
 	building, buildCtx := errgroup.WithContext(ctx)
 	building.SetLimit(2 * runtime.NumCPU()) // linkers need much memory
 	for i, list := range packages {
@@ -87,17 +90,17 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		if g.short {
 			flags = append(flags, "-test.short")
 		}
-		brought[i] = make(guest.Files)
+		packageFiles[i] = make(guest.Files)
 		building.Go(func() (err error) {
-			program := filepath.Join(dir, strconv.Itoa(i))
-			steps[i], err = guest.TestStep(buildCtx, r.progress, brought[i], list[0].pkg, program, flags)
+			buildDir := filepath.Join(dir, strconv.Itoa(i))
+			steps[i], err = guest.TestStep(buildCtx, r.progress, packageFiles[i], list[0].pkg, buildDir, flags)
 			return err
 		})
 	}
 	if err := building.Wait(); err != nil {
 		return nil, err
 	}
-	for _, more := range brought {
+	for _, more := range packageFiles {
 		maps.Copy(files, more)
 	}
 
@@ -108,14 +111,15 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	}
 	events, output := io.Pipe()
 	c := &converter{ctx: ctx, program: strings.TrimSpace(string(test2json)), events: output}
+	options := guest.Options{
+		Kernel: g.kernel, Files: files, Env: env, Timeout: packageTimeout,
+		Stdout: c, Stderr: c, Progress: r.progress, OnStart: c.begin, OnResult: c.end,
+	}
+	runGuest := func(steps []guest.Step) ([]guest.Result, error) { return guest.RunAll(ctx, options, steps) }
+
 	ended := make(chan error, 1)
 	go func() {
-		ended <- c.follow(steps, func(steps []guest.Step) ([]guest.Result, error) {
-			return guest.RunAll(ctx, guest.Options{
-				Kernel: g.kernel, Files: files, Env: env, Timeout: packageTimeout,
-				Stdout: c, Stderr: c, Progress: r.progress, OnStart: c.begin, OnResult: c.end,
-			}, steps)
-		}, r.printf)
+		ended <- c.follow(steps, runGuest, r.printf)
 		output.Close()
 	}()
 	e, err := testjson.ScanTestOutput(testjson.ScanConfig{
@@ -143,9 +147,9 @@ type converter struct {
 	ctx     context.Context
 	program string // the path of test2json
 	events  io.Writer
-	begun   int // the steps that have started so far
-	cmd     *exec.Cmd
-	stdin   io.WriteCloser
+	begun   int            // the number of steps that have started in the current guest
+	cmd     *exec.Cmd      // test2json for the current package; nil between packages
+	stdin   io.WriteCloser // the standard input of cmd
 }
 
 // follow runs all steps. If the guest ends early, the current package has failed, and the remaining
@@ -156,18 +160,23 @@ func (c *converter) follow(
 	for {
 		c.begun = 0
 		_, err := run(steps)
-		if err == nil || c.ctx.Err() != nil || c.begun == 0 {
+		if err == nil {
+			return nil
+		}
+		if c.ctx.Err() != nil || c.begun == 0 { // interrupted, or the guest failed before its first step
 			return err
 		}
 		steps = steps[c.begun:]
 		printf("The guest ended early; %d packages are left for a new one. %v\n", len(steps), err)
-		c.finish(true, "their guest ended, for the reason above")
+		const packageFailed = true
+		c.finish(packageFailed, "their guest ended, for the reason above")
 		if len(steps) == 0 {
 			return nil
 		}
 	}
 }
 
+// begin starts test2json for the package of a step.
 func (c *converter) begin(s guest.Step) {
 	c.begun++
 	cmd := exec.CommandContext(c.ctx, c.program, "-t", "-p", s.Name)
@@ -192,9 +201,10 @@ func (c *converter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// end finishes the package of a step that has ended.
 func (c *converter) end(result guest.Result) {
 	why := ""
-	if result.ExitStatus() > 1 {
+	if result.ExitStatus() > 1 { // status 1 only means that tests failed
 		why = result.String()
 	}
 	c.finish(result.ExitStatus() != 0, why)
@@ -206,6 +216,7 @@ func (c *converter) finish(failed bool, why string) {
 	if c.cmd == nil {
 		return
 	}
+	// The byte \x16 marks a line of the testing package for test2json.
 	if why != "" {
 		// The empty name assigns the line to the package, not to the current test.
 		fmt.Fprintf(c, "\n\x16=== NAME  \n%s%s\n", crashMark, why)

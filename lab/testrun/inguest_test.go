@@ -44,7 +44,7 @@ func TestPackagesBehindADeadGuestRunInANewOne(t *testing.T) {
 		t.Errorf("unexpected packages in the guests (-want +got)\n%s", diff)
 	}
 	want := outcomes{{"a", "TestOne"}: passed, {"b", "TestOne"}: failed, {"b", ""}: failed, {"c", "TestOne"}: passed, {"d", "TestOne"}: passed}
-	if diff := cmp.Diff(want, read(scan(t, events.String()))); diff != "" {
+	if diff := cmp.Diff(want, outcomesOf(scan(t, events.String()))); diff != "" {
 		t.Errorf("unexpected outcomes (-want +got)\n%s", diff)
 	}
 	if !strings.Contains(printed.String(), guest.ErrHung.Error()) {

@@ -55,9 +55,9 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
-	stage := r.short
+	stage := r.runShort
 	if r.all {
-		stage = r.rest
+		stage = r.runRest
 	}
 	if err := stage(ctx, kernels); err != nil {
 		return err
@@ -66,26 +66,29 @@ func (r *runner) run(ctx context.Context, kernels []string) error {
 	return nil
 }
 
-// short runs the short tests, which are those of make test.
-func (r *runner) short(ctx context.Context, kernels []string) error {
+// runShort runs the short tests, which are those of make test.
+func (r *runner) runShort(ctx context.Context, kernels []string) error {
 	if err := writeDone(doneFile, nil); err != nil {
 		return err
 	}
 	r.heading("Tests on this machine's kernel")
 	lacking, err := r.onThisKernel(ctx, kernels)
-	if err != nil || len(lacking) == 0 {
+	if err != nil {
 		return err
 	}
+	if len(lacking) == 0 {
+		return nil
+	}
 	r.heading("Tests of features that this kernel lacks, on Linux " + kernels[0])
-	e, err := r.tested(ctx, inGuest{kernels[0], true}, lacking)
+	e, err := r.runAndRecord(ctx, inGuest{kernel: kernels[0], short: true}, lacking)
 	if err != nil {
 		return err
 	}
 	return writeDone(doneFile, passedInFull(e))
 }
 
-// rest runs what make test-all adds to make test.
-func (r *runner) rest(ctx context.Context, kernels []string) error {
+// runRest runs what make test-all adds to make test.
+func (r *runner) runRest(ctx context.Context, kernels []string) error {
 	done, err := takeDone(doneFile)
 	if err != nil {
 		return err
@@ -101,7 +104,7 @@ func (r *runner) rest(ctx context.Context, kernels []string) error {
 		return err
 	}
 	r.heading("The short tests without root")
-	_, err = r.tested(ctx, withoutRoot{}, nil)
+	_, err = r.runAndRecord(ctx, withoutRoot{}, nil)
 	return err
 }
 
@@ -110,7 +113,7 @@ func (r *runner) rest(ctx context.Context, kernels []string) error {
 func (r *runner) onThisKernel(ctx context.Context, kernels []string) (lacking []name, err error) {
 	var fetching sync.WaitGroup
 	fetching.Go(func() { r.fetch(ctx, kernels) })
-	e, err := r.tested(ctx, here{short: !r.all}, nil)
+	e, err := r.runAndRecord(ctx, here{short: !r.all}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +130,8 @@ type place interface {
 	run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error)
 }
 
-// tested runs tests and records the results. It returns their first run.
-func (r *runner) tested(ctx context.Context, at place, tests []name) (*testjson.Execution, error) {
+// runAndRecord runs tests and records the results. It returns their first run.
+func (r *runner) runAndRecord(ctx context.Context, at place, tests []name) (*testjson.Execution, error) {
 	e, err := at.run(ctx, r, tests)
 	if err != nil {
 		return nil, err
@@ -138,7 +141,7 @@ func (r *runner) tested(ctx context.Context, at place, tests []name) (*testjson.
 
 // record notes the results of tests that have run. It repeats each failure once, alone.
 func (r *runner) record(ctx context.Context, at place, tests []name, e *testjson.Execution) error {
-	found := read(e)
+	found := outcomesOf(e)
 	for _, n := range found.of(failed) {
 		if ctx.Err() != nil {
 			break
@@ -148,11 +151,11 @@ func (r *runner) record(ctx context.Context, at place, tests []name, e *testjson
 		}
 		r.chores.running.Wait()
 		r.heading("Once more, alone: " + n.String())
-		again, err := at.run(ctx, r, n.among(tests))
+		again, err := at.run(ctx, r, n.toRepeat(tests))
 		if err != nil {
 			return errors.Join(err, ctx.Err())
 		}
-		found.repeated(n, read(again))
+		found.mergeRepetition(n, outcomesOf(again))
 	}
 	r.found.merge(found)
 	return ctx.Err()

@@ -21,11 +21,11 @@ const binary = "bin/tested/haldir"
 
 // runner runs make test or make test-all.
 type runner struct {
-	all      bool
+	all      bool     // true for make test-all
 	packages []string // all if empty
 	out      io.Writer
 	mu       sync.Mutex // guards out
-	found    outcomes
+	found    outcomes   // the results of all tests and chores so far
 	chores   chores
 }
 
@@ -51,12 +51,12 @@ func (r *runner) prepare(ctx context.Context) error {
 	if r.all {
 		tools = "tools-all"
 	}
-	var installed, built error
+	var installErr, buildErr error
 	var both sync.WaitGroup
-	both.Go(func() { installed = r.tool(ctx, "make", tools) })
-	both.Go(func() { built = r.tool(ctx, "go", "build", "-p="+atOnce, "-o", binary, "./cmd/haldir") })
+	both.Go(func() { installErr = r.tool(ctx, "make", tools) })
+	both.Go(func() { buildErr = r.tool(ctx, "go", "build", "-p="+parallelism, "-o", binary, "./cmd/haldir") })
 	both.Wait()
-	return errors.Join(installed, built)
+	return errors.Join(installErr, buildErr)
 }
 
 // fetch downloads the kernels of the guests. It ignores errors, because starting a guest reports them.
@@ -76,7 +76,8 @@ func (r *runner) tool(ctx context.Context, program string, args ...string) error
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var output bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &output, r // shows installations and downloads
+	cmd.Stdout = &output
+	cmd.Stderr = r // shows installations and downloads
 	started := time.Now()
 	if err := cmd.Run(); err != nil {
 		r.line("FAIL", what, time.Since(started))

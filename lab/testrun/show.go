@@ -15,7 +15,8 @@ type show struct {
 
 func (r *runner) show() show {
 	options := testjson.FormatOptions{HideEmptyPackages: true, Icons: "text"}
-	return show{r, testjson.NewEventFormatter(r, "pkgname-and-test-fails", options)}
+	formatter := testjson.NewEventFormatter(r, "pkgname-and-test-fails", options)
+	return show{runner: r, EventFormatter: formatter}
 }
 
 // Err prints messages of the go command, such as downloads and build errors.

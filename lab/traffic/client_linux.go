@@ -18,13 +18,13 @@ const request = "haldir lab: who are you?"
 
 // Client is a running client. Its methods are safe for concurrent use.
 type Client struct {
-	streams []*ledger.Ledger
-	sending context.Context // ends with Close, Stop or an error
+	streams []*ledger.Ledger // the outcomes of the requests of each stream
+	sending context.Context  // ends with Close, Stop or an error
 	end     context.CancelCauseFunc
 	ended   chan struct{} // closed when every request has an outcome
 
 	mu     sync.Mutex
-	latest map[string]Tick // by stream
+	latest map[string]Tick // the latest tick of each stream, by its name
 	ticked chan struct{}   // closed and replaced at each tick
 }
 

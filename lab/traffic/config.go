@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// The client reports its requests in the types of package ledger.
+// The client reports its requests in the types of package ledger. A Tick counts the requests of one short period.
 type (
 	Report   = ledger.Report
 	Server   = ledger.Server

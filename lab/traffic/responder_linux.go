@@ -85,7 +85,7 @@ func listenUDP(cfg ServerConfig, port uint16) (*os.File, error) {
 	}
 	err = errors.Join(
 		unix.SetsockoptInt(fd, level, option, 1),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, stallBuffer),
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBufferSize),
 		unix.Bind(fd, at),
 	)
 	if err != nil {
@@ -131,7 +131,8 @@ func inNamespace(namespace string, fn func() error) (err error) {
 		if ns, err = netns.GetFromPath(namespace); err != nil {
 			return
 		}
-		if err = errors.Join(netns.Set(ns), ns.Close()); err == nil {
+		err = errors.Join(netns.Set(ns), ns.Close())
+		if err == nil {
 			err = fn()
 		}
 	})
@@ -194,7 +195,7 @@ func trickle(conn net.Conn, name string) {
 	}
 }
 
-// stallBuffer is the size of a receive buffer. A packet takes a few hundred bytes of the buffer, so a thread that is
-// delayed for seconds loses nothing. Higher priority for the thread would only delay the cluster on a machine that is
-// too slow.
-const stallBuffer = 4 << 20
+// receiveBufferSize is the size of a receive buffer. A packet takes a few hundred bytes of the buffer, so a thread
+// that is delayed for seconds loses nothing. Higher priority for the thread would only delay the cluster on a machine
+// that is too slow.
+const receiveBufferSize = 4 << 20

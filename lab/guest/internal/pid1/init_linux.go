@@ -45,7 +45,7 @@ func run() error {
 
 	steps := gob.NewDecoder(port)
 	host := gob.NewEncoder(port)
-	var last wire.Result
+	var last wire.Result // empty in the first frame, which reports that the guest has booted
 	for {
 		if err := host.Encode(wire.Frame{Result: last, Clock: clock()}); err != nil {
 			return err

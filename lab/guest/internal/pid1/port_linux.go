@@ -18,7 +18,8 @@ func openPort() (*os.File, error) {
 	for time.Now().Before(deadline) {
 		if ports, _ := filepath.Glob("/dev/vport*"); len(ports) > 0 {
 			var file *os.File
-			if file, err = os.OpenFile(ports[0], os.O_RDWR, 0); err == nil {
+			file, err = os.OpenFile(ports[0], os.O_RDWR, 0)
+			if err == nil {
 				return file, nil
 			}
 		}

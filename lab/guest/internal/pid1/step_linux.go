@@ -38,7 +38,7 @@ func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 
 	const allProcesses = -1 // except this one
 	_ = syscall.Kill(allProcesses, syscall.SIGKILL)
-	reap(0)
+	reap(allChildren)
 	_ = cmd.Wait() // only for the rest of the output: the process is already collected
 	return result
 }
@@ -68,11 +68,15 @@ func wait(pid int, timeout time.Duration) (result wire.Result) {
 	return result
 }
 
-// reap collects children until the one with this PID has ended, and returns that child's status. If pid is zero, it
-// collects all children. Package os would wait only for its own children, but process 1 also inherits orphans.
+// allChildren is the PID of no process, so reap continues until no child is left.
+const allChildren = 0
+
+// reap collects children until the one with this PID has ended, and returns that child's status. Package os would wait
+// only for its own children, but process 1 also inherits orphans.
 func reap(pid int) (status syscall.WaitStatus) {
 	for {
-		ended, err := syscall.Wait4(-1, &status, 0, nil)
+		const anyChild = -1
+		ended, err := syscall.Wait4(anyChild, &status, 0, nil)
 		failed := err != nil && err != syscall.EINTR
 		if ended == pid || failed {
 			return status

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// span is the duration of the measurement. The constant tries is the number of readings at its start and at its end, so
-// that at least one reading is likely to be uninterrupted.
 const (
-	span  = 40 * time.Millisecond
+	// span is the duration of the measurement.
+	span = 40 * time.Millisecond
+	// tries is the number of readings at the start and at the end, so that at least one is likely to be uninterrupted.
 	tries = 20
 )
 
