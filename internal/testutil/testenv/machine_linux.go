@@ -15,8 +15,8 @@ import (
 // with their usual paths. They all end with the test.
 type Machine struct {
 	*Netns
-	init *exec.Cmd
-	off  func()
+	init     *exec.Cmd // process 1 of the machine; all other processes end with it
+	powerOff func()    // ends init and waits for it
 }
 
 // NewMachine turns a namespace into a machine. Its /run is empty. It gets its own copy of each of the folders, which is
@@ -39,11 +39,11 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 
 	n.Do(tb, func() { err = m.init.Start() })
 	Must(tb, err)
-	m.off = func() {
+	m.powerOff = func() {
 		_ = in.Close()
 		_ = m.init.Wait()
 	}
-	tb.Cleanup(m.off)
+	tb.Cleanup(m.powerOff)
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		tb.Fatalf("starting a machine: %q, %v", line, err)
 	}
@@ -51,7 +51,7 @@ func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 }
 
 // Crash kills all processes of the machine.
-func (m *Machine) Crash() { m.off() }
+func (m *Machine) Crash() { m.powerOff() }
 
 // Enter returns the command that runs its further arguments on the machine.
 func (m *Machine) Enter() []string {
@@ -61,7 +61,7 @@ func (m *Machine) Enter() []string {
 // Write writes a file on the machine, and makes its folder. It starts no process, which is slow in the guest.
 func (m *Machine) Write(tb testing.TB, name, text string, mode os.FileMode) {
 	tb.Helper()
-	// A link must not lead to our own files.
+	// Use an os.Root, so that a symbolic link on the machine cannot lead to the files of the host.
 	root, err := os.OpenRoot("/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root")
 	Must(tb, err)
 	defer root.Close()

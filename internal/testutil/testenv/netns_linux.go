@@ -89,7 +89,8 @@ func NewNetns(tb testing.TB) *Netns {
 	n := &Netns{}
 	var err error
 	osthread.Do(func() {
-		if n.handle, err = netns.New(); err == nil {
+		n.handle, err = netns.New()
+		if err == nil {
 			err = SetUp("lo")
 		}
 	})

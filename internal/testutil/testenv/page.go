@@ -81,12 +81,13 @@ func Blocks(tb testing.TB, page string) []Block {
 		}
 		above := text[:at[0]]
 		below := text[at[1]:]
-		before := strings.Split(strings.TrimSpace(above), "\n\n")
+		paragraphsAbove := strings.Split(strings.TrimSpace(above), "\n\n")
+		before := paragraphsAbove[len(paragraphsAbove)-1]
 		after, _, _ := strings.Cut(strings.TrimSpace(below), "\n\n")
 		b := Block{
 			Line:     strings.Count(above, "\n") + 2, // the match begins one line above the text
 			Language: group(fencedLanguage),
-			Around:   before[len(before)-1] + "\n\n" + after,
+			Around:   before + "\n\n" + after,
 		}
 		if group(indentedText) != "" {
 			b.Language = "sh"

@@ -35,8 +35,8 @@ func Recorded(tb testing.TB, path ...string) []byte {
 	return data
 }
 
-// ReadsWhole checks that the type T loses nothing of some JSON: written again, it has every field with the same value.
-// It may have more fields. So this version understands the writer of that JSON, and the writer would understand it.
+// ReadsWhole decodes JSON into a T, encodes it again, and checks that no field was lost or changed. The result may have
+// more fields. This shows that this version and the release that wrote the JSON understand each other.
 func ReadsWhole[T any](tb testing.TB, data []byte) {
 	tb.Helper()
 	var value T
@@ -55,25 +55,25 @@ func Contains(tb testing.TB, all, part []byte) {
 	var got, want any
 	Must(tb, json.Unmarshal(all, &got))
 	Must(tb, json.Unmarshal(part, &want))
-	for _, difference := range missing("", got, want) {
+	for _, difference := range differences("", got, want) {
 		tb.Errorf("%s in %.80s", difference, part)
 	}
 }
 
-// missing describes the values in want that got lacks.
-func missing(path string, got, want any) (found []string) {
+// differences describes the values in want that got lacks.
+func differences(path string, got, want any) (found []string) {
 	switch want := want.(type) {
 	case map[string]any:
 		table, _ := got.(map[string]any)
 		for key, value := range want {
-			found = append(found, missing(path+"."+key, table[key], value)...)
+			found = append(found, differences(path+"."+key, table[key], value)...)
 		}
 		return found
 	case []any:
 		if list, ok := got.([]any); ok && len(list) == len(want) {
 			for i := range want {
 				element := fmt.Sprintf("%s[%d]", path, i)
-				found = append(found, missing(element, list[i], want[i])...)
+				found = append(found, differences(element, list[i], want[i])...)
 			}
 			return found
 		}

@@ -46,7 +46,7 @@ func (s *Stalls) Watch(tb testing.TB) {
 func (s *Stalls) Add(from, to time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.all = append(s.all, stall{from, to})
+	s.all = append(s.all, stall{from: from, to: to})
 }
 
 // Within returns how long the machine stalled between two times.
@@ -54,7 +54,8 @@ func (s *Stalls) Within(from, to time.Time) (sum time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, one := range s.all {
-		// The overlap of two periods is the shortest time from a beginning to an end.
+		// The overlap of two periods runs from the later beginning to the earlier end, so it is the smallest of the four
+		// differences between an end and a beginning. It is negative if the periods are disjoint.
 		overlap := min(one.to.Sub(one.from), one.to.Sub(from), to.Sub(one.from), to.Sub(from))
 		if overlap > 0 {
 			sum += overlap

@@ -29,14 +29,14 @@ const Patience = time.Minute
 func Await(tb testing.TB, what string, met func() bool) {
 	tb.Helper()
 	began := time.Now()
-	looked := began
+	checkBegan := began
 	for !met() {
 		if time.Since(began) > Patience {
 			tb.Fatalf("waited %v for %s", Patience, what)
 		}
-		pause := retry.PollPause(time.Since(looked), time.Since(began))
+		pause := retry.PollPause(time.Since(checkBegan), time.Since(began))
 		time.Sleep(pause)
-		looked = time.Now()
+		checkBegan = time.Now()
 	}
 }
 
@@ -59,13 +59,13 @@ func List[T any](tb testing.TB, read func() ([]T, error)) []T {
 // requireVariable names the environment variable that turns skips into failures.
 const requireVariable = "HALDIR_TEST_REQUIRE"
 
-// lack skips the test, or fails it if HALDIR_TEST_REQUIRE lists the given requirement.
-func lack(tb testing.TB, need, what string) {
+// skipOrFail skips the test, or fails it if HALDIR_TEST_REQUIRE lists the given requirement.
+func skipOrFail(tb testing.TB, need, reason string) {
 	tb.Helper()
 	if Required(need) {
-		tb.Fatalf("%s is required here (%s=%s): %s", need, requireVariable, os.Getenv(requireVariable), what)
+		tb.Fatalf("%s is required here (%s=%s): %s", need, requireVariable, os.Getenv(requireVariable), reason)
 	}
-	tb.Skipf("needs %s: %s", need, what)
+	tb.Skipf("needs %s: %s", need, reason)
 }
 
 // Required reports whether HALDIR_TEST_REQUIRE lists the given requirement.
@@ -78,15 +78,16 @@ func Required(need string) bool {
 func Root(tb testing.TB) {
 	tb.Helper()
 	if os.Geteuid() != 0 {
-		lack(tb, "root", "the effective user id is not 0")
+		skipOrFail(tb, "root", "the effective user id is not 0")
 	}
 }
 
-// Lacks skips the test if err means that this kernel does not support an operation.
+// Lacks skips the test if err means that this kernel does not support an operation. The argument need names the
+// requirement, as in HALDIR_TEST_REQUIRE.
 func Lacks(tb testing.TB, need string, err error) {
 	tb.Helper()
 	if errors.Is(err, syscall.EOPNOTSUPP) {
-		lack(tb, need, "this kernel does not support it")
+		skipOrFail(tb, need, "this kernel does not support it")
 	}
 }
 
@@ -96,7 +97,7 @@ func IPVS(tb testing.TB) {
 	tb.Helper()
 	Root(tb)
 	if _, err := os.Stat("/proc/net/ip_vs"); err != nil {
-		lack(tb, "ipvs", "this kernel has no ip_vs (no /proc/net/ip_vs)")
+		skipOrFail(tb, "ipvs", "this kernel has no ip_vs (no /proc/net/ip_vs)")
 	}
 }
 
@@ -106,19 +107,19 @@ func Suspension(tb testing.TB) {
 	tb.Helper()
 	Root(tb)
 	if os.Getenv("HALDIR_GUEST") == "" {
-		lack(tb, "suspension", "this is not a guest of the lab")
+		skipOrFail(tb, "suspension", "this is not a guest of the lab")
 	}
 }
 
 // Program returns the path of a program. It also searches /usr/sbin, which is not in an ordinary user's PATH on Debian.
-// It skips the test if the program is missing.
+// It skips the test if the program is missing. The argument need names the requirement, as in HALDIR_TEST_REQUIRE.
 func Program(tb testing.TB, need, name string) string {
 	tb.Helper()
-	for _, name := range []string{name, "/usr/sbin/" + name} {
-		if path, err := exec.LookPath(name); err == nil {
+	for _, candidate := range []string{name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(candidate); err == nil {
 			return path
 		}
 	}
-	lack(tb, need, name+" is not installed")
+	skipOrFail(tb, need, name+" is not installed")
 	return ""
 }
