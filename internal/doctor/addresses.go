@@ -41,18 +41,23 @@ var addressKinds = []Kind{
 
 func (p *examination) interfacesDown() {
 	for _, v := range p.absent {
-		p.found("interface-down", "ip link does not show "+v.Interface,
-			"restore "+v.Interface+", or set interface in the configuration to one that ip link shows",
+		evidence := "ip link does not show " + v.Interface
+		remedy := "restore " + v.Interface + ", or set interface in the configuration to one that ip link shows"
+		p.found("interface-down", evidence, remedy,
 			"virtual router %s is on %s, which does not exist", v.Name, v.Interface)
 	}
 	for _, v := range p.routers {
 		link, _ := p.Host.Link(v.Interface)
 		switch {
 		case !link.Up:
-			p.found("interface-down", "ip link shows "+v.Interface+" without UP", "ip link set "+v.Interface+" up",
+			evidence := "ip link shows " + v.Interface + " without UP"
+			remedy := "ip link set " + v.Interface + " up"
+			p.found("interface-down", evidence, remedy,
 				"virtual router %s is on %s, which is down", v.Name, v.Interface)
 		case !link.Carrier:
-			p.found("interface-down", "ip link shows "+v.Interface+" with NO-CARRIER", "check the cable and the switch port",
+			evidence := "ip link shows " + v.Interface + " with NO-CARRIER"
+			remedy := "check the cable and the switch port"
+			p.found("interface-down", evidence, remedy,
 				"virtual router %s is on %s, which has no carrier", v.Name, v.Interface)
 		}
 	}
@@ -65,11 +70,11 @@ func (p *examination) ports() {
 		if link.Master == 0 {
 			continue
 		}
-		above, exists := slicesx.Find(p.Host.Links, func(l netif.Link) bool { return l.Index == link.Master })
-		if exists && above.Type != "vrf" {
-			p.found("interface-is-port", fmt.Sprintf("ip link shows %s with master %s", name, above.Name),
-				fmt.Sprintf("write %s instead of %s in the configuration", above.Name, name),
-				"%s is a port of the %s %s", name, above.Type, above.Name)
+		master, exists := slicesx.Find(p.Host.Links, func(l netif.Link) bool { return l.Index == link.Master })
+		if exists && master.Type != "vrf" {
+			evidence := fmt.Sprintf("ip link shows %s with master %s", name, master.Name)
+			remedy := fmt.Sprintf("write %s instead of %s in the configuration", master.Name, name)
+			p.found("interface-is-port", evidence, remedy, "%s is a port of the %s %s", name, master.Type, master.Name)
 		}
 	}
 }
@@ -79,18 +84,19 @@ func (p *examination) duplicates() {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
 		_, virtual := p.directs(addr)
-		real := slices.ContainsFunc(p.duties, func(d duty) bool { return d.real.Address == addr })
+		real := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool { return d.real.Address == addr })
 		configured := virtual || p.hides(addr) || real
 		if a.Refused && configured {
-			p.found("dad-failed", fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address),
-				fmt.Sprintf("find the other host with haldir arp %s and remove the address there; "+
-					"then run ip address del %s dev %s and add it here again",
-					addr, a.Prefix, a.Interface),
-				"another host had %s when it was added to %s", addr, a.Interface)
+			evidence := fmt.Sprintf("ip address shows %s with the flag dadfailed", a.Address)
+			remedy := fmt.Sprintf("find the other host with haldir arp %s and remove the address there; "+
+				"then run ip address del %s dev %s and add it here again",
+				addr, a.Prefix, a.Interface)
+			p.found("dad-failed", evidence, remedy, "another host had %s when it was added to %s", addr, a.Interface)
 		}
 	}
 }
 
+// realServerAddresses checks the virtual addresses that this host needs as a real server.
 func (p *examination) realServerAddresses() {
 	for _, vip := range p.sortedHidden() {
 		service := p.hidden[vip]
@@ -100,11 +106,10 @@ func (p *examination) realServerAddresses() {
 		// On a running director, the VRRP role decides whether the host has the address.
 		roleDecides := director && p.Status != nil
 		if missing && !roleDecides {
-			p.found("vip-missing",
-				fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
-					vip, service.Name, service.Forward),
-				"haldir realserver apply",
-				"%s is not on this host", vip)
+			evidence := fmt.Sprintf("no interface has %s, and service %s forwards to this host by %s",
+				vip, service.Name, service.Forward)
+			remedy := "haldir realserver apply"
+			p.found("vip-missing", evidence, remedy, "%s is not on this host", vip)
 		}
 		for _, a := range owned {
 			p.hiddenAddress(a)
@@ -112,6 +117,7 @@ func (p *examination) realServerAddresses() {
 	}
 }
 
+// hiddenAddress checks the interface and the prefix length of a virtual address on a real server.
 func (p *examination) hiddenAddress(a facts.Address) {
 	link, ok := p.Host.Link(a.Interface)
 	if !ok {
@@ -121,18 +127,18 @@ func (p *examination) hiddenAddress(a facts.Address) {
 	router, director := p.directs(a.Prefix.Addr())
 	heldAsDirector := director && addedByHaldir(a) && p.answersOn(router.Interface, a)
 	switch {
-	case answers(link) && heldAsDirector:
+	case answersARP(link) && heldAsDirector:
 		// This is right for a director. directorAddresses checks the rest.
-	case answers(link):
-		p.found("vip-on-segment", evidence,
-			fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
-				"then haldir realserver apply",
-				a.Prefix, a.Interface),
+	case answersARP(link):
+		remedy := fmt.Sprintf("ip address del %s dev %s, and remove it from the system's network configuration; "+
+			"then haldir realserver apply",
+			a.Prefix, a.Interface)
+		p.found("vip-on-segment", evidence, remedy,
 			"%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
 	case a.Prefix.Bits() < a.Prefix.Addr().BitLen():
-		p.found("vip-mask", evidence,
-			fmt.Sprintf("ip address del %s dev %s; then haldir realserver apply, which sets /%d",
-				a.Prefix, a.Interface, a.Prefix.Addr().BitLen()),
+		remedy := fmt.Sprintf("ip address del %s dev %s; then haldir realserver apply, which sets /%d",
+			a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
+		p.found("vip-mask", evidence, remedy,
 			"%s on %s must be a /%d", a.Prefix, a.Interface, a.Prefix.Addr().BitLen())
 	}
 }
@@ -141,14 +147,14 @@ func (p *examination) sortedHidden() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(p.hidden), netip.Addr.Compare)
 }
 
-// concealed returns the hidden IPv4 addresses that this host has on lo or a tunnel.
-func (p *examination) concealed() (all []facts.Address) {
+// presentHiddenIPv4 returns the hidden IPv4 addresses that this host has on lo or a tunnel.
+func (p *examination) presentHiddenIPv4() (all []facts.Address) {
 	for _, vip := range p.sortedHidden() {
 		if !vip.Is4() {
 			continue
 		}
 		for _, a := range p.Host.Has(vip) {
-			if link, ok := p.Host.Link(a.Interface); ok && !answers(link) {
+			if link, ok := p.Host.Link(a.Interface); ok && !answersARP(link) {
 				all = append(all, a)
 			}
 		}
@@ -166,30 +172,32 @@ func (p *examination) directorAddresses() {
 	}
 }
 
+// directorAddress reports a virtual address on a director that no running haldir controls.
 func (p *examination) directorAddress(a facts.Address) {
 	link, ok := p.Host.Link(a.Interface)
-	if !ok || !answers(link) {
+	if !ok || !answersARP(link) {
 		return // on lo or a tunnel, where a real server has it
 	}
-	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, tag(a))
+	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, describeTag(a))
 	switch {
 	case !addedByHaldir(a) && p.hides(a.Prefix.Addr()):
 		// reported as vip-on-segment
 	case !addedByHaldir(a):
-		p.found("vip-foreign", evidence,
-			fmt.Sprintf("find what added it (the system's network configuration, "+
-				"keepalived, a script) and stop that; then ip address del %s dev %s",
-				a.Prefix, a.Interface),
+		remedy := fmt.Sprintf("find what added it (the system's network configuration, "+
+			"keepalived, a script) and stop that; then ip address del %s dev %s",
+			a.Prefix, a.Interface)
+		p.found("vip-foreign", evidence, remedy,
 			"%s is on %s, but haldir did not add it", a.Prefix.Addr(), a.Interface)
 	case p.Status == nil:
-		p.found("vip-left-behind", evidence+"; the daemon does not answer",
-			"start haldir, or run haldir cleanup to remove the address",
+		evidence += "; the daemon does not answer"
+		remedy := "start haldir, or run haldir cleanup to remove the address"
+		p.found("vip-left-behind", evidence, remedy,
 			"%s is left on %s from a haldir that no longer runs", a.Prefix.Addr(), a.Interface)
 	}
 }
 
-// tag describes the tag in the kernel that shows which program added an address.
-func tag(a facts.Address) string {
+// describeTag describes the tag in the kernel that shows which program added an address.
+func describeTag(a facts.Address) string {
 	switch {
 	case addedByHaldir(a):
 		return "haldir's tag"

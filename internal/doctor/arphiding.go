@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -46,14 +45,14 @@ const announceOwn = 2
 const longestSegmentPrefix = 30
 
 // speaksARP reports whether an interface is up and uses ARP. Ports of a bridge or bond have no addresses of their own.
-func speaksARP(link netif.Link) bool { return link.Up && answers(link) && link.Master == 0 }
+func speaksARP(link netif.Link) bool { return link.Up && answersARP(link) && link.Master == 0 }
 
 // arpRules examine for which addresses this host answers ARP requests.
 type arpRules struct{ *examination }
 
 // hiding checks that this host does not reveal virtual addresses on lo or a tunnel.
 func (p arpRules) hiding() {
-	hidden := p.concealed()
+	hidden := p.presentHiddenIPv4()
 	if len(hidden) == 0 {
 		return
 	}
@@ -65,17 +64,19 @@ func (p arpRules) hiding() {
 			p.ignore(link, ignore, hidden)
 		}
 		if announce, ok := p.Host.Larger(link.Name, "arp_announce"); ok && announce < announceOwn {
-			p.found("arp-announce", p.effective(link.Name, "arp_announce"),
-				bothSysctls(link.Name, "arp_announce", announceOwn),
+			evidence := p.sysctlEvidence(link.Name, "arp_announce")
+			remedy := sysctlRemedy(link.Name, "arp_announce", announceOwn)
+			p.found("arp-announce", evidence, remedy,
 				"arp_announce is %d on %s, so ARP requests can have %s as sender",
 				announce, link.Name, hidden[0].Prefix.Addr())
 		}
 	}
 }
 
+// ignore checks that the value of arp_ignore on an interface hides the given addresses, and does not turn ARP off.
 func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
-	evidence := p.effective(link.Name, "arp_ignore")
-	remedy := bothSysctls(link.Name, "arp_ignore", answerOwn)
+	evidence := p.sysctlEvidence(link.Name, "arp_ignore")
+	remedy := sysctlRemedy(link.Name, "arp_ignore", answerOwn)
 	switch ignore {
 	case answerNone:
 		p.found("arp-ignore-deaf", evidence, remedy, "arp_ignore is 8 on %s, so it answers no ARP request", link.Name)
@@ -83,7 +84,8 @@ func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	case answerNotHostScope:
 		a, found := slicesx.Find(hidden, func(a facts.Address) bool { return a.Scope != "host" })
 		if found {
-			p.found("arp-ignore", evidence+fmt.Sprintf("; %s has scope %s", a.Address, a.Scope), remedy,
+			evidence += fmt.Sprintf("; %s has scope %s", a.Address, a.Scope)
+			p.found("arp-ignore", evidence, remedy,
 				"arp_ignore is 3 on %s, which hides only addresses of scope host, but %s has another scope",
 				link.Name, a.Prefix.Addr())
 		}
@@ -94,21 +96,23 @@ func (p arpRules) ignore(link netif.Link, ignore int, hidden []facts.Address) {
 	}
 }
 
-// effective shows the values of a kernel parameter for "all" and for one interface. The kernel uses the larger one.
-func (p *examination) effective(name, key string) string {
+// sysctlEvidence shows the values of a kernel parameter for "all" and for one interface. The kernel uses the larger
+// one.
+func (p *examination) sysctlEvidence(name, key string) string {
 	return fmt.Sprintf("%s = %s, %s = %s; the larger applies",
 		conf("ipv4", "all", key), p.Host.Sysctls["net/ipv4/conf/all/"+key],
 		conf("ipv4", name, key), p.Host.Sysctls["net/ipv4/conf/"+name+"/"+key])
 }
 
-func bothSysctls(name, key string, value int) string {
+// sysctlRemedy returns the remedy that sets a kernel parameter for "all" and for one interface.
+func sysctlRemedy(name, key string, value int) string {
 	return fmt.Sprintf("haldir realserver apply, or sysctl -w %s=%d %s=%d",
 		conf("ipv4", "all", key), value, conf("ipv4", name, key), value)
 }
 
-// flux looks for two interfaces in the same segment.
+// flux looks for ARP flux: two interfaces in the same segment that answer for each other's addresses.
 func (p arpRules) flux() {
-	first := map[netip.Prefix]string{}
+	first := map[netip.Prefix]string{} // the first interface in each network
 	for _, a := range p.Host.Addresses {
 		prefix := a.Prefix.Masked()
 		link, ok := p.Host.Link(a.Interface)
@@ -116,20 +120,22 @@ func (p arpRules) flux() {
 		if !ok || !speaksARP(link) || !isSegment {
 			continue
 		}
-		other := cmp.Or(first[prefix], a.Interface)
-		first[prefix] = other
+		if first[prefix] == "" {
+			first[prefix] = a.Interface
+		}
+		other := first[prefix]
 		if other == a.Interface {
 			continue
 		}
 		if p.answersOwnOnly(other) && p.answersOwnOnly(a.Interface) {
 			continue
 		}
-		p.found("arp-flux",
-			fmt.Sprintf("both have an address in %s; %s; %s",
-				prefix, p.effective(other, "arp_ignore"), p.effective(a.Interface, "arp_filter")),
-			fmt.Sprintf("use a bond, or sysctl -w %s=1 %s=1 %s=2 %s=2",
-				conf("ipv4", other, "arp_ignore"), conf("ipv4", a.Interface, "arp_ignore"),
-				conf("ipv4", other, "arp_announce"), conf("ipv4", a.Interface, "arp_announce")),
+		evidence := fmt.Sprintf("both have an address in %s; %s; %s",
+			prefix, p.sysctlEvidence(other, "arp_ignore"), p.sysctlEvidence(a.Interface, "arp_filter"))
+		remedy := fmt.Sprintf("use a bond, or sysctl -w %s=1 %s=1 %s=2 %s=2",
+			conf("ipv4", other, "arp_ignore"), conf("ipv4", a.Interface, "arp_ignore"),
+			conf("ipv4", other, "arp_announce"), conf("ipv4", a.Interface, "arp_announce"))
+		p.found("arp-flux", evidence, remedy,
 			"%s and %s are in the same segment, and each answers ARP for the other", other, a.Interface)
 		return
 	}
@@ -163,6 +169,7 @@ var routedTypes = []string{
 	"ipip", "sit", "gre", "ip6gre", "ip6tnl", "vti", "xfrm", "vrf",
 }
 
+// answersFor reports an interface that would not answer ARP for its virtual address.
 func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 	link, ok := p.Host.Link(ifname)
 	if !ok {
@@ -172,7 +179,9 @@ func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 		return
 	}
 	if link.NoARP {
-		p.found("director-silent", "ip link shows NOARP on "+ifname, "ip link set "+ifname+" arp on",
+		evidence := "ip link shows NOARP on " + ifname
+		remedy := "ip link set " + ifname + " arp on"
+		p.found("director-silent", evidence, remedy,
 			"ARP is off on %s, which has %s while this host is master", ifname, vip.Addr())
 		return
 	}
@@ -180,8 +189,9 @@ func (p arpRules) answersFor(vip netip.Prefix, ifname string) {
 	single := vip.Addr().Is4() && vip.Bits() == 32
 	silent := ignore == answerNone || (ignore == answerOwnInNetwork && single)
 	if ok && silent {
+		evidence := p.sysctlEvidence(ifname, "arp_ignore")
 		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.arp_ignore=0 %s=1", conf("ipv4", ifname, "arp_ignore"))
-		p.found("director-silent", p.effective(ifname, "arp_ignore"), remedy,
+		p.found("director-silent", evidence, remedy,
 			"arp_ignore is %d on %s, so it does not answer for %s", ignore, ifname, vip)
 	}
 }

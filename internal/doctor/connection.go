@@ -13,44 +13,45 @@ import (
 // outcome is a test with the paths of its two packets.
 type outcome struct {
 	test
-	way, other firewall.Passage
+	passage       firewall.Passage // of test.packet
+	secondPassage firewall.Passage // of the packet that test.second returns; zero if there is none
 }
 
 // outcomes holds what the test packets have shown.
 type outcomes struct {
-	// real lists the tests that stand for packets that occur. If haldir exempts a packet, its way is that of the
-	// untracked one.
+	// real lists the tests that stand for packets that occur. If haldir exempts a packet from connection
+	// tracking, its passage is that of the untracked packet.
 	real []outcome
-	// trials lists the other tests in the same form.
-	trials []outcome
+	// hypotheticals lists, in the same form, the tests whose packets do not occur with the present settings.
+	hypotheticals []outcome
 	// exempt is described at Inspection.Exempt.
 	exempt map[netip.AddrPort]bool
 }
 
 // outcomes follows the test packets. It omits a client's later packets if the first one does not arrive.
 func (p *examination) outcomes() *outcomes {
-	if p.followed != nil {
-		return p.followed
+	if p.cachedOutcomes != nil {
+		return p.cachedOutcomes
 	}
 	all := p.traced()
-	p.followed = &outcomes{exempt: exemptions(all)}
-	opens := make(map[request]bool)
+	p.cachedOutcomes = &outcomes{exempt: exemptions(all)}
+	opens := make(map[request]bool) // whether the first packet of a client arrives
 	for _, o := range all {
-		if o.stage == opening {
-			opens[o.request] = o.way.Arrived()
+		if o.stage == stageOpening {
+			opens[o.request] = o.passage.Arrived()
 		}
-		if o.handicap == foundInvalid && p.followed.exempt[o.request.to] {
-			o.way = o.other
+		if o.trackingFlaw == foundInvalid && p.cachedOutcomes.exempt[o.request.to] {
+			o.passage = o.secondPassage
 		}
 		switch {
 		case o.continues() && !opens[o.request]: // omitted
-		case o.trial:
-			p.followed.trials = append(p.followed.trials, o)
+		case o.hypothetical:
+			p.cachedOutcomes.hypotheticals = append(p.cachedOutcomes.hypotheticals, o)
 		default:
-			p.followed.real = append(p.followed.real, o)
+			p.cachedOutcomes.real = append(p.cachedOutcomes.real, o)
 		}
 	}
-	return p.followed
+	return p.cachedOutcomes
 }
 
 // traced returns the tests whose first packet the kernel has traced.
@@ -69,25 +70,25 @@ func (p *examination) traced() (all []outcome) {
 	}
 	for number, t := range p.tests() {
 		firstPacket := 2 * number // each test has two packets
-		way, seen := p.realPassage(t, between)
+		passage, seen := p.realPassage(t, between)
 		if !seen {
-			way, seen = numbered[firstPacket]
+			passage, seen = numbered[firstPacket]
 		}
 		if seen {
-			all = append(all, outcome{test: t, way: way, other: numbered[firstPacket+1]})
+			all = append(all, outcome{test: t, passage: passage, secondPassage: numbered[firstPacket+1]})
 		}
 	}
 	return all
 }
 
 // continues reports whether the test stands for a packet of a client after its first one.
-func (t test) continues() bool { return t.stage == carrying || t.stage == closing }
+func (t test) continues() bool { return t.stage == stageCarrying || t.stage == stageClosing }
 
 // exemptions decides for which listeners invalid packets have to be untracked, and for which they must not.
 func exemptions(all []outcome) map[netip.AddrPort]bool {
 	exempt := make(map[netip.AddrPort]bool)
 	for _, o := range all {
-		if !o.continues() || o.handicap != foundInvalid {
+		if !o.continues() || o.trackingFlaw != foundInvalid {
 			continue
 		}
 		_, decided := exempt[o.request.to]
@@ -103,40 +104,42 @@ func exemptions(all []outcome) map[netip.AddrPort]bool {
 
 // exemptionMayHarm reports whether the firewall drops an untracked packet, and may accept an invalid one.
 func (o outcome) exemptionMayHarm() bool {
-	_, dropped := o.other.Dropped()
-	return dropped && (o.way.Arrived() || o.way.BySource)
+	_, dropped := o.secondPassage.Dropped()
+	return dropped && (o.passage.Arrived() || o.passage.BySource)
 }
 
 // exemptionHelps reports whether a rule drops the packet because it is invalid. The untracked packet then arrives, or
 // reaches the rules that decide about the port.
 func (o outcome) exemptionHelps() bool {
-	by, dropped := o.way.Dropped()
+	by, dropped := o.passage.Dropped()
 	if !dropped || o.dependsOnVIP() {
 		return false
 	}
-	later, droppedLater := o.other.Dropped()
-	return o.other.Arrived() || (droppedLater && later != by)
+	later, droppedLater := o.secondPassage.Dropped()
+	return o.secondPassage.Arrived() || (droppedLater && later != by)
 }
 
 // dropped reports whether a rule drops the packet.
 func (o outcome) dropped() bool {
-	_, dropped := o.way.Dropped()
+	_, dropped := o.passage.Dropped()
 	return dropped
 }
 
 // unclear reports whether real packets might fare better than the test packet, because they have other addresses. A
 // client whose first packet arrives is a real one.
 func (o outcome) unclear() bool {
-	inventedSource := o.way.Test >= 0 && o.anySource && !o.continues()
-	dependsOnSource := inventedSource && o.way.BySource
+	inventedSource := o.passage.Test >= 0 && o.anySource && !o.continues()
+	dependsOnSource := inventedSource && o.passage.BySource
 	return dependsOnSource || o.dependsOnVIP()
 }
 
 // dependsOnVIP reports whether rules look at the destination of a packet that could not go to the virtual address.
-func (o outcome) dependsOnVIP() bool { return o.instead && o.way.ByDestination }
+func (o outcome) dependsOnVIP() bool { return o.toOwnAddress && o.passage.ByDestination }
 
 // needsTracking reports whether the packet would pass with net.ipv4.vs.conntrack = 1.
-func (o outcome) needsTracking() bool { return o.handicap == hiddenByIPVS && o.other.Arrived() }
+func (o outcome) needsTracking() bool {
+	return o.trackingFlaw == hiddenByIPVS && o.secondPassage.Arrived()
+}
 
 // stops reports whether the firewall is sure to drop these packets of all clients. The test packets between a director
 // and a real server stand for other clients and servers too, unless rules depend on their addresses.
@@ -146,10 +149,10 @@ func (o outcome) stops() bool {
 		return false
 	case o.needsTracking():
 		return true
-	case o.stage == forwarding:
-		return !o.way.BySource && !o.way.ByDestination
-	case o.stage == replying:
-		return !o.way.ByDestination
+	case o.stage == stageForwarding:
+		return !o.passage.BySource && !o.passage.ByDestination
+	case o.stage == stageReplying:
+		return !o.passage.ByDestination
 	}
 	return true
 }
@@ -160,7 +163,7 @@ func (t test) path() firewall.Path {
 }
 
 // accept returns the command that makes the firewall accept packets like this one.
-func (o outcome) accept() string { return o.way.Blocker.Command(o.path(), matchOf(o.packet)) }
+func (o outcome) accept() string { return o.passage.Blocker.Command(o.path(), matchOf(o.packet)) }
 
 // trackIPVS makes connection tracking know the connections of IPVS.
 const trackIPVS = "sysctl -w net.ipv4.vs.conntrack=1 # and set it in /etc/sysctl.d, with ip_vs in /etc/modules-load.d"
@@ -171,7 +174,7 @@ func (all *outcomes) remedy(o outcome) string {
 	if !o.nat || !o.needsTracking() {
 		return o.accept()
 	}
-	endangered := slicesx.Filter(all.trials, func(o outcome) bool { return !o.nat && o.dropped() })
+	endangered := slicesx.Filter(all.hypotheticals, func(o outcome) bool { return !o.nat && o.dropped() })
 	commands := slicesx.Map(endangered, outcome.accept)
 	commands = append(commands, trackIPVS)
 	return firewall.Join(commands...)
@@ -197,14 +200,14 @@ func (all *outcomes) obstacles() map[request]Obstacle {
 	}
 	found := make(map[request]Obstacle)
 	for r, list := range dropped {
-		first := slices.IndexFunc(list, func(o outcome) bool { return o.stage != closing })
+		first := slices.IndexFunc(list, func(o outcome) bool { return o.stage != stageClosing })
 		if first < 0 { // only the ends of connections are dropped
 			first = 0
 		}
 		found[r] = Obstacle{
 			What:          "the firewall drops " + list[first].what,
 			Remedy:        firewall.Join(slicesx.Map(list, all.remedy)...),
-			OnlyEnds:      list[first].stage == closing,
+			OnlyEnds:      list[first].stage == stageClosing,
 			NeedsTracking: slices.ContainsFunc(list, func(o outcome) bool { return o.nat && o.needsTracking() }),
 		}
 	}
@@ -229,7 +232,7 @@ func (p *examination) obstructed() (all []Blocked) {
 	obstacles := p.outcomes().obstacles()
 	for _, s := range p.served {
 		for _, listen := range s.Endpoints() {
-			if obstacle, found := obstacles[request{s.Protocol, listen}]; found {
+			if obstacle, found := obstacles[request{protocol: s.Protocol, to: listen}]; found {
 				all = append(all, Blocked{Service: s.Name, Protocol: s.Protocol, Listen: listen, Obstacle: obstacle})
 			}
 		}
@@ -237,7 +240,8 @@ func (p *examination) obstructed() (all []Blocked) {
 	return all
 }
 
-// replyMatch returns a match for the replies from a port. Those of tracked connections need no hole for other packets.
+// replyMatch returns a match for the replies from a port. If their connections are tracked, it matches only established
+// ones, so that the rule accepts no other packets from that port.
 func replyMatch(protocol string, p nftrace.Packet) firewall.Match {
 	m := firewall.FromPort(protocol, p.Source.Port())
 	if p.Tracking == nftrace.Established {

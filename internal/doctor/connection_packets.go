@@ -15,18 +15,19 @@ import (
 type stage uint8
 
 const (
-	opening    stage = iota // the first packet arrives
-	carrying                // a later packet arrives
-	closing                 // the last packet arrives
-	forwarding              // a packet leaves for a real server
-	replying                // a reply passes the director
+	stageOpening    stage = iota // the first packet arrives
+	stageCarrying                // a later packet arrives
+	stageClosing                 // the last packet arrives
+	stageForwarding              // a packet leaves for a real server
+	stageReplying                // a reply passes the director
 )
 
-// handicap is what connection tracking does wrong with the packets of IPVS. A test with a handicap has a second packet.
-type handicap uint8
+// trackingFlaw is what connection tracking does wrong with the packets of IPVS. A test with such a flaw has a
+// second packet.
+type trackingFlaw uint8
 
 const (
-	noHandicap handicap = iota
+	noFlaw trackingFlaw = iota
 	// hiddenByIPVS means that net.ipv4.vs.conntrack is 0. The second packet shows the effect of 1.
 	hiddenByIPVS
 	// foundInvalid means that connection tracking has missed the replies. The second packet is untracked, as package
@@ -38,12 +39,12 @@ const (
 func (t test) second() nftrace.Packet {
 	p := t.packet
 	switch {
-	case t.handicap == foundInvalid:
+	case t.trackingFlaw == foundInvalid:
 		p.Tracking = nftrace.Untracked
-	case t.handicap == hiddenByIPVS && p.Forwarded():
+	case t.trackingFlaw == hiddenByIPVS && p.Forwarded():
 		p.Part = nftrace.Later
 		p.Tracking = nftrace.Established
-	case t.handicap == hiddenByIPVS:
+	case t.trackingFlaw == hiddenByIPVS:
 		p.Tracking = nftrace.NoEntry
 	default:
 		return nftrace.Packet{}
@@ -86,7 +87,7 @@ func (p *examination) listeners() (all []listener) {
 			if protocol, tested := protocolNumbers[s.Protocol]; tested {
 				router, _ := p.directs(at.Addr())
 				front := router.Interface
-				client := p.neighbour(front, at.Addr())
+				client := p.unusedAddress(front, at.Addr())
 				all = append(all, listener{service: s, at: at, protocol: protocol, client: client, front: front})
 			}
 		}
@@ -103,45 +104,46 @@ func (l listener) test(at stage, what string, packet nftrace.Packet) test {
 	return test{id: "firewall-service", what: what, request: l.request(), stage: at, nat: l.service.NAT(), packet: packet}
 }
 
-// balanced adds tests that follow a connection to each service through its director. The first packets come first,
+// addBalanced adds tests that follow a connection to each service through its director. The first packets come first,
 // because the number of tests is limited.
-func (f *tester) balanced() {
+func (f *tester) addBalanced() {
 	listeners := f.listeners()
 	tracked := f.tracksIPVS()
 	for _, l := range listeners {
-		requests := l.test(opening, "requests for "+l.String(), received(l.front))
-		f.arriving(l, requests)
+		requests := l.test(stageOpening, "requests for "+l.String(), receivedOn(l.front))
+		f.addArriving(l, requests)
 	}
 	for _, l := range listeners {
 		if l.protocol == rawip.TCP {
-			f.continuing(l, tracked)
+			f.addLaterPackets(l, tracked)
 		}
 		servers := l.service.At(l.at).RemoteServers()
 		if f.onlyEntrances && len(servers) > 1 {
 			servers = servers[:1]
 		}
 		for _, real := range servers {
-			if way, ok := f.Host.Ways[real.Address]; ok && !way.Local {
-				f.forwarded(l, real, way.Interface, tracked)
-				f.checks(l, real, way.Interface)
+			if route, ok := f.Host.Ways[real.Address]; ok && !route.Local {
+				f.addForwarded(l, real, route.Interface, tracked)
+				f.addHealthChecks(l, real, route.Interface)
 			}
 		}
 	}
 }
 
-// arriving adds a test with a packet of the client.
-func (f *tester) arriving(l listener, t test) {
+// addArriving adds a test with a packet of the client.
+func (f *tester) addArriving(l listener, t test) {
 	to := l.at
 	if !f.hasAddress(to.Addr()) {
-		t.instead = true
-		own := f.own(l.front, to.Addr()).Addr()
+		t.toOwnAddress = true
+		own := f.ownPrefix(l.front, to.Addr()).Addr()
 		to = netip.AddrPortFrom(own, to.Port())
 	}
 	t.anySource = true
 	f.add(t, l.protocol, l.client, to)
 }
 
-// continuing adds tests with the packets of a TCP client after its first one. Connection tracking sees them like this:
+// addLaterPackets adds tests with the packets of a TCP client after its first one. Connection tracking sees them
+// like this:
 //
 //	                             later packet    end
 //	IPVS hides the connection    new             invalid
@@ -149,19 +151,20 @@ func (f *tester) arriving(l listener, t test) {
 //	tracked, NAT                 established     established
 //
 // Invalid packets are always tested, so that their exemption is ready before a reload needs it.
-func (f *tester) continuing(l listener, tracked bool) {
+func (f *tester) addLaterPackets(l listener, tracked bool) {
 	add := func(t test, tracking nftrace.Tracking) {
 		t.packet.Tracking = tracking
-		f.arriving(l, t)
+		f.addArriving(l, t)
 	}
+	// occurs is whether connection tracking finds such packets invalid with the present settings.
 	invalid := func(t test, occurs bool) test {
-		t.handicap = foundInvalid
-		t.trial = !occurs
+		t.trackingFlaw = foundInvalid
+		t.hypothetical = !occurs
 		return t
 	}
 	laterPacket := nftrace.Packet{In: l.front, Part: nftrace.Later}
-	later := l.test(carrying, "later packets of connections to "+l.String(), laterPacket)
-	end := l.test(closing, "the ends of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.End})
+	later := l.test(stageCarrying, "later packets of connections to "+l.String(), laterPacket)
+	end := l.test(stageClosing, "the ends of connections to "+l.String(), nftrace.Packet{In: l.front, Part: nftrace.End})
 	end.id = "firewall-close"
 
 	bothWays := tracked && l.service.NAT()
@@ -182,14 +185,14 @@ func (f *tester) continuing(l listener, tracked bool) {
 // conntrackPicksUp is 0 if connection tracking does not begin to track a connection in its middle.
 const conntrackPicksUp = "net/netfilter/nf_conntrack_tcp_loose"
 
-// forwarded adds tests with the packets between the director and a real server. The parameter back names the interface
-// towards that server. IPVS sends requests like packets of this host.
-func (f *tester) forwarded(l listener, real config.Real, back string, tracked bool) {
+// addForwarded adds tests with the packets between the director and a real server. The parameter back names the
+// interface towards that server. IPVS sends requests like packets of this host.
+func (f *tester) addForwarded(l listener, real config.Real, back string, tracked bool) {
 	s := l.service
-	t := l.test(forwarding, "packets that service "+s.Name+" forwards to "+real.Address.String(), sent(back))
+	t := l.test(stageForwarding, "packets that service "+s.Name+" forwards to "+real.Address.String(), sentOn(back))
 	if s.Forward == "tun" {
 		protocol, to := tunnel(s, real, l.at.Addr())
-		f.add(t, protocol, f.own(back, real.Address).Addr(), to)
+		f.add(t, protocol, f.ownPrefix(back, real.Address).Addr(), to)
 		return
 	}
 	to := l.at
@@ -197,36 +200,36 @@ func (f *tester) forwarded(l listener, real config.Real, back string, tracked bo
 		to = realPort(real, l.at)
 	}
 	if s.NAT() {
-		f.reply(l, to, back, tracked)
+		f.addReply(l, to, back, tracked)
 	}
 	t.packet.Next = real.Address
 	if !tracked {
-		t.handicap = hiddenByIPVS
+		t.trackingFlaw = hiddenByIPVS
 		t.packet.Tracking = nftrace.Untracked
 	}
 	f.add(t, l.protocol, l.client, to)
 	if tracked && !s.NAT() && l.protocol == rawip.TCP {
-		t.handicap = foundInvalid
+		t.trackingFlaw = foundInvalid
 		t.packet.Part = nftrace.End
 		f.add(t, l.protocol, l.client, to)
 	}
 }
 
-// reply adds a test with a reply of a real server. The filter sees it after source NAT was undone, and before IPVS
+// addReply adds a test with a reply of a real server. The filter sees it after source NAT was undone, and before IPVS
 // rewrites it.
-func (f *tester) reply(l listener, server netip.AddrPort, back string, tracked bool) {
+func (f *tester) addReply(l listener, server netip.AddrPort, back string, tracked bool) {
 	packet := nftrace.Packet{In: back, Out: l.front, Source: server, Part: nftrace.Answer}
-	t := l.test(replying, "replies of "+server.String()+" (service "+l.service.Name+")", packet)
-	t.handicap = hiddenByIPVS
+	t := l.test(stageReplying, "replies of "+server.String()+" (service "+l.service.Name+")", packet)
+	t.trackingFlaw = hiddenByIPVS
 	if tracked {
 		t.packet = t.second()
-		t.handicap = noHandicap
+		t.trackingFlaw = noFlaw
 	}
 	f.add(t, l.protocol, l.client, netip.AddrPortFrom(l.client, clientPort))
 }
 
-// checks adds tests with the health checks of a real server.
-func (f *tester) checks(l listener, real config.Real, back string) {
+// addHealthChecks adds tests with the health checks of a real server.
+func (f *tester) addHealthChecks(l listener, real config.Real, back string) {
 	for _, c := range l.service.ChecksOf(real) {
 		protocol := uint8(rawip.TCP)
 		switch c.Type {
@@ -236,8 +239,8 @@ func (f *tester) checks(l listener, real config.Real, back string) {
 			continue
 		}
 		what := "checks of " + real.Address.String() + " (service " + l.service.Name + ")"
-		t := test{id: "firewall-checks", what: what, packet: sent(back)}
-		from := f.own(back, real.Address).Addr()
+		t := test{id: "firewall-checks", what: what, packet: sentOn(back)}
+		from := f.ownPrefix(back, real.Address).Addr()
 		port := cmp.Or(c.Port, real.Port, l.at.Port())
 		f.add(t, protocol, from, netip.AddrPortFrom(real.Address, port))
 	}

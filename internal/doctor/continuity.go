@@ -74,9 +74,10 @@ func (p continuityRules) syncDaemons() {
 			}
 			state = "has " + actual
 		}
-		p.found("sync-daemon", fmt.Sprintf("the %s daemon %s; the configuration has %s", role, state, configured),
-			fmt.Sprintf("ipvsadm --stop-daemon %s, then systemctl reload haldir, which starts it as configured", role),
-			"the kernel does not synchronise connections as configured")
+		evidence := fmt.Sprintf("the %s daemon %s; the configuration has %s", role, state, configured)
+		remedy := fmt.Sprintf("ipvsadm --stop-daemon %s, then systemctl reload haldir, which starts it as configured",
+			role)
+		p.found("sync-daemon", evidence, remedy, "the kernel does not synchronise connections as configured")
 	}
 }
 
@@ -98,7 +99,9 @@ func (p continuityRules) syncSettings() {
 		if strings.Contains(value, " ") {
 			value = strconv.Quote(value)
 		}
-		p.found("sync-settings", path+" = "+actual, "sysctl -w "+path+"="+value,
+		evidence := path + " = " + actual
+		remedy := "sysctl -w " + path + "=" + value
+		p.found("sync-settings", evidence, remedy,
 			"connection synchronisation differs from the configuration: %s is %s, not %s", s.Name, actual, s.Value)
 	}
 }
@@ -106,9 +109,9 @@ func (p continuityRules) syncSettings() {
 // backupOnly looks for the setting that stops balancing while the backup sync daemon runs.
 func (p continuityRules) backupOnly() {
 	if v, ok := p.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
-		p.found("backup-only", fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v),
-			"sysctl -w net.ipv4.vs.backup_only=0",
-			"this director balances nothing while its backup sync daemon runs")
+		evidence := fmt.Sprintf("net.ipv4.vs.backup_only = %d, and [connection_sync] is configured", v)
+		remedy := "sysctl -w net.ipv4.vs.backup_only=0"
+		p.found("backup-only", evidence, remedy, "this director balances nothing while its backup sync daemon runs")
 	}
 }
 
@@ -117,7 +120,9 @@ func (p continuityRules) backupOnly() {
 func (p continuityRules) sloppy() {
 	stateless, exists := slicesx.Find(p.served, func(s config.Service) bool { return s.Stateless })
 	if exists && p.ipvsSettingOff("schedule_icmp") {
-		p.found("icmp-unscheduled", "net.ipv4.vs.schedule_icmp = 0", "sysctl -w net.ipv4.vs.schedule_icmp=1",
+		evidence := "net.ipv4.vs.schedule_icmp = 0"
+		remedy := "sysctl -w net.ipv4.vs.schedule_icmp=1"
+		p.found("icmp-unscheduled", evidence, remedy,
 			"service %s is stateless, but the kernel forwards ICMP errors only for connections that it knows",
 			stateless.Name)
 	}
@@ -125,7 +130,9 @@ func (p continuityRules) sloppy() {
 		i := slices.IndexFunc(p.served, func(s config.Service) bool { return s.Stateless && s.Protocol == protocol })
 		path := "net.ipv4.vs.sloppy_" + protocol
 		if i >= 0 && p.ipvsSettingOff("sloppy_"+protocol) {
-			p.found("sloppy-off", path+" = 0", "sysctl -w "+path+"=1",
+			evidence := path + " = 0"
+			remedy := "sysctl -w " + path + "=1"
+			p.found("sloppy-off", evidence, remedy,
 				"service %s is stateless, but the kernel schedules only the first packet of a connection",
 				p.served[i].Name)
 		}

@@ -51,6 +51,7 @@ func NewDirectory(in Input) *Directory {
 	return d
 }
 
+// add names the machine with this address. If its MAC is unknown, the address is left for Ask.
 func (d *Directory) add(p *examination, addr netip.Addr, name string) {
 	mac := p.Host.Neighbours[addr]
 	switch {

@@ -32,9 +32,9 @@ type EntranceState uint8
 
 // The states of an entrance.
 const (
-	Doubtful EntranceState = iota
-	Open
-	Closed
+	Doubtful EntranceState = iota // the sockets and the firewall do not show whether clients get through
+	Open                          // a socket listens, and the firewall is not known to drop the requests
+	Closed                        // no socket listens, or the firewall drops the packets
 )
 
 // Entrance is what clients find at a virtual address of this host.
@@ -47,7 +47,7 @@ type Entrance struct {
 	// What describes the state. If that is Doubtful, it begins with "whether".
 	What   string
 	Remedy string
-	// Target is that of the tracker of a tracked server.
+	// Target is what the tracker of a tracked server checks. It is empty for a service.
 	Target string
 	// Missed is where the server listens, if that is at a virtual address and not where its tracker asks.
 	Missed netip.AddrPort
@@ -67,13 +67,13 @@ func EntranceProtocols(c *config.Config) (protocols []string, needed bool) {
 	return protocols, len(protocols)+len(c.Services) > 0
 }
 
-// mostWays limits the routes that the daemon looks up at each inspection.
-const mostWays = 64
+// maxRoutes limits the routes that the daemon looks up at each inspection.
+const maxRoutes = 64
 
 // EntranceServers returns the real servers whose routes Inspect has to know: the first one of each listener.
 func EntranceServers(c *config.Config) (all []netip.Addr) {
 	for listen, s := range config.Listeners(c.Services) {
-		if len(all) == mostWays {
+		if len(all) == maxRoutes {
 			break
 		}
 		if servers := s.At(listen).RemoteServers(); len(servers) > 0 {
@@ -218,16 +218,16 @@ type refusal struct{ what, evidence, remedy string }
 func (p *examination) refusals() map[request]refusal {
 	all := make(map[request]refusal)
 	for _, o := range p.outcomes().real {
-		if o.stage == opening && o.stops() {
-			by, _ := o.way.Dropped()
+		if o.stage == stageOpening && o.stops() {
+			by, _ := o.passage.Dropped()
 			all[o.request] = refusal{what: o.what, evidence: by.String(), remedy: o.accept()}
 		}
 	}
 	return all
 }
 
-// mostPorts limits the test packets for one tracked server.
-const mostPorts = 32
+// maxPorts limits the test packets for one tracked server.
+const maxPorts = 32
 
 // These ports are open on many hosts, whatever they serve.
 const (
@@ -265,13 +265,13 @@ func (p *examination) clientPorts(s trackedServer) []uint16 {
 	return ports
 }
 
-// offered returns the requests for virtual addresses that find a socket: those for the tracked port, and those for
-// other ports.
-func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others []request) {
+// listenedRequests returns the requests for virtual addresses that find a socket: those for the tracked port, and
+// those for other ports.
+func (p *examination) listenedRequests(v config.VRRP, s trackedServer) (tracked, others []request) {
 	for _, port := range p.clientPorts(s) {
 		for _, vip := range p.clientAddresses(v) {
 			r := request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)}
-			full := len(tracked)+len(others) == mostPorts
+			full := len(tracked)+len(others) == maxPorts
 			if full || !p.listens(r.protocol, r.to) {
 				continue
 			}
@@ -285,22 +285,22 @@ func (p *examination) offered(v config.VRRP, s trackedServer) (tracked, others [
 	return tracked, others
 }
 
-// tracked adds tests with the requests for the tracked servers of a block.
-func (f *tester) tracked(v config.VRRP) {
+// addTrackedServers adds tests with the requests for the tracked servers of a block.
+func (f *tester) addTrackedServers(v config.VRRP) {
 	for _, s := range trackedServers(f.Config, v) {
-		tracked, others := f.offered(v, s)
+		tracked, others := f.listenedRequests(v, s)
 		for _, r := range slices.Concat(tracked, others) {
 			vip := r.to.Addr()
 			holder, _ := slicesx.Find(f.blocks(), func(v config.VRRP) bool { return slices.Contains(v.VIPs(), vip) })
 			ifname := holder.InterfaceOf(vip)
 			to := r.to
-			t := test{what: "requests for " + r.to.String(), packet: received(ifname), anySource: true, request: r}
+			t := test{what: "requests for " + r.to.String(), packet: receivedOn(ifname), anySource: true, request: r}
 			if !f.hasAddress(vip) {
-				t.instead = true
-				own := f.own(ifname, vip).Addr()
+				t.toOwnAddress = true
+				own := f.ownPrefix(ifname, vip).Addr()
 				to = netip.AddrPortFrom(own, to.Port())
 			}
-			f.add(t, protocolNumbers[r.protocol], f.neighbour(ifname, vip), to)
+			f.add(t, protocolNumbers[r.protocol], f.unusedAddress(ifname, vip), to)
 		}
 	}
 }
@@ -315,33 +315,34 @@ type examined struct {
 func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[request]refusal) examined {
 	e := examined{Entrance: Entrance{Router: v.Name, Target: s.target}}
 	vips := p.clientAddresses(v)
-	tracked, others := p.offered(v, s)
+	tracked, others := p.listenedRequests(v, s)
 	if len(tracked) > 0 && !p.listens(s.protocol, s.at) {
 		e.Missed = tracked[0].to
 	}
 	passes := func(r request) bool { return refusals[r] == refusal{} }
-	open := slices.IndexFunc(tracked, passes)
-	deaf := p.deafFamily(v, s)
+	firstOpen := slices.IndexFunc(tracked, passes)
+	open := firstOpen >= 0
+	unserved := p.familyWithoutListener(v, s)
 	boundToUDP := func(at netip.AddrPort) bool {
 		return slices.Contains(p.Host.Listeners, facts.Listener{Protocol: "udp", At: at})
 	}
 	switch {
-	case open >= 0 && deaf.IsValid():
+	case open && unserved.IsValid():
 		e.id = "not-listening"
-		e.evidence = p.listenersAt(s.protocol, deaf.Port())
+		e.evidence = p.listenersAt(s.protocol, unserved.Port())
 		e.State = Closed
-		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, deaf)
+		e.What = fmt.Sprintf("nothing listens on %s %s", s.protocol, unserved)
 		e.Remedy = fmt.Sprintf("let the server that %s checks listen on IPv4 and IPv6", s.name)
 		return e
-	case open >= 0 && s.protocol == "udp" && !boundToUDP(tracked[open].to):
+	case open && s.protocol == "udp" && !boundToUDP(tracked[firstOpen].to):
 		e.What = "it listens on all addresses, and may answer from the wrong one"
-		if to := tracked[open].to; p.hasAddress(to.Addr()) {
+		if to := tracked[firstOpen].to; p.hasAddress(to.Addr()) {
 			e.Untested = to
 		}
 		return e
-	case open >= 0:
+	case open:
 		e.State = Open
-		e.What = fmt.Sprintf("a server listened on %s", tracked[open].to)
+		e.What = fmt.Sprintf("a server listened on %s", tracked[firstOpen].to)
 		return e
 	case len(tracked) > 0:
 		r := refusals[tracked[0]]

@@ -16,6 +16,7 @@ const (
 	Note    Severity = "note"    // worth knowing
 )
 
+// ranks gives the order in which findings are sorted.
 var ranks = map[Severity]int{Fault: 0, Warning: 1, Note: 2}
 
 // Finding is a mistake on this host.
@@ -49,7 +50,7 @@ func Kinds() []Kind {
 // Examine checks for every kind of mistake. The worst findings come first.
 func Examine(in Input) []Finding {
 	p := newExamination(in)
-	answers := arpRules{p}
+	arp := arpRules{p}
 	forwarding := forwardingRules{p}
 	kernel := kernelRules{p}
 	machine := machineRules{p}
@@ -59,9 +60,9 @@ func Examine(in Input) []Finding {
 	p.directorAddresses()
 	p.anycast()
 	p.duplicates()
-	answers.hiding()
-	answers.flux()
-	answers.directorARP()
+	arp.hiding()
+	arp.flux()
+	arp.directorARP()
 	forwarding.routing()
 	forwarding.routing6()
 	forwarding.sendRedirects()
@@ -91,7 +92,7 @@ func Examine(in Input) []Finding {
 	return p.findings
 }
 
-// found adds a finding of the kind with this ID, which must exist.
+// found adds a finding of the kind with this ID, which must exist. The title is a format for the args.
 func (p *examination) found(id, evidence, remedy, title string, args ...any) {
 	kinds := Kinds()
 	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })

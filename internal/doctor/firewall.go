@@ -47,9 +47,10 @@ var markKinds = []Kind{
 type drop struct {
 	id, evidence, title string
 	remedy              string // with %s for the command that accepts the packets
-	path                firewall.Path
-	blocker             firewall.Blocker
-	accept              []firewall.Match
+	// These fields make up that command. The field accept has a match for each kind of dropped packet.
+	path    firewall.Path
+	blocker firewall.Blocker
+	accept  []firewall.Match
 }
 
 // firewall reports test packets, and packets between directors, that the firewall drops or does not
@@ -59,59 +60,59 @@ func (p *examination) firewall() {
 		return
 	}
 	if legacy := p.Host.Firewall.Legacy; len(legacy) > 0 {
-		p.found("firewall-unclear",
-			"the old iptables, whose decisions the kernel does not report, has tables: "+strings.Join(legacy, ", "),
-			"look at the rules: iptables-legacy-save; ip6tables-legacy-save",
-			"the firewall may drop packets of the directors and of services")
+		evidence := "the old iptables, whose decisions the kernel does not report, has tables: " +
+			strings.Join(legacy, ", ")
+		remedy := "look at the rules: iptables-legacy-save; ip6tables-legacy-save"
+		p.found("firewall-unclear", evidence, remedy, "the firewall may drop packets of the directors and of services")
 		return
 	}
 	if p.Segment.Untraced != "" {
-		p.found("firewall-unclear", "the doctor cannot trace all test packets: "+p.Segment.Untraced,
-			rulesPassed, "the firewall may drop packets that the doctor did not test")
+		evidence := "the doctor cannot trace all test packets: " + p.Segment.Untraced
+		p.found("firewall-unclear", evidence, traceRemedy, "the firewall may drop packets that the doctor did not test")
 	}
 	sctp := func(s config.Service) bool { return protocolNumbers[s.Protocol] == 0 }
 	if len(p.Host.Firewall.NFT) > 0 && slices.ContainsFunc(p.served, sctp) {
-		p.found("firewall-unclear", "the doctor has no test packets for SCTP",
-			rulesPassed, "the firewall may drop packets of SCTP services")
+		evidence := "the doctor has no test packets for SCTP"
+		p.found("firewall-unclear", evidence, traceRemedy, "the firewall may drop packets of SCTP services")
 	}
-	if tests := len(p.tests()); tests > mostTests {
-		p.found("firewall-unclear",
-			fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", mostTests, tests),
-			rulesPassed, "the firewall may drop packets of some services")
+	if tests := len(p.tests()); tests > maxTests {
+		evidence := fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", maxTests, tests)
+		p.found("firewall-unclear", evidence, traceRemedy, "the firewall may drop packets of some services")
 	}
 	p.drops()
 }
 
-const rulesPassed = "nft monitor trace shows the rules that a packet passes"
+// traceRemedy is the remedy if the doctor cannot tell what the firewall does.
+const traceRemedy = "nft monitor trace shows the rules that a packet passes"
 
 // drops adds a finding for each rule that drops packets of a kind.
 func (p *examination) drops() {
 	all := p.outcomes()
 	drops := make(map[string]*drop)
-	var order []string
+	var order []string // the keys of drops, in the order in which they were added
 	for _, o := range all.real {
-		by, dropped := o.way.Dropped()
+		by, dropped := o.passage.Dropped()
 		d := drop{
 			id:       o.id,
 			evidence: by.String(),
 			title:    "the firewall drops " + o.what,
 			remedy:   "%s",
-			blocker:  o.way.Blocker,
+			blocker:  o.passage.Blocker,
 		}
 		switch {
 		case o.mark != 0:
-			p.unmarked(o.test, o.way)
+			p.unmarked(o.test, o.passage)
 			continue
-		case o.id == "", o.way.Arrived():
+		case o.id == "", o.passage.Arrived():
 			continue
-		case !dropped && o.stage == replying:
+		case !dropped && o.stage == stageReplying:
 			p.unforwarded(o.test)
 			continue
 		case !dropped:
 			d.id = "firewall-unclear"
 			d.title = "the firewall may drop " + o.what
 			d.evidence = "a test packet disappeared, but no rule of nftables dropped it"
-			d.remedy = rulesPassed
+			d.remedy = traceRemedy
 		case o.unclear():
 			d.id = "firewall-unclear"
 			d.title = "the firewall may drop " + o.what
@@ -149,13 +150,14 @@ func (p *examination) drops() {
 // runs, other findings report a host that does not forward.
 func (p *examination) unforwarded(t test) {
 	if !p.active() && p.firstTime("firewall-untested", nil) {
-		p.found("firewall-untested", "this host does not forward packets from "+t.packet.In+" until haldir runs",
-			"start haldir, and then run haldir doctor", "the firewall may drop %s", t.what)
+		evidence := "this host does not forward packets from " + t.packet.In + " until haldir runs"
+		remedy := "start haldir, and then run haldir doctor"
+		p.found("firewall-untested", evidence, remedy, "the firewall may drop %s", t.what)
 	}
 }
 
 // realPassage returns the path of a real packet between directors that the test stands for, preferably a dropped one.
-func (p *examination) realPassage(t test, between []firewall.Passage) (way firewall.Passage, seen bool) {
+func (p *examination) realPassage(t test, between []firewall.Passage) (passage firewall.Passage, seen bool) {
 	in, _ := p.Host.Link(t.packet.In)
 	out, _ := p.Host.Link(t.packet.Out)
 	for _, w := range between {
@@ -167,10 +169,10 @@ func (p *examination) realPassage(t test, between []firewall.Passage) (way firew
 			return w, true
 		}
 		if w.Arrived() { // adverts can also disappear because no program listens for them yet
-			way, seen = w, true
+			passage, seen = w, true
 		}
 	}
-	return way, seen
+	return passage, seen
 }
 
 // standsFor reports whether a test packet stands for a packet between directors.
@@ -190,7 +192,7 @@ func (p *examination) standsFor(t test, w firewall.Passage) bool {
 	}
 	const vridAt = 1 // the offset in an advert
 	sameVRID := len(w.Transport) > vridAt && w.Transport[vridAt] == t.router
-	return sameVRID && !p.foreign(source, t.router)
+	return sameVRID && !p.sendsForeignAdverts(source, t.router)
 }
 
 // matchOf returns a match for packets like this one.
@@ -215,8 +217,8 @@ func matchOf(p nftrace.Packet) firewall.Match {
 }
 
 // unmarked adds a finding if packets of a firewall-mark service lack the mark when they reach IPVS.
-func (p *examination) unmarked(t test, way firewall.Passage) {
-	mark, by := way.Mark()
+func (p *examination) unmarked(t test, passage firewall.Passage) {
+	mark, by := passage.Mark()
 	if mark == t.mark || !p.firstTime(t.id, t.what) {
 		return
 	}

@@ -21,71 +21,75 @@ const protocolARP = 0
 
 // test is a test packet, with the real packets that it stands for.
 type test struct {
-	id, what string  // the ID is empty for a tracked server, which trackedEntrances judges
-	request  request // zero unless the packet belongs to the connection of a client
-	stage    stage
-	handicap handicap
-	packet   nftrace.Packet
+	// id is the kind of finding if the packet is dropped. It is empty for a tracked server, which trackedEntrances
+	// judges.
+	id           string
+	what         string  // names the real packets in a finding
+	request      request // zero unless the packet belongs to the connection of a client
+	stage        stage
+	trackingFlaw trackingFlaw
+	packet       nftrace.Packet
 	// anySource is true if the real packets can have other sources.
 	anySource bool
-	// instead is true if the packet goes to this host's own address in place of the virtual address, which a backup
+	// toOwnAddress is true if the packet goes to this host's own address in place of the virtual address, which a backup
 	// lacks.
-	instead bool
-	// trial is true if such packets do not occur with the present mode and kernel parameters.
-	trial  bool
-	nat    bool   // the packet belongs to a service with NAT
-	router uint8  // the VRID of adverts
-	mark   uint32 // the firewall mark that the packet must have when it reaches IPVS
+	toOwnAddress bool
+	// hypothetical is true if such packets do not occur with the present mode and kernel parameters.
+	hypothetical bool
+	nat          bool   // the packet belongs to a service with NAT
+	router       uint8  // the VRID of adverts
+	mark         uint32 // the firewall mark that the packet must have when it reaches IPVS
 }
 
+// tester collects the tests for a host.
 type tester struct {
 	*examination
 	list []test
 }
 
-// mostTests limits the test packets of a host with thousands of services.
-const mostTests = 2000
+// maxTests limits the test packets of a host with thousands of services.
+const maxTests = 2000
 
 // tests returns the tests for this host. It does not depend on what was observed in the segment.
 func (p *examination) tests() []test {
 	f := &tester{examination: p}
 	if p.onlyEntrances {
-		f.entrances()
+		f.addEntrances()
 		return slices.DeleteFunc(f.list, func(t test) bool {
 			ofClient := t.request.to.IsValid()
-			trackedOnBackup := t.instead && t.id == ""
+			trackedOnBackup := t.toOwnAddress && t.id == ""
 			return !ofClient || trackedOnBackup
 		})
 	}
 	for _, s := range p.served {
 		if p.active() && s.FWMark != 0 {
-			f.marked(s)
+			f.addMarked(s)
 		}
 	}
 	if len(p.Host.Firewall.NFT)+len(p.Host.Firewall.Legacy) == 0 {
 		return f.list
 	}
 	for _, v := range p.families() {
-		f.directors(v)
+		f.addDirectorTraffic(v)
 		for _, prefix := range v.Addresses {
-			f.resolution(v.InterfaceOf(prefix.Addr()), prefix.Addr())
+			f.addResolution(v.InterfaceOf(prefix.Addr()), prefix.Addr())
 		}
 	}
-	f.connections()
-	for _, d := range p.duties {
-		f.resolution(d.ifname, d.real.Address)
-		f.delivered(d)
+	f.addConnectionSync()
+	for _, d := range p.serverRoles {
+		f.addResolution(d.ifname, d.real.Address)
+		f.addDelivered(d)
 	}
-	f.entrances()
+	f.addEntrances()
 	return f.list
 }
 
-// entrances adds tests with the packets of services and of tracked servers on their director.
-func (f *tester) entrances() {
+// addEntrances adds tests with the packets of services and of tracked servers on their director.
+func (f *tester) addEntrances() {
 	for _, v := range f.blocks() {
-		f.tracked(v)
+		f.addTrackedServers(v)
 	}
-	f.balanced()
+	f.addBalanced()
 }
 
 // families returns the routers that this host is a director of, split by IP family.
@@ -94,12 +98,13 @@ func (p *examination) families() []config.VRRP {
 	return cfg.Routers()
 }
 
+// clientPort is the source port of test packets, unless they have a source of their own.
 const clientPort = 61000
 
 // packets returns two packets for each test. The second one may be empty.
 func packets(tests []test) []nftrace.Packet {
 	var list []nftrace.Packet
-	count := min(len(tests), mostTests)
+	count := min(len(tests), maxTests)
 	for _, t := range tests[:count] {
 		list = append(list, withOwnPort(t.packet), withOwnPort(t.second()))
 	}
@@ -126,11 +131,11 @@ func (f *tester) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort)
 	}
 }
 
-func received(on string) nftrace.Packet { return nftrace.Packet{In: on} }
-func sent(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
+func receivedOn(on string) nftrace.Packet { return nftrace.Packet{In: on} }
+func sentOn(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
 
-// directors adds tests with packets between the directors of a router, in both directions.
-func (f *tester) directors(v config.VRRP) {
+// addDirectorTraffic adds tests with packets between the directors of a router, in both directions.
+func (f *tester) addDirectorTraffic(v config.VRRP) {
 	add := func(suffix string, packet nftrace.Packet, from, to netip.Addr) {
 		t := test{packet: packet, anySource: len(v.Peers) == 0 && packet.In != ""}
 		t.id = "firewall-peers"
@@ -142,27 +147,27 @@ func (f *tester) directors(v config.VRRP) {
 		f.add(t, vrrp.Protocol, from, netip.AddrPortFrom(to, 0))
 	}
 	for _, other := range v.Peers {
-		own := f.own(v.Interface, other).Addr()
+		own := f.ownPrefix(v.Interface, other).Addr()
 		if !f.hasAddress(other) {
-			add(" from "+other.String(), received(v.Interface), other, own)
-			add(" to "+other.String(), sent(v.Interface), own, other)
+			add(" from "+other.String(), receivedOn(v.Interface), other, own)
+			add(" to "+other.String(), sentOn(v.Interface), own, other)
 		}
 	}
 	if len(v.Peers) == 0 {
-		like := netip.IPv4Unspecified()
+		like := netip.IPv4Unspecified() // selects the kind of source address
 		group := vrrp.IPv4.Group()
 		if v.Six() {
 			like = netip.MustParseAddr("fe80::")
 			group = vrrp.IPv6.Group()
 		}
-		add(" received on "+v.Interface, received(v.Interface), f.neighbour(v.Interface, like), group)
-		add(" sent on "+v.Interface, sent(v.Interface), f.own(v.Interface, like).Addr(), group)
+		add(" received on "+v.Interface, receivedOn(v.Interface), f.unusedAddress(v.Interface, like), group)
+		add(" sent on "+v.Interface, sentOn(v.Interface), f.ownPrefix(v.Interface, like).Addr(), group)
 	}
 }
 
-// own returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an address
-// whose network contains that parameter.
-func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
+// ownPrefix returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an
+// address whose network contains that parameter.
+func (p *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefix) {
 	for _, a := range p.Host.Addresses {
 		addr := a.Prefix.Addr()
 		_, virtual := p.directs(addr)
@@ -178,10 +183,10 @@ func (p *examination) own(ifname string, like netip.Addr) (own netip.Prefix) {
 	return own
 }
 
-// neighbour returns an address in the interface's network that no known host uses. A firewall might block the source
-// of a dropped packet for a while, and such a block must not hit the peer, a router or a client.
-func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
-	network := p.own(ifname, like).Masked()
+// unusedAddress returns an address in the interface's network that no known host uses. A firewall might block the
+// source of a dropped packet for a while, and such a block must not hit the peer, a router or a client.
+func (p *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
+	network := p.ownPrefix(ifname, like).Masked()
 	host := network.Addr().AsSlice()
 	for i := range host {
 		const pattern = 0xa5 // arbitrary bits for the host part
@@ -200,8 +205,8 @@ func (p *examination) neighbour(ifname string, like netip.Addr) netip.Addr {
 	return addr
 }
 
-// connections adds tests with packets that synchronise connections.
-func (f *tester) connections() {
+// addConnectionSync adds tests with packets that synchronise connections.
+func (f *tester) addConnectionSync() {
 	s := f.Config.Sync
 	if s == nil || len(f.blocks()) == 0 {
 		return
@@ -214,48 +219,48 @@ func (f *tester) connections() {
 	outgoing := test{
 		id:     "firewall-sync",
 		what:   "connection synchronisation to the other node",
-		packet: sent(s.Interface),
+		packet: sentOn(s.Interface),
 	}
-	f.add(outgoing, rawip.UDP, f.own(s.Interface, like).Addr(), to)
+	f.add(outgoing, rawip.UDP, f.ownPrefix(s.Interface, like).Addr(), to)
 	incoming := test{
 		id:        "firewall-sync",
 		what:      "connection synchronisation from the other node",
-		packet:    received(s.Interface),
+		packet:    receivedOn(s.Interface),
 		anySource: true,
 	}
-	f.add(incoming, rawip.UDP, f.neighbour(s.Interface, like), to)
+	f.add(incoming, rawip.UDP, f.unusedAddress(s.Interface, like), to)
 }
 
-// resolution adds a test with an ARP request or a neighbour solicitation for an address.
-func (f *tester) resolution(ifname string, addr netip.Addr) {
-	t := test{id: "firewall-arp", what: "ARP requests for " + addr.String(), packet: received(ifname)}
+// addResolution adds a test with an ARP request or a neighbour solicitation for an address.
+func (f *tester) addResolution(ifname string, addr netip.Addr) {
+	t := test{id: "firewall-arp", what: "ARP requests for " + addr.String(), packet: receivedOn(ifname)}
 	if addr.Is4() {
-		f.add(t, protocolARP, f.neighbour(ifname, addr), netip.AddrPortFrom(addr, 0))
+		f.add(t, protocolARP, f.unusedAddress(ifname, addr), netip.AddrPortFrom(addr, 0))
 		return
 	}
 	if !f.hasAddress(addr) {
-		addr = f.own(ifname, addr).Addr()
+		addr = f.ownPrefix(ifname, addr).Addr()
 	}
 	t.what = "neighbour solicitations for " + addr.String()
-	f.add(t, rawip.ICMPv6, f.neighbour(ifname, addr), netip.AddrPortFrom(addr, 0))
+	f.add(t, rawip.ICMPv6, f.unusedAddress(ifname, addr), netip.AddrPortFrom(addr, 0))
 }
 
-// delivered adds tests with the packets of a service on its real server.
-func (f *tester) delivered(d duty) {
+// addDelivered adds tests with the packets of a service on its real server.
+func (f *tester) addDelivered(d serverRole) {
 	protocol, tested := protocolNumbers[d.service.Protocol]
 	for _, listen := range d.endpoints() {
 		at := destination(d, listen)
 		in := d.ifname
-		client := f.neighbour(d.ifname, at.Addr())
+		client := f.unusedAddress(d.ifname, at.Addr())
 		if d.service.Forward == ipvsctl.TUN.String() {
 			protocol, to := tunnel(d.service, d.real, listen.Addr())
 			tunnelled := test{
 				id:        "firewall-service",
 				what:      "tunnelled packets of service " + d.service.Name,
-				packet:    received(in),
+				packet:    receivedOn(in),
 				anySource: true,
 			}
-			f.add(tunnelled, protocol, f.neighbour(in, d.real.Address), to)
+			f.add(tunnelled, protocol, f.unusedAddress(in, d.real.Address), to)
 			for _, a := range f.Host.Has(listen.Addr()) {
 				in = a.Interface
 			}
@@ -266,7 +271,7 @@ func (f *tester) delivered(d duty) {
 		requests := test{
 			id:        "firewall-service",
 			what:      "requests for " + at.String() + " (service " + d.service.Name + ")",
-			packet:    received(in),
+			packet:    receivedOn(in),
 			anySource: true,
 		}
 		f.add(requests, protocol, client, at)
@@ -288,9 +293,9 @@ func tunnel(s config.Service, real config.Real, vip netip.Addr) (uint8, netip.Ad
 	return rawip.IPIP, to
 }
 
-// marked adds tests with packets for the first and last address of each range of a firewall-mark service, if the kernel
-// has a service for the range's IP family.
-func (f *tester) marked(s config.Service) {
+// addMarked adds tests with packets for the first and last address of each range of a firewall-mark service, if the
+// kernel has a service for the range's IP family.
+func (f *tester) addMarked(s config.Service) {
 	for _, r := range s.Marked {
 		loaded := slices.ContainsFunc(f.Host.Table, func(l ipvsctl.LiveService) bool {
 			return l.Key.FWMark == s.FWMark && l.Key.Family == ipvsctl.FamilyOf(r.From)
@@ -300,8 +305,8 @@ func (f *tester) marked(s config.Service) {
 		for _, at := range []netip.AddrPort{first, last} {
 			router, _ := f.directs(at.Addr())
 			if protocol, tested := protocolNumbers[s.Protocol]; loaded && tested {
-				marked := test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: received(router.Interface)}
-				f.add(marked, protocol, f.neighbour(router.Interface, at.Addr()), at)
+				marked := test{id: "mark-missing", what: s.Name, mark: s.FWMark, packet: receivedOn(router.Interface)}
+				f.add(marked, protocol, f.unusedAddress(router.Interface, at.Addr()), at)
 			}
 		}
 	}

@@ -36,6 +36,7 @@ var forwardingKinds = []Kind{
 // forwardingRules examine how the kernel forwards and redirects packets.
 type forwardingRules struct{ *examination }
 
+// routing checks that IPv4 forwarding is on if NAT services need it, and off otherwise.
 func (p forwardingRules) routing() {
 	global, ok := p.Host.Number("net/ipv4/ip_forward")
 	if !ok || !p.active() {
@@ -43,16 +44,18 @@ func (p forwardingRules) routing() {
 	}
 	if !p.forwards(ipvsctl.NAT, forIPv4) {
 		if global != 0 && len(p.served) > 0 {
-			p.found("forwarding-needless", fmt.Sprintf("net.ipv4.ip_forward = %d", global),
-				"sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons",
-				"this director routes IPv4, but no service needs that")
+			evidence := fmt.Sprintf("net.ipv4.ip_forward = %d", global)
+			remedy := "sysctl -w net.ipv4.ip_forward=0, unless this host is a router for other reasons"
+			p.found("forwarding-needless", evidence, remedy, "this director routes IPv4, but no service needs that")
 		}
 		return
 	}
 	for _, name := range p.replyInterfaces(forIPv4) {
 		if own, ok := p.Host.Conf("ipv4", name, "forwarding"); ok && own == 0 {
 			path := conf("ipv4", name, "forwarding")
-			p.found("forwarding-off", path+" = 0", "sysctl -w "+path+"=1, or start haldir, which sets it",
+			evidence := path + " = 0"
+			remedy := "sysctl -w " + path + "=1, or start haldir, which sets it"
+			p.found("forwarding-off", evidence, remedy,
 				"packets received on %s are not forwarded, but NAT services need that", name)
 		}
 	}
@@ -79,12 +82,13 @@ func (p forwardingRules) routing6() {
 	path := "net.ipv6.conf.all.forwarding"
 	switch {
 	case needed && global == 0:
-		p.found("forwarding-off", path+" = 0", "sysctl -w "+path+"=1, or start haldir, which sets it",
-			"IPv6 packets are not forwarded, but NAT services need that")
+		evidence := path + " = 0"
+		remedy := "sysctl -w " + path + "=1, or start haldir, which sets it"
+		p.found("forwarding-off", evidence, remedy, "IPv6 packets are not forwarded, but NAT services need that")
 	case !needed && global != 0:
-		p.found("forwarding-needless", fmt.Sprintf("%s = %d", path, global),
-			"sysctl -w "+path+"=0, unless this host is a router for other reasons",
-			"this director routes IPv6, but no service needs that")
+		evidence := fmt.Sprintf("%s = %d", path, global)
+		remedy := "sysctl -w " + path + "=0, unless this host is a router for other reasons"
+		p.found("forwarding-needless", evidence, remedy, "this director routes IPv6, but no service needs that")
 	}
 
 	hasDefaultRoute := slices.ContainsFunc(p.Host.Routes, func(r netif.Route) bool { return r.Gateway.Is6() })
@@ -95,25 +99,25 @@ func (p forwardingRules) routing6() {
 		accept, ok := p.Host.Conf("ipv6", v.Interface, "accept_ra")
 		if ok && accept == 1 && v.Six() {
 			path := conf("ipv6", v.Interface, "accept_ra")
-			p.found("ra-ignored",
-				fmt.Sprintf("%s = 1, net.ipv6.conf.all.forwarding = %d, and there is no default route for IPv6",
-					path, global),
-				"sysctl -w "+path+"=2", "%s ignores Router Advertisements", v.Interface)
+			evidence := fmt.Sprintf("%s = 1, net.ipv6.conf.all.forwarding = %d, and there is no default route for IPv6",
+				path, global)
+			remedy := "sysctl -w " + path + "=2"
+			p.found("ra-ignored", evidence, remedy, "%s ignores Router Advertisements", v.Interface)
 			return
 		}
 	}
 }
 
-// replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if four is set,
+// replyInterfaces returns the interfaces that receive the replies of NAT real servers: for IPv4 if ipv4 is set,
 // otherwise for IPv6.
-func (p forwardingRules) replyInterfaces(four bool) []string {
+func (p forwardingRules) replyInterfaces(ipv4 bool) []string {
 	var names []string
 	for _, s := range p.served {
 		for _, real := range s.RemoteServers() {
-			way, ok := p.Host.Ways[real.Address]
-			remote := ok && !way.Local
-			if s.NAT() && remote && real.Address.Is4() == four {
-				names = slicesx.Include(names, way.Interface)
+			route, ok := p.Host.Ways[real.Address]
+			remote := ok && !route.Local
+			if s.NAT() && remote && real.Address.Is4() == ipv4 {
+				names = slicesx.Include(names, route.Interface)
 			}
 		}
 	}
@@ -133,16 +137,15 @@ func (p forwardingRules) sendRedirects() {
 		if !known || !sends {
 			continue
 		}
-		p.found("send-redirects",
-			fmt.Sprintf("net.ipv4.conf.all.send_redirects = %d, %s = %d; either is enough",
-				all, conf("ipv4", name, "send_redirects"), own),
-			fmt.Sprintf("sysctl -w net.ipv4.conf.all.send_redirects=0 %s=0", conf("ipv4", name, "send_redirects")),
-			"this director sends redirects on %s", name)
+		ownPath := conf("ipv4", name, "send_redirects")
+		evidence := fmt.Sprintf("net.ipv4.conf.all.send_redirects = %d, %s = %d; either is enough", all, ownPath, own)
+		remedy := fmt.Sprintf("sysctl -w net.ipv4.conf.all.send_redirects=0 %s=0", ownPath)
+		p.found("send-redirects", evidence, remedy, "this director sends redirects on %s", name)
 	}
 }
 
 func (p forwardingRules) acceptRedirects() {
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		family := strings.ToLower(familyName(d.real.Address.Is4()))
 		if d.service.Forward != "nat" || p.sourceReplaced(d) {
 			continue
@@ -157,11 +160,11 @@ func (p forwardingRules) acceptRedirects() {
 		if !known || !accepts(family, all, own, router) {
 			continue
 		}
-		every := conf(family, "all", "accept_redirects")
-		one := conf(family, d.ifname, "accept_redirects")
-		p.found("accept-redirects",
-			fmt.Sprintf("%s = %d, %s = %d", every, all, one, own),
-			fmt.Sprintf("haldir realserver apply, or sysctl -w %s=0 %s=0", every, one),
+		allPath := conf(family, "all", "accept_redirects")
+		ownPath := conf(family, d.ifname, "accept_redirects")
+		evidence := fmt.Sprintf("%s = %d, %s = %d", allPath, all, ownPath, own)
+		remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=0 %s=0", allPath, ownPath)
+		p.found("accept-redirects", evidence, remedy,
 			"this real server of NAT service %s accepts redirects on %s", d.service.Name, d.ifname)
 	}
 }

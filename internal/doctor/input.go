@@ -31,10 +31,10 @@ type examination struct {
 	routers []config.VRRP
 	// absent are the virtual routers that this host should be a director of, but whose interface does not exist.
 	absent []config.VRRP
-	// offers are the [[anycast]] blocks of this host; see findOffers.
-	offers []config.VRRP
-	// duties are the services that this host is a real server of.
-	duties []duty
+	// anycastBlocks are the [[anycast]] blocks of this host; see findAnycastBlocks.
+	anycastBlocks []config.VRRP
+	// serverRoles has an entry for each service and address at which this host is a real server.
+	serverRoles []serverRole
 	// served are the services that this host is a director of.
 	served []config.Service
 	// hidden contains the virtual addresses that this host must have without answering ARP for them. It maps each address
@@ -42,18 +42,18 @@ type examination struct {
 	hidden map[netip.Addr]config.Service
 
 	// onlyEntrances limits the test packets to those of clients, and to one real server of each listener.
-	onlyEntrances bool
-	followed      *outcomes // the result of the method outcomes; nil before its first call
+	onlyEntrances  bool
+	cachedOutcomes *outcomes // the result of the method outcomes; nil before its first call
 
 	findings []Finding
 	seen     map[any]bool // used by the method firstTime
 }
 
-// duty is an address at which this host is a real server of a service.
-type duty struct {
+// serverRole is an address at which this host is a real server of a service.
+type serverRole struct {
 	service config.Service
 	real    config.Real
-	ifname  string
+	ifname  string // the interface that has the address
 }
 
 func newExamination(in Input) *examination {
@@ -63,12 +63,12 @@ func newExamination(in Input) *examination {
 	for _, service := range in.Config.Services {
 		for _, real := range service.RemoteServers() {
 			for _, a := range in.Host.Has(real.Address) {
-				p.duties = append(p.duties, duty{service: service, real: real, ifname: a.Interface})
+				p.serverRoles = append(p.serverRoles, serverRole{service: service, real: real, ifname: a.Interface})
 			}
 		}
 	}
 
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		if !d.service.ServersHaveVIP() {
 			continue
 		}
@@ -81,9 +81,9 @@ func newExamination(in Input) *examination {
 
 	for _, v := range in.Config.VRRP {
 		// One priority for all nodes does not show which hosts are directors.
-		named := len(v.Priorities.ByNode) > 0
-		surelyDirector := named || in.Status != nil
-		probablyDirector := surelyDirector || len(p.duties) == 0
+		prioritiesByNode := len(v.Priorities.ByNode) > 0
+		surelyDirector := prioritiesByNode || in.Status != nil
+		probablyDirector := surelyDirector || len(p.serverRoles) == 0
 		_, linkExists := in.Host.Link(v.Interface)
 		linkMissing := !linkExists && in.Host.Links != nil
 		switch {
@@ -95,7 +95,7 @@ func newExamination(in Input) *examination {
 		}
 	}
 
-	p.offers = p.findOffers()
+	p.anycastBlocks = p.findAnycastBlocks()
 	p.served = slicesx.Filter(in.Config.Services, func(s config.Service) bool {
 		return slices.ContainsFunc(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
 	})
@@ -116,7 +116,7 @@ func Roles(in Input) []string {
 	p := newExamination(in)
 	role := func(v config.VRRP) string { return "director of " + v.Name }
 	roles := slicesx.Map(slices.Concat(p.blocks(), p.absent), role)
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		roles = slicesx.Include(roles, "real server of "+d.service.Name)
 	}
 	return roles
@@ -138,49 +138,50 @@ func (p *examination) interfaces() []string {
 	return names
 }
 
-// The values for a parameter named four, which selects an IP family.
+// The values for a parameter named ipv4, which selects an IP family.
 const (
 	forIPv4 = true
 	forIPv6 = false
 )
 
-// balances reports whether this director has an IPv4 service if four is set, or an IPv6 service otherwise.
-func (p *examination) balances(four bool) bool {
-	return slices.ContainsFunc(p.served, func(s config.Service) bool { return listens(s, four) })
+// balances reports whether this director has an IPv4 service if ipv4 is set, or an IPv6 service otherwise.
+func (p *examination) balances(ipv4 bool) bool {
+	return slices.ContainsFunc(p.served, func(s config.Service) bool { return hasFamily(s, ipv4) })
 }
 
-func listens(s config.Service, four bool) bool {
-	return slices.ContainsFunc(s.Endpoints(), func(at netip.AddrPort) bool { return at.Addr().Is4() == four })
+// hasFamily reports whether a service has a listener in the given IP family.
+func hasFamily(s config.Service, ipv4 bool) bool {
+	return slices.ContainsFunc(s.Endpoints(), func(at netip.AddrPort) bool { return at.Addr().Is4() == ipv4 })
 }
 
 // forwards reports whether this director has a service with this mode and family, in the
 // configuration or in the kernel.
-func (p *examination) forwards(mode ipvsctl.Forward, four bool) bool {
+func (p *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
 	configured := func(s config.Service) bool {
 		sameMode := s.Forward == mode.String() || (s.NAT() && mode == ipvsctl.NAT)
-		return sameMode && listens(s, four)
+		return sameMode && hasFamily(s, ipv4)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
 		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool {
-			return d.Forward == mode && d.Key.Address.Is4() == four
+			return d.Forward == mode && d.Key.Address.Is4() == ipv4
 		})
 	}
 	return slices.ContainsFunc(p.served, configured) || slices.ContainsFunc(p.Host.Table, loaded)
 }
 
 // serves reports whether the real server can receive packets for a virtual address.
-func (d duty) serves(vip netip.Addr) bool {
+func (d serverRole) serves(vip netip.Addr) bool {
 	s := d.service.At(netip.AddrPortFrom(vip, 0))
 	return slices.ContainsFunc(s.RemoteServers(), func(r config.Real) bool { return r.Address == d.real.Address })
 }
 
 // endpoints returns the listeners of the service whose packets the real server can receive.
-func (d duty) endpoints() []netip.AddrPort {
+func (d serverRole) endpoints() []netip.AddrPort {
 	return slicesx.Filter(d.service.Endpoints(), func(at netip.AddrPort) bool { return d.serves(at.Addr()) })
 }
 
-// answers reports whether the kernel answers ARP on an interface for its addresses.
-func answers(l netif.Link) bool { return !l.Loopback && !l.NoARP }
+// answersARP reports whether the kernel answers ARP on an interface for its addresses.
+func answersARP(l netif.Link) bool { return !l.Loopback && !l.NoARP }
 
 // directs returns the block that the address belongs to, if this host is a director of that block.
 func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
@@ -189,8 +190,8 @@ func (p *examination) directs(vip netip.Addr) (config.VRRP, bool) {
 	})
 }
 
-// master reports whether the daemon is master of a router.
-func (p *examination) master(router string) bool {
+// isMaster reports whether the daemon is master of a router.
+func (p *examination) isMaster(router string) bool {
 	return p.Status != nil && slices.ContainsFunc(p.Status.Routers, func(r api.RouterStatus) bool {
 		return r.Name == router && r.State == "master"
 	})

@@ -37,22 +37,25 @@ var kernelKinds = []Kind{
 // Modules returns the kernel modules that the configuration needs on this host.
 func Modules(in Input) []string {
 	kernel := kernelRules{newExamination(in)}
-	return slicesx.Map(kernel.modulesFor(), func(n need) string { return n.module })
+	return slicesx.Map(kernel.requiredModules(), func(n requiredModule) string { return n.module })
 }
 
-// need describes a required kernel module. The field id is the kind of finding if the module is missing, and the field
-// "of" names the first feature that requires the module.
-type need struct{ module, id, of string }
+// requiredModule describes a kernel module that the configuration needs.
+type requiredModule struct {
+	module  string
+	id      string // the kind of finding if the module is missing
+	feature string // the first feature that needs the module
+}
 
 // kernelRules examine the modules, parameters and tables of the kernel.
 type kernelRules struct{ *examination }
 
-func (p kernelRules) modulesFor() []need {
-	var needs []need
-	add := func(module, id, of string) {
-		listed := slices.ContainsFunc(needs, func(n need) bool { return n.module == module })
+func (p kernelRules) requiredModules() []requiredModule {
+	var needs []requiredModule
+	add := func(module, id, feature string) {
+		listed := slices.ContainsFunc(needs, func(n requiredModule) bool { return n.module == module })
 		if !listed {
-			needs = append(needs, need{module, id, of})
+			needs = append(needs, requiredModule{module: module, id: id, feature: feature})
 		}
 	}
 	for _, s := range p.served {
@@ -70,7 +73,7 @@ func (p kernelRules) modulesFor() []need {
 	if p.needsDummy() {
 		add("dummy", "module-missing", "the default interface of [[anycast]]")
 	}
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		if d.service.Forward != "tun" {
 			continue
 		}
@@ -86,17 +89,16 @@ func (p kernelRules) modulesFor() []need {
 }
 
 func (p kernelRules) modules() {
-	for _, n := range p.modulesFor() {
+	for _, n := range p.requiredModules() {
 		worksAnyway := n.module == "ip_vs" && p.Host.HasIPVS
 		if p.Host.Modules[n.module] != netif.ModuleAbsent || worksAnyway {
 			continue
 		}
-		p.found(n.id,
-			fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load",
-				n.module, p.Host.Kernel),
-			"install the package with this kernel's modules (linux-modules-extra on some distributions), "+
-				"or another kernel; then modprobe "+n.module,
-			"this kernel has no module %s, which %s needs", n.module, n.of)
+		evidence := fmt.Sprintf("%s is neither loaded, built in nor among the modules that kernel %s can load",
+			n.module, p.Host.Kernel)
+		remedy := "install the package with this kernel's modules (linux-modules-extra on some distributions), " +
+			"or another kernel; then modprobe " + n.module
+		p.found(n.id, evidence, remedy, "this kernel has no module %s, which %s needs", n.module, n.feature)
 	}
 }
 
@@ -108,7 +110,9 @@ func (p kernelRules) ipvsSysctls() {
 	snat := slices.ContainsFunc(p.served, config.Service.SNAT)
 	require := func(name, id, title string) {
 		if p.ipvsSettingOff(name) {
-			p.found(id, "net.ipv4.vs."+name+" = 0", "sysctl -w net.ipv4.vs."+name+"=1", "%s", title)
+			evidence := "net.ipv4.vs." + name + " = 0"
+			remedy := "sysctl -w net.ipv4.vs." + name + "=1"
+			p.found(id, evidence, remedy, "%s", title)
 		}
 	}
 
@@ -136,39 +140,39 @@ func (p kernelRules) conntrack() {
 		return
 	}
 	usesNAT := p.forwards(ipvsctl.NAT, forIPv4) || p.forwards(ipvsctl.NAT, forIPv6)
-	hasRole := len(p.duties) > 0 || len(p.blocks()) > 0
+	hasRole := len(p.serverRoles) > 0 || len(p.blocks()) > 0
 	matters := usesNAT || hasRole
 	nearlyFull := count >= limit*fullPercent/100
 	if !matters || !nearlyFull {
 		return
 	}
-	p.found("conntrack-full",
-		fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit),
-		fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, or exclude the services from tracking (nft notrack)",
-			4*limit),
+	evidence := fmt.Sprintf("net.netfilter.nf_conntrack_count = %d of nf_conntrack_max = %d", count, limit)
+	remedy := fmt.Sprintf("sysctl -w net.netfilter.nf_conntrack_max=%d, "+
+		"or exclude the services from tracking (nft notrack)", 4*limit)
+	p.found("conntrack-full", evidence, remedy,
 		"the kernel tracks %d connections, %d %% of its limit", count, count*100/limit)
 }
 
 const (
-	// crowded is the number of connections for each bucket above which the table counts as too small.
-	crowded = 8
-	// mostBits is the largest value of conn_tab_bits that all kernels accept.
-	mostBits = 20
+	// maxPerBucket is the number of connections for each bucket above which the table counts as too small.
+	maxPerBucket = 8
+	// maxConnTabBits is the largest value of conn_tab_bits that all kernels accept.
+	maxConnTabBits = 20
 )
 
 // buckets reports a connection table with too few buckets. The kernel sets their number when it loads ip_vs.
 func (p kernelRules) buckets() {
 	entries := p.Host.Table.Entries()
 	buckets := uint64(p.Host.Buckets)
-	canGrow := buckets > 0 && buckets < 1<<mostBits
-	if !canGrow || entries <= crowded*buckets {
+	canGrow := buckets > 0 && buckets < 1<<maxConnTabBits
+	if !canGrow || entries <= maxPerBucket*buckets {
 		return
 	}
-	p.found("conn-table-small",
-		fmt.Sprintf("the real servers in the IPVS table have %d connections, and the hash table has %d buckets",
-			entries, buckets),
-		fmt.Sprintf("echo 'options ip_vs conn_tab_bits=%d' > /etc/modprobe.d/ip_vs.conf, "+
-			"or ip_vs.conn_tab_bits=%[1]d on the kernel's command line if ip_vs is built in; "+
-			"then reboot one director after the other", mostBits),
+	evidence := fmt.Sprintf("the real servers in the IPVS table have %d connections, and the hash table has %d buckets",
+		entries, buckets)
+	remedy := fmt.Sprintf("echo 'options ip_vs conn_tab_bits=%d' > /etc/modprobe.d/ip_vs.conf, "+
+		"or ip_vs.conn_tab_bits=%[1]d on the kernel's command line if ip_vs is built in; "+
+		"then reboot one director after the other", maxConnTabBits)
+	p.found("conn-table-small", evidence, remedy,
 		"the connection table of IPVS has %d connections for each bucket", entries/buckets)
 }

@@ -33,6 +33,7 @@ var machineKinds = []Kind{
 // machineRules examine the clock, and the other programs of this host.
 type machineRules struct{ *examination }
 
+// time reports a machine that delays processes, and a clock that is not synchronised.
 func (p machineRules) time() {
 	if p.Segment == nil {
 		return
@@ -44,63 +45,65 @@ func (p machineRules) time() {
 		}
 	}
 	if late := p.Segment.Late; shortest > 0 && late >= shortest {
-		p.found("scheduler-late",
-			fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
-				p.Segment.Listened, late.Round(time.Millisecond/10), shortest),
-			"find out what uses the processors (top, or the steal time in vmstat 1), "+
-				"give haldir real-time priority, or raise interval",
-			"this machine delays processes by more than an advert interval")
+		evidence := fmt.Sprintf("during a test of %s, a sleep of 1ms ended %s too late; adverts are due every %s",
+			p.Segment.Listened, late.Round(time.Millisecond/10), shortest)
+		remedy := "find out what uses the processors (top, or the steal time in vmstat 1), " +
+			"give haldir real-time priority, or raise interval"
+		p.found("scheduler-late", evidence, remedy, "this machine delays processes by more than an advert interval")
 	}
 	unsynchronised := p.Segment.Clock != nil && !p.Segment.Clock.Synchronised
-	hasRole := len(p.routers) > 0 || len(p.duties) > 0
+	hasRole := len(p.routers) > 0 || len(p.serverRoles) > 0
 	if unsynchronised && hasRole {
-		p.found("clock-unsynchronised", "the kernel reports an unsynchronised clock (adjtimex: STA_UNSYNC)",
-			"timedatectl set-ntp true, or run chrony or another NTP client", "the clock is not synchronised")
+		evidence := "the kernel reports an unsynchronised clock (adjtimex: STA_UNSYNC)"
+		remedy := "timedatectl set-ntp true, or run chrony or another NTP client"
+		p.found("clock-unsynchronised", evidence, remedy, "the clock is not synchronised")
 	}
 }
 
 // The spellings of true and false in systemd settings.
 var (
-	yes = []string{"yes", "true", "1", "on"}
-	no  = []string{"no", "false", "0", "off"}
+	systemdTrue  = []string{"yes", "true", "1", "on"}
+	systemdFalse = []string{"no", "false", "0", "off"}
 )
 
+// managers reports network managers that would remove haldir's addresses, routes or rules.
 func (p machineRules) managers() {
 	m := p.Host.Managers
 	for _, name := range p.interfaces() {
 		setting, managed := m.Networkd[name]
 		setting = strings.ToLower(setting)
 		// networkd does not count haldir's IPv6 addresses as static, because they are deprecated.
-		six := slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
+		hasIPv6 := slices.ContainsFunc(p.families(), func(v config.VRRP) bool {
 			return v.Six() && slices.Contains(v.Interfaces(), name)
 		})
-		keepsAddresses := slices.Contains(yes, setting) || (setting == "static" && !six)
+		keepsAddresses := slices.Contains(systemdTrue, setting) || (setting == "static" && !hasIPv6)
 		if managed && !keepsAddresses {
-			p.found("networkd-drops",
-				fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting),
-				fmt.Sprintf("find the .network file with `networkctl status %s`, "+
-					"set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name),
+			evidence := fmt.Sprintf("systemd-networkd has configured %s, with KeepConfiguration=%s", name, setting)
+			remedy := fmt.Sprintf("find the .network file with `networkctl status %s`, "+
+				"set KeepConfiguration=yes in its [Network] section, and run `networkctl reload`", name)
+			p.found("networkd-drops", evidence, remedy,
 				"systemd-networkd manages %s, which gets virtual addresses", name)
 		}
 
 		routed := slices.ContainsFunc(p.routers, func(v config.VRRP) bool {
-			dropsRoutes := len(v.Routes) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRoutes))
-			dropsRules := len(v.Rules) > 0 && !slices.Contains(no, strings.ToLower(m.ForeignRules))
+			dropsRoutes := len(v.Routes) > 0 && !slices.Contains(systemdFalse, strings.ToLower(m.ForeignRoutes))
+			dropsRules := len(v.Rules) > 0 && !slices.Contains(systemdFalse, strings.ToLower(m.ForeignRules))
 			return slices.Contains(v.Interfaces(), name) && (dropsRoutes || dropsRules)
 		})
 		if managed && routed {
-			p.found("networkd-drops",
-				fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s",
-					m.ForeignRoutes, m.ForeignRules),
-				"ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no "+
-					"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd",
+			evidence := fmt.Sprintf("networkd.conf has ManageForeignRoutes=%s and ManageForeignRoutingPolicyRules=%s",
+				m.ForeignRoutes, m.ForeignRules)
+			remedy := "ManageForeignRoutes=no and ManageForeignRoutingPolicyRules=no " +
+				"in [Network] of /etc/systemd/networkd.conf, then systemctl restart systemd-networkd"
+			p.found("networkd-drops", evidence, remedy,
 				"systemd-networkd removes the routes and rules of virtual addresses on %s", name)
 		}
 
 		if slices.Contains(m.NetworkManager, name) {
-			p.found("networkmanager-drops", "NetworkManager reports that it manages "+name,
-				fmt.Sprintf("nmcli device set %s managed no; to make that permanent, "+
-					"unmanaged-devices=interface-name:%s in [keyfile] of NetworkManager.conf", name, name),
+			evidence := "NetworkManager reports that it manages " + name
+			remedy := fmt.Sprintf("nmcli device set %s managed no; to make that permanent, "+
+				"unmanaged-devices=interface-name:%s in [keyfile] of NetworkManager.conf", name, name)
+			p.found("networkmanager-drops", evidence, remedy,
 				"NetworkManager manages %s, which gets virtual addresses", name)
 		}
 	}
@@ -111,8 +114,9 @@ func (p machineRules) rivals() {
 	if len(p.blocks()) == 0 || len(p.Host.Rivals) == 0 {
 		return
 	}
-	p.found("other-director", "running in this network namespace: "+strings.Join(p.Host.Rivals, ", "),
-		"systemctl disable --now "+p.Host.Rivals[0]+
-			", or remove the addresses and services that it manages from haldir's configuration",
-		"%s also runs on this director", strings.Join(p.Host.Rivals, ", "))
+	names := strings.Join(p.Host.Rivals, ", ")
+	evidence := "running in this network namespace: " + names
+	remedy := "systemctl disable --now " + p.Host.Rivals[0] +
+		", or remove the addresses and services that it manages from haldir's configuration"
+	p.found("other-director", evidence, remedy, "%s also runs on this director", names)
 }

@@ -38,21 +38,23 @@ var pathKinds = []Kind{
 	},
 }
 
-// strict is the value of rp_filter that requires the same interface in both directions.
-const strict = 1
+// rpFilterStrict is the value of rp_filter that requires the same interface in both directions.
+const rpFilterStrict = 1
 
 // filtersStrictly reports whether rp_filter is known to be strict on an interface.
 func (p *examination) filtersStrictly(ifname string) bool {
 	filter, known := p.Host.Larger(ifname, "rp_filter")
-	return known && filter == strict
+	return known && filter == rpFilterStrict
 }
 
+// reversePath reports interfaces on which a strict rp_filter drops the packets of clients.
 func (p *examination) reversePath() {
-	for _, a := range p.concealed() {
+	for _, a := range p.presentHiddenIPv4() {
 		link, _ := p.Host.Link(a.Interface)
 		if !link.Loopback && p.filtersStrictly(a.Interface) {
-			p.found("rp-filter-tunnel", p.effective(a.Interface, "rp_filter"),
-				fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2", conf("ipv4", a.Interface, "rp_filter")),
+			evidence := p.sysctlEvidence(a.Interface, "rp_filter")
+			remedy := fmt.Sprintf("haldir realserver apply, or sysctl -w %s=2", conf("ipv4", a.Interface, "rp_filter"))
+			p.found("rp-filter-tunnel", evidence, remedy,
 				"rp_filter is strict on %s, which receives packets for %s", a.Interface, a.Prefix.Addr())
 		}
 	}
@@ -62,13 +64,13 @@ func (p *examination) reversePath() {
 		other := slices.IndexFunc(routes, func(r netif.Route) bool { return r.Interface != name })
 		dropsClients := other >= 0 && p.filtersStrictly(name)
 		if dropsClients && p.firstTime("rp_filter", name) {
-			p.found(id,
-				fmt.Sprintf("%s; the default route leaves by %s", p.effective(name, "rp_filter"), routes[other].Interface),
-				fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter")),
-				"rp_filter is strict on %s, but the default route leaves by %s", name, routes[other].Interface)
+			exit := routes[other].Interface
+			evidence := fmt.Sprintf("%s; the default route leaves by %s", p.sysctlEvidence(name, "rp_filter"), exit)
+			remedy := fmt.Sprintf("sysctl -w %s=2", conf("ipv4", name, "rp_filter"))
+			p.found(id, evidence, remedy, "rp_filter is strict on %s, but the default route leaves by %s", name, exit)
 		}
 	}
-	for _, name := range p.entrances() {
+	for _, name := range p.clientInterfaces() {
 		check("rp-filter-path", name)
 	}
 
@@ -87,8 +89,8 @@ func (p *examination) reversePath() {
 	}
 }
 
-// entrances returns the interfaces that receive the IPv4 packets of the clients of services.
-func (p *examination) entrances() []string {
+// clientInterfaces returns the interfaces that receive the IPv4 packets of the clients of services.
+func (p *examination) clientInterfaces() []string {
 	var names []string
 	for _, s := range p.served {
 		router, _ := slicesx.Find(p.blocks(), func(v config.VRRP) bool { return v.Name == s.VRRP })
@@ -96,7 +98,7 @@ func (p *examination) entrances() []string {
 			names = slicesx.Include(names, router.InterfaceOf(vip))
 		}
 	}
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		if d.service.Forward == "dr" && d.real.Address.Is4() {
 			names = slicesx.Include(names, d.ifname)
 		}
@@ -116,10 +118,10 @@ func preferredRoutes(routes []netif.Route, family netip.Addr) []netif.Route {
 func (p *examination) replyPath() {
 	vips := p.Config.VIPs()
 	seen := map[netip.Addr]bool{}
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		for _, at := range d.endpoints() {
 			from := at.Addr()
-			four := at.Addr().Is4()
+			ipv4 := at.Addr().Is4()
 			if !d.service.ServersHaveVIP() {
 				from = d.real.Address
 			}
@@ -128,7 +130,7 @@ func (p *examination) replyPath() {
 				continue // a missing address is a separate finding
 			}
 			through := p.throughDirector(from)
-			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", hop))
+			evidence := fmt.Sprintf("route for replies from %s: %s", from, join(used, " and ", describeRoute))
 			nat := d.service.Forward == "nat"
 			routeMissing := slices.Contains(used, netif.Route{})
 			switch {
@@ -136,22 +138,24 @@ func (p *examination) replyPath() {
 				if p.Segment == nil || p.Segment.Answers == nil {
 					evidence += "; it was not tested whether a rule of the director replaces the source"
 				}
-				p.found("nat-bypass", evidence, p.natRemedy(d, vips),
+				remedy := p.natRemedy(d, vips)
+				p.found("nat-bypass", evidence, remedy,
 					"replies of NAT service %s bypass the director", d.service.Name)
 			case !nat && through:
-				p.found("reply-by-director", evidence,
-					fmt.Sprintf("ip%s route replace default via ROUTER, "+
-						"and the same in the system's network configuration; with NAT services on this host, "+
-						"only for this address: ip%s route add default via ROUTER table 100; "+
-						"ip%s rule add from %s lookup 100",
-						familyFlag(four), familyFlag(four), familyFlag(four), from),
+				flag := familyFlag(ipv4)
+				remedy := fmt.Sprintf("ip%s route replace default via ROUTER, "+
+					"and the same in the system's network configuration; with NAT services on this host, "+
+					"only for this address: ip%s route add default via ROUTER table 100; "+
+					"ip%s rule add from %s lookup 100",
+					flag, flag, flag, from)
+				p.found("reply-by-director", evidence, remedy,
 					"replies of service %s, which forwards by %s, are sent to the director",
 					d.service.Name, d.service.Forward)
-			case !nat && routeMissing && p.firstTime("no-way-back", four):
-				p.found("no-way-back", evidence,
-					"ip"+familyFlag(four)+" route add default via ROUTER, "+
-						"and the same in the system's network configuration",
-					"this real server of %s has no default route for %s", d.service.Name, familyName(four))
+			case !nat && routeMissing && p.firstTime("no-way-back", ipv4):
+				remedy := "ip" + familyFlag(ipv4) + " route add default via ROUTER, " +
+					"and the same in the system's network configuration"
+				p.found("no-way-back", evidence, remedy,
+					"this real server of %s has no default route for %s", d.service.Name, familyName(ipv4))
 			default:
 				continue
 			}
@@ -168,10 +172,11 @@ func (p *examination) throughDirector(from netip.Addr) bool {
 	return len(used) > 0 && !slices.ContainsFunc(used, bypasses)
 }
 
-// bypassed returns the services to connect to, because the NAT replies of this host do not leave through the director.
-// They return all the same if the director has a masquerade rule of its own, which only a connection can show.
-func (p *examination) bypassed() (services []netip.AddrPort) {
-	for _, d := range p.duties {
+// bypassingServices returns the services to connect to, because the NAT replies of this host do not leave through
+// the director. The replies still return if the director has a masquerade rule of its own, which only a connection can
+// show.
+func (p *examination) bypassingServices() (services []netip.AddrPort) {
+	for _, d := range p.serverRoles {
 		at, found := p.Config.NATListener(d.real.Address)
 		if found && !p.throughDirector(d.real.Address) {
 			services = slicesx.Include(services, at)
@@ -181,7 +186,7 @@ func (p *examination) bypassed() (services []netip.AddrPort) {
 }
 
 // sourceReplaced reports whether a connection has shown that the director replaces the source for this real server.
-func (p *examination) sourceReplaced(d duty) bool {
+func (p *examination) sourceReplaced(d serverRole) bool {
 	at, _ := p.Config.NATListener(d.real.Address)
 	return p.Segment != nil && p.Segment.Answers[at]
 }
@@ -190,29 +195,30 @@ func (p *examination) sourceReplaced(d duty) bool {
 func (p *examination) ownVIPs() {
 	for _, vip := range p.sortedHidden() {
 		other, exists := slicesx.Find(p.Config.Services, func(s config.Service) bool {
-			serves := slices.ContainsFunc(p.duties, func(d duty) bool { return d.service.Name == s.Name })
+			serves := slices.ContainsFunc(p.serverRoles, func(d serverRole) bool { return d.service.Name == s.Name })
 			return !serves && slices.Contains(s.Addresses(), vip)
 		})
 		if exists {
-			p.found("vip-is-local", fmt.Sprintf("as a server of service %s, this host has %s itself", p.hidden[vip].Name, vip),
-				fmt.Sprintf(`if this host needs %s, give that service another virtual address, `+
-					`or use receive = "redirect" or forward = "snat" for %s`,
-					other.Name, p.hidden[vip].Name),
+			evidence := fmt.Sprintf("as a server of service %s, this host has %s itself", p.hidden[vip].Name, vip)
+			remedy := fmt.Sprintf(`if this host needs %s, give that service another virtual address, `+
+				`or use receive = "redirect" or forward = "snat" for %s`,
+				other.Name, p.hidden[vip].Name)
+			p.found("vip-is-local", evidence, remedy,
 				"this host cannot be a client of service %s at %s", other.Name, vip)
 		}
 	}
 }
 
-func familyName(four bool) string {
-	if four {
+func familyName(ipv4 bool) string {
+	if ipv4 {
 		return "IPv4"
 	}
 	return "IPv6"
 }
 
 // familyFlag returns the option of ip(8) for the family.
-func familyFlag(four bool) string {
-	if four {
+func familyFlag(ipv4 bool) string {
+	if ipv4 {
 		return ""
 	}
 	return " -6"
@@ -220,7 +226,7 @@ func familyFlag(four bool) string {
 
 // natRemedy returns the command that makes replies pass the director. Its gateway is a virtual address in a network of
 // this host, preferably one on which no service listens.
-func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
+func (p *examination) natRemedy(d serverRole, vips []netip.Addr) string {
 	own := p.Host.Has(d.real.Address)
 	near := slicesx.Filter(vips, func(vip netip.Addr) bool {
 		return slices.ContainsFunc(own, func(a facts.Address) bool { return a.Prefix.Contains(vip) })
@@ -229,12 +235,16 @@ func (p *examination) natRemedy(d duty, vips []netip.Addr) string {
 		return "give the directors a virtual address in the network of " + d.real.Address.String() +
 			", and make it the default gateway of this host, or use forward = \"snat\""
 	}
-	gateway, _ := slicesx.Find(near, func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) })
+	notOfService := func(vip netip.Addr) bool { return !slices.Contains(d.service.Addresses(), vip) }
+	gateway, _ := slicesx.Find(near, notOfService)
+	if !gateway.IsValid() {
+		gateway = near[0]
+	}
 	return fmt.Sprintf("ip%s route replace default via %s # and the same in the system's network configuration; "+
 		"or use forward = \"snat\", which clients in this network need",
-		familyFlag(d.real.Address.Is4()), cmp.Or(gateway, near[0]))
+		familyFlag(d.real.Address.Is4()), gateway)
 }
 
-func hop(r netif.Route) string { return cmp.Or(r.String(), "none") }
+func describeRoute(r netif.Route) string { return cmp.Or(r.String(), "none") }
 
 func anyOf(addrs []netip.Addr) string { return join(addrs, " or ", netip.Addr.String) }

@@ -31,34 +31,33 @@ func (p *examination) peers() {
 			continue
 		}
 		if !d.SameConfig {
-			p.found("config-differs",
-				fmt.Sprintf("the digest of %s is %.12s, and this node's is %.12s",
-					d.Node, d.Digest, p.Status.Config.Digest),
-				fmt.Sprintf("copy the right %s to the other node, then haldir reload there",
-					cmp.Or(p.Status.Config.Path, "file")),
-				"the configuration of %s differs from this node's", d.Node)
+			evidence := fmt.Sprintf("the digest of %s is %.12s, and this node's is %.12s",
+				d.Node, d.Digest, p.Status.Config.Digest)
+			file := cmp.Or(p.Status.Config.Path, "file")
+			remedy := fmt.Sprintf("copy the right %s to the other node, then haldir reload there", file)
+			p.found("config-differs", evidence, remedy, "the configuration of %s differs from this node's", d.Node)
 		}
 		if !d.Partial {
-			p.unheard(d)
+			p.unheardAnnouncements(d)
 		}
 	}
 }
 
-// grace is how long the peer may take to report that it received an announcement.
-const grace = 5 * time.Second
+// announcementGrace is how long the peer may take to report that it received an announcement.
+const announcementGrace = 5 * time.Second
 
-// unheard looks for announcements of this node that the other director did not receive.
-func (p *examination) unheard(d api.DirectorStatus) {
+// unheardAnnouncements looks for announcements of this node that the other director did not receive.
+func (p *examination) unheardAnnouncements(d api.DirectorStatus) {
 	for _, r := range p.Status.Routers {
 		if r.State != "master" || r.Interface != d.Interface {
 			continue
 		}
 		for _, a := range r.Addresses {
 			link, ok := p.Host.Link(cmp.Or(a.Interface, r.Interface))
-			if !ok || !answers(link) {
+			if !ok || !answersARP(link) {
 				continue
 			}
-			announced := p.Status.At.Sub(a.Announced)
+			age := p.Status.At.Sub(a.Announced)
 			vip, _, _ := strings.Cut(a.Address, "/")
 			heard := slices.ContainsFunc(d.Heard, func(e api.AnnouncementEar) bool {
 				mac, err := net.ParseMAC(e.MAC)
@@ -70,14 +69,14 @@ func (p *examination) unheard(d api.DirectorStatus) {
 				fromRouter := virtual && id == r.VRID
 				return fromLink || fromRouter
 			})
-			due := !a.Announced.IsZero() && announced >= grace
+			due := !a.Announced.IsZero() && age >= announcementGrace
 			if !due || heard {
 				continue
 			}
-			p.found("announcements-unheard",
-				fmt.Sprintf("%s was announced with MAC address %s %s ago, but %s has not received that",
-					vip, link.MAC, announced.Round(time.Second), d.Node),
-				"check the switches for dynamic ARP inspection, port security or a filter of gratuitous ARP",
+			evidence := fmt.Sprintf("%s was announced with MAC address %s %s ago, but %s has not received that",
+				vip, link.MAC, age.Round(time.Second), d.Node)
+			remedy := "check the switches for dynamic ARP inspection, port security or a filter of gratuitous ARP"
+			p.found("announcements-unheard", evidence, remedy,
 				"%s does not receive this node's announcements of %s", d.Node, vip)
 		}
 	}

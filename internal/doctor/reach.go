@@ -30,15 +30,17 @@ var reachKinds = []Kind{
 func (p *examination) realServersInReach() {
 	for _, s := range p.served {
 		for _, real := range s.RemoteServers() {
-			way, ok := p.Host.Ways[real.Address]
+			route, ok := p.Host.Ways[real.Address]
 			switch {
 			case !ok && p.Host.Ways != nil:
-				p.found("real-unreachable", "ip route get "+real.Address.String()+" finds no route",
-					"add a route to it", "there is no route to real server %s of %s", real.Address, s.Name)
-			case ok && s.Forward == "dr" && way.Gateway.IsValid():
-				p.found("dr-across-router",
-					fmt.Sprintf("the route to %s is via %s on %s", real.Address, way.Gateway, way.Interface),
-					`put the real server into a segment of this director, or use forward = "tun"`,
+				evidence := "ip route get " + real.Address.String() + " finds no route"
+				remedy := "add a route to it"
+				p.found("real-unreachable", evidence, remedy,
+					"there is no route to real server %s of %s", real.Address, s.Name)
+			case ok && s.Forward == "dr" && route.Gateway.IsValid():
+				evidence := fmt.Sprintf("the route to %s is via %s on %s", real.Address, route.Gateway, route.Interface)
+				remedy := `put the real server into a segment of this director, or use forward = "tun"`
+				p.found("dr-across-router", evidence, remedy,
 					"real server %s of %s is behind a router, but the service forwards by dr", real.Address, s.Name)
 			}
 		}
@@ -55,8 +57,9 @@ func (p *examination) portsInTable() {
 		for _, d := range s.Dests {
 			keepsPort := d.Forward == ipvsctl.DR || d.Forward == ipvsctl.TUN
 			if keepsPort && d.Key.Port != s.Key.Port {
-				p.found("port-mismatch", fmt.Sprintf("the IPVS table has %s with real server %s by %s", s.Key, d.Key, d.Forward),
-					fmt.Sprintf("let the real server listen on port %d, or forward by nat", s.Key.Port),
+				evidence := fmt.Sprintf("the IPVS table has %s with real server %s by %s", s.Key, d.Key, d.Forward)
+				remedy := fmt.Sprintf("let the real server listen on port %d, or forward by nat", s.Key.Port)
+				p.found("port-mismatch", evidence, remedy,
 					"%s forwards to port %d of %s, but %s does not change the port",
 					s.Key, d.Key.Port, d.Key.Address, d.Forward)
 			}
@@ -64,11 +67,12 @@ func (p *examination) portsInTable() {
 	}
 }
 
+// listening checks that this real server has a socket for each of its services.
 func (p *examination) listening() {
 	if p.Host.Listeners == nil {
 		return
 	}
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		if d.service.Protocol != "tcp" && d.service.Protocol != "udp" {
 			continue
 		}
@@ -80,8 +84,9 @@ func (p *examination) listening() {
 			if !p.firstTime("listener for "+d.service.Protocol, at) {
 				continue
 			}
-			p.found("no-listener", p.listenersAt(d.service.Protocol, at.Port()),
-				fmt.Sprintf("start the server, and let it listen on %s or on every address", at),
+			evidence := p.listenersAt(d.service.Protocol, at.Port())
+			remedy := fmt.Sprintf("start the server, and let it listen on %s or on every address", at)
+			p.found("no-listener", evidence, remedy,
 				"nothing listens on %s %s for service %s", d.service.Protocol, at, d.service.Name)
 		}
 	}
@@ -89,17 +94,19 @@ func (p *examination) listening() {
 
 // destination returns the address and port at which packets for a listener of the service
 // arrive on this host.
-func destination(d duty, listen netip.AddrPort) netip.AddrPort {
+func destination(d serverRole, listen netip.AddrPort) netip.AddrPort {
 	if d.service.ServersHaveVIP() {
 		return listen
 	}
 	return realPort(d.real, listen)
 }
 
+// realPort returns the address of a real server with its own port, or else with the port of the listener.
 func realPort(real config.Real, listen netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(real.Address, cmp.Or(real.Port, listen.Port()))
 }
 
+// listens reports whether a socket of this host accepts packets for an address and port.
 func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 	return slices.ContainsFunc(p.Host.Listeners, func(l facts.Listener) bool {
 		if l.Protocol != protocol || l.At.Port() != at.Port() {
@@ -112,6 +119,7 @@ func (p *examination) listens(protocol string, at netip.AddrPort) bool {
 	})
 }
 
+// listenersAt describes the sockets that listen on a port, as evidence.
 func (p *examination) listenersAt(protocol string, port uint16) string {
 	at := slicesx.Filter(p.Host.Listeners, func(l facts.Listener) bool {
 		return l.Protocol == protocol && l.At.Port() == port

@@ -33,7 +33,7 @@ var segmentKinds = []Kind{
 // each router, within limits.
 func Look(in Input) facts.Look {
 	p := newExamination(in)
-	look := facts.Look{For: shortestLook, Packets: packets(p.tests()), Connect: p.bypassed()}
+	look := facts.Look{For: shortestLook, Packets: packets(p.tests()), Connect: p.bypassingServices()}
 	if len(p.Host.Firewall.Legacy) > 0 { // legacy iptables would log every traced packet at each rule
 		look.Packets = nil
 	}
@@ -58,6 +58,7 @@ func Look(in Input) facts.Look {
 	return look
 }
 
+// The limits of how long the segments are observed.
 const (
 	shortestLook = time.Second
 	longestLook  = 5 * time.Second
@@ -65,7 +66,7 @@ const (
 
 // ownQuestion returns the question for an address of this host that is in the segment of a virtual address.
 func (p *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Question, found bool) {
-	own := p.own(ifname, vip).Addr()
+	own := p.ownPrefix(ifname, vip).Addr()
 	found = own.IsValid() && !slices.Contains(p.Config.VIPs(), own)
 	return facts.Question{Interface: ifname, Address: own}, found
 }
@@ -75,7 +76,7 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	for _, a := range p.Host.Addresses {
 		link, ok := p.Host.Link(a.Interface)
 		inNetwork := a.Prefix.Contains(addr) && a.Prefix.Bits() < a.Prefix.Addr().BitLen()
-		usable := ok && link.Up && answers(link)
+		usable := ok && link.Up && answersARP(link)
 		if usable && !link.Virtual && inNetwork {
 			return a.Interface, true
 		}
@@ -83,7 +84,7 @@ func (p *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	_, director := p.directs(addr)
 	name := v.InterfaceOf(addr)
 	link, ok := p.Host.Link(name)
-	usable := ok && link.Up && answers(link)
+	usable := ok && link.Up && answersARP(link)
 	return name, director && usable
 }
 
@@ -120,6 +121,7 @@ func (p *examination) segment() {
 // owners examines the stations that answered for a virtual address.
 func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory) {
 	all := p.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
+	// Another station that answers for this host's own address is an ARP proxy.
 	own, _ := p.ownQuestion(ifname, vip)
 	for _, proxy := range p.Segment.Owners[own] {
 		fromProxy := func(a arp.Answer) bool { return slices.Equal(a.MAC, proxy.MAC) }
@@ -131,9 +133,9 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 	stations := slicesx.Filter(all, func(a arp.Answer) bool { return !a.Own })
 	answersHere := func(a facts.Address) bool { return p.answersOn(ifname, a) }
 	here := len(stations) < len(all) || slices.ContainsFunc(p.Host.Has(vip), answersHere)
-	var who []string
+	var holders []string
 	if here {
-		who = append(who, "this host")
+		holders = append(holders, "this host")
 	}
 	for _, s := range stations {
 		text := s.MAC.String()
@@ -141,28 +143,30 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 		if name != "" {
 			text += " (" + name + ")"
 		}
-		who = append(who, text)
+		holders = append(holders, text)
 		if strings.HasPrefix(name, "real server ") && !p.alsoDirector(name) {
-			p.found("vip-answered-by-real-server", fmt.Sprintf("on %s, %s answers for %s", ifname, text, vip),
-				"run haldir doctor and haldir realserver apply on that real server", "%s answers for %s", name, vip)
+			evidence := fmt.Sprintf("on %s, %s answers for %s", ifname, text, vip)
+			remedy := "run haldir doctor and haldir realserver apply on that real server"
+			p.found("vip-answered-by-real-server", evidence, remedy, "%s answers for %s", name, vip)
 		}
 	}
 
 	switch {
-	case len(who) > 1:
-		p.found("duplicate-vip", "hosts on "+ifname+": "+strings.Join(who, " and "),
-			"run haldir status on the nodes and haldir doctor on the other hosts; "+
-				"remove the address where it does not belong",
-			"%d hosts have %s", len(who), vip)
-	case len(who) == 0:
-		p.found("vip-unanswered", fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, p.Segment.Listened),
-			"run haldir status on the nodes", "no host has %s", vip)
+	case len(holders) > 1:
+		evidence := "hosts on " + ifname + ": " + strings.Join(holders, " and ")
+		remedy := "run haldir status on the nodes and haldir doctor on the other hosts; " +
+			"remove the address where it does not belong"
+		p.found("duplicate-vip", evidence, remedy, "%d hosts have %s", len(holders), vip)
+	case len(holders) == 0:
+		evidence := fmt.Sprintf("no host on %s answered for %s within %s", ifname, vip, p.Segment.Listened)
+		remedy := "run haldir status on the nodes"
+		p.found("vip-unanswered", evidence, remedy, "no host has %s", vip)
 	case !here:
 		if mac := p.Host.Neighbours[vip]; mac != nil && mac.String() != stations[0].MAC.String() {
-			p.found("neighbour-wrong", fmt.Sprintf("the neighbour table has %s, but %s answers", mac, who[0]),
-				fmt.Sprintf("ip neigh del %s dev %s; "+
-					"the usual causes are arp_announce on a real server and a lost announcement", vip, ifname),
-				"this host has the wrong MAC address for %s", vip)
+			evidence := fmt.Sprintf("the neighbour table has %s, but %s answers", mac, holders[0])
+			remedy := fmt.Sprintf("ip neigh del %s dev %s; "+
+				"the usual causes are arp_announce on a real server and a lost announcement", vip, ifname)
+			p.found("neighbour-wrong", evidence, remedy, "this host has the wrong MAC address for %s", vip)
 		}
 	}
 }
@@ -182,7 +186,7 @@ func (p *examination) alsoDirector(name string) bool {
 // adverts examines the adverts that were received with the VRID of a router.
 func (p *examination) adverts(v config.VRRP) {
 	var masters []string
-	if p.master(v.Name) {
+	if p.isMaster(v.Name) {
 		masters = append(masters, "this host")
 	}
 	own := addressesOf(v)
@@ -195,25 +199,27 @@ func (p *examination) adverts(v config.VRRP) {
 			a.Interface, a.Source, a.Version, a.Priority, a.Interval, anyOf(a.Addresses))
 		switch {
 		case !sameAddresses(own, a.Addresses):
-			p.found("vrid-duplicate", evidence+"; the configuration has "+anyOf(own),
-				"use another router_id for one of the two clusters, or the same configuration on both nodes",
+			evidence += "; the configuration has " + anyOf(own)
+			remedy := "use another router_id for one of the two clusters, or the same configuration on both nodes"
+			p.found("vrid-duplicate", evidence, remedy,
 				"%s sends adverts of virtual router %d whose addresses differ from those of %s",
 				a.Source, a.VRID, v.Name)
 			continue
 		case a.Version != v.Version || a.Interval != v.Interval:
-			p.found("vrrp-mismatch",
-				fmt.Sprintf("%s; the configuration has version %d, every %s", evidence, v.Version, v.Interval),
-				"use the same version and interval on both nodes; keepalived calls them vrrp_version and advert_int",
+			evidence += fmt.Sprintf("; the configuration has version %d, every %s", v.Version, v.Interval)
+			remedy := "use the same version and interval on both nodes; " +
+				"keepalived calls them vrrp_version and advert_int"
+			p.found("vrrp-mismatch", evidence, remedy,
 				"the adverts of %s for %s differ from this host's configuration", a.Source, v.Name)
 		}
-		if a.Priority != 0 {
+		if a.Priority != 0 { // a master that resigns sends priority 0
 			masters = slicesx.Include(masters, a.Source.String())
 		}
 	}
 	if len(masters) > 1 {
-		p.found("two-masters", "within "+p.Segment.Listened.String()+" adverts came from "+strings.Join(masters, " and "),
-			"run haldir doctor on both: a firewall, a switch or a wrong configuration blocks their adverts",
-			"%s has %d masters", v.Name, len(masters))
+		evidence := "within " + p.Segment.Listened.String() + " adverts came from " + strings.Join(masters, " and ")
+		remedy := "run haldir doctor on both: a firewall, a switch or a wrong configuration blocks their adverts"
+		p.found("two-masters", evidence, remedy, "%s has %d masters", v.Name, len(masters))
 	}
 }
 
@@ -234,8 +240,8 @@ func sameAddresses(a, b []netip.Addr) bool {
 	return slices.Equal(sorted(a), sorted(b))
 }
 
-// foreign reports whether a source sends adverts with the VRID of a router, but for other addresses.
-func (p *examination) foreign(source netip.Addr, id uint8) bool {
+// sendsForeignAdverts reports whether a source sends adverts with the VRID of a router, but for other addresses.
+func (p *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
 	for _, v := range p.families() {
 		if v.RouterID != id || v.Six() != source.Is6() {
 			continue
@@ -250,17 +256,19 @@ func (p *examination) foreign(source netip.Addr, id uint8) bool {
 	return false
 }
 
+// foreignAdverts reports the virtual routers in the segment that are not in the configuration.
 func (p *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range p.Segment.Adverts {
 		hasRouter := func(v config.VRRP) bool { return v.RouterID == a.VRID && v.Interface == a.Interface }
 		if !slices.ContainsFunc(p.Config.VRRP, hasRouter) {
-			foreign = slicesx.Include(foreign, fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface))
+			router := fmt.Sprintf("virtual router %d of %s on %s", a.VRID, a.Source, a.Interface)
+			foreign = slicesx.Include(foreign, router)
 		}
 	}
 	if len(foreign) > 0 {
-		p.found("vrrp-foreign", "heard "+strings.Join(foreign, ", "),
-			"none needed, unless one is the other node: then give both the same router_id",
-			"other virtual routers in this segment: %d", len(foreign))
+		evidence := "heard " + strings.Join(foreign, ", ")
+		remedy := "none needed, unless one is the other node: then give both the same router_id"
+		p.found("vrrp-foreign", evidence, remedy, "other virtual routers in this segment: %d", len(foreign))
 	}
 }

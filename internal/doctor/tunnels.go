@@ -35,7 +35,7 @@ var devices = map[string]device{
 
 // tunnel returns the interface that decapsulates packets for a virtual address, and the size
 // of the headers that the tunnel adds.
-func (d duty) tunnel(vip netip.Addr) (name string, overhead int) {
+func (d serverRole) tunnel(vip netip.Addr) (name string, overhead int) {
 	tunnel := d.service.Attributes.Tunnel
 	return netif.TunnelDevice(tunnel.Type, tunnel.Checksum, vip.Is6(), d.real.Address.Is6())
 }
@@ -44,14 +44,16 @@ func (d duty) tunnel(vip netip.Addr) (name string, overhead int) {
 type tunnelRules struct{ *examination }
 
 func (p tunnelRules) tunnels() {
-	for _, d := range p.duties {
+	for _, d := range p.serverRoles {
 		if d.service.Forward != "tun" || p.Host.Links == nil {
 			continue
 		}
 		for _, at := range d.endpoints() {
 			name, overhead := d.tunnel(at.Addr())
-			if !p.up(devices[name].kind) && p.firstTime("tunnel", name) {
-				p.found("tunnel-missing", "no interface of type "+devices[name].kind+" is up", "haldir realserver apply",
+			if !p.hasLinkUp(devices[name].kind) && p.firstTime("tunnel", name) {
+				evidence := "no interface of type " + devices[name].kind + " is up"
+				remedy := "haldir realserver apply"
+				p.found("tunnel-missing", evidence, remedy,
 					"this real server of TUN service %s has no tunnel", d.service.Name)
 			}
 			p.portOfGUE(d)
@@ -62,31 +64,33 @@ func (p tunnelRules) tunnels() {
 	}
 }
 
-func (p tunnelRules) up(kind string) bool {
+func (p tunnelRules) hasLinkUp(kind string) bool {
 	return slices.ContainsFunc(p.Host.Links, func(l netif.Link) bool { return l.Up && l.Type == kind })
 }
 
 // portOfGUE checks that the kernel has a socket that receives GUE.
-func (p tunnelRules) portOfGUE(d duty) {
+func (p tunnelRules) portOfGUE(d serverRole) {
 	tunnel := d.service.Attributes.Tunnel
 	if tunnel.Type != "gue" || p.Host.Listeners == nil {
 		return
 	}
 	at := netip.AddrPortFrom(d.real.Address, tunnel.Port)
 	if !p.listens("udp", at) && p.firstTime("GUE", at) {
-		p.found("tunnel-missing", p.listenersAt("udp", at.Port()), "haldir realserver apply",
+		evidence := p.listenersAt("udp", at.Port())
+		remedy := "haldir realserver apply"
+		p.found("tunnel-missing", evidence, remedy,
 			"this real server of TUN service %s does not receive GUE on port %d", d.service.Name, at.Port())
 	}
 }
 
-// The headers of a TCP segment, in bytes.
+// The sizes of the IP and TCP headers of a segment together, in bytes, for IPv4 and for IPv6.
 const (
 	segmentHeaders  = 40
 	segmentHeaders6 = 60
 )
 
 // tunnelMTU checks that the largest packets of clients fit into the tunnel.
-func (p tunnelRules) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
+func (p tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 	vip := at.Addr()
 	link, ok := p.Host.Link(d.ifname)
 	used := preferredRoutes(p.Host.Routes, vip)
@@ -118,18 +122,18 @@ func (p tunnelRules) tunnelMTU(d duty, at netip.AddrPort, overhead int) {
 		}
 	}
 	if largest+overhead > link.MTU {
-		p.found("tunnel-mtu",
-			fmt.Sprintf("the default route allows clients to send packets of %d bytes; "+
-				"with the tunnel's %d they have %d, but the MTU of %s is %d",
-				largest, overhead, largest+overhead, d.ifname, link.MTU),
-			fmt.Sprintf("ip%s route change default %s advmss %d, or a larger MTU between director and real server",
-				familyFlag(vip.Is4()), command(used[0]), link.MTU-overhead-headers),
+		evidence := fmt.Sprintf("the default route allows clients to send packets of %d bytes; "+
+			"with the tunnel's %d they have %d, but the MTU of %s is %d",
+			largest, overhead, largest+overhead, d.ifname, link.MTU)
+		remedy := fmt.Sprintf("ip%s route change default %s advmss %d, or a larger MTU between director and real server",
+			familyFlag(vip.Is4()), routeArguments(used[0]), link.MTU-overhead-headers)
+		p.found("tunnel-mtu", evidence, remedy,
 			"segments of clients are too large for the tunnel of service %s", d.service.Name)
 	}
 }
 
-// command formats a route for ip(8).
-func command(r netif.Route) string {
+// routeArguments formats a route for ip(8).
+func routeArguments(r netif.Route) string {
 	if !r.Gateway.IsValid() {
 		return "dev " + r.Interface
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 )
 
-// oneLook makes the test of a reload wait for the regular one. It would otherwise fail on a slow host.
-var oneLook sync.Mutex
+// firewallLookMu makes the test of a reload wait for the regular one. It would otherwise fail on a slow host.
+var firewallLookMu sync.Mutex
 
 // LookAtFirewall only sends test packets through the firewall of this host, which they do not leave. It waits only for
 // another call.
 func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
-	oneLook.Lock()
-	defer oneLook.Unlock()
+	firewallLookMu.Lock()
+	defer firewallLookMu.Unlock()
 	return undisturbed(func() *Segment {
 		s := &Segment{}
 		finish := s.observeFirewall(ctx, packets)

@@ -19,7 +19,8 @@ type Host struct {
 	Addresses []Address
 	// Routes are the default routes of the main table, the preferred one first.
 	Routes []netif.Route
-	// Ways are the routes to the addresses in Wants.WaysTo. Unreachable addresses are omitted.
+	// Ways maps each address in Wants.WaysTo to the route that the kernel chooses for it, as "ip route get" shows it.
+	// Unreachable addresses are omitted.
 	Ways map[netip.Addr]netif.Route
 	// Replies maps each address of this host to the routes that its replies to clients take, as netif.ReplyWays
 	// returns them.
@@ -47,7 +48,7 @@ type Host struct {
 	Firewall firewall.Tables
 	// Clamps are haldir's limits on the size of the TCP segments that clients send.
 	Clamps  netif.Clamps
-	Unknown []Unknown
+	Unknown []Unknown // the values that could not be read
 }
 
 // Wants selects optional values for Read.

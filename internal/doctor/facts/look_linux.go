@@ -78,7 +78,8 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	return s
 }
 
-const maxAdvert = 2048
+// maxAdvertSize is how many bytes of an advert are captured.
+const maxAdvertSize = 2048
 
 // maxAdverts limits the memory that a hostile segment can use.
 const maxAdverts = 64
@@ -100,7 +101,7 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, []bpf.Instruction{
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipFalse: 1},
-		bpf.RetConstant{Val: maxAdvert},
+		bpf.RetConstant{Val: maxAdvertSize},
 		bpf.RetConstant{Val: 0},
 	})
 	if err != nil {
@@ -111,16 +112,19 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 	defer cancel()
 	context.AfterFunc(listening, func() { _ = conn.Close() })
 	var heard []Advert
-	buffer := make([]byte, maxAdvert)
+	buffer := make([]byte, maxAdvertSize)
 	for {
 		n, _, err := conn.ReadFrom(buffer)
 		if err != nil {
 			return heard, ctx.Err() // nil if the time is over
 		}
 		a, ok := parseAdvert(buffer[:n])
+		if !ok {
+			continue
+		}
 		a.Interface = name
 		known := slices.ContainsFunc(heard, func(h Advert) bool { return reflect.DeepEqual(h, a) })
-		if ok && !known && len(heard) < maxAdverts {
+		if !known && len(heard) < maxAdverts {
 			heard = append(heard, a)
 		}
 	}
@@ -138,6 +142,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		return func() {}
 	}
 	before, _ := nft.Generation() // after an error, the session reports the cause
+	var firstSendErr error
 	for i, p := range packets {
 		if p.Destination == (netip.AddrPort{}) {
 			continue // not every test has two packets
@@ -147,7 +152,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 			leave = joinGroup(ifi, p.Destination.Addr())
 		}
 		sendErr := session.Send(i, p)
-		err = cmp.Or(err, sendErr)
+		firstSendErr = cmp.Or(firstSendErr, sendErr)
 		leave()
 	}
 	after, _ := nft.Generation()
@@ -158,7 +163,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		for _, t := range traces {
 			s.Passages = append(s.Passages, rules.Passage(t))
 		}
-		if err := errors.Join(err, stopErr, readErr); err != nil {
+		if err := errors.Join(firstSendErr, stopErr, readErr); err != nil {
 			s.Untraced = err.Error()
 		}
 	}
@@ -174,19 +179,19 @@ func joinGroup(ifi *net.Interface, group netip.Addr) (leave func()) {
 	return func() { _ = conn.Close() }
 }
 
-// nap is the length of the sleeps in lateness.
-const nap = time.Millisecond
+// shortSleep is the length of the sleeps in lateness.
+const shortSleep = time.Millisecond
 
 // lateness returns the largest delay of many short sleeps.
 func lateness(ctx context.Context, span time.Duration) time.Duration {
-	latest := time.Duration(0)
+	largest := time.Duration(0)
 	begin := time.Now()
 	for time.Since(begin) < span && ctx.Err() == nil {
 		slept := time.Now()
-		time.Sleep(nap)
-		latest = max(latest, time.Since(slept)-nap)
+		time.Sleep(shortSleep)
+		largest = max(largest, time.Since(slept)-shortSleep)
 	}
-	return latest
+	return largest
 }
 
 func readClock() (*Clock, error) {

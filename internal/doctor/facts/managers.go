@@ -59,7 +59,7 @@ func systemdSetting(files fs.FS, file, key string) (value string, err error) {
 	found := map[string]string{} // maps a drop-in name to its path; the last directory wins
 	for _, directory := range []string{"usr/lib/systemd/", "usr/local/lib/systemd/", "run/systemd/", "etc/systemd/"} {
 		if _, err := fs.Stat(files, directory+file); err == nil {
-			found[""] = directory + file
+			found[""] = directory + file // the main file sorts before its drop-ins
 		}
 		dropIns, _ := fs.Glob(files, directory+file+".d/*.conf")
 		for _, name := range dropIns {

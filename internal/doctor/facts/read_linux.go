@@ -38,7 +38,7 @@ func Read(ctx context.Context, want Wants) *Host {
 		h.Routes, err = netif.DefaultRoutes(ctx)
 		return err
 	})
-	h.readWays(ctx, want.WaysTo)
+	h.readRoutes(ctx, want.WaysTo)
 	h.try("the routes of replies", func() error { return h.readReplies(ctx) })
 	h.try("the neighbour table", func() error { return h.readNeighbours(ctx) })
 	h.try("kernel parameters", h.readSysctls)
@@ -89,19 +89,20 @@ func ReadEntrances(ctx context.Context, protocols []string, servers func() []net
 	}
 	if len(h.Firewall.NFT) > 0 {
 		h.try("kernel parameters", func() error { return h.readValues(trackingPaths) })
-		h.readWays(ctx, servers())
+		h.readRoutes(ctx, servers())
 	}
 	return h
 }
 
+// try calls read. If that fails, it lists the value in h.Unknown under the given name.
 func (h *Host) try(what string, read func() error) {
 	if err := read(); err != nil {
 		h.Unknown = append(h.Unknown, Unknown{what, err.Error()})
 	}
 }
 
-// readWays omits unreachable addresses.
-func (h *Host) readWays(ctx context.Context, to []netip.Addr) {
+// readRoutes looks up the route to each address. It omits unreachable addresses.
+func (h *Host) readRoutes(ctx context.Context, to []netip.Addr) {
 	h.Ways = make(map[netip.Addr]netif.Route, len(to))
 	for _, addr := range to {
 		if route, err := netif.RouteTo(ctx, addr, netip.Addr{}); err == nil {
@@ -141,9 +142,11 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 
 // readTable opens no handle if IPVS is not loaded, because that would load the module.
 func (h *Host) readTable(ctx context.Context) error {
-	if _, err := os.Stat("/proc/thread-self/net/ip_vs"); errors.Is(err, fs.ErrNotExist) {
+	_, err := os.Stat("/proc/thread-self/net/ip_vs")
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	h.HasIPVS = true
@@ -161,7 +164,7 @@ func (h *Host) readTable(ctx context.Context) error {
 	}
 	h.Buckets = info.ConnTableSize
 	daemons, err := handle.SyncDaemons(ctx)
-	h.SyncDaemons = append([]ipvsctl.SyncDaemon{}, daemons...)
+	h.SyncDaemons = append([]ipvsctl.SyncDaemon{}, daemons...) // not nil, which would mean unknown
 	return err
 }
 

@@ -43,6 +43,7 @@ type Question struct {
 
 // Look selects the observations of LookAround.
 type Look struct {
+	// Ask lists the addresses whose owners to find, by ARP or neighbour discovery.
 	Ask []Question
 	// Own has an address that only this host has, for each interface and family in Ask. A station that answers for it
 	// answers in the name of other hosts, as the network of some clouds does.

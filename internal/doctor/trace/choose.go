@@ -27,7 +27,8 @@ func service(in Input) (ipvsctl.LiveService, bool) {
 // choose returns the real server that gets the packet. Like ip_vs_in it uses the connection
 // table, then the template of a persistent service, then the scheduler.
 func choose(in Input, s ipvsctl.LiveService) Choice {
-	candidates := candidatesOf(s, in.ReplacedSource().IsValid())
+	snat := in.ReplacedSource().IsValid()
+	candidates := candidatesOf(s, snat)
 	// Without the client's port, this finds any connection of the client.
 	existing := slices.IndexFunc(in.Connections, func(c ipvsctl.Connection) bool {
 		samePort := in.Client.Port() == 0 || c.Client.Port() == in.Client.Port()

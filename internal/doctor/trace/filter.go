@@ -10,11 +10,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
-// snap is how many bytes of a frame are captured, enough for all headers of a tunnel packet.
-const snap = 192
+// snapLength is how many bytes of a frame are captured, enough for all headers of a tunnel packet.
+const snapLength = 192
 
 // accept captures the frame.
-var accept = bpf.RetConstant{Val: snap}
+var accept = bpf.RetConstant{Val: snapLength}
 
 // addressFilter accepts frames whose source or destination is one of the valid addresses. It also accepts all tunnel
 // packets; Watch checks their inner addresses later.

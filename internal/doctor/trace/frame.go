@@ -58,7 +58,9 @@ func parseFrame(b []byte) (Frame, bool) {
 	}
 	f.Length = p.Length
 
-	if by, header := tunnel(p); header >= 0 && header <= len(p.Payload) {
+	by, header := tunnel(p)
+	mayBeTunnel := header >= 0
+	if mayBeTunnel && header <= len(p.Payload) {
 		if inner, ok := rawip.Parse(p.Payload[header:]); ok {
 			f.Outer = &Outer{Type: by.String(), Source: p.Source, Destination: p.Destination}
 			p = inner

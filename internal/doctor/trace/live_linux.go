@@ -24,7 +24,7 @@ import (
 func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func(), sink func(Frame) bool) error {
 	conns := make(map[*net.Interface]*packet.Conn)
 	for _, name := range w.Interfaces {
-		conn, ifi, err := tap(name, w.Client.Addr(), w.Source)
+		conn, ifi, err := openCapture(name, w.Client.Addr(), w.Source)
 		if err != nil {
 			return fmt.Errorf("capturing on %s: %w", name, err)
 		}
@@ -40,7 +40,7 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 	for ifi, conn := range conns {
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
 		all.Go(func() error {
-			buffer := make([]byte, snap)
+			buffer := make([]byte, snapLength)
 			for {
 				n, _, err := conn.ReadFrom(buffer)
 				if ctx.Err() != nil {
@@ -52,7 +52,7 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 				if f, ok := parseFrame(buffer[:n]); ok && w.belongs(f) {
 					mu.Lock()
 					if ctx.Err() == nil {
-						wantsMore := sink(named(f, ifi, names))
+						wantsMore := sink(annotate(f, ifi, names))
 						if !wantsMore {
 							cancel()
 						}
@@ -65,8 +65,8 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 	return all.Wait()
 }
 
-// named adds the time, the interface and the names of the stations to a frame.
-func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
+// annotate adds the time, the interface and the names of the stations to a frame.
+func annotate(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	f.At = time.Now()
 	f.Interface = ifi.Name
 	f.Out = f.SourceMAC == ifi.HardwareAddr.String()
@@ -79,8 +79,8 @@ func named(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	return f
 }
 
-// tap opens a socket that captures the frames to and from some addresses.
-func tap(name string, addresses ...netip.Addr) (*packet.Conn, *net.Interface, error) {
+// openCapture opens a socket that captures the frames to and from some addresses.
+func openCapture(name string, addresses ...netip.Addr) (*packet.Conn, *net.Interface, error) {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
 		return nil, nil, err

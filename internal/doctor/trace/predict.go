@@ -20,11 +20,11 @@ import (
 // unknown.
 func Predict(in Input) Journey {
 	j := Journey{Client: in.Client, Target: in.Target, Protocol: in.Protocol.String(), Hops: []Hop{}}
-	r := route{Input: in, journey: &j}
-	if !r.director() {
+	r := predictor{Input: in, journey: &j}
+	if !r.findDirector() {
 		return j
 	}
-	r.arrives()
+	r.addArrival()
 	live, ok := r.service()
 	if !ok {
 		return j
@@ -46,25 +46,28 @@ func Predict(in Input) Journey {
 			"the kernel drops the packet, or ends the connection with expire_nodest_conn", choice.Real)
 		return j
 	}
-	r.forwarded(live.Dests[i].Dest)
+	r.addForwarding(live.Dests[i].Dest)
 	return j
 }
 
-// route builds a Journey.
-type route struct {
+// predictor builds a Journey.
+type predictor struct {
 	Input
 	journey *Journey
 	mac     net.HardwareAddr // of the director
 	ifname  string           // receives the client's packet
+	// example is the note for the hop to a real server that is only an example. It is empty if the choice is known.
 	example string
 }
 
-func (r *route) unknown(format string, args ...any) {
+// addUnknown adds an entry to the list of what this host cannot know.
+func (r *predictor) addUnknown(format string, args ...any) {
 	r.journey.Unknown = append(r.journey.Unknown, fmt.Sprintf(format, args...))
 }
 
-// director finds the machine that answers for the address.
-func (r *route) director() bool {
+// findDirector finds the machine that answers for the address. If there is none, it ends the journey and returns
+// false.
+func (r *predictor) findDirector() bool {
 	vip := r.Target.Addr()
 	for _, a := range r.Host.Has(vip) {
 		link, ok := r.Host.Link(a.Interface)
@@ -85,7 +88,7 @@ func (r *route) director() bool {
 		r.ifname = q.Interface
 		r.journey.Director = cmp.Or(r.Directory.Name(r.mac), r.mac.String(), "an unknown host")
 		if len(answers) > 1 {
-			r.unknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)",
+			r.addUnknown("which of %d hosts gets the packet: all of them answer for %s (see haldir arp %s)",
 				len(answers), vip, vip)
 		}
 		return true
@@ -102,8 +105,8 @@ func (r *route) director() bool {
 	return false
 }
 
-// arrives adds the hop to the director, from the client or from its router.
-func (r *route) arrives() {
+// addArrival adds the hop to the director, from the client or from its router.
+func (r *predictor) addArrival() {
 	hop := Hop{
 		From:           "client " + r.Client.Addr().String(),
 		To:             "director " + strings.TrimPrefix(r.journey.Director, "director "),
@@ -111,21 +114,21 @@ func (r *route) arrives() {
 		Destination:    r.Target,
 		DestinationMAC: r.mac.String(),
 	}
-	way := r.Host.Ways[r.Client.Addr()]
+	route := r.Host.Ways[r.Client.Addr()]
 	switch {
-	case r.near(r.ifname, r.Client.Addr()):
+	case r.onLink(r.ifname, r.Client.Addr()):
 		hop.SourceMAC = r.Host.Neighbours[r.Client.Addr()].String()
-	case way.Gateway.IsValid():
-		hop.From = "router " + way.Gateway.String()
-		hop.SourceMAC = r.Host.Neighbours[way.Gateway].String()
+	case route.Gateway.IsValid():
+		hop.From = "router " + route.Gateway.String()
+		hop.SourceMAC = r.Host.Neighbours[route.Gateway].String()
 	default:
 		hop.From = "the router between client and director"
 	}
 	r.journey.Hops = append(r.journey.Hops, hop)
 }
 
-// near reports whether addr is in one of the networks on this host's interface ifname.
-func (r *route) near(ifname string, addr netip.Addr) bool {
+// onLink reports whether addr is in one of the networks on this host's interface ifname.
+func (r *predictor) onLink(ifname string, addr netip.Addr) bool {
 	return slices.ContainsFunc(r.Host.Addresses, func(a facts.Address) bool {
 		return a.Interface == ifname && a.Prefix.Contains(addr)
 	})
@@ -133,7 +136,7 @@ func (r *route) near(ifname string, addr netip.Addr) bool {
 
 // service finds the matching service. On the master it searches the kernel's table, and on other hosts the
 // configuration.
-func (r *route) service() (ipvsctl.LiveService, bool) {
+func (r *predictor) service() (ipvsctl.LiveService, bool) {
 	named, configured := r.configured()
 	if !r.journey.Here {
 		if configured {
@@ -144,7 +147,7 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 				From:      "the configuration",
 			}
 		}
-		r.unknown("which real server is chosen: the kernel of %s decides; run haldir trace there", r.journey.Director)
+		r.addUnknown("which real server is chosen: the kernel of %s decides; run haldir trace there", r.journey.Director)
 		return ipvsctl.LiveService{}, false
 	}
 	live, ok := service(r.Input)
@@ -161,14 +164,14 @@ func (r *route) service() (ipvsctl.LiveService, bool) {
 	}
 	for _, s := range r.Host.Table {
 		if s.Key.FWMark != 0 {
-			r.unknown("whether netfilter marks the packet for %s, which would take precedence", s.Key)
+			r.addUnknown("whether netfilter marks the packet for %s, which would take precedence", s.Key)
 		}
 	}
 	return live, true
 }
 
 // configured returns the configured service that listens on the target.
-func (r *route) configured() (config.Service, bool) {
+func (r *predictor) configured() (config.Service, bool) {
 	return slicesx.Find(r.configuredServices(), func(s config.Service) bool {
 		return s.Protocol == r.Protocol.String() && slices.Contains(s.Listen, r.Target)
 	})
@@ -200,12 +203,12 @@ func (in Input) ReplacedSource() netip.Addr {
 	return netip.Addr{}
 }
 
-// forwarded adds the hop to the real server, and the way back.
-func (r *route) forwarded(d ipvsctl.Dest) {
+// addForwarding adds the hop to the real server, and the way back.
+func (r *predictor) addForwarding(d ipvsctl.Dest) {
 	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
 	server := "real server " + real.Addr().String()
-	way, ok := r.Host.Ways[d.Key.Address]
-	if d.Forward == ipvsctl.Local || (ok && way.Local) {
+	route, ok := r.Host.Ways[d.Key.Address]
+	if d.Forward == ipvsctl.Local || (ok && route.Local) {
 		r.journey.Reply = "this host answers itself"
 		r.journey.Needs = []string{"a server that listens on " + r.Target.String()}
 		return
@@ -215,7 +218,7 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 		return
 	}
 
-	out, _ := r.Host.Link(way.Interface)
+	out, _ := r.Host.Link(route.Interface)
 	hop := Hop{
 		From:           "director " + strings.TrimPrefix(r.journey.Director, "director "),
 		To:             server,
@@ -225,49 +228,50 @@ func (r *route) forwarded(d ipvsctl.Dest) {
 		Destination:    r.Target,
 		Note:           r.example,
 	}
-	if way.Gateway.IsValid() {
-		hop.To = fmt.Sprintf("router %s on the way to %s", way.Gateway, server)
-		hop.DestinationMAC = r.Host.Neighbours[way.Gateway].String()
+	if route.Gateway.IsValid() {
+		hop.To = fmt.Sprintf("router %s on the way to %s", route.Gateway, server)
+		hop.DestinationMAC = r.Host.Neighbours[route.Gateway].String()
 	}
 
 	switch d.Forward {
 	case ipvsctl.DR:
-		if way.Gateway.IsValid() {
+		if route.Gateway.IsValid() {
 			r.journey.Hops = append(r.journey.Hops, hop)
 			r.journey.Ends = fmt.Sprintf("%s is behind router %s, which sends packets for %s back to the director",
-				server, way.Gateway, r.Target.Addr())
+				server, route.Gateway, r.Target.Addr())
 			return
 		}
-		needs := hiddenNeeds(r.Target.Addr())
+		needs := directRoutingNeeds(r.Target.Addr())
 		if named, ok := r.configured(); ok && named.Redirect {
 			needs = []string{
 				fmt.Sprintf("an nftables rule that redirects %s to the server's port, "+
 					"because it does not have the address", r.Target),
 			}
 		}
-		r.direct(server, hop, needs)
+		r.addDirectReply(server, hop, needs)
 	case ipvsctl.TUN:
-		hop.Outer = &Outer{Type: d.Tunnel.Type.String(), Source: way.Source, Destination: real.Addr()}
-		r.direct(server, hop, tunnelNeeds(d, r.Target.Addr()))
+		hop.Outer = &Outer{Type: d.Tunnel.Type.String(), Source: route.Source, Destination: real.Addr()}
+		r.addDirectReply(server, hop, tunnelNeeds(d, r.Target.Addr()))
 	case ipvsctl.NAT:
 		hop.Destination = real
 		if source := r.ReplacedSource(); source.IsValid() {
 			hop.Source = netip.AddrPortFrom(source, r.Client.Port())
-			r.translated(server, real, hop)
+			r.addNATHops(server, real, hop)
 			r.journey.Needs = []string{"a server that listens on " + real.String(), "a route to " + source.String()}
-			r.unknown("the source port at the real server: " +
+			r.addUnknown("the source port at the real server: " +
 				"the director keeps that of the client unless another connection has it")
 			return
 		}
-		r.translated(server, real, hop)
-		if !way.Gateway.IsValid() && r.near(way.Interface, r.Client.Addr()) {
+		r.addNATHops(server, real, hop)
+		if !route.Gateway.IsValid() && r.onLink(route.Interface, r.Client.Addr()) {
 			r.journey.Needs = append(r.journey.Needs,
 				"no direct route to the client, which is in the same network, or the reply bypasses the director")
 		}
 	}
 }
 
-func hiddenNeeds(vip netip.Addr) []string {
+// directRoutingNeeds lists what a real server needs for direct routing.
+func directRoutingNeeds(vip netip.Addr) []string {
 	held := fmt.Sprintf("%s/%d on lo, or its kernel drops the packet", vip, vip.BitLen())
 	if vip.Is6() {
 		return []string{held} // the kernel answers no neighbour solicitations for an address on lo
@@ -275,6 +279,7 @@ func hiddenNeeds(vip netip.Addr) []string {
 	return []string{held, "arp_ignore 1 and arp_announce 2, or it answers ARP for the address instead of the director"}
 }
 
+// tunnelNeeds lists what a real server needs to receive packets through a tunnel.
 func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 	device, _ := netif.TunnelDevice(d.Tunnel.Type.String(), "", vip.Is6(), d.Key.Address.Is6())
 	needs := []string{fmt.Sprintf("%s up, with %s/%d on it, to decapsulate the packet", device, vip, vip.BitLen())}
@@ -287,8 +292,8 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 	return needs
 }
 
-// direct adds the hops for direct routing and tunnels: the real server replies directly to the client.
-func (r *route) direct(server string, hop Hop, needs []string) {
+// addDirectReply adds the hops for direct routing and tunnels: the real server replies directly to the client.
+func (r *predictor) addDirectReply(server string, hop Hop, needs []string) {
 	arrival := r.journey.Hops[0]
 	answer := Hop{
 		From:           server,
@@ -303,7 +308,7 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 		answer.SourceMAC = ""
 		answer.DestinationMAC = ""
 		answer.To = "its own next hop to the client"
-	} else if !r.near(r.ifname, r.Client.Addr()) {
+	} else if !r.onLink(r.ifname, r.Client.Addr()) {
 		answer.To = "its own router"
 		answer.DestinationMAC = ""
 	}
@@ -313,8 +318,8 @@ func (r *route) direct(server string, hop Hop, needs []string) {
 		" as its source, bypassing the director"
 }
 
-// translated adds the hops for NAT: the reply returns through the director.
-func (r *route) translated(server string, real netip.AddrPort, hop Hop) {
+// addNATHops adds the hops for NAT: the reply returns through the director.
+func (r *predictor) addNATHops(server string, real netip.AddrPort, hop Hop) {
 	arrival := r.journey.Hops[0]
 	toDirector := Hop{
 		From:           server,

@@ -199,7 +199,7 @@ func TestRealServerSettingsOfEachFamily(t *testing.T) {
 			"ip6gre0 up, with 2001:db8::100/128 on it, to decapsulate the packet"}},
 	} {
 		vip := at(tt.target).Addr()
-		got := hiddenNeeds(vip)
+		got := directRoutingNeeds(vip)
 		if tt.real != "" {
 			got = tunnelNeeds(ipvsctl.Dest{Key: ipvsctl.DestKey{Address: addr(tt.real)}, Tunnel: tt.tunnel}, vip)
 		}
