@@ -39,7 +39,7 @@ func TestDrillKeepsNeededRealServers(t *testing.T) {
 		{"one that is down", serving(1, "up", "up", "down"), []string{"web", "192.0.2.13"}, "cannot disable"},
 		{"half a name", serving(1, "up", "up"), []string{"web"}, "name the real server"},
 	} {
-		got, err := server.aim(test.given, test.status)
+		got, err := serverFault.aim(test.given, test.status)
 		if text := strings.Join(got, " "); text != test.want && (err == nil || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %q, %v; want %q", test.name, text, err, test.want)
 		}
@@ -49,14 +49,14 @@ func TestDrillKeepsNeededRealServers(t *testing.T) {
 func TestDrillAcceptsOnlyInterfacesOfRouters(t *testing.T) {
 	s := well()
 	s.Routers = []api.RouterStatus{{Interface: "eth0"}, {Interface: "eth0"}}
-	if got, err := link.aim(nil, s); !slices.Equal(got, []string{"eth0"}) {
+	if got, err := interfaceFault.aim(nil, s); !slices.Equal(got, []string{"eth0"}) {
 		t.Errorf("the only one: %q, %v", got, err)
 	}
-	if _, err := link.aim([]string{"eth9"}, s); err == nil || !strings.Contains(err.Error(), "eth0") {
+	if _, err := interfaceFault.aim([]string{"eth9"}, s); err == nil || !strings.Contains(err.Error(), "eth0") {
 		t.Errorf("another one: %v", err)
 	}
 	s.Routers[1].Interface = "eth1"
-	if _, err := link.aim(nil, s); err == nil || !strings.Contains(err.Error(), "eth0 and eth1") {
+	if _, err := interfaceFault.aim(nil, s); err == nil || !strings.Contains(err.Error(), "eth0 and eth1") {
 		t.Errorf("one of two: %v", err)
 	}
 }

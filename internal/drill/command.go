@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-var failover = Fault{
+var failoverFault = Fault{
 	Name: "failover", Short: "Hand over to the other node, then take the role back",
 	What:  "This node hands over to the other node, as haldir failover does.",
 	Moves: true, HandsOver: true, MasterOnly: true,
@@ -35,19 +35,22 @@ var failover = Fault{
 	},
 }
 
-var reload = Fault{
+var reloadFault = Fault{
 	Name: "reload", Short: "Reload the configuration",
 	What: "This node reloads its configuration, which has not changed.",
 	do: func(ctx context.Context, n *Node, _ Record) error {
 		result, err := n.Client.Reload(ctx)
-		if err == nil && !result.Applied {
-			err = errors.New(strings.Join(result.Errors, "\n"))
+		if err != nil {
+			return err
 		}
-		return err
+		if !result.Applied {
+			return errors.New(strings.Join(result.Errors, "\n"))
+		}
+		return nil
 	},
 }
 
-var upgrade = Fault{
+var upgradeFault = Fault{
 	Name: "upgrade", Short: "Replace all processes with new ones of the same version",
 	What: "All processes of this node are replaced one after the other, as haldir upgrade does, with the same version.",
 	do: func(ctx context.Context, n *Node, _ Record) error {

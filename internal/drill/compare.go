@@ -16,13 +16,13 @@ import (
 // hearingTimeout is the time within which a new director process hears the other directors.
 const hearingTimeout = 5 * time.Second
 
-// director returns the latest status of another director, unless that director is silent.
-func director(s api.Status, name string) (found api.DirectorStatus, heard bool) {
+// directorStatus returns the latest status of another director, unless that director is silent.
+func directorStatus(s api.Status, name string) (found api.DirectorStatus, heard bool) {
 	for _, d := range s.Directors {
 		if d.Node != name || d.Silent {
 			continue
 		}
-		if !heard || d.Known < found.Known {
+		if !heard || d.Known < found.Known { // the run that is known for the shortest time is the newest
 			found, heard = d, true
 		}
 	}
@@ -39,7 +39,7 @@ func Disturbance(before, now api.Status) string {
 		if was.Silent || now.At.Sub(begun) < hearingTimeout {
 			continue
 		}
-		current, heard := director(now, was.Node)
+		current, heard := directorStatus(now, was.Node)
 		if !heard {
 			return was.Node + " fell silent"
 		}
@@ -67,13 +67,13 @@ func Disturbance(before, now api.Status) string {
 
 // otherFault describes a tracker or link that failed on any node during the drill, for a reason other than the drill.
 // It returns an empty string if there was none.
-func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
+func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 	for _, node := range all {
 		if node.Node == d.Plan.Node && d.Fault.Deafens {
 			continue
 		}
 		for _, e := range node.Events {
-			if e.At.Before(c.record.Began) {
+			if e.At.Before(run.record.Began) {
 				continue
 			}
 			name := config.TrackerOf(e.Subject)
@@ -81,7 +81,7 @@ func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
 			transition := e.Kind == journal.KindTransition
 			linkDown := transition && e.Reason == string(vrrp.ReasonLinkDown)
 			byTracker := transition && e.Reason == string(vrrp.ReasonTracker)
-			sharedCable := d.Fault.Deafens && c.stepAt(e.At)
+			sharedCable := d.Fault.Deafens && run.nearStep(e.At)
 			switch {
 			case healthDown && name != "":
 				return fmt.Sprintf("the tracker %s went down on %s", name, node.Node)
@@ -95,29 +95,29 @@ func (d *Drill) otherFault(c *progress, all []api.OtherEvents) string {
 	return ""
 }
 
-// stepAt reports whether the fault started or ended at about this time. If two directors share a cable, the other
+// nearStep reports whether the fault started or ended at about this time. If two directors share a cable, the other
 // director's link goes down together with this node's link.
-func (c *progress) stepAt(at time.Time) bool {
+func (run *runState) nearStep(at time.Time) bool {
 	const about = 2 * time.Second
-	return slices.ContainsFunc(c.moments, func(m Moment) bool { return at.Sub(m.At).Abs() < about })
+	return slices.ContainsFunc(run.moments, func(m Moment) bool { return at.Sub(m.At).Abs() < about })
 }
 
 // Left describes what differs from the state before the drill. It returns an empty string if nothing does.
 func Left(p Plan, before, now api.Status) string {
-	left := rolesLeft(p, before, now)
+	unrestored := rolesNotRestored(p, before, now)
 	for _, was := range before.Directors {
-		if _, heard := director(now, was.Node); !heard && !was.Silent {
-			left = append(left, was.Node+" is silent")
+		if _, heard := directorStatus(now, was.Node); !heard && !was.Silent {
+			unrestored = append(unrestored, was.Node+" is silent")
 		}
 	}
 	if !now.Pair.Well() {
-		left = append(left, now.Pair.Text)
+		unrestored = append(unrestored, now.Pair.Text)
 	}
-	return strings.Join(left, "; ")
+	return strings.Join(unrestored, "; ")
 }
 
-// rolesLeft lists the virtual routers whose role on this node differs from the one before the drill.
-func rolesLeft(p Plan, before, now api.Status) (left []string) {
+// rolesNotRestored lists the virtual routers whose role on this node differs from the one before the drill.
+func rolesNotRestored(p Plan, before, now api.Status) (unrestored []string) {
 	for _, was := range before.Routers {
 		i := slices.IndexFunc(now.Routers, func(r api.RouterStatus) bool { return r.Name == was.Name })
 		want := was.State
@@ -125,8 +125,9 @@ func rolesLeft(p Plan, before, now api.Status) (left []string) {
 			want = vrrp.Backup.String()
 		}
 		if i >= 0 && now.Routers[i].State != want {
-			left = append(left, fmt.Sprintf("%s is %s on this node instead of %s", was.Name, now.Routers[i].State, want))
+			text := fmt.Sprintf("%s is %s on this node instead of %s", was.Name, now.Routers[i].State, want)
+			unrestored = append(unrestored, text)
 		}
 	}
-	return left
+	return unrestored
 }

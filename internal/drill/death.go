@@ -11,12 +11,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// death returns the fault that kills one process.
-func death(role supervisor.Role, what string) Fault {
+// killFault returns the fault that kills one process. The parameter effect is a sentence for its description.
+func killFault(role supervisor.Role, effect string) Fault {
 	return Fault{
 		Name: string(role), Short: fmt.Sprintf("Kill the %s process, which the supervisor restarts", role),
 		What: fmt.Sprintf("The %s process of this node is killed. %s The supervisor restarts it immediately.",
-			role, what),
+			role, effect),
 		do: func(ctx context.Context, n *Node, _ Record) error {
 			s, err := n.status(ctx)
 			if err != nil {
@@ -31,7 +31,7 @@ func death(role supervisor.Role, what string) Fault {
 	}
 }
 
-var silence = Fault{
+var nodeFault = Fault{
 	Name: "node", Short: "Kill all processes of this node and leave its addresses in place, like a crash",
 	What: "All processes of haldir on this node are killed at the same time. " +
 		"There is no handover, and the node keeps its addresses, as after a crash. " +
@@ -57,7 +57,7 @@ var silence = Fault{
 				all = append(all, p.PID)
 			}
 		}
-		n.silence, err = supervisor.Silence(n.RunDir, all)
+		n.startLock, err = supervisor.Silence(n.RunDir, all)
 		n.killed = time.Now()
 		return err
 	},
@@ -88,15 +88,19 @@ func revive(ctx context.Context, n *Node, r Record) error {
 		return err
 	}
 	killed := r.Began // the fallback if the process that killed the node is dead
-	if n.silence != nil {
-		_ = n.silence.Close()
-		n.silence = nil
+	if n.startLock != nil {
+		_ = n.startLock.Close()
+		n.startLock = nil
 		killed = n.killed
 	}
 	until := managerDeadline(killed, tried, time.Now())
 	for {
-		if runs, err := supervisor.Running(n.RunDir); runs || err != nil {
+		runs, err := supervisor.Running(n.RunDir)
+		if err != nil {
 			return err
+		}
+		if runs {
+			return nil
 		}
 		if !time.Now().Before(until) {
 			break

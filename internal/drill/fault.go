@@ -37,7 +37,8 @@ type Fault struct {
 	aim func(given []string, s api.Status) ([]string, error)
 	// prepare records the data that the function undo will need. It may be nil.
 	prepare func(context.Context, *Node, *Record) error
-	do      func(context.Context, *Node, Record) error
+	// do causes the fault.
+	do func(context.Context, *Node, Record) error
 	// undo ends the fault. It is also called if the function do has failed, and may be called twice. It is nil if the
 	// node recovers without help.
 	undo func(context.Context, *Node, Record) error
@@ -45,15 +46,15 @@ type Fault struct {
 
 // Faults lists all faults, from mild to severe.
 var Faults = []Fault{
-	failover,
-	reload,
-	upgrade,
-	death(supervisor.Checker, "Until its restart real servers keep their health status."),
-	death(supervisor.Director, "Addresses and connections stay."),
-	death(supervisor.Speaker, "Its successor sends adverts before the other node would take over."),
-	server,
-	link,
-	silence,
+	failoverFault,
+	reloadFault,
+	upgradeFault,
+	killFault(supervisor.Checker, "Until its restart real servers keep their health status."),
+	killFault(supervisor.Director, "Addresses and connections stay."),
+	killFault(supervisor.Speaker, "Its successor sends adverts before the other node would take over."),
+	serverFault,
+	interfaceFault,
+	nodeFault,
 }
 
 // Find returns the fault with this name.

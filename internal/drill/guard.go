@@ -36,9 +36,9 @@ const (
 const (
 	// doTimeout is how long it may take to cause a fault.
 	doTimeout = 3 * time.Minute
-	// undoTimeout is how long a guard tries to end a fault, and undoAgain the pause between two attempts.
-	undoTimeout = 10 * time.Minute
-	undoAgain   = time.Second
+	// undoTimeout is how long a guard tries to end a fault, and undoRetryDelay the pause between two attempts.
+	undoTimeout    = 10 * time.Minute
+	undoRetryDelay = time.Second
 )
 
 // Guard causes the fault that the record in the run directory describes. It ends the fault when the fault's time is
@@ -86,9 +86,9 @@ func (n *Node) endFault(f Fault, r Record) (Moment, error) {
 	for {
 		err := n.undo(ctx, f, r)
 		if err == nil {
-			return n.undone(f, r)
+			return n.recordUndone(f, r)
 		}
-		if syncx.Sleep(ctx, undoAgain) != nil {
+		if syncx.Sleep(ctx, undoRetryDelay) != nil {
 			err = errors.Join(fmt.Errorf("ending the fault %q", f.Name), err)
 			return momentOf(Undone, err), err
 		}

@@ -32,8 +32,8 @@ func lingerOf(cfg *config.Config) time.Duration {
 	return slices.Min(lingers)
 }
 
-// foreseeConnections records what happens to open connections during a fault of the given duration.
-func (p *Plan) foreseeConnections(f Fault, lasts time.Duration, t Timers) {
+// predictConnections records what happens to open connections during a fault of the given duration.
+func (p *Plan) predictConnections(f Fault, lasts time.Duration, t Timers) {
 	losesRole := f.Moves && p.Master
 	switch {
 	case !losesRole || !t.Forgets:

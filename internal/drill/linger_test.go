@@ -17,10 +17,10 @@ func TestPlanForeseesTheLinger(t *testing.T) {
 		linger time.Duration
 		want   string
 	}{
-		{failover, 0, "Open connections are cut"},
-		{failover, 8 * time.Second, "Connections that are still open after the linger of 8s are cut"},
-		{failover, 30 * time.Second, "Nothing."},
-		{silence, 30 * time.Second, "Open connections are cut"},
+		{failoverFault, 0, "Open connections are cut"},
+		{failoverFault, 8 * time.Second, "Connections that are still open after the linger of 8s are cut"},
+		{failoverFault, 30 * time.Second, "Nothing."},
+		{nodeFault, 30 * time.Second, "Open connections are cut"},
 	} {
 		p, err := NewPlan(c.fault, nil, 0, Timers{Forgets: true, Linger: c.linger}, well())
 		testenv.Must(t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-var link = Fault{
+var interfaceFault = Fault{
 	Name: "interface", Aim: "[NAME]", Short: "Take a network interface of this node down, then up again",
 	What: "The interface is taken down. At the end it comes up again with its routes and addresses. " +
 		"Until then it carries no traffic, including your own session if that uses it.",

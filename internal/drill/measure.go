@@ -23,9 +23,9 @@ const (
 	accountTimeout = time.Minute
 )
 
-// measure starts the probe and waits until all requests succeed. A service that fails before the fault cannot be
+// startMeasuring starts the probe and waits until all requests succeed. A service that fails before the fault cannot be
 // measured.
-func (d *Drill) measure(ctx context.Context) error {
+func (d *Drill) startMeasuring(ctx context.Context) error {
 	if d.Probe == nil {
 		return nil
 	}
@@ -35,9 +35,9 @@ func (d *Drill) measure(ctx context.Context) error {
 	if err := d.Probe.Start(bounded, d.Options); err != nil {
 		return err
 	}
-	quiet := d.quiet(bounded)
+	steady := d.awaitSteady(bounded)
 	p := d.Probe.Progress()
-	if quiet && p.Failed == 0 {
+	if steady && p.Failed == 0 {
 		return nil
 	}
 	_, _, err := d.Probe.Stop(context.WithoutCancel(ctx))
@@ -51,8 +51,8 @@ func (d *Drill) measure(ctx context.Context) error {
 		"solve that first, or choose a different service with --ask", p.Failed, p.Sent)
 }
 
-// quiet waits until all requests have succeeded for a while. It returns false if ctx ends or the probe is silent.
-func (d *Drill) quiet(ctx context.Context) bool {
+// awaitSteady waits until all requests have succeeded for a while. It returns false if ctx ends or the probe is silent.
+func (d *Drill) awaitSteady(ctx context.Context) bool {
 	for {
 		p := d.Probe.Progress()
 		switch {
@@ -67,13 +67,13 @@ func (d *Drill) quiet(ctx context.Context) bool {
 	}
 }
 
-// account ends the measurement once all requests succeed again.
-func (d *Drill) account(c *progress) {
+// finishMeasuring ends the measurement once all requests succeed again.
+func (d *Drill) finishMeasuring(run *runState) {
 	ctx, cancel := context.WithTimeout(context.Background(), accountTimeout)
 	defer cancel()
 	if d.Probe != nil {
 		bounded, cancel := context.WithTimeout(ctx, steadyTimeout)
-		d.quiet(bounded)
+		d.awaitSteady(bounded)
 		cancel()
 		if silent := d.Probe.Progress().Silent; silent > steadyPeriod {
 			d.Say("The probe has been silent for %v. Waiting for another %v.",
@@ -83,17 +83,17 @@ func (d *Drill) account(c *progress) {
 		}
 		clients, clocks, err := d.Probe.Stop(ctx)
 		if err == nil {
-			c.clients = &clients
-			c.clocks = clocks
+			run.clients = &clients
+			run.clocks = clocks
 		} else {
-			c.disturbed = cmp.Or(c.disturbed, err.Error())
+			run.disturbed = cmp.Or(run.disturbed, err.Error())
 		}
 	}
-	if c.hear != nil {
-		c.heard, _ = c.hear() // after an error, hear still returns the packets recorded until then
+	if run.stopCapture != nil {
+		run.captured, _ = run.stopCapture() // after an error, it still returns the packets recorded until then
 	}
-	c.events = d.events(ctx, c.began)
-	c.disturbed = cmp.Or(c.disturbed, d.otherFault(c, c.events))
+	run.events = d.events(ctx, run.began)
+	run.disturbed = cmp.Or(run.disturbed, d.otherFault(run, run.events))
 }
 
 // events returns the events of this node, and those of the other directors that answer.
@@ -108,30 +108,30 @@ func (d *Drill) events(ctx context.Context, since time.Time) []api.OtherEvents {
 }
 
 const (
-	// allowance is the factor by which the budget exceeds the outage that the timers predict, because announcements take
-	// time and machines may be busy.
-	allowance = 1.1
-	// underWay is the longest duration of a normal request. If a fault cuts connections, a client loses this time in
-	// addition to the outage.
-	underWay api.Milliseconds = 50
+	// budgetFactor is the factor by which the budget exceeds the outage that the timers predict, because announcements
+	// take time and machines may be busy.
+	budgetFactor = 1.1
+	// longestRequest is the longest duration of a normal request. If a fault cuts connections, a client loses this time
+	// in addition to the outage.
+	longestRequest api.Milliseconds = 50
 )
 
 // BudgetOf returns the default budget, which follows from the plan.
 func BudgetOf(p Plan, o probe.Options) report.Budget {
-	outage := p.Notice * allowance
+	outage := p.Notice * budgetFactor
 	if p.Breaks != "" || p.Lingers { // the requests of a probe on the other node cannot linger
-		outage += underWay
+		outage += longestRequest
 	}
 	if outage == 0 {
 		return report.Budget{}
 	}
-	between := api.Milliseconds(0) // an outage is measured from one good request to the next
+	longestInterval := api.Milliseconds(0) // an outage is measured from one good request to the next
 	for _, t := range o.Targets {
 		interval := api.Milliseconds(1000 / float64(t.Rate))
-		between = max(between, interval)
+		longestInterval = max(longestInterval, interval)
 	}
 	const roundTo = 10 // milliseconds
-	measured := float64(outage + 2*between)
+	measured := float64(outage + 2*longestInterval)
 	rounded := roundTo * math.Ceil(measured/roundTo)
 	return BudgetFor(api.Milliseconds(rounded), o)
 }

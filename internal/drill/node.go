@@ -18,9 +18,9 @@ type Node struct {
 	// StateDir contains the reports.
 	StateDir string
 
-	// silence holds the lock that prevents a killed node from starting. It is nil if this process did not kill the node.
-	silence *os.File
-	killed  time.Time
+	// startLock prevents a killed node from starting. It is nil if this process did not kill the node.
+	startLock *os.File
+	killed    time.Time // when this process killed the node
 }
 
 func (n *Node) status(ctx context.Context) (api.Status, error) {
@@ -31,8 +31,8 @@ func (n *Node) status(ctx context.Context) (api.Status, error) {
 
 // The journal entries that a drill writes before its result is known.
 const (
-	began     = "began"
-	takenBack = "taken back"
+	noteBegan     = "began"
+	noteTakenBack = "taken back"
 )
 
 // note adds an entry to the journal of this node. If the director process is not running, note waits for it. Errors do
@@ -51,14 +51,14 @@ func (n *Node) note(fault, what, detail string) {
 	}
 }
 
-// undone removes the record of a fault that has ended. It notes the end in the journal. It also notes the end in the
-// preliminary report, in case the drill dies before it writes the final report.
-func (n *Node) undone(f Fault, r Record) (Moment, error) {
+// recordUndone removes the record of a fault that has ended. It notes the end in the journal. It also notes the end in
+// the preliminary report, in case the drill dies before it writes the final report.
+func (n *Node) recordUndone(f Fault, r Record) (Moment, error) {
 	err := statefile.Remove(history.RecordPath(n.RunDir))
 	m := momentOf(Undone, err)
 	if f.undo != nil && err == nil {
 		_ = history.TakenBack(n.StateDir, r.Report, m.At) // does not matter to the drill
-		n.note(f.Name, takenBack, "")
+		n.note(f.Name, noteTakenBack, "")
 	}
 	return m, err
 }

@@ -21,7 +21,7 @@ type Plan struct {
 	Peers  []string `json:"peers"`
 	// Master is set if this node is master of a virtual router.
 	Master bool   `json:"master"`
-	What   string `json:"what"`
+	What   string `json:"what"` // describes the fault in sentences
 	// Notice is how long clients might get no answer.
 	Notice api.Milliseconds `json:"clients_notice_ms"`
 	// Breaks describes the connections that are cut, if any.
@@ -35,8 +35,8 @@ type Plan struct {
 	Stays []string `json:"peer_stays_master_of,omitempty"`
 }
 
-// shortest is the minimum duration of a fault, so that clients, health checks and people can notice it.
-const shortest = 5 * time.Second
+// shortestFault is the minimum duration of a fault, so that clients, health checks and people can notice it.
+const shortestFault = 5 * time.Second
 
 // LongestFault is the longest duration that an operator may choose.
 const LongestFault = 10 * time.Minute
@@ -51,13 +51,13 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 		}
 	}
 	if lasts == 0 {
-		lasts = (shortest + 2*t.Crash).Round(time.Second)
+		lasts = (shortestFault + 2*t.Crash).Round(time.Second)
 	}
 	p.Lasts = api.Of(lasts)
 	if f.Silences && p.Master {
 		p.Notice = api.Of(t.Crash)
 	}
-	p.foreseeConnections(f, lasts, t)
+	p.predictConnections(f, lasts, t)
 	for _, name := range masterOf(s) {
 		if f.Moves && t.Stays[config.Block(name)] {
 			p.Stays = append(p.Stays, name)

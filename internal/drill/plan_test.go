@@ -25,7 +25,7 @@ func well() api.Status {
 }
 
 func TestPlanRefusesUnhealthyPair(t *testing.T) {
-	if _, err := NewPlan(failover, nil, 0, Timers{}, well()); err != nil {
+	if _, err := NewPlan(failoverFault, nil, 0, Timers{}, well()); err != nil {
 		t.Fatalf("a pair that is well: %v", err)
 	}
 	for name, test := range map[string]struct {
@@ -49,7 +49,8 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 	} {
 		s := well()
 		test.change(&s)
-		if _, err := NewPlan(failover, nil, 0, Timers{}, s); err == nil || !strings.Contains(err.Error(), test.want) {
+		_, err := NewPlan(failoverFault, nil, 0, Timers{}, s)
+		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, want %q", name, err, test.want)
 		}
 	}
@@ -60,27 +61,27 @@ func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 	s.Routers[0].Priority = 100
 	s.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup", Priority: 150}}
 	preempting := Timers{Preempts: map[string]bool{"edge": true}}
-	_, err := NewPlan(failover, nil, 0, preempting, s)
+	_, err := NewPlan(failoverFault, nil, 0, preempting, s)
 	if err == nil || !strings.Contains(err.Error(), "lvs2 has the higher priority") {
 		t.Errorf("the preferred node is backup: %v", err)
 	}
-	if _, err := NewPlan(failover, nil, 0, Timers{}, s); err != nil {
+	if _, err := NewPlan(failoverFault, nil, 0, Timers{}, s); err != nil {
 		t.Errorf("without preemption: %v", err)
 	}
 }
 
 func TestPlanWithoutPreemption(t *testing.T) {
-	p, err := NewPlan(failover, nil, 0, Timers{Stays: map[string]bool{"edge": true}}, well())
+	p, err := NewPlan(failoverFault, nil, 0, Timers{Stays: map[string]bool{"edge": true}}, well())
 	if err != nil || len(p.Stays) != 1 {
 		t.Errorf("without preemption the plan is %+v, %v", p, err)
 	}
 	after := well()
 	after.Routers[0].State = "backup"
-	if left := Left(p, well(), after); left != "" {
-		t.Errorf("the other node stays master as planned, but Left returns %q", left)
+	if unrestored := Left(p, well(), after); unrestored != "" {
+		t.Errorf("the other node stays master as planned, but Left returns %q", unrestored)
 	}
-	if left := Left(Plan{}, well(), after); !strings.Contains(left, "edge is backup") {
-		t.Errorf("the role did not return, and Left returns %q", left)
+	if unrestored := Left(Plan{}, well(), after); !strings.Contains(unrestored, "edge is backup") {
+		t.Errorf("the role did not return, and Left returns %q", unrestored)
 	}
 }
 

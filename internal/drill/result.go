@@ -11,32 +11,32 @@ import (
 )
 
 // report returns the report of a drill with its result.
-func (d *Drill) report(c progress) report.Report {
+func (d *Drill) report(run runState) report.Report {
 	r := report.Report{
-		ID:          c.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name,
+		ID:          run.began.UTC().Format("20060102T150405Z") + "-" + d.Fault.Name,
 		By:          d.By,
 		Why:         d.Reason,
-		From:        c.began,
-		To:          c.ended,
+		From:        run.began,
+		To:          run.ended,
 		Node:        d.Plan.Node,
 		Fault:       report.Fault{Name: d.Fault.Name, Target: strings.Join(d.Plan.Target, " "), Text: d.Plan.What},
 		Announced:   d.Plan.Announced(),
 		Budget:      d.Budget,
-		Interrupted: c.disturbed,
-		Before:      []report.State{report.StateOf(c.before)},
-		Clients:     c.clients,
-		Clocks:      c.clocks,
-		Timeline:    timeline(d.Plan.Node, d.Fault, c),
+		Interrupted: run.disturbed,
+		Before:      []report.State{report.StateOf(run.before)},
+		Clients:     run.clients,
+		Clocks:      run.clocks,
+		Timeline:    timeline(d.Plan.Node, d.Fault, run),
 		Untested:    slices.Concat(untested, d.Untested),
 		Earlier:     d.Earlier,
 	}
 	switch {
-	case c.left != "":
-		r.After = []report.State{{Node: d.Plan.Node, Verdict: c.left, Problems: c.after.Problems}}
-	case !c.after.At.IsZero():
-		r.After = []report.State{report.StateOf(c.after)}
+	case run.unrestored != "":
+		r.After = []report.State{{Node: d.Plan.Node, Verdict: run.unrestored, Problems: run.after.Problems}}
+	case !run.after.At.IsZero():
+		r.After = []report.State{report.StateOf(run.after)}
 	}
-	for _, m := range c.moments {
+	for _, m := range run.moments {
 		switch m.Step {
 		case Begun:
 			r.Fault.At = m.At
@@ -55,7 +55,7 @@ func (d *Drill) report(c progress) report.Report {
 var untested = []string{"A power failure, and a network that drops only some packets."}
 
 // timeline returns the events of all nodes and the packets of the directors, in order.
-func timeline(node string, f Fault, c progress) []report.Moment {
+func timeline(node string, f Fault, run runState) []report.Moment {
 	var all []report.Moment
 	add := func(at time.Time, node, router, state string) {
 		all = append(all, report.Moment{
@@ -67,18 +67,18 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 			Text:    fmt.Sprintf("%s is %s.", router, state),
 		})
 	}
-	for _, r := range c.before.Routers {
-		add(c.began, node, r.Name, r.State)
+	for _, r := range run.before.Routers {
+		add(run.began, node, r.Name, r.State)
 	}
-	for _, d := range c.before.Directors {
+	for _, d := range run.before.Directors {
 		for _, r := range d.Routers {
 			if !d.Silent {
-				add(c.began, d.Node, r.Name, r.State)
+				add(run.began, d.Node, r.Name, r.State)
 			}
 		}
 	}
 
-	for _, m := range c.moments {
+	for _, m := range run.moments {
 		switch {
 		case m.Step == Begun: // clients may notice the fault from now on
 			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: "The fault begins."})
@@ -92,7 +92,7 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 				Text: "Causing the fault failed: " + m.Problem,
 			})
 		case f.Kills:
-			for _, r := range c.before.Routers {
+			for _, r := range run.before.Routers {
 				all = append(all, report.Moment{
 					At:      m.At,
 					Node:    node,
@@ -106,7 +106,7 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 	}
 
 	reported := make(map[string]bool)
-	for _, other := range c.events {
+	for _, other := range run.events {
 		reported[other.Node] = true
 		for _, e := range other.Events {
 			if m, news := report.MomentOf(other.Node, e); news {
@@ -114,12 +114,12 @@ func timeline(node string, f Fault, c progress) []report.Moment {
 			}
 		}
 	}
-	if c.clients != nil {
-		all = append(all, c.clients.Moments()...)
+	if run.clients != nil {
+		all = append(all, run.clients.Moments()...)
 	}
 	// The events of a node are more exact than the roles that follow from its packets.
 	needed := func(m report.Moment) bool { return m.Kind != report.Role || !reported[m.Node] }
-	all = append(all, slicesx.Filter(c.heard, needed)...)
+	all = append(all, slicesx.Filter(run.captured, needed)...)
 	slices.SortStableFunc(all, func(a, b report.Moment) int { return a.At.Compare(b.At) })
 	return all
 }

@@ -14,7 +14,7 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
 	before := well()
 	before.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup"}}
-	got := timeline("lvs1", silence, progress{
+	got := timeline("lvs1", nodeFault, runState{
 		began: at(0), before: before,
 		moments: []Moment{{At: at(100), Step: Begun}, {At: at(101), Step: Done}, {At: at(6000), Step: Undone}},
 		events: []api.OtherEvents{
@@ -28,7 +28,7 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 				{At: at(410), Kind: journal.KindNotify, Subject: "edge", To: "master", Detail: "told to /etc/notify in 5ms"},
 			}},
 		},
-		heard: []report.Moment{
+		captured: []report.Moment{
 			{At: at(401), Node: "lvs2", Kind: report.Advert}, {At: at(401), Node: "lvs2", Kind: report.Role, To: "master"},
 		},
 	})

@@ -50,21 +50,21 @@ type Drill struct {
 	Say func(format string, args ...any)
 }
 
-// progress records how a drill went.
-type progress struct {
+// runState records how a drill went.
+type runState struct {
 	record        Record
-	began, ended  time.Time
-	before, after api.Status
-	moments       []Moment
+	began, ended  time.Time                       // of the whole drill; ended is zero until then
+	before, after api.Status                      // of this node; after is zero if it could not be read after the fault
+	moments       []Moment                        // the steps of the guard
 	events        []api.OtherEvents               // of all directors
-	hear          func() ([]report.Moment, error) // stops the packet listener; may be nil
-	heard         []report.Moment                 // packets of the directors
+	stopCapture   func() ([]report.Moment, error) // stops the packet listener; may be nil
+	captured      []report.Moment                 // packets of the directors
 	// disturbed describes an unrelated event that invalidates the measurement, if any.
 	disturbed string
-	// left describes what differs from the state before the drill, if anything.
-	left    string
-	clients *report.Clients
-	clocks  []report.Clock
+	// unrestored describes what differs from the state before the drill, if anything.
+	unrestored string
+	clients    *report.Clients // the measurements of the probe; nil if there are none
+	clocks     []report.Clock
 }
 
 const (
@@ -72,9 +72,9 @@ const (
 	pollInterval = 200 * time.Millisecond
 	// answerTimeout is how long a director may take to answer.
 	answerTimeout = 5 * time.Second
-	// unserved is a margin on top of Timers.Crash. If clients get no good answer for longer than that sum, the fault is
-	// ended early.
-	unserved = 3 * time.Second
+	// unservedMargin is a margin on top of Timers.Crash. If clients get no good answer for longer than that sum, the
+	// fault is ended early.
+	unservedMargin = 3 * time.Second
 	// settleTimeout is how long the pair may take to recover, in addition to the timers.
 	settleTimeout = time.Minute
 )
@@ -82,30 +82,30 @@ const (
 // Run performs the drill and waits until the pair has recovered. If ctx is canceled, the fault ends immediately. An
 // error means that there was no fault.
 func (d *Drill) Run(ctx context.Context) (report.Report, error) {
-	c := &progress{began: time.Now()}
+	run := &runState{began: time.Now()}
 	lock, err := d.lock()
 	if err != nil {
 		return report.Report{}, err
 	}
 	defer lock.Close()
-	if err := d.prepare(ctx, c); err != nil {
+	if err := d.prepare(ctx, run); err != nil {
 		return report.Report{}, err
 	}
-	if err := d.measure(ctx); err != nil {
+	if err := d.startMeasuring(ctx); err != nil {
 		return report.Report{}, err
 	}
-	if err := d.begin(ctx, c, lock); err != nil {
+	if err := d.begin(ctx, run, lock); err != nil {
 		if d.Probe != nil {
 			_, _, _ = d.Probe.Stop(context.WithoutCancel(ctx))
 		}
-		if c.hear != nil {
-			_, _ = c.hear()
+		if run.stopCapture != nil {
+			_, _ = run.stopCapture()
 		}
 		return report.Report{}, err
 	}
-	d.awaitRecovery(c)
-	d.account(c)
-	r := d.report(*c)
+	d.awaitRecovery(run)
+	d.finishMeasuring(run)
+	r := d.report(*run)
 	// The fault has ended, so a full disk only invalidates the result.
 	if err := d.Keep(r); err != nil && r.Result == report.Passed {
 		r.Result = report.NotMeasured
@@ -116,49 +116,52 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 }
 
 // prepare records the state that the fault will change.
-func (d *Drill) prepare(ctx context.Context, c *progress) (err error) {
-	if _, err = d.Restore(ctx); err == nil {
-		c.before, err = d.status(ctx)
+func (d *Drill) prepare(ctx context.Context, run *runState) (err error) {
+	run.record = Record{Fault: d.Fault.Name, Target: d.Plan.Target, By: d.By, Reason: d.Reason}
+	if _, err = d.Restore(ctx); err != nil {
+		return err
 	}
-	c.record = Record{Fault: d.Fault.Name, Target: d.Plan.Target, By: d.By, Reason: d.Reason}
-	if err == nil && d.Fault.prepare != nil {
-		err = d.Fault.prepare(ctx, d.Node, &c.record)
+	if run.before, err = d.status(ctx); err != nil {
+		return err
 	}
-	return err
+	if d.Fault.prepare == nil {
+		return nil
+	}
+	return d.Fault.prepare(ctx, d.Node, &run.record)
 }
 
 // begin starts the guard and waits until the fault has ended. An error means that there was no fault.
-func (d *Drill) begin(ctx context.Context, c *progress, lock *os.File) error {
-	unfinished := d.report(*c)
+func (d *Drill) begin(ctx context.Context, run *runState, lock *os.File) error {
+	unfinished := d.report(*run)
 	unfinished.Interrupted = "the drill did not finish"
 	unfinished.Result, unfinished.Reason = unfinished.Judge()
 	if err := d.Keep(unfinished); err != nil {
 		return err
 	}
 	// The drill does not depend on the packets of the directors, so ignore an error.
-	c.hear, _ = wire.ListenAll(wire.Segments(c.before))
-	c.record.Report = unfinished.ID
-	c.record.Began = time.Now()
-	c.record.Until = c.record.Began.Add(d.Plan.Lasts.Duration())
+	run.stopCapture, _ = wire.ListenAll(wire.Segments(run.before))
+	run.record.Report = unfinished.ID
+	run.record.Began = time.Now()
+	run.record.Until = run.record.Began.Add(d.Plan.Lasts.Duration())
 
 	var g *supervisor.Detached
-	err := statefile.Save(history.RecordPath(d.RunDir), c.record)
+	err := statefile.Save(history.RecordPath(d.RunDir), run.record)
 	if err == nil {
-		d.note(d.Fault.Name, began, d.description())
+		d.note(d.Fault.Name, noteBegan, d.description())
 		g, err = d.Guard(lock)
 	}
 	if err != nil {
 		return errors.Join(err, statefile.Remove(history.RecordPath(d.RunDir)))
 	}
 	d.Say("The drill has started. Press Ctrl-C to end the fault immediately.")
-	d.followGuard(ctx, g, c)
+	d.followGuard(ctx, g, run)
 
-	ended := len(c.moments) > 0 && c.moments[len(c.moments)-1].Step == Undone
+	ended := len(run.moments) > 0 && run.moments[len(run.moments)-1].Step == Undone
 	if !ended {
-		c.disturbed = "the process that should end the fault died, so haldir drill ended the fault"
-		undone, _ := d.endFault(d.Fault, c.record) // undone.Problem also holds the error
-		c.moments = append(c.moments, undone)
-		c.left = undone.Problem
+		run.disturbed = "the process that should end the fault died, so haldir drill ended the fault"
+		undone, _ := d.endFault(d.Fault, run.record) // undone.Problem also holds the error
+		run.moments = append(run.moments, undone)
+		run.unrestored = undone.Problem
 	}
 	return nil
 }
@@ -175,7 +178,7 @@ func (d *Drill) description() string {
 
 // followGuard records the steps of the guard until the fault has ended. It releases the guard early if the drill is
 // disturbed or interrupted, or if clients get no answer for too long.
-func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *progress) {
+func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *runState) {
 	moments := make(chan Moment)
 	go readMoments(g.Output, moments)
 	defer g.Output.Close()
@@ -188,26 +191,26 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 		})
 	}
 	disturb := func(why string) {
-		c.disturbed = cmp.Or(c.disturbed, why)
+		run.disturbed = cmp.Or(run.disturbed, why)
 		release(why)
 	}
 
-	good := time.Now()
+	lastGood := time.Now()
 	answered := uint64(0)
 	defer g.Hold.Close()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	interrupted := ctx.Done()
-	var handedOver <-chan time.Time
+	var handedOver <-chan time.Time // fires shortly after a handover whose return is measured too
 	for {
 		select {
 		case m, more := <-moments:
 			if !more {
 				return
 			}
-			c.moments = append(c.moments, m)
+			run.moments = append(run.moments, m)
 			if m.Step == Done && m.Problem != "" {
-				c.disturbed = "causing the fault failed: " + m.Problem
+				run.disturbed = "causing the fault failed: " + m.Problem
 				d.Say("Causing the fault failed: %s.", m.Problem)
 			}
 			if m.Step == Done && m.Problem == "" && d.measuresReturn() {
@@ -218,28 +221,29 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, c *prog
 				return
 			}
 		case <-handedOver:
-			if time.Until(c.record.Until) > stepDistance {
+			if time.Until(run.record.Until) > stepDistance {
 				d.Probe.BeforeReturn()
 			}
 		case <-ticker.C:
 			if s, err := d.status(context.Background()); err == nil && !d.Fault.Deafens {
-				if why := Disturbance(c.before, s); why != "" {
+				if why := Disturbance(run.before, s); why != "" {
 					disturb(why)
 				}
 			}
 			if d.Probe == nil {
 				continue
 			}
+			// A silent probe does not show that clients get no answer.
 			p := d.Probe.Progress()
 			if p.Answered != answered || p.Silent > steadyPeriod {
-				good = time.Now()
+				lastGood = time.Now()
 				answered = p.Answered
 			}
-			if gap := time.Since(good); gap > d.Timers.Crash+unserved {
+			if gap := time.Since(lastGood); gap > d.Timers.Crash+unservedMargin {
 				release(fmt.Sprintf("clients have got no good answer for %v", gap.Round(time.Second)))
 			}
 		case <-interrupted:
-			interrupted = nil
+			interrupted = nil // handle it only once
 			disturb("the drill was interrupted")
 		}
 	}
@@ -262,43 +266,44 @@ func readMoments(output io.Reader, moments chan<- Moment) {
 }
 
 // awaitRecovery waits until the pair is as it was before the drill.
-func (d *Drill) awaitRecovery(c *progress) {
-	said := ""
+func (d *Drill) awaitRecovery(run *runState) {
+	lastPrinted := ""
 	begun := time.Now()
 	until := begun.Add(d.Timers.Return + settleTimeout)
 	for {
 		s, err := d.status(context.Background())
 		if err == nil {
-			c.after = s
-			c.left = Left(d.Plan, c.before, s)
+			run.after = s
+			run.unrestored = Left(d.Plan, run.before, s)
 		} else {
-			c.left = err.Error()
+			run.unrestored = err.Error()
 		}
 		// Do not wait for the end of an unrelated failure, such as the death of the other director. All effects of the fault
 		// are over after the time that this node needs to become master again.
 		why := ""
 		if err == nil && time.Since(begun) > d.Timers.Return+hearingTimeout {
-			why = Disturbance(c.before, s)
+			why = Disturbance(run.before, s)
 			if why == "" {
-				events := d.events(context.Background(), c.began)
-				why = d.otherFault(c, events)
+				events := d.events(context.Background(), run.began)
+				why = d.otherFault(run, events)
 			}
 		}
-		rolesRestored := err == nil && len(rolesLeft(d.Plan, c.before, s)) == 0
-		spoilt := why != "" || (c.disturbed != "" && rolesRestored)
-		if c.left == "" || spoilt || time.Now().After(until) {
+		rolesRestored := err == nil && len(rolesNotRestored(d.Plan, run.before, s)) == 0
+		invalid := why != "" || (run.disturbed != "" && rolesRestored)
+		recovered := run.unrestored == ""
+		if recovered || invalid || time.Now().After(until) {
 			break
 		}
-		if c.left != said {
-			said = c.left
-			d.Say("Waiting for the pair to recover: %s.", strings.TrimSuffix(said, "."))
+		if run.unrestored != lastPrinted {
+			lastPrinted = run.unrestored
+			d.Say("Waiting for the pair to recover: %s.", strings.TrimSuffix(lastPrinted, "."))
 		}
 		time.Sleep(pollInterval)
 	}
-	if c.disturbed == "" && !c.after.At.IsZero() {
-		c.disturbed = Disturbance(c.before, c.after)
+	if run.disturbed == "" && !run.after.At.IsZero() {
+		run.disturbed = Disturbance(run.before, run.after)
 	}
-	c.ended = time.Now()
+	run.ended = time.Now()
 }
 
 // lock prevents other drills on this node until the returned file is closed.
@@ -328,7 +333,7 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 	if err := n.undo(ctx, f, r); err != nil {
 		return r, fmt.Errorf("ending the fault of an earlier drill: %w", err)
 	}
-	_, err := n.undone(f, r)
+	_, err := n.recordUndone(f, r)
 	return r, err
 }
 
@@ -342,9 +347,12 @@ func (n *Node) Recover(ctx context.Context) (Record, error) {
 	until := time.Now().Add(settleTimeout)
 	for {
 		r, err := n.Restore(ctx)
-		if err == nil || time.Now().After(until) {
+		if err == nil {
+			return r, nil
+		}
+		if time.Now().After(until) {
 			return r, err
 		}
-		time.Sleep(undoAgain)
+		time.Sleep(undoRetryDelay)
 	}
 }

@@ -135,13 +135,13 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 	r.status = well()
 	r.status.Processes[0].Since = time.Now().Add(-time.Hour)
 	r.status.Routers[0].Interface = "no such interface"
-	plan, err := NewPlan(failover, nil, time.Second, Timers{}, r.status)
+	plan, err := NewPlan(failoverFault, nil, time.Second, Timers{}, r.status)
 	if err != nil {
 		t.Fatal(err)
 	}
 	said = new(strings.Builder)
 	return &Drill{
-		Node: node(), Fault: failover, Plan: plan, Probe: w,
+		Node: node(), Fault: failoverFault, Plan: plan, Probe: w,
 		Guard: func(*os.File) (*supervisor.Detached, error) {
 			released := make(chan struct{})
 			output, write := io.Pipe()

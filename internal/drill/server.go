@@ -10,13 +10,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-var server = Fault{
+var serverFault = Fault{
 	Name: "server", Aim: "[SERVICE REAL]", Short: "Disable a real server, then enable it again",
 	What: "The real server is disabled, as haldir disable does, and enabled again at the end. " +
 		"Its connections are cut, and new ones go to the other real servers.",
 	MasterOnly: true, Breaks: "connections to the real server are cut",
 	aim: func(given []string, s api.Status) ([]string, error) {
-		var spare []string
+		var spare []string // the real servers to suggest if only one argument is given
 		for _, service := range s.Services {
 			for _, real := range service.Real {
 				name := real.Address.String()
@@ -26,7 +26,7 @@ var server = Fault{
 						continue
 					}
 				}
-				if !spared(service, real) {
+				if !canSpare(service, real) {
 					continue
 				}
 				if len(given) != 1 {
@@ -57,8 +57,8 @@ var server = Fault{
 	},
 }
 
-// spared reports whether the service has enough other real servers.
-func spared(s api.ServiceStatus, real api.RealStatus) bool {
+// canSpare reports whether a real server is in service, and its service has enough other real servers without it.
+func canSpare(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slices.DeleteFunc(slices.Clone(s.Real), func(r api.RealStatus) bool {
 		healthy := r.Health == "up" || r.Health == "unchecked"
 		return !healthy || r.Configured == 0

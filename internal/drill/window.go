@@ -44,7 +44,7 @@ func ParseWindow(between string, notOn []string) (Window, error) {
 		if last < first {
 			return w, fmt.Errorf("%q ends before it begins", text)
 		}
-		w.Blocked = append(w.Blocked, Days{first, last})
+		w.Blocked = append(w.Blocked, Days{First: first, Last: last})
 	}
 	return w, nil
 }
@@ -62,7 +62,8 @@ func (w Window) Closed(now time.Time) string {
 	if w.To < w.From { // over midnight
 		open = w.From <= at || at < w.To
 	}
-	if w.From != w.To && !open {
+	limited := w.From != w.To
+	if limited && !open {
 		return fmt.Sprintf("it is %s, and drills are allowed only between %s and %s", at, w.From, w.To)
 	}
 	return ""

@@ -18,8 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// most is the maximum number of stored drills.
-const most = 100
+// maxDrills is the maximum number of stored drills.
+const maxDrills = 100
 
 // History lists the drills of a node.
 type History struct {
@@ -59,7 +59,7 @@ func Keep(stateDir string, r report.Report) error {
 	}
 	h.Drills = slices.DeleteFunc(h.Drills, func(f report.Figures) bool { return f.ID == r.ID })
 	h.Drills = slices.Insert(h.Drills, 0, r.Figures())
-	kept := min(len(h.Drills), most)
+	kept := min(len(h.Drills), maxDrills)
 	for _, old := range h.Drills[kept:] {
 		if err := statefile.Remove(reportPath(stateDir, old.ID)); err != nil {
 			return err
@@ -81,8 +81,8 @@ func Report(stateDir, id string) (report.Report, error) {
 	}
 	id = cmp.Or(id, h.Drills[0].ID)
 	if !slices.ContainsFunc(h.Drills, func(f report.Figures) bool { return f.ID == id }) {
-		const mostShown = 5
-		newest := h.Drills[:min(len(h.Drills), mostShown)]
+		const maxShown = 5
+		newest := h.Drills[:min(len(h.Drills), maxShown)]
 		known := slicesx.Map(newest, func(f report.Figures) string { return f.ID })
 		return r, fmt.Errorf("this node has no drill %q; the newest are %s", id, strings.Join(known, ", "))
 	}
@@ -145,8 +145,11 @@ const LockName = "drill.lock"
 // Underway returns the drill whose fault has not ended, or nil.
 func Underway(runDir string) (*api.DrillUnderway, error) {
 	var u api.DrillUnderway
-	if err := statefile.Load(RecordPath(runDir), &u); err != nil || u.Fault == "" {
+	if err := statefile.Load(RecordPath(runDir), &u); err != nil {
 		return nil, err
+	}
+	if u.Fault == "" {
+		return nil, nil
 	}
 	running, err := supervisor.Locked(runDir, LockName)
 	u.Abandoned = !running
@@ -163,8 +166,8 @@ func (h History) Status(runDir string) (*api.DrillStatus, error) {
 	if failed := h.Failed(); failed != nil {
 		s.Failed = new(outcomeOf(*failed))
 	}
-	passed, _ := slicesx.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
-	s.Passed = passed.At
+	lastPassed, _ := slicesx.Find(h.Drills, func(f report.Figures) bool { return f.Result == report.Passed })
+	s.Passed = lastPassed.At
 	if h.Drills[0].Unfinished {
 		running, err := supervisor.Locked(runDir, LockName)
 		if err != nil {

@@ -85,15 +85,15 @@ func TestEndOfFaultUpdatesReport(t *testing.T) {
 
 func TestKeepRemovesOldReports(t *testing.T) {
 	dir := t.TempDir()
-	for n := range most + 2 {
+	for n := range maxDrills + 2 {
 		must(t, Keep(dir, drilled(n, report.Passed)))
 	}
 	files, err := os.ReadDir(filepath.Join(dir, "drills"))
 	must(t, err)
-	if len(files) != most {
-		t.Errorf("%d reports are kept, want %d", len(files), most)
+	if len(files) != maxDrills {
+		t.Errorf("%d reports are kept, want %d", len(files), maxDrills)
 	}
-	if r, err := Report(dir, ""); err != nil || r.ID != fmt.Sprint("drill-", most+1) {
+	if r, err := Report(dir, ""); err != nil || r.ID != fmt.Sprint("drill-", maxDrills+1) {
 		t.Errorf("the newest report is %q, %v", r.ID, err)
 	}
 	if _, err := Report(dir, "drill-0"); err == nil {

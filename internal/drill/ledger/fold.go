@@ -10,8 +10,8 @@ import (
 const (
 	// Calm is how long requests must succeed before an episode is over.
 	Calm = 250 * time.Millisecond
-	// keptEpisodes is how many episodes are kept for each phase.
-	keptEpisodes = 1000
+	// maxEpisodes is how many episodes are kept for each phase.
+	maxEpisodes = 1000
 )
 
 // phase holds the booked requests of one phase.
@@ -19,16 +19,16 @@ type phase struct {
 	Report
 	first             uint64 // number of its first request
 	latency, lateness []time.Duration
-	lastReply         time.Duration
+	lastReply         time.Duration // the latest arrival of an answer so far
 }
 
 // episode is an Episode that is not over yet. All times are those at which requests were sent.
 type episode struct {
 	Episode
-	from     time.Duration
-	failures map[*phase]uint64
-	failed   time.Duration // the last failed request
-	tail     uint64        // successful requests since then, which are not part of the episode
+	from       time.Duration     // Start, as an offset
+	failures   map[*phase]uint64 // the number of failed requests in each phase
+	lastFailed time.Duration     // the last failed request
+	recentGood uint64            // successful requests since then, which are not part of the episode
 
 	gap      Gap           // the current one; zero after a successful request
 	gapFirst time.Duration // its first failed request
@@ -36,8 +36,8 @@ type episode struct {
 
 // book adds the oldest open request to its phase.
 func (l *Ledger) book(r record) {
-	for l.booking+1 < len(l.phases) && l.first >= l.phases[l.booking+1].first {
-		l.booking++
+	for l.bookedPhase+1 < len(l.phases) && l.first >= l.phases[l.bookedPhase+1].first {
+		l.bookedPhase++
 	}
 	p := l.current()
 	p.To = l.begin.Add(r.sent)
@@ -53,18 +53,19 @@ func (l *Ledger) book(r record) {
 	case Unsent:
 		p.Unsent++
 	case Answered:
-		p.answered(r)
-		l.good = r.sent
+		p.addAnswer(r)
+		l.lastGood = r.sent
 		if l.episode != nil {
 			l.episode.succeeded(r.sent)
 		}
 	default:
 		p.count(r.outcome)
-		l.failed(p, r)
+		l.addFailure(p, r)
 	}
 }
 
-func (p *phase) answered(r record) {
+// addAnswer counts a successful request.
+func (p *phase) addAnswer(r record) {
 	p.Answered++
 	byName := func(s Server, name string) int { return cmp.Compare(s.Name, name) }
 	i, known := slices.BinarySearchFunc(p.Servers, r.server, byName)
@@ -82,46 +83,49 @@ func (p *phase) answered(r record) {
 	p.lastReply = max(p.lastReply, r.done)
 }
 
-// failed adds a failed request to the current episode and its current gap, and starts them if necessary.
-func (l *Ledger) failed(p *phase, r record) {
-	if l.good < 0 {
-		l.good = r.sent // the first gap begins with the first request
+// addFailure adds a failed request to the current episode and its current gap, and starts them if necessary.
+func (l *Ledger) addFailure(p *phase, r record) {
+	if l.lastGood < 0 {
+		l.lastGood = r.sent // the first gap begins with the first request
 	}
 	if l.episode == nil {
 		l.episode = &episode{
-			Episode:  Episode{Start: l.begin.Add(l.good)},
-			from:     l.good,
+			Episode:  Episode{Start: l.begin.Add(l.lastGood)},
+			from:     l.lastGood,
 			failures: make(map[*phase]uint64),
 		}
 	}
 	e := l.episode
 	if e.gap.Failed == 0 {
-		e.gap.After = l.good - e.from
+		e.gap.After = l.lastGood - e.from
 		e.gapFirst = r.sent
 	}
 	e.gap.Failed++
 	e.failures[p]++
 	e.count(r.outcome)
-	e.Answered += e.tail
-	e.failed = r.sent
-	e.tail = 0
+	e.Answered += e.recentGood
+	e.lastFailed = r.sent
+	e.recentGood = 0
 }
 
 // overAt reports whether requests have succeeded for long enough to end the episode.
-func (e *episode) overAt(sent time.Duration) bool { return e.tail > 0 && sent-e.failed > Calm }
+func (e *episode) overAt(sent time.Duration) bool {
+	return e.recentGood > 0 && sent-e.lastFailed > Calm
+}
 
+// succeeded counts a successful request. The first one after a failure ends the current gap.
 func (e *episode) succeeded(sent time.Duration) {
-	if e.tail == 0 {
+	if e.recentGood == 0 {
 		e.endGap(sent)
 	}
-	e.tail++
+	e.recentGood++
 }
 
 // endGap ends the current gap at the given time. The episode ends there too, unless more requests fail.
 func (e *episode) endGap(to time.Duration) {
 	e.Duration = to - e.from
 	e.gap.Duration = e.Duration - e.gap.After
-	e.gap.AtLeast = e.failed - e.gapFirst
+	e.gap.AtLeast = e.lastFailed - e.gapFirst
 	e.Gap = longer(e.Gap, e.gap)
 	e.gap = Gap{}
 }
@@ -139,14 +143,15 @@ func longer(a, b Gap) Gap {
 func (l *Ledger) endEpisode() {
 	e := l.episode
 	l.episode = nil
-	if e.tail == 0 {
+	if e.recentGood == 0 {
 		e.Open = true
 		e.gap.Open = true
-		e.endGap(e.failed)
+		e.endGap(e.lastFailed)
 	}
-	p := slices.MaxFunc(l.phases, func(a, b *phase) int { return cmp.Compare(e.failures[a], e.failures[b]) })
+	byFailures := func(a, b *phase) int { return cmp.Compare(e.failures[a], e.failures[b]) }
+	p := slices.MaxFunc(l.phases, byFailures)
 	p.Gap = longer(p.Gap, e.Gap)
-	if len(p.Episodes) < keptEpisodes {
+	if len(p.Episodes) < maxEpisodes {
 		p.Episodes = append(p.Episodes, e.Episode)
 	}
 }

@@ -30,30 +30,34 @@ type Ledger struct {
 	begin   time.Time
 	timeout time.Duration
 
-	mu    sync.Mutex
-	open  []record // requests that are not booked yet; the field first is the number of open[0]
-	first uint64
+	mu sync.Mutex
+	// open holds the requests that are not booked yet, oldest first. A request is booked, that is, added to the totals
+	// of its phase, when its timeout has passed.
+	open  []record
+	first uint64 // the number of open[0]
 
-	phases  []*phase
-	booking int           // index of the phase of the last booked request
-	good    time.Duration // when the last successful request was sent; negative before the first one
-	episode *episode      // nil while all is calm
+	phases      []*phase
+	bookedPhase int           // index of the phase of the last booked request
+	lastGood    time.Duration // when the last successful request was sent; negative before the first one
+	episode     *episode      // the current disturbance; nil if there is none
 
-	ticks  []Tick // those that Ticks has not returned yet
-	ticked int    // how many ticks Ticks has returned
+	ticks         []Tick // those that Ticks has not returned yet
+	ticksReturned int    // how many ticks Ticks has returned
 }
 
 // record is one request.
 type record struct {
-	sent, late, done time.Duration
-	outcome          Outcome
-	server           string
-	ttl              uint8
+	sent    time.Duration // when it was sent
+	late    time.Duration // how long after it was due it was sent
+	done    time.Duration // when its answer arrived; zero unless the outcome is Answered
+	outcome Outcome
+	server  string
+	ttl     uint8
 }
 
 // New returns an empty ledger in the phase "start". Requests without an answer after the timeout are lost.
 func New(stream string, begin time.Time, timeout time.Duration) *Ledger {
-	l := &Ledger{stream: stream, begin: begin, timeout: timeout, good: -1}
+	l := &Ledger{stream: stream, begin: begin, timeout: timeout, lastGood: -1}
 	l.Mark("start")
 	return l
 }
@@ -150,4 +154,4 @@ func (l *Ledger) record(seq uint64) *record {
 }
 
 // current returns the phase of the last booked request.
-func (l *Ledger) current() *phase { return l.phases[l.booking] }
+func (l *Ledger) current() *phase { return l.phases[l.bookedPhase] }

@@ -8,12 +8,12 @@ const TickLength = 100 * time.Millisecond
 // tick returns the tick in which a request was sent. If Ticks has already returned that tick, changes to the result
 // have no effect.
 func (l *Ledger) tick(sent time.Duration) *Tick {
-	i := int(sent/TickLength) - l.ticked
+	i := int(sent/TickLength) - l.ticksReturned
 	if i < 0 {
 		return &Tick{Answered: map[string]int{}}
 	}
 	for len(l.ticks) <= i {
-		number := l.ticked + len(l.ticks)
+		number := l.ticksReturned + len(l.ticks)
 		at := l.begin.Add(time.Duration(number) * TickLength)
 		l.ticks = append(l.ticks, Tick{Stream: l.stream, At: at, Answered: map[string]int{}})
 	}
@@ -28,9 +28,9 @@ func (l *Ledger) Ticks(now time.Duration) []Tick {
 	l.settle(now)
 	l.tick(now)                          // there are also ticks without requests
 	completed := int(now/TickLength) - 1 // the next tick must have passed too
-	n := max(0, completed-l.ticked)
+	n := max(0, completed-l.ticksReturned)
 	done := l.ticks[:n:n]
 	l.ticks = l.ticks[n:]
-	l.ticked += n
+	l.ticksReturned += n
 	return done
 }

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// edge is a margin before each blind time. A request sent within this margin can still fail because of the blind
-	// time.
-	edge = 20 * time.Millisecond
-	// settling is how long a network may take to recover before the next request succeeds.
-	settling = 3 * time.Second
+	// blindMargin is a margin before each blind time. A request sent within this margin can still fail because of the
+	// blind time.
+	blindMargin = 20 * time.Millisecond
+	// recoveryTimeout is how long a network may take to recover before the next request succeeds.
+	recoveryTimeout = 3 * time.Second
 	// maxServers and maxErrors limit memory, because other hosts could invent any number of them.
 	maxServers = 100
 	maxErrors  = 5
@@ -27,21 +27,23 @@ const (
 // record is one request. Times are offsets from the start of the probe. It has no pointers, so that the garbage
 // collector need not scan the records.
 type record struct {
-	sent, late, done time.Duration
-	outcome          ledger.Outcome
-	server           uint8 // see book.server; 0 if unknown
-	ttl              uint8 // of a UDP answer, if there is a ledger
+	sent    time.Duration // when it was sent
+	late    time.Duration // how long after it was due it was sent
+	done    time.Duration // when it ended
+	outcome ledger.Outcome
+	server  uint8 // see requestLog.server; 0 if unknown
+	ttl     uint8 // of a UDP answer, if there is a ledger
 }
 
-// book records all requests to one target.
-type book struct {
+// requestLog records all requests to one target.
+type requestLog struct {
 	records []record
-	servers []string
+	servers []string // the names of the servers that answered
 	errors  []string // one of each kind
 }
 
 // server returns the number under which to count the answers of a server. Numbers start at 1.
-func (b *book) server(name string) uint8 {
+func (b *requestLog) server(name string) uint8 {
 	if name == "" {
 		return 0
 	}
@@ -53,21 +55,22 @@ func (b *book) server(name string) uint8 {
 }
 
 // serverOf returns the name of the server that answered a request, or "" if it is unknown.
-func (b *book) serverOf(r record) string {
+func (b *requestLog) serverOf(r record) string {
 	if r.server == 0 {
 		return ""
 	}
 	return b.servers[r.server-1]
 }
 
-func (b *book) explain(why string) {
+// addError stores the reason for a failure, unless it is empty or known, or the list is full.
+func (b *requestLog) addError(why string) {
 	if why != "" && len(b.errors) < maxErrors && !slices.Contains(b.errors, why) {
 		b.errors = append(b.errors, why)
 	}
 }
 
-// blind is a period in which the probe could not measure.
-type blind struct {
+// blindPeriod is a period in which the probe could not measure.
+type blindPeriod struct {
 	from, to time.Duration
 	why      string
 	// network is set if the probe had no network, which may need some time to recover.
@@ -75,19 +78,19 @@ type blind struct {
 }
 
 // measured reports whether a request counts: it was sent, and did not fail in a blind time.
-func (r record) measured(times []blind) bool {
+func (r record) measured(times []blindPeriod) bool {
 	switch r.outcome {
 	case ledger.Answered:
 		return true
 	case ledger.Unsent:
 		return false
 	}
-	covers := func(b blind) bool { return r.sent >= b.from-edge && r.sent <= b.to }
+	covers := func(b blindPeriod) bool { return r.sent >= b.from-blindMargin && r.sent <= b.to }
 	return !slices.ContainsFunc(times, covers)
 }
 
-// settled extends each blind time until the network had recovered.
-func (b *book) settled(times []blind) []blind {
+// extendUntilRecovered extends each blind time until the network had recovered.
+func (b *requestLog) extendUntilRecovered(times []blindPeriod) []blindPeriod {
 	times = slices.Clone(times)
 	for i, t := range times {
 		if !t.network {
@@ -95,7 +98,7 @@ func (b *book) settled(times []blind) []blind {
 		}
 		for _, r := range b.records {
 			recovered := r.sent > t.to && r.outcome == ledger.Answered
-			overdue := r.sent > t.to+settling
+			overdue := r.sent > t.to+recoveryTimeout
 			if recovered || overdue {
 				break
 			}
@@ -106,7 +109,7 @@ func (b *book) settled(times []blind) []blind {
 }
 
 // account returns the results of the requests to a target.
-func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
+func (b *requestLog) account(t Target, begin time.Time, times []blindPeriod) report.Stream {
 	s := report.Stream{
 		Service: t.Service, Address: t.Address.String(), Protocol: t.Protocol, Rate: t.Rate,
 		From: begin, To: begin, Errors: b.errors,
@@ -114,7 +117,7 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 	if len(b.records) == 0 {
 		return s
 	}
-	times = b.settled(times)
+	times = b.extendUntilRecovered(times)
 	l := ledger.New("", begin, MaxTime)
 	for _, r := range b.records {
 		if !r.measured(times) {
@@ -135,25 +138,25 @@ func (b *book) account(t Target, begin time.Time, times []blind) report.Stream {
 // span is the period between two offsets.
 type span struct{ from, to time.Duration }
 
-// isolation is how long a probe may get no answer, not even from the drill, before it assumes that its own network has
-// failed. In this time a drill normally answers several times.
-const isolation = 5 * beatEvery
+// isolationTimeout is how long a probe may get no answer, not even from the drill, before it assumes that its own
+// network has failed. In this time a drill normally answers several times.
+const isolationTimeout = 5 * beatEvery
 
 // isolated returns the times in which neither a service nor the drill answered.
-func isolated(books []*book, exchanges []span) []blind {
+func isolated(logs []*requestLog, exchanges []span) []blindPeriod {
 	var all []record
-	for _, b := range books {
+	for _, b := range logs {
 		all = append(all, b.records...)
 	}
 	slices.SortFunc(all, func(a, b record) int { return cmp.Compare(a.sent, b.sent) })
-	var times []blind
-	good := time.Duration(0)
-	failed := false
+	var times []blindPeriod
+	lastGood := time.Duration(0) // when the last successful request was sent
+	failed := false              // whether a request has failed since then
 	end := func(at time.Duration) {
-		drillAnswered := slices.ContainsFunc(exchanges, func(s span) bool { return s.from >= good && s.to <= at })
-		if failed && !drillAnswered && at-good > isolation {
-			times = append(times, blind{
-				from: good,
+		drillAnswered := slices.ContainsFunc(exchanges, func(s span) bool { return s.from >= lastGood && s.to <= at })
+		if failed && !drillAnswered && at-lastGood > isolationTimeout {
+			times = append(times, blindPeriod{
+				from: lastGood,
 				to:   at,
 				why:  "neither a service nor the drill could be reached from its machine",
 			})
@@ -166,7 +169,7 @@ func isolated(books []*book, exchanges []span) []blind {
 			continue
 		}
 		end(r.sent)
-		good = r.sent
+		lastGood = r.sent
 	}
 	if len(all) > 0 {
 		end(all[len(all)-1].sent)
@@ -175,7 +178,7 @@ func isolated(books []*book, exchanges []span) []blind {
 }
 
 // picture counts the requests in each time step.
-func (b *book) picture(begin time.Time, times []blind) report.Picture {
+func (b *requestLog) picture(begin time.Time, times []blindPeriod) report.Picture {
 	first := b.records[0].sent
 	last := b.records[len(b.records)-1].sent
 	step := 10 * time.Millisecond
@@ -196,10 +199,10 @@ func (b *book) picture(begin time.Time, times []blind) report.Picture {
 	return p
 }
 
-// reported sorts blind times, and joins overlapping ones with the same reason.
-func reported(times []blind, begin time.Time) []report.Blind {
+// mergeBlindPeriods sorts blind times, and joins overlapping ones with the same reason.
+func mergeBlindPeriods(times []blindPeriod, begin time.Time) []report.Blind {
 	times = slices.Clone(times)
-	slices.SortStableFunc(times, func(a, b blind) int { return cmp.Compare(a.from, b.from) })
+	slices.SortStableFunc(times, func(a, b blindPeriod) int { return cmp.Compare(a.from, b.from) })
 	var all []report.Blind
 	for len(times) > 0 {
 		t := times[0]

@@ -14,8 +14,8 @@ var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // story returns a record of one request each millisecond, with the outcomes in script: answered (a), unanswered (.),
 // a wrong answer (w) or not sent (u).
-func story(script string) *book {
-	b := &book{}
+func story(script string) *requestLog {
+	b := &requestLog{}
 	for i, c := range script {
 		at := time.Duration(i) * ms
 		r := record{sent: at, done: at + ms/2}
@@ -39,14 +39,14 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 	script := times(100, "a") + times(50, ".") + times(100, "a") + "w" + times(99, "a") + "u"
 	for _, c := range []struct {
 		name                    string
-		blind                   []blind
+		blind                   []blindPeriod
 		lost, wrong, unmeasured uint64
 		troubles                int
 	}{
 		{"it saw everything", nil, 50, 1, 1, 1},
-		{"it was held up at first", []blind{{from: 0, to: 90 * ms}}, 50, 1, 1, 1},
-		{"it was held up at the end of the outage", []blind{{from: 140 * ms, to: 200 * ms}}, 20, 1, 31, 1},
-		{"its network was gone before", []blind{{from: 80 * ms, to: 110 * ms, network: true}}, 0, 1, 51, 1},
+		{"it was held up at first", []blindPeriod{{from: 0, to: 90 * ms}}, 50, 1, 1, 1},
+		{"it was held up at the end of the outage", []blindPeriod{{from: 140 * ms, to: 200 * ms}}, 20, 1, 31, 1},
+		{"its network was gone before", []blindPeriod{{from: 80 * ms, to: 110 * ms, network: true}}, 0, 1, 51, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := story(script).account(Target{}, begin, c.blind)
@@ -71,7 +71,7 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 }
 
 func TestIsolated(t *testing.T) {
-	books := []*book{
+	logs := []*requestLog{
 		story(times(100, "a") + times(400, ".") + times(100, "a")),
 		story(times(100, "a") + times(400, ".") + times(100, "a")),
 	}
@@ -84,12 +84,12 @@ func TestIsolated(t *testing.T) {
 		{"it did not", []span{{50 * ms, 51 * ms}, {110 * ms, 520 * ms}}, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := isolated(books, c.touch); len(got) != c.want {
+			if got := isolated(logs, c.touch); len(got) != c.want {
 				t.Errorf("the network was gone %+v, want %d times", got, c.want)
 			}
 		})
 	}
-	short := []*book{story(times(100, "a") + times(100, ".") + times(100, "a"))}
+	short := []*requestLog{story(times(100, "a") + times(100, ".") + times(100, "a"))}
 	if got := isolated(short, []span{{0, ms}}); len(got) != 0 {
 		t.Errorf("a time in which the drill need not have answered counts: %+v", got)
 	}
@@ -104,27 +104,28 @@ func TestAnswers(t *testing.T) {
 		last   bool
 		want   judgement
 	}{
-		{"a page", Target{Protocol: "http"}, page, false, judgement{whole: true}},
+		{"a page", Target{Protocol: "http"}, page, false, judgement{final: true}},
 		{"half a head", Target{Protocol: "http"}, page[:20], false, judgement{}},
 		{"half a head at the end", Target{Protocol: "http"}, page[:20], true,
-			judgement{whole: true, wrong: "the answer is not HTTP"}},
-		{"who by a header", Target{Protocol: "http", Who: "x-served-by"}, page, false, judgement{whole: true, who: "rs1"}},
-		{"who by the body", Target{Protocol: "http", Who: "line"}, page, false, judgement{whole: true, who: "hello"}},
+			judgement{final: true, wrong: "the answer is not HTTP"}},
+		{"who by a header", Target{Protocol: "http", Who: "x-served-by"}, page, false,
+			judgement{final: true, who: "rs1"}},
+		{"who by the body", Target{Protocol: "http", Who: "line"}, page, false, judgement{final: true, who: "hello"}},
 		{"a body that follows", Target{Protocol: "http", Who: "line"}, page[:len(page)-3], false, judgement{}},
-		{"not found", Target{Protocol: "http"}, "HTTP/1.1 404 Not Found\r\n\r\n", false, judgement{whole: true}},
+		{"not found", Target{Protocol: "http"}, "HTTP/1.1 404 Not Found\r\n\r\n", false, judgement{final: true}},
 		{"not the status", Target{Protocol: "http", Status: 200}, "HTTP/1.1 404 Not Found\r\n\r\n", false,
-			judgement{whole: true, wrong: "HTTP status 404"}},
+			judgement{final: true, wrong: "HTTP status 404"}},
 		{"overloaded", Target{Protocol: "http"}, "HTTP/1.1 503 Busy\r\n\r\n", false,
-			judgement{whole: true, wrong: "HTTP status 503"}},
+			judgement{final: true, wrong: "HTTP status 503"}},
 		{"another page", Target{Protocol: "http", Expect: []byte("bye")}, page, true,
-			judgement{whole: true, wrong: `HTTP status 200 without "bye"`}},
+			judgement{final: true, wrong: `HTTP status 200 without "bye"`}},
 		{"no HTTP", Target{Protocol: "http"}, "220 mail\r\n\r\n", false,
-			judgement{whole: true, wrong: "the answer is not HTTP"}},
-		{"a greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "220 mail\r\n", false, judgement{whole: true}},
+			judgement{final: true, wrong: "the answer is not HTTP"}},
+		{"a greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "220 mail\r\n", false, judgement{final: true}},
 		{"another greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", false, judgement{}},
 		{"another greeting and the end", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", true,
-			judgement{whole: true, wrong: `the answer "500 busy" does not contain "220"`}},
-		{"a datagram", Target{Protocol: "udp", Who: "line"}, "rs2", true, judgement{whole: true, who: "rs2"}},
+			judgement{final: true, wrong: `the answer "500 busy" does not contain "220"`}},
+		{"a datagram", Target{Protocol: "udp", Who: "line"}, "rs2", true, judgement{final: true, who: "rs2"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if got := c.target.judge([]byte(c.answer), c.last); got != c.want {
@@ -135,7 +136,7 @@ func TestAnswers(t *testing.T) {
 }
 
 func TestNumberOfServerNamesIsLimited(t *testing.T) {
-	b := &book{}
+	b := &requestLog{}
 	for i := range 1000 {
 		b.records = append(b.records, record{outcome: ledger.Answered, server: b.server(string(rune('a' + i)))})
 	}

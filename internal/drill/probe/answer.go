@@ -29,14 +29,14 @@ func (t Target) request() []byte {
 		path, host)
 }
 
-// silent reports whether the request is only a connection.
-func (t Target) silent() bool {
+// connectsOnly reports whether the request is only a connection.
+func (t Target) connectsOnly() bool {
 	return t.Protocol == "tcp" && len(t.Expect) == 0 && t.Who == ""
 }
 
 // judgement is the result for the part of an answer that has arrived.
 type judgement struct {
-	whole bool   // the result is final
+	final bool   // further data cannot change the result
 	wrong string // why the answer is not good; empty if it is
 	who   string // the server, if the answer identifies it
 }
@@ -56,11 +56,11 @@ func (t Target) judge(answer []byte, last bool) judgement {
 		return judgement{}
 	case !found:
 		wrong := fmt.Sprintf("the answer %q does not contain %q", safetext.Line(string(line), maxName), t.Expect)
-		return judgement{whole: true, wrong: wrong}
+		return judgement{final: true, wrong: wrong}
 	case t.Who == "":
-		return judgement{whole: true}
+		return judgement{final: true}
 	}
-	return judgement{whole: true, who: safetext.Line(string(line), maxName)}
+	return judgement{final: true, who: safetext.Line(string(line), maxName)}
 }
 
 func (t Target) judgeHTTP(answer []byte, last bool) judgement {
@@ -75,11 +75,11 @@ func (t Target) judgeHTTP(answer []byte, last bool) judgement {
 
 	status := statusOf(head)
 	if !headEnded || status == 0 {
-		return judgement{whole: true, wrong: "the answer is not HTTP"}
+		return judgement{final: true, wrong: "the answer is not HTTP"}
 	}
-	j := judgement{whole: true}
+	j := judgement{final: true}
 	switch t.Who {
-	case "":
+	case "": // the server is not identified
 	case "line":
 		j.who = safetext.Line(string(line), maxName)
 	default:

@@ -25,20 +25,20 @@ type Door struct {
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced at each change
-	id       string        // of the first probe
-	latest   beat
-	heard    time.Time
-	order    order
-	ending   time.Time // when the drill requested the account; zero before that
-	stopSent bool      // the probe has received that request
+	id       string        // of the first probe; empty until one arrives
+	latest   beat          // the last heartbeat of that probe
+	heard    time.Time     // when that heartbeat arrived
+	order    order         // the answer to the next heartbeat
+	ending   time.Time     // when the drill requested the account; zero before that
+	stopSent bool          // the probe has received that request
 	// patience is Patience except in tests.
 	patience time.Duration
-	result   *account
+	result   *account // nil until the probe delivers its measurements
 }
 
 const (
-	// gone is how long a probe may be silent during a drill before it counts as gone.
-	gone = 30 * time.Second
+	// goneAfter is how long a probe may be silent during a drill before it counts as gone.
+	goneAfter = 30 * time.Second
 	// Patience is how long a drill waits at its end for a message from its probe. A probe sends many messages per second.
 	Patience = 5 * time.Second
 )
@@ -56,9 +56,9 @@ func Open(listener net.Listener, key Key) (*Door, error) {
 	d.server = &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       gone,
-		WriteTimeout:      gone,
-		IdleTimeout:       gone,
+		ReadTimeout:       goneAfter,
+		WriteTimeout:      goneAfter,
+		IdleTimeout:       goneAfter,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
@@ -75,7 +75,7 @@ func (d *Door) Close() error {
 
 // Arrived waits for a probe and returns the name of its machine.
 func (d *Door) Arrived(ctx context.Context) (node string, err error) {
-	err = d.until(ctx, "waiting for a probe", func() (bool, error) {
+	err = d.waitFor(ctx, "waiting for a probe", func() (bool, error) {
 		node = d.latest.Node
 		return d.id != "", nil
 	})
@@ -89,7 +89,7 @@ func (d *Door) Start(ctx context.Context, o Options) error {
 		return err
 	}
 	d.change(func() { d.order.Probe = &o })
-	return d.until(ctx, "starting the probe", func() (bool, error) {
+	return d.waitFor(ctx, "starting the probe", func() (bool, error) {
 		if d.latest.Problem != "" {
 			return false, fmt.Errorf("the probe on %s: %s", d.latest.Node, d.latest.Problem)
 		}
@@ -116,7 +116,7 @@ func (d *Door) Stop(ctx context.Context) (report.Clients, []report.Clock, error)
 		d.ending = time.Now()
 	})
 	var result *account
-	err := d.until(ctx, "waiting for the measurements of the probe", func() (bool, error) {
+	err := d.waitFor(ctx, "waiting for the measurements of the probe", func() (bool, error) {
 		result = d.result
 		if result != nil && result.Problem != "" {
 			return false, fmt.Errorf("the probe on %s: %s", d.latest.Node, result.Problem)
@@ -135,13 +135,13 @@ func (d *Door) Conclude(ctx context.Context, c Conclusion) {
 	ctx, cancel := context.WithTimeout(ctx, d.patience)
 	defer cancel()
 	// A probe that misses the result judges its measurements by itself.
-	_ = d.until(ctx, "passing on the result", func() (bool, error) {
+	_ = d.waitFor(ctx, "passing on the result", func() (bool, error) {
 		probeWaits := d.result != nil && d.latest.Waits
 		return !probeWaits, nil
 	})
 }
 
-// change calls fn with the lock held and wakes all calls of Door.until.
+// change calls fn with the lock held and wakes all calls of waitFor.
 func (d *Door) change(fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -150,9 +150,9 @@ func (d *Door) change(fn func()) {
 	d.changed = make(chan struct{})
 }
 
-// until blocks until the function met returns true or an error, or until the probe has been silent for too long. It
+// waitFor blocks until the function met returns true or an error, or until the probe has been silent for too long. It
 // calls met with the lock held.
-func (d *Door) until(ctx context.Context, what string, met func() (bool, error)) error {
+func (d *Door) waitFor(ctx context.Context, what string, met func() (bool, error)) error {
 	for {
 		d.mu.Lock()
 		done, err := met()
@@ -160,20 +160,17 @@ func (d *Door) until(ctx context.Context, what string, met func() (bool, error))
 		known := d.id != ""
 		heard := d.heard
 		node := d.latest.Node
-		until := heard.Add(gone)
-		if !d.ending.IsZero() && !d.stopSent { // until now, the fault may have kept messages of the probe away
-			until = d.ending.Add(d.patience)
-			if heard.After(d.ending) {
-				until = heard.Add(d.patience)
-			}
-		}
+		deadline := d.silenceDeadline()
 		d.mu.Unlock()
-		if done || err != nil {
+		if err != nil {
 			return err
+		}
+		if done {
+			return nil
 		}
 		var silent <-chan time.Time
 		if known {
-			silent = time.After(time.Until(until))
+			silent = time.After(time.Until(deadline))
 		}
 		select {
 		case <-changed:
@@ -185,38 +182,51 @@ func (d *Door) until(ctx context.Context, what string, met func() (bool, error))
 	}
 }
 
+// silenceDeadline returns when the probe counts as gone, unless it sends a message. The caller must hold the lock.
+func (d *Door) silenceDeadline() time.Time {
+	stopPending := !d.ending.IsZero() && !d.stopSent
+	switch {
+	case !stopPending:
+		return d.heard.Add(goneAfter)
+	case d.heard.After(d.ending):
+		return d.heard.Add(d.patience)
+	}
+	// Until the drill ended, the fault may have kept messages of the probe away.
+	return d.ending.Add(d.patience)
+}
+
 // beat handles a request for orders.
 func (d *Door) beat(w http.ResponseWriter, r *http.Request) {
 	var b beat
-	var now order
-	taken := d.take(w, r, &b, &b.ID, func() {
+	var answer order
+	taken := d.receive(w, r, &b, &b.ID, func() {
 		b.Node = safetext.Line(b.Node, maxNodeName)
 		b.Problem = safetext.Line(b.Problem, maxProblem)
 		d.latest = b
 		d.heard = time.Now()
-		now = d.order
+		answer = d.order
 		d.stopSent = d.order.Stop
 	})
 	if !taken {
 		return
 	}
-	now.Now = time.Now()
+	answer.Now = time.Now()
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(now) // after an error the probe asks again
+	_ = json.NewEncoder(w).Encode(answer) // after an error the probe asks again
 }
 
 // account receives the measurements of the probe.
 func (d *Door) account(w http.ResponseWriter, r *http.Request) {
 	var a account
-	d.take(w, r, &a, &a.ID, func() {
+	d.receive(w, r, &a, &a.ID, func() {
 		a.Problem = safetext.Line(a.Problem, maxProblem)
 		d.result = &a
 	})
 }
 
-// take decodes a message, and calls the function note if the message is from the first probe. Otherwise take sends an
-// error and returns false.
-func (d *Door) take(w http.ResponseWriter, r *http.Request, into any, id *string, note func()) (taken bool) {
+// receive decodes a message, and calls the function note if the message is from the first probe. Otherwise it sends
+// an error and returns false. The parameter id points to the ID field of the message.
+func (d *Door) receive(w http.ResponseWriter, r *http.Request, into any, id *string, note func()) (taken bool) {
 	body := http.MaxBytesReader(w, r.Body, maxAccount)
 	err := json.NewDecoder(body).Decode(into)
 	if err != nil {

@@ -112,7 +112,7 @@ func (c *connection) state(since time.Time) error {
 		select {
 		case err := <-c.ended:
 			return err
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		}
 		if waited > aliveTimeout {
 			return errSilent

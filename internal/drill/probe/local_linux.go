@@ -14,24 +14,25 @@ import (
 )
 
 const (
-	// firstAnswer is how long a service may take to answer for the first time.
-	firstAnswer = 5 * time.Second
-	lookEvery   = 10 * time.Millisecond
+	// firstAnswerTimeout is how long a service may take to answer for the first time.
+	firstAnswerTimeout = 5 * time.Second
+	pollInterval       = 10 * time.Millisecond
 )
 
 // On returns a probe that sends from this process. On a director, s lists the addresses that the machine may take over.
 func On(s Standby) Prober { return newLocal(s) }
 
-func newLocal(s Standby) *local { return &local{standby: s, heldUp: mostHeldUp} }
+func newLocal(s Standby) *local { return &local{standby: s, maxDelay: defaultMaxDelay} }
 
+// local is a Prober that sends from this process.
 type local struct {
-	standby Standby
-	restore func() error // undoes Standby.accept
-	heldUp  time.Duration
-	begin   time.Time
-	options Options
-	streams []*stream
-	lasting []Lasting // for each stream
+	standby  Standby
+	restore  func() error  // undoes Standby.accept
+	maxDelay time.Duration // how long a thread may be delayed before the probe counts as blind
+	begin    time.Time
+	options  Options
+	streams  []*stream
+	lasting  []Lasting // for each stream
 	// returning waits until the connections for the return are open. It is nil until BeforeReturn is called.
 	returning func() (Lasting, error)
 	// untested contains a sentence for each target without a route.
@@ -39,7 +40,7 @@ type local struct {
 
 	// stop ends the requests and waits for their outcomes. It returns the times in which the network of this machine
 	// had a problem.
-	stop func() []blind
+	stop func() []blindPeriod
 }
 
 // Start implements Prober.
@@ -58,7 +59,7 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 		s, err := newStream(t, l.options.Timeout, l.begin)
 		// A machine without IPv6 still probes the IPv4 addresses.
 		othersRemain := len(l.streams) > 0 || i+1 < len(l.options.Targets)
-		if errors.Is(err, errNoWay) && othersRemain {
+		if errors.Is(err, errNoRoute) && othersRemain {
 			l.untested = append(l.untested, fmt.Sprintf("The service at %s was not probed: %v.", t.Address, err))
 			continue
 		}
@@ -68,7 +69,7 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 			}
 			return errors.Join(fmt.Errorf("probing %s: %w", t.Address, err), l.restore())
 		}
-		s.heldUp = l.heldUp
+		s.maxDelay = l.maxDelay
 		_, s.standby = l.standby[t.Address.Addr()]
 		l.streams = append(l.streams, s)
 	}
@@ -82,14 +83,14 @@ func (l *local) Start(ctx context.Context, o Options) (err error) {
 // send starts the streams, and watches the network until they have ended.
 func (l *local) send(ctx context.Context) {
 	watching, stopWatching := context.WithCancel(ctx)
-	problems := make(chan []blind, 1)
+	problems := make(chan []blindPeriod, 1)
 	go func() { problems <- watchNetwork(watching, l.begin, l.streams) }()
 	sending, stopSending := context.WithTimeout(ctx, l.options.Longest)
 	var running sync.WaitGroup
 	for _, s := range l.streams {
 		running.Go(func() { s.run(sending) })
 	}
-	l.stop = sync.OnceValue(func() []blind {
+	l.stop = sync.OnceValue(func() []blindPeriod {
 		stopSending()
 		running.Wait()
 		stopWatching()
@@ -99,11 +100,11 @@ func (l *local) send(ctx context.Context) {
 
 // ready waits until every target has answered, and then opens the connections that stay open until the end.
 func (l *local) ready(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, max(firstAnswer, 2*l.options.Timeout))
+	bounded, cancel := context.WithTimeout(ctx, max(firstAnswerTimeout, 2*l.options.Timeout))
 	defer cancel()
 	for _, s := range l.streams {
 		for s.counted.answered.Load() == 0 {
-			if syncx.Sleep(bounded, lookEvery) != nil {
+			if syncx.Sleep(bounded, pollInterval) != nil {
 				why := "no answer"
 				if latest := s.counted.why.Load(); latest != nil {
 					why = *latest
@@ -192,16 +193,16 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 		return c, fmt.Errorf("restoring the kernel parameters that the probe changed: %w", err)
 	}
 
-	var books []*book
+	var logs []*requestLog
 	for _, s := range l.streams {
-		times = append(times, s.held...)
-		books = append(books, &s.book)
+		times = append(times, s.delays...)
+		logs = append(logs, &s.requestLog)
 	}
 	spans := slicesx.Map(exchanges, func(e exchange) span {
 		return span{from: e.asked.Sub(l.begin), to: e.answered.Sub(l.begin)}
 	})
 	if spans != nil && !l.options.Silent {
-		times = append(times, isolated(books, spans)...)
+		times = append(times, isolated(logs, spans)...)
 	}
 
 	for i, s := range l.streams {
@@ -212,6 +213,6 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 		c.OnDirector = c.OnDirector || s.standby
 		c.Streams = append(c.Streams, account)
 	}
-	c.Blind = reported(times, l.begin)
+	c.Blind = mergeBlindPeriods(times, l.begin)
 	return c, nil
 }

@@ -24,7 +24,7 @@ func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prob
 	t.Helper()
 	target.Rate = 200
 	p := newLocal(nil)
-	p.heldUp = testenv.Patience // ignore delays by other programs on this machine
+	p.maxDelay = testenv.Patience // ignore delays by other programs on this machine
 	if err := p.Start(t.Context(), Options{Targets: []Target{target}, Timeout: timeout}); err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ const (
 	maxReason   = 1000
 )
 
-// beat is a message of a probe.
+// beat is the heartbeat that a probe sends to the drill. The answer is an order.
 type beat struct {
 	ID   string `json:"id"`   // unique for each probe
 	Node string `json:"node"` // its machine

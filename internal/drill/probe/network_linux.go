@@ -12,9 +12,9 @@ import (
 // watchNetwork watches the conditions for valid measurements: the interfaces of the probe are up and keep their
 // addresses, and none of the probed addresses is on this machine. When ctx ends, it returns the periods in which these
 // conditions were not met.
-func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (times []blind) {
-	sources := make(map[netip.Addr]bool)
-	targets := make(map[netip.Addr]bool)
+func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (times []blindPeriod) {
+	sources := make(map[netip.Addr]bool) // the addresses that this machine must keep
+	targets := make(map[netip.Addr]bool) // true for the addresses that it must not have
 	for _, s := range streams {
 		if source := s.sources[0]; !source.IsLoopback() {
 			sources[source] = true
@@ -23,6 +23,7 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 	}
 	links := make(map[int]bool)               // the interfaces of the source addresses
 	current := make(map[string]time.Duration) // when each problem began, by its description
+	// problem records whether a problem exists now. When it ends, its period is added to the result.
 	problem := func(what string, exists bool) {
 		since, existed := current[what]
 		switch {
@@ -30,7 +31,7 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 			current[what] = time.Since(begin)
 		case !exists && existed:
 			delete(current, what)
-			times = append(times, blind{from: since, to: time.Since(begin), why: what, network: true})
+			times = append(times, blindPeriod{from: since, to: time.Since(begin), why: what, network: true})
 		}
 	}
 	err := netif.Watch(ctx, func(e netif.Event) {
@@ -53,7 +54,7 @@ func watchNetwork(ctx context.Context, begin time.Time, streams []*stream) (time
 		problem(what, false)
 	}
 	if err != nil {
-		times = append(times, blind{
+		times = append(times, blindPeriod{
 			to:  time.Since(begin),
 			why: "it is unknown whether its machine had a network: " + err.Error(),
 		})

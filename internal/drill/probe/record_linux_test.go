@@ -123,7 +123,7 @@ func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
 			return s.serverOf(s.records[i]) == want[i]
 		})
 	}
-	if known := time.Duration(s.counted.known.Load()); known != s.records[2].sent {
+	if known := time.Duration(s.counted.pendingSince.Load()); known != s.records[2].sent {
 		t.Errorf("the oldest pending request is from %v, want %v", known, s.records[2].sent)
 	}
 	s.timeout = 0

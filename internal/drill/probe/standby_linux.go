@@ -20,8 +20,8 @@ func (s Standby) accept(targets []Target) (restore func() error, err error) {
 		return err
 	})
 	for _, t := range targets {
-		name, ours := s[t.Address.Addr()]
-		if !ours || t.Address.Addr().Is6() {
+		name, mayTakeOver := s[t.Address.Addr()]
+		if !mayTakeOver || t.Address.Addr().Is6() {
 			continue // IPv6 has no such restriction
 		}
 		path := "net/ipv4/conf/" + name + "/accept_local"

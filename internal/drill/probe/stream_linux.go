@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// mostHeldUp is how long a thread may be delayed before the probe counts as blind.
-	mostHeldUp = 50 * time.Millisecond
+	// defaultMaxDelay is how long a thread may be delayed before the probe counts as blind.
+	defaultMaxDelay = 50 * time.Millisecond
 	// longestWait limits each wait, so that the thread notices the end of the probe.
 	longestWait = 20 * time.Millisecond
-	// often is a request rate. At this rate or above, answers are read only when the next request is due.
-	often = 400
+	// highRate is a request rate. At this rate or above, answers are read only when the next request is due.
+	highRate = 400
 	// maxYoung is how many of the latest requests are polled one by one. That is cheaper than epoll for a request that
 	// is answered soon, but too slow for the thousands that wait during an outage.
 	maxYoung = 4
@@ -46,7 +46,7 @@ const (
 // stream sends requests to one target and reads the answers. All of that happens on one thread, so there is nothing to
 // lock, and the stream notices any delay of the thread.
 type stream struct {
-	book
+	requestLog
 	target  Target
 	timeout time.Duration
 	begin   time.Time
@@ -57,35 +57,37 @@ type stream struct {
 	standby bool
 	ledger  *ledger.Ledger // for a live account; may be nil
 
-	open    []*attempt // one for each record since the oldest pending request; nil if the request has ended
-	poll    int        // an epoll instance with the pending requests that are older than the latest maxYoung
-	ended   []*attempt // UDP requests that have ended and keep their socket, oldest first
-	events  [1024]unix.EpollEvent
-	heldUp  time.Duration // how long the thread may be delayed before the stream counts as blind
-	held    []blind
-	port    uint16
-	buffer  [4096]byte
-	control [64]byte
-	counted counters
+	open     []*attempt // one for each record since the oldest pending request; nil if the request has ended
+	epollFD  int        // an epoll instance with the pending requests that are older than the latest maxYoung
+	ended    []*attempt // UDP requests that have ended and keep their socket, oldest first
+	events   [1024]unix.EpollEvent
+	maxDelay time.Duration // how long the thread may be delayed before the stream counts as blind
+	delays   []blindPeriod // the periods in which the thread was delayed for longer than that
+	port     uint16        // the source port of the latest UDP request
+	buffer   [4096]byte
+	control  [64]byte
+	counted  counters
 }
 
 // attempt is a pending request.
 type attempt struct {
 	index  int // of its record
 	fd     int
-	sent   bool
-	old    bool // epoll watches it
-	answer []byte
+	sent   bool   // its data was written
+	old    bool   // epoll watches it
+	answer []byte // the part that has arrived
 }
 
 // counters can be read by other goroutines.
 type counters struct {
 	sent, answered, failed atomic.Uint64
-	// troubled is when the latest failed request was sent. The field why holds the reason for the failure.
-	troubled atomic.Int64
-	why      atomic.Pointer[string]
-	// known is when the oldest pending request was sent.
-	known atomic.Int64
+	// lastFailed is when the latest failed request was sent, in nanoseconds since stream.begin. The field why holds the
+	// reason for the latest failure, or nil if there was none.
+	lastFailed atomic.Int64
+	why        atomic.Pointer[string]
+	// pendingSince is when the oldest pending request was sent, in the same unit. If none is pending, it is the time of
+	// the last check.
+	pendingSince atomic.Int64
 }
 
 func newStream(t Target, timeout time.Duration, begin time.Time) (*stream, error) {
@@ -100,21 +102,21 @@ func newStream(t Target, timeout time.Duration, begin time.Time) (*stream, error
 }
 
 func newStreamFrom(sources []netip.Addr, t Target, timeout time.Duration, begin time.Time) (*stream, error) {
-	poll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	epollFD, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
 	}
 	portOffset := begin.UnixMicro() % portCount // differs from run to run
 	return &stream{
-		book:    book{records: make([]record, 0, 1<<16)},
-		target:  t,
-		timeout: timeout,
-		begin:   begin,
-		sources: sources,
-		to:      socketAddress(t.Address),
-		request: t.request(),
-		poll:    poll,
-		port:    uint16(firstPort + portOffset),
+		requestLog: requestLog{records: make([]record, 0, 1<<16)},
+		target:     t,
+		timeout:    timeout,
+		begin:      begin,
+		sources:    sources,
+		to:         socketAddress(t.Address),
+		request:    t.request(),
+		epollFD:    epollFD,
+		port:       uint16(firstPort + portOffset),
 	}, nil
 }
 
@@ -135,7 +137,7 @@ func Record(
 // close releases a stream that is not running.
 func (s *stream) close() {
 	s.releaseEnded(0)
-	_ = unix.Close(s.poll)
+	_ = unix.Close(s.epollFD)
 }
 
 func (s *stream) elapsed() time.Duration { return time.Since(s.begin) }
@@ -150,6 +152,7 @@ func (s *stream) run(ctx context.Context) {
 	})
 }
 
+// pace sends each request when it is due, and reads answers in between. It closes the stream at the end.
 func (s *stream) pace(ctx context.Context) {
 	defer s.close()
 	pacer := ledger.NewPacer(s.elapsed(), s.target.Rate)
@@ -160,8 +163,8 @@ func (s *stream) pace(ctx context.Context) {
 		remaining := max(expected-s.elapsed(), 0) // the previous request took some time too
 		events := s.wait(remaining)
 		now := s.elapsed()
-		if now-expected > s.heldUp {
-			s.held = append(s.held, blind{from: expected, to: now, why: report.HeldUp})
+		if now-expected > s.maxDelay {
+			s.delays = append(s.delays, blindPeriod{from: expected, to: now, why: report.HeldUp})
 		}
 		before = now
 		s.handle(events)
@@ -179,7 +182,7 @@ func (s *stream) pace(ctx context.Context) {
 func (s *stream) handle(events []unix.EpollEvent) {
 	for _, e := range events {
 		index := int(e.Fd)
-		s.event(*s.slot(index), e.Events)
+		s.handleEvent(*s.slot(index), e.Events)
 	}
 	s.expire()
 }
@@ -210,10 +213,10 @@ func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	}
 	hasOld := len(s.open) > maxYoung
 	if hasOld {
-		polled = append(polled, unix.PollFd{Fd: int32(s.poll), Events: unix.POLLIN})
+		polled = append(polled, unix.PollFd{Fd: int32(s.epollFD), Events: unix.POLLIN})
 	}
 
-	if s.target.Rate >= often || s.recordsUDP() {
+	if s.target.Rate >= highRate || s.recordsUDP() {
 		_ = unix.Nanosleep(&ts, nil)
 		ts = unix.Timespec{}
 	}
@@ -222,7 +225,7 @@ func (s *stream) wait(d time.Duration) []unix.EpollEvent {
 	events := s.events[:0]
 	epollReady := hasOld && polled[len(young)].Revents != 0
 	if epollReady {
-		n, _ := unix.EpollWait(s.poll, s.events[:], 0)
+		n, _ := unix.EpollWait(s.epollFD, s.events[:], 0)
 		events = s.events[:max(n, 0)]
 	}
 	for i, a := range young {
@@ -241,11 +244,11 @@ func (a *attempt) awaited() uint32 {
 	return unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLOUT
 }
 
-// age passes a request that is no longer among the latest maxYoung to epoll.
-func (s *stream) age(a *attempt) {
+// moveToEpoll passes a request that is no longer among the latest maxYoung to epoll.
+func (s *stream) moveToEpoll(a *attempt) {
 	a.old = true
 	event := unix.EpollEvent{Events: a.awaited() | unix.EPOLLET, Fd: int32(a.index)}
-	if err := unix.EpollCtl(s.poll, unix.EPOLL_CTL_ADD, a.fd, &event); err != nil {
+	if err := unix.EpollCtl(s.epollFD, unix.EPOLL_CTL_ADD, a.fd, &event); err != nil {
 		s.end(a, ledger.Unsent, os.NewSyscallError("epoll_ctl", err).Error())
 	}
 }
@@ -258,7 +261,7 @@ func (s *stream) send(now, late time.Duration) {
 	s.counted.sent.Add(1)
 	newestOld := len(s.open) - 1 - maxYoung
 	if newestOld >= 0 && s.open[newestOld] != nil {
-		s.age(s.open[newestOld])
+		s.moveToEpoll(s.open[newestOld])
 	}
 	fd, err := s.connect(index)
 	if err != nil {
@@ -305,6 +308,7 @@ func (s *stream) connect(index int) (fd int, err error) {
 	return fd, nil
 }
 
+// bind sets the options of a request's socket, and its source address and port where the kernel must not choose them.
 func (s *stream) bind(fd, index int) error {
 	source := s.sources[index%len(s.sources)]
 	if s.target.Protocol != "udp" {
@@ -334,7 +338,7 @@ func (s *stream) bind(fd, index int) error {
 			return os.NewSyscallError("setsockopt", err)
 		}
 	}
-	if index%len(s.sources) == 0 {
+	if index%len(s.sources) == 0 { // each source has used the current port
 		s.nextPort()
 	}
 	for range bindAttempts {
@@ -349,7 +353,12 @@ func (s *stream) bind(fd, index int) error {
 }
 
 // nextPort advances the source port. After the highest port it starts again at firstPort.
-func (s *stream) nextPort() { s.port = max(s.port+1, firstPort) }
+func (s *stream) nextPort() {
+	s.port++ // wraps around to 0
+	if s.port < firstPort {
+		s.port = firstPort
+	}
+}
 
 // read reads from the socket of a request. If there is a ledger, it also records the TTL of a UDP answer.
 func (s *stream) read(a *attempt) (n int, err error) {
@@ -370,12 +379,13 @@ func (s *stream) read(a *attempt) (n int, err error) {
 	return n, err
 }
 
-func (s *stream) event(a *attempt, events uint32) {
+// handleEvent handles the poll events of a request: it sends the data once connected, and reads the answer.
+func (s *stream) handleEvent(a *attempt, events uint32) {
 	writable := events&unix.EPOLLOUT != 0
 	failed := events&(unix.EPOLLERR|unix.EPOLLHUP) != 0
 	connected := writable && !failed
 	if connected && !a.sent {
-		if s.target.silent() {
+		if s.target.connectsOnly() {
 			s.end(a, ledger.Answered, "")
 			return
 		}
@@ -403,7 +413,7 @@ func (s *stream) event(a *attempt, events uint32) {
 			return
 		}
 		j := s.target.judge(a.answer, last)
-		if !j.whole {
+		if !j.final {
 			continue
 		}
 		s.records[a.index].server = s.server(j.who)
@@ -423,7 +433,7 @@ func (s *stream) event(a *attempt, events uint32) {
 func (s *stream) end(a *attempt, outcome ledger.Outcome, why string) {
 	if a.old {
 		// A program that this process is starting may still have the socket, which would then report events.
-		_ = unix.EpollCtl(s.poll, unix.EPOLL_CTL_DEL, a.fd, nil)
+		_ = unix.EpollCtl(s.epollFD, unix.EPOLL_CTL_DEL, a.fd, nil)
 	}
 	*s.slot(a.index) = nil
 	s.finish(a.index, outcome, why)
@@ -465,22 +475,22 @@ func (s *stream) finish(index int, outcome ledger.Outcome, why string) {
 		s.counted.answered.Add(1)
 		return
 	}
-	s.explain(why)
+	s.addError(why)
 	s.counted.why.Store(new(why))
-	troubled := max(s.counted.troubled.Load(), int64(r.sent))
-	s.counted.troubled.Store(troubled)
+	lastFailed := max(s.counted.lastFailed.Load(), int64(r.sent))
+	s.counted.lastFailed.Store(lastFailed)
 	s.counted.failed.Add(1)
 }
 
 // expire gives up requests without an answer after the timeout, and shortens s.open to start at a pending request.
 func (s *stream) expire() {
 	now := s.elapsed()
-	known := now
-	over := 0
+	pendingSince := now
+	over := 0 // how many of the oldest requests have ended
 	for _, a := range s.open {
 		if a != nil {
 			if sent := s.records[a.index].sent; now-sent <= s.timeout {
-				known = sent
+				pendingSince = sent
 				break
 			}
 			s.end(a, ledger.Pending, fmt.Sprintf("no answer within %v", s.timeout))
@@ -488,17 +498,17 @@ func (s *stream) expire() {
 		over++
 	}
 	s.open = slices.Delete(s.open, 0, over)
-	s.counted.known.Store(int64(known))
+	s.counted.pendingSince.Store(int64(pendingSince))
 }
 
 // steadyFor returns how long all requests have succeeded. It is 0 while a request waits unusually long for its answer.
 func (s *stream) steadyFor() time.Duration {
-	known := time.Duration(s.counted.known.Load())
-	if s.elapsed()-known > s.timeout/troubleShare {
+	pendingSince := time.Duration(s.counted.pendingSince.Load())
+	if s.elapsed()-pendingSince > s.timeout/troubleShare {
 		return 0
 	}
-	troubled := time.Duration(s.counted.troubled.Load())
-	return max(0, known-troubled)
+	lastFailed := time.Duration(s.counted.lastFailed.Load())
+	return max(0, pendingSince-lastFailed)
 }
 
 // outcomeOf returns the outcome of a request for an error of its socket.
@@ -514,13 +524,13 @@ func outcomeOf(err error) ledger.Outcome {
 	return ledger.Unsent
 }
 
-var errNoWay = errors.New("this machine has no route")
+var errNoRoute = errors.New("this machine has no route")
 
 // sourceFor returns the source address of this machine for packets to a target.
 func sourceFor(target netip.AddrPort) (netip.Addr, error) {
 	conn, err := net.Dial("udp", target.String())
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("%w to %s: %w", errNoWay, target.Addr(), err)
+		return netip.Addr{}, fmt.Errorf("%w to %s: %w", errNoRoute, target.Addr(), err)
 	}
 	defer conn.Close()
 	local := conn.LocalAddr().(*net.UDPAddr)

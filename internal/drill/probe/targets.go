@@ -29,7 +29,7 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 		if t.Protocol != "udp" {
 			t.Lasting = lasting
 		}
-		for _, address := range entrances(s) {
+		for _, address := range firstOfEachFamily(s) {
 			t.Address = address
 			if len(targets) < min(maxTargets, rate) {
 				targets = append(targets, t)
@@ -46,8 +46,8 @@ func Targets(cfg *config.Config, rate, lasting int) (targets []Target, untested 
 	return targets, untested
 }
 
-// entrances returns the first address and port of each family.
-func entrances(s config.Service) []netip.AddrPort {
+// firstOfEachFamily returns the first address and port of each family.
+func firstOfEachFamily(s config.Service) []netip.AddrPort {
 	all := slices.Clone(s.Endpoints())
 	slices.SortStableFunc(all, func(a, b netip.AddrPort) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
 	return slices.CompactFunc(all, func(a, b netip.AddrPort) bool { return a.Addr().Is4() == b.Addr().Is4() })

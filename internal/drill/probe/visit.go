@@ -38,19 +38,20 @@ type Visit struct {
 	Concluded func(Conclusion)
 }
 
-// refused is a permanent error, so a retry cannot help.
-type refused string
+// permanentError is a refusal by the drill, against which a retry cannot help.
+type permanentError string
 
-func (r refused) Error() string { return string(r) }
+func (r permanentError) Error() string { return string(r) }
 
 // visit is a running Visit.
 type visit struct {
 	Visit
-	http http.Client
-	said beat
+	http    http.Client
+	message beat // the message that the next heartbeat sends
 	// exchanges lists the answered messages, which prove that the network of this machine worked at those times.
 	exchanges []exchange
-	// ahead is the difference between this clock and the drill's, measured with the quickest answer so far.
+	// ahead is how far this clock is ahead of the drill's. It was measured in the exchange with the shortest round trip
+	// so far, which took the time quickest.
 	ahead, quickest time.Duration
 }
 
@@ -65,7 +66,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	}
 	name, _ := os.Hostname() // after an error, the report shows no name
 	first := beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}
-	p := &visit{Visit: v, said: first, quickest: time.Hour}
+	p := &visit{Visit: v, message: first, quickest: time.Hour}
 	p.http = http.Client{Timeout: beatTimeout, Transport: &http.Transport{
 		TLSClientConfig:     config,
 		TLSHandshakeTimeout: beatTimeout,
@@ -73,7 +74,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	}}
 	defer p.http.CloseIdleConnections()
 
-	options, err := p.orders(ctx)
+	options, err := p.awaitOptions(ctx)
 	if err != nil {
 		return report.Clients{}, err
 	}
@@ -96,9 +97,9 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 
 	clients, err := prober.finish(p.exchanges)
 	result := account{
-		ID:      p.said.ID,
+		ID:      p.message.ID,
 		Clients: clients,
-		Clock:   report.Clock{Node: p.said.Node, Ahead: api.Of(p.ahead), Error: api.Of(p.quickest / 2)},
+		Clock:   report.Clock{Node: p.message.Node, Ahead: api.Of(p.ahead), Error: api.Of(p.quickest / 2)},
 	}
 	if err != nil {
 		result.Problem = err.Error()
@@ -107,7 +108,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	if err := p.deliver(ctx, result); err != nil {
 		return clients, fmt.Errorf("the drill did not receive the measurements: %w", err)
 	}
-	if p.said.Waits {
+	if p.message.Waits {
 		p.awaitConclusion(ctx)
 	}
 	return clients, err
@@ -115,18 +116,19 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 
 // awaitConclusion waits for the result of the drill, and confirms that it has arrived.
 func (p *visit) awaitConclusion(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, gone)
+	ctx, cancel := context.WithTimeout(ctx, goneAfter)
 	defer cancel()
 	for {
 		o, err := p.beat(ctx)
-		if c := o.Conclusion; err == nil && c != nil {
-			p.said.Waits = false
+		if err == nil && o.Conclusion != nil {
+			c := o.Conclusion
+			p.message.Waits = false
 			_, _ = p.beat(ctx) // the drill may close its port before it answers
 			result := safetext.Line(string(c.Result), maxResult)
 			p.Concluded(Conclusion{Result: report.Result(result), Reason: safetext.Line(c.Reason, maxReason)})
 			return
 		}
-		if isRefusal(err) || drillEnded(err) {
+		if isPermanent(err) || drillEnded(err) {
 			return
 		}
 		if syncx.Sleep(ctx, beatEvery) != nil {
@@ -135,24 +137,25 @@ func (p *visit) awaitConclusion(ctx context.Context) {
 	}
 }
 
-// orders waits for the options of the drill.
-func (p *visit) orders(ctx context.Context) (Options, error) {
+// awaitOptions waits for the options of the drill.
+func (p *visit) awaitOptions(ctx context.Context) (Options, error) {
 	waited := false
-	var met time.Time // the latest answer of the drill
+	reached := false // whether the drill has ever answered
+	var lastAnswer time.Time
 	for {
 		every := beatEvery
 		o, err := p.beat(ctx)
 		stopped := err == nil && o.Stop
-		closed := drillEnded(err) && !met.IsZero()
+		closed := drillEnded(err) && reached
 		switch {
 		case ctx.Err() != nil:
 			return Options{}, context.Cause(ctx)
-		case isRefusal(err):
+		case isPermanent(err):
 			return Options{}, err
 		case stopped || closed:
 			return Options{}, errors.New("the drill ended before it began")
-		case err != nil && !met.IsZero():
-			if time.Since(met) > lostAfter {
+		case err != nil && reached:
+			if time.Since(lastAnswer) > lostAfter {
 				return Options{}, fmt.Errorf("the drill no longer answers: %w", err)
 			}
 		case err != nil:
@@ -161,17 +164,18 @@ func (p *visit) orders(ctx context.Context) (Options, error) {
 				p.Say("Waiting for a drill at %s (%v). Press Ctrl-C to stop.", p.Drill, err)
 			}
 			every = seekEvery
-		case err == nil && o.Probe != nil:
+		case o.Probe != nil:
 			checked, err := o.Probe.Checked()
 			if err != nil {
 				return checked, fmt.Errorf("the drill sent invalid options: %w", err)
 			}
 			return checked, nil
 		default:
-			if met.IsZero() {
+			if !reached {
 				p.Say("Connected to the drill at %s. Waiting for it to begin.", p.Drill)
 			}
-			met = time.Now()
+			reached = true
+			lastAnswer = time.Now()
 		}
 		if err := syncx.Sleep(ctx, every); err != nil {
 			return Options{}, err
@@ -190,18 +194,18 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 		select {
 		case err := <-started:
 			if err != nil {
-				p.said.Problem = err.Error()
+				p.message.Problem = err.Error()
 				_, _ = p.beat(ctx)
 				return err
 			}
-			p.said.Sending = true
+			p.message.Sending = true
 			started = nil
 		default:
 		}
-		if p.said.Sending {
-			p.said.Progress = prober.Progress()
+		if p.message.Sending {
+			p.message.Progress = prober.Progress()
 		}
-		limit := heard.Add(gone)
+		limit := heard.Add(goneAfter)
 		why := ""
 		if options.Silent {
 			limit = until
@@ -213,19 +217,19 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err == nil:
-			p.exchanges = append(p.exchanges, exchange{asked, time.Now()})
+			p.exchanges = append(p.exchanges, exchange{asked: asked, answered: time.Now()})
 			if missed {
 				p.Say("The drill answers again.")
 			}
 			heard = time.Now()
 			missed = false
-			if o.BeforeReturn && p.said.Sending {
+			if o.BeforeReturn && p.message.Sending {
 				prober.BeforeReturn()
 			}
-			if o.Stop && p.said.Sending {
+			if o.Stop && p.message.Sending {
 				return nil
 			}
-		case isRefusal(err):
+		case isPermanent(err):
 			return err
 		case drillEnded(err):
 			return fmt.Errorf("the drill ended without the measurements of this probe: %w", err)
@@ -245,14 +249,14 @@ func (p *visit) follow(ctx context.Context, prober *local, started <-chan error,
 
 // deliver sends the account. It retries for a while if the drill cannot be reached.
 func (p *visit) deliver(ctx context.Context, a account) error {
-	p.http.Timeout = gone
-	until := time.Now().Add(gone)
+	p.http.Timeout = goneAfter
+	until := time.Now().Add(goneAfter)
 	for {
 		err := p.post(ctx, accountPath, a, nil)
 		if err == nil {
 			return nil
 		}
-		if isRefusal(err) || drillEnded(err) || time.Now().After(until) {
+		if isPermanent(err) || drillEnded(err) || time.Now().After(until) {
 			return err
 		}
 		if err := syncx.Sleep(ctx, beatEvery); err != nil {
@@ -265,16 +269,18 @@ func (p *visit) deliver(ctx context.Context, a account) error {
 func (p *visit) beat(ctx context.Context) (order, error) {
 	var o order
 	asked := time.Now()
-	if err := p.post(ctx, beatPath, p.said, &o); err != nil {
+	if err := p.post(ctx, beatPath, p.message, &o); err != nil {
 		return o, err
 	}
 	if took := time.Since(asked); took < p.quickest {
 		p.quickest = took
-		p.ahead = asked.Add(took / 2).Sub(o.Now)
+		halfway := asked.Add(took / 2) // about when the drill read its clock
+		p.ahead = halfway.Sub(o.Now)
 	}
 	return o, nil
 }
 
+// post sends body as JSON, and decodes the answer into the parameter into, unless that is nil.
 func (p *visit) post(ctx context.Context, path string, body, into any) error {
 	data, err := json.Marshal(body)
 	if err != nil {
@@ -295,7 +301,7 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 		return err
 	}
 	if response.StatusCode != http.StatusOK {
-		return refused(strings.TrimSpace(string(answer)))
+		return permanentError(strings.TrimSpace(string(answer)))
 	}
 	if into == nil {
 		return nil
@@ -307,7 +313,7 @@ func (p *visit) post(ctx context.Context, path string, body, into any) error {
 // for.
 func shortError(err error) error {
 	if errors.Is(err, secret.ErrOtherKey) || strings.Contains(err.Error(), "bad certificate") {
-		return refused("the drill has a different key: copy the one that it shows now")
+		return permanentError("the drill has a different key: copy the one that it shows now")
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return syscall.ECONNREFUSED
@@ -330,7 +336,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-func isRefusal(err error) bool {
-	_, is := errors.AsType[refused](err)
+func isPermanent(err error) bool {
+	_, is := errors.AsType[permanentError](err)
 	return is
 }

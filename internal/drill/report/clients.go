@@ -177,8 +177,8 @@ func (c *Clients) Shift(by time.Duration) {
 // Cause sums up the blind times with the same reason.
 type Cause struct {
 	Why          string
-	times        int
-	all, longest api.Milliseconds
+	times        int              // how many there were
+	all, longest api.Milliseconds // their total duration, and that of the longest one
 }
 
 // Text describes how many blind times there were, and how long they took.

@@ -16,7 +16,7 @@ import (
 type drawing struct {
 	Class         string // the CSS class for its width
 	Width, Height int
-	About         string
+	About         string // describes the drawing in words
 	Shapes        []shape
 }
 
@@ -24,14 +24,14 @@ type drawing struct {
 type shape struct {
 	Class      string
 	X, Y, W, H float64
-	Round      float64
-	Text       string // the text to show, or the tooltip of a box or dot
+	Round      float64 // the radius of the corners
+	Text       string  // the text to show, or the tooltip of a box or dot
 	IsText     bool
 }
 
 // Sizes in pixels.
 const (
-	letter      = 6.6 // the approximate width of a letter
+	letterWidth = 6.6 // the approximate width of a letter
 	lineHeight  = 16.0
 	roleHeight  = 16.0
 	markHeight  = 10.0
@@ -39,18 +39,19 @@ const (
 	laneGap     = 14.0
 	baseline    = 12.0 // of a text, below the top of its line
 	minBoxWidth = 0.8
-	mostRouters = 4 // per machine
+	maxRouters  = 4 // per machine
 )
 
 // window maps a part of the drill to a drawing.
 type window struct {
 	from, to time.Time
-	origin   time.Time
+	origin   time.Time // the time that offsets in labels refer to
 	width    float64
 	out      *drawing
-	y        float64
+	y        float64 // the top of the next lane; it grows as lanes are drawn
 }
 
+// x returns the horizontal position of a time, limited to the drawing.
 func (w *window) x(at time.Time) float64 {
 	share := float64(at.Sub(w.from)) / float64(w.to.Sub(w.from))
 	return clamp(share, 1) * w.width
@@ -60,7 +61,7 @@ func (w *window) x(at time.Time) float64 {
 func clamp(value, limit float64) float64 { return max(0, min(value, limit)) }
 
 // textWidth returns the approximate width of a number of letters.
-func textWidth(letters int) float64 { return letter * float64(letters) }
+func textWidth(letters int) float64 { return letterWidth * float64(letters) }
 
 // duration returns the time that a number of pixels stands for.
 func (w *window) duration(pixels float64) time.Duration {
@@ -124,6 +125,7 @@ func (r Report) drawMoments(w *window) {
 // requests draws the numbers of good and failed requests in each time step.
 func (w *window) requests(c Clients, height float64) {
 	const column = 3 // minimum width
+	// unit is the longest time step of any stream, and begin is the start of that stream.
 	wanted := w.duration(column)
 	var begin time.Time
 	unit := time.Duration(1)
@@ -136,7 +138,9 @@ func (w *window) requests(c Clients, height float64) {
 	// Each column consists of whole steps.
 	units := (wanted + unit - 1) / unit // rounded up
 	step := unit * max(1, units)
-	begin = begin.Add(w.from.Sub(begin).Truncate(step) - step)
+	// Move begin by whole columns, to just before the window.
+	skipped := w.from.Sub(begin).Truncate(step)
+	begin = begin.Add(skipped - step)
 
 	n := int(w.to.Sub(begin)/step) + 1
 	good := make([]int, n)
@@ -162,7 +166,7 @@ func (w *window) requests(c Clients, height float64) {
 	}
 
 	const wideColumn = 5 // wider columns get a gap and a tooltip
-	full := usual(good, bad)
+	full := fullColumnCount(good, bad)
 	gap := 0.0
 	if w.width/float64(n) > wideColumn {
 		gap = 1
@@ -175,17 +179,17 @@ func (w *window) requests(c Clients, height float64) {
 		x := w.x(start)
 		end := w.x(start.Add(step))
 		scale := height / max(full, float64(good[i]+bad[i]))
-		up := float64(good[i]) * scale
-		down := float64(bad[i]) * scale
+		goodHeight := float64(good[i]) * scale
+		badHeight := float64(bad[i]) * scale
 		tip := ""
 		if gap > 0 {
 			tip = fmt.Sprintf("%s ms: %d answered, %d failed", offset(start.Sub(w.origin)), good[i], bad[i])
 		}
 		if good[i] > 0 {
-			w.column("good", x, w.y+height-up, end-x-gap, up, tip)
+			w.column("good", x, w.y+height-goodHeight, end-x-gap, goodHeight, tip)
 		}
 		if bad[i] > 0 {
-			w.column("bad", x, w.y+height-up-down, end-x-gap, down, tip)
+			w.column("bad", x, w.y+height-goodHeight-badHeight, end-x-gap, badHeight, tip)
 		}
 	}
 	w.y += height
@@ -207,9 +211,9 @@ func (w *window) column(class string, x, y, width, height float64, tip string) {
 	w.box(class, x, y, width, height, tip)
 }
 
-// usual returns the number of requests in a full column. A delayed probe sends extra requests to catch up, and such a
-// peak must not shrink all other columns.
-func usual(good, bad []int) float64 {
+// fullColumnCount returns the number of requests in a full column. A delayed probe sends extra requests to catch up,
+// and such a peak must not shrink all other columns.
+func fullColumnCount(good, bad []int) float64 {
 	var sums []int
 	for i := range good {
 		if n := good[i] + bad[i]; n > 0 {
@@ -284,7 +288,7 @@ func (w *window) machine(node string, timeline []Moment) {
 			routers = append(routers, m.Subject)
 		}
 	}
-	routers = routers[:min(len(routers), mostRouters)]
+	routers = routers[:min(len(routers), maxRouters)]
 	name := node
 	if len(routers) > 0 && routers[0] != "" {
 		name += ": " + strings.Join(routers, ", ")
@@ -370,8 +374,8 @@ func (w *window) axis(top float64) {
 			w.out.Shapes[i].H = w.y - top + 4
 		}
 	}
-	const apart = 75 // minimum distance between two labels
-	step := roundStep(w.duration(apart))
+	const labelDistance = 75 // minimum distance between two labels
+	step := roundStep(w.duration(labelDistance))
 	w.box("axis", 0, w.y, w.width, 1, "")
 	first := w.from.Sub(w.origin).Truncate(step)
 	free := 0.0
@@ -387,7 +391,7 @@ func (w *window) axis(top float64) {
 		left := clamp(x-length/2, w.width-length)
 		if left >= free {
 			w.text("tick", left, w.y+lineHeight+2, text)
-			free = left + length + letter
+			free = left + length + letterWidth
 		}
 	}
 	w.y += lineHeight + 4
@@ -423,7 +427,8 @@ func (r Report) span() (from, to time.Time) {
 	return from, latest(to, from.Add(time.Second))
 }
 
-// closeUp returns the period around a fault in which there were events. The period ends before the next fault.
+// closeUp returns the period around a fault in which there were events. The period ends before the next fault. The
+// result trouble is true if requests failed in it.
 func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble bool) {
 	const (
 		around = 5 * time.Second // later events belong to the end of the fault

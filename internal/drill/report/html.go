@@ -26,14 +26,14 @@ var pageTemplate = sync.OnceValue(func() *template.Template {
 		"px":       func(f float64) string { return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") },
 		"class":    func(r Result) string { return strings.ReplaceAll(string(r), " ", "-") },
 		"blind":    Blindness,
-		"agreed":   agreed,
-		"joined":   joined,
+		"agreed":   mergeEqualStates,
+		"joined":   withNonBreakingUnits,
 	}
 	return template.Must(template.New("page").Funcs(funcs).Parse(pageText))
 })
 
-// joined replaces the space between a number and its unit with a non-breaking one.
-func joined(text string) string { return strings.Join(words(text), " ") }
+// withNonBreakingUnits replaces the space between a number and its unit with a non-breaking one.
+func withNonBreakingUnits(text string) string { return strings.Join(words(text), " ") }
 
 // sizes are the widths of the pictures in pixels: for large screens, for small screens and paper, and for phones.
 var sizes = []struct {
@@ -41,8 +41,8 @@ var sizes = []struct {
 	width int
 }{{"wide", 1040}, {"medium", 690}, {"narrow", 350}}
 
-// mostRows is the maximum number of rows in the timeline.
-const mostRows = 300
+// maxRows is the maximum number of rows in the timeline.
+const maxRows = 300
 
 // The heights of the lane for requests, in pixels.
 const (
@@ -59,8 +59,8 @@ type picture struct {
 // compared is a row in the comparison of drills.
 type compared struct {
 	Figures
-	Share int // of the longest outage, in percent
-	This  bool
+	Share int  // of the longest outage, in percent
+	This  bool // the row is the drill of this report
 }
 
 // view holds a report and the derived values that its web page shows.
@@ -68,12 +68,12 @@ type view struct {
 	Report
 	Headline []Fact
 	Pictures []picture // around each fault
-	Whole    picture
-	Earliest []Row // before the fault
-	Rows     []Row
-	More     int
+	Whole    picture   // of the whole drill
+	Earliest []Row     // before the fault
+	Rows     []Row     // from the fault on
+	More     int       // how many further rows are omitted
 	Compared []compared
-	Origin   time.Time
+	Origin   time.Time // the time that offsets refer to
 }
 
 // HTML writes the report as a self-contained web page.
@@ -96,7 +96,7 @@ func (r Report) view() view {
 	}
 	earliest := rows[:first]
 	rows = rows[first:]
-	more := max(0, len(rows)-mostRows)
+	more := max(0, len(rows)-maxRows)
 	pictures := r.pictures()
 	last := len(pictures) - 1
 	return view{

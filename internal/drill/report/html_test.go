@@ -86,7 +86,7 @@ func TestHTMLIsSelfContained(t *testing.T) {
 					t.Errorf("the page has %q", bad)
 				}
 			}
-			if !strings.Contains(page.String(), joined(r.Reason)) {
+			if !strings.Contains(page.String(), withNonBreakingUnits(r.Reason)) {
 				t.Errorf("the page lacks the reason %q", r.Reason)
 			}
 			balanced(t, page.String())

@@ -27,11 +27,11 @@ func (r Report) Judge() (Result, string) {
 	case r.Clients == nil:
 		return NotMeasured, "No probe took part."
 	}
-	if faults := r.faults(); len(faults) > 0 {
-		return Failed, sentences(faults)
+	if reasons := r.failureReasons(); len(reasons) > 0 {
+		return Failed, sentences(reasons)
 	}
-	if gaps := r.gaps(); len(gaps) > 0 {
-		return NotMeasured, sentences(gaps)
+	if doubts := r.doubts(); len(doubts) > 0 {
+		return NotMeasured, sentences(doubts)
 	}
 	c := r.Clients
 	if c.Lost() == 0 {
@@ -41,10 +41,10 @@ func (r Report) Judge() (Result, string) {
 		Duration(c.Outage()), Duration(r.Budget.MaxOutage), count(r.Budget.MaxLost, "lost request"))
 }
 
-// faults returns the reasons why the pair failed.
-func (r Report) faults() []string {
-	var faults []string
-	add := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
+// failureReasons returns the reasons why the pair failed.
+func (r Report) failureReasons() []string {
+	var reasons []string
+	add := func(format string, args ...any) { reasons = append(reasons, fmt.Sprintf(format, args...)) }
 	c := r.Clients
 	if outage := c.Outage(); outage > r.Budget.MaxOutage {
 		add("clients got no answer for %s, but the budget is %s", Duration(outage), Duration(r.Budget.MaxOutage))
@@ -60,14 +60,14 @@ func (r Report) faults() []string {
 			add("after the drill, %s reports: %s", s.Node, strings.TrimSuffix(s.Verdict, "."))
 		}
 	}
-	return faults
+	return reasons
 }
 
-// gaps returns the reasons why it is unknown whether the pair passed.
-func (r Report) gaps() []string {
-	var gaps []string
-	add := func(format string, args ...any) { gaps = append(gaps, fmt.Sprintf(format, args...)) }
-	for _, b := range Blindness(r.spoilt()) {
+// doubts returns the reasons why it is unknown whether the pair passed.
+func (r Report) doubts() []string {
+	var doubts []string
+	add := func(format string, args ...any) { doubts = append(doubts, fmt.Sprintf(format, args...)) }
+	for _, b := range Blindness(r.relevantBlindTimes()) {
 		add("the probe could not measure %s: %s. Repeat the drill; %s", b.Text(), b.Why, b.remedy())
 	}
 	if len(r.Clients.Streams) == 0 {
@@ -88,19 +88,19 @@ func (r Report) gaps() []string {
 	if len(r.After) == 0 {
 		add("the state of the pair after the drill is unknown")
 	}
-	return gaps
+	return doubts
 }
 
 const (
-	// inexact is the largest difference between the clocks of two machines. aftermath is how long clients might take to
-	// notice a change in the pair.
-	inexact   = 100 * time.Millisecond
-	aftermath = time.Second
+	// clockTolerance is the largest difference between the clocks of two machines.
+	clockTolerance = 100 * time.Millisecond
+	// noticeDelay is how long clients might take to notice a change in the pair.
+	noticeDelay = time.Second
 )
 
-// spoilt returns the blind times that might hide an outage that exceeds the budget. A delayed probe only sends its
-// requests later and loses none, so a delay matters only while the pair changes.
-func (r Report) spoilt() []Blind {
+// relevantBlindTimes returns the blind times that might hide an outage that exceeds the budget. A delayed probe only
+// sends its requests later and loses none, so a delay matters only while the pair changes.
+func (r Report) relevantBlindTimes() []Blind {
 	allMeasured := !slices.ContainsFunc(r.Clients.Streams, func(s Stream) bool { return s.Unmeasured > 0 })
 	return slices.DeleteFunc(slices.Clone(r.Clients.Blind), func(b Blind) bool {
 		beforeFault := !b.end().After(r.Fault.At)
@@ -112,17 +112,17 @@ func (r Report) spoilt() []Blind {
 			return false
 		}
 		withinBudget := b.For+r.Clients.Outage() <= r.Budget.MaxOutage
-		return withinBudget || !r.changes(b)
+		return withinBudget || !r.changedDuring(b)
 	})
 }
 
-// changes reports whether the pair changed during a blind time.
-func (r Report) changes(b Blind) bool {
+// changedDuring reports whether the pair changed during a blind time.
+func (r Report) changedDuring(b Blind) bool {
 	kinds := []Kind{Role, IPVS, Injected, Restored}
 	moments := slices.Concat(r.faultMoments(), r.Timeline, []Moment{{At: r.Fault.Restored, Kind: Restored}})
 	return slices.ContainsFunc(moments, func(m Moment) bool {
-		from := m.At.Add(-inexact)
-		to := m.At.Add(aftermath)
+		from := m.At.Add(-clockTolerance)
+		to := m.At.Add(noticeDelay)
 		overlaps := b.From.Before(to) && b.end().After(from)
 		return slices.Contains(kinds, m.Kind) && overlaps
 	})
@@ -151,6 +151,7 @@ func Capital(text string) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
+// count formats a number with its noun in the singular or plural.
 func count(n uint64, thing string) string {
 	if n == 1 {
 		return "1 " + thing

@@ -38,7 +38,7 @@ func (l *Lasting) Add(more Lasting) {
 // fact returns the numbers as a fact with the given name.
 func (l Lasting) fact(name string) Fact {
 	others := []string{fmt.Sprintf("%d reset", l.Reset), fmt.Sprintf("%d hanging", l.Hanging)}
-	if l.Broken > l.Reset+l.Hanging {
+	if l.Broken > l.Reset+l.Hanging { // an old probe has reported only the sum
 		others = []string{fmt.Sprintf("%d broken", l.Broken)}
 	}
 	if l.Ended > 0 {

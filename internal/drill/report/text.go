@@ -132,14 +132,14 @@ func (p *page) states(when string, states []State) {
 	if len(states) == 0 {
 		p.add("  "+when, summaryIndent, "unknown")
 	}
-	for _, s := range agreed(states) {
+	for _, s := range mergeEqualStates(states) {
 		texts := append([]string{s.Verdict}, s.Problems...)
 		p.add("  "+when, summaryIndent, s.Node+": "+strings.Join(texts, " "))
 	}
 }
 
-// agreed merges equal states of several nodes.
-func agreed(states []State) []State {
+// mergeEqualStates merges equal states of several nodes.
+func mergeEqualStates(states []State) []State {
 	var all []State
 	for _, s := range states {
 		i := slices.IndexFunc(all, func(other State) bool {
@@ -290,14 +290,14 @@ func moment(t time.Time) string { return t.Local().Format("2 Jan 2006, 15:04:05 
 type Row struct {
 	Offset string // from the fault, in milliseconds
 	Moment
-	times int
+	times int // how many equal events the row stands for
 }
 
 // rows returns the timeline with offsets from the fault. Repeated adverts and announcements between two other events
 // are merged into one row.
 func (r Report) rows() []Row {
 	var rows []Row
-	repeats := make(map[Moment]int) // index of rows
+	repeats := make(map[Moment]int) // the index in rows of each event that can still repeat, without its time
 	for _, m := range r.Timeline {
 		at := offset(m.At.Sub(r.origin()))
 		timeless := m

@@ -37,8 +37,8 @@ type Router struct {
 	IPv6 bool
 }
 
-// advertisement is the type of neighbour advertisements in ICMPv6.
-const advertisement = 136
+// typeNeighbourAdvert is the type of neighbour advertisements in ICMPv6.
+const typeNeighbourAdvert = 136
 
 // Sizes and offsets in an ARP packet for IPv4 (RFC 826).
 const (
@@ -63,40 +63,40 @@ const (
 	vrrpPriorityAt = 2
 )
 
-// ear converts packets to moments.
-type ear struct {
+// recorder converts packets to moments.
+type recorder struct {
 	Segment
-	masters map[Router]string // the sender of the latest advert
-	resigns map[Router]bool   // whether that master has resigned
-	ousted  map[Router]bool   // whether a different master replaced this node
-	macs    map[[6]byte]string
-	moments []report.Moment
+	masters  map[Router]string  // the sender of the latest advert
+	resigned map[Router]bool    // whether that master has resigned
+	ousted   map[Router]bool    // whether a different master replaced this node
+	macs     map[[6]byte]string // the director that sent adverts from each MAC address
+	moments  []report.Moment
 }
 
-func newEar(s Segment) *ear {
-	return &ear{
-		Segment: s,
-		masters: make(map[Router]string),
-		resigns: make(map[Router]bool),
-		ousted:  make(map[Router]bool),
-		macs:    make(map[[6]byte]string),
+func newRecorder(s Segment) *recorder {
+	return &recorder{
+		Segment:  s,
+		masters:  make(map[Router]string),
+		resigned: make(map[Router]bool),
+		ousted:   make(map[Router]bool),
+		macs:     make(map[[6]byte]string),
 	}
 }
 
-// hear processes a packet without its Ethernet header. mac is the address of the sender. The parameter ours is true if
-// this machine sent the packet.
-func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, packet []byte) {
+// handlePacket processes a packet without its Ethernet header. mac is the address of the sender. The parameter ours is
+// true if this machine sent the packet.
+func (e *recorder) handlePacket(at time.Time, protocol uint16, mac [6]byte, ours bool, packet []byte) {
 	p, isIP := rawip.Parse(packet)
 	payload := p.Payload
-	isAdvertisement := len(payload) >= advertisementSize && payload[0] == advertisement
+	isAdvertisement := len(payload) >= advertisementSize && payload[0] == typeNeighbourAdvert
 	switch {
 	case protocol == rawip.EtherARP && len(packet) >= arpSize:
 		sender := netip.AddrFrom4([4]byte(packet[arpSenderAt:]))
 		target := netip.AddrFrom4([4]byte(packet[arpTargetAt:]))
 		if sender == target {
-			e.announced(at, e.sender(mac, ours), sender, "ARP")
+			e.addAnnouncement(at, e.sender(mac, ours), sender, "ARP")
 		}
-	case !isIP:
+	case !isIP: // nothing to record
 	case p.Protocol == vrrp.Protocol && len(payload) >= vrrpHeaderSize:
 		e.advert(at, p.Source, mac, ours, payload)
 	case p.Protocol == rawip.ICMPv6 && isAdvertisement:
@@ -104,21 +104,22 @@ func (e *ear) hear(at time.Time, protocol uint16, mac [6]byte, ours bool, packet
 		flags := binary.BigEndian.Uint32(payload[advertisementFlagsAt:])
 		if flags&solicited == 0 {
 			target := netip.AddrFrom16([16]byte(payload[advertisementTargetAt:]))
-			e.announced(at, e.sender(mac, ours), target, "neighbour discovery")
+			e.addAnnouncement(at, e.sender(mac, ours), target, "neighbour discovery")
 		}
 	}
 }
 
 // sender returns the name of the director that uses a MAC address. If no advert came from that address, it returns the
 // address itself.
-func (e *ear) sender(mac [6]byte, ours bool) string {
+func (e *recorder) sender(mac [6]byte, ours bool) string {
 	if ours {
 		return e.Node
 	}
 	return cmp.Or(e.macs[mac], net.HardwareAddr(mac[:]).String())
 }
 
-func (e *ear) announced(at time.Time, node string, address netip.Addr, how string) {
+// addAnnouncement records the announcement of an address, if that is a virtual address.
+func (e *recorder) addAnnouncement(at time.Time, node string, address netip.Addr, how string) {
 	if e.Addresses[address] {
 		e.add(report.Moment{
 			At:      at,
@@ -131,7 +132,7 @@ func (e *ear) announced(at time.Time, node string, address netip.Addr, how strin
 }
 
 // advert processes a VRRP packet. It does not validate the packet, which is only used for the timeline.
-func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, packet []byte) {
+func (e *recorder) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, packet []byte) {
 	router := Router{VRID: packet[vrrpVRIDAt], IPv6: source.Is6()}
 	name := e.Routers[router]
 	if name == "" || packet[0]&vrrpTypeMask != vrrpTypeAdvert {
@@ -156,24 +157,25 @@ func (e *ear) advert(at time.Time, source netip.Addr, mac [6]byte, ours bool, pa
 	e.add(advert)
 
 	before := e.masters[router]
-	resigned := e.resigns[router]
-	e.resigns[router] = priority == 0
+	resigned := e.resigned[router]
+	e.resigned[router] = priority == 0
 	if before == node || priority == 0 {
 		return
 	}
 	e.masters[router] = node
 	// The journal records the exact roles of this node, unless the fault stopped the node.
 	if !ours || e.ousted[router] {
-		e.role(at, node, name, "master")
+		e.addRole(at, node, name, "master")
 	}
 	e.ousted[router] = before == e.Node && !resigned
 	inJournal := before == e.Node && !e.ousted[router]
 	if before != "" && !inJournal {
-		e.role(at, before, name, "not master")
+		e.addRole(at, before, name, "not master")
 	}
 }
 
-func (e *ear) role(at time.Time, node, router, to string) {
+// addRole records that a node became master of a router, or stopped being master.
+func (e *recorder) addRole(at time.Time, node, router, to string) {
 	text := fmt.Sprintf("This node advertises itself as master of %s.", router)
 	if to != "master" {
 		text = fmt.Sprintf("Another node advertises itself as master of %s.", router)
@@ -181,11 +183,12 @@ func (e *ear) role(at time.Time, node, router, to string) {
 	e.add(report.Moment{At: at, Node: node, Kind: report.Role, Subject: router, To: to, Text: text})
 }
 
-// most is the maximum number of moments. The longest drill has fewer adverts, unless their interval is below 100 ms.
-const most = 20_000
+// maxMoments is the maximum number of moments. The longest drill has fewer adverts, unless their interval is below
+// 100 ms.
+const maxMoments = 20_000
 
-func (e *ear) add(m report.Moment) {
-	if len(e.moments) < most {
+func (e *recorder) add(m report.Moment) {
+	if len(e.moments) < maxMoments {
 		e.moments = append(e.moments, m)
 	}
 }
@@ -198,9 +201,9 @@ func Segments(s api.Status) []Segment {
 			nodes[address.Unmap().WithZone("")] = d.Node
 		}
 	}
-	only := ""
+	onlyOther := ""
 	if len(s.Directors) == 1 {
-		only = s.Directors[0].Node
+		onlyOther = s.Directors[0].Node
 	}
 	var all []Segment
 	for _, r := range s.Routers {
@@ -208,7 +211,7 @@ func Segments(s api.Status) []Segment {
 		if i < 0 {
 			i = len(all)
 			all = append(all, Segment{
-				Interface: r.Interface, Node: s.Node, Nodes: nodes, Other: only,
+				Interface: r.Interface, Node: s.Node, Nodes: nodes, Other: onlyOther,
 				Routers: make(map[Router]string), Addresses: make(map[netip.Addr]bool),
 			})
 		}

@@ -59,16 +59,16 @@ func gratuitous(mac [6]byte, address netip.Addr) []byte {
 }
 
 func TestEarRecordsTakeover(t *testing.T) {
-	e := newEar(segment("eth0"))
+	e := newRecorder(segment("eth0"))
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
-	e.hear(at(0), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 150))
-	e.hear(at(100), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 0))
-	e.hear(at(101), rawip.EtherIPv4, mac2, true, advert(t, lvs2, 100))
-	e.hear(at(102), rawip.EtherARP, mac2, true, gratuitous(mac2, vip))
-	e.hear(at(103), rawip.EtherARP, mac2, true, gratuitous(mac2, lvs2)) // not a virtual address
-	e.hear(at(500), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 150))
-	e.hear(at(501), rawip.EtherARP, mac1, false, gratuitous(mac1, vip))
-	e.hear(at(600), rawip.EtherIPv4, mac2, true, advert(t, lvs2, 200))
+	e.handlePacket(at(0), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 150))
+	e.handlePacket(at(100), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 0))
+	e.handlePacket(at(101), rawip.EtherIPv4, mac2, true, advert(t, lvs2, 100))
+	e.handlePacket(at(102), rawip.EtherARP, mac2, true, gratuitous(mac2, vip))
+	e.handlePacket(at(103), rawip.EtherARP, mac2, true, gratuitous(mac2, lvs2)) // not a virtual address
+	e.handlePacket(at(500), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 150))
+	e.handlePacket(at(501), rawip.EtherARP, mac1, false, gratuitous(mac1, vip))
+	e.handlePacket(at(600), rawip.EtherIPv4, mac2, true, advert(t, lvs2, 200))
 	want := []report.Moment{
 		{At: at(0), Node: "lvs1", Kind: report.Advert},
 		{At: at(0), Node: "lvs1", Kind: report.Role, To: "master"},
@@ -96,17 +96,17 @@ func TestEarRecordsTakeover(t *testing.T) {
 }
 
 func TestEarRecordsIPv6Announcement(t *testing.T) {
-	e := newEar(segment("eth0"))
+	e := newRecorder(segment("eth0"))
 	b := make([]byte, 72)
 	b[0] = 0x60 // version
 	b[5] = 24   // payload length
 	b[6] = rawip.ICMPv6
-	b[40] = advertisement
+	b[40] = typeNeighbourAdvert
 	b[44] = 0xa0 // router, override
 	copy(b[48:], vip6.AsSlice())
-	e.hear(begin, rawip.EtherIPv6, mac1, false, b)
+	e.handlePacket(begin, rawip.EtherIPv6, mac1, false, b)
 	b[44] |= 0x40 // a solicited answer
-	e.hear(begin, rawip.EtherIPv6, mac1, false, b)
+	e.handlePacket(begin, rawip.EtherIPv6, mac1, false, b)
 	if len(e.moments) != 1 || e.moments[0].Kind != report.Announcement || e.moments[0].Node != "02:00:00:00:00:01" {
 		t.Errorf("heard %+v, want one announcement by a MAC address", e.moments)
 	}
@@ -117,6 +117,6 @@ func FuzzHear(f *testing.F) {
 	f.Add(uint16(rawip.EtherIPv4), []byte{0x4f, 0, 0, 0, 0, 0, 0, 0, 0, vrrp.Protocol, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
 	f.Add(uint16(rawip.EtherIPv6), make([]byte, 48))
 	f.Fuzz(func(_ *testing.T, protocol uint16, b []byte) {
-		newEar(segment("eth0")).hear(begin, protocol, mac1, false, b)
+		newRecorder(segment("eth0")).handlePacket(begin, protocol, mac1, false, b)
 	})
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// wait is the longest wait for a packet, so that listen notices the end of its context.
-const wait = 50 * time.Millisecond
+// receiveTimeout is the longest wait for a packet, so that listen notices the end of its context.
+const receiveTimeout = 50 * time.Millisecond
 
 // captureSize is how many bytes of a packet are captured.
 const captureSize = 256
@@ -63,7 +63,7 @@ func open(name string) (int, error) {
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
-	timeout := unix.NsecToTimeval(int64(wait))
+	timeout := unix.NsecToTimeval(int64(receiveTimeout))
 	address := unix.SockaddrLinklayer{Protocol: swapNetworkOrder(unix.ETH_P_ALL), Ifindex: ifi.Index}
 	err = cmp.Or( // the first error
 		rawip.Filter(fd, filter),
@@ -103,7 +103,7 @@ var filter = []bpf.Instruction{
 
 // listen captures the packets of a segment until ctx ends.
 func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
-	e := newEar(s)
+	e := newRecorder(s)
 	packet := make([]byte, captureSize)
 	control := make([]byte, 128)
 	for {
@@ -125,7 +125,7 @@ func listen(ctx context.Context, fd int, s Segment) ([]report.Moment, error) {
 		outgoing := sender.Pkttype == unix.PACKET_OUTGOING
 		at := arrival(control[:controlLength])
 		mac := [6]byte(sender.Addr[:6])
-		e.hear(at, protocol, mac, outgoing, packet[:n])
+		e.handlePacket(at, protocol, mac, outgoing, packet[:n])
 	}
 }
 
