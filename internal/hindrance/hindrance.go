@@ -51,7 +51,7 @@ const (
 // Hindrance is one cause. The zero value means that there is none.
 type Hindrance struct {
 	Kind     Kind  `json:"kind"`
-	Subjects Names `json:"of,omitzero"`
+	Subjects Names `json:"of,omitzero"` // the things that it concerns; the comment of each kind says which
 	// Detail describes the cause for people, where the kind and the subjects are not enough.
 	Detail string `json:"-"`
 }

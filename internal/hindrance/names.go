@@ -14,7 +14,7 @@ const maxName = 150
 // Names is an immutable list of printable names. Unlike a slice, it can be compared with ==, and so can the states and
 // messages that contain it. In JSON it is an array.
 type Names struct {
-	lines string
+	lines string // the names, separated by newlines
 }
 
 // NamesOf returns a list of the names that are not empty.

@@ -54,6 +54,7 @@ func groupAlike(routers []Router) []Alike {
 	slices.SortFunc(sorted, func(a, b *Router) int { return cmp.Compare(a.Name, b.Name) })
 	var all []Alike
 	for i, r := range sorted {
+		// Alike contains a slice and cannot be compared, so compare members without a name.
 		state := alikeOf(*r).router("")
 		at := slices.IndexFunc(all, func(a Alike) bool { return a.router("") == state })
 		if at < 0 {

@@ -32,8 +32,8 @@ func ParseBeacon(payload []byte) (b Beacon, ok bool) {
 	return b, err == nil
 }
 
-// detour is a beacon that waits to be sent.
-type detour struct {
+// pendingBeacon is a beacon that waits to be sent.
+type pendingBeacon struct {
 	Beacon
 	ifname string
 	to     netip.Addr

@@ -16,14 +16,17 @@ import (
 
 // send sends a beacon through the default gateway of its interface. It does nothing if there is no gateway, or if the
 // gateway is cut off.
-func (d detour) send() error {
+func (d pendingBeacon) send() error {
 	farAway := net.IPv4(1, 0, 0, 0) // only to look up the route
 	routes, err := netlink.RouteGetWithOptions(farAway, &netlink.RouteGetOptions{Oif: d.ifname})
-	if err != nil || len(routes) == 0 {
+	if err != nil {
 		return err
 	}
+	if len(routes) == 0 {
+		return nil
+	}
 	gateway := routes[0].Gw.To4()
-	if gateway == nil || cutOff(routes[0]) {
+	if gateway == nil || gatewayUnreachable(routes[0]) {
 		return nil
 	}
 
@@ -42,7 +45,8 @@ func (d detour) send() error {
 	)
 	payload := d.Encode()
 	length := uint16(udpHeaderSize + len(payload))
-	udp, _ := binary.Append(nil, binary.BigEndian, []uint16{Port, Port, length, noChecksum})
+	header := []uint16{Port, Port, length, noChecksum} // begins with the source and destination ports
+	udp, _ := binary.Append(nil, binary.BigEndian, header)
 	// The kernel fills in the source, and uses the address given to Sendto as the next hop, whatever the packet's
 	// destination is.
 	packet := rawip.Packet{
@@ -62,10 +66,10 @@ const (
 	ndmStateAt   = 8
 )
 
-// cutOff reports whether the link of a route has no carrier, or its gateway has stopped answering. Beacons would make
-// the kernel try to resolve that gateway's address continuously. When the link returns, the answers to clients would
-// then wait for the kernel's next ARP request, up to a second.
-func cutOff(r netlink.Route) bool {
+// gatewayUnreachable reports whether the link of a route has no carrier, or its gateway has stopped answering. Beacons
+// would make the kernel try to resolve that gateway's address continuously. When the link returns, the answers to
+// clients would then wait for the kernel's next ARP request, up to a second.
+func gatewayUnreachable(r netlink.Route) bool {
 	link, err := netlink.LinkByIndex(r.LinkIndex)
 	noCarrier := err == nil && link.Attrs().RawFlags&unix.IFF_RUNNING == 0
 	if noCarrier {

@@ -40,7 +40,7 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 					must(t, netlink.NeighSet(&netlink.Neigh{LinkIndex: eth0.Index, IP: gateway, State: test.before}))
 				}
 
-				must(t, detour{Beacon{Node: "lvs1"}, "eth0", netip.MustParseAddr("192.0.2.12")}.send())
+				must(t, pendingBeacon{Beacon{Node: "lvs1"}, "eth0", netip.MustParseAddr("192.0.2.12")}.send())
 
 				neighbours, err := netlink.NeighList(eth0.Index, netlink.FAMILY_V4)
 				must(t, err)

@@ -25,8 +25,8 @@ const (
 
 // Book holds the latest messages of the other directors. It is pure, and not safe for concurrent use.
 type Book struct {
-	self  string // the run of this director, whose messages are ignored
-	peers map[string]*entry
+	self  string            // the run of this director, whose messages are ignored
+	peers map[string]*entry // by run
 	// latest is the last valid datagram, and its content. A page arrives again each second, and on each link.
 	latest struct {
 		payload string
@@ -37,18 +37,23 @@ type Book struct {
 	Expects func(node string, from netip.Addr) bool
 }
 
+// entry is what the book knows about one run of another director.
 type entry struct {
 	node     string
-	expected bool
-	since    time.Time // of the first datagram
-	peer     Peer      // peer.At is zero before the first complete message
-	heard    time.Time // of the last datagram
-	resumed  time.Time // of the first datagram after a silence
-	onLink   time.Time // of the last datagram on peer.Interface
-	seq      uint64    // of the incomplete message
-	began    time.Time // of its first page
-	pages    []*Message
-	links    map[string]time.Time // of the last datagram on each interface
+	expected bool // what Book.Expects returned for the first datagram
+	peer     Peer // the last complete message; peer.At is zero before the first one
+
+	// These are the arrival times of datagrams.
+	since   time.Time            // the first one
+	heard   time.Time            // the last one
+	resumed time.Time            // the first one after a silence
+	onLink  time.Time            // the last one on peer.Interface
+	links   map[string]time.Time // the last one on each interface
+
+	// These fields hold the message that is being assembled.
+	seq   uint64     // its sequence number
+	began time.Time  // when its first page arrived
+	pages []*Message // by page number; an element is nil until that page arrives
 }
 
 // Peer is the last complete message of another director.
@@ -56,9 +61,10 @@ type Peer struct {
 	Message
 	From      netip.Addr
 	Interface string
-	At        time.Time // of its arrival
-	Since     time.Time // of the first datagram of this run
-	Last      time.Time // of the last datagram of this message; the sender repeats one page while nothing changes
+	At        time.Time // when the message was complete
+	Since     time.Time // when the first datagram of this run arrived
+	// Last is when the last datagram of this message arrived. The sender repeats one page while nothing changes.
+	Last time.Time
 	// Lost lists the interfaces on which the director was heard before, but no longer is, although it is heard on others.
 	Lost []string
 }
@@ -103,15 +109,17 @@ func (b *Book) Hear(now time.Time, d Datagram) bool {
 
 // decode reads a datagram, unless it repeats the last one.
 func (b *Book) decode(payload []byte) (page, error) {
-	if len(payload) == 0 || string(payload) != b.latest.payload {
-		p, err := decode(payload)
-		if err != nil {
-			return page{}, err
-		}
-		b.latest.payload = string(payload)
-		b.latest.page = p
+	repeated := len(payload) > 0 && string(payload) == b.latest.payload
+	if repeated {
+		return b.latest.page, nil
 	}
-	return b.latest.page, nil
+	p, err := decode(payload)
+	if err != nil {
+		return page{}, err
+	}
+	b.latest.payload = string(payload)
+	b.latest.page = p
+	return p, nil
 }
 
 // add adds a page to the message of a director. It reports whether the message is now complete. A page arrives again
@@ -161,7 +169,7 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 	} else {
 		e.onLink = now
 	}
-	e.peer = Peer{Message: joined(e.pages), From: d.From, Interface: d.Interface, At: now, Since: e.since, Last: now}
+	e.peer = Peer{Message: joinPages(e.pages), From: d.From, Interface: d.Interface, At: now, Since: e.since, Last: now}
 	e.pages = nil
 	return true
 }
@@ -185,7 +193,8 @@ func (e *entry) lost(now time.Time) (all []string) {
 // node has too many runs, or else the oldest unexpected entry. It returns false if the book is full and no entry can be
 // removed.
 func (b *Book) makeRoom(now time.Time, e *entry) bool {
-	var oldest, namesake string // runs
+	var oldestRemovable string // the removable run that was heard longest ago; empty if there is none
+	var oldestOfNode string    // the run of the same node that was heard longest ago
 	olderThan := func(other *entry, run string) bool {
 		return run == "" || other.heard.Before(b.peers[run].heard)
 	}
@@ -193,30 +202,30 @@ func (b *Book) makeRoom(now time.Time, e *entry) bool {
 	for run, other := range b.peers {
 		if other.node == e.node {
 			runs++
-			if olderThan(other, namesake) {
-				namesake = run
+			if olderThan(other, oldestOfNode) {
+				oldestOfNode = run
 			}
 		}
 		silent := now.Sub(other.heard) > Silence
 		removable := !other.expected && (e.expected || silent)
-		if removable && olderThan(other, oldest) {
-			oldest = run
+		if removable && olderThan(other, oldestRemovable) {
+			oldestRemovable = run
 		}
 	}
 	switch {
 	case runs >= maxRuns:
-		delete(b.peers, namesake)
+		delete(b.peers, oldestOfNode)
 	case len(b.peers) < maxPeers: // there is room
-	case oldest == "":
+	case oldestRemovable == "":
 		return false
 	default:
-		delete(b.peers, oldest)
+		delete(b.peers, oldestRemovable)
 	}
 	return true
 }
 
-// joined returns the message that consists of pages. It does not change them.
-func joined(pages []*Message) Message {
+// joinPages returns the message that consists of pages. It does not change them.
+func joinPages(pages []*Message) Message {
 	m := *pages[0]
 	m.MoreUnserved = nil
 	m.Unchecked = nil
@@ -246,18 +255,18 @@ func joined(pages []*Message) Message {
 // forget removes directors that never sent a complete message, the previous runs of a restarted node, and directors
 // that have been silent for long. It keeps silent directors that are expected, because their absence remains a problem.
 func (b *Book) forget(now time.Time) {
-	newest := make(map[string]time.Time)
+	newest := make(map[string]time.Time) // when the latest complete message of each node arrived
 	for _, e := range b.peers {
 		if e.peer.At.After(newest[e.peer.Node]) {
 			newest[e.peer.Node] = e.peer.At
 		}
 	}
 	for run, e := range b.peers {
-		silent := now.Sub(e.heard)
+		silentFor := now.Sub(e.heard)
 		useless := e.peer.At.IsZero() || e.peer.At.Before(newest[e.peer.Node])
 		expected := b.Expects != nil && b.Expects(e.node, e.peer.From)
-		longGone := silent > forgetAfter && !expected
-		if longGone || (useless && silent > Silence) {
+		longGone := silentFor > forgetAfter && !expected
+		if longGone || (useless && silentFor > Silence) {
 			delete(b.peers, run)
 		}
 	}

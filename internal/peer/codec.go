@@ -37,7 +37,7 @@ const (
 // page.
 type page struct {
 	Version int `json:"v"`
-	Page    int `json:"page"`
+	Page    int `json:"page"` // counted from 0
 	Pages   int `json:"pages"`
 	Message
 }
@@ -90,7 +90,7 @@ func atMost[T any](list []T, n int) []T { return list[:min(len(list), n)] }
 
 // packer fills pages with entries.
 type packer struct {
-	head  Message
+	head  Message // the fields that each page repeats
 	pages []Message
 	room  int  // bytes for entries on an empty page
 	left  int  // bytes that are left on the last page
@@ -122,7 +122,8 @@ func size(v any) int {
 	return len(data)
 }
 
-// put adds entries to the last page, and to new pages if it is full.
+// put adds entries to the last page, and to new pages if it is full. The function list selects the field of a page
+// that gets the entries.
 func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	for _, entry := range entries {
 		if p.full {
@@ -142,7 +143,8 @@ func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
 	}
 }
 
-// decode reads one datagram. It rejects values beyond the limits of a message, but no text: it makes texts printable.
+// decode reads one datagram. It rejects values beyond the limits of a message. It never rejects a text, but makes it
+// printable.
 func decode(data []byte) (page, error) {
 	var p page
 	if err := json.Unmarshal(data, &p); err != nil {
@@ -177,10 +179,10 @@ func decode(data []byte) (page, error) {
 	p.limitDurations()
 	p.Message = printable(p.Message)
 	for i, r := range p.Routers {
-		p.Routers[i] = translate(r)
+		p.Routers[i] = fillHindrances(r)
 	}
-	for i, a := range p.Alike {
-		member := translate(a.router(""))
+	for i, a := range p.Alike { // a group is translated like one of its members
+		member := fillHindrances(a.router(""))
 		p.Alike[i] = alikeOf(member)
 		p.Alike[i].Of = a.Of
 	}

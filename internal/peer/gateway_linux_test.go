@@ -31,7 +31,8 @@ func TestOnlyAFailedGatewayCutsARouteOff(t *testing.T) {
 			testenv.Must(t, netlink.NeighSet(entry))
 		}
 		for address, state := range states {
-			if got := cutOff(netlink.Route{LinkIndex: index, Gw: net.ParseIP(address)}); got != (state == netlink.NUD_FAILED) {
+			route := netlink.Route{LinkIndex: index, Gw: net.ParseIP(address)}
+			if got := gatewayUnreachable(route); got != (state == netlink.NUD_FAILED) {
 				t.Errorf("cut off = %v for a gateway in state %d", got, state)
 			}
 		}

@@ -36,28 +36,31 @@ var oldEndings = map[hindrance.Kind]struct{ one, several string }{
 }
 
 var (
+	// oldUnit matches the name of a unit, and what happened to it.
 	oldUnit = lazyregexp.New(`([^\s(]+\.[a-z]+) (was stopped|has failed|ended|did not start)`)
 	// oldHost matches the subject of what a host lacks.
 	oldHost = lazyregexp.New(`^(\S+) (?:does not exist|has no carrier)$|^cannot add ([^\s/]+)/\d+: | service ([^\s:]+)|` +
 		`^the kernel has no (ip_vs)$`)
+	// oldTracker matches the name of the first tracker that is down, or whose file contains a negative number.
 	oldTracker = lazyregexp.New(`^(.+?) (?:down|contains -\d+)(?:, |$)`)
 )
 
-// Hindered returns the router with its hindrances, in the forms that all releases read. The argument examined is true
-// if the sender has looked for all that its host may lack.
+// Hindered returns the router with its hindrances, in the forms that all releases read. The arguments bar and lack
+// are described at the fields Bar and Lack. The argument examined is true if the sender has checked its host for
+// everything that could be missing.
 func (r Router) Hindered(bar, lack hindrance.Hindrance, examined bool) Router {
 	r.BarText = safetext.Line(oldText(bar), MaxReason)
 	r.LackText = safetext.Line(oldText(lack), MaxReason)
-	r.Bar = brief(bar, r.BarText)
-	r.Lack = brief(lack, r.LackText)
+	r.Bar = asReceived(bar, r.BarText)
+	r.Lack = asReceived(lack, r.LackText)
 	if examined && !lack.Exists() {
 		r.LackText = oldNothing
 	}
 	return r
 }
 
-// brief returns a hindrance as the receiver gets it.
-func brief(h hindrance.Hindrance, text string) hindrance.Hindrance {
+// asReceived returns a hindrance as the receiver gets it.
+func asReceived(h hindrance.Hindrance, text string) hindrance.Hindrance {
 	return hindrance.Hindrance{Kind: h.Kind, Subjects: h.Subjects.Within(MaxReason), Detail: text}
 }
 
@@ -67,11 +70,11 @@ func oldText(h hindrance.Hindrance) string {
 		return words
 	}
 	names := h.Subjects.All()
-	endings, servers := oldEndings[h.Kind]
+	endings, aboutServers := oldEndings[h.Kind]
 	switch {
-	case servers && len(names) == 1:
+	case aboutServers && len(names) == 1:
 		return names[0] + endings.one
-	case servers:
+	case aboutServers:
 		return strings.Join(names, " and ") + endings.several
 	case h.Kind == hindrance.Starting && len(names) == 0:
 		return oldWaiting
@@ -83,9 +86,9 @@ func oldText(h hindrance.Hindrance) string {
 	return h.String()
 }
 
-// translate returns a received router with its hindrances. If their kinds are missing, or are those of a later release,
-// it derives them from the texts. No other code reads these texts.
-func translate(r Router) Router {
+// fillHindrances returns a received router with its hindrances. If their kinds are missing, or are those of a later
+// release, it derives them from the texts. No other code reads these texts.
+func fillHindrances(r Router) Router {
 	if !r.Bar.Bars() && !r.Bar.Is(hindrance.LastResort) {
 		r.Bar = oldBar(r.BarText, r.State)
 	}

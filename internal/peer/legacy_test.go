@@ -41,7 +41,7 @@ func TestTextsOfEarlierReleases(t *testing.T) {
 		{"backup", "", "the last start failed (a.service did not start: no)", of(hindrance.FailedBefore, "a.service")},
 		{"backup", "", "the last attempt to take 203.0.113.10 failed (403)", of(hindrance.FailedBefore)},
 	} {
-		got := translate(Router{State: test.state, BarText: test.why, LackText: test.lacks})
+		got := fillHindrances(Router{State: test.state, BarText: test.why, LackText: test.lacks})
 		if read := cmp.Or(got.Bar, got.Lack).Described(""); read != test.want {
 			t.Errorf("%q, %q: %#v, want %#v", test.why, test.lacks, read, test.want)
 		}
@@ -55,7 +55,7 @@ func TestKindOutweighsText(t *testing.T) {
 	bar := hindrance.Of(hindrance.Tracker, "a")
 	lack := hindrance.Of(hindrance.UnitFailed, "a.service")
 	for _, text := range []string{"", oldNothing, oldStopped, oldNotLeader, "b is down", "b.service was stopped"} {
-		got := translate(Router{Bar: bar, BarText: text, Lack: lack, LackText: text})
+		got := fillHindrances(Router{Bar: bar, BarText: text, Lack: lack, LackText: text})
 		if got.Bar != bar.Described(text) || got.Lack != lack.Described(text) {
 			t.Errorf("with the text %q, read as %#v", text, got)
 		}
@@ -64,7 +64,7 @@ func TestKindOutweighsText(t *testing.T) {
 
 func TestKindOfALaterReleaseStillHinders(t *testing.T) {
 	future := hindrance.Of("future").Described("something new")
-	got := translate(Router{State: "init"}.Hindered(future, future, true))
+	got := fillHindrances(Router{State: "init"}.Hindered(future, future, true))
 	if !got.Bar.Bars() || !got.Lack.Harms() || got.Lack.String() != "something new" {
 		t.Errorf("read as %#v", got)
 	}

@@ -31,6 +31,7 @@ type Message struct {
 	// Alike groups virtual routers with the same state. If Routers does not fit into the message, the groups stand in
 	// for some of its entries.
 	Alike []Alike `json:"alike,omitempty"`
+	// Heard lists the announcements of virtual addresses that the sender received from other hosts.
 	Heard []Heard `json:"heard,omitempty"`
 	// Lingers has an entry for each virtual address that has a linger on the sender.
 	Lingers []Linger `json:"lingers,omitempty"`
@@ -57,8 +58,8 @@ type Message struct {
 	// Unchecked lists the names of services whose real servers have too few verdicts yet. Releases up to 0.4.0 omit it.
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Keys holds a proof for each advert-signing key in the sender's key file, at most MaxKeys. Signs is the proof of
-	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. Only a node that
-	// has the key can make its proof.
+	// the key that the sender signs with. Both fields are empty if the sender does not sign adverts. A proof is a
+	// fingerprint that is derived from the key and the node's name, so only a node that has the key can make it.
 	Keys  []string `json:"keys,omitempty"`
 	Signs string   `json:"signs,omitempty"`
 	// Orders are the overrides of real servers by operators.
@@ -79,7 +80,7 @@ type Message struct {
 // Equal reports whether two messages are equal.
 func (m *Message) Equal(n *Message) bool {
 	a, b := *m, *n
-	// Reflection is slow for a thousand of each.
+	// These two lists can have a thousand entries each, for which reflection is slow. Compare them separately.
 	a.Routers = nil
 	a.Heard = nil
 	b.Routers = nil

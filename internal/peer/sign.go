@@ -42,7 +42,7 @@ const (
 // tag identifies a run of a director.
 type tag [tagSize]byte
 
-// Proof is what the signature of a datagram shows.
+// Proof is the result of verifying the signature of a datagram.
 type Proof uint8
 
 // The proofs.
@@ -55,21 +55,21 @@ const (
 // Signer signs the datagrams of a director, and verifies those of the others. It is pure, and not safe for
 // concurrent use.
 type Signer struct {
-	self   tag
-	number uint64 // the highest one sent or heard
-	heard  map[tag]sending
+	self   tag           // of this director's run
+	number uint64        // the highest sequence number sent or heard
+	heard  map[tag]batch // the latest batch of each other run
 }
 
-// sending describes the latest batch of datagrams from another director.
-type sending struct {
+// batch describes the latest batch of datagrams from another director.
+type batch struct {
 	number uint64
-	at     time.Time
+	at     time.Time // when its first datagram arrived
 }
 
 // NewSigner returns the signer of the director with this run.
 func NewSigner(run string) *Signer {
 	sum := sha256.Sum256([]byte(run))
-	return &Signer{self: tag(sum[:]), heard: make(map[tag]sending)}
+	return &Signer{self: tag(sum[:]), heard: make(map[tag]batch)}
 }
 
 // Sign returns signed copies of datagrams that are sent together.
@@ -119,9 +119,11 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 
 	heardUs := slices.ContainsFunc(tags[1:], func(t []byte) bool { return bytes.Equal(t, s.self[:]) })
 	if !heardUs {
-		return unsigned, Unproven, number > last.number
+		newBatch := number > last.number
+		return unsigned, Unproven, newBatch
 	}
-	return unsigned, Live, now.Sub(last.at) > Silence
+	wasSilent := now.Sub(last.at) > Silence
+	return unsigned, Live, wasSilent
 }
 
 // record stores the latest number of a run, and reports whether the given number is current. Datagrams that are sent
@@ -130,7 +132,7 @@ func (s *Signer) record(now time.Time, run tag, number uint64) bool {
 	if last := s.heard[run]; number <= last.number {
 		return number == last.number && now.Sub(last.at) < Every
 	}
-	s.heard[run] = sending{number, now}
+	s.heard[run] = batch{number: number, at: now}
 	s.number = max(s.number, number)
 	if len(s.heard) > maxSigners {
 		byNumber := func(a, b tag) int { return cmp.Compare(s.heard[a].number, s.heard[b].number) }
@@ -153,6 +155,7 @@ func cutSignature(datagram []byte) (signature, unsigned []byte) {
 	return signature, append([]byte("{"), rest...)
 }
 
+// mac returns the truncated HMAC of a datagram. The parameter head is the rest of the signature.
 func mac(key, head, datagram []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	length := binary.BigEndian.AppendUint16(nil, uint16(len(head)))

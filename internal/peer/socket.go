@@ -105,7 +105,7 @@ func (s *socket) sendWatched(p Path, datagrams [][]byte) error {
 
 // sendToPeers sends datagrams to every peer except this host. The source is this host's own address in p.Peers.
 func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
-	own, err := listed(&s.ifi, p.Peers)
+	own, err := ownAddressIn(&s.ifi, p.Peers)
 	errs := []error{err}
 	for _, peer := range p.Peers {
 		if peer == own {
@@ -120,8 +120,8 @@ func (s *socket) sendToPeers(p Path, datagrams [][]byte) error {
 	return errors.Join(errs...)
 }
 
-// listed returns the interface's own address from the list of peers, or the zero Addr if the list contains none.
-func listed(ifi *net.Interface, peers []netip.Addr) (netip.Addr, error) {
+// ownAddressIn returns the interface's own address from the list of peers, or the zero Addr if the list contains none.
+func ownAddressIn(ifi *net.Interface, peers []netip.Addr) (netip.Addr, error) {
 	all, err := nldump.Addresses(ifi.Index)
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("reading the addresses of %s: %w", ifi.Name, err)
@@ -174,7 +174,7 @@ type link struct {
 	ipv6   bool
 }
 
-func (p Path) link() link { return link{p.Interface, p.IPv6} }
+func (p Path) link() link { return link{ifname: p.Interface, ipv6: p.IPv6} }
 
 // sockets holds the open sockets. It belongs to one goroutine. Each socket has another goroutine that receives.
 type sockets struct {
@@ -209,7 +209,7 @@ func (r *sockets) of(ctx context.Context, p Path) (*socket, error) {
 func (r *sockets) closeStale(paths []Path) {
 	for l, s := range r.open {
 		used := slices.ContainsFunc(paths, func(p Path) bool { return p.link() == l })
-		if !used || !s.current() {
+		if !used || !s.interfaceUnchanged() {
 			_ = s.conn.Close()
 			delete(r.open, l)
 		}

@@ -16,9 +16,9 @@ func bindTo(c syscall.RawConn, ifname string) error {
 	return err
 }
 
-// current reports whether the name of the socket's interface still belongs to that interface. It is called for each
-// message, so it does not list all interfaces: with vmac there is one for each virtual router.
-func (s *socket) current() (same bool) {
+// interfaceUnchanged reports whether the name of the socket's interface still belongs to that interface. It is called
+// for each message, so it does not list all interfaces: with vmac there is one for each virtual router.
+func (s *socket) interfaceUnchanged() (same bool) {
 	request, err := unix.NewIfreq(s.ifi.Name)
 	if err != nil {
 		return false

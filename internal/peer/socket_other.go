@@ -10,6 +10,6 @@ import (
 // bindTo works only on Linux.
 func bindTo(syscall.RawConn, string) error { return errors.ErrUnsupported }
 
-func (detour) send() error { return errors.ErrUnsupported }
+func (pendingBeacon) send() error { return errors.ErrUnsupported }
 
-func (*socket) current() bool { return false }
+func (*socket) interfaceUnchanged() bool { return false }

@@ -16,12 +16,13 @@ import (
 // UDP is a Link with a UDP socket for each interface and address family.
 type UDP struct {
 	log  *slog.Logger
-	wake chan struct{}
-	last atomic.Pointer[outgoing] // of the last Send
+	wake chan struct{}            // signals Run that Send was called
+	last atomic.Pointer[outgoing] // the arguments of the last Send; nil before the first one
 	// beacons holds the beacons that wait to be sent.
-	beacons chan detour
+	beacons chan pendingBeacon
 }
 
+// outgoing is a message that waits to be sent on all paths.
 type outgoing struct {
 	paths     []Path
 	datagrams [][]byte
@@ -29,26 +30,26 @@ type outgoing struct {
 
 // NewUDP returns a link that opens its sockets when it sends.
 func NewUDP(log *slog.Logger) *UDP {
-	return &UDP{log: log, wake: make(chan struct{}, 1), beacons: make(chan detour, maxPeers)}
+	return &UDP{log: log, wake: make(chan struct{}, 1), beacons: make(chan pendingBeacon, maxPeers)}
 }
 
 // Send implements Link.
 func (u *UDP) Send(paths []Path, datagrams [][]byte) {
-	u.last.Store(&outgoing{paths, datagrams})
+	u.last.Store(&outgoing{paths: paths, datagrams: datagrams})
 	syncx.Wake(u.wake)
 }
 
 // SendBeacon implements Link.
 func (u *UDP) SendBeacon(b Beacon, ifname string, to netip.Addr) {
-	syncx.Offer(u.beacons, detour{b, ifname, to})
+	syncx.Offer(u.beacons, pendingBeacon{Beacon: b, ifname: ifname, to: to})
 }
 
 // Run implements Link. If a socket cannot be opened, Run tries again with the next message.
 func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 	r := sockets{open: map[link]*socket{}, receive: func(s *socket) { u.receive(s, sink) }}
 	defer r.receivers.Wait()
-	defer r.closeStale(nil)
-	var last retry.LastError
+	defer r.closeStale(nil) // closes all sockets
+	var lastErr retry.LastError
 	var out *outgoing
 	for {
 		select {
@@ -62,7 +63,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 		}
 		previous := out
 		out = u.last.Load()
-		if out == previous {
+		if out == previous { // nothing new to send
 			continue
 		}
 		r.closeStale(out.paths)
@@ -76,7 +77,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 				errs = append(errs, err)
 			}
 		}
-		if err := errors.Join(errs...); last.Record(err) {
+		if err := errors.Join(errs...); lastErr.Record(err) {
 			u.log.Warn("sending to the other nodes failed; retrying", "error", err)
 		}
 	}
@@ -84,7 +85,7 @@ func (u *UDP) Run(ctx context.Context, sink func(Datagram)) error {
 
 // receive reads until the socket is closed.
 func (u *UDP) receive(s *socket, sink func(Datagram)) {
-	buffer := make([]byte, pageSize+maxSignature+1)
+	buffer := make([]byte, pageSize+maxSignature+1) // a datagram that fills the extra byte is too long
 	for {
 		n, ttl, from, err := s.read(buffer)
 		if errors.Is(err, net.ErrClosed) {
@@ -117,7 +118,7 @@ type Datagram struct {
 	From      netip.Addr
 	Interface string
 	Payload   []byte
-	Watched   bool // it came on a path with that flag
+	Watched   bool // it arrived on an interface whose Path is Watched
 }
 
 // Path is a way to the other directors: the multicast group of VRRP on an interface, or the addresses of unicast

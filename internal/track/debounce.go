@@ -7,10 +7,10 @@ import "time"
 // has no delays, and its status is Unknown.
 type Debounce struct {
 	UpDelay, DownDelay time.Duration
-	status             Status
-	seen               Status // the latest state of the link
-	at                 time.Time
-	since              time.Time // of status
+	status             Status    // the filtered state
+	since              time.Time // when status last changed
+	seen               Status    // the latest unfiltered state of the link
+	seenAt             time.Time // when seen last changed
 }
 
 // See records the state of the link. Repeated states have no effect.
@@ -21,14 +21,14 @@ func (d *Debounce) See(now time.Time, up bool) {
 	}
 	if seen != d.seen {
 		d.seen = seen
-		d.at = now
+		d.seenAt = now
 	}
 	d.Advance(now)
 }
 
 // Advance applies a change of the status that is due by the given time.
 func (d *Debounce) Advance(now time.Time) {
-	if due, waits := d.Deadline(); waits && !now.Before(due) {
+	if due, pending := d.Deadline(); pending && !now.Before(due) {
 		d.status = d.seen
 		d.since = due
 	}
@@ -40,11 +40,11 @@ func (d *Debounce) Deadline() (time.Time, bool) {
 	case d.seen == d.status:
 		return time.Time{}, false
 	case d.seen == Down:
-		return d.at.Add(d.DownDelay), true
+		return d.seenAt.Add(d.DownDelay), true
 	case d.status == Unknown:
-		return d.at, true
+		return d.seenAt, true
 	}
-	return d.at.Add(d.UpDelay), true
+	return d.seenAt.Add(d.UpDelay), true
 }
 
 // Since returns the time of the last change of the status.

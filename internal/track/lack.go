@@ -23,7 +23,8 @@ import (
 // So the role does not follow an interface that appears and disappears again and again.
 const flapTime = time.Minute
 
-// Lack is something that a host lacks to serve a virtual router. The zero value means that nothing is lacking.
+// Lack is a prerequisite of a virtual router that is missing on a host, such as an interface or a kernel module. The
+// zero value means that nothing is missing.
 type Lack struct {
 	What string `json:"what"` // as in "eth1 does not exist"
 	// Subject is the interface, address, service or part of the kernel that it concerns.
@@ -48,10 +49,10 @@ func (l Lack) Hindrance() hindrance.Hindrance {
 
 // LackRecord tracks over time what a host lacks to serve a virtual router. The zero value is ready to use.
 type LackRecord struct {
-	Lack            // the current lack
-	latest   string // the last What that was not empty
-	debounce Debounce
-	ended    time.Time // when the last lack stopped counting
+	Lack               // the current lack
+	latest   string    // the last What that was not empty
+	debounce Debounce  // its status is Down while a lack counts
+	ended    time.Time // when the last lack stopped counting; zero if none has
 }
 
 // See records what a host lacks now. The argument patience is how long a lack has to last before it counts.
@@ -60,7 +61,8 @@ func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	r.Lack = found
 	r.latest = cmp.Or(found.What, r.latest)
 	r.debounce.DownDelay = patience
-	r.debounce.See(now, found.What == "")
+	healthy := found.What == ""
+	r.debounce.See(now, healthy)
 
 	after := r.debounce.Status()
 	ends := before == Down && after == Up

@@ -74,8 +74,11 @@ func readSmall(path string, limit int64) (string, error) {
 	}
 	defer func() { _ = f.Close() }()
 	text, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err == nil && int64(len(text)) > limit {
-		err = fmt.Errorf("%s: too long for a number", path)
+	if err != nil {
+		return string(text), err
 	}
-	return string(text), err
+	if int64(len(text)) > limit {
+		return string(text), fmt.Errorf("%s: too long for a number", path)
+	}
+	return string(text), nil
 }

@@ -68,10 +68,12 @@ func (s *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Tar
 	return s.search(ctx)
 }
 
+// running returns the result of a check that has found these processes.
 func running(pids []string) healthcheck.Result {
 	return healthcheck.Result{Outcome: healthcheck.Pass, Reason: ReasonRunning, Detail: "pid " + pids[len(pids)-1]}
 }
 
+// search looks through all processes until it has found enough that match.
 func (s *processCheck) search(ctx context.Context) healthcheck.Result {
 	folder, err := os.Open(s.Root)
 	if err != nil {

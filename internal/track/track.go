@@ -161,7 +161,7 @@ func (s EffectivePriority) Ineligible() vrrp.Reason {
 func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) EffectivePriority {
 	s := EffectivePriority{Eligible: true}
 	sum := int(base)
-	unsure := false
+	priorityUnknown := false // a tracker that affects the priority is not checked yet
 	var why []string
 	for _, f := range factors {
 		known := f.Status != Unknown
@@ -182,14 +182,14 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 			} else if change != 0 {
 				why = append(why, fmt.Sprintf("%s %s: %+d", f.Name, f.state(), change))
 			}
-		case f.required() || !late:
+		case f.required() || !late: // the tracker is unknown, and still worth waiting for
 			if !before.Eligible {
 				s.Eligible = false
 				s.Waiting = true
 				why = append(why, f.Name+" not checked yet")
 			}
 			if !f.required() {
-				unsure = true
+				priorityUnknown = true
 			} else if before.LastResort {
 				s.LastResort = true
 			}
@@ -211,7 +211,7 @@ func Judge(base uint8, factors []Factor, before EffectivePriority, late bool) Ef
 		s.Priority = LastResort
 	case base == Owner:
 		s.Priority = Owner
-	case unsure && hadOrdinaryPriority:
+	case priorityUnknown && hadOrdinaryPriority:
 		s.Priority = before.Priority
 	default:
 		s.Priority = Clamp(base, sum)
@@ -279,6 +279,7 @@ func (f Factor) state() string {
 // Clamp limits the sum of a base priority and weights to the priorities between LastResort and Owner.
 func Clamp(base uint8, sum int) uint8 {
 	const highest = Owner - 1
-	lowest := min(int(base), Floor)
-	return uint8(min(max(sum, lowest), highest))
+	lowest := min(int(base), Floor) // a base priority below Floor is not raised
+	priority := max(sum, lowest)
+	return uint8(min(priority, highest))
 }
