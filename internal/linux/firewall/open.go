@@ -22,9 +22,9 @@ type Path struct {
 // Blocker is a chain that drops packets on a Path, and the program that manages it.
 type Blocker struct {
 	Program             string // firewalld, ufw, nft, or one of the iptables programs
-	Family, Table, Name string
+	Family, Table, Name string // identify the chain
 	Zone                string // firewalld only: the option that selects the zone of the interface
-	drops               drops
+	drops               dropLevel
 }
 
 // Match selects packets in the language of each program. Firewalld and UFW may be empty.
@@ -52,7 +52,7 @@ func FromPort(protocol string, port uint16) Match {
 func Join(lines ...string) string {
 	var commands, comments []string
 	for _, line := range lines {
-		parts := strings.Split(line, " # ")
+		parts := strings.Split(line, " # ") // the command, and then its comments
 		commands = slicesx.Include(commands, parts[0])
 		comments = slicesx.Include(comments, parts[1:]...)
 	}
@@ -90,13 +90,13 @@ func (b Blocker) hasCommand(m Match) bool {
 	return true
 }
 
-// drops is what a chain drops.
-type drops int
+// dropLevel is how much a chain drops. A higher level is stricter.
+type dropLevel int
 
 const (
-	nothing    drops = iota
-	some             // packets that match a rule
-	everything       // all packets that no rule accepts
+	dropsNothing dropLevel = iota
+	dropsSome              // packets that match a rule
+	dropsAll               // all packets that no rule accepts
 )
 
 // commands returns the commands that make the chain accept packets.

@@ -40,6 +40,7 @@ func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
 	return commandLine(found, Adverts, toDirectors("udp"), toDirectors("tcp")), nil
 }
 
+// toDirectors matches the packets to the port on which directors talk to each other.
 func toDirectors(protocol string) Match {
 	m := ToPort(protocol, peer.Port)
 	m.UFW = fmt.Sprintf("to any port %d", peer.Port) // one rule for both protocols
@@ -48,7 +49,7 @@ func toDirectors(protocol string) Match {
 
 // ReadRules reads the rules of nftables in the network namespace of this thread.
 func ReadRules(ctx context.Context) (Rules, error) {
-	if !loaded() {
+	if !nftablesLoaded() {
 		return Rules{}, nil
 	}
 	rules, err := nft.Read(ctx, readRules)
@@ -58,8 +59,8 @@ func ReadRules(ctx context.Context) (Rules, error) {
 	return rules, nil
 }
 
-// loaded reports whether the kernel has nftables already. Reading the rules would load its module.
-func loaded() bool {
+// nftablesLoaded reports whether the kernel has nftables already. Reading the rules would load its module.
+func nftablesLoaded() bool {
 	state, err := netif.Module("nf_tables")
 	if err != nil {
 		return true
@@ -122,10 +123,12 @@ func (r Rules) blockers(p Path) []Blocker {
 
 	var all []Blocker
 	for _, c := range r.chains {
-		isHook := func(h *nftables.ChainHook) bool { return *h == *c.Hooknum }
-		passed := c.Hooknum != nil && slices.ContainsFunc(hooks, isHook)
+		if c.Hooknum == nil { // not a base chain
+			continue
+		}
+		onPath := slices.ContainsFunc(hooks, func(h *nftables.ChainHook) bool { return *h == *c.Hooknum })
 		ours := strings.HasPrefix(c.Table.Name, "haldir") // drops nothing that directors send
-		if !passed || ours || c.Table.Family == otherFamily {
+		if !onPath || ours || c.Table.Family == otherFamily {
 			continue
 		}
 		if !identifier.MatchString(c.Name) || !identifier.MatchString(c.Table.Name) {
@@ -134,12 +137,12 @@ func (r Rules) blockers(p Path) []Blocker {
 		b := Blocker{Program: r.manager(c), Family: families[c.Table.Family], Table: c.Table.Name, Name: c.Name}
 		b.drops = r.drops(keyOf(c.Table, c.Name), nil)
 		if c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
-			b.drops = everything
+			b.drops = dropsAll
 		}
 		if b.Program == "firewalld" {
 			b.Zone = r.zone(c.Table, p.Interface)
 		}
-		if b.drops != nothing {
+		if b.drops != dropsNothing {
 			all = append(all, b)
 		}
 	}
@@ -172,39 +175,39 @@ func (r Rules) manager(c *nftables.Chain) string {
 	return "nft"
 }
 
-// drops returns what the rules of a chain drop. The parameter passed lists the chains that led to this one, so that a
+// drops returns what the rules of a chain drop. The parameter visited lists the chains that led to this one, so that a
 // loop of jumps ends the recursion.
-func (r Rules) drops(chain nft.Chain, passed []nft.Chain) drops {
-	if slices.Contains(passed, chain) {
-		return nothing
+func (r Rules) drops(chain nft.Chain, visited []nft.Chain) dropLevel {
+	if slices.Contains(visited, chain) {
+		return dropsNothing
 	}
-	found := nothing
+	found := dropsNothing
 	for _, rule := range r.rules[chain] {
-		dropped := nothing
+		dropped := dropsNothing
 		unconditional := true
 		for _, e := range rule {
 			switch e := e.(type) {
 			case *expr.Counter, *expr.Log:
 			case *expr.Reject:
-				dropped = everything
+				dropped = dropsAll
 			case *expr.Target: // of iptables
 				if e.Name == "REJECT" || e.Name == "DROP" {
-					dropped = everything
+					dropped = dropsAll
 				}
 			case *expr.Verdict:
 				switch e.Kind {
 				case expr.VerdictDrop:
-					dropped = everything
+					dropped = dropsAll
 				case expr.VerdictJump, expr.VerdictGoto:
 					target := nft.Chain{Family: chain.Family, Table: chain.Table, Name: e.Chain}
-					dropped = r.drops(target, append(passed, chain))
+					dropped = r.drops(target, append(visited, chain))
 				}
-			default:
+			default: // a condition, so the rule applies to only some packets
 				unconditional = false
 			}
 		}
-		if dropped == everything && !unconditional {
-			dropped = some
+		if dropped == dropsAll && !unconditional {
+			dropped = dropsSome
 		}
 		found = max(found, dropped)
 	}
@@ -222,7 +225,7 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 				case *expr.Meta:
 					matches = matches && e.Key == expr.MetaKeyIIFNAME
 				case *expr.Cmp:
-					matches = matches && isName(e.Data, ifname)
+					matches = matches && matchesInterface(e.Data, ifname)
 				case *expr.Verdict:
 					_, zone, found := strings.Cut(e.Chain, "IN_")
 					isZone := found && !strings.HasPrefix(zone, "policy_")
@@ -238,9 +241,9 @@ func (r Rules) zone(table *nftables.Table, ifname string) string {
 	return ""
 }
 
-// isName reports whether the operand of a rule matches the interface name. An operand with a zero octet is a complete
-// name, and any other operand is a prefix.
-func isName(operand []byte, ifname string) bool {
+// matchesInterface reports whether the operand of a rule matches the interface name. An operand with a zero octet is a
+// complete name, and any other operand is a prefix.
+func matchesInterface(operand []byte, ifname string) bool {
 	name, _, complete := strings.Cut(string(operand), "\x00")
 	if complete {
 		return name == ifname
@@ -251,7 +254,7 @@ func isName(operand []byte, ifname string) bool {
 // legacyBlockers returns the chain of the old iptables, whose rules nftables does not show.
 func legacyBlockers(p Path) []Blocker {
 	list := "/proc/thread-self/net/ip_tables_names"
-	b := Blocker{Program: "iptables-legacy", Name: "INPUT", drops: some}
+	b := Blocker{Program: "iptables-legacy", Name: "INPUT", drops: dropsSome}
 	if p.IPv6 {
 		list = "/proc/thread-self/net/ip6_tables_names"
 		b.Program = "ip6tables-legacy"

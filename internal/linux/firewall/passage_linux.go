@@ -35,7 +35,7 @@ func ReadTables() (t Tables, err error) {
 			t.Legacy = append(t.Legacy, family+" "+name)
 		}
 	}
-	if !loaded() {
+	if !nftablesLoaded() {
 		return t, nil
 	}
 	conn, err := nft.New()
@@ -70,7 +70,8 @@ func (r Rules) Passage(t nftrace.Trace) Passage {
 		Table:   by.Table,
 		Name:    by.Chain,
 	}
-	if ifi, err := net.InterfaceByIndex(max(t.In, t.Out)); err == nil {
+	index := max(t.In, t.Out) // at its first hook a packet has only one interface, and the other index is zero
+	if ifi, err := net.InterfaceByIndex(index); err == nil {
 		p.Blocker.Zone = r.zone(table, ifi.Name)
 	}
 	for _, step := range t.Steps {
@@ -107,7 +108,8 @@ func dependsOn(rule []expr.Any, offset4, offset6 uint32) bool {
 	return found
 }
 
-// multicastOrLinkLocal judges the leading bytes of an address, with which a rule compares.
+// multicastOrLinkLocal reports whether the operand of a comparison is the beginning of a multicast or a link-local
+// address.
 func multicastOrLinkLocal(addr []byte) bool {
 	if len(addr) <= 2 {
 		return false

@@ -26,10 +26,10 @@ type Rule struct {
 type Span struct{ From, To netip.Addr }
 
 // ofFamily returns the rules with only their IPv6 or only their IPv4 addresses.
-func ofFamily(rules []Rule, six bool) []Rule {
+func ofFamily(rules []Rule, ipv6 bool) []Rule {
 	var out []Rule
 	for _, r := range rules {
-		r.Addresses = slicesx.Filter(r.Addresses, func(s Span) bool { return s.From.Is6() == six })
+		r.Addresses = slicesx.Filter(r.Addresses, func(s Span) bool { return s.From.Is6() == ipv6 })
 		if len(r.Addresses) > 0 {
 			out = append(out, r)
 		}
@@ -42,8 +42,9 @@ func ofFamily(rules []Rule, six bool) []Rule {
 func canonical(rules []Rule) []Rule {
 	joined := make(map[string]Rule)
 	for _, r := range rules {
-		r.Addresses = append(joined[r.set()].Addresses, r.Addresses...)
-		joined[r.set()] = r
+		name := r.setName()
+		r.Addresses = append(joined[name].Addresses, r.Addresses...)
+		joined[name] = r
 	}
 	out := slices.SortedFunc(maps.Values(joined), func(a, b Rule) int {
 		return cmp.Or(
@@ -59,6 +60,7 @@ func canonical(rules []Rule) []Rule {
 	return out
 }
 
+// merged returns the spans in ascending order, and joins those that overlap or are adjacent.
 func merged(spans []Span) []Span {
 	byStart := func(a, b Span) int { return a.From.Compare(b.From) }
 	spans = slices.SortedFunc(slices.Values(spans), byStart)
@@ -79,7 +81,7 @@ func merged(spans []Span) []Span {
 	return out
 }
 
-// set returns the name of the set with the addresses of a rule.
-func (r Rule) set() string {
+// setName returns the name of the set with the addresses of a rule.
+func (r Rule) setName() string {
 	return fmt.Sprintf("mark-%d-%d-%d-%d", r.Mark, r.Protocol, r.FromPort, r.ToPort)
 }

@@ -30,7 +30,7 @@ const (
 
 // family holds the parts of rules that depend on the address family.
 type family struct {
-	six      bool
+	ipv6     bool
 	table    nftables.TableFamily
 	key      nftables.SetDatatype
 	protocol expr.Any // loads the number of the transport protocol into register 1
@@ -44,14 +44,14 @@ var families = []family{
 		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination4At, Len: 4},
 	},
 	{
-		six: true, table: nftables.TableFamilyIPv6, key: nftables.TypeIP6Addr,
+		ipv6: true, table: nftables.TableFamilyIPv6, key: nftables.TypeIP6Addr,
 		// IPv6 extension headers can precede the transport header.
 		protocol: &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination6At, Len: 16},
 	},
 }
 
-func (f family) own() *nftables.Table { return &nftables.Table{Family: f.table, Name: TableName} }
+func (f family) ourTable() *nftables.Table { return &nftables.Table{Family: f.table, Name: TableName} }
 
 // Set replaces all our rules in one transaction, or removes the tables if there are no rules. It
 // reports whether it changed anything. It does not replace identical rules, so that they keep
@@ -62,7 +62,7 @@ func Set(ctx context.Context, rules []Rule) (changed bool, err error) {
 		return false, fmt.Errorf("marking packets: %w", explain(err))
 	}
 	for _, f := range families {
-		familyRules := canonical(ofFamily(rules, f.six))
+		familyRules := canonical(ofFamily(rules, f.ipv6))
 		familyChanged, err := f.set(ctx, conn, familyRules)
 		if err != nil {
 			return false, err
@@ -90,11 +90,11 @@ func (f family) set(ctx context.Context, conn *nftables.Conn, rules []Rule) (cha
 	case err != nil && !errors.Is(err, unix.ENOENT):
 		return false, fmt.Errorf("reading the rules that mark packets: %w", explain(err))
 	}
-	nft.Remove(conn, f.own())
+	nft.Remove(conn, f.ourTable())
 	if len(rules) == 0 {
 		return true, nil
 	}
-	table := conn.AddTable(f.own())
+	table := conn.AddTable(f.ourTable())
 	if err := f.add(conn, table, rules); err != nil {
 		return false, fmt.Errorf("marking packets: %w", err)
 	}
@@ -113,6 +113,7 @@ func explain(err error) error {
 	return err
 }
 
+// add adds our chain, and a set of addresses and a rule for each Rule, to the transaction of conn.
 func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) error {
 	accept := nftables.ChainPolicyAccept
 	chain := conn.AddChain(&nftables.Chain{
@@ -121,7 +122,7 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 	})
 	for i, r := range rules {
 		// Without an ID, the library takes one from a counter that all connections share, which is a data race.
-		set := &nftables.Set{ID: uint32(i + 1), Table: table, Name: r.set(), KeyType: f.key, Interval: true}
+		set := &nftables.Set{ID: uint32(i + 1), Table: table, Name: r.setName(), KeyType: f.key, Interval: true}
 		last := r.Addresses[len(r.Addresses)-1].To
 		if !last.Next().IsValid() {
 			return fmt.Errorf("nftables does not support a set with the last address, %s", last)
@@ -130,7 +131,7 @@ func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) er
 			return fmt.Errorf("creating the set of addresses: %w", err)
 		}
 		exprs := f.expressions(r, set)
-		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, UserData: []byte(r.set()), Exprs: exprs})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, UserData: []byte(r.setName()), Exprs: exprs})
 	}
 	return nil
 }
@@ -154,7 +155,7 @@ func (f family) expressions(r Rule, set *nftables.Set) []expr.Any {
 // has reports whether our table contains exactly the given rules, which must be canonical. If there are no rules, the
 // table must not exist. The error is ENOENT if the table, its chain or a set is missing.
 func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
-	table := f.own()
+	table := f.ourTable()
 	tables, err := conn.ListTablesOfFamily(f.table)
 	isOurs := func(t *nftables.Table) bool { return t.Name == TableName }
 	switch {
@@ -166,22 +167,28 @@ func (f family) has(conn *nftables.Conn, rules []Rule) (bool, error) {
 		return false, nil
 	}
 	live, err := conn.GetRules(table, &nftables.Chain{Name: chainName, Table: table})
-	if err != nil || len(live) != len(rules) {
+	if err != nil {
 		return false, err
 	}
+	if len(live) != len(rules) {
+		return false, nil
+	}
 	for i, r := range rules {
-		set := &nftables.Set{Table: table, Name: r.set()}
-		sameName := string(live[i].UserData) == r.set()
+		set := &nftables.Set{Table: table, Name: r.setName()}
+		sameName := string(live[i].UserData) == r.setName()
 		if !sameName || !nft.Same(f.expressions(r, set), live[i].Exprs) {
 			return false, nil
 		}
 		elements, err := conn.GetSetElements(set)
+		if err != nil {
+			return false, err
+		}
 		slices.SortFunc(elements, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
 		same := func(a, b nftables.SetElement) bool {
 			return bytes.Equal(a.Key, b.Key) && a.IntervalEnd == b.IntervalEnd
 		}
-		if err != nil || !slices.EqualFunc(elements, r.elements(), same) {
-			return false, err
+		if !slices.EqualFunc(elements, r.elements(), same) {
+			return false, nil
 		}
 	}
 	return true, nil

@@ -104,7 +104,7 @@ func TestPacketsAreMarked(t *testing.T) {
 
 		// Set repairs a set from which another program removed an element.
 		table := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: TableName}
-		addresses, err := conn.GetSetByName(table, rules[0].set())
+		addresses, err := conn.GetSetByName(table, rules[0].setName())
 		must(t, err)
 		a := netip.MustParseAddr("127.0.0.40")
 		b := netip.MustParseAddr("127.0.0.41")

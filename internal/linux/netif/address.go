@@ -63,7 +63,7 @@ type AddressResult struct {
 }
 
 // Err returns all failures as one error, nil if there are none.
-func (r AddressResult) Err() error { return joined(r.Failed) }
+func (r AddressResult) Err() error { return joinFailures(r.Failed) }
 
 // Addresses adds and removes addresses of this host. Only its method Read is safe for concurrent use.
 type Addresses struct {
@@ -75,8 +75,8 @@ type Addresses struct {
 	Attributes map[Address]Attributes
 
 	kernel addressKernel
-	last   addressTable // the last reading
-	lastAt time.Time    // the time of last
+	last   addressTable // the reading with which the last Change finished; the next one may reuse it
+	lastAt time.Time    // when last was read; zero before the first Change has finished
 }
 
 // AddressChange is the interface that Change implements.
@@ -96,7 +96,7 @@ func NewAddresses() *Addresses { return &Addresses{kernel: hostKernel()} }
 type addressKernel interface {
 	read(ctx context.Context) (addressTable, error)
 	// add returns fs.ErrExist if the address exists.
-	add(link Link, prefix netip.Prefix, with Attributes, tag addressTag) error
+	add(link Link, prefix netip.Prefix, attrs Attributes, tag addressTag) error
 	// await returns when the kernel accepts packets for a new IPv6 address, or after a
 	// timeout.
 	await(ctx context.Context, link Link, address netip.Addr)
@@ -107,8 +107,8 @@ type addressKernel interface {
 	promote(ifname string) (undo func() error, err error)
 }
 
-// tag returns a tag that this kernel certainly stores. Kernels that store protocols set one
-// for 127.0.0.1.
+// tag returns a tag that this kernel certainly stores. A kernel that stores address protocols sets one for 127.0.0.1,
+// so the table shows whether it does.
 func (t addressTable) tag() addressTag {
 	hasProtocol := func(h heldAddress) bool { return h.Proto != 0 && !h.byMetric }
 	if slices.ContainsFunc(t.held, hasProtocol) {
@@ -117,10 +117,10 @@ func (t addressTable) tag() addressTag {
 	return tagByMetric
 }
 
-// addressTable is one complete reading.
+// addressTable is one complete reading of the interfaces and addresses of this host.
 type addressTable struct {
-	links map[string]Link
-	held  []heldAddress
+	links map[string]Link // by name
+	held  []heldAddress   // all addresses in the kernel, ours or not
 	// attributes holds the attributes of the desired addresses.
 	attributes map[Address]Attributes
 	// accepts is Addresses.Interfaces.
@@ -130,11 +130,11 @@ type addressTable struct {
 // heldAddress is a PresentAddress with properties that only this package needs.
 type heldAddress struct {
 	PresentAddress
-	index     int
-	secondary bool         // IPv4: the kernel removes it together with its primary address
-	peer      netip.Prefix // of a point-to-point address
-	has       Attributes
-	byMetric  bool // tagged by its metric only
+	index      int          // the index of its interface
+	secondary  bool         // IPv4: the kernel removes it together with its primary address
+	peer       netip.Prefix // the other end of a point-to-point address; zero for other addresses
+	attributes Attributes   // as the kernel reports them
+	byMetric   bool         // tagged by its metric only
 }
 
 // Read lists all addresses of this host, ours or not.
@@ -175,8 +175,8 @@ func (a Address) Compare(b Address) int {
 	return cmp.Or(cmp.Compare(a.Interface, b.Interface), comparePrefixes(a.Prefix, b.Prefix))
 }
 
-// ordered returns the links by index.
-func (t addressTable) ordered() []Link {
+// sortedLinks returns the links in the order of their indexes.
+func (t addressTable) sortedLinks() []Link {
 	byIndex := func(a, b Link) int { return a.Index - b.Index }
 	return slices.SortedFunc(maps.Values(t.links), byIndex)
 }

@@ -64,20 +64,20 @@ func heldAddresses(ctx context.Context, links []Link) ([]heldAddress, error) {
 	return nldump.Unique(held, heldAddress.key), nil
 }
 
-// request sends a message and returns the answers of one type.
-func (h host) request(kind, flags, answer int, message []byte) ([][]byte, error) {
+// request sends a message of the type kind, and returns the answers of the type answerKind.
+func (h host) request(kind, flags, answerKind int, message []byte) ([][]byte, error) {
 	r := nl.NewNetlinkRequest(kind, flags)
 	r.Sockets = h.sockets
 	r.AddRawData(message)
-	return r.Execute(unix.NETLINK_ROUTE, uint16(answer))
+	return r.Execute(unix.NETLINK_ROUTE, uint16(answerKind))
 }
 
-// list returns all messages of one type and family, without their netlink header. The request consists only of a
-// header, whose length is the parameter size.
-func (h host) list(ctx context.Context, kind, answer int, family uint8, size int) ([][]byte, error) {
-	header := make([]byte, size)
+// list returns all messages of the type answerKind and of one family, without their netlink header. The request has the
+// type kind, and consists only of a header.
+func (h host) list(ctx context.Context, kind, answerKind int, family uint8, headerSize int) ([][]byte, error) {
+	header := make([]byte, headerSize)
 	header[0] = family
-	return complete(ctx, func() ([][]byte, error) { return h.request(kind, unix.NLM_F_DUMP, answer, header) })
+	return listWhole(ctx, func() ([][]byte, error) { return h.request(kind, unix.NLM_F_DUMP, answerKind, header) })
 }
 
 // create adds an address or a route that does not exist yet.
@@ -85,8 +85,9 @@ func (h host) create(kind int, message []byte) error {
 	return h.change(kind, unix.NLM_F_CREATE|unix.NLM_F_EXCL, message)
 }
 
-// change sends a message that has only a result. A takeover may need thousands, and the library's buffers would double
-// the time of each. The kernel has answered when the write returns.
+// change sends a request that the kernel answers with only an error code. It uses the socket directly, because a
+// takeover may need thousands of requests, and the library's buffers would double the time of each. The read never
+// waits, because the kernel has answered when the write returns.
 func (h host) change(kind, flags int, message []byte) error {
 	shared := h.sockets[unix.NETLINK_ROUTE]
 	if shared == nil {
@@ -118,8 +119,8 @@ func (h host) change(kind, flags int, message []byte) error {
 	return nil
 }
 
-func (h host) add(link Link, prefix netip.Prefix, with Attributes, tag addressTag) error {
-	err := h.create(unix.RTM_NEWADDR, newAddress(link, prefix, with, tag))
+func (h host) add(link Link, prefix netip.Prefix, attrs Attributes, tag addressTag) error {
+	err := h.create(unix.RTM_NEWADDR, newAddress(link, prefix, attrs, tag))
 	switch {
 	case prefix.Addr().Is6() && errors.Is(err, unix.EACCES):
 		return fmt.Errorf("IPv6 is disabled on the interface (net/ipv6/conf/%s/disable_ipv6): %w", link.Name, err)
@@ -140,7 +141,7 @@ func (host) promote(ifname string) (func() error, error) {
 		if err != nil {
 			return nil, err
 		}
-		if value != "0" {
+		if value != "0" { // already enabled, so there is nothing to undo
 			return func() error { return nil }, nil
 		}
 	}

@@ -158,7 +158,7 @@ func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
 		vips = append(vips, address("eth0", fmt.Sprintf("2001:db8::1:%x/64", i)))
 		begun := time.Now()
 		must(t, apply(t, vips...).Err())
-		if last := vips[len(vips)-1]; !local(last.Prefix.Addr()) && time.Since(begun) < usableTimeout {
+		if last := vips[len(vips)-1]; !isLocal(last.Prefix.Addr()) && time.Since(begun) < usableTimeout {
 			t.Fatalf("the interface has %s, but the host does not accept packets for it", last)
 		}
 	}

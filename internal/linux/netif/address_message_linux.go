@@ -50,7 +50,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 
 	h := heldAddress{index: int(index)}
 	h.Scope = cmp.Or(scopeNames[scope], strconv.Itoa(scope))
-	h.has.Scope = h.Scope
+	h.attributes.Scope = h.Scope
 	var local, address netip.Addr
 	for kind, value := range nldump.Attributes(body) {
 		switch {
@@ -59,9 +59,9 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 		case kind == unix.IFA_ADDRESS:
 			address, _ = netip.AddrFromSlice(value)
 		case kind == unix.IFA_BROADCAST:
-			h.has.Broadcast, _ = netip.AddrFromSlice(value)
+			h.attributes.Broadcast, _ = netip.AddrFromSlice(value)
 		case kind == unix.IFA_LABEL:
-			h.has.Label = unix.ByteSliceToString(value)
+			h.attributes.Label = unix.ByteSliceToString(value)
 		case kind == ifaProto && len(value) == 1:
 			h.Proto = value[0]
 		case kind == unix.IFA_RT_PRIORITY:
@@ -89,7 +89,7 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 	h.Tentative = hasFlag(unix.IFA_F_TENTATIVE) && !hasFlag(unix.IFA_F_OPTIMISTIC)
 	h.secondary = h.Prefix.Addr().Is4() && hasFlag(unix.IFA_F_SECONDARY)
 	h.Refused = hasFlag(unix.IFA_F_DADFAILED)
-	h.has.NoRoute = hasFlag(unix.IFA_F_NOPREFIXROUTE)
+	h.attributes.NoRoute = hasFlag(unix.IFA_F_NOPREFIXROUTE)
 	return h, h.Prefix.IsValid()
 }
 
@@ -98,10 +98,10 @@ func decodeAddress(data []byte) (heldAddress, bool) {
 var ourMetric = binary.NativeEndian.AppendUint32(nil, Protocol<<8|Protocol)
 
 // newAddress returns the body of the RTM_NEWADDR that adds an address.
-func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag) []byte {
+func newAddress(link Link, prefix netip.Prefix, attrs Attributes, tag addressTag) []byte {
 	scope := unix.RT_SCOPE_UNIVERSE
 	flags := 0
-	broadcast := with.Broadcast
+	broadcast := attrs.Broadcast
 	// A virtual address on lo or on a tunnel must not become the source of this host's own
 	// traffic.
 	hidden := link.Loopback || (link.NoARP && prefix.IsSingleIP())
@@ -109,7 +109,7 @@ func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag)
 		scope = unix.RT_SCOPE_HOST
 	}
 	for number, name := range scopeNames {
-		if name == with.Scope {
+		if name == attrs.Scope {
 			scope = number
 		}
 	}
@@ -120,7 +120,7 @@ func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag)
 	} else if needsBroadcast && !broadcast.IsValid() {
 		broadcast = lastAddress(prefix)
 	}
-	if with.NoRoute {
+	if attrs.NoRoute {
 		flags |= unix.IFA_F_NOPREFIXROUTE
 	}
 
@@ -137,8 +137,8 @@ func newAddress(link Link, prefix netip.Prefix, with Attributes, tag addressTag)
 		if broadcast.IsValid() && !broadcast.IsUnspecified() {
 			add(unix.IFA_BROADCAST, broadcast.AsSlice())
 		}
-		if with.Label != "" {
-			add(unix.IFA_LABEL, nl.ZeroTerminated(with.Label))
+		if attrs.Label != "" {
+			add(unix.IFA_LABEL, nl.ZeroTerminated(attrs.Label))
 		}
 	}
 	add(ifaProto, []byte{Protocol})

@@ -33,10 +33,10 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 		}
 	}
 
-	wanted := make([]bool, len(actual.held))
+	wanted := make([]bool, len(actual.held)) // wanted[i] is true if actual.held[i] stays
 	for _, want := range sortedSet(desired) {
-		i, there := present[want]
-		if there {
+		i, exists := present[want]
+		if exists {
 			wanted[i] = true
 		}
 		link, linkExists := actual.links[want.Interface]
@@ -47,9 +47,9 @@ func planAddresses(desired []Address, actual addressTable) addressPlan {
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", ErrNoInterface))
 		case actual.excludes(want.Interface):
 			plan.failed = append(plan.failed, NewAddressError(want, "adding", errExcluded))
-		case !there:
+		case !exists:
 			plan.add = append(plan.add, want)
-		case actual.held[i].Ours && !actual.held[i].has.suits(actual.attributes[want], link):
+		case actual.held[i].Ours && !actual.held[i].attributes.satisfy(actual.attributes[want], link):
 			wanted[i] = false // replace it
 			plan.add = append(plan.add, want)
 		}
@@ -72,21 +72,21 @@ func isUnicast(addr netip.Addr) bool {
 	return !addr.Is4In6() && !addr.IsUnspecified() && !addr.IsMulticast()
 }
 
-// suits reports whether an address has the desired attributes.
-func (a Attributes) suits(want Attributes, link Link) bool {
+// satisfy reports whether the attributes of an existing address are the desired ones.
+func (a Attributes) satisfy(want Attributes, link Link) bool {
 	if a.Label != "" { // IPv6 has none
 		want.Label = cmp.Or(want.Label, link.Name) // the default of the kernel
 	}
 	if a.NoRoute != want.NoRoute || a.Label != want.Label {
 		return false
 	}
-	scopeSuits := want.Scope == "" || a.Scope == want.Scope
-	broadcastSuits := !want.Broadcast.IsValid() || a.Broadcast == want.Broadcast
-	return scopeSuits && broadcastSuits
+	scopeMatches := want.Scope == "" || a.Scope == want.Scope
+	broadcastMatches := !want.Broadcast.IsValid() || a.Broadcast == want.Broadcast
+	return scopeMatches && broadcastMatches
 }
 
-// forget removes from the plan the changes that have already failed in this reconciliation.
-func (p *addressPlan) forget(failed map[Address]*ChangeError) {
+// dropFailed removes from the plan the changes that have already failed in this reconciliation.
+func (p *addressPlan) dropFailed(failed map[Address]*ChangeError) {
 	known := func(a Address) bool { return failed[a] != nil }
 	p.add = slices.DeleteFunc(p.add, known)
 	p.remove = slices.DeleteFunc(p.remove, func(h heldAddress) bool { return known(h.Address) })

@@ -28,7 +28,7 @@ func (host) await(ctx context.Context, link Link, address netip.Addr) {
 
 // await waits for the local routes of all IPv6 addresses on links that came up.
 func (kernelLinks) await(ctx context.Context, raised []int) {
-	list, _ := complete(ctx, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V6) })
+	list, _ := listWhole(ctx, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V6) })
 	var addresses []netip.Addr
 	for _, a := range list {
 		if address, ok := netip.AddrFromSlice(a.IP); ok && slices.Contains(raised, a.LinkIndex) {
@@ -46,7 +46,7 @@ func awaitLocal(ctx context.Context, addresses ...netip.Addr) {
 	ticker := time.NewTicker(usablePoll)
 	defer ticker.Stop()
 	for _, address := range addresses {
-		for !local(address) {
+		for !isLocal(address) {
 			select {
 			case <-ctx.Done():
 				return // the next reading shows the result
@@ -56,8 +56,8 @@ func awaitLocal(ctx context.Context, addresses ...netip.Addr) {
 	}
 }
 
-// local reports whether the kernel accepts packets for an address.
-func local(address netip.Addr) bool {
+// isLocal reports whether the kernel accepts packets for an address.
+func isLocal(address netip.Addr) bool {
 	routes, err := netlink.RouteGet(address.AsSlice())
 	return err == nil && slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Type == unix.RTN_LOCAL })
 }

@@ -58,7 +58,7 @@ func clampExprs(c Clamp) ([]expr.Any, error) {
 	return exprs, nil
 }
 
-// clampOf decodes such a rule.
+// clampOf decodes a rule that clampExprs built.
 func clampOf(exprs []expr.Any) Clamp {
 	// The indexes of the expressions that hold the values.
 	const (

@@ -58,7 +58,7 @@ func BenchmarkCrowdedHost(b *testing.B) {
 	ours := VirtualRoute{Destination: netip.MustParsePrefix("203.0.113.0/24"), Interface: "a0"}
 	measure("add a route at a takeover", func() (any, error) {
 		NewDirector().AddRouting(ctx, Routing{Routes: []VirtualRoute{ours}})
-		return nil, hostRouting{}.removeRoute(ours.normal())
+		return nil, hostRouting{}.removeRoute(ours.withDefaults())
 	})
 	measure("our routes", func() (any, error) { return hostRouting{}.readRoutes(ctx, nil) })
 	measure("default routes", func() (any, error) { return DefaultRoutes(ctx) })

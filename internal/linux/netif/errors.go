@@ -30,8 +30,8 @@ func (e *ChangeError) Error() string { return fmt.Sprintf("%s %s: %v", e.Op, e.W
 // Unwrap returns the cause.
 func (e *ChangeError) Unwrap() error { return e.Err }
 
-// joined returns failures as one error, nil if there are none.
-func joined(list []*ChangeError) error {
+// joinFailures returns failures as one error, nil if there are none.
+func joinFailures(list []*ChangeError) error {
 	return errors.Join(slicesx.Map(list, func(e *ChangeError) error { return e })...)
 }
 

@@ -56,7 +56,7 @@ func (k *fakeKernel) add(link Link, prefix netip.Prefix, with Attributes, tag ad
 	if err == nil {
 		i := slices.IndexFunc(k.held, func(h heldAddress) bool { return h.Address == addr })
 		with.Label = cmp.Or(with.Label, link.Name)
-		k.held[i].has = with
+		k.held[i].attributes = with
 		k.held[i].byMetric = byMetric
 	}
 	return err

@@ -19,25 +19,29 @@ func ForwardIPv6(ifname string) Sysctl {
 	return Sysctl{"net/ipv6/conf/" + ifname + "/" + forceForwarding, "1"}
 }
 
-// forwardAll falls back to the global Forwarding6 if the kernel cannot enable IPv6 forwarding for single interfaces.
-func (u undo) forwardAll(want []Sysctl) ([]Sysctl, error) {
-	single := func(s Sysctl) bool { return path.Base(s.Path) == forceForwarding }
-	first := slices.IndexFunc(want, single)
+// adaptForwarding replaces the sysctls of ForwardIPv6 with the global Forwarding6 if the kernel cannot enable IPv6
+// forwarding for single interfaces.
+func (u undo) adaptForwarding(want []Sysctl) ([]Sysctl, error) {
+	perInterface := func(s Sysctl) bool { return path.Base(s.Path) == forceForwarding }
+	first := slices.IndexFunc(want, perInterface)
 	if first < 0 {
 		return want, nil
 	}
 	_, err := u.sys.readSysctl(want[first].Path)
+	if err == nil { // the kernel has the sysctl
+		return want, nil
+	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return want, err
 	}
 	want = slices.Clone(want)
 	want[first] = Sysctl{Forwarding6, "1"}
-	return slices.DeleteFunc(want, single), nil
+	return slices.DeleteFunc(want, perInterface), nil
 }
 
-// forced returns the enabled sysctls of ForwardIPv6. The kernel disables them together with
+// forcedForwarding returns the enabled sysctls of ForwardIPv6. The kernel disables them together with
 // Forwarding6.
-func (u undo) forced() ([]Sysctl, error) {
+func (u undo) forcedForwarding() ([]Sysctl, error) {
 	names, err := u.sys.interfaces("net/ipv6/conf")
 	if err != nil {
 		return nil, err
@@ -45,8 +49,8 @@ func (u undo) forced() ([]Sysctl, error) {
 	var on []Sysctl
 	for _, name := range names {
 		s := ForwardIPv6(name)
-		if now, err := u.sys.readSysctl(s.Path); err == nil && strings.TrimSpace(now) != "0" {
-			on = append(on, Sysctl{s.Path, now})
+		if current, err := u.sys.readSysctl(s.Path); err == nil && strings.TrimSpace(current) != "0" {
+			on = append(on, Sysctl{s.Path, current})
 		}
 	}
 	return on, nil
@@ -65,7 +69,7 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 	if err != nil {
 		return nil, err
 	}
-	var first []Sysctl
+	var inserted []Sysctl
 	for _, name := range names {
 		path := "net/ipv6/conf/" + name + "/"
 		if name == "all" || indexOf(want, path+"accept_ra") >= 0 {
@@ -82,16 +86,17 @@ func (u undo) keepAdvertisements(want []Sysctl) ([]Sysctl, error) {
 		// A value of 2 is ours, or already correct.
 		acceptsNow := accept == "1" && forwarding == "0"
 		if accept == "2" || acceptsNow {
-			first = append(first, Sysctl{path + "accept_ra", "2"})
+			inserted = append(inserted, Sysctl{path + "accept_ra", "2"})
 		}
 	}
-	return slices.Concat(want[:at], first, want[at:]), nil
+	return slices.Concat(want[:at], inserted, want[at:]), nil
 }
 
-// effects returns entries for the sysctls that the kernel changes together with s. Setting Forwarding6 also changes the
-// forwarding sysctl of every interface and of conf/default (addrconf_fixup_forwarding in the kernel).
-func (u undo) effects(s Sysctl, now string) ([]undoEntry, error) {
-	if s.Path != Forwarding6 || sameValue(now, s.Value) {
+// effects returns entries for the sysctls that the kernel changes together with s, whose present value is the
+// argument current. Setting Forwarding6 also changes the forwarding sysctl of every interface and of conf/default
+// (addrconf_fixup_forwarding in the kernel).
+func (u undo) effects(s Sysctl, current string) ([]undoEntry, error) {
+	if s.Path != Forwarding6 || sameValue(current, s.Value) {
 		return nil, nil
 	}
 	names, err := u.sys.interfaces("net/ipv6/conf")
@@ -109,7 +114,8 @@ func (u undo) effects(s Sysctl, now string) ([]undoEntry, error) {
 			return nil, err
 		}
 		// Along lists the value after s is set, and the value after s is restored.
-		entries = append(entries, undoEntry{Path: path, Earlier: earlier, Cause: s.Path, Along: []string{s.Value, now}})
+		along := []string{s.Value, current}
+		entries = append(entries, undoEntry{Path: path, Earlier: earlier, Cause: s.Path, Along: along})
 	}
 	return entries, nil
 }

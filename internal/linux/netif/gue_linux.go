@@ -17,7 +17,7 @@ import (
 // none.
 func (RealServer) GUEPorts(ctx context.Context) ([]netip.AddrPort, error) {
 	// The kernel ignores the family and lists both.
-	list, err := complete(ctx, func() ([]netlink.Fou, error) { return netlink.FouList(unix.AF_INET) })
+	list, err := listWhole(ctx, func() ([]netlink.Fou, error) { return netlink.FouList(unix.AF_INET) })
 	if noFOU(err) {
 		return nil, nil
 	}
@@ -49,8 +49,11 @@ func fouOf(port netip.AddrPort) netlink.Fou {
 // tunnel device of their type.
 func (s RealServer) AddGUEPort(ctx context.Context, port netip.AddrPort) error {
 	ports, err := s.GUEPorts(ctx)
-	if err != nil || slices.Contains(ports, port) {
+	if err != nil {
 		return err
+	}
+	if slices.Contains(ports, port) {
+		return nil
 	}
 	err = addGUEPort(port)
 	switch {
@@ -89,11 +92,15 @@ func addGUEPort(port netip.AddrPort) error {
 // RemoveGUEPort undoes AddGUEPort, if the port still receives GUE.
 func (s RealServer) RemoveGUEPort(ctx context.Context, port netip.AddrPort) error {
 	ports, err := s.GUEPorts(ctx)
-	if err != nil || !slices.Contains(ports, port) {
+	if err != nil {
 		return err
 	}
-	if err := netlink.FouDel(fouOf(port)); !noFOU(err) {
-		return describe(err, "removing UDP port %s for GUE", port)
+	if !slices.Contains(ports, port) {
+		return nil
 	}
-	return nil
+	err = netlink.FouDel(fouOf(port))
+	if noFOU(err) {
+		return nil
+	}
+	return describe(err, "removing UDP port %s for GUE", port)
 }

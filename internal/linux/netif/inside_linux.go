@@ -31,9 +31,9 @@ const (
 	changeTunnel = unix.SIOCDEVPRIVATE + 3 // SIOCCHGTUNNEL
 )
 
-// setInside sets the protocol that a tunnel over IPv6 decapsulates. The device that the kernel module creates allows no
-// other changes. Netlink can make this change only since Linux 6.13.
-func setInside(name string, proto uint8) error {
+// setInnerProtocol sets the protocol that a tunnel over IPv6 decapsulates. Zero means both IPv4 and IPv6. The device
+// that the kernel module creates allows no other changes. Netlink can make this change only since Linux 6.13.
+func setInnerProtocol(name string, proto uint8) error {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err

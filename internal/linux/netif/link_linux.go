@@ -1,7 +1,6 @@
 package netif
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
-// complete returns a list that no concurrent change interrupted.
-func complete[T any](ctx context.Context, list func() ([]T, error)) ([]T, error) {
+// listWhole calls list until no concurrent change interrupts it, and returns that result.
+func listWhole[T any](ctx context.Context, list func() ([]T, error)) ([]T, error) {
 	all, err := nldump.Whole(ctx, list)
 	return all, explain(err)
 }
@@ -28,7 +27,9 @@ func Links(ctx context.Context) ([]Link, error) {
 	var malformed error // the first error of decodeLink
 	links, err := nldump.List(ctx, unix.RTM_GETLINK, request, func(body []byte) (Link, bool) {
 		link, err := decodeLink(body)
-		malformed = cmp.Or(malformed, err)
+		if malformed == nil {
+			malformed = err
+		}
 		return link, true
 	})
 	if err == nil {
@@ -62,8 +63,8 @@ func decodeLink(body []byte) (Link, error) {
 	return linkOf(link), nil
 }
 
-// virtual reports whether haldir added a link.
-func virtual(l netlink.Link) bool {
+// isVirtual reports whether haldir added a link.
+func isVirtual(l netlink.Link) bool {
 	switch l := l.(type) {
 	case *netlink.Dummy:
 		return l.Group == virtualGroup
@@ -88,7 +89,7 @@ func linkOf(l netlink.Link) Link {
 		Master:   attrs.MasterIndex,
 		Parent:   attrs.ParentIndex,
 		Type:     l.Type(),
-		Virtual:  virtual(l),
+		Virtual:  isVirtual(l),
 	}
 }
 

@@ -63,7 +63,7 @@ func (host) read(context.Context) (addressTable, error)           { return addre
 func (kernelLinks) links(context.Context) ([]Link, error)         { return nil, errOtherSystem }
 func (hostRouting) readRules(context.Context) ([]heldRule, error) { return nil, errOtherSystem }
 
-func (hostRouting) readRoutes(context.Context, map[slot]bool) ([]heldRoute, error) {
+func (hostRouting) readRoutes(context.Context, map[routeKey]bool) ([]heldRoute, error) {
 	return nil, errOtherSystem
 }
 

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxOutage limits the number of saved routes. If an interface has more routes, a routing daemon manages and restores
-// them.
-const maxOutage = 10000
+// maxSavedRoutes limits the number of saved routes. If an interface has more routes, a routing daemon manages and
+// restores them.
+const maxSavedRoutes = 10000
 
 // nexthopObject is RTA_NH_ID of the kernel.
 const nexthopObject = 30
@@ -61,7 +61,7 @@ func (o *Outage) saveAddresses(ctx context.Context, affected map[uint32]bool) er
 			continue
 		}
 		permanent := m[addressFlagsAt]&unix.IFA_F_PERMANENT != 0
-		linkLocal := a.has.Scope == "link"
+		linkLocal := a.attributes.Scope == "link"
 		if permanent && !linkLocal && !a.Ours {
 			o.Addresses = append(o.Addresses, m)
 		}
@@ -96,9 +96,9 @@ func (o *Outage) saveRoutes(ctx context.Context, affected map[uint32]bool) error
 			o.Routes = append(o.Routes, m)
 		}
 	}
-	if len(o.Routes) > maxOutage {
+	if len(o.Routes) > maxSavedRoutes {
 		return fmt.Errorf("%s has %d routes, more than the %d that haldir can restore",
-			o.Interface, len(o.Routes), maxOutage)
+			o.Interface, len(o.Routes), maxSavedRoutes)
 	}
 	return nil
 }
@@ -156,18 +156,18 @@ func (o Outage) End() error {
 	if err != nil {
 		return fmt.Errorf("bringing %s up: %w", o.Interface, err)
 	}
-	if err := putBack(unix.RTM_NEWADDR, o.Addresses); err != nil {
+	if err := createAll(unix.RTM_NEWADDR, o.Addresses); err != nil {
 		return fmt.Errorf("restoring the addresses of %s: %w", o.Interface, err)
 	}
-	if err := putBack(unix.RTM_NEWROUTE, o.Routes); err != nil {
+	if err := createAll(unix.RTM_NEWROUTE, o.Routes); err != nil {
 		return fmt.Errorf("restoring the routes through %s: %w", o.Interface, err)
 	}
 	return nil
 }
 
-// putBack adds addresses or routes. It retries the failures as long as each round makes progress, because a route can
+// createAll adds addresses or routes. It retries the failures as long as each round makes progress, because a route can
 // depend on the route to its gateway.
-func putBack(kind int, messages [][]byte) error {
+func createAll(kind int, messages [][]byte) error {
 	for len(messages) > 0 {
 		var left [][]byte
 		var errs []error

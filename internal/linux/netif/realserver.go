@@ -11,9 +11,9 @@ type Connection struct {
 	Local, Remote netip.AddrPort
 }
 
-// GUEPort combines a UDP port that receives GUE with the unspecified address: :: if six is set, or else 0.0.0.0.
-func GUEPort(port uint16, six bool) netip.AddrPort {
-	if six {
+// GUEPort combines a UDP port that receives GUE with the unspecified address: :: if ipv6 is set, or else 0.0.0.0.
+func GUEPort(port uint16, ipv6 bool) netip.AddrPort {
+	if ipv6 {
 		return netip.AddrPortFrom(netip.IPv6Unspecified(), port)
 	}
 	return netip.AddrPortFrom(netip.IPv4Unspecified(), port)

@@ -48,13 +48,13 @@ type Change struct {
 	desired   []Address
 	addFirst  bool // add addresses before removing others
 
-	table   addressTable
-	readAt  time.Time // when table was read
-	reused  bool      // table is from an earlier Change
+	table   addressTable // the latest reading
+	readAt  time.Time    // when table was read
+	reused  bool         // table is from an earlier Change
 	plan    addressPlan
-	missing []Address // for the next calls of Add
+	missing []Address // the part of plan.add that Add has not tried yet
 
-	added, removed []Address
+	added, removed []Address // by this Change so far; result verifies them
 	failed         map[Address]*ChangeError
 }
 
@@ -96,9 +96,12 @@ func (c *Change) Add(ctx context.Context) ([]Address, error) {
 		c.missing = c.missing[size:]
 		err := c.add(ctx, batch)
 		added := c.added[before:]
-		tryNextBatch := len(added) == 0 && len(c.missing) > 0
-		if err != nil || !tryNextBatch {
+		if err != nil {
 			return added, err
+		}
+		tryNextBatch := len(added) == 0 && len(c.missing) > 0
+		if !tryNextBatch {
+			return added, nil
 		}
 	}
 }
@@ -107,7 +110,7 @@ func (c *Change) Add(ctx context.Context) ([]Address, error) {
 func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 	round := 1
 	if c.reused {
-		round = 0
+		round = 0       // an attempt that relied on an old reading does not count
 		clear(c.failed) // the old reading might have caused the failures
 	}
 	done := !c.reused && c.plan.empty() // a fresh reading showed nothing to change
@@ -117,7 +120,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 		}
 		c.checkTags()
 		c.plan = planAddresses(c.desired, c.table)
-		c.plan.forget(c.failed)
+		c.plan.dropFailed(c.failed)
 		switch {
 		case c.plan.empty():
 			done = true
@@ -207,13 +210,13 @@ func (c *Change) Remove(ctx context.Context) error {
 // that the argument kept lists.
 func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
 	if len(kept) > 0 {
-		undo, refusal := c.addresses.kernel.promote(held.Interface)
-		foreign := slices.IndexFunc(kept, func(k heldAddress) bool { return !k.Ours })
+		undo, promoteErr := c.addresses.kernel.promote(held.Interface)
+		firstForeign := slices.IndexFunc(kept, func(k heldAddress) bool { return !k.Ours })
 		switch {
-		case refusal == nil:
+		case promoteErr == nil:
 			defer func() { err = errors.Join(err, undo()) }()
-		case foreign >= 0:
-			return fmt.Errorf("the kernel would remove %s with it: %w", kept[foreign].Prefix, refusal)
+		case firstForeign >= 0:
+			return fmt.Errorf("the kernel would remove %s with it: %w", kept[firstForeign].Prefix, promoteErr)
 		default:
 			// All these secondary addresses are ours, so the next round adds them again.
 		}
@@ -244,6 +247,7 @@ func (c *Change) checkTags() {
 	}
 }
 
+// giveUp records all changes that are still planned as failures.
 func (c *Change) giveUp() {
 	for _, addr := range c.plan.add {
 		err := fmt.Errorf("added %d times, but another program removes it (remedy: stop that program)", reconcileRounds)
@@ -255,16 +259,17 @@ func (c *Change) giveUp() {
 	}
 }
 
+// result lists the failures, and those changes that the latest reading confirms.
 func (c *Change) result() AddressResult {
 	result := AddressResult{Present: c.table.present()}
-	there := make(map[Address]bool)
+	exists := make(map[Address]bool)
 	if len(c.added)+len(c.removed) > 0 {
 		for _, p := range result.Present {
-			there[p.Address] = true
+			exists[p.Address] = true
 		}
 	}
-	verified := func(a Address) bool { return there[a] && c.failed[a] == nil }
-	gone := func(a Address) bool { return !there[a] }
+	verified := func(a Address) bool { return exists[a] && c.failed[a] == nil }
+	gone := func(a Address) bool { return !exists[a] }
 	byAddress := func(a, b *ChangeError) int { return a.Address.Compare(b.Address) }
 	result.Added = slicesx.Filter(sortedSet(c.added), verified)
 	result.Removed = slicesx.Filter(sortedSet(c.removed), gone)

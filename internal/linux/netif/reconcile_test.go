@@ -120,7 +120,7 @@ func TestAddressWithDifferentAttributesIsReplaced(t *testing.T) {
 	if err = errors.Join(err, result.Err()); err != nil {
 		t.Fatal(err)
 	}
-	if len(k.held) != 1 || k.held[0].has.Label != "eth0:vip" {
+	if len(k.held) != 1 || k.held[0].attributes.Label != "eth0:vip" {
 		t.Errorf("held %+v, want the address with its label", k.held)
 	}
 }

@@ -73,7 +73,7 @@ func (t redirectTables) read(ctx context.Context) (Redirects, error) {
 }
 
 func (t redirectTables) set(ctx context.Context, want []Redirect) error {
-	var v4, v6 []Redirect
+	var v4, v6 []Redirect // stay empty if the inet table works, which removes the other two tables
 	err := t.inet.set(ctx, want)
 	if errors.Is(err, errors.ErrUnsupported) {
 		v4 = slicesx.Filter(want, func(r Redirect) bool { return r.Address.Is4() })

@@ -90,25 +90,25 @@ func (RealServer) ReplyWays(ctx context.Context, from netip.Addr) ([]Route, erro
 		return nil, fmt.Errorf("looking up the routes of replies from %s: %w", from, err)
 	}
 	names := linkNames{}
-	var ways []Route
-	for _, client := range someClients(from.Is6()) {
-		way, err := routeTo(names, client, from)
+	var routes []Route
+	for _, client := range sampleClients(from.Is6()) {
+		route, err := routeTo(names, client, from)
 		if err != nil && !noRoute(err) {
 			return nil, err
 		}
-		if !slices.Contains(ways, way) {
-			ways = append(ways, way)
+		if !slices.Contains(routes, route) {
+			routes = append(routes, route)
 		}
 	}
-	return ways, nil
+	return routes, nil
 }
 
-// someClients returns addresses that represent all clients. No network uses them, because RFC 2544 and RFC 5180 reserve
+// sampleClients returns addresses that stand for all clients. No network uses them: RFC 2544 and RFC 5180 reserve
 // them for benchmarks. It returns several, so that lookups can find the different next hops of a multipath route.
-func someClients(six bool) []netip.Addr {
+func sampleClients(ipv6 bool) []netip.Addr {
 	var all []netip.Addr
 	for i := range byte(8) {
-		if six {
+		if ipv6 {
 			all = append(all, netip.AddrFrom16([16]byte{0x20, 0x01, 0, 2, 0, 0, 0, i, 15: 1})) // 2001:2:0:i::1
 		} else {
 			all = append(all, netip.AddrFrom4([4]byte{198, 18, i, 1}))

@@ -37,8 +37,8 @@ type routeMessage struct {
 	table, metric       int
 	mtu, mss            int
 	onLink              bool
-	hop                 nextHop
-	hops                []nextHop // instead of hop, if there are several
+	hop                 nextHop   // the next hop, unless the route is a multipath route
+	hops                []nextHop // the next hops of a multipath route; nil for other routes
 }
 
 type nextHop struct {
@@ -98,16 +98,16 @@ func decodeRoute(body []byte, family uint8) (routeMessage, bool) {
 		case unix.RTA_GATEWAY:
 			r.hop.gateway = addrOf(value)
 		case unix.RTA_OIF:
-			r.hop.index = number(value)
+			r.hop.index = intOf(value)
 		case unix.RTA_MULTIPATH:
 			r.hops = decodeHops(value)
 		case unix.RTA_TABLE:
-			r.table = number(value)
+			r.table = intOf(value)
 		case unix.RTA_PRIORITY:
-			r.metric = number(value)
+			r.metric = intOf(value)
 		case unix.RTA_METRICS:
-			r.mtu = number(nldump.Attribute(value, unix.RTAX_MTU))
-			r.mss = number(nldump.Attribute(value, unix.RTAX_ADVMSS))
+			r.mtu = intOf(nldump.Attribute(value, unix.RTAX_MTU))
+			r.mss = intOf(nldump.Attribute(value, unix.RTAX_ADVMSS))
 		}
 	}
 	r.destination = netip.PrefixFrom(destination, int(body[routeBitsAt]))
@@ -123,10 +123,11 @@ func decodeHops(data []byte) (hops []nextHop) {
 			break
 		}
 		gateway := nldump.Attribute(data[unix.SizeofRtNexthop:length], unix.RTA_GATEWAY)
-		hops = append(hops, nextHop{gateway: addrOf(gateway), index: number(data[hopIndexAt:])})
+		hops = append(hops, nextHop{gateway: addrOf(gateway), index: intOf(data[hopIndexAt:])})
 		data = nldump.After(data, length)
 	}
 	return hops
 }
 
-func number(value []byte) int { return int(nldump.Uint32(value)) }
+// intOf decodes a 32-bit attribute. It returns zero if the value is too short.
+func intOf(value []byte) int { return int(nldump.Uint32(value)) }

@@ -34,7 +34,8 @@ type ruleTable[T Rule[T]] struct {
 	kind     nftables.ChainType
 	hook     *nftables.ChainHook
 	priority *nftables.ChainPriority
-	exprs    func(T) ([]expr.Any, error)
+	// exprs encodes a rule.
+	exprs func(T) ([]expr.Any, error)
 	// parse reads the values from the positions at which the function exprs puts them. It accepts any rule; decode
 	// checks the result.
 	parse func([]expr.Any) T
@@ -84,7 +85,7 @@ func (t ruleTable[T]) dump(conn *nftables.Conn) (Rules[T], error) {
 			return Rules[T]{}, err
 		}
 		if !t.active(chain) {
-			found.Strange += 1 + len(rules)
+			found.Strange += 1 + len(rules) // the chain itself counts too
 			continue
 		}
 		for _, rule := range rules {
@@ -121,9 +122,12 @@ func (t ruleTable[T]) set(ctx context.Context, want []T) error {
 }
 
 func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
-	now, err := t.load(ctx)
-	if err != nil || now.Are(want) {
+	current, err := t.load(ctx)
+	if err != nil {
 		return err
+	}
+	if current.Are(want) {
+		return nil
 	}
 
 	conn, err := nft.New()
@@ -152,11 +156,14 @@ func (t ruleTable[T]) replace(ctx context.Context, want []T) error {
 		return err
 	}
 
-	now, err = t.load(ctx)
-	if err == nil && !now.Are(want) {
-		err = errors.New("another program changes it too (remedy: stop that program)")
+	current, err = t.load(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	if !current.Are(want) {
+		return errors.New("another program changes it too (remedy: stop that program)")
+	}
+	return nil
 }
 
 func (t ruleTable[T]) commit(conn *nftables.Conn) error {

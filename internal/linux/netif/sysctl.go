@@ -63,8 +63,8 @@ func sysctlFile(path string) (string, error) {
 
 // explainSysctl removes the file name from an error and adds an explanation.
 func explainSysctl(err error) error {
-	if known, ok := errors.AsType[*fs.PathError](err); ok {
-		err = known.Err
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		err = pathErr.Err
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

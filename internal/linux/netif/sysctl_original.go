@@ -7,5 +7,5 @@ func OriginalSysctl(record, path string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return u.after(saved, nil, path)
+	return u.valueAfter(saved, nil, path)
 }

@@ -82,6 +82,7 @@ func RestoreSysctls(record string) (SysctlRestore, error) {
 // undoSystem is the interface through which the type undo accesses the system. Tests simulate a crash between any two
 // calls.
 type undoSystem interface {
+	// boot returns the ID of the current boot.
 	boot() (string, error)
 	readSysctl(path string) (string, error)
 	writeSysctl(path, value string) error
@@ -96,7 +97,7 @@ type undoSystem interface {
 // undo applies and restores sysctls with one record.
 type undo struct {
 	sys    undoSystem
-	record string
+	record string // the path of the file that holds the undoRecord
 }
 
 // load returns the record, or an empty one if there is none since the last boot.

@@ -11,13 +11,19 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// apply does the work of ApplySysctls. The caller holds the lock of the record's directory.
 func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	record, err := u.load()
 	if err != nil {
 		return nil, err
 	}
 	adaptReuse := func(want []Sysctl) ([]Sysctl, error) { return u.adaptReuse(record, want) }
-	adaptations := []func([]Sysctl) ([]Sysctl, error){u.applicable, u.forwardAll, adaptReuse, u.keepAdvertisements}
+	adaptations := []func([]Sysctl) ([]Sysctl, error){
+		u.applicable,
+		u.adaptForwarding,
+		adaptReuse,
+		u.keepAdvertisements,
+	}
 	for _, adapt := range adaptations {
 		if want, err = adapt(want); err != nil {
 			return nil, err
@@ -36,7 +42,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 
 	// The previous values are on disk now, so changes can begin.
 	unwanted, kept := record.split(want)
-	if _, err := u.putBack(unwanted); err != nil {
+	if _, err := u.restoreEntries(unwanted); err != nil {
 		return nil, err
 	}
 	changes, err := u.set(want)
@@ -47,6 +53,7 @@ func (u undo) apply(want []Sysctl) ([]SysctlChange, error) {
 	if len(kept) == 0 {
 		return changes, u.discard()
 	}
+	// The new values are set, so the record no longer needs our previous ones.
 	for i := range kept {
 		if w := indexOf(want, kept[i].Path); w >= 0 {
 			kept[i].Ours = []string{want[w].Value}
@@ -90,14 +97,14 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 			errs = append(errs, fmt.Errorf("sysctl %s is wanted twice", s.Path))
 			continue
 		}
-		now, err := u.sys.readSysctl(s.Path)
+		current, err := u.sys.readSysctl(s.Path)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
 		// Record the effects before their cause: restoring in reverse order starts with the
 		// cause.
-		effects, err := u.effects(s, now)
+		effects, err := u.effects(s, current)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -105,7 +112,7 @@ func (u undo) plan(record *undoRecord, want []Sysctl) error {
 		for _, e := range effects {
 			record.put(e)
 		}
-		record.put(undoEntry{Path: s.Path, Earlier: now, Ours: []string{s.Value}})
+		record.put(undoEntry{Path: s.Path, Earlier: current, Ours: []string{s.Value}})
 	}
 	return errors.Join(errs...)
 }
@@ -137,18 +144,18 @@ func (u undo) set(want []Sysctl) ([]SysctlChange, error) {
 			if failed[s.Path] != nil {
 				continue
 			}
-			now, err := u.sys.readSysctl(s.Path)
+			current, err := u.sys.readSysctl(s.Path)
 			switch {
 			case err != nil:
 				failed[s.Path] = err
-			case sameValue(now, s.Value):
+			case sameValue(current, s.Value):
 			case pass == passes:
-				failed[s.Path] = fmt.Errorf("setting sysctl %s: the value is still %q", s, now)
+				failed[s.Path] = fmt.Errorf("setting sysctl %s: the value is still %q", s, current)
 			default:
 				failed[s.Path] = u.sys.writeSysctl(s.Path, s.Value)
 				changedBefore := slices.ContainsFunc(changes, func(c SysctlChange) bool { return c.Path == s.Path })
 				if failed[s.Path] == nil && !changedBefore {
-					changes = append(changes, SysctlChange{Path: s.Path, From: now, Value: s.Value})
+					changes = append(changes, SysctlChange{Path: s.Path, From: current, Value: s.Value})
 				}
 			}
 		}
@@ -174,21 +181,24 @@ func (u undo) adaptReuse(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
 		return want, nil
 	}
 	want = slices.Clone(want)
-	if tracked, _ := u.after(record, want, IPVSConntrack); tracked > 0 { // a kernel may lack the parameter
+	if tracked, _ := u.valueAfter(record, want, IPVSConntrack); tracked > 0 { // a kernel may lack the parameter
 		want[i].Value = "1"
 		return want, nil
 	}
-	theirs, err := u.after(record, nil, IPVSReuseMode)
+	theirs, err := u.valueAfter(record, nil, IPVSReuseMode)
+	if err != nil {
+		return want, err
+	}
 	ours, parseErr := strconv.Atoi(want[i].Value)
 	if parseErr == nil && theirs > ours {
 		want[i].Value = strconv.Itoa(theirs)
 	}
-	return want, err
+	return want, nil
 }
 
-// after returns the number that a sysctl has once the list want is applied: the wanted one, or that of the
-// administrator.
-func (u undo) after(record *undoRecord, want []Sysctl, path string) (int, error) {
+// valueAfter returns the number that a sysctl will have once the list want is applied. If the list does not contain
+// the sysctl, that is the administrator's value: the saved one, unless another program has changed it after us.
+func (u undo) valueAfter(record *undoRecord, want []Sysctl, path string) (int, error) {
 	value, err := u.sys.readSysctl(path)
 	if err != nil {
 		return 0, err
@@ -207,36 +217,36 @@ func (u undo) restore() (SysctlRestore, error) {
 	if err != nil {
 		return SysctlRestore{}, err
 	}
-	result, err := u.putBack(record.Entries)
+	result, err := u.restoreEntries(record.Entries)
 	if err != nil {
 		return result, err
 	}
 	return result, u.discard()
 }
 
-// putBack restores entries in reverse order.
-func (u undo) putBack(entries []undoEntry) (SysctlRestore, error) {
+// restoreEntries restores entries in reverse order.
+func (u undo) restoreEntries(entries []undoEntry) (SysctlRestore, error) {
 	var result SysctlRestore
 	var target []Sysctl
 	var errs []error
 	for _, e := range slices.Backward(entries) {
-		now, err := u.sys.readSysctl(e.Path)
+		current, err := u.sys.readSysctl(e.Path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // its interface no longer exists
 		case err != nil:
 			errs = append(errs, err)
-		case e.expects(now):
+		case e.expects(current):
 			target = append(target, Sysctl{e.Path, e.Earlier})
 		default:
-			// Write this value again if restoring another sysctl changes it.
-			target = append(target, Sysctl{e.Path, now})
+			// Another program set this value, so it stays. Write it again if restoring another sysctl changes it.
+			target = append(target, Sysctl{e.Path, current})
 			ours := slices.Concat(e.Along, e.Ours)
-			left := SysctlLeft{Path: e.Path, Earlier: e.Earlier, Ours: ours[len(ours)-1], Now: now}
+			left := SysctlLeft{Path: e.Path, Earlier: e.Earlier, Ours: ours[len(ours)-1], Now: current}
 			result.Left = append(result.Left, left)
 		}
 	}
 	if indexOf(target, Forwarding6) >= 0 {
-		forced, err := u.forced()
+		forced, err := u.forcedForwarding()
 		errs = append(errs, err)
 		missing := slicesx.Filter(forced, func(s Sysctl) bool { return indexOf(target, s.Path) < 0 })
 		target = append(target, missing...)

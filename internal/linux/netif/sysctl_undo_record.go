@@ -39,6 +39,7 @@ func (e undoEntry) expects(value string) bool {
 	return slices.ContainsFunc(expected, func(known string) bool { return sameValue(known, value) })
 }
 
+// find returns the index of the entry of a sysctl, or -1.
 func (r *undoRecord) find(path string) int {
 	return slices.IndexFunc(r.Entries, func(e undoEntry) bool { return e.Path == path })
 }

@@ -16,8 +16,8 @@ import (
 // tunnelKind is a type of tunnel device.
 type tunnelKind struct {
 	link    string // as in Link.Type
-	module  string
-	feature string
+	module  string // the kernel module that provides it
+	feature string // its name in an UnsupportedError
 }
 
 // tunnelKinds maps the name of each tunnel device to its type.
@@ -51,8 +51,8 @@ func (RealServer) ReadTunnel(ctx context.Context, name string) (Tunnel, error) {
 func tunnelOf(link netlink.Link) Tunnel {
 	l := linkOf(link)
 	t := Tunnel{Name: l.Name, Exists: true, Up: l.Up, MTU: l.MTU}
-	if six, ok := link.(*netlink.Ip6tnl); ok && l.Name == DeviceIP6 {
-		t.Inside = six.Proto
+	if tunnel6, ok := link.(*netlink.Ip6tnl); ok && l.Name == DeviceIP6 {
+		t.Inside = tunnel6.Proto
 	}
 	return t
 }
@@ -90,23 +90,23 @@ func ensureTunnel(ctx context.Context, name string, mtu int) error {
 		return fmt.Errorf("its type is %q, not %q", link.Type(), kind.link)
 	}
 
-	now := linkOf(link)
-	if !now.NoARP {
+	current := linkOf(link)
+	if !current.NoARP {
 		if err := netlink.LinkSetARPOff(link); err != nil {
 			return fmt.Errorf("switching ARP off: %w", err)
 		}
 	}
-	if six, ok := link.(*netlink.Ip6tnl); ok && six.Proto != 0 {
-		if err := setInside(name, 0); err != nil {
+	if tunnel6, ok := link.(*netlink.Ip6tnl); ok && tunnel6.Proto != 0 {
+		if err := setInnerProtocol(name, 0); err != nil {
 			return fmt.Errorf("enabling both IPv4 and IPv6: %w", err)
 		}
 	}
-	if mtu != 0 && now.MTU != mtu {
+	if mtu != 0 && current.MTU != mtu {
 		if err := netlink.LinkSetMTU(link, mtu); err != nil {
 			return fmt.Errorf("setting its MTU to %d: %w", mtu, err)
 		}
 	}
-	if !now.Up {
+	if !current.Up {
 		if err := netlink.LinkSetUp(link); err != nil {
 			return fmt.Errorf("setting it up: %w", err)
 		}
@@ -129,18 +129,18 @@ func (RealServer) RestoreTunnel(ctx context.Context, before Tunnel, ours ...int)
 }
 
 func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {
-	now := tunnelOf(link)
-	if now.Up && !before.Up {
+	current := tunnelOf(link)
+	if current.Up && !before.Up {
 		if err := netlink.LinkSetDown(link); err != nil {
 			return fmt.Errorf("setting it down: %w", err)
 		}
 	}
-	inside := before.Inside
+	innerProtocol := before.Inside
 	if !before.Exists && before.Name == DeviceIP6 {
-		inside = unix.IPPROTO_IPV6 // the default of the module
+		innerProtocol = unix.IPPROTO_IPV6 // the default of the module
 	}
-	if now.Inside != inside && inside != 0 {
-		if err := setInside(before.Name, inside); err != nil {
+	if current.Inside != innerProtocol && innerProtocol != 0 {
+		if err := setInnerProtocol(before.Name, innerProtocol); err != nil {
 			return fmt.Errorf("restoring its inner protocol: %w", err)
 		}
 	}
@@ -151,8 +151,8 @@ func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {
 		}
 		return nil
 	}
-	mtuChanged := before.MTU != 0 && now.MTU != before.MTU
-	if mtuChanged && slices.Contains(ours, now.MTU) {
+	mtuChanged := before.MTU != 0 && current.MTU != before.MTU
+	if mtuChanged && slices.Contains(ours, current.MTU) {
 		if err := netlink.LinkSetMTU(link, before.MTU); err != nil {
 			return fmt.Errorf("restoring its MTU of %d: %w", before.MTU, err)
 		}
@@ -161,7 +161,7 @@ func restoreTunnel(link netlink.Link, before Tunnel, ours []int) error {
 }
 
 func findLink(ctx context.Context, name string) (netlink.Link, error) {
-	list, err := complete(ctx, netlink.LinkList)
+	list, err := listWhole(ctx, netlink.LinkList)
 	if err != nil {
 		return nil, fmt.Errorf("listing interfaces: %w", err)
 	}

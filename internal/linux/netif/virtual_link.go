@@ -32,10 +32,10 @@ type VirtualLink struct {
 
 // NewVirtualLink returns the link of a virtual router, in the down state. Its name consists of the IP family, the VRID
 // and the parent's name. If the result is too long, a hash replaces the parent's name.
-func NewVirtualLink(parent string, vrid uint8, six bool) VirtualLink {
-	l := VirtualLink{Parent: parent, MAC: [6]byte{0x00, 0x00, 0x5e, 0x00, 0x01, vrid}, IPv6: six}
+func NewVirtualLink(parent string, vrid uint8, ipv6 bool) VirtualLink {
+	l := VirtualLink{Parent: parent, MAC: [6]byte{0x00, 0x00, 0x5e, 0x00, 0x01, vrid}, IPv6: ipv6}
 	family := 4
-	if six {
+	if ipv6 {
 		family = 6
 		l.MAC[4] = 0x02 // 00:00:5e:00:02:VRID
 	}
@@ -76,9 +76,10 @@ type VirtualLinkResult struct {
 }
 
 // Err returns all failures as one error, nil if there are none.
-func (r VirtualLinkResult) Err() error { return joined(r.Failed) }
+func (r VirtualLinkResult) Err() error { return joinFailures(r.Failed) }
 
-// record records the result of a change. The word op describes a failure, and the word past a success.
+// record records the result of a change. A failure is described by op, such as "adding", and a success by past, such as
+// "added". A caller that knows the outcome may leave the other word empty.
 func (r *VirtualLinkResult) record(op, past string, l VirtualLink, err error) {
 	if err != nil {
 		r.Failed = append(r.Failed, &ChangeError{
@@ -102,6 +103,7 @@ type virtualKernel interface {
 	// await returns when the kernel accepts packets for the IPv6 addresses of links that came
 	// up, or after a timeout.
 	await(ctx context.Context, raised []int)
+	// muted reports whether a link drops all outgoing packets, and mute switches that on or off.
 	muted(index int) (bool, error)
 	mute(index int, mute bool) error
 	readSysctl(path string) (string, error)
@@ -109,9 +111,9 @@ type virtualKernel interface {
 }
 
 var (
-	errTaken = errors.New("another program added an interface with that name " +
+	errNameTaken = errors.New("another program added an interface with that name " +
 		"(remedy: delete it with ip link delete, or use a different router_id)")
-	errFiltered = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses " +
+	errARPFilter = errors.New("net.ipv4.conf.all.arp_filter prevents ARP replies for its addresses " +
 		"(remedy: set it to 0, and arp_filter to 1 only for the interfaces that need it)")
 	errOnMacvlan = errors.New("its parent is a macvlan, " +
 		"which would not receive the adverts of a second master with the same MAC address " +
@@ -172,10 +174,10 @@ func (v Director) prepareLink(d VirtualLink, links []Link, result *VirtualLinkRe
 			v.setMuted(d, l, result)
 		}
 	case foreign:
-		result.record("adding", "", d, errTaken)
+		result.record("adding", "", d, errNameTaken)
 		return
 	default:
-		err := v.addTo(d, links)
+		err := v.addToParent(d, links)
 		result.record("adding", "added", d, err)
 	}
 	if err := v.setParameters(d); err != nil {
@@ -203,13 +205,18 @@ func (v Director) setMuted(d VirtualLink, l Link, result *VirtualLinkResult) {
 
 // ensureMuted mutes or unmutes a link, and reports whether that was necessary.
 func (v Director) ensureMuted(l Link, want bool) (changed bool, err error) {
-	if muted, err := v.muted(l.Index); err != nil || muted == want {
+	muted, err := v.muted(l.Index)
+	if err != nil {
 		return false, err
+	}
+	if muted == want {
+		return false, nil
 	}
 	return true, v.mute(l.Index, want)
 }
 
-func (v Director) addTo(d VirtualLink, links []Link) error {
+// addToParent adds a desired link on top of its parent, which must be one of links.
+func (v Director) addToParent(d VirtualLink, links []Link) error {
 	parent, found := find(links, d.Parent)
 	switch {
 	case !found:
@@ -228,7 +235,7 @@ func (v Director) RaiseLinks(ctx context.Context, desired []VirtualLink) (Virtua
 	if err != nil {
 		return result, err
 	}
-	var raised []int // with IPv6 addresses
+	var raised []int // the indexes of the raised IPv6 links whose parent is running
 	for _, d := range desired {
 		if !d.Up || d.Muted { // raising a link only to mute it has no use
 			continue
@@ -300,11 +307,11 @@ func (v Director) setParameters(d VirtualLink) error {
 		return err
 	}
 	for _, s := range want {
-		now, err := v.readSysctl(s.Path)
+		current, err := v.readSysctl(s.Path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // this kernel lacks IPv6 or the sysctl
 		}
-		if err == nil && !sameValue(now, s.Value) {
+		if err == nil && !sameValue(current, s.Value) {
 			err = v.writeSysctl(s.Path, s.Value)
 		}
 		if err != nil {
@@ -315,14 +322,15 @@ func (v Director) setParameters(d VirtualLink) error {
 	filter, err := v.readSysctl("net/ipv4/conf/all/arp_filter")
 	filtered := err == nil && !sameValue(filter, "0")
 	if filtered && !d.IPv6 {
-		return errFiltered
+		return errARPFilter
 	}
 	return nil
 }
 
+// parameters returns the sysctls that setParameters sets. The link forwards packets if its parent does.
 func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
-	four := "net/ipv4/conf/" + d.Name + "/"
-	six := "net/ipv6/conf/" + d.Name + "/"
+	conf4 := "net/ipv4/conf/" + d.Name + "/"
+	conf6 := "net/ipv6/conf/" + d.Name + "/"
 	conf := "net/ipv4/conf/"
 	if d.IPv6 {
 		conf = "net/ipv6/conf/"
@@ -333,29 +341,29 @@ func (v Director) parameters(d VirtualLink) ([]Sysctl, error) {
 	}
 	if !d.IPv6 {
 		return []Sysctl{
-			{six + "disable_ipv6", "1"},
+			{conf6 + "disable_ipv6", "1"},
 			// Packets of clients arrive here, but replies leave through the parent.
-			{four + "rp_filter", "2"},
-			{four + "arp_filter", "0"},
+			{conf4 + "rp_filter", "2"},
+			{conf4 + "arp_filter", "0"},
 			// Do not answer with this MAC address for addresses of the parent.
-			{four + "arp_ignore", "1"},
-			{four + "arp_announce", "2"},
+			{conf4 + "arp_ignore", "1"},
+			{conf4 + "arp_announce", "2"},
 			// Package arp announces the addresses.
-			{four + "arp_notify", "0"},
-			{four + "send_redirects", "0"},
-			{four + "forwarding", forwarding},
+			{conf4 + "arp_notify", "0"},
+			{conf4 + "send_redirects", "0"},
+			{conf4 + "forwarding", forwarding},
 		}, nil
 	}
 	return []Sysctl{
-		{four + "arp_ignore", "8"}, // never answer ARP
-		{six + "accept_ra", "0"},
-		{six + "autoconf", "0"},
-		{six + "router_solicitations", "0"},
-		{six + "accept_dad", "0"},
-		{six + "dad_transmits", "0"},
-		{six + "ndisc_notify", "0"},
-		{six + "forwarding", forwarding},
-		{six + "disable_ipv6", "0"},
+		{conf4 + "arp_ignore", "8"}, // never answer ARP
+		{conf6 + "accept_ra", "0"},
+		{conf6 + "autoconf", "0"},
+		{conf6 + "router_solicitations", "0"},
+		{conf6 + "accept_dad", "0"},
+		{conf6 + "dad_transmits", "0"},
+		{conf6 + "ndisc_notify", "0"},
+		{conf6 + "forwarding", forwarding},
+		{conf6 + "disable_ipv6", "0"},
 	}, nil
 }
 

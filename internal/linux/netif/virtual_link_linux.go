@@ -99,7 +99,7 @@ func (kernelLinks) setUp(index int, up bool) error {
 const dropAll = "blackhole"
 
 func (kernelLinks) muted(index int) (bool, error) {
-	list, err := complete(context.Background(), func() ([]netlink.Qdisc, error) {
+	list, err := listWhole(context.Background(), func() ([]netlink.Qdisc, error) {
 		return netlink.QdiscList(device(index))
 	})
 	if err != nil {

@@ -35,7 +35,7 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 			must(t, err)
 			must(t, result.Err())
 		}
-		if up && !muted && !local(held.Prefix.Addr()) && time.Since(begun) < usableTimeout {
+		if up && !muted && !isLocal(held.Prefix.Addr()) && time.Since(begun) < usableTimeout {
 			t.Errorf("%s is up, and packets to %s are not for this host yet", six.Name, held.Prefix.Addr())
 		}
 		for _, want := range desired {

@@ -196,7 +196,7 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 		want   VirtualLink
 		reason error
 	}{
-		{NewVirtualLink("eth0", 51, false), errTaken},
+		{NewVirtualLink("eth0", 51, false), errNameTaken},
 		{orphan, ErrNoInterface},
 		{NewVirtualLink("mv0", 53, false), errOnMacvlan},
 	} {

@@ -91,17 +91,17 @@ func option(isSet bool, name string, value any) string {
 	return fmt.Sprintf(" %s %v", name, value)
 }
 
-// slot identifies a route: the kernel keeps only one route for each combination of these fields.
-type slot struct {
+// routeKey identifies a route: the kernel keeps only one route for each combination of these fields.
+type routeKey struct {
 	destination netip.Prefix
 	table       int
 	metric      int
 }
 
-func (r VirtualRoute) slot() slot { return slot{r.Destination, r.Table, r.Metric} }
+func (r VirtualRoute) key() routeKey { return routeKey{r.Destination, r.Table, r.Metric} }
 
-// normal returns r with the kernel's defaults filled in.
-func (r VirtualRoute) normal() VirtualRoute {
+// withDefaults returns r with the kernel's defaults filled in.
+func (r VirtualRoute) withDefaults() VirtualRoute {
 	r.Kind = cmp.Or(r.Kind, Unicast)
 	r.Table = cmp.Or(r.Table, MainTable)
 	r.Destination = r.Destination.Masked()
@@ -111,9 +111,9 @@ func (r VirtualRoute) normal() VirtualRoute {
 	return r
 }
 
-// serves reports whether an existing route has the desired properties. Its interface may differ
+// satisfies reports whether an existing route has the desired properties. Its interface may differ
 // if the kernel chose it.
-func (r VirtualRoute) serves(desired VirtualRoute) bool {
+func (r VirtualRoute) satisfies(desired VirtualRoute) bool {
 	if desired.Interface == "" {
 		r.Interface = ""
 	}
@@ -173,7 +173,7 @@ func (r Routing) Without(other Routing) Routing {
 
 // Has reports whether a route or rule is desired. The argument is its text, as it appears in a RoutingResult.
 func (r Routing) Has(what string) bool {
-	isRoute := func(d VirtualRoute) bool { return "route "+d.normal().String() == what }
+	isRoute := func(d VirtualRoute) bool { return "route "+d.withDefaults().String() == what }
 	isRule := func(d VirtualRule) bool { return "rule "+d.String() == what }
 	return slices.ContainsFunc(r.Routes, isRoute) || slices.ContainsFunc(r.Rules, isRule)
 }
@@ -185,9 +185,9 @@ type RoutingResult struct {
 }
 
 // Err returns all failures as one error, nil if there are none.
-func (r RoutingResult) Err() error { return joined(r.Failed) }
+func (r RoutingResult) Err() error { return joinFailures(r.Failed) }
 
-var errInTheWay = errors.New("another program's route has the same destination, table and metric " +
+var errRouteConflict = errors.New("another program's route has the same destination, table and metric " +
 	"(remedy: use a different metric)")
 
 // routingChange adds, replaces or removes one route or rule.
@@ -195,8 +195,9 @@ type routingChange struct {
 	what string // the route or the rule
 	op   string // "adding" or "removing"
 	do   func(routingKernel) error
-	// slot is that of a route to add, and otherwise zero. If replaces is set, one of our routes has it now.
-	slot     slot
+	// key identifies the route that the change adds. It is zero for a rule and for a removal.
+	key routeKey
+	// replaces is true if one of our routes has that key now.
 	replaces bool
 }
 
@@ -207,25 +208,25 @@ func planRouting(
 	desired Routing, routes []heldRoute, rules []heldRule,
 ) (changes []routingChange, failed []*ChangeError) {
 	var adding []routingChange
-	first := make(map[slot]heldRoute, len(routes)) // the kernel uses the first route of a slot
+	first := make(map[routeKey]heldRoute, len(routes)) // the kernel uses the first route with a key
 	for _, h := range slices.Backward(routes) {
-		first[h.slot()] = h
+		first[h.key()] = h
 	}
-	wanted := make(map[slot]bool)
+	wanted := make(map[routeKey]bool)
 	for _, d := range desired.Routes {
-		d = d.normal()
-		if wanted[d.slot()] {
+		d = d.withDefaults()
+		if wanted[d.key()] {
 			continue
 		}
-		wanted[d.slot()] = true
-		held, exists := first[d.slot()]
+		wanted[d.key()] = true
+		held, exists := first[d.key()]
 		switch {
-		case exists && held.serves(d):
+		case exists && held.satisfies(d):
 		case exists && !held.ours:
-			failed = append(failed, &ChangeError{Op: "adding", What: "route " + d.String(), Err: errInTheWay})
+			failed = append(failed, &ChangeError{Op: "adding", What: "route " + d.String(), Err: errRouteConflict})
 		default:
 			adding = append(adding, routingChange{
-				what: "route " + d.String(), op: "adding", slot: d.slot(), replaces: exists,
+				what: "route " + d.String(), op: "adding", key: d.key(), replaces: exists,
 				do: func(k routingKernel) error { return k.setRoute(d, exists) },
 			})
 		}
@@ -250,32 +251,32 @@ func planRouting(
 		}
 	}
 	for _, h := range routes {
-		if h.ours && !wanted[h.slot()] {
+		if h.ours && !wanted[h.key()] {
 			changes = append(changes, routingChange{
 				what: "route " + h.String(), op: "removing",
 				do: func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) },
 			})
 		}
 	}
-	return append(changes, adding...), failed
+	return append(changes, adding...), failed // the removals come first
 }
 
 // routingKernel is what SetRouting needs from the kernel.
 type routingKernel interface {
-	// readRoutes lists our routes. It also lists the routes of other programs in the contested slots, which is slow if
-	// the host has many routes.
-	readRoutes(ctx context.Context, contested map[slot]bool) ([]heldRoute, error)
+	// readRoutes lists our routes. It also lists those routes of other programs whose key is in contested, which is
+	// slow if the host has many routes.
+	readRoutes(ctx context.Context, contested map[routeKey]bool) ([]heldRoute, error)
 	readRules(ctx context.Context) ([]heldRule, error)
-	// setRoute adds a route, or replaces the one with the same slot.
+	// setRoute adds a route, or replaces the one with the same key.
 	setRoute(r VirtualRoute, replace bool) error
 	removeRoute(r VirtualRoute) error
 	addRule(r VirtualRule) error
 	removeRule(r VirtualRule) error
 }
 
-// AddRouting adds routes and rules without reading the routes, for which the kernel walks through those of all
-// programs. It stops at the first one that it cannot add, and leaves that to SetRouting. It returns the added ones as
-// text, and whether that was all.
+// AddRouting adds routes and rules quickly. It does not read the existing routes, because the kernel would walk through
+// the routes of all programs for that. It stops at the first route or rule that it cannot add, and leaves the rest to
+// SetRouting. It returns the added ones as text, and whether it added all of them.
 func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string, all bool) {
 	rules, err := v.readRules(ctx)
 	if err != nil {
@@ -298,11 +299,11 @@ func (v Director) AddRouting(ctx context.Context, fresh Routing) (added []string
 // routes and rules of other programs. One failed change does not affect the other changes.
 func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResult, error) {
 	var result RoutingResult
-	contested := make(map[slot]bool)
+	contested := make(map[routeKey]bool) // the keys that a route of another program might have too
 	changes, failed, err := v.readAndPlan(ctx, desired, contested)
 	for _, c := range changes {
 		if c.replaces { // the kernel would replace another program's route that was put before ours
-			contested[c.slot] = true
+			contested[c.key] = true
 		}
 	}
 	if len(contested) > 0 {
@@ -315,13 +316,13 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 		return RoutingResult{Failed: failed}, nil
 	}
 
-	taken := make(map[slot]bool)
+	taken := make(map[routeKey]bool) // the keys for which the kernel reported an existing route
 	for _, c := range changes {
 		err := c.do(v)
-		addsRoute := c.slot.destination.IsValid()
+		addsRoute := c.key.destination.IsValid()
 		switch {
 		case addsRoute && errors.Is(err, fs.ErrExist):
-			taken[c.slot] = true // the next reading shows whether that route is the desired one
+			taken[c.key] = true // the next reading shows whether that route is the desired one
 		case err != nil:
 			result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: explain(err)})
 		case c.op == "removing":
@@ -344,8 +345,8 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 			continue
 		}
 		cause := errors.New("the kernel did not keep the change")
-		if taken[c.slot] { // by a route that VirtualRoute cannot describe
-			cause = errInTheWay
+		if taken[c.key] { // by a route that VirtualRoute cannot describe
+			cause = errRouteConflict
 		}
 		result.Failed = append(result.Failed, &ChangeError{Op: c.op, What: c.what, Err: cause})
 	}
@@ -353,7 +354,7 @@ func (v Director) SetRouting(ctx context.Context, desired Routing) (RoutingResul
 }
 
 func (v Director) readAndPlan(
-	ctx context.Context, desired Routing, contested map[slot]bool,
+	ctx context.Context, desired Routing, contested map[routeKey]bool,
 ) ([]routingChange, []*ChangeError, error) {
 	routes, err := v.readRoutes(ctx, contested)
 	if err != nil {

@@ -25,13 +25,13 @@ var kindNumbers = map[RouteKind]int{
 }
 
 // readRoutes leaves out routes that VirtualRoute cannot describe, because they are not ours.
-func (hostRouting) readRoutes(ctx context.Context, contested map[slot]bool) ([]heldRoute, error) {
+func (hostRouting) readRoutes(ctx context.Context, contested map[routeKey]bool) ([]heldRoute, error) {
 	protocol := uint8(RouteProtocol)
 	if len(contested) > 0 {
 		protocol = anyProtocol
 	}
 	list, err := listRoutes(ctx, protocol, func(r routeMessage) bool {
-		return r.protocol == RouteProtocol || contested[slot{r.destination, r.table, r.metric}]
+		return r.protocol == RouteProtocol || contested[routeKey{r.destination, r.table, r.metric}]
 	})
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (hostRouting) readRoutes(ctx context.Context, contested map[slot]bool) ([]h
 func (hostRouting) readRules(ctx context.Context) ([]heldRule, error) {
 	var rules []heldRule
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		list, err := complete(ctx, func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
+		list, err := listWhole(ctx, func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
 		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 			continue // this kernel lacks the family or its rules
 		}
@@ -88,6 +88,7 @@ func heldRouteOf(r routeMessage, names linkNames) (heldRoute, bool) {
 	return h, true
 }
 
+// heldRuleOf converts a rule, or returns false if it cannot be ours.
 func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 	byTransport := r.IPProto != 0 || r.Sport != nil || r.Dport != nil
 	otherSelector := r.OifName != "" || r.Tos != 0 || r.UIDRange != nil
@@ -102,7 +103,7 @@ func heldRuleOf(r netlink.Rule, isIPv6 bool) (heldRule, bool) {
 	h.Interface = r.IifName
 	h.Mark = r.Mark
 	h.Table = r.Table
-	h.Priority = max(r.Priority, 0)
+	h.Priority = max(r.Priority, 0) // the library reports -1 if the kernel omits the priority 0
 	return h, true
 }
 

@@ -166,7 +166,8 @@ func TestUnusualRoutesOfOtherProgramsAreNotReplaced(t *testing.T) {
 	before := ip(t, "route")
 	desired := []VirtualRoute{route("203.0.113.0/24 via 192.0.2.254"), route("203.0.114.0/24 via 192.0.2.254")}
 	result := routing(t, Routing{Routes: desired})
-	if len(result.Failed) != 2 || !errors.Is(result.Failed[0], errInTheWay) || !errors.Is(result.Failed[1], errInTheWay) {
+	if len(result.Failed) != 2 || !errors.Is(result.Failed[0], errRouteConflict) ||
+		!errors.Is(result.Failed[1], errRouteConflict) {
 		t.Errorf("failed %v, want two routes that are in the way", result.Failed)
 	}
 	if after := ip(t, "route"); after != before {

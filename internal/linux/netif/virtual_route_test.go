@@ -19,8 +19,8 @@ type fakeRouting struct {
 	lose   bool // additions succeed, but have no effect
 }
 
-func (k *fakeRouting) readRoutes(_ context.Context, contested map[slot]bool) ([]heldRoute, error) {
-	hidden := func(h heldRoute) bool { return !h.ours && !contested[h.slot()] }
+func (k *fakeRouting) readRoutes(_ context.Context, contested map[routeKey]bool) ([]heldRoute, error) {
+	hidden := func(h heldRoute) bool { return !h.ours && !contested[h.key()] }
 	return slices.DeleteFunc(slices.Clone(k.routes), hidden), nil
 }
 
@@ -29,7 +29,7 @@ func (k *fakeRouting) readRules(context.Context) ([]heldRule, error) {
 }
 
 func (k *fakeRouting) setRoute(r VirtualRoute, replace bool) error {
-	i := slices.IndexFunc(k.routes, func(h heldRoute) bool { return h.slot() == r.slot() })
+	i := slices.IndexFunc(k.routes, func(h heldRoute) bool { return h.key() == r.key() })
 	switch {
 	case k.refuse[r.String()] != nil:
 		return k.refuse[r.String()]
@@ -84,11 +84,11 @@ var drawRule = rapid.Custom(func(t *rapid.T) VirtualRule {
 func TestRoutingMatchesDesired(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kernel := &fakeRouting{}
-		taken := map[slot]bool{}
+		taken := map[routeKey]bool{}
 		for _, r := range rapid.SliceOfN(drawRoute, 0, 5).Draw(t, "present") {
 			r.Interface = "eth0"
-			if !taken[r.slot()] {
-				taken[r.slot()] = true
+			if !taken[r.key()] {
+				taken[r.key()] = true
 				kernel.routes = append(kernel.routes, heldRoute{r, rapid.Bool().Draw(t, "ours")})
 			}
 		}
@@ -122,19 +122,19 @@ func TestRoutingMatchesDesired(t *testing.T) {
 		if after := foreign(); after != before {
 			t.Errorf("of other programs:\n%swant\n%s", after, before)
 		}
-		wanted := map[slot]VirtualRoute{}
+		wanted := map[routeKey]VirtualRoute{}
 		for _, d := range slices.Backward(desired.Routes) {
-			wanted[d.slot()] = d
+			wanted[d.key()] = d
 		}
 		for _, d := range wanted {
-			there := slices.ContainsFunc(kernel.routes, func(h heldRoute) bool { return h.serves(d) })
+			there := slices.ContainsFunc(kernel.routes, func(h heldRoute) bool { return h.satisfies(d) })
 			named := slices.ContainsFunc(result.Failed, func(e *ChangeError) bool { return e.What == "route "+d.String() })
 			if there == named {
 				t.Errorf("%s: there %v, named as failed %v", d, there, named)
 			}
 		}
 		for _, h := range kernel.routes {
-			if _, kept := wanted[h.slot()]; h.ours && !kept {
+			if _, kept := wanted[h.key()]; h.ours && !kept {
 				t.Errorf("left over: %s", h)
 			}
 		}
@@ -156,7 +156,7 @@ func TestLostRoutingChangeIsReported(t *testing.T) {
 
 func TestAddRoutingOnlyAdds(t *testing.T) {
 	to := func(prefix string) VirtualRoute {
-		return VirtualRoute{Destination: netip.MustParsePrefix(prefix), Interface: "eth0"}.normal()
+		return VirtualRoute{Destination: netip.MustParsePrefix(prefix), Interface: "eth0"}.withDefaults()
 	}
 	old := heldRule{VirtualRule{Table: 1, Priority: 1}, true}
 	foreign := heldRule{VirtualRule{Table: 2, Priority: 2}, false}

@@ -49,10 +49,11 @@ func (e Event) Renews() bool { return e.Kind == LinkUp || e.Kind == LinkChanged 
 
 // tracker remembers the state that was reported, and converts changes to events.
 type tracker struct {
-	links     map[int]Link
+	links     map[int]Link // by index
 	addresses map[addressKey]PresentAddress
 }
 
+// addressKey identifies an address on the interface with an index.
 type addressKey struct {
 	index        int
 	prefix, peer netip.Prefix

@@ -37,8 +37,8 @@ func watch(ctx context.Context, buffer int, sink func(Event)) error {
 	}
 }
 
-// watchOnce uses one socket until it fails. It returns whether it received any events, so that
-// Watch does not spin if sockets never work.
+// watchOnce uses one socket until it fails, so it always returns an error. It also returns whether the socket received
+// or lost any events, so that Watch does not spin if sockets never work.
 func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (received bool, err error) {
 	// One socket for all groups keeps the order of the events.
 	socket, err := subscribe(unix.RTMGRP_LINK|unix.RTMGRP_IPV4_IFADDR|unix.RTMGRP_IPV6_IFADDR, buffer)
@@ -58,7 +58,7 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 	if err != nil {
 		return false, err
 	}
-	report(t.sync(table.ordered(), table.held))
+	report(t.sync(table.sortedLinks(), table.held))
 	for {
 		msgs, err := socket.receive()
 		if err != nil {
@@ -77,7 +77,7 @@ func watchOnce(ctx context.Context, buffer int, t *tracker, sink func(Event)) (r
 func (t *tracker) message(m syscall.NetlinkMessage) []Event {
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
-		// A bridge sends these with its own family when a port joins or leaves.
+		// The first byte is the family. A bridge sends these messages with its own family when a port joins or leaves.
 		if len(m.Data) < unix.SizeofIfInfomsg || m.Data[0] != unix.AF_UNSPEC {
 			return nil
 		}

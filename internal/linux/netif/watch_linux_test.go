@@ -281,7 +281,7 @@ func TestDecodeAddress(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			got, ok := decodeAddress(test.data)
-			got.has = Attributes{}
+			got.attributes = Attributes{}
 			got.Scope = ""
 			if ok != test.ok || (ok && got != test.want) {
 				t.Errorf("got %+v, %v, want %+v, %v", got, ok, test.want, test.ok)

@@ -2,7 +2,6 @@ package nft
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -56,15 +55,15 @@ type Chain struct {
 	Table, Name string
 }
 
-// header is the length of the nftables header, which follows the netlink header.
-const header = 4
+// headerSize is the length of the nftables header, which follows the netlink header.
+const headerSize = 4
 
 // attributesOf returns the part of a message that follows the nftables header.
 func attributesOf(m netlink.Message) []byte {
-	if len(m.Data) < header {
+	if len(m.Data) < headerSize {
 		return nil
 	}
-	return m.Data[header:]
+	return m.Data[headerSize:]
 }
 
 // generation returns the number of the last transaction.
@@ -76,18 +75,24 @@ func generation() (uint32, error) {
 	defer func() { _ = conn.Close() }()
 	replies, err := conn.Execute(netlink.Message{
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
-		Data:   make([]byte, header),
+		Data:   make([]byte, headerSize),
 	})
+	if err != nil {
+		return 0, err
+	}
 	for _, m := range replies {
 		attributes, err := netlink.NewAttributeDecoder(attributesOf(m))
-		for err == nil && attributes.Next() {
+		if err != nil {
+			continue
+		}
+		for attributes.Next() {
 			if attributes.Type() == unix.NFTA_GEN_ID {
 				attributes.ByteOrder = binary.BigEndian
 				return attributes.Uint32(), attributes.Err()
 			}
 		}
 	}
-	return 0, cmp.Or(err, errors.New("the kernel does not report the generation of the rules"))
+	return 0, errors.New("the kernel does not report the generation of the rules")
 }
 
 // Remove adds the removal of a table to the next transaction of conn. To replace the table, add it again afterwards.

@@ -10,7 +10,8 @@ import (
 )
 
 // Rules reads the expressions of each rule of a chain. A missing chain has no rules. An expression that cannot be
-// decoded is nil. Conn.GetRules fails on such an expression, and on each that has a direction, as in "ct original".
+// decoded is nil. Rules replaces Conn.GetRules of the library, which fails on such an expression, and on each
+// expression that has a direction, as in "ct original".
 func Rules(chain Chain) ([][]expr.Any, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {

@@ -31,8 +31,8 @@ type flow struct {
 
 // entries creates the entries of connection tracking that test packets belong to, and removes them again.
 type entries struct {
-	conn    *netlink.Conn
-	created map[flow]bool
+	conn    *netlink.Conn // nil until a packet needs an entry
+	created map[flow]bool // the flows whose entries close has to remove
 }
 
 // prepare creates the entry that a packet needs, if any. It never changes an existing entry.
@@ -73,13 +73,14 @@ func (e *entries) close() {
 }
 
 // request sends a request about the entry of a flow. It uses netlink directly, because the library sends no status.
+// The function addAttributes adds the attributes that follow the flow's tuple.
 func (e *entries) request(
-	kind netlink.HeaderType, flags netlink.HeaderFlags, f flow, more func(*netlink.AttributeEncoder),
+	kind netlink.HeaderType, flags netlink.HeaderFlags, f flow, addAttributes func(*netlink.AttributeEncoder),
 ) error {
 	attributes := netlink.NewAttributeEncoder()
 	attributes.ByteOrder = binary.BigEndian
 	attributes.Nested(nl.CTA_TUPLE_ORIG, f.encode)
-	more(attributes)
+	addAttributes(attributes)
 	data, err := attributes.Encode()
 	if err != nil {
 		return err

@@ -15,17 +15,17 @@ const (
 
 	tcpHeaderWords = 0x50 // the data offset of a TCP header without options: five words
 
-	solicitation = 135 // of a neighbour
-	maxHops      = 255 // which VRRP and neighbour discovery require
+	solicitation = 135 // the ICMPv6 type of a neighbour solicitation
+	maxHops      = 255 // the TTL that VRRP and neighbour discovery require
 )
 
 var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: flagACK, End: flagFIN | flagACK}
 
-// encode returns the packet's Ethernet type and its bytes, which include the given number. All IP packets except ICMPv6
-// contain the sequence argument 8 octets after the IP header. TCP segments also contain it 4 octets after the IP
-// header.
+// encode returns the packet's Ethernet type and its bytes. The number identifies the packet in a trace; see numberOf.
+// The sequence lets our rules recognise it: all IP packets except ICMPv6 contain it 8 octets after the IP header, and
+// TCP segments also contain it 4 octets after the IP header.
 func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
-	id := uint16(number + 1) // zero would be replaced
+	id := uint16(number + 1) // the kernel would replace an IP identification of zero
 	if p.Protocol == 0 {
 		// The number is in the MAC address of the sender. No neighbour learns that MAC address, because the request
 		// lacks the sender's IP address.
@@ -55,7 +55,7 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 	return etherType, packet.Encode()
 }
 
-// numberOf returns the packet number that encode put into a network header.
+// numberOf returns the packet number that encode put into a network header, or -1 if the header is too short.
 func numberOf(header []byte) int {
 	if len(header) < rawip.Header4 {
 		return -1

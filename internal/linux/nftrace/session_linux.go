@@ -17,10 +17,10 @@ import (
 
 // Session traces packets in one network namespace until Stop.
 type Session struct {
-	signs     signs
-	rules     *nftables.Conn
-	messages  *netlink.Conn
-	events    []event
+	markers   markers
+	rules     *nftables.Conn // creates and removes our tables
+	messages  *netlink.Conn  // receives the trace messages of the kernel
+	events    []event        // the trace messages so far, in their order
 	entries   entries
 	receivers map[string]*receiver // by the interface on which packets seem to arrive
 	refused   map[string]error     // by interface: why no receiver could be created
@@ -34,8 +34,8 @@ const lockName = "@haldir-doctor"
 // lockTimeout is how long a session waits for another one. A session of the daemon is much shorter.
 const lockTimeout = 2 * time.Second
 
-// exclude prevents a second session, which would replace the rules of the first one.
-func (s *Session) exclude() (err error) {
+// takeLock prevents a second session, which would replace the rules of the first one.
+func (s *Session) takeLock() (err error) {
 	if s.lock, err = unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
 		return err
 	}
@@ -57,10 +57,10 @@ func Start() (*Session, error) {
 	s := &Session{
 		receivers: map[string]*receiver{},
 		refused:   map[string]error{},
-		signs:     signs{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()},
+		markers:   markers{mac: [5]byte{2}, priority: rand.Uint32() | 1<<31, sequence: rand.Uint32()},
 	}
-	for i := 1; i < len(s.signs.mac); i++ { // the first byte marks a locally administered address
-		s.signs.mac[i] = byte(rand.Uint32())
+	for i := 1; i < len(s.markers.mac); i++ { // the first byte marks a locally administered address
+		s.markers.mac[i] = byte(rand.Uint32())
 	}
 	err := s.open()
 	if err != nil {
@@ -71,7 +71,7 @@ func Start() (*Session, error) {
 
 // open subscribes to the traces, and creates the rules.
 func (s *Session) open() (err error) {
-	if err := s.exclude(); err != nil {
+	if err := s.takeLock(); err != nil {
 		return err
 	}
 	if s.messages, err = netlink.Dial(unix.NETLINK_NETFILTER, nil); err != nil {
@@ -87,9 +87,10 @@ func (s *Session) open() (err error) {
 	if err != nil {
 		return err
 	}
-	return s.signs.load(s.rules, socket)
+	return s.markers.load(s.rules, socket)
 }
 
+// messageBuffer is the size of the receive buffer for trace messages, in bytes.
 const messageBuffer = 4 << 20
 
 // Send sends a test packet.
@@ -97,7 +98,7 @@ func (s *Session) Send(number int, p Packet) error {
 	if err := s.entries.prepare(p); err != nil {
 		return err
 	}
-	etherType, b := p.encode(number, s.signs.sequence)
+	etherType, b := p.encode(number, s.markers.sequence)
 	if p.In == "" {
 		err := s.output(p, b)
 		return errors.Join(err, s.collect())
@@ -108,12 +109,12 @@ func (s *Session) Send(number int, p Packet) error {
 	}
 	kind := delivered
 	if p.Forwarded() {
-		kind = passing
+		kind = forwarded
 	} else if p.Tracking == Untracked {
 		kind = deliveredUntracked
 	}
-	source := [6]byte(s.signs.source(kind))
-	err = r.input(source, etherType, b)
+	source := [6]byte(s.markers.source(kind))
+	err = r.inject(source, etherType, b)
 	return errors.Join(err, s.collect())
 }
 
@@ -202,7 +203,7 @@ func (s *Session) output(p Packet, b []byte) error {
 		return os.NewSyscallError("socket", err)
 	}
 	defer func() { _ = unix.Close(fd) }()
-	priority := s.signs.priority
+	priority := s.markers.priority
 	if p.Tracking == Untracked {
 		priority++
 	}

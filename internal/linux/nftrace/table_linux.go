@@ -22,8 +22,8 @@ import (
 // beforeIPVS is the last priority before the IPVS hooks for received and for forwarded packets.
 const beforeIPVS = 97
 
-// signs identify our test packets, and the replies of the firewall to them.
-type signs struct {
+// markers identify our test packets, and the replies of the firewall to them.
+type markers struct {
 	mac      [5]byte // the beginning of the source MAC address of received packets; see source
 	priority uint32  // the priority of sent packets; untracked packets use this value plus one
 	sequence uint32  // the TCP sequence number
@@ -33,13 +33,13 @@ type signs struct {
 type arrival byte
 
 const (
-	delivered arrival = iota
-	deliveredUntracked
-	passing
+	delivered          arrival = iota // for this host
+	deliveredUntracked                // for this host, and exempt from connection tracking
+	forwarded                         // for another host
 )
 
 // source returns the source MAC address of received packets of a kind.
-func (s signs) source(kind arrival) []byte { return append(s.mac[:], byte(kind)) }
+func (s markers) source(kind arrival) []byte { return append(s.mac[:], byte(kind)) }
 
 // chain is one of our base chains. It accepts what no rule drops.
 type chain struct {
@@ -79,7 +79,7 @@ func rulesFor(action []expr.Any, matches ...[]expr.Any) (list [][]expr.Any) {
 func native32(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
 
 // bySequence returns the matches that recognise our test packets, and the replies to them, by the sequence number.
-func (s signs) bySequence() [][]expr.Any {
+func (s markers) bySequence() [][]expr.Any {
 	const (
 		transport  = expr.PayloadBaseTransportHeader
 		icmpHeader = 8 // its length
@@ -89,9 +89,10 @@ func (s signs) bySequence() [][]expr.Any {
 	noAck := []byte{0, 0, 0, 0}
 	reset := slices.Concat(number, noAck, []byte{tcpHeaderWords, flagRST})
 	resetWithAck := slices.Concat(next, []byte{tcpHeaderWords, flagRST | flagACK})
-	twice := slices.Concat(number, number)
+	twice := slices.Concat(number, number) // the sequence and the acknowledgement number of a test segment
 	return [][]expr.Any{
-		nft.MatchBytes(transport, ackAt, number), // if another rule has changed the priority
+		// The test packet itself, in case another rule has changed its priority.
+		nft.MatchBytes(transport, ackAt, number),
 		// Replies of rules that reject TCP: resets, and ICMP errors with the segment.
 		nft.MatchBytes(transport, sequenceAt, reset),
 		nft.MatchBytes(transport, ackAt, resetWithAck),
@@ -101,7 +102,7 @@ func (s signs) bySequence() [][]expr.Any {
 }
 
 // chains returns the chains for each family.
-func (s signs) chains() map[nftables.TableFamily][]chain {
+func (s markers) chains() map[nftables.TableFamily][]chain {
 	const (
 		link      = expr.PayloadBaseLLHeader
 		transport = expr.PayloadBaseTransportHeader
@@ -162,19 +163,20 @@ func (s signs) chains() map[nftables.TableFamily][]chain {
 
 var tableFamilies = []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyINet}
 
-// load creates our tables. Linux 5.12 and newer remove them when the connection is closed.
-func (s signs) load(conn *nftables.Conn, socket *netlink.Conn) error {
+// load creates our tables. Linux 5.12 and newer remove them when the connection is closed. The argument socket is the
+// netlink socket of conn.
+func (s markers) load(conn *nftables.Conn, socket *netlink.Conn) error {
 	for family, chains := range s.chains() {
 		if err := remove(conn, family); err != nil {
 			return err
 		}
 		err := create(socket, family, ownerFlag)
 		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
-			err = create(socket, family, 0)
+			err = create(socket, family, 0) // an older kernel does not know the flag
 		}
 		table := &nftables.Table{Family: family, Name: tableName}
 		for _, c := range chains {
-			to := conn.AddChain(&nftables.Chain{
+			added := conn.AddChain(&nftables.Chain{
 				Name:     c.name,
 				Table:    table,
 				Type:     nftables.ChainTypeFilter,
@@ -182,7 +184,7 @@ func (s signs) load(conn *nftables.Conn, socket *netlink.Conn) error {
 				Priority: &c.priority,
 			})
 			for _, r := range c.rules {
-				conn.AddRule(&nftables.Rule{Table: table, Chain: to, Exprs: r})
+				conn.AddRule(&nftables.Rule{Table: table, Chain: added, Exprs: r})
 			}
 		}
 		if err := errors.Join(err, conn.Flush()); err != nil {

@@ -43,8 +43,8 @@ type Tracking uint8
 // The kinds of tracking. An entry lasts until the session ends, and applies to all packets with the same addresses and
 // ports. A forwarded packet is the reply of its entry.
 const (
-	NoEntry     Tracking = iota // an Answer and an End are invalid
-	Untracked                   // not for forwarded packets
+	NoEntry     Tracking = iota // it does not know the connection, so an Answer and an End are invalid
+	Untracked                   // it ignores the packet; a forwarded packet cannot have this kind
 	HalfOpen                    // it has seen only the first packet, so later ones are invalid
 	Established                 // it has seen both directions
 )
@@ -104,7 +104,7 @@ func (t Trace) Arrived() bool {
 	return t.last().Table == tableName && strings.HasPrefix(t.last().Chain, endPrefix)
 }
 
-// Dropped returns the step that dropped the packet.
+// Dropped returns the last step, and whether that step dropped the packet. A drop by our own table does not count.
 func (t Trace) Dropped() (Step, bool) {
 	last := t.last()
 	return last, last.Drops && last.Table != tableName
@@ -136,13 +136,13 @@ type event struct {
 // assemble joins the events of each packet. A packet begins in one of our first chains.
 func assemble(events []event) []Trace {
 	var traces []Trace
-	current := map[uint32]int{}
-	begun := map[uint32]bool{}
+	current := map[uint32]int{}       // by packet ID: the index in traces of the latest packet with that ID
+	inFirstChain := map[uint32]bool{} // by packet ID: its previous event was in one of our first chains
 	for _, e := range events {
 		test := strings.HasPrefix(e.step.Chain, testPrefix)
 		ofDirectors := strings.HasPrefix(e.step.Chain, directorsPrefix)
 		first := e.step.Table == tableName && (test || ofDirectors)
-		if first && !begun[e.id] {
+		if first && !inFirstChain[e.id] {
 			e.packet.Test = -1
 			if test {
 				e.packet.Test = numberOf(e.packet.Network)
@@ -153,7 +153,7 @@ func assemble(events []event) []Trace {
 		if i, known := current[e.id]; known {
 			traces[i].Steps = append(traces[i].Steps, e.step)
 		}
-		begun[e.id] = first
+		inFirstChain[e.id] = first
 	}
 	return traces
 }

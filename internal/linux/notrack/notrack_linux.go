@@ -52,6 +52,7 @@ func has(conn *nftables.Conn, want [][]expr.Any) (bool, error) {
 	return slices.EqualFunc(want, live, nft.Same), err
 }
 
+// replace replaces our table with one that has the rules, in one transaction. Without rules it only removes the table.
 func replace(rules [][]expr.Any) error {
 	conn, err := nft.New()
 	if err != nil {
@@ -74,7 +75,8 @@ func replace(rules [][]expr.Any) error {
 	return conn.Flush()
 }
 
-// chainRules returns the rules of our chain, or nil if it is not needed. Other packets leave it at the first rule.
+// chainRules returns the rules of our chain, or nil if it is not needed. The first rule accepts all packets that are
+// not invalid, and the second one accepts test packets.
 func chainRules(rules []Rule) [][]expr.Any {
 	if len(rules) == 0 {
 		return nil

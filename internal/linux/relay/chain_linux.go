@@ -19,11 +19,11 @@ const maxRecorded = 1<<20 - 1
 
 // family is what the rules need to know of a version of IP.
 type family struct {
-	set                     string
+	set                     string // the name of the set with the connections of this host
 	etherType               uint16
 	address                 nftables.SetDatatype
-	sourceAt, destinationAt uint32
-	icmp                    byte
+	sourceAt, destinationAt uint32 // the offsets of the addresses in the IP header
+	icmp                    byte   // the protocol number of ICMP
 	tooBig                  []byte // the type and code of the ICMP error
 }
 
@@ -51,8 +51,8 @@ type relayChain struct {
 	chain  *nftables.Chain
 	own    *nftables.Set // the connections of this host
 	full   *nftables.Set // has an element once a connection could not be recorded
-	index  uint32        // of Relay.Out
-	mac    [6]byte       // of Relay.Out
+	index  uint32        // the index of the interface Relay.Out
+	mac    [6]byte       // the MAC address of the interface Relay.Out
 }
 
 func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
@@ -79,7 +79,7 @@ func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
 	return c, nil
 }
 
-// keyOf returns the element of a connection. Each part has a multiple of four bytes.
+// keyOf returns the key of a connection in the set relayChain.own. Each part is padded to a multiple of four bytes.
 func keyOf(c tcpconn.Connection) []byte {
 	padding := []byte{0, 0}
 	return slices.Concat(
@@ -88,7 +88,7 @@ func keyOf(c tcpconn.Connection) []byte {
 	)
 }
 
-// loadKey loads the element of a segment, in the form of keyOf.
+// loadKey loads the addresses and ports of a segment into registers, in the form of keyOf.
 func (c relayChain) loadKey() []expr.Any {
 	size := c.family.address.Bytes
 	words := size / 4 // the registers that an address fills; a port fills one
@@ -132,19 +132,19 @@ func (c relayChain) record(conn *nftables.Conn) error {
 		slices.Concat(c.isFamily(), otherAddress, accept))
 	for _, r := range c.Services {
 		if r.Protocol == tcp {
-			addRules(conn, c.chain, slices.Concat(c.carries(tcp), toPorts(r), accept))
+			addRules(conn, c.chain, slices.Concat(c.isProtocol(tcp), toPorts(r), accept))
 		}
 	}
 
 	fromOtherHost := nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:])
-	begins := slices.Concat(c.carries(tcp), []expr.Any{
+	isSYN := slices.Concat(c.isProtocol(tcp), []expr.Any{
 		load(1, expr.PayloadBaseTransportHeader, flagsAt, 1),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{syn}, Xor: []byte{0}},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{0}},
 	})
 	addRules(conn, c.chain,
-		slices.Concat(begins, c.loadKey(), addTo(c.own), accept),
-		slices.Concat(begins, loadProtocol(), addTo(c.full), accept),
+		slices.Concat(isSYN, c.loadKey(), addTo(c.own), accept),
+		slices.Concat(isSYN, loadProtocol(), addTo(c.full), accept),
 		slices.Concat(isEthernet(), fromOtherHost, accept))
 	return nil
 }
@@ -168,8 +168,8 @@ func (c relayChain) forward(conn *nftables.Conn) {
 	tooBig := nft.MatchBytes(expr.PayloadBaseTransportHeader, 0, c.family.tooBig)
 	foreign := slices.Concat(c.loadKey(), notIn(c.own), loadProtocol(), notIn(c.full))
 	addRules(conn, c.chain,
-		slices.Concat(isEthernet(), c.carries(c.family.icmp), tooBig, sendCopy),
-		slices.Concat(isEthernet(), c.carries(tcp), foreign, sendCopy, verdict(expr.VerdictDrop)))
+		slices.Concat(isEthernet(), c.isProtocol(c.family.icmp), tooBig, sendCopy),
+		slices.Concat(isEthernet(), c.isProtocol(tcp), foreign, sendCopy, verdict(expr.VerdictDrop)))
 }
 
 // isFamily matches the version of IP. Each rule repeats that, so that the program nft can name the fields.
@@ -177,7 +177,8 @@ func (c relayChain) isFamily() []expr.Any {
 	return meta(expr.MetaKeyPROTOCOL, expr.CmpOpEq, be16(c.family.etherType)...)
 }
 
-func (c relayChain) carries(protocol byte) []expr.Any {
+// isProtocol matches the version of IP and a transport protocol.
+func (c relayChain) isProtocol(protocol byte) []expr.Any {
 	return slices.Concat(c.isFamily(), meta(expr.MetaKeyL4PROTO, expr.CmpOpEq, protocol))
 }
 

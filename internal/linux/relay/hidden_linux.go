@@ -23,7 +23,7 @@ func servicesTable() *nftables.Table {
 
 // Hide replaces the hidden addresses in one transaction, and reports whether that changed anything.
 func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
-	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return hide(ctx, conn, want) })
+	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) { return hide(ctx, conn, want) })
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables tables %s: %w", HiddenTable, err)
 	}
@@ -45,7 +45,7 @@ func hide(ctx context.Context, conn *nftables.Conn, want []Hidden) (changed bool
 		addSilence(conn, silences.table, h)
 	}
 	for _, h := range drops.missing {
-		ports, err := unserved(h)
+		ports, err := portsToDrop(h)
 		if err != nil {
 			return false, err
 		}
@@ -53,13 +53,13 @@ func hide(ctx context.Context, conn *nftables.Conn, want []Hidden) (changed bool
 	}
 	silences.removeSurplus(conn)
 	drops.removeSurplus(conn)
-	changed = silences.exists() || drops.exists()
+	changed = silences.hasChanges() || drops.hasChanges()
 	return changed, conn.Flush()
 }
 
 // addSilence adds a chain that drops the kernel's ARP replies for an address. A request that has the address as its
-// sender becomes a probe (RFC 5227), from which neighbours learn nothing. Without its answer, the host could not
-// reach the client.
+// sender becomes a probe (RFC 5227), from which neighbours learn nothing. The request is not dropped, because the host
+// needs the answer to reach the client.
 func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
 	const (
 		arpOutput = 1 // NF_ARP_OUT
@@ -81,9 +81,9 @@ func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
 		slices.Concat(fromAddress, verdict(expr.VerdictDrop)))
 }
 
-// unserved returns the ports of the services, unless this host is also a real server, with the address on another
-// interface.
-func unserved(h Hidden) (Ports, error) {
+// portsToDrop returns the ports of the services of a hidden address. It returns none if another interface has the
+// address, because this host is then also a real server.
+func portsToDrop(h Hidden) (Ports, error) {
 	assigned, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("reading the addresses of the host: %w", err)

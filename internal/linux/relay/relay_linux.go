@@ -17,7 +17,7 @@ func relayTable() *nftables.Table {
 
 // Set replaces the relays, and reports whether that changed anything.
 func Set(ctx context.Context, want []Relay) (changed bool, err error) {
-	changed, err = change(len(want), func(conn *nftables.Conn) (bool, error) { return set(ctx, conn, want) })
+	changed, err = withConn(len(want), func(conn *nftables.Conn) (bool, error) { return set(ctx, conn, want) })
 	if err != nil {
 		return false, fmt.Errorf("setting the nftables table %s: %w", RelayTable, err)
 	}
@@ -26,13 +26,17 @@ func Set(ctx context.Context, want []Relay) (changed bool, err error) {
 
 // set begins to record connections, adds those that the host has already, and only then relays the others.
 func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, err error) {
-	d, err := compare(ctx, conn, relayTable(), want)
-	if err != nil || !d.exists() {
+	diff, err := compare(ctx, conn, relayTable(), want)
+	if err != nil {
 		return false, err
 	}
+	if !diff.hasChanges() {
+		return false, nil
+	}
+
 	var chains []relayChain
-	for _, r := range d.missing {
-		chain, err := newRelayChain(d.table, r)
+	for _, r := range diff.missing {
+		chain, err := newRelayChain(diff.table, r)
 		if err != nil {
 			return false, err
 		}
@@ -47,7 +51,7 @@ func set(ctx context.Context, conn *nftables.Conn, want []Relay) (changed bool, 
 	for _, chain := range chains {
 		chain.forward(conn)
 	}
-	d.removeSurplus(conn)
+	diff.removeSurplus(conn)
 	return true, conn.Flush()
 }
 
@@ -81,8 +85,8 @@ func recordOpen(conn *nftables.Conn, chains []relayChain) error {
 		elements[address] = append(elements[address], nftables.SetElement{Key: keyOf(c)})
 	}
 	for _, chain := range chains {
-		for some := range slices.Chunk(elements[chain.Address], perMessage) {
-			if err := conn.SetAddElements(chain.own, some); err != nil {
+		for batch := range slices.Chunk(elements[chain.Address], perMessage) {
+			if err := conn.SetAddElements(chain.own, batch); err != nil {
 				return err
 			}
 			if err := conn.Flush(); err != nil {

@@ -27,9 +27,9 @@ func chainName(value any) string {
 // difference is what has to change in a table that has one chain for each wanted value.
 type difference[T any] struct {
 	table   *nftables.Table
-	missing []T
-	surplus []*nftables.Chain
-	unused  bool // no value is wanted
+	missing []T               // the wanted values that have no chain
+	surplus []*nftables.Chain // the chains that belong to no wanted value
+	unused  bool              // no value is wanted
 }
 
 // compare reads the chains of a table, and compares them with the wanted values.
@@ -59,8 +59,11 @@ func readChains(ctx context.Context, conn *nftables.Conn, table *nftables.Table)
 	if nft.Unsupported(err) || errors.Is(err, unix.EINVAL) {
 		return nil, nil
 	}
-	if err != nil || !slices.ContainsFunc(tables, isOurs) {
+	if err != nil {
 		return nil, err
+	}
+	if !slices.ContainsFunc(tables, isOurs) {
+		return nil, nil
 	}
 	chains, err := nft.Read(ctx, func(*nftables.Conn) ([]*nftables.Chain, error) {
 		return conn.ListChainsOfTableFamily(table.Family)
@@ -68,9 +71,10 @@ func readChains(ctx context.Context, conn *nftables.Conn, table *nftables.Table)
 	return slices.DeleteFunc(chains, func(c *nftables.Chain) bool { return !isOurs(c.Table) }), err
 }
 
-func (d difference[T]) exists() bool { return len(d.missing)+len(d.surplus) > 0 }
+func (d difference[T]) hasChanges() bool { return len(d.missing)+len(d.surplus) > 0 }
 
-// removeSurplus adds the removal of the surplus chains to the next transaction. The last chain takes the table along.
+// removeSurplus adds the removal of the surplus chains to the next transaction. If no value is wanted, it removes the
+// whole table.
 func (d difference[T]) removeSurplus(conn *nftables.Conn) {
 	if d.unused && len(d.surplus) > 0 {
 		nft.Remove(conn, d.table)
@@ -90,9 +94,10 @@ func addRules(conn *nftables.Conn, chain *nftables.Chain, rules ...[]expr.Any) {
 	}
 }
 
-// change calls a function with a connection to nftables. If no rules are wanted and the kernel has not loaded nftables,
-// it does nothing, because any request would load the module.
-func change(wanted int, do func(*nftables.Conn) (bool, error)) (changed bool, err error) {
+// withConn calls a function with a connection to nftables. The argument wanted is the number of addresses that need
+// rules. If it is zero and the kernel has not loaded nftables, withConn does nothing, because any request would load
+// the module.
+func withConn(wanted int, do func(*nftables.Conn) (bool, error)) (changed bool, err error) {
 	if wanted == 0 {
 		state, err := netif.Module("nf_tables")
 		notLoaded := state == netif.ModuleAvailable || state == netif.ModuleAbsent
@@ -118,7 +123,7 @@ func Try() error {
 	if _, err := tcpconn.List(nil); err != nil {
 		return err
 	}
-	_, err := change(1, func(conn *nftables.Conn) (bool, error) {
+	_, err := withConn(1, func(conn *nftables.Conn) (bool, error) {
 		example := netip.AddrFrom4([4]byte{192, 0, 2, 1})
 		services := Ports{{Protocol: tcp, From: 1, To: 2}}
 		hidden := Hidden{Address: example, Services: services}

@@ -25,9 +25,9 @@ func Answers(ctx context.Context, service netip.AddrPort) bool {
 			return false
 		}
 		local := conn.LocalAddr().(*net.TCPAddr).AddrPort()
-		own := local.Addr().Unmap()
+		source := local.Addr().Unmap()
 		_ = conn.Close()
-		if own == service.Addr() {
+		if source == service.Addr() {
 			return false // this host has the virtual address, so the connection did not leave it
 		}
 	}

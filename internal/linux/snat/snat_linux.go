@@ -18,13 +18,13 @@ import (
 // family holds the parts of rules that depend on the address family.
 type family struct {
 	table nftables.TableFamily
-	// destination and length give the place of the destination address in the IP header.
-	destination, length uint32
+	// destinationAt and addressLength give the place of the destination address in the IP header, in bytes.
+	destinationAt, addressLength uint32
 }
 
 var families = []family{
-	{table: nftables.TableFamilyIPv4, destination: 16, length: 4},
-	{table: nftables.TableFamilyIPv6, destination: 24, length: 16},
+	{table: nftables.TableFamilyIPv4, destinationAt: 16, addressLength: 4},
+	{table: nftables.TableFamilyIPv6, destinationAt: 24, addressLength: 16},
 }
 
 // chain is one of our chains with its rules.
@@ -84,7 +84,7 @@ func Try(rules []Rule) error {
 
 // explain adds the cause if the kernel lacks a feature. It reports a missing expression or type of chain as ENOENT.
 func explain(err error) error {
-	if number, is := errors.AsType[unix.Errno](err); is {
+	if number, ok := errors.AsType[unix.Errno](err); ok {
 		err = number // the kernel repeats it for each rule
 	}
 	if !nft.Unsupported(err) && !errors.Is(err, unix.ENOENT) {
@@ -113,8 +113,11 @@ func (f family) has(conn *nftables.Conn, chains []chain) (bool, error) {
 	}
 	for _, c := range chains {
 		live, err := nft.Rules(nft.Chain{Family: f.table, Table: TableName, Name: c.Name})
-		if err != nil || !slices.EqualFunc(c.rules, live, nft.Same) {
+		if err != nil {
 			return false, err
+		}
+		if !slices.EqualFunc(c.rules, live, nft.Same) {
+			return false, nil
 		}
 	}
 	return true, nil
@@ -129,7 +132,8 @@ func (f family) chains(rules []Rule) []chain {
 		Hooknum:  nftables.ChainHookPostrouting,
 		Priority: nftables.ChainPriorityRef(*nftables.ChainPriorityNATSource - 1),
 	}}
-	// IPVS takes the packets of clients before this chain.
+	// This chain drops replies of real servers that belong to no known connection; see dropStrays. IPVS takes the
+	// packets of clients before this chain.
 	strays := chain{Chain: nftables.Chain{
 		Name:     "strays",
 		Type:     nftables.ChainTypeFilter,
@@ -141,9 +145,9 @@ func (f family) chains(rules []Rule) []chain {
 		source netip.Addr
 		ports  Ports
 	}
-	guarded := make(map[server]bool)
+	guarded := make(map[server]bool) // the servers that have a rule in strays
 	for _, r := range rules {
-		ofFamily := r.Source.BitLen() == 8*int(f.length)
+		ofFamily := r.Source.BitLen() == 8*int(f.addressLength)
 		if !ofFamily {
 			continue
 		}
@@ -169,7 +173,9 @@ func (f family) translate(r Rule) []expr.Any {
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{r.Protocol}),
 		&expr.Ct{Key: expr.CtKeyDST, Register: 1}, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Ct{Key: expr.CtKeyPROTODST, Register: 1}, r.Ports.match(),
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: f.destination, Len: f.length},
+		&expr.Payload{
+			DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: f.destinationAt, Len: f.addressLength,
+		},
 		nft.CompareRange(expr.CmpOpNeq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Counter{},
 		&expr.Immediate{Register: 1, Data: r.Source.AsSlice()},
@@ -186,6 +192,7 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		flagsAt      = 13
 		ack          = 0x10
 	)
+	// anyOf matches if the loaded value has at least one of the bits.
 	anyOf := func(bits []byte) []expr.Any {
 		none := make([]byte, len(bits))
 		return []expr.Any{
@@ -194,7 +201,7 @@ func (f family) dropStrays(r Rule, ports Ports) []expr.Any {
 		}
 	}
 
-	toSource := nft.MatchBytes(expr.PayloadBaseNetworkHeader, f.destination, r.Source.AsSlice())
+	toSource := nft.MatchBytes(expr.PayloadBaseNetworkHeader, f.destinationAt, r.Source.AsSlice())
 	isTCP := []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, nft.Equals([]byte{unix.IPPROTO_TCP})}
 	fromPorts := []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: sourcePortAt, Len: 2},

@@ -7,19 +7,19 @@ import (
 	"strings"
 )
 
-// Survivors explains which services may still run when the stop of a unit that has started them has returned. Only a
-// target, socket, timer or path has such services. PartOf= and Requires= do not help, because systemctl waits only for
-// the units that it was given. The parameter stopped lists those units. The result is empty if there are no such
-// services, or if systemd does not answer.
+// Survivors returns a warning about the services that a unit starts, and that may still run after systemctl has stopped
+// the unit. Only a target, socket, timer or path has such services. PartOf= and Requires= do not help, because
+// systemctl waits only for the units that it was given. The parameter stopped lists those units. The result is empty if
+// there are no such services, or if systemd does not answer.
 func (s Systemd) Survivors(ctx context.Context, unit string, stopped []string) string {
 	if !slices.Contains([]string{".target", ".socket", ".timer", ".path"}, path.Ext(unit)) {
 		return ""
 	}
-	started := "Triggers"
+	property := "Triggers" // lists the units that this one starts
 	if path.Ext(unit) == ".target" {
-		started = "Wants,Requires"
+		property = "Wants,Requires"
 	}
-	text, _ := s.show(ctx, "--value", "--property="+started, unit) // Problem reports the error
+	text, _ := s.show(ctx, "--value", "--property="+property, unit) // Problem reports the error
 	left := slices.DeleteFunc(strings.Fields(text), func(u string) bool {
 		return path.Ext(u) != ".service" || slices.Contains(stopped, u)
 	})

@@ -43,8 +43,11 @@ func (s Systemd) systemctl(ctx context.Context, output bool, args ...string) (sc
 
 // failure returns err, or an error for an exit status other than 0.
 func failure(got script.Result, err error) error {
-	if err != nil || got.Exit == 0 {
+	if err != nil {
 		return err
+	}
+	if got.Exit == 0 {
+		return nil
 	}
 	if line := script.FirstLine(got.Output); line != "" {
 		return errors.New(line)
@@ -60,23 +63,23 @@ func (s Systemd) Start(ctx context.Context, units []string) error {
 			return fmt.Errorf("starting %s: %w", unit, err)
 		}
 		if got.Exit != 0 {
-			why := cmp.Or(s.complaint(ctx, unit), script.FirstLine(got.Output), "systemctl does not say why")
+			why := cmp.Or(s.loggedError(ctx, unit), script.FirstLine(got.Output), "systemctl does not say why")
 			return UnitError{Unit: unit, What: "did not start: " + why}
 		}
 	}
 	return nil
 }
 
-// trouble matches lines of a log that report an error.
-var trouble = lazyregexp.New(`(?i)alert|emerg|fatal|error|fail|cannot`)
+// errorLine matches lines of a log that report an error.
+var errorLine = lazyregexp.New(`(?i)alert|emerg|fatal|error|fail|cannot`)
 
-// lastLines is how many lines of a unit's log may contain its complaint.
+// lastLines is how many lines of a unit's log loggedError searches.
 const lastLines = 6
 
-// complaint returns the first error in the last lines of a unit's log, or else the last line. The unit itself knows
-// better than systemd why it did not start.
-func (s Systemd) complaint(ctx context.Context, unit string) string {
-	// Beside --since, --lines would select the first lines.
+// loggedError returns the first error in the last lines of a unit's log, or else the last line. The unit itself knows
+// better than systemd why it did not start. The result is empty if the log cannot be read.
+func (s Systemd) loggedError(ctx context.Context, unit string) string {
+	// The option --lines is of no use here: together with --since it would select the first lines.
 	args := []string{"/bin/journalctl", "--quiet", "--reverse", "--output=cat", "--since=-1min", "_SYSTEMD_UNIT=" + unit}
 	got, err := s.Run(ctx, script.Command{Args: args, User: "root", Env: s.env})
 	if err != nil || got.Exit != 0 {
@@ -86,7 +89,7 @@ func (s Systemd) complaint(ctx context.Context, unit string) string {
 	newestFirst := strings.Split(text, "\n")
 	recent := newestFirst[:min(len(newestFirst), lastLines)]
 	for _, line := range slices.Backward(recent) {
-		if trouble().MatchString(line) {
+		if errorLine().MatchString(line) {
 			return line
 		}
 	}

@@ -182,7 +182,7 @@ func TestComplaintIsTheFirstErrorOfTheLastLines(t *testing.T) {
 			}
 			return script.Result{Output: []byte(log)}, nil
 		}}
-		if got := s.complaint(t.Context(), "a.service"); got != want {
+		if got := s.loggedError(t.Context(), "a.service"); got != want {
 			t.Errorf("the complaint in %q is %q, want %q", log, got, want)
 		}
 	}

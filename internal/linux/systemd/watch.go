@@ -48,9 +48,8 @@ func (w *Watch) Start(ctx context.Context, units []string) error {
 }
 
 // Check returns a UnitError if a unit does not run, or if systemd has restarted it since the last check or is about
-// to. A unit that is inactive has failed only if fresh says that it was started a moment ago. Later, it counts as
-// stopped.
-func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
+// to. An inactive unit counts as failed if justStarted is true, and otherwise as stopped.
+func (w *Watch) Check(ctx context.Context, units []string, justStarted bool) error {
 	states, err := w.States(ctx, units)
 	if err != nil {
 		return err
@@ -60,22 +59,22 @@ func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 		if err != nil {
 			return err
 		}
-		p := properties(text)
-		restarted := w.restarted(unit, p["NRestarts"])
-		oneshot := p["Type"] == "oneshot"
-		meantToEnd := oneshot && p["RemainAfterExit"] != "yes"
+		props := properties(text)
+		restarted := w.recordRestarts(unit, props["NRestarts"])
+		oneshot := props["Type"] == "oneshot"
+		meantToEnd := oneshot && props["RemainAfterExit"] != "yes"
 		switch {
 		case states[i] == "failed":
 			return w.failure(ctx, unit, "has failed")
-		case restarted, p["SubState"] == "auto-restart":
+		case restarted, props["SubState"] == "auto-restart":
 			return w.failure(ctx, unit, "ended and was restarted by systemd")
-		case p["SubState"] == "exited" && !oneshot: // the unit of an init script stays active
+		case props["SubState"] == "exited" && !oneshot: // the unit of an init script stays active
 			w.mu.Lock()
 			w.exited = slicesx.Include(w.exited, unit)
 			w.mu.Unlock()
 			return w.failure(ctx, unit, "ended, although systemd calls it active")
 		case states[i] != "inactive" || meantToEnd: // the unit is in order
-		case fresh:
+		case justStarted:
 			return w.failure(ctx, unit, "ended at once, or has a condition that is not met")
 		default:
 			return UnitError{Unit: unit, Stopped: true, What: "was stopped"}
@@ -84,13 +83,14 @@ func (w *Watch) Check(ctx context.Context, units []string, fresh bool) error {
 	return nil
 }
 
+// failure returns the error of a unit that has failed, with the error from its log.
 func (w *Watch) failure(ctx context.Context, unit, what string) UnitError {
-	text := what + ": " + w.complaint(ctx, unit)
-	return UnitError{Unit: unit, What: strings.TrimSuffix(text, ": ")} // the complaint may be empty
+	text := what + ": " + w.loggedError(ctx, unit)
+	return UnitError{Unit: unit, What: strings.TrimSuffix(text, ": ")} // the logged error may be empty
 }
 
-// restarted records the counter of a unit's restarts, and reports whether it has grown. Only services have one.
-func (w *Watch) restarted(unit, counter string) bool {
+// recordRestarts records the counter of a unit's restarts, and reports whether it has grown. Only services have one.
+func (w *Watch) recordRestarts(unit, counter string) (grown bool) {
 	now, _ := strconv.Atoi(counter)
 	w.mu.Lock()
 	defer w.mu.Unlock()

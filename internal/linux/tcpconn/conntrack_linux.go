@@ -19,7 +19,8 @@ const (
 	destinationNAT = 1 << 5 // IPS_DST_NAT
 )
 
-// tracksConnections reports whether the kernel tracks any connection. A request would make it load the module.
+// tracksConnections reports whether the kernel tracks any connection. It reads a sysctl, because a netlink request
+// would make the kernel load the module.
 func tracksConnections() bool {
 	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
 	return err == nil && strings.TrimSpace(string(count)) != "0"
@@ -92,7 +93,10 @@ func attribute(data []byte, path ...uint16) []byte {
 		return data
 	}
 	all, err := netlink.NewAttributeDecoder(data)
-	for err == nil && all.Next() {
+	if err != nil {
+		return nil
+	}
+	for all.Next() {
 		if all.Type() == path[0] {
 			return attribute(all.Bytes(), path[1:]...)
 		}

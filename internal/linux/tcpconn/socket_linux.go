@@ -71,6 +71,7 @@ func finished(message []byte) bool {
 	return inode == 0 // no program has the socket open
 }
 
+// endpoint decodes the address and the port with which the two slices begin.
 func endpoint(family byte, address, port []byte) netip.AddrPort {
 	ip := netip.AddrFrom4([4]byte(address))
 	if family == unix.AF_INET6 {

@@ -25,8 +25,8 @@ const (
 	attempts = 3
 	// lowestPort is above the default range of ephemeral ports.
 	lowestPort = 61000
-	// snap is how many bytes of a reply are read.
-	snap = 128
+	// snapLength is how many bytes of a reply are read.
+	snapLength = 128
 )
 
 // probeServer sends SYNs to a real server, addressed to the server's own address and to a virtual address, and waits
@@ -36,20 +36,24 @@ func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now
 	if virtual.Addr().Is6() != real.Addr().Is6() {
 		return replies{}, errNotApplicable
 	}
-	p := &probe{virtual: virtual, real: real, number: rand.Uint32()}
+	p := &probe{virtual: virtual, real: real, seq: rand.Uint32()}
 	defer func() { go p.close() }() // closing a packet socket is slow
 	if err := p.open(way); err != nil {
 		return replies{}, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = p.tap.Close() })
+	stop := context.AfterFunc(ctx, func() { _ = p.capture.Close() })
 	defer stop()
 	for i := range attempts {
 		if err := p.send(); err != nil {
 			return p.replies, err
 		}
 		until := now.Add(Wait * time.Duration(i+1) / attempts)
-		if done, err := p.listen(until); done || err != nil {
+		done, err := p.listen(until)
+		if err != nil {
 			return p.replies, errors.Join(err, ctx.Err())
+		}
+		if done {
+			return p.replies, ctx.Err()
 		}
 	}
 	p.replies.incomplete = p.forwarded < attempts
@@ -60,13 +64,13 @@ func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now
 type probe struct {
 	virtual, real netip.AddrPort
 	from          netip.AddrPort   // local address and port
-	number        uint32           // sequence number of the SYNs
-	tap           *packet.Conn     // receives the replies
-	direct        net.Conn         // to the server's own address
-	tunnel        net.Conn         // nil for DR
-	header        []byte           // of the tunnel
-	mac           net.HardwareAddr // of the server, or of the router in front of it
-	forwarded     int              // number of SYNs for the virtual address
+	seq           uint32           // sequence number of the SYNs
+	capture       *packet.Conn     // receives the replies
+	direct        net.Conn         // sends segments to the server's own address
+	tunnel        net.Conn         // sends encapsulated packets to the server; nil for DR
+	header        []byte           // the GRE or GUE header before each packet in the tunnel; nil for IPIP and DR
+	mac           net.HardwareAddr // of the server, or of the router in front of it; nil until the server replies
+	forwarded     int              // the number of SYNs that were sent to the virtual address
 	replies       replies
 }
 
@@ -80,7 +84,7 @@ func (p *probe) open(way Way) error {
 	route := routes[0]
 	source, ok := netip.AddrFromSlice(route.Src)
 	ifi, err := net.InterfaceByIndex(route.LinkIndex)
-	if !ok || err != nil {
+	if err != nil || !ok {
 		return errNotApplicable
 	}
 	local := source.Unmap() == p.virtual.Addr() || ifi.Flags&net.FlagLoopback != 0
@@ -103,7 +107,7 @@ func (p *probe) open(way Way) error {
 		inner = rawip.IPv6
 	}
 
-	if p.tap, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
+	if p.capture, err = rawip.Listen(ifi, packet.Datagram, etherType, repliesTo(p.from)); err != nil {
 		return fmt.Errorf("listening on %s: %w", ifi.Name, err)
 	}
 	to := real.String()
@@ -127,8 +131,8 @@ func (p *probe) open(way Way) error {
 }
 
 func (p *probe) close() {
-	if p.tap != nil {
-		_ = p.tap.Close()
+	if p.capture != nil {
+		_ = p.capture.Close()
 	}
 	for _, c := range []net.Conn{p.direct, p.tunnel} {
 		if c != nil {
@@ -157,7 +161,7 @@ func repliesTo(here netip.AddrPort) []bpf.Instruction {
 	filter = append(filter, port...)
 	return append(filter,
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(here.Port()), SkipFalse: 1},
-		bpf.RetConstant{Val: snap},
+		bpf.RetConstant{Val: snapLength},
 		bpf.RetConstant{Val: 0})
 }
 
@@ -166,11 +170,11 @@ func repliesTo(here netip.AddrPort) []bpf.Instruction {
 func (p *probe) send() error {
 	var err error
 	if p.replies.own == noReply {
-		syn := segment{from: p.from, to: p.real, seq: p.number, flags: flagSYN}
+		syn := segment{from: p.from, to: p.real, seq: p.seq, flags: flagSYN}
 		_, err = p.direct.Write(syn.packet().Payload)
 	} else if p.replies.virtual == noReply {
 		p.forwarded++
-		err = p.forward(segment{from: p.from, to: p.virtual, seq: p.number, flags: flagSYN})
+		err = p.forward(segment{from: p.from, to: p.virtual, seq: p.seq, flags: flagSYN})
 	}
 	unreachable := errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED)
 	badProtocol := errors.Is(err, unix.EPROTO) || errors.Is(err, unix.ENOPROTOOPT)
@@ -187,7 +191,7 @@ func (p *probe) send() error {
 func (p *probe) forward(s segment) (err error) {
 	b := s.packet().Encode()
 	if p.tunnel == nil {
-		_, err = p.tap.WriteTo(b, &packet.Addr{HardwareAddr: p.mac})
+		_, err = p.capture.WriteTo(b, &packet.Addr{HardwareAddr: p.mac})
 	} else {
 		_, err = p.tunnel.Write(slices.Concat(p.header, b))
 	}
@@ -196,12 +200,12 @@ func (p *probe) forward(s segment) (err error) {
 
 // listen receives replies until the given time. It returns true once all expected replies have arrived.
 func (p *probe) listen(until time.Time) (done bool, err error) {
-	if err := p.tap.SetReadDeadline(until); err != nil {
+	if err := p.capture.SetReadDeadline(until); err != nil {
 		return false, err
 	}
-	buffer := make([]byte, snap)
+	buffer := make([]byte, snapLength)
 	for {
-		n, from, err := p.tap.ReadFrom(buffer)
+		n, from, err := p.capture.ReadFrom(buffer)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return false, nil
 		}
@@ -209,8 +213,11 @@ func (p *probe) listen(until time.Time) (done bool, err error) {
 			return false, err
 		}
 		s, ok := parse(buffer[:n])
-		answersSYN := s.to == p.from && s.ack == p.number+1
-		if !ok || !answersSYN {
+		if !ok {
+			continue
+		}
+		answersSYN := s.to == p.from && s.ack == p.seq+1
+		if !answersSYN {
 			continue
 		}
 		got := accepted

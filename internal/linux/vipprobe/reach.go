@@ -19,7 +19,7 @@ import (
 // own address.
 const Type = "reach"
 
-// Way is how packets reach a real server. The zero value means DR.
+// Way is the forwarding method by which packets reach a real server: a tunnel, or DR for the zero value.
 type Way struct {
 	Tunnel string `json:"tunnel,omitempty"` // "ipip", "gre" or "gue"
 	Port   uint16 `json:"port,omitempty"`   // only for GUE
@@ -89,16 +89,16 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	case got.virtual == accepted:
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
-	case got.virtual == refused && got.own == refused: // the server has the address, and its port is not one of TCP
+	case got.virtual == refused && got.own == refused: // the server has the address, but no TCP socket on the port
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
 	case got.virtual == refused:
-		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
-			"%s refuses connections to %s, but accepts those to its own address "+
-				"(remedy: configure its program to listen on all addresses)", real, virtual)}
+		detail := fmt.Sprintf("%s refuses connections to %s, but accepts those to its own address "+
+			"(remedy: configure its program to listen on all addresses)", real, virtual)
+		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: detail}
 	case got.routed || got.fromOther || got.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
-	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: fmt.Sprintf(
-		"%s does not accept packets for %s, probably because it lacks that address "+
-			"(remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)}
+	detail := fmt.Sprintf("%s does not accept packets for %s, probably because it lacks that address "+
+		"(remedy: start haldir-realserver there, or run haldir realserver apply)", real, virtual)
+	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonVIP, Detail: detail}
 }
