@@ -7,6 +7,7 @@ const (
 	shortLife = 200 * time.Millisecond
 	// freeRestarts is how many short lives in a row are each followed by an immediate restart.
 	freeRestarts = 2
+	// After these, the delay begins at firstDelay and doubles with each short life, up to longestDelay.
 	firstDelay   = 10 * time.Millisecond
 	longestDelay = time.Second
 	// crashLoop is the number of short lives in a row that make a crash loop. Including the restart delays, these lives
@@ -20,8 +21,8 @@ const (
 
 // backoff computes when to restart a process that died.
 type backoff struct {
-	shortLives     int // in a row
-	unsettledLives int // in a row
+	shortLives     int // the number of lives in a row that were shorter than shortLife
+	unsettledLives int // the number of lives in a row that were shorter than settledLife
 }
 
 // died records a death after a life of the given length. It returns the delay

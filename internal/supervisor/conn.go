@@ -13,13 +13,13 @@ import (
 
 // Conn is a Link over an inherited SOCK_SEQPACKET socket.
 type Conn struct {
-	socket net.Conn
-	out    *outbox
-	in     chan Message
-	gone   chan struct{}
-	close  sync.Once
-	done   sync.WaitGroup
-	log    *slog.Logger
+	socket    net.Conn
+	out       *outbox
+	in        chan Message
+	closed    chan struct{} // closed when Close is called
+	closeOnce sync.Once
+	done      sync.WaitGroup // waits for the goroutines that read and write
+	log       *slog.Logger
 }
 
 // readAhead is the number of messages that are read before the receiver takes them. When a master dies, a thousand can
@@ -38,7 +38,7 @@ func NewConn(file *os.File, log *slog.Logger) (*Conn, error) {
 }
 
 func newConn(socket net.Conn, in chan Message, log *slog.Logger) *Conn {
-	c := &Conn{socket: socket, out: newOutbox(), in: in, gone: make(chan struct{}), log: log}
+	c := &Conn{socket: socket, out: newOutbox(), in: in, closed: make(chan struct{}), log: log}
 	c.done.Go(c.write)
 	c.done.Go(c.read)
 	return c
@@ -53,8 +53,8 @@ func (c *Conn) Receive() <-chan Message { return c.in }
 // Close ends the link and waits for its goroutines.
 func (c *Conn) Close() error {
 	var err error
-	c.close.Do(func() {
-		close(c.gone)
+	c.closeOnce.Do(func() {
+		close(c.closed)
 		c.out.close()
 		err = c.socket.Close()
 		c.done.Wait()
@@ -83,7 +83,7 @@ func (c *Conn) write() {
 			return err
 		})
 		if err != nil {
-			c.report("writing", err)
+			c.logEnd("writing", err)
 			return
 		}
 	}
@@ -96,7 +96,7 @@ func (c *Conn) read() {
 	for {
 		n, err := c.socket.Read(record)
 		if err != nil {
-			c.report("reading", err)
+			c.logEnd("reading", err)
 			return
 		}
 		data, ok := parts.add(record[:n])
@@ -110,16 +110,16 @@ func (c *Conn) read() {
 		}
 		select {
 		case c.in <- m:
-		case <-c.gone:
+		case <-c.closed:
 			return
 		}
 	}
 }
 
-// report logs why a link ended, unless this side ended it.
-func (c *Conn) report(what string, err error) {
+// logEnd logs why a link ended, unless this side ended it.
+func (c *Conn) logEnd(what string, err error) {
 	select {
-	case <-c.gone:
+	case <-c.closed:
 	default:
 		c.log.Warn("link to another process ended", "while", what, "error", err)
 	}

@@ -13,7 +13,7 @@ const (
 	maxRecords = 64 << 20 / recordSize
 )
 
-// fragments calls write for each record of the message.
+// fragments splits a message into records, and calls write for each of them.
 func fragments(number uint32, data []byte, write func([]byte) error) error {
 	const room = recordSize - headerSize
 	count := (len(data) + room - 1) / room // rounded up
@@ -36,8 +36,10 @@ func fragments(number uint32, data []byte, write func([]byte) error) error {
 // assembler joins records into messages. It discards an incomplete message when a record does not
 // continue it.
 type assembler struct {
-	number, next, count uint32
-	data                []byte
+	number uint32 // the number of the incomplete message
+	next   uint32 // the index of the record that must come next
+	count  uint32 // the number of records in the message; zero if no message is incomplete
+	data   []byte // the data of its records so far
 }
 
 // add adds a record and returns the message that it completes, if it does.

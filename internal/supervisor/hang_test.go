@@ -9,7 +9,7 @@ const ms = time.Millisecond
 
 // watched is a process that announced at time 0 that its next heartbeat would follow within a second.
 type watched struct {
-	hang
+	hangDetector
 	now   time.Duration
 	doing activity
 }
@@ -17,7 +17,7 @@ type watched struct {
 // until checks the process at the required times, until end or until the process is found to hang.
 func (w *watched) until(end time.Duration) (hung bool) {
 	for w.now < end && !hung {
-		w.now = max(w.now+ms, min(w.again, end))
+		w.now = max(w.now+ms, min(w.nextCheck, end))
 		hung = w.checkHang(w.now, w.now-time.Second, func() activity { return w.doing })
 	}
 	return hung
@@ -25,7 +25,7 @@ func (w *watched) until(end time.Duration) (hung bool) {
 
 func TestIdleProcessWithoutHeartbeatIsHung(t *testing.T) {
 	w := &watched{}
-	if !w.until(time.Minute) || w.now > time.Second+3*lookAgain {
+	if !w.until(time.Minute) || w.now > time.Second+3*recheckInterval {
 		t.Errorf("replaced after %v, want soon after a second", w.now)
 	}
 }
@@ -38,7 +38,7 @@ func TestSuspendedMachineIsNoHang(t *testing.T) {
 			t.Fatal("a process was replaced by a supervisor that has just woken up")
 		}
 	}
-	if w.checkHang(w.now+lookAgain, 0, nil) || w.again != 0 {
+	if w.checkHang(w.now+recheckInterval, 0, nil) || w.nextCheck != 0 {
 		t.Error("it is still suspected after it showed itself")
 	}
 }
@@ -48,7 +48,7 @@ func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 	const delay = 300 * ms
 	for name, looks := range map[string][]time.Duration{ // after the time when the heartbeat was due
 		"at the first look": {delay},
-		"later":             {ms, ms + lookAgain, ms + lookAgain + delay},
+		"later":             {ms, ms + recheckInterval, ms + recheckInterval + delay},
 	} {
 		w := &watched{now: time.Second}
 		for _, at := range looks {
@@ -58,7 +58,7 @@ func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 			}
 		}
 		resumed := w.now
-		if !w.until(time.Minute) || w.now-resumed < delay || w.now-resumed > delay+3*lookAgain {
+		if !w.until(time.Minute) || w.now-resumed < delay || w.now-resumed > delay+3*recheckInterval {
 			t.Errorf("%s: replaced %v after a delay of %v, want as much time again", name, w.now-resumed, delay)
 		}
 	}
@@ -84,14 +84,14 @@ func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
 func TestPausesBetweenHangsGrow(t *testing.T) {
 	w := &watched{}
 	var last, pause time.Duration
-	for n := range 2 * seriesMost {
+	for n := range 2 * maxSeries {
 		start := w.now
 		for hung := false; !hung; {
-			w.now += lookAgain
+			w.now += recheckInterval
 			hung = w.checkHang(w.now, w.now-start-ms, func() activity { return asleep })
 		}
 		last, pause = pause, w.now-start
-		if n > 0 && n < seriesMost && pause < last*3/2 {
+		if n > 0 && n < maxSeries && pause < last*3/2 {
 			t.Errorf("process %d was replaced after %v, its predecessor after %v", n+1, pause, last)
 		}
 	}

@@ -34,7 +34,7 @@ type ExecState struct {
 const (
 	lockIndex = iota
 	lifelineIndex
-	heldIndex  // the other end of the lifeline
+	lifelineWriterIndex
 	linksIndex // the first end of the first link
 )
 
@@ -56,18 +56,18 @@ const withoutPulse = -1
 func (s *supervisor) become() error {
 	state := ExecState{
 		Children: s.childStates(),
-		Files:    []int{int(s.lock.Fd()), int(s.lifeline.Fd()), int(s.held.Fd())},
-		Pulse:    int(s.pulseEnd),
+		Files:    []int{int(s.lock.Fd()), int(s.lifeline.Fd()), int(s.lifelineWriter.Fd())},
+		Pulse:    int(s.pulseFile),
 		Deposit:  int(s.deposit),
 		Memory:   int(s.memory),
 	}
 	own, err := s.director.descriptor()
 	for _, peer := range peers[Director] {
-		other := own
+		peerEnd := own // connect has taken the supervisor's end out of s.ends
 		if peer != Supervisor {
-			other = s.ends[peer][Director]
+			peerEnd = s.ends[peer][Director]
 		}
-		state.Files = append(state.Files, int(s.ends[Director][peer]), int(other))
+		state.Files = append(state.Files, int(s.ends[Director][peer]), int(peerEnd))
 	}
 
 	for _, fd := range state.descriptors() {
@@ -107,21 +107,21 @@ func (s *supervisor) adopt() (bool, error) {
 	file := func(i int, name string) *os.File { return os.NewFile(uintptr(state.Files[i]), name) }
 	s.lock = file(lockIndex, "lock")
 	s.lifeline = file(lifelineIndex, "lifeline")
-	s.held = file(heldIndex, "lifeline")
+	s.lifelineWriter = file(lifelineWriterIndex, "lifeline")
 	for i, peer := range peers[Director] {
 		ends := state.Files[linksIndex+2*i:]
 		s.ends[Director][peer] = descriptor(ends[0])
 		s.ends[peer][Director] = descriptor(ends[1])
 	}
-	s.pulseEnd = descriptor(state.Pulse)
+	s.pulseFile = descriptor(state.Pulse)
 	s.deposit = descriptor(state.Deposit)
 	s.memory = descriptor(state.Memory)
 
-	program := 0
+	program := 0 // the children run the program of this supervisor
 	if state.Pulse == 0 {
 		s.openPulse()
 		program = withoutPulse
-	} else if s.pulse, err = sharePulse(state.Pulse); err != nil {
+	} else if s.pulse, err = mapPulse(state.Pulse); err != nil {
 		return false, err
 	}
 	for _, c := range state.Children {
@@ -147,7 +147,7 @@ func (s *supervisor) adopt() (bool, error) {
 	// The previous program waited until the following flags were true.
 	s.children[Director].knowsRoles = true
 	s.children[Speaker].knowsRoles = true
-	s.children[Director].listens = true
+	s.children[Director].handlesReload = true
 	if err := s.connect(); err != nil {
 		return false, err
 	}

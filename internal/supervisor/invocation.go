@@ -32,9 +32,10 @@ func InvocationOf(pid int) (Invocation, error) {
 		return Invocation{}, fmt.Errorf("reading how process %d was started: %w", pid, err)
 	}
 	// The name has this suffix if an update has replaced the file.
-	i := Invocation{Program: strings.TrimSuffix(program, " (deleted)"), Args: texts(args), Dir: dir}
+	i := Invocation{Program: strings.TrimSuffix(program, " (deleted)"), Args: splitAtNUL(args), Dir: dir}
 	// The state that an upgraded supervisor inherited is of no use to a new one.
-	i.Env = slices.DeleteFunc(texts(env), func(v string) bool { return strings.HasPrefix(v, execStateVariable+"=") })
+	isExecState := func(variable string) bool { return strings.HasPrefix(variable, execStateVariable+"=") }
+	i.Env = slices.DeleteFunc(splitAtNUL(env), isExecState)
 	// A pipe or a socket cannot be opened again.
 	if output, err := os.Stat(folder + "/fd/2"); err == nil && output.Mode().IsRegular() {
 		i.Output, _ = os.Readlink(folder + "/fd/2")
@@ -42,8 +43,8 @@ func InvocationOf(pid int) (Invocation, error) {
 	return i, nil
 }
 
-// texts splits a list in which each text ends with a zero byte.
-func texts(list []byte) []string {
+// splitAtNUL splits a list in which each text ends with a zero byte.
+func splitAtNUL(list []byte) []string {
 	return strings.Split(strings.TrimSuffix(string(list), "\x00"), "\x00")
 }
 

@@ -167,8 +167,8 @@ func actSupervisor() int {
 		Stop: signals.Stop, Reload: signals.Reload,
 		Log: quiet(),
 	})
-	s.provenAfter = 10 * time.Millisecond
-	s.silentTimeout = patience
+	s.trialPeriod = 10 * time.Millisecond
+	s.speakerTimeout = patience
 	if err := s.run(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

@@ -16,13 +16,13 @@ type Message struct {
 	Body json.RawMessage `json:"body,omitempty"`
 }
 
-// parseMessage separates the kind of a message from its body. In the form that an outbox writes, it does not read the
-// body, which Decode will read anyway.
+// parseMessage separates the kind of a message from its body. If the message has the exact form that an outbox writes,
+// parseMessage skips parsing the body, which Decode will parse anyway.
 func parseMessage(data []byte) (m Message, err error) {
-	rest, begins := bytes.CutPrefix(data, []byte(`{"kind":"`))
-	rest, ends := bytes.CutSuffix(rest, []byte(`}`))
-	kind, body, divided := bytes.Cut(rest, []byte(`","body":`))
-	outboxForm := begins && ends && divided
+	rest, hasPrefix := bytes.CutPrefix(data, []byte(`{"kind":"`))
+	rest, hasSuffix := bytes.CutSuffix(rest, []byte(`}`))
+	kind, body, hasBody := bytes.Cut(rest, []byte(`","body":`))
+	outboxForm := hasPrefix && hasSuffix && hasBody
 	if outboxForm && !bytes.ContainsAny(kind, `"\`) {
 		return Message{Kind: string(kind), Body: body}, nil
 	}
@@ -99,6 +99,7 @@ func NewHello() Hello {
 // Restarted reports whether this process has a predecessor.
 func Restarted() bool { return os.Getenv(diedVariable) != "" }
 
+// hello returns the hello of a process. The argument died is the value of diedVariable, which may be empty.
 func hello(pid int, died string, now time.Time) Hello {
 	h := Hello{PID: pid}
 	if ns, err := strconv.ParseInt(died, 10, 64); err == nil {

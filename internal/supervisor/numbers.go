@@ -10,19 +10,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mostNumbers is how many sequence numbers fit into the file. The constant probed is how many entries are tried when a
-// number is looked up.
 const (
-	mostNumbers = 8192
-	probed      = 16
+	// maxNumbers is how many sequence numbers fit into the file.
+	maxNumbers = 8192
+	// maxProbes is how many consecutive entries a lookup tries.
+	maxProbes = 16
 )
 
 // Numbers holds the sequence numbers of signed adverts; see vrrp.Speaker.Remember. The speaker and the director map the
 // same file into memory. The file should be on a tmpfs, so that no write waits for a disk.
 type Numbers []entry
 
+// entry is a slot of the hash table in the file.
 type entry struct {
-	name   atomic.Uint64 // a hash; zero if the entry is free
+	name   atomic.Uint64 // the hash of the number's name; zero if the entry is free
 	number atomic.Uint64
 }
 
@@ -42,7 +43,7 @@ func OpenNumbers(path string) (Numbers, error) {
 	}
 	// Writing reserves the memory. If the tmpfs were full at a later write, the kernel would end this process. Two
 	// processes might write at the same time, and then the file is longer than necessary.
-	const size = mostNumbers * int(unsafe.Sizeof(entry{}))
+	const size = maxNumbers * int(unsafe.Sizeof(entry{}))
 	missing := max(0, size-int(info.Size()))
 	if _, err := f.Write(make([]byte, missing)); err != nil {
 		return failed(err)
@@ -52,7 +53,7 @@ func OpenNumbers(path string) (Numbers, error) {
 		return failed(os.NewSyscallError("mmap", err))
 	}
 	start := unsafe.Pointer(unsafe.SliceData(memory))
-	return unsafe.Slice((*entry)(start), mostNumbers), nil
+	return unsafe.Slice((*entry)(start), maxNumbers), nil
 }
 
 // Place returns the sequence number that is stored under a name. A new number starts at zero.
@@ -68,14 +69,14 @@ func (n Numbers) Place(name string) *atomic.Uint64 {
 
 // place returns the sequence number that is stored under a hash. If the file has no room for it, place returns a number
 // that is not backed by the file.
-func (n Numbers) place(name uint64) *atomic.Uint64 {
-	attempts := uint64(min(probed, len(n)))
+func (n Numbers) place(hash uint64) *atomic.Uint64 {
+	attempts := uint64(min(maxProbes, len(n)))
 	for i := range attempts {
-		e := &n[(name+i)%mostNumbers]
-		if e.name.Load() == name {
+		e := &n[(hash+i)%maxNumbers]
+		if e.name.Load() == hash {
 			return &e.number
 		}
-		if claimed := e.name.CompareAndSwap(0, name); claimed {
+		if claimed := e.name.CompareAndSwap(0, hash); claimed {
 			return &e.number
 		}
 	}
@@ -95,7 +96,7 @@ func (n Numbers) All() map[uint64]uint64 {
 
 // Restore adds saved numbers. It keeps numbers that are already in the file, because they are newer.
 func (n Numbers) Restore(saved map[uint64]uint64) {
-	for name, number := range saved {
-		n.place(name).CompareAndSwap(0, number)
+	for hash, number := range saved {
+		n.place(hash).CompareAndSwap(0, number)
 	}
 }

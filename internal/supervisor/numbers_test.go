@@ -34,7 +34,7 @@ func TestNumbersOutliveTheirProcess(t *testing.T) {
 	if got := next.Place("").Load(); got != 2 {
 		t.Errorf("another process reads %d while both run, want 2", got)
 	}
-	for i := range uint64(3 * mostNumbers) { // more than fit
+	for i := range uint64(3 * maxNumbers) { // more than fit
 		next.Place(strconv.FormatUint(i, 10)).Store(i + 3)
 	}
 	if got := own.Load(); got != 2 {

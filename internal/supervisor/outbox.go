@@ -10,18 +10,19 @@ import (
 // outbox is a queue in which a message replaces an older one of the same kind and key. Any number
 // of goroutines may put messages; only one may take them.
 type outbox struct {
-	mu      sync.Mutex
-	queue   *list.List             // of queued, in order of delivery; guarded by mu
-	waiting map[name]*list.Element // the elements of queue; guarded by mu
-	closed  bool                   // guarded by mu
-	changed sync.Cond              // of mu: a message was put, or the outbox was closed
+	mu      sync.Mutex                  // guards the following
+	queue   *list.List                  // holds values of the type queued, in the order of delivery
+	waiting map[messageID]*list.Element // has exactly one entry for each element of queue
+	closed  bool
+	changed sync.Cond // signalled when a message is put, and when the outbox is closed
 }
 
-// name identifies the messages that replace one another.
-type name struct{ kind, key string }
+// messageID identifies the messages that replace one another.
+type messageID struct{ kind, key string }
 
+// queued is a message that waits in an outbox.
 type queued struct {
-	name name
+	id   messageID
 	data []byte // a Message in JSON
 }
 
@@ -32,7 +33,7 @@ type outgoing struct {
 }
 
 func newOutbox() *outbox {
-	o := &outbox{queue: list.New(), waiting: make(map[name]*list.Element)}
+	o := &outbox{queue: list.New(), waiting: make(map[messageID]*list.Element)}
 	o.changed.L = &o.mu
 	return o
 }
@@ -47,11 +48,11 @@ func (o *outbox) put(kind, key string, body any) error {
 	if o.closed {
 		return fmt.Errorf("sending a %q message: %w", kind, ErrClosed)
 	}
-	n := name{kind, key}
-	if older, ok := o.waiting[n]; ok {
+	id := messageID{kind, key}
+	if older, ok := o.waiting[id]; ok {
 		o.queue.Remove(older)
 	}
-	o.waiting[n] = o.queue.PushBack(queued{n, data})
+	o.waiting[id] = o.queue.PushBack(queued{id, data})
 	o.changed.Signal()
 	return nil
 }
@@ -68,7 +69,7 @@ func (o *outbox) take() ([]byte, bool) {
 	}
 	oldest := o.queue.Front()
 	q := o.queue.Remove(oldest).(queued)
-	delete(o.waiting, q.name)
+	delete(o.waiting, q.id)
 	return q.data, true
 }
 

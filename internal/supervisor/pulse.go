@@ -17,15 +17,15 @@ const Applier Role = "applier"
 type Pulse struct {
 	beats *beats
 	clock func() time.Duration
-	timer func() alarm.Timer // follows the clock
+	timer func() alarm.Timer // creates a timer that runs on the same time as clock
 }
 
-// beating lists the roles with heartbeats, in the order of their entries in the beats array.
-var beating = [...]Role{Speaker, Director, Checker, Applier}
+// heartbeatRoles lists the roles with heartbeats, in the order of their entries in the beats array.
+var heartbeatRoles = [...]Role{Speaker, Director, Checker, Applier}
 
 // beats holds the last heartbeat of each role. An entry is written only by the role's process, and by the supervisor
 // when it starts that process.
-type beats [len(beating)]beat
+type beats [len(heartbeatRoles)]beat
 
 type beat struct {
 	at, due atomic.Int64 // clock times of the last heartbeat and of the deadline for the next; 0 before the first
@@ -36,7 +36,7 @@ func NewPulse(clock func() time.Duration) *Pulse {
 	return &Pulse{beats: new(beats), clock: clock, timer: alarm.Runtime}
 }
 
-func (p *Pulse) of(role Role) *beat { return &p.beats[slices.Index(beating[:], role)] }
+func (p *Pulse) of(role Role) *beat { return &p.beats[slices.Index(heartbeatRoles[:], role)] }
 
 // Beat records a heartbeat of a role, and the time within which the next heartbeat is due.
 func (p *Pulse) Beat(role Role, within time.Duration) {
@@ -71,7 +71,7 @@ func (p *Pulse) Late(role Role) time.Duration {
 // due returns the time at which the next heartbeat is due, or 0 before the first heartbeat.
 func (p *Pulse) due(role Role) time.Duration { return time.Duration(p.of(role).due.Load()) }
 
-// silent returns the time since the last heartbeat of a role.
-func (p *Pulse) silent(role Role) time.Duration {
+// sinceBeat returns the time since the last heartbeat of a role.
+func (p *Pulse) sinceBeat(role Role) time.Duration {
 	return p.clock() - time.Duration(p.of(role).at.Load())
 }

@@ -24,7 +24,7 @@ func newSharedPulse() (*Pulse, descriptor, error) {
 	var p *Pulse
 	err = os.NewSyscallError("ftruncate", unix.Ftruncate(fd, int64(pulseSize)))
 	if err == nil {
-		p, err = sharePulse(fd)
+		p, err = mapPulse(fd)
 	}
 	if err != nil {
 		_ = unix.Close(fd)
@@ -33,8 +33,8 @@ func newSharedPulse() (*Pulse, descriptor, error) {
 	return p, descriptor(fd), nil
 }
 
-// sharePulse opens the Pulse behind a descriptor. Its memory stays mapped until the process ends.
-func sharePulse(fd int) (*Pulse, error) {
+// mapPulse opens the Pulse behind a descriptor. Its memory stays mapped until the process ends.
+func mapPulse(fd int) (*Pulse, error) {
 	memory, err := unix.Mmap(fd, 0, pulseSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("mapping the memory of the heartbeats: %w", os.NewSyscallError("mmap", err))

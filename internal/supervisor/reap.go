@@ -25,7 +25,9 @@ func reapOrphans(ctx context.Context) {
 	signal.Notify(died, unix.SIGCHLD)
 	defer signal.Stop(died)
 	for ctx.Err() == nil {
-		for before := zombies(); len(before) > 0; {
+		// Reap each child that is a zombie both before and after a pause.
+		before := zombies()
+		for len(before) > 0 {
 			if syncx.Sleep(ctx, reapAfter) != nil {
 				return
 			}

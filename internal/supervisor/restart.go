@@ -13,47 +13,48 @@ import (
 // child is the supervisor's record of one role.
 type child struct {
 	Child
-	process    *os.Process
-	program    int  // see upgrade.program
-	replaced   bool // killed, so that its successor runs a different program
-	knowsRoles bool // only for director and speaker: the process knows the roles of the virtual routers
-	listens    bool // only for the director: the process handles SIGHUP
-	hang       hang
-	hung       bool // killed because it hung
-	backoff    backoff
-	retry      <-chan time.Time // when the next start is due; nil if none is planned
-	died       time.Time        // the last death; zero before the first
+	process       *os.Process
+	program       int  // the program that the process runs, numbered as in upgrade.program
+	replaced      bool // killed, so that its successor runs a different program
+	knowsRoles    bool // only for director and speaker: the process knows the roles of the virtual routers
+	handlesReload bool // only for the director: the process has sent its hello, so it handles SIGHUP
+	hang          hangDetector
+	hung          bool // killed because it hung
+	backoff       backoff
+	retry         <-chan time.Time // when the next start is due; nil if none is planned
+	died          time.Time        // the last death; zero before the first
 }
 
 // exit is the end of a process.
 type exit struct {
 	role Role
-	err  error
+	err  error // nil for the exit status 0
 	at   time.Time
 }
 
-// launch starts a process for a role. If the kernel denies the process real-time scheduling, the result refused holds
-// that error.
-func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, refused, err error) {
+// launch starts a process for a role. If the kernel denies the process real-time scheduling, the result realtimeErr
+// holds that error.
+func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, realtimeErr, err error) {
 	upgrading := s.program != 0
 	cmd = s.Command(role, upgrading)
 	cmd.ExtraFiles = []*os.File{s.lifeline}
 	cmd.Env = append(cmd.Environ(), roleVariable+"="+string(role))
 	cmd.Env = append(cmd.Env, environment...)
 
-	var passed []descriptor
+	var inherited []descriptor // they follow the lifeline
 	for _, peer := range peers[role] {
-		passed = append(passed, s.ends[role][peer])
+		inherited = append(inherited, s.ends[role][peer])
 	}
 	// These descriptors come last, so that an older program, which does not know them, finds all other descriptors
 	// where it expects them.
 	pass := func(variable string, d descriptor) {
 		if d != 0 {
-			passed = append(passed, d)
-			cmd.Env = append(cmd.Env, variable+"="+strconv.Itoa(firstDescriptor+len(passed)))
+			inherited = append(inherited, d)
+			numberInChild := firstDescriptor + len(inherited)
+			cmd.Env = append(cmd.Env, variable+"="+strconv.Itoa(numberInChild))
 		}
 	}
-	pass(pulseVariable, s.pulseEnd)
+	pass(pulseVariable, s.pulseFile)
 	switch role {
 	case Speaker:
 		if ours, theirs, pairErr := socketPair(); pairErr == nil {
@@ -64,7 +65,7 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 	case Director:
 		pass(memoryVariable, s.openMemory())
 	}
-	for _, d := range passed {
+	for _, d := range inherited {
 		f, fileErr := d.file()
 		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
 		err = errors.Join(err, fileErr)
@@ -76,14 +77,14 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, ref
 	switch {
 	case err != nil:
 	case role == Speaker:
-		refused, err = startSpeaker(cmd)
+		realtimeErr, err = startSpeaker(cmd)
 	default:
 		err = cmd.Start()
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("starting the %s process: %w", role, err)
 	}
-	return cmd, refused, nil
+	return cmd, realtimeErr, nil
 }
 
 // start starts a process for a role, for the first time or again.
@@ -97,10 +98,10 @@ func (s *supervisor) start(role Role) error {
 	if c.replaced {
 		environment = append(environment, replacedVariable+"=1")
 	}
-	cmd, refused, err := s.launch(role, environment)
+	cmd, realtimeErr, err := s.launch(role, environment)
 	if err != nil {
 		if s.program != 0 {
-			s.undo(err)
+			s.undoUpgrade(err)
 		}
 		return err
 	}
@@ -118,11 +119,11 @@ func (s *supervisor) start(role Role) error {
 	c.Since = now
 	c.program = s.program
 	c.replaced = false
-	s.proven = nil
+	s.trialEnd = nil // the trial period of an upgrade starts again
 	c.Scheduling = scheduling(c.PID)
-	if refused != nil {
-		c.Scheduling += fmt.Sprintf(" (real-time scheduling refused: %v)", refused)
-		s.Log.Warn("real-time scheduling refused", "role", role, "error", refused)
+	if realtimeErr != nil {
+		c.Scheduling += fmt.Sprintf(" (real-time scheduling refused: %v)", realtimeErr)
+		s.Log.Warn("real-time scheduling refused", "role", role, "error", realtimeErr)
 	}
 	s.Log.Debug("process started", "role", role, "pid", c.PID, "restarts", c.Restarts)
 	s.await(role, cmd.Wait)
@@ -142,7 +143,7 @@ func (s *supervisor) await(role Role, wait func() error) {
 func (s *supervisor) handleExit(e exit) error {
 	c := s.children[e.role]
 	c.knowsRoles = false
-	c.listens = false
+	c.handlesReload = false
 	if c.replaced {
 		c.PID = 0
 		c.Since = e.at
@@ -159,7 +160,7 @@ func (s *supervisor) handleExit(e exit) error {
 	life := s.recordExit(e)
 	ranNewProgram := c.program != 0 && c.program == s.program
 	if ranNewProgram {
-		s.undo(fmt.Errorf("the %s process of the new program died: %s", c.Role, c.LastExit))
+		s.undoUpgrade(fmt.Errorf("the %s process of the new program died: %s", c.Role, c.LastExit))
 	}
 	return s.restart(c, life)
 }
@@ -176,7 +177,7 @@ func (s *supervisor) recordExit(e exit) time.Duration {
 		c.LastExit = e.err.Error()
 	}
 	if c.hung { // it has done nothing since its last heartbeat
-		c.died = e.at.Add(-s.pulse.silent(e.role))
+		c.died = e.at.Add(-s.pulse.sinceBeat(e.role))
 		c.LastExit = "killed: it hung"
 		c.hung = false
 	}

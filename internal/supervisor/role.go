@@ -23,8 +23,8 @@ const (
 // childRoles are the roles that the supervisor starts.
 var childRoles = []Role{Speaker, Director, Checker}
 
-// firstDescriptor is the first descriptor that a child inherits: the lifeline. The child's links follow, in the order
-// that the variable peers defines.
+// firstDescriptor is the first descriptor that a child inherits: the lifeline, a pipe that reaches EOF when the
+// supervisor dies. The child's links follow, in the order that the variable peers defines.
 const firstDescriptor = 3
 
 // peers lists the roles that each role has a link to.
@@ -58,7 +58,7 @@ type Inherited struct {
 	// if the supervisor has no such file.
 	Memory *os.File
 
-	deposit int // see Deposit
+	deposit int // the socket to which Deposit sends descriptors; 0 if there is none
 }
 
 // Inherit opens the descriptors that a child of role was started with.
@@ -79,7 +79,7 @@ func Inherit(role Role, log *slog.Logger) (*Inherited, error) {
 	}
 	if fd := inheritedFile(pulseVariable); fd != 0 {
 		var err error
-		if in.Pulse, err = sharePulse(fd); err != nil {
+		if in.Pulse, err = mapPulse(fd); err != nil {
 			log.Warn("no heartbeats: a hang of this process will not be detected", "error", err)
 		}
 		_ = syscall.Close(fd)

@@ -14,8 +14,8 @@ import (
 
 const (
 	// stoppedTimeout is how long processes may take to stop, or to end.
-	stoppedTimeout = 5 * time.Second
-	stoppedLook    = time.Millisecond
+	stoppedTimeout      = 5 * time.Second
+	stoppedPollInterval = time.Millisecond
 )
 
 // Silence kills all processes of the node that uses a run directory. It stops all of them first, so that none can react
@@ -46,7 +46,7 @@ func Silence(dir string, processes []int) (*os.File, error) {
 		if time.Now().After(deadline) {
 			err = errors.New("they did not stop in time")
 		}
-		time.Sleep(stoppedLook)
+		time.Sleep(stoppedPollInterval)
 	}
 	if err != nil {
 		resumeErr := signalAll(processes, unix.SIGCONT)

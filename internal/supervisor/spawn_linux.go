@@ -24,17 +24,17 @@ func socketPair() (a, b descriptor, err error) {
 }
 
 // startSpeaker starts cmd with few capabilities and under SCHED_RR. If the kernel refuses SCHED_RR, cmd starts without
-// it, and the result refused holds the kernel's error. The capabilities and the scheduling policy are set on the thread
+// it, and realtimeErr holds the kernel's error. The capabilities and the scheduling policy are set on the thread
 // that forks, so they apply to the child from its first instruction. The thread ends with this function.
-func startSpeaker(cmd *exec.Cmd) (refused, err error) {
+func startSpeaker(cmd *exec.Cmd) (realtimeErr, err error) {
 	osthread.Do(func() {
 		const thisThread = 0
 		realtime := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: realtimePriority}
-		refused = unix.SchedSetAttr(thisThread, &realtime, 0)
+		realtimeErr = unix.SchedSetAttr(thisThread, &realtime, 0)
 		confine()
 		err = cmd.Start()
 	})
-	return refused, err
+	return realtimeErr, err
 }
 
 // scheduling reads the policy of a process from the kernel.

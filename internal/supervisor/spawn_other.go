@@ -14,7 +14,7 @@ func socketPair() (a, b descriptor, err error) {
 	return 0, 0, fmt.Errorf("socket pairs between processes: %w", errors.ErrUnsupported)
 }
 
-func startSpeaker(cmd *exec.Cmd) (refused, err error) { return nil, cmd.Start() }
+func startSpeaker(cmd *exec.Cmd) (realtimeErr, err error) { return nil, cmd.Start() }
 
 // Monotonic works only on Linux.
 func Monotonic() time.Duration { return 0 }

@@ -188,10 +188,10 @@ func newStage(t *testing.T) *stage {
 		Reload:  s.reload,
 		Log:     quiet(),
 	})
-	s.supervisor.directorStop = patience / 4
-	s.supervisor.othersStop = patience / 4
-	s.supervisor.provenAfter = 10 * time.Millisecond
-	s.supervisor.silentTimeout = patience
+	s.supervisor.directorStopTimeout = patience / 4
+	s.supervisor.othersStopTimeout = patience / 4
+	s.supervisor.trialPeriod = 10 * time.Millisecond
+	s.supervisor.speakerTimeout = patience
 	return s
 }
 

@@ -9,10 +9,11 @@ import (
 
 // Time limits of a planned stop.
 const (
-	// directorStop leaves time for a handover and for the director's cleanup after it. At the longest advert interval,
-	// a handover takes three times 40.95 s plus one second.
-	directorStop = 140 * time.Second
-	othersStop   = 5 * time.Second
+	// directorStopTimeout leaves time for a handover and for the director's cleanup after it. At the longest advert
+	// interval, a handover takes three times 40.95 s plus one second.
+	directorStopTimeout = 140 * time.Second
+	// othersStopTimeout applies to the speaker and the checker.
+	othersStopTimeout = 5 * time.Second
 )
 
 // stop ends the director first, because it coordinates the handover, and then the others. It cleans
@@ -42,7 +43,7 @@ func (s *supervisor) endDirector() bool {
 	if speaker.PID != 0 {
 		s.signal(Director, syscall.SIGTERM)
 	}
-	limit := time.After(s.directorStop)
+	limit := time.After(s.directorStopTimeout)
 	for {
 		if speaker.PID == 0 {
 			s.signal(Director, syscall.SIGKILL)
@@ -56,7 +57,7 @@ func (s *supervisor) endDirector() bool {
 		case <-s.alive:
 			s.Alive()
 		case <-limit:
-			s.Log.Error("the director process did not stop in time", "limit", s.directorStop)
+			s.Log.Error("the director process did not stop in time", "limit", s.directorStopTimeout)
 			s.signal(Director, syscall.SIGKILL)
 		}
 	}
@@ -66,7 +67,7 @@ func (s *supervisor) endDirector() bool {
 func (s *supervisor) endOthers() {
 	s.signal(Speaker, syscall.SIGTERM)
 	s.signal(Checker, syscall.SIGTERM)
-	limit := time.After(s.othersStop)
+	limit := time.After(s.othersStopTimeout)
 	for s.children[Speaker].PID != 0 || s.children[Checker].PID != 0 {
 		select {
 		case e := <-s.exits:
@@ -88,8 +89,8 @@ func (s *supervisor) recordStop(e exit) {
 	}
 }
 
-// abandon kills speaker and checker, which have not been configured yet.
-func (s *supervisor) abandon() {
+// killOthers kills speaker and checker, which have not been configured yet.
+func (s *supervisor) killOthers() {
 	s.signal(Speaker, syscall.SIGKILL)
 	s.signal(Checker, syscall.SIGKILL)
 	for s.children[Speaker].PID != 0 || s.children[Checker].PID != 0 {

@@ -57,7 +57,7 @@ func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
 			s.onTerm[Director] = test.onTerm
-			s.supervisor.directorStop = test.stop
+			s.supervisor.directorStopTimeout = test.stop
 			s.refuse = test.refuse
 			s.play()
 			s.ask()
@@ -82,7 +82,7 @@ func TestHungProcessesAreKilledInAStop(t *testing.T) {
 	s := newStage(t)
 	s.onTerm[Speaker] = "hang"
 	s.onTerm[Checker] = "hang"
-	s.supervisor.othersStop = 10 * time.Millisecond
+	s.supervisor.othersStopTimeout = 10 * time.Millisecond
 	s.play()
 	s.ask()
 	if err := s.ended(); err != nil {
@@ -144,7 +144,8 @@ func (f onWarning) Handle(_ context.Context, r slog.Record) error {
 
 func TestStopBoundHasRoomForTheLongestHandOver(t *testing.T) {
 	const longestInterval = 40950 * time.Millisecond
-	if handover := 3*longestInterval + time.Second; directorStop < handover+10*time.Second {
-		t.Errorf("the director has %v to stop, but a handover may take %v and the rest another 10s", directorStop, handover)
+	if handover := 3*longestInterval + time.Second; directorStopTimeout < handover+10*time.Second {
+		t.Errorf("the director has %v to stop, but a handover may take %v and the rest another 10s",
+			directorStopTimeout, handover)
 	}
 }

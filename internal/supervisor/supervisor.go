@@ -53,36 +53,40 @@ func Run(cfg Config) error { return newSupervisor(cfg).run() }
 
 type supervisor struct {
 	Config
-	began        time.Time
-	directorStop time.Duration
-	othersStop   time.Duration
-	children     map[Role]*child
-	exits        chan exit
-	lock         *os.File                     // of the run directory
-	lifeline     *os.File                     // the end that children read
-	held         *os.File                     // the end that is closed by the death of the supervisor
-	ends         map[Role]map[Role]descriptor // ends[a][b] is a's end of the link between a and b
-	director     *Conn                        // the supervisor's own link
-	pulse        *Pulse
-	pulseEnd     descriptor       // the descriptor of pulse that children inherit
-	deposit      descriptor       // of the speaker; 0 if there is none
-	memory       descriptor       // of the director, see Inherited.Memory; 0 if there is none
-	alive        <-chan time.Time // when to call Alive; nil for never
+	began               time.Time // when this process started to run this program
+	directorStopTimeout time.Duration
+	othersStopTimeout   time.Duration
+	children            map[Role]*child
+	exits               chan exit
+	lock                *os.File // the lock of the run directory
+
+	// The lifeline is a pipe that carries no data. The children inherit its read end. Only the supervisor has the write
+	// end, so the children read EOF when the supervisor dies.
+	lifeline, lifelineWriter *os.File
+
+	ends     map[Role]map[Role]descriptor // ends[a][b] is a's end of the link between a and b
+	director *Conn                        // the supervisor's own link to the director
+
+	pulse     *Pulse           // nil if the kernel refused the shared memory
+	pulseFile descriptor       // the descriptor of pulse that children inherit
+	deposit   descriptor       // keeps the speaker's sockets open, see Inherited.Deposit; 0 if there is none
+	memory    descriptor       // the director's memory file, see Inherited.Memory; 0 if there is none
+	alive     <-chan time.Time // fires when Alive is due; nil if AliveEvery is 0
 	upgrade
 }
 
 func newSupervisor(cfg Config) *supervisor {
 	return &supervisor{
-		Config:       cfg,
-		began:        time.Now(),
-		directorStop: directorStop,
-		othersStop:   othersStop,
+		Config:              cfg,
+		began:               time.Now(),
+		directorStopTimeout: directorStopTimeout,
+		othersStopTimeout:   othersStopTimeout,
 		children: map[Role]*child{
 			Speaker:  {Child: Child{Role: Speaker}},
 			Director: {Child: Child{Role: Director}},
 			Checker:  {Child: Child{Role: Checker}},
 		},
-		upgrade: upgrade{provenAfter: provenAfter, upgradeTimeout: upgradeTimeout, silentTimeout: silentTimeout},
+		upgrade: upgrade{trialPeriod: trialPeriod, upgradeTimeout: upgradeTimeout, speakerTimeout: speakerTimeout},
 		exits:   make(chan exit),
 		ends:    map[Role]map[Role]descriptor{Supervisor: {}, Speaker: {}, Director: {}, Checker: {}},
 	}
@@ -120,17 +124,18 @@ func (s *supervisor) run() error {
 
 	err = s.supervise()
 	if errors.Is(err, ErrRefused) {
-		s.abandon()
+		s.killOthers()
 		return err
 	}
 	return errors.Join(err, s.stop())
 }
 
+// open locks the run directory, and creates the lifeline, the Pulse and the links for a node that starts afresh.
 func (s *supervisor) open() (err error) {
 	if s.lock, err = Lock(s.RunDir); err != nil {
 		return err
 	}
-	if s.lifeline, s.held, err = os.Pipe(); err != nil {
+	if s.lifeline, s.lifelineWriter, err = os.Pipe(); err != nil {
 		return fmt.Errorf("making the lifeline: %w", err)
 	}
 	s.openPulse()
@@ -149,7 +154,7 @@ func (s *supervisor) open() (err error) {
 // hung processes is missing.
 func (s *supervisor) openPulse() {
 	var err error
-	if s.pulse, s.pulseEnd, err = newSharedPulse(); err != nil {
+	if s.pulse, s.pulseFile, err = newSharedPulse(); err != nil {
 		s.Log.Warn("no heartbeats: hung processes will not be detected", "error", err)
 	}
 }
@@ -180,10 +185,10 @@ func (s *supervisor) close() {
 	if s.director != nil {
 		_ = s.director.Close()
 	}
-	s.pulseEnd.close()
+	s.pulseFile.close()
 	s.memory.close()
 	s.replaceDeposit(0)
-	for _, f := range []*os.File{s.held, s.lifeline, s.lock} {
+	for _, f := range []*os.File{s.lifelineWriter, s.lifeline, s.lock} {
 		_ = f.Close() // does nothing if f is nil
 	}
 	for _, ends := range s.ends {
@@ -208,12 +213,12 @@ func (s *supervisor) sendChildren() {
 // supervise restarts processes that die, until a stop is requested or a crash loop is detected.
 func (s *supervisor) supervise() error {
 	messages := s.director.Receive()
-	hangs := s.pulse.Timer()
-	defer hangs.Stop()
+	hangCheck := s.pulse.Timer()
+	defer hangCheck.Stop()
 	var relocked time.Time
 	for {
 		reload := s.Reload
-		if !s.children[Director].listens {
+		if !s.children[Director].handlesReload {
 			reload = nil // the signal would kill a director that has just started
 		}
 		var err error
@@ -222,10 +227,10 @@ func (s *supervisor) supervise() error {
 			return nil
 		case <-s.alive:
 			s.Alive()
-		case <-hangs.C():
+		case <-hangCheck.C():
 			now := time.Now()
 			untilNextCheck := s.killHung()
-			hangs.Set(now.Add(untilNextCheck))
+			hangCheck.Set(now.Add(untilNextCheck))
 			if time.Since(relocked) >= relockEvery {
 				s.lock = relock(s.lock, s.RunDir)
 				relocked = time.Now()
@@ -240,15 +245,15 @@ func (s *supervisor) supervise() error {
 			}
 		case e := <-s.exits:
 			err = s.handleExit(e)
-		case <-s.proven:
-			s.proven = nil
+		case <-s.trialEnd:
+			s.trialEnd = nil
 			if err := s.become(); !errors.Is(err, ErrAsked) {
-				s.undo(err)
+				s.undoUpgrade(err)
 			}
-		case <-s.silent:
-			s.undo(fmt.Errorf("the new speaker was not ready within %v", s.silentTimeout))
-		case <-s.late:
-			s.handleLate()
+		case <-s.speakerDeadline:
+			s.undoUpgrade(fmt.Errorf("the new speaker was not ready within %v", s.speakerTimeout))
+		case <-s.upgradeDeadline:
+			s.handleUpgradeTimeout()
 		case <-s.children[Speaker].retry:
 			err = s.startAgain(Speaker)
 		case <-s.children[Director].retry:
@@ -269,7 +274,7 @@ func (s *supervisor) handleMessage(m Message) {
 	case KindHello:
 		var from Hello
 		if m.Decode(&from) == nil && from.PID == s.children[Director].PID {
-			s.children[Director].listens = true
+			s.children[Director].handlesReload = true
 		}
 		s.sendChildren()
 	case KindReady:

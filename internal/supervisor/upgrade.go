@@ -27,15 +27,15 @@ type Ready struct {
 }
 
 const (
-	// provenAfter is how long all other processes must have run the new program together before the
+	// trialPeriod is how long all other processes must have run the new program together before the
 	// supervisor switches to it too.
-	provenAfter = time.Second
+	trialPeriod = time.Second
 	// upgradeTimeout limits the duration of an upgrade, and of undoing it. A director is ready
 	// within seconds, even with thousands of services.
 	upgradeTimeout = time.Minute
-	// silentTimeout is how long a new speaker may take to start working. The node sends no adverts until then. At an
+	// speakerTimeout is how long a new speaker may take to start working. The node sends no adverts until then. At an
 	// advert interval of one second, this leaves enough time: the old program is back before the backup takes over.
-	silentTimeout = 2 * time.Second
+	speakerTimeout = 2 * time.Second
 )
 
 // upgrade replaces the processes one by one. Each is restarted as if it had died, and gets its state from the others.
@@ -44,13 +44,18 @@ type upgrade struct {
 	// program is the program that all processes should run: 0 for the program of the supervisor,
 	// otherwise the number of the upgrade.
 	program int
-	begun   int              // number of upgrades so far
-	proven  <-chan time.Time // when the supervisor switches too; nil until all other processes have switched
-	late    <-chan time.Time // when the upgrade has taken too long; nil unless one is in progress
-	silent  <-chan time.Time // when a new speaker has taken too long; nil unless one is starting
-	problem string           // why the last upgrade was undone
+	begun   int    // the number of upgrades so far
+	problem string // why the last upgrade was undone; empty if it was not
+
+	// trialEnd fires when the supervisor may switch too. It is nil until all other processes have switched.
+	trialEnd <-chan time.Time
+	// upgradeDeadline fires when an upgrade, or its undoing, has taken too long. It is nil unless one is in progress.
+	upgradeDeadline <-chan time.Time
+	// speakerDeadline fires when a new speaker has taken too long. It is nil unless one is starting.
+	speakerDeadline <-chan time.Time
+
 	// These hold the constants above. Tests set other values.
-	provenAfter, upgradeTimeout, silentTimeout time.Duration
+	trialPeriod, upgradeTimeout, speakerTimeout time.Duration
 }
 
 // beginUpgrade makes the installed program the one that all processes should run.
@@ -58,7 +63,7 @@ func (s *supervisor) beginUpgrade() {
 	s.Log.Info("upgrading")
 	s.begun++
 	s.program = s.begun
-	s.late = time.After(s.upgradeTimeout)
+	s.upgradeDeadline = time.After(s.upgradeTimeout)
 	s.problem = ""
 }
 
@@ -85,14 +90,14 @@ func (s *supervisor) advanceUpgrade() {
 	case next != nil:
 		next.replaced = true
 		if next.Role == Speaker && s.program != 0 {
-			s.silent = time.After(s.silentTimeout)
+			s.speakerDeadline = time.After(s.speakerTimeout)
 		}
 		s.signal(next.Role, syscall.SIGKILL)
-	case pending: // until the director and the speaker both know the roles
-	case s.program == 0:
-		s.late = nil
-	case s.proven == nil && rolesKnown:
-		s.proven = time.After(s.provenAfter)
+	case pending: // wait until the director and the speaker both know the roles
+	case s.program == 0: // no upgrade is in progress, or it is completely undone
+		s.upgradeDeadline = nil
+	case s.trialEnd == nil && rolesKnown:
+		s.trialEnd = time.After(s.trialPeriod)
 	}
 }
 
@@ -100,15 +105,15 @@ func (s *supervisor) advanceUpgrade() {
 // the speaker, and a new speaker gets them from the director. If only one of the two knows the roles, that process must
 // stay.
 func (s *supervisor) replaceable(role Role) bool {
-	director := s.children[Director].knowsRoles
-	speaker := s.children[Speaker].knowsRoles
+	directorKnows := s.children[Director].knowsRoles
+	speakerKnows := s.children[Speaker].knowsRoles
 	switch role {
 	case Director:
-		return speaker || !director
+		return speakerKnows || !directorKnows
 	case Speaker:
-		return director || !speaker
+		return directorKnows || !speakerKnows
 	}
-	return director && speaker // the director sends the verdicts to the next checker
+	return directorKnows && speakerKnows // the director sends the verdicts to the next checker
 }
 
 // handleReady records that director and speaker know the roles.
@@ -123,14 +128,14 @@ func (s *supervisor) handleReady(m Message) {
 	if ready.Director == director.PID && ready.Speaker == speaker.PID {
 		director.knowsRoles = true
 		speaker.knowsRoles = true
-		s.silent = nil
+		s.speakerDeadline = nil
 	}
 }
 
-// handleLate ends an upgrade, or its undoing, that takes too long.
-func (s *supervisor) handleLate() {
+// handleUpgradeTimeout ends an upgrade, or its undoing, that takes too long.
+func (s *supervisor) handleUpgradeTimeout() {
 	if s.program != 0 {
-		s.undo(fmt.Errorf("the new program was not ready within %v", s.upgradeTimeout))
+		s.undoUpgrade(fmt.Errorf("the new program was not ready within %v", s.upgradeTimeout))
 		return
 	}
 	// The only process that knows the roles did not pass them on in time, so it may be replaced
@@ -140,13 +145,13 @@ func (s *supervisor) handleLate() {
 	}
 }
 
-// undo returns all processes to the supervisor's program.
-func (s *supervisor) undo(reason error) {
+// undoUpgrade returns all processes to the supervisor's program.
+func (s *supervisor) undoUpgrade(reason error) {
 	s.Log.Error("upgrade undone", "reason", reason)
 	s.program = 0
-	s.proven = nil
-	s.late = time.After(s.upgradeTimeout)
-	s.silent = nil
+	s.trialEnd = nil
+	s.upgradeDeadline = time.After(s.upgradeTimeout)
+	s.speakerDeadline = nil
 	s.problem = reason.Error()
 	s.sendChildren()
 }

@@ -67,7 +67,7 @@ func TestProgramThatDoesNotWorkIsReplacedByTheOldOne(t *testing.T) {
 				t.Parallel()
 				s := newStage(t)
 				s.next[victim] = broken
-				s.supervisor.provenAfter = patience // it dies before that
+				s.supervisor.trialPeriod = patience // it dies before that
 				_, director, _ := s.play()
 				askForUpgrade(t, director)
 				s.undone("the " + string(victim))
@@ -99,7 +99,7 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 			s := newStage(t)
 			s.next[test.victim] = func() (*exec.Cmd, bool) { return exec.Command("sleep", "infinity"), true }
 			s.supervisor.upgradeTimeout = test.upgrade
-			s.supervisor.silentTimeout = test.alone
+			s.supervisor.speakerTimeout = test.alone
 			_, director, _ := s.play()
 			askForUpgrade(t, director)
 			s.undone(test.want)
@@ -144,13 +144,13 @@ func TestSupervisorFollowsOnlyOnceDirectorAndSpeakerKnowTheRoles(t *testing.T) {
 		s.children[role].program = s.program
 	}
 	s.advanceUpgrade()
-	if s.proven != nil {
+	if s.trialEnd != nil {
 		t.Error("the supervisor switches although the speaker does not know the roles")
 	}
 	s.children[Director].knowsRoles = true
 	s.children[Speaker].knowsRoles = true
 	s.advanceUpgrade()
-	if s.proven == nil {
+	if s.trialEnd == nil {
 		t.Error("the supervisor does not switch")
 	}
 }
@@ -158,7 +158,7 @@ func TestSupervisorFollowsOnlyOnceDirectorAndSpeakerKnowTheRoles(t *testing.T) {
 func TestOverdueUndoingReplacesAllProcesses(t *testing.T) {
 	s := newSupervisor(Config{})
 	s.children[Director].knowsRoles = true
-	s.handleLate()
+	s.handleUpgradeTimeout()
 	if !s.replaceable(Director) {
 		t.Error("a director that does not send its state to the speaker is never replaced")
 	}
