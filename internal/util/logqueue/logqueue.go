@@ -27,11 +27,11 @@ var ErrBlocked = errors.New("the log accepts no lines")
 type Queue struct {
 	out     io.Writer
 	report  func(dropped int)
-	writing syncx.Busy
+	writing syncx.Busy // shows how long the current call of out.Write or report has been running
 
-	mu      sync.Mutex // guards the following
-	lines   []byte
-	dropped int           // lines that were not reported yet
+	mu      sync.Mutex    // guards the following
+	lines   []byte        // the queued lines
+	dropped int           // the number of dropped lines that were not reported yet
 	idle    chan struct{} // closed when the writing goroutine ends; nil if there is none
 }
 
@@ -93,8 +93,8 @@ func (q *Queue) work() {
 	q.idle = nil
 }
 
-// deliver writes lines, and then reports the dropped ones. After an error it returns the number that is yet to be
-// reported, with the lines that it could not write.
+// deliver writes lines, and then reports the number of dropped lines. If a write fails, it reports nothing, and returns
+// that number plus the number of lines that it could not write.
 func (q *Queue) deliver(lines []byte, dropped int) (unreported int) {
 	for len(lines) > 0 {
 		var written int

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// lookEvery is the time between two readings of the heap.
-	lookEvery = 3 * time.Second
-	// leastSpare is the least amount of memory that is worth a collection.
-	leastSpare = 1 << 20
+	// checkInterval is the time between two readings of the heap.
+	checkInterval = 3 * time.Second
+	// minSpare is the least amount of memory that is worth a collection.
+	minSpare = 1 << 20
 )
 
 // heap is a reading of the heap, in bytes.
 type heap struct {
 	held      uint64 // objects, dead or alive, and free memory that the kernel has not got back
-	live      uint64 // at the last collection
-	allocated uint64 // since the start
+	live      uint64 // the objects that were alive at the last collection
+	allocated uint64 // the sum of all allocations since the process started
 }
 
 func readHeap() heap {
@@ -44,13 +44,14 @@ func readHeap() heap {
 }
 
 // worthTrimming reports whether the heap has grown by a quarter since it was trimmed, and the work that made it grow
-// has ended. A busy process would need the memory again at once.
+// has ended. A busy process would need the memory again at once. The arguments are the reading after the last trim, the
+// previous reading, and the current one.
 func worthTrimming(trimmed, before, now heap) bool {
-	// The runtime could not return this, for example parts of large pages.
-	kept := excess(trimmed.held, trimmed.live)
-	needed := min(now.live, trimmed.live) + kept
+	// The last trim could not return this memory, for example parts of large pages.
+	unreturnable := excess(trimmed.held, trimmed.live)
+	needed := min(now.live, trimmed.live) + unreturnable
 	spare := excess(now.held, needed)
-	grown := spare >= max(leastSpare, trimmed.live/4)
+	grown := spare >= max(minSpare, trimmed.live/4)
 	idle := now.allocated-before.allocated <= spare/8
 	return grown && idle
 }
@@ -67,7 +68,7 @@ func excess(a, b uint64) uint64 {
 func Trim(ctx context.Context, timer alarm.Timer) {
 	defer timer.Stop()
 	var trimmed, before heap
-	for alarm.Sleep(ctx, timer, lookEvery) == nil {
+	for alarm.Sleep(ctx, timer, checkInterval) == nil {
 		now := readHeap()
 		if worthTrimming(trimmed, before, now) {
 			runtime.GC() // a sync.Pool keeps its buffers through one collection

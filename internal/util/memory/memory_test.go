@@ -43,7 +43,7 @@ func TestTrimReturnsTheGarbageOfALoad(t *testing.T) {
 			t.Fatalf("the heap holds %d bytes during the load, want at least %d", held, size)
 		}
 		runtime.KeepAlive(load)
-		time.Sleep(3 * lookEvery)
+		time.Sleep(3 * checkInterval)
 		synctest.Wait()
 		if held := readHeap().held; held > size/4 {
 			t.Errorf("the heap still holds %d bytes", held)

@@ -38,7 +38,7 @@ func decodeAddress(body []byte) Address {
 		return Address{}
 	}
 	attributes := body[unix.SizeofIfAddrmsg:]
-	value := Attribute(attributes, unix.IFA_LOCAL) // then IFA_ADDRESS may be that of a peer
+	value := Attribute(attributes, unix.IFA_LOCAL) // if this exists, IFA_ADDRESS may be the address of a peer
 	if value == nil {
 		value = Attribute(attributes, unix.IFA_ADDRESS)
 	}

@@ -49,13 +49,14 @@ func list[T any](
 	})
 }
 
+// dumpOnce requests a list on a new socket, and calls each with the body of every message.
 func dumpOnce(protocol int, kind uint16, request []byte, each func(body []byte)) error {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
 	if err != nil {
 		return os.NewSyscallError("socket", err)
 	}
 	defer unix.Close(fd)
-	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1) // see List
+	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1) // makes the kernel filter; see List
 
 	header := make([]byte, unix.SizeofNlMsghdr)
 	binary.NativeEndian.PutUint32(header, uint32(len(header)+len(request)))
@@ -71,8 +72,12 @@ func dumpOnce(protocol int, kind uint16, request []byte, each func(body []byte))
 		if err != nil {
 			return os.NewSyscallError("read", err)
 		}
-		if done, err := readPart(buffer[:n], each); done || err != nil {
+		done, err := readPart(buffer[:n], each)
+		if err != nil {
 			return err
+		}
+		if done {
+			return nil
 		}
 	}
 }

@@ -46,6 +46,7 @@ func (s *Set) Set(kind Kind, err error) {
 	}
 }
 
+// replace stores the error of a kind, or removes it if err is nil. It reports whether err is an error with a new text.
 func (s *Set) replace(kind Kind, err error) (isNew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

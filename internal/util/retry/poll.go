@@ -7,6 +7,7 @@ import "time"
 // far, so that a short wait stays short.
 func PollPause(took, waited time.Duration) time.Duration {
 	const shortest, longest = 2 * time.Millisecond, 500 * time.Millisecond
+	// After a pause of nine times its duration, a check has used a tenth of the time.
 	pause := min(9*took, waited/4, longest)
 	return max(pause, shortest)
 }

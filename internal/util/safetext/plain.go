@@ -10,14 +10,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// Line returns text as one printable line. The argument most is a limit in bytes. Longer text is cut and ends with an
-// ellipsis.
-func Line(text string, most int) string {
+// Line returns text as one printable line. Text that is longer than maxBytes is cut and ends with an ellipsis.
+func Line(text string, maxBytes int) string {
 	text = strings.TrimRight(text, "\r\n")
-	if len(text) <= most {
+	if len(text) <= maxBytes {
 		return strings.Map(visible, text)
 	}
-	end := most
+	end := maxBytes
 	for end > 0 && !utf8.RuneStart(text[end]) {
 		end--
 	}
@@ -25,8 +24,8 @@ func Line(text string, most int) string {
 }
 
 // Lines cuts text to the given number of bytes, and makes each line printable.
-func Lines(text string, most int) string {
-	text = text[:min(len(text), most)]
+func Lines(text string, maxBytes int) string {
+	text = text[:min(len(text), maxBytes)]
 	text = strings.TrimRight(text, "\r\n")
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -50,6 +49,6 @@ func visible(r rune) rune {
 
 // List returns the first twelve names, followed by the number of omitted names.
 func List(names []string) string {
-	const most = 12
-	return phrase.List(names, most)
+	const maxNames = 12
+	return phrase.List(names, maxNames)
 }

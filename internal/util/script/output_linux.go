@@ -14,8 +14,8 @@ const outputTimeout = 100 * time.Millisecond
 // output is the pipe into which a program writes.
 type output struct {
 	reader, writer *os.File
-	head           head
-	copied         chan error
+	head           head       // the beginning of the output
+	copied         chan error // receives the result of the goroutine that reads the pipe; nil means EOF
 }
 
 // newOutput creates the pipe, and begins to read from it.
@@ -45,7 +45,7 @@ func (o *output) finish() (text []byte, stillOpen bool) {
 // process at its next output. A goroutine could not read for long enough, because an upgrade replaces this process.
 func (o *output) discardRest() {
 	cat := &exec.Cmd{
-		Path: "/bin/cat", Stdin: o.reader, Dir: "/", Env: []string{path},
+		Path: "/bin/cat", Stdin: o.reader, Dir: "/", Env: []string{pathVariable},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if cat.Start() == nil {

@@ -12,17 +12,19 @@ import (
 )
 
 // start starts a program with the environment and the user of c.
-func start(args []string, c Command, as account, output *os.File) (*exec.Cmd, error) {
+func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd, error) {
 	cmd := &exec.Cmd{
-		Path: args[0], Args: args, Env: append(as.env, c.Env...), Dir: "/",
+		Path: args[0], Args: args, Env: append(runAs.env, c.Env...), Dir: "/",
 		Stdout: output, Stderr: output,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if c.OnlyErrors {
 		cmd.Stdout = nil
 	}
-	if os.Geteuid() == 0 || int(as.uid) != os.Geteuid() {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: as.uid, Gid: as.gid, Groups: as.groups}
+	isRoot := os.Geteuid() == 0
+	otherUser := int(runAs.uid) != os.Geteuid()
+	if isRoot || otherUser {
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: runAs.uid, Gid: runAs.gid, Groups: runAs.groups}
 	}
 	if err := cmd.Start(); err != nil {
 		userRefused := errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil
@@ -60,7 +62,7 @@ func Run(ctx context.Context, c Command) (Result, error) {
 	if len(c.Args) == 0 {
 		return Result{}, fmt.Errorf("%w: there is no command", ErrNotStarted)
 	}
-	as, err := lookUp(c.User)
+	runAs, err := lookUp(c.User)
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
 	}
@@ -70,17 +72,17 @@ func Run(ctx context.Context, c Command) (Result, error) {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
 	}
 	defer output.close()
-	cmd, err := start(c.Args, c, as, output.writer)
+	cmd, err := start(c.Args, c, runAs, output.writer)
 	if errors.Is(err, unix.ENOEXEC) {
 		// The file does not begin with "#!". Shells run such a file as a script, too.
 		withShell := append([]string{plainShell}, c.Args...)
-		cmd, err = start(withShell, c, as, output.writer)
+		cmd, err = start(withShell, c, runAs, output.writer)
 	}
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
 	}
 
-	group := cmd.Process.Pid
+	group := cmd.Process.Pid // the program leads its own process group, which Kill addresses as -group
 	killed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(killed)
@@ -94,7 +96,7 @@ func Run(ctx context.Context, c Command) (Result, error) {
 			break
 		}
 	}
-	if !stop() {
+	if !stop() { // ctx has ended, so wait for the kill
 		<-killed
 	}
 	if !c.KeepBackground {

@@ -47,7 +47,8 @@ func TestResults(t *testing.T) {
 		{"signal", "kill -SEGV $$", Result{Exit: -1, Signal: "segmentation fault"}},
 		{"both outputs", "echo a; echo b >&2", Result{Output: []byte("a\nb\n")}},
 		{"environment", "/usr/bin/env | /usr/bin/sort | /bin/grep -v -e ^PWD -e ^_ -e ^OLDPWD -e ^SHLVL",
-			Result{Output: []byte("A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + path + "\nSHELL=/bin/sh\nUSER=nobody\n")}},
+			Result{Output: []byte("A=1\nHOME=/nonexistent\nLOGNAME=nobody\n" + pathVariable +
+				"\nSHELL=/bin/sh\nUSER=nobody\n")}},
 		{"user and groups", "/usr/bin/id -un; /usr/bin/id -Gn", Result{Output: []byte("nobody\nnogroup\n")}},
 		{"folder and input", "pwd; /bin/cat", Result{Output: []byte("/\n")}},
 	}

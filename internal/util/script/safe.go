@@ -33,14 +33,14 @@ const (
 // error names the first unsafe component. A sticky folder such as /tmp is not safe, because all users can create files
 // there.
 func Safe(path string) error {
-	at, info, err := resolve(path)
+	resolved, info, err := resolve(path)
 	switch {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s: not a regular file", at)
+		return fmt.Errorf("%s: not a regular file", resolved)
 	case info.Mode().Perm()&anyExecute == 0:
-		return fmt.Errorf("%s: not executable (mode %04o)", at, info.Mode().Perm())
+		return fmt.Errorf("%s: not executable (mode %04o)", resolved, info.Mode().Perm())
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func SafeCommand(args []string, user string) error {
 	if err := Safe(args[0]); err != nil {
 		return err
 	}
-	if as, err := lookUp(user); err != nil || as.uid != 0 {
+	if runAs, err := lookUp(user); err != nil || runAs.uid != 0 {
 		return nil
 	}
 	name := strings.TrimRight(filepath.Base(args[0]), ".0123456789") // without a version, as in python3.12
@@ -85,28 +85,32 @@ func SafeCommand(args []string, user string) error {
 // Runnable returns an error if a user does not exist or may not run a program. It ignores a missing
 // file, which Safe reports.
 func Runnable(program, user string) error {
-	who, err := lookUp(user)
-	if err != nil || who.uid == 0 {
+	runAs, err := lookUp(user)
+	if err != nil {
 		return err
 	}
-	for at := filepath.Clean(program); ; at = filepath.Dir(at) {
-		info, err := os.Stat(at)
+	if runAs.uid == 0 {
+		return nil
+	}
+	// Check the program, and then each folder above it.
+	for current := filepath.Clean(program); ; current = filepath.Dir(current) {
+		info, err := os.Stat(current)
 		if err != nil {
 			return nil
 		}
 		owner, group := fileowner.Of(info)
 		var needed fs.FileMode = othersExecute
 		switch {
-		case owner == who.uid:
+		case owner == runAs.uid:
 			needed = ownerExecute
-		case group == who.gid || slices.Contains(who.groups, group):
+		case group == runAs.gid || slices.Contains(runAs.groups, group):
 			needed = groupExecute
 		}
 		mode := info.Mode().Perm()
 		if mode&needed == 0 {
-			return fmt.Errorf("%s: user %s has no permission to enter or execute it (mode %04o)", at, user, mode)
+			return fmt.Errorf("%s: user %s has no permission to enter or execute it (mode %04o)", current, user, mode)
 		}
-		if at == filepath.Dir(at) {
+		if current == filepath.Dir(current) { // the topmost folder
 			return nil
 		}
 	}
@@ -114,51 +118,51 @@ func Runnable(program, user string) error {
 
 // resolve follows the symbolic links of a path. Its error names the first component that users
 // other than root can modify.
-func resolve(path string) (at string, info fs.FileInfo, err error) {
+func resolve(path string) (current string, info fs.FileInfo, err error) {
 	if !filepath.IsAbs(path) {
 		return "", nil, fmt.Errorf("%s: not an absolute path", path)
 	}
 	links := 0
-	at = "/"
+	current = "/"
 	rest := components(path)
 	for {
-		info, err := os.Lstat(at)
+		info, err := os.Lstat(current)
 		if err != nil {
-			return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err)) // without the operation
+			return "", nil, fmt.Errorf("%s: %w", current, errors.Unwrap(err)) // without the operation
 		}
 		if info.Mode()&fs.ModeSymlink != 0 {
 			if owner, _ := fileowner.Of(info); owner != 0 {
-				return "", nil, fmt.Errorf("%s: %w: the link belongs to user %d", at, ErrUnsafe, owner)
+				return "", nil, fmt.Errorf("%s: %w: the link belongs to user %d", current, ErrUnsafe, owner)
 			}
 			links++
 			if links > maxLinks {
 				return "", nil, fmt.Errorf("%s: more than %d symbolic links", path, maxLinks)
 			}
-			to, err := os.Readlink(at)
+			to, err := os.Readlink(current)
 			if err != nil {
-				return "", nil, fmt.Errorf("%s: %w", at, errors.Unwrap(err))
+				return "", nil, fmt.Errorf("%s: %w", current, errors.Unwrap(err))
 			}
 			if !filepath.IsAbs(to) {
-				to = filepath.Join(filepath.Dir(at), to)
+				to = filepath.Join(filepath.Dir(current), to)
 			}
-			at = "/"
+			current = "/"
 			rest = append(components(to), rest...)
 			continue
 		}
 
-		if err := safeComponent(at, info); err != nil {
+		if err := safeComponent(current, info); err != nil {
 			return "", nil, err
 		}
 		for len(rest) > 0 && rest[0] == "" {
 			rest = rest[1:]
 		}
 		if len(rest) == 0 {
-			return at, info, nil
+			return current, info, nil
 		}
 		if !info.IsDir() {
-			return "", nil, fmt.Errorf("%s: not a folder", at)
+			return "", nil, fmt.Errorf("%s: not a folder", current)
 		}
-		at = filepath.Join(at, rest[0])
+		current = filepath.Join(current, rest[0])
 		rest = rest[1:]
 	}
 }
@@ -169,6 +173,7 @@ func components(path string) []string {
 	return names[1:] // the first one is empty
 }
 
+// safeComponent returns an error if users other than root can modify one file or folder of a path.
 func safeComponent(path string, info fs.FileInfo) error {
 	owner, group := fileowner.Of(info)
 	mode := info.Mode().Perm()

@@ -64,8 +64,8 @@ func RunSafe(ctx context.Context, c Command) (Result, error) {
 // plainShell runs executable files without a "#!" line.
 const plainShell = "/bin/sh"
 
-// path is the PATH of all programs.
-const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// pathVariable sets the PATH of all programs.
+const pathVariable = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // account is a user with the numbers that the kernel needs.
 type account struct {
@@ -94,11 +94,11 @@ func lookUp(name string) (account, error) {
 	}
 	return account{
 		uid: numbers[0], gid: numbers[1], groups: numbers[2:],
-		env: []string{path, "HOME=" + found.HomeDir, "LOGNAME=" + name, "USER=" + name, "SHELL=" + plainShell},
+		env: []string{pathVariable, "HOME=" + found.HomeDir, "LOGNAME=" + name, "USER=" + name, "SHELL=" + plainShell},
 	}, nil
 }
 
-// head keeps the first bytes written to it.
+// head keeps the first OutputLimit bytes that are written to it.
 type head struct{ kept []byte }
 
 // Write implements io.Writer. It never returns an error.

@@ -13,16 +13,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
-// maxFile is the largest size of a file with secrets, in bytes.
-const maxFile = 64 << 10
+// maxFileSize is the largest size of a file with secrets, in bytes.
+const maxFileSize = 64 << 10
 
-// credentials is the environment variable in which systemd passes the folder of a unit's credentials.
-const credentials = "CREDENTIALS_DIRECTORY"
+// credentialsVariable is the environment variable in which systemd passes the folder of a unit's credentials.
+const credentialsVariable = "CREDENTIALS_DIRECTORY"
 
 // credentialsFolder returns the folder of haldir.service's credentials. While the service runs, commands that an
 // operator starts can find the folder too.
 func credentialsFolder() string {
-	return cmp.Or(os.Getenv(credentials), "/run/credentials/haldir.service")
+	return cmp.Or(os.Getenv(credentialsVariable), "/run/credentials/haldir.service")
 }
 
 // ReadFile returns the text of a private file, decoded from the encoding that an editor saved it in. If other users can
@@ -30,6 +30,7 @@ func credentialsFolder() string {
 // credentials, because systemd protects them.
 func ReadFile(path string) (Text, error) { return readFile(path, true) }
 
+// readFile is ReadFile, but checks the owner and the mode of the file only if private is true.
 func readFile(path string, private bool) (Text, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe must not block
 	if err != nil {
@@ -52,8 +53,8 @@ func readFile(path string, private bool) (Text, error) {
 			return "", fmt.Errorf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path)
 		}
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err == nil && len(text) > maxFile {
+	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
+	if err == nil && len(text) > maxFileSize {
 		err = errors.New("the file is too large")
 	}
 	if err != nil {

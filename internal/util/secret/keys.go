@@ -43,8 +43,8 @@ func (k Key) Derive(purpose string) []byte {
 
 // NewKey generates a key and returns it as a line for the key file.
 func NewKey() string {
-	random := make([]byte, minKey+1)
-	_, _ = rand.Read(random) // never fails
+	random := make([]byte, minKey+1) // the key, and one octet for its ID
+	_, _ = rand.Read(random)         // never fails
 	key := random[:minKey]
 	id := 1 + int(random[minKey])%255 // from 1 to 255
 	return fmt.Sprintf("%d %x\n", id, key)
@@ -73,14 +73,14 @@ func ReadAdvertKeys(dir string) ([]Key, error) {
 
 // KeyIsCredential reports whether systemd passes the keys to this process.
 func KeyIsCredential() bool {
-	dir := os.Getenv(credentials)
+	dir := os.Getenv(credentialsVariable)
 	_, err := os.Stat(filepath.Join(dir, PairKey))
 	return dir != "" && err == nil
 }
 
 // readKeys reads the keys from systemd's credential, or else from the file in dir.
 func readKeys(dir string) ([]Key, error) {
-	for _, folder := range []string{os.Getenv(credentials), dir} {
+	for _, folder := range []string{os.Getenv(credentialsVariable), dir} {
 		if folder == "" {
 			continue
 		}

@@ -22,7 +22,7 @@ func utf16(text string) (encoded string) {
 func TestKeysOfAFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, PairKey)
-	t.Setenv(credentials, "")
+	t.Setenv(credentialsVariable, "")
 	if keys, err := ReadKeys(dir); keys != nil || err != nil {
 		t.Errorf("without a file: %v, %v", keys, err)
 	}
@@ -83,13 +83,13 @@ func TestKeysThatOthersCanRead(t *testing.T) {
 	if err := os.WriteFile(path, []byte("7 "+hexKey), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(credentials, "")
+	t.Setenv(credentialsVariable, "")
 	keys, err := ReadKeys(dir)
 	want := fmt.Sprintf("other users can access %s, so it is not used (remedy: chmod 600 %s)", path, path)
 	if keys != nil || fmt.Sprint(err) != want {
 		t.Errorf("mode 640: %v, %v, want %s", keys, err, want)
 	}
-	t.Setenv(credentials, dir) // systemd grants access by an ACL, which looks like mode 640
+	t.Setenv(credentialsVariable, dir) // systemd grants access by an ACL, which looks like mode 640
 	if keys, err := ReadKeys(t.TempDir()); len(keys) != 1 || err != nil {
 		t.Errorf("as a credential: %v, %v", keys, err)
 	}
@@ -97,7 +97,7 @@ func TestKeysThatOthersCanRead(t *testing.T) {
 
 func TestKeysForAdverts(t *testing.T) {
 	dir := t.TempDir()
-	t.Setenv(credentials, "")
+	t.Setenv(credentialsVariable, "")
 	read := func(text string) (pair, adverts []Key) {
 		t.Helper()
 		err := os.WriteFile(filepath.Join(dir, PairKey), []byte(text), 0o600)

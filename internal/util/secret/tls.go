@@ -38,8 +38,11 @@ func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 		InsecureSkipVerify:     true, // VerifyConnection replaces the check of names and authorities
 		SessionTicketsDisabled: true, // each connection proves the key anew
 		VerifyConnection: func(c tls.ConnectionState) error {
-			presented := func(k ed25519.PublicKey) bool { return k.Equal(c.PeerCertificates[0].PublicKey) }
-			if len(c.PeerCertificates) > 0 && slices.ContainsFunc(accepted, presented) {
+			if len(c.PeerCertificates) == 0 {
+				return ErrOtherKey
+			}
+			presented := c.PeerCertificates[0].PublicKey
+			if slices.ContainsFunc(accepted, func(k ed25519.PublicKey) bool { return k.Equal(presented) }) {
 				return nil
 			}
 			return ErrOtherKey

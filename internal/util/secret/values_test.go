@@ -13,7 +13,8 @@ func TestResolveSecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	for content, want := range map[string]string{
 		"s3cret": "s3cret", "s3cret\n": "s3cret", " s3cret\r\n": " s3cret", "two\nlines\n": "two\nlines",
-		"": "is empty", "\n": "is empty", "\xff": "is not UTF-8 text", strings.Repeat("x", maxFile+1): "is too large",
+		"": "is empty", "\n": "is empty", "\xff": "is not UTF-8 text",
+		strings.Repeat("x", maxFileSize+1): "is too large",
 	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)

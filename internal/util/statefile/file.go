@@ -17,10 +17,11 @@ type File[T any] struct {
 	folder *Folder
 	entry  entry
 	value  T
-	known  bool // value is what the file was last given, or what it had
+	known  bool // value is the result of the last Load or Set; false before these, and after Replace
 }
 
-// NewFile returns a file in a folder. The problem unsaved stands while the file cannot be written.
+// NewFile returns a file in a folder. While the file cannot be written, the folder reports a problem of the kind
+// unsaved.
 func NewFile[T any](folder *Folder, name string, unsaved problems.Kind) *File[T] {
 	return &File[T]{folder: folder, entry: entry{name: name, unsaved: unsaved}}
 }
@@ -74,6 +75,7 @@ func isEmpty(value any) bool {
 	return v.IsZero()
 }
 
+// retryDue reports whether the last write has failed, no other is pending, and retryInterval has passed.
 func (f *File[T]) retryDue() bool {
 	f.folder.mu.Lock()
 	defer f.folder.mu.Unlock()

@@ -23,25 +23,27 @@ type Folder struct {
 	Write func(path string, value any) error
 
 	path     string
-	slow     bool
+	slow     bool // the disk may be slow, so a goroutine writes the files in the background
 	problems *problems.Set
-	busy     syncx.Busy // with a write
+	busy     syncx.Busy // shows how long the current write has been running
 
-	mu      sync.Mutex // guards the following, and the fields of all files
-	stuck   bool       // the disk has not answered a read
-	queue   []*entry   // the files whose latest value is not written yet, in the order of their last change
-	writing *entry
+	mu      sync.Mutex    // guards the following, and the fields of all files
+	stuck   bool          // the disk has not answered a read
+	queue   []*entry      // the files whose latest value is not written yet, in the order of their last change
+	writing *entry        // the file that is being written; nil if there is none
 	written chan struct{} // closed and replaced after each write
 }
 
 // entry is the part of a File that does not depend on its type.
 type entry struct {
 	name    string
-	unsaved problems.Kind
-	next    any // the value to write
-	err     error
-	ended   time.Time // of the last write
-	took    time.Duration
+	unsaved problems.Kind // the problem to report if a write fails
+	next    any           // while the entry is queued: the value to write, or nil to remove the file
+
+	// These describe the last write.
+	err   error
+	ended time.Time
+	took  time.Duration
 }
 
 // RunFolder returns a folder in memory, such as /run/haldir. A file in it is written before File.Set returns.
@@ -118,13 +120,14 @@ func (f *Folder) Wait(ctx context.Context) error {
 	return f.await(ctx, func() bool { return f.writing == nil && len(f.queue) == 0 })
 }
 
+// await waits until done returns true, or returns ErrStuck if ctx ends first. It calls done with the mutex held.
 func (f *Folder) await(ctx context.Context, done func() bool) error {
 	for {
 		f.mu.Lock()
-		over := done()
+		finished := done()
 		written := f.written
 		f.mu.Unlock()
-		if over {
+		if finished {
 			return nil
 		}
 		select {

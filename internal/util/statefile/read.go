@@ -43,14 +43,14 @@ func (d *Damaged) SetAside() error {
 	return fmt.Errorf("%w; the file is kept as %s", d, kept)
 }
 
-// mostKept bounds how many names SetAside tries for a damaged file. It needs a further name if the file cannot replace
-// one that was set aside earlier.
-const mostKept = 9
+// maxAsideNames bounds how many names SetAside tries for a damaged file. It needs a further name if the file cannot
+// replace one that was set aside earlier.
+const maxAsideNames = 9
 
 // SetAside renames the file or folder at path and returns the new name. It replaces an older damaged
 // file, but not a folder.
 func SetAside(path string) (kept string, err error) {
-	for i := range mostKept {
+	for i := range maxAsideNames {
 		kept = path + ".damaged"
 		if i > 0 {
 			kept = fmt.Sprintf("%s.%d", kept, i+1)
@@ -67,8 +67,8 @@ func SetAside(path string) (kept string, err error) {
 
 // Read returns the content of a file. The error is fs.ErrNotExist if the file is missing, and
 // Damaged in all other cases, such as a folder at this path or a disk that does not answer in time.
-func Read(path string, bound time.Duration) ([]byte, error) {
-	data, err := Within(bound, func() ([]byte, error) { return read(path) })
+func Read(path string, timeout time.Duration) ([]byte, error) {
+	data, err := Within(timeout, func() ([]byte, error) { return read(path) })
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, &Damaged{path, err}
 	}
@@ -106,9 +106,9 @@ func cause(err error) error {
 	return err
 }
 
-// Within runs fn and waits for it, but no longer than the duration bound. A system call on a stuck disk cannot be
+// Within runs fn and waits for it, but no longer than timeout. A system call on a stuck disk cannot be
 // cancelled, so its goroutine stays behind.
-func Within[T any](bound time.Duration, fn func() (T, error)) (T, error) {
+func Within[T any](timeout time.Duration, fn func() (T, error)) (T, error) {
 	type answer struct {
 		value T
 		err   error
@@ -121,7 +121,7 @@ func Within[T any](bound time.Duration, fn func() (T, error)) (T, error) {
 	select {
 	case a := <-done:
 		return a.value, a.err
-	case <-time.After(bound):
+	case <-time.After(timeout):
 		var none T
 		return none, ErrStuck
 	}
@@ -131,9 +131,9 @@ func Within[T any](bound time.Duration, fn func() (T, error)) (T, error) {
 // error.
 func Load[T any](path string, v *T) error { return LoadWithin(ReadTimeout, path, v) }
 
-// LoadWithin is Load with a different bound than ReadTimeout.
-func LoadWithin[T any](bound time.Duration, path string, v *T) error {
-	data, err := Read(path, bound)
+// LoadWithin is Load with a different timeout than ReadTimeout.
+func LoadWithin[T any](timeout time.Duration, path string, v *T) error {
+	data, err := Read(path, timeout)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

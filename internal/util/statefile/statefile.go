@@ -40,21 +40,23 @@ type Staged struct{ path string }
 func Stage(path string, v any) (Staged, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
-		err = stage(unfinished(path), func(f *os.File) error { return encode(v)(f) })
+		writeJSON := encode(v)
+		err = stage(tempPath(path), func(f *os.File) error { return writeJSON(f) })
 	}
-	return Staged{path}, writing(path, err)
+	return Staged{path}, writeError(path, err)
 }
 
 // Commit replaces the file.
 func (s Staged) Commit() error {
-	err := commit(unfinished(s.path), s.path)
-	return writing(s.path, err)
+	err := commit(tempPath(s.path), s.path)
+	return writeError(s.path, err)
 }
 
 // Discard leaves the file as it is.
-func (s Staged) Discard() error { return os.Remove(unfinished(s.path)) }
+func (s Staged) Discard() error { return os.Remove(tempPath(s.path)) }
 
-func writing(path string, err error) error {
+// writeError adds the path to the error of a write. It returns nil for nil.
+func writeError(path string, err error) error {
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
@@ -67,7 +69,7 @@ func Write(path string, fn func(io.Writer) error) error {
 	if err == nil {
 		err = replace(path, func(f *os.File) error { return fn(f) })
 	}
-	return writing(path, err)
+	return writeError(path, err)
 }
 
 // Replace replaces a file with data. Its mode is 0600, because it may contain a password.
@@ -87,8 +89,11 @@ func Install(path string, data []byte) error {
 	}
 	next := path + ".haldir-new"
 	err = stage(next, func(f *os.File) error {
-		if _, err := f.Write(data); err != nil || info == nil {
+		if _, err := f.Write(data); err != nil {
 			return err
+		}
+		if info == nil { // the file is new
+			return nil
 		}
 		user, group := fileowner.Of(info)
 		return errors.Join(f.Chown(int(user), int(group)), f.Chmod(info.Mode().Perm()))
@@ -100,10 +105,10 @@ func Install(path string, data []byte) error {
 }
 
 func replace(path string, fn func(*os.File) error) error {
-	if err := stage(unfinished(path), fn); err != nil {
+	if err := stage(tempPath(path), fn); err != nil {
 		return err
 	}
-	return commit(unfinished(path), path)
+	return commit(tempPath(path), path)
 }
 
 // stage writes the temporary file next.
@@ -163,7 +168,7 @@ func Overwrite(path string, data []byte) error {
 // Remove removes a file, if it exists, and any unfinished replacement that a crash left behind.
 func Remove(path string) error {
 	removed := false
-	for _, p := range []string{unfinished(path), path} {
+	for _, p := range []string{tempPath(path), path} {
 		err := os.Remove(p)
 		switch {
 		case err == nil:
@@ -178,7 +183,8 @@ func Remove(path string) error {
 	return syncFolder(filepath.Dir(path))
 }
 
-func unfinished(path string) string { return path + ".new" }
+// tempPath returns the name of the temporary file that holds the next content of a file.
+func tempPath(path string) string { return path + ".new" }
 
 // syncFolder writes the entries of a folder to the disk.
 func syncFolder(path string) error {

@@ -63,7 +63,7 @@ func TestSaveLeavesTheOldFileIfItCannotWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A folder in the place of the temporary file.
-	if err := os.MkdirAll(filepath.Join(unfinished(path), "with something"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(tempPath(path), "with something"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := Save(path, note{"new"}); err == nil || !strings.HasPrefix(err.Error(), "writing "+path) {
@@ -77,7 +77,7 @@ func TestSaveLeavesTheOldFileIfItCannotWrite(t *testing.T) {
 
 func TestRemoveIncludesUnfinishedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "note.json")
-	for _, p := range []string{path, unfinished(path)} {
+	for _, p := range []string{path, tempPath(path)} {
 		if err := os.WriteFile(p, nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +85,7 @@ func TestRemoveIncludesUnfinishedFile(t *testing.T) {
 	if err := Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range []string{path, unfinished(path)} {
+	for _, p := range []string{path, tempPath(path)} {
 		if _, err := os.Stat(p); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s is still there: %v", p, err)
 		}
@@ -97,7 +97,7 @@ func TestObstaclesAreSetAside(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "note.json")
 	for _, kept := range []string{path + ".damaged", path + ".damaged.2"} {
 		inside := filepath.Join(path, "with something")
-		if err := errors.Join(os.MkdirAll(inside, 0o700), syscall.Mkfifo(unfinished(path), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(inside, 0o700), syscall.Mkfifo(tempPath(path), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		var got note

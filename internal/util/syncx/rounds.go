@@ -13,10 +13,11 @@ type Rounds[T any] struct {
 	Start func(func()) // starts a goroutine
 
 	mu      sync.Mutex // guards the following
-	running bool
-	next    *round[T] // nil if there are no callers
+	running bool       // the goroutine that calls Run exists
+	next    *round[T]  // the run that callers have asked for, and that has not begun; nil if there is none
 }
 
+// round is one run. Its result is valid once ended is closed.
 type round[T any] struct {
 	ended  chan struct{}
 	result T

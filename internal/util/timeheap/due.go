@@ -11,7 +11,7 @@ type Slot struct {
 	Due time.Time // only Queue.Set changes it
 	// Rank orders items that are due at the same time. Set it before adding the item to a queue.
 	Rank  uint64
-	place int // the index in the queue, plus one
+	place int // the index in the queue plus one; zero if the item is in no queue
 }
 
 func (s *Slot) slot() *Slot { return s }
@@ -71,6 +71,7 @@ func (q *Queue[T]) Remove(item T) {
 // fill moves the free index hole up or down until the element belongs there, and stores it. A backup does this for each
 // advert, so it avoids the swaps and the interface of container/heap.
 func (q Queue[T]) fill(hole int, e Element[T]) {
+	// Move up while the element is due before the parent.
 	for hole > 0 {
 		parent := (hole - 1) / 2
 		if !e.before(&q[parent]) {
@@ -79,6 +80,7 @@ func (q Queue[T]) fill(hole int, e Element[T]) {
 		q.put(hole, &q[parent])
 		hole = parent
 	}
+	// Move down while the earlier of the two children is due before the element.
 	for child := 2*hole + 1; child < len(q); child = 2*hole + 1 {
 		if child+1 < len(q) && q[child+1].before(&q[child]) {
 			child++
