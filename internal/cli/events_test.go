@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -120,21 +119,16 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 	}})
 	ctx, stop := context.WithCancel(t.Context())
 	stdout := &twoWrites{}
-	client := api.NewClientIn(dir, filepath.Join(dir, api.SocketName))
 	ended := make(chan int, 1)
 	go func() {
 		ended <- cli.Run(ctx, release, []string{"events", "--follow", "--run-dir", dir}, stdout, io.Discard)
 	}()
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.Now().Add(20 * time.Second); ; <-ticker.C {
-		result, err := client.Events(t.Context(), api.EventsRequest{})
-		if err == nil && len(result.Events) == 2 && stdout.lines() == 2 {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("nothing was printed")
-		}
+	testenv.Await(t, "a request for what follows the last event", func() bool {
+		request := asked.Load()
+		return request != nil && request.After == 8
+	})
+	if got := stdout.lines(); got != 2 {
+		t.Errorf("%d lines were printed, want 2", got)
 	}
 	stop()
 	if status := <-ended; status != exitDone {

@@ -62,9 +62,12 @@ func TestEventsAreRecorded(t *testing.T) {
 		}
 		settle(time.Second)
 		changed, err := n.director.backend.Events(t.Context(), api.EventsRequest{After: last})
+		if err != nil {
+			t.Fatal(err)
+		}
 		e := changed.Events[len(changed.Events)-1]
-		if err != nil || e.Kind != journal.KindIPVS || !strings.Contains(e.Detail, "192.0.2.11") {
-			t.Errorf("the last event is %q, %v; want the change of the IPVS table", e, err)
+		if e.Kind != journal.KindIPVS || !strings.Contains(e.Detail, "192.0.2.11") {
+			t.Errorf("the last event is %q, want the change of the IPVS table", e)
 		}
 		last = n.wantEvents("a real server that fails", last,
 			"health "+configtest.Web1+": up to down (connection refused, 3 times)")

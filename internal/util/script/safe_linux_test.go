@@ -2,6 +2,7 @@ package script
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,7 +71,7 @@ func TestSafe(t *testing.T) {
 		{at("strange/good"), at("strange") + ": users other than root can modify it: it belongs to user 1", true},
 		{at("link-open"), at("open") + ": users other than root can modify it", true},
 		{at("link-owned"), at("link-owned") + ": users other than root can modify it: the link belongs to user 1", true},
-		{at("loop"), "symbolic links", false},
+		{at("loop"), fmt.Sprintf("%s: more than %d symbolic links", at("loop"), maxLinks), false},
 		{at("none"), at("none") + ": no such file", false},
 		{at("none/below"), at("none") + ": no such file", false},
 		{at("good/below"), at("good") + ": not a folder", false},
@@ -79,7 +80,7 @@ func TestSafe(t *testing.T) {
 		{"good", "good: not an absolute path", false},
 	} {
 		err := Safe(test.path)
-		wrongText := err != nil && !strings.HasPrefix(err.Error(), test.want) && test.want != "symbolic links"
+		wrongText := err != nil && !strings.HasPrefix(err.Error(), test.want)
 		if (err == nil) != (test.want == "") || wrongText {
 			t.Errorf("Safe(%s) = %v, want %q", test.path, err, test.want)
 		}

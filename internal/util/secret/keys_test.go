@@ -48,8 +48,10 @@ func TestKeysOfAFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		keys, err := ReadKeys(dir)
-		failed := fmt.Sprint(err) != "<nil>"
-		wrongError := failed && (c.want == "" || !strings.HasPrefix(err.Error(), path+": "+c.want))
+		wrongError := err != nil
+		if c.want != "" {
+			wrongError = err == nil || !strings.HasPrefix(err.Error(), path+": "+c.want)
+		}
 		if wrongError || len(keys) != len(c.ids) {
 			t.Errorf("%s: %d keys, %v, want %v, %s", name, len(keys), err, c.ids, c.want)
 		}
