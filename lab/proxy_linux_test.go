@@ -209,6 +209,7 @@ func (p *proxyPair) handOver(name string, from, to *Node, handover func(context.
 // TestHandoversBreakNoConnectionOfAProxy plays each kind of planned handover. After the commands that prepare work on a
 // node, its proxy is killed at once.
 func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
+	testenv.Long(t)
 	for _, proxy := range proxyPrograms {
 		t.Run(proxy.name, func(t *testing.T) {
 			t.Parallel()
