@@ -38,6 +38,9 @@ const fixedAddresses = "norandmaps"
 // feature, because the C library of some distributions requires it.
 const noCmpxchg16b = "clearcpuid=141"
 
+// panicIfStuck ends a guest whose processor has been stuck in the kernel for a minute, which is twice the threshold.
+const panicIfStuck = "softlockup_panic=1 watchdog_thresh=30"
+
 // The additional file descriptors of QEMU.
 const (
 	consoleFD = "/dev/fd/3"
@@ -55,7 +58,7 @@ func (o Options) qemu(kernel Kernel) []string {
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
-		verbosity, quickBoot, fixedAddresses, noCmpxchg16b, tscParameter(),
+		verbosity, quickBoot, fixedAddresses, noCmpxchg16b, panicIfStuck, tscParameter(),
 		wire.MarkVariable + "=" + kernel.Release,
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
 	}

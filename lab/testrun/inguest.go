@@ -39,6 +39,11 @@ var firewallPrograms = []string{"iptables", "iptables-nft-restore"}
 
 const iptablesExtensions = "/usr/lib/*/xtables"
 
+// guestCPUs is one, because QEMU 7.2 can hang a guest with several. The kernel changes its own code with the help of a
+// temporary breakpoint, for example when a test adds the first rule to a hook. If another processor is translating that
+// code at the moment, QEMU keeps the breakpoint for ever.
+const guestCPUs = 1
+
 // inGuest runs tests in a guest with a kernel of this series.
 type inGuest struct {
 	kernel string
@@ -112,7 +117,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 	events, output := io.Pipe()
 	c := &converter{ctx: ctx, program: strings.TrimSpace(string(test2json)), events: output}
 	options := guest.Options{
-		Kernel: g.kernel, Files: files, Env: env, Timeout: packageTimeout,
+		Kernel: g.kernel, CPUs: guestCPUs, Files: files, Env: env, Timeout: packageTimeout,
 		Stdout: c, Stderr: c, Progress: r.progress, OnStart: c.begin, OnResult: c.end,
 	}
 	runGuest := func(steps []guest.Step) ([]guest.Result, error) { return guest.RunAll(ctx, options, steps) }
