@@ -20,15 +20,16 @@ func TestDemonstrationOfBalancing(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	var page report.Report
-	demonstrated(t, DemoOptions{Spec: DefaultSpec(ForwardDR), Report: &page},
+	spec := patient(DefaultSpec(ForwardDR))
+	demonstrated(t, DemoOptions{Spec: spec, Report: &page},
 		"Election. d1 becomes master", "All real servers answer",
 		"The master crashes.", "d2 is master, and all requests are answered again", "d1 is master again",
-		"what happened", "d1 crashes", "a backup waits 3 x 100ms and a skew of 2ms",
+		"what happened", "d1 crashes", "a backup waits 3 x 500ms and a skew of 12ms",
 	)
 	if !slices.ContainsFunc(page.Timeline, func(m report.Moment) bool { return m.Text == "Step: crash d1." }) {
 		t.Error("the report does not mention the crash")
 	}
-	if page.Result != report.Passed || page.Title != DefaultSpec(ForwardDR).title() {
+	if page.Result != report.Passed || page.Title != spec.title() {
 		t.Errorf("the report %q has the result %q: %s", page.Title, page.Result, page.Reason)
 	}
 }

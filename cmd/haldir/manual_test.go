@@ -20,6 +20,7 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	const reference = "docs/reference/keys.md"
 	write := exec.Command("go", "run", "-tags", "manual", ".",
 		folder, testenv.Path(t, reference), testenv.Path(t, "README.md"))
+	write.Env = append(os.Environ(), "CGO_ENABLED=0") // as in make build, whose compiled packages it reuses
 	if out, err := write.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -25,6 +25,10 @@ const logLines = 80
 const quickBoot = "mitigations=off nokaslr random.trust_cpu=on cryptomgr.notests " +
 	"audit=0 no_timer_check tsc=reliable selinux=0 apparmor=0"
 
+// noHardening turns off the hardening and accounting that system calls pay for.
+const noHardening = "init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off lsm=capability " +
+	"psi=0 cgroup_disable=memory"
+
 // processor has all features of QEMU but one. With erms, the kernel and programs copy and clear memory with
 // rep movsb and rep stosb, which QEMU emulates byte by byte.
 const processor = "max,erms=off"
@@ -58,9 +62,12 @@ func (o Options) qemu(kernel Kernel) []string {
 		// suspension, so that it shows such a panic. The root is a ramfs, because a tmpfs is limited to
 		// half of the memory.
 		"console=ttyS0 no_console_suspend panic=-1 rootfstype=ramfs",
-		verbosity, quickBoot, fixedAddresses, noCmpxchg16b, panicIfStuck, tscParameter(),
+		verbosity, quickBoot, noHardening, fixedAddresses, noCmpxchg16b, panicIfStuck, tscParameter(),
 		wire.MarkVariable + "=" + kernel.Release,
 		wire.ModulesVariable + "=" + strings.Join(o.Modules, ","),
+	}
+	if o.CoarseTimers {
+		kernelParameters = append(kernelParameters, "highres=off")
 	}
 	return []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",

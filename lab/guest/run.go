@@ -29,6 +29,9 @@ type Options struct {
 	CPUs   int    // default 2
 	// Modules lists kernel modules to load at boot, besides ip_vs and its schedulers. Others are loaded on demand.
 	Modules []string
+	// CoarseTimers lets timers expire only at a tick of the kernel, every 4 ms. That saves many interrupts and context
+	// switches, which are slow under emulation.
+	CoarseTimers bool
 
 	BootTimeout time.Duration // until the first program can start; default 5 minutes
 	// Begin delays the first program until the channel is closed. Until then the guest is prepared and booted with the
