@@ -75,7 +75,8 @@ func (g *group) obstacle() *router {
 // group; empty if the group is not the reason.
 func (g *group) problemOf(r *router) string {
 	other := g.obstacle()
-	waitsForOther := other != nil && other != r
+	eligible := r.cfg.Ineligible == ""
+	waitsForOther := eligible && other != nil && other != r
 	if waitsForOther && r.state() == Init {
 		problem := cmp.Or(other.ownProblem(), string(other.cfg.Ineligible), "it cannot run")
 		return "waits for " + other.cfg.Name + " of the same group: " + problem

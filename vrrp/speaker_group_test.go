@@ -355,6 +355,24 @@ func TestGroupIsEligibleAsOne(t *testing.T) {
 	})
 }
 
+func TestIneligibleMemberDoesNotBlameItsGroup(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, _ := w.twins(dual(200, 200), dual(100, 100))
+		cfg := dual(200, 200)
+		cfg[0].Ineligible = vrrp.ReasonNotLeader
+		cfg[1].Ineligible = vrrp.ReasonNotLeader
+		a.Set(cfg, nil)
+		time.Sleep(3 * time.Second)
+		w.wantRoles(vrrp.Init, a)
+		all, _ := a.Status(w.Context())
+		for _, r := range all {
+			if r.Problem != "" {
+				w.Errorf("%s has the problem %q", r.Name, r.Problem)
+			}
+		}
+	})
+}
+
 // A new group reports why it cannot run, each member with its own reason. A tracker without a result
 // is no reason yet.
 func TestNewGroupReportsWhyItCannotRun(t *testing.T) {
