@@ -1,6 +1,10 @@
 package peer
 
-import "time"
+import (
+	"time"
+
+	"github.com/haldir-lb/haldir/vrrp"
+)
 
 // maxDuration is the longest duration in a received message. Sums of a few such values do not overflow.
 const maxDuration = 50 * 365 * 24 * time.Hour
@@ -16,6 +20,10 @@ func (m *Message) limitDurations() {
 		r := &m.Routers[i]
 		if r.For < 0 {
 			r.Led = 0 // the end of that mastership is unknown
+		}
+		neverStarted := r.State == vrrp.Init.String() && r.For > maxDuration.Milliseconds()
+		if neverStarted {
+			r.For = 0 // its state has no beginning
 		}
 		limit(&r.For, time.Millisecond)
 		limit(&r.Led, time.Millisecond)

@@ -26,3 +26,12 @@ func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestRouterThatNeverStartedHasNoAge(t *testing.T) {
+	sinceZero := time.Since(time.Time{}).Milliseconds()
+	m := Message{Routers: []Router{{State: "init", For: sinceZero}, {State: "init", For: 5}}}
+	m.limitDurations()
+	if m.Routers[0].For != 0 || m.Routers[1].For != 5 {
+		t.Errorf("routers %+v, want the ages 0 and 5", m.Routers)
+	}
+}
