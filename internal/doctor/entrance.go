@@ -54,6 +54,8 @@ type Entrance struct {
 	// Untested is a virtual address of this host at which only a UDP socket on all addresses listens. Only a request
 	// shows whether the server answers from that address.
 	Untested netip.AddrPort
+	// Own is a permanent address on the interface of Untested, if there is one.
+	Own netip.Addr
 }
 
 // EntranceProtocols returns the protocols whose sockets Inspect has to know. The result needed is false if there is
@@ -338,6 +340,7 @@ func (p *examination) entrance(v config.VRRP, s trackedServer, refusals map[requ
 		e.What = "it listens on all addresses, and may answer from the wrong one"
 		if to := tracked[firstOpen].to; p.hasAddress(to.Addr()) {
 			e.Untested = to
+			e.Own = p.ownPrefix(v.InterfaceOf(to.Addr()), to.Addr()).Addr()
 		}
 		return e
 	case open:

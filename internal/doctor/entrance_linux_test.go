@@ -123,7 +123,11 @@ func TestSocketsThatAreNotEnoughEvidence(t *testing.T) {
 		}
 		return err
 	})
-	if got := w.inspect().Entrances; len(got) != 1 || got[0].State != Doubtful || got[0].Untested != vip {
-		t.Errorf("a UDP socket on all addresses: %+v", got)
+	got := w.inspect().Entrances
+	if len(got) != 1 || got[0].State != Doubtful || got[0].Untested != vip {
+		t.Fatalf("a UDP socket on all addresses: %+v", got)
+	}
+	if own := got[0].Own; !own.IsGlobalUnicast() || own == vip.Addr() {
+		t.Errorf("the permanent address is %v", own)
 	}
 }

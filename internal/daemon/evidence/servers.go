@@ -60,7 +60,7 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, entrances 
 			all = append(all, Mistake{Target: e.Target, Misdirected: true, Text: text})
 			continue
 		}
-		answered, misanswered := testSource(ctx, t, e.Untested)
+		answered, misanswered := testSource(ctx, t, e.Untested, e.Own)
 		switch {
 		case answered:
 			e.State = doctor.Open
@@ -98,15 +98,15 @@ func programAt(at netip.AddrPort) string {
 // testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a
 // server that leaves the choice to the kernel answers from there, and the check ignores that as a client would.
 // The result misanswered is true if the request to the virtual address times out, but one to loopback gets an answer.
-func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort) (answered, misanswered bool) {
+func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort, own netip.Addr) (answered, misanswered bool) {
 	loopback := netip.IPv6Loopback()
 	if vip.Addr().Is4() {
 		loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	}
-	ask := func(to netip.Addr) (result healthcheck.Result) {
+	ask := func(from, to netip.Addr) (result healthcheck.Result) {
 		target := healthcheck.Target{
 			ID: t.Name(), Type: t.Check.Type, Options: t.Check.Options,
-			Address: netip.AddrPortFrom(to, vip.Port()), Source: loopback.String(),
+			Address: netip.AddrPortFrom(to, vip.Port()), Source: from.String(),
 			Every: inspectEvery, Timeout: answerTimeout, Rise: 1, Fall: 1,
 		}
 		keep := func(_ healthcheck.Target, r healthcheck.Result, _ time.Duration) { result = r }
@@ -114,12 +114,16 @@ func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort) (answ
 		_ = healthcheck.Once(ctx, []healthcheck.Target{target}, slog.New(slog.DiscardHandler), keep)
 		return result
 	}
-	atVIP := ask(vip.Addr())
+	atVIP := ask(loopback, vip.Addr())
+	if atVIP.Reason == healthcheck.ReasonTimeout && own.IsValid() {
+		// Some servers answer through the interface of the virtual address, which does not lead to loopback.
+		atVIP = ask(own, vip.Addr())
+	}
 	switch atVIP.Reason {
 	case healthcheck.ReasonAnswered:
 		return true, false
 	case healthcheck.ReasonTimeout:
-		return false, ask(loopback).Reason == healthcheck.ReasonAnswered
+		return false, ask(loopback, loopback).Reason == healthcheck.ReasonAnswered
 	}
 	return false, false
 }

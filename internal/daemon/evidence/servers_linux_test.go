@@ -55,6 +55,32 @@ func TestUDPServerMustAnswerFromTheVirtualAddress(t *testing.T) {
 	}
 }
 
+// 127.0.0.3 stands for the permanent address on the interface of the virtual one.
+func TestUDPServerNeedNotReachLoopback(t *testing.T) {
+	own := netip.MustParseAddr("127.0.0.3")
+	conn, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 2)})
+	testenv.Must(t, err)
+	defer conn.Close()
+	go func() {
+		for {
+			_, from, err := conn.ReadFromUDPAddrPort(make([]byte, 16))
+			if err != nil {
+				return
+			}
+			if from.Addr() == own {
+				_, _ = conn.WriteToUDPAddrPort([]byte("a"), from)
+			}
+		}
+	}()
+	vip := netip.MustParseAddrPort(conn.LocalAddr().String())
+	c, tracker := tracking("udp", `{"send_hex":"61","expect_hex":"61"}`, vip.Port())
+	testenv.Await(t, "an open entrance", func() bool {
+		found := []doctor.Entrance{{Target: tracker.Target(), Untested: vip, Own: own}}
+		new(localServers).examine(t.Context(), c, found)
+		return found[0].State == doctor.Open
+	})
+}
+
 func TestMisdirectedTrackerGetsTheSentenceOfCheck(t *testing.T) {
 	c, tracker := tracking("tcp", "", 80)
 	found := []doctor.Entrance{{Target: tracker.Target(), Missed: netip.MustParseAddrPort("192.0.2.100:80")}}
