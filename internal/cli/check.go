@@ -45,8 +45,8 @@ is an error. Otherwise the output shows which node is master, and how long each
 failover takes.
 
 On a director, a missing interface is a warning, because haldir run waits for it. With
---director it is an error, as is everything else that keeps this host from being a
-director. Addresses are also compared with the networks of this host. There are
+--director it is an error, as is a kernel that lacks something. A missing key is a
+warning. Addresses are also compared with the networks of this host. There are
 warnings about virtual addresses and peers outside these networks, about real servers
 that DR cannot reach, and about those whose replies would bypass NAT. With --director
 the command also listens for three seconds. It proposes a free router_id if an unrelated
@@ -121,7 +121,7 @@ func (c *checkCommand) run(ctx context.Context) error {
 		if len(hostErrors) > 0 {
 			return c.invalidConfig(hostErrors)
 		}
-		cfg.Warnings = append(cfg.Warnings, warnings...)
+		cfg.Warnings = slices.Concat(cfg.Warnings, preflight.LacksKey(cfg, c.config.Folder()), warnings)
 	}
 
 	var pools []desired.Candidate

@@ -2,11 +2,9 @@ package daemon
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"syscall"
@@ -102,6 +100,8 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		return load.Texts(texts, options)
 	}
 
+	var inspector evidence.Inspector
+	ownFirewall := preflight.Firewall{OriginalSysctl: host.OriginalSysctl}
 	process := director.New(director.Options{
 		Path:            d.Config.Path,
 		Load:            loadFiles,
@@ -119,8 +119,8 @@ func (d Daemon) RunDirector(ctx context.Context, in *supervisor.Inherited, next 
 		RunProgram:      script.RunSafe,
 		DropRefusals:    nft.DropRefusals,
 		Post:            notify.Post,
-		Inspect:         new(evidence.Inspector).Inspect,
-		TestFirewall:    preflight.Firewall{OriginalSysctl: host.OriginalSysctl}.Stopped,
+		Inspect:         inspector.Inspect,
+		TestFirewall:    ownFirewall.Stopped,
 		HowToOpen:       firewall.HowToOpen,
 		Examine:         func(ctx context.Context) error { return d.examineNext(ctx, next) },
 		Peers:           peer.NewUDP(log),
@@ -183,11 +183,5 @@ func unitDir() string {
 
 // readAdvertKeys reads the keys that sign VRRP adverts.
 func (d Daemon) readAdvertKeys() ([]secret.Key, error) {
-	keys, err := secret.ReadAdvertKeys(d.Config.Folder())
-	if err == nil && len(keys) == 0 {
-		path := filepath.Join(d.Config.Folder(), secret.PairKey)
-		err = fmt.Errorf("hmac needs the key of the pair, and %s does not exist "+
-			"(remedy: haldir pair key > %s, then copy it to the other nodes)", path, path)
-	}
-	return keys, err
+	return preflight.AdvertKeys(d.Config.Folder())
 }

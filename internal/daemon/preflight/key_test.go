@@ -1,0 +1,33 @@
+package preflight
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+)
+
+func TestKeyIsMissedOnlyForSignedAdverts(t *testing.T) {
+	folder := t.TempDir()
+	cfg := configtest.Pair("lvs1")
+	cfg.Files = []string{"haldir.toml"}
+	if got := LacksKey(cfg, folder); len(got) > 0 {
+		t.Errorf("without hmac: %v", got)
+	}
+
+	cfg.VRRP[0].HMAC = "enforce"
+	got := LacksKey(cfg, folder)
+	if len(got) != 1 || !strings.Contains(got[0].Message, "copy it from another node") {
+		t.Errorf("without a key: %v, want the advice to copy it", got)
+	}
+
+	key := "1 " + strings.Repeat("0123456789abcdef", 4) + "\n"
+	testenv.Must(t, os.WriteFile(filepath.Join(folder, secret.PairKey), []byte(key), 0o600))
+	if got := LacksKey(cfg, folder); len(got) > 0 {
+		t.Errorf("with a key: %v", got)
+	}
+}
