@@ -33,7 +33,8 @@ successor does not answer for an address, this node takes it back where it can.
 With the key linger, open TCP connections finish on this node.
 
 It is refused if the other node would serve clients worse, for example because it
-reaches too few real servers, unless you use --force.
+reaches too few real servers, unless you use --force. Not even --force hands over to
+a node that stays out of the election, as one with a failed tracker does.
 
 Afterwards this node is a backup that does not preempt, even with the higher
 priority. It becomes master again only if the other node fails or hands back. After
@@ -46,7 +47,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Routers = args
 			result, err := c.client().Failover(cmd.Context(), request)
-			exitErr := c.printFailover(result, err)
+			exitErr := c.printFailover(result, err, "--force")
 			if wait && err == nil {
 				if err := c.awaitLinger(cmd.Context(), c.client(), ""); err != nil {
 					return err
@@ -57,7 +58,7 @@ Exit status 0: the successor is master and this node has removed the addresses.
 	}, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.Flags().BoolVar(&wait, "wait", false,
-		"return only when no connection lingers on this node, even if it was not master")
+		"return only when no connection lingers on this node; a backup waits too, and ends with 1")
 	cmd.Flags().BoolVar(&request.Shutdown, "shutdown", false, "the host is shutting down (for haldir-handover.service)")
 	return cmd
 }
@@ -78,20 +79,21 @@ there was nothing to do; the message has the reason.`,
 		Example: "  haldir failback",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			result, err := c.client().Failback(cmd.Context())
-			return c.printFailover(result, err)
+			return c.printFailover(result, err, "haldir failover --force on the master")
 		},
 	}, c.addSocket, c.addJSON)
 }
 
-// printFailover prints the result of a request that moves virtual routers.
-func (c *failoverCommand) printFailover(result api.FailoverResult, err error) error {
+// printFailover prints the result of a request that moves virtual routers. The parameter force says how an operator
+// overrides a refusal.
+func (c *failoverCommand) printFailover(result api.FailoverResult, err error, force string) error {
 	if err != nil {
 		return requestError(err)
 	}
 	text := render.Handovers(result.Handovers) + render.Lingers(result.Lingers)
 	failure := cmp.Or(result.Refused, "the handover failed")
 	if needsForce(result.Handovers) {
-		failure = "refused, because clients would be worse off (--force ignores that)"
+		failure = "refused, because clients would be worse off (" + force + " ignores that)"
 	}
 	return c.printResult(result, text, result.Done, failure)
 }

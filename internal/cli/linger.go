@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/cli/render"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -16,6 +18,7 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	defer showProgress(o.stderr, "")
+	began := time.Now()
 	for first := true; ; first = false {
 		s, err := client.Status(ctx)
 		if err != nil && ctx.Err() == nil { // an interrupt is reported below
@@ -23,6 +26,9 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 		}
 		progress, lingers := lingerProgress(s, node)
 		if err == nil && !lingers {
+			if !first {
+				o.printLingerEnd(ctx, client, began)
+			}
 			return nil
 		}
 		announce := first && !o.json
@@ -32,6 +38,24 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 		showProgress(o.stderr, progress)
 		if syncx.Sleep(ctx, drainPollInterval) != nil {
 			return errors.New("interrupted; connections still linger (haldir status shows them)")
+		}
+	}
+}
+
+// printLingerEnd prints the events of lingers since a time, which say whether the connections have finished.
+func (o *output) printLingerEnd(ctx context.Context, client *api.Client, since time.Time) {
+	if o.json {
+		return
+	}
+	showProgress(o.stderr, "")
+	result, err := client.Events(ctx, api.EventsRequest{Since: since})
+	if err != nil {
+		o.progressf("unknown whether all connections have finished: %v", err)
+		return
+	}
+	for _, e := range result.Events {
+		if e.Kind == journal.KindLinger && e.Reason != "" {
+			o.progressf("linger of %s: %s (%s)", e.Subject, e.To, e.Reason)
 		}
 	}
 }
