@@ -24,6 +24,10 @@ type orderCommand struct {
 	daemonFlags
 }
 
+const disableHelp = "Remove a real server from its service and cut its connections. To let them finish,\n" +
+	"use `haldir drain`. The server stays disabled across restarts and reloads, until\n" +
+	"`haldir enable`."
+
 // newOrders returns the commands that override the configuration of one real server.
 func newOrders(out output) []*cobra.Command {
 	simple := func(action, short, long string) *cobra.Command {
@@ -41,9 +45,7 @@ func newOrders(out output) []*cobra.Command {
 	return []*cobra.Command{
 		newDrain(out),
 		simple("undrain", "Give a drained real server new connections again", "End a `haldir drain` at once."),
-		simple("disable", "Remove a real server from its service at once", `Remove a real server from its service and cut its connections. To let them finish,
-use `+"`haldir drain`"+`. The server stays disabled across restarts and reloads, until
-`+"`haldir enable`"+`.`),
+		simple("disable", "Remove a real server from its service at once", disableHelp),
 		simple("enable", "Return a disabled real server to its service", "End a `haldir disable` at once."),
 		newWeight(out),
 	}
@@ -76,13 +78,15 @@ the word "configured" instead of a number.`,
 		Example: "  haldir weight web 192.0.2.11 5 --reason 'one disk less'\n  haldir weight web 192.0.2.11 configured",
 	}
 	return c.newOrder(cmd, func(ctx context.Context, order api.Order, args []string) error {
-		if weight, err := strconv.ParseUint(args[0], 10, 16); err == nil {
-			order.Weight = uint32(weight)
-		} else if args[0] == "configured" {
+		if args[0] == "configured" {
 			order.Action = "configured"
-		} else {
+			return c.order(ctx, order)
+		}
+		weight, err := strconv.ParseUint(args[0], 10, 16)
+		if err != nil {
 			return usagef("weight %q is neither a number from 0 to 65535 nor \"configured\"", args[0])
 		}
+		order.Weight = uint32(weight)
 		return c.order(ctx, order)
 	})
 }
@@ -93,7 +97,8 @@ func (c *orderCommand) send(ctx context.Context, order api.Order) (api.Server, e
 	if err != nil {
 		return server, err
 	}
-	if len(server.Others) > 0 || c.json {
+	sentToOthers := len(server.Others) > 0
+	if sentToOthers || c.json {
 		return server, nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -110,7 +115,8 @@ func (c *orderCommand) order(ctx context.Context, order api.Order) error {
 	if err != nil {
 		return err
 	}
-	return c.print(server, render.Server(server)+"\n", reachedRunningNodes(server.Others))
+	success := reachedRunningNodes(server.Others)
+	return c.print(server, render.Server(server)+"\n", success)
 }
 
 // reachedRunningNodes reports whether a command has reached every other node that runs. A node that is off applies the
@@ -199,9 +205,12 @@ func (c *orderCommand) drain(ctx context.Context, order api.Order) error {
 		if syncx.Sleep(ctx, drainPollInterval) != nil {
 			return fmt.Errorf("interrupted; %s %s is still draining (haldir undrain stops that)", server.Service, server.Real)
 		}
-		if next, err := c.client().Server(ctx, order.Service, order.Real); err == nil {
+		next, err := c.client().Server(ctx, order.Service, order.Real)
+		switch {
+		case err == nil:
 			server = next
-		} else if ctx.Err() == nil {
+		case ctx.Err() != nil: // the next round reports the interrupt
+		default:
 			return fmt.Errorf("%w (the drain continues once haldir runs)", err)
 		}
 	}

@@ -58,7 +58,8 @@ func clearTable(t testing.TB, ns *testenv.Netns) {
 	}
 	all := func(ipvsctl.ServiceKey) bool { return true }
 	_, err = ipvsctl.NewReconciler(h).Reconcile(context.Background(), nil, all)
-	if err := errors.Join(err, h.Close()); err != nil {
+	closeErr := h.Close()
+	if err := errors.Join(err, closeErr); err != nil {
 		t.Errorf("clearing the table: %v", err)
 	}
 }
@@ -156,7 +157,8 @@ func TestAdoptedServiceKeepsItsCounters(t *testing.T) {
 	}
 	testenv.Await(t, "3 connections in the counters", func() bool {
 		s, d := read()
-		return s.Stats.Conns == 3 && d.Stats.Conns == 3 && d.ActiveConns == 3 && d.Stats.InPackets > 0
+		counted := s.Stats.Conns == 3 && d.Stats.Conns == 3
+		return counted && d.ActiveConns == 3 && d.Stats.InPackets > 0
 	})
 
 	// Zero resets only the counters of one service.
@@ -167,8 +169,9 @@ func TestAdoptedServiceKeepsItsCounters(t *testing.T) {
 
 	// A new reconciler, as after a restart, changes every setting.
 	here.Weight, here.Upper = 9, 100
-	result := reconcile(t, h, ipvsctl.Table{{Key: key, Scheduler: "mh", Persistence: time.Minute,
-		Dests: []ipvsctl.Dest{here, standby}}}, func(ipvsctl.ServiceKey) bool { return true })
+	changed := ipvsctl.Table{{Key: key, Scheduler: "mh", Persistence: time.Minute, Dests: []ipvsctl.Dest{here, standby}}}
+	all := func(ipvsctl.ServiceKey) bool { return true }
+	result := reconcile(t, h, changed, all)
 	want := []ipvsctl.OpKind{ipvsctl.UpdateService, ipvsctl.AddDest, ipvsctl.UpdateDest}
 	var got []ipvsctl.OpKind
 	for _, op := range result.Ops {
@@ -177,18 +180,23 @@ func TestAdoptedServiceKeepsItsCounters(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("operations = %v, want %v", got, want)
 	}
-	if s, d := read(); s.Stats.Conns != 3 || d.Stats.Conns != 3 || d.ActiveConns != 3 || d.Weight != 9 {
+	s, d := read()
+	kept := s.Stats.Conns == 3 && d.Stats.Conns == 3 && d.ActiveConns == 3
+	if !kept || d.Weight != 9 {
 		t.Errorf("after the changes: service %+v, destination %+v, want 3 connections in both and the new weight", s.Stats, d)
 	}
 	connect()
 	testenv.Await(t, "the fourth connection in the counters", func() bool {
 		s, d := read()
-		return s.Stats.Conns == 4 && d.Stats.Conns == 4 && d.ActiveConns == 4 && d.PersistentConns == 1
+		counted := s.Stats.Conns == 4 && d.Stats.Conns == 4
+		return counted && d.ActiveConns == 4 && d.PersistentConns == 1
 	})
 	if err := h.Zero(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
-	if s, d := read(); s.Stats.Conns != 0 || d.Stats.Conns != 0 || d.ActiveConns != 4 {
+	s, d = read()
+	zeroed := s.Stats.Conns == 0 && d.Stats.Conns == 0
+	if !zeroed || d.ActiveConns != 4 {
 		t.Errorf("zeroed: service %+v, destination %+v, want counters of 0 and 4 connections", s.Stats, d)
 	}
 }

@@ -3,15 +3,18 @@ package metrics
 import "github.com/haldir-lb/haldir/internal/api"
 
 var (
-	anycast = listed(node, func(s *api.Status) []api.AnycastStatus { return s.Anycast }).
-		labelled(func(a *api.AnycastStatus) []string { return []string{a.Name} }, "anycast")
-	anycastAddresses = listed(anycast, func(a *api.AnycastStatus) []api.AddressStatus { return a.Addresses }).
-				labelled(func(a *api.AddressStatus) []string { return []string{a.Address} }, "address")
-	offered         = optional(anycastAddresses, func(a *api.AddressStatus) *bool { return a.Present })
-	anycastTrackers = keyed(anycast, func(a *api.AnycastStatus) map[string]bool {
+	anycastList        = listed(node, func(s *api.Status) []api.AnycastStatus { return s.Anycast })
+	anycast            = anycastList.labelled(anycastLabels, "anycast")
+	anycastAddressList = listed(anycast, func(a *api.AnycastStatus) []api.AddressStatus { return a.Addresses })
+	anycastAddresses   = anycastAddressList.labelled(anycastAddressLabels, "address")
+	offered            = optional(anycastAddresses, func(a *api.AddressStatus) *bool { return a.Present })
+	anycastTrackers    = keyed(anycast, func(a *api.AnycastStatus) map[string]bool {
 		return trackersUp(&api.RouterStatus{Trackers: a.Trackers})
 	}, "tracker")
 )
+
+func anycastLabels(a *api.AnycastStatus) []string        { return []string{a.Name} }
+func anycastAddressLabels(a *api.AddressStatus) []string { return []string{a.Address} }
 
 var anycastFamilies = []family{
 	offered.gauge("haldir_anycast_offered",

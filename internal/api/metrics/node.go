@@ -23,12 +23,15 @@ var (
 	connectionTable = optional(node, func(s *api.Status) *api.ConnectionTableStatus { return s.ConnectionTable })
 	passedDrills    = drills.where(func(d *api.DrillStatus) bool { return !d.Passed.IsZero() })
 
-	processes = listed(node, func(s *api.Status) []api.ProcessStatus { return s.Processes }).
-			labelled(func(p *api.ProcessStatus) []string { return []string{p.Role} }, "process")
-	peers = listed(node, newestDirectors).
-		labelled(func(d *api.DirectorStatus) []string { return []string{d.Node} }, "peer")
-	heardPeers = peers.where(func(d *api.DirectorStatus) bool { return !d.Silent })
+	processList = listed(node, func(s *api.Status) []api.ProcessStatus { return s.Processes })
+	processes   = processList.labelled(processLabels, "process")
+	peerList    = listed(node, newestDirectors)
+	peers       = peerList.labelled(peerLabels, "peer")
+	heardPeers  = peers.where(func(d *api.DirectorStatus) bool { return !d.Silent })
 )
+
+func processLabels(p *api.ProcessStatus) []string { return []string{p.Role} }
+func peerLabels(d *api.DirectorStatus) []string   { return []string{d.Node} }
 
 var nodeFamilies = []family{
 	release.gauge("haldir_info", "Always 1.", one),

@@ -3,20 +3,22 @@ package metrics
 import "github.com/haldir-lb/haldir/internal/api"
 
 var (
-	services = listed(node, func(s *api.Status) []api.ServiceStatus { return s.Services }).
-			labelled(func(s *api.ServiceStatus) []string { return []string{s.Name, s.Listen, s.Protocol} },
-			"service", "listen", "protocol")
+	serviceList  = listed(node, func(s *api.Status) []api.ServiceStatus { return s.Services })
+	services     = serviceList.labelled(serviceLabels, "service", "listen", "protocol")
 	loaded       = optional(services, func(s *api.ServiceStatus) *bool { return s.Loaded })
 	serviceStats = optional(services, func(s *api.ServiceStatus) *api.Stats { return s.Stats })
 
-	reals = listed(services, func(s *api.ServiceStatus) []api.RealStatus { return s.Real }).
-		labelled(func(r *api.RealStatus) []string { return []string{r.Address.String()} }, "real")
+	realList   = listed(services, func(s *api.ServiceStatus) []api.RealStatus { return s.Real })
+	reals      = realList.labelled(realLabels, "real")
 	knownReals = reals.where(func(r *api.RealStatus) bool {
 		return r.Health == "up" || r.Health == "unchecked" || r.Health == "down"
 	})
 	loadedReals = reals.where(func(r *api.RealStatus) bool { return r.Weight != nil })
 	realStats   = optional(reals, func(r *api.RealStatus) *api.Stats { return r.Stats })
 )
+
+func serviceLabels(s *api.ServiceStatus) []string { return []string{s.Name, s.Listen, s.Protocol} }
+func realLabels(r *api.RealStatus) []string       { return []string{r.Address.String()} }
 
 var serviceFamilies = []family{
 	loaded.gauge("haldir_service_loaded", "1 if the kernel has the IPVS service.", booleanPointer),

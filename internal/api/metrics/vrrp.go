@@ -7,36 +7,45 @@ import (
 )
 
 var (
-	routers = listed(node, func(s *api.Status) []api.RouterStatus { return s.Routers }).
-		labelled(func(r *api.RouterStatus) []string { return []string{r.Name} }, "router")
-	states = within(routers, func(r *api.RouterStatus, visit visitor[bool]) {
-		for _, state := range []string{"init", "backup", "master", "leaving", "unknown"} {
-			visit(r.State == state, state)
-		}
-	}, "state")
-	trackers  = keyed(routers, trackersUp, "tracker")
-	addresses = listed(routers, func(r *api.RouterStatus) []api.AddressStatus { return r.Addresses }).
-			labelled(func(a *api.AddressStatus) []string { return []string{a.Address, a.Interface} },
-			"address", "interface")
-	present = optional(addresses, func(a *api.AddressStatus) *bool { return a.Present })
+	routerList = listed(node, func(s *api.Status) []api.RouterStatus { return s.Routers })
+	routers    = routerList.labelled(routerLabels, "router")
+	states     = within(routers, visitStates, "state")
+	trackers   = keyed(routers, trackersUp, "tracker")
+
+	addressList = listed(routers, func(r *api.RouterStatus) []api.AddressStatus { return r.Addresses })
+	addresses   = addressList.labelled(addressLabels, "address", "interface")
+	present     = optional(addresses, func(a *api.AddressStatus) *bool { return a.Present })
 
 	// knownRouters are the routers whose state is known.
 	knownRouters = routers.where(func(r *api.RouterStatus) bool { return r.State != "unknown" })
 	transitions  = keyed(knownRouters, func(r *api.RouterStatus) map[string]uint64 { return r.Transitions }, "to")
 	dropped      = keyed(knownRouters, func(r *api.RouterStatus) map[string]uint64 { return r.Dropped }, "reason")
-	adverts      = optional(knownRouters, func(r *api.RouterStatus) *api.PeerStatus { return r.Peer }).
-			labelled(func(p *api.PeerStatus) []string { return []string{p.Address} }, "peer")
+	lastAdverts  = optional(knownRouters, func(r *api.RouterStatus) *api.PeerStatus { return r.Peer })
+	adverts      = lastAdverts.labelled(advertLabels, "peer")
 
-	interfaces = listed(node, func(s *api.Status) []api.InterfaceStatus { return s.Interfaces }).
-			labelled(func(i *api.InterfaceStatus) []string { return []string{i.Interface, i.Family} },
-			"interface", "family")
+	interfaceList      = listed(node, func(s *api.Status) []api.InterfaceStatus { return s.Interfaces })
+	interfaces         = interfaceList.labelled(interfaceLabels, "interface", "family")
 	droppedOnInterface = keyed(interfaces, func(i *api.InterfaceStatus) map[string]uint64 { return i.Dropped }, "reason")
 
-	lingers = listed(node, func(s *api.Status) []api.LingerStatus { return s.Lingers }).
-		labelled(func(l *api.LingerStatus) []string { return []string{l.Router} }, "router")
+	lingerList = listed(node, func(s *api.Status) []api.LingerStatus { return s.Lingers })
+	lingers    = lingerList.labelled(lingerLabels, "router")
 
 	lateness = optional(node, func(s *api.Status) *api.LatenessStatus { return s.Lateness })
 )
+
+func routerLabels(r *api.RouterStatus) []string       { return []string{r.Name} }
+func addressLabels(a *api.AddressStatus) []string     { return []string{a.Address, a.Interface} }
+func advertLabels(p *api.PeerStatus) []string         { return []string{p.Address} }
+func interfaceLabels(i *api.InterfaceStatus) []string { return []string{i.Interface, i.Family} }
+func lingerLabels(l *api.LingerStatus) []string       { return []string{l.Router} }
+
+// visitStates visits each state that a router can have.
+func visitStates(r *api.RouterStatus, visit visitor[bool]) {
+	for _, state := range []string{"init", "backup", "master", "leaving", "unknown"} {
+		current := r.State == state
+		visit(current, state)
+	}
+}
 
 var vrrpFamilies = []family{
 	states.gauge("haldir_vrrp_state", "1 for the current state of the virtual router, 0 for the others.", boolean),

@@ -64,12 +64,12 @@ func TestTree(t *testing.T) {
 		".a.b c.e":       "4:1 1979-05-27 07:32:00",
 		".s":             "5:1 ",
 		".s[0]":          "5:1 ",
-		".s[0].l":        "6:1 " + valid[strings.Index(valid, "[ 'one'"):strings.Index(valid, "\n[[s.r]]")],
+		".s[0].l":        "6:1 " + excerpt(valid, "[ 'one'", "\n[[s.r]]"),
 		".s[0].l[0]":     "6:7 'one'",
 		".s[0].l[1]":     "7:3 [2, 3.5]",
 		".s[0].l[1][0]":  "7:4 2",
 		".s[0].l[1][1]":  "7:7 3.5",
-		".s[0].l[2]":     "7:13 " + valid[strings.Index(valid, "{ k"):strings.Index(valid, " ]\n[[s.r]]")],
+		".s[0].l[2]":     "7:13 " + excerpt(valid, "{ k", " ]\n[[s.r]]"),
 		".s[0].l[2].k":   "7:15 true",
 		".s[0].l[2].m":   "7:25 ",
 		".s[0].l[2].m.n": "7:27 \"\"\"\na\"b\"\"\"\"\"",
@@ -85,9 +85,17 @@ func TestTree(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("tree differs (-want +got):\n%s", diff)
 	}
-	if _, slip := Parse(text, anyKeys{}); slip == nil || slip.Start != len(text)-len("é = {}") {
+	lastLine := len(text) - len("é = {}")
+	if _, slip := Parse(text, anyKeys{}); slip == nil || slip.Start != lastLine {
 		t.Errorf("an invalid key: %+v", slip)
 	}
+}
+
+// excerpt returns the part of a text that begins with first, and ends before next.
+func excerpt(text, first, next string) string {
+	start := strings.Index(text, first)
+	end := strings.Index(text, next)
+	return text[start:end]
 }
 
 // TestTreeDepth checks that the depth of the recursion is limited.
@@ -102,7 +110,8 @@ func TestTreeDepth(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if _, slip := Parse("x = "+strings.Repeat("[", 20)+strings.Repeat("]", 20), anyKeys{}); slip != nil {
+	nested := "x = " + strings.Repeat("[", 20) + strings.Repeat("]", 20)
+	if _, slip := Parse(nested, anyKeys{}); slip != nil {
 		t.Errorf("20 levels: %v", slip)
 	}
 }
@@ -117,7 +126,8 @@ func TestTableWithManyKeysFindsEach(t *testing.T) {
 		t.Fatal(slip.Message)
 	}
 	for i := range 2 * fewKeys {
-		if c := root.Child(fmt.Sprint("k", i)); c == nil || c.Text != fmt.Sprint(i) {
+		c := root.Child(fmt.Sprint("k", i))
+		if c == nil || c.Text != fmt.Sprint(i) {
 			t.Errorf("k%d is %+v", i, c)
 		}
 	}

@@ -207,7 +207,8 @@ func (s *configSync) offer(now time.Time, change installed) []action {
 			before = append(before, other.Digest)
 		}
 	}
-	return s.announce(api.Confirmed{Stamp: s.nextStamp(now), Digest: change.digest, Replaced: s.replacing(before...)})
+	intention := api.Confirmed{Stamp: s.nextStamp(now), Digest: change.digest, Replaced: s.replacing(before...)}
+	return s.announce(intention)
 }
 
 // adopt replaces the intention of this node.
@@ -251,11 +252,13 @@ func (s configSync) replacing(digests ...string) []string {
 
 // offersTo reports whether a partner would accept the present offer, with the configuration that it last ran.
 func (s configSync) offersTo(name string) bool {
-	return slices.Contains(s.replacing(), s.partners[name].Digest)
+	stillListed := s.replacing() // without those beyond maxReplaced
+	return slices.Contains(stillListed, s.partners[name].Digest)
 }
 
 // missedBy reports whether a partner still has to follow the present offer.
 func (s configSync) missedBy(name string) bool {
 	runs := s.partners[name].Digest
-	return runs != s.confirmed.Digest && slices.Contains(s.confirmed.Replaced, runs)
+	hasFollowed := runs == s.confirmed.Digest
+	return !hasFollowed && slices.Contains(s.confirmed.Replaced, runs)
 }

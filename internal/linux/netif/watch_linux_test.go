@@ -24,7 +24,8 @@ func startWatch(t *testing.T) <-chan Event {
 	ctx, cancel := context.WithCancel(t.Context())
 	events := make(chan Event, 1000)
 	ended := make(chan error, 1)
-	go func() { ended <- Watch(ctx, func(e Event) { events <- e }) }()
+	collect := func(e Event) { events <- e }
+	go func() { ended <- Watch(ctx, collect) }()
 	t.Cleanup(func() {
 		cancel()
 		select {
@@ -139,7 +140,8 @@ func TestWatchReportsAddresses(t *testing.T) {
 	wait(t, events, "the first reading", of(Synced, ""))
 	must(t, apply(t, vip).Err())
 	added := wait(t, events, "the address", of(AddressNew, "eth0"))
-	if want := (PresentAddress{Address: vip, Ours: true, Proto: Protocol, Scope: "global"}); added.Address != want {
+	want := PresentAddress{Address: vip, Ours: true, Proto: Protocol, Scope: "global"}
+	if added.Address != want {
 		t.Errorf("new address %+v, want %+v", added.Address, want)
 	}
 	must(t, netlink.AddrDel(link, &netlink.Addr{IPNet: ipNet("192.0.2.9/24")}))
@@ -164,25 +166,25 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 	standstill := make(chan struct{})
 	ended := make(chan error, 1)
 	first := make(chan struct{})
-	go func() {
-		ended <- watch(ctx, 16<<10, func(e Event) {
-			mu.Lock()
-			switch e.Kind {
-			case AddressNew:
-				present[e.Address.Prefix] = true
-			case AddressGone:
-				delete(present, e.Address.Prefix)
-			case Synced:
-				syncs++
-			}
-			count := syncs
-			mu.Unlock()
-			if e.Kind == Synced && count == 1 {
-				close(first)
-				<-standstill
-			}
-		})
-	}()
+	record := func(e Event) {
+		mu.Lock()
+		switch e.Kind {
+		case AddressNew:
+			present[e.Address.Prefix] = true
+		case AddressGone:
+			delete(present, e.Address.Prefix)
+		case Synced:
+			syncs++
+		}
+		count := syncs
+		mu.Unlock()
+		if e.Kind == Synced && count == 1 {
+			close(first)
+			<-standstill
+		}
+	}
+	const smallBuffer = 16 << 10
+	go func() { ended <- watch(ctx, smallBuffer, record) }()
 	<-first
 	stale := &netlink.Addr{IPNet: ipNet("192.0.2.1/32")}
 	flood := &netlink.Addr{IPNet: ipNet("192.0.2.2/32")}
@@ -198,14 +200,15 @@ func TestWatchRecoversFromLostEvents(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		has := func(s string) bool { return present[netip.MustParsePrefix(s)] }
-		return syncs > 1 && has("192.0.2.3/32") && !has("192.0.2.1/32") && !has("192.0.2.2/32")
+		hasRemoved := has("192.0.2.1/32") || has("192.0.2.2/32")
+		return syncs > 1 && has("192.0.2.3/32") && !hasRemoved
 	})
 	cancel()
 	must(t, <-ended)
 }
 
 func addressMessage(bits uint8, attrs map[uint16][]byte) []byte {
-	data := []byte{unix.AF_INET, bits, 0, 0, 7, 0, 0, 0}
+	data := []byte{unix.AF_INET, bits, 0, 0, 7, 0, 0, 0} // struct ifaddrmsg, for interface 7
 	for _, kind := range []uint16{unix.IFA_ADDRESS, unix.IFA_LOCAL, unix.IFA_FLAGS, ifaProto, unix.IFA_RT_PRIORITY} {
 		if value, ok := attrs[kind]; ok {
 			data = binary.NativeEndian.AppendUint16(data, uint16(4+len(value)))
@@ -229,7 +232,11 @@ func FuzzDecodeAddress(f *testing.F) {
 	f.Add([]byte{2, 24, 0, 0, 1, 0, 0, 0, 5, 0, 11, 0, 72})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		h, ok := decodeAddress(data)
-		if ok && (!h.Prefix.IsValid() || h.index < 0 || h.Ours != (h.Proto == Protocol)) {
+		if !ok {
+			return
+		}
+		tagged := h.Proto == Protocol
+		if !h.Prefix.IsValid() || h.index < 0 || h.Ours != tagged {
 			t.Errorf("decoded %+v", h)
 		}
 	})
@@ -283,7 +290,8 @@ func TestDecodeAddress(t *testing.T) {
 			got, ok := decodeAddress(test.data)
 			got.attributes = Attributes{}
 			got.Scope = ""
-			if ok != test.ok || (ok && got != test.want) {
+			wrongAddress := ok && got != test.want
+			if ok != test.ok || wrongAddress {
 				t.Errorf("got %+v, %v, want %+v, %v", got, ok, test.want, test.ok)
 			}
 		})
