@@ -2,6 +2,7 @@ package vrrpbench
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,40 +15,107 @@ import (
 
 // BenchmarkForeignRoutes runs a virtual router with one route, without and with 200,000 routes of another program.
 func BenchmarkForeignRoutes(b *testing.B) {
-	haldir, keepalived := needs(b)
 	for b.Loop() {
-		for _, routes := range []int{0, 200_000} {
-			m := newRouted(b, routes)
-			m.extra = `routes = ["198.51.100.0/24 via 10.0.0.9 dev link0"]`
-			h := m.beside(func(node string) *program { return m.haldir(haldir, node) })
-			m = newRouted(b, routes)
-			m.extra = "virtual_routes {\n 198.51.100.0/24 via 10.0.0.9 dev link0\n }"
-			k := m.beside(func(node string) *program { return m.keepalived(keepalived, node) })
-			row := func(what, unit string, h, k float64, required string) {
-				name := fmt.Sprintf("%d other routes: %s", routes, what)
-				record(name, unit, fmt.Sprintf("%.2f", h), fmt.Sprintf("%.2f", k), required)
-			}
-			row("peak memory", "MB", h.peak, k.peak, "at most 10 more than without routes")
-			row("CPU of the idle master", "% of a core", h.idle, k.idle, "at most 1")
-			row("CPU of a master without a backup", "% of a core", h.alone, k.alone, "as without routes")
-			row("address after the death", "ms", ms(h.takeover), ms(k.takeover), "as without routes")
-		}
+		compareAmong(b, "an empty host", func(*testing.B) {})
+		compareAmong(b, "200,000 other routes", addRoutes)
 	}
 }
 
-// newRouted returns a pair with one virtual router. Each node has so many routes of a routing daemon.
-func newRouted(b *testing.B, routes int) *many {
+// BenchmarkKubernetesNode runs the same router among the other objects that haldir may list, in the numbers of a large
+// Kubernetes node.
+func BenchmarkKubernetesNode(b *testing.B) {
+	for b.Loop() {
+		compareAmong(b, "a Kubernetes node", func(b *testing.B) {
+			addPods(b)
+			addFirewallRules(b)
+			addSockets(b)
+		})
+	}
+}
+
+// compareAmong measures both programs. It calls fill in the network namespace of each node.
+func compareAmong(b *testing.B, crowd string, fill func(*testing.B)) {
+	haldir, keepalived := needs(b)
 	m := newMany(b, 1, 1, 100*time.Millisecond)
+	m.a.Do(b, func() { fill(b) })
+	m.b.Do(b, func() { fill(b) })
+	m.extra = `routes = ["198.51.100.0/24 via 10.0.0.9 dev link0"]`
+	h := m.beside(func(node string) *program { return m.haldir(haldir, node) })
+
+	m = newMany(b, 1, 1, 100*time.Millisecond)
+	m.a.Do(b, func() { fill(b) })
+	m.b.Do(b, func() { fill(b) })
+	m.extra = "virtual_routes {\n 198.51.100.0/24 via 10.0.0.9 dev link0\n }"
+	k := m.beside(func(node string) *program { return m.keepalived(keepalived, node) })
+
+	row := func(what, unit string, h, k float64) {
+		record(crowd+": "+what, unit, fmt.Sprintf("%.2f", h), fmt.Sprintf("%.2f", k), "-")
+	}
+	row("peak memory", "MB", h.peak, k.peak)
+	row("CPU of the idle master", "% of a core", h.idle, k.idle)
+	row("CPU of a master without a backup", "% of a core", h.alone, k.alone)
+	row("address after the death", "ms", ms(h.takeover), ms(k.takeover))
+}
+
+// addRoutes adds the routes of a routing daemon.
+func addRoutes(b *testing.B) {
 	var batch strings.Builder
-	for i := range routes {
+	for i := range 200_000 {
 		fmt.Fprintf(&batch, "route add %d.%d.%d.0/24 via 10.0.0.9 proto bird\n", 11+i>>16, i>>8&255, i&255)
 	}
-	for _, host := range []*testenv.Netns{m.a, m.b} {
-		ip := exec.Command("ip", "-batch", "-")
-		ip.Stdin = strings.NewReader(batch.String())
-		host.Do(b, func() { testenv.Must(b, ip.Run()) })
+	feed(b, batch.String(), "ip", "-batch", "-")
+}
+
+// addPods adds 500 links, 500 routing rules, 5,000 addresses and 5,000 neighbours.
+func addPods(b *testing.B) {
+	var batch strings.Builder
+	for i := range 250 {
+		fmt.Fprintf(&batch, "link add pod%d up type veth peer name inner%d\n", i, i)
+		fmt.Fprintf(&batch, "rule add from 10.244.0.%d table 100\n", i)
+		fmt.Fprintf(&batch, "rule add to 10.244.0.%d table 100\n", i)
 	}
-	return m
+	for i := range 5000 {
+		fmt.Fprintf(&batch, "address add 10.96.%d.%d/32 dev inner0\n", i/250, i%250)
+		fmt.Fprintf(&batch, "neighbour add 10.0.%d.%d lladdr 02:00:00:00:00:01 dev link0\n", 100+i/250, i%250)
+	}
+	feed(b, batch.String(), "ip", "-batch", "-")
+}
+
+// addFirewallRules adds 5,000 chains with two rules each.
+func addFirewallRules(b *testing.B) {
+	var rules strings.Builder
+	rules.WriteString("add table ip services\n")
+	for i := range 5000 {
+		fmt.Fprintf(&rules, "add chain ip services s%d\n", i)
+		fmt.Fprintf(&rules, "add rule ip services s%d ip saddr 10.244.0.0/16 meta mark set 1\n", i)
+		fmt.Fprintf(&rules, "add rule ip services s%d tcp dport 80 accept\n", i)
+	}
+	feed(b, rules.String(), "nft", "-f", "-")
+}
+
+// addSockets opens 2,000 TCP connections, whose two ends are on this host.
+func addSockets(b *testing.B) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	testenv.Must(b, err)
+	defer listener.Close()
+	for range 2000 {
+		client, err := net.Dial("tcp", listener.Addr().String())
+		testenv.Must(b, err)
+		b.Cleanup(func() { _ = client.Close() })
+		server, err := listener.Accept()
+		testenv.Must(b, err)
+		b.Cleanup(func() { _ = server.Close() })
+	}
+}
+
+// feed runs a program with this input.
+func feed(b *testing.B, input string, argv ...string) {
+	b.Helper()
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Stdin = strings.NewReader(input)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		b.Fatalf("%s: %v: %s", argv[0], err, out)
+	}
 }
 
 // burden is what node a needs as master, and node b as its successor.
@@ -70,6 +138,8 @@ func (m *many) beside(start func(node string) *program) (f burden) {
 	a.kill()
 	_, last := got.all(m.count)
 	f.takeover = last.Sub(adverts.latest())
+	// A dead machine would not answer for the address.
+	m.a.Do(m.B, func() { feed(m.B, "address flush dev link0\n", "ip", "-batch", "-") })
 	during(span(15 * time.Second)) // let the announcements finish
 	f.alone = b.load(span(10 * time.Second))
 	f.peak = b.memoryIn("status", "VmHWM")
