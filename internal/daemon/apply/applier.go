@@ -61,6 +61,8 @@ type Applier struct {
 
 	last  Work      // the work of the last application that was not interrupted
 	swept time.Time // when the last sweep began
+	// routingDue is when the routes have to be read again if nothing wakes the Applier before.
+	routingDue time.Time
 
 	// mayExist records which kinds of our objects might exist on the host. The Applier does not
 	// read the other kinds, because the kernel may lack support for them.
@@ -200,6 +202,7 @@ func (a *Applier) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-a.wake:
+			a.routingDue = time.Time{}
 		case <-timer.C:
 		case <-driftTimer.C:
 			watching = a.table.asDesired

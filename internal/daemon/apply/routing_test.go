@@ -4,7 +4,10 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
@@ -43,5 +46,41 @@ func TestTakeoverAnnouncesAfterAddingRoutesAndBeforeReadingThem(t *testing.T) {
 		if !slices.Equal(out.Routing.Added, []string{"route"}) {
 			t.Errorf("added %q, want the route", out.Routing.Added)
 		}
+	}
+}
+
+// slowRouting is a host that takes some time to read its routes.
+type slowRouting struct {
+	*applytest.Host
+	takes    time.Duration
+	readings atomic.Int32
+}
+
+func (h *slowRouting) SetRouting(context.Context, netif.Routing) (netif.RoutingResult, error) {
+	h.readings.Add(1)
+	time.Sleep(h.takes)
+	return netif.RoutingResult{}, nil
+}
+
+func TestSweepsReadALargeRoutingTableLessOften(t *testing.T) {
+	w := Work{Generation: 1}
+	w.State.Routing.Routes = []netif.VirtualRoute{{Destination: netip.MustParsePrefix("203.0.113.0/24")}}
+	for takes, want := range map[time.Duration]int32{time.Millisecond: 7, 25 * time.Millisecond: 3, time.Second: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			host := &slowRouting{Host: applytest.NewHost(), takes: takes}
+			a := applierOf(t, host)
+			go func() { _ = a.Run(t.Context()) }()
+			a.Set(w)
+			time.Sleep(65 * time.Second)
+			if got := host.readings.Load(); got != want {
+				t.Errorf("%d readings of %v each, want %d", got, takes, want)
+			}
+
+			a.Kick()
+			time.Sleep(2 * time.Second)
+			if got := host.readings.Load(); got != want+1 {
+				t.Errorf("%d readings of %v each after an event, want %d", got, takes, want+1)
+			}
+		})
 	}
 }

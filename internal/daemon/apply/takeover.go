@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
@@ -69,13 +70,28 @@ func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.Address
 	}
 }
 
+// To find our routes, the kernel walks those of all programs. So sweeps spend only 1/routingShare of the time on that,
+// but pause for at most maxRoutingPause. A deleted route is noticed without a sweep.
+const (
+	routingShare    = 1000
+	maxRoutingPause = time.Minute
+)
+
 // setRouting replaces our routes and rules, and records whether any may exist now.
 func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
 	if w.State.Routing.Empty() && !a.mayExist.routes {
 		return
 	}
+	began := time.Now()
+	settled := w.Generation == a.last.Generation && a.applied.ok()
+	if settled && began.Before(a.routingDue) {
+		return
+	}
+
 	added := out.Routing.Added // the ones that addAddresses has already added
 	out.Routing, out.RoutingErr = a.host.SetRouting(ctx, w.State.Routing)
+	pause := min(routingShare*time.Since(began), maxRoutingPause)
+	a.routingDue = began.Add(pause)
 	out.Routing.Added = append(added, out.Routing.Added...)
 	a.mayExist.routes = !w.State.Routing.Empty() || out.RoutingErr != nil || len(out.Routing.Failed) > 0
 }
