@@ -1,13 +1,12 @@
 package peer
 
-import (
-	"time"
-
-	"github.com/haldir-lb/haldir/vrrp"
-)
+import "time"
 
 // maxDuration is the longest duration in a received message. Sums of a few such values do not overflow.
 const maxDuration = 50 * 365 * 24 * time.Hour
+
+// HasAge reports whether the field For is meaningful. A router that has never started counts from the year 1.
+func (r *Router) HasAge() bool { return r.For > 0 && r.For < maxDuration.Milliseconds() }
 
 // limitDurations makes all durations of a received message lie between zero and maxDuration. Other values come from a
 // sender whose clock was set. They are no reason to ignore that sender.
@@ -20,10 +19,6 @@ func (m *Message) limitDurations() {
 		r := &m.Routers[i]
 		if r.For < 0 {
 			r.Led = 0 // the end of that mastership is unknown
-		}
-		neverStarted := r.State == vrrp.Init.String() && r.For > maxDuration.Milliseconds()
-		if neverStarted {
-			r.For = 0 // its state has no beginning
 		}
 		limit(&r.For, time.Millisecond)
 		limit(&r.Led, time.Millisecond)

@@ -29,9 +29,9 @@ func TestDurationsFromAWrongClockAreLimited(t *testing.T) {
 
 func TestRouterThatNeverStartedHasNoAge(t *testing.T) {
 	sinceZero := time.Since(time.Time{}).Milliseconds()
-	m := Message{Routers: []Router{{State: "init", For: sinceZero}, {State: "init", For: 5}}}
+	m := Message{Routers: []Router{{For: sinceZero}, {For: 5}}}
 	m.limitDurations()
-	if m.Routers[0].For != 0 || m.Routers[1].For != 5 {
-		t.Errorf("routers %+v, want the ages 0 and 5", m.Routers)
+	if m.Routers[0].HasAge() || !m.Routers[1].HasAge() {
+		t.Errorf("routers %+v, want an age only for the second", m.Routers)
 	}
 }

@@ -90,7 +90,7 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 		n.AwaitsFailback = reported.Ceded
 		n.Hindrance = h.String()
 		n.HindranceKind = string(h.Kind)
-		if reported.For > 0 {
+		if reported.HasAge() {
 			inState := time.Duration(reported.For) * time.Millisecond
 			n.For = api.Of(inState + v.Now.Sub(p.At))
 		}

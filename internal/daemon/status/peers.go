@@ -64,7 +64,7 @@ func (v *View) director(p peer.Peer) api.DirectorStatus {
 			Priority:  r.Priority,
 			Hindrance: cmp.Or(r.Lack, r.Bar).String(),
 		}
-		if r.For > 0 {
+		if r.HasAge() {
 			router.For = api.Of(time.Duration(r.For)*time.Millisecond + p.Last.Sub(p.At))
 		}
 		out.Routers = append(out.Routers, router)
