@@ -231,7 +231,7 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 			[]string{"192.0.2.200"}},
 		{"signed adverts without a key", with("router_id", "hmac = \"enforce\"\nrouter_id"), nil, []string{
 			"haldir: hmac needs the key of the pair, and ",
-			"pair.key does not exist (remedy: haldir pair key > ",
+			"pair.key does not exist (remedy: copy it from another node; on the first node, run haldir pair key > ",
 		}},
 		{"no privilege", readable.Name(), nobody, []string{"not enough privilege: missing CAP_NET_ADMIN and CAP_NET_RAW"}},
 		{"run directory that is a file", m.config, nil, nil},
