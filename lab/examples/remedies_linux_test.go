@@ -48,7 +48,7 @@ func TestRemediesMendANode(t *testing.T) {
 		h.Write(t, "/etc/haldir/haldir.toml", remediesFile+`hmac = "enforce"`, 0o644)
 	}
 	const starts = "timeout 1 haldir run || [ $? = 124 ]"
-	lvs1.mends("true", starts, `haldir pair key > [^,]+`)
+	lvs1.mends("true", starts, `haldir pair key > [^)]+`)
 	lvs1.mends("chmod 644 /etc/haldir/pair.key", starts, `chmod [^)]+`)
 	lvs1.mends("chown nobody /etc/haldir/pair.key", starts, `chown [^)]+`)
 	lvs2.Write(t, "/etc/haldir/pair.key", lvs1.run("cat /etc/haldir/pair.key"), 0o600)
