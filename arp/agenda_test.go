@@ -138,7 +138,8 @@ func TestRepeatStartsOver(t *testing.T) {
 	follow(a, start, start.Add(10*time.Second))
 	a.repeat(start.Add(20*time.Second), "")
 	got := follow(a, start.Add(20*time.Second), start.Add(30*time.Second))[target(1)]
-	if want := []time.Duration{20000 * ms, 20100 * ms, 21000 * ms, 21100 * ms}; !slices.Equal(got, want) {
+	want := []time.Duration{20000 * ms, 20100 * ms, 21000 * ms, 21100 * ms}
+	if !slices.Equal(got, want) {
 		t.Errorf("rounds %v, want %v", got, want)
 	}
 }
@@ -153,7 +154,8 @@ func TestAFailedRoundIsNotLost(t *testing.T) {
 	}
 	a.retry(start.Add(300 * ms))
 	got := follow(a, start.Add(300*ms), start.Add(10*time.Second))[target(1)]
-	if want := []time.Duration{300 * ms, 400 * ms, 1300 * ms, 1400 * ms}; !slices.Equal(got, want) {
+	want := []time.Duration{300 * ms, 400 * ms, 1300 * ms, 1400 * ms}
+	if !slices.Equal(got, want) {
 		t.Errorf("rounds %v, want %v", got, want)
 	}
 	if e.err != nil {

@@ -70,7 +70,9 @@ func TestNeighboursFollowAnAnnouncement(t *testing.T) {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)
 		must(t, netlink.NeighSet(&netlink.Neigh{
-			LinkIndex: eth0.Attrs().Index, IP: net.IPv4(192, 0, 2, 9), State: netlink.NUD_STALE,
+			LinkIndex:    eth0.Attrs().Index,
+			IP:           net.IPv4(192, 0, 2, 9),
+			State:        netlink.NUD_STALE,
 			HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 0x66},
 		}))
 	})
@@ -176,7 +178,8 @@ func TestInterfacesWithoutARPAreRefused(t *testing.T) {
 	if _, err := Open("lo"); !errors.Is(err, ErrNoARP) {
 		t.Errorf("opening lo: %v, want ErrNoARP", err)
 	}
-	if _, err := Open("eth9"); err == nil || !strings.Contains(err.Error(), "opening an ARP socket on eth9: ") {
+	_, err := Open("eth9")
+	if err == nil || !strings.Contains(err.Error(), "opening an ARP socket on eth9: ") {
 		t.Errorf("opening eth9: %v, want the interface named", err)
 	}
 }
@@ -246,7 +249,9 @@ func TestFullQueueEndsTheAttempt(t *testing.T) {
 				Parent:    netlink.HANDLE_ROOT,
 				Handle:    netlink.MakeHandle(1, 0),
 			},
-			Rate: 100, Buffer: 1 << 25, Limit: 1 << 30,
+			Rate:   100,
+			Buffer: 1 << 25,
+			Limit:  1 << 30,
 		}
 		err = netlink.QdiscAdd(blocked)
 		if errors.Is(err, unix.ENOENT) {

@@ -180,7 +180,8 @@ func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 			on("eth1", "198.51.100.1"): {Burst: 2, Spacing: 100 * ms},
 		})
 		pass(10 * time.Second)
-		if want := []string{"0s eth0 request 192.0.2.1", "0s eth0 reply 192.0.2.1"}; !slices.Equal(lan.frames, want) {
+		want := []string{"0s eth0 request 192.0.2.1", "0s eth0 reply 192.0.2.1"}
+		if !slices.Equal(lan.frames, want) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
 		}
 		status, err := a.Status(t.Context())
@@ -216,7 +217,8 @@ func TestSetRetriesFailedInterface(t *testing.T) {
 		lan.set("eth0", nil)
 		a.Set(first)
 		pass(0)
-		if want := []string{"100ms eth0 request 192.0.2.1", "100ms eth0 reply 192.0.2.1"}; !slices.Equal(lan.frames, want) {
+		want := []string{"100ms eth0 request 192.0.2.1", "100ms eth0 reply 192.0.2.1"}
+		if !slices.Equal(lan.frames, want) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
 		}
 	})

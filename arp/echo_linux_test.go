@@ -70,7 +70,7 @@ func TestOnlyAFurtherAnswerIsASecondMaster(t *testing.T) {
 		must(t, err)
 		must(t, netlink.LinkSetHardwareAddr(eth0, virtual))
 		e := echoes{sender: sender, unanswered: make(map[netip.Addr]int)}
-		for _, step := range []struct {
+		steps := []struct {
 			name   string
 			packet Claim
 			own    bool
@@ -83,7 +83,8 @@ func TestOnlyAFurtherAnswerIsASecondMaster(t *testing.T) {
 			{"a request of the client", Claim{Address: client, MAC: clientMAC, Asked: vip}, false},
 			{"the answer to the client", answer, true},
 			{"a further answer", answer, false},
-		} {
+		}
+		for _, step := range steps {
 			if got := e.own(step.packet); got != step.own {
 				t.Errorf("%s: own is %v, want %v", step.name, got, step.own)
 			}

@@ -26,7 +26,8 @@ func (h host) hold(t *testing.T, addrs ...netip.Addr) {
 		must(t, err)
 		for _, a := range addrs {
 			must(t, netlink.AddrAdd(eth0, &netlink.Addr{
-				IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD,
+				IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(64, 128)},
+				Flags: unix.IFA_F_NODAD,
 			}))
 		}
 	})
@@ -112,7 +113,8 @@ func TestRouterFlagFollowsForwarding(t *testing.T) {
 	for _, frame := range discovery(t, listener, 100*ms) {
 		got = append(got, frame[14+rawip.Header6+4])
 	}
-	if want := []byte{flagOverride, flagOverride | flagRouter}; !bytes.Equal(got, want) {
+	want := []byte{flagOverride, flagOverride | flagRouter}
+	if !bytes.Equal(got, want) {
 		t.Errorf("flags %x, want %x", got, want)
 	}
 }
@@ -141,7 +143,9 @@ func TestNeighboursFollowAnAdvertisement(t *testing.T) {
 		eth0, err := netlink.LinkByName("eth0")
 		must(t, err)
 		must(t, netlink.NeighSet(&netlink.Neigh{
-			LinkIndex: eth0.Attrs().Index, IP: vip6.AsSlice(), State: netlink.NUD_STALE,
+			LinkIndex:    eth0.Attrs().Index,
+			IP:           vip6.AsSlice(),
+			State:        netlink.NUD_STALE,
 			HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 0x66},
 		}))
 	})
@@ -171,17 +175,21 @@ func TestProbeFindsEveryOwnerOfAnIPv6Address(t *testing.T) {
 	used := net.HardwareAddr{2, 0, 0, 0, 0, 0x66} // by a client, whose station does not answer
 	client(func(eth0 netlink.Link) {
 		must(t, netlink.NeighSet(&netlink.Neigh{
-			LinkIndex: eth0.Attrs().Index, IP: vip6.AsSlice(), State: netlink.NUD_STALE, HardwareAddr: used,
+			LinkIndex:    eth0.Attrs().Index,
+			IP:           vip6.AsSlice(),
+			State:        netlink.NUD_STALE,
+			HardwareAddr: used,
 		}))
 	})
-	for _, test := range []struct {
+	tests := []struct {
 		addr netip.Addr
 		want []net.HardwareAddr
 	}{
 		{netip.MustParseAddr("2001:db8::77"), nil},
 		{local6, []net.HardwareAddr{two.mac}},
 		{vip6, []net.HardwareAddr{one.mac, two.mac}},
-	} {
+	}
+	for _, test := range tests {
 		var got []net.HardwareAddr
 		for _, a := range owners(t, test.addr, len(test.want)) {
 			got = append(got, a.MAC)
@@ -277,7 +285,8 @@ func TestAskByIPv6FromAnAddress(t *testing.T) {
 	must(t, err)
 	own := netip.MustParseAddr("2001:db8::5")
 	must(t, netlink.AddrAdd(link, &netlink.Addr{
-		IPNet: &net.IPNet{IP: own.AsSlice(), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD,
+		IPNet: &net.IPNet{IP: own.AsSlice(), Mask: net.CIDRMask(64, 128)},
+		Flags: unix.IFA_F_NODAD,
 	}))
 	var answers []Answer
 	testenv.Await(t, "an answer for "+vip6.String(), func() bool {

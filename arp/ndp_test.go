@@ -38,22 +38,33 @@ const (
 
 func TestNeighbourDiscoveryOctets(t *testing.T) {
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}
-	for _, test := range []struct {
+	tests := []struct {
 		name  string
 		build func() ([]byte, net.HardwareAddr, error)
 		want  string
 		to    string
 	}{
-		{"unsolicited advertisement, RFC 9568 section 6.4.1: R set, S clear, O set",
-			func() ([]byte, net.HardwareAddr, error) {
+		{
+			name: "unsolicited advertisement, RFC 9568 section 6.4.1: R set, S clear, O set",
+			build: func() ([]byte, net.HardwareAddr, error) {
 				return advertisement(mac, vip6, true)
-			}, literalAdvertisement, "33:33:00:00:00:01"},
-		{"solicitation, RFC 4862 section 5.4.2: from the unspecified address", func() ([]byte, net.HardwareAddr, error) {
-			return solicitation(nil, netip.Addr{}, vip6)
-		}, literalSolicitation, "33:33:ff:00:00:09"},
-	} {
+			},
+			want: literalAdvertisement,
+			to:   "33:33:00:00:00:01",
+		},
+		{
+			name: "solicitation, RFC 4862 section 5.4.2: from the unspecified address",
+			build: func() ([]byte, net.HardwareAddr, error) {
+				return solicitation(nil, netip.Addr{}, vip6)
+			},
+			want: literalSolicitation,
+			to:   "33:33:ff:00:00:09",
+		},
+	}
+	for _, test := range tests {
 		got, to, err := test.build()
-		if want := octets(t, test.want); err != nil || !bytes.Equal(got, want) || to.String() != test.to {
+		want := octets(t, test.want)
+		if err != nil || !bytes.Equal(got, want) || to.String() != test.to {
 			t.Errorf("%s:\n got % x to %v, %v\nwant % x to %s", test.name, got, to, err, want, test.to)
 		}
 	}
@@ -62,7 +73,8 @@ func TestNeighbourDiscoveryOctets(t *testing.T) {
 			t.Errorf("advertisement of %s: error %v, want ErrUnsupported", bad, err)
 		}
 	}
-	if _, _, err := advertisement(net.HardwareAddr{1, 2, 3, 4, 5, 6, 7, 8}, vip6, true); !errors.Is(err, ErrNoARP) {
+	_, _, err := advertisement(net.HardwareAddr{1, 2, 3, 4, 5, 6, 7, 8}, vip6, true)
+	if !errors.Is(err, ErrNoARP) {
 		t.Errorf("advertisement at an address of 8 octets: error %v, want ErrNoARP", err)
 	}
 }
@@ -93,7 +105,7 @@ func TestParseAdvertisement(t *testing.T) {
 		b[5] = messageLen6
 		return fixed(b)
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		name string
 		give []byte
 		want string // MAC; empty: refused
@@ -120,7 +132,8 @@ func TestParseAdvertisement(t *testing.T) {
 		{"Target Address is not a multicast address", fixed(changed(48, 0xff)), ""},
 		{"All included options have a length that is greater than zero", fixed(changed(65, 0)), ""},
 		{"option beyond the end", fixed(changed(65, 2)), ""},
-	} {
+	}
+	for _, test := range tests {
 		claim, ok := parseAdvertisement(test.give, from)
 		if ok != (test.want != "") || (ok && (claim.MAC.String() != test.want || claim.Address != vip6 || !claim.Announced)) {
 			t.Errorf("%s: %+v, %v, want %q", test.name, claim, ok, test.want)
@@ -141,7 +154,8 @@ func FuzzParseAdvertisement(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if len(data) > rawip.Header6+4 { // a random packet almost never has the right checksum
-			if length := int(data[4])<<8 | int(data[5]); length >= 4 && len(data) >= rawip.Header6+length {
+			length := int(data[4])<<8 | int(data[5])
+			if length >= 4 && len(data) >= rawip.Header6+length {
 				sign6(data)
 			}
 		}

@@ -22,12 +22,21 @@ func TestPacketsOctetByOctet(t *testing.T) {
 		build func() ([]byte, error)
 		want  []byte
 	}{
-		{"request form, RFC 5227 section 2.3", func() ([]byte, error) { return announcement(RequestForm, mac, vip) },
-			append(head[:7:7], 1, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9, 0, 0, 0, 0, 0, 0, 192, 0, 2, 9)},
-		{"reply form, RFC 5944 section 4.6", func() ([]byte, error) { return announcement(ReplyForm, mac, vip) },
-			append(head[:7:7], 2, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9)},
-		{"probe, RFC 5227 section 2.1.1", func() ([]byte, error) { return request(mac, netip.Addr{}, vip) },
-			append(head[:7:7], 1, 2, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 192, 0, 2, 9)},
+		{
+			name:  "request form, RFC 5227 section 2.3",
+			build: func() ([]byte, error) { return announcement(RequestForm, mac, vip) },
+			want:  append(head[:7:7], 1, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9, 0, 0, 0, 0, 0, 0, 192, 0, 2, 9),
+		},
+		{
+			name:  "reply form, RFC 5944 section 4.6",
+			build: func() ([]byte, error) { return announcement(ReplyForm, mac, vip) },
+			want:  append(head[:7:7], 2, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9, 2, 0, 0, 0, 0, 7, 192, 0, 2, 9),
+		},
+		{
+			name:  "probe, RFC 5227 section 2.1.1",
+			build: func() ([]byte, error) { return request(mac, netip.Addr{}, vip) },
+			want:  append(head[:7:7], 1, 2, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 192, 0, 2, 9),
+		},
 	}
 	for _, test := range tests {
 		got, err := test.build()
@@ -36,7 +45,8 @@ func TestPacketsOctetByOctet(t *testing.T) {
 		}
 	}
 	six := netip.MustParseAddr("2001:db8::1")
-	if _, err := announcement(RequestForm, mac, six); !errors.Is(err, errors.ErrUnsupported) {
+	_, err := announcement(RequestForm, mac, six)
+	if !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("IPv6: error %v, want ErrUnsupported", err)
 	}
 }

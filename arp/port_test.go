@@ -11,7 +11,7 @@ import (
 func TestMovingMACIsAnnouncedOnlyByReplies(t *testing.T) {
 	four := netip.MustParseAddr("192.0.2.100")
 	six := netip.MustParseAddr("2001:db8::100")
-	for _, test := range []struct {
+	tests := []struct {
 		addr   netip.Addr
 		moving bool
 		want   []Form
@@ -20,7 +20,8 @@ func TestMovingMACIsAnnouncedOnlyByReplies(t *testing.T) {
 		{four, true, []Form{ReplyForm}},
 		{six, false, []Form{AdvertisementForm}},
 		{six, true, []Form{AdvertisementForm}},
-	} {
+	}
+	for _, test := range tests {
 		if got := formsOf(test.addr, test.moving); !slices.Equal(got, test.want) {
 			t.Errorf("%s, moving %v: forms %v, want %v", test.addr, test.moving, got, test.want)
 		}

@@ -78,7 +78,8 @@ func TestReachAllFindsTheOwnersOfMany(t *testing.T) {
 	if diff := cmp.Diff(want, got, sameAddress); diff != "" {
 		t.Errorf("owners (-want +got):\n%s", diff)
 	}
-	if _, err := ReachAll(t.Context(), "br0", append(asked, netip.MustParseAddr("2001:db8::1")), 300*ms); err == nil {
+	_, err := ReachAll(t.Context(), "br0", append(asked, netip.MustParseAddr("2001:db8::1")), 300*ms)
+	if err == nil {
 		t.Error("it asks for addresses of two families at once")
 	}
 }
@@ -191,13 +192,14 @@ func TestProbeRefusesInvalidQuestions(t *testing.T) {
 }
 
 func TestClaimsReportsAddressConflicts(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		form             Form
 		held, other, how string
 	}{
 		{RequestForm, "192.0.2.9", "192.0.2.8", "by a request"},
 		{AdvertisementForm, "2001:db8::9", "2001:db8::8", "unsolicited"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.how, func(t *testing.T) {
 			testClaims(t, test.form, netip.MustParseAddr(test.held), netip.MustParseAddr(test.other))
 		})
@@ -312,7 +314,10 @@ func TestAskFromAnAddress(t *testing.T) {
 func TestAskFromAnAddressOfAnotherFamilyIsRefused(t *testing.T) {
 	newLAN(t)
 	_, err := Ask(t.Context(), Question{
-		Interface: "br0", Address: netip.MustParseAddr("192.0.2.9"), Wait: 300 * ms, From: netip.MustParseAddr("2001:db8::5"),
+		Interface: "br0",
+		Address:   netip.MustParseAddr("192.0.2.9"),
+		Wait:      300 * ms,
+		From:      netip.MustParseAddr("2001:db8::5"),
 	})
 	if !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("error = %v, want one that matches ErrUnsupported", err)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestAgentWords(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		said    string
 		outcome Outcome
 		share   Share
@@ -36,7 +36,8 @@ func TestAgentWords(t *testing.T) {
 		{"9999999999999%\n", Fail, Share{}, false, ReasonMalformed, ""},
 		{"%\n", Fail, Share{}, false, ReasonMalformed, ""},
 		{"HTTP/1.1 400 Bad Request\n", Fail, Share{}, false, ReasonMalformed, "HTTP"},
-	} {
+	}
+	for _, test := range tests {
 		got := judgeAgent(test.said)
 		want(t, got, test.outcome, test.reason, test.detail)
 		if got.Share != test.share || got.Decided != test.decided || got.Warning {

@@ -32,7 +32,8 @@ func BenchmarkTCP(b *testing.B) {
 	address := listen(b, discard)
 	b.ReportAllocs()
 	for b.Loop() {
-		if r := checkHandshake(b.Context(), time.Now(), Target{Address: address}); r.Outcome != Pass {
+		r := checkHandshake(b.Context(), time.Now(), Target{Address: address})
+		if r.Outcome != Pass {
 			b.Fatalf("result = %+v", r)
 		}
 	}

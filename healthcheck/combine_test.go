@@ -19,31 +19,73 @@ func TestCombinedVerdicts(t *testing.T) {
 	warned := up
 	warned.Warning = true
 	warned.Reason = ReasonExpires
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		combine func([]Verdict) Verdict
 		of      []Verdict
 		want    Verdict
 	}{
-		"all of none": {All, nil, Verdict{}},
-		"any of none": {Any, nil, Verdict{}},
-		"all of one":  {All, []Verdict{down}, down},
-		"all: one down takes it down": {All, []Verdict{up, down, unknown},
-			Verdict{Status: Down, Reason: ReasonRefused, Since: late}},
-		"all: one unjudged keeps it out": {All, []Verdict{up, unknown}, Verdict{Status: Unknown}},
-		"any: one up suffices": {Any, []Verdict{down, unknown, up},
-			Verdict{Status: Up, Reason: ReasonConnected, Since: early}},
-		"any: one unjudged is not down": {Any, []Verdict{down, unknown}, Verdict{Status: Unknown}},
-		"any: all down": {Any, []Verdict{down, down},
-			Verdict{Status: Down, Reason: ReasonRefused, Since: late, Checked: early}},
-		"all up": {All, []Verdict{up, up},
-			Verdict{Status: Up, Reason: ReasonConnected, Since: early, Checked: late}},
-		"the least share counts": {All, []Verdict{half, up, third},
-			Verdict{Status: Up, Reason: ReasonConnected, Since: early, Checked: late, Share: Percent(30), Known: true}},
-		"a warning of one is one of all": {All, []Verdict{up, warned},
-			Verdict{Status: Up, Reason: ReasonExpires, Since: early, Checked: late, Warning: true}},
-		"the warning of one that is moot ": {All, []Verdict{warned, down},
-			Verdict{Status: Down, Reason: ReasonRefused, Since: late, Checked: early}},
-	} {
+		"all of none": {
+			combine: All,
+			of:      nil,
+			want:    Verdict{},
+		},
+		"any of none": {
+			combine: Any,
+			of:      nil,
+			want:    Verdict{},
+		},
+		"all of one": {
+			combine: All,
+			of:      []Verdict{down},
+			want:    down,
+		},
+		"all: one down takes it down": {
+			combine: All,
+			of:      []Verdict{up, down, unknown},
+			want:    Verdict{Status: Down, Reason: ReasonRefused, Since: late},
+		},
+		"all: one unjudged keeps it out": {
+			combine: All,
+			of:      []Verdict{up, unknown},
+			want:    Verdict{Status: Unknown},
+		},
+		"any: one up suffices": {
+			combine: Any,
+			of:      []Verdict{down, unknown, up},
+			want:    Verdict{Status: Up, Reason: ReasonConnected, Since: early},
+		},
+		"any: one unjudged is not down": {
+			combine: Any,
+			of:      []Verdict{down, unknown},
+			want:    Verdict{Status: Unknown},
+		},
+		"any: all down": {
+			combine: Any,
+			of:      []Verdict{down, down},
+			want:    Verdict{Status: Down, Reason: ReasonRefused, Since: late, Checked: early},
+		},
+		"all up": {
+			combine: All,
+			of:      []Verdict{up, up},
+			want:    Verdict{Status: Up, Reason: ReasonConnected, Since: early, Checked: late},
+		},
+		"the least share counts": {
+			combine: All,
+			of:      []Verdict{half, up, third},
+			want:    Verdict{Status: Up, Reason: ReasonConnected, Since: early, Checked: late, Share: Percent(30), Known: true},
+		},
+		"a warning of one is one of all": {
+			combine: All,
+			of:      []Verdict{up, warned},
+			want:    Verdict{Status: Up, Reason: ReasonExpires, Since: early, Checked: late, Warning: true},
+		},
+		"the warning of one that is moot ": {
+			combine: All,
+			of:      []Verdict{warned, down},
+			want:    Verdict{Status: Down, Reason: ReasonRefused, Since: late, Checked: early},
+		},
+	}
+	for name, test := range tests {
 		if got := test.combine(test.of); got != test.want {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}

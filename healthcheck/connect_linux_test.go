@@ -53,7 +53,10 @@ func judged(t *testing.T, targets ...Target) map[string]Verdict {
 func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 	link, far := segment(t)
 	if err := netlink.NeighAdd(&netlink.Neigh{
-		LinkIndex: link.Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.IPv4(198, 51, 100, 2), HardwareAddr: far,
+		LinkIndex:    link.Attrs().Index,
+		State:        netlink.NUD_PERMANENT,
+		IP:           net.IPv4(198, 51, 100, 2),
+		HardwareAddr: far,
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -84,15 +87,22 @@ func TestConnectorReturnsTheResultOfAConnection(t *testing.T) {
 		drops,
 		at("has no route", netip.MustParseAddrPort("203.0.113.1:80")),
 	)
-	for id, want := range map[string]Reason{
-		"answers": ReasonConnected, "answers too": ReasonConnected, "answers by IPv6": ReasonConnected,
-		"refuses": ReasonRefused, "drops": ReasonTimeout, "has no route": ReasonUnreachable,
-	} {
-		if v := got[id]; v.Reason != want || (v.Status == Up) != (want == ReasonConnected) {
+	tests := map[string]Reason{
+		"answers":         ReasonConnected,
+		"answers too":     ReasonConnected,
+		"answers by IPv6": ReasonConnected,
+		"refuses":         ReasonRefused,
+		"drops":           ReasonTimeout,
+		"has no route":    ReasonUnreachable,
+	}
+	for id, want := range tests {
+		v := got[id]
+		if v.Reason != want || (v.Status == Up) != (want == ReasonConnected) {
 			t.Errorf("%s: %s for %q, want the reason %q", id, v.Status, v.Reason, want)
 		}
 	}
-	if took := got["drops"].Duration; took < time.Second/2 || took > testenv.Patience {
+	took := got["drops"].Duration
+	if took < time.Second/2 || took > testenv.Patience {
 		t.Errorf("a connection that is dropped was given up after %s, want the timeout", took)
 	}
 	goleak.VerifyNone(t, before)
@@ -109,12 +119,13 @@ func TestConnectorMakesOnlyConnectChecks(t *testing.T) {
 	if !connectorCanCheck(plain) {
 		t.Error("a plain check is not for the connector")
 	}
-	for what, change := range map[string]func(*Target){
+	tests := map[string]func(*Target){
 		"a dialogue":              func(t *Target) { t.Options = Encode(TCP{Expect: Hex("x")}) },
 		"another type":            func(t *Target) { t.Type = "http" },
 		"through the VIP":         func(t *Target) { t.Mark, t.Real = 1, t.Address },
 		"by a zone of interfaces": func(t *Target) { t.Address = netip.MustParseAddrPort("[fe80::1%lo]:80") },
-	} {
+	}
+	for what, change := range tests {
 		other := plain
 		change(&other)
 		if connectorCanCheck(other) {

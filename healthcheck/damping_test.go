@@ -17,10 +17,11 @@ func TestATargetThatKeepsFallingNeedsMoreSuccesses(t *testing.T) {
 		now = now.Add(time.Second)
 		f = f.Fell(now)
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		after time.Duration
 		want  int
-	}{{time.Minute, 24}, {5 * time.Minute, 6}, {10 * time.Minute, 3}, {24 * time.Hour, 3}} {
+	}{{time.Minute, 24}, {5 * time.Minute, 6}, {10 * time.Minute, 3}, {24 * time.Hour, 3}}
+	for _, test := range tests {
 		if got := f.Rise(now.Add(test.after), 3); got != test.want {
 			t.Errorf("%s later: %d successes, want %d", test.after, got, test.want)
 		}

@@ -21,8 +21,12 @@ func TestDigestConfirmsOnlyOlderVerdicts(t *testing.T) {
 	d.Confirm(verdicts)
 	want := map[string]Verdict{
 		"old": {
-			ID: "old", Status: Up, Since: at(1),
-			Checked: at(5), Reason: ReasonConnected, Duration: 3 * time.Millisecond,
+			ID:       "old",
+			Status:   Up,
+			Since:    at(1),
+			Checked:  at(5),
+			Reason:   ReasonConnected,
+			Duration: 3 * time.Millisecond,
 		},
 		"later": {ID: "later", Status: Down, Checked: at(9), Duration: time.Second},
 	}

@@ -74,16 +74,58 @@ func TestDNSAnswers(t *testing.T) {
 		reason  Reason
 		detail  string
 	}{
-		{"any", DNS{Name: "a.example", Record: "A"}, Pass, ReasonAnswered, ""},
-		{"expected", DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.2", "192.0.2.1"}},
-			Pass, ReasonAnswered, ""},
-		{"not expected", DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.3"}},
-			Fail, ReasonUnexpected, "192.0.2.3 is not among 192.0.2.1, 192.0.2.2"},
-		{"mx", DNS{Name: "a.example.", Record: "MX", Expect: []string{"10 a.example."}}, Pass, ReasonAnswered, ""},
-		{"txt", DNS{Name: "a.example.", Record: "TXT", Expect: []string{"v=1"}}, Pass, ReasonAnswered, ""},
-		{"none", DNS{Name: "a.example.", Record: "AAAA"}, Fail, ReasonUnexpected, "no such record"},
-		{"no name", DNS{Name: "b.example.", Record: "A"}, Fail, ReasonUnexpected, "NXDOMAIN"},
-		{"root by default", DNS{}, Fail, ReasonUnexpected, "NXDOMAIN"},
+		{
+			name:    "any",
+			spec:    DNS{Name: "a.example", Record: "A"},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "expected",
+			spec:    DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.2", "192.0.2.1"}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "not expected",
+			spec:    DNS{Name: "a.example.", Record: "A", Expect: []string{"192.0.2.3"}},
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "192.0.2.3 is not among 192.0.2.1, 192.0.2.2",
+		},
+		{
+			name:    "mx",
+			spec:    DNS{Name: "a.example.", Record: "MX", Expect: []string{"10 a.example."}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "txt",
+			spec:    DNS{Name: "a.example.", Record: "TXT", Expect: []string{"v=1"}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "none",
+			spec:    DNS{Name: "a.example.", Record: "AAAA"},
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "no such record",
+		},
+		{
+			name:    "no name",
+			spec:    DNS{Name: "b.example.", Record: "A"},
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "NXDOMAIN",
+		},
+		{
+			name:    "root by default",
+			spec:    DNS{},
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "NXDOMAIN",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -107,27 +149,78 @@ func TestDNSOverUDPWithHostileServers(t *testing.T) {
 		reason  Reason
 		detail  string
 	}{
-		{"silence", mute, Fail, ReasonTimeout, "no reply"},
-		{"garbage", func([]byte) [][]byte { return [][]byte{[]byte("garbage")} }, Fail, ReasonTimeout, ""},
-		{"garbage first", func(b []byte) [][]byte { return [][]byte{{}, []byte("garbage"), good(b)} },
-			Pass, ReasonAnswered, ""},
-		{"much garbage", func([]byte) [][]byte { return make([][]byte, 100) },
-			Fail, ReasonMalformed, "only answers to other questions"},
-		{"the query itself", func(b []byte) [][]byte { return [][]byte{b} }, Fail, ReasonTimeout, ""},
-		{"another id", spoil(func(m *dnsmessage.Message) { m.ID++ }), Fail, ReasonTimeout, ""},
-		{"another question", spoil(func(m *dnsmessage.Message) { m.Questions[0].Type = dnsmessage.TypeNS }),
-			Fail, ReasonTimeout, ""},
-		{"refused without a question", spoil(func(m *dnsmessage.Message) {
-			m.RCode = dnsmessage.RCodeRefused
-			m.Questions = nil
-			m.Answers = nil
-		}), Fail, ReasonUnexpected, "REFUSED"},
-		{"broken", spoil(func(m *dnsmessage.Message) { m.RCode = dnsmessage.RCodeServerFailure }),
-			Fail, ReasonUnexpected, "SERVFAIL"},
-		{"cut short", func(b []byte) [][]byte {
-			r := good(b)
-			return [][]byte{r[:len(r)-3]}
-		}, Fail, ReasonMalformed, "reading the answer"},
+		{
+			name:    "silence",
+			reply:   mute,
+			outcome: Fail,
+			reason:  ReasonTimeout,
+			detail:  "no reply",
+		},
+		{
+			name:    "garbage",
+			reply:   func([]byte) [][]byte { return [][]byte{[]byte("garbage")} },
+			outcome: Fail,
+			reason:  ReasonTimeout,
+		},
+		{
+			name:    "garbage first",
+			reply:   func(b []byte) [][]byte { return [][]byte{{}, []byte("garbage"), good(b)} },
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "much garbage",
+			reply:   func([]byte) [][]byte { return make([][]byte, 100) },
+			outcome: Fail,
+			reason:  ReasonMalformed,
+			detail:  "only answers to other questions",
+		},
+		{
+			name:    "the query itself",
+			reply:   func(b []byte) [][]byte { return [][]byte{b} },
+			outcome: Fail,
+			reason:  ReasonTimeout,
+		},
+		{
+			name:    "another id",
+			reply:   spoil(func(m *dnsmessage.Message) { m.ID++ }),
+			outcome: Fail,
+			reason:  ReasonTimeout,
+		},
+		{
+			name:    "another question",
+			reply:   spoil(func(m *dnsmessage.Message) { m.Questions[0].Type = dnsmessage.TypeNS }),
+			outcome: Fail,
+			reason:  ReasonTimeout,
+		},
+		{
+			name: "refused without a question",
+			reply: spoil(func(m *dnsmessage.Message) {
+				m.RCode = dnsmessage.RCodeRefused
+				m.Questions = nil
+				m.Answers = nil
+			}),
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "REFUSED",
+		},
+		{
+			name:    "broken",
+			reply:   spoil(func(m *dnsmessage.Message) { m.RCode = dnsmessage.RCodeServerFailure }),
+			outcome: Fail,
+			reason:  ReasonUnexpected,
+			detail:  "SERVFAIL",
+		},
+		{
+			name: "cut short",
+			reply: func(b []byte) [][]byte {
+				r := good(b)
+				return [][]byte{r[:len(r)-3]}
+			},
+			outcome: Fail,
+			reason:  ReasonMalformed,
+			detail:  "reading the answer",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

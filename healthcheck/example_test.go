@@ -25,8 +25,13 @@ func ExampleRunner() {
 		stop() // after the first verdict
 	}, slog.New(slog.DiscardHandler))
 	runner.Set([]healthcheck.Target{{
-		ID: "web", Type: "tcp", Address: server.Addr().(*net.TCPAddr).AddrPort(),
-		Every: time.Second, Timeout: time.Second, Rise: 2, Fall: 3,
+		ID:      "web",
+		Type:    "tcp",
+		Address: server.Addr().(*net.TCPAddr).AddrPort(),
+		Every:   time.Second,
+		Timeout: time.Second,
+		Rise:    2,
+		Fall:    3,
 	}}, nil)
 	if err := runner.Run(ctx); err != nil {
 		fmt.Println(err)

@@ -18,20 +18,79 @@ func TestExec(t *testing.T) {
 		reason  Reason
 		detail  string
 	}{
-		{"success", sh("echo all is well; echo more"), Pass, ReasonAnswered, "all is well"},
-		{"arguments", Exec{Command: []string{"/bin/sh", "-c", `test "$1" = '$x "y'`, "sh", `$x "y`}},
-			Pass, ReasonAnswered, ""},
-		{"address", sh(`test "$HALDIR_ADDRESS $HALDIR_PORT" = "2001:db8::1 80"`), Pass, ReasonAnswered, ""},
-		{"nobody by default", sh(`test "$(/usr/bin/id -un)" = nobody`), Pass, ReasonAnswered, ""},
-		{"another user", Exec{Command: []string{"/bin/sh", "-c", `test "$(/usr/bin/id -un)" = daemon`}, User: "daemon"},
-			Pass, ReasonAnswered, ""},
-		{"status", sh("echo no luck >&2; exit 3"), Fail, ReasonExit, "exit status 3: no luck"},
-		{"signal", sh("kill -SEGV $$"), Fail, ReasonExit, "segmentation fault"},
-		{"hang", sh(`trap "" TERM; echo slow; /bin/sleep 1000`), Fail, ReasonTimeout, "killed: slow"},
-		{"flood of controls", sh(`while :; do printf '\033[31m'; done`), Fail, ReasonTimeout, "killed: .[31m"},
-		{"missing", Exec{Command: []string{"/does/not/exist"}}, Inconclusive, ReasonCannot, "no such file"},
-		{"unknown user", Exec{Command: []string{"/bin/true"}, User: "nobody-of-that-name"},
-			Inconclusive, ReasonCannot, "unknown user"},
+		{
+			name:    "success",
+			spec:    sh("echo all is well; echo more"),
+			outcome: Pass,
+			reason:  ReasonAnswered,
+			detail:  "all is well",
+		},
+		{
+			name:    "arguments",
+			spec:    Exec{Command: []string{"/bin/sh", "-c", `test "$1" = '$x "y'`, "sh", `$x "y`}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "address",
+			spec:    sh(`test "$HALDIR_ADDRESS $HALDIR_PORT" = "2001:db8::1 80"`),
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "nobody by default",
+			spec:    sh(`test "$(/usr/bin/id -un)" = nobody`),
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "another user",
+			spec:    Exec{Command: []string{"/bin/sh", "-c", `test "$(/usr/bin/id -un)" = daemon`}, User: "daemon"},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "status",
+			spec:    sh("echo no luck >&2; exit 3"),
+			outcome: Fail,
+			reason:  ReasonExit,
+			detail:  "exit status 3: no luck",
+		},
+		{
+			name:    "signal",
+			spec:    sh("kill -SEGV $$"),
+			outcome: Fail,
+			reason:  ReasonExit,
+			detail:  "segmentation fault",
+		},
+		{
+			name:    "hang",
+			spec:    sh(`trap "" TERM; echo slow; /bin/sleep 1000`),
+			outcome: Fail,
+			reason:  ReasonTimeout,
+			detail:  "killed: slow",
+		},
+		{
+			name:    "flood of controls",
+			spec:    sh(`while :; do printf '\033[31m'; done`),
+			outcome: Fail,
+			reason:  ReasonTimeout,
+			detail:  "killed: .[31m",
+		},
+		{
+			name:    "missing",
+			spec:    Exec{Command: []string{"/does/not/exist"}},
+			outcome: Inconclusive,
+			reason:  ReasonCannot,
+			detail:  "no such file",
+		},
+		{
+			name:    "unknown user",
+			spec:    Exec{Command: []string{"/bin/true"}, User: "nobody-of-that-name"},
+			outcome: Inconclusive,
+			reason:  ReasonCannot,
+			detail:  "unknown user",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

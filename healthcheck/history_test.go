@@ -21,8 +21,15 @@ func TestHistoryMergesSimilarResults(t *testing.T) {
 	want := history{
 		{First: at(1), Last: at(2), Count: 2, Passed: true, Status: Up, Reason: ReasonConnected, Longest: 5},
 		{
-			First: at(3), Last: at(4), Count: 2, Failed: true, Status: Up,
-			Reason: ReasonTimeout, Detail: "two", Output: "said", Longest: 1,
+			First:   at(3),
+			Last:    at(4),
+			Count:   2,
+			Failed:  true,
+			Status:  Up,
+			Reason:  ReasonTimeout,
+			Detail:  "two",
+			Output:  "said",
+			Longest: 1,
 		},
 		{First: at(5), Last: at(5), Count: 1, Failed: true, Status: Down, Reason: ReasonTimeout, Longest: 1},
 		{First: at(6), Last: at(6), Count: 1, Status: Down, Reason: ReasonCannot},

@@ -82,23 +82,92 @@ func TestHTTPExpectations(t *testing.T) {
 		reason  Reason
 		detail  string
 	}{
-		{"status", HTTP{}, Pass, ReasonAnswered, "status 200"},
-		{"other status", HTTP{Path: "/sick"}, Fail, ReasonStatus, "status 503"},
-		{"status wanted", HTTP{Path: "/sick", Expect: HTTPExpect{Status: []StatusRange{status("200"), status("500-599")}}},
-			Pass, ReasonAnswered, "status 503"},
-		{"no redirect is followed", HTTP{Path: "/loop"}, Fail, ReasonStatus, "status 302 to /loop2"},
-		{"body", HTTP{Expect: HTTPExpect{Body: "is well"}}, Pass, ReasonAnswered, ""},
-		{"other body", HTTP{Expect: HTTPExpect{Body: "is ill"}}, Fail, ReasonBody, `not in 11 bytes: "all is well"`},
-		{"body by regexp", HTTP{Expect: HTTPExpect{BodyRegexp: "^all .* well$"}}, Pass, ReasonAnswered, ""},
-		{"other body by regexp", HTTP{Expect: HTTPExpect{BodyRegexp: "^well"}}, Fail, ReasonBody, ""},
-		{"header", HTTP{Expect: HTTPExpect{Headers: map[string]string{"x-role": "primary"}}}, Pass, ReasonAnswered, ""},
-		{"header with any value", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": ""}}},
-			Pass, ReasonAnswered, ""},
-		{"header with another value", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": "replica"}}},
-			Fail, ReasonHeader, `X-Role: "primary"`},
-		{"header missing", HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Other": ""}}},
-			Fail, ReasonHeader, "X-Other is missing"},
-		{"head", HTTP{Method: "HEAD"}, Pass, ReasonAnswered, "status 200"},
+		{
+			name:    "status",
+			spec:    HTTP{},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+			detail:  "status 200",
+		},
+		{
+			name:    "other status",
+			spec:    HTTP{Path: "/sick"},
+			outcome: Fail,
+			reason:  ReasonStatus,
+			detail:  "status 503",
+		},
+		{
+			name:    "status wanted",
+			spec:    HTTP{Path: "/sick", Expect: HTTPExpect{Status: []StatusRange{status("200"), status("500-599")}}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+			detail:  "status 503",
+		},
+		{
+			name:    "no redirect is followed",
+			spec:    HTTP{Path: "/loop"},
+			outcome: Fail,
+			reason:  ReasonStatus,
+			detail:  "status 302 to /loop2",
+		},
+		{
+			name:    "body",
+			spec:    HTTP{Expect: HTTPExpect{Body: "is well"}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "other body",
+			spec:    HTTP{Expect: HTTPExpect{Body: "is ill"}},
+			outcome: Fail,
+			reason:  ReasonBody,
+			detail:  `not in 11 bytes: "all is well"`,
+		},
+		{
+			name:    "body by regexp",
+			spec:    HTTP{Expect: HTTPExpect{BodyRegexp: "^all .* well$"}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "other body by regexp",
+			spec:    HTTP{Expect: HTTPExpect{BodyRegexp: "^well"}},
+			outcome: Fail,
+			reason:  ReasonBody,
+		},
+		{
+			name:    "header",
+			spec:    HTTP{Expect: HTTPExpect{Headers: map[string]string{"x-role": "primary"}}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "header with any value",
+			spec:    HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": ""}}},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+		},
+		{
+			name:    "header with another value",
+			spec:    HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Role": "replica"}}},
+			outcome: Fail,
+			reason:  ReasonHeader,
+			detail:  `X-Role: "primary"`,
+		},
+		{
+			name:    "header missing",
+			spec:    HTTP{Expect: HTTPExpect{Headers: map[string]string{"X-Other": ""}}},
+			outcome: Fail,
+			reason:  ReasonHeader,
+			detail:  "X-Other is missing",
+		},
+		{
+			name:    "head",
+			spec:    HTTP{Method: "HEAD"},
+			outcome: Pass,
+			reason:  ReasonAnswered,
+			detail:  "status 200",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -120,25 +189,95 @@ func TestHTTPSurvivesHostileServers(t *testing.T) {
 		reason Reason
 		detail string
 	}{
-		{"not HTTP", saysThenCloses("SSH-2.0-OpenSSH\r\n"), HTTP{}, ReasonMalformed, "malformed HTTP"},
-		{"truncated header", saysThenCloses("HTTP/1.1 200 OK\r\nX-A: b"), HTTP{}, ReasonMalformed, "EOF"},
-		{"bad status", saysThenCloses("HTTP/1.1 2000 OK\r\n\r\n"), HTTP{}, ReasonMalformed, "status code"},
-		{"header without an end", floods("HTTP/1.1 200 OK\r\nX-A: ", "a"), HTTP{}, ReasonTooLong, "longer than"},
-		{"endless headers", floods("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"), HTTP{}, ReasonTooLong, "longer than"},
-		{"dripping header", drips("HTTP/1.1 200 OK\r\nX-A: " + strings.Repeat("a", 1000)),
-			HTTP{}, ReasonTimeout, "the answer"},
-		{"interim answers", floods("", "HTTP/1.1 100 Continue\r\n\r\n"), HTTP{}, ReasonTooLong, "interim"},
-		{"endless body", floods("HTTP/1.1 200 OK\r\n\r\n", "hay"), body, ReasonBody, "not in the first 65536 bytes"},
-		{"huge length", floods("HTTP/1.1 200 OK\r\nContent-Length: 9000000000000000000\r\n\r\n", "hay"),
-			body, ReasonBody, "not in the first"},
-		{"endless tiny chunks",
-			floods("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "1;"+strings.Repeat("x", 60)+"\r\na\r\n"),
-			body, ReasonMalformed, "non-data"},
-		{"bad chunk", saysThenCloses("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"),
-			body, ReasonMalformed, ""},
-		{"body cut short", saysThenCloses("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nneedle"),
-			body, ReasonClosed, "end of the body"},
-		{"dripping body", drips("HTTP/1.1 200 OK\r\n\r\n" + strings.Repeat("a", 1000)), body, ReasonTimeout, ""},
+		{
+			name:   "not HTTP",
+			manner: saysThenCloses("SSH-2.0-OpenSSH\r\n"),
+			spec:   HTTP{},
+			reason: ReasonMalformed,
+			detail: "malformed HTTP",
+		},
+		{
+			name:   "truncated header",
+			manner: saysThenCloses("HTTP/1.1 200 OK\r\nX-A: b"),
+			spec:   HTTP{},
+			reason: ReasonMalformed,
+			detail: "EOF",
+		},
+		{
+			name:   "bad status",
+			manner: saysThenCloses("HTTP/1.1 2000 OK\r\n\r\n"),
+			spec:   HTTP{},
+			reason: ReasonMalformed,
+			detail: "status code",
+		},
+		{
+			name:   "header without an end",
+			manner: floods("HTTP/1.1 200 OK\r\nX-A: ", "a"),
+			spec:   HTTP{},
+			reason: ReasonTooLong,
+			detail: "longer than",
+		},
+		{
+			name:   "endless headers",
+			manner: floods("HTTP/1.1 200 OK\r\n", "X-A: b\r\n"),
+			spec:   HTTP{},
+			reason: ReasonTooLong,
+			detail: "longer than",
+		},
+		{
+			name:   "dripping header",
+			manner: drips("HTTP/1.1 200 OK\r\nX-A: " + strings.Repeat("a", 1000)),
+			spec:   HTTP{},
+			reason: ReasonTimeout,
+			detail: "the answer",
+		},
+		{
+			name:   "interim answers",
+			manner: floods("", "HTTP/1.1 100 Continue\r\n\r\n"),
+			spec:   HTTP{},
+			reason: ReasonTooLong,
+			detail: "interim",
+		},
+		{
+			name:   "endless body",
+			manner: floods("HTTP/1.1 200 OK\r\n\r\n", "hay"),
+			spec:   body,
+			reason: ReasonBody,
+			detail: "not in the first 65536 bytes",
+		},
+		{
+			name:   "huge length",
+			manner: floods("HTTP/1.1 200 OK\r\nContent-Length: 9000000000000000000\r\n\r\n", "hay"),
+			spec:   body,
+			reason: ReasonBody,
+			detail: "not in the first",
+		},
+		{
+			name:   "endless tiny chunks",
+			manner: floods("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "1;"+strings.Repeat("x", 60)+"\r\na\r\n"),
+			spec:   body,
+			reason: ReasonMalformed,
+			detail: "non-data",
+		},
+		{
+			name:   "bad chunk",
+			manner: saysThenCloses("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"),
+			spec:   body,
+			reason: ReasonMalformed,
+		},
+		{
+			name:   "body cut short",
+			manner: saysThenCloses("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nneedle"),
+			spec:   body,
+			reason: ReasonClosed,
+			detail: "end of the body",
+		},
+		{
+			name:   "dripping body",
+			manner: drips("HTTP/1.1 200 OK\r\n\r\n" + strings.Repeat("a", 1000)),
+			spec:   body,
+			reason: ReasonTimeout,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -179,7 +318,8 @@ func TestHTTPRefusesOptionsThatCannotWork(t *testing.T) {
 		{HTTPS{TLS: TLS{CA: "/ca.pem", SkipVerify: true}}, "skip_verify"},
 	}
 	for _, tt := range tests {
-		if _, err := tt.spec.checker(); err == nil || !strings.Contains(err.Error(), tt.want) {
+		_, err := tt.spec.checker()
+		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: error %v, want one with %q", tt.spec, err, tt.want)
 		}
 	}
@@ -294,7 +434,8 @@ func BenchmarkHTTP(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		if r := check(b.Context(), time.Now(), Target{Address: address}); r.Outcome != Pass {
+		r := check(b.Context(), time.Now(), Target{Address: address})
+		if r.Outcome != Pass {
 			b.Fatalf("result = %+v", r)
 		}
 	}

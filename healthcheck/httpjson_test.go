@@ -10,7 +10,7 @@ import (
 
 func TestJSONExpectations(t *testing.T) {
 	const good = `{"status":"ok","ready":true,"load":0.5,"none":null,"db":[{"up":true},{"up":false}]}`
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		body    string
 		want    map[string]any
@@ -36,7 +36,8 @@ func TestJSONExpectations(t *testing.T) {
 		{"a number beyond all bounds", `{"a":1e999}`, map[string]any{"a": 1.0}, Fail, ReasonBody, "a is 1e999"},
 		{"too long", `{"a":"` + strings.Repeat("x", readLimit) + `"}`, map[string]any{"a": "x"},
 			Fail, ReasonTooLong, "does not end"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			address := web(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, test.body) })
 			spec := HTTP{Expect: HTTPExpect{JSON: test.want}}

@@ -78,13 +78,36 @@ func TestHysteresisStartsFromAnyStatus(t *testing.T) {
 		ok   bool
 		want Hysteresis
 	}{
-		{"the zero value is unknown", Hysteresis{}, false, Hysteresis{Status: Unknown, Falling: 1}},
-		{"a status of another program is unknown",
-			Hysteresis{Status: "fine"}, false, Hysteresis{Status: Unknown, Falling: 1}},
-		{"one step from down", Hysteresis{Status: Up, Falling: 2}, false, Hysteresis{Status: Down}},
-		{"one step from up", Hysteresis{Status: Down, Rising: 1}, true, Hysteresis{Status: Up}},
-		{"a count beyond the threshold, which was higher before",
-			Hysteresis{Status: Down, Rising: 7}, true, Hysteresis{Status: Up}},
+		{
+			name: "the zero value is unknown",
+			from: Hysteresis{},
+			ok:   false,
+			want: Hysteresis{Status: Unknown, Falling: 1},
+		},
+		{
+			name: "a status of another program is unknown",
+			from: Hysteresis{Status: "fine"},
+			ok:   false,
+			want: Hysteresis{Status: Unknown, Falling: 1},
+		},
+		{
+			name: "one step from down",
+			from: Hysteresis{Status: Up, Falling: 2},
+			ok:   false,
+			want: Hysteresis{Status: Down},
+		},
+		{
+			name: "one step from up",
+			from: Hysteresis{Status: Down, Rising: 1},
+			ok:   true,
+			want: Hysteresis{Status: Up},
+		},
+		{
+			name: "a count beyond the threshold, which was higher before",
+			from: Hysteresis{Status: Down, Rising: 7},
+			ok:   true,
+			want: Hysteresis{Status: Up},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -17,7 +17,7 @@ func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
 	b.assign(target("a", func(t *Target) { t.Leader = true }))
 	slow := Result{Outcome: Fail, Reason: ReasonTimeout}
 	denied := Result{Outcome: Fail, Reason: ReasonNotLeader, Decided: true}
-	for i, step := range []struct {
+	steps := []struct {
 		result Result
 		status Status
 		reason Reason
@@ -29,9 +29,11 @@ func TestOnlyAnAnswerDemotesALeaderAtOnce(t *testing.T) {
 		{slow, Down, ReasonNotLeader},
 		{slow, Down, ReasonTimeout},
 		{denied, Down, ReasonNotLeader},
-	} {
+	}
+	for i, step := range steps {
 		b.check("a", step.result)
-		if v := b.entries["a"].verdict; v.Status != step.status || v.Reason != step.reason {
+		v := b.entries["a"].verdict
+		if v.Status != step.status || v.Reason != step.reason {
 			t.Errorf("step %d: %s (%s), want %s (%s)", i, v.Status, v.Reason, step.status, step.reason)
 		}
 	}
@@ -56,7 +58,7 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
 	port := uint16(listener.Addr().(*net.TCPAddr).Port)
-	for _, test := range []struct {
+	tests := []struct {
 		kind    string
 		options Options
 		port    uint16
@@ -71,7 +73,8 @@ func TestLeaderIsAskedAtAnyAddressOfThisHost(t *testing.T) {
 		{"http", `{"path":"/yes"}`, 1, true, ReasonRefused},
 		{"tcp", "", port, true, ReasonConnected},
 		{"tcp", "", 1, true, ReasonNotLeader},
-	} {
+	}
+	for _, test := range tests {
 		asked := target("a", func(t *Target) {
 			t.Type = test.kind
 			t.Options = test.options
@@ -95,10 +98,11 @@ func TestDifferentReplyOfAReplicaIsNoTimeout(t *testing.T) {
 	server := &http.Server{Handler: http.NotFoundHandler()}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()
-	for request, want := range map[string]Reason{
+	tests := map[string]Reason{
 		"GET / HTTP/1.1\r\nHost: a\r\n\r\n": ReasonNotLeader,
 		"GET":                               ReasonTimeout,
-	} {
+	}
+	for request, want := range tests {
 		asked := target("a", func(t *Target) {
 			t.Type = "tcp"
 			t.Options = Options(fmt.Sprintf(`{"send_hex":"%x","expect_hex":"%x"}`, request, "master"))

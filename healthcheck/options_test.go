@@ -10,8 +10,11 @@ import (
 
 func TestOptionsSurviveTheirText(t *testing.T) {
 	spec := HTTPS{
-		HTTP: HTTP{Method: "POST", Headers: map[string]string{"B": "1", "A": "2"},
-			Expect: HTTPExpect{Status: []StatusRange{{200, 200}, {300, 399}}}},
+		HTTP: HTTP{
+			Method:  "POST",
+			Headers: map[string]string{"B": "1", "A": "2"},
+			Expect:  HTTPExpect{Status: []StatusRange{{200, 200}, {300, 399}}},
+		},
 		TLS:   TLS{SNI: "a.example", ExpiryWarning: Span(336 * time.Hour)},
 		HTTP2: true,
 	}
@@ -54,7 +57,8 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		{"tls", `{"expiry_warning":"14d"}`, "unknown unit"},
 	}
 	for _, tt := range tests {
-		if err := tt.options.Validate(tt.kind); err == nil || !strings.Contains(err.Error(), tt.want) {
+		err := tt.options.Validate(tt.kind)
+		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s %s: error %v, want one with %q", tt.kind, tt.options, err, tt.want)
 		}
 	}

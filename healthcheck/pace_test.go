@@ -26,7 +26,7 @@ func TestPhaseSpreadsSimilarIDsEvenly(t *testing.T) {
 
 func TestFirstCheckComesSoon(t *testing.T) {
 	now := time.Unix(1000, 0)
-	for _, c := range []struct {
+	tests := []struct {
 		every time.Duration
 		count int
 		bound time.Duration
@@ -37,7 +37,8 @@ func TestFirstCheckComesSoon(t *testing.T) {
 		{time.Minute, 2500, 250 * time.Millisecond},
 		{time.Minute, 100_000, 10 * time.Second},
 		{5 * time.Second, 100_000, 5 * time.Second},
-	} {
+	}
+	for _, c := range tests {
 		every, bound := c.every, c.bound
 		var latest time.Duration
 		for i := range 1000 {
@@ -66,7 +67,8 @@ func TestNextCheckIsTheNextSlotPlusJitter(t *testing.T) {
 		if wait := next.Sub(now); wait <= 0 || wait > target.Every+jitter {
 			t.Fatalf("waits %s at an interval of %s", wait, target.Every)
 		}
-		if off := next.Sub(base.Add(phase(target.ID, target.Every))) % target.Every; off < 0 || off > jitter {
+		off := next.Sub(base.Add(phase(target.ID, target.Every))) % target.Every
+		if off < 0 || off > jitter {
 			t.Fatalf("is %s off its slot, want 0..%s", off, jitter)
 		}
 		if tick := min(target.Every/40, 25*time.Millisecond); next.Sub(base)%tick != 0 {

@@ -63,7 +63,8 @@ func TestEchoReplies(t *testing.T) {
 		{"empty", nil, false},
 	}
 	for _, tt := range tests {
-		if got, ok := parseEcho(1, tt.in); ok != tt.ok || (ok && string(got[:]) != string(data)) {
+		got, ok := parseEcho(1, tt.in)
+		if ok != tt.ok || (ok && string(got[:]) != string(data)) {
 			t.Errorf("%s: %q, %v", tt.name, got, ok)
 		}
 	}
@@ -72,7 +73,8 @@ func TestEchoReplies(t *testing.T) {
 func FuzzEcho(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x00\x00\x01\x00\x020123456789abcdef"))
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		if _, ok := parseEcho(1, packet); ok && (len(packet) != 24 || packet[0] != 0) {
+		_, ok := parseEcho(1, packet)
+		if ok && (len(packet) != 24 || packet[0] != 0) {
 			t.Errorf("%x is taken for a reply", packet)
 		}
 		parseEcho(58, packet)

@@ -34,7 +34,8 @@ func TestLackOfPortsIsInconclusive(t *testing.T) {
 				ctx, cancel := contextFor(t, time.Minute)
 				_, err := connect(ctx, network, Target{Address: netip.MustParseAddrPort("127.0.0.1:53"), Source: source}, nil)
 				cancel()
-				if r := connectResult(err); r.Outcome != Inconclusive || !strings.Contains(r.Detail, "local port") {
+				r := connectResult(err)
+				if r.Outcome != Inconclusive || !strings.Contains(r.Detail, "local port") {
 					t.Errorf("%s from %q: got %+v, want an inconclusive result that names the ports", network, source, r)
 				}
 			}

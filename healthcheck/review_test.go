@@ -17,8 +17,13 @@ func TestReviewedFailureChangesNoStatus(t *testing.T) {
 		return Result{Outcome: Inconclusive, Reason: ReasonResources, Detail: t.ID + " " + string(failure.Reason)}
 	})
 	target := Target{
-		ID: "a", Type: "fails", Address: netip.MustParseAddrPort("127.0.0.1:1"),
-		Every: time.Second, Timeout: time.Minute, Rise: 1, Fall: 1,
+		ID:      "a",
+		Type:    "fails",
+		Address: netip.MustParseAddrPort("127.0.0.1:1"),
+		Every:   time.Second,
+		Timeout: time.Minute,
+		Rise:    1,
+		Fall:    1,
 	}
 	r.Set([]Target{target}, map[string]Verdict{"a": {ID: "a", Status: Up}})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -325,7 +325,8 @@ func TestRunnerLogsAWarningOnce(t *testing.T) {
 			t.Errorf("last verdict = %+v, want up without a warning", last)
 		}
 		become(Result{Outcome: Pass, Reason: ReasonExpires, Detail: "in 8h", Warning: true})
-		if last := h.verdicts()[len(h.verdicts())-1]; !last.Warning || last.Status != Up {
+		last := h.verdicts()[len(h.verdicts())-1]
+		if !last.Warning || last.Status != Up {
 			t.Errorf("last verdict = %+v, want up with a warning", last)
 		}
 		h.stop()

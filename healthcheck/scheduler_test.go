@@ -11,8 +11,15 @@ import (
 )
 
 func target(id string, change ...func(*Target)) Target {
-	t := Target{ID: id, Type: "tcp", Address: netip.MustParseAddrPort("192.0.2.1:80"),
-		Every: 10 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3}
+	t := Target{
+		ID:      id,
+		Type:    "tcp",
+		Address: netip.MustParseAddrPort("192.0.2.1:80"),
+		Every:   10 * time.Second,
+		Timeout: time.Second,
+		Rise:    2,
+		Fall:    3,
+	}
 	for _, c := range change {
 		c(&t)
 	}
@@ -74,8 +81,13 @@ func TestEveryStatusChangeIsGivenOutWithItsReason(t *testing.T) {
 
 	got := b.check("a", refuse)
 	want := []Verdict{{
-		ID: "a", Status: Unknown, Since: begun, Falling: 1,
-		Checked: b.now, Reason: ReasonRefused, Duration: time.Millisecond,
+		ID:       "a",
+		Status:   Unknown,
+		Since:    begun,
+		Falling:  1,
+		Checked:  b.now,
+		Reason:   ReasonRefused,
+		Duration: time.Millisecond,
 	}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("first verdict (-want +got):\n%s", d)
@@ -83,8 +95,12 @@ func TestEveryStatusChangeIsGivenOutWithItsReason(t *testing.T) {
 	b.check("a", refuse)
 	got = b.check("a", refuse)
 	want = []Verdict{{
-		ID: "a", Status: Down, Since: b.now,
-		Checked: b.now, Reason: ReasonRefused, Duration: time.Millisecond,
+		ID:       "a",
+		Status:   Down,
+		Since:    b.now,
+		Checked:  b.now,
+		Reason:   ReasonRefused,
+		Duration: time.Millisecond,
 	}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("third verdict (-want +got):\n%s", d)
@@ -92,8 +108,13 @@ func TestEveryStatusChangeIsGivenOutWithItsReason(t *testing.T) {
 	down := b.now
 	got = b.check("a", pass)
 	want = []Verdict{{
-		ID: "a", Status: Down, Since: down, Rising: 1,
-		Checked: b.now, Reason: ReasonConnected, Duration: time.Millisecond,
+		ID:       "a",
+		Status:   Down,
+		Since:    down,
+		Rising:   1,
+		Checked:  b.now,
+		Reason:   ReasonConnected,
+		Duration: time.Millisecond,
 	}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("fourth verdict (-want +got):\n%s", d)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestShareOfAWeight(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		share  Share
 		weight uint32
 		want   uint32
@@ -26,7 +26,8 @@ func TestShareOfAWeight(t *testing.T) {
 		{Percent(5000), 1, 10},
 		{Percent(1000), 65535, 65535},
 		{Share{Asked: true, Percent: math.MaxInt}, 10, 100},
-	} {
+	}
+	for _, test := range tests {
 		if got := test.share.Of(test.weight); got != test.want {
 			t.Errorf("%+v of %d = %d, want %d", test.share, test.weight, got, test.want)
 		}
@@ -40,7 +41,8 @@ func TestShareIsKeptOverAFailureAndGivenOutAtOnce(t *testing.T) {
 		return Result{Outcome: Pass, Reason: ReasonAnswered, Share: Percent(percent)}
 	}
 	for _, percent := range []int{50, 0, 75} { // changes are reported even within a second
-		if got := b.check("a", asks(percent)); len(got) != 1 || got[0].Share != Percent(percent) {
+		got := b.check("a", asks(percent))
+		if len(got) != 1 || got[0].Share != Percent(percent) {
 			t.Fatalf("given out: %+v, want a share of %d percent", got, percent)
 		}
 	}
@@ -54,12 +56,15 @@ func TestShareIsKeptOverAFailureAndGivenOutAtOnce(t *testing.T) {
 }
 
 func TestShareTravels(t *testing.T) {
-	for text, want := range map[string]Verdict{
+	tests := map[string]Verdict{
 		`{"id":"a","status":"up","since":"0001-01-01T00:00:00Z","share":{"asked":true,"percent":0}}`: {
-			ID: "a", Status: Up, Share: Percent(0),
+			ID:     "a",
+			Status: Up,
+			Share:  Percent(0),
 		},
 		`{"id":"a","status":"up","since":"0001-01-01T00:00:00Z"}`: {ID: "a", Status: Up},
-	} {
+	}
+	for text, want := range tests {
 		got, err := json.Marshal(want)
 		if err != nil || string(got) != text {
 			t.Errorf("%+v is %s (%v), want %s", want, got, err, text)

@@ -20,8 +20,14 @@ func TestChecksComeFromTheirSource(t *testing.T) {
 	check := func(kind, source string) Result {
 		t.Helper()
 		target := Target{
-			ID: "a", Type: kind, Address: server, Source: source,
-			Every: time.Second, Timeout: 5 * time.Second, Rise: 1, Fall: 1,
+			ID:      "a",
+			Type:    kind,
+			Address: server,
+			Source:  source,
+			Every:   time.Second,
+			Timeout: 5 * time.Second,
+			Rise:    1,
+			Fall:    1,
 		}
 		check, err := checkerCache{}.prepare(target)
 		if err != nil {

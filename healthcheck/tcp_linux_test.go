@@ -43,8 +43,12 @@ func segment(t *testing.T) (link netlink.Link, far net.HardwareAddr) {
 
 func TestTCPTimesOutAtAServerThatDropsEverything(t *testing.T) {
 	link, far := segment(t)
-	err := netlink.NeighAdd(&netlink.Neigh{LinkIndex: link.Attrs().Index, State: netlink.NUD_PERMANENT,
-		IP: net.IPv4(198, 51, 100, 2), HardwareAddr: far})
+	err := netlink.NeighAdd(&netlink.Neigh{
+		LinkIndex:    link.Attrs().Index,
+		State:        netlink.NUD_PERMANENT,
+		IP:           net.IPv4(198, 51, 100, 2),
+		HardwareAddr: far,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +66,8 @@ func TestTCPUnreachableWithoutAnswerToARP(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "no route to host"}
-	if got, _ := checkOnce(t, netip.MustParseAddrPort("198.51.100.3:80"), 30*time.Second); got != want {
+	got, _ := checkOnce(t, netip.MustParseAddrPort("198.51.100.3:80"), 30*time.Second)
+	if got != want {
 		t.Errorf("result = %+v, want %+v", got, want)
 	}
 }
@@ -70,7 +75,8 @@ func TestTCPUnreachableWithoutAnswerToARP(t *testing.T) {
 func TestTCPUnreachableWithoutARoute(t *testing.T) {
 	segment(t) // it has no default route
 	want := Result{Outcome: Fail, Reason: ReasonUnreachable, Detail: "network is unreachable"}
-	if got, _ := checkOnce(t, netip.MustParseAddrPort("203.0.113.1:80"), 30*time.Second); got != want {
+	got, _ := checkOnce(t, netip.MustParseAddrPort("203.0.113.1:80"), 30*time.Second)
+	if got != want {
 		t.Errorf("result = %+v, want %+v", got, want)
 	}
 }

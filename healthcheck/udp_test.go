@@ -85,7 +85,8 @@ func TestUDPThatIsCancelledHasNotPassed(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := check(ctx, time.Now(), Target{Address: answer(t, mute)}); got.Outcome == Pass {
+	got := check(ctx, time.Now(), Target{Address: answer(t, mute)})
+	if got.Outcome == Pass {
 		t.Errorf("result = %+v, want no pass", got)
 	}
 }

@@ -16,8 +16,17 @@ import (
 func through(t *testing.T, kind string, address, real netip.AddrPort, timeout time.Duration) Result {
 	t.Helper()
 	testenv.Root(t)
-	target := Target{ID: "a", Type: kind, Address: address, Real: real, Mark: 0x48410001,
-		Every: time.Second, Timeout: timeout, Rise: 1, Fall: 1}
+	target := Target{
+		ID:      "a",
+		Type:    kind,
+		Address: address,
+		Real:    real,
+		Mark:    0x48410001,
+		Every:   time.Second,
+		Timeout: timeout,
+		Rise:    1,
+		Fall:    1,
+	}
 	check, err := checkerCache{}.prepare(target)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +79,8 @@ func TestPacketsOfACheckThroughAPathAreMarked(t *testing.T) {
 	if err != nil || mark != 0x48410001 {
 		t.Errorf("mark %#x (%v), want 0x48410001", mark, err)
 	}
-	if source := conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr(); source != netip.MustParseAddr("127.0.0.1") {
+	source := conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr()
+	if source != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("the connection begins from %s, want the address on the way to %s", source, real)
 	}
 }

@@ -21,13 +21,14 @@ func destKey(s string) ipvsctl.DestKey {
 }
 
 func TestServiceKeyText(t *testing.T) {
-	for text, k := range map[string]ipvsctl.ServiceKey{
+	tests := map[string]ipvsctl.ServiceKey{
 		"tcp 192.0.2.1:80":       tcp("192.0.2.1:80"),
 		"udp [2001:db8::1]:53":   key(ipvsctl.UDP, "[2001:db8::1]:53"),
 		"sctp 192.0.2.1:0":       key(ipvsctl.SCTP, "192.0.2.1:0"),
 		"fwmark 7 ipv4":          {FWMark: 7, Family: ipvsctl.IPv4},
 		"fwmark 4294967295 ipv6": {FWMark: 1<<32 - 1, Family: ipvsctl.IPv6},
-	} {
+	}
+	for text, k := range tests {
 		if got := k.String(); got != text {
 			t.Errorf("String = %q, want %q", got, text)
 		}
@@ -39,7 +40,7 @@ func TestServiceKeyText(t *testing.T) {
 }
 
 func TestParseServiceKeyRefuses(t *testing.T) {
-	for text, reason := range map[string]string{
+	tests := map[string]string{
 		"":                    `service key "" is neither "PROTOCOL ADDRESS:PORT" nor "fwmark N FAMILY"`,
 		"tcp":                 `neither`,
 		"icmp 192.0.2.1:80":   `protocol "icmp" is not one of tcp, udp, sctp`,
@@ -49,15 +50,17 @@ func TestParseServiceKeyRefuses(t *testing.T) {
 		"fwmark 7":            `the family ipv4 or ipv6`,
 		"fwmark 7 ipx":        `the family ipv4 or ipv6`,
 		"fwmark x ipv4":       `invalid syntax`,
-	} {
-		if _, err := ipvsctl.ParseServiceKey(text); err == nil || !strings.Contains(err.Error(), reason) {
+	}
+	for text, reason := range tests {
+		_, err := ipvsctl.ParseServiceKey(text)
+		if err == nil || !strings.Contains(err.Error(), reason) {
 			t.Errorf("ParseServiceKey(%q) = %v, want %q", text, err, reason)
 		}
 	}
 }
 
 func TestWords(t *testing.T) {
-	for want, v := range map[string]interface{ String() string }{
+	tests := map[string]interface{ String() string }{
 		"tcp": ipvsctl.TCP, "udp": ipvsctl.UDP, "sctp": ipvsctl.SCTP, "protocol 47": ipvsctl.Protocol(47),
 		"dr": ipvsctl.DR, "tun": ipvsctl.TUN, "nat": ipvsctl.NAT, "local": ipvsctl.Local,
 		"forwarding method 4": ipvsctl.Forward(4),
@@ -73,7 +76,8 @@ func TestWords(t *testing.T) {
 			Service: ipvsctl.Service{Key: tcp("192.0.2.1:80")},
 			Dest:    ipvsctl.Dest{Key: destKey("198.51.100.1:80")},
 		},
-	} {
+	}
+	for want, v := range tests {
 		if got := v.String(); got != want {
 			t.Errorf("String = %q, want %q", got, want)
 		}

@@ -16,8 +16,12 @@ const (
 )
 
 var opWords = map[OpKind]string{
-	AddService: "adding", UpdateService: "updating", DeleteService: "deleting",
-	AddDest: "adding", UpdateDest: "updating", DeleteDest: "deleting",
+	AddService:    "adding",
+	UpdateService: "updating",
+	DeleteService: "deleting",
+	AddDest:       "adding",
+	UpdateDest:    "updating",
+	DeleteDest:    "deleting",
 }
 
 var opPrepositions = map[OpKind]string{AddDest: "to", UpdateDest: "of", DeleteDest: "from"}

@@ -35,93 +35,146 @@ func TestPlan(t *testing.T) {
 	dests := func(list ...ipvsctl.Dest) ipvsctl.Table {
 		return change(a, func(s *ipvsctl.Service) { s.Dests = list })
 	}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		desired ipvsctl.Table
 		actual  ipvsctl.LiveTable
 		owned   func(ipvsctl.ServiceKey) bool
 		want    []string
 	}{
-		"nothing to do":                      {ipvsctl.Table{a, b}, liveOf(ipvsctl.Table{a, b}), ownsAll, nil},
-		"a service that is listed twice":     {ipvsctl.Table{a, b}, liveOf(ipvsctl.Table{a, a, b}), ownsAll, nil},
-		"a destination that is listed twice": {dests(d1, d2), liveOf(dests(d1, d2, d2)), ownsAll, nil},
-		"each service before its destinations": {ipvsctl.Table{b, a}, nil, ownsAll, []string{
-			"adding service tcp 192.0.2.1:80",
-			"adding destination 198.51.100.1:80 to service tcp 192.0.2.1:80",
-			"adding service tcp 192.0.2.2:80",
-			"adding destination 198.51.100.1:80 to service tcp 192.0.2.2:80",
-		}},
-		"additions before deletions": {ipvsctl.Table{b}, liveOf(ipvsctl.Table{a}), ownsAll, []string{
-			"adding service tcp 192.0.2.2:80",
-			"adding destination 198.51.100.1:80 to service tcp 192.0.2.2:80",
-			"deleting service tcp 192.0.2.1:80",
-		}},
-		"a destination is replaced by adding first": {dests(d2), liveOf(dests(d1)), ownsAll, []string{
-			"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
-			"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
-		}},
-		"destinations are deleted before services": {dests(), liveOf(ipvsctl.Table{a, b}), ownsAll, []string{
-			"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
-			"deleting service tcp 192.0.2.2:80",
-		}},
-		"additions before updates within a service": {dests(heavy, d2), liveOf(dests(d1)), ownsAll, []string{
-			"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
-			"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80",
-		}},
-		"a weight is changed in place": {dests(heavy), liveOf(dests(d1)), nil, []string{
-			"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80",
-		}},
+		"nothing to do": {
+			desired: ipvsctl.Table{a, b},
+			actual:  liveOf(ipvsctl.Table{a, b}),
+			owned:   ownsAll,
+			want:    nil,
+		},
+		"a service that is listed twice": {
+			desired: ipvsctl.Table{a, b},
+			actual:  liveOf(ipvsctl.Table{a, a, b}),
+			owned:   ownsAll,
+			want:    nil,
+		},
+		"a destination that is listed twice": {
+			desired: dests(d1, d2),
+			actual:  liveOf(dests(d1, d2, d2)),
+			owned:   ownsAll,
+			want:    nil,
+		},
+		"each service before its destinations": {
+			desired: ipvsctl.Table{b, a},
+			owned:   ownsAll,
+			want: []string{
+				"adding service tcp 192.0.2.1:80",
+				"adding destination 198.51.100.1:80 to service tcp 192.0.2.1:80",
+				"adding service tcp 192.0.2.2:80",
+				"adding destination 198.51.100.1:80 to service tcp 192.0.2.2:80",
+			},
+		},
+		"additions before deletions": {
+			desired: ipvsctl.Table{b},
+			actual:  liveOf(ipvsctl.Table{a}),
+			owned:   ownsAll,
+			want: []string{
+				"adding service tcp 192.0.2.2:80",
+				"adding destination 198.51.100.1:80 to service tcp 192.0.2.2:80",
+				"deleting service tcp 192.0.2.1:80",
+			},
+		},
+		"a destination is replaced by adding first": {
+			desired: dests(d2),
+			actual:  liveOf(dests(d1)),
+			owned:   ownsAll,
+			want: []string{
+				"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
+				"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
+			},
+		},
+		"destinations are deleted before services": {
+			desired: dests(),
+			actual:  liveOf(ipvsctl.Table{a, b}),
+			owned:   ownsAll,
+			want: []string{
+				"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
+				"deleting service tcp 192.0.2.2:80",
+			},
+		},
+		"additions before updates within a service": {
+			desired: dests(heavy, d2),
+			actual:  liveOf(dests(d1)),
+			owned:   ownsAll,
+			want: []string{
+				"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
+				"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80",
+			},
+		},
+		"a weight is changed in place": {
+			desired: dests(heavy),
+			actual:  liveOf(dests(d1)),
+			want: []string{
+				"updating destination 198.51.100.1:80 of service tcp 192.0.2.1:80",
+			},
+		},
 		"a scheduler is changed in place": {
-			change(a, func(s *ipvsctl.Service) { s.Scheduler = "mh" }),
-			liveOf(ipvsctl.Table{a}),
-			nil, []string{"updating service tcp 192.0.2.1:80"},
+			desired: change(a, func(s *ipvsctl.Service) { s.Scheduler = "mh" }),
+			actual:  liveOf(ipvsctl.Table{a}),
+			want:    []string{"updating service tcp 192.0.2.1:80"},
 		},
 		"persistence is changed in place": {
-			change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }),
-			liveOf(ipvsctl.Table{a}),
-			nil, []string{"updating service tcp 192.0.2.1:80"},
+			desired: change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }),
+			actual:  liveOf(ipvsctl.Table{a}),
+			want:    []string{"updating service tcp 192.0.2.1:80"},
 		},
 		"an engine is taken away in place": {
-			change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }),
-			liveOf(change(a, func(s *ipvsctl.Service) {
+			desired: change(a, func(s *ipvsctl.Service) { s.Persistence = time.Minute }),
+			actual: liveOf(change(a, func(s *ipvsctl.Service) {
 				s.Persistence = time.Minute
 				s.Engine = "sip"
 			})),
-			nil, []string{"updating service tcp 192.0.2.1:80"},
+			want: []string{"updating service tcp 192.0.2.1:80"},
 		},
 		"what is not owned stays": {
-			nil, liveOf(ipvsctl.Table{a, b}),
-			func(k ipvsctl.ServiceKey) bool { return k == b.Key },
-			[]string{"deleting service tcp 192.0.2.2:80"},
+			desired: nil,
+			actual:  liveOf(ipvsctl.Table{a, b}),
+			owned:   func(k ipvsctl.ServiceKey) bool { return k == b.Key },
+			want:    []string{"deleting service tcp 192.0.2.2:80"},
 		},
-		"nil owns nothing": {nil, liveOf(ipvsctl.Table{a, b}), nil, nil},
-		"a desired service is adopted even if not owned": {dests(d2), liveOf(dests(d1)), nil, []string{
-			"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
-			"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
-		}},
+		"nil owns nothing": {
+			desired: nil,
+			actual:  liveOf(ipvsctl.Table{a, b}),
+			want:    nil,
+		},
+		"a desired service is adopted even if not owned": {
+			desired: dests(d2),
+			actual:  liveOf(dests(d1)),
+			want: []string{
+				"adding destination 198.51.100.2:80 to service tcp 192.0.2.1:80",
+				"deleting destination 198.51.100.1:80 from service tcp 192.0.2.1:80",
+			},
+		},
 		"defaults are no difference": {
-			change(a, func(s *ipvsctl.Service) {
+			desired: change(a, func(s *ipvsctl.Service) {
 				s.Scheduler = ""
 				s.Persistence = time.Minute
 				s.PersistencePrefix = 0
 			}),
-			liveOf(change(a, func(s *ipvsctl.Service) {
+			actual: liveOf(change(a, func(s *ipvsctl.Service) {
 				s.Scheduler = "wlc"
 				s.Persistence = time.Minute
 				s.PersistencePrefix = 32
 			})),
-			nil, nil,
+			want: nil,
 		},
 		"the prefix means nothing without persistence": {
-			ipvsctl.Table{a},
-			liveOf(change(a, func(s *ipvsctl.Service) { s.PersistencePrefix = 24 })),
-			nil, nil,
+			desired: ipvsctl.Table{a},
+			actual:  liveOf(change(a, func(s *ipvsctl.Service) { s.PersistencePrefix = 24 })),
+			want:    nil,
 		},
 		"the first of two entries with one key counts": {
-			ipvsctl.Table{a, change(a, func(s *ipvsctl.Service) { s.Scheduler = "sh" })[0]},
-			liveOf(ipvsctl.Table{a}),
-			nil, nil,
+			desired: ipvsctl.Table{a, change(a, func(s *ipvsctl.Service) { s.Scheduler = "sh" })[0]},
+			actual:  liveOf(ipvsctl.Table{a}),
+			want:    nil,
 		},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(c.want, texts(ipvsctl.Plan(c.desired, c.actual, c.owned))); diff != "" {
 				t.Errorf("unexpected plan (-want +got):\n%s", diff)
@@ -169,7 +222,7 @@ func BenchmarkPlan(b *testing.B) {
 	changed := slices.Clone(table)
 	changed[5000].Dests = slices.Clone(changed[5000].Dests)
 	changed[5000].Dests[2].Weight++
-	for _, c := range []struct {
+	tests := []struct {
 		name   string
 		table  ipvsctl.Table
 		actual ipvsctl.LiveTable
@@ -178,7 +231,8 @@ func BenchmarkPlan(b *testing.B) {
 		{"from nothing", table, nil, 50000},
 		{"one weight", changed, live, 1},
 		{"no change", table, live, 0},
-	} {
+	}
+	for _, c := range tests {
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

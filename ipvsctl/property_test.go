@@ -278,7 +278,8 @@ func TestReconcileRecoversFromAnyFailures(t *testing.T) {
 				t.Fatalf("%d failures are shown, and %d operations are lacking", len(result.Failed), len(rest))
 			}
 			fake.Refuse(nil)
-			if result, err = r.Reconcile(t.Context(), desired, ownsAll); err != nil || result.Err() != nil {
+			result, err = r.Reconcile(t.Context(), desired, ownsAll)
+			if err != nil || result.Err() != nil {
 				t.Fatalf("without failures: %v, %v", err, result.Err())
 			}
 			wantTable(t, desired, read(t, fake))

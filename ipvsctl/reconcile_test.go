@@ -320,7 +320,8 @@ func TestBusyEntryIsReportedAndRetried(t *testing.T) {
 		t.Errorf("Reconcile = %v, %v, want only %q", result.Failed, err, want)
 	}
 	fake.Refuse(nil)
-	if result, err = r.Reconcile(t.Context(), desired, nil); err != nil || result.Err() != nil || len(result.Ops) != 1 {
+	result, err = r.Reconcile(t.Context(), desired, nil)
+	if err != nil || result.Err() != nil || len(result.Ops) != 1 {
 		t.Errorf("later: %v, %v, %v, want the one operation", result.Ops, result.Err(), err)
 	}
 }

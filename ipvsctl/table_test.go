@@ -23,17 +23,26 @@ func TestCanonicalFillsInAndSorts(t *testing.T) {
 	table := ipvsctl.Table{
 		{Key: tcp("192.0.2.2:80"), Persistence: time.Minute},
 		{Key: tcp("[2001:db8::1]:80"), Persistence: time.Minute},
-		{Key: tcp("[::ffff:192.0.2.1]:80"), Scheduler: "rr", PersistencePrefix: 24, Dests: []ipvsctl.Dest{
-			{Key: destKey("198.51.100.2:0")},
-			{Key: destKey("[::ffff:198.51.100.1]:80")},
-		}},
+		{
+			Key:               tcp("[::ffff:192.0.2.1]:80"),
+			Scheduler:         "rr",
+			PersistencePrefix: 24,
+			Dests: []ipvsctl.Dest{
+				{Key: destKey("198.51.100.2:0")},
+				{Key: destKey("[::ffff:198.51.100.1]:80")},
+			},
+		},
 	}
 	given := slices.Clone(table)
 	want := ipvsctl.Table{
-		{Key: tcp("192.0.2.1:80"), Scheduler: "rr", Dests: []ipvsctl.Dest{
-			{Key: destKey("198.51.100.1:80")},
-			{Key: destKey("198.51.100.2:80")},
-		}},
+		{
+			Key:       tcp("192.0.2.1:80"),
+			Scheduler: "rr",
+			Dests: []ipvsctl.Dest{
+				{Key: destKey("198.51.100.1:80")},
+				{Key: destKey("198.51.100.2:80")},
+			},
+		},
 		{Key: tcp("192.0.2.2:80"), Scheduler: "wlc", Persistence: time.Minute, PersistencePrefix: 32},
 		{Key: tcp("[2001:db8::1]:80"), Scheduler: "wlc", Persistence: time.Minute, PersistencePrefix: 128},
 	}
@@ -64,7 +73,7 @@ func TestValidate(t *testing.T) {
 		in  = "service tcp 192.0.2.1:80: "
 		inD = in + "destination 198.51.100.1:80: "
 	)
-	for want, s := range map[string]ipvsctl.Service{
+	tests := map[string]ipvsctl.Service{
 		"service fwmark 7 family 0: a firewall mark needs the family ipv4 or ipv6": {
 			Key: ipvsctl.ServiceKey{FWMark: 7},
 		},
@@ -159,7 +168,8 @@ func TestValidate(t *testing.T) {
 		in + "destination 0.0.0.0:80: address 0.0.0.0 is not a unicast address": dest(func(d *ipvsctl.Dest) {
 			d.Key = destKey("0.0.0.0:80")
 		}),
-	} {
+	}
+	for want, s := range tests {
 		err := ipvsctl.Table{s}.Validate()
 		if err == nil || err.Error() != want {
 			t.Errorf("Validate = %v, want %s", err, want)

@@ -17,7 +17,7 @@ var kernels = ipvsctl.Timeouts{TCP: 15 * minute, TCPFin: 2 * minute, UDP: 5 * mi
 func TestTimeoutsAreSetAndRestored(t *testing.T) {
 	type held = ipvsctl.HeldTimeouts
 	ours := held{Earlier: ipvsctl.Timeouts{TCP: 15 * minute}, Set: ipvsctl.Timeouts{TCP: minute}}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		held          held
 		desired, live ipvsctl.Timeouts
 		set           ipvsctl.Timeouts
@@ -25,29 +25,46 @@ func TestTimeoutsAreSetAndRestored(t *testing.T) {
 	}{
 		"nothing is desired": {live: kernels},
 		"one is desired": {
-			desired: ipvsctl.Timeouts{TCP: minute}, live: kernels, set: ipvsctl.Timeouts{TCP: minute}, next: ours,
+			desired: ipvsctl.Timeouts{TCP: minute},
+			live:    kernels,
+			set:     ipvsctl.Timeouts{TCP: minute},
+			next:    ours,
 		},
 		"it is in force": {
-			held: ours, desired: ipvsctl.Timeouts{TCP: minute}, live: ipvsctl.Timeouts{TCP: minute}, next: ours,
+			held:    ours,
+			desired: ipvsctl.Timeouts{TCP: minute},
+			live:    ipvsctl.Timeouts{TCP: minute},
+			next:    ours,
 		},
 		"somebody changed it": {
-			held: ours, desired: ipvsctl.Timeouts{TCP: minute}, live: kernels, set: ipvsctl.Timeouts{TCP: minute}, next: ours,
+			held:    ours,
+			desired: ipvsctl.Timeouts{TCP: minute},
+			live:    kernels,
+			set:     ipvsctl.Timeouts{TCP: minute},
+			next:    ours,
 		},
 		"another value is desired": {
-			held: ours, desired: ipvsctl.Timeouts{TCP: 2 * minute}, live: ipvsctl.Timeouts{TCP: minute},
-			set:  ipvsctl.Timeouts{TCP: 2 * minute},
-			next: held{Earlier: ipvsctl.Timeouts{TCP: 15 * minute}, Set: ipvsctl.Timeouts{TCP: 2 * minute}},
+			held:    ours,
+			desired: ipvsctl.Timeouts{TCP: 2 * minute},
+			live:    ipvsctl.Timeouts{TCP: minute},
+			set:     ipvsctl.Timeouts{TCP: 2 * minute},
+			next:    held{Earlier: ipvsctl.Timeouts{TCP: 15 * minute}, Set: ipvsctl.Timeouts{TCP: 2 * minute}},
 		},
 		"it is desired no longer": {
-			held: ours, live: ipvsctl.Timeouts{TCP: minute}, set: ipvsctl.Timeouts{TCP: 15 * minute},
+			held: ours,
+			live: ipvsctl.Timeouts{TCP: minute},
+			set:  ipvsctl.Timeouts{TCP: 15 * minute},
 		},
 		"and another program changed it": {held: ours, live: ipvsctl.Timeouts{TCP: 3 * minute}},
 		"another one is desired instead": {
-			held: ours, desired: ipvsctl.Timeouts{UDP: minute}, live: ipvsctl.Timeouts{TCP: minute, UDP: 5 * minute},
-			set:  ipvsctl.Timeouts{TCP: 15 * minute, UDP: minute},
-			next: held{Earlier: ipvsctl.Timeouts{UDP: 5 * minute}, Set: ipvsctl.Timeouts{UDP: minute}},
+			held:    ours,
+			desired: ipvsctl.Timeouts{UDP: minute},
+			live:    ipvsctl.Timeouts{TCP: minute, UDP: 5 * minute},
+			set:     ipvsctl.Timeouts{TCP: 15 * minute, UDP: minute},
+			next:    held{Earlier: ipvsctl.Timeouts{UDP: 5 * minute}, Set: ipvsctl.Timeouts{UDP: minute}},
 		},
-	} {
+	}
+	for name, c := range tests {
 		if set, next := c.held.Plan(c.desired, c.live); set != c.set || next != c.next {
 			t.Errorf("%s: sets %v and holds %+v, want %v and %+v", name, set, next, c.set, c.next)
 		}
@@ -92,7 +109,8 @@ func TestTimeoutsAreRecordedBeforeTheyAreSet(t *testing.T) {
 	if _, err := ipvsctl.KeepTimeouts(t.Context(), k, held, ipvsctl.Timeouts{}, k.keep); err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"keep tcp 1m0s", "set tcp 15m0s", "keep "}; !slices.Equal(k.calls, want) {
+	want := []string{"keep tcp 1m0s", "set tcp 15m0s", "keep "}
+	if !slices.Equal(k.calls, want) {
 		t.Errorf("giving back did %q, want %q", k.calls, want)
 	}
 }

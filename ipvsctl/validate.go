@@ -117,8 +117,19 @@ func validateName(what, name string) error {
 
 // flagless is the set of kernel schedulers that take no flags.
 var flagless = map[string]bool{
-	"rr": true, "wrr": true, "lc": true, "wlc": true, "lblc": true, "lblcr": true, "dh": true,
-	"sed": true, "nq": true, "fo": true, "ovf": true, "twos": true, "none": true,
+	"rr":    true,
+	"wrr":   true,
+	"lc":    true,
+	"wlc":   true,
+	"lblc":  true,
+	"lblcr": true,
+	"dh":    true,
+	"sed":   true,
+	"nq":    true,
+	"fo":    true,
+	"ovf":   true,
+	"twos":  true,
+	"none":  true,
 }
 
 func (s *Service) validateFlags() error {

@@ -38,9 +38,12 @@ const connectionSync = "[connection_sync]\ninterface = \"" + Interface + "\"\nid
 
 func TestDownloadsOutliveDirectorsWithSync(t *testing.T) {
 	testenv.IPVS(t)
-	for forward, service := range map[string]string{
-		ForwardDR: "", ForwardNAT: "", ForwardTUN: "load = \"always\"\n",
-	} {
+	tests := map[string]string{
+		ForwardDR:  "",
+		ForwardNAT: "",
+		ForwardTUN: "load = \"always\"\n",
+	}
+	for forward, service := range tests {
 		t.Run(forward, func(t *testing.T) {
 			outlive(t, continuous(forward, service, connectionSync), func(p *pair, n *Node) {
 				p.learned(n, downloads*len(p.Spec.families()))

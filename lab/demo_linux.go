@@ -305,8 +305,10 @@ func (d *demo) scenes() ([]scene, error) {
 func (d *demo) processDies(pid int) scene {
 	return scene{
 		act: act{
-			phase: "process", title: "d1's director process is killed", spotless: true,
-			step: Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
+			phase:    "process",
+			title:    "d1's director process is killed",
+			spotless: true,
+			step:     Step{Do: "kill", Node: "d1", Process: string(supervisor.Director)},
 		},
 		name: "A process dies.",
 		opening: fmt.Sprintf("kill -9 %d ends d1's director process, which manages its addresses. "+
@@ -333,7 +335,10 @@ func (d *demo) masterCrashes() scene {
 	skew := masterDown - 3*interval
 	return scene{
 		act: act{
-			phase: "crash", title: "d1 crashes", step: Step{Do: "crash", Node: "d1"}, floor: masterDown,
+			phase: "crash",
+			title: "d1 crashes",
+			step:  Step{Do: "crash", Node: "d1"},
+			floor: masterDown,
 			floorReason: fmt.Sprintf("a backup waits 3 x %v and a skew of %v for the next advert",
 				interval, skew.Round(time.Millisecond)),
 		},

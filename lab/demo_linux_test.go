@@ -53,9 +53,10 @@ func TestDemonstrationOfAPair(t *testing.T) {
 			t.Errorf("the table of open connections lacks the row %q", row)
 		}
 	}
-	for _, want := range []string{
+	wanted := []string{
 		"<html", DefaultSpec(ForwardNone).title(), "Step: crash d1.", "of 5; 5 reset, 0 hanging", ">Passed</h1>",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q", want)
 		}
@@ -129,16 +130,49 @@ func TestDemoReportsUnexpectedLosses(t *testing.T) {
 		want   string
 		note   string
 	}{
-		{"well", act{spotless: true}, good, "", ""},
-		{"losses where none may be", act{title: "t", spotless: true}, lossy, "t: 10 requests were lost, expected none", ""},
-		{"an outage by the timers", act{floor: 302 * time.Millisecond}, short, "", ""},
-		{"an outage beyond", act{title: "t", floor: 302 * time.Millisecond}, long,
-			"t: the outage was 5s, expected 302ms from the timers", ""},
-		{"a broken download", act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Kept: 4}}, good,
-			"t: 4 of 5 downloads continued, expected all", ""},
-		{"nothing sent", act{title: "t"}, traffic.Report{Stream: "udp"}, "t: no request was sent", ""},
-		{"losses on a busy machine", act{title: "t", spotless: true}, busy, "",
-			"t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late"},
+		{
+			name:   "well",
+			act:    act{spotless: true},
+			report: good,
+			want:   "",
+		},
+		{
+			name:   "losses where none may be",
+			act:    act{title: "t", spotless: true},
+			report: lossy,
+			want:   "t: 10 requests were lost, expected none",
+		},
+		{
+			name:   "an outage by the timers",
+			act:    act{floor: 302 * time.Millisecond},
+			report: short,
+			want:   "",
+		},
+		{
+			name:   "an outage beyond",
+			act:    act{title: "t", floor: 302 * time.Millisecond},
+			report: long,
+			want:   "t: the outage was 5s, expected 302ms from the timers",
+		},
+		{
+			name:   "a broken download",
+			act:    act{title: "t", spotless: true, downloads: report.Lasting{Opened: 5, Kept: 4}},
+			report: good,
+			want:   "t: 4 of 5 downloads continued, expected all",
+		},
+		{
+			name:   "nothing sent",
+			act:    act{title: "t"},
+			report: traffic.Report{Stream: "udp"},
+			want:   "t: no request was sent",
+		},
+		{
+			name:   "losses on a busy machine",
+			act:    act{title: "t", spotless: true},
+			report: busy,
+			want:   "",
+			note:   "t: 10 requests were lost, expected none, but the machine was busy: the client itself was 200ms late",
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -158,13 +192,14 @@ func TestDemoReportsUnexpectedLosses(t *testing.T) {
 }
 
 func TestDemoReportsTheRateOfItsClient(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		sent, skipped uint64
 		want          string
 	}{
 		{5000, 0, "The client sent 1000 requests a second."},
 		{1000, 4000, "the client sent only 200 a second"},
-	} {
+	}
+	for _, c := range tests {
 		if got := pace(1000, c.sent, c.skipped); !strings.Contains(got, c.want) {
 			t.Errorf("sent %d, skipped %d: %q, want %q", c.sent, c.skipped, got, c.want)
 		}
@@ -173,7 +208,7 @@ func TestDemoReportsTheRateOfItsClient(t *testing.T) {
 
 func TestDemoChoosesARateThatTheMachineCanHold(t *testing.T) {
 	wanted := Requests{UDP: 1000, TCP: 20, Timeout: time.Second}
-	for _, c := range []struct {
+	tests := []struct {
 		achieved float64
 		udp, tcp int
 	}{
@@ -181,7 +216,8 @@ func TestDemoChoosesARateThatTheMachineCanHold(t *testing.T) {
 		{achieved: 900, udp: 200, tcp: 4},
 		{achieved: 128, udp: 20, tcp: 1},
 		{achieved: 0, udp: 10, tcp: 1},
-	} {
+	}
+	for _, c := range tests {
 		want := Requests{UDP: c.udp, TCP: c.tcp, Timeout: time.Second}
 		if got := wanted.sustainable(c.achieved); got != want {
 			t.Errorf("after a trial with %v requests a second: %+v, want %+v", c.achieved, got, want)
@@ -195,7 +231,7 @@ func TestCalmPeriodNeedsAnswersOfAllServersAndNoLoss(t *testing.T) {
 	byStranger := traffic.Tick{Sent: 1, Answered: map[string]int{"d1": 1}}
 	lost := traffic.Tick{Sent: 1}
 	inTurn := slices.Repeat([]traffic.Tick{byOne, byTwo}, 10)
-	for _, c := range []struct {
+	tests := []struct {
 		name  string
 		ticks []traffic.Tick
 		want  bool
@@ -205,7 +241,8 @@ func TestCalmPeriodNeedsAnswersOfAllServersAndNoLoss(t *testing.T) {
 		{"one server is silent", slices.Repeat([]traffic.Tick{byOne}, 30), false},
 		{"a loss starts it again", slices.Concat(inTurn, []traffic.Tick{lost}, inTurn[1:]), false},
 		{"so does another server", slices.Concat(inTurn, []traffic.Tick{byStranger}, inTurn[1:]), false},
-	} {
+	}
+	for _, c := range tests {
 		period := calmPeriod{servers: []string{"r1", "r2"}}
 		calm := false
 		for _, tick := range c.ticks {

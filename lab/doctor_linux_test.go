@@ -107,10 +107,12 @@ func TestDoctorUsesTheReportsOfTheOtherDirector(t *testing.T) {
 			return err
 		}
 		const reported = 5 * time.Second // within this time d2 would report an announcement that it received
-		if at := status.Routers[0].Addresses[0].Announced; !at.After(restarted) || status.At.Sub(at) < reported {
+		at := status.Routers[0].Addresses[0].Announced
+		if !at.After(restarted) || status.At.Sub(at) < reported {
 			return errors.New("d1 has not announced the address again, or only just now")
 		}
-		if d := cmp.Diff([]string{"config-differs", "announcements-unheard"}, p.examine(p.d1, "--no-probe")); d != "" {
+		d := cmp.Diff([]string{"config-differs", "announcements-unheard"}, p.examine(p.d1, "--no-probe"))
+		if d != "" {
 			return fmt.Errorf("findings (-want +got):\n%s", d)
 		}
 		return nil
@@ -125,14 +127,22 @@ func dropARP(name string) error {
 	}
 	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyNetdev, Name: muteTable})
 	chain := conn.AddChain(&nftables.Chain{
-		Table: table, Name: "ingress", Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookIngress,
-		Priority: nftables.ChainPriorityFilter, Device: name,
+		Table:    table,
+		Name:     "ingress",
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookIngress,
+		Priority: nftables.ChainPriorityFilter,
+		Device:   name,
 	})
-	conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: unix.NFT_REG_1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)},
-		&expr.Verdict{Kind: expr.VerdictDrop},
-	}})
+	conn.AddRule(&nftables.Rule{
+		Table: table,
+		Chain: chain,
+		Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyPROTOCOL, Register: unix.NFT_REG_1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP)},
+			&expr.Verdict{Kind: expr.VerdictDrop},
+		},
+	})
 	return conn.Flush()
 }
 

@@ -42,7 +42,8 @@ func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 
 func TestDownloadsNeedAStreamingService(t *testing.T) {
 	c := &Cluster{Spec: DefaultSpec(ForwardNone)}
-	if _, err := c.StartDownloads(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "stream = true") {
+	_, err := c.StartDownloads(t.Context(), 1)
+	if err == nil || !strings.Contains(err.Error(), "stream = true") {
 		t.Errorf("StartDownloads = %v, want it to ask for a streaming service", err)
 	}
 }

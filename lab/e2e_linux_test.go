@@ -246,10 +246,11 @@ func hostState(t *testing.T, n *Node) string {
 	for _, a := range addresses {
 		state += fmt.Sprintf("address %d %s\n", a.LinkIndex, a.IPNet)
 	}
-	for _, key := range []string{
+	keys := []string{
 		"conf/all/arp_ignore", "conf/all/arp_announce", "conf/eth0/arp_ignore", "conf/eth0/arp_announce",
 		"conf/all/accept_redirects", "conf/eth0/accept_redirects",
-	} {
+	}
+	for _, key := range keys {
 		state += fmt.Sprintf("%s = %s\n", key, readSysctl(t, n, "net/ipv4/"+key))
 	}
 	return state

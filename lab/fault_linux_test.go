@@ -95,9 +95,10 @@ func TestOutageLastsAsLongAsTheResponderIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	if err := client.Until(bound(t, patience), "udp", "refusals", func(tick traffic.Tick) bool {
+	err := client.Until(bound(t, patience), "udp", "refusals", func(tick traffic.Tick) bool {
 		return tick.Failed > 0 && tick.Good() == 0
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	restart := time.Now()

@@ -78,7 +78,8 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 		g.install(row.firewall)
 		g.must(g.reload(withoutSNAT))
 		if row.stopsTUN {
-			if err := g.reload(withSNAT); err == nil || !strings.Contains(err.Error(), `"tun": this change would stop`) {
+			err := g.reload(withSNAT)
+			if err == nil || !strings.Contains(err.Error(), `"tun": this change would stop`) {
 				t.Fatalf("the reload that stops a service: %v", err)
 			}
 		}
@@ -103,7 +104,8 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 		t.Errorf("the table of haldir is missing:\n%s", tables)
 	}
 	g.must(g.d1.StopDirector(bound(t, patience)))
-	if tables := g.ran(g.d1, "nft", "list tables"); strings.Contains(tables, notrack.TableName) {
+	tables := g.ran(g.d1, "nft", "list tables")
+	if strings.Contains(tables, notrack.TableName) {
 		t.Errorf("left after the stop:\n%s", tables)
 	}
 }
@@ -183,7 +185,8 @@ func (g guarded) namesNoFirewall() {
 	g.t.Helper()
 	g.await("the status not to name the firewall", func(ctx context.Context) error {
 		lines, err := g.complaints(ctx)
-		if all := strings.Join(lines, "\n"); strings.Contains(all, "the firewall drops") {
+		all := strings.Join(lines, "\n")
+		if strings.Contains(all, "the firewall drops") {
 			return errors.New(all)
 		}
 		return err

@@ -81,7 +81,8 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	p.running(p.d1)
 	status, err := p.d1.Status(ctx)
 	p.must(err)
-	if m := status.Maintenance; m == nil || m.By.User != "root" || m.Reason != "test" {
+	m := status.Maintenance
+	if m == nil || m.By.User != "root" || m.Reason != "test" {
 		t.Errorf("maintenance after a restart: %+v", m)
 	}
 	_, err = p.api(p.d1).Maintenance(ctx, api.MaintenanceRequest{})

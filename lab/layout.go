@@ -166,8 +166,11 @@ func (s Spec) layout() []place {
 	}
 	for i := range s.Lab.Directors {
 		places = append(places, place{
-			name: directorName(i), kind: KindDirector, number: hostDirector + i,
-			gateway: hostRouter, mac: mac(hostDirector + i),
+			name:    directorName(i),
+			kind:    KindDirector,
+			number:  hostDirector + i,
+			gateway: hostRouter,
+			mac:     mac(hostDirector + i),
 		})
 	}
 	gateway := hostRouter
@@ -176,8 +179,12 @@ func (s Spec) layout() []place {
 	}
 	for i := range s.Lab.RealServers {
 		places = append(places, place{
-			name: realName(i), kind: KindReal, number: hostReal + i,
-			gateway: gateway, mac: mac(hostReal + i), private: s.Lab.PrivateReal,
+			name:    realName(i),
+			kind:    KindReal,
+			number:  hostReal + i,
+			gateway: gateway,
+			mac:     mac(hostReal + i),
+			private: s.Lab.PrivateReal,
 		})
 	}
 	return places

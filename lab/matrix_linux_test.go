@@ -36,23 +36,62 @@ var faults = []fault{
 	{name: "interface", serves: "d2", cost: takeover},
 	{name: "node", serves: "d2", cost: shadow},
 
-	{name: "a planned stop", serves: "d2", cost: free,
-		begin: []Step{{Do: "stop", Node: "d1"}}, end: []Step{{Do: "start", Node: "d1"}}},
-	{name: "maintenance", serves: "d2", cost: free,
-		begin: []Step{{Do: "maintenance on", Node: "d1"}}, end: []Step{{Do: "maintenance off", Node: "d1"}}},
-	{name: "a crash", serves: "d2", cost: takeover,
-		begin: []Step{{Do: "crash", Node: "d1"}}, end: []Step{{Do: "reboot", Node: "d1"}}},
-	{name: "a dead cable", serves: "d2", cost: takeover,
-		begin: []Step{{Do: "silence", Node: "d1"}}, end: []Step{{Do: "restore", Node: "d1"}}},
-	{name: "suspended processes", serves: "d2", cost: shadow,
-		begin: everyProcess("pause"), end: everyProcess("resume")},
-	{name: "the crash of the backup", serves: "d1", cost: free,
-		begin: []Step{{Do: "crash", Node: "d2"}}, end: []Step{{Do: "reboot", Node: "d2"}}},
-	{name: "a partition", cost: shadow,
-		begin: []Step{{Do: "partition"}}, end: []Step{{Do: "heal"}}},
-	{name: "the crash of two", serves: "d3", cost: takeover, least: 3,
-		begin: []Step{{Do: "crash", Node: "d2"}, {Do: "crash", Node: "d1"}},
-		end:   []Step{{Do: "reboot", Node: "d2"}, {Do: "reboot", Node: "d1"}}},
+	{
+		name:   "a planned stop",
+		serves: "d2",
+		cost:   free,
+		begin:  []Step{{Do: "stop", Node: "d1"}},
+		end:    []Step{{Do: "start", Node: "d1"}},
+	},
+	{
+		name:   "maintenance",
+		serves: "d2",
+		cost:   free,
+		begin:  []Step{{Do: "maintenance on", Node: "d1"}},
+		end:    []Step{{Do: "maintenance off", Node: "d1"}},
+	},
+	{
+		name:   "a crash",
+		serves: "d2",
+		cost:   takeover,
+		begin:  []Step{{Do: "crash", Node: "d1"}},
+		end:    []Step{{Do: "reboot", Node: "d1"}},
+	},
+	{
+		name:   "a dead cable",
+		serves: "d2",
+		cost:   takeover,
+		begin:  []Step{{Do: "silence", Node: "d1"}},
+		end:    []Step{{Do: "restore", Node: "d1"}},
+	},
+	{
+		name:   "suspended processes",
+		serves: "d2",
+		cost:   shadow,
+		begin:  everyProcess("pause"),
+		end:    everyProcess("resume"),
+	},
+	{
+		name:   "the crash of the backup",
+		serves: "d1",
+		cost:   free,
+		begin:  []Step{{Do: "crash", Node: "d2"}},
+		end:    []Step{{Do: "reboot", Node: "d2"}},
+	},
+	{
+		name:  "a partition",
+		cost:  shadow,
+		begin: []Step{{Do: "partition"}},
+		end:   []Step{{Do: "heal"}},
+	},
+	{
+		name:   "the crash of two",
+		serves: "d3",
+		cost:   takeover,
+		least:  3,
+		begin:  []Step{{Do: "crash", Node: "d2"}, {Do: "crash", Node: "d1"}},
+		end:    []Step{{Do: "reboot", Node: "d2"}, {Do: "reboot", Node: "d1"}},
+	},
 }
 
 // everyProcess returns a step for each process of d1. It suspends the supervisor first and resumes it
@@ -111,7 +150,8 @@ func (p *pair) suffer(f fault) {
 		}
 		p.play(f.end...)
 	}
-	if after := p.state(p.d1, "master"); f.serves == "d1" && !after.Since.Equal(before.Since) {
+	after := p.state(p.d1, "master")
+	if f.serves == "d1" && !after.Since.Equal(before.Since) {
 		p.t.Errorf("%s: d1 is master since %v (%s), want since %v", f.name, after.Since, after.Reason, before.Since)
 	}
 	for _, n := range p.Nodes(KindDirector)[1:] {

@@ -236,7 +236,8 @@ func (p *pair) owners(overlap time.Duration, want ...string) {
 	p.t.Helper()
 	report := p.stopARP()
 	if n := len(report.Conflicts); n > 0 {
-		if both := report.Conflicts[n-1].At.Sub(report.Conflicts[0].At); overlap == 0 || both > overlap {
+		both := report.Conflicts[n-1].At.Sub(report.Conflicts[0].At)
+		if overlap == 0 || both > overlap {
 			p.t.Errorf("two hosts answered ARP for the address over %v, want %v at most: %v", both, overlap, report.Conflicts)
 		}
 	}

@@ -97,11 +97,12 @@ func TestOneKeyForThePair(t *testing.T) {
 
 	second := k.newKey(old)
 	third := k.newKey()
-	for _, step := range []struct{ what, keys, signs string }{
+	steps := []struct{ what, keys, signs string }{
 		{"a second key is added", old + second, old},
 		{"the first key is removed", second, second},
 		{"the key is replaced", third, third},
-	} {
+	}
+	for _, step := range steps {
 		k.phase(step.what)
 		k.undisturbed(func() {
 			for _, n := range []*Node{d1, d2} {
@@ -319,7 +320,8 @@ func (k *keyed) same(text string) {
 			}
 		}
 		for _, service := range slices.Concat(one.Services, two.Services) {
-			if o := service.Real[0].Overrides; len(o) != 1 || o[0].What != api.OverrideDrain || o[0].Reason != "disk" {
+			o := service.Real[0].Overrides
+			if len(o) != 1 || o[0].What != api.OverrideDrain || o[0].Reason != "disk" {
 				return fmt.Errorf("the orders for %s are %+v", service.Name, o)
 			}
 		}

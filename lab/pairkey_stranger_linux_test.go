@@ -149,10 +149,14 @@ func (s *stranger) pretend(from netip.Addr) {
 	s.t.Helper()
 	for _, n := range []*Node{s.d1, s.d2} {
 		datagrams, err := peer.Encode(peer.Message{
-			Node: n.Name, Run: "made up by " + from.String() + " for " + n.Name, Seq: 1 << 40,
-			Config: "another", Maintenance: true, Reason: "made up",
-			Routers: []peer.Router{{Name: routerName, State: "master", Priority: 254}},
-			Orders:  []peer.Order{{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), What: "disable"}},
+			Node:        n.Name,
+			Run:         "made up by " + from.String() + " for " + n.Name,
+			Seq:         1 << 40,
+			Config:      "another",
+			Maintenance: true,
+			Reason:      "made up",
+			Routers:     []peer.Router{{Name: routerName, State: "master", Priority: 254}},
+			Orders:      []peer.Order{{Service: "udp", Real: host(ipv4.segment, hostReal+1).String(), What: "disable"}},
 		})
 		s.must(err)
 		for _, d := range datagrams {
@@ -171,10 +175,11 @@ func (s *stranger) ask() {
 	s.must(err)
 	guessed.VerifyConnection = nil
 	for _, n := range []*Node{s.d1, s.d2} {
-		for how, secure := range map[string]func(net.Conn) net.Conn{
+		tests := map[string]func(net.Conn) net.Conn{
 			"without TLS":      func(c net.Conn) net.Conn { return c },
 			"with another key": func(c net.Conn) net.Conn { return tls.Client(c, guessed) },
-		} {
+		}
+		for how, secure := range tests {
 			client := api.NewPartner(n.Name, "mallory", func(ctx context.Context) (conn net.Conn, err error) {
 				err = s.ns.do(func() error {
 					conn, err = (&net.Dialer{}).DialContext(ctx, "tcp4", netip.AddrPortFrom(n.Address, peer.Port).String())

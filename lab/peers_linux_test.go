@@ -9,11 +9,12 @@ import (
 // TestDirectorsExchangeTheirState sends the messages between directors over a real link.
 func TestDirectorsExchangeTheirState(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
-	for _, c := range []struct {
+	tests := []struct {
 		of          *Node
 		node, state string
 		heard       int // announcements
-	}{{p.d1, "d2", "backup", 0}, {p.d2, "d1", "master", 0}, {p.d1, "d2", "backup", 1}} {
+	}{{p.d1, "d2", "backup", 0}, {p.d2, "d1", "master", 0}, {p.d1, "d2", "backup", 1}}
+	for _, c := range tests {
 		p.await(c.of.Name+" to hear "+c.node, func(ctx context.Context) error {
 			status, err := c.of.Status(ctx)
 			if err != nil {

@@ -80,10 +80,11 @@ node = "d1"
 		t.Fatal(err)
 	}
 	page := out.String()
-	for _, want := range []string{
+	wanted := []string{
 		"<!DOCTYPE html>", "Step: stop d1.", "Advert for lab: the master resigns.",
 		"192.0.2.100 is announced by ARP", "by d1 ", "192.0.2.100:8000",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
 		}

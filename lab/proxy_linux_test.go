@@ -29,7 +29,10 @@ type proxyProgram struct {
 }
 
 var proxyPrograms = []proxyProgram{
-	{name: "haproxy", flags: []string{"-db", "-f"}, config: `global
+	{
+		name:  "haproxy",
+		flags: []string{"-db", "-f"},
+		config: `global
   maxconn 200
   nbthread 1
 defaults
@@ -46,8 +49,12 @@ frontend closing
 ADVICE
 backend app
   server app 127.0.0.1:8080
-`},
-	{name: "nginx", flags: []string{"-e", "stderr", "-c"}, config: `daemon off;
+`,
+	},
+	{
+		name:  "nginx",
+		flags: []string{"-e", "stderr", "-c"},
+		config: `daemon off;
 master_process off;
 pid FOLDER/nginx.pid;
 events {}
@@ -67,7 +74,8 @@ ADVICE
     location / { proxy_pass http://127.0.0.1:8080; }
   }
 }
-`},
+`,
+	},
 }
 
 // advice returns the lines of the manual for the program, with 3 s in place of 10 s.
@@ -99,7 +107,9 @@ func newProxyPair(t *testing.T, proxy proxyProgram) *proxyPair {
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &proxyPair{
 		pair:    &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")},
-		program: proxy, proxies: make(map[*Node]*program), apps: make(map[*Node]*webApp),
+		program: proxy,
+		proxies: make(map[*Node]*program),
+		apps:    make(map[*Node]*webApp),
 	}
 	for _, n := range c.Nodes(KindDirector) {
 		p.apps[n] = startWebApp(t, n)

@@ -221,7 +221,8 @@ func (p *struck) await(what string, done func(context.Context) error) {
 			return
 		}
 		stalled := p.stalls.within(begun, time.Now())
-		if left = patience + stalled - time.Since(begun); left <= 0 {
+		left = patience + stalled - time.Since(begun)
+		if left <= 0 {
 			p.t.Fatalf("%v (the machine stalled for %v)", err, stalled)
 		}
 	}
@@ -238,7 +239,8 @@ func (p *struck) recovered() {
 			return errors.Join(err, before)
 		}
 		for _, n := range p.Nodes(KindDirector) {
-			if before = p.agrees(ctx, n, serving); before != nil {
+			before = p.agrees(ctx, n, serving)
+			if before != nil {
 				return before
 			}
 		}

@@ -47,7 +47,8 @@ func (p *pair) drill(args ...string) (output string) {
 // drillUnmeasured runs a drill without a probe.
 func (p *pair) drillUnmeasured(fault string) {
 	p.t.Helper()
-	if output := p.drill(fault, "--no-probe"); !strings.Contains(output, "Not measured: No probe took part.") {
+	output := p.drill(fault, "--no-probe")
+	if !strings.Contains(output, "Not measured: No probe took part.") {
 		p.t.Errorf("output of the drill %s: %q", fault, output)
 	}
 }
@@ -56,14 +57,15 @@ func (p *pair) drillUnmeasured(fault string) {
 // long before its end.
 func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		killed []string // an argument of each process
 	}{
 		{"the command", []string{"--yes"}},
 		{"the guard", []string{"internal-guard"}},
 		{"both", []string{"--yes", "internal-guard"}},
-	} {
+	}
+	for _, test := range tests {
 		p.readyForDrill()
 		ended := make(chan struct{})
 		ctx := bound(t, patience)
@@ -103,7 +105,8 @@ func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 		if len(test.killed) == 2 {
 			p.must(Await(ctx, "a problem with the remedy", func(ctx context.Context) error {
 				status, err := p.d1.Status(ctx)
-				if text := strings.Join(status.Problems, "\n"); err == nil && !strings.Contains(text, "haldir drill restore") {
+				text := strings.Join(status.Problems, "\n")
+				if err == nil && !strings.Contains(text, "haldir drill restore") {
 					err = errors.New(text)
 				}
 				return err

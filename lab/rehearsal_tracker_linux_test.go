@@ -23,7 +23,8 @@ func TestADrillInWhichATrackerFailsIsNotMeasured(t *testing.T) {
 		p.uplink(n, false)
 		got := <-said
 		p.uplink(n, true)
-		if text := strings.Join(strings.Fields(got), " "); !strings.Contains(text, "Not measured: ") || !strings.Contains(text, "tracker ") || !strings.Contains(text, " went down") {
+		text := strings.Join(strings.Fields(got), " ")
+		if !strings.Contains(text, "Not measured: ") || !strings.Contains(text, "tracker ") || !strings.Contains(text, " went down") {
 			t.Errorf("a tracker of %s failed, but the output of the drill is %q", n.Name, got)
 		}
 		p.state(p.d1, "master")
@@ -51,7 +52,8 @@ func TestADrillInWhichTheOtherNodeIsCutOffIsNotMeasured(t *testing.T) {
 		p.state(p.d2, "init")
 		p.must(p.d2.Restore())
 		got := <-said
-		if text := strings.Join(strings.Fields(got), " "); !strings.Contains(text, "Not measured: ") || !strings.Contains(text, "ink of lab went down on d2") {
+		text := strings.Join(strings.Fields(got), " ")
+		if !strings.Contains(text, "Not measured: ") || !strings.Contains(text, "ink of lab went down on d2") {
 			t.Errorf("d2 was cut off during the drill %s, whose output is %q", fault, got)
 		}
 		p.state(p.d1, "master")

@@ -122,7 +122,11 @@ func (r *recorder) step(s Step, timers, maxOutage time.Duration, maxLost uint64)
 	r.report.Fault.At = cmp.Or(r.report.Fault.At, now)
 	r.steps = append(r.steps, s)
 	r.report.Timeline = append(r.report.Timeline, report.Moment{
-		At: now, Node: cmp.Or(s.Node, "the lab"), Kind: report.Injected, Subject: name, Text: "Step: " + name + ".",
+		At:      now,
+		Node:    cmp.Or(s.Node, "the lab"),
+		Kind:    report.Injected,
+		Subject: name,
+		Text:    "Step: " + name + ".",
 	})
 	r.report.Announced.Outage = max(r.report.Announced.Outage, api.Of(timers))
 	r.report.Budget.MaxOutage = max(r.report.Budget.MaxOutage, api.Of(maxOutage))

@@ -113,13 +113,15 @@ func (p *pair) talks(count int) (all []talk) {
 		for range count {
 			var one talk
 			p.must(p.Node(Client).Do(func() (err error) {
-				if one.client, err = net.DialTimeout("tcp", netip.AddrPortFrom(vip, talkPort).String(), patience); err == nil {
+				one.client, err = net.DialTimeout("tcp", netip.AddrPortFrom(vip, talkPort).String(), patience)
+				if err == nil {
 					one.server, err = listener.Accept()
 				}
 				return err
 			}))
 			p.t.Cleanup(func() { _ = errors.Join(one.client.Close(), one.server.Close()) })
-			if from := one.server.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(); from != vip {
+			from := one.server.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+			if from != vip {
 				p.t.Fatalf("the server sees %s, want %s", from, vip)
 			}
 			all = append(all, one)

@@ -145,7 +145,8 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 		p.awaitSteady()
 		p.atVirtualMAC()
 		for n, since := range before {
-			if r := p.router(n, "to answer", func(api.RouterStatus) bool { return true }); !r.Since.Equal(since) {
+			r := p.router(n, "to answer", func(api.RouterStatus) bool { return true })
+			if !r.Since.Equal(since) {
 				t.Errorf("%s is %s since %v (%s), want no change since %v", n.Name, r.State, r.Since, r.Reason, since)
 			}
 		}

@@ -111,9 +111,14 @@ func DefaultSpec(forward string) Spec {
 	}
 	s := Spec{
 		Lab: Settings{
-			Directors: 2, RealServers: 2, Forward: forward,
-			Interval: 100 * time.Millisecond, Preempt: true,
-			CheckEvery: 500 * time.Millisecond, CheckFall: 2, CheckRise: 2,
+			Directors:   2,
+			RealServers: 2,
+			Forward:     forward,
+			Interval:    100 * time.Millisecond,
+			Preempt:     true,
+			CheckEvery:  500 * time.Millisecond,
+			CheckFall:   2,
+			CheckRise:   2,
 		},
 		Client: Requests{UDP: 1000, TCP: 20, Timeout: time.Second},
 		Services: []Service{

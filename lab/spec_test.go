@@ -117,7 +117,8 @@ func TestFileWithoutStepsIsRejected(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := LoadSpec(path); err == nil || !strings.Contains(err.Error(), "there is no [[step]]") {
+	_, err := LoadSpec(path)
+	if err == nil || !strings.Contains(err.Error(), "there is no [[step]]") {
 		t.Errorf("an empty file: %v", err)
 	}
 }
@@ -153,7 +154,8 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 				t.Errorf("vrrp = %+v", v)
 			}
 			outcomes, problems := simulate.Elections(cfg, nil, desired.Routers)
-			if o := outcomes[0]; len(problems) > 0 || o.Winner != "d1" || o.Nodes[0].Crash != spec.MasterDown() {
+			o := outcomes[0]
+			if len(problems) > 0 || o.Winner != "d1" || o.Nodes[0].Crash != spec.MasterDown() {
 				t.Errorf("%+v, %+v, want d1 to win and a crash of it to last %v", o, problems, spec.MasterDown())
 			}
 			if forward == ForwardNone {
@@ -182,7 +184,8 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 func TestExtraConfigurationIsAppended(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.Extra = "[api]\nsocket = \"/run/x.sock\""
-	if got := spec.Configuration(); !strings.HasSuffix(got, "\n\n[api]\nsocket = \"/run/x.sock\"\n") {
+	got := spec.Configuration()
+	if !strings.HasSuffix(got, "\n\n[api]\nsocket = \"/run/x.sock\"\n") {
 		t.Errorf("configuration ends in %q", got)
 	}
 }
@@ -201,7 +204,8 @@ func TestAddressesAndStationsAreDistinct(t *testing.T) {
 			}
 			seen[key] = p.name
 		}
-		if vips := spec.VIPs(); p.address(ipv4).Addr() == vips[0] || p.address(ipv6).Addr() == vips[1] {
+		vips := spec.VIPs()
+		if p.address(ipv4).Addr() == vips[0] || p.address(ipv6).Addr() == vips[1] {
 			t.Errorf("%s has the virtual address", p.name)
 		}
 	}

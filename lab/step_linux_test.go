@@ -32,7 +32,7 @@ func TestStepsOfTheExampleAreLegal(t *testing.T) {
 }
 
 func TestStepErrorsNameLegalValues(t *testing.T) {
-	for text, want := range map[string]string{
+	tests := map[string]string{
 		`do = "explode"`: `step 1 (explode): do = "explode": legal is close, crash, cut, failback, failover, heal,`,
 
 		`do = "stop"`:                                `node = "": legal is d1, d2`,
@@ -44,7 +44,8 @@ func TestStepErrorsNameLegalValues(t *testing.T) {
 		`do = "heal"` + "\n" + `process = "speaker"`: `process = "speaker": heal does not affect single processes`,
 		`do = "wait"` + "\n" + `for = "11m"`:         `for = 11m0s: legal is 0s to 10m0s`,
 		`do = "wait"` + "\n" + `until = "tomorrow"`:  `step.until: unknown key (legal: do, node, process, for)`,
-	} {
+	}
+	for text, want := range tests {
 		_, err := ParseSpec("[[step]]\n" + text)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want an error with %q", text, err, want)

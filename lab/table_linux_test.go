@@ -147,7 +147,8 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	// Wait until the director has read the table back. It would not report earlier changes as drift.
 	must(Await(ctx, "every service to be loaded", func(ctx context.Context) error {
 		s, err := d1.Status(ctx)
-		if text := strings.Join(s.Problems, "\n"); err == nil && strings.Contains(text, `service "odd"`) {
+		text := strings.Join(s.Problems, "\n")
+		if err == nil && strings.Contains(text, `service "odd"`) {
 			err = errors.New(text)
 		}
 		return errors.Join(err, d1.allLoaded(ctx))
@@ -164,12 +165,13 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	must(err)
 	foreign := "-A -t 203.0.113.1:80 -s rr"
 	vip := c.Spec.VIP().String()
-	for _, command := range []string{
+	commands := []string{
 		foreign,
 		fmt.Sprintf("-e -t %s:%d -r %s:%d -g -w 77", vip, oddPort, host(ipv4.segment, hostReal), oddPort),
 		fmt.Sprintf("-E -t %s:%d -s rr", vip, oddPort),
 		fmt.Sprintf("-D -t %s:%d", vip, ownPort),
-	} {
+	}
+	for _, command := range commands {
 		_, err := d1.ipvsadm(strings.Fields(command)...)
 		must(err)
 	}
@@ -227,7 +229,8 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 		must(Await(ctx, "the director to answer itself again", callOwn))
 	}
 	must(d1.StopDirector(ctx))
-	if timeouts, err = d1.ipvsadm("-L", "--timeout"); err != nil || strings.Contains(timeouts, ": 7200 ") {
+	timeouts, err = d1.ipvsadm("-L", "--timeout")
+	if err != nil || strings.Contains(timeouts, ": 7200 ") {
 		t.Errorf("after the stop the timeouts are %q, %v, want the original ones", timeouts, err)
 	}
 }
@@ -236,12 +239,13 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 // table again.
 func moduleStory(ctx context.Context, t *testing.T, d1 *Node) {
 	t.Helper()
-	if err := Await(ctx, "ip_vs to be unloaded", func(context.Context) error {
+	err := Await(ctx, "ip_vs to be unloaded", func(context.Context) error {
 		if _, err := d1.ipvsadm("-C"); err != nil {
 			return err
 		}
 		return unloadIPVS()
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := Await(ctx, "the table to be loaded again", func(ctx context.Context) error {

@@ -43,9 +43,11 @@ func (p *pair) traced() {
 		}
 		for i, f := range frames {
 			was := trace.Hop{
-				SourceMAC: f.SourceMAC, DestinationMAC: f.DestinationMAC,
-				Outer:  f.Outer,
-				Source: f.Source, Destination: f.Destination,
+				SourceMAC:      f.SourceMAC,
+				DestinationMAC: f.DestinationMAC,
+				Outer:          f.Outer,
+				Source:         f.Source,
+				Destination:    f.Destination,
 			}
 			if j.Hops[i].SourceMAC == "" {
 				was.SourceMAC = "" // the director does not know the router's MAC address if it never sends to it

@@ -68,7 +68,8 @@ user = "root"
 		}
 		var lines []string
 		for line := range strings.Lines(string(text)) {
-			if mine, ok := strings.CutPrefix(strings.TrimSpace(line), "d1 "); ok && !strings.HasPrefix(mine, "BACKUP ") {
+			mine, ok := strings.CutPrefix(strings.TrimSpace(line), "d1 ")
+			if ok && !strings.HasPrefix(mine, "BACKUP ") {
 				lines = append(lines, mine)
 			}
 		}

@@ -84,7 +84,8 @@ func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
 		if !status.Pair.Served {
 			t.Fatalf("open connections are answered, but the status is %q", status.Pair.Lines)
 		}
-		if n := strings.Count(strings.Join(status.Problems, "\n"), "ignore the answers"); n != len(yardModes) {
+		n := strings.Count(strings.Join(status.Problems, "\n"), "ignore the answers")
+		if n != len(yardModes) {
 			return fmt.Errorf("%d problems name both readings", n)
 		}
 		return nil
@@ -280,7 +281,8 @@ func throughProxy(to netip.AddrPort) netip.AddrPort {
 // dial connects from the client. It has its own thread, so that it does not delay other clients.
 func (y *yard) dial(protocol string, to netip.AddrPort, timeout time.Duration) (conn net.Conn, err error) {
 	osthread.Do(func() {
-		if err = netns.Set(y.Node(Client).ns.fd); err == nil {
+		err = netns.Set(y.Node(Client).ns.fd)
+		if err == nil {
 			conn, err = net.DialTimeout(protocol, to.String(), timeout)
 		}
 	})

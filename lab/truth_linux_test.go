@@ -58,18 +58,50 @@ const (
 )
 
 var mistakes = []mistake{
-	{"none", forwards, func(*site, bool) error { return nil }, "", allThrough},
-	{"no virtual address", []string{ForwardDR, ForwardTUN}, (*site).unprepare, "no real server of", noneThrough},
-	{"no route back", forwards, func(s *site, wrong bool) error {
-		return s.route(wrong, 0, "rs1", "rs2")
-	}, "", noneThrough},
-	{"one server without a route back", forwards, func(s *site, wrong bool) error {
-		return s.route(wrong, 0, "rs2")
-	}, "", someThrough},
-	{"a route back past the director", []string{ForwardNAT}, func(s *site, wrong bool) error {
-		return s.route(wrong, hostRouter, "rs1", "rs2")
-	}, "", noneThrough},
-	{"a firewall on the director", forwards, (*site).firewall, "the firewall drops requests", noneThrough},
+	{
+		name:     "none",
+		forwards: forwards,
+		set:      func(*site, bool) error { return nil },
+		answered: allThrough,
+	},
+	{
+		name:     "no virtual address",
+		forwards: []string{ForwardDR, ForwardTUN},
+		set:      (*site).unprepare,
+		found:    "no real server of",
+		answered: noneThrough,
+	},
+	{
+		name:     "no route back",
+		forwards: forwards,
+		set: func(s *site, wrong bool) error {
+			return s.route(wrong, 0, "rs1", "rs2")
+		},
+		answered: noneThrough,
+	},
+	{
+		name:     "one server without a route back",
+		forwards: forwards,
+		set: func(s *site, wrong bool) error {
+			return s.route(wrong, 0, "rs2")
+		},
+		answered: someThrough,
+	},
+	{
+		name:     "a route back past the director",
+		forwards: []string{ForwardNAT},
+		set: func(s *site, wrong bool) error {
+			return s.route(wrong, hostRouter, "rs1", "rs2")
+		},
+		answered: noneThrough,
+	},
+	{
+		name:     "a firewall on the director",
+		forwards: forwards,
+		set:      (*site).firewall,
+		found:    "the firewall drops requests",
+		answered: noneThrough,
+	},
 }
 
 // TestVerdictAgreesWithClients makes each mistake, and compares the verdict with what a real client gets: before the
@@ -187,7 +219,8 @@ func (s *site) expect(what string, right func(api.Status) error) {
 	s.await(what, func(ctx context.Context) error {
 		status, err := s.d1.Status(ctx)
 		if err == nil {
-			if err = right(status); err == nil {
+			err = right(status)
+			if err == nil {
 				s.t.Logf("%s: after %v: %s %s", what, time.Since(begin).Round(time.Second), status.Pair.Text, status.Pair.Evidence)
 				return nil
 			}
@@ -241,7 +274,8 @@ func (s *site) monitor(what string, got share) {
 		if exit, failed := errors.AsType[*exec.ExitError](err); failed {
 			code = exit.ExitCode()
 		}
-		if text := fmt.Sprint(code, " ", out); !strings.HasPrefix(text, want) || strings.Contains(out, "\nOK") {
+		text := fmt.Sprint(code, " ", out)
+		if !strings.HasPrefix(text, want) || strings.Contains(out, "\nOK") {
 			return fmt.Errorf("it ends with %s, want %q", text, want)
 		}
 		return nil
@@ -342,7 +376,8 @@ func ask(ctx context.Context, protocol string, to netip.AddrPort) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	if err = conn.SetDeadline(time.Now().Add(timeout)); err == nil && protocol == "udp" {
+	err = conn.SetDeadline(time.Now().Add(timeout))
+	if err == nil && protocol == "udp" {
 		_, err = conn.Write([]byte("haldir lab: who are you?"))
 	}
 	if err == nil {

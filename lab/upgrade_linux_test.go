@@ -30,7 +30,8 @@ func upgradeStory(ctx context.Context, t *testing.T, c *Cluster, table []string)
 	t.Log(out)
 	echo := []byte("still here")
 	_ = conn.SetDeadline(time.Now().Add(patience))
-	if _, err = conn.Write(echo); err == nil {
+	_, err = conn.Write(echo)
+	if err == nil {
 		_, err = io.ReadFull(conn, echo)
 	}
 	if err != nil {

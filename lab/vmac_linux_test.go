@@ -246,7 +246,8 @@ func TestVirtualMAC(t *testing.T) {
 			}
 		}
 		for _, f := range former {
-			if i := slices.IndexFunc(new, func(n vframe) bool { return n.announce && n.mac == f.mac }); f.at.After(new[i].at) {
+			i := slices.IndexFunc(new, func(n vframe) bool { return n.announce && n.mac == f.mac })
+			if f.at.After(new[i].at) {
 				late = max(late, f.at.Sub(new[i].at))
 			}
 			if f.itself {

@@ -79,7 +79,8 @@ func TestReplyWatchNamesTheSender(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := origins[Origin{Node: "d1", TTL: 64}]; len(origins) != 1 || uint64(n) < r.Answered {
+	n := origins[Origin{Node: "d1", TTL: 64}]
+	if len(origins) != 1 || uint64(n) < r.Answered {
 		t.Errorf("origins = %v, want the %d answers, and those to connections, from d1 with TTL 64", origins, r.Answered)
 	}
 }

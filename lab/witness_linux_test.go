@@ -17,24 +17,57 @@ func TestWitnessFindsLastingContradictions(t *testing.T) {
 	cutOff := api.PairStatus{State: "cut off", Text: "Cut off"}
 	good := []traffic.Tick{{Sent: 9, Answered: map[string]int{"d1": 9}}}
 	bad := []traffic.Tick{{Sent: 9}}
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		verdict api.PairStatus
 		ticks   []traffic.Tick
 		alone   bool
 		want    []string
 	}{
-		{"right", ok, good, false, nil},
-		{"served, but silent", ok, bad, false,
-			[]string{"the client gets no answer since 12:00:00, but the director reports: OK"}},
-		{"not served, but answered", down, good, false,
-			[]string{"the client gets all answers since 12:00:00, but the director reports: Nobody"}},
-		{"it cannot know", cutOff, good, false, nil},
-		{"without another node", ok, good, true,
-			[]string{"all other nodes are off since 12:00:00, but the director reports: OK"}},
-		{"only one master", two, good, false,
-			[]string{"only one director has the address since 12:00:00, but the director reports: Two masters"}},
-	} {
+		{
+			name:    "right",
+			verdict: ok,
+			ticks:   good,
+			alone:   false,
+			want:    nil,
+		},
+		{
+			name:    "served, but silent",
+			verdict: ok,
+			ticks:   bad,
+			alone:   false,
+			want:    []string{"the client gets no answer since 12:00:00, but the director reports: OK"},
+		},
+		{
+			name:    "not served, but answered",
+			verdict: down,
+			ticks:   good,
+			alone:   false,
+			want:    []string{"the client gets all answers since 12:00:00, but the director reports: Nobody"},
+		},
+		{
+			name:    "it cannot know",
+			verdict: cutOff,
+			ticks:   good,
+			alone:   false,
+			want:    nil,
+		},
+		{
+			name:    "without another node",
+			verdict: ok,
+			ticks:   good,
+			alone:   true,
+			want:    []string{"all other nodes are off since 12:00:00, but the director reports: OK"},
+		},
+		{
+			name:    "only one master",
+			verdict: two,
+			ticks:   good,
+			alone:   false,
+			want:    []string{"only one director has the address since 12:00:00, but the director reports: Two masters"},
+		},
+	}
+	for _, test := range tests {
 		w := witness{stalls: new(stalls)}
 		for s := range 9 {
 			w.see(start.Add(time.Duration(s)*time.Second), test.verdict, test.ticks, test.alone, 1)

@@ -63,34 +63,36 @@ func TestDesired(t *testing.T) {
 		want     State
 	}{
 		{
-			"dr", []Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11", "192.0.2.12")},
-			host("lo", "127.0.0.1", "eth0", "192.0.2.11"),
-			State{Sysctls: hidden("eth0", "web"), Addresses: []Address{address("lo", "192.0.2.100/32", "web")}},
+			name:     "dr",
+			services: []Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11", "192.0.2.12")},
+			host:     host("lo", "127.0.0.1", "eth0", "192.0.2.11"),
+			want:     State{Sysctls: hidden("eth0", "web"), Addresses: []Address{address("lo", "192.0.2.100/32", "web")}},
 		},
 		{
-			"two services at one address share its items",
-			[]Service{
+			name: "two services at one address share its items",
+			services: []Service{
 				service("web", "dr", "192.0.2.100:80", "192.0.2.11"),
 				service("tls", "dr", "192.0.2.100:443", "192.0.2.11"),
 				service("dns", "dr", "192.0.2.101:53", "192.0.2.12"), // not of this host
 			},
-			host("eth0", "192.0.2.11"),
-			State{Sysctls: hidden("eth0", "tls", "web"), Addresses: []Address{address("lo", "192.0.2.100/32", "tls", "web")}},
+			host: host("eth0", "192.0.2.11"),
+			want: State{Sysctls: hidden("eth0", "tls", "web"), Addresses: []Address{address("lo", "192.0.2.100/32", "tls", "web")}},
 		},
 		{
-			"tun hides the address too", []Service{service("web", "tun", "192.0.2.100:80", "198.51.100.11")},
-			host("eth0.100", "198.51.100.11"),
-			State{
+			name:     "tun hides the address too",
+			services: []Service{service("web", "tun", "192.0.2.100:80", "198.51.100.11")},
+			host:     host("eth0.100", "198.51.100.11"),
+			want: State{
 				Sysctls:   append(hidden("eth0.100", "web"), sysctl("tunl0/rp_filter", "2", "", "web")),
 				Tunnels:   []TunnelState{{"tunl0", 0, []string{"web"}}},
 				Addresses: []Address{address("tunl0", "192.0.2.100/32", "web")},
 			},
 		},
 		{
-			"gue and gre have devices of their own",
-			[]Service{tunnelled("web", "192.0.2.100:80", "gue", 6080), tunnelled("dns", "192.0.2.101:53", "gre", 0)},
-			host("eth0", "192.0.2.11"),
-			State{
+			name:     "gue and gre have devices of their own",
+			services: []Service{tunnelled("web", "192.0.2.100:80", "gue", 6080), tunnelled("dns", "192.0.2.101:53", "gre", 0)},
+			host:     host("eth0", "192.0.2.11"),
+			want: State{
 				Sysctls: append(hidden("eth0", "dns", "web"),
 					sysctl("gre0/rp_filter", "2", "", "dns"), sysctl("tunl0/rp_filter", "2", "", "web")),
 				Tunnels:   []TunnelState{{"gre0", 0, []string{"dns"}}, {"tunl0", 0, []string{"web"}}},
@@ -99,9 +101,10 @@ func TestDesired(t *testing.T) {
 			},
 		},
 		{
-			"nat needs no address", []Service{service("web", "nat", "192.0.2.100:80", "10.0.0.11")},
-			host("eth1", "10.0.0.11"),
-			State{
+			name:     "nat needs no address",
+			services: []Service{service("web", "nat", "192.0.2.100:80", "10.0.0.11")},
+			host:     host("eth1", "10.0.0.11"),
+			want: State{
 				Sysctls: []Sysctl{sysctl("all/accept_redirects", "0", "", "web"), sysctl("eth1/accept_redirects", "0", "", "web")},
 				Replies: []Reply{{
 					From: netip.MustParseAddr("10.0.0.11"),
@@ -115,26 +118,26 @@ func TestDesired(t *testing.T) {
 			},
 		},
 		{
-			"redirect needs neither address nor silence",
-			[]Service{
+			name: "redirect needs neither address nor silence",
+			services: []Service{
 				redirected("web", "192.0.2.100:80", "192.0.2.11", 8080),
 				redirected("tls", "192.0.2.100:443", "192.0.2.11", 0),
 			},
-			host("eth0", "192.0.2.11"),
-			State{Redirects: []Redirect{
+			host: host("eth0", "192.0.2.11"),
+			want: State{Redirects: []Redirect{
 				{netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: 80, To: 8080}, []string{"web"}},
 				{netif.Redirect{Protocol: "tcp", Address: netip.MustParseAddr("192.0.2.100"), Port: 443, To: 443}, []string{"tls"}},
 			}},
 		},
 		{
-			"every mode at once, by two interfaces",
-			[]Service{
+			name: "every mode at once, by two interfaces",
+			services: []Service{
 				service("dr", "dr", "192.0.2.100:80", "192.0.2.11"),
 				service("tun", "tun", "192.0.2.100:81", "10.0.0.11"),
 				service("nat", "nat", "192.0.2.101:80", "10.0.0.11"),
 			},
-			host("eth0", "192.0.2.11", "eth1", "10.0.0.11"),
-			State{
+			host: host("eth0", "192.0.2.11", "eth1", "10.0.0.11"),
+			want: State{
 				Sysctls: []Sysctl{
 					sysctl("all/accept_redirects", "0", "", "nat"),
 					sysctl("all/arp_announce", "2", "", "dr", "tun"),
@@ -160,10 +163,10 @@ func TestDesired(t *testing.T) {
 			},
 		},
 		{
-			"a server address on two interfaces: the virtual address is hidden on both",
-			[]Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11")},
-			host("eth0", "192.0.2.11", "eth1", "192.0.2.11"),
-			State{
+			name:     "a server address on two interfaces: the virtual address is hidden on both",
+			services: []Service{service("web", "dr", "192.0.2.100:80", "192.0.2.11")},
+			host:     host("eth0", "192.0.2.11", "eth1", "192.0.2.11"),
+			want: State{
 				Sysctls: append(hidden("eth0", "web"),
 					sysctl("eth1/arp_announce", "2", "", "web"), sysctl("eth1/arp_ignore", "1", "2", "web")),
 				Addresses: []Address{address("lo", "192.0.2.100/32", "web")},
@@ -176,7 +179,8 @@ func TestDesired(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d := cmp.Diff(tt.want, got, equateNetip, cmpopts.IgnoreFields(State{}, "Own", "Endpoints", "Silences")); d != "" {
+			d := cmp.Diff(tt.want, got, equateNetip, cmpopts.IgnoreFields(State{}, "Own", "Endpoints", "Silences"))
+			if d != "" {
 				t.Errorf("state (-want +got):\n%s", d)
 			}
 		})
@@ -223,12 +227,26 @@ func TestDesiredErrors(t *testing.T) {
 		want    string
 		is      error
 	}{
-		{"a host of no service", web, host("lo", "127.0.0.1", "eth0", "192.0.2.13", "eth1", "10.0.0.13", "eth0", "fe80::1"),
-			"no service lists an address of this host (it has 192.0.2.13 on eth0, 10.0.0.13 on eth1)", ErrNoService},
-		{"a host without a network", web, host("lo", "127.0.0.1"),
-			"no service lists an address of this host (it has no address but loopback and link-local ones)", ErrNoService},
-		{"a mode that it does not know", service("web", "gue", "192.0.2.100:80", "192.0.2.11"), host("eth0", "192.0.2.11"),
-			`service "web": a real server cannot be set up for forwarding by "gue"`, nil},
+		{
+			name:    "a host of no service",
+			service: web,
+			host:    host("lo", "127.0.0.1", "eth0", "192.0.2.13", "eth1", "10.0.0.13", "eth0", "fe80::1"),
+			want:    "no service lists an address of this host (it has 192.0.2.13 on eth0, 10.0.0.13 on eth1)",
+			is:      ErrNoService,
+		},
+		{
+			name:    "a host without a network",
+			service: web,
+			host:    host("lo", "127.0.0.1"),
+			want:    "no service lists an address of this host (it has no address but loopback and link-local ones)",
+			is:      ErrNoService,
+		},
+		{
+			name:    "a mode that it does not know",
+			service: service("web", "gue", "192.0.2.100:80", "192.0.2.11"),
+			host:    host("eth0", "192.0.2.11"),
+			want:    `service "web": a real server cannot be set up for forwarding by "gue"`,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -276,7 +294,7 @@ func TestNATOverIPv6DisablesICMPRedirects(t *testing.T) {
 
 func TestTunnelsOfEachFamily(t *testing.T) {
 	const vip4, vip6, own4, own6 = "192.0.2.100", "2001:db8::100", "192.0.2.11", "2001:db8::11"
-	for _, tt := range []struct {
+	tests := []struct {
 		kind, checksum, vip, own string
 		device                   string
 		mtu                      int
@@ -294,7 +312,8 @@ func TestTunnelsOfEachFamily(t *testing.T) {
 		{"gre", "full", vip4, own4, "gre0", 1472, "", 1432},
 		{"gre", "none", vip6, own6, "ip6gre0", 1456, "", 1396},
 		{"gre", "full", vip4, own6, "ip6gre0", 1452, "", 1412},
-	} {
+	}
+	for _, tt := range tests {
 		s := service("web", "tun", netip.AddrPortFrom(netip.MustParseAddr(tt.vip), 80).String(), tt.own)
 		s.Protocol = "tcp"
 		s.Tunnel = Tunnel{Type: tt.kind, Checksum: tt.checksum}
@@ -353,7 +372,8 @@ func TestSilencesOnlyForAddedIPv4VIPs(t *testing.T) {
 	host := host("eth0", "192.0.2.11", "eth0", "2001:db8::11")
 	got, err := Desired(c, host)
 	want := []Silence{{netif.Silence{Address: netip.MustParseAddr("192.0.2.100")}, []string{"also", "dr"}}}
-	if d := cmp.Diff(want, got.Silences, cmpopts.EquateComparable(netif.Silence{})); err != nil || d != "" {
+	d := cmp.Diff(want, got.Silences, cmpopts.EquateComparable(netif.Silence{}))
+	if err != nil || d != "" {
 		t.Errorf("%v (-want +got):\n%s", err, d)
 	}
 	c.Directs = true

@@ -20,9 +20,11 @@ func (s sysctls) ReadSysctl(path string) (string, error) { return s.values[path]
 // address to the loopback interface.
 func Example() {
 	cluster := realserver.Cluster{Services: []realserver.Service{{
-		Name: "web", Protocol: "tcp", Forward: "dr",
-		Listen: netip.MustParseAddrPort("192.0.2.100:80"),
-		Real:   []netip.AddrPort{netip.MustParseAddrPort("192.0.2.11:0"), netip.MustParseAddrPort("192.0.2.12:0")},
+		Name:     "web",
+		Protocol: "tcp",
+		Forward:  "dr",
+		Listen:   netip.MustParseAddrPort("192.0.2.100:80"),
+		Real:     []netip.AddrPort{netip.MustParseAddrPort("192.0.2.11:0"), netip.MustParseAddrPort("192.0.2.12:0")},
 	}}}
 	host := realserver.Host{Addresses: []realserver.HostAddress{
 		{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")},
@@ -34,10 +36,15 @@ func Example() {
 	}
 	fmt.Println("needs", state.Addresses[0])
 
-	runner := realserver.Runner{StateDir: "/run/example", Kernel: sysctls{realserver.HostKernel(), map[string]string{
-		"net/ipv4/conf/all/arp_ignore": "1", "net/ipv4/conf/all/arp_announce": "0",
-		"net/ipv4/conf/eth0/arp_ignore": "1", "net/ipv4/conf/eth0/arp_announce": "2",
-	}}}
+	runner := realserver.Runner{
+		StateDir: "/run/example",
+		Kernel: sysctls{realserver.HostKernel(), map[string]string{
+			"net/ipv4/conf/all/arp_ignore":    "1",
+			"net/ipv4/conf/all/arp_announce":  "0",
+			"net/ipv4/conf/eth0/arp_ignore":   "1",
+			"net/ipv4/conf/eth0/arp_announce": "2",
+		}},
+	}
 	findings, err := runner.Verify(context.Background(), realserver.State{Sysctls: state.Sysctls})
 	if err != nil {
 		fmt.Println(err)

@@ -65,7 +65,10 @@ func newFake(t *testing.T) *fake {
 	f := &fake{t: t, sysctls: map[string]string{"kernel/random/boot_id": "boot-1"}}
 	for _, name := range append([]string{"all", "eth0", "eth1", "lo"}, netif.TunnelDevices()...) {
 		for key, value := range map[string]string{
-			"arp_ignore": "0", "arp_announce": "0", "rp_filter": "1", "accept_redirects": "1",
+			"arp_ignore":       "0",
+			"arp_announce":     "0",
+			"rp_filter":        "1",
+			"accept_redirects": "1",
 		} {
 			f.sysctls["net/ipv4/conf/"+name+"/"+key] = value
 		}
@@ -92,7 +95,8 @@ func tunnelDown(name string) netif.Tunnel {
 func present(ifname, prefix string, proto uint8) netif.PresentAddress {
 	return netif.PresentAddress{
 		Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)},
-		Ours:    proto == netif.Protocol && Owns(ifname), Proto: proto,
+		Ours:    proto == netif.Protocol && Owns(ifname),
+		Proto:   proto,
 	}
 }
 
@@ -116,7 +120,8 @@ func (f *fake) survive(dieAt int, fn func()) (died bool) {
 	defer func() {
 		f.dieAt = 0
 		if p := recover(); p != nil {
-			if _, died = p.(killed); !died {
+			_, died = p.(killed)
+			if !died {
 				panic(p)
 			}
 		}

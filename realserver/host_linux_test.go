@@ -108,8 +108,10 @@ func TestKernelDRHidesVIPAndIsUndone(t *testing.T) {
 		service("web", "dr", "192.0.2.100:80", "192.0.2.11"),
 		service("tls", "dr", "192.0.2.100:443", "192.0.2.11"))
 	sysctls := setOdd(t, map[string]string{
-		"all/arp_ignore": "0", "all/arp_announce": "1",
-		"eth0/arp_ignore": "0", "eth0/arp_announce": "0",
+		"all/arp_ignore":    "0",
+		"all/arp_announce":  "1",
+		"eth0/arp_ignore":   "0",
+		"eth0/arp_announce": "0",
 	})
 	holdAsDirector(t, "192.0.2.200/24")
 	before := addresses(t)
@@ -195,7 +197,8 @@ func TestDirectorRoleDoesNotAffectRealServer(t *testing.T) {
 
 		director := netif.NewAddresses()
 		director.Interfaces = func(name string) bool { return name == "eth0" }
-		if result, err := director.Reconcile(t.Context(), nil); err != nil || len(result.Removed) != 1 {
+		result, err := director.Reconcile(t.Context(), nil)
+		if err != nil || len(result.Removed) != 1 {
 			t.Fatalf("losing the role: %+v, %v", result, err)
 		}
 		asker.rounds(20) // what was asked before has been answered
@@ -230,7 +233,8 @@ func holdAsDirector(t *testing.T, prefix string) {
 	director := netif.NewAddresses()
 	director.Interfaces = func(name string) bool { return name == "eth0" }
 	held := []netif.Address{{Interface: "eth0", Prefix: netip.MustParsePrefix(prefix)}}
-	if result, err := director.Reconcile(t.Context(), held); err != nil || len(result.Added) != 1 {
+	result, err := director.Reconcile(t.Context(), held)
+	if err != nil || len(result.Added) != 1 {
 		t.Fatalf("adding %s: %+v, %v", prefix, result, err)
 	}
 }
@@ -255,7 +259,8 @@ func TestKernelNAT(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"all", "eth0"} {
-		if got, err := netif.ReadSysctl("net/ipv4/conf/" + name + "/accept_redirects"); err != nil || got != "0" {
+		got, err := netif.ReadSysctl("net/ipv4/conf/" + name + "/accept_redirects")
+		if err != nil || got != "0" {
 			t.Errorf("%s/accept_redirects = %q, %v; want 0", name, got, err)
 		}
 	}
@@ -270,10 +275,11 @@ func TestKernelNAT(t *testing.T) {
 	if got := reply(); got.OK || got.Got != "none" {
 		t.Errorf("without a default route: %+v, want a fault, none", got)
 	}
-	for _, tt := range []struct {
+	tests := []struct {
 		gateway string
 		ok      bool
-	}{{"192.0.2.1", false}, {"192.0.2.100", true}} {
+	}{{"192.0.2.1", false}, {"192.0.2.100", true}}
+	for _, tt := range tests {
 		link, err := netlink.LinkByName("eth0")
 		if err != nil {
 			t.Fatal(err)

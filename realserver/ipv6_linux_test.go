@@ -32,7 +32,8 @@ func segment6(t *testing.T) *testenv.Netns {
 		link, err := netlink.LinkByName("eth0")
 		if err == nil {
 			err = netlink.AddrAdd(link, &netlink.Addr{
-				IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD,
+				IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(64, 128)},
+				Flags: unix.IFA_F_NODAD,
 			})
 		}
 		if err != nil {
@@ -117,7 +118,8 @@ func expectServed6(t *testing.T, far *testenv.Netns) {
 			State:        netlink.NUD_PERMANENT,
 			HardwareAddr: eth0.HardwareAddr,
 		}
-		if err = netlink.NeighSet(entry); err == nil {
+		err = netlink.NeighSet(entry)
+		if err == nil {
 			client, err = net.DialUDP("udp6", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip6, 80)))
 		}
 	})

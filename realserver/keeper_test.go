@@ -40,8 +40,13 @@ type kept struct {
 func keep(t *testing.T, prepare func(*kept), story func(*kept)) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &kept{
-			bench: newBench(t), t: t, stamp: "1", reloads: make(chan os.Signal), ended: make(chan error, 1),
-			config: cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.11")), host: host("eth0", "192.0.2.11"),
+			bench:   newBench(t),
+			t:       t,
+			stamp:   "1",
+			reloads: make(chan os.Signal),
+			ended:   make(chan error, 1),
+			config:  cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.11")),
+			host:    host("eth0", "192.0.2.11"),
 		}
 		k.config.Services[0].Protocol = "tcp"
 		k.keeper = &Keeper{
@@ -63,7 +68,9 @@ func keep(t *testing.T, prepare func(*kept), story func(*kept)) {
 				<-ctx.Done()
 				return nil
 			},
-			Ready: func() { k.ready = true }, Tell: func(s string) { k.summary = s }, Draining: func() { k.draining = true },
+			Ready:     func() { k.ready = true },
+			Tell:      func(s string) { k.summary = s },
+			Draining:  func() { k.draining = true },
 			Reloading: func() { k.ready = false },
 		}
 		before := k.String()
@@ -74,7 +81,8 @@ func keep(t *testing.T, prepare func(*kept), story func(*kept)) {
 		synctest.Wait()
 		story(k)
 		stop()
-		if err := <-k.ended; err == nil && !k.keeper.Leave && before != k.String() {
+		err := <-k.ended
+		if err == nil && !k.keeper.Leave && before != k.String() {
 			t.Errorf("at the end the host is\n%s\nwant\n%s", k.String(), before)
 		}
 	})
@@ -84,7 +92,8 @@ func asItIs(*kept) {}
 
 func TestKeeperNeedsRunnerAndLoad(t *testing.T) {
 	for _, k := range []*Keeper{{}, {Runner: &Runner{}}} {
-		if err := k.Run(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "without Runner or Load") {
+		err := k.Run(t.Context(), nil)
+		if err == nil || !strings.Contains(err.Error(), "without Runner or Load") {
 			t.Errorf("Run = %v, want an error about the missing field", err)
 		}
 	}
@@ -238,7 +247,8 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 		k.stamp = "4"
 		k.after(2 * time.Second)
 		k.expect("after no service names the host")
-		if r := k.written(); !strings.HasPrefix(r.Idle, ErrNoService.Error()) || k.summary != r.Idle {
+		r := k.written()
+		if !strings.HasPrefix(r.Idle, ErrNoService.Error()) || k.summary != r.Idle {
 			t.Errorf("idle: record %+v, summary %q", r, k.summary)
 		}
 	})

@@ -44,8 +44,10 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 		t.Fatal(err)
 	}
 	setOdd(t, map[string]string{
-		"all/arp_ignore": "0", "all/arp_announce": "1",
-		"eth0/arp_ignore": "0", "eth0/arp_announce": "0",
+		"all/arp_ignore":    "0",
+		"all/arp_announce":  "1",
+		"eth0/arp_ignore":   "0",
+		"eth0/arp_announce": "0",
 	})
 	before := m.host()
 	least := map[string]int{"apply": 25, "remove": 18}

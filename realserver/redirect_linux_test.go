@@ -104,7 +104,8 @@ func TestKernelRedirectServesWithoutVIP(t *testing.T) {
 	if err := r.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := new(netif.RealServer).ReadRedirects(t.Context()); got.Present || err != nil {
+	got, err := new(netif.RealServer).ReadRedirects(t.Context())
+	if got.Present || err != nil {
 		t.Errorf("after remove: %+v, %v", got, err)
 	}
 }
@@ -127,7 +128,8 @@ func TestKernelSwitchesBetweenRedirectAndVIP(t *testing.T) {
 			t.Fatal(err)
 		}
 		expectAllOK(t, r, state)
-		if got, err := ask(t, far, netip.AddrPortFrom(vip, 80).String()); got != "web" || err != nil {
+		got, err := ask(t, far, netip.AddrPortFrom(vip, 80).String())
+		if got != "web" || err != nil {
 			t.Errorf("with %+v it answers %q, %v", state, got, err)
 		}
 		asker.expectSilence("after a change")

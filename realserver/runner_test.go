@@ -24,14 +24,15 @@ func TestApplyAndRemoveInOrder(t *testing.T) {
 		apply, removal []string
 	}{
 		{
-			"dr", "dr",
-			[]string{
+			name:    "dr",
+			forward: "dr",
+			apply: []string{
 				conf + "all/arp_announce = 2", conf + "all/arp_ignore = 1",
 				conf + "eth0/arp_announce = 2", conf + "eth0/arp_ignore = 1",
 				"silences [about 192.0.2.100]",
 				"+ 192.0.2.100/32 on lo",
 			},
-			[]string{
+			removal: []string{
 				"- 192.0.2.100/32 on lo",
 				"silences []",
 				conf + "eth0/arp_ignore = 0", conf + "eth0/arp_announce = 1",
@@ -39,15 +40,16 @@ func TestApplyAndRemoveInOrder(t *testing.T) {
 			},
 		},
 		{
-			"tun", "tun",
-			[]string{
+			name:    "tun",
+			forward: "tun",
+			apply: []string{
 				"tunl0 MTU 1480", "tunl0 up",
 				conf + "all/arp_announce = 2", conf + "all/arp_ignore = 1",
 				conf + "eth0/arp_announce = 2", conf + "eth0/arp_ignore = 1", conf + "tunl0/rp_filter = 2",
 				"silences [about 192.0.2.100]", "clamps [192.0.2.100:80 to 1440]",
 				"+ 192.0.2.100/32 on tunl0",
 			},
-			[]string{
+			removal: []string{
 				"- 192.0.2.100/32 on tunl0",
 				"clamps []", "silences []",
 				"tunl0 down", "tunl0 MTU 1476",
@@ -56,14 +58,16 @@ func TestApplyAndRemoveInOrder(t *testing.T) {
 			},
 		},
 		{
-			"nat", "nat",
-			[]string{conf + "all/accept_redirects = 0", conf + "eth0/accept_redirects = 0"},
-			[]string{conf + "eth0/accept_redirects = 1", conf + "all/accept_redirects = 1"},
+			name:    "nat",
+			forward: "nat",
+			apply:   []string{conf + "all/accept_redirects = 0", conf + "eth0/accept_redirects = 0"},
+			removal: []string{conf + "eth0/accept_redirects = 1", conf + "all/accept_redirects = 1"},
 		},
 		{
-			"redirect", "redirect",
-			[]string{"redirects [tcp 192.0.2.100:80 to port 8080]"},
-			[]string{"redirects []"},
+			name:    "redirect",
+			forward: "redirect",
+			apply:   []string{"redirects [tcp 192.0.2.100:80 to port 8080]"},
+			removal: []string{"redirects []"},
 		},
 	}
 	for _, tt := range tests {
@@ -129,8 +133,11 @@ func TestApplyWorksWithoutARPRules(t *testing.T) {
 	}
 	findings, err := b.Verify(t.Context(), state)
 	want := Finding{
-		Item: "ARP silence about 192.0.2.100", Want: "in force", Got: "not possible with this kernel",
-		OK: true, Services: []string{"web"},
+		Item:     "ARP silence about 192.0.2.100",
+		Want:     "in force",
+		Got:      "not possible with this kernel",
+		OK:       true,
+		Services: []string{"web"},
 	}
 	if err != nil || !slices.ContainsFunc(findings, func(f Finding) bool { return cmp.Equal(f, want) }) {
 		t.Errorf("findings %+v (%v), want among them %+v", findings, err, want)
@@ -158,15 +165,24 @@ func TestForeignAddressStopsApplyBeforeAnyChange(t *testing.T) {
 		has  netif.PresentAddress
 		want string
 	}{
-		{"by hand on lo", present("lo", "192.0.2.100/32", 0),
-			"setting up the real server: another program has already added 192.0.2.100 to lo, as 192.0.2.100/32; " +
-				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/32 dev lo)"},
-		{"with the network's mask on lo", present("lo", "192.0.2.100/24", 0),
-			"setting up the real server: another program has already added 192.0.2.100 to lo, as 192.0.2.100/24; " +
-				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev lo)"},
-		{"on the interface", present("eth0", "192.0.2.100/24", 0),
-			"setting up the real server: another program has already added 192.0.2.100 to eth0, as 192.0.2.100/24; " +
-				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev eth0)"},
+		{
+			name: "by hand on lo",
+			has:  present("lo", "192.0.2.100/32", 0),
+			want: "setting up the real server: another program has already added 192.0.2.100 to lo, as 192.0.2.100/32; " +
+				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/32 dev lo)",
+		},
+		{
+			name: "with the network's mask on lo",
+			has:  present("lo", "192.0.2.100/24", 0),
+			want: "setting up the real server: another program has already added 192.0.2.100 to lo, as 192.0.2.100/24; " +
+				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev lo)",
+		},
+		{
+			name: "on the interface",
+			has:  present("eth0", "192.0.2.100/24", 0),
+			want: "setting up the real server: another program has already added 192.0.2.100 to eth0, as 192.0.2.100/24; " +
+				"nothing was changed (remedy: find that program and stop it, then: ip address del 192.0.2.100/24 dev eth0)",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -214,14 +230,31 @@ func TestFailedFirstApplyIsUndone(t *testing.T) {
 		spoil func(b bench)
 		want  string
 	}{
-		{"/proc/sys is read-only", func(b bench) { b.readOnly = true }, "read-only file system"},
-		{"no ipip in the kernel", func(b bench) { b.noIPIP = true }, "remedy: load the kernel module ipip"},
-		{"an address is refused", func(b bench) { b.addError = syscall.EPERM },
-			"adding address 192.0.2.100/32 on lo: operation not permitted"},
-		{"the interface has vanished", func(b bench) { b.vanish("eth0") },
-			"reading sysctl net/ipv4/conf/eth0/accept_redirects: file does not exist"},
-		{"lo is down", func(b bench) { b.links["lo"] = netif.Tunnel{Name: "lo", Exists: true} },
-			"interface lo is down instead of up (remedy: ip link set lo up)"},
+		{
+			name:  "/proc/sys is read-only",
+			spoil: func(b bench) { b.readOnly = true },
+			want:  "read-only file system",
+		},
+		{
+			name:  "no ipip in the kernel",
+			spoil: func(b bench) { b.noIPIP = true },
+			want:  "remedy: load the kernel module ipip",
+		},
+		{
+			name:  "an address is refused",
+			spoil: func(b bench) { b.addError = syscall.EPERM },
+			want:  "adding address 192.0.2.100/32 on lo: operation not permitted",
+		},
+		{
+			name:  "the interface has vanished",
+			spoil: func(b bench) { b.vanish("eth0") },
+			want:  "reading sysctl net/ipv4/conf/eth0/accept_redirects: file does not exist",
+		},
+		{
+			name:  "lo is down",
+			spoil: func(b bench) { b.links["lo"] = netif.Tunnel{Name: "lo", Exists: true} },
+			want:  "interface lo is down instead of up (remedy: ip link set lo up)",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -405,11 +438,12 @@ func TestDamagedRecordIsSetAside(t *testing.T) {
 	text := func(text string) func(string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
-	for name, damage := range map[string]func(path string) error{
+	tests := map[string]func(path string) error{
 		"torn":               text(`{"version":2,"bo`),
 		"of another version": text(`{"version":9}`),
 		"a folder":           func(path string) error { return os.Mkdir(path, 0o700) },
-	} {
+	}
+	for name, damage := range tests {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			spoil := func() {
@@ -428,7 +462,8 @@ func TestDamagedRecordIsSetAside(t *testing.T) {
 				t.Errorf("lost: %q, want that the record is kept as %s", b.Lost, kept)
 			}
 			spoil()
-			if err := b.Remove(t.Context()); err == nil || !strings.Contains(err.Error(), "kept as "+kept) {
+			err := b.Remove(t.Context())
+			if err == nil || !strings.Contains(err.Error(), "kept as "+kept) {
 				t.Errorf("Remove = %v, want the new name of the damaged file", err)
 			}
 			if there, err := b.Applied(t.Context()); there || err != nil {

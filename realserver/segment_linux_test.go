@@ -32,7 +32,8 @@ func segment(t *testing.T) *testenv.Netns {
 	t.Helper()
 	far := testenv.NewNetns(t)
 	// The kernel would add link-local addresses at an unpredictable time.
-	if err := netif.WriteSysctl("net/ipv6/conf/default/disable_ipv6", "1"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := netif.WriteSysctl("net/ipv6/conf/default/disable_ipv6", "1")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
 	pair := &netlink.Veth{
@@ -142,8 +143,11 @@ func parseARP(frame []byte) (arpFrame, bool) {
 	if len(frame) < 42 {
 		return arpFrame{}, false
 	}
-	return arpFrame{reply: binary.BigEndian.Uint16(frame[20:]) == 2,
-		sender: netip.AddrFrom4([4]byte(frame[28:32])), target: netip.AddrFrom4([4]byte(frame[38:42]))}, true
+	return arpFrame{
+		reply:  binary.BigEndian.Uint16(frame[20:]) == 2,
+		sender: netip.AddrFrom4([4]byte(frame[28:32])),
+		target: netip.AddrFrom4([4]byte(frame[38:42])),
+	}, true
 }
 
 func (a *asker) listen() {

@@ -50,7 +50,7 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 	gue := func(inside byte) []byte { return []byte{0x30, 0x39, 0x17, 0xc0, 0, 0, 0, 0, 0, inside, 0, 0} }
 	gre4 := []byte{0, 0, 0x08, 0}
 	gre6 := []byte{0, 0, 0x86, 0xdd}
-	for i, tt := range []struct {
+	tests := []struct {
 		kind, listen string
 		over6        bool
 		device       string
@@ -68,7 +68,8 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 		{"gre", "[2001:db8::100]:80", true, "ip6gre0", "ip6:47", gre6},
 		{"ipip", "192.0.2.100:80", true, "ip6tnl0", "ip6:4", nil},
 		{"gre", "192.0.2.100:80", true, "ip6gre0", "ip6:47", gre4},
-	} {
+	}
+	for i, tt := range tests {
 		t.Run(tt.kind+" of "+tt.listen+" by "+tt.protocol, func(t *testing.T) {
 			if i > 0 {
 				testenv.Long(t)
@@ -81,8 +82,12 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 			r, state := onHost(t, wanted)
 			loadTunnel(t, tt.device)
 			sysctls := setOdd(t, map[string]string{
-				"all/arp_ignore": "0", "all/arp_announce": "1", "eth0/arp_ignore": "0", "eth0/arp_announce": "0",
-				"all/rp_filter": "1", tt.device + "/rp_filter": "1",
+				"all/arp_ignore":         "0",
+				"all/arp_announce":       "1",
+				"eth0/arp_ignore":        "0",
+				"eth0/arp_announce":      "0",
+				"all/rp_filter":          "1",
+				tt.device + "/rp_filter": "1",
 			})
 			held := addresses(t)
 			tunnel := readTunnel(t, tt.device)
@@ -113,7 +118,8 @@ func TestKernelTUNHidesVIPAndIsUndone(t *testing.T) {
 			if got := readTunnel(t, tt.device); got != tunnel {
 				t.Errorf("%s after remove = %+v, want %+v", tt.device, got, tunnel)
 			}
-			if ports, err := new(netif.RealServer).GUEPorts(t.Context()); err != nil || len(ports) != 0 {
+			ports, err := new(netif.RealServer).GUEPorts(t.Context())
+			if err != nil || len(ports) != 0 {
 				t.Errorf("after remove GUE is received at %v, %v", ports, err)
 			}
 		})
@@ -173,7 +179,8 @@ func expectTunnelled(t *testing.T, far *testenv.Netns, vip netip.Addr, protocol 
 	}
 	far.Do(t, func() {
 		var raw net.Conn
-		if raw, err = net.Dial(protocol, server.String()); err == nil {
+		raw, err = net.Dial(protocol, server.String())
+		if err == nil {
 			_, err = raw.Write(outer)
 			_ = raw.Close()
 		}

@@ -45,18 +45,33 @@ func TestVerifyReadsEveryItem(t *testing.T) {
 		{Item: conf + "tunl0/rp_filter", Want: "2", Got: "2", OK: true, Services: []string{"tun"}},
 		{Item: "ARP silence about 192.0.2.100", Want: "in force", Got: "in force", OK: true, Services: []string{"dr"}},
 		{Item: "ARP silence about 192.0.2.101", Want: "in force", Got: "in force", OK: true, Services: []string{"tun"}},
-		{Item: "redirect tcp 192.0.2.102:80 to port 8080", Want: "in force", Got: "in force",
-			OK: true, Services: []string{"redirect"}},
-		{Item: "clamp of TCP segments for 192.0.2.101:80 to 1440", Want: "in force", Got: "in force",
-			OK: true, Services: []string{"tun"}},
+		{
+			Item:     "redirect tcp 192.0.2.102:80 to port 8080",
+			Want:     "in force",
+			Got:      "in force",
+			OK:       true,
+			Services: []string{"redirect"},
+		},
+		{
+			Item:     "clamp of TCP segments for 192.0.2.101:80 to 1440",
+			Want:     "in force",
+			Got:      "in force",
+			OK:       true,
+			Services: []string{"tun"},
+		},
 		{Item: "interface lo", Want: "up", Got: "up", OK: true, Services: []string{"dr"}},
 		{Item: "interface tunl0", Want: "up", Got: "up", OK: true, Services: []string{"tun"}},
 		{Item: "MTU of interface tunl0", Want: "1480", Got: "1480", OK: true, Services: []string{"tun"}},
 		{Item: "address 192.0.2.100/32 on lo", Want: byUs, Got: byUs, OK: true, Services: []string{"dr"}},
 		{Item: "address 192.0.2.101/32 on tunl0", Want: byUs, Got: byUs, OK: true, Services: []string{"tun"}},
 		{Item: "holders of 192.0.2.11 on eth0", Want: "this host alone", Got: "this host alone", OK: true},
-		{Item: "way of replies from 192.0.2.11 to clients", Want: "via 10.0.0.1 or 192.0.2.100 or 192.0.2.101",
-			Got: "via 192.0.2.100 on eth0", OK: true, Services: []string{"nat"}},
+		{
+			Item:     "way of replies from 192.0.2.11 to clients",
+			Want:     "via 10.0.0.1 or 192.0.2.100 or 192.0.2.101",
+			Got:      "via 192.0.2.100 on eth0",
+			OK:       true,
+			Services: []string{"nat"},
+		},
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("findings (-want +got):\n%s", d)
@@ -81,62 +96,174 @@ func TestVerifyReportsFaultWithRemedy(t *testing.T) {
 		spoil func(b bench)
 		want  Finding
 	}{
-		{"a sysctl", func(b bench) { b.sysctls["net/ipv4/conf/all/arp_ignore"] = "3" },
-			Finding{Item: "sysctl net/ipv4/conf/all/arp_ignore", Want: "1 or 2", Got: "3",
-				Remedy: repair, Services: []string{"dr", "tun"}}},
-		{"a sysctl that is gone", func(b bench) { delete(b.sysctls, "net/ipv4/conf/tunl0/rp_filter") },
-			Finding{Item: "sysctl net/ipv4/conf/tunl0/rp_filter", Want: "2", Got: "absent",
-				Remedy: repair, Services: []string{"tun"}}},
-		{"an interface that is down", func(b bench) { b.links["lo"] = netif.Tunnel{Name: "lo", Exists: true} },
-			Finding{Item: "interface lo", Want: "up", Got: "down", Remedy: "ip link set lo up", Services: []string{"dr"}}},
-		{"an interface that is gone", func(b bench) { b.links["tunl0"] = netif.Tunnel{Name: "tunl0"} },
-			Finding{Item: "interface tunl0", Want: "up", Got: "absent", Remedy: repair, Services: []string{"tun"}}},
-		{"an address that is gone", func(b bench) { b.addresses = b.addresses[:2] },
-			Finding{Item: "address 192.0.2.100/32 on lo", Want: byUs, Got: "absent", Remedy: repair, Services: []string{"dr"}}},
-		{"an address of another program", func(b bench) { b.addresses[2].Ours = false },
-			Finding{Item: "address 192.0.2.100/32 on lo", Want: byUs, Got: byOthers, Services: []string{"dr"},
-				Remedy: "stop the program that added it, then: ip address del 192.0.2.100/32 dev lo and haldir realserver apply"}},
-		{"a VIP that is not wanted", func(b bench) {
-			b.addresses = append(b.addresses, present("lo", "192.0.2.150/32", netif.Protocol))
-		}, Finding{Item: "address 192.0.2.150/32 on lo", Want: "absent", Got: byUs, Remedy: repair}},
-		{"a VIP on the interface", func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", 0)) },
-			Finding{Item: "address 192.0.2.100/24 on eth0", Want: "absent", Got: byOthers,
-				Remedy: "this host answers ARP for the VIP instead of the director; stop the program that added it, then: ip address del 192.0.2.100/24 dev eth0"}},
-		{"a VIP of a director that this host is not",
-			func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", netif.Protocol)) },
-			Finding{Item: "address 192.0.2.100/24 on eth0", Want: "absent", Got: byUs,
-				Remedy: "this host answers ARP for an address that a director did not remove: run haldir cleanup"}},
-		{"a redirect that is gone", func(b bench) { b.redirects = nil },
-			Finding{Item: "redirect tcp 192.0.2.102:80 to port 8080", Want: "in force", Got: "absent",
-				Remedy: repair, Services: []string{"redirect"}}},
-		{"a redirect that is not wanted", func(b bench) {
-			unwanted := netif.Redirect{Protocol: "udp", Address: netip.MustParseAddr("192.0.2.102"), Port: 1, To: 2}
-			b.redirects = append(b.redirects, unwanted)
-		}, Finding{Item: "redirect udp 192.0.2.102:1 to port 2", Want: "absent", Got: "in force", Remedy: repair}},
-		{"a silence that is gone", func(b bench) { b.silences = b.silences[1:] },
-			Finding{Item: "ARP silence about 192.0.2.100", Want: "in force", Got: "absent",
-				Remedy: repair, Services: []string{"dr"}}},
-		{"a clamp that is gone", func(b bench) { b.clamps = nil },
-			Finding{Item: "clamp of TCP segments for 192.0.2.101:80 to 1440", Want: "in force", Got: "absent",
-				Remedy: repair, Services: []string{"tun"}}},
-		{"another machine with the same address", func(b bench) {
-			b.claimants = map[netip.Addr][]string{serverIP: {"02:00:00:00:00:07"}}
-		}, Finding{Item: "holders of 192.0.2.11 on eth0", Want: "this host alone", Got: "this host and 02:00:00:00:00:07",
-			Remedy: "give the host with that MAC a different address: the director sends to the one that answers first"}},
-		{"something else beside the redirects", func(b bench) { b.strange = 2 },
-			Finding{Item: "nftables table inet haldir_realserver", Want: "only redirects", Got: "2 other objects in it",
-				Remedy: repair}},
-		{"no default route", func(b bench) { b.routes = nil },
-			Finding{Item: replies, Want: via, Got: "none", Remedy: redirect, Services: []string{"nat"}}},
-		{"a default route past the director", func(b bench) {
-			b.routes = []netif.Route{route("192.0.2.1", "eth0", 0), route("192.0.2.100", "eth0", 100)}
-		}, Finding{Item: replies, Want: via, Got: "via 192.0.2.1 on eth0", Remedy: redirect, Services: []string{"nat"}}},
-		{"one of two next hops past the director", func(b bench) {
-			b.routes = []netif.Route{route("192.0.2.100", "eth0", 0), route("192.0.2.1", "eth1", 0)}
-		}, Finding{Item: replies, Want: via, Got: "via 192.0.2.100 on eth0 and via 192.0.2.1 on eth1",
-			Remedy: redirect, Services: []string{"nat"}}},
-		{"a default route without a next hop", func(b bench) { b.routes = []netif.Route{route("", "ppp0", 0)} },
-			Finding{Item: replies, Want: via, Got: "on link ppp0", Remedy: redirect, Services: []string{"nat"}}},
+		{
+			name:  "a sysctl",
+			spoil: func(b bench) { b.sysctls["net/ipv4/conf/all/arp_ignore"] = "3" },
+			want: Finding{
+				Item:     "sysctl net/ipv4/conf/all/arp_ignore",
+				Want:     "1 or 2",
+				Got:      "3",
+				Remedy:   repair,
+				Services: []string{"dr", "tun"},
+			},
+		},
+		{
+			name:  "a sysctl that is gone",
+			spoil: func(b bench) { delete(b.sysctls, "net/ipv4/conf/tunl0/rp_filter") },
+			want: Finding{
+				Item:     "sysctl net/ipv4/conf/tunl0/rp_filter",
+				Want:     "2",
+				Got:      "absent",
+				Remedy:   repair,
+				Services: []string{"tun"},
+			},
+		},
+		{
+			name:  "an interface that is down",
+			spoil: func(b bench) { b.links["lo"] = netif.Tunnel{Name: "lo", Exists: true} },
+			want:  Finding{Item: "interface lo", Want: "up", Got: "down", Remedy: "ip link set lo up", Services: []string{"dr"}},
+		},
+		{
+			name:  "an interface that is gone",
+			spoil: func(b bench) { b.links["tunl0"] = netif.Tunnel{Name: "tunl0"} },
+			want:  Finding{Item: "interface tunl0", Want: "up", Got: "absent", Remedy: repair, Services: []string{"tun"}},
+		},
+		{
+			name:  "an address that is gone",
+			spoil: func(b bench) { b.addresses = b.addresses[:2] },
+			want:  Finding{Item: "address 192.0.2.100/32 on lo", Want: byUs, Got: "absent", Remedy: repair, Services: []string{"dr"}},
+		},
+		{
+			name:  "an address of another program",
+			spoil: func(b bench) { b.addresses[2].Ours = false },
+			want: Finding{
+				Item:     "address 192.0.2.100/32 on lo",
+				Want:     byUs,
+				Got:      byOthers,
+				Services: []string{"dr"},
+				Remedy:   "stop the program that added it, then: ip address del 192.0.2.100/32 dev lo and haldir realserver apply",
+			},
+		},
+		{
+			name: "a VIP that is not wanted",
+			spoil: func(b bench) {
+				b.addresses = append(b.addresses, present("lo", "192.0.2.150/32", netif.Protocol))
+			},
+			want: Finding{Item: "address 192.0.2.150/32 on lo", Want: "absent", Got: byUs, Remedy: repair},
+		},
+		{
+			name:  "a VIP on the interface",
+			spoil: func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", 0)) },
+			want: Finding{
+				Item:   "address 192.0.2.100/24 on eth0",
+				Want:   "absent",
+				Got:    byOthers,
+				Remedy: "this host answers ARP for the VIP instead of the director; stop the program that added it, then: ip address del 192.0.2.100/24 dev eth0",
+			},
+		},
+		{
+			name:  "a VIP of a director that this host is not",
+			spoil: func(b bench) { b.addresses = append(b.addresses, present("eth0", "192.0.2.100/24", netif.Protocol)) },
+			want: Finding{
+				Item:   "address 192.0.2.100/24 on eth0",
+				Want:   "absent",
+				Got:    byUs,
+				Remedy: "this host answers ARP for an address that a director did not remove: run haldir cleanup",
+			},
+		},
+		{
+			name:  "a redirect that is gone",
+			spoil: func(b bench) { b.redirects = nil },
+			want: Finding{
+				Item:     "redirect tcp 192.0.2.102:80 to port 8080",
+				Want:     "in force",
+				Got:      "absent",
+				Remedy:   repair,
+				Services: []string{"redirect"},
+			},
+		},
+		{
+			name: "a redirect that is not wanted",
+			spoil: func(b bench) {
+				unwanted := netif.Redirect{Protocol: "udp", Address: netip.MustParseAddr("192.0.2.102"), Port: 1, To: 2}
+				b.redirects = append(b.redirects, unwanted)
+			},
+			want: Finding{Item: "redirect udp 192.0.2.102:1 to port 2", Want: "absent", Got: "in force", Remedy: repair},
+		},
+		{
+			name:  "a silence that is gone",
+			spoil: func(b bench) { b.silences = b.silences[1:] },
+			want: Finding{
+				Item:     "ARP silence about 192.0.2.100",
+				Want:     "in force",
+				Got:      "absent",
+				Remedy:   repair,
+				Services: []string{"dr"},
+			},
+		},
+		{
+			name:  "a clamp that is gone",
+			spoil: func(b bench) { b.clamps = nil },
+			want: Finding{
+				Item:     "clamp of TCP segments for 192.0.2.101:80 to 1440",
+				Want:     "in force",
+				Got:      "absent",
+				Remedy:   repair,
+				Services: []string{"tun"},
+			},
+		},
+		{
+			name: "another machine with the same address",
+			spoil: func(b bench) {
+				b.claimants = map[netip.Addr][]string{serverIP: {"02:00:00:00:00:07"}}
+			},
+			want: Finding{
+				Item:   "holders of 192.0.2.11 on eth0",
+				Want:   "this host alone",
+				Got:    "this host and 02:00:00:00:00:07",
+				Remedy: "give the host with that MAC a different address: the director sends to the one that answers first",
+			},
+		},
+		{
+			name:  "something else beside the redirects",
+			spoil: func(b bench) { b.strange = 2 },
+			want: Finding{
+				Item:   "nftables table inet haldir_realserver",
+				Want:   "only redirects",
+				Got:    "2 other objects in it",
+				Remedy: repair,
+			},
+		},
+		{
+			name:  "no default route",
+			spoil: func(b bench) { b.routes = nil },
+			want:  Finding{Item: replies, Want: via, Got: "none", Remedy: redirect, Services: []string{"nat"}},
+		},
+		{
+			name: "a default route past the director",
+			spoil: func(b bench) {
+				b.routes = []netif.Route{route("192.0.2.1", "eth0", 0), route("192.0.2.100", "eth0", 100)}
+			},
+			want: Finding{Item: replies, Want: via, Got: "via 192.0.2.1 on eth0", Remedy: redirect, Services: []string{"nat"}},
+		},
+		{
+			name: "one of two next hops past the director",
+			spoil: func(b bench) {
+				b.routes = []netif.Route{route("192.0.2.100", "eth0", 0), route("192.0.2.1", "eth1", 0)}
+			},
+			want: Finding{
+				Item:     replies,
+				Want:     via,
+				Got:      "via 192.0.2.100 on eth0 and via 192.0.2.1 on eth1",
+				Remedy:   redirect,
+				Services: []string{"nat"},
+			},
+		},
+		{
+			name:  "a default route without a next hop",
+			spoil: func(b bench) { b.routes = []netif.Route{route("", "ppp0", 0)} },
+			want:  Finding{Item: replies, Want: via, Got: "on link ppp0", Remedy: redirect, Services: []string{"nat"}},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -179,7 +306,8 @@ func TestVerifyIgnoresRoutesOfOtherFamily(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if last := findings[len(findings)-1]; !last.OK || last.Got != "via 192.0.2.100 on eth0" {
+	last := findings[len(findings)-1]
+	if !last.OK || last.Got != "via 192.0.2.100 on eth0" {
 		t.Errorf("the reply's finding = %+v, want OK by the IPv4 route", last)
 	}
 }
@@ -210,8 +338,12 @@ func TestVerifyAcceptsVIPOfLocalDirector(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Finding{Item: "address 192.0.2.100/24 on eth0", Want: "absent, or present, held by the director of this host",
-		Got: "present, held by the director of this host", OK: true}
+	want := Finding{
+		Item: "address 192.0.2.100/24 on eth0",
+		Want: "absent, or present, held by the director of this host",
+		Got:  "present, held by the director of this host",
+		OK:   true,
+	}
 	if !slices.ContainsFunc(findings, func(f Finding) bool { return cmp.Equal(f, want) }) {
 		t.Errorf("findings %+v, want among them %+v", findings, want)
 	}
@@ -242,8 +374,13 @@ func TestVerifyReadsTunnels(t *testing.T) {
 		{Item: "GUE at UDP 0.0.0.0:6080", Want: "received", Got: "not received", Remedy: repair, Services: []string{"web"}},
 		{Item: "interface gre0", Want: "up", Got: "down", Remedy: "ip link set gre0 up", Services: []string{"dns"}},
 		{Item: "MTU of interface ip6tnl0", Want: "1448", Got: "1280", Remedy: repair, Services: []string{"six"}},
-		{Item: "contents of interface ip6tnl0", Want: "IPv4 and IPv6", Got: "IPv4",
-			Remedy: repair, Services: []string{"six"}},
+		{
+			Item:     "contents of interface ip6tnl0",
+			Want:     "IPv4 and IPv6",
+			Got:      "IPv4",
+			Remedy:   repair,
+			Services: []string{"six"},
+		},
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("faults (-want +got):\n%s", d)

@@ -21,8 +21,12 @@ func TestValidateNamesEveryFault(t *testing.T) {
 			t.Errorf("interval %v: %v", interval, err)
 		}
 	}
-	bad := RouterConfig{Name: "edge", Interval: 15 * time.Millisecond, PreemptDelay: -1,
-		Addresses: []netip.Addr{vip, netip.IPv6Loopback(), alpha6.WithZone("eth0"), netip.AddrFrom16(vip.As16())}}
+	bad := RouterConfig{
+		Name:         "edge",
+		Interval:     15 * time.Millisecond,
+		PreemptDelay: -1,
+		Addresses:    []netip.Addr{vip, netip.IPv6Loopback(), alpha6.WithZone("eth0"), netip.AddrFrom16(vip.As16())},
+	}
 	err := bad.Validate()
 	for _, want := range []string{
 		"no interface configured",
@@ -94,15 +98,24 @@ func TestTypesSurviveJSON(t *testing.T) {
 	want := wire{
 		Config: config(100),
 		Transition: Transition{
-			Router: "edge", From: Backup, To: Master, Reason: ReasonMasterDown, At: at,
-			Master: beta, MasterInterval: time.Second,
+			Router:         "edge",
+			From:           Backup,
+			To:             Master,
+			Reason:         ReasonMasterDown,
+			At:             at,
+			Master:         beta,
+			MasterInterval: time.Second,
 		},
 		Resume: Resume{State: Leaving, Since: at, Master: alpha, MasterInterval: time.Second, Silent: time.Millisecond},
 		Status: RouterStatus{
-			RouterConfig: config(100), State: Master, Since: at, Reason: ReasonStart, Source: beta,
-			Heard:   &Heard{From: alpha, Priority: 3, Interval: time.Second, Age: 5},
-			Sent:    1,
-			Dropped: map[string]uint64{"version": 2},
+			RouterConfig: config(100),
+			State:        Master,
+			Since:        at,
+			Reason:       ReasonStart,
+			Source:       beta,
+			Heard:        &Heard{From: alpha, Priority: 3, Interval: time.Second, Age: 5},
+			Sent:         1,
+			Dropped:      map[string]uint64{"version": 2},
 		},
 	}
 	text, err := json.Marshal(want)
@@ -113,7 +126,8 @@ func TestTypesSurviveJSON(t *testing.T) {
 	if err := json.Unmarshal(text, &got); err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); d != "" {
+	d := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b }))
+	if d != "" {
 		t.Errorf("after JSON (-want +got):\n%s", d)
 	}
 }

@@ -30,7 +30,12 @@ func ExampleSpeaker() {
 	go func() { ended <- speaker.Run(ctx) }()
 
 	speaker.Set([]vrrp.RouterConfig{{
-		Name: "edge", Interface: "eth0", VRID: 51, Priority: 150, Interval: 10 * time.Millisecond, Preempt: true,
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  150,
+		Interval:  10 * time.Millisecond,
+		Preempt:   true,
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
 	}}, nil)
 	<-master
@@ -55,7 +60,12 @@ func ExampleSpeaker() {
 func ExampleMachine() {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	router := vrrp.NewMachine(vrrp.RouterConfig{
-		Name: "edge", Interface: "eth0", VRID: 51, Priority: 150, Interval: time.Second, Preempt: true,
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  150,
+		Interval:  time.Second,
+		Preempt:   true,
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
 	}, netip.MustParseAddr("192.0.2.1"), now)
 

@@ -44,7 +44,8 @@ func FuzzParseFor(f *testing.F) {
 			check := ^rawip.Fold(acc)
 			d.Payload[6] = byte(check >> 8)
 			d.Payload[7] = byte(check)
-			if reason = p.ParseFor(&m.cfg, d); reason == DropChecksum {
+			reason = p.ParseFor(&m.cfg, d)
+			if reason == DropChecksum {
 				t.Fatalf("%x is dropped because of its checksum, which is correct", d.Payload)
 			}
 		}

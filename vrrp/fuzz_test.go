@@ -26,7 +26,8 @@ func FuzzParse(f *testing.F) {
 			check := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(payload)), payload))
 			payload[6] = byte(check >> 8)
 			payload[7] = byte(check)
-			if reason = p.Parse(datagram(payload)); reason == DropChecksum {
+			reason = p.Parse(datagram(payload))
+			if reason == DropChecksum {
 				t.Fatalf("%x has the right checksum and is dropped for it", payload)
 			}
 		}
@@ -94,8 +95,16 @@ func FuzzMachine(f *testing.F) {
 			case 7:
 				actions = m.Step(now, Event{Kind: EventSource, From: netip.AddrFrom4([4]byte{198, 51, 100, a})})
 			case 8:
-				actions = m.Step(now, Event{Kind: EventResume, Resume: &Resume{State: State(a % 5), Since: now, Master: alpha,
-					MasterInterval: MinInterval * time.Duration(b), Silent: time.Duration(a) * 50 * time.Millisecond}})
+				actions = m.Step(now, Event{
+					Kind: EventResume,
+					Resume: &Resume{
+						State:          State(a % 5),
+						Since:          now,
+						Master:         alpha,
+						MasterInterval: MinInterval * time.Duration(b),
+						Silent:         time.Duration(a) * 50 * time.Millisecond,
+					},
+				})
 			case 10:
 				actions = m.Step(now, Event{Kind: EventWake, Slept: time.Duration(a)*100*time.Millisecond + time.Duration(b)})
 			case 9: // exactly on time

@@ -58,8 +58,9 @@ func TestHMACMatchesKeepalived(t *testing.T) {
 		}
 		advert := decode(t, v.Packet)[header:]
 		cfg := RouterConfig{
-			Version: v.Version, Interval: time.Second,
-			HMAC: &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: v.KeyID, Secret: decode(t, v.Key)}}},
+			Version:  v.Version,
+			Interval: time.Second,
+			HMAC:     &HMAC{Mode: HMACEnforce, Keys: []HMACKey{{ID: v.KeyID, Secret: decode(t, v.Key)}}},
 		}
 		if !v.Destination.IsMulticast() {
 			cfg.Peers = []netip.Addr{v.Source}
@@ -86,7 +87,8 @@ func TestHMACMatchesKeepalived(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := cfg.HMAC.sign(plain, v.Source, v.Destination, v.number()); !bytes.Equal(got, advert) {
+		got := cfg.HMAC.sign(plain, v.Source, v.Destination, v.number())
+		if !bytes.Equal(got, advert) {
 			t.Errorf("%d, %s: we send\n%x, want\n%x", v.N, v.What, got, advert)
 		}
 	}
@@ -141,7 +143,8 @@ func TestHMACIsEnforced(t *testing.T) {
 		}
 	}
 	var p Packet
-	if got := p.Parse(&Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: signed}); got != DropLength {
+	got := p.Parse(&Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: signed})
+	if got != DropLength {
 		t.Errorf("a signed advert without a key: %v, want %v", got, DropLength)
 	}
 }

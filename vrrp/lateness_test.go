@@ -10,7 +10,7 @@ func TestLatenessIsCountedInItsBucket(t *testing.T) {
 	if !slices.IsSorted(LatenessBounds()) {
 		t.Fatalf("bounds %v", LatenessBounds())
 	}
-	for late, want := range map[time.Duration]int{
+	tests := map[time.Duration]int{
 		0:                        0,
 		100 * time.Microsecond:   0,
 		100*time.Microsecond + 1: 1,
@@ -18,7 +18,8 @@ func TestLatenessIsCountedInItsBucket(t *testing.T) {
 		time.Second:              12,
 		time.Second + 1:          13,
 		time.Hour:                13,
-	} {
+	}
+	for late, want := range tests {
 		var l Lateness
 		l.add(late)
 		if l.Buckets[want] != 1 || l.Count() != 1 || l.Sum != late || l.Max != late || l.Last != late {

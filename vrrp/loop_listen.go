@@ -35,7 +35,8 @@ func (l *loop) silentSince(r *router) time.Time {
 		return time.Time{}
 	}
 	// A backup waits three intervals, so at least one of them is left after the loop began to read.
-	if earliest := l.readingSince.Add(-2 * r.cfg.Interval); earliest.After(l.listeningSince) {
+	earliest := l.readingSince.Add(-2 * r.cfg.Interval)
+	if earliest.After(l.listeningSince) {
 		return earliest
 	}
 	return l.listeningSince

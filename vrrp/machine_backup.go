@@ -138,7 +138,8 @@ func (m *Machine) heardMaster(now time.Time, from netip.Addr, interval time.Dura
 func (m *Machine) masterDown(now time.Time) {
 	// If the timer is more than an interval late, the whole machine might have been suspended, and adverts from a
 	// running master might still be on their way. Listen for one more interval, but only once.
-	if late := now.Sub(m.deadline); late > m.masterInterval && !m.asBackup.overslept {
+	late := now.Sub(m.deadline)
+	if late > m.masterInterval && !m.asBackup.overslept {
 		m.asBackup.overslept = true
 		m.deadline = m.nextAdvert(now)
 		return

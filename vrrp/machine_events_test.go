@@ -63,13 +63,14 @@ func TestBackupListensUntilTheLinkHasSettled(t *testing.T) {
 // If a master was silent for so long that a backup may have taken over, it listens for
 // Master_Down_Interval before it sends again.
 func TestStalledMasterListensBeforeItSpeaks(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		silence time.Duration
 		want    []string
 	}{
 		{3007812500, []string{"send 128"}},
 		{3007812501, []string{"master to backup: own silence outlasted the peer's patience"}},
-	} {
+	}
+	for _, test := range tests {
 		b := started(t, config(128))
 		b.sleep(3500 * time.Millisecond) // now it becomes master and sends its first advert
 		b.want(b.stall(test.silence), test.want...)
@@ -107,7 +108,7 @@ func TestStalledOwnerStaysMaster(t *testing.T) {
 
 func TestResume(t *testing.T) {
 	since := time.Date(2019, 12, 31, 0, 0, 0, 0, time.UTC)
-	for _, test := range []struct {
+	tests := []struct {
 		name     string
 		priority uint8
 		resume   Resume
@@ -115,25 +116,80 @@ func TestResume(t *testing.T) {
 		deadline time.Duration
 		since    bool
 	}{
-		{"master within the patience", 128, Resume{State: Master, Silent: 3 * time.Second},
-			[]string{"send 128", "init to master: resumed after a crash"}, time.Second, true},
-		{"master that was replaced", 128, Resume{State: Master, Silent: time.Second, Replaced: true},
-			[]string{"send 128", "init to master: program replaced"}, time.Second, true},
-		{"master after the patience", 128, Resume{State: Master, Silent: 3007812500},
-			[]string{"init to backup: own silence outlasted the peer's patience"}, 3500 * time.Millisecond, false},
-		{"master, silent for unknown long", 128, Resume{State: Master},
-			[]string{"init to backup: start"}, 3500 * time.Millisecond, false},
-		{"owner after the patience", 255, Resume{State: Master, Silent: time.Hour},
-			[]string{"send 255", "init to master: address owner"}, time.Second, false},
-		{"backup with the interval it had learned", 128,
-			Resume{State: Backup, Master: alpha, MasterInterval: 2 * time.Second},
-			[]string{"init to backup: resumed after a crash"}, 7 * time.Second, true},
-		{"backup that knew no master", 128, Resume{State: Backup},
-			[]string{"init to backup: start"}, 3500 * time.Millisecond, false},
-		{"leaving", 128, Resume{State: Leaving, Silent: time.Second},
-			[]string{"send 0", "init to leaving: resumed after a crash"}, 4 * time.Second, true},
-		{"init", 128, Resume{}, []string{"init to backup: start"}, 3500 * time.Millisecond, false},
-	} {
+		{
+			name:     "master within the patience",
+			priority: 128,
+			resume:   Resume{State: Master, Silent: 3 * time.Second},
+			want:     []string{"send 128", "init to master: resumed after a crash"},
+			deadline: time.Second,
+			since:    true,
+		},
+		{
+			name:     "master that was replaced",
+			priority: 128,
+			resume:   Resume{State: Master, Silent: time.Second, Replaced: true},
+			want:     []string{"send 128", "init to master: program replaced"},
+			deadline: time.Second,
+			since:    true,
+		},
+		{
+			name:     "master after the patience",
+			priority: 128,
+			resume:   Resume{State: Master, Silent: 3007812500},
+			want:     []string{"init to backup: own silence outlasted the peer's patience"},
+			deadline: 3500 * time.Millisecond,
+			since:    false,
+		},
+		{
+			name:     "master, silent for unknown long",
+			priority: 128,
+			resume:   Resume{State: Master},
+			want:     []string{"init to backup: start"},
+			deadline: 3500 * time.Millisecond,
+			since:    false,
+		},
+		{
+			name:     "owner after the patience",
+			priority: 255,
+			resume:   Resume{State: Master, Silent: time.Hour},
+			want:     []string{"send 255", "init to master: address owner"},
+			deadline: time.Second,
+			since:    false,
+		},
+		{
+			name:     "backup with the interval it had learned",
+			priority: 128,
+			resume:   Resume{State: Backup, Master: alpha, MasterInterval: 2 * time.Second},
+			want:     []string{"init to backup: resumed after a crash"},
+			deadline: 7 * time.Second,
+			since:    true,
+		},
+		{
+			name:     "backup that knew no master",
+			priority: 128,
+			resume:   Resume{State: Backup},
+			want:     []string{"init to backup: start"},
+			deadline: 3500 * time.Millisecond,
+			since:    false,
+		},
+		{
+			name:     "leaving",
+			priority: 128,
+			resume:   Resume{State: Leaving, Silent: time.Second},
+			want:     []string{"send 0", "init to leaving: resumed after a crash"},
+			deadline: 4 * time.Second,
+			since:    true,
+		},
+		{
+			name:     "init",
+			priority: 128,
+			resume:   Resume{},
+			want:     []string{"init to backup: start"},
+			deadline: 3500 * time.Millisecond,
+			since:    false,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			b := newBench(t, config(test.priority))
 			test.resume.Since = since
@@ -227,13 +283,14 @@ func TestMachineDoesNotAllocate(t *testing.T) {
 	lower := &Packet{Priority: 1, Interval: time.Second}
 	higher := &Packet{Priority: 200, Interval: time.Second}
 	now := master.now
-	if n := testing.AllocsPerRun(1000, func() {
+	n := testing.AllocsPerRun(1000, func() {
 		now = now.Add(time.Second)
 		master.m.Advance(now)
 		master.m.Step(now, Event{Kind: EventPacket, From: alpha, Packet: lower})
 		backup.m.Step(now, Event{Kind: EventPacket, From: alpha, Packet: higher})
 		backup.m.Advance(now)
-	}); n != 0 {
+	})
+	if n != 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }

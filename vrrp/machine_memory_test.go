@@ -49,7 +49,8 @@ func TestStalledMasterReportsItsSilence(t *testing.T) {
 	}
 	b = newBench(t, config(128))
 	resume := Resume{State: Master, Silent: 6 * time.Second}
-	if got := b.m.Step(b.now, Event{Kind: EventResume, Resume: &resume})[0].Transition; got.Silent != 6*time.Second {
+	got := b.m.Step(b.now, Event{Kind: EventResume, Resume: &resume})[0].Transition
+	if got.Silent != 6*time.Second {
 		t.Errorf("resumed: transition = %+v, want 6 s of silence", got)
 	}
 }
@@ -105,7 +106,8 @@ func TestFaultForgetsTheMaster(t *testing.T) {
 	b := started(t, config(128))
 	b.hearEvery(alpha, 200, 2*time.Second)
 	actions := b.m.Step(b.now, Event{Kind: EventFault, Reason: ReasonLinkDown})
-	if got := actions[0].Transition; got.Master != (netip.Addr{}) || got.MasterInterval != time.Second {
+	got := actions[0].Transition
+	if got.Master != (netip.Addr{}) || got.MasterInterval != time.Second {
 		t.Errorf("transition = %+v, want no master and its own interval", got)
 	}
 }

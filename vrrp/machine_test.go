@@ -19,8 +19,15 @@ type bench struct {
 
 // config returns the configuration of beta, 198.51.100.2.
 func config(priority uint8) RouterConfig {
-	return RouterConfig{Name: "edge", Interface: "eth0", VRID: 51, Priority: priority,
-		Interval: time.Second, Preempt: true, Addresses: []netip.Addr{vip}}
+	return RouterConfig{
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  priority,
+		Interval:  time.Second,
+		Preempt:   true,
+		Addresses: []netip.Addr{vip},
+	}
 }
 
 func newBench(t *testing.T, cfg RouterConfig) *bench {

@@ -68,7 +68,7 @@ func TestIPv6ReceiveChecks(t *testing.T) {
 	check := ^rawip.Fold(rawip.Sum(0, plainSum))
 	plainSum[6] = byte(check >> 8)
 	plainSum[7] = byte(check)
-	for _, test := range []struct {
+	tests := []struct {
 		rule string
 		give *Datagram
 		want DropReason
@@ -90,7 +90,8 @@ func TestIPv6ReceiveChecks(t *testing.T) {
 			&Datagram{Source: beta6, Destination: Group6, TTL: 255, Payload: literal6}, DropChecksum},
 		{"checksum without pseudo-header, which is right over IPv4 alone", datagram6(plainSum), DropChecksum},
 		{"version 2 is of IPv4", datagram6(append([]byte{0x21}, literal6[1:]...)), DropVersion},
-	} {
+	}
+	for _, test := range tests {
 		var p Packet
 		if got := p.Parse(test.give); got != test.want {
 			t.Errorf("%s: %v, want %v", test.rule, got, test.want)
@@ -102,11 +103,12 @@ func TestIPv6ReceiveChecks(t *testing.T) {
 // address associated with the Virtual Router."
 func TestIPv6LinkLocalAddressIsSentFirst(t *testing.T) {
 	other := netip.MustParseAddr("2001:db8::101")
-	for _, test := range []struct{ give, want []netip.Addr }{
+	tests := []struct{ give, want []netip.Addr }{
 		{[]netip.Addr{local6, vip6}, []netip.Addr{local6, vip6}},
 		{[]netip.Addr{vip6, local6, other}, []netip.Addr{local6, vip6, other}},
 		{[]netip.Addr{vip6, other}, []netip.Addr{vip6, other}}, // none: a deviation
-	} {
+	}
+	for _, test := range tests {
 		cfg := config(100)
 		cfg.Addresses = slices.Clone(test.give)
 		var p Packet
@@ -145,7 +147,8 @@ func TestIPv6LongestMessage(t *testing.T) {
 		t.Fatalf("%d octets, %v, want %d with a trailer", len(b), err, MaxDatagram6)
 	}
 	var got Packet
-	if reason := got.Parse(datagram6(b)); reason != Accepted || !slices.Equal(got.Addresses, p.Addresses) {
+	reason := got.Parse(datagram6(b))
+	if reason != Accepted || !slices.Equal(got.Addresses, p.Addresses) {
 		t.Errorf("Parse = %v, %d addresses", reason, len(got.Addresses))
 	}
 }
@@ -155,12 +158,13 @@ func TestIPv6LongestMessage(t *testing.T) {
 func TestIPv6TieComparesAddresses(t *testing.T) {
 	cfg := config(100)
 	cfg.Addresses = []netip.Addr{local6}
-	for from, yields := range map[string]bool{
+	tests := map[string]bool{
 		"fe80::3":                   true,
 		"fe80:0:0:1::":              true,
 		"fe80::1":                   false,
 		"fe80::ffff:ffff:ffff:ffff": true,
-	} {
+	}
+	for from, yields := range tests {
 		now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		m := NewMachine(cfg, beta6, now)
 		m.Step(now, Event{Kind: EventStart, Reason: ReasonStart})

@@ -45,7 +45,7 @@ func TestAppendWritesLiteralOctets(t *testing.T) {
 func TestAppendRefusesInvalidPackets(t *testing.T) {
 	good := Packet{VRID: 1, Priority: 1, Interval: time.Second, Addresses: []netip.Addr{vip}}
 	six := netip.MustParseAddr("2001:db8::1")
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		change func(*Packet)
 		source netip.Addr
 		want   string
@@ -59,20 +59,23 @@ func TestAppendRefusesInvalidPackets(t *testing.T) {
 		"family":      {func(p *Packet) { p.Addresses = []netip.Addr{six} }, alpha, "address 2001:db8::1"},
 		"source":      {func(*Packet) {}, six, "from 2001:db8::1"},
 		"zero source": {func(*Packet) {}, netip.Addr{}, "must be IPv4"},
-	} {
+	}
+	for name, test := range tests {
 		p := good
 		test.change(&p)
-		if _, err := p.Append(nil, test.source, Group); err == nil || !strings.Contains(err.Error(), test.want) {
+		_, err := p.Append(nil, test.source, Group)
+		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: error = %v, want one with %q", name, err, test.want)
 		}
 	}
 }
 
 func TestParseReadsLiteralOctets(t *testing.T) {
-	for name, octets := range map[string][]byte{
+	tests := map[string][]byte{
 		"RFC 5798: checksum with pseudo-header":        literal,
 		"RFC 9568 5.2.8: checksum of only the message": literal9568,
-	} {
+	}
+	for name, octets := range tests {
 		var p Packet
 		if reason := p.Parse(datagram(octets)); reason != Accepted {
 			t.Errorf("%s: dropped for %v", name, reason)
@@ -170,8 +173,12 @@ func TestParseOfTheLongestMessage(t *testing.T) {
 
 func TestResignationIsAnAdvertOfPriorityZero(t *testing.T) {
 	cfg := RouterConfig{
-		Name: "edge", Interface: "eth0",
-		VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip},
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  150,
+		Interval:  time.Second,
+		Addresses: []netip.Addr{vip},
 	}
 	var p Packet
 	reason := p.Parse(datagram(resignation(t, cfg, alpha)))
@@ -184,10 +191,11 @@ func TestCodecDoesNotAllocate(t *testing.T) {
 	p := Packet{VRID: 51, Priority: 150, Interval: time.Second, Addresses: []netip.Addr{vip}}
 	b := make([]byte, 0, 64)
 	d := datagram(literal)
-	if n := testing.AllocsPerRun(100, func() {
+	n := testing.AllocsPerRun(100, func() {
 		_, _ = p.Append(b, alpha, Group)
 		_ = p.Parse(d)
-	}); n != 0 {
+	})
+	if n != 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }

@@ -14,7 +14,8 @@ func TestRecordedAdvertIsDroppedBeforeTheFirewall(t *testing.T) {
 	s := &signer{newest: new(atomic.Uint64), wrong: new(atomic.Uint64), early: true}
 	s.newest.Store(numberAt(now))
 	r := &router{cfg: &RouterConfig{Interval: time.Second}, signers: map[netip.Addr]*signer{source: s}}
-	if got := new(loop).checkNumber(now, r, &Datagram{Source: source, Early: true}, numberAt(now)); got != DropReplay {
+	got := new(loop).checkNumber(now, r, &Datagram{Source: source, Early: true}, numberAt(now))
+	if got != DropReplay {
 		t.Errorf("%q, want %q", got, DropReplay)
 	}
 }

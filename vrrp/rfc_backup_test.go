@@ -69,7 +69,7 @@ func TestAdvertAfterPriorityZeroIsFollowed(t *testing.T) {
 // ADVERTISEMENT is greater than or equal to the local Priority, then: ... Reset the
 // Active_Down_Timer to Active_Down_Interval."
 func TestBackupFollows(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name     string
 		preempt  bool
 		priority uint8
@@ -77,7 +77,8 @@ func TestBackupFollows(t *testing.T) {
 		{"a higher priority", true, 101},
 		{"an equal priority", true, 100},
 		{"a lower priority without preemption", false, 99},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			cfg := config(100)
 			cfg.Preempt = test.preempt

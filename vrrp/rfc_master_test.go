@@ -45,7 +45,7 @@ func TestMasterAnswersPriorityZero(t *testing.T) {
 // state." The master does not send priority 0. It sends a last advert with its own priority, which
 // is a deviation.
 func TestMasterYields(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name     string
 		from     netip.Addr
 		priority uint8
@@ -53,12 +53,14 @@ func TestMasterYields(t *testing.T) {
 	}{
 		{"to a higher priority", alpha, 129, "master to backup: higher priority heard"},
 		{"to a higher address", gamma, 128, "master to backup: equal priority, higher address heard"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			b := mastered(t, config(128))
 			b.want(b.hearEvery(test.from, test.priority, 2*time.Second), "send 128", test.want)
 			b.wantDeadline(7 * time.Second)
-			if master, interval := b.m.Master(); master != test.from || interval != 2*time.Second {
+			master, interval := b.m.Master()
+			if master != test.from || interval != 2*time.Second {
 				t.Errorf("master = %v every %v, want %v every 2s", master, interval, test.from)
 			}
 		})
@@ -67,14 +69,15 @@ func TestMasterYields(t *testing.T) {
 
 // "unsigned integer comparison of the IPvX addresses in network byte order"
 func TestTieComparesAddressesUnsignedInNetworkOrder(t *testing.T) {
-	for from, yields := range map[string]bool{
+	tests := map[string]bool{
 		"198.51.100.3":  true,
 		"198.51.101.1":  true,
 		"200.0.0.0":     true, // negative as a signed number
 		"198.51.100.1":  false,
 		"198.51.99.255": false,
 		"10.255.255.3":  false,
-	} {
+	}
+	for from, yields := range tests {
 		b := mastered(t, config(100))
 		b.hear(netip.MustParseAddr(from), 100)
 		if state, _, _ := b.m.State(); (state == Backup) != yields {
@@ -173,13 +176,14 @@ func TestMasterStaysAgainstLesserMasterItDidNotDisplace(t *testing.T) {
 	keep.Preempt = false
 	owner := config(255)
 	owner.Preempt = false
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		cfg  RouterConfig
 		from netip.Addr
 	}{
 		"another one":     {keep, gamma},
 		"with preemption": {config(100), alpha},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			b := displacing(t, test.cfg)
 			for range 5 {

@@ -16,7 +16,7 @@ func TestAddressListsAreComparedAsSets(t *testing.T) {
 	cfg := config(100)
 	cfg.Addresses = []netip.Addr{vip, other}
 	r := &router{cfg: &cfg, machine: NewMachine(cfg, beta, time.Time{})}
-	for _, test := range []struct {
+	tests := []struct {
 		list []netip.Addr
 		same bool
 	}{
@@ -25,7 +25,8 @@ func TestAddressListsAreComparedAsSets(t *testing.T) {
 		{[]netip.Addr{vip, other, vip}, true},
 		{[]netip.Addr{vip}, false},
 		{[]netip.Addr{vip, other, alpha}, false},
-	} {
+	}
+	for _, test := range tests {
 		r.mismatch = ""
 		r.recordMismatch(alpha, &Packet{Interval: time.Second, Addresses: test.list})
 		if got := r.mismatch == ""; got != test.same {
@@ -105,7 +106,7 @@ func TestProblemsAreCleared(t *testing.T) {
 
 // A peer with a different form of checksums may drop our adverts. Then both are master.
 func TestAnotherFormOfChecksumIsAProblem(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		ours, theirs Checksum
 		want         string
 	}{
@@ -115,7 +116,8 @@ func TestAnotherFormOfChecksumIsAProblem(t *testing.T) {
 		{ChecksumRFC9568, ChecksumRFC5798, `checksum = "rfc5798"`},
 		{"", ChecksumGroup, "keepalived up to 1.3.6"},
 		{"", "", ""}, // of another version or family
-	} {
+	}
+	for _, test := range tests {
 		cfg := config(100)
 		cfg.Checksum = test.ours
 		r := &router{cfg: &cfg, machine: NewMachine(cfg, beta, time.Time{})}
@@ -135,7 +137,7 @@ func TestStrangersShareNoAddressOfTheirOwn(t *testing.T) {
 		return addresses
 	}
 	peer := netip.MustParseAddr("192.0.2.9")
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		ours, theirs []netip.Addr
 		from         netip.Addr
 		stranger     bool
@@ -147,7 +149,8 @@ func TestStrangersShareNoAddressOfTheirOwn(t *testing.T) {
 		"only link-local":           {list("fe80::1"), list("fe80::1"), alpha, false},
 		"only link-local there":     {list("fe80::1", "2001:db8::100"), list("fe80::1"), alpha, false},
 		"without addresses":         {list("192.0.0.8"), list("192.0.0.8"), alpha, false},
-	} {
+	}
+	for name, test := range tests {
 		r := &router{cfg: &RouterConfig{Addresses: test.ours, Peers: []netip.Addr{peer}}}
 		if got := r.isStranger(test.from, test.theirs); got != test.stranger {
 			t.Errorf("%s: isStranger = %v, want %v", name, got, test.stranger)
@@ -162,7 +165,7 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 	other := slices.Clone(literal2)
 	other[headerLen+3] = 200
 	carp := append([]byte{0x21, 51, 0, 7, 0, 1, 0, 0}, make([]byte, 28)...)
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		payload []byte
 		reason  DropReason
 		want    string
@@ -176,7 +179,8 @@ func TestDroppedAdvertNamesTheRemedy(t *testing.T) {
 		"CARP":      {carp, DropVersion, "router_id 51 is also used by 198.51.100.1 for CARP: " + free},
 		"damaged":   {other, DropChecksum, "the adverts of 198.51.100.1 are dropped: checksum"},
 		"too short": {other[:5], DropLength, "the adverts of 198.51.100.1 are dropped: length"},
-	} {
+	}
+	for name, test := range tests {
 		var u rejected
 		u.reject(&Datagram{Source: alpha, Destination: Group, TTL: 255, Payload: test.payload}, test.reason, time.Time{})
 		if got := u.problem(&cfg); got != test.want {

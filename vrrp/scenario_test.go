@@ -46,7 +46,8 @@ func TestScenarios(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s:%v", file, err)
 				}
-				if d := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(string(got), "\n")); d != "" {
+				d := cmp.Diff(strings.Split(string(want), "\n"), strings.Split(string(got), "\n"))
+				if d != "" {
 					t.Errorf("%s (-want +got):\n%s", file, d)
 				}
 			})

@@ -214,7 +214,8 @@ func (s *simulation) run(d time.Duration) {
 		var who *simNode
 		for _, name := range slices.Sorted(maps.Keys(s.nodes)) {
 			n := s.nodes[name]
-			if at, ok := n.wakes(); (ok && at.Before(next)) || (ok && who == nil && at.Equal(next)) {
+			at, ok := n.wakes()
+			if (ok && at.Before(next)) || (ok && who == nil && at.Equal(next)) {
 				next, who = at, n
 			}
 		}

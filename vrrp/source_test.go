@@ -15,7 +15,7 @@ func TestSourceRuleChooses(t *testing.T) {
 	}
 	four := []string{"192.0.2.1/24", "192.0.2.100/24", "10.9.0.1/24", "10.9.0.7/24"}
 	six := []string{"fe80::1/64", "2001:db8::1/64", "fd00:9::1/64"}
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		own    []string
 		rule   SourceRule
@@ -41,7 +41,8 @@ func TestSourceRuleChooses(t *testing.T) {
 		{"of the peers' network", six, SourceRule{Peers: list("fd00:9::2")}, "", "fd00:9::1"},
 		{"none to reach the group", six[1:], SourceRule{}, "", ""},
 		{"none to reach peers elsewhere", six[:1], SourceRule{Peers: list("2001:db8::2")}, "", ""},
-	} {
+	}
+	for _, test := range tests {
 		var own []netip.Prefix
 		for _, text := range test.own {
 			own = append(own, netip.MustParsePrefix(text))

@@ -46,7 +46,8 @@ func TestFamiliesAreIndependent(t *testing.T) {
 						s.Name, name, s.State, s.Dropped, s.Problem, want[name][i])
 				}
 			}
-			if got := all[1].Source; (name == "a" && got != alpha6) || (name == "b" && got != beta6) {
+			got := all[1].Source
+			if (name == "a" && got != alpha6) || (name == "b" && got != beta6) {
 				w.Errorf("source of %s = %v, want its own link-local address", name, got)
 			}
 		}
@@ -116,7 +117,8 @@ func TestIPv6LongestAdvertIsReceived(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{full(255)}, nil)
 		b.Set([]vrrp.RouterConfig{full(100)}, nil)
 		time.Sleep(1500 * time.Millisecond)
-		if got := b.status(); got.Received == 0 || len(got.Dropped) != 0 || got.Problem != "" {
+		got := b.status()
+		if got.Received == 0 || len(got.Dropped) != 0 || got.Problem != "" {
 			w.Errorf("received %d, dropped %v, problem %q", got.Received, got.Dropped, got.Problem)
 		}
 	})

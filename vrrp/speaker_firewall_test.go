@@ -52,33 +52,63 @@ func (p *walledPort) Receive(into []vrrp.Datagram) (int, error) {
 // A report about the firewall must end even if no later advert can show the end.
 func TestReportAboutTheFirewallEnds(t *testing.T) {
 	const sent, received, nothing = "{In:false Out:true}", "{In:true Out:false}", "{In:false Out:false}"
-	for _, test := range []struct {
+	tests := []struct {
 		name     string
 		priority uint8 // the other router has 100
 		begin    func(*walled)
 		end      func(*walled, *vrrp.Speaker)
 		want     string
 	}{
-		{"the firewall accepts sent adverts again", 200,
-			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
-			func(h *walled, _ *vrrp.Speaker) { h.FailSends(nil) }, sent},
-		{"the firewall accepts received adverts again", 50,
-			func(h *walled) { h.drops.Store(true) },
-			func(h *walled, _ *vrrp.Speaker) { h.drops.Store(false) }, received},
-		{"a master that cannot send becomes backup", 200,
-			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
-			func(_ *walled, s *vrrp.Speaker) { s.Standing("edge", 50, "") }, sent},
-		{"a master that cannot send loses its link", 200,
-			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
-			func(_ *walled, s *vrrp.Speaker) { s.Link("eth0", false) }, sent},
-		{"the master falls silent", 50, func(h *walled) { h.drops.Store(true) }, nil, received},
-		{"a master that cannot send is removed", 200,
-			func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
-			func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) }, sent},
-		{"a backup that cannot receive is removed", 50,
-			func(h *walled) { h.drops.Store(true) },
-			func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) }, received},
-	} {
+		{
+			name:     "the firewall accepts sent adverts again",
+			priority: 200,
+			begin:    func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			end:      func(h *walled, _ *vrrp.Speaker) { h.FailSends(nil) },
+			want:     sent,
+		},
+		{
+			name:     "the firewall accepts received adverts again",
+			priority: 50,
+			begin:    func(h *walled) { h.drops.Store(true) },
+			end:      func(h *walled, _ *vrrp.Speaker) { h.drops.Store(false) },
+			want:     received,
+		},
+		{
+			name:     "a master that cannot send becomes backup",
+			priority: 200,
+			begin:    func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			end:      func(_ *walled, s *vrrp.Speaker) { s.Standing("edge", 50, "") },
+			want:     sent,
+		},
+		{
+			name:     "a master that cannot send loses its link",
+			priority: 200,
+			begin:    func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			end:      func(_ *walled, s *vrrp.Speaker) { s.Link("eth0", false) },
+			want:     sent,
+		},
+		{
+			name:     "the master falls silent",
+			priority: 50,
+			begin:    func(h *walled) { h.drops.Store(true) },
+			want:     received,
+		},
+		{
+			name:     "a master that cannot send is removed",
+			priority: 200,
+			begin:    func(h *walled) { h.FailSends(vrrp.ErrFirewall) },
+			end:      func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) },
+			want:     sent,
+		},
+		{
+			name:     "a backup that cannot receive is removed",
+			priority: 50,
+			begin:    func(h *walled) { h.drops.Store(true) },
+			end:      func(_ *walled, s *vrrp.Speaker) { s.Set(nil, nil) },
+			want:     received,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				host := &walled{Host: w.lan.Host("a", "eth0", alpha)}

@@ -33,7 +33,8 @@ func TestFollowBlocksTakeover(t *testing.T) {
 		w.want()
 		able.Store(true)
 		time.Sleep(vrrp.MinInterval)
-		if got := b.status(); got.State != vrrp.Master || got.Reason != vrrp.ReasonMasterDown {
+		got := b.status()
+		if got.State != vrrp.Master || got.Reason != vrrp.ReasonMasterDown {
 			t.Errorf("it is %v (%s), want it to take over at once", got.State, got.Reason)
 		}
 	})

@@ -55,7 +55,8 @@ func (n *node) roles() []vrrp.State {
 func (w *world) wantRoles(state vrrp.State, nodes ...*node) {
 	w.Helper()
 	for _, n := range nodes {
-		if got := n.roles(); len(got) == 0 || slices.ContainsFunc(got, func(s vrrp.State) bool { return s != state }) {
+		got := n.roles()
+		if len(got) == 0 || slices.ContainsFunc(got, func(s vrrp.State) bool { return s != state }) {
 			w.Errorf("a group is %v, want %v as a whole", got, state)
 		}
 	}
@@ -109,7 +110,8 @@ func TestGroupFollowsTheMasterThatAnyMemberHears(t *testing.T) {
 				w.wantRoles(vrrp.Master, a)
 				all, _ := b.Status(w.Context())
 				deaf := all[family/6] // 0 for IPv4, 1 for IPv6
-				if want := "hears no master, while another member of the group hears one"; deaf.Problem != want {
+				want := "hears no master, while another member of the group hears one"
+				if deaf.Problem != want {
 					w.Errorf("problem of %s = %q, want %q", deaf.Name, deaf.Problem, want)
 				}
 				// Both families are silent, so the master is dead.
@@ -149,10 +151,11 @@ func TestGroupFallsAsOne(t *testing.T) {
 func TestLeaderDecidesBetweenTwoMasters(t *testing.T) {
 	high6 := netip.MustParseAddr("fe80::ff")
 	low6 := netip.MustParseAddr("fe80::3")
-	for name, test := range map[string]struct{ a, b []vrrp.RouterConfig }{
+	tests := map[string]struct{ a, b []vrrp.RouterConfig }{
 		"equal priorities, contrary addresses": {dual(100, 100), dual(100, 100)},
 		"contrary priorities":                  {dual(100, 200), dual(200, 100)},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				a := w.groupNode("a", alpha, high6) // the lower address in IPv4, the higher in IPv6
@@ -233,10 +236,11 @@ func TestGroupRunsAsOne(t *testing.T) {
 			w.Errorf("problem of the member that could run = %q, want %q…", all[0].Problem, want)
 		}
 		got := w.transitions()
-		for _, want := range []string{
+		wanted := []string{
 			"a edge/ipv6: master to init: no source address",
 			"a edge: master to leaving: the group cannot run",
-		} {
+		}
+		for _, want := range wanted {
 			if !slices.ContainsFunc(got, func(line string) bool { return strings.HasSuffix(line, want) }) {
 				w.Errorf("%q lacks %q", got, want)
 			}
@@ -261,10 +265,11 @@ func TestGroupLeavesAsOne(t *testing.T) {
 		if n := len(slices.DeleteFunc(slices.Clone(lines), noResignation)); n != 2 {
 			w.Errorf("%d adverts of priority 0, want one over each family: %q", n, lines)
 		}
-		for _, want := range []string{
+		wanted := []string{
 			"4s a edge: master to leaving: shutdown",
 			"4s a edge/ipv6: master to leaving: shutdown",
-		} {
+		}
+		for _, want := range wanted {
 			if !slices.Contains(lines, want) {
 				w.Errorf("%q lacks %q", lines, want)
 			}
@@ -311,8 +316,11 @@ func TestGroupResumesAsOne(t *testing.T) {
 		a := w.groupNode("a", alpha, alpha6)
 		known := vrrp.Resume{State: vrrp.Master, Since: w.start, Silent: time.Millisecond}
 		half := vrrp.Resume{
-			State: vrrp.Backup, Since: w.start, Silent: time.Millisecond,
-			Master: beta6, MasterInterval: time.Second,
+			State:          vrrp.Backup,
+			Since:          w.start,
+			Silent:         time.Millisecond,
+			Master:         beta6,
+			MasterInterval: time.Second,
 		}
 		a.Set(dual(200, 200), map[string]vrrp.Resume{"edge": known, "edge/ipv6": half})
 		w.took()
@@ -345,7 +353,8 @@ func TestGroupIsEligibleAsOne(t *testing.T) {
 		w.wantRoles(vrrp.Init, a)
 		w.wantRoles(vrrp.Master, b)
 		all, _ := a.Status(w.Context())
-		if want := "waits for edge/ipv6 of the same group: maintenance"; all[0].Problem != want {
+		want := "waits for edge/ipv6 of the same group: maintenance"
+		if all[0].Problem != want {
 			w.Errorf("problem = %q, want %q", all[0].Problem, want)
 		}
 		a.Set(dual(200, 200), nil)
@@ -425,7 +434,8 @@ func TestRouterWaitsForAnAddressThatIsStillChecked(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config6(200)}, nil)
 		time.Sleep(5 * time.Second)
 		w.wantRoles(vrrp.Init, a)
-		if got := a.status().Problem; !strings.Contains(got, "still looking for duplicates") {
+		got := a.status().Problem
+		if !strings.Contains(got, "still looking for duplicates") {
 			w.Errorf("problem %q, want the reason", got)
 		}
 		a.host.SetAddresses(alpha, alpha6)

@@ -65,7 +65,8 @@ func TestHMACIsIntroducedWithoutAnInterruption(t *testing.T) {
 		}
 		b.Set([]vrrp.RouterConfig{config(100)}, nil)
 		time.Sleep(5 * time.Second)
-		if got := b.status(); got.State != vrrp.Backup || got.Entered["master"] != 0 || len(got.Dropped) != 0 {
+		got := b.status()
+		if got.State != vrrp.Backup || got.Entered["master"] != 0 || len(got.Dropped) != 0 {
 			w.Errorf("b is %v, and was master %d times; dropped %v", got.State, got.Entered["master"], got.Dropped)
 		}
 	})
@@ -78,13 +79,14 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 		b := w.node("b", beta)
 		a.Set(signed(100, vrrp.HMACEnforce, 1), nil)
 		time.Sleep(5 * time.Second)
-		for _, test := range []struct {
+		tests := []struct {
 			routers []vrrp.RouterConfig
 			want    string
 		}{
 			{[]vrrp.RouterConfig{config(200)}, "not signed"},
 			{signed(200, vrrp.HMACEnforce, 2), "wrong HMAC"},
-		} {
+		}
+		for _, test := range tests {
 			b.Set(test.routers, nil)
 			time.Sleep(5 * time.Second)
 			got := a.status()
@@ -95,7 +97,8 @@ func TestWithoutTheKeyAdvertsHaveNoEffect(t *testing.T) {
 		}
 		a.Set(signed(100, vrrp.HMACPermissive, 1), nil)
 		time.Sleep(5 * time.Second)
-		if got := a.status(); got.State != vrrp.Backup || !strings.Contains(got.Problem, "would be dropped") {
+		got := a.status()
+		if got.State != vrrp.Backup || !strings.Contains(got.Problem, "would be dropped") {
 			w.Errorf("a is %v, problem %q; want a backup that announces what enforce will do", got.State, got.Problem)
 		}
 	})
@@ -128,7 +131,8 @@ func TestRecordedAdvertsAreDropped(t *testing.T) {
 			w.lan.Inject(vrrp.Datagram{Source: f.Source, Destination: f.Destination, TTL: 255, Payload: f.Message})
 			time.Sleep(500 * time.Millisecond)
 		}
-		if got := again.status(); got.State != vrrp.Master || got.Dropped["repeated"] != 10 {
+		got := again.status()
+		if got.State != vrrp.Master || got.Dropped["repeated"] != 10 {
 			w.Errorf("the backup is %v and has dropped %v", got.State, got.Dropped)
 		}
 	})
@@ -227,24 +231,56 @@ func TestClocksDoNotMatterToAPair(t *testing.T) {
 	own := ""
 	ofAlpha := "edge " + alpha.String()
 	ofBeta := "edge " + beta.String()
-	for _, test := range []struct {
+	tests := []struct {
 		what        string
 		alpha, beta memory
 		lost        bool // alpha has lost its file and the time, so beta refuses its adverts until alpha has heard beta
 	}{
-		{"new nodes", nil, nil, false},
-		{"the master was ahead", memory{own: day}, memory{own: day, ofAlpha: day}, false},
-		{"the backup was ahead", memory{own: day, ofBeta: day}, memory{own: day}, false},
-		{"the backup was ahead, and has lost its file", memory{own: day, ofBeta: day}, nil, false},
-		{"the backup has booted in 1970",
-			memory{own: since1970, ofBeta: since1970 - day},
-			memory{own: since1970 - day, ofAlpha: since1970 - day}, false},
-		{"the backup has booted in 1970, and has lost its file", memory{own: since1970, ofBeta: since1970 - day}, nil, false},
-		{"the backup has an old copy of its file",
-			memory{own: since1970, ofBeta: since1970 - day},
-			memory{own: since1970 - 3*day, ofAlpha: since1970 - 3*day}, false},
-		{"the master has booted in 1970, and has lost its file", nil, memory{own: since1970, ofAlpha: since1970}, true},
-	} {
+		{
+			what: "new nodes",
+			lost: false,
+		},
+		{
+			what:  "the master was ahead",
+			alpha: memory{own: day},
+			beta:  memory{own: day, ofAlpha: day},
+			lost:  false,
+		},
+		{
+			what:  "the backup was ahead",
+			alpha: memory{own: day, ofBeta: day},
+			beta:  memory{own: day},
+			lost:  false,
+		},
+		{
+			what:  "the backup was ahead, and has lost its file",
+			alpha: memory{own: day, ofBeta: day},
+			lost:  false,
+		},
+		{
+			what:  "the backup has booted in 1970",
+			alpha: memory{own: since1970, ofBeta: since1970 - day},
+			beta:  memory{own: since1970 - day, ofAlpha: since1970 - day},
+			lost:  false,
+		},
+		{
+			what:  "the backup has booted in 1970, and has lost its file",
+			alpha: memory{own: since1970, ofBeta: since1970 - day},
+			lost:  false,
+		},
+		{
+			what:  "the backup has an old copy of its file",
+			alpha: memory{own: since1970, ofBeta: since1970 - day},
+			beta:  memory{own: since1970 - 3*day, ofAlpha: since1970 - 3*day},
+			lost:  false,
+		},
+		{
+			what: "the master has booted in 1970, and has lost its file",
+			beta: memory{own: since1970, ofAlpha: since1970},
+			lost: true,
+		},
+	}
+	for _, test := range tests {
 		inBubble(t, func(w *world) {
 			a := w.node("a", alpha)
 			b := w.node("b", beta)

@@ -107,7 +107,8 @@ func TestDelayAndDuplicationChangeNothing(t *testing.T) {
 				w.Errorf("unexpected %q", line)
 			}
 		}
-		if got := b.status(); got.Received < 27 || got.Heard == nil || got.Heard.Priority != 200 {
+		got := b.status()
+		if got.Received < 27 || got.Heard == nil || got.Heard.Priority != 200 {
 			w.Errorf("b received %d, heard %+v", got.Received, got.Heard)
 		}
 	})
@@ -121,7 +122,8 @@ func TestLoopedBackAdvertsHaveNoEffect(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		time.Sleep(2 * time.Second)
 		w.want("0s a sends 255", "0s a: init to master: address owner", "1s a sends 255", "2s a sends 255")
-		if got := a.status(); got.Dropped["own packet"] != 3 || got.Received != 0 || got.Heard != nil {
+		got := a.status()
+		if got.Dropped["own packet"] != 3 || got.Received != 0 || got.Heard != nil {
 			w.Errorf("dropped %v, received %d, heard %+v; want 3 own packets", got.Dropped, got.Received, got.Heard)
 		}
 	})
@@ -260,7 +262,8 @@ func TestStrangerWithTheSameVRIDIsIgnored(t *testing.T) {
 			w.advert(stranger, 255, time.Second, theirs)
 			time.Sleep(time.Second)
 		}
-		if got := a.status(); got.State != vrrp.Master || got.Dropped["other addresses"] != 10 {
+		got := a.status()
+		if got.State != vrrp.Master || got.Dropped["other addresses"] != 10 {
 			w.Errorf("state %v, dropped %v, want master and 10 for their addresses", got.State, got.Dropped)
 		}
 		b.wantProblem("router_id 51 is also used by 198.51.100.9 for 198.51.100.200: ignored (remedy: a router_id that is free in this network)")
@@ -300,7 +303,8 @@ func TestBackupFollowsItsMasterToNewAddresses(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{next}, nil)
 		time.Sleep(10 * time.Second)
 		w.advert(netip.MustParseAddr("198.51.100.9"), 255, time.Second, netip.MustParseAddr("198.51.100.201"))
-		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha || got.Dropped["other addresses"] != 1 {
+		got := b.status()
+		if got.State != vrrp.Backup || got.Master != alpha || got.Dropped["other addresses"] != 1 {
 			w.Errorf("state %v, master %v, dropped %v, want backup of %v, and one advert of the stranger",
 				got.State, got.Master, got.Dropped, alpha)
 		}
@@ -338,8 +342,11 @@ func TestStatusShowsTheMasterAndItsAge(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		got := b.status()
 		want := vrrp.Heard{
-			From: alpha, Priority: 200, Interval: time.Second,
-			Age: 300 * time.Millisecond, Checksum: vrrp.ChecksumRFC5798,
+			From:     alpha,
+			Priority: 200,
+			Interval: time.Second,
+			Age:      300 * time.Millisecond,
+			Checksum: vrrp.ChecksumRFC5798,
 		}
 		if got.Heard == nil || *got.Heard != want {
 			w.Errorf("heard %+v, want %+v", got.Heard, want)

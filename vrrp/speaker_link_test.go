@@ -208,7 +208,8 @@ func TestOwnerOfLastResortSendsFromItsOnlyAddress(t *testing.T) {
 		}
 		b.crash()
 		time.Sleep(10 * time.Second)
-		if got := a.status(); got.State != vrrp.Master || got.Source != vip || got.Problem != "" {
+		got := a.status()
+		if got.State != vrrp.Master || got.Source != vip || got.Problem != "" {
 			w.Errorf("without a peer, the owner is %v from %v, problem %q; want master from %v",
 				got.State, got.Source, got.Problem, vip)
 		}
@@ -253,7 +254,8 @@ func TestRouterStartsWithoutCarrier(t *testing.T) {
 		a.host.SetExists(true)
 		a.Link("eth0", true)
 		time.Sleep(time.Second)
-		if got := a.status(); got.State != vrrp.Master || got.Source != alpha || got.Sent == 0 {
+		got := a.status()
+		if got.State != vrrp.Master || got.Source != alpha || got.Sent == 0 {
 			w.Errorf("with the link there it is %v, source %v, sent %d; want master, %v, some",
 				got.State, got.Source, got.Sent, alpha)
 		}
@@ -281,7 +283,8 @@ func TestSourceChangesAtRunTime(t *testing.T) {
 		}
 		w.lan.Tap(func(f vrrptest.Frame) { last = f.Source })
 		time.Sleep(time.Second)
-		if got := a.status(); got.Source != beta || got.Master != beta || last != beta {
+		got := a.status()
+		if got.Source != beta || got.Master != beta || last != beta {
 			w.Errorf("source = %v, master = %v, on the wire %v, want %v", got.Source, got.Master, last, beta)
 		}
 	})

@@ -61,14 +61,15 @@ func TestListeningBeforeTheFirstSetCountsForUnicast(t *testing.T) {
 // it hears a running master. That holds even if earlier packets were lost, or if the first
 // Set comes late.
 func TestListeningBeforeTheFirstSetLeavesAnIntervalToHear(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name                     string
 		read, set, master, after time.Duration
 	}{
 		{"read at once, and the routers known late", 0, 3200 * time.Millisecond, 3218750 * time.Microsecond, time.Second},
 		{"read late", 2500 * time.Millisecond, 3 * time.Second, 3718750 * time.Microsecond, time.Second},
 		{"the routers known when all timers have run out", 0, time.Minute, 61218750 * time.Microsecond, 2 * time.Second},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				a := w.node("a", alpha)
@@ -148,7 +149,8 @@ func TestTheSourceIsNoVirtualAddressAfterListeningEarly(t *testing.T) {
 		a.host.SetAddresses(vip, alpha)
 		time.Sleep(1100 * time.Millisecond)
 		got := w.took()
-		if want := "a: init to master: address owner"; !strings.Contains(strings.Join(got, "\n"), want) {
+		want := "a: init to master: address owner"
+		if !strings.Contains(strings.Join(got, "\n"), want) {
 			w.Errorf("%q, want %q once there is an address to speak with", got, want)
 		}
 	})
@@ -158,7 +160,7 @@ func TestTheSourceIsNoVirtualAddressAfterListeningEarly(t *testing.T) {
 // that start from nothing, and not those that resume.
 func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 	follows := map[string]vrrp.Resume{"r": {State: vrrp.Backup, Master: beta, MasterInterval: 100 * time.Millisecond}}
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		fresh  bool
 		port   bool // listens before the first Set
@@ -171,7 +173,8 @@ func TestLinksOfAHostThatHasJustBootedSettle(t *testing.T) {
 		{"up for long", false, true, 0, nil, 321875 * time.Microsecond},
 		{"after a crash", true, true, 0, follows, 321875 * time.Microsecond},
 		{"a router that is added later", true, true, 5 * time.Second, nil, 5321875 * time.Microsecond},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				a := w.node("a", alpha)

@@ -20,17 +20,19 @@ import (
 // A handover is interrupted, with and without a second node.
 func TestGroupRecoversFromEventsDuringAHandover(t *testing.T) {
 	alone := []groupStep{{0, 1, "eth0 down"}, {0, 1, "eth1 down"}, {5 * time.Second, 0, "reload"}}
-	for name, steps := range map[string][]groupStep{
+	tests := map[string][]groupStep{
 		"short link failure": {
 			{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}, {100 * time.Millisecond, 0, "eth0 up"},
 		},
 		"link failure":         {{0, 0, "handover"}, {100 * time.Millisecond, 0, "eth0 down"}},
 		"failed tracker":       {{0, 0, "handover"}, {100 * time.Millisecond, 0, "ineligible"}},
 		"member that is added": {{0, 0, "handover"}, {100 * time.Millisecond, 0, "third member"}},
-	} {
+	}
+	for name, steps := range tests {
 		for _, before := range [][]groupStep{nil, alone} {
 			synctest.Test(t, func(t *testing.T) {
-				if problem := playGroup(t, append(slices.Clone(before), steps...)); problem != "" {
+				problem := playGroup(t, append(slices.Clone(before), steps...))
+				if problem != "" {
 					t.Errorf("%s, without a peer: %v: %s", name, before != nil, problem)
 				}
 			})

@@ -10,7 +10,7 @@ import (
 // A master that was suspended for longer than its peer's patience listens before it
 // advertises, no matter which event comes first.
 func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
-	for name, first := range map[string]func(a *node){
+	tests := map[string]func(a *node){
 		"timer": func(*node) { time.Sleep(time.Second) },
 		"order": func(a *node) { a.Handover([]string{"edge"}) },
 		"packet of a lesser master": func(a *node) {
@@ -21,7 +21,8 @@ func TestSuspendedMasterListensBeforeItSpeaks(t *testing.T) {
 			}
 			a.w.lan.Inject(vrrp.Datagram{Source: beta, Destination: vrrp.Group, TTL: 255, Payload: m})
 		},
-	} {
+	}
+	for name, first := range tests {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(w *world) {
 				a := w.node("a", alpha)

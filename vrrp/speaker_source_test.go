@@ -21,7 +21,8 @@ func TestUnicastAdvertsComeFromTheListedAddress(t *testing.T) {
 		if got := a.status(); got.State != vrrp.Master || got.Source != alpha {
 			w.Errorf("a is %v and sends from %v, want a master that sends from %v", got.State, got.Source, alpha)
 		}
-		if got := b.status(); got.State != vrrp.Backup || got.Master != alpha || got.Source != beta || len(got.Dropped) != 0 {
+		got := b.status()
+		if got.State != vrrp.Backup || got.Master != alpha || got.Source != beta || len(got.Dropped) != 0 {
 			w.Errorf("b = %+v, want a backup of %v that drops nothing", got, alpha)
 		}
 	})

@@ -27,8 +27,15 @@ var (
 )
 
 func config(priority uint8) vrrp.RouterConfig {
-	return vrrp.RouterConfig{Name: "edge", Interface: "eth0", VRID: 51, Priority: priority,
-		Interval: time.Second, Preempt: true, Addresses: []netip.Addr{vip}}
+	return vrrp.RouterConfig{
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  priority,
+		Interval:  time.Second,
+		Preempt:   true,
+		Addresses: []netip.Addr{vip},
+	}
 }
 
 // world is a LAN with a record of all events, in order and with the time since the start of
@@ -286,7 +293,8 @@ func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 		w.took()
 		a.Set(nil, nil)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: removed from the configuration")
-		if got := a.status(); got.State != vrrp.Leaving || got.Reason != vrrp.ReasonRemoved {
+		got := a.status()
+		if got.State != vrrp.Leaving || got.Reason != vrrp.ReasonRemoved {
 			w.Errorf("status while handing over = %v, %v", got.State, got.Reason)
 		}
 		time.Sleep(609375*time.Microsecond + 100*time.Millisecond)
@@ -391,7 +399,8 @@ func TestRunEndsAndCannotBeRepeated(t *testing.T) {
 		w.took()
 		a.crash()
 		w.want() // no priority 0
-		if err := a.Run(w.Context()); err == nil || !strings.Contains(err.Error(), "already called") {
+		err := a.Run(w.Context())
+		if err == nil || !strings.Contains(err.Error(), "already called") {
 			w.Errorf("second Run = %v", err)
 		}
 		if _, err := a.Status(w.Context()); !errors.Is(err, vrrp.ErrStopped) {

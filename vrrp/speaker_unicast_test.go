@@ -44,7 +44,8 @@ func TestUnicastElectionAndHandover(t *testing.T) {
 			"5.009375s a: leaving to init: successor heard")
 		c.Set([]vrrp.RouterConfig{config(250)}, nil)
 		time.Sleep(10 * time.Second)
-		if got := b.status(); got.State != vrrp.Master || got.Dropped["destination"] == 0 || got.Received != 3 {
+		got := b.status()
+		if got.State != vrrp.Master || got.Dropped["destination"] == 0 || got.Received != 3 {
 			w.Errorf("b is %v, received %d, dropped %v; want master that ignores multicast",
 				got.State, got.Received, got.Dropped)
 		}
@@ -68,7 +69,8 @@ func TestUnicastStrangersAreDropped(t *testing.T) {
 		}
 		time.Sleep(9375 * time.Microsecond)
 		w.want("3.609375s b sends 100", "3.609375s b: backup to master: master silent")
-		if d := cmp.Diff(map[string]uint64{"not a peer": 36}, b.status().Dropped); d != "" {
+		d := cmp.Diff(map[string]uint64{"not a peer": 36}, b.status().Dropped)
+		if d != "" {
 			w.Errorf("dropped (-want +got):\n%s", d)
 		}
 	})
@@ -89,7 +91,8 @@ func TestPeersChangeAtRunTime(t *testing.T) {
 		a.Set([]vrrp.RouterConfig{config(255)}, nil)
 		w.want()
 		sameAddress := cmp.Comparer(func(x, y netip.Addr) bool { return x == y })
-		if d := cmp.Diff([]netip.Addr{vrrp.Group, beta, vrrp.Group}, destinations, sameAddress); d != "" {
+		d := cmp.Diff([]netip.Addr{vrrp.Group, beta, vrrp.Group}, destinations, sameAddress)
+		if d != "" {
 			w.Errorf("destinations (-want +got):\n%s", d)
 		}
 	})
@@ -145,7 +148,8 @@ func TestReceiveChecksChangeAtRunTime(t *testing.T) {
 		cfg = unicast(100)
 		cfg.MinTTL = 255
 		b.Set([]vrrp.RouterConfig{cfg}, nil)
-		if got := inject(); got.Received != 1 || got.Dropped["TTL below the minimum"] != 1 {
+		got := inject()
+		if got.Received != 1 || got.Dropped["TTL below the minimum"] != 1 {
 			w.Errorf("received %d, dropped %v, want one below the minimum", got.Received, got.Dropped)
 		}
 	})

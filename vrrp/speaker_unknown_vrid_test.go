@@ -34,7 +34,9 @@ func TestAnotherVRIDIsShown(t *testing.T) {
 		b.Set([]vrrp.RouterConfig{mistyped}, nil)
 		time.Sleep(5 * time.Second)
 		want := vrrp.LinkStatus{
-			Interface: "eth0", Family: vrrp.IPv4, Dropped: map[string]uint64{"unknown VRID": 1},
+			Interface: "eth0",
+			Family:    vrrp.IPv4,
+			Dropped:   map[string]uint64{"unknown VRID": 1},
 			Strangers: []vrrp.Stranger{{VRID: 15, From: beta}},
 		}
 		options := cmp.Options{cmpopts.IgnoreFields(vrrp.Stranger{}, "Age"), cmpopts.EquateComparable(netip.Addr{})}

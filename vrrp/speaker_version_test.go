@@ -90,7 +90,8 @@ func TestStatusShowsChecksumOfThePeer(t *testing.T) {
 			a.Set([]vrrp.RouterConfig{cfg}, nil)
 			b.Set([]vrrp.RouterConfig{config(100)}, nil)
 			time.Sleep(3300 * time.Millisecond)
-			if got := b.status(); got.Heard == nil || got.Heard.Checksum != form || len(got.Dropped) != 0 {
+			got := b.status()
+			if got.Heard == nil || got.Heard.Checksum != form || len(got.Dropped) != 0 {
 				w.Errorf("b heard %+v, dropped %v; want checksum %q", got.Heard, got.Dropped, form)
 			}
 		})

@@ -9,7 +9,7 @@ import (
 // Active_Adver_Interval) / 256)"; "Active_Down_Interval ... Calculated as (3 *
 // Active_Adver_Interval) + Skew_Time".
 func TestTimingFormulas(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		priority   uint8
 		interval   time.Duration
 		skew, down time.Duration
@@ -21,7 +21,8 @@ func TestTimingFormulas(t *testing.T) {
 		{255, time.Second, 3906250 * time.Nanosecond, 3003906250 * time.Nanosecond},
 		{128, 10 * time.Millisecond, 5 * time.Millisecond, 35 * time.Millisecond},
 		{128, 40950 * time.Millisecond, 20475 * time.Millisecond, 143325 * time.Millisecond},
-	} {
+	}
+	for _, test := range tests {
 		if got := SkewTime(test.priority, test.interval); got != test.skew {
 			t.Errorf("SkewTime(%d, %v) = %v, want %v", test.priority, test.interval, got, test.skew)
 		}

@@ -24,7 +24,8 @@ func TestUnicastAdvertsGoToEachOtherNode(t *testing.T) {
 	for _, a := range actions[:2] {
 		var p Packet
 		d := &Datagram{Source: beta, Destination: a.To, TTL: 255, Payload: a.Message}
-		if reason := p.ParseFor(new(unicast(100, beta)), d); a.Kind != ActionSend || reason != Accepted || p.Priority != 255 {
+		reason := p.ParseFor(new(unicast(100, beta)), d)
+		if a.Kind != ActionSend || reason != Accepted || p.Priority != 255 {
 			t.Errorf("advert to %v is dropped by its receiver: %v", a.To, reason)
 		}
 		to = append(to, a.To)
@@ -54,7 +55,7 @@ func TestUnicastReceiveChecks(t *testing.T) {
 	}
 	limited := unicast(100, alpha)
 	limited.MinTTL = 254
-	for _, test := range []struct {
+	tests := []struct {
 		name        string
 		cfg         RouterConfig
 		source      netip.Addr
@@ -69,7 +70,8 @@ func TestUnicastReceiveChecks(t *testing.T) {
 		{"a stranger", unicast(100, gamma), alpha, beta, 255, DropPeer},
 		{"a peer by multicast", unicast(100, alpha), alpha, Group, 255, DropDestination},
 		{"unicast to a multicast router", config(100), alpha, beta, 255, DropDestination},
-	} {
+	}
+	for _, test := range tests {
 		var p Packet
 		d := &Datagram{Source: test.source, Destination: test.destination, TTL: test.ttl, Payload: to(test.destination)}
 		if got := p.ParseFor(&test.cfg, d); got != test.want {
@@ -96,7 +98,7 @@ func TestValidateOfPeers(t *testing.T) {
 		t.Error(err)
 	}
 	six.Peers = []netip.Addr{alpha6, global}
-	for want, cfg := range map[string]RouterConfig{
+	tests := map[string]RouterConfig{
 		"peer fe80::1: must be an IPv4 address":                         unicast(100, alpha6),
 		"peer 224.0.0.18: must be the address of a host":                unicast(100, Group),
 		"peer 0.0.0.0: must be the address of a host":                   unicast(100, netip.IPv4Unspecified()),
@@ -105,7 +107,8 @@ func TestValidateOfPeers(t *testing.T) {
 		"minimum TTL 255: requires unicast peers":                       limit,
 		"peer invalid IP: must be an IPv4 address":                      unicast(100, netip.Addr{}),
 		"peer ::ffff:198.51.100.1: must be an IPv4 address":             unicast(100, netip.AddrFrom16(alpha.As16())),
-	} {
+	}
+	for want, cfg := range tests {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate = %v, lacks %q", err, want)
 		}
@@ -159,12 +162,13 @@ func TestUnicastMachineDoesNotAllocate(t *testing.T) {
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	m := NewMachine(unicast(255, alpha, gamma), beta, now)
 	m.Step(now, Event{Kind: EventStart, Reason: ReasonStart})
-	if n := testing.AllocsPerRun(1000, func() {
+	n := testing.AllocsPerRun(1000, func() {
 		now = now.Add(time.Second)
 		if len(m.Advance(now)) != 2 {
 			t.Fatal("want two adverts")
 		}
-	}); n != 0 {
+	})
+	if n != 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }

@@ -31,8 +31,12 @@ var (
 func TestVersion2AppendWritesLiteralOctets(t *testing.T) {
 	for password, want := range map[string][]byte{"": literal2, "secret": literal2Auth} {
 		p := Packet{
-			Version: 2, VRID: 51, Priority: 150, Interval: time.Second,
-			Addresses: []netip.Addr{vip}, Authentication: password,
+			Version:        2,
+			VRID:           51,
+			Priority:       150,
+			Interval:       time.Second,
+			Addresses:      []netip.Addr{vip},
+			Authentication: password,
 		}
 		got, err := p.Append(nil, alpha, Group)
 		if err != nil || !bytes.Equal(got, want) {
@@ -75,7 +79,7 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 	c := ^rawip.Fold(rawip.Sum(pseudoHeader(alpha, Group, len(withPseudo)), withPseudo))
 	withPseudo[6] = byte(c >> 8)
 	withPseudo[7] = byte(c)
-	for _, test := range []struct {
+	tests := []struct {
 		rule string
 		cfg  RouterConfig
 		give []byte
@@ -101,7 +105,8 @@ func TestVersion2ReceiveChecks(t *testing.T) {
 		{"MUST verify that the Adver Interval is the same: 0 s", config2(100), changed(literal2, 5, 0), DropOtherInterval},
 		{"any priority, also 0", config2(100), changed(literal2, 2, 0), Accepted},
 		{"VRID is 1..255", config2(100), changed(literal2, 1, 0), DropVRID},
-	} {
+	}
+	for _, test := range tests {
 		var p Packet
 		if got := p.ParseFor(&test.cfg, datagram(test.give)); got != test.want {
 			t.Errorf("%s: %v, want %v", test.rule, got, test.want)
@@ -187,7 +192,7 @@ func TestValidateOfVersions(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for want, cfg := range map[string]*RouterConfig{
+	tests := map[string]*RouterConfig{
 		"version 4: must be 2 or 3":     change(func(c *RouterConfig) { c.Version = 4 }),
 		"version 2: supports only IPv4": change2(func(c *RouterConfig) { c.Addresses = []netip.Addr{vip6} }),
 		"interval 100ms: must be a multiple of 1s from 1s to 4m15s": change2(func(c *RouterConfig) {
@@ -203,14 +208,18 @@ func TestValidateOfVersions(t *testing.T) {
 		`checksum "rfc9568": only version 3 over IPv4 has this setting`: change2(func(c *RouterConfig) {
 			c.Checksum = ChecksumRFC9568
 		}),
-	} {
+	}
+	for want, cfg := range tests {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate = %v, lacks %q", err, want)
 			continue
 		}
 		p := Packet{
-			Version: cfg.Version, VRID: 1, Interval: cfg.Interval,
-			Addresses: cfg.Addresses, Authentication: cfg.Authentication,
+			Version:        cfg.Version,
+			VRID:           1,
+			Interval:       cfg.Interval,
+			Addresses:      cfg.Addresses,
+			Authentication: cfg.Authentication,
 		}
 		if _, err := p.Append(nil, alpha, Group); err == nil && cfg.Checksum == "" {
 			t.Errorf("%s: a packet with this value can be encoded", want)
@@ -221,7 +230,8 @@ func TestValidateOfVersions(t *testing.T) {
 func TestPasswordCausesWarning(t *testing.T) {
 	cfg := config2(100)
 	cfg.Authentication = "secret"
-	if got := cfg.Warnings(); len(got) != 1 || !strings.Contains(got[0], "does not stop attackers") {
+	got := cfg.Warnings()
+	if len(got) != 1 || !strings.Contains(got[0], "does not stop attackers") {
 		t.Errorf("warnings = %q", got)
 	}
 }
@@ -244,7 +254,8 @@ func TestChecksumForms(t *testing.T) {
 		}
 	}
 	var p Packet
-	if reason := p.Parse(datagram6(literal6)); reason != Accepted || p.Checksum != "" || p.Version != 3 {
+	reason := p.Parse(datagram6(literal6))
+	if reason != Accepted || p.Checksum != "" || p.Version != 3 {
 		t.Errorf("Parse over IPv6 = %+v, %v, want no form", p, reason)
 	}
 }
@@ -263,16 +274,21 @@ func TestVersion2CodecDoesNotAllocate(t *testing.T) {
 	cfg := config2(100)
 	cfg.Authentication = "secret"
 	p := Packet{
-		Version: 2, VRID: 51, Priority: 150, Interval: time.Second,
-		Addresses: []netip.Addr{vip}, Authentication: "secret",
+		Version:        2,
+		VRID:           51,
+		Priority:       150,
+		Interval:       time.Second,
+		Addresses:      []netip.Addr{vip},
+		Authentication: "secret",
 	}
 	b := make([]byte, 0, 64)
 	d := datagram(literal2Auth)
-	if n := testing.AllocsPerRun(100, func() {
+	n := testing.AllocsPerRun(100, func() {
 		p.Authentication = "secret"
 		_, _ = p.Append(b, alpha, Group)
 		_ = p.ParseFor(&cfg, d)
-	}); n != 0 {
+	})
+	if n != 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }

@@ -56,8 +56,10 @@ func (s *segment) station(number byte, addrs ...string) *testenv.Netns {
 			return err
 		}
 		pair := &netlink.Veth{
-			LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: bridge.Attrs().Index}, PeerName: "eth0",
-			PeerNamespace: netlink.NsFd(far.Fd()), PeerHardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, number},
+			LinkAttrs:        netlink.LinkAttrs{Name: port, MasterIndex: bridge.Attrs().Index},
+			PeerName:         "eth0",
+			PeerNamespace:    netlink.NsFd(far.Fd()),
+			PeerHardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, number},
 		}
 		if err := netlink.LinkAdd(pair); err != nil {
 			return err
@@ -104,7 +106,8 @@ func TestARPNamesEveryOwner(t *testing.T) {
 		t.Errorf("status %d, output %q, want %d and %q", status, output, exitProblem, want)
 	}
 	status, output = s.arp("192.0.2.5")
-	if want := "192.0.2.5  this host has it on br0\n"; status != exitDone || output != want {
+	want := "192.0.2.5  this host has it on br0\n"
+	if status != exitDone || output != want {
 		t.Errorf("status %d, output %q, want %d and %q", status, output, exitDone, want)
 	}
 
@@ -122,7 +125,8 @@ func TestARPNamesEveryOwner(t *testing.T) {
 		status, _ = s.arp("192.0.2.100", "--own-address")
 		return status == exitDone
 	})
-	if list := neighbours(); len(list) != 1 || !list[0].IP.Equal(net.IPv4(192, 0, 2, 5)) {
+	list := neighbours()
+	if len(list) != 1 || !list[0].IP.Equal(net.IPv4(192, 0, 2, 5)) {
 		t.Errorf("neighbours of the host = %v, want 192.0.2.5", list)
 	}
 }
@@ -223,7 +227,7 @@ func TestARPWatchPrintsWhatChanges(t *testing.T) {
 
 func TestARPRefusesWhatItCannotAsk(t *testing.T) {
 	s := newSegment(t, webCluster)
-	for _, tt := range []struct {
+	tests := []struct {
 		args []string
 		want string
 	}{
@@ -233,7 +237,8 @@ func TestARPRefusesWhatItCannotAsk(t *testing.T) {
 		{[]string{"192.0.2.100", "--timeout", "5ms"}, "haldir: --timeout 5ms: must be between 10ms and 1m"},
 		{[]string{"198.51.100.1"}, "haldir: cannot tell which interface leads to 198.51.100.1: use --interface"},
 		{[]string{"198.51.100.1", "-i", "lo"}, "haldir: asking for 198.51.100.1 on lo"},
-	} {
+	}
+	for _, tt := range tests {
 		status, output := s.arp(tt.args...)
 		if status == exitDone || !strings.HasPrefix(output, tt.want) {
 			t.Errorf("%v: status %d, output %q, want %q", tt.args, status, output, tt.want)

@@ -38,7 +38,8 @@ address = "127.0.0.1"
 port = %d
 skip_verify = true
 `, server.Listener.Addr().(*net.TCPAddr).Port))
-	if status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1"); status != exitDone {
+	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
+	if status != exitDone {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
 	}
 }

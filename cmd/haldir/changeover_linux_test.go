@@ -161,7 +161,8 @@ func (s *network) reload(node, config string) {
 	s.Helper()
 	s.write(node+".toml", config)
 	var out bytes.Buffer
-	if status := run([]string{"reload", "--run-dir", filepath.Join(s.dir, node)}, &out, &out); status != exitDone {
+	status := run([]string{"reload", "--run-dir", filepath.Join(s.dir, node)}, &out, &out)
+	if status != exitDone {
 		s.Fatalf("haldir reload: status %d: %s", status, &out)
 	}
 }
@@ -264,13 +265,14 @@ func TestChangingOver(t *testing.T) {
 	const file = "vrrp_instance VI_1 {\n\tstate STATE\n\tinterface eth0\n\tvirtual_router_id 51\n\tpriority PRIORITY\n\tMORE\n\tvirtual_ipaddress {\n\t\tADDRESS\n\t}\n}\n"
 	const password = "authentication {\n\t\tauth_type PASS\n\t\tauth_pass k3eps0ut\n\t}"
 	const unicast = "unicast_src_ip OWN\n\tunicast_peer {\n\t\tPEER\n\t}"
-	for _, test := range []struct{ name, address, more string }{
+	tests := []struct{ name, address, more string }{
 		{"version 2, multicast", "192.0.2.100/24", password},
 		{"version 2, unicast", "192.0.2.100/24", unicast},
 		{"version 3, multicast", "192.0.2.100/24", "version 3"},
 		{"version 3, unicast", "192.0.2.100/24", "version 3\n\t" + unicast},
 		{"IPv6, multicast", "2001:db8::100/64", ""},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			address, _, _ := strings.Cut(test.address, "/")
@@ -297,7 +299,7 @@ func TestChangingOver(t *testing.T) {
 			config := imported.String()
 			higher := strings.Replace(config, "lvs2 = 100", "lvs2 = 200", 1)
 
-			for _, step := range []struct {
+			steps := []struct {
 				what string
 				do   func()
 				to   string
@@ -313,7 +315,8 @@ func TestChangingOver(t *testing.T) {
 					s.keepalived("lvs2", strings.Replace(second, "100\n", "200\n", 1))
 				}, "lvs2"},
 				{"back: keepalived on the former master", func() { s.keepalived("lvs1", first) }, "lvs2"},
-			} {
+			}
+			for _, step := range steps {
 				changeOver(t, step.what, step.do, map[*network]string{s: step.to})
 			}
 		})
@@ -357,7 +360,7 @@ func TestChangingOverCrosswise(t *testing.T) {
 			testenv.Must(t, s.running[node].Process.Signal(syscall.SIGHUP))
 		}
 	}
-	for _, step := range []struct {
+	steps := []struct {
 		what        string
 		do          func()
 		first, then string // the masters of the two addresses
@@ -379,7 +382,8 @@ func TestChangingOverCrosswise(t *testing.T) {
 		{"back: keepalived on the backup", func() { s.keepalived("lvs2", conf("250", "250")) }, "lvs2", "lvs2"},
 		{"back: keepalived on the former master", func() { s.keepalived("lvs1", first) }, "lvs2", "lvs2"},
 		{"back: the priorities as they were", reload("lvs2", other), "lvs1", "lvs2"},
-	} {
+	}
+	for _, step := range steps {
 		changeOver(t, step.what, step.do, map[*network]string{s: step.first, &second: step.then})
 	}
 }

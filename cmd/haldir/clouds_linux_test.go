@@ -239,7 +239,7 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 	testenv.Long(t)
 	testenv.Root(t)
 	testenv.Program(t, "curl", "curl")
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		answer         func(*cloud, http.ResponseWriter, *http.Request)
 		first, second  string // the servers
 		errors         []int
@@ -248,18 +248,30 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 		changes        int // of all takes: AWS gets one each time
 	}{
 		"aws-address": {
-			(*cloud).aws, "eni-1", "eni-2", []int{503}, []string{"503 RequestLimitExceeded: Request limit exceeded.\n"},
-			"AssignPrivateIpAddresses", awsSecret, 3,
+			answer:  (*cloud).aws,
+			first:   "eni-1",
+			second:  "eni-2",
+			errors:  []int{503},
+			reasons: []string{"503 RequestLimitExceeded: Request limit exceeded.\n"},
+			change:  "AssignPrivateIpAddresses",
+			secret:  awsSecret,
+			changes: 3,
 		},
 		"hetzner-address": {
-			(*cloud).hetzner, "42", "43", []int{429, 423},
-			[]string{
+			answer: (*cloud).hetzner,
+			first:  "42",
+			second: "43",
+			errors: []int{429, 423},
+			reasons: []string{
 				"429 rate_limit_exceeded: limit of 3600 requests per hour reached\n",
 				"423 locked: floating IP is locked\n",
 			},
-			"POST /v1/floating_ips/4711/actions/assign", token, 1,
+			change:  "POST /v1/floating_ips/4711/actions/assign",
+			secret:  token,
+			changes: 1,
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := &cloud{owner: test.first}
@@ -361,13 +373,15 @@ echo "sent a request" >&2; exit 1`
 	testenv.Must(t, os.WriteFile(filepath.Join(dir, "curl"), []byte(oldCurl), 0o700))
 	file := filepath.Join(dir, "cloud.toml")
 	testenv.Must(t, os.WriteFile(file, []byte(settingsOf("aws-address", "http://127.0.0.1:1")), 0o600))
-	for addresses, want := range map[string]string{
+	tests := map[string]string{
 		"192.0.2.100":               "curl: option --aws-sigv4",
 		"192.0.2.100 2001:db8::100": "only IPv4 addresses",
-	} {
+	}
+	for addresses, want := range tests {
 		cmd := exec.Command(testenv.Path(t, "etc/cloud/aws-address"), "take", file)
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HALDIR_NODE=lvs2", "HALDIR_ADDRESSES=" + addresses}
-		if out, err := cmd.CombinedOutput(); err == nil || !strings.HasPrefix(string(out), want) {
+		out, err := cmd.CombinedOutput()
+		if err == nil || !strings.HasPrefix(string(out), want) {
 			t.Errorf("%s: %v, %q, want %q", addresses, err, out, want)
 		}
 	}

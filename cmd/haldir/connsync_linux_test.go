@@ -26,21 +26,34 @@ func TestConnectionSyncFollowsItsInterface(t *testing.T) {
 		}
 	})
 	m.routers(map[string]string{"edge": "master"})
-	for _, step := range []struct {
+	steps := []struct {
 		what    string
 		do      func()
 		address string // of the interface, as the kernel lists it
 	}{
-		{"begun", func() {}, "016433C6"},
-		{"the interface is made anew", func() {
-			m.ip("link", "delete", "late")
-			m.addLate()
-		}, "016433C6"},
-		{"it has another address", func() {
-			m.ip("address", "del", "198.51.100.1/24", "dev", "late")
-			m.ip("address", "add", "198.51.100.9/24", "dev", "late")
-		}, "096433C6"},
-	} {
+		{
+			what:    "begun",
+			do:      func() {},
+			address: "016433C6",
+		},
+		{
+			what: "the interface is made anew",
+			do: func() {
+				m.ip("link", "delete", "late")
+				m.addLate()
+			},
+			address: "016433C6",
+		},
+		{
+			what: "it has another address",
+			do: func() {
+				m.ip("address", "del", "198.51.100.1/24", "dev", "late")
+				m.ip("address", "add", "198.51.100.9/24", "dev", "late")
+			},
+			address: "096433C6",
+		},
+	}
+	for _, step := range steps {
 		step.do()
 		testenv.Await(m.t, step.what+": both daemons to be bound to it", func() bool {
 			return m.listensToSync("late") && strings.Contains(m.proc("udp"), step.address+":")

@@ -73,14 +73,15 @@ notify = { any = { url = { credential = "webhook" } } }
 	if strings.Contains(files, `"secret"`) {
 		t.Errorf("the keys that sign adverts are saved: %s", files)
 	}
-	for what, text := range map[string]string{
+	tests := map[string]string{
 		"haldir check":                  running,
 		"haldir status --json":          node.haldir("status", "--json"),
 		"haldir status --all":           node.haldir("status", "--all"),
 		"haldir events":                 node.haldir("events"),
 		"the log":                       string(log),
 		"a process or a file of haldir": files,
-	} {
+	}
+	for what, text := range tests {
 		if strings.Contains(text, filepath.Base(path)) || strings.Contains(text, strings.Fields(key)[1]) {
 			t.Errorf("%s shows a secret: %s", what, text)
 		}

@@ -147,24 +147,38 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 	}
 	fill := func(t *testing.T, dir string) {
 		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 1<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 1<<20), 0o600)
+		if !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("filling the folder: %v", err)
 		}
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		name          string
 		before, after func(t *testing.T, run string)
 		problem       string
 	}{
-		{"full at the start", func(t *testing.T, run string) {
-			mount(t, run, 0)
-			fill(t, run)
-		}, nil, "no space left on device"},
-		{"full later", func(t *testing.T, run string) { mount(t, run, 0) }, fill, ""},
-		{"a read-only state directory", func(t *testing.T, run string) {
-			mount(t, filepath.Join(run, "state"), unix.MS_RDONLY)
-		}, nil, "read-only file system"},
-	} {
+		{
+			name: "full at the start",
+			before: func(t *testing.T, run string) {
+				mount(t, run, 0)
+				fill(t, run)
+			},
+			problem: "no space left on device",
+		},
+		{
+			name:   "full later",
+			before: func(t *testing.T, run string) { mount(t, run, 0) },
+			after:  fill,
+		},
+		{
+			name: "a read-only state directory",
+			before: func(t *testing.T, run string) {
+				mount(t, filepath.Join(run, "state"), unix.MS_RDONLY)
+			},
+			problem: "read-only file system",
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMachine(t)
 			c.before(t, m.runDir)

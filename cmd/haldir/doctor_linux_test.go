@@ -77,7 +77,10 @@ func (s *segment) speak(from *testenv.Netns, source string, p vrrp.Packet) {
 func TestDoctorSeesTheSegment(t *testing.T) {
 	cluster := strings.Replace(router, `"lo"`, `"br0"`, 1)
 	ours := vrrp.Packet{
-		Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
+		Version:   3,
+		VRID:      51,
+		Priority:  150,
+		Interval:  time.Second,
 		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
 	}
 	tests := []struct {
@@ -86,14 +89,29 @@ func TestDoctorSeesTheSegment(t *testing.T) {
 		status int
 		want   []string
 	}{
-		{"a master that speaks and answers", func(s *segment) {
-			s.speak(s.station(0x22, "192.0.2.3/24", "192.0.2.100/24"), "192.0.2.3", ours)
-		}, exitDone, nil},
-		{"nobody", func(*segment) {}, exitDone, []string{"vip-unanswered"}},
-		{"two owners", func(s *segment) {
-			s.station(0x22, "192.0.2.100/24")
-			s.station(0x33, "192.0.2.100/24")
-		}, exitProblem, []string{"duplicate-vip"}},
+		{
+			name: "a master that speaks and answers",
+			fault: func(s *segment) {
+				s.speak(s.station(0x22, "192.0.2.3/24", "192.0.2.100/24"), "192.0.2.3", ours)
+			},
+			status: exitDone,
+			want:   nil,
+		},
+		{
+			name:   "nobody",
+			fault:  func(*segment) {},
+			status: exitDone,
+			want:   []string{"vip-unanswered"},
+		},
+		{
+			name: "two owners",
+			fault: func(s *segment) {
+				s.station(0x22, "192.0.2.100/24")
+				s.station(0x33, "192.0.2.100/24")
+			},
+			status: exitProblem,
+			want:   []string{"duplicate-vip"},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -143,7 +161,8 @@ func TestDoctorWithoutRootSaysOnlyThat(t *testing.T) {
 	m := newMachine(t)
 	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	const want = "haldir: the doctor needs root (remedy: sudo haldir doctor)\n"
-	if status, output := m.run(nobody, "doctor", "-c", m.config); status != exitUsage || output != want {
+	status, output := m.run(nobody, "doctor", "-c", m.config)
+	if status != exitUsage || output != want {
 		t.Errorf("status %d, %q, want %d and %q", status, output, exitUsage, want)
 	}
 }

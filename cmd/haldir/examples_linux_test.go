@@ -23,14 +23,15 @@ import (
 func TestExamplesFollowTheirServer(t *testing.T) {
 	testenv.Root(t)
 	testenv.Long(t)
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		nodes []string
 		serve func(s *network, node string) (fail func())
 	}{
 		"proxy-pair":     {[]string{"web1", "web2"}, (*network).haproxy},
 		"kubernetes-api": {[]string{"master1", "master2"}, (*network).apiServer},
 		"database-pair":  {[]string{"db1", "db2"}, (*network).patroni},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newNetwork(t, "192.0.2.100")

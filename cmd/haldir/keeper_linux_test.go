@@ -281,7 +281,8 @@ func TestAKeeperDrains(t *testing.T) {
 	var client net.Conn
 	var err error
 	s.ns.Do(t, func() {
-		if listener, err = net.Listen("tcp", "192.0.2.100:80"); err == nil {
+		listener, err = net.Listen("tcp", "192.0.2.100:80")
+		if err == nil {
 			client, err = net.Dial("tcp", "192.0.2.100:80")
 		}
 	})

@@ -63,56 +63,150 @@ func TestExitStatusAndMessages(t *testing.T) {
 	twoErrors := write(t, strings.Replace(router, "51", "256", 1)+"colour = \"red\"\n")
 	absent := filepath.Join(t.TempDir(), "absent.toml")
 	nowhere := filepath.Join(t.TempDir(), "nowhere")
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		args   []string
 		status int
 		stdout string // a part of it; "" if it must be empty
 		stderr []string
 	}{
-		{"no command", nil, exitDone, "Usage:", nil},
-		{"unknown command", []string{"dance"}, exitUsage, "",
-			[]string{`haldir: unknown command "dance" for "haldir"`, "(see haldir --help)"}},
-		{"unknown command of a group", []string{"realserver", "dance"}, exitUsage, "",
-			[]string{`unknown command "dance" for "haldir realserver"`}},
-		{"a command misspelt", []string{"chekc"}, exitUsage, "",
-			[]string{`unknown command "chekc" for "haldir": did you mean check?`}},
-		{"a command of the service", []string{"restart"}, exitUsage, "", []string{"use systemctl restart haldir"}},
-		{"unknown flag", []string{"status", "--loud"}, exitUsage, "",
-			[]string{"haldir: unknown flag: --loud (see haldir status --help)"}},
-		{"flag without a value", []string{"check", "-c"}, exitUsage, "", []string{"flag needs an argument"}},
-		{"an argument too many", []string{"check", "a.toml", "b.toml"}, exitUsage, "",
-			[]string{`unexpected argument "b.toml" (usage: haldir check [FILE])`}},
-		{"flags that exclude each other", []string{"status", "--watch", "--json"}, exitUsage, "", []string{"watch", "json"}},
+		{
+			name:   "no command",
+			status: exitDone,
+			stdout: "Usage:",
+		},
+		{
+			name:   "unknown command",
+			args:   []string{"dance"},
+			status: exitUsage,
+			stderr: []string{`haldir: unknown command "dance" for "haldir"`, "(see haldir --help)"},
+		},
+		{
+			name:   "unknown command of a group",
+			args:   []string{"realserver", "dance"},
+			status: exitUsage,
+			stderr: []string{`unknown command "dance" for "haldir realserver"`},
+		},
+		{
+			name:   "a command misspelt",
+			args:   []string{"chekc"},
+			status: exitUsage,
+			stderr: []string{`unknown command "chekc" for "haldir": did you mean check?`},
+		},
+		{
+			name:   "a command of the service",
+			args:   []string{"restart"},
+			status: exitUsage,
+			stderr: []string{"use systemctl restart haldir"},
+		},
+		{
+			name:   "unknown flag",
+			args:   []string{"status", "--loud"},
+			status: exitUsage,
+			stderr: []string{"haldir: unknown flag: --loud (see haldir status --help)"},
+		},
+		{
+			name:   "flag without a value",
+			args:   []string{"check", "-c"},
+			status: exitUsage,
+			stderr: []string{"flag needs an argument"},
+		},
+		{
+			name:   "an argument too many",
+			args:   []string{"check", "a.toml", "b.toml"},
+			status: exitUsage,
+			stderr: []string{`unexpected argument "b.toml" (usage: haldir check [FILE])`},
+		},
+		{
+			name:   "flags that exclude each other",
+			args:   []string{"status", "--watch", "--json"},
+			status: exitUsage,
+			stderr: []string{"watch", "json"},
+		},
 
-		{"check of a good file", []string{"check", "-c", good, "--node", "lvs1"}, exitDone,
-			"The configuration is valid: 1 virtual router, 1 service.", nil},
-		{"check of a good file as JSON", []string{"check", "-c", good, "--node", "lvs1", "--json"}, exitDone,
-			`"right": true`, nil},
-		{"check of a bad file", []string{"check", "-c", twoErrors, "--node", "lvs1"}, exitUsage, "",
-			[]string{twoErrors + ":4:13: ", "router_id = 256", twoErrors + ":7:1: ", "colour", "2 errors\n"}},
-		{"check of a bad file as JSON", []string{"check", "-c", twoErrors, "--node", "lvs1", "--json"}, exitUsage,
-			`"right": false`, nil},
-		{"check of no file", []string{"check", "-c", absent}, exitUsage, "",
-			[]string{"haldir: reading the configuration", "absent.toml: no such file"}},
+		{
+			name:   "check of a good file",
+			args:   []string{"check", "-c", good, "--node", "lvs1"},
+			status: exitDone,
+			stdout: "The configuration is valid: 1 virtual router, 1 service.",
+		},
+		{
+			name:   "check of a good file as JSON",
+			args:   []string{"check", "-c", good, "--node", "lvs1", "--json"},
+			status: exitDone,
+			stdout: `"right": true`,
+		},
+		{
+			name:   "check of a bad file",
+			args:   []string{"check", "-c", twoErrors, "--node", "lvs1"},
+			status: exitUsage,
+			stderr: []string{twoErrors + ":4:13: ", "router_id = 256", twoErrors + ":7:1: ", "colour", "2 errors\n"},
+		},
+		{
+			name:   "check of a bad file as JSON",
+			args:   []string{"check", "-c", twoErrors, "--node", "lvs1", "--json"},
+			status: exitUsage,
+			stdout: `"right": false`,
+		},
+		{
+			name:   "check of no file",
+			args:   []string{"check", "-c", absent},
+			status: exitUsage,
+			stderr: []string{"haldir: reading the configuration", "absent.toml: no such file"},
+		},
 
-		{"status without a daemon", []string{"status", "--run-dir", nowhere}, exitProblem, "",
-			[]string{"haldir: requesting status", "haldir is not running"}},
-		{"reload without a daemon", []string{"reload", "--run-dir", nowhere}, exitProblem, "",
-			[]string{"haldir: requesting reload", "haldir is not running"}},
-		{"another socket", []string{"status", "--socket", filepath.Join(nowhere, "api")}, exitProblem, "",
-			[]string{filepath.Join(nowhere, "api") + ": haldir is not running"}},
+		{
+			name:   "status without a daemon",
+			args:   []string{"status", "--run-dir", nowhere},
+			status: exitProblem,
+			stderr: []string{"haldir: requesting status", "haldir is not running"},
+		},
+		{
+			name:   "reload without a daemon",
+			args:   []string{"reload", "--run-dir", nowhere},
+			status: exitProblem,
+			stderr: []string{"haldir: requesting reload", "haldir is not running"},
+		},
+		{
+			name:   "another socket",
+			args:   []string{"status", "--socket", filepath.Join(nowhere, "api")},
+			status: exitProblem,
+			stderr: []string{filepath.Join(nowhere, "api") + ": haldir is not running"},
+		},
 
-		{"realserver with a bad file", []string{"realserver", "apply", "-c", twoErrors, "--run-dir", nowhere},
-			exitUsage, "", []string{twoErrors + ":4:13: ", "2 errors"}},
-		{"realserver that no service lists",
-			[]string{"realserver", "verify", "-c", good, "--node", "lvs1", "--run-dir", nowhere},
-			exitUsage, "", []string{"haldir: "}},
+		{
+			name:   "realserver with a bad file",
+			args:   []string{"realserver", "apply", "-c", twoErrors, "--run-dir", nowhere},
+			status: exitUsage,
+			stderr: []string{twoErrors + ":4:13: ", "2 errors"},
+		},
+		{
+			name:   "realserver that no service lists",
+			args:   []string{"realserver", "verify", "-c", good, "--node", "lvs1", "--run-dir", nowhere},
+			status: exitUsage,
+			stderr: []string{"haldir: "},
+		},
 
-		{"a role by hand", []string{"internal-speaker"}, exitProblem, "", []string{"started by haldir run, not by hand"}},
-		{"version", []string{"version"}, exitDone, "haldir " + versionName, nil},
-		{"version as JSON", []string{"version", "--json"}, exitDone, `"ip_vs":`, nil},
-	} {
+		{
+			name:   "a role by hand",
+			args:   []string{"internal-speaker"},
+			status: exitProblem,
+			stderr: []string{"started by haldir run, not by hand"},
+		},
+		{
+			name:   "version",
+			args:   []string{"version"},
+			status: exitDone,
+			stdout: "haldir " + versionName,
+		},
+		{
+			name:   "version as JSON",
+			args:   []string{"version", "--json"},
+			status: exitDone,
+			stdout: `"ip_vs":`,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			status, stdout, stderr := haldir(test.args...)
 			if status != test.status {

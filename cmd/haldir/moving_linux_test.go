@@ -53,18 +53,21 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	m.master(whatever)
 	testenv.Await(m.t, "the routes", func() bool { return strings.Contains(m.ip("rule"), "1000:") })
-	for args, want := range map[string]string{
+	tests := map[string]string{
 		"-4 address show dev lan": "inet 198.51.100.7/32 scope global lan:also",
 		"route show table 100":    "default via 192.0.2.254 dev lan proto 72 scope global src 192.0.2.100",
 		"route show proto 72":     "203.0.113.0/24 via 192.0.2.254 dev lan",
 		"rule show":               "1000:\tfrom 192.0.2.100 lookup 100 proto 72",
-	} {
-		if got := m.ip(append([]string{"-d"}, strings.Fields(args)...)...); !strings.Contains(got, want) {
+	}
+	for args, want := range tests {
+		got := m.ip(append([]string{"-d"}, strings.Fields(args)...)...)
+		if !strings.Contains(got, want) {
 			t.Errorf("ip -d %s = %q, want %q", args, got, want)
 		}
 	}
 	status := m.master(func(s api.Status) bool { return len(s.Routers[0].Addresses) == 2 })
-	if a := status.Routers[0].Addresses[1]; !a.Extra || a.Address != "198.51.100.7/32" || a.Present == nil || !*a.Present {
+	a := status.Routers[0].Addresses[1]
+	if !a.Extra || a.Address != "198.51.100.7/32" || a.Present == nil || !*a.Present {
 		t.Errorf("address %+v, want it present and marked as not advertised", a)
 	}
 
@@ -91,7 +94,8 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("SIGTERM does not end it")
 	}
-	if after := m.ip("-4", "address") + m.ip("-4", "route", "show", "table", "all") + m.ip("rule"); after != before {
+	after := m.ip("-4", "address") + m.ip("-4", "route", "show", "table", "all") + m.ip("rule")
+	if after != before {
 		t.Errorf("after the end:\n%s\nbefore the start:\n%s", after, before)
 	}
 }
@@ -117,11 +121,13 @@ func TestAdvertisedAddressMovesWithItsAttributes(t *testing.T) {
 		a := s.Routers[0].Addresses
 		return len(a) == 2 && a[1].Present != nil && *a[1].Present
 	})
-	if a := status.Routers[0].Addresses[1]; a.Extra || a.Address != "198.51.100.8/24" || a.Interface != "peer" || !a.Ours {
+	a := status.Routers[0].Addresses[1]
+	if a.Extra || a.Address != "198.51.100.8/24" || a.Interface != "peer" || !a.Ours {
 		t.Errorf("address %+v, want an advertised address of haldir on peer", a)
 	}
 	const want = "inet 198.51.100.8/24 brd 198.51.100.127 scope link peer:0"
-	if got := m.ip("-4", "address", "show", "dev", "peer"); !strings.Contains(got, want) {
+	got := m.ip("-4", "address", "show", "dev", "peer")
+	if !strings.Contains(got, want) {
 		t.Errorf("ip address shows %q, want %q", got, want)
 	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -156,7 +162,8 @@ func TestCleanupLeavesNoAddressOrRoute(t *testing.T) {
 	if six() == "" {
 		t.Error("the address of IPv6 is gone before the cleanup")
 	}
-	if status, output := m.run(nil, "cleanup", "--run-dir", m.runDir); status != exitDone {
+	status, output := m.run(nil, "cleanup", "--run-dir", m.runDir)
+	if status != exitDone {
 		t.Errorf("cleanup: exit status %d, %q", status, output)
 	}
 	if got := m.addresses(); !slices.Equal(got, []string{"192.0.2.1/24"}) || six() != "" {

@@ -29,7 +29,7 @@ func TestRealserverByHand(t *testing.T) {
 	cluster := strings.Replace(router, `"lo"`, `"lan"`, 1) + served
 	config := write(t, cluster)
 	elsewhere := write(t, strings.ReplaceAll(cluster, `address = "192.0.2.1`, `address = "192.0.2.9`))
-	for _, step := range []struct {
+	steps := []struct {
 		args   []string
 		status int
 		says   string // on stdout or stderr
@@ -44,10 +44,12 @@ func TestRealserverByHand(t *testing.T) {
 		{[]string{"remove"}, exitDone, "address removed"},
 		{[]string{"remove"}, exitDone, ""},
 		{[]string{"verify", "-c", config}, exitProblem, "WRONG  address 192.0.2.100/32 on lo = absent"},
-	} {
+	}
+	for _, step := range steps {
 		m.ns.Do(t, func() {
 			args := append(append([]string{"realserver"}, step.args...), "--run-dir", m.runDir)
-			if status, out, errs := haldir(args...); status != step.status || !strings.Contains(out+errs, step.says) {
+			status, out, errs := haldir(args...)
+			if status != step.status || !strings.Contains(out+errs, step.says) {
 				t.Errorf("%s: exit status %d, want %d with %q: %s%s", step.args, status, step.status, step.says, out, errs)
 			}
 		})
@@ -57,10 +59,11 @@ func TestRealserverByHand(t *testing.T) {
 func TestRealserverIgnoresDamagedRecord(t *testing.T) {
 	m := newMachine(t)
 	config := write(t, strings.Replace(router, `"lo"`, `"lan"`, 1)+served)
-	for _, step := range []struct {
+	steps := []struct {
 		args   []string
 		status int
-	}{{[]string{"apply", "-c", config}, exitDone}, {[]string{"remove"}, exitProblem}} {
+	}{{[]string{"apply", "-c", config}, exitDone}, {[]string{"remove"}, exitProblem}}
+	for _, step := range steps {
 		record := filepath.Join(m.runDir, "realserver-sysctls.json")
 		if err := statefile.Write(record, func(io.Writer) error { return nil }); err != nil {
 			t.Fatal(err)
@@ -73,7 +76,8 @@ func TestRealserverIgnoresDamagedRecord(t *testing.T) {
 			}
 		})
 	}
-	if status, output := m.run(nil, "realserver", "remove", "--run-dir", m.runDir); status != exitDone {
+	status, output := m.run(nil, "realserver", "remove", "--run-dir", m.runDir)
+	if status != exitDone {
 		t.Errorf("a second remove: exit status %d: %s", status, output)
 	}
 }

@@ -73,7 +73,8 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	testenv.Must(t, s.running["lvs2"].Process.Kill())
 	second.systemctl("exit", "--no-block")
 	testenv.Await(t, "the end of the shutdown", second.ended)
-	if results, err := os.ReadFile(s.results()); err != nil || string(results) != "active\nsuccess\nactive\nsuccess\n" {
+	results, err := os.ReadFile(s.results())
+	if err != nil || string(results) != "active\nsuccess\nactive\nsuccess\n" {
 		t.Errorf("at the handovers: %q (%v), want an active unit and success at both shutdowns", results, err)
 	}
 }

@@ -45,26 +45,47 @@ func TestPairWithLastRelease(t *testing.T) {
 			"--run-dir", run, "--state-dir", run+"-state", "--uptime", "1h")
 	}
 	s.settled("lvs1", "lvs2")
-	for _, step := range []struct {
+	steps := []struct {
 		what string
 		do   func()
 		to   string
 	}{
-		{"the backup becomes this version", func() {
-			install("lvs2", "/proc/self/exe")
-			command("lvs2", "upgrade")
-		}, "lvs1"},
-		{"the earlier one hands over to it", func() { command("lvs1", "failover") }, "lvs2"},
-		{"and has the addresses back", func() { command("lvs2", "failover") }, "lvs1"},
-		{"the master becomes this version", func() {
-			install("lvs1", "/proc/self/exe")
-			command("lvs1", "upgrade")
-		}, "lvs1"},
-		{"the master becomes the earlier one", func() {
-			install("lvs1", old)
-			command("lvs1", "upgrade")
-		}, "lvs1"},
-	} {
+		{
+			what: "the backup becomes this version",
+			do: func() {
+				install("lvs2", "/proc/self/exe")
+				command("lvs2", "upgrade")
+			},
+			to: "lvs1",
+		},
+		{
+			what: "the earlier one hands over to it",
+			do:   func() { command("lvs1", "failover") },
+			to:   "lvs2",
+		},
+		{
+			what: "and has the addresses back",
+			do:   func() { command("lvs2", "failover") },
+			to:   "lvs1",
+		},
+		{
+			what: "the master becomes this version",
+			do: func() {
+				install("lvs1", "/proc/self/exe")
+				command("lvs1", "upgrade")
+			},
+			to: "lvs1",
+		},
+		{
+			what: "the master becomes the earlier one",
+			do: func() {
+				install("lvs1", old)
+				command("lvs1", "upgrade")
+			},
+			to: "lvs1",
+		},
+	}
+	for _, step := range steps {
 		end := s.ask()
 		step.do()
 		s.settled(step.to, map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}[step.to])

@@ -210,32 +210,63 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		config string
 		sys    *syscall.SysProcAttr
 		want   []string
 	}{
-		{"two errors", with("51", "256\ncolour = \"red\""), nil,
-			[]string{"haldir: 2 errors in the configuration:\n", ":4:13: ", ":5:1: "}},
-		{"no file", filepath.Join(t.TempDir(), "absent.toml"), nil, []string{"haldir: reading the configuration"}},
-		{"another node", with("lvs1", "lvs3"), nil, []string{`"lvs1"`, "lvs2, lvs3"}},
-		{"VRID twice",
-			write(t, string(text)+strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(string(text))), nil,
-			[]string{"another [[vrrp]] block uses this router_id"}},
-		{"address twice",
-			write(t, string(text)+strings.NewReplacer("edge", "other", "51", "52").Replace(string(text))), nil,
-			[]string{"192.0.2.100"}},
-		{"service on an address that nobody holds",
-			write(t, string(text)+strings.ReplaceAll(service, ".100:80", ".200:80")), nil,
-			[]string{"192.0.2.200"}},
-		{"signed adverts without a key", with("router_id", "hmac = \"enforce\"\nrouter_id"), nil, []string{
-			"haldir: hmac needs the key of the pair, and ",
-			"pair.key does not exist (remedy: copy it from another node; on the first node, run haldir pair key > ",
-		}},
-		{"no privilege", readable.Name(), nobody, []string{"not enough privilege: missing CAP_NET_ADMIN and CAP_NET_RAW"}},
-		{"run directory that is a file", m.config, nil, nil},
-	} {
+		{
+			name:   "two errors",
+			config: with("51", "256\ncolour = \"red\""),
+			want:   []string{"haldir: 2 errors in the configuration:\n", ":4:13: ", ":5:1: "},
+		},
+		{
+			name:   "no file",
+			config: filepath.Join(t.TempDir(), "absent.toml"),
+			want:   []string{"haldir: reading the configuration"},
+		},
+		{
+			name:   "another node",
+			config: with("lvs1", "lvs3"),
+			want:   []string{`"lvs1"`, "lvs2, lvs3"},
+		},
+		{
+			name:   "VRID twice",
+			config: write(t, string(text)+strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(string(text))),
+			want:   []string{"another [[vrrp]] block uses this router_id"},
+		},
+		{
+			name:   "address twice",
+			config: write(t, string(text)+strings.NewReplacer("edge", "other", "51", "52").Replace(string(text))),
+			want:   []string{"192.0.2.100"},
+		},
+		{
+			name:   "service on an address that nobody holds",
+			config: write(t, string(text)+strings.ReplaceAll(service, ".100:80", ".200:80")),
+			want:   []string{"192.0.2.200"},
+		},
+		{
+			name:   "signed adverts without a key",
+			config: with("router_id", "hmac = \"enforce\"\nrouter_id"),
+			want: []string{
+				"haldir: hmac needs the key of the pair, and ",
+				"pair.key does not exist (remedy: copy it from another node; on the first node, run haldir pair key > ",
+			},
+		},
+		{
+			name:   "no privilege",
+			config: readable.Name(),
+			sys:    nobody,
+			want:   []string{"not enough privilege: missing CAP_NET_ADMIN and CAP_NET_RAW"},
+		},
+		{
+			name:   "run directory that is a file",
+			config: m.config,
+			want:   nil,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			addresses := m.addresses()
 			sysctls := m.sysctls()

@@ -29,13 +29,14 @@ func TestTraceFindsTheDirector(t *testing.T) {
 		status, output = s.trace("192.0.2.77", "192.0.2.100:80")
 		return strings.Contains(output, "answers for 192.0.2.100")
 	})
-	for _, want := range []string{
+	wanted := []string{
 		"tcp 192.0.2.77 -> 192.0.2.100:80\n",
 		"director     02:00:00:00:00:22 answers for 192.0.2.100\n",
 		"service      tcp 192.0.2.100:80 (web), wlc, according to the configuration\n",
 		"hop 1        client 192.0.2.77 -> director 02:00:00:00:00:22\n             MAC unknown -> 02:00:00:00:00:22\n             IP 192.0.2.77 -> 192.0.2.100:80\n",
 		"run haldir trace there\n",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(output, want) {
 			t.Errorf("output lacks %q:\n%s", want, output)
 		}
@@ -56,7 +57,7 @@ func TestTraceFindsTheDirector(t *testing.T) {
 
 func TestTraceRefuses(t *testing.T) {
 	config := write(t, webCluster)
-	for _, tt := range []struct {
+	tests := []struct {
 		args []string
 		want string
 	}{
@@ -70,7 +71,8 @@ func TestTraceRefuses(t *testing.T) {
 			`haldir: protocol "icmp" is not one of tcp, udp, sctp`},
 		{[]string{"192.0.2.7", "192.0.2.100:80", "--count", "0"}, "haldir: --count 0: must be between 1 and 10000"},
 		{[]string{"192.0.2.7", "192.0.2.100:80", "--timeout", "1ms"}, "haldir: --timeout 1ms: must be between 1s and 1h"},
-	} {
+	}
+	for _, tt := range tests {
 		status, _, stderr := haldir(append([]string{"trace", "-c", config}, tt.args...)...)
 		if status != exitUsage || strings.TrimSpace(stderr) != tt.want {
 			t.Errorf("%v: status %d, %q, want %d and %q", tt.args, status, stderr, exitUsage, tt.want)

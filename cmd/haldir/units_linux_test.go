@@ -105,7 +105,8 @@ units = ["held.service"]
 		seen = strings.Count(string(text), "\n")
 		return strings.HasSuffix(string(text), starts1+"\n")
 	})
-	if status := first.haldir("status"); !strings.Contains(status, "held.service  lvs1  active") {
+	status := first.haldir("status")
+	if !strings.Contains(status, "held.service  lvs1  active") {
 		t.Errorf("the status does not show the unit:\n%s", status)
 	}
 

@@ -34,7 +34,8 @@ func (m *machine) adverts() <-chan advert {
 	var err error
 	m.ns.Do(m.t, func() {
 		var link *net.Interface
-		if link, err = net.InterfaceByName("peer"); err == nil {
+		link, err = net.InterfaceByName("peer")
+		if err == nil {
 			conn, err = packet.Listen(link, packet.Raw, 0x0800, nil)
 		}
 	})
@@ -119,28 +120,51 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	}
 	self := fmt.Sprintf("/proc/%d/exe", os.Getpid())
 	all := []string{"supervisor", "speaker", "director", "checker"}
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		prepare func()
 		status  int
 		want    []string
 		same    []string // the processes that must not have been replaced
 	}{
-		{"a configuration that is refused", replace(m.config, string(good)+"colour = \"red\"\n"), exitUsage,
-			[]string{"refused, nothing was changed", program, m.config, "colour", "1 error in the configuration"}, all},
-		{"no program", replace(program, "nonsense"), exitUsage,
-			[]string{"refused, nothing was changed", program, "exec format error"}, all},
-		{"a program that is too different",
-			replace(program, "#!/bin/sh\n[ $1 != internal-successor ] || shift 2\nexec "+self+" internal-successor 0 \"$@\"\n"),
-			exitUsage, []string{"not compatible with the running ones", "haldir failover"}, all},
-		{"a director that does not start", replace(program, "#!/bin/sh\n[ $1 = internal-successor ]\n"), exitProblem,
-			[]string{"is still running: the director process of the new program died: exit status 1"},
-			[]string{"supervisor", "speaker"}},
+		{
+			name:    "a configuration that is refused",
+			prepare: replace(m.config, string(good)+"colour = \"red\"\n"),
+			status:  exitUsage,
+			want:    []string{"refused, nothing was changed", program, m.config, "colour", "1 error in the configuration"},
+			same:    all,
+		},
+		{
+			name:    "no program",
+			prepare: replace(program, "nonsense"),
+			status:  exitUsage,
+			want:    []string{"refused, nothing was changed", program, "exec format error"},
+			same:    all,
+		},
+		{
+			name:    "a program that is too different",
+			prepare: replace(program, "#!/bin/sh\n[ $1 != internal-successor ] || shift 2\nexec "+self+" internal-successor 0 \"$@\"\n"),
+			status:  exitUsage,
+			want:    []string{"not compatible with the running ones", "haldir failover"},
+			same:    all,
+		},
+		{
+			name:    "a director that does not start",
+			prepare: replace(program, "#!/bin/sh\n[ $1 = internal-successor ]\n"),
+			status:  exitProblem,
+			want:    []string{"is still running: the director process of the new program died: exit status 1"},
+			same:    []string{"supervisor", "speaker"},
+		},
 		// This case must be the last, because haldir is still undoing it when the command ends.
-		{"a speaker that does not start",
-			replace(program, "#!/bin/sh\n[ $1 != internal-speaker ] || exit 1\nexec "+self+" \"$@\"\n"), exitProblem,
-			[]string{"is still running: the speaker process of the new program died: exit status 1"}, []string{"supervisor"}},
-	} {
+		{
+			name:    "a speaker that does not start",
+			prepare: replace(program, "#!/bin/sh\n[ $1 != internal-speaker ] || exit 1\nexec "+self+" \"$@\"\n"),
+			status:  exitProblem,
+			want:    []string{"is still running: the speaker process of the new program died: exit status 1"},
+			same:    []string{"supervisor"},
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			test.prepare()
 			before := pids(m.master(whatever))

@@ -14,7 +14,7 @@ import (
 
 func TestCommitIsFoundInEveryKindOfBuild(t *testing.T) {
 	revision := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef0123"}}
-	for _, test := range []struct {
+	tests := []struct {
 		name, module string
 		settings     []debug.BuildSetting
 		want         string
@@ -24,7 +24,8 @@ func TestCommitIsFoundInEveryKindOfBuild(t *testing.T) {
 		{"go install of a commit after a tag", "v1.2.4-0.20260102030405-0123456789ab", nil, "0123456789ab"},
 		{"make in a clone", "v0.0.0-20260102030405-0123456789ab+dirty", revision, "0123456789ab"},
 		{"make without git", "(devel)", nil, ""},
-	} {
+	}
+	for _, test := range tests {
 		info := &debug.BuildInfo{Main: debug.Module{Version: test.module}, Settings: test.settings}
 		if got := commitOf(info); got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
@@ -49,14 +50,16 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	if len(rows) == 0 || rows[len(rows)-1][1] != number {
 		t.Errorf("the table of releases has %q, want %s in its last row", rows, number)
 	}
-	if _, newest, _ := strings.Cut(read("CHANGELOG.md"), "\n## "); !strings.HasPrefix(newest, number+"\n") {
+	_, newest, _ := strings.Cut(read("CHANGELOG.md"), "\n## ")
+	if !strings.HasPrefix(newest, number+"\n") {
 		t.Errorf("the changelog does not begin with %s", number)
 	}
 	packages := regexp.MustCompile(`haldir[_:-](\d+\.\d+\.\d+)`)
-	for _, name := range []string{
+	names := []string{
 		"README.md", "docs/install.md", "docs/production.md",
 		"etc/examples/cloud-init.yaml", "etc/examples/compose.yaml", "etc/examples/playbook.yml", "etc/examples/pod.yaml",
-	} {
+	}
+	for _, name := range names {
 		for _, found := range packages.FindAllStringSubmatch(read(name), -1) {
 			if found[1] != number {
 				t.Errorf("%s names %s, want version %s", name, found[0], number)

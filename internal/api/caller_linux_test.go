@@ -34,9 +34,12 @@ func TestCallerOfRequest(t *testing.T) {
 }
 
 func TestCallerText(t *testing.T) {
-	for want, c := range map[string]Caller{
-		"unknown": {}, "alice": {User: "alice"}, "root for alice": {User: "root", Login: "alice"},
-	} {
+	tests := map[string]Caller{
+		"unknown":        {},
+		"alice":          {User: "alice"},
+		"root for alice": {User: "root", Login: "alice"},
+	}
+	for want, c := range tests {
 		if got := c.String(); got != want {
 			t.Errorf("%#v is %q, want %q", c, got, want)
 		}
@@ -63,10 +66,11 @@ func TestErrorNamesUsersOfTheSocket(t *testing.T) {
 		t.Skip("no group to test with: ", err)
 	}
 	path, _ := serve(t, node("lvs1"))
-	for gid, want := range map[string]string{
+	tests := map[string]string{
 		group.Gid: ", or as a member of the group nogroup",
 		"0":       "; to let others read the status, set group in [api]",
-	} {
+	}
+	for gid, want := range tests {
 		id, err := strconv.Atoi(gid)
 		if err != nil {
 			t.Fatal(err)

@@ -76,16 +76,23 @@ func TestClientReturnsTheWholeStatus(t *testing.T) {
 	weight := uint32(3)
 	checked := Of(1500 * time.Microsecond)
 	want := Status{
-		API: Version, Node: "lvs1", At: time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC), Release: "1.0",
-		Config: ConfigStatus{Path: "/etc/haldir/haldir.toml", LastReload: &ReloadResult{Errors: []string{"line 1: wrong"}}},
+		API:     Version,
+		Node:    "lvs1",
+		At:      time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC),
+		Release: "1.0",
+		Config:  ConfigStatus{Path: "/etc/haldir/haldir.toml", LastReload: &ReloadResult{Errors: []string{"line 1: wrong"}}},
 		Routers: []RouterStatus{{
-			Name: "edge", State: "master", VRID: 51, Interval: Of(time.Second),
+			Name:      "edge",
+			State:     "master",
+			VRID:      51,
+			Interval:  Of(time.Second),
 			Peer:      &PeerStatus{Address: "192.0.2.2", Age: checked},
 			Addresses: []AddressStatus{{Address: "192.0.2.100/24", Present: &yes, Ours: true}},
 		}},
 		Services: []ServiceStatus{{
-			Name: "web", Loaded: &yes,
-			Real: []RealStatus{{Health: "up", Weight: &weight, Checked: &checked}},
+			Name:   "web",
+			Loaded: &yes,
+			Real:   []RealStatus{{Health: "up", Weight: &weight, Checked: &checked}},
 		}},
 		Problems: []string{"none really"},
 	}
@@ -118,7 +125,8 @@ func TestReloadArrivesAsItIs(t *testing.T) {
 func TestClientReturnsTheErrorOfTheDirector(t *testing.T) {
 	const text = `reading "the" truth: no such kernel`
 	path, _ := serve(t, backend{status: func(context.Context) (Status, error) { return Status{}, errors.New(text) }})
-	if _, err := NewClient(path).Status(t.Context()); err == nil || err.Error() != text {
+	_, err := NewClient(path).Status(t.Context())
+	if err == nil || err.Error() != text {
 		t.Errorf("Status = %v, want %q", err, text)
 	}
 }
@@ -147,24 +155,66 @@ func ask(t *testing.T, path, method, url, body string) (status int, kind, answer
 func TestEveryAnswerIsJSON(t *testing.T) {
 	b := node("lvs1")
 	fine := b.status
-	for _, test := range []struct {
+	tests := []struct {
 		name, method, url string
 		status            func(context.Context) (Status, error)
 		code              int
 		answer            string
 	}{
-		{"success", "POST", "/v1/reload", fine, 200, `{"at":"0001-01-01T00:00:00Z","applied":true}` + "\n"},
-		{"error", "GET", "/v1/status", func(context.Context) (Status, error) {
-			return Status{}, errors.New("no")
-		}, 500, `{"error":"no"}` + "\n"},
-		{"no such request", "GET", "/v1/stats", fine, 404, `{"error":"no such request: GET /v1/stats"}` + "\n"},
-		{"no such version", "GET", "/v2/status", fine, 404, `{"error":"no such request: GET /v2/status"}` + "\n"},
-		{"reload by GET", "GET", "/v1/reload", fine, 404, `{"error":"no such request: GET /v1/reload"}` + "\n"},
-		{"value without a JSON form", "GET", "/v1/status",
-			func(context.Context) (Status, error) {
+		{
+			name:   "success",
+			method: "POST",
+			url:    "/v1/reload",
+			status: fine,
+			code:   200,
+			answer: `{"at":"0001-01-01T00:00:00Z","applied":true}` + "\n",
+		},
+		{
+			name:   "error",
+			method: "GET",
+			url:    "/v1/status",
+			status: func(context.Context) (Status, error) {
+				return Status{}, errors.New("no")
+			},
+			code:   500,
+			answer: `{"error":"no"}` + "\n",
+		},
+		{
+			name:   "no such request",
+			method: "GET",
+			url:    "/v1/stats",
+			status: fine,
+			code:   404,
+			answer: `{"error":"no such request: GET /v1/stats"}` + "\n",
+		},
+		{
+			name:   "no such version",
+			method: "GET",
+			url:    "/v2/status",
+			status: fine,
+			code:   404,
+			answer: `{"error":"no such request: GET /v2/status"}` + "\n",
+		},
+		{
+			name:   "reload by GET",
+			method: "GET",
+			url:    "/v1/reload",
+			status: fine,
+			code:   404,
+			answer: `{"error":"no such request: GET /v1/reload"}` + "\n",
+		},
+		{
+			name:   "value without a JSON form",
+			method: "GET",
+			url:    "/v1/status",
+			status: func(context.Context) (Status, error) {
 				return Status{Routers: []RouterStatus{{Lateness: Milliseconds(math.NaN())}}}, nil
-			}, 500, `{"error":"json: unsupported value: NaN"}` + "\n"},
-	} {
+			},
+			code:   500,
+			answer: `{"error":"json: unsupported value: NaN"}` + "\n",
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			path, _ := serve(t, backend{status: test.status, reload: b.reload})
 			code, kind, answer := ask(t, path, test.method, test.url, "")
@@ -176,10 +226,11 @@ func TestEveryAnswerIsJSON(t *testing.T) {
 }
 
 func TestMilliseconds(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		in   time.Duration
 		want Milliseconds
-	}{{0, 0}, {1500 * time.Microsecond, 1.5}, {1234567 * time.Nanosecond, 1.235}, {-time.Second, -1000}} {
+	}{{0, 0}, {1500 * time.Microsecond, 1.5}, {1234567 * time.Nanosecond, 1.235}, {-time.Second, -1000}}
+	for _, test := range tests {
 		if got := Of(test.in); got != test.want {
 			t.Errorf("Of(%v) = %v, want %v", test.in, got, test.want)
 		}
@@ -241,7 +292,8 @@ func TestClientBoundsWhatItReads(t *testing.T) {
 	path, _ := serve(t, node(strings.Repeat("x", 5000)))
 	c := NewClient(path)
 	c.limit = 5000
-	if _, err := c.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "longer than 5000 bytes") {
+	_, err := c.Status(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "longer than 5000 bytes") {
 		t.Errorf("Status = %v, want an error about the length", err)
 	}
 	c.limit = 10_000
@@ -256,18 +308,20 @@ func TestClientTakesAnAnswerOfSeveralMegabytes(t *testing.T) {
 		return Status{Foreign: make([]string, 1<<20)}, nil
 	}
 	path, _ := serve(t, b)
-	if s, err := NewClient(path).Status(t.Context()); err != nil || len(s.Foreign) != 1<<20 {
+	s, err := NewClient(path).Status(t.Context())
+	if err != nil || len(s.Foreign) != 1<<20 {
 		t.Errorf("Status = %d services, %v; want %d", len(s.Foreign), err, 1<<20)
 	}
 }
 
 func TestClientRejectsForeignResponses(t *testing.T) {
-	for _, test := range []struct{ name, answer, want string }{
+	tests := []struct{ name, answer, want string }{
 		{"no JSON", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "decoding the response to status"},
 		{"another program", "HTTP/1.1 418 I'm a teapot\r\nContent-Length: 6\r\n\r\nshort\n", `418 I'm a teapot: "short"`},
 		{"a long page", "HTTP/1.1 500 Oh\r\nContent-Length: 900\r\n\r\n" + strings.Repeat("x", 900),
 			`500 Oh: "` + strings.Repeat("x", 200) + `"...`},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), SocketName)
 			listener, err := net.Listen("unix", path)
@@ -331,14 +385,15 @@ func TestListenRefuses(t *testing.T) {
 	if err := os.Mkdir(empty, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for _, test := range []struct{ name, path, want string }{
+	tests := []struct{ name, path, want string }{
 		{"a socket in use", inUse, "in use by another haldir"},
 		{"a file", file, "not a socket"},
 		{"a folder", empty, "not a socket"},
 		{"a symbolic link", link, "not a socket"},
 		{"a path below a file", filepath.Join(file, SocketName), "creating the directory of the API socket"},
 		{"a path that is too long", filepath.Join(dir, strings.Repeat("x", 150)), "opening the API socket"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			before, _ := os.Lstat(test.path)
 			listener, err := Listen(test.path)
@@ -348,12 +403,14 @@ func TestListenRefuses(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("Listen = %v, want %q", err, test.want)
 			}
-			if after, _ := os.Lstat(test.path); before != nil && (after == nil || after.Mode() != before.Mode()) {
+			after, _ := os.Lstat(test.path)
+			if before != nil && (after == nil || after.Mode() != before.Mode()) {
 				t.Errorf("Listen changed the existing file from %v to %v", before, after)
 			}
 		})
 	}
-	if s, err := NewClient(inUse).Status(t.Context()); err != nil || s.Node != "lvs1" {
+	s, err := NewClient(inUse).Status(t.Context())
+	if err != nil || s.Node != "lvs1" {
 		t.Errorf("the socket in use answers %v, %v afterwards", s.Node, err)
 	}
 	if text, err := os.ReadFile(file); err != nil || string(text) != "precious" {
@@ -373,7 +430,8 @@ func TestClientWaitsForTheNextDirector(t *testing.T) {
 		}
 		ended <- err
 	})
-	if s, err := NewClient(path).Status(t.Context()); err != nil || s.Node != "lvs1" {
+	s, err := NewClient(path).Status(t.Context())
+	if err != nil || s.Node != "lvs1" {
 		t.Errorf("Status = %+v, %v, want that of the next director", s, err)
 	}
 	cancel()

@@ -42,7 +42,8 @@ func TestEventsArriveAsTheyAre(t *testing.T) {
 		t.Errorf("a wait of an hour became %v, %v, want %v", asked.Wait, err, maxWait)
 	}
 	for _, query := range []string{"after=x", "after=-1", "since=now", "wait=1"} {
-		if status, _, answer := ask(t, path, http.MethodGet, "/v1/events?"+query, ""); status != http.StatusBadRequest {
+		status, _, answer := ask(t, path, http.MethodGet, "/v1/events?"+query, "")
+		if status != http.StatusBadRequest {
 			t.Errorf("%s: %d %s, want %d", query, status, answer, http.StatusBadRequest)
 		}
 	}

@@ -101,7 +101,8 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 		t.Errorf("%v, server (-want +got):\n%s", err, diff)
 	}
 	checks, err := NewClient(path).Checks(t.Context(), "[2001:db8::1]:80")
-	if diff := cmp.Diff(ChecksReport{Unknown: "[2001:db8::1]:80"}, checks); diff != "" || err != nil {
+	diff := cmp.Diff(ChecksReport{Unknown: "[2001:db8::1]:80"}, checks)
+	if diff != "" || err != nil {
 		t.Errorf("%v, checks (-want +got):\n%s", err, diff)
 	}
 }
@@ -110,13 +111,15 @@ func TestRequestBodyIsOneValue(t *testing.T) {
 	b := node("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
-	for body, want := range map[string]int{
+	tests := map[string]int{
 		`{"on":false}` + "\n":      http.StatusOK,
 		"{}":                       http.StatusOK,
 		"null":                     http.StatusBadRequest,
 		`{"on":true} {"on":false}`: http.StatusBadRequest,
-	} {
-		if status, _, answer := ask(t, path, http.MethodPost, "/v1/maintenance", body); status != want {
+	}
+	for body, want := range tests {
+		status, _, answer := ask(t, path, http.MethodPost, "/v1/maintenance", body)
+		if status != want {
 			t.Errorf("for %s: %d %s, want %d", body, status, answer, want)
 		}
 	}

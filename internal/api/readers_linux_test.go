@@ -23,7 +23,7 @@ func (s sharedNode) Readers(context.Context) (string, error) { return s.group, n
 
 // A member of the group that may read cannot change anything.
 func TestReadersCannotOrder(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		method, path, user, group string
 		want                      int
 	}{
@@ -32,7 +32,8 @@ func TestReadersCannotOrder(t *testing.T) {
 		{"POST", "reload", "", "monitoring", http.StatusForbidden},
 		{"POST", "reload", "monitor", "", http.StatusOK},
 		{"POST", "reload", userName(0), "monitoring", http.StatusOK},
-	} {
+	}
+	for _, c := range tests {
 		request := httptest.NewRequest(c.method, "/"+Version+"/"+c.path, nil)
 		request = request.WithContext(WithCaller(t.Context(), func() Caller { return Caller{User: c.user} }))
 		answer := httptest.NewRecorder()

@@ -26,14 +26,15 @@ func TestOnlyClientWithSupervisorWaitsForNextDirector(t *testing.T) {
 	if err := listener.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		client *Client
 		least  time.Duration
 		most   time.Duration
 	}{
 		"by a command": {NewClient(path), restartTimeout, 2 * restartTimeout},
 		"by a start":   {NewSoleClient(path), 0, 0},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				begun := time.Now()
@@ -49,10 +50,11 @@ func TestOnlyClientWithSupervisorWaitsForNextDirector(t *testing.T) {
 }
 
 func TestClientKnowsThatOnlyTheDirectorIsMissing(t *testing.T) {
-	for name, path := range map[string]string{
+	tests := map[string]string{
 		"starting": filepath.Join(t.TempDir(), SocketName),
 		"replaced": abandonedSocket(t),
-	} {
+	}
+	for name, path := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lock, err := supervisor.Lock(filepath.Dir(path))
@@ -148,7 +150,8 @@ func TestEndOfTheDirectorMeansThatTheUpgradeHasStarted(t *testing.T) {
 			}
 		})
 	}
-	if _, err := NewSoleClient(abandonedSocket(t)).Upgrade(t.Context()); !errors.Is(err, ErrNotRunning) {
+	_, err := NewSoleClient(abandonedSocket(t)).Upgrade(t.Context())
+	if !errors.Is(err, ErrNotRunning) {
 		t.Errorf("Upgrade without haldir = %v, want %v", err, ErrNotRunning)
 	}
 }

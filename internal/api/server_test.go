@@ -32,7 +32,7 @@ func knock(t *testing.T, path, text string) net.Conn {
 
 func TestStuckClientsDoNotBlockOthers(t *testing.T) {
 	path, _ := serve(t, node("lvs1"))
-	for name, text := range map[string]string{
+	tests := map[string]string{
 		"silent":           "",
 		"stops in a line":  "GET /v1/sta",
 		"stops in headers": "GET /v1/status HTTP/1.1\r\nHost: haldir\r\n",
@@ -40,7 +40,8 @@ func TestStuckClientsDoNotBlockOthers(t *testing.T) {
 		"garbage":          "\x00\xff\x16\x03\x01\r\n\r\n",
 		"no HTTP":          "hello\r\n\r\n",
 		"huge header":      "GET /v1/status HTTP/1.1\r\nHost: haldir\r\nX: " + strings.Repeat("x", 100<<10) + "\r\n\r\n",
-	} {
+	}
+	for name, text := range tests {
 		for range 5 {
 			knock(t, path, text)
 		}
@@ -83,7 +84,8 @@ func TestSilentClientsMakeRoom(t *testing.T) {
 	for range 2 * maxClients {
 		knock(t, path, "")
 	}
-	if s, err := NewClient(path).Status(t.Context()); err != nil || s.Node != "lvs1" {
+	s, err := NewClient(path).Status(t.Context())
+	if err != nil || s.Node != "lvs1" {
 		t.Errorf("Status = %v, %v", s.Node, err)
 	}
 	if err := first.SetReadDeadline(time.Now().Add(patience)); err != nil {
@@ -116,7 +118,8 @@ func TestTooManyRequestsAreRefusedAtOnce(t *testing.T) {
 	inside.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if _, err := NewClient(path).Reload(ctx); err == nil || !strings.Contains(err.Error(), "busy with 32 other requests") {
+	_, err := NewClient(path).Reload(ctx)
+	if err == nil || !strings.Contains(err.Error(), "busy with 32 other requests") {
 		t.Errorf("one more request: %v, want a refusal", err)
 	}
 	close(release)
@@ -157,7 +160,8 @@ func TestBackendPanicAffectsOnlyItsRequest(t *testing.T) {
 	if _, err := NewClient(path).Reload(t.Context()); err == nil {
 		t.Error("a reload that panicked was answered")
 	}
-	if s, err := NewClient(path).Status(t.Context()); err != nil || s.Node != "lvs1" {
+	s, err := NewClient(path).Status(t.Context())
+	if err != nil || s.Node != "lvs1" {
 		t.Errorf("afterwards Status = %v, %v", s.Node, err)
 	}
 }
@@ -188,7 +192,8 @@ func TestServeEndsWithItsContext(t *testing.T) {
 	if got, want := <-answer, "in time<nil>"; got != want {
 		t.Errorf("a request in flight at the end: %s, want %s", got, want)
 	}
-	if _, err := NewClient(path).Status(t.Context()); !errors.Is(err, ErrNotRunning) {
+	_, err := NewClient(path).Status(t.Context())
+	if !errors.Is(err, ErrNotRunning) {
 		t.Errorf("Status afterwards = %v, want %v", err, ErrNotRunning)
 	}
 	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {

@@ -48,7 +48,7 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		args string
 		code int
 		want string
@@ -57,7 +57,8 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 		{"--as haldir.toml " + main, exitDone, "The configuration is valid"},
 		{"--as web.toml " + main, exitUsage, "is not read with"},
 		{"--as haldir.toml", exitUsage, "needs the file to check"},
-	} {
+	}
+	for _, c := range tests {
 		status, out, errs := haldir(append([]string{"check", "--node", "lvs1", "-c", main}, strings.Fields(c.args)...)...)
 		if status != c.code || !strings.Contains(out+errs, c.want) {
 			t.Errorf("%s: exit status %d, %s%s; want %q", c.args, status, out, errs, c.want)

@@ -60,7 +60,8 @@ address = "127.0.0.2" # where no server listens
 	}
 	status, stdout, _ = haldir("check", "--probe", "-c", bad, "--node", "lvs1", "--json")
 	var report render.CheckReport
-	if err := json.Unmarshal([]byte(stdout), &report); err != nil || status != exitProblem || len(report.Pools) != 2 {
+	err := json.Unmarshal([]byte(stdout), &report)
+	if err != nil || status != exitProblem || len(report.Pools) != 2 {
 		t.Fatalf("status %d, %v, output:\n%s", status, err, stdout)
 	}
 	c := report.Pools[1]

@@ -60,12 +60,17 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 		t.Fatal(err)
 	}
 	running := api.Status{
-		Node: "lvs1", Config: api.ConfigStatus{Path: path},
-		Routers: []api.RouterStatus{{Name: "edge", State: "master", Trackers: []api.TrackerStatus{
-			{Name: "process nor-this-one"}, // as older daemons report it
-			{Name: "process same", Target: cfg.VRRP[0].Track[2].Target()},
-			{Name: "process changed", Target: "track process changed #0a1b2c3d"},
-		}}},
+		Node:   "lvs1",
+		Config: api.ConfigStatus{Path: path},
+		Routers: []api.RouterStatus{{
+			Name:  "edge",
+			State: "master",
+			Trackers: []api.TrackerStatus{
+				{Name: "process nor-this-one"}, // as older daemons report it
+				{Name: "process same", Target: cfg.VRRP[0].Track[2].Target()},
+				{Name: "process changed", Target: "track process changed #0a1b2c3d"},
+			},
+		}},
 	}
 	dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
 	want := "one\nno process \"changed\" runs here\nno process \"no-such-program\" runs here\n" +
@@ -83,14 +88,33 @@ func TestReloadTriesNewTrackers(t *testing.T) {
 // it.
 func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 	const drained = `track = [{ process = "no-such-program" }, { file = "/no/such/file" }]` + "\n"
-	for _, test := range []struct{ name, keys, state, want string }{
-		{"master", drained, "master",
-			"this node is master of edge: it gives up its addresses, and no node has them while all have this problem"},
-		{"keep_if_all_down", drained + "keep_if_all_down = true\n", "master",
-			"this node is master of edge: its addresses move to another node if one is ready and does not have this problem"},
-		{"backup", drained, "backup", ""},
-		{"weight", `track = [{ file = "/no/such/file", weight = -60 }]` + "\n", "master", ""},
-	} {
+	tests := []struct{ name, keys, state, want string }{
+		{
+			name:  "master",
+			keys:  drained,
+			state: "master",
+			want:  "this node is master of edge: it gives up its addresses, and no node has them while all have this problem",
+		},
+		{
+			name:  "keep_if_all_down",
+			keys:  drained + "keep_if_all_down = true\n",
+			state: "master",
+			want:  "this node is master of edge: its addresses move to another node if one is ready and does not have this problem",
+		},
+		{
+			name:  "backup",
+			keys:  drained,
+			state: "backup",
+			want:  "",
+		},
+		{
+			name:  "weight",
+			keys:  `track = [{ file = "/no/such/file", weight = -60 }]` + "\n",
+			state: "master",
+			want:  "",
+		},
+	}
+	for _, test := range tests {
 		running := api.Status{
 			Node:    "lvs1",
 			Config:  api.ConfigStatus{Path: write(t, router+test.keys)},
@@ -98,7 +122,8 @@ func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 		}
 		dir := serve(t, running, api.ReloadResult{Applied: true, Changes: []string{"one"}})
 		_, out, _ := haldir("reload", "--run-dir", dir)
-		if got := regexp.MustCompile(`this node is master.*`).FindAllString(out, -1); strings.Join(got, "\n") != test.want {
+		got := regexp.MustCompile(`this node is master.*`).FindAllString(out, -1)
+		if strings.Join(got, "\n") != test.want {
 			t.Errorf("%s: the output is %q, want %q in it", test.name, out, test.want)
 		}
 	}

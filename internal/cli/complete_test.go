@@ -42,7 +42,7 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 	go func() { _ = daemon.Serve(listener) }()
 	defer daemon.Close()
 
-	for line, want := range map[string]string{
+	tests := map[string]string{
 		"status DIR ":                  "any dns edge inner web",
 		"status DIR web e":             "edge",
 		"status DIR --real ":           "192.0.2.11 192.0.2.12 192.0.2.53",
@@ -55,7 +55,8 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 		"drill interface DIR ":         "",
 		"zero DIR w":                   "web",
 		"status --run-dir=/no/daemon ": "",
-	} {
+	}
+	for line, want := range tests {
 		args := strings.Split("__complete "+strings.Replace(line, "DIR", "--run-dir="+runDir, 1), " ")
 		var out strings.Builder
 		Run(t.Context(), "1.2.3", args, &out, io.Discard)

@@ -16,24 +16,42 @@ import (
 // fourConnections is the connection table of a kernel.
 func fourConnections(_ context.Context, fn func(ipvsctl.Connection) bool) error {
 	at := netip.MustParseAddrPort
-	for _, c := range []ipvsctl.Connection{
+	tests := []ipvsctl.Connection{
 		{
-			Protocol: ipvsctl.TCP, State: "ESTABLISHED", Expires: 899 * time.Second,
-			Client: at("198.51.100.2:36156"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:8080"),
+			Protocol: ipvsctl.TCP,
+			State:    "ESTABLISHED",
+			Expires:  899 * time.Second,
+			Client:   at("198.51.100.2:36156"),
+			Virtual:  at("192.0.2.100:80"),
+			Dest:     at("192.0.2.11:8080"),
 		},
 		{
-			Protocol: ipvsctl.TCP, State: "FIN_WAIT", Expires: time.Minute,
-			Client: at("198.51.100.3:36156"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:8080"),
+			Protocol: ipvsctl.TCP,
+			State:    "FIN_WAIT",
+			Expires:  time.Minute,
+			Client:   at("198.51.100.3:36156"),
+			Virtual:  at("192.0.2.100:80"),
+			Dest:     at("192.0.2.12:8080"),
 		},
 		{
-			Protocol: ipvsctl.TCP, State: "NONE", Expires: 295 * time.Second,
-			Client: at("198.51.100.2:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:8080"),
+			Protocol: ipvsctl.TCP,
+			State:    "NONE",
+			Expires:  295 * time.Second,
+			Client:   at("198.51.100.2:0"),
+			Virtual:  at("192.0.2.100:80"),
+			Dest:     at("192.0.2.11:8080"),
 		},
 		{
-			Protocol: ipvsctl.UDP, State: "UDP", Expires: 298 * time.Second, Learned: true,
-			Client: at("203.0.113.7:36156"), Virtual: at("192.0.2.101:53"), Dest: at("192.0.2.11:53"),
+			Protocol: ipvsctl.UDP,
+			State:    "UDP",
+			Expires:  298 * time.Second,
+			Learned:  true,
+			Client:   at("203.0.113.7:36156"),
+			Virtual:  at("192.0.2.101:53"),
+			Dest:     at("192.0.2.11:53"),
 		},
-	} {
+	}
+	for _, c := range tests {
 		if !fn(c) {
 			break
 		}
@@ -48,7 +66,7 @@ tcp  198.51.100.2:0           192.0.2.100:80           192.0.2.11:8080          
 udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            UDP          4m58s, learned
 `, "\n")
 	web := map[netip.AddrPort]bool{netip.MustParseAddrPort("192.0.2.100:80"): true}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		real, client string
 		virtual      map[netip.AddrPort]bool
 		want         []int
@@ -63,7 +81,8 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 		"all of it":        {"192.0.2.11", "198.51.100.2", web, []int{0, 2}, "1 connection, 1 template"},
 		"nothing":          {"192.0.2.99", "", nil, nil, "0 connections, 0 templates"},
 		"another protocol": {"", "2001:db8::/64", nil, nil, "0 connections, 0 templates"},
-	} {
+	}
+	for name, test := range tests {
 		var f connectionFilter
 		if err := f.parse(test.real, test.client); err != nil {
 			t.Fatal(err)
@@ -94,10 +113,11 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 
 func TestInvalidConnectionFlags(t *testing.T) {
 	var f connectionFilter
-	for _, test := range [][3]string{
+	tests := [][3]string{
 		{"web1", "", `--real "web1": expected an address with or without port`},
 		{"", "198.51.100.0/33", `--client "198.51.100.0/33" is neither an address nor a network`},
-	} {
+	}
+	for _, test := range tests {
 		if err := f.parse(test[0], test[1]); err == nil || err.Error() != test[2] {
 			t.Errorf("%v: %v", test, err)
 		}

@@ -26,8 +26,13 @@ type daemonCommand struct {
 
 func (c *daemonCommand) daemon() daemon.Daemon {
 	return daemon.Daemon{
-		Config: c.config, RunDir: c.runDir, StateDir: c.stateDir, Release: c.release,
-		Stdout: c.stdout, Stderr: c.stderr, Log: c.log,
+		Config:   c.config,
+		RunDir:   c.runDir,
+		StateDir: c.stateDir,
+		Release:  c.release,
+		Stdout:   c.stdout,
+		Stderr:   c.stderr,
+		Log:      c.log,
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 func TestDrillProbeRejectsInvalidArguments(t *testing.T) {
 	const key = "k3v7-x2aa-m5qe-7tbn"
-	for _, c := range []struct {
+	tests := []struct {
 		args string
 		want string
 	}{
@@ -25,7 +25,8 @@ func TestDrillProbeRejectsInvalidArguments(t *testing.T) {
 		{"192.0.2.2 --key-file key --key " + key, "--key and --key-file cannot be used together"},
 		{"192.0.2.2 --rate 3 --key " + key, "the drill decides what to send"},
 		{"lvs1 --key " + key, `"lvs1": expected the address of a node`},
-	} {
+	}
+	for _, c := range tests {
 		var out, errOut bytes.Buffer
 		status := run(append([]string{"drill", "probe"}, strings.Fields(c.args)...), &out, &errOut)
 		if status != exitUsage || !strings.Contains(errOut.String(), c.want) || out.Len() > 0 {

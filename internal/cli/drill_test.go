@@ -48,7 +48,10 @@ func (d drilled) Failover(context.Context, api.FailoverRequest) (api.FailoverRes
 // fit returns the status of lvs1, the master of a healthy pair.
 func fit(config string) api.Status {
 	return api.Status{
-		At: time.Now(), Node: "lvs1", Release: release, Config: api.ConfigStatus{Path: config},
+		At:        time.Now(),
+		Node:      "lvs1",
+		Release:   release,
+		Config:    api.ConfigStatus{Path: config},
 		Pair:      api.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
 		Routers:   []api.RouterStatus{{Name: "edge", State: "master", Interface: "lo"}},
 		Directors: []api.DirectorStatus{{Node: "lvs2"}},
@@ -58,7 +61,7 @@ func fit(config string) api.Status {
 func TestRefusedDrillHasReason(t *testing.T) {
 	testenv.Root(t)
 	config := write(t, router+service)
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		args    string
 		change  func(*api.Status)
@@ -66,24 +69,84 @@ func TestRefusedDrillHasReason(t *testing.T) {
 		want    int
 		says    string
 	}{
-		{"the plan", "--dry-run", nil, nil, exitDone, "What clients may notice: Open connections are cut"},
-		{"the plan of a silent node", "node --dry-run", nil, nil, exitDone,
-			"No answer for up to 3610 ms, according to the timers"},
-		{"another budget", "node --dry-run --max-outage 4s --max-lost 7", nil, nil, exitDone,
-			"an outage of at most 4000 ms and at most 7 lost requests"},
-		{"no terminal", "", nil, nil, exitUsage, "use --yes"},
-		{"a pair that is not well", "--yes", func(s *api.Status) {
-			s.Pair = api.PairStatus{State: "not redundant", Lines: []string{"lvs2 is in maintenance"}}
-		}, nil, exitUsage, "lvs2 is in maintenance"},
-		{"another version", "--yes", func(s *api.Status) { s.Release = "0.9" }, nil, exitUsage, "haldir upgrade"},
-		{"other files", "--yes", nil, []string{"edge: priority 150 is 140"}, exitUsage, "haldir reload"},
-		{"an interface that no router uses", "interface eth9 --yes", nil, nil, exitUsage,
-			`no virtual router uses interface "eth9": choose lo`},
-		{"a time that is too long", "--for 1h", nil, nil, exitUsage, "between 1s and 10m0s"},
-		{"a wrong day", "--not-on tomorrow", nil, nil, exitUsage, "2030-12-24"},
-		{"a day without drills", "--yes --not-on 2000-01-01..2999-12-31", nil, nil, exitDone, "drills are not allowed on"},
-		{"an unknown fault", "earthquake", nil, nil, exitUsage, `unknown command "earthquake"`},
-	} {
+		{
+			name: "the plan",
+			args: "--dry-run",
+			want: exitDone,
+			says: "What clients may notice: Open connections are cut",
+		},
+		{
+			name: "the plan of a silent node",
+			args: "node --dry-run",
+			want: exitDone,
+			says: "No answer for up to 3610 ms, according to the timers",
+		},
+		{
+			name: "another budget",
+			args: "node --dry-run --max-outage 4s --max-lost 7",
+			want: exitDone,
+			says: "an outage of at most 4000 ms and at most 7 lost requests",
+		},
+		{
+			name: "no terminal",
+			want: exitUsage,
+			says: "use --yes",
+		},
+		{
+			name: "a pair that is not well",
+			args: "--yes",
+			change: func(s *api.Status) {
+				s.Pair = api.PairStatus{State: "not redundant", Lines: []string{"lvs2 is in maintenance"}}
+			},
+			want: exitUsage,
+			says: "lvs2 is in maintenance",
+		},
+		{
+			name:   "another version",
+			args:   "--yes",
+			change: func(s *api.Status) { s.Release = "0.9" },
+			want:   exitUsage,
+			says:   "haldir upgrade",
+		},
+		{
+			name:    "other files",
+			args:    "--yes",
+			changes: []string{"edge: priority 150 is 140"},
+			want:    exitUsage,
+			says:    "haldir reload",
+		},
+		{
+			name: "an interface that no router uses",
+			args: "interface eth9 --yes",
+			want: exitUsage,
+			says: `no virtual router uses interface "eth9": choose lo`,
+		},
+		{
+			name: "a time that is too long",
+			args: "--for 1h",
+			want: exitUsage,
+			says: "between 1s and 10m0s",
+		},
+		{
+			name: "a wrong day",
+			args: "--not-on tomorrow",
+			want: exitUsage,
+			says: "2030-12-24",
+		},
+		{
+			name: "a day without drills",
+			args: "--yes --not-on 2000-01-01..2999-12-31",
+			want: exitDone,
+			says: "drills are not allowed on",
+		},
+		{
+			name: "an unknown fault",
+			args: "earthquake",
+			want: exitUsage,
+			says: `unknown command "earthquake"`,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			status := fit(config)
 			if test.change != nil {
@@ -104,13 +167,16 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	notes := make(chan api.DrillNote, 1)
 	dir := serveBackend(t, drilled{still: still{status: fit(write(t, router+service))}, t: t, notes: notes})
 	failed := report.Report{
-		ID: "1", From: time.Now(), Fault: report.Fault{Name: "node"},
-		Result: report.Failed, Reason: "Too slow.",
+		ID:     "1",
+		From:   time.Now(),
+		Fault:  report.Fault{Name: "node"},
+		Result: report.Failed,
+		Reason: "Too slow.",
 	}
 	if err := history.Keep(dir, failed); err != nil {
 		t.Fatal(err)
 	}
-	for _, step := range []struct {
+	steps := []struct {
 		args string
 		want int
 		says string
@@ -120,13 +186,15 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 		{"drill accept", exitDone, "accepted: the drill node"},
 		{"drill accept", exitDone, "there is no failed drill"},
 		{"drill --dry-run", exitDone, "Drill failover on lvs1"},
-	} {
+	}
+	for _, step := range steps {
 		got, stdout, stderr := haldir(append(strings.Fields(step.args), "--run-dir", dir, "--state-dir", dir)...)
 		if got != step.want || !strings.Contains(stdout+stderr, step.says) {
 			t.Errorf("%s: exit status %d, %q, %q; want %d, %q", step.args, got, stdout, stderr, step.want, step.says)
 		}
 	}
-	if want := (api.DrillNote{Fault: "node", What: "accepted"}); len(notes) != 1 || <-notes != want {
+	want := (api.DrillNote{Fault: "node", What: "accepted"})
+	if len(notes) != 1 || <-notes != want {
 		t.Errorf("the journal lacks %+v", want)
 	}
 }
@@ -137,8 +205,11 @@ func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	dir := serveBackend(t, drilled{still: still{status: fit("")}, t: t, notes: make(chan api.DrillNote, 1)})
 	state := filepath.Join(dir, "state")
 	unfinished := report.Report{
-		ID: "1", From: time.Now(), Fault: report.Fault{Name: "failover"},
-		Result: report.NotMeasured, Reason: "It did not end.",
+		ID:     "1",
+		From:   time.Now(),
+		Fault:  report.Fault{Name: "failover"},
+		Result: report.NotMeasured,
+		Reason: "It did not end.",
 	}
 	if err := history.Keep(state, unfinished); err != nil {
 		t.Fatal(err)

@@ -38,14 +38,21 @@ func (j journalled) Events(_ context.Context, r api.EventsRequest) (api.EventsRe
 func TestEventsArePrinted(t *testing.T) {
 	at := time.Date(2030, 1, 2, 12, 0, 0, 5e6, time.Local)
 	var asked atomic.Pointer[api.EventsRequest]
-	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{
-		{ID: 7, At: at, Kind: journal.KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent"},
-		{ID: 8, At: at.Add(time.Second), Kind: journal.KindOperator, Subject: "failover", To: "handed over", By: "alice"},
-		{
-			ID: 9, At: at.Add(time.Millisecond), Kind: journal.KindNotify,
-			Subject: "edge", To: "MASTER", Detail: "sent to /bin/slow in 2s",
+	dir := serveBackend(t, journalled{
+		asked: &asked,
+		events: []journal.Event{
+			{ID: 7, At: at, Kind: journal.KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent"},
+			{ID: 8, At: at.Add(time.Second), Kind: journal.KindOperator, Subject: "failover", To: "handed over", By: "alice"},
+			{
+				ID:      9,
+				At:      at.Add(time.Millisecond),
+				Kind:    journal.KindNotify,
+				Subject: "edge",
+				To:      "MASTER",
+				Detail:  "sent to /bin/slow in 2s",
+			},
 		},
-	}})
+	})
 	got, stdout, stderr := haldir("events", "--run-dir", dir, "--since", "2030-01-01T00:00:00Z")
 	const want = "2030-01-02 12:00:00.005  transition edge: backup to master (master silent)\n" +
 		"2030-01-02 12:00:00.006  notify edge: MASTER (sent to /bin/slow in 2s)\n" +
@@ -53,7 +60,8 @@ func TestEventsArePrinted(t *testing.T) {
 	if got != exitDone || stdout != want || stderr != "" {
 		t.Errorf("exit status %d, %q, %q; want %d, %q", got, stdout, stderr, exitDone, want)
 	}
-	if since := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC); !asked.Load().Since.Equal(since) {
+	since := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	if !asked.Load().Since.Equal(since) {
 		t.Errorf("asked since %v, want %v", asked.Load().Since, since)
 	}
 	got, stdout, _ = haldir("events", "--run-dir", dir, "--json")
@@ -113,10 +121,13 @@ func (w *twoWrites) lines() int {
 func TestFollowRequestsNewerEvents(t *testing.T) {
 	var asked atomic.Pointer[api.EventsRequest]
 	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
-	dir := serveBackend(t, journalled{asked: &asked, events: []journal.Event{
-		{ID: 7, At: at, Kind: journal.KindStart},
-		{ID: 8, At: at, Kind: journal.KindStop},
-	}})
+	dir := serveBackend(t, journalled{
+		asked: &asked,
+		events: []journal.Event{
+			{ID: 7, At: at, Kind: journal.KindStart},
+			{ID: 8, At: at, Kind: journal.KindStop},
+		},
+	})
 	ctx, stop := context.WithCancel(t.Context())
 	stdout := &twoWrites{}
 	ended := make(chan int, 1)

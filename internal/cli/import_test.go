@@ -30,7 +30,7 @@ func TestImport(t *testing.T) {
 		t.Errorf("haldir check: status %d\n%s", status, &out)
 	}
 
-	for _, test := range []struct {
+	tests := []struct {
 		says   string
 		status int
 		args   []string
@@ -38,7 +38,8 @@ func TestImport(t *testing.T) {
 		{"which node does this file belong to?", exitUsage, []string{file, file}},
 		{"not a keepalived configuration", exitUsage, []string{file}},
 		{"no such file", exitUsage, []string{"/nonexistent"}},
-	} {
+	}
+	for _, test := range tests {
 		report.Reset()
 		status := run(append([]string{"import", "keepalived"}, test.args...), &out, &report)
 		if status != test.status || !strings.Contains(report.String(), test.says) {

@@ -57,7 +57,8 @@ func accepts(line string, complete bool) error {
 	}
 	cmd.InitDefaultHelpFlag()
 	cmd.InitDefaultVersionFlag()
-	if err = cmd.ParseFlags(args); err == nil {
+	err = cmd.ParseFlags(args)
+	if err == nil {
 		err = cmd.ValidateArgs(cmd.Flags().Args())
 	}
 	if err == nil || complete {

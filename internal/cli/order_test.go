@@ -45,8 +45,16 @@ func ordering(
 
 func realServer(weight, active uint32, list ...api.Override) api.Server {
 	return api.Server{
-		Service: "web", Real: "192.0.2.11", Overrides: list, Changed: true, Master: true, Loaded: 1, Listeners: 1,
-		Weight: weight, Active: active, At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
+		Service:   "web",
+		Real:      "192.0.2.11",
+		Overrides: list,
+		Changed:   true,
+		Master:    true,
+		Loaded:    1,
+		Listeners: 1,
+		Weight:    weight,
+		Active:    active,
+		At:        time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
 	}
 }
 
@@ -80,7 +88,7 @@ func TestOverrideFailsIfItMissesANodeThatRuns(t *testing.T) {
 
 func TestOrderCommands(t *testing.T) {
 	answer := realServer(1, 2)
-	for line, want := range map[string]api.Order{
+	tests := map[string]api.Order{
 		"undrain web 192.0.2.11":                      {Action: "undrain"},
 		"undrain web 192.0.2.11 --here":               {Action: "undrain", Here: true},
 		"disable web 192.0.2.11 --reason disk":        {Action: "disable", Reason: "disk"},
@@ -90,7 +98,8 @@ func TestOrderCommands(t *testing.T) {
 		"drain web 192.0.2.11 --no-wait --timeout 1h": {Action: "drain", Timeout: api.Of(time.Hour)},
 		// 0 means the drain time of the service.
 		"drain web 192.0.2.11 --no-wait --timeout 0": {Action: "drain", Timeout: api.Of(time.Microsecond)},
-	} {
+	}
+	for line, want := range tests {
 		want.Service = "web"
 		want.Real = "192.0.2.11"
 		status, stdout, stderr, orders := ordering(t, nil, []api.Server{answer}, strings.Fields(line)...)
@@ -105,13 +114,14 @@ func TestOrderCommands(t *testing.T) {
 }
 
 func TestInvalidOrderCommands(t *testing.T) {
-	for line, want := range map[string]string{
+	tests := map[string]string{
 		"weight web 192.0.2.11 65536": `weight "65536" is neither a number from 0 to 65535 nor "configured"`,
 		"weight web 192.0.2.11 -- -1": `weight "-1" is neither`,
 		"weight web 192.0.2.11 -1":    "-1: negative numbers are not allowed",
 		"weight web 192.0.2.11":       "missing argument WEIGHT (usage: haldir weight SERVICE REAL WEIGHT)",
 		"drain web":                   "missing argument REAL (usage: haldir drain SERVICE REAL)",
-	} {
+	}
+	for line, want := range tests {
 		status, _, stderr, orders := ordering(t, nil, nil, strings.Fields(line)...)
 		if status != exitUsage || !strings.Contains(stderr, want) || len(orders) != 0 {
 			t.Errorf("%s: status %d, %q, orders %v; want status %d and %q", line, status, stderr, orders, exitUsage, want)
@@ -133,28 +143,33 @@ func TestDrainCommandWaits(t *testing.T) {
 	late.Left = 3
 	elsewhere := realServer(0, 0, going)
 	elsewhere.Master = false
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		servers []api.Server
 		status  int
 		says    string
 	}{
 		"ends": {
-			[]api.Server{realServer(0, 9, going), realServer(0, 1, going), realServer(0, 0, over)},
-			exitDone, "web 192.0.2.11: removed after 1m30s; no connection was cut\n",
+			servers: []api.Server{realServer(0, 9, going), realServer(0, 1, going), realServer(0, 0, over)},
+			status:  exitDone,
+			says:    "web 192.0.2.11: removed after 1m30s; no connection was cut\n",
 		},
 		"deadline": {
-			[]api.Server{realServer(0, 9, going), realServer(0, 0, late)},
-			exitProblem, "web 192.0.2.11: removed after 5m; 3 connections cut\n",
+			servers: []api.Server{realServer(0, 9, going), realServer(0, 0, late)},
+			status:  exitProblem,
+			says:    "web 192.0.2.11: removed after 5m; 3 connections cut\n",
 		},
 		"not the master": {
-			[]api.Server{elsewhere},
-			exitDone, "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n",
+			servers: []api.Server{elsewhere},
+			status:  exitDone,
+			says:    "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n",
 		},
 		"undrained by one": {
-			[]api.Server{realServer(0, 9, going), realServer(1, 9)},
-			exitProblem, "haldir: another user ended the drain of web 192.0.2.11\n",
+			servers: []api.Server{realServer(0, 9, going), realServer(1, 9)},
+			status:  exitProblem,
+			says:    "haldir: another user ended the drain of web 192.0.2.11\n",
 		},
-	} {
+	}
+	for name, test := range tests {
 		status, stdout, stderr, _ := ordering(t, nil, test.servers, "drain", "web", "192.0.2.11")
 		if status != test.status || stdout+stderr != test.says {
 			t.Errorf("%s: status %d, printed %q, want %d and %q", name, status, stdout+stderr, test.status, test.says)

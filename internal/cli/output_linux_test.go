@@ -17,7 +17,7 @@ func TestColoursNeedATerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	for _, test := range []struct {
+	tests := []struct {
 		name          string
 		w             io.Writer
 		noColor, term string
@@ -28,7 +28,8 @@ func TestColoursNeedATerminal(t *testing.T) {
 		{"dumb terminal", tty, "", "dumb", false, false},
 		{"file", file, "", "xterm", false, false},
 		{"buffer", &bytes.Buffer{}, "", "xterm", false, false},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Setenv("NO_COLOR", test.noColor)
 			t.Setenv("TERM", test.term)

@@ -24,7 +24,8 @@ func TestNewPairKeyCanBeUsedAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	var errs bytes.Buffer
-	if status := run([]string{"pair", "key"}, file, &errs); status != exitDone || errs.Len() > 0 {
+	status := run([]string{"pair", "key"}, file, &errs)
+	if status != exitDone || errs.Len() > 0 {
 		t.Fatalf("status %d, %s", status, errs.String())
 	}
 	cfg := source.File{Path: filepath.Join(filepath.Dir(path), "haldir.toml")}

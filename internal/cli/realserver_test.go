@@ -11,16 +11,19 @@ import (
 
 func TestRealAndSorryServersHoldAddressesOfTheirFamily(t *testing.T) {
 	cfg := &config.Config{Services: []config.Service{{
-		Name: "web", Protocol: "tcp", Forward: "dr",
-		Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80"), netip.MustParseAddrPort("[2001:db8::100]:80")},
-		Real:   []config.Real{{Address: netip.MustParseAddr("192.0.2.11")}, {Address: netip.MustParseAddr("2001:db8::12")}},
-		Pool:   config.Pool{Sorry: &config.Real{Address: netip.MustParseAddr("192.0.2.9")}},
+		Name:     "web",
+		Protocol: "tcp",
+		Forward:  "dr",
+		Listen:   []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80"), netip.MustParseAddrPort("[2001:db8::100]:80")},
+		Real:     []config.Real{{Address: netip.MustParseAddr("192.0.2.11")}, {Address: netip.MustParseAddr("2001:db8::12")}},
+		Pool:     config.Pool{Sorry: &config.Real{Address: netip.MustParseAddr("192.0.2.9")}},
 	}}}
-	for own, holds := range map[string]string{
+	tests := map[string]string{
 		"192.0.2.11":   "192.0.2.100/32",
 		"192.0.2.9":    "192.0.2.100/32",
 		"2001:db8::12": "2001:db8::100/128",
-	} {
+	}
+	for own, holds := range tests {
 		host := realserver.Host{Addresses: []realserver.HostAddress{{Interface: "eth0", Address: netip.MustParseAddr(own)}}}
 		state, err := realserver.Desired(realserverCluster(cfg), host)
 		if err != nil || len(state.Addresses) != 1 || state.Addresses[0].Prefix.String() != holds {
@@ -35,7 +38,8 @@ func TestRealServerHidesVirtualAddressesNextToAnycast(t *testing.T) {
 	host := realserver.Host{Addresses: []realserver.HostAddress{
 		{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.11")},
 	}}
-	if state, err := realserver.Desired(realserverCluster(cfg), host); err != nil || len(state.Silences) != 1 {
+	state, err := realserver.Desired(realserverCluster(cfg), host)
+	if err != nil || len(state.Silences) != 1 {
 		t.Errorf("got the ARP rules %v (%v), want one for 192.0.2.100", state.Silences, err)
 	}
 }

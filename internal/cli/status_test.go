@@ -13,7 +13,7 @@ import (
 )
 
 func TestStatusExitStatus(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		change func(*api.Status)
 		want   int
@@ -21,7 +21,8 @@ func TestStatusExitStatus(t *testing.T) {
 		{"all is well", func(s *api.Status) { s.Problems, s.Unknown = nil, nil }, exitDone},
 		{"a problem", func(s *api.Status) { s.Unknown = nil }, exitProblem},
 		{"something unknown", func(s *api.Status) { s.Problems = nil }, exitProblem},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			status := apitest.FullStatus()
 			test.change(&status)
@@ -45,7 +46,7 @@ func TestStatusForMonitoring(t *testing.T) {
 	}
 	troubled := pair("ok", true)
 	troubled.Problems = []string{"something"}
-	for _, test := range []struct {
+	tests := []struct {
 		status api.Status
 		want   int
 		stdout string
@@ -56,7 +57,8 @@ func TestStatusForMonitoring(t *testing.T) {
 		{pair("two masters", true), 1, "the verdict\n"},
 		{pair("not served", false), 2, "the verdict\n"},
 		{pair("cut off", false), 3, "the verdict\n"},
-	} {
+	}
+	for _, test := range tests {
 		got, stdout, stderr := haldir("status", "--check", "--run-dir", serve(t, test.status, api.ReloadResult{}))
 		if got != test.want || stdout != test.stdout || stderr != "" {
 			t.Errorf("%s: exit status %d, %q, %q; want %d, %q",
@@ -111,19 +113,39 @@ func TestStatusWhileTheDirectorIsReplacedAdvisesNoCleanup(t *testing.T) {
 }
 
 func TestReloadReportsItsOutcome(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name           string
 		result         api.ReloadResult
 		want           int
 		stdout, stderr string
 	}{
-		{"applied", api.ReloadResult{Applied: true, Changes: []string{"one", "two"}}, exitDone, "one\ntwo\n", ""},
-		{"nothing new", api.ReloadResult{Applied: true}, exitDone, "applied; no difference\n", ""},
-		{"not written down", api.ReloadResult{Applied: true, Changes: []string{"one"}, Problem: "a crash undoes it"},
-			exitProblem, "one\n", "haldir: applied, but a crash undoes it\n"},
-		{"refused", api.ReloadResult{Errors: []string{"f:1:2: x", "f:3:4: y"}}, exitUsage, "",
-			"f:1:2: x\nf:3:4: y\nhaldir: refused; nothing was changed; the next start will read the files as they are now\n"},
-	} {
+		{
+			name:   "applied",
+			result: api.ReloadResult{Applied: true, Changes: []string{"one", "two"}},
+			want:   exitDone,
+			stdout: "one\ntwo\n",
+		},
+		{
+			name:   "nothing new",
+			result: api.ReloadResult{Applied: true},
+			want:   exitDone,
+			stdout: "applied; no difference\n",
+		},
+		{
+			name:   "not written down",
+			result: api.ReloadResult{Applied: true, Changes: []string{"one"}, Problem: "a crash undoes it"},
+			want:   exitProblem,
+			stdout: "one\n",
+			stderr: "haldir: applied, but a crash undoes it\n",
+		},
+		{
+			name:   "refused",
+			result: api.ReloadResult{Errors: []string{"f:1:2: x", "f:3:4: y"}},
+			want:   exitUsage,
+			stderr: "f:1:2: x\nf:3:4: y\nhaldir: refused; nothing was changed; the next start will read the files as they are now\n",
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			dir := serve(t, api.Status{}, test.result)
 			got, stdout, stderr := haldir("reload", "--run-dir", dir)

@@ -20,7 +20,8 @@ func (z zeroing) Zero(_ context.Context, r api.ZeroRequest) (api.ZeroResult, err
 	}
 	return api.ZeroResult{Services: []api.ZeroedService{
 		{
-			Service: r.Service, Listen: "192.0.2.100:80",
+			Service: r.Service,
+			Listen:  "192.0.2.100:80",
 			Before:  &api.Stats{Connections: 7, InPackets: 70, OutPackets: 60},
 			Problem: z.problem,
 		},
@@ -29,21 +30,34 @@ func (z zeroing) Zero(_ context.Context, r api.ZeroRequest) (api.ZeroResult, err
 }
 
 func TestZero(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		problem string
 		args    []string
 		status  int
 		stdout  string
 		stderr  string
 	}{
-		{"", []string{"web"}, exitDone,
-			"web at 192.0.2.100:80: 0, after 7 connections, 70 packets in and 60 out\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
-			""},
-		{"it burns", []string{"web"}, exitProblem,
-			"web at 192.0.2.100:80: it burns\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
-			"haldir: not all counters were set to 0\n"},
-		{"", []string{"wbe"}, exitUsage, "", "haldir: invalid request: there is no service \"wbe\"\n"},
-	} {
+		{
+			problem: "",
+			args:    []string{"web"},
+			status:  exitDone,
+			stdout:  "web at 192.0.2.100:80: 0, after 7 connections, 70 packets in and 60 out\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
+		},
+		{
+			problem: "it burns",
+			args:    []string{"web"},
+			status:  exitProblem,
+			stdout:  "web at 192.0.2.100:80: it burns\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
+			stderr:  "haldir: not all counters were set to 0\n",
+		},
+		{
+			problem: "",
+			args:    []string{"wbe"},
+			status:  exitUsage,
+			stderr:  "haldir: invalid request: there is no service \"wbe\"\n",
+		},
+	}
+	for _, c := range tests {
 		dir := serveBackend(t, zeroing{problem: c.problem})
 		status, stdout, stderr := haldir(append([]string{"zero", "--run-dir", dir}, c.args...)...)
 		if status != c.status || stdout != c.stdout || stderr != c.stderr {

@@ -36,8 +36,13 @@ func HostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen
 // election.
 func (a Anycast) Block() VRRP {
 	return VRRP{
-		Name: a.Name, Interface: a.Interface, Priorities: Priorities{All: 1}, Priority: 1,
-		Addresses: slicesx.Map(a.Addresses, HostPrefix), Track: a.Track, KeepIfAllDown: a.KeepIfAllDown,
+		Name:          a.Name,
+		Interface:     a.Interface,
+		Priorities:    Priorities{All: 1},
+		Priority:      1,
+		Addresses:     slicesx.Map(a.Addresses, HostPrefix),
+		Track:         a.Track,
+		KeepIfAllDown: a.KeepIfAllDown,
 	}
 }
 

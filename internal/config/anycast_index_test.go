@@ -18,7 +18,8 @@ func TestCopyOfAFrozenConfigurationHasItsOwnBlocks(t *testing.T) {
 		}
 	}
 	frozen := &config.Config{
-		VRRP: []config.VRRP{{Name: "edge"}}, Anycast: []config.Anycast{{Name: "dns"}},
+		VRRP:     []config.VRRP{{Name: "edge"}},
+		Anycast:  []config.Anycast{{Name: "dns"}},
 		Services: []config.Service{{VRRP: "dns"}, {VRRP: "ntp"}, {VRRP: "dns"}},
 	}
 	frozen.Freeze()

@@ -45,7 +45,7 @@ listen = ["192.0.2.150:%d"]
 	two := service(2, 1)
 	three := service(3, 1)
 	old := read(one + two)
-	for name, c := range map[string]struct{ after, was, now string }{
+	tests := map[string]struct{ after, was, now string }{
 		"nothing":        {one + two, "", ""},
 		"a weight":       {one + service(2, 2), "s2", "s2"},
 		"the order":      {two + one, "", ""},
@@ -53,7 +53,8 @@ listen = ["192.0.2.150:%d"]
 		"one less":       {one, "s2", ""},
 		"replaced":       {one + three, "s2", "s3"},
 		"order, changed": {service(2, 2) + one, "s2", "s2"},
-	} {
+	}
+	for name, c := range tests {
 		next := read(c.after)
 		counting := &countingDigester{}
 		next.Digester = counting
@@ -63,7 +64,8 @@ listen = ["192.0.2.150:%d"]
 			t.Errorf("%s: the digest is %s after hashing %q, want %s after %q", name, got, names(counting.hashed), want, c.now)
 		}
 		for range 2 { // the second result is remembered
-			if was, now := config.Different(old, next); names(was) != c.was || names(now) != c.now {
+			was, now := config.Different(old, next)
+			if names(was) != c.was || names(now) != c.now {
 				t.Errorf("%s: %q and %q, want %q and %q", name, names(was), names(now), c.was, c.now)
 			}
 		}

@@ -53,7 +53,7 @@ func TestServiceAtAListener(t *testing.T) {
 	web := c.Services[0]
 	dns := c.Services[1]
 	old := c.Services[2]
-	for _, test := range []struct {
+	tests := []struct {
 		service config.Service
 		listen  string
 		router  string
@@ -64,7 +64,8 @@ func TestServiceAtAListener(t *testing.T) {
 		{web, "[2001:db8::100]:80", "edge/ipv6", "[2001:db8::11]:8080 2001:db8::1", true},
 		{dns, "[2001:db8::200]:53", "six/ipv6", "192.0.2.12", false},
 		{old, "192.0.2.100:81", "edge", "2001:db8::11", false},
-	} {
+	}
+	for _, test := range tests {
 		listen := netip.MustParseAddrPort(test.listen)
 		at := test.service.At(listen)
 		real := ""

@@ -6,8 +6,10 @@ import (
 
 // schedulerBits maps flag names to the kernel's bits.
 var schedulerBits = map[string]ipvsctl.SchedFlags{
-	"sh-fallback": ipvsctl.SchedFallback, "mh-fallback": ipvsctl.SchedFallback,
-	"sh-port": ipvsctl.SchedPort, "mh-port": ipvsctl.SchedPort,
+	"sh-fallback": ipvsctl.SchedFallback,
+	"mh-fallback": ipvsctl.SchedFallback,
+	"sh-port":     ipvsctl.SchedPort,
+	"mh-port":     ipvsctl.SchedPort,
 }
 
 // SchedulerBits returns the flags of the service's scheduler for the kernel.

@@ -153,7 +153,8 @@ func (d Daemon) loadForDirector(before *config.Config, files []config.Text, log 
 		log.Warn(warning.Error())
 	}
 	if before != nil {
-		if newFaults := simulate.Worsened(before, c, desired.Routers); len(newFaults) > 0 {
+		newFaults := simulate.Worsened(before, c, desired.Routers)
+		if len(newFaults) > 0 {
 			return nil, newFaults
 		}
 	}

@@ -59,28 +59,57 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	}
 	before := status("1", since, 7, 7)
 	before.Services = append(before.Services, api.ServiceStatus{Name: "not loaded"})
-	for _, test := range []struct {
+	tests := []struct {
 		name  string
 		after api.Status
 		want  UpgradeReport
 	}{
-		{"all goes on", status("2", since, 7, 8), UpgradeReport{
-			From: "1", To: "2", Silent: 4, Adopted: 2,
-			Changed: []string{},
-		}},
-		{"a server is loaded anew", status("2", since, 7, 0), UpgradeReport{
-			From: "1", To: "2", Silent: 4, Adopted: 1,
-			Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"},
-		}},
-		{"a server is gone", status("2", since, 7), UpgradeReport{
-			From: "1", To: "2", Silent: 4, Adopted: 1,
-			Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"},
-		}},
-		{"the role was lost meanwhile", status("2", since.Add(1), 7, 7), UpgradeReport{
-			From: "1", To: "2", Silent: 4, Adopted: 2,
-			Changed: []string{"edge was master and is master (no master heard)"},
-		}},
-	} {
+		{
+			name:  "all goes on",
+			after: status("2", since, 7, 8),
+			want: UpgradeReport{
+				From:    "1",
+				To:      "2",
+				Silent:  4,
+				Adopted: 2,
+				Changed: []string{},
+			},
+		},
+		{
+			name:  "a server is loaded anew",
+			after: status("2", since, 7, 0),
+			want: UpgradeReport{
+				From:    "1",
+				To:      "2",
+				Silent:  4,
+				Adopted: 1,
+				Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"},
+			},
+		},
+		{
+			name:  "a server is gone",
+			after: status("2", since, 7),
+			want: UpgradeReport{
+				From:    "1",
+				To:      "2",
+				Silent:  4,
+				Adopted: 1,
+				Changed: []string{"192.0.2.11:80 of web at vip is gone, or was deleted and added again"},
+			},
+		},
+		{
+			name:  "the role was lost meanwhile",
+			after: status("2", since.Add(1), 7, 7),
+			want: UpgradeReport{
+				From:    "1",
+				To:      "2",
+				Silent:  4,
+				Adopted: 2,
+				Changed: []string{"edge was master and is master (no master heard)"},
+			},
+		},
+	}
+	for _, test := range tests {
 		if diff := cmp.Diff(test.want, JudgeUpgrade(before, test.after)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
 		}

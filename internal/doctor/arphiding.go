@@ -13,21 +13,32 @@ import (
 // arpKinds concern how this host answers and sends ARP requests.
 var arpKinds = []Kind{
 	{
-		"arp-ignore", Fault,
-		"this host answers ARP for the virtual address on its loopback or tunnel, so some clients bypass the director",
+		ID:          "arp-ignore",
+		Severity:    Fault,
+		Consequence: "this host answers ARP for the virtual address on its loopback or tunnel, so some clients bypass the director",
 	},
-	{"arp-ignore-deaf", Fault, "neighbours cannot find this host"},
 	{
-		"arp-announce", Fault,
-		"before it replies to a client, this host sends an ARP request with the virtual address as sender, " +
+		ID:          "arp-ignore-deaf",
+		Severity:    Fault,
+		Consequence: "neighbours cannot find this host",
+	},
+	{
+		ID:       "arp-announce",
+		Severity: Fault,
+		Consequence: "before it replies to a client, this host sends an ARP request with the virtual address as sender, " +
 			"and its neighbours then send packets for that address here",
 	},
 	{
-		"arp-flux", Warning,
-		"clients may send to either interface, " +
+		ID:       "arp-flux",
+		Severity: Warning,
+		Consequence: "clients may send to either interface, " +
 			"and cannot reach the virtual address if that one fails, although this host stays master",
 	},
-	{"director-silent", Fault, "while this host is master, it does not answer ARP for the virtual address"},
+	{
+		ID:          "director-silent",
+		Severity:    Fault,
+		Consequence: "while this host is master, it does not answer ARP for the virtual address",
+	},
 }
 
 // The values of arp_ignore, by the addresses for which an interface answers; see ip-sysctl.rst in the kernel.
@@ -63,7 +74,8 @@ func (p arpRules) hiding() {
 		if ignore, ok := p.Host.Larger(link.Name, "arp_ignore"); ok {
 			p.ignore(link, ignore, hidden)
 		}
-		if announce, ok := p.Host.Larger(link.Name, "arp_announce"); ok && announce < announceOwn {
+		announce, ok := p.Host.Larger(link.Name, "arp_announce")
+		if ok && announce < announceOwn {
 			evidence := p.sysctlEvidence(link.Name, "arp_announce")
 			remedy := sysctlRemedy(link.Name, "arp_announce", announceOwn)
 			p.found("arp-announce", evidence, remedy,

@@ -232,7 +232,8 @@ func (p *examination) obstructed() (all []Blocked) {
 	obstacles := p.outcomes().obstacles()
 	for _, s := range p.served {
 		for _, listen := range s.Endpoints() {
-			if obstacle, found := obstacles[request{protocol: s.Protocol, to: listen}]; found {
+			obstacle, found := obstacles[request{protocol: s.Protocol, to: listen}]
+			if found {
 				all = append(all, Blocked{Service: s.Name, Protocol: s.Protocol, Listen: listen, Obstacle: obstacle})
 			}
 		}

@@ -104,7 +104,7 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 	native(t)
 	web := netip.MustParseAddrPort("192.0.2.100:80")
 	const undecided = "undecided"
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		host     func(*testing.T, string) *ward
 		firewall func(*ward)
 		want     any
@@ -132,7 +132,8 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 				return err
 			})
 		}, true},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := c.host(t, "dr")
@@ -151,25 +152,36 @@ func TestInvalidPacketsAreExemptOnlyWhereThatIsSafe(t *testing.T) {
 func TestDaemonNamesTheFirewallWithOneRemedy(t *testing.T) {
 	native(t)
 	const inChain = "nft insert rule inet filter "
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		mode                   string
 		firewall               firewalls.Firewall
 		what, remedy, unclosed string
 	}{
 		"source NAT beside Docker": {
-			"snat", firewalls.Docker, natReplies,
-			"iptables -I FORWARD -p tcp --sport 80 -m conntrack --ctstate ESTABLISHED -j ACCEPT #", "",
+			mode:     "snat",
+			firewall: firewalls.Docker,
+			what:     natReplies,
+			remedy:   "iptables -I FORWARD -p tcp --sport 80 -m conntrack --ctstate ESTABLISHED -j ACCEPT #",
 		},
-		"NAT behind ufw": {"nat", firewalls.UFW, natReplies, trackIPVS, ""},
+		"NAT behind ufw": {
+			mode:     "nat",
+			firewall: firewalls.UFW,
+			what:     natReplies,
+			remedy:   trackIPVS,
+		},
 		"DR behind a strict firewall": {
-			"dr", firewalls.Strict, forwarded,
-			inChain + "input tcp dport 80 accept && " + inChain + "output tcp dport 80 accept #", "",
+			mode:     "dr",
+			firewall: firewalls.Strict,
+			what:     forwarded,
+			remedy:   inChain + "input tcp dport 80 accept && " + inChain + "output tcp dport 80 accept #",
 		},
 		"TUN behind a strict firewall": {
-			"tun", firewalls.Strict, "", "",
-			ends + ", so they stay open (remedy: " + inChain + "input tcp dport 80 accept #",
+			mode:     "tun",
+			firewall: firewalls.Strict,
+			unclosed: ends + ", so they stay open (remedy: " + inChain + "input tcp dport 80 accept #",
 		},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := master(t, c.mode)

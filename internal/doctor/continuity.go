@@ -14,25 +14,33 @@ import (
 
 // continuityKinds concern connections that survive a failover.
 var continuityKinds = []Kind{
-	{"sync-daemon", Fault, "the nodes do not synchronise their connections, which break at a failover"},
 	{
-		"sync-settings", Warning,
-		"connections are synchronised late, " +
+		ID:          "sync-daemon",
+		Severity:    Fault,
+		Consequence: "the nodes do not synchronise their connections, which break at a failover",
+	},
+	{
+		ID:       "sync-settings",
+		Severity: Warning,
+		Consequence: "connections are synchronised late, " +
 			"or in a format that the other node does not read, so some break at a failover",
 	},
 	{
-		"backup-only", Fault,
-		"IPVS balances nothing while the backup sync daemon runs: " +
+		ID:       "backup-only",
+		Severity: Fault,
+		Consequence: "IPVS balances nothing while the backup sync daemon runs: " +
 			"clients of the master get no answer, or one from the master itself",
 	},
 	{
-		"icmp-unscheduled", Fault,
-		"an error such as \"packet too big\" is lost on a director that does not know its connection, " +
+		ID:       "icmp-unscheduled",
+		Severity: Fault,
+		Consequence: "an error such as \"packet too big\" is lost on a director that does not know its connection, " +
 			"so downloads hang",
 	},
 	{
-		"sloppy-off", Fault,
-		"after a takeover this director drops packets of existing connections, " +
+		ID:       "sloppy-off",
+		Severity: Fault,
+		Consequence: "after a takeover this director drops packets of existing connections, " +
 			"although it would choose the same real server",
 	},
 }

@@ -16,14 +16,20 @@ import (
 
 // entranceKinds concern a server on a director that a tracker checks.
 var entranceKinds = []Kind{
-	{"not-listening", Fault, "the tracker passes, but the kernel refuses clients"},
 	{
-		"not-listening-yet", Warning,
-		"unless the server binds new addresses by itself, the kernel refuses clients when this host is master",
+		ID:          "not-listening",
+		Severity:    Fault,
+		Consequence: "the tracker passes, but the kernel refuses clients",
 	},
 	{
-		"tracked-port-closed", Note,
-		"none if clients use another port; otherwise they get no answer although the tracker passes",
+		ID:          "not-listening-yet",
+		Severity:    Warning,
+		Consequence: "unless the server binds new addresses by itself, the kernel refuses clients when this host is master",
+	},
+	{
+		ID:          "tracked-port-closed",
+		Severity:    Note,
+		Consequence: "none if clients use another port; otherwise they get no answer although the tracker passes",
 	},
 }
 
@@ -127,7 +133,12 @@ func Inspect(in Input) Inspection {
 			unclosed = append(unclosed, b)
 		default:
 			found.Entrances = append(found.Entrances, Entrance{
-				Router: router.Name, Service: b.Service, Listen: b.Listen, State: Closed, What: b.What, Remedy: b.Remedy,
+				Router:  router.Name,
+				Service: b.Service,
+				Listen:  b.Listen,
+				State:   Closed,
+				What:    b.What,
+				Remedy:  b.Remedy,
 			})
 		}
 	}

@@ -37,34 +37,71 @@ const (
 )
 
 var entranceFaults = []fault{
-	{"a server on all addresses", master, "dr", proxy(letWeb, "0.0.0.0:80"), nil, "", ""},
 	{
-		"a server on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:22"),
-		[]string{"not-listening"}, notListening, "127.0.0.1",
+		name: "a server on all addresses",
+		host: master,
+		mode: "dr",
+		make: proxy(letWeb, "0.0.0.0:80"),
+		want: nil,
 	},
 	{
-		"a server on single addresses", master, "dr", proxy("", "127.0.0.1:80", "192.0.2.2:80", "0.0.0.0:9100"),
-		[]string{"not-listening"}, notListening, "192.0.2.2",
+		name:     "a server on loopback",
+		host:     master,
+		mode:     "dr",
+		make:     proxy("", "127.0.0.1:80", "0.0.0.0:22"),
+		want:     []string{"not-listening"},
+		title:    notListening,
+		evidence: "127.0.0.1",
 	},
 	{
-		"a server on loopback of a backup", director, "dr", proxy("", "127.0.0.1:80"),
-		[]string{"not-listening-yet"}, notListening, "",
+		name:     "a server on single addresses",
+		host:     master,
+		mode:     "dr",
+		make:     proxy("", "127.0.0.1:80", "192.0.2.2:80", "0.0.0.0:9100"),
+		want:     []string{"not-listening"},
+		title:    notListening,
+		evidence: "192.0.2.2",
 	},
 	{
-		"a port for monitoring on loopback", master, "dr", proxy("", "127.0.0.1:80", "0.0.0.0:443"),
-		[]string{"tracked-port-closed"}, notListening, "",
+		name:  "a server on loopback of a backup",
+		host:  director,
+		mode:  "dr",
+		make:  proxy("", "127.0.0.1:80"),
+		want:  []string{"not-listening-yet"},
+		title: notListening,
 	},
 	{
-		"a server behind a firewall", master, "dr",
-		proxy("tcp dport 22 accept\n", "0.0.0.0:80", "0.0.0.0:22", "0.0.0.0:9100"),
-		[]string{"firewall-service"}, notAccepted, "policy of chain c",
+		name:  "a port for monitoring on loopback",
+		host:  master,
+		mode:  "dr",
+		make:  proxy("", "127.0.0.1:80", "0.0.0.0:443"),
+		want:  []string{"tracked-port-closed"},
+		title: notListening,
 	},
 	{
-		"a port for monitoring behind a firewall", master, "dr",
-		proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443"),
-		[]string{"tracked-port-closed"}, notAccepted, "",
+		name:     "a server behind a firewall",
+		host:     master,
+		mode:     "dr",
+		make:     proxy("tcp dport 22 accept\n", "0.0.0.0:80", "0.0.0.0:22", "0.0.0.0:9100"),
+		want:     []string{"firewall-service"},
+		title:    notAccepted,
+		evidence: "policy of chain c",
 	},
-	{"a server for some clients", master, "dr", proxy("ip saddr 198.51.100.0/24 accept\n", "0.0.0.0:80"), nil, "", ""},
+	{
+		name:  "a port for monitoring behind a firewall",
+		host:  master,
+		mode:  "dr",
+		make:  proxy("tcp dport 443 accept\n", "0.0.0.0:80", "0.0.0.0:443"),
+		want:  []string{"tracked-port-closed"},
+		title: notAccepted,
+	},
+	{
+		name: "a server for some clients",
+		host: master,
+		mode: "dr",
+		make: proxy("ip saddr 198.51.100.0/24 accept\n", "0.0.0.0:80"),
+		want: nil,
+	},
 }
 
 func TestTrackedServerThatClientsDoNotReach(t *testing.T) {
@@ -75,7 +112,7 @@ func TestTrackedServerThatClientsDoNotReach(t *testing.T) {
 // The daemon finds what the doctor finds, from fewer facts.
 func TestEntrancesForTheDaemon(t *testing.T) {
 	native(t)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		make func(*ward)
 		want EntranceState
 		what string
@@ -91,7 +128,8 @@ func TestEntrancesForTheDaemon(t *testing.T) {
 			rules(closed("ip6 daddr 2001:db8::100 accept\n")),
 			Closed, "the firewall drops requests for 192.0.2.100:80 (service web)",
 		},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := master(t, "dr")

@@ -98,8 +98,12 @@ func (p *examination) found(id, evidence, remedy, title string, args ...any) {
 	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })
 	k := kinds[i]
 	p.findings = append(p.findings, Finding{
-		ID: k.ID, Severity: k.Severity, Title: fmt.Sprintf(title, args...),
-		Evidence: evidence, Consequence: k.Consequence, Remedy: remedy,
+		ID:          k.ID,
+		Severity:    k.Severity,
+		Title:       fmt.Sprintf(title, args...),
+		Evidence:    evidence,
+		Consequence: k.Consequence,
+		Remedy:      remedy,
 	})
 }
 

@@ -115,19 +115,25 @@ const (
 
 var firewallFaults = []fault{
 	{
-		"all necessary packets are accepted", checks(director), "dr",
-		rules(closed(letVRRP + letND + letPeers + letWeb)),
-		nil, "", "",
+		name: "all necessary packets are accepted",
+		host: checks(director),
+		mode: "dr",
+		make: rules(closed(letVRRP + letND + letPeers + letWeb)),
+		want: nil,
 	},
 	{
-		"replies are accepted by source port", director, "nat",
-		rules(chain("forward", "drop", "tcp sport 80 accept")),
-		nil, "", "",
+		name: "replies are accepted by source port",
+		host: director,
+		mode: "nat",
+		make: rules(chain("forward", "drop", "tcp sport 80 accept")),
+		want: nil,
 	},
 	{
-		"untracked packets are sent", director, "dr",
-		rules(chain("output", "drop", "ct state new,related,established,untracked accept")),
-		nil, "", "",
+		name: "untracked packets are sent",
+		host: director,
+		mode: "dr",
+		make: rules(chain("output", "drop", "ct state new,related,established,untracked accept")),
+		want: nil,
 	},
 	dropped("adverts", director, "dr", rules(closed(letND+letPeers+letWeb)),
 		"firewall-vrrp", adverts, "policy of chain c of table inet f"),
@@ -178,33 +184,55 @@ var firewallFaults = []fault{
 	dropped("adverts, by iptables", director, "dr", tables("iptables-nft-restore", "-A INPUT -p vrrp -j DROP"),
 		"firewall-vrrp", adverts, "of chain INPUT of table ip filter"),
 	{
-		"the old iptables", blind(director), "dr", tables("iptables-legacy-restore", "-A INPUT -p vrrp -j DROP"),
-		[]string{"firewall-unclear"},
-		"the firewall may drop packets of the directors and of services", "has tables: ip filter",
+		name:     "the old iptables",
+		host:     blind(director),
+		mode:     "dr",
+		make:     tables("iptables-legacy-restore", "-A INPUT -p vrrp -j DROP"),
+		want:     []string{"firewall-unclear"},
+		title:    "the firewall may drop packets of the directors and of services",
+		evidence: "has tables: ip filter",
 	},
 	dropped("real adverts", outlook(director), "dr", func(w *ward) {
 		otherMaster(w)
 		w.nft(chain("input", "accept", "ip saddr 192.0.2.3 ip protocol 112 drop"))
 	}, "firewall-vrrp", adverts, "rule with handle"),
-	{"real adverts, and no others, are let in", outlook(director), "dr", func(w *ward) {
-		otherMaster(w)
-		const letOther = "ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\nip6 saddr fe80::3 meta l4proto 112 accept\n"
-		w.nft(closed(letOther + letND + letPeers + letWeb))
-	}, nil, "", ""},
 	{
-		"firewalld as installed", director, "dr", saved("firewalld"),
-		[]string{"firewall-vrrp", "firewall-service", "firewall-peers"},
-		"the firewall drops " + adverts, "of table inet firewalld",
+		name: "real adverts, and no others, are let in",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
+			otherMaster(w)
+			const letOther = "ip saddr 192.0.2.3 ip protocol vrrp fib daddr type multicast accept\nip6 saddr fe80::3 meta l4proto 112 accept\n"
+			w.nft(closed(letOther + letND + letPeers + letWeb))
+		},
+		want: nil,
 	},
 	{
-		"ufw as installed", director, "tun", saved("ufw"),
-		[]string{"firewall-vrrp", "firewall-service", "firewall-peers"},
-		"the firewall drops " + adverts, "policy of chain INPUT of table ip filter",
+		name:     "firewalld as installed",
+		host:     director,
+		mode:     "dr",
+		make:     saved("firewalld"),
+		want:     []string{"firewall-vrrp", "firewall-service", "firewall-peers"},
+		title:    "the firewall drops " + adverts,
+		evidence: "of table inet firewalld",
 	},
 	{
-		"Debian's example for workstations", master, "dr", saved("workstation"),
-		[]string{"firewall-vrrp", "firewall-service", "firewall-peers"},
-		"the firewall drops " + adverts, "of chain input of table inet filter",
+		name:     "ufw as installed",
+		host:     director,
+		mode:     "tun",
+		make:     saved("ufw"),
+		want:     []string{"firewall-vrrp", "firewall-service", "firewall-peers"},
+		title:    "the firewall drops " + adverts,
+		evidence: "policy of chain INPUT of table ip filter",
+	},
+	{
+		name:     "Debian's example for workstations",
+		host:     master,
+		mode:     "dr",
+		make:     saved("workstation"),
+		want:     []string{"firewall-vrrp", "firewall-service", "firewall-peers"},
+		title:    "the firewall drops " + adverts,
+		evidence: "of chain input of table inet filter",
 	},
 }
 

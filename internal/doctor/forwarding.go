@@ -12,23 +12,31 @@ import (
 
 // forwardingKinds concern routing and ICMP redirects.
 var forwardingKinds = []Kind{
-	{"forwarding-off", Fault, "the kernel drops the replies of NAT real servers, so clients get no answer"},
 	{
-		"forwarding-needless", Note,
-		"DR and TUN services do not need IP forwarding. While it is on, a director forwards every packet " +
+		ID:          "forwarding-off",
+		Severity:    Fault,
+		Consequence: "the kernel drops the replies of NAT real servers, so clients get no answer",
+	},
+	{
+		ID:       "forwarding-needless",
+		Severity: Note,
+		Consequence: "DR and TUN services do not need IP forwarding. While it is on, a director forwards every packet " +
 			"that is sent to its MAC address, and a backup passes packets for virtual addresses on to the master",
 	},
 	{
-		"ra-ignored", Warning,
-		"this host has no default route for IPv6, because a host that forwards ignores Router Advertisements",
+		ID:          "ra-ignored",
+		Severity:    Warning,
+		Consequence: "this host has no default route for IPv6, because a host that forwards ignores Router Advertisements",
 	},
 	{
-		"send-redirects", Fault,
-		"real servers and clients learn a shorter route from the redirects, and bypass the director",
+		ID:          "send-redirects",
+		Severity:    Fault,
+		Consequence: "real servers and clients learn a shorter route from the redirects, and bypass the director",
 	},
 	{
-		"accept-redirects", Fault,
-		"after a redirect, the replies of NAT services bypass the director, " +
+		ID:       "accept-redirects",
+		Severity: Fault,
+		Consequence: "after a redirect, the replies of NAT services bypass the director, " +
 			"and clients get them from an address that they did not contact",
 	},
 }

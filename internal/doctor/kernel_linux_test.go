@@ -57,34 +57,54 @@ func (w *ward) modules(names ...string) {
 
 // kernelFaults are missing kernel modules.
 var kernelFaults = []fault{
-	{"all modules that are needed", director, "dr", func(w *ward) { w.modules("ip_vs", "ip_vs_wlc") }, nil, "", ""},
 	{
-		"no ip_vs", director, "dr", func(w *ward) { w.modules("ip_vs_wlc") },
-		[]string{"module-missing"}, "this kernel has no module ip_vs, which a director with services needs",
-		"ip_vs is neither loaded, built in nor among the modules that kernel",
+		name: "all modules that are needed",
+		host: director,
+		mode: "dr",
+		make: func(w *ward) { w.modules("ip_vs", "ip_vs_wlc") },
+		want: nil,
 	},
 	{
-		"no scheduler", director, "dr", func(w *ward) { w.modules("ip_vs", "ip_vs_rr") },
-		[]string{"scheduler-missing"},
-		"this kernel has no module ip_vs_wlc, which scheduler wlc of service web needs", "ip_vs_wlc is neither",
+		name:     "no ip_vs",
+		host:     director,
+		mode:     "dr",
+		make:     func(w *ward) { w.modules("ip_vs_wlc") },
+		want:     []string{"module-missing"},
+		title:    "this kernel has no module ip_vs, which a director with services needs",
+		evidence: "ip_vs is neither loaded, built in nor among the modules that kernel",
 	},
 	{
-		"no IP in IP", realServer, "tun",
-		func(w *ward) {
+		name:     "no scheduler",
+		host:     director,
+		mode:     "dr",
+		make:     func(w *ward) { w.modules("ip_vs", "ip_vs_rr") },
+		want:     []string{"scheduler-missing"},
+		title:    "this kernel has no module ip_vs_wlc, which scheduler wlc of service web needs",
+		evidence: "ip_vs_wlc is neither",
+	},
+	{
+		name: "no IP in IP",
+		host: realServer,
+		mode: "tun",
+		make: func(w *ward) {
 			w.mss(1440)
 			w.modules()
 		},
-		[]string{"module-missing", "tunnel-missing"},
-		"this kernel has no module ipip, which TUN service web needs", "ipip is neither",
+		want:     []string{"module-missing", "tunnel-missing"},
+		title:    "this kernel has no module ipip, which TUN service web needs",
+		evidence: "ipip is neither",
 	},
 	{
-		"no GRE", realServer, "gre",
-		func(w *ward) {
+		name: "no GRE",
+		host: realServer,
+		mode: "gre",
+		make: func(w *ward) {
 			w.mss(1400)
 			w.modules("ipip")
 		},
-		[]string{"module-missing", "tunnel-missing"},
-		"this kernel has no module ip_gre, which TUN service web needs", "ip_gre is neither",
+		want:     []string{"module-missing", "tunnel-missing"},
+		title:    "this kernel has no module ip_gre, which TUN service web needs",
+		evidence: "ip_gre is neither",
 	},
 }
 

@@ -11,22 +11,30 @@ import (
 
 // machineKinds concern the machine, and programs that undo haldir's changes.
 var machineKinds = []Kind{
-	{"scheduler-late", Warning, "adverts are sent and processed late, so a backup may take over from a healthy master"},
 	{
-		"clock-unsynchronised", Note,
-		"log times of the two nodes cannot be compared, and certificates may be checked against the wrong date",
+		ID:          "scheduler-late",
+		Severity:    Warning,
+		Consequence: "adverts are sent and processed late, so a backup may take over from a healthy master",
 	},
 	{
-		"networkd-drops", Warning,
-		"when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files",
+		ID:          "clock-unsynchronised",
+		Severity:    Note,
+		Consequence: "log times of the two nodes cannot be compared, and certificates may be checked against the wrong date",
 	},
 	{
-		"networkmanager-drops", Warning,
-		"when NetworkManager reactivates the interface, it removes addresses that are not in its profile",
+		ID:          "networkd-drops",
+		Severity:    Warning,
+		Consequence: "when systemd-networkd restarts, it removes addresses, routes and rules that are not in its files",
 	},
 	{
-		"other-director", Warning,
-		"two programs change the same addresses or the same IPVS table, and undo each other's changes",
+		ID:          "networkmanager-drops",
+		Severity:    Warning,
+		Consequence: "when NetworkManager reactivates the interface, it removes addresses that are not in its profile",
+	},
+	{
+		ID:          "other-director",
+		Severity:    Warning,
+		Consequence: "two programs change the same addresses or the same IPVS table, and undo each other's changes",
 	},
 }
 

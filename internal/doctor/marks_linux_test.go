@@ -15,34 +15,52 @@ import (
 
 // markFaults are faults of the rules that mark packets.
 var markFaults = []fault{
-	{"a firewall-mark service", marked, "dr", func(*ward) {}, nil, "", ""},
 	{
-		"a firewall-mark service, and no rule", marked, "dr", (*ward).noMarks,
-		[]string{"mark-missing"}, "packets for 192.0.2.100:443 (service web) do not have mark 7",
-		"no rule at the hook prerouting marks them",
+		name: "a firewall-mark service",
+		host: marked,
+		mode: "dr",
+		make: func(*ward) {},
+		want: nil,
 	},
 	{
-		"a firewall-mark service, and a later rule", marked, "dr",
-		func(w *ward) { w.remark(8) },
-		[]string{"mark-missing"}, "packets for 192.0.2.100:443 (service web) do not have mark 7",
-		"of table ip late sets mark 8",
+		name:     "a firewall-mark service, and no rule",
+		host:     marked,
+		mode:     "dr",
+		make:     (*ward).noMarks,
+		want:     []string{"mark-missing"},
+		title:    "packets for 192.0.2.100:443 (service web) do not have mark 7",
+		evidence: "no rule at the hook prerouting marks them",
 	},
 	{
-		"a firewall-mark service of IPv6, and no rule", marked, "dr",
-		func(w *ward) {
+		name:     "a firewall-mark service, and a later rule",
+		host:     marked,
+		mode:     "dr",
+		make:     func(w *ward) { w.remark(8) },
+		want:     []string{"mark-missing"},
+		title:    "packets for 192.0.2.100:443 (service web) do not have mark 7",
+		evidence: "of table ip late sets mark 8",
+	},
+	{
+		name: "a firewall-mark service of IPv6, and no rule",
+		host: marked,
+		mode: "dr",
+		make: func(w *ward) {
 			w.table = w.table[1:]
 			w.noMarks()
 		},
-		[]string{"mark-missing"}, "packets for [2001:db8::100]:80 (service web) do not have mark 7",
-		"no rule at the hook prerouting marks them",
+		want:     []string{"mark-missing"},
+		title:    "packets for [2001:db8::100]:80 (service web) do not have mark 7",
+		evidence: "no rule at the hook prerouting marks them",
 	},
 	{
-		"a firewall-mark service that the kernel lacks", marked, "dr",
-		func(w *ward) {
+		name: "a firewall-mark service that the kernel lacks",
+		host: marked,
+		mode: "dr",
+		make: func(w *ward) {
 			w.table = nil
 			w.noMarks()
 		},
-		nil, "", "",
+		want: nil,
 	},
 }
 
@@ -83,7 +101,10 @@ func marked(t *testing.T, mode string) *ward {
 	var rules []fwmark.Rule
 	for _, r := range w.cfg.Services[0].Marked {
 		rules = append(rules, fwmark.Rule{
-			Mark: 7, Protocol: rawip.TCP, FromPort: r.FromPort, ToPort: r.ToPort,
+			Mark:      7,
+			Protocol:  rawip.TCP,
+			FromPort:  r.FromPort,
+			ToPort:    r.ToPort,
 			Addresses: []fwmark.Span{{From: r.From, To: r.To}},
 		})
 	}
@@ -111,13 +132,20 @@ func (w *ward) remark(value uint32) {
 		}
 		table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: "late"})
 		chain := conn.AddChain(&nftables.Chain{
-			Table: table, Name: "c", Type: nftables.ChainTypeFilter,
-			Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityFilter,
+			Table:    table,
+			Name:     "c",
+			Type:     nftables.ChainTypeFilter,
+			Hooknum:  nftables.ChainHookPrerouting,
+			Priority: nftables.ChainPriorityFilter,
 		})
-		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
-			&expr.Immediate{Register: unix.NFT_REG_1, Data: binary.NativeEndian.AppendUint32(nil, value)},
-			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: unix.NFT_REG_1},
-		}})
+		conn.AddRule(&nftables.Rule{
+			Table: table,
+			Chain: chain,
+			Exprs: []expr.Any{
+				&expr.Immediate{Register: unix.NFT_REG_1, Data: binary.NativeEndian.AppendUint32(nil, value)},
+				&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: unix.NFT_REG_1},
+			},
+		})
 		return conn.Flush()
 	})
 }

@@ -15,26 +15,39 @@ import (
 // pathKinds concern the routes of requests and replies.
 var pathKinds = []Kind{
 	{
-		"rp-filter-tunnel", Fault,
-		"the kernel drops packets from the tunnel, because replies to the client leave by another interface",
+		ID:          "rp-filter-tunnel",
+		Severity:    Fault,
+		Consequence: "the kernel drops packets from the tunnel, because replies to the client leave by another interface",
 	},
 	{
-		"rp-filter-path", Fault,
-		"the kernel drops packets of clients outside the segment, because replies to them leave by another interface",
+		ID:          "rp-filter-path",
+		Severity:    Fault,
+		Consequence: "the kernel drops packets of clients outside the segment, because replies to them leave by another interface",
 	},
 	{
-		"rp-filter-address", Warning,
-		"the kernel drops the packets of clients to which this host has no route by that interface",
+		ID:          "rp-filter-address",
+		Severity:    Warning,
+		Consequence: "the kernel drops the packets of clients to which this host has no route by that interface",
 	},
 	{
-		"nat-bypass", Fault,
-		"replies reach clients with the real server's own address as their source, and clients drop them",
+		ID:          "nat-bypass",
+		Severity:    Fault,
+		Consequence: "replies reach clients with the real server's own address as their source, and clients drop them",
 	},
-	{"reply-by-director", Fault, "the director drops these replies, because their source is one of its own addresses"},
-	{"no-way-back", Warning, "clients outside the segment get no answer from this host"},
 	{
-		"vip-is-local", Note,
-		"programs on this host that connect to the virtual address reach this host itself, not the director",
+		ID:          "reply-by-director",
+		Severity:    Fault,
+		Consequence: "the director drops these replies, because their source is one of its own addresses",
+	},
+	{
+		ID:          "no-way-back",
+		Severity:    Warning,
+		Consequence: "clients outside the segment get no answer from this host",
+	},
+	{
+		ID:          "vip-is-local",
+		Severity:    Note,
+		Consequence: "programs on this host that connect to the virtual address reach this host itself, not the director",
 	},
 }
 

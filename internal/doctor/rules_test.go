@@ -24,13 +24,22 @@ func cluster(mode string) *config.Config {
 	return &config.Config{
 		Node: "here",
 		VRRP: []config.VRRP{{
-			Name: "edge", Interface: "eth0", RouterID: 51,
-			Priority: 100, Priorities: config.Priorities{ByNode: map[string]uint8{"here": 100}},
-			Interval: time.Second, Addresses: []netip.Prefix{netip.PrefixFrom(vip, 24)},
+			Name:       "edge",
+			Interface:  "eth0",
+			RouterID:   51,
+			Priority:   100,
+			Priorities: config.Priorities{ByNode: map[string]uint8{"here": 100}},
+			Interval:   time.Second,
+			Addresses:  []netip.Prefix{netip.PrefixFrom(vip, 24)},
 		}},
 		Services: []config.Service{{
-			Name: "web", VRRP: "edge", Protocol: "tcp", Scheduler: "mh", Forward: mode,
-			Listen: []netip.AddrPort{netip.AddrPortFrom(vip, 80)}, Real: []config.Real{{Address: real}},
+			Name:      "web",
+			VRRP:      "edge",
+			Protocol:  "tcp",
+			Scheduler: "mh",
+			Forward:   mode,
+			Listen:    []netip.AddrPort{netip.AddrPortFrom(vip, 80)},
+			Real:      []config.Real{{Address: real}},
 		}},
 	}
 }
@@ -65,47 +74,107 @@ func TestRulesOfDirectors(t *testing.T) {
 		host *facts.Host
 		want []string
 	}{
-		{"nothing is known", "dr", directorFacts(func(*facts.Host) {}), nil},
-		{"dr to another port", "dr", directorFacts(func(h *facts.Host) {
-			h.Table = table(ipvsctl.DR, 8080)
-		}), []string{"port-mismatch"}},
-		{"tun to another port", "tun", directorFacts(func(h *facts.Host) {
-			h.Table = table(ipvsctl.TUN, 8080)
-		}), []string{"port-mismatch"}},
-		{"nat to another port", "nat", directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.NAT, 8080) }), nil},
-		{"dr to the same port", "dr", directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.DR, 80) }), nil},
-		{"no ip_vs", "dr", directorFacts(func(h *facts.Host) {
-			h.Modules = map[string]netif.ModuleState{"ip_vs": netif.ModuleAbsent, "ip_vs_mh": netif.ModuleAbsent}
-		}), []string{"module-missing", "scheduler-missing"}},
-		{"no scheduler", "dr", directorFacts(func(h *facts.Host) {
-			h.HasIPVS = true
-			h.Modules = map[string]netif.ModuleState{"ip_vs": netif.ModuleAbsent, "ip_vs_mh": netif.ModuleAbsent}
-		}), []string{"scheduler-missing"}},
-		{"modules on disk", "dr", directorFacts(func(h *facts.Host) {
-			h.Modules = map[string]netif.ModuleState{"ip_vs": netif.ModuleAvailable, "ip_vs_mh": netif.ModuleBuiltIn}
-		}), nil},
-		{"IPVS that keeps connections to removed servers", "dr", directorFacts(func(h *facts.Host) {
-			h.Table = table(ipvsctl.DR, 80)
-			h.Table[0].Persistence = time.Minute
-			for _, key := range []string{"expire_nodest_conn", "expire_quiescent_template", "conn_reuse_mode", "pmtu_disc"} {
-				h.Sysctls["net/ipv4/vs/"+key] = "0"
-			}
-		}), []string{"expire-nodest", "conn-reuse", "expire-quiescent"}},
-		{"IPVS that lets go", "dr", directorFacts(func(h *facts.Host) {
-			h.Table = table(ipvsctl.DR, 80)
-			h.Table[0].Persistence = time.Minute
-			for _, key := range []string{"expire_nodest_conn", "expire_quiescent_template", "conn_reuse_mode"} {
-				h.Sysctls["net/ipv4/vs/"+key] = "1"
-			}
-		}), nil},
-		{"a full table of tracked connections", "dr", directorFacts(func(h *facts.Host) {
-			h.Sysctls["net/netfilter/nf_conntrack_count"] = "800"
-			h.Sysctls["net/netfilter/nf_conntrack_max"] = "1000"
-		}), []string{"conntrack-full"}},
-		{"a table of tracked connections that has room", "dr", directorFacts(func(h *facts.Host) {
-			h.Sysctls["net/netfilter/nf_conntrack_count"] = "799"
-			h.Sysctls["net/netfilter/nf_conntrack_max"] = "1000"
-		}), nil},
+		{
+			name: "nothing is known",
+			mode: "dr",
+			host: directorFacts(func(*facts.Host) {}),
+			want: nil,
+		},
+		{
+			name: "dr to another port",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Table = table(ipvsctl.DR, 8080)
+			}),
+			want: []string{"port-mismatch"},
+		},
+		{
+			name: "tun to another port",
+			mode: "tun",
+			host: directorFacts(func(h *facts.Host) {
+				h.Table = table(ipvsctl.TUN, 8080)
+			}),
+			want: []string{"port-mismatch"},
+		},
+		{
+			name: "nat to another port",
+			mode: "nat",
+			host: directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.NAT, 8080) }),
+			want: nil,
+		},
+		{
+			name: "dr to the same port",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) { h.Table = table(ipvsctl.DR, 80) }),
+			want: nil,
+		},
+		{
+			name: "no ip_vs",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Modules = map[string]netif.ModuleState{"ip_vs": netif.ModuleAbsent, "ip_vs_mh": netif.ModuleAbsent}
+			}),
+			want: []string{"module-missing", "scheduler-missing"},
+		},
+		{
+			name: "no scheduler",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.HasIPVS = true
+				h.Modules = map[string]netif.ModuleState{"ip_vs": netif.ModuleAbsent, "ip_vs_mh": netif.ModuleAbsent}
+			}),
+			want: []string{"scheduler-missing"},
+		},
+		{
+			name: "modules on disk",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Modules = map[string]netif.ModuleState{"ip_vs": netif.ModuleAvailable, "ip_vs_mh": netif.ModuleBuiltIn}
+			}),
+			want: nil,
+		},
+		{
+			name: "IPVS that keeps connections to removed servers",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Table = table(ipvsctl.DR, 80)
+				h.Table[0].Persistence = time.Minute
+				for _, key := range []string{"expire_nodest_conn", "expire_quiescent_template", "conn_reuse_mode", "pmtu_disc"} {
+					h.Sysctls["net/ipv4/vs/"+key] = "0"
+				}
+			}),
+			want: []string{"expire-nodest", "conn-reuse", "expire-quiescent"},
+		},
+		{
+			name: "IPVS that lets go",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Table = table(ipvsctl.DR, 80)
+				h.Table[0].Persistence = time.Minute
+				for _, key := range []string{"expire_nodest_conn", "expire_quiescent_template", "conn_reuse_mode"} {
+					h.Sysctls["net/ipv4/vs/"+key] = "1"
+				}
+			}),
+			want: nil,
+		},
+		{
+			name: "a full table of tracked connections",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Sysctls["net/netfilter/nf_conntrack_count"] = "800"
+				h.Sysctls["net/netfilter/nf_conntrack_max"] = "1000"
+			}),
+			want: []string{"conntrack-full"},
+		},
+		{
+			name: "a table of tracked connections that has room",
+			mode: "dr",
+			host: directorFacts(func(h *facts.Host) {
+				h.Sysctls["net/netfilter/nf_conntrack_count"] = "799"
+				h.Sysctls["net/netfilter/nf_conntrack_max"] = "1000"
+			}),
+			want: nil,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -134,7 +203,7 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 	}
 	cfg := cluster("tun")
 	cfg.VRRP[0].Priority = 0
-	for _, tt := range []struct {
+	tests := []struct {
 		all, own string
 		want     []string
 	}{
@@ -142,8 +211,10 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 		{"1", "0", []string{"rp-filter-tunnel"}},
 		{"0", "1", []string{"rp-filter-tunnel"}},
 		{"1", "2", nil},
-	} {
-		if d := cmp.Diff(tt.want, ids(Examine(Input{Host: host(tt.all, tt.own), Config: cfg}))); d != "" {
+	}
+	for _, tt := range tests {
+		d := cmp.Diff(tt.want, ids(Examine(Input{Host: host(tt.all, tt.own), Config: cfg})))
+		if d != "" {
 			t.Errorf("all = %s, tunl0 = %s (-want +got):\n%s", tt.all, tt.own, d)
 		}
 	}
@@ -151,7 +222,7 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 
 func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 	six := netip.MustParsePrefix("2001:db8::100/64")
-	for _, tt := range []struct {
+	tests := []struct {
 		keep, foreign string
 		address       netip.Prefix
 		routes        []config.Route
@@ -162,7 +233,8 @@ func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 		{"yes", "", six, nil, nil},
 		{"yes", "", six, make([]config.Route, 1), []string{"networkd-drops"}},
 		{"yes", "no", six, make([]config.Route, 1), nil},
-	} {
+	}
+	for _, tt := range tests {
 		cfg := cluster("dr")
 		cfg.Services = nil
 		cfg.VRRP[0].Addresses = []netip.Prefix{tt.address}
@@ -170,7 +242,8 @@ func TestNetworkdMustKeepWhatHaldirAdds(t *testing.T) {
 		host := directorFacts(func(h *facts.Host) {
 			h.Managers = facts.Managers{Networkd: map[string]string{"eth0": tt.keep}, ForeignRoutes: tt.foreign}
 		})
-		if d := cmp.Diff(tt.want, ids(Examine(Input{Host: host, Config: cfg}))); d != "" {
+		d := cmp.Diff(tt.want, ids(Examine(Input{Host: host, Config: cfg})))
+		if d != "" {
 			t.Errorf("%+v (-want +got):\n%s", tt, d)
 		}
 	}
@@ -183,7 +256,8 @@ func TestTheWorstComesFirst(t *testing.T) {
 		h.Sysctls["net/ipv4/vs/expire_nodest_conn"] = "0" // a warning
 	})
 	got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: &api.Status{}}))
-	if d := cmp.Diff([]string{"port-mismatch", "expire-nodest", "forwarding-needless"}, got); d != "" {
+	d := cmp.Diff([]string{"port-mismatch", "expire-nodest", "forwarding-needless"}, got)
+	if d != "" {
 		t.Errorf("order (-want +got):\n%s", d)
 	}
 }

@@ -162,7 +162,8 @@ func (p *examination) owners(ifname string, vip netip.Addr, directory *Directory
 		remedy := "run haldir status on the nodes"
 		p.found("vip-unanswered", evidence, remedy, "no host has %s", vip)
 	case !here:
-		if mac := p.Host.Neighbours[vip]; mac != nil && mac.String() != stations[0].MAC.String() {
+		mac := p.Host.Neighbours[vip]
+		if mac != nil && mac.String() != stations[0].MAC.String() {
 			evidence := fmt.Sprintf("the neighbour table has %s, but %s answers", mac, holders[0])
 			remedy := fmt.Sprintf("ip neigh del %s dev %s; "+
 				"the usual causes are arp_announce on a real server and a lost announcement", vip, ifname)

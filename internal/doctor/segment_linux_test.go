@@ -62,7 +62,10 @@ func (w *ward) neighbour(addr string, mac net.HardwareAddr) {
 	w.t.Helper()
 	w.link("eth0", func(l netlink.Link) error {
 		return netlink.NeighSet(&netlink.Neigh{
-			LinkIndex: l.Attrs().Index, IP: net.ParseIP(addr), HardwareAddr: mac, State: netlink.NUD_PERMANENT,
+			LinkIndex:    l.Attrs().Index,
+			IP:           net.ParseIP(addr),
+			HardwareAddr: mac,
+			State:        netlink.NUD_PERMANENT,
 		})
 	})
 }
@@ -136,105 +139,170 @@ func TestFaultsOfTheSegmentAreFound(t *testing.T) {
 }
 
 var segmentFaults = []fault{
-	{"a healthy segment, seen by its backup", outlook(director), "dr", otherMaster, nil, "", ""},
-	{"a healthy segment, seen by its master", outlook(master), "dr", func(*ward) {}, nil, "", ""},
-	{"a healthy segment, seen by a real server", outlook(realServer), "dr", otherMaster, nil, "", ""},
-	{"a healthy segment, seen by the backup of two boxes", outlook(twoBox), "dr", otherMaster, nil, "", ""},
 	{
-		"a virtual address here and elsewhere", outlook(master), "dr",
-		func(w *ward) { w.station(otherDirector+"/24", "192.0.2.100/24") },
-		[]string{"duplicate-vip"}, "2 hosts have 192.0.2.100", "hosts on eth0: this host and ",
+		name: "a healthy segment, seen by its backup",
+		host: outlook(director),
+		mode: "dr",
+		make: otherMaster,
+		want: nil,
 	},
 	{
-		"a virtual address of IPv6 here and elsewhere", outlook(master), "dr",
-		func(w *ward) { w.station(otherDirector+"/24", "2001:db8::100/64") },
-		[]string{"duplicate-vip"}, "2 hosts have 2001:db8::100", "hosts on eth0: this host and ",
+		name: "a healthy segment, seen by its master",
+		host: outlook(master),
+		mode: "dr",
+		make: func(*ward) {},
+		want: nil,
 	},
 	{
-		"a real server that answers for the virtual address", outlook(director), "dr",
-		func(w *ward) {
+		name: "a healthy segment, seen by a real server",
+		host: outlook(realServer),
+		mode: "dr",
+		make: otherMaster,
+		want: nil,
+	},
+	{
+		name: "a healthy segment, seen by the backup of two boxes",
+		host: outlook(twoBox),
+		mode: "dr",
+		make: otherMaster,
+		want: nil,
+	},
+	{
+		name:     "a virtual address here and elsewhere",
+		host:     outlook(master),
+		mode:     "dr",
+		make:     func(w *ward) { w.station(otherDirector+"/24", "192.0.2.100/24") },
+		want:     []string{"duplicate-vip"},
+		title:    "2 hosts have 192.0.2.100",
+		evidence: "hosts on eth0: this host and ",
+	},
+	{
+		name:     "a virtual address of IPv6 here and elsewhere",
+		host:     outlook(master),
+		mode:     "dr",
+		make:     func(w *ward) { w.station(otherDirector+"/24", "2001:db8::100/64") },
+		want:     []string{"duplicate-vip"},
+		title:    "2 hosts have 2001:db8::100",
+		evidence: "hosts on eth0: this host and ",
+	},
+	{
+		name: "a real server that answers for the virtual address",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
 			w.station("192.0.2.11/24", "192.0.2.100/32", "2001:db8::100/64")
 			w.neighbour("192.0.2.11", w.stationMAC())
 		},
-		[]string{"vip-answered-by-real-server", "vip-answered-by-real-server"},
-		"real server 192.0.2.11 answers for 192.0.2.100", "(real server 192.0.2.11) answers for 192.0.2.100",
+		want:     []string{"vip-answered-by-real-server", "vip-answered-by-real-server"},
+		title:    "real server 192.0.2.11 answers for 192.0.2.100",
+		evidence: "(real server 192.0.2.11) answers for 192.0.2.100",
 	},
 	{
-		"no host has the addresses", outlook(director), "dr", func(*ward) {},
-		[]string{"vip-unanswered", "vip-unanswered"}, "no host has 192.0.2.100",
-		"no host on eth0 answered for 192.0.2.100 within 1s",
+		name:     "no host has the addresses",
+		host:     outlook(director),
+		mode:     "dr",
+		make:     func(*ward) {},
+		want:     []string{"vip-unanswered", "vip-unanswered"},
+		title:    "no host has 192.0.2.100",
+		evidence: "no host on eth0 answered for 192.0.2.100 within 1s",
 	},
 	{
-		"an entry of the neighbour table that is wrong", outlook(bystander), "dr",
-		func(w *ward) {
+		name: "an entry of the neighbour table that is wrong",
+		host: outlook(bystander),
+		mode: "dr",
+		make: func(w *ward) {
 			otherMaster(w)
 			w.neighbour("192.0.2.100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
 		},
-		[]string{"neighbour-wrong"}, "this host has the wrong MAC address for 192.0.2.100",
-		"the neighbour table has 02:00:00:00:00:99, but ",
+		want:     []string{"neighbour-wrong"},
+		title:    "this host has the wrong MAC address for 192.0.2.100",
+		evidence: "the neighbour table has 02:00:00:00:00:99, but ",
 	},
 	{
-		"an entry of the neighbour table of IPv6 that is wrong", outlook(bystander), "dr",
-		func(w *ward) {
+		name: "an entry of the neighbour table of IPv6 that is wrong",
+		host: outlook(bystander),
+		mode: "dr",
+		make: func(w *ward) {
 			otherMaster(w)
 			w.neighbour("2001:db8::100", net.HardwareAddr{2, 0, 0, 0, 0, 0x99})
 		},
-		[]string{"neighbour-wrong"}, "this host has the wrong MAC address for 2001:db8::100",
-		"the neighbour table has 02:00:00:00:00:99, but ",
+		want:     []string{"neighbour-wrong"},
+		title:    "this host has the wrong MAC address for 2001:db8::100",
+		evidence: "the neighbour table has 02:00:00:00:00:99, but ",
 	},
 	{
-		"another cluster with our number", outlook(director), "dr",
-		func(w *ward) {
+		name: "another cluster with our number",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
 			otherMaster(w)
 			w.station("192.0.2.4/24")
 			w.speak("192.0.2.4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })
 		},
-		[]string{"vrid-duplicate"}, "192.0.2.4 sends adverts of virtual router 51 whose addresses differ from those of edge",
-		"addresses 192.0.2.200; the configuration has 192.0.2.100",
+		want:     []string{"vrid-duplicate"},
+		title:    "192.0.2.4 sends adverts of virtual router 51 whose addresses differ from those of edge",
+		evidence: "addresses 192.0.2.200; the configuration has 192.0.2.100",
 	},
 	{
-		"another cluster with our number over IPv6", outlook(director), "dr",
-		func(w *ward) {
+		name: "another cluster with our number over IPv6",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
 			otherMaster(w)
 			w.station("fe80::4/64")
 			w.speak("fe80::4", func(p *vrrp.Packet) { p.Addresses = []netip.Addr{netip.MustParseAddr("2001:db8::200")} })
 		},
-		[]string{"vrid-duplicate"},
-		"fe80::4 sends adverts of virtual router 51 whose addresses differ from those of edge/ipv6",
-		"addresses 2001:db8::200; the configuration has 2001:db8::100",
+		want:     []string{"vrid-duplicate"},
+		title:    "fe80::4 sends adverts of virtual router 51 whose addresses differ from those of edge/ipv6",
+		evidence: "addresses 2001:db8::200; the configuration has 2001:db8::100",
 	},
 	{
-		"a second master", outlook(master), "dr",
-		func(w *ward) {
+		name: "a second master",
+		host: outlook(master),
+		mode: "dr",
+		make: func(w *ward) {
 			w.station(otherDirector + "/24")
 			w.speak(otherDirector, asWeDo)
 		},
-		[]string{"two-masters"}, "edge has 2 masters", "adverts came from this host and 192.0.2.3",
+		want:     []string{"two-masters"},
+		title:    "edge has 2 masters",
+		evidence: "adverts came from this host and 192.0.2.3",
 	},
 	{
-		"a second master over IPv6", outlook(master), "dr",
-		func(w *ward) {
+		name: "a second master over IPv6",
+		host: outlook(master),
+		mode: "dr",
+		make: func(w *ward) {
 			w.station(otherDirector6 + "/64")
 			w.speak(otherDirector6, asWeDo)
 		},
-		[]string{"two-masters"}, "edge/ipv6 has 2 masters", "adverts came from this host and fe80::3",
+		want:     []string{"two-masters"},
+		title:    "edge/ipv6 has 2 masters",
+		evidence: "adverts came from this host and fe80::3",
 	},
 	{
-		"a master with another interval", outlook(director), "dr",
-		func(w *ward) {
+		name: "a master with another interval",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
 			w.station(otherDirector+"/24", "192.0.2.100/24", "2001:db8::100/64")
 			w.speak(otherDirector, func(p *vrrp.Packet) { p.Interval = time.Second })
 		},
-		[]string{"vrrp-mismatch"}, "the adverts of 192.0.2.3 for edge differ from this host's configuration",
-		"every 1s, addresses 192.0.2.100; the configuration has version 3, every 100ms",
+		want:     []string{"vrrp-mismatch"},
+		title:    "the adverts of 192.0.2.3 for edge differ from this host's configuration",
+		evidence: "every 1s, addresses 192.0.2.100; the configuration has version 3, every 100ms",
 	},
 	{
-		"other virtual routers", outlook(director), "dr",
-		func(w *ward) {
+		name: "other virtual routers",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
 			otherMaster(w)
 			w.speak(otherDirector, func(p *vrrp.Packet) { p.VRID = 7 })
 		},
-		[]string{"vrrp-foreign"}, "other virtual routers in this segment: 1", "heard virtual router 7 of 192.0.2.3 on eth0",
+		want:     []string{"vrrp-foreign"},
+		title:    "other virtual routers in this segment: 1",
+		evidence: "heard virtual router 7 of 192.0.2.3 on eth0",
 	},
 }
 
@@ -243,27 +311,32 @@ func TestFaultsOfTheMachineAreFound(t *testing.T) {
 	playAll(t, machineFaults)
 }
 
-var machineFaults = []fault{{
-	"a machine that stops and goes on", outlook(director), "dr",
-	func(w *ward) {
-		otherMaster(w)
-		w.cfg.VRRP[0].Interval = 10 * time.Millisecond
-		w.look = func(want facts.Look) *facts.Segment {
-			seen := w.lookAround(want, func(p *os.Process) {
-				for range 8 {
-					for _, signal := range []os.Signal{unix.SIGSTOP, unix.SIGCONT} {
-						if err := p.Signal(signal); err != nil {
-							w.t.Error(err)
+var machineFaults = []fault{
+	{
+		name: "a machine that stops and goes on",
+		host: outlook(director),
+		mode: "dr",
+		make: func(w *ward) {
+			otherMaster(w)
+			w.cfg.VRRP[0].Interval = 10 * time.Millisecond
+			w.look = func(want facts.Look) *facts.Segment {
+				seen := w.lookAround(want, func(p *os.Process) {
+					for range 8 {
+						for _, signal := range []os.Signal{unix.SIGSTOP, unix.SIGCONT} {
+							if err := p.Signal(signal); err != nil {
+								w.t.Error(err)
+							}
+							<-time.After(30 * time.Millisecond)
 						}
-						<-time.After(30 * time.Millisecond)
 					}
-				}
-			})
-			seen.Clock = nil
-			seen.Adverts = slices.DeleteFunc(seen.Adverts, func(facts.Advert) bool { return true })
-			return seen
-		}
+				})
+				seen.Clock = nil
+				seen.Adverts = slices.DeleteFunc(seen.Adverts, func(facts.Advert) bool { return true })
+				return seen
+			}
+		},
+		want:     []string{"scheduler-late"},
+		title:    "this machine delays processes by more than an advert interval",
+		evidence: "too late; adverts are due every 10ms",
 	},
-	[]string{"scheduler-late"}, "this machine delays processes by more than an advert interval",
-	"too late; adverts are due every 10ms",
-}}
+}

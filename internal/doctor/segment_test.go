@@ -30,7 +30,9 @@ func onSegment(change func(*facts.Host)) *facts.Host {
 	return directorFacts(func(h *facts.Host) {
 		h.Links[0].MAC = ownMAC
 		h.Addresses = []facts.Address{{
-			Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}, Scope: "global"}}
+			Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")},
+			Scope:   "global",
+		}}
 		h.Neighbours = map[netip.Addr]net.HardwareAddr{real: realMAC, peerAddr: peerMAC}
 		change(h)
 	})
@@ -38,7 +40,10 @@ func onSegment(change func(*facts.Host)) *facts.Host {
 
 func holdsVIP(h *facts.Host) {
 	h.Addresses = append(h.Addresses, facts.Address{
-		Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(vip, 24)}, Ours: true, Proto: netif.Protocol})
+		Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(vip, 24)},
+		Ours:    true,
+		Proto:   netif.Protocol,
+	})
 }
 
 func answered(macs ...net.HardwareAddr) *facts.Segment {
@@ -65,7 +70,12 @@ func heard(adverts ...facts.Advert) *facts.Segment {
 // advert returns an advert of the peer.
 func advert(change func(*facts.Advert)) facts.Advert {
 	a := facts.Advert{
-		Interface: "eth0", Source: peerAddr, Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
+		Interface: "eth0",
+		Source:    peerAddr,
+		Version:   3,
+		VRID:      51,
+		Priority:  150,
+		Interval:  time.Second,
 		Addresses: []netip.Addr{vip},
 	}
 	if change != nil {
@@ -88,46 +98,152 @@ func TestFindingsOnTheSegment(t *testing.T) {
 		want    []string
 		with    string // a part of the first finding's evidence
 	}{
-		{"the peer has it", onSegment(nothing), status("backup"), answered(peerMAC), nil, ""},
-		{"this host has it", onSegment(holdsVIP), status("master"), answered(), nil, ""},
-		{"nobody has it", onSegment(nothing), status("backup"), answered(),
-			[]string{"vip-unanswered"}, "no host on eth0 answered"},
-		{"nobody was asked", onSegment(nothing), status("backup"), &facts.Segment{}, nil, ""},
-		{"two have it", onSegment(nothing), status("backup"), answered(peerMAC, net.HardwareAddr{2, 0, 0, 0, 0, 9}),
-			[]string{"duplicate-vip"}, "02:00:00:00:00:03 and 02:00:00:00:00:09"},
-		{"this host and another have it", onSegment(holdsVIP), status("master"), answered(peerMAC),
-			[]string{"duplicate-vip"}, "this host and 02:00:00:00:00:03"},
-		{"this host has it, and answers on another interface too", onSegment(holdsVIP), status("master"),
-			answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
-		{"this host has it on another interface", onSegment(nothing), status("master"),
-			answeredBy(arp.Answer{MAC: realMAC, Own: true}), nil, ""},
-		{"a real server has it", onSegment(nothing), status("backup"), answered(realMAC),
-			[]string{"vip-answered-by-real-server"}, "real server 192.0.2.11"},
-		{"a neighbour that is wrong", onSegment(func(h *facts.Host) {
-			h.Neighbours[vip] = realMAC
-		}), status("backup"), answered(peerMAC),
-			[]string{"neighbour-wrong"}, "the neighbour table has 02:00:00:00:00:11, but 02:00:00:00:00:03 answers"},
-		{"the peer's adverts", onSegment(nothing), status("backup"), heard(advert(nil)), nil, ""},
-		{"a change of the priority is no second master", onSegment(nothing), status("backup"),
-			heard(advert(nil), advert(func(a *facts.Advert) { a.Priority = 90 })), nil, ""},
-		{"other addresses", onSegment(nothing), status("backup"),
-			heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })),
-			[]string{"vrid-duplicate"}, "addresses 192.0.2.200; the configuration has 192.0.2.100"},
-		{"another interval", onSegment(nothing), status("backup"),
-			heard(advert(func(a *facts.Advert) { a.Interval = 100 * time.Millisecond })),
-			[]string{"vrrp-mismatch"}, "every 100ms"},
-		{"another version", onSegment(nothing), status("backup"),
-			heard(advert(func(a *facts.Advert) { a.Version = 2 })),
-			[]string{"vrrp-mismatch"}, "version 2"},
-		{"two masters beside this one", onSegment(nothing), status("backup"),
-			heard(advert(nil), advert(func(a *facts.Advert) { a.Source = netip.MustParseAddr("192.0.2.4") })),
-			[]string{"two-masters"}, "192.0.2.3 and 192.0.2.4"},
-		{"another master beside this one", onSegment(nothing), status("master"), heard(advert(nil)),
-			[]string{"two-masters"}, "this host and 192.0.2.3"},
-		{"a resigning node is not a master", onSegment(nothing), status("master"),
-			heard(advert(func(a *facts.Advert) { a.Priority = 0 })), nil, ""},
-		{"another cluster", onSegment(nothing), status("backup"), heard(advert(func(a *facts.Advert) { a.VRID = 7 })),
-			[]string{"vrrp-foreign"}, "virtual router 7 of 192.0.2.3"},
+		{
+			name:    "the peer has it",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: answered(peerMAC),
+			want:    nil,
+		},
+		{
+			name:    "this host has it",
+			host:    onSegment(holdsVIP),
+			status:  status("master"),
+			segment: answered(),
+			want:    nil,
+		},
+		{
+			name:    "nobody has it",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: answered(),
+			want:    []string{"vip-unanswered"},
+			with:    "no host on eth0 answered",
+		},
+		{
+			name:    "nobody was asked",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: &facts.Segment{},
+			want:    nil,
+		},
+		{
+			name:    "two have it",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: answered(peerMAC, net.HardwareAddr{2, 0, 0, 0, 0, 9}),
+			want:    []string{"duplicate-vip"},
+			with:    "02:00:00:00:00:03 and 02:00:00:00:00:09",
+		},
+		{
+			name:    "this host and another have it",
+			host:    onSegment(holdsVIP),
+			status:  status("master"),
+			segment: answered(peerMAC),
+			want:    []string{"duplicate-vip"},
+			with:    "this host and 02:00:00:00:00:03",
+		},
+		{
+			name:    "this host has it, and answers on another interface too",
+			host:    onSegment(holdsVIP),
+			status:  status("master"),
+			segment: answeredBy(arp.Answer{MAC: realMAC, Own: true}),
+			want:    nil,
+		},
+		{
+			name:    "this host has it on another interface",
+			host:    onSegment(nothing),
+			status:  status("master"),
+			segment: answeredBy(arp.Answer{MAC: realMAC, Own: true}),
+			want:    nil,
+		},
+		{
+			name:    "a real server has it",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: answered(realMAC),
+			want:    []string{"vip-answered-by-real-server"},
+			with:    "real server 192.0.2.11",
+		},
+		{
+			name: "a neighbour that is wrong",
+			host: onSegment(func(h *facts.Host) {
+				h.Neighbours[vip] = realMAC
+			}),
+			status:  status("backup"),
+			segment: answered(peerMAC),
+			want:    []string{"neighbour-wrong"},
+			with:    "the neighbour table has 02:00:00:00:00:11, but 02:00:00:00:00:03 answers",
+		},
+		{
+			name:    "the peer's adverts",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(nil)),
+			want:    nil,
+		},
+		{
+			name:    "a change of the priority is no second master",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(nil), advert(func(a *facts.Advert) { a.Priority = 90 })),
+			want:    nil,
+		},
+		{
+			name:    "other addresses",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(func(a *facts.Advert) { a.Addresses = []netip.Addr{netip.MustParseAddr("192.0.2.200")} })),
+			want:    []string{"vrid-duplicate"},
+			with:    "addresses 192.0.2.200; the configuration has 192.0.2.100",
+		},
+		{
+			name:    "another interval",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(func(a *facts.Advert) { a.Interval = 100 * time.Millisecond })),
+			want:    []string{"vrrp-mismatch"},
+			with:    "every 100ms",
+		},
+		{
+			name:    "another version",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(func(a *facts.Advert) { a.Version = 2 })),
+			want:    []string{"vrrp-mismatch"},
+			with:    "version 2",
+		},
+		{
+			name:    "two masters beside this one",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(nil), advert(func(a *facts.Advert) { a.Source = netip.MustParseAddr("192.0.2.4") })),
+			want:    []string{"two-masters"},
+			with:    "192.0.2.3 and 192.0.2.4",
+		},
+		{
+			name:    "another master beside this one",
+			host:    onSegment(nothing),
+			status:  status("master"),
+			segment: heard(advert(nil)),
+			want:    []string{"two-masters"},
+			with:    "this host and 192.0.2.3",
+		},
+		{
+			name:    "a resigning node is not a master",
+			host:    onSegment(nothing),
+			status:  status("master"),
+			segment: heard(advert(func(a *facts.Advert) { a.Priority = 0 })),
+			want:    nil,
+		},
+		{
+			name:    "another cluster",
+			host:    onSegment(nothing),
+			status:  status("backup"),
+			segment: heard(advert(func(a *facts.Advert) { a.VRID = 7 })),
+			want:    []string{"vrrp-foreign"},
+			with:    "virtual router 7 of 192.0.2.3",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -194,7 +310,8 @@ func TestInterfaceWithoutARPByNatureIsNotSilent(t *testing.T) {
 			h.Links[0].NoARP = true
 			h.Links[0].Type = kind
 		})
-		if got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup")})); len(got) != want {
+		got := ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup")}))
+		if len(got) != want {
 			t.Errorf("findings for a %s = %v, want %d", kind, got, want)
 		}
 	}
@@ -225,7 +342,8 @@ func TestLookUsesInterfacesOfTheRouters(t *testing.T) {
 		Own: []facts.Question{{Interface: "lan", Address: own}},
 		For: time.Second,
 	}
-	if d := cmp.Diff(want, Look(Input{Host: other, Config: cfg}), cmpopts.EquateComparable(netip.Addr{})); d != "" {
+	d := cmp.Diff(want, Look(Input{Host: other, Config: cfg}), cmpopts.EquateComparable(netip.Addr{}))
+	if d != "" {
 		t.Errorf("look of another host (-want +got):\n%s", d)
 	}
 	if got := Look(Input{}); len(got.Ask)+len(got.Listen) > 0 {
@@ -269,14 +387,15 @@ func TestFirewallIsUnclearWithoutTraces(t *testing.T) {
 		}
 		return evidence
 	}
-	for _, tt := range []struct {
+	tests := []struct {
 		protocol, untraced string
 		want               []string
 	}{
 		{"tcp", "", nil},
 		{"tcp", "no /dev/net/tun", []string{"the doctor cannot trace all test packets: no /dev/net/tun"}},
 		{"sctp", "", []string{"the doctor has no test packets for SCTP"}},
-	} {
+	}
+	for _, tt := range tests {
 		if d := cmp.Diff(tt.want, examine(tt.protocol, tt.untraced)); d != "" {
 			t.Errorf("%s, %q (-want +got):\n%s", tt.protocol, tt.untraced, d)
 		}
@@ -291,7 +410,7 @@ func TestAMachineThatIsLateOrHasTheWrongTime(t *testing.T) {
 		host := onSegment(func(*facts.Host) {})
 		return ids(Examine(Input{Host: host, Config: cluster("dr"), Status: status("backup"), Segment: segment}))
 	}
-	for _, tt := range []struct {
+	tests := []struct {
 		late         time.Duration
 		synchronised bool
 		want         []string
@@ -299,7 +418,8 @@ func TestAMachineThatIsLateOrHasTheWrongTime(t *testing.T) {
 		{999 * time.Millisecond, true, nil}, // the interval is a second
 		{time.Second, true, []string{"scheduler-late"}},
 		{0, false, []string{"clock-unsynchronised"}},
-	} {
+	}
+	for _, tt := range tests {
 		if d := cmp.Diff(tt.want, examine(tt.late, tt.synchronised)); d != "" {
 			t.Errorf("late by %s, synchronised %v (-want +got):\n%s", tt.late, tt.synchronised, d)
 		}
@@ -314,24 +434,69 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 		change    func(*api.DirectorStatus)
 		want      []string
 	}{
-		{"all is well", time.Minute, func(*api.DirectorStatus) {}, nil},
-		{"another configuration", time.Minute, func(d *api.DirectorStatus) {
-			d.SameConfig = false
-		}, []string{"config-differs"}},
-		{"another configuration of one that is silent", time.Minute, func(d *api.DirectorStatus) {
-			d.SameConfig = false
-			d.Silent = true
-		}, nil},
-		{"it heard no announcement", time.Minute, func(d *api.DirectorStatus) {
-			d.Heard = nil
-		}, []string{"announcements-unheard"}},
-		{"it may not have said so yet", time.Second, func(d *api.DirectorStatus) { d.Heard = nil }, nil},
-		{"it does not say all", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Partial = nil, true }, nil},
-		{"it heard another host", time.Minute, func(d *api.DirectorStatus) {
-			d.Heard[0].MAC = "02:00:00:00:00:09"
-		}, []string{"announcements-unheard"}},
-		{"it heard the virtual MAC", time.Minute, func(d *api.DirectorStatus) { d.Heard[0].MAC = "00:00:5e:00:01:33" }, nil},
-		{"it is elsewhere", time.Minute, func(d *api.DirectorStatus) { d.Heard, d.Interface = nil, "eth1" }, nil},
+		{
+			name:      "all is well",
+			announced: time.Minute,
+			change:    func(*api.DirectorStatus) {},
+			want:      nil,
+		},
+		{
+			name:      "another configuration",
+			announced: time.Minute,
+			change: func(d *api.DirectorStatus) {
+				d.SameConfig = false
+			},
+			want: []string{"config-differs"},
+		},
+		{
+			name:      "another configuration of one that is silent",
+			announced: time.Minute,
+			change: func(d *api.DirectorStatus) {
+				d.SameConfig = false
+				d.Silent = true
+			},
+			want: nil,
+		},
+		{
+			name:      "it heard no announcement",
+			announced: time.Minute,
+			change: func(d *api.DirectorStatus) {
+				d.Heard = nil
+			},
+			want: []string{"announcements-unheard"},
+		},
+		{
+			name:      "it may not have said so yet",
+			announced: time.Second,
+			change:    func(d *api.DirectorStatus) { d.Heard = nil },
+			want:      nil,
+		},
+		{
+			name:      "it does not say all",
+			announced: time.Minute,
+			change:    func(d *api.DirectorStatus) { d.Heard, d.Partial = nil, true },
+			want:      nil,
+		},
+		{
+			name:      "it heard another host",
+			announced: time.Minute,
+			change: func(d *api.DirectorStatus) {
+				d.Heard[0].MAC = "02:00:00:00:00:09"
+			},
+			want: []string{"announcements-unheard"},
+		},
+		{
+			name:      "it heard the virtual MAC",
+			announced: time.Minute,
+			change:    func(d *api.DirectorStatus) { d.Heard[0].MAC = "00:00:5e:00:01:33" },
+			want:      nil,
+		},
+		{
+			name:      "it is elsewhere",
+			announced: time.Minute,
+			change:    func(d *api.DirectorStatus) { d.Heard, d.Interface = nil, "eth1" },
+			want:      nil,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -339,8 +504,10 @@ func TestFindingsFromReportsOfTheOtherDirector(t *testing.T) {
 			s.At = now
 			s.Routers[0].Addresses = []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-tt.announced)}}
 			d := api.DirectorStatus{
-				Node: "d2", Interface: "eth0", SameConfig: true,
-				Heard: []api.AnnouncementEar{{Address: "192.0.2.100", MAC: ownMAC.String()}},
+				Node:       "d2",
+				Interface:  "eth0",
+				SameConfig: true,
+				Heard:      []api.AnnouncementEar{{Address: "192.0.2.100", MAC: ownMAC.String()}},
 			}
 			tt.change(&d)
 			s.Directors = []api.DirectorStatus{d}
@@ -357,14 +524,15 @@ func TestDirectoryNamesMachines(t *testing.T) {
 	cfg.VRRP[0].Peers = []netip.Addr{peerAddr, netip.MustParseAddr("192.0.2.2")}
 	cfg.Services[0].Real = append(cfg.Services[0].Real, config.Real{Address: netip.MustParseAddr("192.0.2.12")})
 	d := NewDirectory(Input{Host: onSegment(func(*facts.Host) {}), Config: cfg})
-	for mac, want := range map[string]string{
+	tests := map[string]string{
 		"02:00:00:00:00:02": "this host, eth0",
 		"02:00:00:00:00:03": "director 192.0.2.3",
 		"02:00:00:00:00:11": "real server 192.0.2.11",
 		"00:00:5e:00:01:33": "virtual router 51",
 		"00:00:5e:00:02:07": "virtual router 7",
 		"02:00:00:00:00:12": "",
-	} {
+	}
+	for mac, want := range tests {
 		parsed, err := net.ParseMAC(mac)
 		if err != nil {
 			t.Fatal(err)

@@ -13,7 +13,8 @@ import (
 
 // sysctl(8) must accept the names in remedies, also those of VLAN interfaces.
 func TestConfIsAsSysctlWantsIt(t *testing.T) {
-	if got := conf("ipv4", "eth0.100", "rp_filter"); got != "net.ipv4.conf.eth0/100.rp_filter" {
+	got := conf("ipv4", "eth0.100", "rp_filter")
+	if got != "net.ipv4.conf.eth0/100.rp_filter" {
 		t.Errorf("conf = %s", got)
 	}
 	program, err := exec.LookPath("sysctl")

@@ -255,7 +255,8 @@ func (w *ward) examine() []Finding {
 	in := Input{Config: w.cfg, Status: w.status}
 	w.ns.Do(w.t, func() {
 		in.Host = facts.Read(w.t.Context(), facts.Wants{
-			WaysTo: []netip.Addr{netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")}, Files: w.files,
+			WaysTo: []netip.Addr{netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")},
+			Files:  w.files,
 		})
 		if w.kernel == nil {
 			return
@@ -289,7 +290,8 @@ func (w *ward) examine() []Finding {
 func (w *ward) awaitRoutes(want facts.Look) {
 	w.t.Helper()
 	for _, p := range want.Packets {
-		if to := p.Destination.Addr(); p.In != "" && p.Out == "" && to.Is6() && !to.IsMulticast() {
+		to := p.Destination.Addr()
+		if p.In != "" && p.Out == "" && to.Is6() && !to.IsMulticast() {
 			testenv.Await(w.t, "a local route for "+to.String(), func() (ready bool) {
 				w.ns.Do(w.t, func() {
 					routes, err := netlink.RouteGet(to.AsSlice())

@@ -25,7 +25,7 @@ func serving(quorum uint32, health ...string) api.Status {
 }
 
 func TestDrillKeepsNeededRealServers(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		status api.Status
 		given  []string
@@ -38,9 +38,11 @@ func TestDrillKeepsNeededRealServers(t *testing.T) {
 		{"one of the quorum", serving(2, "up", "up"), nil, "no real server can be disabled"},
 		{"one that is down", serving(1, "up", "up", "down"), []string{"web", "192.0.2.13"}, "cannot disable"},
 		{"half a name", serving(1, "up", "up"), []string{"web"}, "name the real server"},
-	} {
+	}
+	for _, test := range tests {
 		got, err := serverFault.aim(test.given, test.status)
-		if text := strings.Join(got, " "); text != test.want && (err == nil || !strings.Contains(err.Error(), test.want)) {
+		text := strings.Join(got, " ")
+		if text != test.want && (err == nil || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %q, %v; want %q", test.name, text, err, test.want)
 		}
 	}
@@ -52,7 +54,8 @@ func TestDrillAcceptsOnlyInterfacesOfRouters(t *testing.T) {
 	if got, err := interfaceFault.aim(nil, s); !slices.Equal(got, []string{"eth0"}) {
 		t.Errorf("the only one: %q, %v", got, err)
 	}
-	if _, err := interfaceFault.aim([]string{"eth9"}, s); err == nil || !strings.Contains(err.Error(), "eth0") {
+	_, err := interfaceFault.aim([]string{"eth9"}, s)
+	if err == nil || !strings.Contains(err.Error(), "eth0") {
 		t.Errorf("another one: %v", err)
 	}
 	s.Routers[1].Interface = "eth1"

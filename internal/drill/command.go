@@ -10,9 +10,12 @@ import (
 )
 
 var failoverFault = Fault{
-	Name: "failover", Short: "Hand over to the other node, then take the role back",
-	What:  "This node hands over to the other node, as haldir failover does.",
-	Moves: true, HandsOver: true, MasterOnly: true,
+	Name:       "failover",
+	Short:      "Hand over to the other node, then take the role back",
+	What:       "This node hands over to the other node, as haldir failover does.",
+	Moves:      true,
+	HandsOver:  true,
+	MasterOnly: true,
 	do: func(ctx context.Context, n *Node, _ Record) error {
 		result, err := n.Client.Failover(ctx, api.FailoverRequest{})
 		if err != nil {
@@ -36,8 +39,9 @@ var failoverFault = Fault{
 }
 
 var reloadFault = Fault{
-	Name: "reload", Short: "Reload the configuration",
-	What: "This node reloads its configuration, which has not changed.",
+	Name:  "reload",
+	Short: "Reload the configuration",
+	What:  "This node reloads its configuration, which has not changed.",
 	do: func(ctx context.Context, n *Node, _ Record) error {
 		result, err := n.Client.Reload(ctx)
 		if err != nil {
@@ -51,8 +55,9 @@ var reloadFault = Fault{
 }
 
 var upgradeFault = Fault{
-	Name: "upgrade", Short: "Replace all processes with new ones of the same version",
-	What: "All processes of this node are replaced one after the other, as haldir upgrade does, with the same version.",
+	Name:  "upgrade",
+	Short: "Replace all processes with new ones of the same version",
+	What:  "All processes of this node are replaced one after the other, as haldir upgrade does, with the same version.",
 	do: func(ctx context.Context, n *Node, _ Record) error {
 		_, _, err := n.Client.GoOn(ctx)
 		return err

@@ -14,7 +14,8 @@ import (
 // killFault returns the fault that kills one process. The parameter effect is a sentence for its description.
 func killFault(role supervisor.Role, effect string) Fault {
 	return Fault{
-		Name: string(role), Short: fmt.Sprintf("Kill the %s process, which the supervisor restarts", role),
+		Name:  string(role),
+		Short: fmt.Sprintf("Kill the %s process, which the supervisor restarts", role),
 		What: fmt.Sprintf("The %s process of this node is killed. %s The supervisor restarts it immediately.",
 			role, effect),
 		do: func(ctx context.Context, n *Node, _ Record) error {
@@ -32,11 +33,14 @@ func killFault(role supervisor.Role, effect string) Fault {
 }
 
 var nodeFault = Fault{
-	Name: "node", Short: "Kill all processes of this node and leave its addresses in place, like a crash",
+	Name:  "node",
+	Short: "Kill all processes of this node and leave its addresses in place, like a crash",
 	What: "All processes of haldir on this node are killed at the same time. " +
 		"There is no handover, and the node keeps its addresses, as after a crash. " +
 		"At the end haldir is restarted the way it was started before.",
-	Silences: true, Moves: true, Kills: true,
+	Silences: true,
+	Moves:    true,
+	Kills:    true,
 	prepare: func(ctx context.Context, n *Node, r *Record) error {
 		s, err := n.status(ctx)
 		if err != nil {

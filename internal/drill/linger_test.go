@@ -12,7 +12,7 @@ import (
 )
 
 func TestPlanForeseesTheLinger(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		fault  Fault
 		linger time.Duration
 		want   string
@@ -21,7 +21,8 @@ func TestPlanForeseesTheLinger(t *testing.T) {
 		{failoverFault, 8 * time.Second, "Connections that are still open after the linger of 8s are cut"},
 		{failoverFault, 30 * time.Second, "Nothing."},
 		{nodeFault, 30 * time.Second, "Open connections are cut"},
-	} {
+	}
+	for _, c := range tests {
 		p, err := NewPlan(c.fault, nil, 0, Timers{Forgets: true, Linger: c.linger}, well())
 		testenv.Must(t, err)
 		got := p.Announced()
@@ -43,7 +44,7 @@ func TestShortestLingerCounts(t *testing.T) {
 }
 
 func TestConnectionsMustSurviveTheReturnOnlyWithLinger(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		name                string
 		lingers, onDirector bool
 		want                report.Result
@@ -51,7 +52,8 @@ func TestConnectionsMustSurviveTheReturnOnlyWithLinger(t *testing.T) {
 		{name: "without linger", want: report.Passed},
 		{name: "with linger", lingers: true, want: report.Failed},
 		{name: "with a probe on the other node", lingers: true, onDirector: true, want: report.Passed},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			w := &watcher{}

@@ -13,10 +13,14 @@ import (
 )
 
 var interfaceFault = Fault{
-	Name: "interface", Aim: "[NAME]", Short: "Take a network interface of this node down, then up again",
+	Name:  "interface",
+	Aim:   "[NAME]",
+	Short: "Take a network interface of this node down, then up again",
 	What: "The interface is taken down. At the end it comes up again with its routes and addresses. " +
 		"Until then it carries no traffic, including your own session if that uses it.",
-	Silences: true, Moves: true, Deafens: true,
+	Silences: true,
+	Moves:    true,
+	Deafens:  true,
 	aim: func(given []string, s api.Status) ([]string, error) {
 		var all []string
 		for _, r := range s.Routers {

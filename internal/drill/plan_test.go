@@ -13,7 +13,8 @@ var begin = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 // well returns the status of lvs1, the master of a healthy pair.
 func well() api.Status {
 	return api.Status{
-		At: begin, Node: "lvs1",
+		At:        begin,
+		Node:      "lvs1",
 		Pair:      api.PairStatus{State: "ok", Text: "OK: lvs1 serves, lvs2 can take over.", By: []string{"lvs1"}},
 		Config:    api.ConfigStatus{Digest: "1"},
 		Processes: []api.ProcessStatus{{Role: "director", PID: 7, Since: begin.Add(-time.Hour)}},
@@ -28,7 +29,7 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 	if _, err := NewPlan(failoverFault, nil, 0, Timers{}, well()); err != nil {
 		t.Fatalf("a pair that is well: %v", err)
 	}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		change func(*api.Status)
 		want   string // what to do
 	}{
@@ -46,7 +47,8 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 			s.Routers[0].State = "backup"
 			s.Pair.By = []string{"lvs2"}
 		}, "on lvs2, which is master"},
-	} {
+	}
+	for name, test := range tests {
 		s := well()
 		test.change(&s)
 		_, err := NewPlan(failoverFault, nil, 0, Timers{}, s)
@@ -80,13 +82,14 @@ func TestPlanWithoutPreemption(t *testing.T) {
 	if unrestored := Left(p, well(), after); unrestored != "" {
 		t.Errorf("the other node stays master as planned, but Left returns %q", unrestored)
 	}
-	if unrestored := Left(Plan{}, well(), after); !strings.Contains(unrestored, "edge is backup") {
+	unrestored := Left(Plan{}, well(), after)
+	if !strings.Contains(unrestored, "edge is backup") {
 		t.Errorf("the role did not return, and Left returns %q", unrestored)
 	}
 }
 
 func TestDisturbance(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		change func(*api.Status)
 		want   string
 	}{
@@ -100,11 +103,13 @@ func TestDisturbance(t *testing.T) {
 		}, ""},
 		"a tracker": {func(s *api.Status) { s.Routers[0].Trackers[0].State = "down" }, "uplink"},
 		"a reload":  {func(s *api.Status) { s.Config.Digest = "2" }, "the configuration was changed"},
-	} {
+	}
+	for name, test := range tests {
 		s := well()
 		s.At = begin.Add(time.Minute)
 		test.change(&s)
-		if got := Disturbance(well(), s); got != test.want && (test.want == "" || !strings.Contains(got, test.want)) {
+		got := Disturbance(well(), s)
+		if got != test.want && (test.want == "" || !strings.Contains(got, test.want)) {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
 	}

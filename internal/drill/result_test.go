@@ -15,18 +15,25 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 	before := well()
 	before.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup"}}
 	got := timeline("lvs1", nodeFault, runState{
-		began: at(0), before: before,
+		began:   at(0),
+		before:  before,
 		moments: []Moment{{At: at(100), Step: Begun}, {At: at(101), Step: Done}, {At: at(6000), Step: Undone}},
 		events: []api.OtherEvents{
-			{Node: "lvs1", Events: []journal.Event{
-				{At: at(50), Kind: journal.KindDrill, Subject: "node", To: "began"},
-				{At: at(7000), Kind: journal.KindTransition, Subject: "edge", To: "master", Reason: "higher priority"},
-			}},
-			{Node: "lvs2", Events: []journal.Event{
-				{At: at(400), Kind: journal.KindTransition, Subject: "edge", To: "master", Reason: "master silent"},
-				{At: at(402), Kind: journal.KindIPVS, To: "changed", Detail: "add service 192.0.2.100:80/tcp"},
-				{At: at(410), Kind: journal.KindNotify, Subject: "edge", To: "master", Detail: "told to /etc/notify in 5ms"},
-			}},
+			{
+				Node: "lvs1",
+				Events: []journal.Event{
+					{At: at(50), Kind: journal.KindDrill, Subject: "node", To: "began"},
+					{At: at(7000), Kind: journal.KindTransition, Subject: "edge", To: "master", Reason: "higher priority"},
+				},
+			},
+			{
+				Node: "lvs2",
+				Events: []journal.Event{
+					{At: at(400), Kind: journal.KindTransition, Subject: "edge", To: "master", Reason: "master silent"},
+					{At: at(402), Kind: journal.KindIPVS, To: "changed", Detail: "add service 192.0.2.100:80/tcp"},
+					{At: at(410), Kind: journal.KindNotify, Subject: "edge", To: "master", Detail: "told to /etc/notify in 5ms"},
+				},
+			},
 		},
 		captured: []report.Moment{
 			{At: at(401), Node: "lvs2", Kind: report.Advert}, {At: at(401), Node: "lvs2", Kind: report.Role, To: "master"},
@@ -53,7 +60,8 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 		t.Fatalf("the timeline is %+v, want %+v", got, want)
 	}
 	for i, w := range want {
-		if m := got[i]; !m.At.Equal(at(w.ms)) || m.Node != w.node || m.Kind != w.kind || m.To != w.to {
+		m := got[i]
+		if !m.At.Equal(at(w.ms)) || m.Node != w.node || m.Kind != w.kind || m.To != w.to {
 			t.Errorf("moment %d is %+v, want %+v", i, m, w)
 		}
 	}
@@ -61,7 +69,7 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 
 func TestDrillWaitsForServiceManager(t *testing.T) {
 	killed := begin
-	for _, test := range []struct {
+	tests := []struct {
 		name  string
 		tried time.Time
 		after time.Duration
@@ -70,7 +78,8 @@ func TestDrillWaitsForServiceManager(t *testing.T) {
 		{"no attempt", killed.Add(-time.Hour), 6 * time.Second, -time.Second},
 		{"no attempt yet", killed.Add(-time.Hour), time.Second, 4 * time.Second},
 		{"an attempt", killed.Add(time.Second), 6 * time.Second, reviveTimeout},
-	} {
+	}
+	for _, test := range tests {
 		now := killed.Add(test.after)
 		if got := managerDeadline(killed, test.tried, now).Sub(now); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)

@@ -100,9 +100,12 @@ func (w *watcher) Progress() probe.Progress {
 }
 
 func (w *watcher) Stop(context.Context) (report.Clients, []report.Clock, error) {
-	c := report.Clients{Node: "client1", Streams: []report.Stream{
-		{Address: "192.0.2.100:80", From: w.from, To: time.Now(), Sent: 100, Answered: 100},
-	}}
+	c := report.Clients{
+		Node: "client1",
+		Streams: []report.Stream{
+			{Address: "192.0.2.100:80", From: w.from, To: time.Now(), Sent: 100, Answered: 100},
+		},
+	}
 	if w.spoil != nil {
 		w.spoil(&c)
 	}
@@ -141,7 +144,10 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 	}
 	said = new(strings.Builder)
 	return &Drill{
-		Node: node(), Fault: failoverFault, Plan: plan, Probe: w,
+		Node:  node(),
+		Fault: failoverFault,
+		Plan:  plan,
+		Probe: w,
 		Guard: func(*os.File) (*supervisor.Detached, error) {
 			released := make(chan struct{})
 			output, write := io.Pipe()
@@ -161,7 +167,7 @@ func (c closer) Close() error {
 }
 
 func TestDisturbedDrillDoesNotPass(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		meddle func(*rehearsed)
 		probe  watcher
@@ -171,48 +177,64 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 	}{
 		{name: "nothing", want: report.Passed, reason: "All 100 requests were answered."},
 		{
-			name: "a tracker of this node fails",
-			want: report.NotMeasured, reason: "the tracker uplink of edge went down",
+			name:   "a tracker of this node fails",
+			want:   report.NotMeasured,
+			reason: "the tracker uplink of edge went down",
 			meddle: func(r *rehearsed) {
 				r.status.Routers[0].Trackers = []api.TrackerStatus{{Name: "uplink", State: "down"}}
 			},
 		},
 		{
-			name: "a tracker of the other node fails",
-			want: report.NotMeasured, reason: "the tracker uplink went down on lvs2",
+			name:   "a tracker of the other node fails",
+			want:   report.NotMeasured,
+			reason: "the tracker uplink went down on lvs2",
 			meddle: func(r *rehearsed) {
-				r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
-					{At: time.Now(), Kind: journal.KindHealth, Subject: "192.0.2.11:80 tcp", From: "up", To: "down"},
-					{At: time.Now(), Kind: journal.KindHealth, Subject: "track uplink #1234", From: "up", To: "down"},
-				}}}
-			},
-		},
-		{
-			name: "the other node is cut off for a while",
-			want: report.NotMeasured, reason: "the link of edge went down on lvs2",
-			meddle: func(r *rehearsed) {
-				r.others = []api.OtherEvents{{Node: "lvs2", Events: []journal.Event{
-					{
-						At: time.Now(), Kind: journal.KindTransition, Subject: "edge",
-						From: "master", To: "init", Reason: "link down",
+				r.others = []api.OtherEvents{{
+					Node: "lvs2",
+					Events: []journal.Event{
+						{At: time.Now(), Kind: journal.KindHealth, Subject: "192.0.2.11:80 tcp", From: "up", To: "down"},
+						{At: time.Now(), Kind: journal.KindHealth, Subject: "track uplink #1234", From: "up", To: "down"},
 					},
-				}}}
+				}}
 			},
 		},
 		{
-			name: "the other node dies",
-			want: report.NotMeasured, reason: "lvs2 fell silent",
+			name:   "the other node is cut off for a while",
+			want:   report.NotMeasured,
+			reason: "the link of edge went down on lvs2",
+			meddle: func(r *rehearsed) {
+				r.others = []api.OtherEvents{{
+					Node: "lvs2",
+					Events: []journal.Event{
+						{
+							At:      time.Now(),
+							Kind:    journal.KindTransition,
+							Subject: "edge",
+							From:    "master",
+							To:      "init",
+							Reason:  "link down",
+						},
+					},
+				}}
+			},
+		},
+		{
+			name:   "the other node dies",
+			want:   report.NotMeasured,
+			reason: "lvs2 fell silent",
 			meddle: func(r *rehearsed) { r.status.Directors[0].Silent = true },
 		},
 		{name: "the disk gets full", want: report.NotMeasured, reason: "The report could not be saved", full: true},
 		{
-			name: "the probe goes away",
-			want: report.NotMeasured, reason: "nothing was heard",
-			probe: watcher{gone: errors.New("nothing was heard")},
+			name:   "the probe goes away",
+			want:   report.NotMeasured,
+			reason: "nothing was heard",
+			probe:  watcher{gone: errors.New("nothing was heard")},
 		},
 		{
-			name: "the probe loses its own network",
-			want: report.NotMeasured, reason: "its interface eth0 was down",
+			name:   "the probe loses its own network",
+			want:   report.NotMeasured,
+			reason: "its interface eth0 was down",
 			probe: watcher{spoil: func(c *report.Clients) {
 				c.Blind = []report.Blind{
 					{From: time.Now().Add(-time.Second), For: 900, Why: "its interface eth0 was down"},
@@ -220,7 +242,8 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 				c.Streams[0].Unmeasured = 90
 			}},
 		},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			r := &rehearsed{meddle: test.meddle}
 			d, _ := rehearsal(t, r, &test.probe)
@@ -245,7 +268,8 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 			if u, err := history.Underway(d.RunDir); u != nil || err != nil {
 				t.Errorf("something is left to be taken back: %+v, %v", u, err)
 			}
-			if want := []string{"began", "taken back", string(test.want)}; !slices.Equal(r.notes, want) {
+			want := []string{"began", "taken back", string(test.want)}
+			if !slices.Equal(r.notes, want) {
 				t.Errorf("the journal has %q, want %q", r.notes, want)
 			}
 		})
@@ -254,7 +278,7 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 
 func TestRefusedDrillDoesNothing(t *testing.T) {
 	full := errors.New("no space left on device")
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		prepare func(t *testing.T, d *Drill)
 		want    error
@@ -267,7 +291,8 @@ func TestRefusedDrillDoesNothing(t *testing.T) {
 			t.Cleanup(func() { _ = lock.Close() })
 		}, ErrBusy},
 		{"the disk is full", func(_ *testing.T, d *Drill) { d.Keep = func(report.Report) error { return full } }, full},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			r := &rehearsed{meddle: func(*rehearsed) { t.Error("it handed over") }}
 			d, _ := rehearsal(t, r, &watcher{})
@@ -325,7 +350,8 @@ func TestDrillEndsFaultIfClientsGetNoAnswer(t *testing.T) {
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if want := "Clients have got no good answer for 3s, so the fault ends now."; !strings.Contains(said.String(), want) {
+	want := "Clients have got no good answer for 3s, so the fault ends now."
+	if !strings.Contains(said.String(), want) {
 		t.Errorf("the drill prints\n%s\nwant %q", said, want)
 	}
 }

@@ -11,10 +11,13 @@ import (
 )
 
 var serverFault = Fault{
-	Name: "server", Aim: "[SERVICE REAL]", Short: "Disable a real server, then enable it again",
+	Name:  "server",
+	Aim:   "[SERVICE REAL]",
+	Short: "Disable a real server, then enable it again",
 	What: "The real server is disabled, as haldir disable does, and enabled again at the end. " +
 		"Its connections are cut, and new ones go to the other real servers.",
-	MasterOnly: true, Breaks: "connections to the real server are cut",
+	MasterOnly: true,
+	Breaks:     "connections to the real server are cut",
 	aim: func(given []string, s api.Status) ([]string, error) {
 		var spare []string // the real servers to suggest if only one argument is given
 		for _, service := range s.Services {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestWindow(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		between string
 		notOn   []string
 		at      string
@@ -23,7 +23,8 @@ func TestWindow(t *testing.T) {
 		{"", []string{"2030-01-02"}, "2030-01-02 23:59", false},
 		{"", []string{"2030-01-02"}, "2030-01-03 00:00", true},
 		{"", []string{"2029-12-24", "2029-12-30..2030-01-02"}, "2030-01-01 12:00", false},
-	} {
+	}
+	for _, test := range tests {
 		w, err := ParseWindow(test.between, test.notOn)
 		if err != nil {
 			t.Fatal(err)

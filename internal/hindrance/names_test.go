@@ -17,17 +17,19 @@ func TestNamesSurviveJSON(t *testing.T) {
 	if err := json.Unmarshal(data, &got); err != nil || got != sent {
 		t.Errorf("%s was read as %#v, error %v", data, got, err)
 	}
-	if names := got.Subjects; len(names.All()) != 3 || !names.Has(long) || !names.Has("two\nlines") || names.Has("a") {
+	names := got.Subjects
+	if len(names.All()) != 3 || !names.Has(long) || !names.Has("two\nlines") || names.Has("a") {
 		t.Errorf("the names are %q", names.All())
 	}
 }
 
 func TestWithinKeepsWholeNames(t *testing.T) {
-	for bytes, want := range map[int]Names{
+	tests := map[int]Names{
 		0:  NamesOf("one"),
 		8:  NamesOf("one", "two"),
 		99: NamesOf("one", "two", "three"),
-	} {
+	}
+	for bytes, want := range tests {
 		if got := NamesOf("one", "two", "three").Within(bytes); got != want {
 			t.Errorf("within %d bytes: %q, want %q", bytes, got.All(), want.All())
 		}

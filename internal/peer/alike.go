@@ -26,16 +26,31 @@ type Alike struct {
 // alikeOf returns the state of a router that it can share with others.
 func alikeOf(r Router) Alike {
 	return Alike{
-		State: r.State, Priority: r.Priority, Bar: r.Bar, Lack: r.Lack, BarText: r.BarText, LackText: r.LackText,
-		Serves: r.Serves, Outage: r.Outage, Ceded: r.Ceded,
+		State:    r.State,
+		Priority: r.Priority,
+		Bar:      r.Bar,
+		Lack:     r.Lack,
+		BarText:  r.BarText,
+		LackText: r.LackText,
+		Serves:   r.Serves,
+		Outage:   r.Outage,
+		Ceded:    r.Ceded,
 	}
 }
 
 // router returns a member of the group.
 func (a Alike) router(name string) Router {
 	return Router{
-		Name: name, State: a.State, Priority: a.Priority, Bar: a.Bar, Lack: a.Lack, BarText: a.BarText, LackText: a.LackText,
-		Serves: a.Serves, Outage: a.Outage, Ceded: a.Ceded,
+		Name:     name,
+		State:    a.State,
+		Priority: a.Priority,
+		Bar:      a.Bar,
+		Lack:     a.Lack,
+		BarText:  a.BarText,
+		LackText: a.LackText,
+		Serves:   a.Serves,
+		Outage:   a.Outage,
+		Ceded:    a.Ceded,
 	}
 }
 

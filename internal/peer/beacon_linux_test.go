@@ -12,14 +12,15 @@ import (
 
 func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 	gateway := net.IPv4(192, 0, 2, 1).To4()
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		carrier       bool
 		before, after int // the state of the neighbour entry
 	}{
 		"unknown gateway": {true, netlink.NUD_NONE, netlink.NUD_INCOMPLETE},
 		"dead gateway":    {true, netlink.NUD_FAILED, netlink.NUD_FAILED},
 		"no carrier":      {false, netlink.NUD_NONE, netlink.NUD_NONE},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			host := testenv.NewNetns(t)
 			network := testenv.NewNetns(t)

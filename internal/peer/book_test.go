@@ -195,7 +195,7 @@ func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
 	far := netip.MustParseAddr("198.51.100.2")
 	multicast := []Path{{Interface: "eth0"}}
 	unicast := []Path{{Interface: "eth0", Peers: []netip.Addr{far}}}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		paths  []Path
 		ifname string
 		from   netip.Addr
@@ -209,8 +209,10 @@ func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
 		"from a peer":            {unicast, "eth1", far, 60, true},
 		"from no peer":           {unicast, "eth0", near, 255, false},
 		"without expected nodes": {nil, "eth0", near, 255, false},
-	} {
-		if got := accepts(test.paths, Datagram{From: test.from, Interface: test.ifname}, test.ttl); got != test.want {
+	}
+	for name, test := range tests {
+		got := accepts(test.paths, Datagram{From: test.from, Interface: test.ifname}, test.ttl)
+		if got != test.want {
 			t.Errorf("%s: accepted = %v, want %v", name, got, test.want)
 		}
 	}
@@ -237,7 +239,8 @@ func TestRepeatedPageConfirmsWholeMessage(t *testing.T) {
 	if b.Hear(later, again) {
 		t.Error("a copy counts as a message")
 	}
-	if p := b.Peers(later)[0]; p.Silent(later) || !p.Last.Equal(later) || !p.At.Equal(epoch) {
+	p := b.Peers(later)[0]
+	if p.Silent(later) || !p.Last.Equal(later) || !p.At.Equal(epoch) {
 		t.Errorf("%+v, want it heard at %v and its message at %v", p, later, epoch)
 	}
 }
@@ -341,7 +344,7 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		}
 		return p.Lost
 	}
-	for i, step := range []struct {
+	steps := []struct {
 		seconds     int
 		links, lost []string
 	}{
@@ -352,7 +355,8 @@ func TestLinkThatFallsSilentIsLost(t *testing.T) {
 		{1, []string{"eth0", "eth1"}, nil},
 		{20, nil, nil},
 		{2, []string{"eth0"}, nil},
-	} {
+	}
+	for i, step := range steps {
 		if got := hear(step.seconds, step.links...); !slices.Equal(got, step.lost) {
 			t.Errorf("step %d: lost %v, want %v", i, got, step.lost)
 		}

@@ -16,7 +16,11 @@ import (
 
 func sample(notUp int) Message {
 	m := Message{
-		Node: "lvs2", Run: "0123456789abcdef", Seq: 7, Release: "v1.2.3", Config: strings.Repeat("ab", 32),
+		Node:    "lvs2",
+		Run:     "0123456789abcdef",
+		Seq:     7,
+		Release: "v1.2.3",
+		Config:  strings.Repeat("ab", 32),
 		Routers: []Router{Router{Name: "edge", State: "backup", Priority: 100, Without: netip.MustParseAddr("192.0.2.100")}.
 			Hindered(hindrance.Hindrance{}, hindrance.Of(hindrance.Host, "eth1").Described("eth1 does not exist"), true)},
 		Heard:   []Heard{{Address: netip.MustParseAddr("192.0.2.100"), MAC: "02:00:00:00:00:01", Ago: 1500}},
@@ -89,7 +93,7 @@ func TestDecodeRefusesInvalidMessages(t *testing.T) {
 		}
 		return string(d[0])
 	}()
-	for name, test := range map[string]struct{ text, reason string }{
+	tests := map[string]struct{ text, reason string }{
 		"empty":        {"", "unexpected end"},
 		"no message":   {"hello", "invalid character"},
 		"version":      {strings.Replace(good, `"v":1`, `"v":2`, 1), "version 2, want 1"},
@@ -99,8 +103,10 @@ func TestDecodeRefusesInvalidMessages(t *testing.T) {
 		"nobody":       {strings.Replace(good, `"node":"lvs2"`, `"node":""`, 1), "sender is missing"},
 		"address":      {strings.Replace(good, "192.0.2.100", "no address", 1), "no address"},
 		"another type": {strings.Replace(good, `"seq":7`, `"seq":"7"`, 1), "seq"},
-	} {
-		if _, err := decode([]byte(test.text)); err == nil || !strings.Contains(err.Error(), test.reason) {
+	}
+	for name, test := range tests {
+		_, err := decode([]byte(test.text))
+		if err == nil || !strings.Contains(err.Error(), test.reason) {
 			t.Errorf("%s: %v, want it refused for %q", name, err, test.reason)
 		}
 		if NewBook("self").Hear(epoch, Datagram{Payload: []byte(test.text)}) {
@@ -167,7 +173,8 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 			t.Errorf("%s was received as %+v, want %+v", r.Name, received[r.Name], r)
 		}
 	}
-	if some := heard.States(nil); len(some) < 100 || len(some) == len(names) || !heard.Partial {
+	some := heard.States(nil)
+	if len(some) < 100 || len(some) == len(names) || !heard.Partial {
 		t.Errorf("without the names, %d routers were received, partial = %v; want 100 or more, but not all, and true",
 			len(some), heard.Partial)
 	}

@@ -10,7 +10,7 @@ import (
 // The texts are those that 0.4.0 sends. Each is read as its kind, and the kind leads back to the same text.
 func TestTextsOfEarlierReleases(t *testing.T) {
 	of := hindrance.Of
-	for _, test := range []struct {
+	tests := []struct {
 		state, why, lacks string
 		want              hindrance.Hindrance
 	}{
@@ -40,7 +40,8 @@ func TestTextsOfEarlierReleases(t *testing.T) {
 		{"master", "", "a.service has failed: its disk is down", of(hindrance.UnitFailed, "a.service")},
 		{"backup", "", "the last start failed (a.service did not start: no)", of(hindrance.FailedBefore, "a.service")},
 		{"backup", "", "the last attempt to take 203.0.113.10 failed (403)", of(hindrance.FailedBefore)},
-	} {
+	}
+	for _, test := range tests {
 		got := fillHindrances(Router{State: test.state, BarText: test.why, LackText: test.lacks})
 		if read := cmp.Or(got.Bar, got.Lack).Described(""); read != test.want {
 			t.Errorf("%q, %q: %#v, want %#v", test.why, test.lacks, read, test.want)

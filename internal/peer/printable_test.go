@@ -14,10 +14,12 @@ import (
 func hostile(text string) Message {
 	address := netip.MustParseAddr("fe80::1").WithZone(text)
 	return Message{
-		Node: "lvs2", Run: "x", Unserved: []string{text},
-		Routers: []Router{{Name: "edge", Outage: text, Move: Move{Problem: text}}},
-		NotUp:   []NotUp{{ID: text}},
-		Heard:   []Heard{{Address: address}},
+		Node:     "lvs2",
+		Run:      "x",
+		Unserved: []string{text},
+		Routers:  []Router{{Name: "edge", Outage: text, Move: Move{Problem: text}}},
+		NotUp:    []NotUp{{ID: text}},
+		Heard:    []Heard{{Address: address}},
 	}
 }
 
@@ -58,7 +60,8 @@ func TestEarlierReleasesAcceptEveryDatagram(t *testing.T) {
 			if err := json.Unmarshal(datagram, &raw); err != nil {
 				t.Fatal(err)
 			}
-			if clean := printable(raw.Message); !clean.Equal(&raw.Message) || len(raw.Unserved) > 3 {
+			clean := printable(raw.Message)
+			if !clean.Equal(&raw.Message) || len(raw.Unserved) > 3 {
 				t.Errorf("0.4.0 would drop %s", datagram)
 			}
 		}

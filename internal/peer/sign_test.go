@@ -97,7 +97,8 @@ func TestChangedDatagramsProveNothing(t *testing.T) {
 			verify(t, fmt.Sprint("changed at ", i), a, now, changed, Unproven, false)
 		}
 	}
-	if unsigned, proof, _ := a.Verify(now, [][]byte{pairKey}, signed); proof != Live || !bytes.Equal(unsigned, datagram) {
+	unsigned, proof, _ := a.Verify(now, [][]byte{pairKey}, signed)
+	if proof != Live || !bytes.Equal(unsigned, datagram) {
 		t.Errorf("the whole datagram: %s with proof %d", unsigned, proof)
 	}
 	if p, err := decode(signed); err != nil || p.Node != "lvs2" {

@@ -96,7 +96,8 @@ func (s *socket) sendWatched(p Path, datagrams [][]byte) error {
 	}
 	all, err := nldump.Addresses(s.ifi.Index)
 	for _, a := range all {
-		if source := a.Prefix.Addr(); source.Is6() == p.IPv6 && !slices.Contains(p.Virtual, source) {
+		source := a.Prefix.Addr()
+		if source.Is6() == p.IPv6 && !slices.Contains(p.Virtual, source) {
 			return s.writeAll(datagrams, source, s.ifi.Index, group)
 		}
 	}

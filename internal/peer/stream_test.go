@@ -15,7 +15,7 @@ func TestBothSidesProveTheKey(t *testing.T) {
 	old := secret.Key{ID: 1, Secret: "old"}
 	next := secret.Key{ID: 2, Secret: "next"}
 	other := secret.Key{ID: 1, Secret: "other"}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		client, server []secret.Key
 		want           string
 	}{
@@ -24,7 +24,8 @@ func TestBothSidesProveTheKey(t *testing.T) {
 		"the server has a stranger's": {[]secret.Key{old}, []secret.Key{other}, "different pair key"},
 		"the client has an old one":   {[]secret.Key{old, next}, []secret.Key{next}, "bad certificate"},
 		"the client has none":         {nil, []secret.Key{old}, "certificate required"},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			listener, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {

@@ -11,7 +11,7 @@ func TestBackoff(t *testing.T) {
 		life, delay time.Duration
 		looping     bool
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		deaths []death
 	}{
@@ -24,7 +24,8 @@ func TestBackoff(t *testing.T) {
 			{shortLife - 1, 0, false}, {0, 0, false}, {0, 10 * ms, false},
 			{shortLife, 0, false}, {0, 0, false}, {0, 0, false}, {0, 10 * ms, false},
 		}},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			var b backoff
 			for i, d := range test.deaths {

@@ -52,7 +52,8 @@ func TestDepositOutlivesItsOwner(t *testing.T) {
 func TestSpeakerCanDeposit(t *testing.T) {
 	s := newStage(t)
 	speaker, _, _ := s.play()
-	if to, err := os.Readlink(inheritedBy(t, speaker, depositVariable)); !strings.HasPrefix(to, "socket:") {
+	to, err := os.Readlink(inheritedBy(t, speaker, depositVariable))
+	if !strings.HasPrefix(to, "socket:") {
 		t.Errorf("the speaker deposits at %q (%v), want a socket", to, err)
 	}
 }

@@ -35,9 +35,10 @@ func assemble(all ...[]byte) []string {
 
 func TestFragmentsRoundTrip(t *testing.T) {
 	const room = recordSize - headerSize
-	for _, test := range []struct{ size, records int }{
+	tests := []struct{ size, records int }{
 		{0, 1}, {1, 1}, {room, 1}, {room + 1, 2}, {3 * room, 3}, {5 << 20, 161},
-	} {
+	}
+	for _, test := range tests {
 		data := bytes.Repeat([]byte("haldir!"), test.size/7+1)[:test.size]
 		all := records(t, 7, data)
 		if len(all) != test.records {
@@ -79,7 +80,7 @@ func TestAssemblerSkipsTornMessages(t *testing.T) {
 	again := records(t, 1, long('c'))
 	shorter := records(t, 1, long('d')[:room+1])
 	short := records(t, 3, []byte("short"))[0]
-	for _, test := range []struct {
+	tests := []struct {
 		name string
 		in   [][]byte
 		want []string
@@ -98,7 +99,8 @@ func TestAssemblerSkipsTornMessages(t *testing.T) {
 		{"the count changes", [][]byte{a[0], shorter[1], short}, []string{"short"}},
 		{"a record without a header", [][]byte{a[0], a[1], {1, 2, 3}, a[2]}, []string{string(long('a'))}},
 		{"an empty record", [][]byte{a[0], a[1], {}, a[2]}, []string{string(long('a'))}},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			if got := assemble(test.in...); !slices.Equal(got, test.want) {
 				t.Errorf("%d messages come out, want %d and no other", len(got), len(test.want))

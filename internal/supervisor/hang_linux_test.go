@@ -38,7 +38,7 @@ func TestProcessThatHangsIsReplacedLikeOneThatDied(t *testing.T) {
 func TestActivityOfAProcess(t *testing.T) {
 	runtime.LockOSThread() // ptrace works only on this thread
 	defer runtime.UnlockOSThread()
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		command []string
 		traced  bool
 		want    activity
@@ -46,7 +46,8 @@ func TestActivityOfAProcess(t *testing.T) {
 		"sleeps":   {[]string{"sleep", "1000"}, false, asleep},
 		"computes": {[]string{"sh", "-c", "while :; do :; done"}, false, busy},
 		"traced":   {[]string{"sleep", "1000"}, true, traced},
-	} {
+	}
+	for name, test := range tests {
 		cmd := exec.Command(test.command[0], test.command[1:]...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: test.traced}
 		if err := cmd.Start(); errors.Is(err, syscall.EPERM) {

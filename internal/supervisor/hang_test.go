@@ -46,10 +46,11 @@ func TestSuspendedMachineIsNoHang(t *testing.T) {
 // On a starved machine the supervisor is late as well, and a sleeping process may be about to wake up.
 func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 	const delay = 300 * ms
-	for name, looks := range map[string][]time.Duration{ // after the time when the heartbeat was due
+	tests := map[string][]time.Duration{ // after the time when the heartbeat was due
 		"at the first look": {delay},
 		"later":             {ms, ms + recheckInterval, ms + recheckInterval + delay},
-	} {
+	}
+	for name, looks := range tests {
 		w := &watched{now: time.Second}
 		for _, at := range looks {
 			w.now = time.Second + at
@@ -65,13 +66,14 @@ func TestDelayOfTheSupervisorDoesNotCountAgainstAProcess(t *testing.T) {
 }
 
 func TestBusyOrTracedProcessIsNotHung(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		doing activity
 		until time.Duration // zero for never
 	}{
 		"no processor, or a slow disk": {busy, time.Second + busyTimeout},
 		"a debugger":                   {traced, 0},
-	} {
+	}
+	for name, test := range tests {
 		w := &watched{doing: test.doing}
 		hung := w.until(time.Hour)
 		if hung != (test.until > 0) || (hung && (w.now < test.until || w.now > test.until+time.Second)) {

@@ -10,7 +10,7 @@ import (
 func TestHelloHasTheTimeWithoutAProcess(t *testing.T) {
 	died := time.Date(2030, 1, 2, 3, 4, 5, 678, time.UTC)
 	_, value, _ := strings.Cut(DiedEnvironment(died), "=")
-	for _, test := range []struct {
+	tests := []struct {
 		name string
 		died string
 		now  time.Time
@@ -22,7 +22,8 @@ func TestHelloHasTheTimeWithoutAProcess(t *testing.T) {
 		{"the clock was set ahead", value, died.Add(maxDown), 0},
 		{"just believed", value, died.Add(maxDown - 1), maxDown - 1},
 		{"no number", "yesterday", died, 0},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			want := Hello{PID: 42, Down: test.want}
 			if got := hello(42, test.died, test.now); got != want {

@@ -37,7 +37,8 @@ func InvocationOf(pid int) (Invocation, error) {
 	isExecState := func(variable string) bool { return strings.HasPrefix(variable, execStateVariable+"=") }
 	i.Env = slices.DeleteFunc(splitAtNUL(env), isExecState)
 	// A pipe or a socket cannot be opened again.
-	if output, err := os.Stat(folder + "/fd/2"); err == nil && output.Mode().IsRegular() {
+	output, err := os.Stat(folder + "/fd/2")
+	if err == nil && output.Mode().IsRegular() {
 		i.Output, _ = os.Readlink(folder + "/fd/2")
 	}
 	return i, nil

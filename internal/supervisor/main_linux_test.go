@@ -164,8 +164,9 @@ func actSupervisor() int {
 			}
 			return signals.Exec("/proc/self/exe", os.Args, append(os.Environ(), variable))
 		},
-		Stop: signals.Stop, Reload: signals.Reload,
-		Log: quiet(),
+		Stop:   signals.Stop,
+		Reload: signals.Reload,
+		Log:    quiet(),
 	})
 	s.trialPeriod = 10 * time.Millisecond
 	s.speakerTimeout = patience

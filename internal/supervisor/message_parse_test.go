@@ -7,7 +7,7 @@ import (
 )
 
 func TestMessageIsParsedLikeJSON(t *testing.T) {
-	for _, text := range []string{
+	texts := []string{
 		`{"kind":"a","body":{"kind":"b","body":[1]}}`,
 		`{"kind":"a","body":null}`,
 		`{"kind":"a\u0026","body":1}`,
@@ -16,7 +16,8 @@ func TestMessageIsParsedLikeJSON(t *testing.T) {
 		`{"kind":"a"}`,
 		`{"kind":"a","body":1`,
 		`nonsense`,
-	} {
+	}
+	for _, text := range texts {
 		var want Message
 		invalid := json.Unmarshal([]byte(text), &want)
 		got, err := parseMessage([]byte(text))

@@ -60,7 +60,7 @@ func TestOnlySpeakerHasRealTimeScheduling(t *testing.T) {
 	testenv.Root(t)
 	s := newStage(t)
 	speaker, director, checker := s.play()
-	for _, test := range []struct {
+	tests := []struct {
 		role   Role
 		pid    int
 		policy uint32
@@ -70,7 +70,8 @@ func TestOnlySpeakerHasRealTimeScheduling(t *testing.T) {
 		{Director, director, unix.SCHED_NORMAL, "ordinary, nice "},
 		{Checker, checker, unix.SCHED_NORMAL, "ordinary, nice "},
 		{Supervisor, os.Getpid(), unix.SCHED_NORMAL, ""},
-	} {
+	}
+	for _, test := range tests {
 		for _, thread := range threads(t, test.pid) {
 			attr, err := unix.SchedGetAttr(thread, 0)
 			if err != nil {

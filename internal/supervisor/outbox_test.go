@@ -28,7 +28,7 @@ func TestOutboxKeepsTheNewestOfAKindAndKey(t *testing.T) {
 		kind, key string
 		body      int
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		name string
 		puts []put
 		want []string
@@ -37,7 +37,8 @@ func TestOutboxKeepsTheNewestOfAKindAndKey(t *testing.T) {
 		{"replaced and moved to the end", []put{{"a", "", 1}, {"b", "", 2}, {"a", "", 3}}, []string{"b:2", "a:3"}},
 		{"other key", []put{{"a", "x", 1}, {"a", "y", 2}, {"a", "x", 3}}, []string{"a:2", "a:3"}},
 		{"kind and key are not run together", []put{{"ab", "c", 1}, {"a", "bc", 2}}, []string{"ab:1", "a:2"}},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			o := newOutbox()
 			for _, p := range test.puts {

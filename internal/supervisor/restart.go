@@ -217,7 +217,8 @@ func (s *supervisor) startAgain(role Role) error {
 
 func (s *supervisor) signal(role Role, sig syscall.Signal) {
 	if c := s.children[role]; c.PID != 0 {
-		if err := c.process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		err := c.process.Signal(sig)
+		if err != nil && !errors.Is(err, os.ErrProcessDone) {
 			s.Log.Warn("signalling a process failed", "role", role, "signal", sig, "error", err)
 		}
 	}

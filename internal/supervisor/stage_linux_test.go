@@ -175,9 +175,14 @@ type stage struct {
 
 func newStage(t *testing.T) *stage {
 	s := &stage{
-		audience: newAudience(t), reload: make(chan os.Signal), stop: make(chan os.Signal, 1), result: make(chan error, 1),
-		onTerm: make(map[Role]string), commands: make(map[Role]func() (*exec.Cmd, bool)),
-		next: make(map[Role]func() (*exec.Cmd, bool)), cleaned: make(chan struct{}),
+		audience: newAudience(t),
+		reload:   make(chan os.Signal),
+		stop:     make(chan os.Signal, 1),
+		result:   make(chan error, 1),
+		onTerm:   make(map[Role]string),
+		commands: make(map[Role]func() (*exec.Cmd, bool)),
+		next:     make(map[Role]func() (*exec.Cmd, bool)),
+		cleaned:  make(chan struct{}),
 	}
 	s.supervisor = newSupervisor(Config{
 		RunDir:  t.TempDir(),

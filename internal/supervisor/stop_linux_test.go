@@ -41,7 +41,7 @@ func TestPlannedStopLetsTheDirectorHandOverFirst(t *testing.T) {
 
 func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
 	refused := errors.New("the kernel refuses")
-	for _, test := range []struct {
+	tests := []struct {
 		name, onTerm string
 		stop         time.Duration
 		killed       Role // after the director has got SIGTERM
@@ -52,7 +52,8 @@ func TestCleanupFollowsFailedStopOfDirector(t *testing.T) {
 		{name: "it hangs", onTerm: "hang", stop: 10 * time.Millisecond},
 		{name: "the speaker dies, who could hand over", onTerm: "hang", stop: 10 * patience, killed: Speaker},
 		{name: "the cleanup fails", onTerm: "fail", stop: patience, refuse: refused},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
@@ -93,10 +94,11 @@ func TestHungProcessesAreKilledInAStop(t *testing.T) {
 }
 
 func TestStopWhileAProcessWaitsForItsRestart(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		victim  Role
 		cleanup bool
-	}{{Checker, false}, {Director, true}, {Speaker, true}} {
+	}{{Checker, false}, {Director, true}, {Speaker, true}}
+	for _, test := range tests {
 		t.Run(string(test.victim), func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
@@ -144,7 +146,8 @@ func (f onWarning) Handle(_ context.Context, r slog.Record) error {
 
 func TestStopBoundHasRoomForTheLongestHandOver(t *testing.T) {
 	const longestInterval = 40950 * time.Millisecond
-	if handover := 3*longestInterval + time.Second; directorStopTimeout < handover+10*time.Second {
+	handover := 3*longestInterval + time.Second
+	if directorStopTimeout < handover+10*time.Second {
 		t.Errorf("the director has %v to stop, but a handover may take %v and the rest another 10s",
 			directorStopTimeout, handover)
 	}

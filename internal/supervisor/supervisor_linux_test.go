@@ -39,7 +39,8 @@ func TestKilledProcessIsFollowedByAnotherOnTheSameLinks(t *testing.T) {
 					t.Errorf("the %s was started %d times, want once", role, n)
 				}
 			}
-			if lost := s.all(func(e event) bool { return e.What == "link ended" }); len(lost) > 0 {
+			lost := s.all(func(e event) bool { return e.What == "link ended" })
+			if len(lost) > 0 {
 				t.Errorf("the death of the %s was a hang-up for others: %v", victim, lost)
 			}
 		})
@@ -53,7 +54,8 @@ func TestSuccessorKnowsHowLongItsRoleWasDown(t *testing.T) {
 		t.Errorf("the first speaker reports that its role was down for %v", h.Down)
 	}
 	kill(t, speaker)
-	if h := s.hello(s.successor(Speaker, speaker)); h.Down <= 0 || h.Down > patience {
+	h := s.hello(s.successor(Speaker, speaker))
+	if h.Down <= 0 || h.Down > patience {
 		t.Errorf("the successor reports that its role was down for %v, want the time since the kill", h.Down)
 	}
 }
@@ -268,7 +270,8 @@ func TestFirstStartThatFailsEndsTheNodeAtOnce(t *testing.T) {
 	s := newStage(t)
 	s.commands[Director] = missing
 	s.begin()
-	if err := s.ended(); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "starting the director") {
+	err := s.ended()
+	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "starting the director") {
 		t.Errorf("the supervisor ended with %v, want what kept the director from starting", err)
 	}
 	s.wantNobody("the supervisor ended")

@@ -85,7 +85,7 @@ func TestProgramThatDoesNotWorkIsReplacedByTheOldOne(t *testing.T) {
 }
 
 func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		victim         Role
 		upgrade, alone time.Duration // time limits
 		want           string
@@ -93,7 +93,8 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 		{Speaker, patience, 200 * time.Millisecond, "the new speaker was not ready within"},
 		{Speaker, 200 * time.Millisecond, patience, "the new program was not ready within"},
 		{Director, 200 * time.Millisecond, patience, "the new program was not ready within"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(string(test.victim)+", "+test.want, func(t *testing.T) {
 			t.Parallel()
 			s := newStage(t)
@@ -111,7 +112,7 @@ func TestProgramThatHangsIsReplacedByTheOldOne(t *testing.T) {
 }
 
 func TestOnlyProcessThatKnowsTheRolesIsNotReplaced(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		director, speaker bool // knows the roles
 		want              []Role
 	}{
@@ -119,7 +120,8 @@ func TestOnlyProcessThatKnowsTheRolesIsNotReplaced(t *testing.T) {
 		{true, false, []Role{Speaker}},
 		{false, true, []Role{Director}},
 		{false, false, []Role{Director, Speaker}},
-	} {
+	}
+	for _, test := range tests {
 		s := newSupervisor(Config{})
 		s.children[Director].knowsRoles = test.director
 		s.children[Speaker].knowsRoles = test.speaker
@@ -215,7 +217,8 @@ func polledSockets(t *testing.T, pid int) []string {
 			if len(fields) < 2 || fields[0] != "tfd:" {
 				continue
 			}
-			if file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fields[1])); strings.HasPrefix(file, "socket:") {
+			file, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fields[1]))
+			if strings.HasPrefix(file, "socket:") {
 				sockets = append(sockets, file)
 			}
 		}
@@ -299,7 +302,8 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 			t.Error("the director has lost its memory")
 		}
 	}
-	if lost := a.all(func(e event) bool { return e.What == "link ended" || e.What == "orphaned" }); len(lost) > 0 {
+	lost := a.all(func(e event) bool { return e.What == "link ended" || e.What == "orphaned" })
+	if len(lost) > 0 {
 		t.Errorf("the upgrade was a hang-up for others: %v", lost)
 	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {

@@ -34,7 +34,7 @@ func write(t *testing.T, path, text string) string {
 
 func TestNumber(t *testing.T) {
 	folder := t.TempDir()
-	for i, test := range []struct {
+	tests := []struct {
 		text    string
 		outcome healthcheck.Outcome
 		detail  string
@@ -46,7 +46,8 @@ func TestNumber(t *testing.T) {
 		{"255", healthcheck.Inconclusive, "not a number from -254 to 254"},
 		{"1 2", healthcheck.Inconclusive, "not a number"},
 		{strings.Repeat(" ", 100), healthcheck.Inconclusive, "too long for a number"},
-	} {
+	}
+	for i, test := range tests {
 		path := write(t, filepath.Join(folder, string(rune('a'+i))), test.text)
 		got := run(t, TypeNumber, Encode(Number{Path: path}))
 		if got.Outcome != test.outcome || !strings.Contains(got.Detail, test.detail) {
@@ -76,7 +77,8 @@ func FuzzParseNumber(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if n, err := ParseNumber(text); err == nil && (n < -MaxWeight || n > MaxWeight) {
+		n, err := ParseNumber(text)
+		if err == nil && (n < -MaxWeight || n > MaxWeight) {
 			t.Errorf("%q is %d", text, n)
 		}
 	})
@@ -99,7 +101,7 @@ func TestProcess(t *testing.T) {
 	process("60", "nginx", "nginx: master", "S")
 	write(t, filepath.Join(root, "70", "comm"), "gone\n") // the process ends while it is examined
 	write(t, filepath.Join(root, "self", "comm"), "self\n")
-	for _, test := range []struct {
+	tests := []struct {
 		spec   Process
 		passes bool
 		detail string
@@ -118,7 +120,8 @@ func TestProcess(t *testing.T) {
 		{Process{Name: "nginx"}, true, "pid 60"},
 		{Process{Name: "gone"}, false, ""},
 		{Process{Name: "self"}, false, ""},
-	} {
+	}
+	for _, test := range tests {
 		test.spec.Root = root
 		got := run(t, TypeProcess, Encode(test.spec))
 		want := healthcheck.Fail
@@ -147,11 +150,12 @@ func TestProcess(t *testing.T) {
 }
 
 func TestOptionsThatCannotBe(t *testing.T) {
-	for kind, options := range map[string][]healthcheck.Options{
+	tests := map[string][]healthcheck.Options{
 		TypeNumber:    {"", "{}", `{"path":"a"}`, `{"path":"/a","more":1}`, `{"path":"/a"}{}`},
 		TypeProcess:   {"", "{}", `{"name":"/a"}`},
 		TypeNeighbour: {"", "{}"},
-	} {
+	}
+	for kind, options := range tests {
 		for _, o := range options {
 			if _, err := Types()[kind](o); err == nil {
 				t.Errorf("%s accepts %q", kind, o)

@@ -76,7 +76,8 @@ func TestAMissingInterfaceIsTheReasonOfALateCheck(t *testing.T) {
 	late, cancel := context.WithDeadline(t.Context(), time.Now())
 	defer cancel()
 	target := healthcheck.Target{Address: netip.MustParseAddrPort("192.0.2.254:1")}
-	if got := check(late, time.Now().Add(-time.Second), target); got.Reason != healthcheck.ReasonUnreachable {
+	got := check(late, time.Now().Add(-time.Second), target)
+	if got.Reason != healthcheck.ReasonUnreachable {
 		t.Errorf("%s, %q, want %s", got.Reason, got.Detail, healthcheck.ReasonUnreachable)
 	}
 }
@@ -86,8 +87,14 @@ func TestGatewayIsFollowed(t *testing.T) {
 	g := newGateway(t)
 	target := func(id, kind, address string, o healthcheck.Options) healthcheck.Target {
 		return healthcheck.Target{
-			ID: id, Type: kind, Options: o, Address: netip.AddrPortFrom(netip.MustParseAddr(address), 1),
-			Every: 200 * time.Millisecond, Timeout: 200 * time.Millisecond, Rise: 1, Fall: 2,
+			ID:      id,
+			Type:    kind,
+			Options: o,
+			Address: netip.AddrPortFrom(netip.MustParseAddr(address), 1),
+			Every:   200 * time.Millisecond,
+			Timeout: 200 * time.Millisecond,
+			Rise:    1,
+			Fall:    2,
 		}
 	}
 	uplink := Encode(Neighbour{Interface: "uplink"})
@@ -136,7 +143,9 @@ func TestGatewayIsFollowed(t *testing.T) {
 	}
 	answered := state{healthcheck.Up, healthcheck.ReasonAnswered}
 	await("with the gateway", map[string]state{
-		"ping": answered, "arp": answered, "nd": answered,
+		"ping":         answered,
+		"arp":          answered,
+		"nd":           answered,
 		"no interface": {healthcheck.Down, healthcheck.ReasonUnreachable},
 	})
 	g.ns.Do(t, func() {

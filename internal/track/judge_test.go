@@ -20,7 +20,7 @@ func TestJudge(t *testing.T) {
 	last := func(s Status) Factor { return Factor{Name: "interface eth1", Status: s, LastResort: true} }
 	running := EffectivePriority{Priority: 77, Eligible: true}
 	lasting := EffectivePriority{Priority: 1, Eligible: true, LastResort: true, Why: "interface eth1 down"}
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		base    uint8
 		factors []Factor
@@ -28,50 +28,232 @@ func TestJudge(t *testing.T) {
 		late    bool
 		want    EffectivePriority
 	}{
-		{"none", 100, nil, EffectivePriority{}, false, eligible(100, "")},
-		{"required up", 100, []Factor{required(Up)}, EffectivePriority{}, false, eligible(100, "")},
-		{"required down", 100, []Factor{required(Down)}, running, false,
-			EffectivePriority{Priority: 100, Why: "interface eth1 down"}},
-		{"required down on the owner", 255, []Factor{required(Down)}, running, false,
-			EffectivePriority{Priority: 255, Why: "interface eth1 down"}},
-		{"last resort", 100, []Factor{last(Down), weighted(60, Up)}, running, false,
-			EffectivePriority{Priority: 1, Eligible: true, LastResort: true, Why: "interface eth1 down, script up: +60"}},
-		{"last resort up", 100, []Factor{last(Up)}, lasting, false, eligible(100, "")},
-		{"last resort on the owner", 255, []Factor{last(Down)}, running, false, lasting},
-		{"last resort and required down", 100, []Factor{last(Down), required(Down)}, running, false,
-			EffectivePriority{Priority: 100, Why: "interface eth1 down, interface eth1 down"}},
-		{"last resort until checked", 100, []Factor{required(Unknown)}, lasting, false,
-			EffectivePriority{Priority: 1, Eligible: true, LastResort: true}},
-		{"last resort ends, weighted unknown", 100, []Factor{last(Up), weighted(-60, Unknown)}, lasting, false,
-			eligible(100, "")},
-		{"negative up", 150, []Factor{weighted(-60, Up)}, running, false, eligible(150, "")},
-		{"negative down", 150, []Factor{weighted(-60, Down)}, running, false, eligible(90, "script down: -60")},
-		{"positive up", 150, []Factor{weighted(60, Up)}, running, false, eligible(210, "script up: +60")},
-		{"positive down", 150, []Factor{weighted(60, Down)}, running, false, eligible(150, "")},
-		{"number", 150, []Factor{file(-20, Up)}, running, false, eligible(130, "file contains -20")},
-		{"number of a fault", 150, []Factor{file(-254, Up)}, running, false,
-			EffectivePriority{Priority: 150, Why: "file contains -254"}},
-		{"number that cannot be read", 150, []Factor{file(-20, Down)}, running, false, eligible(150, "")},
-		{"sum clamped below", 10, []Factor{weighted(-60, Down)}, running, false, eligible(2, "script down: -60")},
-		{"sum clamped above", 200, []Factor{weighted(60, Up)}, running, false, eligible(254, "script up: +60")},
-		{"owner keeps its priority", 255, []Factor{weighted(-60, Down), file(-9, Up)}, running, false,
-			eligible(255, "script down: -60, file contains -9")},
+		{
+			name:   "none",
+			base:   100,
+			before: EffectivePriority{},
+			late:   false,
+			want:   eligible(100, ""),
+		},
+		{
+			name:    "required up",
+			base:    100,
+			factors: []Factor{required(Up)},
+			before:  EffectivePriority{},
+			late:    false,
+			want:    eligible(100, ""),
+		},
+		{
+			name:    "required down",
+			base:    100,
+			factors: []Factor{required(Down)},
+			before:  running,
+			late:    false,
+			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down"},
+		},
+		{
+			name:    "required down on the owner",
+			base:    255,
+			factors: []Factor{required(Down)},
+			before:  running,
+			late:    false,
+			want:    EffectivePriority{Priority: 255, Why: "interface eth1 down"},
+		},
+		{
+			name:    "last resort",
+			base:    100,
+			factors: []Factor{last(Down), weighted(60, Up)},
+			before:  running,
+			late:    false,
+			want:    EffectivePriority{Priority: 1, Eligible: true, LastResort: true, Why: "interface eth1 down, script up: +60"},
+		},
+		{
+			name:    "last resort up",
+			base:    100,
+			factors: []Factor{last(Up)},
+			before:  lasting,
+			late:    false,
+			want:    eligible(100, ""),
+		},
+		{
+			name:    "last resort on the owner",
+			base:    255,
+			factors: []Factor{last(Down)},
+			before:  running,
+			late:    false,
+			want:    lasting,
+		},
+		{
+			name:    "last resort and required down",
+			base:    100,
+			factors: []Factor{last(Down), required(Down)},
+			before:  running,
+			late:    false,
+			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down, interface eth1 down"},
+		},
+		{
+			name:    "last resort until checked",
+			base:    100,
+			factors: []Factor{required(Unknown)},
+			before:  lasting,
+			late:    false,
+			want:    EffectivePriority{Priority: 1, Eligible: true, LastResort: true},
+		},
+		{
+			name:    "last resort ends, weighted unknown",
+			base:    100,
+			factors: []Factor{last(Up), weighted(-60, Unknown)},
+			before:  lasting,
+			late:    false,
+			want:    eligible(100, ""),
+		},
+		{
+			name:    "negative up",
+			base:    150,
+			factors: []Factor{weighted(-60, Up)},
+			before:  running,
+			late:    false,
+			want:    eligible(150, ""),
+		},
+		{
+			name:    "negative down",
+			base:    150,
+			factors: []Factor{weighted(-60, Down)},
+			before:  running,
+			late:    false,
+			want:    eligible(90, "script down: -60"),
+		},
+		{
+			name:    "positive up",
+			base:    150,
+			factors: []Factor{weighted(60, Up)},
+			before:  running,
+			late:    false,
+			want:    eligible(210, "script up: +60"),
+		},
+		{
+			name:    "positive down",
+			base:    150,
+			factors: []Factor{weighted(60, Down)},
+			before:  running,
+			late:    false,
+			want:    eligible(150, ""),
+		},
+		{
+			name:    "number",
+			base:    150,
+			factors: []Factor{file(-20, Up)},
+			before:  running,
+			late:    false,
+			want:    eligible(130, "file contains -20"),
+		},
+		{
+			name:    "number of a fault",
+			base:    150,
+			factors: []Factor{file(-254, Up)},
+			before:  running,
+			late:    false,
+			want:    EffectivePriority{Priority: 150, Why: "file contains -254"},
+		},
+		{
+			name:    "number that cannot be read",
+			base:    150,
+			factors: []Factor{file(-20, Down)},
+			before:  running,
+			late:    false,
+			want:    eligible(150, ""),
+		},
+		{
+			name:    "sum clamped below",
+			base:    10,
+			factors: []Factor{weighted(-60, Down)},
+			before:  running,
+			late:    false,
+			want:    eligible(2, "script down: -60"),
+		},
+		{
+			name:    "sum clamped above",
+			base:    200,
+			factors: []Factor{weighted(60, Up)},
+			before:  running,
+			late:    false,
+			want:    eligible(254, "script up: +60"),
+		},
+		{
+			name:    "owner keeps its priority",
+			base:    255,
+			factors: []Factor{weighted(-60, Down), file(-9, Up)},
+			before:  running,
+			late:    false,
+			want:    eligible(255, "script down: -60, file contains -9"),
+		},
 
-		{"required unknown at the start", 100, []Factor{required(Unknown)}, EffectivePriority{}, false,
-			EffectivePriority{Priority: 100, Waiting: true, Why: "interface eth1 not checked yet"}},
-		{"required unknown, late", 100, []Factor{required(Unknown)}, EffectivePriority{}, true,
-			EffectivePriority{Priority: 100, Waiting: true, Why: "interface eth1 not checked yet"}},
-		{"required unknown on one that runs", 100, []Factor{required(Unknown)}, running, true, eligible(100, "")},
-		{"weighted unknown at the start", 150, []Factor{weighted(-60, Unknown)}, EffectivePriority{}, false,
-			EffectivePriority{Priority: 150, Waiting: true, Why: "script not checked yet"}},
-		{"weighted unknown, late", 150, []Factor{weighted(-60, Unknown)}, EffectivePriority{}, true,
-			eligible(90, "script not checked in time: -60")},
-		{"weighted unknown on one that runs", 150, []Factor{weighted(-60, Unknown)}, running, false, eligible(77, "")},
-		{"weighted unknown on one that was an owner", 150, []Factor{weighted(-60, Unknown)},
-			EffectivePriority{Priority: 255, Eligible: true}, false, eligible(150, "")},
-		{"one fails, one is unknown", 100, []Factor{required(Down), weighted(-1, Unknown)}, EffectivePriority{}, false,
-			EffectivePriority{Priority: 100, Why: "interface eth1 down, script not checked yet"}},
-	} {
+		{
+			name:    "required unknown at the start",
+			base:    100,
+			factors: []Factor{required(Unknown)},
+			before:  EffectivePriority{},
+			late:    false,
+			want:    EffectivePriority{Priority: 100, Waiting: true, Why: "interface eth1 not checked yet"},
+		},
+		{
+			name:    "required unknown, late",
+			base:    100,
+			factors: []Factor{required(Unknown)},
+			before:  EffectivePriority{},
+			late:    true,
+			want:    EffectivePriority{Priority: 100, Waiting: true, Why: "interface eth1 not checked yet"},
+		},
+		{
+			name:    "required unknown on one that runs",
+			base:    100,
+			factors: []Factor{required(Unknown)},
+			before:  running,
+			late:    true,
+			want:    eligible(100, ""),
+		},
+		{
+			name:    "weighted unknown at the start",
+			base:    150,
+			factors: []Factor{weighted(-60, Unknown)},
+			before:  EffectivePriority{},
+			late:    false,
+			want:    EffectivePriority{Priority: 150, Waiting: true, Why: "script not checked yet"},
+		},
+		{
+			name:    "weighted unknown, late",
+			base:    150,
+			factors: []Factor{weighted(-60, Unknown)},
+			before:  EffectivePriority{},
+			late:    true,
+			want:    eligible(90, "script not checked in time: -60"),
+		},
+		{
+			name:    "weighted unknown on one that runs",
+			base:    150,
+			factors: []Factor{weighted(-60, Unknown)},
+			before:  running,
+			late:    false,
+			want:    eligible(77, ""),
+		},
+		{
+			name:    "weighted unknown on one that was an owner",
+			base:    150,
+			factors: []Factor{weighted(-60, Unknown)},
+			before:  EffectivePriority{Priority: 255, Eligible: true},
+			late:    false,
+			want:    eligible(150, ""),
+		},
+		{
+			name:    "one fails, one is unknown",
+			base:    100,
+			factors: []Factor{required(Down), weighted(-1, Unknown)},
+			before:  EffectivePriority{},
+			late:    false,
+			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down, script not checked yet"},
+		},
+	}
+	for _, test := range tests {
 		got := Judge(test.base, test.factors, test.before, test.late)
 		got.Bar = hindrance.Hindrance{} // see TestBarNamesKindAndTrackers
 		if got != test.want {
@@ -168,7 +350,7 @@ func TestBarNamesKindAndTrackers(t *testing.T) {
 		excused  = Factor{Name: "proxy", Status: Down, LastResort: true}
 		replica  = Factor{Name: "patroni", Status: Down, Follows: true}
 	)
-	for _, test := range []struct {
+	tests := []struct {
 		factors []Factor
 		want    hindrance.Hindrance
 	}{
@@ -177,8 +359,10 @@ func TestBarNamesKindAndTrackers(t *testing.T) {
 		{[]Factor{awaited, failed, replica}, hindrance.Of(hindrance.Tracker, "uplink")},
 		{[]Factor{weighted, excused}, hindrance.Of(hindrance.LastResort, "proxy")},
 		{[]Factor{excused, replica}, hindrance.Of(hindrance.NotLeader)},
-	} {
-		if got := Judge(100, test.factors, EffectivePriority{}, false).Bar.Described(""); got != test.want {
+	}
+	for _, test := range tests {
+		got := Judge(100, test.factors, EffectivePriority{}, false).Bar.Described("")
+		if got != test.want {
 			t.Errorf("%+v: %#v, want %#v", test.factors, got, test.want)
 		}
 	}

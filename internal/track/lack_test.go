@@ -12,7 +12,7 @@ func TestLackCountsAfterAWhile(t *testing.T) {
 	missing := Lack{What: "eth1 does not exist"}
 	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	var r LackRecord
-	for _, step := range []struct {
+	steps := []struct {
 		at     time.Duration
 		found  Lack
 		counts bool
@@ -34,7 +34,8 @@ func TestLackCountsAfterAWhile(t *testing.T) {
 		{201 * time.Second, missing, true, "when that lasts, too"},
 		{202 * time.Second, Lack{}, true, "at its end"},
 		{203 * time.Second, Lack{}, false, "as after the first time"},
-	} {
+	}
+	for _, step := range steps {
 		r.See(start.Add(step.at), step.found, patience)
 		if r.Counts() != step.counts {
 			t.Errorf("%s (%v): counts %v, want %v", step.when, step.at, r.Counts(), step.counts)
@@ -47,8 +48,10 @@ func TestPriorityWithALack(t *testing.T) {
 		before := Judge(base, []Factor{{Name: "script", Weight: -1, Status: Down}}, EffectivePriority{}, false)
 		got := before.WithLack("eth1 does not exist")
 		want := EffectivePriority{
-			Priority: LastResort, Eligible: true, LastResort: true,
-			Why: "script down: -1, eth1 does not exist",
+			Priority:   LastResort,
+			Eligible:   true,
+			LastResort: true,
+			Why:        "script down: -1, eth1 does not exist",
 		}
 		want.Bar = hindrance.Of(hindrance.LastResort).Described(want.Why)
 		if got != want {

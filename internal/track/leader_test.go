@@ -8,17 +8,34 @@ import (
 
 func TestReplicaIsOutWithoutAFault(t *testing.T) {
 	replica := Factor{Name: "patroni", Status: Down, Server: true, Follows: true}
-	for _, test := range []struct {
+	tests := []struct {
 		name         string
 		other        Factor
 		why, servers string
 	}{
-		{"healthy", Factor{Name: "uplink", Status: Up}, "not the leader", ""},
-		{"a weight", Factor{Name: "uplink", Status: Down, Weight: -10}, "not the leader", ""},
-		{"a fault", Factor{Name: "uplink", Status: Down}, "uplink down", ""},
-		{"an excused server", Factor{Name: "proxy", Status: Down, Server: true, LastResort: true},
-			"not the leader", "proxy is down"},
-	} {
+		{
+			name:  "healthy",
+			other: Factor{Name: "uplink", Status: Up},
+			why:   "not the leader",
+		},
+		{
+			name:  "a weight",
+			other: Factor{Name: "uplink", Status: Down, Weight: -10},
+			why:   "not the leader",
+		},
+		{
+			name:  "a fault",
+			other: Factor{Name: "uplink", Status: Down},
+			why:   "uplink down",
+		},
+		{
+			name:    "an excused server",
+			other:   Factor{Name: "proxy", Status: Down, Server: true, LastResort: true},
+			why:     "not the leader",
+			servers: "proxy is down",
+		},
+	}
+	for _, test := range tests {
 		got := Judge(100, []Factor{replica, test.other}, EffectivePriority{Eligible: true}, true)
 		barred := got.Ineligible() == vrrp.ReasonNotLeader && !got.LastResort
 		if !barred || got.Why != test.why || got.Servers.String() != test.servers {

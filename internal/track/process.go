@@ -62,7 +62,8 @@ type processCheck struct {
 
 func (s *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
 	differs := func(pid string) bool { return !s.matches(filepath.Join(s.Root, pid)) }
-	if found := s.found.Load(); found != nil && !slices.ContainsFunc(*found, differs) {
+	found := s.found.Load()
+	if found != nil && !slices.ContainsFunc(*found, differs) {
 		return running(*found)
 	}
 	return s.search(ctx)

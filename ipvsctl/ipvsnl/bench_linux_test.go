@@ -69,8 +69,14 @@ func BenchmarkKernel(b *testing.B) {
 func loadWithMoby(b *testing.B, h *moby.Handle, table ipvsctl.Table) {
 	b.Helper()
 	for _, s := range table {
-		m := &moby.Service{AddressFamily: 2, Protocol: uint16(s.Key.Protocol), Address: net.IP(s.Key.Address.AsSlice()),
-			Port: s.Key.Port, SchedName: s.Scheduler, Netmask: 0xffffffff}
+		m := &moby.Service{
+			AddressFamily: 2,
+			Protocol:      uint16(s.Key.Protocol),
+			Address:       net.IP(s.Key.Address.AsSlice()),
+			Port:          s.Key.Port,
+			SchedName:     s.Scheduler,
+			Netmask:       0xffffffff,
+		}
 		if err := h.NewService(m); err != nil {
 			b.Fatal(err)
 		}

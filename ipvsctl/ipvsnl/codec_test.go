@@ -24,8 +24,12 @@ func TestRequestsByteForByte(t *testing.T) {
 		t.Skip("the expected bytes are little-endian")
 	}
 	service := ipvsctl.Service{
-		Key:       ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.1"), Port: 80},
-		Scheduler: "sh", Flags: ipvsctl.SchedPort, Persistence: 5 * time.Minute, PersistencePrefix: 24, Engine: "sip",
+		Key:               ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.1"), Port: 80},
+		Scheduler:         "sh",
+		Flags:             ipvsctl.SchedPort,
+		Persistence:       5 * time.Minute,
+		PersistencePrefix: 24,
+		Engine:            "sip",
 	}
 	const (
 		keyBytes = "0600010002000000" + // family AF_INET
@@ -34,7 +38,7 @@ func TestRequestsByteForByte(t *testing.T) {
 			"0600040000500000" // port, big-endian
 		v6Key = "060001000a000000" + "0800050007000000"
 	)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		op   ipvsctl.Op
 		want string
 	}{
@@ -45,24 +49,45 @@ func TestRequestsByteForByte(t *testing.T) {
 			"080008002c010000" + // 300 s
 			"08000900ffffff00" + // 255.255.255.0
 			"08000b0073697000"}, // engine "sip\0"
-		"delete a firewall-mark service": {ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{
-			Key: ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6}}}, "03010000" + "14000180" + v6Key},
-		"update a service that is not persistent": {ipvsctl.Op{Kind: ipvsctl.UpdateService, Service: ipvsctl.Service{
-			Key: ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6}, Scheduler: "rr"}}, "02010000" + "38000180" + v6Key +
+		"delete a firewall-mark service": {ipvsctl.Op{
+			Kind: ipvsctl.DeleteService,
+			Service: ipvsctl.Service{
+				Key: ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6}},
+		}, "03010000" + "14000180" + v6Key},
+		"update a service that is not persistent": {ipvsctl.Op{
+			Kind: ipvsctl.UpdateService,
+			Service: ipvsctl.Service{
+				Key:       ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.IPv6},
+				Scheduler: "rr",
+			},
+		}, "02010000" + "38000180" + v6Key +
 			"0700060072720000" + "0c000700000000003d000000" + "0800080000000000" + "0800090080000000"},
-		"add a destination": {ipvsctl.Op{Kind: ipvsctl.AddDest, Service: service, Dest: ipvsctl.Dest{
-			Key:     ipvsctl.DestKey{Address: netip.MustParseAddr("2001:db8::2"), Port: 80},
-			Forward: ipvsctl.TUN, Weight: 70000, Upper: 9, Lower: 3,
-			Tunnel: ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelRemoteChecksum}}}, "05010000" +
+		"add a destination": {ipvsctl.Op{
+			Kind:    ipvsctl.AddDest,
+			Service: service,
+			Dest: ipvsctl.Dest{
+				Key:     ipvsctl.DestKey{Address: netip.MustParseAddr("2001:db8::2"), Port: 80},
+				Forward: ipvsctl.TUN,
+				Weight:  70000,
+				Upper:   9,
+				Lower:   3,
+				Tunnel:  ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelRemoteChecksum},
+			},
+		}, "05010000" +
 			"30000180" + keyBytes +
 			"60000280" + "1400010020010db8000000000000000000000002" + "0600020000500000" + "06000b000a000000" +
 			"0800030002000000" + "0800040070110100" + "0800050009000000" + "0800060003000000" +
 			"05000d0001000000" + "06000e0017c00000" + "06000f0002000000"},
-		"delete a destination": {ipvsctl.Op{Kind: ipvsctl.DeleteDest, Service: service, Dest: ipvsctl.Dest{
-			Key: ipvsctl.DestKey{Address: netip.MustParseAddr("198.51.100.1"), Port: 80}}}, "07010000" +
+		"delete a destination": {ipvsctl.Op{
+			Kind:    ipvsctl.DeleteDest,
+			Service: service,
+			Dest: ipvsctl.Dest{
+				Key: ipvsctl.DestKey{Address: netip.MustParseAddr("198.51.100.1"), Port: 80}},
+		}, "07010000" +
 			"30000180" + keyBytes +
 			"28000280" + "14000100c6336401000000000000000000000000" + "0600020000500000" + "06000b0002000000"},
-	} {
+	}
+	for name, c := range tests {
 		var b buffer
 		if err := b.op(&c.op); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -75,19 +100,38 @@ func TestRequestsByteForByte(t *testing.T) {
 
 func TestUnencodableOperationsAreRejected(t *testing.T) {
 	service := ipvstest.Pools(1, 1)[0]
-	for want, op := range map[string]ipvsctl.Op{
+	tests := map[string]ipvsctl.Op{
 		"rejected as invalid: unknown kind of operation 99":                                {Kind: 99, Service: service},
 		"rejected as invalid: the service has neither an address nor a mark with a family": {Kind: ipvsctl.DeleteService},
 		"rejected as invalid: the destination has no address": {
-			Kind: ipvsctl.DeleteDest, Service: service,
+			Kind:    ipvsctl.DeleteDest,
+			Service: service,
 		},
-		"rejected as invalid: forwarding method 4": {Kind: ipvsctl.AddDest, Service: service, Dest: ipvsctl.Dest{
-			Key: service.Dests[0].Key, Forward: 4}},
-		"value out of range: persistence -1s": {Kind: ipvsctl.AddService, Service: ipvsctl.Service{
-			Key: service.Key, Persistence: -time.Second}},
-		"rejected as invalid: persistence prefix 33 is longer than 32": {Kind: ipvsctl.AddService, Service: ipvsctl.Service{
-			Key: service.Key, Persistence: time.Second, PersistencePrefix: 33}},
-	} {
+		"rejected as invalid: forwarding method 4": {
+			Kind:    ipvsctl.AddDest,
+			Service: service,
+			Dest: ipvsctl.Dest{
+				Key:     service.Dests[0].Key,
+				Forward: 4,
+			},
+		},
+		"value out of range: persistence -1s": {
+			Kind: ipvsctl.AddService,
+			Service: ipvsctl.Service{
+				Key:         service.Key,
+				Persistence: -time.Second,
+			},
+		},
+		"rejected as invalid: persistence prefix 33 is longer than 32": {
+			Kind: ipvsctl.AddService,
+			Service: ipvsctl.Service{
+				Key:               service.Key,
+				Persistence:       time.Second,
+				PersistencePrefix: 33,
+			},
+		},
+	}
+	for want, op := range tests {
 		b := buffer("before")
 		if err := b.op(&op); err == nil || err.Error() != want {
 			t.Errorf("%v = %v, want %s", op, err, want)
@@ -117,13 +161,14 @@ func TestUnsupportedNetmaskIsIrregular(t *testing.T) {
 	v4 := ipvsctl.Service{Key: ipvstest.Pools(1, 0)[0].Key, Scheduler: "rr", Persistence: time.Minute}
 	mark6 := ipvsctl.ServiceKey{FWMark: 1, Family: ipvsctl.IPv6}
 	v6 := ipvsctl.Service{Key: mark6, Scheduler: "rr", Persistence: time.Minute}
-	for want, message := range map[string][]byte{
+	tests := map[string][]byte{
 		"persistence netmask 0.255.255.255": answerOf(v4, func(b *buffer) { b.attr(svcNetmask, 0, 255, 255, 255) }),
 		"persistence netmask 0.0.0.0":       answerOf(v4, func(b *buffer) { b.attr(svcNetmask, 0, 0, 0, 0) }),
 		"persistence prefix 129":            answerOf(v6, func(b *buffer) { b.u32(svcNetmask, 129) }),
 		"persistence of 0 s":                answerOf(v4, func(b *buffer) { b.u32(svcTimeout, 0) }),
 		"":                                  answerOf(v4, func(b *buffer) { b.attr(svcNetmask, 255, 255, 254, 0) }),
-	} {
+	}
+	for want, message := range tests {
 		live, err := decodeService(message)
 		if err != nil || live.Irregular != want {
 			t.Errorf("Irregular = %q, %v, want %q", live.Irregular, err, want)
@@ -162,7 +207,7 @@ func TestStatsPreferTheWideCounters(t *testing.T) {
 		b.close(start)
 	}
 	s := ipvstest.Pools(1, 0)[0]
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		message []byte
 		want    ipvsctl.Stats
 	}{
@@ -172,7 +217,8 @@ func TestStatsPreferTheWideCounters(t *testing.T) {
 			narrow(b)
 		}), ipvsctl.Stats{Conns: 1 << 40, OutPackets: 9}},
 		"none": {answerOf(s, nil), ipvsctl.Stats{}},
-	} {
+	}
+	for name, c := range tests {
 		live, err := decodeService(c.message)
 		if err != nil || live.Stats != c.want {
 			t.Errorf("%s: %+v, %v, want %+v", name, live.Stats, err, c.want)
@@ -207,7 +253,7 @@ func liveDestAnswer(d ipvsctl.Dest) []byte {
 
 func TestMalformedAnswersNameTheAttribute(t *testing.T) {
 	s := ipvstest.Pools(1, 0)[0]
-	for want, message := range map[string][]byte{
+	tests := map[string][]byte{
 		"reading a service: attribute 7: 4 bytes instead of 8": answerOf(s, func(b *buffer) { b.u32(svcFlags, 1) }),
 		"reading a service: attribute 1: 4 bytes instead of 2": answerOf(s, func(b *buffer) { b.u32(svcFamily, 2) }),
 		"reading a service: unknown address family 5":          answerOf(s, func(b *buffer) { b.u16(svcFamily, 5) }),
@@ -224,7 +270,8 @@ func TestMalformedAnswersNameTheAttribute(t *testing.T) {
 		}),
 		"reading a service: missing from the reply of the kernel": {1, 1, 0, 0},
 		"reading a service: the reply of the kernel is truncated": {1, 1},
-	} {
+	}
+	for want, message := range tests {
 		if _, err := decodeService(message); err == nil || err.Error() != want {
 			t.Errorf("decodeService = %v, want %s", err, want)
 		}

@@ -82,7 +82,8 @@ func decodeDaemon(message []byte) (ipvsctl.SyncDaemon, error) {
 			return v.u16(&d.MaxLen)
 		case daemonGroup, daemonGroup6:
 			var ok bool
-			if d.Group, ok = netip.AddrFromSlice(v); !ok {
+			d.Group, ok = netip.AddrFromSlice(v)
+			if !ok {
 				return fmt.Errorf("no address: %d bytes", len(v))
 			}
 		case daemonPort:

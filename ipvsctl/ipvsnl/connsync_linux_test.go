@@ -46,8 +46,12 @@ func TestConnectionSyncKeepsTheContractOnTheKernel(t *testing.T) {
 func TestIpvsadmReadsTheDaemons(t *testing.T) {
 	h, ns, ifname := openSync(t)
 	d := ipvsctl.SyncDaemon{
-		Role: ipvsctl.SyncMaster, Interface: ifname, ID: 51,
-		Group: addr("239.1.2.3"), Port: 9000, TTL: 3,
+		Role:      ipvsctl.SyncMaster,
+		Interface: ifname,
+		ID:        51,
+		Group:     addr("239.1.2.3"),
+		Port:      9000,
+		TTL:       3,
 	}
 	if err := h.StartSync(t.Context(), d); err != nil {
 		t.Fatal(err)
@@ -64,7 +68,8 @@ func TestIpvsadmReadsTheDaemons(t *testing.T) {
 	if err != nil || len(live) != 1 {
 		t.Fatalf("daemons = %v, %v, want the one of ipvsadm", live, err)
 	}
-	if want := (ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: ifname, ID: 3, Port: 9001}); !live[0].Same(want) {
+	want := (ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: ifname, ID: 3, Port: 9001})
+	if !live[0].Same(want) {
 		t.Errorf("daemon = %+v, want %+v", live[0], want)
 	}
 	if err := h.StopSync(t.Context(), live[0]); err != nil {

@@ -18,21 +18,44 @@ func TestDaemonsByteForByte(t *testing.T) {
 		t.Skip("the expected bytes are little-endian")
 	}
 	master := ipvsctl.SyncDaemon{Role: ipvsctl.SyncMaster, Interface: "eth1", ID: 51}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		cmd  uint8
 		d    ipvsctl.SyncDaemon
 		full bool
 		want string
 	}{
-		"start with the defaults": {cmdNewDaemon, master, true, "09010000" + "38000380" +
-			"0800010001000000" + "090002006574683100000000" + "0800030033000000" +
-			"08000500e0000051" + "0600070090220000" + "0500080001000000"},
-		"start with everything": {cmdNewDaemon, ipvsctl.SyncDaemon{Role: ipvsctl.SyncBackup, Interface: "eth1", ID: 2,
-			Group: netip.MustParseAddr("ff02::81"), Port: 9000, TTL: 7, MaxLen: 1000}, true, "09010000" + "4c000380" +
-			"0800010002000000" + "090002006574683100000000" + "0800030002000000" + "06000400e8030000" +
-			"14000600ff020000000000000000000000000081" + "0600070028230000" + "0500080007000000"},
-		"stop": {cmdDelDaemon, master, false, "0a010000" + "0c000380" + "0800010001000000"},
-	} {
+		"start with the defaults": {
+			cmd:  cmdNewDaemon,
+			d:    master,
+			full: true,
+			want: "09010000" + "38000380" +
+				"0800010001000000" + "090002006574683100000000" + "0800030033000000" +
+				"08000500e0000051" + "0600070090220000" + "0500080001000000",
+		},
+		"start with everything": {
+			cmd: cmdNewDaemon,
+			d: ipvsctl.SyncDaemon{
+				Role:      ipvsctl.SyncBackup,
+				Interface: "eth1",
+				ID:        2,
+				Group:     netip.MustParseAddr("ff02::81"),
+				Port:      9000,
+				TTL:       7,
+				MaxLen:    1000,
+			},
+			full: true,
+			want: "09010000" + "4c000380" +
+				"0800010002000000" + "090002006574683100000000" + "0800030002000000" + "06000400e8030000" +
+				"14000600ff020000000000000000000000000081" + "0600070028230000" + "0500080007000000",
+		},
+		"stop": {
+			cmd:  cmdDelDaemon,
+			d:    master,
+			full: false,
+			want: "0a010000" + "0c000380" + "0800010001000000",
+		},
+	}
+	for name, c := range tests {
 		var b buffer
 		if err := b.daemon(c.cmd, c.d, c.full); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -59,7 +82,8 @@ func TestDaemonsOutOfRangeAreNotTruncated(t *testing.T) {
 	start := b.open(attrDaemon)
 	b.u32(daemonID, 256)
 	b.close(start)
-	if _, err := decodeDaemon(b); err == nil || !strings.Contains(err.Error(), "256 is above 255") {
+	_, err := decodeDaemon(b)
+	if err == nil || !strings.Contains(err.Error(), "256 is above 255") {
 		t.Errorf("decoding id 256 = %v, want an error", err)
 	}
 }

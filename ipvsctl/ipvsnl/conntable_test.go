@@ -22,29 +22,50 @@ TCP 2001:0db8:0000:0000:0000:0000:0000:0002 9C40 2001:0db8:0000:0000:0000:0000:0
 
 func TestReadConnections(t *testing.T) {
 	var got []ipvsctl.Connection
-	if err := readConnections(t.Context(), strings.NewReader(connText), func(c ipvsctl.Connection) bool {
+	err := readConnections(t.Context(), strings.NewReader(connText), func(c ipvsctl.Connection) bool {
 		got = append(got, c)
 		return true
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	at := netip.MustParseAddrPort
 	want := []ipvsctl.Connection{
 		{
-			Protocol: ipvsctl.TCP, State: "ESTABLISHED", Expires: 899 * time.Second, Learned: false,
-			Client: at("198.51.100.2:40000"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.11:80"),
+			Protocol: ipvsctl.TCP,
+			State:    "ESTABLISHED",
+			Expires:  899 * time.Second,
+			Learned:  false,
+			Client:   at("198.51.100.2:40000"),
+			Virtual:  at("192.0.2.100:80"),
+			Dest:     at("192.0.2.11:80"),
 		},
 		{
-			Protocol: ipvsctl.UDP, State: "UDP", Expires: 300 * time.Second, Learned: true,
-			Client: at("198.51.100.3:53"), Virtual: at("192.0.2.100:53"), Dest: at("192.0.2.12:8080"),
+			Protocol: ipvsctl.UDP,
+			State:    "UDP",
+			Expires:  300 * time.Second,
+			Learned:  true,
+			Client:   at("198.51.100.3:53"),
+			Virtual:  at("192.0.2.100:53"),
+			Dest:     at("192.0.2.12:8080"),
 		},
 		{
-			Protocol: 0, State: "NONE", Expires: 59 * time.Second, Learned: false,
-			Client: at("198.51.100.2:0"), Virtual: at("0.0.0.7:0"), Dest: at("192.0.2.11:0"),
+			Protocol: 0,
+			State:    "NONE",
+			Expires:  59 * time.Second,
+			Learned:  false,
+			Client:   at("198.51.100.2:0"),
+			Virtual:  at("0.0.0.7:0"),
+			Dest:     at("192.0.2.11:0"),
 		},
 		{
-			Protocol: ipvsctl.TCP, State: "FIN_WAIT", Expires: 119 * time.Second, Learned: true,
-			Client: at("[2001:db8::2]:40000"), Virtual: at("[2001:db8::64]:443"), Dest: at("192.0.2.16:443"),
+			Protocol: ipvsctl.TCP,
+			State:    "FIN_WAIT",
+			Expires:  119 * time.Second,
+			Learned:  true,
+			Client:   at("[2001:db8::2]:40000"),
+			Virtual:  at("[2001:db8::64]:443"),
+			Dest:     at("192.0.2.16:443"),
 		},
 	}
 	if !slices.Equal(got, want) {
@@ -61,7 +82,8 @@ func TestReadingConnectionsEndsWhenAsked(t *testing.T) {
 		n++
 		return n < 2
 	}
-	if err := readConnections(t.Context(), strings.NewReader(connText), count); err != nil || n != 2 {
+	err := readConnections(t.Context(), strings.NewReader(connText), count)
+	if err != nil || n != 2 {
 		t.Errorf("read %d connections, %v, want 2", n, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -161,7 +161,8 @@ func checkEncodable(op *ipvsctl.Op, full bool) error {
 		}
 	}
 	if full {
-		if seconds := op.Service.Persistence / time.Second; seconds < 0 || seconds > math.MaxInt32 {
+		seconds := op.Service.Persistence / time.Second
+		if seconds < 0 || seconds > math.MaxInt32 {
 			return fmt.Errorf("%w: persistence %v", ipvsctl.ErrRange, op.Service.Persistence)
 		}
 		if limit := prefixLimit(k); op.Service.PersistencePrefix > limit {
@@ -256,7 +257,10 @@ func (b *buffer) dest(d *ipvsctl.Dest, full bool) {
 
 // forwardNumbers maps each forwarding method to the kernel's number for it.
 var forwardNumbers = [...]uint32{
-	ipvsctl.DR: fwdDirect, ipvsctl.TUN: fwdTunnel, ipvsctl.NAT: fwdNAT, ipvsctl.Local: fwdLocal,
+	ipvsctl.DR:    fwdDirect,
+	ipvsctl.TUN:   fwdTunnel,
+	ipvsctl.NAT:   fwdNAT,
+	ipvsctl.Local: fwdLocal,
 }
 
 // afOf returns the kernel's AF_* number of a family.

@@ -25,7 +25,7 @@ func TestFingerprintIgnoresTraffic(t *testing.T) {
 		return n
 	}
 	before := sum(tableExample)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		old, next string
 		same      bool
 	}{
@@ -44,7 +44,8 @@ func TestFingerprintIgnoresTraffic(t *testing.T) {
 		"persistence":      {"300", "30", false},
 		"one service gone": {"FWM  00000007 rr\n", "", false},
 		"a server gone":    {"  -> C000020C:0050      Route   1      0          0         \n", "", false},
-	} {
+	}
+	for name, c := range tests {
 		text := strings.Replace(tableExample, c.old, c.next, 1)
 		if text == tableExample {
 			t.Fatalf("%s: nothing was replaced", name)

@@ -151,20 +151,22 @@ func TestACancelledWaitEndsAtOnce(t *testing.T) {
 
 func TestBatchesKeepToTheBuffers(t *testing.T) {
 	ops := loadOps(20)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		link     link
 		requests int // at most, in one batch
 	}{
 		"receive buffer": {link{maxRequests: 3, maxBytes: 1 << 20}, 3},
 		"send buffer":    {link{maxRequests: 1000, maxBytes: minBytes}, 9},
-	} {
+	}
+	for name, c := range tests {
 		errs := make([]error, len(ops))
 		total := 0
 		for begin := 0; begin < len(ops); {
 			var b batch
 			end := b.fill(ops, errs, begin, c.link.maxRequests, c.link.maxBytes)
 			bytes := len(b.requests.bytes)
-			if n := len(b.indices); n == 0 || n > c.requests || bytes > c.link.maxBytes {
+			n := len(b.indices)
+			if n == 0 || n > c.requests || bytes > c.link.maxBytes {
 				t.Fatalf("%s: a batch of %d requests and %d bytes, want 1 to %d requests in %d bytes",
 					name, n, bytes, c.requests, c.link.maxBytes)
 			}

@@ -305,8 +305,12 @@ func (k *simKernel) change(m netlink.Message, cmd uint8) unix.Errno {
 		return 0
 	}
 	for meaning, errno := range map[error]unix.Errno{
-		ipvsctl.ErrExist: unix.EEXIST, ipvsctl.ErrNoService: unix.ESRCH, ipvsctl.ErrNoDest: unix.ENOENT,
-		ipvsctl.ErrNoModule: unix.ENOENT, ipvsctl.ErrRange: unix.ERANGE, ipvsctl.ErrInvalid: unix.EINVAL,
+		ipvsctl.ErrExist:     unix.EEXIST,
+		ipvsctl.ErrNoService: unix.ESRCH,
+		ipvsctl.ErrNoDest:    unix.ENOENT,
+		ipvsctl.ErrNoModule:  unix.ENOENT,
+		ipvsctl.ErrRange:     unix.ERANGE,
+		ipvsctl.ErrInvalid:   unix.EINVAL,
 	} {
 		if errors.Is(errs[0], meaning) {
 			return errno
@@ -337,8 +341,11 @@ func answerTo(m netlink.Message, flags netlink.HeaderFlags, typ netlink.HeaderTy
 	}
 	answer := netlink.Message{
 		Header: netlink.Header{
-			Length: uint32(syscall.NLMSG_HDRLEN + len(data)), Type: typ, Flags: flags,
-			Sequence: m.Header.Sequence, PID: m.Header.PID,
+			Length:   uint32(syscall.NLMSG_HDRLEN + len(data)),
+			Type:     typ,
+			Flags:    flags,
+			Sequence: m.Header.Sequence,
+			PID:      m.Header.PID,
 		},
 		Data: data,
 	}

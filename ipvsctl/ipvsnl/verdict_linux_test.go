@@ -26,50 +26,104 @@ func TestKernelErrorsAreExplained(t *testing.T) {
 		return &ipvsctl.Op{Kind: kind, Service: s, Dest: d}
 	}
 	six := func(d *ipvsctl.Dest) { d.Key.Address = ipvstest.Everything()[6].Dests[0].Key.Address }
-	for want, c := range map[string]struct {
+	tests := map[string]struct {
 		op      *ipvsctl.Op
 		errno   unix.Errno
 		gone    bool
 		meaning error
 	}{
-		"exists already (EEXIST)":      {op(ipvsctl.AddDest, service, nil), unix.EEXIST, false, ipvsctl.ErrExist},
-		"no such service (ESRCH)":      {op(ipvsctl.AddDest, service, nil), unix.ESRCH, false, ipvsctl.ErrNoService},
-		"no such destination (ENOENT)": {op(ipvsctl.UpdateDest, service, nil), unix.ENOENT, false, ipvsctl.ErrNoDest},
+		"exists already (EEXIST)": {
+			op:      op(ipvsctl.AddDest, service, nil),
+			errno:   unix.EEXIST,
+			gone:    false,
+			meaning: ipvsctl.ErrExist,
+		},
+		"no such service (ESRCH)": {
+			op:      op(ipvsctl.AddDest, service, nil),
+			errno:   unix.ESRCH,
+			gone:    false,
+			meaning: ipvsctl.ErrNoService,
+		},
+		"no such destination (ENOENT)": {
+			op:      op(ipvsctl.UpdateDest, service, nil),
+			errno:   unix.ENOENT,
+			gone:    false,
+			meaning: ipvsctl.ErrNoDest,
+		},
 		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr)`: {
-			op(ipvsctl.AddService, service, nil), unix.ENOENT, false, ipvsctl.ErrNoModule,
+			op:      op(ipvsctl.AddService, service, nil),
+			errno:   unix.ENOENT,
+			gone:    false,
+			meaning: ipvsctl.ErrNoModule,
 		},
 		`no such scheduler or persistence engine (ENOENT): scheduler "wrr" (module ip_vs_wrr) or persistence engine "sip" (module ip_vs_pe_sip)`: {
-			op(ipvsctl.UpdateService, sip, nil), unix.ENOENT, false, ipvsctl.ErrNoModule,
+			op:      op(ipvsctl.UpdateService, sip, nil),
+			errno:   unix.ENOENT,
+			gone:    false,
+			meaning: ipvsctl.ErrNoModule,
 		},
 		"ipvs is not available in this kernel (ENOENT): the module ip_vs was unloaded": {
-			op(ipvsctl.UpdateService, service, nil), unix.ENOENT, true, ipvsctl.ErrUnavailable,
+			op:      op(ipvsctl.UpdateService, service, nil),
+			errno:   unix.ENOENT,
+			gone:    true,
+			meaning: ipvsctl.ErrUnavailable,
 		},
 		"ipvs is not available in this kernel (ENOPROTOOPT): the module is being unloaded": {
-			op(ipvsctl.AddService, service, nil), unix.ENOPROTOOPT, false, ipvsctl.ErrUnavailable,
+			op:      op(ipvsctl.AddService, service, nil),
+			errno:   unix.ENOPROTOOPT,
+			gone:    false,
+			meaning: ipvsctl.ErrUnavailable,
 		},
 		"value out of range (ERANGE): weight 1, thresholds 5 and 6": {
-			op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 }),
-			unix.ERANGE, false, ipvsctl.ErrRange,
+			op:      op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Upper, d.Lower = 5, 6 }),
+			errno:   unix.ERANGE,
+			gone:    false,
+			meaning: ipvsctl.ErrRange,
 		},
 		"rejected as invalid (EINVAL): an ipv6 destination in an ipv4 service requires forwarding method tun, and no running sync daemon": {
-			op(ipvsctl.AddDest, service, six), unix.EINVAL, false, ipvsctl.ErrInvalid,
+			op:      op(ipvsctl.AddDest, service, six),
+			errno:   unix.EINVAL,
+			gone:    false,
+			meaning: ipvsctl.ErrInvalid,
 		},
 		"rejected as invalid (EINVAL): tunnel type gue needs a port": {
-			op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Tunnel.Type = ipvsctl.GUE }),
-			unix.EINVAL, false, ipvsctl.ErrInvalid,
+			op:      op(ipvsctl.AddDest, service, func(d *ipvsctl.Dest) { d.Tunnel.Type = ipvsctl.GUE }),
+			errno:   unix.EINVAL,
+			gone:    false,
+			meaning: ipvsctl.ErrInvalid,
 		},
 		"rejected as invalid (EINVAL): address 198.51.100.1 must be unicast": {
-			op(ipvsctl.AddDest, service, nil), unix.EINVAL, false, ipvsctl.ErrInvalid,
+			op:      op(ipvsctl.AddDest, service, nil),
+			errno:   unix.EINVAL,
+			gone:    false,
+			meaning: ipvsctl.ErrInvalid,
 		},
-		"rejected as invalid (EINVAL)": {op(ipvsctl.AddService, service, nil), unix.EINVAL, false, ipvsctl.ErrInvalid},
+		"rejected as invalid (EINVAL)": {
+			op:      op(ipvsctl.AddService, service, nil),
+			errno:   unix.EINVAL,
+			gone:    false,
+			meaning: ipvsctl.ErrInvalid,
+		},
 		"rejected as invalid (EAFNOSUPPORT): this kernel does not balance this address family": {
-			op(ipvsctl.AddService, service, nil), unix.EAFNOSUPPORT, false, ipvsctl.ErrInvalid,
+			op:      op(ipvsctl.AddService, service, nil),
+			errno:   unix.EAFNOSUPPORT,
+			gone:    false,
+			meaning: ipvsctl.ErrInvalid,
 		},
 		"operation not permitted (EPERM): even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have": {
-			op(ipvsctl.AddService, service, nil), unix.EPERM, false, fs.ErrPermission,
+			op:      op(ipvsctl.AddService, service, nil),
+			errno:   unix.EPERM,
+			gone:    false,
+			meaning: fs.ErrPermission,
 		},
-		"netlink receive: cannot allocate memory": {op(ipvsctl.AddService, service, nil), unix.ENOMEM, false, unix.ENOMEM},
-	} {
+		"netlink receive: cannot allocate memory": {
+			op:      op(ipvsctl.AddService, service, nil),
+			errno:   unix.ENOMEM,
+			gone:    false,
+			meaning: unix.ENOMEM,
+		},
+	}
+	for want, c := range tests {
 		err := explainOp(c.op, &netlink.OpError{Op: "receive", Err: c.errno, Sequence: 1}, c.gone)
 		if err.Error() != want || !errors.Is(err, c.meaning) || !errors.Is(err, c.errno) {
 			t.Errorf("%v, %v:\n got %v\nwant %s", c.op, c.errno, err, want)
@@ -81,7 +135,8 @@ func TestTheKernelsOwnTextIsKept(t *testing.T) {
 	op := ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvstest.Pools(1, 0)[0]}
 	refusal := &netlink.OpError{Op: "receive", Err: unix.EINVAL, Sequence: 1, Message: "unknown attribute"}
 	err := explainOp(&op, refusal, false)
-	if want := "rejected as invalid (EINVAL): kernel message: unknown attribute"; err.Error() != want {
+	want := "rejected as invalid (EINVAL): kernel message: unknown attribute"
+	if err.Error() != want {
 		t.Errorf("verdict = %v, want %s", err, want)
 	}
 }
@@ -96,7 +151,8 @@ func TestReadingWithoutTheCapability(t *testing.T) {
 		return answers[:1], nil
 	})
 	want := "listing the services: operation not permitted (EPERM): even reading requires CAP_NET_ADMIN in the initial user namespace, which root in an unprivileged container does not have"
-	if _, err := h.Read(t.Context()); !errors.Is(err, fs.ErrPermission) || err.Error() != want {
+	_, err := h.Read(t.Context())
+	if !errors.Is(err, fs.ErrPermission) || err.Error() != want {
 		t.Errorf("Read = %v, want %s", err, want)
 	}
 }

@@ -63,7 +63,8 @@ func ipvsadm(t *testing.T, ns *testenv.Netns, stdin string, args ...string) stri
 func lines(s string) []string {
 	var all []string
 	for line := range strings.Lines(s) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			all = append(all, line)
 		}
 	}
@@ -79,11 +80,12 @@ func TestIpvsadmReadsWhatWeWrite(t *testing.T) {
 	if diff := gocmp.Diff(lines(saved), lines(ipvsadm(t, ns, "", "-S", "-n"))); diff != "" {
 		t.Errorf("ipvsadm saves other rules (-want +got):\n%s", diff)
 	}
-	for option, want := range map[string][]string{
+	tests := map[string][]string{
 		"--thresholds": {"-> 198.51.100.3:8080 1000 800 0 0", "-> 198.51.100.1:3868 10 0 0 0", "-> 198.51.100.1:53 0 0 0 0"},
 		// ipvsadm saves a local destination as a direct one.
 		"--exact": {"-> 127.0.0.1:80 Local 7 0 0", "-> 198.51.100.1:80 Route 1 0 0"},
-	} {
+	}
+	for option, want := range tests {
 		var got []string
 		for _, line := range lines(ipvsadm(t, ns, "", "-L", "-n", option)) {
 			got = append(got, strings.Join(strings.Fields(line), " "))
@@ -136,7 +138,8 @@ func TestIpvsadmsDriftIsRepairedInPlace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, _ := live.Find(desired[1].Key); s.Irregular != "persistence netmask 0.0.0.0" {
+	s, _ := live.Find(desired[1].Key)
+	if s.Irregular != "persistence netmask 0.0.0.0" {
 		t.Errorf("Irregular = %q, want the netmask that is not a prefix length", s.Irregular)
 	}
 	result := reconcile(t, h, desired, nil)
@@ -223,8 +226,16 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 	const hashed = 0x2 // the kernel's own flag
 	var got []mobyService
 	for _, s := range services {
-		m := mobyService{Family: s.AddressFamily, Protocol: s.Protocol, Port: s.Port, Mark: s.FWMark,
-			Flags: s.Flags &^ hashed, Timeout: s.Timeout, Netmask: s.Netmask, Scheduler: s.SchedName}
+		m := mobyService{
+			Family:    s.AddressFamily,
+			Protocol:  s.Protocol,
+			Port:      s.Port,
+			Mark:      s.FWMark,
+			Flags:     s.Flags &^ hashed,
+			Timeout:   s.Timeout,
+			Netmask:   s.Netmask,
+			Scheduler: s.SchedName,
+		}
 		if s.FWMark == 0 {
 			m.Address = s.Address.String()
 		}
@@ -233,8 +244,14 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, d := range dests {
-			m.Dests = append(m.Dests, mobyDest{Address: d.Address.String(), Port: d.Port, Weight: d.Weight,
-				Forward: d.ConnectionFlags, Upper: d.UpperThreshold, Lower: d.LowerThreshold})
+			m.Dests = append(m.Dests, mobyDest{
+				Address: d.Address.String(),
+				Port:    d.Port,
+				Weight:  d.Weight,
+				Forward: d.ConnectionFlags,
+				Upper:   d.UpperThreshold,
+				Lower:   d.LowerThreshold,
+			})
 		}
 		got = append(got, m)
 	}
@@ -248,27 +265,89 @@ func TestMobyReadsWhatWeWrite(t *testing.T) {
 		host6, prefix64 = 128, 64
 	)
 	want := []mobyService{
-		{Family: inet, Protocol: 6, Address: "192.0.2.1", Port: 80, Scheduler: "wrr", Netmask: host4, Dests: []mobyDest{
-			{"198.51.100.1", 80, 1, droute, 0, 0}, {"198.51.100.2", 80, 0, tunnel, 0, 0},
-			{"198.51.100.3", 8080, 65535, masq, 1000, 800}, {"127.0.0.1", 80, 7, local, 0, 0},
-		}},
-		{Family: inet, Protocol: 6, Address: "192.0.2.1", Port: 443, Scheduler: "sh", Netmask: net24,
-			Timeout: 300, Flags: persist | sched1 | sched2},
-		{Family: inet, Protocol: 6, Address: "192.0.2.2", Scheduler: "wlc", Netmask: host4, Timeout: 3600, Flags: persist,
-			Dests: []mobyDest{{"198.51.100.1", 0, 1, droute, 0, 0}}},
-		{Family: inet, Protocol: 17, Address: "192.0.2.1", Port: 53, Scheduler: "rr", Netmask: host4, Flags: ops,
-			Dests: []mobyDest{{"198.51.100.1", 53, 3, masq, 0, 0}}},
-		{Family: inet, Protocol: 17, Address: "192.0.2.1", Port: 5060, Scheduler: "rr", Netmask: host4,
-			Timeout: 60, Flags: persist},
-		{Family: inet, Protocol: 132, Address: "192.0.2.1", Port: 3868, Scheduler: "lc", Netmask: host4,
-			Dests: []mobyDest{{"198.51.100.1", 3868, 1, masq, 10, 0}}},
-		{Family: inet6, Protocol: 6, Address: "2001:db8::1", Port: 80, Scheduler: "mh", Netmask: prefix64,
-			Timeout: 30, Flags: persist | sched2, Dests: []mobyDest{
+		{
+			Family:    inet,
+			Protocol:  6,
+			Address:   "192.0.2.1",
+			Port:      80,
+			Scheduler: "wrr",
+			Netmask:   host4,
+			Dests: []mobyDest{
+				{"198.51.100.1", 80, 1, droute, 0, 0}, {"198.51.100.2", 80, 0, tunnel, 0, 0},
+				{"198.51.100.3", 8080, 65535, masq, 1000, 800}, {"127.0.0.1", 80, 7, local, 0, 0},
+			},
+		},
+		{
+			Family:    inet,
+			Protocol:  6,
+			Address:   "192.0.2.1",
+			Port:      443,
+			Scheduler: "sh",
+			Netmask:   net24,
+			Timeout:   300,
+			Flags:     persist | sched1 | sched2,
+		},
+		{
+			Family:    inet,
+			Protocol:  6,
+			Address:   "192.0.2.2",
+			Scheduler: "wlc",
+			Netmask:   host4,
+			Timeout:   3600,
+			Flags:     persist,
+			Dests:     []mobyDest{{"198.51.100.1", 0, 1, droute, 0, 0}},
+		},
+		{
+			Family:    inet,
+			Protocol:  17,
+			Address:   "192.0.2.1",
+			Port:      53,
+			Scheduler: "rr",
+			Netmask:   host4,
+			Flags:     ops,
+			Dests:     []mobyDest{{"198.51.100.1", 53, 3, masq, 0, 0}},
+		},
+		{
+			Family:    inet,
+			Protocol:  17,
+			Address:   "192.0.2.1",
+			Port:      5060,
+			Scheduler: "rr",
+			Netmask:   host4,
+			Timeout:   60,
+			Flags:     persist,
+		},
+		{
+			Family:    inet,
+			Protocol:  132,
+			Address:   "192.0.2.1",
+			Port:      3868,
+			Scheduler: "lc",
+			Netmask:   host4,
+			Dests:     []mobyDest{{"198.51.100.1", 3868, 1, masq, 10, 0}},
+		},
+		{
+			Family:    inet6,
+			Protocol:  6,
+			Address:   "2001:db8::1",
+			Port:      80,
+			Scheduler: "mh",
+			Netmask:   prefix64,
+			Timeout:   30,
+			Flags:     persist | sched2,
+			Dests: []mobyDest{
 				{"2001:db8:1::1", 80, 1, droute, 0, 0}, {"198.51.100.4", 80, 1, tunnel, 0, 0},
 				{"2001:db8:1::2", 80, 1, tunnel, 0, 0}, {"2001:db8:1::3", 80, 1, tunnel, 0, 0},
-			}},
-		{Family: inet, Mark: 7, Scheduler: "wlc", Netmask: host4, Dests: []mobyDest{
-			{"198.51.100.1", 0, 1, droute, 0, 0}, {"198.51.100.2", 8443, 1, masq, 0, 0}}},
+			},
+		},
+		{
+			Family:    inet,
+			Mark:      7,
+			Scheduler: "wlc",
+			Netmask:   host4,
+			Dests: []mobyDest{
+				{"198.51.100.1", 0, 1, droute, 0, 0}, {"198.51.100.2", 8443, 1, masq, 0, 0}},
+		},
 		{Family: inet6, Mark: 7, Scheduler: "sh", Netmask: host6, Timeout: 10, Flags: persist | sched1},
 		{Family: inet, Mark: 1<<32 - 1, Scheduler: "nq", Netmask: host4, Flags: ops},
 	}

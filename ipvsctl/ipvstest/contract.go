@@ -120,14 +120,26 @@ func everyAttribute(t *testing.T, h ipvsctl.Handle) {
 }
 
 func updates(t *testing.T, h ipvsctl.Handle) {
-	plain := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "rr", Dests: []ipvsctl.Dest{
-		{Key: dest("198.51.100.1:80"), Forward: ipvsctl.TUN, Weight: 1},
-	}}
+	plain := ipvsctl.Service{
+		Key:       tcp("192.0.2.1:80"),
+		Scheduler: "rr",
+		Dests: []ipvsctl.Dest{
+			{Key: dest("198.51.100.1:80"), Forward: ipvsctl.TUN, Weight: 1},
+		},
+	}
 	rich := ipvsctl.Service{
-		Key: plain.Key, Scheduler: "mh", Flags: ipvsctl.SchedPort, Persistence: time.Minute, PersistencePrefix: 20,
+		Key:               plain.Key,
+		Scheduler:         "mh",
+		Flags:             ipvsctl.SchedPort,
+		Persistence:       time.Minute,
+		PersistencePrefix: 20,
 		Dests: []ipvsctl.Dest{{
-			Key: dest("198.51.100.1:80"), Forward: ipvsctl.TUN, Weight: 65535, Upper: 9, Lower: 3,
-			Tunnel: ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelChecksum},
+			Key:     dest("198.51.100.1:80"),
+			Forward: ipvsctl.TUN,
+			Weight:  65535,
+			Upper:   9,
+			Lower:   3,
+			Tunnel:  ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080, Flags: ipvsctl.TunnelChecksum},
 		}},
 	}
 	mustApply(t, h, opsToAdd(plain)...)

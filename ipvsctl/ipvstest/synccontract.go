@@ -61,7 +61,12 @@ func wantSync(t *testing.T, h ipvsctl.SyncHandle, want ...ipvsctl.SyncDaemon) {
 // fullSync returns a daemon whose settings differ from the defaults.
 func fullSync(role ipvsctl.SyncRole, ifname string) ipvsctl.SyncDaemon {
 	return ipvsctl.SyncDaemon{
-		Role: role, Interface: ifname, ID: 200, Group: netip.MustParseAddr("239.1.2.3"), Port: 9000, TTL: 3,
+		Role:      role,
+		Interface: ifname,
+		ID:        200,
+		Group:     netip.MustParseAddr("239.1.2.3"),
+		Port:      9000,
+		TTL:       3,
 	}
 }
 
@@ -91,7 +96,8 @@ func syncRefusals(t *testing.T, h ipvsctl.SyncHandle, ifname string) {
 	}
 	elsewhere := d
 	elsewhere.Interface = "nosuch0"
-	if err := h.StartSync(callContext(t), elsewhere); !errors.Is(err, ipvsctl.ErrInvalid) {
+	err := h.StartSync(callContext(t), elsewhere)
+	if !errors.Is(err, ipvsctl.ErrInvalid) {
 		t.Errorf("starting on an interface that is not there = %v, want %v", err, ipvsctl.ErrInvalid)
 	}
 	unicast := d

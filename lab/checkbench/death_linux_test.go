@@ -65,10 +65,11 @@ func reportDeath(b *testing.B, f *farm, die func(*farm) error, count int, awaitU
 	if err := die(f); err != nil {
 		b.Fatal(err)
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		up   int
 		name string
-	}{{count - 1, "s-first"}, {count / 2, "s-half"}, {0, "s-last"}} {
+	}{{count - 1, "s-first"}, {count / 2, "s-half"}, {0, "s-last"}}
+	for _, c := range tests {
 		awaitUp(c.up)
 		b.ReportMetric(time.Since(begun).Seconds(), c.name)
 	}

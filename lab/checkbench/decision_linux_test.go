@@ -25,8 +25,15 @@ func BenchmarkDecision(b *testing.B) {
 	for i := range watched {
 		at := netipAddrPort(i, w.port)
 		targets = append(targets, healthcheck.Target{
-			ID: at.Addr().String(), Type: "http", Address: at, Rise: 1, Fall: 1, Timeout: time.Second,
-			Every: 100 * time.Millisecond, EveryDoubt: 100 * time.Millisecond, EveryDown: 100 * time.Millisecond,
+			ID:         at.Addr().String(),
+			Type:       "http",
+			Address:    at,
+			Rise:       1,
+			Fall:       1,
+			Timeout:    time.Second,
+			Every:      100 * time.Millisecond,
+			EveryDoubt: 100 * time.Millisecond,
+			EveryDown:  100 * time.Millisecond,
 		})
 	}
 	awaitUp := startChecker(b).checkAndCount(targets)

@@ -120,9 +120,15 @@ func targetsAt(f *farm, kind string, options healthcheck.Options, every time.Dur
 	for i := range targets {
 		at := netipAddrPort(i, f.port)
 		targets[i] = healthcheck.Target{
-			ID: kind + " " + at.String(), Type: kind, Options: options, Address: at,
-			Every: every, Timeout: min(every, 5*time.Second), Rise: 2, Fall: 3,
-			Reset: kind == "tcp", // completes the handshake, so that the farm sees the connection
+			ID:      kind + " " + at.String(),
+			Type:    kind,
+			Options: options,
+			Address: at,
+			Every:   every,
+			Timeout: min(every, 5*time.Second),
+			Rise:    2,
+			Fall:    3,
+			Reset:   kind == "tcp", // completes the handshake, so that the farm sees the connection
 		}
 	}
 	return targets

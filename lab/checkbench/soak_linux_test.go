@@ -34,8 +34,14 @@ func BenchmarkSoak(b *testing.B) {
 		for i := range each {
 			at := netipAddrPort(i, port)
 			targets = append(targets, healthcheck.Target{
-				ID: kind + " " + at.String(), Type: kind, Options: options, Address: at,
-				Every: every, Timeout: 200 * time.Millisecond, Rise: 2, Fall: 3,
+				ID:      kind + " " + at.String(),
+				Type:    kind,
+				Options: options,
+				Address: at,
+				Every:   every,
+				Timeout: 200 * time.Millisecond,
+				Rise:    2,
+				Fall:    3,
 			})
 		}
 	}

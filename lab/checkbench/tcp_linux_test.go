@@ -15,7 +15,7 @@ const window = 10 * time.Second
 // fraction of its interval. It ignores -benchtime.
 func BenchmarkTCP(b *testing.B) {
 	testenv.Root(b)
-	for _, c := range []struct {
+	tests := []struct {
 		targets int
 		every   time.Duration
 	}{
@@ -24,7 +24,8 @@ func BenchmarkTCP(b *testing.B) {
 		{5000, time.Second},
 		{10_000, 500 * time.Millisecond},
 		{100_000, 10 * time.Second},
-	} {
+	}
+	for _, c := range tests {
 		b.Run(fmt.Sprintf("targets=%d/every=%s", c.targets, c.every), func(b *testing.B) {
 			f := newFarm(b, c.targets)
 			p := startChecker(b)

@@ -36,12 +36,14 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	if out := db1.run("haldir check --director; haldir upgrade"); strings.Contains(out, "tracker http") {
 		t.Errorf("haldir check warns of a healthy replica:\n%s", out)
 	}
-	for command, reason := range map[string]string{
+	tests := map[string]string{
 		"failover":             "not the leader",
 		"maintenance on":       "not the leader",
 		"drill node --dry-run": "follows a leader",
-	} {
-		if out, err := db2.Try("haldir " + command); err == nil || !strings.Contains(out, reason) {
+	}
+	for command, reason := range tests {
+		out, err := db2.Try("haldir " + command)
+		if err == nil || !strings.Contains(out, reason) {
 			t.Errorf("haldir %s on the leader: %v\n%s", command, err, out)
 		}
 	}
@@ -56,7 +58,8 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	t.Log("a switchover")
 	db2.await(`curl -sf -d '{"leader":"db2","candidate":"db1"}' http://192.0.2.3:8008/switchover`, "Successfully")
 	c.leads(db1, db2)
-	if events := db2.run("haldir events"); !strings.Contains(events, "not the leader") {
+	events := db2.run("haldir events")
+	if !strings.Contains(events, "not the leader") {
 		t.Errorf("the events do not name the demotion:\n%s", events)
 	}
 
@@ -88,8 +91,11 @@ func newCluster(t *testing.T) *cluster {
 	}
 	s := newSite(t)
 	c := &cluster{
-		site: s, version: strings.Split(servers[0], "/")[4], client: s.host("client").plug("eth0", "lan", "192.0.2.9/24"),
-		db1: s.host("db1").plug("eth0", "lan", "192.0.2.2/24"), db2: s.host("db2").plug("eth0", "lan", "192.0.2.3/24"),
+		site:    s,
+		version: strings.Split(servers[0], "/")[4],
+		client:  s.host("client").plug("eth0", "lan", "192.0.2.9/24"),
+		db1:     s.host("db1").plug("eth0", "lan", "192.0.2.2/24"),
+		db2:     s.host("db2").plug("eth0", "lan", "192.0.2.3/24"),
 	}
 	c.client.run("ip address add 192.0.2.5/24 dev eth0")
 	c.client.Start(t, "etcd",

@@ -48,7 +48,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		lvs2.await("haldir status --check", "OK: lvs1 serves, lvs2 can take over.")
 	}
 
-	for _, block := range []string{
+	blocks := []string{
 		testenv.Commands(t, "docs/troubleshooting.md", "haldir doctor"),
 		testenv.Commands(t, "docs/operation.md", "haldir status"),
 		testenv.Commands(t, "docs/operation.md", "haldir failover"),
@@ -60,7 +60,8 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		testenv.Commands(t, "docs/reference/findings.md", "haldir doctor --json"),
 		testenv.Commands(t, "docs/drills.md", "--dry-run"),
 		testenv.Commands(t, "docs/compatibility.md", "haldir upgrade"),
-	} {
+	}
+	for _, block := range blocks {
 		healthy()
 		lvs1.each(block)
 	}
@@ -96,12 +97,13 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 
 // followGuidesForServices runs the commands that need IPVS on the machines of the tutorial for direct routing.
 func (s *site) followGuidesForServices() {
-	for _, block := range []string{
+	blocks := []string{
 		testenv.Commands(s, "docs/healthchecks.md", "haldir check --probe"),
 		testenv.Commands(s, "docs/doctor.md", "haldir trace"),
 		testenv.Commands(s, "docs/operation.md", "haldir connections"),
 		testenv.Commands(s, "docs/operation.md", "haldir drain"),
-	} {
+	}
+	for _, block := range blocks {
 		s.hosts["lvs1"].each(block)
 	}
 }

@@ -71,7 +71,7 @@ func newLVSSite(t *testing.T) *site {
 
 func TestOnlyEssentialsOfAnOutputAreCompared(t *testing.T) {
 	const out = "OK: lvs1 serves since 1m3s.\nweb   192.0.2.7:40123  up"
-	for want, matches := range map[string]bool{
+	tests := map[string]bool{
 		"web 192.0.2.7:51000 up\n\nOK: lvs1 serves since 8 s.": true,
 		"OK: …\n…":                   true,
 		"OK: …\nOK: …":               false,
@@ -80,8 +80,10 @@ func TestOnlyEssentialsOfAnOutputAreCompared(t *testing.T) {
 		"OK: … up":                   false,
 		"web 192.0.2.8:40123 up":     false,
 		"web 192.0.2.7:80 up":        false,
-	} {
-		if missing := missingLines(out, strings.Split(want, "\n")); (len(missing) == 0) != matches {
+	}
+	for want, matches := range tests {
+		missing := missingLines(out, strings.Split(want, "\n"))
+		if (len(missing) == 0) != matches {
 			t.Errorf("%q: missing lines: %q", want, missing)
 		}
 	}

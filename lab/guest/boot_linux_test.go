@@ -118,7 +118,7 @@ func TestGuestRunsPrograms(t *testing.T) {
 	for i := range muchLines {
 		fmt.Fprintf(&numbers, "line %d\n", i)
 	}
-	for name, want := range map[string]outcome{
+	tests := map[string]outcome{
 		"three":     {Result: guest.Result{Status: 3}},
 		"streams":   {Stdout: "\x1b[1;32mgreen\x1b[0m\r\nbar 10%\rbar 99%\r\x00\xff", Stderr: "warning\n"},
 		"much":      {Stdout: numbers.String()},
@@ -132,7 +132,8 @@ func TestGuestRunsPrograms(t *testing.T) {
 		"links":     {Stdout: "added <nil>\nlo is up true\n"},
 		"modprobe":  {Stdout: "<nil>\n"},
 		"absent":    {Result: guest.Result{Problem: `exec: "no-such-program": executable file not found in $PATH`}},
-	} {
+	}
+	for name, want := range tests {
 		got := outcomes[name]
 		want.Result.Name = name
 		if got == nil {
@@ -160,7 +161,8 @@ func TestGuestRunsPrograms(t *testing.T) {
 		t.Errorf("a program that exceeded its timeout: %+v, want it ended by SIGQUIT, with its goroutines on stderr",
 			forever)
 	}
-	if got := outcomes["bash"]; bash && (got.Stdout == "\n" || got.Result.Status != 7) {
+	got := outcomes["bash"]
+	if bash && (got.Stdout == "\n" || got.Result.Status != 7) {
 		t.Errorf("bash: %+v, want its version and status 7", got)
 	}
 }
@@ -201,18 +203,21 @@ func TestCancelEndsTheGuest(t *testing.T) {
 }
 
 func TestRunNeedsAProgram(t *testing.T) {
-	if _, err := guest.Run(t.Context(), guest.Options{}); err == nil || !strings.Contains(err.Error(), "no program") {
+	_, err := guest.Run(t.Context(), guest.Options{})
+	if err == nil || !strings.Contains(err.Error(), "no program") {
 		t.Errorf("Run = %v, want it to ask for a program", err)
 	}
 }
 
 func TestOptionsThatNoGuestCanHave(t *testing.T) {
-	for name, o := range map[string]guest.Options{
+	tests := map[string]guest.Options{
 		"little memory":     {Memory: 255},
 		"negative CPUs":     {CPUs: -1},
 		"negative time-out": {Timeout: -1},
-	} {
-		if _, err := guest.RunAll(t.Context(), o, nil); err == nil || !strings.HasPrefix(err.Error(), "guest options: ") {
+	}
+	for name, o := range tests {
+		_, err := guest.RunAll(t.Context(), o, nil)
+		if err == nil || !strings.HasPrefix(err.Error(), "guest options: ") {
 			t.Errorf("%s: RunAll = %v, want a refusal", name, err)
 		}
 	}

@@ -13,7 +13,7 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 	panicked := boot{err: ErrPanic}
 	fine := boot{ready: true}
 	ran := boot{ready: true, err: ErrPanic}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		boots []boot
 		want  error
 		tried int
@@ -24,7 +24,8 @@ func TestOnlyFailedBootIsRepeated(t *testing.T) {
 		"a panic of programs": {[]boot{ran, fine}, ErrPanic, 1},
 		"after it hung":       {[]boot{{err: ErrBoot}, fine}, nil, 2},
 		"another failure":     {[]boot{{err: ErrClock}, fine}, ErrClock, 1},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			tried := 0
 			_, err := untilBooted(func() (bool, []Result, error) {

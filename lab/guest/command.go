@@ -39,14 +39,17 @@ type command struct {
 
 // Main runs the command line of guestrun, and returns the exit status. args[0] is the name of the command in messages.
 func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
-	c := &command{name: args[0], options: Options{
-		Env:      Environment(),
-		Files:    Files{},
-		Stdout:   stdout,
-		Stderr:   stderr,
-		Terminal: TerminalOf(stdout),
-		Progress: func(step string) { writeProgress(stderr, step) },
-	}}
+	c := &command{
+		name: args[0],
+		options: Options{
+			Env:      Environment(),
+			Files:    Files{},
+			Stdout:   stdout,
+			Stderr:   stderr,
+			Terminal: TerminalOf(stdout),
+			Progress: func(step string) { writeProgress(stderr, step) },
+		},
+	}
 	flags := c.flags()
 	if err := flags.Parse(args[1:]); err != nil {
 		if errors.Is(err, flag.ErrHelp) {

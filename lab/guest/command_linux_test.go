@@ -38,13 +38,14 @@ func TestCommandRunsAProgramOfTheHost(t *testing.T) {
 	const script = `read cpus </sys/devices/system/cpu/online; echo "$PWD $WORD $cpus"; echo warning >&2; exit 7`
 	status, stdout, stderr := guestrun(t.Context(), t,
 		"-C", "/proc", "-cpus", "1", "-memory", "512", "-env", "WORD=hello", "--", "sh", "-c", script)
-	if want := "/proc hello 0\n"; status != 7 || stdout != want || !strings.HasSuffix(stderr, "QEMU\nwarning\n") {
+	want := "/proc hello 0\n"
+	if status != 7 || stdout != want || !strings.HasSuffix(stderr, "QEMU\nwarning\n") {
 		t.Errorf("status %d, output %q and %q, want 7, %q and the warning", status, stdout, stderr, want)
 	}
 }
 
 func TestCommandEndsWithoutAGuest(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		args   string
 		status int
 		text   string
@@ -53,7 +54,8 @@ func TestCommandEndsWithoutAGuest(t *testing.T) {
 		{"-help", 0, "usage: guestrun [flags] -- PROGRAM"},
 		{"-env WORD -- absent", 2, "not KEY=VALUE"},
 		{"-memory 1 -- absent", 3, "guestrun: guest options: memory 1 MiB"},
-	} {
+	}
+	for _, test := range tests {
 		status, _, stderr := guestrun(t.Context(), t, strings.Fields(test.args)...)
 		if status != test.status || !strings.Contains(stderr, test.text) {
 			t.Errorf("guestrun %s: status %d and %q, want %d and %q", test.args, status, stderr, test.status, test.text)
@@ -64,7 +66,8 @@ func TestCommandEndsWithoutAGuest(t *testing.T) {
 func TestInterruptedCommandReturns130(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if status, _, stderr := guestrun(ctx, t, "-test", "."); status != 130 || stderr != "" {
+	status, _, stderr := guestrun(ctx, t, "-test", ".")
+	if status != 130 || stderr != "" {
 		t.Errorf("status %d and %q, want 130 and no message", status, stderr)
 	}
 }

@@ -80,14 +80,15 @@ func TestAddProgramTakesAScriptsInterpreter(t *testing.T) {
 }
 
 func TestScriptInterpreter(t *testing.T) {
-	for text, want := range map[string][]string{
+	tests := map[string][]string{
 		"#!/bin/sh\nls\n":          {"/bin/sh"},
 		"#! /bin/sh -e\n":          {"/bin/sh"},
 		"#!/usr/bin/env python3\n": {"/usr/bin/env", "python3"},
 		"\x7fELF":                  nil,
 		"":                         nil,
 		"#!\n":                     nil,
-	} {
+	}
+	for text, want := range tests {
 		if diff := cmp.Diff(want, scriptInterpreter(text)); diff != "" {
 			t.Errorf("%q: unexpected programs (-want +got)\n%s", text, diff)
 		}

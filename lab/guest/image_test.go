@@ -49,7 +49,7 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := Self(executable)
-	for at, want := range map[string]entry{
+	tests := map[string]entry{
 		"/init":                                  {mode: os.ModeSymlink | 0o777, text: self},
 		"/bin":                                   {mode: os.ModeSymlink | 0o777, text: "usr/bin"},
 		"/usr/bin/tool":                          {mode: 0o640, host: filepath.Join(data, "sub/file")},
@@ -57,7 +57,8 @@ func TestImageHasInitModulesPlanAndFiles(t *testing.T) {
 		"/data/sub/file":                         {mode: 0o640, host: filepath.Join(data, "sub/file")},
 		"/data/link":                             {mode: os.ModeSymlink | 0o777, text: "sub/file"},
 		"/usr/lib/modules/6.1.0/kernel/net/a.ko": {mode: 0o640, host: filepath.Join(kernel.Modules, "kernel/net/a.ko")},
-	} {
+	}
+	for at, want := range tests {
 		if diff := cmp.Diff(want, img[at], cmp.AllowUnexported(entry{})); diff != "" {
 			t.Errorf("%s: unexpected entry (-want +got)\n%s", at, diff)
 		}
@@ -82,7 +83,8 @@ func TestImageRefusesTwoFilesAtOnePlace(t *testing.T) {
 		t.Errorf("the same file twice: %v", err)
 	}
 	const taken = "/usr/bin/x already exists"
-	if err := img.add("/usr/bin/x", filepath.Join(dir, "b")); err == nil || !strings.Contains(err.Error(), taken) {
+	err := img.add("/usr/bin/x", filepath.Join(dir, "b"))
+	if err == nil || !strings.Contains(err.Error(), taken) {
 		t.Errorf("another file = %v, want a refusal that names the place", err)
 	}
 	if err := img.add("relative", filepath.Join(dir, "a")); err == nil {

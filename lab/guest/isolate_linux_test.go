@@ -33,10 +33,11 @@ func TestBackgroundProgramsHaveLowPriorityUntilForeground(t *testing.T) {
 			t.Errorf("a program in the background has nice value %d, want 19", got)
 		}
 		foreground(cmd.Process.Pid)
-		for name, pid := range map[string]int{
+		tests := map[string]int{
 			"the program":                cmd.Process.Pid,
 			"the thread that started it": syscall.Gettid(),
-		} {
+		}
+		for name, pid := range tests {
 			if got := nice(pid); got != normal {
 				t.Errorf("in the foreground %s has nice value %d, want %d", name, got, normal)
 			}

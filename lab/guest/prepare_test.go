@@ -171,7 +171,8 @@ func TestPrepareNeedsNoNetworkTheSecondTime(t *testing.T) {
 	if ran := d.ran(t); ran != nil {
 		t.Errorf("the second time ran %v, want nothing", ran)
 	}
-	if left, _ := filepath.Glob(filepath.Join(d.cache, cacheVersion, workPrefix+"*")); left != nil {
+	left, _ := filepath.Glob(filepath.Join(d.cache, cacheVersion, workPrefix+"*"))
+	if left != nil {
 		t.Errorf("left behind: %v", left)
 	}
 }
@@ -234,10 +235,11 @@ func TestPrepareKeepsTheWantedModulesUnsignedAndIndexed(t *testing.T) {
 func TestPrepareChoosesTheSeries(t *testing.T) {
 	d := newDebian(t)
 	d.write(t, "updated", "")
-	for series, want := range map[string]string{
+	tests := map[string]string{
 		"6.1":  "linux-image-6.1.0-9-cloud-amd64",
 		"6.12": "linux-image-6.12.7-cloud-amd64",
-	} {
+	}
+	for series, want := range tests {
 		if got, err := kernelPackage(t.Context(), t.TempDir(), series); got != want || err != nil {
 			t.Errorf("kernelPackage(%s) = %q, %v, want %q", series, got, err, want)
 		}
@@ -281,10 +283,11 @@ func TestOldKernelComesFromAnOldRelease(t *testing.T) {
 func TestPrepareStartsAgainAfterAFailure(t *testing.T) {
 	d := newDebian(t)
 	d.write(t, "updated", "")
-	for name, what := range map[string]string{
+	tests := map[string]string{
 		"refuse-apt-get-download":   "running apt-get download",
 		"refuse-dpkg-deb---extract": "unpacking linux-image-6.1.0-9-cloud-amd64",
-	} {
+	}
+	for name, what := range tests {
 		d.write(t, name, "")
 		_, err := Prepare(t.Context(), "", nil)
 		named := errors.Is(err, ErrUnprepared) && strings.Contains(err.Error(), what)
@@ -360,13 +363,14 @@ func TestPrepareStopsWhenCancelled(t *testing.T) {
 }
 
 func TestWithoutSignature(t *testing.T) {
-	for in, want := range map[string]string{
+	tests := map[string]string{
 		signed("module", "sig"):                    "module",
 		"module":                                   "module",
 		signatureMark:                              signatureMark,
 		"\xff\xff\xff\xff" + signatureMark:         "\xff\xff\xff\xff" + signatureMark,
 		"01234567\xff\xff\xff\xff" + signatureMark: "01234567\xff\xff\xff\xff" + signatureMark,
-	} {
+	}
+	for in, want := range tests {
 		if got := string(withoutSignature([]byte(in))); got != want {
 			t.Errorf("withoutSignature(%q) = %q, want %q", in, got, want)
 		}

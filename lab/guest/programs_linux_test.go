@@ -126,7 +126,8 @@ func processes() int {
 		name, rest, _ := strings.Cut(string(text), ") ")
 		fields := strings.Fields(rest)
 		const kthread, parent, state = "2", 1, 0
-		if pid, _, _ := strings.Cut(name, " "); pid != kthread && fields[parent] != kthread {
+		pid, _, _ := strings.Cut(name, " ")
+		if pid != kthread && fields[parent] != kthread {
 			s := fields[state]
 			if s != "Z" {
 				s = "alive"

@@ -6,7 +6,8 @@ import "strings"
 func quote(output string, n int) string {
 	var lines []string
 	for line := range strings.Lines(output) {
-		if line = strings.TrimRight(line, "\r\n \t"); line != "" {
+		line = strings.TrimRight(line, "\r\n \t")
+		if line != "" {
 			lines = append(lines, "\n\t"+line)
 		}
 	}

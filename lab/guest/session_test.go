@@ -65,13 +65,14 @@ func TestConverseCollectsOutputAndResults(t *testing.T) {
 			t.Errorf("the guest received %+v, %v, want %+v", got, err, want)
 		}
 	}
-	if got := stdout.String() + "|" + stderr.String(); got != "\x1b[1mone\rthree|two\n" {
+	got := stdout.String() + "|" + stderr.String()
+	if got != "\x1b[1mone\rthree|two\n" {
 		t.Errorf("output %q", got)
 	}
 }
 
 func TestConverseRefuses(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		frames *bytes.Buffer
 		want   error
 	}{
@@ -80,7 +81,8 @@ func TestConverseRefuses(t *testing.T) {
 		"a clock that is fast": {
 			sent(t, wire.Frame{Clock: time.Second}, ended(11*time.Second, Result{})), ErrClock,
 		},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(t, nil, nil)
 			if err := s.converse(io.Discard, test.frames); !errors.Is(err, test.want) {
@@ -101,7 +103,7 @@ func TestLateFirstFrameIsNoFastClock(t *testing.T) {
 }
 
 func TestClockMayBeSlowButNotFast(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		host, guest time.Duration
 		want        error
 	}{
@@ -110,7 +112,8 @@ func TestClockMayBeSlowButNotFast(t *testing.T) {
 		{10 * time.Second, 11500 * time.Millisecond, nil},
 		{10 * time.Second, 11600 * time.Millisecond, ErrClock},
 		{0, 400 * time.Millisecond, nil},
-	} {
+	}
+	for _, test := range tests {
 		if err := checkClock(test.host, test.guest); !errors.Is(err, test.want) {
 			t.Errorf("checkClock(%v, %v) = %v, want %v", test.host, test.guest, err, test.want)
 		}
@@ -118,7 +121,7 @@ func TestClockMayBeSlowButNotFast(t *testing.T) {
 }
 
 func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		log   string
 		err   error
 		ready bool
@@ -126,13 +129,35 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 		text  string
 	}{
 		"panic": {
-			"[1.0] one\r\n[2.0] Kernel panic - not syncing: sysrq triggered crash\r\n", io.EOF, true,
-			ErrPanic, "guest kernel panicked: sysrq triggered crash",
+			log:   "[1.0] one\r\n[2.0] Kernel panic - not syncing: sysrq triggered crash\r\n",
+			err:   io.EOF,
+			ready: true,
+			want:  ErrPanic,
+			text:  "guest kernel panicked: sysrq triggered crash",
 		},
-		"QEMU ended":     {"", io.EOF, false, ErrBoot, "guest did not boot: QEMU ended"},
-		"stopped":        {"last\n", io.ErrUnexpectedEOF, true, ErrStopped, ErrStopped.Error()},
-		"other failures": {"", ErrHung, true, ErrHung, ErrHung.Error()},
-	} {
+		"QEMU ended": {
+			log:   "",
+			err:   io.EOF,
+			ready: false,
+			want:  ErrBoot,
+			text:  "guest did not boot: QEMU ended",
+		},
+		"stopped": {
+			log:   "last\n",
+			err:   io.ErrUnexpectedEOF,
+			ready: true,
+			want:  ErrStopped,
+			text:  ErrStopped.Error(),
+		},
+		"other failures": {
+			log:   "",
+			err:   ErrHung,
+			ready: true,
+			want:  ErrHung,
+			text:  ErrHung.Error(),
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := &machine{}
 			_, _ = m.log.Write([]byte(test.log))

@@ -61,7 +61,8 @@ func newWay(b *testing.B, replaceSource bool) *way {
 		var rules []snat.Rule
 		for _, protocol := range []ipvsctl.Protocol{ipvsctl.TCP, ipvsctl.UDP} {
 			table = append(table, ipvsctl.Service{
-				Key: ipvsctl.ServiceKey{Protocol: protocol, Address: virtual.Addr(), Port: virtual.Port()}, Scheduler: "rr",
+				Key:       ipvsctl.ServiceKey{Protocol: protocol, Address: virtual.Addr(), Port: virtual.Port()},
+				Scheduler: "rr",
 				Dests: []ipvsctl.Dest{{
 					Key:     ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()},
 					Forward: ipvsctl.NAT,
@@ -69,8 +70,12 @@ func newWay(b *testing.B, replaceSource bool) *way {
 				}},
 			})
 			rules = append(rules, snat.Rule{
-				Protocol: uint8(protocol), From: virtual.Addr(), To: virtual.Addr(), Ports: snat.Ports{From: 80, To: 80},
-				Source: inside, ServerPorts: []snat.Ports{{From: 8080, To: 8080}},
+				Protocol:    uint8(protocol),
+				From:        virtual.Addr(),
+				To:          virtual.Addr(),
+				Ports:       snat.Ports{From: 80, To: 80},
+				Source:      inside,
+				ServerPorts: []snat.Ports{{From: 8080, To: 8080}},
 			})
 		}
 		if replaceSource {
@@ -92,7 +97,8 @@ func newWay(b *testing.B, replaceSource bool) *way {
 		return err
 	})
 	w.in(w.client, func() (err error) {
-		if err = testenv.SetUp("front", "198.51.100.2/24"); err == nil {
+		err = testenv.SetUp("front", "198.51.100.2/24")
+		if err == nil {
 			w.flow, err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(virtual))
 		}
 		return err
@@ -125,7 +131,8 @@ func (w *way) connect() error {
 	if err != nil {
 		return err
 	}
-	if from := accepted.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(); from != w.source {
+	from := accepted.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	if from != w.source {
 		err = fmt.Errorf("the server sees %s, want %s", from, w.source)
 	}
 	return errors.Join(err, conn.(*net.TCPConn).SetLinger(0), conn.Close(), accepted.Close())
@@ -194,7 +201,8 @@ func BenchmarkConnectionTable(b *testing.B) {
 		b.Run(fmt.Sprint("conn_tab_bits=", bits), func(b *testing.B) {
 			reloadIPVS(b, release, fmt.Sprint("conn_tab_bits=", bits))
 			w := newWay(b, false)
-			if info, err := w.ipvs.Info(b.Context()); err != nil || info.ConnTableSize != 1<<bits {
+			info, err := w.ipvs.Info(b.Context())
+			if err != nil || info.ConnTableSize != 1<<bits {
 				b.Fatalf("the table has %d buckets (%v)", info.ConnTableSize, err)
 			}
 			var empty, full costs

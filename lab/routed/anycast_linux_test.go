@@ -129,7 +129,7 @@ const otherBlock = "[[anycast]]\nname = 'other'\naddresses = ['203.0.113.99']\ni
 // TestRouterFollowsNodesWithServers shows the end of the ordinary lingers, so here they may outlast the test.
 func TestWithdrawnNodeStillAnswers(t *testing.T) {
 	t.Parallel()
-	for cause, withdraw := range map[string]func(*host){
+	tests := map[string]func(*host){
 		"tracker": func(h *host) {
 			testenv.Must(h.T, os.Remove(filepath.Join(h.dir, "well")))
 			h.awaitVerdict("Withdrawn")
@@ -149,7 +149,8 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 			h.signal("haldir", syscall.SIGTERM)
 			h.awaitVerdict("Withdrawn: lvs1 does not offer 203.0.113.10 and 2001:db8:a::10, because haldir is stopping; it still accepts packets for")
 		},
-	} {
+	}
+	for cause, withdraw := range tests {
 		t.Run(cause, func(t *testing.T) {
 			h := loneNode(t, "1m", "")
 			withdraw(h)
@@ -160,14 +161,15 @@ func TestWithdrawnNodeStillAnswers(t *testing.T) {
 
 func TestLingerSurvivesCrashesAndEnds(t *testing.T) {
 	t.Parallel()
-	for name, crash := range map[string]func(*host){
+	tests := map[string]func(*host){
 		"supervisor": func(h *host) { h.signal("haldir", syscall.SIGKILL) },
 		"director after a reload": func(h *host) {
 			h.write("haldir.toml", otherBlock)
 			h.command("reload", 0, "address 203.0.113.10 is withdrawn: this node answers for it for 10s more")
 			h.crash(supervisor.Director)
 		},
-	} {
+	}
+	for name, crash := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := loneNode(t, "10s", "")
 			crash(h)

@@ -268,9 +268,10 @@ func TestNodesWithDifferentKernelsShareTheLoad(t *testing.T) {
 
 func TestPageShowsTheExamplesThatTheTestsRun(t *testing.T) {
 	page := testenv.Page(t, "docs/anycast.md")
-	for _, name := range []string{
+	names := []string{
 		"dr-anycast.toml", "proxy-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml",
-	} {
+	}
+	for _, name := range names {
 		if !strings.Contains(page, testenv.Page(t, "etc/examples/"+name)) {
 			t.Errorf("docs/anycast.md does not contain etc/examples/%s as it is", name)
 		}

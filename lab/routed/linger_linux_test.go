@@ -27,7 +27,7 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 	testenv.Program(t, "root", "nft")
 	t.Setenv("HALDIR_BINARY", newSite(t).haldir)
 	var running sync.WaitGroup
-	for name, setup := range map[string]func(*lingerPair){
+	tests := map[string]func(*lingerPair){
 		"failback within the linger":      (*lingerPair).failsBack,
 		"virtual MAC address":             (*lingerPair).hasVirtualMAC,
 		"port of a container":             (*lingerPair).publishesPort,
@@ -37,7 +37,8 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"time is over":                    (*lingerPair).runsOutOfTime,
 		"successor without linger":        (*lingerPair).hasUnableSuccessor,
 		"without the key":                 (*lingerPair).hasNoLinger,
-	} {
+	}
+	for name, setup := range tests {
 		running.Go(func() { t.Run(name, func(t *testing.T) { setup(newSite(t).lingerPair()) }) })
 	}
 	running.Wait()
@@ -78,7 +79,8 @@ func (p *lingerPair) forgetNeighbours(use func()) {
 	p.one.ip("neighbour flush dev eth0")
 	p.router.ip("neighbour flush dev lan")
 	use()
-	if out := p.router.nft("list counter bridge watch claims"); !strings.Contains(out, "packets 0 ") {
+	out := p.router.nft("list counter bridge watch claims")
+	if !strings.Contains(out, "packets 0 ") {
 		p.Errorf("the old master has claimed an address:\n%s", out)
 	}
 }

@@ -85,10 +85,11 @@ func (s *site) host(name string, number int) *host {
 	h := &host{testenv.NewNetns(s.T), s, name, filepath.Join(s.dir, name), number, make(map[string]*program)}
 	testenv.Must(s.T, os.Mkdir(h.dir, 0o755))
 	h.Do(s.T, func() {
-		for _, path := range []string{
+		paths := []string{
 			"ipv6/conf/all/accept_dad", "ipv6/conf/default/accept_dad",
 			"ipv4/conf/all/rp_filter", "ipv4/conf/default/rp_filter",
-		} {
+		}
+		for _, path := range paths {
 			_ = os.WriteFile("/proc/sys/net/"+path, []byte("0"), 0) // the test fails later if this matters
 		}
 	})
@@ -184,7 +185,8 @@ func (p *program) killAll() {
 	var children []int
 	others, _ := filepath.Glob("/proc/[0-9]*/status")
 	for _, path := range others {
-		if text, _ := os.ReadFile(path); strings.Contains(string(text), fmt.Sprintf("\nPPid:\t%d\n", p.Pid)) {
+		text, _ := os.ReadFile(path)
+		if strings.Contains(string(text), fmt.Sprintf("\nPPid:\t%d\n", p.Pid)) {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
 			children = append(children, pid)
 		}
@@ -288,7 +290,8 @@ func (h *host) upgrade() {
 	h.Helper()
 	before := h.awaitVerdict("")
 	h.command("upgrade", 0)
-	if after := h.awaitVerdict(""); after.Process(supervisor.Director).PID == before.Process(supervisor.Director).PID {
+	after := h.awaitVerdict("")
+	if after.Process(supervisor.Director).PID == before.Process(supervisor.Director).PID {
 		h.Errorf("the upgrade of %s has not replaced the director process", h.name)
 	}
 }
@@ -296,7 +299,10 @@ func (h *host) upgrade() {
 // serve starts a server that answers with the name of the host: at port 80.
 func (h *host) serve() (stop func()) {
 	r, err := traffic.Serve(traffic.ServerConfig{
-		Name: h.name, Namespace: fmt.Sprintf("/proc/self/fd/%d", h.Fd()), Ports: []uint16{80}, IPv6: true,
+		Name:      h.name,
+		Namespace: fmt.Sprintf("/proc/self/fd/%d", h.Fd()),
+		Ports:     []uint16{80},
+		IPv6:      true,
 	})
 	testenv.Must(h.T, err)
 	stop = sync.OnceFunc(r.Close)

@@ -102,7 +102,8 @@ func (r *runner) scan(cmd *exec.Cmd) (*testjson.Execution, error) {
 	if waitErr == nil {
 		return e, err
 	}
-	if _, exited := errors.AsType[*exec.ExitError](waitErr); exited && len(e.Failed()) > 0 {
+	_, exited := errors.AsType[*exec.ExitError](waitErr)
+	if exited && len(e.Failed()) > 0 {
 		return e, err // the failed tests explain the exit status
 	}
 	return e, errors.Join(err, fmt.Errorf("running go test: %w", waitErr))

@@ -34,7 +34,8 @@ func TestMarkWaitsForPendingRequests(t *testing.T) {
 				if err := (&Client{streams: []*ledger.Ledger{s}}).Mark(t.Context(), "next"); err != nil {
 					t.Error(err)
 				}
-				if got := time.Since(now); got < test.want || got > test.want+ledger.TickLength/10 {
+				got := time.Since(now)
+				if got < test.want || got > test.want+ledger.TickLength/10 {
 					t.Errorf("Mark returns after %v, want %v", got, test.want)
 				}
 			})

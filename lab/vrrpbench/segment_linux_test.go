@@ -29,8 +29,13 @@ func linkName(i int) string { return fmt.Sprint("link", i) }
 func newMany(b *testing.B, count, links int, interval time.Duration) *many {
 	b.Helper()
 	m := &many{
-		B: b, a: testenv.NewNetns(b), b: testenv.NewNetns(b), dir: b.TempDir(),
-		count: count, links: links, interval: interval,
+		B:        b,
+		a:        testenv.NewNetns(b),
+		b:        testenv.NewNetns(b),
+		dir:      b.TempDir(),
+		count:    count,
+		links:    links,
+		interval: interval,
 	}
 	for i := range links {
 		m.a.Connect(b, linkName(i), m.b)

@@ -38,7 +38,7 @@ func TestParseControl(t *testing.T) {
 			t.Errorf("parseControl(%x) = %+v", good, d)
 		}
 	}
-	for name, bad := range map[string][]byte{
+	tests := map[string][]byte{
 		"nothing":           nil,
 		"no hop limit":      info,
 		"no destination":    limit,
@@ -48,12 +48,14 @@ func TestParseControl(t *testing.T) {
 			controlOf(unix.SOL_SOCKET, unix.IPV6_HOPLIMIT, []byte{255, 0, 0, 0}),
 			info,
 		),
-	} {
+	}
+	for name, bad := range tests {
 		if parseControl(bad, &d) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if room := len(ipv6.NewControlMessage(ipv6.FlagHopLimit | ipv6.FlagDst)); room > controlLen {
+	room := len(ipv6.NewControlMessage(ipv6.FlagHopLimit | ipv6.FlagDst))
+	if room > controlLen {
 		t.Errorf("the control messages need %d octets, there is room for %d", room, controlLen)
 	}
 }
@@ -65,7 +67,7 @@ func TestParseAddressReply(t *testing.T) {
 	}
 	cut := reply(unix.RTM_NEWADDR, 0, 7)
 	cut[0].Data = cut[0].Data[:6]
-	for _, test := range []struct {
+	tests := []struct {
 		name string
 		give []netlink.Message
 		want bool
@@ -80,8 +82,10 @@ func TestParseAddressReply(t *testing.T) {
 		{"of another type", reply(unix.RTM_NEWROUTE, 0, 7), false, true},
 		{"cut", cut, false, true},
 		{"empty", nil, false, true},
-	} {
-		if got, err := parseAddressReply(test.give, 7); got.usable != test.want || (err != nil) != test.bad {
+	}
+	for _, test := range tests {
+		got, err := parseAddressReply(test.give, 7)
+		if got.usable != test.want || (err != nil) != test.bad {
 			t.Errorf("%s: %v, %v, want %v", test.name, got, err, test.want)
 		}
 	}

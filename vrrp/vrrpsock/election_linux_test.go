@@ -166,7 +166,8 @@ func TestElectionOnRealSockets(t *testing.T) {
 	now := time.Now()
 	got = b.status()
 	silent := took.At.Sub(now.Add(-got.Heard.Age))
-	if down := vrrp.MasterDownInterval(100, fast); silent < down || silent > 10*down {
+	down := vrrp.MasterDownInterval(100, fast)
+	if silent < down || silent > 10*down {
 		t.Errorf("takeover after %v of silence, want %v or little more", silent, down)
 	}
 	if got.Source != beta {

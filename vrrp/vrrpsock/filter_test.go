@@ -10,14 +10,15 @@ import (
 )
 
 func TestFilterAcceptsItsVRIDsAndNoOther(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		family vrrp.Family
 		packet []byte
 		vrid   int // the offset of the VRID in packet
 	}{
 		{vrrp.IPv4, withOption, 25},
 		{vrrp.IPv6, withOption[24:], 1},
-	} {
+	}
+	for _, test := range tests {
 		for _, set := range [][]uint8{{}, {0}, {1}, {255}, {51}, {31, 32, 33}, {1, 64, 65, 128, 200, 255}} {
 			var vrids vrrp.VRIDs
 			for _, v := range set {

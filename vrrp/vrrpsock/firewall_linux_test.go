@@ -26,11 +26,12 @@ func (h *host) firewall(hook, policy string) {
 
 // waysOfAdverts are configurations for all ways in which adverts arrive.
 func waysOfAdverts(t *testing.T, run func(t *testing.T, of func(priority uint8) vrrp.RouterConfig)) {
-	for name, change := range map[string]func(*vrrp.RouterConfig){
+	tests := map[string]func(*vrrp.RouterConfig){
 		"IPv4":    func(*vrrp.RouterConfig) {},
 		"IPv6":    func(c *vrrp.RouterConfig) { c.Addresses = []netip.Addr{local6, vip6} },
 		"unicast": func(c *vrrp.RouterConfig) { c.Peers = []netip.Addr{alpha, beta} },
-	} {
+	}
+	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			run(t, func(priority uint8) vrrp.RouterConfig {
@@ -57,7 +58,8 @@ func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
 			testenv.Await(t, "the end of that report", func() bool { return !backup.status().Blocked.In })
 			b.firewall("input", "drop")
 		}
-		if now := backup.status(); now.State != vrrp.Backup || now.Entered["master"] > 0 {
+		now := backup.status()
+		if now.State != vrrp.Backup || now.Entered["master"] > 0 {
 			t.Errorf("the backup is %v, and was master %d times", now.State, now.Entered["master"])
 		}
 		master.stop()
@@ -99,7 +101,8 @@ func TestFirewallThatDropsSentAdvertsIsReported(t *testing.T) {
 	a.firewall("output", "drop")
 	master := a.direct(config(200, fast))
 	testenv.Await(t, "the report", func() bool { return master.status().Blocked.Out })
-	if problem := master.status().Problem; !strings.Contains(problem, vrrp.ErrFirewall.Error()) {
+	problem := master.status().Problem
+	if !strings.Contains(problem, vrrp.ErrFirewall.Error()) {
 		t.Errorf("the problem is %q", problem)
 	}
 	a.firewall("output", "accept")

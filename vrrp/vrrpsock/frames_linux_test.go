@@ -118,11 +118,12 @@ func TestOddHeadersAndPaddingDoNotMatter(t *testing.T) {
 		acc += uint32(binary.BigEndian.Uint16(withOptions[i:]))
 	}
 	binary.BigEndian.PutUint16(withOptions[24:], ^uint16(acc>>16+acc&0xffff))
-	for name, f := range map[string][]byte{
+	tests := map[string][]byte{
 		"odd header": odd,
 		"padding":    append(frame(t, 51, nil), make([]byte, 30)...),
 		"options":    withOptions,
-	} {
+	}
+	for name, f := range tests {
 		a.inject(f)
 		var p vrrp.Packet
 		for _, d := range receive(t, to) {

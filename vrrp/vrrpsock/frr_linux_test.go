@@ -235,7 +235,8 @@ func TestInteroperabilityFRRAsBackup(t *testing.T) {
 				testenv.Await(t, "an advert that ends what there was", func() bool { return d.status().Sent > first })
 				before := d.status()
 				testenv.Await(t, "six adverts", func() bool { return d.status().Sent > before.Sent+5 })
-				if got := d.status(); got.State != vrrp.Master || got.Received != before.Received || len(got.Dropped) != 0 {
+				got := d.status()
+				if got.State != vrrp.Master || got.Received != before.Received || len(got.Dropped) != 0 {
 					t.Errorf("status = %+v, want a master that heard nothing of a backup", got)
 				}
 			}

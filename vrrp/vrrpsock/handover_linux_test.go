@@ -54,7 +54,8 @@ func TestFilePortReceivesEarlierPackets(t *testing.T) {
 	if _, err := to.Send(beta, [][]byte{message(t, beta, 51)}); err != nil {
 		t.Fatal(err)
 	}
-	if got := receive(t, from); len(got) != 1 || got[0].Source != beta || got[0].TTL != 255 {
+	got := receive(t, from)
+	if len(got) != 1 || got[0].Source != beta || got[0].TTL != 255 {
 		t.Errorf("it sends %+v", got)
 	}
 }
@@ -64,7 +65,8 @@ func TestFilePortNeedsTheInterface(t *testing.T) {
 	socket := h.hear()
 	h.do(func(eth0 netlink.Link) { h.must(netlink.LinkDel(eth0)) })
 	h.ns.Do(t, func() {
-		if _, p, err := vrrpsock.FilePort(socket); err == nil || !strings.Contains(err.Error(), "finding its interface") {
+		_, p, err := vrrpsock.FilePort(socket)
+		if err == nil || !strings.Contains(err.Error(), "finding its interface") {
 			t.Errorf("FilePort = %v, %v", p, err)
 		}
 	})

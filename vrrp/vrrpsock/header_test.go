@@ -35,7 +35,7 @@ func TestParseHeader(t *testing.T) {
 			return b
 		}
 	}
-	for name, change := range map[string]func([]byte) []byte{
+	tests := map[string]func([]byte) []byte{
 		"nothing":                 func([]byte) []byte { return nil },
 		"19 octets":               func(b []byte) []byte { return b[:19] },
 		"version 6":               setOctet(0, 0x66),
@@ -43,7 +43,8 @@ func TestParseHeader(t *testing.T) {
 		"header of 16 octets":     setOctet(0, 0x44),
 		"header beyond the total": setOctet(0, 0x47),
 		"total beyond the end":    setOctet(3, 28),
-	} {
+	}
+	for name, change := range tests {
 		if parseHeader(change(slices.Clone(withOption)), &d) {
 			t.Errorf("%s: accepted", name)
 		}

@@ -164,13 +164,14 @@ func TestInteroperabilityRefusesAnotherPassword(t *testing.T) {
 func TestInteroperabilityOfEqualPriorities(t *testing.T) {
 	needKeepalived(t)
 	t.Parallel()
-	for _, test := range []struct {
+	tests := []struct {
 		name               string
 		haldir, keepalived netip.Addr
 	}{
 		{"haldir stays", beta, alpha},
 		{"keepalived stays", alpha, beta},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSegment(t)
 			a := s.host("a", test.haldir)

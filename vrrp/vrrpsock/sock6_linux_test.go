@@ -152,7 +152,8 @@ func TestIPv6SourceForGlobalPeersIsAGlobalAddress(t *testing.T) {
 	want(alpha6, beta6)
 	want(alpha6)
 	h.remove(global6)
-	if got, err := p.Source(vrrp.SourceRule{Peers: []netip.Addr{other6, global6}}); !errors.Is(err, vrrp.ErrNoSource) {
+	got, err := p.Source(vrrp.SourceRule{Peers: []netip.Addr{other6, global6}})
+	if !errors.Is(err, vrrp.ErrNoSource) {
 		t.Errorf("Source without a global address = %v, %v, want ErrNoSource", got, err)
 	}
 }

@@ -94,7 +94,8 @@ func TestReceiveSurvivesGiants(t *testing.T) {
 	to := b.mustOpen()
 	giant := make([]byte, 4200)
 	copy(giant, message(t, alpha, 51))
-	if n, err := from.Send(alpha, [][]byte{giant, message(t, alpha, 51)}); n != 2 || err != nil {
+	n, err := from.Send(alpha, [][]byte{giant, message(t, alpha, 51)})
+	if n != 2 || err != nil {
 		t.Fatalf("Send = %d, %v", n, err)
 	}
 	got := receive(t, to)
@@ -223,7 +224,8 @@ func TestSourceIsTheAddressThatPeersList(t *testing.T) {
 	p := h.mustOpen()
 	want := func(want, before netip.Addr, peers ...netip.Addr) {
 		t.Helper()
-		if got, err := p.Source(vrrp.SourceRule{Peers: peers, Before: before}); err != nil || got != want {
+		got, err := p.Source(vrrp.SourceRule{Peers: peers, Before: before})
+		if err != nil || got != want {
 			t.Errorf("Source for %v = %v, %v, want %v", peers, got, err, want)
 		}
 	}
@@ -264,7 +266,8 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 	h.do(func(eth0 netlink.Link) { s.must(netlink.LinkSetDown(eth0)) })
 	wantError("interface eth0 is down")
 	const isDown = "opening a VRRP socket on eth0: interface eth0 is down"
-	if _, err := h.Open("eth0"); err == nil || !strings.Contains(err.Error(), isDown) {
+	_, err := h.Open("eth0")
+	if err == nil || !strings.Contains(err.Error(), isDown) {
 		t.Errorf("Open of an interface that is down: %v", err)
 	}
 	h.do(func(eth0 netlink.Link) { s.must(netlink.LinkDel(eth0)) })
@@ -284,14 +287,15 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 // A change interrupts the kernel's list of addresses.
 func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 	h := newSegment(t).host("a", alpha, alpha6)
-	for _, test := range []struct {
+	tests := []struct {
 		port vrrp.Port
 		want netip.Addr
 		more netip.Addr // the first of many addresses, because the kernel lists them in parts
 	}{
 		{h.mustOpen(), alpha, netip.MustParseAddr("203.0.113.1")},
 		{h.mustOpen6(), alpha6, netip.MustParseAddr("2001:db8:1::1")},
-	} {
+	}
+	for _, test := range tests {
 		bits := test.more.BitLen()
 		single := func(a netip.Addr) *netlink.Addr {
 			return &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(bits, bits)}, Flags: unix.IFA_F_NODAD}
@@ -318,7 +322,8 @@ func TestSourceIsFoundWhileAddressesChange(t *testing.T) {
 			for len(changes) < cap(changes) {
 				changes <- struct{}{}
 			}
-			if got, err := test.port.Source(vrrp.SourceRule{}); err != nil || got != test.want {
+			got, err := test.port.Source(vrrp.SourceRule{})
+			if err != nil || got != test.want {
 				t.Errorf("Source = %v, %v, want %v", got, err, test.want)
 				break
 			}
@@ -376,7 +381,8 @@ func TestResignationIsDelivered(t *testing.T) {
 	}
 	var got vrrp.Packet
 	for _, d := range receive(t, p) {
-		if reason := got.Parse(&d); reason != vrrp.Accepted || got.VRID != 51 || got.Priority != 0 {
+		reason := got.Parse(&d)
+		if reason != vrrp.Accepted || got.VRID != 51 || got.Priority != 0 {
 			t.Errorf("received %+v (%v), want priority 0 of VRID 51", got, reason)
 		}
 	}
@@ -396,7 +402,7 @@ func wantNoAllocations(t *testing.T, from, to vrrp.Port, source netip.Addr) {
 		messages = append(messages, message(t, source, vrid+1))
 	}
 	into := vrrp.Datagrams(len(messages))
-	if n := testing.AllocsPerRun(200, func() {
+	n := testing.AllocsPerRun(200, func() {
 		if _, err := from.Send(source, messages); err != nil {
 			t.Fatal(err)
 		}
@@ -410,7 +416,8 @@ func wantNoAllocations(t *testing.T, from, to vrrp.Port, source netip.Addr) {
 			}
 			got += n
 		}
-	}); n > 2 {
+	})
+	if n > 2 {
 		t.Errorf("%v allocations for %d adverts, want none for each", n, len(messages))
 	}
 }

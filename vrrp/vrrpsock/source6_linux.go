@@ -57,7 +57,8 @@ func parseAddressReply(replies []netlink.Message, index int) (a address6, err er
 	message := nl.DeserializeIfAddrmsg(replies[0].Data)
 	a.usable = usableFlags(uint32(message.Flags)) && int(message.Index) == index
 	attributes, err := nl.ParseRouteAttrAsMap(replies[0].Data[unix.SizeofIfAddrmsg:])
-	if info := attributes[unix.IFA_CACHEINFO].Value; len(info) >= unix.SizeofIfaCacheinfo {
+	info := attributes[unix.IFA_CACHEINFO].Value
+	if len(info) >= unix.SizeofIfaCacheinfo {
 		a.created = nl.DeserializeIfaCacheInfo(info).Cstamp
 	}
 	return a, err

@@ -29,7 +29,8 @@ func TestSuspensionOnTheKernelIsSilence(t *testing.T) {
 	if wall-monotonic < time.Second {
 		t.Fatalf("it slept for %v at most", wall-monotonic)
 	}
-	if silent := a.await(vrrp.Backup, vrrp.ReasonStalled).Silent; silent < time.Second {
+	silent := a.await(vrrp.Backup, vrrp.ReasonStalled).Silent
+	if silent < time.Second {
 		t.Errorf("it was silent for %v", silent)
 	}
 }

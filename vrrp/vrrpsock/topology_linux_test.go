@@ -244,8 +244,15 @@ func receive(tb testing.TB, p vrrp.Port) []vrrp.Datagram {
 }
 
 func config(priority uint8, interval time.Duration) vrrp.RouterConfig {
-	return vrrp.RouterConfig{Name: "edge", Interface: "eth0", VRID: 51, Priority: priority,
-		Interval: interval, Preempt: true, Addresses: []netip.Addr{vip}}
+	return vrrp.RouterConfig{
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  priority,
+		Interval:  interval,
+		Preempt:   true,
+		Addresses: []netip.Addr{vip},
+	}
 }
 
 // message is an advert of a VRID from a source.

@@ -184,7 +184,8 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 		if n, err := p.Receive(vrrp.Datagrams(1)); n != 0 || !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Receive = %d, %v, want net.ErrClosed", n, err)
 		}
-		if n, err := p.Send(a.Real, [][]byte{advert(t, a, 1)}); n != 0 || !errors.Is(err, net.ErrClosed) {
+		n, err := p.Send(a.Real, [][]byte{advert(t, a, 1)})
+		if n != 0 || !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Send = %d, %v, want net.ErrClosed", n, err)
 		}
 	})

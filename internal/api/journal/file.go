@@ -32,7 +32,8 @@ func Read(path string) ([]Event, error) {
 
 // setAside renames a damaged file, unless its disk is stuck.
 func setAside(err error) error {
-	if damaged, ok := errors.AsType[*statefile.Damaged](err); ok && !errors.Is(err, statefile.ErrStuck) {
+	damaged, ok := errors.AsType[*statefile.Damaged](err)
+	if ok && !errors.Is(err, statefile.ErrStuck) {
 		return damaged.SetAside()
 	}
 	return err

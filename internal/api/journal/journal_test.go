@@ -57,8 +57,14 @@ func TestEventsSurviveARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state", "events.jsonl")
 	j := opened(t, path)
 	full := Event{
-		At: noon, Kind: KindOperator, Subject: "failover",
-		From: "a", To: "b", Reason: "c", Detail: "d, e", By: "alice",
+		At:      noon,
+		Kind:    KindOperator,
+		Subject: "failover",
+		From:    "a",
+		To:      "b",
+		Reason:  "c",
+		Detail:  "d, e",
+		By:      "alice",
 	}
 	j.Add(full)
 	j.Add(event(1))
@@ -180,7 +186,8 @@ func TestFilesAreBounded(t *testing.T) {
 		}
 	}
 	all, _ := j.After(0, time.Time{})
-	if n := len(all); n < maxFile/len(long)/10 || all[n-1].Subject != fmt.Sprint(each*rounds-1) {
+	n := len(all)
+	if n < maxFile/len(long)/10 || all[n-1].Subject != fmt.Sprint(each*rounds-1) {
 		t.Errorf("%d events are left, the last is %s", n, all[n-1].Subject)
 	}
 }
@@ -300,18 +307,32 @@ func TestUnreadableFileIsSetAside(t *testing.T) {
 }
 
 func TestEventString(t *testing.T) {
-	for text, e := range map[string]Event{
+	tests := map[string]Event{
 		"transition edge: backup to master (master silent)": {
-			Kind: KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent",
+			Kind:    KindTransition,
+			Subject: "edge",
+			From:    "backup",
+			To:      "master",
+			Reason:  "master silent",
 		},
 		"operator maintenance: on (new kernel), by root for alice": {
-			Kind: KindOperator, Subject: "maintenance", To: "on", Detail: "new kernel", By: "root for alice",
+			Kind:    KindOperator,
+			Subject: "maintenance",
+			To:      "on",
+			Detail:  "new kernel",
+			By:      "root for alice",
 		},
 		"health web 192.0.2.11:80: up to down (timeout, after 1s)": {
-			Kind: KindHealth, Subject: "web 192.0.2.11:80", From: "up", To: "down", Reason: "timeout", Detail: "after 1s",
+			Kind:    KindHealth,
+			Subject: "web 192.0.2.11:80",
+			From:    "up",
+			To:      "down",
+			Reason:  "timeout",
+			Detail:  "after 1s",
 		},
 		"start": {Kind: KindStart},
-	} {
+	}
+	for text, e := range tests {
 		if got := e.String(); got != text {
 			t.Errorf("%q, want %q", got, text)
 		}

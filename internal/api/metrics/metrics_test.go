@@ -31,13 +31,17 @@ func full() *api.Status {
 		EventsLost:  3,
 		Maintenance: &api.Maintenance{},
 		Config: api.ConfigStatus{
-			Digest: "abc", Loaded: time.UnixMilli(1893456000500), LastReload: &api.ReloadResult{},
+			Digest:     "abc",
+			Loaded:     time.UnixMilli(1893456000500),
+			LastReload: &api.ReloadResult{},
 		},
 		ConnectionTable: &api.ConnectionTableStatus{Entries: 9000, Buckets: 4096},
 		Processes:       []api.ProcessStatus{{Role: "speaker", PID: 7, Restarts: 2}, {Role: "checker"}},
 		Directors:       []api.DirectorStatus{{Node: "lvs2", Age: api.Of(1500 * time.Millisecond), SameConfig: true}},
 		Lateness: &api.LatenessStatus{
-			Count: 5, Sum: api.Of(1250 * time.Millisecond), Max: api.Of(time.Second),
+			Count: 5,
+			Sum:   api.Of(1250 * time.Millisecond),
+			Max:   api.Of(time.Second),
 			Buckets: []api.LatenessBucket{
 				{Bound: api.Of(time.Millisecond), Count: 3},
 				{Bound: api.Of(time.Second), Count: 5},
@@ -45,12 +49,19 @@ func full() *api.Status {
 		},
 		Routers: []api.RouterStatus{
 			{
-				Name: "edge", State: "master", Since: time.UnixMilli(1893456000000),
-				Priority: 150, Interval: api.Of(100 * time.Millisecond), Ineligible: "x",
+				Name:        "edge",
+				State:       "master",
+				Since:       time.UnixMilli(1893456000000),
+				Priority:    150,
+				Interval:    api.Of(100 * time.Millisecond),
+				Ineligible:  "x",
 				Transitions: map[string]uint64{"master": 2, "backup": 1},
-				Sent:        10, Received: 11, Dropped: map[string]uint64{"checksum": 4},
-				Peer:       &api.PeerStatus{Address: "192.0.2.2", Age: api.Of(30 * time.Millisecond)},
-				SplitBrain: &api.SplitBrain{}, SplitBrains: 6,
+				Sent:        10,
+				Received:    11,
+				Dropped:     map[string]uint64{"checksum": 4},
+				Peer:        &api.PeerStatus{Address: "192.0.2.2", Age: api.Of(30 * time.Millisecond)},
+				SplitBrain:  &api.SplitBrain{},
+				SplitBrains: 6,
 				Trackers: []api.TrackerStatus{
 					{Name: "script /up ***", State: "up"},
 					{Name: "script /up ***", State: "down"},
@@ -72,11 +83,19 @@ func full() *api.Status {
 			{Interface: "eth0", Family: "IPv4", Dropped: map[string]uint64{"checksum": 5, "unknown VRID": 1}},
 		},
 		Services: []api.ServiceStatus{{
-			Name: "web", Listen: "192.0.2.100:80", Protocol: "tcp", Loaded: &yes, Stats: stats,
+			Name:     "web",
+			Listen:   "192.0.2.100:80",
+			Protocol: "tcp",
+			Loaded:   &yes,
+			Stats:    stats,
 			Real: []api.RealStatus{
 				{
-					Address: netip.MustParseAddrPort("192.0.2.11:80"), Health: "up", Weight: &weight,
-					Active: 3, Inactive: 4, Stats: stats,
+					Address:  netip.MustParseAddrPort("192.0.2.11:80"),
+					Health:   "up",
+					Weight:   &weight,
+					Active:   3,
+					Inactive: 4,
+					Stats:    stats,
 				},
 				{Address: netip.MustParseAddrPort("192.0.2.12:80"), Health: "down", Stale: true},
 				{Address: netip.MustParseAddrPort("192.0.2.13:80"), Health: "unknown"},
@@ -127,14 +146,15 @@ func TestServedFollowsTheVerdict(t *testing.T) {
 		t.Errorf("haldir_served is %v, want none", values(got))
 	}
 	s.Pair.State = "not served"
-	if got, want := values(parse(t, s)["haldir_served"]), map[string]float64{"": 0}; !maps.Equal(got, want) {
+	got, want := values(parse(t, s)["haldir_served"]), map[string]float64{"": 0}
+	if !maps.Equal(got, want) {
 		t.Errorf("haldir_served is %v, want %v", got, want)
 	}
 }
 
 func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 	families := parse(t, full())
-	for name, want := range map[string]map[string]float64{
+	tests := map[string]map[string]float64{
 		"haldir_info":                            {`node=lvs1 release=1.0 "beta" \n`: 1},
 		"haldir_problems":                        {"": 2},
 		"haldir_served":                          {"": 1},
@@ -149,7 +169,8 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 		"haldir_vrrp_transitions_total":          {"router=edge to=master": 2, "router=edge to=backup": 1},
 		"haldir_vrrp_packets_dropped_total":      {"router=edge reason=checksum": 4},
 		"haldir_vrrp_interface_packets_dropped_total": {
-			"interface=eth0 family=IPv4 reason=checksum": 5, "interface=eth0 family=IPv4 reason=unknown VRID": 1,
+			"interface=eth0 family=IPv4 reason=checksum":     5,
+			"interface=eth0 family=IPv4 reason=unknown VRID": 1,
 		},
 		"haldir_vrrp_adverts_sent_total": {"router=edge": 10},
 		"haldir_tracker_up": {
@@ -165,7 +186,8 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 		},
 		"haldir_real_weight":                        {"service=web listen=192.0.2.100:80 protocol=tcp real=192.0.2.11:80": 2},
 		"haldir_vrrp_state_since_timestamp_seconds": {"router=edge": 1893456000},
-	} {
+	}
+	for name, want := range tests {
 		if got := values(families[name]); !maps.Equal(got, want) {
 			t.Errorf("%s = %v, want %v", name, got, want)
 		}
@@ -208,10 +230,11 @@ func TestUnknownValuesAreLeftOut(t *testing.T) {
 		Routers:  []api.RouterStatus{{Name: "lost", State: "unknown"}},
 		Services: []api.ServiceStatus{{Name: "web"}},
 	})
-	for _, name := range []string{
+	names := []string{
 		"haldir_vrrp_priority", "haldir_vrrp_adverts_sent_total", "haldir_vrrp_advert_lateness_seconds",
 		"haldir_service_loaded", "haldir_service_connections_total",
-	} {
+	}
+	for _, name := range names {
 		if f, there := families[name]; there {
 			t.Errorf("%s = %v", name, values(f))
 		}
@@ -267,10 +290,11 @@ func TestRestartedDirectorIsListedOnce(t *testing.T) {
 	if err := Write(&b, s); err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{
+	lines := []string{
 		`haldir_peer_last_message_seconds{peer="lvs2"} 1`,
 		`haldir_peer_same_config{peer="lvs2"} 1`,
-	} {
+	}
+	for _, line := range lines {
 		name, _, _ := strings.Cut(line, " ")
 		if strings.Count(b.String(), name) != 1 || !strings.Contains(b.String(), line+"\n") {
 			t.Errorf("want %s once in\n%s", line, b.String())

@@ -35,15 +35,23 @@ func troubled(now time.Time) api.Status {
 	service.Real[150].Reason = "connection refused"
 	service.Real[160].Overrides = []api.Override{{What: api.OverrideDrain, By: "bob", At: now, Reason: hostile}}
 	return api.Status{
-		Node: "lvs1", At: now, Release: "1.0", Services: []api.ServiceStatus{service},
+		Node:     "lvs1",
+		At:       now,
+		Release:  "1.0",
+		Services: []api.ServiceStatus{service},
 		Pair:     api.PairStatus{State: "ok", Served: true, Text: "OK: lvs1 serves.", Lines: []string{"OK: lvs1 serves."}},
 		Problems: []string{"a server is down (remedy: start it)"},
 		Anycast: []api.AnycastStatus{{
-			Name: "routed", State: "withdrawn", Since: now, Reason: "process bird is down", Lingers: api.Of(3 * time.Second),
+			Name:      "routed",
+			State:     "withdrawn",
+			Since:     now,
+			Reason:    "process bird is down",
+			Lingers:   api.Of(3 * time.Second),
 			Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Interface: "haldir0"}},
 		}},
 		Routers: []api.RouterStatus{{
-			Name: hostile, Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
+			Name:     hostile,
+			Trackers: []api.TrackerStatus{{Name: "proxy", State: "up"}},
 			Nodes: []api.NodeRole{
 				{Node: "lvs1", State: "master"},
 				{Node: "lvs2", State: "unknown", Silent: api.Of(40 * time.Second)},
@@ -58,7 +66,7 @@ func TestPageInABrowser(t *testing.T) {
 	testenv.Long(t)
 	browser := testenv.Program(t, "chromium", "chromium")
 	now := time.Now()
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		answers int64 // of the daemon until it dies
 		want    []string
 	}{
@@ -72,7 +80,8 @@ func TestPageInABrowser(t *testing.T) {
 			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart
 		}},
 		"dead": {1, []string{`class="unknown"><h1>`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`}},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var asked atomic.Int64
 			server := httptest.NewServer(Handler(node{
@@ -110,7 +119,8 @@ func TestPageInABrowser(t *testing.T) {
 			if strings.Contains(text, hostile) {
 				t.Error("a name has become an element")
 			}
-			if rows := strings.Count(text, `<summary class="row`); rows != 2 || strings.Contains(text, ` open=""`) {
+			rows := strings.Count(text, `<summary class="row`)
+			if rows != 2 || strings.Contains(text, ` open=""`) {
 				t.Errorf("%d real servers have a row, want only the two that are not well, and both folded", rows)
 			}
 			if t.Failed() {

@@ -87,14 +87,24 @@ func TestMaster(t *testing.T) {
 			{Name: "untaken", State: "master", Moved: &api.MovedStatus{Addresses: []string{"203.0.113.10"}}},
 		}}, nil
 	}})
-	for name, want := range map[string]int{
-		"web": 200, "web/ipv6": 200,
-		"half": 503, "half/ipv6": 503,
-		"standby": 503, "leaving": 503, "takes%20over": 503, "unreadable": 200,
-		"new%20speaker": 200, "new%20speaker%20of%20a%20backup": 503,
-		"cloud": 200, "taken": 200, "untaken": 503,
-		"none": 404, "": 404,
-	} {
+	tests := map[string]int{
+		"web":                             200,
+		"web/ipv6":                        200,
+		"half":                            503,
+		"half/ipv6":                       503,
+		"standby":                         503,
+		"leaving":                         503,
+		"takes%20over":                    503,
+		"unreadable":                      200,
+		"new%20speaker":                   200,
+		"new%20speaker%20of%20a%20backup": 503,
+		"cloud":                           200,
+		"taken":                           200,
+		"untaken":                         503,
+		"none":                            404,
+		"":                                404,
+	}
+	for name, want := range tests {
 		if w := get(h, "GET", "/master/"+name); w.Code != want {
 			t.Errorf("%s: %d %s, want %d", name, w.Code, w.Body, want)
 		}
@@ -193,7 +203,8 @@ func TestStatusHasNoTargetsOfTrackers(t *testing.T) {
 		tracker := api.TrackerStatus{Name: "proxy", State: "up", Target: "http 127.0.0.1:80 5f3a"}
 		return api.Status{Routers: []api.RouterStatus{{Name: "edge", Trackers: []api.TrackerStatus{tracker}}}}, nil
 	}})
-	if body := get(h, "GET", "/status").Body.String(); strings.Contains(body, "5f3a") || !strings.Contains(body, "proxy") {
+	body := get(h, "GET", "/status").Body.String()
+	if strings.Contains(body, "5f3a") || !strings.Contains(body, "proxy") {
 		t.Errorf("the status has the target of a tracker: %s", body)
 	}
 }

@@ -9,11 +9,17 @@ import (
 func TestPageAnswersOnlyToItsOwnNames(t *testing.T) {
 	names := func() []string { return []string{"lvs1"} }
 	handler := OnlyFor(names, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	for target, want := range map[string]bool{
-		"127.0.0.1:9512/status": true, "[::1]:9512/": true, "localhost/events": true, "LVS1.:9512/": true,
-		"example.org/metrics": true, "example.org/master/edge": true,
-		"example.org:9512/status": false, "lvs1.example.org/": false,
-	} {
+	tests := map[string]bool{
+		"127.0.0.1:9512/status":   true,
+		"[::1]:9512/":             true,
+		"localhost/events":        true,
+		"LVS1.:9512/":             true,
+		"example.org/metrics":     true,
+		"example.org/master/edge": true,
+		"example.org:9512/status": false,
+		"lvs1.example.org/":       false,
+	}
+	for target, want := range tests {
 		answer := httptest.NewRecorder()
 		handler.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+target, nil))
 		if (answer.Code == http.StatusOK) != want {

@@ -81,10 +81,13 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 	encoder := json.NewEncoder(&want)
 	encoder.SetIndent("", " ")
 	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(object{
-		"openapi": "3.1.0", "info": object{"title": "haldir", "version": api.Version},
-		"paths": paths, "components": object{"schemas": d.schemas},
-	}); err != nil {
+	err := encoder.Encode(object{
+		"openapi":    "3.1.0",
+		"info":       object{"title": "haldir", "version": api.Version},
+		"paths":      paths,
+		"components": object{"schemas": d.schemas},
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if *update && !t.Failed() {
@@ -120,13 +123,16 @@ func (d describer) operation(verb, name string) object {
 	about := d.comments["api.Backend."+name]
 	content := func(schema object) object { return object{"application/json": object{"schema": schema}} }
 	failure := object{"type": "object", "properties": object{"error": object{"type": "string"}}}
-	operation := object{"description": about, "responses": object{
-		"200": object{"description": "The result.", "content": content(d.schema(method.Type.Out(0)))},
-		"default": object{
-			"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.",
-			"content":     content(failure),
+	operation := object{
+		"description": about,
+		"responses": object{
+			"200": object{"description": "The result.", "content": content(d.schema(method.Type.Out(0)))},
+			"default": object{
+				"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.",
+				"content":     content(failure),
+			},
 		},
-	}}
+	}
 	var parameters []object
 	query := func(name, about string, t reflect.Type) {
 		parameter := object{"name": strings.ToLower(name), "in": "query", "description": about, "schema": d.schema(t)}

@@ -9,9 +9,11 @@ import (
 
 func TestAnycastNodeSpeaksOfNoMaster(t *testing.T) {
 	s := api.Status{
-		Node: "lvs1", Pair: api.PairStatus{State: "ok", Nodes: []string{"lvs1"}},
+		Node: "lvs1",
+		Pair: api.PairStatus{State: "ok", Nodes: []string{"lvs1"}},
 		Anycast: []api.AnycastStatus{{
-			Name: "edge", State: "offered",
+			Name:      "edge",
+			State:     "offered",
 			Addresses: []api.AddressStatus{{Address: "203.0.113.10/32", Interface: "haldir0"}},
 		}},
 		Services: []api.ServiceStatus{{Name: "web", Router: "edge"}},
@@ -20,7 +22,8 @@ func TestAnycastNodeSpeaksOfNoMaster(t *testing.T) {
 	if !strings.Contains(text, "edge 203.0.113.10 haldir0 lvs1 offered") || strings.Contains(text, "master") {
 		t.Errorf("the overview is %q", text)
 	}
-	if warning := OnlyHere(s, false); !strings.Contains(warning, "repeat the command on each node") {
+	warning := OnlyHere(s, false)
+	if !strings.Contains(warning, "repeat the command on each node") {
 		t.Errorf("an override gets the warning %q", warning)
 	}
 }

@@ -43,19 +43,28 @@ func TestPrintPools(t *testing.T) {
 	at := netip.MustParseAddrPort
 	candidates := []desired.Candidate{
 		{
-			Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.11:80"),
-			Health: healthcheck.Up, Weight: 2,
+			Service: "web",
+			Listen:  at("192.0.2.100:80"),
+			Real:    at("192.0.2.11:80"),
+			Health:  healthcheck.Up,
+			Weight:  2,
 			Checks: []desired.CandidateCheck{
 				{
-					Target: "a", Health: healthcheck.Up, Reason: "answered as expected",
-					Detail: "50%", Duration: 1230 * time.Microsecond,
+					Target:   "a",
+					Health:   healthcheck.Up,
+					Reason:   "answered as expected",
+					Detail:   "50%",
+					Duration: 1230 * time.Microsecond,
 				},
 				{Target: "b", Health: healthcheck.Up, Reason: "certificate expires soon", Detail: "in 3h", Warning: true},
 			},
 		},
 		{
-			Service: "web", Listen: at("192.0.2.100:80"), Real: at("192.0.2.12:80"),
-			Health: healthcheck.Unknown, Weight: 1,
+			Service: "web",
+			Listen:  at("192.0.2.100:80"),
+			Real:    at("192.0.2.12:80"),
+			Health:  healthcheck.Unknown,
+			Weight:  1,
 			Checks: []desired.CandidateCheck{
 				{Target: "c", Health: healthcheck.Unknown, Reason: "out of resources"},
 			},

@@ -24,11 +24,16 @@ import (
 
 func TestRenderExamination(t *testing.T) {
 	ill := Examination{
-		Node: "rs1", Roles: []string{"real server of web"},
+		Node:  "rs1",
+		Roles: []string{"real server of web"},
 		Findings: []doctor.Finding{
 			{
-				ID: "vip-mask", Severity: doctor.Fault, Title: "it is wide",
-				Evidence: "seen", Consequence: "bad", Remedy: "narrow it",
+				ID:          "vip-mask",
+				Severity:    doctor.Fault,
+				Title:       "it is wide",
+				Evidence:    "seen",
+				Consequence: "bad",
+				Remedy:      "narrow it",
 			},
 			{ID: "arp-flux", Severity: doctor.Warning, Title: "it flaps", Evidence: "seen", Consequence: "bad", Remedy: "one"},
 		},
@@ -110,12 +115,17 @@ func sickDirector(t *testing.T) doctor.Input {
 		Routes: []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Ways:   map[netip.Addr]netif.Route{real: {Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Sysctls: map[string]string{
-			"net/ipv4/ip_forward": "1", "net/ipv4/conf/all/send_redirects": "1", "net/ipv4/conf/eth0/send_redirects": "0",
-			"net/ipv4/vs/expire_nodest_conn":   "0",
-			"net/netfilter/nf_conntrack_count": "900", "net/netfilter/nf_conntrack_max": "1000",
-			"net/ipv6/conf/all/forwarding": "1", "net/ipv6/conf/eth0/accept_ra": "1",
+			"net/ipv4/ip_forward":               "1",
+			"net/ipv4/conf/all/send_redirects":  "1",
+			"net/ipv4/conf/eth0/send_redirects": "0",
+			"net/ipv4/vs/expire_nodest_conn":    "0",
+			"net/netfilter/nf_conntrack_count":  "900",
+			"net/netfilter/nf_conntrack_max":    "1000",
+			"net/ipv6/conf/all/forwarding":      "1",
+			"net/ipv6/conf/eth0/accept_ra":      "1",
 		},
-		HasIPVS: true, Modules: map[string]netif.ModuleState{"ip_vs": netif.ModuleLoaded, "ip_vs_wlc": netif.ModuleAbsent},
+		HasIPVS: true,
+		Modules: map[string]netif.ModuleState{"ip_vs": netif.ModuleLoaded, "ip_vs_wlc": netif.ModuleAbsent},
 		Table: ipvsctl.LiveTable{{
 			Service: ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: vip, Port: 80}},
 			Dests: []ipvsctl.LiveDest{
@@ -125,9 +135,16 @@ func sickDirector(t *testing.T) doctor.Input {
 		Managers: facts.Managers{Networkd: map[string]string{"eth0": "no"}, NetworkManager: []string{"eth0"}},
 		Rivals:   []string{"keepalived"},
 	})
-	in.Status = &api.Status{At: now, Config: api.ConfigStatus{Path: "/etc/haldir/haldir.toml", Digest: "1111111111111111"},
-		Routers: []api.RouterStatus{{Name: "edge", State: "master", Interface: "eth0", VRID: 51,
-			Addresses: []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-30 * time.Second)}}}},
+	in.Status = &api.Status{
+		At:     now,
+		Config: api.ConfigStatus{Path: "/etc/haldir/haldir.toml", Digest: "1111111111111111"},
+		Routers: []api.RouterStatus{{
+			Name:      "edge",
+			State:     "master",
+			Interface: "eth0",
+			VRID:      51,
+			Addresses: []api.AddressStatus{{Address: "192.0.2.100/24", Announced: now.Add(-30 * time.Second)}},
+		}},
 		Directors: []api.DirectorStatus{{Node: "d2", Interface: "eth0", Digest: "2222222222222222"}},
 	}
 	in.Segment = &facts.Segment{
@@ -135,11 +152,17 @@ func sickDirector(t *testing.T) doctor.Input {
 			{Interface: "eth0", Address: vip}: {{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 9}}},
 		},
 		Adverts: []facts.Advert{{
-			Interface: "eth0", Source: netip.MustParseAddr("192.0.2.9"),
-			Version: 3, VRID: 51, Priority: 90, Interval: time.Second,
+			Interface: "eth0",
+			Source:    netip.MustParseAddr("192.0.2.9"),
+			Version:   3,
+			VRID:      51,
+			Priority:  90,
+			Interval:  time.Second,
 			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.200")},
 		}},
-		Listened: 2 * time.Second, Late: 1500 * time.Millisecond, Clock: &facts.Clock{},
+		Listened: 2 * time.Second,
+		Late:     1500 * time.Millisecond,
+		Clock:    &facts.Clock{},
 	}
 	return in
 }
@@ -154,8 +177,10 @@ func sickRealServer(t *testing.T) doctor.Input {
 		Routes:  []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Replies: map[netip.Addr][]netif.Route{netip.MustParseAddr("2001:db8::100"): {{}}},
 		Sysctls: map[string]string{
-			"net/ipv4/conf/all/arp_ignore": "0", "net/ipv4/conf/eth0/arp_ignore": "0",
-			"net/ipv4/conf/all/arp_announce": "0", "net/ipv4/conf/eth0/arp_announce": "1",
+			"net/ipv4/conf/all/arp_ignore":    "0",
+			"net/ipv4/conf/eth0/arp_ignore":   "0",
+			"net/ipv4/conf/all/arp_announce":  "0",
+			"net/ipv4/conf/eth0/arp_announce": "1",
 		},
 		Listeners: []facts.Listener{{Protocol: "tcp", At: netip.MustParseAddrPort("192.0.2.11:80")}},
 		Unknown:   []facts.Unknown{{What: "the firewall", Reason: "operation not permitted"}},
@@ -211,7 +236,8 @@ func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
 	}}}
 	want := "daemon   Not served: connections do not complete.\nnext     run haldir doctor on real server 192.0.2.12\n" +
 		"no faults on this host, but the daemon reports 1 problem\n"
-	if d := doctor.DaemonOf(s); !d.Outage || Doctor(Examination{Daemon: d}, false) != want {
+	d := doctor.DaemonOf(s)
+	if !d.Outage || Doctor(Examination{Daemon: d}, false) != want {
 		t.Errorf("%+v:\n%s", d, Doctor(Examination{Daemon: d}, false))
 	}
 }

@@ -10,14 +10,15 @@ import (
 
 func TestDescribeDrain(t *testing.T) {
 	d := api.Override{What: "drain", Until: time.Date(2030, 1, 2, 12, 2, 10, 0, time.UTC)}
-	for want, test := range map[string]struct {
+	tests := map[string]struct {
 		server api.Server
 		most   uint32
 	}{
 		"draining web 192.0.2.11 [                    ] 8 active, 0 inactive, 2m10s left": {realServer(8, d), 8},
 		"draining web 192.0.2.11 [===============     ] 2 active, 0 inactive, 2m10s left": {realServer(2, d), 8},
 		"draining web 192.0.2.11 [====================] 0 active, 0 inactive, 2m10s left": {realServer(0, d), 0},
-	} {
+	}
+	for want, test := range tests {
 		if got := DrainProgress(test.server, d, test.most); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
@@ -36,7 +37,12 @@ func TestOrderNamesOtherDirectors(t *testing.T) {
 // realServer returns a server in the kernel of the master.
 func realServer(active uint32, list ...api.Override) api.Server {
 	return api.Server{
-		Service: "web", Real: "192.0.2.11", Overrides: list, Master: true, Loaded: 1, Active: active,
-		At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
+		Service:   "web",
+		Real:      "192.0.2.11",
+		Overrides: list,
+		Master:    true,
+		Loaded:    1,
+		Active:    active,
+		At:        time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
 	}
 }

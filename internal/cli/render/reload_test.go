@@ -11,11 +11,15 @@ import (
 func TestReloadOfThePairIsDescribed(t *testing.T) {
 	change := api.ReloadResult{Changes: []string{"a weight"}}
 	until := time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)
-	result := api.ReloadResult{Applied: true, Until: &until, Nodes: []api.NodeReload{
-		{Node: "lvs2", ReloadResult: change},
-		{Node: "lvs1"},
-		{Node: "lvs3", Later: "it is silent"},
-	}}
+	result := api.ReloadResult{
+		Applied: true,
+		Until:   &until,
+		Nodes: []api.NodeReload{
+			{Node: "lvs2", ReloadResult: change},
+			{Node: "lvs1"},
+			{Node: "lvs3", Later: "it is silent"},
+		},
+	}
 	const want = `on lvs2:
 a weight
 on lvs1:
@@ -32,19 +36,23 @@ will be undone at 03:04:05 unless you run haldir confirm
 func TestRollbackNamesTheNodes(t *testing.T) {
 	const later = "lvs2 rolls back when its time to confirm is over, if haldir still runs there. A start applies its files, so check those first\n"
 	here := []string{"a weight"}
-	for want, result := range map[string]api.ReloadResult{
+	tests := map[string]api.ReloadResult{
 		"a weight\nrolled back only on this node\n": {Changes: here},
 		"a weight\nrolled back on this node; also on lvs2\n": {
-			Changes: here, Others: []api.Partnership{{Node: "lvs2"}},
+			Changes: here,
+			Others:  []api.Partnership{{Node: "lvs2"}},
 		},
 		"a weight\nrolled back on this node; lvs2 was not reached: EOF\n" + later: {
-			Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: "EOF"}},
+			Changes: here,
+			Others:  []api.Partnership{{Node: "lvs2", Problem: "EOF"}},
 		},
 		"a weight\nrolled back on this node; lvs2 was not asked: it is silent\n": {
-			Changes: here, Others: []api.Partnership{{Node: "lvs2", Problem: api.PartnerSilent}},
+			Changes: here,
+			Others:  []api.Partnership{{Node: "lvs2", Problem: api.PartnerSilent}},
 		},
 		"nothing to undo on this node; rolled back on lvs2\n": {Others: []api.Partnership{{Node: "lvs2"}}},
-	} {
+	}
+	for want, result := range tests {
 		if got := Reload(api.ReconfigureRequest{Previous: true}, result); got != want {
 			t.Errorf("%+v: %q, want %q", result, got, want)
 		}

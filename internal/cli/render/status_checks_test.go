@@ -13,26 +13,49 @@ func TestRenderChecks(t *testing.T) {
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	recent := api.Of(740 * time.Millisecond)
 	share := 50
-	report := api.ChecksReport{At: now, Unknown: "the checker does not answer", Checks: []api.CheckReport{{
-		CheckStatus: api.CheckStatus{
-			Target: "http 192.0.2.11:80", Health: "down", Stale: true, Since: ago(time.Minute), Checked: &recent,
-			Reason: "unexpected status", Detail: "status 503", Duration: api.Of(1234 * time.Microsecond),
-			Rising: 1, Falling: 2, Flapping: 8, Share: &share,
-		},
-		Services: []string{"web", "shop"},
-		History: []api.CheckRecord{
-			{
-				First: ago(time.Hour), Last: ago(time.Minute), Count: 1800,
-				Outcome: "passed", Health: "up", Reason: "answered as expected",
-				Longest: api.Of(20 * time.Millisecond),
+	report := api.ChecksReport{
+		At:      now,
+		Unknown: "the checker does not answer",
+		Checks: []api.CheckReport{{
+			CheckStatus: api.CheckStatus{
+				Target:   "http 192.0.2.11:80",
+				Health:   "down",
+				Stale:    true,
+				Since:    ago(time.Minute),
+				Checked:  &recent,
+				Reason:   "unexpected status",
+				Detail:   "status 503",
+				Duration: api.Of(1234 * time.Microsecond),
+				Rising:   1,
+				Falling:  2,
+				Flapping: 8,
+				Share:    &share,
 			},
-			{
-				First: ago(time.Second), Last: ago(time.Second), Count: 1,
-				Outcome: "failed", Health: "down", Reason: "script failed", Detail: "exit status 3", Output: "a\nb",
-				Longest: api.Of(time.Second),
+			Services: []string{"web", "shop"},
+			History: []api.CheckRecord{
+				{
+					First:   ago(time.Hour),
+					Last:    ago(time.Minute),
+					Count:   1800,
+					Outcome: "passed",
+					Health:  "up",
+					Reason:  "answered as expected",
+					Longest: api.Of(20 * time.Millisecond),
+				},
+				{
+					First:   ago(time.Second),
+					Last:    ago(time.Second),
+					Count:   1,
+					Outcome: "failed",
+					Health:  "down",
+					Reason:  "script failed",
+					Detail:  "exit status 3",
+					Output:  "a\nb",
+					Longest: api.Of(time.Second),
+				},
 			},
-		},
-	}}}
+		}},
+	}
 	want := `http 192.0.2.11:80 down for 1m  used by web, shop
   checked 740ms ago in 1.23ms: unexpected status, status 503
   stale: not confirmed by a recent check
@@ -49,7 +72,8 @@ unknown history: the checker does not answer
 	if got := Checks(report, Paint(false)); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
-	if got := Checks(report, Paint(true)); !strings.Contains(got, "\x1b[31;1mdown\x1b[0m") {
+	got := Checks(report, Paint(true))
+	if !strings.Contains(got, "\x1b[31;1mdown\x1b[0m") {
 		t.Errorf("down is not red:\n%q", got)
 	}
 }

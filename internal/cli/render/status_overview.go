@@ -67,7 +67,8 @@ func nodeTable(s api.Status, showNames bool, p Paint) string {
 			e.rows = append(e.rows, row)
 			appearance = fmt.Sprint(appearance, row[:ageColumn], row[ageColumn+1:])
 		}
-		if first := byAppearance[appearance]; first != nil && len(s.Routers) > maxListed {
+		first := byAppearance[appearance]
+		if first != nil && len(s.Routers) > maxListed {
 			first.duplicates++
 			for i, row := range first.rows {
 				if row[ageColumn] != e.rows[i][ageColumn] {

@@ -16,10 +16,14 @@ import (
 func wellPair(servers int) api.Status {
 	hours := api.Of(3 * time.Hour)
 	s := api.Status{
-		Node: "lvs1", Release: "1.2.3", At: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
-		Pair: api.PairStatus{State: "ok", Served: true, Lines: []string{"OK: lvs1 serves, lvs2 can take over."}},
+		Node:    "lvs1",
+		Release: "1.2.3",
+		At:      time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
+		Pair:    api.PairStatus{State: "ok", Served: true, Lines: []string{"OK: lvs1 serves, lvs2 can take over."}},
 		Routers: []api.RouterStatus{{
-			Name: "edge", State: "master", Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}},
+			Name:      "edge",
+			State:     "master",
+			Addresses: []api.AddressStatus{{Address: "192.0.2.100/24"}},
 			Nodes: []api.NodeRole{
 				{Node: "lvs1", State: "master", Priority: 150, For: hours},
 				{Node: "lvs2", State: "backup", Priority: 100, For: hours},
@@ -27,8 +31,13 @@ func wellPair(servers int) api.Status {
 		}},
 		Directors: []api.DirectorStatus{{Node: "lvs2", Release: "1.2.3", SameConfig: true, Age: 1200}},
 		Services: []api.ServiceStatus{{
-			Name: "web", Router: "edge", Listen: "192.0.2.100:80", Protocol: "tcp",
-			Forward: "dr", Scheduler: "wlc", Loaded: new(true),
+			Name:      "web",
+			Router:    "edge",
+			Listen:    "192.0.2.100:80",
+			Protocol:  "tcp",
+			Forward:   "dr",
+			Scheduler: "wlc",
+			Loaded:    new(true),
 		}},
 	}
 	for i := range servers {
@@ -48,7 +57,7 @@ func TestOverviewLayouts(t *testing.T) {
 		r.Weight = nil
 		r.Active = 0
 	}
-	for name, change := range map[string]func(*api.Status){
+	tests := map[string]func(*api.Status){
 		"well": func(s *api.Status) {
 			s.Pair.Evidence = "Evidence: a client of web at 192.0.2.100:80 got an answer 2s ago."
 		},
@@ -76,7 +85,8 @@ func TestOverviewLayouts(t *testing.T) {
 		},
 		"takeover": func(s *api.Status) {
 			s.Pair = api.PairStatus{
-				State: "not redundant", Served: true,
+				State:  "not redundant",
+				Served: true,
 				Lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
 				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls",
 			}
@@ -125,11 +135,16 @@ func TestOverviewLayouts(t *testing.T) {
 			r.Nodes[0].HindranceKind = "not-leader"
 			r.Nodes[1].State = "master"
 			r.Trackers = []api.TrackerStatus{{
-				Name: "http 127.0.0.1:8008/primary", State: "down", Reason: "wrong status",
-				Leader: true, Follows: true, Since: s.At.Add(-time.Hour),
+				Name:    "http 127.0.0.1:8008/primary",
+				State:   "down",
+				Reason:  "wrong status",
+				Leader:  true,
+				Follows: true,
+				Since:   s.At.Add(-time.Hour),
 			}}
 		},
-	} {
+	}
+	for name, change := range tests {
 		s := wellPair(2)
 		change(&s)
 		got := Fit(Overview(s, false), 80)

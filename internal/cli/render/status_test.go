@@ -17,10 +17,11 @@ import (
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestRenderStatus(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		show func(api.Status, Paint) string
 		p    Paint
-	}{"plain": {Status, false}, "coloured": {Status, true}, "overview": {Overview, false}} {
+	}{"plain": {Status, false}, "coloured": {Status, true}, "overview": {Overview, false}}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			got := test.show(apitest.FullStatus(), test.p)
 			file := filepath.Join("testdata", "status-"+name+".txt")
@@ -47,11 +48,12 @@ func TestOverviewShowsThePairKey(t *testing.T) {
 		{Node: "lvs4", Sharing: &api.Partnership{Node: "lvs4", Problem: api.PartnerSilent}},
 	}}
 	got := Overview(s, false)
-	for _, want := range []string{
+	wanted := []string{
 		"lvs2 was heard 0s ago: different configuration, pair key in use.\n",
 		", pair key not in use.\n",
 		"lvs4 was heard 0s ago: different configuration.\n",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nwant %q in it", got, want)
 		}
@@ -73,13 +75,24 @@ func TestColoursAddNothingButColour(t *testing.T) {
 }
 
 func TestShort(t *testing.T) {
-	for in, want := range map[time.Duration]string{
-		-time.Second: "0s", 0: "0s", 1900 * time.Microsecond: "1ms", 999 * time.Millisecond: "999ms",
-		12345 * time.Millisecond: "12.3s", 59*time.Second + 990*time.Millisecond: "59.9s",
-		time.Minute: "1m", 10 * time.Minute: "10m",
-		90*time.Minute + 400*time.Millisecond: "1h30m", 20 * time.Hour: "20h", 70*time.Minute + time.Second: "1h10m1s",
-		24 * time.Hour: "1d0h", 25 * time.Hour: "1d1h", 48*time.Hour - time.Minute: "1d23h", 1000 * time.Hour: "41d16h",
-	} {
+	tests := map[time.Duration]string{
+		-time.Second:                          "0s",
+		0:                                     "0s",
+		1900 * time.Microsecond:               "1ms",
+		999 * time.Millisecond:                "999ms",
+		12345 * time.Millisecond:              "12.3s",
+		59*time.Second + 990*time.Millisecond: "59.9s",
+		time.Minute:                           "1m",
+		10 * time.Minute:                      "10m",
+		90*time.Minute + 400*time.Millisecond: "1h30m",
+		20 * time.Hour:                        "20h",
+		70*time.Minute + time.Second:          "1h10m1s",
+		24 * time.Hour:                        "1d0h",
+		25 * time.Hour:                        "1d1h",
+		48*time.Hour - time.Minute:            "1d23h",
+		1000 * time.Hour:                      "41d16h",
+	}
+	for in, want := range tests {
 		if got := phrase.Duration(in, phrase.TwoUnits); got != want {
 			t.Errorf("short(%v) = %s, want %s", in, got, want)
 		}
@@ -102,7 +115,10 @@ func TestRedrawFitsTheTerminal(t *testing.T) {
 func TestRenderSync(t *testing.T) {
 	yes, no := true, false
 	s := api.SyncStatus{
-		Interface: "eth1", ID: 51, Sends: &yes, Listens: &no,
+		Interface:   "eth1",
+		ID:          51,
+		Sends:       &yes,
+		Listens:     &no,
 		Connections: &api.SyncConnections{Own: 14, Learned: 2},
 	}
 	s.Backlog = &api.SyncBacklog{Unread: 120, Lost: 7}
@@ -123,7 +139,8 @@ func TestRenderSync(t *testing.T) {
 		t.Errorf("with word from the other: %q, want %q", got, want)
 	}
 	s.Backlog = nil
-	if got := render(); !strings.Contains(got, "unknown how many messages are waiting") {
+	got := render()
+	if !strings.Contains(got, "unknown how many messages are waiting") {
 		t.Errorf("without the sockets: %q, want that it is unknown what waits", got)
 	}
 }
@@ -132,7 +149,8 @@ func TestStatusReportsNewlyInstalledVersion(t *testing.T) {
 	if got := Outdated("1.0", "1.0"); got != "" {
 		t.Errorf("hint for the same version: %q, want none", got)
 	}
-	if got := Outdated("0.9", "1.0"); !strings.Contains(got, "1.0") || !strings.Contains(got, "haldir upgrade") {
+	got := Outdated("0.9", "1.0")
+	if !strings.Contains(got, "1.0") || !strings.Contains(got, "haldir upgrade") {
 		t.Errorf("hint for a different version: %q, want the installed version and the command", got)
 	}
 }
@@ -141,7 +159,9 @@ func TestOverviewDoesNotContradictItself(t *testing.T) {
 	s := api.Status{Pair: api.PairStatus{State: "ok", Lines: []string{"OK: lvs1 serves, lvs2 can take over."}}}
 	s.Routers = []api.RouterStatus{{Name: "edge", State: "master"}}
 	s.Services = []api.ServiceStatus{{
-		Name: "web", Router: "edge", Leaving: make([]api.LeavingStatus, 1),
+		Name:    "web",
+		Router:  "edge",
+		Leaving: make([]api.LeavingStatus, 1),
 		Real: []api.RealStatus{
 			{Health: "up"},
 			{Health: "down"},

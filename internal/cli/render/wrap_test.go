@@ -19,7 +19,7 @@ an unfinished (remedy: stays where it is
 }
 
 func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
-	for _, command := range []string{
+	commands := []string{
 		"haldir check --director",
 		"haldir maintenance on --reason 'a new disk, and more' lvs2",
 		"sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.eth0.arp_ignore=1",
@@ -28,7 +28,8 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 		"nft insert rule inet filter input meta l4proto 112 accept; nft insert rule inet filter input udp dport 9513 accept",
 		"echo 'options ip_vs conn_tab_bits=20' > /etc/modprobe.d/ip_vs.conf",
 		"ip address del 192.0.2.100/24 dev eth0",
-	} {
+	}
+	for _, command := range commands {
 		line := "haldir is running, but something is wrong. Remedy: if that is the cause, run " + command +
 			", and look at the status again"
 		for width := 20; width < 140; width++ {

@@ -12,7 +12,7 @@ func globals(lines string) string { return "global_defs {\n" + lines + "\n}\n" }
 
 // keepalived 2.2.7 has shown what it ignores in each of these files.
 func TestStrictModeIgnoresSettings(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name, global, own, key string
 		kept                   bool
 	}{
@@ -22,7 +22,8 @@ func TestStrictModeIgnoresSettings(t *testing.T) {
 		{"a password after strict_mode off", "vrrp_strict", password + "strict_mode off", "authentication", true},
 		{"a delay", "vrrp_strict", "preempt_delay 5", "preempt_delay", false},
 		{"nopreempt with state MASTER", "vrrp_strict", "state MASTER\npriority 150\nnopreempt", "preempt", true},
-	} {
+	}
+	for _, test := range tests {
 		text, _ := imported(t, globals(test.global)+instanceWith("1", test.own), nil)
 		if kept := strings.Contains(text, "\n"+test.key+" = "); kept != test.kept {
 			t.Errorf("%s: the result has %s: %t, want %t", test.name, test.key, kept, test.kept)
@@ -55,7 +56,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		service = "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n}\n}\n"
 		mail    = "smtp_server 192.0.2.25"
 	)
-	for _, test := range []struct{ name, a, b, want string }{
+	tests := []struct{ name, a, b, want string }{
 		{"no addresses", empty, empty, "a:1: V: has no virtual_ipaddress, so this pair cannot switch node by node"},
 		{"the owner", with("priority 255"), with(""), "a:7: priority 255: is too high for the switch"},
 		{"priority 250", with(""), with("priority 250"), "b:7: priority 250: is too high"},
@@ -77,7 +78,8 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		{"alerts", globals(mail) + with("smtp_alert"), with(""), "a:2: smtp_server: haldir sends no mail"},
 		{"the default alerts of real servers", globals(mail) + with("") + service, with(""), "haldir sends no mail"},
 		{"no alerts of real servers", globals(mail+"\nsmtp_alert_checker off") + with("") + service, with(""), ""},
-	} {
+	}
+	for _, test := range tests {
 		got := toDo(t, test.a, test.b)
 		if !strings.Contains(got, test.want) || (test.want == "" && got != "") {
 			t.Errorf("%s: want %q, got\n%s", test.name, test.want, got)
@@ -108,7 +110,8 @@ func TestProgramsOfGroupsAndServicesStayOnTheirNode(t *testing.T) {
 		return &fstest.MapFile{Data: []byte(text)}
 	}
 	files := fstest.MapFS{
-		"a": file("", ""), "c": file("", ""),
+		"a": file("", ""),
+		"c": file("", ""),
 		"b": file("notify_master /bin/promote\ntrack_script {\nask\n}", "quorum_down /bin/page"),
 	}
 	result, err := Import(files, []Source{{Node: "a", Path: "/a"}, {Node: "b", Path: "/b"}, {Node: "c", Path: "/c"}})
@@ -116,7 +119,8 @@ func TestProgramsOfGroupsAndServicesStayOnTheirNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, program := range []string{"/bin/promote", "/bin/ask", "/bin/page"} {
-		if want := "in b|b.*) exec " + program + ` \"$@\";; esac`; strings.Count(result.Text, want) != 1 {
+		want := "in b|b.*) exec " + program + ` \"$@\";; esac`
+		if strings.Count(result.Text, want) != 1 {
 			t.Errorf("%s does not run only on b:\n%s", program, result.Text)
 		}
 	}

@@ -224,7 +224,8 @@ func (t *translator) httpCheck(c, u, host *statement, b *block) {
 	}
 	if r := u.get("regex"); r != nil {
 		pattern := t.regexpFlags(u.get("regex_options")) + r.arg(0)
-		if _, err := regexp.Compile(pattern); err != nil || u.get("regex_no_match") != nil {
+		_, err := regexp.Compile(pattern)
+		if err != nil || u.get("regex_no_match") != nil {
 			t.notes.todo(r.Place, r.name, noRegexp)
 		} else {
 			expect = append(expect, "body_regexp = "+quote(pattern))
@@ -290,7 +291,8 @@ func (t *translator) misc(c *statement, b *block) bool {
 		return false
 	}
 	user := t.user(c.get("user"), 0)
-	if words = t.runnable(line, words, user); words == nil {
+	words = t.runnable(line, words, user)
+	if words == nil {
 		return false
 	}
 	b.text(line.Place, "type", "exec")

@@ -43,12 +43,13 @@ virtual_server 192.0.2.1 25 {
 	}
 }
 `, nil)
-	for _, want := range []string{
+	wanted := []string{
 		`expect = { body_regexp = "(?is)welcome" }` + "\n" +
 			`every = "60s"` + "\n" + `every_doubt = "3s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
 		`helo = "check"` + "\nport = 26\n",
 		`helo = "check"` + "\n" + `address = "192.0.2.12"` + "\n",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
@@ -85,14 +86,15 @@ func TestRoutes(t *testing.T) {
 
 // TestPorts verifies that haldir checks the same port as keepalived.
 func TestPorts(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		method, real, connect string
 		port                  bool
 	}{
 		{"DR", "8080", "", true}, {"NAT", "8080", "", false},
 		{"DR", "80", "80", false}, {"DR", "8080", "8080", true}, {"DR", "80", "8080", true},
 		{"NAT", "8080", "8080", false}, {"NAT", "8080", "80", true}, {"NAT", "0", "80", false},
-	} {
+	}
+	for _, test := range tests {
 		connect := ""
 		if test.connect != "" {
 			connect = "connect_port " + test.connect
@@ -167,10 +169,11 @@ func TestTimesOfZero(t *testing.T) {
 	}
 }
 `, nil)
-	for _, want := range []string{
+	wanted := []string{
 		`track = [{ script = ["/bin/ask"], every = "1s"`,
 		`every = "7s"` + "\n" + `every_doubt = "7s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}
@@ -193,11 +196,12 @@ virtual_server group G {
 	}
 }
 `, nil)
-	for _, want := range []string{
+	wanted := []string{
 		`peers = ["192.0.2.11", "192.0.2.12"]`,
 		`listen = ["192.0.2.64-192.0.2.67:80"]`,
 		`address = "192.0.2.21"`,
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(text, "\n"+want+"\n") {
 			t.Errorf("no %s in\n%s", want, text)
 		}
@@ -226,43 +230,104 @@ func TestTranslations(t *testing.T) {
 	service := func(listen, more string) string {
 		return "virtual_server " + listen + " {\nprotocol TCP\nlvs_method DR\n" + more + "real_server 192.0.2.11 0 {\n}\n}\n"
 	}
-	for _, test := range []struct{ name, text, want, says string }{
-		{"auth_hmac", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"),
-			"hmac = \"receive\"", "keepalived.conf:2: auth_hmac: write its keys to /etc/haldir/pair.key"},
-		{"auth_hmac that signs nothing", inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"),
-			"", "keepalived.conf:5: mode receive-only: haldir drops adverts with a wrong signature only with"},
-		{"auth_hmac that accepts unsigned adverts",
-			inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"),
-			"hmac = \"permissive\"",
-			"keepalived.conf:5: mode permissive: haldir drops adverts with a wrong signature only with"},
-		{"auth_hmac without a key", inside("auth_hmac {\nkey 1 file:/x\n}"), "", "keepalived.conf:2: auth_hmac: left out"},
-		{"auth_hmac with an unknown key", inside("auth_hmac {\nkey 1 file:/x\nactive_key 2\n}"),
-			"", "keepalived.conf:2: auth_hmac: left out"},
-		{"auth_hmac and a password",
-			inside("version 2\nauthentication {\nauth_type PASS\nauth_pass x\n}\nauth_hmac {\nkey 1 file:/x\nactive_key 1\n}"),
-			"version = 2\nhmac = \"enforce\"", "write its keys"},
-		{"auth_hmac in strict mode", inside("strict_mode on\nauth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"),
-			"hmac = \"enforce\"", ""},
-		{"v3_checksum_as_v2", inside("version 3\nv3_checksum_as_v2"), "checksum = \"rfc9568\"", ""},
-		{"AH", inside("authentication {\nauth_type AH\nauth_pass x\n}"),
-			"version = 2\npriority", "keepalived.conf:3: AH: haldir does not understand it"},
-		{"weight in a sync group", ask + instance + group + weighted + "}\n",
-			"members = [\"VI_1\", \"VI_2\"]\ntrack = [{ script = [\"/bin/ask\"], every = \"1s\", fall = 1, rise = 1, user = \"root\", weight = -20 }]", ""},
-		{"weight in a member", ask + inside(weighted) + group + "}\n",
-			"addresses = [\"192.0.2.1/24\"]\n\n", "keepalived.conf:6: ask weight -20: keepalived ignores this tracker"},
-		{"weight in a member, as in keepalived 1", ask + inside(weighted) + group + "global_tracking\n}\n",
-			"weight = -20", ""},
-		{"quorum_max", "vrrp_track_process ask {\nprocess rogue\nquorum_max 0\n}\n" + inside("track_process {\nask\n}"),
-			"[\"/bin/sh\", \"-c\", \"n=$(pgrep -cx rogue); [ $n -ge 0 ] && [ $n -le 0 ]\"]", ""},
-		{"track_file with weight 0", "track_file ask {\nfile /run/down\nweight 0\n}\n" + inside("track_file {\nask\n}"),
-			`["/bin/sh", "-c", "! grep -qs '[1-9]' \"$0\"", "/run/down"]`, ""},
-		{"track_file with a weight", "track_file ask {\nfile /run/down\nweight 2\n}\n" + inside("track_file {\nask\n}"),
-			`{ file = "/run/down", number = true }`, "keepalived.conf:3: weight 2: haldir adds the number"},
-		{"all ports", instance + service("fwmark 1", "") + service("192.0.2.1 0", ""),
-			"fwmark = 2\nforward = \"dr\"\npersistence = \"6m\"\n", ""},
-		{"no vrrp_instance", service("192.0.2.1 80", ""),
-			"load = \"always\"", "If routes (OSPF, BGP) lead clients to several nodes today"},
-	} {
+	tests := []struct{ name, text, want, says string }{
+		{
+			name: "auth_hmac",
+			text: inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"),
+			want: "hmac = \"receive\"",
+			says: "keepalived.conf:2: auth_hmac: write its keys to /etc/haldir/pair.key",
+		},
+		{
+			name: "auth_hmac that signs nothing",
+			text: inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode receive-only\n}"),
+			want: "",
+			says: "keepalived.conf:5: mode receive-only: haldir drops adverts with a wrong signature only with",
+		},
+		{
+			name: "auth_hmac that accepts unsigned adverts",
+			text: inside("auth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"),
+			want: "hmac = \"permissive\"",
+			says: "keepalived.conf:5: mode permissive: haldir drops adverts with a wrong signature only with",
+		},
+		{
+			name: "auth_hmac without a key",
+			text: inside("auth_hmac {\nkey 1 file:/x\n}"),
+			want: "",
+			says: "keepalived.conf:2: auth_hmac: left out",
+		},
+		{
+			name: "auth_hmac with an unknown key",
+			text: inside("auth_hmac {\nkey 1 file:/x\nactive_key 2\n}"),
+			want: "",
+			says: "keepalived.conf:2: auth_hmac: left out",
+		},
+		{
+			name: "auth_hmac and a password",
+			text: inside("version 2\nauthentication {\nauth_type PASS\nauth_pass x\n}\nauth_hmac {\nkey 1 file:/x\nactive_key 1\n}"),
+			want: "version = 2\nhmac = \"enforce\"",
+			says: "write its keys",
+		},
+		{
+			name: "auth_hmac in strict mode",
+			text: inside("strict_mode on\nauth_hmac {\nkey 1 file:/x\nactive_key 1\nmode permissive\n}"),
+			want: "hmac = \"enforce\"",
+		},
+		{
+			name: "v3_checksum_as_v2",
+			text: inside("version 3\nv3_checksum_as_v2"),
+			want: "checksum = \"rfc9568\"",
+		},
+		{
+			name: "AH",
+			text: inside("authentication {\nauth_type AH\nauth_pass x\n}"),
+			want: "version = 2\npriority",
+			says: "keepalived.conf:3: AH: haldir does not understand it",
+		},
+		{
+			name: "weight in a sync group",
+			text: ask + instance + group + weighted + "}\n",
+			want: "members = [\"VI_1\", \"VI_2\"]\ntrack = [{ script = [\"/bin/ask\"], every = \"1s\", fall = 1, rise = 1, user = \"root\", weight = -20 }]",
+		},
+		{
+			name: "weight in a member",
+			text: ask + inside(weighted) + group + "}\n",
+			want: "addresses = [\"192.0.2.1/24\"]\n\n",
+			says: "keepalived.conf:6: ask weight -20: keepalived ignores this tracker",
+		},
+		{
+			name: "weight in a member, as in keepalived 1",
+			text: ask + inside(weighted) + group + "global_tracking\n}\n",
+			want: "weight = -20",
+		},
+		{
+			name: "quorum_max",
+			text: "vrrp_track_process ask {\nprocess rogue\nquorum_max 0\n}\n" + inside("track_process {\nask\n}"),
+			want: "[\"/bin/sh\", \"-c\", \"n=$(pgrep -cx rogue); [ $n -ge 0 ] && [ $n -le 0 ]\"]",
+		},
+		{
+			name: "track_file with weight 0",
+			text: "track_file ask {\nfile /run/down\nweight 0\n}\n" + inside("track_file {\nask\n}"),
+			want: `["/bin/sh", "-c", "! grep -qs '[1-9]' \"$0\"", "/run/down"]`,
+		},
+		{
+			name: "track_file with a weight",
+			text: "track_file ask {\nfile /run/down\nweight 2\n}\n" + inside("track_file {\nask\n}"),
+			want: `{ file = "/run/down", number = true }`,
+			says: "keepalived.conf:3: weight 2: haldir adds the number",
+		},
+		{
+			name: "all ports",
+			text: instance + service("fwmark 1", "") + service("192.0.2.1 0", ""),
+			want: "fwmark = 2\nforward = \"dr\"\npersistence = \"6m\"\n",
+		},
+		{
+			name: "no vrrp_instance",
+			text: service("192.0.2.1 80", ""),
+			want: "load = \"always\"",
+			says: "If routes (OSPF, BGP) lead clients to several nodes today",
+		},
+	}
+	for _, test := range tests {
 		text, report := imported(t, test.text, nil)
 		if !strings.Contains(text, test.want) || !strings.Contains(report, test.says) {
 			t.Errorf("%s: no %q or %q in\n%s\n%s", test.name, test.want, test.says, text, report)

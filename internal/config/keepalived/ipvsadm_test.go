@@ -26,14 +26,15 @@ bogus
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{
+	wanted := []string{
 		"listen = [\"192.0.2.100:80\"]\nscheduler = \"wlc\"\nforward = \"dr\"\npersistence = \"5m\"\npersistence_mask = \"255.255.255.0\"\n",
 		"address = \"192.0.2.12\"\nweight = 2\nupper = 100\nlower = 50\n",
 		"listen = [\"[2001:db8::1]:53\"]\nprotocol = \"udp\"\nscheduler = \"rr\"\nforward = \"nat\"\none_packet = true\n",
 		"address = \"[2001:db8::11]:5353\"\n",
 		"\n# fwmark = 7\n",
 		"protocol = \"sctp\"\nscheduler = \"mh\"\nforward = \"dr\"\nscheduler_flags = [\"mh-fallback\"]\n",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(result.Text, want) {
 			t.Errorf("no %q in\n%s", want, result.Text)
 		}
@@ -75,10 +76,12 @@ func TestTableWithManyAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := meaning(t, result.Text)
-	if held := len(c.VRRP[0].Addresses) + len(c.VRRP[0].Also); len(c.Services) != 2*many || held != 2*many {
+	held := len(c.VRRP[0].Addresses) + len(c.VRRP[0].Also)
+	if len(c.Services) != 2*many || held != 2*many {
 		t.Errorf("%d services at %d addresses, want %d", len(c.Services), held, 2*many)
 	}
-	if report := reported(result); !strings.Contains(report, "use [[anycast]] instead") {
+	report := reported(result)
+	if !strings.Contains(report, "use [[anycast]] instead") {
 		t.Errorf("the report does not point to anycast:\n%s", report)
 	}
 }

@@ -18,31 +18,78 @@ func signedBy(number, key, more string) string {
 
 func TestImportReportsWhatItCannotKeep(t *testing.T) {
 	const script = "vrrp_script s {\nscript /usr/local/bin/x\nuser nobody adm\n}\n"
-	for _, test := range []struct{ name, text, want, not string }{
-		{"a key for each instance",
-			instanceWith("1", signedBy("1", "secret1", "")) + instanceWith("2", signedBy("1", "secret2", "")),
-			"signs with a different key", "secret"},
-		{"one key", instanceWith("1", signedBy("1", "secret1", "")) + instanceWith("2", signedBy("1", "secret1", "")),
-			"write its keys", "different key"},
-		{"numbers that only grow", instanceWith("1", signedBy("1", "k", "anti_replay monotonic")),
-			"anti_replay monotonic: remove it", "time_window"},
-		{"a long window", instanceWith("1", signedBy("1", "k", "anti_replay time\ntime_window 300")),
-			"time_window 300: remove it", "anti_replay"},
-		{"a key from the environment", instanceWith("1", signedBy("1", "file:${_ENV CREDENTIALS_DIRECTORY}/key", "")),
-			`hmac = "enforce"`, "_ENV"},
-		{"an argument from the environment", instanceWith("1", `notify_master "/usr/local/bin/x ${_ENV SITE}"`),
-			"${_ENV SITE}: keepalived takes this from its environment", `SITE}"`},
-		{"the group of a script", script + instanceWith("1", "track_script {\ns\n}"),
-			"adm: haldir runs a program with the groups of its user", "unknown"},
-		{"the group of a notification", instanceWith("1", "notify_master /usr/local/bin/x nobody adm"),
-			"add nobody to it", "unknown"},
-		{"a MAC address", instanceWith("1", "use_vmac vm0 02:00:00:00:99:01"),
-			"02:00:00:00:99:01: haldir uses the MAC address of the standard", "unknown"},
-		{"a no-break space", instanceWith("1", "priority\u00a0101"), "invisible character U+00A0", "U+00A1"},
-		{"a no-break space in a comment", instanceWith("1", "priority 101 # a\u00a0b"), "101", "invisible"},
-	} {
+	tests := []struct{ name, text, want, not string }{
+		{
+			name: "a key for each instance",
+			text: instanceWith("1", signedBy("1", "secret1", "")) + instanceWith("2", signedBy("1", "secret2", "")),
+			want: "signs with a different key",
+			not:  "secret",
+		},
+		{
+			name: "one key",
+			text: instanceWith("1", signedBy("1", "secret1", "")) + instanceWith("2", signedBy("1", "secret1", "")),
+			want: "write its keys",
+			not:  "different key",
+		},
+		{
+			name: "numbers that only grow",
+			text: instanceWith("1", signedBy("1", "k", "anti_replay monotonic")),
+			want: "anti_replay monotonic: remove it",
+			not:  "time_window",
+		},
+		{
+			name: "a long window",
+			text: instanceWith("1", signedBy("1", "k", "anti_replay time\ntime_window 300")),
+			want: "time_window 300: remove it",
+			not:  "anti_replay",
+		},
+		{
+			name: "a key from the environment",
+			text: instanceWith("1", signedBy("1", "file:${_ENV CREDENTIALS_DIRECTORY}/key", "")),
+			want: `hmac = "enforce"`,
+			not:  "_ENV",
+		},
+		{
+			name: "an argument from the environment",
+			text: instanceWith("1", `notify_master "/usr/local/bin/x ${_ENV SITE}"`),
+			want: "${_ENV SITE}: keepalived takes this from its environment",
+			not:  `SITE}"`,
+		},
+		{
+			name: "the group of a script",
+			text: script + instanceWith("1", "track_script {\ns\n}"),
+			want: "adm: haldir runs a program with the groups of its user",
+			not:  "unknown",
+		},
+		{
+			name: "the group of a notification",
+			text: instanceWith("1", "notify_master /usr/local/bin/x nobody adm"),
+			want: "add nobody to it",
+			not:  "unknown",
+		},
+		{
+			name: "a MAC address",
+			text: instanceWith("1", "use_vmac vm0 02:00:00:00:99:01"),
+			want: "02:00:00:00:99:01: haldir uses the MAC address of the standard",
+			not:  "unknown",
+		},
+		{
+			name: "a no-break space",
+			text: instanceWith("1", "priority\u00a0101"),
+			want: "invisible character U+00A0",
+			not:  "U+00A1",
+		},
+		{
+			name: "a no-break space in a comment",
+			text: instanceWith("1", "priority 101 # a\u00a0b"),
+			want: "101",
+			not:  "invisible",
+		},
+	}
+	for _, test := range tests {
 		text, report := imported(t, test.text, map[string]string{"/usr/local/bin/x": "#!/bin/sh\n"})
-		if all := text + report; !strings.Contains(all, test.want) || strings.Contains(all, test.not) {
+		all := text + report
+		if !strings.Contains(all, test.want) || strings.Contains(all, test.not) {
 			t.Errorf("%s: want %q and no %q in\n%s", test.name, test.want, test.not, all)
 		}
 	}

@@ -55,7 +55,7 @@ vrrp_instance VI_1 {
 
 // A script becomes a tracker of a process only if both always agree.
 func TestScripts(t *testing.T) {
-	for _, test := range []struct{ command, want string }{
+	tests := []struct{ command, want string }{
 		{"killall -0 haproxy", `{ process = "haproxy" }`},
 		{"/usr/bin/killall -0 haproxy", `{ process = "haproxy" }`},
 		{"pidof nginx", `{ process = "nginx" }`},
@@ -70,7 +70,8 @@ func TestScripts(t *testing.T) {
 		{"/bin/sh -c 'killall -0 haproxy'", `{ script = ["/bin/sh", "-c", "killall -0 haproxy"], `},
 		{"</dev/tcp/127.0.0.1/80", `{ script = ["/bin/sh", "-c", "</dev/tcp/127.0.0.1/80"], `},
 		{"/opt/ask.sh", `{ script = ["/opt/ask.sh"], every = "1s", fall = 1, rise = 1, user = "root" }`},
-	} {
+	}
+	for _, test := range tests {
 		scripts := map[string]string{"/opt/ask.sh": "#!/bin/sh\nkillall -0 haproxy\n"}
 		text, report := imported(t, strings.Replace(tracked, "COMMAND", test.command, 1), scripts)
 		if !strings.Contains(text, "track = ["+test.want) {
@@ -95,18 +96,20 @@ func TestPidofOnDebian(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report := reported(result); !strings.Contains(report, "keepalived.conf:2: pidof: always fails in keepalived") {
+	report := reported(result)
+	if !strings.Contains(report, "keepalived.conf:2: pidof: always fails in keepalived") {
 		t.Errorf("the report is\n%s", report)
 	}
 }
 
 func TestScriptsThatKeepalivedIgnores(t *testing.T) {
-	for _, command := range []string{
+	commands := []string{
 		"/opt/missing.sh",
 		"missing",
 		"[[ -f /etc/keepalived/down ]] && exit 1",
 		"/etc/keepalived/keepalived.conf",
-	} {
+	}
+	for _, command := range commands {
 		text, report := imported(t, strings.Replace(tracked, "COMMAND", command, 1), nil)
 		says := "keepalived.conf:2: " + strings.Fields(command)[0] + ": there is no such program"
 		if strings.Contains(text, "track") || !strings.Contains(report, says) {
@@ -119,10 +122,11 @@ func TestScriptsThatKeepalivedIgnores(t *testing.T) {
 func TestScriptsThatStopKeepalived(t *testing.T) {
 	asked := strings.Replace(tracked, "COMMAND\"", "/opt/ask.sh\"\n\tfall 3", 1)
 	weighted := strings.Replace(asked, "\t\task\n", "\t\task weight -20\n", 1)
-	for script, want := range map[string]string{
+	tests := map[string]string{
 		"#!/bin/sh\npidof nginx || killall keepalived\n": "fall = 1, rise = 1, user = \"root\" }]",
 		"#!/bin/sh\n# killall keepalived\npidof nginx\n": "rise = 1, user = \"root\", weight = -20 }]",
-	} {
+	}
+	for script, want := range tests {
 		text, report := imported(t, weighted, map[string]string{"/opt/ask.sh": script})
 		stops := strings.Contains(report, "ask.sh: stops keepalived")
 		if !strings.Contains(text, want) || stops != strings.Contains(want, "fall") {
@@ -133,10 +137,11 @@ func TestScriptsThatStopKeepalived(t *testing.T) {
 
 func TestUserOfScripts(t *testing.T) {
 	asked := strings.Replace(tracked, "COMMAND", "/bin/ask", 1)
-	for users, want := range map[string]string{
+	tests := map[string]string{
 		"root:x:0:0::/:/bin/sh\nkeepalived_script:x:99:99::/:/bin/false\n": "keepalived_script",
 		"root:x:0:0::/:/bin/sh\n": "root",
-	} {
+	}
+	for users, want := range tests {
 		text, _ := imported(t, asked, map[string]string{"/etc/passwd": users})
 		if !strings.Contains(text, `user = "`+want+`"`) {
 			t.Errorf("no user %s in\n%s", want, text)
@@ -167,10 +172,11 @@ func TestRefusedScripts(t *testing.T) {
 func TestHookThatStopsKeepalivedOnlyInACommentIsNotReported(t *testing.T) {
 	text := strings.Replace(tracked, "\ttrack_script {", "\tnotify_fault /opt/fault.sh\n\ttrack_script {", 1)
 	text = strings.Replace(text, "COMMAND", "pidof nginx", 1)
-	for script, want := range map[string]bool{
+	tests := map[string]bool{
 		"#!/bin/sh\nsystemctl stop keepalived\n":   true,
 		"#!/bin/sh\n# systemctl stop keepalived\n": false,
-	} {
+	}
+	for script, want := range tests {
 		_, report := imported(t, text, map[string]string{"/opt/fault.sh": script})
 		if got := strings.Contains(report, "stops keepalived"); got != want {
 			t.Errorf("for the script %q, the report is\n%s", script, report)

@@ -245,7 +245,8 @@ func (r *reader) substitute(text string) string {
 				"_HASH":     "#",
 				"_BANG":     "!",
 			}
-			if value, ok = builtIn[name]; !ok {
+			value, ok = builtIn[name]
+			if !ok {
 				return use
 			}
 		}

@@ -14,7 +14,7 @@ const (
 func TestAnycastMistakeGivesOneMessage(t *testing.T) {
 	addresses := func(list string) string { return strings.Replace(anycastEdge, "'203.0.113.10'", list, 1) }
 	listen := func(more string) string { return strings.Replace(anycastService, ":80'", ":80', "+more, 1) }
-	for _, test := range []struct{ text, want string }{
+	tests := []struct{ text, want string }{
 		{addresses("'203.0.113.10/24'"), "the routers would send the whole network"},
 		{addresses("'fe80::1'"), "link-local"},
 		{addresses("'example.org'"), "not an address"},
@@ -37,7 +37,8 @@ func TestAnycastMistakeGivesOneMessage(t *testing.T) {
 		{anycastService + "load = 'master'", "has no master"},
 		{listen("'203.0.113.11:80'"), "no [[anycast]] or [[vrrp]] block has the address 203.0.113.11"},
 		{minimal + listen("'192.0.2.100:80'"), "a service for each"},
-	} {
+	}
+	for _, test := range tests {
 		_, err := Files(write(t, "haldir.toml", test.text), testHost())
 		if err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("got %v, want only %q for\n%s", err, test.want, test.text)

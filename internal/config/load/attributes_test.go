@@ -8,12 +8,15 @@ import (
 )
 
 func TestOnePacketWithNATIsWarnedOf(t *testing.T) {
-	for keys, warned := range map[string]bool{
+	tests := map[string]bool{
 		`forward = "nat"`: true,
 		`forward = "dr"`:  false,
 		"forward = \"nat\"\npersistence = \"1m\"\npersistence_engine = \"sip\"": false,
-	} {
-		c, err := Texts([]config.Text{{Name: "a.toml", Text: `[[vrrp]]
+	}
+	for keys, warned := range tests {
+		c, err := Texts([]config.Text{{
+			Name: "a.toml",
+			Text: `[[vrrp]]
 name = "edge"
 interface = "eth0"
 router_id = 100
@@ -24,11 +27,13 @@ listen = ["192.0.2.100:53"]
 protocol = "udp"
 one_packet = true
 real = [{ address = "192.0.2.11" }]
-` + keys}}, testHost())
+` + keys,
+		}}, testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := c.Warnings.Error(); strings.Contains(got, "no client gets an answer") != warned {
+		got := c.Warnings.Error()
+		if strings.Contains(got, "no client gets an answer") != warned {
 			t.Errorf("with %s: %s", keys, got)
 		}
 	}

@@ -12,7 +12,7 @@ func TestSeparateElectionInterfaceCausesWarning(t *testing.T) {
 		return "[[vrrp]]\nname = \"edge\"\ninterface = \"eth10\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" + key
 	}
 	const elsewhere, warning = `"192.0.2.100/24 dev eth0"`, "none of the addresses is on this interface"
-	for _, test := range []struct {
+	tests := []struct {
 		name, text string
 		warned     bool
 	}{
@@ -20,12 +20,14 @@ func TestSeparateElectionInterfaceCausesWarning(t *testing.T) {
 		{"a cable", text(elsewhere, "without_carrier = true"), false},
 		{"a switch", text(elsewhere, "without_carrier = false"), false},
 		{"one of them here", text(elsewhere+`, "10.0.0.100/24"`, ""), false},
-	} {
+	}
+	for _, test := range tests {
 		c := load(t, write(t, "carrier.toml", test.text), testHost())
 		if got := strings.Contains(c.Warnings.Error(), warning); got != test.warned {
 			t.Errorf("%s: warned %v, want %v: %v", test.name, got, test.warned, c.Warnings)
 		}
-		if want := strings.Contains(test.text, "= true"); c.Routers()[0].WithoutCarrier != want {
+		want := strings.Contains(test.text, "= true")
+		if c.Routers()[0].WithoutCarrier != want {
 			t.Errorf("%s: WithoutCarrier = %v", test.name, !want)
 		}
 	}
@@ -53,23 +55,26 @@ func TestAddressOnLoopbackCausesWarning(t *testing.T) {
 		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"" + ifname +
 			"\"\nrouter_id = 51\naddresses = [\"192.0.2.100/32\"]\n"
 		c := load(t, write(t, ifname+".toml", text), host)
-		if got := strings.Contains(c.Warnings.Error(), "directors cannot have a virtual address on lo"); got != warned {
+		got := strings.Contains(c.Warnings.Error(), "directors cannot have a virtual address on lo")
+		if got != warned {
 			t.Errorf("%s: warned %v: %v", ifname, got, c.Warnings)
 		}
 	}
 }
 
 func TestNATPairThatCannotNoticeTheLossOfItsInnerNetworkCausesWarning(t *testing.T) {
-	for keys, want := range map[string]bool{
+	tests := map[string]bool{
 		``:                                    true,
 		`track = [{ check = { port = 22 } }]`: true,
 		`track = [{ interface = "eth1" }]`:    false,
 		`also = ["172.31.0.1/24 dev eth1"]`:   false,
-	} {
+	}
+	for keys, want := range tests {
 		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\n" + keys +
 			"\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"nat\"\n[[service.real]]\naddress = \"172.31.0.11\"\n"
 		c := load(t, write(t, "inner.toml", text), testHost())
-		if got := strings.Contains(c.Warnings.Error(), "a master that loses that network stays master"); got != want {
+		got := strings.Contains(c.Warnings.Error(), "a master that loses that network stays master")
+		if got != want {
 			t.Errorf("%s: warned %v, want %v: %v", keys, got, want, c.Warnings)
 		}
 	}

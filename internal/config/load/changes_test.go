@@ -50,52 +50,130 @@ func TestChangesUseTheKeysOfTheFile(t *testing.T) {
 		return c
 	}
 	const edge, web = `virtual router "edge"`, `service "web"`
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		old, next string
 		want      []string
 	}{
-		"nothing": {`name = "edge"`, `name = "edge" # a comment`, nil},
-		"an address": {`["192.0.2.100/24"]`, `["192.0.2.100/24", "192.0.2.101/24"]`,
-			[]string{edge + ": addresses: + 192.0.2.101/24"}},
-		"a priority": {`lvs1 = 150`, `lvs1 = 160`, []string{edge + ": priority of lvs1: 150 -> 160"}},
-		"one priority": {`{ lvs1 = 150, lvs2 = 100 }`, `90`,
-			[]string{edge + ": priority: lvs1 = 150, lvs2 = 100 -> 90"}},
-		"a node": {`, lvs2 = 100`, `, lvs2 = 100, lvs3 = 50`, []string{edge + ": priority of lvs3: none -> 50"}},
-		"a default": {`router_id = 51`, "router_id = 51\npreempt_delay = \"1m\"",
-			[]string{edge + ": preempt_delay: 0s -> 1m"}},
-		"a table": {`[[vrrp.track]]`, "[vrrp.garp]\nburst = 3\n[[vrrp.track]]",
-			[]string{edge + ": garp burst: 5 -> 3"}},
-		"a route": {`dev eth0 table 100`, `dev eth0 table 101`, []string{
-			edge + ": routes: + default via 192.0.2.1 dev eth0 table 101",
-			edge + ": routes: - default via 192.0.2.1 dev eth0 table 100",
-		}},
-		"a tracker": {`file = "/run/ok"`, "file = \"/run/ok\"\nweight = -60",
-			[]string{edge + ": tracker file /run/ok: weight: none -> -60"}},
-		"another tracker": {`/run/ok`, `/run/fine`,
-			[]string{edge + ": tracker file /run/fine added", edge + ": tracker file /run/ok removed"}},
-		"a tracked check": {`/ready/t0ken`, `/ready/t0ken2`,
-			[]string{edge + ": tracker http 127.0.0.1:8080/***: check path: ***, changed"}},
-		"a hook": {`"/bin/page", "t0ken"`, `"/bin/page", "other"`,
-			[]string{edge + ": notify master command: /bin/page ***, changed"}},
-		"a new hook": {`[vrrp.notify]`, "[vrrp.notify]\nfault = [\"/bin/page\", \"t0ken\"]",
-			[]string{edge + ": notify fault command: none -> /bin/page ***"}},
-		"a path of a check": {`path = "/t0ken"`, `path = "/t0ken2"`, []string{web + ": check: path: ***, changed"}},
-		"headers":           {`, headers = { Cookie = "t0ken" }`, ``, []string{web + ": check: headers: *** -> none"}},
-		"no check":          {`check = {`, "#", []string{web + ": check removed"}},
-		"a word":            {`listen =`, "load = \"always\"\nlisten =", []string{web + ": load: master -> always"}},
-		"a weight": {`address = "192.0.2.11"`, "address = \"192.0.2.11\"\nweight = 7",
-			[]string{web + ": real server 192.0.2.11: weight: 1 -> 7"}},
-		"a server": {`"192.0.2.12"`, `"192.0.2.13"`,
-			[]string{web + ": real server 192.0.2.13 added", web + ": real server 192.0.2.12 removed"}},
-		"the API": {"[[vrrp]]", "[api]\nlisten = \"127.0.0.1:9512\"\n[[vrrp]]",
-			[]string{"api: listen: none -> 127.0.0.1:9512"}},
-		"timeouts": {"[[vrrp]]", "[ipvs.timeouts]\ntcp = \"1m\"\n[[vrrp]]",
-			[]string{"ipvs timeouts: tcp: 0s -> 1m"}},
-		"synchronisation": {"[[vrrp]]", "[connection_sync]\ninterface = \"eth1\"\nid = 5\n[[vrrp]]",
-			[]string{"connection_sync added"}},
-		"a password": {`router_id = 51`, "router_id = 51\nversion = 2\nauthentication = \"t0ken\"",
-			[]string{edge + ": version: 3 -> 2", edge + ": authentication: none -> ***"}},
-	} {
+		"nothing": {
+			old:  `name = "edge"`,
+			next: `name = "edge" # a comment`,
+			want: nil,
+		},
+		"an address": {
+			old:  `["192.0.2.100/24"]`,
+			next: `["192.0.2.100/24", "192.0.2.101/24"]`,
+			want: []string{edge + ": addresses: + 192.0.2.101/24"},
+		},
+		"a priority": {
+			old:  `lvs1 = 150`,
+			next: `lvs1 = 160`,
+			want: []string{edge + ": priority of lvs1: 150 -> 160"},
+		},
+		"one priority": {
+			old:  `{ lvs1 = 150, lvs2 = 100 }`,
+			next: `90`,
+			want: []string{edge + ": priority: lvs1 = 150, lvs2 = 100 -> 90"},
+		},
+		"a node": {
+			old:  `, lvs2 = 100`,
+			next: `, lvs2 = 100, lvs3 = 50`,
+			want: []string{edge + ": priority of lvs3: none -> 50"},
+		},
+		"a default": {
+			old:  `router_id = 51`,
+			next: "router_id = 51\npreempt_delay = \"1m\"",
+			want: []string{edge + ": preempt_delay: 0s -> 1m"},
+		},
+		"a table": {
+			old:  `[[vrrp.track]]`,
+			next: "[vrrp.garp]\nburst = 3\n[[vrrp.track]]",
+			want: []string{edge + ": garp burst: 5 -> 3"},
+		},
+		"a route": {
+			old:  `dev eth0 table 100`,
+			next: `dev eth0 table 101`,
+			want: []string{
+				edge + ": routes: + default via 192.0.2.1 dev eth0 table 101",
+				edge + ": routes: - default via 192.0.2.1 dev eth0 table 100",
+			},
+		},
+		"a tracker": {
+			old:  `file = "/run/ok"`,
+			next: "file = \"/run/ok\"\nweight = -60",
+			want: []string{edge + ": tracker file /run/ok: weight: none -> -60"},
+		},
+		"another tracker": {
+			old:  `/run/ok`,
+			next: `/run/fine`,
+			want: []string{edge + ": tracker file /run/fine added", edge + ": tracker file /run/ok removed"},
+		},
+		"a tracked check": {
+			old:  `/ready/t0ken`,
+			next: `/ready/t0ken2`,
+			want: []string{edge + ": tracker http 127.0.0.1:8080/***: check path: ***, changed"},
+		},
+		"a hook": {
+			old:  `"/bin/page", "t0ken"`,
+			next: `"/bin/page", "other"`,
+			want: []string{edge + ": notify master command: /bin/page ***, changed"},
+		},
+		"a new hook": {
+			old:  `[vrrp.notify]`,
+			next: "[vrrp.notify]\nfault = [\"/bin/page\", \"t0ken\"]",
+			want: []string{edge + ": notify fault command: none -> /bin/page ***"},
+		},
+		"a path of a check": {
+			old:  `path = "/t0ken"`,
+			next: `path = "/t0ken2"`,
+			want: []string{web + ": check: path: ***, changed"},
+		},
+		"headers": {
+			old:  `, headers = { Cookie = "t0ken" }`,
+			next: ``,
+			want: []string{web + ": check: headers: *** -> none"},
+		},
+		"no check": {
+			old:  `check = {`,
+			next: "#",
+			want: []string{web + ": check removed"},
+		},
+		"a word": {
+			old:  `listen =`,
+			next: "load = \"always\"\nlisten =",
+			want: []string{web + ": load: master -> always"},
+		},
+		"a weight": {
+			old:  `address = "192.0.2.11"`,
+			next: "address = \"192.0.2.11\"\nweight = 7",
+			want: []string{web + ": real server 192.0.2.11: weight: 1 -> 7"},
+		},
+		"a server": {
+			old:  `"192.0.2.12"`,
+			next: `"192.0.2.13"`,
+			want: []string{web + ": real server 192.0.2.13 added", web + ": real server 192.0.2.12 removed"},
+		},
+		"the API": {
+			old:  "[[vrrp]]",
+			next: "[api]\nlisten = \"127.0.0.1:9512\"\n[[vrrp]]",
+			want: []string{"api: listen: none -> 127.0.0.1:9512"},
+		},
+		"timeouts": {
+			old:  "[[vrrp]]",
+			next: "[ipvs.timeouts]\ntcp = \"1m\"\n[[vrrp]]",
+			want: []string{"ipvs timeouts: tcp: 0s -> 1m"},
+		},
+		"synchronisation": {
+			old:  "[[vrrp]]",
+			next: "[connection_sync]\ninterface = \"eth1\"\nid = 5\n[[vrrp]]",
+			want: []string{"connection_sync added"},
+		},
+		"a password": {
+			old:  `router_id = 51`,
+			next: "router_id = 51\nversion = 2\nauthentication = \"t0ken\"",
+			want: []string{edge + ": version: 3 -> 2", edge + ": authentication: none -> ***"},
+		},
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			got := Changes(load(t, changing), load(t, strings.Replace(changing, c.old, c.next, 1)))
 			if !slices.Equal(got, c.want) {

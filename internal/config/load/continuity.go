@@ -176,7 +176,8 @@ func (l *loader) interfaceOf(f *field[string]) (name, template string) {
 func (l *loader) interfaceByTemplate(f *field[string]) string {
 	name, prob, causedByHost := l.host.singleResult(f.value, l.host.evaluateAll)
 	if prob.message == "" {
-		if prob = checkInterface(name); prob.message != "" {
+		prob = checkInterface(name)
+		if prob.message != "" {
 			prob.message = fmt.Sprintf("the template yields %q: %s", name, prob.message)
 		}
 	}

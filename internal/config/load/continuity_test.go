@@ -24,9 +24,13 @@ real = [{ address = "192.0.2.11" }]
 func TestConnectionSyncValues(t *testing.T) {
 	c := load(t, write(t, "a.toml", continuityDoc+"[connection_sync]\ninterface = \"eth10\"\nid = 7\n"), testHost())
 	want := config.ConnectionSync{
-		Interface: "eth10", ID: 7,
-		Group: netip.MustParseAddr("224.0.0.81"), Port: 8848, TTL: 1,
-		Refresh: 10 * time.Second, Retries: 1,
+		Interface: "eth10",
+		ID:        7,
+		Group:     netip.MustParseAddr("224.0.0.81"),
+		Port:      8848,
+		TTL:       1,
+		Refresh:   10 * time.Second,
+		Retries:   1,
 	}
 	if c.Sync == nil || *c.Sync != want {
 		t.Errorf("connection_sync = %+v, want %+v", c.Sync, want)
@@ -42,9 +46,14 @@ retries = 0
 queue = 2147483647
 `), Options{Node: "rs1", Hostname: testHost().Hostname, Addresses: testHost().Addresses})
 	want = config.ConnectionSync{
-		Interface: c.Sync.Interface, InterfaceTemplate: c.Sync.InterfaceTemplate, ID: 255,
-		Group: netip.MustParseAddr("239.1.1.1"), Port: 1, TTL: 255,
-		Refresh: 10 * time.Minute, Queue: 1<<31 - 1,
+		Interface:         c.Sync.Interface,
+		InterfaceTemplate: c.Sync.InterfaceTemplate,
+		ID:                255,
+		Group:             netip.MustParseAddr("239.1.1.1"),
+		Port:              1,
+		TTL:               255,
+		Refresh:           10 * time.Minute,
+		Queue:             1<<31 - 1,
 	}
 	if *c.Sync != want || c.Sync.InterfaceTemplate == "" {
 		t.Errorf("connection_sync = %+v, want %+v", *c.Sync, want)
@@ -93,10 +102,11 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 	if other := load(t, file, opt); len(other.Warnings) > 0 {
 		t.Errorf("a host that is none: %v", other.Warnings)
 	}
-	for i, want := range []string{
+	wanted := []string{
 		`vrrp "edge" interface = "eth1": this host has no interface "eth1" now: haldir waits for it (legal: lo, eth0, eth10; did you mean "eth0"?)`,
 		`connection_sync.interface = "eth11": this host has no interface "eth11" now: haldir waits for it (legal: lo, eth0, eth10; did you mean "eth10"?)`,
-	} {
+	}
+	for i, want := range wanted {
 		if len(c.Warnings) != 2 || !strings.HasSuffix(c.Warnings[i].Error(), want) {
 			t.Fatalf("warnings\n%v\nwant %s", c.Warnings, want)
 		}
@@ -121,7 +131,7 @@ func TestMissingInterfaceWithoutAlternative(t *testing.T) {
 }
 
 func TestStatelessPicksAScheduler(t *testing.T) {
-	for keys, want := range map[string]string{
+	tests := map[string]string{
 		"stateless = true\n":                        "mh",
 		"stateless = true\nscheduler = \"sh\"\n":    "sh",
 		"stateless = false\nscheduler = \"wrr\"\n":  "wrr",
@@ -130,7 +140,8 @@ func TestStatelessPicksAScheduler(t *testing.T) {
 		"load = \"always\"\nscheduler = \"wlc\"\n":  "wlc",
 		"load = \"master\"\nforward = \"nat\"\n":    "wlc",
 		"persistence = \"1s\"\nload = \"always\"\n": "wlc",
-	} {
+	}
+	for keys, want := range tests {
 		s := load(t, write(t, "a.toml", continuityDoc+keys), testHost()).Services[0]
 		stateless := strings.Contains(keys, "stateless = true")
 		always := strings.Contains(keys, "always")
@@ -143,11 +154,12 @@ func TestStatelessPicksAScheduler(t *testing.T) {
 // A backup cannot use the persistence templates that it receives while it lacks the real servers.
 func TestPersistenceWithSyncCausesWarning(t *testing.T) {
 	const sync = "[connection_sync]\ninterface = \"eth10\"\nid = 7\n"
-	for keys, want := range map[string]int{
+	tests := map[string]int{
 		"persistence = \"5m\"\n":                    1,
 		"persistence = \"5m\"\nload = \"always\"\n": 0,
 		"": 0,
-	} {
+	}
+	for keys, want := range tests {
 		c := load(t, write(t, "a.toml", continuityDoc+keys+sync), testHost())
 		if len(c.Warnings) != want {
 			t.Errorf("%q gives warnings %v, want %d", keys, c.Warnings, want)

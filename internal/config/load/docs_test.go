@@ -115,7 +115,8 @@ func TestComingFromKeepalived(t *testing.T) {
 	if example == nil {
 		t.Fatal("it has no example")
 	}
-	if c := load(t, write(t, "example.toml", example[1]), testHost()); len(c.VRRP) != 1 || len(c.Warnings) != 1 {
+	c := load(t, write(t, "example.toml", example[1]), testHost())
+	if len(c.VRRP) != 1 || len(c.Warnings) != 1 {
 		t.Errorf("%d virtual routers, warnings %q, want one of each: the password's", len(c.VRRP), c.Warnings)
 	}
 	_, table, _ := strings.Cut(testenv.Page(t, "docs/reference/keepalived.md"), "| keepalived | haldir |")

@@ -76,7 +76,8 @@ func parseLabel(value string) (string, problem) {
 }
 
 func parseScope(value string) (string, problem) {
-	if scopes := []string{"global", "site", "link", "host"}; !slices.Contains(scopes, value) {
+	scopes := []string{"global", "site", "link", "host"}
+	if !slices.Contains(scopes, value) {
 		return "", problem{
 			message:    "unknown scope " + value,
 			legal:      commaList(scopes),

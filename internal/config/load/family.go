@@ -73,7 +73,8 @@ func (doc *document) checkFamilies(b *serviceBlock) {
 	}
 	for _, f := range b.listen {
 		otherFamily := func(r config.Real) bool { return r.Address.Is4() != f.at.Addr().Is4() }
-		if mismatched := slicesx.Filter(s.At(f.at).Real, otherFamily); mismatched != nil {
+		mismatched := slicesx.Filter(s.At(f.at).Real, otherFamily)
+		if mismatched != nil {
 			doc.report.add(f.place, problem{
 				message: fmt.Sprintf("an %s listener with %s servers, "+
 					"which the kernel refuses while it synchronises connections",

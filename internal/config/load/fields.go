@@ -206,7 +206,8 @@ var otherUnits = strings.NewReplacer(
 // withUnit appends the first unit that makes number a legal duration. It returns an empty string if no unit does.
 func withUnit(number string, s span) string {
 	for _, unit := range []string{"s", "ms"} {
-		if d, err := time.ParseDuration(number + unit); err == nil && d > 0 && s.contains(d) {
+		d, err := time.ParseDuration(number + unit)
+		if err == nil && d > 0 && s.contains(d) {
 			return strconv.Quote(number + unit)
 		}
 	}

@@ -97,7 +97,8 @@ func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	const unreadable = "gone.toml: cannot read this file: "
-	if _, err := Files(main, testHost()); err == nil || !strings.Contains(err.Error(), unreadable) {
+	_, err := Files(main, testHost())
+	if err == nil || !strings.Contains(err.Error(), unreadable) {
 		t.Errorf("got %v", err)
 	}
 	options := testHost()
@@ -117,14 +118,16 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 		binary.BigEndian.PutUint16(big[2*i:], u)
 	}
 	want := load(t, write(t, mainFile, minimal), testHost()).Digest()
-	for name, text := range map[string]string{
+	tests := map[string]string{
 		"a byte-order mark":   "\ufeff" + minimal,
 		"UTF-16":              string(little),
 		"UTF-16, big-endian":  string(big),
 		"lines of Windows":    strings.ReplaceAll(minimal, "\n", "\r\n"),
 		"lines of an old Mac": strings.ReplaceAll(minimal, "\n", "\r"),
-	} {
-		if c := load(t, write(t, mainFile, text), testHost()); c.Digest() != want || len(c.Warnings) > 0 {
+	}
+	for name, text := range tests {
+		c := load(t, write(t, mainFile, text), testHost())
+		if c.Digest() != want || len(c.Warnings) > 0 {
 			t.Errorf("%s: %+v, %v", name, c.VRRP, c.Warnings)
 		}
 	}
@@ -134,17 +137,19 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 func TestCandidateIsReadInItsPlace(t *testing.T) {
 	main := withDropIn(t, map[string]string{"web.toml": "]"})
 	candidate := write(t, "tmp1234", dropIn)
-	for name, want := range map[string]string{
+	tests := map[string]string{
 		"conf.d/web.toml":   "",
 		"conf.d/other.toml": "web.toml:1",
 		"haldir.toml":       "web.toml:1",
 		"web.toml":          "is not read with",
 		"conf.d/web.conf":   "is not read with",
 		"/etc/web.toml":     "is not read with",
-	} {
+	}
+	for name, want := range tests {
 		options := testHost()
 		var err error
-		if options.As, err = CandidatePath(main, name); err == nil {
+		options.As, err = CandidatePath(main, name)
+		if err == nil {
 			options.Candidate = candidate
 			_, err = Files(main, options)
 		}

@@ -225,11 +225,13 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 
 	header := t.node.Header()
 	tableName := header[strings.LastIndexByte(header, '.')+1:]
-	if keys := checkKeysOfURL(n.Text); keys != "" && n.Kind == syntax.String && tableName == "check" {
+	keys := checkKeysOfURL(n.Text)
+	if keys != "" && n.Kind == syntax.String && tableName == "check" {
 		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
 	}
 	lower := strings.ToLower(n.Key)
-	if word := cmp.Or(foreignByTable[tableName][lower], foreignKeywords[lower]); word != "" {
+	word := cmp.Or(foreignByTable[tableName][lower], foreignKeywords[lower])
+	if word != "" {
 		return t.foreignKey(n, word)
 	}
 
@@ -347,7 +349,8 @@ func (k *key) correct(v value) (meant string, legal bool) {
 	if wanted != syntax.Array || v.node.Kind != syntax.String {
 		return "", false
 	}
-	if _, prob := parseVIP(v.node.Text); k.name == "addresses" && prob.suggestion != "" {
+	_, prob := parseVIP(v.node.Text)
+	if k.name == "addresses" && prob.suggestion != "" {
 		return "[" + prob.suggestion + "]", false // keepalived accepts addresses without a prefix length
 	}
 	return asTOMLList(v.node.Text), false
@@ -356,7 +359,8 @@ func (k *key) correct(v value) (meant string, legal bool) {
 // withPort returns a real server's "address" setting with the port added.
 func (t *table) withPort(port string) string {
 	address := "192.0.2.11"
-	if n := t.child("address"); n != nil && n.Kind == syntax.String && !isTemplate(n.Text) {
+	n := t.child("address")
+	if n != nil && n.Kind == syntax.String && !isTemplate(n.Text) {
 		address = strings.Trim(n.Text, "[]")
 	}
 	return `address = "` + net.JoinHostPort(address, port) + `"`

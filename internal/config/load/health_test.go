@@ -81,7 +81,8 @@ address = "192.0.2.13"
 		t.Errorf("the first is checked at %s, want %s", got, want)
 	}
 	other := s.ChecksOf(s.Real[1])
-	if c := other[0]; c.Type != "tcp" || c.Every != defaultTimes.every || c.Options != "" {
+	c := other[0]
+	if c.Type != "tcp" || c.Every != defaultTimes.every || c.Options != "" {
 		t.Errorf("checks of the second: %v, want a tcp check with defaults", other)
 	}
 	want = netip.MustParseAddrPort("192.0.2.12:80")

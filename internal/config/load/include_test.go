@@ -31,7 +31,9 @@ func TestValuesComeFromFilesAndCredentials(t *testing.T) {
 	load := func(known config.HostValues) (*config.Config, error) {
 		opt := testHost()
 		opt.Known = known
-		return Texts([]config.Text{{Name: "a.toml", Text: strings.ReplaceAll(`[[vrrp]]
+		return Texts([]config.Text{{
+			Name: "a.toml",
+			Text: strings.ReplaceAll(`[[vrrp]]
 name = { file = "DIR/name" }
 interface = "eth0"
 router_id = { file = "DIR/id" }
@@ -39,7 +41,8 @@ priority = { lvs1 = { credential = "priority" }, lvs2 = 100 }
 preempt = { file = "DIR/preempt" }
 addresses = [{ file = "DIR/vip" }]
 track = [{ file = "DIR/tracked" }]
-`, "DIR", dir)}}, opt)
+`, "DIR", dir),
+		}}, opt)
 	}
 	summary := func(c *config.Config, err error) string {
 		if err != nil {
@@ -53,12 +56,13 @@ track = [{ file = "DIR/tracked" }]
 	if got := summary(running, err); got != want {
 		t.Fatalf("got %q, want %q", got, want)
 	}
-	for text, message := range map[string]string{
+	tests := map[string]string{
 		"300":    "out of range",
 		"one":    "expected a whole number, not a string",
 		"1\n2\n": "its file has more than one line",
 		"":       "is empty",
-	} {
+	}
+	for text, message := range tests {
 		write("id", text)
 		got := summary(load(config.HostValues{}))
 		if !strings.HasPrefix(got, "a.toml:4:") || !strings.Contains(got, message) || strings.Contains(got, "\n") {

@@ -18,8 +18,11 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	dir := t.TempDir()
 	real := filepath.Join(dir, "managed.toml")
 	for name, text := range map[string]string{
-		"managed.toml": "old", "conf.d/10-gone.toml": "gone", "conf.d/20-same.toml": "same\r",
-		"managed.toml.new": "draft", "conf.d/30-more.toml.new": "draft",
+		"managed.toml":            "old",
+		"conf.d/10-gone.toml":     "gone",
+		"conf.d/20-same.toml":     "same\r",
+		"managed.toml.new":        "draft",
+		"conf.d/30-more.toml.new": "draft",
 	} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -60,9 +63,14 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 		}
 	}
 	want := map[string]string{
-		"haldir.toml": "new", "managed.toml": "new", "managed.toml.old": "old",
-		"conf.d/10-gone.toml.old": "gone", "conf.d/20-same.toml": "same\r", "conf.d/30-more.toml": "more",
-		"managed.toml.new": "draft", "conf.d/30-more.toml.new": "draft",
+		"haldir.toml":             "new",
+		"managed.toml":            "new",
+		"managed.toml.old":        "old",
+		"conf.d/10-gone.toml.old": "gone",
+		"conf.d/20-same.toml":     "same\r",
+		"conf.d/30-more.toml":     "more",
+		"managed.toml.new":        "draft",
+		"conf.d/30-more.toml.new": "draft",
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the folder has %q, want %q", got, want)
@@ -92,13 +100,14 @@ func TestInstallOverwritesOnlyItsOwnBackups(t *testing.T) {
 	testenv.Must(t, os.WriteFile(path+".old", []byte("by bob"), 0o600))
 	install("4")
 	install("5")
-	for suffix, want := range map[string]string{
+	tests := map[string]string{
 		"":       "5",
 		".old":   "4",
 		".old.1": "by alice",
 		".old.2": "by bob",
 		".old.3": "",
-	} {
+	}
+	for suffix, want := range tests {
 		if got, _ := os.ReadFile(path + suffix); string(got) != want {
 			t.Errorf("%s has %q, want %q", mainFile+suffix, got, want)
 		}

@@ -47,8 +47,16 @@ func (k boolean) read(v value, into any) problem {
 
 // booleans maps the words that other programs use for true and false to their TOML form.
 var booleans = map[string]string{
-	"true": "true", "yes": "true", "on": "true", "enabled": "true", "1": "true",
-	"false": "false", "no": "false", "off": "false", "disabled": "false", "0": "false",
+	"true":     "true",
+	"yes":      "true",
+	"on":       "true",
+	"enabled":  "true",
+	"1":        "true",
+	"false":    "false",
+	"no":       "false",
+	"off":      "false",
+	"disabled": "false",
+	"0":        "false",
 }
 
 // integer is a whole number in a range.
@@ -98,7 +106,8 @@ func (k oneOf) read(v value, into any) problem {
 	}
 
 	suggestion := nearestQuoted(v.string(), k)
-	if known := foreignValues[strings.ToLower(v.string())]; slices.Contains(k, known) {
+	known := foreignValues[strings.ToLower(v.string())]
+	if slices.Contains(k, known) {
 		suggestion = strconv.Quote(known)
 	}
 	noun := cmp.Or(v.node.Key, "flag") // an element of a list has no key

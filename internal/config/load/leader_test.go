@@ -21,7 +21,7 @@ func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 		}
 		return c
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		keys    string
 		preempt bool
 		warning string
@@ -33,7 +33,8 @@ func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 		{tracker + "preempt = true", true, "writes get lost"},
 		{tracker + "priority = { lvs1 = 255, lvs2 = 100 }", false, "255 always preempts"},
 		{tracker + "preempt_delay = '5s'", false, "no effect"},
-	} {
+	}
+	for _, test := range tests {
 		c := read(test.keys)
 		if got := c.Routers()[0].Preempt; got != test.preempt {
 			t.Errorf("%q: preempt is %v", test.keys, got)
@@ -48,7 +49,8 @@ func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 	if unset.Digest() != set.Digest() {
 		t.Error("the digest differs from that of 0.4.0, whose default is preempt = true")
 	}
-	if got := Changes(unset, set); !slices.Equal(got, []string{`virtual router "a": preempt: false -> true`}) {
+	got := Changes(unset, set)
+	if !slices.Equal(got, []string{`virtual router "a": preempt: false -> true`}) {
 		t.Errorf("a reload reports %q", got)
 	}
 }

@@ -16,13 +16,14 @@ addresses = ["192.0.2.100/24"]
 
 func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
 	const linger = "linger = \"10s\"\n"
-	for keys, want := range map[string]string{
+	tests := map[string]string{
 		`linger = "-1s"`:                     "1m",
 		`linger = "61s"`:                     "1m",
 		linger + `units = ["wg.service"]`:    "its units run only on the master",
 		linger + `move.take = ["/bin/true"]`: "a cloud delivers packets",
 		linger + `track = [{ check = { port = 8008 }, leader = true }]`: "no longer the leader",
-	} {
+	}
+	for keys, want := range tests {
 		_, err := Files(write(t, "linger.toml", lingerBlock+keys), testHost())
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want an error with %q", keys, err, want)
@@ -31,10 +32,11 @@ func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
 }
 
 func TestLingerThatMightNotWorkCausesWarning(t *testing.T) {
-	for keys, want := range map[string]string{
+	tests := map[string]string{
 		`peers = ["192.0.2.1", "192.0.2.2"]`:                    "one Ethernet segment",
 		`rules = ["from 192.0.2.100 lookup 100 priority 1000"]`: "leave with the addresses",
-	} {
+	}
+	for keys, want := range tests {
 		c := load(t, write(t, "linger.toml", lingerBlock+"linger = \"10s\"\n"+keys), testHost())
 		if c.VRRP[0].Linger != 10*time.Second || !strings.Contains(c.Warnings.Error(), want) {
 			t.Errorf("%s: linger %v, warnings: %v", keys, c.VRRP[0].Linger, c.Warnings)

@@ -73,43 +73,66 @@ func TestLoadValues(t *testing.T) {
 		Node: "lvs2",
 		VRRP: []config.VRRP{
 			{
-				Name: "edge", Interface: "eth0", InterfaceTemplate: `{{ GetDefaultInterfaces | attr "name" }}`, RouterID: 255,
-				Version: 3, Checksum: "rfc9568",
+				Name:              "edge",
+				Interface:         "eth0",
+				InterfaceTemplate: `{{ GetDefaultInterfaces | attr "name" }}`,
+				RouterID:          255,
+				Version:           3,
+				Checksum:          "rfc9568",
 				Peers: []netip.Addr{
 					netip.MustParseAddr("192.0.2.3"),
 					netip.MustParseAddr("192.0.2.1"),
 					netip.MustParseAddr("192.0.2.2"),
 				},
-				MinTTL:     254,
-				Priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150, "lvs2": 255, "lvs3.example": 1}},
-				Priority:   255,
-				Interval:   40950 * time.Millisecond, Preempt: true, PreemptDelay: time.Hour,
-				Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.101/32"), netip.MustParsePrefix("192.0.2.100/24")},
-				GARP:      config.GARP{Burst: 100, Spacing: 10 * time.Millisecond, Again: 0, Refresh: 24 * time.Hour},
+				MinTTL:       254,
+				Priorities:   config.Priorities{ByNode: map[string]uint8{"lvs1": 150, "lvs2": 255, "lvs3.example": 1}},
+				Priority:     255,
+				Interval:     40950 * time.Millisecond,
+				Preempt:      true,
+				PreemptDelay: time.Hour,
+				Addresses:    []netip.Prefix{netip.MustParsePrefix("192.0.2.101/32"), netip.MustParsePrefix("192.0.2.100/24")},
+				GARP:         config.GARP{Burst: 100, Spacing: 10 * time.Millisecond, Again: 0, Refresh: 24 * time.Hour},
 			},
 			{
-				Name: "inside", Interface: "eth10", RouterID: 255,
-				Version: 3, Checksum: "rfc5798",
-				Priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150, "lvs2": 100}}, Priority: 100,
-				Interval:  10 * time.Millisecond,
-				Addresses: []netip.Prefix{netip.MustParsePrefix("10.1.0.1/16")},
-				GARP:      config.GARP{Burst: 5, Spacing: 300 * time.Millisecond, Again: 5 * time.Second, Refresh: time.Minute},
+				Name:       "inside",
+				Interface:  "eth10",
+				RouterID:   255,
+				Version:    3,
+				Checksum:   "rfc5798",
+				Priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150, "lvs2": 100}},
+				Priority:   100,
+				Interval:   10 * time.Millisecond,
+				Addresses:  []netip.Prefix{netip.MustParsePrefix("10.1.0.1/16")},
+				GARP:       config.GARP{Burst: 5, Spacing: 300 * time.Millisecond, Again: 5 * time.Second, Refresh: time.Minute},
 			},
 		},
 		Services: []config.Service{
 			{
-				Name: "web", VRRP: "edge", Protocol: "tcp", Scheduler: "mh", Forward: "dr", Persistence: 744 * time.Hour,
+				Name:        "web",
+				VRRP:        "edge",
+				Protocol:    "tcp",
+				Scheduler:   "mh",
+				Forward:     "dr",
+				Persistence: 744 * time.Hour,
 				Attributes: config.Attributes{
 					SchedulerFlags:     []string{"mh-fallback", "mh-port"},
 					PersistencePrefix:  24,
 					PersistencePrefix6: 56,
 				},
-				Pool: config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute}, HealthyWhen: "all",
-				Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443"), netip.MustParseAddrPort("192.0.2.100:80")},
+				Pool:        config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute},
+				HealthyWhen: "all",
+				Listen:      []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443"), netip.MustParseAddrPort("192.0.2.100:80")},
 				Checks: []config.Check{{
-					Type: "tcp", Port: 8080,
-					Every: time.Hour, EveryDoubt: time.Hour, EveryDown: time.Hour, EverySteady: time.Hour,
-					Timeout: time.Hour, Rise: 100, Fall: 1, FlapDamping: true,
+					Type:        "tcp",
+					Port:        8080,
+					Every:       time.Hour,
+					EveryDoubt:  time.Hour,
+					EveryDown:   time.Hour,
+					EverySteady: time.Hour,
+					Timeout:     time.Hour,
+					Rise:        100,
+					Fall:        1,
+					FlapDamping: true,
 				}},
 				Real: []config.Real{
 					{Address: netip.MustParseAddr("192.0.2.12"), Port: 0, Weight: 65535, Upper: 100, Lower: 90},
@@ -117,13 +140,20 @@ func TestLoadValues(t *testing.T) {
 				},
 			},
 			{
-				Name: "dns", VRRP: "edge", Protocol: "udp", Scheduler: "wlc", Forward: "tun",
+				Name:        "dns",
+				VRRP:        "edge",
+				Protocol:    "udp",
+				Scheduler:   "wlc",
+				Forward:     "tun",
 				Attributes:  config.Attributes{OnePacket: true, Tunnel: config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"}},
 				HealthyWhen: "all",
 				Pool: config.Pool{
-					Quorum: 2, Hysteresis: 1,
-					Sorry:     &config.Real{Address: netip.MustParseAddr("198.51.100.9"), Weight: 1},
-					OnFailure: "quiesce", SlowStart: 30 * time.Second, Panic: 50,
+					Quorum:     2,
+					Hysteresis: 1,
+					Sorry:      &config.Real{Address: netip.MustParseAddr("198.51.100.9"), Weight: 1},
+					OnFailure:  "quiesce",
+					SlowStart:  30 * time.Second,
+					Panic:      50,
 				},
 				Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.101:53")},
 				Real: []config.Real{
@@ -132,14 +162,24 @@ func TestLoadValues(t *testing.T) {
 				},
 			},
 			{
-				Name: "dns-tcp", VRRP: "edge", Protocol: "tcp", Scheduler: "wlc", Forward: "nat",
-				Pool: config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute}, HealthyWhen: "all",
-				Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.101:53")},
+				Name:        "dns-tcp",
+				VRRP:        "edge",
+				Protocol:    "tcp",
+				Scheduler:   "wlc",
+				Forward:     "nat",
+				Pool:        config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute},
+				HealthyWhen: "all",
+				Listen:      []netip.AddrPort{netip.MustParseAddrPort("192.0.2.101:53")},
 				Checks: []config.Check{{
-					Type:  "tcp",
-					Every: 500 * time.Millisecond, EveryDoubt: 500 * time.Millisecond,
-					EveryDown: time.Second, EverySteady: 500 * time.Millisecond,
-					Timeout: 500 * time.Millisecond, Rise: 2, Fall: 3, FlapDamping: true,
+					Type:        "tcp",
+					Every:       500 * time.Millisecond,
+					EveryDoubt:  500 * time.Millisecond,
+					EveryDown:   time.Second,
+					EverySteady: 500 * time.Millisecond,
+					Timeout:     500 * time.Millisecond,
+					Rise:        2,
+					Fall:        3,
+					FlapDamping: true,
 				}},
 				Real: []config.Real{
 					{Address: netip.MustParseAddr("10.1.0.11"), Port: 5353, Weight: 1},
@@ -148,10 +188,15 @@ func TestLoadValues(t *testing.T) {
 				},
 			},
 			{
-				Name: "sig", VRRP: "inside", Protocol: "sctp", Scheduler: "wlc", Forward: "nat",
-				Pool: config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute}, HealthyWhen: "all",
-				Listen: []netip.AddrPort{netip.MustParseAddrPort("10.1.0.1:2905")},
-				Real:   []config.Real{{Address: netip.MustParseAddr("10.1.0.13"), Port: 0, Weight: 1}},
+				Name:        "sig",
+				VRRP:        "inside",
+				Protocol:    "sctp",
+				Scheduler:   "wlc",
+				Forward:     "nat",
+				Pool:        config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute},
+				HealthyWhen: "all",
+				Listen:      []netip.AddrPort{netip.MustParseAddrPort("10.1.0.1:2905")},
+				Real:        []config.Real{{Address: netip.MustParseAddr("10.1.0.13"), Port: 0, Weight: 1}},
 			},
 		},
 		API:      config.API{Socket: "/run/haldir/other.sock"},
@@ -171,7 +216,8 @@ func TestLoadValues(t *testing.T) {
 	if diff != "" {
 		t.Errorf("configuration differs (-want +got):\n%s", diff)
 	}
-	if names := got.Nodes(); !cmp.Equal(names, []string{"lvs1", "lvs2", "lvs3.example"}) {
+	names := got.Nodes()
+	if !cmp.Equal(names, []string{"lvs1", "lvs2", "lvs3.example"}) {
 		t.Errorf("nodes are %v", names)
 	}
 }
@@ -241,7 +287,8 @@ func TestFolderErrors(t *testing.T) {
 }
 
 func TestUnreadable(t *testing.T) {
-	if _, err := Files(filepath.Join(t.TempDir(), "none.toml"), Options{}); !errors.Is(err, fs.ErrNotExist) {
+	_, err := Files(filepath.Join(t.TempDir(), "none.toml"), Options{})
+	if !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing file gave %v", err)
 	}
 	if _, err := Files(t.TempDir(), Options{}); !errors.Is(err, fs.ErrNotExist) {
@@ -264,11 +311,12 @@ func TestUnreadable(t *testing.T) {
 
 func TestNodeName(t *testing.T) {
 	named := minimal + "[node]\nname = \"from-file\"\n"
-	for _, test := range []struct{ node, text, want string }{
+	tests := []struct{ node, text, want string }{
 		{"from-option", named, "from-option"},
 		{"", named, "from-file"},
 		{"", minimal, "lvs1"},
-	} {
+	}
+	for _, test := range tests {
 		opt := testHost()
 		opt.Node = test.node
 		if got := load(t, write(t, "a.toml", test.text), opt).Node; got != test.want {
@@ -341,13 +389,14 @@ func TestDigest(t *testing.T) {
 		return load(t, write(t, "a.toml", text), opt).Digest()
 	}
 	base := digest(minimal, testHost())
-	for name, text := range map[string]string{
+	tests := map[string]string{
 		"comment":        minimal + "# nothing\n",
 		"node name":      minimal + "[node]\nname = \"lvs2\"\n",
 		"socket":         minimal + "[api]\nsocket = \"/tmp/s\"\n",
 		"listen":         minimal + "[api]\nlisten = \"127.0.0.1:9512\"\n",
 		"default stated": minimal + "interval = \"1s\"\nversion = 3\nchecksum = \"rfc5798\"\n",
-	} {
+	}
+	for name, text := range tests {
 		if digest(text, testHost()) != base {
 			t.Errorf("%s changes the digest", name)
 		}
@@ -452,7 +501,8 @@ func TestSecretIsNotPrinted(t *testing.T) {
 		t.Fatalf("authentication is %q", string(c.VRRP[0].Authentication))
 	}
 	for _, format := range []string{"%v", "%+v", "%#v", "%s"} {
-		if text := fmt.Sprintf(format, c.VRRP); strings.Contains(text, password) || !strings.Contains(text, secret.Mask) {
+		text := fmt.Sprintf(format, c.VRRP)
+		if strings.Contains(text, password) || !strings.Contains(text, secret.Mask) {
 			t.Errorf("%s prints %s", format, text)
 		}
 	}

@@ -36,7 +36,8 @@ func TestListenersOfFirewallMarkService(t *testing.T) {
 			t.Errorf("%s has the listeners %v, want one without a port", s.Name, s.Listen)
 		}
 	}
-	if got := expanded.Endpoints(); expanded.FWMark != 0 || len(got) != 4 || !slices.Equal(got, expanded.Listen) {
+	got := expanded.Endpoints()
+	if expanded.FWMark != 0 || len(got) != 4 || !slices.Equal(got, expanded.Listen) {
 		t.Errorf("without a mark the endpoints are %v, want four listeners", got)
 	}
 }

@@ -51,7 +51,7 @@ func TestNetworksAreCompared(t *testing.T) {
 	checked := func(port, more string) string {
 		return pairWith(usualAddress, `listen = ["192.0.2.100:`+port+`"]`+"\n"+more, "192.0.2.11")
 	}
-	for name, c := range map[string]struct{ text, want string }{
+	tests := map[string]struct{ text, want string }{
 		"prefix too wide": {dr(`addresses = ["192.0.2.100/16"]`), `did you mean "192.0.2.100/24"?`},
 		"prefix too narrow": {dr(`addresses = ["192.0.2.100/25"]`),
 			`would use the virtual address to connect to 192.0.2.0/25`},
@@ -130,7 +130,8 @@ func TestNetworksAreCompared(t *testing.T) {
 			dr(usualAddress + "\ntrack = [{ gateway = \"192.0.2.254\", by = \"arp\", interface = \"eth7\" }]"),
 			`the tracker is down`,
 		},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			said := complaints(Files(write(t, "a.toml", c.text), twoNetworks()))
 			unexpected := c.want == "" && len(said) > 0

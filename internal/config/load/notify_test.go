@@ -30,12 +30,24 @@ GROUP
 
 // All hooks are checked, with their arguments and their user.
 func TestHookProgramsAreChecked(t *testing.T) {
-	for _, test := range []struct{ name, router, group, want string }{
-		{"router", `notify = { any = ["/bin/bash", "/home/ops/x.sh"], user = "root" }`, "",
-			"[/bin/bash /home/ops/x.sh] as root"},
-		{"router with a URL", `notify = { master = { command = ["/x"], url = "http://host" } }`, "", "[/x] as nobody"},
-		{"group", "", `notify = { stop = ["/x", "y"] }`, "[/x y] as nobody"},
-	} {
+	tests := []struct{ name, router, group, want string }{
+		{
+			name:   "router",
+			router: `notify = { any = ["/bin/bash", "/home/ops/x.sh"], user = "root" }`,
+			want:   "[/bin/bash /home/ops/x.sh] as root",
+		},
+		{
+			name:   "router with a URL",
+			router: `notify = { master = { command = ["/x"], url = "http://host" } }`,
+			want:   "[/x] as nobody",
+		},
+		{
+			name:  "group",
+			group: `notify = { stop = ["/x", "y"] }`,
+			want:  "[/x y] as nobody",
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			var asked []string
 			opt := testHost()

@@ -8,18 +8,47 @@ import (
 
 // The test host has 192.0.2.1 and 2001:db8::1 on eth0, and 10.1.0.2 on eth10.
 func TestPeersWithoutThisNodeAreAFault(t *testing.T) {
-	for _, test := range []struct{ name, priority, peers, want string }{
-		{"the same list everywhere", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.2", "192.0.2.1"`, ""},
-		{"the other alone", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.2"`, ""},
-		{"nobody knows how many there are", "100", `"192.0.2.2", "192.0.2.3"`, ""},
-		{"another node's affair", "{ lvs3 = 150, lvs2 = 100 }", `"192.0.2.2", "192.0.2.3"`, ""},
-		{"one for each node", "{ lvs1 = 150, lvs2 = 100 }", `"192.0.2.3", "192.0.2.2"`,
-			`:6:10: vrrp "edge" peers[0] = "192.0.2.3": there is a peer for each node, but none of them is this node: ` +
-				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
-		{"on another interface", "100", `"10.1.0.1", "10.1.0.2"`,
-			`:6:22: vrrp "edge" peers[1] = "10.1.0.2": this node has this address on eth10, but sends adverts on eth0: ` +
-				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`},
-	} {
+	tests := []struct{ name, priority, peers, want string }{
+		{
+			name:     "the same list everywhere",
+			priority: "{ lvs1 = 150, lvs2 = 100 }",
+			peers:    `"192.0.2.2", "192.0.2.1"`,
+			want:     "",
+		},
+		{
+			name:     "the other alone",
+			priority: "{ lvs1 = 150, lvs2 = 100 }",
+			peers:    `"192.0.2.2"`,
+			want:     "",
+		},
+		{
+			name:     "nobody knows how many there are",
+			priority: "100",
+			peers:    `"192.0.2.2", "192.0.2.3"`,
+			want:     "",
+		},
+		{
+			name:     "another node's affair",
+			priority: "{ lvs3 = 150, lvs2 = 100 }",
+			peers:    `"192.0.2.2", "192.0.2.3"`,
+			want:     "",
+		},
+		{
+			name:     "one for each node",
+			priority: "{ lvs1 = 150, lvs2 = 100 }",
+			peers:    `"192.0.2.3", "192.0.2.2"`,
+			want: `:6:10: vrrp "edge" peers[0] = "192.0.2.3": there is a peer for each node, but none of them is this node: ` +
+				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`,
+		},
+		{
+			name:     "on another interface",
+			priority: "100",
+			peers:    `"10.1.0.1", "10.1.0.2"`,
+			want: `:6:22: vrrp "edge" peers[1] = "10.1.0.2": this node has this address on eth10, but sends adverts on eth0: ` +
+				`the other nodes drop its adverts, so there are several masters (legal: this node's address on eth0: 192.0.2.1)`,
+		},
+	}
+	for _, test := range tests {
 		opt := testHost()
 		opt.RequireDirector = false
 		const block = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = %s\npeers = [%s]\naddresses = [\"192.0.2.100/24\"]\n"
@@ -41,21 +70,35 @@ func TestPriorityInOneBlockIsEnough(t *testing.T) {
 	const block = "[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n"
 	text := fmt.Sprintf(block, "a", 100, 100) + "priority = { lvs2 = 150, lvs3 = 100 }\n" +
 		fmt.Sprintf(block, "b", 101, 101)
-	if warnings := load(t, write(t, "a.toml", text), opt).Warnings; len(warnings) > 0 {
+	warnings := load(t, write(t, "a.toml", text), opt).Warnings
+	if len(warnings) > 0 {
 		t.Error(warnings)
 	}
 }
 
 // These files work on the nodes that they name, so haldir check accepts them, also on a third host of the network.
 func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
-	for _, test := range []struct{ name, node, priority, want string }{
-		{"a third host", "build", "{ lvs1 = 150, lvs2 = 100 }",
-			"this host is build, which has no priority, so it takes no part"},
-		{"hosts that are named like roles", "build", "{ primary = 150, standby = 100 }",
-			"expected the name of a node, not its role"},
-		{"nodes that are named by addresses", "192.0.2.1", `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`,
-			"expected the name of a node, not an address"},
-	} {
+	tests := []struct{ name, node, priority, want string }{
+		{
+			name:     "a third host",
+			node:     "build",
+			priority: "{ lvs1 = 150, lvs2 = 100 }",
+			want:     "this host is build, which has no priority, so it takes no part",
+		},
+		{
+			name:     "hosts that are named like roles",
+			node:     "build",
+			priority: "{ primary = 150, standby = 100 }",
+			want:     "expected the name of a node, not its role",
+		},
+		{
+			name:     "nodes that are named by addresses",
+			node:     "192.0.2.1",
+			priority: `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`,
+			want:     "expected the name of a node, not an address",
+		},
+	}
+	for _, test := range tests {
 		opt := testHost()
 		opt.RequireDirector = false
 		opt.Node = test.node

@@ -30,7 +30,10 @@ func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
 	}
 	c := read(`"192.0.2.100/24", ` + four + ", " + six)
 	edge := config.ExtraAddress{
-		Prefix: netip.MustParsePrefix("10.1.0.100/16"), Interface: "eth10", Label: "eth10:0", Scope: "link",
+		Prefix:    netip.MustParsePrefix("10.1.0.100/16"),
+		Interface: "eth10",
+		Label:     "eth10:0",
+		Scope:     "link",
 		Broadcast: netip.MustParseAddr("10.1.0.255"),
 	}
 	routers := c.Routers()

@@ -92,7 +92,8 @@ func (doc *document) warnLowPriorities(b *vrrpBlock) {
 		}
 	}
 	// With a shared table, all nodes know that the 1 was configured.
-	if named := b.Priorities.Nodes(); len(named) < 2 && b.Priorities.Lowest() == track.LastResort {
+	named := b.Priorities.Nodes()
+	if len(named) < 2 && b.Priorities.Lowest() == track.LastResort {
 		node := ""
 		if len(named) == 1 {
 			node = named[0]

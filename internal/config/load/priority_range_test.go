@@ -20,31 +20,88 @@ func preferred(weight int) config.Tracker {
 }
 
 func TestPriorityRange(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		base     uint8
 		trackers []config.Tracker
 		want     config.PriorityRange
 	}{
-		{150, nil, config.PriorityRange{Low: 150, High: 150, Healthy: 150}},
-		{150, []config.Tracker{required}, config.PriorityRange{Low: 150, High: 150, Healthy: 150, Out: true,
-			Worst: []config.TrackerEffect{{Tracker: "interface eth1", Effect: "out"}}}},
-		{150, []config.Tracker{preferred(-60)}, config.PriorityRange{Low: 90, High: 150, Healthy: 150,
-			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "-60"}}}},
-		{150, []config.Tracker{preferred(20)}, config.PriorityRange{Low: 150, High: 170, Healthy: 170,
-			Worst: []config.TrackerEffect{{Tracker: "process named", Effect: "+20 while up"}}}},
-		{150, []config.Tracker{preferred(-200), required}, config.PriorityRange{Low: 2, High: 150, Healthy: 150, Out: true,
-			Worst: []config.TrackerEffect{
-				{Tracker: "process named", Effect: "-200"},
-				{Tracker: "interface eth1", Effect: "out"},
-			}}},
-		{150, []config.Tracker{number}, config.PriorityRange{Low: 2, High: 254, Healthy: 150, Out: true,
-			Worst: []config.TrackerEffect{{Tracker: "number in /shift", Effect: "-253..+254, or out"}}}},
-		{255, []config.Tracker{preferred(-60), required}, config.PriorityRange{Low: 255, High: 255, Healthy: 255, Out: true,
-			Worst: []config.TrackerEffect{
-				{Tracker: "process named", Effect: "nothing"},
-				{Tracker: "interface eth1", Effect: "out"},
-			}}},
-	} {
+		{
+			base:     150,
+			trackers: nil,
+			want:     config.PriorityRange{Low: 150, High: 150, Healthy: 150},
+		},
+		{
+			base:     150,
+			trackers: []config.Tracker{required},
+			want: config.PriorityRange{
+				Low:     150,
+				High:    150,
+				Healthy: 150,
+				Out:     true,
+				Worst:   []config.TrackerEffect{{Tracker: "interface eth1", Effect: "out"}},
+			},
+		},
+		{
+			base:     150,
+			trackers: []config.Tracker{preferred(-60)},
+			want: config.PriorityRange{
+				Low:     90,
+				High:    150,
+				Healthy: 150,
+				Worst:   []config.TrackerEffect{{Tracker: "process named", Effect: "-60"}},
+			},
+		},
+		{
+			base:     150,
+			trackers: []config.Tracker{preferred(20)},
+			want: config.PriorityRange{
+				Low:     150,
+				High:    170,
+				Healthy: 170,
+				Worst:   []config.TrackerEffect{{Tracker: "process named", Effect: "+20 while up"}},
+			},
+		},
+		{
+			base:     150,
+			trackers: []config.Tracker{preferred(-200), required},
+			want: config.PriorityRange{
+				Low:     2,
+				High:    150,
+				Healthy: 150,
+				Out:     true,
+				Worst: []config.TrackerEffect{
+					{Tracker: "process named", Effect: "-200"},
+					{Tracker: "interface eth1", Effect: "out"},
+				},
+			},
+		},
+		{
+			base:     150,
+			trackers: []config.Tracker{number},
+			want: config.PriorityRange{
+				Low:     2,
+				High:    254,
+				Healthy: 150,
+				Out:     true,
+				Worst:   []config.TrackerEffect{{Tracker: "number in /shift", Effect: "-253..+254, or out"}},
+			},
+		},
+		{
+			base:     255,
+			trackers: []config.Tracker{preferred(-60), required},
+			want: config.PriorityRange{
+				Low:     255,
+				High:    255,
+				Healthy: 255,
+				Out:     true,
+				Worst: []config.TrackerEffect{
+					{Tracker: "process named", Effect: "nothing"},
+					{Tracker: "interface eth1", Effect: "out"},
+				},
+			},
+		},
+	}
+	for _, test := range tests {
 		got := new(config.Config).PriorityRange(config.VRRP{Track: test.trackers}, test.base)
 		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("base %d, %v (-want +got):\n%s", test.base, test.trackers, diff)
@@ -57,32 +114,105 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 	table := func(a, b uint8) config.Priorities {
 		return config.Priorities{ByNode: map[string]uint8{"lvs1": a, "lvs2": b}}
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		name       string
 		priorities config.Priorities
 		preempt    bool
 		trackers   []config.Tracker
 		want       string // a part of the only warning; "" if there must be none
 	}{
-		{"no trackers", table(150, 100), true, nil, ""},
-		{"large enough", table(150, 100), true, []config.Tracker{preferred(-60)}, ""},
-		{"too small", table(150, 100), true, []config.Tracker{preferred(-20)},
-			"no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100"},
-		{"to a tie", table(150, 100), true, []config.Tracker{preferred(-50)}, "priority is at least 100, while lvs2 has 100"},
-		{"two are enough together", table(150, 100), true,
-			[]config.Tracker{preferred(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}}, ""},
-		{"a bonus that both have", table(150, 100), true, []config.Tracker{preferred(60)}, ""},
-		{"a bonus too small", table(150, 100), true, []config.Tracker{preferred(40)},
-			"priority is at least 150, while lvs2 has 140"},
-		{"too small besides one that disables", table(150, 100), true, []config.Tracker{preferred(-20), required}, ""},
-		{"no preemption", table(150, 100), false, []config.Tracker{preferred(-60)},
-			"with preempt = false the weights of trackers have no effect"},
-		{"no preemption and no weight", table(150, 100), false, []config.Tracker{required}, ""},
-		{"owner", table(255, 100), true, []config.Tracker{preferred(-200)},
-			"weights have no effect on the priority 255 of lvs1"},
-		{"equal", config.Priorities{All: 100}, true, []config.Tracker{preferred(-1)}, ""},
-		{"alone", config.Priorities{ByNode: map[string]uint8{"lvs1": 150}}, true, []config.Tracker{preferred(-1)}, ""},
-	} {
+		{
+			name:       "no trackers",
+			priorities: table(150, 100),
+			preempt:    true,
+			want:       "",
+		},
+		{
+			name:       "large enough",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-60)},
+			want:       "",
+		},
+		{
+			name:       "too small",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-20)},
+			want:       "no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100",
+		},
+		{
+			name:       "to a tie",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-50)},
+			want:       "priority is at least 100, while lvs2 has 100",
+		},
+		{
+			name:       "two are enough together",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-30), {Kind: config.TrackScript, Subject: "/x", Weight: -30}},
+			want:       "",
+		},
+		{
+			name:       "a bonus that both have",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(60)},
+			want:       "",
+		},
+		{
+			name:       "a bonus too small",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(40)},
+			want:       "priority is at least 150, while lvs2 has 140",
+		},
+		{
+			name:       "too small besides one that disables",
+			priorities: table(150, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-20), required},
+			want:       "",
+		},
+		{
+			name:       "no preemption",
+			priorities: table(150, 100),
+			preempt:    false,
+			trackers:   []config.Tracker{preferred(-60)},
+			want:       "with preempt = false the weights of trackers have no effect",
+		},
+		{
+			name:       "no preemption and no weight",
+			priorities: table(150, 100),
+			preempt:    false,
+			trackers:   []config.Tracker{required},
+			want:       "",
+		},
+		{
+			name:       "owner",
+			priorities: table(255, 100),
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-200)},
+			want:       "weights have no effect on the priority 255 of lvs1",
+		},
+		{
+			name:       "equal",
+			priorities: config.Priorities{All: 100},
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-1)},
+			want:       "",
+		},
+		{
+			name:       "alone",
+			priorities: config.Priorities{ByNode: map[string]uint8{"lvs1": 150}},
+			preempt:    true,
+			trackers:   []config.Tracker{preferred(-1)},
+			want:       "",
+		},
+	}
+	for _, test := range tests {
 		edge := config.VRRP{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}
 		c := &config.Config{VRRP: []config.VRRP{edge}}
 		got := ineffectiveWeights(c, c.VRRP[0])
@@ -117,7 +247,7 @@ func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
 		lastResort = "1 marks a last resort"
 	)
 	weight := func(n int) string { return fmt.Sprintf("track = [{ process = \"named\", weight = %d }]\n", n) }
-	for _, test := range []struct{ name, priority, more, want string }{
+	tests := []struct{ name, priority, more, want string }{
 		{"weights end at the priority of the backup", "{ lvs1 = 150, lvs2 = 2 }", weight(-200), floor},
 		{"they would just pass it", "{ lvs1 = 150, lvs2 = 2 }", weight(-149), floor},
 		{"the backup is below their end", "{ lvs1 = 150, lvs2 = 1 }", weight(-200), floor},
@@ -130,7 +260,8 @@ func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
 		{"1 in a file for each node", "1", "preempt = false\n", lastResort},
 		{"1 in a table for each node", "{ lvs1 = 1 }", "preempt = false\n", lastResort},
 		{"1 in a shared table", "{ lvs1 = 150, lvs2 = 1 }", "preempt = false\n", ""},
-	} {
+	}
+	for _, test := range tests {
 		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"+test.more), testHost())
 		for _, warning := range []string{floor, lastResort} {
 			if strings.Contains(c.Warnings.Error(), warning) != (warning == test.want) {

@@ -11,11 +11,13 @@ func TestReceiveValues(t *testing.T) {
 			t.Errorf("%s: Redirect = %v, want %v", s.Name, s.Redirect, want)
 		}
 	}
-	for i, want := range []struct {
+	wanted := []struct {
 		port      uint16
 		redirects bool
-	}{{8080, true}, {0, false}, {0, false}} {
-		if r := c.Services[0].Real[i]; r.Port != want.port || r.Redirects != want.redirects {
+	}{{8080, true}, {0, false}, {0, false}}
+	for i, want := range wanted {
+		r := c.Services[0].Real[i]
+		if r.Port != want.port || r.Redirects != want.redirects {
 			t.Errorf("real server %s: Port = %d, Redirects = %v, want %+v", r.Address, r.Port, r.Redirects, want)
 		}
 	}

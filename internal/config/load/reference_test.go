@@ -90,7 +90,8 @@ func sameKeys(t *testing.T, of string, described, decoded []string) {
 func TestDecoderKnowsTheKeysOfTheSchema(t *testing.T) {
 	for _, s := range sections() {
 		doc := s.header + "\n" + unknownKey
-		if parent, _, ok := strings.Cut(strings.Trim(s.header, "[]"), "."); ok && parent != "ipvs" {
+		parent, _, ok := strings.Cut(strings.Trim(s.header, "[]"), ".")
+		if ok && parent != "ipvs" {
 			doc = "[[" + parent + "]]\n" + doc
 		}
 		sameKeys(t, s.header, s.names, legalKeys(t, doc))
@@ -228,7 +229,8 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		first := "lvs1"
-		if named := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text)); named != nil {
+		named := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))
+		if named != nil {
 			first = named[1]
 		}
 		c := load(t, file, Options{Node: first})

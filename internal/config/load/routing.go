@@ -124,7 +124,8 @@ func completeRoute(r *config.Route, destination string) problem {
 		r.Destination = netip.PrefixFrom(addr, 0)
 	} else {
 		into := optionInto("destination", &r.Destination, parseNetwork)
-		if prob := readOptions([]string{"destination", destination}, routeLegal, into); prob.message != "" {
+		prob := readOptions([]string{"destination", destination}, routeLegal, into)
+		if prob.message != "" {
 			return prob
 		}
 	}
@@ -212,7 +213,8 @@ func parseInterfaceName(value string) (string, problem) {
 
 func numberParser(low, high int) func(string) (int, problem) {
 	return func(value string) (int, problem) {
-		if n, err := strconv.Atoi(value); err == nil && low <= n && n <= high {
+		n, err := strconv.Atoi(value)
+		if err == nil && low <= n && n <= high {
 			return n, problem{}
 		}
 		return 0, problem{message: fmt.Sprintf("not a number from %d to %d", low, high)}

@@ -29,7 +29,8 @@ var schedulerFlagsKey = key{
 func (b *serviceBlock) schedulerFlags() []string {
 	refuseTwice := refuseDuplicates[string]("this flag is already in the list", "each flag once")
 	refuse := func(f listed[string], before []listed[string]) problem {
-		if scheduler, _, _ := strings.Cut(f.parsed, "-"); b.valid("scheduler") && scheduler != b.Scheduler {
+		scheduler, _, _ := strings.Cut(f.parsed, "-")
+		if b.valid("scheduler") && scheduler != b.Scheduler {
 			return problem{
 				message: fmt.Sprintf("scheduler %s does not have this flag", b.Scheduler),
 				legal:   "only with scheduler = " + strconv.Quote(scheduler),

@@ -60,7 +60,8 @@ func warnWorldReadable(sources []*source) (warnings config.Diagnostics) {
 	for _, src := range sources {
 		if src.mode.Perm()&othersRead != 0 && src.hasCredential() {
 			warnings = append(warnings, config.Diagnostic{
-				File: src.name, Rank: src.rank,
+				File: src.name,
+				Rank: src.rank,
 				Message: fmt.Sprintf("all users of this host can read the password or token in this file: "+
 					"its mode is %04o",
 					src.mode.Perm()),

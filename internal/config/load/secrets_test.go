@@ -79,7 +79,7 @@ func TestNoMessageHasASecret(t *testing.T) {
 func TestExposedSecretCausesWarning(t *testing.T) {
 	const warning = "all users of this host can read"
 	secretive := minimal + "notify = { any = { url = \"https://hooks.example/x\" } }\n"
-	for _, c := range []struct {
+	tests := []struct {
 		text   string
 		mode   os.FileMode
 		warned bool
@@ -88,7 +88,8 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 		{secretive, 0o640, false},
 		{minimal, 0o644, false},
 		{minimal + "# authentication = \"x\"\n", 0o644, false},
-	} {
+	}
+	for _, c := range tests {
 		path := write(t, "a.toml", c.text)
 		if err := os.Chmod(path, c.mode); err != nil {
 			t.Fatal(err)
@@ -97,7 +98,8 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Count(fmt.Sprint(loaded.Warnings), warning); got != map[bool]int{true: 1}[c.warned] {
+		got := strings.Count(fmt.Sprint(loaded.Warnings), warning)
+		if got != map[bool]int{true: 1}[c.warned] {
 			t.Errorf("mode %04o: %d warnings in %v, want one: %v", c.mode, got, loaded.Warnings, c.warned)
 		}
 	}
@@ -219,12 +221,13 @@ real = [{ address = "192.0.2.11" }]
 }
 
 func TestWrongReferencesToSecrets(t *testing.T) {
-	for value, want := range map[string]string{
+	tests := map[string]string{
 		`{ file = "password" }`:          "not the absolute path of a file",
 		`{ credential = "../password" }`: "the name of a credential",
 		`{ path = "/etc/password" }`:     "names no file with a secret",
 		`{}`:                             "names no file with a secret",
-	} {
+	}
+	for value, want := range tests {
 		text := minimal + "version = 2\nauthentication = " + value + "\n"
 		_, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -232,7 +235,8 @@ func TestWrongReferencesToSecrets(t *testing.T) {
 		}
 	}
 	fromFile := strings.Replace(minimal, `"eth0"`, `{ file = "/etc/hostname" }`, 1)
-	if _, err := Texts([]config.Text{{Name: "a.toml", Text: fromFile}}, testHost()); err == nil {
+	_, err := Texts([]config.Text{{Name: "a.toml", Text: fromFile}}, testHost())
+	if err == nil {
 		t.Error("a file can have the name of an interface")
 	}
 }

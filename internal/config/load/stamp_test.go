@@ -25,7 +25,7 @@ func TestTheStampFollowsTheFiles(t *testing.T) {
 	}
 	early := time.Unix(1000, 0)
 	seen := map[string]string{}
-	for _, step := range []struct {
+	steps := []struct {
 		name string
 		do   func()
 	}{
@@ -33,7 +33,8 @@ func TestTheStampFollowsTheFiles(t *testing.T) {
 		{"written in the same size", func() { write(main, "b", early.Add(time.Nanosecond)) }},
 		{"longer, of the same time", func() { write(main, "bb", early.Add(time.Nanosecond)) }},
 		{"a file added", func() { write(drop, "", early) }},
-	} {
+	}
+	for _, step := range steps {
 		step.do()
 		stamp, err := Stamp(dir)
 		if err != nil {

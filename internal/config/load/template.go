@@ -203,7 +203,8 @@ func resolve[T any](l *loader, f field[string], parse func(string) (T, problem))
 	}
 	text, prob, _ := l.host.singleResult(f.value, l.host.preferIPv4)
 	if prob.message == "" {
-		if parsed, prob = parse(text); prob.message != "" {
+		parsed, prob = parse(text)
+		if prob.message != "" {
 			prob = problem{message: fmt.Sprintf("the template yields %q: %s", text, prob.message), legal: prob.legal}
 		}
 	}

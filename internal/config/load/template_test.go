@@ -11,7 +11,7 @@ import (
 
 // TestTemplate evaluates templates on testHost, where 192.0.2.100 is a virtual address.
 func TestTemplate(t *testing.T) {
-	for _, test := range []struct{ template, want string }{
+	tests := []struct{ template, want string }{
 		{`{{ GetDefaultInterfaces | attr "name" }}`, "eth0"},
 		{`{{ GetAllInterfaces | include "name" "^eth10$" | attr "address" }}`, "10.1.0.2"},
 		{`{{ . | include "network" "10.0.0.0/8" | attr "name" }}`, "eth10"},
@@ -37,7 +37,8 @@ func TestTemplate(t *testing.T) {
 		{`{{ attr "name" 1 }}`, `attr "name" expects addresses, got int`},
 		{`{{ GetAllInterfaces | sort "+name,-default" }}`, `the key "default" is not available`},
 		{`{{ index (GetAllInterfaces) 99 }}`, "index out of range: 99"},
-	} {
+	}
+	for _, test := range tests {
 		h := newHost(testHost())
 		h.vips[netip.MustParseAddr("192.0.2.100")] = true
 		got, what, _ := h.singleResult(test.template, h.preferIPv4)

@@ -20,29 +20,57 @@ func TestTrackValues(t *testing.T) {
 	got := load(t, "testdata/good/track.toml", testHost())
 	check := func(kind string, every, timeout time.Duration, rise, fall int, options string) *config.Check {
 		return &config.Check{
-			Type:  kind,
-			Every: every, Timeout: timeout, Rise: rise, Fall: fall,
+			Type:    kind,
+			Every:   every,
+			Timeout: timeout,
+			Rise:    rise,
+			Fall:    fall,
 			Options: healthcheck.Options(options),
 		}
 	}
 	want := []config.Tracker{
 		{Kind: "interface", Subject: "eth10", Weight: -60, DownDelay: 500 * time.Millisecond, UpDelay: 2 * time.Second},
-		{Kind: "script", Subject: "/usr/lib/haldir/uplink ***",
+		{
+			Kind:    "script",
+			Subject: "/usr/lib/haldir/uplink ***",
 			Check: check("exec", 5*time.Second, 3*time.Second, 3, 2,
-				`{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`)},
-		{Kind: "file", Subject: "/run/haldir/serve",
-			Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/serve","up_when":"present"}`)},
-		{Kind: "file", Subject: "/etc/haldir/drain", Weight: -254,
-			Check: check("file", time.Second, time.Second, 1, 1, `{"path":"/etc/haldir/drain","up_when":"absent"}`)},
-		{Kind: "number", Subject: "/run/haldir/shift",
-			Check: check("number", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/shift"}`)},
-		{Kind: "process", Subject: "named -u bind",
+				`{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`),
+		},
+		{
+			Kind:    "file",
+			Subject: "/run/haldir/serve",
+			Check:   check("file", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/serve","up_when":"present"}`),
+		},
+		{
+			Kind:    "file",
+			Subject: "/etc/haldir/drain",
+			Weight:  -254,
+			Check:   check("file", time.Second, time.Second, 1, 1, `{"path":"/etc/haldir/drain","up_when":"absent"}`),
+		},
+		{
+			Kind:    "number",
+			Subject: "/run/haldir/shift",
+			Check:   check("number", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/shift"}`),
+		},
+		{
+			Kind:    "process",
+			Subject: "named -u bind",
 			Check: check("process", 200*time.Millisecond, 200*time.Millisecond, 1, 1,
-				`{"name":"named","arguments":"-u bind","at_least":2}`)},
-		{Kind: "ping", Subject: "192.0.2.254", Address: netip.MustParseAddr("192.0.2.254"),
-			Check: check("ping", time.Second, time.Second, 2, 3, "")},
-		{Kind: "arp", Subject: "2001:db8::1", Weight: 20, Address: netip.MustParseAddr("2001:db8::1"),
-			Check: check("arp", time.Second, time.Second, 2, 3, `{"interface":"eth10"}`)},
+				`{"name":"named","arguments":"-u bind","at_least":2}`),
+		},
+		{
+			Kind:    "ping",
+			Subject: "192.0.2.254",
+			Address: netip.MustParseAddr("192.0.2.254"),
+			Check:   check("ping", time.Second, time.Second, 2, 3, ""),
+		},
+		{
+			Kind:    "arp",
+			Subject: "2001:db8::1",
+			Weight:  20,
+			Address: netip.MustParseAddr("2001:db8::1"),
+			Check:   check("arp", time.Second, time.Second, 2, 3, `{"interface":"eth10"}`),
+		},
 		{Kind: "service", Subject: "web"},
 	}
 	if diff := cmp.Diff(want, got.VRRP[0].Track, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
@@ -62,14 +90,15 @@ func TestTrackersShareOnlyEqualChecks(t *testing.T) {
 	if a.Target() != b.Target() || a.Target() == c.Target() {
 		t.Errorf("targets %q, %q and %q, want the first two alike", a.Target(), b.Target(), c.Target())
 	}
-	if got := (config.Tracker{Kind: "interface", Subject: "eth1"}).Target(); got != "" {
+	got := (config.Tracker{Kind: "interface", Subject: "eth1"}).Target()
+	if got != "" {
 		t.Errorf("an interface has the check %q", got)
 	}
 }
 
 // The name of a check contains its target, but masks parts that may be a secret.
 func TestNamesOfTrackedChecks(t *testing.T) {
-	for check, want := range map[string]string{
+	tests := map[string]string{
 		`{ port = 22 }`: "tcp 127.0.0.1:22",
 		`{ type = "http", port = 6443, path = "/healthz" }`:                        "http 127.0.0.1:6443/healthz",
 		`{ type = "http", port = 80 }`:                                             "http 127.0.0.1:80/",
@@ -80,7 +109,8 @@ func TestNamesOfTrackedChecks(t *testing.T) {
 		`{ type = "ping", address = "192.0.2.254" }`:                               "ping 192.0.2.254",
 		`{ type = "file", path = "/run/drained" }`:                                 "file /run/drained",
 		`{ type = "exec", port = 80, command = ["/usr/lib/haldir/ask", "token"] }`: "exec 127.0.0.1:80 by /usr/lib/haldir/ask",
-	} {
+	}
+	for check, want := range tests {
 		c := load(t, write(t, "a.toml", strings.Replace(tracked, "TRACKER", "{ check = "+check+" }", 1)), testHost())
 		if got := c.VRRP[0].Track[0].Name(); got != want {
 			t.Errorf("%s is called %q, want %q", check, got, want)
@@ -116,18 +146,36 @@ track = [TRACKER]
 // If a tracker cannot work on this host, a director reports a fault and any other host a warning.
 func TestTrackedThingsOfThisHost(t *testing.T) {
 	unsafe := func(command []string, _ string) error { return errors.New(command[0] + ": others can change it") }
-	for _, test := range []struct {
+	tests := []struct {
 		tracker         string
 		director, other string // the expected messages; empty for none
 		fault           bool
 	}{
-		{`{ script = ["/tmp/x"] }`, "/tmp/x: others can change it", "on this host: /tmp/x: others can change it", true},
-		{`{ interface = "eth7" }`, `this host has no interface "eth7" now`, "", false},
-		{`{ interface = "eth0" }`,
-			"the router's own interface is always tracked", "the router's own interface is always tracked", false},
-		{`{ interface = "eth0", down_delay = "1s" }`,
-			"always tracked, without down_delay", "always tracked, without down_delay", false},
-	} {
+		{
+			tracker:  `{ script = ["/tmp/x"] }`,
+			director: "/tmp/x: others can change it",
+			other:    "on this host: /tmp/x: others can change it",
+			fault:    true,
+		},
+		{
+			tracker:  `{ interface = "eth7" }`,
+			director: `this host has no interface "eth7" now`,
+			fault:    false,
+		},
+		{
+			tracker:  `{ interface = "eth0" }`,
+			director: "the router's own interface is always tracked",
+			other:    "the router's own interface is always tracked",
+			fault:    false,
+		},
+		{
+			tracker:  `{ interface = "eth0", down_delay = "1s" }`,
+			director: "always tracked, without down_delay",
+			other:    "always tracked, without down_delay",
+			fault:    false,
+		},
+	}
+	for _, test := range tests {
 		for _, director := range []bool{true, false} {
 			opt := testHost()
 			opt.Program = unsafe
@@ -157,7 +205,8 @@ func TestTrackerThatOthersCanReplace(t *testing.T) {
 	opt.RequireDirector = true
 	opt.Program = func(command []string, _ string) error { return fmt.Errorf("%s: %w", command[0], script.ErrUnsafe) }
 	file := write(t, "a.toml", strings.Replace(tracked, "TRACKER", `{ script = ["/tmp/x"] }`, 1))
-	if _, err := Files(file, opt); err == nil || !strings.Contains(err.Error(), "/tmp/x") {
+	_, err := Files(file, opt)
+	if err == nil || !strings.Contains(err.Error(), "/tmp/x") {
 		t.Errorf("at the start: %v, want an error", err)
 	}
 	opt.Known.Node = "lvs1"

@@ -120,7 +120,8 @@ func checkKeysOfURL(text string) string {
 		return ""
 	}
 	keys := fmt.Sprintf("type = %q, port = %s", u.Scheme, cmp.Or(u.Port(), webPorts[u.Scheme]))
-	if address, err := netip.ParseAddr(u.Hostname()); err == nil && !address.IsLoopback() {
+	address, err := netip.ParseAddr(u.Hostname())
+	if err == nil && !address.IsLoopback() {
 		keys += fmt.Sprintf(", address = %q", address)
 	}
 	switch {

@@ -40,7 +40,7 @@ func typedHost() Options {
 
 // TestTyped loads files with typical mistakes, and looks for the part of the message that helps.
 func TestTyped(t *testing.T) {
-	for name, want := range map[string]string{
+	tests := map[string]string{
 		"track-unit":                  `did you mean process = "haproxy"?`,
 		"track-title":                 `did you mean process = "nginx"?`,
 		"track-name":                  `did you mean { process = "haproxy" }?`,
@@ -159,7 +159,8 @@ func TestTyped(t *testing.T) {
 		"http-method-lower":           "",
 		"http-path-space":             "",
 		"zero-width-space-in-address": "there is a zero-width character in it, which is invisible",
-	} {
+	}
+	for name, want := range tests {
 		t.Run(name, func(t *testing.T) {
 			said := complaints(Files("testdata/typed/"+name+".toml", typedHost()))
 			if (want == "" && len(said) > 0) || !strings.Contains(said.Error(), want) {
@@ -175,7 +176,8 @@ func TestTyped(t *testing.T) {
 
 // Only the header [[service]] is misspelt. The tables below it must cause no further errors.
 func TestMisspeltTableCausesOneError(t *testing.T) {
-	if said := complaints(Files("testdata/typed/services.toml", typedHost())); len(said) != 1 {
+	said := complaints(Files("testdata/typed/services.toml", typedHost()))
+	if len(said) != 1 {
 		t.Errorf("got\n%v\nwant one message", said)
 	}
 }
@@ -222,7 +224,8 @@ func follow(text string, d config.Diagnostic) string {
 	if old == "" || strings.HasPrefix(d.Suggestion, "process = ") {
 		old = line[at:]
 		inTable := strings.HasPrefix(old, "script") || strings.HasPrefix(old, "process") || strings.HasPrefix(old, "url")
-		if end := strings.IndexAny(old, "="); end > 0 && !strings.Contains(d.Suggestion, " = ") {
+		end := strings.IndexAny(old, "=")
+		if end > 0 && !strings.Contains(d.Suggestion, " = ") {
 			old = strings.TrimSpace(old[:end])
 		} else if inTable {
 			old = old[:strings.IndexByte(old, '}')]

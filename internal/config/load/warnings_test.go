@@ -10,10 +10,16 @@ import (
 // searchedProcess must return a name only if a process tracker for that name finds the same processes as the
 // command.
 func TestSearchedProcess(t *testing.T) {
-	for command, want := range map[string]string{
-		"killall -0 haproxy": "haproxy", "/usr/bin/pidof haproxy": "haproxy", "pgrep -x haproxy": "haproxy",
-		"pgrep mysql": "", "pgrep -f haproxy": "", "killall haproxy": "", "pidof": "",
-	} {
+	tests := map[string]string{
+		"killall -0 haproxy":     "haproxy",
+		"/usr/bin/pidof haproxy": "haproxy",
+		"pgrep -x haproxy":       "haproxy",
+		"pgrep mysql":            "",
+		"pgrep -f haproxy":       "",
+		"killall haproxy":        "",
+		"pidof":                  "",
+	}
+	for command, want := range tests {
 		if got := searchedProcess(strings.Fields(command)); got != want {
 			t.Errorf("%s: %q, want %q", command, got, want)
 		}
@@ -22,18 +28,22 @@ func TestSearchedProcess(t *testing.T) {
 
 func TestTrackerOfAUnitIsWarnedOf(t *testing.T) {
 	for process, warned := range map[string]bool{"haproxy": true, "sshd": false} {
-		c, err := Texts([]config.Text{{Name: "a.toml", Text: `[[vrrp]]
+		c, err := Texts([]config.Text{{
+			Name: "a.toml",
+			Text: `[[vrrp]]
 name = "web"
 interface = "eth0"
 router_id = 100
 addresses = ["192.0.2.100/24"]
 units = ["haproxy.service"]
 track = [{ process = "` + process + `" }]
-`}}, testHost())
+`,
+		}}, testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := c.Warnings.Error(); strings.Contains(got, "haproxy runs only on the master") != warned {
+		got := c.Warnings.Error()
+		if strings.Contains(got, "haproxy runs only on the master") != warned {
 			t.Errorf("with a tracker of %s: %s", process, got)
 		}
 	}

@@ -22,7 +22,7 @@ func TestReloadAllowsExistingElectionFault(t *testing.T) {
 	}
 	fault := "peers = [\"198.51.100.1\"]\n"
 	other := block("inside", 52, "priority = { lvs1 = 150, lvs2 = 100 }")
-	for _, test := range []struct {
+	tests := []struct {
 		name         string
 		before, next string
 		refused      bool
@@ -32,8 +32,10 @@ func TestReloadAllowsExistingElectionFault(t *testing.T) {
 		{"a second fault", router + fault, router + fault + other + fault, true},
 		{"a node in another case", router, router + strings.Replace(other, "lvs2", "LVS2", 1), true},
 		{"a fault less", router + fault, router, false},
-	} {
-		if wrong := simulate.Worsened(read(test.before), read(test.next), desired.Routers); len(wrong) > 0 != test.refused {
+	}
+	for _, test := range tests {
+		wrong := simulate.Worsened(read(test.before), read(test.next), desired.Routers)
+		if len(wrong) > 0 != test.refused {
 			t.Errorf("%s: %v", test.name, wrong)
 		}
 	}

@@ -50,61 +50,76 @@ func line(o simulate.Outcome) string {
 }
 
 func TestElections(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name string
 		keys []string
 		want string
 	}{
 		{
-			"the higher priority wins", []string{`priority = { lvs1 = 150, lvs2 = 100 }`},
-			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+			name: "the higher priority wins",
+			keys: []string{`priority = { lvs1 = 150, lvs2 = 100 }`},
+			want: `edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
 		},
 		{
-			"of equals the first one stays", []string{`priority = { lvs1 = 100, lvs2 = 100 }`},
-			`edge: winner "", first stays true; lvs1 100 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.609375s, planned 609.375ms`,
+			name: "of equals the first one stays",
+			keys: []string{`priority = { lvs1 = 100, lvs2 = 100 }`},
+			want: `edge: winner "", first stays true; lvs1 100 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.609375s, planned 609.375ms`,
 		},
 		{
-			"without preemption the first one stays", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `preempt = false`},
-			`edge: winner "lvs1", first stays true; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+			name: "without preemption the first one stays",
+			keys: []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `preempt = false`},
+			want: `edge: winner "lvs1", first stays true; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
 		},
 		{
-			"the next best of three follows", []string{`priority = { lvs1 = 192, lvs2 = 192, lvs3 = 64 }`, `interval = "100ms"`},
-			`edge: winner "", first stays true; lvs1 192 to "lvs2" after 325ms, planned 25ms; lvs2 192 to "lvs1" after 325ms, planned 25ms; lvs3 64 to "" after 325ms, planned 25ms`,
+			name: "the next best of three follows",
+			keys: []string{`priority = { lvs1 = 192, lvs2 = 192, lvs3 = 64 }`, `interval = "100ms"`},
+			want: `edge: winner "", first stays true; lvs1 192 to "lvs2" after 325ms, planned 25ms; lvs2 192 to "lvs1" after 325ms, planned 25ms; lvs3 64 to "" after 325ms, planned 25ms`,
 		},
 		{
-			"the owner", []string{`priority = { lvs1 = 255, lvs2 = 100 }`},
-			`edge: winner "lvs1", first stays false; lvs1 255 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.0078125s, planned 7.8125ms`,
-		},
-		{"alone", []string{`priority = { lvs1 = 100 }`}, `edge: winner "lvs1", first stays false; lvs1 100`},
-		{
-			"one number for all", []string{`priority = 100`, `interval = "2560ms"`},
-			`edge: winner "", first stays true;  100 to "" after 9.24s, planned 1.56s`,
+			name: "the owner",
+			keys: []string{`priority = { lvs1 = 255, lvs2 = 100 }`},
+			want: `edge: winner "lvs1", first stays false; lvs1 255 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.0078125s, planned 7.8125ms`,
 		},
 		{
-			"version 2", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `version = 2`, `interval = "3s"`},
-			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 9.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 9.4140625s, planned 414.0625ms`,
+			name: "alone",
+			keys: []string{`priority = { lvs1 = 100 }`},
+			want: `edge: winner "lvs1", first stays false; lvs1 100`,
 		},
 		{
-			"a delay before preemption", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `preempt_delay = "1h"`},
-			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+			name: "one number for all",
+			keys: []string{`priority = 100`, `interval = "2560ms"`},
+			want: `edge: winner "", first stays true;  100 to "" after 9.24s, planned 1.56s`,
 		},
 		{
-			"peers", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `peers = ["198.51.100.7", "198.51.100.8"]`},
-			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+			name: "version 2",
+			keys: []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `version = 2`, `interval = "3s"`},
+			want: `edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 9.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 9.4140625s, planned 414.0625ms`,
 		},
 		{
-			"signed adverts", []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `hmac = "enforce"`},
-			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+			name: "a delay before preemption",
+			keys: []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `preempt_delay = "1h"`},
+			want: `edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
 		},
 		{
-			"trackers",
-			[]string{
+			name: "peers",
+			keys: []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `peers = ["198.51.100.7", "198.51.100.8"]`},
+			want: `edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			name: "signed adverts",
+			keys: []string{`priority = { lvs1 = 150, lvs2 = 100 }`, `hmac = "enforce"`},
+			want: `edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.609375s, planned 609.375ms; lvs2 100 to "lvs1" after 3.4140625s, planned 414.0625ms`,
+		},
+		{
+			name: "trackers",
+			keys: []string{
 				`priority = { lvs1 = 150, lvs2 = 100 }`,
 				`track = [{ process = "named", weight = 20 }, { interface = "eth1" }]`,
 			},
-			`edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.53125s, planned 531.25ms; lvs2 100 to "lvs1" after 3.3359375s, planned 335.9375ms`,
+			want: `edge: winner "lvs1", first stays false; lvs1 150 to "lvs2" after 3.53125s, planned 531.25ms; lvs2 100 to "lvs1" after 3.3359375s, planned 335.9375ms`,
 		},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			outcomes, problems := play(t, block("edge", 51, test.keys...))
 			if len(problems) > 0 || len(outcomes) != 1 || line(outcomes[0]) != test.want {
@@ -118,26 +133,57 @@ func TestElectionsThatGoWrong(t *testing.T) {
 	const pair = `priority = { lvs1 = 150, lvs2 = 100 }`
 	first := netip.MustParseAddr("198.51.100.7")
 	second := netip.MustParseAddr("198.51.100.8")
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		keys   []string
 		own    netip.Addr
 		want   string // empty: nothing is wrong
 		unsure bool
 	}{
-		{"one peer for two nodes", []string{pair, `peers = ["198.51.100.8"]`}, netip.Addr{},
-			"lvs1 and lvs2 are master at the same time: peers does not list all of their addresses", false},
-		{"this node's address as the only peer", []string{pair, `peers = ["198.51.100.7"]`}, first,
-			"lvs1 and lvs2 are master at the same time", false},
-		{"the other node as the only peer, as in a file for each node", []string{pair, `peers = ["198.51.100.8"]`}, first,
-			"if they use the same file, all become master", true},
-		{"a list of others on a host that is none of them",
-			[]string{pair, `peers = ["198.51.100.5", "198.51.100.6"]`}, first, "", false},
-		{"two peers for three nodes",
-			[]string{`priority = { lvs1 = 3, lvs2 = 2, lvs3 = 1 }`, `peers = ["198.51.100.7", "198.51.100.8"]`}, netip.Addr{},
-			"are master at the same time: peers does not list", false},
-		{"both are peers", []string{pair, `peers = ["198.51.100.7", "198.51.100.8"]`}, second, "", false},
-	} {
+		{
+			name:   "one peer for two nodes",
+			keys:   []string{pair, `peers = ["198.51.100.8"]`},
+			own:    netip.Addr{},
+			want:   "lvs1 and lvs2 are master at the same time: peers does not list all of their addresses",
+			unsure: false,
+		},
+		{
+			name:   "this node's address as the only peer",
+			keys:   []string{pair, `peers = ["198.51.100.7"]`},
+			own:    first,
+			want:   "lvs1 and lvs2 are master at the same time",
+			unsure: false,
+		},
+		{
+			name:   "the other node as the only peer, as in a file for each node",
+			keys:   []string{pair, `peers = ["198.51.100.8"]`},
+			own:    first,
+			want:   "if they use the same file, all become master",
+			unsure: true,
+		},
+		{
+			name:   "a list of others on a host that is none of them",
+			keys:   []string{pair, `peers = ["198.51.100.5", "198.51.100.6"]`},
+			own:    first,
+			want:   "",
+			unsure: false,
+		},
+		{
+			name:   "two peers for three nodes",
+			keys:   []string{`priority = { lvs1 = 3, lvs2 = 2, lvs3 = 1 }`, `peers = ["198.51.100.7", "198.51.100.8"]`},
+			own:    netip.Addr{},
+			want:   "are master at the same time: peers does not list",
+			unsure: false,
+		},
+		{
+			name:   "both are peers",
+			keys:   []string{pair, `peers = ["198.51.100.7", "198.51.100.8"]`},
+			own:    second,
+			want:   "",
+			unsure: false,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			var own []netip.Addr
 			if test.own.IsValid() {

@@ -72,10 +72,14 @@ func otherFormat(text string) *Error {
 	for i, program := range []string{"keepalived", "HAProxy", "nginx"} {
 		group := 2 * (i + 1) // the match has two offsets for the whole text, and then two for each program
 		if match != nil && match[group] >= 0 {
-			return &Error{Start: match[group], End: match[group+1], Cause: Cause{
-				Message: "this is a configuration of " + program + ", not of haldir",
-				Legal:   "TOML, as in etc/haldir.toml; docs/keepalived.md explains how to translate it",
-			}}
+			return &Error{
+				Start: match[group],
+				End:   match[group+1],
+				Cause: Cause{
+					Message: "this is a configuration of " + program + ", not of haldir",
+					Legal:   "TOML, as in etc/haldir.toml; docs/keepalived.md explains how to translate it",
+				},
+			}
 		}
 	}
 

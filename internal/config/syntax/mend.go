@@ -202,8 +202,12 @@ func (m *mender) copyWord() {
 	case m.wants == Bool:
 		m.setCause("expected true or false", "true, false")
 		meant := map[string]string{
-			"yes": "true", "on": "true", "true": "true",
-			"no": "false", "off": "false", "false": "false",
+			"yes":   "true",
+			"on":    "true",
+			"true":  "true",
+			"no":    "false",
+			"off":   "false",
+			"false": "false",
 		}
 		m.out.WriteString(meant[lower])
 	case plain != word && isTOMLValue(plain):

@@ -40,7 +40,8 @@ func compare(text string) (outcome, error) {
 	_, err := toml.Decode(text, &values)
 	switch {
 	case slip == nil && err == nil:
-		if err = sameValue(text, root, values); err != nil && hasLateHeader(text, root) {
+		err = sameValue(text, root, values)
+		if err != nil && hasLateHeader(text, root) {
 			return lateHeader, nil
 		}
 		return accepted, err
@@ -198,7 +199,7 @@ func TestReferenceAgreesOnFilesOfRepository(t *testing.T) {
 func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 	const rounds = 3000
 	_, files := repositoryFiles(t)
-	for name, generate := range map[string]func(*generator) string{
+	tests := map[string]func(*generator) string{
 		"valid":         (*generator).document,
 		"mutated":       func(g *generator) string { return g.mutate(g.document()) },
 		"mutated files": func(g *generator) string { return g.mutate(g.pick(files...)) },
@@ -206,7 +207,8 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 			g.collide = true
 			return g.document()
 		},
-	} {
+	}
+	for name, generate := range tests {
 		t.Run(name, func(t *testing.T) {
 			counts := map[outcome]int{}
 			for seed := range uint64(rounds) {
@@ -226,7 +228,7 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 
 // If one of these fails after an update of a library, update docs/decisions/toml-parser.md too.
 func TestKnownDifferencesFromReference(t *testing.T) {
-	for text, want := range map[string]outcome{
+	tests := map[string]outcome{
 		"a = 2023-02-30":          uncheckedValue,
 		"a = 9223372036854775808": uncheckedValue,
 		"a = 1e999":               uncheckedValue,
@@ -241,7 +243,8 @@ func TestKnownDifferencesFromReference(t *testing.T) {
 		// TOML forbids these, but their meaning is clear.
 		"[a.b.c]\n[a]\nb.c.d = 1": accepted,
 		"[[a.b]]\n[a]\nb.c = 1":   accepted,
-	} {
+	}
+	for text, want := range tests {
 		if got, err := compare(text); got != want || err != nil {
 			t.Errorf("%q: %s (error %v), want: %s", text, got, err, want)
 		}

@@ -23,10 +23,19 @@ func TestPositionsInALargeFileAreFoundQuickly(t *testing.T) {
 
 func TestPosition(t *testing.T) {
 	src := &Source{Text: "ab\nçd\n\nx"}
-	for offset, want := range map[int][2]int{
-		0: {1, 1}, 2: {1, 3}, 3: {2, 1}, 5: {2, 2}, 6: {2, 3}, 7: {3, 1}, 8: {4, 1}, 9: {4, 2},
-		-5: {1, 1}, 100: {4, 2},
-	} {
+	tests := map[int][2]int{
+		0:   {1, 1},
+		2:   {1, 3},
+		3:   {2, 1},
+		5:   {2, 2},
+		6:   {2, 3},
+		7:   {3, 1},
+		8:   {4, 1},
+		9:   {4, 2},
+		-5:  {1, 1},
+		100: {4, 2},
+	}
+	for offset, want := range tests {
 		line, column := src.Position(offset)
 		if got := [2]int{line, column}; got != want {
 			t.Errorf("position(%d) = %v, want %v", offset, got, want)

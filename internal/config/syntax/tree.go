@@ -394,10 +394,13 @@ func (b *treeBuilder) tooDeep(at uint32) *Error {
 
 // setTwice returns the error of a second value with the same key.
 func (b *treeBuilder) setTwice(old *Node, at uint32) *Error {
-	return &Error{Start: int(at), Cause: Cause{
-		Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), b.line(old)),
-		Legal:   "each key only once",
-	}}
+	return &Error{
+		Start: int(at),
+		Cause: Cause{
+			Message: fmt.Sprintf("%s is already set, at line %d", keyText(old.Key), b.line(old)),
+			Legal:   "each key only once",
+		},
+	}
 }
 
 // secondHeader returns the error of a header whose name is already in use.

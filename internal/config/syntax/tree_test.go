@@ -100,12 +100,13 @@ func excerpt(text, first, next string) string {
 
 // TestTreeDepth checks that the depth of the recursion is limited.
 func TestTreeDepth(t *testing.T) {
-	for name, text := range map[string]string{
+	tests := map[string]string{
 		"lists":        "x = " + strings.Repeat("[", 1000),
 		"tables":       "x = " + strings.Repeat("{a=", 1000),
 		"dotted key":   strings.Repeat("a.", 1000) + "a = 1",
 		"dotted table": "[" + strings.Repeat("a.", 1000) + "a]",
-	} {
+	}
+	for name, text := range tests {
 		if _, slip := Parse(text, anyKeys{}); slip == nil {
 			t.Errorf("%s: accepted", name)
 		}

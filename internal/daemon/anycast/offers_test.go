@@ -140,7 +140,7 @@ func TestTrackerThatWasNeverUpIsNoLastResort(t *testing.T) {
 }
 
 func TestWithdrawnAddressLingers(t *testing.T) {
-	for why, test := range map[string]struct {
+	tests := map[string]struct {
 		cause  func(*machine)
 		failed bool
 		left   []string
@@ -152,7 +152,8 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 			m.view.Maintenance = &api.Maintenance{}
 		}, false, []string{"service"}},
 		"stopping": {func(m *machine) { m.view.Stopping = true }, false, nil},
-	} {
+	}
+	for why, test := range tests {
 		t.Run(why, func(t *testing.T) {
 			m := offering(t, block+web)
 			test.cause(m)
@@ -205,16 +206,18 @@ func TestLingeringAddressIsNotOfferedBeforeItWasChecked(t *testing.T) {
 }
 
 func TestPoolThatServesWithoutHealthyServersKeepsTheOffer(t *testing.T) {
-	for state, setting := range map[desired.PoolState]string{
+	tests := map[desired.PoolState]string{
 		desired.PoolSorry: "sorry = '192.0.2.9'\n",
 		desired.PoolPanic: "panic = '50%'\n",
-	} {
+	}
+	for state, setting := range tests {
 		t.Run(string(state), func(t *testing.T) {
 			m := offering(t, block+web+setting)
 			m.set(healthcheck.Down, rs1, rs2)
 			m.want(node.Offered, "", "address", "route", "service")
 			service := m.view.Config.Services[0]
-			if got := m.state.Pools[desired.ServiceKey(service, service.Listen[0])].State; got != state {
+			got := m.state.Pools[desired.ServiceKey(service, service.Listen[0])].State
+			if got != state {
 				t.Errorf("the state of the pool is %q, want %q", got, state)
 			}
 		})

@@ -29,7 +29,7 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 	refused := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
 	address.Addresses.Failed = []*netif.ChangeError{{Address: refused}}
 	link.Links.Failed = []*netif.ChangeError{{Address: netif.Address{Interface: "vr4.51.eth0"}}}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		out  Outcome
 		want []arp.Target
 	}{
@@ -38,7 +38,8 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 		"a link failed":           {link, []arp.Target{a, b}},
 		"addresses are not known": {Outcome{AddressErr: errors.New("x")}, nil},
 		"links are not known":     {Outcome{LinkErr: errors.New("x")}, nil},
-	} {
+	}
+	for name, test := range tests {
 		host := applytest.NewHost()
 		announcements := announcements{host: host}
 		announcements.set(d, &test.out)
@@ -46,7 +47,8 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 		if got := slices.SortedFunc(maps.Keys(host.Announcing), sorted); !slices.Equal(got, test.want) {
 			t.Errorf("%s: announced %v, want %v", name, got, test.want)
 		}
-		if got := slices.SortedFunc(maps.Keys(announcements.epochs), sorted); !slices.Equal(got, test.want) {
+		got := slices.SortedFunc(maps.Keys(announcements.epochs), sorted)
+		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: remembered %v, want %v", name, got, test.want)
 		}
 	}

@@ -54,13 +54,14 @@ func TestAnAddressThatHadToBeAddedAgainWasTaken(t *testing.T) {
 // Another program can only have removed an address that was desired before, and present.
 func TestAnAddressThatWasNotHeldIsNotPutBack(t *testing.T) {
 	desired := []netif.Address{configtest.VIP}
-	for name, before := range map[string]struct {
+	tests := map[string]struct {
 		desired []netif.Address
 		result  netif.AddressResult
 	}{
 		"somebody else's":    {nil, had(false)},
 		"could not be added": {desired, netif.AddressResult{}},
-	} {
+	}
+	for name, before := range tests {
 		var f conflicts[netif.Address]
 		applied(&f, noon, before.desired, before.result)
 		if back := applied(&f, noon, desired, had(true)); len(back) != 0 {

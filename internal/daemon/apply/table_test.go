@@ -58,9 +58,13 @@ func crowd(services uint16) Work {
 		key := configtest.WebKey
 		key.Port = 1000 + port
 		w.Configured[key] = true
-		w.State.Table = append(w.State.Table, ipvsctl.Service{Key: key, Scheduler: "rr", Dests: []ipvsctl.Dest{
-			{Key: ipvsctl.DestKey{Address: configtest.WebKey.Address.Next(), Port: key.Port}, Weight: 1},
-		}})
+		w.State.Table = append(w.State.Table, ipvsctl.Service{
+			Key:       key,
+			Scheduler: "rr",
+			Dests: []ipvsctl.Dest{
+				{Key: ipvsctl.DestKey{Address: configtest.WebKey.Address.Next(), Port: key.Port}, Weight: 1},
+			},
+		})
 	}
 	w.State.Table = w.State.Table.Canonical()
 	return w

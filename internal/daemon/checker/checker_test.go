@@ -69,7 +69,8 @@ func start(t *testing.T) *rig {
 		_ = link.Close()
 	})
 	var hello supervisor.Hello
-	if err := r.next(supervisor.KindHello).Decode(&hello); err != nil || hello.PID != os.Getpid() {
+	err := r.next(supervisor.KindHello).Decode(&hello)
+	if err != nil || hello.PID != os.Getpid() {
 		t.Errorf("hello of process %d (%v), want %d", hello.PID, err, os.Getpid())
 	}
 	return r
@@ -162,8 +163,13 @@ func servers(t *testing.T) (answers, refuses netip.AddrPort) {
 
 func target(id string, address netip.AddrPort) healthcheck.Target {
 	return healthcheck.Target{
-		ID: id, Type: "tcp", Address: address,
-		Every: healthcheck.MinEvery, Timeout: time.Second, Rise: 2, Fall: 3,
+		ID:      id,
+		Type:    "tcp",
+		Address: address,
+		Every:   healthcheck.MinEvery,
+		Timeout: time.Second,
+		Rise:    2,
+		Fall:    3,
 	}
 }
 
@@ -265,7 +271,8 @@ func TestUnchangedVerdictsAreReportedInDigests(t *testing.T) {
 		}
 		d.Confirm(verdicts)
 	}
-	if v := verdicts["a"]; len(verdicts) != 1 || v.Status != healthcheck.Up || v.Duration <= 0 {
+	v := verdicts["a"]
+	if len(verdicts) != 1 || v.Status != healthcheck.Up || v.Duration <= 0 {
 		t.Errorf("after the digests it is %+v, want only a, up and with a duration", verdicts)
 	}
 }
@@ -289,11 +296,12 @@ func TestHistoryAnswersRequest(t *testing.T) {
 
 func TestInvalidMessagesAreIgnored(t *testing.T) {
 	answers, _ := servers(t)
-	for _, test := range []struct{ name, kind, body, log string }{
+	tests := []struct{ name, kind, body, log string }{
 		{"unknown kind", "dance", `{}`, "unknown kind"},
 		{"targets of another shape", KindTargets, `"all"`, "decoding"},
 		{"a target of another shape", KindTargets, `{"targets":[{"address":"nowhere"}]}`, "decoding"},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			r := start(t)
 			r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("a", answers)}})
@@ -316,7 +324,8 @@ func TestInvalidTargetHasTheReasonAndAffectsNoOther(t *testing.T) {
 	bad.Type = "pigeon"
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{bad, target("a", answers)}})
 	r.verdict("a", healthcheck.Up)
-	if v := r.snapshot()["bad"]; v.Status != healthcheck.Unknown || !strings.Contains(v.Detail, `"pigeon"`) {
+	v := r.snapshot()["bad"]
+	if v.Status != healthcheck.Unknown || !strings.Contains(v.Detail, `"pigeon"`) {
 		t.Errorf("verdict of a target of no known type: %+v", v)
 	}
 }

@@ -14,7 +14,7 @@ func TestFullConntrackTableExcusesOnlyLostPacketsOfRealServers(t *testing.T) {
 	o := &overload{read: func() conntrack.Table { return table }}
 	o.trackers.Store(&map[string]bool{"tracker": true})
 	start := time.Now()
-	for _, step := range []struct {
+	steps := []struct {
 		after   time.Duration
 		count   int
 		target  string
@@ -28,7 +28,8 @@ func TestFullConntrackTableExcusesOnlyLostPacketsOfRealServers(t *testing.T) {
 		{time.Second, 100, "tracker", healthcheck.ReasonTimeout, false},
 		{time.Second + fullFor, 0, "server", healthcheck.ReasonTimeout, true},
 		{2*time.Second + fullFor, 0, "server", healthcheck.ReasonTimeout, false},
-	} {
+	}
+	for _, step := range steps {
 		table.Count = step.count
 		failure := healthcheck.Result{Outcome: healthcheck.Fail, Reason: step.reason}
 		got := o.review(start.Add(step.after), healthcheck.Target{ID: step.target}, failure)

@@ -55,8 +55,13 @@ func eventsOf(p peer.Peer) []journal.Event {
 	for _, e := range p.Events {
 		ago := time.Duration(e.Ago) * time.Microsecond
 		events = append(events, journal.Event{
-			At: p.At.Add(-ago), Kind: journal.Kind(e.Kind),
-			Subject: e.Subject, From: e.From, To: e.To, Reason: e.Reason, Detail: e.Detail,
+			At:      p.At.Add(-ago),
+			Kind:    journal.Kind(e.Kind),
+			Subject: e.Subject,
+			From:    e.From,
+			To:      e.To,
+			Reason:  e.Reason,
+			Detail:  e.Detail,
 		})
 	}
 	return events

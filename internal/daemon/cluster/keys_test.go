@@ -21,7 +21,7 @@ func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
 	pair := []string{"lvs2"}
 	has := proofs(next, "lvs2")
 	had := proofs(old, "lvs2")
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		nodes []string
 		peers []peer.Peer
 		want  string // lacking, ready, behind
@@ -40,7 +40,8 @@ func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
 		"a third director has not shown the key": {
 			[]string{"lvs2", "lvs3"}, []peer.Peer{shows("lvs2", has, has)}, "[lvs3] false true",
 		},
-	} {
+	}
+	for name, c := range tests {
 		keys := advertKeys{used: old, file: next}
 		lacking, ready, behind := keys.compare(c.nodes, c.peers)
 		if got := fmt.Sprint(lacking, ready, behind); got != c.want {
@@ -57,14 +58,15 @@ func TestReplacedKeyExpires(t *testing.T) {
 	now := time.Now()
 	keys := advertKeys{used: old, file: old}
 	keys.read(next, now)
-	for _, step := range []struct {
+	steps := []struct {
 		after         time.Duration
 		ready, behind bool
 		used          string
 	}{
 		{0, false, true, "old new"}, {24 * time.Hour, false, true, "old new"}, {time.Second, true, true, "new old"},
 		{24 * time.Hour, true, true, "new old"}, {time.Second, true, false, "new"}, {time.Second, false, true, "new"},
-	} {
+	}
+	for _, step := range steps {
 		now = now.Add(step.after)
 		keys.renew(step.ready, step.behind, now)
 		var used []string

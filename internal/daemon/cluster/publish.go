@@ -267,7 +267,8 @@ func routerOf(v node.View, own *Own, router *config.VRRP, at time.Time) peer.Rou
 func servesOf(v node.View, present []netif.PresentAddress) (all []netip.Addr) {
 	for _, a := range present {
 		address := a.Prefix.Addr()
-		if _, isReal := slices.BinarySearchFunc(v.Reals(), address, netip.Addr.Compare); isReal {
+		_, isReal := slices.BinarySearchFunc(v.Reals(), address, netip.Addr.Compare)
+		if isReal {
 			all = slicesx.Include(all, address)
 		}
 	}

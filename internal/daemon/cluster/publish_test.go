@@ -58,7 +58,7 @@ func (p *publisher) received(t *testing.T, datagrams [][]byte) peer.Message {
 
 func TestWhichChangesAreUrgent(t *testing.T) {
 	enters := func(role desired.Role) func(*publisher) { return func(p *publisher) { p.enter(role) } }
-	for _, c := range []struct {
+	tests := []struct {
 		name   string
 		change func(*publisher)
 		urgent bool
@@ -79,7 +79,8 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 			p.tick()
 			p.own.Units = map[string]string{"edge": peer.Wanted}
 		}, true},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPublisher()
 			c.change(p)

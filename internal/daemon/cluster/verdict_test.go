@@ -14,14 +14,15 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 	ok := verdict.Verdict{State: verdict.OK, Text: "fine"}
 	differs := verdict.Verdict{State: verdict.Differs, Text: "other files"}
 	steady := int(steadyAfter(newTable().index.Config) / time.Second)
-	for _, c := range []struct {
+	tests := []struct {
 		name    string
 		seconds int // for which the second verdict holds
 		want    []string
 	}{
 		{"passing", steady, []string{"fine"}},
 		{"lasting", steady + 1, []string{"fine", "other files", "fine"}},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			var w VerdictWatch
 			var got []string
@@ -41,7 +42,7 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 }
 
 func TestWhenAVerdictIsDue(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		name       string
 		after      time.Duration
 		generation uint64
@@ -53,7 +54,8 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 		{"a silent director", time.Second, 0, []peer.Peer{{At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)}}, true},
 		{"a new desired state", time.Second, 1, nil, true},
 		{"idle for long", idleInterval, 0, nil, true},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			w := VerdictWatch{checked: noon}
 			v := node.View{Index: newTable().index, Now: noon.Add(c.after), Heard: c.heard}

@@ -23,8 +23,11 @@ func TestAttributesReachTheTable(t *testing.T) {
 	s.Forward = "tun"
 	s.Persistence = time.Minute
 	s.Attributes = config.Attributes{
-		SchedulerFlags: []string{"mh-fallback", "mh-port"}, PersistencePrefix: 24, PersistenceEngine: "sip", OnePacket: true,
-		Tunnel: config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"},
+		SchedulerFlags:    []string{"mh-fallback", "mh-port"},
+		PersistencePrefix: 24,
+		PersistenceEngine: "sip",
+		OnePacket:         true,
+		Tunnel:            config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"},
 	}
 	s.Real = s.Real[:1]
 	s.Real[0].Upper = 100
@@ -36,8 +39,13 @@ func TestAttributesReachTheTable(t *testing.T) {
 	key := configtest.WebKey
 	key.Protocol = ipvsctl.UDP
 	want := ipvsctl.Table{{
-		Key: key, Scheduler: "mh", Flags: ipvsctl.SchedFallback | ipvsctl.SchedPort,
-		Persistence: time.Minute, PersistencePrefix: 24, Engine: "sip", OnePacket: true,
+		Key:               key,
+		Scheduler:         "mh",
+		Flags:             ipvsctl.SchedFallback | ipvsctl.SchedPort,
+		Persistence:       time.Minute,
+		PersistencePrefix: 24,
+		Engine:            "sip",
+		OnePacket:         true,
 		Dests: []ipvsctl.Dest{
 			{Key: dest("11"), Forward: ipvsctl.TUN, Upper: 100, Lower: 80, Tunnel: wrapped},
 			{Key: dest("12"), Forward: ipvsctl.TUN, Weight: 1, Tunnel: wrapped},
@@ -60,17 +68,19 @@ func TestTunnelsAndFlagsAsTheKernelHasThem(t *testing.T) {
 		} {
 			tunnel := config.Tunnel{Type: kind, Checksum: checksum}
 			s := config.Service{Forward: "tun", Attributes: config.Attributes{Tunnel: tunnel}}
-			if got := Tunnel(&s, &config.Real{}); got != (ipvsctl.Tunnel{Type: want, Flags: flags}) {
+			got := Tunnel(&s, &config.Real{})
+			if got != (ipvsctl.Tunnel{Type: want, Flags: flags}) {
 				t.Errorf("%s with checksum %s is %+v", kind, checksum, got)
 			}
 		}
 	}
-	for flag, want := range map[string]ipvsctl.SchedFlags{
+	tests := map[string]ipvsctl.SchedFlags{
 		"sh-fallback": ipvsctl.SchedFallback,
 		"sh-port":     ipvsctl.SchedPort,
 		"mh-fallback": ipvsctl.SchedFallback,
 		"mh-port":     ipvsctl.SchedPort,
-	} {
+	}
+	for flag, want := range tests {
 		s := config.Service{Attributes: config.Attributes{SchedulerFlags: []string{flag}}}
 		if got := s.SchedulerBits(); got != want {
 			t.Errorf("%s is %v, want %v", flag, got, want)
@@ -79,11 +89,12 @@ func TestTunnelsAndFlagsAsTheKernelHasThem(t *testing.T) {
 }
 
 func TestClientsOfADrainedServerUseOthers(t *testing.T) {
-	for scheduler, want := range map[string]ipvsctl.SchedFlags{
+	tests := map[string]ipvsctl.SchedFlags{
 		"mh":  ipvsctl.SchedFallback,
 		"sh":  ipvsctl.SchedFallback,
 		"wlc": 0,
-	} {
+	}
+	for scheduler, want := range tests {
 		c := configtest.Pair("lvs1")
 		s := &c.Services[0]
 		s.Checks = nil
@@ -113,9 +124,13 @@ func TestServiceByMark(t *testing.T) {
 	}
 
 	got := Compute(Inputs{Config: c, Roles: master(), Now: noon})
-	want := ipvsctl.Table{{Key: key, Scheduler: "wlc", Dests: []ipvsctl.Dest{
-		{Key: ipvsctl.DestKey{Address: s.Real[0].Address}, Forward: ipvsctl.DR, Weight: 1},
-	}}}
+	want := ipvsctl.Table{{
+		Key:       key,
+		Scheduler: "wlc",
+		Dests: []ipvsctl.Dest{
+			{Key: ipvsctl.DestKey{Address: s.Real[0].Address}, Forward: ipvsctl.DR, Weight: 1},
+		},
+	}}
 	if !reflect.DeepEqual(got.Table, want) || !reflect.DeepEqual(got.Marks, marks) {
 		t.Errorf("table %+v, marks %+v, want %+v, %+v", got.Table, got.Marks, want, marks)
 	}

@@ -46,7 +46,7 @@ func TestConnectionSysctls(t *testing.T) {
 // TestLoadAlwaysLoadsServicesOnTheBackup: with load = "always", a backup has the services even before there is a
 // master. A node that has stopped, or does not have the router, has no services.
 func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		node string
 		role Role
 		want int
@@ -56,7 +56,8 @@ func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
 		"down":      {"lvs2", Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown, Decided: true}, 1},
 		"stopped":   {"lvs2", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Decided: true}, 0},
 		"no member": {"rs1", Role{}, 0},
-	} {
+	}
+	for name, c := range tests {
 		cfg := configtest.Pair(c.node)
 		cfg.Services[0].LoadAlways = true
 		got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role}, Health: up("web 192.0.2.11:80")})

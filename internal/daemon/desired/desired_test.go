@@ -38,11 +38,13 @@ func TestMasterHasAddressesTableAndAnnouncements(t *testing.T) {
 		Roles:  master(),
 		Health: up("tcp 192.0.2.11:80", "tcp 192.0.2.12:80"),
 	})
-	if want := []netif.Address{configtest.VIP}; !reflect.DeepEqual(got.Addresses, want) {
+	want := []netif.Address{configtest.VIP}
+	if !reflect.DeepEqual(got.Addresses, want) {
 		t.Errorf("addresses %v, want %v", got.Addresses, want)
 	}
 	wantTable := ipvsctl.Table{{
-		Key: configtest.WebKey, Scheduler: "wlc",
+		Key:       configtest.WebKey,
+		Scheduler: "wlc",
 		Dests: []ipvsctl.Dest{
 			{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, Forward: ipvsctl.DR, Weight: 1},
 			{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.12"), Port: 80}, Forward: ipvsctl.DR, Weight: 2},
@@ -84,12 +86,13 @@ func TestUndecidedRoleLeavesServicesUntouched(t *testing.T) {
 }
 
 func TestOnlyJudgedServersAreInThePool(t *testing.T) {
-	for status, in := range map[healthcheck.Status]bool{
+	tests := map[healthcheck.Status]bool{
 		healthcheck.Up:      true,
 		healthcheck.Down:    false,
 		healthcheck.Unknown: false,
 		"":                  false,
-	} {
+	}
+	for status, in := range tests {
 		health := map[string]healthcheck.Verdict{"tcp 192.0.2.11:80": {Status: status}}
 		got := Compute(Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: health})
 		if present := len(got.Table[0].Dests) == 1; present != in {
@@ -101,7 +104,8 @@ func TestOnlyJudgedServersAreInThePool(t *testing.T) {
 func TestUncheckedServersAreInThePool(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Checks = nil
-	if got := Compute(Inputs{Config: c, Roles: master()}); len(got.Table[0].Dests) != 2 {
+	got := Compute(Inputs{Config: c, Roles: master()})
+	if len(got.Table[0].Dests) != 2 {
 		t.Errorf("%d servers in the pool, want 2", len(got.Table[0].Dests))
 	}
 	if targets := NewProbes(c).Targets; len(targets) != 0 {
@@ -115,7 +119,9 @@ func TestNATMapsThePort(t *testing.T) {
 	c.Services[0].Real = []config.Real{{Address: netip.MustParseAddr("192.0.2.11"), Port: 8080, Weight: 1}}
 	got := Compute(Inputs{Config: c, Roles: master(), Health: up("tcp 192.0.2.11:8080")})
 	want := ipvsctl.Dest{
-		Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 8080}, Forward: ipvsctl.NAT, Weight: 1,
+		Key:     ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 8080},
+		Forward: ipvsctl.NAT,
+		Weight:  1,
 	}
 	if len(got.Table[0].Dests) != 1 || got.Table[0].Dests[0] != want {
 		t.Errorf("pool %+v, want %+v", got.Table[0].Dests, want)
@@ -129,12 +135,26 @@ func TestTargets(t *testing.T) {
 	c.Services[0].Checks[0].Options = healthcheck.Encode(healthcheck.TCP{Expect: healthcheck.Hex("x")})
 	got := NewProbes(c).Targets
 	want := []healthcheck.Target{
-		{ID: "tcp 192.0.2.11:8000", Type: "tcp", Options: `{"expect_hex":"78"}`,
+		{
+			ID:      "tcp 192.0.2.11:8000",
+			Type:    "tcp",
+			Options: `{"expect_hex":"78"}`,
 			Address: netip.MustParseAddrPort("192.0.2.11:8000"),
-			Every:   2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3},
-		{ID: "tcp 192.0.2.12:8000", Type: "tcp", Options: `{"expect_hex":"78"}`,
+			Every:   2 * time.Second,
+			Timeout: time.Second,
+			Rise:    2,
+			Fall:    3,
+		},
+		{
+			ID:      "tcp 192.0.2.12:8000",
+			Type:    "tcp",
+			Options: `{"expect_hex":"78"}`,
 			Address: netip.MustParseAddrPort("192.0.2.12:8000"),
-			Every:   2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3},
+			Every:   2 * time.Second,
+			Timeout: time.Second,
+			Rise:    2,
+			Fall:    3,
+		},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("targets %+v, want %+v", got, want)
@@ -147,8 +167,14 @@ func TestRoutersAreThoseThatListTheNode(t *testing.T) {
 	}
 	got := Routers(configtest.Pair("lvs2"))
 	want := []vrrp.RouterConfig{{
-		Name: "edge", Interface: "eth0", VRID: 51, Priority: 100, Interval: time.Second, Preempt: true, LastResort: true,
-		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		Name:       "edge",
+		Interface:  "eth0",
+		VRID:       51,
+		Priority:   100,
+		Interval:   time.Second,
+		Preempt:    true,
+		LastResort: true,
+		Addresses:  []netip.Addr{netip.MustParseAddr("192.0.2.100")},
 	}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("routers %+v, want %+v", got, want)
@@ -188,12 +214,29 @@ func TestRoutersHaveConfiguredSettings(t *testing.T) {
 	second.Peers, second.MinTTL = nil, 0
 	c.VRRP = append(c.VRRP, second)
 	want := []vrrp.RouterConfig{{
-		Name: "edge", Interface: "eth0", VRID: 51, Priority: 150, Interval: time.Second, Preempt: true, LastResort: true,
-		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")}, Version: 2, Authentication: "s3cret",
-		Peers: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}, MinTTL: 254,
+		Name:           "edge",
+		Interface:      "eth0",
+		VRID:           51,
+		Priority:       150,
+		Interval:       time.Second,
+		Preempt:        true,
+		LastResort:     true,
+		Addresses:      []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		Version:        2,
+		Authentication: "s3cret",
+		Peers:          []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")},
+		MinTTL:         254,
 	}, {
-		Name: "other", Interface: "eth0", VRID: 51, Priority: 150, Interval: time.Second, Preempt: true, LastResort: true,
-		Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")}, Version: 3, Checksum: vrrp.ChecksumRFC9568,
+		Name:       "other",
+		Interface:  "eth0",
+		VRID:       51,
+		Priority:   150,
+		Interval:   time.Second,
+		Preempt:    true,
+		LastResort: true,
+		Addresses:  []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+		Version:    3,
+		Checksum:   vrrp.ChecksumRFC9568,
 	}}
 	got := Routers(c)
 	if !reflect.DeepEqual(got, want) {
@@ -233,7 +276,7 @@ func TestSysctls(t *testing.T) {
 	nat.Services[0].Forward = "nat"
 	tun.Services[0].Forward = "tun"
 	none.Services = nil
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		config *config.Config
 		want   []netif.Sysctl
 	}{
@@ -242,7 +285,8 @@ func TestSysctls(t *testing.T) {
 		"tun":         {tun, slices.Concat(redirects, connections, reuse("3"), []netif.Sysctl{tunnels})},
 		"no services": {none, nil},
 		"virtual MAC": {vmac, below},
-	} {
+	}
+	for name, c := range tests {
 		if got := Sysctls(c.config); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}

@@ -39,11 +39,12 @@ func TestEachFamilyIsARouterOfOneGroup(t *testing.T) {
 // TestFamiliesFollowTheirOwnRouter: addresses and services of one family depend on the role of the router of
 // that family, and each listener has the real servers of its own family.
 func TestFamiliesFollowTheirOwnRouter(t *testing.T) {
-	for name, roles := range map[string]map[string]Role{
+	tests := map[string]map[string]Role{
 		"both":       {"edge": master6, configtest.DualName: master6},
 		"none":       {"edge": backup6, configtest.DualName: backup6},
 		"IPv6 alone": {"edge": backup6, configtest.DualName: master6},
-	} {
+	}
+	for name, roles := range tests {
 		got := Compute(Inputs{Config: configtest.DualStack("lvs1"), Roles: roles, Health: up(configtest.DualTargets...)})
 		var addresses, servers []string
 		for _, a := range got.Addresses {

@@ -20,8 +20,15 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 	pool := func(reals ...netip.Addr) *config.Config {
 		c := &config.Config{
 			VRRP: []config.VRRP{{Name: "edge", Priority: 100, Interval: time.Second}},
-			Services: []config.Service{{Name: "web", VRRP: "edge", Protocol: "tcp", Forward: "dr", Scheduler: "rr",
-				Listen: []netip.AddrPort{listen}, Pool: config.Pool{Quorum: 1}}},
+			Services: []config.Service{{
+				Name:      "web",
+				VRRP:      "edge",
+				Protocol:  "tcp",
+				Forward:   "dr",
+				Scheduler: "rr",
+				Listen:    []netip.AddrPort{listen},
+				Pool:      config.Pool{Quorum: 1},
+			}},
 		}
 		for _, r := range reals {
 			c.Services[0].Real = append(c.Services[0].Real, config.Real{Address: r, Weight: 5})
@@ -33,7 +40,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		return c
 	}
 	since := func(d time.Duration) Role { return Role{State: vrrp.Master, Since: now.Add(-d), Decided: true} }
-	for _, tt := range []struct {
+	tests := []struct {
 		name   string
 		config *config.Config
 		role   Role
@@ -41,22 +48,63 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		want   map[netip.Addr]uint32
 		next   time.Time
 	}{
-		{"a new master", pool(own, peer, third), since(time.Second), []netip.Addr{peer},
-			map[netip.Addr]uint32{own: 5, peer: 0, third: 5}, now.Add(4 * time.Second)},
-		{"after the exchange", pool(own, peer, third), since(5 * time.Second), []netip.Addr{peer},
-			map[netip.Addr]uint32{own: 5, peer: 5, third: 5}, time.Time{}},
-		{"where both have the entries always", always(pool(own, peer)), since(time.Hour), []netip.Addr{peer},
-			map[netip.Addr]uint32{own: 5, peer: 0}, time.Time{}},
-		{"one that leaves", pool(own, peer), Role{State: vrrp.Leaving, Decided: true}, []netip.Addr{peer},
-			map[netip.Addr]uint32{own: 5, peer: 0}, now.Add(time.Second)},
-		{"one that yields", pool(own, peer),
-			Role{State: vrrp.Backup, Release: Release{Pending: true}, Decided: true}, []netip.Addr{peer},
-			map[netip.Addr]uint32{own: 5, peer: 0}, now.Add(time.Second)},
-		{"the peer is the only real server", pool(peer), since(0), []netip.Addr{peer},
-			map[netip.Addr]uint32{peer: 5}, now.Add(5 * time.Second)},
-		{"no other node", pool(own, peer), since(0), nil,
-			map[netip.Addr]uint32{own: 5, peer: 5}, time.Time{}},
-	} {
+		{
+			name:   "a new master",
+			config: pool(own, peer, third),
+			role:   since(time.Second),
+			peers:  []netip.Addr{peer},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0, third: 5},
+			next:   now.Add(4 * time.Second),
+		},
+		{
+			name:   "after the exchange",
+			config: pool(own, peer, third),
+			role:   since(5 * time.Second),
+			peers:  []netip.Addr{peer},
+			want:   map[netip.Addr]uint32{own: 5, peer: 5, third: 5},
+			next:   time.Time{},
+		},
+		{
+			name:   "where both have the entries always",
+			config: always(pool(own, peer)),
+			role:   since(time.Hour),
+			peers:  []netip.Addr{peer},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0},
+			next:   time.Time{},
+		},
+		{
+			name:   "one that leaves",
+			config: pool(own, peer),
+			role:   Role{State: vrrp.Leaving, Decided: true},
+			peers:  []netip.Addr{peer},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0},
+			next:   now.Add(time.Second),
+		},
+		{
+			name:   "one that yields",
+			config: pool(own, peer),
+			role:   Role{State: vrrp.Backup, Release: Release{Pending: true}, Decided: true},
+			peers:  []netip.Addr{peer},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0},
+			next:   now.Add(time.Second),
+		},
+		{
+			name:   "the peer is the only real server",
+			config: pool(peer),
+			role:   since(0),
+			peers:  []netip.Addr{peer},
+			want:   map[netip.Addr]uint32{peer: 5},
+			next:   now.Add(5 * time.Second),
+		},
+		{
+			name:   "no other node",
+			config: pool(own, peer),
+			role:   since(0),
+			want:   map[netip.Addr]uint32{own: 5, peer: 5},
+			next:   time.Time{},
+		},
+	}
+	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got := Compute(Inputs{Config: tt.config, Roles: map[string]Role{"edge": tt.role}, Now: now, Directors: tt.peers})
 			if len(got.Table) != 1 || len(got.Table[0].Dests) != len(tt.want) {

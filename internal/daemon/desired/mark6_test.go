@@ -40,7 +40,7 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 	}
 	holds := Role{State: vrrp.Master, Decided: true}
 	not := Role{State: vrrp.Backup, Decided: true}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		roles map[string]Role
 		want  result
 	}{
@@ -52,7 +52,8 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 		"IPv6 alone": {map[string]Role{"edge": not, "edge/ipv6": holds}, result{
 			[]ipvsctl.ServiceKey{key(ipvsctl.IPv6)}, []netip.Addr{s.Real[1].Address}, []fwmark.Rule{rule(1)},
 		}},
-	} {
+	}
+	for name, c := range tests {
 		desired := Compute(Inputs{Config: cfg, Roles: c.roles})
 		got := result{Marks: desired.Marks}
 		for _, service := range desired.Table {

@@ -44,11 +44,13 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 				late = append(late, func() { exchange(n, other, sent) })
 			default:
 				order := api.Order{
-					Service: "web", Real: rapid.SampledFrom([]string{"192.0.2.11", "192.0.2.12"}).Draw(t, "real"),
+					Service: "web",
+					Real:    rapid.SampledFrom([]string{"192.0.2.11", "192.0.2.12"}).Draw(t, "real"),
 					Action: rapid.SampledFrom([]string{
 						"drain", "undrain", "disable", "enable", "weight", "configured",
 					}).Draw(t, "action"),
-					Weight: 7, Stamp: n.all.NextStamp(now.Add(n.ahead)),
+					Weight: 7,
+					Stamp:  n.all.NextStamp(now.Add(n.ahead)),
 				}
 				active, revoked := n.all.Split()
 				// Two orders that differ only in their time are the same order, of which each node may keep its own.
@@ -115,7 +117,8 @@ func TestOrdersOfOneNodeStayThere(t *testing.T) {
 		t.Errorf("the order for the pair is back on the node that revoked it: %+v", active)
 	}
 	later := give(pair, "enable", false)
-	if next, _ := here.Merge(later.Shared()); !next[0].Revoked || next[0].Stamp <= pair[0].Stamp {
+	next, _ := here.Merge(later.Shared())
+	if !next[0].Revoked || next[0].Stamp <= pair[0].Stamp {
 		t.Errorf("after a newer order for the pair: %+v", next)
 	}
 }
@@ -138,7 +141,8 @@ func TestRevokedOrdersAreBounded(t *testing.T) {
 	for i := range all {
 		all[i] = Override{Stamp: int64(i + 1), Revoked: true}
 	}
-	if _, revoked := all.Split(); len(revoked) != maxRecords || revoked[0].Stamp != 2*maxRecords+1 {
+	_, revoked := all.Split()
+	if len(revoked) != maxRecords || revoked[0].Stamp != 2*maxRecords+1 {
 		t.Errorf("%d are kept, from stamp %d", len(revoked), revoked[0].Stamp)
 	}
 }

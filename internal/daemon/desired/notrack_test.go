@@ -16,7 +16,7 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 	rules := []notrack.Rule{{From: web.Addr(), To: web.Addr(), FromPort: web.Port(), ToPort: web.Port()}}
 	exempt := map[netip.AddrPort]bool{web: true}
 	backup := Role{State: vrrp.Backup, Decided: true}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		forward  string
 		role     Role
 		firewall Firewall
@@ -29,7 +29,8 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 		"tracked NAT":    {"nat", backup, Firewall{exempt, true}, NoTrack{true, nil}},
 		"new source NAT": {"snat", backup, Firewall{exempt, false}, NoTrack{true, nil}},
 		"stopped":        {"dr", Role{Reason: vrrp.ReasonShutdown, Decided: true}, Firewall{}, NoTrack{true, nil}},
-	} {
+	}
+	for name, c := range tests {
 		cfg := configtest.Pair("lvs1")
 		cfg.Services[0].Forward = c.forward
 		got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role}, Firewall: c.firewall}).NoTrack

@@ -31,7 +31,7 @@ func severalPorts() *config.Config {
 
 func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 	c := severalPorts()
-	for name, want := range map[string]string{
+	tests := map[string]string{
 		"10.0.0.1:82": "10.0.0.1:82",
 		"10.0.0.2":    "10.0.0.2:81",
 		"10.0.0.3":    "10.0.0.3",
@@ -44,9 +44,11 @@ func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 		"10.0.0.3:81":         `service "web" has no real server 10.0.0.3:81; it has: `,
 		"web1":                `service "web" has no real server web1; it has: `,
 		"":                    `service "web" has no real server ; it has: `,
-	} {
+	}
+	for name, want := range tests {
 		_, real, err := FindReal(c, "web", name)
-		if got := real.String(); (err == nil && got != want) || (err != nil && !strings.HasPrefix(err.Error(), want)) {
+		got := real.String()
+		if (err == nil && got != want) || (err != nil && !strings.HasPrefix(err.Error(), want)) {
 			t.Errorf("%q is %s (%v), want %s", name, got, err, want)
 		}
 	}
@@ -104,12 +106,13 @@ func TestOrders(t *testing.T) {
 func TestOrdersThatAreWrongChangeNothing(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	all := Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "disable"}}}
-	for name, order := range map[string]api.Order{
+	tests := map[string]api.Order{
 		"there is no service": {Service: "mail", Real: "192.0.2.11", Action: "drain"},
 		"has no real server":  {Service: "web", Real: "192.0.2.13", Action: "drain"},
 		"unknown action":      {Service: "web", Real: "192.0.2.11", Action: "destroy"},
 		"out of range":        {Service: "web", Real: "192.0.2.11", Action: "weight", Weight: 65536},
-	} {
+	}
+	for name, order := range tests {
 		next, changed, err := all.Obey(c, order, "", noon)
 		if err == nil || !strings.Contains(err.Error(), name) || changed || len(next) != 1 {
 			t.Errorf("%s: %v, changed %v to %+v", name, err, changed, next)
@@ -147,7 +150,7 @@ func TestDrainEnds(t *testing.T) {
 		}}
 	}
 	bare := ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: configtest.WebKey}}}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		KernelReading KernelReading
 		roles         map[string]Role
 		after         time.Duration
@@ -165,12 +168,14 @@ func TestDrainEnds(t *testing.T) {
 		"deadline":                  {KernelReading{live(0, 2, 3), true}, master(), time.Minute, true, 5},
 		"deadline without a role":   {KernelReading{live(0, 2, 3), true}, nil, time.Minute, true, 0},
 		"deadline without reading":  {KernelReading{}, master(), time.Minute, true, 0},
-	} {
+	}
+	for name, test := range tests {
 		drain := api.Override{What: "drain", At: noon, Until: noon.Add(time.Minute)}
 		all := Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 		now := noon.Add(test.after)
 		next, changed := all.EndDrains(c, test.KernelReading, test.roles, now)
-		if o := next[0]; changed != test.ended || !o.Ended.IsZero() != test.ended || o.Left != test.left {
+		o := next[0]
+		if changed != test.ended || !o.Ended.IsZero() != test.ended || o.Left != test.left {
 			t.Errorf("%s: changed %v to %+v, want an end: %v with %d connections left", name, changed, o, test.ended, test.left)
 		}
 		if !all[0].Ended.IsZero() {
@@ -183,7 +188,8 @@ func TestOrdersHoldForServersThatAreNotChecked(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Checks = nil
 	all := Overrides{{Service: "web", Real: "192.0.2.12", Override: api.Override{What: "disable"}}}
-	if d := Compute(Inputs{Config: c, Roles: master(), Overrides: all, Now: noon}).Table[0].Dests; len(d) != 1 {
+	d := Compute(Inputs{Config: c, Roles: master(), Overrides: all, Now: noon}).Table[0].Dests
+	if len(d) != 1 {
 		t.Errorf("destinations %+v, want only the other server", d)
 	}
 }
@@ -198,7 +204,7 @@ func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
 		return out
 	}
 	override := func(o api.Override) { in.Overrides = Overrides{{Service: "web", Real: "192.0.2.12", Override: o}} }
-	for _, test := range []struct {
+	tests := []struct {
 		override api.Override
 		want     map[string]uint32
 	}{
@@ -206,7 +212,8 @@ func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
 		{api.Override{What: "drain", Ended: noon}, map[string]uint32{"192.0.2.11": 1}},
 		{api.Override{What: "disable"}, map[string]uint32{"192.0.2.11": 1}},
 		{api.Override{What: "weight", Weight: 9}, map[string]uint32{"192.0.2.11": 1, "192.0.2.12": 9}},
-	} {
+	}
+	for _, test := range tests {
 		override(test.override)
 		if got := weights(); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: weights %v, want %v", test.override, got, test.want)

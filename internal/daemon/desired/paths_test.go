@@ -53,11 +53,13 @@ func TestAPathLeadsToOneRealServerInEveryRole(t *testing.T) {
 		var want ipvsctl.Table
 		for _, target := range targets {
 			want = append(want, ipvsctl.Service{
-				Key: ipvsctl.ServiceKey{FWMark: target.Mark, Family: ipvsctl.IPv4}, Scheduler: "wlc",
-				Dests: []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: target.Real.Addr()}, Forward: ipvsctl.DR, Weight: 1}},
+				Key:       ipvsctl.ServiceKey{FWMark: target.Mark, Family: ipvsctl.IPv4},
+				Scheduler: "wlc",
+				Dests:     []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: target.Real.Addr()}, Forward: ipvsctl.DR, Weight: 1}},
 			})
 		}
-		if d := cmp.Diff(want.Canonical(), got, cmpopts.EquateComparable(netip.Addr{})); d != "" {
+		d := cmp.Diff(want.Canonical(), got, cmpopts.EquateComparable(netip.Addr{}))
+		if d != "" {
 			t.Errorf("paths of a %s (-want +got):\n%s", state, d)
 		}
 	}
@@ -110,16 +112,19 @@ func TestANATPathMapsThePort(t *testing.T) {
 	if got := p.Paths[0].Dests[0]; got.Key.Port != 8080 || got.Forward != ipvsctl.NAT {
 		t.Errorf("the path leads to %+v, want port 8080 by NAT", got)
 	}
-	if got := p.Targets[0]; got.Address != c.Services[0].Listen[0] || got.Real.Port() != 8080 {
+	got := p.Targets[0]
+	if got.Address != c.Services[0].Listen[0] || got.Real.Port() != 8080 {
 		t.Errorf("target %+v, want the listener's port, and 8080 of the server", got)
 	}
 	c.Services[0].Checks[0].Port = 9000
-	if p = NewProbes(c); p.Paths[0].Dests[0].Key.Port != 9000 || p.Targets[0].Address.Port() != 80 {
+	p = NewProbes(c)
+	if p.Paths[0].Dests[0].Key.Port != 9000 || p.Targets[0].Address.Port() != 80 {
 		t.Errorf("with a port of its own: %+v by %+v", p.Targets[0], p.Paths[0])
 	}
 	dr := throughVIP("dr")
 	dr.Services[0].Checks[0].Port = 9000
-	if p = NewProbes(dr); p.Paths[0].Dests[0].Key.Port != 0 || p.Targets[0].Address.Port() != 9000 {
+	p = NewProbes(dr)
+	if p.Paths[0].Dests[0].Key.Port != 0 || p.Targets[0].Address.Port() != 9000 {
 		t.Errorf("the same by DR: %+v by %+v", p.Targets[0], p.Paths[0])
 	}
 }
@@ -142,7 +147,9 @@ func TestBackupAcceptsAdvertsOfTheOwner(t *testing.T) {
 	accept := netif.Sysctl{Path: "net/ipv4/conf/eth0/accept_local", Value: "1"}
 	for priority, want := range map[uint8]bool{100: true, 255: false, 0: false} {
 		cfg := &config.Config{VRRP: []config.VRRP{{
-			Name: "edge", Interface: "eth0", Priority: priority,
+			Name:       "edge",
+			Interface:  "eth0",
+			Priority:   priority,
 			Priorities: config.Priorities{ByNode: map[string]uint8{"a": 255, "b": 100}},
 		}}}
 		if got := slices.Contains(Sysctls(cfg), accept); got != want {

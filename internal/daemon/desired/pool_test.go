@@ -41,95 +41,213 @@ func seats(p Pool) string {
 var sorryServer = &config.Real{Address: configtest.VIP.Prefix.Addr().Next(), Weight: 1}
 
 func TestPoolPolicy(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		policy  config.Pool
 		members []member
 		before  Quorum
 		state   PoolState
 		seats   string
 	}{
-		"all up":            {config.Pool{Quorum: 1}, servers("uu"), QuorumMet, PoolOK, "11"},
-		"down is removed":   {config.Pool{Quorum: 1, OnFailure: "remove"}, servers("ud"), QuorumMet, PoolOK, "1-"},
-		"down is quiesced":  {config.Pool{Quorum: 1, OnFailure: "quiesce"}, servers("ud"), QuorumMet, PoolOK, "10"},
-		"not judged is out": {config.Pool{Quorum: 1, OnFailure: "quiesce"}, servers("u?"), QuorumMet, PoolOK, "1-"},
+		"all up": {
+			policy:  config.Pool{Quorum: 1},
+			members: servers("uu"),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "11",
+		},
+		"down is removed": {
+			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "1-",
+		},
+		"down is quiesced": {
+			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "10",
+		},
+		"not judged is out": {
+			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
+			members: servers("u?"),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "1-",
+		},
 		"quorum by weight": {
-			config.Pool{Quorum: 3},
-			[]member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}},
-			QuorumUndecided, PoolOK, "21",
+			policy:  config.Pool{Quorum: 3},
+			members: []member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}},
+			before:  QuorumUndecided,
+			state:   PoolOK,
+			seats:   "21",
 		},
-		"quorum lost": {config.Pool{Quorum: 2}, servers("ud"), QuorumMet, PoolBelow, "1-"},
+		"quorum lost": {
+			policy:  config.Pool{Quorum: 2},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolBelow,
+			seats:   "1-",
+		},
 		"open at the start": {
-			config.Pool{Quorum: 2, Sorry: sorryServer}, servers("u?"),
-			QuorumUndecided, PoolUndecided, "1-",
+			policy:  config.Pool{Quorum: 2, Sorry: sorryServer},
+			members: servers("u?"),
+			before:  QuorumUndecided,
+			state:   PoolUndecided,
+			seats:   "1-",
 		},
-		"lost at the start": {config.Pool{Quorum: 2}, servers("ud?d"), QuorumUndecided, PoolUndecided, "1---"},
-		"never met":         {config.Pool{Quorum: 3}, servers("ud?d"), QuorumUndecided, PoolBelow, "1---"},
+		"lost at the start": {
+			policy:  config.Pool{Quorum: 2},
+			members: servers("ud?d"),
+			before:  QuorumUndecided,
+			state:   PoolUndecided,
+			seats:   "1---",
+		},
+		"never met": {
+			policy:  config.Pool{Quorum: 3},
+			members: servers("ud?d"),
+			before:  QuorumUndecided,
+			state:   PoolBelow,
+			seats:   "1---",
+		},
 
-		"within the hysteresis, met": {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uudd"), QuorumMet, PoolOK, "11--"},
-		"below the hysteresis":       {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uddd"), QuorumMet, PoolBelow, "1---"},
-		"within the hysteresis, lost": {
-			config.Pool{Quorum: 3, Hysteresis: 1}, servers("uuud"),
-			QuorumLost, PoolBelow, "111-",
+		"within the hysteresis, met": {
+			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
+			members: servers("uudd"),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "11--",
 		},
-		"above the hysteresis": {config.Pool{Quorum: 3, Hysteresis: 1}, servers("uuuu"), QuorumLost, PoolOK, "1111"},
+		"below the hysteresis": {
+			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
+			members: servers("uddd"),
+			before:  QuorumMet,
+			state:   PoolBelow,
+			seats:   "1---",
+		},
+		"within the hysteresis, lost": {
+			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
+			members: servers("uuud"),
+			before:  QuorumLost,
+			state:   PoolBelow,
+			seats:   "111-",
+		},
+		"above the hysteresis": {
+			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
+			members: servers("uuuu"),
+			before:  QuorumLost,
+			state:   PoolOK,
+			seats:   "1111",
+		},
 
 		"sorry": {
-			config.Pool{Quorum: 2, Sorry: sorryServer, OnFailure: "remove"}, servers("ud"),
-			QuorumMet, PoolSorry, "0-",
+			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, OnFailure: "remove"},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolSorry,
+			seats:   "0-",
 		},
 		"sorry comes before panic": {
-			config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"}, servers("ud"),
-			QuorumMet, PoolSorry, "0-",
+			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolSorry,
+			seats:   "0-",
 		},
-		"panic without a quorum": {config.Pool{Quorum: 2, Panic: 60}, servers("ud"), QuorumMet, PoolPanic, "11"},
+		"panic without a quorum": {
+			policy:  config.Pool{Quorum: 2, Panic: 60},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolPanic,
+			seats:   "11",
+		},
 		"panic with a quorum": {
-			config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer}, servers("uddd"),
-			QuorumMet, PoolPanic, "1111",
+			policy:  config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer},
+			members: servers("uddd"),
+			before:  QuorumMet,
+			state:   PoolPanic,
+			seats:   "1111",
 		},
-		"no panic at the threshold": {config.Pool{Quorum: 1, Panic: 50}, servers("ud"), QuorumMet, PoolOK, "1-"},
-		"panic with no server up":   {config.Pool{Quorum: 1, Panic: 50}, servers("dd"), QuorumMet, PoolPanic, "11"},
+		"no panic at the threshold": {
+			policy:  config.Pool{Quorum: 1, Panic: 50},
+			members: servers("ud"),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "1-",
+		},
+		"panic with no server up": {
+			policy:  config.Pool{Quorum: 1, Panic: 50},
+			members: servers("dd"),
+			before:  QuorumMet,
+			state:   PoolPanic,
+			seats:   "11",
+		},
 		"not judged is no panic": {
-			config.Pool{Quorum: 1, Panic: 50}, servers("???"),
-			QuorumUndecided, PoolUndecided, "---",
+			policy:  config.Pool{Quorum: 1, Panic: 50},
+			members: servers("???"),
+			before:  QuorumUndecided,
+			state:   PoolUndecided,
+			seats:   "---",
 		},
-		"not judged is out in panic": {config.Pool{Quorum: 1, Panic: 70}, servers("?dd"), QuorumMet, PoolPanic, "-11"},
+		"not judged is out in panic": {
+			policy:  config.Pool{Quorum: 1, Panic: 70},
+			members: servers("?dd"),
+			before:  QuorumMet,
+			state:   PoolPanic,
+			seats:   "-11",
+		},
 
 		"a share of 0 is no quorum": {
-			config.Pool{Quorum: 1},
-			[]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}},
-			QuorumMet, PoolBelow, "0",
+			policy:  config.Pool{Quorum: 1},
+			members: []member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}},
+			before:  QuorumMet,
+			state:   PoolBelow,
+			seats:   "0",
 		},
 		"half of each is enough": {
-			config.Pool{Quorum: 1},
-			slices.Repeat([]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(50)}}, 2),
-			QuorumUndecided, PoolOK, "11",
+			policy:  config.Pool{Quorum: 1},
+			members: slices.Repeat([]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(50)}}, 2),
+			before:  QuorumUndecided,
+			state:   PoolOK,
+			seats:   "11",
 		},
 		"drained": {
-			config.Pool{Quorum: 1},
-			append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}),
-			QuorumMet, PoolOK, "10",
+			policy:  config.Pool{Quorum: 1},
+			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "10",
 		},
 		"drained and down": {
-			config.Pool{Quorum: 1, OnFailure: "remove"},
-			append(servers("u"), member{weight: 1, health: healthcheck.Down, mode: draining}),
-			QuorumMet, PoolOK, "1-",
+			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
+			members: append(servers("u"), member{weight: 1, health: healthcheck.Down, mode: draining}),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "1-",
 		},
 		"taken out": {
-			config.Pool{Quorum: 1},
-			append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: excluded}),
-			QuorumMet, PoolOK, "1-",
+			policy:  config.Pool{Quorum: 1},
+			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: excluded}),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "1-",
 		},
 		"drained servers are no panic": {
-			config.Pool{Quorum: 1, Panic: 50},
-			append(servers("u"), slices.Repeat([]member{{weight: 1, health: healthcheck.Down, mode: draining}}, 3)...),
-			QuorumMet, PoolOK, "1---",
+			policy:  config.Pool{Quorum: 1, Panic: 50},
+			members: append(servers("u"), slices.Repeat([]member{{weight: 1, health: healthcheck.Down, mode: draining}}, 3)...),
+			before:  QuorumMet,
+			state:   PoolOK,
+			seats:   "1---",
 		},
-	} {
+	}
+	for name, c := range tests {
 		p := decidePool(c.policy, c.members, c.before, noon)
 		if p.State != c.state || seats(p) != c.seats {
 			t.Errorf("%s: %s with seats %s, want %s with %s", name, p.State, seats(p), c.state, c.seats)
 		}
-		if below := c.state == PoolBelow || c.state == PoolSorry; c.state != PoolPanic && p.Below() != below {
+		below := c.state == PoolBelow || c.state == PoolSorry
+		if c.state != PoolPanic && p.Below() != below {
 			t.Errorf("%s: below its quorum: %v in state %s", name, p.Below(), p.State)
 		}
 		if p.Sorry != (c.state == PoolSorry) {
@@ -145,7 +263,7 @@ func TestSlowStart(t *testing.T) {
 		m[1].risen = noon.Add(-ago)
 		return m
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		ago    time.Duration
 		weight uint32
 		next   time.Duration // from noon; 0 is never
@@ -156,7 +274,8 @@ func TestSlowStart(t *testing.T) {
 		{19500 * time.Millisecond, 100, 500 * time.Millisecond},
 		{20 * time.Second, 100, 0},
 		{-time.Hour, 5, time.Second}, // the clock was set back
-	} {
+	}
+	for _, c := range tests {
 		p := decidePool(policy, came(c.ago), QuorumMet, noon)
 		want := Entry{In: true, Weight: c.weight, Full: 100, Health: healthcheck.Up}
 		var next time.Time
@@ -168,7 +287,8 @@ func TestSlowStart(t *testing.T) {
 		if got := p.Entries[1]; got != want || !p.Next.Equal(next) {
 			t.Errorf("%v after it came up: %+v, next step at %v; want %+v at %v", c.ago, got, p.Next, want, next)
 		}
-		if got := p.Entries[0]; got != (Entry{In: true, Weight: 100, Health: healthcheck.Up}) {
+		got := p.Entries[0]
+		if got != (Entry{In: true, Weight: 100, Health: healthcheck.Up}) {
 			t.Errorf("the other server has %+v, want the full weight of 100", got)
 		}
 		if p.Up != 200 {
@@ -209,10 +329,11 @@ func TestPoolProperties(t *testing.T) {
 		members := rapid.SliceOfN(rapid.Custom(drawMember), 1, 6).Draw(t, "members")
 		quorum := rapid.IntRange(1, 100000).Draw(t, "quorum")
 		policy := config.Pool{
-			Quorum: uint32(quorum), Hysteresis: uint32(rapid.IntRange(0, quorum-1).Draw(t, "hysteresis")),
-			OnFailure: rapid.SampledFrom([]string{"remove", "quiesce"}).Draw(t, "on_failure"),
-			SlowStart: time.Duration(rapid.IntRange(0, 60).Draw(t, "slow_start")) * time.Second,
-			Panic:     uint8(rapid.IntRange(0, 100).Draw(t, "panic")),
+			Quorum:     uint32(quorum),
+			Hysteresis: uint32(rapid.IntRange(0, quorum-1).Draw(t, "hysteresis")),
+			OnFailure:  rapid.SampledFrom([]string{"remove", "quiesce"}).Draw(t, "on_failure"),
+			SlowStart:  time.Duration(rapid.IntRange(0, 60).Draw(t, "slow_start")) * time.Second,
+			Panic:      uint8(rapid.IntRange(0, 100).Draw(t, "panic")),
 		}
 		if rapid.Bool().Draw(t, "has a sorry server") {
 			policy.Sorry = sorryServer
@@ -243,7 +364,8 @@ func TestPoolProperties(t *testing.T) {
 			t.Fatalf("the next step is at %v, %v ago", p.Next, noon.Sub(p.Next))
 		}
 		// The same input gives the same result.
-		if again := decidePool(policy, members, p.Quorum, noon); !reflect.DeepEqual(again, p) {
+		again := decidePool(policy, members, p.Quorum, noon)
+		if !reflect.DeepEqual(again, p) {
 			t.Fatalf("decided again:\n got %+v\nwant %+v", again, p)
 		}
 		// One more server that is up never loses the quorum.
@@ -299,7 +421,8 @@ func TestSorryServerIsInTheTableWhileTheQuorumIsLost(t *testing.T) {
 		t.Errorf("destinations %+v, want only the sorry server: %+v", got.Table[0].Dests, want)
 	}
 	back := Compute(Inputs{Config: c, Roles: master(), Health: up(configtest.Web1), Pools: got.Pools, Now: noon})
-	if d := back.Table[0].Dests; len(d) != 1 || d[0].Key.Address != c.Services[0].Real[0].Address {
+	d := back.Table[0].Dests
+	if len(d) != 1 || d[0].Key.Address != c.Services[0].Real[0].Address {
 		t.Errorf("destinations %+v with one server up, want only that one", d)
 	}
 }
@@ -310,10 +433,11 @@ func TestPoolIsDecidedOnABackupToo(t *testing.T) {
 		configtest.Web1: {Status: healthcheck.Down},
 		configtest.Web2: {Status: healthcheck.Down},
 	}
-	for name, want := range map[string]struct {
+	tests := map[string]struct {
 		health map[string]healthcheck.Verdict
 		below  bool
-	}{"down": {down, true}, "one up": {up(configtest.Web1), false}, "nothing known": {nil, false}} {
+	}{"down": {down, true}, "one up": {up(configtest.Web1), false}, "nothing known": {nil, false}}
+	for name, want := range tests {
 		d := Compute(Inputs{Config: c, Roles: nil, Health: want.health, Now: noon})
 		if got := d.Pools[configtest.WebKey].Below(); got != want.below {
 			t.Errorf("%s: below its quorum: %v, want %v", name, got, want.below)

@@ -167,7 +167,8 @@ func (p *Probes) TargetsAt(s *config.Service, i int, listen netip.AddrPort) []he
 	reals := p.reals[listener{s.Name, listen}]
 	real := &s.Real[i]
 	if len(reals) == len(s.Real) {
-		if cached := &reals[i]; cached.address == real.Address && cached.port == real.Port {
+		cached := &reals[i]
+		if cached.address == real.Address && cached.port == real.Port {
 			return cached.targets
 		}
 	}

@@ -64,14 +64,15 @@ func TestAllOrAnyOfSeveralChecks(t *testing.T) {
 	s := &c.Services[0]
 	s.Real = s.Real[:1]
 	s.Checks = append(s.Checks, config.Check{Type: "ping", Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1})
-	for _, test := range []struct {
+	tests := []struct {
 		healthy   string
 		tcp, ping healthcheck.Status
 		in        bool
 	}{
 		{"all", "up", "up", true}, {"all", "up", "down", false}, {"all", "up", "", false}, {"all", "down", "up", false},
 		{"any", "up", "down", true}, {"any", "", "up", true}, {"any", "down", "down", false}, {"any", "", "", false},
-	} {
+	}
+	for _, test := range tests {
 		s.HealthyWhen = test.healthy
 		health := map[string]healthcheck.Verdict{configtest.Web1: {Status: test.tcp}, "ping 192.0.2.11": {Status: test.ping}}
 		got := Compute(Inputs{Config: c, Roles: master(), Health: health})

@@ -8,7 +8,7 @@ import (
 )
 
 func TestChecksAtTheVirtualAddress(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		change func(*config.Config)
 		want   int
 	}{
@@ -18,7 +18,8 @@ func TestChecksAtTheVirtualAddress(t *testing.T) {
 		"its checks go there already": {func(c *config.Config) { c.Services[0].Checks[0].ThroughVIP = true }, 0},
 		"nothing is checked":          {func(c *config.Config) { c.Services[0].Checks = nil }, 0},
 		"by firewall mark":            {func(c *config.Config) { c.Services[0].FWMark = 7 }, 0},
-	} {
+	}
+	for name, c := range tests {
 		cfg := configtest.Pair("lvs1")
 		c.change(cfg)
 		p := NewProbes(cfg)

@@ -15,14 +15,18 @@ func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
 	redirecting := real
 	redirecting.Port = 8080
 	redirecting.Redirects = true
-	for _, tt := range []struct {
+	tests := []struct {
 		name    string
 		service config.Service
 		want    ipvsctl.Dest
 	}{
-		{"a port of its own", config.Service{Forward: "dr", Redirect: true, Real: []config.Real{redirecting}},
-			ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real.Address, Port: 80}, Forward: ipvsctl.DR, Weight: 1}},
-	} {
+		{
+			name:    "a port of its own",
+			service: config.Service{Forward: "dr", Redirect: true, Real: []config.Real{redirecting}},
+			want:    ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real.Address, Port: 80}, Forward: ipvsctl.DR, Weight: 1},
+		},
+	}
+	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := tt.service
 			s.Name = "web"

@@ -17,59 +17,155 @@ func TestLosses(t *testing.T) {
 		c.VRRP[0].Peers = []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
 	}
 	twoMasters := []string{`virtual router "edge": two masters until this change is applied on lvs2 as well`}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		node   string
 		state  vrrp.State
 		change func(*config.Config)
 		others Others
 		want   []string
 	}{
-		"a weight": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Real[0].Weight = 7 }, lvs2, nil},
-		"a server": {"lvs1", vrrp.Master, func(c *config.Config) { c.Services[0].Real = c.Services[0].Real[1:] }, lvs2,
-			[]string{`real server 192.0.2.11 of service "web" is removed: open connections have 5m0s to end`}},
-		"a server of a backup": {"lvs2", vrrp.Backup, func(c *config.Config) {
-			c.Services[0].Real = c.Services[0].Real[1:]
-		}, lvs2, nil},
-		"a port": {"lvs1", vrrp.Master, func(c *config.Config) {
-			c.Services[0].Listen[0] = netip.MustParseAddrPort("192.0.2.100:81")
-		}, lvs2,
-			[]string{`service "web" no longer listens on 192.0.2.100:80: open connections have 5m0s to end`}},
-		"another router ID": {"lvs1", vrrp.Master, func(c *config.Config) { c.VRRP[0].RouterID = 52 }, lvs2, twoMasters},
-		"another router ID, which the other one has": {"lvs1", vrrp.Master, func(c *config.Config) {
-			c.VRRP[0].RouterID = 52
-		}, Others{Able: lvs2.Able},
-			[]string{`virtual router "edge": this node hands over its addresses`}},
-		"different router ID, and no node takes over": {"lvs1", vrrp.Master, func(c *config.Config) {
-			c.VRRP[0].RouterID = 52
-		}, Others{},
-			[]string{`virtual router "edge": no node holds its addresses for 3.414s, until this node is master again`}},
-		"unicast":                       {"lvs1", vrrp.Master, unicast, lvs2, twoMasters},
-		"unicast on a backup":           {"lvs1", vrrp.Backup, unicast, lvs2, twoMasters},
-		"unicast in maintenance":        {"lvs1", vrrp.Init, unicast, lvs2, nil},
-		"unicast, without another node": {"lvs1", vrrp.Master, unicast, Others{}, nil},
-		"no priority, without another node": {"lvs1", vrrp.Master, func(c *config.Config) {
-			c.VRRP[0].Priority = 0
-		}, Others{},
-			[]string{`virtual router "edge": this node gives up its addresses, and no other node can take over`}},
-		"the same order": {"lvs1", vrrp.Master, func(c *config.Config) {
-			c.VRRP[0].Priorities.ByNode["lvs1"] = 101
-		}, lvs2, nil},
-		"equal priorities": {"lvs2", vrrp.Backup, func(c *config.Config) {
-			c.VRRP[0].Priorities.ByNode["lvs2"] = 150
-		}, lvs2, nil},
-		"a backup that is better": {"lvs2", vrrp.Backup, func(c *config.Config) {
-			c.VRRP[0].Priorities.ByNode["lvs2"] = 200
-		}, lvs2,
-			[]string{`virtual router "edge": this node gets the highest priority and takes over`}},
-		"a backup that was already the best": {"lvs1", vrrp.Backup, func(c *config.Config) {
-			c.VRRP[0].Priorities.ByNode["lvs1"] = 250
-		}, lvs2,
-			[]string{`virtual router "edge": this node gets a higher priority and may take over`}},
-		"the same without preemption": {"lvs2", vrrp.Backup, func(c *config.Config) {
-			c.VRRP[0].Priorities.ByNode["lvs2"] = 200
-			c.VRRP[0].Preempt = false
-		}, lvs2, nil},
-	} {
+		"a weight": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: func(c *config.Config) { c.Services[0].Real[0].Weight = 7 },
+			others: lvs2,
+			want:   nil,
+		},
+		"a server": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: func(c *config.Config) { c.Services[0].Real = c.Services[0].Real[1:] },
+			others: lvs2,
+			want:   []string{`real server 192.0.2.11 of service "web" is removed: open connections have 5m0s to end`},
+		},
+		"a server of a backup": {
+			node:  "lvs2",
+			state: vrrp.Backup,
+			change: func(c *config.Config) {
+				c.Services[0].Real = c.Services[0].Real[1:]
+			},
+			others: lvs2,
+			want:   nil,
+		},
+		"a port": {
+			node:  "lvs1",
+			state: vrrp.Master,
+			change: func(c *config.Config) {
+				c.Services[0].Listen[0] = netip.MustParseAddrPort("192.0.2.100:81")
+			},
+			others: lvs2,
+			want:   []string{`service "web" no longer listens on 192.0.2.100:80: open connections have 5m0s to end`},
+		},
+		"another router ID": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: func(c *config.Config) { c.VRRP[0].RouterID = 52 },
+			others: lvs2,
+			want:   twoMasters,
+		},
+		"another router ID, which the other one has": {
+			node:  "lvs1",
+			state: vrrp.Master,
+			change: func(c *config.Config) {
+				c.VRRP[0].RouterID = 52
+			},
+			others: Others{Able: lvs2.Able},
+			want:   []string{`virtual router "edge": this node hands over its addresses`},
+		},
+		"different router ID, and no node takes over": {
+			node:  "lvs1",
+			state: vrrp.Master,
+			change: func(c *config.Config) {
+				c.VRRP[0].RouterID = 52
+			},
+			others: Others{},
+			want:   []string{`virtual router "edge": no node holds its addresses for 3.414s, until this node is master again`},
+		},
+		"unicast": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: unicast,
+			others: lvs2,
+			want:   twoMasters,
+		},
+		"unicast on a backup": {
+			node:   "lvs1",
+			state:  vrrp.Backup,
+			change: unicast,
+			others: lvs2,
+			want:   twoMasters,
+		},
+		"unicast in maintenance": {
+			node:   "lvs1",
+			state:  vrrp.Init,
+			change: unicast,
+			others: lvs2,
+			want:   nil,
+		},
+		"unicast, without another node": {
+			node:   "lvs1",
+			state:  vrrp.Master,
+			change: unicast,
+			others: Others{},
+			want:   nil,
+		},
+		"no priority, without another node": {
+			node:  "lvs1",
+			state: vrrp.Master,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priority = 0
+			},
+			others: Others{},
+			want:   []string{`virtual router "edge": this node gives up its addresses, and no other node can take over`},
+		},
+		"the same order": {
+			node:  "lvs1",
+			state: vrrp.Master,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priorities.ByNode["lvs1"] = 101
+			},
+			others: lvs2,
+			want:   nil,
+		},
+		"equal priorities": {
+			node:  "lvs2",
+			state: vrrp.Backup,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priorities.ByNode["lvs2"] = 150
+			},
+			others: lvs2,
+			want:   nil,
+		},
+		"a backup that is better": {
+			node:  "lvs2",
+			state: vrrp.Backup,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priorities.ByNode["lvs2"] = 200
+			},
+			others: lvs2,
+			want:   []string{`virtual router "edge": this node gets the highest priority and takes over`},
+		},
+		"a backup that was already the best": {
+			node:  "lvs1",
+			state: vrrp.Backup,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priorities.ByNode["lvs1"] = 250
+			},
+			others: lvs2,
+			want:   []string{`virtual router "edge": this node gets a higher priority and may take over`},
+		},
+		"the same without preemption": {
+			node:  "lvs2",
+			state: vrrp.Backup,
+			change: func(c *config.Config) {
+				c.VRRP[0].Priorities.ByNode["lvs2"] = 200
+				c.VRRP[0].Preempt = false
+			},
+			others: lvs2,
+			want:   nil,
+		},
+	}
+	for name, c := range tests {
 		old := configtest.Pair(c.node)
 		next := configtest.Pair(c.node)
 		old.Services[0].Pool.Drain = 5 * time.Minute

@@ -40,7 +40,7 @@ func removeSecond(change func(*config.Config)) Inputs {
 }
 
 func TestRemovedServerLeavesWhenItsOldCheckFails(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		change  func(*config.Config)
 		checked string
 		paths   int
@@ -51,7 +51,8 @@ func TestRemovedServerLeavesWhenItsOldCheckFails(t *testing.T) {
 			"tcp 192.0.2.100:80 via 192.0.2.12:80", 2,
 		},
 		"quiesce": {func(c *config.Config) { c.Services[0].Pool.OnFailure = "quiesce" }, "", 0},
-	} {
+	}
+	for name, c := range tests {
 		in := removeSecond(c.change)
 		_, left, _ := in.ComputeNext(nil)
 		if len(left) != 1 || len(in.Probes.Paths) != c.paths || in.Probes.Has(c.checked) != (c.checked != "") {

@@ -43,7 +43,7 @@ func TestRoleNext(t *testing.T) {
 	never := to(vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority)
 	never.Held = false
 	const tick = time.Nanosecond
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		vmac  bool
 		steps []step
 	}{
@@ -64,9 +64,20 @@ func TestRoleNext(t *testing.T) {
 		"loses: no source":          {steps: lost(vrrp.ReasonNoSource, false)},
 		"loses: stalled, moved MAC": {vmac: true, steps: lost(vrrp.ReasonStalled, false)},
 		"loses: never had them":     {steps: []step{master, {0, never, vrrp.Backup, false, true}}},
-		"loses: announced while this node was silent": {steps: []step{master, {time.Hour, RoleEvent{
-			Held: true, Announced: start.Add(time.Hour), Transition: to(vrrp.Master, vrrp.Backup, vrrp.ReasonStalled).Transition,
-		}, vrrp.Backup, false, true}}},
+		"loses: announced while this node was silent": {steps: []step{
+			master,
+			{
+				after: time.Hour,
+				event: RoleEvent{
+					Held:       true,
+					Announced:  start.Add(time.Hour),
+					Transition: to(vrrp.Master, vrrp.Backup, vrrp.ReasonStalled).Transition,
+				},
+				state:   vrrp.Backup,
+				holds:   false,
+				decided: true,
+			},
+		}},
 
 		"units stop": {steps: cutOff(vrrp.ReasonLinkDown, true,
 			step{time.Second, stopping, vrrp.Init, true, true},
@@ -97,20 +108,24 @@ func TestRoleNext(t *testing.T) {
 		"announced after a stall": {steps: append(lost(vrrp.ReasonStalled, true),
 			step{0, announced, vrrp.Backup, true, true},
 			step{Linger, RoleEvent{}, vrrp.Backup, false, true})},
-		"announced during the handover": {vmac: true, steps: []step{
-			master,
-			{0, to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover), vrrp.Leaving, true, true},
-			{0, announced, vrrp.Leaving, true, true},
-			{mutedLinger - tick, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, true, true},
-			{tick, announced, vrrp.Backup, false, true},
-		}},
+		"announced during the handover": {
+			vmac: true,
+			steps: []step{
+				master,
+				{0, to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover), vrrp.Leaving, true, true},
+				{0, announced, vrrp.Leaving, true, true},
+				{mutedLinger - tick, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, true, true},
+				{tick, announced, vrrp.Backup, false, true},
+			},
+		},
 		"announced long before the end of the handover": {steps: []step{
 			master,
 			{0, to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover), vrrp.Leaving, true, true},
 			{0, announced, vrrp.Leaving, true, true},
 			{longestLinger, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, false, true},
 		}},
-	} {
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			v := &configtest.Pair("lvs1").VRRP[0]
 			now := start
@@ -131,7 +146,8 @@ func TestRoleNext(t *testing.T) {
 				if due := role.Due(); !due.IsZero() && !due.After(now) {
 					t.Errorf("step %d: due %v ago, and nothing happened", i, now.Sub(due))
 				}
-				if again := role.Next(v, RoleEvent{Announced: s.event.Announced, Units: s.event.Units}, now); again != role {
+				again := role.Next(v, RoleEvent{Announced: s.event.Announced, Units: s.event.Units}, now)
+				if again != role {
 					t.Errorf("step %d: a call without an event changes %+v to %+v", i, role, again)
 				}
 			}
@@ -145,7 +161,7 @@ func TestMastershipContinues(t *testing.T) {
 	v := &configtest.Pair("lvs1").VRRP[0]
 	role := Role{}
 	now := start
-	for _, step := range []struct {
+	steps := []struct {
 		from, to                  vrrp.State
 		reason                    vrrp.Reason
 		since, epoch, masterSince time.Duration
@@ -157,7 +173,8 @@ func TestMastershipContinues(t *testing.T) {
 		{vrrp.Leaving, vrrp.Master, vrrp.ReasonHandoverTimeout, 3 * time.Second, 3 * time.Second, 0, 0},
 		{vrrp.Master, vrrp.Master, vrrp.ReasonRival, 3 * time.Second, 4 * time.Second, 0, 0},
 		{vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority, 5 * time.Second, 5 * time.Second, -1, 5 * time.Second},
-	} {
+	}
+	for _, step := range steps {
 		transition := &vrrp.Transition{From: step.from, To: step.to, Reason: step.reason, At: now}
 		role = role.Next(v, RoleEvent{Transition: transition}, now)
 		masterSince := start.Add(step.masterSince)
@@ -184,7 +201,7 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 	start := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	for units, want := range map[bool]time.Duration{true: time.Hour, false: 0} {
 		role, now := Role{}, start
-		for _, step := range []struct {
+		steps := []struct {
 			after    time.Duration
 			from, to vrrp.State
 			reason   vrrp.Reason
@@ -192,7 +209,8 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 			{0, vrrp.Backup, vrrp.Master, vrrp.ReasonMasterDown},
 			{time.Hour, vrrp.Master, vrrp.Init, vrrp.ReasonLinkDown},
 			{2 * shortFault, vrrp.Init, vrrp.Backup, vrrp.ReasonLinkUp},
-		} {
+		}
+		for _, step := range steps {
 			now = now.Add(step.after)
 			reported := &vrrp.Transition{From: step.from, To: step.to, Reason: step.reason, At: now}
 			role = role.Next(v, RoleEvent{Transition: reported, Held: true, Units: units}, now)
@@ -207,10 +225,11 @@ func TestLongFaultEndsAMastershipUnlessTheAddressesStay(t *testing.T) {
 func TestAnnouncementsMayOvertakeTheAdvert(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	v := &config.VRRP{Interval: time.Second}
-	for before, want := range map[time.Duration]time.Duration{
+	tests := map[time.Duration]time.Duration{
 		5 * time.Millisecond: longestLinger,
 		time.Second:          ReleaseTimeout,
-	} {
+	}
+	for before, want := range tests {
 		lost := &vrrp.Transition{From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, At: now}
 		event := RoleEvent{Transition: lost, Held: true, Announced: now.Add(-before)}
 		role := Role{State: vrrp.Master, Decided: true}.Next(v, event, now)

@@ -26,25 +26,31 @@ func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
 	six := s.Listen[1].Addr()
 	rules := []snat.Rule{
 		{
-			Protocol: 6, From: four, To: four, Ports: web,
-			Source: inner, ServerPorts: []snat.Ports{{From: 8080, To: 8080}, web},
+			Protocol:    6,
+			From:        four,
+			To:          four,
+			Ports:       web,
+			Source:      inner,
+			ServerPorts: []snat.Ports{{From: 8080, To: 8080}, web},
 		},
 		{Protocol: 6, From: six, To: six, Ports: web, Source: six, ServerPorts: []snat.Ports{web}},
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		role Role
 		want []snat.Rule
 	}{
 		{Role{State: vrrp.Master, Decided: true}, rules},
 		{Role{State: vrrp.Backup, Decided: true}, rules},
 		{Role{Reason: vrrp.ReasonShutdown, Decided: true}, nil},
-	} {
+	}
+	for _, c := range tests {
 		roles := map[string]Role{"edge": c.role, configtest.DualName: c.role}
 		if got := Compute(Inputs{Config: cfg, Roles: roles}).SNAT; !reflect.DeepEqual(got, c.want) {
 			t.Errorf("as %v: the rules are %v, want %v", c.role.State, got, c.want)
 		}
 	}
-	if got := Sysctls(cfg); !slices.Contains(got, netif.Sysctl{Path: netif.IPVSConntrack, Value: "1"}) {
+	got := Sysctls(cfg)
+	if !slices.Contains(got, netif.Sysctl{Path: netif.IPVSConntrack, Value: "1"}) {
 		t.Errorf("the kernel parameters %v lack the tracking of connections", got)
 	}
 }

@@ -25,32 +25,47 @@ import (
 // If the routers of a group cannot run, the hindrance names the one with the cause.
 func TestHindranceNamesTheMemberThatCannotRun(t *testing.T) {
 	stopped := Role{State: vrrp.Init, Reason: vrrp.ReasonSuccessor}
-	for _, test := range []struct {
+	tests := []struct {
 		name       string
 		role, dual Role
 		want       string
 	}{
 		{
-			"the other family has no address",
-			Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource},
-			"no source address (edge/ipv6)",
+			name: "the other family has no address",
+			role: Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault},
+			dual: Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource},
+			want: "no source address (edge/ipv6)",
 		},
 		{
-			"it handed over for that reason",
-			stopped, Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource},
-			"no source address (edge/ipv6)",
+			name: "it handed over for that reason",
+			role: stopped,
+			dual: Role{State: vrrp.Init, Reason: vrrp.ReasonNoSource},
+			want: "no source address (edge/ipv6)",
 		},
 		{
-			"the cause has just ended",
-			Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault}, Role{State: vrrp.Backup},
-			"the group cannot run",
+			name: "the cause has just ended",
+			role: Role{State: vrrp.Init, Reason: vrrp.ReasonGroupFault},
+			dual: Role{State: vrrp.Backup},
+			want: "the group cannot run",
 		},
-		{"haldir stops", stopped, stopped, hindrance.Of(hindrance.Stopped).String()},
-		{"the other family can run", Role{State: vrrp.Backup}, Role{State: vrrp.Backup}, ""},
-	} {
+		{
+			name: "haldir stops",
+			role: stopped,
+			dual: stopped,
+			want: hindrance.Of(hindrance.Stopped).String(),
+		},
+		{
+			name: "the other family can run",
+			role: Role{State: vrrp.Backup},
+			dual: Role{State: vrrp.Backup},
+			want: "",
+		},
+	}
+	for _, test := range tests {
 		roles := map[string]Role{"edge": test.role, configtest.DualName: test.dual}
 		priority := track.EffectivePriority{Priority: 150, Eligible: true}
-		if got := Bar(configtest.DualStack("lvs1"), "edge", roles, priority).String(); got != test.want {
+		got := Bar(configtest.DualStack("lvs1"), "edge", roles, priority).String()
+		if got != test.want {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
 	}
@@ -71,13 +86,16 @@ func TestLocalServerDecidesEligibility(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: `[[vrrp]]
+	c, err := load.Texts([]config.Text{{
+		Name: "haldir.toml",
+		Text: `[[vrrp]]
 name = "edge"
 interface = "eth0"
 router_id = 51
 addresses = ["192.0.2.100/24"]
 track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, every = "100ms", fall = 1, rise = 1 }]
-`}}, load.Options{Node: "lvs1"})
+`,
+	}}, load.Options{Node: "lvs1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +140,7 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 
 // A replica, or a node that its file drains, must not become master just because it has never been anything else.
 func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
-	for tracker, excused := range map[string]bool{
+	tests := map[string]bool{
 		`{ process = "haproxy" }`:                                           true,
 		`{ check = { port = 80 } }`:                                         true,
 		`{ check = { type = "tcp", port = 80, address = "192.0.2.1" } }`:    true,
@@ -136,7 +154,8 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 		`{ gateway = "192.0.2.254" }`:                                       false,
 		`{ gateway = "192.0.2.254", by = "arp", interface = "eth0" }`:       false,
 		`{ interface = "eth1" }`:                                            false,
-	} {
+	}
+	for tracker, excused := range tests {
 		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" +
 			tracker + "]\n"
 		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
@@ -163,7 +182,7 @@ func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	leader := config.Tracker{Kind: config.TrackCheck, Subject: "primary", Check: &config.Check{Type: "tcp"}, Leader: true}
 	c.VRRP[0].Track = []config.Tracker{leader}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		last healthcheck.Verdict
 		want vrrp.Reason
 	}{
@@ -172,7 +191,8 @@ func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 		"the check is rising": {
 			healthcheck.Verdict{Reason: healthcheck.ReasonConnected, Rising: 1}, vrrp.ReasonNotLeader,
 		},
-	} {
+	}
+	for name, test := range tests {
 		test.last.Status = healthcheck.Down
 		r := TrackerStates{Health: map[string]healthcheck.Verdict{leader.Target(): test.last}}
 		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
@@ -197,12 +217,14 @@ func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 	readable := check("read-only", 0)
 	replica := check("replica", -60)
 	r := TrackerStates{Health: map[string]healthcheck.Verdict{
-		readable.Target(): {Status: healthcheck.Up}, replica.Target(): {Status: healthcheck.Down},
+		readable.Target(): {Status: healthcheck.Up},
+		replica.Target():  {Status: healthcheck.Down},
 	}}
 	for served, trackers := range map[bool][]config.Tracker{true: {readable, replica}, false: {replica}} {
 		c := configtest.Pair("lvs1")
 		c.VRRP[0].Track = trackers
-		if got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; got.Servers.Exists() == served || got.Priority != 90 {
+		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+		if got.Servers.Exists() == served || got.Priority != 90 {
 			t.Errorf("with %v: %+v", trackers, got)
 		}
 	}
@@ -256,7 +278,8 @@ func TestKeepIfAllDownLeavesALastResort(t *testing.T) {
 	}
 	for _, keeps := range []bool{false, true} {
 		c.VRRP[0].KeepIfAllDown = keeps
-		if s := EffectivePriorities(c, c.Routers(), r, nil)["edge"]; s.Eligible != keeps || s.LastResort != keeps {
+		s := EffectivePriorities(c, c.Routers(), r, nil)["edge"]
+		if s.Eligible != keeps || s.LastResort != keeps {
 			t.Errorf("keep_if_all_down = %v: %+v", keeps, s)
 		}
 	}
@@ -265,11 +288,12 @@ func TestKeepIfAllDownLeavesALastResort(t *testing.T) {
 func TestServiceIsTrackedByItsQuorum(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackService, Subject: "web"}}
-	for quorum, want := range map[Quorum]track.Status{
+	tests := map[Quorum]track.Status{
 		QuorumUndecided: track.Unknown,
 		QuorumMet:       track.Up,
 		QuorumLost:      track.Down,
-	} {
+	}
+	for quorum, want := range tests {
 		r := TrackerStates{Pools: map[ipvsctl.ServiceKey]Pool{configtest.WebKey: {Quorum: quorum}}}
 		if got := r.service(c, "web"); got != want {
 			t.Errorf("quorum %v: %v, want %v", quorum, got, want)

@@ -39,7 +39,8 @@ func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
 		t.Errorf("attributes %v, want %v", got.Attributes, want)
 	}
 	// Each address is announced on its own interface.
-	if _, ok := got.Announce[arp.Target{Interface: "eth1", Address: extra.Prefix.Addr()}]; !ok {
+	_, ok := got.Announce[arp.Target{Interface: "eth1", Address: extra.Prefix.Addr()}]
+	if !ok {
 		t.Errorf("announcements %v, want one of %v", got.Announce, extra)
 	}
 	want := netif.Routing{
@@ -72,10 +73,12 @@ func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
 	if want := []netif.Address{configtest.VIP, placed}; !reflect.DeepEqual(got.Addresses, want) {
 		t.Errorf("addresses %v, want %v", got.Addresses, want)
 	}
-	if want := map[netif.Address]netif.Attributes{placed: with}; !reflect.DeepEqual(got.Attributes, want) {
+	want := map[netif.Address]netif.Attributes{placed: with}
+	if !reflect.DeepEqual(got.Attributes, want) {
 		t.Errorf("attributes %v, want %v", got.Attributes, want)
 	}
-	if _, ok := got.Announce[arp.Target{Interface: "eth1", Address: placed.Prefix.Addr()}]; !ok || len(got.Announce) != 2 {
+	_, ok := got.Announce[arp.Target{Interface: "eth1", Address: placed.Prefix.Addr()}]
+	if !ok || len(got.Announce) != 2 {
 		t.Errorf("announcements %v, want one of %v", got.Announce, placed)
 	}
 	if r := Routers(c)[0]; r.Interface != "eth0" || len(r.Addresses) != 2 {

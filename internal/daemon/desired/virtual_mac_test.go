@@ -50,7 +50,7 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 }
 
 func TestVirtualMACWithoutMastership(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		node string
 		role Role
 		want []netif.VirtualLink
@@ -58,7 +58,8 @@ func TestVirtualMACWithoutMastership(t *testing.T) {
 		"backup":        {"lvs1", Role{State: vrrp.Backup}, []netif.VirtualLink{netif.NewVirtualLink("eth0", 51, false)}},
 		"no director":   {"elsewhere", Role{}, nil},
 		"after the end": {"lvs1", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown}, nil},
-	} {
+	}
+	for name, test := range tests {
 		got := Compute(Inputs{Config: configtest.VirtualMAC(test.node), Roles: map[string]Role{"edge": test.role}}).Links
 		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: links %+v, want %+v", name, got, test.want)

@@ -30,7 +30,7 @@ func kernelWeights(scheduler string, weights []uint32) []uint32 {
 }
 
 func TestWeightsOfShChangeOnlyIfNecessary(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		scheduler        string
 		configured, want []uint32
 	}{
@@ -40,7 +40,8 @@ func TestWeightsOfShChangeOnlyIfNecessary(t *testing.T) {
 		{"sh", []uint32{65535, 1}, []uint32{255, 1}},
 		{"sh", make([]uint32, 40), make([]uint32, 40)},
 		{"wrr", []uint32{100, 300}, []uint32{100, 300}},
-	} {
+	}
+	for _, c := range tests {
 		if got := kernelWeights(c.scheduler, c.configured); !slices.Equal(got, c.want) {
 			t.Errorf("%s with %v: the kernel gets %v, want %v", c.scheduler, c.configured, got, c.want)
 		}
@@ -63,7 +64,8 @@ func TestShGivesEachServerItsShare(t *testing.T) {
 		}
 		for i, w := range weights {
 			// Each other server may take one bucket more than its share.
-			if share := 256 * float64(w) / sum; buckets[i] == 0 || math.Abs(buckets[i]-share) > share/8+float64(len(weights)) {
+			share := 256 * float64(w) / sum
+			if buckets[i] == 0 || math.Abs(buckets[i]-share) > share/8+float64(len(weights)) {
 				t.Fatalf("loaded as %v: server %d gets %v buckets, want %.1f", loaded, i, buckets[i], share)
 			}
 		}

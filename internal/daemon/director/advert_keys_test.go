@@ -323,7 +323,7 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 
 // Until the new key is on both nodes, they understand each other after any restart. The status says what is left to do.
 func TestReplacedKeySurvivesRestarts(t *testing.T) {
-	for name, restart := range map[string]func(*signingPair, *testNode){
+	tests := map[string]func(*signingPair, *testNode){
 		"the director dies": func(_ *signingPair, n *testNode) {
 			n.killDirector()
 			_ = n.endDirector()
@@ -334,7 +334,8 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 			settle(2 * election)
 			p.start("lvs1")
 		},
-	} {
+	}
+	for name, restart := range tests {
 		for _, noticed := range []bool{false, true} { // whether the director has read the new file before
 			synctest.Test(t, func(t *testing.T) {
 				p := startSigning(t)
@@ -373,7 +374,8 @@ func TestReplacedKeySurvivesRestarts(t *testing.T) {
 					t.Errorf("%s: problems with the same key: %q", when, got)
 				}
 				for _, n := range p.nodes {
-					if s, err := n.director.backend.Status(t.Context()); err != nil || len(s.Routers[0].Dropped) > 0 {
+					s, err := n.director.backend.Status(t.Context())
+					if err != nil || len(s.Routers[0].Dropped) > 0 {
 						t.Errorf("%s: dropped %v, %v", when, s.Routers[0].Dropped, err)
 					}
 				}
@@ -392,21 +394,23 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 		}
 		p.enforce()
 		next := secret.Key{ID: 2, Secret: newKey.Secret}
-		for i, step := range []struct {
+		steps := []struct {
 			node  string
 			keys  []secret.Key
 			signs secret.Key
 		}{
 			{"lvs1", []secret.Key{next, oldKey}, oldKey}, {"lvs2", []secret.Key{next, oldKey}, next},
 			{"lvs1", []secret.Key{next}, next}, {"lvs2", []secret.Key{next}, next},
-		} {
+		}
+		for i, step := range steps {
 			p.kill(step.node)
 			p.lines.setKeys(addressOf[step.node], step.keys...)
 			settle(2 * election)
 			p.start(step.node)
 			settle(3 * partner.ExchangeInterval)
 			for name, n := range p.nodes {
-				if dropped := p.status(name).Routers[0].Dropped; len(dropped) > 0 || p.signs(name) != step.signs.Secret {
+				dropped := p.status(name).Routers[0].Dropped
+				if len(dropped) > 0 || p.signs(name) != step.signs.Secret {
 					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v",
 						i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
 				}
@@ -432,10 +436,11 @@ func TestKeyIsCopiedLate(t *testing.T) {
 		p.lines.setKeys("192.0.2.1", newKey)
 		settle(5 * time.Minute)
 		p.check("with the key only on lvs1")
-		for name, want := range map[string]string{
+		tests := map[string]string{
 			"lvs1": "the new one has not been shown by lvs2 (remedy: copy pair.key to lvs2)",
 			"lvs2": "lvs1 has a different pair key, but signed adverts need the same one (remedy: copy pair.key from lvs1 to this node)",
-		} {
+		}
+		for name, want := range tests {
 			if got := p.nodes[name].problems(); !strings.Contains(got, want) {
 				t.Errorf("%s: problems %q, want %q", name, got, want)
 			}
@@ -465,10 +470,11 @@ func TestDifferentKeysAreNamed(t *testing.T) {
 		p.lines.setKeys("192.0.2.1", oldKey)
 		p.lines.setKeys("192.0.2.2", newKey)
 		p.enforce()
-		for name, want := range map[string]string{
+		tests := map[string]string{
 			"lvs1": "if 192.0.2.2 is lvs2, give both nodes the same pair.key; otherwise stop haldir there",
 			"lvs2": "if 192.0.2.1 is lvs1, give both nodes the same pair.key; otherwise stop haldir there",
-		} {
+		}
+		for name, want := range tests {
 			s, err := p.nodes[name].director.backend.Status(t.Context())
 			if err != nil || s.Pair.State != "two masters" || s.Pair.Remedy != want {
 				t.Errorf("%s: %s, remedy %q, %v; want %q", name, s.Pair.Text, s.Pair.Remedy, err, want)

@@ -69,7 +69,8 @@ func (r *roles) followOffers(before, after anycast.Offers, stopping bool) (chang
 	}
 	for name := range after.Blocks {
 		// A virtual router of that name hands over first.
-		if role := after.Role(name, stopping); !r.isRemoved(name) && role != r.byName[name] {
+		role := after.Role(name, stopping)
+		if !r.isRemoved(name) && role != r.byName[name] {
 			r.byName[name] = role
 			changed = true
 		}

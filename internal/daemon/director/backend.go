@@ -42,7 +42,8 @@ func (b backend) Reconfigure(ctx context.Context, request api.ReconfigureRequest
 			api.ErrInvalid, api.MinConfirm, api.MaxConfirm, wait)
 	}
 	plainDryRun := request.DryRun && !request.Pair && !request.Previous
-	if change := request.Change; change != nil && (!plainDryRun || len(change.Files) == 0) {
+	change := request.Change
+	if change != nil && (!plainDryRun || len(change.Files) == 0) {
 		return api.ReloadResult{}, api.Invalid("change: needs files, and dry_run without pair and previous")
 	}
 	if request.Pair {

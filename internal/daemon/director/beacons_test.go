@@ -58,7 +58,8 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 			t.Helper()
 			settle(peer.Silence)
 			sent := link.takeBeacons()
-			if want := "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+			want := "{lvs1 1} on eth0 to 192.0.2.2"
+			if !slices.Equal(slices.Compact(sent), []string{want}) {
 				t.Errorf("%s: beacons %q, want %q", when, sent, want)
 			}
 		}
@@ -116,11 +117,12 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 		defer n.end()
 		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
 		settle(time.Minute)
-		for _, test := range []struct {
+		tests := []struct {
 			from    string
 			routers int
 			want    bool
-		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}} {
+		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}}
+		for _, test := range tests {
 			link.hearBeacon(test.from, peer.Beacon{Node: "lvs2", Routers: test.routers})
 			settle(time.Millisecond)
 			status, err := n.director.backend.Status(t.Context())
@@ -147,7 +149,8 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 		}
 		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
 		settle(time.Millisecond)
-		if receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons()))); len(receivers) != maxSenders+1 {
+		receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons())))
+		if len(receivers) != maxSenders+1 {
 			t.Errorf("beacons %q, want them for lvs2 and %d others", receivers, maxSenders)
 		}
 		status, err := n.director.backend.Status(t.Context())
@@ -163,10 +166,11 @@ func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 		link := &memoryLink{}
 		defer n.end()
 		n.peers = link
-		if err := statefile.Save(filepath.Join(n.state, "directors.json"), map[string]splitbrain.Location{
+		err := statefile.Save(filepath.Join(n.state, "directors.json"), map[string]splitbrain.Location{
 			"lvs2":    {Interface: "eth0", Address: netip.MustParseAddr("192.0.2.2")},
 			"removed": {Interface: "eth0", Address: netip.MustParseAddr("192.0.2.3")},
-		}); err != nil {
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		n.start()
@@ -174,7 +178,8 @@ func TestDirectorThatIsNoLongerConfiguredGetsNoBeacons(t *testing.T) {
 		link.takeBeacons()
 		settle(time.Minute)
 		sent := link.takeBeacons()
-		if want := "{lvs1 1} on eth0 to 192.0.2.2"; !slices.Equal(slices.Compact(sent), []string{want}) {
+		want := "{lvs1 1} on eth0 to 192.0.2.2"
+		if !slices.Equal(slices.Compact(sent), []string{want}) {
 			t.Errorf("beacons %q, want only %q", sent, want)
 		}
 	})

@@ -55,7 +55,8 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 	// until waits for count operations on the table.
 	until := func(count int) {
 		for done := 0; done < count; {
-			if done += operations(); done < count {
+			done += operations()
+			if done < count {
 				time.Sleep(100 * time.Microsecond)
 			}
 		}

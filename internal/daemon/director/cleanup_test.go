@@ -37,7 +37,7 @@ func deadNode(t *testing.T) (*applytest.Host, string) {
 
 func TestCleanupResignsAndWaitsForTheSuccessor(t *testing.T) {
 	peers := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}
-	for name, change := range map[string]func(*config.VRRP){
+	tests := map[string]func(*config.VRRP){
 		"version 3":         func(*config.VRRP) {},
 		"RFC 9568 checksum": func(v *config.VRRP) { v.Version, v.Checksum = 3, "rfc9568" },
 		"version 2": func(v *config.VRRP) {
@@ -51,7 +51,8 @@ func TestCleanupResignsAndWaitsForTheSuccessor(t *testing.T) {
 			v.MinTTL = 255
 		},
 		"unicast": func(v *config.VRRP) { v.Peers = peers },
-	} {
+	}
+	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { cleanupForSuccessor(t, change) })
 		})
@@ -142,8 +143,13 @@ func advertise(t *testing.T, network vrrp.Network, r vrrp.RouterConfig, self, ot
 		to = other
 	}
 	advert, err := (&vrrp.Packet{
-		Version: r.Version, VRID: r.VRID, Priority: r.Priority, Interval: r.Interval, Addresses: r.Addresses,
-		Checksum: r.Checksum, Authentication: r.Authentication,
+		Version:        r.Version,
+		VRID:           r.VRID,
+		Priority:       r.Priority,
+		Interval:       r.Interval,
+		Addresses:      r.Addresses,
+		Checksum:       r.Checksum,
+		Authentication: r.Authentication,
 	}).Append(nil, self, to)
 	if err != nil {
 		t.Fatal(err)

@@ -40,7 +40,8 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 			*s.Backlog != api.SyncBacklog{Unread: uint64(n.director.index.Config.Sync.Port), Lost: 3}) {
 			t.Errorf("backlog %+v, want that of the port", s.Backlog)
 		}
-		if s := status.Sync; err != nil || s == nil || s.Sends == nil || !*s.Sends || s.Listens == nil || !*s.Listens {
+		s := status.Sync
+		if err != nil || s == nil || s.Sends == nil || !*s.Sends || s.Listens == nil || !*s.Listens {
 			t.Errorf("status = %+v, %v, want that it sends and listens", s, err)
 		}
 		n.host.Did()

@@ -22,10 +22,11 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 		"wrong type": func(path string) error { return os.WriteFile(path, []byte(`7`), 0o600) },
 		"a pipe":     func(path string) error { return syscall.Mkfifo(path, 0o600) },
 	}
-	for _, name := range []string{
+	names := []string{
 		"state/overrides.json", "state/health.json",
 		"run/services.json", "run/connection-sync.json", "run/timeouts.json", "run/in-force", "run/notify.json",
-	} {
+	}
+	for _, name := range names {
 		for damage, make := range damages {
 			t.Run(name+" "+damage, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -80,7 +81,8 @@ func TestUnsavedCleanupPlanIsAProblem(t *testing.T) {
 			t.Error("the status still reports the missing cleanup plan, although it can be saved again")
 		}
 		var last apply.CleanupPlan
-		if err := statefile.Load(filepath.Join(n.runDir, "will.json"), &last); err != nil || len(last.Routers) != 1 {
+		err := statefile.Load(filepath.Join(n.runDir, "will.json"), &last)
+		if err != nil || len(last.Routers) != 1 {
 			t.Errorf("the will is %+v, %v", last, err)
 		}
 	})

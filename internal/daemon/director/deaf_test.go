@@ -27,10 +27,11 @@ func (h deafHost) Claims(context.Context, string, func(netip.Addr) bool, func(ar
 
 // Interfaces that never receive announcements, such as lo, cause no warning.
 func TestDeafInterfaceCausesOneWarning(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		err  error
 		want int
-	}{{errors.New("no such interface"), 1}, {fmt.Errorf("listening: %w", arp.ErrNoARP), 0}} {
+	}{{errors.New("no such interface"), 1}, {fmt.Errorf("listening: %w", arp.ErrNoARP), 0}}
+	for _, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			d := New(Options{Host: deafHost{err: test.err}, Log: slog.New(slog.NewTextHandler(&log, nil))})

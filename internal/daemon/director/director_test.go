@@ -83,7 +83,8 @@ func TestAGatewayComesAfterTheServices(t *testing.T) {
 		defer n.end()
 		settle(election)
 		want := append(slices.Clone(takeover[:3]), "add 10.0.0.1/24")
-		if got := n.host.Did(); len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
+		got := n.host.Did()
+		if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
 			t.Errorf("taking over: %q, want first %q", got, want)
 		}
 	})
@@ -109,9 +110,13 @@ func TestColdStartTakesResidualAddressesAwayFirst(t *testing.T) {
 func TestColdStartAdoptsTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
-			live := ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc", Dests: []ipvsctl.Dest{
-				{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, Forward: ipvsctl.DR, Weight: 1},
-			}}}
+			live := ipvsctl.Table{{
+				Key:       configtest.WebKey,
+				Scheduler: "wlc",
+				Dests: []ipvsctl.Dest{
+					{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, Forward: ipvsctl.DR, Weight: 1},
+				},
+			}}
 			if _, err := setTable(n.host, live); err != nil {
 				t.Fatal(err)
 			}
@@ -202,7 +207,8 @@ func TestRestartedDirectorKeepsRunningConfiguration(t *testing.T) {
 		if state, _ := n.role(); state != vrrp.Master || !n.holds() {
 			t.Errorf("state %v, address held %v, want master with its address", state, n.holds())
 		}
-		if result, err := n.director.backend.Reload(t.Context()); err != nil || result.Applied {
+		result, err := n.director.backend.Reload(t.Context())
+		if err != nil || result.Applied {
 			t.Errorf("reload of the wrong file: %+v, %v, want it refused", result, err)
 		}
 	})
@@ -353,7 +359,8 @@ func TestReloadAppliesOnlyTheDifference(t *testing.T) {
 		if err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v, want it applied", result, err)
 		}
-		if want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 5`}; !slices.Equal(result.Changes, want) {
+		want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 5`}
+		if !slices.Equal(result.Changes, want) {
 			t.Errorf("changes %q, want %q", result.Changes, want)
 		}
 		got := n.host.Did()
@@ -374,7 +381,7 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 		{File: "haldir.toml", Line: 3, Column: 1, Path: "vrrp.edge", Message: "one"},
 		{File: "haldir.toml", Line: 9, Column: 1, Path: "vrrp.edge", Message: "two"},
 	}
-	for name, refuse := range map[string]func(*testNode){
+	tests := map[string]func(*testNode){
 		"file": func(n *testNode) { n.file(nil, wrong) },
 		"sysctl": func(n *testNode) {
 			n.host.Refuse = applytest.ErrTest
@@ -387,7 +394,8 @@ func TestRefusedReloadChangesNothing(t *testing.T) {
 			c.API.Socket = "/elsewhere"
 			n.file(c, nil)
 		},
-	} {
+	}
+	for name, refuse := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := running(t)
@@ -418,7 +426,8 @@ func TestRemovedRouterHandsOverBeforeItsAddressGoes(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.VRRP, next.Services = nil, nil
 		n.file(next, nil)
-		if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
+		result, err := n.director.backend.Reload(t.Context())
+		if err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v, want it applied", result, err)
 		}
 		settle(500 * time.Millisecond)
@@ -446,7 +455,8 @@ func TestRemovedServiceGoesAfterACrashToo(t *testing.T) {
 		if live, _ := n.host.Table(t.Context()); len(live) != 0 {
 			t.Errorf("services left in the kernel: %v", live)
 		}
-		if got := n.host.Did(); !slices.Contains(got, "ipvs deleting service tcp 192.0.2.100:80") {
+		got := n.host.Did()
+		if !slices.Contains(got, "ipvs deleting service tcp 192.0.2.100:80") {
 			t.Errorf("calls %q, want the deletion of the service", got)
 		}
 	})
@@ -469,7 +479,8 @@ func TestForeignServiceIsLeftAlone(t *testing.T) {
 		if err := n.stopDirector(); err != nil {
 			t.Errorf("stopping: %v", err)
 		}
-		if live, _ := n.host.Table(t.Context()); len(live) != 1 || live[0].Key != foreign {
+		live, _ := n.host.Table(t.Context())
+		if len(live) != 1 || live[0].Key != foreign {
 			t.Errorf("after the stop: %v, want only the foreign service", live)
 		}
 	})

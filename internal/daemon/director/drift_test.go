@@ -27,7 +27,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 		op.Dest.Weight = 77
 		return op
 	}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		op   func(*applytest.Host) ipvsctl.Op
 		want []string
 	}{
@@ -40,7 +40,8 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 				"ipvs adding service tcp 192.0.2.100:80", "ipvs adding destination 192.0.2.11:80 to service tcp 192.0.2.100:80",
 			},
 		},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := running(t)
@@ -87,7 +88,8 @@ func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}})
 		settle(2 * apply.DriftEvery)
 		got := n.host.Did()
-		if want := "ipvs adding service tcp 192.0.2.100:80"; !slices.Contains(got, want) {
+		want := "ipvs adding service tcp 192.0.2.100:80"
+		if !slices.Contains(got, want) {
 			t.Errorf("it did %q, want %q among it", got, want)
 		}
 	})

@@ -31,7 +31,8 @@ func TestStatusHasDrills(t *testing.T) {
 	if err := statefile.Save(history.RecordPath(d.RunDir), api.DrillUnderway{Fault: "interface"}); err != nil {
 		t.Fatal(err)
 	}
-	if s := say(); s.Drill.Underway == nil || !strings.Contains(strings.Join(s.Problems, "\n"), "haldir drill restore") {
+	s := say()
+	if s.Drill.Underway == nil || !strings.Contains(strings.Join(s.Problems, "\n"), "haldir drill restore") {
 		t.Errorf("after the death of its processes the problems are %q", s.Problems)
 	}
 }

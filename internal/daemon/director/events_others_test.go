@@ -77,7 +77,8 @@ func TestJournalRecordsDrills(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.wantEvents("a drill", last, "drill failover: began (This node hands over.), by alice")
-		if _, err := n.director.backend.NoteDrill(t.Context(), api.DrillNote{}); err == nil {
+		_, err := n.director.backend.NoteDrill(t.Context(), api.DrillNote{})
+		if err == nil {
 			t.Error("an empty note is accepted")
 		}
 	})

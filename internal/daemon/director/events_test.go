@@ -153,7 +153,8 @@ func TestEventsRequestWaits(t *testing.T) {
 		time.AfterFunc(time.Second, func() { n.director.record(journal.Event{Kind: journal.KindAddress, Subject: "x"}) })
 		began = time.Now()
 		result, err = n.director.backend.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
-		if took := time.Since(began); err != nil || len(result.Events) != 1 || took != time.Second {
+		took := time.Since(began)
+		if err != nil || len(result.Events) != 1 || took != time.Second {
 			t.Errorf("%v, %v after %v, want the event after 1s", result, err, took)
 		}
 	})

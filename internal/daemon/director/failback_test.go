@@ -51,7 +51,7 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 
 // If the preferred node cannot serve, a failback on either node reports the reason.
 func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		hinder func(*testNode)
 		why    string
 	}{
@@ -64,7 +64,8 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 		"without a link": {func(n *testNode) {
 			n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
 		}, "link down"},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := startPairOn(t, &applytest.Segment{})
@@ -94,10 +95,11 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 		defer two.end()
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(2 * election)
-		for n, want := range map[*testNode]string{
+		tests := map[*testNode]string{
 			one: "this node has priority 90 now instead of 150: interface eth1 down: -60",
 			two: "lvs1 has priority 90 now, and this node 100",
-		} {
+		}
+		for n, want := range tests {
 			result, err := n.director.backend.Failback(t.Context())
 			if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
 				t.Errorf("%+v, %v; want %q", result, err, want)
@@ -132,7 +134,8 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 		if !stillNeeded || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
 			t.Errorf("maintenance: %+v, %v; want %q", maintenance, err, want)
 		}
-		if _, now := master.role(); !now.Equal(since) || time.Since(began) > time.Second {
+		_, now := master.role()
+		if !now.Equal(since) || time.Since(began) > time.Second {
 			t.Errorf("it took %v, and lvs1 is master since %v, was since %v", time.Since(began), now, since)
 		}
 	})

@@ -25,11 +25,13 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 		const verdict = "Redundant with a difference: lvs1 has the address, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."
 		const remedy = "open [{eth0 false false}]"
 		p.want("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
-		for name, want := range map[string]string{
+		tests := map[string]string{
 			"lvs1": "accept VRRP in that firewall; haldir status on its node prints the command",
 			"lvs2": remedy,
-		} {
-			if s, err := p.nodes[name].director.backend.Status(t.Context()); err != nil || s.Pair.Remedy != want {
+		}
+		for name, want := range tests {
+			s, err := p.nodes[name].director.backend.Status(t.Context())
+			if err != nil || s.Pair.Remedy != want {
 				t.Errorf("the remedy on %s is %q, %v, want %q", name, s.Pair.Remedy, err, want)
 			}
 		}

@@ -45,9 +45,10 @@ func groupPair(t *testing.T, trackers ...config.Tracker) (lan *vrrptest.LAN, one
 // states returns the states of both virtual routers.
 func (n *testNode) states() []vrrp.State {
 	var states []vrrp.State
-	if err := n.director.do(n.t.Context(), func() {
+	err := n.director.do(n.t.Context(), func() {
 		states = []vrrp.State{n.director.roles.byName["edge"].State, n.director.roles.byName["inside"].State}
-	}); err != nil {
+	})
+	if err != nil {
 		n.t.Fatal(err)
 	}
 	return states
@@ -111,7 +112,8 @@ func TestSiblingsAnnounceAgainAfterASecondMaster(t *testing.T) {
 		settle(10 * time.Millisecond)
 		got := one.host.Did()
 		slices.Sort(got)
-		if want := []string{"announce 192.0.2.100", "announce 198.51.100.100"}; !slices.Equal(got, want) {
+		want := []string{"announce 192.0.2.100", "announce 198.51.100.100"}
+		if !slices.Equal(got, want) {
 			t.Errorf("after a second master of one member: %q, want %q", got, want)
 		}
 	})

@@ -74,7 +74,8 @@ func TestFailoverLosesNothing(t *testing.T) {
 			t.Errorf("asked by %v, want alice", got.result.By)
 		}
 		// The successor waits for its skew time, with priority 100.
-		if took := h[0].Took.Duration(); took < 609*time.Millisecond || took > 720*time.Millisecond {
+		took := h[0].Took.Duration()
+		if took < 609*time.Millisecond || took > 720*time.Millisecond {
 			t.Errorf("it took %v, want the successor's skew time and the linger", took)
 		}
 		settle(time.Minute)
@@ -281,12 +282,14 @@ func TestInterruptedFailoverIsNotReportedAsDone(t *testing.T) {
 		defer n.end()
 		ctx, interrupt := context.WithTimeout(t.Context(), 400*time.Millisecond)
 		defer interrupt()
-		if result, err := n.director.backend.Failover(as(ctx, "alice"), api.FailoverRequest{}); err == nil || result.Done {
+		result, err := n.director.backend.Failover(as(ctx, "alice"), api.FailoverRequest{})
+		if err == nil || result.Done {
 			t.Errorf("result %+v, %v, want an error", result, err)
 		}
 		settle(election)
 		lines, _ := n.events(0)
-		if log := strings.Join(lines, "\n"); !strings.Contains(log, "operator failover: interrupted") {
+		log := strings.Join(lines, "\n")
+		if !strings.Contains(log, "operator failover: interrupted") {
 			t.Errorf("events %q, want that the failover was interrupted", log)
 		}
 	})

@@ -27,12 +27,15 @@ func believer(t *testing.T, left healthCache) *Director {
 
 func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 	since := time.Now().Add(-time.Hour).Truncate(time.Second)
-	left := healthCache{At: time.Now().Add(-time.Minute), Health: map[string]healthcheck.Verdict{
-		configtest.Web1:                    {ID: configtest.Web1, Status: healthcheck.Down, Since: since, Reason: "timeout"},
-		configtest.Web2:                    {ID: configtest.Web2, Status: healthcheck.Down},
-		"odd":                              {Status: "sideways"},
-		"track tcp 127.0.0.1:80 #dabbcbfa": {Status: healthcheck.Up},
-	}}
+	left := healthCache{
+		At: time.Now().Add(-time.Minute),
+		Health: map[string]healthcheck.Verdict{
+			configtest.Web1:                    {ID: configtest.Web1, Status: healthcheck.Down, Since: since, Reason: "timeout"},
+			configtest.Web2:                    {ID: configtest.Web2, Status: healthcheck.Down},
+			"odd":                              {Status: "sideways"},
+			"track tcp 127.0.0.1:80 #dabbcbfa": {Status: healthcheck.Up},
+		},
+	}
 	d := believer(t, left)
 	v := d.health.verdicts[configtest.Web1]
 	if v.Status != healthcheck.Down || !v.Known || !v.Since.Equal(since) || v.Reason != "timeout" {
@@ -47,10 +50,11 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 	if v, there := d.health.verdicts["track tcp 127.0.0.1:80 #dabbcbfa"]; there {
 		t.Errorf("a tracker begins with %+v, want it unknown until its first check", v)
 	}
-	for name, at := range map[string]time.Time{
+	tests := map[string]time.Time{
 		"too old":         time.Now().Add(-cacheMaxAge - time.Second),
 		"from the future": time.Now().Add(time.Hour),
-	} {
+	}
+	for name, at := range tests {
 		left.At = at
 		if v, there := believer(t, left).health.verdicts[configtest.Web1]; there {
 			t.Errorf("a verdict that is %s was loaded: %+v", name, v)

@@ -19,9 +19,15 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			n.history = map[string][]healthcheck.Record{configtest.Web1: {
 				{
-					First: now, Last: now.Add(time.Minute), Count: 7,
-					Failed: true, Status: healthcheck.Down,
-					Reason: "timeout", Detail: "a", Output: "b", Longest: time.Second,
+					First:   now,
+					Last:    now.Add(time.Minute),
+					Count:   7,
+					Failed:  true,
+					Status:  healthcheck.Down,
+					Reason:  "timeout",
+					Detail:  "a",
+					Output:  "b",
+					Longest: time.Second,
 				},
 				{First: now, Last: now, Count: 1, Status: healthcheck.Down, Reason: "out of resources"},
 			}}
@@ -41,9 +47,15 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 		}
 		want := []api.CheckRecord{
 			{
-				First: now, Last: now.Add(time.Minute), Count: 7,
-				Outcome: "failed", Health: "down",
-				Reason: "timeout", Detail: "a", Output: "b", Longest: api.Of(time.Second),
+				First:   now,
+				Last:    now.Add(time.Minute),
+				Count:   7,
+				Outcome: "failed",
+				Health:  "down",
+				Reason:  "timeout",
+				Detail:  "a",
+				Output:  "b",
+				Longest: api.Of(time.Second),
 			},
 			{First: now, Last: now, Count: 1, Outcome: "could not be made", Health: "down", Reason: "out of resources"},
 		}

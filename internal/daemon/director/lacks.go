@@ -149,7 +149,8 @@ func (h *hostFacts) findRoutingLack(v *config.VRRP) track.Lack {
 
 // findSysctlLack returns a lack if the kernel has refused a parameter and the virtual router depends on parameters.
 func (h *hostFacts) findSysctlLack(v *config.VRRP) track.Lack {
-	if _, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr); !refused {
+	_, refused := errors.AsType[*netif.SysctlError](h.outcome.SysctlErr)
+	if !refused {
 		return track.Lack{}
 	}
 	ofRouter := func(s config.Service) bool { return s.VRRP == v.Name }

@@ -107,7 +107,7 @@ func (p *pairOfNodes) stay(when string) {
 }
 
 func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
-	for name, change := range map[string]func(*config.VRRP){
+	tests := map[string]func(*config.VRRP){
 		"with preemption":    nil,
 		"without preemption": func(v *config.VRRP) { v.Preempt = false },
 		"preempt delay":      func(v *config.VRRP) { v.PreemptDelay = time.Hour },
@@ -117,7 +117,8 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 				v.Priority = 255
 			}
 		},
-	} {
+	}
+	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := uplinkedPair(t, change)
@@ -186,7 +187,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 	errTest := applytest.ErrTest
 	reload := func(n *testNode, c *config.Config) { n.reload(c) }
 	mac := netif.NewVirtualLink("eth0", 51, false).Name
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		change func(*config.Config)
 		fault  func(*applytest.Host, error)
@@ -195,45 +196,76 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 		// again makes the node try again. It is nil if a backup knows that it lacks nothing any more.
 		again func(*testNode, *config.Config)
 	}{
-		{"firewall marks", func(c *config.Config) {
-			s := &c.Services[0]
-			vip := configtest.VIP.Prefix.Addr()
-			s.FWMark = 7
-			s.Listen = []netip.AddrPort{netip.AddrPortFrom(vip, 0)}
-			s.Checks[0].Port = 80
-			s.Marked = []config.Range{{From: vip, To: vip, FromPort: 80, ToPort: 89}}
-		}, func(h *applytest.Host, err error) { h.NoMarks = err },
-			errTest, "cannot mark packets for service web: refused by the test", reload},
-		{"source NAT", func(c *config.Config) { c.Services[0].Forward = "snat" },
-			func(h *applytest.Host, err error) { h.NoSNAT = err },
-			errTest, "cannot replace the source for service web: refused by the test", nil},
-		{"a route", func(c *config.Config) {
-			c.VRRP[0].Routes = []config.Route{{
-				Destination: netip.MustParsePrefix("198.51.100.0/24"),
-				Interface:   "eth1",
-				Table:       netif.MainTable,
-			}}
-		}, func(h *applytest.Host, err error) { h.NoRoutes = err },
-			errTest, "cannot add route 198.51.100.0/24 dev eth1: refused by the test",
-			func(n *testNode, _ *config.Config) {
+		{
+			name: "firewall marks",
+			change: func(c *config.Config) {
+				s := &c.Services[0]
+				vip := configtest.VIP.Prefix.Addr()
+				s.FWMark = 7
+				s.Listen = []netip.AddrPort{netip.AddrPortFrom(vip, 0)}
+				s.Checks[0].Port = 80
+				s.Marked = []config.Range{{From: vip, To: vip, FromPort: 80, ToPort: 89}}
+			},
+			fault: func(h *applytest.Host, err error) { h.NoMarks = err },
+			err:   errTest,
+			lacks: "cannot mark packets for service web: refused by the test",
+			again: reload,
+		},
+		{
+			name:   "source NAT",
+			change: func(c *config.Config) { c.Services[0].Forward = "snat" },
+			fault:  func(h *applytest.Host, err error) { h.NoSNAT = err },
+			err:    errTest,
+			lacks:  "cannot replace the source for service web: refused by the test",
+		},
+		{
+			name: "a route",
+			change: func(c *config.Config) {
+				c.VRRP[0].Routes = []config.Route{{
+					Destination: netip.MustParsePrefix("198.51.100.0/24"),
+					Interface:   "eth1",
+					Table:       netif.MainTable,
+				}}
+			},
+			fault: func(h *applytest.Host, err error) { h.NoRoutes = err },
+			err:   errTest,
+			lacks: "cannot add route 198.51.100.0/24 dev eth1: refused by the test",
+			again: func(n *testNode, _ *config.Config) {
 				n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
-			}},
-		{"kernel parameters", nil, func(h *applytest.Host, err error) { h.Refuse = err },
-			&netif.SysctlError{Err: errTest}, "cannot set kernel parameters", nil},
-		{"the IPVS table", nil, func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) },
-			syscall.EPERM, "haldir lacks the privilege to change the IPVS table", nil},
-		{"a virtual MAC address", func(c *config.Config) { c.VRRP[0].VMAC = true }, func(h *applytest.Host, err error) {
-			h.NoAddress = func(a netif.Address) error {
-				if a.Interface == mac {
-					return err
+			},
+		},
+		{
+			name:  "kernel parameters",
+			fault: func(h *applytest.Host, err error) { h.Refuse = err },
+			err:   &netif.SysctlError{Err: errTest},
+			lacks: "cannot set kernel parameters",
+		},
+		{
+			name:  "the IPVS table",
+			fault: func(h *applytest.Host, err error) { h.FakeTable.FailReads(err) },
+			err:   syscall.EPERM,
+			lacks: "haldir lacks the privilege to change the IPVS table",
+		},
+		{
+			name:   "a virtual MAC address",
+			change: func(c *config.Config) { c.VRRP[0].VMAC = true },
+			fault: func(h *applytest.Host, err error) {
+				h.NoAddress = func(a netif.Address) error {
+					if a.Interface == mac {
+						return err
+					}
+					return nil
 				}
-				return nil
-			}
-			if err != nil {
-				h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool { return p.Interface == mac })
-			}
-		}, netif.ErrNoInterface, mac + " does not exist", reload},
-	} {
+				if err != nil {
+					h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool { return p.Interface == mac })
+				}
+			},
+			err:   netif.ErrNoInterface,
+			lacks: mac + " does not exist",
+			again: reload,
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				configured := func(node string) *config.Config {
@@ -354,7 +386,8 @@ func TestOneRefusedAddressMovesNoRole(t *testing.T) {
 		settle(500 * time.Millisecond)
 		one.refuse(nil)
 		settle(time.Minute)
-		if state, now := one.role(); state != vrrp.Master || !now.Equal(since) || len(one.addresses()) != 2 {
+		state, now := one.role()
+		if state != vrrp.Master || !now.Equal(since) || len(one.addresses()) != 2 {
 			t.Errorf("lvs1 is %v since %v with %v, want master since %v with both addresses", state, now, one.addresses(), since)
 		}
 	})
@@ -420,12 +453,14 @@ func TestSingleNodeServesInSpiteOfLacks(t *testing.T) {
 		_, since := n.role()
 		n.plug(false)
 		settle(time.Minute)
-		if got := n.standing(); got.Priority != track.LastResort || got.Why != "eth1 does not exist" {
+		got := n.standing()
+		if got.Priority != track.LastResort || got.Why != "eth1 does not exist" {
 			t.Errorf("without eth1: %+v", got)
 		}
 		n.plug(true)
 		settle(time.Minute)
-		if state, now := n.role(); state != vrrp.Master || !now.Equal(since) || n.standing().Priority != 150 {
+		state, now := n.role()
+		if state != vrrp.Master || !now.Equal(since) || n.standing().Priority != 150 {
 			t.Errorf("with eth1 again: %v since %v, %+v", state, now, n.standing())
 		}
 	})

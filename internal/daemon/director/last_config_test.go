@@ -79,7 +79,8 @@ func TestCrashOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.Of(time.Hour)})
 		n.crash()
 		n.wantWeight("after a crash", 1)
-		if got := n.problems(); !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
+		got := n.problems()
+		if !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
 			t.Errorf("problems %q, want that an earlier configuration is in force, for good", got)
 		}
 	})
@@ -96,7 +97,8 @@ func TestRollbackOnFullDiskSurvivesCrash(t *testing.T) {
 		n.reconfigure(api.ReconfigureRequest{Previous: true})
 		n.crash()
 		n.wantWeight("after a crash", 1)
-		if got := n.problems(); !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
+		got := n.problems()
+		if !strings.Contains(got, fileDiffers) || strings.Contains(got, "undone at") {
 			t.Errorf("problems %q, want that an earlier configuration is in force, for good", got)
 		}
 	})

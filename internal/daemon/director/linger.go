@@ -27,7 +27,8 @@ const (
 )
 
 var lingerCountFailed = problems.Kind{
-	Log: "cannot count the connections that linger", Level: slog.LevelWarn,
+	Log:   "cannot count the connections that linger",
+	Level: slog.LevelWarn,
 	After: ": a linger lasts its whole time",
 }
 

@@ -181,11 +181,12 @@ func TestInterfacesThatComeAndGoAreForgotten(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		if err := n.director.do(t.Context(), func() {
+		err := n.director.do(t.Context(), func() {
 			if len(n.director.links.up) != 0 {
 				t.Errorf("%d interfaces are remembered that are gone", len(n.director.links.up))
 			}
-		}); err != nil {
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -210,7 +211,8 @@ func (m manyPorts) Open(string) (vrrp.Port, error) { return m.Network.Open("eth0
 func (n *testNode) reload(c *config.Config) {
 	n.t.Helper()
 	n.file(c, nil)
-	if result, err := n.director.backend.Reload(n.t.Context()); err != nil || !result.Applied {
+	result, err := n.director.backend.Reload(n.t.Context())
+	if err != nil || !result.Applied {
 		n.t.Fatalf("reload: %+v, %v, want it applied", result, err)
 	}
 }

@@ -43,7 +43,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		if r.Done || !strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ") || !two.holds() {
 			t.Errorf("the last node in the election: %+v, want it refused", r)
 		}
-		if events, _ := one.events(0); !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs2: refused there") {
+		events, _ := one.events(0)
+		if !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs2: refused there") {
 			t.Errorf("events %q do not show the refusal", events)
 		}
 		if r := two.maintain(api.MaintenanceRequest{Node: "lvs1"}); !r.Done || one.director.maintenance != nil {
@@ -74,9 +75,10 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 func TestWaitingMaintenance(t *testing.T) {
 	other := secret.Key{ID: 2, Secret: "the key of one node"}
 	third := secret.Key{ID: 3, Secret: "a new key"}
-	for name, end := range map[string]func(p *pairOfNodes){
+	tests := map[string]func(p *pairOfNodes){
 		"replaced": func(p *pairOfNodes) {
-			if r := p.nodes["lvs2"].maintain(api.MaintenanceRequest{Node: "lvs1"}); r.Later == "" {
+			r := p.nodes["lvs2"].maintain(api.MaintenanceRequest{Node: "lvs1"})
+			if r.Later == "" {
 				p.Errorf("off: %+v, want it to wait", r)
 			}
 			p.lines.setKeys("192.0.2.1", other)
@@ -90,7 +92,8 @@ func TestWaitingMaintenance(t *testing.T) {
 			p.lines.setKeys("192.0.2.2", third)
 		},
 		"followed": func(p *pairOfNodes) { p.lines.setKeys("192.0.2.1", other) },
-	} {
+	}
+	for name, end := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := startKeyed(t)
@@ -105,10 +108,11 @@ func TestWaitingMaintenance(t *testing.T) {
 					t.Errorf("with different keys: %+v, want it to wait", r)
 				}
 				settle(time.Minute)
-				for _, want := range []string{
+				wanted := []string{
 					"lvs1 will go into maintenance as soon as it can be reached: alice on lvs2 requested that 1m",
 					"ago (haldir maintenance off lvs1 replaces that)",
-				} {
+				}
+				for _, want := range wanted {
 					if got := two.problems(); !strings.Contains(got, want) {
 						t.Errorf("problems %q, want %q", got, want)
 					}

@@ -33,7 +33,8 @@ func TestMaintenanceIsSavedOnlyAfterTheHandover(t *testing.T) {
 			}
 		}()
 		settle(300 * time.Millisecond)
-		if _, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {
+		_, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
+		if !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file exists before another node took over: %v", err)
 		}
 		n.killDirector()
@@ -148,7 +149,8 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 			}
 			for i, n := range []*testNode{one, two} {
 				_, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
-				if refused := results[i].Refused != ""; refused == results[i].Done || refused != errors.Is(err, os.ErrNotExist) {
+				refused := results[i].Refused != ""
+				if refused == results[i].Done || refused != errors.Is(err, os.ErrNotExist) {
 					t.Errorf("second request after %v: result %d is %+v; the file: %v", delay, i, results[i], err)
 				}
 			}

@@ -33,7 +33,8 @@ func TestMarksComeAndGoWithTheRole(t *testing.T) {
 		if err := n.stopDirector(); err != nil {
 			t.Fatal(err)
 		}
-		if calls = n.host.Did(); !slices.Contains(calls, "0 marks") {
+		calls = n.host.Did()
+		if !slices.Contains(calls, "0 marks") {
 			t.Errorf("a stop is %q, want the marks gone", calls)
 		}
 	})

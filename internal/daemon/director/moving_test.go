@@ -179,10 +179,11 @@ func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 		defer p.end()
 		settle(time.Minute)
 		const failure = "the last attempt to take 203.0.113.10 failed (429 Too Many Requests)"
-		for _, want := range []string{
+		wanted := []string{
 			"Not redundant: lvs2 has the address, but " + failure + " on lvs1.",
 			"OK: lvs2 has the address, lvs1 can take over.",
-		} {
+		}
+		for _, want := range wanted {
 			if got := p.verdicts(); c.has() != "lvs2" || !strings.HasPrefix(got, want) {
 				t.Errorf("the address is at %q, verdict %q, want %q", c.has(), got, want)
 			}
@@ -260,18 +261,33 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 			what, from, to string
 			begin          func(*testNode) error
 		}{
-			{"a failover", "lvs1", "lvs2", func(n *testNode) error {
-				result, err := n.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
-				if err == nil && !result.Done {
-					err = fmt.Errorf("%+v", result)
-				}
-				return err
-			}},
-			{preemption, "lvs2", "lvs1", func(*testNode) error {
-				_, err := p.nodes["lvs1"].director.backend.Failback(t.Context())
-				return err
-			}},
-			{"a stop", "lvs1", "lvs2", func(n *testNode) error { return n.stopDirector() }},
+			{
+				what: "a failover",
+				from: "lvs1",
+				to:   "lvs2",
+				begin: func(n *testNode) error {
+					result, err := n.director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+					if err == nil && !result.Done {
+						err = fmt.Errorf("%+v", result)
+					}
+					return err
+				},
+			},
+			{
+				what: preemption,
+				from: "lvs2",
+				to:   "lvs1",
+				begin: func(*testNode) error {
+					_, err := p.nodes["lvs1"].director.backend.Failback(t.Context())
+					return err
+				},
+			},
+			{
+				what:  "a stop",
+				from:  "lvs1",
+				to:    "lvs2",
+				begin: func(n *testNode) error { return n.stopDirector() },
+			},
 		} {
 			c.set(func(c *fakeCloud) { c.took = nil })
 			c.set(func(c *fakeCloud) { c.refuses = 2 })
@@ -305,7 +321,8 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 			}
 			settle(time.Minute)
 			c.want(t, way.what, way.to+" in vain", way.to+" in vain", way.to)
-			if state, _ := to.role(); state != vrrp.Master || !to.holds() || from.holds() {
+			state, _ := to.role()
+			if state != vrrp.Master || !to.holds() || from.holds() {
 				t.Errorf("%s: %s is %v, holds %v, the other one holds %v", way.what, way.to, state, to.holds(), from.holds())
 			}
 		}

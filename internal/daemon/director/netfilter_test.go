@@ -22,7 +22,8 @@ func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 		n := alone(t, func(n *testNode) {
 			n.inspection = evidence.Inspection{
 				Firewall: desired.Firewall{Exempt: map[netip.AddrPort]bool{n.config.Services[0].Listen[0]: true}},
-				Unclosed: errors.New("unclosed"), Full: errors.New("full"),
+				Unclosed: errors.New("unclosed"),
+				Full:     errors.New("full"),
 			}
 		})
 		defer n.end()
@@ -38,7 +39,8 @@ func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 		if err := n.stopDirector(); err != nil {
 			t.Fatal(err)
 		}
-		if calls = n.host.Did(); !slices.Contains(calls, "0 rules for invalid packets") {
+		calls = n.host.Did()
+		if !slices.Contains(calls, "0 rules for invalid packets") {
 			t.Errorf("a stop is %q, want the rules gone", calls)
 		}
 	})

@@ -56,7 +56,7 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			t.Fatalf("it sent its state %d times at its start, want once", got)
 		}
 		other := peer.Message{Node: "lvs2", Run: "first", Seq: 1}
-		for _, step := range []struct {
+		steps := []struct {
 			what  string
 			say   func()
 			sends int // so far
@@ -69,7 +69,8 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 				other.Serves = []netip.Addr{netip.MustParseAddr("2001:db8::2")}
 			}, 4},
 			{"the same address", func() { other.Seq++ }, 4},
-		} {
+		}
+		for _, step := range steps {
 			step.say()
 			before := link.sends()
 			sent := link.sent[0]
@@ -88,7 +89,8 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		for _, payload := range link.sent {
 			book.Hear(time.Now(), peer.Datagram{Payload: payload})
 		}
-		if got := book.Peers(time.Now()); len(got) != 1 || len(got[0].Serves) != 1 || got[0].Serves[0] != six {
+		got := book.Peers(time.Now())
+		if len(got) != 1 || len(got[0].Serves) != 1 || got[0].Serves[0] != six {
 			t.Errorf("it sent %+v, want the server address %s", got, six)
 		}
 	})

@@ -115,7 +115,7 @@ func (n *testNode) beginFailover() {
 
 // A virtual router that is not in the election, or is handed over, has no transition at a stop.
 func TestStopIsAlwaysTheLastState(t *testing.T) {
-	for name, before := range map[string]func(*testNode){
+	tests := map[string]func(*testNode){
 		"in fault": func(n *testNode) {
 			n.judge(scripted.Target(), healthcheck.Down)
 			settle(2 * election)
@@ -128,7 +128,8 @@ func TestStopIsAlwaysTheLastState(t *testing.T) {
 				n.t.Fatal("the handover has not begun")
 			}
 		},
-	} {
+	}
+	for name, before := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := alone(t, func(n *testNode) { n.config = notifying(trackedBy("lvs1", scripted)) })
@@ -147,10 +148,11 @@ func TestStopIsAlwaysTheLastState(t *testing.T) {
 }
 
 func TestFaultAtTheStartIsReported(t *testing.T) {
-	for name, fail := range map[string]func(*testNode){
+	tests := map[string]func(*testNode){
 		"tracker down": func(n *testNode) { n.judge(scripted.Target(), healthcheck.Down) },
 		"link down":    func(n *testNode) { n.network.(*vrrptest.Host).SetExists(false) },
-	} {
+	}
+	for name, fail := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			n := alone(t, func(n *testNode) {
 				n.config = notifying(trackedBy("lvs1", scripted))
@@ -159,7 +161,8 @@ func TestFaultAtTheStartIsReported(t *testing.T) {
 			defer n.end()
 			settle(time.Second)
 			n.wantPrograms(name, "/fault", "/any INSTANCE edge FAULT 150")
-			if s, err := n.director.backend.Status(t.Context()); err != nil || s.Routers[0].Reason != name {
+			s, err := n.director.backend.Status(t.Context())
+			if err != nil || s.Routers[0].Reason != name {
 				t.Errorf("the status has the reason %q, %v; want %q", s.Routers[0].Reason, err, name)
 			}
 		})

@@ -105,7 +105,8 @@ func TestDrainEndsAtItsDeadline(t *testing.T) {
 		settle(time.Minute + time.Second)
 		wantCalls(t, n.host, "after the deadline", zero2, delete2)
 		server, err := n.director.backend.Server(t.Context(), "web", "192.0.2.12")
-		if d := server.Draining(); err != nil || d == nil || d.Left != 3 {
+		d := server.Draining()
+		if err != nil || d == nil || d.Left != 3 {
 			t.Errorf("afterwards %+v (%v), want 3 connections cut", d, err)
 		}
 	})
@@ -246,7 +247,8 @@ func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if l := status.Services[0].Leaving; len(l) != 1 || l[0].Address.String() != "192.0.2.12:80" || l[0].Active != 1 {
+		l := status.Services[0].Leaving
+		if len(l) != 1 || l[0].Address.String() != "192.0.2.12:80" || l[0].Active != 1 {
 			t.Errorf("leaving: %+v, want the server with its connection", l)
 		}
 		n.connections(dest("12"), 0)
@@ -290,7 +292,8 @@ func TestRemovedServiceDrains(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := status.Removed; len(r) != 1 || r[0].Service != "tcp 192.0.2.100:80" || len(r[0].Leaving) != 1 {
+		r := status.Removed
+		if len(r) != 1 || r[0].Service != "tcp 192.0.2.100:80" || len(r[0].Leaving) != 1 {
 			t.Errorf("removed: %+v, want the service with one server", r)
 		}
 		settle(time.Minute)
@@ -354,7 +357,7 @@ func TestSorryServerDrainsWhenTheQuorumIsBack(t *testing.T) {
 }
 
 func TestRemovedServerIsCutOff(t *testing.T) {
-	for name, cut := range map[string]func(*testNode){
+	tests := map[string]func(*testNode){
 		"when it dies": func(n *testNode) { n.judge(configtest.Web2, healthcheck.Down) },
 		"when it dies after a crash of the director": func(n *testNode) {
 			n.killDirector()
@@ -365,11 +368,13 @@ func TestRemovedServerIsCutOff(t *testing.T) {
 			n.judge(configtest.Web2, healthcheck.Down)
 		},
 		"by disable": func(n *testNode) {
-			if server := n.order("disable", "192.0.2.12"); !server.Changed || server.Loaded != 0 {
+			server := n.order("disable", "192.0.2.12")
+			if !server.Changed || server.Loaded != 0 {
 				n.t.Errorf("disable: %+v, want the server to be gone", server)
 			}
 		},
-	} {
+	}
+	for name, cut := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := drainable(t)

@@ -30,7 +30,8 @@ func TestDeathOfTheSupervisorIsAPlannedStop(t *testing.T) {
 		if n.holds() {
 			t.Error("the address is still there")
 		}
-		if live, _ := n.host.Table(t.Context()); len(live) != 0 || n.host.Sysctls != nil {
+		live, _ := n.host.Table(t.Context())
+		if len(live) != 0 || n.host.Sysctls != nil {
 			t.Errorf("left: services %v, sysctls %v", live, n.host.Sysctls)
 		}
 	})
@@ -102,9 +103,10 @@ func TestDeathOfTheSupervisorAndTheSpeakerDuringAStart(t *testing.T) {
 		n.killDirector()
 		n.killSpeaker()
 		now := time.Now()
-		if err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
+		err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
 			{Role: supervisor.Speaker, PID: 1, Since: now.Add(-time.Hour)}, {Role: supervisor.Director, PID: 2, Since: now},
-		}}); err != nil {
+		}})
+		if err != nil {
 			t.Fatal(err)
 		}
 		n.startDirector()

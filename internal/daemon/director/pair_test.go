@@ -382,7 +382,8 @@ func bothWereMaster(t *testing.T, arp bool, asked string) {
 	settle(10 * time.Second) // lvs2 becomes master within 3.6 s
 	_, began := p.nodes["lvs2"].role()
 	if n := p.nodes[asked]; n != nil {
-		if result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || result.Done {
+		result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
+		if err != nil || result.Done {
 			t.Fatalf("failover without a successor: %+v, %v", result, err)
 		}
 	}

@@ -53,7 +53,9 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 		pretend := func() {
 			for i := range 20 { // more runs than a book keeps
 				datagrams, err := peer.Encode(peer.Message{
-					Node: "lvs2", Run: string(rune('a' + i)), Seq: 1,
+					Node:    "lvs2",
+					Run:     string(rune('a' + i)),
+					Seq:     1,
 					Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 254, Units: peer.Wanted}},
 				})
 				if err != nil {
@@ -125,7 +127,8 @@ func TestRecordedMessagesDoNotReviveADeadBackup(t *testing.T) {
 		}
 		settle(election)
 		for name := range p.nodes {
-			if got := p.status(name); !got.Pair.Well() || strings.Contains(strings.Join(got.Problems, "\n"), "ignored") {
+			got := p.status(name)
+			if !got.Pair.Well() || strings.Contains(strings.Join(got.Problems, "\n"), "ignored") {
 				t.Errorf("after the return of lvs2, %s reports: %s %q", name, got.Pair.Text, got.Problems)
 			}
 		}
@@ -138,10 +141,11 @@ func TestBothNodesNameAPortThatIsClosedOnOne(t *testing.T) {
 		defer p.end()
 		p.wire.setMute("192.0.2.1")
 		settle(20 * time.Second)
-		for name, want := range map[string]string{
+		tests := map[string]string{
 			"lvs1": "lvs2 at 192.0.2.2 does not receive the messages of this node",
 			"lvs2": "the adverts of lvs1 arrive, but its messages do not",
-		} {
+		}
+		for name, want := range tests {
 			if got := p.nodes[name].problems(); !strings.Contains(got, want) {
 				t.Errorf("%s: problems %q, want %q", name, got, want)
 			}

@@ -113,7 +113,8 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 		t.Helper()
 		before := link.sent
 		tell(d, now)
-		if again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]); again == all || (all && len(link.sent) < 2) {
+		again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0])
+		if again == all || (all && len(link.sent) < 2) {
 			t.Errorf("after %v, %d datagrams are sent, want all: %v", now.Sub(noon), len(link.sent), all)
 		}
 		now = now.Add(time.Second)

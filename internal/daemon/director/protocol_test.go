@@ -75,10 +75,11 @@ var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"|^\t(Spe
 
 // addNames adds a line for each match in the source.
 func addNames(t *testing.T, all map[string]bool) {
-	for _, pattern := range []string{
+	patterns := []string{
 		"../../supervisor/*.go", "../speaker/*.go", "../checker/*.go",
 		"../../daemon/run.go", "../../daemon/successor.go",
-	} {
+	}
+	for _, pattern := range patterns {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no source at %s (%v)", pattern, err)

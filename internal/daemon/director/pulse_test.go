@@ -70,7 +70,8 @@ func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 		if state, _ := n.role(); state != vrrp.Backup {
 			t.Errorf("it is sure to announce, and %v", state)
 		}
-		if outcome := n.director.host.applier.Outcome(); outcome.Generation < n.director.host.generation {
+		outcome := n.director.host.applier.Outcome()
+		if outcome.Generation < n.director.host.generation {
 			t.Error("it is sure to announce, and the host has not followed the role")
 		}
 	})
@@ -78,11 +79,12 @@ func TestNothingIsAnnouncedBeforeTheRoleIsKnown(t *testing.T) {
 
 // A handover fails if the successor does not add the address. The master then takes it back, whatever preempt says.
 func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
-	for name, change := range map[string]func(*config.VRRP){
+	tests := map[string]func(*config.VRRP){
 		"default":       func(*config.VRRP) {},
 		"preempt":       func(v *config.VRRP) { v.Preempt = false },
 		"preempt_delay": func(v *config.VRRP) { v.PreemptDelay = time.Hour },
-	} {
+	}
+	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				_, master, backup := twins(t)

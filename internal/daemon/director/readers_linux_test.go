@@ -58,7 +58,8 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid); got != want || info.Mode().Perm() != 0o660 {
+			got := fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid)
+			if got != want || info.Mode().Perm() != 0o660 {
 				t.Errorf("group %q: the socket has group %s and mode %v, want %s and 660", group, got, info.Mode(), want)
 			}
 			if status, err := reader.Status(t.Context()); err != nil || status.Node != "lvs1" {

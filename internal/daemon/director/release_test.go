@@ -53,13 +53,14 @@ func TestAddressStaysUntilAnnounced(t *testing.T) {
 // After a stall, a master releases the address at once if it received the announcement of the new one, and otherwise
 // after a query.
 func TestStalledMasterReleasesAddress(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		deaf   bool
 		within time.Duration
 	}{
 		"heard the announcement": {false, 0},
 		"slept through it":       {true, desired.Linger},
-	} {
+	}
+	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			better, worse := twoNodes(t)
 			defer better.end()
@@ -121,7 +122,7 @@ func TestMomentaryMasterHasNoAddress(t *testing.T) {
 		better.start()
 		settle(2 * election)
 		worse.host.Did()
-		if err := worse.director.do(t.Context(), func() {
+		err := worse.director.do(t.Context(), func() {
 			d := worse.director
 			for _, v := range []vrrp.Transition{
 				{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown},
@@ -130,7 +131,8 @@ func TestMomentaryMasterHasNoAddress(t *testing.T) {
 				v.At = time.Now()
 				d.recordTransition(v)
 			}
-		}); err != nil {
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
 		settle(time.Second)

@@ -266,7 +266,8 @@ func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 		if lines, _ := n.events(0); !slices.Contains(lines, "transition edge: backup to master (master silent)") {
 			t.Errorf("events %q", lines)
 		}
-		if text := strings.Join(status.Problems, "\n"); strings.Contains(text, n.runDir) || strings.Contains(text, n.state) {
+		text := strings.Join(status.Problems, "\n")
+		if strings.Contains(text, n.runDir) || strings.Contains(text, n.state) {
 			t.Errorf("problems with files: %s", text)
 		}
 	})

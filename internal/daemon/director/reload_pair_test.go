@@ -169,142 +169,6 @@ func TestReloadOfBothNodes(t *testing.T) {
 	})
 }
 
-// A node that crashed after its half of a reload starts with its old files, and gets the new ones once they are
-// confirmed. So does a node that was away all the time.
-func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
-	for _, dies := range []string{"before", "after its half"} {
-		t.Run(dies, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				p := startWithFiles(t)
-				defer p.end()
-				one := p.nodes["lvs1"]
-				two := p.nodes["lvs2"]
-				reboot := func() {
-					p.kill("lvs2")
-					two.restarted = false
-					settle(election)
-				}
-				if dies == "before" {
-					reboot()
-				}
-				one.write(fileWith(51, 7))
-				result := one.reconfigure(api.ReconfigureRequest{Pair: true})
-				if later := result.Nodes[len(result.Nodes)-1].Later; !result.Applied || (dies == "before") != (later != "") {
-					t.Errorf("reload: %+v", result)
-				}
-				if dies != "before" {
-					reboot()
-				}
-				kept, err := one.director.backend.Confirm(as(t.Context(), "alice"))
-				if err != nil || len(kept.Others) != 1 || kept.Others[0].Problem == "" {
-					t.Errorf("confirm: %+v, %v, want it to name lvs2", kept, err)
-				}
-				// The disk of the other node is full when it returns.
-				obstacle := filepath.Join(two.path+".haldir-new", "in the way")
-				if err := os.MkdirAll(obstacle, 0o700); err != nil {
-					t.Fatal(err)
-				}
-				p.start("lvs2")
-				settle(2 * partner.ExchangeInterval)
-				p.wantWeights("after its return", "7 7", "7 1")
-				if got := two.problems(); !strings.Contains(got, "a restart returns to the previous configuration") {
-					t.Errorf("problems %q do not say that the files are old", got)
-				}
-				if err := os.RemoveAll(filepath.Dir(obstacle)); err != nil {
-					t.Fatal(err)
-				}
-				settle(2 * partner.ExchangeInterval)
-				p.wantWeights("with room on the disk", "7 7", "7 7")
-			})
-		})
-	}
-}
-
-// An operator has given a node a different configuration while it was away. It does not get that of the other node.
-func TestNodeThatReturnsKeepsItsOwnConfiguration(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := startWithFiles(t)
-		defer p.end()
-		one := p.nodes["lvs1"]
-		two := p.nodes["lvs2"]
-		p.kill("lvs2")
-		two.restarted = false
-		settle(election)
-		one.write(fileWith(51, 7))
-		one.reconfigure(api.ReconfigureRequest{Pair: true})
-		p.confirm("lvs1")
-		two.write(fileWith(51, 9))
-		p.start("lvs2")
-		settle(retryFollow + 2*partner.ExchangeInterval)
-		p.wantWeights("after its return", "7 7", "9 9")
-		if got := one.problems(); !strings.Contains(got, "weight: 7 -> 9") {
-			t.Errorf("problems %q do not show the difference", got)
-		}
-	})
-}
-
-// A node returns while a change waits to be confirmed. It gets the change right after the confirmation.
-func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := startWithFiles(t)
-		defer p.end()
-		one := p.nodes["lvs1"]
-		two := p.nodes["lvs2"]
-		p.kill("lvs2")
-		two.restarted = false
-		settle(election)
-		one.write(fileWith(51, 7))
-		one.reconfigure(api.ReconfigureRequest{Pair: true})
-		p.start("lvs2")
-		settle(2 * partner.ExchangeInterval)
-		for name, n := range p.nodes {
-			status, err := n.director.backend.Status(t.Context())
-			if err != nil || !strings.HasPrefix(status.Pair.Remedy, "run haldir confirm") {
-				t.Errorf("%s: %+v, %v, want the remedy to confirm the change", name, status.Pair, err)
-			}
-		}
-		if result, err := two.director.backend.Confirm(as(t.Context(), "alice")); err != nil || result.Follows != "lvs1" {
-			t.Errorf("confirm: %+v, %v, want this node to follow lvs1", result, err)
-		}
-		settle(time.Second)
-		p.wantWeights("right after the confirmation", "7 7", "7 7")
-	})
-}
-
-// A node that has missed a change cannot apply it at first.
-func TestMissedChangeIsTriedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := startWithFiles(t)
-		defer p.end()
-		one := p.nodes["lvs1"]
-		two := p.nodes["lvs2"]
-		p.kill("lvs2")
-		two.restarted = false
-		settle(election)
-		one.write(fileWith(51, 7))
-		one.reconfigure(api.ReconfigureRequest{Pair: true})
-		p.start("lvs2")
-		settle(2 * partner.ExchangeInterval)
-		two.file(two.config, errors.New("the kernel does not answer"))
-		p.confirm("lvs1")
-		settle(2*retryFollow + partner.ExchangeInterval)
-		p.wantWeights("while it cannot apply the change", "7 7", "1 1")
-		refused := 0
-		events, _ := two.events(0)
-		for _, e := range events {
-			if strings.Contains(e, "refused") {
-				refused++
-			}
-		}
-		if refused != 1 {
-			t.Errorf("%d of the events %q are refusals, want one", refused, events)
-		}
-		two.file(two.config, nil)
-		settle(retryFollow + 2*partner.ExchangeInterval)
-		p.wantWeights("later", "7 7", "7 7")
-	})
-}
-
 // A node reloads while it waits for the answer of another one. That answer has no files, because both configurations
 // were the same when it was made. The node must still report the difference.
 func TestReloadDuringAnExchange(t *testing.T) {
@@ -357,7 +221,8 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		}
 		p.wantWeights("after that", "1 7", "1 1")
 		two.maintain(api.MaintenanceRequest{On: true})
-		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if !result.Applied {
 			t.Errorf("another router_id with one node in maintenance: %+v", result)
 		}
 		p.confirm("lvs1")
@@ -448,7 +313,8 @@ func TestOtherNodeReturnsIfTheFirstOneDies(t *testing.T) {
 		two := p.nodes["lvs2"]
 		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml", Text: fileWith(51, 7)}}}
 		request := api.ReconfigureRequest{Confirm: api.Of(partner.DefaultConfirm), Change: change}
-		if result, err := two.director.pair.Apply(as(t.Context(), "alice on lvs1"), request); err != nil || !result.Applied {
+		result, err := two.director.pair.Apply(as(t.Context(), "alice on lvs1"), request)
+		if err != nil || !result.Applied {
 			t.Fatalf("the half of lvs2: %+v, %v", result, err)
 		}
 		p.kill("lvs1")
@@ -548,7 +414,8 @@ func TestReloadOfBothNodesEndsASplitBrain(t *testing.T) {
 		two.maintain(api.MaintenanceRequest{})
 		settle(3 * election)
 		one.write(fileWith(52, 1))
-		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if !result.Applied {
 			t.Errorf("reload: %+v", result)
 		}
 		settle(3 * election)

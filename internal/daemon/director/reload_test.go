@@ -29,10 +29,11 @@ import (
 
 // If a reload changes the check of a server, the server stays in the pool until the new check has a result.
 func TestReloadKeepsThePool(t *testing.T) {
-	for name, change := range map[string]func(*config.Config){
+	tests := map[string]func(*config.Config){
 		"service renamed":    func(c *config.Config) { c.Services[0].Name = "site" },
 		"other port checked": func(c *config.Config) { c.Services[0].Checks[0].Port = 8080 },
-	} {
+	}
+	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := running(t)
@@ -62,10 +63,11 @@ func TestReloadDoesNotHideNewAdvertKeys(t *testing.T) {
 				signedWith.Store(int64(f.Message[trailer+1]))
 			}
 		})
-		for _, step := range []struct {
+		steps := []struct {
 			id   int64
 			mode vrrp.HMACMode
-		}{{7, vrrp.HMACReceive}, {7, vrrp.HMACPermissive}, {8, vrrp.HMACPermissive}} {
+		}{{7, vrrp.HMACReceive}, {7, vrrp.HMACPermissive}, {8, vrrp.HMACPermissive}}
+		for _, step := range steps {
 			number.Store(step.id)
 			var interval time.Duration
 			for name, n := range p.nodes {
@@ -149,7 +151,8 @@ func TestRefusedSysctlRestoresTheOthers(t *testing.T) {
 		next := configtest.Pair("lvs1")
 		next.Services[0].Forward = "nat"
 		n.file(next, nil)
-		if result, err := n.director.backend.Reload(t.Context()); err != nil || result.Applied {
+		result, err := n.director.backend.Reload(t.Context())
+		if err != nil || result.Applied {
 			t.Errorf("reload: %+v, %v, want it refused", result, err)
 		}
 		if !slices.Equal(n.host.Sysctls, before) {
@@ -309,7 +312,8 @@ func TestReloadRefusesASecondMaster(t *testing.T) {
 		}
 		wantApplied := func(name string) {
 			t.Helper()
-			if result := p.nodes[name].reconfigure(api.ReconfigureRequest{}); !result.Applied {
+			result := p.nodes[name].reconfigure(api.ReconfigureRequest{})
+			if !result.Applied {
 				t.Errorf("%s: %+v", name, result)
 			}
 		}
@@ -384,7 +388,8 @@ func TestReloadEndsASecondMaster(t *testing.T) {
 		next := configtest.Pair("lvs2")
 		next.Services[0].Real[0].Weight = 7
 		p.nodes["lvs2"].file(next, nil)
-		if result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{}); !result.Applied {
+		result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{})
+		if !result.Applied {
 			t.Errorf("%+v", result)
 		}
 		settle(3 * election)
@@ -404,7 +409,8 @@ func TestFilesOfAClientAreOnlyForADryRun(t *testing.T) {
 			{Change: change}, {Change: change, DryRun: true, Pair: true}, {Change: change, DryRun: true, Previous: true},
 			{Change: &api.Change{From: "lvs1"}, DryRun: true},
 		} {
-			if _, err := n.director.backend.Reconfigure(t.Context(), request); !errors.Is(err, api.ErrInvalid) {
+			_, err := n.director.backend.Reconfigure(t.Context(), request)
+			if !errors.Is(err, api.ErrInvalid) {
 				t.Errorf("%+v: error %v, want %v", request, err, api.ErrInvalid)
 			}
 		}

@@ -62,11 +62,13 @@ func TestCommentsAreCopied(t *testing.T) {
 		two.reconfigure(api.ReconfigureRequest{})
 		for _, weight := range []int{7, 8} {
 			one.write(fileWith(51, weight))
-			if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied {
+			result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+			if !result.Applied {
 				t.Errorf("weight %d: %+v", weight, result)
 			}
 			p.confirm("lvs1")
-			if text, err := os.ReadFile(two.path); err != nil || string(text) != fileWith(51, weight) {
+			text, err := os.ReadFile(two.path)
+			if err != nil || string(text) != fileWith(51, weight) {
 				t.Errorf("weight %d: the file of lvs2 is %q, %v", weight, text, err)
 			}
 		}
@@ -177,7 +179,8 @@ func TestNodeThatHasJustStoppedIsAway(t *testing.T) {
 		testenv.Must(t, p.nodes["lvs2"].stopDirector())
 		settle(time.Second / 10)
 		one.write(fileWith(51, 7))
-		if result := one.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied || result.Nodes[1].Later == "" {
+		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
+		if !result.Applied || result.Nodes[1].Later == "" {
 			t.Errorf("%+v, want lvs2 to follow later", result)
 		}
 	})

@@ -56,7 +56,8 @@ func TestRollbackRestoresPreviousConfiguration(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		back := api.ReconfigureRequest{Previous: true}
-		if _, err := n.director.backend.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
+		_, err := n.director.backend.Reconfigure(t.Context(), back)
+		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("rollback without a reload: %v, want it refused", err)
 		}
 		n.reload(weighing(7))
@@ -102,7 +103,8 @@ func TestUnconfirmedChangeIsUndone(t *testing.T) {
 				if result.Until == nil || result.Until.Sub(result.At) != 2*time.Minute {
 					t.Fatalf("%+v, want it to end after 2 minutes", result)
 				}
-				if _, err := n.director.backend.Reload(t.Context()); !errors.Is(err, api.ErrInvalid) {
+				_, err := n.director.backend.Reload(t.Context())
+				if !errors.Is(err, api.ErrInvalid) {
 					t.Errorf("another reload: %v, want it refused", err)
 				}
 				if crash {
@@ -136,7 +138,8 @@ func TestSecondRollbackRefusesUnconfirmedChange(t *testing.T) {
 		if result := n.reconfigure(back); result.RolledBack == nil {
 			t.Errorf("%+v, want that the file is not in force", result)
 		}
-		if _, err := n.director.backend.Reconfigure(t.Context(), back); !errors.Is(err, api.ErrInvalid) {
+		_, err := n.director.backend.Reconfigure(t.Context(), back)
+		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("a second rollback: %v, want it refused", err)
 		}
 		settle(2 * time.Minute)
@@ -148,7 +151,8 @@ func TestConfirmedChangeStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		if _, err := n.director.backend.Confirm(t.Context()); !errors.Is(err, api.ErrInvalid) {
+		_, err := n.director.backend.Confirm(t.Context())
+		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("nothing to confirm: %v, want it refused", err)
 		}
 		n.file(weighing(7), nil)
@@ -160,7 +164,8 @@ func TestConfirmedChangeStays(t *testing.T) {
 		n.startDirector()
 		settle(5 * time.Minute)
 		n.wantWeight("long after", 7)
-		if got := n.problems(); strings.Contains(got, "undone") || strings.Contains(got, fileDiffers) {
+		got := n.problems()
+		if strings.Contains(got, "undone") || strings.Contains(got, fileDiffers) {
 			t.Errorf("problems %q, want none of a change", got)
 		}
 	})
@@ -179,7 +184,8 @@ func TestStartAppliesFiles(t *testing.T) {
 		settle(5 * time.Minute)
 		n.wantWeight("long after", 7)
 		rollback := api.ReconfigureRequest{Previous: true}
-		if _, err := n.director.backend.Reconfigure(t.Context(), rollback); !errors.Is(err, api.ErrInvalid) {
+		_, err := n.director.backend.Reconfigure(t.Context(), rollback)
+		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("rollback: %v, want it refused: nothing was replaced since the start", err)
 		}
 	})
@@ -232,7 +238,8 @@ func TestReloadWarnsOfTwoMasters(t *testing.T) {
 		n.file(next, nil)
 		want := []string{`virtual router "edge": two masters until this change is applied on lvs2 as well`}
 		for _, dry := range []bool{true, false} {
-			if result := n.reconfigure(api.ReconfigureRequest{DryRun: dry}); !slices.Equal(result.Losses, want) {
+			result := n.reconfigure(api.ReconfigureRequest{DryRun: dry})
+			if !slices.Equal(result.Losses, want) {
 				t.Errorf("dry run %v: %q, want %q", dry, result.Losses, want)
 			}
 		}

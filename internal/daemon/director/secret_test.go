@@ -22,7 +22,8 @@ func TestCleanupPlanHasNoSecret(t *testing.T) {
 	c.VRRP[0].Version = 2
 	c.VRRP[0].Authentication = config.Secret(where)
 	d := stopped(t, c, Options{})
-	if got := routersFor(d.view(time.Now()), d.resources.Set)[0].Authentication; got != "S3CR3T" {
+	got := routersFor(d.view(time.Now()), d.resources.Set)[0].Authentication
+	if got != "S3CR3T" {
 		t.Errorf("the speaker gets the password %q", got)
 	}
 	d.reconcile(time.Now())

@@ -25,20 +25,40 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 		})
 		defer p.end()
 		master := p.nodes["lvs1"]
-		for i, step := range []struct {
+		steps := []struct {
 			one, two healthcheck.Status
 			verdict  string
 			programs []string
 		}{
-			{healthcheck.Up, healthcheck.Up, "OK: lvs1 serves, lvs2 can take over.true", nil},
-			{healthcheck.Up, healthcheck.Down,
-				"Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true", []string{"/peer_lost"}},
-			{healthcheck.Down, healthcheck.Down,
-				"Not served: lvs1 has 192.0.2.100, but http 127.0.0.1:6443/healthz is down there.false", nil},
-			{healthcheck.Up, healthcheck.Down,
-				"Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true", nil},
-			{healthcheck.Up, healthcheck.Up, "OK: lvs1 serves, lvs2 can take over.true", []string{"/peer_back"}},
-		} {
+			{
+				one:     healthcheck.Up,
+				two:     healthcheck.Up,
+				verdict: "OK: lvs1 serves, lvs2 can take over.true",
+			},
+			{
+				one:      healthcheck.Up,
+				two:      healthcheck.Down,
+				verdict:  "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true",
+				programs: []string{"/peer_lost"},
+			},
+			{
+				one:     healthcheck.Down,
+				two:     healthcheck.Down,
+				verdict: "Not served: lvs1 has 192.0.2.100, but http 127.0.0.1:6443/healthz is down there.false",
+			},
+			{
+				one:     healthcheck.Up,
+				two:     healthcheck.Down,
+				verdict: "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true",
+			},
+			{
+				one:      healthcheck.Up,
+				two:      healthcheck.Up,
+				verdict:  "OK: lvs1 serves, lvs2 can take over.true",
+				programs: []string{"/peer_back"},
+			},
+		}
+		for i, step := range steps {
 			p.nodes["lvs2"].judge(server.Target(), step.two)
 			master.judge(server.Target(), step.one)
 			settle(10 * time.Second)
@@ -77,8 +97,11 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 		for i, step := range [][2]string{{"SYN_RECV", "unreached"}, {"ESTABLISHED", "ok"}} {
 			n.host.Mu.Lock()
 			n.host.ConnTable = []ipvsctl.Connection{{
-				Protocol: ipvsctl.TCP, Client: netip.MustParseAddrPort("198.51.100.7:4000"), State: step[0],
-				Virtual: netip.MustParseAddrPort("192.0.2.100:80"), Dest: netip.MustParseAddrPort("192.0.2.11:80"),
+				Protocol: ipvsctl.TCP,
+				Client:   netip.MustParseAddrPort("198.51.100.7:4000"),
+				State:    step[0],
+				Virtual:  netip.MustParseAddrPort("192.0.2.100:80"),
+				Dest:     netip.MustParseAddrPort("192.0.2.11:80"),
 			}}
 			n.host.Mu.Unlock()
 			n.connections(dest("11"), uint32(i+1))

@@ -208,7 +208,8 @@ func TestOrdersHoldForThePair(t *testing.T) {
 		}
 		p.kill("lvs1")
 		settle(election)
-		if table, err := two.host.Table(t.Context()); err != nil || len(table) != 1 || len(table[0].Dests) != 1 {
+		table, err := two.host.Table(t.Context())
+		if err != nil || len(table) != 1 || len(table[0].Dests) != 1 {
 			t.Errorf("after a failover the table is %+v, %v, want one server", table, err)
 		}
 		two.order("enable", "192.0.2.12") // the other node is away
@@ -241,7 +242,7 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		two := p.nodes["lvs2"]
 		one.judge(configtest.Web1, healthcheck.Up)
 		one.judge(configtest.Web2, healthcheck.Up)
-		for _, step := range []struct {
+		steps := []struct {
 			when string
 			keys []secret.Key // of lvs2
 			want string       // in the problems of lvs1
@@ -249,7 +250,8 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 			{"without a key there", nil, "lvs2 does not share overrides: it does not accept connections on TCP port 9513"},
 			{"with another key", []secret.Key{{ID: 1, Secret: "old"}},
 				"lvs2 does not share overrides: it has a different pair key"},
-		} {
+		}
+		for _, step := range steps {
 			p.lines.setKeys("192.0.2.1", pairKey)
 			p.lines.setKeys("192.0.2.2", step.keys...)
 			settle(2 * partner.ExchangeInterval)
@@ -277,7 +279,8 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		if got := one.problems(); !strings.Contains(got, "other users can read it") {
 			t.Errorf("problems %q, want why the key is not used", got)
 		}
-		if got := two.problems(); !strings.Contains(got, "lvs1 does not share overrides: it has no usable pair key") {
+		got := two.problems()
+		if !strings.Contains(got, "lvs1 does not share overrides: it has no usable pair key") {
 			t.Errorf("problems of the other node: %q", got)
 		}
 		_, reload := one.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})
@@ -321,7 +324,8 @@ func TestOrderIsNotReportedAsSharedBefore(t *testing.T) {
 		p.lines.disk = disk
 		p.lines.mu.Unlock()
 		settle(2 * partner.ExchangeInterval)
-		if others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others; len(others) != 1 || others[0].Problem == "" {
+		others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others
+		if len(others) != 1 || others[0].Problem == "" {
 			t.Errorf("the order was shared with %+v, want the reason why it was not", others)
 		}
 		close(disk)
@@ -339,7 +343,10 @@ func TestStrangerChangesNothing(t *testing.T) {
 		defer p.end()
 		stranger := netip.MustParseAddr("192.0.2.66")
 		forged, err := peer.Encode(peer.Message{
-			Node: "lvs2", Run: "x", Seq: 1, Config: "another",
+			Node:   "lvs2",
+			Run:    "x",
+			Seq:    1,
+			Config: "another",
 			Orders: []peer.Order{{Service: "web", Real: "192.0.2.12", What: "disable"}},
 		})
 		if err != nil {
@@ -349,13 +356,14 @@ func TestStrangerChangesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for name, secure := range map[string]func(net.Conn) net.Conn{
+		tests := map[string]func(net.Conn) net.Conn{
 			"without TLS": func(c net.Conn) net.Conn { return c },
 			"with another key": func(c net.Conn) net.Conn {
 				wrong.VerifyConnection = nil
 				return tls.Client(c, wrong)
 			},
-		} {
+		}
+		for name, secure := range tests {
 			end{p.wire, stranger}.Send(nil, forged)
 			client := api.NewPartner("lvs1", "mallory", func(ctx context.Context) (net.Conn, error) {
 				conn, err := line{p.lines, stranger}.Dial(ctx, "eth0", netip.MustParseAddr("192.0.2.1"))
@@ -402,7 +410,8 @@ func TestOrderOfTheOtherNodeSurvivesARestart(t *testing.T) {
 		p.kill("lvs2")
 		p.start("lvs2")
 		settle(election)
-		if got := p.nodes["lvs2"].overrides(); got != "disabled by alice on lvs1: a disk" {
+		got := p.nodes["lvs2"].overrides()
+		if got != "disabled by alice on lvs1: a disk" {
 			t.Errorf("overrides %q, want the one by alice", got)
 		}
 	})

@@ -41,7 +41,7 @@ func late(link supervisor.Link, by time.Duration) supervisor.Link {
 // On a busy machine, a master's speaker may take long to answer a new director. Without a speaker that was running
 // before, the addresses are those of a crashed node.
 func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name  string
 		age   time.Duration // of the speaker, at the start of the director
 		takes time.Duration
@@ -50,7 +50,8 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 		{"slow", time.Hour, 5 * helloTimeout, true},
 		{"silent for good", time.Hour, 3 * olderSpeakerTimeout, false},
 		{"started after the director", -time.Millisecond, 5 * helloTimeout, false},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := running(t)
@@ -58,9 +59,10 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 				n.killDirector()
 				n.toSpeaker = late(n.toSpeaker, test.takes)
 				now := time.Now()
-				if err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
+				err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
 					{Role: supervisor.Speaker, PID: 1, Since: now.Add(-test.age)}, {Role: supervisor.Director, PID: 2, Since: now},
-				}}); err != nil {
+				}})
+				if err != nil {
 					t.Fatal(err)
 				}
 				n.startDirector()

@@ -130,7 +130,8 @@ func TestNoPlannedStepHandsOverToANodeWithoutRealServers(t *testing.T) {
 		s.wantRefusal("maintenance on", two, maintained.Handovers, err)
 
 		s.setReach(one, reachesNone)
-		if moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{}); err != nil || !moved.Done {
+		moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{})
+		if err != nil || !moved.Done {
 			s.fail("failover while both nodes lack the same: %+v, %v", moved, err)
 		}
 		s.setReach(two, reachesAll)
@@ -158,7 +159,8 @@ func TestFailoverWaitsForTheFirstChecksOfItsSuccessor(t *testing.T) {
 		s.wantRefusal("failover", two, moved.Handovers, err)
 
 		time.AfterFunc(time.Second, func() { two.judge(two.servers[0], healthcheck.Up) })
-		if moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{}); err != nil || !moved.Done {
+		moved, err = one.director.backend.Failover(s.operator(), api.FailoverRequest{})
+		if err != nil || !moved.Done {
 			s.fail("failover just before the first result: %+v, %v", moved, err)
 		}
 	})

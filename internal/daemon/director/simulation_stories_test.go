@@ -144,7 +144,8 @@ func TestEndOfAMaintenanceCallsOffOneThatWaits(t *testing.T) {
 		s.pass(time.Second)
 		ctx, cancel := context.WithTimeout(s.operator(), time.Second)
 		defer cancel()
-		if result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{}); err != nil || !result.Done {
+		result, err := n.director.backend.Maintenance(ctx, api.MaintenanceRequest{})
+		if err != nil || !result.Done {
 			t.Fatalf("maintenance off: %+v, %v", result, err)
 		}
 		for range cap(ended) {

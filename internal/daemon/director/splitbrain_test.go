@@ -114,7 +114,8 @@ func TestSplitBrainEndsWithALostCable(t *testing.T) {
 		backup.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})
 		settle(10 * time.Second)
 		const want = "split-brain edge: over (this node left the election: link down"
-		if events := backup.splitBrainEvents(); len(events) != 2 || !strings.HasPrefix(events[1], want) {
+		events := backup.splitBrainEvents()
+		if len(events) != 2 || !strings.HasPrefix(events[1], want) {
 			t.Errorf("events %q, want the begin and %q", events, want)
 		}
 	})
@@ -136,7 +137,8 @@ func handOvers(t *testing.T, interval time.Duration) {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	settle(time.Minute)
-	if result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+	result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{})
+	if err != nil || !result.Done {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	settle(time.Minute)
@@ -163,7 +165,7 @@ func handOvers(t *testing.T, interval time.Duration) {
 // The first advert of a master with a higher priority makes this node a backup. Only that master's report shows
 // whether it has just returned, or was master all the time.
 func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		node      string
 		masterFor time.Duration // as the other node reports
 		want      int
@@ -171,7 +173,8 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 		"cut off":  {"lvs1", time.Hour, 1},
 		"returned": {"lvs1", 200 * time.Millisecond, 0},
 		"another pair, with a virtual router of the same name": {"web1", time.Hour, 0},
-	} {
+	}
+	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lan := vrrptest.NewLAN()
@@ -201,7 +204,9 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 					t.Errorf("events %q of the one that stays, want that it heard the other", events)
 				}
 				said := peer.Message{
-					Node: c.node, Run: "x", Seq: 1,
+					Node:    c.node,
+					Run:     "x",
+					Seq:     1,
 					Routers: []peer.Router{{Name: "edge", State: "master", For: c.masterFor.Milliseconds()}},
 				}
 				link.hear(t, said)

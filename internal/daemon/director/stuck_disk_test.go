@@ -27,7 +27,8 @@ func TestStatusWaitsOnlyOnceForAStuckDisk(t *testing.T) {
 		for range 3 {
 			var s api.Status
 			drills.addTo(t.Context(), &s)
-			if want := []string{"drills: reading /state: the disk does not answer"}; !slices.Equal(s.Unknown, want) {
+			want := []string{"drills: reading /state: the disk does not answer"}
+			if !slices.Equal(s.Unknown, want) {
 				t.Errorf("unknown: %q, want %q", s.Unknown, want)
 			}
 		}

@@ -52,14 +52,16 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		if !downFromStart || !lowers || second.Checked == nil || *second.Checked != 500 {
 			t.Errorf("tracker %+v, checked %v", second, second.Checked)
 		}
-		if n := r.Notified; n == nil || n.State != "master" || n.Took == nil || n.Problem != "" {
+		n := r.Notified
+		if n == nil || n.State != "master" || n.Took == nil || n.Problem != "" {
 			t.Errorf("notified %+v", n)
 		}
 		want(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, true)
 
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(10 * time.Millisecond)
-		if _, r = look(); r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
+		_, r = look()
+		if r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
 			t.Errorf("ineligible %q, tracker %+v", r.Ineligible, r.Trackers[0])
 		}
 		want(`virtual router "edge": interface eth1 is down: not eligible`, true)
@@ -96,10 +98,11 @@ func TestStatusShowsUnknownTrackers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []string{
+		wanted := []string{
 			`virtual router "edge": script /uplink: state unknown: check cannot be made, no such user`,
 			`virtual router "edge": interface eth1 has not been checked yet`,
-		} {
+		}
+		for _, want := range wanted {
 			if !slices.Contains(s.Problems, want) {
 				t.Errorf("problems %q, want %q", s.Problems, want)
 			}

@@ -19,22 +19,42 @@ import (
 
 var (
 	uplink   = config.Tracker{Kind: config.TrackInterface, Subject: "eth1"}
-	scripted = config.Tracker{Kind: config.TrackScript, Subject: "/uplink",
+	scripted = config.Tracker{
+		Kind:    config.TrackScript,
+		Subject: "/uplink",
 		Check: &config.Check{
-			Type: "exec", Options: `{"command":["/uplink"]}`,
-			Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1,
-		}}
-	checked = config.Tracker{Kind: config.TrackCheck, Subject: "http 127.0.0.1:6443/healthz",
+			Type:    "exec",
+			Options: `{"command":["/uplink"]}`,
+			Every:   time.Second,
+			Timeout: time.Second,
+			Rise:    1,
+			Fall:    1,
+		},
+	}
+	checked = config.Tracker{
+		Kind:    config.TrackCheck,
+		Subject: "http 127.0.0.1:6443/healthz",
 		Address: netip.MustParseAddr("127.0.0.1"),
-		Check:   &config.Check{Type: "http", Port: 6443, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
-	listening = config.Tracker{Kind: config.TrackCheck, Subject: "tcp 127.0.0.1:80",
+		Check:   &config.Check{Type: "http", Port: 6443, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1},
+	}
+	listening = config.Tracker{
+		Kind:    config.TrackCheck,
+		Subject: "tcp 127.0.0.1:80",
 		Address: netip.MustParseAddr("127.0.0.1"),
-		Check:   &config.Check{Type: "tcp", Port: 80, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}}
-	shift = config.Tracker{Kind: config.TrackNumber, Subject: "/shift",
+		Check:   &config.Check{Type: "tcp", Port: 80, Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1},
+	}
+	shift = config.Tracker{
+		Kind:    config.TrackNumber,
+		Subject: "/shift",
 		Check: &config.Check{
-			Type: track.TypeNumber, Options: `{"path":"/shift"}`,
-			Every: time.Second, Timeout: time.Second, Rise: 1, Fall: 1,
-		}}
+			Type:    track.TypeNumber,
+			Options: `{"path":"/shift"}`,
+			Every:   time.Second,
+			Timeout: time.Second,
+			Rise:    1,
+			Fall:    1,
+		},
+	}
 	pool = config.Tracker{Kind: config.TrackService, Subject: "web"}
 )
 
@@ -106,7 +126,8 @@ func testHandsOverAndTakesBack(t *testing.T, tracker config.Tracker) {
 		defer two.end()
 		one.judge(tracker.Target(), healthcheck.Down)
 		settle(10 * time.Millisecond)
-		if state, reason := one.why(); state != vrrp.Leaving || reason != vrrp.ReasonTracker {
+		state, reason := one.why()
+		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("lvs1 is %v (%s), want leaving because of the tracker", state, reason)
 		}
 		if !one.holds() {
@@ -153,7 +174,8 @@ func TestUplinkDownHandsOverAfterItsDelay(t *testing.T) {
 		}
 		one.director.watchKernel(netif.Event{Kind: netif.LinkGone, Link: link("eth1")})
 		settle(1100 * time.Millisecond)
-		if state, reason := one.why(); state != vrrp.Leaving || reason != vrrp.ReasonTracker {
+		state, reason := one.why()
+		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("lvs1 is %v (%s), want leaving because of the tracker", state, reason)
 		}
 	})
@@ -198,7 +220,8 @@ func TestUnknownTrackerCostsNoRole(t *testing.T) {
 		defer n.end()
 		settle(election)
 		n.file(trackedBy("lvs1", scripted, weighted(uplink, -60)), nil)
-		if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
+		result, err := n.director.backend.Reload(t.Context())
+		if err != nil || !result.Applied {
 			t.Fatalf("reload: %+v, %v", result, err)
 		}
 		settle(time.Minute)
@@ -270,7 +293,8 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 					c := trackedBy(n.config.Node, listening)
 					c.VRRP[0].Preempt = preempt
 					n.file(c, nil)
-					if result, err := n.director.backend.Reload(t.Context()); err != nil || !result.Applied {
+					result, err := n.director.backend.Reload(t.Context())
+					if err != nil || !result.Applied {
 						t.Fatalf("reload: %+v, %v", result, err)
 					}
 				}
@@ -298,7 +322,8 @@ func TestNodeStaysOutWhileTrackerIsDownFromTheStart(t *testing.T) {
 			defer n.end()
 			n.judge(tracker.Target(), healthcheck.Down)
 			settle(time.Minute)
-			if state, reason := n.why(); n.holds() || state != vrrp.Init || reason != vrrp.ReasonTracker {
+			state, reason := n.why()
+			if n.holds() || state != vrrp.Init || reason != vrrp.ReasonTracker {
 				t.Errorf("%s: %v (%s), holds the address: %v, want init because of the tracker",
 					tracker.Name(), state, reason, n.holds())
 			}
@@ -314,7 +339,8 @@ func TestStopSavesThatTrackerWasUp(t *testing.T) {
 		began := time.Now()
 		first.judge(listening.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
-		if err := first.stopDirector(); err != nil || time.Since(began) >= cacheInterval {
+		err := first.stopDirector()
+		if err != nil || time.Since(began) >= cacheInterval {
 			t.Fatalf("the stop took %v: %v", time.Since(began), err)
 		}
 		second := alone(t, func(n *testNode) {
@@ -324,7 +350,8 @@ func TestStopSavesThatTrackerWasUp(t *testing.T) {
 		defer second.end()
 		second.judge(listening.Target(), healthcheck.Down)
 		settle(time.Minute)
-		if state, reason := second.why(); state != vrrp.Init || reason != vrrp.ReasonTracker {
+		state, reason := second.why()
+		if state != vrrp.Init || reason != vrrp.ReasonTracker {
 			t.Errorf("%v (%s) after the start, want init because of the tracker", state, reason)
 		}
 	})
@@ -409,7 +436,8 @@ func TestPoolsHealthMovesTheAddress(t *testing.T) {
 		}
 		n.judge(configtest.Web2, healthcheck.Down)
 		settle(10 * time.Millisecond)
-		if state, reason := n.why(); state != vrrp.Leaving || reason != vrrp.ReasonTracker {
+		state, reason := n.why()
+		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
 			t.Errorf("%v (%s) without the quorum, want leaving because of the tracker", state, reason)
 		}
 	})

@@ -84,12 +84,17 @@ func TestReplacedTransitionIsReported(t *testing.T) {
 		_, last := n.events(0)
 		heard := func(from, to vrrp.State, reason vrrp.Reason) {
 			v := vrrp.Transition{
-				Router: "edge", From: from, To: to, Reason: reason,
-				At: time.Now(), Master: netip.MustParseAddr("192.0.2.2"),
+				Router: "edge",
+				From:   from,
+				To:     to,
+				Reason: reason,
+				At:     time.Now(),
+				Master: netip.MustParseAddr("192.0.2.2"),
 			}
-			if err := n.director.do(t.Context(), func() {
+			err := n.director.do(t.Context(), func() {
 				n.director.recordTransition(v)
-			}); err != nil {
+			})
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -97,7 +102,8 @@ func TestReplacedTransitionIsReported(t *testing.T) {
 		heard(vrrp.Master, vrrp.Master, vrrp.ReasonRival)
 		settle(time.Second)
 		lines, _ := n.events(last)
-		if want := "transition edge: backup to master (took over from a lower priority)"; !slices.Contains(lines, want) {
+		want := "transition edge: backup to master (took over from a lower priority)"
+		if !slices.Contains(lines, want) {
 			t.Errorf("events %q, want %q among them", lines, want)
 		}
 	})
@@ -109,13 +115,16 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		var moved []vrrp.Reason
-		if err := n.director.do(t.Context(), func() {
+		err := n.director.do(t.Context(), func() {
 			d := n.director
 			for _, v := range []vrrp.Transition{
 				{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority},
 				{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown},
 				{
-					Router: "edge", From: vrrp.Master, To: vrrp.Master, Reason: vrrp.ReasonRival,
+					Router: "edge",
+					From:   vrrp.Master,
+					To:     vrrp.Master,
+					Reason: vrrp.ReasonRival,
 					Master: netip.MustParseAddr("192.0.2.2"),
 				},
 			} {
@@ -126,13 +135,16 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 			for _, e := range slicesx.Filter(events, func(e journal.Event) bool { return e.Kind == journal.KindTransition }) {
 				moved = append(moved, vrrp.Reason(e.Reason))
 			}
-		}); err != nil {
+		})
+		if err != nil {
 			t.Fatal(err)
 		}
-		if want := []vrrp.Reason{vrrp.ReasonHigherPriority, vrrp.ReasonMasterDown}; !slices.Equal(moved, want) {
+		want := []vrrp.Reason{vrrp.ReasonHigherPriority, vrrp.ReasonMasterDown}
+		if !slices.Equal(moved, want) {
 			t.Errorf("the reasons of the changes are %q, want %v", moved, want)
 		}
-		if role := n.director.roles.byName["edge"]; role.Reason != vrrp.ReasonMasterDown {
+		role := n.director.roles.byName["edge"]
+		if role.Reason != vrrp.ReasonMasterDown {
 			t.Errorf("the reason of the role is %q, want %q: hooks get it again after a split brain",
 				role.Reason, vrrp.ReasonMasterDown)
 		}

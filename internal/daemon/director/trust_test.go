@@ -65,7 +65,9 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 		settle(election)
 		says := func(from, run string, seq uint64, state, why string) []api.Handover {
 			link.hearFrom(t, from, peer.Message{
-				Node: "lvs2", Run: run, Seq: seq,
+				Node:    "lvs2",
+				Run:     run,
+				Seq:     seq,
 				Routers: []peer.Router{{Name: "edge", State: state, Priority: 100, BarText: why}},
 			})
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
@@ -76,7 +78,9 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 			})
 		}
 		link.hearFrom(t, "192.0.2.2", peer.Message{
-			Node: "lvs2", Run: "a", Seq: 1,
+			Node:    "lvs2",
+			Run:     "a",
+			Seq:     1,
 			Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}},
 		})
 		if got := says("192.0.2.66", "b", 1, "init", "made up"); len(got) > 0 {
@@ -114,7 +118,8 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		if err := n.director.do(t.Context(), func() { served = n.director.cluster.Directors(time.Now()) }); err != nil {
 			t.Fatal(err)
 		}
-		if want := netip.AddrFrom4([4]byte{192, 0, 2, byte((100*seconds - 1) % 256)}); !slices.Contains(served, want) {
+		want := netip.AddrFrom4([4]byte{192, 0, 2, byte((100*seconds - 1) % 256)})
+		if !slices.Contains(served, want) {
 			t.Errorf("in the end the director serves at %v, want %s", served, want)
 		}
 	})

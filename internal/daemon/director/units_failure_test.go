@@ -58,7 +58,8 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		s.dies = ""
 		s.mu.Unlock()
 		settle(20 * time.Second)
-		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
+		got := p.verdicts()
+		if got != "OK: lvs1 has the address, lvs2 can take over.true" {
 			t.Errorf("verdict %q after the repair", got)
 		}
 	})
@@ -75,7 +76,8 @@ func TestUnitThatAnOperatorStopsStaysStoppedAndIsNotServed(t *testing.T) {
 		s.mu.Unlock()
 		settle(2 * desired.MoveTimeout)
 		s.want(t, "a minute later", "", "")
-		if got := p.verdicts(); got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there.false" {
+		got := p.verdicts()
+		if got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there.false" {
 			t.Errorf("verdict %q", got)
 		}
 	})
@@ -92,7 +94,8 @@ func TestUnitsThatLeaveTheConfigurationAreStopped(t *testing.T) {
 		next.Services = nil
 		one.file(next, nil)
 		want := []string{"b.service is stopped, because no virtual router of this node has it any more"}
-		if got := one.reconfigure(api.ReconfigureRequest{DryRun: true}); !slices.Equal(got.Losses, want) {
+		got := one.reconfigure(api.ReconfigureRequest{DryRun: true})
+		if !slices.Equal(got.Losses, want) {
 			t.Errorf("a dry run names the losses %q, want %q", got.Losses, want)
 		}
 		one.programs()
@@ -152,7 +155,8 @@ func TestFailedUnitIsReported(t *testing.T) {
 		s.fails = ""
 		s.mu.Unlock()
 		settle(time.Minute)
-		if got := p.verdicts(); got != "OK: lvs1 has the address, lvs2 can take over.true" {
+		got := p.verdicts()
+		if got != "OK: lvs1 has the address, lvs2 can take over.true" {
 			t.Errorf("verdict %q after the repair", got)
 		}
 	})
@@ -192,7 +196,8 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 		settle(10 * desired.MoveTimeout)
 		for _, n := range []*testNode{one, two} {
 			status, err := n.director.backend.Status(t.Context())
-			if want := map[*testNode]uint64{one: 2, two: 1}[n]; err != nil || status.Routers[0].Transitions["master"] != want {
+			want := map[*testNode]uint64{one: 2, two: 1}[n]
+			if err != nil || status.Routers[0].Transitions["master"] != want {
 				t.Errorf("%s: %v, %v; want to be master %d times", status.Node, status.Routers[0].Transitions, err, want)
 			}
 		}

@@ -409,7 +409,8 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 		master := func(what string, want *testNode) {
 			t.Helper()
 			for _, n := range p.nodes {
-				if state, _ := n.role(); (state == vrrp.Master) != (n == want) || n.holds() != (n == want) {
+				state, _ := n.role()
+				if (state == vrrp.Master) != (n == want) || n.holds() != (n == want) {
 					t.Errorf("%s: %s is %v, and has the address: %v", what, n.config.Node, state, n.holds())
 				}
 			}

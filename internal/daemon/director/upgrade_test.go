@@ -47,7 +47,8 @@ func TestDirectorIsReadyOnceSpeakerIsConfigured(t *testing.T) {
 		}
 		n.killSpeaker()
 		n.startSpeaker()
-		if got := n.supervisorMessages(); len(got) != 1 || got[0] != supervisor.KindReady {
+		got := n.supervisorMessages()
+		if len(got) != 1 || got[0] != supervisor.KindReady {
 			t.Errorf("with the next speaker the supervisor got %q, want another report that the director is ready", got)
 		}
 	})

@@ -138,7 +138,8 @@ func TestPageAnswersToConfiguredHosts(t *testing.T) {
 		page := web.OnlyFor(n.director.listeners.web.names, web.Handler(n.director.backend))
 		for _, hosts := range []string{`"status.example.org"`, `"other.example.org"`} {
 			n.write(fileWith(51, 1) + "[api]\nhosts = [" + hosts + "]\n")
-			if result, err := n.director.backend.Reload(t.Context()); err != nil || len(result.Changes) == 0 {
+			result, err := n.director.backend.Reload(t.Context())
+			if err != nil || len(result.Changes) == 0 {
 				t.Fatalf("%+v, %v, want a change", result, err)
 			}
 			w := httptest.NewRecorder()

@@ -33,8 +33,12 @@ func TestServesNeedsEvidence(t *testing.T) {
 	questioned := func(ago time.Duration) func(*Inputs) { return seen(Service{Questioned: epoch.Add(-ago)}) }
 	dropped := func(in *Inputs) {
 		closed := doctor.Entrance{
-			Router: "edge", Service: "web", Listen: vip,
-			State: doctor.Closed, What: "the firewall drops it", Remedy: "open it",
+			Router:  "edge",
+			Service: "web",
+			Listen:  vip,
+			State:   doctor.Closed,
+			What:    "the firewall drops it",
+			Remedy:  "open it",
 		}
 		before := withTimes(epoch.Add(-time.Minute), nil, []doctor.Entrance{closed})
 		in.Report.Entrances = confirmed(withTimes(epoch, before, []doctor.Entrance{closed}))
@@ -48,7 +52,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		in.Health[test] = verdict
 	}
 	type changes = []func(*Inputs)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		changes changes
 		want    string // a part of the outage with its remedy, the doubt or the proof
 		serves  bool
@@ -81,10 +85,13 @@ func TestServesNeedsEvidence(t *testing.T) {
 			"connections to web at 192.0.2.100:80 do not complete", false},
 		"a firewall":      {changes{passes, dropped}, "the firewall drops it open it", false},
 		"clients pass it": {changes{dropped, traffic(Outcome{Completed: epoch})}, "got an answer", true},
-	} {
+	}
+	for name, c := range tests {
 		up := healthcheck.Verdict{Status: healthcheck.Up}
 		in := Inputs{
-			Now: epoch, Config: configtest.Pair("lvs1"), Roles: map[string]desired.Role{"edge": {State: vrrp.Master}},
+			Now:    epoch,
+			Config: configtest.Pair("lvs1"),
+			Roles:  map[string]desired.Role{"edge": {State: vrrp.Master}},
 			Health: map[string]healthcheck.Verdict{configtest.Web1: up, configtest.Web2: up},
 		}
 		for _, change := range c.changes {
@@ -123,7 +130,8 @@ func TestServerGetsTimeToBindANewAddress(t *testing.T) {
 	if got := confirmed(first)[0]; got.State != doctor.Doubtful {
 		t.Errorf("at first: %+v", got)
 	}
-	if got := confirmed(withTimes(epoch.Add(inspectEvery), first, closed))[0]; got.Entrance != closed[0] {
+	got := confirmed(withTimes(epoch.Add(inspectEvery), first, closed))[0]
+	if got.Entrance != closed[0] {
 		t.Errorf("at the next inspection: %+v", got)
 	}
 }

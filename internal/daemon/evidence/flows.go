@@ -166,7 +166,8 @@ func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (
 		if s == nil {
 			return nil, nil
 		}
-		if r := s.servers[ipvsctl.DestKey{Address: c.Dest.Addr(), Port: c.Dest.Port()}]; r != nil {
+		r := s.servers[ipvsctl.DestKey{Address: c.Dest.Addr(), Port: c.Dest.Port()}]
+		if r != nil {
 			return s, r
 		}
 		return s, s.servers[ipvsctl.DestKey{Address: c.Dest.Addr()}] // a server without a port gets all ports of a mark

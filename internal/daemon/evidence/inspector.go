@@ -109,8 +109,9 @@ func (i *Inspector) Inspect(ctx context.Context, now time.Time, c *config.Config
 	}
 
 	result := Inspection{
-		Entrances: found.Entrances, Unclosed: found.Unclosed,
-		Firewall: desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
+		Entrances: found.Entrances,
+		Unclosed:  found.Unclosed,
+		Firewall:  desired.Firewall{Exempt: i.exempt, TracksIPVS: found.TracksIPVS},
 	}
 	result.Mistakes = i.servers.examine(ctx, c, result.Entrances)
 	if len(c.Services) > 0 {

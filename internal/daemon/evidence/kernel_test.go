@@ -25,8 +25,11 @@ var (
 
 // timeouts are those of the kernel.
 var timeouts = map[string]time.Duration{
-	"SYN_RECV": time.Minute, "ESTABLISHED": 15 * time.Minute, "FIN_WAIT": 2 * time.Minute, "CLOSE": 10 * time.Second,
-	"UDP": 5 * time.Minute,
+	"SYN_RECV":    time.Minute,
+	"ESTABLISHED": 15 * time.Minute,
+	"FIN_WAIT":    2 * time.Minute,
+	"CLOSE":       10 * time.Second,
+	"UDP":         5 * time.Minute,
 }
 
 // tick is the resolution of the clock of a kernel.
@@ -61,8 +64,10 @@ type entry struct {
 
 func newKernel(protocol ipvsctl.Protocol, forward ipvsctl.Forward, seed uint64) *kernel {
 	k := &kernel{
-		now: epoch, random: rand.New(rand.NewPCG(seed, 0)),
-		due: map[int64][]func(){}, entries: map[netip.AddrPort]*entry{},
+		now:     epoch,
+		random:  rand.New(rand.NewPCG(seed, 0)),
+		due:     map[int64][]func(){},
+		entries: map[netip.AddrPort]*entry{},
 	}
 	key := ipvsctl.ServiceKey{Protocol: protocol, Address: vip.Addr(), Port: vip.Port()}
 	k.listener = Listener{Key: key, Protocol: protocol}
@@ -157,9 +162,13 @@ func (k *kernel) watch() {
 		}
 		if !k.large {
 			sample.Entries = append(sample.Entries, ipvsctl.Connection{
-				Protocol: k.listener.Protocol, Client: client, Virtual: vip,
-				Dest:  netip.AddrPortFrom(servers[e.server].Address, 80),
-				State: e.state, Expires: e.until.Sub(k.now).Truncate(time.Second), Learned: client.Addr() == remote,
+				Protocol: k.listener.Protocol,
+				Client:   client,
+				Virtual:  vip,
+				Dest:     netip.AddrPortFrom(servers[e.server].Address, 80),
+				State:    e.state,
+				Expires:  e.until.Sub(k.now).Truncate(time.Second),
+				Learned:  client.Addr() == remote,
 			})
 		}
 	}

@@ -31,8 +31,12 @@ type attempt struct {
 
 func newRound(now time.Time, whole bool) *round {
 	return &round{
-		now: now, whole: whole, served: map[netip.Addr]bool{}, answered: map[*server]bool{},
-		resets: map[*service]int{}, complete: map[*service]bool{},
+		now:      now,
+		whole:    whole,
+		served:   map[netip.Addr]bool{},
+		answered: map[*server]bool{},
+		resets:   map[*service]int{},
+		complete: map[*service]bool{},
 	}
 }
 

@@ -105,9 +105,15 @@ func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort, own n
 	}
 	ask := func(from, to netip.Addr) (result healthcheck.Result) {
 		target := healthcheck.Target{
-			ID: t.Name(), Type: t.Check.Type, Options: t.Check.Options,
-			Address: netip.AddrPortFrom(to, vip.Port()), Source: from.String(),
-			Every: inspectEvery, Timeout: answerTimeout, Rise: 1, Fall: 1,
+			ID:      t.Name(),
+			Type:    t.Check.Type,
+			Options: t.Check.Options,
+			Address: netip.AddrPortFrom(to, vip.Port()),
+			Source:  from.String(),
+			Every:   inspectEvery,
+			Timeout: answerTimeout,
+			Rise:    1,
+			Fall:    1,
 		}
 		keep := func(_ healthcheck.Target, r healthcheck.Result, _ time.Duration) { result = r }
 		// After an error there is no result.

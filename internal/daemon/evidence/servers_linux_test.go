@@ -16,8 +16,10 @@ import (
 // tracking returns a configuration with one tracker of a port on loopback.
 func tracking(kind string, options healthcheck.Options, port uint16) (*config.Config, config.Tracker) {
 	t := config.Tracker{
-		Kind: config.TrackCheck, Subject: "local", Address: netip.MustParseAddr("127.0.0.1"),
-		Check: &config.Check{Type: kind, Options: options, Port: port},
+		Kind:    config.TrackCheck,
+		Subject: "local",
+		Address: netip.MustParseAddr("127.0.0.1"),
+		Check:   &config.Check{Type: kind, Options: options, Port: port},
 	}
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Track = []config.Tracker{t}
@@ -49,7 +51,8 @@ func TestUDPServerMustAnswerFromTheVirtualAddress(t *testing.T) {
 			mistakes = s.examine(t.Context(), c, found)
 			return len(mistakes) > 0 || found[0].State == doctor.Open
 		})
-		if open := found[0].State == doctor.Open; open != right || (len(mistakes) == 0) != right {
+		open := found[0].State == doctor.Open
+		if open != right || (len(mistakes) == 0) != right {
 			t.Errorf("on %s: %+v, with the mistakes %+v", bound, found[0], mistakes)
 		}
 	}

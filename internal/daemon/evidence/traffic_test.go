@@ -57,7 +57,7 @@ func earlier(k *kernel, clients ...func(*kernel)) {
 }
 
 func TestOutageIsFoundWithin20Seconds(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		modes []ipvsctl.Forward
 		begin func(*kernel)
 	}{
@@ -105,7 +105,8 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 			earlier(k, requests)
 			refusals(k)
 		}},
-	} {
+	}
+	for name, c := range tests {
 		play(t, name, c.modes, func(t *testing.T, k *kernel) {
 			c.begin(k)
 			k.run(19)
@@ -127,7 +128,7 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 
 func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 	flood := func(k *kernel) { k.every(second/5, func() { k.open(k.stranger()).scan(60) }) }
-	for name, begin := range map[string]func(*kernel){
+	tests := map[string]func(*kernel){
 		"checks of a proxy": checks,
 		"checks and kept connections": func(k *kernel) {
 			checks(k)
@@ -183,7 +184,8 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 			ignoring(k)
 			requests(k)
 		},
-	} {
+	}
+	for name, begin := range tests {
 		play(t, name, both, func(t *testing.T, k *kernel) {
 			begin(k)
 			if got := k.run(130); got != calm {
@@ -194,44 +196,74 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 }
 
 func TestTwoReadingsAreAWarning(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		modes []ipvsctl.Forward
 		begin func(*kernel)
 		want  Symptom
 	}{
-		"a connection in use": {both, func(k *kernel) {
-			kept(k)
-			k.run(4)
-			givingUp(k)
-		}, OnlyNew},
-		"a connection in rare use": {both, func(k *kernel) {
-			k.every(20*second, k.open(alice).connect().talk)
-			k.run(50)
-			givingUp(k)
-		}, OnlyNew},
-		"a connection to a drained server": {both, func(k *kernel) {
-			k.dests[0].Weight = 0
-			k.every(second, k.open(alice, 0).connect().talk)
-			k.every(often, func() { k.open(alice, 1).giveUp() })
-		}, OnlyNew},
-		"refusals beside a connection in use": {translated, func(k *kernel) {
-			k.dests[0].Weight = 0
-			k.every(second, k.open(alice, 0).connect().talk)
-			k.every(often, func() { k.open(alice, 1).refuse() })
-		}, Refused},
-		"a deaf client with a server of its own": {direct, func(k *kernel) {
-			k.large = true
-			k.every(often, func() {
-				k.open(alice, 0).request()
-				k.open(bob, 1).ignore()
-			})
-		}, Unanswered},
-		"answers that pass":       {translated, ignoring, Undelivered},
-		"refusals that bypass us": {direct, refusals, Abandoned},
-	} {
+		"a connection in use": {
+			modes: both,
+			begin: func(k *kernel) {
+				kept(k)
+				k.run(4)
+				givingUp(k)
+			},
+			want: OnlyNew,
+		},
+		"a connection in rare use": {
+			modes: both,
+			begin: func(k *kernel) {
+				k.every(20*second, k.open(alice).connect().talk)
+				k.run(50)
+				givingUp(k)
+			},
+			want: OnlyNew,
+		},
+		"a connection to a drained server": {
+			modes: both,
+			begin: func(k *kernel) {
+				k.dests[0].Weight = 0
+				k.every(second, k.open(alice, 0).connect().talk)
+				k.every(often, func() { k.open(alice, 1).giveUp() })
+			},
+			want: OnlyNew,
+		},
+		"refusals beside a connection in use": {
+			modes: translated,
+			begin: func(k *kernel) {
+				k.dests[0].Weight = 0
+				k.every(second, k.open(alice, 0).connect().talk)
+				k.every(often, func() { k.open(alice, 1).refuse() })
+			},
+			want: Refused,
+		},
+		"a deaf client with a server of its own": {
+			modes: direct,
+			begin: func(k *kernel) {
+				k.large = true
+				k.every(often, func() {
+					k.open(alice, 0).request()
+					k.open(bob, 1).ignore()
+				})
+			},
+			want: Unanswered,
+		},
+		"answers that pass": {
+			modes: translated,
+			begin: ignoring,
+			want:  Undelivered,
+		},
+		"refusals that bypass us": {
+			modes: direct,
+			begin: refusals,
+			want:  Abandoned,
+		},
+	}
+	for name, c := range tests {
 		play(t, name, c.modes, func(t *testing.T, k *kernel) {
 			c.begin(k)
-			if got := k.run(130); got != warning || k.last.Servers[servers[1]].Symptom != c.want {
+			got := k.run(130)
+			if got != warning || k.last.Servers[servers[1]].Symptom != c.want {
 				t.Errorf("there was %v: %+v, want a warning with symptom %v", got, k.last, c.want)
 			}
 		})
@@ -244,7 +276,8 @@ func TestOneFailingServerIsAWarning(t *testing.T) {
 			k.open(alice, 0).request()
 			k.open(alice, 1).giveUp()
 		})
-		if got := k.run(20); got != warning || k.failing() != [2]bool{false, true} || k.last.Failed > 0 {
+		got := k.run(20)
+		if got != warning || k.failing() != [2]bool{false, true} || k.last.Failed > 0 {
 			t.Errorf("there was %v: %+v", got, k.last)
 		}
 	})
@@ -335,7 +368,7 @@ func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
 }
 
 func TestAlarmEnds(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		after   func(*kernel)
 		seconds int
 	}{
@@ -345,7 +378,8 @@ func TestAlarmEnds(t *testing.T) {
 			k.dests[0].Weight = 0
 			k.dests[1].Weight = 0
 		}, 4},
-	} {
+	}
+	for name, c := range tests {
 		play(t, name, direct, func(t *testing.T, k *kernel) {
 			earlier(k, givingUp)
 			if !slices.Equal(k.last.Suspects, []netip.Addr{servers[0].Address, servers[1].Address}) {
@@ -384,44 +418,81 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 			k.every(period, func() { e.in(29, "UDP") })
 		}
 	}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		forward ipvsctl.Forward
 		begin   func(*kernel)
 		want    level
 	}{
-		"syslog": {ipvsctl.NAT, lost, calm},
-		"syslog after an ICMP error": {ipvsctl.NAT, func(k *kernel) {
-			k.open(alice).in(70, "UDP").out(98, "UDP")
-			lost(k)
-		}, calm},
-		"keepalives": {ipvsctl.NAT, fromOnePort(3 * second), calm},
-		"stray datagrams": {ipvsctl.NAT, func(k *kernel) {
-			earlier(k, answered)
-			k.every(40*second, func() {
-				k.open(bob).in(70, "UDP")
-				k.open(bob).in(70, "UDP")
-				k.open(bob).in(70, "UDP")
-			})
-		}, calm},
-		"answers that bypass us": {ipvsctl.DR, func(k *kernel) {
-			k.listener.Replies = true
-			lost(k)
-		}, calm},
-		"answers to checks": {ipvsctl.NAT, func(k *kernel) {
-			k.listener.Replies = true
-			lost(k)
-		}, warning},
-		"answers before": {ipvsctl.NAT, func(k *kernel) {
-			earlier(k, answered)
-			lost(k)
-		}, warning},
-		"requests from one port": {ipvsctl.NAT, fromOnePort(often), warning},
-		"after a reset of the counters": {ipvsctl.NAT, func(k *kernel) {
-			earlier(k, answered)
-			k.stats = [2]ipvsctl.Stats{}
-			lost(k)
-		}, warning},
-	} {
+		"syslog": {
+			forward: ipvsctl.NAT,
+			begin:   lost,
+			want:    calm,
+		},
+		"syslog after an ICMP error": {
+			forward: ipvsctl.NAT,
+			begin: func(k *kernel) {
+				k.open(alice).in(70, "UDP").out(98, "UDP")
+				lost(k)
+			},
+			want: calm,
+		},
+		"keepalives": {
+			forward: ipvsctl.NAT,
+			begin:   fromOnePort(3 * second),
+			want:    calm,
+		},
+		"stray datagrams": {
+			forward: ipvsctl.NAT,
+			begin: func(k *kernel) {
+				earlier(k, answered)
+				k.every(40*second, func() {
+					k.open(bob).in(70, "UDP")
+					k.open(bob).in(70, "UDP")
+					k.open(bob).in(70, "UDP")
+				})
+			},
+			want: calm,
+		},
+		"answers that bypass us": {
+			forward: ipvsctl.DR,
+			begin: func(k *kernel) {
+				k.listener.Replies = true
+				lost(k)
+			},
+			want: calm,
+		},
+		"answers to checks": {
+			forward: ipvsctl.NAT,
+			begin: func(k *kernel) {
+				k.listener.Replies = true
+				lost(k)
+			},
+			want: warning,
+		},
+		"answers before": {
+			forward: ipvsctl.NAT,
+			begin: func(k *kernel) {
+				earlier(k, answered)
+				lost(k)
+			},
+			want: warning,
+		},
+		"requests from one port": {
+			forward: ipvsctl.NAT,
+			begin:   fromOnePort(often),
+			want:    warning,
+		},
+		"after a reset of the counters": {
+			forward: ipvsctl.NAT,
+			begin: func(k *kernel) {
+				earlier(k, answered)
+				k.stats = [2]ipvsctl.Stats{}
+				lost(k)
+			},
+			want: warning,
+		},
+	}
+	for name, c := range tests {
 		k := newKernel(ipvsctl.UDP, c.forward, 0)
 		c.begin(k)
 		soon := k.run(20)

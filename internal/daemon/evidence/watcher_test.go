@@ -14,10 +14,11 @@ import (
 )
 
 func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
-	for took, want := range map[time.Duration]time.Duration{
+	tests := map[time.Duration]time.Duration{
 		100 * time.Millisecond: readEvery,
 		time.Second:            10 * time.Second,
-	} {
+	}
+	for took, want := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()

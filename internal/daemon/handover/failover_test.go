@@ -106,7 +106,7 @@ func (f *fakeMaster) Claimants(
 }
 
 func TestDecisionsOfAFailover(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		name    string
 		routers []string
 		prepare func(*fakeMaster)
@@ -117,42 +117,86 @@ func TestDecisionsOfAFailover(t *testing.T) {
 		{name: "success", resigns: true},
 		{name: "unknown router", routers: []string{"egde"}, err: api.ErrInvalid},
 		{name: "stopping", prepare: func(f *fakeMaster) { f.state.Stopping = true }, err: node.ErrStopping},
-		{name: "backup", why: "run haldir failover on the master, lvs2", prepare: func(f *fakeMaster) {
-			f.state.Roles["edge"] = f.next
-		}},
-		{name: "single node", why: "lists only this node", prepare: func(f *fakeMaster) {
-			delete(f.state.Routers[0].Priorities.ByNode, "lvs2")
-		}},
-		{name: "a resource does not stop", why: "db still runs: this node stays master", prepare: func(f *fakeMaster) {
-			f.state.Resources = map[string]resource.Report{"edge": {Unstopped: "db still runs"}}
-		}},
-		{name: "no successor", resigns: true, why: "no other node took over", prepare: func(f *fakeMaster) {
-			f.next = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonHandoverTimeout}
-		}},
-		{name: "the address stays", resigns: true, why: "192.0.2.100/24 is still on eth0", prepare: func(f *fakeMaster) {
-			f.present = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
-		}},
-		{name: "no host answers", resigns: true, prepare: func(f *fakeMaster) { f.claimant = "" },
-			why: "no host answers for 192.0.2.100; this node has taken it back"},
-		{name: "no host answers in a cloud", resigns: true,
-			why: "it stays on lvs2 (remedy: if clients get no answer, run haldir failback there)",
+		{
+			name: "backup",
+			why:  "run haldir failover on the master, lvs2",
+			prepare: func(f *fakeMaster) {
+				f.state.Roles["edge"] = f.next
+			},
+		},
+		{
+			name: "single node",
+			why:  "lists only this node",
+			prepare: func(f *fakeMaster) {
+				delete(f.state.Routers[0].Priorities.ByNode, "lvs2")
+			},
+		},
+		{
+			name: "a resource does not stop",
+			why:  "db still runs: this node stays master",
+			prepare: func(f *fakeMaster) {
+				f.state.Resources = map[string]resource.Report{"edge": {Unstopped: "db still runs"}}
+			},
+		},
+		{
+			name:    "no successor",
+			resigns: true,
+			why:     "no other node took over",
+			prepare: func(f *fakeMaster) {
+				f.next = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonHandoverTimeout}
+			},
+		},
+		{
+			name:    "the address stays",
+			resigns: true,
+			why:     "192.0.2.100/24 is still on eth0",
+			prepare: func(f *fakeMaster) {
+				f.present = []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}
+			},
+		},
+		{
+			name:    "no host answers",
+			resigns: true,
+			prepare: func(f *fakeMaster) { f.claimant = "" },
+			why:     "no host answers for 192.0.2.100; this node has taken it back",
+		},
+		{
+			name:    "no host answers in a cloud",
+			resigns: true,
+			why:     "it stays on lvs2 (remedy: if clients get no answer, run haldir failback there)",
 			prepare: func(f *fakeMaster) {
 				f.claimant = ""
 				f.state.Routers[0].Move = &config.Move{}
-			}},
-		{name: "no host answers for a better node", resigns: true, why: "it stays on lvs2", prepare: func(f *fakeMaster) {
-			f.claimant = ""
-			f.heard.Priority = 200
-		}},
-		{name: "the address is routed", resigns: true, prepare: func(f *fakeMaster) {
-			f.claimant = ""
-			f.links = []netif.Link{{Name: "eth0", NoARP: true}}
-		}},
+			},
+		},
+		{
+			name:    "no host answers for a better node",
+			resigns: true,
+			why:     "it stays on lvs2",
+			prepare: func(f *fakeMaster) {
+				f.claimant = ""
+				f.heard.Priority = 200
+			},
+		},
+		{
+			name:    "the address is routed",
+			resigns: true,
+			prepare: func(f *fakeMaster) {
+				f.claimant = ""
+				f.links = []netif.Link{{Name: "eth0", NoARP: true}}
+			},
+		},
 		{name: "no advert", resigns: true, prepare: func(f *fakeMaster) { f.heard = nil }, why: "no advert of a successor"},
-		{name: "the speaker hangs", resigns: true, err: context.DeadlineExceeded, prepare: func(f *fakeMaster) {
-			f.next.State = vrrp.Leaving
-		}},
-	} {
+		{
+			name:    "the speaker hangs",
+			resigns: true,
+			err:     context.DeadlineExceeded,
+			prepare: func(f *fakeMaster) {
+				f.next.State = vrrp.Leaving
+			},
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeMaster()

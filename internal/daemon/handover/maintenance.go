@@ -28,7 +28,8 @@ const StillNeeded = "this node is still needed"
 const wouldPreempt = "this node would take over, and clients would be worse off"
 
 var endPostponed = problems.Kind{
-	Log: "the time of the maintenance is over, but it continues", Level: slog.LevelWarn,
+	Log:    "the time of the maintenance is over, but it continues",
+	Level:  slog.LevelWarn,
 	Before: "the time of the maintenance is over, but it continues: ",
 	After:  " (remedy: mend that, or run haldir maintenance off --force)",
 }
@@ -414,7 +415,8 @@ func (p *Procedures) awaitMaintenance(
 	for _, r := range state.Routers {
 		excluded := r.State == vrrp.Init && r.Ineligible != ""
 		result.Done = result.Done && excluded
-		if role := s.Roles[r.Name]; role.Reason == vrrp.ReasonHandoverTimeout && role.Since.After(began) {
+		role := s.Roles[r.Name]
+		if role.Reason == vrrp.ReasonHandoverTimeout && role.Since.After(began) {
 			orphaned = append(orphaned, api.Handover{Router: r.Name, Problem: "no other node took over"})
 		}
 	}

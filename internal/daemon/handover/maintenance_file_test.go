@@ -26,10 +26,11 @@ func TestMaintenanceFileByHand(t *testing.T) {
 	if m, err := readMaintenance(path); m == nil || err == nil {
 		t.Errorf("a file that is no JSON: %+v, %v", m, err)
 	}
-	for what, put := range map[string]func() error{
+	tests := map[string]func() error{
 		"a folder": func() error { return os.Mkdir(path, 0o755) },
 		"a pipe":   func() error { return syscall.Mkfifo(path, 0o600) },
-	} {
+	}
+	for what, put := range tests {
 		if err := errors.Join(os.Remove(path), put()); err != nil {
 			t.Fatal(err)
 		}

@@ -39,7 +39,8 @@ func TestMaintenanceWaitsForARouterWhoseTrackerHasJustComeUp(t *testing.T) {
 	for _, state := range []vrrp.State{vrrp.Master, vrrp.Init} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Procedures{node: laggingNode{state: state, known: time.Now().Add(time.Second)}}
-			if s, err := p.awaitElection(t.Context(), false); err != nil || s.Roles["edge"].State != state {
+			s, err := p.awaitElection(t.Context(), false)
+			if err != nil || s.Roles["edge"].State != state {
 				t.Errorf("it decides with the state %v (%v), want %v", s.Roles["edge"].State, err, state)
 			}
 		})
@@ -66,7 +67,8 @@ func TestMasterWithoutMessagesServesOnlyWhileItAdvertises(t *testing.T) {
 	for age, want := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
 		advert := vrrp.Heard{From: netip.MustParseAddr("192.0.2.3"), Interval: time.Second, Age: age}
 		p := &Procedures{node: keepalivedsNeighbour{heard: advert}}
-		if s, err := p.awaitElection(t.Context(), false); err != nil || s.servedElsewhere("edge") != want {
+		s, err := p.awaitElection(t.Context(), false)
+		if err != nil || s.servedElsewhere("edge") != want {
 			t.Errorf("%v after the last advert: served elsewhere is %v (%v), want %v", age, !want, err, want)
 		}
 	}

@@ -13,11 +13,12 @@ func TestHandoverWaitsForASettledSuccessor(t *testing.T) {
 	other := func(state string, backupFor, heard time.Duration) peer.Peer {
 		return peer.Peer{
 			Message: peer.Message{Routers: []peer.Router{{Name: "edge", State: state, For: backupFor.Milliseconds()}}},
-			At:      now.Add(-heard), Last: now.Add(-heard),
+			At:      now.Add(-heard),
+			Last:    now.Add(-heard),
 		}
 	}
 	const ms = time.Millisecond
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		others []peer.Peer
 		want   time.Duration
 	}{
@@ -27,7 +28,8 @@ func TestHandoverWaitsForASettledSuccessor(t *testing.T) {
 		"another one settled": {[]peer.Peer{other("backup", 100*ms, 0), other("backup", time.Hour, 0)}, 0},
 		"no backup":           {[]peer.Peer{other("init", 100*ms, 0)}, 0},
 		"silent":              {[]peer.Peer{other("backup", 100*ms, time.Minute)}, 0},
-	} {
+	}
+	for name, test := range tests {
 		if got := untilSettled(now, "edge", test.others); got != test.want {
 			t.Errorf("%s: waits for %v, want %v", name, got, test.want)
 		}

@@ -44,7 +44,8 @@ func TestShutdownOfAnAnycastNodeWaitsForTheLinger(t *testing.T) {
 		f := &fakeAnycast{linger: time.Minute}
 		began := time.Now()
 		result, err := New(f, nil, nil, node.Env{}).ShutDown(t.Context(), api.FailoverRequest{Shutdown: true})
-		if took := time.Since(began); err != nil || !result.Done || took != f.linger {
+		took := time.Since(began)
+		if err != nil || !result.Done || took != f.linger {
 			t.Errorf("after %v: %+v, %v; want success after %v", took, result, err, f.linger)
 		}
 	})

@@ -55,8 +55,9 @@ func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
 	c := configtest.Pair(name)
 	c.VRRP[0].Linger = linger
 	return &machine{
-		pair: p, view: node.View{Index: node.NewIndex(c)},
-		in: Inputs{MACs: map[string]string{"eth0": mac}, Announced: func(*config.VRRP) time.Time { return time.Time{} }},
+		pair: p,
+		view: node.View{Index: node.NewIndex(c)},
+		in:   Inputs{MACs: map[string]string{"eth0": mac}, Announced: func(*config.VRRP) time.Time { return time.Time{} }},
 	}
 }
 
@@ -168,7 +169,8 @@ func TestLingerEndsAtItsTime(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
 	p.pass(longest - time.Second)
-	if left := p.old.Addresses.Lingers(p.now); len(left) != 1 || left[0].Left.Duration() != time.Second {
+	left := p.old.Addresses.Lingers(p.now)
+	if len(left) != 1 || left[0].Left.Duration() != time.Second {
 		t.Fatalf("status %+v, want one second left", left)
 	}
 	p.pass(time.Second)

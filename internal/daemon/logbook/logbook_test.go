@@ -34,11 +34,15 @@ type book struct {
 }
 
 func newBook(t *testing.T) *book {
-	b := &book{t: t, v: node.View{
-		Index: node.NewIndex(configtest.Pair("lvs2")), Now: start,
-		Roles:      map[string]desired.Role{"edge": {State: vrrp.Master}},
-		Priorities: map[string]track.EffectivePriority{"edge": {Priority: 100, Eligible: true}},
-	}}
+	b := &book{
+		t: t,
+		v: node.View{
+			Index:      node.NewIndex(configtest.Pair("lvs2")),
+			Now:        start,
+			Roles:      map[string]desired.Role{"edge": {State: vrrp.Master}},
+			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 100, Eligible: true}},
+		},
+	}
 	b.Book = New(slog.New(slog.NewTextHandler(&b.text, nil)))
 	return b
 }
@@ -66,27 +70,56 @@ func (b *book) want(parts ...string) {
 }
 
 func TestTakeoverWaitsForItsCause(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		reason      vrrp.Reason
 		report      peer.Router // the zero value is silence
 		maintenance bool
 		want        []string
 	}{
-		"failover": {vrrp.ReasonMasterResigned, peer.Router{State: "backup", Priority: 150}, false,
-			[]string{"INFO", "lvs1 handed over"}},
-		"stop": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)}, false,
-			[]string{"INFO", "stopped on lvs1"}},
-		"maintenance": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.Maintenance)}, true,
-			[]string{"INFO", "lvs1 is in maintenance"}},
-		"new leader": {vrrp.ReasonMasterResigned, peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)}, false,
-			[]string{"INFO", "not the leader"}},
-		"tracker": {vrrp.ReasonMasterResigned,
-			peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")}, false,
-			[]string{"WARN", "on lvs1, interface eth1 down"}},
-		"weight": {vrrp.ReasonPreempted, peer.Router{State: "backup", Priority: 90}, false,
-			[]string{"WARN", "from 150 to 90"}},
-		"cleanup": {vrrp.ReasonMasterResigned, peer.Router{}, false, []string{"WARN", "without a planned stop"}},
-	} {
+		"failover": {
+			reason:      vrrp.ReasonMasterResigned,
+			report:      peer.Router{State: "backup", Priority: 150},
+			maintenance: false,
+			want:        []string{"INFO", "lvs1 handed over"},
+		},
+		"stop": {
+			reason:      vrrp.ReasonMasterResigned,
+			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)},
+			maintenance: false,
+			want:        []string{"INFO", "stopped on lvs1"},
+		},
+		"maintenance": {
+			reason:      vrrp.ReasonMasterResigned,
+			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.Maintenance)},
+			maintenance: true,
+			want:        []string{"INFO", "lvs1 is in maintenance"},
+		},
+		"new leader": {
+			reason:      vrrp.ReasonMasterResigned,
+			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)},
+			maintenance: false,
+			want:        []string{"INFO", "not the leader"},
+		},
+		"tracker": {
+			reason:      vrrp.ReasonMasterResigned,
+			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")},
+			maintenance: false,
+			want:        []string{"WARN", "on lvs1, interface eth1 down"},
+		},
+		"weight": {
+			reason:      vrrp.ReasonPreempted,
+			report:      peer.Router{State: "backup", Priority: 90},
+			maintenance: false,
+			want:        []string{"WARN", "from 150 to 90"},
+		},
+		"cleanup": {
+			reason:      vrrp.ReasonMasterResigned,
+			report:      peer.Router{},
+			maintenance: false,
+			want:        []string{"WARN", "without a planned stop"},
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			b := newBook(t)
 			b.hear(peer.Router{State: "master", Priority: 150}, false)
@@ -110,8 +143,11 @@ func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 	b := newBook(t)
 	b.hear(peer.Router{State: "master"}, false)
 	yield := vrrp.Transition{
-		Router: "edge", From: vrrp.Master, To: vrrp.Backup,
-		Reason: vrrp.ReasonHigherPriority, Master: lvs1,
+		Router: "edge",
+		From:   vrrp.Master,
+		To:     vrrp.Backup,
+		Reason: vrrp.ReasonHigherPriority,
+		Master: lvs1,
 	}
 	b.Transition(yield, desired.Role{}, start)
 	b.want("INFO", "handed over", "to=lvs1")
@@ -143,7 +179,9 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 		other.Heard = b.v.Now
 		on.Node = "lvs1"
 		f := pair.Facts{
-			Now: b.v.Now, Silence: time.Second, Nodes: []pair.Node{other, {Name: "lvs2", Here: true}},
+			Now:     b.v.Now,
+			Silence: time.Second,
+			Nodes:   []pair.Node{other, {Name: "lvs2", Here: true}},
 			Routers: []pair.Router{{Name: "edge", Address: "192.0.2.100", On: []pair.On{on, {Node: "lvs2", Master: true}}}},
 		}
 		b.Verdict(b.v, f, verdict.Judge(f), lasting)
@@ -181,7 +219,9 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 		judge := func(after time.Duration) {
 			b.v.Now = gone.Heard.Add(after)
 			f := pair.Facts{
-				Now: b.v.Now, Silence: time.Second, Nodes: []pair.Node{gone, {Name: "lvs2", Here: true}},
+				Now:     b.v.Now,
+				Silence: time.Second,
+				Nodes:   []pair.Node{gone, {Name: "lvs2", Here: true}},
 				Routers: []pair.Router{{Name: "edge", On: []pair.On{{Node: "lvs1"}, {Node: "lvs2", Master: true}}}},
 			}
 			b.Verdict(b.v, f, verdict.Judge(f), after == 0)
@@ -204,7 +244,7 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 	with := configtest.Pair("lvs2")
 	with.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}}
 	b.v.Index = node.NewIndex(with)
-	for _, step := range []struct {
+	steps := []struct {
 		node.Offer
 		want []string
 	}{
@@ -218,7 +258,8 @@ func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 		{node.Offer{State: node.Offered, Why: "process bird is down", Failed: true}, []string{"WARN", "in spite of", "bird"}},
 		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true}, []string{"WARN", "withdrew", "any0 is down"}},
 		{node.Offer{State: node.Offered}, []string{"INFO", "offering"}},
-	} {
+	}
+	for _, step := range steps {
 		b.v.Offers = map[string]node.Offer{"routed": step.Offer}
 		b.want(step.want...)
 	}

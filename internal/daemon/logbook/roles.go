@@ -137,7 +137,8 @@ func (b *Book) ownCause(v node.View, router string, reason vrrp.Reason) (cause s
 func initiatorOf(v node.View, router string, reason vrrp.Reason) (string, vrrp.Reason) {
 	group := v.InForce(router).Group
 	for _, name := range v.ByGroup[group] {
-		if role := v.Roles[name]; role.State == v.Roles[router].State && role.Reason != reason {
+		role := v.Roles[name]
+		if role.State == v.Roles[router].State && role.Reason != reason {
 			return name, role.Reason
 		}
 	}

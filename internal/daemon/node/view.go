@@ -101,7 +101,8 @@ var noRouter config.VRRP
 // there are none.
 func (v View) InForce(router string) *config.VRRP {
 	for i := range v.Removed {
-		if removed := &v.Removed[i].Router; removed.Name == router && v.Roles[router].Holds() {
+		removed := &v.Removed[i].Router
+		if removed.Name == router && v.Roles[router].Holds() {
 			return removed
 		}
 	}

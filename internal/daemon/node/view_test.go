@@ -16,7 +16,7 @@ import (
 )
 
 func TestRemovedRouterIsInForceUntilItHasHandedOver(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		name, router string
 		state        vrrp.State
 		want         string // the interface
@@ -25,10 +25,12 @@ func TestRemovedRouterIsInForceUntilItHasHandedOver(t *testing.T) {
 		{"replaced, handing over", "edge", vrrp.Leaving, "old0"},
 		{"replaced, handed over", "edge", vrrp.Backup, "eth0"},
 		{"removed, handed over", "gone", vrrp.Init, ""},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			v := View{
-				Index: NewIndex(configtest.Pair("lvs1")), Roles: map[string]desired.Role{c.router: {State: c.state}},
+				Index:   NewIndex(configtest.Pair("lvs1")),
+				Roles:   map[string]desired.Role{c.router: {State: c.state}},
 				Removed: []RemovedRouter{{Router: config.VRRP{Name: c.router, Interface: "old0"}}},
 			}
 			if got := v.InForce(c.router).Interface; got != c.want {
@@ -40,7 +42,7 @@ func TestRemovedRouterIsInForceUntilItHasHandedOver(t *testing.T) {
 
 func TestBarred(t *testing.T) {
 	follows := map[string]track.EffectivePriority{"edge": {Follows: true}}
-	for _, c := range []struct {
+	tests := []struct {
 		name string
 		view View
 		want vrrp.Reason
@@ -49,7 +51,8 @@ func TestBarred(t *testing.T) {
 		{"eligible", View{Priorities: map[string]track.EffectivePriority{"edge": {Eligible: true}}}, ""},
 		{"not the leader", View{Priorities: follows}, vrrp.ReasonNotLeader},
 		{"maintenance comes first", View{Priorities: follows, Maintenance: &api.Maintenance{}}, vrrp.ReasonMaintenance},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			if got := c.view.Barred("edge"); got != c.want {
 				t.Errorf("reason %q, want %q", got, c.want)
@@ -60,8 +63,9 @@ func TestBarred(t *testing.T) {
 
 func TestCloneOutlivesChangesOfTheLoop(t *testing.T) {
 	v := View{
-		Roles: map[string]desired.Role{"edge": {}}, Removed: []RemovedRouter{{Router: config.VRRP{Name: "old"}}},
-		Pools: map[ipvsctl.ServiceKey]desired.Pool{configtest.WebKey: {}},
+		Roles:   map[string]desired.Role{"edge": {}},
+		Removed: []RemovedRouter{{Router: config.VRRP{Name: "old"}}},
+		Pools:   map[ipvsctl.ServiceKey]desired.Pool{configtest.WebKey: {}},
 	}
 	kept := v.Clone()
 	clear(v.Roles)
@@ -77,7 +81,7 @@ func TestHeardIn(t *testing.T) {
 	heard := func(run string, ago time.Duration) peer.Peer {
 		return peer.Peer{Message: peer.Message{Node: "lvs2", Run: run}, At: now.Add(-ago), Last: now.Add(-ago)}
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		name   string
 		before peer.Peer
 		want   bool
@@ -85,7 +89,8 @@ func TestHeardIn(t *testing.T) {
 		{"the same process", heard("a", peer.Every), true},
 		{"restarted", heard("b", peer.Every), false},
 		{"silent", heard("a", 2*peer.Silence), false},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			if got := HeardIn([]peer.Peer{c.before}, heard("a", 0), now); got != c.want {
 				t.Errorf("got %v, want %v", got, c.want)

@@ -38,7 +38,10 @@ func newRig(t *testing.T, path string) *rig {
 	hook := func(state string) []Hook { return []Hook{{Command: []string{"/" + state}, Timeout: 10 * time.Second}} }
 	r.Set(map[Subject]Hooks{
 		edge: {
-			Master: hook("master"), Backup: hook("backup"), Fault: hook("fault"), Stop: hook("stop"),
+			Master: hook("master"),
+			Backup: hook("backup"),
+			Fault:  hook("fault"),
+			Stop:   hook("stop"),
 		},
 		{Name: "other"}: {Master: hook("other")},
 		{Name: "url"}: {
@@ -255,7 +258,8 @@ func TestProgramThatFailsIsNotRepeated(t *testing.T) {
 		r.tell("edge", Master)
 		time.Sleep(time.Hour)
 		r.want("in an hour", "/master")
-		if got := r.Reports()[edge]; !strings.Contains(got.Problem, "ended badly") || !got.Again.IsZero() {
+		got := r.Reports()[edge]
+		if !strings.Contains(got.Problem, "ended badly") || !got.Again.IsZero() {
 			t.Errorf("report %+v", got)
 		}
 	})
@@ -268,7 +272,8 @@ func TestProgramThatDidNotStartIsTriedAgain(t *testing.T) {
 		r.tell("edge", Master)
 		time.Sleep(3500 * time.Millisecond)
 		r.want("after 0, 1 and 3 seconds", "/master", "/master", "/master")
-		if got := r.Reports()[edge]; !strings.Contains(got.Problem, "no such file") || got.Again.IsZero() {
+		got := r.Reports()[edge]
+		if !strings.Contains(got.Problem, "no such file") || got.Again.IsZero() {
 			t.Errorf("report %+v, want another attempt", got)
 		}
 		r.mu.Lock()
@@ -286,7 +291,8 @@ func TestURLIsTriedUntilItAnswers(t *testing.T) {
 		r.tell("url", Master)
 		time.Sleep(3500 * time.Millisecond)
 		r.want("after 0, 1 and 3 seconds", "/program", "unanswered", "unanswered", "unanswered")
-		if got := r.Reports()[Subject{Name: "url"}]; got.Problem != "http://host: connection refused" || got.Again.IsZero() {
+		got := r.Reports()[Subject{Name: "url"}]
+		if got.Problem != "http://host: connection refused" || got.Again.IsZero() {
 			t.Errorf("report %+v, want only the host of the URL, and another attempt", got)
 		}
 		time.Sleep(10 * time.Minute)
@@ -398,9 +404,14 @@ func TestReadyComesBeforeTheHooks(t *testing.T) {
 // Scripts written for keepalived receive their usual arguments.
 func TestWordsAndEnvironment(t *testing.T) {
 	e := Event{
-		Subject: Subject{Group: true, Name: "g"}, Node: "lvs1", Old: Backup, State: Master, Priority: 150,
-		Reason: "master silent", Detail: "script down: -60",
-		At: time.Date(2020, 1, 2, 3, 4, 5, 600, time.UTC),
+		Subject:  Subject{Group: true, Name: "g"},
+		Node:     "lvs1",
+		Old:      Backup,
+		State:    Master,
+		Priority: 150,
+		Reason:   "master silent",
+		Detail:   "script down: -60",
+		At:       time.Date(2020, 1, 2, 3, 4, 5, 600, time.UTC),
 	}
 	h := Hook{Command: []string{"/any", "x"}, Words: true}
 	wantArguments := []string{"/any", "x", "GROUP", "g", "MASTER", "150"}
@@ -476,16 +487,21 @@ func TestRemovedHookIsNotTriedAgain(t *testing.T) {
 
 func TestTextOfAnEvent(t *testing.T) {
 	real := Subject{Service: true, Name: "web", Real: "192.0.2.11"}
-	for want, e := range map[string]Event{
+	tests := map[string]Event{
 		"web2: edge is master (master resigned)": {Subject: edge, State: Master, Reason: "master resigned"},
 		"web2: edge: no other node could take over (web1 has been silent for 4 s)": {
-			Subject: Subject{Name: "edge", Peers: true}, State: PeerLost, Reason: "web1 has been silent for 4 s",
+			Subject: Subject{Name: "edge", Peers: true},
+			State:   PeerLost,
+			Reason:  "web1 has been silent for 4 s",
 		},
 		"web2: real server 192.0.2.11 of web is down (&lt;!channel&gt; &amp; co)": {
-			Subject: real, State: RealDown, Reason: "<!channel> & co",
+			Subject: real,
+			State:   RealDown,
+			Reason:  "<!channel> & co",
 		},
 		"web2: edge is backup": {Subject: edge, State: Backup},
-	} {
+	}
+	for want, e := range tests {
 		e.Node = "web2"
 		if got := e.body().Text; got != want {
 			t.Errorf("%q, want %q", got, want)

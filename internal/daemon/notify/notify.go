@@ -185,11 +185,18 @@ func (e Event) body() Body {
 
 // meaning describes each state in words.
 var meaning = map[State]string{
-	Master: "is master", Backup: "is backup", Fault: "cannot become master", Stop: "has stopped",
-	PeerLost: "no other node could take over", PeerBack: "another node could take over again",
-	QuorumLost: "has too few real servers", QuorumRegained: "has enough real servers again",
-	Offered: "is offered to the routers", Withdrawn: "is withdrawn",
-	RealDown: "is down", RealUp: "is up",
+	Master:         "is master",
+	Backup:         "is backup",
+	Fault:          "cannot become master",
+	Stop:           "has stopped",
+	PeerLost:       "no other node could take over",
+	PeerBack:       "another node could take over again",
+	QuorumLost:     "has too few real servers",
+	QuorumRegained: "has enough real servers again",
+	Offered:        "is offered to the routers",
+	Withdrawn:      "is withdrawn",
+	RealDown:       "is down",
+	RealUp:         "is up",
 }
 
 // escapes keeps Slack from interpreting parts of a text as links or mentions.

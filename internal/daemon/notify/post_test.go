@@ -39,14 +39,15 @@ func TestPost(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	for path, want := range map[string]string{
+	tests := map[string]string{
 		"/ok?token=secret":   "",
 		"/moved":             "answered 307 Temporary Redirect",
 		"/broken":            "answered 500 Internal Server Error",
 		"/refused":           "answered 400 Bad Request: invalid_payload",
 		"/echo?token=secret": "answered 400 Bad Request",
 		"/slow?token=secret": "deadline exceeded",
-	} {
+	}
+	for path, want := range tests {
 		timeout := testenv.Patience
 		if strings.HasPrefix(path, "/slow") {
 			timeout = 300 * time.Millisecond
@@ -66,7 +67,8 @@ func TestPost(t *testing.T) {
 		}
 	}
 	server.Close()
-	if err := Post(t.Context(), server.URL+"/x?secret", nil); err == nil || strings.Contains(err.Error(), "secret") {
+	err := Post(t.Context(), server.URL+"/x?secret", nil)
+	if err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("without a server: %v", err)
 	}
 	const noURL = "http://[::1]:namedport/secret"
@@ -84,7 +86,8 @@ func TestMattermostGetsTheText(t *testing.T) {
 			Text, Type string
 			Priority   *struct{ Priority string }
 		}
-		if err := json.NewDecoder(r.Body).Decode(&post); err != nil || post.Type != "" || post.Text == "" {
+		err := json.NewDecoder(r.Body).Decode(&post)
+		if err != nil || post.Type != "" || post.Text == "" {
 			http.Error(w, "Unable to parse incoming data", http.StatusBadRequest)
 			return
 		}
@@ -97,18 +100,20 @@ func TestMattermostGetsTheText(t *testing.T) {
 	if err := r.Notifier.post(e, Hook{URL: server.URL + "/hooks/x"}); err != nil {
 		t.Error(err)
 	}
-	if want := "lvs1: edge is master (master silent)"; len(posts) != 1 || posts[0] != want {
+	want := "lvs1: edge is master (master silent)"
+	if len(posts) != 1 || posts[0] != want {
 		t.Errorf("posted %q, want %q", posts, want)
 	}
 }
 
 // The status line of a response is printed, so it must be cleaned and short.
 func TestResponsesAreCleanedAndBounded(t *testing.T) {
-	for name, reason := range map[string]string{
+	tests := map[string]string{
 		"escapes": "\x1b[31mbad\x1b]0;x\a",
 		"long":    strings.Repeat("A", 10_000),
 		"endless": strings.Repeat("A", 1<<20),
-	} {
+	}
+	for name, reason := range tests {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

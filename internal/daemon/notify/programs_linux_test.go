@@ -18,7 +18,8 @@ func TestPostUsesTheProxyOfTheEnvironment(t *testing.T) {
 	const hook, inside = "http://hooks.invalid/token", "HALDIR_TEST_BEHIND_PROXY"
 	if os.Getenv(inside) != "" {
 		testenv.Must(t, Post(t.Context(), hook, nil))
-		if got := proxyVariables(); !slices.Contains(got, "no_proxy=example.org") || len(got) != 2 {
+		got := proxyVariables()
+		if !slices.Contains(got, "no_proxy=example.org") || len(got) != 2 {
 			t.Errorf("programs get %q", got)
 		}
 		return

@@ -176,7 +176,8 @@ func hooksOf(c *config.Config) map[Subject]Hooks {
 			continue
 		}
 		subject := Subject{Service: true, Name: s.Name}
-		if pool := hooksFor(c, s.Notify, excludingAny, QuorumLost, QuorumRegained); len(pool) > 0 {
+		pool := hooksFor(c, s.Notify, excludingAny, QuorumLost, QuorumRegained)
+		if len(pool) > 0 {
 			out[subject] = pool
 		}
 		real := hooksFor(c, s.Notify, excludingAny, RealDown, RealUp)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestHookStateOfRole(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		role desired.Role
 		want State // empty if hooks are not notified
 	}{
@@ -32,7 +32,8 @@ func TestHookStateOfRole(t *testing.T) {
 		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonMaintenance}, Stop},
 		{desired.Role{State: vrrp.Leaving, Reason: vrrp.ReasonHandover}, ""},
 		{desired.Role{State: vrrp.Init, Reason: vrrp.ReasonRemoved}, Stop},
-	} {
+	}
+	for _, test := range tests {
 		if got := hookState(test.role); got != test.want {
 			t.Errorf("%v (%s): %q, want %q", test.role.State, test.role.Reason, got, test.want)
 		}
@@ -41,11 +42,15 @@ func TestHookStateOfRole(t *testing.T) {
 
 func TestHooksFollowConfiguration(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	c.VRRP[0].Notify = &config.Notify{User: "ops", Timeout: time.Minute, On: map[string]config.NotifyHook{
-		"master": {Command: []string{"/page"}, URL: "https://one.example.org/x"},
-		"any":    {URL: "https://two.example.org/y"},
-		"stop":   {Command: []string{"/stop", "now"}},
-	}}
+	c.VRRP[0].Notify = &config.Notify{
+		User:    "ops",
+		Timeout: time.Minute,
+		On: map[string]config.NotifyHook{
+			"master": {Command: []string{"/page"}, URL: "https://one.example.org/x"},
+			"any":    {URL: "https://two.example.org/y"},
+			"stop":   {Command: []string{"/stop", "now"}},
+		},
+	}
 	one := Hook{Command: []string{"/page"}, URL: "https://one.example.org/x", User: "ops", Timeout: time.Minute}
 	two := Hook{URL: "https://two.example.org/y", Words: true, User: "ops", Timeout: time.Minute}
 	stop := Hook{Command: []string{"/stop", "now"}, User: "ops", Timeout: time.Minute}
@@ -65,7 +70,7 @@ func TestStateOfAGroup(t *testing.T) {
 	master := desired.Role{State: vrrp.Master}
 	backup := desired.Role{State: vrrp.Backup}
 	fault := desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown}
-	for _, test := range []struct {
+	tests := []struct {
 		members []desired.Role
 		want    State
 	}{
@@ -77,7 +82,8 @@ func TestStateOfAGroup(t *testing.T) {
 		{[]desired.Role{fault, master}, Fault},
 		{[]desired.Role{backup, {State: vrrp.Init, Reason: vrrp.ReasonSuccessor}}, ""},
 		{[]desired.Role{{State: vrrp.Leaving, Reason: vrrp.ReasonShutdown}, master}, Stop},
-	} {
+	}
+	for _, test := range tests {
 		if got := groupState(test.members); got != test.want {
 			t.Errorf("%+v: %q, want %q", test.members, got, test.want)
 		}

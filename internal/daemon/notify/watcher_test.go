@@ -51,39 +51,68 @@ func TestEventsOfARouter(t *testing.T) {
 		w.enter(vrrp.Master, won)
 		w.events()
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		name    string
 		happens func(*watched)
 		want    []string
 	}{
-		{"takeover", func(w *watched) { w.enter(vrrp.Master, won) }, []string{change("", Master, won, false)}},
-		{"no link at the start", func(w *watched) {
-			w.in.LinkUp = map[string]bool{"eth0": false}
-		}, []string{change("", Fault, vrrp.ReasonLinkDown, false)}},
-		{"handover for a maintenance", func(w *watched) {
-			master(w)
-			w.v.Maintenance = &api.Maintenance{}
-			w.enter(vrrp.Init, vrrp.ReasonSuccessor)
-		}, []string{change(Master, Stop, vrrp.ReasonMaintenance, false)}},
-		{"a stop hides later transitions", func(w *watched) {
-			master(w)
-			w.v.Stopping = true
-			w.enter(vrrp.Backup, vrrp.ReasonPreempted)
-		}, []string{change(Master, Stop, vrrp.ReasonShutdown, false)}},
-		{"split brain won", func(w *watched) {
-			master(w)
-			w.Repeat("edge")
-		}, []string{change("", Master, won, true)}},
-		{"only a master repeats", func(w *watched) {
-			w.enter(vrrp.Backup, vrrp.ReasonPreempted)
-			w.events()
-			w.Repeat("edge")
-		}, nil},
-		{"removed by a reload", func(w *watched) {
-			master(w)
-			w.v.Index = node.NewIndex(&config.Config{Node: "lvs1"})
-		}, []string{change(Master, Stop, vrrp.ReasonRemoved, false)}},
-	} {
+		{
+			name:    "takeover",
+			happens: func(w *watched) { w.enter(vrrp.Master, won) },
+			want:    []string{change("", Master, won, false)},
+		},
+		{
+			name: "no link at the start",
+			happens: func(w *watched) {
+				w.in.LinkUp = map[string]bool{"eth0": false}
+			},
+			want: []string{change("", Fault, vrrp.ReasonLinkDown, false)},
+		},
+		{
+			name: "handover for a maintenance",
+			happens: func(w *watched) {
+				master(w)
+				w.v.Maintenance = &api.Maintenance{}
+				w.enter(vrrp.Init, vrrp.ReasonSuccessor)
+			},
+			want: []string{change(Master, Stop, vrrp.ReasonMaintenance, false)},
+		},
+		{
+			name: "a stop hides later transitions",
+			happens: func(w *watched) {
+				master(w)
+				w.v.Stopping = true
+				w.enter(vrrp.Backup, vrrp.ReasonPreempted)
+			},
+			want: []string{change(Master, Stop, vrrp.ReasonShutdown, false)},
+		},
+		{
+			name: "split brain won",
+			happens: func(w *watched) {
+				master(w)
+				w.Repeat("edge")
+			},
+			want: []string{change("", Master, won, true)},
+		},
+		{
+			name: "only a master repeats",
+			happens: func(w *watched) {
+				w.enter(vrrp.Backup, vrrp.ReasonPreempted)
+				w.events()
+				w.Repeat("edge")
+			},
+			want: nil,
+		},
+		{
+			name: "removed by a reload",
+			happens: func(w *watched) {
+				master(w)
+				w.v.Index = node.NewIndex(&config.Config{Node: "lvs1"})
+			},
+			want: []string{change(Master, Stop, vrrp.ReasonRemoved, false)},
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWatched(configtest.Pair("lvs1"))
 			c.happens(w)

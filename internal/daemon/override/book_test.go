@@ -66,7 +66,8 @@ func TestOrderOfAnotherNodeChangesTheRevision(t *testing.T) {
 func TestOnlyARollbackRestoresADroppedOrder(t *testing.T) {
 	for back, want := range map[bool]int{true: 1, false: 0} {
 		b := ordered(t, "disable", 1)
-		if lines := b.Reconfigure(withoutServers, false); len(lines) != 1 || len(b.Active()) != 0 {
+		lines := b.Reconfigure(withoutServers, false)
+		if len(lines) != 1 || len(b.Active()) != 0 {
 			t.Fatalf("without the server: %q, %v", lines, b.Active())
 		}
 		b = NewBook(b.Active(), b.Records(), quiet) // a crash
@@ -86,7 +87,8 @@ func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
 	if events := b.SetKeys(v, []string{"new", "old"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("with a second key: %v, %v", events, b.Records())
 	}
-	if events := b.SetKeys(v, []string{"new"}); len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
+	events := b.SetKeys(v, []string{"new"})
+	if len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("without its key: %v, %v", events, b.Records())
 	}
 }
@@ -100,16 +102,18 @@ func TestWaitingEndOfAMaintenanceOutlivesANewKey(t *testing.T) {
 	if events := b.SetKeys(v, []string{"new"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("with a new key: %v, %v", events, b.Records())
 	}
-	if events := b.SetKeys(v, nil); len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
+	events := b.SetKeys(v, nil)
+	if len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("without any key: %v, %v", events, b.Records())
 	}
 }
 
 func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
-	for by, wantOff := range map[string]bool{
+	tests := map[string]bool{
 		"alice on lvs1": true,
 		"bob":           false, // bob gives a command of his own on lvs2
-	} {
+	}
+	for by, wantOff := range tests {
 		lvs1 := NewBook(nil, nil, quiet)
 		lvs2 := NewBook(nil, nil, quiet)
 		lvs1.RecordMaintenance("lvs2", true, api.Override{By: "alice on lvs1", At: viewAt(1).Now})
@@ -126,14 +130,15 @@ func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 }
 
 func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		added node.View
 		want  int
 	}{
 		"ends for a node that is away":        {viewAt(3), 0},
 		"ends for an old state folder":        {beside(3, nil), 0},
 		"holds if a running node has kept it": {beside(3, ordered(t, "disable", 1).Active()), 1},
-	} {
+	}
+	for name, test := range tests {
 		here := ordered(t, "disable", 1)
 		there := ordered(t, "disable", 1)
 		exchange := func(v node.View) {

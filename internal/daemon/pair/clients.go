@@ -30,7 +30,8 @@ func (v *Pair) addClients(r *Router, block config.VRRP) {
 			on.Remedy = "run haldir status on " + on.Node + ", which has the next step"
 		}
 		needed := func(name string) bool { return v.needs(block, name) }
-		if name, lost := slicesx.Find(p.Lost, needed); lost && p.Config == v.Config.Digest() {
+		name, lost := slicesx.Find(p.Lost, needed)
+		if lost && p.Config == v.Config.Digest() {
 			r.Lost = name
 			nodes := []string{on.Node, v.Config.Node}
 			slices.Sort(nodes)

@@ -15,7 +15,7 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		*Node
 		*On
 	}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		change func(master, backup side)
 		want   Standing
 	}{
@@ -74,7 +74,8 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 			m.Priority = vrrp.LastResort
 			b.Bar = of(hindrance.LastResort)
 		}, nil},
-	} {
+	}
+	for name, test := range tests {
 		f := Facts{Now: noon, Silence: time.Second, Nodes: []Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: noon}}}
 		r := Router{Services: []string{"web", "db"}, On: []On{{Node: "lvs1", Master: true}, {Node: "lvs2", Can: true}}}
 		test.change(side{&f.Nodes[0], &r.On[0]}, side{&f.Nodes[1], &r.On[1]})

@@ -29,24 +29,65 @@ func TestTrusted(t *testing.T) {
 	unnamed.VRRP[0].Priorities = config.Priorities{All: 100}
 	unicast.VRRP[0].Peers = []netip.Addr{second.From}
 	adverts := []netip.Addr{second.From}
-	for _, tt := range []struct {
+	tests := []struct {
 		name    string
 		config  *config.Config
 		masters []netip.Addr
 		heard   []peer.Peer
 		want    []peer.Peer
 	}{
-		{"whose adverts were heard", named, adverts, []peer.Peer{forged, second, invented}, []peer.Peer{second}},
-		{"who is a peer", unicast, nil, []peer.Peer{forged, second, invented}, []peer.Peer{second}},
-		{"a backup, by its name", named, nil, []peer.Peer{second, invented}, []peer.Peer{second}},
-		{"the node that has had the name longer", named, nil, []peer.Peer{second, forged}, []peer.Peer{forged}},
-		{"no other node with the name of this one", named, nil,
-			[]peer.Peer{said("lvs1", "192.0.2.66", time.Hour), second}, []peer.Peer{second}},
-		{"one where there are no names", unnamed, nil,
-			[]peer.Peer{second, said("lvs3", "192.0.2.3", time.Second)}, []peer.Peer{second}},
-		{"none of another pair where there are no names", unnamed, nil, []peer.Peer{unrelated, second}, []peer.Peer{second}},
-		{"a master where there are no names", unnamed, adverts, []peer.Peer{second, invented}, []peer.Peer{second}},
-	} {
+		{
+			name:    "whose adverts were heard",
+			config:  named,
+			masters: adverts,
+			heard:   []peer.Peer{forged, second, invented},
+			want:    []peer.Peer{second},
+		},
+		{
+			name:   "who is a peer",
+			config: unicast,
+			heard:  []peer.Peer{forged, second, invented},
+			want:   []peer.Peer{second},
+		},
+		{
+			name:   "a backup, by its name",
+			config: named,
+			heard:  []peer.Peer{second, invented},
+			want:   []peer.Peer{second},
+		},
+		{
+			name:   "the node that has had the name longer",
+			config: named,
+			heard:  []peer.Peer{second, forged},
+			want:   []peer.Peer{forged},
+		},
+		{
+			name:   "no other node with the name of this one",
+			config: named,
+			heard:  []peer.Peer{said("lvs1", "192.0.2.66", time.Hour), second},
+			want:   []peer.Peer{second},
+		},
+		{
+			name:   "one where there are no names",
+			config: unnamed,
+			heard:  []peer.Peer{second, said("lvs3", "192.0.2.3", time.Second)},
+			want:   []peer.Peer{second},
+		},
+		{
+			name:   "none of another pair where there are no names",
+			config: unnamed,
+			heard:  []peer.Peer{unrelated, second},
+			want:   []peer.Peer{second},
+		},
+		{
+			name:    "a master where there are no names",
+			config:  unnamed,
+			masters: adverts,
+			heard:   []peer.Peer{second, invented},
+			want:    []peer.Peer{second},
+		},
+	}
+	for _, tt := range tests {
 		got := Trusted(tt.config, tt.masters, tt.heard)
 		if !slices.EqualFunc(got, tt.want, func(a, b peer.Peer) bool { return a.Run == b.Run }) {
 			t.Errorf("%s: believed %+v, want %+v", tt.name, got, tt.want)
@@ -57,12 +98,15 @@ func TestTrusted(t *testing.T) {
 // Without priorities by name, directors with a common virtual address belong together. Version 0.1.0 does not send its
 // addresses, so the names of its virtual routers decide.
 func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
-	c := &config.Config{Node: "lvs1", VRRP: []config.VRRP{
-		{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}},
-	}}
+	c := &config.Config{
+		Node: "lvs1",
+		VRRP: []config.VRRP{
+			{Name: "edge", Priorities: config.Priorities{All: 100}, Addresses: []netip.Prefix{configtest.VIP.Prefix}},
+		},
+	}
 	ours := configtest.VIP.Prefix.Addr()
 	other := netip.MustParseAddr("192.0.2.200")
-	for _, test := range []struct {
+	tests := []struct {
 		router    string
 		addresses []netip.Addr
 		partial   bool
@@ -73,11 +117,18 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 		{"edge", []netip.Addr{other}, false, false},
 		{"edge", []netip.Addr{other}, true, true},
 		{"other", []netip.Addr{other, ours}, false, true},
-	} {
-		p := peer.Peer{From: netip.MustParseAddr("192.0.2.2"), Message: peer.Message{
-			Node: "x", Config: "0123", Routers: []peer.Router{{Name: test.router}},
-			Addresses: test.addresses, Partial: test.partial,
-		}}
+	}
+	for _, test := range tests {
+		p := peer.Peer{
+			From: netip.MustParseAddr("192.0.2.2"),
+			Message: peer.Message{
+				Node:      "x",
+				Config:    "0123",
+				Routers:   []peer.Router{{Name: test.router}},
+				Addresses: test.addresses,
+				Partial:   test.partial,
+			},
+		}
 		if got := Concerns(c, nil, p); got != test.want {
 			t.Errorf("%+v: it concerns this one: %v", test, got)
 		}

@@ -112,8 +112,14 @@ func (p *Pair) OrderMaintenance(ctx context.Context, request api.MaintenanceRequ
 		if request.On {
 			to = "on"
 		}
-		p.env.Record(journal.Event{Kind: journal.KindOperator, Subject: "maintenance of " + request.Node, By: by,
-			To: to + " as soon as it can be reached", Reason: request.Reason, Detail: there.Problem})
+		p.env.Record(journal.Event{
+			Kind:    journal.KindOperator,
+			Subject: "maintenance of " + request.Node,
+			By:      by,
+			To:      to + " as soon as it can be reached",
+			Reason:  request.Reason,
+			Detail:  there.Problem,
+		})
 		result.Later = there.Problem
 		return result, nil
 	}
@@ -204,7 +210,11 @@ func (p *Pair) followMaintenance(v node.View, b *override.Book) {
 		}
 		p.env.Log.Warn("maintenance refused", "by", order.By, "reason", result.Refused)
 		p.env.Record(journal.Event{
-			Kind: journal.KindOperator, Subject: "maintenance", To: "refused", By: order.By, Detail: result.Refused,
+			Kind:    journal.KindOperator,
+			Subject: "maintenance",
+			To:      "refused",
+			By:      order.By,
+			Detail:  result.Refused,
 		})
 		_ = p.node.Visit(p.env.Background, func(v node.View, b *override.Book) error {
 			p.answer(v, b, api.Override{By: order.By, Reason: result.Refused})

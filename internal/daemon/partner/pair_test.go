@@ -53,12 +53,14 @@ func TestReinstalledNodeReturnsToItsMaintenance(t *testing.T) {
 		return api.MaintenanceResult{Done: true}, nil
 	}
 	record := desired.Override{
-		Real: "lvs1", Stamp: 1,
+		Real:     "lvs1",
+		Stamp:    1,
 		Override: api.Override{What: api.OverrideMaintenance, Ended: n.view.Now, Reason: "disk"},
 	}
 	exchange := api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{record}}
 	testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true))
-	if want := []api.MaintenanceRequest{{On: true, Reason: "disk"}}; !slices.Equal(got, want) {
+	want := []api.MaintenanceRequest{{On: true, Reason: "disk"}}
+	if !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
@@ -67,7 +69,9 @@ func TestBackupReportsTheDrainOfTheMaster(t *testing.T) {
 	p, n := fakePair(t)
 	p.last.Store(&outcome{results: []api.Partnership{{Node: "lvs2"}}})
 	theirs := desired.Override{
-		Service: "web", Real: "192.0.2.12", Stamp: 1,
+		Service:  "web",
+		Real:     "192.0.2.12",
+		Stamp:    1,
 		Override: api.Override{What: api.OverrideDrain},
 	}
 	ours := theirs
@@ -92,14 +96,15 @@ func TestChangeThatAnAbsentNodeWouldMissIsRefused(t *testing.T) {
 	}
 	running := parse(file)
 	moved := strings.Replace(file, "2.1/", "2.2/", 1)
-	for _, test := range []struct{ next, theirs, want string }{
+	tests := []struct{ next, theirs, want string }{
 		{moved, running.Digest(), ""},
 		{moved, "", "not known to run"},
 		{file + "hmac = \"receive\"\n", running.Digest(), "second master"},
 		{strings.Replace(file, "eth0", "eth1", 1), running.Digest(), "second master"},
 		{strings.Replace(file, "51", "52", 1), running.Digest(), "second master"},
 		{file + "[api]\nlisten = \"127.0.0.1:9512\"\n", running.Digest(), "would not notice"},
-	} {
+	}
+	for _, test := range tests {
 		got := whyNotFollowed(running, parse(test.next), test.theirs, []string{running.Digest()})
 		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%s: %q, want %q", test.next, got, test.want)

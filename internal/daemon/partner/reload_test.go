@@ -23,13 +23,14 @@ func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
 		}
 		return pairStep{api.NodeReload{Node: name}, apply}
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		failure error
 		want    []string
 	}{
 		{errors.New("connection reset"), []string{"apply a", "apply b", "undo a", "undo b"}},
 		{api.Invalid("a change waits"), []string{"apply a", "apply b", "undo a"}}, // that change is not ours to undo
-	} {
+	}
+	for _, test := range tests {
 		calls = nil
 		steps := []pairStep{step("a", nil), step("b", test.failure), step("c", nil)}
 		errorLines := applyAll(t.Context(), steps, api.ReconfigureRequest{})

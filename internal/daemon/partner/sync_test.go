@@ -40,7 +40,7 @@ func wantActions(t *testing.T, got []action, want ...action) {
 
 func TestOfferOfAPartner(t *testing.T) {
 	withdrawal := api.Confirmed{Stamp: 20}
-	for _, test := range []struct {
+	tests := []struct {
 		name  string
 		local localConfig
 		heard heard
@@ -49,75 +49,95 @@ func TestOfferOfAPartner(t *testing.T) {
 	}{
 		{
 			name:  "a missed change is followed",
-			local: runsOld, heard: answer(nil),
-			want: []action{follow{from: "lvs2", offer: newOffer}}, keeps: oldOffer,
+			local: runsOld,
+			heard: answer(nil),
+			want:  []action{follow{from: "lvs2", offer: newOffer}},
+			keeps: oldOffer,
 		},
 		{
 			name:  "an offer that is not newer is ignored",
-			local: runsOld, heard: answer(func(h *heard) { h.Confirmed.Stamp = oldOffer.Stamp }),
+			local: runsOld,
+			heard: answer(func(h *heard) { h.Confirmed.Stamp = oldOffer.Stamp }),
 			keeps: oldOffer,
 		},
 		{
 			name:  "a change of a single node ends the offer of this one",
-			local: runsOld, heard: answer(func(h *heard) { h.Confirmed = withdrawal }),
-			want: []action{saveConfirmed{}}, keeps: withdrawal,
+			local: runsOld,
+			heard: answer(func(h *heard) { h.Confirmed = withdrawal }),
+			want:  []action{saveConfirmed{}},
+			keeps: withdrawal,
 		},
 		{
 			name:  "a request has no files, so this node asks",
-			local: runsOld, heard: answer(func(h *heard) { h.isAnswer = false }),
-			want: []action{ask{}}, keeps: oldOffer,
+			local: runsOld,
+			heard: answer(func(h *heard) { h.isAnswer = false }),
+			want:  []action{ask{}},
+			keeps: oldOffer,
 		},
 		{
 			name:  "the partner no longer runs its offer",
-			local: runsOld, heard: answer(func(h *heard) { h.Digest = "newer" }),
+			local: runsOld,
+			heard: answer(func(h *heard) { h.Digest = "newer" }),
 			keeps: oldOffer,
 		},
 		{
 			name:  "a change waits on the partner",
-			local: runsOld, heard: answer(func(h *heard) { h.Waits = true }),
+			local: runsOld,
+			heard: answer(func(h *heard) { h.Waits = true }),
 			keeps: oldOffer,
 		},
 		{
 			name:  "this node has reloaded during the comparison",
-			local: runsOld, heard: answer(func(h *heard) { h.overtaken = true }),
+			local: runsOld,
+			heard: answer(func(h *heard) { h.overtaken = true }),
 			keeps: oldOffer,
 		},
 		{
 			name:  "the files have not arrived",
-			local: runsOld, heard: answer(func(h *heard) { h.haveFiles = false }),
+			local: runsOld,
+			heard: answer(func(h *heard) { h.haveFiles = false }),
 			keeps: oldOffer,
 		},
 		{
 			name:  "only the confirmation was missed",
-			local: localConfig{digest: "new", settled: "old", waits: true, waitsOnPair: true}, heard: answer(nil),
-			want: []action{confirm{confirmedOn: "lvs2"}}, keeps: oldOffer,
+			local: localConfig{digest: "new", settled: "old", waits: true, waitsOnPair: true},
+			heard: answer(nil),
+			want:  []action{confirm{confirmedOn: "lvs2"}},
+			keeps: oldOffer,
 		},
 		{
 			name:  "the same files wait here, but replace another configuration",
-			local: localConfig{digest: "new", settled: "other", waits: true, waitsOnPair: true}, heard: answer(nil),
+			local: localConfig{digest: "new", settled: "other", waits: true, waitsOnPair: true},
+			heard: answer(nil),
 			keeps: oldOffer,
 		},
 		{
 			name:  "another change of the pair waits here",
-			local: localConfig{digest: "other", settled: "old", waits: true, waitsOnPair: true}, heard: answer(nil),
+			local: localConfig{digest: "other", settled: "old", waits: true, waitsOnPair: true},
+			heard: answer(nil),
 			keeps: oldOffer,
 		},
 		{
 			name:  "a change of this node alone waits",
-			local: localConfig{digest: "old", settled: "old", waits: true}, heard: answer(nil),
+			local: localConfig{digest: "old", settled: "old", waits: true},
+			heard: answer(nil),
 			keeps: oldOffer,
 		},
 		{
 			name:  "this node runs the offer already",
-			local: localConfig{digest: "new", settled: "new"}, heard: answer(nil),
-			want: []action{saveConfirmed{}}, keeps: newOffer,
+			local: localConfig{digest: "new", settled: "new"},
+			heard: answer(nil),
+			want:  []action{saveConfirmed{}},
+			keeps: newOffer,
 		},
 		{
 			name:  "the offer does not replace what this node runs",
-			local: localConfig{digest: "other", settled: "other"}, heard: answer(nil),
+			local: localConfig{digest: "other", settled: "other"},
+			heard: answer(nil),
 			keeps: oldOffer,
 		},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			s := configSync{confirmed: oldOffer}
 			wantActions(t, s.step(noon, test.local, test.heard), test.want...)
@@ -181,7 +201,8 @@ func TestStartWithOtherFilesEndsTheOffer(t *testing.T) {
 	if s := newConfigSync(oldOffer, nil, settled); !reflect.DeepEqual(s.confirmed, oldOffer) {
 		t.Errorf("with the same files, the intention is %+v", s.confirmed)
 	}
-	if s := newConfigSync(newOffer, nil, settled); !reflect.DeepEqual(s.confirmed, api.Confirmed{Stamp: newOffer.Stamp}) {
+	s := newConfigSync(newOffer, nil, settled)
+	if !reflect.DeepEqual(s.confirmed, api.Confirmed{Stamp: newOffer.Stamp}) {
 		t.Errorf("with other files, the intention is %+v", s.confirmed)
 	}
 }

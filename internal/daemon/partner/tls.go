@@ -116,7 +116,8 @@ func (c keyedConn) Read(data []byte) (int, error) {
 
 // reason returns why a request to another director failed, without the name of the request.
 func reason(err error) string {
-	if remote, ok := errors.AsType[*net.OpError](err); ok && remote.Op == "remote error" { // it refuses our certificate
+	remote, ok := errors.AsType[*net.OpError](err)
+	if ok && remote.Op == "remote error" { // it refuses our certificate
 		err = secret.ErrOtherKey
 		noKey := tls.AlertError(peer.AlertNoKey)
 		if remote.Err.Error() == noKey.Error() {

@@ -211,7 +211,8 @@ func TestNodeThatWasAwayFollowsAtItsReturn(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, a, b *testNode) {
 		b.away = true
 		a.reloadPair(2)
-		if others := a.confirm().Others; len(others) != 1 || others[0].Problem != silent {
+		others := a.confirm().Others
+		if len(others) != 1 || others[0].Problem != silent {
 			t.Errorf("the partners are %+v, want b as silent", others)
 		}
 		b.want(1, 1)
@@ -231,7 +232,8 @@ func TestNodeThatWasAwayDoesNotFollowAfterAChangeOfOneNode(t *testing.T) {
 		a.edit(3)
 		result, err := a.Reloader.Reconfigure(t.Context(), api.ReconfigureRequest{}, reload.ThisNode)
 		testenv.Must(t, err)
-		if losses := strings.Join(result.Losses, "\n"); !strings.Contains(losses, "b will no longer follow") {
+		losses := strings.Join(result.Losses, "\n")
+		if !strings.Contains(losses, "b will no longer follow") {
 			t.Errorf("the warnings are %q, want one about b", losses)
 		}
 

@@ -85,7 +85,8 @@ func stopped(
 			b.Remedy = keepTracking
 		}
 		errs = append(errs, config.Diagnostic{
-			File: next.Files[0], Path: fmt.Sprintf("service %q", b.Service),
+			File:    next.Files[0],
+			Path:    fmt.Sprintf("service %q", b.Service),
 			Message: fmt.Sprintf("this change would stop the service, because then %s (remedy: %s)", b.What, b.Remedy),
 		})
 	}

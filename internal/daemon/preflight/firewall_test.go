@@ -11,7 +11,7 @@ import (
 )
 
 func TestReloadMustNotStopAWorkingService(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		from, to string
 		blocked  []string // the modes that the firewall stops
 		known    bool
@@ -22,7 +22,8 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		"still works":      {"dr", "snat", nil, true, ""},
 		"has never worked": {"dr", "snat", []string{"dr", "snat"}, true, ""},
 		"not known":        {"dr", "snat", []string{"snat"}, false, ""},
-	} {
+	}
+	for name, c := range tests {
 		running := configtest.Pair("lvs1")
 		next := configtest.Pair("lvs1")
 		running.Services[0].Forward = c.from

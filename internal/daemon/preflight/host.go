@@ -194,7 +194,9 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 			continue
 		}
 		found = append(found, config.Diagnostic{
-			File: cfg.Files[0], Path: fmt.Sprintf("vrrp %q router_id", v.Name), Value: strconv.Itoa(int(v.RouterID)),
+			File:       cfg.Files[0],
+			Path:       fmt.Sprintf("vrrp %q router_id", v.Name),
+			Value:      strconv.Itoa(int(v.RouterID)),
 			Message:    fmt.Sprintf("%s uses the same number for other addresses", rival.Source),
 			Suggestion: fmt.Sprintf("router_id = %d", freeRouterID(cfg, v, heard)),
 		})

@@ -13,10 +13,13 @@ import (
 )
 
 func TestCheckNamesUnfitUnits(t *testing.T) {
-	cfg := &config.Config{Files: []string{"haldir.toml"}, VRRP: []config.VRRP{
-		{Name: "edge", Priority: 100, Units: []string{"good.service", "boot.service"}},
-		{Name: "elsewhere", Units: []string{"boot.service"}},
-	}}
+	cfg := &config.Config{
+		Files: []string{"haldir.toml"},
+		VRRP: []config.VRRP{
+			{Name: "edge", Priority: 100, Units: []string{"good.service", "boot.service"}},
+			{Name: "elsewhere", Units: []string{"boot.service"}},
+		},
+	}
 	found := checkUnits(cfg, func(unit string, _ []string) string { return strings.TrimPrefix(unit, "good.service") })
 	if len(found) != 1 || found[0].Error() != `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service` {
 		t.Errorf("found %v, want only boot.service of the router that this node runs", found)
@@ -28,12 +31,14 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 	c.Files = []string{"haldir.toml"}
 	advert := func(id uint8, address string) facts.Advert {
 		return facts.Advert{
-			Interface: "eth0", Source: netip.MustParseAddr("192.0.2.7"),
-			VRID: id, Addresses: []netip.Addr{netip.MustParseAddr(address)},
+			Interface: "eth0",
+			Source:    netip.MustParseAddr("192.0.2.7"),
+			VRID:      id,
+			Addresses: []netip.Addr{netip.MustParseAddr(address)},
 		}
 	}
 	const said = `haldir.toml: vrrp "edge" router_id = 51: 192.0.2.7 uses the same number for other addresses (did you mean router_id = `
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		heard []facts.Advert
 		want  string
 	}{
@@ -42,7 +47,8 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 		"a stranger":                {[]facts.Advert{advert(51, "192.0.2.200")}, said + "100?)"},
 		"strangers with both":       {[]facts.Advert{advert(51, "192.0.2.200"), advert(100, "192.0.2.201")}, said + "101?)"},
 		"a stranger, and the other": {[]facts.Advert{advert(51, "192.0.2.100"), advert(51, "192.0.2.200")}, said + "100?)"},
-	} {
+	}
+	for name, test := range tests {
 		got := ""
 		if found := usedRouterIDs(c, test.heard); len(found) > 0 {
 			got = found.Error()
@@ -60,12 +66,15 @@ func TestCheckNamesWhatTheKernelLacks(t *testing.T) {
 		s.Attributes.Tunnel.Type = kind
 		return s
 	}
-	cfg := &config.Config{Files: []string{"haldir.toml"}, Services: []config.Service{
-		{Name: "web", Scheduler: "wlc", Real: real},
-		{Name: "mail", Scheduler: "twos"},
-		tunnels("ipip"),
-		tunnels("gre"),
-	}}
+	cfg := &config.Config{
+		Files: []string{"haldir.toml"},
+		Services: []config.Service{
+			{Name: "web", Scheduler: "wlc", Real: real},
+			{Name: "mail", Scheduler: "twos"},
+			tunnels("ipip"),
+			tunnels("gre"),
+		},
+	}
 	ipvs := netif.ModuleLoaded
 	module := func(name string) (netif.ModuleState, error) {
 		if name == "ip_vs_twos" {

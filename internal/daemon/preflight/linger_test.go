@@ -11,7 +11,7 @@ import (
 
 func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 	lack := errors.New("no dup")
-	for _, c := range []struct {
+	tests := []struct {
 		linger         time.Duration
 		refusal        error
 		errs, warnings int
@@ -20,7 +20,8 @@ func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 		{time.Second, nil, 0, 0},
 		{time.Second, lack, 1, 0},
 		{time.Second, fs.ErrPermission, 0, 1},
-	} {
+	}
+	for _, c := range tests {
 		cfg := configtest.Pair("lvs1")
 		cfg.VRRP[0].Linger = c.linger
 		errs, warnings := LacksLinger(cfg, func() error { return c.refusal })

@@ -23,8 +23,9 @@ func Pools(
 	health := make(map[string]healthcheck.Verdict)
 	for _, t := range elsewhere {
 		skipped := healthcheck.Result{
-			Outcome: healthcheck.Inconclusive, Reason: healthcheck.ReasonCannot,
-			Detail: "this check needs the IPVS of a running director: see haldir status there",
+			Outcome: healthcheck.Inconclusive,
+			Reason:  healthcheck.ReasonCannot,
+			Detail:  "this check needs the IPVS of a running director: see haldir status there",
 		}
 		health[t.ID] = desired.FirstVerdict(t, skipped, 0)
 	}

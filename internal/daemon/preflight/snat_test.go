@@ -11,7 +11,7 @@ import (
 )
 
 func TestKernelWithoutSourceNATIsAnError(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		forward        string
 		refusal        error
 		errs, warnings string
@@ -20,7 +20,8 @@ func TestKernelWithoutSourceNATIsAnError(t *testing.T) {
 		{"nat", errors.New("no nftables"), "", ""},
 		{"snat", errors.New("no nftables"), `service "web" forward = "snat": no nftables`, ""},
 		{"snat", syscall.EPERM, "", "cannot tell whether this kernel supports source NAT"},
-	} {
+	}
+	for _, c := range tests {
 		cfg := configtest.Pair("lvs1")
 		cfg.Services[0].Forward = c.forward
 		errs, warnings := LacksSNAT(cfg, func([]snat.Rule) error { return c.refusal })

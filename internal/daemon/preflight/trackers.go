@@ -118,7 +118,8 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 		programs := slicesx.Map(servers, func(s facts.Server) string { return s.Program })
 		names := slicesx.Filter(programs, func(name string) bool { return name != "" })
 		slices.Sort(names)
-		if near := spelling.Nearest(t.Subject, slices.Compact(names)); near != t.Subject {
+		near := spelling.Nearest(t.Subject, slices.Compact(names))
+		if near != t.Subject {
 			remedy = phrase.IfSet("did you mean %q?", near)
 		}
 	case t.Kind != config.TrackCheck || !t.Address.IsLoopback(): // the other remedies are for checks of this host

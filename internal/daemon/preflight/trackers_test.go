@@ -23,8 +23,10 @@ func servers(all ...string) (out []facts.Server) {
 func TestFailedTrackersAreExplained(t *testing.T) {
 	check := func(kind string, port uint16) config.Tracker {
 		return config.Tracker{
-			Kind: config.TrackCheck, Subject: kind, Address: loopback,
-			Check: &config.Check{Type: kind, Port: port},
+			Kind:    config.TrackCheck,
+			Subject: kind,
+			Address: loopback,
+			Check:   &config.Check{Type: kind, Port: port},
 		}
 	}
 	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused, Detail: "from 127.0.0.1"}
@@ -32,36 +34,68 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 		return healthcheck.Result{Reason: healthcheck.ReasonStatus, Detail: text}
 	}
 	host := servers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22")
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		tracker config.Tracker
 		result  healthcheck.Result
 		want    string
 	}{
-		{"the virtual address", check("tcp", 80), refused,
-			"tracker tcp fails here now: connection refused; haproxy listens only on 192.0.2.100:80: use bind *:80"},
-		{"another port", check("tcp", 81), refused,
-			"tracker tcp fails here now: connection refused; nothing listens on port 81, but nginx on port 8080"},
-		{"a redirect", check("http", 80), status("status 302 to https://x/"),
-			`tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`},
-		{"TLS", check("http", 6443), status("status 400"),
-			`tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`},
-		{"a certificate", check("https", 6443),
-			healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
-			"tracker https fails here now: certificate refused, for other names: sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true"},
-		{"a misspelt process", config.Tracker{Kind: config.TrackProcess, Subject: "haprox"},
-			healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
-			`no process "haprox" runs here: did you mean "haproxy"?`},
-		{"a process outside the container", config.Tracker{Kind: config.TrackProcess, Subject: "haproxy"},
-			healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
-			`no process "haproxy" runs here: ` + track.OnlyContainer},
-		{"too few processes", config.Tracker{Kind: config.TrackProcess, Subject: "named"},
-			healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
-			"tracker process named fails here now: process not running, 1 of 2"},
-		{"a process with arguments", config.Tracker{Kind: config.TrackProcess, Subject: "named -u bind"},
-			healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
-			"tracker process named -u bind fails here now: process not running, 0 of 1"},
-	} {
+		{
+			name:    "the virtual address",
+			tracker: check("tcp", 80),
+			result:  refused,
+			want:    "tracker tcp fails here now: connection refused; haproxy listens only on 192.0.2.100:80: use bind *:80",
+		},
+		{
+			name:    "another port",
+			tracker: check("tcp", 81),
+			result:  refused,
+			want:    "tracker tcp fails here now: connection refused; nothing listens on port 81, but nginx on port 8080",
+		},
+		{
+			name:    "a redirect",
+			tracker: check("http", 80),
+			result:  status("status 302 to https://x/"),
+			want:    `tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`,
+		},
+		{
+			name:    "TLS",
+			tracker: check("http", 6443),
+			result:  status("status 400"),
+			want:    `tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`,
+		},
+		{
+			name:    "a certificate",
+			tracker: check("https", 6443),
+			result:  healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
+			want:    "tracker https fails here now: certificate refused, for other names: sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true",
+		},
+		{
+			name:    "a misspelt process",
+			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "haprox"},
+			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
+			want:    `no process "haprox" runs here: did you mean "haproxy"?`,
+		},
+		{
+			name:    "a process outside the container",
+			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "haproxy"},
+			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
+			want:    `no process "haproxy" runs here: ` + track.OnlyContainer,
+		},
+		{
+			name:    "too few processes",
+			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "named"},
+			result:  healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
+			want:    "tracker process named fails here now: process not running, 1 of 2",
+		},
+		{
+			name:    "a process with arguments",
+			tracker: config.Tracker{Kind: config.TrackProcess, Subject: "named -u bind"},
+			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
+			want:    "tracker process named -u bind fails here now: process not running, 0 of 1",
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			if got := describeFailure(test.tracker, test.result, host); got != test.want {
 				t.Errorf("%s\nwant %s", got, test.want)
@@ -75,29 +109,63 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 	process := func(name string) func(*config.Config) {
 		return func(c *config.Config) { c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackProcess, Subject: name}} }
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		name    string
 		change  func(*config.Config)
 		servers []facts.Server
 		want    string
 	}{
-		{"on all addresses", nil, servers("sshd 0.0.0.0:22", "nginx 0.0.0.0:80"),
-			`nginx listens on port 80 here, but nothing tells haldir whether it answers: add track = [{ check = { port = 80 }, every = "300ms" }]`},
-		{"on the virtual address", nil, servers("haproxy 192.0.2.100:80"),
-			`haproxy listens only on 192.0.2.100:80, so it cannot start on a node without that address: use bind *:80, and add track = [{ check = { port = 80 }`},
-		{"elsewhere", nil, servers("haproxy 127.0.0.1:80", "sshd 0.0.0.0:22"), ""},
-		{"checked", func(c *config.Config) {
-			c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Subject: "tcp", Address: loopback}}
-		}, servers("nginx 0.0.0.0:80"), ""},
-		{"only its process", process("nginx"), servers("nginx 0.0.0.0:80"),
-			"nothing tells haldir whether it answers: add track"},
-		{"a process on its own address", process("haproxy"), servers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
-			"haproxy listens only on 192.0.2.1:80: use bind *:80, and add track = [{ check = { port = 80 }"},
-		{"a process on the virtual address", process("haproxy"), servers("haproxy 192.0.2.100:80"), ""},
-		{"with a service", func(c *config.Config) {
-			c.Services = []config.Service{{Name: "web", VRRP: "edge"}}
-		}, servers("nginx 0.0.0.0:80"), ""},
-	} {
+		{
+			name:    "on all addresses",
+			servers: servers("sshd 0.0.0.0:22", "nginx 0.0.0.0:80"),
+			want:    `nginx listens on port 80 here, but nothing tells haldir whether it answers: add track = [{ check = { port = 80 }, every = "300ms" }]`,
+		},
+		{
+			name:    "on the virtual address",
+			servers: servers("haproxy 192.0.2.100:80"),
+			want:    `haproxy listens only on 192.0.2.100:80, so it cannot start on a node without that address: use bind *:80, and add track = [{ check = { port = 80 }`,
+		},
+		{
+			name:    "elsewhere",
+			servers: servers("haproxy 127.0.0.1:80", "sshd 0.0.0.0:22"),
+			want:    "",
+		},
+		{
+			name: "checked",
+			change: func(c *config.Config) {
+				c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackCheck, Subject: "tcp", Address: loopback}}
+			},
+			servers: servers("nginx 0.0.0.0:80"),
+			want:    "",
+		},
+		{
+			name:    "only its process",
+			change:  process("nginx"),
+			servers: servers("nginx 0.0.0.0:80"),
+			want:    "nothing tells haldir whether it answers: add track",
+		},
+		{
+			name:    "a process on its own address",
+			change:  process("haproxy"),
+			servers: servers("haproxy 127.0.0.1:8404", "haproxy 192.0.2.1:80"),
+			want:    "haproxy listens only on 192.0.2.1:80: use bind *:80, and add track = [{ check = { port = 80 }",
+		},
+		{
+			name:    "a process on the virtual address",
+			change:  process("haproxy"),
+			servers: servers("haproxy 192.0.2.100:80"),
+			want:    "",
+		},
+		{
+			name: "with a service",
+			change: func(c *config.Config) {
+				c.Services = []config.Service{{Name: "web", VRRP: "edge"}}
+			},
+			servers: servers("nginx 0.0.0.0:80"),
+			want:    "",
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			c := &config.Config{VRRP: []config.VRRP{v}}
 			if test.change != nil {

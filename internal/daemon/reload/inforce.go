@@ -91,7 +91,8 @@ func readLastConfig(path string) (l lastConfig, err error) {
 	}
 	if err == nil && len(rest) > 0 { // older versions wrote no more
 		var previous rollbackHeader
-		if rest, err = cutLine(rest, &previous); err == nil {
+		rest, err = cutLine(rest, &previous)
+		if err == nil {
 			l.Rollback = previous.Rollback
 			l.host = previous.Host
 			l.previous, _, err = cutTexts(rest, previous.Previous)
@@ -137,7 +138,8 @@ func (l lastConfig) save(path string) error {
 		return nil
 	}
 
-	if saved, readErr := readLastConfig(path); readErr == nil && saved.running != nil {
+	saved, readErr := readLastConfig(path)
+	if readErr == nil && saved.running != nil {
 		marked := lastConfig{running: saved.running, host: saved.host, Rollback: Rollback{RolledBack: time.Now()}}
 		data, encodeErr := marked.encode()
 		overwriteErr := statefile.Overwrite(path, data)

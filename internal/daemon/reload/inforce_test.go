@@ -29,7 +29,8 @@ func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
 			t.Error(err)
 		}
 		next.RolledBack = next.RolledBack.Truncate(time.Second)
-		if got, err := readLastConfig(path); err != nil || !reflect.DeepEqual(got, next) {
+		got, err := readLastConfig(path)
+		if err != nil || !reflect.DeepEqual(got, next) {
 			t.Errorf("saved %+v, read %+v, %v", next, got, err)
 		}
 	}

@@ -51,7 +51,10 @@ func started(t *testing.T) *Reloader {
 	state := statefile.StateFolder(t.TempDir(), env.Problems)
 	t.Cleanup(func() { testenv.Must(t, state.Wait(context.Background())) })
 	r := New(willing{}, Options{
-		Path: path, Reloading: func() {}, Ready: func() {}, RunFolder: statefile.RunFolder(t.TempDir(), env.Problems),
+		Path:        path,
+		Reloading:   func() {},
+		Ready:       func() {},
+		RunFolder:   statefile.RunFolder(t.TempDir(), env.Problems),
 		StateFolder: state,
 		LoadTexts:   func(texts []config.Text, _ config.HostValues) (*config.Config, error) { return load.Texts(texts, as) },
 		Load: func(_ *config.Config, files []config.Text) (*config.Config, error) {
@@ -83,7 +86,8 @@ func sent(files []config.Text) api.ReconfigureRequest {
 
 func TestNodeDoesNotReturnToTheFilesOfAnotherOne(t *testing.T) {
 	r := started(t)
-	if result := reconfigure(t, r, sent(fileOf(1))); !result.Applied || result.Until != nil || r.State().previous != nil {
+	result := reconfigure(t, r, sent(fileOf(1)))
+	if !result.Applied || result.Until != nil || r.State().previous != nil {
 		t.Errorf("%+v, and it would return to %v", result, r.State().previous)
 	}
 }
@@ -98,7 +102,8 @@ func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
 	for _, host := range []int{2, 3} {
 		result := reconfigure(t, r, sent(fileOf(host)))
 		_, err := r.Confirm(t.Context(), AllNodes, func(Installed) {})
-		if text, _ := os.ReadFile(r.Path); err != nil || string(text) != fileOf(host)[0].Text {
+		text, _ := os.ReadFile(r.Path)
+		if err != nil || string(text) != fileOf(host)[0].Text {
 			t.Fatalf("%+v, %v, and the file is %s", result, err, text)
 		}
 		reconfigure(t, r, api.ReconfigureRequest{Previous: true})
@@ -112,7 +117,8 @@ func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
 
 func TestRefusedFilesOfAnotherNodeAreNoProblemOfTheOwnOnes(t *testing.T) {
 	r := started(t)
-	if result := reconfigure(t, r, sent(fileOf(256))); result.Applied || r.State().Last != nil {
+	result := reconfigure(t, r, sent(fileOf(256)))
+	if result.Applied || r.State().Last != nil {
 		t.Errorf("%+v, and the last reload is %+v", result, r.State().Last)
 	}
 }

@@ -213,7 +213,8 @@ func (s *Set) Resume(v node.View, taken map[string]Taken) {
 	for name, before := range taken {
 		b := s.blocks[name]
 		for r := range b.with(Pulled) {
-			if role := v.RoleOf(&b.config); role.State == vrrp.Master && role.Since.Equal(before.Master) {
+			role := v.RoleOf(&b.config)
+			if role.State == vrrp.Master && role.Since.Equal(before.Master) {
 				r.Resume(before.At, v.Now)
 				r.epoch = role.Epoch
 			}

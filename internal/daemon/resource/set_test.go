@@ -41,7 +41,9 @@ func newRig(t *testing.T) *rig {
 	c := configtest.Pair("lvs1")
 	set := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}}, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}})
 	r := &rig{t, set, node.View{
-		Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
+		Index: node.NewIndex(c),
+		Now:   noon,
+		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
 	}}
 	r.Configure(c, noon)
 	r.hear(peer.Away)
@@ -84,7 +86,8 @@ func (r *rig) run(err error, want ...string) {
 
 func (r *rig) awaits(untaken, unstopped string) {
 	r.Helper()
-	if got := r.Report("edge"); got.Untaken != untaken || got.Unstopped != unstopped {
+	got := r.Report("edge")
+	if got.Untaken != untaken || got.Unstopped != unstopped {
 		r.Errorf("the leave waits for %q and %q, want %q and %q", got.Untaken, got.Unstopped, untaken, unstopped)
 	}
 }
@@ -129,10 +132,11 @@ func TestLeavesOfDifferentCausesEndSeparately(t *testing.T) {
 }
 
 func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		stop  error
 		keeps time.Duration
-	}{"the unit stops": {nil, 0}, "it does not": {errors.New("unit hangs"), desired.MoveTimeout}} {
+	}{"the unit stops": {nil, 0}, "it does not": {errors.New("unit hangs"), desired.MoveTimeout}}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			r.view.Maintenance = &api.Maintenance{}
@@ -168,7 +172,8 @@ func TestTwoMastersDoNotTakeAnAddressFromEachOther(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address", Checks: true}})
 	v := node.View{
-		Index: node.NewIndex(c), Now: noon,
+		Index: node.NewIndex(c),
+		Now:   noon,
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
 	}
 	s.Configure(c, noon)
@@ -188,12 +193,14 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 		c := configtest.Pair("lvs1")
 		s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}})
 		v := node.View{
-			Index: node.NewIndex(c), Now: noon,
+			Index: node.NewIndex(c),
+			Now:   noon,
 			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: noon, Epoch: noon}},
 		}
 		s.Configure(c, noon)
 		s.Resume(v, map[string]Taken{"edge": {At: master, Master: master}})
-		if got := s.Advance(v, func(string) bool { return false }).Start; len(got) != want {
+		got := s.Advance(v, func(string) bool { return false }).Start
+		if len(got) != want {
 			t.Errorf("taken as the master since %v: %d jobs, want %d", master, len(got), want)
 		}
 	}
@@ -205,7 +212,9 @@ func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
 		c.VRRP[0].Preempt = preempt
 		master := peer.Router{Name: "edge", State: "master", Priority: 100, Units: peer.Here}
 		r := &rig{t, NewSet(&fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}), node.View{
-			Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Backup}},
+			Index:      node.NewIndex(c),
+			Now:        noon,
+			Roles:      map[string]desired.Role{"edge": {State: vrrp.Backup}},
 			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 150}},
 			Peers:      []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{master}}, Last: noon}},
 		}}

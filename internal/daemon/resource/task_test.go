@@ -114,7 +114,8 @@ func TestAbandonedHandoverIsDoubted(t *testing.T) {
 		task.Set(Here, noon)
 		play(&task, 0, 0, func(Action) (string, bool) { return "", false })
 		task.Set(Kept, noon)
-		if applied, checked := play(&task, 0, time.Hour, nil); len(applied)+len(checked) > 0 || !task.Reached() {
+		applied, checked := play(&task, 0, time.Hour, nil)
+		if len(applied)+len(checked) > 0 || !task.Reached() {
 			t.Errorf("checks %v: it acts while its successor takes over", checks)
 		}
 		task.Set(Here, noon.Add(time.Hour))

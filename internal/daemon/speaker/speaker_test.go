@@ -29,7 +29,12 @@ var (
 
 func router(priority uint8) vrrp.RouterConfig {
 	return vrrp.RouterConfig{
-		Name: "edge", Interface: "eth0", VRID: 51, Priority: priority, Interval: time.Second, Preempt: true,
+		Name:      "edge",
+		Interface: "eth0",
+		VRID:      51,
+		Priority:  priority,
+		Interval:  time.Second,
+		Preempt:   true,
 		Addresses: []netip.Addr{vip},
 	}
 }
@@ -81,8 +86,14 @@ func playWith(t *testing.T, pulse func() *supervisor.Pulse, test func(r *rig)) {
 		director, link := supervisor.Pipe()
 		ctx, stop := context.WithCancel(context.Background())
 		r := &rig{
-			t: t, lan: vrrptest.NewLAN(), director: director, orphaned: make(chan struct{}), stop: stop,
-			ended: make(chan error, 1), log: new(journal), pulse: pulse(),
+			t:        t,
+			lan:      vrrptest.NewLAN(),
+			director: director,
+			orphaned: make(chan struct{}),
+			stop:     stop,
+			ended:    make(chan error, 1),
+			log:      new(journal),
+			pulse:    pulse(),
 		}
 		r.lan.Tap(func(f vrrptest.Frame) {
 			if f.From == "own" {
@@ -368,7 +379,7 @@ func TestSpeakerWithoutSupervisorAndDirectorHandsOverAtOnce(t *testing.T) {
 }
 
 func TestInvalidMessagesAreIgnored(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name, kind, body, log string
 	}{
 		{"unknown kind", "dance", `{}`, `unknown kind`},
@@ -379,18 +390,21 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 		{"link of another shape", KindLink, `[]`, "decoding"},
 		{"request of another shape", KindStatusRequest, `{"id":-1}`, "decoding"},
 		{"change of an unused interface", KindLink, `{"interface":"eth7"}`, ""},
-	} {
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			play(t, func(r *rig) {
 				r.master()
 				r.priorities()
 				r.log.take()
 				r.send(test.kind, json.RawMessage(test.body))
-				if log := r.log.take(); !strings.Contains(log, test.log) || (test.log == "") != (log == "") {
+				log := r.log.take()
+				if !strings.Contains(log, test.log) || (test.log == "") != (log == "") {
 					t.Errorf("the log has %q, want %q", log, test.log)
 				}
 				time.Sleep(1500 * time.Millisecond)
-				if got := r.priorities(); !slices.Equal(got, []byte{200}) && !slices.Equal(got, []byte{200, 200}) {
+				got := r.priorities()
+				if !slices.Equal(got, []byte{200}) && !slices.Equal(got, []byte{200, 200}) {
 					t.Errorf("adverts of priorities %v, want the usual ones", got)
 				}
 			})

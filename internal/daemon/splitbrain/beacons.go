@@ -58,7 +58,8 @@ func (d *Detector) Directors() map[string]Location { return d.beacons.known }
 func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 	before, seenBefore := d.beacons.from[b.Node]
 	if !seenBefore {
-		if _, known := d.beacons.known[b.Node]; !known && len(d.beacons.from) >= maxSenders {
+		_, known := d.beacons.known[b.Node]
+		if !known && len(d.beacons.from) >= maxSenders {
 			return // forged beacons must neither fill the memory nor displace those of a director
 		}
 		before.first = v.Now
@@ -77,7 +78,8 @@ func (d *Detector) Beacon(v node.View, b peer.Beacon, from Location) {
 		return
 	}
 	for name, r := range d.mutableOthers() {
-		if begins := r.recordEvidence(v.Now, from.Address.String(), pair.ByBeacons); begins {
+		begins := r.recordEvidence(v.Now, from.Address.String(), pair.ByBeacons)
+		if begins {
 			d.reportBegin(name, r, v.Now)
 		}
 	}

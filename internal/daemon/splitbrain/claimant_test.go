@@ -27,8 +27,11 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 		r := &otherMaster{role: ownRole{State: vrrp.Master}}
 		d.others["edge"] = r
 		q := Query{
-			Interface: "eth0", Addresses: []netip.Addr{vip},
-			servers: serversOf(v, true), virtual: v.Holders, routers: []string{"edge"},
+			Interface: "eth0",
+			Addresses: []netip.Addr{vip},
+			servers:   serversOf(v, true),
+			virtual:   v.Holders,
+			routers:   []string{"edge"},
 		}
 		a := Answer{Query: q, Claimants: map[netip.Addr]string{vip: mac}, Known: map[netip.Addr]string{}}
 		for _, address := range q.Known(present) {

@@ -225,7 +225,11 @@ func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, n
 	d.logLater(slog.LevelInfo, router, "split brain is over", "outcome", outcome)
 	lasted := max(0, ended.Sub(began)).Round(time.Millisecond)
 	d.record(journal.Event{
-		At: now, Kind: journal.KindSplitBrain, Subject: router, To: "over", Reason: outcome,
+		At:      now,
+		Kind:    journal.KindSplitBrain,
+		Subject: router,
+		To:      "over",
+		Reason:  outcome,
 		Detail: fmt.Sprintf("it lasted %v, from %s to %s",
 			lasted, began.Format(clockFormat), ended.Format(clockFormat)),
 	}, now)

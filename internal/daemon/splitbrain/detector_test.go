@@ -53,8 +53,11 @@ func (r *rig) after(t *testing.T, d time.Duration) Work {
 
 func (r *rig) hearRival() {
 	rival := vrrp.Transition{
-		Router: "edge", From: vrrp.Master, To: vrrp.Master,
-		Reason: vrrp.ReasonRival, Master: lvs2.Address,
+		Router: "edge",
+		From:   vrrp.Master,
+		To:     vrrp.Master,
+		Reason: vrrp.ReasonRival,
+		Master: lvs2.Address,
 	}
 	r.Transition(rival, r.v.Roles["edge"], time.Second, r.v.Now)
 }
@@ -68,7 +71,7 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 	beacon := func(routers int, from Location) func(*rig) {
 		return func(r *rig) { r.Beacon(r.v, peer.Beacon{Node: "lvs2", Routers: routers}, from) }
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		name     string
 		happens  func(*rig)
 		evidence string // empty if there is no split brain
@@ -83,7 +86,8 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 		{"the beacon of a master", beacon(1, lvs2), pair.ByBeacons},
 		{"the beacon of a backup", beacon(0, lvs2), ""},
 		{"a beacon from another address", beacon(1, Location{"eth0", netip.MustParseAddr("192.0.2.66")}), ""},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
 			c.happens(r)
@@ -99,17 +103,28 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 }
 
 func TestEndOfASplitBrain(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		name    string
 		role    desired.Role
 		outcome string
 	}{
-		{"won", desired.Role{State: vrrp.Master}, "this node stays master and announces its addresses again"},
-		{"lost", desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonPreempted},
-			"this node gave way: " + string(vrrp.ReasonPreempted)},
-		{"fault", desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown},
-			"this node left the election: " + string(vrrp.ReasonLinkDown)},
-	} {
+		{
+			name:    "won",
+			role:    desired.Role{State: vrrp.Master},
+			outcome: "this node stays master and announces its addresses again",
+		},
+		{
+			name:    "lost",
+			role:    desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonPreempted},
+			outcome: "this node gave way: " + string(vrrp.ReasonPreempted),
+		},
+		{
+			name:    "fault",
+			role:    desired.Role{State: vrrp.Init, Reason: vrrp.ReasonLinkDown},
+			outcome: "this node left the election: " + string(vrrp.ReasonLinkDown),
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
 			won := c.role.State == vrrp.Master
@@ -138,19 +153,22 @@ func announces(w Work) bool {
 }
 
 func TestSilenceOfAnotherDirector(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		silent             time.Duration
 		beacons, announces bool
 	}{
 		{peer.Every, false, false},
 		{2 * peer.Every, true, false},
 		{unnoticedAfter, true, true},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.silent.String(), func(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
 			r.v.Peers = []peer.Peer{{
-				Message: peer.Message{Node: "lvs2"},
-				From:    lvs2.Address, Interface: "eth0", Last: r.v.Now.Add(-c.silent),
+				Message:   peer.Message{Node: "lvs2"},
+				From:      lvs2.Address,
+				Interface: "eth0",
+				Last:      r.v.Now.Add(-c.silent),
 			}}
 			r.Tick(r.v)
 			work := r.after(t, 0)

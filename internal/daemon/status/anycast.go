@@ -49,7 +49,10 @@ func (v *View) addAnycast(s *api.Status) {
 func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 	o := v.Offers[block.Name]
 	out := api.AnycastStatus{
-		Name: block.Name, State: string(cmp.Or(o.State, node.Starting)), Since: o.Since, Reason: o.Why,
+		Name:   block.Name,
+		State:  string(cmp.Or(o.State, node.Starting)),
+		Since:  o.Since,
+		Reason: o.Why,
 		Addresses: slicesx.Map(block.Addresses, func(a netip.Addr) api.AddressStatus {
 			return v.address(block.Interface, config.HostPrefix(a))
 		}),

@@ -62,7 +62,8 @@ func (v *View) peerConnections() []api.SyncOther {
 		if c := p.Connections; c != nil && !p.Silent(v.Now) {
 			age := v.Now.Sub(p.At)
 			out = append(out, api.SyncOther{
-				Node: p.Node, Age: api.Of(age + time.Duration(c.Ago)*time.Millisecond),
+				Node:            p.Node,
+				Age:             api.Of(age + time.Duration(c.Ago)*time.Millisecond),
 				SyncConnections: api.SyncConnections{Own: int(c.Own), Learned: int(c.Learned), More: c.More},
 			})
 		}

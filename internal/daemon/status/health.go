@@ -33,9 +33,15 @@ func (v *View) addChecks(out *api.RealStatus, s config.Service, targets []health
 // Check converts a target's verdict to its status entry.
 func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api.CheckStatus {
 	out := api.CheckStatus{
-		Target: t.ID, Health: string(cmp.Or(verdict.Status, healthcheck.Unknown)), Since: verdict.Since,
-		Reason: string(verdict.Reason), Detail: verdict.Detail, Duration: api.Of(verdict.Duration),
-		Warning: verdict.Warning, Rising: verdict.Rising, Falling: verdict.Falling,
+		Target:   t.ID,
+		Health:   string(cmp.Or(verdict.Status, healthcheck.Unknown)),
+		Since:    verdict.Since,
+		Reason:   string(verdict.Reason),
+		Detail:   verdict.Detail,
+		Duration: api.Of(verdict.Duration),
+		Warning:  verdict.Warning,
+		Rising:   verdict.Rising,
+		Falling:  verdict.Falling,
 	}
 	if !verdict.Checked.IsZero() {
 		out.Checked = new(api.Since(verdict.Checked, now))

@@ -55,8 +55,12 @@ func (v *View) ownRole(r *api.RouterStatus) api.NodeRole {
 	bar := desired.Bar(v.Config, r.Name, v.Roles, priority)
 	h := cmp.Or(v.Lacking[config.Block(r.Name)].Hindrance, priority.Servers, bar)
 	n := api.NodeRole{
-		State: r.State, Priority: r.Priority, Maintenance: v.Maintenance != nil, AwaitsFailback: r.Ceded,
-		Hindrance: h.String(), HindranceKind: string(h.Kind),
+		State:          r.State,
+		Priority:       r.Priority,
+		Maintenance:    v.Maintenance != nil,
+		AwaitsFailback: r.Ceded,
+		Hindrance:      h.String(),
+		HindranceKind:  string(h.Kind),
 	}
 	if !r.Since.IsZero() {
 		n.For = api.Since(r.Since, v.Now)

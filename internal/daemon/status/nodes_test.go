@@ -20,35 +20,63 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 	message := func(age time.Duration, r peer.Router) []peer.Peer {
 		r.Name = "edge"
 		return []peer.Peer{{
-			From: from, Last: now.Add(-age), At: now.Add(-age),
+			From:    from,
+			Last:    now.Add(-age),
+			At:      now.Add(-age),
 			Message: peer.Message{Node: "lvs1", Config: c.Digest(), Routers: []peer.Router{r}},
 		}}
 	}
 	master := desired.Role{State: vrrp.Master, Since: now.Add(-time.Hour)}
 	backup := desired.Role{State: vrrp.Backup, Since: now.Add(-time.Hour)}
 	tookOver := desired.Role{
-		State: vrrp.Master, Since: now, MasterSince: now,
-		Reason: vrrp.ReasonMasterDown, Interval: time.Second,
+		State:       vrrp.Master,
+		Since:       now,
+		MasterSince: now,
+		Reason:      vrrp.ReasonMasterDown,
+		Interval:    time.Second,
 	}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		role    desired.Role
 		peers   []peer.Peer
 		adverts bool
 		want    api.NodeRole
 	}{
-		"never heard":  {master, nil, false, api.NodeRole{State: "unknown", Hindrance: "no message from it"}},
-		"only adverts": {backup, nil, true, api.NodeRole{State: "master", Priority: 140, Advert: "192.0.2.1"}},
-		"after a failover": {master,
-			message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}), false,
-			api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true}},
-		"silent": {master, message(time.Minute, peer.Router{State: "backup", Priority: 150}), false,
-			api.NodeRole{State: "unknown", Configured: 150, Silent: 60000}},
-		"has just died as master": {tookOver, message(time.Second, peer.Router{State: "master", Priority: 150}), false,
-			api.NodeRole{State: "unknown", Configured: 150, Silent: 1000}},
-	} {
+		"never heard": {
+			role:    master,
+			adverts: false,
+			want:    api.NodeRole{State: "unknown", Hindrance: "no message from it"},
+		},
+		"only adverts": {
+			role:    backup,
+			adverts: true,
+			want:    api.NodeRole{State: "master", Priority: 140, Advert: "192.0.2.1"},
+		},
+		"after a failover": {
+			role:    master,
+			peers:   message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}),
+			adverts: false,
+			want:    api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true},
+		},
+		"silent": {
+			role:    master,
+			peers:   message(time.Minute, peer.Router{State: "backup", Priority: 150}),
+			adverts: false,
+			want:    api.NodeRole{State: "unknown", Configured: 150, Silent: 60000},
+		},
+		"has just died as master": {
+			role:    tookOver,
+			peers:   message(time.Second, peer.Router{State: "master", Priority: 150}),
+			adverts: false,
+			want:    api.NodeRole{State: "unknown", Configured: 150, Silent: 1000},
+		},
+	}
+	for name, test := range tests {
 		v := View{Pair: pair.Pair{
-			Now: now, Since: now.Add(-time.Hour), Config: c, Peers: test.peers,
-			Roles: map[string]desired.Role{"edge": test.role},
+			Now:    now,
+			Since:  now.Add(-time.Hour),
+			Config: c,
+			Peers:  test.peers,
+			Roles:  map[string]desired.Role{"edge": test.role},
 		}}
 		routers := []api.RouterStatus{{Name: "edge", State: test.role.State.String()}}
 		if test.adverts {

@@ -202,7 +202,8 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 				r.Name, p.Address, ahead.Abs(), window)
 		}
 	}
-	if m := r.Moved; m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
+	m := r.Moved
+	if m != nil && m.Here && m.Problem != "" { // the verdict reports a master without its addresses
 		firstAddress := cmp.Or(m.Addresses...)
 		addf("virtual router %q: unknown whether the cloud still sends %s here: %s", r.Name, firstAddress, m.Problem)
 	}

@@ -23,7 +23,7 @@ const (
 func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 	const up, down, unknown = healthcheck.Up, healthcheck.Down, healthcheck.Unknown
 	roles := map[string]desired.Role{"edge": {State: vrrp.Master}}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		reach1, reach2, health2 healthcheck.Status
 		in                      int
 		state                   desired.PoolState
@@ -35,11 +35,14 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 		"both unknown":             {unknown, unknown, up, 2, desired.PoolOK, "up false"},
 		"the other one is unknown": {down, unknown, up, 2, desired.PoolOK, "up true"},
 		"the other one is dead":    {down, up, down, 1, desired.PoolUnreached, "up true"},
-	} {
+	}
+	for name, c := range tests {
 		cfg := configtest.Pair("lvs1")
 		health := map[string]healthcheck.Verdict{
-			configtest.Web1: {Status: up}, configtest.Web2: {Status: c.health2},
-			reach1: {Status: c.reach1, Reason: healthcheck.ReasonVIP, Detail: "the remedy"}, reach2: {Status: c.reach2},
+			configtest.Web1: {Status: up},
+			configtest.Web2: {Status: c.health2},
+			reach1:          {Status: c.reach1, Reason: healthcheck.ReasonVIP, Detail: "the remedy"},
+			reach2:          {Status: c.reach2},
 		}
 		got := desired.Compute(desired.Inputs{Config: cfg, Roles: roles, Health: health})
 		pool := got.Pools[desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])]
@@ -52,7 +55,8 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 			Probes: desired.NewProbes(cfg),
 		}
 		service := v.service(cfg.Services[0], cfg.Services[0].Listen[0])
-		if r := service.Real[0]; r.Health+" "+map[bool]string{true: "true", false: "false"}[r.Warning] != c.health {
+		r := service.Real[0]
+		if r.Health+" "+map[bool]string{true: "true", false: "false"}[r.Warning] != c.health {
 			t.Errorf("%s: the status is %s, warning %v, want %s", name, r.Health, r.Warning, c.health)
 		}
 		if wrong := c.health != "up false"; wrong {
@@ -70,7 +74,8 @@ func TestOnlyMasterReportsUnreachedPool(t *testing.T) {
 	key := desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])
 	pools := map[ipvsctl.ServiceKey]desired.Pool{key: {State: desired.PoolUnreached}}
 	for state, want := range map[vrrp.State]int{vrrp.Master: 1, vrrp.Backup: 0} {
-		if got := desired.Unserved(cfg, pools, map[string]desired.Role{"edge": {State: state}}); len(got) != want {
+		got := desired.Unserved(cfg, pools, map[string]desired.Role{"edge": {State: state}})
+		if len(got) != want {
 			t.Errorf("%s: unserved %q, want %d", state, got, want)
 		}
 	}

@@ -93,7 +93,10 @@ type View struct {
 func (v *View) Status() api.Status {
 	v.Peers = slicesx.Filter(v.Peers, func(p peer.Peer) bool { return pair.Concerns(v.Config, v.Masters, p) })
 	s := api.Status{
-		API: api.Version, Node: v.Config.Node, At: v.Now, Release: v.Release,
+		API:     api.Version,
+		Node:    v.Config.Node,
+		At:      v.Now,
+		Release: v.Release,
 		Config: api.ConfigStatus{
 			Path:       v.Path,
 			Digest:     v.Config.Digest(),
@@ -118,8 +121,13 @@ func (v *View) Status() api.Status {
 	}
 	for _, c := range v.Children.Children {
 		s.Processes = append(s.Processes, api.ProcessStatus{
-			Role: string(c.Role), PID: c.PID, Since: c.Since, Restarts: c.Restarts,
-			LastExit: c.LastExit, Down: api.Of(c.Down), Scheduling: c.Scheduling,
+			Role:       string(c.Role),
+			PID:        c.PID,
+			Since:      c.Since,
+			Restarts:   c.Restarts,
+			LastExit:   c.LastExit,
+			Down:       api.Of(c.Down),
+			Scheduling: c.Scheduling,
 		})
 	}
 
@@ -181,8 +189,12 @@ func (v *View) ageNow(reported time.Duration) time.Duration {
 // router returns the status of a virtual router. Its state is "unknown" if the speaker has not reported it.
 func (v *View) router(r config.VRRP) api.RouterStatus {
 	out := api.RouterStatus{
-		Name: r.Name, Interface: r.Interface, VRID: r.RouterID, Priority: r.Priority,
-		Interval: api.Of(r.Interval), State: "unknown",
+		Name:      r.Name,
+		Interface: r.Interface,
+		VRID:      r.RouterID,
+		Priority:  r.Priority,
+		Interval:  api.Of(r.Interval),
+		State:     "unknown",
 	}
 	sameName := func(s vrrp.RouterStatus) bool { return s.Name == r.Name }
 	if live, found := slicesx.Find(v.Speaker.Value.Routers, sameName); found {
@@ -210,8 +222,11 @@ func (v *View) router(r config.VRRP) api.RouterStatus {
 		out.Ceded = live.Ceded
 		if h := live.Heard; h != nil {
 			out.Peer = &api.PeerStatus{
-				Address: AddressText(h.From), Priority: h.Priority, Interval: api.Of(h.Interval),
-				Age: api.Of(v.ageNow(h.Age)), Checksum: string(h.Checksum),
+				Address:  AddressText(h.From),
+				Priority: h.Priority,
+				Interval: api.Of(h.Interval),
+				Age:      api.Of(v.ageNow(h.Age)),
+				Checksum: string(h.Checksum),
 			}
 			if !v.runsHaldir(h.From) {
 				out.Peer.Ahead = api.Of(h.Ahead)
@@ -378,7 +393,9 @@ func (v *View) real(
 ) api.RealStatus {
 	key := desired.DestKey(real, listen)
 	out := api.RealStatus{
-		Address: netip.AddrPortFrom(key.Address, key.Port), Configured: real.Weight, Health: "unchecked",
+		Address:    netip.AddrPortFrom(key.Address, key.Port),
+		Configured: real.Weight,
+		Health:     "unchecked",
 	}
 	v.addChecks(&out, s, targets)
 	if dest := desired.FindDest(live, key); dest != nil {
@@ -451,7 +468,9 @@ func (v *View) link(l vrrp.LinkStatus) api.InterfaceStatus {
 	out := api.InterfaceStatus{Interface: l.Interface, Family: l.Family.String(), Dropped: l.Dropped}
 	for _, s := range l.Strangers {
 		out.Strangers = append(out.Strangers, api.StrangerStatus{
-			VRID: s.VRID, Address: AddressText(s.From), Age: api.Of(v.ageNow(s.Age)),
+			VRID:    s.VRID,
+			Address: AddressText(s.From),
+			Age:     api.Of(v.ageNow(s.Age)),
 		})
 	}
 	return out

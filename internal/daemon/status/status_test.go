@@ -34,7 +34,8 @@ func TestPartialConfigurationIsAProblem(t *testing.T) {
 	v.Config.VRRP[0].Preempt = true
 	whole := desired.Routers(v.Config)[0]
 	v.Config.LeftOut = "conf.d: ignored, because it is wrong"
-	if part := desired.Routers(v.Config)[0]; !whole.Preempt || part.Preempt || part.Priority != vrrp.OwnerPriority-1 {
+	part := desired.Routers(v.Config)[0]
+	if !whole.Preempt || part.Preempt || part.Priority != vrrp.OwnerPriority-1 {
 		t.Errorf("the router with all files: %+v, with a part of them: %+v", whole, part)
 	}
 	namesLeftOut := func(p string) bool { return strings.HasPrefix(p, v.Config.LeftOut) }
@@ -56,7 +57,7 @@ func TestFaultOfTheConfigurationIsAProblem(t *testing.T) {
 
 // A renamed host serves on, but an operator has to know before the next start.
 func TestDifferentHostNameIsAProblem(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		host string
 		all  uint8  // the priority of all nodes
 		want string // in the problem; empty if there is none
@@ -67,7 +68,8 @@ func TestDifferentHostNameIsAProblem(t *testing.T) {
 			`this host is called db7 now, and haldir runs as lvs1: the next start of haldir will be refused, because no priority names db7 (remedy: the old host name, --node lvs1, or [node] name = "lvs1"`},
 		"of the other node":    {"lvs2", 0, "will give it the priorities of lvs2"},
 		"with equal priorites": {"db7", 100, ""},
-	} {
+	}
+	for name, test := range tests {
 		v := healthy()
 		v.HostName = test.host
 		if test.all != 0 {
@@ -85,23 +87,29 @@ func healthy() *View {
 	ago := func(d time.Duration) time.Time { return noon.Add(-d) }
 	verdict := func(id string) healthcheck.Verdict {
 		return healthcheck.Verdict{
-			ID: id, Status: healthcheck.Up, Reason: "connected",
-			Since: ago(time.Hour), Checked: ago(time.Second),
+			ID:      id,
+			Status:  healthcheck.Up,
+			Reason:  "connected",
+			Since:   ago(time.Hour),
+			Checked: ago(time.Second),
 		}
 	}
 	dest := func(address string, weight, active uint32) ipvsctl.LiveDest {
 		return ipvsctl.LiveDest{
 			Dest: ipvsctl.Dest{
 				Key:     ipvsctl.DestKey{Address: netip.MustParseAddr(address), Port: 80},
-				Forward: ipvsctl.DR, Weight: weight,
+				Forward: ipvsctl.DR,
+				Weight:  weight,
 			},
 			ActiveConns: active,
 		}
 	}
 	v := &View{
 		Pair: pair.Pair{
-			Now: noon, Since: ago(time.Hour), Config: configtest.Pair("lvs1"),
-			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Decided: true}},
+			Now:    noon,
+			Since:  ago(time.Hour),
+			Config: configtest.Pair("lvs1"),
+			Roles:  map[string]desired.Role{"edge": {State: vrrp.Master, Decided: true}},
 		},
 		Loaded: ago(time.Hour),
 		Probes: desired.NewProbes(configtest.Pair("lvs1")),
@@ -109,16 +117,28 @@ func healthy() *View {
 			configtest.Web1: verdict(configtest.Web1),
 			configtest.Web2: verdict(configtest.Web2),
 		},
-		Children: supervisor.Children{Supervisor: 7, Children: []supervisor.Child{
-			{Role: supervisor.Speaker, PID: 8}, {Role: supervisor.Director, PID: 9}, {Role: supervisor.Checker, PID: 10},
-		}},
-		Speaker: ResultOf(speaker.State{At: ago(5 * time.Millisecond), Configured: true, Routers: []vrrp.RouterStatus{{
-			RouterConfig: desired.Routers(configtest.Pair("lvs1"))[0], State: vrrp.Master, Since: ago(time.Hour),
-			Heard: &vrrp.Heard{
-				From: netip.MustParseAddr("192.0.2.2"), Priority: 100, Interval: time.Second,
-				Age: time.Hour, Checksum: vrrp.ChecksumRFC9568,
+		Children: supervisor.Children{
+			Supervisor: 7,
+			Children: []supervisor.Child{
+				{Role: supervisor.Speaker, PID: 8}, {Role: supervisor.Director, PID: 9}, {Role: supervisor.Checker, PID: 10},
 			},
-		}}}, nil),
+		},
+		Speaker: ResultOf(speaker.State{
+			At:         ago(5 * time.Millisecond),
+			Configured: true,
+			Routers: []vrrp.RouterStatus{{
+				RouterConfig: desired.Routers(configtest.Pair("lvs1"))[0],
+				State:        vrrp.Master,
+				Since:        ago(time.Hour),
+				Heard: &vrrp.Heard{
+					From:     netip.MustParseAddr("192.0.2.2"),
+					Priority: 100,
+					Interval: time.Second,
+					Age:      time.Hour,
+					Checksum: vrrp.ChecksumRFC9568,
+				},
+			}},
+		}, nil),
 		Addresses: ResultOf([]netif.PresentAddress{{Address: configtest.VIP, Ours: true}}, nil),
 		Table: ResultOf(ipvsctl.LiveTable{{
 			Service: ipvsctl.Service{Key: configtest.WebKey, Scheduler: "wlc"},
@@ -155,14 +175,15 @@ func TestHealthyStatusHasNoProblems(t *testing.T) {
 func TestUnknownPeerIsNoProblem(t *testing.T) {
 	v := healthy()
 	v.Peers = nil
-	if s := v.Status(); s.Pair.State != string(verdict.Unknown) || len(s.Problems) != 0 {
+	s := v.Status()
+	if s.Pair.State != string(verdict.Unknown) || len(s.Problems) != 0 {
 		t.Errorf("state %s, problems %q, want an unknown state without problems", s.Pair.State, s.Problems)
 	}
 }
 
 // keepalived drops signed adverts if the clocks differ by 5 s. Between two directors clocks do not matter.
 func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		ahead    time.Duration
 		director bool
 		want     string
@@ -171,7 +192,8 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 		{3 * time.Second, false, "differs by 3s: keepalived drops the adverts of this node if the difference is 5s or more"},
 		{-3 * time.Second, false, "differs by 3s: keepalived drops the adverts of this node if the difference is 5s or more"},
 		{3 * time.Second, true, ""},
-	} {
+	}
+	for _, test := range tests {
 		v := healthy()
 		heard := v.Speaker.Value.Routers[0].Heard
 		heard.Age = 0
@@ -191,11 +213,15 @@ func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
 func TestStatusShowsWhatVRRPDropped(t *testing.T) {
 	v := healthy()
 	v.Speaker.Value.Links = []vrrp.LinkStatus{{
-		Interface: "eth0", Family: vrrp.IPv6, Dropped: map[string]uint64{"unknown VRID": 3},
+		Interface: "eth0",
+		Family:    vrrp.IPv6,
+		Dropped:   map[string]uint64{"unknown VRID": 3},
 		Strangers: []vrrp.Stranger{{VRID: 15, From: netip.MustParseAddr("fe80::2"), Age: time.Second}},
 	}}
 	want := []api.InterfaceStatus{{
-		Interface: "eth0", Family: "IPv6", Dropped: map[string]uint64{"unknown VRID": 3},
+		Interface: "eth0",
+		Family:    "IPv6",
+		Dropped:   map[string]uint64{"unknown VRID": 3},
 		Strangers: []api.StrangerStatus{{VRID: 15, Address: "fe80::2", Age: api.Of(1005 * time.Millisecond)}},
 	}}
 	if d := cmp.Diff(want, v.Status().Interfaces); d != "" {
@@ -204,7 +230,7 @@ func TestStatusShowsWhatVRRPDropped(t *testing.T) {
 }
 
 func TestStatusNamesEveryProblem(t *testing.T) {
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		spoil func(*View)
 		want  string
 	}{
@@ -220,7 +246,9 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		"service missing": {func(v *View) { v.Table.Value = nil }, `service "web" at 192.0.2.100:80 is not in the kernel`},
 		"server down": {func(v *View) {
 			v.Health[configtest.Web1] = healthcheck.Verdict{
-				Status: healthcheck.Down, Reason: "connection refused", Checked: noon,
+				Status:  healthcheck.Down,
+				Reason:  "connection refused",
+				Checked: noon,
 			}
 		}, "real server 192.0.2.11:80 is down: connection refused"},
 		"warning": {func(v *View) {
@@ -260,10 +288,12 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 			op := ipvsctl.Op{Kind: ipvsctl.AddService, Service: ipvsctl.Service{Key: configtest.WebKey}}
 			v.Applied.Table.Failed = []ipvsctl.OpError{{Op: op, Err: applytest.ErrTest}}
 		}, "refused by the test"},
-	} {
+	}
+	for name, c := range tests {
 		v := healthy()
 		c.spoil(v)
-		if got := v.Status().Problems; !slices.ContainsFunc(got, func(p string) bool { return strings.Contains(p, c.want) }) {
+		got := v.Status().Problems
+		if !slices.ContainsFunc(got, func(p string) bool { return strings.Contains(p, c.want) }) {
 			t.Errorf("%s: problems %q, want one with %q", name, got, c.want)
 		}
 	}
@@ -279,7 +309,8 @@ func TestClaimFromBeforeTheTakeoverIsNoProblem(t *testing.T) {
 	if len(s.Problems) != 0 {
 		t.Errorf("problems %q, want none: the former master claimed the address until it gave way", s.Problems)
 	}
-	if a := s.Routers[0].Addresses[0]; a.ClaimedBy != "02:00:00:00:00:09" || *a.Claimed != 1500 {
+	a := s.Routers[0].Addresses[0]
+	if a.ClaimedBy != "02:00:00:00:00:09" || *a.Claimed != 1500 {
 		t.Errorf("claimed by %q %v ms ago, want 02:00:00:00:00:09 1500 ms ago", a.ClaimedBy, *a.Claimed)
 	}
 }
@@ -296,7 +327,8 @@ func TestUnreadableValuesAreUnknown(t *testing.T) {
 	if !slices.Equal(s.Unknown, want) {
 		t.Errorf("unknown %q, want %q", s.Unknown, want)
 	}
-	if r := s.Routers[0]; r.State != "unknown" || r.Addresses[0].Present != nil || s.Services[0].Loaded != nil {
+	r := s.Routers[0]
+	if r.State != "unknown" || r.Addresses[0].Present != nil || s.Services[0].Loaded != nil {
 		t.Errorf("router %+v, service %+v, want unknown, not a guess", r, s.Services[0])
 	}
 	if len(s.Problems) != 0 {
@@ -308,11 +340,18 @@ func TestUnreadableValuesAreUnknown(t *testing.T) {
 func theBackup(v *View) peer.Peer {
 	return peer.Peer{
 		Message: peer.Message{
-			Node: "lvs2", Run: "x", Seq: 9, Config: v.Config.Digest(), Targets: 2,
+			Node:    "lvs2",
+			Run:     "x",
+			Seq:     9,
+			Config:  v.Config.Digest(),
+			Targets: 2,
 			Routers: []peer.Router{{Name: "edge", State: "backup", Priority: 100}},
 			Heard:   []peer.Heard{{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:01", Ago: 10_000}},
 		},
-		From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", At: noon.Add(-time.Second), Last: noon.Add(-time.Second),
+		From:      netip.MustParseAddr("192.0.2.2"),
+		Interface: "eth0",
+		At:        noon.Add(-time.Second),
+		Last:      noon.Add(-time.Second),
 	}
 }
 
@@ -358,10 +397,12 @@ func TestNewDirectorMayShareOrdersLater(t *testing.T) {
 
 func TestPeersDifferencesAreProblems(t *testing.T) {
 	down := healthcheck.Verdict{
-		ID: configtest.Web1, Status: healthcheck.Down,
-		Since: noon.Add(-time.Minute), Checked: noon,
+		ID:      configtest.Web1,
+		Status:  healthcheck.Down,
+		Since:   noon.Add(-time.Minute),
+		Checked: noon,
 	}
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		spoil func(*View, *peer.Peer)
 		want  string // empty: no problem
 	}{
@@ -433,7 +474,8 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 			p.Heard = nil
 			p.Since = noon.Add(-10 * time.Second)
 		}, ""},
-	} {
+	}
+	for name, c := range tests {
 		v := healthy()
 		announcedAgo(v, 11*time.Second)
 		p := theBackup(v)
@@ -464,7 +506,8 @@ func TestImpostorIsShownButIgnored(t *testing.T) {
 		forged.From = netip.MustParseAddr("192.0.2.66")
 		forged.Since = noon.Add(-time.Minute)
 		v.Peers = []peer.Peer{backup, forged}
-		if got := v.Status().Problems; len(got) != 1 || !strings.Contains(got[0], "192.0.2.66") {
+		got := v.Status().Problems
+		if len(got) != 1 || !strings.Contains(got[0], "192.0.2.66") {
 			t.Errorf("as %s: problems %q, want only its address", name, got)
 		}
 	}
@@ -476,13 +519,18 @@ func TestPeerConnectionsOmitSilentDirectors(t *testing.T) {
 	silent.Node = "lvs3"
 	mute.Node = "lvs4"
 	mute.Connections = nil
-	v := View{Pair: pair.Pair{Now: noon, Peers: []peer.Peer{
-		{Message: told, At: noon.Add(-time.Second), Last: noon},
-		{Message: silent, At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)},
-		{Message: mute, At: noon, Last: noon},
-	}}}
+	v := View{Pair: pair.Pair{
+		Now: noon,
+		Peers: []peer.Peer{
+			{Message: told, At: noon.Add(-time.Second), Last: noon},
+			{Message: silent, At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)},
+			{Message: mute, At: noon, Last: noon},
+		},
+	}}
 	want := []api.SyncOther{{
-		Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 3, Learned: 40, More: true},
+		Node:            "lvs2",
+		Age:             api.Of(3 * time.Second),
+		SyncConnections: api.SyncConnections{Own: 3, Learned: 40, More: true},
 	}}
 	if diff := cmp.Diff(want, v.peerConnections()); diff != "" {
 		t.Errorf("shown (-want +got):\n%s", diff)
@@ -499,7 +547,8 @@ func TestForgedMessageDoesNotHideSecondMaster(t *testing.T) {
 	v.Pair.OtherMasters = map[string]pair.OtherMaster{
 		"edge": {Since: noon.Add(-time.Minute), Seen: noon, With: "192.0.2.2", Evidence: pair.ByAdverts},
 	}
-	if got := v.pairStatus(); !strings.HasPrefix(got.Text, "Two masters: lvs1 and 192.0.2.2") {
+	got := v.pairStatus()
+	if !strings.HasPrefix(got.Text, "Two masters: lvs1 and 192.0.2.2") {
 		t.Errorf("the verdict is %q", got.Lines)
 	}
 }
@@ -511,14 +560,15 @@ func TestTwoOtherDirectorsWithOneNameAreAProblem(t *testing.T) {
 		return api.DirectorStatus{Node: "lvs2", Address: address, Known: api.Of(known), SameConfig: true}
 	}
 	first := director("192.0.2.2", time.Minute)
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		second api.DirectorStatus
 		want   string
 	}{
 		"another host":                         {director("192.0.2.3", time.Minute), "192.0.2.2"},
 		"the same host":                        {director("192.0.2.2", time.Minute), ""},
 		"restarted, heard on a second network": {director("198.51.100.2", time.Second), ""},
-	} {
+	}
+	for name, c := range tests {
 		if got := namesake([]api.DirectorStatus{first}, c.second); got != c.want {
 			t.Errorf("%s: namesake at %q, want %q", name, got, c.want)
 		}

@@ -8,13 +8,15 @@ import (
 func TestWorstOfferIsTheVerdict(t *testing.T) {
 	well := Offer{Node: "lvs1", Addresses: []string{"203.0.113.10"}, Offered: true}
 	planned := Offer{
-		Node: "lvs1", Addresses: []string{"203.0.113.11"},
-		Why: "it is in maintenance", Lingers: 3 * time.Second,
+		Node:      "lvs1",
+		Addresses: []string{"203.0.113.11"},
+		Why:       "it is in maintenance",
+		Lingers:   3 * time.Second,
 	}
 	failed := Offer{Node: "lvs1", Addresses: []string{"203.0.113.12"}, Why: "process bird is down", Failed: true}
 	kept := failed
 	kept.Offered = true
-	for _, test := range []struct {
+	tests := []struct {
 		offers []Offer
 		state  State
 		text   string
@@ -24,7 +26,8 @@ func TestWorstOfferIsTheVerdict(t *testing.T) {
 			"Withdrawn: lvs1 does not offer 203.0.113.11, because it is in maintenance; it still accepts packets for 3 s."},
 		{[]Offer{planned, failed}, NotServed, "Withdrawn: lvs1 does not offer 203.0.113.12, because process bird is down."},
 		{[]Offer{kept}, NotServed, "Not served: lvs1 offers 203.0.113.12 to the routers, but process bird is down."},
-	} {
+	}
+	for _, test := range tests {
 		v := JudgeOffers(test.offers)
 		served := test.state == OK
 		if v.State != test.state || v.Text != test.text || v.Served != served || len(v.Lines) != len(test.offers) {

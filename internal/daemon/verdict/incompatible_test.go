@@ -12,7 +12,9 @@ func TestDroppedAdvertsAreNamedInsteadOfAPort(t *testing.T) {
 	f := healthy()
 	f.Routers = f.Routers[:1]
 	f.Routers[0].Incompatible = &vrrp.Incompatible{
-		From: netip.MustParseAddr("192.0.2.2"), Why: "authentication", Remedy: "the same authentication on all nodes",
+		From:   netip.MustParseAddr("192.0.2.2"),
+		Why:    "authentication",
+		Remedy: "the same authentication on all nodes",
 	}
 	if got := Judge(f); got.State != OK {
 		t.Errorf("a node that reports to be backup: %s", got.Text)
@@ -21,7 +23,8 @@ func TestDroppedAdvertsAreNamedInsteadOfAPort(t *testing.T) {
 	f.Nodes[1].Heard = time.Time{}
 	const want = "Unknown whether another node can take over: lvs1 serves, " +
 		"but lvs2 may be master unnoticed, because the adverts of 192.0.2.2 were dropped: authentication."
-	if got := Judge(f); got.Text != want || got.Remedy != "the same authentication on all nodes" {
+	got := Judge(f)
+	if got.Text != want || got.Remedy != "the same authentication on all nodes" {
 		t.Errorf("a node without messages: %s Remedy: %s", got.Text, got.Remedy)
 	}
 }

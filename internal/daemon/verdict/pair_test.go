@@ -20,8 +20,10 @@ import (
 func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	now := time.Now()
 	known := pair.Pair{
-		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs1"),
-		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
+		Now:    now,
+		Since:  now.Add(-time.Hour),
+		Config: configtest.Pair("lvs1"),
+		Roles:  map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
 		OtherMasters: map[string]pair.OtherMaster{
 			"edge": {Since: now, Seen: now, With: "02:00:00:00:00:07", Evidence: "arp"},
 		},
@@ -34,12 +36,16 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 	director := netip.MustParseAddr("192.0.2.2")
 	known.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2"}, From: director, Last: now.Add(-time.Minute)}}
 	known.OtherMasters["edge"] = pair.OtherMaster{
-		Since: now, Seen: now,
-		With: "02:00:00:00:00:07", Evidence: "arp", Director: director,
+		Since:    now,
+		Seen:     now,
+		With:     "02:00:00:00:00:07",
+		Evidence: "arp",
+		Director: director,
 	}
 	got = Judge(known.Facts())
 	const remedy = "start haldir on lvs2, or run haldir cleanup there"
-	if want := "Two masters: lvs1 and lvs2 are master."; got.Text != want || !strings.HasPrefix(got.Remedy, remedy) {
+	want := "Two masters: lvs1 and lvs2 are master."
+	if got.Text != want || !strings.HasPrefix(got.Remedy, remedy) {
 		t.Errorf("%q, want %q; remedy %q", got.Text, want, got.Remedy)
 	}
 	delete(known.OtherMasters, "edge")
@@ -52,7 +58,7 @@ func TestVerdictIncludesSecondMasterWithoutAdverts(t *testing.T) {
 func TestVerdictNamesAForeignDevice(t *testing.T) {
 	now := time.Now()
 	second := netip.MustParseAddr("192.0.2.101")
-	for _, test := range []struct {
+	tests := []struct {
 		name       string
 		mac        string
 		since      time.Duration
@@ -60,32 +66,76 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		priorities config.Priorities
 		want       string
 	}{
-		{"a printer", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{},
-			"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
-		{"without names", "02:00:00:00:00:07", time.Minute, 0, config.Priorities{All: 100},
-			"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1."},
-		{"lvs2 may be about to report it", "02:00:00:00:00:07", time.Second, 0, config.Priorities{},
-			"Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
-		{"perhaps lvs2", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{},
-			"Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
-		{"perhaps an unnamed node", "02:00:00:00:00:07", time.Minute, time.Minute, config.Priorities{All: 100},
-			"Two masters: lvs1 and the host 02:00:00:00:00:07 are master."},
-		{"a virtual MAC address", "00:00:5e:00:01:33", time.Minute, 0, config.Priorities{},
-			"Two masters: lvs1 and the host 00:00:5e:00:01:33 are master."},
-	} {
+		{
+			name:       "a printer",
+			mac:        "02:00:00:00:00:07",
+			since:      time.Minute,
+			silent:     0,
+			priorities: config.Priorities{},
+			want:       "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
+		},
+		{
+			name:       "without names",
+			mac:        "02:00:00:00:00:07",
+			since:      time.Minute,
+			silent:     0,
+			priorities: config.Priorities{All: 100},
+			want:       "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
+		},
+		{
+			name:       "lvs2 may be about to report it",
+			mac:        "02:00:00:00:00:07",
+			since:      time.Second,
+			silent:     0,
+			priorities: config.Priorities{},
+			want:       "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
+		},
+		{
+			name:       "perhaps lvs2",
+			mac:        "02:00:00:00:00:07",
+			since:      time.Minute,
+			silent:     time.Minute,
+			priorities: config.Priorities{},
+			want:       "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
+		},
+		{
+			name:       "perhaps an unnamed node",
+			mac:        "02:00:00:00:00:07",
+			since:      time.Minute,
+			silent:     time.Minute,
+			priorities: config.Priorities{All: 100},
+			want:       "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
+		},
+		{
+			name:       "a virtual MAC address",
+			mac:        "00:00:5e:00:01:33",
+			since:      time.Minute,
+			silent:     0,
+			priorities: config.Priorities{},
+			want:       "Two masters: lvs1 and the host 00:00:5e:00:01:33 are master.",
+		},
+	}
+	for _, test := range tests {
 		c := configtest.Pair("lvs1")
 		if test.priorities.All != 0 {
 			c.VRRP[0].Priorities = test.priorities
 		}
 		known := pair.Pair{
-			Now: now, Since: now.Add(-time.Hour), Config: c,
-			Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
+			Now:    now,
+			Since:  now.Add(-time.Hour),
+			Config: c,
+			Roles:  map[string]desired.Role{"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)}},
 			OtherMasters: map[string]pair.OtherMaster{
 				"edge": {Since: now.Add(-test.since), Seen: now, With: test.mac, Evidence: "arp", Address: second},
 			},
-			Peers: []peer.Peer{{Last: now.Add(-test.silent), Message: peer.Message{
-				Node: "lvs2", Config: c.Digest(), Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}},
-			}}},
+			Peers: []peer.Peer{{
+				Last: now.Add(-test.silent),
+				Message: peer.Message{
+					Node:    "lvs2",
+					Config:  c.Digest(),
+					Routers: []peer.Router{{Name: "edge", State: vrrp.Backup.String()}},
+				},
+			}},
 		}
 		got := Judge(known.Facts())
 		if got.State != TwoMasters || got.Text != test.want {
@@ -102,17 +152,27 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 	now := time.Now()
 	from := netip.MustParseAddr("192.0.2.3")
 	known := pair.Pair{
-		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs2"), Masters: []netip.Addr{from},
-		Roles: map[string]desired.Role{"edge": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
+		Now:     now,
+		Since:   now.Add(-time.Hour),
+		Config:  configtest.Pair("lvs2"),
+		Masters: []netip.Addr{from},
+		Roles:   map[string]desired.Role{"edge": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)}},
 		Peers: []peer.Peer{
 			{Last: now.Add(-time.Minute), From: netip.MustParseAddr("192.0.2.1"), Message: peer.Message{Node: "lvs1", Run: "1"}},
-			{Last: now, From: from, Message: peer.Message{
-				Node: "lvs3", Run: "3", Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}},
-			}},
+			{
+				Last: now,
+				From: from,
+				Message: peer.Message{
+					Node:    "lvs3",
+					Run:     "3",
+					Routers: []peer.Router{{Name: "edge", State: vrrp.Master.String()}},
+				},
+			},
 		},
 	}
 	const want = "OK: lvs3 has the address, lvs2 can take over."
-	if got := Judge(known.Facts()); !slices.Equal(got.By, []string{"lvs3"}) || got.Text != want {
+	got := Judge(known.Facts())
+	if !slices.Equal(got.By, []string{"lvs3"}) || got.Text != want {
 		t.Errorf("%q by %q, want lvs3", got.Text, got.By)
 	}
 }
@@ -121,8 +181,11 @@ func TestVerdictNamesAMasterThatOnlyOthersConfigure(t *testing.T) {
 func TestVerdictNamesMissingInterface(t *testing.T) {
 	now := time.Now()
 	known := pair.Pair{
-		Now: now, Since: now.Add(-time.Hour), Config: configtest.Pair("lvs1"), Interfaces: []string{"ens18"},
-		Roles: map[string]desired.Role{"edge": {State: vrrp.Init, Reason: vrrp.ReasonLinkDown}},
+		Now:        now,
+		Since:      now.Add(-time.Hour),
+		Config:     configtest.Pair("lvs1"),
+		Interfaces: []string{"ens18"},
+		Roles:      map[string]desired.Role{"edge": {State: vrrp.Init, Reason: vrrp.ReasonLinkDown}},
 	}
 	got := Judge(known.Facts())
 	want := "Cut off: " + known.Config.VRRP[0].Interface + " does not exist on lvs1,"
@@ -177,14 +240,23 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 	from := netip.MustParseAddr("192.0.2.2")
 	known := func(routers ...peer.Router) *pair.Pair {
 		return &pair.Pair{
-			Now: now, Since: now.Add(-time.Hour), Config: c,
+			Now:    now,
+			Since:  now.Add(-time.Hour),
+			Config: c,
 			Roles: map[string]desired.Role{
 				"edge": {State: vrrp.Master, Since: now.Add(-time.Hour)},
 				"back": {State: vrrp.Backup, Master: from, Since: now.Add(-time.Hour)},
 			},
-			Peers: []peer.Peer{{Last: now, From: from, Message: peer.Message{
-				Node: "lvs2", Config: "old", Routers: routers, Addresses: c.VIPs(),
-			}}},
+			Peers: []peer.Peer{{
+				Last: now,
+				From: from,
+				Message: peer.Message{
+					Node:      "lvs2",
+					Config:    "old",
+					Routers:   routers,
+					Addresses: c.VIPs(),
+				},
+			}},
 			Heard:      map[string]netip.Addr{"back": from},
 			Advertised: map[string][]netip.Addr{"back": {netip.MustParseAddr("192.0.2.110")}},
 		}
@@ -196,7 +268,8 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.
-	if got := Judge(known(edge, master, peer.Router{Name: "third", State: "master"}).Facts()); got.State == NotServed {
+	got := Judge(known(edge, master, peer.Router{Name: "third", State: "master"}).Facts())
+	if got.State == NotServed {
 		t.Errorf("verdict %q, although another virtual router may have the address", got.Text)
 	}
 }
@@ -206,7 +279,7 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 	lack := pair.Lack{Hindrance: host("eth1 does not exist"), Address: netip.MustParseAddr("192.0.2.100")}
 	nodes := []string{"lvs1", "lvs2"}
 	states := []vrrp.State{vrrp.Master, vrrp.Backup}
-	for _, test := range []struct {
+	tests := []struct {
 		lacks [2]pair.Lack
 		want  string
 	}{
@@ -214,14 +287,18 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 		{[2]pair.Lack{1: lack}, "Not redundant: lvs1 has the address, but eth1 does not exist on lvs2."},
 		{[2]pair.Lack{0: lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
 		{[2]pair.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
-	} {
+	}
+	for _, test := range tests {
 		for here, there := range []int{1, 0} {
 			c := configtest.Pair(nodes[here])
 			theirs := test.lacks[there]
 			report := peer.Router{Name: "edge", State: states[there].String(), Lack: theirs.Hindrance, Without: theirs.Address}
 			message := peer.Message{Node: nodes[there], Config: c.Digest(), Routers: []peer.Router{report}}
 			known := pair.Pair{
-				Now: now, Since: now.Add(-time.Hour), Config: c, Peers: []peer.Peer{{Message: message, Last: now}},
+				Now:     now,
+				Since:   now.Add(-time.Hour),
+				Config:  c,
+				Peers:   []peer.Peer{{Message: message, Last: now}},
 				Roles:   map[string]desired.Role{"edge": {State: states[here], Since: now.Add(-time.Hour)}},
 				Lacking: map[string]pair.Lack{"edge": test.lacks[here]},
 			}

@@ -167,7 +167,8 @@ func (f facts) poolRemedy() string {
 // string.
 func (f facts) crashedHolder(r pair.Router) string {
 	for _, on := range r.On {
-		if n, known := f.Node(on.Node); on.Quiet && known && f.Silent(n) {
+		n, known := f.Node(on.Node)
+		if on.Quiet && known && f.Silent(n) {
 			return on.Node
 		}
 	}
@@ -178,7 +179,8 @@ func (f facts) crashedHolder(r pair.Router) string {
 // master. It is empty if there is none.
 func (f facts) strayHolder(r pair.Router) string {
 	for _, on := range r.On {
-		if n, known := f.Node(on.Node); on.Quiet && known && !f.Silent(n) {
+		n, known := f.Node(on.Node)
+		if on.Quiet && known && !f.Silent(n) {
 			return on.Node
 		}
 	}

@@ -10,12 +10,17 @@ import (
 
 func TestEndingAMaintenanceComesBeforeStartingANode(t *testing.T) {
 	now := time.Now()
-	f := pair.Facts{Now: now, Silence: time.Minute, Nodes: []pair.Node{
-		{Name: "a", Stopped: true, Heard: now},
-		{Name: "b", Maintenance: true, Heard: now},
-	}}
+	f := pair.Facts{
+		Now:     now,
+		Silence: time.Minute,
+		Nodes: []pair.Node{
+			{Name: "a", Stopped: true, Heard: now},
+			{Name: "b", Maintenance: true, Heard: now},
+		},
+	}
 	router := pair.Router{On: []pair.On{{Node: "a"}, {Node: "b"}}}
-	if got := (facts{f}).remedy(NotServed, router); !strings.HasPrefix(got, "run haldir maintenance off on b") {
+	got := (facts{f}).remedy(NotServed, router)
+	if !strings.HasPrefix(got, "run haldir maintenance off on b") {
 		t.Errorf("the remedy is %q", got)
 	}
 }

@@ -17,7 +17,7 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			f.Routers[i].On[0].Bar = barred("tcp 127.0.0.1:80 is down")
 		}
 	}
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		change func(*pair.Facts)
 		want   string // begins the remedy
 	}{
@@ -101,8 +101,10 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			silent(f)
 			for i := range f.Routers {
 				f.Routers[i].On[0] = pair.On{
-					Node: "lvs1", Bar: hindrance.Of(hindrance.Absent, "ens3"),
-					Deaf: true, Interfaces: []string{"eth0", "eth1"},
+					Node:       "lvs1",
+					Bar:        hindrance.Of(hindrance.Absent, "ens3"),
+					Deaf:       true,
+					Interfaces: []string{"eth0", "eth1"},
 				}
 			}
 		}, "if the name is wrong, correct interface in the configuration of lvs1 (it has eth0 and eth1) and run haldir reload there; otherwise set up ens3"},
@@ -167,10 +169,12 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 			nobody(f)
 			f.Nodes[1].Maintenance = true
 		}, "run haldir maintenance off on lvs2"},
-	} {
+	}
+	for name, test := range tests {
 		f := healthy()
 		test.change(&f)
-		if v := Judge(f); !strings.HasPrefix(v.Remedy, test.want) || (test.want == "" && v.Remedy != "") {
+		v := Judge(f)
+		if !strings.HasPrefix(v.Remedy, test.want) || (test.want == "" && v.Remedy != "") {
 			t.Errorf("%s: %s Remedy: %q, want %q", name, v.Text, v.Remedy, test.want)
 		}
 	}

@@ -271,8 +271,12 @@ func (f facts) deaf(r pair.Router) (here pair.On, deaf bool) {
 
 // linePrefixes maps a state to the first words of its line in the verdict.
 var linePrefixes = map[State]string{
-	OK: "OK", Differs: "Redundant with a difference", Unknown: "Unknown whether another node can take over",
-	NotRedundant: "Not redundant", TwoMasters: "Two masters", CutOff: "Cut off",
+	OK:           "OK",
+	Differs:      "Redundant with a difference",
+	Unknown:      "Unknown whether another node can take over",
+	NotRedundant: "Not redundant",
+	TwoMasters:   "Two masters",
+	CutOff:       "Cut off",
 }
 
 // sentence returns the line of the verdict for some virtual routers. If the argument named is true, the line includes

@@ -32,213 +32,400 @@ func down(servers ...string) hindrance.Hindrance {
 // healthy has the facts on lvs1, the master of a healthy pair.
 func healthy() pair.Facts {
 	return pair.Facts{
-		Now: now, Since: now.Add(-time.Hour), Silence: 3 * time.Second,
-		Nodes: []pair.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
+		Now:     now,
+		Since:   now.Add(-time.Hour),
+		Silence: 3 * time.Second,
+		Nodes:   []pair.Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: now.Add(-time.Second)}},
 		Routers: []pair.Router{
 			{
-				Name: "edge", Address: "192.0.2.100", Services: []string{"web"}, Trackers: trackers,
-				On: []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}},
+				Name:     "edge",
+				Address:  "192.0.2.100",
+				Services: []string{"web"},
+				Trackers: trackers,
+				On:       []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}},
 			},
 			{
-				Name: "inside", Address: "192.0.2.101",
-				On: []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}},
+				Name:    "inside",
+				Address: "192.0.2.101",
+				On:      []pair.On{{Node: "lvs1", Master: true, Can: true}, {Node: "lvs2", Can: true}},
 			},
 		},
 	}
 }
 
 func TestVerdict(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		name   string
 		change func(*pair.Facts)
 		state  State
 		lines  []string
 	}{
-		{"all is well", func(*pair.Facts) {}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
-		{"a replica", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].On[1] = pair.On{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}
-		}, OK,
-			[]string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."}},
-		{"two leaders", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].On[1].Leader = true
-		}, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."}},
-		{"no leader", func(f *pair.Facts) {
-			f.Routers = []pair.Router{{Address: "192.0.2.100", On: []pair.On{
-				{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)},
-				{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)},
-			}}}
-		}, NotServed, []string{"Nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."}},
-		{"the standby is dead", func(f *pair.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) }, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
-		{"the standby was never heard", func(f *pair.Facts) { f.Nodes[1].Heard = time.Time{} }, Unknown,
-			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard since this node started 1 h ago: it does not run haldir, or UDP port 9513 is filtered."}},
-		{"haldir has just begun", func(f *pair.Facts) {
-			f.Nodes[1].Heard = time.Time{}
-			f.Since = now.Add(-time.Second)
-		}, Unknown,
-			[]string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard yet."}},
-		{"the standby is in maintenance", func(f *pair.Facts) {
-			f.Nodes[1].Maintenance = true
-			f.Nodes[1].Reason = "new kernel"
-		}, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel)."}},
-		{"another configuration", func(f *pair.Facts) { f.Nodes[1].OtherConfig = true }, Differs,
-			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but has a different configuration."}},
-		{"the master has a different configuration than this node", func(f *pair.Facts) {
-			f.Nodes[0].Here = false
-			f.Nodes[1].Here = true
-			f.Nodes[0].Heard = now
-			f.Nodes[0].OtherConfig = true
-		}, Differs,
-			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but lvs1 has a different configuration."}},
-		{"the standby would lack an address", func(f *pair.Facts) {
-			f.Nodes[1].OtherConfig = true
-			f.Routers[1].On[1].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is not configured")
-		}, NotRedundant, []string{
-			"Not redundant (inside): lvs1 serves, but 192.0.2.103 is not configured on lvs2.",
-			"Redundant with a difference (edge): lvs1 serves, lvs2 can take over, but has a different configuration.",
-		}},
-		{"the master lacks an address", func(f *pair.Facts) {
-			f.Routers[1].On[0].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
-		}, NotServed, []string{"Nobody has 192.0.2.103: it is missing on lvs1."}},
-		{"the master cannot have an address", func(f *pair.Facts) {
-			f.Routers[1].On[0].Lack = host("eth1 does not exist")
-			f.Routers[1].On[0].Without = netip.MustParseAddr("192.0.2.103")
-		}, NotServed, []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."}},
-		{"the master cannot load a service", func(f *pair.Facts) {
-			f.Routers[1].On[0].Lack = host("ip_vs_mh is missing")
-		}, NotServed, []string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."}},
-		{"the standby could not have an address", func(f *pair.Facts) {
-			f.Routers[1].On[1].Lack = host("eth1 does not exist")
-			f.Routers[1].On[1].Without = netip.MustParseAddr("192.0.2.103")
-		}, NotRedundant, []string{
-			"Not redundant (inside): lvs1 serves, but eth1 does not exist on lvs2.",
-			"OK (edge): lvs1 serves, lvs2 can take over.",
-		}},
-		{"the server of the master is down", func(f *pair.Facts) {
-			for i := range f.Routers {
-				f.Routers[i].On[0].Lack = down("process haproxy")
-			}
-		}, NotServed, []string{"Not served: lvs1 has 192.0.2.100 and 192.0.2.101, but process haproxy is down there."}},
-		{"the server of the standby is down", func(f *pair.Facts) {
-			f.Routers[1].On[1].Lack = down("process haproxy")
-		}, NotRedundant, []string{
-			"Not redundant (inside): lvs1 serves, but process haproxy is down on lvs2.",
-			"OK (edge): lvs1 serves, lvs2 can take over.",
-		}},
-		{"nothing shows whether the servers answer", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].Unwatched = true
-		}, OK, []string{"OK: lvs1 has the address, lvs2 can take over."}},
-		{"the standby has just started", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].On[1].Bar = hindrance.Of(hindrance.Starting)
-		}, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 is still starting."}},
-		{"haldir is stopped on the standby", func(f *pair.Facts) { f.Nodes[1].Stopped = true }, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but haldir was stopped on lvs2 1 s ago."}},
-		{"the previous master is silent", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].On[1] = pair.On{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
-		}, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 has been silent for 400 ms."}},
-		{"one router cannot move", func(f *pair.Facts) {
-			f.Routers[1].On[1].Bar = barred("tracker uplink is down")
-		}, NotRedundant, []string{
-			"Not redundant (inside): lvs1 serves, but tracker uplink is down on lvs2.",
-			"OK (edge): lvs1 serves, lvs2 can take over.",
-		}},
-		{"each serves something", func(f *pair.Facts) {
-			f.Routers[1].On[0].Master = false
-			f.Routers[1].On[1].Master = true
-		}, OK,
-			[]string{"OK (edge): lvs1 serves, lvs2 can take over.", "OK (inside): lvs2 serves, lvs1 can take over."}},
-		{"the firewall of the standby drops adverts", func(f *pair.Facts) { f.Nodes[1].DropsReceived = true }, Differs,
-			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."}},
-		{"both firewalls drop adverts", func(f *pair.Facts) {
-			f.Nodes[0].DropsReceived = true
-			f.Nodes[1].DropsReceived = true
-		}, Differs,
-			[]string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."}},
-		{"the firewall of a silent standby", func(f *pair.Facts) {
-			f.Nodes[1].DropsReceived = true
-			f.Nodes[1].Heard = now.Add(-40 * time.Second)
-		}, NotRedundant, []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."}},
-		{"a silent standby in maintenance", func(f *pair.Facts) {
-			f.Nodes[1].Maintenance = true
-			f.Nodes[1].Reason = "patches"
-			f.Nodes[1].Heard = now.Add(-40 * time.Second)
-		}, NotRedundant,
-			[]string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (patches), and has been silent for 40 s."}},
-		{"a firewall has caused a second master", func(f *pair.Facts) {
-			f.Nodes[0].DropsSent = true
-			f.Routers[0].On[1].Master = true
-			f.Routers[1].On[1].Master = true
-		}, TwoMasters,
-			[]string{"Two masters: lvs1 and lvs2 are master, and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."}},
-		{"two masters", func(f *pair.Facts) { f.Routers[0].On[1].Master = true }, TwoMasters,
-			[]string{"Two masters (edge): lvs1 and lvs2 are master.", "OK (inside): lvs1 serves, lvs2 can take over."}},
-		{"a printer has an address", func(f *pair.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" }, TwoMasters,
-			[]string{
+		{
+			name:   "all is well",
+			change: func(*pair.Facts) {},
+			state:  OK,
+			lines:  []string{"OK: lvs1 serves, lvs2 can take over."},
+		},
+		{
+			name: "a replica",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].On[1] = pair.On{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)}
+			},
+			state: OK,
+			lines: []string{"OK: lvs1 is the leader and serves; lvs2 follows if it becomes the leader."},
+		},
+		{
+			name: "two leaders",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].On[1].Leader = true
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 serves, but lvs2 also claims to be the leader."},
+		},
+		{
+			name: "no leader",
+			change: func(f *pair.Facts) {
+				f.Routers = []pair.Router{{
+					Address: "192.0.2.100",
+					On: []pair.On{
+						{Node: "lvs1", Bar: hindrance.Of(hindrance.NotLeader)},
+						{Node: "lvs2", Bar: hindrance.Of(hindrance.NotLeader)},
+					},
+				}}
+			},
+			state: NotServed,
+			lines: []string{"Nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."},
+		},
+		{
+			name:   "the standby is dead",
+			change: func(f *pair.Facts) { f.Nodes[1].Heard = now.Add(-40 * time.Second) },
+			state:  NotRedundant,
+			lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
+		},
+		{
+			name:   "the standby was never heard",
+			change: func(f *pair.Facts) { f.Nodes[1].Heard = time.Time{} },
+			state:  Unknown,
+			lines:  []string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard since this node started 1 h ago: it does not run haldir, or UDP port 9513 is filtered."},
+		},
+		{
+			name: "haldir has just begun",
+			change: func(f *pair.Facts) {
+				f.Nodes[1].Heard = time.Time{}
+				f.Since = now.Add(-time.Second)
+			},
+			state: Unknown,
+			lines: []string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard yet."},
+		},
+		{
+			name: "the standby is in maintenance",
+			change: func(f *pair.Facts) {
+				f.Nodes[1].Maintenance = true
+				f.Nodes[1].Reason = "new kernel"
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (new kernel)."},
+		},
+		{
+			name:   "another configuration",
+			change: func(f *pair.Facts) { f.Nodes[1].OtherConfig = true },
+			state:  Differs,
+			lines:  []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but has a different configuration."},
+		},
+		{
+			name: "the master has a different configuration than this node",
+			change: func(f *pair.Facts) {
+				f.Nodes[0].Here = false
+				f.Nodes[1].Here = true
+				f.Nodes[0].Heard = now
+				f.Nodes[0].OtherConfig = true
+			},
+			state: Differs,
+			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but lvs1 has a different configuration."},
+		},
+		{
+			name: "the standby would lack an address",
+			change: func(f *pair.Facts) {
+				f.Nodes[1].OtherConfig = true
+				f.Routers[1].On[1].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is not configured")
+			},
+			state: NotRedundant,
+			lines: []string{
+				"Not redundant (inside): lvs1 serves, but 192.0.2.103 is not configured on lvs2.",
+				"Redundant with a difference (edge): lvs1 serves, lvs2 can take over, but has a different configuration.",
+			},
+		},
+		{
+			name: "the master lacks an address",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[0].Gap = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
+			},
+			state: NotServed,
+			lines: []string{"Nobody has 192.0.2.103: it is missing on lvs1."},
+		},
+		{
+			name: "the master cannot have an address",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[0].Lack = host("eth1 does not exist")
+				f.Routers[1].On[0].Without = netip.MustParseAddr("192.0.2.103")
+			},
+			state: NotServed,
+			lines: []string{"Nobody has 192.0.2.103: eth1 does not exist on lvs1."},
+		},
+		{
+			name: "the master cannot load a service",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[0].Lack = host("ip_vs_mh is missing")
+			},
+			state: NotServed,
+			lines: []string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."},
+		},
+		{
+			name: "the standby could not have an address",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[1].Lack = host("eth1 does not exist")
+				f.Routers[1].On[1].Without = netip.MustParseAddr("192.0.2.103")
+			},
+			state: NotRedundant,
+			lines: []string{
+				"Not redundant (inside): lvs1 serves, but eth1 does not exist on lvs2.",
+				"OK (edge): lvs1 serves, lvs2 can take over.",
+			},
+		},
+		{
+			name: "the server of the master is down",
+			change: func(f *pair.Facts) {
+				for i := range f.Routers {
+					f.Routers[i].On[0].Lack = down("process haproxy")
+				}
+			},
+			state: NotServed,
+			lines: []string{"Not served: lvs1 has 192.0.2.100 and 192.0.2.101, but process haproxy is down there."},
+		},
+		{
+			name: "the server of the standby is down",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[1].Lack = down("process haproxy")
+			},
+			state: NotRedundant,
+			lines: []string{
+				"Not redundant (inside): lvs1 serves, but process haproxy is down on lvs2.",
+				"OK (edge): lvs1 serves, lvs2 can take over.",
+			},
+		},
+		{
+			name: "nothing shows whether the servers answer",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].Unwatched = true
+			},
+			state: OK,
+			lines: []string{"OK: lvs1 has the address, lvs2 can take over."},
+		},
+		{
+			name: "the standby has just started",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].On[1].Bar = hindrance.Of(hindrance.Starting)
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 serves, but lvs2 is still starting."},
+		},
+		{
+			name:   "haldir is stopped on the standby",
+			change: func(f *pair.Facts) { f.Nodes[1].Stopped = true },
+			state:  NotRedundant,
+			lines:  []string{"Not redundant: lvs1 serves, but haldir was stopped on lvs2 1 s ago."},
+		},
+		{
+			name: "the previous master is silent",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].On[1] = pair.On{Node: "lvs2", Silent: now.Add(-400 * time.Millisecond)}
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 400 ms."},
+		},
+		{
+			name: "one router cannot move",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[1].Bar = barred("tracker uplink is down")
+			},
+			state: NotRedundant,
+			lines: []string{
+				"Not redundant (inside): lvs1 serves, but tracker uplink is down on lvs2.",
+				"OK (edge): lvs1 serves, lvs2 can take over.",
+			},
+		},
+		{
+			name: "each serves something",
+			change: func(f *pair.Facts) {
+				f.Routers[1].On[0].Master = false
+				f.Routers[1].On[1].Master = true
+			},
+			state: OK,
+			lines: []string{"OK (edge): lvs1 serves, lvs2 can take over.", "OK (inside): lvs2 serves, lvs1 can take over."},
+		},
+		{
+			name:   "the firewall of the standby drops adverts",
+			change: func(f *pair.Facts) { f.Nodes[1].DropsReceived = true },
+			state:  Differs,
+			lines:  []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."},
+		},
+		{
+			name: "both firewalls drop adverts",
+			change: func(f *pair.Facts) {
+				f.Nodes[0].DropsReceived = true
+				f.Nodes[1].DropsReceived = true
+			},
+			state: Differs,
+			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."},
+		},
+		{
+			name: "the firewall of a silent standby",
+			change: func(f *pair.Facts) {
+				f.Nodes[1].DropsReceived = true
+				f.Nodes[1].Heard = now.Add(-40 * time.Second)
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
+		},
+		{
+			name: "a silent standby in maintenance",
+			change: func(f *pair.Facts) {
+				f.Nodes[1].Maintenance = true
+				f.Nodes[1].Reason = "patches"
+				f.Nodes[1].Heard = now.Add(-40 * time.Second)
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 serves, but lvs2 is in maintenance (patches), and has been silent for 40 s."},
+		},
+		{
+			name: "a firewall has caused a second master",
+			change: func(f *pair.Facts) {
+				f.Nodes[0].DropsSent = true
+				f.Routers[0].On[1].Master = true
+				f.Routers[1].On[1].Master = true
+			},
+			state: TwoMasters,
+			lines: []string{"Two masters: lvs1 and lvs2 are master, and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."},
+		},
+		{
+			name:   "two masters",
+			change: func(f *pair.Facts) { f.Routers[0].On[1].Master = true },
+			state:  TwoMasters,
+			lines:  []string{"Two masters (edge): lvs1 and lvs2 are master.", "OK (inside): lvs1 serves, lvs2 can take over."},
+		},
+		{
+			name:   "a printer has an address",
+			change: func(f *pair.Facts) { f.Routers[1].Station = "02:00:00:00:00:07" },
+			state:  TwoMasters,
+			lines: []string{
 				"Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
 				"OK (edge): lvs1 serves, lvs2 can take over.",
-			}},
-		{"nobody", func(f *pair.Facts) {
-			f.Nodes[0].Maintenance = true
-			for i := range f.Routers {
-				f.Routers[i].On[0].Master = false
-				f.Routers[i].On[1].Bar = barred("tracker uplink is down")
-			}
-		}, NotServed,
-			[]string{"Nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."}},
-		{"this node hears no other node", func(f *pair.Facts) {
-			f.Nodes[1].Heard = now.Add(-time.Minute)
-			for i := range f.Routers {
-				f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
-			}
-		}, CutOff, []string{"Cut off: link down on lvs1, which cannot tell whether another node serves."}},
-		{"this node hears over another link that no node serves", func(f *pair.Facts) {
-			for i := range f.Routers {
-				f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
-				f.Routers[i].On[1].Bar = barred("tracker uplink is down")
-			}
-		}, NotServed, []string{"Nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."}},
-		{"no real servers on either", func(f *pair.Facts) {
-			f.Nodes[0].Unserved = []string{"web"}
-			f.Nodes[1].Unserved = []string{"web"}
-		}, NotServed, []string{"Not served: too few real servers of web answer clients."}},
-		{"no real servers on the standby", func(f *pair.Facts) { f.Nodes[1].Unserved = []string{"web"} }, NotRedundant,
-			[]string{
+			},
+		},
+		{
+			name: "nobody",
+			change: func(f *pair.Facts) {
+				f.Nodes[0].Maintenance = true
+				for i := range f.Routers {
+					f.Routers[i].On[0].Master = false
+					f.Routers[i].On[1].Bar = barred("tracker uplink is down")
+				}
+			},
+			state: NotServed,
+			lines: []string{"Nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."},
+		},
+		{
+			name: "this node hears no other node",
+			change: func(f *pair.Facts) {
+				f.Nodes[1].Heard = now.Add(-time.Minute)
+				for i := range f.Routers {
+					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
+				}
+			},
+			state: CutOff,
+			lines: []string{"Cut off: link down on lvs1, which cannot tell whether another node serves."},
+		},
+		{
+			name: "this node hears over another link that no node serves",
+			change: func(f *pair.Facts) {
+				for i := range f.Routers {
+					f.Routers[i].On[0] = pair.On{Node: "lvs1", Bar: barred("link down"), Deaf: true}
+					f.Routers[i].On[1].Bar = barred("tracker uplink is down")
+				}
+			},
+			state: NotServed,
+			lines: []string{"Nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."},
+		},
+		{
+			name: "no real servers on either",
+			change: func(f *pair.Facts) {
+				f.Nodes[0].Unserved = []string{"web"}
+				f.Nodes[1].Unserved = []string{"web"}
+			},
+			state: NotServed,
+			lines: []string{"Not served: too few real servers of web answer clients."},
+		},
+		{
+			name:   "no real servers on the standby",
+			change: func(f *pair.Facts) { f.Nodes[1].Unserved = []string{"web"} },
+			state:  NotRedundant,
+			lines: []string{
 				"Not redundant (edge): lvs1 serves, but lvs2 reaches too few real servers of web.",
 				"OK (inside): lvs1 serves, lvs2 can take over.",
-			}},
-		{"clients fail", func(f *pair.Facts) { f.Routers[0].On[0].Outage = "connections to web do not complete" }, NotServed,
-			[]string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."}},
-		{"one network is lost", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].Lost = "eth1"
-			f.Routers[0].Apart = "lvs1 and lvs2"
-		}, NotRedundant,
-			[]string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."}},
-		{"a real server answers ARP", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].Server = "192.0.2.11"
-		}, TwoMasters,
-			[]string{"Another host has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."}},
-		{"a node alone", func(f *pair.Facts) {
-			f.Routers = f.Routers[:1]
-			f.Routers[0].On = f.Routers[0].On[:1]
-		}, OK, []string{"OK: lvs1 serves; no other node is configured."}},
-		{"the best of several counts", func(f *pair.Facts) {
-			f.Nodes = append(f.Nodes, pair.Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
-			for i := range f.Routers {
-				f.Routers[i].On = append(f.Routers[i].On, pair.On{Node: "lvs3", Can: true})
-			}
-		}, OK, []string{"OK: lvs1 serves, lvs2 can take over."}},
-	} {
+			},
+		},
+		{
+			name:   "clients fail",
+			change: func(f *pair.Facts) { f.Routers[0].On[0].Outage = "connections to web do not complete" },
+			state:  NotServed,
+			lines:  []string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."},
+		},
+		{
+			name: "one network is lost",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].Lost = "eth1"
+				f.Routers[0].Apart = "lvs1 and lvs2"
+			},
+			state: NotRedundant,
+			lines: []string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."},
+		},
+		{
+			name: "a real server answers ARP",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].Server = "192.0.2.11"
+			},
+			state: TwoMasters,
+			lines: []string{"Another host has 192.0.2.100: real server 192.0.2.11 answers for it, so clients may bypass lvs1."},
+		},
+		{
+			name: "a node alone",
+			change: func(f *pair.Facts) {
+				f.Routers = f.Routers[:1]
+				f.Routers[0].On = f.Routers[0].On[:1]
+			},
+			state: OK,
+			lines: []string{"OK: lvs1 serves; no other node is configured."},
+		},
+		{
+			name: "the best of several counts",
+			change: func(f *pair.Facts) {
+				f.Nodes = append(f.Nodes, pair.Node{Name: "lvs3", Heard: now.Add(-time.Hour)})
+				for i := range f.Routers {
+					f.Routers[i].On = append(f.Routers[i].On, pair.On{Node: "lvs3", Can: true})
+				}
+			},
+			state: OK,
+			lines: []string{"OK: lvs1 serves, lvs2 can take over."},
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			f := healthy()
 			test.change(&f)
@@ -258,7 +445,8 @@ func TestManyRoutersAreOneLine(t *testing.T) {
 		f.Routers = append(f.Routers, f.Routers[0])
 	}
 	f.Nodes[1].Heard = now.Add(-3 * time.Hour)
-	if v := Judge(f); len(v.Lines) != 1 || v.Text != "Not redundant: lvs1 serves, but lvs2 has been silent for 3 h." {
+	v := Judge(f)
+	if len(v.Lines) != 1 || v.Text != "Not redundant: lvs1 serves, but lvs2 has been silent for 3 h." {
 		t.Errorf("%+v", v)
 	}
 }

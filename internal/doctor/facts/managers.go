@@ -36,7 +36,8 @@ func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 		if err != nil {
 			return m, err
 		}
-		if file := state["NETWORK_FILE"]; file != "" && state["ADMIN_STATE"] != "unmanaged" {
+		file := state["NETWORK_FILE"]
+		if file != "" && state["ADMIN_STATE"] != "unmanaged" {
 			_, relative, _ := strings.Cut(file, "systemd/")
 			if m.Networkd[l.Name], err = systemdSetting(files, relative, "KeepConfiguration"); err != nil {
 				return m, err

@@ -31,14 +31,33 @@ func TestParseSockets(t *testing.T) {
 		name, protocol, table string
 		want                  []socket
 	}{
-		{"tcp", "tcp", tcpTable, []socket{
-			{netip.MustParseAddrPort("0.0.0.0:80"), "1"}, {netip.MustParseAddrPort("192.0.2.11:443"), "2"},
-		}},
-		{"udp over IPv6", "udp", udp6Table, []socket{
-			{netip.MustParseAddrPort("[2001:db8::1]:53"), ""}, {netip.MustParseAddrPort("[::]:53"), ""},
-		}},
-		{"headings alone", "tcp", "  sl  local_address\n", nil},
-		{"nothing", "tcp", "", nil},
+		{
+			name:     "tcp",
+			protocol: "tcp",
+			table:    tcpTable,
+			want: []socket{
+				{netip.MustParseAddrPort("0.0.0.0:80"), "1"}, {netip.MustParseAddrPort("192.0.2.11:443"), "2"},
+			},
+		},
+		{
+			name:     "udp over IPv6",
+			protocol: "udp",
+			table:    udp6Table,
+			want: []socket{
+				{netip.MustParseAddrPort("[2001:db8::1]:53"), ""}, {netip.MustParseAddrPort("[::]:53"), ""},
+			},
+		},
+		{
+			name:     "headings alone",
+			protocol: "tcp",
+			table:    "  sl  local_address\n",
+			want:     nil,
+		},
+		{
+			name:     "nothing",
+			protocol: "tcp",
+			want:     nil,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -46,7 +65,8 @@ func TestParseSockets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d := cmp.Diff(tt.want, got, equateNetip, cmp.AllowUnexported(socket{})); d != "" {
+			d := cmp.Diff(tt.want, got, equateNetip, cmp.AllowUnexported(socket{}))
+			if d != "" {
 				t.Errorf("sockets (-want +got):\n%s", d)
 			}
 		})

@@ -32,21 +32,42 @@ func TestParseAdvert(t *testing.T) {
 		name, packet string
 		want         Advert
 	}{
-		{"version 3", advert4, Advert{
-			Source:  netip.MustParseAddr("192.0.2.2"),
-			Version: 3, VRID: 51, Priority: 150, Interval: 100 * time.Millisecond,
-			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
-		}},
-		{"version 2", advert2, Advert{
-			Source:  netip.MustParseAddr("192.0.2.9"),
-			Version: 2, VRID: 51, Priority: 100, Interval: time.Second,
-			Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
-		}},
-		{"IPv6", advert6, Advert{
-			Source:  netip.MustParseAddr("fe80::2"),
-			Version: 3, VRID: 51, Priority: 150, Interval: time.Second,
-			Addresses: []netip.Addr{netip.MustParseAddr("fe80::33")},
-		}},
+		{
+			name:   "version 3",
+			packet: advert4,
+			want: Advert{
+				Source:    netip.MustParseAddr("192.0.2.2"),
+				Version:   3,
+				VRID:      51,
+				Priority:  150,
+				Interval:  100 * time.Millisecond,
+				Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+			},
+		},
+		{
+			name:   "version 2",
+			packet: advert2,
+			want: Advert{
+				Source:    netip.MustParseAddr("192.0.2.9"),
+				Version:   2,
+				VRID:      51,
+				Priority:  100,
+				Interval:  time.Second,
+				Addresses: []netip.Addr{netip.MustParseAddr("192.0.2.100")},
+			},
+		},
+		{
+			name:   "IPv6",
+			packet: advert6,
+			want: Advert{
+				Source:    netip.MustParseAddr("fe80::2"),
+				Version:   3,
+				VRID:      51,
+				Priority:  150,
+				Interval:  time.Second,
+				Addresses: []netip.Addr{netip.MustParseAddr("fe80::33")},
+			},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -69,7 +90,8 @@ func FuzzParseAdvert(f *testing.F) {
 		f.Add(unhex(f, text))
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		if a, ok := parseAdvert(packet); ok && (!a.Source.IsValid() || (a.Version != 2 && a.Version != 3)) {
+		a, ok := parseAdvert(packet)
+		if ok && (!a.Source.IsValid() || (a.Version != 2 && a.Version != 3)) {
 			t.Errorf("advert %+v", a)
 		}
 	})

@@ -33,9 +33,13 @@ func TestServerAcceptsAtItsAddresses(t *testing.T) {
 	loopback := netip.MustParseAddr("127.0.0.1")
 	vip := netip.MustParseAddr("192.0.2.100")
 	six := netip.MustParseAddr("2001:db8::100")
-	for at, want := range map[string][]netip.Addr{
-		"0.0.0.0:80": {loopback, vip}, "[::]:80": {loopback, vip, six}, "192.0.2.100:80": {vip}, "127.0.0.1:80": {loopback},
-	} {
+	tests := map[string][]netip.Addr{
+		"0.0.0.0:80":     {loopback, vip},
+		"[::]:80":        {loopback, vip, six},
+		"192.0.2.100:80": {vip},
+		"127.0.0.1:80":   {loopback},
+	}
+	for at, want := range tests {
 		s := Server{At: netip.MustParseAddrPort(at)}
 		for _, a := range []netip.Addr{loopback, vip, six} {
 			if s.Accepts(a) != slices.Contains(want, a) {

@@ -87,8 +87,11 @@ func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 	var list []Candidate
 	for _, d := range s.Dests {
 		c := Candidate{
-			Real: netip.AddrPortFrom(d.Key.Address, d.Key.Port), Forward: d.Forward.String(),
-			Weight: d.Weight, Active: d.ActiveConns, Inactive: d.InactiveConns,
+			Real:     netip.AddrPortFrom(d.Key.Address, d.Key.Port),
+			Forward:  d.Forward.String(),
+			Weight:   d.Weight,
+			Active:   d.ActiveConns,
+			Inactive: d.InactiveConns,
 		}
 		if snat && d.Forward == ipvsctl.NAT { // IPVS does not know that a rule replaces the source
 			c.Forward = "snat"

@@ -39,8 +39,15 @@ const (
 )
 
 func TestParseFrame(t *testing.T) {
-	plain := Frame{SourceMAC: "02:00:00:00:00:01", DestinationMAC: "02:00:00:00:00:02", Protocol: 6,
-		Source: at("198.51.100.7:40000"), Destination: at("192.0.2.100:80"), Flags: "SYN", Length: 40}
+	plain := Frame{
+		SourceMAC:      "02:00:00:00:00:01",
+		DestinationMAC: "02:00:00:00:00:02",
+		Protocol:       6,
+		Source:         at("198.51.100.7:40000"),
+		Destination:    at("192.0.2.100:80"),
+		Flags:          "SYN",
+		Length:         40,
+	}
 	in := func(f Frame, by, from, to string, length int) Frame {
 		f.Outer = &Outer{by, addr(from), addr(to)}
 		f.Length = length
@@ -50,7 +57,7 @@ func TestParseFrame(t *testing.T) {
 	six.Source = at("[2001:db8::7]:40000")
 	six.Destination = at("[2001:db8::100]:80")
 	six.Length = 60
-	for _, tt := range []struct {
+	tests := []struct {
 		name  string
 		frame []byte
 		want  Frame
@@ -63,7 +70,8 @@ func TestParseFrame(t *testing.T) {
 		{"GUE", unhex(t, macs, "0800", outerGUE, ip4, syn), in(plain, "gue", "192.0.2.2", "192.0.2.11", 80)},
 		{"GRE over IPv6", unhex(t, macs, "86dd", outerGRE6, ip6, syn), in(six, "gre", "2001:db8::2", "2001:db8::11", 104)},
 		{"GUE over IPv6", unhex(t, macs, "86dd", outerGUE6, ip6, syn), in(six, "gue", "2001:db8::2", "2001:db8::11", 112)},
-	} {
+	}
+	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			got, ok := parseFrame(tt.frame)
 			if d := cmp.Diff(tt.want, got, equate); d != "" || !ok {
@@ -92,7 +100,8 @@ func TestParseFrameWithoutAPacketInIt(t *testing.T) {
 func TestALaterFragmentHasNoPorts(t *testing.T) {
 	frame := unhex(t, macs, "0800", ip4, syn)
 	frame[14+7] = 1 // the offset
-	if f, ok := parseFrame(frame); !ok || f.Source.Port() != 0 || f.Flags != "" {
+	f, ok := parseFrame(frame)
+	if !ok || f.Source.Port() != 0 || f.Flags != "" {
 		t.Errorf("frame %+v, %v, want no ports", f, ok)
 	}
 }
@@ -104,7 +113,8 @@ func FuzzParseFrame(f *testing.F) {
 	f.Add(unhex(f, macs, "0800", outerGRE, ip4, syn))
 	f.Add(unhex(f, macs, "86dd", outerGUE6, ip6, syn))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if frame, ok := parseFrame(b); ok && (!frame.Source.IsValid() || !frame.Destination.IsValid()) {
+		frame, ok := parseFrame(b)
+		if ok && (!frame.Source.IsValid() || !frame.Destination.IsValid()) {
 			t.Errorf("frame %+v", frame)
 		}
 	})
@@ -117,7 +127,7 @@ func TestWatchBelongs(t *testing.T) {
 		Protocol: 6,
 	}
 	frame := func(from, to string) Frame { return Frame{Protocol: 6, Source: at(from), Destination: at(to)} }
-	for _, tt := range []struct {
+	tests := []struct {
 		frame Frame
 		want  bool
 	}{
@@ -127,7 +137,8 @@ func TestWatchBelongs(t *testing.T) {
 		{frame("198.51.100.8:40000", "192.0.2.100:80"), false},
 		{frame("198.51.100.7:40000", "192.0.2.100:81"), false},
 		{Frame{Protocol: 17, Source: at("198.51.100.7:40000"), Destination: at("192.0.2.100:80")}, false},
-	} {
+	}
+	for _, tt := range tests {
 		if got := w.belongs(tt.frame); got != tt.want {
 			t.Errorf("%s -> %s belongs = %v, want %v", tt.frame.Source, tt.frame.Destination, got, tt.want)
 		}
@@ -148,7 +159,7 @@ func TestAddressFilter(t *testing.T) {
 	four := unhex(t, macs, "0800", ip4, syn)
 	six := unhex(t, macs, "86dd", ip6, syn)
 	tunnel := unhex(t, macs, "0800", outer, ip4, syn)
-	for _, tt := range []struct {
+	tests := []struct {
 		name, client string
 		frame        []byte
 		want         bool
@@ -171,7 +182,8 @@ func TestAddressFilter(t *testing.T) {
 		{"IPv4 where IPv6 is wanted", "2001:db8::7", four, false},
 		{"IPv6 where IPv4 is wanted", "198.51.100.7", six, false},
 		{"ARP", "198.51.100.7", unhex(t, macs, "0806", ip4, syn), false},
-	} {
+	}
+	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			vm, err := bpf.NewVM(addressFilter(addr(tt.client)))
 			if err != nil {

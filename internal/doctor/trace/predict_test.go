@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -55,7 +54,8 @@ func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 			addr("192.0.2.12"):   {Interface: "eth0", Source: addr("192.0.2.2")},
 		},
 		Neighbours: map[netip.Addr]net.HardwareAddr{
-			addr("192.0.2.1"): mac(t, routerMAC), addr("192.0.2.11"): mac(t, realMAC),
+			addr("192.0.2.1"):  mac(t, routerMAC),
+			addr("192.0.2.11"): mac(t, realMAC),
 			addr("192.0.2.77"): mac(t, clientMAC),
 		},
 		Table: ipvsctl.LiveTable{{
@@ -67,13 +67,18 @@ func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 		}},
 	}
 	cfg := &config.Config{Services: []config.Service{{
-		Name: "web", Protocol: "tcp", Scheduler: "wlc", Forward: forward.String(),
-		Listen: []netip.AddrPort{at("192.0.2.100:80")},
-		Real:   []config.Real{{Address: addr("192.0.2.11")}},
+		Name:      "web",
+		Protocol:  "tcp",
+		Scheduler: "wlc",
+		Forward:   forward.String(),
+		Listen:    []netip.AddrPort{at("192.0.2.100:80")},
+		Real:      []config.Real{{Address: addr("192.0.2.11")}},
 	}}}
 	in := Input{
-		Input:  doctor.Input{Host: host, Config: cfg},
-		Client: at("198.51.100.7:40000"), Target: at("192.0.2.100:80"), Protocol: ipvsctl.TCP,
+		Input:    doctor.Input{Host: host, Config: cfg},
+		Client:   at("198.51.100.7:40000"),
+		Target:   at("192.0.2.100:80"),
+		Protocol: ipvsctl.TCP,
 	}
 	in.Directory = doctor.NewDirectory(in.Input)
 	return in
@@ -87,9 +92,12 @@ func dest(address string, port uint16, forward ipvsctl.Forward, weight uint32) i
 func TestHops(t *testing.T) {
 	const client, vip, inside = "198.51.100.7:40000", "192.0.2.100:80", "192.0.2.11:8080"
 	arrival := Hop{
-		From: "router 192.0.2.1", To: "director this host",
-		SourceMAC: routerMAC, DestinationMAC: directorMAC,
-		Source: at(client), Destination: at(vip),
+		From:           "router 192.0.2.1",
+		To:             "director this host",
+		SourceMAC:      routerMAC,
+		DestinationMAC: directorMAC,
+		Source:         at(client),
+		Destination:    at(vip),
 	}
 	tests := []struct {
 		name    string
@@ -99,52 +107,94 @@ func TestHops(t *testing.T) {
 		reply   string
 		need    string // one of them
 	}{
-		{"dr", ipvsctl.DR, 80, []Hop{
-			arrival,
-			{
-				From: "director this host", To: "real server 192.0.2.11",
-				SourceMAC: directorMAC, DestinationMAC: realMAC,
-				Source: at(client), Destination: at(vip),
+		{
+			name:    "dr",
+			forward: ipvsctl.DR,
+			port:    80,
+			want: []Hop{
+				arrival,
+				{
+					From:           "director this host",
+					To:             "real server 192.0.2.11",
+					SourceMAC:      directorMAC,
+					DestinationMAC: realMAC,
+					Source:         at(client),
+					Destination:    at(vip),
+				},
+				{
+					From:        "real server 192.0.2.11",
+					To:          "its own router",
+					SourceMAC:   realMAC,
+					Source:      at(vip),
+					Destination: at(client),
+					Assumed:     true,
+				},
 			},
-			{
-				From: "real server 192.0.2.11", To: "its own router",
-				SourceMAC: realMAC,
-				Source:    at(vip), Destination: at(client), Assumed: true,
+			reply: "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director",
+			need:  "192.0.2.100/32 on lo, or its kernel drops the packet",
+		},
+		{
+			name:    "tun",
+			forward: ipvsctl.TUN,
+			port:    80,
+			want: []Hop{
+				arrival,
+				{
+					From:           "director this host",
+					To:             "real server 192.0.2.11",
+					SourceMAC:      directorMAC,
+					DestinationMAC: realMAC,
+					Source:         at(client),
+					Destination:    at(vip),
+					Outer:          &Outer{"ipip", addr("192.0.2.2"), addr("192.0.2.11")},
+				},
+				{
+					From:        "real server 192.0.2.11",
+					To:          "its own next hop to the client",
+					Source:      at(vip),
+					Destination: at(client),
+					Assumed:     true,
+				},
 			},
-		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director",
-			"192.0.2.100/32 on lo, or its kernel drops the packet"},
-		{"tun", ipvsctl.TUN, 80, []Hop{
-			arrival,
-			{
-				From: "director this host", To: "real server 192.0.2.11",
-				SourceMAC: directorMAC, DestinationMAC: realMAC,
-				Source: at(client), Destination: at(vip),
-				Outer: &Outer{"ipip", addr("192.0.2.2"), addr("192.0.2.11")},
+			reply: "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director",
+			need:  "tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet",
+		},
+		{
+			name:    "nat",
+			forward: ipvsctl.NAT,
+			port:    8080,
+			want: []Hop{
+				arrival,
+				{
+					From:           "director this host",
+					To:             "real server 192.0.2.11",
+					SourceMAC:      directorMAC,
+					DestinationMAC: realMAC,
+					Source:         at(client),
+					Destination:    at(inside),
+				},
+				{
+					From:           "real server 192.0.2.11",
+					To:             "director this host",
+					SourceMAC:      realMAC,
+					DestinationMAC: directorMAC,
+					Source:         at(inside),
+					Destination:    at(client),
+					Assumed:        true,
+				},
+				{
+					From:           "director this host",
+					To:             "router 192.0.2.1",
+					SourceMAC:      directorMAC,
+					DestinationMAC: routerMAC,
+					Source:         at(vip),
+					Destination:    at(client),
+					Assumed:        true,
+				},
 			},
-			{
-				From: "real server 192.0.2.11", To: "its own next hop to the client",
-				Source: at(vip), Destination: at(client), Assumed: true,
-			},
-		}, "directly from the real server to the client, with 192.0.2.100:80 as its source, bypassing the director",
-			"tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet"},
-		{"nat", ipvsctl.NAT, 8080, []Hop{
-			arrival,
-			{
-				From: "director this host", To: "real server 192.0.2.11",
-				SourceMAC: directorMAC, DestinationMAC: realMAC,
-				Source: at(client), Destination: at(inside),
-			},
-			{
-				From: "real server 192.0.2.11", To: "director this host",
-				SourceMAC: realMAC, DestinationMAC: directorMAC,
-				Source: at(inside), Destination: at(client), Assumed: true,
-			},
-			{
-				From: "director this host", To: "router 192.0.2.1",
-				SourceMAC: directorMAC, DestinationMAC: routerMAC,
-				Source: at(vip), Destination: at(client), Assumed: true,
-			},
-		}, "through the director, which changes its source to 192.0.2.100:80", "a server that listens on 192.0.2.11:8080"},
+			reply: "through the director, which changes its source to 192.0.2.100:80",
+			need:  "a server that listens on 192.0.2.11:8080",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -179,25 +229,48 @@ func TestAClientOfTheSegmentIsAnsweredDirectly(t *testing.T) {
 // Only IPv4 needs settings for ARP and the reverse path filter.
 func TestRealServerSettingsOfEachFamily(t *testing.T) {
 	const six = "[2001:db8::100]:80"
-	for _, tt := range []struct {
+	tests := []struct {
 		name   string
 		target string
 		real   string
 		tunnel ipvsctl.Tunnel
 		want   []string
 	}{
-		{"dr", "192.0.2.100:80", "", ipvsctl.Tunnel{}, []string{
-			"192.0.2.100/32 on lo, or its kernel drops the packet",
-			"arp_ignore 1 and arp_announce 2, or it answers ARP for the address instead of the director"}},
-		{"dr, IPv6", six, "", ipvsctl.Tunnel{}, []string{
-			"2001:db8::100/128 on lo, or its kernel drops the packet"}},
-		{"gue", "192.0.2.100:80", "192.0.2.11", ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080}, []string{
-			"tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet",
-			"a socket that receives GUE on UDP port 6080",
-			"rp_filter 0 or 2 on tunl0, because the reply leaves by another interface"}},
-		{"gre, IPv6 in IPv6", six, "2001:db8::11", ipvsctl.Tunnel{Type: ipvsctl.GRE}, []string{
-			"ip6gre0 up, with 2001:db8::100/128 on it, to decapsulate the packet"}},
-	} {
+		{
+			name:   "dr",
+			target: "192.0.2.100:80",
+			tunnel: ipvsctl.Tunnel{},
+			want: []string{
+				"192.0.2.100/32 on lo, or its kernel drops the packet",
+				"arp_ignore 1 and arp_announce 2, or it answers ARP for the address instead of the director"},
+		},
+		{
+			name:   "dr, IPv6",
+			target: six,
+			tunnel: ipvsctl.Tunnel{},
+			want: []string{
+				"2001:db8::100/128 on lo, or its kernel drops the packet"},
+		},
+		{
+			name:   "gue",
+			target: "192.0.2.100:80",
+			real:   "192.0.2.11",
+			tunnel: ipvsctl.Tunnel{Type: ipvsctl.GUE, Port: 6080},
+			want: []string{
+				"tunl0 up, with 192.0.2.100/32 on it, to decapsulate the packet",
+				"a socket that receives GUE on UDP port 6080",
+				"rp_filter 0 or 2 on tunl0, because the reply leaves by another interface"},
+		},
+		{
+			name:   "gre, IPv6 in IPv6",
+			target: six,
+			real:   "2001:db8::11",
+			tunnel: ipvsctl.Tunnel{Type: ipvsctl.GRE},
+			want: []string{
+				"ip6gre0 up, with 2001:db8::100/128 on it, to decapsulate the packet"},
+		},
+	}
+	for _, tt := range tests {
 		vip := at(tt.target).Addr()
 		got := directRoutingNeeds(vip)
 		if tt.real != "" {
@@ -216,7 +289,8 @@ func TestAClientInTheRealServersNetworkByNAT(t *testing.T) {
 		t.Errorf("a client elsewhere needs:\n%s", needs)
 	}
 	in.Client = at("192.0.2.77:40000")
-	if needs := strings.Join(Predict(in).Needs, "\n"); !strings.Contains(needs, need) {
+	needs := strings.Join(Predict(in).Needs, "\n")
+	if !strings.Contains(needs, need) {
 		t.Errorf("a client in the segment needs:\n%s", needs)
 	}
 }
@@ -236,36 +310,74 @@ func TestJourneysThatEnd(t *testing.T) {
 		change func(*Input)
 		want   string
 	}{
-		{"no host has the address", func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] },
-			"no host that this host can reach by ARP has 192.0.2.100"},
-		{"no host has the IPv6 address", func(in *Input) { in.Target = at("[2001:db8::100]:80") },
-			"no host that this host can reach by neighbour discovery has 2001:db8::100"},
-		{"no host could be queried", func(in *Input) {
-			in.Host.Addresses = in.Host.Addresses[:1]
-			in.Segment = &facts.Segment{Unknown: []facts.Unknown{
-				{What: "who has 192.0.2.100", Reason: "operation not permitted"},
-			}}
-		}, "this host could not find out which host has 192.0.2.100"},
-		{"no service", func(in *Input) { in.Target = at("192.0.2.100:81") }, "IPVS has no service for tcp 192.0.2.100:81"},
-		{"another protocol", func(in *Input) { in.Protocol = ipvsctl.UDP }, "IPVS has no service for udp 192.0.2.100:80"},
-		{"no real server", func(in *Input) { in.Host.Table[0].Dests = nil }, "no real server accepts new connections"},
-		{"weight 0", func(in *Input) { in.Host.Table[0].Dests[0].Weight = 0 }, "no real server accepts new connections"},
-		{"no route", func(in *Input) { delete(in.Host.Ways, addr("192.0.2.11")) },
-			"there is no route to real server 192.0.2.11"},
-		{"DR across a router", func(in *Input) {
-			in.Host.Ways[addr("192.0.2.11")] = netif.Route{Gateway: addr("192.0.2.1"), Interface: "eth0"}
-		}, "real server 192.0.2.11 is behind router 192.0.2.1"},
-		{"its real server is gone", func(in *Input) {
-			in.Connections = []ipvsctl.Connection{
-				{Protocol: ipvsctl.TCP, Client: in.Client, Virtual: in.Target, Dest: at("192.0.2.99:80")},
-			}
-		}, "192.0.2.99:80 is no longer a real server of the service"},
+		{
+			name:   "no host has the address",
+			change: func(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] },
+			want:   "no host that this host can reach by ARP has 192.0.2.100",
+		},
+		{
+			name:   "no host has the IPv6 address",
+			change: func(in *Input) { in.Target = at("[2001:db8::100]:80") },
+			want:   "no host that this host can reach by neighbour discovery has 2001:db8::100",
+		},
+		{
+			name: "no host could be queried",
+			change: func(in *Input) {
+				in.Host.Addresses = in.Host.Addresses[:1]
+				in.Segment = &facts.Segment{Unknown: []facts.Unknown{
+					{What: "who has 192.0.2.100", Reason: "operation not permitted"},
+				}}
+			},
+			want: "this host could not find out which host has 192.0.2.100",
+		},
+		{
+			name:   "no service",
+			change: func(in *Input) { in.Target = at("192.0.2.100:81") },
+			want:   "IPVS has no service for tcp 192.0.2.100:81",
+		},
+		{
+			name:   "another protocol",
+			change: func(in *Input) { in.Protocol = ipvsctl.UDP },
+			want:   "IPVS has no service for udp 192.0.2.100:80",
+		},
+		{
+			name:   "no real server",
+			change: func(in *Input) { in.Host.Table[0].Dests = nil },
+			want:   "no real server accepts new connections",
+		},
+		{
+			name:   "weight 0",
+			change: func(in *Input) { in.Host.Table[0].Dests[0].Weight = 0 },
+			want:   "no real server accepts new connections",
+		},
+		{
+			name:   "no route",
+			change: func(in *Input) { delete(in.Host.Ways, addr("192.0.2.11")) },
+			want:   "there is no route to real server 192.0.2.11",
+		},
+		{
+			name: "DR across a router",
+			change: func(in *Input) {
+				in.Host.Ways[addr("192.0.2.11")] = netif.Route{Gateway: addr("192.0.2.1"), Interface: "eth0"}
+			},
+			want: "real server 192.0.2.11 is behind router 192.0.2.1",
+		},
+		{
+			name: "its real server is gone",
+			change: func(in *Input) {
+				in.Connections = []ipvsctl.Connection{
+					{Protocol: ipvsctl.TCP, Client: in.Client, Virtual: in.Target, Dest: at("192.0.2.99:80")},
+				}
+			},
+			want: "192.0.2.99:80 is no longer a real server of the service",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			in := master(t, ipvsctl.DR, 80)
 			tt.change(&in)
-			if j := Predict(in); !strings.HasPrefix(j.Ends, tt.want) || j.Reply != "" || len(j.Needs) > 0 {
+			j := Predict(in)
+			if !strings.HasPrefix(j.Ends, tt.want) || j.Reply != "" || len(j.Needs) > 0 {
 				t.Errorf("ends %q, reply %q, needs %q, want %q and nothing more", j.Ends, j.Reply, j.Needs, tt.want)
 			}
 		})
@@ -290,130 +402,6 @@ func TestOtherHostCannotKnowRealServer(t *testing.T) {
 	saysWhy := strings.Contains(unknown, "all of them answer for 192.0.2.100")
 	if !saysWhy || !strings.Contains(unknown, "run haldir trace there") {
 		t.Errorf("unknown:\n%s", unknown)
-	}
-}
-
-func TestChoice(t *testing.T) {
-	client := at("198.51.100.7:40000")
-	target := at("192.0.2.100:80")
-	entry := func(from, to string) ipvsctl.Connection {
-		return ipvsctl.Connection{
-			Protocol: ipvsctl.TCP, Client: at(from), Virtual: target, Dest: at(to),
-			State: "ESTABLISHED", Expires: 90 * time.Second,
-		}
-	}
-	load := func(d ipvsctl.LiveDest, active, inactive uint32) ipvsctl.LiveDest {
-		d.ActiveConns = active
-		d.InactiveConns = inactive
-		return d
-	}
-	one := func(active, inactive uint32) ipvsctl.LiveDest {
-		return load(dest("192.0.2.11", 80, ipvsctl.DR, 1), active, inactive)
-	}
-	two := func(active, inactive uint32) ipvsctl.LiveDest {
-		return load(dest("192.0.2.12", 80, ipvsctl.DR, 2), active, inactive)
-	}
-	persistent := func(s *ipvsctl.LiveService) {
-		s.Persistence = time.Minute
-		s.PersistencePrefix = 24
-	}
-	nothing := func(*ipvsctl.LiveService) {}
-	tests := []struct {
-		name        string
-		scheduler   string
-		dests       []ipvsctl.LiveDest
-		connections []ipvsctl.Connection
-		change      func(*ipvsctl.LiveService)
-		real        string // empty: not known
-		by, why     string
-	}{
-		{"a connection", "rr", []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
-			[]ipvsctl.Connection{entry("198.51.100.7:40000", "192.0.2.12:80")}, nothing,
-			"192.0.2.12:80", "connection", "the connection table has an entry: ESTABLISHED, expires in 1m30s"},
-		{"another connection of the client", "rr", []ipvsctl.LiveDest{one(0, 0)},
-			[]ipvsctl.Connection{entry("198.51.100.7:40001", "192.0.2.12:80")}, nothing,
-			"192.0.2.11:80", "scheduler", "it is the only one that accepts new connections"},
-		{"a template of the client's network", "rr", []ipvsctl.LiveDest{one(0, 0), two(0, 0)},
-			[]ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")}, persistent,
-			"192.0.2.12:80", "template", "the client is bound to it by persistence, which expires in 1m30s"},
-		{"a template of another network", "wlc", []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
-			[]ipvsctl.Connection{entry("198.51.101.0:0", "192.0.2.12:80")}, persistent,
-			"192.0.2.11:80", "scheduler", "wlc: it has the least load (0 active, 0 inactive connections, weight 1)"},
-		{"a template without persistence", "wlc", []ipvsctl.LiveDest{one(0, 0), two(9, 0)},
-			[]ipvsctl.Connection{entry("198.51.100.0:0", "192.0.2.12:80")}, nothing,
-			"192.0.2.11:80", "scheduler", "wlc: it has the least load"},
-		{"wlc by weight", "wlc", []ipvsctl.LiveDest{one(2, 0), two(3, 0)}, nil, nothing,
-			"192.0.2.12:80", "scheduler", "wlc: it has the least load (3 active"},
-		{"wlc counts active ones 256 times", "wlc", []ipvsctl.LiveDest{one(1, 0), two(0, 511)}, nil, nothing,
-			"192.0.2.12:80", "scheduler", "wlc: it has the least load"},
-		{"lc without weight", "lc", []ipvsctl.LiveDest{one(2, 0), two(3, 0)}, nil, nothing,
-			"192.0.2.11:80", "scheduler", "lc: it has the least load"},
-		{"sed", "sed", []ipvsctl.LiveDest{one(0, 0), two(0, 0)}, nil, nothing,
-			"192.0.2.12:80", "scheduler", "sed: it has the least load"},
-		{"nq takes an idle one", "nq", []ipvsctl.LiveDest{one(0, 0), two(1, 0)}, nil, nothing,
-			"192.0.2.11:80", "scheduler", "nq: it has the least load"},
-		{"equals", "wlc", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing,
-			"", "scheduler", "wlc: 2 candidates have the same load"},
-		{"rr", "rr", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing,
-			"", "scheduler", "rr takes turns by weight"},
-		{"fo", "fo", []ipvsctl.LiveDest{one(0, 0), two(9, 0)}, nil, nothing,
-			"192.0.2.12:80", "scheduler", "fo: it has the highest weight (2)"},
-		{"ovf", "ovf", []ipvsctl.LiveDest{one(0, 0), two(2, 0)}, nil, nothing,
-			"192.0.2.12:80", "scheduler", "ovf: it has the highest weight (2)"},
-		{"ovf with a full server", "ovf", []ipvsctl.LiveDest{one(0, 0), two(3, 0)}, nil, nothing,
-			"192.0.2.11:80", "scheduler", "it is the only one that accepts new connections"},
-		{"a hash", "mh", []ipvsctl.LiveDest{one(1, 0), two(2, 0)}, nil, nothing,
-			"", "scheduler", "mh chooses by a hash of the client's address"},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			s := ipvsctl.LiveService{Service: ipvsctl.Service{Scheduler: tt.scheduler}, Dests: tt.dests}
-			tt.change(&s)
-			in := Input{
-				Input:  doctor.Input{Host: &facts.Host{}},
-				Client: client, Target: target, Protocol: ipvsctl.TCP,
-				Connections: tt.connections,
-			}
-			got := choose(in, s)
-			want := netip.AddrPort{}
-			if tt.real != "" {
-				want = at(tt.real)
-			}
-			if got.Real != want || got.By != tt.by || !strings.HasPrefix(got.Why, tt.why) {
-				t.Errorf("choice = %s by %s: %s; want %s by %s: %s", got.Real, got.By, got.Why, want, tt.by, tt.why)
-			}
-		})
-	}
-}
-
-func TestCandidatesThatAreOut(t *testing.T) {
-	full := dest("192.0.2.12", 80, ipvsctl.DR, 1)
-	full.Upper = 10
-	full.ActiveConns = 10
-	dests := []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 0), full, dest("192.0.2.13", 80, ipvsctl.DR, 1)}
-	got := candidatesOf(ipvsctl.LiveService{Dests: dests}, false)
-	if got[0].Out != "weight 0" || got[1].Out != "it has reached its limit of 10 connections" || got[2].Out != "" {
-		t.Errorf("candidates = %+v", got)
-	}
-}
-
-// With expire_quiescent_template, the kernel ignores a template whose server has weight 0.
-func TestATemplateOfAQuiescentServer(t *testing.T) {
-	s := ipvsctl.LiveService{Service: ipvsctl.Service{Scheduler: "wlc", Persistence: time.Minute},
-		Dests: []ipvsctl.LiveDest{dest("192.0.2.11", 80, ipvsctl.DR, 1), dest("192.0.2.12", 80, ipvsctl.DR, 0)}}
-	for value, want := range map[string]string{"0": "192.0.2.12:80", "1": "192.0.2.11:80"} {
-		host := &facts.Host{Sysctls: map[string]string{"net/ipv4/vs/expire_quiescent_template": value}}
-		in := Input{
-			Input:  doctor.Input{Host: host},
-			Client: at("198.51.100.7:40000"), Target: at("192.0.2.100:80"), Protocol: ipvsctl.TCP,
-			Connections: []ipvsctl.Connection{{
-				Protocol: ipvsctl.TCP,
-				Client:   at("198.51.100.7:0"), Virtual: at("192.0.2.100:80"), Dest: at("192.0.2.12:80"),
-			}},
-		}
-		if got := choose(in, s); got.Real != at(want) {
-			t.Errorf("expire_quiescent_template = %s: %s (%s), want %s", value, got.Real, got.Why, want)
-		}
 	}
 }
 

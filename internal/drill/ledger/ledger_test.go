@@ -152,7 +152,8 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 		t.Fatalf("reports = %+v, want %d", reports, len(want))
 	}
 	for i, w := range want {
-		if r := reports[i]; r.Phase != w.phase || r.Sent != w.sent || r.Answered != w.answered || r.Lost != w.lost {
+		r := reports[i]
+		if r.Phase != w.phase || r.Sent != w.sent || r.Answered != w.answered || r.Lost != w.lost {
 			t.Errorf("report %d = %+v, want %+v", i, r, w)
 		}
 	}
@@ -227,7 +228,8 @@ func TestTicksReportEachTenthOfASecondOnce(t *testing.T) {
 	if !a.At.Equal(begin) || !counted || a.Late != 3*ms || a.Good() != 1 {
 		t.Errorf("first = %+v", a)
 	}
-	if b := got[1]; !b.At.Equal(begin.Add(100*ms)) || b.Sent != 1 || b.Answered["b"] != 1 {
+	b := got[1]
+	if !b.At.Equal(begin.Add(100*ms)) || b.Sent != 1 || b.Answered["b"] != 1 {
 		t.Errorf("second = %+v", b)
 	}
 	// Reused slots of the ring must not contain old values.

@@ -111,8 +111,13 @@ func (b *requestLog) extendUntilRecovered(times []blindPeriod) []blindPeriod {
 // account returns the results of the requests to a target.
 func (b *requestLog) account(t Target, begin time.Time, times []blindPeriod) report.Stream {
 	s := report.Stream{
-		Service: t.Service, Address: t.Address.String(), Protocol: t.Protocol, Rate: t.Rate,
-		From: begin, To: begin, Errors: b.errors,
+		Service:  t.Service,
+		Address:  t.Address.String(),
+		Protocol: t.Protocol,
+		Rate:     t.Rate,
+		From:     begin,
+		To:       begin,
+		Errors:   b.errors,
 	}
 	if len(b.records) == 0 {
 		return s

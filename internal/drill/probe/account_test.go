@@ -37,7 +37,7 @@ func times(n int, c string) string { return strings.Repeat(c, n) }
 
 func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 	script := times(100, "a") + times(50, ".") + times(100, "a") + "w" + times(99, "a") + "u"
-	for _, c := range []struct {
+	tests := []struct {
 		name                    string
 		blind                   []blindPeriod
 		lost, wrong, unmeasured uint64
@@ -47,7 +47,8 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 		{"it was held up at first", []blindPeriod{{from: 0, to: 90 * ms}}, 50, 1, 1, 1},
 		{"it was held up at the end of the outage", []blindPeriod{{from: 140 * ms, to: 200 * ms}}, 20, 1, 31, 1},
 		{"its network was gone before", []blindPeriod{{from: 80 * ms, to: 110 * ms, network: true}}, 0, 1, 51, 1},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			s := story(script).account(Target{}, begin, c.blind)
 			addsUp := s.Sent == s.Answered+s.Failed()+s.Unmeasured
@@ -75,14 +76,15 @@ func TestIsolated(t *testing.T) {
 		story(times(100, "a") + times(400, ".") + times(100, "a")),
 		story(times(100, "a") + times(400, ".") + times(100, "a")),
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		name  string
 		touch []span
 		want  int
 	}{
 		{"the drill answered meanwhile", []span{{50 * ms, 51 * ms}, {300 * ms, 301 * ms}}, 0},
 		{"it did not", []span{{50 * ms, 51 * ms}, {110 * ms, 520 * ms}}, 1},
-	} {
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			if got := isolated(logs, c.touch); len(got) != c.want {
 				t.Errorf("the network was gone %+v, want %d times", got, c.want)
@@ -97,36 +99,120 @@ func TestIsolated(t *testing.T) {
 
 func TestAnswers(t *testing.T) {
 	page := "HTTP/1.1 200 OK\r\nX-Served-By: rs1\r\n\r\nhello\n"
-	for _, c := range []struct {
+	tests := []struct {
 		name   string
 		target Target
 		answer string
 		last   bool
 		want   judgement
 	}{
-		{"a page", Target{Protocol: "http"}, page, false, judgement{final: true}},
-		{"half a head", Target{Protocol: "http"}, page[:20], false, judgement{}},
-		{"half a head at the end", Target{Protocol: "http"}, page[:20], true,
-			judgement{final: true, wrong: "the answer is not HTTP"}},
-		{"who by a header", Target{Protocol: "http", Who: "x-served-by"}, page, false,
-			judgement{final: true, who: "rs1"}},
-		{"who by the body", Target{Protocol: "http", Who: "line"}, page, false, judgement{final: true, who: "hello"}},
-		{"a body that follows", Target{Protocol: "http", Who: "line"}, page[:len(page)-3], false, judgement{}},
-		{"not found", Target{Protocol: "http"}, "HTTP/1.1 404 Not Found\r\n\r\n", false, judgement{final: true}},
-		{"not the status", Target{Protocol: "http", Status: 200}, "HTTP/1.1 404 Not Found\r\n\r\n", false,
-			judgement{final: true, wrong: "HTTP status 404"}},
-		{"overloaded", Target{Protocol: "http"}, "HTTP/1.1 503 Busy\r\n\r\n", false,
-			judgement{final: true, wrong: "HTTP status 503"}},
-		{"another page", Target{Protocol: "http", Expect: []byte("bye")}, page, true,
-			judgement{final: true, wrong: `HTTP status 200 without "bye"`}},
-		{"no HTTP", Target{Protocol: "http"}, "220 mail\r\n\r\n", false,
-			judgement{final: true, wrong: "the answer is not HTTP"}},
-		{"a greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "220 mail\r\n", false, judgement{final: true}},
-		{"another greeting", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", false, judgement{}},
-		{"another greeting and the end", Target{Protocol: "tcp", Expect: []byte("220")}, "500 busy\r\n", true,
-			judgement{final: true, wrong: `the answer "500 busy" does not contain "220"`}},
-		{"a datagram", Target{Protocol: "udp", Who: "line"}, "rs2", true, judgement{final: true, who: "rs2"}},
-	} {
+		{
+			name:   "a page",
+			target: Target{Protocol: "http"},
+			answer: page,
+			last:   false,
+			want:   judgement{final: true},
+		},
+		{
+			name:   "half a head",
+			target: Target{Protocol: "http"},
+			answer: page[:20],
+			last:   false,
+			want:   judgement{},
+		},
+		{
+			name:   "half a head at the end",
+			target: Target{Protocol: "http"},
+			answer: page[:20],
+			last:   true,
+			want:   judgement{final: true, wrong: "the answer is not HTTP"},
+		},
+		{
+			name:   "who by a header",
+			target: Target{Protocol: "http", Who: "x-served-by"},
+			answer: page,
+			last:   false,
+			want:   judgement{final: true, who: "rs1"},
+		},
+		{
+			name:   "who by the body",
+			target: Target{Protocol: "http", Who: "line"},
+			answer: page,
+			last:   false,
+			want:   judgement{final: true, who: "hello"},
+		},
+		{
+			name:   "a body that follows",
+			target: Target{Protocol: "http", Who: "line"},
+			answer: page[:len(page)-3],
+			last:   false,
+			want:   judgement{},
+		},
+		{
+			name:   "not found",
+			target: Target{Protocol: "http"},
+			answer: "HTTP/1.1 404 Not Found\r\n\r\n",
+			last:   false,
+			want:   judgement{final: true},
+		},
+		{
+			name:   "not the status",
+			target: Target{Protocol: "http", Status: 200},
+			answer: "HTTP/1.1 404 Not Found\r\n\r\n",
+			last:   false,
+			want:   judgement{final: true, wrong: "HTTP status 404"},
+		},
+		{
+			name:   "overloaded",
+			target: Target{Protocol: "http"},
+			answer: "HTTP/1.1 503 Busy\r\n\r\n",
+			last:   false,
+			want:   judgement{final: true, wrong: "HTTP status 503"},
+		},
+		{
+			name:   "another page",
+			target: Target{Protocol: "http", Expect: []byte("bye")},
+			answer: page,
+			last:   true,
+			want:   judgement{final: true, wrong: `HTTP status 200 without "bye"`},
+		},
+		{
+			name:   "no HTTP",
+			target: Target{Protocol: "http"},
+			answer: "220 mail\r\n\r\n",
+			last:   false,
+			want:   judgement{final: true, wrong: "the answer is not HTTP"},
+		},
+		{
+			name:   "a greeting",
+			target: Target{Protocol: "tcp", Expect: []byte("220")},
+			answer: "220 mail\r\n",
+			last:   false,
+			want:   judgement{final: true},
+		},
+		{
+			name:   "another greeting",
+			target: Target{Protocol: "tcp", Expect: []byte("220")},
+			answer: "500 busy\r\n",
+			last:   false,
+			want:   judgement{},
+		},
+		{
+			name:   "another greeting and the end",
+			target: Target{Protocol: "tcp", Expect: []byte("220")},
+			answer: "500 busy\r\n",
+			last:   true,
+			want:   judgement{final: true, wrong: `the answer "500 busy" does not contain "220"`},
+		},
+		{
+			name:   "a datagram",
+			target: Target{Protocol: "udp", Who: "line"},
+			answer: "rs2",
+			last:   true,
+			want:   judgement{final: true, who: "rs2"},
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			if got := c.target.judge([]byte(c.answer), c.last); got != c.want {
 				t.Errorf("%q is judged %+v, want %+v", c.answer, got, c.want)
@@ -140,7 +226,8 @@ func TestNumberOfServerNamesIsLimited(t *testing.T) {
 	for i := range 1000 {
 		b.records = append(b.records, record{outcome: ledger.Answered, server: b.server(string(rune('a' + i)))})
 	}
-	if s := b.account(Target{}, begin, nil); len(s.Servers) != maxServers+1 || s.Answered != 1000 {
+	s := b.account(Target{}, begin, nil)
+	if len(s.Servers) != maxServers+1 || s.Answered != 1000 {
 		t.Errorf("%d servers for %d answers, want %d for 1000", len(s.Servers), s.Answered, maxServers+1)
 	}
 }

@@ -65,7 +65,8 @@ func TestDrillUsesRemoteProbe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := got.Streams[0]; s.Service != "web" || s.Answered < 20 || s.Failed() != 0 {
+	s := got.Streams[0]
+	if s.Service != "web" || s.Answered < 20 || s.Failed() != 0 {
 		t.Errorf("the drill has the account %+v, want 20 answers at least and no failure", s)
 	}
 	if len(clocks) != 1 || clocks[0].Ahead.Duration().Abs() > clocks[0].Error.Duration()+time.Millisecond {
@@ -100,7 +101,8 @@ func TestDoorGivesUpSilentProbe(t *testing.T) {
 	cancel()
 	<-done
 	testenv.Await(t, "silence", func() bool { return door.Progress().Silent > 2*beatEvery })
-	if _, _, err := door.Stop(t.Context()); err == nil || !strings.Contains(err.Error(), "has been silent for") {
+	_, _, err := door.Stop(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "has been silent for") {
 		t.Errorf("the drill ends with %v", err)
 	}
 }
@@ -181,7 +183,8 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 func TestDoorRequiresKey(t *testing.T) {
 	door, visit := opened(t)
 	visit.Key = NewKey()
-	if _, err := visit.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "a different key") {
+	_, err := visit.Run(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "a different key") {
 		t.Errorf("a probe with another key ends with %v", err)
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -198,7 +201,8 @@ func TestDoorAcceptsOneProbe(t *testing.T) {
 	if _, err := door.Arrived(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := visit.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "already has a probe") {
+	_, err := visit.Run(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "already has a probe") {
 		t.Errorf("a second probe ends with %v", err)
 	}
 	cancel()

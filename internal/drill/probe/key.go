@@ -29,7 +29,8 @@ func keyOf(bare string) Key {
 func ParseKey(text string) (Key, error) {
 	bare := strings.ReplaceAll(strings.TrimSpace(text), "-", "")
 	bare = strings.ToUpper(bare)
-	if _, err := base32.StdEncoding.DecodeString(bare); err != nil || len(bare) != keyLength {
+	_, err := base32.StdEncoding.DecodeString(bare)
+	if err != nil || len(bare) != keyLength {
 		return "", errors.New("invalid key: expected the one that haldir drill shows, " +
 			"16 letters and digits such as k3v7-x2aa-m5qe-7tbn")
 	}

@@ -52,8 +52,13 @@ func TestLastingCountsConnectionsByTheirState(t *testing.T) {
 
 	const tick = 20 * time.Millisecond // more than a tick of the kernel's clock
 	want := report.Lasting{
-		Opened: 4, Kept: 1, Ended: 1, Broken: 2, Reset: 1, Hanging: 1,
-		Errors: []string{"connection reset by peer", "the other end is silent"},
+		Opened:  4,
+		Kept:    1,
+		Ended:   1,
+		Broken:  2,
+		Reset:   1,
+		Hanging: 1,
+		Errors:  []string{"connection reset by peer", "the other end is silent"},
 	}
 	if got := opened.Count(time.Now().Add(tick)); !reflect.DeepEqual(got, want) {
 		t.Errorf("connections: %+v, want %+v", got, want)

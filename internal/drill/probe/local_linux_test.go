@@ -39,7 +39,8 @@ func measured(t *testing.T, target Target, timeout time.Duration, fn func(p Prob
 			s.Sent, s.Answered, s.Failed(), s.Unmeasured)
 	}
 	// A busy machine delays some answers, but not most of them.
-	if median := s.Median.Duration(); s.Answered >= 20 && median > 200*time.Millisecond {
+	median := s.Median.Duration()
+	if s.Answered >= 20 && median > 200*time.Millisecond {
 		t.Errorf("half of the %d answers took longer than %v", s.Answered, median)
 	}
 	return s
@@ -105,7 +106,8 @@ func TestLocalMeasuresHTTP(t *testing.T) {
 	if len(s.Servers) != 1 || s.Servers[0] != (report.Server{Name: "rs1", Answered: s.Answered}) {
 		t.Errorf("servers are %+v, want rs1 with all %d", s.Servers, s.Answered)
 	}
-	if l := s.Lasting; l.Opened != 3 || l.Kept != 3 || l.Broken != 0 {
+	l := s.Lasting
+	if l.Opened != 3 || l.Kept != 3 || l.Broken != 0 {
 		t.Errorf("lasting connections: %+v, want 3 that were kept", *s.Lasting)
 	}
 }

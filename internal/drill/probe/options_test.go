@@ -14,7 +14,7 @@ func TestOptionsAreChecked(t *testing.T) {
 		change(&target)
 		return []Target{target}
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		options Options
 		want    string
 	}{
@@ -41,7 +41,8 @@ func TestOptionsAreChecked(t *testing.T) {
 			t.Who = "Server"
 		})}, "have no header"},
 		{Options{Targets: with(func(t *Target) { t.Protocol = "udp" })}, "say what to send"},
-	} {
+	}
+	for _, c := range tests {
 		if _, err := c.options.Checked(); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: the error is %v, want %q", c.options, err, c.want)
 		}

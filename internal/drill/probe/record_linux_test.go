@@ -48,7 +48,8 @@ func TestRecordUsesAllSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = server.Close()
-	if seen := <-clients; len(seen) != 2 || !seen[sources[0]] || !seen[sources[1]] {
+	seen := <-clients
+	if len(seen) != 2 || !seen[sources[0]] || !seen[sources[1]] {
 		t.Errorf("requests came from %v, want %v", seen, sources)
 	}
 	if r := l.Reports()[0]; r.Sent < 20 || r.Server("rs1").TTLs[64] != r.Sent {
@@ -89,7 +90,8 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The second answer to the last requests may come after the end.
-	if r := l.Reports()[0]; r.Lost == 0 || r.TooLate == 0 || r.Duplicates < r.Answered/2 || r.Duplicates > r.Answered {
+	r := l.Reports()[0]
+	if r.Lost == 0 || r.TooLate == 0 || r.Duplicates < r.Answered/2 || r.Duplicates > r.Answered {
 		t.Errorf("report %+v, want a late answer, and a duplicate for each answered request", r)
 	}
 }
@@ -123,7 +125,8 @@ func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
 			return s.serverOf(s.records[i]) == want[i]
 		})
 	}
-	if known := time.Duration(s.counted.pendingSince.Load()); known != s.records[2].sent {
+	known := time.Duration(s.counted.pendingSince.Load())
+	if known != s.records[2].sent {
 		t.Errorf("the oldest pending request is from %v, want %v", known, s.records[2].sent)
 	}
 	s.timeout = 0

@@ -27,7 +27,8 @@ func (s Standby) accept(targets []Target) (restore func() error, err error) {
 		path := "net/ipv4/conf/" + name + "/accept_local"
 		value, err := netif.ReadSysctl(path)
 		if err == nil && value == "0" {
-			if err = netif.WriteSysctl(path, "1"); err == nil {
+			err = netif.WriteSysctl(path, "1")
+			if err == nil {
 				changed = append(changed, path)
 			}
 		}

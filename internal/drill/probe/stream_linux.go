@@ -298,7 +298,8 @@ func (s *stream) connect(index int) (fd int, err error) {
 	if err != nil {
 		return -1, os.NewSyscallError("socket", err)
 	}
-	if err = s.bind(fd, index); err == nil {
+	err = s.bind(fd, index)
+	if err == nil {
 		err = unix.Connect(fd, s.to)
 	}
 	if err != nil && !errors.Is(err, unix.EINPROGRESS) {

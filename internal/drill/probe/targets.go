@@ -73,7 +73,8 @@ func targetOf(s config.Service) (t Target, why string) {
 				t.Protocol = "http"
 				t.Path = http.Path
 				t.Host = http.Host
-				if ranges := http.Expect.Status; len(ranges) == 1 && ranges[0].Low == ranges[0].High {
+				ranges := http.Expect.Status
+				if len(ranges) == 1 && ranges[0].Low == ranges[0].High {
 					t.Status = ranges[0].Low
 				}
 				return t, ""

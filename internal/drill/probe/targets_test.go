@@ -17,29 +17,70 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct {
+	tests := []struct {
 		name, protocol string
 		check          config.Check
 		want           Target
 		untested       string
 	}{
-		{"a connection", "tcp", config.Check{Type: "tcp"}, Target{Protocol: "tcp"}, ""},
-		{"a greeting", "tcp", config.Check{Type: "tcp", Options: healthcheck.Encode(healthcheck.TCP{Expect: []byte("220")})},
-			Target{Protocol: "tcp", Expect: []byte("220")}, ""},
-		{"a page", "tcp",
-			config.Check{Type: "http", Options: healthcheck.Encode(healthcheck.HTTP{Path: "/up", Host: "a.example"})},
-			Target{Protocol: "http", Path: "/up", Host: "a.example"}, ""},
-		{"a page on another port", "tcp", config.Check{Type: "http", Port: 8080}, Target{Protocol: "tcp"}, ""},
-		{"a check that is no client", "tcp", config.Check{Type: "exec"}, Target{Protocol: "tcp"}, ""},
-		{"a datagram", "udp",
-			config.Check{Type: "udp", Options: healthcheck.Encode(healthcheck.UDP{Send: []byte("?"), Expect: []byte("!")})},
-			Target{Protocol: "udp", Send: []byte("?"), Expect: []byte("!")}, ""},
-		{"a name", "udp",
-			config.Check{Type: "dns", Options: healthcheck.Encode(healthcheck.DNS{Name: "example.net", Record: "A"})},
-			Target{Protocol: "udp", Send: query, Expect: binary.BigEndian.AppendUint16(nil, 0x4864)}, ""},
-		{"a datagram without an answer", "udp", config.Check{Type: "ping"}, Target{}, "with a request to send"},
-		{"another protocol", "sctp", config.Check{Type: "ping"}, Target{}, "does not support sctp"},
-	} {
+		{
+			name:     "a connection",
+			protocol: "tcp",
+			check:    config.Check{Type: "tcp"},
+			want:     Target{Protocol: "tcp"},
+		},
+		{
+			name:     "a greeting",
+			protocol: "tcp",
+			check:    config.Check{Type: "tcp", Options: healthcheck.Encode(healthcheck.TCP{Expect: []byte("220")})},
+			want:     Target{Protocol: "tcp", Expect: []byte("220")},
+		},
+		{
+			name:     "a page",
+			protocol: "tcp",
+			check:    config.Check{Type: "http", Options: healthcheck.Encode(healthcheck.HTTP{Path: "/up", Host: "a.example"})},
+			want:     Target{Protocol: "http", Path: "/up", Host: "a.example"},
+		},
+		{
+			name:     "a page on another port",
+			protocol: "tcp",
+			check:    config.Check{Type: "http", Port: 8080},
+			want:     Target{Protocol: "tcp"},
+		},
+		{
+			name:     "a check that is no client",
+			protocol: "tcp",
+			check:    config.Check{Type: "exec"},
+			want:     Target{Protocol: "tcp"},
+		},
+		{
+			name:     "a datagram",
+			protocol: "udp",
+			check:    config.Check{Type: "udp", Options: healthcheck.Encode(healthcheck.UDP{Send: []byte("?"), Expect: []byte("!")})},
+			want:     Target{Protocol: "udp", Send: []byte("?"), Expect: []byte("!")},
+		},
+		{
+			name:     "a name",
+			protocol: "udp",
+			check:    config.Check{Type: "dns", Options: healthcheck.Encode(healthcheck.DNS{Name: "example.net", Record: "A"})},
+			want:     Target{Protocol: "udp", Send: query, Expect: binary.BigEndian.AppendUint16(nil, 0x4864)},
+		},
+		{
+			name:     "a datagram without an answer",
+			protocol: "udp",
+			check:    config.Check{Type: "ping"},
+			want:     Target{},
+			untested: "with a request to send",
+		},
+		{
+			name:     "another protocol",
+			protocol: "sctp",
+			check:    config.Check{Type: "ping"},
+			want:     Target{},
+			untested: "does not support sctp",
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := configtest.Pair("lvs1")
 			cfg.Services[0].Protocol = c.protocol

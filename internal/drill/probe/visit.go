@@ -67,11 +67,14 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 	name, _ := os.Hostname() // after an error, the report shows no name
 	first := beat{ID: rand.Text(), Node: name, Waits: v.Concluded != nil}
 	p := &visit{Visit: v, message: first, quickest: time.Hour}
-	p.http = http.Client{Timeout: beatTimeout, Transport: &http.Transport{
-		TLSClientConfig:     config,
-		TLSHandshakeTimeout: beatTimeout,
-		DialContext:         (&net.Dialer{Timeout: beatTimeout}).DialContext,
-	}}
+	p.http = http.Client{
+		Timeout: beatTimeout,
+		Transport: &http.Transport{
+			TLSClientConfig:     config,
+			TLSHandshakeTimeout: beatTimeout,
+			DialContext:         (&net.Dialer{Timeout: beatTimeout}).DialContext,
+		},
+	}
 	defer p.http.CloseIdleConnections()
 
 	options, err := p.awaitOptions(ctx)

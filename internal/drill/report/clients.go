@@ -115,8 +115,12 @@ func (s *Stream) Add(r ledger.Report) {
 	s.Late = max(s.Late, api.Of(r.Lateness.P99))
 	for _, e := range r.Episodes {
 		s.Troubles = append(s.Troubles, Trouble{
-			From: e.Start, For: api.Of(e.Duration), Lost: e.Failed(), Open: e.Open,
-			Outage: api.Of(e.Gap.Duration), AtLeast: api.Of(e.Gap.AtLeast),
+			From:    e.Start,
+			For:     api.Of(e.Duration),
+			Lost:    e.Failed(),
+			Open:    e.Open,
+			Outage:  api.Of(e.Gap.Duration),
+			AtLeast: api.Of(e.Gap.AtLeast),
 		})
 	}
 	for _, server := range r.Servers {

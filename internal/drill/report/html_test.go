@@ -104,7 +104,8 @@ func TestPageOfALabHasAllParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := page.String()
-	if want := "<title>2 machines with one address: passed; Balancing: passed</title>"; !strings.Contains(text, want) {
+	want := "<title>2 machines with one address: passed; Balancing: passed</title>"
+	if !strings.Contains(text, want) {
 		t.Errorf("the page lacks %s", want)
 	}
 	if n := strings.Count(text, "<summary>Timeline</summary>"); n != 2 {

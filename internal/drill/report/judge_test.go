@@ -14,8 +14,12 @@ func good() Report {
 		Budget: Budget{MaxOutage: 400, MaxLost: 10},
 		After:  []State{{Node: "lvs1", Well: true}, {Node: "lvs2", Well: true}},
 		Clients: &Clients{Streams: []Stream{{
-			Address: "192.0.2.100:80", From: start, To: start.Add(15 * time.Second), Sent: 15000, Answered: 15000,
-			Lasting: &Lasting{Opened: 10, Kept: 10},
+			Address:  "192.0.2.100:80",
+			From:     start,
+			To:       start.Add(15 * time.Second),
+			Sent:     15000,
+			Answered: 15000,
+			Lasting:  &Lasting{Opened: 10, Kept: 10},
 		}}},
 	}
 }
@@ -30,79 +34,195 @@ func blind(at time.Duration, why string) func(*Report) {
 
 func TestJudge(t *testing.T) {
 	const heldUp = "Repeat the drill; if this happens again, run the probe on a machine with less load."
-	for _, c := range []struct {
+	tests := []struct {
 		name   string
 		change func(*Report)
 		want   Result
 		reason string
 	}{
-		{"all answered", func(*Report) {}, Passed, "All 15000 requests were answered."},
-		{"within the budget", func(r *Report) {
-			r.Clients.Streams[0].Lost = 10
-			r.Clients.Streams[0].Troubles = []Trouble{{Outage: 12}}
-		}, Passed, "Clients got no answer for 12 ms, within the budget of 400 ms and 10 lost requests."},
-		{"an outage that is too long", func(r *Report) {
-			r.Clients.Streams[0].Troubles = []Trouble{{Outage: 3}, {Outage: 401}}
-		}, Failed, "Clients got no answer for 401 ms, but the budget is 400 ms."},
-		{"too many requests lost", func(r *Report) {
-			s := &r.Clients.Streams[0]
-			s.Lost = 8
-			s.Refused = 1
-			s.Reset = 1
-			s.Wrong = 1
-		}, Failed, "11 of 15000 requests got no good answer, but the budget is 10."},
-		{"a lasting connection that broke", func(r *Report) { r.Clients.Streams[0].Lasting.Broken = 1 },
-			Failed, "1 open connection broke, but none may break."},
-		{"the same, announced", func(r *Report) {
-			r.Clients.Streams[0].Lasting.Broken = 1
-			r.Announced.Breaks = true
-		}, Passed, "All 15000 requests were answered."},
-		{"a pair that is not well afterwards", func(r *Report) {
-			r.After[1] = State{Node: "lvs2", Verdict: "Not redundant: lvs1 is silent."}
-		}, Failed, "After the drill, lvs2 reports: Not redundant: lvs1 is silent."},
-		{"a probe that was held up at the fault", blind(5*time.Second, HeldUp), NotMeasured,
-			"The probe could not measure for 120 ms: its machine was held up. " + heldUp},
-		{"the same within the budget", func(r *Report) {
-			blind(5*time.Second, HeldUp)(r)
-			r.Budget.MaxOutage = 120
-		}, Passed, "All 15000 requests were answered."},
-		{"the same while nothing changed", blind(8*time.Second, HeldUp), Passed, "All 15000 requests were answered."},
-		{"the same with a request that failed", func(r *Report) {
-			blind(8*time.Second, HeldUp)(r)
-			r.Clients.Streams[0].Unmeasured = 1
-		}, NotMeasured, "The probe could not measure for 120 ms: its machine was held up. " + heldUp},
-		{"the same while a node became master", func(r *Report) {
-			blind(8*time.Second, HeldUp)(r)
-			r.Timeline = []Moment{{At: start.Add(8 * time.Second), Node: "lvs2", Kind: Role, To: "master"}}
-		}, NotMeasured, "The probe could not measure for 120 ms: its machine was held up. " + heldUp},
-		{"a probe without a network", blind(8*time.Second, "its interface eth0 was down"), NotMeasured,
-			"The probe could not measure for 120 ms: its interface eth0 was down. Repeat the drill; if this happens again, repair the network of that machine first."},
-		{"a probe that was blind before the fault", blind(0, HeldUp), Passed, "All 15000 requests were answered."},
-		{"a probe that was blind twice", func(r *Report) {
-			blind(5500*time.Millisecond, HeldUp)(r)
-			r.Clients.Blind = append(r.Clients.Blind, r.Clients.Blind...)
-		}, NotMeasured,
-			"The probe could not measure during 2 periods of up to 120 ms, 240 ms in total: its machine was held up. " + heldUp},
-		{"a failure beside a blind time", func(r *Report) {
-			r.Clients.Blind = []Blind{{From: start.Add(6 * time.Second), For: 120, Why: "its machine was held up"}}
-			r.Clients.Streams[0].Lost = 11
-		}, Failed, "11 of 15000 requests got no good answer, but the budget is 10."},
-		{"requests that could not be measured", func(r *Report) { r.Clients.Streams[0].Unmeasured = 2 },
-			NotMeasured, "2 requests could not be measured."},
-		{"a service that never answered", func(r *Report) { r.Clients.Streams[0].Answered = 0 },
-			NotMeasured, "The probe never got an answer from 192.0.2.100:80."},
-		{"no request", func(r *Report) { r.Clients.Streams = nil }, NotMeasured, "The probe sent no requests."},
-		{"no probe", func(r *Report) { r.Clients = nil }, NotMeasured, "No probe took part."},
-		{"no fault", func(r *Report) { r.Fault.At = time.Time{} }, NotMeasured, "The fault was not caused."},
-		{"a probe that came late", func(r *Report) { r.Clients.Streams[0].From = start.Add(6 * time.Second) },
-			NotMeasured, "The probe started after the fault."},
-		{"a probe that left early", func(r *Report) { r.Clients.Streams[0].To = start.Add(9 * time.Second) },
-			NotMeasured, "The probe ended before the drill."},
-		{"an unknown state afterwards", func(r *Report) { r.After = nil },
-			NotMeasured, "The state of the pair after the drill is unknown."},
-		{"an interruption", func(r *Report) { r.Interrupted = "lvs2 went away by itself." },
-			NotMeasured, "lvs2 went away by itself."},
-	} {
+		{
+			name:   "all answered",
+			change: func(*Report) {},
+			want:   Passed,
+			reason: "All 15000 requests were answered.",
+		},
+		{
+			name: "within the budget",
+			change: func(r *Report) {
+				r.Clients.Streams[0].Lost = 10
+				r.Clients.Streams[0].Troubles = []Trouble{{Outage: 12}}
+			},
+			want:   Passed,
+			reason: "Clients got no answer for 12 ms, within the budget of 400 ms and 10 lost requests.",
+		},
+		{
+			name: "an outage that is too long",
+			change: func(r *Report) {
+				r.Clients.Streams[0].Troubles = []Trouble{{Outage: 3}, {Outage: 401}}
+			},
+			want:   Failed,
+			reason: "Clients got no answer for 401 ms, but the budget is 400 ms.",
+		},
+		{
+			name: "too many requests lost",
+			change: func(r *Report) {
+				s := &r.Clients.Streams[0]
+				s.Lost = 8
+				s.Refused = 1
+				s.Reset = 1
+				s.Wrong = 1
+			},
+			want:   Failed,
+			reason: "11 of 15000 requests got no good answer, but the budget is 10.",
+		},
+		{
+			name:   "a lasting connection that broke",
+			change: func(r *Report) { r.Clients.Streams[0].Lasting.Broken = 1 },
+			want:   Failed,
+			reason: "1 open connection broke, but none may break.",
+		},
+		{
+			name: "the same, announced",
+			change: func(r *Report) {
+				r.Clients.Streams[0].Lasting.Broken = 1
+				r.Announced.Breaks = true
+			},
+			want:   Passed,
+			reason: "All 15000 requests were answered.",
+		},
+		{
+			name: "a pair that is not well afterwards",
+			change: func(r *Report) {
+				r.After[1] = State{Node: "lvs2", Verdict: "Not redundant: lvs1 is silent."}
+			},
+			want:   Failed,
+			reason: "After the drill, lvs2 reports: Not redundant: lvs1 is silent.",
+		},
+		{
+			name:   "a probe that was held up at the fault",
+			change: blind(5*time.Second, HeldUp),
+			want:   NotMeasured,
+			reason: "The probe could not measure for 120 ms: its machine was held up. " + heldUp,
+		},
+		{
+			name: "the same within the budget",
+			change: func(r *Report) {
+				blind(5*time.Second, HeldUp)(r)
+				r.Budget.MaxOutage = 120
+			},
+			want:   Passed,
+			reason: "All 15000 requests were answered.",
+		},
+		{
+			name:   "the same while nothing changed",
+			change: blind(8*time.Second, HeldUp),
+			want:   Passed,
+			reason: "All 15000 requests were answered.",
+		},
+		{
+			name: "the same with a request that failed",
+			change: func(r *Report) {
+				blind(8*time.Second, HeldUp)(r)
+				r.Clients.Streams[0].Unmeasured = 1
+			},
+			want:   NotMeasured,
+			reason: "The probe could not measure for 120 ms: its machine was held up. " + heldUp,
+		},
+		{
+			name: "the same while a node became master",
+			change: func(r *Report) {
+				blind(8*time.Second, HeldUp)(r)
+				r.Timeline = []Moment{{At: start.Add(8 * time.Second), Node: "lvs2", Kind: Role, To: "master"}}
+			},
+			want:   NotMeasured,
+			reason: "The probe could not measure for 120 ms: its machine was held up. " + heldUp,
+		},
+		{
+			name:   "a probe without a network",
+			change: blind(8*time.Second, "its interface eth0 was down"),
+			want:   NotMeasured,
+			reason: "The probe could not measure for 120 ms: its interface eth0 was down. Repeat the drill; if this happens again, repair the network of that machine first.",
+		},
+		{
+			name:   "a probe that was blind before the fault",
+			change: blind(0, HeldUp),
+			want:   Passed,
+			reason: "All 15000 requests were answered.",
+		},
+		{
+			name: "a probe that was blind twice",
+			change: func(r *Report) {
+				blind(5500*time.Millisecond, HeldUp)(r)
+				r.Clients.Blind = append(r.Clients.Blind, r.Clients.Blind...)
+			},
+			want:   NotMeasured,
+			reason: "The probe could not measure during 2 periods of up to 120 ms, 240 ms in total: its machine was held up. " + heldUp,
+		},
+		{
+			name: "a failure beside a blind time",
+			change: func(r *Report) {
+				r.Clients.Blind = []Blind{{From: start.Add(6 * time.Second), For: 120, Why: "its machine was held up"}}
+				r.Clients.Streams[0].Lost = 11
+			},
+			want:   Failed,
+			reason: "11 of 15000 requests got no good answer, but the budget is 10.",
+		},
+		{
+			name:   "requests that could not be measured",
+			change: func(r *Report) { r.Clients.Streams[0].Unmeasured = 2 },
+			want:   NotMeasured,
+			reason: "2 requests could not be measured.",
+		},
+		{
+			name:   "a service that never answered",
+			change: func(r *Report) { r.Clients.Streams[0].Answered = 0 },
+			want:   NotMeasured,
+			reason: "The probe never got an answer from 192.0.2.100:80.",
+		},
+		{
+			name:   "no request",
+			change: func(r *Report) { r.Clients.Streams = nil },
+			want:   NotMeasured,
+			reason: "The probe sent no requests.",
+		},
+		{
+			name:   "no probe",
+			change: func(r *Report) { r.Clients = nil },
+			want:   NotMeasured,
+			reason: "No probe took part.",
+		},
+		{
+			name:   "no fault",
+			change: func(r *Report) { r.Fault.At = time.Time{} },
+			want:   NotMeasured,
+			reason: "The fault was not caused.",
+		},
+		{
+			name:   "a probe that came late",
+			change: func(r *Report) { r.Clients.Streams[0].From = start.Add(6 * time.Second) },
+			want:   NotMeasured,
+			reason: "The probe started after the fault.",
+		},
+		{
+			name:   "a probe that left early",
+			change: func(r *Report) { r.Clients.Streams[0].To = start.Add(9 * time.Second) },
+			want:   NotMeasured,
+			reason: "The probe ended before the drill.",
+		},
+		{
+			name:   "an unknown state afterwards",
+			change: func(r *Report) { r.After = nil },
+			want:   NotMeasured,
+			reason: "The state of the pair after the drill is unknown.",
+		},
+		{
+			name:   "an interruption",
+			change: func(r *Report) { r.Interrupted = "lvs2 went away by itself." },
+			want:   NotMeasured,
+			reason: "lvs2 went away by itself.",
+		},
+	}
+	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			r := good()
 			c.change(&r)

@@ -13,10 +13,11 @@ func TestReportShowsConnectionsOfEachStep(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := strings.Join(strings.Fields(r.Summary()), " ")
-	for _, want := range []string{
+	wanted := []string{
 		"Connections 15 kept of 20; 3 reset, 2 hanging",
 		"the fault 10 kept of 10; 0 reset, 0 hanging the return 5 kept of 10; 3 reset, 2 hanging",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(text, want) {
 			t.Errorf("the summary lacks %q:\n%s", want, r.Summary())
 		}

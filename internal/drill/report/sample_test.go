@@ -20,9 +20,11 @@ func sample() Report {
 	r.From = start
 	r.To = start.Add(16 * time.Second)
 	r.Fault = Fault{
-		Name: "silence", Target: "lvs1",
-		Text: "Every process of haldir on lvs1 was killed; its addresses stayed where they were.",
-		At:   at(0), Restored: at(8000),
+		Name:     "silence",
+		Target:   "lvs1",
+		Text:     "Every process of haldir on lvs1 was killed; its addresses stayed where they were.",
+		At:       at(0),
+		Restored: at(8000),
 	}
 	r.Announced = Announced{Outage: 361, Text: "No answer for up to 361 ms, by the timers."}
 	r.Budget = Budget{MaxOutage: 400, MaxLost: 400}
@@ -58,12 +60,24 @@ func sample() Report {
 	add(8391, "lvs2", Role, "backup", "edge becomes backup: lvs1 has the higher priority.")
 	s := &r.Clients.Streams[0]
 	*s = Stream{
-		Service: "web", Address: "192.0.2.100:80", Protocol: "http", Rate: 1000, From: start, To: start.Add(15 * time.Second),
-		Sent: 15000, Answered: 14651, Failures: ledger.Failures{Lost: 349}, Errors: []string{"no answer within 1s"},
+		Service:  "web",
+		Address:  "192.0.2.100:80",
+		Protocol: "http",
+		Rate:     1000,
+		From:     start,
+		To:       start.Add(15 * time.Second),
+		Sent:     15000,
+		Answered: 14651,
+		Failures: ledger.Failures{Lost: 349},
+		Errors:   []string{"no answer within 1s"},
 		Servers:  []Server{{"rs1", 7330}, {"rs2", 7321}},
 		Troubles: []Trouble{{From: at(2), For: 350, Outage: 350, AtLeast: 348, Lost: 349}},
-		Median:   0.4, P99: 1.2, Max: 8.1, Late: 0.2, Lasting: &Lasting{Opened: 10, Kept: 10},
-		Picture: Picture{From: start, Step: 10},
+		Median:   0.4,
+		P99:      1.2,
+		Max:      8.1,
+		Late:     0.2,
+		Lasting:  &Lasting{Opened: 10, Kept: 10},
+		Picture:  Picture{From: start, Step: 10},
 	}
 	for i := range 1500 {
 		bad := 0

@@ -260,8 +260,9 @@ func (s Stream) Facts(origin time.Time) []Fact {
 	}
 	if s.Answered > 0 {
 		facts = append(facts, Fact{
-			Name: "time to answer", Value: Duration(s.Median),
-			Note: fmt.Sprintf("median, 99%% within %s, at most %s", Duration(s.P99), Duration(s.Max)),
+			Name:  "time to answer",
+			Value: Duration(s.Median),
+			Note:  fmt.Sprintf("median, 99%% within %s, at most %s", Duration(s.P99), Duration(s.Max)),
 		})
 	}
 	if l := s.Lasting; l != nil {

@@ -43,7 +43,8 @@ func TestTimesAreRelativeToFault(t *testing.T) {
 			t.Errorf("the text lacks %q:\n%s", want, text)
 		}
 	}
-	if alone := sample().Clients.Text(); !strings.Contains(alone, "from "+clock(start.Add(5002*time.Millisecond))) {
+	alone := sample().Clients.Text()
+	if !strings.Contains(alone, "from "+clock(start.Add(5002*time.Millisecond))) {
 		t.Errorf("without a fault, the text lacks the time of the outage:\n%s", alone)
 	}
 }

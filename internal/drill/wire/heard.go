@@ -211,8 +211,12 @@ func Segments(s api.Status) []Segment {
 		if i < 0 {
 			i = len(all)
 			all = append(all, Segment{
-				Interface: r.Interface, Node: s.Node, Nodes: nodes, Other: onlyOther,
-				Routers: make(map[Router]string), Addresses: make(map[netip.Addr]bool),
+				Interface: r.Interface,
+				Node:      s.Node,
+				Nodes:     nodes,
+				Other:     onlyOther,
+				Routers:   make(map[Router]string),
+				Addresses: make(map[netip.Addr]bool),
 			})
 		}
 		for _, a := range r.Addresses {

@@ -24,8 +24,11 @@ var (
 // segment returns a segment that lvs2 observes.
 func segment(name string) Segment {
 	return Segment{
-		Interface: name, Node: "lvs2", Nodes: map[netip.Addr]string{lvs1: "lvs1"},
-		Routers: map[Router]string{{VRID: 51}: "edge"}, Addresses: map[netip.Addr]bool{vip: true, vip6: true},
+		Interface: name,
+		Node:      "lvs2",
+		Nodes:     map[netip.Addr]string{lvs1: "lvs1"},
+		Routers:   map[Router]string{{VRID: 51}: "edge"},
+		Addresses: map[netip.Addr]bool{vip: true, vip6: true},
 	}
 }
 

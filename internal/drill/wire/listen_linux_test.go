@@ -58,8 +58,10 @@ func send(t *testing.T, name string, protocol uint16, b []byte) {
 	}
 	defer func() { _ = unix.Close(fd) }()
 	to := &unix.SockaddrLinklayer{
-		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol)), Ifindex: ifi.Index,
-		Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
+		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol)),
+		Ifindex:  ifi.Index,
+		Halen:    6,
+		Addr:     [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
 	}
 	if err := unix.Sendto(fd, b, 0, to); err != nil {
 		t.Fatal(err)

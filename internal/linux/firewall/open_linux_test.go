@@ -47,39 +47,119 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 			call + " --add-port=9513/tcp && firewall-cmd --reload"
 	}
 	eth0 := Path{Interface: "eth0"}
-	for _, test := range []struct {
+	tests := []struct {
 		name, rules string
 		path        Path
 		want        string
 	}{
-		{"no rules", "", eth0, ""},
-		{"a firewall that drops nothing", hook("forward", "drop", ""), eth0, ""},
-		{"a policy", hook("input", "drop", "tcp dport 22 accept"), eth0, byNFT},
-		{"a rule with a direction",
-			hook("input", "drop", "ct original ip daddr 192.0.2.100 ct reply ip saddr 192.0.2.11 accept"), eth0, byNFT},
-		{"our own table",
-			"table ip haldir-snat { chain i { type filter hook input priority 0; tcp sport 80 drop\n}\n}\n", eth0, ""},
-		{"a last rule", hook("input", "accept", "tcp dport 22 accept\ncounter reject"), eth0, byNFT},
-		{"sent packets", hook("output", "drop", ""), Path{Interface: "eth0", Out: true}, byNFT},
-		{"received packets, and the output is closed",
-			"table ip filter { chain o { type filter hook output priority 0; policy drop;\n}\n}\n", eth0, ""},
-		{"the other family",
-			"table ip6 filter { chain i { type filter hook input priority 0; policy drop;\n}\n}\n", eth0, ""},
-		{"iptables",
-			"table ip filter { chain INPUT { type filter hook input priority 0; policy drop;\n}\n}\n", eth0,
-			"iptables -I INPUT -p 112 -j ACCEPT && iptables -I INPUT -p udp --dport 9513 -j ACCEPT && iptables -I INPUT -p tcp --dport 9513 -j ACCEPT" + lasting},
-		{"ufw", saved("ufw"), eth0, byUFW},
-		{"ufw over IPv6", saved("ufw"), Path{Interface: "eth0", IPv6: true}, byUFW},
-		{"firewalld", saved("firewalld"), eth0, inZone("public")},
-		{"firewalld, another zone", saved("firewalld"), Path{Interface: "eth1"}, inZone("internal")},
-		{"firewalld 2", saved("firewalld2"), eth0, inZone("public")},
-		{"firewalld 2, another zone", saved("firewalld2"), Path{Interface: "eth1"}, inZone("internal")},
-		{"firewalld, the default zone", saved("firewalld"), Path{Interface: "eth10"}, inZone("public")},
-	} {
+		{
+			name: "no rules",
+			path: eth0,
+			want: "",
+		},
+		{
+			name:  "a firewall that drops nothing",
+			rules: hook("forward", "drop", ""),
+			path:  eth0,
+			want:  "",
+		},
+		{
+			name:  "a policy",
+			rules: hook("input", "drop", "tcp dport 22 accept"),
+			path:  eth0,
+			want:  byNFT,
+		},
+		{
+			name:  "a rule with a direction",
+			rules: hook("input", "drop", "ct original ip daddr 192.0.2.100 ct reply ip saddr 192.0.2.11 accept"),
+			path:  eth0,
+			want:  byNFT,
+		},
+		{
+			name:  "our own table",
+			rules: "table ip haldir-snat { chain i { type filter hook input priority 0; tcp sport 80 drop\n}\n}\n",
+			path:  eth0,
+			want:  "",
+		},
+		{
+			name:  "a last rule",
+			rules: hook("input", "accept", "tcp dport 22 accept\ncounter reject"),
+			path:  eth0,
+			want:  byNFT,
+		},
+		{
+			name:  "sent packets",
+			rules: hook("output", "drop", ""),
+			path:  Path{Interface: "eth0", Out: true},
+			want:  byNFT,
+		},
+		{
+			name:  "received packets, and the output is closed",
+			rules: "table ip filter { chain o { type filter hook output priority 0; policy drop;\n}\n}\n",
+			path:  eth0,
+			want:  "",
+		},
+		{
+			name:  "the other family",
+			rules: "table ip6 filter { chain i { type filter hook input priority 0; policy drop;\n}\n}\n",
+			path:  eth0,
+			want:  "",
+		},
+		{
+			name:  "iptables",
+			rules: "table ip filter { chain INPUT { type filter hook input priority 0; policy drop;\n}\n}\n",
+			path:  eth0,
+			want:  "iptables -I INPUT -p 112 -j ACCEPT && iptables -I INPUT -p udp --dport 9513 -j ACCEPT && iptables -I INPUT -p tcp --dport 9513 -j ACCEPT" + lasting,
+		},
+		{
+			name:  "ufw",
+			rules: saved("ufw"),
+			path:  eth0,
+			want:  byUFW,
+		},
+		{
+			name:  "ufw over IPv6",
+			rules: saved("ufw"),
+			path:  Path{Interface: "eth0", IPv6: true},
+			want:  byUFW,
+		},
+		{
+			name:  "firewalld",
+			rules: saved("firewalld"),
+			path:  eth0,
+			want:  inZone("public"),
+		},
+		{
+			name:  "firewalld, another zone",
+			rules: saved("firewalld"),
+			path:  Path{Interface: "eth1"},
+			want:  inZone("internal"),
+		},
+		{
+			name:  "firewalld 2",
+			rules: saved("firewalld2"),
+			path:  eth0,
+			want:  inZone("public"),
+		},
+		{
+			name:  "firewalld 2, another zone",
+			rules: saved("firewalld2"),
+			path:  Path{Interface: "eth1"},
+			want:  inZone("internal"),
+		},
+		{
+			name:  "firewalld, the default zone",
+			rules: saved("firewalld"),
+			path:  Path{Interface: "eth10"},
+			want:  inZone("public"),
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			testenv.NewNetns(t).Do(t, func() {
 				load(t, nft, test.rules)
-				if got, err := HowToOpen(t.Context(), test.path); got != test.want || err != nil {
+				got, err := HowToOpen(t.Context(), test.path)
+				if got != test.want || err != nil {
 					t.Errorf("%q, %v, want %q", got, err, test.want)
 				}
 			})
@@ -90,7 +170,7 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 	path := Path{Interface: "eth0"}
 	ports := []Match{ToPort("tcp", 80), ToPort("udp", 53)}
-	for _, tt := range []struct {
+	tests := []struct {
 		blocker Blocker
 		want    string
 	}{
@@ -98,7 +178,8 @@ func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 			"firewall-cmd --permanent --zone=public --add-port=80/tcp && firewall-cmd --permanent --zone=public --add-port=53/udp && firewall-cmd --reload"},
 		{Blocker{Program: "ufw"},
 			"ufw allow in on eth0 to any port 80 proto tcp && ufw allow in on eth0 to any port 53 proto udp"},
-	} {
+	}
+	for _, tt := range tests {
 		if got := tt.blocker.Command(path, ports...); got != tt.want {
 			t.Errorf("%q, want %q", got, tt.want)
 		}

@@ -129,7 +129,8 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 		_, err := s.Try("firewall-cmd --state")
 		return err == nil
 	})
-	if remedy := s.remedy("firewall-cmd"); !strings.Contains(remedy, " --zone=work ") {
+	remedy := s.remedy("firewall-cmd")
+	if !strings.Contains(remedy, " --zone=work ") {
 		t.Errorf("the remedy does not name the zone of the interface: %s", remedy)
 	}
 	s.opensAsPrinted("firewall-cmd",
@@ -148,10 +149,11 @@ func TestCommandsOpenUFW(t *testing.T) {
 }
 
 func TestRemedyOpensOwnRules(t *testing.T) {
-	for program, rules := range map[string]string{
+	tests := map[string]string{
 		"nft":      "nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }'",
 		"iptables": "iptables -P INPUT DROP",
-	} {
+	}
+	for program, rules := range tests {
 		t.Run(program, func(t *testing.T) {
 			testenv.Long(t)
 			testenv.Program(t, "firewall", program)

@@ -25,13 +25,18 @@ func TestPacketsOfIPv6AreMarked(t *testing.T) {
 		lo, err := netlink.LinkByName("lo")
 		must(t, err)
 		must(t, netlink.RouteAdd(&netlink.Route{
-			LinkIndex: lo.Attrs().Index, Dst: ours,
-			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL,
+			LinkIndex: lo.Attrs().Index,
+			Dst:       ours,
+			Type:      unix.RTN_LOCAL,
+			Table:     unix.RT_TABLE_LOCAL,
 		}))
 		conn, err := nftables.New()
 		must(t, err)
 		four := Rule{
-			Mark: 7, Protocol: unix.IPPROTO_UDP, FromPort: 5000, ToPort: 5009,
+			Mark:      7,
+			Protocol:  unix.IPPROTO_UDP,
+			FromPort:  5000,
+			ToPort:    5009,
 			Addresses: []Span{span("127.0.0.10", "127.0.0.19")},
 		}
 		both := four
@@ -54,13 +59,14 @@ func TestPacketsOfIPv6AreMarked(t *testing.T) {
 			must(t, err)
 			return marked() - before
 		}
-		for _, c := range []struct {
+		tests := []struct {
 			host, port string
 			want       uint64
 		}{
 			{"fd00::10", "5000", 1}, {"fd00::19", "5009", 1},
 			{"fd00::f", "5000", 0}, {"fd00::1a", "5000", 0}, {"fd00::10", "4999", 0}, {"fd00::10", "5010", 0},
-		} {
+		}
+		for _, c := range tests {
 			if got := send(c.host, c.port); got != c.want {
 				t.Errorf("%d packets to %s port %s were marked, want %d", got, c.host, c.port, c.want)
 			}

@@ -39,12 +39,15 @@ type family struct {
 
 var families = []family{
 	{
-		table: nftables.TableFamilyIPv4, key: nftables.TypeIPAddr,
+		table:    nftables.TableFamilyIPv4,
+		key:      nftables.TypeIPAddr,
 		protocol: &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: protocol4At, Len: 1},
 		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination4At, Len: 4},
 	},
 	{
-		ipv6: true, table: nftables.TableFamilyIPv6, key: nftables.TypeIP6Addr,
+		ipv6:  true,
+		table: nftables.TableFamilyIPv6,
+		key:   nftables.TypeIP6Addr,
 		// IPv6 extension headers can precede the transport header.
 		protocol: &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 		address:  &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: destination6At, Len: 16},
@@ -117,8 +120,12 @@ func explain(err error) error {
 func (f family) add(conn *nftables.Conn, table *nftables.Table, rules []Rule) error {
 	accept := nftables.ChainPolicyAccept
 	chain := conn.AddChain(&nftables.Chain{
-		Name: chainName, Table: table, Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityMangle, Policy: &accept,
+		Name:     chainName,
+		Table:    table,
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookPrerouting,
+		Priority: nftables.ChainPriorityMangle,
+		Policy:   &accept,
 	})
 	for i, r := range rules {
 		// Without an ID, the library takes one from a counter that all connections share, which is a data race.

@@ -35,14 +35,21 @@ func foreign(t *testing.T, conn *nftables.Conn, mark uint32) func() uint64 {
 func foreignOf(t *testing.T, conn *nftables.Conn, family nftables.TableFamily, mark uint32) func() uint64 {
 	table := conn.AddTable(&nftables.Table{Family: family, Name: "foreign"})
 	chain := conn.AddChain(&nftables.Chain{
-		Name: "count", Table: table, Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
+		Name:     "count",
+		Table:    table,
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookInput,
+		Priority: nftables.ChainPriorityFilter,
 	})
-	conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{byte(mark), 0, 0, 0}},
-		&expr.Counter{},
-	}})
+	conn.AddRule(&nftables.Rule{
+		Table: table,
+		Chain: chain,
+		Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{byte(mark), 0, 0, 0}},
+			&expr.Counter{},
+		},
+	})
 	must(t, conn.Flush())
 	return func() uint64 {
 		rules, err := conn.GetRules(table, chain)
@@ -67,7 +74,10 @@ func TestPacketsAreMarked(t *testing.T) {
 		marked := foreign(t, conn, 7)
 		set(t, false)
 		rules := []Rule{{
-			Mark: 7, Protocol: unix.IPPROTO_UDP, FromPort: 5000, ToPort: 5009,
+			Mark:      7,
+			Protocol:  unix.IPPROTO_UDP,
+			FromPort:  5000,
+			ToPort:    5009,
 			Addresses: []Span{span("127.0.0.10", "127.0.0.19")},
 		}}
 		set(t, true, rules...)
@@ -87,10 +97,16 @@ func TestPacketsAreMarked(t *testing.T) {
 			must(t, err)
 			return marked() - before
 		}
-		for to, want := range map[string]uint64{
-			"127.0.0.10:5000": 1, "127.0.0.19:5009": 1, "127.0.0.15:5004": 1,
-			"127.0.0.9:5000": 0, "127.0.0.20:5000": 0, "127.0.0.10:4999": 0, "127.0.0.10:5010": 0,
-		} {
+		tests := map[string]uint64{
+			"127.0.0.10:5000": 1,
+			"127.0.0.19:5009": 1,
+			"127.0.0.15:5004": 1,
+			"127.0.0.9:5000":  0,
+			"127.0.0.20:5000": 0,
+			"127.0.0.10:4999": 0,
+			"127.0.0.10:5010": 0,
+		}
+		for to, want := range tests {
 			if got := send(to); got != want {
 				t.Errorf("%d packets to %s were marked, want %d", got, to, want)
 			}

@@ -65,7 +65,8 @@ func TestKernelAddressesOfCrashAreRemoved(t *testing.T) {
 	must(t, apply(t, address("eth0", "192.0.2.8/32")).Err())
 	result := apply(t, address("eth0", "192.0.2.9/32"))
 	must(t, result.Err())
-	if got := slices.Collect(maps.Keys(kernelAddresses(t, link))); !slices.Equal(got, []string{"192.0.2.9/32"}) {
+	got := slices.Collect(maps.Keys(kernelAddresses(t, link)))
+	if !slices.Equal(got, []string{"192.0.2.9/32"}) {
 		t.Errorf("addresses %v, want only 192.0.2.9/32", got)
 	}
 }
@@ -82,7 +83,8 @@ func TestKernelAddressWithOurMetricIsOurs(t *testing.T) {
 		prefix = netip.MustParsePrefix("198.51.100.9/24")
 	}
 	must(t, apply(t).Err())
-	if got := slices.Collect(maps.Keys(kernelAddresses(t, link))); !slices.Equal(got, []string{"198.51.100.9/24"}) {
+	got := slices.Collect(maps.Keys(kernelAddresses(t, link)))
+	if !slices.Equal(got, []string{"198.51.100.9/24"}) {
 		t.Errorf("addresses %v, want only that with the other metric", got)
 	}
 }
@@ -121,7 +123,8 @@ func TestKernelKeepsForeignSecondaryAddress(t *testing.T) {
 		t.Fatal("the foreign address is not secondary, so the test shows nothing")
 	}
 	must(t, apply(t).Err())
-	if got := slices.Collect(maps.Keys(kernelAddresses(t, link))); !slices.Equal(got, []string{"192.0.2.1/24"}) {
+	got := slices.Collect(maps.Keys(kernelAddresses(t, link)))
+	if !slices.Equal(got, []string{"192.0.2.1/24"}) {
 		t.Errorf("addresses %v, want only 192.0.2.1/24", got)
 	}
 	if value, err := ReadSysctl(sysctl); err != nil || value != "0" {
@@ -158,7 +161,8 @@ func TestKernelIPv6AddressIsUsableAtOnce(t *testing.T) {
 		vips = append(vips, address("eth0", fmt.Sprintf("2001:db8::1:%x/64", i)))
 		begun := time.Now()
 		must(t, apply(t, vips...).Err())
-		if last := vips[len(vips)-1]; !isLocal(last.Prefix.Addr()) && time.Since(begun) < usableTimeout {
+		last := vips[len(vips)-1]
+		if !isLocal(last.Prefix.Addr()) && time.Since(begun) < usableTimeout {
 			t.Fatalf("the interface has %s, but the host does not accept packets for it", last)
 		}
 	}

@@ -30,7 +30,10 @@ const (
 
 // scopeNames are the names that the ip command uses for scopes.
 var scopeNames = map[int]string{
-	unix.RT_SCOPE_UNIVERSE: "global", unix.RT_SCOPE_SITE: "site", unix.RT_SCOPE_LINK: "link", unix.RT_SCOPE_HOST: "host",
+	unix.RT_SCOPE_UNIVERSE: "global",
+	unix.RT_SCOPE_SITE:     "site",
+	unix.RT_SCOPE_LINK:     "link",
+	unix.RT_SCOPE_HOST:     "host",
 }
 
 // decodeAddress reads the body of RTM_NEWADDR and RTM_DELADDR. It leaves out the name of the

@@ -31,7 +31,8 @@ func (kernelLinks) await(ctx context.Context, raised []int) {
 	list, _ := listWhole(ctx, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V6) })
 	var addresses []netip.Addr
 	for _, a := range list {
-		if address, ok := netip.AddrFromSlice(a.IP); ok && slices.Contains(raised, a.LinkIndex) {
+		address, ok := netip.AddrFromSlice(a.IP)
+		if ok && slices.Contains(raised, a.LinkIndex) {
 			addresses = append(addresses, address)
 		}
 	}

@@ -25,10 +25,13 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 		{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 254), Priority: 100, Src: net.IPv4(192, 0, 2, 1), MTU: 1400},
 		{LinkIndex: index, Dst: ipNet("203.0.113.0/24"), Gw: net.IPv4(192, 0, 2, 253), Table: 100},
 		{LinkIndex: index, Dst: ipNet("2001:db8:1::/48"), Gw: net.ParseIP("2001:db8::fe")},
-		{Dst: ipNet("203.0.113.128/25"), MultiPath: []*netlink.NexthopInfo{
-			{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 251)},
-			{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 252)},
-		}},
+		{
+			Dst: ipNet("203.0.113.128/25"),
+			MultiPath: []*netlink.NexthopInfo{
+				{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 251)},
+				{LinkIndex: index, Gw: net.IPv4(192, 0, 2, 252)},
+			},
+		},
 	} {
 		must(t, netlink.RouteAdd(&r))
 	}
@@ -61,7 +64,8 @@ func TestOutageRestoresAddressesAndRoutes(t *testing.T) {
 	text, err := json.Marshal(o)
 	must(t, err)
 	must(t, o.Begin())
-	if during := state(); strings.Contains(during, "2001:db8::1/64") || strings.Contains(during, "via 192.0.2.254") {
+	during := state()
+	if strings.Contains(during, "2001:db8::1/64") || strings.Contains(during, "via 192.0.2.254") {
 		t.Fatalf("the addresses and routes still exist: %s", during)
 	}
 	var again Outage

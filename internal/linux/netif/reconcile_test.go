@@ -134,7 +134,8 @@ func TestForeignAddressIsUsedAndKept(t *testing.T) {
 	if len(k.ops) > 0 || !slices.ContainsFunc(got.Present, isForeignVIP) || len(got.Added) > 0 {
 		t.Errorf("operations %v, present %v, added %v; want none, the foreign address, none", k.ops, got.Present, got.Added)
 	}
-	if got = reconcile(t, k); len(k.ops) > 0 || len(got.Present) != 1 {
+	got = reconcile(t, k)
+	if len(k.ops) > 0 || len(got.Present) != 1 {
 		t.Errorf("operations %v, present %v after it is no longer desired; want none, the address", k.ops, got.Present)
 	}
 }
@@ -186,7 +187,8 @@ func TestFailureAffectsOnlyItsAddress(t *testing.T) {
 	if !denied || !errors.Is(err, ErrNoInterface) {
 		t.Errorf("Err() = %v, want it to match errPrivilege and ErrNoInterface", err)
 	}
-	if tries := strings.Count(strings.Join(k.ops, "\n"), "192.0.2.8/32"); tries != 1 {
+	tries := strings.Count(strings.Join(k.ops, "\n"), "192.0.2.8/32")
+	if tries != 1 {
 		t.Errorf("%d attempts at the refused change, want 1", tries)
 	}
 }
@@ -196,7 +198,8 @@ func TestKernelWithoutTagsIsUnsupported(t *testing.T) {
 	k.ignores = []addressTag{tagByProtocol, tagByMetric}
 	got := reconcile(t, k, address("eth0", "192.0.2.9/24"))
 	var unsupported *UnsupportedError
-	if err := got.Err(); !errors.As(err, &unsupported) || !errors.Is(err, errors.ErrUnsupported) {
+	err := got.Err()
+	if !errors.As(err, &unsupported) || !errors.Is(err, errors.ErrUnsupported) {
 		t.Fatalf("Err() = %v, want an UnsupportedError", err)
 	}
 	if !strings.Contains(unsupported.Feature, "IFA_PROTO") || !strings.Contains(unsupported.Remedy, "4.18") {
@@ -233,10 +236,25 @@ func TestRemovingAPrimaryKeepsItsSecondaries(t *testing.T) {
 		want      []Address
 		failure   string
 	}{
-		{"promoted", false, true, []Address{foreign, ours}, ""},
-		{"ours are put back where nothing can be promoted", true, false, []Address{ours}, ""},
-		{"a foreign one is not sacrificed", true, true, []Address{foreign, primary, ours},
-			"removing address 192.0.2.8/24 on eth0: the kernel would remove 192.0.2.1/24 with it"},
+		{
+			name:      "promoted",
+			noPromote: false,
+			foreign:   true,
+			want:      []Address{foreign, ours},
+		},
+		{
+			name:      "ours are put back where nothing can be promoted",
+			noPromote: true,
+			foreign:   false,
+			want:      []Address{ours},
+		},
+		{
+			name:      "a foreign one is not sacrificed",
+			noPromote: true,
+			foreign:   true,
+			want:      []Address{foreign, primary, ours},
+			failure:   "removing address 192.0.2.8/24 on eth0: the kernel would remove 192.0.2.1/24 with it",
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -273,7 +291,8 @@ func TestAddressRemovedByAnotherProgramIsReported(t *testing.T) {
 	k.intrude = func(k *fakeKernel) { k.held = nil }
 	got := reconcile(t, k, address("eth0", "192.0.2.9/24"))
 	want := "adding address 192.0.2.9/24 on eth0: added 3 times, but another program removes it (remedy: stop that program)"
-	if err := got.Err(); err == nil || err.Error() != want || len(got.Added) > 0 {
+	err := got.Err()
+	if err == nil || err.Error() != want || len(got.Added) > 0 {
 		t.Errorf("Err() = %v, added %v, want %q, none", err, got.Added, want)
 	}
 }

@@ -51,7 +51,8 @@ func TestKernelRedirects(t *testing.T) {
 			}
 			got := readTable(t)
 			equate := cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
-			if d := cmp.Diff(Redirects{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate); d != "" {
+			d := cmp.Diff(Redirects{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate)
+			if d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		}
@@ -90,7 +91,8 @@ func TestManyRedirectsAreOneTransaction(t *testing.T) {
 			len(got.Rules), got.Strange, len(many))
 	}
 	// An invalid redirect prevents all changes.
-	if err := new(RealServer).SetRedirects(t.Context(), append(many[:1:1], Redirect{Protocol: "icmp"})); err == nil {
+	err := new(RealServer).SetRedirects(t.Context(), append(many[:1:1], Redirect{Protocol: "icmp"}))
+	if err == nil {
 		t.Error("an impossible redirect is accepted")
 	}
 	if got := readTable(t); !got.Are(many) {

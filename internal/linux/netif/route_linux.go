@@ -32,8 +32,12 @@ func DefaultRoutes(ctx context.Context) ([]Route, error) {
 		}
 		for _, hop := range hops {
 			routes = append(routes, Route{
-				Gateway: hop.gateway, Interface: names.of(hop.index), Source: r.source,
-				Metric: r.metric, MTU: r.mtu, MSS: r.mss,
+				Gateway:   hop.gateway,
+				Interface: names.of(hop.index),
+				Source:    r.source,
+				Metric:    r.metric,
+				MTU:       r.mtu,
+				MSS:       r.mss,
 			})
 		}
 	}

@@ -31,12 +31,13 @@ func TestKernelRoutes(t *testing.T) {
 	if diff := cmp.Diff(want, got, compare); diff != "" {
 		t.Errorf("default routes (-want +got):\n%s", diff)
 	}
-	for dst, want := range map[string]Route{
+	tests := map[string]Route{
 		"203.0.113.5":  {Gateway: addr("192.0.2.252"), Interface: "eth0", Source: addr("192.0.2.1")},
 		"198.51.100.1": {Gateway: addr("192.0.2.253"), Interface: "eth0", Source: addr("192.0.2.1")},
 		"192.0.2.77":   {Interface: "eth0", Source: addr("192.0.2.1")},
 		"192.0.2.1":    {Interface: "lo", Source: addr("192.0.2.1"), Local: true},
-	} {
+	}
+	for dst, want := range tests {
 		got, err := RouteTo(t.Context(), addr(dst), netip.Addr{})
 		if diff := cmp.Diff(want, got, compare); err != nil || diff != "" {
 			t.Errorf("route to %s: %v (-want +got):\n%s", dst, err, diff)

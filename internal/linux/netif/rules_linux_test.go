@@ -32,7 +32,8 @@ func eachIsReadBack[T Rule[T]](
 				t.Fatal(err)
 			}
 			equate := cmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
-			if d := cmp.Diff(Rules[T]{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate); d != "" {
+			d := cmp.Diff(Rules[T]{Present: len(want) > 0, Rules: sortedSet(want)}, got, equate)
+			if d != "" {
 				t.Errorf("(-want +got):\n%s", d)
 			}
 		}
@@ -45,7 +46,8 @@ func TestKernelClamps(t *testing.T) {
 	six := netip.MustParseAddr("2001:db8::100")
 	eachIsReadBack(t, new(RealServer).ReadClamps, new(RealServer).SetClamps,
 		[]Clamp{{four, 80, 1440}, {six, 80, 1400}, {four, 0, 1436}}, []Clamp{{four, 80, 1400}})
-	if err := new(RealServer).SetClamps(t.Context(), []Clamp{{four, 80, 0}}); err == nil {
+	err := new(RealServer).SetClamps(t.Context(), []Clamp{{four, 80, 0}})
+	if err == nil {
 		t.Error("a segment size of 0 is accepted")
 	}
 }

@@ -128,13 +128,33 @@ func TestSysctlErrors(t *testing.T) {
 		message     string
 		is          error
 	}{
-		{"net/ipv4/conf/eth7/arp_ignore", "1",
-			"writing sysctl net/ipv4/conf/eth7/arp_ignore: this kernel or interface does not have it", fs.ErrNotExist},
-		{"net/ipv4/conf/lo/arp_ignore", "many",
-			`writing "many" to sysctl net/ipv4/conf/lo/arp_ignore: invalid argument`, syscall.EINVAL},
-		{"net/../../../etc/passwd", "1", "not a path below /proc/sys", nil},
-		{"/net/ipv4/ip_forward", "1", "not a path below /proc/sys", nil},
-		{"", "1", "not a path below /proc/sys", nil},
+		{
+			path:    "net/ipv4/conf/eth7/arp_ignore",
+			value:   "1",
+			message: "writing sysctl net/ipv4/conf/eth7/arp_ignore: this kernel or interface does not have it",
+			is:      fs.ErrNotExist,
+		},
+		{
+			path:    "net/ipv4/conf/lo/arp_ignore",
+			value:   "many",
+			message: `writing "many" to sysctl net/ipv4/conf/lo/arp_ignore: invalid argument`,
+			is:      syscall.EINVAL,
+		},
+		{
+			path:    "net/../../../etc/passwd",
+			value:   "1",
+			message: "not a path below /proc/sys",
+		},
+		{
+			path:    "/net/ipv4/ip_forward",
+			value:   "1",
+			message: "not a path below /proc/sys",
+		},
+		{
+			path:    "",
+			value:   "1",
+			message: "not a path below /proc/sys",
+		},
 	}
 	for _, test := range tests {
 		err := WriteSysctl(test.path, test.value)
@@ -180,7 +200,8 @@ func TestReadOnlyProcSysIsReported(t *testing.T) {
 func TestRecordInAMissingDirectory(t *testing.T) {
 	testenv.Root(t)
 	record := filepath.Join(t.TempDir(), "gone", "sysctl.json")
-	if _, err := ApplySysctls(record, []Sysctl{{"net/ipv4/conf/lo/arp_ignore", "1"}}); !errors.Is(err, os.ErrNotExist) {
+	_, err := ApplySysctls(record, []Sysctl{{"net/ipv4/conf/lo/arp_ignore", "1"}})
+	if !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("apply: %v, want that the directory does not exist", err)
 	}
 	if value, err := ReadSysctl("net/ipv4/conf/lo/arp_ignore"); err != nil || value != "0" {

@@ -21,11 +21,18 @@ const (
 // found has the original sysctls of a host.
 func found() map[string]string {
 	return map[string]string{
-		all + "arp_ignore": "0", all + "arp_announce": "0", eth0 + "arp_ignore": "8", eth0 + "arp_announce": "2",
-		Forwarding6: "0", "net/ipv6/conf/default/forwarding": "0",
-		"net/ipv6/conf/eth0/forwarding": "1", "net/ipv6/conf/lo/forwarding": "0",
-		"net/ipv6/conf/default/accept_ra": "1", "net/ipv6/conf/eth0/accept_ra": "1", "net/ipv6/conf/lo/accept_ra": "1",
-		"net/ipv4/ip_local_port_range": "32768\t60999",
+		all + "arp_ignore":                 "0",
+		all + "arp_announce":               "0",
+		eth0 + "arp_ignore":                "8",
+		eth0 + "arp_announce":              "2",
+		Forwarding6:                        "0",
+		"net/ipv6/conf/default/forwarding": "0",
+		"net/ipv6/conf/eth0/forwarding":    "1",
+		"net/ipv6/conf/lo/forwarding":      "0",
+		"net/ipv6/conf/default/accept_ra":  "1",
+		"net/ipv6/conf/eth0/accept_ra":     "1",
+		"net/ipv6/conf/lo/accept_ra":       "1",
+		"net/ipv4/ip_local_port_range":     "32768\t60999",
 	}
 }
 
@@ -159,20 +166,60 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 		want    []Sysctl
 		message string
 	}{
-		{"empty record", func(s *fakeSystem) { s.files[record] = "\n" }, realServer(),
-			"is damaged, so the previous values are unknown; nothing was changed"},
-		{"cut record", func(s *fakeSystem) { s.files[record] = good[:40] }, realServer(), "unexpected EOF"},
-		{"two records", func(s *fakeSystem) { s.files[record] = good + good }, realServer(), "unexpected data after the end"},
-		{"unknown version", func(s *fakeSystem) { s.files[record] = strings.Replace(good, ":1", ":7", 1) },
-			realServer(), "version 7, want 1"},
-		{"path outside", func(s *fakeSystem) { s.files[record] = strings.Replace(good, "net/x", "../x", 1) },
-			realServer(), `"../x" is not a path below /proc/sys`},
-		{"missing new value", func(s *fakeSystem) { s.files[record] = strings.Replace(good, `"1"`, "", 1) },
-			realServer(), "has no value"},
-		{"unknown sysctl", func(*fakeSystem) {}, append(realServer(), Sysctl{eth0 + "arp_accept", "1"}),
-			"reading sysctl net/ipv4/conf/eth0/arp_accept"},
-		{"wanted twice", func(*fakeSystem) {}, append(realServer(), realServer()[0]), "is wanted twice"},
-		{"full disk", func(s *fakeSystem) { s.refuse[record] = syscall.ENOSPC }, realServer(), "no space left on device"},
+		{
+			name:    "empty record",
+			prepare: func(s *fakeSystem) { s.files[record] = "\n" },
+			want:    realServer(),
+			message: "is damaged, so the previous values are unknown; nothing was changed",
+		},
+		{
+			name:    "cut record",
+			prepare: func(s *fakeSystem) { s.files[record] = good[:40] },
+			want:    realServer(),
+			message: "unexpected EOF",
+		},
+		{
+			name:    "two records",
+			prepare: func(s *fakeSystem) { s.files[record] = good + good },
+			want:    realServer(),
+			message: "unexpected data after the end",
+		},
+		{
+			name:    "unknown version",
+			prepare: func(s *fakeSystem) { s.files[record] = strings.Replace(good, ":1", ":7", 1) },
+			want:    realServer(),
+			message: "version 7, want 1",
+		},
+		{
+			name:    "path outside",
+			prepare: func(s *fakeSystem) { s.files[record] = strings.Replace(good, "net/x", "../x", 1) },
+			want:    realServer(),
+			message: `"../x" is not a path below /proc/sys`,
+		},
+		{
+			name:    "missing new value",
+			prepare: func(s *fakeSystem) { s.files[record] = strings.Replace(good, `"1"`, "", 1) },
+			want:    realServer(),
+			message: "has no value",
+		},
+		{
+			name:    "unknown sysctl",
+			prepare: func(*fakeSystem) {},
+			want:    append(realServer(), Sysctl{eth0 + "arp_accept", "1"}),
+			message: "reading sysctl net/ipv4/conf/eth0/arp_accept",
+		},
+		{
+			name:    "wanted twice",
+			prepare: func(*fakeSystem) {},
+			want:    append(realServer(), realServer()[0]),
+			message: "is wanted twice",
+		},
+		{
+			name:    "full disk",
+			prepare: func(s *fakeSystem) { s.refuse[record] = syscall.ENOSPC },
+			want:    realServer(),
+			message: "no space left on device",
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -183,7 +230,8 @@ func TestInvalidInputChangesNothing(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), test.message) {
 				t.Errorf("error %v, want %q in it", err, test.message)
 			}
-			if _, refused := errors.AsType[*SysctlError](err); refused && test.name == "full disk" {
+			_, refused := errors.AsType[*SysctlError](err)
+			if refused && test.name == "full disk" {
 				t.Errorf("error %v blames the kernel for a full disk", err)
 			}
 			if diff := cmp.Diff(found(), s.sysctls); diff != "" {
@@ -201,7 +249,8 @@ func TestFailureAffectsOnlyItsSysctl(t *testing.T) {
 	s.refuse[eth0+"arp_ignore"] = syscall.EINVAL
 	u := undo{s, record}
 	_, err := u.apply(realServer())
-	if _, refused := errors.AsType[*SysctlError](err); !refused || !errors.Is(err, syscall.EINVAL) {
+	_, refused := errors.AsType[*SysctlError](err)
+	if !refused || !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("error %v, want a SysctlError because of EINVAL", err)
 	}
 	want := found()
@@ -370,12 +419,13 @@ func checkConverges(t *testing.T, at string, s *fakeSystem, u undo) {
 
 func TestLargerValueOfAdministratorIsKept(t *testing.T) {
 	const reuse = "net/ipv4/vs/conn_reuse_mode"
-	for _, c := range []struct{ theirs, wanted, want string }{
+	tests := []struct{ theirs, wanted, want string }{
 		{"3", "1", "3"},
 		{"1", "3", "3"},
 		{"0", "1", "1"},
 		{"2", "1", "2"},
-	} {
+	}
+	for _, c := range tests {
 		s := newFakeSystem(map[string]string{reuse: c.theirs})
 		u := undo{s, record}
 		for _, wanted := range []string{"3", c.wanted, c.wanted} { // the 3 of an earlier configuration must have no effect
@@ -406,16 +456,20 @@ func TestReuseModeFollowsConntrack(t *testing.T) {
 	expect("after our own tracking", "3")
 	s.sysctls[IPVSConntrack] = "1"
 	expect("with the administrator's tracking", "1")
-	if _, err := u.restore(); err != nil || s.sysctls[IPVSReuseMode] != "2" || s.sysctls[IPVSConntrack] != "1" {
+	_, err := u.restore()
+	if err != nil || s.sysctls[IPVSReuseMode] != "2" || s.sysctls[IPVSConntrack] != "1" {
 		t.Errorf("restored to %v, %v, want the administrator's values", s.sysctls, err)
 	}
 }
 
 func TestOlderKernelForwardsIPv6OnAllInterfaces(t *testing.T) {
 	s := newFakeSystem(map[string]string{
-		Forwarding6: "0", "net/ipv6/conf/all/accept_ra": "1",
-		"net/ipv6/conf/eth0/forwarding": "0", "net/ipv6/conf/eth0/accept_ra": "0",
-		"net/ipv6/conf/eth1/forwarding": "0", "net/ipv6/conf/eth1/accept_ra": "0",
+		Forwarding6:                     "0",
+		"net/ipv6/conf/all/accept_ra":   "1",
+		"net/ipv6/conf/eth0/forwarding": "0",
+		"net/ipv6/conf/eth0/accept_ra":  "0",
+		"net/ipv6/conf/eth1/forwarding": "0",
+		"net/ipv6/conf/eth1/accept_ra":  "0",
 	})
 	u := undo{s, record}
 	if _, err := u.apply([]Sysctl{ForwardIPv6("eth0"), ForwardIPv6("eth1")}); err != nil {

@@ -58,7 +58,8 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 				link, err := netlink.LinkByName(device)
 				must(t, err)
 				const want = unix.IFF_UP | unix.IFF_NOARP
-				if flags := link.Attrs().RawFlags; flags&want != want || link.Type() != kind || link.Attrs().MTU != 1400 {
+				flags := link.Attrs().RawFlags
+				if flags&want != want || link.Type() != kind || link.Attrs().MTU != 1400 {
 					t.Errorf("type %s, flags %#x, MTU %d, want %s, up, noarp, 1400", link.Type(), flags, link.Attrs().MTU, kind)
 				}
 				if now, err := new(RealServer).ReadTunnel(t.Context(), device); err != nil || now.Inside != 0 {
@@ -75,7 +76,8 @@ func TestKernelTunnelIsSetUpAndRestored(t *testing.T) {
 			must(t, err)
 			held := kernelAddresses(t, link)
 			for vip := range vips {
-				if got, there := held[vip]; !there || (got.Scope != unix.RT_SCOPE_HOST && strings.HasPrefix(vip, "192")) {
+				got, there := held[vip]
+				if !there || (got.Scope != unix.RT_SCOPE_HOST && strings.HasPrefix(vip, "192")) {
 					t.Errorf("%s: there %v, scope %d on a tunnel, want %d", vip, there, got.Scope, unix.RT_SCOPE_HOST)
 				}
 			}
@@ -113,7 +115,8 @@ func TestKernelReceivesGUE(t *testing.T) {
 		}
 		must(t, new(RealServer).RemoveGUEPort(t.Context(), port))
 	}
-	if got, err := new(RealServer).GUEPorts(t.Context()); err != nil || len(got) != 0 {
+	got, err := new(RealServer).GUEPorts(t.Context())
+	if err != nil || len(got) != 0 {
 		t.Errorf("GUE is received at %v, %v after it was removed", got, err)
 	}
 }

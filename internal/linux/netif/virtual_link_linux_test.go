@@ -27,10 +27,11 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 		four.Up, six.Up = up, up
 		four.Muted, six.Muted = muted, muted
 		desired := []VirtualLink{four, six}
-		for _, step := range []func() (VirtualLinkResult, error){
+		steps := []func() (VirtualLinkResult, error){
 			func() (VirtualLinkResult, error) { return NewDirector().PrepareLinks(t.Context(), desired) },
 			func() (VirtualLinkResult, error) { return NewDirector().RaiseLinks(t.Context(), desired) },
-		} {
+		}
+		for _, step := range steps {
 			result, err := step()
 			must(t, err)
 			must(t, result.Err())
@@ -79,10 +80,13 @@ func TestVirtualLinksOnTheKernel(t *testing.T) {
 			t.Errorf("route %s, want none to the address's network", r)
 		}
 	}
-	for path, want := range map[string]string{
-		"net/ipv4/conf/" + four.Name + "/rp_filter": "2", "net/ipv4/conf/" + four.Name + "/arp_ignore": "1",
-		"net/ipv6/conf/" + four.Name + "/disable_ipv6": "1", "net/ipv6/conf/" + six.Name + "/accept_ra": "0",
-	} {
+	tests := map[string]string{
+		"net/ipv4/conf/" + four.Name + "/rp_filter":    "2",
+		"net/ipv4/conf/" + four.Name + "/arp_ignore":   "1",
+		"net/ipv6/conf/" + four.Name + "/disable_ipv6": "1",
+		"net/ipv6/conf/" + six.Name + "/accept_ra":     "0",
+	}
+	for path, want := range tests {
 		if got, err := ReadSysctl(path); err != nil || got != want {
 			t.Errorf("%s = %q, %v; want %q", path, got, err, want)
 		}
@@ -114,7 +118,8 @@ func TestVirtualLinkReportsARPFilter(t *testing.T) {
 		must(t, WriteSysctl(all, test.value))
 		result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{NewVirtualLink("va", 51, false)})
 		must(t, err)
-		if got := fmt.Sprint(result.Err()); !strings.Contains(got, test.want) || (test.want == "") != (result.Err() == nil) {
+		got := fmt.Sprint(result.Err())
+		if !strings.Contains(got, test.want) || (test.want == "") != (result.Err() == nil) {
 			t.Errorf("%s = %s: %s, want %q", all, test.value, got, test.want)
 		}
 	}
@@ -133,7 +138,8 @@ func TestVirtualLinkIsInTheVRFOfItsParent(t *testing.T) {
 	result, err := NewDirector().PrepareLinks(t.Context(), []VirtualLink{link})
 	must(t, err)
 	must(t, result.Err())
-	if got := mustLink(t, link.Name).Attrs().MasterIndex; got != mustLink(t, "red").Attrs().Index {
+	got := mustLink(t, link.Name).Attrs().MasterIndex
+	if got != mustLink(t, "red").Attrs().Index {
 		t.Errorf("%s belongs to interface %d, want the VRF of its parent", link.Name, got)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestVirtualLinkIsNamedAndAddressedByRFC9568(t *testing.T) {
-	for _, test := range []struct {
+	tests := []struct {
 		parent string
 		vrid   uint8
 		six    bool
@@ -20,8 +20,10 @@ func TestVirtualLinkIsNamedAndAddressedByRFC9568(t *testing.T) {
 		{"eth0", 51, false, "vr4.51.eth0 (00:00:5e:00:01:33 on eth0)"},
 		{"eth0", 255, true, "vr6.255.eth0 (00:00:5e:00:02:ff on eth0)"},
 		{"bond0.1", 255, false, "vr4.255.bond0.1 (00:00:5e:00:01:ff on bond0.1)"},
-	} {
-		if got := NewVirtualLink(test.parent, test.vrid, test.six).String(); got != test.want {
+	}
+	for _, test := range tests {
+		got := NewVirtualLink(test.parent, test.vrid, test.six).String()
+		if got != test.want {
 			t.Errorf("%s, %d: %s, want %s", test.parent, test.vrid, got, test.want)
 		}
 	}
@@ -67,8 +69,12 @@ func (f *fakeLinks) addDummy(name string) error {
 func (f *fakeLinks) add(parent Link, l VirtualLink) error {
 	f.say("add %s", l.Name)
 	f.list = append(f.list, Link{
-		Name: l.Name, Index: 10 + len(f.list), Parent: parent.Index,
-		MAC: l.MAC[:], Type: "macvlan", Virtual: true,
+		Name:    l.Name,
+		Index:   10 + len(f.list),
+		Parent:  parent.Index,
+		MAC:     l.MAC[:],
+		Type:    "macvlan",
+		Virtual: true,
 	})
 	for _, path := range []string{"net/ipv4/conf/" + l.Name + "/forwarding", "net/ipv6/conf/" + l.Name + "/disable_ipv6"} {
 		f.sysctls[path] = "0"
@@ -115,10 +121,11 @@ func (f *fakeLinks) writeSysctl(path, value string) error {
 func (f *fakeLinks) bring(t *testing.T, desired ...VirtualLink) []string {
 	t.Helper()
 	f.did = nil
-	for _, step := range []func(context.Context, []VirtualLink) (VirtualLinkResult, error){
+	steps := []func(context.Context, []VirtualLink) (VirtualLinkResult, error){
 		Director{virtualKernel: f}.PrepareLinks,
 		Director{virtualKernel: f}.RaiseLinks,
-	} {
+	}
+	for _, step := range steps {
 		result, err := step(t.Context(), desired)
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
@@ -133,7 +140,7 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 	up, muted := link, link
 	up.Up = true
 	muted.Up, muted.Muted = true, true
-	for _, step := range []struct {
+	steps := []struct {
 		name string
 		want []VirtualLink
 		did  []string
@@ -149,7 +156,8 @@ func TestVirtualLinksFollowTheRole(t *testing.T) {
 		{"nobody took over", []VirtualLink{up}, []string{"vr4.51.eth0 muted: false"}},
 		{"another VRID", []VirtualLink{NewVirtualLink("eth0", 52, false)}, []string{"remove vr4.51.eth0", "add vr4.52.eth0"}},
 		{"none", nil, []string{"remove vr4.52.eth0"}},
-	} {
+	}
+	for _, step := range steps {
 		if got := f.bring(t, step.want...); !slices.Equal(got, step.did) {
 			t.Errorf("%s: did %q, want %q", step.name, got, step.did)
 		}
@@ -192,14 +200,15 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 	f.list = append(f.list, foreign)
 	orphan := NewVirtualLink("eth9", 52, false)
 	orphan.Up = true
-	for _, test := range []struct {
+	tests := []struct {
 		want   VirtualLink
 		reason error
 	}{
 		{NewVirtualLink("eth0", 51, false), errNameTaken},
 		{orphan, ErrNoInterface},
 		{NewVirtualLink("mv0", 53, false), errOnMacvlan},
-	} {
+	}
+	for _, test := range tests {
 		result, err := Director{virtualKernel: f}.PrepareLinks(t.Context(), []VirtualLink{test.want})
 		if err != nil || !errors.Is(result.Err(), test.reason) || len(f.did) != 0 {
 			t.Errorf("%s: %v, %v, did %q; want %v", test.want, err, result.Err(), f.did, test.reason)
@@ -217,10 +226,11 @@ func TestVirtualLinksKeepLinksOfOtherPrograms(t *testing.T) {
 func TestVirtualLinkParameters(t *testing.T) {
 	f := newFakeLinks()
 	f.bring(t, NewVirtualLink("eth0", 51, false))
-	for path, want := range map[string]string{
+	tests := map[string]string{
 		"net/ipv4/conf/vr4.51.eth0/forwarding":   "1",
 		"net/ipv6/conf/vr4.51.eth0/disable_ipv6": "1",
-	} {
+	}
+	for path, want := range tests {
 		if got := f.sysctls[path]; got != want {
 			t.Errorf("%s = %q, want %q", path, got, want)
 		}

@@ -226,8 +226,11 @@ func planRouting(
 			failed = append(failed, &ChangeError{Op: "adding", What: "route " + d.String(), Err: errRouteConflict})
 		default:
 			adding = append(adding, routingChange{
-				what: "route " + d.String(), op: "adding", key: d.key(), replaces: exists,
-				do: func(k routingKernel) error { return k.setRoute(d, exists) },
+				what:     "route " + d.String(),
+				op:       "adding",
+				key:      d.key(),
+				replaces: exists,
+				do:       func(k routingKernel) error { return k.setRoute(d, exists) },
 			})
 		}
 	}
@@ -236,8 +239,9 @@ func planRouting(
 		exists := slices.ContainsFunc(rules, func(h heldRule) bool { return h.VirtualRule == d })
 		if !exists && !slices.Contains(desired.Rules[:i], d) {
 			adding = append(adding, routingChange{
-				what: "rule " + d.String(), op: "adding",
-				do: func(k routingKernel) error { return k.addRule(d) },
+				what: "rule " + d.String(),
+				op:   "adding",
+				do:   func(k routingKernel) error { return k.addRule(d) },
 			})
 		}
 	}
@@ -245,16 +249,18 @@ func planRouting(
 	for _, h := range rules {
 		if h.ours && !slices.Contains(desired.Rules, h.VirtualRule) {
 			changes = append(changes, routingChange{
-				what: "rule " + h.String(), op: "removing",
-				do: func(k routingKernel) error { return k.removeRule(h.VirtualRule) },
+				what: "rule " + h.String(),
+				op:   "removing",
+				do:   func(k routingKernel) error { return k.removeRule(h.VirtualRule) },
 			})
 		}
 	}
 	for _, h := range routes {
 		if h.ours && !wanted[h.key()] {
 			changes = append(changes, routingChange{
-				what: "route " + h.String(), op: "removing",
-				do: func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) },
+				what: "route " + h.String(),
+				op:   "removing",
+				do:   func(k routingKernel) error { return k.removeRoute(h.VirtualRoute) },
 			})
 		}
 	}

@@ -70,8 +70,12 @@ func (hostRouting) readRules(ctx context.Context) ([]heldRule, error) {
 func heldRouteOf(r routeMessage, names linkNames) (heldRoute, bool) {
 	h := heldRoute{ours: r.protocol == RouteProtocol}
 	h.VirtualRoute = VirtualRoute{
-		Destination: r.destination, Gateway: r.hop.gateway, Source: r.source,
-		Table: r.table, Metric: r.metric, OnLink: r.onLink,
+		Destination: r.destination,
+		Gateway:     r.hop.gateway,
+		Source:      r.source,
+		Table:       r.table,
+		Metric:      r.metric,
+		OnLink:      r.onLink,
 	}
 	for kind, number := range kindNumbers {
 		if number == int(r.kind) {
@@ -128,8 +132,13 @@ func (hostRouting) removeRoute(r VirtualRoute) error {
 
 func kernelRoute(r VirtualRoute) (*netlink.Route, error) {
 	route := &netlink.Route{
-		Protocol: RouteProtocol, Type: kindNumbers[r.Kind], Table: r.Table, Priority: r.Metric,
-		Dst: kernelPrefix(r.Destination), Gw: r.Gateway.AsSlice(), Src: r.Source.AsSlice(),
+		Protocol: RouteProtocol,
+		Type:     kindNumbers[r.Kind],
+		Table:    r.Table,
+		Priority: r.Metric,
+		Dst:      kernelPrefix(r.Destination),
+		Gw:       r.Gateway.AsSlice(),
+		Src:      r.Source.AsSlice(),
 	}
 	direct := r.Kind == Unicast && !r.Gateway.IsValid()
 	if direct && r.Destination.Addr().Is4() {

@@ -87,7 +87,7 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 	if len(result.Failed) != 0 || len(result.Added) != 6 {
 		t.Fatalf("result %+v, want 6 added", result)
 	}
-	for args, want := range map[string]string{
+	tests := map[string]string{
 		"route show table 100":      "default via 192.0.2.254 dev vr0 proto 72 src 192.0.2.1",
 		"route show proto 72":       "203.0.113.0/24 dev vr0 scope link metric 2",
 		"route show type blackhole": "blackhole 203.0.113.128/25 proto 72",
@@ -95,21 +95,25 @@ func TestSetRoutingChangesOnlyOurs(t *testing.T) {
 		"rule show pref 1000":       "1000: from 192.0.2.100 lookup 100 proto 72",
 		"-6 rule show pref 1001":    "1001: from all to 2001:db8:2::/48 fwmark 0x7 lookup 100 proto 72",
 		"route show 198.51.100.0":   "",
-	} {
+	}
+	for args, want := range tests {
 		if got := ip(t, strings.Fields(args)...); !strings.Contains(got, want) {
 			t.Errorf("ip %s = %q, want %q", args, got, want)
 		}
 	}
-	if again := routing(t, desired); len(again.Added)+len(again.Removed)+len(again.Failed) != 0 {
+	again := routing(t, desired)
+	if len(again.Added)+len(again.Removed)+len(again.Failed) != 0 {
 		t.Errorf("the second time: %+v, want nothing to do", again)
 	}
 	// Replace the gateway without removing the route.
 	desired.Routes[0].Gateway = netip.MustParseAddr("192.0.2.253")
 	replacement := []string{"route default via 192.0.2.253 dev vr0 src 192.0.2.1 table 100"}
-	if changed := routing(t, desired); !slices.Equal(changed.Added, replacement) || len(changed.Removed) != 0 {
+	changed := routing(t, desired)
+	if !slices.Equal(changed.Added, replacement) || len(changed.Removed) != 0 {
 		t.Errorf("another gateway: %+v, want it replaced", changed)
 	}
-	if gone := routing(t, Routing{}); len(gone.Removed) != 6 || len(gone.Failed) != 0 {
+	gone := routing(t, Routing{})
+	if len(gone.Removed) != 6 || len(gone.Failed) != 0 {
 		t.Errorf("at the end: %+v, want 6 removed", gone)
 	}
 	if after := everything(); after != before {
@@ -145,10 +149,11 @@ func TestAnotherProgramsRouteIsNotReplaced(t *testing.T) {
 
 func TestInvalidRouteIsReported(t *testing.T) {
 	newVeth(t, "vn0", "vn1")
-	for text, want := range map[string]string{
+	tests := map[string]string{
 		"203.0.113.0/24 via 198.51.100.1": "network is unreachable",
 		"203.0.113.0/24 dev none":         "no such interface: none",
-	} {
+	}
+	for text, want := range tests {
 		result := routing(t, Routing{Routes: []VirtualRoute{route(text)}})
 		explained := len(result.Failed) == 1 && strings.Contains(result.Failed[0].Error(), want)
 		if !explained || !strings.Contains(result.Failed[0].Error(), "203.0.113.0/24") {

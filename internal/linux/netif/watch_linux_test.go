@@ -224,10 +224,14 @@ func addressMessage(bits uint8, attrs map[uint16][]byte) []byte {
 
 func FuzzDecodeAddress(f *testing.F) {
 	f.Add(addressMessage(24, map[uint16][]byte{
-		unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol},
+		unix.IFA_LOCAL:   {192, 0, 2, 1},
+		unix.IFA_ADDRESS: {192, 0, 2, 1},
+		ifaProto:         {Protocol},
 	}))
 	f.Add(addressMessage(32, map[uint16][]byte{
-		unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 2}, unix.IFA_FLAGS: {0x80, 0, 0, 0},
+		unix.IFA_LOCAL:   {192, 0, 2, 1},
+		unix.IFA_ADDRESS: {192, 0, 2, 2},
+		unix.IFA_FLAGS:   {0x80, 0, 0, 0},
 	}))
 	f.Add([]byte{2, 24, 0, 0, 1, 0, 0, 0, 5, 0, 11, 0, 72})
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -249,41 +253,91 @@ func TestDecodeAddress(t *testing.T) {
 		want heldAddress
 		ok   bool
 	}{
-		{"plain", addressMessage(24, map[uint16][]byte{
-			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, ifaProto: {Protocol},
-		}), heldAddress{
-			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol},
-			index:          7,
-		}, true},
-		{"tagged by its metric", addressMessage(24, map[uint16][]byte{
-			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: ourMetric,
-		}), heldAddress{
-			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol},
-			index:          7,
-			byMetric:       true,
-		}, true},
-		{"with the metric of another program", addressMessage(24, map[uint16][]byte{
-			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_RT_PRIORITY: {100, 0, 0, 0},
-		}), heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7}, true},
-		{"secondary", addressMessage(24, map[uint16][]byte{
-			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1}, unix.IFA_FLAGS: {1, 0, 0, 0},
-		}), heldAddress{
-			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")},
-			index:          7,
-			secondary:      true,
-		}, true},
-		{"peer", addressMessage(24, map[uint16][]byte{
-			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {10, 0, 0, 1},
-		}), heldAddress{
-			PresentAddress: PresentAddress{Address: address("", "192.0.2.1/32")},
-			index:          7,
-			peer:           netip.MustParsePrefix("10.0.0.1/24"),
-		}, true},
-		{"no address", addressMessage(24, nil), heldAddress{}, false},
-		{"prefix too long", addressMessage(33, map[uint16][]byte{
-			unix.IFA_LOCAL: {192, 0, 2, 1}, unix.IFA_ADDRESS: {192, 0, 2, 1},
-		}), heldAddress{}, false},
-		{"cut", addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}})[:14], heldAddress{}, false},
+		{
+			name: "plain",
+			data: addressMessage(24, map[uint16][]byte{
+				unix.IFA_LOCAL:   {192, 0, 2, 1},
+				unix.IFA_ADDRESS: {192, 0, 2, 1},
+				ifaProto:         {Protocol},
+			}),
+			want: heldAddress{
+				PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol},
+				index:          7,
+			},
+			ok: true,
+		},
+		{
+			name: "tagged by its metric",
+			data: addressMessage(24, map[uint16][]byte{
+				unix.IFA_LOCAL:       {192, 0, 2, 1},
+				unix.IFA_ADDRESS:     {192, 0, 2, 1},
+				unix.IFA_RT_PRIORITY: ourMetric,
+			}),
+			want: heldAddress{
+				PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24"), Ours: true, Proto: Protocol},
+				index:          7,
+				byMetric:       true,
+			},
+			ok: true,
+		},
+		{
+			name: "with the metric of another program",
+			data: addressMessage(24, map[uint16][]byte{
+				unix.IFA_LOCAL:       {192, 0, 2, 1},
+				unix.IFA_ADDRESS:     {192, 0, 2, 1},
+				unix.IFA_RT_PRIORITY: {100, 0, 0, 0},
+			}),
+			want: heldAddress{PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")}, index: 7},
+			ok:   true,
+		},
+		{
+			name: "secondary",
+			data: addressMessage(24, map[uint16][]byte{
+				unix.IFA_LOCAL:   {192, 0, 2, 1},
+				unix.IFA_ADDRESS: {192, 0, 2, 1},
+				unix.IFA_FLAGS:   {1, 0, 0, 0},
+			}),
+			want: heldAddress{
+				PresentAddress: PresentAddress{Address: address("", "192.0.2.1/24")},
+				index:          7,
+				secondary:      true,
+			},
+			ok: true,
+		},
+		{
+			name: "peer",
+			data: addressMessage(24, map[uint16][]byte{
+				unix.IFA_LOCAL:   {192, 0, 2, 1},
+				unix.IFA_ADDRESS: {10, 0, 0, 1},
+			}),
+			want: heldAddress{
+				PresentAddress: PresentAddress{Address: address("", "192.0.2.1/32")},
+				index:          7,
+				peer:           netip.MustParsePrefix("10.0.0.1/24"),
+			},
+			ok: true,
+		},
+		{
+			name: "no address",
+			data: addressMessage(24, nil),
+			want: heldAddress{},
+			ok:   false,
+		},
+		{
+			name: "prefix too long",
+			data: addressMessage(33, map[uint16][]byte{
+				unix.IFA_LOCAL:   {192, 0, 2, 1},
+				unix.IFA_ADDRESS: {192, 0, 2, 1},
+			}),
+			want: heldAddress{},
+			ok:   false,
+		},
+		{
+			name: "cut",
+			data: addressMessage(24, map[uint16][]byte{unix.IFA_LOCAL: {192, 0, 2, 1}})[:14],
+			want: heldAddress{},
+			ok:   false,
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -45,40 +45,94 @@ func TestTrackerReportsChanges(t *testing.T) {
 		news func(*tracker) []Event
 		want []string
 	}{
-		{"carrier lost", func(t *tracker) []Event { return t.link(down) }, []string{"link down eth0"}},
-		{"set down", func(t *tracker) []Event { return t.link(off) }, []string{"link down eth0"}},
-		{"same again", func(t *tracker) []Event { return t.link(running("eth0", 2)) }, nil},
-		{"another MAC address", func(t *tracker) []Event {
-			l := running("eth0", 2)
-			l.MAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
-			return t.link(l)
-		}, []string{"link changed eth0"}},
-		{"another MTU", func(t *tracker) []Event {
-			l := running("eth0", 2)
-			l.MTU = 1000
-			return append(t.link(l), t.link(running("eth0", 2))...)
-		}, []string{"link changed eth0", "link changed eth0"}},
-		{"new and up", func(t *tracker) []Event { return t.link(running("eth1", 3)) },
-			[]string{"link new eth1", "link up eth1"}},
-		{"new and down", func(t *tracker) []Event { return t.link(Link{Name: "eth1", Index: 3}) }, []string{"link new eth1"}},
-		{"gone with its address", func(t *tracker) []Event { return t.linkGone(2) },
-			[]string{"address gone eth0 192.0.2.1/24 0x48", "link gone eth0"}},
-		{"renamed", func(t *tracker) []Event { return t.link(running("lan", 2)) },
-			[]string{
+		{
+			name: "carrier lost",
+			news: func(t *tracker) []Event { return t.link(down) },
+			want: []string{"link down eth0"},
+		},
+		{
+			name: "set down",
+			news: func(t *tracker) []Event { return t.link(off) },
+			want: []string{"link down eth0"},
+		},
+		{
+			name: "same again",
+			news: func(t *tracker) []Event { return t.link(running("eth0", 2)) },
+			want: nil,
+		},
+		{
+			name: "another MAC address",
+			news: func(t *tracker) []Event {
+				l := running("eth0", 2)
+				l.MAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
+				return t.link(l)
+			},
+			want: []string{"link changed eth0"},
+		},
+		{
+			name: "another MTU",
+			news: func(t *tracker) []Event {
+				l := running("eth0", 2)
+				l.MTU = 1000
+				return append(t.link(l), t.link(running("eth0", 2))...)
+			},
+			want: []string{"link changed eth0", "link changed eth0"},
+		},
+		{
+			name: "new and up",
+			news: func(t *tracker) []Event { return t.link(running("eth1", 3)) },
+			want: []string{"link new eth1", "link up eth1"},
+		},
+		{
+			name: "new and down",
+			news: func(t *tracker) []Event { return t.link(Link{Name: "eth1", Index: 3}) },
+			want: []string{"link new eth1"},
+		},
+		{
+			name: "gone with its address",
+			news: func(t *tracker) []Event { return t.linkGone(2) },
+			want: []string{"address gone eth0 192.0.2.1/24 0x48", "link gone eth0"},
+		},
+		{
+			name: "renamed",
+			news: func(t *tracker) []Event { return t.link(running("lan", 2)) },
+			want: []string{
 				"address gone eth0 192.0.2.1/24 0x48", "link gone eth0",
 				"link new lan", "link up lan", "address new lan 192.0.2.1/24 0x48",
-			}},
-		{"address removed", func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/24", 0).key()) },
-			[]string{"address gone eth0 192.0.2.1/24 0x48"}},
-		{"another address removed", func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/32", 0).key()) }, nil},
-		{"address replaced by another program's", func(t *tracker) []Event { return t.address(held(2, "192.0.2.1/24", 0)) },
-			[]string{"address new eth0 192.0.2.1/24 0x0"}},
-		{"address of an unknown link", func(t *tracker) []Event { return t.address(held(9, "192.0.2.1/24", 0)) }, nil},
-		{"events lost, link replaced", func(t *tracker) []Event { return t.sync([]Link{running("eth0", 7)}, nil) },
-			[]string{"address gone eth0 192.0.2.1/24 0x48", "link gone eth0", "link new eth0", "link up eth0", "synced "}},
-		{"events lost, nothing else", func(t *tracker) []Event {
-			return t.sync([]Link{running("eth0", 2)}, []heldAddress{held(2, "192.0.2.1/24", Protocol)})
-		}, []string{"synced "}},
+			},
+		},
+		{
+			name: "address removed",
+			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/24", 0).key()) },
+			want: []string{"address gone eth0 192.0.2.1/24 0x48"},
+		},
+		{
+			name: "another address removed",
+			news: func(t *tracker) []Event { return t.addressGone(held(2, "192.0.2.1/32", 0).key()) },
+			want: nil,
+		},
+		{
+			name: "address replaced by another program's",
+			news: func(t *tracker) []Event { return t.address(held(2, "192.0.2.1/24", 0)) },
+			want: []string{"address new eth0 192.0.2.1/24 0x0"},
+		},
+		{
+			name: "address of an unknown link",
+			news: func(t *tracker) []Event { return t.address(held(9, "192.0.2.1/24", 0)) },
+			want: nil,
+		},
+		{
+			name: "events lost, link replaced",
+			news: func(t *tracker) []Event { return t.sync([]Link{running("eth0", 7)}, nil) },
+			want: []string{"address gone eth0 192.0.2.1/24 0x48", "link gone eth0", "link new eth0", "link up eth0", "synced "},
+		},
+		{
+			name: "events lost, nothing else",
+			news: func(t *tracker) []Event {
+				return t.sync([]Link{running("eth0", 2)}, []heldAddress{held(2, "192.0.2.1/24", Protocol)})
+			},
+			want: []string{"synced "},
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -96,8 +150,10 @@ func TestTrackerReportsChanges(t *testing.T) {
 func TestEventsMatchState(t *testing.T) {
 	drawLink := rapid.Custom(func(t *rapid.T) Link {
 		return Link{
-			Name:  rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name"),
-			Index: rapid.IntRange(1, 4).Draw(t, "index"), Up: true, Carrier: rapid.Bool().Draw(t, "carrier"),
+			Name:    rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name"),
+			Index:   rapid.IntRange(1, 4).Draw(t, "index"),
+			Up:      true,
+			Carrier: rapid.Bool().Draw(t, "carrier"),
 		}
 	})
 	drawHeld := rapid.Custom(func(t *rapid.T) heldAddress {

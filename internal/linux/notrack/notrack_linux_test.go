@@ -17,7 +17,7 @@ func TestSetChangesOnlyWhatDiffers(t *testing.T) {
 	four := Rule{netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.103"), 80, 80}
 	six := Rule{netip.MustParseAddr("2001:db8::100"), netip.MustParseAddr("2001:db8::100"), 8000, 8009}
 	testenv.NewNetns(t).Do(t, func() {
-		for i, step := range []struct {
+		steps := []struct {
 			rules   []Rule
 			changed bool
 			listed  string
@@ -27,7 +27,8 @@ func TestSetChangesOnlyWhatDiffers(t *testing.T) {
 			{[]Rule{four, six}, true, "ip6 daddr 2001:db8::100 tcp dport 8000-8009 counter notrack"},
 			{[]Rule{four, six}, false, "ct state != invalid accept"},
 			{nil, true, ""},
-		} {
+		}
+		for i, step := range steps {
 			changed, err := Set(t.Context(), step.rules)
 			if err != nil || changed != step.changed {
 				t.Errorf("step %d: changed %v, %v; want %v", i, changed, err, step.changed)

@@ -29,12 +29,22 @@ type family struct {
 
 var (
 	ipv4 = family{
-		set: "own4", etherType: unix.ETH_P_IP, address: nftables.TypeIPAddr, sourceAt: 12, destinationAt: 16,
-		icmp: unix.IPPROTO_ICMP, tooBig: []byte{3, 4}, // destination unreachable, fragmentation needed
+		set:           "own4",
+		etherType:     unix.ETH_P_IP,
+		address:       nftables.TypeIPAddr,
+		sourceAt:      12,
+		destinationAt: 16,
+		icmp:          unix.IPPROTO_ICMP,
+		tooBig:        []byte{3, 4}, // destination unreachable, fragmentation needed
 	}
 	ipv6 = family{
-		set: "own6", etherType: unix.ETH_P_IPV6, address: nftables.TypeIP6Addr, sourceAt: 8, destinationAt: 24,
-		icmp: unix.IPPROTO_ICMPV6, tooBig: []byte{2, 0}, // packet too big
+		set:           "own6",
+		etherType:     unix.ETH_P_IPV6,
+		address:       nftables.TypeIP6Addr,
+		sourceAt:      8,
+		destinationAt: 24,
+		icmp:          unix.IPPROTO_ICMPV6,
+		tooBig:        []byte{2, 0}, // packet too big
 	}
 )
 
@@ -66,13 +76,20 @@ func newRelayChain(table *nftables.Table, r Relay) (relayChain, error) {
 		c.family = ipv6
 	}
 	c.chain = &nftables.Chain{
-		Table: table, Name: chainName(r), Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookIngress, Priority: nftables.ChainPriorityFilter, Device: r.In,
+		Table:    table,
+		Name:     chainName(r),
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookIngress,
+		Priority: nftables.ChainPriorityFilter,
+		Device:   r.In,
 	}
 	address := c.family.address
 	port := nftables.TypeInetService
 	c.own = &nftables.Set{
-		Table: table, Name: c.family.set, Dynamic: true, Size: maxRecorded,
+		Table:   table,
+		Name:    c.family.set,
+		Dynamic: true,
+		Size:    maxRecorded,
 		KeyType: nftables.MustConcatSetType(address, port, address, port),
 	}
 	c.full = &nftables.Set{Table: table, Name: "full", Dynamic: true, Size: 1, KeyType: nftables.TypeInetProto}

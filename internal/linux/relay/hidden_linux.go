@@ -69,8 +69,11 @@ func addSilence(conn *nftables.Conn, table *nftables.Table, h Hidden) {
 		request   = 1
 	)
 	chain := conn.AddChain(&nftables.Chain{
-		Table: conn.AddTable(table), Name: chainName(h), Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookRef(arpOutput), Priority: nftables.ChainPriorityFilter,
+		Table:    conn.AddTable(table),
+		Name:     chainName(h),
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookRef(arpOutput),
+		Priority: nftables.ChainPriorityFilter,
 	})
 	ipv4OverEthernet := nft.MatchBytes(header, 0, []byte{0, 1, 8, 0, 6, 4})
 	fromAddress := slices.Concat(ipv4OverEthernet, nft.MatchBytes(header, senderAt, h.Address.AsSlice()))
@@ -103,8 +106,11 @@ func portsToDrop(h Hidden) (Ports, error) {
 func addDrops(conn *nftables.Conn, table *nftables.Table, h Hidden, ports Ports) {
 	const afterIPVS = 200
 	chain := conn.AddChain(&nftables.Chain{
-		Table: conn.AddTable(table), Name: chainName(h), Type: nftables.ChainTypeFilter,
-		Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityRef(afterIPVS),
+		Table:    conn.AddTable(table),
+		Name:     chainName(h),
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookInput,
+		Priority: nftables.ChainPriorityRef(afterIPVS),
 	})
 	for _, r := range ports {
 		toAddress := nft.MatchIP(h.Address, ipv4.destinationAt, ipv6.destinationAt, r.Protocol)

@@ -25,7 +25,11 @@ func store(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
 	return []expr.Any{
 		&expr.Immediate{Register: 1, Data: data},
 		&expr.Payload{
-			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: header, Offset: offset, Len: uint32(len(data)),
+			OperationType:  expr.PayloadWrite,
+			SourceRegister: 1,
+			Base:           header,
+			Offset:         offset,
+			Len:            uint32(len(data)),
 		},
 	}
 }

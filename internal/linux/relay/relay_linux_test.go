@@ -169,7 +169,8 @@ func TestNewConnectionsWorkWhenTheRecordIsFull(t *testing.T) {
 	// A size of one stands in for a million connections.
 	s.run(s.servers[2], "nft", "flush ruleset\n"+strings.ReplaceAll(rules, fmt.Sprint("size ", maxRecorded), "size 1"))
 	testenv.Must(t, errors.Join(use(s.connect()), use(s.connect()), use(s.connect())))
-	if full := s.run(s.servers[2], "nft", "list set netdev "+RelayTable+" full"); !strings.Contains(full, "elements") {
+	full := s.run(s.servers[2], "nft", "list set netdev "+RelayTable+" full")
+	if !strings.Contains(full, "elements") {
 		t.Errorf("the record is not full:\n%s", full)
 	}
 }

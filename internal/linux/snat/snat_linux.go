@@ -174,7 +174,10 @@ func (f family) translate(r Rule) []expr.Any {
 		&expr.Ct{Key: expr.CtKeyDST, Register: 1}, nft.CompareRange(expr.CmpOpEq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Ct{Key: expr.CtKeyPROTODST, Register: 1}, r.Ports.match(),
 		&expr.Payload{
-			DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: f.destinationAt, Len: f.addressLength,
+			DestRegister: 1,
+			Base:         expr.PayloadBaseNetworkHeader,
+			Offset:       f.destinationAt,
+			Len:          f.addressLength,
 		},
 		nft.CompareRange(expr.CmpOpNeq, r.From.AsSlice(), r.To.AsSlice()),
 		&expr.Counter{},

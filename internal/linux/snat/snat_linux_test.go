@@ -19,12 +19,20 @@ var addr = netip.MustParseAddr
 
 var both = []Rule{
 	{
-		Protocol: unix.IPPROTO_TCP, From: addr("192.0.2.100"), To: addr("192.0.2.100"), Ports: Ports{80, 80},
-		Source: addr("10.1.0.1"), ServerPorts: []Ports{{8080, 8080}},
+		Protocol:    unix.IPPROTO_TCP,
+		From:        addr("192.0.2.100"),
+		To:          addr("192.0.2.100"),
+		Ports:       Ports{80, 80},
+		Source:      addr("10.1.0.1"),
+		ServerPorts: []Ports{{8080, 8080}},
 	},
 	{
-		Protocol: unix.IPPROTO_UDP, From: addr("2001:db8::100"), To: addr("2001:db8::10f"), Ports: Ports{53, 59},
-		Source: addr("2001:db8::100"), ServerPorts: []Ports{{53, 59}},
+		Protocol:    unix.IPPROTO_UDP,
+		From:        addr("2001:db8::100"),
+		To:          addr("2001:db8::10f"),
+		Ports:       Ports{53, 59},
+		Source:      addr("2001:db8::100"),
+		ServerPorts: []Ports{{53, 59}},
 	},
 }
 
@@ -79,11 +87,12 @@ func TestRulesAreKeptAndRemoved(t *testing.T) {
 	set("without rules", false)
 	set("at first", true, both...)
 	listed := nft("list ruleset")
-	for _, want := range []string{
+	wanted := []string{
 		"192.0.2.100 ct original proto-dst 80 ip daddr != 192.0.2.100 counter snat to 10.1.0.1",
 		"2001:db8::100-2001:db8::10f ct original proto-dst 53-59 ip6 daddr != 2001:db8::100-2001:db8::10f counter snat to 2001:db8::100",
 		"ip daddr 10.1.0.1 tcp sport 8080 tcp flags ack ct state invalid,new counter drop",
-	} {
+	}
+	for _, want := range wanted {
 		if !strings.Contains(listed, want) {
 			t.Errorf("no rule has %q:\n%s", want, listed)
 		}

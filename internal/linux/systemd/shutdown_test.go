@@ -10,7 +10,7 @@ import (
 func TestOrderShutdownChangesOnlyWhatDiffers(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "haldir-handover.service.d/units.conf")
-	for i, step := range []struct {
+	steps := []struct {
 		units   []string
 		changed bool
 	}{
@@ -20,7 +20,8 @@ func TestOrderShutdownChangesOnlyWhatDiffers(t *testing.T) {
 		{[]string{"dhcpd.service"}, true},
 		{nil, true},
 		{nil, false},
-	} {
+	}
+	for i, step := range steps {
 		changed, err := OrderShutdown(dir, step.units)
 		if changed != step.changed || err != nil {
 			t.Errorf("step %d: changed %v, %v, want %v", i, changed, err, step.changed)
@@ -34,7 +35,8 @@ func TestOrderShutdownChangesOnlyWhatDiffers(t *testing.T) {
 		}
 	}
 	without := filepath.Join(dir, "none")
-	if changed, err := OrderShutdown(without, []string{"dhcpd.service"}); changed || err != nil {
+	changed, err := OrderShutdown(without, []string{"dhcpd.service"})
+	if changed || err != nil {
 		t.Errorf("without systemd: changed %v, %v", changed, err)
 	}
 	if _, err := os.Stat(without); !os.IsNotExist(err) {

@@ -92,17 +92,20 @@ func TestSystemd(t *testing.T) {
 	is("bad.service", "inactive")
 	const badJob = "bad.service did not start: Job for bad.service failed"
 	withBad := []string{"bad.service", "good.service"}
-	if err := s.Start(ctx, withBad); err == nil || !strings.HasPrefix(err.Error(), badJob) {
+	err := s.Start(ctx, withBad)
+	if err == nil || !strings.HasPrefix(err.Error(), badJob) {
 		t.Errorf("starting a unit that fails: %v", err)
 	}
 	is("bad.service", "failed")
 	is("good.service", "inactive")
-	for unit, want := range map[string]string{
+	tests := map[string]string{
 		"good.service": "",
 		"none.service": "does not have this unit",
 		"boot.service": "at boot",
-	} {
-		if got := s.Problem(ctx, unit); !strings.Contains(got, want) || (want == "" && got != "") {
+	}
+	for unit, want := range tests {
+		got := s.Problem(ctx, unit)
+		if !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
 		}
 	}
@@ -110,7 +113,8 @@ func TestSystemd(t *testing.T) {
 		if got := s.Survivors(ctx, unit, nil); !strings.Contains(got, "the end of "+want+", which") {
 			t.Errorf("survivors of %s: %q", unit, got)
 		}
-		if got := s.Survivors(ctx, unit, []string{"good.service", "part.service"}); got != "" {
+		got := s.Survivors(ctx, unit, []string{"good.service", "part.service"})
+		if got != "" {
 			t.Errorf("survivors of %s with its service: %q", unit, got)
 		}
 	}
@@ -125,12 +129,13 @@ func TestSystemd(t *testing.T) {
 // watchUnits starts units whose start succeeds, although most of them do not keep running.
 func watchUnits(t *testing.T, w *Watch) {
 	ctx := t.Context()
-	for unit, want := range map[string]string{
+	tests := map[string]string{
 		"dies.service":    "dies.service has failed",
 		"waits.service":   "waits.service ended and was restarted by systemd",
 		"loops.service":   "loops.service ended and was restarted by systemd",
 		"skipped.service": "skipped.service ended at once, or has a condition that is not met",
-	} {
+	}
+	for unit, want := range tests {
 		units := []string{"good.service", unit}
 		testenv.Must(t, w.Start(ctx, units))
 		var err error
@@ -147,7 +152,8 @@ func watchUnits(t *testing.T, w *Watch) {
 		t.Errorf("units that are well: %v", err)
 	}
 	testenv.Must(t, w.Stop(ctx, well))
-	if err := w.Check(ctx, well, false); err != (UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}) {
+	err := w.Check(ctx, well, false)
+	if err != (UnitError{Unit: "good.service", Stopped: true, What: "was stopped"}) {
 		t.Errorf("a unit that an operator has stopped: %v, want an error that is no failure", err)
 	}
 }
@@ -172,10 +178,11 @@ func watchInitScript(t *testing.T, w *Watch) {
 }
 
 func TestComplaintIsTheFirstErrorOfTheLastLines(t *testing.T) {
-	for log, want := range map[string]string{
+	tests := map[string]string{
 		"exiting\nfatal: no file\ncannot open it\nversion 4":     "cannot open it",
 		"exiting\n5\n4\n3\n2\n1\nerror of an earlier start\n0\n": "exiting",
-	} {
+	}
+	for log, want := range tests {
 		s := Systemd{Run: func(_ context.Context, c script.Command) (script.Result, error) {
 			if !slices.Contains(c.Args, "--reverse") {
 				t.Errorf("%q does not ask for the newest line first", c.Args)

@@ -83,11 +83,13 @@ func checkBy(t *testing.T, way Way, virtual, real string, want healthcheck.Outco
 
 func TestServerWithoutVirtualAddressFails(t *testing.T) {
 	ns := server(t)
-	for _, c := range []struct{ virtual, real, address string }{
+	tests := []struct{ virtual, real, address string }{
 		{"192.0.2.100:80", "192.0.2.11:80", "192.0.2.100/32"},
 		{"[2001:db8::100]:80", "[2001:db8::11]:80", "2001:db8::100/128"},
-	} {
-		if got := check(t, c.virtual, c.real, healthcheck.Fail); got.Reason != healthcheck.ReasonVIP {
+	}
+	for _, c := range tests {
+		got := check(t, c.virtual, c.real, healthcheck.Fail)
+		if got.Reason != healthcheck.ReasonVIP {
 			t.Errorf("%s: %+v", c.virtual, got)
 		}
 		ns.Do(t, func() { give(t, "lo", c.address) })

@@ -13,7 +13,7 @@ import (
 func TestOnlyMissingVirtualAddressFails(t *testing.T) {
 	virtual := netip.MustParseAddr("192.0.2.100")
 	real := netip.MustParseAddr("192.0.2.11")
-	for _, c := range []struct {
+	tests := []struct {
 		name    string
 		replies replies
 		err     error
@@ -30,7 +30,8 @@ func TestOnlyMissingVirtualAddressFails(t *testing.T) {
 		{"there is no way from here", replies{}, fmt.Errorf("%w: no route", errNotApplicable), healthcheck.Moot},
 		{"the check was ended", replies{own: accepted}, context.Canceled, healthcheck.Moot},
 		{"this host forbids it", replies{}, errors.New("operation not permitted"), healthcheck.Inconclusive},
-	} {
+	}
+	for _, c := range tests {
 		if got := judge(c.replies, c.err, virtual, real); got.Outcome != c.want {
 			t.Errorf("%s: %+v, want outcome %d", c.name, got, c.want)
 		}

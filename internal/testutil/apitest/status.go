@@ -156,18 +156,26 @@ func FullStatus() api.Status {
 			{Interface: "eth1", Family: "IPv4"},
 		},
 		Groups: []api.GroupStatus{
-			{Name: "both", Members: []string{"edge", "inner"}, Notified: &api.NotifyStatus{
-				State:   "backup",
-				At:      ago(time.Minute),
-				Took:    &recent,
-				Problem: "http://hooks.example.org: connection refused",
-				Again:   now.Add(4 * time.Second),
-			}},
+			{
+				Name:    "both",
+				Members: []string{"edge", "inner"},
+				Notified: &api.NotifyStatus{
+					State:   "backup",
+					At:      ago(time.Minute),
+					Took:    &recent,
+					Problem: "http://hooks.example.org: connection refused",
+					Again:   now.Add(4 * time.Second),
+				},
+			},
 			{Name: "other", Members: []string{"a", "b"}, Notified: &api.NotifyStatus{State: "fault", At: ago(time.Second)}},
 		},
 		Directors: []api.DirectorStatus{
 			{
-				Node: "lvs2", Address: "192.0.2.2", Age: recent, SameConfig: true, Release: "1.2.3",
+				Node:       "lvs2",
+				Address:    "192.0.2.2",
+				Age:        recent,
+				SameConfig: true,
+				Release:    "1.2.3",
 				Routers: []api.PeerRouter{
 					{Name: "edge", State: "backup", Priority: 100},
 					{Name: "inner", State: "master", Priority: 150},
@@ -235,26 +243,38 @@ func FullStatus() api.Status {
 						Weight:  &two,
 					},
 					{Address: netip.MustParseAddrPort("192.0.2.16:80"), Health: "up", Weight: &two, Rising: 100},
-					{Address: netip.MustParseAddrPort("192.0.2.17:80"), Health: "up", Weight: &zero, Overrides: []api.Override{
-						{What: "weight", Weight: 7, By: "root for alice", At: ago(time.Hour)},
-						{What: "drain", By: "bob", At: ago(time.Minute), Until: now.Add(4 * time.Minute), Reason: "new disk"},
-					}},
-					{Address: netip.MustParseAddrPort("192.0.2.18:80"), Health: "up", Overrides: []api.Override{
-						{What: "drain", By: "bob", At: ago(time.Hour), Until: ago(time.Minute), Ended: ago(time.Minute), Left: 1},
-					}},
+					{
+						Address: netip.MustParseAddrPort("192.0.2.17:80"),
+						Health:  "up",
+						Weight:  &zero,
+						Overrides: []api.Override{
+							{What: "weight", Weight: 7, By: "root for alice", At: ago(time.Hour)},
+							{What: "drain", By: "bob", At: ago(time.Minute), Until: now.Add(4 * time.Minute), Reason: "new disk"},
+						},
+					},
+					{
+						Address: netip.MustParseAddrPort("192.0.2.18:80"),
+						Health:  "up",
+						Overrides: []api.Override{
+							{What: "drain", By: "bob", At: ago(time.Hour), Until: ago(time.Minute), Ended: ago(time.Minute), Left: 1},
+						},
+					},
 				},
 			},
 			{Name: "dns", Protocol: "udp", Listen: "192.0.2.100:53", Forward: "nat", Scheduler: "rr", Loaded: &no},
 			{Name: "mail", Protocol: "tcp", Listen: "192.0.2.100:25", Forward: "tun", Scheduler: "rr"},
 		},
-		Removed: []api.RemovedStatus{{Service: "tcp 192.0.2.100:81", Leaving: []api.LeavingStatus{
-			{
-				Address: netip.MustParseAddrPort("192.0.2.19:81"),
-				Active:  2,
-				Since:   ago(10 * time.Second),
-				Until:   ago(time.Second),
+		Removed: []api.RemovedStatus{{
+			Service: "tcp 192.0.2.100:81",
+			Leaving: []api.LeavingStatus{
+				{
+					Address: netip.MustParseAddrPort("192.0.2.19:81"),
+					Active:  2,
+					Since:   ago(10 * time.Second),
+					Until:   ago(time.Second),
+				},
 			},
-		}}},
+		}},
 		Foreign:  []string{"tcp 198.51.100.1:443"},
 		Problems: []string{`service "web": 192.0.2.12:80 is down: connection refused`},
 		Unknown:  []string{"the IPVS table: timeout"},

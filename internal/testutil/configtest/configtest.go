@@ -38,19 +38,28 @@ var (
 func Pair(node string) *config.Config {
 	priorities := map[string]uint8{"lvs1": 150, "lvs2": 100}
 	return &config.Config{
-		Node: node, Digester: load.Digester{},
+		Node:     node,
+		Digester: load.Digester{},
 		VRRP: []config.VRRP{{
-			Name: "edge", Interface: "eth0", RouterID: 51,
-			Priorities: config.Priorities{ByNode: priorities}, Priority: priorities[node],
-			Interval: time.Second, Preempt: true,
-			Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.100/24")},
-			GARP:      config.GARP{Burst: 5, Spacing: 200 * time.Millisecond},
+			Name:       "edge",
+			Interface:  "eth0",
+			RouterID:   51,
+			Priorities: config.Priorities{ByNode: priorities},
+			Priority:   priorities[node],
+			Interval:   time.Second,
+			Preempt:    true,
+			Addresses:  []netip.Prefix{netip.MustParsePrefix("192.0.2.100/24")},
+			GARP:       config.GARP{Burst: 5, Spacing: 200 * time.Millisecond},
 		}},
 		Services: []config.Service{{
-			Name: "web", VRRP: "edge", Protocol: "tcp", Scheduler: "wlc", Forward: "dr",
-			Listen: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80")},
-			Pool:   config.Pool{Quorum: 1, OnFailure: "remove"},
-			Checks: []config.Check{{Type: "tcp", Every: 2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3}},
+			Name:      "web",
+			VRRP:      "edge",
+			Protocol:  "tcp",
+			Scheduler: "wlc",
+			Forward:   "dr",
+			Listen:    []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:80")},
+			Pool:      config.Pool{Quorum: 1, OnFailure: "remove"},
+			Checks:    []config.Check{{Type: "tcp", Every: 2 * time.Second, Timeout: time.Second, Rise: 2, Fall: 3}},
 			Real: []config.Real{
 				{Address: netip.MustParseAddr("192.0.2.11"), Weight: 1},
 				{Address: netip.MustParseAddr("192.0.2.12"), Weight: 2},

@@ -29,7 +29,8 @@ func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 				t.Errorf("%s imports %s: a state machine reads a node.View and returns work", f.name, p)
 			}
 		}
-		if where, reads := f.calls("time", "Now", "Since", "Until", "After", "Sleep"); reads {
+		where, reads := f.calls("time", "Now", "Since", "Until", "After", "Sleep")
+		if reads {
 			t.Errorf("%s: take the time from the view", where)
 		}
 		ast.Inspect(f.syntax, func(n ast.Node) bool {

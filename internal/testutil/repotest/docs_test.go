@@ -63,7 +63,8 @@ func TestPathsInContributingExist(t *testing.T) {
 		t.Fatal("found no paths")
 	}
 	for _, path := range paths {
-		if found, _ := filepath.Glob(filepath.Join(root, filepath.Clean(path[1]))); len(found) == 0 {
+		found, _ := filepath.Glob(filepath.Join(root, filepath.Clean(path[1])))
+		if len(found) == 0 {
 			t.Errorf("CONTRIBUTING.md names %s, which does not exist", path[1])
 		}
 	}

@@ -60,12 +60,19 @@ func TestDomainPackagesDoNotImportOneAnother(t *testing.T) {
 // TestClockIsReadInLoopsOnly checks that pure functions get the time as an argument. Only loops read the clock.
 func TestClockIsReadInLoopsOnly(t *testing.T) {
 	loops := map[string]bool{
-		"vrrp/loop.go": true, "vrrp/speaker.go": true, "vrrp/interface.go": true, "vrrp/timer.go": true,
-		"arp/announcer.go":      true,
-		"healthcheck/runner.go": true, "healthcheck/once.go": true,
-		"internal/drill/run.go": true, "internal/drill/guard.go": true,
-		"internal/drill/death.go": true, "internal/drill/measure.go": true,
-		"internal/daemon/cleanup.go": true, "internal/daemon/evidence/watcher.go": true,
+		"vrrp/loop.go":                        true,
+		"vrrp/speaker.go":                     true,
+		"vrrp/interface.go":                   true,
+		"vrrp/timer.go":                       true,
+		"arp/announcer.go":                    true,
+		"healthcheck/runner.go":               true,
+		"healthcheck/once.go":                 true,
+		"internal/drill/run.go":               true,
+		"internal/drill/guard.go":             true,
+		"internal/drill/death.go":             true,
+		"internal/drill/measure.go":           true,
+		"internal/daemon/cleanup.go":          true,
+		"internal/daemon/evidence/watcher.go": true,
 	}
 	shells := []string{
 		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
@@ -77,11 +84,15 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/partner",
 	}
 	pure := map[string]bool{
-		"internal/daemon/director/roles.go": true, "internal/daemon/director/removed_router.go": true,
-		"internal/daemon/director/reconcile.go": true,
-		"internal/daemon/director/tracking.go":  true, "internal/daemon/director/lacks.go": true,
-		"internal/drill/probe/account.go": true, "internal/supervisor/backoff.go": true,
-		"internal/linux/netif/address_plan.go": true, "internal/daemon/partner/sync.go": true,
+		"internal/daemon/director/roles.go":          true,
+		"internal/daemon/director/removed_router.go": true,
+		"internal/daemon/director/reconcile.go":      true,
+		"internal/daemon/director/tracking.go":       true,
+		"internal/daemon/director/lacks.go":          true,
+		"internal/drill/probe/account.go":            true,
+		"internal/supervisor/backoff.go":             true,
+		"internal/linux/netif/address_plan.go":       true,
+		"internal/daemon/partner/sync.go":            true,
 	}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {
@@ -139,7 +150,8 @@ func TestOnlyCommandsEndTheProcess(t *testing.T) {
 		if where, exits := f.calls("os", "Exit"); exits && !main && !f.test {
 			t.Errorf("%s outside a command", where)
 		}
-		if where, exits := f.calls("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf"); exits {
+		where, exits := f.calls("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf")
+		if exits {
 			t.Errorf("%s: return the error", where)
 		}
 	}

@@ -82,8 +82,12 @@ var parsed = sync.OnceValues(func() ([]*file, error) {
 		}
 		slashed := filepath.ToSlash(rel)
 		files = append(files, &file{
-			name: slashed, dir: path.Dir(slashed), test: strings.HasSuffix(slashed, "_test.go"),
-			source: source, syntax: syntax, set: set,
+			name:   slashed,
+			dir:    path.Dir(slashed),
+			test:   strings.HasSuffix(slashed, "_test.go"),
+			source: source,
+			syntax: syntax,
+			set:    set,
 		})
 		return nil
 	})

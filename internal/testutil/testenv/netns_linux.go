@@ -135,7 +135,8 @@ func (n *Netns) Do(tb testing.TB, fn func()) {
 	tb.Helper()
 	var err error
 	osthread.Do(func() {
-		if err = netns.Set(n.handle); err == nil {
+		err = netns.Set(n.handle)
+		if err == nil {
 			fn()
 		}
 	})

@@ -87,7 +87,8 @@ func unpackLastRelease(ctx context.Context, folder string) (number string, err e
 	unpack := exec.CommandContext(ctx, script, folder)
 	unpack.Stderr = &problem
 	out, err := unpack.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == noCommit {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	if ok && exit.ExitCode() == noCommit {
 		return "", fmt.Errorf("%w: %s", ErrNoRelease, &problem)
 	}
 	if err != nil {

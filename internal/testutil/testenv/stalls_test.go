@@ -10,10 +10,12 @@ func TestStallsCountOnlyWithinATime(t *testing.T) {
 	var s Stalls
 	s.Add(at(10), at(12))
 	s.Add(at(20), at(23))
-	for _, test := range []struct{ from, to, want int }{
+	tests := []struct{ from, to, want int }{
 		{0, 5, 0}, {0, 30, 5}, {11, 21, 2}, {13, 19, 0}, {21, 22, 1}, {24, 30, 0},
-	} {
-		if got := s.Within(at(test.from), at(test.to)); got != time.Duration(test.want)*time.Second {
+	}
+	for _, test := range tests {
+		got := s.Within(at(test.from), at(test.to))
+		if got != time.Duration(test.want)*time.Second {
 			t.Errorf("from %d to %d: %v, want %d seconds", test.from, test.to, got, test.want)
 		}
 	}

@@ -32,7 +32,8 @@ func TestSleepIgnoresAnEarlierExpiry(t *testing.T) {
 		runtime.Gosched()
 	}
 	began := time.Now()
-	if err := Sleep(t.Context(), timer, wait); err != nil || time.Since(began) < wait {
+	err := Sleep(t.Context(), timer, wait)
+	if err != nil || time.Since(began) < wait {
 		t.Errorf("slept for %v, want %v: %v", time.Since(began), wait, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

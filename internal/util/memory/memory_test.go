@@ -12,20 +12,55 @@ import (
 
 func TestWhenTrimmingIsWorthIt(t *testing.T) {
 	const mb = 1 << 20
-	for _, c := range []struct {
+	tests := []struct {
 		name                 string
 		trimmed, before, now heap
 		want                 bool
 	}{
-		{"after a load", heap{live: 40 * mb}, heap{allocated: 900 * mb},
-			heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb}, true},
-		{"during a load", heap{live: 40 * mb}, heap{allocated: 800 * mb},
-			heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb}, false},
-		{"little garbage in a large heap", heap{live: 40 * mb}, heap{}, heap{held: 45 * mb, live: 40 * mb}, false},
-		{"a heap that has shrunk", heap{live: 40 * mb}, heap{}, heap{held: 40 * mb, live: 5 * mb}, true},
-		{"free memory that cannot be returned", heap{held: 4 * mb, live: mb}, heap{}, heap{held: 4 * mb, live: mb}, false},
-		{"a tiny heap", heap{}, heap{}, heap{held: mb / 2}, false},
-	} {
+		{
+			name:    "after a load",
+			trimmed: heap{live: 40 * mb},
+			before:  heap{allocated: 900 * mb},
+			now:     heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb},
+			want:    true,
+		},
+		{
+			name:    "during a load",
+			trimmed: heap{live: 40 * mb},
+			before:  heap{allocated: 800 * mb},
+			now:     heap{held: 100 * mb, live: 80 * mb, allocated: 901 * mb},
+			want:    false,
+		},
+		{
+			name:    "little garbage in a large heap",
+			trimmed: heap{live: 40 * mb},
+			before:  heap{},
+			now:     heap{held: 45 * mb, live: 40 * mb},
+			want:    false,
+		},
+		{
+			name:    "a heap that has shrunk",
+			trimmed: heap{live: 40 * mb},
+			before:  heap{},
+			now:     heap{held: 40 * mb, live: 5 * mb},
+			want:    true,
+		},
+		{
+			name:    "free memory that cannot be returned",
+			trimmed: heap{held: 4 * mb, live: mb},
+			before:  heap{},
+			now:     heap{held: 4 * mb, live: mb},
+			want:    false,
+		},
+		{
+			name:    "a tiny heap",
+			trimmed: heap{},
+			before:  heap{},
+			now:     heap{held: mb / 2},
+			want:    false,
+		},
+	}
+	for _, c := range tests {
 		if got := worthTrimming(c.trimmed, c.before, c.now); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}

@@ -37,7 +37,8 @@ func TestWholeEndsWithOtherErrorsAndTheContext(t *testing.T) {
 		calls++
 		return []int{1}, broken
 	}
-	if got, err := Whole(t.Context(), failing); !errors.Is(err, broken) || got != nil || calls != 1 {
+	got, err := Whole(t.Context(), failing)
+	if !errors.Is(err, broken) || got != nil || calls != 1 {
 		t.Errorf("got %v, %v after %d calls, want %v after one", got, err, calls, broken)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

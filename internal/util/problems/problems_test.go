@@ -13,7 +13,7 @@ func TestEachErrorIsLoggedOnceAndListedWhileItStands(t *testing.T) {
 	s := NewSet(slog.New(slog.NewTextHandler(&log, nil)))
 	web := Kind{Log: "cannot serve", Level: slog.LevelError, Before: "no page: ", After: "; retrying"}
 	cache := Kind{Log: "cannot save", Level: slog.LevelWarn, Quiet: true}
-	for _, step := range []struct {
+	steps := []struct {
 		kind   Kind
 		err    error
 		logged int
@@ -26,7 +26,8 @@ func TestEachErrorIsLoggedOnceAndListedWhileItStands(t *testing.T) {
 		{web, errors.New("denied"), 3, []string{"no page: denied; retrying"}},
 		{web, nil, 3, nil},
 		{web, errors.New("denied"), 4, []string{"no page: denied; retrying"}},
-	} {
+	}
+	for _, step := range steps {
 		s.Set(step.kind, step.err)
 		got := strings.Count(log.String(), "\n")
 		if got != step.logged || !slices.Equal(s.List(), step.listed) || !errors.Is(s.Err(step.kind), step.err) {
@@ -34,7 +35,8 @@ func TestEachErrorIsLoggedOnceAndListedWhileItStands(t *testing.T) {
 				step.err, s.List(), step.listed, got, step.logged, &log)
 		}
 	}
-	if want := `level=WARN msg="cannot save" error="disk full"`; !strings.Contains(log.String(), want) {
+	want := `level=WARN msg="cannot save" error="disk full"`
+	if !strings.Contains(log.String(), want) {
 		t.Errorf("the log lacks %s:\n%s", want, &log)
 	}
 }

@@ -8,35 +8,50 @@ import (
 )
 
 func TestPacket(t *testing.T) {
-	for name, tt := range map[string]struct {
+	tests := map[string]struct {
 		packet Packet
 		want   string // the header
 	}{
 		"IPv4": {
 			Packet{
-				Source: netip.MustParseAddr("198.51.100.1"), Destination: netip.MustParseAddr("224.0.0.18"),
-				Protocol: 112, TTL: 255, Class: 0xc0,
-				Payload: []byte{1, 2, 3}, Length: 23,
+				Source:      netip.MustParseAddr("198.51.100.1"),
+				Destination: netip.MustParseAddr("224.0.0.18"),
+				Protocol:    112,
+				TTL:         255,
+				Class:       0xc0,
+				Payload:     []byte{1, 2, 3},
+				Length:      23,
 			},
 			"45c0001700004000ff70706f" + "c6336401" + "e0000012",
 		},
 		"IPv4 with an ID": {
 			Packet{
-				Source: netip.MustParseAddr("198.51.100.1"), Destination: netip.MustParseAddr("224.0.0.18"),
-				Protocol: 112, TTL: 255, Class: 0xc0, ID: 0x4000,
-				Payload: []byte{1, 2, 3}, Length: 23,
+				Source:      netip.MustParseAddr("198.51.100.1"),
+				Destination: netip.MustParseAddr("224.0.0.18"),
+				Protocol:    112,
+				TTL:         255,
+				Class:       0xc0,
+				ID:          0x4000,
+				Payload:     []byte{1, 2, 3},
+				Length:      23,
 			},
 			"45c0001740000000ff70706f" + "c6336401" + "e0000012",
 		},
 		"IPv6": {
 			Packet{
-				Source: netip.MustParseAddr("fe80::1"), Destination: netip.MustParseAddr("ff02::12"),
-				Protocol: 112, TTL: 255, Class: 0xc0, ID: 7,
-				Payload: []byte{1, 2, 3}, Length: 43,
+				Source:      netip.MustParseAddr("fe80::1"),
+				Destination: netip.MustParseAddr("ff02::12"),
+				Protocol:    112,
+				TTL:         255,
+				Class:       0xc0,
+				ID:          7,
+				Payload:     []byte{1, 2, 3},
+				Length:      43,
 			},
 			"6c000007000370ff" + "fe800000000000000000000000000001" + "ff020000000000000000000000000012",
 		},
-	} {
+	}
+	for name, tt := range tests {
 		b := tt.packet.Encode()
 		if got := hex.EncodeToString(b); got != tt.want+"010203" {
 			t.Errorf("%s: encoded as %s, want %s010203", name, got, tt.want)

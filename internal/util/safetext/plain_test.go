@@ -6,7 +6,7 @@ import (
 )
 
 func TestLine(t *testing.T) {
-	for _, c := range []struct {
+	tests := []struct {
 		in, want string
 		most     int
 	}{
@@ -16,7 +16,8 @@ func TestLine(t *testing.T) {
 		{"a\u202eb\u2028c", "a.b.c", 20},
 		{"äää", "ä…", 3},
 		{"", "", 0},
-	} {
+	}
+	for _, c := range tests {
 		got := Line(c.in, c.most)
 		if got != c.want || !IsLine(got) {
 			t.Errorf("Line(%q, %d) = %q, want %q", c.in, c.most, got, c.want)

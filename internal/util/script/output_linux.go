@@ -45,7 +45,10 @@ func (o *output) finish() (text []byte, stillOpen bool) {
 // process at its next output. A goroutine could not read for long enough, because an upgrade replaces this process.
 func (o *output) discardRest() {
 	cat := &exec.Cmd{
-		Path: "/bin/cat", Stdin: o.reader, Dir: "/", Env: []string{pathVariable},
+		Path:        "/bin/cat",
+		Stdin:       o.reader,
+		Dir:         "/",
+		Env:         []string{pathVariable},
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if cat.Start() == nil {

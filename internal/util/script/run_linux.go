@@ -14,8 +14,12 @@ import (
 // start starts a program with the environment and the user of c.
 func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd, error) {
 	cmd := &exec.Cmd{
-		Path: args[0], Args: args, Env: append(runAs.env, c.Env...), Dir: "/",
-		Stdout: output, Stderr: output,
+		Path:        args[0],
+		Args:        args,
+		Env:         append(runAs.env, c.Env...),
+		Dir:         "/",
+		Stdout:      output,
+		Stderr:      output,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
 	}
 	if c.OnlyErrors {
@@ -36,7 +40,8 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 	}
 	// The program must not inherit our protection from the out-of-memory killer, because the program might be the one
 	// that uses up the memory. If this fails, the program runs anyway.
-	if own, err := os.ReadFile("/proc/self/oom_score_adj"); err == nil && own[0] == '-' {
+	own, err := os.ReadFile("/proc/self/oom_score_adj")
+	if err == nil && own[0] == '-' {
 		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 	}
 	return cmd, nil
@@ -110,7 +115,8 @@ func Run(ctx context.Context, c Command) (Result, error) {
 		output.discardRest()
 	}
 	result := Result{Exit: cmd.ProcessState.ExitCode(), Output: text}
-	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+	status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus)
+	if ok && status.Signaled() {
 		result.Signal = status.Signal().String()
 	}
 	return result, ctx.Err()

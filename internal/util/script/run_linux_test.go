@@ -254,19 +254,21 @@ func TestMissingCapabilitiesAreNamed(t *testing.T) {
 
 func TestProgramsThatCannotBeStarted(t *testing.T) {
 	testenv.Root(t)
-	for name, c := range map[string]Command{
+	tests := map[string]Command{
 		"nothing":   {User: "nobody"},
 		"missing":   {Args: []string{"/does/not/exist"}, User: "nobody"},
 		"no script": {Args: []string{"/etc/passwd"}, User: "nobody"},
 		"no user":   {Args: []string{"/bin/true"}, User: "nobody-of-that-name"},
-	} {
+	}
+	for name, c := range tests {
 		if _, err := Run(t.Context(), c); !errors.Is(err, ErrNotStarted) {
 			t.Errorf("%s: error %v, want one that it was not started", name, err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Run(ctx, Command{Args: []string{"/bin/true"}, User: "nobody"}); !errors.Is(err, context.Canceled) {
+	_, err := Run(ctx, Command{Args: []string{"/bin/true"}, User: "nobody"})
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, want that of the context", err)
 	}
 }

@@ -39,8 +39,14 @@ func TestSafe(t *testing.T) {
 	must(os.Mkdir(at("open"), 0o755))
 	must(os.Mkdir(at("strange"), 0o755))
 	for name, mode := range map[string]os.FileMode{
-		"good": 0o755, "plain": 0o644, "everybody": 0o757, "group": 0o775, "root-group": 0o775,
-		"owned": 0o755, "open/good": 0o755, "strange/good": 0o755,
+		"good":         0o755,
+		"plain":        0o644,
+		"everybody":    0o757,
+		"group":        0o775,
+		"root-group":   0o775,
+		"owned":        0o755,
+		"open/good":    0o755,
+		"strange/good": 0o755,
 	} {
 		file(name, mode)
 	}
@@ -53,7 +59,7 @@ func TestSafe(t *testing.T) {
 	must(os.Symlink("loop", at("loop")))
 	must(os.Symlink(at("good"), at("link-owned")))
 	must(os.Lchown(at("link-owned"), 1, 0))
-	for _, test := range []struct {
+	tests := []struct {
 		path   string
 		want   string // in the error, or empty if the command is safe
 		unsafe bool
@@ -78,7 +84,8 @@ func TestSafe(t *testing.T) {
 		{folder, folder + ": not a regular file", false},
 		{"/dev/null", "/dev/null: ", true},
 		{"good", "good: not an absolute path", false},
-	} {
+	}
+	for _, test := range tests {
 		err := Safe(test.path)
 		wrongText := err != nil && !strings.HasPrefix(err.Error(), test.want)
 		if (err == nil) != (test.want == "") || wrongText {
@@ -100,7 +107,7 @@ func TestSafeCommand(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, test := range []struct {
+	tests := []struct {
 		user   string
 		args   []string
 		unsafe bool
@@ -114,7 +121,8 @@ func TestSafeCommand(t *testing.T) {
 		{"root", []string{"/bin/cat", script}, false},
 		{"root", []string{"/bin/sh", "-c", "script", "/tmp", "/dev/null", script + "/none"}, false},
 		{"nobody", []string{script}, true},
-	} {
+	}
+	for _, test := range tests {
 		err := SafeCommand(test.args, test.user)
 		if errors.Is(err, ErrUnsafe) != test.unsafe || (err != nil && !strings.HasPrefix(err.Error(), script+": ")) {
 			t.Errorf("SafeCommand(%q, %s) = %v, want unsafe %v", test.args, test.user, err, test.unsafe)

@@ -93,8 +93,10 @@ func lookUp(name string) (account, error) {
 		numbers = append(numbers, uint32(n))
 	}
 	return account{
-		uid: numbers[0], gid: numbers[1], groups: numbers[2:],
-		env: []string{pathVariable, "HOME=" + found.HomeDir, "LOGNAME=" + name, "USER=" + name, "SHELL=" + plainShell},
+		uid:    numbers[0],
+		gid:    numbers[1],
+		groups: numbers[2:],
+		env:    []string{pathVariable, "HOME=" + found.HomeDir, "LOGNAME=" + name, "USER=" + name, "SHELL=" + plainShell},
 	}, nil
 }
 

@@ -27,7 +27,7 @@ func TestKeysOfAFile(t *testing.T) {
 		t.Errorf("without a file: %v, %v", keys, err)
 	}
 	made := NewKey()
-	for name, c := range map[string]struct {
+	tests := map[string]struct {
 		text, want string
 		ids        []uint8
 	}{
@@ -43,7 +43,8 @@ func TestKeysOfAFile(t *testing.T) {
 		"no ID":             {"\n" + hexKey, "line 2 is not a number from 1 to 255 and a key", nil},
 		"ID out of range":   {"256 " + hexKey, "line 1 is not a number from 1 to 255 and a key", nil},
 		"ID twice":          {"7 " + hexKey + "\n7 " + hexKey, "line 2: another key has the number 7", nil},
-	} {
+	}
+	for name, c := range tests {
 		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)
 		}

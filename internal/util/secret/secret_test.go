@@ -41,7 +41,8 @@ func TestNothingPrintsASecret(t *testing.T) {
 			t.Errorf("printed: %s", w)
 		}
 	}
-	if got := fmt.Sprintf("%v%v%v", Text(""), Command(nil), Command{"/bin/true"}); got != "/bin/true" {
+	got := fmt.Sprintf("%v%v%v", Text(""), Command(nil), Command{"/bin/true"})
+	if got != "/bin/true" {
 		t.Errorf("what hides nothing is printed as %s", got)
 	}
 }

@@ -11,11 +11,17 @@ import (
 
 func TestResolveSecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
-	for content, want := range map[string]string{
-		"s3cret": "s3cret", "s3cret\n": "s3cret", " s3cret\r\n": " s3cret", "two\nlines\n": "two\nlines",
-		"": "is empty", "\n": "is empty", "\xff": "is not UTF-8 text",
+	tests := map[string]string{
+		"s3cret":                           "s3cret",
+		"s3cret\n":                         "s3cret",
+		" s3cret\r\n":                      " s3cret",
+		"two\nlines\n":                     "two\nlines",
+		"":                                 "is empty",
+		"\n":                               "is empty",
+		"\xff":                             "is not UTF-8 text",
 		strings.Repeat("x", maxFileSize+1): "is too large",
-	} {
+	}
+	for content, want := range tests {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}

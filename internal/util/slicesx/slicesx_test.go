@@ -36,7 +36,8 @@ func TestEmptyResultsAreNil(t *testing.T) {
 
 func TestIncludeAddsEachValueOnce(t *testing.T) {
 	values := []int{1, 4, 0}
-	if got := Include(values[:2], 3, 4, 3); !slices.Equal(got, []int{1, 4, 3}) || values[2] != 0 {
+	got := Include(values[:2], 3, 4, 3)
+	if !slices.Equal(got, []int{1, 4, 3}) || values[2] != 0 {
 		t.Errorf("Include returns %v, and leaves %v", got, values)
 	}
 }

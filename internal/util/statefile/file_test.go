@@ -48,7 +48,8 @@ func TestFileIsWrittenOnlyIfItsValueChanges(t *testing.T) {
 	next.Set([]int{})
 	next.Set(nil)
 	want := []string{"a [1]", "a <nil>"}
-	if _, err := os.Stat(f.Path()); !errors.Is(err, fs.ErrNotExist) || !slices.Equal(*writes, want) {
+	_, err := os.Stat(f.Path())
+	if !errors.Is(err, fs.ErrNotExist) || !slices.Equal(*writes, want) {
 		t.Errorf("writes %q, and the file: %v; want one write and one removal", *writes, err)
 	}
 }
@@ -60,7 +61,8 @@ func TestFailedWriteIsAProblemUntilItIsRepeated(t *testing.T) {
 		f := NewFile[int](folder, "a", unsaved)
 		f.Set(1)
 		want := []string{"not saved: disk full"}
-		if err := f.Wait(t.Context()); !errors.Is(err, failure) || !slices.Equal(folder.problems.List(), want) {
+		err := f.Wait(t.Context())
+		if !errors.Is(err, failure) || !slices.Equal(folder.problems.List(), want) {
 			t.Errorf("Wait = %v, and the problems are %q", err, folder.problems.List())
 		}
 		f.Set(1) // too early
@@ -125,7 +127,8 @@ func TestStagedFileTakesEffectOnlyAtItsCommit(t *testing.T) {
 	committed := first.Commit()
 	second, err := Stage(path, 2)
 	err = errors.Join(committed, err, second.Discard(), Load(path, &got))
-	if left, _ := os.ReadDir(filepath.Dir(path)); err != nil || got != 1 || len(left) != 1 {
+	left, _ := os.ReadDir(filepath.Dir(path))
+	if err != nil || got != 1 || len(left) != 1 {
 		t.Errorf("the file has %d, %v, and its folder %v; want only the committed value", got, err, left)
 	}
 }

@@ -28,7 +28,8 @@ func TestFullFolderKeepsFile(t *testing.T) {
 	if err := Save(path, "before"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 16<<10), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 16<<10), 0o600)
+	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("filling the folder: %v, want %v", err, syscall.ENOSPC)
 	}
 	refused := func(want error) {

@@ -135,7 +135,8 @@ func stage(next string, fn func(*os.File) error) error {
 func commit(next, path string) error {
 	err := os.Rename(next, path)
 	if errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EEXIST) { // a folder is in its place
-		if _, err = SetAside(path); err == nil {
+		_, err = SetAside(path)
+		if err == nil {
 			err = os.Rename(next, path)
 		}
 	}

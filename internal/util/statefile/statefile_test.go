@@ -66,7 +66,8 @@ func TestSaveLeavesTheOldFileIfItCannotWrite(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(tempPath(path), "with something"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := Save(path, note{"new"}); err == nil || !strings.HasPrefix(err.Error(), "writing "+path) {
+	err := Save(path, note{"new"})
+	if err == nil || !strings.HasPrefix(err.Error(), "writing "+path) {
 		t.Errorf("Save = %v", err)
 	}
 	var got note
@@ -101,7 +102,8 @@ func TestObstaclesAreSetAside(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got note
-		if err := errors.Join(Save(path, note{"new"}), Load(path, &got)); err != nil || got.Text != "new" {
+		err := errors.Join(Save(path, note{"new"}), Load(path, &got))
+		if err != nil || got.Text != "new" {
 			t.Errorf("got %q, %v, want the saved text", got.Text, err)
 		}
 		if _, err := os.Stat(filepath.Join(kept, "with something")); err != nil {
@@ -115,7 +117,7 @@ func TestObstaclesAreSetAside(t *testing.T) {
 
 // No object in the place of a file can block a reader or fill the memory.
 func TestUnreadableFilesAreSetAside(t *testing.T) {
-	for name, make := range map[string]func(path string) error{
+	tests := map[string]func(path string) error{
 		"empty":      func(path string) error { return os.WriteFile(path, nil, 0o600) },
 		"cut off":    func(path string) error { return os.WriteFile(path, []byte(`{"text":"ne`), 0o600) },
 		"wrong type": func(path string) error { return os.WriteFile(path, []byte(`{"text":7}`), 0o600) },
@@ -124,7 +126,8 @@ func TestUnreadableFilesAreSetAside(t *testing.T) {
 		"too large": func(path string) error {
 			return errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, maxSize+1))
 		},
-	} {
+	}
+	for name, make := range tests {
 		path := filepath.Join(t.TempDir(), "note.json")
 		if err := make(path); err != nil {
 			t.Fatal(err)
@@ -136,7 +139,8 @@ func TestUnreadableFilesAreSetAside(t *testing.T) {
 			t.Errorf("%s: loaded %q, %v", name, got.Text, err)
 			continue
 		}
-		if said := damaged.SetAside().Error(); !strings.Contains(said, "kept as "+path+".damaged") {
+		said := damaged.SetAside().Error()
+		if !strings.Contains(said, "kept as "+path+".damaged") {
 			t.Errorf("%s: got %q", name, said)
 		}
 		if err := Save(path, note{"new"}); err != nil || Load(path, &got) != nil || got.Text != "new" {

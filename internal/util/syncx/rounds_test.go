@@ -30,7 +30,8 @@ func TestCallersDuringARunShareTheNextOne(t *testing.T) {
 		for range 100 {
 			r.join()
 		}
-		if _, err := r.Wait(t.Context(), time.Second); !errors.Is(err, context.DeadlineExceeded) {
+		_, err := r.Wait(t.Context(), time.Second)
+		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a caller that does not wait gets %v", err)
 		}
 		last := r.join()

@@ -11,7 +11,8 @@ import (
 func TestSleepWaitsUnlessTheContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		if err := Sleep(t.Context(), time.Minute); err != nil || time.Since(began) != time.Minute {
+		err := Sleep(t.Context(), time.Minute)
+		if err != nil || time.Since(began) != time.Minute {
 			t.Errorf("Sleep = %v after %v, want nil after a minute", err, time.Since(began))
 		}
 		ended := errors.New("ended")

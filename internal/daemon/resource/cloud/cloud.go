@@ -49,12 +49,17 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	v := &j.Block
 	ctx, cancel := context.WithTimeout(ctx, v.Move.Timeout)
 	defer cancel()
-	command := script.Command{Args: v.Move.Take, User: v.Move.User, OnlyErrors: true, Env: []string{
-		"HALDIR_NAME=" + v.Name,
-		"HALDIR_NODE=" + j.Node,
-		"HALDIR_INTERFACE=" + v.Interface,
-		"HALDIR_ADDRESSES=" + join(v.Moved(), " "),
-	}}
+	command := script.Command{
+		Args:       v.Move.Take,
+		User:       v.Move.User,
+		OnlyErrors: true,
+		Env: []string{
+			"HALDIR_NAME=" + v.Name,
+			"HALDIR_NODE=" + j.Node,
+			"HALDIR_INTERFACE=" + v.Interface,
+			"HALDIR_ADDRESSES=" + join(v.Moved(), " "),
+		},
+	}
 	if j.Action == resource.Check {
 		command.Args = v.Move.Here
 	}

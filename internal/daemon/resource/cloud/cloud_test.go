@@ -17,10 +17,11 @@ func TestStatus1MeansLostOnlyForACheck(t *testing.T) {
 		return script.Result{Exit: 1, Output: []byte("quota exceeded\n")}, nil
 	}}
 	block := config.VRRP{Move: &config.Move{Timeout: time.Minute}}
-	for action, want := range map[resource.Action]string{
+	tests := map[resource.Action]string{
 		resource.Apply: "quota exceeded",
 		resource.Check: "the cloud does not send it here any more",
-	} {
+	}
+	for action, want := range tests {
 		err := d.Run(t.Context(), resource.Job{Block: block, Action: action, Goal: resource.Here})
 		_, lost := errors.AsType[resource.Lost](err)
 		if err == nil || err.Error() != want || lost != (action == resource.Check) {

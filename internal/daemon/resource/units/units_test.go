@@ -10,10 +10,11 @@ import (
 )
 
 func TestUnitThatRunsOnABackupIsNoticed(t *testing.T) {
-	for states, want := range map[string]error{
+	tests := map[string]error{
 		"inactive\nactive\n": resource.Lost("b.service is active"),
 		"inactive\nfailed\n": nil,
-	} {
+	}
+	for states, want := range tests {
 		d := &Driver{}
 		d.Systemd.Run = func(context.Context, script.Command) (script.Result, error) {
 			return script.Result{Output: []byte(states)}, nil
