@@ -9,6 +9,14 @@ import (
 // ErrCalledOff is the error of a maintenance that was switched off while it waited to begin.
 var ErrCalledOff = errors.New("the maintenance was switched off before it began")
 
+// orCalledOff returns ErrCalledOff if that has ended a wait, and otherwise err.
+func orCalledOff(wait context.Context, err error) error {
+	if errors.Is(context.Cause(wait), ErrCalledOff) {
+		return ErrCalledOff
+	}
+	return err
+}
+
 // pendingRequests holds the maintenances that wait for their turn, or for the end of an election. The zero value is
 // empty.
 type pendingRequests struct {

@@ -32,7 +32,8 @@ func (p *Procedures) Failback(ctx context.Context) (api.FailoverResult, error) {
 // is empty if there is none.
 func (s *Snapshot) preferredNode(v config.VRRP) string {
 	if group := s.ByGroup[v.Group]; len(group) > 0 {
-		v = *s.Router(slices.Min(group))
+		first := slices.Min(group)
+		v = *s.Router(first)
 	}
 	return desired.Favourite(v.Priorities)
 }
@@ -134,7 +135,8 @@ func (p *Procedures) reclaim(
 	if err := p.node.Reclaim(ctx, namesOf(routers)); err != nil {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}
-	taken, _, err := p.awaitMoves(ctx, routers, timeout, func(r desired.Role) bool { return r.State == vrrp.Master })
+	isMaster := func(r desired.Role) bool { return r.State == vrrp.Master }
+	taken, _, err := p.awaitMoves(ctx, routers, timeout, isMaster)
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, fmt.Errorf("taking over: %w", err)
 	}

@@ -203,17 +203,31 @@ func TestDecisionsOfAFailover(t *testing.T) {
 				if c.prepare != nil {
 					c.prepare(f)
 				}
-				p := New(f, f, nil, node.Env{Record: func(journal.Event) {}, Log: slog.New(slog.DiscardHandler)})
+				env := node.Env{
+					Record: func(journal.Event) {},
+					Log:    slog.New(slog.DiscardHandler),
+				}
+				p := New(f, f, nil, env)
 				result, err := p.Failover(t.Context(), api.FailoverRequest{Routers: c.routers})
 				why := result.Refused
 				for _, h := range result.Handovers {
 					why += h.Problem
 				}
-				if !errors.Is(err, c.err) || !strings.Contains(why, c.why) || result.Done != (c.why == "" && c.err == nil) {
-					t.Errorf("result %+v, error %v; want the reason %q, error %v", result, err, c.why, c.err)
+				if !errors.Is(err, c.err) {
+					t.Errorf("error %v, want %v", err, c.err)
 				}
-				if f.resigned != c.resigns || f.leaving || f.insisting || p.Busy() {
-					t.Errorf("resigned: %v (want %v), still leaving: %v, still busy: %v", f.resigned, c.resigns, f.leaving, p.Busy())
+				if !strings.Contains(why, c.why) {
+					t.Errorf("reason %q, want %q", why, c.why)
+				}
+				wantDone := c.why == "" && c.err == nil
+				if result.Done != wantDone {
+					t.Errorf("done: %v, want %v", result.Done, wantDone)
+				}
+				if f.resigned != c.resigns {
+					t.Errorf("resigned: %v, want %v", f.resigned, c.resigns)
+				}
+				if f.leaving || f.insisting || p.Busy() {
+					t.Errorf("still leaving: %v, insisting: %v, busy: %v", f.leaving, f.insisting, p.Busy())
 				}
 			})
 		})
@@ -229,11 +243,14 @@ func TestFailoverNamesItsSuccessorAndItsCause(t *testing.T) {
 			Record:     func(e journal.Event) { recorded = e },
 			Log:        slog.New(slog.DiscardHandler),
 		}
-		result, err := New(f, f, nil, env).Failover(env.As("alice"), api.FailoverRequest{Shutdown: shutdown})
+		p := New(f, f, nil, env)
+		result, err := p.Failover(env.As("alice"), api.FailoverRequest{Shutdown: shutdown})
 		if err != nil || !result.Done {
 			t.Fatalf("result %+v, %v", result, err)
 		}
-		if h := result.Handovers[0]; h.Node != "lvs2" || h.AwaitsFailback == shutdown {
+		h := result.Handovers[0]
+		wantAwaits := !shutdown
+		if h.Node != "lvs2" || h.AwaitsFailback != wantAwaits {
 			t.Errorf("by %s: %+v", by, h)
 		}
 		if recorded.By != by {

@@ -75,7 +75,8 @@ func (p *Procedures) resign(
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
 	timeout := Timeout(routers) + desired.ReleaseTimeout + slack
-	ended, last, err := p.awaitMoves(ctx, routers, timeout, func(r desired.Role) bool { return hasEnded(r, began) })
+	isOver := func(r desired.Role) bool { return hasEnded(r, began) }
+	ended, last, err := p.awaitMoves(ctx, routers, timeout, isOver)
 	if err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
@@ -190,7 +191,8 @@ func (p *Procedures) readBack(
 		if h.Problem == "" && h.To == "" {
 			h.Problem = "no advert of a successor was heard"
 		}
-		if h.Problem == "" && s.Announced[v.Name].Before(began) {
+		unannounced := s.Announced[v.Name].Before(began)
+		if h.Problem == "" && unannounced {
 			if address, found := p.unanswered(ctx, v); found {
 				h.Problem = fmt.Sprintf("%s became master, but no host answers for %s", successorOf(h), address.Addr())
 				if silenceIsOutage(v, address, role.Master) && s.canTakeBack(v, h.Priority) {

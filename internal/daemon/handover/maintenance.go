@@ -40,7 +40,8 @@ func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
 		return request, fmt.Errorf("%w: the reason has %d octets, more than %d",
 			api.ErrInvalid, len(request.Reason), api.MaxReason)
 	}
-	if request.For < 0 || (!request.On && request.For != 0) {
+	offWithDuration := !request.On && request.For != 0
+	if request.For < 0 || offWithDuration {
 		return request, fmt.Errorf("%w: only a maintenance that is switched on can have a duration, "+
 			"which must be positive", api.ErrInvalid)
 	}
@@ -96,20 +97,23 @@ func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, re
 	ctx, leave := p.pending.enter(ctx)
 	defer leave()
 	release, err = p.TakeTurn(ctx)
-	if err == nil {
-		s, err = p.awaitElection(ctx, force)
-		if err == nil && !force && slices.ContainsFunc(s.Routers, s.IsMaster) {
-			s, err = p.awaitChecks(ctx, s)
-		}
-		if err != nil {
-			release()
-		}
+	if err != nil {
+		return s, nil, orCalledOff(ctx, err)
 	}
-	if err != nil && errors.Is(context.Cause(ctx), ErrCalledOff) {
-		err = ErrCalledOff
+
+	s, err = p.awaitElection(ctx, force)
+	if err == nil && !force && s.isAnyMaster() {
+		s, err = p.awaitChecks(ctx, s)
 	}
-	return s, release, err
+	if err != nil {
+		release()
+		return s, nil, orCalledOff(ctx, err)
+	}
+	return s, release, nil
 }
+
+// isAnyMaster reports whether this node is master of any virtual router.
+func (s *Snapshot) isAnyMaster() bool { return slices.ContainsFunc(s.Routers, s.IsMaster) }
 
 // EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a
 // failed or refused attempt is repeated.
@@ -151,7 +155,7 @@ func (p *Procedures) maintenanceOn(
 
 	needsSuccessor := !request.Force && s.Maintenance == nil
 	var masters []config.VRRP
-	if needsSuccessor && slices.ContainsFunc(s.Routers, s.IsMaster) {
+	if needsSuccessor && s.isAnyMaster() {
 		masters, result.Refused, _ = s.mastersToHandOver(nil)
 		if result.Refused != "" {
 			return result, nil

@@ -1,7 +1,6 @@
 package handover
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -11,19 +10,22 @@ import (
 // An operator can also create an empty file, for example while haldir does not run. An unreadable file counts too.
 func TestMaintenanceFileByHand(t *testing.T) {
 	path := filepath.Join(t.TempDir(), MaintenanceFile)
-	if m, err := readMaintenance(path); m != nil || err != nil {
+	m, err := readMaintenance(path)
+	if m != nil || err != nil {
 		t.Errorf("without a file: %+v, %v", m, err)
 	}
 	if err := os.WriteFile(path, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := readMaintenance(path); m == nil || m.Since.IsZero() || err != nil {
+	m, err = readMaintenance(path)
+	if err != nil || m == nil || m.Since.IsZero() {
 		t.Errorf("an empty file: %+v, %v", m, err)
 	}
 	if err := os.WriteFile(path, []byte("{"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := readMaintenance(path); m == nil || err == nil {
+	m, err = readMaintenance(path)
+	if m == nil || err == nil {
 		t.Errorf("a file that is no JSON: %+v, %v", m, err)
 	}
 	tests := map[string]func() error{
@@ -31,7 +33,10 @@ func TestMaintenanceFileByHand(t *testing.T) {
 		"a pipe":   func() error { return syscall.Mkfifo(path, 0o600) },
 	}
 	for what, put := range tests {
-		if err := errors.Join(os.Remove(path), put()); err != nil {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		if err := put(); err != nil {
 			t.Fatal(err)
 		}
 		if m, _ := readMaintenance(path); m == nil {

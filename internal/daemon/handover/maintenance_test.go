@@ -54,7 +54,11 @@ type keepalivedsNeighbour struct {
 }
 
 func (n keepalivedsNeighbour) Snapshot(context.Context) (Snapshot, error) {
-	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now(), Masters: []netip.Addr{n.heard.From}}
+	v := node.View{
+		Index:   node.NewIndex(configtest.Pair("lvs1")),
+		Now:     time.Now(),
+		Masters: []netip.Addr{n.heard.From},
+	}
 	return Snapshot{View: v}, nil
 }
 
@@ -68,8 +72,11 @@ func TestMasterWithoutMessagesServesOnlyWhileItAdvertises(t *testing.T) {
 		advert := vrrp.Heard{From: netip.MustParseAddr("192.0.2.3"), Interval: time.Second, Age: age}
 		p := &Procedures{node: keepalivedsNeighbour{heard: advert}}
 		s, err := p.awaitElection(t.Context(), false)
-		if err != nil || s.servedElsewhere("edge") != want {
-			t.Errorf("%v after the last advert: served elsewhere is %v (%v), want %v", age, !want, err, want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.servedElsewhere("edge"); got != want {
+			t.Errorf("%v after the last advert: served elsewhere is %v, want %v", age, got, want)
 		}
 	}
 }

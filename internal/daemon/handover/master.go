@@ -27,7 +27,8 @@ func (s *Snapshot) nodeAt(v config.VRRP, source netip.Addr) string {
 		return others[0]
 	}
 	isMaster := func(r peer.Router) bool { return r.Name == v.Name && r.State == vrrp.Master.String() }
-	p, _ := slicesx.Find(alive, func(p peer.Peer) bool { return slices.ContainsFunc(p.Routers, isMaster) })
+	reportsMaster := func(p peer.Peer) bool { return slices.ContainsFunc(p.Routers, isMaster) }
+	p, _ := slicesx.Find(alive, reportsMaster)
 	return p.Node
 }
 

@@ -51,7 +51,8 @@ func untilSettled(now time.Time, router string, others []peer.Peer) (left time.D
 		if i < 0 || p.Silent(now) {
 			continue
 		}
-		backupFor := time.Duration(p.Routers[i].For)*time.Millisecond + now.Sub(p.At)
+		reported := time.Duration(p.Routers[i].For) * time.Millisecond
+		backupFor := reported + now.Sub(p.At)
 		needs := max(0, settledAfter-backupFor)
 		if !found || needs < left {
 			found = true

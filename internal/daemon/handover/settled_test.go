@@ -11,8 +11,9 @@ import (
 func TestHandoverWaitsForASettledSuccessor(t *testing.T) {
 	now := time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	other := func(state string, backupFor, heard time.Duration) peer.Peer {
+		edge := peer.Router{Name: "edge", State: state, For: backupFor.Milliseconds()}
 		return peer.Peer{
-			Message: peer.Message{Routers: []peer.Router{{Name: "edge", State: state, For: backupFor.Milliseconds()}}},
+			Message: peer.Message{Routers: []peer.Router{edge}},
 			At:      now.Add(-heard),
 			Last:    now.Add(-heard),
 		}

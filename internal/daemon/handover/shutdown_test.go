@@ -34,16 +34,22 @@ func (f *fakeAnycast) Snapshot(context.Context) (Snapshot, error) {
 		offer.Until = end
 		time.AfterFunc(time.Until(end), func() { close(changed) })
 	}
-	index := &node.Index{Config: &config.Config{Anycast: []config.Anycast{{Name: "edge"}}}}
-	offers := map[string]node.Offer{"edge": offer}
-	return Snapshot{View: node.View{Index: index, Now: time.Now(), Offers: offers, Changed: changed}}, nil
+	c := &config.Config{Anycast: []config.Anycast{{Name: "edge"}}}
+	view := node.View{
+		Index:   &node.Index{Config: c},
+		Now:     time.Now(),
+		Offers:  map[string]node.Offer{"edge": offer},
+		Changed: changed,
+	}
+	return Snapshot{View: view}, nil
 }
 
 func TestShutdownOfAnAnycastNodeWaitsForTheLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeAnycast{linger: time.Minute}
+		p := New(f, nil, nil, node.Env{})
 		began := time.Now()
-		result, err := New(f, nil, nil, node.Env{}).ShutDown(t.Context(), api.FailoverRequest{Shutdown: true})
+		result, err := p.ShutDown(t.Context(), api.FailoverRequest{Shutdown: true})
 		took := time.Since(began)
 		if err != nil || !result.Done || took != f.linger {
 			t.Errorf("after %v: %+v, %v; want success after %v", took, result, err, f.linger)

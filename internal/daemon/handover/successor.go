@@ -161,7 +161,9 @@ func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, err
 	}
 	limited, cancel := context.WithTimeout(ctx, checksTimeout)
 	defer cancel()
-	_, _ = p.await(limited, func(s Snapshot) bool { return s.Stopping || !s.judge().checksPending() })
+	_, _ = p.await(limited, func(s Snapshot) bool {
+		return s.Stopping || !s.judge().checksPending()
+	})
 	return p.running(ctx)
 }
 

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -29,7 +30,8 @@ type Offer struct {
 // other nodes. The list must not be empty.
 func JudgeOffers(offers []Offer) Verdict {
 	order := []State{NotServed, Withdrawn, OK}
-	byState := func(a, b Offer) int { return slices.Index(order, a.state()) - slices.Index(order, b.state()) }
+	rank := func(o Offer) int { return slices.Index(order, o.state()) }
+	byState := func(a, b Offer) int { return cmp.Compare(rank(a), rank(b)) }
 	offers = slices.SortedStableFunc(slices.Values(offers), byState)
 	v := Verdict{
 		State:  offers[0].state(),

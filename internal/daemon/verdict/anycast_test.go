@@ -30,7 +30,13 @@ func TestWorstOfferIsTheVerdict(t *testing.T) {
 	for _, test := range tests {
 		v := JudgeOffers(test.offers)
 		served := test.state == OK
-		if v.State != test.state || v.Text != test.text || v.Served != served || len(v.Lines) != len(test.offers) {
+		if v.Served != served {
+			t.Errorf("%s: served is %v, want %v", test.text, v.Served, served)
+		}
+		if len(v.Lines) != len(test.offers) {
+			t.Errorf("lines %q, want one for each of %d offers", v.Lines, len(test.offers))
+		}
+		if v.State != test.state || v.Text != test.text {
 			t.Errorf("got %+v, want %s and %q", v, test.state, test.text)
 		}
 	}

@@ -67,36 +67,30 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		want       string
 	}{
 		{
-			name:       "a printer",
-			mac:        "02:00:00:00:00:07",
-			since:      time.Minute,
-			silent:     0,
-			priorities: config.Priorities{},
-			want:       "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
+			name:  "a printer",
+			mac:   "02:00:00:00:00:07",
+			since: time.Minute,
+			want:  "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
 		},
 		{
 			name:       "without names",
 			mac:        "02:00:00:00:00:07",
 			since:      time.Minute,
-			silent:     0,
 			priorities: config.Priorities{All: 100},
 			want:       "Another host has 192.0.2.101: clients may reach the MAC address 02:00:00:00:00:07 instead of lvs1.",
 		},
 		{
-			name:       "lvs2 may be about to report it",
-			mac:        "02:00:00:00:00:07",
-			since:      time.Second,
-			silent:     0,
-			priorities: config.Priorities{},
-			want:       "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
+			name:  "lvs2 may be about to report it",
+			mac:   "02:00:00:00:00:07",
+			since: time.Second,
+			want:  "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
 		},
 		{
-			name:       "perhaps lvs2",
-			mac:        "02:00:00:00:00:07",
-			since:      time.Minute,
-			silent:     time.Minute,
-			priorities: config.Priorities{},
-			want:       "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
+			name:   "perhaps lvs2",
+			mac:    "02:00:00:00:00:07",
+			since:  time.Minute,
+			silent: time.Minute,
+			want:   "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
 		},
 		{
 			name:       "perhaps an unnamed node",
@@ -107,12 +101,10 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 			want:       "Two masters: lvs1 and the host 02:00:00:00:00:07 are master.",
 		},
 		{
-			name:       "a virtual MAC address",
-			mac:        "00:00:5e:00:01:33",
-			since:      time.Minute,
-			silent:     0,
-			priorities: config.Priorities{},
-			want:       "Two masters: lvs1 and the host 00:00:5e:00:01:33 are master.",
+			name:  "a virtual MAC address",
+			mac:   "00:00:5e:00:01:33",
+			since: time.Minute,
+			want:  "Two masters: lvs1 and the host 00:00:5e:00:01:33 are master.",
 		},
 	}
 	for _, test := range tests {
@@ -141,7 +133,9 @@ func TestVerdictNamesAForeignDevice(t *testing.T) {
 		if got.State != TwoMasters || got.Text != test.want {
 			t.Errorf("%s: %s, %q, want %q", test.name, got.State, got.Text, test.want)
 		}
-		if strings.HasPrefix(test.want, "Another") != strings.Contains(got.Remedy, "haldir arp 192.0.2.101") {
+		isForeign := strings.HasPrefix(test.want, "Another")
+		advisesSearch := strings.Contains(got.Remedy, "haldir arp 192.0.2.101")
+		if advisesSearch != isForeign {
 			t.Errorf("%s: remedy %q", test.name, got.Remedy)
 		}
 	}
@@ -268,7 +262,8 @@ func TestVerdictIncludesAnAddressBetweenTwoRouters(t *testing.T) {
 		t.Errorf("verdict %q, want %q", got, want)
 	}
 	// lvs2 is also master of a virtual router that this node does not know. That may have the address.
-	got := Judge(known(edge, master, peer.Router{Name: "third", State: "master"}).Facts())
+	third := peer.Router{Name: "third", State: "master"}
+	got := Judge(known(edge, master, third).Facts())
 	if got.State == NotServed {
 		t.Errorf("verdict %q, although another virtual router may have the address", got.Text)
 	}
@@ -280,7 +275,7 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 	nodes := []string{"lvs1", "lvs2"}
 	states := []vrrp.State{vrrp.Master, vrrp.Backup}
 	tests := []struct {
-		lacks [2]pair.Lack
+		lacks [2]pair.Lack // of lvs1 and lvs2
 		want  string
 	}{
 		{[2]pair.Lack{}, "OK: lvs1 has the address, lvs2 can take over."},
@@ -289,7 +284,8 @@ func TestVerdictIncludesWhatAHostLacks(t *testing.T) {
 		{[2]pair.Lack{lack, lack}, "Nobody has 192.0.2.100: eth1 does not exist on lvs1."},
 	}
 	for _, test := range tests {
-		for here, there := range []int{1, 0} {
+		for here := range nodes {
+			there := 1 - here // the other node
 			c := configtest.Pair(nodes[here])
 			theirs := test.lacks[there]
 			report := peer.Router{Name: "edge", State: states[there].String(), Lack: theirs.Hindrance, Without: theirs.Address}

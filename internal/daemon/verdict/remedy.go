@@ -18,7 +18,7 @@ func (f facts) remedy(state State, r pair.Router) string {
 		compareFirst = "compare the configuration files of the nodes, such as their router_id; if two masters remain, "
 	}
 	misnamed := slices.IndexFunc(r.On, func(on pair.On) bool { return on.Deaf && len(on.Interfaces) > 0 })
-	drops := f.droppingFirewalls()
+	firewallMatters := state == TwoMasters || state == Differs
 	switch {
 	case state == CutOff && misnamed >= 0:
 		const here = true // only this node can be known to be deaf
@@ -42,7 +42,7 @@ func (f facts) remedy(state State, r pair.Router) string {
 		return f.CopyKey
 	case state == CutOff:
 		return "check the cable and the network of this node; the status of the other node shows whether it serves"
-	case (state == TwoMasters || state == Differs) && drops != "":
+	case firewallMatters && f.droppingFirewalls() != "":
 		return compareFirst + "accept VRRP in that firewall; haldir status on its node prints the command"
 	case state == TwoMasters && f.crashedHolder(r) != "":
 		return fmt.Sprintf("start haldir on %s, or run haldir cleanup there; "+
@@ -75,9 +75,11 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 		able := on.Can && !on.Bar.Exists()
 		claimsToLead := on.Leader && able
 		aboutToTakeOver := able || on.Bar.Is(hindrance.Starting, hindrance.Outdated)
+		wouldNotServe := state == NotServed && follows // a replica cannot end an outage
 		n, known := f.Node(on.Node)
 		switch {
-		case !known, on.Master && intact:
+		case !known: // nothing to advise
+		case on.Master && intact: // it serves already
 		case n.Stopped && !n.Maintenance:
 			startNode = append(startNode, "start haldir on "+n.Name)
 		case f.Silent(n) && n.Heard.IsZero() && r.Incompatible != nil:
@@ -95,8 +97,7 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 			step := fmt.Sprintf("if %s is the leader, run haldir maintenance off there, "+
 				"or make another node the leader", n.Name)
 			endMaintenance = append(endMaintenance, step)
-		case n.Maintenance && (state != NotServed || !follows):
-			// The end of a replica's maintenance would not serve clients, so that case is left out.
+		case n.Maintenance && !wouldNotServe:
 			step := fmt.Sprintf("run haldir maintenance off on %s when the work is done", n.Name)
 			endMaintenance = append(endMaintenance, step)
 		case intact && follows:
@@ -106,7 +107,7 @@ func (f facts) nodeRemedy(state State, r pair.Router) string {
 		case intact && claimsToLead && state == NotRedundant:
 			findLeader = []string{"find out which node is the leader; " +
 				"if only one is, correct the tracker, which must be up only there"}
-		case intact && aboutToTakeOver:
+		case intact && aboutToTakeOver: // it needs no help
 		default:
 			step, server := repairOf(r, on, n.Here)
 			switch {
@@ -140,7 +141,7 @@ func outageOf(r pair.Router) pair.On {
 func (f facts) readyBackup(r pair.Router) string {
 	on, _ := slicesx.Find(r.On, func(on pair.On) bool {
 		state, _ := f.standby(r, on, nil)
-		return !on.Master && state.rank() <= Differs.rank()
+		return !on.Master && !state.Worse(Differs)
 	})
 	return on.Node
 }

@@ -107,7 +107,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 					Interfaces: []string{"eth0", "eth1"},
 				}
 			}
-		}, "if the name is wrong, correct interface in the configuration of lvs1 (it has eth0 and eth1) and run haldir reload there; otherwise set up ens3"},
+		}, "if the name is wrong, correct interface in the configuration of lvs1 (it has eth0 and eth1) " +
+			"and run haldir reload there; otherwise set up ens3"},
 		"two masters": {func(f *pair.Facts) { f.Routers[0].On[1].Master = true }, "run haldir doctor"},
 		"two masters with different keys": {func(f *pair.Facts) {
 			f.Routers[0].On[1].Master = true
@@ -174,7 +175,8 @@ func TestRemedyIsTheFastestStep(t *testing.T) {
 		f := healthy()
 		test.change(&f)
 		v := Judge(f)
-		if !strings.HasPrefix(v.Remedy, test.want) || (test.want == "" && v.Remedy != "") {
+		unwanted := test.want == "" && v.Remedy != ""
+		if unwanted || !strings.HasPrefix(v.Remedy, test.want) {
 			t.Errorf("%s: %s Remedy: %q, want %q", name, v.Text, v.Remedy, test.want)
 		}
 	}

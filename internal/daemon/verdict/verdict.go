@@ -119,8 +119,11 @@ func Judge(known pair.Facts) Verdict {
 		v.Lines = append([]string{first}, v.Lines...)
 	}
 	if f.Unconfirmed && v.State.rank() >= TwoMasters.rank() {
-		const rollback = "if the unconfirmed change is the cause, run haldir rollback"
-		v.Remedy = strings.TrimSuffix(rollback+"; otherwise "+v.Remedy, "; otherwise ")
+		remedy := "if the unconfirmed change is the cause, run haldir rollback"
+		if v.Remedy != "" {
+			remedy += "; otherwise " + v.Remedy
+		}
+		v.Remedy = remedy
 	}
 	v.Text = v.Lines[0]
 	return v
@@ -174,7 +177,7 @@ func (f facts) judge(r pair.Router, masters []pair.On) finding {
 	if oneMaster && masters[0].Outage != "" && state != NotServed {
 		return finding{state: NotServed, text: masters[0].Outage, holder: masters[0].Node}
 	}
-	if r.Lost != "" && state.rank() <= Differs.rank() {
+	if r.Lost != "" && !state.Worse(Differs) {
 		state = NotRedundant
 		text = fmt.Sprintf("%s has the address, but %s no longer hear each other on %s",
 			masters[0].Node, r.Apart, r.Lost)

@@ -108,7 +108,9 @@ func TestVerdict(t *testing.T) {
 			name:   "the standby was never heard",
 			change: func(f *pair.Facts) { f.Nodes[1].Heard = time.Time{} },
 			state:  Unknown,
-			lines:  []string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard since this node started 1 h ago: it does not run haldir, or UDP port 9513 is filtered."},
+			lines: []string{"Unknown whether another node can take over: lvs1 serves, " +
+				"but lvs2 has not been heard since this node started 1 h ago: " +
+				"it does not run haldir, or UDP port 9513 is filtered."},
 		},
 		{
 			name: "haldir has just begun",
@@ -143,7 +145,8 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[0].OtherConfig = true
 			},
 			state: Differs,
-			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but lvs1 has a different configuration."},
+			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
+				"but lvs1 has a different configuration."},
 		},
 		{
 			name: "the standby would lack an address",
@@ -272,7 +275,8 @@ func TestVerdict(t *testing.T) {
 			name:   "the firewall of the standby drops adverts",
 			change: func(f *pair.Facts) { f.Nodes[1].DropsReceived = true },
 			state:  Differs,
-			lines:  []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."},
+			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
+				"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name: "both firewalls drop adverts",
@@ -281,7 +285,8 @@ func TestVerdict(t *testing.T) {
 				f.Nodes[1].DropsReceived = true
 			},
 			state: Differs,
-			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."},
+			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
+				"but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name: "the firewall of a silent standby",
@@ -310,7 +315,8 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].On[1].Master = true
 			},
 			state: TwoMasters,
-			lines: []string{"Two masters: lvs1 and lvs2 are master, and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."},
+			lines: []string{"Two masters: lvs1 and lvs2 are master, " +
+				"and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name:   "two masters",
@@ -430,10 +436,18 @@ func TestVerdict(t *testing.T) {
 			f := healthy()
 			test.change(&f)
 			v := Judge(f)
-			rightText := slices.Equal(v.Lines, test.lines) && v.Text == test.lines[0]
-			outage := v.State == NotServed || v.State == CutOff
-			if v.State != test.state || !rightText || v.Served == outage {
-				t.Errorf("%+v\nwant %s, %q", v, test.state, test.lines)
+			if v.State != test.state {
+				t.Errorf("state %s, want %s", v.State, test.state)
+			}
+			if !slices.Equal(v.Lines, test.lines) {
+				t.Errorf("lines %q, want %q", v.Lines, test.lines)
+			}
+			if v.Text != test.lines[0] {
+				t.Errorf("text %q, want the first line", v.Text)
+			}
+			wantServed := v.State != NotServed && v.State != CutOff
+			if v.Served != wantServed {
+				t.Errorf("served is %v in state %s", v.Served, v.State)
 			}
 		})
 	}
