@@ -76,7 +76,8 @@ func (s *segment) station(number byte, addrs ...string) *testenv.Netns {
 
 func (s *segment) arp(args ...string) (int, string) {
 	s.t.Helper()
-	return s.run(nil, append([]string{"arp", "-c", s.config, "--run-dir", s.runDir, "--timeout", "300ms"}, args...)...)
+	command := []string{"arp", "-c", s.config, "--run-dir", s.runDir, "--timeout", "300ms"}
+	return s.run(nil, append(command, args...)...)
 }
 
 const webCluster = router + service
@@ -91,22 +92,25 @@ func TestARPNamesEveryOwner(t *testing.T) {
 		status, output = s.arp("192.0.2.100")
 		return status == exitDone
 	})
-	if want := "192.0.2.100  is at 02:00:00:00:00:11  real server 192.0.2.11  after "; !strings.HasPrefix(output, want) {
+	want := "192.0.2.100  is at 02:00:00:00:00:11  real server 192.0.2.11  after "
+	if !strings.HasPrefix(output, want) {
 		t.Errorf("output %q, want %q", output, want)
 	}
 	testenv.Await(s.t, "an answer by IPv6", func() bool {
 		status, output = s.arp("2001:db8::100")
 		return status == exitDone
 	})
-	if want := "2001:db8::100  is at 02:00:00:00:00:11  real server 192.0.2.11  after "; !strings.HasPrefix(output, want) {
+	want = "2001:db8::100  is at 02:00:00:00:00:11  real server 192.0.2.11  after "
+	if !strings.HasPrefix(output, want) {
 		t.Errorf("output %q, want %q", output, want)
 	}
 	status, output = s.arp("192.0.2.99")
-	if want := "no host on br0 has 192.0.2.99\n"; status != exitProblem || output != want {
+	want = "no host on br0 has 192.0.2.99\n"
+	if status != exitProblem || output != want {
 		t.Errorf("status %d, output %q, want %d and %q", status, output, exitProblem, want)
 	}
 	status, output = s.arp("192.0.2.5")
-	want := "192.0.2.5  this host has it on br0\n"
+	want = "192.0.2.5  this host has it on br0\n"
 	if status != exitDone || output != want {
 		t.Errorf("status %d, output %q, want %d and %q", status, output, exitDone, want)
 	}

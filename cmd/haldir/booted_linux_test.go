@@ -45,7 +45,8 @@ func TestFirstSpeakerOfABootedHostWaitsForItsLinks(t *testing.T) {
 		speaker := pids(s)["speaker"]
 		return speaker != first && speaker != 0
 	})
-	arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pids(restarted)["speaker"]))
+	second := pids(restarted)["speaker"]
+	arguments, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", second))
 	if err != nil || bytes.Contains(arguments, []byte("--booted")) {
 		t.Errorf("the restarted speaker has the arguments %q (%v), want no --booted", arguments, err)
 	}

@@ -24,20 +24,22 @@ func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
 	template := &x509.Certificate{SerialNumber: big.NewInt(0x7f1234)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	testenv.Must(t, err)
-	der[bytes.Index(der, template.SerialNumber.Bytes())] = 0x81 // Go does not create a negative one
+	serialAt := bytes.Index(der, template.SerialNumber.Bytes())
+	der[serialAt] = 0x81 // sets the sign bit, because Go does not create a negative number
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
 	certificates := []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}
 	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: certificates})
 	server.Start()
 	defer server.Close()
 
+	port := server.Listener.Addr().(*net.TCPAddr).Port
 	path := write(t, router+service+fmt.Sprintf(`
 [service.real.check]
 type = "tls"
 address = "127.0.0.1"
 port = %d
 skip_verify = true
-`, server.Listener.Addr().(*net.TCPAddr).Port))
+`, port))
 	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitDone {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)

@@ -35,6 +35,9 @@ type network struct {
 	mayWait bool // see serveUntil
 }
 
+// peerOf maps each node of a network to the other one.
+var peerOf = map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}
+
 func newNetwork(t *testing.T, vip string) *network {
 	s := &network{
 		T:       t,
@@ -75,7 +78,9 @@ func newNetwork(t *testing.T, vip string) *network {
 			must(netlink.LinkSetUp(veth))
 		})
 		ns.Do(t, func() {
-			must(testenv.SetUp("eth0", fmt.Sprintf("192.0.2.%d/24", i+1), fmt.Sprintf("2001:db8::%d/64", i+1)))
+			address4 := fmt.Sprintf("192.0.2.%d/24", i+1)
+			address6 := fmt.Sprintf("2001:db8::%d/64", i+1)
+			must(testenv.SetUp("eth0", address4, address6))
 		})
 	}
 	return s
@@ -180,26 +185,27 @@ func (s *network) write(name, text string) string {
 // time without an answer. It does not count the time for which the machine stalled.
 func (s *network) ask() func() time.Duration {
 	const every = 10 * time.Millisecond
+	const sequenceNumbers = 1 << 16
 	family := "ip4:icmp"
-	any := "0.0.0.0"
-	protocol := 1
+	wildcard := "0.0.0.0"
+	protocol := syscall.IPPROTO_ICMP
 	var request, reply icmp.Type = ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply
 	if s.vip.Is6() {
 		family = "ip6:ipv6-icmp"
-		any = "::"
-		protocol = 58
+		wildcard = "::"
+		protocol = syscall.IPPROTO_ICMPV6
 		request = ipv6.ICMPTypeEchoRequest
 		reply = ipv6.ICMPTypeEchoReply
 	}
 	var conn *icmp.PacketConn
 	var err error
-	s.hosts["client"].Do(s.T, func() { conn, err = icmp.ListenPacket(family, any) })
+	s.hosts["client"].Do(s.T, func() { conn, err = icmp.ListenPacket(family, wildcard) })
 	if err != nil {
 		s.Fatal(err)
 	}
 	answered := make(chan []bool)
 	go func() {
-		got := make([]bool, 1<<16)
+		got := make([]bool, sequenceNumbers)
 		buffer := make([]byte, 1500)
 		for {
 			n, _, err := conn.ReadFrom(buffer)
@@ -221,7 +227,7 @@ func (s *network) ask() func() time.Duration {
 		ticker := time.NewTicker(every)
 		defer ticker.Stop()
 		for n := 0; ; n++ {
-			message := icmp.Message{Type: request, Body: &icmp.Echo{ID: 7, Seq: n % (1 << 16)}}
+			message := icmp.Message{Type: request, Body: &icmp.Echo{ID: 7, Seq: n % sequenceNumbers}}
 			packet, _ := message.Marshal(nil)
 			times = append(times, time.Now())
 			_, _ = conn.WriteTo(packet, &net.IPAddr{IP: s.vip.AsSlice()}) // a refused packet counts as unanswered
@@ -245,7 +251,8 @@ func (s *network) ask() func() time.Duration {
 			if since.IsZero() {
 				since = at
 			}
-			most = max(most, at.Sub(since)-s.stalls.Within(since, at))
+			gap := at.Sub(since) - s.stalls.Within(since, at)
+			most = max(most, gap)
 			if got[n] {
 				since = time.Time{}
 			}
@@ -262,7 +269,17 @@ func TestChangingOver(t *testing.T) {
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		testenv.Lacks(t, "keepalived", err)
 	}
-	const file = "vrrp_instance VI_1 {\n\tstate STATE\n\tinterface eth0\n\tvirtual_router_id 51\n\tpriority PRIORITY\n\tMORE\n\tvirtual_ipaddress {\n\t\tADDRESS\n\t}\n}\n"
+	const file = `vrrp_instance VI_1 {
+	state STATE
+	interface eth0
+	virtual_router_id 51
+	priority PRIORITY
+	MORE
+	virtual_ipaddress {
+		ADDRESS
+	}
+}
+`
 	const password = "authentication {\n\t\tauth_type PASS\n\t\tauth_pass k3eps0ut\n\t}"
 	const unicast = "unicast_src_ip OWN\n\tunicast_peer {\n\t\tPEER\n\t}"
 	tests := []struct{ name, address, more string }{
@@ -278,8 +295,9 @@ func TestChangingOver(t *testing.T) {
 			address, _, _ := strings.Cut(test.address, "/")
 			s := newNetwork(t, address)
 			conf := func(state, priority, own, peer string) string {
-				return strings.NewReplacer("STATE", state, "PRIORITY", priority, "ADDRESS", test.address,
-					"MORE", strings.NewReplacer("OWN", own, "PEER", peer).Replace(test.more)).Replace(file)
+				more := strings.NewReplacer("OWN", own, "PEER", peer).Replace(test.more)
+				values := strings.NewReplacer("STATE", state, "PRIORITY", priority, "ADDRESS", test.address, "MORE", more)
+				return values.Replace(file)
 			}
 			first := conf("MASTER", "150", "192.0.2.1", "192.0.2.2")
 			second := conf("BACKUP", "100", "192.0.2.2", "192.0.2.1")
@@ -332,7 +350,15 @@ func TestChangingOverCrosswise(t *testing.T) {
 	second := *s // the same network, with the other address
 	second.vip = netip.MustParseAddr("192.0.2.101")
 	conf := func(one, two string) string {
-		const file = "vrrp_instance VI_ID {\n\tinterface eth0\n\tvirtual_router_id ID\n\tpriority PRIORITY\n\tvirtual_ipaddress {\n\t\tADDRESS/24\n\t}\n}\n"
+		const file = `vrrp_instance VI_ID {
+	interface eth0
+	virtual_router_id ID
+	priority PRIORITY
+	virtual_ipaddress {
+		ADDRESS/24
+	}
+}
+`
 		return strings.NewReplacer("ID", "51", "PRIORITY", one, "ADDRESS", "192.0.2.100").Replace(file) +
 			strings.NewReplacer("ID", "52", "PRIORITY", two, "ADDRESS", "192.0.2.101").Replace(file)
 	}
@@ -398,7 +424,7 @@ func changeOver(t *testing.T, what string, do func(), to map[*network]string) {
 	}
 	do()
 	for s, node := range to {
-		s.settled(node, map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}[node])
+		s.settled(node, peerOf[node])
 	}
 	for s, end := range ends {
 		gap := end()

@@ -30,7 +30,8 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 	if status != code || !strings.Contains(said, want) || needless {
 		t.Errorf("ip_vs is %s: exit status %d, %q; want %d, %q", state, status, said, code, want)
 	}
-	if status, out, errs := haldir("check", "-c", write(t, router), "--node", "lvs1", "--director"); status != exitDone {
+	status, out, errs = haldir("check", "-c", write(t, router), "--node", "lvs1", "--director")
+	if status != exitDone {
 		t.Errorf("without services: exit status %d, %q, %q", status, out, errs)
 	}
 }
@@ -40,15 +41,22 @@ func TestCheckNamesTheClosedFirewall(t *testing.T) {
 	testenv.Root(t)
 	m := newMachine(t)
 	cmd := exec.Command(testenv.Program(t, "firewall", "nft"), "-f", "-")
-	cmd.Stdin = strings.NewReader("table inet filter {\nchain mine { type filter hook input priority 0; policy drop; udp dport 9513 accept\n}\n}\n")
+	cmd.Stdin = strings.NewReader("table inet filter {\n" +
+		"chain mine { type filter hook input priority 0; policy drop; udp dport 9513 accept\n" +
+		"}\n" +
+		"}\n")
 	m.ns.Do(t, func() {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("nft: %v: %s", err, out)
 		}
 	})
 	status, text := m.run(nil, "check", "-c", m.config, "--node", "lvs1", "--director", "--run-dir", m.runDir)
-	const want = "the firewall drops VRRP adverts received on lan (remedy: nft insert rule inet filter mine meta l4proto 112 accept"
-	if status != exitDone || !strings.Contains(text, want) || strings.Contains(text, "messages") {
-		t.Errorf("exit status %d: %s, want %d, %q, and nothing about messages", status, text, exitDone, want)
+	const want = "the firewall drops VRRP adverts received on lan " +
+		"(remedy: nft insert rule inet filter mine meta l4proto 112 accept"
+	if status != exitDone || !strings.Contains(text, want) {
+		t.Errorf("exit status %d: %s, want %d and %q", status, text, exitDone, want)
+	}
+	if strings.Contains(text, "messages") {
+		t.Errorf("the output is %s, want nothing about messages", text)
 	}
 }

@@ -20,7 +20,8 @@ func TestCheckAsksTheRunningDaemon(t *testing.T) {
 		args = append([]string{"check", "--config", m.config, "--node", "lvs1", "--run-dir", m.runDir}, args...)
 		status, got := m.run(nil, args...)
 		refuses := strings.Contains(got, "would refuse")
-		if status != want || refuses != (refusal != "") || !strings.Contains(got, refusal) {
+		wantRefusal := refusal != ""
+		if status != want || refuses != wantRefusal || !strings.Contains(got, refusal) {
 			t.Errorf("%q: exit status %d, want %d: %q, want %q", args, status, want, got, refusal)
 		}
 	}

@@ -74,7 +74,9 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 	}
 	refuse := func(status int, code, message string) {
 		w.WriteHeader(status)
-		fmt.Fprintf(w, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors><RequestID>ea966190</RequestID></Response>",
+		fmt.Fprintf(w, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"+
+			"<Response><Errors><Error><Code>%s</Code><Message>%s</Message></Error></Errors>"+
+			"<RequestID>ea966190</RequestID></Response>",
 			code, message)
 	}
 	body, _ := io.ReadAll(r.Body)
@@ -89,20 +91,22 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	const xmlns = `xmlns="http://ec2.amazonaws.com/doc/2016-11-15/"`
-	switch action := form.Get("Action"); {
+	action := form.Get("Action")
+	reassignsAddress := form.Get("PrivateIpAddress.1") == "192.0.2.100" && form.Get("AllowReassignment") == "true"
+	switch {
 	case form.Get("Version") != "2016-11-15":
 		refuse(http.StatusBadRequest, "InvalidParameterValue", "Version")
 	case action == "DescribeNetworkInterfaces":
 		id := form.Get("NetworkInterfaceId.1")
 		second := ""
-		if cmp.Or(c.stale, c.look()) == id {
+		owner := c.look()
+		if cmp.Or(c.stale, owner) == id {
 			second = "\n<item><privateIpAddress>192.0.2.100</privateIpAddress><primary>false</primary></item>"
 		}
 		fmt.Fprintf(w, `<DescribeNetworkInterfacesResponse %s><requestId>fc45294c</requestId><networkInterfaceSet><item><networkInterfaceId>%s</networkInterfaceId>
 <privateIpAddress>192.0.2.1</privateIpAddress><privateIpAddressesSet><item><privateIpAddress>192.0.2.1</privateIpAddress><primary>true</primary></item>%s
 </privateIpAddressesSet></item></networkInterfaceSet></DescribeNetworkInterfacesResponse>`, xmlns, id, second)
-	case action == "AssignPrivateIpAddresses" && form.Get("PrivateIpAddress.1") == "192.0.2.100" &&
-		form.Get("AllowReassignment") == "true":
+	case action == "AssignPrivateIpAddresses" && reassignsAddress:
 		c.move(form.Get("NetworkInterfaceId"))
 		fmt.Fprintf(w, `<AssignPrivateIpAddressesResponse %s><requestId>59dbff89</requestId><return>true</return></AssignPrivateIpAddressesResponse>`,
 			xmlns)
@@ -113,9 +117,11 @@ func (c *cloud) aws(w http.ResponseWriter, r *http.Request) {
 
 // metadata answers like version 2 of the instance metadata service on the server with eni-2.
 func (c *cloud) metadata(w http.ResponseWriter, r *http.Request, path string) {
-	const session, macs = "AQAEAFTNrA4eEGx0AQgJ1arIq_Cc-t4tWt3fB0Hd8RKhXlKc5ccvhQ==", "meta-data/network/interfaces/macs/"
+	const session = "AQAEAFTNrA4eEGx0AQgJ1arIq_Cc-t4tWt3fB0Hd8RKhXlKc5ccvhQ=="
+	const macs = "meta-data/network/interfaces/macs/"
+	hasTTL := r.Header.Get("X-aws-ec2-metadata-token-ttl-seconds") != ""
 	switch {
-	case path == "api/token" && r.Method == http.MethodPut && r.Header.Get("X-aws-ec2-metadata-token-ttl-seconds") != "":
+	case path == "api/token" && r.Method == http.MethodPut && hasTTL:
 		fmt.Fprint(w, session)
 	case r.Header.Get("X-aws-ec2-metadata-token") != session:
 		w.WriteHeader(http.StatusUnauthorized)
@@ -141,9 +147,9 @@ func checkAWSSignature(r *http.Request, body []byte) error {
 	}
 	key, scope, _ := strings.Cut(credential, "/")
 	at, err := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
-	skewed := time.Since(at).Abs() > 15*time.Minute
+	timely := err == nil && time.Since(at).Abs() <= 15*time.Minute
 	wantScope := at.Format("20060102") + "/eu-central-1/ec2/aws4_request"
-	if err != nil || skewed || key != awsKey || scope != wantScope {
+	if !timely || key != awsKey || scope != wantScope {
 		return fmt.Errorf("the credential %s does not fit to the time %v (%w)", credential, at, err)
 	}
 	names := strings.Split(signed, ";")
@@ -190,19 +196,24 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 	var request struct{ Server json.Number }
 	post := r.Method == http.MethodPost
 	declaresJSON := r.Header.Get("Content-Type") == "application/json"
-	if post && (json.NewDecoder(r.Body).Decode(&request) != nil || !declaresJSON) {
-		refuse(http.StatusBadRequest, "json_error", "invalid JSON")
-		return
+	if post {
+		err := json.NewDecoder(r.Body).Decode(&request)
+		if err != nil || !declaresJSON {
+			refuse(http.StatusBadRequest, "json_error", "invalid JSON")
+			return
+		}
 	}
 	const action = `{"id": 13, "command": "assign_floating_ip", "status": "running", "progress": 0, "error": null}`
-	switch status := c.refusal(); {
+	assigns := post && r.URL.Path == "/v1/floating_ips/4711/actions/assign"
+	status := c.refusal()
+	switch {
 	case r.Header.Get("Authorization") != "Bearer "+token:
 		refuse(http.StatusUnauthorized, "unauthorized", "unable to authenticate")
 	case status == http.StatusTooManyRequests:
 		refuse(status, "rate_limit_exceeded", "limit of 3600 requests per hour reached")
 	case status == http.StatusLocked, post && c.polls > 0:
 		refuse(http.StatusLocked, "locked", "floating IP is locked")
-	case post && r.URL.Path == "/v1/floating_ips/4711/actions/assign" && c.owner != request.Server.String():
+	case assigns && c.owner != request.Server.String():
 		c.move(request.Server.String())
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, "{\n  \"action\": %s\n}", action)
@@ -216,7 +227,17 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 		}
 		fmt.Fprintf(w, "{\n  \"actions\": [%s],\n  \"meta\": {\"pagination\": {\"page\": 1}}\n}", running)
 	case r.URL.Path == "/v1/floating_ips/4711":
-		fmt.Fprintf(w, "{\n  \"floating_ip\": {\n    \"id\": 4711,\n    \"name\": \"web\",\n    \"ip\": \"192.0.2.100\",\n    \"server\": %s,\n    \"labels\": {\n      \"server\": \"42\"\n    }\n  }\n}",
+		fmt.Fprintf(w, `{
+  "floating_ip": {
+    "id": 4711,
+    "name": "web",
+    "ip": "192.0.2.100",
+    "server": %s,
+    "labels": {
+      "server": "42"
+    }
+  }
+}`,
 			c.owner)
 	default:
 		refuse(http.StatusNotFound, "not_found", r.URL.Path)
@@ -226,7 +247,14 @@ func (c *cloud) hetzner(w http.ResponseWriter, r *http.Request) {
 // settingsOf returns the file for a program, with the servers of both nodes.
 func settingsOf(program, endpoint string) string {
 	if program == "aws-address" {
-		return fmt.Sprintf("endpoint = %q\nmetadata = %q\nregion = \"eu-central-1\"\naccess_key = %q # of the user haldir\nsecret_key = %q\nlvs1 = \"eni-1\"\nlvs2 = \"eni-2\"\n",
+		return fmt.Sprintf(`endpoint = %q
+metadata = %q
+region = "eu-central-1"
+access_key = %q # of the user haldir
+secret_key = %q
+lvs1 = "eni-1"
+lvs2 = "eni-2"
+`,
 			endpoint+"/", endpoint, awsKey, awsSecret)
 	}
 	return fmt.Sprintf("endpoint = %q\ntoken = %q\n\nlvs1 = 42\nlvs2 = 43\n\"192.0.2.100\" = 4711\n",
@@ -245,7 +273,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 		errors         []int
 		reasons        []string
 		change, secret string
-		changes        int // of all takes: AWS gets one each time
+		changes        int    // of all takes: AWS gets one each time
+		denial         string // the output if the secret is wrong
 	}{
 		"aws-address": {
 			answer:  (*cloud).aws,
@@ -256,6 +285,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			change:  "AssignPrivateIpAddresses",
 			secret:  awsSecret,
 			changes: 3,
+			denial: "403 SignatureDoesNotMatch: " +
+				"the request signature we calculated does not match the signature you provided\n",
 		},
 		"hetzner-address": {
 			answer: (*cloud).hetzner,
@@ -269,6 +300,7 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			change:  "POST /v1/floating_ips/4711/actions/assign",
 			secret:  token,
 			changes: 1,
+			denial:  "401 unauthorized: unable to authenticate\n",
 		},
 	}
 	for name, test := range tests {
@@ -282,7 +314,11 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			}))
 			defer server.Close()
 			file := filepath.Join(t.TempDir(), "cloud.toml")
-			testenv.Must(t, os.WriteFile(file, []byte(settingsOf(name, server.URL)), 0o600))
+			store := func(settings string) {
+				t.Helper()
+				writeFile(t, file, settings, 0o600)
+			}
+			store(settingsOf(name, server.URL))
 			run := func(action string, status int, reason string) {
 				t.Helper()
 				cmd := exec.Command("../../etc/cloud/"+name, action, file)
@@ -291,7 +327,8 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 				cmd.Stdout = &output
 				cmd.Stderr = &output
 				err := cmd.Run()
-				if cmd.ProcessState == nil || cmd.ProcessState.ExitCode() != status || output.String() != reason {
+				rightStatus := cmd.ProcessState != nil && cmd.ProcessState.ExitCode() == status
+				if !rightStatus || output.String() != reason {
 					t.Errorf("%s: %v, %q; want status %d and %q", action, err, &output, status, reason)
 				}
 			}
@@ -344,19 +381,17 @@ func TestCloudProgramsTakeAddresses(t *testing.T) {
 			}
 			takesBack(test.second)
 			if name == "aws-address" {
-				withoutMetadata := strings.Replace(text, `metadata = "`+server.URL, `metadata = "`+server.URL+"/latest/off", 1)
-				testenv.Must(t, os.WriteFile(file, []byte(withoutMetadata), 0o600))
+				metadata := `metadata = "` + server.URL
+				withoutMetadata := strings.Replace(text, metadata, metadata+"/latest/off", 1)
+				store(withoutMetadata)
 				takesBack("")
 			}
 
-			testenv.Must(t, os.WriteFile(file, []byte(text+"lvs2 = 44\n"), 0o600))
+			store(text + "lvs2 = 44\n")
 			run("take", 2, file+" has several lines lvs2 = ...\n")
-			testenv.Must(t, os.WriteFile(file, []byte(strings.Replace(text, test.secret, "wrong", 1)), 0o600))
-			run("take", 2, map[string]string{
-				"aws-address":     "403 SignatureDoesNotMatch: the request signature we calculated does not match the signature you provided\n",
-				"hetzner-address": "401 unauthorized: unable to authenticate\n",
-			}[name])
-			testenv.Must(t, os.WriteFile(file, []byte(strings.Replace(text, "lvs2 =", "web2 =", 1)), 0o600))
+			store(strings.Replace(text, test.secret, "wrong", 1))
+			run("take", 2, test.denial)
+			store(strings.Replace(text, "lvs2 =", "web2 =", 1))
 			run("take", 2, file+" has no line lvs2 = ..., or its value is not valid\n")
 			testenv.Must(t, os.Chmod(file, 0o640))
 			run("take", 2, "other users may read "+file+" (remedy: chmod 600 "+file+")\n")
@@ -370,9 +405,10 @@ func TestAWSProgramSendsNothingThatItCannotSign(t *testing.T) {
 	const oldCurl = `#!/bin/sh
 case "$*" in *--aws-sigv4*) echo "curl: option --aws-sigv4: is unknown" >&2; exit 2 ;; esac
 echo "sent a request" >&2; exit 1`
-	testenv.Must(t, os.WriteFile(filepath.Join(dir, "curl"), []byte(oldCurl), 0o700))
+	writeFile(t, filepath.Join(dir, "curl"), oldCurl, 0o700)
 	file := filepath.Join(dir, "cloud.toml")
-	testenv.Must(t, os.WriteFile(file, []byte(settingsOf("aws-address", "http://127.0.0.1:1")), 0o600))
+	settings := settingsOf("aws-address", "http://127.0.0.1:1")
+	writeFile(t, file, settings, 0o600)
 	tests := map[string]string{
 		"192.0.2.100":               "curl: option --aws-sigv4",
 		"192.0.2.100 2001:db8::100": "only IPv4 addresses",

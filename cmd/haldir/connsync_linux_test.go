@@ -64,7 +64,10 @@ func TestConnectionSyncFollowsItsInterface(t *testing.T) {
 // listensToSync reports whether an interface has joined the multicast group of connection sync.
 func (m *machine) listensToSync(name string) bool {
 	m.t.Helper()
-	return regexp.MustCompile(`(?m)^\d+\t` + name + ` .*\n(\t.*\n)*\t+510000E0 `).MatchString(m.proc("igmp"))
+	// The line of an interface is followed by an indented line for each of its groups.
+	const group = "510000E0" // 224.0.0.81, in reversed hexadecimal bytes
+	joined := regexp.MustCompile(`(?m)^\d+\t` + name + ` .*\n(\t.*\n)*\t+` + group + ` `)
+	return joined.MatchString(m.proc("igmp"))
 }
 
 // proc reads a file in /proc/net of the machine.

@@ -41,9 +41,12 @@ notify = { any = { url = { credential = "webhook" } } }
 `)
 	edited := filepath.Join(home, "systemd/user/haldir.service.d")
 	testenv.Must(t, os.Mkdir(edited, 0o755))
-	testenv.Must(t, os.WriteFile(filepath.Join(edited, "override.conf"), []byte("[Service]\n"+
-		"LoadCredential=webhook:"+s.write("webhook", hook.URL+path+"\n")+"\n"+
-		"LoadCredential=pair.key:"+s.write("lvs1.key", key)+"\n"), 0o644))
+	webhookFile := s.write("webhook", hook.URL+path+"\n")
+	keyFile := s.write("lvs1.key", key)
+	override := "[Service]\n" +
+		"LoadCredential=webhook:" + webhookFile + "\n" +
+		"LoadCredential=pair.key:" + keyFile + "\n"
+	writeFile(t, filepath.Join(edited, "override.conf"), override, 0o644)
 	node := s.boot("lvs1", home)
 	select {
 	case got := <-called:
@@ -81,8 +84,10 @@ notify = { any = { url = { credential = "webhook" } } }
 		"the log":                       string(log),
 		"a process or a file of haldir": files,
 	}
+	secretOfURL := filepath.Base(path)
+	secretOfKey := strings.Fields(key)[1]
 	for what, text := range tests {
-		if strings.Contains(text, filepath.Base(path)) || strings.Contains(text, strings.Fields(key)[1]) {
+		if strings.Contains(text, secretOfURL) || strings.Contains(text, secretOfKey) {
 			t.Errorf("%s shows a secret: %s", what, text)
 		}
 	}

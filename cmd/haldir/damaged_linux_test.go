@@ -21,10 +21,10 @@ import (
 type occasion int
 
 const (
-	never   occasion = 0
-	atStart occasion = 1 << (iota - 1)
-	afterADeath
-	always = atStart | afterADeath
+	never       occasion = 0
+	atStart     occasion = 1 << 0
+	afterADeath occasion = 1 << 1
+	always               = atStart | afterADeath
 )
 
 // files lists the files of a node and when they are read. It omits maintenance.json, whose content does
@@ -59,21 +59,26 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 	text := func(text string) func(string) error {
 		return func(path string) error { return os.WriteFile(path, []byte(text), 0o600) }
 	}
-	for _, damage := range []struct {
+	const laterVersion = `{"version":99,"entries":{"all":"new"},"services":{"all":"new"},"at":{"all":"new"},` +
+		`"until":{"all":"new"},"earlier":7,"edge":{"all":"new"}}`
+	damages := []struct {
 		name  string
 		lines bool // a file that consists of lines loses only the damaged ones
 		make  func(path string) error
 	}{
-		{"empty", true, text("")},
-		{"cut off", true, text(`[{"ser`)},
-		{"of a later version", true, text(`{"version":99,"entries":{"all":"new"},"services":{"all":"new"},"at":{"all":"new"},"until":{"all":"new"},"earlier":7,"edge":{"all":"new"}}`)},
-		{"of another type", true, text("7")},
-		{"a pipe", false, func(path string) error { return syscall.Mkfifo(path, 0o600) }},
-		{"a folder", false, func(path string) error { return os.MkdirAll(filepath.Join(path, "with", "something"), 0o700) }},
-		{"of somebody else", false, func(path string) error {
+		{name: "empty", lines: true, make: text("")},
+		{name: "cut off", lines: true, make: text(`[{"ser`)},
+		{name: "of a later version", lines: true, make: text(laterVersion)},
+		{name: "of another type", lines: true, make: text("7")},
+		{name: "a pipe", make: func(path string) error { return syscall.Mkfifo(path, 0o600) }},
+		{name: "a folder", make: func(path string) error {
+			return os.MkdirAll(filepath.Join(path, "with", "something"), 0o700)
+		}},
+		{name: "of somebody else", make: func(path string) error {
 			return errors.Join(os.WriteFile(path, []byte("{}"), 0o600), os.Chown(path, 65534, 65534))
 		}},
-	} {
+	}
+	for _, damage := range damages {
 		t.Run(damage.name, func(t *testing.T) {
 			m := newMachine(t)
 			if err := os.MkdirAll(filepath.Join(m.runDir, "state"), 0o755); err != nil {
@@ -99,11 +104,14 @@ func TestNodeRunsWithDamagedFiles(t *testing.T) {
 				problems := strings.Join(m.master(whatever).Problems, "\n")
 				for name, read := range files {
 					kept := filepath.Join(m.runDir, name) + ".damaged"
-					if read&now == 0 || slices.Contains(but, name) || (damage.lines && strings.Contains(name, ".jsonl")) {
+					readNow := read&now != 0
+					losesOnlyLines := damage.lines && strings.Contains(name, ".jsonl")
+					if !readNow || losesOnlyLines || slices.Contains(but, name) {
 						continue
 					}
 					if _, err := os.Stat(kept); err != nil || !strings.Contains(problems, kept) {
-						t.Errorf("%s: %v, and the status does not show the new name of %s:\n%s", when, err, name, problems)
+						t.Errorf("%s: %v, and the status does not show the new name of %s:\n%s",
+							when, err, name, problems)
 					}
 				}
 			}
@@ -140,9 +148,8 @@ func TestNodeRunsWithFullDisks(t *testing.T) {
 	testenv.Long(t)
 	mount := func(t *testing.T, dir string, flags uintptr) {
 		t.Helper()
-		if err := errors.Join(os.MkdirAll(dir, 0o755), unix.Mount("tmpfs", dir, "tmpfs", flags, "size=256k")); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, os.MkdirAll(dir, 0o755))
+		testenv.Must(t, unix.Mount("tmpfs", dir, "tmpfs", flags, "size=256k"))
 		t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	}
 	fill := func(t *testing.T, dir string) {
@@ -199,7 +206,7 @@ func (m *machine) killEach(prepare func()) {
 	m.t.Helper()
 	for _, role := range []string{"speaker", "checker", "director"} {
 		prepare()
-		before := pids(m.master(whatever))[role]
+		before := m.awaitPID(role)
 		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
 			m.t.Fatal(err)
 		}

@@ -23,7 +23,8 @@ import (
 // about the machine that runs the tests.
 func (s *segment) examined(args ...string) (int, []string) {
 	s.t.Helper()
-	status, output := s.run(nil, append([]string{"doctor", "-c", s.config, "--run-dir", s.runDir, "--json"}, args...)...)
+	command := []string{"doctor", "-c", s.config, "--run-dir", s.runDir, "--json"}
+	status, output := s.run(nil, append(command, args...)...)
 	var e render.Examination
 	if err := json.Unmarshal([]byte(output), &e); err != nil {
 		s.t.Fatalf("%v: %s", err, output)
@@ -92,7 +93,8 @@ func TestDoctorSeesTheSegment(t *testing.T) {
 		{
 			name: "a master that speaks and answers",
 			fault: func(s *segment) {
-				s.speak(s.station(0x22, "192.0.2.3/24", "192.0.2.100/24"), "192.0.2.3", ours)
+				master := s.station(0x22, "192.0.2.3/24", "192.0.2.100/24")
+				s.speak(master, "192.0.2.3", ours)
 			},
 			status: exitDone,
 			want:   nil,
@@ -138,11 +140,15 @@ func TestDoctorWithoutProbesFindsFirewallThatDropsAdverts(t *testing.T) {
 	nft := testenv.Program(t, "firewall", "nft")
 	s := newSegment(t, strings.Replace(router, `"lo"`, `"br0"`, 1))
 	s.station(0x22, "192.0.2.3/24") // for a carrier
-	const dropAll = "add table inet filter; add chain inet filter input { type filter hook input priority 0; policy drop; }"
+	const dropAll = "add table inet filter; " +
+		"add chain inet filter input { type filter hook input priority 0; policy drop; }"
 	s.inside(s.ns, exec.Command(nft, dropAll).Run)
 	status, kinds := s.examined("--node", "lvs1", "--no-probe")
-	if status != exitProblem || !slices.Contains(kinds, "firewall-vrrp") || slices.Contains(kinds, "vip-unanswered") {
-		t.Errorf("status %d, findings %v, want %d and firewall-vrrp, but no result of a probe", status, kinds, exitProblem)
+	if status != exitProblem {
+		t.Errorf("status %d, want %d", status, exitProblem)
+	}
+	if !slices.Contains(kinds, "firewall-vrrp") || slices.Contains(kinds, "vip-unanswered") {
+		t.Errorf("findings %v, want firewall-vrrp, but no result of a probe", kinds)
 	}
 }
 

@@ -36,8 +36,9 @@ func TestAReloadRefusesTwoMastersAsCheckDoes(t *testing.T) {
 	store(wrong)
 	_, said := m.run(nil, "check", "--node", "lvs1", m.config, "--run-dir", filepath.Join(m.runDir, "none"))
 	fromCheck, _, _ := strings.Cut(said, "\n")
-	if said := reload(exitUsage); !strings.Contains(fromCheck, "are master") || !strings.HasPrefix(said, fromCheck+"\n") {
-		t.Errorf("check prints\n%s\nbut reload\n%s", fromCheck, said)
+	fromReload := reload(exitUsage)
+	if !strings.Contains(fromCheck, "are master") || !strings.HasPrefix(fromReload, fromCheck+"\n") {
+		t.Errorf("check prints\n%s\nbut reload\n%s", fromCheck, fromReload)
 	}
 	store(string(right))
 	reload(exitDone)

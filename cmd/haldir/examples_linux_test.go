@@ -101,10 +101,14 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	end()
 	end = s.runHAProxy("lvs1", strings.Replace(haproxyText, "*:80", "192.0.2.1:80", 1))
 	s.await("lvs2", "lvs1")
-	says("Not redundant: lvs2 serves, but tcp 127.0.0.1:80 is down on lvs1. Remedy: start what listens on port 80 on lvs1")
+	says("Not redundant: lvs2 serves, " +
+		"but tcp 127.0.0.1:80 is down on lvs1. " +
+		"Remedy: start what listens on port 80 on lvs1")
 
 	kill()
-	says("Not served: lvs2 has 192.0.2.100, but tcp 127.0.0.1:80 is down there. Remedy: start what listens on port 80 on lvs2")
+	says("Not served: lvs2 has 192.0.2.100, " +
+		"but tcp 127.0.0.1:80 is down there. " +
+		"Remedy: start what listens on port 80 on lvs2")
 	if !s.holds("lvs2") || s.holds("lvs1") {
 		t.Error("the address did not stay on lvs2")
 	}
@@ -197,9 +201,17 @@ func TestExampleOfACloud(t *testing.T) {
 		if node == "lvs1" {
 			fail = end
 		}
-		s.haldir(node, strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", "/usr/lib/haldir", folder,
-			`"enp7s0"`, `"eth0"`, "10.0.0.2", "192.0.2.1", "10.0.0.3", "192.0.2.2",
-			"/etc/haldir/cloud", s.write(node+".cloud", settings)).Replace(string(text)))
+		settingsFile := s.write(node+".cloud", settings)
+		adapt := strings.NewReplacer(
+			"web1 ", "lvs1 ",
+			"web2 ", "lvs2 ",
+			"/usr/lib/haldir", folder,
+			`"enp7s0"`, `"eth0"`,
+			"10.0.0.2", "192.0.2.1",
+			"10.0.0.3", "192.0.2.2",
+			"/etc/haldir/cloud", settingsFile,
+		)
+		s.haldir(node, adapt.Replace(string(text)))
 	}
 	belongs := func(server string) {
 		t.Helper()
@@ -222,7 +234,15 @@ func (s *network) haproxyConfig(node string) string {
 	return s.write(node+".cfg", haproxyText)
 }
 
-const haproxyText = "defaults\n mode http\n timeout connect 1s\n timeout client 1s\n timeout server 1s\nfrontend web\n bind *:80\n http-request return status 200\n"
+const haproxyText = `defaults
+ mode http
+ timeout connect 1s
+ timeout client 1s
+ timeout server 1s
+frontend web
+ bind *:80
+ http-request return status 200
+`
 
 // haproxy runs HAProxy on a node.
 func (s *network) haproxy(node string) func() {
@@ -250,7 +270,8 @@ func (s *network) runHAProxy(node, config string) func() {
 func (s *network) apiServer(node string) func() {
 	server := s.server(node, 6443, "/readyz")
 	server.StartTLS() // its certificate is for example.com
-	s.write("ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	s.write("ca.crt", string(certificate))
 	return server.Close
 }
 

@@ -40,7 +40,15 @@ const instance = `vrrp_instance VI_1 {
 
 // another returns a second vrrp_instance, on a different interface.
 func another(more string) string {
-	return "vrrp_instance VI_2 {\n\tinterface eth1\n\tvirtual_router_id 52\n\tpriority {150|100}\n\tadvert_int 0.5\n\tvirtual_ipaddress {\n\t\t198.51.100.100/24\n\t}\n" + more + "}\n"
+	return `vrrp_instance VI_2 {
+	interface eth1
+	virtual_router_id 52
+	priority {150|100}
+	advert_int 0.5
+	virtual_ipaddress {
+		198.51.100.100/24
+	}
+` + more + "}\n"
 }
 
 const group = "vrrp_sync_group G {\n\tgroup {\n\t\tVI_1\n\t\tVI_2\n\t}\n"
@@ -66,9 +74,17 @@ var hostPrograms = map[string]string{
 
 var importCases = []importCase{
 	{
-		name:   "one address",
-		inside: "notify_master \"/etc/keepalived/hook.sh master\"\nnotify_backup \"/etc/keepalived/hook.sh backup\"\nnotify_fault \"/etc/keepalived/hook.sh fault\"\nnotify_stop \"/etc/keepalived/hook.sh stop\"\n",
-		steps:  "start both: lvs1\ndown lvs1 0: lvs2\nup lvs1 0: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1\ncrash lvs1: lvs1+lvs2",
+		name: "one address",
+		inside: "notify_master \"/etc/keepalived/hook.sh master\"\n" +
+			"notify_backup \"/etc/keepalived/hook.sh backup\"\n" +
+			"notify_fault \"/etc/keepalived/hook.sh fault\"\n" +
+			"notify_stop \"/etc/keepalived/hook.sh stop\"\n",
+		steps: "start both: lvs1\n" +
+			"down lvs1 0: lvs2\n" +
+			"up lvs1 0: lvs1\n" +
+			"stop lvs1: lvs2\n" +
+			"start lvs1: lvs1\n" +
+			"crash lvs1: lvs1+lvs2",
 	},
 	{
 		name:   "version 2 with a password",
@@ -174,7 +190,11 @@ var importCases = []importCase{
 		definitions: checkedBy("/etc/keepalived/check.sh"),
 		inside:      trackList("script", "chk weight -60"),
 		after:       another("priority {100|150}\n" + trackList("script", "chk weight -60")),
-		steps:       "start both: lvs1+lvs2\nfail lvs1: lvs2\nheal lvs1: lvs1+lvs2\nstop lvs2: lvs1\nstart lvs2: lvs1+lvs2",
+		steps: "start both: lvs1+lvs2\n" +
+			"fail lvs1: lvs2\n" +
+			"heal lvs1: lvs1+lvs2\n" +
+			"stop lvs2: lvs1\n" +
+			"start lvs2: lvs1+lvs2",
 	},
 	{
 		name:  "sync group",
@@ -212,7 +232,11 @@ var importCases = []importCase{
 		name:        "number in a file",
 		definitions: "track_file fil {\n\tfile /etc/keepalived/number\n}\n",
 		inside:      trackList("file", "fil"),
-		steps:       "start both: lvs1\nwrite lvs1 -60: lvs2\nwrite lvs1 0: lvs1\nwrite lvs2 80: lvs2\nwrite lvs2 -254: lvs1",
+		steps: "start both: lvs1\n" +
+			"write lvs1 -60: lvs2\n" +
+			"write lvs1 0: lvs1\n" +
+			"write lvs2 80: lvs2\n" +
+			"write lvs2 -254: lvs1",
 	},
 	{
 		name:        "number in a file with weight 0",
@@ -243,19 +267,31 @@ var importCases = []importCase{
 		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name:   "routes and rules",
-		inside: "virtual_routes {\n\t10.0.0.0/8 via 192.0.2.11 dev eth0 metric 50\n\tblackhole 198.18.1.0/24\n\tdefault via 192.0.2.12 dev eth0 onlink table 1\n}\nvirtual_rules {\n\tfrom 192.0.2.100 table 1 priority 100\n}\n",
-		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name: "routes and rules",
+		inside: "virtual_routes {\n" +
+			"\t10.0.0.0/8 via 192.0.2.11 dev eth0 metric 50\n" +
+			"\tblackhole 198.18.1.0/24\n" +
+			"\tdefault via 192.0.2.12 dev eth0 onlink table 1\n" +
+			"}\n" +
+			"virtual_rules {\n" +
+			"\tfrom 192.0.2.100 table 1 priority 100\n" +
+			"}\n",
+		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name:   "excluded addresses",
-		inside: "virtual_ipaddress_excluded {\n\t192.0.2.101\n\t198.51.100.101/24 dev eth1 label eth1:x\n\t2001:db8::101/64\n}\n",
-		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name: "excluded addresses",
+		inside: "virtual_ipaddress_excluded {\n" +
+			"\t192.0.2.101\n" +
+			"\t198.51.100.101/24 dev eth1 label eth1:x\n" +
+			"\t2001:db8::101/64\n" +
+			"}\n",
+		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
-		name:   "different notifications",
-		inside: "notify_master \"/etc/keepalived/hook.sh {first|second}\"\nnotify_backup \"/etc/keepalived/hook.sh backup\"\n",
-		steps:  "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
+		name: "different notifications",
+		inside: "notify_master \"/etc/keepalived/hook.sh {first|second}\"\n" +
+			"notify_backup \"/etc/keepalived/hook.sh backup\"\n",
+		steps: "start both: lvs1\nstop lvs1: lvs2\nstart lvs1: lvs1",
 	},
 	{
 		name:   "notification on one node",
@@ -320,6 +356,7 @@ var importCases = []importCase{
 	},
 }
 
+// alternatives matches {A|B}, with A as $1 and B as $2.
 var alternatives = regexp.MustCompile(`\{([^{}|\n]*)\|([^{}|\n]*)\}`)
 
 // haldirProgram returns the program that the hosts run as haldir.
@@ -380,7 +417,8 @@ func (c importCase) play(t *testing.T, haldir string) {
 		t.Fatalf("haldir import: %v\n%s", err, &report)
 	}
 	for _, host := range h.hosts {
-		if err := os.WriteFile(filepath.Join(host.dir, "haldir/haldir.toml"), []byte(out.String()), 0o600); err != nil {
+		path := filepath.Join(host.dir, "haldir/haldir.toml")
+		if err := os.WriteFile(path, []byte(out.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -389,7 +427,8 @@ func (c importCase) play(t *testing.T, haldir string) {
 	if text, err := check.CombinedOutput(); err != nil {
 		t.Errorf("haldir check: %v\n%s", err, text)
 	}
-	if !strings.Contains(report.String(), c.report) || (strings.Contains(c.steps, " but ") && c.report == "") {
+	unexplainedDifference := strings.Contains(c.steps, " but ") && c.report == ""
+	if !strings.Contains(report.String(), c.report) || unexplainedDifference {
 		t.Errorf("the report lacks %q", c.report)
 	}
 	for line := range strings.Lines(c.steps) {

@@ -29,8 +29,12 @@ var unfitCases = []importCase{
 		inside: "version 2\nadvert_int 1\nauthentication {\nauth_type PASS\nauth_pass 1234567ä\n}\n",
 	},
 	{
-		name:   "old checksums",
-		inside: "old_unicast_checksum\nunicast_src_ip {192.0.2.11|192.0.2.12}\nunicast_peer {\n{192.0.2.12|192.0.2.11}\n}\n",
+		name: "old checksums",
+		inside: "old_unicast_checksum\n" +
+			"unicast_src_ip {192.0.2.11|192.0.2.12}\n" +
+			"unicast_peer {\n" +
+			"{192.0.2.12|192.0.2.11}\n" +
+			"}\n",
 	},
 }
 
@@ -70,7 +74,8 @@ func electInBothOrders(t *testing.T, files nodeFiles) {
 		t.Run(fmt.Sprint("haldir on lvs", ours+1), func(t *testing.T) {
 			m := startMixedPair(t, files, ours)
 			warned = warning.MatchString(m.toDo)
-			split = m.awaitElection(warned) || split
+			twoMasters := m.awaitElection(warned)
+			split = split || twoMasters
 		})
 	}
 	if warned && !split {
@@ -97,7 +102,7 @@ func filesOfTestData(t *testing.T) map[string]nodeFiles {
 	}
 	all := map[string]nodeFiles{}
 	cases := os.DirFS("../../internal/config/keepalived/testdata/cases")
-	testenv.Must(t, fs.WalkDir(cases, ".", func(path string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(cases, ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -108,9 +113,11 @@ func filesOfTestData(t *testing.T) map[string]nodeFiles {
 		data, err := fs.ReadFile(cases, path)
 		text := toTestNetwork.Replace(string(data))
 		all[name]["lvs1"][file] = alternatives.ReplaceAllString(text, "$1")
-		all[name]["lvs2"][file] = priorityLine.ReplaceAllStringFunc(alternatives.ReplaceAllString(text, "$2"), raise)
+		second := alternatives.ReplaceAllString(text, "$2")
+		all[name]["lvs2"][file] = priorityLine.ReplaceAllStringFunc(second, raise)
 		return err
-	}))
+	})
+	testenv.Must(t, err)
 	for _, files := range all {
 		if peer, exists := files["lvs1"]["keepalived.peer.conf"]; exists {
 			files["lvs2"]["keepalived.conf"] = peer
@@ -137,7 +144,7 @@ func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 
 	// In /etc/keepalived, the import knows which scripts are missing.
 	for node, own := range files {
-		testenv.Must(t, os.WriteFile(filepath.Join(h.dir, node), []byte(own["keepalived.conf"]), 0o600))
+		writeFile(t, filepath.Join(h.dir, node), own["keepalived.conf"], 0o600)
 	}
 	var result, report strings.Builder
 	cmd := h.shell(haldir + " import keepalived lvs1=/etc/keepalived/lvs1 lvs2=/etc/keepalived/lvs2")
@@ -147,7 +154,7 @@ func startMixedPair(t *testing.T, files nodeFiles, ours int) *mixedPair {
 		t.Fatalf("haldir import: %v\n%s", err, &report)
 	}
 	routers, _, _ := strings.Cut(result.String(), "\n[[service]]") // this kernel may lack IPVS
-	testenv.Must(t, os.WriteFile(filepath.Join(h.dir, "imported.toml"), []byte(routers), 0o600))
+	writeFile(t, filepath.Join(h.dir, "imported.toml"), routers, 0o600)
 	p.event("run both")
 	p.event("start both")
 	toDo, _, _ := strings.Cut(report.String(), "Different from keepalived:")
@@ -166,7 +173,9 @@ func (m *mixedPair) awaitElection(maySplit bool) (split bool) {
 		states = statesOfPair(status, m.keepalived)
 		split = slices.Equal(states, []string{"master+master"})
 		elected := slices.Equal(states, []string{"backup+master"})
-		return slices.Equal(states, before) && (elected || (split && maySplit))
+		toleratedSplit := split && maySplit
+		acceptable := elected || toleratedSplit
+		return acceptable && slices.Equal(states, before)
 	})
 	if !settled {
 		m.Fatalf("the states are %q\n%s\n%s", states, status.Pair.Text, m.toDo)
@@ -190,13 +199,15 @@ func statesOfPair(status api.Status, keepalived *host) []string {
 	theirs := map[string]string{}
 	log, _ := os.ReadFile(filepath.Join(keepalived.dir, "log"))
 	for _, change := range entering.FindAllStringSubmatch(string(log), -1) {
-		theirs[change[1]] = strings.ToLower(change[2])
+		name, state := change[1], change[2]
+		theirs[name] = strings.ToLower(state)
 	}
 	combinations := map[string]bool{}
 	for _, r := range status.Routers {
 		ours := r.State
 		other := theirs[strings.TrimSuffix(r.Name, "/ipv6")]
-		combinations[min(ours, other)+"+"+max(ours, other)] = true
+		alphabetical := min(ours, other) + "+" + max(ours, other)
+		combinations[alphabetical] = true
 	}
 	return slices.Sorted(maps.Keys(combinations))
 }

@@ -61,12 +61,13 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 		h := &host{name: name, dir: t.TempDir(), command: command, ns: testenv.NewNetns(t)}
 		testenv.Must(p.T, os.Chmod(h.dir, 0o755))
 		for file, text := range files[name] {
-			testenv.Must(p.T, os.MkdirAll(filepath.Dir(filepath.Join(h.dir, file)), 0o755))
+			path := filepath.Join(h.dir, file)
+			testenv.Must(p.T, os.MkdirAll(filepath.Dir(path), 0o755))
 			mode := os.FileMode(0o644)
 			if strings.HasPrefix(text, "#!") {
 				mode = 0o755
 			}
-			testenv.Must(p.T, os.WriteFile(filepath.Join(h.dir, file), []byte(text), mode))
+			testenv.Must(p.T, os.WriteFile(path, []byte(text), mode))
 		}
 		for i, net := range []string{"192.0.2.", "198.51.100."} {
 			inner := fmt.Sprint("eth", i)
@@ -80,7 +81,8 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 				testenv.Must(p.T, netlink.LinkSetMaster(port, lan))
 				testenv.Must(p.T, netlink.LinkSetUp(port))
 			})
-			h.ns.Do(t, func() { testenv.Must(p.T, testenv.SetUp(inner, fmt.Sprintf("%s%d/24", net, 11+n))) })
+			address := fmt.Sprintf("%s%d/24", net, 11+n)
+			h.ns.Do(t, func() { testenv.Must(p.T, testenv.SetUp(inner, address)) })
 		}
 		h.init = exec.Command("/bin/bash", "-c", fmt.Sprintf(boot, h.dir, name))
 		h.init.SysProcAttr = &syscall.SysProcAttr{
@@ -100,7 +102,9 @@ func newPair(t *testing.T, command string, files nodeFiles) *pair {
 			}
 			if t.Failed() {
 				text, _ := os.ReadFile(filepath.Join(h.dir, "log"))
-				t.Logf("%s on %s:\n%s", strings.Fields(h.command)[0], name, text[max(0, len(text)-6000):])
+				program := strings.Fields(h.command)[0]
+				tail := text[max(0, len(text)-6000):]
+				t.Logf("%s on %s:\n%s", program, name, tail)
 			}
 		})
 		p.hosts = append(p.hosts, h)
@@ -137,12 +141,13 @@ var events = map[string]string{
 // event runs "NAME HOST ARGUMENT" on a host, or on both.
 func (p *pair) event(text string) {
 	p.Helper()
-	words := append(strings.Fields(text), "")
+	words := append(strings.Fields(text), "") // the argument is optional
+	name, target, argument := words[0], words[1], words[2]
 	for _, h := range p.hosts {
-		if words[1] != h.name && words[1] != "both" {
+		if target != h.name && target != "both" {
 			continue
 		}
-		switch words[0] {
+		switch name {
 		case "start":
 			if h.daemon != nil {
 				_ = h.daemon.Wait()
@@ -151,16 +156,16 @@ func (p *pair) event(text string) {
 			testenv.Must(p.T, h.daemon.Start())
 		case "down", "up":
 			p.middle.Do(p.T, func() {
-				port, err := netlink.LinkByName(h.name + "eth" + words[2])
+				port, err := netlink.LinkByName(h.name + "eth" + argument)
 				testenv.Must(p.T, err)
-				if words[0] == "up" {
+				if name == "up" {
 					testenv.Must(p.T, netlink.LinkSetUp(port))
 				} else {
 					testenv.Must(p.T, netlink.LinkSetDown(port))
 				}
 			})
 		default:
-			command := strings.ReplaceAll(events[words[0]], "%s", words[2])
+			command := strings.ReplaceAll(events[name], "%s", argument)
 			if out, err := h.shell(command).CombinedOutput(); err != nil {
 				p.Errorf("%s on %s: %v: %s", text, h.name, err, out)
 			}
@@ -184,7 +189,9 @@ func (p *pair) state() (s state) {
 			for _, l := range links {
 				names[l.Attrs().Index] = l.Attrs().Name
 			}
-			addresses := testenv.List(p.T, func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+			addresses := testenv.List(p.T, func() ([]netlink.Addr, error) {
+				return netlink.AddrList(nil, netlink.FAMILY_ALL)
+			})
 			for _, a := range addresses {
 				own := []string{fmt.Sprint("192.0.2.", 11+i), fmt.Sprint("198.51.100.", 11+i)}
 				if a.IP.IsLoopback() || a.IP.IsLinkLocalUnicast() || slices.Contains(own, a.IP.String()) {
@@ -219,11 +226,12 @@ func (p *pair) state() (s state) {
 		hooks := map[string]string{}
 		list, _ := os.ReadFile(filepath.Join(h.dir, "hooks"))
 		for line := range strings.Lines(string(list)) {
-			words := append(strings.Fields(line), "", "", "")
-			if words[2] == "" { // a hook without arguments, such as notify_master
-				hooks["other"] = words[0]
+			words := append(strings.Fields(line), "", "", "") // missing words are empty
+			kind, name, entered := words[0], words[1], words[2]
+			if entered == "" { // a hook without arguments, such as notify_master
+				hooks["other"] = kind
 			} else {
-				hooks[words[0]+" "+words[1]] = words[2]
+				hooks[kind+" "+name] = entered
 			}
 		}
 		for subject, last := range hooks {
@@ -254,17 +262,21 @@ func step(t *testing.T, k, h *pair, text string) {
 		lasts(time.Second, func() bool {
 			before := last
 			last = [2]state{k.state(), h.state()}
-			return last == before && strings.Contains(last[0].details, "hook") && strings.Contains(last[1].details, "hook")
+			bothRanHooks := strings.Contains(last[0].details, "hook") && strings.Contains(last[1].details, "hook")
+			return last == before && bothRanHooks
 		})
 	}
 	k.event(event)
 	h.event(event)
 	var a, b state
-	if !lasts(3*time.Second, func() bool {
+	settled := lasts(3*time.Second, func() bool {
 		a = k.state()
 		b = h.state()
-		return a.holders == inK && b.holders == inH && (differ || a.details == b.details)
-	}) {
+		rightHolders := a.holders == inK && b.holders == inH
+		rightDetails := differ || a.details == b.details
+		return rightHolders && rightDetails
+	})
+	if !settled {
 		t.Fatalf("after %s: want %s\nkeepalived: %s\n%s\nhaldir: %s\n%s",
 			event, want, a.holders, a.details, b.holders, b.details)
 	}

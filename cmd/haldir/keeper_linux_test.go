@@ -72,7 +72,8 @@ func fakeSystemd(t *testing.T) chan string {
 func (s *server) configure(services string) {
 	s.t.Helper()
 	next := s.config + ".next"
-	if err := os.WriteFile(next, []byte(strings.Replace(router, `"lo"`, `"lan"`, 1)+services), 0o600); err != nil {
+	text := strings.Replace(router, `"lo"`, `"lan"`, 1) + services
+	if err := os.WriteFile(next, []byte(text), 0o600); err != nil {
 		s.t.Fatal(err)
 	}
 	if err := os.Rename(next, s.config); err != nil {
@@ -82,7 +83,8 @@ func (s *server) configure(services string) {
 
 func (s *server) keep(args ...string) {
 	s.t.Helper()
-	s.cmd, s.text = s.start(nil, append([]string{"realserver", "run", "-c", s.config, "--run-dir", s.runDir}, args...)...)
+	command := []string{"realserver", "run", "-c", s.config, "--run-dir", s.runDir}
+	s.cmd, s.text = s.start(nil, append(command, args...)...)
 	cmd := s.cmd
 	s.ended = make(chan error, 1)
 	go func() { s.ended <- cmd.Wait() }()
@@ -194,7 +196,8 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	s.ns.Do(t, func() {
 		lo, err := netlink.LinkByName("lo")
 		if err == nil {
-			err = netlink.AddrDel(lo, &netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(192, 0, 2, 100), Mask: net.CIDRMask(32, 32)}})
+			vip := &net.IPNet{IP: net.IPv4(192, 0, 2, 100), Mask: net.CIDRMask(32, 32)}
+			err = netlink.AddrDel(lo, &netlink.Addr{IPNet: vip})
 		}
 		if err != nil {
 			t.Error(err)
@@ -214,8 +217,11 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	s.await("arp_ignore to be back", func() bool { return strings.Contains(s.sysctls(), "conf/lan/arp_ignore=1\n") })
 	s.await("two repairs in the status", func() bool {
 		status := s.status()
-		return status.Keeper != nil && status.Keeper.Repairs == 2 && status.Running != nil && *status.Running &&
-			status.Keeper.PID == s.cmd.Process.Pid && status.Connections != nil && len(status.Problems) == 0
+		if status.Keeper == nil || status.Running == nil || status.Connections == nil {
+			return false
+		}
+		running := *status.Running && status.Keeper.PID == s.cmd.Process.Pid
+		return running && status.Keeper.Repairs == 2 && len(status.Problems) == 0
 	})
 	status, output := s.realserver("status")
 	repaired := strings.Contains(output, "repaired 2 times, last ")

@@ -46,7 +46,8 @@ func startLoggingPair(t *testing.T) *loggingPair {
 	_, err = writer.Write(bytes.Repeat([]byte("\n"), size))
 	testenv.Must(t, err)
 
-	p.daemon, _ = p.backup.command(nil, append(p.backup.runArgs(p.backup.config), "--node", "lvs2")...)
+	args := append(p.backup.runArgs(p.backup.config), "--node", "lvs2")
+	p.daemon, _ = p.backup.command(nil, args...)
 	p.daemon.Stdout = writer
 	p.daemon.Stderr = writer
 	p.backup.ns.Do(t, func() { err = p.daemon.Start() })
@@ -81,7 +82,7 @@ func TestNodeWorksWhileItsLogIsBlocked(t *testing.T) {
 	p := startLoggingPair(t)
 	p.moveTheAddress(t)
 
-	hung := pids(p.backup.master(whatever))["director"]
+	hung := p.backup.awaitPID("director")
 	testenv.Must(t, syscall.Kill(hung, syscall.SIGSTOP))
 	p.backup.master(func(s api.Status) bool { return pids(s)["director"] != hung })
 
@@ -118,7 +119,8 @@ func TestNodeWorksAfterTheReaderOfItsLogHasEnded(t *testing.T) {
 		_, err := fmt.Sscanf(rest, "%x", &ignored)
 		return err == nil
 	})
-	if ignored&(1<<(syscall.SIGPIPE-1)) != 0 {
+	const sigpipeBit = 1 << (syscall.SIGPIPE - 1) // bit 0 stands for signal 1
+	if ignored&sigpipeBit != 0 {
 		t.Error("the hook ignores SIGPIPE")
 	}
 	testenv.Must(t, terminate(p.daemon))

@@ -212,7 +212,10 @@ func TestExitStatusAndMessages(t *testing.T) {
 			if status != test.status {
 				t.Errorf("exit status %d, want %d", status, test.status)
 			}
-			if !strings.Contains(stdout, test.stdout) || (test.stdout == "") != (stdout == "") {
+			if test.stdout == "" && stdout != "" {
+				t.Errorf("standard output is %q, want nothing", stdout)
+			}
+			if !strings.Contains(stdout, test.stdout) {
 				t.Errorf("standard output is %q, want %q", stdout, test.stdout)
 			}
 			for _, part := range test.stderr {

@@ -46,7 +46,8 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 		}
 	}
 	shown := strings.Join(strings.Fields(string(out)), " ")
-	parts := regexp.MustCompile("(?m)^(?:### |- Example: )(.*)$").FindAllStringSubmatch(testenv.Page(t, reference), -1)
+	headingOrExample := regexp.MustCompile("(?m)^(?:### |- Example: )(.*)$")
+	parts := headingOrExample.FindAllStringSubmatch(testenv.Page(t, reference), -1)
 	if len(parts) < 200 {
 		t.Errorf("the reference has %d headings and examples", len(parts))
 	}

@@ -14,11 +14,16 @@ import (
 func TestHeapsHaveNoHugePages(t *testing.T) {
 	m := newMachine(t)
 	m.serves()
-	running := pids(m.master(func(s api.Status) bool { return pids(s)["checker"] != 0 }))
+	status := m.master(func(s api.Status) bool { return pids(s)["checker"] != 0 })
+	running := pids(status)
 	_, err := os.Stat("/sys/kernel/mm/transparent_hugepage")
 	possible := err == nil
-	// The heap grows in steps of 4 MiB. The flag nh stands for "no huge pages".
-	heap := regexp.MustCompile(`(?m)^\w+[048c]00000-\w+[048c]00000 rw-p .*\n(?:[A-UW-Z].*\n)+VmFlags:.* nh`)
+	const (
+		heapMapping       = `(?m)^\w+[048c]00000-\w+[048c]00000 rw-p .*\n` // the heap grows in steps of 4 MiB
+		fieldsBeforeFlags = `(?:[A-UW-Z].*\n)+`
+		noHugePages       = `VmFlags:.* nh`
+	)
+	heap := regexp.MustCompile(heapMapping + fieldsBeforeFlags + noHugePages)
 	for _, role := range []string{"speaker", "checker", "director"} {
 		mappings, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", running[role]))
 		testenv.Must(t, err)

@@ -60,14 +60,15 @@ func TestExtraAddressesRoutesAndRulesMoveWithTheRouter(t *testing.T) {
 		"rule show":               "1000:\tfrom 192.0.2.100 lookup 100 proto 72",
 	}
 	for args, want := range tests {
-		got := m.ip(append([]string{"-d"}, strings.Fields(args)...)...)
+		got := m.ip(strings.Fields("-d " + args)...)
 		if !strings.Contains(got, want) {
 			t.Errorf("ip -d %s = %q, want %q", args, got, want)
 		}
 	}
 	status := m.master(func(s api.Status) bool { return len(s.Routers[0].Addresses) == 2 })
 	a := status.Routers[0].Addresses[1]
-	if !a.Extra || a.Address != "198.51.100.7/32" || a.Present == nil || !*a.Present {
+	present := a.Present != nil && *a.Present
+	if !a.Extra || a.Address != "198.51.100.7/32" || !present {
 		t.Errorf("address %+v, want it present and marked as not advertised", a)
 	}
 
@@ -109,7 +110,8 @@ func TestAdvertisedAddressMovesWithItsAttributes(t *testing.T) {
 	}
 	const plain = `"192.0.2.100/24"`
 	placed := plain + `, "198.51.100.8/24 dev peer label peer:0 scope link broadcast 198.51.100.127"`
-	if err := os.WriteFile(m.config, []byte(strings.Replace(string(text), plain, placed, 1)), 0o644); err != nil {
+	changed := strings.Replace(string(text), plain, placed, 1)
+	if err := os.WriteFile(m.config, []byte(changed), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	before := m.ip("-4", "address")
@@ -122,8 +124,11 @@ func TestAdvertisedAddressMovesWithItsAttributes(t *testing.T) {
 		return len(a) == 2 && a[1].Present != nil && *a[1].Present
 	})
 	a := status.Routers[0].Addresses[1]
-	if a.Extra || a.Address != "198.51.100.8/24" || a.Interface != "peer" || !a.Ours {
-		t.Errorf("address %+v, want an advertised address of haldir on peer", a)
+	if a.Address != "198.51.100.8/24" || a.Interface != "peer" {
+		t.Errorf("address %+v, want 198.51.100.8/24 on peer", a)
+	}
+	if a.Extra || !a.Ours {
+		t.Errorf("address %+v, want an advertised address of haldir", a)
 	}
 	const want = "inet 198.51.100.8/24 brd 198.51.100.127 scope link peer:0"
 	got := m.ip("-4", "address", "show", "dev", "peer")

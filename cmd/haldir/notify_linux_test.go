@@ -8,7 +8,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -35,8 +34,8 @@ func TestAProgramThatHasBecomeUnsafeIsNotRun(t *testing.T) {
 	m.ip("link", "set", "lan", "down")
 	want := folder + ": users other than root can modify it"
 	testenv.Await(m.t, "the status to report the unsafe program", func() bool {
-		s, err := api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(t.Context())
-		if _, done := os.Stat(ran); done == nil {
+		s, err := m.client().Status(t.Context())
+		if _, statErr := os.Stat(ran); statErr == nil {
 			t.Fatal("the program has run")
 		}
 		return err == nil && strings.Contains(strings.Join(s.Problems, "\n"), want)

@@ -47,10 +47,12 @@ func TestRealserverByHand(t *testing.T) {
 	}
 	for _, step := range steps {
 		m.ns.Do(t, func() {
-			args := append(append([]string{"realserver"}, step.args...), "--run-dir", m.runDir)
+			args := append([]string{"realserver"}, step.args...)
+			args = append(args, "--run-dir", m.runDir)
 			status, out, errs := haldir(args...)
 			if status != step.status || !strings.Contains(out+errs, step.says) {
-				t.Errorf("%s: exit status %d, want %d with %q: %s%s", step.args, status, step.status, step.says, out, errs)
+				t.Errorf("%s: exit status %d, want %d with %q: %s%s",
+					step.args, status, step.status, step.says, out, errs)
 			}
 		})
 	}
@@ -62,15 +64,21 @@ func TestRealserverIgnoresDamagedRecord(t *testing.T) {
 	steps := []struct {
 		args   []string
 		status int
-	}{{[]string{"apply", "-c", config}, exitDone}, {[]string{"remove"}, exitProblem}}
+	}{
+		{[]string{"apply", "-c", config}, exitDone},
+		{[]string{"remove"}, exitProblem},
+	}
 	for _, step := range steps {
 		record := filepath.Join(m.runDir, "realserver-sysctls.json")
-		if err := statefile.Write(record, func(io.Writer) error { return nil }); err != nil {
+		writeNothing := func(io.Writer) error { return nil }
+		if err := statefile.Write(record, writeNothing); err != nil {
 			t.Fatal(err)
 		}
 		m.ns.Do(t, func() {
 			const says = "realserver-sysctls.json.damaged: kernel parameters cannot be restored"
-			status, out, errs := haldir(append(append([]string{"realserver"}, step.args...), "--run-dir", m.runDir)...)
+			args := append([]string{"realserver"}, step.args...)
+			args = append(args, "--run-dir", m.runDir)
+			status, out, errs := haldir(args...)
 			if status != step.status || !strings.Contains(errs, says) {
 				t.Errorf("%s: exit status %d, want %d with %q: %s%s", step.args, status, step.status, says, out, errs)
 			}

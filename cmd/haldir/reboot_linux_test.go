@@ -32,7 +32,7 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	config := strings.Replace(proxyExample(t), "linger = \"30s\"\n", "", 1)
 	units := s.units("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
 	const held = "[Service]\nExecStart=/bin/sleep infinity\n"
-	testenv.Must(t, os.WriteFile(filepath.Join(units, "systemd/user/held.service"), []byte(held), 0o644))
+	writeFile(t, filepath.Join(units, "systemd/user/held.service"), held, 0o644)
 	holds := func(c *container) {
 		t.Helper()
 		testenv.Await(t, "the unit of the master", func() bool {
@@ -82,7 +82,8 @@ func TestRebootLosesNoRequest(t *testing.T) {
 // proxyExample returns the packaged example of a pair of proxies, for nodes called lvs1 and lvs2.
 func proxyExample(t *testing.T) string {
 	t.Helper()
-	return strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ").Replace(testenv.Page(t, "etc/examples/proxy-pair.toml"))
+	text := testenv.Page(t, "etc/examples/proxy-pair.toml")
+	return strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ").Replace(text)
 }
 
 // TestRebootWaitsForAnOpenConnection checks that systemd keeps HAProxy running until the last connection has ended.
@@ -92,7 +93,7 @@ func TestRebootWaitsForAnOpenConnection(t *testing.T) {
 	s := newNetwork(t, "192.0.2.100")
 	units := s.units("lvs1", proxyExample(t))
 	patientProxy := strings.Replace(haproxyText, "timeout client 1s", "timeout client 10m", 1)
-	testenv.Must(t, os.WriteFile(s.haproxyConfig("lvs1"), []byte(patientProxy), 0o644))
+	writeFile(t, s.haproxyConfig("lvs1"), patientProxy, 0o644)
 	node := s.boot("lvs1", units)
 	s.await("lvs1", "lvs2")
 	s.haproxy("lvs2")
@@ -155,7 +156,7 @@ units = ["haproxy.service"]
 		testenv.Must(t, os.Remove(filepath.Join(units, "multi-user.target.wants/haproxy.service")))
 		proxy := fmt.Sprintf("[Service]\nType=notify\nExecStart=%s -Ws -f %s\nSuccessExitStatus=143\n",
 			testenv.Program(t, "haproxy", "haproxy"), s.haproxyConfig(node))
-		testenv.Must(t, os.WriteFile(filepath.Join(units, "haproxy.service"), []byte(proxy), 0o644))
+		writeFile(t, filepath.Join(units, "haproxy.service"), proxy, 0o644)
 	}
 	runs := func(c *container) bool {
 		state, _ := c.inside("systemctl", "is-active", "haproxy.service")
@@ -206,7 +207,9 @@ func (s *network) serveUntil(what string, met func() bool) {
 		_, _ = fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
 		// A connection that is open while the address moves is cut, so a client has to repeat that request.
 		line, err := bufio.NewReader(conn).ReadString('\n')
-		if (err != nil && cut) || (err == nil && !strings.Contains(line, " 200 ")) {
+		cutAgain := err != nil && cut
+		wrongAnswer := err == nil && !strings.Contains(line, " 200 ")
+		if cutAgain || wrongAnswer {
 			s.Fatalf("after %d requests the answer is %q (%v)", count, line, err)
 		}
 		cut = err != nil
@@ -250,25 +253,31 @@ func (s *network) units(node, config string) string {
 	})
 	wanted := filepath.Join(units, "multi-user.target.wants")
 	testenv.Must(s.T, os.MkdirAll(wanted, 0o755))
-	for _, file := range []string{
+	adapt := strings.NewReplacer(
+		"/usr/sbin/haldir run\n", run,
+		"/usr/sbin/haldir", self,
+		"[Service]\n", "[Service]\nStandardOutput=append:"+log+"\nStandardError=append:"+log+"\n",
+	)
+	originals := []string{
 		"/lib/systemd/system/multi-user.target", "/lib/systemd/system/graphical.target",
 		"../../etc/systemd/haldir.service", "../../etc/systemd/haldir-handover.service",
-	} {
+	}
+	for _, file := range originals {
 		text, err := os.ReadFile(file)
 		testenv.Must(s.T, err)
-		unit := strings.NewReplacer("/usr/sbin/haldir run\n", run, "/usr/sbin/haldir", self,
-			"[Service]\n", "[Service]\nStandardOutput=append:"+log+"\nStandardError=append:"+log+"\n").Replace(string(text))
-		if filepath.Base(file) == "haldir-handover.service" {
+		unit := adapt.Replace(string(text))
+		name := filepath.Base(file)
+		if name == "haldir-handover.service" {
 			stops := "ExecStop=-/bin/sh -c 'sleep 0.5; systemctl is-active held.service >>" + s.results() + "'\nExecStop="
 			unit = strings.Replace(unit, "ExecStop=", stops, 1)
 			unit += "ExecStopPost=/bin/sh -c 'echo $SERVICE_RESULT >>" + s.results() + "'\n"
 		}
-		testenv.Must(s.T, os.WriteFile(filepath.Join(units, filepath.Base(file)), []byte(unit), 0o644))
+		writeFile(s.T, filepath.Join(units, name), unit, 0o644)
 	}
 	// Such a proxy could use an address that haldir sets.
 	proxy := fmt.Sprintf("[Unit]\nAfter=haldir.service\n[Service]\nExecStart=%s -db -f %s\nSuccessExitStatus=143\n",
 		testenv.Program(s, "haproxy", "haproxy"), s.haproxyConfig(node))
-	testenv.Must(s.T, os.WriteFile(filepath.Join(units, "haproxy.service"), []byte(proxy), 0o644))
+	writeFile(s.T, filepath.Join(units, "haproxy.service"), proxy, 0o644)
 	testenv.Must(s.T, os.Symlink("graphical.target", filepath.Join(units, "default.target")))
 	for _, unit := range []string{"haldir.service", "haproxy.service"} {
 		testenv.Must(s.T, os.Symlink("../"+unit, filepath.Join(wanted, unit)))
@@ -310,11 +319,16 @@ func (s *network) boot(node, home string) *container {
 	s.Helper()
 	testenv.Program(s, "systemd", "/lib/systemd/systemd")
 	cgroup := fmt.Sprintf("/sys/fs/cgroup/haldir-test-%d-%s", os.Getpid(), node)
-	c := &container{s, exec.Command("sh", "-c", manage, "sh", cgroup), make(chan struct{})}
+	c := &container{
+		network: s,
+		cmd:     exec.Command("sh", "-c", manage, "sh", cgroup),
+		done:    make(chan struct{}),
+	}
 	var output bytes.Buffer
 	c.cmd.Stdout = &output
 	c.cmd.Stderr = &output
-	c.cmd.Env = append(os.Environ(), append(systemdVariables, "XDG_CONFIG_HOME="+home)...)
+	c.cmd.Env = append(os.Environ(), systemdVariables...)
+	c.cmd.Env = append(c.cmd.Env, "XDG_CONFIG_HOME="+home)
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS}
 	var err error
 	s.hosts[node].Do(s.T, func() { err = c.cmd.Start() })
@@ -368,7 +382,8 @@ func (c *container) haldir(args ...string) string {
 	self, err := os.Executable()
 	testenv.Must(c.T, err)
 	out, err := c.inside(append([]string{self}, args...)...)
-	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
+	var exit *exec.ExitError
+	if err != nil && !errors.As(err, &exit) {
 		c.Fatal(err)
 	}
 	return out

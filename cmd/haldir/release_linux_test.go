@@ -32,7 +32,8 @@ func TestPairWithLastRelease(t *testing.T) {
 	}
 	command := func(node string, args ...string) {
 		t.Helper()
-		cmd := exec.Command(program[node], append(args, "--run-dir", filepath.Join(s.dir, node))...)
+		runDir := filepath.Join(s.dir, node)
+		cmd := exec.Command(program[node], append(args, "--run-dir", runDir)...)
 		cmd.Env = append(os.Environ(), actVariable+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: haldir %v: %v: %s", node, args, err, out)
@@ -88,7 +89,7 @@ func TestPairWithLastRelease(t *testing.T) {
 	for _, step := range steps {
 		end := s.ask()
 		step.do()
-		s.settled(step.to, map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}[step.to])
+		s.settled(step.to, peerOf[step.to])
 		gap := end()
 		t.Logf("%s: %v without an answer", step.what, gap)
 		if gap > 400*time.Millisecond {

@@ -36,7 +36,7 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	if got := m.addresses(); !slices.Equal(got, before) {
 		t.Errorf("addresses after a dry run %q, were %q", got, before)
 	}
-	director := pids(m.master(func(api.Status) bool { return true }))["director"]
+	director := m.awaitPID("director")
 	expect(change, "reload", "--confirm", "3s")
 	if err := syscall.Kill(director, syscall.SIGKILL); err != nil {
 		t.Fatal(err)

@@ -26,6 +26,13 @@ import (
 // patience bounds every wait of a test.
 const patience = testenv.Patience
 
+// writeFile writes text to a file, or ends the test.
+func writeFile(t *testing.T, path, text string, mode os.FileMode) {
+	t.Helper()
+	err := os.WriteFile(path, []byte(text), mode)
+	testenv.Must(t, err)
+}
+
 // machine is a network namespace with an interface "lan", and the run directory of a haldir in it.
 type machine struct {
 	t      *testing.T
@@ -43,8 +50,10 @@ func newMachine(t *testing.T) *machine {
 	}
 	m.runDir = filepath.Join(t.TempDir(), "run")
 	m.ns.Do(t, func() {
-		testenv.Must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}))
-		testenv.Must(t, errors.Join(testenv.SetUp("lan", "192.0.2.1/24"), testenv.SetUp("peer")))
+		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}
+		testenv.Must(t, netlink.LinkAdd(veth))
+		testenv.Must(t, testenv.SetUp("lan", "192.0.2.1/24"))
+		testenv.Must(t, testenv.SetUp("peer"))
 	})
 	testenv.Await(t, "carrier on lan", func() (up bool) {
 		m.ns.Do(t, func() { up = testenv.Running("lan") })
@@ -160,6 +169,11 @@ func (m *machine) runArgs(config string) []string {
 	}
 }
 
+// client returns a new client of the daemon's API.
+func (m *machine) client() *api.Client {
+	return api.NewClient(filepath.Join(m.runDir, api.SocketName))
+}
+
 // master waits until the daemon reports that it is master with the address, and want accepts its status.
 func (m *machine) master(want func(api.Status) bool) api.Status {
 	m.t.Helper()
@@ -170,9 +184,9 @@ func (m *machine) master(want func(api.Status) bool) api.Status {
 	var last api.Status
 	var err error
 	for {
-		last, err = api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(ctx)
-		if err == nil && len(last.Routers) == 1 && last.Routers[0].State == "master" && want(last) &&
-			slices.Contains(m.addresses(), "192.0.2.100/24") {
+		last, err = m.client().Status(ctx)
+		isMaster := err == nil && len(last.Routers) == 1 && last.Routers[0].State == "master"
+		if isMaster && want(last) && slices.Contains(m.addresses(), "192.0.2.100/24") {
 			return last
 		}
 		select {
@@ -184,6 +198,13 @@ func (m *machine) master(want func(api.Status) bool) api.Status {
 }
 
 func whatever(api.Status) bool { return true }
+
+// awaitPID waits until the daemon is master, and returns the ID of one of its processes.
+func (m *machine) awaitPID(role string) int {
+	m.t.Helper()
+	status := m.master(whatever)
+	return pids(status)[role]
+}
 
 func pids(s api.Status) map[string]int {
 	all := make(map[string]int)
@@ -199,20 +220,23 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	with := func(old, new string) string { return write(t, strings.ReplaceAll(string(text), old, new)) }
+	valid := string(text)
+	with := func(old, new string) string { return write(t, strings.ReplaceAll(valid, old, new)) }
+	sameVRID := strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(valid)
+	sameAddress := strings.NewReplacer("edge", "other", "51", "52").Replace(valid)
 	nobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	readable, err := os.CreateTemp("", "haldir-*.toml") // only root can read the test's own folder
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(readable.Name()) })
-	err = errors.Join(os.WriteFile(readable.Name(), text, 0o644), readable.Chmod(0o644), readable.Close())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, os.WriteFile(readable.Name(), text, 0o644))
+	testenv.Must(t, readable.Chmod(0o644))
+	testenv.Must(t, readable.Close())
 	tests := []struct {
 		name   string
 		config string
+		runDir string // replaces that of the machine, if set
 		sys    *syscall.SysProcAttr
 		want   []string
 	}{
@@ -233,17 +257,17 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		},
 		{
 			name:   "VRID twice",
-			config: write(t, string(text)+strings.NewReplacer("edge", "other", ".100/", ".101/").Replace(string(text))),
+			config: write(t, valid+sameVRID),
 			want:   []string{"another [[vrrp]] block uses this router_id"},
 		},
 		{
 			name:   "address twice",
-			config: write(t, string(text)+strings.NewReplacer("edge", "other", "51", "52").Replace(string(text))),
+			config: write(t, valid+sameAddress),
 			want:   []string{"192.0.2.100"},
 		},
 		{
 			name:   "service on an address that nobody holds",
-			config: write(t, string(text)+strings.ReplaceAll(service, ".100:80", ".200:80")),
+			config: write(t, valid+strings.ReplaceAll(service, ".100:80", ".200:80")),
 			want:   []string{"192.0.2.200"},
 		},
 		{
@@ -263,7 +287,8 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 		{
 			name:   "run directory that is a file",
 			config: m.config,
-			want:   nil,
+			runDir: m.config,
+			want:   []string{"not a directory"},
 		},
 	}
 	for _, test := range tests {
@@ -271,9 +296,8 @@ func TestRunRefusesBeforeItTouchesAnything(t *testing.T) {
 			addresses := m.addresses()
 			sysctls := m.sysctls()
 			args := m.runArgs(test.config)
-			if test.want == nil {
-				args[len(args)-1] = m.config
-				test.want = []string{"not a directory"}
+			if test.runDir != "" {
+				args[len(args)-1] = test.runDir // the value of --run-dir
 			}
 			status, output := m.run(test.sys, args...)
 			if status != exitUsage {
@@ -309,9 +333,11 @@ func TestRunNeedsIPVSForServicesOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	status, output := m.run(nil, m.runArgs(write(t, string(text)+service))...)
+	config := write(t, string(text)+service)
+	status, output := m.run(nil, m.runArgs(config)...)
 	const problem = "haldir: the configuration has 1 service: ipvs is not available in this kernel"
-	if status != exitUsage || !strings.Contains(output, problem) || !strings.Contains(output, "modprobe ip_vs") {
+	explained := strings.Contains(output, problem) && strings.Contains(output, "modprobe ip_vs")
+	if status != exitUsage || !explained {
 		t.Errorf("exit status %d, %q; want %d and a remedy", status, output, exitUsage)
 	}
 }
@@ -324,9 +350,8 @@ func TestInvalidFileInConfDDoesNotPreventAStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	stale := filepath.Join(filepath.Dir(m.config), "conf.d", "stale.toml")
-	if err := errors.Join(os.Mkdir(filepath.Dir(stale), 0o755), os.WriteFile(stale, text, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, os.Mkdir(filepath.Dir(stale), 0o755))
+	testenv.Must(t, os.WriteFile(stale, text, 0o644))
 	status, said := m.run(nil, "check", "-c", m.config, "--run-dir", m.runDir)
 	if status != exitUsage || !strings.Contains(said, "stale.toml:2:8: ") {
 		t.Errorf("check: exit status %d, %q", status, said)
@@ -371,7 +396,7 @@ func TestDaemonFromStartToStop(t *testing.T) {
 	}
 
 	for _, role := range []string{"speaker", "director", "checker"} {
-		before := pids(m.master(whatever))[role]
+		before := m.awaitPID(role)
 		if err := syscall.Kill(before, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
@@ -434,10 +459,13 @@ func (m *machine) killAll(processes map[string]int) {
 // stopped reports whether all threads of a process are stopped.
 func stopped(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
-	return len(threads) > 0 && !slices.ContainsFunc(threads, func(path string) bool {
+	for _, path := range threads {
 		text, err := os.ReadFile(path)
-		return err != nil || !strings.Contains(string(text), "T (stopped)")
-	})
+		if err != nil || !strings.Contains(string(text), "T (stopped)") {
+			return false
+		}
+	}
+	return len(threads) > 0
 }
 
 func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
@@ -452,8 +480,7 @@ func TestCleanupAfterTheDeathOfTheSupervisorWaitsForTheHandOver(t *testing.T) {
 	if status != exitDone || strings.Contains(output, "resigned") {
 		t.Errorf("cleanup: exit status %d, %q; want it to leave the handover to the director", status, output)
 	}
-	client := api.NewClient(filepath.Join(m.runDir, api.SocketName))
-	if _, err := client.Status(t.Context()); !errors.Is(err, api.ErrNotRunning) {
+	if _, err := m.client().Status(t.Context()); !errors.Is(err, api.ErrNotRunning) {
 		t.Errorf("after the cleanup a director answers (%v)", err)
 	}
 	if got := m.addresses(); !slices.Equal(got, []string{"192.0.2.1/24"}) {
@@ -493,7 +520,9 @@ func TestCleanupAfterTheDeathOfAll(t *testing.T) {
 		t.Fatal("the host lost the address when the processes were killed, so there is nothing to clean up")
 	}
 	status, output := m.run(nil, "status", "--run-dir", m.runDir)
-	const leftOver = "haldir is not running here, but this host still has 192.0.2.100/24 on lan (remedy: start haldir, or run haldir cleanup)"
+	const leftOver = "haldir is not running here, " +
+		"but this host still has 192.0.2.100/24 on lan " +
+		"(remedy: start haldir, or run haldir cleanup)"
 	if status != exitProblem || !strings.Contains(output, leftOver) {
 		t.Errorf("status: exit status %d, %q", status, output)
 	}

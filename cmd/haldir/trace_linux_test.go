@@ -14,7 +14,8 @@ import (
 
 func (s *segment) trace(args ...string) (int, string) {
 	s.t.Helper()
-	return s.run(nil, append([]string{"trace", "-c", s.config, "--run-dir", s.runDir}, args...)...)
+	command := []string{"trace", "-c", s.config, "--run-dir", s.runDir}
+	return s.run(nil, append(command, args...)...)
 }
 
 func TestTraceFindsTheDirector(t *testing.T) {
@@ -33,7 +34,9 @@ func TestTraceFindsTheDirector(t *testing.T) {
 		"tcp 192.0.2.77 -> 192.0.2.100:80\n",
 		"director     02:00:00:00:00:22 answers for 192.0.2.100\n",
 		"service      tcp 192.0.2.100:80 (web), wlc, according to the configuration\n",
-		"hop 1        client 192.0.2.77 -> director 02:00:00:00:00:22\n             MAC unknown -> 02:00:00:00:00:22\n             IP 192.0.2.77 -> 192.0.2.100:80\n",
+		"hop 1        client 192.0.2.77 -> director 02:00:00:00:00:22\n" +
+			"             MAC unknown -> 02:00:00:00:00:22\n" +
+			"             IP 192.0.2.77 -> 192.0.2.100:80\n",
 		"run haldir trace there\n",
 	}
 	for _, want := range wanted {
@@ -139,12 +142,14 @@ func TestTraceLiveCapturesBothDirections(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &f); err != nil {
 			t.Fatalf("%v: %s", err, line)
 		}
+		fromClient := !f.Out && f.SourceMAC == "02:00:00:00:00:77"
+		toClient := f.Out && f.DestinationMAC == "02:00:00:00:00:77"
 		switch {
 		case f.Interface != "br0":
 			t.Errorf("frame on %s, want only br0", f.Interface)
-		case !f.Out && f.SourceMAC == "02:00:00:00:00:77" && f.Flags == "SYN" && f.To == "this host, br0":
+		case fromClient && f.Flags == "SYN" && f.To == "this host, br0":
 			in++
-		case f.Out && f.DestinationMAC == "02:00:00:00:00:77" && f.Flags == "ACK RST": // no program listens
+		case toClient && f.Flags == "ACK RST": // no program listens
 			out++
 		default:
 			t.Errorf("frame %+v", f)

@@ -20,21 +20,26 @@ func asUnit(t *testing.T, path string) []string {
 		t.Fatal(err)
 	}
 	args := []string{"setpriv"}
-	for _, line := range regexp.MustCompile(`(?m)^(\w+)=(.*)$`).FindAllStringSubmatch(string(unit), -1) {
-		switch key, value := line[1], line[2]; {
+	setting := regexp.MustCompile(`(?m)^(\w+)=(.*)$`)
+	sandboxing := regexp.MustCompile(`^(Protect|Private|Restrict|ReadOnly|Inaccessible|SystemCall|Lock|Memory)`)
+	for _, line := range setting.FindAllStringSubmatch(string(unit), -1) {
+		key, value := line[1], line[2]
+		switch {
 		case key == "CapabilityBoundingSet":
 			names := []string{"-all"}
 			for _, name := range strings.Fields(value) {
-				names = append(names, "+"+strings.ToLower(strings.TrimPrefix(name, "CAP_")))
+				name = strings.TrimPrefix(name, "CAP_")
+				names = append(names, "+"+strings.ToLower(name))
 			}
 			args = append(args, "--bounding-set="+strings.Join(names, ","))
 		case key == "OOMScoreAdjust":
-			if exec.Command("choom", "-n", value, "--", "true").Run() == nil { // some containers do not allow it
+			trial := exec.Command("choom", "-n", value, "--", "true")
+			if err := trial.Run(); err == nil { // some containers do not allow it
 				args = append([]string{"choom", "-n", value, "--"}, args...)
 			}
 		case key == "NoNewPrivileges" && value == "yes":
 			args = append(args, "--no-new-privs")
-		case regexp.MustCompile(`^(Protect|Private|Restrict|ReadOnly|Inaccessible|SystemCall|Lock|Memory)`).MatchString(key):
+		case sandboxing.MatchString(key):
 			t.Fatalf("%s has %s, which scripts may trip over and this test does not imitate", path, line[0])
 		}
 	}
@@ -58,14 +63,14 @@ func TestScriptsWorkUnderTheUnitAsInAShell(t *testing.T) {
 	}
 	script := filepath.Join(folders[0], "notify")
 	report := filepath.Join(folders[2], "report")
-	err := os.WriteFile(script, []byte(`set -e
-date >`+folders[1]+`/ran
+	text := `set -e
+date >` + folders[1] + `/ran
 cp /usr/bin/id /run/haldir-unit-id.$$
 trap 'rm -f /run/haldir-unit-id.$$' EXIT
 chmod 4755 /run/haldir-unit-id.$$
-{ echo "as root $(setpriv --reuid nobody --clear-groups -- /run/haldir-unit-id.$$ -u)"; cat /proc/self/oom_score_adj; } >`+report+`.new
-mv `+report+`.new `+report+"\n"), 0o755)
-	if err != nil {
+{ echo "as root $(setpriv --reuid nobody --clear-groups -- /run/haldir-unit-id.$$ -u)"; cat /proc/self/oom_score_adj; } >` + report + `.new
+mv ` + report + `.new ` + report + "\n"
+	if err := os.WriteFile(script, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	m.append("[vrrp.notify]\nmaster = [\"" + script + "\"]\nuser = \"root\"\n")
@@ -73,7 +78,9 @@ mv `+report+`.new `+report+"\n"), 0o755)
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := append(append(asUnit(t, "../../etc/systemd/haldir.service"), self), m.runArgs(m.config)...)
+	args := asUnit(t, "../../etc/systemd/haldir.service")
+	args = append(args, self)
+	args = append(args, m.runArgs(m.config)...)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), actVariable+"=1")
 	var output strings.Builder
@@ -97,8 +104,7 @@ mv `+report+`.new `+report+"\n"), 0o755)
 	})
 	said, err := os.ReadFile(report)
 	if err != nil || string(said) != "as root 0\n0\n" {
-		t.Errorf("the script reports %q, %v; want rights by a program that has them, and no mercy when memory is short",
-			said, err)
+		t.Errorf("the script reports %q, %v; want user 0 from a setuid program, and oom_score_adj 0", said, err)
 	}
 	confined(t, cmd.Process.Pid)
 }
@@ -116,7 +122,7 @@ func confined(t *testing.T, supervisor int) {
 	}
 	for _, file := range others {
 		if more, err := os.ReadFile(file); err == nil {
-			children = append(append(children, ' '), more...)
+			children = fmt.Appendf(children, " %s", more)
 		}
 	}
 	for _, pid := range strings.Fields(string(children)) {

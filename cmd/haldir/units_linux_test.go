@@ -44,11 +44,12 @@ units = ["held.service"]
 	homes := make(map[string]string)
 	for _, node := range []string{"lvs1", "lvs2"} {
 		home := s.units(node, config)
-		script := s.write(node+".sh", strings.NewReplacer("NODE", node, "MOMENTS", moments).Replace(moment))
+		text := strings.NewReplacer("NODE", node, "MOMENTS", moments).Replace(moment)
+		script := s.write(node+".sh", text)
 		testenv.Must(t, os.Chmod(script, 0o755))
 		unit := fmt.Sprintf("[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s start\nExecStop=%s stop\n",
 			script, script)
-		testenv.Must(t, os.WriteFile(filepath.Join(home, "systemd/user/held.service"), []byte(unit), 0o644))
+		writeFile(t, filepath.Join(home, "systemd/user/held.service"), unit, 0o644)
 		nodes[node] = s.boot(node, home)
 		homes[node] = home
 	}
@@ -79,14 +80,17 @@ units = ["held.service"]
 		t.Helper()
 		testenv.Await(t, "a running "+role, func() bool { // the director, which answers, may just be replaced
 			var status api.Status
-			if json.Unmarshal([]byte(first.haldir("status", "--json")), &status) != nil {
+			output := first.haldir("status", "--json")
+			if err := json.Unmarshal([]byte(output), &status); err != nil {
 				return false
 			}
-			i := slices.IndexFunc(status.Processes, func(p api.ProcessStatus) bool { return p.Role == role && p.PID != 0 })
-			if i >= 0 {
-				found = fmt.Sprint(status.Processes[i].PID)
+			for _, p := range status.Processes {
+				if p.Role == role && p.PID != 0 {
+					found = fmt.Sprint(p.PID)
+					return true
+				}
 			}
-			return i >= 0
+			return false
 		})
 		return found
 	}
@@ -96,7 +100,12 @@ units = ["held.service"]
 			t.Fatal(err, out)
 		}
 	}
-	const starts1, stops1, starts2, stops2 = "lvs1 start with", "lvs1 stop with", "lvs2 start with", "lvs2 stop with"
+	const (
+		starts1 = "lvs1 start with"
+		stops1  = "lvs1 stop with"
+		starts2 = "lvs2 start with"
+		stops2  = "lvs2 stop with"
+	)
 
 	s.await("lvs1", "lvs2")
 	well()
@@ -153,18 +162,21 @@ units = ["held.service"]
 	var all []string
 	testenv.Await(t, "the unit to return to the preferred node", func() bool {
 		text, _ := os.ReadFile(moments)
-		all = strings.Split(strings.TrimSpace(string(text)), "\n")[seen:]
+		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+		all = lines[seen:]
 		return len(all) > 1 && all[len(all)-1] == starts1
 	})
 	seen += len(all)
 	on := func(node string) string {
 		elsewhere := func(line string) bool { return !strings.HasPrefix(line, node) }
-		return strings.Join(slices.DeleteFunc(slices.Clone(all), elsewhere), ", ")
+		own := slices.DeleteFunc(slices.Clone(all), elsewhere)
+		return strings.Join(own, ", ")
 	}
-	one := on("lvs1")
-	two := on("lvs2")
-	if one != stops1+", "+starts1 || (two != "" && two != starts2+", "+stops2) {
-		t.Errorf("after a crash of the supervisor: %q", all)
+	if on("lvs1") != stops1+", "+starts1 {
+		t.Errorf("after a crash of the supervisor: %q, want a stop and a start on lvs1", all)
+	}
+	if got := on("lvs2"); got != "" && got != starts2+", "+stops2 {
+		t.Errorf("after a crash of the supervisor: %q, want nothing on lvs2, or a start and a stop", all)
 	}
 	well()
 

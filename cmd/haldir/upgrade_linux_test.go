@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -36,7 +37,7 @@ func (m *machine) adverts() <-chan advert {
 		var link *net.Interface
 		link, err = net.InterfaceByName("peer")
 		if err == nil {
-			conn, err = packet.Listen(link, packet.Raw, 0x0800, nil)
+			conn, err = packet.Listen(link, packet.Raw, syscall.ETH_P_IP, nil)
 		}
 	})
 	if err != nil {
@@ -45,15 +46,24 @@ func (m *machine) adverts() <-chan advert {
 	m.t.Cleanup(func() { _ = conn.Close() })
 	seen := make(chan advert, 10000)
 	go func() {
-		const ethernet, ip, vrrp = 14, 20, 112
+		const (
+			ethernetHeader = 14
+			minIPHeader    = 20
+			protocolAt     = 9 // in the IP header
+			priorityAt     = 2 // in the advert
+			protocolVRRP   = 112
+		)
 		frame := make([]byte, 2000)
 		for {
 			n, _, err := conn.ReadFrom(frame)
 			if err != nil {
 				return
 			}
-			if n > ethernet+ip+2 && frame[ethernet+9] == vrrp {
-				seen <- advert{time.Now(), frame[ethernet+int(frame[ethernet]&15)*4+2]}
+			ip := frame[ethernetHeader:]
+			hasPriority := n > ethernetHeader+minIPHeader+priorityAt
+			if hasPriority && ip[protocolAt] == protocolVRRP {
+				ipHeader := int(ip[0]&0x0f) * 4 // the field counts words of 4 bytes
+				seen <- advert{at: time.Now(), priority: ip[ipHeader+priorityAt]}
 			}
 		}
 	}()
@@ -118,6 +128,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 			}
 		}
 	}
+	restoreConfig := replace(m.config, string(good))
 	self := fmt.Sprintf("/proc/%d/exe", os.Getpid())
 	all := []string{"supervisor", "speaker", "director", "checker"}
 	tests := []struct {
@@ -142,11 +153,13 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 			same:    all,
 		},
 		{
-			name:    "a program that is too different",
-			prepare: replace(program, "#!/bin/sh\n[ $1 != internal-successor ] || shift 2\nexec "+self+" internal-successor 0 \"$@\"\n"),
-			status:  exitUsage,
-			want:    []string{"not compatible with the running ones", "haldir failover"},
-			same:    all,
+			name: "a program that is too different",
+			prepare: replace(program, "#!/bin/sh\n"+
+				"[ $1 != internal-successor ] || shift 2\n"+
+				"exec "+self+" internal-successor 0 \"$@\"\n"),
+			status: exitUsage,
+			want:   []string{"not compatible with the running ones", "haldir failover"},
+			same:   all,
 		},
 		{
 			name:    "a director that does not start",
@@ -177,7 +190,7 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 					t.Errorf("the output %q lacks %q", text, part)
 				}
 			}
-			replace(m.config, string(good))()
+			restoreConfig()
 			after := pids(m.master(whatever))
 			for _, role := range test.same {
 				if after[role] != before[role] {
@@ -192,8 +205,11 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 	status, text := upgrade("--json")
 	var report daemon.UpgradeReport
 	err = json.Unmarshal([]byte(text), &report)
-	if err != nil || status != exitDone || len(report.Changed) > 0 || report.Silent <= 0 {
-		t.Errorf("exit status %d, %v, %q, want a report without changes", status, err, text)
+	if err != nil || status != exitDone {
+		t.Errorf("exit status %d, %v, %q, want a report", status, err, text)
+	}
+	if len(report.Changed) > 0 || report.Silent <= 0 {
+		t.Errorf("report %q, want no changes, and a time of silence", text)
 	}
 	last := m.master(func(s api.Status) bool { return s.UpgradeProblem == "" })
 	there, err := os.Stat(program)
@@ -201,10 +217,13 @@ func TestUpgradeKeepsTheRoleAndABadOneChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for role, pid := range pids(last) {
-		if (pid == before[role]) != (role == "supervisor") {
+		samePID := pid == before[role]
+		wantSamePID := role == "supervisor"
+		if samePID != wantSamePID {
 			t.Errorf("the %s is %d, was %d", role, pid, before[role])
 		}
-		if runs, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid)); err != nil || !os.SameFile(runs, there) {
+		runs, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
+		if err != nil || !os.SameFile(runs, there) {
 			t.Errorf("the %s is not of the program on the disk (%v)", role, err)
 		}
 	}

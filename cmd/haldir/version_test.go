@@ -46,8 +46,12 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	}
 	number := strings.Fields(out.String())[1]
 
-	rows := regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \|`).FindAllStringSubmatch(read("docs/compatibility.md"), -1)
-	if len(rows) == 0 || rows[len(rows)-1][1] != number {
+	releaseRow := regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \|`)
+	rows := releaseRow.FindAllStringSubmatch(read("docs/compatibility.md"), -1)
+	if len(rows) == 0 {
+		t.Fatal("the table of releases has no rows")
+	}
+	if last := rows[len(rows)-1]; last[1] != number {
 		t.Errorf("the table of releases has %q, want %s in its last row", rows, number)
 	}
 	_, newest, _ := strings.Cut(read("CHANGELOG.md"), "\n## ")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,7 +41,7 @@ func (m *machine) routers(want map[string]string) api.Status {
 	var last api.Status
 	testenv.Await(m.t, "the routers to be as wanted", func() bool {
 		var err error
-		last, err = api.NewClient(filepath.Join(m.runDir, api.SocketName)).Status(m.t.Context())
+		last, err = m.client().Status(m.t.Context())
 		differs := func(r api.RouterStatus) bool { return r.State != want[r.Name] }
 		return err == nil && !slices.ContainsFunc(last.Routers, differs)
 	})
@@ -66,7 +65,14 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	}
 
 	// The running configuration stays valid if its interface disappears, even after an upgrade.
-	m.append("[[vrrp]]\nname = \"third\"\ninterface = \"lan\"\nrouter_id = 53\npriority = 100\naddresses = [\"192.0.2.101/24\"]\ninterval = \"100ms\"\n")
+	m.append(`[[vrrp]]
+name = "third"
+interface = "lan"
+router_id = 53
+priority = 100
+addresses = ["192.0.2.101/24"]
+interval = "100ms"
+`)
 	reload := func() (int, string) { return m.run(nil, "reload", "--run-dir", m.runDir) }
 	if status, text := reload(); status != exitDone || !strings.Contains(text, "third") {
 		t.Errorf("reload: exit status %d, %q", status, text)
@@ -78,7 +84,8 @@ func TestMissingInterfaceBlocksOnlyItsRouter(t *testing.T) {
 	}
 	right, err := os.ReadFile(m.config)
 	if err == nil {
-		err = os.WriteFile(m.config, []byte(strings.ReplaceAll(string(right), `"lan"`, `"lam"`)), 0o644)
+		typo := strings.ReplaceAll(string(right), `"lan"`, `"lam"`)
+		err = os.WriteFile(m.config, []byte(typo), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
