@@ -31,6 +31,9 @@ type signingPair struct {
 	unnamed bool         // the configuration does not name the nodes
 }
 
+// hmacTrailerLength is the number of octets that a signature adds to an advert.
+const hmacTrailerLength = 28
+
 var addressOf = map[string]string{"lvs1": "192.0.2.1", "lvs2": "192.0.2.2"}
 
 func startSigning(t *testing.T) *signingPair { return startSigningWith(t, func(*testNode) {}) }
@@ -44,7 +47,8 @@ func startSigningWith(t *testing.T, prepare func(*testNode)) *signingPair {
 		file := n.keys
 		read := func(adverts bool) ([]secret.Key, error) {
 			keys, err := file()
-			return slices.DeleteFunc(slices.Clone(keys), func(k secret.Key) bool { return k.Advert != adverts }), err
+			otherKind := func(k secret.Key) bool { return k.Advert != adverts }
+			return slices.DeleteFunc(slices.Clone(keys), otherKind), err
 		}
 		n.keys = func() ([]secret.Key, error) { return read(false) }
 		n.adverts = func() ([]secret.Key, error) {
@@ -136,14 +140,14 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 			}
 			p.check(string(mode))
 		}
-		if signed := p.length.Load(); signed != unsigned+28 {
+		if signed := p.length.Load(); signed != unsigned+hmacTrailerLength {
 			t.Errorf("adverts have %d octets, and %d before", signed, unsigned)
 		}
 		p.lines.setKeys("192.0.2.1")
 		settle(2 * partner.ExchangeInterval)
 		p.check("without the file")
 		s, err := p.nodes["lvs1"].director.backend.Status(t.Context())
-		if err != nil || !strings.Contains(strings.Join(s.Problems, "\n"), "there is no key") {
+		if err != nil || !mentions(s.Problems, "there is no key") {
 			t.Errorf("the problems of a node that cannot start again: %q, %v", s.Problems, err)
 		}
 		p.lines.mu.Lock()
@@ -167,7 +171,7 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 	onlyNew := []secret.Key{newKey}
 	below := []secret.Key{oldKey, newKey}
 	above := []secret.Key{newKey, oldKey}
-	for name, steps := range map[string][]step{
+	tests := map[string][]step{
 		"the new file is copied":             {{"lvs1", onlyNew}, {"lvs2", onlyNew}},
 		"the new file is copied from lvs2":   {{"lvs2", onlyNew}, {"lvs1", onlyNew}},
 		"the new key is added below":         {{"lvs1", below}, {"lvs2", below}, {"lvs1", onlyNew}, {"lvs2", onlyNew}},
@@ -175,7 +179,8 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 		"lvs1 is ready before lvs2 begins":   {{"lvs1", below}, {"lvs1", onlyNew}, {"lvs2", below}, {"lvs2", onlyNew}},
 		"lvs2 is ready before lvs1 begins":   {{"lvs2", above}, {"lvs2", onlyNew}, {"lvs1", above}, {"lvs1", onlyNew}},
 		"one node is ready in a single step": {{"lvs2", onlyNew}, {"lvs1", below}, {"lvs1", onlyNew}},
-	} {
+	}
+	for name, steps := range tests {
 		for _, closed := range []bool{false, true} { // the firewalls may drop the connections that show who has the new key
 			synctest.Test(t, func(t *testing.T) {
 				p := startSigning(t)
@@ -198,10 +203,11 @@ func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 // signs returns the secret of the key that signs the adverts of a node.
 func (p *signingPair) signs(node string) (key secret.Text) {
 	p.Helper()
-	d := p.nodes[node].director
-	if err := d.do(p.Context(), func() { key = secret.Text(d.cluster.Keys()[0].Secret) }); err != nil {
-		p.Fatal(err)
-	}
+	n := p.nodes[node]
+	n.onLoop(func() {
+		keys := n.director.cluster.Keys()
+		key = secret.Text(keys[0].Secret)
+	})
 	return key
 }
 
@@ -210,17 +216,20 @@ func TestKeyOnlyForAdvertsIsReplacedWithoutAnInterruption(t *testing.T) {
 	oldLine, newLine := oldKey, newKey
 	oldLine.Advert = true
 	newLine.Advert = true
-	for name, pair := range map[string][]secret.Key{"with a pair key": {pairKey}, "without one": nil} {
+	tests := map[string][]secret.Key{"with a pair key": {pairKey}, "without one": nil}
+	for name, pair := range tests {
+		oldFile := append(slices.Clone(pair), oldLine)
+		newFile := append(slices.Clone(pair), newLine)
 		synctest.Test(t, func(t *testing.T) {
 			p := startSigning(t)
 			defer p.end()
 			for _, address := range addressOf {
-				p.lines.setKeys(address, append(slices.Clone(pair), oldLine)...)
+				p.lines.setKeys(address, oldFile...)
 			}
 			p.enforce()
 			settle(2 * partner.ExchangeInterval)
 			for _, node := range []string{"lvs1", "lvs2"} {
-				p.lines.setKeys(addressOf[node], append(slices.Clone(pair), newLine)...)
+				p.lines.setKeys(addressOf[node], newFile...)
 				settle(time.Minute)
 				p.check(name + ": " + node)
 			}
@@ -274,10 +283,12 @@ func TestNodeIsInstalledDuringTheReplacement(t *testing.T) {
 		p.lines.setKeys("192.0.2.2", newKey)
 		p.start("lvs2")
 		settle(time.Minute)
-		s, err := two.director.backend.Status(t.Context())
-		if err != nil || s.Routers[0].Transitions["master"] != 0 || p.signs("lvs1") != newKey.Secret {
-			t.Errorf("lvs2 has entered %v, %v, and lvs1 signs with the new key: %v",
-				s.Routers[0].Transitions, err, p.signs("lvs1") == newKey.Secret)
+		entered := p.status("lvs2").Routers[0].Transitions
+		if entered["master"] != 0 {
+			t.Errorf("lvs2 has entered %v, want that it was never master", entered)
+		}
+		if p.signs("lvs1") != newKey.Secret {
+			t.Error("lvs1 does not sign with the new key")
 		}
 	})
 }
@@ -399,8 +410,10 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 			keys  []secret.Key
 			signs secret.Key
 		}{
-			{"lvs1", []secret.Key{next, oldKey}, oldKey}, {"lvs2", []secret.Key{next, oldKey}, next},
-			{"lvs1", []secret.Key{next}, next}, {"lvs2", []secret.Key{next}, next},
+			{"lvs1", []secret.Key{next, oldKey}, oldKey},
+			{"lvs2", []secret.Key{next, oldKey}, next},
+			{"lvs1", []secret.Key{next}, next},
+			{"lvs2", []secret.Key{next}, next},
 		}
 		for i, step := range steps {
 			p.kill(step.node)
@@ -410,9 +423,11 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 			settle(3 * partner.ExchangeInterval)
 			for name, n := range p.nodes {
 				dropped := p.status(name).Routers[0].Dropped
-				if len(dropped) > 0 || p.signs(name) != step.signs.Secret {
-					t.Errorf("step %d: %s has dropped %v, and signs with key %d: %v",
-						i, name, dropped, step.signs.ID, p.signs(name) == step.signs.Secret)
+				if len(dropped) > 0 {
+					t.Errorf("step %d: %s has dropped %v", i, name, dropped)
+				}
+				if p.signs(name) != step.signs.Secret {
+					t.Errorf("step %d: %s does not sign with key %d", i, name, step.signs.ID)
 				}
 				text, err := os.ReadFile(filepath.Join(n.state, "advert-keys.json"))
 				if err != nil || strings.Contains(string(text), "secret") {
@@ -438,7 +453,9 @@ func TestKeyIsCopiedLate(t *testing.T) {
 		p.check("with the key only on lvs1")
 		tests := map[string]string{
 			"lvs1": "the new one has not been shown by lvs2 (remedy: copy pair.key to lvs2)",
-			"lvs2": "lvs1 has a different pair key, but signed adverts need the same one (remedy: copy pair.key from lvs1 to this node)",
+			"lvs2": "lvs1 has a different pair key, " +
+				"but signed adverts need the same one " +
+				"(remedy: copy pair.key from lvs1 to this node)",
 		}
 		for name, want := range tests {
 			if got := p.nodes[name].problems(); !strings.Contains(got, want) {
@@ -450,10 +467,12 @@ func TestKeyIsCopiedLate(t *testing.T) {
 		p.check("with the same key")
 		for name, n := range p.nodes {
 			accepted := 0
-			err := n.director.do(t.Context(), func() { accepted = len(n.director.cluster.Keys()) })
-			if err != nil || accepted != 1 || p.signs(name) != newKey.Secret {
-				t.Errorf("%s accepts %d keys, and signs with the new one: %v; %v",
-					name, accepted, p.signs(name) == newKey.Secret, err)
+			n.onLoop(func() { accepted = len(n.director.cluster.Keys()) })
+			if accepted != 1 {
+				t.Errorf("%s accepts %d keys, want 1", name, accepted)
+			}
+			if p.signs(name) != newKey.Secret {
+				t.Errorf("%s does not sign with the new key", name)
 			}
 			if got := n.problems(); strings.Contains(got, "pair.key") {
 				t.Errorf("%s: problems with the same key: %q", name, got)

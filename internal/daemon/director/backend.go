@@ -42,9 +42,10 @@ func (b backend) Reconfigure(ctx context.Context, request api.ReconfigureRequest
 			api.ErrInvalid, api.MinConfirm, api.MaxConfirm, wait)
 	}
 	plainDryRun := request.DryRun && !request.Pair && !request.Previous
-	change := request.Change
-	if change != nil && (!plainDryRun || len(change.Files) == 0) {
-		return api.ReloadResult{}, api.Invalid("change: needs files, and dry_run without pair and previous")
+	if change := request.Change; change != nil {
+		if !plainDryRun || len(change.Files) == 0 {
+			return api.ReloadResult{}, api.Invalid("change: needs files, and dry_run without pair and previous")
+		}
 	}
 	if request.Pair {
 		return b.d.pair.Reload(ctx, request)

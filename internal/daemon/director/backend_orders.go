@@ -203,7 +203,8 @@ func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroRes
 			zeroed := api.ZeroedService{Service: s.Name, Listen: desired.ListenerName(s, listen)}
 			if before, loaded := live.Find(key); loaded {
 				zeroed.Before = status.StatsOf(before.Stats)
-				if err := d.Host.IPVS().Zero(kernel, key); err != nil && !errors.Is(err, ipvsctl.ErrNoService) {
+				err := d.Host.IPVS().Zero(kernel, key)
+				if err != nil && !errors.Is(err, ipvsctl.ErrNoService) {
 					zeroed.Problem = err.Error()
 				}
 			}

@@ -84,9 +84,11 @@ func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 				settle(every)
 			}
 		}
-		again := func(when string, want bool) {
+		wantAnnouncement := func(when string, want bool) {
 			t.Helper()
-			if did := n.host.Did(); slices.Contains(did, "announce 192.0.2.100") != want {
+			did := n.host.Did()
+			announced := slices.Contains(did, "announce 192.0.2.100")
+			if announced != want {
 				t.Errorf("%s: %q, want another announcement: %v", when, did, want)
 			}
 		}
@@ -96,14 +98,14 @@ func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
 		}
 		settle(lostBeacons * every)
 		beacons(1, 2)
-		again("while beacons arrive, with a gap", false)
+		wantAnnouncement("while beacons arrive, with a gap", false)
 		beacons(1, 1)
-		again("when the other master has fewer routers", true)
+		wantAnnouncement("when the other master has fewer routers", true)
 		settle((lostBeacons + 2) * every)
-		again("when its beacons have stopped", true)
+		wantAnnouncement("when its beacons have stopped", true)
 		link.takeBeacons()
 		settle(time.Hour)
-		again("later", false)
+		wantAnnouncement("later", false)
 		if sent := link.takeBeacons(); len(sent) > 0 {
 			t.Errorf("%d beacons to an unknown director that has ended, want none", len(sent))
 		}
@@ -115,13 +117,18 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
+		edge := peer.Router{Name: "edge", State: "backup"}
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{edge}})
 		settle(time.Minute)
 		tests := []struct {
 			from    string
 			routers int
 			want    bool
-		}{{"192.0.2.99", 1, false}, {"192.0.2.2", 0, false}, {"192.0.2.2", 1, true}}
+		}{
+			{from: "192.0.2.99", routers: 1, want: false},
+			{from: "192.0.2.2", routers: 0, want: false},
+			{from: "192.0.2.2", routers: 1, want: true},
+		}
 		for _, test := range tests {
 			link.hearBeacon(test.from, peer.Beacon{Node: "lvs2", Routers: test.routers})
 			settle(time.Millisecond)
@@ -131,7 +138,8 @@ func TestBeaconsOfASilentDirectorShowASplitBrain(t *testing.T) {
 			}
 			second := status.Routers[0].SplitBrain
 			byBeacons := second != nil && second.Evidence == "beacons"
-			if byBeacons != test.want || strings.Contains(status.Pair.Remedy, "gateway") != test.want {
+			namesGateway := strings.Contains(status.Pair.Remedy, "gateway")
+			if byBeacons != test.want || namesGateway != test.want {
 				t.Errorf("after the beacon %+v: split brain %+v, verdict %+v", test, second, status.Pair)
 			}
 		}
@@ -142,14 +150,17 @@ func TestForgedBeaconsLeaveRoomForAKnownDirector(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()
-		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}})
+		edge := peer.Router{Name: "edge", State: "backup"}
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{edge}})
 		settle(time.Minute)
 		for i := range 3 * maxSenders {
 			link.hearBeacon(fmt.Sprint("198.51.100.", i+1), peer.Beacon{Node: fmt.Sprint("forged", i)})
 		}
 		link.hearBeacon("192.0.2.2", peer.Beacon{Node: "lvs2", Routers: 1})
 		settle(time.Millisecond)
-		receivers := slices.Compact(slices.Sorted(slices.Values(link.takeBeacons())))
+		sent := link.takeBeacons()
+		slices.Sort(sent)
+		receivers := slices.Compact(sent)
 		if len(receivers) != maxSenders+1 {
 			t.Errorf("beacons %q, want them for lvs2 and %d others", receivers, maxSenders)
 		}

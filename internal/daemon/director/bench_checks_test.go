@@ -1,7 +1,6 @@
 package director
 
 import (
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/supervisor"
-	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 // BenchmarkVerdict measures the time from a verdict's arrival at a director with 10,000 targets to the changed entry in
@@ -38,7 +36,7 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 	if err != nil {
 		b.Fatal(err)
 	}
-	n := newNode(b, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), host)
+	n := singleWith(b, c, host)
 	defer n.end()
 	n.toChecker, n.atChecker = conns(b)
 	go n.check()
@@ -71,7 +69,8 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 
 	var took []time.Duration
 	for i := 0; b.Loop(); i++ {
-		at := targets[i*7919%len(targets)]
+		const stride = 7919 // a prime, which spreads the changes over the targets
+		at := targets[i*stride%len(targets)]
 		begun := time.Now()
 		tell(at, healthcheck.Down)
 		until(1)
@@ -82,8 +81,8 @@ func benchmarkVerdict(b *testing.B, host *applytest.Host, operations func() int)
 		b.StartTimer()
 	}
 	slices.Sort(took)
-	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "p50-ms")
-	b.ReportMetric(float64(took[len(took)*99/100].Microseconds())/1000, "p99-ms")
+	b.ReportMetric(milliseconds(percentile(took, 50)), "p50-ms")
+	b.ReportMetric(milliseconds(percentile(took, 99)), "p99-ms")
 }
 
 // conns returns both ends of a link like that between two processes.
@@ -94,7 +93,9 @@ func conns(b *testing.B) (director, checker supervisor.Link) {
 	}
 	var ends [2]supervisor.Link
 	for i, fd := range pair {
-		if ends[i], err = supervisor.NewConn(os.NewFile(uintptr(fd), "link"), quiet()); err != nil {
+		file := os.NewFile(uintptr(fd), "link")
+		ends[i], err = supervisor.NewConn(file, quiet())
+		if err != nil {
 			b.Fatal(err)
 		}
 	}

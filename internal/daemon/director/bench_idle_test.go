@@ -23,10 +23,19 @@ import (
 // director in a second without changes.
 func BenchmarkIdleSecond(b *testing.B) {
 	var text strings.Builder
+	const perInterface = 250
+	const router = `[[vrrp]]
+name = "r%d"
+interface = "eth%d"
+router_id = %d
+priority = { lvs1 = 150, lvs2 = 100 }
+interval = "1s"
+addresses = ["10.0.%d.%d/16"]
+`
 	for i := range 1000 {
-		fmt.Fprintf(&text,
-			"[[vrrp]]\nname = \"r%d\"\ninterface = \"eth%d\"\nrouter_id = %d\npriority = { lvs1 = 150, lvs2 = 100 }\ninterval = \"1s\"\naddresses = [\"10.0.%d.%d/16\"]\n",
-			i, i/250, i%250+1, i/250, i%250+1)
+		network := i / perInterface
+		id := i%perInterface + 1
+		fmt.Fprintf(&text, router, i, network, id, network, id)
 	}
 	path := filepath.Join(b.TempDir(), "haldir.toml")
 	if err := os.WriteFile(path, []byte(text.String()), 0o600); err != nil {
@@ -39,7 +48,8 @@ func BenchmarkIdleSecond(b *testing.B) {
 			b.Fatal(err)
 		}
 		d := stopped(b, c, Options{Peers: &memoryLink{}})
-		testenv.Must(b, os.WriteFile(d.files.run.Path(reload.InForceFile), nil, 0o600)) // otherwise each tick restores it
+		inForcePath := d.files.run.Path(reload.InForceFile)
+		testenv.Must(b, os.WriteFile(inForcePath, nil, 0o600)) // otherwise each tick restores it
 		for _, v := range c.VRRP {
 			d.roles.byName[v.Name] = desired.Role{
 				State:   state,
@@ -69,7 +79,8 @@ func BenchmarkIdleSecond(b *testing.B) {
 		second()
 	}
 	events, _ := d.journal.After(0, time.Time{})
-	if !slices.ContainsFunc(events, func(e journal.Event) bool { return e.Kind == journal.KindPair }) {
+	aboutPair := func(e journal.Event) bool { return e.Kind == journal.KindPair }
+	if !slices.ContainsFunc(events, aboutPair) {
 		b.Fatal("the pair was not judged")
 	}
 	b.ReportAllocs()

@@ -3,7 +3,6 @@ package director
 import (
 	"encoding/json"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
-	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 // BenchmarkStatus measures the work of the director for one haldir status. Each service has four real servers with
@@ -31,7 +29,7 @@ func BenchmarkStatus(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			n := newNode(b, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+			n := singleWith(b, c, applytest.NewHost())
 			defer n.end()
 			n.start()
 			for {
@@ -46,7 +44,7 @@ func BenchmarkStatus(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				b.ReportMetric(float64(time.Since(began).Microseconds())/1000, "ms-to-make")
+				b.ReportMetric(milliseconds(time.Since(began)), "ms-to-make")
 				answer, err := json.Marshal(s)
 				if err != nil {
 					b.Fatal(err)

@@ -3,7 +3,6 @@ package director
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,36 +14,59 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/ipvsctl"
-	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 // largeText returns the configuration of a single director with n services, each with a number of real servers.
 // weight applies to the last real server of the middle service.
 func largeText(n, servers, weight int) string {
 	var b strings.Builder
-	b.WriteString("[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = 150\ninterval = \"1s\"\naddresses = [\"192.0.2.100/24\"]\n")
+	b.WriteString(`[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+priority = 150
+interval = "1s"
+addresses = ["192.0.2.100/24"]
+`)
 	for i := range n {
-		fmt.Fprintf(&b, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"192.0.2.100:%d\"]\nscheduler = \"wrr\"\n", i, 10000+i)
+		fmt.Fprintf(&b, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"192.0.2.100:%d\"]\nscheduler = \"wrr\"\n",
+			i, 10000+i)
 		for j := range servers {
 			w := 10
 			if i == n/2 && j == servers-1 {
 				w = weight
 			}
-			fmt.Fprintf(&b, "[[service.real]]\naddress = \"10.%d.%d.%d\"\nweight = %d\n", j, i/250, i%250+1, w)
+			const perNetwork = 250
+			network := i / perNetwork
+			host := i%perNetwork + 1
+			fmt.Fprintf(&b, "[[service.real]]\naddress = \"10.%d.%d.%d\"\nweight = %d\n", j, network, host, w)
 		}
 	}
 	return b.String()
 }
 
+// milliseconds converts a duration for a metric.
+func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+
+// percentile returns the duration that the given percentage of a sorted list does not exceed.
+func percentile(sorted []time.Duration, percent int) time.Duration {
+	return sorted[len(sorted)*percent/100]
+}
+
 // BenchmarkReload measures a reload that changes one weight, with a fake IPVS table.
 func BenchmarkReload(b *testing.B) {
-	for _, size := range [][2]int{{100, 4}, {1000, 10}, {10000, 4}} {
-		services := size[0]
-		servers := size[1]
+	sizes := []struct{ services, servers int }{
+		{100, 4},
+		{1000, 10},
+		{10000, 4},
+	}
+	for _, size := range sizes {
+		services, servers := size.services, size.servers
 		b.Run(fmt.Sprintf("%dx%d", services, servers), func(b *testing.B) {
 			path := filepath.Join(b.TempDir(), "haldir.toml")
 			write := func(weight int) {
-				if err := os.WriteFile(path, []byte(largeText(services, servers, weight)), 0o600); err != nil {
+				text := largeText(services, servers, weight)
+				if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -53,7 +75,7 @@ func BenchmarkReload(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			n := newNode(b, first, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+			n := singleWith(b, first, applytest.NewHost())
 			defer n.end()
 			n.path = path
 			n.start()
@@ -76,7 +98,7 @@ func BenchmarkReload(b *testing.B) {
 			var took []time.Duration
 			for b.Loop() {
 				b.StopTimer()
-				weight = 30 - weight
+				weight = 30 - weight // 20 and 10 in turn
 				write(weight)
 				n.host.FakeTable.Log()
 				n.host.FakeTable.Reads()
@@ -98,8 +120,8 @@ func BenchmarkReload(b *testing.B) {
 				b.StartTimer()
 			}
 			slices.Sort(took)
-			b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "ms-to-kernel")
-			b.ReportMetric(float64(took[0].Microseconds())/1000, "ms-at-best")
+			b.ReportMetric(milliseconds(percentile(took, 50)), "ms-to-kernel")
+			b.ReportMetric(milliseconds(took[0]), "ms-at-best")
 		})
 	}
 }

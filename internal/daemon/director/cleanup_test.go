@@ -2,6 +2,7 @@ package director
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -29,7 +30,8 @@ func deadNode(t *testing.T) (*applytest.Host, string) {
 		{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
 		{Address: configtest.VIP, Ours: true},
 	}
-	if err := apply.SavePlan(dir, desired.Routers(configtest.Pair("lvs1")), nil); err != nil {
+	routers := desired.Routers(configtest.Pair("lvs1"))
+	if err := apply.SavePlan(dir, routers, nil); err != nil {
 		t.Fatal(err)
 	}
 	return host, dir
@@ -105,7 +107,8 @@ func TestCleanupHearsASuccessorWithTheMostAddresses(t *testing.T) {
 		router := desired.Routers(configtest.Pair("lvs1"))[0]
 		router.Addresses = nil
 		for i := range vrrp.MaxAddresses {
-			router.Addresses = append(router.Addresses, netip.AddrFrom16([16]byte{0: 0xfe, 1: 0x80, 15: byte(i)}))
+			linkLocal := netip.MustParseAddr(fmt.Sprintf("fe80::%x", i))
+			router.Addresses = append(router.Addresses, linkLocal)
 		}
 		self := netip.MustParseAddr("fe80::1:1")
 		other := netip.MustParseAddr("fe80::1:2")
@@ -142,7 +145,7 @@ func advertise(t *testing.T, network vrrp.Network, r vrrp.RouterConfig, self, ot
 	if r.Peers != nil {
 		to = other
 	}
-	advert, err := (&vrrp.Packet{
+	packet := vrrp.Packet{
 		Version:        r.Version,
 		VRID:           r.VRID,
 		Priority:       r.Priority,
@@ -150,7 +153,8 @@ func advertise(t *testing.T, network vrrp.Network, r vrrp.RouterConfig, self, ot
 		Addresses:      r.Addresses,
 		Checksum:       r.Checksum,
 		Authentication: r.Authentication,
-	}).Append(nil, self, to)
+	}
+	advert, err := packet.Append(nil, self, to)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +210,9 @@ func TestCleanupIsBoundedWithoutASuccessor(t *testing.T) {
 			t.Errorf("cleanup took %v, want the bound of %v", took, vrrp.HandoverBound(time.Second))
 		}
 		vrid := desired.Routers(configtest.Pair("lvs1"))[0].VRID
-		if len(sent) != 1 || sent[0][1] != vrid || sent[0][2] != 0 {
+		const vridAt, priorityAt = 1, 2
+		advert := only(t, "sent adverts", sent)
+		if advert[vridAt] != vrid || advert[priorityAt] != 0 {
 			t.Errorf("sent %x, want one advert of priority 0 for VRID %d", sent, vrid)
 		}
 		wantCalls(t, host, "cleanup", "remove 192.0.2.100/24", "restore sysctls")
@@ -236,7 +242,8 @@ func TestCleanupStopsUnits(t *testing.T) {
 		return nil
 	}
 	for range 2 {
-		if err := apply.Cleanup(t.Context(), dir, host, vrrptest.NewLAN().Host("lvs1", "eth0"), stop, quiet()); err != nil {
+		network := vrrptest.NewLAN().Host("lvs1", "eth0")
+		if err := apply.Cleanup(t.Context(), dir, host, network, stop, quiet()); err != nil {
 			t.Fatal(err)
 		}
 		if len(stopped) != 2 {

@@ -2,7 +2,6 @@ package director
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -36,13 +36,20 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 		n := synced(t)
 		defer n.end()
 		status, err := n.director.backend.Status(t.Context())
-		if s := status.Sync; s != nil && (s.Backlog == nil ||
-			*s.Backlog != api.SyncBacklog{Unread: uint64(n.director.index.Config.Sync.Port), Lost: 3}) {
+		testenv.Must(t, err)
+		s := status.Sync
+		if s == nil {
+			t.Fatal("the status lacks the connection sync")
+		}
+		port := n.director.index.Config.Sync.Port
+		wantBacklog := api.SyncBacklog{Unread: uint64(port), Lost: 3} // the fake host reports the port as Unread
+		if s.Backlog == nil || *s.Backlog != wantBacklog {
 			t.Errorf("backlog %+v, want that of the port", s.Backlog)
 		}
-		s := status.Sync
-		if err != nil || s == nil || s.Sends == nil || !*s.Sends || s.Listens == nil || !*s.Listens {
-			t.Errorf("status = %+v, %v, want that it sends and listens", s, err)
+		sends := s.Sends != nil && *s.Sends
+		listens := s.Listens != nil && *s.Listens
+		if !sends || !listens {
+			t.Errorf("status = %+v, want that it sends and listens", s)
 		}
 		n.host.Did()
 		began := time.Now()
@@ -51,7 +58,8 @@ func TestSyncRunsFromStartToStop(t *testing.T) {
 		}
 		got := n.host.Did()
 		i := slices.Index(got, syncStops[0])
-		if i < 0 || !slices.Equal(got[i:], append(slices.Clone(syncStops), "restore sysctls")) {
+		wantAtEnd := append(slices.Clone(syncStops), "restore sysctls")
+		if i < 0 || !slices.Equal(got[i:], wantAtEnd) {
 			t.Errorf("the stop did %q, want the sync stopped at its end", got)
 		}
 		if took := time.Since(began); took < 2*time.Second {
@@ -118,10 +126,11 @@ func TestSyncRestartsWithItsInterface(t *testing.T) {
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		n.director.watchKernel(netif.Event{Kind: netif.Synced})
 		settle(time.Second)
-		for what, events := range map[string][]netif.EventKind{
+		tests := map[string][]netif.EventKind{
 			"the interface was made anew":       {netif.LinkGone, netif.LinkNew, netif.LinkUp},
 			"the interface has another address": {netif.AddressGone, netif.AddressNew},
-		} {
+		}
+		for what, events := range tests {
 			n.host.Did()
 			for _, kind := range events {
 				n.director.watchKernel(netif.Event{Kind: kind, Link: link("eth1")})
@@ -145,7 +154,7 @@ func TestAForeignSyncDaemonIsLeftAndShown(t *testing.T) {
 		settle(2 * election)
 		status, err := n.director.backend.Status(t.Context())
 		const problem = "another program has started the master sync daemon on eth1 with id 7"
-		if err != nil || !strings.Contains(strings.Join(status.Problems, "\n"), problem) {
+		if err != nil || !mentions(status.Problems, problem) {
 			t.Errorf("problems = %q, %v, want the foreign daemon", status.Problems, err)
 		}
 		if state, _ := n.role(); state != vrrp.Master || !n.holds() {

@@ -22,8 +22,13 @@ func TestMessageHasConnectionCounts(t *testing.T) {
 		n.host.Mu.Unlock()
 		settle(2 * cluster.CountInterval)
 		got := link.message().Connections
-		counted := got != nil && got.Own == 1 && got.Learned == 2 && !got.More
-		if !counted || got.Ago < 0 || got.Ago > cluster.CountInterval.Milliseconds() {
+		if got == nil {
+			t.Fatal("the message to the others has no count")
+		}
+		if got.Ago < 0 || got.Ago > cluster.CountInterval.Milliseconds() {
+			t.Errorf("the count is %d ms old, want 0 to %v", got.Ago, cluster.CountInterval)
+		}
+		if got.Own != 1 || got.Learned != 2 || got.More {
 			t.Errorf("the message to the others has %+v, want 1 own and 2 learned connections", got)
 		}
 		n.reload(configtest.Pair("lvs1"))

@@ -3,7 +3,6 @@ package director
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -27,14 +26,15 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 		"run/services.json", "run/connection-sync.json", "run/timeouts.json", "run/in-force", "run/notify.json",
 	}
 	for _, name := range names {
-		for damage, make := range damages {
+		for damage, create := range damages {
 			t.Run(name+" "+damage, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					n := single(t)
 					defer n.end()
 					folder, file := filepath.Split(name)
-					path := filepath.Join(map[string]string{"state/": n.state, "run/": n.runDir}[folder], file)
-					if err := make(path); err != nil {
+					folders := map[string]string{"state/": n.state, "run/": n.runDir}
+					path := filepath.Join(folders[folder], file)
+					if err := create(path); err != nil {
 						t.Fatal(err)
 					}
 					n.start()
@@ -44,7 +44,7 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 					if err != nil || status.Routers[0].State != vrrp.Master.String() {
 						t.Fatalf("routers %+v, %v, want a master", status.Routers, err)
 					}
-					if !strings.Contains(strings.Join(status.Problems, "\n"), path+".damaged") {
+					if !mentions(status.Problems, path+".damaged") {
 						t.Errorf("problems %q do not say where %s is kept", status.Problems, file)
 					}
 				})
@@ -69,7 +69,7 @@ func TestUnsavedCleanupPlanIsAProblem(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return strings.Contains(strings.Join(status.Problems, "\n"), "cannot save the cleanup plan")
+			return mentions(status.Problems, "cannot save the cleanup plan")
 		}
 		if !says() {
 			t.Error("the status does not report the missing cleanup plan")

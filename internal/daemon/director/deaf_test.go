@@ -30,11 +30,15 @@ func TestDeafInterfaceCausesOneWarning(t *testing.T) {
 	tests := []struct {
 		err  error
 		want int
-	}{{errors.New("no such interface"), 1}, {fmt.Errorf("listening: %w", arp.ErrNoARP), 0}}
+	}{
+		{errors.New("no such interface"), 1},
+		{fmt.Errorf("listening: %w", arp.ErrNoARP), 0},
+	}
 	for _, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
-			d := New(Options{Host: deafHost{err: test.err}, Log: slog.New(slog.NewTextHandler(&log, nil))})
+			logger := slog.New(slog.NewTextHandler(&log, nil))
+			d := New(Options{Host: deafHost{err: test.err}, Log: logger})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			d.listeners.claims.listen(ctx, "eth0")

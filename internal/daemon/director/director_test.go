@@ -114,7 +114,7 @@ func TestColdStartAdoptsTheTable(t *testing.T) {
 				Key:       configtest.WebKey,
 				Scheduler: "wlc",
 				Dests: []ipvsctl.Dest{
-					{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, Forward: ipvsctl.DR, Weight: 1},
+					{Key: dest("11"), Forward: ipvsctl.DR, Weight: 1},
 				},
 			}}
 			if _, err := setTable(n.host, live); err != nil {
@@ -124,7 +124,8 @@ func TestColdStartAdoptsTheTable(t *testing.T) {
 		})
 		defer n.end()
 		settle(election)
-		wantCalls(t, n.host, "taking over with the table in place", "add 192.0.2.100/24", "announce 192.0.2.100", "read back")
+		wantCalls(t, n.host, "taking over with the table in place",
+			"add 192.0.2.100/24", "announce 192.0.2.100", "read back")
 		known := (<-n.targets).Known
 		if v := known[configtest.Web1]; v.Status != healthcheck.Up || !v.Known {
 			t.Errorf("the checker got the verdict %+v of the server in the pool, want up", v)
@@ -139,15 +140,16 @@ func TestColdStartAdoptsTheTable(t *testing.T) {
 func TestBackupTakesStaleServicesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lan := vrrptest.NewLAN()
-		master := newNode(t, configtest.Pair("lvs1"),
-			lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+		masterNetwork := lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
+		master := newNode(t, configtest.Pair("lvs1"), masterNetwork, applytest.NewHost())
 		defer master.end()
 		master.start()
 		settle(election)
-		backup := newNode(t, configtest.Pair("lvs2"),
-			lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+		backupNetwork := lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2"))
+		backup := newNode(t, configtest.Pair("lvs2"), backupNetwork, applytest.NewHost())
 		defer backup.end()
-		if _, err := setTable(backup.host, ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc"}}); err != nil {
+		table := ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc"}}
+		if _, err := setTable(backup.host, table); err != nil {
 			t.Fatal(err)
 		}
 		backup.start()
@@ -174,9 +176,7 @@ func running(t *testing.T) *testNode {
 
 func (n *testNode) role() (vrrp.State, time.Time) {
 	var role desired.Role
-	if err := n.director.do(context.Background(), func() { role = n.director.roles.byName["edge"] }); err != nil {
-		n.t.Fatal(err)
-	}
+	n.onLoop(func() { role = n.director.roles.byName["edge"] })
 	return role.State, role.Since
 }
 
@@ -466,7 +466,8 @@ func TestForeignServiceIsLeftAlone(t *testing.T) {
 	foreign := ipvsctl.ServiceKey{Protocol: ipvsctl.UDP, Address: netip.MustParseAddr("192.0.2.200"), Port: 53}
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
-			if _, err := setTable(n.host, ipvsctl.Table{{Key: foreign, Scheduler: "rr"}}); err != nil {
+			table := ipvsctl.Table{{Key: foreign, Scheduler: "rr"}}
+			if _, err := setTable(n.host, table); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -11,8 +11,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
+
+var deleteWeb = ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}}
 
 // The director notices drift within two readings of the IPVS table's fingerprint. It does not wait for
 // the next sweep.
@@ -31,13 +34,15 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 		op   func(*applytest.Host) ipvsctl.Op
 		want []string
 	}{
-		"another weight": {weight, []string{"ipvs updating destination 192.0.2.11:80 of service tcp 192.0.2.100:80"}},
+		"another weight": {
+			op:   weight,
+			want: []string{"ipvs updating destination 192.0.2.11:80 of service tcp 192.0.2.100:80"},
+		},
 		"the service deleted": {
-			func(*applytest.Host) ipvsctl.Op {
-				return ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}}
-			},
-			[]string{
-				"ipvs adding service tcp 192.0.2.100:80", "ipvs adding destination 192.0.2.11:80 to service tcp 192.0.2.100:80",
+			op: func(*applytest.Host) ipvsctl.Op { return deleteWeb },
+			want: []string{
+				"ipvs adding service tcp 192.0.2.100:80",
+				"ipvs adding destination 192.0.2.11:80 to service tcp 192.0.2.100:80",
 			},
 		},
 	}
@@ -52,8 +57,9 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 				applytest.Meddle(t, n.host, c.op(n.host))
 				settle(2 * apply.DriftEvery)
 				lines, _ := n.events(last)
-				undone := len(lines) == 1 && strings.HasPrefix(lines[0], "drift ipvs: undone")
-				if !undone || !strings.Contains(lines[0], strings.TrimPrefix(c.want[0], "ipvs ")) {
+				firstRepair := strings.TrimPrefix(c.want[0], "ipvs ")
+				event := only(t, "events", lines)
+				if !strings.HasPrefix(event, "drift ipvs: undone") || !strings.Contains(event, firstRepair) {
 					t.Errorf("the journal has %q, want one drift with its first repair", lines)
 				}
 				got := n.host.Did()
@@ -65,7 +71,7 @@ func TestDriftIsNoticedShownAndUndone(t *testing.T) {
 				status, err := n.director.backend.Status(t.Context())
 				d := status.Drift
 				once := err == nil && d != nil && d.Times == 1
-				if !once || !slices.Contains(d.Repairs, strings.TrimPrefix(c.want[0], "ipvs ")) {
+				if !once || !slices.Contains(d.Repairs, firstRepair) {
 					t.Errorf("the status has %+v, %v, want one drift with its repair", d, err)
 				}
 			})
@@ -85,7 +91,7 @@ func TestDriftIsNoticedOfServicesThatCameLater(t *testing.T) {
 		n.reload(configtest.Pair("lvs1"))
 		settle(apply.SweepEvery / 2)
 		n.host.Did()
-		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}})
+		applytest.Meddle(t, n.host, deleteWeb)
 		settle(2 * apply.DriftEvery)
 		got := n.host.Did()
 		want := "ipvs adding service tcp 192.0.2.100:80"
@@ -108,8 +114,9 @@ func TestAForeignServiceIsShownAndLeft(t *testing.T) {
 		settle(2 * apply.DriftEvery)
 		wantCalls(t, n.host, "after another program added a service")
 		status, err := n.director.backend.Status(t.Context())
-		if err != nil || !slices.Contains(status.Foreign, foreign.String()) || status.Drift != nil {
-			t.Errorf("foreign %v, drift %+v, %v, want the service shown and no drift", status.Foreign, status.Drift, err)
+		testenv.Must(t, err)
+		if !slices.Contains(status.Foreign, foreign.String()) || status.Drift != nil {
+			t.Errorf("foreign %v, drift %+v, want the service shown and no drift", status.Foreign, status.Drift)
 		}
 	})
 }
@@ -122,7 +129,7 @@ func TestAForeignServiceThatComesWithDriftIsShown(t *testing.T) {
 		settle(2 * apply.SweepEvery)
 		foreign := configtest.WebKey
 		foreign.Port = 8443
-		applytest.Meddle(t, n.host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: ipvsctl.Service{Key: configtest.WebKey}})
+		applytest.Meddle(t, n.host, deleteWeb)
 		for {
 			settle(apply.DriftEvery / 10)
 			if live, err := n.host.FakeTable.Read(t.Context()); err != nil || len(live) > 0 {

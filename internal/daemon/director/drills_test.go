@@ -32,7 +32,7 @@ func TestStatusHasDrills(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := say()
-	if s.Drill.Underway == nil || !strings.Contains(strings.Join(s.Problems, "\n"), "haldir drill restore") {
+	if s.Drill.Underway == nil || !mentions(s.Problems, "haldir drill restore") {
 		t.Errorf("after the death of its processes the problems are %q", s.Problems)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // One director returns the events of both after a handover.
@@ -23,7 +24,8 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		}
 		settle(time.Second)
 		begun := time.Now()
-		if _, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{}); err != nil {
+		alice := as(t.Context(), "alice")
+		if _, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		settle(5 * time.Second)
@@ -31,26 +33,28 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		if err != nil || len(got.Others) != 1 || got.Others[0].Node != "lvs2" {
 			t.Fatalf("lvs1 knows of %+v, %v; want what has happened on lvs2", got.Others, err)
 		}
-		i := slices.IndexFunc(got.Others[0].Events, func(e journal.Event) bool {
+		sent := got.Others[0].Events
+		becameMaster, found := slicesx.Find(sent, func(e journal.Event) bool {
 			return e.Kind == journal.KindTransition && e.To == "master"
 		})
-		if i < 0 {
-			t.Fatalf("lvs2 sent %+v, without the event that it became master", got.Others[0].Events)
+		if !found {
+			t.Fatalf("lvs2 sent %+v, without the event that it became master", sent)
 		}
-		if !slices.ContainsFunc(got.Others[0].Events, func(e journal.Event) bool {
+		addsService := func(e journal.Event) bool {
 			return e.Kind == journal.KindIPVS && strings.Contains(e.Detail, "adding service")
-		}) {
-			t.Errorf("lvs2 sent %+v, without the event that it loaded the services", got.Others[0].Events)
+		}
+		if !slices.ContainsFunc(sent, addsService) {
+			t.Errorf("lvs2 sent %+v, without the event that it loaded the services", sent)
 		}
 		theirs, err := p.nodes["lvs2"].director.backend.Events(t.Context(), api.EventsRequest{Since: begun})
 		if err != nil {
 			t.Fatal(err)
 		}
 		sameChange := func(e journal.Event) bool {
-			return e.To == "master" && e.At.Equal(got.Others[0].Events[i].At)
+			return e.To == "master" && e.At.Equal(becameMaster.At)
 		}
 		if !slices.ContainsFunc(theirs.Events, sameChange) {
-			t.Errorf("lvs1 has the change at %v, lvs2 wrote down %+v", got.Others[0].Events[i].At, theirs.Events)
+			t.Errorf("lvs1 has the change at %v, lvs2 wrote down %+v", becameMaster.At, theirs.Events)
 		}
 
 		settle(5 * time.Second)
@@ -62,7 +66,7 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 		asked := time.Now()
 		got, err = p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Others: true})
 		if err != nil || len(got.Others) > 0 || time.Since(asked) > 0 {
-			t.Errorf("who is silent was waited for %v: %+v, %v", time.Since(asked), got.Others, err)
+			t.Errorf("waited %v for a silent node: %+v, %v", time.Since(asked), got.Others, err)
 		}
 	})
 }

@@ -94,7 +94,8 @@ func TestEventsAreRecorded(t *testing.T) {
 			}
 			settle(time.Millisecond)
 		}
-		last = n.wantEvents("a process that died", last, "process checker: restarted (signal: killed, it was down for 12ms)")
+		last = n.wantEvents("a process that died",
+			last, "process checker: restarted (signal: killed, it was down for 12ms)")
 
 		if _, err := n.director.backend.Failover(as(t.Context(), "bob"), api.FailoverRequest{}); err != nil {
 			t.Fatal(err)
@@ -110,9 +111,11 @@ func TestEventsAreRecorded(t *testing.T) {
 		n.startDirector()
 		settle(time.Second)
 		lines, _ := n.events(0)
-		if !slices.Contains(lines, "operator failover: not handed over, by bob") ||
-			lines[len(lines)-1] != "start lvs1: director process restarted after its death (haldir )" {
-			t.Errorf("after a crash of the director: %q", lines)
+		if !slices.Contains(lines, "operator failover: not handed over, by bob") {
+			t.Fatalf("after a crash of the director: %q, want the earlier events", lines)
+		}
+		if lines[len(lines)-1] != "start lvs1: director process restarted after its death (haldir )" {
+			t.Errorf("after a crash of the director: %q, want the restart at the end", lines)
 		}
 	})
 }
@@ -147,13 +150,14 @@ func TestEventsRequestWaits(t *testing.T) {
 		_, last := n.events(0)
 		began := time.Now()
 		result, err := n.director.backend.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
-		if took := time.Since(began); err != nil || len(result.Events) != 0 || took != 5*time.Second {
+		took := time.Since(began)
+		if err != nil || len(result.Events) != 0 || took != 5*time.Second {
 			t.Errorf("%v, %v after %v, want nothing after 5s", result, err, took)
 		}
 		time.AfterFunc(time.Second, func() { n.director.record(journal.Event{Kind: journal.KindAddress, Subject: "x"}) })
 		began = time.Now()
 		result, err = n.director.backend.Events(t.Context(), api.EventsRequest{After: last, Wait: 5 * time.Second})
-		took := time.Since(began)
+		took = time.Since(began)
 		if err != nil || len(result.Events) != 1 || took != time.Second {
 			t.Errorf("%v, %v after %v, want the event after 1s", result, err, took)
 		}

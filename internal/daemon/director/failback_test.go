@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // After a failover, a failback on either node returns the role to the preferred node. A second one changes nothing.
@@ -22,10 +23,12 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				defer master.end()
 				defer backup.end()
 				master.judge(configtest.Web1, "up")
-				if result, err := master.director.backend.Failback(t.Context()); err != nil || result.Refused == "" {
+				result, err := master.director.backend.Failback(t.Context())
+				if err != nil || result.Refused == "" {
 					t.Errorf("with each router on its preferred node: %+v, %v", result, err)
 				}
-				if result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+				result, err = master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+				if err != nil || !result.Done {
 					t.Fatalf("failover: %+v, %v", result, err)
 				}
 				settle(10 * election)
@@ -36,9 +39,12 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				if from == "the node that has" {
 					asked = backup
 				}
-				result, err := asked.director.backend.Failback(as(t.Context(), "alice"))
-				if err != nil || !result.Done || len(result.Handovers) != 1 || result.Handovers[0].Taken != (asked == master) {
-					t.Errorf("failback: %+v, %v", result, err)
+				result, err = asked.director.backend.Failback(as(t.Context(), "alice"))
+				testenv.Must(t, err)
+				h := only(t, "handovers", result.Handovers)
+				wantTaken := asked == master
+				if !result.Done || h.Taken != wantTaken {
+					t.Errorf("failback: %+v", result)
 				}
 				settle(election)
 				if !master.holds() || backup.holds() {
@@ -55,15 +61,21 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 		hinder func(*testNode)
 		why    string
 	}{
-		"in maintenance": {func(n *testNode) {
-			result, err := n.director.backend.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true})
-			if err != nil || !result.Done {
-				n.t.Fatalf("maintenance: %+v, %v", result, err)
-			}
-		}, "maintenance"},
-		"without a link": {func(n *testNode) {
-			n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
-		}, "link down"},
+		"in maintenance": {
+			hinder: func(n *testNode) {
+				result, err := n.director.backend.Maintenance(n.t.Context(), api.MaintenanceRequest{On: true})
+				if err != nil || !result.Done {
+					n.t.Fatalf("maintenance: %+v, %v", result, err)
+				}
+			},
+			why: "maintenance",
+		},
+		"without a link": {
+			hinder: func(n *testNode) {
+				n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+			},
+			why: "link down",
+		},
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -72,10 +84,11 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 				defer p.end()
 				c.hinder(p.nodes["lvs1"])
 				settle(10 * time.Second)
-				for asked, want := range map[string]string{
+				refusals := map[string]string{
 					"lvs1": "this node cannot take it now: " + c.why,
 					"lvs2": "lvs1 cannot take it now: " + c.why,
-				} {
+				}
+				for asked, want := range refusals {
 					result, err := p.nodes[asked].director.backend.Failback(t.Context())
 					oneRefusal := err == nil && !result.Done && len(result.Handovers) == 1
 					if !oneRefusal || !strings.HasPrefix(result.Handovers[0].Problem, want) {
@@ -101,9 +114,8 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 		}
 		for n, want := range tests {
 			result, err := n.director.backend.Failback(t.Context())
-			if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
-				t.Errorf("%+v, %v; want %q", result, err, want)
-			}
+			testenv.Must(t, err)
+			wantFailedHandover(t, result, want)
 		}
 		if !two.holds() {
 			t.Error("lvs2 has given its role to a node of a lower priority")
@@ -126,13 +138,13 @@ func TestFailoverTowardsANodeInMaintenanceIsRefusedAtOnce(t *testing.T) {
 		_, since := master.role()
 		const want = "lvs2 cannot take it now: maintenance"
 		failover, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
-		if err != nil || failover.Done || len(failover.Handovers) != 1 || failover.Handovers[0].Problem != want {
-			t.Errorf("failover: %+v, %v; want %q", failover, err, want)
-		}
+		testenv.Must(t, err)
+		wantFailedHandover(t, failover, want)
 		maintenance, err := master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		stillNeeded := err == nil && maintenance.Refused == handover.StillNeeded
-		if !stillNeeded || len(maintenance.Handovers) != 1 || maintenance.Handovers[0].Problem != want {
-			t.Errorf("maintenance: %+v, %v; want %q", maintenance, err, want)
+		testenv.Must(t, err)
+		h := only(t, "handovers", maintenance.Handovers)
+		if maintenance.Refused != handover.StillNeeded || h.Problem != want {
+			t.Errorf("maintenance: %+v; want %q", maintenance, want)
 		}
 		_, now := master.role()
 		if !now.Equal(since) || time.Since(began) > time.Second {

@@ -42,15 +42,17 @@ func TestCleanupPlanReturnsToAnEmptiedRunDirectory(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		path := filepath.Join(n.runDir, "will.json")
-		testenv.Must(t, n.director.doErr(t.Context(), func() error {
+		inForcePath := filepath.Join(n.runDir, reload.InForceFile)
+		err := n.director.doErr(t.Context(), func() error {
 			socket := &n.director.listeners.socket
 			socket.path = filepath.Join(n.runDir, "removed.sock")
 			socket.listen = func(path string) (net.Listener, error) {
 				time.Sleep(10 * time.Millisecond)
 				return listenToNobody(path)
 			}
-			return errors.Join(os.Remove(path), os.Remove(filepath.Join(n.runDir, reload.InForceFile)))
-		}))
+			return errors.Join(os.Remove(path), os.Remove(inForcePath))
+		})
+		testenv.Must(t, err)
 		settle(3 * time.Second)
 		var plan apply.CleanupPlan
 		if err := statefile.Load(path, &plan); err != nil || len(plan.Routers) != 1 {

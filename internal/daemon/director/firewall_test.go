@@ -22,7 +22,8 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 			settle(3 * election)
 		}
 		report(vrrp.Blocked{In: true})
-		const verdict = "Redundant with a difference: lvs1 has the address, lvs2 can take over, but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."
+		const verdict = "Redundant with a difference: lvs1 has the address, lvs2 can take over, " +
+			"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."
 		const remedy = "open [{eth0 false false}]"
 		p.want("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
 		tests := map[string]string{

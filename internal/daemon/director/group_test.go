@@ -106,9 +106,7 @@ func TestSiblingsAnnounceAgainAfterASecondMaster(t *testing.T) {
 			Reason: vrrp.ReasonRival,
 			At:     time.Now(),
 		}
-		if err := one.director.do(t.Context(), func() { one.director.recordTransition(rival) }); err != nil {
-			t.Fatal(err)
-		}
+		one.onLoop(func() { one.director.recordTransition(rival) })
 		settle(10 * time.Millisecond)
 		got := one.host.Did()
 		slices.Sort(got)

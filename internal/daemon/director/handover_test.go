@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -32,6 +33,18 @@ func masterAndBackup(t *testing.T) (master, backup *testNode) {
 // as returns a context for requests of this user.
 func as(ctx context.Context, user string) context.Context {
 	return api.WithCaller(ctx, func() api.Caller { return api.Caller{User: user} })
+}
+
+// wantFailedHandover checks that a result is not done, because its only handover has this problem.
+func wantFailedHandover(t *testing.T, result api.FailoverResult, problem string) {
+	t.Helper()
+	if result.Done {
+		t.Errorf("%+v, want that it is not done", result)
+	}
+	h := only(t, "handovers", result.Handovers)
+	if h.Problem != problem {
+		t.Errorf("the problem of the handover is %q, want %q", h.Problem, problem)
+	}
 }
 
 // At any time, at least one node has the address. In the end only the peer has it, although this node has the higher
@@ -65,16 +78,19 @@ func TestFailoverLosesNothing(t *testing.T) {
 			default:
 			}
 		}
-		h := got.result.Handovers
-		oneHandover := got.err == nil && got.result.Done && len(h) == 1
-		if !oneHandover || h[0].To != "192.0.2.2" || h[0].Priority != 100 || h[0].Problem != "" {
-			t.Errorf("result %+v, %v, want edge handed over to 192.0.2.2", got.result, got.err)
+		testenv.Must(t, got.err)
+		h := only(t, "handovers", got.result.Handovers)
+		if !got.result.Done || h.Problem != "" {
+			t.Errorf("result %+v, want it done", got.result)
+		}
+		if h.To != "192.0.2.2" || h.Priority != 100 {
+			t.Errorf("handover %+v, want it to 192.0.2.2 with priority 100", h)
 		}
 		if got.result.By.User != "alice" {
 			t.Errorf("asked by %v, want alice", got.result.By)
 		}
 		// The successor waits for its skew time, with priority 100.
-		took := h[0].Took.Duration()
+		took := h.Took.Duration()
 		if took < 609*time.Millisecond || took > 720*time.Millisecond {
 			t.Errorf("it took %v, want the successor's skew time and the linger", took)
 		}
@@ -112,10 +128,8 @@ func TestFailoverWithoutSuccessorChangesNothing(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
-		if err != nil || result.Done || len(result.Handovers) != 1 ||
-			result.Handovers[0].Problem != "no other node took over within 4s: this node stays master" {
-			t.Errorf("result %+v, %v", result, err)
-		}
+		testenv.Must(t, err)
+		wantFailedHandover(t, result, "no other node took over within 4s: this node stays master")
 		settle(10 * time.Second)
 		wantCalls(t, n.host, "a failover without a successor", "announce 192.0.2.100")
 		if state, _ := n.role(); state != vrrp.Master {
@@ -139,7 +153,8 @@ func TestFailoverRefusals(t *testing.T) {
 		refused(backup, "master of no virtual router")
 		refused(backup, "not master of edge", "edge")
 		_, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{Routers: []string{"inner"}})
-		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), `unknown virtual router "inner" (known: edge)`) {
+		const unknown = `unknown virtual router "inner" (known: edge)`
+		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), unknown) {
 			t.Errorf("an unknown router: %v", err)
 		}
 		single := configtest.Pair("lvs1")
@@ -160,8 +175,9 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		defer backup.end()
 		request := api.MaintenanceRequest{On: true, Reason: "new kernel"}
 		result, err := master.director.backend.Maintenance(as(t.Context(), "alice"), request)
-		if err != nil || !result.Done || result.Maintenance == nil || len(result.Handovers) != 1 {
-			t.Fatalf("result %+v, %v", result, err)
+		testenv.Must(t, err)
+		if !result.Done || result.Maintenance == nil || len(result.Handovers) != 1 {
+			t.Fatalf("result %+v", result)
 		}
 		if master.holds() || !backup.holds() {
 			t.Error("the peer has not taken over")
@@ -173,7 +189,11 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 				t.Fatal(err)
 			}
 			m := status.Maintenance
-			if m == nil || m.By.User != "alice" || m.Reason != "new kernel" || !m.Since.Equal(result.Maintenance.Since) {
+			if m == nil {
+				t.Fatalf("%s: no maintenance", when)
+			}
+			asOrdered := m.By.User == "alice" && m.Reason == "new kernel"
+			if !asOrdered || !m.Since.Equal(result.Maintenance.Since) {
 				t.Errorf("%s: maintenance %+v, want the maintenance that alice started", when, m)
 			}
 			if r := status.Routers[0]; r.State != "init" || r.Ineligible != "maintenance" {
@@ -197,8 +217,9 @@ func TestMaintenanceHoldsAcrossRestarts(t *testing.T) {
 		}
 
 		result, err = master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{})
-		if err != nil || !result.Done || result.Maintenance != nil || result.WasOff {
-			t.Errorf("off: %+v, %v", result, err)
+		testenv.Must(t, err)
+		if !result.Done || result.Maintenance != nil || result.WasOff {
+			t.Errorf("off: %+v", result)
 		}
 		result, err = master.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{})
 		if err != nil || !result.Done || !result.WasOff {
@@ -224,7 +245,8 @@ func TestMaintenanceIsRefusedWhereTheNodeIsNeeded(t *testing.T) {
 		if !refused || result.Refused != "this node is still needed" || len(result.Handovers) != 1 {
 			t.Errorf("result %+v, %v, want it refused", result, err)
 		}
-		if _, err := os.Stat(filepath.Join(n.director.StateDir, handover.MaintenanceFile)); !errors.Is(err, os.ErrNotExist) {
+		file := filepath.Join(n.director.StateDir, handover.MaintenanceFile)
+		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the file is there: %v", err)
 		}
 		if !n.holds() {
@@ -264,7 +286,8 @@ func TestMaintenanceThatCannotBeSavedChangesNothing(t *testing.T) {
 func TestMaintenanceIsKnownBeforeTheFirstConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := single(t)
-		if err := statefile.Save(filepath.Join(n.state, handover.MaintenanceFile), api.Maintenance{Reason: "x"}); err != nil {
+		file := filepath.Join(n.state, handover.MaintenanceFile)
+		if err := statefile.Save(file, api.Maintenance{Reason: "x"}); err != nil {
 			t.Fatal(err)
 		}
 		n.start()

@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// believer returns a director that has read the given health cache.
-func believer(t *testing.T, left healthCache) *Director {
+// restoredFrom returns a director that has read the given health cache.
+func restoredFrom(t *testing.T, left healthCache) *Director {
 	t.Helper()
 	dir := t.TempDir()
 	if err := statefile.Save(filepath.Join(dir, "health.json"), left); err != nil {
@@ -26,28 +26,30 @@ func believer(t *testing.T, left healthCache) *Director {
 }
 
 func TestNodeStartsWithSavedVerdicts(t *testing.T) {
+	const tracker = "track tcp 127.0.0.1:80 #dabbcbfa"
 	since := time.Now().Add(-time.Hour).Truncate(time.Second)
 	left := healthCache{
 		At: time.Now().Add(-time.Minute),
 		Health: map[string]healthcheck.Verdict{
-			configtest.Web1:                    {ID: configtest.Web1, Status: healthcheck.Down, Since: since, Reason: "timeout"},
-			configtest.Web2:                    {ID: configtest.Web2, Status: healthcheck.Down},
-			"odd":                              {Status: "sideways"},
-			"track tcp 127.0.0.1:80 #dabbcbfa": {Status: healthcheck.Up},
+			configtest.Web1: {ID: configtest.Web1, Status: healthcheck.Down, Since: since, Reason: "timeout"},
+			configtest.Web2: {ID: configtest.Web2, Status: healthcheck.Down},
+			"odd":           {Status: "sideways"},
+			tracker:         {Status: healthcheck.Up},
 		},
 	}
-	d := believer(t, left)
+	d := restoredFrom(t, left)
 	v := d.health.verdicts[configtest.Web1]
-	if v.Status != healthcheck.Down || !v.Known || !v.Since.Equal(since) || v.Reason != "timeout" {
+	asSaved := v.Status == healthcheck.Down && v.Since.Equal(since) && v.Reason == "timeout"
+	if !asSaved || !v.Known {
 		t.Errorf("verdict of %s: %+v, want down, marked as Known", configtest.Web1, v)
 	}
 	if v := d.health.verdicts[configtest.Web2]; v.Status != healthcheck.Up || v.Known {
 		t.Errorf("verdict of %s: %+v, want that of the checker", configtest.Web2, v)
 	}
 	if v, there := d.health.verdicts["odd"]; there {
-		t.Errorf("a status that is none is believed: %+v", v)
+		t.Errorf("an invalid status was loaded: %+v", v)
 	}
-	if v, there := d.health.verdicts["track tcp 127.0.0.1:80 #dabbcbfa"]; there {
+	if v, there := d.health.verdicts[tracker]; there {
 		t.Errorf("a tracker begins with %+v, want it unknown until its first check", v)
 	}
 	tests := map[string]time.Time{
@@ -56,7 +58,8 @@ func TestNodeStartsWithSavedVerdicts(t *testing.T) {
 	}
 	for name, at := range tests {
 		left.At = at
-		if v, there := believer(t, left).health.verdicts[configtest.Web1]; there {
+		d := restoredFrom(t, left)
+		if v, there := d.health.verdicts[configtest.Web1]; there {
 			t.Errorf("a verdict that is %s was loaded: %+v", name, v)
 		}
 	}
@@ -85,8 +88,11 @@ func TestVerdictsAreSaved(t *testing.T) {
 		}
 		first := kept.Health[configtest.Web1]
 		second := kept.Health[configtest.Web2]
-		if first.Status != healthcheck.Up || second.Status != healthcheck.Down || time.Since(kept.At) > 2*cacheInterval {
-			t.Errorf("written down: %+v", kept)
+		if first.Status != healthcheck.Up || second.Status != healthcheck.Down {
+			t.Errorf("saved %+v, want the first server up and the second down", kept)
+		}
+		if age := time.Since(kept.At); age > 2*cacheInterval {
+			t.Errorf("saved %v ago, want %v at most", age, 2*cacheInterval)
 		}
 		at := kept.At
 		settle(2 * cacheRefresh)

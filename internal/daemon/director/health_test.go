@@ -61,11 +61,17 @@ func TestWaitingVerdictsNeedOneUpdate(t *testing.T) {
 		defer n.end()
 		d := n.director
 		var before uint64
-		if err := d.do(context.Background(), func() {
+		n.onLoop(func() {
 			waiting := make(queued, 1000)
 			for i := range cap(waiting) {
-				v := healthcheck.Verdict{ID: configtest.Web2, Status: healthcheck.Up, Since: time.Now(), Checked: time.Now()}
-				if i == cap(waiting)-1 || i%2 == 0 {
+				v := healthcheck.Verdict{
+					ID:      configtest.Web2,
+					Status:  healthcheck.Up,
+					Since:   time.Now(),
+					Checked: time.Now(),
+				}
+				last := i == cap(waiting)-1
+				if last || i%2 == 0 {
 					v.Status = healthcheck.Down
 				}
 				body, err := json.Marshal(v)
@@ -79,16 +85,12 @@ func TestWaitingVerdictsNeedOneUpdate(t *testing.T) {
 			d.Checker = waiting
 			d.handleCheckerMessages(<-waiting)
 			d.Checker = link
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if err := d.do(context.Background(), func() {
+		})
+		n.onLoop(func() {
 			if d.host.generation != before+1 {
 				t.Errorf("%d computations, want 1", d.host.generation-before)
 			}
-		}); err != nil {
-			t.Fatal(err)
-		}
+		})
 		settle(time.Second)
 		live, err := n.host.Table(t.Context())
 		if err != nil || len(live) != 1 || len(live[0].Dests) != 1 {

@@ -106,7 +106,8 @@ func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 func (h *hooks) close(c *config.Config, stopping bool) {
 	timeout := time.Duration(0)
 	if stopping {
-		timeout = min(hooksTimeout, stopBudget-handover.Timeout(c.VRRP))
+		leftAfterHandover := stopBudget - handover.Timeout(c.VRRP)
+		timeout = min(hooksTimeout, leftAfterHandover)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

@@ -2,6 +2,7 @@ package director
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
@@ -41,9 +43,11 @@ func TestChecksOfARealServerWithTheirHistory(t *testing.T) {
 			t.Fatalf("report %+v (%v), want the check and the question at the virtual address", report, err)
 		}
 		c := report.Checks[0]
-		onlyWeb := len(c.Services) == 1 && c.Services[0] == "web"
-		if c.Target != configtest.Web1 || c.Health != "down" || !onlyWeb || c.Checked == nil {
-			t.Errorf("check %+v", c)
+		if c.Target != configtest.Web1 || !slices.Equal(c.Services, []string{"web"}) {
+			t.Errorf("check %+v, want that of the first server of web", c)
+		}
+		if c.Health != "down" || c.Checked == nil {
+			t.Errorf("check %+v, want it checked and down", c)
 		}
 		want := []api.CheckRecord{
 			{
@@ -78,8 +82,9 @@ func TestHistoryOfChecksIsUnknownWithoutAChecker(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		report, err := n.director.backend.Checks(t.Context(), "192.0.2.11")
-		if err != nil || report.Unknown == "" || len(report.Checks) != 2 || report.Checks[0].Health != "up" {
-			t.Errorf("report %+v (%v), want the verdicts of the director, and an unknown history", report, err)
+		testenv.Must(t, err)
+		if report.Unknown == "" || len(report.Checks) != 2 || report.Checks[0].Health != "up" {
+			t.Errorf("report %+v, want the verdicts of the director, and an unknown history", report)
 		}
 	})
 }

@@ -287,7 +287,8 @@ func (d *Director) currentLacks(v node.View) map[string]pair.Lack {
 		if !hasOnlyHooks(block) || v.RoleOf(block).State != vrrp.Master {
 			continue
 		}
-		report := d.hooks.notifier.Reports()[notify.Subject{Name: block.Name}]
+		reports := d.hooks.notifier.Reports()
+		report := reports[notify.Subject{Name: block.Name}]
 		if report.State == notify.Master && report.Problem != "" {
 			detail := safetext.Line("the notification of its master failed ("+report.Problem+")", peer.MaxReason)
 			all[block.Name] = pair.Lack{Hindrance: hindrance.Of(hindrance.Host).Described(detail)}

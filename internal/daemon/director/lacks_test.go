@@ -38,8 +38,8 @@ func uplinked(node string, change func(*config.VRRP)) *config.Config {
 func uplinkedPair(t *testing.T, change func(*config.VRRP)) *pairOfNodes {
 	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), nodes: map[string]*testNode{}}
 	segment := new(applytest.Segment)
-	for i, name := range []string{"lvs1", "lvs2"} {
-		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})
+	for _, name := range []string{"lvs1", "lvs2"} {
+		own := netip.MustParseAddr(addressOf[name])
 		n := newNode(t, uplinked(name, change), p.lan.Host(name, "eth0", own), applytest.NewHost())
 		n.peers = end{p.wire, own}
 		n.host.Segment = segment
@@ -87,7 +87,9 @@ func (p *pairOfNodes) wantMaster(when, want string) {
 	p.Helper()
 	for name, n := range p.nodes {
 		state, _ := n.role()
-		if (state == vrrp.Master) != (name == want) {
+		isMaster := state == vrrp.Master
+		wantMaster := name == want
+		if isMaster != wantMaster {
 			p.Errorf("%s: %s is %v, want %s to be master", when, name, state, want)
 		}
 	}
@@ -126,7 +128,8 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 				one := p.nodes["lvs1"]
 				two := p.nodes["lvs2"]
 				settle(time.Minute)
-				p.want("at the start", map[string]string{"lvs1": "OK: lvs1 has the address", "lvs2": "OK: lvs1 has the address"})
+				const well = "OK: lvs1 has the address"
+				p.want("at the start", map[string]string{"lvs1": well, "lvs2": well})
 				one.plug(false)
 				settle(3*time.Second + election)
 				p.wantMaster("without eth1 on lvs1", "lvs2")
@@ -186,7 +189,7 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 	errTest := applytest.ErrTest
 	reload := func(n *testNode, c *config.Config) { n.reload(c) }
-	mac := netif.NewVirtualLink("eth0", 51, false).Name
+	virtualLink := netif.NewVirtualLink("eth0", 51, false /* ipv6 */).Name
 	tests := []struct {
 		name   string
 		change func(*config.Config)
@@ -251,17 +254,18 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 			change: func(c *config.Config) { c.VRRP[0].VMAC = true },
 			fault: func(h *applytest.Host, err error) {
 				h.NoAddress = func(a netif.Address) error {
-					if a.Interface == mac {
+					if a.Interface == virtualLink {
 						return err
 					}
 					return nil
 				}
 				if err != nil {
-					h.Present = slices.DeleteFunc(h.Present, func(p netif.PresentAddress) bool { return p.Interface == mac })
+					onVirtualLink := func(p netif.PresentAddress) bool { return p.Interface == virtualLink }
+					h.Present = slices.DeleteFunc(h.Present, onVirtualLink)
 				}
 			},
 			err:   netif.ErrNoInterface,
-			lacks: mac + " does not exist",
+			lacks: virtualLink + " does not exist",
 			again: reload,
 		},
 	}
@@ -295,11 +299,15 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 					test.fault(n.host, err)
 					n.host.Mu.Unlock()
 					n.director.host.applier.LinkCameUp()
-					for i := 0; err != nil; i++ {
+					if err == nil {
+						return
+					}
+					for i := 0; ; i++ {
 						settle(100 * time.Millisecond)
 						if outcome := n.director.host.applier.Outcome(); outcome.Err() != nil {
 							break
-						} else if i > 150 {
+						}
+						if i > 150 {
 							t.Fatal("the applier does not notice the fault")
 						}
 					}
@@ -388,7 +396,8 @@ func TestOneRefusedAddressMovesNoRole(t *testing.T) {
 		settle(time.Minute)
 		state, now := one.role()
 		if state != vrrp.Master || !now.Equal(since) || len(one.addresses()) != 2 {
-			t.Errorf("lvs1 is %v since %v with %v, want master since %v with both addresses", state, now, one.addresses(), since)
+			t.Errorf("lvs1 is %v since %v with %v, want master since %v with both addresses",
+				state, now, one.addresses(), since)
 		}
 	})
 }
@@ -405,8 +414,8 @@ func TestMessagesDoNotFollowAFlappingInterface(t *testing.T) {
 		for i := range 6 {
 			one.plug(i%2 == 0)
 			settle(2 * time.Second)
-			told := two.lastMessage().Routers
-			if len(told) != 1 || told[0].Priority != track.LastResort || told[0].BarText != "eth1 does not exist" {
+			told := only(t, "reported routers", two.lastMessage().Routers)
+			if told.Priority != track.LastResort || told.BarText != "eth1 does not exist" {
 				t.Errorf("after change %d, lvs1 reports %+v, want a last resort without eth1", i+1, told)
 			}
 		}
@@ -495,12 +504,13 @@ func TestRoleEndsWhereItWorks(t *testing.T) {
 			exists bool
 			wait   time.Duration
 		}
-		steps := rapid.SliceOfN(rapid.Custom(func(r *rapid.T) step {
-			return step{
-				rapid.SampledFrom([]string{"lvs1", "lvs2"}).Draw(r, "node"), rapid.Bool().Draw(r, "exists"),
-				time.Duration(rapid.IntRange(0, 12000).Draw(r, "wait")) * time.Millisecond,
-			}
-		}), 1, 8).Draw(r, "steps")
+		anyStep := rapid.Custom(func(r *rapid.T) step {
+			node := rapid.SampledFrom([]string{"lvs1", "lvs2"}).Draw(r, "node")
+			exists := rapid.Bool().Draw(r, "exists")
+			wait := rapid.IntRange(0, 12000).Draw(r, "wait")
+			return step{node: node, exists: exists, wait: time.Duration(wait) * time.Millisecond}
+		})
+		steps := rapid.SliceOfN(anyStep, 1, 8).Draw(r, "steps")
 		var problems []string
 		synctest.Test(t, func(t *testing.T) {
 			p := uplinkedPair(t, func(v *config.VRRP) { v.Preempt = preempt })
@@ -521,7 +531,10 @@ func TestRoleEndsWhereItWorks(t *testing.T) {
 					masters = append(masters, name)
 				}
 			}
-			if len(masters) != 1 || (!whole[masters[0]] && (whole["lvs1"] || whole["lvs2"])) {
+			anyWhole := whole["lvs1"] || whole["lvs2"]
+			if len(masters) != 1 {
+				problems = append(problems, fmt.Sprintf("masters %v, want one", masters))
+			} else if anyWhole && !whole[masters[0]] {
 				problems = append(problems, fmt.Sprintf("masters %v, whole %v", masters, whole))
 			}
 			settle(3 * time.Minute)

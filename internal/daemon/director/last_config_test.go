@@ -110,8 +110,8 @@ func TestRestartedDirectorKeepsTheValuesOfTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		n.director.index.Config.HostValues = config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ x }}": "eth0"}}
-		was := n.director.index.Config.HostValues
+		was := config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ x }}": "eth0"}}
+		n.director.index.Config.HostValues = was
 		if err := n.director.reloader.Remember(); err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +150,8 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 			got := ""
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the director may have ended
 			defer cancel()
-			if err := n.director.do(ctx, func() { got = n.director.index.Own[0].Authentication }); err != nil || got != text {
+			err := n.director.do(ctx, func() { got = n.director.index.Own[0].Authentication })
+			if err != nil || got != text {
 				t.Fatalf("%s: password %q, %v, want %q", when, got, err, text)
 			}
 		}
@@ -189,7 +190,9 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		n.reconfigure(api.ReconfigureRequest{})
 		wantInMemory := func(when string, want bool) {
 			t.Helper()
-			if kept, err := os.ReadFile(n.memory.Name()); err != nil || bytes.Contains(kept, []byte("2nd")) != want {
+			kept, err := os.ReadFile(n.memory.Name())
+			hasPassword := bytes.Contains(kept, []byte("2nd"))
+			if err != nil || hasPassword != want {
 				t.Errorf("%s: %v, in memory is %s, want a password there: %v", when, err, kept, want)
 			}
 		}
@@ -204,7 +207,8 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 		n.director.Examine = func(context.Context) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if result, err := n.director.backend.Upgrade(ctx); err != nil || !strings.Contains(result.Refused, "haldir reload") {
+		result, err := n.director.backend.Upgrade(ctx)
+		if err != nil || !strings.Contains(result.Refused, "haldir reload") {
 			t.Errorf("an upgrade, maybe to an earlier version: %+v, %v, want it refused before a reload", result, err)
 		}
 	})
@@ -255,7 +259,8 @@ func TestUpgradeOnFullDiskReturnsToSavedConfiguration(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		n.killDirector()
-		if err := os.Rename(filepath.Join(n.runDir, "in-force"), filepath.Join(n.runDir, "in-force.earlier")); err != nil {
+		path := filepath.Join(n.runDir, "in-force")
+		if err := os.Rename(path, path+".earlier"); err != nil {
 			t.Fatal(err)
 		}
 		n.file(weighing(7), nil)

@@ -135,7 +135,8 @@ func (d *Director) recordChange(name string, link changedLink) {
 		if carriesAddress {
 			d.markStale()
 		}
-		if exists && (carriesAddress || carriesRouter) {
+		needed := carriesAddress || carriesRouter
+		if exists && needed {
 			d.tracking.lacks.forgetAttempts(c)
 		}
 	}
@@ -220,8 +221,9 @@ func hasRouter(c *config.Config, name string) bool {
 
 // hasForeignAddress reports whether a virtual router on a different interface has addresses on this one.
 func hasForeignAddress(x *node.Index, name string) bool {
+	onInterface := func(a netif.Address) bool { return a.Interface == name }
 	for _, all := range x.Elsewhere {
-		if slices.ContainsFunc(all, func(a netif.Address) bool { return a.Interface == name }) {
+		if slices.ContainsFunc(all, onInterface) {
 			return true
 		}
 	}

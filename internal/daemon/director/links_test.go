@@ -1,7 +1,6 @@
 package director
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -133,7 +132,9 @@ func TestRemovedAddressIsPutBack(t *testing.T) {
 func TestRemovedRoutingIsRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
-			n.config.VRRP[0].Rules = []config.Rule{{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000}}
+			n.config.VRRP[0].Rules = []config.Rule{
+				{From: netip.MustParsePrefix("192.0.2.100/32"), Table: 100, Priority: 1000},
+			}
 		})
 		defer n.end()
 		settle(2 * election)
@@ -157,8 +158,9 @@ func TestFloodOfEventsLosesNone(t *testing.T) {
 		n.startDirector()
 		settle(time.Millisecond)
 		for i := range 1000 {
-			n.director.watchKernel(netif.Event{Kind: netif.LinkNew, Link: link(fmt.Sprintf("veth%d", i))})
-			n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link(fmt.Sprintf("veth%d", i))})
+			veth := link(fmt.Sprintf("veth%d", i))
+			n.director.watchKernel(netif.Event{Kind: netif.LinkNew, Link: veth})
+			n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: veth})
 		}
 		n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth0")})
 		settle(2 * helloTimeout)
@@ -220,9 +222,7 @@ func (n *testNode) reload(c *config.Config) {
 func (n *testNode) stateOf(router string) vrrp.State {
 	n.t.Helper()
 	var role desired.Role
-	if err := n.director.do(context.Background(), func() { role = n.director.roles.byName[router] }); err != nil {
-		n.t.Fatal(err)
-	}
+	n.onLoop(func() { role = n.director.roles.byName[router] })
 	return role.State
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
-	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -31,7 +30,8 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		one := p.nodes["lvs1"]
 		two := p.nodes["lvs2"]
 		forAnHour := api.MaintenanceRequest{On: true, Node: "lvs1", Reason: "disk", For: api.Of(time.Hour)}
-		if r := two.maintain(forAnHour); !r.Done || one.holds() || !two.holds() {
+		r := two.maintain(forAnHour)
+		if !r.Done || one.holds() || !two.holds() {
 			t.Errorf("the master: %+v; lvs1 holds the address: %v, lvs2: %v", r, one.holds(), two.holds())
 		}
 		m := one.director.maintenance
@@ -39,15 +39,17 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 		if !asOrdered || time.Until(m.Until) < 59*time.Minute {
 			t.Errorf("the maintenance is %+v, want the one by alice", m)
 		}
-		r := one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"})
-		if r.Done || !strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ") || !two.holds() {
+		r = one.maintain(api.MaintenanceRequest{On: true, Node: "lvs2"})
+		stillNeeded := strings.HasPrefix(r.Refused, handover.StillNeeded+" (edge: ")
+		if r.Done || !stillNeeded || !two.holds() {
 			t.Errorf("the last node in the election: %+v, want it refused", r)
 		}
 		events, _ := one.events(0)
-		if !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs2: refused there") {
+		if !mentions(events, "maintenance of lvs2: refused there") {
 			t.Errorf("events %q do not show the refusal", events)
 		}
-		if r := two.maintain(api.MaintenanceRequest{Node: "lvs1"}); !r.Done || one.director.maintenance != nil {
+		r = two.maintain(api.MaintenanceRequest{Node: "lvs1"})
+		if !r.Done || one.director.maintenance != nil {
 			t.Errorf("off: %+v, and the maintenance is %+v", r, one.director.maintenance)
 		}
 		settle(election)
@@ -118,15 +120,19 @@ func TestWaitingMaintenance(t *testing.T) {
 					}
 				}
 				events, _ := two.events(0)
-				if !strings.Contains(strings.Join(events, "\n"), "maintenance of lvs1: on as soon as it can be reached") {
+				if !mentions(events, "maintenance of lvs1: on as soon as it can be reached") {
 					t.Errorf("events %q do not show the order", events)
 				}
 				end(p)
 				settle(3*partner.ExchangeInterval + election)
-				if got := two.problems(); strings.Contains(got, "as soon as") || strings.Contains(got, "does not share") {
+				got := two.problems()
+				if strings.Contains(got, "as soon as") || strings.Contains(got, "does not share") {
 					t.Errorf("in the end, the problems are %q", got)
 				}
-				if m := one.director.maintenance; (m != nil) != (name == "followed") {
+				m := one.director.maintenance
+				inMaintenance := m != nil
+				wantMaintenance := name == "followed"
+				if inMaintenance != wantMaintenance {
 					t.Errorf("in the end, the maintenance is %+v", m)
 				}
 				for node, n := range p.nodes {
@@ -147,18 +153,21 @@ func TestCrossingMaintenancesLeaveOneNode(t *testing.T) {
 			defer p.end()
 			var results [2]api.MaintenanceResult
 			var done sync.WaitGroup
-			for i, names := range [][2]string{{"lvs1", "lvs2"}, {"lvs2", "lvs1"}} {
+			for i, name := range []string{"lvs1", "lvs2"} {
 				done.Go(func() {
 					time.Sleep(time.Duration(i) * delay)
-					results[i] = p.nodes[names[0]].maintain(api.MaintenanceRequest{On: true, Node: names[1]})
+					results[i] = p.nodes[name].maintain(api.MaintenanceRequest{On: true, Node: peerOf[name]})
 				})
 			}
 			done.Wait()
 			settle(2 * election)
 			one := p.nodes["lvs1"]
 			two := p.nodes["lvs2"]
-			if one.has(configtest.VIP.Prefix) == two.has(configtest.VIP.Prefix) || results[0].Done == results[1].Done {
-				t.Errorf("after %v: lvs1 holds the address: %v, lvs2: %v; results %+v", delay, one.holds(), two.holds(), results)
+			oneHolds := one.holds() != two.holds()
+			oneIsDone := results[0].Done != results[1].Done
+			if !oneHolds || !oneIsDone {
+				t.Errorf("after %v: lvs1 holds the address: %v, lvs2: %v; results %+v",
+					delay, one.holds(), two.holds(), results)
 			}
 		})
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
@@ -87,7 +88,9 @@ func TestReasonsOfOperatorsAreCleaned(t *testing.T) {
 			t.Fatal(err)
 		}
 		lines, _ := n.events(0)
-		for _, shown := range append(lines, status.Maintenance.Reason, status.Services[0].Real[0].Overrides[0].Reason) {
+		override := status.Services[0].Real[0].Overrides[0]
+		lines = append(lines, status.Maintenance.Reason, override.Reason)
+		for _, shown := range lines {
 			if !safetext.IsLine(shown) {
 				t.Errorf("shown is %q", shown)
 			}
@@ -102,8 +105,9 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 		defer n.end()
 		request := api.MaintenanceRequest{On: true, Force: true, For: api.Of(time.Hour)}
 		result, err := n.director.backend.Maintenance(t.Context(), request)
-		if err != nil || !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {
-			t.Fatalf("result %+v, %v", result, err)
+		testenv.Must(t, err)
+		if !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {
+			t.Fatalf("result %+v", result)
 		}
 		settle(30 * time.Minute)
 		n.killDirector()
@@ -135,7 +139,8 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 				done.Go(func() {
 					time.Sleep(time.Duration(i) * delay)
 					var err error
-					if results[i], err = n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true}); err != nil {
+					results[i], err = n.director.backend.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
+					if err != nil {
 						t.Error(err)
 					}
 				})
@@ -149,8 +154,9 @@ func TestMaintenanceOnBothNodesLeavesOneInTheElection(t *testing.T) {
 			}
 			for i, n := range []*testNode{one, two} {
 				_, err := os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
-				refused := results[i].Refused != ""
-				if refused == results[i].Done || refused != errors.Is(err, os.ErrNotExist) {
+				accepted := results[i].Refused == ""
+				saved := !errors.Is(err, os.ErrNotExist)
+				if results[i].Done != accepted || saved != accepted {
 					t.Errorf("second request after %v: result %d is %+v; the file: %v", delay, i, results[i], err)
 				}
 			}
@@ -166,8 +172,9 @@ func TestMaintenanceOfAMasterWithoutSuccessorEnds(t *testing.T) {
 		d := n.director
 		procedures := handover.New(&lateMaster{handoverNode: handoverNode{d}}, d.Host, d.files.state, d.env)
 		result, err := procedures.Maintenance(t.Context(), api.MaintenanceRequest{On: true})
-		if err != nil || result.Done || result.Refused != handover.StillNeeded || len(result.Handovers) != 1 {
-			t.Errorf("result %+v, %v, want it refused because of edge", result, err)
+		testenv.Must(t, err)
+		if result.Done || result.Refused != handover.StillNeeded || len(result.Handovers) != 1 {
+			t.Errorf("result %+v, want it refused because of edge", result)
 		}
 		settle(election)
 		if !n.holds() || n.director.maintenance != nil {

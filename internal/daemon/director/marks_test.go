@@ -27,7 +27,10 @@ func TestMarksComeAndGoWithTheRole(t *testing.T) {
 		marks := slices.Index(calls, "1 marks")
 		address := slices.Index(calls, "add 192.0.2.100/24")
 		announced := slices.Index(calls, "announce 192.0.2.100")
-		if service < 0 || marks < 0 || address < service || address < marks || announced < address {
+		if service < 0 || marks < 0 {
+			t.Errorf("a takeover is %q, want the service and its marks", calls)
+		}
+		if address < service || address < marks || announced < address {
 			t.Errorf("a takeover is %q, want the service and its marks before the address and the announcement", calls)
 		}
 		if err := n.stopDirector(); err != nil {

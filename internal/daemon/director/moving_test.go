@@ -13,6 +13,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -96,7 +97,7 @@ func (c *fakeCloud) in(n *testNode) {
 	n.answer = c.answer
 }
 
-// verdicts returns the verdict of each node.
+// verdicts returns the verdict, which must be the same on both nodes, as "TEXT Served: BOOL".
 func (p *pairOfNodes) verdicts() string {
 	all := make(map[string]string)
 	for name, n := range p.nodes {
@@ -104,7 +105,7 @@ func (p *pairOfNodes) verdicts() string {
 		if err != nil {
 			p.Fatal(err)
 		}
-		all[name] = fmt.Sprint(s.Pair.Text, s.Pair.Served)
+		all[name] = fmt.Sprintf("%s Served: %v", s.Pair.Text, s.Pair.Served)
 	}
 	if all["lvs1"] != all["lvs2"] {
 		p.Errorf("the nodes differ: %q", all)
@@ -122,7 +123,7 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		defer p.end()
 		// The election takes 3.4 s, and 12 s have passed.
 		c.want(t, "at first", "lvs1 in vain", "lvs1 in vain", "lvs1 in vain", "lvs1")
-		const well = "OK: lvs1 has the address, lvs2 can take over.true"
+		const well = "OK: lvs1 has the address, lvs2 can take over. Served: true"
 		if got := p.verdicts(); got != well {
 			t.Errorf("verdict %q, want %q", got, well)
 		}
@@ -140,7 +141,8 @@ func TestCloudIsAskedUntilItSendsTheAddress(t *testing.T) {
 		settle(time.Minute)
 		settle(8 * time.Second)
 		const nobody = "Nobody has 203.0.113.10: lvs1 could not take it (429 Too Many Requests), next try in "
-		if got := p.verdicts(); !strings.HasPrefix(got, nobody) || !strings.HasSuffix(got, "false") {
+		got := p.verdicts()
+		if !strings.HasPrefix(got, nobody) || !strings.HasSuffix(got, "Served: false") {
 			t.Errorf("verdict %q", got)
 		}
 		c.set(func(c *fakeCloud) { c.refuses = 0 })
@@ -190,8 +192,9 @@ func TestAddressGoesToTheNodeThatTheCloudAccepts(t *testing.T) {
 			settle(10 * time.Minute)
 		}
 		result, err := p.nodes["lvs1"].director.backend.Failback(t.Context())
-		if err != nil || result.Done || result.Handovers[0].Problem != "this node is master, but "+failure {
-			t.Errorf("failback: %+v, %v, want the refusal of the cloud", result, err)
+		testenv.Must(t, err)
+		if result.Done || result.Handovers[0].Problem != "this node is master, but "+failure {
+			t.Errorf("failback: %+v, want the refusal of the cloud", result)
 		}
 	})
 }
@@ -211,7 +214,8 @@ func TestFailedHookOfARouterWithoutAddressesIsNotWell(t *testing.T) {
 			}
 		})
 		defer p.end()
-		const want = "Not served: lvs1 has edge, but the notification of its master failed (/take: exit status 4: 429 Too Many Requests) there.false"
+		const want = "Not served: lvs1 has edge, " +
+			"but the notification of its master failed (/take: exit status 4: 429 Too Many Requests) there. Served: false"
 		if got := p.verdicts(); got != want {
 			t.Errorf("verdict %q, want %q", got, want)
 		}
@@ -257,7 +261,7 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 		defer p.end()
 		// A node that preempts is master first. The old one keeps everything until the cloud has followed.
 		const preemption = "a failback"
-		for _, way := range []struct {
+		ways := []struct {
 			what, from, to string
 			begin          func(*testNode) error
 		}{
@@ -288,7 +292,8 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 				to:    "lvs2",
 				begin: func(n *testNode) error { return n.stopDirector() },
 			},
-		} {
+		}
+		for _, way := range ways {
 			c.set(func(c *fakeCloud) { c.took = nil })
 			c.set(func(c *fakeCloud) { c.refuses = 2 })
 			from := p.nodes[way.from]
@@ -307,7 +312,9 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 					t.Fatalf("%s: after %v the cloud sends clients to %s, which does not have the address",
 						way.what, time.Since(began), has)
 				}
-				if state, _ := to.role(); state == vrrp.Master && has == way.from && way.what != preemption {
+				state, _ := to.role()
+				masterBeforeCloud := state == vrrp.Master && has == way.from
+				if masterBeforeCloud && way.what != preemption {
 					t.Fatalf("%s: after %v %s is master without the address", way.what, time.Since(began), way.to)
 				}
 				select {
@@ -323,7 +330,8 @@ func TestHandoverWaitsForTheCloud(t *testing.T) {
 			c.want(t, way.what, way.to+" in vain", way.to+" in vain", way.to)
 			state, _ := to.role()
 			if state != vrrp.Master || !to.holds() || from.holds() {
-				t.Errorf("%s: %s is %v, holds %v, the other one holds %v", way.what, way.to, state, to.holds(), from.holds())
+				t.Errorf("%s: %s is %v, holds %v, the other one holds %v",
+					way.what, way.to, state, to.holds(), from.holds())
 			}
 		}
 	})
@@ -337,10 +345,9 @@ func TestHandoverWithoutTheCloudIsAbandoned(t *testing.T) {
 		c.want(t, "at first", "lvs1")
 		c.set(func(c *fakeCloud) { c.refuses = 1000 })
 		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
+		testenv.Must(t, err)
 		const want = "lvs2 could not take 203.0.113.10 within 30s (429 Too Many Requests): this node stays master"
-		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != want {
-			t.Errorf("result %+v, %v", result, err)
-		}
+		wantFailedHandover(t, result, want)
 		settle(10 * time.Second)
 		const failed = "Not redundant: lvs1 has the address, but the last attempt to take 203.0.113.10 failed (429"
 		if got := p.verdicts(); !strings.HasPrefix(got, failed) {

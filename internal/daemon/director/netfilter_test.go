@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,8 +19,10 @@ import (
 func TestInspectionOfTheFirewallReachesHostAndStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, func(n *testNode) {
+			listen := n.config.Services[0].Listen[0]
+			exempt := map[netip.AddrPort]bool{listen: true}
 			n.inspection = evidence.Inspection{
-				Firewall: desired.Firewall{Exempt: map[netip.AddrPort]bool{n.config.Services[0].Listen[0]: true}},
+				Firewall: desired.Firewall{Exempt: exempt},
 				Unclosed: errors.New("unclosed"),
 				Full:     errors.New("full"),
 			}
@@ -63,7 +64,7 @@ func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 		n.reload(next)
 		n.file(configtest.Pair(n.config.Node), nil)
 		result, _ := n.director.backend.Reload(t.Context())
-		if result.Applied || !strings.Contains(strings.Join(result.Errors, ""), "the firewall drops it") {
+		if result.Applied || !mentions(result.Errors, "the firewall drops it") {
 			t.Errorf("reload: %+v, want it refused", result)
 		}
 		result, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true})

@@ -3,6 +3,7 @@ package director
 import (
 	"bytes"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 func (l *memoryLink) hear(t *testing.T, m peer.Message) {
@@ -45,8 +45,9 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 		six := netip.MustParseAddr("2001:db8::1")
 		c.Services[0].Real[0].Address = six
 		host := applytest.NewHost()
-		host.Present = []netif.PresentAddress{{Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(six, 64)}}}
-		n := newNode(t, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), host)
+		address := netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(six, 64)}
+		host.Present = []netif.PresentAddress{{Address: address}}
+		n := singleWith(t, c, host)
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
@@ -90,7 +91,7 @@ func TestNewDirectorGetsImmediateReply(t *testing.T) {
 			book.Hear(time.Now(), peer.Datagram{Payload: payload})
 		}
 		got := book.Peers(time.Now())
-		if len(got) != 1 || len(got[0].Serves) != 1 || got[0].Serves[0] != six {
+		if len(got) != 1 || !slices.Equal(got[0].Serves, []netip.Addr{six}) {
 			t.Errorf("it sent %+v, want the server address %s", got, six)
 		}
 	})

@@ -164,8 +164,13 @@ func (n *testNode) check() {
 
 // single returns lvs1 without a peer. It is not started.
 func single(t testing.TB) *testNode {
+	return singleWith(t, configtest.Pair("lvs1"), applytest.NewHost())
+}
+
+// singleWith is single with a different configuration and host.
+func singleWith(t testing.TB, c *config.Config, host *applytest.Host) *testNode {
 	network := vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
-	return newNode(t, configtest.Pair("lvs1"), network, applytest.NewHost())
+	return newNode(t, c, network, host)
 }
 
 // twins returns lvs1 and lvs2 on one LAN. They are not started.
@@ -201,7 +206,9 @@ func (n *testNode) startSpeaker() {
 	killed := &silentNetwork{Network: n.network, dead: dead}
 	go func() {
 		defer close(ended)
-		_ = speaker.Run(ctx, mortal(n.atSpeaker, dead), killed, false, nil, n.pulse, func(bool) {}, quiet())
+		const booted = false
+		toDirector := mortal(n.atSpeaker, dead)
+		_ = speaker.Run(ctx, toDirector, killed, booted, nil, n.pulse, func(bool) {}, quiet())
 	}()
 	var once sync.Once
 	n.killSpeaker = func() {
@@ -277,10 +284,10 @@ func (n *testNode) startDirector() {
 	n.killDirector = func() {
 		once.Do(func() {
 			close(dead)
-			now, end := context.WithCancel(ctx)
+			expired, end := context.WithCancel(ctx)
 			end()
 			if d.hooks.notifier != nil {
-				d.hooks.notifier.Close(now) // a dead director runs no hooks
+				d.hooks.notifier.Close(expired) // a dead director runs no hooks
 			}
 			cancel()
 		})
@@ -314,15 +321,15 @@ func stopped(t testing.TB, c *config.Config, o Options) *Director {
 	load := o.Load
 	o.Load = func(*config.Config, []config.Text) (*config.Config, error) { return c, nil }
 	d := New(o)
-	_, err := d.reloader.First(false)
+	_, err := d.reloader.First(false /* restarted */)
 	testenv.Must(t, err)
 	d.reloader.Load = load
 	d.prepare(c)
-	d.health.configure(c, d.index, 0, nil)
+	d.health.configure(c, d.index, 0, nil) // no removed routers or servers
 	t.Cleanup(func() {
 		d.end()
 		d.goroutines.Wait()
-		d.hooks.close(c, false)
+		d.hooks.close(c, false /* stopping */)
 		d.files.flush(d.Log)
 	})
 	return d
@@ -334,10 +341,20 @@ func tell(d *Director, now time.Time) {
 	d.syncPeers(d.view(now))
 }
 
+// onLoop runs a function on the loop of the director, where it may access the director's state.
+func (n *testNode) onLoop(f func()) {
+	n.t.Helper()
+	err := n.director.do(n.t.Context(), f)
+	testenv.Must(n.t, err)
+}
+
 // lastMessage returns what a node has last heard from the other one.
 func (n *testNode) lastMessage() (m peer.Message) {
 	n.t.Helper()
-	testenv.Must(n.t, n.director.do(n.t.Context(), func() { m = n.director.view(time.Now()).Heard[0].Message }))
+	n.onLoop(func() {
+		heard := n.director.view(time.Now()).Heard
+		m = heard[0].Message
+	})
 	return m
 }
 
@@ -399,11 +416,12 @@ func (n *testNode) end() {
 	for _, f := range n.cleanups {
 		f()
 	}
-	for _, l := range []supervisor.Link{
+	links := []supervisor.Link{
 		n.toSpeaker, n.atSpeaker,
 		n.toChecker, n.atChecker,
 		n.toSupervisor, n.atSupervisor,
-	} {
+	}
+	for _, l := range links {
 		_ = l.Close()
 	}
 }
@@ -459,6 +477,20 @@ func (l *silentListener) Close() error {
 func (l *silentListener) Addr() net.Addr { return &net.UnixAddr{} }
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// mentions reports whether one of the lines contains a text.
+func mentions(lines []string, text string) bool {
+	return slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, text) })
+}
+
+// only returns the element of a list that must have exactly one. Otherwise it ends the test.
+func only[T any](t testing.TB, what string, list []T) T {
+	t.Helper()
+	if len(list) != 1 {
+		t.Fatalf("%s: %+v, want exactly one", what, list)
+	}
+	return list[0]
+}
 
 // wantCalls compares the changes to a host since the last call.
 func wantCalls(t *testing.T, h *applytest.Host, when string, want ...string) {

@@ -33,7 +33,11 @@ func TestServicesAndRealServersAreReported(t *testing.T) {
 		judge(healthcheck.Up, healthcheck.Down)
 		n.wantSome("without programs")
 		c := configtest.Pair("lvs1")
-		c.Services[0].Notify = &config.Notify{On: map[string]config.NotifyHook{}, User: "nobody", Timeout: 10 * time.Second}
+		c.Services[0].Notify = &config.Notify{
+			On:      map[string]config.NotifyHook{},
+			User:    "nobody",
+			Timeout: 10 * time.Second,
+		}
 		for _, state := range config.ServiceNotifyStates() {
 			c.Services[0].Notify.On[state] = config.NotifyHook{Command: []string{"/" + state}}
 		}

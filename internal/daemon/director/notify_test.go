@@ -322,7 +322,7 @@ func TestTakeoverKeepsItsReason(t *testing.T) {
 		d.handleSpeakerMessages(<-link)
 		d.reconcile(time.Now())
 
-		d.hooks.close(d.index.Config, true)
+		d.hooks.close(d.index.Config, true /* stopping */)
 		if reason != string(vrrp.ReasonMasterDown) {
 			t.Errorf("the hook got the reason %q, want %q", reason, vrrp.ReasonMasterDown)
 		}
@@ -339,7 +339,7 @@ func TestMissingLinkAtTheStartIsReported(t *testing.T) {
 	d.reconcile(time.Now())
 	d.recordLink("eth0", false)
 	d.reconcile(time.Now())
-	d.hooks.close(d.index.Config, true)
+	d.hooks.close(d.index.Config, true /* stopping */)
 	if !slices.Equal(ran, []string{"/fault", "/any"}) {
 		t.Errorf("ran %q", ran)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -37,6 +38,7 @@ func drainConfig() *config.Config {
 	return c
 }
 
+// dest returns the real server in 192.0.2.0/24 whose address has this last octet.
 func dest(last string) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2." + last), Port: 80}
 }
@@ -55,13 +57,19 @@ func (n *testNode) connections(to ipvsctl.DestKey, active uint32) {
 func (n *testNode) order(action, real string) api.Server {
 	n.t.Helper()
 	ctx := api.WithCaller(n.t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
-	server, err := n.director.backend.Order(ctx, api.Order{Action: action, Service: "web", Real: real, Reason: "a disk"})
+	server, err := n.director.backend.Order(ctx, api.Order{
+		Action:  action,
+		Service: "web",
+		Real:    real,
+		Reason:  "a disk",
+	})
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	return server
 }
 
+// The calls that set the weight of the second real server (to zero in a drain), delete it, and add it.
 const (
 	zero2   = "ipvs updating destination 192.0.2.12:80 of service tcp 192.0.2.100:80"
 	delete2 = "ipvs deleting destination 192.0.2.12:80 from service tcp 192.0.2.100:80"
@@ -76,8 +84,11 @@ func TestDrainWaitsForTheLastConnection(t *testing.T) {
 		server := n.order("drain", "192.0.2.12")
 		d := server.Draining()
 		asOrdered := d != nil && d.By == "alice" && d.Reason == "a disk"
-		if !asOrdered || !server.Changed || server.Weight != 0 || server.Active != 1 {
-			t.Errorf("the answer is %+v with %+v, want a drain by alice, weight 0, 1 connection", server, d)
+		if !asOrdered {
+			t.Errorf("the drain is %+v, want the one by alice", d)
+		}
+		if !server.Changed || server.Weight != 0 || server.Active != 1 {
+			t.Errorf("the answer is %+v, want a change, weight 0, 1 connection", server)
 		}
 		settle(10 * time.Second)
 		wantCalls(t, n.host, "with a connection left", zero2)
@@ -85,8 +96,11 @@ func TestDrainWaitsForTheLastConnection(t *testing.T) {
 		settle(time.Second)
 		wantCalls(t, n.host, "without connections", delete2)
 		server, err := n.director.backend.Server(t.Context(), "web", "192.0.2.12")
-		if d := server.Draining(); err != nil || d == nil || d.Ended.IsZero() || d.Left != 0 || server.Loaded != 0 {
-			t.Errorf("afterwards %+v (%v), want it drained and out", server, err)
+		testenv.Must(t, err)
+		d = server.Draining()
+		drained := d != nil && !d.Ended.IsZero() && d.Left == 0
+		if !drained || server.Loaded != 0 {
+			t.Errorf("afterwards %+v, want it drained and out", server)
 		}
 		_, last := n.events(0)
 		n.order("undrain", "192.0.2.12")
@@ -128,11 +142,11 @@ func TestOrdersSurviveCrashAndReload(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := status.Services[0].Real[1].Overrides
-		if len(o) != 1 || o[0].What != "disable" || o[0].By != "alice" || o[0].Reason != "a disk" {
+		o := only(t, "overrides", status.Services[0].Real[1].Overrides)
+		if o.What != "disable" || o.By != "alice" || o.Reason != "a disk" {
 			t.Errorf("the status has %+v, want the order by alice", o)
 		}
-		if slices.ContainsFunc(status.Problems, func(p string) bool { return strings.Contains(p, "192.0.2.12") }) {
+		if mentions(status.Problems, "192.0.2.12") {
 			t.Errorf("problems %q, want none about the disabled server", status.Problems)
 		}
 		n.judge(configtest.Web2, healthcheck.Up)
@@ -156,9 +170,10 @@ func TestReloadDropsOverridesOfRemovedServers(t *testing.T) {
 		next.Services[0].Real = next.Services[0].Real[:1]
 		n.file(next, nil)
 		result, err := n.director.backend.Reload(t.Context())
-		if err != nil || !slices.ContainsFunc(result.Changes, func(c string) bool {
+		aboutOverride := func(c string) bool {
 			return strings.HasPrefix(c, `removed the override "disabled" of real server 192.0.2.12`)
-		}) {
+		}
+		if err != nil || !slices.ContainsFunc(result.Changes, aboutOverride) {
 			t.Errorf("reload: %+v, %v, want a line about the removed override", result, err)
 		}
 		settle(time.Second)
@@ -194,7 +209,7 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 		defer n.end()
 		disk := make(chan struct{})
 		writes := 0
-		if err := n.director.do(t.Context(), func() {
+		n.onLoop(func() {
 			folder := n.director.files.state
 			write := folder.Write
 			folder.Write = func(path string, value any) error {
@@ -202,9 +217,7 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 				<-disk
 				return write(path, value)
 			}
-		}); err != nil {
-			t.Fatal(err)
-		}
+		})
 		for _, action := range []string{"disable", "enable", "drain"} {
 			_, err := n.director.backend.Order(t.Context(), api.Order{Action: action, Service: "web", Real: "192.0.2.12"})
 			want := action + ": done, but it will not survive a restart: the disk does not answer"
@@ -221,8 +234,9 @@ func TestHangingDiskHoldsUpOneGoroutine(t *testing.T) {
 		// Three files have waited behind the first write: the records, the overrides and the health.
 		var saved desired.Overrides
 		err := statefile.Load(n.director.files.overrides.Path(), &saved)
-		if err != nil || len(saved) != 1 || saved[0].What != api.OverrideDrain || writes > 4 {
-			t.Errorf("%d writes have saved %+v, %v; want the drain", writes, saved, err)
+		testenv.Must(t, err)
+		if len(saved) != 1 || saved[0].What != api.OverrideDrain || writes > 4 {
+			t.Errorf("%d writes have saved %+v; want the drain", writes, saved)
 		}
 	})
 }
@@ -247,8 +261,8 @@ func TestServerRemovedFromTheConfigurationDrains(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := status.Services[0].Leaving
-		if len(l) != 1 || l[0].Address.String() != "192.0.2.12:80" || l[0].Active != 1 {
+		l := only(t, "leaving servers", status.Services[0].Leaving)
+		if l.Address.String() != "192.0.2.12:80" || l.Active != 1 {
 			t.Errorf("leaving: %+v, want the server with its connection", l)
 		}
 		n.connections(dest("12"), 0)
@@ -292,8 +306,8 @@ func TestRemovedServiceDrains(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := status.Removed
-		if len(r) != 1 || r[0].Service != "tcp 192.0.2.100:80" || len(r[0].Leaving) != 1 {
+		r := only(t, "removed services", status.Removed)
+		if r.Service != "tcp 192.0.2.100:80" || len(r.Leaving) != 1 {
 			t.Errorf("removed: %+v, want the service with one server", r)
 		}
 		settle(time.Minute)
@@ -343,7 +357,8 @@ func TestSorryServerDrainsWhenTheQuorumIsBack(t *testing.T) {
 		delete1 := strings.Replace(delete2, "12:80", "11:80", 1)
 		calls := n.host.Did()
 		added := slices.Index(calls, sorry(add2))
-		if added < 0 || added > slices.Index(calls, delete2) || !slices.Contains(calls, delete1) {
+		addedInTime := added >= 0 && added <= slices.Index(calls, delete2)
+		if !addedInTime || !slices.Contains(calls, delete1) {
 			t.Errorf("with all down: %q, want the sorry server added before the last one goes", calls)
 		}
 		n.connections(dest("13"), 1)

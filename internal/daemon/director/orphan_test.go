@@ -75,7 +75,10 @@ func TestBrokenPartIsACrash(t *testing.T) {
 		fail := make(chan struct{})
 		n := alone(t, func(n *testNode) {
 			n.listen = func(string) (net.Listener, error) {
-				return &failingListener{silentListener{closed: make(chan struct{})}, fail}, nil
+				return &failingListener{
+					silentListener: silentListener{closed: make(chan struct{})},
+					fail:           fail,
+				}, nil
 			}
 		})
 		defer n.end()
@@ -103,9 +106,11 @@ func TestDeathOfTheSupervisorAndTheSpeakerDuringAStart(t *testing.T) {
 		n.killDirector()
 		n.killSpeaker()
 		now := time.Now()
-		err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
-			{Role: supervisor.Speaker, PID: 1, Since: now.Add(-time.Hour)}, {Role: supervisor.Director, PID: 2, Since: now},
-		}})
+		children := []supervisor.Child{
+			{Role: supervisor.Speaker, PID: 1, Since: now.Add(-time.Hour)},
+			{Role: supervisor.Director, PID: 2, Since: now},
+		}
+		err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: children})
 		if err != nil {
 			t.Fatal(err)
 		}

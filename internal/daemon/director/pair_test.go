@@ -15,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/partner"
 	"github.com/haldir-lb/haldir/internal/peer"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -89,6 +90,9 @@ type pairOfNodes struct {
 	nodes map[string]*testNode
 }
 
+// peerOf maps the name of each node of a pair to that of the other one.
+var peerOf = map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}
+
 func startPair(t *testing.T) *pairOfNodes { return startPairWith(t, nil) }
 
 // startPairOn starts a pair that also receives announcements, on a segment.
@@ -110,8 +114,8 @@ func startPairWith(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 // bootPair is startPairWith, but does not wait for the election.
 func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 	p := &pairOfNodes{T: t, lan: vrrptest.NewLAN(), wire: newWire(), lines: newLines(), nodes: map[string]*testNode{}}
-	for i, name := range []string{"lvs1", "lvs2"} {
-		own := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + i)})
+	for _, name := range []string{"lvs1", "lvs2"} {
+		own := netip.MustParseAddr(addressOf[name])
 		n := newNode(t, configtest.Pair(name), p.lan.Host(name, "eth0", own), applytest.NewHost())
 		n.peers = end{p.wire, own}
 		n.streams = partner.OverTLS(line{p.lines, own})
@@ -157,7 +161,9 @@ func (p *pairOfNodes) want(after string, verdicts map[string]string) {
 		}
 		well := strings.HasPrefix(want, "OK")
 		unknown := strings.HasPrefix(want, "Unknown")
-		if well != s.Pair.Well() || (well || unknown) != (len(s.Problems) == 0) {
+		hasProblems := len(s.Problems) > 0
+		wantProblems := !well && !unknown
+		if s.Pair.Well() != well || hasProblems != wantProblems {
 			p.Errorf("%s, on %s: state %s, problems %q", after, name, s.Pair.State, s.Problems)
 		}
 	}
@@ -167,7 +173,7 @@ func (p *pairOfNodes) want(after string, verdicts map[string]string) {
 // report the verdict of an observer who sees everything.
 func TestBothNodesJudgeThePair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const three = 3*time.Second + 100*time.Millisecond
+		const threeIntervals = 3*time.Second + 100*time.Millisecond
 		p := startPair(t)
 		defer p.end()
 		well := map[string]string{
@@ -177,12 +183,12 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.want("after the start", well)
 
 		p.kill("lvs2")
-		settle(three)
+		settle(threeIntervals)
 		p.want("after the death of the standby", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
 		})
 		p.start("lvs2")
-		settle(three)
+		settle(threeIntervals)
 		p.want("after its return", well)
 
 		alice := as(t.Context(), "alice")
@@ -190,7 +196,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		if _, err := p.nodes["lvs2"].director.backend.Maintenance(alice, newKernel); err != nil {
 			t.Fatal(err)
 		}
-		settle(three)
+		settle(threeIntervals)
 		p.want("with the standby in maintenance", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
 			"lvs2": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
@@ -198,7 +204,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		if _, err := p.nodes["lvs2"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		settle(three)
+		settle(threeIntervals)
 		p.want("after the maintenance", well)
 
 		// lvs1 learns its successor at once, and becomes master again after the maintenance.
@@ -212,40 +218,40 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		settle(election + three)
+		settle(election + threeIntervals)
 		p.want("after the maintenance of the better node", well)
 
 		p.wire.setCut(true)
-		settle(three)
+		settle(threeIntervals)
 		p.want("without messages", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
 			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
 		})
 		p.wire.setCut(false)
-		settle(three)
+		settle(threeIntervals)
 
 		p.lan.Partition([]string{"lvs1"}, []string{"lvs2"})
 		p.wire.setCut(true)
-		settle(election + three)
+		settle(election + threeIntervals)
 		p.want("in a partition", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent",
 			"lvs2": "Not redundant: lvs2 has the address, but lvs1 has been silent",
 		})
 		p.lan.Heal()
 		p.wire.setCut(false)
-		settle(2 * three)
+		settle(2 * threeIntervals)
 		p.want("after the partition", well)
 
 		// The process still exists, but does nothing.
 		frozen := p.nodes["lvs2"]
 		frozen.killDirector()
 		_ = frozen.endDirector()
-		settle(three + time.Second)
+		settle(threeIntervals + time.Second)
 		p.want("with a frozen director", map[string]string{
 			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
 		})
 		frozen.startDirector()
-		settle(three)
+		settle(threeIntervals)
 		p.want("after that", well)
 
 		answers := func(status healthcheck.Status) {
@@ -253,7 +259,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 				n.judge("dr 192.0.2.100:80 to 192.0.2.11:80", status)
 				n.judge("dr 192.0.2.100:80 to 192.0.2.12:80", status)
 			}
-			settle(three)
+			settle(threeIntervals)
 		}
 		answers(healthcheck.Down)
 		nobodyAnswers := "Not served: too few real servers of web answer clients."
@@ -267,7 +273,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		settle(three)
+		settle(threeIntervals)
 		nobody := "Nobody has 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
 		p.want("with both in maintenance", map[string]string{"lvs1": nobody, "lvs2": nobody})
 	})
@@ -289,20 +295,20 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 				t.Errorf("%s reports %q, remedy %q; want %q, %q", name, s.Pair.Text, s.Pair.Remedy, text, remedy)
 			}
 		}
-		for _, names := range [][2]string{{"lvs1", "lvs2"}, {"lvs2", "lvs1"}} {
-			stopped := p.nodes[names[0]]
-			other := names[1]
+		for _, name := range []string{"lvs1", "lvs2"} {
+			stopped := p.nodes[name]
+			other := peerOf[name]
 			ended := make(chan error, 1)
 			go func() { ended <- stopped.stopDirector() }()
-			verdict := "Not redundant: " + other + " has the address, but haldir was stopped on " + names[0] + " "
-			wants(other, verdict, "start haldir on "+names[0])
+			verdict := "Not redundant: " + other + " has the address, but haldir was stopped on " + name + " "
+			wants(other, verdict, "start haldir on "+name)
 			settle(10 * time.Second)
-			wants(other, verdict, "start haldir on "+names[0])
+			wants(other, verdict, "start haldir on "+name)
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
 			stopped.killSpeaker()
-			p.start(names[0])
+			p.start(name)
 			settle(10 * time.Second)
 		}
 		dead := p.nodes["lvs1"]
@@ -327,10 +333,8 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 			"lvs2": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
 		})
 		result, err := p.nodes["lvs1"].director.backend.Failover(as(t.Context(), "alice"), api.FailoverRequest{})
-		const problem = "lvs2 cannot take it now: 192.0.2.103 is not configured there"
-		if err != nil || result.Done || len(result.Handovers) != 1 || result.Handovers[0].Problem != problem {
-			t.Errorf("a handover on request: %+v, %v", result, err)
-		}
+		testenv.Must(t, err)
+		wantFailedHandover(t, result, "lvs2 cannot take it now: 192.0.2.103 is not configured there")
 		forced := api.MaintenanceRequest{On: true, Force: true}
 		if _, err := p.nodes["lvs1"].director.backend.Maintenance(as(t.Context(), "alice"), forced); err != nil {
 			t.Fatal(err)
@@ -403,7 +407,9 @@ func bothWereMaster(t *testing.T, arp bool, asked string) {
 		}
 		// The new master probes for a second one two intervals after its takeover.
 		both := ended.Sub(began)
-		if len(told) != 1 || told[0] < both-2100*time.Millisecond || told[0] > both+100*time.Millisecond {
+		shortest := both - 2100*time.Millisecond
+		longest := both + 100*time.Millisecond
+		if len(told) != 1 || told[0] < shortest || told[0] > longest {
 			t.Errorf("%s reports %v (%q), want one split brain of about %v", name, told, n.splitBrainEvents(), both)
 		}
 	}
@@ -428,7 +434,8 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 		p.wire.mu.Lock()
 		sink := p.wire.sinks[netip.MustParseAddr("192.0.2.1")]
 		p.wire.mu.Unlock()
-		for _, payload := range []string{"", "\x00", "{}", `{"version":99,"node":"lvs2"}`, strings.Repeat("[", 1400)} {
+		payloads := []string{"", "\x00", "{}", `{"version":99,"node":"lvs2"}`, strings.Repeat("[", 1400)}
+		for _, payload := range payloads {
 			sink(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: []byte(payload)})
 		}
 		settle(time.Second)

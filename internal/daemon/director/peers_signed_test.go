@@ -61,7 +61,11 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				p.wire.inject(peer.Datagram{From: netip.MustParseAddr("192.0.2.2"), Interface: "eth0", Payload: datagrams[0]})
+				p.wire.inject(peer.Datagram{
+					From:      netip.MustParseAddr("192.0.2.2"),
+					Interface: "eth0",
+					Payload:   datagrams[0],
+				})
 				settle(peer.Every / 2)
 			}
 		}
@@ -69,9 +73,10 @@ func TestUnsignedMessagesChangeNothing(t *testing.T) {
 		pretend()
 		p.check("beside the backup")
 		got := p.status("lvs1")
-		if !got.Pair.Well() || !slices.ContainsFunc(got.Problems, func(text string) bool {
+		aboutForgery := func(text string) bool {
 			return strings.HasPrefix(text, "messages from 192.0.2.2 in the name of lvs2 are ignored")
-		}) {
+		}
+		if !got.Pair.Well() || !slices.ContainsFunc(got.Problems, aboutForgery) {
 			t.Errorf("beside the backup: %s %q", got.Pair.Text, got.Problems)
 		}
 		p.kill("lvs2")
@@ -128,7 +133,7 @@ func TestRecordedMessagesDoNotReviveADeadBackup(t *testing.T) {
 		settle(election)
 		for name := range p.nodes {
 			got := p.status(name)
-			if !got.Pair.Well() || strings.Contains(strings.Join(got.Problems, "\n"), "ignored") {
+			if !got.Pair.Well() || mentions(got.Problems, "ignored") {
 				t.Errorf("after the return of lvs2, %s reports: %s %q", name, got.Pair.Text, got.Problems)
 			}
 		}

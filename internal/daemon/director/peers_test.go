@@ -67,7 +67,8 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	d.roles.byName["edge"] = desired.Role{State: vrrp.Master}
 	d.health.verdicts[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "timeout"}
-	d.roles.claims[configtest.VIP.Prefix.Addr()] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
+	vip := configtest.VIP.Prefix.Addr()
+	d.roles.claims[vip] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
 	tell(d, noon)
 
 	book := peer.NewBook("another")
@@ -79,7 +80,10 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 		t.Fatalf("heard %+v", heard)
 	}
 	m := heard[0].Message
-	if m.Node != "lvs1" || m.Config != configtest.Pair("lvs1").Digest() || m.Release != "v1" || m.Targets != 2 {
+	if m.Node != "lvs1" || m.Release != "v1" {
+		t.Errorf("message %+v, want that of lvs1 with release v1", m)
+	}
+	if m.Config != configtest.Pair("lvs1").Digest() || m.Targets != 2 {
 		t.Errorf("message %+v, want lvs1's with its configuration", m)
 	}
 	if len(m.Routers) != 1 || m.Routers[0].State != "master" {
@@ -89,7 +93,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	if len(m.NotUp) != 1 || m.NotUp[0] != notUp {
 		t.Errorf("not up %+v, want only %+v", m.NotUp, notUp)
 	}
-	announced := peer.Heard{Address: configtest.VIP.Prefix.Addr(), MAC: "02:00:00:00:00:09", Ago: 5000}
+	announced := peer.Heard{Address: vip, MAC: "02:00:00:00:00:09", Ago: 5000}
 	if len(m.Heard) != 1 || m.Heard[0] != announced {
 		t.Errorf("heard %+v, want only %+v", m.Heard, announced)
 	}
@@ -108,31 +112,35 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
 		d.roles.claims[address] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-time.Minute)}
 	}
+	const allPages, onePage = true, false
 	now := noon
 	told := func(all bool) {
 		t.Helper()
 		before := link.sent
 		tell(d, now)
-		again := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0])
-		if again == all || (all && len(link.sent) < 2) {
+		asWanted := len(link.sent) == 1 && bytes.Equal(link.sent[0], before[0]) // the first page again
+		if all {
+			asWanted = len(link.sent) >= 2
+		}
+		if !asWanted {
 			t.Errorf("after %v, %d datagrams are sent, want all: %v", now.Sub(noon), len(link.sent), all)
 		}
 		now = now.Add(time.Second)
 	}
 	// The time until the next full message grows. After a change it is three seconds again.
 	for _, seconds := range []int{3, 5, 10, 20, 20, 20} {
-		told(true)
+		told(allPages)
 		for range seconds - 1 {
-			told(false)
+			told(onePage)
 		}
 	}
 	for range 2 {
 		d.roles.byName["edge"] = desired.Role{State: vrrp.Backup, Since: now}
-		told(true)
-		told(false)
-		told(false)
+		told(allPages)
+		told(onePage)
+		told(onePage)
 	}
-	told(true)
+	told(allPages)
 }
 
 // A flood of messages must not hold up the loop.

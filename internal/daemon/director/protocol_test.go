@@ -30,7 +30,7 @@ var update = flag.Bool("update", false, "write testdata/protocol.txt anew")
 // directory.
 func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	now := map[string]bool{fmt.Sprintf("protocol %d", supervisor.Protocol): true}
-	for _, message := range []any{
+	messages := []any{
 		supervisor.Hello{}, supervisor.Children{},
 		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{},
 		speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{},
@@ -39,14 +39,16 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 		supervisor.Ready{}, supervisor.ExecState{},
 		apply.CleanupPlan{}, apply.RecordedServices{},
 		desired.RemovedDest{}, desired.Override{}, ipvsctl.SyncDaemon{},
-	} {
+	}
+	for _, message := range messages {
 		typ := reflect.TypeOf(message)
 		addFields(typ.String(), typ, now)
 	}
 	addNames(t, now)
 	const file = "testdata/protocol.txt"
 	if *update {
-		text := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"
+		sorted := slices.Sorted(maps.Keys(now))
+		text := strings.Join(sorted, "\n") + "\n"
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -58,9 +60,8 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	for line := range strings.Lines(string(before)) {
 		line = strings.TrimSpace(line)
 		if !now[line] {
-			t.Errorf(
-				"%s: is no more. Where a released program has it, raise supervisor.Protocol; then write the file anew with -update",
-				line)
+			t.Errorf("%s: is gone. If a released program has it, raise supervisor.Protocol; "+
+				"then write the file again with -update", line)
 		}
 		delete(now, line)
 	}
@@ -71,7 +72,9 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 
 // spoken matches other parts of the protocol: kinds of messages, environment variables, the order of the inherited
 // links, and flags.
-var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"|^\t(Speaker|Director|Checker):\s+\{[\w, ]+\}|"--[a-z-]+"`)
+var spoken = regexp.MustCompile(`(?m)\b(Kind\w+|\w+Variable)\s+= "[^"]+"` +
+	`|^\t(Speaker|Director|Checker):\s+\{[\w, ]+\}` +
+	`|"--[a-z-]+"`)
 
 // addNames adds a line for each match in the source.
 func addNames(t *testing.T, all map[string]bool) {
@@ -91,7 +94,9 @@ func addNames(t *testing.T, all map[string]bool) {
 			}
 			for _, name := range spoken.FindAllString(string(text), -1) {
 				if !strings.HasSuffix(file, "_test.go") {
-					all[filepath.Base(filepath.Dir(file))+" "+strings.Join(strings.Fields(name), " ")] = true
+					folder := filepath.Base(filepath.Dir(file))
+					singleSpaced := strings.Join(strings.Fields(name), " ")
+					all[folder+" "+singleSpaced] = true
 				}
 			}
 		}
@@ -120,8 +125,9 @@ func addFields(path string, typ reflect.Type, all map[string]bool) {
 	}
 	for field := range typ.Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		private := !field.IsExported() && !field.Anonymous
 		switch {
-		case name == "-" || (!field.IsExported() && !field.Anonymous):
+		case name == "-" || private:
 		case field.Anonymous && name == "":
 			addFields(path, field.Type, all)
 		case name == "":

@@ -1,7 +1,6 @@
 package director
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
@@ -96,9 +96,10 @@ func TestFailoverToAHalfDeadNodeIsUndone(t *testing.T) {
 				settle(2 * election)
 				backup.killDirector()
 				result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+				testenv.Must(t, err)
 				const want = "lvs2 became master, but no host answers for 192.0.2.100; this node has taken it back"
-				if err != nil || result.Done || !strings.Contains(result.Handovers[0].Problem, want) {
-					t.Errorf("result %+v, %v, want the problem %q", result, err, want)
+				if result.Done || !strings.Contains(result.Handovers[0].Problem, want) {
+					t.Errorf("result %+v, want the problem %q", result, want)
 				}
 				for range 20 {
 					if state, _ := master.role(); state != vrrp.Master || !master.holds() {
@@ -125,9 +126,8 @@ func TestAddressesOfASecondMasterThatDisappearsAreAnnouncedAtOnce(t *testing.T) 
 		settle(10 * time.Second) // until all announcements of the takeover are over
 		backup.host.Did()
 		change, err := master.host.ChangeAddresses(t.Context(), nil, nil)
-		if err = errors.Join(err, change.Remove(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		testenv.Must(t, err)
+		testenv.Must(t, change.Remove(t.Context()))
 		master.killSpeaker()
 		master.killDirector()
 		settle(2*urgentInterval + splitbrain.MaxQueryTimeout)

@@ -60,7 +60,8 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			}
 			got := fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid)
 			if got != want || info.Mode().Perm() != 0o660 {
-				t.Errorf("group %q: the socket has group %s and mode %v, want %s and 660", group, got, info.Mode(), want)
+				t.Errorf("group %q: the socket has group %s and mode %v, want %s and 660",
+					group, got, info.Mode(), want)
 			}
 			if status, err := reader.Status(t.Context()); err != nil || status.Node != "lvs1" {
 				t.Errorf("group %q: reading the status of %q: %v", group, status.Node, err)

@@ -33,19 +33,22 @@ func TestAddressStaysUntilAnnounced(t *testing.T) {
 		defer worse.end()
 		better.start()
 		var both time.Duration
-		for began := time.Now(); worse.holds(); settle(time.Millisecond) {
+		began := time.Now()
+		for worse.holds() {
 			if better.holds() {
 				both += time.Millisecond
 			}
 			if time.Since(began) > 2*election {
 				t.Fatal("lvs2 keeps the address")
 			}
+			settle(time.Millisecond)
 		}
 		if !better.holds() {
 			t.Error("lvs2 let go before lvs1 had the address")
 		}
 		if both < applytest.QuickAgain || both > applytest.QuickAgain+2*time.Millisecond {
-			t.Errorf("both had the address for %v, want it until the second announcement, after %v", both, applytest.QuickAgain)
+			t.Errorf("both had the address for %v, want it until the second announcement, after %v",
+				both, applytest.QuickAgain)
 		}
 	})
 }
@@ -57,8 +60,8 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 		deaf   bool
 		within time.Duration
 	}{
-		"heard the announcement": {false, 0},
-		"slept through it":       {true, desired.Linger},
+		"heard the announcement": {deaf: false, within: 0},
+		"slept through it":       {deaf: true, within: desired.Linger},
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
@@ -74,14 +77,13 @@ func TestStalledMasterReleasesAddress(t *testing.T) {
 				t.Fatalf("%s: the address is held: %v, %v, want on both", name, better.holds(), worse.holds())
 			}
 			if test.deaf {
-				if err := better.director.do(t.Context(), func() { clear(better.director.roles.claims) }); err != nil {
-					t.Fatal(err)
-				}
+				better.onLoop(func() { clear(better.director.roles.claims) })
 			}
 			better.startSpeaker()
 			settle(test.within + time.Millisecond)
 			if state, _ := better.role(); state != vrrp.Backup || better.holds() {
-				t.Errorf("%s: lvs1 is %v and has the address: %v, want a backup without it", name, state, better.holds())
+				t.Errorf("%s: lvs1 is %v and has the address: %v, want a backup without it",
+					name, state, better.holds())
 			}
 		})
 	}
@@ -124,10 +126,11 @@ func TestMomentaryMasterHasNoAddress(t *testing.T) {
 		worse.host.Did()
 		err := worse.director.do(t.Context(), func() {
 			d := worse.director
-			for _, v := range []vrrp.Transition{
+			transitions := []vrrp.Transition{
 				{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown},
 				{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority},
-			} {
+			}
+			for _, v := range transitions {
 				v.At = time.Now()
 				d.recordTransition(v)
 			}
@@ -186,7 +189,8 @@ func TestStopEndsWithTheRelease(t *testing.T) {
 // Other events about a router without a role, such as the end of a split brain, change nothing.
 func TestOnlyTheSpeakerCreatesRoles(t *testing.T) {
 	d := stopped(t, configtest.Pair("lvs1"), Options{})
-	for _, e := range []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}} {
+	events := []desired.RoleEvent{{Reannounce: true}, {Announced: time.Now()}, {}}
+	for _, e := range events {
 		d.roles.change("edge", e, time.Now())
 		if d.roles.stale || len(d.roles.byName) != 0 {
 			t.Errorf("after %+v the roles are %+v, want none", e, d.roles.byName)

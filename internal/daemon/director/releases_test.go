@@ -107,17 +107,21 @@ func TestFilesOfEarlierReleasesAreReadWhole(t *testing.T) {
 		run, _ := filepath.Glob(filepath.Join(folder, "run", "*.json"))
 		state, _ := filepath.Glob(filepath.Join(folder, "state", "*.json"))
 		for _, path := range slices.Concat(run, state) {
-			readers[filepath.Base(path)](t, testenv.Recorded(t, path))
+			read := readers[filepath.Base(path)]
+			read(t, testenv.Recorded(t, path))
 		}
 		drills, _ := filepath.Glob(filepath.Join(folder, "state", "drills", "*.json"))
 		for _, path := range drills {
 			testenv.ReadsWhole[report.Report](t, testenv.Recorded(t, path))
 		}
-		for event := range bytes.Lines(testenv.Recorded(t, journal.Path(filepath.Join(folder, "state")))) {
+		journalPath := journal.Path(filepath.Join(folder, "state"))
+		events := testenv.Recorded(t, journalPath)
+		for event := range bytes.Lines(events) {
 			testenv.ReadsWhole[journal.Event](t, event)
 		}
 		running := inForce(t, folder)
-		_, text, _ := strings.Cut(string(testenv.Recorded(t, folder, "run", "in-force")), "\n")
+		saved := testenv.Recorded(t, folder, "run", "in-force")
+		_, text, _ := strings.Cut(string(saved), "\n")
 		text, _, _ = strings.Cut(text, `{"`) // package reload tests the rollback that follows
 		if len(running) != 1 || running[0].Text != text {
 			t.Errorf("the running configuration is %v, want %q", running, text)
@@ -198,7 +202,9 @@ func TestDirectorsOfEarlierReleasesAreUnderstood(t *testing.T) {
 			}
 			for i, datagram := range recorded.datagrams {
 				// The age of a router without a transition is the longest duration, which the decoder limits to 50 years.
-				datagram = bytes.ReplaceAll(datagram, []byte(`"for_ms":9223372036854`), []byte(`"for_ms":1576800000000`))
+				longest := []byte(`"for_ms":9223372036854`)
+				fiftyYears := []byte(`"for_ms":1576800000000`)
+				datagram = bytes.ReplaceAll(datagram, longest, fiftyYears)
 				testenv.Contains(t, ours[i], datagram)
 			}
 			if recorded.Config != c.Digest() {
@@ -229,8 +235,10 @@ func recordedMessages(t *testing.T, folder string) (all []recordedMessage) {
 	for line := range bytes.Lines(testenv.Recorded(t, folder, "directors.jsonl")) {
 		datagram, _, _ := peer.NewSigner(self).Verify(now, nil, line) // package cluster tests the signature
 		pending = append(pending, datagram)
-		if book.Hear(now, peer.Datagram{From: from, Interface: "eth0", Payload: datagram}) {
-			all = append(all, recordedMessage{book.Peers(now)[0].Message, pending})
+		complete := book.Hear(now, peer.Datagram{From: from, Interface: "eth0", Payload: datagram})
+		if complete {
+			sender := book.Peers(now)[0]
+			all = append(all, recordedMessage{Message: sender.Message, datagrams: pending})
 			book = peer.NewBook(self)
 			pending = nil
 		}
@@ -247,7 +255,8 @@ func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 		n := single(t)
 		defer n.end()
 		for from, to := range map[string]string{"run": n.runDir, "state": n.state} {
-			if err := os.CopyFS(to, os.DirFS(filepath.Join("testdata/earlier", from))); err != nil {
+			earlier := os.DirFS(filepath.Join("testdata/earlier", from))
+			if err := os.CopyFS(to, earlier); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -260,7 +269,8 @@ func TestNodeUsesFilesOfEarlierVersion(t *testing.T) {
 		if status.Maintenance == nil || status.Maintenance.Reason != "new kernel" {
 			t.Errorf("maintenance is %+v", status.Maintenance)
 		}
-		if real := status.Services[0].Real[0]; len(real.Overrides) != 1 || real.Overrides[0].Reason != "new disk" {
+		real := status.Services[0].Real[0]
+		if len(real.Overrides) != 1 || real.Overrides[0].Reason != "new disk" {
 			t.Errorf("the first real server is %+v, want it drained", real)
 		}
 		if lines, _ := n.events(0); !slices.Contains(lines, "transition edge: backup to master (master silent)") {
@@ -294,7 +304,8 @@ func TestUnusableStateDirectoryIsAProblem(t *testing.T) {
 			t.Errorf("problems %s", text)
 		}
 		forced := api.MaintenanceRequest{On: true, Force: true}
-		if result, err := n.director.backend.Maintenance(t.Context(), forced); err == nil && result.Done {
+		result, err := n.director.backend.Maintenance(t.Context(), forced)
+		if err == nil && result.Done {
 			t.Errorf("the maintenance was not saved, but the result is %+v", result)
 		}
 	})
@@ -312,7 +323,7 @@ func inForce(t *testing.T, folder string) (texts []config.Text) {
 	d := New(Options{RunDir: t.TempDir(), Log: quiet(), LoadTexts: loadTexts})
 	saved := testenv.Recorded(t, folder, "run", "in-force")
 	testenv.Must(t, os.WriteFile(d.files.run.Path(reload.InForceFile), saved, 0o600))
-	_, err := d.reloader.First(true)
+	_, err := d.reloader.First(true /* restarted */)
 	testenv.Must(t, err)
 	return texts
 }

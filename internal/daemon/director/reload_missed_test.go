@@ -33,8 +33,10 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 				}
 				one.write(fileWith(51, 7))
 				result := one.reconfigure(api.ReconfigureRequest{Pair: true})
-				later := result.Nodes[len(result.Nodes)-1].Later
-				if !result.Applied || (dies == "before") != (later != "") {
+				lastNode := result.Nodes[len(result.Nodes)-1]
+				followsLater := lastNode.Later != ""
+				wantLater := dies == "before"
+				if !result.Applied || followsLater != wantLater {
 					t.Errorf("reload: %+v", result)
 				}
 				if dies != "before" {

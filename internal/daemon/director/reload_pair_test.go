@@ -71,13 +71,12 @@ func (n *testNode) write(text string) {
 	}
 }
 
-// weights returns the weight of the first real server in the running configuration and in the file.
+// weights returns the weight of the first real server in the running configuration and in the file, as
+// "RUNNING FILE".
 func (n *testNode) weights() string {
 	n.t.Helper()
 	var running *config.Config
-	if err := n.director.do(n.t.Context(), func() { running = n.director.index.Config }); err != nil {
-		n.t.Fatal(err)
-	}
+	n.onLoop(func() { running = n.director.index.Config })
 	file, err := load.Files(n.path, load.Options{Node: running.Node})
 	if err != nil {
 		n.t.Fatal(err)
@@ -85,6 +84,7 @@ func (n *testNode) weights() string {
 	return fmt.Sprint(running.Services[0].Real[0].Weight, file.Services[0].Real[0].Weight)
 }
 
+// wantWeights compares the weights of lvs1 and lvs2. "7 1" means that 7 is running, and that the file has 1.
 func (p *pairOfNodes) wantWeights(when, one, two string) {
 	p.Helper()
 	a := p.nodes["lvs1"].weights()
@@ -119,9 +119,13 @@ func TestReloadOfBothNodes(t *testing.T) {
 		one.write(fileWith(51, 7))
 		check := one.reconfigure(api.ReconfigureRequest{Pair: true, DryRun: true})
 		want := []string{`service "web": real server 192.0.2.11: weight: 1 -> 7`}
-		backupFirst := slices.Equal(nodesOf(check), []string{"lvs2", "lvs1"})
-		if !backupFirst || !slices.Equal(check.Nodes[0].Changes, want) || !slices.Equal(check.Nodes[1].Changes, want) {
-			t.Fatalf("dry run: %+v, want the backup first, then the master, with %s", check, want)
+		if !slices.Equal(nodesOf(check), []string{"lvs2", "lvs1"}) {
+			t.Fatalf("dry run: %+v, want the backup first, then the master", check)
+		}
+		for _, n := range check.Nodes {
+			if !slices.Equal(n.Changes, want) {
+				t.Fatalf("dry run on %s: %q, want %q", n.Node, n.Changes, want)
+			}
 		}
 		p.wantWeights("after a dry run", "1 7", "1 1")
 
@@ -141,7 +145,8 @@ func TestReloadOfBothNodes(t *testing.T) {
 		p.wantWeights("after a refused change of the other node", "7 7", "7 1")
 		settle(partner.DefaultConfirm + time.Second)
 		p.wantWeights("without a confirmation", "1 7", "1 1")
-		if got := two.problems(); strings.Contains(got, "different configuration") || strings.Contains(got, fileDiffers) {
+		got := two.problems()
+		if strings.Contains(got, "different configuration") || strings.Contains(got, fileDiffers) {
 			t.Errorf("problems %q, but both run the same again, which is that of the file", got)
 		}
 
@@ -201,7 +206,7 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		refused := func(when, want string) {
 			t.Helper()
 			result := one.reconfigure(api.ReconfigureRequest{Pair: true})
-			if result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), want) {
+			if result.Applied || !mentions(result.Errors, want) {
 				t.Errorf("%s: %+v, want it refused: %s", when, result, want)
 			}
 		}
@@ -211,12 +216,14 @@ func TestReloadIsRefusedOnBothNodes(t *testing.T) {
 		two.file(two.config, nil)
 		p.wantWeights("after that", "1 7", "1 1")
 
-		one.write(strings.Replace(fileWith(51, 7), "router_id", "hmac = \"enforce\"\nrouter_id", 1))
+		enforcing := strings.Replace(fileWith(51, 7), "router_id", "hmac = \"enforce\"\nrouter_id", 1)
+		one.write(enforcing)
 		refused("signed adverts at once", `reload all nodes with hmac = "receive", then`)
 		one.write(fileWith(52, 7))
 		refused("another router_id", `virtual router "edge" would have two masters`)
 		errs := one.reconfigure(api.ReconfigureRequest{}).Errors
-		if len(errs) != 1 || !strings.Contains(errs[0], `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`) {
+		const placeAndCause = `haldir.toml:2:1: vrrp "edge": lvs1 and lvs2 would both be master`
+		if len(errs) != 1 || !strings.Contains(errs[0], placeAndCause) {
 			t.Errorf("another router_id only on this node: %q, want the place and the cause", errs)
 		}
 		p.wantWeights("after that", "1 7", "1 1")
@@ -245,7 +252,8 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 		two.write(fileWith(51, 9))
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		want := "lvs2: " + two.path +
-			" has changes that are not loaded, and that would be lost (remedy: run haldir reload on lvs2, or copy the file of lvs1 there)"
+			" has changes that are not loaded, and that would be lost " +
+			"(remedy: run haldir reload on lvs2, or copy the file of lvs1 there)"
 		if result.Applied || !slices.Equal(result.Errors, []string{want}) {
 			t.Errorf("reload: %+v, want it refused: %s", result, want)
 		}
@@ -279,8 +287,9 @@ func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 			for i, name := range []string{"lvs1", "lvs2"} {
 				done.Go(func() {
 					time.Sleep(time.Duration(i) * delay)
-					p.nodes[name].write(fileWith(51, 7+i))
-					_, _ = p.nodes[name].director.backend.Reconfigure(as(t.Context(), "alice"), api.ReconfigureRequest{Pair: true})
+					n := p.nodes[name]
+					n.write(fileWith(51, 7+i))
+					_, _ = n.director.backend.Reconfigure(as(t.Context(), "alice"), api.ReconfigureRequest{Pair: true})
 				})
 			}
 			done.Wait()
@@ -344,11 +353,11 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			result, err := p.nodes[on].director.backend.Confirm(as(t.Context(), "alice"))
+			testenv.Must(t, err)
 			const problem = "a restart returns to the previous configuration, because the files of lvs1 cannot be installed"
-			onlyLvs2 := err == nil && len(result.Unstored) == 1 && result.Unstored[0].Node == "lvs2"
-			if !onlyLvs2 ||
-				!strings.Contains(result.Unstored[0].Problem, problem) {
-				t.Errorf("confirmed on %s: %+v, %v; want the problem of lvs2", on, result, err)
+			unstored := only(t, "nodes that cannot store the change", result.Unstored)
+			if unstored.Node != "lvs2" || !strings.Contains(unstored.Problem, problem) {
+				t.Errorf("confirmed on %s: %+v; want the problem of lvs2", on, result)
 			}
 			p.wantWeights("after the confirmation", "7 7", "7 1")
 			// At once, because the node tries again.
@@ -375,8 +384,12 @@ func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
 		began := time.Now()
 		result, err := one.director.backend.Confirm(as(t.Context(), "alice"))
 		took := time.Since(began)
-		if err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" || took > keepTimeout {
-			t.Errorf("%+v, %v after %v, want it confirmed here, and the problem of lvs2", result, err, took)
+		testenv.Must(t, err)
+		if len(result.Others) != 1 || result.Others[0].Problem == "" {
+			t.Errorf("%+v, want it confirmed here, and the problem of lvs2", result)
+		}
+		if took > keepTimeout {
+			t.Errorf("it took %v, want %v at most", took, keepTimeout)
 		}
 	})
 }
@@ -395,7 +408,7 @@ func TestRollbackOfAConfirmedChangeMakesNoSecondMaster(t *testing.T) {
 		two.maintain(api.MaintenanceRequest{})
 		settle(3 * election)
 		result := one.reconfigure(api.ReconfigureRequest{Previous: true})
-		if result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), "would both be master") {
+		if result.Applied || !mentions(result.Errors, "would both be master") {
 			t.Errorf("rollback: %+v", result)
 		}
 	})
@@ -431,7 +444,9 @@ func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		file := filepath.Join(t.TempDir(), "weight")
-		one.write(strings.Replace(fileWith(51, 7), "weight = 7", fmt.Sprintf("weight = { file = %q }", file), 1))
+		fromFile := fmt.Sprintf("weight = { file = %q }", file)
+		text := strings.Replace(fileWith(51, 7), "weight = 7", fromFile, 1)
+		one.write(text)
 		weigh := func(weight string) {
 			if err := os.WriteFile(file, []byte(weight), 0o600); err != nil {
 				t.Error(err)
@@ -441,7 +456,8 @@ func TestReloadOfBothNodesRefusesAValueThatDiffersInItsFile(t *testing.T) {
 		p.nodes["lvs2"].director.reloader.Reloading = func() { weigh("8") } // both nodes read the same path
 		result := one.reconfigure(api.ReconfigureRequest{Pair: true})
 		want := "lvs2: a value differs from that on lvs1, and is not copied: it is in file " + file
-		if result.Applied || len(result.Errors) != 1 || !strings.HasPrefix(result.Errors[0], want) {
+		refusal := only(t, "errors", result.Errors)
+		if result.Applied || !strings.HasPrefix(refusal, want) {
 			t.Errorf("%+v, want the error %q", result, want)
 		}
 	})
@@ -453,7 +469,8 @@ func TestNewAddressIsAnnouncedAfterTheReloadOfTheBackup(t *testing.T) {
 		p := startWithFiles(t)
 		defer p.end()
 		for _, name := range []string{"lvs1", "lvs2"} {
-			p.nodes[name].write(strings.Replace(fileWith(51, 1), `/24"`, `/24", "192.0.2.101/24"`, 1))
+			twoAddresses := strings.Replace(fileWith(51, 1), `/24"`, `/24", "192.0.2.101/24"`, 1)
+			p.nodes[name].write(twoAddresses)
 			p.nodes[name].reconfigure(api.ReconfigureRequest{})
 			settle(10 * time.Second)
 		}

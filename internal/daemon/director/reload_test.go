@@ -54,19 +54,25 @@ func TestReloadDoesNotHideNewAdvertKeys(t *testing.T) {
 		var signedWith, number atomic.Int64
 		p := startPairWith(t, func(n *testNode) {
 			n.adverts = func() ([]secret.Key, error) {
-				return []secret.Key{{ID: uint8(number.Load()), Secret: secret.Text(strings.Repeat("a", 32))}}, nil
+				key := secret.Key{ID: uint8(number.Load()), Secret: oldKey.Secret}
+				return []secret.Key{key}, nil
 			}
 		})
 		defer p.end()
 		p.lan.Tap(func(f vrrptest.Frame) {
-			if trailer := len(f.Message) - 28; trailer > 0 {
-				signedWith.Store(int64(f.Message[trailer+1]))
+			if trailer := len(f.Message) - hmacTrailerLength; trailer > 0 {
+				keyID := f.Message[trailer+1]
+				signedWith.Store(int64(keyID))
 			}
 		})
 		steps := []struct {
 			id   int64
 			mode vrrp.HMACMode
-		}{{7, vrrp.HMACReceive}, {7, vrrp.HMACPermissive}, {8, vrrp.HMACPermissive}}
+		}{
+			{7, vrrp.HMACReceive},
+			{7, vrrp.HMACPermissive},
+			{8, vrrp.HMACPermissive},
+		}
 		for _, step := range steps {
 			number.Store(step.id)
 			var interval time.Duration
@@ -106,7 +112,10 @@ func TestJournalHasChangesOfAReload(t *testing.T) {
 			}
 		}
 		const added = `virtual router "edge": addresses: + 192.0.2.101/24`
-		if len(details) != 2 || details[0] != added || !strings.HasSuffix(details[1], "+ 192.0.2.106/24; and 3 more") {
+		if len(details) != 2 {
+			t.Fatalf("%q, want two reloads", details)
+		}
+		if details[0] != added || !strings.HasSuffix(details[1], "+ 192.0.2.106/24; and 3 more") {
 			t.Errorf("%q, want the address, then five of eight", details)
 		}
 	})
@@ -251,7 +260,8 @@ func TestServicesOfForeignRouterAreRemoved(t *testing.T) {
 			if err := statefile.Save(filepath.Join(n.runDir, "services.json"), recorded); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := setTable(n.host, ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc"}}); err != nil {
+			table := ipvsctl.Table{{Key: configtest.WebKey, Scheduler: "wlc"}}
+			if _, err := setTable(n.host, table); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -300,12 +310,16 @@ func TestReloadRefusesASecondMaster(t *testing.T) {
 		}
 		wantRefusal := func(name, want string) {
 			t.Helper()
-			for _, request := range []api.ReconfigureRequest{
-				{}, {DryRun: true},
-				{DryRun: true, Change: &api.Change{From: name, Files: []config.Text{{Text: "not installed yet"}}}},
-			} {
+			change := &api.Change{From: name, Files: []config.Text{{Text: "not installed yet"}}}
+			requests := []api.ReconfigureRequest{
+				{},
+				{DryRun: true},
+				{DryRun: true, Change: change},
+			}
+			for _, request := range requests {
 				result := p.nodes[name].reconfigure(request)
-				if result.Applied || len(result.Errors) != 1 || !strings.HasSuffix(result.Errors[0], want) {
+				oneError := !result.Applied && len(result.Errors) == 1
+				if !oneError || !strings.HasSuffix(result.Errors[0], want) {
 					t.Errorf("%s, %+v: %+v, want it refused: %s", name, request, result, want)
 				}
 			}
@@ -317,8 +331,9 @@ func TestReloadRefusesASecondMaster(t *testing.T) {
 				t.Errorf("%s: %+v", name, result)
 			}
 		}
-		const remedy = "would both be master until both have the new router_id (remedy: on lvs2, run haldir maintenance on; " +
-			"run haldir reload on lvs1, then on lvs2; on lvs2, run haldir maintenance off)"
+		const remedy = "would both be master until both have the new router_id " +
+			"(remedy: on lvs2, run haldir maintenance on; run haldir reload on lvs1, then on lvs2; " +
+			"on lvs2, run haldir maintenance off)"
 		wantRefusal("lvs1", "lvs1 and lvs2 "+remedy)
 		wantRefusal("lvs2", "lvs2 and lvs1 "+remedy)
 
@@ -361,7 +376,8 @@ func TestNewAddressesOnOneNodeAfterTheOther(t *testing.T) {
 					one := p.nodes["lvs1"].stateOf("edge")
 					two := p.nodes["lvs2"].stateOf("edge")
 					if one != vrrp.Master || two != vrrp.Backup {
-						t.Errorf("after the reload of %s: lvs1 is %v, lvs2 is %v, want master and backup", name, one, two)
+						t.Errorf("after the reload of %s: lvs1 is %v, lvs2 is %v, want master and backup",
+							name, one, two)
 					}
 				}
 				if !p.nodes["lvs1"].has(next) || p.nodes["lvs2"].has(next) {
@@ -405,10 +421,13 @@ func TestFilesOfAClientAreOnlyForADryRun(t *testing.T) {
 		n := running(t)
 		defer n.end()
 		change := &api.Change{From: "lvs1", Files: []config.Text{{Name: "haldir.toml"}}}
-		for _, request := range []api.ReconfigureRequest{
-			{Change: change}, {Change: change, DryRun: true, Pair: true}, {Change: change, DryRun: true, Previous: true},
+		requests := []api.ReconfigureRequest{
+			{Change: change},
+			{Change: change, DryRun: true, Pair: true},
+			{Change: change, DryRun: true, Previous: true},
 			{Change: &api.Change{From: "lvs1"}, DryRun: true},
-		} {
+		}
+		for _, request := range requests {
 			_, err := n.director.backend.Reconfigure(t.Context(), request)
 			if !errors.Is(err, api.ErrInvalid) {
 				t.Errorf("%+v: error %v, want %v", request, err, api.ErrInvalid)

@@ -54,13 +54,15 @@ func TestRemovedRouterForwardsUntilItsSuccessorDoes(t *testing.T) {
 		defer one.end()
 		defer two.end()
 		one.reload(withoutAnything())
-		for began := time.Now(); one.holds() || !two.forwards(); settle(time.Millisecond) {
+		began := time.Now()
+		for one.holds() || !two.forwards() {
 			if !one.forwards() && !two.forwards() {
 				t.Fatalf("%v after the reload no node forwards", time.Since(began))
 			}
 			if time.Since(began) > 2*election {
 				t.Fatal("lvs1 keeps the address")
 			}
+			settle(time.Millisecond)
 		}
 		settle(2 * time.Second)
 		if live, _ := one.host.Table(t.Context()); len(live) != 0 {
@@ -69,7 +71,8 @@ func TestRemovedRouterForwardsUntilItsSuccessorDoes(t *testing.T) {
 		var told []string
 		for len(one.targets) > 0 {
 			told = nil
-			for _, target := range (<-one.targets).Targets {
+			received := <-one.targets
+			for _, target := range received.Targets {
 				told = append(told, target.ID)
 			}
 		}
@@ -95,11 +98,13 @@ func TestMovedRouterHandsOverWhereItWas(t *testing.T) {
 		n.reload(moved())
 		there := netif.Address{Interface: "eth1", Prefix: configtest.VIP.Prefix}
 		leaving := func() bool { return n.stateOf("edge") != vrrp.Init && n.stateOf("edge") != vrrp.Backup }
-		for began := time.Now(); leaving(); settle(10 * time.Millisecond) {
+		began := time.Now()
+		for leaving() {
 			if got := n.addresses(); !slices.Equal(got, []netif.Address{configtest.VIP}) {
 				t.Fatalf("%v after the reload, state %v: addresses %v, want %v",
 					time.Since(began), n.stateOf("edge"), got, configtest.VIP)
 			}
+			settle(10 * time.Millisecond)
 		}
 		settle(time.Second)
 		if got := n.addresses(); len(got) != 0 {
@@ -135,7 +140,8 @@ func TestRouterAddedAgainDropsItsPreviousState(t *testing.T) {
 func TestSpeakerThatDiesWhileARemovedRouterLeaves(t *testing.T) {
 	unlisted := configtest.Pair("lvs1")
 	unlisted.VRRP[0].Priority = 0
-	for name, next := range map[string]*config.Config{"removed": withoutAnything(), "not of this node": unlisted} {
+	tests := map[string]*config.Config{"removed": withoutAnything(), "not of this node": unlisted}
+	for name, next := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := running(t)

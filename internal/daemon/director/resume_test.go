@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The new director reads the progress of the slow start from the checker and the kernel.
@@ -25,10 +26,12 @@ func TestSlowStartContinuesAfterCrash(t *testing.T) {
 		weight := func() uint32 {
 			t.Helper()
 			live, err := n.host.FakeTable.Read(t.Context())
-			if err != nil || len(live) != 1 || len(live[0].Dests) != 2 || live[0].Dests[0].Weight != 100 {
-				t.Fatalf("the table is %+v, %v, want two servers, the first with 100", live, err)
+			testenv.Must(t, err)
+			servers := only(t, "services", live).Dests
+			if len(servers) != 2 || servers[0].Weight != 100 {
+				t.Fatalf("the table is %+v, want two servers, the first with 100", live)
 			}
-			return live[0].Dests[1].Weight
+			return servers[1].Weight
 		}
 		settle(15 * time.Second)
 		before := weight()

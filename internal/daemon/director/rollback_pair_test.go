@@ -28,19 +28,27 @@ func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
 						p.nodes["lvs2"].write(fileWith(51, 7))
 					}
 					result := p.nodes["lvs2"].reconfigure(api.ReconfigureRequest{Pair: true})
-					if !result.Applied || result.Until == nil || result.Nodes[0].Until == nil || result.Nodes[1].Until != nil {
+					if !result.Applied || result.Until == nil {
+						t.Fatalf("reload: %+v, want it applied until a deadline", result)
+					}
+					if result.Nodes[0].Until == nil || result.Nodes[1].Until != nil {
 						t.Errorf("reload: %+v, want it to wait for a confirmation on the node that changes", result)
 					}
 					if n := p.nodes[by]; n == nil {
 						settle(partner.DefaultConfirm + time.Second)
 					} else {
 						back := n.reconfigure(api.ReconfigureRequest{Previous: true})
-						if !back.Applied || (by == had) != (len(back.Others) == 1) {
+						onOtherNode := len(back.Others) == 1
+						otherHasChanged := by == had
+						if !back.Applied || onOtherNode != otherHasChanged {
 							t.Errorf("rollback: %+v, want it on the node that has changed", back)
 						}
 					}
 					for name, n := range p.nodes {
-						if got := n.weights(); strings.HasPrefix(got, "7 ") != (name == had) {
+						got := n.weights()
+						runsChange := strings.HasPrefix(got, "7 ")
+						hadChange := name == had
+						if runsChange != hadChange {
 							t.Errorf("running and in the file of %s is %s, want what it ran before the reload of the pair", name, got)
 						}
 					}
@@ -110,7 +118,8 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		settle(partner.DefaultConfirm + 3*time.Second)
 		const remedy = "haldir reload --pair applies the file on both nodes"
-		if got := one.problems(); !strings.Contains(got, fileDiffers) || !strings.Contains(got, remedy) {
+		got := one.problems()
+		if !strings.Contains(got, fileDiffers) || !strings.Contains(got, remedy) {
 			t.Errorf("problems %q, want how to apply the file", got)
 		}
 		_, err := one.director.backend.Confirm(t.Context())

@@ -204,16 +204,24 @@ func TestDryRunChangesNothing(t *testing.T) {
 		n.file(next, nil)
 		result := n.reconfigure(api.ReconfigureRequest{DryRun: true})
 		wantChanges := []string{
-			`virtual router "edge": priority of lvs2: 100 -> 200`, `virtual router "edge": addresses: + 192.0.2.101/24`,
-			`virtual router "edge": addresses: - 192.0.2.100/24`, `service "web" removed`,
+			`virtual router "edge": priority of lvs2: 100 -> 200`,
+			`virtual router "edge": addresses: + 192.0.2.101/24`,
+			`virtual router "edge": addresses: - 192.0.2.100/24`,
+			`service "web" removed`,
 		}
 		wantLosses := []string{
 			"address 192.0.2.100 is removed: this node no longer answers for it",
 			`virtual router "edge": lvs2 gets the highest priority and takes over`,
 			`service "web" is removed: open connections are cut`,
 		}
-		if result.Applied || !slices.Equal(result.Changes, wantChanges) || !slices.Equal(result.Losses, wantLosses) {
-			t.Errorf("%+v, want %q and %q", result, wantChanges, wantLosses)
+		if result.Applied {
+			t.Errorf("a dry run was applied: %+v", result)
+		}
+		if !slices.Equal(result.Changes, wantChanges) {
+			t.Errorf("changes %q, want %q", result.Changes, wantChanges)
+		}
+		if !slices.Equal(result.Losses, wantLosses) {
+			t.Errorf("losses %q, want %q", result.Losses, wantLosses)
 		}
 		n.file(nil, applytest.ErrTest)
 		result = n.reconfigure(api.ReconfigureRequest{DryRun: true})

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
@@ -22,14 +23,16 @@ func TestCleanupPlanHasNoSecret(t *testing.T) {
 	c.VRRP[0].Version = 2
 	c.VRRP[0].Authentication = config.Secret(where)
 	d := stopped(t, c, Options{})
-	got := routersFor(d.view(time.Now()), d.resources.Set)[0].Authentication
+	routers := routersFor(d.view(time.Now()), d.resources.Set)
+	got := routers[0].Authentication
 	if got != "S3CR3T" {
 		t.Errorf("the speaker gets the password %q", got)
 	}
 	d.reconcile(time.Now())
 	plan, err := os.ReadFile(filepath.Join(d.RunDir, "will.json"))
-	if err != nil || strings.Contains(string(plan), "S3CR3T") || !strings.Contains(string(plan), where) {
-		t.Errorf("%v: %s", err, plan)
+	testenv.Must(t, err)
+	if strings.Contains(string(plan), "S3CR3T") || !strings.Contains(string(plan), where) {
+		t.Errorf("the plan is %s, want the name of the file instead of the password", plan)
 	}
 }
 
@@ -52,7 +55,7 @@ func TestReloadRefusesAPasswordThatChangedInItsFile(t *testing.T) {
 		one.file(with("lvs1", "new"), nil)
 		result := one.reconfigure(api.ReconfigureRequest{})
 		const refusal = "would both be master until both have the new authentication"
-		if result.Applied || !strings.Contains(strings.Join(result.Errors, "\n"), refusal) {
+		if result.Applied || !mentions(result.Errors, refusal) {
 			t.Errorf("beside a backup: %+v", result)
 		}
 		p.nodes["lvs2"].maintain(api.MaintenanceRequest{On: true})

@@ -21,7 +21,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/vrrp"
-	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 // The configuration has a secret in each key that may contain one. No output may contain a secret: in normal
@@ -31,9 +30,14 @@ func TestNodeShowsNoSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	secrets := regexp.MustCompile(`(?i)S3CR3|5333435233`)
+	secrets := regexp.MustCompile(`(?i)S3CR3|5333435233`) // as text, and in hexadecimal
 	read := func(text string) (*config.Config, error) {
-		eth0 := net.Interface{Index: 2, Name: "eth0", MTU: 1500, Flags: net.FlagUp | net.FlagBroadcast | net.FlagMulticast}
+		eth0 := net.Interface{
+			Index: 2,
+			Name:  "eth0",
+			MTU:   1500,
+			Flags: net.FlagUp | net.FlagBroadcast | net.FlagMulticast,
+		}
 		return load.Texts([]config.Text{{Name: "a.toml", Text: text}}, load.Options{
 			Node:       "lvs1",
 			Interfaces: func() ([]string, error) { return []string{"eth0"}, nil },
@@ -46,22 +50,26 @@ func TestNodeShowsNoSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := read(strings.NewReplacer("S3CR3T", "S3CR3U", "533343523354", "533343523355").Replace(string(text)))
+	otherSecrets := strings.NewReplacer("S3CR3T", "S3CR3U", "533343523354", "533343523355")
+	second, err := read(otherSecrets.Replace(string(text)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	third, err := read(regexp.MustCompile(`(?m)^(track|master|check) = .*S3CR3T.*$`).ReplaceAllString(string(text), ""))
+	optionalWithSecret := regexp.MustCompile(`(?m)^(track|master|check) = .*S3CR3T.*$`)
+	third, err := read(optionalWithSecret.ReplaceAllString(string(text), ""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, wrong := read(regexp.MustCompile(`(?m)^(\w+) = (.*S3CR3T.*)$`).ReplaceAllString(string(text), "$1 = [[7, $2]]"))
+	keyWithSecret := regexp.MustCompile(`(?m)^(\w+) = (.*S3CR3T.*)$`)
+	wrongTypes := keyWithSecret.ReplaceAllString(string(text), "$1 = [[7, $2]]")
+	_, wrong := read(wrongTypes)
 	if wrong == nil {
 		t.Fatal("the wrong configuration is accepted")
 	}
 
 	synctest.Test(t, func(t *testing.T) {
 		var said bytes.Buffer
-		n := newNode(t, first, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+		n := singleWith(t, first, applytest.NewHost())
 		n.log = slog.New(slog.NewJSONHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		n.start()
 		settle(10 * time.Second)
@@ -106,7 +114,8 @@ func TestNodeShowsNoSecret(t *testing.T) {
 		role := n.stateOf("edge")
 		n.end()
 		if role == vrrp.Init || changes < 20 || len(lines) < 10 {
-			t.Errorf("the node is %v, with %d changes and %d events: too little to find a secret in", role, changes, len(lines))
+			t.Errorf("the node is %v, with %d changes and %d events: too little to find a secret in",
+				role, changes, len(lines))
 		}
 		said.WriteString(strings.Join(lines, "\n"))
 		journal, err := os.ReadFile(filepath.Join(n.state, "events.jsonl"))
@@ -115,7 +124,9 @@ func TestNodeShowsNoSecret(t *testing.T) {
 		}
 		said.Write(journal)
 		for _, at := range secrets.FindAllIndex(said.Bytes(), 5) {
-			t.Errorf("a secret is shown: %s", said.Bytes()[max(0, at[0]-120):min(said.Len(), at[1]+40)])
+			from := max(0, at[0]-120) // with some text around it
+			to := min(said.Len(), at[1]+40)
+			t.Errorf("a secret is shown: %s", said.Bytes()[from:to])
 		}
 	})
 }

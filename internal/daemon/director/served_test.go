@@ -33,28 +33,29 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 			{
 				one:     healthcheck.Up,
 				two:     healthcheck.Up,
-				verdict: "OK: lvs1 serves, lvs2 can take over.true",
+				verdict: "OK: lvs1 serves, lvs2 can take over. Served: true",
 			},
 			{
 				one:      healthcheck.Up,
 				two:      healthcheck.Down,
-				verdict:  "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true",
+				verdict:  "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2. Served: true",
 				programs: []string{"/peer_lost"},
 			},
 			{
-				one:     healthcheck.Down,
-				two:     healthcheck.Down,
-				verdict: "Not served: lvs1 has 192.0.2.100, but http 127.0.0.1:6443/healthz is down there.false",
+				one: healthcheck.Down,
+				two: healthcheck.Down,
+				verdict: "Not served: lvs1 has 192.0.2.100, " +
+					"but http 127.0.0.1:6443/healthz is down there. Served: false",
 			},
 			{
 				one:     healthcheck.Up,
 				two:     healthcheck.Down,
-				verdict: "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2.true",
+				verdict: "Not redundant: lvs1 serves, but http 127.0.0.1:6443/healthz is down on lvs2. Served: true",
 			},
 			{
 				one:      healthcheck.Up,
 				two:      healthcheck.Up,
-				verdict:  "OK: lvs1 serves, lvs2 can take over.true",
+				verdict:  "OK: lvs1 serves, lvs2 can take over. Served: true",
 				programs: []string{"/peer_back"},
 			},
 		}
@@ -94,20 +95,24 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 		if got := state(); got != "unreached" {
 			t.Errorf("without clients the pool is %s", got)
 		}
-		for i, step := range [][2]string{{"SYN_RECV", "unreached"}, {"ESTABLISHED", "ok"}} {
+		steps := []struct{ connection, pool string }{
+			{"SYN_RECV", "unreached"},
+			{"ESTABLISHED", "ok"},
+		}
+		for i, step := range steps {
 			n.host.Mu.Lock()
 			n.host.ConnTable = []ipvsctl.Connection{{
 				Protocol: ipvsctl.TCP,
 				Client:   netip.MustParseAddrPort("198.51.100.7:4000"),
-				State:    step[0],
+				State:    step.connection,
 				Virtual:  netip.MustParseAddrPort("192.0.2.100:80"),
 				Dest:     netip.MustParseAddrPort("192.0.2.11:80"),
 			}}
 			n.host.Mu.Unlock()
 			n.connections(dest("11"), uint32(i+1))
 			settle(4 * time.Second)
-			if got := state(); got != step[1] {
-				t.Errorf("with a connection in %s the pool is %s", step[0], got)
+			if got := state(); got != step.pool {
+				t.Errorf("with a connection in %s the pool is %s", step.connection, got)
 			}
 		}
 	})

@@ -247,9 +247,15 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 			keys []secret.Key // of lvs2
 			want string       // in the problems of lvs1
 		}{
-			{"without a key there", nil, "lvs2 does not share overrides: it does not accept connections on TCP port 9513"},
-			{"with another key", []secret.Key{{ID: 1, Secret: "old"}},
-				"lvs2 does not share overrides: it has a different pair key"},
+			{
+				when: "without a key there",
+				want: "lvs2 does not share overrides: it does not accept connections on TCP port 9513",
+			},
+			{
+				when: "with another key",
+				keys: []secret.Key{{ID: 1, Secret: "old"}},
+				want: "lvs2 does not share overrides: it has a different pair key",
+			},
 		}
 		for _, step := range steps {
 			p.lines.setKeys("192.0.2.1", pairKey)
@@ -303,7 +309,9 @@ func TestPortIsOpenOnlyWithAKey(t *testing.T) {
 			settle(2 * partner.ExchangeInterval)
 			stranger := line{p.lines, netip.MustParseAddr("192.0.2.66")}
 			conn, err := stranger.Dial(t.Context(), "eth0", netip.MustParseAddr("192.0.2.1"))
-			if (err == nil) != (keys != nil) {
+			open := err == nil
+			hasKey := keys != nil
+			if open != hasKey {
 				t.Errorf("with %d keys, a connection ends with %v", len(keys), err)
 			}
 			if err == nil {
@@ -363,10 +371,12 @@ func TestStrangerChangesNothing(t *testing.T) {
 				return tls.Client(c, wrong)
 			},
 		}
+		messages := end{wire: p.wire, own: stranger}
+		connections := line{lines: p.lines, own: stranger}
 		for name, secure := range tests {
-			end{p.wire, stranger}.Send(nil, forged)
+			messages.Send(nil, forged)
 			client := api.NewPartner("lvs1", "mallory", func(ctx context.Context) (net.Conn, error) {
-				conn, err := line{p.lines, stranger}.Dial(ctx, "eth0", netip.MustParseAddr("192.0.2.1"))
+				conn, err := connections.Dial(ctx, "eth0", netip.MustParseAddr("192.0.2.1"))
 				if err != nil {
 					return nil, err
 				}
@@ -394,7 +404,8 @@ func TestStrangerChangesNothing(t *testing.T) {
 			}
 		}
 		others := p.nodes["lvs1"].order("disable", "192.0.2.12").Others
-		if len(others) != 1 || others[0].Problem != "" || p.nodes["lvs2"].overrides() == "" {
+		shared := len(others) == 1 && others[0].Problem == ""
+		if !shared || p.nodes["lvs2"].overrides() == "" {
 			t.Errorf("afterwards an order reaches %+v, want lvs2", others)
 		}
 	})

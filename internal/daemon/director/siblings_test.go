@@ -59,15 +59,18 @@ func TestSlowSpeakerKeepsItsAddresses(t *testing.T) {
 				n.killDirector()
 				n.toSpeaker = late(n.toSpeaker, test.takes)
 				now := time.Now()
-				err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: []supervisor.Child{
-					{Role: supervisor.Speaker, PID: 1, Since: now.Add(-test.age)}, {Role: supervisor.Director, PID: 2, Since: now},
-				}})
+				children := []supervisor.Child{
+					{Role: supervisor.Speaker, PID: 1, Since: now.Add(-test.age)},
+					{Role: supervisor.Director, PID: 2, Since: now},
+				}
+				err := n.atSupervisor.Send(supervisor.KindChildren, "", supervisor.Children{Children: children})
 				if err != nil {
 					t.Fatal(err)
 				}
 				n.startDirector()
 				settle(2 * helloTimeout)
-				if n.holds() != (test.age > 0) {
+				olderSpeaker := test.age > 0
+				if n.holds() != olderSpeaker {
 					t.Errorf("address held %v after %v without an answer", n.holds(), 2*helloTimeout)
 				}
 				settle(test.takes - 3*helloTimeout)

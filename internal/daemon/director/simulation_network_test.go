@@ -58,7 +58,8 @@ func (w *simulatedNetwork) loses(from, what string) bool {
 	}
 	h := fnv.New64()
 	fmt.Fprint(h, from, what, time.Now().UnixMilli())
-	return rand.NewPCG(w.seed, h.Sum64()).Uint64()%5 == 0
+	random := rand.NewPCG(w.seed, h.Sum64())
+	return random.Uint64()%5 == 0 // one in five
 }
 
 func (w *simulatedNetwork) connector(name string) partner.Connector {
@@ -121,22 +122,24 @@ func (c simulatedClient) Apply(ctx context.Context, r api.ReconfigureRequest) (a
 }
 
 func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
-	return call(ctx, c, "keep", 0, func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) {
-		return p.Keep(ctx)
-	})
+	const noRequest = 0
+	keep := func(p api.Partner, ctx context.Context, _ int) (api.ConfirmResult, error) { return p.Keep(ctx) }
+	return call(ctx, c, "keep", noRequest, keep)
 }
 
 // dial returns the link of the other director, if both live and have the same key.
 func (c simulatedClient) dial(ctx context.Context) (to *simulatedLink, err error) {
 	l := c.from
 	if t := l.state(); t == filtered || t == partitioned {
-		return nil, errors.Join(syncx.Sleep(ctx, 3*time.Second), context.DeadlineExceeded)
+		sleepErr := syncx.Sleep(ctx, 3*time.Second)
+		return nil, errors.Join(sleepErr, context.DeadlineExceeded)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	to = l.links[c.to]
+	bothLive := l.links[l.name] == l && to != nil
 	switch {
-	case l.links[l.name] != l, to == nil, len(to.keys) == 0, len(l.keys) == 0:
+	case !bothLive, len(to.keys) == 0, len(l.keys) == 0:
 		return nil, errors.New("connection refused")
 	case !slices.Contains(to.keys, l.keys[0]), !slices.Contains(l.keys, to.keys[0]):
 		return nil, secret.ErrOtherKey
@@ -156,7 +159,8 @@ func call[Request, Answer any](ctx context.Context, c simulatedClient, what stri
 	}
 	ctx, cancel := context.WithCancel(as(ctx, c.by))
 	defer cancel()
-	defer context.AfterFunc(to.env.Background, cancel)()
+	stopWatching := context.AfterFunc(to.env.Background, cancel)
+	defer stopWatching()
 	answer, err := handle(to.server, ctx, throughJSON(request))
 	if c.from.loses(c.to, "answer to "+what) {
 		return none, errors.New("the answer was lost")
@@ -167,7 +171,10 @@ func call[Request, Answer any](ctx context.Context, c simulatedClient, what stri
 // throughJSON returns what the receiver of a value gets.
 func throughJSON[T any](sent T) (received T) {
 	data, err := json.Marshal(sent)
-	if err = errors.Join(err, json.Unmarshal(data, &received)); err != nil {
+	if err != nil {
+		panic(err)
+	}
+	if err := json.Unmarshal(data, &received); err != nil {
 		panic(err)
 	}
 	return received

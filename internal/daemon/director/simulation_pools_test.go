@@ -60,7 +60,8 @@ func (s *simulation) withholdVerdicts(n *simulatedNode) {
 // served reports whether a node has the address, and reaches the real servers.
 func (s *simulation) served() bool {
 	return slices.ContainsFunc(s.both[:], func(n *simulatedNode) bool {
-		return n.up && n.holds() && n.reach == reachesAll && !n.slow
+		checksPass := n.reach == reachesAll && !n.slow
+		return n.up && n.holds() && checksPass
 	})
 }
 
@@ -74,7 +75,8 @@ func (s *simulation) keepServed() (check func()) {
 		}
 	}
 	awaitElection() // so that a preemption after an earlier step is not blamed on the command
-	binding := s.served() && (s.talking() || !filtered)
+	informed := s.talking() || !filtered
+	binding := s.served() && informed
 	return func() {
 		if s.Failed() {
 			return
@@ -87,14 +89,16 @@ func (s *simulation) keepServed() (check func()) {
 }
 
 func (s *simulation) failover(n *simulatedNode) {
-	defer s.keepServed()()
+	checkServed := s.keepServed()
+	defer checkServed()
 	result, err := n.director.backend.Failover(s.operator(), api.FailoverRequest{})
 	s.tell(n, "failover (%+v, %v)", result, err)
 	s.pass(time.Second)
 }
 
 func (s *simulation) failback(n *simulatedNode) {
-	defer s.keepServed()()
+	checkServed := s.keepServed()
+	defer checkServed()
 	result, err := n.director.backend.Failback(s.operator())
 	s.tell(n, "failback (%+v, %v)", result, err)
 	s.pass(time.Second)
@@ -117,7 +121,8 @@ func (s *simulation) wantRefusal(step string, of *simulatedNode, handovers []api
 	}
 	s.pass(election)
 	if err != nil || !slices.ContainsFunc(handovers, named) || !s.served() {
-		s.fail("%s: %+v, %v, served: %v; want a refusal that names %s and web", step, handovers, err, s.served(), of.name)
+		s.fail("%s: %+v, %v, served: %v; want a refusal that names %s and web",
+			step, handovers, err, s.served(), of.name)
 	}
 }
 
@@ -177,7 +182,7 @@ func TestMaintenanceLastsWhileItsEndWouldHarmClients(t *testing.T) {
 		s.pass(time.Minute)
 		status, err := one.director.backend.Status(s.Context())
 		testenv.Must(s, err)
-		if !s.served() || !strings.Contains(strings.Join(status.Problems, "\n"), "maintenance off --force") {
+		if !s.served() || !mentions(status.Problems, "maintenance off --force") {
 			s.fail("after its time, served: %v, problems: %q", s.served(), status.Problems)
 		}
 		s.setReach(one, reachesAll)
@@ -193,21 +198,28 @@ func TestReloadNamesWhatClientsLoseOnThePreferredNode(t *testing.T) {
 		s.setReach(two, reachesNone)
 		one.write(strings.Replace(one.file.text(), "lvs2 = 100", "lvs2 = 200", 1))
 		losses := s.reconfigure(one, "reload --dry-run", api.ReconfigureRequest{DryRun: true}).Losses
-		if len(losses) != 2 || !strings.Contains(losses[1], "lvs2") || !strings.Contains(losses[1], "web") {
+		if len(losses) != 2 {
+			s.fail("the losses are %q, want two", losses)
+		}
+		if !strings.Contains(losses[1], "lvs2") || !strings.Contains(losses[1], "web") {
 			s.fail("the losses are %q", losses)
 		}
 	})
 }
 
 func TestStopWarnsIfClientsWillBeWorseOff(t *testing.T) {
-	for name, test := range map[string]struct {
+	tests := map[string]struct {
 		before func(s *simulation, backup *simulatedNode)
 		cause  string // empty if there must be no warning
 	}{
-		"healthy":         {func(*simulation, *simulatedNode) {}, ""},
-		"no real servers": {func(s *simulation, n *simulatedNode) { s.setReach(n, reachesNone) }, "of web"},
-		"off":             {(*simulation).powerOff, "silent"},
-	} {
+		"healthy": {before: func(*simulation, *simulatedNode) {}},
+		"no real servers": {
+			before: func(s *simulation, n *simulatedNode) { s.setReach(n, reachesNone) },
+			cause:  "of web",
+		},
+		"off": {before: (*simulation).powerOff, cause: "silent"},
+	}
+	for name, test := range tests {
 		for _, reboot := range []bool{false, true} {
 			withPools(t, func(s *simulation, one, two *simulatedNode) {
 				var log bytes.Buffer
@@ -228,7 +240,8 @@ func TestStopWarnsIfClientsWillBeWorseOff(t *testing.T) {
 				s.stop(one)
 				_, warning, warned := strings.Cut(log.String(), "worse off")
 				warning, _, _ = strings.Cut(warning, "\n")
-				if warned != (test.cause != "") || !strings.Contains(warning, test.cause) {
+				wantWarning := test.cause != ""
+				if warned != wantWarning || !strings.Contains(warning, test.cause) {
 					s.fail("%s (reboot: %v): the log is %q", name, reboot, &log)
 				}
 			})

@@ -13,6 +13,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// pick draws one of the choices.
+func pick[T any](s *simulation, choices ...T) T { return choices[s.random.IntN(len(choices))] }
+
 // step draws one command or fault.
 func (s *simulation) step() {
 	n := s.both[s.random.IntN(2)]
@@ -36,7 +39,8 @@ func (s *simulation) step() {
 	if n.key.Load() != n.other.key.Load() && s.chance(30) {
 		s.changeKey(n)
 	}
-	s.steps[s.random.IntN(len(s.steps))](n)
+	step := pick(s, s.steps...)
+	step(n)
 }
 
 // drawSteps returns the steps from which a sequence draws. Most sequences keep to one subject, because a fault needs
@@ -51,11 +55,14 @@ func (s *simulation) drawSteps() []func(*simulatedNode) {
 		{s.reloadHere, s.reloadPair, s.order, s.order, s.maintenance, s.rest, s.reinstall, s.reinstall},
 		{s.order, s.order, s.order, s.removeOnTrial, s.removeAndAdd, s.rollBack, s.stop, s.reinstall, s.disturb},
 		{s.maintenance, s.maintenance, s.maintenance, s.powerOff, s.stop, s.crash, s.reinstall, s.disturb},
-		{s.filterServers, s.filterServers, s.maintenance, s.maintenance, s.failover, s.failover, s.failback, s.stop, s.crash},
+		{
+			s.filterServers, s.filterServers, s.maintenance, s.maintenance,
+			s.failover, s.failover, s.failback, s.stop, s.crash,
+		},
 		{s.stepHMAC, s.stepHMAC, s.stepHMAC, s.changeKey, s.changeKey, s.rollBack, s.powerOff, s.reinstall, s.disturb},
 	}
 	subjects = append(subjects, slices.Concat(subjects...))
-	return subjects[s.random.IntN(len(subjects))]
+	return pick(s, subjects...)
 }
 
 func (s *simulation) wait(n *simulatedNode) {
@@ -135,7 +142,8 @@ func (s *simulation) send(n *simulatedNode, confirm bool) bool {
 	}
 	s.confirm(n)
 	// Nobody can promise anything for a node whose files were changed unseen.
-	if result.Nodes[len(result.Nodes)-1].Later != "" && n.other.file == n.other.seen && !n.other.up {
+	lastNode := result.Nodes[len(result.Nodes)-1]
+	if lastNode.Later != "" && n.other.file == n.other.seen && !n.other.up {
 		n.other.promised = n.file
 	}
 	return true
@@ -149,9 +157,13 @@ func (s *simulation) stepHMAC(n *simulatedNode) {
 	if slices.ContainsFunc([]version{n.runs, n.other.runs, n.other.file}, otherHMAC) {
 		return
 	}
-	next.hmac++
-	if next.hmac == len(hmacSteps) || (file.hmac > 0 && s.chance(40)) {
-		next.hmac -= 2
+	switch {
+	case file.hmac == len(hmacSteps)-1:
+		next.hmac--
+	case file.hmac > 0 && s.chance(40):
+		next.hmac--
+	default:
+		next.hmac++
 	}
 	s.edit(n, next)
 	if !s.send(n, s.chance(80)) {
@@ -230,26 +242,26 @@ func (s *simulation) removeAndAdd(n *simulatedNode) {
 	without := s.fresh(n)
 	without.single = true
 	s.edit(n, without)
-	if !s.send(n, true) {
+	if !s.send(n, true /* confirm */) {
 		s.edit(n, file)
 		return
 	}
 	s.edit(n, s.fresh(n))
-	if s.send(n, true) {
+	if s.send(n, true /* confirm */) {
 		s.orders = ended
 	}
 }
 
 func (s *simulation) order(n *simulatedNode) {
-	kinds := [][2]string{
+	kinds := []struct{ override, undo string }{
 		{api.OverrideDisable, "enable"},
 		{api.OverrideDisable, "enable"},
 		{api.OverrideDrain, "undrain"},
 		{api.OverrideWeight, "configured"},
 	}
-	kind := kinds[s.random.IntN(len(kinds))]
+	kind := pick(s, kinds...)
 	order := api.Order{
-		Action:  kind[0],
+		Action:  kind.override,
 		Service: "web",
 		Real:    "192.0.2.12",
 		Weight:  3,
@@ -259,7 +271,7 @@ func (s *simulation) order(n *simulatedNode) {
 		order.Reason = "drain" // a drain that has ended keeps its reason
 	}
 	if s.chance(35) {
-		order.Action = kind[1]
+		order.Action = kind.undo
 		order.Reason = ""
 	}
 	single := n.runs.single
@@ -269,18 +281,31 @@ func (s *simulation) order(n *simulatedNode) {
 		s.fail("the order has failed")
 	}
 	if err == nil {
-		s.orders[kind[0]] = order.Reason
-		if !missed(server.Others) && (!n.other.up || (!n.other.runs.single && s.standing(n.other)[kind[0]] != order.Reason)) {
+		s.orders[kind.override] = order.Reason
+		if !missed(server.Others) && s.lacksOrder(n.other, kind.override, order.Reason) {
 			s.fail("rule 4: %s does not have the order, and was not named", n.other.name)
 		}
 	}
 	s.pass(time.Second)
 }
 
+// lacksOrder reports whether a node is off, or has the second server without this order.
+func (s *simulation) lacksOrder(n *simulatedNode, override, reason string) bool {
+	if !n.up {
+		return true
+	}
+	if n.runs.single {
+		return false
+	}
+	standing := s.standing(n)
+	return standing[override] != reason
+}
+
 func (s *simulation) maintenance(n *simulatedNode) {
 	target := s.both[s.random.IntN(2)]
 	on := s.chance(75)
-	defer s.keepServed()()
+	checkServed := s.keepServed()
+	defer checkServed()
 	ctx, cancel := context.WithTimeout(s.operator(), 10*time.Second) // it waits for slow trackers
 	defer cancel()
 	was := target.inMaintenance
@@ -288,8 +313,11 @@ func (s *simulation) maintenance(n *simulatedNode) {
 	s.tell(n, "maintenance of %s: %v (done: %v, %q, %q, %v)",
 		target.name, on, result.Done, result.Refused, result.Later, err)
 	target.maintained = on
-	target.maintenanceKnown = result.Done || (!on && result.Later != "" && target.reach == reachesAll)
-	if result.Done && on && !was && (target.other.slow || target.other.inMaintenance) {
+	endsLater := !on && result.Later != "" && target.reach == reachesAll
+	target.maintenanceKnown = result.Done || endsLater
+	entered := result.Done && on && !was
+	otherCannotServe := target.other.slow || target.other.inMaintenance
+	if entered && otherCannotServe {
 		s.fail("rule 6: %s has entered maintenance, although the other node cannot serve", target.name)
 	}
 	s.pass(time.Second)
@@ -419,7 +447,7 @@ func (s *simulation) reinstall(n *simulatedNode) {
 func (s *simulation) disturb(n *simulatedNode) {
 	next := sound
 	if s.network.state() == sound {
-		next = []trouble{lossy, lossy, filtered, partitioned}[s.random.IntN(4)]
+		next = pick(s, lossy, lossy, filtered, partitioned)
 	}
 	s.setNetwork(n, next)
 }

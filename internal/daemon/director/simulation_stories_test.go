@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,7 +53,7 @@ func TestRollbackNamesANodeThatWasAwayAllTheTime(t *testing.T) {
 		n := s.both[0]
 		s.powerOff(n.other)
 		s.edit(n, s.fresh(n))
-		if !s.send(n, false) {
+		if !s.send(n, false /* confirm */) {
 			s.fail("the change was refused")
 		}
 		result := s.reconfigure(n, "rollback", api.ReconfigureRequest{Previous: true})
@@ -163,13 +162,14 @@ func TestLocalReloadNamesTheNodeThatNoLongerFollows(t *testing.T) {
 		n := s.both[0]
 		s.powerOff(n.other)
 		s.edit(n, s.fresh(n))
-		if !s.send(n, true) {
+		if !s.send(n, true /* confirm */) {
 			s.fail("the change was refused")
 		}
 		for _, want := range []bool{true, false} { // the second reload ends no promise
 			s.edit(n, s.fresh(n))
 			losses := s.reconfigure(n, "reload", api.ReconfigureRequest{}).Losses
-			if strings.Contains(strings.Join(losses, "\n"), n.other.name+" will no longer follow") != want {
+			warned := mentions(losses, n.other.name+" will no longer follow")
+			if warned != want {
 				s.fail("the losses are %q, want a warning: %v", losses, want)
 			}
 		}

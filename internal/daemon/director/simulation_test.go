@@ -50,8 +50,10 @@ func TestSimulatedPairs(t *testing.T) {
 		t.Setenv("TMPDIR", memory)
 	}
 	// The goroutines take turns, so a second processor would only spin.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	processors := runtime.GOMAXPROCS(1)
+	defer runtime.GOMAXPROCS(processors)
+	gcPercent := debug.SetGCPercent(400)
+	defer debug.SetGCPercent(gcPercent)
 	for seed := *firstSeed; seed < *firstSeed+*sequences; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -144,7 +146,8 @@ func startSimulation(t *testing.T, seed uint64) *simulation {
 		network: &simulatedNetwork{seed: seed, trouble: sound, links: map[string]*simulatedLink{}},
 		orders:  map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""},
 	}
-	first := version{number: 1, hmac: max(0, s.random.IntN(7)-3)}
+	hmacStep := pick(s, 0, 0, 0, 0, 1, 2, 3) // most pairs start without signatures
+	first := version{number: 1, hmac: hmacStep}
 	segment := &applytest.Segment{}
 	s.versions = map[string]version{first.text(): first}
 	s.pairOfNodes = bootPair(t, func(tn *testNode) {
@@ -157,13 +160,15 @@ func startSimulation(t *testing.T, seed uint64) *simulation {
 			ran:              []version{first},
 			maintenanceKnown: true,
 		}
-		s.both[slices.Index(s.both[:], nil)] = n
+		free := slices.Index(s.both[:], nil)
+		s.both[free] = n
 		n.host.Segment = segment
 		n.path = filepath.Join(t.TempDir(), "haldir.toml")
 		n.peers = lossyPeers{n.peers, s.network, n.name}
 		n.streams = s.network.connector(n.name)
 		n.keys = func() ([]secret.Key, error) {
-			return []secret.Key{{ID: 1, Secret: secret.Text(fmt.Sprintf("%032d", n.key.Load()))}}, nil
+			text := fmt.Sprintf("%032d", n.key.Load())
+			return []secret.Key{{ID: 1, Secret: secret.Text(text)}}, nil
 		}
 		n.adverts = n.keys
 		n.write(first.text())
@@ -178,7 +183,9 @@ func startSimulation(t *testing.T, seed uint64) *simulation {
 }
 
 func (s *simulation) tell(n *simulatedNode, format string, args ...any) {
-	s.story = append(s.story, fmt.Sprintf("%s %s: %s", time.Now().Format("04:05.0"), n.name, fmt.Sprintf(format, args...)))
+	at := time.Now().Format("04:05.0")
+	what := fmt.Sprintf(format, args...)
+	s.story = append(s.story, fmt.Sprintf("%s %s: %s", at, n.name, what))
 }
 
 func (s *simulation) fail(format string, args ...any) {
@@ -190,12 +197,15 @@ func (s *simulation) chance(percent int) bool { return s.random.IntN(100) < perc
 // talking reports whether nothing keeps the nodes from reaching each other.
 func (s *simulation) talking() bool {
 	one, two := s.both[0], s.both[1]
-	return one.up && two.up && s.network.state() == sound && one.key.Load() == two.key.Load()
+	bothUp := one.up && two.up
+	sameKey := one.key.Load() == two.key.Load()
+	return bothUp && sameKey && s.network.state() == sound
 }
 
 // running returns the configuration that a node runs.
 func (s *simulation) running(n *simulatedNode) version {
-	return s.versions[n.director.reloader.State().Config.Texts[0].Text]
+	c := n.director.reloader.State().Config
+	return s.versions[c.Texts[0].Text]
 }
 
 // pass lets time pass, and checks that every change has a cause. The versions in asked may be new on the nodes that
@@ -216,7 +226,8 @@ func (s *simulation) pass(d time.Duration, asked ...version) {
 func (n *simulatedNode) passChecks() {
 	for len(n.targets) > 0 {
 		n.checks, n.servers = nil, nil
-		for _, target := range (<-n.targets).Targets {
+		received := <-n.targets
+		for _, target := range received.Targets {
 			n.checks = append(n.checks, target.ID)
 			if config.TrackerOf(target.ID) == "" {
 				n.servers = append(n.servers, target.ID)
@@ -239,8 +250,11 @@ func (n *simulatedNode) passChecks() {
 }
 
 func (s *simulation) checkConfiguration(n *simulatedNode, asked []version) {
-	switch runs := s.running(n); {
-	case runs == n.runs, runs == s.intended, slices.Contains(asked, runs), n.waits && slices.Contains(n.ran, runs):
+	runs := s.running(n)
+	wanted := runs == s.intended || slices.Contains(asked, runs)
+	returned := n.waits && slices.Contains(n.ran, runs)
+	switch {
+	case runs == n.runs, wanted, returned:
 		n.runs = runs
 		n.ran = append(n.ran, runs)
 		n.waits = !n.director.reloader.State().Until.IsZero()
@@ -261,7 +275,8 @@ func (s *simulation) checkFile(n *simulatedNode) {
 	text, err := os.ReadFile(n.path)
 	testenv.Must(s, err)
 	file := s.versions[string(text)]
-	if file != n.file && (file != s.intended || !slices.Contains(n.ran, n.file)) {
+	mayOverwrite := file == s.intended && slices.Contains(n.ran, n.file)
+	if file != n.file && !mayOverwrite {
 		s.fail("rule 7: the file of %s had %v, and was overwritten with %v", n.name, n.file, file)
 	}
 	n.file = file
@@ -269,7 +284,7 @@ func (s *simulation) checkFile(n *simulatedNode) {
 
 func (s *simulation) checkMaintenance(n *simulatedNode) {
 	was := n.inMaintenance
-	testenv.Must(s, n.director.do(s.Context(), func() { n.inMaintenance = n.director.maintenance != nil }))
+	n.onLoop(func() { n.inMaintenance = n.director.maintenance != nil })
 	if n.inMaintenance && !was && !n.other.up {
 		s.fail("rule 6: %s has entered maintenance, although the other node is off", n.name)
 	}
@@ -278,11 +293,11 @@ func (s *simulation) checkMaintenance(n *simulatedNode) {
 // standing returns the overrides of the second server on a node, in the form of simulation.orders.
 func (s *simulation) standing(n *simulatedNode) map[string]string {
 	all := map[string]string{api.OverrideDisable: "", api.OverrideDrain: "", api.OverrideWeight: ""}
-	testenv.Must(s, n.director.do(s.Context(), func() {
+	n.onLoop(func() {
 		for _, o := range n.director.orders.Active() {
 			all[o.What] = o.Reason
 		}
-	}))
+	})
 	return all
 }
 
@@ -315,13 +330,17 @@ func (s *simulation) heal() {
 			_, known := s.orders[kind]
 			return !known
 		})
+		hasPromise := n.promised != version{}
+		bothHaveServer := !n.runs.single && !n.other.runs.single
+		wantWell := n.runs == n.other.runs && !n.inMaintenance && !n.other.inMaintenance
 		switch {
-		case n.promised != version{} && n.runs != n.promised:
+		case hasPromise && n.runs != n.promised:
 			s.fail("rule 3: %s runs %v, but was said to follow %v", n.name, n.runs, n.promised)
 		case !maps.Equal(standing, s.orders):
 			s.fail("rule 5: the overrides on %s are %q, but the last orders were %q", n.name, standing, s.orders)
-		case !n.runs.single && !n.other.runs.single && !maps.Equal(s.standing(n), s.standing(n.other)):
-			s.fail("rule 5: the overrides on %s are %q, but %q on the other node", n.name, s.standing(n), s.standing(n.other))
+		case bothHaveServer && !maps.Equal(s.standing(n), s.standing(n.other)):
+			s.fail("rule 5: the overrides on %s are %q, but %q on the other node",
+				n.name, s.standing(n), s.standing(n.other))
 		case n.maintenanceKnown && n.inMaintenance != n.maintained:
 			s.fail("rule 5: the maintenance of %s is %v, but the last order was on: %v",
 				n.name, status.Maintenance, n.maintained)
@@ -329,7 +348,7 @@ func (s *simulation) heal() {
 			s.fail("rule 6: %s is in maintenance, but the other node does not serve", n.name)
 		case n.holds() == n.other.holds():
 			s.fail("both nodes or none have the address")
-		case status.Pair.Well() != (n.runs == n.other.runs && !n.inMaintenance && !n.other.inMaintenance):
+		case status.Pair.Well() != wantWell:
 			s.fail("%s runs %v, the other node %v, and it reports %q", n.name, n.runs, n.other.runs, status.Pair.Text)
 		}
 	}

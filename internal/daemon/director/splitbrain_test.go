@@ -60,8 +60,7 @@ func TestSplitBrainIsNoticedByBoth(t *testing.T) {
 					if second.Evidence != "arp" || second.With != "02:00:00:00:00:99" {
 						t.Errorf("split brain %+v, want it by arp", second)
 					}
-					namesRival := func(p string) bool { return strings.Contains(p, "split brain: 02:00:00:00:00:99 is also master") }
-					if !slices.ContainsFunc(problems, namesRival) {
+					if !mentions(problems, "split brain: 02:00:00:00:00:99 is also master") {
 						t.Errorf("problems %q", problems)
 					}
 					break
@@ -124,7 +123,9 @@ func TestSplitBrainEndsWithALostCable(t *testing.T) {
 // During a handover, the previous master keeps the address for a moment.
 func TestHandOversAreNoSplitBrain(t *testing.T) {
 	for _, interval := range []time.Duration{time.Second, 10 * time.Millisecond} {
-		t.Run(interval.String(), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { handOvers(t, interval) }) })
+		t.Run(interval.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { handOvers(t, interval) })
+		})
 	}
 }
 
@@ -133,11 +134,12 @@ func handOvers(t *testing.T, interval time.Duration) {
 	_, master, backup := onOneWire(t, interval)
 	defer master.end()
 	defer backup.end()
-	if result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{}); err != nil || !result.Done {
+	result, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+	if err != nil || !result.Done {
 		t.Fatalf("%+v, %v", result, err)
 	}
 	settle(time.Minute)
-	result, err := backup.director.backend.Failover(t.Context(), api.FailoverRequest{})
+	result, err = backup.director.backend.Failover(t.Context(), api.FailoverRequest{})
 	if err != nil || !result.Done {
 		t.Fatalf("%+v, %v", result, err)
 	}
@@ -178,11 +180,11 @@ func TestSplitBrainIsDiscoveredAfterItsEnd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lan := vrrptest.NewLAN()
-				better := newNode(t, configtest.Pair("lvs1"),
-					lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+				betterNetwork := lan.Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1"))
+				better := newNode(t, configtest.Pair("lvs1"), betterNetwork, applytest.NewHost())
 				defer better.end()
-				lesser := newNode(t, configtest.Pair("lvs2"),
-					lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2")), applytest.NewHost())
+				lesserNetwork := lan.Host("lvs2", "eth0", netip.MustParseAddr("192.0.2.2"))
+				lesser := newNode(t, configtest.Pair("lvs2"), lesserNetwork, applytest.NewHost())
 				defer lesser.end()
 				link := &memoryLink{}
 				lesser.peers = link

@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/supervisor"
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestStatusWaitsOnlyOnceForAStuckDisk(t *testing.T) {
@@ -54,13 +53,13 @@ func TestStuckWriteRefusesAnUpgradeAndShowsInTheStatus(t *testing.T) {
 		disk := make(chan struct{})
 		defer close(disk)
 		files := &n.director.files
-		testenv.Must(t, n.director.do(t.Context(), func() {
+		n.onLoop(func() {
 			files.state.Write = func(string, any) error {
 				<-disk
 				return nil
 			}
 			files.health.Replace(healthCache{})
-		}))
+		})
 		stuck := "writing to " + n.director.StateDir + ": the disk does not answer"
 		result, err := n.director.backend.Upgrade(t.Context())
 		if err != nil || !strings.HasPrefix(result.Refused, stuck) {

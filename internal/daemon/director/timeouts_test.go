@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -67,9 +68,11 @@ func TestZeroIsForTheServicesOfTheConfiguration(t *testing.T) {
 		_, last := n.events(0)
 		ctx := api.WithCaller(t.Context(), func() api.Caller { return api.Caller{User: "alice"} })
 		result, err := n.director.backend.Zero(ctx, api.ZeroRequest{Service: "web"})
-		oneCounted := err == nil && len(result.Services) == 1 && result.Services[0].Before != nil
-		if !oneCounted || result.Services[0].Before.Connections != 7 || result.Services[0].Problem != "" {
-			t.Fatalf("Zero = %+v, %v, want one service that had 7 connections", result, err)
+		testenv.Must(t, err)
+		zeroed := only(t, "zeroed services", result.Services)
+		hadSeven := zeroed.Before != nil && zeroed.Before.Connections == 7
+		if !hadSeven || zeroed.Problem != "" {
+			t.Fatalf("Zero = %+v, want one service that had 7 connections", result)
 		}
 		live, err := n.host.FakeTable.Read(t.Context())
 		if err != nil {

@@ -32,7 +32,7 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 			}
 			return s, s.Routers[0]
 		}
-		want := func(problem string, there bool) {
+		wantProblem := func(problem string, there bool) {
 			t.Helper()
 			s, _ := look()
 			if slices.Contains(s.Problems, problem) != there {
@@ -43,20 +43,28 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		if r.Priority != 130 || r.BasePriority != 150 || r.PriorityReason != "script /uplink down: -20" {
 			t.Errorf("priority %d of %d because of %q", r.Priority, r.BasePriority, r.PriorityReason)
 		}
-		if len(r.Trackers) != 2 || r.Trackers[0].State != "up" || r.Trackers[0].Effect != "" || r.Trackers[0].Since.IsZero() {
-			t.Fatalf("trackers %+v", r.Trackers)
+		if len(r.Trackers) != 2 {
+			t.Fatalf("trackers %+v, want two", r.Trackers)
+		}
+		first := r.Trackers[0]
+		if first.State != "up" || first.Effect != "" || first.Since.IsZero() {
+			t.Fatalf("tracker %+v, want it up and without an effect", first)
 		}
 		second := r.Trackers[1]
 		downFromStart := second.State == "down" && second.Since.Equal(begin)
 		lowers := second.Effect == "-20" && second.Weight == -20
-		if !downFromStart || !lowers || second.Checked == nil || *second.Checked != 500 {
+		checkedThen := second.Checked != nil && *second.Checked == 500 // milliseconds ago
+		if !downFromStart || !lowers || !checkedThen {
 			t.Errorf("tracker %+v, checked %v", second, second.Checked)
 		}
 		n := r.Notified
-		if n == nil || n.State != "master" || n.Took == nil || n.Problem != "" {
+		if n == nil {
+			t.Fatal("the status has no notification")
+		}
+		if n.State != "master" || n.Took == nil || n.Problem != "" {
 			t.Errorf("notified %+v", n)
 		}
-		want(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, true)
+		wantProblem(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, true)
 
 		one.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth1")})
 		settle(10 * time.Millisecond)
@@ -64,12 +72,12 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		if r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
 			t.Errorf("ineligible %q, tracker %+v", r.Ineligible, r.Trackers[0])
 		}
-		want(`virtual router "edge": interface eth1 is down: not eligible`, true)
+		wantProblem(`virtual router "edge": interface eth1 is down: not eligible`, true)
 		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		one.judge(scripted.Target(), healthcheck.Up)
 		settle(10 * time.Millisecond)
-		want(`virtual router "edge": interface eth1 is down: not eligible`, false)
-		want(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, false)
+		wantProblem(`virtual router "edge": interface eth1 is down: not eligible`, false)
+		wantProblem(`virtual router "edge": script /uplink is down (priority 130 instead of 150)`, false)
 	})
 }
 

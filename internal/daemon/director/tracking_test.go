@@ -67,17 +67,13 @@ func trackedBy(node string, trackers ...config.Tracker) *config.Config {
 // why returns the state of the router and the reason of its last transition.
 func (n *testNode) why() (vrrp.State, vrrp.Reason) {
 	var role desired.Role
-	if err := n.director.do(n.t.Context(), func() { role = n.director.roles.byName["edge"] }); err != nil {
-		n.t.Fatal(err)
-	}
+	n.onLoop(func() { role = n.director.roles.byName["edge"] })
 	return role.State, role.Reason
 }
 
 // standing returns the effective priority of the router.
 func (n *testNode) standing() (s track.EffectivePriority) {
-	if err := n.director.do(n.t.Context(), func() { s = n.director.tracking.priorities["edge"] }); err != nil {
-		n.t.Fatal(err)
-	}
+	n.onLoop(func() { s = n.director.tracking.priorities["edge"] })
 	return s
 }
 
@@ -307,7 +303,8 @@ func TestNodeWithTheTrackerUpRelievesTheOther(t *testing.T) {
 				two.judge(listening.Target(), healthcheck.Up)
 				settle(election)
 				if one.holds() || !two.holds() {
-					t.Errorf("with the tracker up on lvs2, the address is on lvs1: %v, on lvs2: %v", one.holds(), two.holds())
+					t.Errorf("with the tracker up on lvs2, the address is on lvs1: %v, on lvs2: %v",
+						one.holds(), two.holds())
 				}
 			})
 		})

@@ -12,7 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -36,8 +35,9 @@ func (q queued) transition(t *testing.T, to vrrp.State) {
 func TestWaitingTransitionsNeedOneUpdate(t *testing.T) {
 	const together = 100
 	link := make(queued, together)
-	for i := range together {
-		link.transition(t, []vrrp.State{vrrp.Backup, vrrp.Master}[i%2])
+	for range together / 2 {
+		link.transition(t, vrrp.Backup)
+		link.transition(t, vrrp.Master)
 	}
 	d := stopped(t, configtest.Pair("lvs1"), Options{Speaker: link})
 
@@ -117,7 +117,7 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 		var moved []vrrp.Reason
 		err := n.director.do(t.Context(), func() {
 			d := n.director
-			for _, v := range []vrrp.Transition{
+			transitions := []vrrp.Transition{
 				{Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority},
 				{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown},
 				{
@@ -127,13 +127,16 @@ func TestTransitionKeepsItsReason(t *testing.T) {
 					Reason: vrrp.ReasonRival,
 					Master: netip.MustParseAddr("192.0.2.2"),
 				},
-			} {
+			}
+			for _, v := range transitions {
 				v.At = time.Now()
 				d.recordTransition(v)
 			}
 			events, _ := d.journal.After(0, time.Now())
-			for _, e := range slicesx.Filter(events, func(e journal.Event) bool { return e.Kind == journal.KindTransition }) {
-				moved = append(moved, vrrp.Reason(e.Reason))
+			for _, e := range events {
+				if e.Kind == journal.KindTransition {
+					moved = append(moved, vrrp.Reason(e.Reason))
+				}
 			}
 		})
 		if err != nil {

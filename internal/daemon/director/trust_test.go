@@ -15,7 +15,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
 // If both directors have the IPVS table, one forged datagram can keep a real server from getting connections, but
@@ -24,7 +23,7 @@ func TestForgedMessageExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := configtest.Pair("lvs1")
 		c.Services[0].LoadAlways = true
-		n := newNode(t, c, vrrptest.NewLAN().Host("lvs1", "eth0", netip.MustParseAddr("192.0.2.1")), applytest.NewHost())
+		n := singleWith(t, c, applytest.NewHost())
 		defer n.end()
 		link := &memoryLink{}
 		n.peers = link
@@ -42,7 +41,8 @@ func TestForgedMessageExpires(t *testing.T) {
 		if weight() == 0 {
 			t.Fatal("a real server that is up gets nothing")
 		}
-		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{c.Services[0].Real[0].Address}})
+		server := c.Services[0].Real[0].Address
+		link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: 1, Serves: []netip.Addr{server}})
 		settle(5 * time.Second)
 		if weight() != 0 {
 			t.Error("the other node is a real server, has the table too, and gets new connections")
@@ -104,23 +104,21 @@ func TestRepliesToChangedMessagesAreLimited(t *testing.T) {
 		settle(time.Millisecond)
 		const seconds = 3
 		before := link.sends()
+		var latest netip.Addr
 		for i := range 100 * seconds {
-			served := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-			link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{served}})
+			latest = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+			link.hear(t, peer.Message{Node: "lvs2", Run: "x", Seq: uint64(i + 1), Serves: []netip.Addr{latest}})
 			settle(10 * time.Millisecond)
 		}
-		most := (seconds + 1) * (maxReplies + 1)
+		most := (seconds + 1) * (maxReplies + 1) // the replies and the periodic message of each second that has begun
 		if got := link.sends() - before; got > most || got < seconds {
 			t.Errorf("it answered %d times in %d s, want %d at most", got, seconds, most)
 		}
 		settle(2 * peer.Every)
 		var served []netip.Addr
-		if err := n.director.do(t.Context(), func() { served = n.director.cluster.Directors(time.Now()) }); err != nil {
-			t.Fatal(err)
-		}
-		want := netip.AddrFrom4([4]byte{192, 0, 2, byte((100*seconds - 1) % 256)})
-		if !slices.Contains(served, want) {
-			t.Errorf("in the end the director serves at %v, want %s", served, want)
+		n.onLoop(func() { served = n.director.cluster.Directors(time.Now()) })
+		if !slices.Contains(served, latest) {
+			t.Errorf("in the end the director serves at %v, want %s", served, latest)
 		}
 	})
 }

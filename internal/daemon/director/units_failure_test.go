@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -31,7 +32,7 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		one := p.nodes["lvs1"]
 		const failure = "app.service has failed: cannot open /etc/dhcpd.conf"
 		for range 40 { // also just after a start
-			if got := p.verdicts(); got != "Not served: lvs1 has 192.0.2.100, but "+failure+" there.false" {
+			if got := p.verdicts(); got != "Not served: lvs1 has 192.0.2.100, but "+failure+" there. Served: false" {
 				t.Fatalf("verdict %q", got)
 			}
 			settle(time.Second / 2)
@@ -44,9 +45,10 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		}
 
 		result, err := one.director.backend.Failback(t.Context())
+		testenv.Must(t, err)
 		const tooEarly = "this node cannot take it now: the last start failed"
-		if err != nil || result.Done || !strings.HasPrefix(result.Handovers[0].Problem, tooEarly) {
-			t.Errorf("failback just after the failure: %+v, %v", result, err)
+		if result.Done || !strings.HasPrefix(result.Handovers[0].Problem, tooEarly) {
+			t.Errorf("failback just after the failure: %+v", result)
 		}
 		one.reconfigure(api.ReconfigureRequest{})
 		result, err = one.director.backend.Failback(t.Context())
@@ -59,7 +61,7 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		s.mu.Unlock()
 		settle(20 * time.Second)
 		got := p.verdicts()
-		if got != "OK: lvs1 has the address, lvs2 can take over.true" {
+		if got != "OK: lvs1 has the address, lvs2 can take over. Served: true" {
 			t.Errorf("verdict %q after the repair", got)
 		}
 	})
@@ -77,7 +79,7 @@ func TestUnitThatAnOperatorStopsStaysStoppedAndIsNotServed(t *testing.T) {
 		settle(2 * desired.MoveTimeout)
 		s.want(t, "a minute later", "", "")
 		got := p.verdicts()
-		if got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there.false" {
+		if got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there. Served: false" {
 			t.Errorf("verdict %q", got)
 		}
 	})
@@ -147,7 +149,8 @@ func TestFailedUnitIsReported(t *testing.T) {
 			n.answer = s.of(n)
 		})
 		defer p.end()
-		const want = "Not served: lvs1 has 192.0.2.100, but dhcpd.service did not start: cannot open /etc/dhcpd.conf there.false"
+		const want = "Not served: lvs1 has 192.0.2.100, " +
+			"but dhcpd.service did not start: cannot open /etc/dhcpd.conf there. Served: false"
 		if got := p.verdicts(); got != want {
 			t.Errorf("verdict %q, want %q", got, want)
 		}
@@ -156,7 +159,7 @@ func TestFailedUnitIsReported(t *testing.T) {
 		s.mu.Unlock()
 		settle(time.Minute)
 		got := p.verdicts()
-		if got != "OK: lvs1 has the address, lvs2 can take over.true" {
+		if got != "OK: lvs1 has the address, lvs2 can take over. Served: true" {
 			t.Errorf("verdict %q after the repair", got)
 		}
 	})
@@ -194,11 +197,13 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 
 		breakOn("lvs2")
 		settle(10 * desired.MoveTimeout)
+		timesMaster := map[*testNode]uint64{one: 2, two: 1}
 		for _, n := range []*testNode{one, two} {
 			status, err := n.director.backend.Status(t.Context())
-			want := map[*testNode]uint64{one: 2, two: 1}[n]
+			want := timesMaster[n]
 			if err != nil || status.Routers[0].Transitions["master"] != want {
-				t.Errorf("%s: %v, %v; want to be master %d times", status.Node, status.Routers[0].Transitions, err, want)
+				t.Errorf("%s: %v, %v; want to be master %d times",
+					status.Node, status.Routers[0].Transitions, err, want)
 			}
 		}
 	})

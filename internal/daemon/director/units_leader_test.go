@@ -32,7 +32,11 @@ func TestDemotedLeaderReleasesTheAddressBeforeItsUnitsStop(t *testing.T) {
 			t.Fatal("the leader does not have the address")
 		}
 
-		demoted := healthcheck.Verdict{ID: leader.Target(), Status: healthcheck.Down, Reason: healthcheck.ReasonNotLeader}
+		demoted := healthcheck.Verdict{
+			ID:     leader.Target(),
+			Status: healthcheck.Down,
+			Reason: healthcheck.ReasonNotLeader,
+		}
 		testenv.Must(t, n.atChecker.Send(checker.KindVerdict, demoted.ID, demoted))
 		settle(100 * time.Millisecond)
 		s.want(t, "while the unit does not stop", unit, "")

@@ -39,7 +39,10 @@ type fakeSystemd struct {
 }
 
 func newSystemd() *fakeSystemd {
-	return &fakeSystemd{runs: map[string]map[string]bool{"lvs1": {}, "lvs2": {}}, broken: map[string]bool{}}
+	return &fakeSystemd{
+		runs:   map[string]map[string]bool{"lvs1": {}, "lvs2": {}},
+		broken: map[string]bool{},
+	}
 }
 
 // of returns the answers of the service manager of one node.
@@ -48,47 +51,56 @@ func (s *fakeSystemd) of(n *testNode) func(script.Command) script.Result {
 	return func(c script.Command) script.Result {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		verb := c.Args[1]
 		unit := c.Args[len(c.Args)-1]
+		startsOrStops := verb == "start" || verb == "stop"
+		hasFailed := s.broken[host] || host == s.dies
+		cannotStart := unit == s.fails || s.broken[host]
 		switch {
 		case s.gone:
 			return script.Result{Exit: 1, Output: []byte("Failed to connect to bus\n")}
 		case strings.HasSuffix(c.Args[0], "journalctl"):
 			return script.Result{Output: []byte("exiting\ncannot open /etc/dhcpd.conf\nversion 4.4\n")}
-		case host == s.lacks && (c.Args[1] == "start" || c.Args[1] == "stop"):
+		case host == s.lacks && startsOrStops:
 			return script.Result{Exit: 5, Output: []byte("Unit " + unit + " not loaded.\n")}
-		case c.Args[1] == "show" && c.Args[3] != "--value":
+		case verb == "show" && c.Args[3] != "--value":
 			return script.Result{Output: []byte("Type=simple\nNRestarts=0\n")}
-		case c.Args[1] == "start" && host == s.dies:
+		case verb == "start" && host == s.dies:
 			return script.Result{}
-		case c.Args[1] == "show" && (s.broken[host] || host == s.dies):
+		case verb == "show" && hasFailed:
 			return script.Result{Output: []byte("failed\n")}
-		case c.Args[1] == "start" && (unit == s.fails || s.broken[host]), c.Args[1] == "stop" && unit == s.stuck:
+		case verb == "start" && cannotStart, verb == "stop" && unit == s.stuck:
 			return script.Result{Exit: 1, Output: []byte("Job for " + unit + " failed.\n")}
-		case c.Args[1] == "start", c.Args[1] == "stop":
-			if start := c.Args[1] == "start"; start != s.runs[host][unit] {
+		case startsOrStops:
+			start := verb == "start"
+			if start != s.runs[host][unit] {
 				s.runs[host][unit] = start
 				if !n.holds() {
-					s.bare = append(s.bare, host+" "+c.Args[1]+" "+unit)
+					s.bare = append(s.bare, host+" "+verb+" "+unit)
 				} else if !n.waiting.Load() {
-					s.refused = append(s.refused, host+" "+c.Args[1]+" "+unit)
+					s.refused = append(s.refused, host+" "+verb+" "+unit)
 				}
 			}
-		case c.Args[1] == "show":
+		case verb == "show":
 			var states []byte
 			for _, unit := range c.Args[4:] {
-				states = fmt.Appendln(states, map[bool]string{true: "active", false: "inactive"}[s.runs[host][unit]])
+				state := "inactive"
+				if s.runs[host][unit] {
+					state = "active"
+				}
+				states = fmt.Appendln(states, state)
 			}
 			return script.Result{Output: states}
 		default:
 			return script.Result{Exit: 1} // the system is not stopping
 		}
-		both := 0
+		hosts := 0
 		for _, units := range s.runs {
 			if units[unit] {
-				both++
+				hosts++
 			}
 		}
-		s.most = max(s.most, both)
+		s.most = max(s.most, hosts)
 		return script.Result{}
 	}
 }
@@ -410,7 +422,9 @@ func TestMasterOfLastResortWithUnitsIsRelieved(t *testing.T) {
 			t.Helper()
 			for _, n := range p.nodes {
 				state, _ := n.role()
-				if (state == vrrp.Master) != (n == want) || n.holds() != (n == want) {
+				isMaster := state == vrrp.Master
+				wantMaster := n == want
+				if isMaster != wantMaster || n.holds() != wantMaster {
 					t.Errorf("%s: %s is %v, and has the address: %v", what, n.config.Node, state, n.holds())
 				}
 			}
@@ -504,12 +518,16 @@ func TestAddressWaitsForUnitsWithoutAnotherMaster(t *testing.T) {
 		settle(2 * election)
 		s.want(t, "in a partition", unit, unit)
 		p.lan.Heal()
-		for state := vrrp.Master; state == vrrp.Master; state, _ = two.role() {
+		for {
 			settle(time.Millisecond)
+			if state, _ := two.role(); state != vrrp.Master {
+				break
+			}
 		}
 		settle(100 * time.Millisecond)
 		if !one.holds() || two.holds() {
-			t.Errorf("after the partition the address is held: %v, %v, want it on the first node", one.holds(), two.holds())
+			t.Errorf("after the partition the address is held: %v, %v, want it on the first node",
+				one.holds(), two.holds())
 		}
 		s.want(t, "while it stops", unit, unit)
 		settle(election)

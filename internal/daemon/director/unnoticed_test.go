@@ -20,26 +20,28 @@ func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns
 		settle(time.Minute)
 		n.host.Did()
 		said := peer.Message{Node: "lvs2", Run: "x", Seq: 1, Routers: []peer.Router{{Name: "edge", State: "backup"}}}
-		again := func(when string, wait time.Duration, want bool) {
+		wantAnnouncement := func(when string, wait time.Duration, want bool) {
 			t.Helper()
 			settle(wait)
-			if did := n.host.Did(); slices.Contains(did, "announce 192.0.2.100") != want {
+			did := n.host.Did()
+			announced := slices.Contains(did, "announce 192.0.2.100")
+			if announced != want {
 				t.Errorf("%s: %q, want another announcement: %v", when, did, want)
 			}
 		}
 		link.hear(t, said)
-		again("when it is heard first", 0, true)
+		wantAnnouncement("when it is heard first", 0, true)
 		for range 20 {
 			said.Seq++
 			link.hear(t, said)
 			settle(time.Second)
 		}
-		again("while it is heard", 0, false)
-		again("before it may have announced the addresses twice", unnoticedAfter-2*time.Second, false)
-		again("after that", 3*time.Second, true)
-		again("later", time.Hour, false)
+		wantAnnouncement("while it is heard", 0, false)
+		wantAnnouncement("before it may have announced the addresses twice", unnoticedAfter-2*time.Second, false)
+		wantAnnouncement("after that", 3*time.Second, true)
+		wantAnnouncement("later", time.Hour, false)
 		said.Seq++
 		link.hear(t, said)
-		again("after its return", 0, true)
+		wantAnnouncement("after its return", 0, true)
 	})
 }

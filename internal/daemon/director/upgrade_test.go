@@ -29,7 +29,8 @@ func TestDirectorIsReadyOnceSpeakerIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := running(t)
 		defer n.end()
-		if got := n.supervisorMessages(); len(got) != 2 || got[0] != supervisor.KindHello || got[1] != supervisor.KindReady {
+		got := n.supervisorMessages()
+		if !slices.Equal(got, []string{supervisor.KindHello, supervisor.KindReady}) {
 			t.Errorf("the supervisor got %q, want a hello and a report that the director is ready", got)
 		}
 		n.killDirector()
@@ -47,7 +48,7 @@ func TestDirectorIsReadyOnceSpeakerIsConfigured(t *testing.T) {
 		}
 		n.killSpeaker()
 		n.startSpeaker()
-		got := n.supervisorMessages()
+		got = n.supervisorMessages()
 		if len(got) != 1 || got[0] != supervisor.KindReady {
 			t.Errorf("with the next speaker the supervisor got %q, want another report that the director is ready", got)
 		}
@@ -61,7 +62,8 @@ func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 		n.supervisorMessages()
 		n.director.Examine = func(context.Context) error { return errors.New("colour is unknown") }
 		result, err := n.director.backend.Upgrade(t.Context())
-		if got := n.supervisorMessages(); err != nil || result.Refused != "colour is unknown" || len(got) > 0 {
+		got := n.supervisorMessages()
+		if err != nil || result.Refused != "colour is unknown" || len(got) > 0 {
 			t.Errorf("result %+v, %v, and the supervisor got %q; want a refusal, and no message", result, err, got)
 		}
 		n.director.Examine = func(context.Context) error { return nil }
@@ -69,10 +71,11 @@ func TestUpgradeNeedsConsentOfNextProgram(t *testing.T) {
 		defer cancel()
 		// The supervisor would answer by ending the director, but not in this test.
 		result, err = n.director.backend.Upgrade(ctx)
-		got := n.supervisorMessages()
+		got = n.supervisorMessages()
 		requested := slices.Equal(got, []string{supervisor.KindReady, supervisor.KindUpgrade})
 		if !errors.Is(err, context.DeadlineExceeded) || result.Refused != "" || !requested {
-			t.Errorf("result %+v, %v, and the supervisor got %q; want a ready director to request an upgrade", result, err, got)
+			t.Errorf("result %+v, %v, and the supervisor got %q; want a ready director to request an upgrade",
+				result, err, got)
 		}
 	})
 }

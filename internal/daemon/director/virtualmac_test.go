@@ -28,7 +28,8 @@ func TestVirtualMACMoves(t *testing.T) {
 			hosts[i].Segment = wire
 			c := configtest.VirtualMAC(name)
 			c.Services = nil
-			n := newNode(t, c, lan.Host(name, "eth0", netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})), hosts[i])
+			own := netip.MustParseAddr(addressOf[name])
+			n := newNode(t, c, lan.Host(name, "eth0", own), hosts[i])
 			defer n.end()
 			nodes = append(nodes, n)
 		}

@@ -35,7 +35,7 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 			}
 			return all
 		}
-		for _, move := range []struct {
+		moves := []struct {
 			what, to string
 			ask      func(context.Context) (api.FailoverResult, error)
 		}{
@@ -43,7 +43,8 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 				return p.nodes["lvs1"].director.backend.Failover(ctx, api.FailoverRequest{})
 			}},
 			{"failback", "lvs1", p.nodes["lvs1"].director.backend.Failback},
-		} {
+		}
+		for _, move := range moves {
 			ended := make(chan bool, 1)
 			go func() {
 				result, err := move.ask(t.Context())
@@ -94,10 +95,12 @@ func TestMetricsAreServedWhereTheConfigurationSays(t *testing.T) {
 		t.Helper()
 		ticker := time.NewTicker(5 * time.Millisecond)
 		defer ticker.Stop()
-		for deadline := time.Now().Add(20 * time.Second); !done(); <-ticker.C {
+		deadline := time.Now().Add(20 * time.Second)
+		for !done() {
 			if time.Now().After(deadline) {
 				t.Fatalf("waited in vain for %s", what)
 			}
+			<-ticker.C
 		}
 	}
 	first := free()
@@ -145,7 +148,9 @@ func TestPageAnswersToConfiguredHosts(t *testing.T) {
 			w := httptest.NewRecorder()
 			const url = "http://status.example.org:9512/status"
 			page.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))
-			if (w.Code == http.StatusOK) != strings.Contains(hosts, "status") {
+			answered := w.Code == http.StatusOK
+			configured := strings.Contains(hosts, "status")
+			if answered != configured {
 				t.Errorf("with the hosts %s: status %d", hosts, w.Code)
 			}
 		}
