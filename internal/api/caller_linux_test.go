@@ -75,7 +75,8 @@ func TestErrorNamesUsersOfTheSocket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Chown(path, -1, id); err != nil {
+		const sameOwner = -1
+		if err := os.Chown(path, sameOwner, id); err != nil {
 			t.Fatal(err)
 		}
 		if got := orAsMember(path); got != want {

@@ -80,7 +80,10 @@ func TestClientReturnsTheWholeStatus(t *testing.T) {
 		Node:    "lvs1",
 		At:      time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC),
 		Release: "1.0",
-		Config:  ConfigStatus{Path: "/etc/haldir/haldir.toml", LastReload: &ReloadResult{Errors: []string{"line 1: wrong"}}},
+		Config: ConfigStatus{
+			Path:       "/etc/haldir/haldir.toml",
+			LastReload: &ReloadResult{Errors: []string{"line 1: wrong"}},
+		},
 		Routers: []RouterStatus{{
 			Name:      "edge",
 			State:     "master",
@@ -218,8 +221,11 @@ func TestEveryAnswerIsJSON(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			path, _ := serve(t, backend{status: test.status, reload: b.reload})
 			code, kind, answer := ask(t, path, test.method, test.url, "")
-			if code != test.code || answer != test.answer || kind != "application/json" {
-				t.Errorf("answer %d %s %q, want %d application/json %q", code, kind, answer, test.code, test.answer)
+			if code != test.code || answer != test.answer {
+				t.Errorf("answer %d %q, want %d %q", code, answer, test.code, test.answer)
+			}
+			if kind != "application/json" {
+				t.Errorf("content type %s, want application/json", kind)
 			}
 		})
 	}
@@ -229,7 +235,12 @@ func TestMilliseconds(t *testing.T) {
 	tests := []struct {
 		in   time.Duration
 		want Milliseconds
-	}{{0, 0}, {1500 * time.Microsecond, 1.5}, {1234567 * time.Nanosecond, 1.235}, {-time.Second, -1000}}
+	}{
+		{0, 0},
+		{1500 * time.Microsecond, 1.5},
+		{1234567 * time.Nanosecond, 1.235},
+		{-time.Second, -1000},
+	}
 	for _, test := range tests {
 		if got := Of(test.in); got != test.want {
 			t.Errorf("Of(%v) = %v, want %v", test.in, got, test.want)
@@ -251,7 +262,8 @@ func TestClientReportsMissingDaemon(t *testing.T) {
 				t.Errorf("Status = %v, want %q", err, want)
 			}
 			_, err = NewClient(path).Events(t.Context(), EventsRequest{After: 7})
-			if want := strings.Replace(want, "status", "events", 1); err == nil || err.Error() != want {
+			want = "requesting events at " + path + ": haldir is not running here"
+			if err == nil || err.Error() != want {
 				t.Errorf("Events = %v, want %q", err, want)
 			}
 		})
@@ -277,8 +289,11 @@ func TestClientKeepsOtherErrors(t *testing.T) {
 	long := filepath.Join(t.TempDir(), strings.Repeat("x", 200))
 	_, err := NewClient(long).Status(t.Context())
 	want := "requesting status at " + long + ": dial unix"
-	if err == nil || errors.Is(err, ErrNotRunning) || !strings.HasPrefix(err.Error(), want) {
-		t.Errorf("Status = %v, want the error of the connection, and not ErrNotRunning", err)
+	if err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("Status = %v, want the error of the connection", err)
+	}
+	if errors.Is(err, ErrNotRunning) {
+		t.Errorf("Status = %v, which must not be ErrNotRunning", err)
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -338,7 +353,8 @@ func TestClientRejectsForeignResponses(t *testing.T) {
 				_, _ = conn.Read(make([]byte, 4096))
 				_, _ = io.WriteString(conn, test.answer)
 			}()
-			if _, err := NewClient(path).Status(t.Context()); err == nil || !strings.Contains(err.Error(), test.want) {
+			_, err = NewClient(path).Status(t.Context())
+			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("Status = %v, want %q", err, test.want)
 			}
 		})
@@ -403,8 +419,11 @@ func TestListenRefuses(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("Listen = %v, want %q", err, test.want)
 			}
+			if before == nil {
+				return // there was no file to preserve
+			}
 			after, _ := os.Lstat(test.path)
-			if before != nil && (after == nil || after.Mode() != before.Mode()) {
+			if after == nil || after.Mode() != before.Mode() {
 				t.Errorf("Listen changed the existing file from %v to %v", before, after)
 			}
 		})

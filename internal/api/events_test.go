@@ -31,14 +31,18 @@ func TestEventsArriveAsTheyAre(t *testing.T) {
 	path, _ := serve(t, b)
 	request := EventsRequest{After: 4, Since: at, Wait: 3 * time.Second}
 	got, err := NewClient(path).Events(t.Context(), request)
-	if diff := cmp.Diff(want, got); diff != "" || err != nil {
-		t.Errorf("%v, events (-want +got):\n%s", err, diff)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("events (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff(request, asked); diff != "" {
 		t.Errorf("request (-want +got):\n%s", diff)
 	}
 	// A client must not keep a request open after its answer.
-	if _, err := NewClient(path).Events(t.Context(), EventsRequest{Wait: time.Hour}); err != nil || asked.Wait != maxWait {
+	_, err = NewClient(path).Events(t.Context(), EventsRequest{Wait: time.Hour})
+	if err != nil || asked.Wait != maxWait {
 		t.Errorf("a wait of an hour became %v, %v, want %v", asked.Wait, err, maxWait)
 	}
 	for _, query := range []string{"after=x", "after=-1", "since=now", "wait=1"} {

@@ -66,45 +66,45 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 	b := node("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
-	failover, err := NewClient(path).Failover(t.Context(), FailoverRequest{Routers: []string{"a", "b"}})
-	if diff := cmp.Diff(FailoverResult{Refused: "[a b]"}, failover); diff != "" || err != nil {
-		t.Errorf("%v, result (-want +got):\n%s", err, diff)
+	client := NewClient(path)
+	check := func(got any, err error, want any) {
+		t.Helper()
+		if err != nil {
+			t.Error(err)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("result (-want +got):\n%s", diff)
+		}
 	}
-	maintenance, err := NewClient(path).Maintenance(t.Context(), MaintenanceRequest{On: true, Reason: "disk"})
-	if diff := cmp.Diff(MaintenanceResult{Done: true, Refused: "disk"}, maintenance); diff != "" || err != nil {
-		t.Errorf("%v, result (-want +got):\n%s", err, diff)
-	}
+
+	failover, err := client.Failover(t.Context(), FailoverRequest{Routers: []string{"a", "b"}})
+	check(failover, err, FailoverResult{Refused: "[a b]"})
+
+	maintenance, err := client.Maintenance(t.Context(), MaintenanceRequest{On: true, Reason: "disk"})
+	check(maintenance, err, MaintenanceResult{Done: true, Refused: "disk"})
+
 	rollback := ReconfigureRequest{Previous: true, Confirm: Of(2 * time.Minute)}
-	reloaded, err := NewClient(path).Reconfigure(t.Context(), rollback)
-	if diff := cmp.Diff(ReloadResult{Applied: true, Changes: []string{"2m0s"}}, reloaded); diff != "" || err != nil {
-		t.Errorf("%v, result (-want +got):\n%s", err, diff)
-	}
-	confirmed, err := NewClient(path).Confirm(t.Context())
-	if diff := cmp.Diff(ConfirmResult{Until: time.Unix(7, 0).UTC()}, confirmed); diff != "" || err != nil {
-		t.Errorf("%v, result (-want +got):\n%s", err, diff)
-	}
+	reloaded, err := client.Reconfigure(t.Context(), rollback)
+	check(reloaded, err, ReloadResult{Applied: true, Changes: []string{"2m0s"}})
+
+	confirmed, err := client.Confirm(t.Context())
+	check(confirmed, err, ConfirmResult{Until: time.Unix(7, 0).UTC()})
+
 	order := Order{Service: "web", Real: "192.0.2.11", Action: "weight", Weight: 7}
-	ordered, err := NewClient(path).Order(t.Context(), order)
-	if diff := cmp.Diff(Server{Service: "web", Real: "192.0.2.11", Weight: 7}, ordered); diff != "" || err != nil {
-		t.Errorf("%v, server (-want +got):\n%s", err, diff)
-	}
-	zeroed, err := NewClient(path).Zero(t.Context(), ZeroRequest{Service: "web"})
-	if diff := cmp.Diff(ZeroResult{Services: []ZeroedService{{Service: "web"}}}, zeroed); diff != "" || err != nil {
-		t.Errorf("%v, zeroed (-want +got):\n%s", err, diff)
-	}
-	upgrade, err := NewClient(path).Upgrade(t.Context())
-	if diff := cmp.Diff(UpgradeResult{Refused: "not today"}, upgrade); diff != "" || err != nil {
-		t.Errorf("%v, result (-want +got):\n%s", err, diff)
-	}
-	server, err := NewClient(path).Server(t.Context(), "a b&c", "[2001:db8::1]:80")
-	if diff := cmp.Diff(Server{Service: "a b&c", Real: "[2001:db8::1]:80"}, server); diff != "" || err != nil {
-		t.Errorf("%v, server (-want +got):\n%s", err, diff)
-	}
-	checks, err := NewClient(path).Checks(t.Context(), "[2001:db8::1]:80")
-	diff := cmp.Diff(ChecksReport{Unknown: "[2001:db8::1]:80"}, checks)
-	if diff != "" || err != nil {
-		t.Errorf("%v, checks (-want +got):\n%s", err, diff)
-	}
+	ordered, err := client.Order(t.Context(), order)
+	check(ordered, err, Server{Service: "web", Real: "192.0.2.11", Weight: 7})
+
+	zeroed, err := client.Zero(t.Context(), ZeroRequest{Service: "web"})
+	check(zeroed, err, ZeroResult{Services: []ZeroedService{{Service: "web"}}})
+
+	upgrade, err := client.Upgrade(t.Context())
+	check(upgrade, err, UpgradeResult{Refused: "not today"})
+
+	server, err := client.Server(t.Context(), "a b&c", "[2001:db8::1]:80")
+	check(server, err, Server{Service: "a b&c", Real: "[2001:db8::1]:80"})
+
+	checks, err := client.Checks(t.Context(), "[2001:db8::1]:80")
+	check(checks, err, ChecksReport{Unknown: "[2001:db8::1]:80"})
 }
 
 func TestRequestBodyIsOneValue(t *testing.T) {
@@ -133,7 +133,8 @@ func TestInvalidRequestsAreRefused(t *testing.T) {
 	if !errors.Is(err, ErrInvalid) || err.Error() != "invalid request: no such router" {
 		t.Errorf("err = %v, want the message of the daemon", err)
 	}
-	for _, body := range []string{"", "{", `{"colour":"red"}`, `{"routers":"` + strings.Repeat("x", maxRequest) + `"}`} {
+	tooLong := `{"routers":"` + strings.Repeat("x", maxRequest) + `"}`
+	for _, body := range []string{"", "{", `{"colour":"red"}`, tooLong} {
 		status, _, answer := ask(t, path, http.MethodPost, "/v1/failover", body)
 		if status != http.StatusBadRequest || !strings.Contains(answer, `{"error":"invalid request: `) {
 			t.Errorf("for %.20q: %d %q, want %d and the reason", body, status, answer, http.StatusBadRequest)
@@ -146,7 +147,11 @@ func TestOldDaemonIsNamed(t *testing.T) {
 	b := node("lvs1")
 	b.Backend = operator{}
 	path, _ := serve(t, b)
-	for request, body := range map[string]any{"from-tomorrow": nil, "maintenance": map[string]int{"from_tomorrow": 1}} {
+	bodies := map[string]any{
+		"from-tomorrow": nil,
+		"maintenance":   map[string]int{"from_tomorrow": 1},
+	}
+	for request, body := range bodies {
 		var r ReloadResult
 		err := NewClient(path).do(t.Context(), "POST", request, body, &r)
 		want := "the running daemon is too old for this command (" + request + "); nothing was changed"

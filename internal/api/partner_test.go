@@ -41,9 +41,11 @@ func TestStrangersDoNotBlockThePartner(t *testing.T) {
 		strangers = append(strangers, conn)
 	}
 	client := NewPartner("lvs2", "", func(ctx context.Context) (net.Conn, error) {
-		return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", listener.Addr().String())
+		dialer := tls.Dialer{Config: config}
+		return dialer.DialContext(ctx, "tcp", listener.Addr().String())
 	})
-	if got, err := client.Exchange(t.Context(), Exchange{Node: "lvs2"}); err != nil || got.Node != "lvs2" {
+	got, err := client.Exchange(t.Context(), Exchange{Node: "lvs2"})
+	if err != nil || got.Node != "lvs2" {
 		t.Errorf("the partner gets %+v, %v", got, err)
 	}
 	for _, conn := range strangers[:maxClients] { // the server has closed the oldest ones

@@ -35,10 +35,12 @@ func TestReadersCannotOrder(t *testing.T) {
 	}
 	for _, c := range tests {
 		request := httptest.NewRequest(c.method, "/"+Version+"/"+c.path, nil)
-		request = request.WithContext(WithCaller(t.Context(), func() Caller { return Caller{User: c.user} }))
+		ctx := WithCaller(t.Context(), func() Caller { return Caller{User: c.user} })
+		request = request.WithContext(ctx)
 		answer := httptest.NewRecorder()
 		b := sharedNode{node("lvs1"), c.group}
-		authorize(b, routes(b, quiet())).ServeHTTP(answer, request)
+		handler := authorize(b, routes(b, quiet()))
+		handler.ServeHTTP(answer, request)
 		if answer.Code != c.want {
 			t.Errorf("%+v: status %d, %s", c, answer.Code, answer.Body)
 		}
@@ -65,7 +67,8 @@ func TestShareSocket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid); got != want {
+		stat := info.Sys().(*syscall.Stat_t)
+		if got := fmt.Sprint(stat.Gid); got != want {
 			t.Errorf("shared with %q, the socket has group %s, want %s", name, got, want)
 		}
 	}

@@ -31,8 +31,8 @@ func TestOnlyClientWithSupervisorWaitsForNextDirector(t *testing.T) {
 		least  time.Duration
 		most   time.Duration
 	}{
-		"by a command": {NewClient(path), restartTimeout, 2 * restartTimeout},
-		"by a start":   {NewSoleClient(path), 0, 0},
+		"by a command": {client: NewClient(path), least: restartTimeout, most: 2 * restartTimeout},
+		"by a start":   {client: NewSoleClient(path), least: 0, most: 0},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -64,8 +64,11 @@ func TestClientKnowsThatOnlyTheDirectorIsMissing(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
 				_, err = NewClient(path).Status(ctx)
-				if !errors.Is(err, ErrNoDirector) || errors.Is(err, ErrNotRunning) || ctx.Err() == nil {
-					t.Errorf("while haldir runs: %v, want %v at the end of the context", err, ErrNoDirector)
+				if !errors.Is(err, ErrNoDirector) || errors.Is(err, ErrNotRunning) {
+					t.Errorf("while haldir runs: %v, want %v", err, ErrNoDirector)
+				}
+				if ctx.Err() == nil {
+					t.Error("the client gave up before the end of the context")
 				}
 				if err := lock.Close(); err != nil {
 					t.Fatal(err)
@@ -114,11 +117,13 @@ func directors(t *testing.T, path string, answers ...string) {
 	})
 }
 
+// half is a response that ends in the middle of its body.
 const half = "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"
 
 // The socket of a killed process can accept connections for a moment.
 func TestClientAsksAgainWhenADirectorDiesBeforeItAnswers(t *testing.T) {
-	for name, client := range map[string]func(string) *Client{"by a command": NewClient, "by a start": NewSoleClient} {
+	clients := map[string]func(string) *Client{"by a command": NewClient, "by a start": NewSoleClient}
+	for name, client := range clients {
 		path := filepath.Join(t.TempDir(), SocketName) // the name of the subtest would make it too long
 		t.Run(name, func(t *testing.T) {
 			directors(t, path, "", half, "")
@@ -133,7 +138,9 @@ func TestClientAsksAgainWhenADirectorDiesBeforeItAnswers(t *testing.T) {
 func TestRequestThatKillsDirectorsIsNotRepeatedForever(t *testing.T) {
 	path := abandonedSocket(t)
 	time.AfterFunc(3*redialEvery, func() { directors(t, path, "") })
-	client := newClient(path, true, func() (bool, error) { return true, nil })
+	const waits = true
+	runs := func() (bool, error) { return true, nil }
+	client := newClient(path, waits, runs)
 	if _, err := client.Status(t.Context()); err == nil || Missing(err) {
 		t.Errorf("Status = %v, want the end of the connection to the second director", err)
 	}

@@ -24,7 +24,11 @@ func knock(t *testing.T, path, text string) net.Conn {
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	_, err = io.WriteString(conn, text)
-	if err != nil && !errors.Is(err, net.ErrClosed) && !strings.Contains(err.Error(), "broken pipe") {
+	if err == nil {
+		return conn
+	}
+	closedByServer := errors.Is(err, net.ErrClosed) || strings.Contains(err.Error(), "broken pipe")
+	if !closedByServer {
 		t.Fatal(err)
 	}
 	return conn

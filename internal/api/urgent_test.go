@@ -8,11 +8,16 @@ import (
 )
 
 func TestUrgentRequestIsAnsweredByABusyServer(t *testing.T) {
-	c := &clients{urgent: []string{"/master/"}, handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	answerOK := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	c := &clients{urgent: []string{"/master/"}, handler: answerOK}
 	for range MaxRequests {
 		c.begin(&net.TCPConn{})
 	}
-	for path, want := range map[string]int{"/master/edge": http.StatusOK, "/status": http.StatusServiceUnavailable} {
+	tests := map[string]int{
+		"/master/edge": http.StatusOK,
+		"/status":      http.StatusServiceUnavailable,
+	}
+	for path, want := range tests {
 		answer := httptest.NewRecorder()
 		c.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
 		if answer.Code != want {
