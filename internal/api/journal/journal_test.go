@@ -44,6 +44,7 @@ func subjects(events []Event) string {
 	return strings.Join(all, " ")
 }
 
+// want checks the subjects of all events, separated by spaces, and returns the events.
 func want(t *testing.T, j *Journal, when, want string) []Event {
 	t.Helper()
 	all, _ := j.After(0, time.Time{})
@@ -99,7 +100,8 @@ func TestEventsSurviveAClockThatWentBack(t *testing.T) {
 	<-j.Recalled()
 	j.Add(event(-3500))
 	all := want(t, j, "with the clock an hour behind", "1 2 -3600 -3500")
-	if !slices.IsSortedFunc(all, func(a, b Event) int { return cmp.Compare(a.ID, b.ID) }) {
+	byID := func(a, b Event) int { return cmp.Compare(a.ID, b.ID) }
+	if !slices.IsSortedFunc(all, byID) {
 		t.Errorf("the IDs do not grow: %+v", all)
 	}
 }
@@ -186,9 +188,13 @@ func TestFilesAreBounded(t *testing.T) {
 		}
 	}
 	all, _ := j.After(0, time.Time{})
-	n := len(all)
-	if n < maxFile/len(long)/10 || all[n-1].Subject != fmt.Sprint(each*rounds-1) {
-		t.Errorf("%d events are left, the last is %s", n, all[n-1].Subject)
+	const maxEventSize = 10 * maxText // in a file, with room to spare
+	if least := maxFile / maxEventSize; len(all) < least {
+		t.Fatalf("%d events are left, want at least %d", len(all), least)
+	}
+	last := all[len(all)-1]
+	if want := fmt.Sprint(each*rounds - 1); last.Subject != want {
+		t.Errorf("the last event is %s, want %s", last.Subject, want)
 	}
 }
 
@@ -283,8 +289,14 @@ func TestLongLineDoesNotHideOthers(t *testing.T) {
 	}
 	j := opened(t, path)
 	all := want(t, j, "after a power cut", "1 2 3 4")
-	if len(all) == 4 && (len(all[2].Detail) > 2*maxText || all[3].Detail != ".[31m") {
-		t.Errorf("details of %d octets and %q, want them short and clean", len(all[2].Detail), all[3].Detail)
+	if len(all) != 4 {
+		t.Fatalf("%d events, want 4", len(all))
+	}
+	if n := len(all[2].Detail); n > 2*maxText {
+		t.Errorf("a detail of %d octets, want it shortened", n)
+	}
+	if got := all[3].Detail; got != ".[31m" {
+		t.Errorf("detail %q, want it without the escape character", got)
 	}
 	j.Add(Event{At: noon, Kind: KindReload, Subject: "5\n6", Detail: strings.Repeat("<", 100_000)})
 	j.Close(patience)
