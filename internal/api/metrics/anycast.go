@@ -8,10 +8,12 @@ var (
 	anycastAddressList = listed(anycast, func(a *api.AnycastStatus) []api.AddressStatus { return a.Addresses })
 	anycastAddresses   = anycastAddressList.labelled(anycastAddressLabels, "address")
 	offered            = optional(anycastAddresses, func(a *api.AddressStatus) *bool { return a.Present })
-	anycastTrackers    = keyed(anycast, func(a *api.AnycastStatus) map[string]bool {
-		return trackersUp(&api.RouterStatus{Trackers: a.Trackers})
-	}, "tracker")
+	anycastTrackers    = keyed(anycast, anycastTrackersUp, "tracker")
 )
+
+func anycastTrackersUp(a *api.AnycastStatus) map[string]bool {
+	return trackersUp(&api.RouterStatus{Trackers: a.Trackers})
+}
 
 func anycastLabels(a *api.AnycastStatus) []string        { return []string{a.Name} }
 func anycastAddressLabels(a *api.AddressStatus) []string { return []string{a.Address} }

@@ -146,7 +146,8 @@ func TestServedFollowsTheVerdict(t *testing.T) {
 		t.Errorf("haldir_served is %v, want none", values(got))
 	}
 	s.Pair.State = "not served"
-	got, want := values(parse(t, s)["haldir_served"]), map[string]float64{"": 0}
+	got := values(parse(t, s)["haldir_served"])
+	want := map[string]float64{"": 0}
 	if !maps.Equal(got, want) {
 		t.Errorf("haldir_served is %v, want %v", got, want)
 	}
@@ -194,14 +195,22 @@ func TestPrometheusReadsWhatIsWritten(t *testing.T) {
 	}
 	states := values(families["haldir_vrrp_state"])
 	edgeIsMaster := states["router=edge state=master"] == 1 && states["router=edge state=backup"] == 0
-	if !edgeIsMaster || states["router=lost state=unknown"] != 1 || len(states) != 10 {
-		t.Errorf("states %v", states)
+	if !edgeIsMaster || states["router=lost state=unknown"] != 1 {
+		t.Errorf("states %v, want edge as master and lost as unknown", states)
+	}
+	if len(states) != 10 {
+		t.Errorf("states %v, want five for each of two routers", states)
 	}
 	h := families["haldir_vrrp_advert_lateness_seconds"].GetMetric()[0].GetHistogram()
+	if h.GetSampleCount() != 5 || h.GetSampleSum() != 1.25 {
+		t.Errorf("histogram %v, want 5 samples with a sum of 1.25", h)
+	}
 	buckets := h.GetBucket()
-	bucketsFit := len(buckets) == 3 && buckets[0].GetCumulativeCount() == 3 && buckets[0].GetUpperBound() == 0.001
-	if h.GetSampleCount() != 5 || h.GetSampleSum() != 1.25 || !bucketsFit {
-		t.Errorf("histogram %v", h)
+	if len(buckets) != 3 {
+		t.Fatalf("buckets %v, want 3", buckets)
+	}
+	if buckets[0].GetCumulativeCount() != 3 || buckets[0].GetUpperBound() != 0.001 {
+		t.Errorf("first bucket %v, want 3 samples up to 0.001", buckets[0])
 	}
 }
 
@@ -245,11 +254,18 @@ func TestNamesFollowTheConventions(t *testing.T) {
 	plain := regexp.MustCompile(`^haldir_[a-z][a-z0-9_]*$`)
 	seen := make(map[string]bool)
 	for _, d := range families {
-		if !plain.MatchString(d.name) || seen[d.name] || d.help == "" {
-			t.Errorf("%s: %s", d.name, d.help)
+		if !plain.MatchString(d.name) {
+			t.Errorf("%s does not match %s", d.name, plain)
+		}
+		if d.help == "" {
+			t.Errorf("%s has no help", d.name)
+		}
+		if seen[d.name] {
+			t.Errorf("%s occurs twice", d.name)
 		}
 		seen[d.name] = true
-		if (d.kind == "counter") != strings.HasSuffix(d.name, "_total") {
+		isCounter := d.kind == "counter"
+		if isCounter != strings.HasSuffix(d.name, "_total") {
 			t.Errorf("%s is a %s", d.name, d.kind)
 		}
 	}

@@ -47,7 +47,7 @@ func TestDashboardHasData(t *testing.T) {
 	master := func(*api.Status) {}
 	backup := func(s *api.Status) { s.Routers[0].State = "backup" }
 	state := func(state string) func(*api.Status) {
-		return func(s *api.Status) { s.Pair = api.PairStatus{State: state, Served: state != "not served"} }
+		return func(s *api.Status) { s.Pair = api.PairStatus{State: state, Served: true} }
 	}
 	anycast := func(offered bool) func(*api.Status) {
 		return func(s *api.Status) {
@@ -56,6 +56,12 @@ func TestDashboardHasData(t *testing.T) {
 			s.Anycast[0].Addresses[0].Present = &offered
 		}
 	}
+	unservedBackup := func(s *api.Status) {
+		s.Pair = api.PairStatus{State: "not served"}
+		backup(s)
+	}
+	offered := anycast(true)
+	withdrawn := anycast(false)
 	gone := httptest.NewServer(nil)
 	vanished := gone.Listener.Addr().String()
 	gone.Close()
@@ -63,13 +69,11 @@ func TestDashboardHasData(t *testing.T) {
 		"well":     {serve(master), serve(backup)},
 		"degraded": {serve(state("not redundant")), vanished},
 		"split":    {serve(state("two masters")), serve(state("two masters"))},
-		"anycast":  {serve(anycast(true)), serve(anycast(true))},
-		"drained":  {serve(anycast(true)), serve(anycast(false))},
-		"dead": {serve(func(s *api.Status) {
-			state("not served")(s)
-			backup(s)
-		}), vanished},
+		"anycast":  {serve(offered), serve(offered)},
+		"drained":  {serve(offered), serve(withdrawn)},
+		"dead":     {serve(unservedBackup), vanished},
 	}
+	const pairsWithoutVRRP = 2 // anycast and drained
 	var targets strings.Builder
 	for pair, nodes := range pairs {
 		fmt.Fprintf(&targets, "      - {targets: [%q, %q], labels: {pair: %s}}\n", nodes[0], nodes[1], pair)
@@ -91,7 +95,8 @@ func TestDashboardHasData(t *testing.T) {
 
 	// query returns the sorted values of an expression by pair.
 	query := func(expression string) map[string][]string {
-		response, err := http.Get("http://" + address + "/api/v1/query?" + url.Values{"query": {expression}}.Encode())
+		parameters := url.Values{"query": {expression}}
+		response, err := http.Get("http://" + address + "/api/v1/query?" + parameters.Encode())
 		if err != nil {
 			return nil // it has not started yet
 		}
@@ -104,11 +109,12 @@ func TestDashboardHasData(t *testing.T) {
 			Data  struct {
 				Result []struct {
 					Metric map[string]string
-					Value  []any
+					Value  []any // the time, then the value
 				}
 			}
 		}
-		if err := json.NewDecoder(response.Body).Decode(&answer); err != nil || answer.Error != "" {
+		err = json.NewDecoder(response.Body).Decode(&answer)
+		if err != nil || answer.Error != "" {
 			t.Fatalf("%s: %v %s", expression, err, answer.Error)
 		}
 		values := make(map[string][]string)
@@ -144,7 +150,8 @@ func TestDashboardHasData(t *testing.T) {
 	var got string
 	defer func() { t.Log("last result: ", got) }()
 	for _, panel := range dashboard.Panels {
-		if panel.Targets[0].Instant != (panel.Type == "stat") {
+		isTile := panel.Type == "stat"
+		if panel.Targets[0].Instant != isTile {
 			t.Errorf("%s: only tiles make instant queries, which leave out series that have ended", panel.Title)
 		}
 		if panel.Type == "state-timeline" && panel.FieldConfig.Defaults.Color.Mode != "fixed" {
@@ -159,7 +166,11 @@ func TestDashboardHasData(t *testing.T) {
 				return got == wanted
 			}
 			onlyVRRP := strings.Contains(expression, "haldir_vrrp_")
-			return len(values) == len(pairs) || (onlyVRRP && len(values) == len(pairs)-2)
+			missing := len(pairs) - len(values)
+			if onlyVRRP && missing == pairsWithoutVRRP {
+				return true
+			}
+			return missing == 0
 		})
 	}
 }

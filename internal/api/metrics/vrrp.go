@@ -127,7 +127,8 @@ func trackersUp(r *api.RouterStatus) map[string]bool {
 func latenessHistogram(s *api.Status, out emit) {
 	if l := s.Lateness; l != nil {
 		for _, b := range l.Buckets {
-			out(fmt.Sprintf(`_bucket{le="%g"}`, seconds(b.Bound)), float64(b.Count))
+			suffix := fmt.Sprintf(`_bucket{le="%g"}`, seconds(b.Bound))
+			out(suffix, float64(b.Count))
 		}
 		out(`_bucket{le="+Inf"}`, float64(l.Count))
 		out("_sum", seconds(l.Sum))
