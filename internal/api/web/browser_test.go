@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"errors"
+	"math"
 	"net/http/httptest"
 	"net/netip"
 	"os"
@@ -70,16 +71,23 @@ func TestPageInABrowser(t *testing.T) {
 		answers int64 // of the daemon until it dies
 		want    []string
 	}{
-		"alive": {1 << 40, []string{
-			`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it",
-			"master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
-			"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>",
-			"process bird is down, still accepts packets for 3 s",
-			"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused",
-			"draining", "by bob", "haldir undrain web 10.0.0.160:80",
-			"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>", `983,10 1000,10"`, // the last two points of a graph, a second apart
-		}},
-		"dead": {1, []string{`class="unknown"><h1>`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`}},
+		"alive": {
+			answers: math.MaxInt64,
+			want: []string{
+				`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it",
+				"master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
+				"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>",
+				"process bird is down, still accepts packets for 3 s",
+				"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused",
+				"draining", "by bob", "haldir undrain web 10.0.0.160:80",
+				"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>",
+				`983,10 1000,10"`, // the last two points of a graph, a second apart
+			},
+		},
+		"dead": {
+			answers: 1,
+			want:    []string{`class="unknown"><h1>`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`},
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -110,7 +118,8 @@ func TestPageInABrowser(t *testing.T) {
 			defer cancel()
 			dom, err := exec.CommandContext(ctx, browser, arguments...).Output()
 			testenv.Must(t, err)
-			text := strings.ReplaceAll(regexp.MustCompile(`(?s)<header.*</main>`).FindString(string(dom)), "&nbsp;", " ")
+			visible := regexp.MustCompile(`(?s)<header.*</main>`).FindString(string(dom))
+			text := strings.ReplaceAll(visible, "&nbsp;", " ")
 			for _, want := range append(test.want, "&lt;img src=x&gt;") {
 				if !strings.Contains(text, want) {
 					t.Errorf("the page lacks %q", want)

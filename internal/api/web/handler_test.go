@@ -42,12 +42,18 @@ func TestHandler(t *testing.T) {
 	}})
 	w := get(h, "GET", "/metrics")
 	isMetrics := w.Header().Get("Content-Type") == metrics.ContentType
-	if w.Code != http.StatusOK || !isMetrics || !strings.Contains(w.Body.String(), "\nhaldir_problems 2\n") {
+	if w.Code != http.StatusOK || !isMetrics {
 		t.Errorf("/metrics: %d %v", w.Code, w.Header())
+	}
+	if !strings.Contains(w.Body.String(), "\nhaldir_problems 2\n") {
+		t.Errorf("/metrics does not count two problems:\n%s", w.Body)
 	}
 	var s api.Status
 	w = get(h, "GET", "/status")
-	if w.Code != http.StatusOK || json.Unmarshal(w.Body.Bytes(), &s) != nil || s.Node != "lvs1" {
+	if err := json.Unmarshal(w.Body.Bytes(), &s); err != nil {
+		t.Errorf("/status: %v", err)
+	}
+	if w.Code != http.StatusOK || s.Node != "lvs1" {
 		t.Errorf("/status: %d %.100s", w.Code, w.Body)
 	}
 	// The server accepts only reads.
@@ -75,15 +81,18 @@ func TestMaster(t *testing.T) {
 	}
 	h := Handler(node{status: func(context.Context) (api.Status, error) {
 		return api.Status{Routers: []api.RouterStatus{
-			{Name: "web", State: "master", Addresses: has(&yes)}, {Name: "web/ipv6", State: "master", Addresses: has(&yes)},
-			{Name: "half", State: "master", Addresses: has(&yes)}, {Name: "half/ipv6", State: "backup"},
+			{Name: "web", State: "master", Addresses: has(&yes)},
+			{Name: "web/ipv6", State: "master", Addresses: has(&yes)},
+			{Name: "half", State: "master", Addresses: has(&yes)},
+			{Name: "half/ipv6", State: "backup"},
 			{Name: "standby", State: "backup"},
 			{Name: "leaving", State: "leaving", Addresses: has(&yes)},
 			{Name: "takes over", State: "master", Addresses: has(&yes, &no)},
 			{Name: "unreadable", State: "master", Addresses: has(nil)},
 			{Name: "new speaker", State: "unknown", Addresses: has(&yes)},
 			{Name: "new speaker of a backup", State: "unknown", Addresses: has(&no)},
-			{Name: "cloud", State: "master"}, {Name: "taken", State: "master", Moved: &api.MovedStatus{Here: true}},
+			{Name: "cloud", State: "master"},
+			{Name: "taken", State: "master", Moved: &api.MovedStatus{Here: true}},
 			{Name: "untaken", State: "master", Moved: &api.MovedStatus{Addresses: []string{"203.0.113.10"}}},
 		}}, nil
 	}})
@@ -154,7 +163,8 @@ func TestNonReadingClientsDoNotBlockOthers(t *testing.T) {
 	var clients sync.WaitGroup
 	for range 2 * maxReads {
 		clients.Go(func() {
-			h.ServeHTTP(stalled{httptest.NewRecorder(), writes, release}, httptest.NewRequest("GET", "/status", nil))
+			w := stalled{httptest.NewRecorder(), writes, release}
+			h.ServeHTTP(w, httptest.NewRequest("GET", "/status", nil))
 		})
 		<-writes
 	}
@@ -173,8 +183,11 @@ func TestEventsAreReadWithoutWaiting(t *testing.T) {
 	}})
 	w := get(h, "GET", "/events?after=7&wait=20s&others=true")
 	want := api.EventsRequest{After: 7}
-	if w.Code != http.StatusOK || got != want || !strings.Contains(w.Body.String(), `"id":8`) {
-		t.Errorf("%d %s for %+v, want %+v", w.Code, w.Body, got, want)
+	if got != want {
+		t.Errorf("request %+v, want %+v", got, want)
+	}
+	if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"id":8`) {
+		t.Errorf("%d %s, want event 8", w.Code, w.Body)
 	}
 	if w := get(h, "GET", "/events?after=x"); w.Code != http.StatusBadRequest {
 		t.Errorf("a wrong number: %d %s", w.Code, w.Body)
@@ -192,8 +205,11 @@ func TestChecksAreShownWithoutTheOutputOfScripts(t *testing.T) {
 	w := get(h, "GET", "/checks?real=192.0.2.11:80")
 	body := w.Body.String()
 	hasRecord := strings.Contains(body, "exit status 1") && strings.Contains(body, "192.0.2.11:80")
-	if w.Code != http.StatusOK || strings.Contains(body, "S3CR3T") || !hasRecord {
+	if w.Code != http.StatusOK || !hasRecord {
 		t.Errorf("%d %s", w.Code, body)
+	}
+	if strings.Contains(body, "S3CR3T") {
+		t.Errorf("the answer has the output of the script: %s", body)
 	}
 }
 
@@ -201,7 +217,8 @@ func TestChecksAreShownWithoutTheOutputOfScripts(t *testing.T) {
 func TestStatusHasNoTargetsOfTrackers(t *testing.T) {
 	h := Handler(node{status: func(context.Context) (api.Status, error) {
 		tracker := api.TrackerStatus{Name: "proxy", State: "up", Target: "http 127.0.0.1:80 5f3a"}
-		return api.Status{Routers: []api.RouterStatus{{Name: "edge", Trackers: []api.TrackerStatus{tracker}}}}, nil
+		router := api.RouterStatus{Name: "edge", Trackers: []api.TrackerStatus{tracker}}
+		return api.Status{Routers: []api.RouterStatus{router}}, nil
 	}})
 	body := get(h, "GET", "/status").Body.String()
 	if strings.Contains(body, "5f3a") || !strings.Contains(body, "proxy") {

@@ -22,7 +22,8 @@ func TestPageAnswersOnlyToItsOwnNames(t *testing.T) {
 	for target, want := range tests {
 		answer := httptest.NewRecorder()
 		handler.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+target, nil))
-		if (answer.Code == http.StatusOK) != want {
+		answered := answer.Code == http.StatusOK
+		if answered != want {
 			t.Errorf("%s: status %d", target, answer.Code)
 		}
 	}

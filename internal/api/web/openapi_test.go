@@ -27,26 +27,32 @@ type object = map[string]any
 
 // texts describes the requests whose answers are not JSON.
 var texts = map[string]string{
-	"/":              "The status page.",
-	"/metrics":       "The metrics in the text format of Prometheus.",
-	"/master/{name}": "Answers 200 if this node is master of the virtual router and has its addresses, otherwise 503 with the state.",
-	"/openapi.json":  "This description.",
+	"/":        "The status page.",
+	"/metrics": "The metrics in the text format of Prometheus.",
+	"/master/{name}": "Answers 200 if this node is master of the virtual router and has its addresses, " +
+		"otherwise 503 with the state.",
+	"/openapi.json": "This description.",
 }
 
 // TestOpenAPIDescribesEveryRequestAndField derives the description from the handlers, the methods of api.Backend, and
 // the comments of the types.
 func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
-	d := describer{t, readComments(t, "../../config", "..", "../journal"), object{}}
+	comments := readComments(t, "../../config", "..", "../journal")
+	d := describer{T: t, comments: comments, schemas: object{}}
 	paths := object{}
 	add := func(server, pattern string) {
 		verb, path, _ := strings.Cut(pattern, " ")
 		path = strings.NewReplacer("{$}", "", "...", "").Replace(path)
 		name := filepath.Base(path)
-		operation := object{"description": texts["/"+name], "responses": object{"200": object{"description": "The answer."}}}
+		operation := object{
+			"description": texts["/"+name],
+			"responses":   object{"200": object{"description": "The answer."}},
+		}
 		if text, plain := texts[path]; plain {
 			operation["description"] = text
 		} else if name != "openapi.json" {
-			operation = d.operation(verb, strings.ToUpper(name[:1])+name[1:])
+			method := strings.ToUpper(name[:1]) + name[1:]
+			operation = d.operation(verb, method)
 		}
 		if _, name, found := strings.Cut(path, "{"); found {
 			operation["parameters"] = []object{{
@@ -61,16 +67,18 @@ func TestOpenAPIDescribesEveryRequestAndField(t *testing.T) {
 		}
 		paths[path] = object{strings.ToLower(verb): operation, "servers": []object{{"url": server}}}
 	}
-	for file, server := range map[string]string{
+	servers := map[string]string{ // by the file that registers their requests
 		"../routes.go": "http+unix://%2Frun%2Fhaldir%2Fhaldir.sock",
 		"handler.go":   "http://127.0.0.1:9512",
-	} {
+	}
+	route := regexp.MustCompile(`"((?:GET|POST|PUT|DELETE) /[^"]*)"`)
+	for file, server := range servers {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		source = bytes.ReplaceAll(source, []byte(`"+Version+"`), []byte(api.Version))
-		for _, pattern := range regexp.MustCompile(`"((?:GET|POST|PUT|DELETE) /[^"]*)"`).FindAllSubmatch(source, -1) {
+		for _, pattern := range route.FindAllSubmatch(source, -1) {
 			add(server, string(pattern[1]))
 		}
 	}
@@ -123,13 +131,15 @@ func (d describer) operation(verb, name string) object {
 	about := d.comments["api.Backend."+name]
 	content := func(schema object) object { return object{"application/json": object{"schema": schema}} }
 	failure := object{"type": "object", "properties": object{"error": object{"type": "string"}}}
+	result := d.schema(method.Type.Out(0))
 	operation := object{
 		"description": about,
 		"responses": object{
-			"200": object{"description": "The result.", "content": content(d.schema(method.Type.Out(0)))},
+			"200": object{"description": "The result.", "content": content(result)},
 			"default": object{
-				"description": "The request was refused or has failed. The error says why. Without /v1 in the path it is plain text.",
-				"content":     content(failure),
+				"description": "The request was refused or has failed. The error says why. " +
+					"Without /v1 in the path it is plain text.",
+				"content": content(failure),
 			},
 		},
 	}
@@ -138,10 +148,11 @@ func (d describer) operation(verb, name string) object {
 		parameter := object{"name": strings.ToLower(name), "in": "query", "description": about, "schema": d.schema(t)}
 		parameters = append(parameters, parameter)
 	}
-	for i := 1; i < method.Type.NumIn(); i++ {
+	parameterNames := strings.Fields(d.comments["parameters of "+name])
+	for i := 1; i < method.Type.NumIn(); i++ { // parameter 0 is the context
 		switch in := method.Type.In(i); {
 		case in.Kind() == reflect.String:
-			query(strings.Fields(d.comments["parameters of "+name])[i], "", in)
+			query(parameterNames[i], "", in)
 		case verb == "GET":
 			for _, f := range reflect.VisibleFields(in) {
 				query(f.Name, d.comment(in, f), f.Type)
@@ -174,7 +185,8 @@ func (d describer) schema(t reflect.Type) object {
 		if _, known := d.schemas[t.Name()]; !known {
 			properties := object{}
 			required := []string{}
-			d.schemas[t.Name()] = object{"type": "object", "description": d.comments[t.String()], "properties": properties}
+			schema := object{"type": "object", "description": d.comments[t.String()], "properties": properties}
+			d.schemas[t.Name()] = schema // before the fields, which may refer to this type
 			for _, f := range reflect.VisibleFields(t) {
 				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 				if f.Anonymous || name == "-" {
@@ -187,7 +199,7 @@ func (d describer) schema(t reflect.Type) object {
 					required = append(required, name)
 				}
 			}
-			d.schemas[t.Name()].(object)["required"] = required
+			schema["required"] = required
 		}
 		return object{"$ref": "#/components/schemas/" + t.Name()}
 	case reflect.Bool:
@@ -219,7 +231,6 @@ func (d describer) comment(t reflect.Type, f reflect.StructField) string {
 // the next field too describes both.
 func readComments(t *testing.T, folders ...string) map[string]string {
 	all := make(map[string]string)
-	line := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	for _, folder := range folders {
 		files, err := filepath.Glob(filepath.Join(folder, "*.go"))
 		if err != nil || len(files) == 0 {
@@ -230,43 +241,48 @@ func readComments(t *testing.T, folders ...string) map[string]string {
 			if err != nil {
 				t.Fatal(err)
 			}
-			name := syntax.Name.Name
 			for _, declaration := range syntax.Decls {
 				general, _ := declaration.(*ast.GenDecl)
 				if general == nil || general.Tok != token.TYPE {
 					continue
 				}
 				spec := general.Specs[0].(*ast.TypeSpec)
-				all[name+"."+spec.Name.Name] = line(general.Doc.Text())
-				var fields *ast.FieldList
+				typeName := syntax.Name.Name + "." + spec.Name.Name
+				all[typeName] = oneLine(general.Doc.Text())
 				switch kind := spec.Type.(type) {
 				case *ast.StructType:
-					fields = kind.Fields
+					addMembers(all, typeName, kind.Fields)
 				case *ast.InterfaceType:
-					fields = kind.Methods
-				default:
-					continue
-				}
-				last := ""
-				for _, field := range fields.List {
-					about := line(field.Doc.Text() + field.Comment.Text())
-					for _, n := range field.Names {
-						if about == "" && slices.Contains(strings.Fields(last), n.Name) {
-							about = last
-						}
-						all[name+"."+spec.Name.Name+"."+n.Name] = about
-						if method, is := field.Type.(*ast.FuncType); is {
-							for _, p := range method.Params.List {
-								for _, n2 := range p.Names {
-									all["parameters of "+n.Name] += n2.Name + " "
-								}
-							}
-						}
-					}
-					last = about
+					addMembers(all, typeName, kind.Methods)
 				}
 			}
 		}
 	}
 	return all
 }
+
+// addMembers adds the fields or methods of one type to the result of readComments.
+func addMembers(comments map[string]string, typeName string, members *ast.FieldList) {
+	previous := ""
+	for _, member := range members.List {
+		about := oneLine(member.Doc.Text() + member.Comment.Text())
+		for _, n := range member.Names {
+			if about == "" && slices.Contains(strings.Fields(previous), n.Name) {
+				about = previous
+			}
+			comments[typeName+"."+n.Name] = about
+			method, isMethod := member.Type.(*ast.FuncType)
+			if !isMethod {
+				continue
+			}
+			for _, group := range method.Params.List {
+				for _, parameter := range group.Names {
+					comments["parameters of "+n.Name] += parameter.Name + " "
+				}
+			}
+		}
+		previous = about
+	}
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -13,8 +13,11 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 	body := w.Body.String()
 	policy := w.Header().Get("Content-Security-Policy")
 	isHTML := strings.HasPrefix(w.Header().Get("Content-Type"), "text/html")
-	if w.Code != http.StatusOK || !isHTML || !strings.HasPrefix(policy, "default-src 'none'") {
+	if w.Code != http.StatusOK || !isHTML {
 		t.Fatalf("%d %v", w.Code, w.Header())
+	}
+	if !strings.HasPrefix(policy, "default-src 'none'") {
+		t.Fatalf("the policy has a default source: %s", policy)
 	}
 	for _, part := range []string{"<style>" + style + "</style>", "<script>" + script + "</script>"} {
 		if !strings.Contains(body, part) {
@@ -32,7 +35,8 @@ func TestPageNeedsNothingFromOutside(t *testing.T) {
 
 // Names and messages come from outside, so they must not be parsed as HTML.
 func TestScriptOnlyWritesText(t *testing.T) {
-	parsers := regexp.MustCompile(`(inner|outer)HTML|insertAdjacentHTML|document\.write|DOMParser|createContextualFragment|\beval\b|new Function`)
+	parsers := regexp.MustCompile(`(inner|outer)HTML|insertAdjacentHTML|document\.write|` +
+		`DOMParser|createContextualFragment|\beval\b|new Function`)
 	if found := parsers.FindString(script); found != "" {
 		t.Errorf("page.js uses %s", found)
 	}
