@@ -99,7 +99,8 @@ func (c *arpCommand) run(cmd *cobra.Command, text string) error {
 	if err != nil {
 		return err
 	}
-	return c.print(found, render.Owners(found, c.paint()), found.Count() == 1)
+	success := found.Count() == 1
+	return c.print(found, render.Owners(found, c.paint()), success)
 }
 
 // ownAddress returns an address of the interface to use as source. It never returns the address that is being probed.

@@ -201,7 +201,8 @@ func (c *checkCommand) probePools(ctx context.Context, cfg *config.Config) ([]de
 	defer stop()
 	progress := &checkProgress{to: c.stderr, printed: time.Now()}
 	defer showProgress(c.stderr, "")
-	log := slog.New(slog.NewTextHandler(c.stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	onlyErrors := &slog.HandlerOptions{Level: slog.LevelError}
+	log := slog.New(slog.NewTextHandler(c.stderr, onlyErrors))
 	return preflight.Pools(ctx, cfg, log, func(p preflight.Progress) { progress.show(p, time.Now()) })
 }
 

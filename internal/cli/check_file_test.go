@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,8 +15,11 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 	const want = `this host has no interface "lp"`
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
 	warns := strings.HasPrefix(out, "warning: ") && strings.Contains(out, want)
-	if status != exitDone || !warns || !strings.Contains(out, `did you mean "lo`) {
+	if status != exitDone || !warns {
 		t.Errorf("exit status %d, %q, %q; want a warning", status, out, errs)
+	}
+	if !strings.Contains(out, `did you mean "lo`) {
+		t.Errorf("%q does not suggest lo", out)
 	}
 	status, out, errs = haldir("check", "-c", path, "--node", "lvs1", "--director")
 	if status != exitUsage || !strings.Contains(errs, want) {
@@ -59,7 +63,8 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 		{"--as haldir.toml", exitUsage, "needs the file to check"},
 	}
 	for _, c := range tests {
-		status, out, errs := haldir(append([]string{"check", "--node", "lvs1", "-c", main}, strings.Fields(c.args)...)...)
+		args := append([]string{"check", "--node", "lvs1", "-c", main}, strings.Fields(c.args)...)
+		status, out, errs := haldir(args...)
 		if status != c.code || !strings.Contains(out+errs, c.want) {
 			t.Errorf("%s: exit status %d, %s%s; want %q", c.args, status, out, errs, c.want)
 		}
@@ -67,11 +72,17 @@ func TestCheckFileBeforeItIsInstalled(t *testing.T) {
 }
 
 func TestCheckNamesServiceThatTheMasterCannotTest(t *testing.T) {
-	for forward, named := range map[string]bool{"dr": true, "tun": true, "snat": false} {
-		text := router + "[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"" + forward +
-			"\"\nreal = [{ address = \"192.0.2.11\" }]\n"
+	const web = `[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+forward = %q
+real = [{ address = "192.0.2.11" }]
+`
+	for forward, wantNamed := range map[string]bool{"dr": true, "tun": true, "snat": false} {
+		text := router + fmt.Sprintf(web, forward)
 		status, out, errs := haldir("check", "-c", write(t, text), "--node", "lvs1")
-		if status != exitDone || strings.Contains(out, `Test service "web" from a client: with `+forward) != named {
+		named := strings.Contains(out, `Test service "web" from a client: with `+forward)
+		if status != exitDone || named != wantNamed {
 			t.Errorf("%s: exit status %d, %s%s", forward, status, out, errs)
 		}
 	}

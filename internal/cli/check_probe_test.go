@@ -60,9 +60,11 @@ address = "127.0.0.2" # where no server listens
 	}
 	status, stdout, _ = haldir("check", "--probe", "-c", bad, "--node", "lvs1", "--json")
 	var report render.CheckReport
-	err := json.Unmarshal([]byte(stdout), &report)
-	if err != nil || status != exitProblem || len(report.Pools) != 2 {
-		t.Fatalf("status %d, %v, output:\n%s", status, err, stdout)
+	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
+		t.Fatalf("%v, output:\n%s", err, stdout)
+	}
+	if status != exitProblem || len(report.Pools) != 2 {
+		t.Fatalf("status %d, output:\n%s", status, stdout)
 	}
 	c := report.Pools[1]
 	refused := c.Health == healthcheck.Down && c.Checks[0].Reason == "connection refused"
@@ -83,7 +85,8 @@ func TestCheckProbeRunsChecksWithSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	check := fmt.Sprintf("type = \"http\"\nheaders = { X-Token = { file = %q } }\n", file)
-	path := probed(t, server.Listener.Addr().(*net.TCPAddr).Port, check)
+	port := server.Listener.Addr().(*net.TCPAddr).Port
+	path := probed(t, port, check)
 	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
 	if status != exitDone || !strings.Contains(stdout, "192.0.2.11:80  in  weight 3") {
 		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)

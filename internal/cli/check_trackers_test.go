@@ -21,13 +21,17 @@ func TestCheckTriesTrackers(t *testing.T) {
 	}
 	defer func() { _ = listener.Close() }()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	track := "track = [{ check = { port = " + port + " } }, { check = { port = " + port + `, address = "127.0.0.2" } }]`
+	track := fmt.Sprintf(`track = [{ check = { port = %s } }, { check = { port = %s, address = "127.0.0.2" } }]`,
+		port, port)
 	path := write(t, router+track+"\n")
 	want := "tracker tcp 127.0.0.1:" + port + " fails here now: connection refused; "
 	status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
 	explains := strings.Contains(out, want) && strings.Contains(out, " listens only on 127.0.0.2:"+port)
-	if status != exitDone || !explains || strings.Contains(out, "tracker tcp 127.0.0.2") {
+	if status != exitDone || !explains {
 		t.Errorf("exit status %d, %q, %q; want a warning about one tracker", status, out, errs)
+	}
+	if strings.Contains(out, "tracker tcp 127.0.0.2") {
+		t.Errorf("%q warns about the tracker that is up", out)
 	}
 	status, out, errs = haldir("check", "-c", path, "--node", "lvs1", "--probe")
 	if status != exitDone || !strings.Contains(out, want) {
@@ -45,7 +49,8 @@ func TestCheckTriesScriptsOnRequest(t *testing.T) {
 	path := write(t, router+`track = [{ script = "/bin/false" }]`+"\n")
 	for _, probe := range []bool{false, true} {
 		status, out, errs := haldir("check", "-c", path, "--node", "lvs1", fmt.Sprintf("--probe=%v", probe))
-		if status != exitDone || strings.Contains(out, "tracker script /bin/false fails here now: ") != probe {
+		tried := strings.Contains(out, "tracker script /bin/false fails here now: ")
+		if status != exitDone || tried != probe {
 			t.Errorf("with --probe=%v: exit status %d, %q, %q", probe, status, out, errs)
 		}
 	}
@@ -53,7 +58,8 @@ func TestCheckTriesScriptsOnRequest(t *testing.T) {
 
 // haldir reload names the new and changed trackers that fail, and does not try those that the daemon has.
 func TestReloadTriesNewTrackers(t *testing.T) {
-	const track = `track = [{ process = "no-such-program" }, { process = "nor-this-one" }, { process = "same" }, { process = "changed", at_least = 2 }]`
+	const track = `track = [{ process = "no-such-program" }, { process = "nor-this-one" }, ` +
+		`{ process = "same" }, { process = "changed", at_least = 2 }]`
 	path := write(t, router+track+"\n")
 	cfg, err := load.Files(path, load.Options{Node: "lvs1"})
 	if err != nil {
@@ -99,7 +105,8 @@ func TestReloadNamesTheEffectOfFailingTracker(t *testing.T) {
 			name:  "keep_if_all_down",
 			keys:  drained + "keep_if_all_down = true\n",
 			state: "master",
-			want:  "this node is master of edge: its addresses move to another node if one is ready and does not have this problem",
+			want: "this node is master of edge: " +
+				"its addresses move to another node if one is ready and does not have this problem",
 		},
 		{
 			name:  "backup",

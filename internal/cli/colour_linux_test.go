@@ -15,14 +15,15 @@ import (
 func TestCommandsHonourNoColor(t *testing.T) {
 	good := write(t, router+service)
 	dir := serve(t, apitest.FullStatus(), api.ReloadResult{Applied: true})
-	for _, args := range [][]string{
+	commands := [][]string{
 		{"status", "--run-dir", dir},
 		{"reload", "--run-dir", dir},
 		{"check", "-c", good, "--node", "lvs1"},
 		{"check", "-c", write(t, "x = 1")},
 		{"version"},
 		{"--help"},
-	} {
+	}
+	for _, args := range commands {
 		for _, noColor := range []string{"", "1"} {
 			t.Run(strings.Join(args, " ")+" NO_COLOR="+noColor, func(t *testing.T) {
 				t.Setenv("NO_COLOR", noColor)
@@ -49,7 +50,8 @@ func TestCommandsHonourNoColor(t *testing.T) {
 				if noColor != "" && coloured {
 					t.Errorf("escapes in spite of NO_COLOR: %q", got)
 				}
-				if noColor == "" && args[0] == "status" && !coloured {
+				wantColours := noColor == "" && args[0] == "status"
+				if wantColours && !coloured {
 					t.Errorf("no colours on a terminal: %q", got)
 				}
 			})

@@ -76,10 +76,14 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 		if cmd.Hidden && !cmd.Runnable() {
 			return
 		}
-		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
+		subcommand := strings.TrimPrefix(cmd.CommandPath(), "haldir")
+		args := strings.Fields(subcommand + " --help")
 		status, stdout, stderr := haldir(args...)
-		if status != exitDone || stderr != "" || !strings.Contains(stdout, "Usage:") {
-			t.Errorf("%s --help: exit status %d, %q, %q", cmd.CommandPath(), status, stdout, stderr)
+		if status != exitDone || stderr != "" {
+			t.Errorf("%s --help: exit status %d, %q", cmd.CommandPath(), status, stderr)
+		}
+		if !strings.Contains(stdout, "Usage:") {
+			t.Errorf("%s --help shows no usage: %q", cmd.CommandPath(), stdout)
 		}
 		if cmd.Hidden || cmd.HasSubCommands() {
 			return

@@ -42,6 +42,7 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 	go func() { _ = daemon.Serve(listener) }()
 	defer daemon.Close()
 
+	// DIR stands for the flag --run-dir. The text after the last space is the word to complete.
 	tests := map[string]string{
 		"status DIR ":                  "any dns edge inner web",
 		"status DIR web e":             "edge",
@@ -57,7 +58,8 @@ func TestShellCompletesNamesOfTheDaemon(t *testing.T) {
 		"status --run-dir=/no/daemon ": "",
 	}
 	for line, want := range tests {
-		args := strings.Split("__complete "+strings.Replace(line, "DIR", "--run-dir="+runDir, 1), " ")
+		typed := strings.Replace(line, "DIR", "--run-dir="+runDir, 1)
+		args := strings.Split("__complete "+typed, " ")
 		var out strings.Builder
 		Run(t.Context(), "1.2.3", args, &out, io.Discard)
 		words := strings.Fields(out.String())

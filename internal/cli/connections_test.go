@@ -69,19 +69,26 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 	tests := map[string]struct {
 		real, client string
 		virtual      map[netip.AddrPort]bool
-		want         []int
+		want         []int // indexes into all
 		sum          string
 	}{
-		"all":              {"", "", nil, []int{0, 1, 2, 3}, "3 connections, 1 template"},
-		"a service":        {"", "", web, []int{0, 1, 2}, "2 connections, 1 template"},
-		"a server":         {"192.0.2.11", "", nil, []int{0, 2, 3}, "2 connections, 1 template"},
-		"a server's port":  {"192.0.2.11:53", "", nil, []int{3}, "1 connection, 0 templates"},
-		"a client":         {"", "198.51.100.2", nil, []int{0, 2}, "1 connection, 1 template"},
-		"a network":        {"", "198.51.100.9/24", nil, []int{0, 1, 2}, "2 connections, 1 template"},
-		"all of it":        {"192.0.2.11", "198.51.100.2", web, []int{0, 2}, "1 connection, 1 template"},
-		"nothing":          {"192.0.2.99", "", nil, nil, "0 connections, 0 templates"},
-		"another protocol": {"", "2001:db8::/64", nil, nil, "0 connections, 0 templates"},
+		"all":             {want: []int{0, 1, 2, 3}, sum: "3 connections, 1 template"},
+		"a service":       {virtual: web, want: []int{0, 1, 2}, sum: "2 connections, 1 template"},
+		"a server":        {real: "192.0.2.11", want: []int{0, 2, 3}, sum: "2 connections, 1 template"},
+		"a server's port": {real: "192.0.2.11:53", want: []int{3}, sum: "1 connection, 0 templates"},
+		"a client":        {client: "198.51.100.2", want: []int{0, 2}, sum: "1 connection, 1 template"},
+		"a network":       {client: "198.51.100.9/24", want: []int{0, 1, 2}, sum: "2 connections, 1 template"},
+		"all of it": {
+			real:    "192.0.2.11",
+			client:  "198.51.100.2",
+			virtual: web,
+			want:    []int{0, 2},
+			sum:     "1 connection, 1 template",
+		},
+		"nothing":          {real: "192.0.2.99", sum: "0 connections, 0 templates"},
+		"another protocol": {client: "2001:db8::/64", sum: "0 connections, 0 templates"},
 	}
+	const asText, asJSON = false, true
 	for name, test := range tests {
 		var f connectionFilter
 		if err := f.parse(test.real, test.client); err != nil {
@@ -93,19 +100,25 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 			want += all[i] + "\n"
 		}
 		var out bytes.Buffer
-		err := printConnections(t.Context(), &out, fourConnections, f, false)
+		err := printConnections(t.Context(), &out, fourConnections, f, asText)
 		if err != nil || out.String() != want+test.sum+"\n" {
 			t.Errorf("%s: %v\n%swant\n%s%s", name, err, out.String(), want, test.sum)
 		}
 	}
 	var out bytes.Buffer
 	const first = `{"protocol":"tcp","client":"198.51.100.2:36156","virtual":"192.0.2.100:80","real":"192.0.2.11:8080","state":"ESTABLISHED","expires_s":899}`
-	err := printConnections(t.Context(), &out, fourConnections, connectionFilter{}, true)
-	if err != nil || strings.Count(out.String(), "\n") != 4 || !strings.HasPrefix(out.String(), first+"\n") {
-		t.Errorf("as JSON: %v\n%s", err, out.String())
+	err := printConnections(t.Context(), &out, fourConnections, connectionFilter{}, asJSON)
+	if err != nil {
+		t.Errorf("as JSON: %v", err)
+	}
+	if lines := strings.Count(out.String(), "\n"); lines != 4 {
+		t.Errorf("as JSON: %d lines, want 4", lines)
+	}
+	if !strings.HasPrefix(out.String(), first+"\n") {
+		t.Errorf("as JSON:\n%swant this first:\n%s", out.String(), first)
 	}
 	unreadable := func(context.Context, func(ipvsctl.Connection) bool) error { return ipvsctl.ErrUnavailable }
-	err = printConnections(t.Context(), &out, unreadable, connectionFilter{}, false)
+	err = printConnections(t.Context(), &out, unreadable, connectionFilter{}, asText)
 	if !errors.Is(err, ipvsctl.ErrUnavailable) {
 		t.Errorf("without ipvs: %v", err)
 	}
@@ -113,12 +126,13 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 
 func TestInvalidConnectionFlags(t *testing.T) {
 	var f connectionFilter
-	tests := [][3]string{
-		{"web1", "", `--real "web1": expected an address with or without port`},
-		{"", "198.51.100.0/33", `--client "198.51.100.0/33" is neither an address nor a network`},
+	tests := []struct{ real, client, want string }{
+		{real: "web1", want: `--real "web1": expected an address with or without port`},
+		{client: "198.51.100.0/33", want: `--client "198.51.100.0/33" is neither an address nor a network`},
 	}
 	for _, test := range tests {
-		if err := f.parse(test[0], test[1]); err == nil || err.Error() != test[2] {
+		err := f.parse(test.real, test.client)
+		if err == nil || err.Error() != test.want {
 			t.Errorf("%v: %v", test, err)
 		}
 	}
@@ -130,7 +144,8 @@ func TestServicesAreFoundByName(t *testing.T) {
 		{Name: "web", Listen: "192.0.2.100:443"},
 		{Name: "dns", Listen: "192.0.2.101:53"},
 	}}
-	if got := listeners(status, "web"); len(got) != 2 || !got[netip.MustParseAddrPort("192.0.2.100:443")] {
+	https := netip.MustParseAddrPort("192.0.2.100:443")
+	if got := listeners(status, "web"); len(got) != 2 || !got[https] {
 		t.Errorf("web is %v", got)
 	}
 	if got := listeners(status, "mail"); len(got) != 0 {

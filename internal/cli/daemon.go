@@ -39,7 +39,8 @@ func (c *daemonCommand) daemon() daemon.Daemon {
 // withLog runs the main function of a process with its log.
 func (c *daemonCommand) withLog(process string, run func() error) error {
 	c.log = daemon.OpenLog(c.stderr, process)
-	return flushLog(c.log, run())
+	err := run()
+	return flushLog(c.log, err)
 }
 
 // flushLog waits for the last lines of a log, and returns err, the result of its command. If the log is blocked, it

@@ -87,5 +87,6 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	}
 	faulty := slices.ContainsFunc(e.Findings, func(f doctor.Finding) bool { return f.Severity == doctor.Fault })
 	outage := e.Daemon != nil && e.Daemon.Outage
-	return c.print(e, render.Doctor(e, c.paint()), !faulty && !outage)
+	success := !faulty && !outage
+	return c.print(e, render.Doctor(e, c.paint()), success)
 }

@@ -1,7 +1,6 @@
 package cli_test
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 )
@@ -27,10 +26,13 @@ func TestDrillProbeRejectsInvalidArguments(t *testing.T) {
 		{"lvs1 --key " + key, `"lvs1": expected the address of a node`},
 	}
 	for _, c := range tests {
-		var out, errOut bytes.Buffer
-		status := run(append([]string{"drill", "probe"}, strings.Fields(c.args)...), &out, &errOut)
-		if status != exitUsage || !strings.Contains(errOut.String(), c.want) || out.Len() > 0 {
-			t.Errorf("%s: status %d, %q %q, want %d and %q", c.args, status, out.String(), errOut.String(), exitUsage, c.want)
+		args := strings.Fields("drill probe " + c.args)
+		status, stdout, stderr := haldir(args...)
+		if status != exitUsage || !strings.Contains(stderr, c.want) {
+			t.Errorf("%s: status %d, %q, want %d and %q", c.args, status, stderr, exitUsage, c.want)
+		}
+		if stdout != "" {
+			t.Errorf("%s: printed %q, want only an error", c.args, stdout)
 		}
 	}
 }

@@ -154,7 +154,8 @@ func TestRefusedDrillHasReason(t *testing.T) {
 			}
 			dir := serveBackend(t, drilled{still: still{status: status}, t: t, changes: test.changes})
 			args := append([]string{"drill"}, strings.Fields(test.args)...)
-			got, _, stderr := haldir(append(args, "--run-dir", dir, "--state-dir", filepath.Join(dir, "state"))...)
+			args = append(args, "--run-dir", dir, "--state-dir", filepath.Join(dir, "state"))
+			got, _, stderr := haldir(args...)
 			if got != test.want || !strings.Contains(stderr, test.says) {
 				t.Errorf("exit status %d, %q; want %d, %q", got, stderr, test.want, test.says)
 			}
@@ -165,7 +166,8 @@ func TestRefusedDrillHasReason(t *testing.T) {
 func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	testenv.Root(t)
 	notes := make(chan api.DrillNote, 1)
-	dir := serveBackend(t, drilled{still: still{status: fit(write(t, router+service))}, t: t, notes: notes})
+	status := fit(write(t, router+service))
+	dir := serveBackend(t, drilled{still: still{status: status}, t: t, notes: notes})
 	failed := report.Report{
 		ID:     "1",
 		From:   time.Now(),
@@ -188,14 +190,18 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 		{"drill --dry-run", exitDone, "Drill failover on lvs1"},
 	}
 	for _, step := range steps {
-		got, stdout, stderr := haldir(append(strings.Fields(step.args), "--run-dir", dir, "--state-dir", dir)...)
+		args := append(strings.Fields(step.args), "--run-dir", dir, "--state-dir", dir)
+		got, stdout, stderr := haldir(args...)
 		if got != step.want || !strings.Contains(stdout+stderr, step.says) {
 			t.Errorf("%s: exit status %d, %q, %q; want %d, %q", step.args, got, stdout, stderr, step.want, step.says)
 		}
 	}
-	want := (api.DrillNote{Fault: "node", What: "accepted"})
-	if len(notes) != 1 || <-notes != want {
-		t.Errorf("the journal lacks %+v", want)
+	want := api.DrillNote{Fault: "node", What: "accepted"}
+	if len(notes) != 1 {
+		t.Fatalf("the journal lacks %+v", want)
+	}
+	if got := <-notes; got != want {
+		t.Errorf("the journal has %+v, want %+v", got, want)
 	}
 }
 

@@ -41,7 +41,15 @@ func TestEventsArePrinted(t *testing.T) {
 	dir := serveBackend(t, journalled{
 		asked: &asked,
 		events: []journal.Event{
-			{ID: 7, At: at, Kind: journal.KindTransition, Subject: "edge", From: "backup", To: "master", Reason: "master silent"},
+			{
+				ID:      7,
+				At:      at,
+				Kind:    journal.KindTransition,
+				Subject: "edge",
+				From:    "backup",
+				To:      "master",
+				Reason:  "master silent",
+			},
 			{ID: 8, At: at.Add(time.Second), Kind: journal.KindOperator, Subject: "failover", To: "handed over", By: "alice"},
 			{
 				ID:      9,
@@ -65,11 +73,14 @@ func TestEventsArePrinted(t *testing.T) {
 		t.Errorf("asked since %v, want %v", asked.Load().Since, since)
 	}
 	got, stdout, _ = haldir("events", "--run-dir", dir, "--json")
+	if got != exitDone || strings.Count(stdout, "\n") != 3 {
+		t.Errorf("as JSON: exit status %d, %q; want three lines", got, stdout)
+	}
 	first, _, _ := strings.Cut(stdout, "\n")
 	var e journal.Event
 	err := json.Unmarshal([]byte(first), &e)
-	if got != exitDone || err != nil || e.ID != 7 || strings.Count(stdout, "\n") != 3 {
-		t.Errorf("as JSON: exit status %d, %v, %q", got, err, stdout)
+	if err != nil || e.ID != 7 {
+		t.Errorf("as JSON: the first line is %q (%v), want event 7", first, err)
 	}
 	got, _, stderr = haldir("events", "--run-dir", dir, "--since", "yesterday")
 	if got != exitUsage || !strings.Contains(stderr, `"yesterday": expected an age`) {
@@ -89,8 +100,11 @@ func TestEventsWithoutTheDaemon(t *testing.T) {
 	since := at.Add(time.Minute).Format(time.RFC3339)
 	got, stdout, stderr := haldir("events", "--run-dir", t.TempDir(), "--state-dir", state, "--since", since)
 	const want = "2030-01-02 13:00:00.000  stop node\n"
-	if got != exitDone || stdout != want || !strings.Contains(stderr, "haldir is not running here") {
-		t.Errorf("exit status %d, %q, %q; want %d, %q", got, stdout, stderr, exitDone, want)
+	if got != exitDone || stdout != want {
+		t.Errorf("exit status %d, %q; want %d, %q", got, stdout, exitDone, want)
+	}
+	if !strings.Contains(stderr, "haldir is not running here") {
+		t.Errorf("%q does not mention the missing daemon", stderr)
 	}
 }
 

@@ -49,7 +49,8 @@ Exit status 0: the successor is master and this node has removed the addresses.
 			result, err := c.client().Failover(cmd.Context(), request)
 			exitErr := c.printFailover(result, err, "--force")
 			if wait && err == nil {
-				if err := c.awaitLinger(cmd.Context(), c.client(), ""); err != nil {
+				const thisNode = ""
+				if err := c.awaitLinger(cmd.Context(), c.client(), thisNode); err != nil {
 					return err
 				}
 			}

@@ -34,7 +34,9 @@ func TestHelpGroupsTheCommands(t *testing.T) {
 func TestHelpFitsEightyColumns(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
-		for line := range strings.SplitSeq(help(t, strings.Fields(cmd.CommandPath())[1:]...), "\n") {
+		args := strings.Fields(cmd.CommandPath())[1:] // without the name of the program
+		text := help(t, args...)
+		for line := range strings.SplitSeq(text, "\n") {
 			if len([]rune(line)) > helpWidth && !strings.Contains(cmd.Example, line) {
 				t.Errorf("%s: %q is too long", cmd.CommandPath(), line)
 			}

@@ -46,7 +46,7 @@ func (f *hostFlags) readHost(
 	switch {
 	case err == nil:
 		in.Status = &status
-	case errors.Is(err, api.ErrNotRunning) && !expectsDaemon(in.Config):
+	case errors.Is(err, api.ErrNotRunning) && !expectsDaemon(in.Config): // nothing is missing
 	default:
 		unknown = append(unknown, facts.Unknown{What: "the daemon's state", Reason: err.Error()})
 	}

@@ -41,7 +41,8 @@ func TestImport(t *testing.T) {
 	}
 	for _, test := range tests {
 		report.Reset()
-		status := run(append([]string{"import", "keepalived"}, test.args...), &out, &report)
+		args := append([]string{"import", "keepalived"}, test.args...)
+		status := run(args, &out, &report)
 		if status != test.status || !strings.Contains(report.String(), test.says) {
 			t.Errorf("%v: status %d, %s", test.args, status, &report)
 		}

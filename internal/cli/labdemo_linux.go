@@ -61,8 +61,9 @@ With --forward, show only that mode.`,
 				return usagef("writing the report: %w", err)
 			}
 
-			reports, demoErr := c.labDemo(cmd.Context(), specs, htmlFile != "")
-			if htmlFile != "" && len(reports) > 0 {
+			withReport := htmlFile != ""
+			reports, demoErr := c.labDemo(cmd.Context(), specs, withReport)
+			if withReport && len(reports) > 0 {
 				if err := c.writeDemo(htmlFile, reports); err != nil && demoErr == nil {
 					return fmt.Errorf("writing the report: %w", err)
 				}

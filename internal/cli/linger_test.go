@@ -20,7 +20,8 @@ func (e *expiring) Status(context.Context) (api.Status, error) {
 	if e.over.Swap(true) {
 		return api.Status{}, nil
 	}
-	return api.Status{Lingers: []api.LingerStatus{{Router: "web", Connections: 2, Left: api.Of(time.Second)}}}, nil
+	linger := api.LingerStatus{Router: "web", Connections: 2, Left: api.Of(time.Second)}
+	return api.Status{Lingers: []api.LingerStatus{linger}}, nil
 }
 
 func (*expiring) Events(context.Context, api.EventsRequest) (api.EventsResult, error) {

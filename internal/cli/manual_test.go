@@ -15,13 +15,15 @@ import (
 
 // Every command of the manual is accepted. A sentence may name a command without its arguments, or with placeholders.
 func TestManualNamesOnlyValidCommands(t *testing.T) {
+	// In a block, a command begins a line, or follows a prompt such as "lvs1#", a shell operator, or "exec NAME".
 	inBlock := regexp.MustCompile(`(?m)(?:^|^[\w,]+# +|[|&;] |exec \S+ )haldir ([^#|&;<>\n]+)`)
 	inSentence := regexp.MustCompile("`haldir\\s([^`#|&;<>\\\\]+)")
 	found := 0
 	check := func(page, text string, pattern *regexp.Regexp) {
 		for _, m := range pattern.FindAllStringSubmatch(text, -1) {
 			found++
-			if err := accepts(m[1], pattern == inBlock); err != nil {
+			complete := pattern == inBlock
+			if err := accepts(m[1], complete); err != nil {
 				t.Errorf("%s: haldir %s: %v", page, m[1], err)
 			}
 		}
@@ -37,10 +39,12 @@ func TestManualNamesOnlyValidCommands(t *testing.T) {
 	if found < 100 {
 		t.Errorf("found only %d commands", found)
 	}
-	for _, wrong := range []string{
+	invalid := []string{
 		"stats", "status --al", "realserver aply", "reload --confirm soon", "drain", "failback web now",
-	} {
-		if accepts(wrong, true) == nil {
+	}
+	const complete = true
+	for _, wrong := range invalid {
+		if accepts(wrong, complete) == nil {
 			t.Errorf("haldir %s is accepted", wrong)
 		}
 	}
@@ -51,7 +55,8 @@ func accepts(line string, complete bool) error {
 	root := New("1.2.3", io.Discard, io.Discard)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
-	cmd, args, err := root.Find(regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(line, -1))
+	shellWord := regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`)
+	cmd, args, err := root.Find(shellWord.FindAllString(line, -1))
 	if err != nil {
 		return err
 	}
@@ -65,9 +70,13 @@ func accepts(line string, complete bool) error {
 		return err
 	}
 	_, noValue := errors.AsType[*pflag.ValueRequiredError](err)
+	noArgument := strings.HasPrefix(err.Error(), "missing argument")
+	if noValue || noArgument {
+		return nil
+	}
 	value, badValue := errors.AsType[*pflag.InvalidValueError](err)
 	placeholder := badValue && strings.Trim(value.GetValue(), "ABCDEFGHIJKLMNOPQRSTUVWXYZ…") == ""
-	if noValue || placeholder || slices.Contains(args, "…") || strings.HasPrefix(err.Error(), "missing argument") {
+	if placeholder || slices.Contains(args, "…") {
 		return nil
 	}
 	return err

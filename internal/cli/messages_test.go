@@ -25,13 +25,16 @@ func TestMessagesNameOnlyValidCommands(t *testing.T) {
 	found := 0
 	for place, text := range stringLiterals(t) {
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
-			words := strings.Fields(m[2])
-			if subcommand(root, words[0]) == nil && (m[1] == "" || words[0] == "on" || words[0] == "as") {
+			leadIn, command := m[1], m[2]
+			words := strings.Fields(command)
+			isPreposition := words[0] == "on" || words[0] == "as"
+			recommended := leadIn != "" && !isPreposition
+			if subcommand(root, words[0]) == nil && !recommended {
 				continue // a sentence about haldir
 			}
 			found++
 			if err := begins(root, words); err != nil {
-				t.Errorf("%s: haldir %s: %v", place, m[2], err)
+				t.Errorf("%s: haldir %s: %v", place, command, err)
 			}
 		}
 	}
@@ -59,10 +62,11 @@ func begins(root *cobra.Command, words []string) error {
 	cmd.InitDefaultHelpFlag()
 	for _, word := range words {
 		name, isFlag := strings.CutPrefix(word, "--")
+		isProse := word[0] >= 'a' && word[0] <= 'z'
 		switch {
 		case isFlag && cmd.Flag(name) == nil:
 			return fmt.Errorf("%s has no flag %s", cmd.CommandPath(), word)
-		case !isFlag && word[0] >= 'a' && word[0] <= 'z':
+		case isProse:
 			return nil
 		}
 	}
@@ -82,19 +86,27 @@ func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 func stringLiterals(t *testing.T) map[token.Position]string {
 	literals := make(map[token.Position]string)
 	files := token.NewFileSet()
-	testenv.Must(t, filepath.WalkDir(testenv.Path(t, "."), func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+	scanFile := func(path string, _ fs.DirEntry, err error) error {
+		isCode := filepath.Ext(path) == ".go" && !strings.HasSuffix(path, "_test.go")
+		if err != nil || !isCode {
 			return err
 		}
 		source, err := os.ReadFile(path)
+		file := files.AddFile(path, files.Base(), len(source))
 		var s scanner.Scanner
-		s.Init(files.AddFile(path, -1, len(source)), source, nil, 0)
-		for at, kind, text := s.Scan(); kind != token.EOF; at, kind, text = s.Scan() {
+		s.Init(file, source, nil, 0) // ignore errors and skip comments
+		for {
+			at, kind, text := s.Scan()
+			if kind == token.EOF {
+				break
+			}
 			if kind == token.STRING {
 				literals[files.Position(at)] = text
 			}
 		}
 		return err
-	}))
+	}
+	root := testenv.Path(t, ".")
+	testenv.Must(t, filepath.WalkDir(root, scanFile))
 	return literals
 }

@@ -174,8 +174,9 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "maintenance off lvs2",
 			backend: operated{maintenance: api.MaintenanceResult{Later: "it is silent"}},
 			want:    exitProblem,
-			stderr:  "haldir: lvs2 will follow when it can be reached: it is silent; haldir maintenance on lvs2 replaces this request\n",
-			asked:   "{On:false Reason: Force:false For:0 Node:lvs2}",
+			stderr: "haldir: lvs2 will follow when it can be reached: it is silent; " +
+				"haldir maintenance on lvs2 replaces this request\n",
+			asked: "{On:false Reason: Force:false For:0 Node:lvs2}",
 		},
 		{
 			name:    "another node refuses",
@@ -263,9 +264,17 @@ func TestOperatorCommands(t *testing.T) {
 			dir := serveBackend(t, test.backend)
 			args := append(strings.Fields(test.args), "--run-dir", dir)
 			got, stdout, stderr := haldir(args...)
-			stdoutFits := strings.Contains(stdout, test.stdout) && (test.stdout == "") == (stdout == "")
-			if got != test.want || !stdoutFits || !strings.HasPrefix(stderr, test.stderr) {
-				t.Errorf("exit status %d, %q, %q; want %d, %q, %q", got, stdout, stderr, test.want, test.stdout, test.stderr)
+			if got != test.want {
+				t.Errorf("exit status %d, want %d", got, test.want)
+			}
+			if !strings.Contains(stdout, test.stdout) {
+				t.Errorf("stdout %q, want %q in it", stdout, test.stdout)
+			}
+			if test.stdout == "" && stdout != "" {
+				t.Errorf("stdout %q, want none", stdout)
+			}
+			if !strings.HasPrefix(stderr, test.stderr) {
+				t.Errorf("stderr %q, want it to begin with %q", stderr, test.stderr)
 			}
 			if asked != test.asked {
 				t.Errorf("asked %s, want %s", asked, test.asked)
@@ -274,7 +283,8 @@ func TestOperatorCommands(t *testing.T) {
 				return
 			}
 			got, stdout, stderr = haldir(append(args, "--json")...)
-			if got != test.want || !strings.HasPrefix(stdout, "{\n") || stderr != "" {
+			isJSON := strings.HasPrefix(stdout, "{\n")
+			if got != test.want || !isJSON || stderr != "" {
 				t.Errorf("as JSON: exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)
 			}
 		})

@@ -29,7 +29,8 @@ func (s scripted) Order(_ context.Context, order api.Order) (api.Server, error) 
 }
 
 func (s scripted) Server(context.Context, string, string) (api.Server, error) {
-	*s.asked = min(*s.asked+1, len(s.servers)-1)
+	last := len(s.servers) - 1
+	*s.asked = min(*s.asked+1, last)
 	return s.servers[*s.asked], nil
 }
 
@@ -39,7 +40,9 @@ func ordering(
 ) (status int, stdout, stderr string, orders []api.Order) {
 	t.Helper()
 	dir := serveBackend(t, scripted{servers: servers, orders: &orders, refuse: refuse, asked: new(int)})
-	status, stdout, stderr = haldir(append([]string{args[0], "--run-dir", dir}, args[1:]...)...)
+	command, rest := args[0], args[1:]
+	args = append([]string{command, "--run-dir", dir}, rest...)
+	status, stdout, stderr = haldir(args...)
 	return status, stdout, stderr, orders
 }
 
@@ -59,14 +62,18 @@ func realServer(weight, active uint32, list ...api.Override) api.Server {
 }
 
 func TestOverrideWarnsIfItHoldsOnOneNode(t *testing.T) {
-	pair := still{status: api.Status{Node: "lvs1", Pair: api.PairStatus{Nodes: []string{"lvs1", "lvs2"}}}}
-	for _, others := range [][]api.Partnership{nil, {{Node: "lvs2"}}} {
+	nodes := api.PairStatus{Nodes: []string{"lvs1", "lvs2"}}
+	pair := still{status: api.Status{Node: "lvs1", Pair: nodes}}
+	shared := []api.Partnership{{Node: "lvs2"}}
+	for _, others := range [][]api.Partnership{nil, shared} {
 		server := realServer(0, 0, api.Override{What: api.OverrideDrain, Ended: time.Now()})
 		server.Others = others
 		dir := serveBackend(t, scripted{still: pair, servers: []api.Server{server}, orders: new([]api.Order)})
 		for _, command := range []string{"drain", "disable"} {
 			status, _, stderr := haldir(command, "web", "192.0.2.11", "--run-dir", dir)
-			if status != exitDone || strings.Contains(stderr, "applies only to lvs1, not to lvs2") != (others == nil) {
+			warns := strings.Contains(stderr, "applies only to lvs1, not to lvs2")
+			wantWarning := others == nil
+			if status != exitDone || warns != wantWarning {
 				t.Errorf("%s, shared with %v: exit status %d, %q", command, others, status, stderr)
 			}
 		}
@@ -74,7 +81,8 @@ func TestOverrideWarnsIfItHoldsOnOneNode(t *testing.T) {
 }
 
 func TestOverrideFailsIfItMissesANodeThatRuns(t *testing.T) {
-	for problem, want := range map[string]int{api.PartnerSilent: exitDone, "it does not answer": exitProblem} {
+	tests := map[string]int{api.PartnerSilent: exitDone, "it does not answer": exitProblem}
+	for problem, want := range tests {
 		server := realServer(0, 0, api.Override{What: api.OverrideDrain, Ended: time.Now()})
 		server.Others = []api.Partnership{{Node: "lvs2", Problem: problem}}
 		for _, command := range []string{"drain", "disable", "enable"} {
@@ -123,8 +131,11 @@ func TestInvalidOrderCommands(t *testing.T) {
 	}
 	for line, want := range tests {
 		status, _, stderr, orders := ordering(t, nil, nil, strings.Fields(line)...)
-		if status != exitUsage || !strings.Contains(stderr, want) || len(orders) != 0 {
-			t.Errorf("%s: status %d, %q, orders %v; want status %d and %q", line, status, stderr, orders, exitUsage, want)
+		if status != exitUsage || !strings.Contains(stderr, want) {
+			t.Errorf("%s: status %d, %q; want status %d and %q", line, status, stderr, exitUsage, want)
+		}
+		if len(orders) != 0 {
+			t.Errorf("%s: sent the orders %v, want none", line, orders)
 		}
 	}
 	refusal := errors.New("drain: there is no service \"web\"")
@@ -161,7 +172,8 @@ func TestDrainCommandWaits(t *testing.T) {
 		"not the master": {
 			servers: []api.Server{elsewhere},
 			status:  exitDone,
-			says:    "web 192.0.2.11: gets no new connections; this node does not have the address, so there are none to wait for\n",
+			says: "web 192.0.2.11: gets no new connections; " +
+				"this node does not have the address, so there are none to wait for\n",
 		},
 		"undrained by one": {
 			servers: []api.Server{realServer(0, 9, going), realServer(1, 9)},

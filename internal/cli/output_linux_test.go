@@ -18,23 +18,23 @@ func TestColoursNeedATerminal(t *testing.T) {
 	}
 	defer file.Close()
 	tests := []struct {
-		name          string
-		w             io.Writer
-		noColor, term string
-		redraw, want  bool
+		name            string
+		w               io.Writer
+		noColor, term   string
+		redraw, colours bool
 	}{
-		{"terminal", tty, "", "xterm", true, true},
-		{"NO_COLOR", tty, "1", "xterm", true, false},
-		{"dumb terminal", tty, "", "dumb", false, false},
-		{"file", file, "", "xterm", false, false},
-		{"buffer", &bytes.Buffer{}, "", "xterm", false, false},
+		{name: "terminal", w: tty, term: "xterm", redraw: true, colours: true},
+		{name: "NO_COLOR", w: tty, noColor: "1", term: "xterm", redraw: true},
+		{name: "dumb terminal", w: tty, term: "dumb"},
+		{name: "file", w: file, term: "xterm"},
+		{name: "buffer", w: &bytes.Buffer{}, term: "xterm"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Setenv("NO_COLOR", test.noColor)
 			t.Setenv("TERM", test.term)
-			if got := colourful(test.w); got != test.want {
-				t.Errorf("colourful = %v, want %v", got, test.want)
+			if got := colourful(test.w); got != test.colours {
+				t.Errorf("colourful = %v, want %v", got, test.colours)
 			}
 			if got := isTerminal(test.w); got != test.redraw {
 				t.Errorf("terminal = %v, want %v", got, test.redraw)

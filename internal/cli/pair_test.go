@@ -45,11 +45,11 @@ func (confirming) Confirm(context.Context) (api.ConfirmResult, error) {
 }
 
 func TestConfirmReportsANodeThatCannotStoreTheChange(t *testing.T) {
-	var out, errs bytes.Buffer
-	status := run([]string{"confirm", "--run-dir", serveBackend(t, confirming{})}, &out, &errs)
+	dir := serveBackend(t, confirming{})
+	status, out, errs := haldir("confirm", "--run-dir", dir)
 	const wantOut = "confirmed: the running configuration stays; also on lvs2\n"
 	const wantErrs = "haldir: lvs2 runs the change, but a restart returns\n"
-	if status != exitProblem || out.String() != wantOut || errs.String() != wantErrs {
-		t.Errorf("status %d, %q, %q", status, out.String(), errs.String())
+	if status != exitProblem || out != wantOut || errs != wantErrs {
+		t.Errorf("status %d, %q, %q", status, out, errs)
 	}
 }

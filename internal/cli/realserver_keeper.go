@@ -77,7 +77,8 @@ func (c *realserverCommand) keep(ctx context.Context, log *slog.Logger, leave bo
 	runner := c.runner()
 	runner.Log = log
 	notify := func(state string) { daemon.NotifySystemd(runner.Log, state) }
-	watchdogInterval, err := sd.SdWatchdogEnabled(false)
+	const unsetEnvironment = false
+	watchdogInterval, err := sd.SdWatchdogEnabled(unsetEnvironment)
 	if err != nil {
 		runner.Log.Warn("cannot tell whether systemd expects heartbeats", "error", err)
 	}

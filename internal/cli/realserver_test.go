@@ -24,10 +24,14 @@ func TestRealAndSorryServersHoldAddressesOfTheirFamily(t *testing.T) {
 		"2001:db8::12": "2001:db8::100/128",
 	}
 	for own, holds := range tests {
-		host := realserver.Host{Addresses: []realserver.HostAddress{{Interface: "eth0", Address: netip.MustParseAddr(own)}}}
+		address := realserver.HostAddress{Interface: "eth0", Address: netip.MustParseAddr(own)}
+		host := realserver.Host{Addresses: []realserver.HostAddress{address}}
 		state, err := realserver.Desired(realserverCluster(cfg), host)
-		if err != nil || len(state.Addresses) != 1 || state.Addresses[0].Prefix.String() != holds {
-			t.Errorf("%s holds %v (%v), want %s", own, state.Addresses, err, holds)
+		if err != nil {
+			t.Fatalf("%s: %v", own, err)
+		}
+		if len(state.Addresses) != 1 || state.Addresses[0].Prefix.String() != holds {
+			t.Errorf("%s holds %v, want %s", own, state.Addresses, holds)
 		}
 	}
 }

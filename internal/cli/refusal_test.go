@@ -27,7 +27,8 @@ func TestStatusPrintsWhyTheLastStartFailed(t *testing.T) {
 
 func TestOnlyAnAutomaticStartWaitsAfterARefusal(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "notify"))
-	for age, want := range map[time.Duration]time.Duration{time.Second: refusalPause, time.Minute: 0} {
+	pauseByAge := map[time.Duration]time.Duration{time.Second: refusalPause, time.Minute: 0}
+	for age, want := range pauseByAge {
 		synctest.Test(t, func(t *testing.T) {
 			c := daemonCommand{daemonFlags: daemonFlags{runDir: t.TempDir()}}
 			c.log.Logger = slog.New(slog.DiscardHandler)

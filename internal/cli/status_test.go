@@ -44,30 +44,36 @@ func TestStatusForMonitoring(t *testing.T) {
 	pair := func(state string, served bool) api.Status {
 		return api.Status{Pair: api.PairStatus{State: state, Served: served, Lines: []string{"the verdict"}}}
 	}
-	troubled := pair("ok", true)
+	const served, notServed = true, false
+	const ok, warning, critical, unknown = 0, 1, 2, 3 // the exit statuses of monitoring plugins
+	troubled := pair("ok", served)
 	troubled.Problems = []string{"something"}
 	tests := []struct {
 		status api.Status
 		want   int
 		stdout string
 	}{
-		{pair("ok", true), 0, "the verdict\n"},
-		{troubled, 1, "the verdict\nProblem: something\n"},
-		{pair("unknown", true), 1, "the verdict\n"},
-		{pair("two masters", true), 1, "the verdict\n"},
-		{pair("not served", false), 2, "the verdict\n"},
-		{pair("cut off", false), 3, "the verdict\n"},
+		{pair("ok", served), ok, "the verdict\n"},
+		{troubled, warning, "the verdict\nProblem: something\n"},
+		{pair("unknown", served), warning, "the verdict\n"},
+		{pair("two masters", served), warning, "the verdict\n"},
+		{pair("not served", notServed), critical, "the verdict\n"},
+		{pair("cut off", notServed), unknown, "the verdict\n"},
 	}
 	for _, test := range tests {
-		got, stdout, stderr := haldir("status", "--check", "--run-dir", serve(t, test.status, api.ReloadResult{}))
+		dir := serve(t, test.status, api.ReloadResult{})
+		got, stdout, stderr := haldir("status", "--check", "--run-dir", dir)
 		if got != test.want || stdout != test.stdout || stderr != "" {
 			t.Errorf("%s: exit status %d, %q, %q; want %d, %q",
 				test.status.Pair.State, got, stdout, stderr, test.want, test.stdout)
 		}
 	}
 	got, stdout, _ := haldir("status", "--check", "--run-dir", t.TempDir())
-	if got != 3 || !strings.HasPrefix(stdout, "Unknown: ") || strings.Count(stdout, "\n") != 1 {
+	if got != unknown || !strings.HasPrefix(stdout, "Unknown: ") {
 		t.Errorf("without a daemon: exit status %d, %q", got, stdout)
+	}
+	if strings.Count(stdout, "\n") != 1 {
+		t.Errorf("without a daemon: %q, want one line", stdout)
 	}
 }
 
@@ -107,8 +113,11 @@ func TestStatusWhileTheDirectorIsReplacedAdvisesNoCleanup(t *testing.T) {
 	defer lock.Close()
 	got, _, stderr := haldir("status", "--run-dir", dir)
 	want := "unknown whether the pair is healthy: " + api.ErrNoDirector.Error()
-	if got != exitProblem || !strings.Contains(stderr, want) || strings.Contains(stderr, "remedy") {
-		t.Errorf("exit status %d, %q; want %q, and no remedy", got, stderr, want)
+	if got != exitProblem || !strings.Contains(stderr, want) {
+		t.Errorf("exit status %d, %q; want %q", got, stderr, want)
+	}
+	if strings.Contains(stderr, "remedy") {
+		t.Errorf("%q, want no remedy", stderr)
 	}
 }
 
@@ -142,7 +151,8 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 			name:   "refused",
 			result: api.ReloadResult{Errors: []string{"f:1:2: x", "f:3:4: y"}},
 			want:   exitUsage,
-			stderr: "f:1:2: x\nf:3:4: y\nhaldir: refused; nothing was changed; the next start will read the files as they are now\n",
+			stderr: "f:1:2: x\nf:3:4: y\n" +
+				"haldir: refused; nothing was changed; the next start will read the files as they are now\n",
 		},
 	}
 	for _, test := range tests {
@@ -153,7 +163,8 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 				t.Errorf("exit status %d, %q, %q; want %d, %q, %q", got, stdout, stderr, test.want, test.stdout, test.stderr)
 			}
 			got, stdout, stderr = haldir("reload", "--run-dir", dir, "--json")
-			if got != test.want || !strings.HasPrefix(stdout, "{\n") || stderr != "" {
+			isJSON := strings.HasPrefix(stdout, "{\n")
+			if got != test.want || !isJSON || stderr != "" {
 				t.Errorf("as JSON: exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)
 			}
 		})

@@ -31,7 +31,11 @@ func (d *dying) Status(context.Context) (api.Status, error) {
 	if d.asked > 1 {
 		supervisor.Since = time.Unix(2000, 0)
 	}
-	return api.Status{Processes: []api.ProcessStatus{supervisor, {Role: "director", Restarts: min(d.asked, 1)}}}, nil
+	director := api.ProcessStatus{Role: "director"}
+	if d.asked > 0 {
+		director.Restarts = 1
+	}
+	return api.Status{Processes: []api.ProcessStatus{supervisor, director}}, nil
 }
 
 func TestUpgradeIsAskedForAgainIfTheDirectorDies(t *testing.T) {

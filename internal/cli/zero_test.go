@@ -41,7 +41,8 @@ func TestZero(t *testing.T) {
 			problem: "",
 			args:    []string{"web"},
 			status:  exitDone,
-			stdout:  "web at 192.0.2.100:80: 0, after 7 connections, 70 packets in and 60 out\nweb at [2001:db8::100]:80: not in the kernel of this node\n",
+			stdout: "web at 192.0.2.100:80: 0, after 7 connections, 70 packets in and 60 out\n" +
+				"web at [2001:db8::100]:80: not in the kernel of this node\n",
 		},
 		{
 			problem: "it burns",
@@ -59,7 +60,8 @@ func TestZero(t *testing.T) {
 	}
 	for _, c := range tests {
 		dir := serveBackend(t, zeroing{problem: c.problem})
-		status, stdout, stderr := haldir(append([]string{"zero", "--run-dir", dir}, c.args...)...)
+		args := append([]string{"zero", "--run-dir", dir}, c.args...)
+		status, stdout, stderr := haldir(args...)
 		if status != c.status || stdout != c.stdout || stderr != c.stderr {
 			t.Errorf("zero %v with problem %q: status %d, %q, %q; want %d, %q, %q",
 				c.args, c.problem, status, stdout, stderr, c.status, c.stdout, c.stderr)
