@@ -18,11 +18,13 @@ func TestAnycastNodeSpeaksOfNoMaster(t *testing.T) {
 		}},
 		Services: []api.ServiceStatus{{Name: "web", Router: "edge"}},
 	}
-	text := strings.Join(strings.Fields(Overview(s, false)), " ")
+	words := strings.Fields(Overview(s, noColour))
+	text := strings.Join(words, " ")
 	if !strings.Contains(text, "edge 203.0.113.10 haldir0 lvs1 offered") || strings.Contains(text, "master") {
 		t.Errorf("the overview is %q", text)
 	}
-	warning := OnlyHere(s, false)
+	const intended = false
+	warning := OnlyHere(s, intended)
 	if !strings.Contains(warning, "repeat the command on each node") {
 		t.Errorf("an override gets the warning %q", warning)
 	}

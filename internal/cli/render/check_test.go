@@ -15,17 +15,25 @@ import (
 )
 
 func TestCheckLayouts(t *testing.T) {
-	const router = "[[vrrp]]\nname = 'edge'\ninterface = 'eth0'\nrouter_id = 51\npriority = { lvs1 = 150, lvs2 = 100 }\naddresses = ['192.0.2.100/24']\n"
-	for name, test := range map[string]struct{ node, text string }{
+	const router = `[[vrrp]]
+name = 'edge'
+interface = 'eth0'
+router_id = 51
+priority = { lvs1 = 150, lvs2 = 100 }
+addresses = ['192.0.2.100/24']
+`
+	tests := map[string]struct{ node, text string }{
 		"plain": {"lvs1", router},
 		"trackers": {"lvs1", router +
 			"track = [{ interface = 'eth1' }, { process = 'named', weight = -60 }, { process = 'ntpd', weight = 5 }]"},
 		"owner": {"lvs1", strings.Replace(router, "150", "255", 1) + "track = [{ process = 'named', weight = -60 }]"},
 		"leader": {"lvs1", router +
-			"track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, { check = { port = 5432 } }]"},
+			"track = [{ check = { type = 'http', port = 8008, path = '/primary' }, leader = true }, " +
+			"{ check = { port = 5432 } }]"},
 		"real-server": {"rs1", router +
 			"[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nforward = 'dr'\nreal = [{ address = '192.0.2.11' }]"},
-	} {
+	}
+	for name, test := range tests {
 		file := filepath.Join(t.TempDir(), "haldir.toml")
 		if err := os.WriteFile(file, []byte(test.text), 0o644); err != nil {
 			t.Fatal(err)
@@ -35,7 +43,8 @@ func TestCheckLayouts(t *testing.T) {
 			t.Fatal(err)
 		}
 		elections, _, _ := simulate.Check(cfg, desired.Routers)
-		golden(t, "check-"+name+".txt", []byte(Fit(Check(cfg, elections, cfg.Services), 80)))
+		text := Fit(Check(cfg, elections, cfg.Services), 80)
+		golden(t, "check-"+name+".txt", []byte(text))
 	}
 }
 
@@ -80,7 +89,7 @@ service "dns" at 192.0.2.100:53
   192.0.2.13:53  in  weight 1  not checked
 `
 	var got strings.Builder
-	PrintPools(&got, candidates, Paint(false))
+	PrintPools(&got, candidates, noColour)
 	if got.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got.String(), want)
 	}

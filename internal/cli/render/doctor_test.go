@@ -54,10 +54,10 @@ warning  arp-flux: it flaps
 unknown  the firewall: no privilege
 1 fault
 `
-	if d := cmp.Diff(want, Doctor(ill, Paint(false))); d != "" {
+	if d := cmp.Diff(want, Doctor(ill, noColour)); d != "" {
 		t.Errorf("output (-want +got):\n%s", d)
 	}
-	well := Doctor(Examination{Node: "desk"}, Paint(false))
+	well := Doctor(Examination{Node: "desk"}, noColour)
 	if !strings.Contains(well, "neither a node nor a real server") || !strings.HasSuffix(well, "\nno faults\n") {
 		t.Errorf("output of a healthy host:\n%s", well)
 	}
@@ -94,11 +94,10 @@ func sick(t *testing.T, node string, host *facts.Host) doctor.Input {
 	return doctor.Input{Config: cfg, Host: host}
 }
 
-func has(ifname, prefix string, proto uint8) facts.Address {
+func has(ifname, prefix string) facts.Address {
 	return facts.Address{
 		Scope:   "global",
 		Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)},
-		Proto:   proto,
 	}
 }
 
@@ -108,9 +107,9 @@ func sickDirector(t *testing.T) doctor.Input {
 	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	in := sick(t, "d1", &facts.Host{
 		Addresses: []facts.Address{
-			has("eth0", "192.0.2.2/24", 0),
-			has("eth0", "2001:db8::2/64", 0),
-			has("eth0", "192.0.2.100/24", 0),
+			has("eth0", "192.0.2.2/24"),
+			has("eth0", "2001:db8::2/64"),
+			has("eth0", "192.0.2.100/24"),
 		},
 		Routes: []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Ways:   map[netip.Addr]netif.Route{real: {Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
@@ -170,9 +169,9 @@ func sickDirector(t *testing.T) doctor.Input {
 func sickRealServer(t *testing.T) doctor.Input {
 	return sick(t, "rs1", &facts.Host{
 		Addresses: []facts.Address{
-			has("eth0", "192.0.2.11/24", 0),
-			has("eth0", "2001:db8::11/64", 0),
-			has("lo", "192.0.2.100/24", 0),
+			has("eth0", "192.0.2.11/24"),
+			has("eth0", "2001:db8::11/64"),
+			has("lo", "192.0.2.100/24"),
 		},
 		Routes:  []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0"}},
 		Replies: map[netip.Addr][]netif.Route{netip.MustParseAddr("2001:db8::100"): {{}}},
@@ -188,10 +187,11 @@ func sickRealServer(t *testing.T) doctor.Input {
 }
 
 func TestDoctorOutput(t *testing.T) {
-	for name, input := range map[string]func(*testing.T) doctor.Input{
+	tests := map[string]func(*testing.T) doctor.Input{
 		"director":   sickDirector,
 		"realserver": sickRealServer,
-	} {
+	}
+	for name, input := range tests {
 		in := input(t)
 		e := Examination{
 			Node:     in.Config.Node,
@@ -199,7 +199,8 @@ func TestDoctorOutput(t *testing.T) {
 			Findings: doctor.Examine(in),
 			Unknown:  append([]facts.Unknown{}, in.Host.Unknown...),
 		}
-		golden(t, "doctor-"+name+".txt", []byte(Doctor(e, Paint(false))))
+		plain := Doctor(e, noColour)
+		golden(t, "doctor-"+name+".txt", []byte(plain))
 		var text bytes.Buffer
 		if err := PrintJSON(&text, e); err != nil {
 			t.Fatal(err)
@@ -237,7 +238,11 @@ func TestDoctorRepeatsTheProblemsOfTheDaemon(t *testing.T) {
 	want := "daemon   Not served: connections do not complete.\nnext     run haldir doctor on real server 192.0.2.12\n" +
 		"no faults on this host, but the daemon reports 1 problem\n"
 	d := doctor.DaemonOf(s)
-	if !d.Outage || Doctor(Examination{Daemon: d}, false) != want {
-		t.Errorf("%+v:\n%s", d, Doctor(Examination{Daemon: d}, false))
+	if !d.Outage {
+		t.Errorf("%+v, want an outage", d)
+	}
+	e := Examination{Daemon: d}
+	if got := Doctor(e, noColour); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }

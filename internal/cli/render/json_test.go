@@ -17,12 +17,13 @@ import (
 // The JSON output of all commands has explicit field names in lower case.
 func TestJSONIsInOneStyle(t *testing.T) {
 	seen := map[reflect.Type]bool{}
-	for _, v := range []any{
+	outputs := []any{
 		CheckReport{}, Examination{}, VersionInfo{}, Ownership{}, ServerStatus{}, Connection{},
 		trace.Journey{}, trace.Frame{}, []realserver.Finding{},
 		api.Status{}, api.ReloadResult{}, api.ConfirmResult{}, api.Server{}, api.ChecksReport{},
 		api.FailoverResult{}, api.MaintenanceResult{}, api.EventsResult{},
-	} {
+	}
+	for _, v := range outputs {
 		checkStyle(t, reflect.TypeOf(v), seen)
 	}
 }
@@ -35,17 +36,21 @@ func checkStyle(t *testing.T, of reflect.Type, seen map[reflect.Type]bool) {
 	for slices.Contains(containers, of.Kind()) {
 		of = of.Elem()
 	}
+	if of.Kind() != reflect.Struct || seen[of] {
+		return
+	}
 	own := reflect.PointerTo(of)
 	marshalsJSON := own.Implements(reflect.TypeFor[json.Marshaler]())
 	marshalsText := own.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-	if of.Kind() != reflect.Struct || seen[of] || marshalsJSON || marshalsText {
+	if marshalsJSON || marshalsText {
 		return
 	}
 	seen[of] = true
 	for i := range of.NumField() {
 		f := of.Field(i)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "-" || (!f.IsExported() && !f.Anonymous) {
+		private := !f.IsExported() && !f.Anonymous
+		if name == "-" || private {
 			continue
 		}
 		if !f.Anonymous && !lowerCase.MatchString(name) {

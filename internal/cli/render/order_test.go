@@ -11,15 +11,15 @@ import (
 func TestDescribeDrain(t *testing.T) {
 	d := api.Override{What: "drain", Until: time.Date(2030, 1, 2, 12, 2, 10, 0, time.UTC)}
 	tests := map[string]struct {
-		server api.Server
-		most   uint32
+		active, peak uint32
 	}{
-		"draining web 192.0.2.11 [                    ] 8 active, 0 inactive, 2m10s left": {realServer(8, d), 8},
-		"draining web 192.0.2.11 [===============     ] 2 active, 0 inactive, 2m10s left": {realServer(2, d), 8},
-		"draining web 192.0.2.11 [====================] 0 active, 0 inactive, 2m10s left": {realServer(0, d), 0},
+		"draining web 192.0.2.11 [                    ] 8 active, 0 inactive, 2m10s left": {active: 8, peak: 8},
+		"draining web 192.0.2.11 [===============     ] 2 active, 0 inactive, 2m10s left": {active: 2, peak: 8},
+		"draining web 192.0.2.11 [====================] 0 active, 0 inactive, 2m10s left": {active: 0, peak: 0},
 	}
 	for want, test := range tests {
-		if got := DrainProgress(test.server, d, test.most); got != want {
+		server := realServer(test.active, d)
+		if got := DrainProgress(server, d, test.peak); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -30,7 +30,8 @@ type ServerStatus struct {
 func Realserver(s ServerStatus, p Paint) string {
 	var b strings.Builder
 	heading := p.head("real server of " + strings.Join(s.Services, ", "))
-	fmt.Fprintf(&b, "%s  %s\n", heading, p.faint("read "+s.At.Format(time.RFC3339)))
+	read := "read " + s.At.Format(time.RFC3339)
+	fmt.Fprintf(&b, "%s  %s\n", heading, p.faint(read))
 	if s.Connections != nil {
 		fmt.Fprintf(&b, "connections  %d\n", *s.Connections)
 	}

@@ -34,7 +34,8 @@ will be undone at 03:04:05 unless you run haldir confirm
 }
 
 func TestRollbackNamesTheNodes(t *testing.T) {
-	const later = "lvs2 rolls back when its time to confirm is over, if haldir still runs there. A start applies its files, so check those first\n"
+	const later = "lvs2 rolls back when its time to confirm is over, if haldir still runs there. " +
+		"A start applies its files, so check those first\n"
 	here := []string{"a weight"}
 	tests := map[string]api.ReloadResult{
 		"a weight\nrolled back only on this node\n": {Changes: here},

@@ -41,7 +41,8 @@ func Status(s api.Status, p Paint) string {
 		renderInterface(&b, i, p)
 	}
 	for _, g := range s.Groups {
-		fmt.Fprintf(&b, "\n%s %s\n", p.head(g.Name), p.faint("sync group of "+strings.Join(g.Members, ", ")))
+		members := strings.Join(g.Members, ", ")
+		fmt.Fprintf(&b, "\n%s %s\n", p.head(g.Name), p.faint("sync group of "+members))
 		renderNotified(&b, g.Notified, s.At, p)
 	}
 
@@ -78,6 +79,7 @@ func Verdict(s api.Status) string { return verdictText(s, noColour) }
 func verdictText(s api.Status, p Paint) string {
 	b := new(strings.Builder)
 	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
+	state := verdict.State(s.Pair.State)
 	for i, line := range s.Pair.Lines {
 		rest, saysOK := strings.CutPrefix(line, "OK")
 		warns := saysOK && s.Pair.Well() && hasProblems
@@ -88,7 +90,7 @@ func verdictText(s api.Status, p Paint) string {
 			line += " But " + whyWarning(s) + "."
 		}
 		switch {
-		case warns, s.Pair.State == string(verdict.Unknown), s.Pair.State == string(verdict.Withdrawn):
+		case warns, state == verdict.Unknown, state == verdict.Withdrawn:
 			line = p.warning(line)
 		case s.Pair.Well():
 			line = p.good(line)

@@ -60,6 +60,7 @@ func renderRecord(b *strings.Builder, r api.CheckRecord, now time.Time, p Paint)
 	note := p.faintf("(then %s, %s at most)", r.Health, longest)
 	fmt.Fprintf(b, "  %s %6d×  %-24s %s %s\n", outcome, r.Count, when, phrase.Join(r.Reason, r.Detail), note)
 	for line := range strings.Lines(r.Output) {
-		fmt.Fprintf(b, "    %s\n", p.faint("| "+strings.TrimRight(line, "\n")))
+		line = strings.TrimRight(line, "\n")
+		fmt.Fprintf(b, "    %s\n", p.faint("| "+line))
 	}
 }

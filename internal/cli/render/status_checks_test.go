@@ -69,10 +69,10 @@ func TestRenderChecks(t *testing.T) {
   passed              1800×  1h to 1m ago             answered as expected (then up, 20ms at most)
 unknown history: the checker does not answer
 `
-	if got := Checks(report, Paint(false)); got != want {
+	if got := Checks(report, noColour); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
-	got := Checks(report, Paint(true))
+	got := Checks(report, inColour)
 	if !strings.Contains(got, "\x1b[31;1mdown\x1b[0m") {
 		t.Errorf("down is not red:\n%q", got)
 	}

@@ -88,7 +88,8 @@ func TestOverviewLayouts(t *testing.T) {
 				State:  "not redundant",
 				Served: true,
 				Lines:  []string{"Not redundant: lvs1 serves, but lvs2 has been silent for 40 s."},
-				Remedy: "make sure that lvs2 is on, connected and runs haldir; if it is, run haldir check --director on both nodes to test their firewalls",
+				Remedy: "make sure that lvs2 is on, connected and runs haldir; " +
+					"if it is, run haldir check --director on both nodes to test their firewalls",
 			}
 			s.Routers[0].Nodes[1] = api.NodeRole{Node: "lvs2", State: "unknown", Silent: 40000}
 			s.Directors[0].Age = 40000
@@ -100,7 +101,8 @@ func TestOverviewLayouts(t *testing.T) {
 				down(s, i)
 				r := &s.Services[0].Real[i]
 				r.Reason = string(healthcheck.ReasonVIP)
-				const problem = `service "web" at 192.0.2.100:80: real server %s is down: %s: %s does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)`
+				const problem = `service "web" at 192.0.2.100:80: real server %s is down: %s: ` +
+					`%s does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)`
 				s.Problems = append(s.Problems, fmt.Sprintf(problem, r.Address, r.Reason, r.Address.Addr()))
 			}
 			s.Problems = FoldProblems(s.Problems)
@@ -147,10 +149,11 @@ func TestOverviewLayouts(t *testing.T) {
 	for name, change := range tests {
 		s := wellPair(2)
 		change(&s)
-		got := Fit(Overview(s, false), 80)
+		got := Fit(Overview(s, noColour), 80)
 		golden(t, "overview-"+name+".txt", []byte(got))
-		if coloured := uncoloured(Fit(Overview(s, true), 80)); coloured != got {
-			t.Errorf("%s: colours change the layout:\n%s", name, coloured)
+		coloured := Fit(Overview(s, inColour), 80)
+		if stripped := uncoloured(coloured); stripped != got {
+			t.Errorf("%s: colours change the layout:\n%s", name, stripped)
 		}
 		for line := range strings.SplitSeq(got, "\n") {
 			if len(line) > 80 {

@@ -57,6 +57,7 @@ func FoldProblems(problems []string) []string {
 		}
 		server, address := m[2], m[3]
 		key := cause{service: m[1], reason: " " + m[4]}
+		// With the leading space, this also replaces an address at the start of the reason.
 		key.reason = strings.ReplaceAll(key.reason, " "+address+" ", " the server ")
 		servers[key] = append(servers[key], server)
 		if len(servers[key]) == 1 {

@@ -16,11 +16,17 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
+const inColour Paint = true
+
 func TestRenderStatus(t *testing.T) {
 	tests := map[string]struct {
 		show func(api.Status, Paint) string
 		p    Paint
-	}{"plain": {Status, false}, "coloured": {Status, true}, "overview": {Overview, false}}
+	}{
+		"plain":    {Status, noColour},
+		"coloured": {Status, inColour},
+		"overview": {Overview, noColour},
+	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			got := test.show(apitest.FullStatus(), test.p)
@@ -47,7 +53,7 @@ func TestOverviewShowsThePairKey(t *testing.T) {
 		{Node: "lvs3", Sharing: &api.Partnership{Node: "lvs3", Problem: "it has a different pair key"}},
 		{Node: "lvs4", Sharing: &api.Partnership{Node: "lvs4", Problem: api.PartnerSilent}},
 	}}
-	got := Overview(s, false)
+	got := Overview(s, noColour)
 	wanted := []string{
 		"lvs2 was heard 0s ago: different configuration, pair key in use.\n",
 		", pair key not in use.\n",
@@ -63,8 +69,8 @@ func TestOverviewShowsThePairKey(t *testing.T) {
 func TestColoursAddNothingButColour(t *testing.T) {
 	escapes := regexp.MustCompile("\x1b\\[[0-9;]*m")
 	for _, show := range []func(api.Status, Paint) string{Status, Overview} {
-		plain := show(apitest.FullStatus(), false)
-		coloured := show(apitest.FullStatus(), true)
+		plain := show(apitest.FullStatus(), noColour)
+		coloured := show(apitest.FullStatus(), inColour)
 		if strings.Contains(plain, "\x1b") {
 			t.Error("the plain form has escapes")
 		}
@@ -103,8 +109,9 @@ func TestRedrawFitsTheTerminal(t *testing.T) {
 	if got := Redraw("a\nb\n", 0); got != "a\nb\n" {
 		t.Errorf("not to a terminal: %q", got)
 	}
-	if got, want := Redraw("a\nb\n", 5), "\x1b[Ha\x1b[K\nb\x1b[K\n\x1b[J"; got != want {
-		t.Errorf("%q, want %q", got, want)
+	const whole = "\x1b[Ha\x1b[K\nb\x1b[K\n\x1b[J"
+	if got := Redraw("a\nb\n", 5); got != whole {
+		t.Errorf("%q, want %q", got, whole)
 	}
 	const want = "\x1b[H1\x1b[K\n2\x1b[K\n3\x1b[K\n… and 3 more lines\x1b[K\n\x1b[J"
 	if got := Redraw("1\n2\n3\n4\n5\n6\n", 5); got != want {
@@ -124,18 +131,21 @@ func TestRenderSync(t *testing.T) {
 	s.Backlog = &api.SyncBacklog{Unread: 120, Lost: 7}
 	render := func() string {
 		var b strings.Builder
-		renderSync(&b, &s, Paint(false))
+		renderSync(&b, &s, noColour)
 		return b.String()
 	}
-	const head = "\nconnection sync on eth1, id 51: sends, does not listen\n  14 connections of this node, 2 learned from others\n" +
+	const head = "\nconnection sync on eth1, id 51: sends, does not listen\n" +
+		"  14 connections of this node, 2 learned from others\n" +
 		"  0 bytes wait to be sent, 120 to be read; 7 messages lost because the buffer was full\n"
-	if got, want := render(), head+"  unknown how many the other node has: it does not report that\n"; got != want {
+	want := head + "  unknown how many the other node has: it does not report that\n"
+	if got := render(); got != want {
 		t.Errorf("without word from the other: %q, want %q", got, want)
 	}
 	s.Others = []api.SyncOther{
 		{Node: "lvs2", Age: api.Of(3 * time.Second), SyncConnections: api.SyncConnections{Own: 2, Learned: 13}},
 	}
-	if got, want := render(), head+"  lvs2 has learned 13 and has 2 of its own, as of 3s ago\n"; got != want {
+	want = head + "  lvs2 has learned 13 and has 2 of its own, as of 3s ago\n"
+	if got := render(); got != want {
 		t.Errorf("with word from the other: %q, want %q", got, want)
 	}
 	s.Backlog = nil
@@ -170,7 +180,8 @@ func TestOverviewDoesNotContradictItself(t *testing.T) {
 			{Health: "up", Overrides: []api.Override{{What: api.OverrideDisable}}},
 		},
 	}}
-	if got := Overview(s, false); !strings.HasPrefix(got, "OK: ") || !strings.Contains(got, "1 of 5 real servers in use") {
+	got := Overview(s, noColour)
+	if !strings.HasPrefix(got, "OK: ") || !strings.Contains(got, "1 of 5 real servers in use") {
 		t.Errorf("without problems:\n%s", got)
 	}
 	s.Problems = []string{"a server is down"}

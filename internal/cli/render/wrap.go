@@ -171,7 +171,8 @@ func commandLength(words []string) int {
 			return len(words)
 		}
 
-		isArgument := isUFW || (w == "on" && word(i-1) == "maintenance")
+		isMaintenanceOn := w == "on" && word(i-1) == "maintenance"
+		isArgument := isUFW || isMaintenanceOn
 		if !quoted {
 			beginsColumn := strings.HasPrefix(words[i], "  ")
 			endsCommand := w == "" || beginsColumn || w[0] == '('

@@ -9,13 +9,15 @@ import (
 )
 
 func TestFitLayout(t *testing.T) {
-	golden(t, "wrapped.txt", []byte(Fit(`Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. Remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director
+	const text = `Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. Remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director
 haldir: cannot save the state (remedy: free some space (see df), or use another directory): no space left on device
   192.0.2.11:80  drained  0  root for alice, 2h ago: the disk makes noises, and a new one comes on Monday
       --real string   show the checks of one real server (address with or without port) and their recent results
 Two masters: lvs1 and lvs2 are master. Remedy: nft insert rule inet filter input meta l4proto 112 accept # and add this rule to the file of your firewall
 an unfinished (remedy: stays where it is
-`, 80)))
+`
+	wrapped := Fit(text, 80)
+	golden(t, "wrapped.txt", []byte(wrapped))
 }
 
 func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
@@ -34,8 +36,11 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 			", and look at the status again"
 		for width := 20; width < 140; width++ {
 			got := Fit(line, width)
-			if !strings.Contains(got, command) || !slices.Equal(strings.Fields(got), strings.Fields(line)) {
-				t.Fatalf("at %d columns:\n%s", width, got)
+			if !strings.Contains(got, command) {
+				t.Fatalf("at %d columns the command is broken:\n%s", width, got)
+			}
+			if !slices.Equal(strings.Fields(got), strings.Fields(line)) {
+				t.Fatalf("at %d columns the words differ:\n%s", width, got)
 			}
 			for part := range strings.SplitSeq(got, "\n") {
 				if len(part) > width && strings.TrimSpace(part) != command+"," {
@@ -49,9 +54,15 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 func TestScreenLeavesJSONAlone(t *testing.T) {
 	var b bytes.Buffer
 	want := strings.Repeat("word ", 30) + "(remedy: none)"
-	got := ""
-	err := PrintJSON(Screen{Raw: &b, Width: func() int { return 40 }}, want)
-	if err != nil || json.Unmarshal(b.Bytes(), &got) != nil || got != want {
-		t.Errorf("%v: %s", err, &b)
+	screen := Screen{Raw: &b, Width: func() int { return 40 }}
+	if err := PrintJSON(screen, want); err != nil {
+		t.Fatal(err)
+	}
+	var got string
+	if err := json.Unmarshal(b.Bytes(), &got); err != nil {
+		t.Fatalf("%v: %s", err, &b)
+	}
+	if got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }
