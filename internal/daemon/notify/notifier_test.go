@@ -35,7 +35,9 @@ type rig struct {
 func newRig(t *testing.T, path string) *rig {
 	r := &rig{t: t}
 	r.Notifier = New(Options{Path: path, Run: r.run, Post: r.post, Log: slog.New(slog.DiscardHandler)})
-	hook := func(state string) []Hook { return []Hook{{Command: []string{"/" + state}, Timeout: 10 * time.Second}} }
+	hook := func(state string) []Hook {
+		return []Hook{{Command: []string{"/" + state}, Timeout: 10 * time.Second}}
+	}
 	r.Set(map[Subject]Hooks{
 		edge: {
 			Master: hook("master"),
@@ -98,6 +100,7 @@ func (r *rig) tell(name string, states ...State) {
 	}
 }
 
+// want checks what the fake programs and URLs have recorded since its last call. The text when is for the message.
 func (r *rig) want(when string, want ...string) {
 	r.t.Helper()
 	synctest.Wait()
@@ -115,6 +118,7 @@ func (r *rig) end() {
 	r.Close(ctx)
 }
 
+// bubble runs a test with a new rig on fake time.
 func bubble(t *testing.T, test func(t *testing.T, r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, filepath.Join(t.TempDir(), "notify.json"))
@@ -369,7 +373,11 @@ func TestNextProcessContinues(t *testing.T) {
 
 func TestCloseWaitsWithinItsBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for takes, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: 5 * time.Second} {
+		waits := map[time.Duration]time.Duration{ // by the run time of the program
+			time.Second: time.Second,
+			time.Hour:   5 * time.Second,
+		}
+		for takes, want := range waits {
 			r := newRig(t, filepath.Join(t.TempDir(), "notify.json"))
 			r.takes = takes
 			r.tell("edge", Stop)
@@ -383,7 +391,7 @@ func TestCloseWaitsWithinItsBound(t *testing.T) {
 			}
 			r.tell("edge", Master)
 			synctest.Wait()
-			if len(r.did) > 2 {
+			if len(r.did) > 2 { // "/stop", and perhaps "killed"
 				t.Errorf("after Close: %q", r.did)
 			}
 		}

@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -55,7 +54,11 @@ func TestPost(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		err := Post(ctx, server.URL+path, []byte(`{"a":1}`))
 		cancel()
-		if (err == nil) != (want == "") || (err != nil && !strings.HasSuffix(err.Error(), want)) {
+		if want == "" {
+			if err != nil {
+				t.Errorf("%s: %v", path, err)
+			}
+		} else if err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", path, err, want)
 		}
 		if err != nil && strings.Contains(err.Error(), "secret") {
@@ -72,7 +75,8 @@ func TestPost(t *testing.T) {
 		t.Errorf("without a server: %v", err)
 	}
 	const noURL = "http://[::1]:namedport/secret"
-	if err := Post(t.Context(), noURL, nil); err == nil || strings.Contains(err.Error(), "secret") {
+	err = Post(t.Context(), noURL, nil)
+	if err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("no URL: %v", err)
 	}
 }
@@ -130,8 +134,13 @@ func TestResponsesAreCleanedAndBounded(t *testing.T) {
 			_, _ = io.WriteString(conn, "HTTP/1.1 500 "+reason+"\r\nContent-Length: 0\r\n\r\n") // the client may hang up
 		}()
 		err = Post(t.Context(), "http://"+listener.Addr().String()+"/", nil)
-		if err == nil || len(err.Error()) > 2*script.LineLimit || !safetext.IsLine(err.Error()) {
-			t.Errorf("%s: the error is %.500q", name, fmt.Sprint(err))
+		switch {
+		case err == nil:
+			t.Errorf("%s: no error", name)
+		case len(err.Error()) > 2*script.LineLimit:
+			t.Errorf("%s: the error is too long: %.500q", name, err)
+		case !safetext.IsLine(err.Error()):
+			t.Errorf("%s: the error is not a clean line: %q", name, err)
 		}
 		_ = listener.Close()
 		<-answered

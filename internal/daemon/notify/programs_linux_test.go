@@ -25,7 +25,9 @@ func TestPostUsesTheProxyOfTheEnvironment(t *testing.T) {
 		return
 	}
 	asked := make(chan string, 1)
-	proxy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { asked <- r.RequestURI }))
+	proxy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		asked <- r.RequestURI
+	}))
 	defer proxy.Close()
 	cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
 	cmd.Env = []string{inside + "=1", "http_proxy=" + proxy.URL, "no_proxy=example.org"}
@@ -49,7 +51,8 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 	mailAsNobody := []string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "/run/mail"}
 	args := slices.Concat([]string{"/usr/bin/env"}, m.Enter(), mailAsNobody)
 	command := script.Command{Args: args, Env: e.environment(), User: "root"}
-	if got, err := script.Run(t.Context(), command); err != nil || got.Exit != 0 {
+	got, err := script.Run(t.Context(), command)
+	if err != nil || got.Exit != 0 {
 		t.Fatalf("%v, status %d: %s", err, got.Exit, got.Output)
 	}
 	mail := m.Run(t, "postcat /var/spool/postfix/maildrop/*")

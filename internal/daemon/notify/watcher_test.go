@@ -23,7 +23,8 @@ type watched struct {
 
 // newWatched returns a watcher that knows a configuration whose routers have not started.
 func newWatched(c *config.Config) *watched {
-	w := &watched{Watcher: NewWatcher(), v: node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)}}
+	view := node.View{Index: node.NewIndex(c), Roles: make(map[string]desired.Role)}
+	w := &watched{Watcher: NewWatcher(), v: view}
 	w.events()
 	return w
 }
@@ -36,13 +37,17 @@ func (w *watched) enter(state vrrp.State, reason vrrp.Reason) {
 func (w *watched) events() (all []string) {
 	work := w.Advance(w.v, w.in)
 	for _, e := range append(work.Removed, work.Events...) {
-		all = append(all, change(e.Old, e.State, vrrp.Reason(e.Reason), e.Again))
+		text := change(e.Old, e.State, vrrp.Reason(e.Reason))
+		if e.Again {
+			text += ", again"
+		}
+		all = append(all, text)
 	}
 	return all
 }
 
-func change(from, to State, reason vrrp.Reason, again bool) string {
-	return fmt.Sprintf("%s to %s (%s), again: %v", from, to, reason, again)
+func change(from, to State, reason vrrp.Reason) string {
+	return fmt.Sprintf("%s to %s (%s)", from, to, reason)
 }
 
 func TestEventsOfARouter(t *testing.T) {
@@ -59,14 +64,14 @@ func TestEventsOfARouter(t *testing.T) {
 		{
 			name:    "takeover",
 			happens: func(w *watched) { w.enter(vrrp.Master, won) },
-			want:    []string{change("", Master, won, false)},
+			want:    []string{change("", Master, won)},
 		},
 		{
 			name: "no link at the start",
 			happens: func(w *watched) {
 				w.in.LinkUp = map[string]bool{"eth0": false}
 			},
-			want: []string{change("", Fault, vrrp.ReasonLinkDown, false)},
+			want: []string{change("", Fault, vrrp.ReasonLinkDown)},
 		},
 		{
 			name: "handover for a maintenance",
@@ -75,7 +80,7 @@ func TestEventsOfARouter(t *testing.T) {
 				w.v.Maintenance = &api.Maintenance{}
 				w.enter(vrrp.Init, vrrp.ReasonSuccessor)
 			},
-			want: []string{change(Master, Stop, vrrp.ReasonMaintenance, false)},
+			want: []string{change(Master, Stop, vrrp.ReasonMaintenance)},
 		},
 		{
 			name: "a stop hides later transitions",
@@ -84,7 +89,7 @@ func TestEventsOfARouter(t *testing.T) {
 				w.v.Stopping = true
 				w.enter(vrrp.Backup, vrrp.ReasonPreempted)
 			},
-			want: []string{change(Master, Stop, vrrp.ReasonShutdown, false)},
+			want: []string{change(Master, Stop, vrrp.ReasonShutdown)},
 		},
 		{
 			name: "split brain won",
@@ -92,7 +97,7 @@ func TestEventsOfARouter(t *testing.T) {
 				master(w)
 				w.Repeat("edge")
 			},
-			want: []string{change("", Master, won, true)},
+			want: []string{change("", Master, won) + ", again"},
 		},
 		{
 			name: "only a master repeats",
@@ -109,7 +114,7 @@ func TestEventsOfARouter(t *testing.T) {
 				master(w)
 				w.v.Index = node.NewIndex(&config.Config{Node: "lvs1"})
 			},
-			want: []string{change(Master, Stop, vrrp.ReasonRemoved, false)},
+			want: []string{change(Master, Stop, vrrp.ReasonRemoved)},
 		},
 	}
 	for _, c := range tests {
