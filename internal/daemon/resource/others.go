@@ -121,7 +121,8 @@ func (s *Set) watchMaster(v node.View, b *block, role desired.Role) {
 	outranks := i >= 0 && runsOnMaster && v.Priorities[name].Priority > masterPriority
 	masterIsLastResort := outranks && v.Own[i].LastResort && masterPriority == vrrp.LastResort
 	relieves := masterIsLastResort && role.State != vrrp.Init
-	mayReplace := role.State == vrrp.Backup && (!role.Ceded || relieves)
+	awaitsFailback := role.Ceded && !relieves
+	mayReplace := role.State == vrrp.Backup && !awaitsFailback
 	b.canRelieveSince = trueSince(b.canRelieveSince, relieves, v.Now)
 	b.outranksSince = trueSince(b.outranksSince, outranks && mayReplace, v.Now)
 	if b.outranksSince.IsZero() {

@@ -247,7 +247,7 @@ func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
 	} else if r.Reached() && r.Err == nil {
 		r.failed = hindrance.Hindrance{}
 	}
-	if r.Set(goal, now) {
+	if outdated := r.Set(goal, now); outdated {
 		s.interrupt(r)
 	}
 }
@@ -284,7 +284,8 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time.Time) {
 	// Wait until it has stopped on the previous master, unless that node is dead and cannot report it.
 	runsElsewhere := b.others.Runs && role.Reason != vrrp.ReasonMasterDown
-	tooEarly := r.Goal() == Away && (!b.arrived() || runsElsewhere)
+	mayStart := b.arrived() && !runsElsewhere
+	tooEarly := r.Goal() == Away && !mayStart
 	staysMaster := role.State == vrrp.Master && !b.releases()
 	justStalled := role.Reason == vrrp.ReasonStalled && role.Release.Pending
 	switch {

@@ -39,7 +39,9 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	c := configtest.Pair("lvs1")
-	set := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}}, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}})
+	address := &fakeDriver{Spec{Mode: Pulled, Name: "address"}}
+	unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
+	set := NewSet(address, unit)
 	r := &rig{t, set, node.View{
 		Index: node.NewIndex(c),
 		Now:   noon,
@@ -55,17 +57,31 @@ func newRig(t *testing.T) *rig {
 func newBackup(t *testing.T, others ...Driver) *rig {
 	c := configtest.Pair("lvs1")
 	drivers := append(others, &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}})
-	view := node.View{Index: node.NewIndex(c), Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Backup}}}
+	view := node.View{
+		Index: node.NewIndex(c),
+		Now:   noon,
+		Roles: map[string]desired.Role{"edge": {State: vrrp.Backup}},
+	}
 	r := &rig{t, NewSet(drivers...), view}
 	r.Configure(c, noon)
 	r.run(nil, "free unit")
 	return r
 }
 
+// These are arguments of Advance.
+func oneMaster(string) bool  { return false }
+func twoMasters(string) bool { return true }
+
+// lvs2Reports returns the peers of a node that has heard of one router from lvs2.
+func lvs2Reports(router peer.Router, at time.Time) []peer.Peer {
+	message := peer.Message{Node: "lvs2", Routers: []peer.Router{router}}
+	return []peer.Peer{{Message: message, Last: at}}
+}
+
 // hear makes the backup report where the pulled resource is.
 func (r *rig) hear(move string) {
 	edge := peer.Router{Name: "edge", State: "backup", Priority: 100, Units: peer.Away, Move: peer.Move{State: move}}
-	r.view.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{edge}}, Last: r.view.Now}}
+	r.view.Peers = lvs2Reports(edge, r.view.Now)
 	r.Hear(r.view)
 }
 
@@ -73,9 +89,11 @@ func (r *rig) hear(move string) {
 func (r *rig) run(err error, want ...string) {
 	r.Helper()
 	var got []string
+	verbs := map[Goal]string{Here: "get ", Away: "free "}
 	for range 3 { // one job may wait for another
-		for _, j := range r.Advance(r.view, func(string) bool { return false }).Start {
-			got = append(got, map[Goal]string{Here: "get ", Away: "free "}[j.Goal]+j.Spec.Name)
+		work := r.Advance(r.view, oneMaster)
+		for _, j := range work.Start {
+			got = append(got, verbs[j.Goal]+j.Spec.Name)
 			r.Done(j, err, r.view.Now)
 		}
 	}
@@ -135,7 +153,10 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 	tests := map[string]struct {
 		stop  error
 		keeps time.Duration
-	}{"the unit stops": {nil, 0}, "it does not": {errors.New("unit hangs"), desired.MoveTimeout}}
+	}{
+		"the unit stops": {stop: nil, keeps: 0},
+		"it does not":    {stop: errors.New("unit hangs"), keeps: desired.MoveTimeout},
+	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -151,7 +172,7 @@ func TestBarredMasterKeepsItsRoleUntilTheDeadline(t *testing.T) {
 				t.Errorf("it resigns after %v, want %v", got, test.keeps)
 			}
 			r.view.Roles["edge"] = desired.Role{State: vrrp.Init}
-			r.Advance(r.view, func(string) bool { return false })
+			r.Advance(r.view, oneMaster)
 			r.awaits("", "") // the leave ends with the role
 		})
 	}
@@ -177,19 +198,25 @@ func TestTwoMastersDoNotTakeAnAddressFromEachOther(t *testing.T) {
 		Roles: map[string]desired.Role{"edge": {State: vrrp.Master, Epoch: noon}},
 	}
 	s.Configure(c, noon)
-	jobs := func(contested bool) []Job { return s.Advance(v, func(string) bool { return contested }).Start }
-	s.Done(jobs(false)[0], nil, noon)
+	take := s.Advance(v, oneMaster).Start[0]
+	s.Done(take, nil, noon)
 	v.Now = noon.Add(time.Hour) // a check is overdue
-	if got := jobs(true); len(got) != 0 {
+	got := s.Advance(v, twoMasters).Start
+	if len(got) != 0 {
 		t.Fatalf("with a second master: %+v, want no job", got)
 	}
-	if got := jobs(false); len(got) != 1 || got[0].Action != Apply {
+	got = s.Advance(v, oneMaster).Start
+	if len(got) != 1 || got[0].Action != Apply {
 		t.Errorf("after its end: %+v, want the address to be taken", got)
 	}
 }
 
 func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
-	for master, want := range map[time.Time]int{noon: 0, noon.Add(-time.Hour): 1} {
+	jobs := map[time.Time]int{ // by the start of the term in the record
+		noon:                 0,
+		noon.Add(-time.Hour): 1,
+	}
+	for master, want := range jobs {
 		c := configtest.Pair("lvs1")
 		s := NewSet(&fakeDriver{Spec{Mode: Pulled, Name: "address"}})
 		v := node.View{
@@ -199,7 +226,7 @@ func TestRecordOfATakenAddressCountsOnlyForTheSameTermAsMaster(t *testing.T) {
 		}
 		s.Configure(c, noon)
 		s.Resume(v, map[string]Taken{"edge": {At: master, Master: master}})
-		got := s.Advance(v, func(string) bool { return false }).Start
+		got := s.Advance(v, oneMaster).Start
 		if len(got) != want {
 			t.Errorf("taken as the master since %v: %d jobs, want %d", master, len(got), want)
 		}
@@ -211,12 +238,13 @@ func TestBetterBackupWantsTheUnitsOnlyIfItPreempts(t *testing.T) {
 		c := configtest.Pair("lvs1")
 		c.VRRP[0].Preempt = preempt
 		master := peer.Router{Name: "edge", State: "master", Priority: 100, Units: peer.Here}
-		r := &rig{t, NewSet(&fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}), node.View{
+		unit := &fakeDriver{Spec{Mode: Exclusive, Name: "unit"}}
+		r := &rig{t, NewSet(unit), node.View{
 			Index:      node.NewIndex(c),
 			Now:        noon,
 			Roles:      map[string]desired.Role{"edge": {State: vrrp.Backup}},
 			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 150}},
-			Peers:      []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{master}}, Last: noon}},
+			Peers:      lvs2Reports(master, noon),
 		}}
 		r.Configure(c, noon)
 		r.Hear(r.view)
@@ -244,7 +272,7 @@ func TestUnitWaitsForTheFirstMessageOfAnotherNode(t *testing.T) {
 func TestUnitDoesNotWaitForADeadMaster(t *testing.T) {
 	r := newBackup(t)
 	master := peer.Router{Name: "edge", State: "master", Priority: 200, Units: peer.Here}
-	r.view.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Routers: []peer.Router{master}}, Last: noon}}
+	r.view.Peers = lvs2Reports(master, noon)
 	r.Hear(r.view)
 	r.view.Roles["edge"] = desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown}
 	r.run(nil, "get unit")

@@ -156,7 +156,10 @@ func (t *task) Failing() bool {
 }
 
 // Settled reports whether this node has the thing, and a first Check of its probation has passed.
-func (t *task) Settled() bool { return t.Reached() && (t.Probation == 0 || t.checked) }
+func (t *task) Settled() bool {
+	awaitsCheck := t.Probation != 0 && !t.checked
+	return t.Reached() && !awaitsCheck
+}
 
 // Next returns the action to start now. The caller reports its end to Done.
 func (t *task) Next(now time.Time) Action {

@@ -10,10 +10,12 @@ import (
 
 var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
+const errGone = Lost("gone")
+
+func succeed(Action) error { return nil }
+
 // play runs a task until a time. Each action ends at once with the result of end. It returns when each action began.
-func play(
-	task *task, from, until time.Duration, end func(Action) (problem string, lost bool),
-) (applied, checked []time.Duration) {
+func play(task *task, from, until time.Duration, end func(Action) error) (applied, checked []time.Duration) {
 	for at := from; at <= until; at += 100 * time.Millisecond {
 		now := noon.Add(at)
 		for action := task.Next(now); action != None; action = task.Next(now) {
@@ -22,15 +24,8 @@ func play(
 			} else {
 				checked = append(checked, at)
 			}
-			problem, lost := end(action)
-			switch {
-			case lost:
-				task.Done(Lost("gone"), now)
-			case problem != "":
-				task.Done(errors.New(problem), now)
-			default:
-				task.Done(nil, now)
-			}
+			result := end(action)
+			task.Done(result, now)
 		}
 	}
 	return applied, checked
@@ -50,13 +45,16 @@ func want(t *testing.T, what string, got []time.Duration, seconds ...float64) {
 func TestFailedAttemptsAreRepeated(t *testing.T) {
 	var task task
 	task.Set(Here, noon)
-	refuse := func(Action) (string, bool) { return "429", false }
+	refuse := func(Action) error { return errors.New("429") }
 	applied, _ := play(&task, 0, 4*time.Minute, refuse)
 	want(t, "attempts", applied, 0, 1, 3, 7, 15, 31, 63, 123, 183)
-	if task.Reached() || fmt.Sprint(task.Err) != "429" || !task.Due.Equal(noon.Add(243*time.Second)) {
+	if task.Reached() || fmt.Sprint(task.Err) != "429" {
 		t.Errorf("after the failures: %+v", task)
 	}
-	applied, checked := play(&task, 4*time.Minute, time.Hour, func(Action) (string, bool) { return "", false })
+	if next := noon.Add(243 * time.Second); !task.Due.Equal(next) {
+		t.Errorf("the next attempt is at %v, want %v", task.Due, next)
+	}
+	applied, checked := play(&task, 4*time.Minute, time.Hour, succeed)
 	want(t, "after a success", applied, 243)
 	if !task.Reached() || task.Err != nil || len(checked) > 0 {
 		t.Errorf("after a success: %+v, checks %v", task, checked)
@@ -81,11 +79,16 @@ func TestBackupDoesNotAct(t *testing.T) {
 func TestLostThingReturns(t *testing.T) {
 	task := task{Checks: true}
 	task.Set(Here, noon)
-	lose := false
-	applied, checked := play(&task, 0, 3*time.Minute, func(a Action) (string, bool) {
-		lost := lose && a == Check
-		lose = a == Check && !lost // every second check finds it gone
-		return "", lost
+	checks := 0
+	applied, checked := play(&task, 0, 3*time.Minute, func(a Action) error {
+		if a != Check {
+			return nil
+		}
+		checks++
+		if checks%2 == 0 { // every second check finds it gone
+			return errGone
+		}
+		return nil
 	})
 	want(t, "checks", checked, 60, 120)
 	want(t, "attempts", applied, 0, 120)
@@ -102,17 +105,22 @@ func TestLostThingReturns(t *testing.T) {
 func TestLossesSlowDownChecks(t *testing.T) {
 	task := task{Checks: true}
 	task.Set(Here, noon)
-	_, checked := play(&task, 0, 10*time.Hour, func(a Action) (string, bool) { return "", a == Check })
+	_, checked := play(&task, 0, 10*time.Hour, func(a Action) error {
+		if a == Check {
+			return errGone
+		}
+		return nil
+	})
 	if n := len(checked); n < 12 || n > 18 {
 		t.Errorf("%d checks in 10 hours of which each found a loss, want about one an hour", n)
 	}
 }
 
 func TestAbandonedHandoverIsDoubted(t *testing.T) {
-	for _, checks := range []bool{false, true} {
+	for checks, want := range map[bool]Action{false: Apply, true: Check} {
 		task := task{Checks: checks}
 		task.Set(Here, noon)
-		play(&task, 0, 0, func(Action) (string, bool) { return "", false })
+		play(&task, 0, 0, succeed)
 		task.Set(Kept, noon)
 		applied, checked := play(&task, 0, time.Hour, nil)
 		if len(applied)+len(checked) > 0 || !task.Reached() {
@@ -120,7 +128,7 @@ func TestAbandonedHandoverIsDoubted(t *testing.T) {
 		}
 		task.Set(Here, noon.Add(time.Hour))
 		action := task.Next(noon.Add(time.Hour))
-		if want := map[bool]Action{false: Apply, true: Check}[checks]; action != want {
+		if action != want {
 			t.Errorf("checks %v: action %v after an abandoned handover, want %v", checks, action, want)
 		}
 	}
@@ -144,11 +152,14 @@ func TestOutdatedResultIsIgnored(t *testing.T) {
 }
 
 func TestNextProcessContinues(t *testing.T) {
-	for _, checks := range []bool{false, true} {
+	for checks, want := range map[bool]Action{false: None, true: Check} {
 		task := task{Checks: checks}
 		task.Resume(noon.Add(-time.Hour), noon)
-		if want := map[bool]Action{false: None, true: Check}[checks]; !task.Reached() || task.Next(noon) != want {
-			t.Errorf("checks %v: %+v, want reached and %v", checks, task, want)
+		if !task.Reached() {
+			t.Errorf("checks %v: %+v, want reached", checks, task)
+		}
+		if action := task.Next(noon); action != want {
+			t.Errorf("checks %v: action %v, want %v", checks, action, want)
 		}
 	}
 }
