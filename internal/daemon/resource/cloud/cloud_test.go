@@ -23,9 +23,13 @@ func TestStatus1MeansLostOnlyForACheck(t *testing.T) {
 	}
 	for action, want := range tests {
 		err := d.Run(t.Context(), resource.Job{Block: block, Action: action, Goal: resource.Here})
-		_, lost := errors.AsType[resource.Lost](err)
-		if err == nil || err.Error() != want || lost != (action == resource.Check) {
+		if err == nil || err.Error() != want {
 			t.Errorf("action %d: %#v, want %q", action, err, want)
+		}
+		_, lost := errors.AsType[resource.Lost](err)
+		wantLost := action == resource.Check
+		if lost != wantLost {
+			t.Errorf("action %d: lost = %v, want %v", action, lost, wantLost)
 		}
 	}
 }
