@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,12 +10,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// serving returns a node with a service that has two real servers and a quorum.
+// serving returns a node with a service that has a quorum, and one real server for each health.
 func serving(quorum uint32, health ...string) api.Status {
 	s := well()
 	web := api.ServiceStatus{Name: "web", Pool: api.PoolStatus{State: "ok", Quorum: quorum}}
 	for i, h := range health {
-		address := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(11 + i)}), 80)
+		address := netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:80", 11+i))
 		web.Real = append(web.Real, api.RealStatus{Address: address, Health: h, Configured: 1})
 		if h == "up" {
 			web.Pool.Up++
@@ -42,7 +43,8 @@ func TestDrillKeepsNeededRealServers(t *testing.T) {
 	for _, test := range tests {
 		got, err := serverFault.aim(test.given, test.status)
 		text := strings.Join(got, " ")
-		if text != test.want && (err == nil || !strings.Contains(err.Error(), test.want)) {
+		refusedAsWanted := err != nil && strings.Contains(err.Error(), test.want)
+		if text != test.want && !refusedAsWanted {
 			t.Errorf("%s: %q, %v; want %q", test.name, text, err, test.want)
 		}
 	}
@@ -59,7 +61,8 @@ func TestDrillAcceptsOnlyInterfacesOfRouters(t *testing.T) {
 		t.Errorf("another one: %v", err)
 	}
 	s.Routers[1].Interface = "eth1"
-	if _, err := interfaceFault.aim(nil, s); err == nil || !strings.Contains(err.Error(), "eth0 and eth1") {
+	_, err = interfaceFault.aim(nil, s)
+	if err == nil || !strings.Contains(err.Error(), "eth0 and eth1") {
 		t.Errorf("one of two: %v", err)
 	}
 }

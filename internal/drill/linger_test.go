@@ -23,11 +23,14 @@ func TestPlanForeseesTheLinger(t *testing.T) {
 		{nodeFault, 30 * time.Second, "Open connections are cut"},
 	}
 	for _, c := range tests {
-		p, err := NewPlan(c.fault, nil, 0, Timers{Forgets: true, Linger: c.linger}, well())
+		p, err := defaultPlan(c.fault, Timers{Forgets: true, Linger: c.linger}, well())
 		testenv.Must(t, err)
 		got := p.Announced()
-		if !strings.HasPrefix(got.Text, c.want) || got.Breaks == p.Lingers {
-			t.Errorf("%s with a linger of %v: %+v, lingers: %v; want %q", c.fault.Name, c.linger, got, p.Lingers, c.want)
+		if !strings.HasPrefix(got.Text, c.want) {
+			t.Errorf("%s with a linger of %v: %q, want %q", c.fault.Name, c.linger, got.Text, c.want)
+		}
+		if got.Breaks == p.Lingers {
+			t.Errorf("%s with a linger of %v: %+v, want that connections either break or linger", c.fault.Name, c.linger, p)
 		}
 	}
 }

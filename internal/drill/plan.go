@@ -75,8 +75,8 @@ func NewPlan(f Fault, target []string, lasts time.Duration, t Timers, s api.Stat
 	}
 	if f.MasterOnly && !p.Master {
 		return p, fmt.Errorf("this node is backup, where clients would not notice the fault: "+
-			"run haldir drill %[2]s on %[1]s, which is master",
-			strings.Join(s.Pair.By, ", "), f.Name)
+			"run haldir drill %s on %s, which is master",
+			f.Name, strings.Join(s.Pair.By, ", "))
 	}
 	if f.aim == nil {
 		return p, nil
@@ -108,8 +108,9 @@ func Unfit(s api.Status) error {
 		return fmt.Errorf("parts of this node's state cannot be read, so it is unknown whether it is healthy:\n%s",
 			strings.Join(s.Unknown, "\n"))
 	}
+	tracksLeader := func(t api.TrackerStatus) bool { return t.Leader }
 	for _, r := range s.Routers {
-		if slices.ContainsFunc(r.Trackers, func(t api.TrackerStatus) bool { return t.Leader }) {
+		if slices.ContainsFunc(r.Trackers, tracksLeader) {
 			return fmt.Errorf("%s follows a leader, so no other node would take over: "+
 				"rehearse with the program that chooses the leader", r.Name)
 		}

@@ -25,8 +25,13 @@ func well() api.Status {
 	}
 }
 
+// defaultPlan is NewPlan for an operator who names neither a target nor a duration.
+func defaultPlan(f Fault, timers Timers, s api.Status) (Plan, error) {
+	return NewPlan(f, nil, 0, timers, s)
+}
+
 func TestPlanRefusesUnhealthyPair(t *testing.T) {
-	if _, err := NewPlan(failoverFault, nil, 0, Timers{}, well()); err != nil {
+	if _, err := defaultPlan(failoverFault, Timers{}, well()); err != nil {
 		t.Fatalf("a pair that is well: %v", err)
 	}
 	tests := map[string]struct {
@@ -51,7 +56,7 @@ func TestPlanRefusesUnhealthyPair(t *testing.T) {
 	for name, test := range tests {
 		s := well()
 		test.change(&s)
-		_, err := NewPlan(failoverFault, nil, 0, Timers{}, s)
+		_, err := defaultPlan(failoverFault, Timers{}, s)
 		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v, want %q", name, err, test.want)
 		}
@@ -63,17 +68,17 @@ func TestPlanRefusesWhilePreferredNodeIsBackup(t *testing.T) {
 	s.Routers[0].Priority = 100
 	s.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "backup", Priority: 150}}
 	preempting := Timers{Preempts: map[string]bool{"edge": true}}
-	_, err := NewPlan(failoverFault, nil, 0, preempting, s)
+	_, err := defaultPlan(failoverFault, preempting, s)
 	if err == nil || !strings.Contains(err.Error(), "lvs2 has the higher priority") {
 		t.Errorf("the preferred node is backup: %v", err)
 	}
-	if _, err := NewPlan(failoverFault, nil, 0, Timers{}, s); err != nil {
+	if _, err := defaultPlan(failoverFault, Timers{}, s); err != nil {
 		t.Errorf("without preemption: %v", err)
 	}
 }
 
 func TestPlanWithoutPreemption(t *testing.T) {
-	p, err := NewPlan(failoverFault, nil, 0, Timers{Stays: map[string]bool{"edge": true}}, well())
+	p, err := defaultPlan(failoverFault, Timers{Stays: map[string]bool{"edge": true}}, well())
 	if err != nil || len(p.Stays) != 1 {
 		t.Errorf("without preemption the plan is %+v, %v", p, err)
 	}
@@ -109,7 +114,10 @@ func TestDisturbance(t *testing.T) {
 		s.At = begin.Add(time.Minute)
 		test.change(&s)
 		got := Disturbance(well(), s)
-		if got != test.want && (test.want == "" || !strings.Contains(got, test.want)) {
+		if test.want == "" && got != "" {
+			t.Errorf("%s: %q, want no disturbance", name, got)
+		}
+		if !strings.Contains(got, test.want) {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
 	}

@@ -125,7 +125,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 	}
 	// Without services, clients connect to a program on the directors, which do not share connections.
 	stateful := slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.Stateless })
-	timers.Forgets = len(cfg.Services) == 0 || (cfg.Sync == nil && stateful)
+	lacksSync := stateful && cfg.Sync == nil
+	timers.Forgets = len(cfg.Services) == 0 || lacksSync
 	timers.Linger = lingerOf(cfg)
 	return timers
 }

@@ -36,32 +36,34 @@ func TestTimelineHasEventsOfBothNodes(t *testing.T) {
 			},
 		},
 		captured: []report.Moment{
-			{At: at(401), Node: "lvs2", Kind: report.Advert}, {At: at(401), Node: "lvs2", Kind: report.Role, To: "master"},
+			{At: at(401), Node: "lvs2", Kind: report.Advert},
+			{At: at(401), Node: "lvs2", Kind: report.Role, To: "master"},
 		},
 	})
-	want := []struct {
-		ms   int
+	type moment struct {
+		at   time.Time
 		node string
 		kind report.Kind
 		to   string
-	}{
-		{0, "lvs1", report.Role, "master"},
-		{0, "lvs2", report.Role, "backup"},
-		{100, "lvs1", report.Injected, ""},
-		{101, "lvs1", report.Role, "dead"},
-		{400, "lvs2", report.Role, "master"},
-		{401, "lvs2", report.Advert, ""},
-		{402, "lvs2", report.IPVS, ""},
-		{410, "lvs2", report.Notification, ""},
-		{6000, "lvs1", report.Restored, ""},
-		{7000, "lvs1", report.Role, "master"},
+	}
+	want := []moment{
+		{at(0), "lvs1", report.Role, "master"},
+		{at(0), "lvs2", report.Role, "backup"},
+		{at(100), "lvs1", report.Injected, ""},
+		{at(101), "lvs1", report.Role, "dead"},
+		{at(400), "lvs2", report.Role, "master"},
+		{at(401), "lvs2", report.Advert, ""},
+		{at(402), "lvs2", report.IPVS, ""},
+		{at(410), "lvs2", report.Notification, ""},
+		{at(6000), "lvs1", report.Restored, ""},
+		{at(7000), "lvs1", report.Role, "master"},
 	}
 	if len(got) != len(want) {
 		t.Fatalf("the timeline is %+v, want %+v", got, want)
 	}
 	for i, w := range want {
-		m := got[i]
-		if !m.At.Equal(at(w.ms)) || m.Node != w.node || m.Kind != w.kind || m.To != w.to {
+		m := moment{got[i].At, got[i].Node, got[i].Kind, got[i].To}
+		if m != w {
 			t.Errorf("moment %d is %+v, want %+v", i, m, w)
 		}
 	}

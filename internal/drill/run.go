@@ -240,7 +240,8 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 				answered = p.Answered
 			}
 			if gap := time.Since(lastGood); gap > d.Timers.Crash+unservedMargin {
-				release(fmt.Sprintf("clients have got no good answer for %v", gap.Round(time.Second)))
+				why := fmt.Sprintf("clients have got no good answer for %v", gap.Round(time.Second))
+				release(why)
 			}
 		case <-interrupted:
 			interrupted = nil // handle it only once
@@ -289,7 +290,8 @@ func (d *Drill) awaitRecovery(run *runState) {
 			}
 		}
 		rolesRestored := err == nil && len(rolesNotRestored(d.Plan, run.before, s)) == 0
-		invalid := why != "" || (run.disturbed != "" && rolesRestored)
+		disturbedAndRestored := run.disturbed != "" && rolesRestored
+		invalid := why != "" || disturbedAndRestored
 		recovered := run.unrestored == ""
 		if recovered || invalid || time.Now().After(until) {
 			break

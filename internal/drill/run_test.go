@@ -151,8 +151,12 @@ func rehearsal(t *testing.T, r *rehearsed, w *watcher) (d *Drill, said *strings.
 		Guard: func(*os.File) (*supervisor.Detached, error) {
 			released := make(chan struct{})
 			output, write := io.Pipe()
-			go func() { _ = write.CloseWithError(node().Guard(released, write)) }()
-			return &supervisor.Detached{Hold: closer(sync.OnceFunc(func() { close(released) })), Output: output}, nil
+			go func() {
+				err := node().Guard(released, write)
+				_ = write.CloseWithError(err)
+			}()
+			release := sync.OnceFunc(func() { close(released) })
+			return &supervisor.Detached{Hold: closer(release), Output: output}, nil
 		},
 		Keep: func(report.Report) error { return nil },
 		Say:  func(format string, args ...any) { fmt.Fprintf(said, format+"\n", args...) },
@@ -249,7 +253,7 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 			d, _ := rehearsal(t, r, &test.probe)
 			if test.full {
 				d.Keep = func(kept report.Report) error {
-					if kept.To.IsZero() {
+					if kept.To.IsZero() { // the preliminary report
 						return nil
 					}
 					return errors.New("no space left on device")
@@ -259,7 +263,8 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got.Result != test.want || !strings.Contains(strings.ToLower(got.Reason), strings.ToLower(test.reason)) {
+			hasReason := strings.Contains(strings.ToLower(got.Reason), strings.ToLower(test.reason))
+			if got.Result != test.want || !hasReason {
 				t.Errorf("it is %s: %s; want %s: %s", got.Result, got.Reason, test.want, test.reason)
 			}
 			if r.status.Routers[0].State != "master" {
@@ -290,7 +295,9 @@ func TestRefusedDrillDoesNothing(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = lock.Close() })
 		}, ErrBusy},
-		{"the disk is full", func(_ *testing.T, d *Drill) { d.Keep = func(report.Report) error { return full } }, full},
+		{"the disk is full", func(_ *testing.T, d *Drill) {
+			d.Keep = func(report.Report) error { return full }
+		}, full},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -322,8 +329,11 @@ func TestDrillThatCannotStartStopsListening(t *testing.T) {
 		testenv.Await(t, "the drill to listen", listening)
 		return nil, noGuard
 	}
-	if _, err := d.Run(t.Context()); !errors.Is(err, noGuard) || listening() {
-		t.Errorf("it ends with %v, and listens: %v; want %v, and no listener", err, listening(), noGuard)
+	if _, err := d.Run(t.Context()); !errors.Is(err, noGuard) {
+		t.Errorf("it ends with %v, want %v", err, noGuard)
+	}
+	if listening() {
+		t.Error("the drill still listens")
 	}
 }
 

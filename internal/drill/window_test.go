@@ -12,17 +12,17 @@ func TestWindow(t *testing.T) {
 		at      string
 		open    bool
 	}{
-		{"", nil, "2030-01-02 03:04", true},
-		{"10:00-16:00", nil, "2030-01-02 10:00", true},
-		{"10:00-16:00", nil, "2030-01-02 16:00", false},
-		{"10:00-16:00", nil, "2030-01-02 09:59", false},
-		{"22:00-04:00", nil, "2030-01-02 23:00", true},
-		{"22:00-04:00", nil, "2030-01-02 03:59", true},
-		{"22:00-04:00", nil, "2030-01-02 12:00", false},
-		{"00:00-06:00", nil, "2030-01-02 12:00", false},
-		{"", []string{"2030-01-02"}, "2030-01-02 23:59", false},
-		{"", []string{"2030-01-02"}, "2030-01-03 00:00", true},
-		{"", []string{"2029-12-24", "2029-12-30..2030-01-02"}, "2030-01-01 12:00", false},
+		{at: "2030-01-02 03:04", open: true},
+		{between: "10:00-16:00", at: "2030-01-02 10:00", open: true},
+		{between: "10:00-16:00", at: "2030-01-02 16:00", open: false},
+		{between: "10:00-16:00", at: "2030-01-02 09:59", open: false},
+		{between: "22:00-04:00", at: "2030-01-02 23:00", open: true},
+		{between: "22:00-04:00", at: "2030-01-02 03:59", open: true},
+		{between: "22:00-04:00", at: "2030-01-02 12:00", open: false},
+		{between: "00:00-06:00", at: "2030-01-02 12:00", open: false},
+		{notOn: []string{"2030-01-02"}, at: "2030-01-02 23:59", open: false},
+		{notOn: []string{"2030-01-02"}, at: "2030-01-03 00:00", open: true},
+		{notOn: []string{"2029-12-24", "2029-12-30..2030-01-02"}, at: "2030-01-01 12:00", open: false},
 	}
 	for _, test := range tests {
 		w, err := ParseWindow(test.between, test.notOn)
@@ -33,7 +33,9 @@ func TestWindow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if why := w.Closed(at); (why == "") != test.open {
+		why := w.Closed(at)
+		open := why == ""
+		if open != test.open {
 			t.Errorf("between %q, not on %q, at %s: %q", test.between, test.notOn, test.at, why)
 		}
 	}
