@@ -80,7 +80,8 @@ func Report(stateDir, id string) (report.Report, error) {
 		return r, errors.New("this node has no reports of drills")
 	}
 	id = cmp.Or(id, h.Drills[0].ID)
-	if !slices.ContainsFunc(h.Drills, func(f report.Figures) bool { return f.ID == id }) {
+	hasID := func(f report.Figures) bool { return f.ID == id }
+	if !slices.ContainsFunc(h.Drills, hasID) {
 		const maxShown = 5
 		newest := h.Drills[:min(len(h.Drills), maxShown)]
 		known := slicesx.Map(newest, func(f report.Figures) string { return f.ID })

@@ -47,9 +47,17 @@ func TestFailureRemainsUntilAccepted(t *testing.T) {
 	must(t, Keep(dir, drilled(2, report.Failed)))
 	must(t, Keep(dir, drilled(3, report.NotMeasured)))
 	s := status()
-	secondFailed := s.Failed != nil && s.Failed.ID == "drill-2"
-	if len(load().Drills) != 3 || !secondFailed || !s.Passed.Equal(begin.Add(time.Hour)) || s.Last.ID != "drill-3" {
-		t.Errorf("the status is %+v, failed %+v", s, s.Failed)
+	if n := len(load().Drills); n != 3 {
+		t.Errorf("%d drills, want 3", n)
+	}
+	if want := begin.Add(time.Hour); !s.Passed.Equal(want) {
+		t.Errorf("a drill last passed at %v, want %v", s.Passed, want)
+	}
+	if s.Failed == nil || s.Failed.ID != "drill-2" {
+		t.Errorf("the failed drill is %+v, want drill-2", s.Failed)
+	}
+	if s.Last.ID != "drill-3" {
+		t.Errorf("the last drill is %s, want drill-3", s.Last.ID)
 	}
 	lock, err := supervisor.LockAs(dir, LockName) // as if the newest drill were still running
 	must(t, err)
@@ -93,7 +101,8 @@ func TestKeepRemovesOldReports(t *testing.T) {
 	if len(files) != maxDrills {
 		t.Errorf("%d reports are kept, want %d", len(files), maxDrills)
 	}
-	if r, err := Report(dir, ""); err != nil || r.ID != fmt.Sprint("drill-", maxDrills+1) {
+	newest := fmt.Sprint("drill-", maxDrills+1)
+	if r, err := Report(dir, ""); err != nil || r.ID != newest {
 		t.Errorf("the newest report is %q, %v", r.ID, err)
 	}
 	if _, err := Report(dir, "drill-0"); err == nil {
