@@ -36,7 +36,10 @@ type episode struct {
 
 // book adds the oldest open request to its phase.
 func (l *Ledger) book(r record) {
-	for l.bookedPhase+1 < len(l.phases) && l.first >= l.phases[l.bookedPhase+1].first {
+	for _, later := range l.phases[l.bookedPhase+1:] {
+		if l.first < later.first {
+			break
+		}
 		l.bookedPhase++
 	}
 	p := l.current()

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -9,21 +10,29 @@ const ms = time.Millisecond
 
 var begin = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
+// Arguments of Sent and Done.
+const (
+	onTime      = 0
+	noneSkipped = 0
+	noServer    = ""
+	noTTL       = 0
+)
+
 // story records one request each millisecond, with the outcomes in script: answered by server a or b, unanswered (.),
 // refused (r), reset (x) or not sent (u). A space is a millisecond without a request.
 func story(l *Ledger, script string) {
 	at := time.Duration(0)
 	for _, c := range script {
 		if c != ' ' {
-			seq := l.Sent(at, 0, 0)
+			seq := l.Sent(at, onTime, noneSkipped)
 			switch c {
 			case '.':
 			case 'r':
-				l.Done(seq, at+ms, Refused, "", 0)
+				l.Done(seq, at+ms, Refused, noServer, noTTL)
 			case 'x':
-				l.Done(seq, at+ms, Reset, "", 0)
+				l.Done(seq, at+ms, Reset, noServer, noTTL)
 			case 'u':
-				l.Done(seq, at, Unsent, "", 0)
+				l.Done(seq, at, Unsent, noServer, noTTL)
 			default:
 				l.Done(seq, at+ms/2, Answered, string(c), 63)
 			}
@@ -96,19 +105,10 @@ func TestAGapIsBetweenTheGoodRequestsAroundIt(t *testing.T) {
 	}
 }
 
-// repeat returns n copies of s.
-func repeat(s string, n int) string {
-	out := ""
-	for range n {
-		out += s
-	}
-	return out
-}
-
 func TestAnEpisodeLastsUntilCalm(t *testing.T) {
 	l := New("udp", begin, time.Second)
 	// Half of the requests fail for 20 ms. After 400 ms without failures, one more fails.
-	story(l, "aaaa"+repeat(".b", 10)+repeat("b", 400)+"."+"b")
+	story(l, "aaaa"+strings.Repeat(".b", 10)+strings.Repeat("b", 400)+"."+"b")
 	r := only(t, l)
 	if len(r.Episodes) != 2 {
 		t.Fatalf("episodes = %+v, want 2", r.Episodes)
@@ -116,8 +116,11 @@ func TestAnEpisodeLastsUntilCalm(t *testing.T) {
 	first := r.Episodes[0]
 	second := r.Episodes[1]
 	rightPeriod := first.Start.Equal(begin.Add(3*ms)) && first.Duration == 20*ms
-	if !rightPeriod || first.Lost != 10 || first.Answered != 9 || first.Open {
-		t.Errorf("first = %+v, want 20 ms from the last good request, 10 lost, 9 answered between", first)
+	if !rightPeriod || first.Open {
+		t.Errorf("first = %+v, want it to end 20 ms after the last good request", first)
+	}
+	if first.Lost != 10 || first.Answered != 9 {
+		t.Errorf("first = %+v, want 10 lost, 9 answered between", first)
 	}
 	if first.Gap.Duration != 2*ms {
 		t.Errorf("gap of the first = %+v, want 2 ms: every other request went well", first.Gap)
@@ -136,25 +139,31 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 		if i == 20 {
 			l.Mark("after")
 		}
-		seq := l.Sent(time.Duration(i)*ms, 0, 0)
+		seq := l.Sent(time.Duration(i)*ms, onTime, noneSkipped)
 		if i < 8 || i >= 22 {
-			l.Done(seq, time.Duration(i)*ms, Answered, "a", 0)
+			l.Done(seq, time.Duration(i)*ms, Answered, "a", noTTL)
 		}
 	}
 	l.Mark("empty")
 	reports := l.Reports()
-	want := []struct {
-		phase          string
-		sent, answered uint64
-		lost           uint64
-	}{{"start", 10, 8, 2}, {"fault", 10, 0, 10}, {"after", 10, 8, 2}, {"empty", 0, 0, 0}}
+	type counts struct {
+		phase                string
+		sent, answered, lost uint64
+	}
+	want := []counts{
+		{phase: "start", sent: 10, answered: 8, lost: 2},
+		{phase: "fault", sent: 10, lost: 10},
+		{phase: "after", sent: 10, answered: 8, lost: 2},
+		{phase: "empty"},
+	}
 	if len(reports) != len(want) {
 		t.Fatalf("reports = %+v, want %d", reports, len(want))
 	}
 	for i, w := range want {
 		r := reports[i]
-		if r.Phase != w.phase || r.Sent != w.sent || r.Answered != w.answered || r.Lost != w.lost {
-			t.Errorf("report %d = %+v, want %+v", i, r, w)
+		got := counts{r.Phase, r.Sent, r.Answered, r.Lost}
+		if got != w {
+			t.Errorf("report %d = %+v, want %+v", i, got, w)
 		}
 	}
 	// The whole outage belongs to the phase with most of its failures.
@@ -170,23 +179,26 @@ func TestPhasesDivideTheRequests(t *testing.T) {
 
 func TestLateAndDuplicateAnswersAreCounted(t *testing.T) {
 	l := New("udp", begin, 10*ms)
-	a := l.Sent(0, 0, 0)
-	b := l.Sent(ms, 0, 0)
-	c := l.Sent(2*ms, 0, 0)
-	l.Done(b, 3*ms, Answered, "x", 0)
-	l.Done(a, 4*ms, Answered, "x", 0) // arrives after the answer to a later request
-	l.Done(c, 13*ms, Answered, "x", 0)
+	a := l.Sent(0, onTime, noneSkipped)
+	b := l.Sent(ms, onTime, noneSkipped)
+	c := l.Sent(2*ms, onTime, noneSkipped)
+	l.Done(b, 3*ms, Answered, "x", noTTL)
+	l.Done(a, 4*ms, Answered, "x", noTTL) // arrives after the answer to a later request
+	l.Done(c, 13*ms, Answered, "x", noTTL)
 	l.Mark("next")
-	l.Sent(20*ms, 0, 0)
+	l.Sent(20*ms, onTime, noneSkipped)
 	l.Ticks(40 * ms)
-	l.Done(c, 41*ms, Answered, "x", 0)
-	l.Done(99, 41*ms, Answered, "x", 0) // an unknown request
+	l.Done(c, 41*ms, Answered, "x", noTTL)
+	l.Done(99, 41*ms, Answered, "x", noTTL) // an unknown request
 	l.Surplus(a, Answered)
 	l.Surplus(c, Pending)
 	l.Surplus(c, Pending)
 	r := l.Reports()[0]
-	if r.Answered != 2 || r.Lost != 1 || r.Duplicates != 1 || r.TooLate != 2 {
-		t.Errorf("first phase = %+v, want 2 answered, 1 lost, 1 duplicate, 2 too late", r)
+	if r.Answered != 2 || r.Lost != 1 {
+		t.Errorf("first phase = %+v, want 2 answered, 1 lost", r)
+	}
+	if r.Duplicates != 1 || r.TooLate != 2 {
+		t.Errorf("first phase = %+v, want 1 duplicate, 2 too late", r)
 	}
 	if r.Reordered != 1 {
 		t.Errorf("reordered = %d, want 1", r.Reordered)
@@ -197,7 +209,8 @@ func TestLedgerForgetsCompletedRequests(t *testing.T) {
 	l := New("udp", begin, 10*ms)
 	for i := range 10_000 {
 		at := time.Duration(i) * ms
-		l.Done(l.Sent(at, 0, 0), at, Answered, "a", 0)
+		seq := l.Sent(at, onTime, noneSkipped)
+		l.Done(seq, at, Answered, "a", noTTL)
 		l.Ticks(at)
 		if len(l.open) > 11 {
 			t.Fatalf("%d requests are kept, want those of the last 10 ms", len(l.open))
@@ -210,31 +223,40 @@ func TestLedgerForgetsCompletedRequests(t *testing.T) {
 
 func TestTicksReportEachTenthOfASecondOnce(t *testing.T) {
 	l := New("udp", begin, time.Second)
-	x := l.Sent(10*ms, ms, 0)
-	y := l.Sent(20*ms, 3*ms, 0)
-	z := l.Sent(110*ms, 0, 0)
-	l.Done(x, 11*ms, Answered, "a", 0)
-	l.Done(y, 21*ms, Refused, "", 0)
+	x := l.Sent(10*ms, ms, noneSkipped)
+	y := l.Sent(20*ms, 3*ms, noneSkipped)
+	z := l.Sent(110*ms, onTime, noneSkipped)
+	l.Done(x, 11*ms, Answered, "a", noTTL)
+	l.Done(y, 21*ms, Refused, noServer, noTTL)
 	if got := l.Ticks(199 * ms); len(got) != 0 {
 		t.Errorf("ticks at 199 ms = %+v, want none yet", got)
 	}
-	l.Done(z, 150*ms, Answered, "b", 0)
+	l.Done(z, 150*ms, Answered, "b", noTTL)
 	got := l.Ticks(350 * ms)
 	if len(got) != 2 {
 		t.Fatalf("ticks at 350 ms = %+v, want two", got)
 	}
 	a := got[0]
-	counted := a.Sent == 2 && a.Answered["a"] == 1 && a.Failed == 1
-	if !a.At.Equal(begin) || !counted || a.Late != 3*ms || a.Good() != 1 {
-		t.Errorf("first = %+v", a)
+	if !a.At.Equal(begin) || a.Late != 3*ms {
+		t.Errorf("first = %+v, want it at the beginning, 3 ms late", a)
+	}
+	if a.Sent != 2 || a.Failed != 1 {
+		t.Errorf("first = %+v, want 2 sent, 1 failed", a)
+	}
+	if a.Good() != 1 || a.Answered["a"] != 1 {
+		t.Errorf("first = %+v, want one answer, by a", a)
 	}
 	b := got[1]
-	if !b.At.Equal(begin.Add(100*ms)) || b.Sent != 1 || b.Answered["b"] != 1 {
-		t.Errorf("second = %+v", b)
+	if !b.At.Equal(begin.Add(100 * ms)) {
+		t.Errorf("second = %+v, want it at 100 ms", b)
 	}
-	// Reused slots of the ring must not contain old values.
+	if b.Sent != 1 || b.Answered["b"] != 1 {
+		t.Errorf("second = %+v, want one request, answered by b", b)
+	}
+	// Later ticks must not contain old values.
 	for i := range 100 {
-		for _, tick := range l.Ticks(time.Duration(400+100*i) * ms) {
+		now := 400*ms + time.Duration(i)*100*ms
+		for _, tick := range l.Ticks(now) {
 			if tick.Sent != 0 || tick.Good() != 0 || tick.Failed != 0 {
 				t.Errorf("tick %v = %+v, want empty", tick.At, tick)
 			}

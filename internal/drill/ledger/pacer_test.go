@@ -24,7 +24,11 @@ func TestPacerCatchesUpAtTwiceThePace(t *testing.T) {
 	p.Sent(0)
 	now := 50 * time.Millisecond // after a delay, requests 1 to 50 are overdue
 	sent := 0
-	for late, skipped := p.Sent(now); late > 0; late, skipped = p.Sent(now) {
+	for {
+		late, skipped := p.Sent(now)
+		if late <= 0 {
+			break
+		}
 		if skipped != 0 {
 			t.Errorf("skipped = %d, want 0", skipped)
 		}
