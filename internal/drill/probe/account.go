@@ -64,7 +64,10 @@ func (b *requestLog) serverOf(r record) string {
 
 // addError stores the reason for a failure, unless it is empty or known, or the list is full.
 func (b *requestLog) addError(why string) {
-	if why != "" && len(b.errors) < maxErrors && !slices.Contains(b.errors, why) {
+	if why == "" || len(b.errors) >= maxErrors {
+		return
+	}
+	if !slices.Contains(b.errors, why) {
 		b.errors = append(b.errors, why)
 	}
 }
@@ -129,8 +132,9 @@ func (b *requestLog) account(t Target, begin time.Time, times []blindPeriod) rep
 			s.Unmeasured++
 			continue
 		}
-		seq := l.Sent(r.sent, r.late, 0)
-		l.Done(seq, r.done, r.outcome, b.serverOf(r), 0)
+		const noneSkipped, unknownTTL = 0, 0
+		seq := l.Sent(r.sent, r.late, noneSkipped)
+		l.Done(seq, r.done, r.outcome, b.serverOf(r), unknownTTL)
 	}
 	s.Add(l.Reports()[0])
 	s.Sent += s.Unmeasured

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -43,18 +44,43 @@ func TestAccountIgnoresFailuresInBlindTimes(t *testing.T) {
 		lost, wrong, unmeasured uint64
 		troubles                int
 	}{
-		{"it saw everything", nil, 50, 1, 1, 1},
-		{"it was held up at first", []blindPeriod{{from: 0, to: 90 * ms}}, 50, 1, 1, 1},
-		{"it was held up at the end of the outage", []blindPeriod{{from: 140 * ms, to: 200 * ms}}, 20, 1, 31, 1},
-		{"its network was gone before", []blindPeriod{{from: 80 * ms, to: 110 * ms, network: true}}, 0, 1, 51, 1},
+		{name: "it saw everything", lost: 50, wrong: 1, unmeasured: 1, troubles: 1},
+		{
+			name:       "it was held up at first",
+			blind:      []blindPeriod{{from: 0, to: 90 * ms}},
+			lost:       50,
+			wrong:      1,
+			unmeasured: 1,
+			troubles:   1,
+		},
+		{
+			name:       "it was held up at the end of the outage",
+			blind:      []blindPeriod{{from: 140 * ms, to: 200 * ms}},
+			lost:       20,
+			wrong:      1,
+			unmeasured: 31,
+			troubles:   1,
+		},
+		{
+			name:       "its network was gone before",
+			blind:      []blindPeriod{{from: 80 * ms, to: 110 * ms, network: true}},
+			lost:       0,
+			wrong:      1,
+			unmeasured: 51,
+			troubles:   1,
+		},
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
 			s := story(script).account(Target{}, begin, c.blind)
-			addsUp := s.Sent == s.Answered+s.Failed()+s.Unmeasured
-			if s.Lost != c.lost || s.Wrong != c.wrong || s.Unmeasured != c.unmeasured || !addsUp {
-				t.Errorf("%d are lost, %d wrong and %d unmeasured of %d, want %d, %d and %d",
-					s.Lost, s.Wrong, s.Unmeasured, s.Sent, c.lost, c.wrong, c.unmeasured)
+			if s.Lost != c.lost || s.Wrong != c.wrong {
+				t.Errorf("%d are lost and %d wrong, want %d and %d", s.Lost, s.Wrong, c.lost, c.wrong)
+			}
+			if s.Unmeasured != c.unmeasured {
+				t.Errorf("%d are unmeasured, want %d", s.Unmeasured, c.unmeasured)
+			}
+			if sum := s.Answered + s.Failed() + s.Unmeasured; sum != s.Sent {
+				t.Errorf("the outcomes add up to %d, but %d requests were sent", sum, s.Sent)
 			}
 			if len(s.Troubles) != c.troubles {
 				t.Errorf("troubles are %+v, want %d", s.Troubles, c.troubles)
@@ -77,16 +103,16 @@ func TestIsolated(t *testing.T) {
 		story(times(100, "a") + times(400, ".") + times(100, "a")),
 	}
 	tests := []struct {
-		name  string
-		touch []span
-		want  int
+		name      string
+		exchanges []span
+		want      int
 	}{
 		{"the drill answered meanwhile", []span{{50 * ms, 51 * ms}, {300 * ms, 301 * ms}}, 0},
 		{"it did not", []span{{50 * ms, 51 * ms}, {110 * ms, 520 * ms}}, 1},
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
-			if got := isolated(logs, c.touch); len(got) != c.want {
+			if got := isolated(logs, c.exchanges); len(got) != c.want {
 				t.Errorf("the network was gone %+v, want %d times", got, c.want)
 			}
 		})
@@ -224,7 +250,8 @@ func TestAnswers(t *testing.T) {
 func TestNumberOfServerNamesIsLimited(t *testing.T) {
 	b := &requestLog{}
 	for i := range 1000 {
-		b.records = append(b.records, record{outcome: ledger.Answered, server: b.server(string(rune('a' + i)))})
+		server := b.server(strconv.Itoa(i))
+		b.records = append(b.records, record{outcome: ledger.Answered, server: server})
 	}
 	s := b.account(Target{}, begin, nil)
 	if len(s.Servers) != maxServers+1 || s.Answered != 1000 {

@@ -33,11 +33,12 @@ func BenchmarkStream(b *testing.B) {
 			_, _ = echo.WriteTo(buffer[:n], from)
 		}
 	}()
-	for _, t := range []Target{
+	targets := []Target{
 		{Protocol: "udp", Address: addressOf(echo.LocalAddr()), Send: []byte("?")},
 		{Protocol: "tcp", Address: addressOf(page.Listener.Addr())},
 		{Protocol: "http", Address: addressOf(page.Listener.Addr())},
-	} {
+	}
+	for _, t := range targets {
 		t.Rate = MaxRate
 		b.Run(t.Protocol, func(b *testing.B) {
 			s, err := newStream(t, DefaultTimeout, time.Now())
@@ -52,8 +53,11 @@ func BenchmarkStream(b *testing.B) {
 				s.pace(ctx)
 				_ = unix.Getrusage(unix.RUSAGE_THREAD, &after)
 			})
-			used := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
-			b.ReportMetric(float64(used)/float64(len(s.records))/float64(time.Second/MaxRate), "cores")
+			user := after.Utime.Nano() - before.Utime.Nano()
+			system := after.Stime.Nano() - before.Stime.Nano()
+			perRequest := float64(user+system) / float64(len(s.records))
+			const interval = time.Second / MaxRate
+			b.ReportMetric(perRequest/float64(interval), "cores")
 		})
 	}
 }

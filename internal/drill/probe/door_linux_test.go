@@ -69,7 +69,12 @@ func TestDrillUsesRemoteProbe(t *testing.T) {
 	if s.Service != "web" || s.Answered < 20 || s.Failed() != 0 {
 		t.Errorf("the drill has the account %+v, want 20 answers at least and no failure", s)
 	}
-	if len(clocks) != 1 || clocks[0].Ahead.Duration().Abs() > clocks[0].Error.Duration()+time.Millisecond {
+	if len(clocks) != 1 {
+		t.Fatalf("clocks are %+v, want one", clocks)
+	}
+	difference := clocks[0].Ahead.Duration().Abs()
+	tolerance := clocks[0].Error.Duration() + time.Millisecond
+	if difference > tolerance {
 		t.Errorf("clocks on one machine are %+v", clocks)
 	}
 	if end := <-done; end.err != nil || end.clients.Sent() != got.Sent() {
@@ -81,7 +86,8 @@ func TestDoorReportsProblemOfProbe(t *testing.T) {
 	door, visit := opened(t)
 	done := run(t.Context(), visit)
 	nobody := netip.MustParseAddrPort("127.0.0.1:1")
-	err := door.Start(t.Context(), Options{Targets: []Target{{Address: nobody, Protocol: "tcp", Rate: 10}}})
+	target := Target{Address: nobody, Protocol: "tcp", Rate: 10}
+	err := door.Start(t.Context(), Options{Targets: []Target{target}})
 	if err == nil || !strings.Contains(err.Error(), "127.0.0.1:1 does not answer the probe: connection refused") {
 		t.Errorf("the drill hears %v", err)
 	}
@@ -157,7 +163,8 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 	}
 	says := func(want string) {
 		t.Helper()
-		for limit := time.After(testenv.Patience); ; {
+		limit := time.After(testenv.Patience)
+		for {
 			select {
 			case line := <-said:
 				if strings.Contains(line, want) {
@@ -189,7 +196,8 @@ func TestDoorRequiresKey(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("nobody came"))
-	if _, err := door.Arrived(ctx); err == nil || !strings.Contains(err.Error(), "nobody came") {
+	_, err = door.Arrived(ctx)
+	if err == nil || !strings.Contains(err.Error(), "nobody came") {
 		t.Errorf("a probe was reported to the drill: %v", err)
 	}
 }
@@ -213,11 +221,12 @@ func TestDoorAcceptsOneProbe(t *testing.T) {
 
 func TestParseKey(t *testing.T) {
 	key := NewKey()
-	for _, typed := range []string{
+	spellings := []string{
 		string(key),
 		" " + strings.ToUpper(string(key)) + "\n",
 		strings.ReplaceAll(string(key), "-", ""),
-	} {
+	}
+	for _, typed := range spellings {
 		if got, err := ParseKey(typed); got != key || err != nil {
 			t.Errorf("%q is read as %q, %v", typed, got, err)
 		}

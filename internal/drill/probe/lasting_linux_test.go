@@ -43,12 +43,14 @@ func TestLastingCountsConnectionsByTheirState(t *testing.T) {
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}
-	testenv.Must(t, accept().Close())
+	closed := accept()
+	testenv.Must(t, closed.Close())
 	reset := accept()
 	testenv.Must(t, reset.SetLinger(0))
 	testenv.Must(t, reset.Close())
-	deafen(t, accept())
-	accept()
+	hanging := accept()
+	deafen(t, hanging)
+	accept() // this one is kept
 
 	const tick = 20 * time.Millisecond // more than a tick of the kernel's clock
 	want := report.Lasting{
@@ -75,7 +77,8 @@ func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 	door.BeforeReturn()
 	got, _, err := door.Stop(t.Context())
 	testenv.Must(t, err)
-	testenv.Must(t, (<-done).err)
+	end := <-done
+	testenv.Must(t, end.err)
 	want := []report.Step{{Name: report.StepReturn, Lasting: report.Lasting{Opened: 2, Kept: 2}}}
 	if !reflect.DeepEqual(got.Steps, want) {
 		t.Errorf("steps: %+v, want %+v", got.Steps, want)

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -97,13 +98,17 @@ func TestLocalMeasuresHTTP(t *testing.T) {
 		good := p.Progress().Answered
 		testenv.Await(t, "answers again", func() bool { return p.Progress().Answered >= good+20 })
 	})
-	if s.Wrong < 5 || len(s.Troubles) == 0 || s.Troubles[0].Outage <= 0 {
-		t.Errorf("%d answers are wrong in %+v, want 5 at least in one trouble", s.Wrong, s.Troubles)
+	if s.Wrong < 5 {
+		t.Errorf("%d answers are wrong, want 5 at least", s.Wrong)
+	}
+	if len(s.Troubles) == 0 || s.Troubles[0].Outage <= 0 {
+		t.Errorf("troubles are %+v, want one with an outage", s.Troubles)
 	}
 	if len(s.Errors) != 1 || s.Errors[0] != "HTTP status 503" {
 		t.Errorf("errors are %q, want the status", s.Errors)
 	}
-	if len(s.Servers) != 1 || s.Servers[0] != (report.Server{Name: "rs1", Answered: s.Answered}) {
+	wantServers := []report.Server{{Name: "rs1", Answered: s.Answered}}
+	if !slices.Equal(s.Servers, wantServers) {
 		t.Errorf("servers are %+v, want rs1 with all %d", s.Servers, s.Answered)
 	}
 	l := s.Lasting
@@ -159,8 +164,14 @@ func TestLocalMeasuresUDP(t *testing.T) {
 		silent.Store(false)
 		testenv.Await(t, "calm", func() bool { return p.Progress().Calm > 50*time.Millisecond })
 	})
-	if s.Lost < 5 || len(s.Troubles) != 1 || s.Troubles[0].Lost != s.Lost || s.Troubles[0].Open {
-		t.Errorf("%d requests are lost in %+v, want 5 at least in one trouble that ended", s.Lost, s.Troubles)
+	if s.Lost < 5 {
+		t.Errorf("%d requests are lost, want 5 at least", s.Lost)
+	}
+	if len(s.Troubles) != 1 {
+		t.Fatalf("troubles are %+v, want one", s.Troubles)
+	}
+	if trouble := s.Troubles[0]; trouble.Lost != s.Lost || trouble.Open {
+		t.Errorf("the trouble is %+v, want it ended, with all %d lost requests", trouble, s.Lost)
 	}
 	if len(s.Servers) != 1 || s.Servers[0].Name != "rs2" {
 		t.Errorf("servers are %+v, want rs2", s.Servers)
@@ -187,7 +198,8 @@ func TestLocalMeasuresTCP(t *testing.T) {
 		}
 	}()
 	address := addressOf(listener.Addr())
-	s := measured(t, Target{Address: address, Protocol: "tcp", Expect: []byte("220 ")}, testenv.Patience, func(p Prober) {
+	target := Target{Address: address, Protocol: "tcp", Expect: []byte("220 ")}
+	s := measured(t, target, testenv.Patience, func(p Prober) {
 		mute.Store(true)
 		testenv.Await(t, "connections that end without an answer", func() bool { return p.Progress().Failed >= 5 })
 		_ = listener.Close()
@@ -200,7 +212,8 @@ func TestLocalMeasuresTCP(t *testing.T) {
 		t.Errorf("%d requests are reset and %d refused in %+v, want 5 of each in a trouble that did not end",
 			s.Reset, s.Refused, s.Troubles)
 	}
-	err = On(nil).Start(t.Context(), Options{Targets: []Target{{Address: address, Protocol: "tcp", Rate: 10}}})
+	closed := Target{Address: address, Protocol: "tcp", Rate: 10}
+	err = On(nil).Start(t.Context(), Options{Targets: []Target{closed}})
 	if err == nil || !strings.Contains(err.Error(), "does not answer the probe: connection refused") {
 		t.Errorf("a probe of a silent service begins with %v", err)
 	}

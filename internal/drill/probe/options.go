@@ -92,6 +92,7 @@ func (t Target) check() error {
 	unicast := !address.IsUnspecified() && !address.IsMulticast()
 	hasHTTPOptions := t.Path != "" || t.Host != "" || t.Status != 0
 	namesHeader := t.Who != "" && t.Who != "line"
+	statusInRange := t.Status >= 100 && t.Status <= 599
 	switch {
 	case !hasAddressAndPort || !unicast:
 		return errors.New("expected the address and port of a service")
@@ -115,7 +116,7 @@ func (t Target) check() error {
 		return fmt.Errorf("path %q: must begin with /", t.Path)
 	case strings.ContainsFunc(t.Path+t.Host+t.Who, isSpaceOrControl):
 		return errors.New("path, host and header must not contain spaces or control characters")
-	case t.Status != 0 && (t.Status < 100 || t.Status > 599):
+	case t.Status != 0 && !statusInRange:
 		return fmt.Errorf("HTTP status %d: legal is 100 to 599", t.Status)
 	}
 	return nil

@@ -52,7 +52,8 @@ func TestRecordUsesAllSources(t *testing.T) {
 	if len(seen) != 2 || !seen[sources[0]] || !seen[sources[1]] {
 		t.Errorf("requests came from %v, want %v", seen, sources)
 	}
-	if r := l.Reports()[0]; r.Sent < 20 || r.Server("rs1").TTLs[64] != r.Sent {
+	r := l.Reports()[0]
+	if r.Sent < 20 || r.Server("rs1").TTLs[64] != r.Sent {
 		t.Errorf("%d requests are answered by %+v, want all by rs1 with TTL 64", r.Sent, r.Servers)
 	}
 }
@@ -86,13 +87,17 @@ func TestRecordCountsDuplicateAndLateAnswers(t *testing.T) {
 	}()
 	l := ledger.New("udp", time.Now(), time.Minute)
 	target := Target{Address: addressOf(server.LocalAddr()), Protocol: "udp", Rate: 100, Send: []byte("?"), Who: "line"}
-	if err := Record(ctx, target, []netip.Addr{target.Address.Addr()}, timeout, time.Now(), l); err != nil {
+	sources := []netip.Addr{target.Address.Addr()}
+	if err := Record(ctx, target, sources, timeout, time.Now(), l); err != nil {
 		t.Fatal(err)
 	}
-	// The second answer to the last requests may come after the end.
 	r := l.Reports()[0]
-	if r.Lost == 0 || r.TooLate == 0 || r.Duplicates < r.Answered/2 || r.Duplicates > r.Answered {
-		t.Errorf("report %+v, want a late answer, and a duplicate for each answered request", r)
+	if r.Lost == 0 || r.TooLate == 0 {
+		t.Errorf("report %+v, want a lost request with a late answer", r)
+	}
+	// The second answer to the last requests may come after the end.
+	if r.Duplicates < r.Answered/2 || r.Duplicates > r.Answered {
+		t.Errorf("report %+v, want a duplicate for each answered request", r)
 	}
 }
 
@@ -132,8 +137,13 @@ func TestAnswersInAnyOrderFindTheirRequests(t *testing.T) {
 	s.timeout = 0
 	s.handle(nil)
 	for i, r := range s.records {
-		if s.serverOf(r) != want[i] || (r.outcome == ledger.Answered) != (want[i] != "") || r.done == 0 {
-			t.Errorf("request %d = %+v, want it ended, with the answer %q", i, r, want[i])
+		if r.done == 0 {
+			t.Errorf("request %d = %+v, want it ended", i, r)
+		}
+		answered := r.outcome == ledger.Answered
+		wantAnswered := want[i] != ""
+		if answered != wantAnswered || s.serverOf(r) != want[i] {
+			t.Errorf("request %d = %+v, want the answer %q", i, r, want[i])
 		}
 	}
 	if len(s.open) != 0 {
@@ -155,12 +165,15 @@ func TestEndedRequestsKeepALimitedNumberOfSockets(t *testing.T) {
 		return len(files)
 	}
 	before := open()
+	const at, late, skipped = 0, 0, 0
 	for range 2 * maxEnded {
-		s.ledger.Sent(0, 0, 0)
-		s.send(0, 0)
-		s.end(s.open[len(s.open)-1], ledger.Answered, "")
+		s.ledger.Sent(at, late, skipped)
+		s.send(at, late)
+		newest := s.open[len(s.open)-1]
+		s.end(newest, ledger.Answered, "")
 	}
-	if kept := open() - before; len(s.ended) != maxEnded || kept > maxEnded {
+	kept := open() - before
+	if len(s.ended) != maxEnded || kept > maxEnded {
 		t.Errorf("%d ended requests keep %d descriptors, want %d", len(s.ended), kept, maxEnded)
 	}
 }
@@ -172,7 +185,8 @@ func TestEndedRequestReportsNoEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = server.Close() }()
-	s, err := newStream(Target{Address: addressOf(server.Addr()), Protocol: "tcp", Rate: 1}, time.Minute, time.Now())
+	target := Target{Address: addressOf(server.Addr()), Protocol: "tcp", Rate: 1}
+	s, err := newStream(target, time.Minute, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

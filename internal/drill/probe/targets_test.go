@@ -13,7 +13,12 @@ import (
 )
 
 func TestTargetsUseRequestsOfChecks(t *testing.T) {
-	query, err := healthcheck.DNS{Name: "example.net", Record: "A"}.Query(0x4864)
+	greeting := healthcheck.TCP{Expect: []byte("220")}
+	page := healthcheck.HTTP{Path: "/up", Host: "a.example"}
+	datagram := healthcheck.UDP{Send: []byte("?"), Expect: []byte("!")}
+	lookup := healthcheck.DNS{Name: "example.net", Record: "A"}
+	const queryID = 0x4864 // as in targetOf
+	query, err := lookup.Query(queryID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,13 +37,13 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 		{
 			name:     "a greeting",
 			protocol: "tcp",
-			check:    config.Check{Type: "tcp", Options: healthcheck.Encode(healthcheck.TCP{Expect: []byte("220")})},
+			check:    config.Check{Type: "tcp", Options: healthcheck.Encode(greeting)},
 			want:     Target{Protocol: "tcp", Expect: []byte("220")},
 		},
 		{
 			name:     "a page",
 			protocol: "tcp",
-			check:    config.Check{Type: "http", Options: healthcheck.Encode(healthcheck.HTTP{Path: "/up", Host: "a.example"})},
+			check:    config.Check{Type: "http", Options: healthcheck.Encode(page)},
 			want:     Target{Protocol: "http", Path: "/up", Host: "a.example"},
 		},
 		{
@@ -56,14 +61,14 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 		{
 			name:     "a datagram",
 			protocol: "udp",
-			check:    config.Check{Type: "udp", Options: healthcheck.Encode(healthcheck.UDP{Send: []byte("?"), Expect: []byte("!")})},
+			check:    config.Check{Type: "udp", Options: healthcheck.Encode(datagram)},
 			want:     Target{Protocol: "udp", Send: []byte("?"), Expect: []byte("!")},
 		},
 		{
 			name:     "a name",
 			protocol: "udp",
-			check:    config.Check{Type: "dns", Options: healthcheck.Encode(healthcheck.DNS{Name: "example.net", Record: "A"})},
-			want:     Target{Protocol: "udp", Send: query, Expect: binary.BigEndian.AppendUint16(nil, 0x4864)},
+			check:    config.Check{Type: "dns", Options: healthcheck.Encode(lookup)},
+			want:     Target{Protocol: "udp", Send: query, Expect: binary.BigEndian.AppendUint16(nil, queryID)},
 		},
 		{
 			name:     "a datagram without an answer",
@@ -85,20 +90,25 @@ func TestTargetsUseRequestsOfChecks(t *testing.T) {
 			cfg := configtest.Pair("lvs1")
 			cfg.Services[0].Protocol = c.protocol
 			cfg.Services[0].Checks = []config.Check{c.check}
-			targets, untested := Targets(cfg, 100, 0)
+			const rate, lasting = 100, 0
+			targets, untested := Targets(cfg, rate, lasting)
 			if c.untested != "" {
-				if len(targets) != 0 || len(untested) != 1 || !strings.Contains(untested[0], c.untested) {
-					t.Errorf("%+v is asked, and not asked is %q, want nothing and %q", targets, untested, c.untested)
+				if len(targets) != 0 {
+					t.Errorf("%+v is asked, want nothing", targets)
+				}
+				if len(untested) != 1 || !strings.Contains(untested[0], c.untested) {
+					t.Errorf("untested is %q, want %q", untested, c.untested)
 				}
 				return
 			}
 			c.want.Service = "web"
 			c.want.Address = netip.MustParseAddrPort("192.0.2.100:80")
-			c.want.Rate = 100
+			c.want.Rate = rate
 			if len(targets) != 1 || !reflect.DeepEqual(targets[0], c.want) {
 				t.Fatalf("%+v is asked, want %+v", targets, c.want)
 			}
-			if _, err := (Options{Targets: targets}).Checked(); err != nil {
+			options := Options{Targets: targets}
+			if _, err := options.Checked(); err != nil {
 				t.Error(err)
 			}
 		})
