@@ -183,7 +183,8 @@ func (w *window) requests(c Clients, height float64) {
 		badHeight := float64(bad[i]) * scale
 		tip := ""
 		if gap > 0 {
-			tip = fmt.Sprintf("%s ms: %d answered, %d failed", offset(start.Sub(w.origin)), good[i], bad[i])
+			at := offset(start.Sub(w.origin))
+			tip = fmt.Sprintf("%s ms: %d answered, %d failed", at, good[i], bad[i])
 		}
 		if good[i] > 0 {
 			w.column("good", x, w.y+height-goodHeight, end-x-gap, goodHeight, tip)
@@ -325,7 +326,8 @@ func (w *window) marks(timeline []Moment) {
 			y := w.y + 2 + float64(row)*markHeight
 			w.box(string(m.Kind), x-dotSize/2, y, dotSize, dotSize, tip)
 			if m.Kind != IPVS {
-				w.out.Shapes[len(w.out.Shapes)-1].Round = dotSize / 2
+				dot := &w.out.Shapes[len(w.out.Shapes)-1]
+				dot.Round = dotSize / 2
 			}
 			free[row] = x + dotSize + 1
 			used = max(used, row+1)
@@ -453,5 +455,6 @@ func (r Report) closeUp(fault, until time.Time) (from, to time.Time, trouble boo
 		}
 	}
 	length := max(end.Sub(fault), least)
-	return fault.Add(-length / 3), fault.Add(length + length/3), trouble
+	margin := length / 3
+	return fault.Add(-margin), fault.Add(length + margin), trouble
 }

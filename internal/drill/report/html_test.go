@@ -25,7 +25,7 @@ func samples() map[string]Report {
 	blind.Clients.Blind = []Blind{{From: start.Add(5200 * time.Millisecond), For: 400, Why: "its interface eth0 was down"}}
 	s.Unmeasured, s.Lost = 300, 49
 	for i := range s.Picture.Good {
-		if i >= 520 && i < 560 {
+		if i >= 520 && i < 560 { // the blind time, in steps of 10 ms
 			s.Picture.Good[i] = 0
 			s.Picture.Bad[i] = 0
 		}
@@ -70,7 +70,8 @@ func TestHTMLIsSelfContained(t *testing.T) {
 				t.Fatal(err)
 			}
 			if dir := os.Getenv("HALDIR_REPORT_DIR"); dir != "" {
-				for ending, data := range map[string][]byte{".html": page.Bytes(), ".txt": []byte(r.Text())} {
+				files := map[string][]byte{".html": page.Bytes(), ".txt": []byte(r.Text())}
+				for ending, data := range files {
 					if err := os.WriteFile(filepath.Join(dir, name+ending), data, 0o644); err != nil {
 						t.Fatal(err)
 					}
@@ -120,7 +121,9 @@ func TestPageOfALabHasAllParts(t *testing.T) {
 // balanced checks that the page closes all its elements.
 func balanced(t *testing.T, page string) {
 	t.Helper()
-	body := page[strings.Index(page, "<main>"):strings.Index(page, "</body>")]
+	from := strings.Index(page, "<main>")
+	to := strings.Index(page, "</body>")
+	body := page[from:to]
 	decoder := xml.NewDecoder(strings.NewReader(body))
 	decoder.Entity = xml.HTMLEntity
 	for {

@@ -24,12 +24,10 @@ func good() Report {
 	}
 }
 
-// blind returns the report of a drill that clients must not notice, whose probe was blind for a while.
-func blind(at time.Duration, why string) func(*Report) {
-	return func(r *Report) {
-		r.Clients.Blind = []Blind{{From: start.Add(at), For: 120, Why: why}}
-		r.Budget = Budget{}
-	}
+// blind makes r the report of a drill that clients must not notice, whose probe was blind for 120 ms.
+func blind(r *Report, at time.Duration, why string) {
+	r.Clients.Blind = []Blind{{From: start.Add(at), For: 120, Why: why}}
+	r.Budget = Budget{}
 }
 
 func TestJudge(t *testing.T) {
@@ -100,14 +98,14 @@ func TestJudge(t *testing.T) {
 		},
 		{
 			name:   "a probe that was held up at the fault",
-			change: blind(5*time.Second, HeldUp),
+			change: func(r *Report) { blind(r, 5*time.Second, HeldUp) },
 			want:   NotMeasured,
 			reason: "The probe could not measure for 120 ms: its machine was held up. " + heldUp,
 		},
 		{
 			name: "the same within the budget",
 			change: func(r *Report) {
-				blind(5*time.Second, HeldUp)(r)
+				blind(r, 5*time.Second, HeldUp)
 				r.Budget.MaxOutage = 120
 			},
 			want:   Passed,
@@ -115,14 +113,14 @@ func TestJudge(t *testing.T) {
 		},
 		{
 			name:   "the same while nothing changed",
-			change: blind(8*time.Second, HeldUp),
+			change: func(r *Report) { blind(r, 8*time.Second, HeldUp) },
 			want:   Passed,
 			reason: "All 15000 requests were answered.",
 		},
 		{
 			name: "the same with a request that failed",
 			change: func(r *Report) {
-				blind(8*time.Second, HeldUp)(r)
+				blind(r, 8*time.Second, HeldUp)
 				r.Clients.Streams[0].Unmeasured = 1
 			},
 			want:   NotMeasured,
@@ -131,7 +129,7 @@ func TestJudge(t *testing.T) {
 		{
 			name: "the same while a node became master",
 			change: func(r *Report) {
-				blind(8*time.Second, HeldUp)(r)
+				blind(r, 8*time.Second, HeldUp)
 				r.Timeline = []Moment{{At: start.Add(8 * time.Second), Node: "lvs2", Kind: Role, To: "master"}}
 			},
 			want:   NotMeasured,
@@ -139,24 +137,26 @@ func TestJudge(t *testing.T) {
 		},
 		{
 			name:   "a probe without a network",
-			change: blind(8*time.Second, "its interface eth0 was down"),
+			change: func(r *Report) { blind(r, 8*time.Second, "its interface eth0 was down") },
 			want:   NotMeasured,
-			reason: "The probe could not measure for 120 ms: its interface eth0 was down. Repeat the drill; if this happens again, repair the network of that machine first.",
+			reason: "The probe could not measure for 120 ms: its interface eth0 was down. " +
+				"Repeat the drill; if this happens again, repair the network of that machine first.",
 		},
 		{
 			name:   "a probe that was blind before the fault",
-			change: blind(0, HeldUp),
+			change: func(r *Report) { blind(r, 0, HeldUp) },
 			want:   Passed,
 			reason: "All 15000 requests were answered.",
 		},
 		{
 			name: "a probe that was blind twice",
 			change: func(r *Report) {
-				blind(5500*time.Millisecond, HeldUp)(r)
+				blind(r, 5500*time.Millisecond, HeldUp)
 				r.Clients.Blind = append(r.Clients.Blind, r.Clients.Blind...)
 			},
-			want:   NotMeasured,
-			reason: "The probe could not measure during 2 periods of up to 120 ms, 240 ms in total: its machine was held up. " + heldUp,
+			want: NotMeasured,
+			reason: "The probe could not measure during 2 periods of up to 120 ms, 240 ms in total: " +
+				"its machine was held up. " + heldUp,
 		},
 		{
 			name: "a failure beside a blind time",

@@ -38,7 +38,8 @@ func TestOnlyConnectionsThatMustSurviveFailADrill(t *testing.T) {
 }
 
 func TestOlderProbeReportsOnlyBrokenConnections(t *testing.T) {
-	got := Lasting{Opened: 5, Kept: 1, Broken: 4}.fact("").Note
+	onlySum := Lasting{Opened: 5, Kept: 1, Broken: 4}
+	got := onlySum.fact("").Note
 	if want := "of 5; 4 broken"; got != want {
 		t.Errorf("note = %q, want %q", got, want)
 	}

@@ -9,7 +9,7 @@ import (
 
 // sample is the report of a drill in which the master becomes silent: requests are lost until the backup takes over.
 func sample() Report {
-	at := func(ms float64) time.Time {
+	at := func(ms float64) time.Time { // counted from the fault
 		return start.Add(5*time.Second + time.Duration(ms*float64(time.Millisecond)))
 	}
 	r := good()
@@ -81,7 +81,7 @@ func sample() Report {
 	}
 	for i := range 1500 {
 		bad := 0
-		if i >= 500 && i < 535 {
+		if i >= 500 && i < 535 { // the outage, in steps of 10 ms
 			bad = 10
 		}
 		s.Picture.Good = append(s.Picture.Good, 10-bad)
@@ -89,13 +89,15 @@ func sample() Report {
 	}
 	r.Clients.Node = "client1"
 	r.Clocks = []Clock{{Node: "client1", Ahead: 12.4, Error: 0.2}}
-	for i, f := range []Figures{
+	earlier := []Figures{
 		{Result: Passed, Outage: 351, Lost: 350},
 		{Result: Passed, Outage: 348, Lost: 347},
 		{Result: Failed, Outage: 612, Lost: 611},
-	} {
+	}
+	for i, f := range earlier {
+		monthsAgo := i + 1
 		f.ID = fmt.Sprint(i)
-		f.At = start.AddDate(0, -1-i, 0)
+		f.At = start.AddDate(0, -monthsAgo, 0)
 		f.Fault = r.Fault.Name
 		r.Earlier = append(r.Earlier, f)
 	}

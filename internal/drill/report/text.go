@@ -66,7 +66,8 @@ func (r Report) Text() string {
 	var p page
 	p.summary(r)
 	if rows := r.rows(); len(rows) > 0 {
-		p.heading(fmt.Sprintf("Timeline, in milliseconds from %s at %s", r.Since(), clock(r.origin())))
+		origin := clock(r.origin())
+		p.heading("Timeline, in milliseconds from " + r.Since() + " at " + origin)
 		for _, row := range rows {
 			p.add(fmt.Sprintf("  %10s  %-12s", row.Offset, row.Node), timelineIndent, row.Text)
 		}
@@ -225,7 +226,9 @@ func (s Stream) Facts(origin time.Time) []Fact {
 		if origin.IsZero() {
 			return fmt.Sprintf("from %s to %s", clock(from), clock(to))
 		}
-		return fmt.Sprintf("from %s to %s ms", offset(from.Sub(origin)), offset(to.Sub(origin)))
+		first := offset(from.Sub(origin))
+		last := offset(to.Sub(origin))
+		return fmt.Sprintf("from %s to %s ms", first, last)
 	}
 	how := fmt.Sprintf("over %s, %d per second, %s", strings.ToUpper(s.Protocol), s.Rate, during(s.From, s.To))
 	facts := []Fact{

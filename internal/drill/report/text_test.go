@@ -10,7 +10,8 @@ import (
 func TestTextFitsATerminal(t *testing.T) {
 	for name, r := range samples() {
 		text := r.Text()
-		if !strings.Contains(strings.Join(strings.Fields(text), " "), r.Reason) {
+		unwrapped := strings.Join(strings.Fields(text), " ")
+		if !strings.Contains(unwrapped, r.Reason) {
 			t.Errorf("%s: the text lacks the reason %q:\n%s", name, r.Reason, text)
 		}
 		for line := range strings.Lines(text) {
@@ -29,30 +30,43 @@ func TestTimelineMergesRepetitions(t *testing.T) {
 	}
 	r.Timeline = append(r.Timeline, Moment{At: start.Add(time.Second), Node: "lvs1", Kind: Injected, Text: "Gone."})
 	rows := r.rows()
-	folded := len(rows) == 2 && rows[0].Text == "Advert sent, 5 times until -600"
-	if !folded || rows[0].Offset != "-1000" || rows[1].Offset != "+0.0" {
-		t.Errorf("the timeline is %+v", rows)
+	if len(rows) != 2 {
+		t.Fatalf("the timeline is %+v, want two rows", rows)
+	}
+	if want := "Advert sent, 5 times until -600"; rows[0].Text != want {
+		t.Errorf("the first row is %q, want %q", rows[0].Text, want)
+	}
+	if rows[0].Offset != "-1000" || rows[1].Offset != "+0.0" {
+		t.Errorf("the offsets are %s and %s, want -1000 and +0.0", rows[0].Offset, rows[1].Offset)
 	}
 }
 
 // With times relative to the fault, a reader can find an outage in the timeline.
 func TestTimesAreRelativeToFault(t *testing.T) {
 	text := sample().Text()
-	for _, want := range []string{"from the fault at " + clock(start.Add(5*time.Second)), "from +2.0 to +352 ms", "+352"} {
+	fault := start.Add(5 * time.Second)
+	for _, want := range []string{"from the fault at " + clock(fault), "from +2.0 to +352 ms", "+352"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the text lacks %q:\n%s", want, text)
 		}
 	}
 	alone := sample().Clients.Text()
-	if !strings.Contains(alone, "from "+clock(start.Add(5002*time.Millisecond))) {
+	outage := fault.Add(2 * time.Millisecond)
+	if !strings.Contains(alone, "from "+clock(outage)) {
 		t.Errorf("without a fault, the text lacks the time of the outage:\n%s", alone)
 	}
 }
 
 func TestMomentsOfRequests(t *testing.T) {
 	moments := sample().Clients.Moments()
-	spanOutage := len(moments) == 2 && moments[1].At.Sub(moments[0].At) == 350*time.Millisecond
-	if !spanOutage || !strings.Contains(moments[1].Text, "again, after 350 ms and 349 failures") {
-		t.Errorf("moments are %+v", moments)
+	if len(moments) != 2 {
+		t.Fatalf("moments are %+v, want two", moments)
+	}
+	begin, end := moments[0], moments[1]
+	if outage := end.At.Sub(begin.At); outage != 350*time.Millisecond {
+		t.Errorf("the moments are %v apart, want 350ms", outage)
+	}
+	if want := "again, after 350 ms and 349 failures"; !strings.Contains(end.Text, want) {
+		t.Errorf("the end is %q, want %q in it", end.Text, want)
 	}
 }
