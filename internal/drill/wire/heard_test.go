@@ -21,6 +21,12 @@ var (
 	mac2  = [6]byte{2, 0, 0, 0, 0, 2}
 )
 
+// The values of the argument ours of handlePacket.
+const (
+	outgoing = true
+	incoming = false
+)
+
 // segment returns a segment that lvs2 observes.
 func segment(name string) Segment {
 	return Segment{
@@ -45,7 +51,7 @@ func advert(t *testing.T, source netip.Addr, priority uint8) []byte {
 	b[0] = 0x45 // version and header length
 	b[8] = 255  // TTL
 	b[9] = vrrp.Protocol
-	binary.BigEndian.PutUint16(b[2:], uint16(20+len(body)))
+	binary.BigEndian.PutUint16(b[2:], uint16(20+len(body))) // total length
 	copy(b[12:], source.AsSlice())
 	copy(b[16:], group.AsSlice())
 	return append(b, body...)
@@ -54,24 +60,24 @@ func advert(t *testing.T, source netip.Addr, priority uint8) []byte {
 // gratuitous returns an ARP request of an address for itself.
 func gratuitous(mac [6]byte, address netip.Addr) []byte {
 	b := make([]byte, 28)
-	copy(b, []byte{0, 1, 8, 0, 6, 4, 0, 1})
-	copy(b[8:], mac[:])
-	copy(b[14:], address.AsSlice())
-	copy(b[24:], address.AsSlice())
+	copy(b, []byte{0, 1, 8, 0, 6, 4, 0, 1}) // Ethernet, IPv4, the lengths of their addresses, request
+	copy(b[8:], mac[:])                     // sender
+	copy(b[14:], address.AsSlice())         // sender
+	copy(b[24:], address.AsSlice())         // target
 	return b
 }
 
 func TestEarRecordsTakeover(t *testing.T) {
 	e := newRecorder(segment("eth0"))
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
-	e.handlePacket(at(0), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 150))
-	e.handlePacket(at(100), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 0))
-	e.handlePacket(at(101), rawip.EtherIPv4, mac2, true, advert(t, lvs2, 100))
-	e.handlePacket(at(102), rawip.EtherARP, mac2, true, gratuitous(mac2, vip))
-	e.handlePacket(at(103), rawip.EtherARP, mac2, true, gratuitous(mac2, lvs2)) // not a virtual address
-	e.handlePacket(at(500), rawip.EtherIPv4, mac1, false, advert(t, lvs1, 150))
-	e.handlePacket(at(501), rawip.EtherARP, mac1, false, gratuitous(mac1, vip))
-	e.handlePacket(at(600), rawip.EtherIPv4, mac2, true, advert(t, lvs2, 200))
+	e.handlePacket(at(0), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
+	e.handlePacket(at(100), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 0))
+	e.handlePacket(at(101), rawip.EtherIPv4, mac2, outgoing, advert(t, lvs2, 100))
+	e.handlePacket(at(102), rawip.EtherARP, mac2, outgoing, gratuitous(mac2, vip))
+	e.handlePacket(at(103), rawip.EtherARP, mac2, outgoing, gratuitous(mac2, lvs2)) // not a virtual address
+	e.handlePacket(at(500), rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
+	e.handlePacket(at(501), rawip.EtherARP, mac1, incoming, gratuitous(mac1, vip))
+	e.handlePacket(at(600), rawip.EtherIPv4, mac2, outgoing, advert(t, lvs2, 200))
 	want := []report.Moment{
 		{At: at(0), Node: "lvs1", Kind: report.Advert},
 		{At: at(0), Node: "lvs1", Kind: report.Role, To: "master"},
@@ -107,19 +113,26 @@ func TestEarRecordsIPv6Announcement(t *testing.T) {
 	b[40] = typeNeighbourAdvert
 	b[44] = 0xa0 // router, override
 	copy(b[48:], vip6.AsSlice())
-	e.handlePacket(begin, rawip.EtherIPv6, mac1, false, b)
+	e.handlePacket(begin, rawip.EtherIPv6, mac1, incoming, b)
 	b[44] |= 0x40 // a solicited answer
-	e.handlePacket(begin, rawip.EtherIPv6, mac1, false, b)
-	if len(e.moments) != 1 || e.moments[0].Kind != report.Announcement || e.moments[0].Node != "02:00:00:00:00:01" {
-		t.Errorf("heard %+v, want one announcement by a MAC address", e.moments)
+	e.handlePacket(begin, rawip.EtherIPv6, mac1, incoming, b)
+	if len(e.moments) != 1 {
+		t.Fatalf("heard %+v, want one moment", e.moments)
+	}
+	m := e.moments[0]
+	if m.Kind != report.Announcement || m.Node != "02:00:00:00:00:01" {
+		t.Errorf("heard %+v, want an announcement by a MAC address", m)
 	}
 }
 
 func FuzzHear(f *testing.F) {
 	f.Add(uint16(rawip.EtherARP), gratuitous(mac1, vip))
-	f.Add(uint16(rawip.EtherIPv4), []byte{0x4f, 0, 0, 0, 0, 0, 0, 0, 0, vrrp.Protocol, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
+	truncated := make([]byte, 21)
+	truncated[0] = 0x4f // IPv4, with a header that is longer than the packet
+	truncated[9] = vrrp.Protocol
+	f.Add(uint16(rawip.EtherIPv4), truncated)
 	f.Add(uint16(rawip.EtherIPv6), make([]byte, 48))
 	f.Fuzz(func(_ *testing.T, protocol uint16, b []byte) {
-		newRecorder(segment("eth0")).handlePacket(begin, protocol, mac1, false, b)
+		newRecorder(segment("eth0")).handlePacket(begin, protocol, mac1, incoming, b)
 	})
 }

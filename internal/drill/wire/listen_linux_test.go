@@ -3,7 +3,6 @@ package wire
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"net"
 	"os"
 	"testing"
@@ -34,7 +33,8 @@ func cable(t *testing.T) (here, there string) {
 			_ = netlink.LinkDel(link)
 		}
 	})
-	testenv.Must(t, errors.Join(testenv.SetUp(here), testenv.SetUp(there)))
+	testenv.Must(t, testenv.SetUp(here))
+	testenv.Must(t, testenv.SetUp(there))
 	awaitRunning(t, here)
 	awaitRunning(t, there)
 	return here, there
@@ -57,8 +57,9 @@ func send(t *testing.T, name string, protocol uint16, b []byte) {
 		t.Fatal(err)
 	}
 	defer func() { _ = unix.Close(fd) }()
+	networkOrder := binary.BigEndian.AppendUint16(nil, protocol)
 	to := &unix.SockaddrLinklayer{
-		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol)),
+		Protocol: binary.NativeEndian.Uint16(networkOrder),
 		Ifindex:  ifi.Index,
 		Halen:    6,
 		Addr:     [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
@@ -95,10 +96,12 @@ func TestListenCapturesBothDirections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	earliest := before.Add(-time.Second)
+	latest := time.Now().Add(time.Second)
 	var got []string
 	for _, m := range moments {
 		got = append(got, m.Node+" "+string(m.Kind))
-		if m.At.Before(before.Add(-time.Second)) || m.At.After(time.Now().Add(time.Second)) {
+		if m.At.Before(earliest) || m.At.After(latest) {
 			t.Errorf("%+v is of another time", m)
 		}
 	}
