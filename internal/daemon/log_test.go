@@ -9,9 +9,9 @@ import (
 func TestJournalGetsThePriorityOfEachLine(t *testing.T) {
 	t.Setenv(debugVariable, "")
 	var text strings.Builder
-	newLogger(&text, true).Debug("hidden")
+	newLogger(&text, true /* journaled */).Debug("hidden")
 	EnableDebug()
-	log := newLogger(&text, true)
+	log := newLogger(&text, true /* journaled */)
 	log.Error("a")
 	log.Warn("b")
 	log.Info("c")

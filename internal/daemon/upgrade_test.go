@@ -18,6 +18,7 @@ import (
 
 func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 	since := time.Unix(1000, 0)
+	// The first count of connections is that of the service, the second that of its real server.
 	status := func(release string, since time.Time, connections ...uint64) api.Status {
 		s := api.Status{
 			Release:   release,
@@ -41,7 +42,9 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 		s.Routers[0].Reason = "maintenance"
 		return s
 	}
-	if r := JudgeUpgrade(maintained("1", since), maintained("2", since.Add(1))); len(r.Changed) > 0 {
+	later := since.Add(time.Nanosecond)
+	r := JudgeUpgrade(maintained("1", since), maintained("2", later))
+	if len(r.Changed) > 0 {
 		t.Errorf("in maintenance, changed: %q", r.Changed)
 	}
 	for tracker, changes := range map[string]int{"down": 0, "up": 1} {
@@ -99,7 +102,7 @@ func TestUpgradeIsJudgedByRolesAndCounters(t *testing.T) {
 		},
 		{
 			name:  "the role was lost meanwhile",
-			after: status("2", since.Add(1), 7, 7),
+			after: status("2", later, 7, 7),
 			want: UpgradeReport{
 				From:    "1",
 				To:      "2",
