@@ -87,7 +87,8 @@ func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Poo
 	for listen, s := range config.Listeners(services) {
 		pool := pools[desired.ServiceKey(*s, listen)]
 		notDown := func(e desired.Entry) bool { return e.Health != healthcheck.Down }
-		if pool.Sorry || pool.State == desired.PoolPanic || slices.ContainsFunc(pool.Entries, notDown) {
+		servesAnyway := pool.Sorry || pool.State == desired.PoolPanic
+		if servesAnyway || slices.ContainsFunc(pool.Entries, notDown) {
 			return false
 		}
 	}

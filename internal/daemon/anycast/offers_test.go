@@ -22,7 +22,8 @@ import (
 
 const (
 	block = "[[anycast]]\nname = 'edge'\naddresses = ['203.0.113.10']\ntrack = [{ process = 'bird' }]\n"
-	web   = "[[service]]\nname = 'web'\nlisten = ['203.0.113.10:80']\ncheck = { type = 'tcp' }\nreal = [{ address = '192.0.2.11' }, { address = '192.0.2.12' }]\n"
+	web   = "[[service]]\nname = 'web'\nlisten = ['203.0.113.10:80']\ncheck = { type = 'tcp' }\n" +
+		"real = [{ address = '192.0.2.11' }, { address = '192.0.2.12' }]\n"
 	other = "[[anycast]]\nname = 'other'\naddresses = ['203.0.113.99']\n"
 
 	rs1, rs2 = "tcp 192.0.2.11:80", "tcp 192.0.2.12:80"
@@ -95,19 +96,22 @@ func (m *machine) want(state node.OfferState, why string, onHost ...string) {
 	m.Step = m.Advance(m.view, m.in)
 	m.compute()
 	var has []string
-	for what, present := range map[string]bool{
-		"address": slices.ContainsFunc(m.state.Addresses, func(a netif.Address) bool { return a.Prefix.Addr() == vip }),
-		"route":   slices.Contains(m.state.Routing.Routes, netif.LocalRoute(vip)),
-		"service": len(m.state.Table)+len(m.state.Untouched) > 0,
-	} {
-		if present {
-			has = append(has, what)
-		}
+	isVIP := func(a netif.Address) bool { return a.Prefix.Addr() == vip }
+	if slices.ContainsFunc(m.state.Addresses, isVIP) {
+		has = append(has, "address")
 	}
-	slices.Sort(has)
+	if slices.Contains(m.state.Routing.Routes, netif.LocalRoute(vip)) {
+		has = append(has, "route")
+	}
+	if len(m.state.Table) > 0 || len(m.state.Untouched) > 0 {
+		has = append(has, "service")
+	}
 	got := m.Blocks["edge"]
-	wrongReason := !strings.Contains(got.Why, why) || (why == "" && got.Why != "")
-	if got.State != state || wrongReason || !slices.Equal(has, onHost) {
+	rightReason := strings.Contains(got.Why, why)
+	if why == "" {
+		rightReason = got.Why == ""
+	}
+	if got.State != state || !rightReason || !slices.Equal(has, onHost) {
 		m.Fatalf("got %+v with %q, want %s because of %q with %q", got, has, state, why, onHost)
 	}
 }
@@ -143,15 +147,30 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 	tests := map[string]struct {
 		cause  func(*machine)
 		failed bool
-		left   []string
+		left   []string // what the host has after the linger
 	}{
-		"process bird is down":      {func(m *machine) { m.set(healthcheck.Down, m.bird()) }, true, []string{"service"}},
-		"all real servers are down": {func(m *machine) { m.set(healthcheck.Down, rs1, rs2) }, true, []string{"service"}},
-		"any0 is down":              {func(m *machine) { m.lack = "any0 is down" }, true, []string{"service"}},
-		"maintenance": {func(m *machine) {
-			m.view.Maintenance = &api.Maintenance{}
-		}, false, []string{"service"}},
-		"stopping": {func(m *machine) { m.view.Stopping = true }, false, nil},
+		"process bird is down": {
+			cause:  func(m *machine) { m.set(healthcheck.Down, m.bird()) },
+			failed: true,
+			left:   []string{"service"},
+		},
+		"all real servers are down": {
+			cause:  func(m *machine) { m.set(healthcheck.Down, rs1, rs2) },
+			failed: true,
+			left:   []string{"service"},
+		},
+		"any0 is down": {
+			cause:  func(m *machine) { m.lack = "any0 is down" },
+			failed: true,
+			left:   []string{"service"},
+		},
+		"maintenance": {
+			cause: func(m *machine) { m.view.Maintenance = &api.Maintenance{} },
+			left:  []string{"service"},
+		},
+		"stopping": {
+			cause: func(m *machine) { m.view.Stopping = true },
+		},
 	}
 	for why, test := range tests {
 		t.Run(why, func(t *testing.T) {
@@ -159,8 +178,11 @@ func TestWithdrawnAddressLingers(t *testing.T) {
 			test.cause(m)
 			end := m.view.Now.Add(linger)
 			m.want(node.Withdrawn, why, "route", "service")
-			if len(m.Events) != 1 || m.Events[0].To != "withdrawn" || m.Blocks["edge"].Failed != test.failed {
-				t.Errorf("got %+v and the events %v", m.Blocks["edge"], m.Events)
+			if len(m.Events) != 1 || m.Events[0].To != "withdrawn" {
+				t.Errorf("got the events %v, want one withdrawal", m.Events)
+			}
+			if got := m.Blocks["edge"]; got.Failed != test.failed {
+				t.Errorf("got %+v, want failed: %v", got, test.failed)
 			}
 			m.view.Now = end.Add(-time.Millisecond)
 			m.want(node.Withdrawn, why, "route", "service")
@@ -242,19 +264,22 @@ func TestKeepIfAllDownYieldsOnlyToMaintenance(t *testing.T) {
 	m.want(node.Withdrawn, "maintenance", "route", "service")
 }
 
+// removed is the state of a block that is no longer configured.
+const removed node.OfferState = ""
+
 func TestRemovedBlockLingersWithItsServices(t *testing.T) {
 	m := offering(t, block+web)
 	m.load(other)
-	m.want("", "", "route", "service")
+	m.want(removed, "", "route", "service")
 	if !strings.Contains(fmt.Sprint(m.Events), "removed from the configuration") {
 		t.Errorf("got the events %v", m.Events)
 	}
 	m.view.Now = m.view.Now.Add(linger)
-	m.want("", "")
+	m.want(removed, "")
 }
 
 func TestAddressOfAVirtualRouterDoesNotLinger(t *testing.T) {
 	m := offering(t, block+web)
 	m.load("[[vrrp]]\nname = 'pair'\ninterface = 'eth0'\nrouter_id = 1\naddresses = ['203.0.113.10/32']\n")
-	m.want("", "")
+	m.want(removed, "")
 }
