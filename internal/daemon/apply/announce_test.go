@@ -43,11 +43,12 @@ func TestOnlyPresentAddressesAreAnnounced(t *testing.T) {
 		host := applytest.NewHost()
 		announcements := announcements{host: host}
 		announcements.set(d, &test.out)
-		sorted := func(x, y arp.Target) int { return x.Address.Compare(y.Address) }
-		if got := slices.SortedFunc(maps.Keys(host.Announcing), sorted); !slices.Equal(got, test.want) {
+		byAddress := func(x, y arp.Target) int { return x.Address.Compare(y.Address) }
+		got := slices.SortedFunc(maps.Keys(host.Announcing), byAddress)
+		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: announced %v, want %v", name, got, test.want)
 		}
-		got := slices.SortedFunc(maps.Keys(announcements.epochs), sorted)
+		got = slices.SortedFunc(maps.Keys(announcements.epochs), byAddress)
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: remembered %v, want %v", name, got, test.want)
 		}

@@ -10,13 +10,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
-// had returns the result of Reconcile if the host has the virtual address in the end. added is true if
-// Reconcile had to add it.
-func had(added bool) netif.AddressResult {
-	r := netif.AddressResult{Present: []netif.PresentAddress{{Address: configtest.VIP, Ours: true}}}
-	if added {
-		r.Added = []netif.Address{configtest.VIP}
-	}
+// vipPresent returns the result of an application that found the virtual address on the host.
+func vipPresent() netif.AddressResult {
+	present := netif.PresentAddress{Address: configtest.VIP, Ours: true}
+	return netif.AddressResult{Present: []netif.PresentAddress{present}}
+}
+
+// vipAdded returns the result of an application that had to add the virtual address.
+func vipAdded() netif.AddressResult {
+	r := vipPresent()
+	r.Added = []netif.Address{configtest.VIP}
 	return r
 }
 
@@ -29,18 +32,18 @@ func applied(
 func TestAnAddressThatHadToBeAddedAgainWasTaken(t *testing.T) {
 	var f conflicts[netif.Address]
 	desired := []netif.Address{configtest.VIP}
-	if back := applied(&f, noon, desired, had(true)); len(back) != 0 {
+	if back := applied(&f, noon, desired, vipAdded()); len(back) != 0 {
 		t.Errorf("the first time: %v counted as removed by others, want none", back)
 	}
-	if back := applied(&f, noon, desired, had(false)); len(back) != 0 {
+	if back := applied(&f, noon, desired, vipPresent()); len(back) != 0 {
 		t.Errorf("nothing changed: %v counted as removed by others, want none", back)
 	}
-	if back := applied(&f, noon, desired, had(true)); len(back) != 1 || back[0] != configtest.VIP {
+	if back := applied(&f, noon, desired, vipAdded()); !slices.Equal(back, desired) {
 		t.Errorf("added again: %v counted as removed by others, want %v", back, configtest.VIP)
 	}
 	// If this node removed the address itself, adding it again does not count.
 	applied(&f, noon, nil, netif.AddressResult{})
-	if back := applied(&f, noon, desired, had(true)); len(back) != 0 {
+	if back := applied(&f, noon, desired, vipAdded()); len(back) != 0 {
 		t.Errorf("after the role was lost: %v counted as removed by others, want none", back)
 	}
 	if got := f.counts(noon)[configtest.VIP]; got != 1 {
@@ -58,13 +61,13 @@ func TestAnAddressThatWasNotHeldIsNotPutBack(t *testing.T) {
 		desired []netif.Address
 		result  netif.AddressResult
 	}{
-		"somebody else's":    {nil, had(false)},
+		"somebody else's":    {nil, vipPresent()},
 		"could not be added": {desired, netif.AddressResult{}},
 	}
 	for name, before := range tests {
 		var f conflicts[netif.Address]
 		applied(&f, noon, before.desired, before.result)
-		if back := applied(&f, noon, desired, had(true)); len(back) != 0 {
+		if back := applied(&f, noon, desired, vipAdded()); len(back) != 0 {
 			t.Errorf("%s before: %v counted as removed by others, want none", name, back)
 		}
 	}
@@ -73,11 +76,11 @@ func TestAnAddressThatWasNotHeldIsNotPutBack(t *testing.T) {
 func TestAFightIsSlowedDown(t *testing.T) {
 	var f conflicts[netif.Address]
 	desired := []netif.Address{configtest.VIP}
-	applied(&f, noon, desired, had(true))
+	applied(&f, noon, desired, vipAdded())
 	now := noon
 	for i := range 100 {
 		now = now.Add(f.pause(now) + 10*time.Millisecond)
-		applied(&f, now, desired, had(true))
+		applied(&f, now, desired, vipAdded())
 		if i < maxQuickRepairs-1 && f.pause(now) != 0 {
 			t.Fatalf("pause after %d removals = %v, want none", i+1, f.pause(now))
 		}

@@ -16,6 +16,9 @@ import (
 
 var moving = netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
 
+// The values of the parameter holds of wantChanges.
+const withAddress, withoutAddress = true, false
+
 // wantChanges applies a state, and checks the order of the changes by their beginnings.
 func wantChanges(
 	t *testing.T, a *Applier, host *applytest.Host, holds bool, l desired.Lingering, want ...string,
@@ -40,18 +43,20 @@ func TestRulesOfALingerComeFirstAndGoLast(t *testing.T) {
 	a := applierOf(t, host)
 	relays := desired.Lingering{Relays: []relay.Relay{{Address: address}}}
 	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: address}}}
-	wantChanges(t, a, host, true, relays, "1 relays", "add")
-	wantChanges(t, a, host, false, hidden, "1 hidden", "1 routes", "remove", "0 relays")
-	wantChanges(t, a, host, true, desired.Lingering{}, "add", "0 routes", "0 hidden")
+	wantChanges(t, a, host, withAddress, relays, "1 relays", "add")
+	wantChanges(t, a, host, withoutAddress, hidden, "1 hidden", "1 routes", "remove", "0 relays")
+	wantChanges(t, a, host, withAddress, desired.Lingering{}, "add", "0 routes", "0 hidden")
 }
 
 func TestHandoverContinuesWithoutRefusedRules(t *testing.T) {
 	host := applytest.NewHost()
 	host.NoLinger = errors.New("refused")
 	a := applierOf(t, host)
-	wantChanges(t, a, host, true, desired.Lingering{Relays: []relay.Relay{{Address: moving.Prefix.Addr()}}}, "add")
-	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: moving.Prefix.Addr()}}}
-	out := wantChanges(t, a, host, false, hidden, "remove")
+	address := moving.Prefix.Addr()
+	relays := desired.Lingering{Relays: []relay.Relay{{Address: address}}}
+	hidden := desired.Lingering{Hidden: []relay.Hidden{{Address: address}}}
+	wantChanges(t, a, host, withAddress, relays, "add")
+	out := wantChanges(t, a, host, withoutAddress, hidden, "remove")
 	if !errors.Is(out.Err(), host.NoLinger) {
 		t.Errorf("the outcome has the error %v", out.Err())
 	}
@@ -60,10 +65,12 @@ func TestHandoverContinuesWithoutRefusedRules(t *testing.T) {
 func TestSocketsAreResetWhileTheAddressCanSend(t *testing.T) {
 	host := applytest.NewHost()
 	address := moving.Prefix.Addr()
-	host.Sockets = []tcpconn.Socket{{Connection: tcpconn.Connection{Local: netip.AddrPortFrom(address, 80)}}}
+	connection := tcpconn.Connection{Local: netip.AddrPortFrom(address, 80)}
+	host.Sockets = []tcpconn.Socket{{Connection: connection}}
 	a := applierOf(t, host)
 	gone := desired.Lingering{Gone: []netip.Addr{address}}
-	wantChanges(t, a, host, true, desired.Lingering{}, "add")
-	wantChanges(t, a, host, false, gone, "remove", "1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
-	wantChanges(t, a, host, false, gone)
+	wantChanges(t, a, host, withAddress, desired.Lingering{}, "add")
+	wantChanges(t, a, host, withoutAddress, gone,
+		"remove", "1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
+	wantChanges(t, a, host, withoutAddress, gone)
 }

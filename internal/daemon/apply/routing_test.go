@@ -35,11 +35,12 @@ func TestTakeoverAnnouncesAfterAddingRoutesAndBeforeReadingThem(t *testing.T) {
 	address := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
 	w := Work{Generation: 1}
 	w.State.Addresses = []netif.Address{address}
-	w.State.Announce = map[arp.Target]arp.Schedule{{Interface: "eth0", Address: address.Prefix.Addr()}: {}}
+	target := arp.Target{Interface: "eth0", Address: address.Prefix.Addr()}
+	w.State.Announce = map[arp.Target]arp.Schedule{target: {}}
 	w.State.Routing.Routes = []netif.VirtualRoute{{Destination: netip.MustParsePrefix("203.0.113.0/24")}}
 	for _, addsAll := range []bool{true, false} {
 		host := &routedHost{Host: applytest.NewHost(), addsAll: addsAll}
-		out := applierOf(t, host).apply(t.Context(), w, false)
+		out := applierOf(t, host).apply(t.Context(), w, false /* sweep */)
 		if want := []bool{false, addsAll}; !slices.Equal(host.announced, want) {
 			t.Errorf("announced at the adding and at the comparison: %v, want %v", host.announced, want)
 		}
@@ -65,7 +66,8 @@ func (h *slowRouting) SetRouting(context.Context, netif.Routing) (netif.RoutingR
 func TestSweepsReadALargeRoutingTableLessOften(t *testing.T) {
 	w := Work{Generation: 1}
 	w.State.Routing.Routes = []netif.VirtualRoute{{Destination: netip.MustParsePrefix("203.0.113.0/24")}}
-	for takes, want := range map[time.Duration]int32{time.Millisecond: 7, 25 * time.Millisecond: 3, time.Second: 2} {
+	readingsByDuration := map[time.Duration]int32{time.Millisecond: 7, 25 * time.Millisecond: 3, time.Second: 2}
+	for takes, want := range readingsByDuration {
 		synctest.Test(t, func(t *testing.T) {
 			host := &slowRouting{Host: applytest.NewHost(), takes: takes}
 			a := applierOf(t, host)

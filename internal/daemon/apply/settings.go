@@ -141,7 +141,9 @@ func (a *Applier) repairRules(ctx context.Context) error {
 	a.setRules(bounded, a.last.State, true /* compare */, &out)
 	out.LingerErr = a.setLingerRules(a.last)
 	err := out.rulesErr()
-	if ctx.Err() == nil && (err != nil || failedBefore) {
+	interrupted := ctx.Err() != nil
+	newsworthy := err != nil || failedBefore
+	if newsworthy && !interrupted {
 		out.At = time.Now()
 		a.publish(out)
 	}

@@ -23,7 +23,9 @@ import (
 // applierOf returns an Applier that is not running.
 func applierOf(t *testing.T, host Host) *Applier {
 	t.Helper()
-	return New(host, t.TempDir(), slog.New(slog.DiscardHandler), func(journal.Event) {}, nil)
+	log := slog.New(slog.DiscardHandler)
+	ignoreEvent := func(journal.Event) {}
+	return New(host, t.TempDir(), log, ignoreEvent, nil /* damaged */)
 }
 
 // TestDriftIsReportedUntilItIsUndone: a repair may have to wait.
@@ -36,16 +38,19 @@ func TestDriftIsReportedUntilItIsUndone(t *testing.T) {
 		Configured: map[ipvsctl.ServiceKey]bool{configtest.WebKey: true},
 		Generation: 1,
 	}
-	if _, err := a.setTable(t.Context(), w, false); err != nil {
+	if _, err := a.setTable(t.Context(), w, false /* sweep */); err != nil {
 		t.Fatal(err)
 	}
-	look := func() bool { return a.table.suspicious(a.readFingerprint(t.Context(), a.table.changes)) }
-	if look() {
+	seesDrift := func() bool {
+		f := a.readFingerprint(t.Context(), a.table.changes)
+		return a.table.suspicious(f)
+	}
+	if seesDrift() {
 		t.Error("an unchanged table is reported as changed")
 	}
 	applytest.Meddle(t, host, ipvsctl.Op{Kind: ipvsctl.DeleteService, Service: service})
 	for range 2 {
-		if !look() {
+		if !seesDrift() {
 			t.Error("the deletion of a service is not noticed")
 		}
 	}
@@ -84,7 +89,7 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 	a := applierOf(t, host)
 	w := crowd(100)
 	apply := func(w Work) {
-		out := a.apply(t.Context(), w, false)
+		out := a.apply(t.Context(), w, false /* sweep */)
 		a.last = w
 		if !out.ok() || out.Generation != w.Generation {
 			t.Errorf("generation %d, %v", out.Generation, out.Err())
@@ -92,6 +97,7 @@ func TestChangeReadsOnlyChangedServices(t *testing.T) {
 		a.publish(out)
 	}
 	apply(w)
+	// Forget the changes and the reads so far.
 	host.Did()
 	host.FakeTable.Reads()
 	next := w
@@ -134,7 +140,8 @@ func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 			t.Error(err)
 		}
 		live, _ := host.FakeTable.Read(t.Context())
-		if slices.ContainsFunc(live, func(s ipvsctl.LiveService) bool { return s.Dests[0].Upper != 0 }) {
+		hasThreshold := func(s ipvsctl.LiveService) bool { return s.Dests[0].Upper != 0 }
+		if slices.ContainsFunc(live, hasThreshold) {
 			t.Error("a threshold that another program set stays")
 		}
 		if d := a.Outcome().Drift; d.Times != 1 || d.Operations != 100 {
@@ -143,7 +150,7 @@ func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 	})
 }
 
-// TestChangesAreLoggedOnce: repairMarks publishes the previous outcome again, but must not log its
+// TestChangesAreLoggedOnce: repairRules publishes the previous outcome again, but must not log its
 // changes again.
 func TestChangesAreLoggedOnce(t *testing.T) {
 	var text strings.Builder
@@ -183,7 +190,8 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 			host := applytest.NewHost()
 			host.Kernel = forgetful{host.FakeTable}
 			for i := range lacking {
-				w.State.Table[(500+i)%1000].Dests[0].Upper = 5
+				at := (500 + i) % 1000 // begins in the middle of the table
+				w.State.Table[at].Dests[0].Upper = 5
 			}
 			a := applierOf(t, host)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -192,8 +200,14 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 			a.Set(w)
 			settle(time.Millisecond)
 			out := a.Outcome()
-			if len(out.Table.Failed) != lacking || !errors.Is(out.Err(), ipvsctl.ErrNotTaken) || out.Drift.Times != 0 {
-				t.Errorf("%d lacking: %d failures, drift %+v, want as many and none", lacking, len(out.Table.Failed), out.Drift)
+			if err := out.Err(); !errors.Is(err, ipvsctl.ErrNotTaken) {
+				t.Errorf("%d lacking: error %v, want %v", lacking, err, ipvsctl.ErrNotTaken)
+			}
+			if failures := len(out.Table.Failed); failures != lacking {
+				t.Errorf("%d lacking: %d failures, want as many", lacking, failures)
+			}
+			if out.Drift.Times != 0 {
+				t.Errorf("%d lacking: drift %+v, want none", lacking, out.Drift)
 			}
 			tried := len(host.FakeTable.Log())
 			time.Sleep(3*retryAfter + retryAfter/2)
