@@ -205,7 +205,8 @@ func (c *addressChange) Add(context.Context) ([]netif.Address, error) {
 				continue
 			}
 		}
-		if !slices.ContainsFunc(h.Present, func(p netif.PresentAddress) bool { return p.Address == a }) {
+		same := func(p netif.PresentAddress) bool { return p.Address == a }
+		if !slices.ContainsFunc(h.Present, same) {
 			h.recordLocked("add %s", a.Prefix)
 			h.Present = append(h.Present, netif.PresentAddress{Address: a, Ours: true, Proto: netif.Protocol})
 			c.result.Added = append(c.result.Added, a)
@@ -248,7 +249,8 @@ func (h *Host) PrepareLinks(_ context.Context, desired []netif.VirtualLink) (net
 		next = append(next, l)
 	}
 	for _, d := range desired {
-		if !slices.ContainsFunc(next, func(l netif.VirtualLink) bool { return l.Name == d.Name }) {
+		sameName := func(l netif.VirtualLink) bool { return l.Name == d.Name }
+		if !slices.ContainsFunc(next, sameName) {
 			h.recordLocked("link %s", d.Name)
 			d.Up = false
 			next = append(next, d)
