@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -61,7 +59,8 @@ func start(t *testing.T) *rig {
 	director, link := supervisor.Pipe()
 	ctx, stop := context.WithCancel(context.Background())
 	r := &rig{t: t, director: director, stop: stop, ended: make(chan error, 1), log: &journal{}}
-	go func() { r.ended <- Run(ctx, link, nil, slog.New(slog.NewTextHandler(r.log, nil))) }()
+	log := slog.New(slog.NewTextHandler(r.log, nil))
+	go func() { r.ended <- Run(ctx, link, nil /* pulse */, log) }()
 	t.Cleanup(func() {
 		stop()
 		_ = r.end()
@@ -102,11 +101,14 @@ func (r *rig) next(kind string) supervisor.Message {
 	for {
 		select {
 		case m, ok := <-r.director.Receive():
-			if ok && m.Kind == kind {
+			if !ok {
+				r.t.Fatalf("the link is closed, want %q", kind)
+			}
+			if m.Kind == kind {
 				return m
 			}
-			if !ok || (m.Kind != KindVerdict && m.Kind != KindDigest) {
-				r.t.Fatalf("received %q (%v), want %q", m.Kind, ok, kind)
+			if m.Kind != KindVerdict && m.Kind != KindDigest {
+				r.t.Fatalf("received %q, want %q", m.Kind, kind)
 			}
 		case <-bound:
 			r.t.Fatalf("no %q came", kind)
@@ -182,16 +184,23 @@ func TestTargetsAreCheckedAndVerdictsSent(t *testing.T) {
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("a", answers), target("b", refuses)}})
 	r.verdict("a", healthcheck.Up)
 	down := r.verdict("b", healthcheck.Down)
-	if down.Reason != "connection refused" || down.Checked.IsZero() || down.Since.IsZero() {
+	if down.Reason != "connection refused" {
 		t.Errorf("verdict of a server that refuses: %+v", down)
 	}
+	if down.Checked.IsZero() || down.Since.IsZero() {
+		t.Errorf("the verdict lacks a time: %+v", down)
+	}
 	got := r.snapshot()
-	if got["a"].Status != healthcheck.Up || got["b"].Status != healthcheck.Down || len(got) != 2 {
+	if len(got) != 2 {
+		t.Errorf("the snapshot has %v, want two verdicts", got)
+	}
+	if got["a"].Status != healthcheck.Up || got["b"].Status != healthcheck.Down {
 		t.Errorf("the snapshot has %v, want a up and b down", got)
 	}
 
 	r.send(KindTargets, Targets{Targets: []healthcheck.Target{target("b", refuses)}})
-	if got := slices.Collect(maps.Keys(r.snapshot())); !slices.Equal(got, []string{"b"}) {
+	got = r.snapshot()
+	if _, hasB := got["b"]; !hasB || len(got) != 1 {
 		t.Errorf("the snapshot has %v after a was dropped, want b", got)
 	}
 }
@@ -200,7 +209,10 @@ func TestTargetsAreCheckedAndVerdictsSent(t *testing.T) {
 func TestLateProcessTrackerKeepsLastResult(t *testing.T) {
 	root := t.TempDir()
 	name := filepath.Join(root, "2", "comm")
-	if err := errors.Join(os.Mkdir(filepath.Dir(name), 0o700), syscall.Mkfifo(name, 0o600)); err != nil {
+	if err := os.Mkdir(filepath.Dir(name), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Mkfifo(name, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	late := target("haproxy", netip.MustParseAddrPort("127.0.0.1:1"))
@@ -215,8 +227,11 @@ func TestLateProcessTrackerKeepsLastResult(t *testing.T) {
 	})
 	var v healthcheck.Verdict
 	err := r.next(KindVerdict).Decode(&v)
-	if err != nil || v.Status != healthcheck.Up || v.Reason != healthcheck.ReasonCannot {
-		t.Errorf("verdict %+v (%v), want up, because nothing else is known", v, err)
+	if err != nil {
+		t.Error(err)
+	}
+	if v.Status != healthcheck.Up || v.Reason != healthcheck.ReasonCannot {
+		t.Errorf("verdict %+v, want up, because nothing else is known", v)
 	}
 	writer, err := os.OpenFile(name, os.O_WRONLY, 0) // ends the read
 	if err != nil {
@@ -240,9 +255,11 @@ func TestRestartedCheckerKeepsKnownVerdicts(t *testing.T) {
 			"down before": {ID: "down before", Status: healthcheck.Down, Since: since},
 		},
 	})
-	for id, want := range map[string]healthcheck.Status{"up before": healthcheck.Up, "down before": healthcheck.Down} {
-		for bound := time.Now().Add(patience); ; {
-			if time.Now().After(bound) {
+	statuses := map[string]healthcheck.Status{"up before": healthcheck.Up, "down before": healthcheck.Down}
+	for id, want := range statuses {
+		deadline := time.Now().Add(patience)
+		for {
+			if time.Now().After(deadline) {
 				t.Fatalf("%s was not checked", id)
 			}
 			v := r.snapshot()[id]
@@ -287,9 +304,14 @@ func TestHistoryAnswersRequest(t *testing.T) {
 	if err := r.next(KindHistory).Decode(&h); err != nil {
 		t.Fatal(err)
 	}
+	if h.ID != 7 {
+		t.Errorf("the history has the ID %d, want that of the request", h.ID)
+	}
 	records := h.Records["b"]
-	refused := len(records) > 0 && records[0].Reason == "connection refused" && records[0].Failed
-	if h.ID != 7 || len(h.Records) != 1 || !refused {
+	if len(h.Records) != 1 || len(records) == 0 {
+		t.Fatalf("history %+v, want the records of b only", h)
+	}
+	if !records[0].Failed || records[0].Reason != "connection refused" {
 		t.Errorf("history %+v, want the refusals of b", h)
 	}
 }

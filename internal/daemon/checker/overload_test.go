@@ -34,8 +34,11 @@ func TestFullConntrackTableExcusesOnlyLostPacketsOfRealServers(t *testing.T) {
 		failure := healthcheck.Result{Outcome: healthcheck.Fail, Reason: step.reason}
 		got := o.review(start.Add(step.after), healthcheck.Target{ID: step.target}, failure)
 		named := got.Outcome == healthcheck.Inconclusive && strings.Contains(got.Detail, "conntrack table")
-		if (step.excused && !named) || (!step.excused && got != failure) {
-			t.Errorf("%+v: got %+v", step, got)
+		if step.excused && !named {
+			t.Errorf("%+v: got %+v, want an inconclusive result that names the table", step, got)
+		}
+		if !step.excused && got != failure {
+			t.Errorf("%+v: got %+v, want the failure", step, got)
 		}
 	}
 }
