@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,30 +22,60 @@ func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
 	has := proofs(next, "lvs2")
 	had := proofs(old, "lvs2")
 	tests := map[string]struct {
-		nodes []string
-		peers []peer.Peer
-		want  string // lacking, ready, behind
+		nodes         []string
+		peers         []peer.Peer
+		lacking       []string
+		ready, behind bool
 	}{
-		"no other node":                        {nil, nil, "[] false false"},
-		"it was never heard":                   {pair, nil, "[lvs2] false true"},
-		"it has the key":                       {pair, []peer.Peer{shows("lvs2", has, has)}, "[] true false"},
-		"it still signs with the previous key": {pair, []peer.Peer{shows("lvs2", has, had)}, "[] true true"},
-		"it lacks the key":                     {pair, []peer.Peer{shows("lvs2", had, had)}, "[lvs2] false true"},
+		"no other node": {},
+		"it was never heard": {
+			nodes:   pair,
+			lacking: []string{"lvs2"},
+			behind:  true,
+		},
+		"it has the key": {
+			nodes: pair,
+			peers: []peer.Peer{shows("lvs2", has, has)},
+			ready: true,
+		},
+		"it still signs with the previous key": {
+			nodes:  pair,
+			peers:  []peer.Peer{shows("lvs2", has, had)},
+			ready:  true,
+			behind: true,
+		},
+		"it lacks the key": {
+			nodes:   pair,
+			peers:   []peer.Peer{shows("lvs2", had, had)},
+			lacking: []string{"lvs2"},
+			behind:  true,
+		},
 		"it repeats what lvs1 has shown": {
-			pair, []peer.Peer{shows("lvs2", proofs(next, "lvs1"), had)}, "[lvs2] false true",
+			nodes:   pair,
+			peers:   []peer.Peer{shows("lvs2", proofs(next, "lvs1"), had)},
+			lacking: []string{"lvs2"},
+			behind:  true,
 		},
 		"another host says that it lacks it": {
-			pair, []peer.Peer{shows("lvs2", has, has), shows("lvs2", had, had)}, "[] true false",
+			nodes: pair,
+			peers: []peer.Peer{shows("lvs2", has, has), shows("lvs2", had, had)},
+			ready: true,
 		},
 		"a third director has not shown the key": {
-			[]string{"lvs2", "lvs3"}, []peer.Peer{shows("lvs2", has, has)}, "[lvs3] false true",
+			nodes:   []string{"lvs2", "lvs3"},
+			peers:   []peer.Peer{shows("lvs2", has, has)},
+			lacking: []string{"lvs3"},
+			behind:  true,
 		},
 	}
 	for name, c := range tests {
 		keys := advertKeys{used: old, file: next}
 		lacking, ready, behind := keys.compare(c.nodes, c.peers)
-		if got := fmt.Sprint(lacking, ready, behind); got != c.want {
-			t.Errorf("%s: lacking, ready and behind are %s, want %s", name, got, c.want)
+		if !slices.Equal(lacking, c.lacking) {
+			t.Errorf("%s: %q lack the key, want %q", name, lacking, c.lacking)
+		}
+		if ready != c.ready || behind != c.behind {
+			t.Errorf("%s: ready: %v, behind: %v, want %v and %v", name, ready, behind, c.ready, c.behind)
 		}
 	}
 }
@@ -63,8 +93,12 @@ func TestReplacedKeyExpires(t *testing.T) {
 		ready, behind bool
 		used          string
 	}{
-		{0, false, true, "old new"}, {24 * time.Hour, false, true, "old new"}, {time.Second, true, true, "new old"},
-		{24 * time.Hour, true, true, "new old"}, {time.Second, true, false, "new"}, {time.Second, false, true, "new"},
+		{after: 0, behind: true, used: "old new"},
+		{after: 24 * time.Hour, behind: true, used: "old new"},
+		{after: time.Second, ready: true, behind: true, used: "new old"},
+		{after: 24 * time.Hour, ready: true, behind: true, used: "new old"},
+		{after: time.Second, ready: true, used: "new"},
+		{after: time.Second, behind: true, used: "new"},
 	}
 	for _, step := range steps {
 		now = now.Add(step.after)

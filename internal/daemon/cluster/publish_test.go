@@ -22,7 +22,8 @@ type publisher struct {
 
 func newPublisher() *publisher {
 	p := &publisher{Table: newTable()}
-	p.v = node.View{Index: p.index, Now: noon, Roles: map[string]desired.Role{"edge": {State: vrrp.Backup, Since: noon}}}
+	roles := map[string]desired.Role{"edge": {State: vrrp.Backup, Since: noon}}
+	p.v = node.View{Index: p.index, Now: noon, Roles: roles}
 	p.own = Own{Probes: desired.NewProbes(p.v.Config)}
 	p.publish()
 	p.v.Now = noon.Add(time.Millisecond)
@@ -57,7 +58,9 @@ func (p *publisher) received(t *testing.T, datagrams [][]byte) peer.Message {
 }
 
 func TestWhichChangesAreUrgent(t *testing.T) {
-	enters := func(role desired.Role) func(*publisher) { return func(p *publisher) { p.enter(role) } }
+	enters := func(role desired.Role) func(*publisher) {
+		return func(p *publisher) { p.enter(role) }
+	}
 	tests := []struct {
 		name   string
 		change func(*publisher)
@@ -110,7 +113,8 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 	if sent != maxUrgent {
 		t.Errorf("%d messages within a second, want %d", sent, maxUrgent)
 	}
-	if m := p.received(t, p.tick()); m.Routers[0].For != 0 {
+	m := p.received(t, p.tick())
+	if m.Routers[0].For != 0 {
 		t.Errorf("the tick reports %+v, want the latest role", m.Routers[0])
 	}
 	if !flap(time.Second) {
@@ -119,13 +123,19 @@ func TestUrgentMessagesAreLimited(t *testing.T) {
 }
 
 func TestCountOfConnectionsHasItsAge(t *testing.T) {
-	for age, told := range map[time.Duration]bool{time.Second: true, countExpiry: true, countExpiry + time.Second: false} {
+	sentByAge := map[time.Duration]bool{time.Second: true, countExpiry: true, countExpiry + time.Second: false}
+	for age, wantSent := range sentByAge {
 		t.Run(age.String(), func(t *testing.T) {
 			p := newPublisher()
 			p.own.Count = Count{At: p.v.Now.Add(-age), SyncConnections: &api.SyncConnections{Own: 7}}
 			got := p.received(t, p.tick()).Connections
-			if (got != nil) != told || (told && *got != (peer.Connections{Own: 7, Ago: age.Milliseconds()})) {
-				t.Errorf("connections %+v, want them told: %v", got, told)
+			sent := got != nil
+			if sent != wantSent {
+				t.Fatalf("connections %+v, want them sent: %v", got, wantSent)
+			}
+			want := peer.Connections{Own: 7, Ago: age.Milliseconds()}
+			if sent && *got != want {
+				t.Errorf("connections %+v, want %+v", *got, want)
 			}
 		})
 	}
@@ -137,7 +147,8 @@ func TestMessagesAreSignedWithTheKeyOfTheAdverts(t *testing.T) {
 	p.ResumeKeys(SavedKeys{}, []vrrp.HMACKey{key}, nil, p.v.Now)
 	for _, kind := range []string{"whole message", "sign of life"} {
 		datagram := p.tick()[0]
-		unsigned, _, answer := peer.NewSigner("run of lvs2").Verify(p.v.Now, [][]byte{messageKey(key)}, datagram)
+		receiver := peer.NewSigner("run of lvs2")
+		unsigned, _, answer := receiver.Verify(p.v.Now, [][]byte{messageKey(key)}, datagram)
 		if len(unsigned) >= len(datagram) || !answer {
 			t.Errorf("%s: a director with the key does not recognise the signature", kind)
 		}

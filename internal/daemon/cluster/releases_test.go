@@ -13,7 +13,8 @@ import (
 func TestSignaturesOfEarlierReleasesAreValid(t *testing.T) {
 	testenv.RecordingsSince(t, "0.3.0", func(t *testing.T, folder string) {
 		var saved SavedKeys
-		testenv.Must(t, json.Unmarshal(testenv.Recorded(t, folder, "advert-keys.json"), &saved))
+		recordedKeys := testenv.Recorded(t, folder, "advert-keys.json")
+		testenv.Must(t, json.Unmarshal(recordedKeys, &saved))
 		keys := [][]byte{messageKey(saved.Used[0])}
 		datagram := testenv.Recorded(t, folder, "datagram.json")
 		// The sender has not heard this run, so a valid signature only asks for an answer.

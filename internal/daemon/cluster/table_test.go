@@ -21,7 +21,8 @@ var (
 )
 
 func newTable() *Table {
-	return New("run of lvs1", node.NewIndex(configtest.Pair("lvs1")), slog.New(slog.DiscardHandler))
+	index := node.NewIndex(configtest.Pair("lvs1"))
+	return New("run of lvs1", index, slog.New(slog.DiscardHandler))
 }
 
 // hear gives a table a message of lvs2.
@@ -38,7 +39,9 @@ func TestAdvertsAreRememberedOfTheLatestMasters(t *testing.T) {
 	table := newTable()
 	for i := range 3 * maxMasters {
 		from := netip.MustParseAddr(fmt.Sprint("192.0.2.", i+1))
-		table.HearAdverts([]vrrp.RouterStatus{{}, {Heard: &vrrp.Heard{From: from}}}, noon)
+		var heardNothing vrrp.RouterStatus
+		heardMaster := vrrp.RouterStatus{Heard: &vrrp.Heard{From: from}}
+		table.HearAdverts([]vrrp.RouterStatus{heardNothing, heardMaster}, noon)
 	}
 	got := table.Masters()
 	want := netip.MustParseAddr(fmt.Sprint("192.0.2.", 3*maxMasters))
@@ -61,8 +64,9 @@ func TestRepliesAreLimited(t *testing.T) {
 	table := newTable()
 	replies := 0
 	for i := range 3 * maxReplies {
-		hear(t, table, peer.Message{Node: "lvs2", Run: fmt.Sprint(i), Seq: 1}, noon.Add(time.Duration(i)))
-		if table.Advance(noon.Add(time.Duration(i))) {
+		now := noon.Add(time.Duration(i))
+		hear(t, table, peer.Message{Node: "lvs2", Run: fmt.Sprint(i), Seq: 1}, now)
+		if changed := table.Advance(now); changed {
 			replies++
 		}
 	}

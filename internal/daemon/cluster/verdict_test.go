@@ -28,7 +28,8 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 			var got []string
 			v := node.View{Index: newTable().index, Now: noon}
 			calm := slices.Repeat([]verdict.Verdict{ok}, 2*steady)
-			for _, present := range slices.Concat(calm, slices.Repeat([]verdict.Verdict{differs}, c.seconds), calm) {
+			trouble := slices.Repeat([]verdict.Verdict{differs}, c.seconds)
+			for _, present := range slices.Concat(calm, trouble, calm) {
 				v.Now = v.Now.Add(time.Second)
 				if e, changed := w.Record(v, present); changed {
 					got = append(got, e.Reason)
@@ -42,6 +43,7 @@ func TestOnlyLastingVerdictsAreReported(t *testing.T) {
 }
 
 func TestWhenAVerdictIsDue(t *testing.T) {
+	longAgo := noon.Add(-time.Minute)
 	tests := []struct {
 		name       string
 		after      time.Duration
@@ -49,11 +51,11 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 		heard      []peer.Peer
 		want       bool
 	}{
-		{"a sign of life", time.Second, 0, []peer.Peer{{At: noon.Add(-time.Minute), Last: noon}}, false},
-		{"a new message", time.Second, 0, []peer.Peer{{At: noon, Last: noon}}, true},
-		{"a silent director", time.Second, 0, []peer.Peer{{At: noon.Add(-time.Minute), Last: noon.Add(-time.Minute)}}, true},
-		{"a new desired state", time.Second, 1, nil, true},
-		{"idle for long", idleInterval, 0, nil, true},
+		{name: "a sign of life", after: time.Second, heard: []peer.Peer{{At: longAgo, Last: noon}}, want: false},
+		{name: "a new message", after: time.Second, heard: []peer.Peer{{At: noon, Last: noon}}, want: true},
+		{name: "a silent director", after: time.Second, heard: []peer.Peer{{At: longAgo, Last: longAgo}}, want: true},
+		{name: "a new desired state", after: time.Second, generation: 1, want: true},
+		{name: "idle for long", after: idleInterval, want: true},
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
