@@ -15,10 +15,13 @@ import (
 func TestAddressThatBecomesAnycastIsNotLost(t *testing.T) {
 	next := configtest.Pair("lvs1")
 	next.VRRP = nil
-	next.Anycast = []config.Anycast{{Name: "edge", Addresses: []netip.Addr{configtest.VIP.Prefix.Addr()}}}
-	lines, _ := Losses(configtest.Pair("lvs1"), next, map[string]Role{"edge": {State: vrrp.Master}}, nil)
+	vip := configtest.VIP.Prefix.Addr()
+	next.Anycast = []config.Anycast{{Name: "edge", Addresses: []netip.Addr{vip}}}
+	roles := edgeRole(Role{State: vrrp.Master})
+	lines, _ := Losses(configtest.Pair("lvs1"), next, roles, nil)
 	text := strings.Join(lines, "\n")
-	if !strings.Contains(text, "192.0.2.100 becomes an anycast address") || strings.Contains(text, "no longer answers") {
+	const want = "192.0.2.100 becomes an anycast address"
+	if !strings.Contains(text, want) || strings.Contains(text, "no longer answers") {
 		t.Errorf("got the losses %q", lines)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 func TestAttributesReachTheTable(t *testing.T) {
@@ -60,12 +59,14 @@ func TestAttributesReachTheTable(t *testing.T) {
 }
 
 func TestTunnelsAndFlagsAsTheKernelHasThem(t *testing.T) {
-	for kind, want := range map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE} {
-		for checksum, flags := range map[string]ipvsctl.TunnelFlags{
-			"none":   0,
-			"full":   ipvsctl.TunnelChecksum,
-			"remote": ipvsctl.TunnelRemoteChecksum,
-		} {
+	types := map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE}
+	checksums := map[string]ipvsctl.TunnelFlags{
+		"none":   0,
+		"full":   ipvsctl.TunnelChecksum,
+		"remote": ipvsctl.TunnelRemoteChecksum,
+	}
+	for kind, want := range types {
+		for checksum, flags := range checksums {
 			tunnel := config.Tunnel{Type: kind, Checksum: checksum}
 			s := config.Service{Forward: "tun", Attributes: config.Attributes{Tunnel: tunnel}}
 			got := Tunnel(&s, &config.Real{})
@@ -103,7 +104,8 @@ func TestClientsOfADrainedServerUseOthers(t *testing.T) {
 		if got := Compute(in).Table[0].Flags; got != 0 {
 			t.Errorf("%s has flags %v before the drain, want none", scheduler, got)
 		}
-		in.Overrides = Overrides{{Service: s.Name, Real: s.Real[0].String(), Override: api.Override{What: api.OverrideDrain}}}
+		drain := api.Override{What: api.OverrideDrain}
+		in.Overrides = Overrides{{Service: s.Name, Real: s.Real[0].String(), Override: drain}}
 		if got := Compute(in).Table[0].Flags; got != want {
 			t.Errorf("%s has flags %v during the drain, want %v", scheduler, got, want)
 		}
@@ -113,7 +115,8 @@ func TestClientsOfADrainedServerUseOthers(t *testing.T) {
 func TestServiceByMark(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	s := &c.Services[0]
-	s.Checks, s.FWMark = nil, 7
+	s.Checks = nil
+	s.FWMark = 7
 	from := configtest.VIP.Prefix.Addr()
 	s.Listen = []netip.AddrPort{netip.AddrPortFrom(from, 0)}
 	s.Marked = []config.Range{{From: from, To: from.Next(), FromPort: 80, ToPort: 89}}
@@ -138,11 +141,11 @@ func TestServiceByMark(t *testing.T) {
 		t.Error(err)
 	}
 	// Until the role is decided, the service of a previous process stays, with its marks.
-	open := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: vrrp.Backup}}, Now: noon})
+	open := Compute(Inputs{Config: c, Roles: edgeRole(asUndecidedBackup), Now: noon})
 	if !open.Untouched[key] || !reflect.DeepEqual(open.Marks, marks) {
 		t.Errorf("undecided: untouched %v, marks %v, want the service and its marks left", open.Untouched, open.Marks)
 	}
-	backup := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: vrrp.Backup, Decided: true}}, Now: noon})
+	backup := Compute(Inputs{Config: c, Roles: edgeRole(asBackup), Now: noon})
 	if len(backup.Table)+len(backup.Marks) != 0 {
 		t.Errorf("a backup has %v and marks %v", backup.Table, backup.Marks)
 	}

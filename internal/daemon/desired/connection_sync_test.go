@@ -38,7 +38,8 @@ func TestConnectionSysctls(t *testing.T) {
 	c.Sync = nil
 	c.Services[0].Protocol = "sctp"
 	sloppy := vs("sloppy_sctp", "1")
-	if got := Sysctls(c); got[len(got)-2] != sloppy {
+	got := Sysctls(c)
+	if got[len(got)-2] != sloppy { // the last one is schedule_icmp
 		t.Errorf("stateless sctp needs %v, want %v", got, sloppy)
 	}
 }
@@ -49,7 +50,7 @@ func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
 	tests := map[string]struct {
 		node string
 		role Role
-		want int
+		want int // the number of services
 	}{
 		"backup":    {"lvs2", Role{State: vrrp.Backup, Decided: true}, 1},
 		"undecided": {"lvs2", Role{State: vrrp.Backup}, 1},
@@ -60,10 +61,12 @@ func TestLoadAlwaysLoadsServicesOnTheBackup(t *testing.T) {
 	for name, c := range tests {
 		cfg := configtest.Pair(c.node)
 		cfg.Services[0].LoadAlways = true
-		got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role}, Health: up("web 192.0.2.11:80")})
-		if len(got.Table) != c.want || len(got.Untouched) != 0 || len(got.Addresses) != 0 {
-			t.Errorf("%s: %d services, %d untouched, %d addresses, want %d, 0, 0",
-				name, len(got.Table), len(got.Untouched), len(got.Addresses), c.want)
+		got := Compute(Inputs{Config: cfg, Roles: edgeRole(c.role), Health: up("web 192.0.2.11:80")})
+		if len(got.Table) != c.want {
+			t.Errorf("%s: %d services, want %d", name, len(got.Table), c.want)
+		}
+		if len(got.Untouched) != 0 || len(got.Addresses) != 0 {
+			t.Errorf("%s: untouched %v, addresses %v, want none", name, got.Untouched, got.Addresses)
 		}
 	}
 }

@@ -18,7 +18,23 @@ import (
 
 var (
 	target = arp.Target{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.100")}
+
+	asMaster          = Role{State: vrrp.Master, Decided: true}
+	asBackup          = Role{State: vrrp.Backup, Decided: true}
+	asUndecidedBackup = Role{State: vrrp.Backup}
 )
+
+// edgeRole returns the roles of a node whose only virtual router is "edge".
+func edgeRole(role Role) map[string]Role { return map[string]Role{"edge": role} }
+
+// onlyDest returns the destination of a table that must have one service with one destination.
+func onlyDest(t *testing.T, table ipvsctl.Table) ipvsctl.Dest {
+	t.Helper()
+	if len(table) != 1 || len(table[0].Dests) != 1 {
+		t.Fatalf("table %+v, want one service with one destination", table)
+	}
+	return table[0].Dests[0]
+}
 
 func up(ids ...string) map[string]healthcheck.Verdict {
 	m := make(map[string]healthcheck.Verdict)
@@ -46,16 +62,19 @@ func TestMasterHasAddressesTableAndAnnouncements(t *testing.T) {
 		Key:       configtest.WebKey,
 		Scheduler: "wlc",
 		Dests: []ipvsctl.Dest{
-			{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.11"), Port: 80}, Forward: ipvsctl.DR, Weight: 1},
-			{Key: ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.12"), Port: 80}, Forward: ipvsctl.DR, Weight: 2},
+			{Key: dest("11"), Forward: ipvsctl.DR, Weight: 1},
+			{Key: dest("12"), Forward: ipvsctl.DR, Weight: 2},
 		},
 	}}.Canonical()
 	if !reflect.DeepEqual(got.Table, wantTable) {
 		t.Errorf("table %+v, want %+v", got.Table, wantTable)
 	}
 	wantSchedule := arp.Schedule{Burst: 5, Quick: 2, Spacing: 200 * time.Millisecond}
-	if got.Announce[target] != wantSchedule || !got.Epochs[target].Equal(time.Unix(7, 0)) {
-		t.Errorf("announcements %v in epochs %v, want %v in %v", got.Announce, got.Epochs, wantSchedule, time.Unix(7, 0))
+	if got.Announce[target] != wantSchedule {
+		t.Errorf("announcements %v, want %v", got.Announce, wantSchedule)
+	}
+	if want := time.Unix(7, 0); !got.Epochs[target].Equal(want) {
+		t.Errorf("epochs %v, want %v", got.Epochs, want)
 	}
 }
 
@@ -71,15 +90,18 @@ func TestLeavingRouterKeepsEverythingButAnnouncements(t *testing.T) {
 // RFC 9568, 6.4.2: a backup "MUST NOT respond to ARP requests for the IPv4 address(es)
 // associated with the Virtual Router", and "MUST NOT accept packets addressed to" them.
 func TestBackupHasNothing(t *testing.T) {
-	roles := map[string]Role{"edge": {State: vrrp.Backup, Decided: true}}
+	roles := edgeRole(asBackup)
 	got := Compute(Inputs{Config: configtest.Pair("lvs2"), Roles: roles, Health: up("tcp 192.0.2.11:80")})
-	if len(got.Addresses)+len(got.Table)+len(got.Announce)+len(got.Untouched) != 0 {
-		t.Errorf("desired state of a backup = %+v, want an empty one", got)
+	if len(got.Addresses) != 0 || len(got.Announce) != 0 {
+		t.Errorf("a backup holds %v and announces %v, want nothing", got.Addresses, got.Announce)
+	}
+	if len(got.Table) != 0 || len(got.Untouched) != 0 {
+		t.Errorf("a backup loads %v and leaves %v untouched, want nothing", got.Table, got.Untouched)
 	}
 }
 
 func TestUndecidedRoleLeavesServicesUntouched(t *testing.T) {
-	got := Compute(Inputs{Config: configtest.Pair("lvs2"), Roles: map[string]Role{"edge": {State: vrrp.Backup}}})
+	got := Compute(Inputs{Config: configtest.Pair("lvs2"), Roles: edgeRole(asUndecidedBackup)})
 	if len(got.Table) != 0 || !got.Untouched[configtest.WebKey] {
 		t.Errorf("table %v, untouched %v, want the service untouched", got.Table, got.Untouched)
 	}
@@ -269,7 +291,7 @@ func TestSysctls(t *testing.T) {
 	none := configtest.Pair("lvs1")
 	vmac := configtest.VirtualMAC("lvs1")
 	vmac.Services = nil
-	below := []netif.Sysctl{
+	ofParent := []netif.Sysctl{
 		{Path: "net/ipv4/conf/eth0/arp_ignore", Value: "1"},
 		{Path: "net/ipv4/conf/eth0/arp_announce", Value: "2"},
 	}
@@ -284,7 +306,7 @@ func TestSysctls(t *testing.T) {
 		"nat":         {nat, slices.Concat(redirects, connections, reuse("1"), []netif.Sysctl{forwarding})},
 		"tun":         {tun, slices.Concat(redirects, connections, reuse("3"), []netif.Sysctl{tunnels})},
 		"no services": {none, nil},
-		"virtual MAC": {vmac, below},
+		"virtual MAC": {vmac, ofParent},
 	}
 	for name, c := range tests {
 		if got := Sysctls(c.config); !reflect.DeepEqual(got, c.want) {
@@ -307,10 +329,13 @@ func TestARouterWithoutAddressesCanAdvertise(t *testing.T) {
 	c.Services = nil
 	c.VRRP[0].Addresses = nil
 	routers := Routers(c)
-	if len(routers) != 1 || routers[0].Validate() != nil {
-		t.Fatalf("%+v: %v", routers, routers[0].Validate())
+	if len(routers) != 1 {
+		t.Fatalf("routers %+v, want one", routers)
 	}
-	state := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}})
+	if err := routers[0].Validate(); err != nil {
+		t.Fatalf("%+v: %v", routers[0], err)
+	}
+	state := Compute(Inputs{Config: c, Roles: edgeRole(asMaster)})
 	if len(state.Addresses) > 0 || len(state.Announce) > 0 {
 		t.Errorf("the master holds %v and announces %v", state.Addresses, state.Announce)
 	}

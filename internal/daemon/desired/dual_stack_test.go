@@ -8,19 +8,18 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/vrrp"
-)
-
-var (
-	master6 = Role{State: vrrp.Master, Decided: true}
-	backup6 = Role{State: vrrp.Backup, Decided: true}
 )
 
 func TestEachFamilyIsARouterOfOneGroup(t *testing.T) {
 	got := Routers(configtest.DualStack("lvs1"))
-	bothFamilies := len(got) == 2 && got[0].Name == "edge" && got[1].Name == configtest.DualName
-	if !bothFamilies || got[0].Group == "" || got[0].Group != got[1].Group {
-		t.Fatalf("routers %+v, want edge and edge/ipv6 of one group", got)
+	if len(got) != 2 {
+		t.Fatalf("routers %+v, want two", got)
+	}
+	if got[0].Name != "edge" || got[1].Name != configtest.DualName {
+		t.Fatalf("routers %+v, want edge and edge/ipv6", got)
+	}
+	if got[0].Group == "" || got[0].Group != got[1].Group {
+		t.Fatalf("routers %+v, want them in one group", got)
 	}
 	want := []netip.Addr{configtest.VIP6.Addr(), configtest.Local6.Addr()}
 	if !slices.Equal(got[1].Addresses, want) || len(got[0].Addresses) != 1 {
@@ -40,12 +39,13 @@ func TestEachFamilyIsARouterOfOneGroup(t *testing.T) {
 // that family, and each listener has the real servers of its own family.
 func TestFamiliesFollowTheirOwnRouter(t *testing.T) {
 	tests := map[string]map[string]Role{
-		"both":       {"edge": master6, configtest.DualName: master6},
-		"none":       {"edge": backup6, configtest.DualName: backup6},
-		"IPv6 alone": {"edge": backup6, configtest.DualName: master6},
+		"both":       {"edge": asMaster, configtest.DualName: asMaster},
+		"none":       {"edge": asBackup, configtest.DualName: asBackup},
+		"IPv6 alone": {"edge": asBackup, configtest.DualName: asMaster},
 	}
 	for name, roles := range tests {
-		got := Compute(Inputs{Config: configtest.DualStack("lvs1"), Roles: roles, Health: up(configtest.DualTargets...)})
+		c := configtest.DualStack("lvs1")
+		got := Compute(Inputs{Config: c, Roles: roles, Health: up(configtest.DualTargets...)})
 		var addresses, servers []string
 		for _, a := range got.Addresses {
 			addresses = append(addresses, a.Prefix.String())
@@ -79,12 +79,14 @@ func TestEachFamilyIsCheckedAtItsOwnServers(t *testing.T) {
 	if !slices.Equal(got, configtest.DualTargets) {
 		t.Errorf("targets %v, want %v", got, configtest.DualTargets)
 	}
-	down := up(configtest.DualTargets[0])
-	down[configtest.DualTargets[1]] = healthcheck.Verdict{ID: configtest.DualTargets[1], Status: healthcheck.Down}
+	four := configtest.DualTargets[0]
+	six := configtest.DualTargets[1]
+	health := up(four)
+	health[six] = healthcheck.Verdict{ID: six, Status: healthcheck.Down}
 	table := Compute(Inputs{
 		Config: configtest.DualStack("lvs1"),
-		Roles:  map[string]Role{"edge": master6, configtest.DualName: master6},
-		Health: down,
+		Roles:  map[string]Role{"edge": asMaster, configtest.DualName: asMaster},
+		Health: health,
 	}).Table
 	if table[0].Key.Address.Is6() {
 		slices.Reverse(table)
@@ -98,9 +100,10 @@ func TestEachFamilyIsCheckedAtItsOwnServers(t *testing.T) {
 func TestTunnelCarriesTheOtherFamily(t *testing.T) {
 	c := configtest.DualStack("lvs1")
 	s := &c.Services[0]
-	s.Forward, s.Checks = "tun", nil
+	s.Forward = "tun"
+	s.Checks = nil
 	s.Real = s.Real[:1]
-	roles := map[string]Role{"edge": master6, configtest.DualName: master6}
+	roles := map[string]Role{"edge": asMaster, configtest.DualName: asMaster}
 	for _, got := range Compute(Inputs{Config: c, Roles: roles}).Table {
 		if len(got.Dests) != 1 || got.Dests[0].Key.Address != s.Real[0].Address {
 			t.Errorf("%v is served by %+v, want the IPv4 server", got.Key, got.Dests)
@@ -114,8 +117,9 @@ func TestSysctlsOfIPv6(t *testing.T) {
 		c.Services[0].Forward = "nat"
 		c.Services[0].Listen = listen
 		all := Sysctls(c)
-		return slices.Contains(all, netif.Sysctl{Path: "net/ipv4/conf/eth0/forwarding", Value: "1"}),
-			slices.Contains(all, netif.ForwardIPv6("eth0"))
+		four = slices.Contains(all, netif.Sysctl{Path: "net/ipv4/conf/eth0/forwarding", Value: "1"})
+		six = slices.Contains(all, netif.ForwardIPv6("eth0"))
+		return four, six
 	}
 	listen4 := netip.MustParseAddrPort("192.0.2.100:80")
 	if four, six := forwards(listen4, configtest.Listen6); !four || !six {
@@ -127,8 +131,8 @@ func TestSysctlsOfIPv6(t *testing.T) {
 	if four, six := forwards(listen4); !four || six {
 		t.Errorf("NAT of IPv4 forwards IPv4 %v, IPv6 %v", four, six)
 	}
-	enablesForwarding := func(s netif.Sysctl) bool { return s == netif.ForwardIPv6("eth0") }
-	if slices.ContainsFunc(Sysctls(configtest.DualStack("lvs1")), enablesForwarding) {
+	ofDR := Sysctls(configtest.DualStack("lvs1"))
+	if slices.Contains(ofDR, netif.ForwardIPv6("eth0")) {
 		t.Error("DR forwards IPv6")
 	}
 }

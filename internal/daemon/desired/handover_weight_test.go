@@ -106,7 +106,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := Compute(Inputs{Config: tt.config, Roles: map[string]Role{"edge": tt.role}, Now: now, Directors: tt.peers})
+			got := Compute(Inputs{Config: tt.config, Roles: edgeRole(tt.role), Now: now, Directors: tt.peers})
 			if len(got.Table) != 1 || len(got.Table[0].Dests) != len(tt.want) {
 				t.Fatalf("table %+v, want a service with %d destinations", got.Table, len(tt.want))
 			}

@@ -16,12 +16,13 @@ func TestTheDirectorIsItsOwnRealServer(t *testing.T) {
 	for _, forward := range []string{"dr", "tun", "nat"} {
 		cfg := configtest.Pair("lvs1")
 		s := &cfg.Services[0]
-		s.Forward, s.Checks = forward, nil
+		s.Forward = forward
+		s.Checks = nil
 		s.Attributes.Tunnel = config.Tunnel{Type: "gue", Port: 6080}
 		s.Real = []config.Real{here}
 		got := Compute(Inputs{Config: cfg, Roles: master()})
 		want := ipvsctl.Dest{Key: ipvsctl.DestKey{Address: here.Address, Port: 80}, Forward: ipvsctl.Local, Weight: 3}
-		if len(got.Table) != 1 || len(got.Table[0].Dests) != 1 || got.Table[0].Dests[0] != want {
+		if onlyDest(t, got.Table) != want {
 			t.Errorf("forward %s: %+v, want only %+v", forward, got.Table, want)
 		}
 		if err := got.Table.Validate(); err != nil {
@@ -41,7 +42,11 @@ func TestTheDirectorIsTheSorryServerOfBothFamilies(t *testing.T) {
 	s.Pool.Sorry = &config.Real{Address: netip.MustParseAddr("127.0.0.1"), Weight: 1}
 	for _, listen := range s.Listen {
 		sorry := s.At(listen).Pool.Sorry
-		if sorry == nil || !sorry.Local() || sorry.Address.Is4() != listen.Addr().Is4() {
+		if sorry == nil {
+			t.Fatalf("there is no sorry server at %s", listen)
+		}
+		sameFamily := sorry.Address.Is4() == listen.Addr().Is4()
+		if !sorry.Local() || !sameFamily {
 			t.Errorf("the sorry server at %s is %v, want the loopback address of its family", listen, sorry)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // TestAMarkIsAServiceOfEachFamily: the rules that mark packets of a family, and its service in the
@@ -21,7 +20,8 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 	addr := netip.MustParseAddr
 	cfg.VRRP[0].Addresses = append(cfg.VRRP[0].Addresses, netip.MustParsePrefix("2001:db8::100/64"))
 	s := &cfg.Services[0]
-	s.Checks, s.FWMark = nil, 7
+	s.Checks = nil
+	s.FWMark = 7
 	s.Marked = []config.Range{
 		{From: addr("192.0.2.100"), To: addr("192.0.2.100"), FromPort: 80, ToPort: 89},
 		{From: addr("2001:db8::100"), To: addr("2001:db8::10f"), FromPort: 80, ToPort: 89},
@@ -36,22 +36,29 @@ func TestAMarkIsAServiceOfEachFamily(t *testing.T) {
 	key := func(f ipvsctl.Family) ipvsctl.ServiceKey { return ipvsctl.ServiceKey{FWMark: 7, Family: f} }
 	rule := func(i int) fwmark.Rule {
 		r := s.Marked[i]
-		return fwmark.Rule{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: []fwmark.Span{{From: r.From, To: r.To}}}
+		spans := []fwmark.Span{{From: r.From, To: r.To}}
+		return fwmark.Rule{Mark: 7, Protocol: 6, FromPort: 80, ToPort: 89, Addresses: spans}
 	}
-	holds := Role{State: vrrp.Master, Decided: true}
-	not := Role{State: vrrp.Backup, Decided: true}
 	tests := map[string]struct {
 		roles map[string]Role
 		want  result
 	}{
-		"both": {map[string]Role{"edge": holds, "edge/ipv6": holds}, result{
-			[]ipvsctl.ServiceKey{key(ipvsctl.IPv4), key(ipvsctl.IPv6)},
-			[]netip.Addr{s.Real[0].Address, s.Real[1].Address},
-			[]fwmark.Rule{rule(0), rule(1)},
-		}},
-		"IPv6 alone": {map[string]Role{"edge": not, "edge/ipv6": holds}, result{
-			[]ipvsctl.ServiceKey{key(ipvsctl.IPv6)}, []netip.Addr{s.Real[1].Address}, []fwmark.Rule{rule(1)},
-		}},
+		"both": {
+			roles: map[string]Role{"edge": asMaster, "edge/ipv6": asMaster},
+			want: result{
+				Keys:  []ipvsctl.ServiceKey{key(ipvsctl.IPv4), key(ipvsctl.IPv6)},
+				Dests: []netip.Addr{s.Real[0].Address, s.Real[1].Address},
+				Marks: []fwmark.Rule{rule(0), rule(1)},
+			},
+		},
+		"IPv6 alone": {
+			roles: map[string]Role{"edge": asBackup, "edge/ipv6": asMaster},
+			want: result{
+				Keys:  []ipvsctl.ServiceKey{key(ipvsctl.IPv6)},
+				Dests: []netip.Addr{s.Real[1].Address},
+				Marks: []fwmark.Rule{rule(1)},
+			},
+		},
 	}
 	for name, c := range tests {
 		desired := Compute(Inputs{Config: cfg, Roles: c.roles})

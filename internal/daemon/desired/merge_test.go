@@ -17,6 +17,9 @@ import (
 // all have the same ones, and for each server the last one that was given after an exchange.
 func TestNodesAgreeOnOrders(t *testing.T) {
 	c := configtest.Pair("lvs1")
+	anyNode := rapid.IntRange(0, 2)
+	anyReal := rapid.SampledFrom([]string{"192.0.2.11", "192.0.2.12"})
+	anyAction := rapid.SampledFrom([]string{"drain", "undrain", "disable", "enable", "weight", "configured"})
 	rapid.Check(t, func(t *rapid.T) {
 		type node struct {
 			ahead time.Duration
@@ -24,7 +27,8 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 		}
 		nodes := make([]node, 3)
 		for i := range nodes {
-			nodes[i].ahead = time.Duration(rapid.IntRange(-24, 24).Draw(t, "hours")) * time.Hour
+			hours := rapid.IntRange(-24, 24).Draw(t, "hours")
+			nodes[i].ahead = time.Duration(hours) * time.Hour
 		}
 		now := noon
 		exchange := func(to, from *node, sent Overrides) {
@@ -33,24 +37,23 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 		}
 		var late []func()
 		for step := range rapid.IntRange(1, 30).Draw(t, "steps") {
-			now = now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(t, "ms")) * time.Millisecond)
-			n := &nodes[rapid.IntRange(0, 2).Draw(t, "node")]
-			other := &nodes[rapid.IntRange(0, 2).Draw(t, "other")]
+			milliseconds := rapid.IntRange(0, 2000).Draw(t, "ms")
+			now = now.Add(time.Duration(milliseconds) * time.Millisecond)
+			n := &nodes[anyNode.Draw(t, "node")]
+			other := &nodes[anyNode.Draw(t, "other")]
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
-			case 0:
+			case 0: // a message arrives at once
 				exchange(n, other, other.all.Shared())
-			case 1:
+			case 1: // a message arrives late
 				sent := other.all.Shared()
 				late = append(late, func() { exchange(n, other, sent) })
-			default:
+			default: // an operator gives an order
 				order := api.Order{
 					Service: "web",
-					Real:    rapid.SampledFrom([]string{"192.0.2.11", "192.0.2.12"}).Draw(t, "real"),
-					Action: rapid.SampledFrom([]string{
-						"drain", "undrain", "disable", "enable", "weight", "configured",
-					}).Draw(t, "action"),
-					Weight: 7,
-					Stamp:  n.all.NextStamp(now.Add(n.ahead)),
+					Real:    anyReal.Draw(t, "real"),
+					Action:  anyAction.Draw(t, "action"),
+					Weight:  7,
+					Stamp:   n.all.NextStamp(now.Add(n.ahead)),
 				}
 				active, revoked := n.all.Split()
 				// Two orders that differ only in their time are the same order, of which each node may keep its own.
@@ -77,7 +80,8 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 				}
 			}
 		}
-		same := func(n node) (all []api.StandingOrder) {
+		// ordersOf returns the orders of a node in a form that does not depend on its clock.
+		ordersOf := func(n node) (all []api.StandingOrder) {
 			for _, o := range n.all {
 				o.At = o.At.Add(-n.ahead).UTC()
 				o.Until = time.Time{}
@@ -89,8 +93,8 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 			return all
 		}
 		for i := range nodes {
-			a := same(nodes[0])
-			b := same(nodes[i])
+			a := ordersOf(nodes[0])
+			b := ordersOf(nodes[i])
 			if !reflect.DeepEqual(a, b) {
 				t.Fatalf("two nodes differ:\n%+v\n%+v", a, b)
 			}
@@ -100,6 +104,7 @@ func TestNodesAgreeOnOrders(t *testing.T) {
 
 func TestOrdersOfOneNodeStayThere(t *testing.T) {
 	c := configtest.Pair("lvs1")
+	const forOneNode, forThePair = true, false
 	give := func(all Overrides, action string, here bool) Overrides {
 		order := api.Order{Service: "web", Real: "192.0.2.11", Action: action, Here: here, Stamp: all.NextStamp(noon)}
 		next, _, err := all.Obey(c, order, "alice", noon)
@@ -108,15 +113,15 @@ func TestOrdersOfOneNodeStayThere(t *testing.T) {
 		}
 		return next
 	}
-	if sent := give(nil, "disable", true).Shared(); len(sent) > 0 {
+	if sent := give(nil, "disable", forOneNode).Shared(); len(sent) > 0 {
 		t.Errorf("an order for one node is sent: %+v", sent)
 	}
-	pair := give(nil, "disable", false)
-	here, news := give(pair, "enable", true).Merge(pair.Shared())
+	pair := give(nil, "disable", forThePair)
+	here, news := give(pair, "enable", forOneNode).Merge(pair.Shared())
 	if active, _ := here.Split(); len(active)+len(news) > 0 {
 		t.Errorf("the order for the pair is back on the node that revoked it: %+v", active)
 	}
-	later := give(pair, "enable", false)
+	later := give(pair, "enable", forThePair)
 	next, _ := here.Merge(later.Shared())
 	if !next[0].Revoked || next[0].Stamp <= pair[0].Stamp {
 		t.Errorf("after a newer order for the pair: %+v", next)

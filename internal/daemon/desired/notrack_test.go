@@ -15,25 +15,30 @@ func TestInvalidPacketsAreExemptUnlessTrackingSeesReplies(t *testing.T) {
 	web := configtest.Pair("lvs1").Services[0].Listen[0]
 	rules := []notrack.Rule{{From: web.Addr(), To: web.Addr(), FromPort: web.Port(), ToPort: web.Port()}}
 	exempt := map[netip.AddrPort]bool{web: true}
-	backup := Role{State: vrrp.Backup, Decided: true}
+	harmful := Firewall{Exempt: map[netip.AddrPort]bool{web: false}}
+	tracking := Firewall{Exempt: exempt, TracksIPVS: true}
+	notTracking := Firewall{Exempt: exempt}
+	withRules := NoTrack{Decided: true, Rules: rules}
+	withoutRules := NoTrack{Decided: true}
+	stopped := Role{Reason: vrrp.ReasonShutdown, Decided: true}
 	tests := map[string]struct {
 		forward  string
 		role     Role
 		firewall Firewall
 		want     NoTrack
 	}{
-		"not tested yet": {"dr", backup, Firewall{}, NoTrack{}},
-		"harmful":        {"dr", backup, Firewall{Exempt: map[netip.AddrPort]bool{web: false}}, NoTrack{true, nil}},
-		"tracked DR":     {"dr", backup, Firewall{exempt, true}, NoTrack{true, rules}},
-		"hidden NAT":     {"nat", backup, Firewall{exempt, false}, NoTrack{true, rules}},
-		"tracked NAT":    {"nat", backup, Firewall{exempt, true}, NoTrack{true, nil}},
-		"new source NAT": {"snat", backup, Firewall{exempt, false}, NoTrack{true, nil}},
-		"stopped":        {"dr", Role{Reason: vrrp.ReasonShutdown, Decided: true}, Firewall{}, NoTrack{true, nil}},
+		"not tested yet": {"dr", asBackup, Firewall{}, NoTrack{}},
+		"harmful":        {"dr", asBackup, harmful, withoutRules},
+		"tracked DR":     {"dr", asBackup, tracking, withRules},
+		"hidden NAT":     {"nat", asBackup, notTracking, withRules},
+		"tracked NAT":    {"nat", asBackup, tracking, withoutRules},
+		"new source NAT": {"snat", asBackup, notTracking, withoutRules},
+		"stopped":        {"dr", stopped, Firewall{}, withoutRules},
 	}
 	for name, c := range tests {
 		cfg := configtest.Pair("lvs1")
 		cfg.Services[0].Forward = c.forward
-		got := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": c.role}, Firewall: c.firewall}).NoTrack
+		got := Compute(Inputs{Config: cfg, Roles: edgeRole(c.role), Firewall: c.firewall}).NoTrack
 		if got.Decided != c.want.Decided || !slices.Equal(got.Rules, c.want.Rules) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}

@@ -48,8 +48,11 @@ func TestRealServersAreFoundAsPeopleNameThem(t *testing.T) {
 	for name, want := range tests {
 		_, real, err := FindReal(c, "web", name)
 		got := real.String()
-		if (err == nil && got != want) || (err != nil && !strings.HasPrefix(err.Error(), want)) {
-			t.Errorf("%q is %s (%v), want %s", name, got, err, want)
+		if err == nil && got != want {
+			t.Errorf("%q is %s, want %s", name, got, want)
+		}
+		if err != nil && !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", name, err, want)
 		}
 	}
 	_, _, err := FindReal(c, "mail", "10.0.0.3")
@@ -62,6 +65,7 @@ func TestOrders(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Pool.Drain = time.Minute
 	var all Overrides
+	const changes, changesNothing = true, false
 	give := func(wantChange bool, order api.Order) {
 		t.Helper()
 		order.Service = "web"
@@ -84,20 +88,20 @@ func TestOrders(t *testing.T) {
 	drain := api.Override{What: "drain", By: "alice", At: noon, Reason: "disk", Until: noon.Add(time.Minute)}
 	weight := api.Override{What: "weight", Weight: 7, By: "alice", At: noon}
 
-	give(false, api.Order{Action: "undrain"})
-	give(true, api.Order{Action: "drain", Reason: "disk"})
+	give(changesNothing, api.Order{Action: "undrain"})
+	give(changes, api.Order{Action: "drain", Reason: "disk"})
 	want(drain)
-	give(true, api.Order{Action: "weight", Weight: 7})
+	give(changes, api.Order{Action: "weight", Weight: 7})
 	want(drain, weight)
-	give(true, api.Order{Action: "drain", Timeout: api.Of(-time.Second)})
+	give(changes, api.Order{Action: "drain", Timeout: api.Of(-time.Second)})
 	want(weight, api.Override{What: "drain", By: "alice", At: noon})
-	give(true, api.Order{Action: "undrain"})
+	give(changes, api.Order{Action: "undrain"})
 	want(weight)
-	give(true, api.Order{Action: "disable"})
+	give(changes, api.Order{Action: "disable"})
 	want(weight, api.Override{What: "disable", By: "alice", At: noon})
-	give(true, api.Order{Action: "configured"})
-	give(true, api.Order{Action: "enable"})
-	give(false, api.Order{Action: "enable"})
+	give(changes, api.Order{Action: "configured"})
+	give(changes, api.Order{Action: "enable"})
+	give(changesNothing, api.Order{Action: "enable"})
 	if len(all) != 0 {
 		t.Errorf("left over: %+v", all)
 	}
@@ -114,8 +118,11 @@ func TestOrdersThatAreWrongChangeNothing(t *testing.T) {
 	}
 	for name, order := range tests {
 		next, changed, err := all.Obey(c, order, "", noon)
-		if err == nil || !strings.Contains(err.Error(), name) || changed || len(next) != 1 {
-			t.Errorf("%s: %v, changed %v to %+v", name, err, changed, next)
+		if err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("error %v, want %q", err, name)
+		}
+		if changed || len(next) != 1 {
+			t.Errorf("%s: changed %v to %+v", name, changed, next)
 		}
 	}
 }
@@ -141,42 +148,48 @@ func TestOverridesOfUnconfiguredServersAreDropped(t *testing.T) {
 func TestDrainEnds(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	key := DestKey(c.Services[0].Real[0], c.Services[0].Listen[0])
-	live := func(weight, active, inactive uint32) ipvsctl.LiveTable {
-		return ipvsctl.LiveTable{{
-			Service: ipvsctl.Service{Key: configtest.WebKey},
-			Dests: []ipvsctl.LiveDest{
-				{Dest: ipvsctl.Dest{Key: key, Weight: weight}, ActiveConns: active, InactiveConns: inactive},
-			},
-		}}
+	read := func(dests ...ipvsctl.LiveDest) KernelReading {
+		service := ipvsctl.LiveService{Service: ipvsctl.Service{Key: configtest.WebKey}, Dests: dests}
+		return KernelReading{Live: ipvsctl.LiveTable{service}, OK: true}
 	}
-	bare := ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: configtest.WebKey}}}
+	weight0 := ipvsctl.Dest{Key: key}
+	weight1 := ipvsctl.Dest{Key: key, Weight: 1}
+	idle := read(ipvsctl.LiveDest{Dest: weight0})
+	active := read(ipvsctl.LiveDest{Dest: weight0, ActiveConns: 1})
+	closing := read(ipvsctl.LiveDest{Dest: weight0, InactiveConns: 1})
+	busy := read(ipvsctl.LiveDest{Dest: weight0, ActiveConns: 2, InactiveConns: 3})
+	weighted := read(ipvsctl.LiveDest{Dest: weight1})
 	tests := map[string]struct {
-		KernelReading KernelReading
-		roles         map[string]Role
-		after         time.Duration
-		ended         bool
-		left          uint32
+		reading KernelReading
+		roles   map[string]Role
+		after   time.Duration
+		ended   bool
+		left    uint32
 	}{
-		"connections left":          {KernelReading{live(0, 1, 0), true}, master(), time.Second, false, 0},
-		"closing connections left":  {KernelReading{live(0, 0, 1), true}, master(), time.Second, false, 0},
-		"weight 0 is not there yet": {KernelReading{live(1, 0, 0), true}, master(), time.Second, false, 0},
-		"none left":                 {KernelReading{live(0, 0, 0), true}, master(), time.Second, true, 0},
-		"no entry":                  {KernelReading{bare, true}, master(), time.Second, true, 0},
-		"no service":                {KernelReading{nil, true}, master(), time.Second, false, 0},
-		"nothing was read":          {KernelReading{}, master(), time.Second, false, 0},
-		"no role":                   {KernelReading{live(0, 0, 0), true}, nil, time.Second, false, 0},
-		"deadline":                  {KernelReading{live(0, 2, 3), true}, master(), time.Minute, true, 5},
-		"deadline without a role":   {KernelReading{live(0, 2, 3), true}, nil, time.Minute, true, 0},
-		"deadline without reading":  {KernelReading{}, master(), time.Minute, true, 0},
+		"connections left":          {reading: active, roles: master(), after: time.Second},
+		"closing connections left":  {reading: closing, roles: master(), after: time.Second},
+		"weight 0 is not there yet": {reading: weighted, roles: master(), after: time.Second},
+		"none left":                 {reading: idle, roles: master(), after: time.Second, ended: true},
+		"no entry":                  {reading: read(), roles: master(), after: time.Second, ended: true},
+		"no service":                {reading: KernelReading{OK: true}, roles: master(), after: time.Second},
+		"nothing was read":          {roles: master(), after: time.Second},
+		"no role":                   {reading: idle, after: time.Second},
+		"deadline":                  {reading: busy, roles: master(), after: time.Minute, ended: true, left: 5},
+		"deadline without a role":   {reading: busy, after: time.Minute, ended: true},
+		"deadline without reading":  {roles: master(), after: time.Minute, ended: true},
 	}
 	for name, test := range tests {
 		drain := api.Override{What: "drain", At: noon, Until: noon.Add(time.Minute)}
 		all := Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 		now := noon.Add(test.after)
-		next, changed := all.EndDrains(c, test.KernelReading, test.roles, now)
+		next, changed := all.EndDrains(c, test.reading, test.roles, now)
 		o := next[0]
-		if changed != test.ended || !o.Ended.IsZero() != test.ended || o.Left != test.left {
-			t.Errorf("%s: changed %v to %+v, want an end: %v with %d connections left", name, changed, o, test.ended, test.left)
+		ended := !o.Ended.IsZero()
+		if changed != test.ended || ended != test.ended {
+			t.Errorf("%s: changed %v to %+v, want an end: %v", name, changed, o, test.ended)
+		}
+		if o.Left != test.left {
+			t.Errorf("%s: %d connections left, want %d", name, o.Left, test.left)
 		}
 		if !all[0].Ended.IsZero() {
 			t.Errorf("%s: what held before was changed", name)
@@ -195,7 +208,8 @@ func TestOrdersHoldForServersThatAreNotChecked(t *testing.T) {
 }
 
 func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
-	in := Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: up(configtest.Web1, configtest.Web2), Now: noon}
+	health := up(configtest.Web1, configtest.Web2)
+	in := Inputs{Config: configtest.Pair("lvs1"), Roles: master(), Health: health, Now: noon}
 	weights := func() map[string]uint32 {
 		out := make(map[string]uint32)
 		for _, d := range Compute(in).Table[0].Dests {
@@ -203,7 +217,6 @@ func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
 		}
 		return out
 	}
-	override := func(o api.Override) { in.Overrides = Overrides{{Service: "web", Real: "192.0.2.12", Override: o}} }
 	tests := []struct {
 		override api.Override
 		want     map[string]uint32
@@ -214,7 +227,7 @@ func TestDrainedServersLeaveTheTableWhenTheDrainEnds(t *testing.T) {
 		{api.Override{What: "weight", Weight: 9}, map[string]uint32{"192.0.2.11": 1, "192.0.2.12": 9}},
 	}
 	for _, test := range tests {
-		override(test.override)
+		in.Overrides = Overrides{{Service: "web", Real: "192.0.2.12", Override: test.override}}
 		if got := weights(); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: weights %v, want %v", test.override, got, test.want)
 		}

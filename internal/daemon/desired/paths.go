@@ -129,7 +129,8 @@ func pathSysctls(cfg *config.Config) []netif.Sysctl {
 			interfaces = append(interfaces, v.Interface)
 		}
 	}
-	if slices.ContainsFunc(cfg.Anycast, func(a config.Anycast) bool { return checked[a.Name] }) {
+	isChecked := func(a config.Anycast) bool { return checked[a.Name] }
+	if slices.ContainsFunc(cfg.Anycast, isChecked) {
 		interfaces = append(interfaces, "all") // the replies may arrive on any interface
 	}
 	slices.Sort(interfaces)

@@ -38,7 +38,10 @@ func TestAPathLeadsToOneRealServerInEveryRole(t *testing.T) {
 	for i, target := range targets {
 		real := netip.AddrPortFrom(c.Services[0].Real[i].Address, 80)
 		id := fmt.Sprintf("tcp 192.0.2.100:80 via %s", real)
-		if target.Address != c.Services[0].Listen[0] || target.Real != real || target.ID != id {
+		if target.ID != id {
+			t.Errorf("the target has the ID %q, want %q", target.ID, id)
+		}
+		if target.Address != c.Services[0].Listen[0] || target.Real != real {
 			t.Errorf("target %+v, want the virtual address via %s", target, real)
 		}
 		if target.Mark-c.MarkBase >= config.MarkCount {
@@ -49,13 +52,16 @@ func TestAPathLeadsToOneRealServerInEveryRole(t *testing.T) {
 		}
 	}
 	for _, state := range []vrrp.State{vrrp.Master, vrrp.Backup} {
-		got := markedServices(Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: state, Decided: true}}}).Table)
+		roles := edgeRole(Role{State: state, Decided: true})
+		table := Compute(Inputs{Config: c, Roles: roles}).Table
+		got := markedServices(table)
 		var want ipvsctl.Table
 		for _, target := range targets {
+			server := ipvsctl.DestKey{Address: target.Real.Addr()}
 			want = append(want, ipvsctl.Service{
 				Key:       ipvsctl.ServiceKey{FWMark: target.Mark, Family: ipvsctl.IPv4},
 				Scheduler: "wlc",
-				Dests:     []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: target.Real.Addr()}, Forward: ipvsctl.DR, Weight: 1}},
+				Dests:     []ipvsctl.Dest{{Key: server, Forward: ipvsctl.DR, Weight: 1}},
 			})
 		}
 		d := cmp.Diff(want.Canonical(), got, cmpopts.EquateComparable(netip.Addr{}))
@@ -63,7 +69,8 @@ func TestAPathLeadsToOneRealServerInEveryRole(t *testing.T) {
 			t.Errorf("paths of a %s (-want +got):\n%s", state, d)
 		}
 	}
-	over := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: vrrp.Init, Reason: vrrp.ReasonShutdown}}})
+	stopped := Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown}
+	over := Compute(Inputs{Config: c, Roles: edgeRole(stopped)})
 	if got := markedServices(over.Table); len(got) != 0 {
 		t.Errorf("paths of a node that has stopped: %v", got)
 	}
@@ -93,7 +100,8 @@ func TestNoTwoPathsShareAMark(t *testing.T) {
 	s := &c.Services[0]
 	s.Real = nil
 	for i := range 2000 {
-		s.Real = append(s.Real, config.Real{Address: netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), Weight: 1})
+		address := netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)})
+		s.Real = append(s.Real, config.Real{Address: address, Weight: 1})
 	}
 	p := NewProbes(c)
 	seen := make(map[uint32]bool)
@@ -132,11 +140,13 @@ func TestANATPathMapsThePort(t *testing.T) {
 func TestAnswersFromTheVirtualAddressAreAccepted(t *testing.T) {
 	accept := netif.Sysctl{Path: "net/ipv4/conf/eth0/accept_local", Value: "1"}
 	for forward, want := range map[string]bool{"dr": true, "tun": true, "nat": false} {
-		if got := slices.Contains(Sysctls(throughVIP(forward)), accept); got != want {
+		sysctls := Sysctls(throughVIP(forward))
+		if got := slices.Contains(sysctls, accept); got != want {
 			t.Errorf("%s: %v set: %v, want %v", forward, accept, got, want)
 		}
 	}
-	if slices.Contains(Sysctls(configtest.Pair("lvs1")), accept) {
+	sysctls := Sysctls(configtest.Pair("lvs1"))
+	if slices.Contains(sysctls, accept) {
 		t.Errorf("%v is set though no check needs it", accept)
 	}
 }

@@ -17,20 +17,21 @@ import (
 
 // servers returns members with a weight of 1 each, by their health: u is up, d is down, ? has no verdict.
 func servers(health string) []member {
+	statuses := map[rune]healthcheck.Status{'u': healthcheck.Up, 'd': healthcheck.Down, '?': healthcheck.Unknown}
 	var out []member
 	for _, h := range health {
-		status := map[rune]healthcheck.Status{'u': healthcheck.Up, 'd': healthcheck.Down, '?': healthcheck.Unknown}[h]
-		out = append(out, member{weight: 1, health: status})
+		out = append(out, member{weight: 1, health: statuses[h]})
 	}
 	return out
 }
 
-// seats returns the weights of a pool's entries, and - for members that are not in it.
-func seats(p Pool) string {
+// entries returns the weights of a pool's entries, and - for members that are not in it.
+func entries(p Pool) string {
 	var b strings.Builder
 	for _, s := range p.Entries {
 		if s.In {
-			b.WriteByte("0123456789"[s.Weight])
+			const digits = "0123456789"
+			b.WriteByte(digits[s.Weight])
 		} else {
 			b.WriteByte('-')
 		}
@@ -41,75 +42,77 @@ func seats(p Pool) string {
 var sorryServer = &config.Real{Address: configtest.VIP.Prefix.Addr().Next(), Weight: 1}
 
 func TestPoolPolicy(t *testing.T) {
+	asksForHalf := member{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(50)}
+	drainedAndDown := member{weight: 1, health: healthcheck.Down, mode: draining}
 	tests := map[string]struct {
 		policy  config.Pool
 		members []member
 		before  Quorum
 		state   PoolState
-		seats   string
+		entries string
 	}{
 		"all up": {
 			policy:  config.Pool{Quorum: 1},
 			members: servers("uu"),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "11",
+			entries: "11",
 		},
 		"down is removed": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"down is quiesced": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "10",
+			entries: "10",
 		},
 		"not judged is out": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "quiesce"},
 			members: servers("u?"),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"quorum by weight": {
 			policy:  config.Pool{Quorum: 3},
 			members: []member{{weight: 2, health: healthcheck.Up}, {weight: 1, health: healthcheck.Up}},
 			before:  QuorumUndecided,
 			state:   PoolOK,
-			seats:   "21",
+			entries: "21",
 		},
 		"quorum lost": {
 			policy:  config.Pool{Quorum: 2},
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolBelow,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"open at the start": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer},
 			members: servers("u?"),
 			before:  QuorumUndecided,
 			state:   PoolUndecided,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"lost at the start": {
 			policy:  config.Pool{Quorum: 2},
 			members: servers("ud?d"),
 			before:  QuorumUndecided,
 			state:   PoolUndecided,
-			seats:   "1---",
+			entries: "1---",
 		},
 		"never met": {
 			policy:  config.Pool{Quorum: 3},
 			members: servers("ud?d"),
 			before:  QuorumUndecided,
 			state:   PoolBelow,
-			seats:   "1---",
+			entries: "1---",
 		},
 
 		"within the hysteresis, met": {
@@ -117,28 +120,28 @@ func TestPoolPolicy(t *testing.T) {
 			members: servers("uudd"),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "11--",
+			entries: "11--",
 		},
 		"below the hysteresis": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uddd"),
 			before:  QuorumMet,
 			state:   PoolBelow,
-			seats:   "1---",
+			entries: "1---",
 		},
 		"within the hysteresis, lost": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uuud"),
 			before:  QuorumLost,
 			state:   PoolBelow,
-			seats:   "111-",
+			entries: "111-",
 		},
 		"above the hysteresis": {
 			policy:  config.Pool{Quorum: 3, Hysteresis: 1},
 			members: servers("uuuu"),
 			before:  QuorumLost,
 			state:   PoolOK,
-			seats:   "1111",
+			entries: "1111",
 		},
 
 		"sorry": {
@@ -146,56 +149,56 @@ func TestPoolPolicy(t *testing.T) {
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolSorry,
-			seats:   "0-",
+			entries: "0-",
 		},
 		"sorry comes before panic": {
 			policy:  config.Pool{Quorum: 2, Sorry: sorryServer, Panic: 60, OnFailure: "remove"},
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolSorry,
-			seats:   "0-",
+			entries: "0-",
 		},
 		"panic without a quorum": {
 			policy:  config.Pool{Quorum: 2, Panic: 60},
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolPanic,
-			seats:   "11",
+			entries: "11",
 		},
 		"panic with a quorum": {
 			policy:  config.Pool{Quorum: 1, Panic: 50, Sorry: sorryServer},
 			members: servers("uddd"),
 			before:  QuorumMet,
 			state:   PoolPanic,
-			seats:   "1111",
+			entries: "1111",
 		},
 		"no panic at the threshold": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: servers("ud"),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"panic with no server up": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: servers("dd"),
 			before:  QuorumMet,
 			state:   PoolPanic,
-			seats:   "11",
+			entries: "11",
 		},
 		"not judged is no panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
 			members: servers("???"),
 			before:  QuorumUndecided,
 			state:   PoolUndecided,
-			seats:   "---",
+			entries: "---",
 		},
 		"not judged is out in panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 70},
 			members: servers("?dd"),
 			before:  QuorumMet,
 			state:   PoolPanic,
-			seats:   "-11",
+			entries: "-11",
 		},
 
 		"a share of 0 is no quorum": {
@@ -203,54 +206,55 @@ func TestPoolPolicy(t *testing.T) {
 			members: []member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(0)}},
 			before:  QuorumMet,
 			state:   PoolBelow,
-			seats:   "0",
+			entries: "0",
 		},
 		"half of each is enough": {
 			policy:  config.Pool{Quorum: 1},
-			members: slices.Repeat([]member{{weight: 1, health: healthcheck.Up, share: healthcheck.Percent(50)}}, 2),
+			members: []member{asksForHalf, asksForHalf},
 			before:  QuorumUndecided,
 			state:   PoolOK,
-			seats:   "11",
+			entries: "11",
 		},
 		"drained": {
 			policy:  config.Pool{Quorum: 1},
 			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: draining}),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "10",
+			entries: "10",
 		},
 		"drained and down": {
 			policy:  config.Pool{Quorum: 1, OnFailure: "remove"},
-			members: append(servers("u"), member{weight: 1, health: healthcheck.Down, mode: draining}),
+			members: append(servers("u"), drainedAndDown),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"taken out": {
 			policy:  config.Pool{Quorum: 1},
 			members: append(servers("u"), member{weight: 1, health: healthcheck.Up, mode: excluded}),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "1-",
+			entries: "1-",
 		},
 		"drained servers are no panic": {
 			policy:  config.Pool{Quorum: 1, Panic: 50},
-			members: append(servers("u"), slices.Repeat([]member{{weight: 1, health: healthcheck.Down, mode: draining}}, 3)...),
+			members: append(servers("u"), drainedAndDown, drainedAndDown, drainedAndDown),
 			before:  QuorumMet,
 			state:   PoolOK,
-			seats:   "1---",
+			entries: "1---",
 		},
 	}
 	for name, c := range tests {
 		p := decidePool(c.policy, c.members, c.before, noon)
-		if p.State != c.state || seats(p) != c.seats {
-			t.Errorf("%s: %s with seats %s, want %s with %s", name, p.State, seats(p), c.state, c.seats)
+		if p.State != c.state || entries(p) != c.entries {
+			t.Errorf("%s: %s with entries %s, want %s with %s", name, p.State, entries(p), c.state, c.entries)
 		}
 		below := c.state == PoolBelow || c.state == PoolSorry
 		if c.state != PoolPanic && p.Below() != below {
 			t.Errorf("%s: below its quorum: %v in state %s", name, p.Below(), p.State)
 		}
-		if p.Sorry != (c.state == PoolSorry) {
+		wantSorry := c.state == PoolSorry
+		if p.Sorry != wantSorry {
 			t.Errorf("%s: the sorry server serves: %v in state %s", name, p.Sorry, p.State)
 		}
 	}
@@ -308,18 +312,19 @@ func TestSlowStartKeepsTheProportionsOfLargeWeights(t *testing.T) {
 }
 
 func drawMember(t *rapid.T) member {
+	statuses := []healthcheck.Status{healthcheck.Up, healthcheck.Down, healthcheck.Unknown}
+	modes := []mode{serving, serving, serving, draining, excluded} // most members serve
 	m := member{
 		weight: uint32(rapid.IntRange(0, maxWeight).Draw(t, "weight")),
-		health: rapid.SampledFrom([]healthcheck.Status{
-			healthcheck.Up, healthcheck.Down, healthcheck.Unknown,
-		}).Draw(t, "health"),
-		mode: rapid.SampledFrom([]mode{serving, serving, serving, draining, excluded}).Draw(t, "mode"),
+		health: rapid.SampledFrom(statuses).Draw(t, "health"),
+		mode:   rapid.SampledFrom(modes).Draw(t, "mode"),
 	}
 	if rapid.Bool().Draw(t, "asks") {
 		m.share = healthcheck.Percent(rapid.IntRange(0, healthcheck.MaxPercent).Draw(t, "percent"))
 	}
 	if rapid.Bool().Draw(t, "rose") {
-		m.risen = noon.Add(-time.Duration(rapid.IntRange(-10, 100).Draw(t, "seconds ago")) * time.Second)
+		secondsAgo := rapid.IntRange(-10, 100).Draw(t, "seconds ago")
+		m.risen = noon.Add(-time.Duration(secondsAgo) * time.Second)
 	}
 	return m
 }
@@ -342,21 +347,23 @@ func TestPoolProperties(t *testing.T) {
 		p := decidePool(policy, members, before, noon)
 
 		for i, m := range members {
-			seat := p.Entries[i]
+			entry := p.Entries[i]
+			available := m.health == healthcheck.Up && m.mode == serving
+			deservesWeight := available && !p.Sorry && m.share.Of(m.weight) > 0
 			switch {
-			case seat.Weight > maxWeight || seat.Full > maxWeight:
-				t.Fatalf("member %d has %+v", i, seat)
-			case m.mode == excluded && seat.In, m.health == healthcheck.Unknown && seat.In:
+			case entry.Weight > maxWeight || entry.Full > maxWeight:
+				t.Fatalf("member %d has %+v", i, entry)
+			case m.mode == excluded && entry.In, m.health == healthcheck.Unknown && entry.In:
 				t.Fatalf("member %d is in the pool: %+v", i, m)
-			case m.mode == draining && seat.Weight > 0:
-				t.Fatalf("member %d drains with weight %d", i, seat.Weight)
-			case m.health == healthcheck.Down && seat.Weight > 0 && p.State != PoolPanic:
-				t.Fatalf("member %d is down and has weight %d in state %s", i, seat.Weight, p.State)
-			case p.Sorry && seat.Weight > 0:
-				t.Fatalf("member %d has weight %d in addition to the sorry server", i, seat.Weight)
-			case m.health == healthcheck.Up && m.mode == serving && !seat.In:
+			case m.mode == draining && entry.Weight > 0:
+				t.Fatalf("member %d drains with weight %d", i, entry.Weight)
+			case m.health == healthcheck.Down && entry.Weight > 0 && p.State != PoolPanic:
+				t.Fatalf("member %d is down and has weight %d in state %s", i, entry.Weight, p.State)
+			case p.Sorry && entry.Weight > 0:
+				t.Fatalf("member %d has weight %d in addition to the sorry server", i, entry.Weight)
+			case available && !entry.In:
 				t.Fatalf("member %d is up and lost its entry", i)
-			case m.health == healthcheck.Up && m.mode == serving && !p.Sorry && m.share.Of(m.weight) > 0 && seat.Weight == 0:
+			case deservesWeight && entry.Weight == 0:
 				t.Fatalf("member %d is up and gets nothing", i)
 			}
 		}
@@ -387,7 +394,8 @@ func TestRampIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		slowStart := rapid.Int64Range(int64(time.Second), int64(time.Hour)).Draw(t, "slow_start")
 		policy := config.Pool{Quorum: 1, SlowStart: time.Duration(slowStart)}
-		m := []member{{weight: uint32(rapid.IntRange(1, maxWeight).Draw(t, "weight")), health: healthcheck.Up, risen: noon}}
+		weight := rapid.IntRange(1, maxWeight).Draw(t, "weight")
+		m := []member{{weight: uint32(weight), health: healthcheck.Up, risen: noon}}
 		now := noon
 		last := uint32(0)
 		for range rampSteps + 1 {
@@ -416,7 +424,8 @@ func TestSorryServerIsInTheTableWhileTheQuorumIsLost(t *testing.T) {
 		configtest.Web2: {Status: healthcheck.Down},
 	}
 	got := Compute(Inputs{Config: c, Roles: master(), Health: down, Now: noon})
-	want := []ipvsctl.Dest{{Key: ipvsctl.DestKey{Address: sorryServer.Address, Port: 80}, Forward: ipvsctl.DR, Weight: 1}}
+	sorryKey := ipvsctl.DestKey{Address: sorryServer.Address, Port: 80}
+	want := []ipvsctl.Dest{{Key: sorryKey, Forward: ipvsctl.DR, Weight: 1}}
 	if !reflect.DeepEqual(got.Table[0].Dests, want) {
 		t.Errorf("destinations %+v, want only the sorry server: %+v", got.Table[0].Dests, want)
 	}
@@ -436,7 +445,11 @@ func TestPoolIsDecidedOnABackupToo(t *testing.T) {
 	tests := map[string]struct {
 		health map[string]healthcheck.Verdict
 		below  bool
-	}{"down": {down, true}, "one up": {up(configtest.Web1), false}, "nothing known": {nil, false}}
+	}{
+		"down":          {health: down, below: true},
+		"one up":        {health: up(configtest.Web1), below: false},
+		"nothing known": {health: nil, below: false},
+	}
 	for name, want := range tests {
 		d := Compute(Inputs{Config: c, Roles: nil, Health: want.health, Now: noon})
 		if got := d.Pools[configtest.WebKey].Below(); got != want.below {

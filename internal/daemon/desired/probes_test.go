@@ -69,15 +69,25 @@ func TestAllOrAnyOfSeveralChecks(t *testing.T) {
 		tcp, ping healthcheck.Status
 		in        bool
 	}{
-		{"all", "up", "up", true}, {"all", "up", "down", false}, {"all", "up", "", false}, {"all", "down", "up", false},
-		{"any", "up", "down", true}, {"any", "", "up", true}, {"any", "down", "down", false}, {"any", "", "", false},
+		{healthy: "all", tcp: "up", ping: "up", in: true},
+		{healthy: "all", tcp: "up", ping: "down", in: false},
+		{healthy: "all", tcp: "up", ping: "", in: false},
+		{healthy: "all", tcp: "down", ping: "up", in: false},
+		{healthy: "any", tcp: "up", ping: "down", in: true},
+		{healthy: "any", tcp: "", ping: "up", in: true},
+		{healthy: "any", tcp: "down", ping: "down", in: false},
+		{healthy: "any", tcp: "", ping: "", in: false},
 	}
 	for _, test := range tests {
 		s.HealthyWhen = test.healthy
-		health := map[string]healthcheck.Verdict{configtest.Web1: {Status: test.tcp}, "ping 192.0.2.11": {Status: test.ping}}
+		health := map[string]healthcheck.Verdict{
+			configtest.Web1:   {Status: test.tcp},
+			"ping 192.0.2.11": {Status: test.ping},
+		}
 		got := Compute(Inputs{Config: c, Roles: master(), Health: health})
 		if in := len(got.Table[0].Dests) == 1; in != test.in {
-			t.Errorf("%s of tcp %q and ping %q: in the pool %v, want %v", test.healthy, test.tcp, test.ping, in, test.in)
+			t.Errorf("%s of tcp %q and ping %q: in the pool %v, want %v",
+				test.healthy, test.tcp, test.ping, in, test.in)
 		}
 	}
 }
@@ -94,7 +104,7 @@ func TestARealServersOwnCheckCountsInsteadOfTheServices(t *testing.T) {
 		t.Errorf("targets %q, want %q", got, want)
 	}
 	got := Compute(Inputs{Config: c, Roles: master(), Health: up(probe, configtest.Web1)})
-	if len(got.Table[0].Dests) != 1 || got.Table[0].Dests[0].Key.Address != c.Services[0].Real[0].Address {
+	if onlyDest(t, got.Table).Key.Address != c.Services[0].Real[0].Address {
 		t.Errorf("pool %+v, want the first real server", got.Table[0].Dests)
 	}
 }
@@ -109,8 +119,12 @@ func TestVerdictSurvivesChangedOptions(t *testing.T) {
 	for _, target := range NewProbes(c).Targets {
 		v, ok := KnownVerdict(target, health)
 		first := target.Address.Addr() == netip.MustParseAddr("192.0.2.11")
-		if ok != first || (first && (v.ID != target.ID || v.Status != healthcheck.Up)) {
-			t.Errorf("%s: known verdict %+v (%v)", target.ID, v, ok)
+		if ok != first {
+			t.Errorf("%s: a verdict is known: %v, want %v", target.ID, ok, first)
+		}
+		isUp := v.ID == target.ID && v.Status == healthcheck.Up
+		if first && !isUp {
+			t.Errorf("%s: known verdict %+v, want up under this ID", target.ID, v)
 		}
 	}
 }
@@ -122,7 +136,8 @@ func TestVerdictSurvivesOldScriptID(t *testing.T) {
 		"track script /usr/lib/haldir/uplink --fast #09373b3a",
 		"track script /usr/lib/haldir/uplink --slow #00000001",
 	)
-	if v, ok := KnownVerdict(target, health); !ok || v.ID != target.ID || v.Status != healthcheck.Up {
+	v, ok := KnownVerdict(target, health)
+	if !ok || v.ID != target.ID || v.Status != healthcheck.Up {
 		t.Errorf("known verdict %+v (%v), want that of the earlier ID", v, ok)
 	}
 	delete(health, "track script /usr/lib/haldir/uplink --fast #09373b3a")

@@ -6,7 +6,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/ipvsctl"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
@@ -15,6 +14,7 @@ func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
 	redirecting := real
 	redirecting.Port = 8080
 	redirecting.Redirects = true
+	key := ipvsctl.DestKey{Address: real.Address, Port: 80}
 	tests := []struct {
 		name    string
 		service config.Service
@@ -23,7 +23,7 @@ func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
 		{
 			name:    "a port of its own",
 			service: config.Service{Forward: "dr", Redirect: true, Real: []config.Real{redirecting}},
-			want:    ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real.Address, Port: 80}, Forward: ipvsctl.DR, Weight: 1},
+			want:    ipvsctl.Dest{Key: key, Forward: ipvsctl.DR, Weight: 1},
 		},
 	}
 	for _, tt := range tests {
@@ -35,8 +35,8 @@ func TestRedirectKeepsThePortOfTheListener(t *testing.T) {
 			s.Scheduler = "rr"
 			s.Listen = []netip.AddrPort{listen}
 			c := &config.Config{VRRP: []config.VRRP{{Name: "edge", Priority: 100}}, Services: []config.Service{s}}
-			got := Compute(Inputs{Config: c, Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}})
-			if len(got.Table) != 1 || len(got.Table[0].Dests) != 1 || got.Table[0].Dests[0] != tt.want {
+			got := Compute(Inputs{Config: c, Roles: edgeRole(asMaster)})
+			if onlyDest(t, got.Table) != tt.want {
 				t.Errorf("table %+v, want the destination %+v", got.Table, tt.want)
 			}
 			if err := got.Table.Validate(); err != nil {

@@ -171,7 +171,8 @@ func TestLosses(t *testing.T) {
 		old.Services[0].Pool.Drain = 5 * time.Minute
 		next.Services[0].Pool.Drain = 5 * time.Minute
 		c.change(next)
-		got, _ := Losses(old, next, map[string]Role{"edge": {State: c.state}}, map[string]Others{"edge": c.others})
+		roles := edgeRole(Role{State: c.state})
+		got, _ := Losses(old, next, roles, map[string]Others{"edge": c.others})
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
@@ -181,6 +182,15 @@ func TestLosses(t *testing.T) {
 // Each step of the introduction of signed adverts is possible while the other node is still at the previous one.
 func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 	modes := []vrrp.HMACMode{"", vrrp.HMACReceive, vrrp.HMACPermissive, vrrp.HMACEnforce}
+	type change struct{ from, to vrrp.HMACMode }
+	stepsOf := map[change]string{
+		{"", vrrp.HMACPermissive}:            `reload all nodes with hmac = "receive", then with hmac = "permissive"`,
+		{"", vrrp.HMACEnforce}:               `reload all nodes with hmac = "receive", then with hmac = "permissive", then with hmac = "enforce"`,
+		{vrrp.HMACReceive, vrrp.HMACEnforce}: `reload all nodes with hmac = "permissive", then with hmac = "enforce"`,
+		{vrrp.HMACPermissive, ""}:            `reload all nodes with hmac = "receive", then without hmac`,
+		{vrrp.HMACEnforce, ""}:               `reload all nodes with hmac = "permissive", then with hmac = "receive", then without hmac`,
+		{vrrp.HMACEnforce, vrrp.HMACReceive}: `reload all nodes with hmac = "permissive", then with hmac = "receive"`,
+	}
 	for i, old := range modes {
 		for k, next := range modes {
 			a := configtest.Pair("lvs1")
@@ -188,28 +198,24 @@ func TestSignedAdvertsAreIntroducedInSteps(t *testing.T) {
 			a.VRRP[0].HMAC = string(old)
 			b.VRRP[0].HMAC = string(next)
 			deaf := Deaf(a, b)
-			skips := max(i-k, k-i) > 1
-			steps := ""
-			if len(deaf) > 0 != skips {
+			isDeaf := len(deaf) > 0
+			distance := max(i-k, k-i)
+			skips := distance > 1
+			if isDeaf != skips {
 				t.Errorf("from %q to %q: the nodes ignore each other: %+v, want %v", old, next, deaf, skips)
 			}
-			if len(deaf) > 0 {
+			steps := ""
+			if isDeaf {
 				steps = deaf[0].Steps
 			}
-			want := map[[2]vrrp.HMACMode]string{
-				{"", vrrp.HMACPermissive}:            `reload all nodes with hmac = "receive", then with hmac = "permissive"`,
-				{"", vrrp.HMACEnforce}:               `reload all nodes with hmac = "receive", then with hmac = "permissive", then with hmac = "enforce"`,
-				{vrrp.HMACReceive, vrrp.HMACEnforce}: `reload all nodes with hmac = "permissive", then with hmac = "enforce"`,
-				{vrrp.HMACPermissive, ""}:            `reload all nodes with hmac = "receive", then without hmac`,
-				{vrrp.HMACEnforce, ""}:               `reload all nodes with hmac = "permissive", then with hmac = "receive", then without hmac`,
-				{vrrp.HMACEnforce, vrrp.HMACReceive}: `reload all nodes with hmac = "permissive", then with hmac = "receive"`,
-			}[[2]vrrp.HMACMode{old, next}]
+			want := stepsOf[change{from: old, to: next}]
 			if steps != want {
 				t.Errorf("from %q to %q: %q, want %q", old, next, steps, want)
 			}
 			b.VRRP[0].RouterID++
 			if deaf := Deaf(a, b); len(deaf) != 1 || deaf[0].Steps != "" {
-				t.Errorf("from %q to %q with another router ID: %+v, want no steps, which would not help", old, next, deaf)
+				t.Errorf("from %q to %q with another router ID: %+v, want no steps, which would not help",
+					old, next, deaf)
 			}
 		}
 	}
@@ -221,7 +227,7 @@ func TestLossesNameTheNodeToReloadFirst(t *testing.T) {
 	configured := func(edge, back []netip.Prefix) *config.Config {
 		c := configtest.Pair("lvs1")
 		second := c.VRRP[0]
-		c.VRRP[0].Addresses = append(c.VRRP[0].Addresses[:1:1], edge...)
+		c.VRRP[0].Addresses = slices.Concat(c.VRRP[0].Addresses[:1], edge)
 		second.Name = "back"
 		second.RouterID = 52
 		second.Addresses = append([]netip.Prefix{netip.MustParsePrefix("192.0.2.110/24")}, back...)

@@ -67,7 +67,8 @@ func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 		}
 	}
 	for _, path := range r.Checks.Paths {
-		if !slices.ContainsFunc(p.Paths, func(s ipvsctl.Service) bool { return s.Key == path.Key }) {
+		sameKey := func(s ipvsctl.Service) bool { return s.Key == path.Key }
+		if !slices.ContainsFunc(p.Paths, sameKey) {
 			p.Paths = append(p.Paths, path)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/secret"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // removeSecond returns the inputs after a reload that removes the second server and changes the check of the service.
@@ -27,7 +26,7 @@ func removeSecond(change func(*config.Config)) Inputs {
 	in := Inputs{
 		Config: old,
 		Probes: NewProbes(old),
-		Roles:  map[string]Role{"edge": {State: vrrp.Master, Decided: true}},
+		Roles:  edgeRole(asMaster),
 		Health: map[string]healthcheck.Verdict{},
 	}
 	for _, t := range in.Probes.Targets {
@@ -42,27 +41,41 @@ func removeSecond(change func(*config.Config)) Inputs {
 func TestRemovedServerLeavesWhenItsOldCheckFails(t *testing.T) {
 	tests := map[string]struct {
 		change  func(*config.Config)
-		checked string
+		checked string // the ID of the removed server's target; empty if it is not checked
 		paths   int
 	}{
-		"a plain check": {func(*config.Config) {}, configtest.Web2, 0},
-		"through the virtual address": {
-			func(c *config.Config) { c.Services[0].Checks[0].ThroughVIP = true },
-			"tcp 192.0.2.100:80 via 192.0.2.12:80", 2,
+		"a plain check": {
+			change:  func(*config.Config) {},
+			checked: configtest.Web2,
 		},
-		"quiesce": {func(c *config.Config) { c.Services[0].Pool.OnFailure = "quiesce" }, "", 0},
+		"through the virtual address": {
+			change:  func(c *config.Config) { c.Services[0].Checks[0].ThroughVIP = true },
+			checked: "tcp 192.0.2.100:80 via 192.0.2.12:80",
+			paths:   2,
+		},
+		"quiesce": {
+			change: func(c *config.Config) { c.Services[0].Pool.OnFailure = "quiesce" },
+		},
 	}
 	for name, c := range tests {
 		in := removeSecond(c.change)
 		_, left, _ := in.ComputeNext(nil)
-		if len(left) != 1 || len(in.Probes.Paths) != c.paths || in.Probes.Has(c.checked) != (c.checked != "") {
-			t.Fatalf("%s: %d servers drain, with the checks %v and the paths %v",
-				name, len(left), in.Probes.Users, in.Probes.Paths)
+		if len(left) != 1 {
+			t.Fatalf("%s: %d servers drain, want 1", name, len(left))
+		}
+		if len(in.Probes.Paths) != c.paths {
+			t.Fatalf("%s: the paths are %v, want %d", name, in.Probes.Paths, c.paths)
+		}
+		isChecked := c.checked != ""
+		if in.Probes.Has(c.checked) != isChecked {
+			t.Fatalf("%s: the checks are %v, want %q", name, in.Probes.Users, c.checked)
 		}
 		for id := range in.Health {
 			in.Health[id] = healthcheck.Verdict{Status: healthcheck.Down}
 		}
-		if _, left, _ := in.ComputeNext(nil); (len(left) == 0) != (c.checked != "") {
+		_, left, _ = in.ComputeNext(nil)
+		drainEnded := len(left) == 0
+		if drainEnded != isChecked {
 			t.Errorf("%s: %d servers drain after the failure", name, len(left))
 		}
 	}
@@ -80,8 +93,14 @@ func TestSecretOfRemovedServerIsUsedButNotSaved(t *testing.T) {
 		t.Error("the removed server is not checked with its secret")
 	}
 	saved, err := json.Marshal(in.Removed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(string(saved), "s3cret") {
+		t.Fatalf("the secret is saved: %s", saved)
+	}
 	var loaded []RemovedDest
-	if err != nil || strings.Contains(string(saved), "s3cret") || json.Unmarshal(saved, &loaded) != nil {
+	if err := json.Unmarshal(saved, &loaded); err != nil {
 		t.Fatalf("saved as %s: %v", saved, err)
 	}
 	if NewProbes(in.Config, loaded...).Has(configtest.Web2) {

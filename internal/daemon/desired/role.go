@@ -138,10 +138,11 @@ func (r Role) Next(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		r.Epoch = now
 	}
 
+	waitIsOver := !e.Units || e.LinkUp // the units have stopped, or there may be a new master
 	switch {
 	case r.State == vrrp.Backup && !r.Decided:
 		r.DecidedBy = r.ElectionEnd(v)
-	case r.AwaitsUnits() && (!e.Units || e.LinkUp): // the units have stopped, or there may be a new master
+	case r.AwaitsUnits() && waitIsOver:
 		r.Release.Ends = now
 	case r.givesWay():
 		r.Release = r.releaseAfter(v, e.Announced, now)
@@ -204,6 +205,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 	}
 
 	shortLived := t.At.Sub(r.Since) < shortFault
+	faultIgnored := shortLived || r.Release.Pending // see Role.Led
 	switch {
 	case t.To.Holds() && r.State.Holds():
 		next.MasterSince = r.MasterSince
@@ -211,7 +213,7 @@ func (r Role) afterTransition(v *config.VRRP, e RoleEvent, now time.Time) Role {
 		next.MasterSince = next.Since
 	case r.State.Holds():
 		next.Led = t.At.Sub(r.MasterSince)
-	case r.State == vrrp.Init && (shortLived || r.Release.Pending):
+	case r.State == vrrp.Init && faultIgnored:
 		next.Led = r.Led
 	}
 

@@ -21,6 +21,10 @@ func TestRoleNext(t *testing.T) {
 		state          vrrp.State
 		holds, decided bool
 	}
+	const (
+		holdsAddresses, holdsNothing = true, false
+		decided, undecided           = true, false
+	)
 	to := func(from, to vrrp.State, reason vrrp.Reason) RoleEvent {
 		transition := &vrrp.Transition{From: from, To: to, Reason: reason, MasterInterval: time.Second}
 		return RoleEvent{Held: true, Transition: transition}
@@ -28,42 +32,45 @@ func TestRoleNext(t *testing.T) {
 	known := to(vrrp.Init, vrrp.Backup, vrrp.ReasonStart)
 	known.Transition.Master = peer
 	announced := RoleEvent{Announced: start} // replaced by the time of the step
-	master := step{0, to(vrrp.Backup, vrrp.Master, vrrp.ReasonMasterDown), vrrp.Master, true, true}
+	master := step{0, to(vrrp.Backup, vrrp.Master, vrrp.ReasonMasterDown), vrrp.Master, holdsAddresses, decided}
 	lost := func(reason vrrp.Reason, holds bool) []step {
-		return []step{master, {time.Hour, to(vrrp.Master, vrrp.Backup, reason), vrrp.Backup, holds, true}}
+		e := to(vrrp.Master, vrrp.Backup, reason)
+		return []step{master, {time.Hour, e, vrrp.Backup, holds, decided}}
 	}
 	stopping := RoleEvent{Units: true} // until units have stopped
 	cutOff := func(reason vrrp.Reason, holds bool, then ...step) []step {
 		e := to(vrrp.Master, vrrp.Init, reason)
 		e.Units = true
-		return append([]step{master, {time.Hour, e, vrrp.Init, holds, true}}, then...)
+		return append([]step{master, {time.Hour, e, vrrp.Init, holds, decided}}, then...)
 	}
 	returned := to(vrrp.Init, vrrp.Backup, vrrp.ReasonLinkUp)
 	returned.Units = true
 	never := to(vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority)
 	never.Held = false
+	handover := to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover)
+	successor := to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor)
 	const tick = time.Nanosecond
 	tests := map[string]struct {
 		vmac  bool
 		steps []step
 	}{
 		"a backup without a master waits for its own election": {steps: []step{
-			{0, to(vrrp.Init, vrrp.Backup, vrrp.ReasonStart), vrrp.Backup, false, false},
-			{3 * time.Second, RoleEvent{}, vrrp.Backup, false, false},
-			{3 * time.Second, RoleEvent{}, vrrp.Backup, false, true},
+			{0, to(vrrp.Init, vrrp.Backup, vrrp.ReasonStart), vrrp.Backup, holdsNothing, undecided},
+			{3 * time.Second, RoleEvent{}, vrrp.Backup, holdsNothing, undecided},
+			{3 * time.Second, RoleEvent{}, vrrp.Backup, holdsNothing, decided},
 		}},
-		"a backup that knows the master": {steps: []step{{0, known, vrrp.Backup, false, true}}},
+		"a backup that knows the master": {steps: []step{{0, known, vrrp.Backup, holdsNothing, decided}}},
 
 		// The node keeps the addresses only if a running master will announce them.
-		"keeps: successor":          {steps: lost(vrrp.ReasonSuccessor, true)},
-		"keeps: higher priority":    {steps: lost(vrrp.ReasonHigherPriority, true)},
-		"keeps: higher address":     {steps: lost(vrrp.ReasonHigherAddress, true)},
-		"keeps: stalled":            {steps: lost(vrrp.ReasonStalled, true)},
-		"loses: link down":          {steps: lost(vrrp.ReasonLinkDown, false)},
-		"loses: no successor":       {steps: lost(vrrp.ReasonHandoverTimeout, false)},
-		"loses: no source":          {steps: lost(vrrp.ReasonNoSource, false)},
-		"loses: stalled, moved MAC": {vmac: true, steps: lost(vrrp.ReasonStalled, false)},
-		"loses: never had them":     {steps: []step{master, {0, never, vrrp.Backup, false, true}}},
+		"keeps: successor":          {steps: lost(vrrp.ReasonSuccessor, holdsAddresses)},
+		"keeps: higher priority":    {steps: lost(vrrp.ReasonHigherPriority, holdsAddresses)},
+		"keeps: higher address":     {steps: lost(vrrp.ReasonHigherAddress, holdsAddresses)},
+		"keeps: stalled":            {steps: lost(vrrp.ReasonStalled, holdsAddresses)},
+		"loses: link down":          {steps: lost(vrrp.ReasonLinkDown, holdsNothing)},
+		"loses: no successor":       {steps: lost(vrrp.ReasonHandoverTimeout, holdsNothing)},
+		"loses: no source":          {steps: lost(vrrp.ReasonNoSource, holdsNothing)},
+		"loses: stalled, moved MAC": {vmac: true, steps: lost(vrrp.ReasonStalled, holdsNothing)},
+		"loses: never had them":     {steps: []step{master, {0, never, vrrp.Backup, holdsNothing, decided}}},
 		"loses: announced while this node was silent": {steps: []step{
 			master,
 			{
@@ -79,50 +86,50 @@ func TestRoleNext(t *testing.T) {
 			},
 		}},
 
-		"units stop": {steps: cutOff(vrrp.ReasonLinkDown, true,
-			step{time.Second, stopping, vrrp.Init, true, true},
-			step{0, RoleEvent{}, vrrp.Init, false, true})},
-		"units do not stop": {steps: cutOff(vrrp.ReasonLinkDown, true,
-			step{MoveTimeout - tick, stopping, vrrp.Init, true, true},
-			step{tick, stopping, vrrp.Init, false, true})},
-		"units stop while the link returns": {steps: cutOff(vrrp.ReasonLinkDown, true,
-			step{time.Second, returned, vrrp.Backup, false, true})},
-		"units stop, a new master announces": {steps: cutOff(vrrp.ReasonNoSource, true,
-			step{time.Second, RoleEvent{Units: true, Announced: start}, vrrp.Init, true, true},
-			step{longestLinger, stopping, vrrp.Init, false, true})},
-		"units stop while the link returns, without a source": {steps: cutOff(vrrp.ReasonLinkDown, true,
-			step{time.Second, RoleEvent{Units: true, LinkUp: true}, vrrp.Init, false, true})},
-		"units stop, moved MAC": {vmac: true, steps: cutOff(vrrp.ReasonLinkDown, false)},
+		"units stop": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
+			step{time.Second, stopping, vrrp.Init, holdsAddresses, decided},
+			step{0, RoleEvent{}, vrrp.Init, holdsNothing, decided})},
+		"units do not stop": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
+			step{MoveTimeout - tick, stopping, vrrp.Init, holdsAddresses, decided},
+			step{tick, stopping, vrrp.Init, holdsNothing, decided})},
+		"units stop while the link returns": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
+			step{time.Second, returned, vrrp.Backup, holdsNothing, decided})},
+		"units stop, a new master announces": {steps: cutOff(vrrp.ReasonNoSource, holdsAddresses,
+			step{time.Second, RoleEvent{Units: true, Announced: start}, vrrp.Init, holdsAddresses, decided},
+			step{longestLinger, stopping, vrrp.Init, holdsNothing, decided})},
+		"units stop while the link returns, without a source": {steps: cutOff(vrrp.ReasonLinkDown, holdsAddresses,
+			step{time.Second, RoleEvent{Units: true, LinkUp: true}, vrrp.Init, holdsNothing, decided})},
+		"units stop, moved MAC": {vmac: true, steps: cutOff(vrrp.ReasonLinkDown, holdsNothing)},
 
-		"nobody announces": {steps: append(lost(vrrp.ReasonHigherPriority, true),
-			step{ReleaseTimeout - tick, RoleEvent{}, vrrp.Backup, true, true},
-			step{tick, RoleEvent{}, vrrp.Backup, false, true})},
-		"announced once": {steps: append(lost(vrrp.ReasonHigherPriority, true),
-			step{100 * time.Millisecond, announced, vrrp.Backup, true, true},
-			step{longestLinger - tick, RoleEvent{}, vrrp.Backup, true, true},
-			step{tick, RoleEvent{}, vrrp.Backup, false, true})},
-		"announced twice": {steps: append(lost(vrrp.ReasonHigherPriority, true),
-			step{0, announced, vrrp.Backup, true, true},
-			step{Linger - tick, announced, vrrp.Backup, true, true},
-			step{tick, announced, vrrp.Backup, false, true})},
-		"announced after a stall": {steps: append(lost(vrrp.ReasonStalled, true),
-			step{0, announced, vrrp.Backup, true, true},
-			step{Linger, RoleEvent{}, vrrp.Backup, false, true})},
+		"nobody announces": {steps: append(lost(vrrp.ReasonHigherPriority, holdsAddresses),
+			step{ReleaseTimeout - tick, RoleEvent{}, vrrp.Backup, holdsAddresses, decided},
+			step{tick, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
+		"announced once": {steps: append(lost(vrrp.ReasonHigherPriority, holdsAddresses),
+			step{100 * time.Millisecond, announced, vrrp.Backup, holdsAddresses, decided},
+			step{longestLinger - tick, RoleEvent{}, vrrp.Backup, holdsAddresses, decided},
+			step{tick, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
+		"announced twice": {steps: append(lost(vrrp.ReasonHigherPriority, holdsAddresses),
+			step{0, announced, vrrp.Backup, holdsAddresses, decided},
+			step{Linger - tick, announced, vrrp.Backup, holdsAddresses, decided},
+			step{tick, announced, vrrp.Backup, holdsNothing, decided})},
+		"announced after a stall": {steps: append(lost(vrrp.ReasonStalled, holdsAddresses),
+			step{0, announced, vrrp.Backup, holdsAddresses, decided},
+			step{Linger, RoleEvent{}, vrrp.Backup, holdsNothing, decided})},
 		"announced during the handover": {
 			vmac: true,
 			steps: []step{
 				master,
-				{0, to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover), vrrp.Leaving, true, true},
-				{0, announced, vrrp.Leaving, true, true},
-				{mutedLinger - tick, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, true, true},
-				{tick, announced, vrrp.Backup, false, true},
+				{0, handover, vrrp.Leaving, holdsAddresses, decided},
+				{0, announced, vrrp.Leaving, holdsAddresses, decided},
+				{mutedLinger - tick, successor, vrrp.Backup, holdsAddresses, decided},
+				{tick, announced, vrrp.Backup, holdsNothing, decided},
 			},
 		},
 		"announced long before the end of the handover": {steps: []step{
 			master,
-			{0, to(vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover), vrrp.Leaving, true, true},
-			{0, announced, vrrp.Leaving, true, true},
-			{longestLinger, to(vrrp.Leaving, vrrp.Backup, vrrp.ReasonSuccessor), vrrp.Backup, false, true},
+			{0, handover, vrrp.Leaving, holdsAddresses, decided},
+			{0, announced, vrrp.Leaving, holdsAddresses, decided},
+			{longestLinger, successor, vrrp.Backup, holdsNothing, decided},
 		}},
 	}
 	for name, test := range tests {
@@ -139,9 +146,14 @@ func TestRoleNext(t *testing.T) {
 					s.event.Announced = now
 				}
 				role = role.Next(v, s.event, now)
-				if role.State != s.state || role.Holds() != s.holds || role.Decided != s.decided {
-					t.Fatalf("step %d: %v, has the addresses: %v, decided: %v; want %v, %v, %v",
-						i, role.State, role.Holds(), role.Decided, s.state, s.holds, s.decided)
+				if role.State != s.state {
+					t.Fatalf("step %d: %v, want %v", i, role.State, s.state)
+				}
+				if role.Holds() != s.holds {
+					t.Fatalf("step %d: has the addresses: %v, want %v", i, role.Holds(), s.holds)
+				}
+				if role.Decided != s.decided {
+					t.Fatalf("step %d: decided: %v, want %v", i, role.Decided, s.decided)
 				}
 				if due := role.Due(); !due.IsZero() && !due.After(now) {
 					t.Errorf("step %d: due %v ago, and nothing happened", i, now.Sub(due))
@@ -161,24 +173,32 @@ func TestMastershipContinues(t *testing.T) {
 	v := &configtest.Pair("lvs1").VRRP[0]
 	role := Role{}
 	now := start
-	steps := []struct {
-		from, to                  vrrp.State
-		reason                    vrrp.Reason
-		since, epoch, masterSince time.Duration
-		led                       time.Duration
+	const second = time.Second
+	steps := []struct { // one step each second
+		from, to     vrrp.State
+		reason       vrrp.Reason
+		since, epoch time.Duration // after the start
+		led          time.Duration // zero while the mastership continues
 	}{
-		{vrrp.Backup, vrrp.Master, vrrp.ReasonMasterDown, 0, 0, 0, 0},
-		{vrrp.Init, vrrp.Master, vrrp.ReasonResumed, 0, 0, 0, 0},
-		{vrrp.Master, vrrp.Leaving, vrrp.ReasonHandover, 2 * time.Second, 2 * time.Second, 0, 0},
-		{vrrp.Leaving, vrrp.Master, vrrp.ReasonHandoverTimeout, 3 * time.Second, 3 * time.Second, 0, 0},
-		{vrrp.Master, vrrp.Master, vrrp.ReasonRival, 3 * time.Second, 4 * time.Second, 0, 0},
-		{vrrp.Master, vrrp.Backup, vrrp.ReasonHigherPriority, 5 * time.Second, 5 * time.Second, -1, 5 * time.Second},
+		{from: vrrp.Backup, to: vrrp.Master, reason: vrrp.ReasonMasterDown},
+		{from: vrrp.Init, to: vrrp.Master, reason: vrrp.ReasonResumed},
+		{from: vrrp.Master, to: vrrp.Leaving, reason: vrrp.ReasonHandover, since: 2 * second, epoch: 2 * second},
+		{from: vrrp.Leaving, to: vrrp.Master, reason: vrrp.ReasonHandoverTimeout, since: 3 * second, epoch: 3 * second},
+		{from: vrrp.Master, to: vrrp.Master, reason: vrrp.ReasonRival, since: 3 * second, epoch: 4 * second},
+		{
+			from:   vrrp.Master,
+			to:     vrrp.Backup,
+			reason: vrrp.ReasonHigherPriority,
+			since:  5 * second,
+			epoch:  5 * second,
+			led:    5 * second,
+		},
 	}
 	for _, step := range steps {
 		transition := &vrrp.Transition{From: step.from, To: step.to, Reason: step.reason, At: now}
 		role = role.Next(v, RoleEvent{Transition: transition}, now)
-		masterSince := start.Add(step.masterSince)
-		if step.masterSince < 0 {
+		masterSince := start
+		if step.to == vrrp.Backup {
 			masterSince = time.Time{}
 		}
 		since := start.Add(step.since)

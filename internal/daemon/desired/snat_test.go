@@ -45,7 +45,8 @@ func TestSourceNATHasItsRulesUntilTheNodeStops(t *testing.T) {
 	}
 	for _, c := range tests {
 		roles := map[string]Role{"edge": c.role, configtest.DualName: c.role}
-		if got := Compute(Inputs{Config: cfg, Roles: roles}).SNAT; !reflect.DeepEqual(got, c.want) {
+		got := Compute(Inputs{Config: cfg, Roles: roles}).SNAT
+		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("as %v: the rules are %v, want %v", c.role.State, got, c.want)
 		}
 	}

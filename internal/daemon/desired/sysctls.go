@@ -51,7 +51,8 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	}
 	// Reject packets that do not fit into a tunnel, and report the size that fits. Otherwise they
 	// are fragmented, and many networks drop fragments.
-	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Forward == "tun" }) {
+	tunnels := func(s config.Service) bool { return s.Forward == "tun" }
+	if slices.ContainsFunc(cfg.Services, tunnels) {
 		set("vs/pmtu_disc", "1")
 	}
 	// Replies of NAT real servers arrive on an interface with their gateway address. Enable
@@ -89,7 +90,8 @@ func snatSysctls(cfg *config.Config) []netif.Sysctl {
 // reuse a port. With dr and tun the director sees no replies, so a closed connection stays in FIN_WAIT, which needs
 // mode 3. With nat, mode 1 is enough. netif.ApplySysctls uses 1 while connections are tracked.
 func reuseMode(cfg *config.Config) string {
-	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.NAT() }) {
+	seesNoReplies := func(s config.Service) bool { return !s.NAT() }
+	if slices.ContainsFunc(cfg.Services, seesNoReplies) {
 		return "3"
 	}
 	return "1"
@@ -138,7 +140,8 @@ func connectionSysctls(cfg *config.Config) []netif.Sysctl {
 		}
 	}
 	// An ICMP error, such as "packet too big", may reach a director that has not seen its connection.
-	if slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return s.Stateless }) {
+	isStateless := func(s config.Service) bool { return s.Stateless }
+	if slices.ContainsFunc(cfg.Services, isStateless) {
 		set("schedule_icmp", "1")
 	}
 	return out

@@ -74,7 +74,8 @@ func (r TrackerStates) Factor(c *config.Config, v config.VRRP, t config.Tracker)
 	f.Server = c.DecidesService(v, t) && !f.Misdirected
 	f.NeverUp = !r.Proven[t.ID()]
 	maybeTypo := f.NeverUp && t.OnlyFindsServer()
-	f.LastResort = (maybeTypo && !c.IsAnycast(v.Name)) || c.KeepsIfAllDown(v)
+	excused := maybeTypo && !c.IsAnycast(v.Name)
+	f.LastResort = excused || c.KeepsIfAllDown(v)
 	if t.Leader {
 		last := r.Health[t.Target()]
 		f.NeverUp = false

@@ -128,14 +128,15 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 			}
 		}
 	}
+	const eligible, barred = true, false
 	down := "http 127.0.0.1:" + port + "/healthz down"
-	wait(false, 100, down)
+	wait(barred, 100, down)
 	broken.Store(false)
-	wait(true, 100, "")
+	wait(eligible, 100, "")
 	broken.Store(true)
-	wait(false, 100, down)
+	wait(barred, 100, down)
 	broken.Store(false)
-	wait(true, 100, "")
+	wait(eligible, 100, "")
 }
 
 // A replica, or a node that its file drains, must not become master just because it has never been anything else.
@@ -156,8 +157,8 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 		`{ interface = "eth1" }`:                                            false,
 	}
 	for tracker, excused := range tests {
-		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\ntrack = [" +
-			tracker + "]\n"
+		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\n" +
+			"addresses = [\"192.0.2.100/24\"]\ntrack = [" + tracker + "]\n"
 		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
 		if err != nil {
 			t.Fatal(err)
@@ -167,11 +168,13 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 			Links:  map[InterfaceTracker]track.Status{InterfaceTrackerOf(down): track.Down},
 			Health: map[string]healthcheck.Verdict{down.Target(): {Status: healthcheck.Down}},
 		}
-		if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible != excused || s.LastResort != excused {
+		s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+		if s.Eligible != excused || s.LastResort != excused {
 			t.Errorf("%s was never up: %+v, want a last resort: %v", tracker, s, excused)
 		}
 		r.Proven = map[string]bool{down.ID(): true}
-		if s := EffectivePriorities(c, c.VRRP, r, nil)["edge"]; s.Eligible {
+		s = EffectivePriorities(c, c.VRRP, r, nil)["edge"]
+		if s.Eligible {
 			t.Errorf("%s was up before: %+v, want not eligible", tracker, s)
 		}
 	}
@@ -180,7 +183,8 @@ func TestOnlyMissingServerIsExcusedUntilItWasUp(t *testing.T) {
 // A replica must not get the addresses, even if its tracker only looks for a server and has never been up.
 func TestLeaderTrackerThatIsDownBarsTheNode(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	leader := config.Tracker{Kind: config.TrackCheck, Subject: "primary", Check: &config.Check{Type: "tcp"}, Leader: true}
+	tcp := &config.Check{Type: "tcp"}
+	leader := config.Tracker{Kind: config.TrackCheck, Subject: "primary", Check: tcp, Leader: true}
 	c.VRRP[0].Track = []config.Tracker{leader}
 	tests := map[string]struct {
 		last healthcheck.Verdict
@@ -220,12 +224,19 @@ func TestWeightedTrackerDoesNotDecideNextToOneWithoutAWeight(t *testing.T) {
 		readable.Target(): {Status: healthcheck.Up},
 		replica.Target():  {Status: healthcheck.Down},
 	}}
-	for served, trackers := range map[bool][]config.Tracker{true: {readable, replica}, false: {replica}} {
+	tests := []struct {
+		trackers []config.Tracker
+		unserved bool
+	}{
+		{trackers: []config.Tracker{readable, replica}, unserved: false},
+		{trackers: []config.Tracker{replica}, unserved: true},
+	}
+	for _, test := range tests {
 		c := configtest.Pair("lvs1")
-		c.VRRP[0].Track = trackers
+		c.VRRP[0].Track = test.trackers
 		got := EffectivePriorities(c, c.VRRP, r, nil)["edge"]
-		if got.Servers.Exists() == served || got.Priority != 90 {
-			t.Errorf("with %v: %+v", trackers, got)
+		if got.Servers.Exists() != test.unserved || got.Priority != 90 {
+			t.Errorf("with %v: %+v", test.trackers, got)
 		}
 	}
 }

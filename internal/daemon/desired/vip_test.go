@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // movingConfig returns a pair whose router has extra addresses, routes and rules.
@@ -32,11 +31,13 @@ func movingConfig() *config.Config {
 func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
 	extra := netif.Address{Interface: "eth1", Prefix: netip.MustParsePrefix("198.51.100.7/24")}
 	got := Compute(Inputs{Config: movingConfig(), Roles: master()})
-	if want := []netif.Address{configtest.VIP, extra}; !reflect.DeepEqual(got.Addresses, want) {
-		t.Errorf("addresses %v, want %v", got.Addresses, want)
+	wantAddresses := []netif.Address{configtest.VIP, extra}
+	if !reflect.DeepEqual(got.Addresses, wantAddresses) {
+		t.Errorf("addresses %v, want %v", got.Addresses, wantAddresses)
 	}
-	if want := map[netif.Address]netif.Attributes{extra: {Label: "eth1:also"}}; !reflect.DeepEqual(got.Attributes, want) {
-		t.Errorf("attributes %v, want %v", got.Attributes, want)
+	wantAttributes := map[netif.Address]netif.Attributes{extra: {Label: "eth1:also"}}
+	if !reflect.DeepEqual(got.Attributes, wantAttributes) {
+		t.Errorf("attributes %v, want %v", got.Attributes, wantAttributes)
 	}
 	// Each address is announced on its own interface.
 	_, ok := got.Announce[arp.Target{Interface: "eth1", Address: extra.Prefix.Addr()}]
@@ -55,9 +56,12 @@ func TestOnlyMasterHoldsAddressesAndRoutes(t *testing.T) {
 	if !reflect.DeepEqual(got.Routing, want) {
 		t.Errorf("routing %+v, want %+v", got.Routing, want)
 	}
-	backup := Compute(Inputs{Config: movingConfig(), Roles: map[string]Role{"edge": {State: vrrp.Backup, Decided: true}}})
-	if len(backup.Addresses) != 0 || len(backup.Attributes) != 0 || !backup.Routing.Empty() {
-		t.Errorf("a backup wants %+v, want nothing", backup)
+	backup := Compute(Inputs{Config: movingConfig(), Roles: edgeRole(asBackup)})
+	if len(backup.Addresses) != 0 || len(backup.Attributes) != 0 {
+		t.Errorf("a backup has the addresses %v with %v, want none", backup.Addresses, backup.Attributes)
+	}
+	if !backup.Routing.Empty() {
+		t.Errorf("a backup has the routing %+v, want none", backup.Routing)
 	}
 }
 
@@ -70,8 +74,9 @@ func TestAdvertisedAddressOnAnotherInterface(t *testing.T) {
 		{Prefix: placed.Prefix, Interface: "eth1", Label: with.Label, Scope: with.Scope, Broadcast: with.Broadcast},
 	}
 	got := Compute(Inputs{Config: c, Roles: master()})
-	if want := []netif.Address{configtest.VIP, placed}; !reflect.DeepEqual(got.Addresses, want) {
-		t.Errorf("addresses %v, want %v", got.Addresses, want)
+	wantAddresses := []netif.Address{configtest.VIP, placed}
+	if !reflect.DeepEqual(got.Addresses, wantAddresses) {
+		t.Errorf("addresses %v, want %v", got.Addresses, wantAddresses)
 	}
 	want := map[netif.Address]netif.Attributes{placed: with}
 	if !reflect.DeepEqual(got.Attributes, want) {

@@ -23,7 +23,7 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 		{Prefix: netip.MustParsePrefix("2001:db8::1/64")},
 	}
 	got := Compute(Inputs{Config: c, Roles: master()})
-	link := netif.NewVirtualLink("eth0", 51, false)
+	link := netif.NewVirtualLink("eth0", 51, false /* ipv6 */)
 	link.Up = true
 	if !reflect.DeepEqual(got.Links, []netif.VirtualLink{link}) {
 		t.Errorf("links %+v, want %+v", got.Links, link)
@@ -37,8 +37,8 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 			t.Errorf("%s: NoRoute %v, want %v", a, got.Attributes[a].NoRoute, want[a.Interface])
 		}
 		target := arp.Target{Interface: a.Interface, Address: a.Prefix.Addr()}
-		if got.Announce[target].MovingMAC != want[a.Interface] {
-			t.Errorf("%s is announced with a moving MAC address: %v, want %v", target, !want[a.Interface], want[a.Interface])
+		if moving := got.Announce[target].MovingMAC; moving != want[a.Interface] {
+			t.Errorf("%s is announced with a moving MAC address: %v, want %v", target, moving, want[a.Interface])
 		}
 	}
 	if wantOn := []string{vlink, vlink, "eth1", "eth0"}; !slices.Equal(on, wantOn) {
@@ -50,17 +50,18 @@ func TestVirtualMACOfAMaster(t *testing.T) {
 }
 
 func TestVirtualMACWithoutMastership(t *testing.T) {
+	lowered := netif.NewVirtualLink("eth0", 51, false /* ipv6 */)
 	tests := map[string]struct {
 		node string
 		role Role
 		want []netif.VirtualLink
 	}{
-		"backup":        {"lvs1", Role{State: vrrp.Backup}, []netif.VirtualLink{netif.NewVirtualLink("eth0", 51, false)}},
+		"backup":        {"lvs1", Role{State: vrrp.Backup}, []netif.VirtualLink{lowered}},
 		"no director":   {"elsewhere", Role{}, nil},
 		"after the end": {"lvs1", Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown}, nil},
 	}
 	for name, test := range tests {
-		got := Compute(Inputs{Config: configtest.VirtualMAC(test.node), Roles: map[string]Role{"edge": test.role}}).Links
+		got := Compute(Inputs{Config: configtest.VirtualMAC(test.node), Roles: edgeRole(test.role)}).Links
 		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: links %+v, want %+v", name, got, test.want)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // kernelWeights returns the weights that a master loads for the configured ones.
@@ -23,9 +22,10 @@ func kernelWeights(scheduler string, weights []uint32) []uint32 {
 	s.Checks = nil
 	s.Real = nil
 	for i, w := range weights {
-		s.Real = append(s.Real, config.Real{Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), Weight: w})
+		address := netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})
+		s.Real = append(s.Real, config.Real{Address: address, Weight: w})
 	}
-	state := Compute(Inputs{Config: cfg, Roles: map[string]Role{"edge": {State: vrrp.Master, Decided: true}}})
+	state := Compute(Inputs{Config: cfg, Roles: edgeRole(asMaster)})
 	return slicesx.Map(state.Table[0].Dests, func(d ipvsctl.Dest) uint32 { return d.Weight })
 }
 
@@ -53,19 +53,23 @@ func TestShGivesEachServerItsShare(t *testing.T) {
 		weights := rapid.SliceOfN(rapid.Uint32Range(1, maxWeight), 1, 12).Draw(t, "weights")
 		loaded := kernelWeights("sh", weights)
 		buckets := make([]float64, len(weights))
-		sum := 0.0
-		for filled, i := 0, 0; filled < 256; i = (i + 1) % len(loaded) { // as the kernel fills its table
-			n := min(int(loaded[i]), 256-filled)
-			buckets[i] = buckets[i] + float64(n)
-			filled = filled + n
+		// Fill the table in rounds, as the kernel does.
+		free := 256
+		for turn := 0; free > 0; turn++ {
+			server := turn % len(loaded)
+			n := min(int(loaded[server]), free)
+			buckets[server] += float64(n)
+			free -= n
 		}
+		sum := 0.0
 		for _, w := range weights {
 			sum += float64(w)
 		}
 		for i, w := range weights {
-			// Each other server may take one bucket more than its share.
 			share := 256 * float64(w) / sum
-			if buckets[i] == 0 || math.Abs(buckets[i]-share) > share/8+float64(len(weights)) {
+			// Each other server may take one bucket more than its share.
+			tolerance := share/8 + float64(len(weights))
+			if buckets[i] == 0 || math.Abs(buckets[i]-share) > tolerance {
 				t.Fatalf("loaded as %v: server %d gets %v buckets, want %.1f", loaded, i, buckets[i], share)
 			}
 		}
