@@ -25,7 +25,8 @@ func TestServesNeedsEvidence(t *testing.T) {
 	seen := func(s Service) func(*Inputs) {
 		return func(in *Inputs) {
 			s.Suspects = []netip.Addr{servers[0].Address}
-			in.Report.Services = map[ipvsctl.ServiceKey]Service{desired.ServiceKey(in.Config.Services[0], vip): s}
+			key := desired.ServiceKey(in.Config.Services[0], vip)
+			in.Report.Services = map[ipvsctl.ServiceKey]Service{key: s}
 		}
 	}
 	traffic := func(o Outcome) func(*Inputs) { return seen(Service{Outcome: o}) }
@@ -57,34 +58,85 @@ func TestServesNeedsEvidence(t *testing.T) {
 		want    string // a part of the outage with its remedy, the doubt or the proof
 		serves  bool
 	}{
-		"only checks pass":      {nil, "no test at the virtual address has had a result", false},
-		"a test passes":         {changes{passes}, "passed a test", true},
-		"the test has no reply": {changes{tested("", time.Second)}, "no test at the virtual address", false},
-		"the test is old": {changes{tested(healthcheck.ReasonConnected, time.Hour)},
-			"no test at the virtual address", false},
-		"the test just failed": {changes{passes, falling}, "no test at the virtual address", false},
-		"UDP by DR":            {changes{udp, passes}, `via = "vip"`, false},
-		"NAT without clients":  {changes{nat, passes}, "only a client tests the way back", false},
-		"NAT with a client": {changes{nat, traffic(Outcome{Completed: epoch})},
-			"a client of web at 192.0.2.100:80 got an answer", true},
-		"NAT an hour ago": {changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})},
-			"none was seen to complete a connection lately", false},
-		"NAT without a route": {changes{nat, certain(Outcome{Failed: 5})},
-			"run haldir doctor on 192.0.2.11; probably the route back", false},
-		"NAT with refusals": {changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})},
-			"start the program on 192.0.2.11", false},
-		"two readings": {changes{passes, traffic(Outcome{Failed: 5, Symptom: OnlyNew})},
-			"get answers: some do not", false},
-		"full": {changes{passes, certain(Outcome{Full: true})},
-			"have reached their upper limit raise upper", false},
-		"full, but in use": {changes{passes, traffic(Outcome{Full: true, Completed: epoch})},
-			"only open connections can", false},
-		"resets after the test": {changes{passes, questioned(0)}, "the latest connections were reset", false},
-		"a test after resets":   {changes{passes, questioned(time.Minute)}, "passed a test", true},
-		"clients refute a test": {changes{passes, certain(Outcome{Failed: 5})},
-			"connections to web at 192.0.2.100:80 do not complete", false},
-		"a firewall":      {changes{passes, dropped}, "the firewall drops it open it", false},
-		"clients pass it": {changes{dropped, traffic(Outcome{Completed: epoch})}, "got an answer", true},
+		"only checks pass": {
+			want: "no test at the virtual address has had a result",
+		},
+		"a test passes": {
+			changes: changes{passes},
+			want:    "passed a test",
+			serves:  true,
+		},
+		"the test has no reply": {
+			changes: changes{tested("", time.Second)},
+			want:    "no test at the virtual address",
+		},
+		"the test is old": {
+			changes: changes{tested(healthcheck.ReasonConnected, time.Hour)},
+			want:    "no test at the virtual address",
+		},
+		"the test just failed": {
+			changes: changes{passes, falling},
+			want:    "no test at the virtual address",
+		},
+		"UDP by DR": {
+			changes: changes{udp, passes},
+			want:    `via = "vip"`,
+		},
+		"NAT without clients": {
+			changes: changes{nat, passes},
+			want:    "only a client tests the way back",
+		},
+		"NAT with a client": {
+			changes: changes{nat, traffic(Outcome{Completed: epoch})},
+			want:    "a client of web at 192.0.2.100:80 got an answer",
+			serves:  true,
+		},
+		"NAT an hour ago": {
+			changes: changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})},
+			want:    "none was seen to complete a connection lately",
+		},
+		"NAT without a route": {
+			changes: changes{nat, certain(Outcome{Failed: 5})},
+			want:    "run haldir doctor on 192.0.2.11; probably the route back",
+		},
+		"NAT with refusals": {
+			changes: changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})},
+			want:    "start the program on 192.0.2.11",
+		},
+		"two readings": {
+			changes: changes{passes, traffic(Outcome{Failed: 5, Symptom: OnlyNew})},
+			want:    "get answers: some do not",
+		},
+		"full": {
+			changes: changes{passes, certain(Outcome{Full: true})},
+			want:    "have reached their upper limit raise upper",
+		},
+		"full, but in use": {
+			changes: changes{passes, traffic(Outcome{Full: true, Completed: epoch})},
+			want:    "only open connections can",
+		},
+		"resets after the test": {
+			changes: changes{passes, questioned(0)},
+			want:    "the latest connections were reset",
+		},
+		"a test after resets": {
+			changes: changes{passes, questioned(time.Minute)},
+			want:    "passed a test",
+			serves:  true,
+		},
+		"clients refute a test": {
+			changes: changes{passes, certain(Outcome{Failed: 5})},
+			want:    "connections to web at 192.0.2.100:80 do not complete",
+		},
+		"a firewall": {
+			changes: changes{passes, dropped},
+			want:    "the firewall drops it open it",
+		},
+		"clients pass it": {
+			changes: changes{dropped, traffic(Outcome{Completed: epoch})},
+			want:    "got an answer",
+			serves:  true,
+		},
 	}
 	for name, c := range tests {
 		up := healthcheck.Verdict{Status: healthcheck.Up}
@@ -104,7 +156,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		if got.Serves() != c.serves || !strings.Contains(said, c.want) {
 			t.Errorf("%s: %+v, want %q", name, got, c.want)
 		}
-		in.Roles["edge"] = (desired.Role{State: vrrp.Backup})
+		in.Roles["edge"] = desired.Role{State: vrrp.Backup}
 		if len(in.Findings())+len(in.Listeners()) > 0 {
 			t.Errorf("%s: a backup has findings or listeners", name)
 		}
@@ -130,7 +182,8 @@ func TestServerGetsTimeToBindANewAddress(t *testing.T) {
 	if got := confirmed(first)[0]; got.State != doctor.Doubtful {
 		t.Errorf("at first: %+v", got)
 	}
-	got := confirmed(withTimes(epoch.Add(inspectEvery), first, closed))[0]
+	next := withTimes(epoch.Add(inspectEvery), first, closed)
+	got := confirmed(next)[0]
 	if got.Entrance != closed[0] {
 		t.Errorf("at the next inspection: %+v", got)
 	}

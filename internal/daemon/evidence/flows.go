@@ -90,6 +90,7 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 			overdue := now.Add(2*next.pause + readEvery)
 			s.inUseUntil = later(s.inUseUntil, overdue)
 		}
+		justOpened := old == nil && ageKnown
 		switch {
 		case r == nil || c.Learned || c.State == "NONE": // no evidence about a watched server
 		case next.halfOpen():
@@ -99,7 +100,7 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 				a := attempt{flow: next, client: c.Client.Addr(), service: s, server: r}
 				current.attempts = append(current.attempts, a)
 			}
-		case old.halfOpen() || (old == nil && ageKnown):
+		case old.halfOpen() || justOpened:
 			current.addAnswer(c, s, r)
 		}
 	}

@@ -32,6 +32,21 @@ var timeouts = map[string]time.Duration{
 	"UDP":         5 * time.Minute,
 }
 
+// The sizes of packets, with their IPv4 header.
+const (
+	synSize        = 60 // of Linux, and of its SYN-ACK
+	windowsSYNSize = 52
+	appleSYNSize   = 64
+	scannerSYNSize = 44
+	ackSize        = 52 // also of other segments that have timestamps and no data
+	resetSize      = 40
+	requestSize    = 131
+	responseSize   = 200
+	datagramSize   = 70
+	keepaliveSize  = 29
+	icmpErrorSize  = 98
+)
+
 // tick is the resolution of the clock of a kernel.
 const tick = 50 * time.Millisecond
 
@@ -40,7 +55,7 @@ type kernel struct {
 	Traffic
 	now      time.Time
 	random   *rand.Rand
-	due      map[int64][]func()
+	due      map[int64][]func() // by the time in Unix nanoseconds
 	listener Listener
 	dests    []ipvsctl.LiveDest
 	stats    [2]ipvsctl.Stats // the counters of dests follow them every two seconds
@@ -72,15 +87,18 @@ func newKernel(protocol ipvsctl.Protocol, forward ipvsctl.Forward, seed uint64) 
 	key := ipvsctl.ServiceKey{Protocol: protocol, Address: vip.Addr(), Port: vip.Port()}
 	k.listener = Listener{Key: key, Protocol: protocol}
 	for _, key := range servers {
-		k.dests = append(k.dests, ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: key, Weight: 1, Forward: forward}})
+		dest := ipvsctl.Dest{Key: key, Weight: 1, Forward: forward}
+		k.dests = append(k.dests, ipvsctl.LiveDest{Dest: dest})
 	}
 	k.after(k.upTo(2*time.Second), k.estimate)
 	k.after(0, k.watch)
 	return k
 }
 
+// upTo returns a random duration below d.
 func (k *kernel) upTo(d time.Duration) time.Duration { return time.Duration(k.random.Int64N(int64(d))) }
 
+// after calls a function at the first tick that is more than d away. So d-tick calls it after exactly d.
 func (k *kernel) after(d time.Duration, do func()) {
 	at := k.now.Add(d.Truncate(tick) + tick).UnixNano()
 	k.due[at] = append(k.due[at], do)
@@ -96,7 +114,8 @@ func (k *kernel) every(period time.Duration, do func()) {
 			k.after(period-tick, again)
 		}
 	}
-	k.after(k.upTo(min(period, 2*time.Second)), again)
+	phase := k.upTo(min(period, 2*time.Second))
+	k.after(phase, again)
 }
 
 func (k *kernel) stop() { k.scene++ }
@@ -104,7 +123,8 @@ func (k *kernel) stop() { k.scene++ }
 // run lets time pass, and returns the worst verdict in that time.
 func (k *kernel) run(seconds int) level {
 	k.worst = k.level()
-	for range time.Duration(seconds) * time.Second / tick {
+	ticks := time.Duration(seconds) * time.Second / tick
+	for range ticks {
 		k.now = k.now.Add(tick)
 		for _, do := range k.due[k.now.UnixNano()] {
 			do()
@@ -122,23 +142,27 @@ const (
 	outage
 )
 
-func (l level) String() string { return [...]string{"no alarm", "a warning", "an outage"}[l] }
+var levelNames = map[level]string{calm: "no alarm", warning: "a warning", outage: "an outage"}
+
+func (l level) String() string { return levelNames[l] }
 
 func (k *kernel) level() level {
 	switch {
 	case k.last.Outage:
 		return outage
-	case k.last.Full || k.failing() != [2]bool{}:
+	case k.last.Full || k.fails(0) || k.fails(1):
 		return warning
 	}
 	return calm
 }
 
-// failing returns whether each server fails.
-func (k *kernel) failing() [2]bool {
-	return [2]bool{k.last.Servers[k.dests[0].Key].Failed > 0, k.last.Servers[k.dests[1].Key].Failed > 0}
+// fails reports whether attempts fail at a server.
+func (k *kernel) fails(server int) bool {
+	key := k.dests[server].Key
+	return k.last.Servers[key].Failed > 0
 }
 
+// estimate updates the visible counters every two seconds.
 func (k *kernel) estimate() {
 	for i := range k.dests {
 		k.dests[i].Stats = k.stats[i]
@@ -179,8 +203,13 @@ func (k *kernel) watch() {
 	} else {
 		sample = nil
 	}
-	k.after(k.stall*time.Duration(k.samples%2), func() {
-		k.last = k.Record(k.now, listeners, table, sample)[k.listener.Key]
+	var stall time.Duration
+	if k.samples%2 == 1 {
+		stall = k.stall
+	}
+	k.after(stall, func() {
+		outcomes := k.Record(k.now, listeners, table, sample)
+		k.last = outcomes[k.listener.Key]
 		k.worst = max(k.worst, k.level())
 		k.after(readEvery, k.watch)
 	})
@@ -189,7 +218,10 @@ func (k *kernel) watch() {
 // open adds an entry, at a random server unless one is given.
 func (k *kernel) open(client netip.Addr, server ...int) *entry {
 	k.port++
-	e := &entry{kernel: k, server: append(server, k.random.IntN(2))[0]}
+	e := &entry{kernel: k, server: k.random.IntN(2)}
+	if len(server) > 0 {
+		e.server = server[0]
+	}
 	k.entries[netip.AddrPortFrom(client, k.port)] = e
 	k.stats[e.server].Conns++
 	return e
@@ -218,50 +250,62 @@ func (e *entry) out(length uint64, state string) *entry {
 // repeat calls a function after each of some numbers of seconds.
 func (e *entry) repeat(do func(), seconds ...float64) *entry {
 	for _, s := range seconds {
-		e.after(time.Duration(s*float64(time.Second))-tick, do)
+		delay := time.Duration(s * float64(time.Second))
+		e.after(delay-tick, do)
 	}
 	return e
 }
 
-func (e *entry) syn()    { e.in(60, "SYN_RECV") }
-func (e *entry) synACK() { e.out(60, "SYN_RECV") }
+func (e *entry) syn()    { e.in(synSize, "SYN_RECV") }
+func (e *entry) synACK() { e.out(synSize, "SYN_RECV") }
 
 func (e *entry) connect() *entry {
-	return e.in(60, "SYN_RECV").out(60, "SYN_RECV").in(52, "ESTABLISHED")
+	return e.in(synSize, "SYN_RECV").out(synSize, "SYN_RECV").in(ackSize, "ESTABLISHED")
 }
 
-func (e *entry) talk() { e.in(131, "ESTABLISHED").out(200, "ESTABLISHED").in(52, "ESTABLISHED") }
+// talk is a request with its response on a connection that stays open.
+func (e *entry) talk() {
+	e.in(requestSize, "ESTABLISHED").out(responseSize, "ESTABLISHED").in(ackSize, "ESTABLISHED")
+}
+
+// request is a whole connection with one request.
 func (e *entry) request() {
-	e.connect().in(131, "ESTABLISHED").out(200, "ESTABLISHED").in(52, "FIN_WAIT")
+	e.connect().in(requestSize, "ESTABLISHED").out(responseSize, "ESTABLISHED").in(ackSize, "FIN_WAIT")
 }
 
 // giveUp is a client that gets no answer, and repeats its SYN only once.
-func (e *entry) giveUp() { e.in(60, "SYN_RECV").repeat(e.syn, 1) }
+func (e *entry) giveUp() { e.in(synSize, "SYN_RECV").repeat(e.syn, 1) }
 
 // wait is a client of any system that gets no answer, and keeps repeating its SYN.
 func (e *entry) wait() {
-	length := []uint64{52, 60, 64}[e.random.IntN(3)]
-	e.in(length, "SYN_RECV").repeat(func() { e.in(length, "SYN_RECV") }, 1, 3, 7, 15)
+	lengths := []uint64{windowsSYNSize, synSize, appleSYNSize}
+	length := lengths[e.random.IntN(len(lengths))]
+	syn := func() { e.in(length, "SYN_RECV") }
+	syn()
+	e.repeat(syn, 1, 3, 7, 15)
 }
 
 // scan sends a SYN and ignores the answer, which the server repeats.
 func (e *entry) scan(length uint64) {
-	e.in(length, "SYN_RECV").out(60, "SYN_RECV").repeat(e.synACK, 1, 3, 7, 15, 31)
+	e.in(length, "SYN_RECV").out(synSize, "SYN_RECV").repeat(e.synACK, 1, 3, 7, 15, 31)
 }
 
 // ignore is a client whose own firewall drops the answers.
 func (e *entry) ignore() {
-	e.scan(60)
+	e.scan(synSize)
 	e.repeat(e.syn, 1)
 }
 
 // check answers the server with a reset after a round trip, as HAProxy does. IPVS ignores that reset.
 func (e *entry) check(seconds float64) {
-	e.in(60, "SYN_RECV").out(60, "SYN_RECV").repeat(func() { e.in(52, "SYN_RECV") }, seconds)
+	reset := func() { e.in(ackSize, "SYN_RECV") }
+	e.syn()
+	e.synACK()
+	e.repeat(reset, seconds)
 }
 
 // refuse is a server without a listening socket.
-func (e *entry) refuse() { e.in(60, "SYN_RECV").out(40, "CLOSE") }
+func (e *entry) refuse() { e.in(synSize, "SYN_RECV").out(resetSize, "CLOSE") }
 
 // stranger returns a new address.
 func (k *kernel) stranger() netip.Addr {

@@ -75,7 +75,8 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 		mayGetAnswers := out.Symptom == Undelivered || s.inUse(now)
 		out.Outage = s.alarming(certain, now) && !mayGetAnswers
 	}
-	if out.Failed == 0 || (out.Outage && !out.Symptom.certain()) {
+	symptomTooWeak := out.Outage && !out.Symptom.certain()
+	if out.Failed == 0 || symptomTooWeak {
 		out.Symptom = Unanswered
 	}
 	if out.Full && s.Protocol == ipvsctl.TCP { // the kernel drops new connections without counting them
@@ -102,7 +103,8 @@ func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
 		}
 		o := Outcome{Completed: r.completed}
 		current := !works || now.Sub(f.last) < shortFailureTTL
-		if suspect || (s.alarming(f, now) && current) {
+		failsByItself := s.alarming(f, now) && current
+		if suspect || failsByItself {
 			o.Failed = f.count
 			o.Symptom = symptom
 		}
@@ -146,8 +148,9 @@ func (s *service) failuresOf(r *server, now time.Time, whole bool) (failures, Sy
 	answeredAfterLag := r.answered.After(waiting.first.Add(alarmDelay / 2))
 	answeredLately := r.answered.After(waiting.last.Add(-alarmDelay))
 	keepsRefusing := r.refused.last.After(r.refused.first) // a restart takes only a moment
+	repliesAreDue := s.Replies || s.replied
 	switch {
-	case s.Protocol == ipvsctl.UDP && (s.Replies || s.replied):
+	case s.Protocol == ipvsctl.UDP && repliesAreDue:
 		return r.unreplied, Unreplied
 	case r.refused.count > waiting.count && keepsRefusing:
 		return r.refused, Refused

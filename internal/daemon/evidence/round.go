@@ -121,7 +121,9 @@ func (n *round) failures() (waiting, abandoned map[*server]failures) {
 		}
 		// The timer misses most clients that repeat their SYN only once, but the counters may show them.
 		onlySYNs := n.whole && tries[a.client] > 1 && a.server.syns.includes(a.since)
-		a.repeated = a.repeated || (onlySYNs && a.server.syns.repeats())
+		if onlySYNs && a.server.syns.repeats() {
+			a.repeated = true
+		}
 		// With NAT the repeated answers of the server also renew the timer.
 		unanswered := a.since.After(a.server.answered)
 		// The answers on open connections hide whether an attempt got one. But no ordinary scan tries so often.

@@ -98,7 +98,9 @@ func programAt(at netip.AddrPort) string {
 // testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a
 // server that leaves the choice to the kernel answers from there, and the check ignores that as a client would.
 // The result misanswered is true if the request to the virtual address times out, but one to loopback gets an answer.
-func testSource(ctx context.Context, t config.Tracker, vip netip.AddrPort, own netip.Addr) (answered, misanswered bool) {
+func testSource(
+	ctx context.Context, t config.Tracker, vip netip.AddrPort, own netip.Addr,
+) (answered, misanswered bool) {
 	loopback := netip.IPv6Loopback()
 	if vip.Addr().Is4() {
 		loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})

@@ -41,7 +41,8 @@ func TestUDPServerMustAnswerFromTheVirtualAddress(t *testing.T) {
 				_, _ = conn.WriteTo([]byte("a"), from)
 			}
 		}()
-		vip := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), uint16(conn.LocalAddr().(*net.UDPAddr).Port))
+		port := conn.LocalAddr().(*net.UDPAddr).Port
+		vip := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), uint16(port))
 		c, tracker := tracking("udp", `{"send_hex":"61","expect_hex":"61"}`, vip.Port())
 		var s localServers
 		var mistakes []Mistake
@@ -52,7 +53,8 @@ func TestUDPServerMustAnswerFromTheVirtualAddress(t *testing.T) {
 			return len(mistakes) > 0 || found[0].State == doctor.Open
 		})
 		open := found[0].State == doctor.Open
-		if open != right || (len(mistakes) == 0) != right {
+		flawless := len(mistakes) == 0
+		if open != right || flawless != right {
 			t.Errorf("on %s: %+v, with the mistakes %+v", bound, found[0], mistakes)
 		}
 	}
@@ -88,7 +90,10 @@ func TestMisdirectedTrackerGetsTheSentenceOfCheck(t *testing.T) {
 	c, tracker := tracking("tcp", "", 80)
 	found := []doctor.Entrance{{Target: tracker.Target(), Missed: netip.MustParseAddrPort("192.0.2.100:80")}}
 	got := new(localServers).examine(t.Context(), c, found)
-	if len(got) != 1 || !got[0].Misdirected || !strings.Contains(got[0].Text, "listens only on 192.0.2.100:80") {
+	if len(got) != 1 {
+		t.Fatalf("mistakes %+v, want one", got)
+	}
+	if !got[0].Misdirected || !strings.Contains(got[0].Text, "listens only on 192.0.2.100:80") {
 		t.Errorf("mistakes %+v", got)
 	}
 }

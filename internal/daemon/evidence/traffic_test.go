@@ -41,9 +41,11 @@ func ignoring(k *kernel) { k.every(often, func() { k.open(bob).ignore() }) }
 func checks(k *kernel)   { k.every(2*second, func() { k.open(alice).check(0.05) }) }
 func refusals(k *kernel) { k.every(often, func() { k.open(alice).refuse() }) }
 
+// kept keeps one connection to each server in use.
 func kept(k *kernel) {
 	for server := range servers {
-		k.every(second/5, k.open(alice, server).connect().talk)
+		conn := k.open(alice, server).connect()
+		k.every(second/5, conn.talk)
 	}
 }
 
@@ -71,8 +73,12 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 			k.every(3*second, func() { k.open(alice).giveUp() })
 			givingUp(k)
 		}},
-		"of the only server in use": {both, func(k *kernel) { k.every(often, func() { k.open(alice, 0).giveUp() }) }},
-		"of various clients":        {both, func(k *kernel) { k.every(second, func() { k.open(k.stranger()).wait() }) }},
+		"of the only server in use": {both, func(k *kernel) {
+			k.every(often, func() { k.open(alice, 0).giveUp() })
+		}},
+		"of various clients": {both, func(k *kernel) {
+			k.every(second, func() { k.open(k.stranger()).wait() })
+		}},
 		"beside our checks": {direct, func(k *kernel) {
 			k.every(often, func() { k.open(self).request() })
 			k.every(second, func() { k.open(alice).wait() })
@@ -85,7 +91,8 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 		"while an open connection repeats its data": {both, func(k *kernel) {
 			e := k.open(alice).connect()
 			earlier(k, func(k *kernel) { k.every(second/5, e.talk) })
-			e.repeat(func() { e.in(131, "ESTABLISHED") }, 0.2, 0.6, 1.4, 3, 6.2, 12.6, 25.4, 51, 102)
+			retransmit := func() { e.in(requestSize, "ESTABLISHED") }
+			e.repeat(retransmit, 0.2, 0.6, 1.4, 3, 6.2, 12.6, 25.4, 51, 102)
 			givingUp(k)
 			k.run(8) // the first repetitions look like requests
 		}},
@@ -127,31 +134,43 @@ func TestOutageIsFoundWithin20Seconds(t *testing.T) {
 }
 
 func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
-	flood := func(k *kernel) { k.every(second/5, func() { k.open(k.stranger()).scan(60) }) }
+	flood := func(k *kernel) {
+		k.every(second/5, func() { k.open(k.stranger()).scan(synSize) })
+	}
 	tests := map[string]func(*kernel){
 		"checks of a proxy": checks,
 		"checks and kept connections": func(k *kernel) {
 			checks(k)
 			kept(k)
 		},
-		"checks from far away":      func(k *kernel) { k.every(often, func() { k.open(alice).check(0.4) }) },
-		"rare checks from far away": func(k *kernel) { k.every(7*second, func() { k.open(alice).check(0.4) }) },
+		"checks from far away": func(k *kernel) {
+			k.every(often, func() { k.open(alice).check(0.4) })
+		},
+		"rare checks from far away": func(k *kernel) {
+			k.every(7*second, func() { k.open(alice).check(0.4) })
+		},
 		"checks on a busy machine": func(k *kernel) {
 			k.stall = 3 * second
 			checks(k)
 		},
-		"a slow scan": func(k *kernel) { k.every(4*second, func() { k.open(k.stranger()).scan(60) }) },
+		"a slow scan": func(k *kernel) {
+			k.every(4*second, func() { k.open(k.stranger()).scan(synSize) })
+		},
 		"a slow scan and kept connections": func(k *kernel) {
 			kept(k)
-			k.every(5*second, func() { k.open(bob).scan(60) })
+			k.every(5*second, func() { k.open(bob).scan(synSize) })
 		},
-		"scans from one address": func(k *kernel) { k.every(second, func() { k.open(bob).scan(44) }) },
+		"scans from one address": func(k *kernel) {
+			k.every(second, func() { k.open(bob).scan(scannerSYNSize) })
+		},
 		"a monitor that ignores answers": func(k *kernel) {
 			k.listener.Tested = k.dests[0].Forward == ipvsctl.DR
-			k.every(2*second, func() { k.open(bob).scan(60) })
+			k.every(2*second, func() { k.open(bob).scan(synSize) })
 		},
-		"a flood":          flood,
-		"a single attempt": func(k *kernel) { k.every(100*second, func() { k.open(alice).wait() }) },
+		"a flood": flood,
+		"a single attempt": func(k *kernel) {
+			k.every(100*second, func() { k.open(alice).wait() })
+		},
 		"a deaf client": func(k *kernel) {
 			ignoring(k)
 			requests(k)
@@ -163,14 +182,16 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 		},
 		"clients that reset": func(k *kernel) {
 			ignoring(k)
-			k.every(often, func() { k.open(alice).connect().in(40, "CLOSE") })
+			k.every(often, func() { k.open(alice).connect().in(resetSize, "CLOSE") })
 		},
 		"a restart of the servers": func(k *kernel) {
 			for range 5 {
 				k.open(k.stranger()).refuse()
 			}
 		},
-		"clients of another director": func(k *kernel) { k.every(second, func() { k.open(remote).wait() }) },
+		"clients of another director": func(k *kernel) {
+			k.every(second, func() { k.open(remote).wait() })
+		},
 		"a flood in a large table": func(k *kernel) {
 			k.large = true
 			flood(k)
@@ -213,7 +234,8 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 		"a connection in rare use": {
 			modes: both,
 			begin: func(k *kernel) {
-				k.every(20*second, k.open(alice).connect().talk)
+				conn := k.open(alice).connect()
+				k.every(20*second, conn.talk)
 				k.run(50)
 				givingUp(k)
 			},
@@ -223,7 +245,8 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 			modes: both,
 			begin: func(k *kernel) {
 				k.dests[0].Weight = 0
-				k.every(second, k.open(alice, 0).connect().talk)
+				conn := k.open(alice, 0).connect()
+				k.every(second, conn.talk)
 				k.every(often, func() { k.open(alice, 1).giveUp() })
 			},
 			want: OnlyNew,
@@ -232,7 +255,8 @@ func TestTwoReadingsAreAWarning(t *testing.T) {
 			modes: translated,
 			begin: func(k *kernel) {
 				k.dests[0].Weight = 0
-				k.every(second, k.open(alice, 0).connect().talk)
+				conn := k.open(alice, 0).connect()
+				k.every(second, conn.talk)
 				k.every(often, func() { k.open(alice, 1).refuse() })
 			},
 			want: Refused,
@@ -277,8 +301,14 @@ func TestOneFailingServerIsAWarning(t *testing.T) {
 			k.open(alice, 1).giveUp()
 		})
 		got := k.run(20)
-		if got != warning || k.failing() != [2]bool{false, true} || k.last.Failed > 0 {
+		if got != warning {
 			t.Errorf("there was %v: %+v", got, k.last)
+		}
+		if k.fails(0) || !k.fails(1) {
+			t.Errorf("%+v, want only the second server to fail", k.last)
+		}
+		if k.last.Failed > 0 {
+			t.Errorf("the whole listener fails: %+v", k.last)
 		}
 	})
 }
@@ -289,7 +319,8 @@ func TestResetsQuestionEarlierEvidence(t *testing.T) {
 			k.listener.Tested = k.dests[0].Forward == ipvsctl.DR
 			earlier(k, requests)
 			clients(k)
-			if got := k.run(20); got != calm || k.last.Completed.After(k.last.Questioned) {
+			got := k.run(20)
+			if got != calm || k.last.Completed.After(k.last.Questioned) {
 				t.Errorf("there was %v: %+v", got, k.last)
 			}
 			requests(k)
@@ -301,12 +332,12 @@ func TestResetsQuestionEarlierEvidence(t *testing.T) {
 	}
 	play(t, "refusals", direct, scene(refusals))
 	play(t, "resets after the handshake", translated, scene(func(k *kernel) {
-		k.every(second, func() { k.open(alice).connect().out(40, "CLOSE") })
+		k.every(second, func() { k.open(alice).connect().out(resetSize, "CLOSE") })
 	}))
 }
 
 func TestFullServers(t *testing.T) {
-	k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0)
+	k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0 /* seed */)
 	expect := func(when string, seconds int, want level) {
 		t.Helper()
 		k.run(seconds)
@@ -322,7 +353,7 @@ func TestFullServers(t *testing.T) {
 	}
 	open := k.open(alice, 1).connect()
 	expect("with an open connection", 12, warning)
-	open.in(52, "FIN_WAIT")
+	open.in(ackSize, "FIN_WAIT")
 	expect("with only closed connections", 12, outage)
 	expect("between the limits", 31, outage)
 	expect("below the lower limit", 10, calm)
@@ -331,7 +362,7 @@ func TestFullServers(t *testing.T) {
 // The numbers of connections show the last clients up to two seconds before the counters of packets do.
 func TestFullServersAreNoOutageWhileClientsGetAnswers(t *testing.T) {
 	for pause := 10; pause < 20; pause++ {
-		k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0)
+		k := newKernel(ipvsctl.TCP, ipvsctl.NAT, 0 /* seed */)
 		k.dests[0].Upper = 1
 		k.dests[1].Upper = 1
 		k.run(pause)
@@ -344,20 +375,24 @@ func TestFullServersAreNoOutageWhileClientsGetAnswers(t *testing.T) {
 }
 
 func TestOnlyNewCompleteConnectionsAreEvidence(t *testing.T) {
-	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0)
+	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0 /* seed */)
 	k.open(alice, 0).connect()
 	for range 4 {
 		k.open(alice).wait()
 	}
 	k.every(second, func() { k.open(remote).request() })
-	if got := k.run(20); got != calm || !k.last.Completed.IsZero() {
+	got := k.run(20)
+	if got != calm || !k.last.Completed.IsZero() {
 		t.Errorf("connections of unknown age, or of another director: %v, %+v", got, k.last)
 	}
 	k.stop()
 	k.open(alice, 1).request()
 	at := k.now
 	k.run(100)
-	if k.last.Completed.Sub(at).Abs() > 2*readEvery || !k.last.Servers[servers[0]].Completed.IsZero() {
+	if first := k.last.Servers[servers[0]]; !first.Completed.IsZero() {
+		t.Errorf("%+v, want no connection to the first server", k.last)
+	}
+	if k.last.Completed.Sub(at).Abs() > 2*readEvery {
 		t.Errorf("%+v, want a connection to the second server at %v", k.last, at)
 	}
 	before := k.samples
@@ -372,12 +407,23 @@ func TestAlarmEnds(t *testing.T) {
 		after   func(*kernel)
 		seconds int
 	}{
-		"the clients give up":             {func(*kernel) {}, 64},
-		"the scheduler avoids one server": {func(k *kernel) { k.every(second, func() { k.open(alice, 0).request() }) }, 18},
-		"the servers leave the pool": {func(k *kernel) {
-			k.dests[0].Weight = 0
-			k.dests[1].Weight = 0
-		}, 4},
+		"the clients give up": {
+			after:   func(*kernel) {},
+			seconds: 64,
+		},
+		"the scheduler avoids one server": {
+			after: func(k *kernel) {
+				k.every(second, func() { k.open(alice, 0).request() })
+			},
+			seconds: 18,
+		},
+		"the servers leave the pool": {
+			after: func(k *kernel) {
+				k.dests[0].Weight = 0
+				k.dests[1].Weight = 0
+			},
+			seconds: 4,
+		},
 	}
 	for name, c := range tests {
 		play(t, name, direct, func(t *testing.T, k *kernel) {
@@ -395,8 +441,10 @@ func TestAlarmEnds(t *testing.T) {
 }
 
 func TestSampleThatEndsEarlyKeepsTheAlarm(t *testing.T) {
-	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0)
-	earlier(k, func(k *kernel) { k.every(second, func() { k.open(k.stranger()).wait() }) })
+	k := newKernel(ipvsctl.TCP, ipvsctl.DR, 0 /* seed */)
+	earlier(k, func(k *kernel) {
+		k.every(second, func() { k.open(k.stranger()).wait() })
+	})
 	k.large = true
 	k.run(4)
 	if !k.last.Outage {
@@ -409,13 +457,17 @@ func TestSampleThatEndsEarlyKeepsTheAlarm(t *testing.T) {
 }
 
 func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
-	answered := func(k *kernel) { k.every(second, func() { k.open(alice).in(70, "UDP").out(70, "UDP") }) }
-	lost := func(k *kernel) { k.every(often, func() { k.open(alice).in(70, "UDP") }) }
+	answered := func(k *kernel) {
+		k.every(second, func() { k.open(alice).in(datagramSize, "UDP").out(datagramSize, "UDP") })
+	}
+	lost := func(k *kernel) {
+		k.every(often, func() { k.open(alice).in(datagramSize, "UDP") })
+	}
 	fromOnePort := func(period time.Duration) func(*kernel) {
 		return func(k *kernel) {
 			k.listener.Replies = true
-			e := k.open(alice).in(70, "UDP").out(70, "UDP")
-			k.every(period, func() { e.in(29, "UDP") })
+			e := k.open(alice).in(datagramSize, "UDP").out(datagramSize, "UDP")
+			k.every(period, func() { e.in(keepaliveSize, "UDP") })
 		}
 	}
 	tests := map[string]struct {
@@ -431,7 +483,7 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 		"syslog after an ICMP error": {
 			forward: ipvsctl.NAT,
 			begin: func(k *kernel) {
-				k.open(alice).in(70, "UDP").out(98, "UDP")
+				k.open(alice).in(datagramSize, "UDP").out(icmpErrorSize, "UDP")
 				lost(k)
 			},
 			want: calm,
@@ -446,9 +498,9 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 			begin: func(k *kernel) {
 				earlier(k, answered)
 				k.every(40*second, func() {
-					k.open(bob).in(70, "UDP")
-					k.open(bob).in(70, "UDP")
-					k.open(bob).in(70, "UDP")
+					k.open(bob).in(datagramSize, "UDP")
+					k.open(bob).in(datagramSize, "UDP")
+					k.open(bob).in(datagramSize, "UDP")
 				})
 			},
 			want: calm,
@@ -493,10 +545,11 @@ func TestDatagramsWarnOnlyIfAnswersAreDue(t *testing.T) {
 		},
 	}
 	for name, c := range tests {
-		k := newKernel(ipvsctl.UDP, c.forward, 0)
+		k := newKernel(ipvsctl.UDP, c.forward, 0 /* seed */)
 		c.begin(k)
 		soon := k.run(20)
-		if later := k.run(300); soon != c.want || later != c.want {
+		later := k.run(300)
+		if soon != c.want || later != c.want {
 			t.Errorf("%s: there was %v and later %v, want %v: %+v", name, soon, later, c.want, k.last)
 		}
 	}

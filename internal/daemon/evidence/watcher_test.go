@@ -23,7 +23,8 @@ func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			var began []time.Time
-			Watcher{
+			oneListener := make([]Listener, 1)
+			w := Watcher{
 				Kernel: Kernel{
 					Services: func(ctx context.Context, _ []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 						began = append(began, time.Now())
@@ -31,11 +32,13 @@ func TestWatcherPausesLongerAfterTwoSlowReadings(t *testing.T) {
 					},
 					Inspect: func(context.Context, time.Time, *config.Config) []doctor.Entrance { return nil },
 				},
-				Work:  func(context.Context) (*config.Config, []Listener, error) { return nil, []Listener{{}}, nil },
+				Work:  func(context.Context) (*config.Config, []Listener, error) { return nil, oneListener, nil },
 				Sink:  func(Report) {},
 				Timer: alarm.Runtime,
-			}.Run(ctx)
-			for i, want := range []time.Duration{readEvery, want} {
+			}
+			w.Run(ctx)
+			pauses := []time.Duration{readEvery, want}
+			for i, want := range pauses {
 				if pause := began[i+1].Sub(began[i]) - took; pause != want {
 					t.Errorf("the pause after %d readings of %v is %v, want %v", i+1, took, pause, want)
 				}
