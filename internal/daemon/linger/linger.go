@@ -55,7 +55,11 @@ type Step struct {
 
 // Advance returns the state that follows from the roles, the messages of the other nodes and the time.
 func (s State) Advance(v node.View, in Inputs) Step {
-	step := Step{State: State{Addresses: Addresses{}, gone: make(map[string]bool), pausedUntil: s.pausedUntil}}
+	step := Step{State: State{
+		Addresses:   Addresses{},
+		gone:        make(map[string]bool),
+		pausedUntil: s.pausedUntil,
+	}}
 	if in.Failed != nil && s.Addresses.active() {
 		step.pausedUntil = v.Now.Add(failurePause)
 		step.Events = append(step.Events, failureEvent(v, in.Failed))

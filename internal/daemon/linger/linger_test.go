@@ -57,7 +57,10 @@ func (p *pair) newMachine(name, mac string, linger time.Duration) *machine {
 	return &machine{
 		pair: p,
 		view: node.View{Index: node.NewIndex(c)},
-		in:   Inputs{MACs: map[string]string{"eth0": mac}, Announced: func(*config.VRRP) time.Time { return time.Time{} }},
+		in: Inputs{
+			MACs:      map[string]string{"eth0": mac},
+			Announced: func(*config.VRRP) time.Time { return time.Time{} },
+		},
 	}
 }
 
@@ -76,7 +79,8 @@ func (m *machine) become(role desired.Role) {
 }
 
 func (m *machine) hear(from *machine) {
-	m.view.Peers = []peer.Peer{{Message: peer.Message{Node: from.view.Config.Node, Lingers: from.Report}, Last: m.now}}
+	message := peer.Message{Node: from.view.Config.Node, Lingers: from.Report}
+	m.view.Peers = []peer.Peer{{Message: message, Last: m.now}}
 	m.advance()
 }
 
@@ -114,7 +118,8 @@ func (p *pair) exchange() {
 
 // pass lets time pass, in which the nodes hear each other.
 func (p *pair) pass(d time.Duration) {
-	for end := p.now.Add(d); p.now.Before(end); {
+	end := p.now.Add(d)
+	for p.now.Before(end) {
 		p.now = p.now.Add(peer.Every)
 		p.exchange()
 	}
@@ -139,8 +144,11 @@ func TestSuccessorRelaysBeforeTheOldMasterReports(t *testing.T) {
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
 	p.successor.want("at the takeover", "relay")
 	r := p.successor.Host.Relays[0]
-	if r.To != [6]byte{2, 0, 0, 0, 0, 1} || !r.Services.HasTCP(80) || r.Services.HasTCP(443) {
-		t.Errorf("relay %+v, want one to lvs1 without the port of the service", r)
+	if r.To != [6]byte{2, 0, 0, 0, 0, 1} {
+		t.Errorf("relay %+v, want one to lvs1", r)
+	}
+	if !r.Services.HasTCP(80) || r.Services.HasTCP(443) {
+		t.Errorf("relay %+v, want one that leaves out only the port of the service", r)
 	}
 	p.pass(2 * time.Second)
 	p.successor.want("without a confirmation")
@@ -195,7 +203,9 @@ func TestBothNodesGiveUpIfTheOtherFallsSilent(t *testing.T) {
 }
 
 func TestNothingLingersUnlessBothNodesTakePart(t *testing.T) {
-	for _, p := range []*pair{newPair(t, longest, 0), newPair(t, 0, longest)} {
+	onlyOld := newPair(t, longest, 0)
+	onlySuccessor := newPair(t, 0, longest)
+	for _, p := range []*pair{onlyOld, onlySuccessor} {
 		p.handOver()
 		p.old.want("after the handover", "reset")
 		p.successor.want("after the handover")
@@ -254,7 +264,8 @@ func TestRefusedRulesEndTheLingerOnBothNodes(t *testing.T) {
 	p.pass(3 * time.Second)
 	p.successor.want("after the failure")
 	p.old.want("after the failure", "reset")
-	if events := p.successor.events; len(events) != 1 || !strings.Contains(events[0], "failed (no memory") {
+	events := p.successor.events
+	if len(events) != 1 || !strings.Contains(events[0], "failed (no memory") {
 		t.Errorf("events %q, want one about the failure", events)
 	}
 }
