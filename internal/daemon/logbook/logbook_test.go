@@ -43,7 +43,8 @@ func newBook(t *testing.T) *book {
 			Priorities: map[string]track.EffectivePriority{"edge": {Priority: 100, Eligible: true}},
 		},
 	}
-	b.Book = New(slog.New(slog.NewTextHandler(&b.text, nil)))
+	log := slog.New(slog.NewTextHandler(&b.text, nil))
+	b.Book = New(log)
 	return b
 }
 
@@ -60,7 +61,11 @@ func (b *book) want(parts ...string) {
 	b.Advance(b.v)
 	text := b.text.String()
 	b.text.Reset()
-	good := strings.Count(text, "\n") == min(1, len(parts))
+	wantLines := 1
+	if len(parts) == 0 {
+		wantLines = 0
+	}
+	good := strings.Count(text, "\n") == wantLines
 	for _, part := range parts {
 		good = good && strings.Contains(text, part)
 	}
@@ -77,16 +82,14 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 		want        []string
 	}{
 		"failover": {
-			reason:      vrrp.ReasonMasterResigned,
-			report:      peer.Router{State: "backup", Priority: 150},
-			maintenance: false,
-			want:        []string{"INFO", "lvs1 handed over"},
+			reason: vrrp.ReasonMasterResigned,
+			report: peer.Router{State: "backup", Priority: 150},
+			want:   []string{"INFO", "lvs1 handed over"},
 		},
 		"stop": {
-			reason:      vrrp.ReasonMasterResigned,
-			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)},
-			maintenance: false,
-			want:        []string{"INFO", "stopped on lvs1"},
+			reason: vrrp.ReasonMasterResigned,
+			report: peer.Router{State: "init", Bar: hindrance.Of(hindrance.Stopped)},
+			want:   []string{"INFO", "stopped on lvs1"},
 		},
 		"maintenance": {
 			reason:      vrrp.ReasonMasterResigned,
@@ -95,34 +98,30 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 			want:        []string{"INFO", "lvs1 is in maintenance"},
 		},
 		"new leader": {
-			reason:      vrrp.ReasonMasterResigned,
-			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)},
-			maintenance: false,
-			want:        []string{"INFO", "not the leader"},
+			reason: vrrp.ReasonMasterResigned,
+			report: peer.Router{State: "init", Bar: hindrance.Of(hindrance.NotLeader)},
+			want:   []string{"INFO", "not the leader"},
 		},
 		"tracker": {
-			reason:      vrrp.ReasonMasterResigned,
-			report:      peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")},
-			maintenance: false,
-			want:        []string{"WARN", "on lvs1, interface eth1 down"},
+			reason: vrrp.ReasonMasterResigned,
+			report: peer.Router{State: "init", Bar: hindrance.Of(hindrance.Tracker).Described("interface eth1 down")},
+			want:   []string{"WARN", "on lvs1, interface eth1 down"},
 		},
 		"weight": {
-			reason:      vrrp.ReasonPreempted,
-			report:      peer.Router{State: "backup", Priority: 90},
-			maintenance: false,
-			want:        []string{"WARN", "from 150 to 90"},
+			reason: vrrp.ReasonPreempted,
+			report: peer.Router{State: "backup", Priority: 90},
+			want:   []string{"WARN", "from 150 to 90"},
 		},
 		"cleanup": {
-			reason:      vrrp.ReasonMasterResigned,
-			report:      peer.Router{},
-			maintenance: false,
-			want:        []string{"WARN", "without a planned stop"},
+			reason: vrrp.ReasonMasterResigned,
+			report: peer.Router{},
+			want:   []string{"WARN", "without a planned stop"},
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			b := newBook(t)
-			b.hear(peer.Router{State: "master", Priority: 150}, false)
+			b.hear(peer.Router{State: "master", Priority: 150}, false /* maintenance */)
 			won := vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: test.reason, At: start}
 			b.Transition(won, desired.Role{}, start)
 			b.want()
@@ -141,7 +140,7 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 
 func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 	b := newBook(t)
-	b.hear(peer.Router{State: "master"}, false)
+	b.hear(peer.Router{State: "master"}, false /* maintenance */)
 	yield := vrrp.Transition{
 		Router: "edge",
 		From:   vrrp.Master,
@@ -178,37 +177,39 @@ func TestVerdictIsAWarningOnceItHasNoExcuse(t *testing.T) {
 		other.Name = "lvs1"
 		other.Heard = b.v.Now
 		on.Node = "lvs1"
+		states := []pair.On{on, {Node: "lvs2", Master: true}}
 		f := pair.Facts{
 			Now:     b.v.Now,
 			Silence: time.Second,
 			Nodes:   []pair.Node{other, {Name: "lvs2", Here: true}},
-			Routers: []pair.Router{{Name: "edge", Address: "192.0.2.100", On: []pair.On{on, {Node: "lvs2", Master: true}}}},
+			Routers: []pair.Router{{Name: "edge", Address: "192.0.2.100", On: states}},
 		}
 		b.Verdict(b.v, f, verdict.Judge(f), lasting)
 	}
+	const newVerdict, sameVerdict = true, false
 	able := pair.On{Can: true}
 	failed := pair.On{Bar: hindrance.Of(hindrance.Tracker).Described("process haproxy down")}
 
-	judge(0, true, pair.Node{OtherConfig: true}, able)
+	judge(0, newVerdict, pair.Node{OtherConfig: true}, able)
 	b.want("INFO", "state=differs")
-	judge(gracePeriod-time.Second, false, pair.Node{OtherConfig: true}, able)
+	judge(gracePeriod-time.Second, sameVerdict, pair.Node{OtherConfig: true}, able)
 	b.want()
-	judge(settleTime, false, pair.Node{OtherConfig: true}, able)
+	judge(settleTime, sameVerdict, pair.Node{OtherConfig: true}, able)
 	b.want("WARN", "address=192.0.2.100", "state=differs")
-	judge(time.Hour, false, pair.Node{OtherConfig: true}, able)
+	judge(time.Hour, sameVerdict, pair.Node{OtherConfig: true}, able)
 	b.want()
 
-	judge(0, true, pair.Node{Maintenance: true}, failed)
+	judge(0, newVerdict, pair.Node{Maintenance: true}, failed)
 	b.want("INFO", "maintenance")
-	judge(time.Hour, false, pair.Node{Maintenance: true}, failed)
-	judge(time.Second, false, pair.Node{}, failed)
+	judge(time.Hour, sameVerdict, pair.Node{Maintenance: true}, failed)
+	judge(time.Second, sameVerdict, pair.Node{}, failed)
 	b.want()
-	judge(settleTime, false, pair.Node{}, failed)
+	judge(settleTime, sameVerdict, pair.Node{}, failed)
 	b.want("WARN", "process haproxy down on lvs1")
 
-	judge(0, true, pair.Node{}, pair.On{Master: true})
+	judge(0, newVerdict, pair.Node{}, pair.On{Master: true})
 	b.want("ERROR", "two masters")
-	judge(0, true, pair.Node{}, failed)
+	judge(0, newVerdict, pair.Node{}, failed)
 	b.want("INFO", "not redundant")
 }
 
@@ -218,13 +219,15 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 		gone := pair.Node{Name: "lvs1", Heard: b.v.Now, Stopped: true, Maintenance: maintenance}
 		judge := func(after time.Duration) {
 			b.v.Now = gone.Heard.Add(after)
+			states := []pair.On{{Node: "lvs1"}, {Node: "lvs2", Master: true}}
 			f := pair.Facts{
 				Now:     b.v.Now,
 				Silence: time.Second,
 				Nodes:   []pair.Node{gone, {Name: "lvs2", Here: true}},
-				Routers: []pair.Router{{Name: "edge", On: []pair.On{{Node: "lvs1"}, {Node: "lvs2", Master: true}}}},
+				Routers: []pair.Router{{Name: "edge", On: states}},
 			}
-			b.Verdict(b.v, f, verdict.Judge(f), after == 0)
+			isNew := after == 0
+			b.Verdict(b.v, f, verdict.Judge(f), isNew)
 		}
 		judge(0)
 		b.want("INFO", "not redundant")
@@ -242,22 +245,27 @@ func TestNodeThatDoesNotReturnIsAWarning(t *testing.T) {
 func TestWithdrawalIsAWarningOnlyAfterAFailure(t *testing.T) {
 	b := newBook(t)
 	with := configtest.Pair("lvs2")
-	with.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{netip.MustParseAddr("203.0.113.10")}}}
+	address := netip.MustParseAddr("203.0.113.10")
+	with.Anycast = []config.Anycast{{Name: "routed", Addresses: []netip.Addr{address}}}
 	b.v.Index = node.NewIndex(with)
+	offered := node.Offer{State: node.Offered}
+	lastResort := node.Offer{State: node.Offered, Why: "process bird is down", Failed: true}
+	failed := node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true}
+	settingUp := node.Offer{State: node.Withdrawn, Why: "the host is being set up"}
+	inMaintenance := node.Offer{State: node.Withdrawn, Why: "it is in maintenance"}
 	steps := []struct {
 		node.Offer
 		want []string
 	}{
 		{node.Offer{State: node.Starting}, nil},
-		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true},
-			[]string{"WARN", "not offering", "any0 is down"}},
-		{node.Offer{State: node.Withdrawn, Why: "the host is being set up"}, nil},
-		{node.Offer{State: node.Offered}, []string{"INFO", "offering", "address=203.0.113.10 node=lvs2 anycast=routed"}},
-		{node.Offer{State: node.Offered}, nil},
-		{node.Offer{State: node.Withdrawn, Why: "it is in maintenance"}, []string{"INFO", "withdrew", "maintenance"}},
-		{node.Offer{State: node.Offered, Why: "process bird is down", Failed: true}, []string{"WARN", "in spite of", "bird"}},
-		{node.Offer{State: node.Withdrawn, Why: "any0 is down", Failed: true}, []string{"WARN", "withdrew", "any0 is down"}},
-		{node.Offer{State: node.Offered}, []string{"INFO", "offering"}},
+		{failed, []string{"WARN", "not offering", "any0 is down"}},
+		{settingUp, nil},
+		{offered, []string{"INFO", "offering", "address=203.0.113.10 node=lvs2 anycast=routed"}},
+		{offered, nil},
+		{inMaintenance, []string{"INFO", "withdrew", "maintenance"}},
+		{lastResort, []string{"WARN", "in spite of", "bird"}},
+		{failed, []string{"WARN", "withdrew", "any0 is down"}},
+		{offered, []string{"INFO", "offering"}},
 	}
 	for _, step := range steps {
 		b.v.Offers = map[string]node.Offer{"routed": step.Offer}

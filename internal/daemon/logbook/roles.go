@@ -279,6 +279,7 @@ func (o *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason
 	trackers := phrase.Join(down...)
 	lower := r.Priority <= o.Priorities[router].Priority
 	configured := block.Priorities.For(p.Node)
+	lostByTrackers := lower && trackers != ""
 	reduced := lower && r.Priority < configured
 	switch {
 	case p.Maintenance:
@@ -289,7 +290,7 @@ func (o *peerView) reportedCause(p *peer.Peer, router string, reason vrrp.Reason
 		return p.Node + " is not the leader", false
 	case r.Bar.Is(hindrance.Removed) || r.Name == "":
 		return p.Node + " has a different configuration", false
-	case r.Bar.Exists() || (trackers != "" && lower):
+	case r.Bar.Exists() || lostByTrackers:
 		return fmt.Sprintf("on %s, %s", p.Node, cmp.Or(trackers, r.Bar.String())), true
 	case reduced && p.Config == o.Config.Digest():
 		return fmt.Sprintf("trackers lowered the priority of %s from %d to %d", p.Node, configured, r.Priority), true
