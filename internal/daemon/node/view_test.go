@@ -41,6 +41,7 @@ func TestRemovedRouterIsInForceUntilItHasHandedOver(t *testing.T) {
 }
 
 func TestBarred(t *testing.T) {
+	eligible := map[string]track.EffectivePriority{"edge": {Eligible: true}}
 	follows := map[string]track.EffectivePriority{"edge": {Follows: true}}
 	tests := []struct {
 		name string
@@ -48,7 +49,7 @@ func TestBarred(t *testing.T) {
 		want vrrp.Reason
 	}{
 		{"no priority yet", View{}, ""},
-		{"eligible", View{Priorities: map[string]track.EffectivePriority{"edge": {Eligible: true}}}, ""},
+		{"eligible", View{Priorities: eligible}, ""},
 		{"not the leader", View{Priorities: follows}, vrrp.ReasonNotLeader},
 		{"maintenance comes first", View{Priorities: follows, Maintenance: &api.Maintenance{}}, vrrp.ReasonMaintenance},
 	}
@@ -71,8 +72,11 @@ func TestCloneOutlivesChangesOfTheLoop(t *testing.T) {
 	clear(v.Roles)
 	clear(v.Removed)
 	clear(v.Pools)
-	if len(kept.Roles) != 1 || len(kept.Pools) != 1 || kept.Removed[0].Router.Name != "old" {
-		t.Errorf("the clone has changed: %+v", kept)
+	if len(kept.Roles) != 1 || len(kept.Pools) != 1 {
+		t.Errorf("the maps of the clone have changed: %+v", kept)
+	}
+	if kept.Removed[0].Router.Name != "old" {
+		t.Errorf("the removed routers of the clone have changed: %+v", kept.Removed)
 	}
 }
 
@@ -109,7 +113,8 @@ func TestSyncGroupMovesAsAWhole(t *testing.T) {
 	c.VRRP = append(c.VRRP, inner, alone)
 	c.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inner"}}}
 	x := NewIndex(c)
-	for router, want := range map[string][]string{"inner": {"edge", "inner"}, "alone": {"alone"}} {
+	tests := map[string][]string{"inner": {"edge", "inner"}, "alone": {"alone"}}
+	for router, want := range tests {
 		if got := x.MovingWith(*x.Router(router)); !slices.Equal(got, want) {
 			t.Errorf("%v move with %s, want %v", got, router, want)
 		}
