@@ -17,6 +17,12 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
+// Arguments of Reconfigure and RecordMaintenance.
+const (
+	byRollback, byReload          = true, false
+	maintenanceOn, maintenanceOff = true, false
+)
+
 func viewAt(second int64) node.View {
 	return node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Unix(1e9+second, 0)}
 }
@@ -26,7 +32,8 @@ var withoutServers = node.View{Index: node.NewIndex(&config.Config{}), Now: view
 // beside returns a view in which the other node runs, and has some overrides.
 func beside(second int64, theirs desired.Overrides) node.View {
 	v := viewAt(second)
-	v.Peers = []peer.Peer{{Message: peer.Message{Node: "lvs2", Orders: theirs.PeerOrders()}, Last: v.Now}}
+	m := peer.Message{Node: "lvs2", Orders: theirs.PeerOrders()}
+	v.Peers = []peer.Peer{{Message: m, Last: v.Now}}
 	return v
 }
 
@@ -39,8 +46,10 @@ func ordered(t *testing.T, action string, second int64) *Book {
 }
 
 func TestNewestOrderWinsEvenIfItRevokedNothing(t *testing.T) {
-	for enabledAt, want := range map[int64]int{1: 1, 3: 0} {
-		disabled := ordered(t, "disable", 2)
+	const disabledAt = 2
+	overridesLeft := map[int64]int{disabledAt - 1: 1, disabledAt + 1: 0}
+	for enabledAt, want := range overridesLeft {
+		disabled := ordered(t, "disable", disabledAt)
 		enabled := ordered(t, "enable", enabledAt)
 		v := viewAt(4)
 		enabled.Merge(v, api.Exchange{At: v.Now, Orders: disabled.Shared()})
@@ -64,16 +73,17 @@ func TestOrderOfAnotherNodeChangesTheRevision(t *testing.T) {
 }
 
 func TestOnlyARollbackRestoresADroppedOrder(t *testing.T) {
-	for back, want := range map[bool]int{true: 1, false: 0} {
+	for back, want := range map[bool]int{byRollback: 1, byReload: 0} {
 		b := ordered(t, "disable", 1)
-		lines := b.Reconfigure(withoutServers, false)
+		lines := b.Reconfigure(withoutServers, byReload)
 		if len(lines) != 1 || len(b.Active()) != 0 {
 			t.Fatalf("without the server: %q, %v", lines, b.Active())
 		}
 		b = NewBook(b.Active(), b.Records(), quiet) // a crash
-		b.Reconfigure(withoutServers, true)
+		b.Reconfigure(withoutServers, byRollback)
 		b.Reconfigure(viewAt(2), back)
-		if len(b.Active()) != want || len(b.Records()) != 1-want {
+		wantRecords := 1 - want // the one order is either active or a record
+		if len(b.Active()) != want || len(b.Records()) != wantRecords {
 			t.Errorf("back is %v: %v and the records %v, want %d overrides", back, b.Active(), b.Records(), want)
 		}
 	}
@@ -83,11 +93,12 @@ func TestWaitingMaintenanceEndsWithItsKey(t *testing.T) {
 	b := NewBook(nil, nil, quiet)
 	v := viewAt(1)
 	b.SetKeys(v, []string{"old"})
-	b.RecordMaintenance("lvs2", true, api.Override{At: v.Now})
-	if events := b.SetKeys(v, []string{"new", "old"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
+	b.RecordMaintenance("lvs2", maintenanceOn, api.Override{At: v.Now})
+	events := b.SetKeys(v, []string{"new", "old"})
+	if len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("with a second key: %v, %v", events, b.Records())
 	}
-	events := b.SetKeys(v, []string{"new"})
+	events = b.SetKeys(v, []string{"new"})
 	if len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("without its key: %v, %v", events, b.Records())
 	}
@@ -98,11 +109,12 @@ func TestWaitingEndOfAMaintenanceOutlivesANewKey(t *testing.T) {
 	b := NewBook(nil, nil, quiet)
 	v := viewAt(1)
 	b.SetKeys(v, []string{"old"})
-	b.RecordMaintenance("lvs2", false, api.Override{At: v.Now})
-	if events := b.SetKeys(v, []string{"new"}); len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
+	b.RecordMaintenance("lvs2", maintenanceOff, api.Override{At: v.Now})
+	events := b.SetKeys(v, []string{"new"})
+	if len(events) != 0 || !b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("with a new key: %v, %v", events, b.Records())
 	}
-	events := b.SetKeys(v, nil)
+	events = b.SetKeys(v, nil)
 	if len(events) != 1 || b.MaintenanceOf("lvs2").Waits() {
 		t.Errorf("without any key: %v, %v", events, b.Records())
 	}
@@ -116,11 +128,11 @@ func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 	for by, wantOff := range tests {
 		lvs1 := NewBook(nil, nil, quiet)
 		lvs2 := NewBook(nil, nil, quiet)
-		lvs1.RecordMaintenance("lvs2", true, api.Override{By: "alice on lvs1", At: viewAt(1).Now})
+		lvs1.RecordMaintenance("lvs2", maintenanceOn, api.Override{By: "alice on lvs1", At: viewAt(1).Now})
 		lvs2.Merge(viewAt(1), api.Exchange{At: viewAt(1).Now, Orders: lvs1.Shared()})
 
-		lvs1.RecordMaintenance("lvs2", false, api.Override{By: "alice on lvs1", At: viewAt(2).Now})
-		lvs2.RecordMaintenance("lvs2", true, api.Override{By: by, At: viewAt(3).Now, Ended: viewAt(3).Now})
+		lvs1.RecordMaintenance("lvs2", maintenanceOff, api.Override{By: "alice on lvs1", At: viewAt(2).Now})
+		lvs2.RecordMaintenance("lvs2", maintenanceOn, api.Override{By: by, At: viewAt(3).Now, Ended: viewAt(3).Now})
 
 		lvs2.Merge(viewAt(4), api.Exchange{At: viewAt(4).Now, Orders: lvs1.Shared()})
 		if last := lvs2.MaintenanceOf("lvs2"); last.Revoked != wantOff {
@@ -130,13 +142,14 @@ func TestLateResultOfAMaintenanceDoesNotReplaceANewerOrder(t *testing.T) {
 }
 
 func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
+	kept := ordered(t, "disable", 1).Active()
 	tests := map[string]struct {
 		added node.View
 		want  int
 	}{
 		"ends for a node that is away":        {viewAt(3), 0},
 		"ends for an old state folder":        {beside(3, nil), 0},
-		"holds if a running node has kept it": {beside(3, ordered(t, "disable", 1).Active()), 1},
+		"holds if a running node has kept it": {beside(3, kept), 1},
 	}
 	for name, test := range tests {
 		here := ordered(t, "disable", 1)
@@ -145,14 +158,14 @@ func TestOverrideOfAServerThatIsRemovedAndAddedAgain(t *testing.T) {
 			there.Merge(viewAt(4), api.Exchange{At: v.Now, Orders: here.Shared()})
 			here.Merge(v, api.Exchange{At: v.Now, Orders: there.Shared()})
 		}
-		here.Reconfigure(withoutServers, false)
-		here.Reconfigure(withoutServers, false) // another change
+		here.Reconfigure(withoutServers, byReload)
+		here.Reconfigure(withoutServers, byReload) // another change
 		here = NewBook(here.Active(), here.Records(), quiet)
 		exchange(withoutServers)
 		if len(there.Active()) != 1 {
 			t.Errorf("%s: it has ended on the node that still has the server", name)
 		}
-		here.Reconfigure(test.added, false)
+		here.Reconfigure(test.added, byReload)
 		exchange(viewAt(4))
 		if len(here.Active()) != test.want || len(there.Active()) != test.want {
 			t.Errorf("%s: %v and %v, want %d overrides on each node", name, here.Active(), there.Active(), test.want)
@@ -170,7 +183,8 @@ func TestRepeatedDrainIsNewerThanAnUndrainOnTheOtherNode(t *testing.T) {
 		testenv.Must(t, err)
 		return events
 	}
-	if events := repeat(beside(3700, here.Active())); len(events) != 0 {
+	bothHaveIt := beside(3700, here.Active())
+	if events := repeat(bothHaveIt); len(events) != 0 {
 		t.Errorf("a drain that both nodes have has begun anew: %v", events)
 	}
 	v := viewAt(5000)
