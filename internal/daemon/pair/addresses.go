@@ -16,7 +16,8 @@ import (
 func (v *Pair) compareAddresses(block config.VRRP, nodes []On) {
 	for i := range nodes {
 		on := &nodes[i]
-		explained := on.Gap.Exists() || (on.Master && on.Lack.Exists())
+		masterLacks := on.Master && on.Lack.Exists()
+		explained := on.Gap.Exists() || masterLacks
 		takesPart := on.Master || on.Can
 		if explained || !takesPart {
 			continue

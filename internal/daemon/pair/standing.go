@@ -40,7 +40,8 @@ func (s Standing) Beyond(other Standing) Standing {
 		subjects := h.Subjects.All()
 		differing := slicesx.Filter(subjects, func(name string) bool { return !other.concerns(name) })
 		h.Subjects = hindrance.NamesOf(differing...)
-		if len(differing) > 0 || (len(subjects) == 0 && otherHasOnlyPools) {
+		countsWithoutSubjects := len(subjects) == 0 && otherHasOnlyPools
+		if len(differing) > 0 || countsWithoutSubjects {
 			more = append(more, h)
 		}
 	}

@@ -19,67 +19,110 @@ func TestObjectionsToAPlannedMove(t *testing.T) {
 		change func(master, backup side)
 		want   Standing
 	}{
-		"healthy":             {func(_, _ side) {}, nil},
-		"other configuration": {func(_, b side) { b.OtherConfig = true }, nil},
-		"router left out":     {func(_, b side) { b.Can, b.Untold = false, true }, nil},
-		"silent": {func(_, b side) {
-			b.Heard = noon.Add(-time.Minute)
-			b.Unserved = []string{"web"}
-		}, nil},
-		"maintenance": {func(_, b side) { b.Maintenance = true }, Standing{of(hindrance.Maintenance)}},
-		"replica": {func(_, b side) {
-			b.Can = false
-			b.Bar = of(hindrance.NotLeader)
-		}, Standing{of(hindrance.NotLeader)}},
-		"no servers": {func(_, b side) {
-			b.Unserved = []string{"web"}
-		}, Standing{of(hindrance.Pools, "web")}},
-		"no servers of another router": {func(_, b side) { b.Unserved = []string{"mail"} }, nil},
-		"no servers on both": {func(m, b side) {
-			m.Unserved = []string{"web"}
-			b.Unserved = []string{"web"}
-		}, nil},
-		"fewer servers": {
-			func(m, b side) {
-				m.Unserved = []string{"web"}
-				b.Unserved = []string{"web", "db"}
-			},
-			Standing{of(hindrance.Pools, "db")},
+		"healthy": {
+			change: func(_, _ side) {},
 		},
-		"unchecked": {func(_, b side) { b.Unchecked = []string{"web"} }, Standing{of(hindrance.Unchecked, "web")}},
-		"unchecked, but dead on the master": {func(m, b side) {
-			m.Unserved = []string{"web"}
-			b.Unchecked = []string{"web"}
-		}, nil},
+		"other configuration": {
+			change: func(_, backup side) { backup.OtherConfig = true },
+		},
+		"router left out": {
+			change: func(_, backup side) {
+				backup.Can = false
+				backup.Untold = true
+			},
+		},
+		"silent": {
+			change: func(_, backup side) {
+				backup.Heard = noon.Add(-time.Minute)
+				backup.Unserved = []string{"web"}
+			},
+		},
+		"maintenance": {
+			change: func(_, backup side) { backup.Maintenance = true },
+			want:   Standing{of(hindrance.Maintenance)},
+		},
+		"replica": {
+			change: func(_, backup side) {
+				backup.Can = false
+				backup.Bar = of(hindrance.NotLeader)
+			},
+			want: Standing{of(hindrance.NotLeader)},
+		},
+		"no servers": {
+			change: func(_, backup side) {
+				backup.Unserved = []string{"web"}
+			},
+			want: Standing{of(hindrance.Pools, "web")},
+		},
+		"no servers of another router": {
+			change: func(_, backup side) { backup.Unserved = []string{"mail"} },
+		},
+		"no servers on both": {
+			change: func(master, backup side) {
+				master.Unserved = []string{"web"}
+				backup.Unserved = []string{"web"}
+			},
+		},
+		"fewer servers": {
+			change: func(master, backup side) {
+				master.Unserved = []string{"web"}
+				backup.Unserved = []string{"web", "db"}
+			},
+			want: Standing{of(hindrance.Pools, "db")},
+		},
+		"unchecked": {
+			change: func(_, backup side) { backup.Unchecked = []string{"web"} },
+			want:   Standing{of(hindrance.Unchecked, "web")},
+		},
+		"unchecked, but dead on the master": {
+			change: func(master, backup side) {
+				master.Unserved = []string{"web"}
+				backup.Unchecked = []string{"web"}
+			},
+		},
 		"the same server is down": {
-			func(m, b side) {
-				m.Lack = of(hindrance.ServerDown, "a")
-				b.Lack = of(hindrance.ServerNeverUp, "a")
-			}, nil,
+			change: func(master, backup side) {
+				master.Lack = of(hindrance.ServerDown, "a")
+				backup.Lack = of(hindrance.ServerNeverUp, "a")
+			},
 		},
 		"different servers are down": {
-			func(m, b side) {
-				m.Lack = of(hindrance.ServerDown, "a")
-				b.Lack = of(hindrance.ServerDown, "b")
+			change: func(master, backup side) {
+				master.Lack = of(hindrance.ServerDown, "a")
+				backup.Lack = of(hindrance.ServerDown, "b")
 			},
-			Standing{of(hindrance.ServerDown, "b")},
+			want: Standing{of(hindrance.ServerDown, "b")},
 		},
-		"a lack without a subject": {func(_, b side) { b.Lack = of(hindrance.Host) }, Standing{of(hindrance.Host)}},
-		"such a lack on both": {func(m, b side) {
-			m.Lack = of(hindrance.Host)
-			b.Lack = of(hindrance.Host)
-		}, nil},
-		"last resort": {func(_, b side) { b.Bar = of(hindrance.LastResort) }, Standing{of(hindrance.LastResort)}},
-		"two last resorts": {func(m, b side) {
-			m.Priority = vrrp.LastResort
-			b.Bar = of(hindrance.LastResort)
-		}, nil},
+		"a lack without a subject": {
+			change: func(_, backup side) { backup.Lack = of(hindrance.Host) },
+			want:   Standing{of(hindrance.Host)},
+		},
+		"such a lack on both": {
+			change: func(master, backup side) {
+				master.Lack = of(hindrance.Host)
+				backup.Lack = of(hindrance.Host)
+			},
+		},
+		"last resort": {
+			change: func(_, backup side) { backup.Bar = of(hindrance.LastResort) },
+			want:   Standing{of(hindrance.LastResort)},
+		},
+		"two last resorts": {
+			change: func(master, backup side) {
+				master.Priority = vrrp.LastResort
+				backup.Bar = of(hindrance.LastResort)
+			},
+		},
 	}
 	for name, test := range tests {
-		f := Facts{Now: noon, Silence: time.Second, Nodes: []Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: noon}}}
-		r := Router{Services: []string{"web", "db"}, On: []On{{Node: "lvs1", Master: true}, {Node: "lvs2", Can: true}}}
-		test.change(side{&f.Nodes[0], &r.On[0]}, side{&f.Nodes[1], &r.On[1]})
-		if got := f.Objections(r, r.On[0], r.On[1]); !slices.Equal(got, test.want) {
+		nodes := []Node{{Name: "lvs1", Here: true}, {Name: "lvs2", Heard: noon}}
+		states := []On{{Node: "lvs1", Master: true}, {Node: "lvs2", Can: true}}
+		master := side{&nodes[0], &states[0]}
+		backup := side{&nodes[1], &states[1]}
+		test.change(master, backup)
+		f := Facts{Now: noon, Silence: time.Second, Nodes: nodes}
+		r := Router{Services: []string{"web", "db"}, On: states}
+		if got := f.Objections(r, *master.On, *backup.On); !slices.Equal(got, test.want) {
 			t.Errorf("%s: %#v, want %#v", name, got, test.want)
 		}
 	}

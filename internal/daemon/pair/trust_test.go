@@ -89,7 +89,8 @@ func TestTrusted(t *testing.T) {
 	}
 	for _, tt := range tests {
 		got := Trusted(tt.config, tt.masters, tt.heard)
-		if !slices.EqualFunc(got, tt.want, func(a, b peer.Peer) bool { return a.Run == b.Run }) {
+		sameRun := func(a, b peer.Peer) bool { return a.Run == b.Run }
+		if !slices.EqualFunc(got, tt.want, sameRun) {
 			t.Errorf("%s: believed %+v, want %+v", tt.name, got, tt.want)
 		}
 	}
@@ -112,11 +113,11 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 		partial   bool
 		want      bool
 	}{
-		{"edge", nil, false, true},
-		{"other", nil, false, false},
-		{"edge", []netip.Addr{other}, false, false},
-		{"edge", []netip.Addr{other}, true, true},
-		{"other", []netip.Addr{other, ours}, false, true},
+		{router: "edge", want: true},
+		{router: "other", want: false},
+		{router: "edge", addresses: []netip.Addr{other}, want: false},
+		{router: "edge", addresses: []netip.Addr{other}, partial: true, want: true},
+		{router: "other", addresses: []netip.Addr{other, ours}, want: true},
 	}
 	for _, test := range tests {
 		p := peer.Peer{
@@ -132,7 +133,8 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 		if got := Concerns(c, nil, p); got != test.want {
 			t.Errorf("%+v: it concerns this one: %v", test, got)
 		}
-		if got := len(Trusted(c, nil, []peer.Peer{p})) == 1; got != test.want {
+		trusted := Trusted(c, nil, []peer.Peer{p})
+		if got := len(trusted) == 1; got != test.want {
 			t.Errorf("%+v: it is trusted: %v", test, got)
 		}
 	}
