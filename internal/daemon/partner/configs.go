@@ -123,7 +123,10 @@ func (c *configs) carryOut(actions []action) {
 		case ask:
 			c.wake()
 		case confirm:
-			c.env.Go(func() { _, _ = c.reloader.Confirm(c.onBehalfOf(a.confirmedOn), reload.AllNodes, c.installed) })
+			c.env.Go(func() {
+				ctx := c.onBehalfOf(a.confirmedOn)
+				_, _ = c.reloader.Confirm(ctx, reload.AllNodes, c.installed)
+			})
 		case follow:
 			files := c.different[a.from].files
 			c.env.Go(func() { c.follow(a, files) })
@@ -171,7 +174,8 @@ func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) e
 		haveFiles: other.digest == theirs.Digest,
 		overtaken: s.Config != compared,
 	}
-	c.carryOut(c.sync.step(time.Now(), localConfigOf(s), answer))
+	actions := c.sync.step(time.Now(), localConfigOf(s), answer)
+	c.carryOut(actions)
 	return nil
 }
 

@@ -41,7 +41,12 @@ func fakePair(t *testing.T) (*Pair, fakeNode) {
 	log := slog.New(slog.DiscardHandler)
 	v := node.View{Index: node.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}
 	n := fakeNode{v, override.NewBook(nil, nil, log)}
-	env := node.Env{Background: t.Context(), Go: func(f func()) { f() }, Record: func(journal.Event) {}, Log: log}
+	env := node.Env{
+		Background: t.Context(),
+		Go:         func(f func()) { f() },
+		Record:     func(journal.Event) {},
+		Log:        log,
+	}
 	return &Pair{node: n, env: env, configs: &configs{}}, n
 }
 
@@ -58,7 +63,7 @@ func TestReinstalledNodeReturnsToItsMaintenance(t *testing.T) {
 		Override: api.Override{What: api.OverrideMaintenance, Ended: n.view.Now, Reason: "disk"},
 	}
 	exchange := api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{record}}
-	testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true))
+	testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true /* answered */))
 	want := []api.MaintenanceRequest{{On: true, Reason: "disk"}}
 	if !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
@@ -76,19 +81,27 @@ func TestBackupReportsTheDrainOfTheMaster(t *testing.T) {
 	}
 	ours := theirs
 	ours.Ended = n.view.Now // a backup ends a drain at its deadline, and knows no connections
-	for _, ended := range []time.Time{{}, n.view.Now} {
-		theirs.Ended, theirs.Left = ended, 3
+	var notYet time.Time
+	for _, ended := range []time.Time{notYet, n.view.Now} {
+		theirs.Ended = ended
+		theirs.Left = 3
 		exchange := api.Exchange{Node: "lvs2", At: n.view.Now, Orders: desired.Overrides{theirs}}
-		testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true))
+		testenv.Must(t, orders{p}.Merge(t.Context(), exchange, true /* answered */))
 		got, others := p.DrainElsewhere(ours)
-		if !got.Ended.Equal(ended) || (got.Left == 3) == ended.IsZero() || len(others) != 1 {
-			t.Errorf("the master has ended it at %v: %+v, %v", ended, got, others)
+		hasEnded := !ended.IsZero()
+		hasTheirCount := got.Left == theirs.Left
+		if !got.Ended.Equal(ended) || hasTheirCount != hasEnded {
+			t.Errorf("the master has ended it at %v: %+v", ended, got)
+		}
+		if len(others) != 1 {
+			t.Errorf("the partners are %v, want one", others)
 		}
 	}
 }
 
 func TestChangeThatAnAbsentNodeWouldMissIsRefused(t *testing.T) {
-	const file = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = { a = 150, b = 100 }\naddresses = [\"192.0.2.1/24\"]\n"
+	const file = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\n" +
+		"priority = { a = 150, b = 100 }\naddresses = [\"192.0.2.1/24\"]\n"
 	parse := func(text string) *config.Config {
 		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "a"})
 		testenv.Must(t, err)
@@ -106,7 +119,8 @@ func TestChangeThatAnAbsentNodeWouldMissIsRefused(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := whyNotFollowed(running, parse(test.next), test.theirs, []string{running.Digest()})
-		if !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+		unexpected := test.want == "" && got != ""
+		if unexpected || !strings.Contains(got, test.want) {
 			t.Errorf("%s: %q, want %q", test.next, got, test.want)
 		}
 	}
@@ -118,7 +132,7 @@ func TestConnectionEndsWithItsKey(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	go func() { _, _ = far.Write([]byte("ab")) }()
-	conn := keyedConn{near, &current, current.Load()}
+	conn := keyedConn{Conn: near, current: &current, opened: current.Load()}
 	data := make([]byte, 1)
 	_, err := conn.Read(data)
 	testenv.Must(t, err)

@@ -34,8 +34,12 @@ func TestReloadIsUndoneIfAnAnswerIsLost(t *testing.T) {
 		calls = nil
 		steps := []pairStep{step("a", nil), step("b", test.failure), step("c", nil)}
 		errorLines := applyAll(t.Context(), steps, api.ReconfigureRequest{})
-		if !slices.Equal(errorLines, []string{"b: " + test.failure.Error()}) || !slices.Equal(calls, test.want) {
-			t.Errorf("the reasons are %q after %q, want the error of b after %q", errorLines, calls, test.want)
+		wantLines := []string{"b: " + test.failure.Error()}
+		if !slices.Equal(errorLines, wantLines) {
+			t.Errorf("the reasons are %q, want %q", errorLines, wantLines)
+		}
+		if !slices.Equal(calls, test.want) {
+			t.Errorf("the calls are %q, want %q", calls, test.want)
 		}
 	}
 }

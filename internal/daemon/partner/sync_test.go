@@ -20,20 +20,23 @@ var (
 
 // answer returns the answer of a partner that offers "new", after a change.
 func answer(change func(*heard)) heard {
-	h := heard{Exchange: api.Exchange{Node: "lvs2", Digest: "new", Confirmed: newOffer}, isAnswer: true, haveFiles: true}
+	exchange := api.Exchange{Node: "lvs2", Digest: "new", Confirmed: newOffer}
+	h := heard{Exchange: exchange, isAnswer: true, haveFiles: true}
 	if change != nil {
 		change(&h)
 	}
 	return h
 }
 
+// wantActions compares actions. It ignores savePartners, which follows every message.
 func wantActions(t *testing.T, got []action, want ...action) {
 	t.Helper()
 	got = slices.DeleteFunc(got, func(a action) bool {
-		_, always := a.(savePartners)
-		return always
+		_, ignored := a.(savePartners)
+		return ignored
 	})
-	if !slices.EqualFunc(got, want, func(a, b action) bool { return reflect.DeepEqual(a, b) }) {
+	equal := func(a, b action) bool { return reflect.DeepEqual(a, b) }
+	if !slices.EqualFunc(got, want, equal) {
 		t.Errorf("got %#v, want %#v", got, want)
 	}
 }
@@ -150,15 +153,20 @@ func TestOfferOfAPartner(t *testing.T) {
 
 func TestFailedOfferIsTriedAgainAfterAPause(t *testing.T) {
 	s := configSync{confirmed: oldOffer}
-	s.step(noon, runsOld, answer(nil))
+	offer := answer(nil)
+	s.step(noon, runsOld, offer)
 
 	request := answer(func(h *heard) { h.isAnswer = false })
+	duringPause := noon.Add(retryFollow - time.Second)
+	afterPause := noon.Add(retryFollow)
+	retry := follow{from: "lvs2", offer: newOffer, again: true}
 	wantActions(t, s.step(noon, runsOld, request))
-	wantActions(t, s.step(noon.Add(retryFollow-time.Second), runsOld, answer(nil)))
-	wantActions(t, s.step(noon.Add(retryFollow), runsOld, answer(nil)), follow{"lvs2", newOffer, true})
+	wantActions(t, s.step(duringPause, runsOld, offer))
+	wantActions(t, s.step(afterPause, runsOld, offer), retry)
 
+	muchLater := noon.Add(time.Hour)
 	wantActions(t, s.step(noon, runsOld, followed{newOffer}), saveConfirmed{}, ask{})
-	wantActions(t, s.step(noon.Add(time.Hour), runsOld, answer(nil)))
+	wantActions(t, s.step(muchLater, runsOld, offer))
 }
 
 func TestConfirmedChangeIsOfferedToPartnersThatMissedIt(t *testing.T) {

@@ -92,7 +92,7 @@ func startNode(t *testing.T, name string) *testNode {
 			return load.Texts([]config.Text{{Name: n.path, Text: files[0].Text}}, as)
 		},
 	}, env)
-	_, err := reloader.First(false)
+	_, err := reloader.First(false /* restarted */)
 	testenv.Must(t, err)
 	n.Pair = New(n, Options{
 		Connect:     func(api.Partner, node.Env) Link { return n },
@@ -138,7 +138,8 @@ func (unreachable) Keep(context.Context) (api.ConfirmResult, error) {
 }
 
 func (n *testNode) edit(host int) {
-	testenv.Must(n.t, os.WriteFile(n.path, []byte(fileWith(host)), 0o600))
+	text := fileWith(host)
+	testenv.Must(n.t, os.WriteFile(n.path, []byte(text), 0o600))
 }
 
 // exchange exchanges records with the other node, and waits for the work that follows.
@@ -161,27 +162,31 @@ func (n *testNode) confirm() api.ConfirmResult {
 	return result
 }
 
+// hosts identifies the files of a node by their arguments of fileWith.
+type hosts struct{ runs, onDisk int }
+
 // want checks which file the node runs, and which one it has on its disk.
-func (n *testNode) want(runs, onDisk int) {
+func (n *testNode) want(want hosts) {
 	n.t.Helper()
-	if got := n.Reloader.State().Config.Texts[0].Text; got != fileWith(runs) {
-		n.t.Errorf("%s runs\n%swant the address 192.0.2.%d", n.name(), got, runs)
+	if got := n.Reloader.State().Config.Texts[0].Text; got != fileWith(want.runs) {
+		n.t.Errorf("%s runs\n%swant the address 192.0.2.%d", n.name(), got, want.runs)
 	}
 	got, err := os.ReadFile(n.path)
 	testenv.Must(n.t, err)
-	if string(got) != fileWith(onDisk) {
-		n.t.Errorf("the file of %s is\n%swant the address 192.0.2.%d", n.name(), got, onDisk)
+	if string(got) != fileWith(want.onDisk) {
+		n.t.Errorf("the file of %s is\n%swant the address 192.0.2.%d", n.name(), got, want.onDisk)
 	}
 }
 
 func TestChangeIsInstalledOnThePartnerOnlyWhenConfirmed(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, a, b *testNode) {
-		if result := a.reloadPair(2); !result.Applied || result.Until == nil {
+		result := a.reloadPair(2)
+		if !result.Applied || result.Until == nil {
 			t.Fatalf("the change does not wait to be confirmed: %+v", result)
 		}
-		b.want(2, 1)
+		b.want(hosts{runs: 2, onDisk: 1})
 		a.confirm()
-		b.want(2, 2)
+		b.want(hosts{runs: 2, onDisk: 2})
 	})
 }
 
@@ -190,8 +195,8 @@ func TestRollbackOnThePartnerUndoesBothNodes(t *testing.T) {
 		a.reloadPair(2)
 		_, err := b.RollBack(t.Context(), api.ReconfigureRequest{Previous: true})
 		testenv.Must(t, err)
-		a.want(1, 2)
-		b.want(1, 1)
+		a.want(hosts{runs: 1, onDisk: 2})
+		b.want(hosts{runs: 1, onDisk: 1})
 	})
 }
 
@@ -202,8 +207,8 @@ func TestEditOnThePartnerStopsTheChange(t *testing.T) {
 		if len(result.Errors) != 1 || !strings.Contains(result.Errors[0], "run haldir reload on b") {
 			t.Errorf("the errors are %q, want the edit on b", result.Errors)
 		}
-		a.want(1, 2)
-		b.want(1, 3)
+		a.want(hosts{runs: 1, onDisk: 2})
+		b.want(hosts{runs: 1, onDisk: 3})
 	})
 }
 
@@ -215,12 +220,12 @@ func TestNodeThatWasAwayFollowsAtItsReturn(t *testing.T) {
 		if len(others) != 1 || others[0].Problem != silent {
 			t.Errorf("the partners are %+v, want b as silent", others)
 		}
-		b.want(1, 1)
+		b.want(hosts{runs: 1, onDisk: 1})
 
 		b.away = false
 		b.exchange()
 		b.exchange() // installs the files
-		b.want(2, 2)
+		b.want(hosts{runs: 2, onDisk: 2})
 	})
 }
 
@@ -239,7 +244,7 @@ func TestNodeThatWasAwayDoesNotFollowAfterAChangeOfOneNode(t *testing.T) {
 
 		b.away = false
 		b.exchange()
-		b.want(1, 1)
+		b.want(hosts{runs: 1, onDisk: 1})
 		if len(b.Report().Different["a"]) == 0 {
 			t.Error("b does not report that the configuration of a differs")
 		}
