@@ -14,14 +14,15 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 	tests := map[string]struct {
 		from, to string
 		blocked  []string // the modes that the firewall stops
-		known    bool
+		untraced bool
 		want     string
 	}{
-		"stopped":          {"dr", "snat", []string{"snat"}, true, "because then it drops (remedy: open it)"},
-		"tracking ends":    {"snat", "nat", []string{"nat"}, true, keepTracking},
-		"still works":      {"dr", "snat", nil, true, ""},
-		"has never worked": {"dr", "snat", []string{"dr", "snat"}, true, ""},
-		"not known":        {"dr", "snat", []string{"snat"}, false, ""},
+		"stopped": {from: "dr", to: "snat", blocked: []string{"snat"}, want: "because then it drops (remedy: open it)"},
+
+		"tracking ends":    {from: "snat", to: "nat", blocked: []string{"nat"}, want: keepTracking},
+		"still works":      {from: "dr", to: "snat"},
+		"has never worked": {from: "dr", to: "snat", blocked: []string{"dr", "snat"}},
+		"not known":        {from: "dr", to: "snat", blocked: []string{"snat"}, untraced: true},
 	}
 	for name, c := range tests {
 		running := configtest.Pair("lvs1")
@@ -31,14 +32,24 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		next.Files = []string{"haldir.toml"}
 		errs := stopped(running, next, func(tested *config.Config) ([]doctor.Blocked, bool) {
 			s := tested.Services[0]
+			known := !c.untraced
 			if !slices.Contains(c.blocked, s.Forward) {
-				return nil, c.known
+				return nil, known
 			}
 			obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it", NeedsTracking: s.Forward == "nat"}
-			return []doctor.Blocked{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}}, c.known
+			b := doctor.Blocked{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}
+			return []doctor.Blocked{b}, known
 		})
-		if (len(errs) > 0) != (c.want != "") || !strings.Contains(errs.Error(), c.want) {
+		if !matches(errs, c.want) {
 			t.Errorf("%s: got %v, want %q", name, errs, c.want)
 		}
 	}
+}
+
+// matches reports whether the diagnostics contain a text. If the text is empty, there must be none.
+func matches(found config.Diagnostics, want string) bool {
+	if want == "" {
+		return len(found) == 0
+	}
+	return len(found) > 0 && strings.Contains(found.Error(), want)
 }

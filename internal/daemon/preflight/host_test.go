@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -20,7 +19,13 @@ func TestCheckNamesUnfitUnits(t *testing.T) {
 			{Name: "elsewhere", Units: []string{"boot.service"}},
 		},
 	}
-	found := checkUnits(cfg, func(unit string, _ []string) string { return strings.TrimPrefix(unit, "good.service") })
+	problem := func(unit string, _ []string) string {
+		if unit == "good.service" {
+			return ""
+		}
+		return unit
+	}
+	found := checkUnits(cfg, problem)
 	if len(found) != 1 || found[0].Error() != `haldir.toml: vrrp "edge" units[1] = "boot.service": boot.service` {
 		t.Errorf("found %v, want only boot.service of the router that this node runs", found)
 	}
@@ -38,15 +43,17 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 		}
 	}
 	const said = `haldir.toml: vrrp "edge" router_id = 51: 192.0.2.7 uses the same number for other addresses (did you mean router_id = `
+	partner := advert(51, "192.0.2.100")
+	stranger := advert(51, "192.0.2.200")
 	tests := map[string]struct {
 		heard []facts.Advert
 		want  string
 	}{
-		"the other node":            {[]facts.Advert{advert(51, "192.0.2.100")}, ""},
+		"the other node":            {[]facts.Advert{partner}, ""},
 		"a different number":        {[]facts.Advert{advert(52, "192.0.2.200")}, ""},
-		"a stranger":                {[]facts.Advert{advert(51, "192.0.2.200")}, said + "100?)"},
-		"strangers with both":       {[]facts.Advert{advert(51, "192.0.2.200"), advert(100, "192.0.2.201")}, said + "101?)"},
-		"a stranger, and the other": {[]facts.Advert{advert(51, "192.0.2.100"), advert(51, "192.0.2.200")}, said + "100?)"},
+		"a stranger":                {[]facts.Advert{stranger}, said + "100?)"},
+		"strangers with both":       {[]facts.Advert{stranger, advert(100, "192.0.2.201")}, said + "101?)"},
+		"a stranger, and the other": {[]facts.Advert{partner, stranger}, said + "100?)"},
 	}
 	for name, test := range tests {
 		got := ""
@@ -87,12 +94,21 @@ func TestCheckNamesWhatTheKernelLacks(t *testing.T) {
 		gre     = `haldir.toml: service "gre" tunnel.type = "gre": this kernel does not support these tunnels or their checksum (legal: "ipip", without checksum)`
 		unknown = `haldir.toml: service "gre" tunnel.type = "gre": cannot tell whether this kernel supports these tunnels: ip_vs is not loaded (remedy: modprobe ip_vs)`
 	)
-	errs, warnings := checkIPVS(cfg, module, func(ipvsctl.Tunnel) (bool, error) { return false, nil })
-	if len(errs) != 2 || errs[0].Error() != twos || errs[1].Error() != gre || len(warnings) != 0 {
-		t.Errorf("checkIPVS = %v, %v; want\n%s\n%s", errs, warnings, twos, gre)
+	noTunnels := func(ipvsctl.Tunnel) (bool, error) { return false, nil }
+	errs, warnings := checkIPVS(cfg, module, noTunnels)
+	if len(errs) != 2 || len(warnings) != 0 {
+		t.Fatalf("checkIPVS = %v, %v; want two errors and no warning", errs, warnings)
 	}
+	if errs[0].Error() != twos || errs[1].Error() != gre {
+		t.Errorf("the errors are %v; want\n%s\n%s", errs, twos, gre)
+	}
+
 	ipvs = netif.ModuleAvailable
-	if errs, warnings := checkIPVS(cfg, module, nil); len(errs) != 1 || len(warnings) != 1 || warnings[0].Error() != unknown {
-		t.Errorf("before ip_vs is loaded: %v, %v; want\n%s", errs, warnings, unknown)
+	errs, warnings = checkIPVS(cfg, module, nil)
+	if len(errs) != 1 || len(warnings) != 1 {
+		t.Fatalf("before ip_vs is loaded: %v, %v; want one error and one warning", errs, warnings)
+	}
+	if warnings[0].Error() != unknown {
+		t.Errorf("before ip_vs is loaded: %v; want\n%s", warnings, unknown)
 	}
 }

@@ -26,7 +26,8 @@ func TestKeyIsMissedOnlyForSignedAdverts(t *testing.T) {
 	}
 
 	key := "1 " + strings.Repeat("0123456789abcdef", 4) + "\n"
-	testenv.Must(t, os.WriteFile(filepath.Join(folder, secret.PairKey), []byte(key), 0o600))
+	path := filepath.Join(folder, secret.PairKey)
+	testenv.Must(t, os.WriteFile(path, []byte(key), 0o600))
 	if got := LacksKey(cfg, folder); len(got) > 0 {
 		t.Errorf("with a key: %v", got)
 	}

@@ -16,10 +16,10 @@ func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 		refusal        error
 		errs, warnings int
 	}{
-		{0, lack, 0, 0},
-		{time.Second, nil, 0, 0},
-		{time.Second, lack, 1, 0},
-		{time.Second, fs.ErrPermission, 0, 1},
+		{linger: 0, refusal: lack},
+		{linger: time.Second},
+		{linger: time.Second, refusal: lack, errs: 1},
+		{linger: time.Second, refusal: fs.ErrPermission, warnings: 1},
 	}
 	for _, c := range tests {
 		cfg := configtest.Pair("lvs1")

@@ -111,6 +111,8 @@ func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Ser
 // explainFailure returns why a tracker failed, and the remedy. It looks for clues in the list of servers on this host.
 func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) (reason, remedy string) {
 	reason = phrase.Join(string(r.Reason), r.Detail)
+	redirect := r.Reason == healthcheck.ReasonStatus && strings.HasPrefix(r.Detail, "status 3")
+	badRequest := r.Reason == healthcheck.ReasonStatus && r.Detail == "status 400"
 	switch {
 	case t.Kind == config.TrackProcess && strings.Contains(r.Detail, track.OnlyContainer):
 		remedy = track.OnlyContainer
@@ -126,9 +128,9 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 	case r.Reason == healthcheck.ReasonRefused:
 		clue, advice := findServer(t, servers)
 		return string(r.Reason) + clue, advice
-	case r.Reason == healthcheck.ReasonStatus && strings.HasPrefix(r.Detail, "status 3"): // a redirect
+	case redirect:
 		remedy = `expect = { status = ["200-399"] }, or type = "tcp"`
-	case r.Reason == healthcheck.ReasonStatus && r.Detail == "status 400" && t.Check.Type == "http":
+	case badRequest && t.Check.Type == "http":
 		remedy = `type = "https" if this server expects TLS`
 	case r.Reason == healthcheck.ReasonCertificate:
 		remedy = "sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true"

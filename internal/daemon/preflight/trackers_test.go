@@ -68,7 +68,8 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 			name:    "a certificate",
 			tracker: check("https", 6443),
 			result:  healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
-			want:    "tracker https fails here now: certificate refused, for other names: sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true",
+			want: "tracker https fails here now: certificate refused, for other names: " +
+				"sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true",
 		},
 		{
 			name:    "a misspelt process",
@@ -107,7 +108,9 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 func TestTrackersAreProposedForUsualServers(t *testing.T) {
 	v := config.VRRP{Name: "edge", Priority: 100, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.100/24")}}
 	process := func(name string) func(*config.Config) {
-		return func(c *config.Config) { c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackProcess, Subject: name}} }
+		return func(c *config.Config) {
+			c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackProcess, Subject: name}}
+		}
 	}
 	tests := []struct {
 		name    string
@@ -172,7 +175,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 				test.change(c)
 			}
 			found := proposeTrackers(c, test.servers)
-			if (test.want == "" && len(found) > 0) || !strings.Contains(found.Error(), test.want) {
+			if !matches(found, test.want) {
 				t.Errorf("%v, want %q", found, test.want)
 			}
 		})
