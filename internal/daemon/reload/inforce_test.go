@@ -1,7 +1,6 @@
 package reload
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The texts differ in length, unlike those of the other tests.
@@ -17,17 +17,23 @@ func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	host := config.HostValues{Node: "lvs1", Templates: map[string]string{"{{ GetPrivateIP }}": "192.0.2.1"}}
 	earlier := text("earlier")
-	pending := lastConfig{text("a longer one"), host, Rollback{previous: text("earlier"), Until: now}}
-	for _, next := range []lastConfig{
-		{earlier, host, Rollback{previous: pending.running, RolledBack: now}},
-		{earlier, host, Rollback{RolledBack: now}},
-		{pending.running, host, Rollback{previous: earlier}},
-	} {
+	pending := lastConfig{
+		running:  text("a longer one"),
+		host:     host,
+		Rollback: Rollback{previous: earlier, Until: now},
+	}
+	tests := []lastConfig{
+		{running: earlier, host: host, Rollback: Rollback{previous: pending.running, RolledBack: now}},
+		{running: earlier, host: host, Rollback: Rollback{RolledBack: now}},
+		{running: pending.running, host: host, Rollback: Rollback{previous: earlier}},
+	}
+	for _, next := range tests {
 		path := filepath.Join(t.TempDir(), "in-force")
+		testenv.Must(t, pending.save(path))
+		// As on a full disk, no new file can be written.
 		obstacle := filepath.Join(path+".new", "with something")
-		if err := errors.Join(pending.save(path), os.MkdirAll(obstacle, 0o755), next.save(path)); err != nil {
-			t.Error(err)
-		}
+		testenv.Must(t, os.MkdirAll(obstacle, 0o755))
+		testenv.Must(t, next.save(path))
 		next.RolledBack = next.RolledBack.Truncate(time.Second)
 		got, err := readLastConfig(path)
 		if err != nil || !reflect.DeepEqual(got, next) {

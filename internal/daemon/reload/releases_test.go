@@ -16,7 +16,8 @@ func TestRollbackOfEarlierReleasesIsReadWhole(t *testing.T) {
 		if len(last.running) != 1 || len(last.previous) != 1 || last.Until.IsZero() {
 			t.Fatalf("read %+v, want a running and a previous file, and the time of the rollback", last)
 		}
-		_, rest, _ := strings.Cut(string(testenv.Recorded(t, folder, InForceFile)), last.running[0].Text)
+		recorded := testenv.Recorded(t, folder, InForceFile)
+		_, rest, _ := strings.Cut(string(recorded), last.running[0].Text)
 		header, previous, _ := strings.Cut(rest, "\n")
 		testenv.ReadsWhole[rollbackHeader](t, []byte(header))
 		if last.previous[0].Text != previous {

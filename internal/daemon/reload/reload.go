@@ -142,7 +142,8 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 
 	next.changes = load.Changes(running, next.Config)
 	next.Back = request.Previous
-	textsMatter := isFromOtherNode(request, running) || (s.WaitsOnPair() && request.Previous)
+	undoesPairChange := s.WaitsOnPair() && request.Previous
+	textsMatter := isFromOtherNode(request, running) || undoesPairChange
 	textsDiffer := textsMatter && !slices.Equal(running.Texts, next.Config.Texts)
 	if len(next.changes) == 0 && textsDiffer {
 		next.changes = []string{"the files differ only in their names, comments or layout"}
@@ -220,7 +221,8 @@ func (r *Reloader) activate(
 	}
 	result.Losses = next.losses
 	r.env.Log.Info("configuration reloaded", "changes", summary(result.Changes))
-	r.env.Record(eventOf(result, request, api.CallerOf(ctx).String()))
+	by := api.CallerOf(ctx).String()
+	r.env.Record(eventOf(result, request, by))
 	return result, nil
 }
 
@@ -273,7 +275,8 @@ func othersOf(known pair.Pair, digest string) map[string]desired.Others {
 			// A node that would serve badly can be master all the same, so only its bars count.
 			bars := facts.Standing(r, on).Bars()
 			barred := len(bars.Tolerating(hindrance.Unheard)) > 0
-			if on.Node == here.Node || (barred && !on.Master) {
+			able := on.Master || !barred
+			if on.Node == here.Node || !able {
 				continue
 			}
 			others.Able = append(others.Able, on.Node)

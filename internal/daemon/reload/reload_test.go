@@ -32,7 +32,8 @@ func (willing) Activate(context.Context, Candidate) ([]string, error) { return n
 func (willing) AwaitHost(context.Context) (apply.Outcome, error)      { return apply.Outcome{}, nil }
 
 func fileOf(host int) []config.Text {
-	const text = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = { a = 150, b = 100 }\naddresses = [\"192.0.2.%d/24\"]\n"
+	const text = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\n" +
+		"priority = { a = 150, b = 100 }\naddresses = [\"192.0.2.%d/24\"]\n"
 	return []config.Text{{Name: "haldir.toml", Text: fmt.Sprintf(text, host)}}
 }
 
@@ -56,7 +57,9 @@ func started(t *testing.T) *Reloader {
 		Ready:       func() {},
 		RunFolder:   statefile.RunFolder(t.TempDir(), env.Problems),
 		StateFolder: state,
-		LoadTexts:   func(texts []config.Text, _ config.HostValues) (*config.Config, error) { return load.Texts(texts, as) },
+		LoadTexts: func(texts []config.Text, _ config.HostValues) (*config.Config, error) {
+			return load.Texts(texts, as)
+		},
 		Load: func(_ *config.Config, files []config.Text) (*config.Config, error) {
 			if files == nil {
 				return load.Files(path, as)
@@ -64,8 +67,9 @@ func started(t *testing.T) *Reloader {
 			return load.Texts([]config.Text{{Name: path, Text: files[0].Text}}, as)
 		},
 	}, env)
-	testenv.Must(t, os.WriteFile(path, []byte(fileOf(1)[0].Text), 0o600))
-	_, err := r.First(false)
+	text := fileOf(1)[0].Text
+	testenv.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	_, err := r.First(false /* restarted */)
 	testenv.Must(t, err)
 	return r
 }
@@ -77,6 +81,7 @@ func reconfigure(t *testing.T, r *Reloader, request api.ReconfigureRequest) api.
 	return result
 }
 
+// sent returns the request with which node a passes its files on.
 func sent(files []config.Text) api.ReconfigureRequest {
 	return api.ReconfigureRequest{
 		Confirm: api.Of(time.Minute),
@@ -117,7 +122,8 @@ func TestCorrectedFilesAreInstalledAfterARollback(t *testing.T) {
 
 func TestRefusedFilesOfAnotherNodeAreNoProblemOfTheOwnOnes(t *testing.T) {
 	r := started(t)
-	result := reconfigure(t, r, sent(fileOf(256)))
+	invalid := fileOf(256) // no address ends with 256
+	result := reconfigure(t, r, sent(invalid))
 	if result.Applied || r.State().Last != nil {
 		t.Errorf("%+v, and the last reload is %+v", result, r.State().Last)
 	}
@@ -133,7 +139,11 @@ func TestTokenIsNotInstalledForAllUsers(t *testing.T) {
 	testenv.Must(t, err)
 	text, _ := os.ReadFile(r.Path)
 	info, err := os.Stat(r.Path)
-	if err != nil || info.Mode().Perm() != 0o640 || !strings.Contains(string(text), "TOKEN") {
-		t.Errorf("%v, %v: %s", info, err, text)
+	testenv.Must(t, err)
+	if mode := info.Mode().Perm(); mode != 0o640 {
+		t.Errorf("the file has the mode %o, want 640", mode)
+	}
+	if !strings.Contains(string(text), "TOKEN") {
+		t.Errorf("the file lacks the token: %s", text)
 	}
 }

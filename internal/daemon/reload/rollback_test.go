@@ -19,7 +19,8 @@ func TestChangeIsDueAfterItsTime(t *testing.T) {
 	}
 	r.changed(now, confirm, &config.Config{})
 	until := now.Add(time.Minute)
-	if node.Reached(r.Until, until.Add(-1)) || !node.Reached(r.Until, until) {
+	justBefore := until.Add(-time.Nanosecond)
+	if node.Reached(r.Until, justBefore) || !node.Reached(r.Until, until) {
 		t.Errorf("%+v, want it undone after a minute", r)
 	}
 }
