@@ -99,13 +99,15 @@ func playWith(t *testing.T, pulse func() *supervisor.Pulse, test func(r *rig)) {
 			if f.From == "own" {
 				r.mu.Lock()
 				defer r.mu.Unlock()
-				r.adverts = append(r.adverts, f.Message[2])
+				const priorityOffset = 2
+				r.adverts = append(r.adverts, f.Message[priorityOffset])
 			}
 		})
 		host := r.lan.Host("own", "eth0", own)
 		log := slog.New(slog.NewTextHandler(r.log, nil))
-		go func() { r.ended <- Run(ctx, link, host, false, r.orphaned, r.pulse, r.oneProcessor.Store, log) }()
-		hello := decode[supervisor.Hello](r, r.next(supervisor.KindHello))
+		const booted = false
+		go func() { r.ended <- Run(ctx, link, host, booted, r.orphaned, r.pulse, r.oneProcessor.Store, log) }()
+		hello := receive[supervisor.Hello](r, supervisor.KindHello)
 		if hello.PID != os.Getpid() {
 			t.Errorf("the hello is of process %d, want %d", hello.PID, os.Getpid())
 		}
@@ -135,8 +137,10 @@ func (r *rig) next(kind string) supervisor.Message {
 	return m
 }
 
-func decode[T any](r *rig, m supervisor.Message) T {
+// receive returns the body of the next message, which must have this kind.
+func receive[T any](r *rig, kind string) T {
 	r.t.Helper()
+	m := r.next(kind)
 	var v T
 	if err := m.Decode(&v); err != nil {
 		r.t.Fatal(err)
@@ -146,10 +150,12 @@ func decode[T any](r *rig, m supervisor.Message) T {
 
 func (r *rig) wantTransition(to vrrp.State, reason vrrp.Reason) {
 	r.t.Helper()
-	got := decode[vrrp.Transition](r, r.next(KindTransition))
-	if got.Router != "edge" || got.To != to || got.Reason != reason || !got.At.Equal(time.Now()) {
-		r.t.Fatalf("transition of %s to %v (%s) at %v, want edge to %v (%s) now",
-			got.Router, got.To, got.Reason, got.At, to, reason)
+	got := receive[vrrp.Transition](r, KindTransition)
+	if got.Router != "edge" || got.To != to || got.Reason != reason {
+		r.t.Fatalf("transition of %s to %v (%s), want edge to %v (%s)", got.Router, got.To, got.Reason, to, reason)
+	}
+	if !got.At.Equal(time.Now()) {
+		r.t.Fatalf("transition at %v, want now", got.At)
 	}
 }
 
@@ -181,7 +187,8 @@ func (r *rig) end() error {
 
 // backup adds another speaker to the LAN, which takes over when this one resigns.
 func (r *rig) backup() {
-	s := vrrp.NewSpeaker(r.lan.Host("peer", "eth0", peer), func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
+	host := r.lan.Host("peer", "eth0", peer)
+	s := vrrp.NewSpeaker(host, func(vrrp.Transition) {}, slog.New(slog.DiscardHandler))
 	s.Set([]vrrp.RouterConfig{router(100)}, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -199,14 +206,21 @@ func (r *rig) backup() {
 func TestHelloIsAnsweredWithTheState(t *testing.T) {
 	play(t, func(r *rig) {
 		r.send(supervisor.KindHello, supervisor.Hello{PID: 1})
-		if s := decode[State](r, r.next(KindState)); s.Configured || len(s.Routers) != 0 || !s.At.Equal(time.Now()) {
+		s := receive[State](r, KindState)
+		if s.Configured || len(s.Routers) != 0 {
 			t.Errorf("the state of a speaker without a configuration is %+v", s)
+		}
+		if !s.At.Equal(time.Now()) {
+			t.Errorf("the state was read at %v, want now", s.At)
 		}
 		r.master()
 		r.send(supervisor.KindHello, supervisor.Hello{PID: 2})
-		s := decode[State](r, r.next(KindState))
-		onlyEdge := len(s.Routers) == 1 && s.Routers[0].Name == "edge"
-		if !s.Configured || !onlyEdge || s.Routers[0].State != vrrp.Master || s.Routers[0].Source != own {
+		s = receive[State](r, KindState)
+		if !s.Configured || len(s.Routers) != 1 {
+			r.t.Fatalf("the state is %+v, want one configured router", s)
+		}
+		edge := s.Routers[0]
+		if edge.Name != "edge" || edge.State != vrrp.Master || edge.Source != own {
 			t.Errorf("the state of a master is %+v", s)
 		}
 	})
@@ -215,7 +229,7 @@ func TestHelloIsAnsweredWithTheState(t *testing.T) {
 func TestStatusRequestIsAnsweredUnderItsNumber(t *testing.T) {
 	play(t, func(r *rig) {
 		r.send(KindStatusRequest, StatusRequest{ID: 7})
-		if s := decode[State](r, r.next(KindStatus)); s.ID != 7 {
+		if s := receive[State](r, KindStatus); s.ID != 7 {
 			t.Errorf("the answer has number %d, want 7", s.ID)
 		}
 	})
@@ -269,7 +283,7 @@ func TestRouterOnAnInterfaceThatIsDownDoesNotStart(t *testing.T) {
 			t.Errorf("adverts of priorities %v on an interface that is down", got)
 		}
 		r.send(KindStatusRequest, StatusRequest{})
-		if s := decode[State](r, r.next(KindStatus)); s.Routers[0].State != vrrp.Init {
+		if s := receive[State](r, KindStatus); s.Routers[0].State != vrrp.Init {
 			t.Errorf("the router is %v, want init", s.Routers[0].State)
 		}
 	})
@@ -399,7 +413,8 @@ func TestInvalidMessagesAreIgnored(t *testing.T) {
 				r.log.take()
 				r.send(test.kind, json.RawMessage(test.body))
 				log := r.log.take()
-				if !strings.Contains(log, test.log) || (test.log == "") != (log == "") {
+				unexpected := test.log == "" && log != ""
+				if unexpected || !strings.Contains(log, test.log) {
 					t.Errorf("the log has %q, want %q", log, test.log)
 				}
 				time.Sleep(1500 * time.Millisecond)
@@ -419,8 +434,12 @@ func TestInvalidRouterAffectsOnlyItself(t *testing.T) {
 		r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200), bad}})
 		r.wantTransition(vrrp.Backup, vrrp.ReasonStart)
 		r.send(KindStatusRequest, StatusRequest{})
-		s := decode[State](r, r.next(KindStatus))
-		if len(s.Routers) != 2 || s.Routers[0].Name != "bad" || s.Routers[0].Problem == "" || s.Routers[1].Problem != "" {
+		s := receive[State](r, KindStatus)
+		if len(s.Routers) != 2 || s.Routers[0].Name != "bad" {
+			r.t.Fatalf("status %+v, want the invalid router and then the valid one", s.Routers)
+		}
+		invalid, valid := s.Routers[0], s.Routers[1]
+		if invalid.Problem == "" || valid.Problem != "" {
 			t.Errorf("status %+v, want a problem only for the invalid router", s.Routers)
 		}
 		if len(s.Links) != 1 || s.Links[0].Interface != "eth0" {
@@ -438,14 +457,8 @@ func bubblePulse() *supervisor.Pulse {
 // A working speaker never misses a heartbeat, not even during its final handover. It does not take over while its
 // director hangs.
 func TestSpeakerSendsHeartbeatsAndReadsThoseOfTheDirector(t *testing.T) {
-	pulse := make(chan *supervisor.Pulse, 1)
-	sharedPulse := func() *supervisor.Pulse {
-		p := bubblePulse()
-		pulse <- p
-		return p
-	}
-	playWith(t, sharedPulse, func(r *rig) {
-		p := <-pulse
+	playWith(t, bubblePulse, func(r *rig) {
+		p := r.pulse
 		p.Beat(supervisor.Applier, time.Second)
 		r.send(KindConfigure, Configure{Routers: []vrrp.RouterConfig{router(200)}})
 		r.wantTransition(vrrp.Backup, vrrp.ReasonStart)
