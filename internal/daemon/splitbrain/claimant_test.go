@@ -29,7 +29,7 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 		q := Query{
 			Interface: "eth0",
 			Addresses: []netip.Addr{vip},
-			servers:   serversOf(v, true),
+			servers:   serversOf(v, true /* ipv4 */),
 			virtual:   v.Holders,
 			routers:   []string{"edge"},
 		}
@@ -40,7 +40,10 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 			}
 		}
 		d.Answer(v, a)
-		if r.Since.IsZero() != cloud || (r.Server == server) == cloud {
+		splitBrain := !r.Since.IsZero()
+		blamesServer := r.Server == server
+		want := !cloud
+		if splitBrain != want || blamesServer != want {
 			t.Errorf("in a cloud: %v; the second master is %+v", cloud, r.OtherMaster)
 		}
 	}

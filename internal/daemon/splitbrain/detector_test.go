@@ -30,8 +30,12 @@ type rig struct {
 func newRig(c *config.Config) *rig {
 	since := time.Unix(1000, 0)
 	r := &rig{
-		New(map[string]Location{"lvs2": lvs2}, slog.New(slog.DiscardHandler)),
-		node.View{Index: node.NewIndex(c), Now: since.Add(time.Minute), Roles: make(map[string]desired.Role)},
+		Detector: New(map[string]Location{"lvs2": lvs2}, slog.New(slog.DiscardHandler)),
+		v: node.View{
+			Index: node.NewIndex(c),
+			Now:   since.Add(time.Minute),
+			Roles: make(map[string]desired.Role),
+		},
 	}
 	for _, router := range r.v.Routers {
 		r.v.Roles[router.Name] = desired.Role{State: vrrp.Master, Since: since, MasterSince: since, Epoch: since}
@@ -68,6 +72,7 @@ func (r *rig) answerBy(mac string) {
 }
 
 func TestEvidenceOfASecondMaster(t *testing.T) {
+	elsewhere := Location{Interface: "eth0", Address: netip.MustParseAddr("192.0.2.66")}
 	beacon := func(routers int, from Location) func(*rig) {
 		return func(r *rig) { r.Beacon(r.v, peer.Beacon{Node: "lvs2", Routers: routers}, from) }
 	}
@@ -85,7 +90,7 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 		{"no answer", func(r *rig) { r.answerBy("") }, ""},
 		{"the beacon of a master", beacon(1, lvs2), pair.ByBeacons},
 		{"the beacon of a backup", beacon(0, lvs2), ""},
-		{"a beacon from another address", beacon(1, Location{"eth0", netip.MustParseAddr("192.0.2.66")}), ""},
+		{"a beacon from another address", beacon(1, elsewhere), ""},
 	}
 	for _, c := range tests {
 		t.Run(c.name, func(t *testing.T) {
@@ -95,7 +100,8 @@ func TestEvidenceOfASecondMaster(t *testing.T) {
 			for _, e := range r.after(t, 0).Events {
 				got += e.Reason
 			}
-			if got != c.evidence || r.Ongoing("edge") != (c.evidence != "") {
+			wantOngoing := c.evidence != ""
+			if got != c.evidence || r.Ongoing("edge") != wantOngoing {
 				t.Errorf("evidence %q, ongoing %v; want %q", got, r.Ongoing("edge"), c.evidence)
 			}
 		})
@@ -129,7 +135,8 @@ func TestEndOfASplitBrain(t *testing.T) {
 			r := newRig(configtest.Pair("lvs1"))
 			won := c.role.State == vrrp.Master
 			r.hearRival()
-			if work := r.after(t, forgetAfter); len(work.Events) != 1 || !r.Ongoing("edge") {
+			work := r.after(t, forgetAfter)
+			if len(work.Events) != 1 || !r.Ongoing("edge") {
 				t.Fatalf("the split brain has ended too early: %+v", work.Events)
 			}
 			if !won {
@@ -137,8 +144,11 @@ func TestEndOfASplitBrain(t *testing.T) {
 				left := vrrp.Transition{Router: "edge", From: vrrp.Master, To: c.role.State, Reason: c.role.Reason}
 				r.Transition(left, c.role, time.Second, r.v.Now)
 			}
-			work := r.after(t, time.Second)
-			if len(work.Events) != 1 || work.Events[0].To != "over" || work.Events[0].Reason != c.outcome {
+			work = r.after(t, time.Second)
+			if len(work.Events) != 1 {
+				t.Fatalf("events %+v, want one", work.Events)
+			}
+			if e := work.Events[0]; e.To != "over" || e.Reason != c.outcome {
 				t.Errorf("events %+v, want the outcome %q", work.Events, c.outcome)
 			}
 			if announces(work) != won || slices.Contains(work.Won, "edge") != won {
@@ -157,9 +167,9 @@ func TestSilenceOfAnotherDirector(t *testing.T) {
 		silent             time.Duration
 		beacons, announces bool
 	}{
-		{peer.Every, false, false},
-		{2 * peer.Every, true, false},
-		{unnoticedAfter, true, true},
+		{silent: peer.Every},
+		{silent: 2 * peer.Every, beacons: true},
+		{silent: unnoticedAfter, beacons: true, announces: true},
 	}
 	for _, c := range tests {
 		t.Run(c.silent.String(), func(t *testing.T) {
@@ -172,7 +182,8 @@ func TestSilenceOfAnotherDirector(t *testing.T) {
 			}}
 			r.Tick(r.v)
 			work := r.after(t, 0)
-			sends := slices.Contains(work.Beacons, Beacon{peer.Beacon{Node: "lvs1", Routers: 1}, lvs2})
+			own := peer.Beacon{Node: "lvs1", Routers: 1}
+			sends := slices.Contains(work.Beacons, Beacon{Beacon: own, To: lvs2})
 			if sends != c.beacons || announces(work) != c.announces {
 				t.Errorf("beacons %+v, role events %+v; want %+v", work.Beacons, work.Roles, c)
 			}
@@ -185,7 +196,8 @@ func TestQueriesAreLimited(t *testing.T) {
 	for i := range maxQueries * maxQueryAddresses { // with edge, one router too many
 		router := c.VRRP[0]
 		router.Name = fmt.Sprint("r", i)
-		router.Addresses = []netip.Prefix{netip.MustParsePrefix(fmt.Sprintf("198.51.100.%d/24", i+1))}
+		address := fmt.Sprintf("198.51.100.%d/24", i+1)
+		router.Addresses = []netip.Prefix{netip.MustParsePrefix(address)}
 		c.VRRP = append(c.VRRP, router)
 	}
 	r := newRig(c)
@@ -195,7 +207,8 @@ func TestQueriesAreLimited(t *testing.T) {
 		t.Fatalf("queries %+v, want %d full ones", first, maxQueries)
 	}
 	r.Answer(r.v, Answer{Query: first[0]})
-	if rest := r.after(t, 0).Queries; len(rest) != 1 || len(rest[0].Addresses) != 1 {
+	rest := r.after(t, 0).Queries
+	if len(rest) != 1 || len(rest[0].Addresses) != 1 {
 		t.Errorf("queries %+v, want one for the remaining router", rest)
 	}
 }
@@ -206,8 +219,9 @@ func TestLogNamesAddressAndNode(t *testing.T) {
 	r.log = slog.New(slog.NewTextHandler(&text, nil))
 	r.hearRival()
 	r.after(t, 0)
+	addresses := slicesx.Map(r.v.Routers[0].VIPs(), netip.Addr.String)
 	want := fmt.Sprintf(`level=ERROR msg="split brain: another host has the virtual addresses too" address=%s router=edge node=lvs1 with=192.0.2.2 evidence=adverts`,
-		strings.Join(slicesx.Map(r.v.Routers[0].VIPs(), netip.Addr.String), ","))
+		strings.Join(addresses, ","))
 	if !strings.Contains(text.String(), want) {
 		t.Errorf("the log is\n%s\nwant %s", &text, want)
 	}
