@@ -12,8 +12,10 @@ import (
 
 func TestFullServiceIsAProblem(t *testing.T) {
 	var got string
-	service := api.ServiceStatus{Traffic: new(View).traffic(config.Service{}, evidence.Outcome{Full: true})}
-	trafficProblems(func(format string, args ...any) { got += fmt.Sprintf(format, args...) }, "web", service)
+	addf := func(format string, args ...any) { got += fmt.Sprintf(format, args...) }
+	var v View
+	full := v.traffic(config.Service{}, evidence.Outcome{Full: true})
+	trafficProblems(addf, "web", api.ServiceStatus{Traffic: full})
 	if !strings.HasPrefix(got, "web: all real servers have reached their upper limit (remedy: raise upper") {
 		t.Errorf("the problems are %q", got)
 	}

@@ -81,13 +81,14 @@ func otherRole(v *pair.Pair, on pair.On, r *api.RouterStatus) api.NodeRole {
 	claimsMaster := masterOrLeaving(reported.State)
 	current := reported.State != "" && !p.Silent(v.Now) && on.Silent.IsZero()
 	reportsMaster := current && claimsMaster
+	refuted := claimsMaster && !on.Master
 	advertises := v.Heard[r.Name].IsValid() && r.Peer != nil
 	switch {
 	case on.Master && !reportsMaster && advertises:
 		n.State = vrrp.Master.String()
 		n.Priority = r.Peer.Priority
 		n.Advert = r.Peer.Address
-	case current && (on.Master || !claimsMaster):
+	case current && !refuted:
 		h := cmp.Or(reported.Lack, reported.Bar)
 		n.State = reported.State
 		n.Priority = reported.Priority

@@ -42,9 +42,8 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 		want    api.NodeRole
 	}{
 		"never heard": {
-			role:    master,
-			adverts: false,
-			want:    api.NodeRole{State: "unknown", Hindrance: "no message from it"},
+			role: master,
+			want: api.NodeRole{State: "unknown", Hindrance: "no message from it"},
 		},
 		"only adverts": {
 			role:    backup,
@@ -52,22 +51,19 @@ func TestRoleOfAnotherNodeIsKnownFromTheWire(t *testing.T) {
 			want:    api.NodeRole{State: "master", Priority: 140, Advert: "192.0.2.1"},
 		},
 		"after a failover": {
-			role:    master,
-			peers:   message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}),
-			adverts: false,
-			want:    api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true},
+			role:  master,
+			peers: message(time.Second, peer.Router{State: "backup", Priority: 150, For: 5000, Ceded: true}),
+			want:  api.NodeRole{State: "backup", Priority: 150, Configured: 150, For: 6000, AwaitsFailback: true},
 		},
 		"silent": {
-			role:    master,
-			peers:   message(time.Minute, peer.Router{State: "backup", Priority: 150}),
-			adverts: false,
-			want:    api.NodeRole{State: "unknown", Configured: 150, Silent: 60000},
+			role:  master,
+			peers: message(time.Minute, peer.Router{State: "backup", Priority: 150}),
+			want:  api.NodeRole{State: "unknown", Configured: 150, Silent: 60000},
 		},
 		"has just died as master": {
-			role:    tookOver,
-			peers:   message(time.Second, peer.Router{State: "master", Priority: 150}),
-			adverts: false,
-			want:    api.NodeRole{State: "unknown", Configured: 150, Silent: 1000},
+			role:  tookOver,
+			peers: message(time.Second, peer.Router{State: "master", Priority: 150}),
+			want:  api.NodeRole{State: "unknown", Configured: 150, Silent: 1000},
 		},
 	}
 	for name, test := range tests {

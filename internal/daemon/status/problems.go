@@ -25,8 +25,9 @@ const conflictTime = 10 * time.Second
 func (v *View) problems(s *api.Status) []string {
 	var out []string
 	addf := func(format string, args ...any) {
+		text := fmt.Sprintf(format, args...)
 		// Joined errors contain line breaks.
-		out = append(out, strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; "))
+		out = append(out, strings.ReplaceAll(text, "\n", "; "))
 	}
 	for _, p := range s.Processes {
 		if p.PID == 0 {

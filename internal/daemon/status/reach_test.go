@@ -22,19 +22,26 @@ const (
 // A server without the virtual address is removed only if another server has it.
 func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 	const up, down, unknown = healthcheck.Up, healthcheck.Down, healthcheck.Unknown
+	type condition struct {
+		health  string
+		warning bool
+	}
+	fine := condition{health: "up"}
+	suspect := condition{health: "up", warning: true}
+	blamed := condition{health: "down"}
 	roles := map[string]desired.Role{"edge": {State: vrrp.Master}}
 	tests := map[string]struct {
 		reach1, reach2, health2 healthcheck.Status
-		in                      int
+		in                      int // how many servers are in the pool
 		state                   desired.PoolState
-		health                  string // Health and Warning of the first server
+		first                   condition // of the first server
 	}{
-		"both have it":             {up, up, up, 2, desired.PoolOK, "up false"},
-		"one lacks it":             {down, up, up, 1, desired.PoolOK, "down false"},
-		"both lack it":             {down, down, up, 2, desired.PoolUnreached, "up true"},
-		"both unknown":             {unknown, unknown, up, 2, desired.PoolOK, "up false"},
-		"the other one is unknown": {down, unknown, up, 2, desired.PoolOK, "up true"},
-		"the other one is dead":    {down, up, down, 1, desired.PoolUnreached, "up true"},
+		"both have it":             {up, up, up, 2, desired.PoolOK, fine},
+		"one lacks it":             {down, up, up, 1, desired.PoolOK, blamed},
+		"both lack it":             {down, down, up, 2, desired.PoolUnreached, suspect},
+		"both unknown":             {unknown, unknown, up, 2, desired.PoolOK, fine},
+		"the other one is unknown": {down, unknown, up, 2, desired.PoolOK, suspect},
+		"the other one is dead":    {down, up, down, 1, desired.PoolUnreached, suspect},
 	}
 	for name, c := range tests {
 		cfg := configtest.Pair("lvs1")
@@ -46,8 +53,9 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 		}
 		got := desired.Compute(desired.Inputs{Config: cfg, Roles: roles, Health: health})
 		pool := got.Pools[desired.ServiceKey(cfg.Services[0], cfg.Services[0].Listen[0])]
-		if len(got.Table[0].Dests) != c.in || pool.State != c.state {
-			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, len(got.Table[0].Dests), pool.State, c.in, c.state)
+		in := len(got.Table[0].Dests)
+		if in != c.in || pool.State != c.state {
+			t.Errorf("%s: %d in the pool, which is %s, want %d and %s", name, in, pool.State, c.in, c.state)
 		}
 		v := View{
 			Pair:   pair.Pair{Now: time.Now(), Config: cfg, Pools: got.Pools, Roles: roles},
@@ -56,11 +64,12 @@ func TestServerWithoutVirtualAddressLeavesPool(t *testing.T) {
 		}
 		service := v.service(cfg.Services[0], cfg.Services[0].Listen[0])
 		r := service.Real[0]
-		if r.Health+" "+map[bool]string{true: "true", false: "false"}[r.Warning] != c.health {
-			t.Errorf("%s: the status is %s, warning %v, want %s", name, r.Health, r.Warning, c.health)
+		if r.Health != c.first.health || r.Warning != c.first.warning {
+			t.Errorf("%s: the status is %s, warning %v, want %+v", name, r.Health, r.Warning, c.first)
 		}
-		if wrong := c.health != "up false"; wrong {
-			problems := strings.Join(v.problems(&api.Status{Services: []api.ServiceStatus{service}}), "\n")
+		if c.first != fine {
+			status := api.Status{Services: []api.ServiceStatus{service}}
+			problems := strings.Join(v.problems(&status), "\n")
 			if !strings.Contains(problems, "192.0.2.11:80") || !strings.Contains(problems, "the remedy") {
 				t.Errorf("%s: the problems do not name the server and the remedy: %s", name, problems)
 			}
