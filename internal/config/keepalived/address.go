@@ -153,7 +153,8 @@ func (t *translator) route(s *statement, r *router) string {
 		case "inet", "inet6", "no_track":
 		default:
 			_, isPrefix := parsePrefix(word)
-			if (isPrefix && to == "") || word == "default" {
+			isFirstPrefix := isPrefix && to == ""
+			if isFirstPrefix || word == "default" {
 				to = word
 				continue
 			}

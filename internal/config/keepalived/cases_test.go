@@ -33,8 +33,11 @@ var cases = map[string][]Source{
 // TestCases compares the result for each case with a file that was written by hand, and checks the report.
 func TestCases(t *testing.T) {
 	folders, err := os.ReadDir("testdata/cases")
-	if err != nil || len(folders) != len(cases) {
-		t.Fatalf("%d folders for %d cases, error %v", len(folders), len(cases), err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(folders) != len(cases) {
+		t.Fatalf("%d folders for %d cases", len(folders), len(cases))
 	}
 	for name, sources := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -65,6 +68,7 @@ func TestCases(t *testing.T) {
 				t.Fatal(err)
 			}
 			report := reported(result)
+			// Each line has a part of the subject of a note, a tab, and a part of its text.
 			for l := range strings.Lines(string(must)) {
 				about, text, _ := strings.Cut(strings.TrimSpace(l), "\t")
 				pattern := `(?m)^[\w./:-]+: .*` + regexp.QuoteMeta(about) + `.*: .*` + regexp.QuoteMeta(text)

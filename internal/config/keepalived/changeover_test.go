@@ -35,7 +35,7 @@ func TestStrictModeIgnoresSettings(t *testing.T) {
 func toDo(t *testing.T, a, b string) string {
 	t.Helper()
 	files := fstest.MapFS{"a": {Data: []byte(a)}, "b": {Data: []byte(b)}}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Path: "/b", Name: "b"}})
+	result, err := Import(files, filesOfPair)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,6 +56,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 		service = "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n}\n}\n"
 		mail    = "smtp_server 192.0.2.25"
 	)
+	// a and b are the files of the two nodes. An empty want means that the report asks for no action.
 	tests := []struct{ name, a, b, want string }{
 		{"no addresses", empty, empty, "a:1: V: has no virtual_ipaddress, so this pair cannot switch node by node"},
 		{"the owner", with("priority 255"), with(""), "a:7: priority 255: is too high for the switch"},
@@ -81,7 +82,10 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 	}
 	for _, test := range tests {
 		got := toDo(t, test.a, test.b)
-		if !strings.Contains(got, test.want) || (test.want == "" && got != "") {
+		if test.want == "" && got != "" {
+			t.Errorf("%s: want no action, got\n%s", test.name, got)
+		}
+		if !strings.Contains(got, test.want) {
 			t.Errorf("%s: want %q, got\n%s", test.name, test.want, got)
 		}
 	}
@@ -95,9 +99,11 @@ func TestSettingsWithoutEffectAreNotReported(t *testing.T) {
 }
 
 func TestTimeoutAboveTheIntervalKeepsTheInterval(t *testing.T) {
-	text, report := imported(t, strings.Replace(tracked, `"COMMAND"`, "/bin/ask\ninterval 3\ntimeout 10\nfall 5", 1), nil)
-	if !strings.Contains(text, `every = "3s", timeout = "10s", fall = 5`) || report != "" {
-		t.Errorf("got\n%s\n%s", text, report)
+	file := strings.Replace(tracked, `"COMMAND"`, "/bin/ask\ninterval 3\ntimeout 10\nfall 5", 1)
+	text, report := imported(t, file, nil)
+	wantAll(t, text, `every = "3s", timeout = "10s", fall = 5`)
+	if report != "" {
+		t.Errorf("the report is\n%s", report)
 	}
 }
 
@@ -106,7 +112,7 @@ func TestProgramsOfGroupsAndServicesStayOnTheirNode(t *testing.T) {
 	file := func(group, service string) *fstest.MapFile {
 		text := "vrrp_script ask {\nscript /bin/ask\n}\n" + instanceWith("1", "") + instanceWith("2", "") +
 			"vrrp_sync_group G {\ngroup {\nV1\nV2\n}\n" + group + "\n}\n" +
-			"virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\n" + service + "\nreal_server 192.0.2.11 80 {\n}\n}\n"
+			directService("192.0.2.1 80", service+"\nreal_server 192.0.2.11 80 {\n}\n")
 		return &fstest.MapFile{Data: []byte(text)}
 	}
 	files := fstest.MapFS{

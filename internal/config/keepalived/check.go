@@ -48,7 +48,7 @@ func (t *translator) real(vs, s *statement, svc *service) *real {
 	r.text(s.Place, "address", server)
 
 	weight := cmp.Or(s.get("weight"), vs.get("weight"))
-	r.weight = t.number(weight, 0, between(0, 65535), 1)
+	r.weight = t.number(weight, between(0, 65535), 1)
 	isDynamic := func(c *statement) bool { return c.get("misc_dynamic").isOn() }
 	dynamicCheck := firstOf(s.all("MISC_CHECK"), isDynamic)
 	dynamic := dynamicCheck.get("misc_dynamic")
@@ -65,7 +65,7 @@ func (t *translator) real(vs, s *statement, svc *service) *real {
 
 	threshold := func(key, keyword string) {
 		line := s.get(keyword)
-		if n := t.number(line, 0, between(0, math.MaxInt32), 0); n > 0 {
+		if n := t.number(line, between(0, math.MaxInt32), 0); n > 0 {
 			r.number(line.Place, key, n)
 		}
 	}
@@ -167,12 +167,12 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	timeoutLine, timeout := t.findDuration(timeoutKeyword, defaultTimeout, c, rs, vs)
 	timeout = t.clamp(timeoutLine, timeout, 10*time.Millisecond, time.Hour, time.Millisecond)
 	retry := cmp.Or(c.get("nb_get_retry"), lookup("retry"))
-	fall := 1 + t.number(retry, 0, between(0, 99), retries)
+	fall := 1 + t.number(retry, between(0, 99), retries)
 
 	b.duration(c.Place, "every", every)
 	if fall > 1 {
 		retryLine := lookup("delay_before_retry")
-		retryDelay = t.seconds(retryLine, 0, retryDelay)
+		retryDelay = t.seconds(retryLine, retryDelay)
 		retryDelay = t.clamp(retryLine, retryDelay, 100*time.Millisecond, time.Hour, time.Millisecond)
 		b.duration(c.Place, "every_doubt", retryDelay)
 	}

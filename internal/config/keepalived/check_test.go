@@ -49,15 +49,9 @@ virtual_server 192.0.2.1 25 {
 		`helo = "check"` + "\nport = 26\n",
 		`helo = "check"` + "\n" + `address = "192.0.2.12"` + "\n",
 	}
-	for _, want := range wanted {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %s in\n%s", want, text)
-		}
-	}
-	explained := strings.Contains(report, "extended: regular expressions of Go do not have this option")
-	if !explained || strings.Contains(report, "unknown") || strings.Contains(report, "mcast") {
-		t.Errorf("the report is\n%s", report)
-	}
+	wantAll(t, text, wanted...)
+	wantAll(t, report, "extended: regular expressions of Go do not have this option")
+	wantNone(t, report, "unknown", "mcast")
 }
 
 // TestDevices translates addresses on other interfaces. An address on lo moves to the interface of
@@ -65,44 +59,56 @@ virtual_server 192.0.2.1 25 {
 func TestDevices(t *testing.T) {
 	const addresses = "192.0.2.1/24 dev eth0\n\t\t192.0.2.2/32 dev lo\n\t\t192.0.2.3/32 dev eth1 label eth1:web"
 	text, report := imported(t, strings.Replace(instance, "192.0.2.1/24", addresses, 1), nil)
-	const want = `addresses = ["192.0.2.1/24", "192.0.2.2/32", "192.0.2.3/32 dev eth1 label eth1:web"]`
-	const says = "keepalived.conf:6: dev lo: the address is on the interface of the virtual router"
-	if !strings.Contains(text, want) || !strings.Contains(report, says) {
-		t.Errorf("got\n%s\n%s", text, report)
-	}
+	wantAll(t, text, `addresses = ["192.0.2.1/24", "192.0.2.2/32", "192.0.2.3/32 dev eth1 label eth1:web"]`)
+	wantAll(t, report, "keepalived.conf:6: dev lo: the address is on the interface of the virtual router")
 }
 
 // TestRoutes keeps only the first of several next hops, and replaces the interface that use_vmac
 // creates by the one below it.
 func TestRoutes(t *testing.T) {
-	const routed = "\tuse_vmac vrrp.51\n\tvirtual_routes {\n\t\tdefault nexthop via 192.0.2.8 dev vrrp.51 weight 1 nexthop via 192.0.2.9 dev vrrp.51 weight 2\n\t}\n\tvirtual_ipaddress {\n\t\t192.0.2.1/24 dev vrrp.51"
-	text, report := imported(t, strings.Replace(instance, "\tvirtual_ipaddress {\n\t\t192.0.2.1/24", routed, 1), nil)
-	hasAddress := strings.Contains(text, `addresses = ["192.0.2.1/24"]`)
-	hasRoute := strings.Contains(text, `routes = ["default via 192.0.2.8 dev eth0"]`)
-	if !hasAddress || !hasRoute || !strings.Contains(report, "haldir uses only the first next hop of a route") {
-		t.Errorf("got\n%s\n%s", text, report)
+	const file = `vrrp_instance VI_1 {
+	interface eth0
+	virtual_router_id 51
+	use_vmac vrrp.51
+	virtual_routes {
+		default nexthop via 192.0.2.8 dev vrrp.51 weight 1 nexthop via 192.0.2.9 dev vrrp.51 weight 2
 	}
+	virtual_ipaddress {
+		192.0.2.1/24 dev vrrp.51
+	}
+}
+`
+	text, report := imported(t, file, nil)
+	wantAll(t, text, `addresses = ["192.0.2.1/24"]`, `routes = ["default via 192.0.2.8 dev eth0"]`)
+	wantAll(t, report, "haldir uses only the first next hop of a route")
 }
 
 // TestPorts verifies that haldir checks the same port as keepalived.
 func TestPorts(t *testing.T) {
 	tests := []struct {
-		method, real, connect string
-		port                  bool
+		method, realPort, connectPort string
+		wantPortKey                   bool
 	}{
-		{"DR", "8080", "", true}, {"NAT", "8080", "", false},
-		{"DR", "80", "80", false}, {"DR", "8080", "8080", true}, {"DR", "80", "8080", true},
-		{"NAT", "8080", "8080", false}, {"NAT", "8080", "80", true}, {"NAT", "0", "80", false},
+		{method: "DR", realPort: "8080", wantPortKey: true},
+		{method: "NAT", realPort: "8080"},
+		{method: "DR", realPort: "80", connectPort: "80"},
+		{method: "DR", realPort: "8080", connectPort: "8080", wantPortKey: true},
+		{method: "DR", realPort: "80", connectPort: "8080", wantPortKey: true},
+		{method: "NAT", realPort: "8080", connectPort: "8080"},
+		{method: "NAT", realPort: "8080", connectPort: "80", wantPortKey: true},
+		{method: "NAT", realPort: "0", connectPort: "80"},
 	}
 	for _, test := range tests {
 		connect := ""
-		if test.connect != "" {
-			connect = "connect_port " + test.connect
+		if test.connectPort != "" {
+			connect = "connect_port " + test.connectPort
 		}
-		service := "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method " + test.method +
-			"\nreal_server 192.0.2.11 " + test.real + " {\nTCP_CHECK {\n" + connect + "\n}\n}\n}\n"
+		server := realServer("192.0.2.11 "+test.realPort, "TCP_CHECK {\n"+connect+"\n}\n")
+		service := "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method " + test.method + "\n" + server + "}\n"
 		text, _ := imported(t, instance+service, nil)
-		if strings.Contains(text, "\nport = "+cmp.Or(test.connect, test.real)+"\n") != test.port {
+		checkedPort := cmp.Or(test.connectPort, test.realPort)
+		hasPortKey := strings.Contains(text, "\nport = "+checkedPort+"\n")
+		if hasPortKey != test.wantPortKey {
 			t.Errorf("%+v:\n%s", test, text)
 		}
 	}
@@ -110,13 +116,21 @@ func TestPorts(t *testing.T) {
 
 // TestDynamicWeight translates a program whose exit status sets the weight.
 func TestDynamicWeight(t *testing.T) {
-	const server = "virtual_server 192.0.2.1 80 {\n\tprotocol TCP\n\tlvs_method DR\n\treal_server 192.0.2.11 80 {\n\t\tweight 5\n\t\tMISC_CHECK {\n\t\t\tmisc_path /bin/ask\n\t\t\tmisc_dynamic\n\t\t}\n\t}\n}\n"
-	text, report := imported(t, instance+server, nil)
-	hasWeight := strings.Contains(text, "address = \"192.0.2.11\"\nweight = 100\n")
-	dynamic := strings.Contains(text, "exit_weight = true")
-	if !hasWeight || !dynamic || !strings.Contains(report, "After status 0 the weight is 100, not 5") {
-		t.Errorf("got\n%s\n%s", text, report)
+	const server = `virtual_server 192.0.2.1 80 {
+	protocol TCP
+	lvs_method DR
+	real_server 192.0.2.11 80 {
+		weight 5
+		MISC_CHECK {
+			misc_path /bin/ask
+			misc_dynamic
+		}
 	}
+}
+`
+	text, report := imported(t, instance+server, nil)
+	wantAll(t, text, "address = \"192.0.2.11\"\nweight = 100\n", "exit_weight = true")
+	wantAll(t, report, "After status 0 the weight is 100, not 5")
 }
 
 // TestMiscCheckOfEachRealServer keeps the program of each real server, even if the service has all ports.
@@ -124,39 +138,39 @@ func TestMiscCheckOfEachRealServer(t *testing.T) {
 	real := func(address string) string {
 		return "real_server " + address + " 0 {\nMISC_CHECK {\nmisc_path \"/bin/ask " + address + "\"\n}\n}\n"
 	}
-	service := "virtual_server 192.0.2.1 0 {\nprotocol TCP\nlvs_method DR\n" +
-		real("192.0.2.11") + real("192.0.2.12") + "}\n"
+	service := directService("192.0.2.1 0", real("192.0.2.11")+real("192.0.2.12"))
 	text, report := imported(t, instance+service, nil)
 	ownChecks := strings.Count(text, "\n[service.real.check]\ntype = \"exec\"\n")
-	if ownChecks != 2 || strings.Contains(text, "[service.check]") || strings.Contains(report, "is a comment") {
-		t.Errorf("got\n%s\n%s", text, report)
+	if ownChecks != 2 {
+		t.Errorf("%d real servers have their own check, want 2:\n%s", ownChecks, text)
 	}
+	wantNone(t, text, "[service.check]")
+	wantNone(t, report, "is a comment")
 }
 
 // TestReversedWeight omits a tracker with the option reverse. Without its weight, it would make the
 // node ineligible.
 func TestReversedWeight(t *testing.T) {
-	asked := strings.Replace(tracked, "COMMAND", "/bin/ask", 1)
+	asked := trackedBy("/bin/ask")
 	text, report := imported(t, strings.Replace(asked, "\t\task\n", "\t\task weight 10 reverse\n", 1), nil)
-	const says = "keepalived.conf:11: ask weight 10 reverse: haldir does not support reverse"
-	if strings.Contains(text, "track") || !strings.Contains(report, says) {
-		t.Errorf("got\n%s\n%s", text, report)
-	}
+	wantNone(t, text, "track")
+	wantAll(t, report, "keepalived.conf:11: ask weight 10 reverse: haldir does not support reverse")
 }
 
 // TestTrackedFiles accepts any name in a list of tracked files.
 func TestTrackedFiles(t *testing.T) {
-	tracking := strings.Replace(instance, "\tinterface", "\ttrack_file {\n\t\tfiles\n\t}\n\tinterface", 1)
+	tracking := withLines(instance, "\ttrack_file {\n\t\tfiles\n\t}")
 	text, report := imported(t, "track_file files {\n\tfile /run/load\n}\n"+tracking, nil)
-	if !strings.Contains(text, `track = [{ file = "/run/load", number = true }]`) || strings.Contains(report, "unknown") {
-		t.Errorf("got\n%s\n%s", text, report)
-	}
+	wantAll(t, text, `track = [{ file = "/run/load", number = true }]`)
+	wantNone(t, report, "unknown")
 }
 
 // TestTimesOfZero ignores a time of 0, as keepalived does. The time of the enclosing block applies,
 // or the default.
 func TestTimesOfZero(t *testing.T) {
-	text, report := imported(t, "global_defs {\nvrrp_version 3\n}\n"+strings.NewReplacer("COMMAND\"", "/bin/ask\"\n\tinterval 0", "\tinterface", "\tadvert_int 0\n\tinterface").Replace(tracked)+`virtual_server 192.0.2.1 53 {
+	router := strings.Replace(tracked, "COMMAND\"", "/bin/ask\"\n\tinterval 0", 1)
+	router = withLines(router, "\tadvert_int 0")
+	text, report := imported(t, globals("vrrp_version 3")+router+`virtual_server 192.0.2.1 53 {
 	delay_loop 0
 	protocol UDP
 	lvs_method DR
@@ -173,19 +187,15 @@ func TestTimesOfZero(t *testing.T) {
 		`track = [{ script = ["/bin/ask"], every = "1s"`,
 		`every = "7s"` + "\n" + `every_doubt = "7s"` + "\n" + `timeout = "5s"` + "\nfall = 4\n",
 	}
-	for _, want := range wanted {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %s in\n%s", want, text)
-		}
-	}
-	if strings.Contains(text, "interval") || strings.Contains(report, "delay_loop") {
-		t.Errorf("got\n%s\n%s", text, report)
-	}
+	wantAll(t, text, wanted...)
+	wantNone(t, text, "interval")
+	wantNone(t, report, "delay_loop")
 }
 
 // TestNetworks uses a prefix length only where keepalived does, and ignores it elsewhere.
 func TestNetworks(t *testing.T) {
-	text, report := imported(t, strings.Replace(instance, "\tinterface", "\tunicast_src_ip 192.0.2.11/24\n\tunicast_peer {\n\t\t192.0.2.12/24\n\t}\n\tinterface", 1)+`virtual_server_group G {
+	router := withLines(instance, "\tunicast_src_ip 192.0.2.11/24\n\tunicast_peer {\n\t\t192.0.2.12/24\n\t}")
+	text, report := imported(t, router+`virtual_server_group G {
 	192.0.2.64/30 80
 	192.0.2.69/30 80
 }
@@ -213,22 +223,19 @@ virtual_server group G {
 
 // TestRules gives each routing rule a different priority.
 func TestRules(t *testing.T) {
-	ruled := strings.Replace(instance, "\tinterface", "\tvirtual_rules {\n\t\tfrom 192.0.2.1 table 7\n\t}\n\tinterface", 1)
+	ruled := withLines(instance, "\tvirtual_rules {\n\t\tfrom 192.0.2.1 table 7\n\t}")
 	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1", "192.0.2.2").Replace(ruled)
 	text, _ := imported(t, ruled+second, nil)
-	if !strings.Contains(text, "priority 16384") || !strings.Contains(text, "priority 16383") {
-		t.Errorf("got\n%s", text)
-	}
+	wantAll(t, text, "priority 16384", "priority 16383")
 }
 
 func TestTranslations(t *testing.T) {
-	inside := func(text string) string { return strings.Replace(instance, "\tinterface", text+"\n\tinterface", 1) }
-	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1/", "192.0.2.2/").Replace(instance)
-	group := second + "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\n"
+	inside := func(text string) string { return withLines(instance, text) }
+	group := secondInstance + "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\n"
 	const weighted = "track_script {\nask weight -20\n}\n"
 	ask := "vrrp_script ask {\nscript /bin/ask\n}\n"
-	service := func(listen, more string) string {
-		return "virtual_server " + listen + " {\nprotocol TCP\nlvs_method DR\n" + more + "real_server 192.0.2.11 0 {\n}\n}\n"
+	service := func(listen string) string {
+		return directService(listen, "real_server 192.0.2.11 0 {\n}\n")
 	}
 	tests := []struct{ name, text, want, says string }{
 		{
@@ -263,7 +270,8 @@ func TestTranslations(t *testing.T) {
 		},
 		{
 			name: "auth_hmac and a password",
-			text: inside("version 2\nauthentication {\nauth_type PASS\nauth_pass x\n}\nauth_hmac {\nkey 1 file:/x\nactive_key 1\n}"),
+			text: inside("version 2\nauthentication {\nauth_type PASS\nauth_pass x\n}\n" +
+				"auth_hmac {\nkey 1 file:/x\nactive_key 1\n}"),
 			want: "version = 2\nhmac = \"enforce\"",
 			says: "write its keys",
 		},
@@ -286,7 +294,8 @@ func TestTranslations(t *testing.T) {
 		{
 			name: "weight in a sync group",
 			text: ask + instance + group + weighted + "}\n",
-			want: "members = [\"VI_1\", \"VI_2\"]\ntrack = [{ script = [\"/bin/ask\"], every = \"1s\", fall = 1, rise = 1, user = \"root\", weight = -20 }]",
+			want: `members = ["VI_1", "VI_2"]` + "\n" +
+				`track = [{ script = ["/bin/ask"], every = "1s", fall = 1, rise = 1, user = "root", weight = -20 }]`,
 		},
 		{
 			name: "weight in a member",
@@ -302,7 +311,7 @@ func TestTranslations(t *testing.T) {
 		{
 			name: "quorum_max",
 			text: "vrrp_track_process ask {\nprocess rogue\nquorum_max 0\n}\n" + inside("track_process {\nask\n}"),
-			want: "[\"/bin/sh\", \"-c\", \"n=$(pgrep -cx rogue); [ $n -ge 0 ] && [ $n -le 0 ]\"]",
+			want: `["/bin/sh", "-c", "n=$(pgrep -cx rogue); [ $n -ge 0 ] && [ $n -le 0 ]"]`,
 		},
 		{
 			name: "track_file with weight 0",
@@ -317,12 +326,12 @@ func TestTranslations(t *testing.T) {
 		},
 		{
 			name: "all ports",
-			text: instance + service("fwmark 1", "") + service("192.0.2.1 0", ""),
+			text: instance + service("fwmark 1") + service("192.0.2.1 0"),
 			want: "fwmark = 2\nforward = \"dr\"\npersistence = \"6m\"\n",
 		},
 		{
 			name: "no vrrp_instance",
-			text: service("192.0.2.1 80", ""),
+			text: service("192.0.2.1 80"),
 			want: "load = \"always\"",
 			says: "If routes (OSPF, BGP) lead clients to several nodes today",
 		},

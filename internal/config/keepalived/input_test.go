@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -24,9 +25,8 @@ const instance = `vrrp_instance VI_1 {
 func TestBadInput(t *testing.T) {
 	const held = `addresses = ["192.0.2.1/24"]`
 	line := func(text string) string {
-		return strings.Replace(instance, "\tinterface", "\t"+text+"\n\tinterface", 1)
+		return withLines(instance, "\t"+text)
 	}
-	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1/", "192.0.2.2/").Replace(instance)
 	instanceAt := strings.Index(tracked, "vrrp_instance")
 	tests := []struct{ name, text, want, says string }{
 		{
@@ -92,7 +92,7 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "semicolon after a tracker",
-			text: strings.Replace(strings.Replace(tracked, "COMMAND", "pidof nginx", 1), "\t\task\n", "\t\task;\n", 1),
+			text: strings.Replace(trackedBy("pidof nginx"), "\t\task\n", "\t\task;\n", 1),
 			want: held,
 			says: "keepalived.conf:11: ask;: keepalived ignores it, because no such script",
 		},
@@ -104,7 +104,7 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "address and port in one word",
-			text: instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2:80 {\n}\n}\n",
+			text: instance + directService("192.0.2.1 80", "real_server 192.0.2.2:80 {\n}\n"),
 			want: held,
 			says: "keepalived.conf:11: real_server 192.0.2.2:80: not an address",
 		},
@@ -134,7 +134,8 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "scheduler in upper case",
-			text: instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind DR\nlb_algo RR\nreal_server 192.0.2.2 80 {\n}\n}\n",
+			text: instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlb_kind DR\nlb_algo RR\n" +
+				"real_server 192.0.2.2 80 {\n}\n}\n",
 			want: held,
 			says: "keepalived.conf:11: RR: unknown to keepalived, which uses wlc",
 		},
@@ -146,7 +147,7 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "sync group without a list",
-			text: instance + second + "vrrp_sync_group G {\nVI_1\n}\n",
+			text: instance + secondInstance + "vrrp_sync_group G {\nVI_1\n}\n",
 			want: held,
 			says: "keepalived.conf:16: VI_1: unknown to keepalived",
 		},
@@ -188,13 +189,13 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "no interface",
-			text: second + strings.Replace(instance, "interface eth0", "", 1),
+			text: secondInstance + strings.Replace(instance, "interface eth0", "", 1),
 			want: `addresses = ["192.0.2.2/24"]`,
 			says: "keepalived.conf:8: vrrp_instance VI_1: has no interface, so keepalived ignores it",
 		},
 		{
 			name: "hexadecimal virtual_router_id",
-			text: second + strings.Replace(instance, "51", "0x33", 1),
+			text: secondInstance + strings.Replace(instance, "51", "0x33", 1),
 			want: `addresses = ["192.0.2.2/24"]`,
 			says: "keepalived.conf:8: vrrp_instance VI_1: has no virtual_router_id from 1 to 255",
 		},
@@ -230,19 +231,21 @@ func TestBadInput(t *testing.T) {
 		},
 		{
 			name: "port that is in use",
-			text: instance + "virtual_server 192.0.2.1 0 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2 0 {\n}\n}\nvirtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.2 80 {\n}\n}\n",
+			text: instance +
+				directService("192.0.2.1 0", "real_server 192.0.2.2 0 {\n}\n") +
+				directService("192.0.2.1 80", "real_server 192.0.2.2 80 {\n}\n"),
 			want: held,
-			says: "keepalived.conf:14: [[service]]: is only a comment in the result: tcp 192.0.2.1:80 is already in use, at keepalived.conf:8",
+			says: "keepalived.conf:14: [[service]]: is only a comment in the result: " +
+				"tcp 192.0.2.1:80 is already in use, at keepalived.conf:8",
 		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			text, report := imported(t, test.text, nil)
-			if !strings.Contains(text, test.want) {
-				t.Errorf("no %s in\n%s", test.want, text)
-			}
-			if !strings.Contains(report, test.says) || (test.says == "" && report != "") {
-				t.Errorf("the report does not have %q:\n%s", test.says, report)
+			wantAll(t, text, test.want)
+			wantAll(t, report, test.says)
+			if test.says == "" && report != "" {
+				t.Errorf("the report is not empty:\n%s", report)
 			}
 		})
 	}
@@ -250,7 +253,9 @@ func TestBadInput(t *testing.T) {
 
 // utf16 writes ASCII as Windows does.
 func utf16(text string) string {
-	return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+	const byteOrderMark = "\xff\xfe"
+	characters := strings.Split(text, "")
+	return byteOrderMark + strings.Join(characters, "\x00") + "\x00"
 }
 
 // TestProgramsOfServices translates the programs that keepalived runs for a pool and its real servers.
@@ -279,16 +284,9 @@ real_down = ["/usr/local/bin/mysql.sh"]
 real_up = ["/usr/local/bin/page", "up"]
 user = "root"
 `
-	if !strings.Contains(text, want) || !strings.Contains(text, `track = [{ service = "mysql", below = "quorum" }]`) {
-		t.Errorf("the result has no tracker, or no\n%s\n%s", want, text)
-	}
-	for _, says := range []string{
-		"keepalived.conf:20: notify_up /usr/local/bin/page 12 root: was left out, because all real servers of a service share one program, that of line 14",
-	} {
-		if !strings.Contains(report, says) {
-			t.Errorf("the report lacks %q:\n%s", says, report)
-		}
-	}
+	wantAll(t, text, want, `track = [{ service = "mysql", below = "quorum" }]`)
+	wantAll(t, report, "keepalived.conf:20: notify_up /usr/local/bin/page 12 root: was left out, "+
+		"because all real servers of a service share one program, that of line 14")
 }
 
 func TestOtherFiles(t *testing.T) {
@@ -298,13 +296,13 @@ func TestOtherFiles(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "a:4: this is a template") {
 		t.Errorf("a template: %v", err)
 	}
-	variable := strings.Replace(instance, "\tinterface", "\tpriority ${PRIORITY}\n\tinterface", 1)
+	variable := withLines(instance, "\tpriority ${PRIORITY}")
 	container := fstest.MapFS{"a": {Data: []byte("@lvs1 $PRIORITY=150\n@lvs2 $PRIORITY=100\n" + variable)}}
 	_, err = Import(container, []Source{{Node: "lvs3", Path: "/a", Name: "a"}})
-	undefined := err != nil && strings.Contains(err.Error(), "a:4: ${PRIORITY} is not defined")
-	if !undefined || !strings.Contains(err.Error(), "no line with @ is for lvs3") {
-		t.Errorf("a variable that is set for other nodes: %v", err)
+	if err == nil {
+		t.Fatal("a variable that is set for other nodes is accepted")
 	}
+	wantAll(t, err.Error(), "a:4: ${PRIORITY} is not defined", "no line with @ is for lvs3")
 	if _, err := Import(container, []Source{{Path: "/a", Name: "a"}}); err != nil {
 		t.Errorf("a variable that is set for all nodes: %v", err)
 	}
@@ -343,9 +341,17 @@ func TestManyServers(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(instance)
 	const many = 10_000
-	for i := range many {
-		fmt.Fprintf(&b, "virtual_server 192.0.2.1 %d {\n\tlb_kind DR\n\tprotocol TCP\n\treal_server 192.0.2.11 %d {\n\t\tTCP_CHECK {\n\t\t}\n\t}\n}\n",
-			i+1, i+1)
+	const service = `virtual_server 192.0.2.1 %d {
+	lb_kind DR
+	protocol TCP
+	real_server 192.0.2.11 %d {
+		TCP_CHECK {
+		}
+	}
+}
+`
+	for port := 1; port <= many; port++ {
+		fmt.Fprintf(&b, service, port, port)
 	}
 	text, _ := imported(t, b.String(), nil)
 	if n := strings.Count(text, "\n[[service]]\n"); n != many {
@@ -355,55 +361,59 @@ func TestManyServers(t *testing.T) {
 
 // Each keyword of keepalived that matters changes the result or the report.
 func TestNothingIsDroppedInSilence(t *testing.T) {
-	second := strings.NewReplacer("VI_1", "VI_2", "51", "52", "192.0.2.1/", "192.0.2.2/").Replace(instance)
-	tracking := tracked[strings.Index(tracked, "vrrp_instance"):]
+	instanceAt := strings.Index(tracked, "vrrp_instance")
+	tracking := tracked[instanceAt:]
+	inService := func(lines string) string { return instance + directService("192.0.2.1 80", lines) }
+	inRealServer := func(lines string) string { return inService(realServer("192.0.2.11 80", lines)) }
+	// around has a file for each kind of block. KEY marks the place of a keyword in that block.
 	around := map[string]string{
 		"":                "KEY\n" + instance,
 		"global_defs":     "global_defs {\nKEY\n}\n" + instance,
 		"vrrp_instance":   "vrrp_instance VI_1 {\nKEY\n" + strings.TrimPrefix(instance, "vrrp_instance VI_1 {\n"),
-		"vrrp_sync_group": instance + second + "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\nKEY\n}\n",
+		"vrrp_sync_group": instance + secondInstance + "vrrp_sync_group G {\ngroup {\nVI_1\nVI_2\n}\nKEY\n}\n",
 		"vrrp_script":     strings.Replace(tracked, "script \"COMMAND\"", "script /bin/ask\nKEY", 1),
-		"virtual_server":  instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nlvs_sched sh\nquorum 2\nKEY\nreal_server 192.0.2.11 80 {\nweight 9\nHTTP_GET {\n}\n}\nreal_server 192.0.2.12 80 {\n}\n}\n",
-		"real_server":     instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nHTTP_GET {\n}\nKEY\n}\n}\n",
-		"url":             instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nHTTP_GET {\nurl {\nKEY\n}\n}\n}\n}\n",
+		"virtual_server": inService("lvs_sched sh\nquorum 2\nKEY\n" +
+			realServer("192.0.2.11 80", "weight 9\nHTTP_GET {\n}\n") +
+			realServer("192.0.2.12 80", "")),
+		"real_server": inRealServer("HTTP_GET {\n}\nKEY\n"),
+		"url":         inRealServer("HTTP_GET {\nurl {\nKEY\n}\n}\n"),
 		"vrrp_track_process": "vrrp_track_process ask {\nprocess a\nKEY\n}\n" +
 			strings.Replace(tracking, "track_script", "track_process", 1),
 		"track_file": "track_file ask {\nfile /a\nKEY\n}\n" + strings.Replace(tracking, "track_script", "track_file", 1),
 	}
-	for _, check := range []string{
+	checks := []string{
 		"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS_CHECK", "MISC_CHECK", "PING_CHECK", "UDP_CHECK",
-	} {
+	}
+	for _, check := range checks {
 		own := ""
 		if check == "MISC_CHECK" {
 			own = "misc_path /bin/ask\n"
 		}
-		around[check] = instance + "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\n" +
-			check + " {\n" + own + "KEY\n}\n}\n}\n"
+		around[check] = inRealServer(check + " {\n" + own + "KEY\n}\n")
 	}
 	// These are the default, or have no effect in these files.
-	silent := map[string]bool{}
-	for _, s := range []string{
+	silent := []string{
 		"global_defs script_user",
 		"vrrp_instance accept", "vrrp_instance preempt", "vrrp_instance interface", "vrrp_instance virtual_router_id",
 		"vrrp_instance v3_checksum_as_v2",
 		"vrrp_sync_group global_tracking", "vrrp_sync_group sync_group_tracking_weight",
 		"url regex_options",
 		"MISC_CHECK delay_before_retry", "PING_CHECK connect_port", "vrrp_instance old_unicast_checksum",
-	} {
-		silent[s] = true
 	}
 	for block, file := range around {
-		before, known := imported(t, strings.Replace(file, "KEY", "", 1), nil)
+		parent := &statement{known: keywords[block]}
+		before, reportBefore := imported(t, strings.Replace(file, "KEY", "", 1), nil)
 		for key, explanation := range keywords[block] {
 			if explanation == noNeed || explanation == aboutMail {
 				continue
 			}
 			text := key + " 7"
-			if (&statement{known: keywords[block]}).takesBlock(key) {
+			if parent.takesBlock(key) {
 				text += " { 192.0.2.77 }"
 			}
 			after, report := imported(t, strings.Replace(file, "KEY", text, 1), nil)
-			if after == before && report == known && !silent[block+" "+key] {
+			unchanged := after == before && report == reportBefore
+			if unchanged && !slices.Contains(silent, block+" "+key) {
 				t.Errorf("%s in %q has no effect, and is not reported", key, block)
 			}
 		}
@@ -413,13 +423,34 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 func FuzzImport(f *testing.F) {
 	f.Add(instance)
 	f.Add(tracked)
-	f.Add("$A= \\\n vrrp_instance V${N} { \\\n interface eth0 \\\n }\n~SEQ(N, 1, 3) $A\n~LST({A,B},{1,2},{3,4}) @x virtual_server ${A}.0.0.1 80 {\n}\n")
-	f.Add("virtual_server group G {\n lb_kind TUN type gue port 6080\n real_server ::1 {\n SSL_GET {\n url {\n status_code 200-299 x\n}\n}\n}\n}\nvirtual_server_group G {\n 192.0.2.1-9 80\n}\n")
+	f.Add(`$A= \
+ vrrp_instance V${N} { \
+ interface eth0 \
+ }
+~SEQ(N, 1, 3) $A
+~LST({A,B},{1,2},{3,4}) @x virtual_server ${A}.0.0.1 80 {
+}
+`)
+	f.Add(`virtual_server group G {
+ lb_kind TUN type gue port 6080
+ real_server ::1 {
+ SSL_GET {
+ url {
+ status_code 200-299 x
+}
+}
+}
+}
+virtual_server_group G {
+ 192.0.2.1-9 80
+}
+`)
 	maxBytes = 1 << 14
 	f.Fuzz(func(t *testing.T, text string) {
 		files := fstest.MapFS{"a": {Data: []byte(text)}}
 		result, err := Import(files, []Source{{Path: "/a", Name: "a"}})
-		if err != nil && !errors.Is(err, ErrNothing) && strings.Contains(err.Error(), "not legal") {
+		failed := err != nil && !errors.Is(err, ErrNothing)
+		if failed && strings.Contains(err.Error(), "not legal") {
 			t.Errorf("%v\n%s", err, result.Text)
 		}
 		_, _ = ImportIPVS("a", strings.NewReader(text))
@@ -428,11 +459,15 @@ func FuzzImport(f *testing.F) {
 
 // With connection synchronisation, the backup needs the services whose connections it receives.
 func TestConnectionSyncLoadsServicesOnBackup(t *testing.T) {
-	service := "virtual_server 192.0.2.1 PORT {\nprotocol TCP\nlvs_method METHOD\nreal_server 192.0.2.11 PORT {\nTCP_CHECK {\n}\n}\n}\n"
-	text, _ := imported(t, "global_defs {\nlvs_sync_daemon eth0 VI_1\n}\n"+instance+
-		strings.NewReplacer("PORT", "80", "METHOD", "TUN").Replace(service)+
-		strings.NewReplacer("PORT", "81", "METHOD", "DR\npersistence_timeout 60").Replace(service)+
-		strings.NewReplacer("PORT", "82", "METHOD", "DR").Replace(service), nil)
+	service := func(port, settings string) string {
+		server := realServer("192.0.2.11 "+port, "TCP_CHECK {\n}\n")
+		return "virtual_server 192.0.2.1 " + port + " {\nprotocol TCP\n" + settings + server + "}\n"
+	}
+	file := globals("lvs_sync_daemon eth0 VI_1") + instance +
+		service("80", "lvs_method TUN\n") +
+		service("81", "lvs_method DR\npersistence_timeout 60\n") +
+		service("82", "lvs_method DR\n")
+	text, _ := imported(t, file, nil)
 	if n := strings.Count(text, "load = \"always\""); n != 2 {
 		t.Errorf("%d services are loaded always, want 2:\n%s", n, text)
 	}
@@ -458,13 +493,15 @@ func TestNestingIsLimited(t *testing.T) {
 	nested := func(depth int) error {
 		blocks := strings.Repeat("vrrp_script a {\n", depth) + strings.Repeat("}\n", depth)
 		text := instance + blocks + "include /missing/*.conf\n"
-		_, err := Import(fstest.MapFS{"a": {Data: []byte(text)}}, []Source{{Path: "/a", Name: "a"}})
+		files := fstest.MapFS{"a": {Data: []byte(text)}}
+		_, err := Import(files, []Source{{Path: "/a", Name: "a"}})
 		return err
 	}
-	if err := nested(32); err == nil || !strings.Contains(err.Error(), "the included files are missing") {
+	err := nested(32)
+	if err == nil || !strings.Contains(err.Error(), "the included files are missing") {
 		t.Errorf("32 levels were not read to the end: %v", err)
 	}
-	err := nested(33)
+	err = nested(33)
 	if err == nil || !strings.Contains(err.Error(), "a:40: blocks are nested more than 32 levels deep") {
 		t.Errorf("33 levels: %v", err)
 	}

@@ -27,30 +27,39 @@ bogus
 		t.Fatal(err)
 	}
 	wanted := []string{
-		"listen = [\"192.0.2.100:80\"]\nscheduler = \"wlc\"\nforward = \"dr\"\npersistence = \"5m\"\npersistence_mask = \"255.255.255.0\"\n",
-		"address = \"192.0.2.12\"\nweight = 2\nupper = 100\nlower = 50\n",
-		"listen = [\"[2001:db8::1]:53\"]\nprotocol = \"udp\"\nscheduler = \"rr\"\nforward = \"nat\"\none_packet = true\n",
+		`listen = ["192.0.2.100:80"]
+scheduler = "wlc"
+forward = "dr"
+persistence = "5m"
+persistence_mask = "255.255.255.0"
+`,
+		`address = "192.0.2.12"
+weight = 2
+upper = 100
+lower = 50
+`,
+		`listen = ["[2001:db8::1]:53"]
+protocol = "udp"
+scheduler = "rr"
+forward = "nat"
+one_packet = true
+`,
 		"address = \"[2001:db8::11]:5353\"\n",
 		"\n# fwmark = 7\n",
-		"protocol = \"sctp\"\nscheduler = \"mh\"\nforward = \"dr\"\nscheduler_flags = [\"mh-fallback\"]\n",
+		`protocol = "sctp"
+scheduler = "mh"
+forward = "dr"
+scheduler_flags = ["mh-fallback"]
+`,
 	}
-	for _, want := range wanted {
-		if !strings.Contains(result.Text, want) {
-			t.Errorf("no %q in\n%s", want, result.Text)
-		}
-	}
-	report := reported(result)
-	for _, want := range []string{
+	wantAll(t, result.Text, wanted...)
+	wantAll(t, reported(result),
 		"table:6: fwmark 7: is a comment",
 		"table:10: bogus: ",
 		"-a -t lvs:http -r web1:http -g -w 1: lvs:http: not numeric: save the table with ipvsadm-save -n (also :12)",
 		"table:13: -A -t 192.0.2.100:http -s rr: 192.0.2.100:http: not numeric",
 		"addresses: belong to no vrrp_instance",
-	} {
-		if !strings.Contains(report, want) {
-			t.Errorf("the report lacks %q:\n%s", want, report)
-		}
-	}
+	)
 	_, err = ImportIPVS("table", strings.NewReader("server {}\n"))
 	if err == nil || !strings.Contains(err.Error(), "not a table saved by ipvsadm-save") {
 		t.Errorf("another file: %v", err)
@@ -65,7 +74,8 @@ func TestTableWithManyAddresses(t *testing.T) {
 	const many = 300
 	var table strings.Builder
 	for i := range many {
-		four := fmt.Sprintf("10.1.%d.%d:80", i/200, i%200+1)
+		const hostsPerNetwork = 200
+		four := fmt.Sprintf("10.1.%d.%d:80", i/hostsPerNetwork, i%hostsPerNetwork+1)
 		six := fmt.Sprintf("[2001:db8::%x]:80", i+1)
 		for _, service := range []string{four, six} {
 			fmt.Fprintf(&table, "-A -t %s -s rr\n-a -t %[1]s -r 127.0.0.1:80 -g\n", service)
@@ -95,7 +105,10 @@ func TestLargeInputIsRefused(t *testing.T) {
 	if _, err := ImportIPVS("table", endless{}); !errors.Is(err, errTooLarge) {
 		t.Errorf("an endless table: %v", err)
 	}
-	files := fstest.MapFS{"a": {Data: []byte(instance + "include b\n")}, "b": {Data: make([]byte, maxInput+1)}}
+	files := fstest.MapFS{
+		"a": {Data: []byte(instance + "include b\n")},
+		"b": {Data: make([]byte, maxInput+1)},
+	}
 	_, err := Import(files, []Source{{Path: "/a", Name: "a"}})
 	if err == nil || !strings.HasPrefix(err.Error(), "reading /b: larger than 16 MiB") {
 		t.Errorf("a large included file: %v", err)

@@ -31,9 +31,12 @@ const (
 	Differs             // haldir behaves differently
 )
 
-func (k Kind) String() string {
-	return [...]string{"To decide or do", "Different from keepalived"}[k]
+var kindHeadings = [...]string{
+	Do:      "To decide or do",
+	Differs: "Different from keepalived",
 }
+
+func (k Kind) String() string { return kindHeadings[k] }
 
 // Note is one line of the report.
 type Note struct {

@@ -12,6 +12,7 @@ func instanceWith(id, lines string) string {
 		"\nvirtual_ipaddress {\n192.0.2." + id + "/24\n}\n" + lines + "\n}\n"
 }
 
+// signedBy returns an auth_hmac block with one key, which is active, and further lines.
 func signedBy(number, key, more string) string {
 	return "auth_hmac {\nkey " + number + " " + key + "\nactive_key " + number + "\n" + more + "\n}"
 }
@@ -96,7 +97,8 @@ func TestImportReportsWhatItCannotKeep(t *testing.T) {
 }
 
 func TestImportRefusesToGuessTheEnvironment(t *testing.T) {
-	files := fstest.MapFS{"k.conf": {Data: []byte("$P=${_ENV PRIORITY}\n" + instanceWith("1", "priority $P"))}}
+	text := "$P=${_ENV PRIORITY}\n" + instanceWith("1", "priority $P")
+	files := fstest.MapFS{"k.conf": {Data: []byte(text)}}
 	_, err := Import(files, []Source{{Path: "/k.conf", Name: "k.conf"}})
 	const want = "k.conf:8: ${_ENV PRIORITY}: keepalived takes this from its environment"
 	if err == nil || !strings.HasPrefix(err.Error(), want) {

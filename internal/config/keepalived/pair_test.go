@@ -11,7 +11,7 @@ import (
 // are never used.
 func TestIncludesOfAnotherNode(t *testing.T) {
 	const including = "include /etc/keepalived/conf.d/*.conf\n"
-	backup := strings.Replace(instance, "\tinterface", "\tpriority 90\n\tinterface", 1)
+	backup := withLines(instance, "\tpriority 90")
 	files := fstest.MapFS{
 		"etc/keepalived/keepalived.conf": {Data: []byte(including)},
 		"etc/keepalived/conf.d/a.conf":   {Data: []byte(instance)},
@@ -35,18 +35,17 @@ func TestIncludesOfAnotherNode(t *testing.T) {
 // given, because each file has the address of the other node.
 func TestPeersFromFilesOfBothNodes(t *testing.T) {
 	with := func(peer string) []byte {
-		return []byte(strings.Replace(instance, "\tinterface", "\tunicast_peer {\n\t\t"+peer+"\n\t}\n\tinterface", 1))
+		return []byte(withLines(instance, "\tunicast_peer {\n\t\t"+peer+"\n\t}"))
 	}
 	files := fstest.MapFS{"a": {Data: with("192.0.2.12")}, "b": {Data: with("192.0.2.11")}}
 	const missing = "peers must contain the address of each node"
-	both, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Path: "/b", Name: "b"}})
+	both, err := Import(files, filesOfPair)
 	if err != nil {
 		t.Fatal(err)
 	}
-	hasPeers := strings.Contains(both.Text, "peers = [\"192.0.2.11\", \"192.0.2.12\"]\n")
-	if !hasPeers || strings.Contains(reported(both), missing) {
-		t.Errorf("of both:\n%s\n%s", both.Text, reported(both))
-	}
+	const peers = `peers = ["192.0.2.11", "192.0.2.12"]`
+	wantAll(t, both.Text, peers+"\n")
+	wantNone(t, reported(both), missing)
 	one, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Priority: 90}})
 	if err != nil {
 		t.Fatal(err)
@@ -56,18 +55,24 @@ func TestPeersFromFilesOfBothNodes(t *testing.T) {
 	}
 	// keepalived has the virtual address too while it is master.
 	here := func(ifname string) []netip.Prefix {
-		return map[string][]netip.Prefix{"eth0": {
-			netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("192.0.2.11/24"), netip.MustParsePrefix("192.0.2.1/24"),
-		}}[ifname]
+		if ifname != "eth0" {
+			return nil
+		}
+		return []netip.Prefix{
+			netip.MustParsePrefix("10.0.0.1/24"),
+			netip.MustParsePrefix("192.0.2.11/24"),
+			netip.MustParsePrefix("192.0.2.1/24"),
+		}
 	}
-	itself, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a", Here: here}, {Node: "lvs2", Priority: 90}})
+	itself, err := Import(files, []Source{
+		{Node: "lvs1", Path: "/a", Name: "a", Here: here},
+		{Node: "lvs2", Priority: 90},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	completed := strings.Contains(itself.Text, "peers = [\"192.0.2.11\", \"192.0.2.12\"]")
-	if !completed || !strings.Contains(reported(itself), "192.0.2.11 was added, which this machine has on eth0") {
-		t.Errorf("on the node itself:\n%s\n%s", itself.Text, reported(itself))
-	}
+	wantAll(t, itself.Text, peers)
+	wantAll(t, reported(itself), "192.0.2.11 was added, which this machine has on eth0")
 }
 
 // Notes with the same text are merged.
@@ -85,21 +90,15 @@ func TestSameNotes(t *testing.T) {
 // A program or script that differs between the nodes stays so.
 func TestCommandsThatDiffer(t *testing.T) {
 	on := func(address string) string {
-		return strings.NewReplacer(
-			"COMMAND", "/bin/ask "+address,
-			"\tinterface", "\tnotify \"/bin/follow "+address+"\"\n\tinterface",
-		).Replace(tracked)
+		file := trackedBy("/bin/ask " + address)
+		return withLines(file, "\tnotify \"/bin/follow "+address+"\"")
 	}
 	text, _ := pair(t, on("192.0.2.11"), on("192.0.2.12"))
 	wanted := []string{
 		`script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/ask 192.0.2.11 \"$@\";; lvs2|lvs2.*) exec /bin/ask 192.0.2.12 \"$@\";; esac", "sh"], every = "1s"`,
 		`any = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/follow 192.0.2.11 \"$@\";; lvs2|lvs2.*) exec /bin/follow 192.0.2.12 \"$@\";; esac", "sh"]`,
 	}
-	for _, want := range wanted {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %s in\n%s", want, text)
-		}
-	}
+	wantAll(t, text, wanted...)
 }
 
 // pair imports the files of two nodes.
@@ -110,7 +109,7 @@ func pair(t *testing.T, a, b string) (string, string) {
 		"b":        {Data: []byte(b)},
 		"opt/stop": {Data: []byte("#!/bin/sh\nkillall keepalived\n")},
 	}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Path: "/b", Name: "b"}})
+	result, err := Import(files, filesOfPair)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,10 +118,10 @@ func pair(t *testing.T, a, b string) (string, string) {
 
 func TestPairs(t *testing.T) {
 	without := strings.Replace(instance, "/24", "", 1)
-	line := func(file, text string) string { return strings.Replace(file, "\tinterface", text+"\n\tinterface", 1) }
-	weighted := line(instance, "\ttrack_interface {\n\t\teth1 weight -60\n\t}")
-	database := instance + "virtual_server 192.0.2.1 3306 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 3306 {\nnotify_down /opt/stop\nTCP_CHECK {\nconnect_timeout 3\n}\n}\n}\n"
-	process := strings.Replace(tracked, "COMMAND", "pidof nginx", 1)
+	weighted := withLines(instance, "\ttrack_interface {\n\t\teth1 weight -60\n\t}")
+	server := realServer("192.0.2.11 3306", "notify_down /opt/stop\nTCP_CHECK {\nconnect_timeout 3\n}\n")
+	database := instance + directService("192.0.2.1 3306", server)
+	process := trackedBy("pidof nginx")
 	tests := []struct{ name, a, b, want, says string }{
 		{
 			name: "interfaces with different names",
@@ -145,41 +144,43 @@ func TestPairs(t *testing.T) {
 		},
 		{
 			name: "nopreempt of a master",
-			a:    line(instance, "\tstate MASTER\n\tpriority 150\n\tnopreempt"),
+			a:    withLines(instance, "\tstate MASTER\n\tpriority 150\n\tnopreempt"),
 			b:    instance,
 			want: "priority = { lvs1 = 150, lvs2 = 100 }\naddresses",
 			says: "a:4: nopreempt: keepalived ignores it with state MASTER",
 		},
 		{
 			name: "nopreempt on both nodes, with weights",
-			a:    line(weighted, "\tnopreempt"),
-			b:    line(weighted, "\tnopreempt"),
+			a:    withLines(weighted, "\tnopreempt"),
+			b:    withLines(weighted, "\tnopreempt"),
 			want: "preempt = false",
 		},
 		{
 			name: "nopreempt on one node, with weights",
-			a:    line(weighted, "\tnopreempt\n\tpriority 150"),
+			a:    withLines(weighted, "\tnopreempt\n\tpriority 150"),
 			b:    weighted,
 			want: "priority = { lvs1 = 150, lvs2 = 100 }\naddresses",
-			says: "a:1: VI_1: only lvs1 has nopreempt, but haldir has one setting for all nodes. It was left out, because weights move the addresses only with preemption. So the addresses return to lvs1",
+			says: "a:1: VI_1: only lvs1 has nopreempt, but haldir has one setting for all nodes. " +
+				"It was left out, because weights move the addresses only with preemption. " +
+				"So the addresses return to lvs1",
 		},
 		{
 			name: "nopreempt on the other node, with weights",
-			a:    line(weighted, "\tnopreempt"),
-			b:    line(weighted, "\tpriority 150"),
+			a:    withLines(weighted, "\tnopreempt"),
+			b:    withLines(weighted, "\tpriority 150"),
 			want: "priority = { lvs1 = 100, lvs2 = 150 }\naddresses",
 			says: "The node with the highest priority always takes over",
 		},
 		{
 			name: "nopreempt on the preferred node",
-			a:    line(instance, "\tnopreempt\n\tpriority 150"),
+			a:    withLines(instance, "\tnopreempt\n\tpriority 150"),
 			b:    instance,
 			want: "preempt = false",
 		},
 		{
 			name: "nopreempt on the other node",
-			a:    line(instance, "\tnopreempt"),
-			b:    line(instance, "\tpriority 150"),
+			a:    withLines(instance, "\tnopreempt"),
+			b:    withLines(instance, "\tpriority 150"),
 			want: "priority = { lvs1 = 100, lvs2 = 150 }\naddresses",
 		},
 		{
@@ -187,7 +188,8 @@ func TestPairs(t *testing.T) {
 			a:    instance,
 			b:    strings.Replace(instance, "51", "52", 1),
 			want: "router_id = 51",
-			says: "b:3: router_id = 52: is different on lvs2: 51 now applies to all nodes. In keepalived the nodes ignore each other",
+			says: "b:3: router_id = 52: is different on lvs2: 51 now applies to all nodes. " +
+				"In keepalived the nodes ignore each other",
 		},
 		{
 			name: "tracker on one node",
@@ -197,7 +199,7 @@ func TestPairs(t *testing.T) {
 		},
 		{
 			name: "program on one node",
-			a:    line(instance, "\tnotify /bin/page"),
+			a:    withLines(instance, "\tnotify /bin/page"),
 			b:    instance,
 			want: `any = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec /bin/page \"$@\";; esac", "sh"]`,
 		},
@@ -218,11 +220,10 @@ func TestPairs(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			text, report := pair(t, test.a, test.b)
-			if !strings.Contains(text, test.want) {
-				t.Errorf("no %s in\n%s", test.want, text)
-			}
-			if !strings.Contains(report, test.says) || (test.says == "" && strings.Contains(report, "lvs")) {
-				t.Errorf("the report does not have %q:\n%s", test.says, report)
+			wantAll(t, text, test.want)
+			wantAll(t, report, test.says)
+			if test.says == "" {
+				wantNone(t, report, "lvs") // no note names a node
 			}
 		})
 	}
@@ -234,11 +235,18 @@ func TestSeparatedRouters(t *testing.T) {
 	other := strings.Replace(instance, "51", "52", 1)
 	const ids = "a:3: virtual_router_id 51, virtual_router_id 52: lvs1 and lvs2 have different IDs and "
 	tests := map[string]struct{ b, says string }{
-		"different addresses": {strings.Replace(other, "192.0.2.1/", "192.0.2.2/", 1),
-			ids + "addresses for VI_1, so neither takes over from the other"},
-		"no address": {strings.Replace(other, "\tvirtual_ipaddress", "\tauthentication {\n\tvirtual_ipaddress", 1),
-			ids + "addresses for VI_1"},
-		"different names": {strings.Replace(other, "VI_1", "VI_2", 1), ids + "names for 192.0.2.1"},
+		"different addresses": {
+			b:    strings.Replace(other, "192.0.2.1/", "192.0.2.2/", 1),
+			says: ids + "addresses for VI_1, so neither takes over from the other",
+		},
+		"no address": {
+			b:    strings.Replace(other, "\tvirtual_ipaddress", "\tauthentication {\n\tvirtual_ipaddress", 1),
+			says: ids + "addresses for VI_1",
+		},
+		"different names": {
+			b:    strings.Replace(other, "VI_1", "VI_2", 1),
+			says: ids + "names for 192.0.2.1",
+		},
 	}
 	for name, test := range tests {
 		_, report := pair(t, instance, test.b)
@@ -250,17 +258,21 @@ func TestSeparatedRouters(t *testing.T) {
 
 // The kind of a note decides under which heading the user reads it.
 func TestLostNopreemptIsADecision(t *testing.T) {
-	weighted := strings.Replace(instance, "\tinterface", "\ttrack_interface {\n\t\teth1 weight -60\n\t}\n\tinterface", 1)
-	nopreempt := strings.Replace(weighted, "\tinterface", "\tnopreempt\n\tinterface", 1)
+	weighted := withLines(instance, "\ttrack_interface {\n\t\teth1 weight -60\n\t}")
+	nopreempt := withLines(weighted, "\tnopreempt")
 	files := fstest.MapFS{"a": {Data: []byte(nopreempt)}, "b": {Data: []byte(weighted)}}
-	result, err := Import(files, []Source{{Node: "lvs1", Path: "/a", Name: "a"}, {Node: "lvs2", Path: "/b", Name: "b"}})
-	if err != nil || len(result.Notes) != 1 || result.Notes[0].Kind != Do {
-		t.Errorf("%v, %+v, want one decision", err, result)
+	result, err := Import(files, filesOfPair)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(result.Notes) != 1 || result.Notes[0].Kind != Do {
+		t.Errorf("%+v, want one decision", result)
 	}
 }
 
 func TestServicesThatDiffer(t *testing.T) {
-	const service = "virtual_server 192.0.2.1 80 {\nprotocol TCP\nlvs_method DR\nreal_server 192.0.2.11 80 {\nweight 2\nTCP_CHECK {\n}\n}\n}\n"
+	server := realServer("192.0.2.11 80", "weight 2\nTCP_CHECK {\n}\n")
+	service := directService("192.0.2.1 80", server)
 	other := strings.Replace(service, "weight 2", "weight 3", 1)
 	other = strings.Replace(other, "real_server",
 		"lvs_sched rr\nreal_server 192.0.2.12 80 {\nTCP_CHECK {\n}\n}\nreal_server", 1)
@@ -303,7 +315,8 @@ func TestServicesThatDiffer(t *testing.T) {
 
 // Instances without addresses may have the same ID on different interfaces. They look alike, but stay separate.
 func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
-	text := []byte("vrrp_instance A {\ninterface eth0\nvirtual_router_id 51\n}\nvrrp_instance B {\ninterface eth1\nvirtual_router_id 51\n}\n")
+	text := []byte("vrrp_instance A {\ninterface eth0\nvirtual_router_id 51\n}\n" +
+		"vrrp_instance B {\ninterface eth1\nvirtual_router_id 51\n}\n")
 	files := fstest.MapFS{"a.conf": {Data: text}, "b.conf": {Data: text}}
 	result, err := Import(files, []Source{
 		{Node: "lvs1", Path: "/a.conf", Name: "a.conf"},
@@ -313,8 +326,13 @@ func TestSimilarInstancesOfOneNodeAreNotMerged(t *testing.T) {
 		t.Fatal(err)
 	}
 	routers := meaning(t, result.Text).VRRP
-	separate := len(routers) == 2 && routers[0].Interface == "eth0" && routers[1].Interface == "eth1"
-	if !separate || len(routers[1].Priorities.ByNode) != 2 {
-		t.Errorf("want a virtual router of both nodes on each interface:\n%s", result.Text)
+	if len(routers) != 2 {
+		t.Fatalf("want two virtual routers:\n%s", result.Text)
+	}
+	if routers[0].Interface != "eth0" || routers[1].Interface != "eth1" {
+		t.Errorf("want a virtual router on each interface:\n%s", result.Text)
+	}
+	if len(routers[1].Priorities.ByNode) != 2 {
+		t.Errorf("want both nodes in the second virtual router:\n%s", result.Text)
 	}
 }

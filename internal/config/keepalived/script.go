@@ -88,7 +88,11 @@ func (t *translator) runnable(line *statement, words []string, user string) []st
 			program = ""
 		}
 	}
-	if program == "" || (isOriginal(t.Path) && !t.isExecutable(program)) {
+	mayExist := program != ""
+	if mayExist && isOriginal(t.Path) {
+		mayExist = t.isExecutable(program)
+	}
+	if !mayExist {
 		t.notes.todo(line.Place, words[0],
 			"there is no such program, so keepalived ignores the line, and it was left out")
 		return nil

@@ -15,7 +15,7 @@ var programs = []string{
 	"/usr/local/bin/page", "/usr/local/bin/mysql.sh",
 }
 
-// imported translates a file on its node, which also has the scripts.
+// imported translates a file on its node, which also has the scripts. It returns the result and the report.
 func imported(t *testing.T, text string, scripts map[string]string) (string, string) {
 	t.Helper()
 	files := fstest.MapFS{
@@ -23,10 +23,10 @@ func imported(t *testing.T, text string, scripts map[string]string) (string, str
 		"etc/passwd":                     {Data: []byte("root:x:0:0::/:/bin/sh\nnobody:x:99:99::/:/bin/false\n")},
 	}
 	for _, name := range programs {
-		files[name[1:]] = &fstest.MapFile{Mode: 0o755}
+		files[strings.TrimPrefix(name, "/")] = &fstest.MapFile{Mode: 0o755}
 	}
 	for name, script := range scripts {
-		files[name[1:]] = &fstest.MapFile{Data: []byte(script), Mode: 0o755}
+		files[strings.TrimPrefix(name, "/")] = &fstest.MapFile{Data: []byte(script), Mode: 0o755}
 	}
 	result, err := Import(files, []Source{
 		{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"},
@@ -73,13 +73,15 @@ func TestScripts(t *testing.T) {
 	}
 	for _, test := range tests {
 		scripts := map[string]string{"/opt/ask.sh": "#!/bin/sh\nkillall -0 haproxy\n"}
-		text, report := imported(t, strings.Replace(tracked, "COMMAND", test.command, 1), scripts)
+		text, report := imported(t, trackedBy(test.command), scripts)
 		if !strings.Contains(text, "track = ["+test.want) {
 			t.Errorf("%s: no %s in\n%s", test.command, test.want, text)
 		}
 		// Only a process that was never seen has a different effect than with keepalived.
 		differences := strings.Count(test.want, "{ process")
-		if strings.Count(report, "\n") != differences || strings.Count(report, "until this was up once") != differences {
+		allNotes := strings.Count(report, "\n")
+		processNotes := strings.Count(report, "until this was up once")
+		if allNotes != differences || processNotes != differences {
 			t.Errorf("%s: want %d differences in the report:\n%s", test.command, differences, report)
 		}
 	}
@@ -88,7 +90,7 @@ func TestScripts(t *testing.T) {
 // On Debian, pidof is a link to killall5, and keepalived follows links.
 func TestPidofOnDebian(t *testing.T) {
 	files := fstest.MapFS{
-		"etc/keepalived/keepalived.conf": {Data: []byte(strings.Replace(tracked, "COMMAND", "pidof nginx", 1))},
+		"etc/keepalived/keepalived.conf": {Data: []byte(trackedBy("pidof nginx"))},
 		"usr/bin/pidof":                  {Mode: fs.ModeSymlink, Data: []byte("/sbin/killall5")},
 	}
 	source := Source{Node: "lvs1", Path: "/etc/keepalived/keepalived.conf", Name: "keepalived.conf"}
@@ -110,8 +112,9 @@ func TestScriptsThatKeepalivedIgnores(t *testing.T) {
 		"/etc/keepalived/keepalived.conf",
 	}
 	for _, command := range commands {
-		text, report := imported(t, strings.Replace(tracked, "COMMAND", command, 1), nil)
-		says := "keepalived.conf:2: " + strings.Fields(command)[0] + ": there is no such program"
+		text, report := imported(t, trackedBy(command), nil)
+		program, _, _ := strings.Cut(command, " ")
+		says := "keepalived.conf:2: " + program + ": there is no such program"
 		if strings.Contains(text, "track") || !strings.Contains(report, says) {
 			t.Errorf("%s:\n%s\n%s", command, text, report)
 		}
@@ -122,21 +125,32 @@ func TestScriptsThatKeepalivedIgnores(t *testing.T) {
 func TestScriptsThatStopKeepalived(t *testing.T) {
 	asked := strings.Replace(tracked, "COMMAND\"", "/opt/ask.sh\"\n\tfall 3", 1)
 	weighted := strings.Replace(asked, "\t\task\n", "\t\task weight -20\n", 1)
-	tests := map[string]string{
-		"#!/bin/sh\npidof nginx || killall keepalived\n": "fall = 1, rise = 1, user = \"root\" }]",
-		"#!/bin/sh\n# killall keepalived\npidof nginx\n": "rise = 1, user = \"root\", weight = -20 }]",
+	tests := []struct {
+		script, want string
+		stops        bool
+	}{
+		{
+			script: "#!/bin/sh\npidof nginx || killall keepalived\n",
+			want:   `fall = 1, rise = 1, user = "root" }]`,
+			stops:  true,
+		},
+		{
+			script: "#!/bin/sh\n# killall keepalived\npidof nginx\n",
+			want:   `rise = 1, user = "root", weight = -20 }]`,
+		},
 	}
-	for script, want := range tests {
-		text, report := imported(t, weighted, map[string]string{"/opt/ask.sh": script})
+	for _, test := range tests {
+		text, report := imported(t, weighted, map[string]string{"/opt/ask.sh": test.script})
+		wantAll(t, text, test.want)
 		stops := strings.Contains(report, "ask.sh: stops keepalived")
-		if !strings.Contains(text, want) || stops != strings.Contains(want, "fall") {
-			t.Errorf("no %s in\n%s\n%s", want, text, report)
+		if stops != test.stops {
+			t.Errorf("for the script %q, the report is\n%s", test.script, report)
 		}
 	}
 }
 
 func TestUserOfScripts(t *testing.T) {
-	asked := strings.Replace(tracked, "COMMAND", "/bin/ask", 1)
+	asked := trackedBy("/bin/ask")
 	tests := map[string]string{
 		"root:x:0:0::/:/bin/sh\nkeepalived_script:x:99:99::/:/bin/false\n": "keepalived_script",
 		"root:x:0:0::/:/bin/sh\n": "root",
@@ -152,7 +166,7 @@ func TestUserOfScripts(t *testing.T) {
 // haldir refuses programs that other users can change, and keepalived only warns of them.
 func TestRefusedScripts(t *testing.T) {
 	files := fstest.MapFS{
-		"etc/keepalived/keepalived.conf": {Data: []byte(strings.Replace(tracked, "COMMAND", "/bin/ask now", 1))},
+		"etc/keepalived/keepalived.conf": {Data: []byte(trackedBy("/bin/ask now"))},
 		"bin/ask":                        {Mode: 0o777},
 	}
 	refused := func(command []string, user string) error {

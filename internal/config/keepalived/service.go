@@ -298,7 +298,7 @@ func (t *translator) persistence(s *statement, svc *service) {
 	}
 	if timeout != nil && len(timeout.args) > 0 {
 		const maxSeconds = 31 * 24 * 3600
-		seconds := t.number(timeout, 0, between(1, maxSeconds), int(d/time.Second))
+		seconds := t.number(timeout, between(1, maxSeconds), int(d/time.Second))
 		d = time.Duration(seconds) * time.Second
 	}
 	if d > 0 {
@@ -329,7 +329,7 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 		totalWeight += r.weight
 	}
 	if q := s.get("quorum"); q != nil {
-		n := t.number(q, 0, between(1, math.MaxInt32), 1)
+		n := t.number(q, between(1, math.MaxInt32), 1)
 		if totalWeight > 0 {
 			n = min(n, totalWeight) // as in keepalived
 		}
@@ -338,14 +338,15 @@ func (t *translator) pool(s *statement, svc *service, reals []*statement) {
 		}
 		if h := s.get("hysteresis"); h != nil {
 			highest := max(0, n-1)
-			hysteresis := t.number(h, 0, between(0, highest), highest)
+			hysteresis := t.number(h, between(0, highest), highest)
 			svc.number(h.Place, "hysteresis", hysteresis)
 		}
 	}
 
 	if sorry := s.get("sorry_server"); sorry != nil {
 		if a, err := netip.ParseAddr(bareAddress(sorry.arg(0))); err == nil {
-			svc.text(sorry.Place, "sorry", serverAddress(a, sorry.arg(1), svc.forward))
+			server := serverAddress(a, sorry.arg(1), svc.forward)
+			svc.text(sorry.Place, "sorry", server)
 		} else {
 			t.notes.todo(sorry.Place, sorry.text(), "not an address, so keepalived ignores it")
 		}

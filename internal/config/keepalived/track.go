@@ -124,10 +124,10 @@ func (t *translator) tracker(s *statement, kind string, use *statement, ownInter
 		}
 		tr.subject = "interface = " + quote(use.name)
 		if d := t.delays.get(use.name); d != nil {
-			down := t.seconds(d, 0, 0)
+			down := t.seconds(d, 0)
 			up := down
 			if len(d.args) > 1 {
-				up = t.seconds(d, 1, down)
+				up = t.secondsAt(d, 1, down)
 			}
 			tr.options = []string{"down_delay = " + quoteDuration(down), "up_delay = " + quoteDuration(up)}
 		}
@@ -177,11 +177,11 @@ func (t *translator) groupTracks(s *statement, ifname string) bool {
 func (t *translator) weight(use, definition *statement, fallback int) (at *statement, weight int, reverse bool) {
 	weights := between(-254, 254)
 	if i := slices.Index(use.args, "weight"); i >= 0 {
-		weight = t.number(use, i+1, weights, fallback)
+		weight = t.numberAt(use, i+1, weights, fallback)
 		return use, weight, slices.Contains(use.args, "reverse")
 	}
 	if w := definition.get("weight"); w != nil {
-		weight = t.number(w, 0, weights, fallback)
+		weight = t.number(w, weights, fallback)
 		return w, weight, w.arg(1) == "reverse"
 	}
 	return definition, fallback, false
@@ -230,8 +230,8 @@ func (t *translator) script(d *statement, tr *tracker) bool {
 	words := line.command()
 	everyLine, every := t.findDuration("interval", time.Second, d)
 	tr.every = t.clamp(everyLine, every, 100*time.Millisecond, time.Hour, time.Millisecond)
-	tr.fall = t.number(d.get("fall"), 0, between(1, 100), 1)
-	tr.rise = t.number(d.get("rise"), 0, between(1, 100), 1)
+	tr.fall = t.number(d.get("fall"), between(1, 100), 1)
+	tr.rise = t.number(d.get("rise"), between(1, 100), 1)
 	user := t.user(d.get("user"), 0)
 
 	if name := processOf(words, user); name != "" {
@@ -265,7 +265,7 @@ func (t *translator) process(d *statement, tr *tracker) {
 	// checks converts a delay to a number of checks, one per second.
 	checks := func(delay *statement) int {
 		const maxChecks = 100
-		seconds := int(t.seconds(delay, 0, 0) / time.Second)
+		seconds := int(t.seconds(delay, 0) / time.Second)
 		return min(1+seconds, maxChecks)
 	}
 	tr.every = time.Second
@@ -273,9 +273,9 @@ func (t *translator) process(d *statement, tr *tracker) {
 	tr.rise = checks(d.get("fork_delay", "delay"))
 
 	name := path.Base(words[0])
-	least := t.number(d.get("quorum"), 0, between(1, 65535), 1)
+	least := t.number(d.get("quorum"), between(1, 65535), 1)
 	if limit := d.get("quorum_max"); limit != nil { // haldir's tracker has no upper limit
-		most := t.number(limit, 0, between(0, 65535), 0)
+		most := t.number(limit, between(0, 65535), 0)
 		const count = "n=$(pgrep -cx %s); [ $n -ge %d ] && [ $n -le %d ]"
 		script := fmt.Sprintf(count, shellWord(name), min(least, most), most)
 		tr.setScript("/bin/sh", "-c", script)

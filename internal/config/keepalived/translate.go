@@ -63,7 +63,7 @@ func (t *translator) globals(instances []*statement) {
 		keys := map[string]string{"tcp": "tcp", "tcpfin": "tcp_fin", "udp": "udp"}
 		for i := 0; i+1 < len(s.args); i += 2 {
 			if key := keys[s.args[i]]; key != "" {
-				t.timeouts.duration(s.Place, key, t.seconds(s, i+1, 0))
+				t.timeouts.duration(s.Place, key, t.secondsAt(s, i+1, 0))
 			}
 		}
 	}

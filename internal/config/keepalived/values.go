@@ -23,8 +23,13 @@ type bounds struct{ low, high int }
 
 func between(low, high int) bounds { return bounds{low: low, high: high} }
 
-// number reads the argument i. If it is invalid, keepalived uses the fallback.
-func (t *translator) number(s *statement, i int, valid bounds, fallback int) int {
+// number reads the first argument. If it is invalid, keepalived uses the fallback.
+func (t *translator) number(s *statement, valid bounds, fallback int) int {
+	return t.numberAt(s, 0, valid, fallback)
+}
+
+// numberAt is like number, for the argument i.
+func (t *translator) numberAt(s *statement, i int, valid bounds, fallback int) int {
 	if s == nil {
 		return fallback
 	}
@@ -37,8 +42,13 @@ func (t *translator) number(s *statement, i int, valid bounds, fallback int) int
 	return fallback
 }
 
-// seconds reads a time in seconds, which may have a fraction.
-func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.Duration {
+// seconds reads the first argument as a time in seconds, which may have a fraction.
+func (t *translator) seconds(s *statement, fallback time.Duration) time.Duration {
+	return t.secondsAt(s, 0, fallback)
+}
+
+// secondsAt is like seconds, for the argument i.
+func (t *translator) secondsAt(s *statement, i int, fallback time.Duration) time.Duration {
 	if s == nil {
 		return fallback
 	}
@@ -58,7 +68,7 @@ func (t *translator) seconds(s *statement, i int, fallback time.Duration) time.D
 func (t *translator) findDuration(name string, fallback time.Duration, from ...*statement) (*statement, time.Duration) {
 	for _, s := range from {
 		if line := s.get(name); line != nil {
-			if d := t.seconds(line, 0, fallback); d > 0 {
+			if d := t.seconds(line, fallback); d > 0 {
 				return line, d
 			}
 		}

@@ -125,7 +125,7 @@ func (t *translator) version(s *statement, r *router) {
 	at := s.Place
 	for _, v := range []*statement{t.global.get("vrrp_version"), s.get("version")} {
 		if v != nil {
-			r.version = t.number(v, 0, between(2, 3), 2)
+			r.version = t.number(v, between(2, 3), 2)
 			at = v.Place
 		}
 	}
@@ -231,7 +231,7 @@ func (t *translator) election(s *statement, r *router) {
 	}
 
 	priority := s.get("priority")
-	r.priority = t.number(priority, 0, between(1, ownerPriority), 100)
+	r.priority = t.number(priority, between(1, ownerPriority), 100)
 	if priority == nil && master {
 		r.priority = ownerPriority
 		t.notes.todo(s.Place, s.text(), "has state MASTER and no priority, so its priority is 255")
@@ -265,7 +265,7 @@ func (t *translator) election(s *statement, r *router) {
 	case noPreempt != nil:
 		r.set(noPreempt.Place, "preempt", "false")
 	case delay != nil && !r.strict:
-		d := t.seconds(delay, 0, 0)
+		d := t.seconds(delay, 0)
 		d = t.clamp(delay, d, 0, time.Hour, time.Millisecond)
 		if d > 0 {
 			r.duration(delay.Place, "preempt_delay", d)
@@ -299,7 +299,7 @@ func (t *translator) peers(s *statement, r *router) {
 			switch p.args[i] {
 			case "min_ttl":
 				if r.item("min_ttl") == nil {
-					ttl := t.number(p, i+1, between(1, 255), 1)
+					ttl := t.numberAt(p, i+1, between(1, 255), 1)
 					r.number(p.Place, "min_ttl", ttl)
 				}
 			case "max_ttl":
@@ -361,13 +361,13 @@ func (t *translator) garp(s *statement, r *router) {
 		again = 0
 	}
 	if repeat != nil {
-		burst = t.number(repeat, 0, between(1, 100), 1)
+		burst = t.number(repeat, between(1, 100), 1)
 	}
-	if d := t.seconds(interval, 0, 0); d > 0 {
+	if d := t.seconds(interval, 0); d > 0 {
 		spacing = t.clamp(interval, d, time.Millisecond, 10*time.Second, time.Millisecond)
 	}
 	if delay != nil {
-		again = t.seconds(delay, 0, defaultAgain)
+		again = t.seconds(delay, defaultAgain)
 		if again > 0 {
 			again = t.clamp(delay, again, 100*time.Millisecond, time.Hour, time.Millisecond)
 		}
@@ -386,7 +386,7 @@ func (t *translator) garp(s *statement, r *router) {
 	if again != defaultAgain {
 		g.duration(g.Place, "again", again)
 	}
-	if d := t.seconds(refresh, 0, 0); d > 0 {
+	if d := t.seconds(refresh, 0); d > 0 {
 		d = t.clamp(refresh, d, time.Second, 24*time.Hour, time.Second)
 		g.duration(refresh.Place, "refresh", d)
 	}

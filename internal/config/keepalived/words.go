@@ -32,12 +32,14 @@ func decode(data []byte) []string {
 func uncomment(line string) string {
 	quoted := false
 	for i := 0; i < len(line); i++ {
-		switch c := line[i]; {
+		c := line[i]
+		isCommentMark := c == '#' || c == '!'
+		switch {
 		case c == '\\':
 			i++
 		case c == '"':
 			quoted = !quoted
-		case !quoted && (c == '#' || c == '!'):
+		case isCommentMark && !quoted:
 			return line[:i]
 		}
 	}
