@@ -191,20 +191,10 @@ func parseReal(text string) (netip.AddrPort, problem) {
 			return netip.AddrPort{}, prob
 		}
 		withPort, portErr := netip.ParseAddrPort(text)
-		switch {
-		case portErr != nil && strings.Contains(text, "/"):
-			return netip.AddrPort{}, problem{
-				message:    "a real server has no prefix length",
-				legal:      realLegal,
-				suggestion: withoutLength(text),
-			}
-		case portErr != nil && strings.Contains(text, ":"):
-			return netip.AddrPort{}, problem{message: "not an address and port" + reason(portErr), legal: realLegal}
-		case portErr != nil && isName(text) && strings.ContainsFunc(text, unicode.IsLetter):
-			return netip.AddrPort{}, problem{message: "host names are not supported", legal: realLegal}
-		case portErr != nil:
-			return netip.AddrPort{}, problem{message: "not an address" + reason(err), legal: realLegal}
-		case withPort.Port() == 0:
+		if portErr != nil {
+			return netip.AddrPort{}, explainReal(text, err, portErr)
+		}
+		if withPort.Port() == 0 {
 			return netip.AddrPort{}, problem{message: "port 0 is not allowed", legal: "1 to 65535"}
 		}
 		addr = withPort.Addr()
@@ -227,6 +217,24 @@ func parseReal(text string) (netip.AddrPort, problem) {
 		return netip.AddrPort{}, problem{message: "IPVS does not forward to link-local addresses", legal: realLegal}
 	}
 	return netip.AddrPortFrom(addr, port), problem{}
+}
+
+// explainReal returns the problem of a text for which netip.ParseAddr returned addrErr, and netip.ParseAddrPort
+// returned portErr.
+func explainReal(text string, addrErr, portErr error) problem {
+	switch {
+	case strings.Contains(text, "/"):
+		return problem{
+			message:    "a real server has no prefix length",
+			legal:      realLegal,
+			suggestion: withoutLength(text),
+		}
+	case strings.Contains(text, ":"):
+		return problem{message: "not an address and port" + reason(portErr), legal: realLegal}
+	case isName(text) && strings.ContainsFunc(text, unicode.IsLetter):
+		return problem{message: "host names are not supported", legal: realLegal}
+	}
+	return problem{message: "not an address" + reason(addrErr), legal: realLegal}
 }
 
 // parsePeer reads the address of a director.
@@ -265,7 +273,8 @@ func reason(err error) string {
 		text = text[i+len("): "):]
 	}
 	text, _, _ = strings.Cut(text, " parsing ")
-	if strings.Contains(text, "unexpected character") || strings.Contains(text, "unable to parse") || text == "no IP" {
+	vague := strings.Contains(text, "unexpected character") || strings.Contains(text, "unable to parse")
+	if vague || text == "no IP" {
 		return "" // says no more than "not an address"
 	}
 	return ": " + text
@@ -280,7 +289,10 @@ func isHost(addr netip.Addr) bool {
 
 // isUnicast reports whether packets can be sent to addr. Unlike isHost, it accepts loopback addresses.
 func isUnicast(addr netip.Addr) bool {
-	return addr.IsValid() && !addr.IsUnspecified() && !addr.IsMulticast() && addr.Zone() == ""
+	if !addr.IsValid() || addr.Zone() != "" {
+		return false
+	}
+	return !addr.IsUnspecified() && !addr.IsMulticast()
 }
 
 // broadcast is the last address of an IPv4 network.

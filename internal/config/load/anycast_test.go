@@ -40,18 +40,30 @@ func TestAnycastMistakeGivesOneMessage(t *testing.T) {
 	}
 	for _, test := range tests {
 		_, err := Files(write(t, "haldir.toml", test.text), testHost())
-		if err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "\n") {
+		got := errorText(err)
+		several := strings.Contains(got, "\n")
+		if several || !strings.Contains(got, test.want) {
 			t.Errorf("got %v, want only %q for\n%s", err, test.want, test.text)
 		}
 	}
 }
 
 func TestServiceAtAnycastAddressIsStatelessByDefault(t *testing.T) {
-	for line, scheduler := range map[string]string{"": "mh", "stateless = false": "wlc"} {
-		s := load(t, write(t, "haldir.toml", anycastService+line), testHost()).Services[0]
-		if s.Stateless != (line == "") || s.Scheduler != scheduler || !s.LoadAlways {
-			t.Errorf("with %q: stateless is %t, the scheduler %s, and always loaded %t",
-				line, s.Stateless, s.Scheduler, s.LoadAlways)
+	tests := []struct {
+		line, scheduler string
+		stateless       bool
+	}{
+		{line: "", scheduler: "mh", stateless: true},
+		{line: "stateless = false", scheduler: "wlc", stateless: false},
+	}
+	for _, test := range tests {
+		path := write(t, "haldir.toml", anycastService+test.line)
+		s := load(t, path, testHost()).Services[0]
+		if s.Stateless != test.stateless || s.Scheduler != test.scheduler {
+			t.Errorf("with %q: stateless is %t, and the scheduler %s", test.line, s.Stateless, s.Scheduler)
+		}
+		if !s.LoadAlways {
+			t.Errorf("with %q: the service is not always loaded", test.line)
 		}
 	}
 }
@@ -59,7 +71,8 @@ func TestServiceAtAnycastAddressIsStatelessByDefault(t *testing.T) {
 func TestAnycastAddressInANetworkOfTheHostIsAWarning(t *testing.T) {
 	host := testHost()
 	host.RequireDirector = false // as in haldir check
-	c := load(t, write(t, "haldir.toml", strings.Replace(anycastEdge, "203.0.113.10", "10.1.0.100", 1)), host)
+	text := strings.Replace(anycastEdge, "203.0.113.10", "10.1.0.100", 1)
+	c := load(t, write(t, "haldir.toml", text), host)
 	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Message, "in the network of eth10") {
 		t.Errorf("got the warnings %v", c.Warnings)
 	}

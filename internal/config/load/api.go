@@ -15,7 +15,9 @@ const (
 const maxSocketPath = 107
 
 func parseSocket(path string) (string, problem) {
-	if !strings.HasPrefix(path, "/") || len(path) > maxSocketPath || strings.ContainsRune(path, 0) {
+	absolute := strings.HasPrefix(path, "/")
+	hasNUL := strings.ContainsRune(path, 0)
+	if !absolute || hasNUL || len(path) > maxSocketPath {
 		return "", problem{message: "not a valid path for a socket", legal: socketLegal}
 	}
 	return path, problem{}
@@ -38,7 +40,8 @@ func (l *loader) decodeAPI(t *table) {
 	hostName := matching(hostNameLegal, "not a host name", hostNamePattern().MatchString)
 	hosts, _ := readList(t, "hosts", hostName, refuseDuplicates[string]("this name occurs twice", hostNameLegal))
 	l.config.API.Hosts = parsedValues(hosts)
-	if len(hosts) > 0 && t.valid("listen") && !l.config.API.Listen.Addr().IsLoopback() {
+	onLoopback := l.config.API.Listen.Addr().IsLoopback()
+	if len(hosts) > 0 && t.valid("listen") && !onLoopback {
 		l.found.warn(t.at("hosts"), problem{message: "has no effect, because listen is not an address on loopback"})
 	}
 	if group := l.config.API.Group; group != "" {

@@ -70,7 +70,8 @@ func (b *serviceBlock) checkAttributes() {
 		})
 	}
 
-	if b.child("receive") != nil && b.valid("forward") && b.Forward != "dr" {
+	notDR := b.valid("forward") && b.Forward != "dr"
+	if b.child("receive") != nil && notDR {
 		b.found.add(b.at("receive"), problem{
 			message: fmt.Sprintf("no effect with forward = %q", b.Forward),
 			legal:   `only with forward = "dr"`,

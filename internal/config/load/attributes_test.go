@@ -3,8 +3,6 @@ package load
 import (
 	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/config"
 )
 
 func TestOnePacketWithNATIsWarnedOf(t *testing.T) {
@@ -13,10 +11,7 @@ func TestOnePacketWithNATIsWarnedOf(t *testing.T) {
 		`forward = "dr"`:  false,
 		"forward = \"nat\"\npersistence = \"1m\"\npersistence_engine = \"sip\"": false,
 	}
-	for keys, warned := range tests {
-		c, err := Texts([]config.Text{{
-			Name: "a.toml",
-			Text: `[[vrrp]]
+	const onePacket = `[[vrrp]]
 name = "edge"
 interface = "eth0"
 router_id = 100
@@ -27,13 +22,15 @@ listen = ["192.0.2.100:53"]
 protocol = "udp"
 one_packet = true
 real = [{ address = "192.0.2.11" }]
-` + keys,
-		}}, testHost())
+`
+	for keys, want := range tests {
+		c, err := Texts(oneFile(onePacket+keys), testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
 		got := c.Warnings.Error()
-		if strings.Contains(got, "no client gets an answer") != warned {
+		warned := strings.Contains(got, "no client gets an answer")
+		if warned != want {
 			t.Errorf("with %s: %s", keys, got)
 		}
 	}

@@ -92,7 +92,9 @@ func TestBad(t *testing.T) {
 			if !ok {
 				t.Fatalf("Load gave %v and error %v, want Diagnostics", c, err)
 			}
-			if several := strings.HasPrefix(name, "several"); several != (len(found) > 1) {
+			severalMistakes := strings.HasPrefix(name, "several")
+			severalMessages := len(found) > 1
+			if severalMessages != severalMistakes {
 				t.Errorf("one mistake gave %d messages", len(found))
 			}
 			golden(t, strings.TrimSuffix(file, ".toml")+".txt", found.Error()+"\n")

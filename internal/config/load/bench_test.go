@@ -11,12 +11,22 @@ import (
 // BenchmarkLoad reads 10,000 services with four real servers each.
 func BenchmarkLoad(b *testing.B) {
 	var text strings.Builder
-	text.WriteString("[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = 100\naddresses = [\"192.0.2.150/24\"]\n")
+	text.WriteString(`[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+priority = 100
+addresses = ["192.0.2.150/24"]
+`)
+	const realsPerService, hostsPerNetwork = 4, 250
 	for i := range 10000 {
 		fmt.Fprintf(&text, "\n[[service]]\nname = \"s%05d\"\nlisten = [\"192.0.2.150:%d\"]\nscheduler = \"wrr\"\n",
 			i, 10000+i)
-		for j := range 4 {
-			fmt.Fprintf(&text, "[[service.real]]\naddress = \"10.2.%d.%d\"\nweight = 1\n", i/250, (i*4+j)%250+1)
+		network := i / hostsPerNetwork
+		for j := range realsPerService {
+			server := i*realsPerService + j
+			host := 1 + server%hostsPerNetwork
+			fmt.Fprintf(&text, "[[service.real]]\naddress = \"10.2.%d.%d\"\nweight = 1\n", network, host)
 		}
 	}
 	texts := []config.Text{{Name: "haldir.toml", Text: text.String()}}

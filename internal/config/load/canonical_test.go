@@ -29,7 +29,13 @@ func canonicalText(c *config.Config) string {
 		Services []any `toml:"service"`
 		Sync     any   `toml:"connection_sync"`
 		IPVS     any   `toml:"ipvs"`
-	}{texts(head.VRRP), texts(head.Anycast), texts(head.Groups), texts(services), nil, head.IPVS}
+	}{
+		VRRP:     texts(head.VRRP),
+		Anycast:  texts(head.Anycast),
+		Groups:   texts(head.Groups),
+		Services: texts(services),
+		IPVS:     head.IPVS,
+	}
 	if c.Sync != nil {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync).text()
 	}

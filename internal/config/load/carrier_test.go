@@ -11,24 +11,25 @@ func TestSeparateElectionInterfaceCausesWarning(t *testing.T) {
 	text := func(addresses, key string) string {
 		return "[[vrrp]]\nname = \"edge\"\ninterface = \"eth10\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" + key
 	}
-	const elsewhere, warning = `"192.0.2.100/24 dev eth0"`, "none of the addresses is on this interface"
+	const elsewhere = `"192.0.2.100/24 dev eth0"`
+	const warning = "none of the addresses is on this interface"
 	tests := []struct {
-		name, text string
-		warned     bool
+		name, text     string
+		warned         bool
+		withoutCarrier bool
 	}{
-		{"elsewhere", text(elsewhere, ""), true},
-		{"a cable", text(elsewhere, "without_carrier = true"), false},
-		{"a switch", text(elsewhere, "without_carrier = false"), false},
-		{"one of them here", text(elsewhere+`, "10.0.0.100/24"`, ""), false},
+		{name: "elsewhere", text: text(elsewhere, ""), warned: true},
+		{name: "a cable", text: text(elsewhere, "without_carrier = true"), withoutCarrier: true},
+		{name: "a switch", text: text(elsewhere, "without_carrier = false")},
+		{name: "one of them here", text: text(elsewhere+`, "10.0.0.100/24"`, "")},
 	}
 	for _, test := range tests {
-		c := load(t, write(t, "carrier.toml", test.text), testHost())
+		c := loadText(t, test.text, testHost())
 		if got := strings.Contains(c.Warnings.Error(), warning); got != test.warned {
 			t.Errorf("%s: warned %v, want %v: %v", test.name, got, test.warned, c.Warnings)
 		}
-		want := strings.Contains(test.text, "= true")
-		if c.Routers()[0].WithoutCarrier != want {
-			t.Errorf("%s: WithoutCarrier = %v", test.name, !want)
+		if got := c.Routers()[0].WithoutCarrier; got != test.withoutCarrier {
+			t.Errorf("%s: WithoutCarrier = %v", test.name, got)
 		}
 	}
 }
@@ -37,11 +38,11 @@ func TestAnInterfaceMayBeGivenByAnotherOfItsNames(t *testing.T) {
 	host := testHost()
 	host.KernelName = func(name string) string { return strings.Replace(name, "enp2s0", "eth0", 1) }
 	text := "[[vrrp]]\nname = \"edge\"\ninterface = \"enp2s0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\n"
-	c := load(t, write(t, "altname.toml", text), host)
+	c := loadText(t, text, host)
 	if c.VRRP[0].Interface != "eth0" || !strings.Contains(canonicalText(c), `interface = "enp2s0"`) {
 		t.Errorf("interface %q, want eth0, and the other name in:\n%s", c.VRRP[0].Interface, canonicalText(c))
 	}
-	_, err := Files(write(t, "dev.toml", strings.Replace(text, "/24", "/24 dev enp2s0", 1)), host)
+	_, err := tryLoadText(t, strings.Replace(text, "/24", "/24 dev enp2s0", 1), host)
 	if err == nil || !strings.Contains(err.Error(), `enp2s0 is an alternative name`) {
 		t.Errorf("with dev: %v", err)
 	}
@@ -69,10 +70,16 @@ func TestNATPairThatCannotNoticeTheLossOfItsInnerNetworkCausesWarning(t *testing
 		`track = [{ interface = "eth1" }]`:    false,
 		`also = ["172.31.0.1/24 dev eth1"]`:   false,
 	}
+	const service = `
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+forward = "nat"
+[[service.real]]
+address = "172.31.0.11"
+`
 	for keys, want := range tests {
-		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [\"192.0.2.100/24\"]\n" + keys +
-			"\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.100:80\"]\nforward = \"nat\"\n[[service.real]]\naddress = \"172.31.0.11\"\n"
-		c := load(t, write(t, "inner.toml", text), testHost())
+		c := loadText(t, minimal+keys+service, testHost())
 		got := strings.Contains(c.Warnings.Error(), "a master that loses that network stays master")
 		if got != want {
 			t.Errorf("%s: warned %v, want %v: %v", keys, got, want, c.Warnings)

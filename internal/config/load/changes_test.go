@@ -175,7 +175,8 @@ func TestChangesUseTheKeysOfTheFile(t *testing.T) {
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := Changes(load(t, changing), load(t, strings.Replace(changing, c.old, c.next, 1)))
+			changed := strings.Replace(changing, c.old, c.next, 1)
+			got := Changes(load(t, changing), load(t, changed))
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
@@ -185,17 +186,18 @@ func TestChangesUseTheKeysOfTheFile(t *testing.T) {
 
 // The order of the attributes may change.
 func TestRoutesAndRulesKeepTheirFormInChanges(t *testing.T) {
-	for _, text := range []string{
+	routes := []string{
 		"default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100 metric 5 onlink",
 		"blackhole 198.51.100.0/24",
-	} {
-		if r, what := parseRoute(text); what.message != "" || r.Text() != text {
-			t.Errorf("%q %v, want %q", r.Text(), what, text)
+	}
+	for _, text := range routes {
+		if r, prob := parseRoute(text); prob.message != "" || r.Text() != text {
+			t.Errorf("%q %v, want %q", r.Text(), prob, text)
 		}
 	}
 	const text = "from 192.0.2.100/32 to 198.51.100.0/24 iif eth0 fwmark 0x7 lookup 100 priority 1000"
-	if r, what := parseRule(text); what.message != "" || r.Text() != text {
-		t.Errorf("%q %v, want %q", r.Text(), what, text)
+	if r, prob := parseRule(text); prob.message != "" || r.Text() != text {
+		t.Errorf("%q %v, want %q", r.Text(), prob, text)
 	}
 }
 
@@ -219,19 +221,21 @@ func TestNoDifferenceIsLeftOut(t *testing.T) {
 		c.SyncGroups = []config.SyncGroup{{Name: "all", Members: []string{"edge"}}}
 		return c
 	}
+	// vary changes the value that field selects in a new configuration. If the value has parts, it varies each of them.
 	var vary func(name string, field func(*config.Config) reflect.Value)
 	vary = func(name string, field func(*config.Config) reflect.Value) {
 		next := load()
 		v := field(next)
+		set := func(value any) { v.Set(reflect.ValueOf(value)) }
 		switch {
 		case slices.Contains(idle, name):
 			return
 		case v.Type() == reflect.TypeFor[netip.Addr]():
-			v.Set(reflect.ValueOf(netip.MustParseAddr("192.0.2.77")))
+			set(netip.MustParseAddr("192.0.2.77"))
 		case v.Type() == reflect.TypeFor[netip.AddrPort]():
-			v.Set(reflect.ValueOf(netip.MustParseAddrPort("192.0.2.77:77")))
+			set(netip.MustParseAddrPort("192.0.2.77:77"))
 		case v.Type() == reflect.TypeFor[netip.Prefix]():
-			v.Set(reflect.ValueOf(netip.MustParsePrefix("192.0.2.77/32")))
+			set(netip.MustParsePrefix("192.0.2.77/32"))
 		case v.Type() == reflect.TypeFor[healthcheck.Options]():
 			v.SetString(`{"path":"/other"}`)
 		case v.Kind() == reflect.String:
@@ -244,7 +248,8 @@ func TestNoDifferenceIsLeftOut(t *testing.T) {
 			v.SetUint(v.Uint() + 1)
 		case v.Kind() == reflect.Struct:
 			for i := range v.NumField() {
-				vary(name+"."+v.Type().Field(i).Name, func(c *config.Config) reflect.Value { return field(c).Field(i) })
+				path := name + "." + v.Type().Field(i).Name
+				vary(path, func(c *config.Config) reflect.Value { return field(c).Field(i) })
 			}
 			return
 		case v.Kind() == reflect.Pointer && !v.IsNil():
@@ -254,11 +259,12 @@ func TestNoDifferenceIsLeftOut(t *testing.T) {
 			vary(name, func(c *config.Config) reflect.Value { return field(c).Index(0) })
 			return
 		case v.Kind() == reflect.Slice:
-			v.Set(reflect.Append(v, reflect.Zero(v.Type().Elem())))
+			element := reflect.Zero(v.Type().Elem())
+			v.Set(reflect.Append(v, element))
 		default:
 			return
 		}
-		if len(Changes(load(), next)) == 0 {
+		if changes := Changes(load(), next); len(changes) == 0 {
 			t.Errorf("another %s is no change", name)
 		}
 	}

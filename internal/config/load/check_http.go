@@ -72,7 +72,8 @@ func readExpect(parent *table, method string) healthcheck.HTTPExpect {
 	body := t.text("body", "text")
 	const regexpLegal = "a regular expression in Go's syntax (RE2)"
 	pattern := t.text("body_regexp", regexpLegal)
-	t.checkHTTP(pattern, healthcheck.HTTP{Expect: healthcheck.HTTPExpect{BodyRegexp: pattern.value}}, regexpLegal)
+	onlyPattern := healthcheck.HTTPExpect{BodyRegexp: pattern.value}
+	t.checkHTTP(pattern, healthcheck.HTTP{Expect: onlyPattern}, regexpLegal)
 	e.JSON = readJSONFields(t, method)
 	for _, f := range []field[string]{body, pattern} {
 		if f.good && f.value != "" && method == "HEAD" {
@@ -111,7 +112,8 @@ func readTLSHandshake(t *table) healthcheck.Spec {
 	names, _ := t.strings("alpn", `the name of a protocol, such as "h2"`)
 	const maxLength = 255 // RFC 7301, section 3.1
 	for _, f := range names {
-		if f.good && (f.value == "" || len(f.value) > maxLength) {
+		wrongLength := f.value == "" || len(f.value) > maxLength
+		if f.good && wrongLength {
 			t.found.add(f.place, problem{message: "not the name of a protocol", legal: "1 to 255 bytes"})
 		}
 		spec.ALPN = append(spec.ALPN, f.value)

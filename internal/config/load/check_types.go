@@ -249,7 +249,8 @@ func readFile(t *table) healthcheck.Spec {
 func readExec(t *table) healthcheck.Spec {
 	t.require("command")
 	command := t.command("command")
-	if len(command) > 0 && command[0].good && !filepath.IsAbs(command[0].value) {
+	hasProgram := len(command) > 0 && command[0].good
+	if hasProgram && !filepath.IsAbs(command[0].value) {
 		t.found.add(command[0].place, problem{message: "not an absolute path", legal: commandLegal})
 	}
 	spec := healthcheck.Exec{

@@ -22,7 +22,7 @@ real = [{ address = "192.0.2.11" }]
 `
 
 func TestConnectionSyncValues(t *testing.T) {
-	c := load(t, write(t, "a.toml", continuityDoc+"[connection_sync]\ninterface = \"eth10\"\nid = 7\n"), testHost())
+	c := loadText(t, continuityDoc+"[connection_sync]\ninterface = \"eth10\"\nid = 7\n", testHost())
 	want := config.ConnectionSync{
 		Interface: "eth10",
 		ID:        7,
@@ -35,7 +35,7 @@ func TestConnectionSyncValues(t *testing.T) {
 	if c.Sync == nil || *c.Sync != want {
 		t.Errorf("connection_sync = %+v, want %+v", c.Sync, want)
 	}
-	c = load(t, write(t, "b.toml", continuityDoc+`[connection_sync]
+	const allKeys = `[connection_sync]
 interface = '{{ GetDefaultInterfaces | attr "name" }}'
 id = 255
 group = "239.1.1.1"
@@ -44,7 +44,9 @@ ttl = 255
 refresh = "10m"
 retries = 0
 queue = 2147483647
-`), Options{Node: "rs1", Hostname: testHost().Hostname, Addresses: testHost().Addresses})
+`
+	realServer := Options{Node: "rs1", Hostname: testHost().Hostname, Addresses: testHost().Addresses}
+	c = loadText(t, continuityDoc+allKeys, realServer)
 	want = config.ConnectionSync{
 		Interface:         c.Sync.Interface,
 		InterfaceTemplate: c.Sync.InterfaceTemplate,
@@ -83,7 +85,8 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 	opt := testHost()
 	opt.Awaited = func(ifname string) bool { return ifname != "eth11" }
 	_, err := Files(file, opt)
-	if err == nil || !strings.Contains(err.Error(), `no interface "eth11"`) || strings.Contains(err.Error(), "eth1\"") {
+	got := errorText(err)
+	if !strings.Contains(got, `no interface "eth11"`) || strings.Contains(got, `eth1"`) {
 		t.Errorf("error %v, want one about only eth11", err)
 	}
 	opt.Awaited = func(string) bool { return true }
@@ -123,7 +126,7 @@ func TestMissingInterfaceWithoutAlternative(t *testing.T) {
 	opt := testHost()
 	opt.Awaited = func(string) bool { return true }
 	opt.Interfaces = func() ([]string, error) { return []string{"lo"}, nil }
-	c := load(t, write(t, "a.toml", continuityDoc), opt)
+	c := loadText(t, continuityDoc, opt)
 	want := `this host has no interface "eth0" now: haldir waits for it`
 	if len(c.Warnings) != 1 || !strings.HasSuffix(c.Warnings[0].Error(), want) {
 		t.Errorf("warnings\n%v\nwant %s", c.Warnings, want)
@@ -142,11 +145,14 @@ func TestStatelessPicksAScheduler(t *testing.T) {
 		"persistence = \"1s\"\nload = \"always\"\n": "wlc",
 	}
 	for keys, want := range tests {
-		s := load(t, write(t, "a.toml", continuityDoc+keys), testHost()).Services[0]
+		s := loadText(t, continuityDoc+keys, testHost()).Services[0]
 		stateless := strings.Contains(keys, "stateless = true")
 		always := strings.Contains(keys, "always")
-		if s.Scheduler != want || s.Stateless != stateless || s.LoadAlways != always {
-			t.Errorf("%q gives scheduler %s, stateless %v, load always %v", keys, s.Scheduler, s.Stateless, s.LoadAlways)
+		if s.Scheduler != want {
+			t.Errorf("%q gives scheduler %s, want %s", keys, s.Scheduler, want)
+		}
+		if s.Stateless != stateless || s.LoadAlways != always {
+			t.Errorf("%q gives stateless %v, load always %v", keys, s.Stateless, s.LoadAlways)
 		}
 	}
 }
@@ -160,7 +166,7 @@ func TestPersistenceWithSyncCausesWarning(t *testing.T) {
 		"": 0,
 	}
 	for keys, want := range tests {
-		c := load(t, write(t, "a.toml", continuityDoc+keys+sync), testHost())
+		c := loadText(t, continuityDoc+keys+sync, testHost())
 		if len(c.Warnings) != want {
 			t.Errorf("%q gives warnings %v, want %d", keys, c.Warnings, want)
 		}

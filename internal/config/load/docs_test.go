@@ -11,12 +11,29 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
+// These patterns match examples in a page. The first group is the text to load.
+var (
+	anyExample     = regexp.MustCompile("(?s)```toml\n(.*?)```")
+	checkExample   = regexp.MustCompile("(?s)```toml\n\\[service.check\\]\n(.*?)```")
+	serviceExample = regexp.MustCompile("(?s)```toml\n(\\[\\[service\\]\\]\n.*?)```")
+)
+
+// captures returns the first group of each match.
+func captures(pattern *regexp.Regexp, text string) (all []string) {
+	for _, match := range pattern.FindAllStringSubmatch(text, -1) {
+		all = append(all, match[1])
+	}
+	return all
+}
+
 // TestDocumentedChecks loads the examples of the guide and the reference, which must have one for each type.
 func TestDocumentedChecks(t *testing.T) {
 	text := testenv.Page(t, "docs/healthchecks.md") + testenv.Page(t, "docs/reference/checks.md")
 	var types []string
-	for _, m := range regexp.MustCompile("(?s)```toml\n\\[service.check\\]\n(.*?)```").FindAllStringSubmatch(text, -1) {
-		c := load(t, write(t, "example.toml", strings.Replace(withCheck("", m[1]), "type = \"\"\n", "", 1)), testHost())
+	for _, example := range captures(checkExample, text) {
+		file := withCheck("", example)
+		file = strings.Replace(file, "type = \"\"\n", "", 1) // the example decides the type
+		c := loadText(t, file, testHost())
 		types = append(types, c.Services[0].Checks[0].Type)
 	}
 	for _, kind := range checkTypes() {
@@ -24,9 +41,9 @@ func TestDocumentedChecks(t *testing.T) {
 			t.Errorf("there is no example of type %s", kind)
 		}
 	}
-	for _, m := range regexp.MustCompile("(?s)```toml\n(\\[\\[service\\]\\]\n.*?)```").FindAllStringSubmatch(text, -1) {
+	for _, example := range captures(serviceExample, text) {
 		before, _, _ := strings.Cut(withCheck("", ""), "[[service]]")
-		c := load(t, write(t, "example.toml", before+m[1]), testHost())
+		c := loadText(t, before+example, testHost())
 		types = append(types, c.Services[0].Name)
 	}
 	if n := strings.Count(text, "```toml"); n != len(types) {
@@ -40,13 +57,14 @@ func TestDocumentedOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := regexp.MustCompile("(?m)^\\| `([a-z_]+)`").FindAllStringSubmatch(string(text), -1)
-	if len(rows) < 5 {
-		t.Errorf("found %d options", len(rows))
+	keyInFirstColumn := regexp.MustCompile("(?m)^\\| `([a-z_]+)`")
+	options := captures(keyInFirstColumn, string(text))
+	if len(options) < 5 {
+		t.Errorf("found %d options", len(options))
 	}
-	for _, row := range rows {
-		if headerOf(row[1]) != "[[vrrp]]" {
-			t.Errorf("docs/vrrp.md documents %s, which is no key of [[vrrp]]", row[1])
+	for _, option := range options {
+		if headerOf(option) != "[[vrrp]]" {
+			t.Errorf("docs/vrrp.md documents %s, which is no key of [[vrrp]]", option)
 		}
 	}
 }
@@ -58,21 +76,21 @@ func TestDocumentedTrackingAndNotifications(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		examples := regexp.MustCompile("(?s)```toml\n(.*?)```").FindAllStringSubmatch(string(text), -1)
+		examples := captures(anyExample, string(text))
 		if len(examples) == 0 {
 			t.Errorf("docs/%s.md has no example", page)
 		}
-		for _, m := range examples {
-			doc := strings.Replace(withCheck("tcp", ""), "[[service]]", m[1]+"\n[[service]]", 1)
+		for _, example := range examples {
+			doc := strings.Replace(withCheck("tcp", ""), "[[service]]", example+"\n[[service]]", 1)
 			const group = "[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n[sync_group.notify]"
-			doc = strings.Replace(doc, "[sync_group.notify]", other+group, 1)
-			if strings.HasPrefix(m[1], "[[sync_group]]") {
-				doc = strings.Replace(doc, "[[sync_group]]", other+"[[sync_group]]", 1)
+			doc = strings.Replace(doc, "[sync_group.notify]", insideRouter+group, 1)
+			if strings.HasPrefix(example, "[[sync_group]]") {
+				doc = strings.Replace(doc, "[[sync_group]]", insideRouter+"[[sync_group]]", 1)
 			}
-			if strings.HasPrefix(m[1], "[[vrrp]]") { // a complete configuration
-				doc = m[1]
+			if strings.HasPrefix(example, "[[vrrp]]") { // a complete configuration
+				doc = example
 			}
-			load(t, write(t, "example.toml", doc), testHost())
+			loadText(t, doc, testHost())
 		}
 	}
 }
@@ -84,19 +102,23 @@ func TestREADME(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := ""
-	for services, m := range regexp.MustCompile("(?s)```toml\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		file += m[1] + "\n"
+	for i, example := range captures(anyExample, string(text)) {
+		services := i // each example after the first adds a service
+		file += example + "\n"
 		on := testHost()
 		on.Node = "web1"
 		c := load(t, write(t, "haldir.toml", file), on)
-		if len(c.VRRP) != 1 || len(c.Services) != services || len(c.Warnings) > 0 {
-			t.Errorf("%d virtual routers, %d services, want 1 and %d; warnings %q",
-				len(c.VRRP), len(c.Services), services, c.Warnings)
+		if len(c.VRRP) != 1 || len(c.Services) != services {
+			t.Errorf("%d virtual routers, %d services, want 1 and %d", len(c.VRRP), len(c.Services), services)
 			continue
 		}
-		check := c.VRRP[0].Track[0].Check
-		if !c.KnowsServers(c.VRRP[0]) || time.Duration(check.Fall)*check.Every > time.Second {
-			t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", c.VRRP[0].Track[0])
+		if len(c.Warnings) > 0 {
+			t.Errorf("warnings %q", c.Warnings)
+		}
+		tracker := c.VRRP[0].Track[0]
+		timeToNotice := time.Duration(tracker.Check.Fall) * tracker.Check.Every
+		if !c.KnowsServers(c.VRRP[0]) || timeToNotice > time.Second {
+			t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", tracker)
 		}
 	}
 	if file == "" {
@@ -111,22 +133,24 @@ func TestComingFromKeepalived(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	example := regexp.MustCompile("(?s)```toml\n(.*?)```").FindStringSubmatch(string(text))
-	if example == nil {
+	examples := captures(anyExample, string(text))
+	if len(examples) == 0 {
 		t.Fatal("it has no example")
 	}
-	c := load(t, write(t, "example.toml", example[1]), testHost())
+	c := loadText(t, examples[0], testHost())
 	if len(c.VRRP) != 1 || len(c.Warnings) != 1 {
 		t.Errorf("%d virtual routers, warnings %q, want one of each: the password's", len(c.VRRP), c.Warnings)
 	}
 	_, table, _ := strings.Cut(testenv.Page(t, "docs/reference/keepalived.md"), "| keepalived | haldir |")
 	table, _, _ = strings.Cut(table, "\n\n")
+	lastColumn := regexp.MustCompile(`(?m)^\| .* \| (.*) \|$`)
+	quotedKey := regexp.MustCompile("`([a-z_]+)`")
 	keys := 0
-	for _, row := range regexp.MustCompile(`(?m)^\| .* \| (.*) \|$`).FindAllStringSubmatch(table, -1) {
-		for _, key := range regexp.MustCompile("`([a-z_]+)`").FindAllStringSubmatch(row[1], -1) {
+	for _, cell := range captures(lastColumn, table) {
+		for _, key := range captures(quotedKey, cell) {
 			keys++
-			if headerOf(key[1]) == "" {
-				t.Errorf("there is no key %s", key[1])
+			if headerOf(key) == "" {
+				t.Errorf("there is no key %s", key)
 			}
 		}
 	}
@@ -135,7 +159,7 @@ func TestComingFromKeepalived(t *testing.T) {
 	}
 }
 
-const other = `[[vrrp]]
+const insideRouter = `[[vrrp]]
 name = "inside"
 interface = "eth10"
 router_id = 52

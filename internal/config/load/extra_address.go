@@ -28,7 +28,8 @@ func parseExtraAddress(text string) (config.ExtraAddress, problem) {
 		}
 	}
 	i := slices.IndexFunc(words, func(word string) bool { return strings.Contains(word, "/") })
-	if i > 0 && (words[0] == "inet" || words[0] == "inet6") {
+	beginsWithFamily := words[0] == "inet" || words[0] == "inet6"
+	if i > 0 && beginsWithFamily {
 		return config.ExtraAddress{}, problem{
 			message:    `this is a whole line from the output of "ip address"`,
 			legal:      vipLegal,

@@ -61,7 +61,8 @@ func TestFilesOfLastReleaseStillStart(t *testing.T) {
 	files, err := filepath.Abs("testdata/*/*.toml")
 	testenv.Must(t, err)
 	const loader = "internal/config/load"
-	testenv.Must(t, os.WriteFile(filepath.Join(source, loader, "starts_test.go"), []byte(inRelease), 0o644))
+	testFile := filepath.Join(source, loader, "starts_test.go")
+	testenv.Must(t, os.WriteFile(testFile, []byte(inRelease), 0o644))
 	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-run=^TestStarts$", "-v", "./"+loader)
 	cmd.Dir = source
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "FILES="+files)

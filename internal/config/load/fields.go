@@ -96,10 +96,15 @@ const nameLegal = "1 to 63 ASCII letters, digits, dots, underscores and hyphens,
 
 func isName(s string) bool {
 	for i, c := range []byte(s) {
-		alphanumeric := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
-		punctuation := c == '.' || c == '_' || c == '-'
-		allowed := alphanumeric || (punctuation && i > 0)
-		if !allowed {
+		switch {
+		case 'a' <= c && c <= 'z':
+		case 'A' <= c && c <= 'Z':
+		case '0' <= c && c <= '9':
+		case c == '.', c == '_', c == '-':
+			if i == 0 {
+				return false
+			}
+		default:
 			return false
 		}
 	}
@@ -273,7 +278,8 @@ func readList[T any](
 // refuseDuplicates returns a function for readList that refuses repeated elements.
 func refuseDuplicates[T comparable](message, legal string) func(listed[T], []listed[T]) problem {
 	return func(f listed[T], before []listed[T]) problem {
-		if slices.ContainsFunc(before, func(other listed[T]) bool { return other.parsed == f.parsed }) {
+		same := func(other listed[T]) bool { return other.parsed == f.parsed }
+		if slices.ContainsFunc(before, same) {
 			return problem{message: message, legal: legal}
 		}
 		return problem{}

@@ -43,7 +43,8 @@ func CandidatePath(path, name string) (string, error) {
 	}
 	dropIn := filepath.Join(filepath.Dir(main), dropInFolder)
 	inFolder := filepath.Base(main) == mainFile && filepath.Dir(at) == dropIn
-	isDropIn := inFolder && strings.HasSuffix(at, ".toml") && !strings.HasPrefix(filepath.Base(at), ".")
+	hidden := strings.HasPrefix(filepath.Base(at), ".")
+	isDropIn := inFolder && strings.HasSuffix(at, ".toml") && !hidden
 	if at != main && !isDropIn {
 		return "", fmt.Errorf("%s is not read with %s (legal: %s, %s/NAME.toml)",
 			name, main, filepath.Base(main), dropInFolder)
@@ -56,7 +57,7 @@ func readSources(path string, opt Options) ([]*source, error) {
 	names, listErr := fileNames(path)
 	if opt.As != "" && !slices.Contains(names, opt.As) {
 		names = append(names, opt.As)
-		slices.Sort(names[1:])
+		slices.Sort(names[1:]) // the main file stays first
 	}
 	sources := make([]*source, len(names))
 	for i, name := range names {

@@ -38,8 +38,11 @@ func TestDropInFolderIsRead(t *testing.T) {
 	main := withDropIn(t, map[string]string{"web.toml": dropIn, "old.conf": "]", ".web.toml.swp": "]"})
 	for _, path := range []string{main, filepath.Dir(main)} {
 		c := load(t, path, testHost())
-		if len(c.Services) != 1 || len(c.Files) != 2 || len(c.Texts) != 2 {
-			t.Errorf("%s: %d services of %v", path, len(c.Services), c.Files)
+		if len(c.Services) != 1 {
+			t.Errorf("%s: %d services, want 1", path, len(c.Services))
+		}
+		if len(c.Files) != 2 || len(c.Texts) != 2 {
+			t.Errorf("%s: %d texts of %v, want two files", path, len(c.Texts), c.Files)
 		}
 		const want = "old.conf: this file is not read (legal: a name that ends in .toml)"
 		if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].Error(), want) {
@@ -59,7 +62,8 @@ func TestDropInFolderIsRead(t *testing.T) {
 // and haldir check reject them.
 func TestStartIgnoresInvalidDropIns(t *testing.T) {
 	main := withDropIn(t, map[string]string{"stale.toml": minimal})
-	if _, err := Files(main, testHost()); err == nil || !strings.Contains(err.Error(), "stale.toml:3:8") {
+	_, err := Files(main, testHost())
+	if err == nil || !strings.Contains(err.Error(), "stale.toml:3:8") {
 		t.Errorf("a check reports %v", err)
 	}
 	options := testHost()
@@ -70,9 +74,14 @@ func TestStartIgnoresInvalidDropIns(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []*config.Config{c, again} {
-		explained := strings.Contains(c.LeftOut, "conf.d: ignored") && strings.Contains(c.LeftOut, "stale.toml:3:8")
-		if len(c.VRRP) != 1 || !explained || !strings.Contains(c.Warnings.Error(), c.LeftOut) {
-			t.Errorf("%d routers, left out: %s, warnings %v", len(c.VRRP), c.LeftOut, c.Warnings)
+		if len(c.VRRP) != 1 {
+			t.Errorf("%d routers, want 1", len(c.VRRP))
+		}
+		if !strings.Contains(c.LeftOut, "conf.d: ignored") || !strings.Contains(c.LeftOut, "stale.toml:3:8") {
+			t.Errorf("left out: %s, want the folder and the place of the error", c.LeftOut)
+		}
+		if !strings.Contains(c.Warnings.Error(), c.LeftOut) {
+			t.Errorf("warnings %v, want %s", c.Warnings, c.LeftOut)
 		}
 	}
 	stale := filepath.Join(filepath.Dir(main), dropInFolder, "stale.toml")
@@ -80,8 +89,11 @@ func TestStartIgnoresInvalidDropIns(t *testing.T) {
 		t.Fatal(err)
 	}
 	mended, err := Files(main, testHost())
-	if err != nil || mended.LeftOut != "" || len(mended.Services) != 1 {
-		t.Errorf("after it was mended: %+v, %v", mended, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if mended.LeftOut != "" || len(mended.Services) != 1 {
+		t.Errorf("after it was mended: %+v", mended)
 	}
 	if err := os.WriteFile(main, []byte("[[vrrp]]"), 0o600); err != nil {
 		t.Fatal(err)
@@ -93,7 +105,8 @@ func TestStartIgnoresInvalidDropIns(t *testing.T) {
 
 func TestAFileOfTheFolderThatCannotBeRead(t *testing.T) {
 	main := withDropIn(t, nil)
-	if err := os.Symlink("/nowhere", filepath.Join(filepath.Dir(main), dropInFolder, "gone.toml")); err != nil {
+	link := filepath.Join(filepath.Dir(main), dropInFolder, "gone.toml")
+	if err := os.Symlink("/nowhere", link); err != nil {
 		t.Fatal(err)
 	}
 	const unreadable = "gone.toml: cannot read this file: "
@@ -153,7 +166,7 @@ func TestCandidateIsReadInItsPlace(t *testing.T) {
 			options.Candidate = candidate
 			_, err = Files(main, options)
 		}
-		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+		if !matchesMessage(errorText(err), want) {
 			t.Errorf("as %s: %v, want %q", name, err, want)
 		}
 	}

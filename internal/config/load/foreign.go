@@ -208,7 +208,8 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 			return problem{message: "unknown key: keys are case-sensitive", suggestion: key}
 		}
 	}
-	namesNode := t.section == nodeKeys || (t.section == vrrpKeys && t.hasPriorityFor(n.Key))
+	hasPriority := t.section == vrrpKeys && t.hasPriorityFor(n.Key)
+	namesNode := t.section == nodeKeys || hasPriority
 	if n.Kind == syntax.Table && namesNode {
 		return problem{
 			message: "there are no tables for single nodes",
@@ -224,7 +225,8 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	}
 
 	header := t.node.Header()
-	tableName := header[strings.LastIndexByte(header, '.')+1:]
+	lastDot := strings.LastIndexByte(header, '.')
+	tableName := header[lastDot+1:]
 	keys := checkKeysOfURL(n.Text)
 	if keys != "" && n.Kind == syntax.String && tableName == "check" {
 		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
@@ -235,7 +237,8 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 		return t.foreignKey(n, word)
 	}
 
-	isTable := n.Kind == syntax.Table || (n.Kind == syntax.Array && n.Origin == syntax.Explicit)
+	isArrayOfTables := n.Kind == syntax.Array && n.Origin == syntax.Explicit
+	isTable := n.Kind == syntax.Table || isArrayOfTables
 	topLevel := t.node.Parent == nil
 	if isTable && topLevel {
 		for _, s := range sections() {

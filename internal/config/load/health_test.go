@@ -14,7 +14,7 @@ import (
 func checked(t *testing.T, text string) config.Service {
 	t.Helper()
 	before, _, _ := strings.Cut(withCheck("", ""), "real = ")
-	return load(t, write(t, "a.toml", before+text), testHost()).Services[0]
+	return loadText(t, before+text, testHost()).Services[0]
 }
 
 func TestSeveralChecks(t *testing.T) {
@@ -28,27 +28,40 @@ port = 8080
 type = "ping"
 every = "5s"
 `)
-	httpAndPing := len(s.Checks) == 2 && s.Checks[0].Type == "http" && s.Checks[1].Type == "ping"
-	if !httpAndPing || s.Checks[1].Every != 5*time.Second || s.HealthyWhen != "any" {
-		t.Errorf("checks %v, healthy when %q", s.Checks, s.HealthyWhen)
+	if len(s.Checks) != 2 {
+		t.Fatalf("checks %v, want two", s.Checks)
+	}
+	if first := s.Checks[0]; first.Type != "http" {
+		t.Errorf("the first check is %v, want http", first)
+	}
+	if second := s.Checks[1]; second.Type != "ping" || second.Every != 5*time.Second {
+		t.Errorf("the second check is %v, want a ping every 5s", second)
+	}
+	if s.HealthyWhen != "any" {
+		t.Errorf("healthy when %q, want any", s.HealthyWhen)
 	}
 }
 
 func TestOrderOfChecksHasNoEffect(t *testing.T) {
 	digest := func(first, second string) string {
 		before, _, _ := strings.Cut(withCheck("", ""), "real = ")
-		return load(t, write(t, "a.toml", before+`
+		text := before + `
 real = [{ address = "192.0.2.11" }]
-check = [{ type = "`+first+`" }, { type = "`+second+`" }]
-`), testHost()).Digest()
+check = [{ type = "` + first + `" }, { type = "` + second + `" }]
+`
+		return loadText(t, text, testHost()).Digest()
 	}
-	if digest("tcp", "ping") != digest("ping", "tcp") || digest("tcp", "ping") == digest("tcp", "tcp") {
-		t.Error("the digest follows the order of the checks, or nothing")
+	base := digest("tcp", "ping")
+	if digest("ping", "tcp") != base {
+		t.Error("the order of the checks changes the digest")
+	}
+	if digest("tcp", "tcp") == base {
+		t.Error("a different check does not change the digest")
 	}
 }
 
 func TestCheckOfRealServerInheritsMissingKeys(t *testing.T) {
-	const of = `
+	const tables = `
 [service.check]
 type = "http"
 path = "/healthz"
@@ -66,14 +79,22 @@ type = "tcp"
 [[service.real]]
 address = "192.0.2.13"
 `
-	s := checked(t, of)
+	s := checked(t, tables)
 	path := string(healthcheck.Encode(healthcheck.HTTP{Path: "/healthz"}))
 	path = strings.Trim(path, "{}")
 	own := s.ChecksOf(s.Real[0])
+	if len(own) != 1 {
+		t.Fatalf("checks of the first: %v, want one", own)
+	}
 	first := own[0]
-	rightTimes := first.Every == 3*time.Second && first.Fall == 7 && first.Rise == int(defaultTimes.rise)
-	if len(own) != 1 || first.Type != "http" || !rightTimes || !strings.Contains(string(first.Options), path) {
-		t.Errorf("checks of the first: %v", own)
+	if first.Type != "http" || first.Every != 3*time.Second {
+		t.Errorf("check of the first: %v, want the type and the interval of the service", first)
+	}
+	if !strings.Contains(string(first.Options), path) {
+		t.Errorf("check of the first: %v, want the path of the service", first)
+	}
+	if first.Fall != 7 || first.Rise != int(defaultTimes.rise) {
+		t.Errorf("check of the first: %v, want its own fall and the default rise", first)
 	}
 	listen := netip.MustParseAddrPort("192.0.2.100:80")
 	want := netip.MustParseAddrPort("198.51.100.9:81")
@@ -82,7 +103,8 @@ address = "192.0.2.13"
 	}
 	other := s.ChecksOf(s.Real[1])
 	c := other[0]
-	if c.Type != "tcp" || c.Every != defaultTimes.every || c.Options != "" {
+	hasDefaults := c.Every == defaultTimes.every && c.Options == ""
+	if c.Type != "tcp" || !hasDefaults {
 		t.Errorf("checks of the second: %v, want a tcp check with defaults", other)
 	}
 	want = netip.MustParseAddrPort("192.0.2.12:80")

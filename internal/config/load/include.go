@@ -33,7 +33,8 @@ func (v value) include() (ok bool) {
 
 // namesFile reports whether n is { file = "..." } or { credential = "..." }, and not a file tracker.
 func namesFile(n *syntax.Node) bool {
-	tracker := n.Key == "track" || (n.Parent.Kind == syntax.Array && n.Parent.Key == "track")
+	inTrackList := n.Parent.Kind == syntax.Array && n.Parent.Key == "track"
+	tracker := n.Key == "track" || inTrackList
 	inlineTable := n.Kind == syntax.Table && n.Origin == syntax.Inline
 	return inlineTable && !tracker && fileName(n) != nil
 }

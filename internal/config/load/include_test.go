@@ -19,21 +19,17 @@ func TestValuesComeFromFilesAndCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, text := range map[string]string{
+	files := map[string]string{
 		"name":     `"7"`,
 		"id":       "077\n",
 		"priority": "150",
 		"vip":      "\ufeff192.0.2.100/24 \r\n",
 		"preempt":  "false\n",
-	} {
+	}
+	for name, text := range files {
 		write(name, text)
 	}
-	load := func(known config.HostValues) (*config.Config, error) {
-		opt := testHost()
-		opt.Known = known
-		return Texts([]config.Text{{
-			Name: "a.toml",
-			Text: strings.ReplaceAll(`[[vrrp]]
+	const withReferences = `[[vrrp]]
 name = { file = "DIR/name" }
 interface = "eth0"
 router_id = { file = "DIR/id" }
@@ -41,17 +37,22 @@ priority = { lvs1 = { credential = "priority" }, lvs2 = 100 }
 preempt = { file = "DIR/preempt" }
 addresses = [{ file = "DIR/vip" }]
 track = [{ file = "DIR/tracked" }]
-`, "DIR", dir),
-		}}, opt)
+`
+	load := func(known config.HostValues) (*config.Config, error) {
+		opt := testHost()
+		opt.Known = known
+		text := strings.ReplaceAll(withReferences, "DIR", dir)
+		return Texts(oneFile(text), opt)
 	}
 	summary := func(c *config.Config, err error) string {
 		if err != nil {
 			return err.Error()
 		}
 		v := c.VRRP[0]
-		return fmt.Sprintln(v.Name, v.RouterID, v.Priority, v.Preempt, v.Addresses, len(v.Track))
+		return fmt.Sprintf("name %s, ID %d, priority %d, preempt %t, addresses %v, trackers %d",
+			v.Name, v.RouterID, v.Priority, v.Preempt, v.Addresses, len(v.Track))
 	}
-	const want = "7 77 150 false [192.0.2.100/24] 1\n"
+	const want = "name 7, ID 77, priority 150, preempt false, addresses [192.0.2.100/24], trackers 1"
 	running, err := load(config.HostValues{})
 	if got := summary(running, err); got != want {
 		t.Fatalf("got %q, want %q", got, want)
@@ -65,7 +66,11 @@ track = [{ file = "DIR/tracked" }]
 	for text, message := range tests {
 		write("id", text)
 		got := summary(load(config.HostValues{}))
-		if !strings.HasPrefix(got, "a.toml:4:") || !strings.Contains(got, message) || strings.Contains(got, "\n") {
+		if !strings.HasPrefix(got, "a.toml:4:") {
+			t.Errorf("with %q in the file: %s, want the line of router_id", text, got)
+		}
+		several := strings.Contains(got, "\n")
+		if several || !strings.Contains(got, message) {
 			t.Errorf("with %q in the file: %s, want only %q", text, got, message)
 		}
 	}

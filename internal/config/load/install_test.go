@@ -17,13 +17,14 @@ import (
 func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	dir := t.TempDir()
 	real := filepath.Join(dir, "managed.toml")
-	for name, text := range map[string]string{
+	previous := map[string]string{
 		"managed.toml":            "old",
 		"conf.d/10-gone.toml":     "gone",
 		"conf.d/20-same.toml":     "same\r",
 		"managed.toml.new":        "draft",
 		"conf.d/30-more.toml.new": "draft",
-	} {
+	}
+	for name, text := range previous {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -79,10 +80,13 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if info.Mode().Perm() != 0o640 {
+		t.Errorf("mode %v, want the previous one", info.Mode())
+	}
 	owner := info.Sys().(*syscall.Stat_t)
-	ownerChanged := os.Geteuid() == 0 && (owner.Uid != user || owner.Gid != group)
-	if info.Mode().Perm() != 0o640 || ownerChanged {
-		t.Errorf("mode %v of user %d and group %d, want the previous ones", info.Mode(), owner.Uid, owner.Gid)
+	ownerKept := owner.Uid == user && owner.Gid == group
+	if os.Geteuid() == 0 && !ownerKept {
+		t.Errorf("user %d and group %d, want the previous ones", owner.Uid, owner.Gid)
 	}
 	if _, err := Placed(real, files); err == nil {
 		t.Error("a host that reads only one file accepts several")
@@ -92,7 +96,10 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 func TestInstallOverwritesOnlyItsOwnBackups(t *testing.T) {
 	path := filepath.Join(t.TempDir(), mainFile)
 	made := Backups{}
-	install := func(text string) { testenv.Must(t, Install(path, []config.Text{{Name: path, Text: text}}, made)) }
+	install := func(text string) {
+		files := []config.Text{{Name: path, Text: text}}
+		testenv.Must(t, Install(path, files, made))
+	}
 	install("1")
 	testenv.Must(t, os.WriteFile(path+".old", []byte("by alice"), 0o600))
 	install("2")

@@ -2,7 +2,6 @@ package load
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -15,7 +14,7 @@ func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 	read := func(keys string) *config.Config {
 		t.Helper()
 		text := "[[vrrp]]\nname = 'a'\ninterface = 'eth0'\nrouter_id = 1\naddresses = ['192.0.2.100/24']\n" + keys
-		c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+		c, err := Texts(oneFile(text), testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -26,20 +25,20 @@ func TestRouterThatFollowsALeaderDoesNotPreempt(t *testing.T) {
 		preempt bool
 		warning string
 	}{
-		{"", true, ""},
-		{tracker, false, ""},
-		{group + tracker, false, ""},
-		{tracker + "preempt = false", false, ""},
-		{tracker + "preempt = true", true, "writes get lost"},
-		{tracker + "priority = { lvs1 = 255, lvs2 = 100 }", false, "255 always preempts"},
-		{tracker + "preempt_delay = '5s'", false, "no effect"},
+		{keys: "", preempt: true},
+		{keys: tracker},
+		{keys: group + tracker},
+		{keys: tracker + "preempt = false"},
+		{keys: tracker + "preempt = true", preempt: true, warning: "writes get lost"},
+		{keys: tracker + "priority = { lvs1 = 255, lvs2 = 100 }", warning: "255 always preempts"},
+		{keys: tracker + "preempt_delay = '5s'", warning: "no effect"},
 	}
 	for _, test := range tests {
 		c := read(test.keys)
 		if got := c.Routers()[0].Preempt; got != test.preempt {
 			t.Errorf("%q: preempt is %v", test.keys, got)
 		}
-		if got := c.Warnings.Error(); !strings.Contains(got, test.warning) || (got == "") != (test.warning == "") {
+		if got := c.Warnings.Error(); !matchesMessage(got, test.warning) {
 			t.Errorf("%q: warnings %q, want %q", test.keys, got, test.warning)
 		}
 	}

@@ -24,7 +24,7 @@ func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
 		linger + `track = [{ check = { port = 8008 }, leader = true }]`: "no longer the leader",
 	}
 	for keys, want := range tests {
-		_, err := Files(write(t, "linger.toml", lingerBlock+keys), testHost())
+		_, err := tryLoadText(t, lingerBlock+keys, testHost())
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want an error with %q", keys, err, want)
 		}
@@ -37,7 +37,7 @@ func TestLingerThatMightNotWorkCausesWarning(t *testing.T) {
 		`rules = ["from 192.0.2.100 lookup 100 priority 1000"]`: "leave with the addresses",
 	}
 	for keys, want := range tests {
-		c := load(t, write(t, "linger.toml", lingerBlock+"linger = \"10s\"\n"+keys), testHost())
+		c := loadText(t, lingerBlock+"linger = \"10s\"\n"+keys, testHost())
 		if c.VRRP[0].Linger != 10*time.Second || !strings.Contains(c.Warnings.Error(), want) {
 			t.Errorf("%s: linger %v, warnings: %v", keys, c.VRRP[0].Linger, c.Warnings)
 		}

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,9 +58,9 @@ func TestGood(t *testing.T) {
 			c := load(t, file, testHost())
 			text := canonicalText(c)
 			golden(t, strings.TrimSuffix(file, ".toml")+".txt", text+"# SHA-256 "+c.Digest()+"\n")
-			again := load(t, write(t, "canonical.toml", text), testHost())
-			if canonicalText(again) != text {
-				t.Errorf("the canonical form means something else:\n%s", cmp.Diff(text, canonicalText(again)))
+			again := loadText(t, text, testHost())
+			if diff := cmp.Diff(text, canonicalText(again)); diff != "" {
+				t.Errorf("the canonical form means something else:\n%s", diff)
 			}
 		})
 	}
@@ -121,7 +120,10 @@ func TestLoadValues(t *testing.T) {
 				},
 				Pool:        config.Pool{Quorum: 1, OnFailure: "remove", Drain: 5 * time.Minute},
 				HealthyWhen: "all",
-				Listen:      []netip.AddrPort{netip.MustParseAddrPort("192.0.2.100:443"), netip.MustParseAddrPort("192.0.2.100:80")},
+				Listen: []netip.AddrPort{
+					netip.MustParseAddrPort("192.0.2.100:443"),
+					netip.MustParseAddrPort("192.0.2.100:80"),
+				},
 				Checks: []config.Check{{
 					Type:        "tcp",
 					Port:        8080,
@@ -140,12 +142,15 @@ func TestLoadValues(t *testing.T) {
 				},
 			},
 			{
-				Name:        "dns",
-				VRRP:        "edge",
-				Protocol:    "udp",
-				Scheduler:   "wlc",
-				Forward:     "tun",
-				Attributes:  config.Attributes{OnePacket: true, Tunnel: config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"}},
+				Name:      "dns",
+				VRRP:      "edge",
+				Protocol:  "udp",
+				Scheduler: "wlc",
+				Forward:   "tun",
+				Attributes: config.Attributes{
+					OnePacket: true,
+					Tunnel:    config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"},
+				},
 				HealthyWhen: "all",
 				Pool: config.Pool{
 					Quorum:     2,
@@ -230,7 +235,8 @@ func TestFolder(t *testing.T) {
 	folder := load(t, "testdata/folder", opt)
 	file := load(t, "testdata/good/everything.toml", testHost())
 	if folder.Digest() != file.Digest() {
-		t.Errorf("the digests differ:\n%s", cmp.Diff(canonicalText(file), canonicalText(folder)))
+		diff := cmp.Diff(canonicalText(file), canonicalText(folder))
+		t.Errorf("the digests differ:\n%s", diff)
 	}
 	want := []string{
 		"testdata/folder/haldir.toml",
@@ -240,9 +246,14 @@ func TestFolder(t *testing.T) {
 	if !cmp.Equal(folder.Files, want) {
 		t.Errorf("read %v, want %v", folder.Files, want)
 	}
-	insideOnLvs1 := folder.Node == "lvs1" && folder.VRRP[0].Name == "inside" && folder.VRRP[0].Priority == 150
-	if !insideOnLvs1 || folder.API.Socket != "/run/elsewhere.sock" {
-		t.Errorf("node %s, first block %+v, api %+v", folder.Node, folder.VRRP[0], folder.API)
+	if folder.Node != "lvs1" {
+		t.Errorf("the node is %s, want lvs1", folder.Node)
+	}
+	if first := folder.VRRP[0]; first.Name != "inside" || first.Priority != 150 {
+		t.Errorf("the first block is %+v, want inside with priority 150", first)
+	}
+	if folder.API.Socket != "/run/elsewhere.sock" {
+		t.Errorf("the socket is %s", folder.API.Socket)
 	}
 }
 
@@ -252,14 +263,16 @@ func TestFolderErrors(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(folder, dropInFolder), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{
-		"haldir.toml":     minimal + "preempt = 1\n[api]\nsocket = \"/run/a.sock\"\n",
-		"conf.d/b.toml":   "[node\n",
-		"conf.d/a.toml":   "[api]\nsocket = \"/run/b.sock\"\n" + minimal,
-		"conf.d/c.toml":   "[[service]]\nname = \"web\"\nlisten = [\"192.0.2.200:80\"]\nreal = [{ address = \"192.0.2.11\", port = 80 }]\n",
+	files := map[string]string{
+		"haldir.toml":   minimal + "preempt = 1\n[api]\nsocket = \"/run/a.sock\"\n",
+		"conf.d/b.toml": "[node\n",
+		"conf.d/a.toml": "[api]\nsocket = \"/run/b.sock\"\n" + minimal,
+		"conf.d/c.toml": "[[service]]\nname = \"web\"\nlisten = [\"192.0.2.200:80\"]\n" +
+			"real = [{ address = \"192.0.2.11\", port = 80 }]\n",
 		"conf.d/d.tom":    "]",
 		"conf.d/e.toml.d": "]",
-	} {
+	}
+	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -281,7 +294,11 @@ func TestFolderErrors(t *testing.T) {
 		t.Errorf("findings differ (-want +got):\n%s", cmp.Diff(want, got))
 	}
 	found, ok := errors.AsType[config.Diagnostic](err)
-	if !ok || found.Line != 7 || found.Column != 11 || found.Value != "1" {
+	if !ok {
+		t.Fatalf("the error contains no Diagnostic: %v", err)
+	}
+	atPreempt := found.Line == 7 && found.Column == 11
+	if !atPreempt || found.Value != "1" {
 		t.Errorf("the first finding is %+v", found)
 	}
 }
@@ -298,13 +315,15 @@ func TestUnreadable(t *testing.T) {
 	if err := os.Truncate(large, maxFileSize+1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Files(large, Options{}); err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {
+	_, err = Files(large, Options{})
+	if err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {
 		t.Errorf("a file too large gave %v", err)
 	}
 	opt := testHost()
 	opt.Hostname = func() (string, error) { return "", errors.New("no name") }
 	const nameless = "reading the host name, which is the name of this node: no name"
-	if _, err := Files(write(t, "a.toml", minimal), opt); err == nil || !strings.Contains(err.Error(), nameless) {
+	_, err = tryLoadText(t, minimal, opt)
+	if err == nil || !strings.Contains(err.Error(), nameless) {
 		t.Errorf("a host without name gave %v", err)
 	}
 }
@@ -319,7 +338,7 @@ func TestNodeName(t *testing.T) {
 	for _, test := range tests {
 		opt := testHost()
 		opt.Node = test.node
-		if got := load(t, write(t, "a.toml", test.text), opt).Node; got != test.want {
+		if got := loadText(t, test.text, opt).Node; got != test.want {
 			t.Errorf("node is %q, want %q", got, test.want)
 		}
 	}
@@ -329,13 +348,21 @@ func TestNodeName(t *testing.T) {
 // interfaces.
 func TestDirectorOnly(t *testing.T) {
 	text := strings.Replace(minimal, `"eth0"`, `'{{ GetDefaultInterfaces | attr "name" }}'`, 1) +
-		"priority = { lvs8 = 150, lvs9 = 100 }\n[[vrrp]]\nname = \"b\"\ninterface = \"eth7\"\nrouter_id = 51\npriority = { lvs9 = 100, lvs7 = 90 }\naddresses = [\"10.0.0.1/8\"]\n"
+		`priority = { lvs8 = 150, lvs9 = 100 }
+[[vrrp]]
+name = "b"
+interface = "eth7"
+router_id = 51
+priority = { lvs9 = 100, lvs7 = 90 }
+addresses = ["10.0.0.1/8"]
+`
 	path := write(t, "a.toml", text)
 	opt := testHost()
 	opt.DefaultInterface = func() (string, error) { return "", errNoDefaultRoute }
 	opt.Node = "lvs8"
 	_, err := Files(path, opt)
-	if err == nil || !strings.Contains(err.Error(), "no default route") || strings.Contains(err.Error(), "eth7") {
+	got := errorText(err)
+	if !strings.Contains(got, "no default route") || strings.Contains(got, "eth7") {
 		t.Errorf("a director without default route gave %v", err)
 	}
 	opt.Node = "real1"
@@ -352,22 +379,32 @@ func TestDirectorOnly(t *testing.T) {
 func TestInterfacesUnknown(t *testing.T) {
 	opt := testHost()
 	opt.Interfaces = func() ([]string, error) { return nil, errors.New("no netlink") }
-	_, err := Files(write(t, "a.toml", minimal), opt)
+	_, err := tryLoadText(t, minimal, opt)
 	if err == nil || !strings.Contains(err.Error(), "cannot list the interfaces of this host: no netlink") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestWarnings(t *testing.T) {
-	text := strings.Join([]string{
-		"[[vrrp]]", `name = "a"`, `interface = "eth0"`, "router_id = 1",
-		"priority = { lvs1 = 100, lvs2 = 150, lvs3 = 100 }", `addresses = ["192.0.2.100/24"]`,
-		"[[vrrp]]", `name = "b"`, `interface = "eth0"`, "router_id = 2",
-		"priority = 255", `addresses = ["192.0.2.101/24"]`,
-		"version = 2", `authentication = "s3cret"`,
-		"[[service]]", `name = "web"`, `listen = ["192.0.2.100:80"]`, `real = [{ address = "192.0.2.11", weight = 0 }]`,
-	}, "\n")
-	c := load(t, write(t, "a.toml", text), testHost())
+	const text = `[[vrrp]]
+name = "a"
+interface = "eth0"
+router_id = 1
+priority = { lvs1 = 100, lvs2 = 150, lvs3 = 100 }
+addresses = ["192.0.2.100/24"]
+[[vrrp]]
+name = "b"
+interface = "eth0"
+router_id = 2
+priority = 255
+addresses = ["192.0.2.101/24"]
+version = 2
+authentication = "s3cret"
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+real = [{ address = "192.0.2.11", weight = 0 }]`
+	c := loadText(t, text, testHost())
 	var got []string
 	for _, w := range c.Warnings {
 		got = append(got, strings.TrimPrefix(w.Error(), c.Files[0]))
@@ -386,7 +423,7 @@ func TestWarnings(t *testing.T) {
 // TestDigest checks that the digest depends only on the settings that all nodes share.
 func TestDigest(t *testing.T) {
 	digest := func(text string, opt Options) string {
-		return load(t, write(t, "a.toml", text), opt).Digest()
+		return loadText(t, text, opt).Digest()
 	}
 	base := digest(minimal, testHost())
 	tests := map[string]string{
@@ -401,7 +438,7 @@ func TestDigest(t *testing.T) {
 			t.Errorf("%s changes the digest", name)
 		}
 	}
-	for name, text := range map[string]string{
+	changed := map[string]string{
 		"interval":  minimal + "interval = \"2s\"\n",
 		"version":   minimal + "version = 2\n",
 		"checksum":  minimal + "checksum = \"rfc9568\"\n",
@@ -413,7 +450,8 @@ func TestDigest(t *testing.T) {
 		"host bits": strings.Replace(minimal, "100/24", "101/24", 1),
 		"service": minimal +
 			"[[service]]\nname = \"w\"\nlisten = [\"192.0.2.100:80\"]\nreal = [{ address = \"192.0.2.11\" }]\n",
-	} {
+	}
+	for name, text := range changed {
 		if digest(text, testHost()) == base {
 			t.Errorf("%s does not change the digest", name)
 		}
@@ -423,7 +461,8 @@ func TestDigest(t *testing.T) {
 		t.Error("min_ttl does not change the digest")
 	}
 	secret := minimal + "version = 2\nauthentication = \"a\"\n"
-	if digest(secret, testHost()) == digest(strings.Replace(secret, `"a"`, `"b"`, 1), testHost()) {
+	otherSecret := strings.Replace(secret, `"a"`, `"b"`, 1)
+	if digest(secret, testHost()) == digest(otherSecret, testHost()) {
 		t.Error("authentication does not change the digest")
 	}
 	// A template has the same meaning on hosts with other interface names.
@@ -435,51 +474,6 @@ func TestDigest(t *testing.T) {
 	}
 }
 
-// FuzzLoad checks that the loader handles any text. The canonical form of an accepted text must have the same meaning,
-// and each error must have a position.
-func FuzzLoad(f *testing.F) {
-	addCorpus(f)
-	folder := f.TempDir()
-	f.Fuzz(func(t *testing.T, text string) {
-		path := filepath.Join(folder, "fuzz.toml")
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		c, err := Files(path, testHost())
-		if err == nil {
-			if slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return len(v.Also)+len(v.Routes)+len(v.Rules) > 0 }) {
-				return // the canonical form of these keys is not valid in a file
-			}
-			canonical := canonicalText(c)
-			if err := os.WriteFile(path, []byte(canonical), 0o644); err != nil {
-				t.Fatal(err)
-			}
-			opt := testHost()
-			opt.Node = c.Node
-			again, err := Files(path, opt)
-			if err != nil {
-				t.Fatalf("the canonical form is refused: %v\n%s", err, canonical)
-			}
-			if again.Digest() != c.Digest() {
-				t.Errorf("the canonical form has another digest:\n%s", cmp.Diff(canonical, canonicalText(again)))
-			}
-			return
-		}
-		found, ok := errors.AsType[config.Diagnostics](err)
-		if !ok || len(found) == 0 {
-			t.Fatalf("refused by %v", err)
-		}
-		for i, d := range found {
-			if d.Line < 1 || d.Column < 1 || d.Message == "" || d.File != path {
-				t.Errorf("finding without position or message: %+v", d)
-			}
-			if i > 0 && (d.Line < found[i-1].Line || (d.Line == found[i-1].Line && d.Column < found[i-1].Column)) {
-				t.Errorf("findings out of order: %v, then %v", found[i-1], d)
-			}
-		}
-	})
-}
-
 func TestLoadTextsDoesNotReadTheFiles(t *testing.T) {
 	const text = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 1\naddresses = [\"192.0.2.1/24\"]\n"
 	path := write(t, "haldir.toml", text)
@@ -488,15 +482,18 @@ func TestLoadTextsDoesNotReadTheFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := Texts(first.Texts, testHost())
-	if err != nil || again.Digest() != first.Digest() || again.Files[0] != path {
-		t.Errorf("LoadTexts = %+v, %v, want the configuration that was read from %s", again, err, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again.Digest() != first.Digest() || again.Files[0] != path {
+		t.Errorf("Texts = %+v, want the configuration that was read from %s", again, path)
 	}
 }
 
 // TestSecretIsNotPrinted prints a configuration in all formats of a log.
 func TestSecretIsNotPrinted(t *testing.T) {
 	const password = "s3cret"
-	c := load(t, write(t, "a.toml", minimal+"version = 2\nauthentication = \""+password+"\"\n"), testHost())
+	c := loadText(t, minimal+"version = 2\nauthentication = \""+password+"\"\n", testHost())
 	if c.VRRP[0].Authentication != password {
 		t.Fatalf("authentication is %q", string(c.VRRP[0].Authentication))
 	}
@@ -523,25 +520,11 @@ func TestKnownHostValuesReplaceThePresentOnes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again.Node != first.Node || !cmp.Equal(again.HostValues, first.HostValues) || len(Changes(first, again)) > 0 {
+	if changes := Changes(first, again); len(changes) > 0 {
+		t.Errorf("the configuration has changed: %q", changes)
+	}
+	if again.Node != first.Node || !cmp.Equal(again.HostValues, first.HostValues) {
 		t.Errorf("node %s with %v, want the first configuration: %s with %v",
 			again.Node, again.HostValues, first.Node, first.HostValues)
-	}
-}
-
-// addCorpus seeds a fuzz target with the files of testdata and etc.
-func addCorpus(f *testing.F) {
-	for _, pattern := range []string{"testdata/*/*.toml", "../../../etc/*.toml", "../../../etc/examples/*.toml"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil {
-			f.Fatal(err)
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				f.Fatal(err)
-			}
-			f.Add(string(text))
-		}
 	}
 }

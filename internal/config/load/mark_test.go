@@ -36,8 +36,11 @@ func TestListenersOfFirewallMarkService(t *testing.T) {
 			t.Errorf("%s has the listeners %v, want one without a port", s.Name, s.Listen)
 		}
 	}
+	if expanded.FWMark != 0 {
+		t.Errorf("%s has the mark %d, want none", expanded.Name, expanded.FWMark)
+	}
 	got := expanded.Endpoints()
-	if expanded.FWMark != 0 || len(got) != 4 || !slices.Equal(got, expanded.Listen) {
+	if len(got) != 4 || !slices.Equal(got, expanded.Listen) {
 		t.Errorf("without a mark the endpoints are %v, want four listeners", got)
 	}
 }

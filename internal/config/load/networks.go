@@ -84,7 +84,8 @@ func (doc *document) warnRoute(b *vrrpBlock, f listed[config.Route], networks []
 	gateway := f.parsed.Gateway
 	source := f.parsed.Source
 	needsNetwork := gateway.IsValid() && !f.parsed.OnLink && !gateway.IsLinkLocalUnicast()
-	isNeighbour := b.hasGatewayFor(gateway, nil) || len(containing(networks, gateway)) > 0 || b.isDirect(gateway)
+	inOwnNetwork := len(containing(networks, gateway)) > 0
+	isNeighbour := b.hasGatewayFor(gateway, nil) || inOwnNetwork || b.isDirect(gateway)
 	switch {
 	case needsNetwork && !isNeighbour:
 		doc.report.warn(f.place, problem{
@@ -188,7 +189,8 @@ func (doc *document) warnUnreachableReals(b *serviceBlock) {
 	if b.sorry != nil {
 		reals = append(slices.Clip(reals), *b.sorry)
 	}
-	earlierError := !b.valid("forward") || doc.vipsUnknown || (b.anycast && b.NAT())
+	anycastWithNAT := b.anycast && b.NAT()
+	earlierError := !b.valid("forward") || doc.vipsUnknown || anycastWithNAT
 	for _, r := range reals {
 		prob := problem{}
 		switch {
@@ -302,7 +304,10 @@ func (b *vrrpBlock) hasGatewayFor(host netip.Addr, localNetworks []HostAddress) 
 		if a.Is6() != host.Is6() {
 			return false
 		}
-		return a.IsLinkLocalUnicast() || f.parsed.Prefix.Contains(host) || len(containing(localNetworks, a)) > 0
+		if a.IsLinkLocalUnicast() || f.parsed.Prefix.Contains(host) {
+			return true
+		}
+		return len(containing(localNetworks, a)) > 0
 	})
 }
 

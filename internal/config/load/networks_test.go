@@ -38,7 +38,14 @@ func pairWith(router, service string, reals ...string) string {
 const (
 	usualAddress = `addresses = ["192.0.2.100/24"]`
 	usualListen  = `listen = ["192.0.2.100:80"]`
-	insideBlock  = "\n[[vrrp]]\nname = \"inside\"\ninterface = \"eth1\"\nrouter_id = 52\npriority = { lvs1 = 150, lvs2 = 100 }\naddresses = [\"10.0.0.254/24\"]\n"
+	insideBlock  = `
+[[vrrp]]
+name = "inside"
+interface = "eth1"
+router_id = 52
+priority = { lvs1 = 150, lvs2 = 100 }
+addresses = ["10.0.0.254/24"]
+`
 )
 
 // TestNetworksAreCompared loads valid files that cannot work on this host. If want is empty, the file is unusual but
@@ -52,91 +59,169 @@ func TestNetworksAreCompared(t *testing.T) {
 		return pairWith(usualAddress, `listen = ["192.0.2.100:`+port+`"]`+"\n"+more, "192.0.2.11")
 	}
 	tests := map[string]struct{ text, want string }{
-		"prefix too wide": {dr(`addresses = ["192.0.2.100/16"]`), `did you mean "192.0.2.100/24"?`},
-		"prefix too narrow": {dr(`addresses = ["192.0.2.100/25"]`),
-			`would use the virtual address to connect to 192.0.2.0/25`},
-		"prefix of IPv4 for IPv6": {dr(`addresses = ["192.0.2.100/24", "2001:db8::100/24"]`),
-			`did you mean "2001:db8::100/64"?`},
-		"prefix with attributes": {dr(`addresses = ["192.0.2.100/16 label eth0:web"]`),
-			`did you mean "192.0.2.100/24 label eth0:web"?`},
-		"single address":        {dr(`addresses = ["192.0.2.100/32", "2001:db8::100/128"]`), ""},
-		"wide prefix with vmac": {dr("vmac = true\naddresses = [\"192.0.2.100/16\"]"), ""},
-		"other interface": {dr(`addresses = ["192.0.2.100/24", "10.0.0.100/24"]`),
-			`this network is on eth1, but the address would be on eth0`},
-		"other interface by dev": {dr(`addresses = ["192.0.2.100/24", "10.0.0.100/24 dev eth1"]`), ""},
-		"other network": {pairWith(`addresses = ["192.0.3.100/24"]`, `listen = ["192.0.3.100:80"]`, "192.0.2.11"),
-			`the network on eth0 is 192.0.2.0/24`},
-		"private beside public": {dr(`addresses = ["172.16.0.1/24", "192.0.2.100/32"]`), ""},
-		"peer on another interface": {dr(usualAddress + "\npeers = [\"192.0.2.1\", \"10.0.0.2\"]"),
-			`adverts are sent on eth0 and do not reach it`},
-		"peers behind a router": {dr(usualAddress + "\npeers = [\"192.0.2.1\", \"198.51.100.2\"]"), ""},
-		"dr behind a router": {pairWith(usualAddress, usualListen, "192.0.2.11", "10.9.9.12"),
-			`dr reaches only servers on the networks of this host`},
-		"dr by a route": {
-			pairWith(usualAddress+"\nroutes = [\"10.9.9.0/24 dev eth1\"]", usualListen, "10.9.9.12"), "",
+		"prefix too wide": {
+			text: dr(`addresses = ["192.0.2.100/16"]`),
+			want: `did you mean "192.0.2.100/24"?`,
 		},
-		"dr on the other network":   {pairWith(usualAddress, usualListen, "10.0.0.11"), ""},
-		"tun behind a router":       {pairWith(usualAddress, usualListen+"\nforward = \"tun\"", "10.9.9.12"), ""},
-		"nat without a gateway":     {nat(usualAddress), `no virtual address is in its network 10.0.0.0/24`},
-		"nat with a gateway":        {nat(usualAddress + "\nalso = [\"10.0.0.254/24 dev eth1\"]"), ""},
-		"nat with a single gateway": {nat(usualAddress + "\nalso = [\"10.0.0.254/32 dev eth1\"]"), ""},
-		"gateway in a separate router": {nat(usualAddress + insideBlock),
-			`a [[sync_group]] with members = ["edge", "inside"]`},
-		"gateway in the same group": {nat(usualAddress+insideBlock) +
-			"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n", ""},
-		"http at a TLS port": {checked("443", `check = { type = "http" }`), `type = "https"`},
-		"https at a port without TLS": {checked("80", `check = [{ type = "ping" }, { type = "https", sni = "a.example" }]`),
-			`check[1]: servers do not use TLS at port 80`},
-		"tcp for radius": {checked("1812", "protocol = \"udp\"\ncheck = { every = \"1s\" }"),
-			`servers answer only by UDP at port 1812`},
-		"tcp for dns":                    {checked("53", "protocol = \"udp\"\ncheck = { type = \"tcp\" }"), ""},
-		"http beside https":              {checked("443", `check = { type = "http", port = 8080 }`), ""},
-		"https without a name":           {checked("443", `check = { type = "https" }`), `sni = "www.example.org"`},
-		"https by a name":                {checked("443", `check = { type = "https", host = "www.example.org" }`), ""},
-		"https with a private authority": {checked("443", `check = { type = "https", ca = "/etc/ca.pem" }`), ""},
-		"smtp":                           {checked("25", `check = { type = "smtp" }`), ""},
-		"smtp with tls": {checked("25", `check = { type = "smtp", starttls = true }`),
-			`sni = "www.example.org"`},
-		"sorry server behind a router": {checked("80", `sorry = "10.9.9.9"`),
-			`dr reaches only servers on the networks of this host`},
-		"route by an unreachable gateway": {dr(usualAddress + "\nroutes = [\"203.0.113.0/24 via 10.77.0.1\"]"),
-			`the gateway 10.77.0.1, because it is not in a network of this host`},
+		"prefix too narrow": {
+			text: dr(`addresses = ["192.0.2.100/25"]`),
+			want: `would use the virtual address to connect to 192.0.2.0/25`,
+		},
+		"prefix of IPv4 for IPv6": {
+			text: dr(`addresses = ["192.0.2.100/24", "2001:db8::100/24"]`),
+			want: `did you mean "2001:db8::100/64"?`,
+		},
+		"prefix with attributes": {
+			text: dr(`addresses = ["192.0.2.100/16 label eth0:web"]`),
+			want: `did you mean "192.0.2.100/24 label eth0:web"?`,
+		},
+		"single address": {
+			text: dr(`addresses = ["192.0.2.100/32", "2001:db8::100/128"]`),
+		},
+		"wide prefix with vmac": {
+			text: dr("vmac = true\naddresses = [\"192.0.2.100/16\"]"),
+		},
+		"other interface": {
+			text: dr(`addresses = ["192.0.2.100/24", "10.0.0.100/24"]`),
+			want: `this network is on eth1, but the address would be on eth0`,
+		},
+		"other interface by dev": {
+			text: dr(`addresses = ["192.0.2.100/24", "10.0.0.100/24 dev eth1"]`),
+		},
+		"other network": {
+			text: pairWith(`addresses = ["192.0.3.100/24"]`, `listen = ["192.0.3.100:80"]`, "192.0.2.11"),
+			want: `the network on eth0 is 192.0.2.0/24`,
+		},
+		"private beside public": {
+			text: dr(`addresses = ["172.16.0.1/24", "192.0.2.100/32"]`),
+		},
+		"peer on another interface": {
+			text: dr(usualAddress + "\npeers = [\"192.0.2.1\", \"10.0.0.2\"]"),
+			want: `adverts are sent on eth0 and do not reach it`,
+		},
+		"peers behind a router": {
+			text: dr(usualAddress + "\npeers = [\"192.0.2.1\", \"198.51.100.2\"]"),
+		},
+		"dr behind a router": {
+			text: pairWith(usualAddress, usualListen, "192.0.2.11", "10.9.9.12"),
+			want: `dr reaches only servers on the networks of this host`,
+		},
+		"dr by a route": {
+			text: pairWith(usualAddress+"\nroutes = [\"10.9.9.0/24 dev eth1\"]", usualListen, "10.9.9.12"),
+		},
+		"dr on the other network": {
+			text: pairWith(usualAddress, usualListen, "10.0.0.11"),
+		},
+		"tun behind a router": {
+			text: pairWith(usualAddress, usualListen+"\nforward = \"tun\"", "10.9.9.12"),
+		},
+		"nat without a gateway": {
+			text: nat(usualAddress),
+			want: `no virtual address is in its network 10.0.0.0/24`,
+		},
+		"nat with a gateway": {
+			text: nat(usualAddress + "\nalso = [\"10.0.0.254/24 dev eth1\"]"),
+		},
+		"nat with a single gateway": {
+			text: nat(usualAddress + "\nalso = [\"10.0.0.254/32 dev eth1\"]"),
+		},
+		"gateway in a separate router": {
+			text: nat(usualAddress + insideBlock),
+			want: `a [[sync_group]] with members = ["edge", "inside"]`,
+		},
+		"gateway in the same group": {
+			text: nat(usualAddress+insideBlock) +
+				"[[sync_group]]\nname = \"both\"\nmembers = [\"edge\", \"inside\"]\n",
+		},
+		"http at a TLS port": {
+			text: checked("443", `check = { type = "http" }`),
+			want: `type = "https"`,
+		},
+		"https at a port without TLS": {
+			text: checked("80", `check = [{ type = "ping" }, { type = "https", sni = "a.example" }]`),
+			want: `check[1]: servers do not use TLS at port 80`,
+		},
+		"tcp for radius": {
+			text: checked("1812", "protocol = \"udp\"\ncheck = { every = \"1s\" }"),
+			want: `servers answer only by UDP at port 1812`,
+		},
+		"tcp for dns": {
+			text: checked("53", "protocol = \"udp\"\ncheck = { type = \"tcp\" }"),
+		},
+		"http beside https": {
+			text: checked("443", `check = { type = "http", port = 8080 }`),
+		},
+		"https without a name": {
+			text: checked("443", `check = { type = "https" }`),
+			want: `sni = "www.example.org"`,
+		},
+		"https by a name": {
+			text: checked("443", `check = { type = "https", host = "www.example.org" }`),
+		},
+		"https with a private authority": {
+			text: checked("443", `check = { type = "https", ca = "/etc/ca.pem" }`),
+		},
+		"smtp": {
+			text: checked("25", `check = { type = "smtp" }`),
+		},
+		"smtp with tls": {
+			text: checked("25", `check = { type = "smtp", starttls = true }`),
+			want: `sni = "www.example.org"`,
+		},
+		"sorry server behind a router": {
+			text: checked("80", `sorry = "10.9.9.9"`),
+			want: `dr reaches only servers on the networks of this host`,
+		},
+		"route by an unreachable gateway": {
+			text: dr(usualAddress + "\nroutes = [\"203.0.113.0/24 via 10.77.0.1\"]"),
+			want: `the gateway 10.77.0.1, because it is not in a network of this host`,
+		},
 		"route by a neighbour": {
-			dr(usualAddress + "\nroutes = [\"203.0.113.0/24 via 192.0.2.254 src 192.0.2.100\"]"), "",
+			text: dr(usualAddress + "\nroutes = [\"203.0.113.0/24 via 192.0.2.254 src 192.0.2.100\"]"),
 		},
 		"route by a routed gateway": {
-			dr(usualAddress + "\nroutes = [\"10.77.0.1/32 dev eth0\", \"203.0.113.0/24 via 10.77.0.1\"]"), "",
+			text: dr(usualAddress + "\nroutes = [\"10.77.0.1/32 dev eth0\", \"203.0.113.0/24 via 10.77.0.1\"]"),
 		},
 		"route from a foreign address": {
-			dr(usualAddress + "\nroutes = [\"203.0.113.0/24 via 192.0.2.254 src 192.0.2.200\"]"),
-			`the kernel refuses src 192.0.2.200`,
+			text: dr(usualAddress + "\nroutes = [\"203.0.113.0/24 via 192.0.2.254 src 192.0.2.200\"]"),
+			want: `the kernel refuses src 192.0.2.200`,
 		},
-		"own address as gateway": {dr(usualAddress + "\ntrack = [{ gateway = \"192.0.2.100\" }]"),
-			`answers only on a master`},
+		"own address as gateway": {
+			text: dr(usualAddress + "\ntrack = [{ gateway = \"192.0.2.100\" }]"),
+			want: `answers only on a master`,
+		},
 		"own address as server": {
-			dr(usualAddress + "\ntrack = [{ check = { port = 80, address = \"192.0.2.100\" }, weight = -60 }]"),
-			`no address, so that each node checks its own server`,
+			text: dr(usualAddress + "\ntrack = [{ check = { port = 80, address = \"192.0.2.100\" }, weight = -60 }]"),
+			want: `no address, so that each node checks its own server`,
 		},
-		"missing source interface": {checked("80", `check = { source = "eth7" }`),
-			`no interface "eth7" now: all checks from it fail`},
-		"missing source address": {checked("80", `check = { source = "192.0.2.2" }`),
-			`this host does not have this address`},
-		"source is virtual": {checked("80", `check = { source = "192.0.2.100" }`), ""},
-		"missing interface of an address": {dr(usualAddress + "\nalso = [\"10.7.0.1/24 dev eth7\"]"),
-			`the address is missing`},
-		"missing interface of a route": {dr(usualAddress + "\nroutes = [\"10.7.0.0/24 dev eth7\"]"),
-			`the route is missing`},
+		"missing source interface": {
+			text: checked("80", `check = { source = "eth7" }`),
+			want: `no interface "eth7" now: all checks from it fail`,
+		},
+		"missing source address": {
+			text: checked("80", `check = { source = "192.0.2.2" }`),
+			want: `this host does not have this address`,
+		},
+		"source is virtual": {
+			text: checked("80", `check = { source = "192.0.2.100" }`),
+		},
+		"missing interface of an address": {
+			text: dr(usualAddress + "\nalso = [\"10.7.0.1/24 dev eth7\"]"),
+			want: `the address is missing`,
+		},
+		"missing interface of a route": {
+			text: dr(usualAddress + "\nroutes = [\"10.7.0.0/24 dev eth7\"]"),
+			want: `the route is missing`,
+		},
 		"missing interface of a tracker": {
-			dr(usualAddress + "\ntrack = [{ gateway = \"192.0.2.254\", by = \"arp\", interface = \"eth7\" }]"),
-			`the tracker is down`,
+			text: dr(usualAddress + "\ntrack = [{ gateway = \"192.0.2.254\", by = \"arp\", interface = \"eth7\" }]"),
+			want: `the tracker is down`,
 		},
 	}
 	for name, c := range tests {
 		t.Run(name, func(t *testing.T) {
-			said := complaints(Files(write(t, "a.toml", c.text), twoNetworks()))
-			unexpected := c.want == "" && len(said) > 0
-			missed := c.want != "" && (len(said) != 1 || !strings.Contains(said[0].Error(), c.want))
-			if unexpected || missed {
+			said := complaints(tryLoadText(t, c.text, twoNetworks()))
+			if len(said) > 1 || !matchesMessage(said.Error(), c.want) {
 				t.Errorf("got\n%v\nwant only %q", said, c.want)
 			}
 			elsewhere := twoNetworks()
@@ -144,7 +229,8 @@ func TestNetworksAreCompared(t *testing.T) {
 			ofHost := func(d config.Diagnostic) bool {
 				return strings.Contains(d.Message, "here") || strings.Contains(d.Message, "this host")
 			}
-			if said := complaints(Files(write(t, "a.toml", c.text), elsewhere)); slices.ContainsFunc(said, ofHost) {
+			said = complaints(tryLoadText(t, c.text, elsewhere))
+			if slices.ContainsFunc(said, ofHost) {
 				t.Errorf("findings about this host, although it is not a director:\n%v", said)
 			}
 		})
@@ -155,7 +241,7 @@ func TestEachCheckAtAWrongPortGetsItsOwnWarning(t *testing.T) {
 	service := usualListen + "\n" +
 		`check = [{ type = "http", port = 443 }, { type = "tls", port = 80, sni = "a.example" }]`
 	text := pairWith(usualAddress, service, "192.0.2.11", "192.0.2.12")
-	said := complaints(Files(write(t, "a.toml", text), twoNetworks()))
+	said := complaints(tryLoadText(t, text, twoNetworks()))
 	wanted := []string{"check[0]: servers expect TLS", "check[1]: servers do not use TLS"}
 	if len(said) != len(wanted) {
 		t.Fatalf("got\n%v\nwant %q", said, wanted)
@@ -172,7 +258,7 @@ func TestAnOwnerHasItsAddress(t *testing.T) {
 	opt := typedHost()
 	pair := pairWith(`addresses = ["192.0.2.1/24"]`, `listen = ["192.0.2.1:80"]`, "192.0.2.11")
 	text := strings.Replace(pair, "150", "255", 1)
-	if said := complaints(Files(write(t, "a.toml", text), opt)); len(said) > 0 {
+	if said := complaints(tryLoadText(t, text, opt)); len(said) > 0 {
 		t.Errorf("got %v, want no findings", said)
 	}
 }

@@ -162,7 +162,8 @@ func mistyped(typed, meant string) bool {
 		letter := meant[i : i+1]
 		after := meant[i+1:]
 		missing := typed == before+after
-		swapped := innerLetter(i+1) && typed == before+after[:1]+letter+after[1:]
+		nextLetter, rest := after[:1], after[1:]
+		swapped := innerLetter(i+1) && typed == before+nextLetter+letter+rest
 		if missing || swapped {
 			return true
 		}
@@ -178,7 +179,8 @@ func (doc *document) warnOwnName() {
 		return
 	}
 	host, err := doc.opt.shortHostname()
-	if err == nil && host != doc.node && slices.Contains(doc.config.Nodes(), host) {
+	overridden := err == nil && host != doc.node
+	if overridden && slices.Contains(doc.config.Nodes(), host) {
 		doc.report.warn(doc.nodeTable.at("name"), problem{
 			message: fmt.Sprintf("the host name of this node is %s, which has a priority, but this makes it %s: "+
 				"two nodes may have the same priority now",

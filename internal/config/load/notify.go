@@ -2,7 +2,6 @@ package load
 
 import (
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -91,7 +90,9 @@ func (l *loader) decodeProgram(t *table, key, user string) (command []string) {
 	if !pathValid {
 		return command
 	}
-	if user == "nobody" && slices.Contains([]string{"systemctl", "service"}, filepath.Base(command[0])) {
+	program := filepath.Base(command[0])
+	controlsUnits := program == "systemctl" || program == "service"
+	if user == "nobody" && controlsUnits {
 		t.found.warn(words[0].as(theBlock), problem{
 			message: "this runs as nobody, who may not start or stop units",
 			legal:   `user = "root" in the same table`,

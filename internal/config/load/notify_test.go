@@ -7,13 +7,14 @@ import (
 	"testing"
 )
 
+// notified has a group of two routers. ROUTER and GROUP stand for further keys.
 const notified = `[[vrrp]]
 name = "a"
 interface = "eth0"
 router_id = 51
 priority = { lvs1 = 150, lvs2 = 100 }
 addresses = ["192.0.2.100/24"]
-A
+ROUTER
 
 [[vrrp]]
 name = "b"
@@ -55,8 +56,8 @@ func TestHookProgramsAreChecked(t *testing.T) {
 				asked = append(asked, fmt.Sprintf("%v as %s", command, user))
 				return fmt.Errorf("/home: it belongs to user 1000")
 			}
-			text := strings.NewReplacer("\nA\n", "\n"+test.router+"\n", "GROUP", test.group).Replace(notified)
-			c, err := Files(write(t, "a.toml", text), opt)
+			text := strings.NewReplacer("ROUTER", test.router, "GROUP", test.group).Replace(notified)
+			c, err := tryLoadText(t, text, opt)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -51,7 +51,14 @@ func TestPeersWithoutThisNodeAreAFault(t *testing.T) {
 	for _, test := range tests {
 		opt := testHost()
 		opt.RequireDirector = false
-		const block = "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\npriority = %s\npeers = [%s]\naddresses = [\"192.0.2.100/24\"]\n"
+		const block = `[[vrrp]]
+name = "edge"
+interface = "eth0"
+router_id = 51
+priority = %s
+peers = [%s]
+addresses = ["192.0.2.100/24"]
+`
 		path := write(t, "a.toml", fmt.Sprintf(block, test.priority, test.peers))
 		got := ""
 		for _, w := range load(t, path, opt).Faults {
@@ -70,7 +77,7 @@ func TestPriorityInOneBlockIsEnough(t *testing.T) {
 	const block = "[[vrrp]]\nname = %q\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.%d/24\"]\n"
 	text := fmt.Sprintf(block, "a", 100, 100) + "priority = { lvs2 = 150, lvs3 = 100 }\n" +
 		fmt.Sprintf(block, "b", 101, 101)
-	warnings := load(t, write(t, "a.toml", text), opt).Warnings
+	warnings := loadText(t, text, opt).Warnings
 	if len(warnings) > 0 {
 		t.Error(warnings)
 	}
@@ -102,7 +109,7 @@ func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
 		opt := testHost()
 		opt.RequireDirector = false
 		opt.Node = test.node
-		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"), opt)
+		c := loadText(t, minimal+"priority = "+test.priority+"\n", opt)
 		if len(c.Faults) > 0 || !strings.Contains(c.Warnings.Error(), test.want) {
 			t.Errorf("%s: faults %v, warnings %v, want only a warning with %q", test.name, c.Faults, c.Warnings, test.want)
 		}

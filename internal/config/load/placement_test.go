@@ -26,7 +26,7 @@ func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
 	const six = `"2001:db8:1::100/64 dev eth10"`
 	read := func(addresses string) *config.Config {
 		t.Helper()
-		return load(t, write(t, "a.toml", fmt.Sprintf(placed, addresses)), testHost())
+		return loadText(t, fmt.Sprintf(placed, addresses), testHost())
 	}
 	c := read(`"192.0.2.100/24", ` + four + ", " + six)
 	edge := config.ExtraAddress{
@@ -58,7 +58,8 @@ func TestAdvertisedAddressesHaveAttributes(t *testing.T) {
 	if read(four).Digest() == read(`"10.1.0.100/16"`).Digest() {
 		t.Error("directors of which one has the attributes agree on their configuration")
 	}
-	if read(four).Digest() != read(`"10.1.0.100/16 dev eth10 label eth10:0 scope link broadcast 10.1.0.255"`).Digest() {
+	const reordered = `"10.1.0.100/16 dev eth10 label eth10:0 scope link broadcast 10.1.0.255"`
+	if read(four).Digest() != read(reordered).Digest() {
 		t.Error("the order of the attributes matters")
 	}
 }

@@ -65,9 +65,12 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 			return other != node && weightsApply && base+worst < track.Floor
 		}
 		low := c.PriorityRange(v, v.Priorities.For(node)).Healthy <= track.Floor
+		if !low {
+			continue
+		}
 		// If the file names no other node, that node has a file of its own, probably with the same trackers.
 		unnamedNodeDrops := len(named) == 1 && worst < 0
-		if low && (slices.ContainsFunc(named, dropsBelowFloor) || unnamedNodeDrops) {
+		if slices.ContainsFunc(named, dropsBelowFloor) || unnamedNodeDrops {
 			nodes = append(nodes, node)
 		}
 	}

@@ -216,7 +216,12 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 		edge := config.VRRP{Name: "edge", Priorities: test.priorities, Preempt: test.preempt, Track: test.trackers}
 		c := &config.Config{VRRP: []config.VRRP{edge}}
 		got := ineffectiveWeights(c, c.VRRP[0])
-		if len(got) > 1 || (test.want == "") != (len(got) == 0) || !strings.Contains(strings.Join(got, "\n"), test.want) {
+		wantCount := 1
+		if test.want == "" {
+			wantCount = 0
+		}
+		all := strings.Join(got, "\n")
+		if len(got) != wantCount || !strings.Contains(all, test.want) {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
 	}
@@ -233,11 +238,16 @@ func TestTrackersOfGroupAffectAllMembers(t *testing.T) {
 }
 
 func TestWarningStandsAtTheTracker(t *testing.T) {
-	text := strings.Replace(tracked, "TRACKER", `{ process = "named", weight = -20 }`, 1)
+	text := withTracker(`{ process = "named", weight = -20 }`)
 	text = strings.Replace(text, "router_id = 51", "router_id = 51\npriority = { lvs1 = 150, lvs2 = 100 }", 1)
-	c := load(t, write(t, "a.toml", text), testHost())
-	if len(c.Warnings) != 1 || c.Warnings[0].Line != 7 || !strings.Contains(c.Warnings[0].Message, "no tracker can move") {
-		t.Errorf("warnings: %v", c.Warnings)
+	c := loadText(t, text, testHost())
+	if len(c.Warnings) != 1 {
+		t.Fatalf("warnings %v, want one", c.Warnings)
+	}
+	const lineOfTracker = 7
+	warning := c.Warnings[0]
+	if warning.Line != lineOfTracker || !strings.Contains(warning.Message, "no tracker can move") {
+		t.Errorf("the warning is %v", warning)
 	}
 }
 
@@ -262,9 +272,11 @@ func TestLowPrioritiesWithSurprisingEffectCauseWarnings(t *testing.T) {
 		{"1 in a shared table", "{ lvs1 = 150, lvs2 = 1 }", "preempt = false\n", ""},
 	}
 	for _, test := range tests {
-		c := load(t, write(t, "a.toml", minimal+"priority = "+test.priority+"\n"+test.more), testHost())
+		c := loadText(t, minimal+"priority = "+test.priority+"\n"+test.more, testHost())
 		for _, warning := range []string{floor, lastResort} {
-			if strings.Contains(c.Warnings.Error(), warning) != (warning == test.want) {
+			warned := strings.Contains(c.Warnings.Error(), warning)
+			expected := warning == test.want
+			if warned != expected {
 				t.Errorf("%s: warnings %v, want %q", test.name, c.Warnings, test.want)
 			}
 		}

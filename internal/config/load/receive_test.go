@@ -14,7 +14,11 @@ func TestReceiveValues(t *testing.T) {
 	wanted := []struct {
 		port      uint16
 		redirects bool
-	}{{8080, true}, {0, false}, {0, false}}
+	}{
+		{port: 8080, redirects: true},
+		{port: 0, redirects: false},
+		{port: 0, redirects: false},
+	}
 	for i, want := range wanted {
 		r := c.Services[0].Real[i]
 		if r.Port != want.port || r.Redirects != want.redirects {

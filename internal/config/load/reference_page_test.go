@@ -38,7 +38,8 @@ func referencePage(intro string) string {
 	for i, c := range chapters() {
 		if i == 0 || chapters()[i-1].header != c.header {
 			anchor := strings.ReplaceAll(strings.ToLower(c.title), " ", "-")
-			fmt.Fprintf(&b, "- [%s](#%s): `%s`\n", c.title, anchor, strings.Replace(c.header, trackHeader, "track", 1))
+			header := strings.Replace(c.header, trackHeader, "track", 1)
+			fmt.Fprintf(&b, "- [%s](#%s): `%s`\n", c.title, anchor, header)
 		}
 	}
 	title := ""
@@ -49,7 +50,9 @@ func referencePage(intro string) string {
 		}
 		meaning, fallback, _ := strings.Cut(e.help, " Default: ")
 		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n- Type: %s\n", e.heading(), markdown(meaning), markdown(e.typeInWords()))
-		if types := e.checkTypes(); len(types) > 0 && len(types) < len(checkTypes()) {
+		types := e.checkTypes()
+		onlySomeTypes := len(types) > 0 && len(types) < len(checkTypes())
+		if onlySomeTypes {
 			fmt.Fprintf(&b, "- For the checks: %s\n", commaList(types))
 		}
 		switch {
@@ -58,7 +61,8 @@ func referencePage(intro string) string {
 		case e.preset != "":
 			fmt.Fprintf(&b, "- Default: `%s`\n", e.preset)
 		default:
-			fmt.Fprintf(&b, "- Default: %s\n", markdown(cmp.Or(strings.TrimSuffix(fallback, "."), "none")))
+			inWords := cmp.Or(strings.TrimSuffix(fallback, "."), "none")
+			fmt.Fprintf(&b, "- Default: %s\n", markdown(inWords))
 		}
 		fmt.Fprintf(&b, "- Example: %s\n", e.shownExample())
 	}
@@ -90,7 +94,7 @@ func (e entry) typeInWords() string {
 	case either:
 		text = words(k[:])
 	default:
-		if text[0] == '1' {
+		if text[0] == '1' { // it begins with a length, as in "1 to 63 ASCII letters"
 			text = "a string of " + text
 		}
 	}
@@ -121,7 +125,8 @@ func (e entry) checkTypes() []string {
 
 // example returns the value in the example. That of a boolean is the opposite of its default.
 func (e entry) example() string {
-	return cmp.Or(e.sample, map[string]string{"true": "false", "false": "true"}[e.preset], e.preset)
+	opposite := map[string]string{"true": "false", "false": "true"}
+	return cmp.Or(e.sample, opposite[e.preset], e.preset)
 }
 
 // lines returns the keys that the example needs, and then the key itself with this value, unless the value is empty.
@@ -144,9 +149,11 @@ func (e entry) shownExample() string {
 	if e.header == trackHeader {
 		return "`track = [{ " + commaList(lines) + " }]`"
 	}
-	text := "`" + lines[len(lines)-1] + "`"
-	if len(lines) > 1 {
-		text += " with `" + strings.Join(lines[:len(lines)-1], "` and `") + "`"
+	last := len(lines) - 1
+	needed, own := lines[:last], lines[last]
+	text := "`" + own + "`"
+	if len(needed) > 0 {
+		text += " with `" + strings.Join(needed, "` and `") + "`"
 	}
 	return text
 }
@@ -154,7 +161,11 @@ func (e entry) shownExample() string {
 // markup matches what markdown changes or must leave alone: code, a page, a string with or without its key, a table,
 // and a name with an underscore.
 var markup = regexp.MustCompile("`[^`]*`" +
-	`|docs/[a-z/-]+\.md|(\b[a-z_]+ = )?"[^"]*"|\b[a-z_]+ = \w+|\[\[?[a-z_.]+\]\]?|\b[A-Za-z]+_\w+`)
+	`|docs/[a-z/-]+\.md` +
+	`|(\b[a-z_]+ = )?"[^"]*"` +
+	`|\b[a-z_]+ = \w+` +
+	`|\[\[?[a-z_.]+\]\]?` +
+	`|\b[A-Za-z]+_\w+`)
 
 // markdown turns the names of pages into links, and marks code.
 func markdown(text string) string {

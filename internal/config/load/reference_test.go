@@ -28,7 +28,8 @@ func TestReferenceIsCurrent(t *testing.T) {
 
 func TestReferenceDescribesEachKeyOfTheSchema(t *testing.T) {
 	for _, s := range sections() {
-		if !slices.ContainsFunc(chapters(), func(c chapter) bool { return c.header == s.header }) {
+		aboutSection := func(c chapter) bool { return c.header == s.header }
+		if !slices.ContainsFunc(chapters(), aboutSection) {
 			t.Errorf("chapters lacks %s", s.header)
 		}
 	}
@@ -41,7 +42,8 @@ func TestReferenceDescribesEachKeyOfTheSchema(t *testing.T) {
 
 func TestExamplesOfReferenceLoad(t *testing.T) {
 	for _, e := range allEntries() {
-		if _, err := Files(write(t, "a.toml", e.document(e.lines(e.example()))), testHost()); err != nil {
+		text := e.documentWith(e.example())
+		if _, err := tryLoadText(t, text, testHost()); err != nil {
 			t.Errorf("%s: %v", e.heading(), err)
 		}
 	}
@@ -56,8 +58,8 @@ func TestDefaultsOfReferenceAreTheRealOnes(t *testing.T) {
 		if e.name == "by" {
 			e.with, _, _ = strings.Cut(e.with, "\n") // only the example needs an interface
 		}
-		without := load(t, write(t, "a.toml", e.document(e.lines(""))), testHost())
-		stated := load(t, write(t, "a.toml", e.document(e.lines(e.preset))), testHost())
+		without := loadText(t, e.documentWith(""), testHost())
+		stated := loadText(t, e.documentWith(e.preset), testHost())
 		if diff := cmp.Diff(canonicalText(without), canonicalText(stated)); diff != "" {
 			t.Errorf("%s has a different default (-real +reference):\n%s", e.heading(), diff)
 		}
@@ -69,7 +71,7 @@ const unknownKey = "zzzzzzzzzzzz = 1\n"
 // legalKeys returns the keys that the decoder lists in its error for unknownKey.
 func legalKeys(t *testing.T, document string) []string {
 	t.Helper()
-	_, err := Files(write(t, "a.toml", document), testHost())
+	_, err := tryLoadText(t, document, testHost())
 	_, legal, found := strings.Cut(fmt.Sprint(err), "zzzzzzzzzzzz: unknown key (legal: ")
 	if !found {
 		t.Fatalf("error %v for\n%s", err, document)
@@ -81,7 +83,8 @@ func legalKeys(t *testing.T, document string) []string {
 func sameKeys(t *testing.T, of string, described, decoded []string) {
 	t.Helper()
 	want := slices.Sorted(slices.Values(described))
-	got := slices.Compact(slices.Sorted(slices.Values(decoded)))
+	got := slices.Sorted(slices.Values(decoded))
+	got = slices.Compact(got)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%s: the decoder knows other keys (-described +decoder):\n%s", of, diff)
 	}
@@ -100,10 +103,14 @@ func TestDecoderKnowsTheKeysOfTheSchema(t *testing.T) {
 
 func TestReferenceHasTheKeysOfEachCheck(t *testing.T) {
 	for _, kind := range checkTypes() {
-		its := slicesx.Filter(allEntries(), func(e entry) bool { return slices.Contains(e.checkTypes(), kind) })
-		sameKeys(t, kind, slicesx.Map(its, func(e entry) string { return e.name }), legalKeys(t, withCheck(kind, unknownKey)))
+		entries := slicesx.Filter(allEntries(), func(e entry) bool { return slices.Contains(e.checkTypes(), kind) })
+		described := slicesx.Map(entries, func(e entry) string { return e.name })
+		decoded := legalKeys(t, withCheck(kind, unknownKey))
+		sameKeys(t, kind, described, decoded)
 	}
-	if diff := cmp.Diff(healthcheck.Types(), slices.Sorted(slices.Values(checkTypes()))); diff != "" {
+	types := checkTypes()
+	slices.Sort(types)
+	if diff := cmp.Diff(healthcheck.Types(), types); diff != "" {
 		t.Errorf("other types can be checked (-healthcheck +config):\n%s", diff)
 	}
 }
@@ -116,11 +123,16 @@ func TestReferenceHasTheKeysOfEachTracker(t *testing.T) {
 		}
 		described = append(described, e.name)
 		if slices.Contains(trackSubjects(), e.name) {
-			decoded = append(decoded, legalKeys(t, e.document(append(e.lines(e.example()), unknownKey)))...)
+			lines := e.lines(e.example())
+			text := e.document(append(lines, unknownKey))
+			decoded = append(decoded, legalKeys(t, text)...)
 		}
 	}
 	sameKeys(t, trackHeader, described, append(decoded, trackSubjects()...))
 }
+
+// documentWith returns a valid configuration in which the key has this value. An empty value omits the key.
+func (e entry) documentWith(value string) string { return e.document(e.lines(value)) }
 
 // document returns a valid configuration that has these lines in the table of the entry.
 func (e entry) document(lines []string) string {
@@ -134,7 +146,7 @@ func (e entry) document(lines []string) string {
 	}
 	switch {
 	case e.header == realKeys.header:
-		needs[serviceKeys.header] = needs[serviceKeys.header][:1]
+		needs[serviceKeys.header] = needs[serviceKeys.header][:1] // without the key real
 	case e.header == tunnelKeys.header:
 		needs[serviceKeys.header] = append(needs[serviceKeys.header], `forward = "tun"`)
 	case e.name == "listen" && e.header == serviceKeys.header:
@@ -146,10 +158,12 @@ func (e entry) document(lines []string) string {
 	}
 	headers := []string{vrrpKeys.header, serviceKeys.header}
 	parent, _, _ := strings.Cut(strings.Trim(e.header, "[]"), ".")
-	if slices.ContainsFunc(sections(), func(s *section) bool { return s.header == "[["+parent+"]]" }) {
-		headers = append(headers, "[["+parent+"]]")
+	parentHeader := "[[" + parent + "]]"
+	isParent := func(s *section) bool { return s.header == parentHeader }
+	if slices.ContainsFunc(sections(), isParent) {
+		headers = append(headers, parentHeader)
 	}
-	text := other
+	text := insideRouter
 	seen := map[string]bool{}
 	for _, header := range append(headers, e.header) {
 		if seen[header] {
@@ -158,7 +172,9 @@ func (e entry) document(lines []string) string {
 		seen[header] = true
 		var required []string
 		for _, r := range allEntries() {
-			if r.header == header && r.traits&mandatory != 0 && (header != e.header || r.chapter.title == e.chapter.title) {
+			isRequired := r.header == header && r.traits&mandatory != 0
+			ofOtherChapter := header == e.header && r.chapter.title != e.chapter.title
+			if isRequired && !ofOtherChapter {
 				required = append(required, r.name+" = "+r.sample)
 			}
 		}
@@ -169,12 +185,13 @@ func (e entry) document(lines []string) string {
 		if header == e.header {
 			all = append(all, lines...)
 		}
-		last := map[string]string{}
+		last := map[string]string{} // the last line for each key
 		for _, line := range all {
 			name, _, _ := strings.Cut(line, " ")
 			last[name] = line
 		}
-		text += header + "\n" + strings.Join(slices.Sorted(maps.Values(last)), "\n") + "\n"
+		sorted := slices.Sorted(maps.Values(last))
+		text += header + "\n" + strings.Join(sorted, "\n") + "\n"
 	}
 	return strings.ReplaceAll(text, `interface = "eth1"`, `interface = "eth10"`) // the second interface of testHost
 }
@@ -194,11 +211,14 @@ func TestInstalledFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	enabled := regexp.MustCompile(`(?m)^#(\S)`).ReplaceAllString(string(text), "$1")
-	c := load(t, write(t, "a.toml", enabled), testHost())
-	if len(c.Warnings) > 0 || len(c.Services) != 1 || len(c.VRRP[0].Track) != 1 {
-		t.Errorf("with its disabled lines: %d services, trackers %v, warnings %v",
-			len(c.Services), c.VRRP[0].Track, c.Warnings)
+	disabledLine := regexp.MustCompile(`(?m)^#(\S)`)
+	enabled := disabledLine.ReplaceAllString(string(text), "$1")
+	c := loadText(t, enabled, testHost())
+	if len(c.Warnings) > 0 {
+		t.Errorf("with its disabled lines: warnings %v", c.Warnings)
+	}
+	if len(c.Services) != 1 || len(c.VRRP[0].Track) != 1 {
+		t.Errorf("with its disabled lines: %d services, trackers %v", len(c.Services), c.VRRP[0].Track)
 	}
 }
 

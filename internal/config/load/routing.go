@@ -133,6 +133,8 @@ func completeRoute(r *config.Route, destination string) problem {
 	otherFamily := func(a netip.Addr) bool { return a.IsValid() && a.Is4() != r.Destination.Addr().Is4() }
 	hasVia := r.Gateway.IsValid()
 	hasDev := r.Interface != ""
+	hasBoth := hasVia && hasDev
+	describesNextHop := hasVia || hasDev || r.OnLink
 	switch {
 	case otherFamily(r.Gateway):
 		return problem{
@@ -146,9 +148,9 @@ func completeRoute(r *config.Route, destination string) problem {
 		}
 	case r.Kind == netif.Unicast && !hasVia && !hasDev:
 		return problem{message: "via or dev is missing", legal: routeLegal}
-	case r.Kind != netif.Unicast && (hasVia || hasDev || r.OnLink):
+	case r.Kind != netif.Unicast && describesNextHop:
 		return problem{message: "a route with " + string(r.Kind) + " has no via, dev or onlink", legal: routeLegal}
-	case r.OnLink && (!hasVia || !hasDev):
+	case r.OnLink && !hasBoth:
 		return problem{message: "onlink needs via and dev", legal: routeLegal}
 	}
 	return problem{}

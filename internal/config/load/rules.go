@@ -182,7 +182,8 @@ func (doc *document) warnSeparateInterface(b *vrrpBlock) {
 	here := func(f listed[config.ExtraAddress]) bool {
 		return f.parsed.Interface == "" || f.parsed.Interface == b.VRRP.Interface
 	}
-	if b.child("without_carrier") != nil || len(b.addresses) == 0 || slices.ContainsFunc(b.addresses, here) {
+	allElsewhere := len(b.addresses) > 0 && !slices.ContainsFunc(b.addresses, here)
+	if !allElsewhere || b.child("without_carrier") != nil {
 		return
 	}
 	doc.report.warn(b.iface.place, problem{

@@ -154,7 +154,10 @@ func empty(value any) bool {
 		return true
 	}
 	v := reflect.ValueOf(value)
-	return v.IsZero() || (v.Kind() == reflect.Slice && v.Len() == 0)
+	if v.Kind() == reflect.Slice {
+		return v.Len() == 0
+	}
+	return v.IsZero()
 }
 
 // digestName returns the name of the key in the digest, such as SlowStart.

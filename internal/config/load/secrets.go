@@ -19,7 +19,8 @@ import (
 func mayBeSecret(n *syntax.Node) bool {
 	container := n.Kind == syntax.Array || n.Kind == syntax.Table
 	emptyString := n.Kind == syntax.String && n.Text == ""
-	if len(n.Children) == 0 && (container || emptyString) {
+	withoutText := container || emptyString
+	if withoutText && len(n.Children) == 0 {
 		return false
 	}
 	for ; n != nil && n.Parent != nil; n = n.Parent {
@@ -47,7 +48,8 @@ func keyIsSecret(n *syntax.Node) bool {
 
 // partIsSecret reports whether the value of a key may be a secret. kind is the type of the tracker or check, or empty.
 func partIsSecret(kind, key string) bool {
-	return slices.Contains([]string{"url", "script", "send", "take", "here"}, key) || healthcheck.MayBeSecret(kind, key)
+	alwaysSecret := []string{"url", "script", "send", "take", "here"}
+	return slices.Contains(alwaysSecret, key) || healthcheck.MayBeSecret(kind, key)
 }
 
 // credentialKey matches keys whose value is almost always a secret.
@@ -126,7 +128,8 @@ func (v value) placeholder() string {
 		return ""
 	}
 	wrongFile := ref.Key == "file" && !filepath.IsAbs(ref.Text)
-	wrongCredential := ref.Key == "credential" && (ref.Text == "" || strings.Contains(ref.Text, "/"))
+	plainName := ref.Text != "" && !strings.Contains(ref.Text, "/")
+	wrongCredential := ref.Key == "credential" && !plainName
 	if wrongFile || wrongCredential {
 		v.found.add(v.as(theBlock), problem{
 			message: "not the absolute path of a file, or the name of a credential",

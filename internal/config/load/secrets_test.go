@@ -24,31 +24,33 @@ func TestNoMessageHasASecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(file)
-	c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+	c, err := Texts(oneFile(text), testHost())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, printed := range []string{fmt.Sprint(c.Warnings), fmt.Sprintf("%+v", c.VRRP), fmt.Sprintf("%#v", c.Services)} {
+	outputs := []string{fmt.Sprint(c.Warnings), fmt.Sprintf("%+v", c.VRRP), fmt.Sprintf("%#v", c.Services)}
+	for _, printed := range outputs {
 		if secretText.MatchString(printed) {
 			t.Errorf("printed: %s", printed)
 		}
 	}
-	mistakes := []func(value string) string{
-		func(v string) string { return v[1 : len(v)-1] }, // without quotes
-		func(v string) string { return v[:len(v)-1] },
-		func(v string) string { return `"\q` + v[1:] },
-		func(v string) string { return `"\u0000` + v[1:] },
-		func(v string) string { return `"//` + v[1:] },
-		func(v string) string { return `"{{` + v[1:] },
-		func(v string) string { return `"` + strings.Repeat("x", 300) + v[1:] },
-		func(v string) string { return "[" + v + "]" },
-		func(v string) string { return "[[" + v + "]]" },
-		func(v string) string { return "{ a = " + v + " }" },
-		func(v string) string { return v + ", " + v },
+	// Each mistake replaces a string with its quotes. TEXT stands for the content of the string.
+	mistakes := []string{
+		`TEXT`,
+		`"TEXT`,
+		`"\qTEXT"`,
+		`"\u0000TEXT"`,
+		`"//TEXT"`,
+		`"{{TEXT"`,
+		`"` + strings.Repeat("x", 300) + `TEXT"`,
+		`["TEXT"]`,
+		`[["TEXT"]]`,
+		`{ a = "TEXT" }`,
+		`"TEXT", "TEXT"`,
 	}
 	refused := 0
 	try := func(changed string) {
-		c, err := Texts([]config.Text{{Name: "a.toml", Text: changed}}, testHost())
+		c, err := Texts(oneFile(changed), testHost())
 		said := fmt.Sprint(err)
 		if err == nil {
 			said = fmt.Sprint(c.Warnings)
@@ -59,16 +61,23 @@ func TestNoMessageHasASecret(t *testing.T) {
 			t.Errorf("a message has the secret: %s", said)
 		}
 	}
-	for _, at := range regexp.MustCompile(`"[^"]*(S3CR3T|5333435)[^"]*"`).FindAllStringIndex(text, -1) {
+	secretString := regexp.MustCompile(`"[^"]*(S3CR3T|5333435)[^"]*"`)
+	for _, at := range secretString.FindAllStringIndex(text, -1) {
+		start, end := at[0], at[1]
+		content := strings.Trim(text[start:end], `"`)
 		for _, mistake := range mistakes {
-			try(text[:at[0]] + mistake(text[at[0]:at[1]]) + text[at[1]:])
+			wrong := strings.ReplaceAll(mistake, "TEXT", content)
+			try(text[:start] + wrong + text[end:])
 		}
 	}
 	// Replace the whole value by one of a different type, and misspell the key.
-	for _, at := range regexp.MustCompile(`(?m)(\w+) = ([\[{].*S3CR3T.*)$`).FindAllStringSubmatchIndex(text, -1) {
-		try(text[:at[4]] + `"https://hooks.example/S3CR3T"` + text[at[5]:])
-		try(text[:at[4]] + `["https://hooks.example/S3CR3T"]` + text[at[5]:])
-		try(text[:at[3]] + "x" + text[at[3]:])
+	keyAndValue := regexp.MustCompile(`(?m)(\w+) = ([\[{].*S3CR3T.*)$`)
+	for _, at := range keyAndValue.FindAllStringSubmatchIndex(text, -1) {
+		keyEnd := at[3]
+		valueStart, valueEnd := at[4], at[5]
+		try(text[:valueStart] + `"https://hooks.example/S3CR3T"` + text[valueEnd:])
+		try(text[:valueStart] + `["https://hooks.example/S3CR3T"]` + text[valueEnd:])
+		try(text[:keyEnd] + "x" + text[keyEnd:])
 	}
 	if refused < 100 {
 		t.Errorf("%d mistakes were refused, want more", refused)
@@ -80,14 +89,14 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 	const warning = "all users of this host can read"
 	secretive := minimal + "notify = { any = { url = \"https://hooks.example/x\" } }\n"
 	tests := []struct {
-		text   string
-		mode   os.FileMode
-		warned bool
+		text     string
+		mode     os.FileMode
+		warnings int
 	}{
-		{secretive, 0o644, true},
-		{secretive, 0o640, false},
-		{minimal, 0o644, false},
-		{minimal + "# authentication = \"x\"\n", 0o644, false},
+		{text: secretive, mode: 0o644, warnings: 1},
+		{text: secretive, mode: 0o640},
+		{text: minimal, mode: 0o644},
+		{text: minimal + "# authentication = \"x\"\n", mode: 0o644},
 	}
 	for _, c := range tests {
 		path := write(t, "a.toml", c.text)
@@ -99,8 +108,8 @@ func TestExposedSecretCausesWarning(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := strings.Count(fmt.Sprint(loaded.Warnings), warning)
-		if got != map[bool]int{true: 1}[c.warned] {
-			t.Errorf("mode %04o: %d warnings in %v, want one: %v", c.mode, got, loaded.Warnings, c.warned)
+		if got != c.warnings {
+			t.Errorf("mode %04o: %d warnings in %v, want %d", c.mode, got, loaded.Warnings, c.warnings)
 		}
 	}
 }
@@ -143,38 +152,51 @@ real = [{ address = "192.0.2.11" }]
 `
 	read := func() *config.Config {
 		t.Helper()
-		c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+		c, err := Texts(oneFile(text), testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
 	c := read()
-	options := c.Secrets.RevealJSON(string(c.VRRP[0].Track[0].Check.Options) + string(c.Services[0].Checks[0].Options))
-	for _, got := range []string{
+	tracker := c.VRRP[0].Track[0]
+	options := tracker.Check.Options + c.Services[0].Checks[0].Options
+	hook := c.VRRP[0].Notify.On["any"]
+	revealed := []string{
 		string(c.Routers()[0].Authentication),
-		c.Secrets.Reveal(string(c.VRRP[0].Notify.On["any"].URL)),
-		options,
-	} {
+		c.Secrets.Reveal(string(hook.URL)),
+		c.Secrets.RevealJSON(string(options)),
+	}
+	for _, got := range revealed {
 		if !secretText.MatchString(got) {
 			t.Errorf("the secret is missing in %s", got)
 		}
 	}
-	canonical, err := json.Marshal([]any{canonicalText(c), c.Texts, c.VRRP[0].Track[0].Target()})
-	if err != nil || secretText.Match(canonical) || secretText.MatchString(c.Warnings.Error()) {
-		t.Errorf("%v, warnings %v: %s", err, c.Warnings, canonical)
+	canonical, err := json.Marshal([]any{canonicalText(c), c.Texts, tracker.Target()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if secretText.Match(canonical) {
+		t.Errorf("there is a secret in %s", canonical)
+	}
+	if secretText.MatchString(c.Warnings.Error()) {
+		t.Errorf("there is a secret in the warnings: %v", c.Warnings)
 	}
 	put("password", "S3CR3T2")
 	next := read()
 	wantChanges := []string{"content of file " + folder + "/password: changed"}
-	if c.Digest() != next.Digest() || !slices.Equal(Changes(c, next), wantChanges) {
-		t.Errorf("after a change of the secret: %v, digests %s and %s", Changes(c, next), c.Digest(), next.Digest())
+	if got := Changes(c, next); !slices.Equal(got, wantChanges) {
+		t.Errorf("after a change of the secret: %q, want %q", got, wantChanges)
+	}
+	if c.Digest() != next.Digest() {
+		t.Error("the content of a secret changes the digest")
 	}
 
 	// Wrong content is reported like a wrong value, without the value.
-	for name, wrong := range map[string]string{"password": "S3CR3T789", "url": "S3CR3T", "token": "a\nS3CR3T"} {
+	wrongSecrets := map[string]string{"password": "S3CR3T789", "url": "S3CR3T", "token": "a\nS3CR3T"}
+	for name, wrong := range wrongSecrets {
 		put(name, wrong)
-		_, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+		_, err := Texts(oneFile(text), testHost())
 		if err == nil || secretText.MatchString(err.Error()) {
 			t.Errorf("wrong %s: %v", name, err)
 		}
@@ -186,19 +208,29 @@ real = [{ address = "192.0.2.11" }]
 		if err := os.Remove(filepath.Join(folder, name)); err != nil {
 			t.Fatal(err)
 		}
-		c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+		c, err := Texts(oneFile(text), testHost())
 		const unreadable = "cannot read this secret"
-		missedError := name == "password" && err == nil
-		missedFault := name != "password" && (err != nil || !strings.Contains(fmt.Sprint(c.Faults), unreadable))
-		if missedError || missedFault {
+		switch {
+		case name == "password":
+			if err == nil {
+				t.Error("without the password: no error")
+			}
+		case err != nil:
 			t.Errorf("without %s: %v", name, err)
+		case !strings.Contains(c.Faults.Error(), unreadable):
+			t.Errorf("without %s: faults %v, want %q", name, c.Faults, unreadable)
 		}
 		ahead := testHost()
 		ahead.Ahead = true
-		c, err = Texts([]config.Text{{Name: "a.toml", Text: text}}, ahead)
+		c, err = Texts(oneFile(text), ahead)
 		const notYet = "is not running with this credential"
-		if name == "url" && (err != nil || len(c.Faults) > 0 || !strings.Contains(fmt.Sprint(c.Warnings), notYet)) {
-			t.Errorf("without a credential, before the service starts: %v", err)
+		if name == "url" { // the only credential
+			if err != nil {
+				t.Fatalf("without a credential, before the service starts: %v", err)
+			}
+			if len(c.Faults) > 0 || !strings.Contains(c.Warnings.Error(), notYet) {
+				t.Errorf("faults %v, warnings %v, want only a warning with %q", c.Faults, c.Warnings, notYet)
+			}
 		}
 		put(name, secrets[name])
 	}
@@ -207,7 +239,7 @@ real = [{ address = "192.0.2.11" }]
 	}
 	restarted := testHost()
 	restarted.Known = c.HostValues
-	again, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, restarted)
+	again, err := Texts(oneFile(text), restarted)
 	if err != nil || !maps.Equal(again.Secrets, c.Secrets) {
 		t.Errorf("a restarted director needs the files of secrets: %v", err)
 	}
@@ -215,7 +247,7 @@ real = [{ address = "192.0.2.11" }]
 	elsewhere.Node = "real1"
 	elsewhere.RequireDirector = false
 	text = strings.Replace(text, "version = 2", "version = 2\npriority = { lvs1 = 150, lvs2 = 100 }", 1)
-	if c, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, elsewhere); err != nil || len(c.Faults) > 0 {
+	if c, err := Texts(oneFile(text), elsewhere); err != nil || len(c.Faults) > 0 {
 		t.Errorf("a host that is no director needs secrets: %v", err)
 	}
 }
@@ -229,13 +261,13 @@ func TestWrongReferencesToSecrets(t *testing.T) {
 	}
 	for value, want := range tests {
 		text := minimal + "version = 2\nauthentication = " + value + "\n"
-		_, err := Texts([]config.Text{{Name: "a.toml", Text: text}}, testHost())
+		_, err := Texts(oneFile(text), testHost())
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", value, err, want)
 		}
 	}
 	fromFile := strings.Replace(minimal, `"eth0"`, `{ file = "/etc/hostname" }`, 1)
-	_, err := Texts([]config.Text{{Name: "a.toml", Text: fromFile}}, testHost())
+	_, err := Texts(oneFile(fromFile), testHost())
 	if err == nil {
 		t.Error("a file can have the name of an interface")
 	}

@@ -126,8 +126,9 @@ func (doc *document) sourceProblem(b *serviceBlock, source netip.Addr) problem {
 
 // serviceWithVIP returns the name of a service for which a server has a virtual address, or an empty string.
 func (doc *document) serviceWithVIP(server, vip netip.Addr) string {
+	isServer := func(r config.Real) bool { return r.Address == server }
 	for _, b := range doc.servicesByVIP()[vip] {
-		if slices.ContainsFunc(b.Servers(), func(r config.Real) bool { return r.Address == server }) {
+		if slices.ContainsFunc(b.Servers(), isServer) {
 			return b.Name
 		}
 	}

@@ -154,13 +154,17 @@ func (t *table) belongsToParent(key string) bool {
 		if c == nil {
 			return false
 		}
-		return t.found.invalid[c] || (n.Key == "priority" && isMisplacedKey(c))
+		amongPriorities := n.Key == "priority" && isMisplacedKey(c)
+		return t.found.invalid[c] || amongPriorities
 	})
 }
 
 // has reports whether key is here or in the base.
 func (t *table) has(key string) bool {
-	return t.child(key) != nil || (t.base != nil && t.base.has(key))
+	if t.child(key) != nil {
+		return true
+	}
+	return t.base != nil && t.base.has(key)
 }
 
 // typeProblem returns the problem of a value that has the wrong type.

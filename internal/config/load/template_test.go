@@ -11,6 +11,7 @@ import (
 
 // TestTemplate evaluates templates on testHost, where 192.0.2.100 is a virtual address.
 func TestTemplate(t *testing.T) {
+	// want is the whole result, or a part of the error message.
 	tests := []struct{ template, want string }{
 		{`{{ GetDefaultInterfaces | attr "name" }}`, "eth0"},
 		{`{{ GetAllInterfaces | include "name" "^eth10$" | attr "address" }}`, "10.1.0.2"},
@@ -41,11 +42,14 @@ func TestTemplate(t *testing.T) {
 	for _, test := range tests {
 		h := newHost(testHost())
 		h.vips[netip.MustParseAddr("192.0.2.100")] = true
-		got, what, _ := h.singleResult(test.template, h.preferIPv4)
-		if what.message != "" {
-			got = what.message
+		got, prob, _ := h.singleResult(test.template, h.preferIPv4)
+		if prob.message != "" {
+			if !strings.Contains(prob.message, test.want) {
+				t.Errorf("%s fails with %q, want %q", test.template, prob.message, test.want)
+			}
+			continue
 		}
-		if got != test.want && (what.message == "" || !strings.Contains(got, test.want)) {
+		if got != test.want {
 			t.Errorf("%s gives %q, want %q", test.template, got, test.want)
 		}
 	}
@@ -56,7 +60,7 @@ func TestTemplateVIP(t *testing.T) {
 	text := strings.Replace(minimal, `"192.0.2.100/24"`, `"192.0.2.100/24", '{{ GetInterfaceIPs "eth10" }}/16'`, 1) +
 		"[[service]]\nname = \"w\"\nlisten = [\"192.0.2.100:80\"]\n" +
 		"real = [{ address = '{{ GetAllInterfaces | include \"name\" \"eth\" | attr \"address\" }}' }]\n"
-	c := load(t, write(t, "a.toml", text), testHost())
+	c := loadText(t, text, testHost())
 	if got := c.VRRP[0].Addresses[1].String(); got != "10.1.0.2/16" {
 		t.Errorf("the second virtual address is %s", got)
 	}
@@ -76,12 +80,13 @@ func TestTemplateRunsNoProgram(t *testing.T) {
 	t.Setenv("PATH", folder)
 	opt := testHost()
 	opt.DefaultInterface = nil
-	for _, template := range []string{
+	templates := []string{
 		`{{ GetDefaultInterfaces }}`, `{{ GetPrivateInterfaces }}`, `{{ GetPublicInterfaces }}`,
 		`{{ GetPrivateIP }}`, `{{ GetPublicIP }}`,
 		`{{ GetPrivateIPs }}`, `{{ GetPublicIPs }}`, `{{ GetInterfaceIP "eth0" }}`, `{{ GetInterfaceIPs "eth0" }}`,
 		`{{ GetAllInterfaces | sort "default" }}`, `{{ GetAllInterfaces | sort "-default" }}`,
-	} {
+	}
+	for _, template := range templates {
 		newHost(opt).evaluateAll(template)
 		if _, err := os.Stat(ran); err == nil {
 			t.Fatalf("%s ran the ip program", template)
@@ -92,7 +97,7 @@ func TestTemplateRunsNoProgram(t *testing.T) {
 func TestTemplateHostError(t *testing.T) {
 	opt := testHost()
 	opt.Addresses = func() ([]HostAddress, error) { return nil, errors.New("no netlink") }
-	_, err := Files(write(t, "a.toml", strings.Replace(minimal, `"eth0"`, `"{{ GetInterfaceIP }}"`, 1)), opt)
+	_, err := tryLoadText(t, strings.Replace(minimal, `"eth0"`, `"{{ GetInterfaceIP }}"`, 1), opt)
 	if err == nil || !strings.Contains(err.Error(), "cannot evaluate the template: no netlink") {
 		t.Errorf("got %v", err)
 	}

@@ -12,7 +12,7 @@ import (
 // The warnings of package vrrp must also appear when the configuration is loaded.
 func TestWarningsOfTheProtocol(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "haldir.toml")
-	text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\nversion = 2\nauthentication = \"s3cret\"\naddresses = [\"192.0.2.100/24\"]\n"
+	text := minimal + "version = 2\nauthentication = \"s3cret\"\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

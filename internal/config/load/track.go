@@ -148,6 +148,7 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	words := t.command("script")
 	b.command = slicesx.Map(words, field[string].getValue)
 	b.user = t.name("user").or("nobody")
+	hasProgram := len(words) > 0 && words[0].good
 	if process := searchedProcess(b.command); process != "" {
 		prob := problem{
 			message:    "unless this runs as root, it may not find the process",
@@ -159,7 +160,7 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 		} else {
 			t.found.add(t.at("script").as(theKey), prob)
 		}
-	} else if len(words) > 0 && words[0].good && !filepath.IsAbs(b.command[0]) {
+	} else if hasProgram && !filepath.IsAbs(b.command[0]) {
 		t.found.add(words[0].place, problem{
 			message: "not an absolute path",
 			legal:   commandLegal + builtinCheckHint(strings.Join(b.command, " ")),
@@ -242,7 +243,8 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 	by := t.choice("by", []string{config.TrackPing, config.TrackARP})
 	iface := t.iface()
 	address, _ := netip.ParseAddr(f.value)
-	if f.good && (!isUnicast(address) || address.Is4In6()) {
+	ofHost := isUnicast(address) && !address.Is4In6()
+	if f.good && !ofHost {
 		t.found.add(f.place, problem{message: "not the address of a host", legal: legal})
 	}
 
@@ -308,7 +310,8 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 	b.Check.Reset = target.Reset
 	b.Check.Options = l.readOptions(kind, c)
 
-	if kind.portless && c.isSet("path") && strings.Contains(c.child("path").Text, "{port}") {
+	pathNeedsPort := c.isSet("path") && strings.Contains(c.child("path").Text, "{port}")
+	if kind.portless && pathNeedsPort {
 		c.found.add(c.at("path"), problem{message: "{port} has no value here, because a tracker has no real server"})
 	}
 	for _, key := range []string{"every", "timeout", "rise", "fall"} {
@@ -442,7 +445,8 @@ func (doc *document) checkProgram(at place, command []string, user string, ifUns
 		err = doc.opt.Program(command, user)
 	}
 	acceptedBefore := doc.opt.Known.Node != ""
-	if err != nil && (doc.opt.RequireDirector || acceptedBefore) {
+	runsHere := doc.opt.RequireDirector || acceptedBefore
+	if err != nil && runsHere {
 		severity := severityFault
 		if errors.Is(err, script.ErrUnsafe) && !acceptedBefore {
 			severity = ifUnsafe

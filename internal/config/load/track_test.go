@@ -18,58 +18,94 @@ import (
 
 func TestTrackValues(t *testing.T) {
 	got := load(t, "testdata/good/track.toml", testHost())
-	check := func(kind string, every, timeout time.Duration, rise, fall int, options string) *config.Check {
-		return &config.Check{
-			Type:    kind,
-			Every:   every,
-			Timeout: timeout,
-			Rise:    rise,
-			Fall:    fall,
-			Options: healthcheck.Options(options),
-		}
-	}
 	want := []config.Tracker{
 		{Kind: "interface", Subject: "eth10", Weight: -60, DownDelay: 500 * time.Millisecond, UpDelay: 2 * time.Second},
 		{
 			Kind:    "script",
 			Subject: "/usr/lib/haldir/uplink ***",
-			Check: check("exec", 5*time.Second, 3*time.Second, 3, 2,
-				`{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`),
+			Check: &config.Check{
+				Type:    "exec",
+				Every:   5 * time.Second,
+				Timeout: 3 * time.Second,
+				Rise:    3,
+				Fall:    2,
+				Options: `{"command":["/usr/lib/haldir/uplink","--fast"],"user":"daemon"}`,
+			},
 		},
 		{
 			Kind:    "file",
 			Subject: "/run/haldir/serve",
-			Check:   check("file", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/serve","up_when":"present"}`),
+			Check: &config.Check{
+				Type:    "file",
+				Every:   time.Second,
+				Timeout: time.Second,
+				Rise:    1,
+				Fall:    1,
+				Options: `{"path":"/run/haldir/serve","up_when":"present"}`,
+			},
 		},
 		{
 			Kind:    "file",
 			Subject: "/etc/haldir/drain",
 			Weight:  -254,
-			Check:   check("file", time.Second, time.Second, 1, 1, `{"path":"/etc/haldir/drain","up_when":"absent"}`),
+			Check: &config.Check{
+				Type:    "file",
+				Every:   time.Second,
+				Timeout: time.Second,
+				Rise:    1,
+				Fall:    1,
+				Options: `{"path":"/etc/haldir/drain","up_when":"absent"}`,
+			},
 		},
 		{
 			Kind:    "number",
 			Subject: "/run/haldir/shift",
-			Check:   check("number", time.Second, time.Second, 1, 1, `{"path":"/run/haldir/shift"}`),
+			Check: &config.Check{
+				Type:    "number",
+				Every:   time.Second,
+				Timeout: time.Second,
+				Rise:    1,
+				Fall:    1,
+				Options: `{"path":"/run/haldir/shift"}`,
+			},
 		},
 		{
 			Kind:    "process",
 			Subject: "named -u bind",
-			Check: check("process", 200*time.Millisecond, 200*time.Millisecond, 1, 1,
-				`{"name":"named","arguments":"-u bind","at_least":2}`),
+			Check: &config.Check{
+				Type:    "process",
+				Every:   200 * time.Millisecond,
+				Timeout: 200 * time.Millisecond,
+				Rise:    1,
+				Fall:    1,
+				Options: `{"name":"named","arguments":"-u bind","at_least":2}`,
+			},
 		},
 		{
 			Kind:    "ping",
 			Subject: "192.0.2.254",
 			Address: netip.MustParseAddr("192.0.2.254"),
-			Check:   check("ping", time.Second, time.Second, 2, 3, ""),
+			Check: &config.Check{
+				Type:    "ping",
+				Every:   time.Second,
+				Timeout: time.Second,
+				Rise:    2,
+				Fall:    3,
+			},
 		},
 		{
 			Kind:    "arp",
 			Subject: "2001:db8::1",
 			Weight:  20,
 			Address: netip.MustParseAddr("2001:db8::1"),
-			Check:   check("arp", time.Second, time.Second, 2, 3, `{"interface":"eth10"}`),
+			Check: &config.Check{
+				Type:    "arp",
+				Every:   time.Second,
+				Timeout: time.Second,
+				Rise:    2,
+				Fall:    3,
+				Options: `{"interface":"eth10"}`,
+			},
 		},
 		{Kind: "service", Subject: "web"},
 	}
@@ -90,8 +126,8 @@ func TestTrackersShareOnlyEqualChecks(t *testing.T) {
 	if a.Target() != b.Target() || a.Target() == c.Target() {
 		t.Errorf("targets %q, %q and %q, want the first two alike", a.Target(), b.Target(), c.Target())
 	}
-	got := (config.Tracker{Kind: "interface", Subject: "eth1"}).Target()
-	if got != "" {
+	link := config.Tracker{Kind: "interface", Subject: "eth1"}
+	if got := link.Target(); got != "" {
 		t.Errorf("an interface has the check %q", got)
 	}
 }
@@ -111,7 +147,7 @@ func TestNamesOfTrackedChecks(t *testing.T) {
 		`{ type = "exec", port = 80, command = ["/usr/lib/haldir/ask", "token"] }`: "exec 127.0.0.1:80 by /usr/lib/haldir/ask",
 	}
 	for check, want := range tests {
-		c := load(t, write(t, "a.toml", strings.Replace(tracked, "TRACKER", "{ check = "+check+" }", 1)), testHost())
+		c := loadText(t, withTracker("{ check = "+check+" }"), testHost())
 		if got := c.VRRP[0].Track[0].Name(); got != want {
 			t.Errorf("%s is called %q, want %q", check, got, want)
 		}
@@ -142,6 +178,9 @@ router_id = 51
 addresses = ["192.0.2.100/24"]
 track = [TRACKER]
 `
+
+// withTracker returns a configuration whose virtual router has this tracker.
+func withTracker(tracker string) string { return strings.Replace(tracked, "TRACKER", tracker, 1) }
 
 // If a tracker cannot work on this host, a director reports a fault and any other host a warning.
 func TestTrackedThingsOfThisHost(t *testing.T) {
@@ -180,19 +219,22 @@ func TestTrackedThingsOfThisHost(t *testing.T) {
 			opt := testHost()
 			opt.Program = unsafe
 			opt.RequireDirector = director
-			c, err := Files(write(t, "a.toml", strings.Replace(tracked, "TRACKER", test.tracker, 1)), opt)
-			want, said := test.other, ""
-			if director {
-				want = test.director
-			}
+			c, err := tryLoadText(t, withTracker(test.tracker), opt)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if all := append(c.Faults, c.Warnings...); len(all) > 0 {
-				said = all.Error()
+			hasFault := len(c.Faults) > 0
+			wantFault := director && test.fault
+			if hasFault != wantFault {
+				t.Errorf("%s, as director %v: %d faults", test.tracker, director, len(c.Faults))
 			}
-			if (len(c.Faults) > 0) != (director && test.fault) || !strings.Contains(said, want) || (want == "") != (said == "") {
-				t.Errorf("%s, as director %v: %d faults, said %q, want %q", test.tracker, director, len(c.Faults), said, want)
+			want := test.other
+			if director {
+				want = test.director
+			}
+			all := append(c.Faults, c.Warnings...)
+			if got := all.Error(); !matchesMessage(got, want) {
+				t.Errorf("%s, as director %v: got %q, want %q", test.tracker, director, got, want)
 			}
 		}
 	}
@@ -204,7 +246,7 @@ func TestTrackerThatOthersCanReplace(t *testing.T) {
 	opt := testHost()
 	opt.RequireDirector = true
 	opt.Program = func(command []string, _ string) error { return fmt.Errorf("%s: %w", command[0], script.ErrUnsafe) }
-	file := write(t, "a.toml", strings.Replace(tracked, "TRACKER", `{ script = ["/tmp/x"] }`, 1))
+	file := write(t, "a.toml", withTracker(`{ script = ["/tmp/x"] }`))
 	_, err := Files(file, opt)
 	if err == nil || !strings.Contains(err.Error(), "/tmp/x") {
 		t.Errorf("at the start: %v, want an error", err)

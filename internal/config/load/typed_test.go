@@ -163,7 +163,7 @@ func TestTyped(t *testing.T) {
 	for name, want := range tests {
 		t.Run(name, func(t *testing.T) {
 			said := complaints(Files("testdata/typed/"+name+".toml", typedHost()))
-			if (want == "" && len(said) > 0) || !strings.Contains(said.Error(), want) {
+			if !matchesMessage(said.Error(), want) {
 				t.Errorf("got\n%v\nwant %s", said, want)
 			}
 		})
@@ -182,6 +182,7 @@ func TestMisspeltTableCausesOneError(t *testing.T) {
 	}
 }
 
+// complaints takes the results of Files, and returns the errors, or else the faults and warnings.
 func complaints(c *config.Config, err error) config.Diagnostics {
 	if err == nil {
 		return slices.Concat(c.Faults, c.Warnings)
@@ -219,21 +220,27 @@ func TestSuggestionsAreAccepted(t *testing.T) {
 func follow(text string, d config.Diagnostic) string {
 	lines := strings.Split(text, "\n")
 	line := lines[d.Line-1]
-	at := len(string([]rune(line)[:d.Column-1]))
-	old := d.Value
+	runes := []rune(line) // columns count characters
+	before := string(runes[:d.Column-1])
+	rest := line[len(before):]
+	old := d.Value // the text that the suggestion replaces
 	if old == "" || strings.HasPrefix(d.Suggestion, "process = ") {
-		old = line[at:]
-		inTable := strings.HasPrefix(old, "script") || strings.HasPrefix(old, "process") || strings.HasPrefix(old, "url")
-		end := strings.IndexAny(old, "=")
-		if end > 0 && !strings.Contains(d.Suggestion, " = ") {
-			old = strings.TrimSpace(old[:end])
-		} else if inTable {
-			old = old[:strings.IndexByte(old, '}')]
-		} else if strings.HasPrefix(line, "track = [") {
-			old = strings.TrimSuffix(line[at:], "]")
+		key, _, hasValue := strings.Cut(rest, "=")
+		atKey := hasValue && key != ""
+		suggestsValue := strings.Contains(d.Suggestion, " = ")
+		switch {
+		case atKey && !suggestsValue:
+			old = strings.TrimSpace(key)
+		case strings.HasPrefix(rest, "script"), strings.HasPrefix(rest, "process"), strings.HasPrefix(rest, "url"):
+			tableEnd := strings.IndexByte(rest, '}')
+			old = rest[:tableEnd]
+		case strings.HasPrefix(line, "track = ["):
+			old = strings.TrimSuffix(rest, "]")
+		default:
+			old = rest
 		}
 	}
-	lines[d.Line-1] = line[:at] + strings.Replace(line[at:], old, d.Suggestion, 1)
+	lines[d.Line-1] = before + strings.Replace(rest, old, d.Suggestion, 1)
 	if strings.HasPrefix(d.Suggestion, "[") && strings.HasPrefix(old, "[") {
 		// The headers of its subtables contain the name too.
 		was := strings.Trim(old, "[]")
@@ -251,11 +258,16 @@ func follow(text string, d config.Diagnostic) string {
 func TestManyMistakesAreCounted(t *testing.T) {
 	var text strings.Builder
 	text.WriteString(minimal)
+	const misspelt = `[[service]]
+name = "s%d"
+listen = ["192.0.2.100:%d"]
+wieght = 1
+real = [{ address = "192.0.2.11" }]
+`
 	for i := range 1000 {
-		fmt.Fprintf(&text, "[[service]]\nname = \"s%d\"\nlisten = [\"192.0.2.100:%d\"]\nwieght = 1\nreal = [{ address = \"192.0.2.11\" }]\n",
-			i, i+1)
+		fmt.Fprintf(&text, misspelt, i, i+1)
 	}
-	_, err := Files(write(t, "many.toml", text.String()), testHost())
+	_, err := tryLoadText(t, text.String(), testHost())
 	said := strings.Split(fmt.Sprint(err), "\n")
 	if len(said) != config.MostShown+1 || !slices.Contains(said, "… and 900 more") {
 		t.Errorf("%d lines, the last is %q", len(said), said[len(said)-1])

@@ -15,12 +15,13 @@ func TestVirtualMACIsOffUnlessAskedFor(t *testing.T) {
 	}
 	off := load(t, "testdata/good/groups.toml", testHost())
 	withVMAC := strings.Replace(string(text), "router_id", "vmac = true\nrouter_id", 1)
-	on := load(t, write(t, "vmac.toml", withVMAC), testHost())
+	on := loadText(t, withVMAC, testHost())
 	if off.VRRP[0].VMAC || !on.VRRP[0].VMAC {
 		t.Errorf("VMAC = %v without the key, %v with it", off.VRRP[0].VMAC, on.VRRP[0].VMAC)
 	}
 	for _, r := range on.Routers() {
-		if r.VMAC != (config.Block(r.Name) == on.VRRP[0].Name) {
+		hasKey := config.Block(r.Name) == on.VRRP[0].Name
+		if r.VMAC != hasKey {
 			t.Errorf("router %s: VMAC = %v", r.Name, r.VMAC)
 		}
 	}

@@ -225,7 +225,8 @@ func (doc *document) warnReals(b *serviceBlock) {
 		host, port, ok := portWithoutBrackets(r.value)
 		listens := slices.ContainsFunc(b.listen, func(f listenField) bool { return f.at.Port() == port })
 		isWebPort := slices.Contains([]uint16{80, 443, 8080, 8443}, port)
-		if ok && (listens || isWebPort) {
+		likelyPort := listens || isWebPort
+		if ok && likelyPort {
 			doc.report.warn(r.place, problem{
 				message: fmt.Sprintf("this is the address %s without a port", r.Address),
 				legal:   strconv.Quote(netip.AddrPortFrom(host, port).String()) + " for an address with a port",

@@ -3,8 +3,6 @@ package load
 import (
 	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/internal/config"
 )
 
 // searchedProcess must return a name only if a process tracker for that name finds the same processes as the
@@ -27,23 +25,22 @@ func TestSearchedProcess(t *testing.T) {
 }
 
 func TestTrackerOfAUnitIsWarnedOf(t *testing.T) {
-	for process, warned := range map[string]bool{"haproxy": true, "sshd": false} {
-		c, err := Texts([]config.Text{{
-			Name: "a.toml",
-			Text: `[[vrrp]]
+	for process, want := range map[string]bool{"haproxy": true, "sshd": false} {
+		text := `[[vrrp]]
 name = "web"
 interface = "eth0"
 router_id = 100
 addresses = ["192.0.2.100/24"]
 units = ["haproxy.service"]
 track = [{ process = "` + process + `" }]
-`,
-		}}, testHost())
+`
+		c, err := Texts(oneFile(text), testHost())
 		if err != nil {
 			t.Fatal(err)
 		}
 		got := c.Warnings.Error()
-		if strings.Contains(got, "haproxy runs only on the master") != warned {
+		warned := strings.Contains(got, "haproxy runs only on the master")
+		if warned != want {
 			t.Errorf("with a tracker of %s: %s", process, got)
 		}
 	}
