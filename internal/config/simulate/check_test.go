@@ -35,7 +35,8 @@ func TestReloadAllowsExistingElectionFault(t *testing.T) {
 	}
 	for _, test := range tests {
 		wrong := simulate.Worsened(read(test.before), read(test.next), desired.Routers)
-		if len(wrong) > 0 != test.refused {
+		refused := len(wrong) > 0
+		if refused != test.refused {
 			t.Errorf("%s: %v", test.name, wrong)
 		}
 	}

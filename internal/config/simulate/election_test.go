@@ -122,8 +122,14 @@ func TestElections(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			outcomes, problems := play(t, block("edge", 51, test.keys...))
-			if len(problems) > 0 || len(outcomes) != 1 || line(outcomes[0]) != test.want {
-				t.Errorf("%+v\n%s\nwant %s", problems, line(outcomes[0]), test.want)
+			if len(problems) > 0 {
+				t.Errorf("problems: %+v", problems)
+			}
+			if len(outcomes) != 1 {
+				t.Fatalf("outcomes %+v, want one", outcomes)
+			}
+			if got := line(outcomes[0]); got != test.want {
+				t.Errorf("got  %s\nwant %s", got, test.want)
 			}
 		})
 	}
@@ -190,10 +196,16 @@ func TestElectionsThatGoWrong(t *testing.T) {
 				own = append(own, test.own)
 			}
 			_, problems := play(t, block("edge", 51, test.keys...), own...)
-			unexpected := test.want == "" && len(problems) > 0
-			named := len(problems) == 1 && strings.Contains(problems[0].Message, test.want)
-			missed := test.want != "" && (!named || problems[0].Unsure != test.unsure)
-			if unexpected || missed {
+			if test.want == "" {
+				if len(problems) > 0 {
+					t.Errorf("%+v, want no problem", problems)
+				}
+				return
+			}
+			if len(problems) != 1 {
+				t.Fatalf("%+v, want one problem with %q", problems, test.want)
+			}
+			if !strings.Contains(problems[0].Message, test.want) || problems[0].Unsure != test.unsure {
 				t.Errorf("%+v, want %q, unsure %v", problems, test.want, test.unsure)
 			}
 		})
@@ -236,7 +248,9 @@ func TestShippedExamplesElectOneMaster(t *testing.T) {
 		if !strings.Contains(string(text), "priority = {") {
 			continue // anycast has no election
 		}
-		first := regexp.MustCompile(`priority = \{ (\w+)`).FindStringSubmatch(string(text))[1]
+		firstNode := regexp.MustCompile(`priority = \{ (\w+)`)
+		match := firstNode.FindStringSubmatch(string(text))
+		first := match[1]
 		cfg, err := load.Files(file, load.Options{Node: first})
 		if err != nil {
 			t.Fatal(err)
@@ -267,7 +281,8 @@ func BenchmarkTrackers(b *testing.B) {
 	for _, n := range []int{1000, 4000, 16000} {
 		var trackers []string
 		for i := range n {
-			trackers = append(trackers, fmt.Sprintf(`{ file = "/run/%d", weight = %d }`, i, -1-i%254))
+			weight := -1 - i%254 // each weight from -1 to -254 in turn
+			trackers = append(trackers, fmt.Sprintf(`{ file = "/run/%d", weight = %d }`, i, weight))
 		}
 		text := block("edge", 1, `priority = { lvs1 = 150, lvs2 = 100 }`, "track = ["+strings.Join(trackers, ",\n")+"]")
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

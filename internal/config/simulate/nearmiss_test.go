@@ -38,13 +38,22 @@ func machine(name string, last byte) host {
 // interfaces are the interfaces that each host has.
 var interfaces = []string{"lo", "eth0", "eth1", "eth2"}
 
+// Values of the argument runs of host.load.
+const (
+	toCheck = false
+	toRun   = true
+)
+
 func (h host) load(text string, runs bool) (*config.Config, error) {
 	return load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{
 		Hostname: func() (string, error) { return h.name, nil },
 		Addresses: func() ([]load.HostAddress, error) {
 			var all []load.HostAddress
 			for name, addr := range h.own {
-				all = append(all, load.HostAddress{Interface: net.Interface{Name: name}, Prefix: netip.PrefixFrom(addr, 24)})
+				all = append(all, load.HostAddress{
+					Interface: net.Interface{Name: name},
+					Prefix:    netip.PrefixFrom(addr, 24),
+				})
 			}
 			return all, nil
 		},
@@ -58,15 +67,17 @@ func (h host) load(text string, runs bool) (*config.Config, error) {
 // file.
 func (h host) node(text string) *node {
 	n := &node{name: h.name}
-	cfg, err := h.load(text, true)
+	cfg, err := h.load(text, toRun)
 	if err != nil {
 		return n
 	}
 	for _, r := range desired.Routers(cfg) {
-		block := cfg.VRRP[slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Name == r.Name })]
+		i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool { return v.Name == r.Name })
+		block := cfg.VRRP[i]
 		source := h.own[r.Interface]
 		// Only the owner of a virtual address may send from it.
-		if !source.IsValid() || (r.Priority != vrrp.OwnerPriority && slices.Contains(r.Addresses, source)) {
+		forbidden := r.Priority != vrrp.OwnerPriority && slices.Contains(r.Addresses, source)
+		if !source.IsValid() || forbidden {
 			continue
 		}
 		var factors []track.Factor
@@ -78,7 +89,8 @@ func (h host) node(text string) *node {
 			}
 			factors = append(factors, f)
 		}
-		effective := track.Judge(r.Priority, factors, track.EffectivePriority{}, true)
+		const late = true
+		effective := track.Judge(r.Priority, factors, track.EffectivePriority{}, late)
 		r.Priority = effective.Priority
 		if !effective.Eligible {
 			r.Ineligible = vrrp.ReasonTracker
@@ -135,7 +147,7 @@ func routerNames(text string) (all []string) {
 
 // check returns the result of haldir check on a host.
 func (h host) check(text string) (refused bool, said []string) {
-	cfg, err := h.load(text, false)
+	cfg, err := h.load(text, toCheck)
 	if err != nil {
 		return true, []string{err.Error()}
 	}
@@ -155,33 +167,42 @@ func (h host) check(text string) (refused bool, said []string) {
 	return refused, said
 }
 
-// right generates a correct configuration.
-func right(t *rapid.T) string {
+// correctFile generates a correct configuration.
+func correctFile(t *rapid.T) string {
+	const block = `[[vrrp]]
+name = "r%d"
+interface = "eth0"
+router_id = %d
+addresses = ["192.0.2.10%d/24"]
+`
+	pick := func(label string, choices ...string) string { return rapid.SampledFrom(choices).Draw(t, label) }
+	maybe := func(label, line string) string { return pick(label, "", line) }
+
 	var text strings.Builder
-	for i := range rapid.IntRange(1, 2).Draw(t, "routers") {
-		fmt.Fprintf(&text, "[[vrrp]]\nname = \"r%d\"\ninterface = \"eth0\"\nrouter_id = %d\naddresses = [\"192.0.2.10%d/24\"]\n",
-			i, i+1, i)
+	routers := rapid.IntRange(1, 2).Draw(t, "routers")
+	for i := range routers {
+		fmt.Fprintf(&text, block, i, i+1, i)
 		priorities := []string{"{ lvs1 = 150, lvs2 = 100 }", "{ lvs1 = 100, lvs2 = 150 }", "{ lvs1 = 255, lvs2 = 100 }"}
-		fmt.Fprintf(&text, "priority = %s\n", rapid.SampledFrom(priorities).Draw(t, "priority"))
-		text.WriteString(rapid.SampledFrom([]string{"", "peers = [\"192.0.2.1\", \"192.0.2.2\"]\n"}).Draw(t, "peers"))
-		text.WriteString(rapid.SampledFrom([]string{"", "interval = \"100ms\"\n"}).Draw(t, "interval"))
-		text.WriteString(rapid.SampledFrom([]string{"", "preempt = false\n"}).Draw(t, "preempt"))
+		fmt.Fprintf(&text, "priority = %s\n", pick("priority", priorities...))
+		text.WriteString(maybe("peers", "peers = [\"192.0.2.1\", \"192.0.2.2\"]\n"))
+		text.WriteString(maybe("interval", "interval = \"100ms\"\n"))
+		text.WriteString(maybe("preempt", "preempt = false\n"))
 		trackers := []string{
 			"",
 			"track = [{ interface = \"eth1\" }]\n",
 			"track = [{ interface = \"eth1\", weight = -60 }]\n",
 			"track = [{ interface = \"eth1\", weight = 60 }]\n",
 		}
-		text.WriteString(rapid.SampledFrom(trackers).Draw(t, "track"))
+		text.WriteString(pick("track", trackers...))
 	}
-	if strings.Contains(text.String(), "r1") && rapid.Bool().Draw(t, "group") {
+	if routers == 2 && rapid.Bool().Draw(t, "group") {
 		text.WriteString("[[sync_group]]\nname = \"all\"\nmembers = [\"r0\", \"r1\"]\n")
 	}
 	return text.String()
 }
 
-// slips are small mistakes in a correct file.
-var slips = map[string][2]string{
+// mistakes are small changes of a correct file.
+var mistakes = map[string]struct{ right, wrong string }{
 	"the other node as the only peer":   {`"192.0.2.1", "192.0.2.2"`, `"192.0.2.2"`},
 	"the first node as the only peer":   {`"192.0.2.1", "192.0.2.2"`, `"192.0.2.1"`},
 	"a peer misspelt":                   {`"192.0.2.1", "192.0.2.2"`, `"192.0.2.1", "192.0.2.22"`},
@@ -211,9 +232,9 @@ var slips = map[string][2]string{
 // the result. If that ends with two masters, at least one host must refuse the file; if it
 // ends with none, at least one must report a problem. No host may refuse a file that works.
 func TestNearMissesAreNotAccepted(t *testing.T) {
-	names := slices.Sorted(maps.Keys(slips))
+	names := slices.Sorted(maps.Keys(mistakes))
 	rapid.Check(t, func(t *rapid.T) {
-		text := right(t)
+		text := correctFile(t)
 		known := map[string][]string{}
 		for _, h := range hosts {
 			refused, said := h.check(text)
@@ -222,27 +243,37 @@ func TestNearMissesAreNotAccepted(t *testing.T) {
 			}
 			known[h.name] = said
 		}
-		count := rapid.IntRange(1, 2).Draw(t, "slips")
+		count := rapid.IntRange(1, 2).Draw(t, "mistakes")
 		for range count {
-			slip := slips[rapid.SampledFrom(names).Draw(t, "slip")]
-			text = strings.Replace(text, slip[0], slip[1], rapid.SampledFrom([]int{1, -1}).Draw(t, "times"))
+			const once, everywhere = 1, -1
+			name := rapid.SampledFrom(names).Draw(t, "mistake")
+			times := rapid.SampledFrom([]int{once, everywhere}).Draw(t, "times")
+			text = strings.Replace(text, mistakes[name].right, mistakes[name].wrong, times)
 		}
 		if count > 1 && strings.Contains(text, "priority = 100") {
 			t.Skip("no host is named, so none knows that this is about itself")
 		}
 		wrong := firstFailure(text)
-		refusals, words := 0, 0
+		refusals, newMessages := 0, 0
 		for _, h := range hosts {
 			refused, said := h.check(text)
 			if refused {
 				refusals++
 			}
-			words += len(slices.DeleteFunc(said, func(s string) bool { return slices.Contains(known[h.name], s) }))
+			for _, message := range said {
+				if !slices.Contains(known[h.name], message) {
+					newMessages++
+				}
+			}
 		}
+		works := wrong == ""
+		splitBrainAccepted := strings.Contains(wrong, "2 masters") && refusals == 0
+		failsSilently := !works && newMessages == 0
+		mayBeHidden := count > 1 || strings.Contains(text, "sync_group") // by another mistake, or by the group
 		switch {
-		case strings.Contains(wrong, "2 masters") && refusals == 0, wrong != "" && words == 0:
-			t.Fatalf("%s; %d hosts refuse it, %d new words\n%s", wrong, refusals, words, text)
-		case wrong == "" && refusals > 0 && count == 1 && !strings.Contains(text, "sync_group"): // one may hide another
+		case splitBrainAccepted, failsSilently:
+			t.Fatalf("%s; %d hosts refuse it, %d new messages\n%s", wrong, refusals, newMessages, text)
+		case works && refusals > 0 && !mayBeHidden:
 			t.Fatalf("it works, but %d hosts refuse it\n%s", refusals, text)
 		}
 	})
