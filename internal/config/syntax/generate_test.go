@@ -30,6 +30,9 @@ var fragments = append(strings.Split("[]{}=,.#\"'\\ \t\n\r_-+:0189abeExo\x00\x7f
 
 func (g *generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 
+// oneIn returns true with a probability of 1/n.
+func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
+
 func (g *generator) space() string { return g.pick("", "", " ", "\t ") }
 
 func (g *generator) lineEnd() string { return g.pick("\n", "\n", "\r\n", " # ] } \" é\n", "\n\n") }
@@ -39,13 +42,15 @@ func (g *generator) gap() string { return g.pick(g.space(), g.space(), g.lineEnd
 
 // key returns a key of one to three parts.
 func (g *generator) key() string {
-	parts := make([]string, 1+g.IntN(2)*g.IntN(3))
+	dots := g.IntN(2) * g.IntN(3) // 0 to 2, and mostly 0
+	parts := make([]string, 1+dots)
 	for i := range parts {
 		g.keys++
 		if g.collide {
 			parts[i] = g.pick("a", "a", "b", `"a"`, "'b'", "c")
 		} else {
-			parts[i] = fmt.Sprintf(g.pick("k%d", "%d", "K_-%d", `"é.[%d"`, `'# %d'`, `"\u006b%d"`), g.keys)
+			format := g.pick("k%d", "%d", "K_-%d", `"é.[%d"`, `'# %d'`, `"\u006b%d"`)
+			parts[i] = fmt.Sprintf(format, g.keys)
 		}
 	}
 	return strings.Join(parts, g.space()+"."+g.space())
@@ -56,20 +61,20 @@ func (g *generator) pair(depth int) string {
 }
 
 func (g *generator) value(depth int) string {
-	if depth == 3 || g.IntN(3) > 0 {
+	if depth == 3 || !g.oneIn(3) {
 		return g.pick(scalars...)
 	}
 	text := "["
 	end := "]"
 	element := g.value
-	if g.IntN(2) == 0 {
+	if g.oneIn(2) {
 		text = "{"
 		end = "}"
 		element = g.pair
 	}
 	for left := g.IntN(4); left > 0; left-- {
 		text += g.gap() + element(depth+1) + g.gap()
-		if left > 1 || g.IntN(3) == 0 {
+		if left > 1 || g.oneIn(3) {
 			text += ","
 		}
 	}
@@ -83,18 +88,18 @@ func (g *generator) document() string {
 	array := false
 	for range 1 + g.IntN(8) {
 		text += g.space()
-		if g.IntN(3) > 0 {
+		if !g.oneIn(3) {
 			text += g.pair(0) + g.lineEnd()
 			continue
 		}
 		switch {
-		case array && g.IntN(2) == 0:
-		case header != "" && g.IntN(2) == 0:
+		case array && g.oneIn(2): // repeat the header
+		case header != "" && g.oneIn(2):
 			header = header + "." + g.key()
-			array = g.IntN(2) == 0
+			array = g.oneIn(2)
 		default:
 			header = g.key()
-			array = g.IntN(2) == 0
+			array = g.oneIn(2)
 		}
 		line := "[" + g.space() + header + g.space() + "]"
 		if array {
@@ -110,16 +115,19 @@ func (g *generator) mutate(text string) string {
 	at := g.IntN(len(text) + 1)
 	before := text[:at]
 	after := text[at:]
+	skip := func(n int) string { return after[min(n, len(after)):] }
 	switch g.IntN(5) {
-	case 0:
+	case 0: // insert a fragment
 		return before + g.pick(fragments...) + after
-	case 1:
-		return before + g.pick(fragments...) + after[min(1, len(after)):]
-	case 2:
-		return before + after[min(1+g.IntN(3), len(after)):]
-	case 3:
+	case 1: // replace a byte
+		return before + g.pick(fragments...) + skip(1)
+	case 2: // delete one to three bytes
+		return before + skip(1+g.IntN(3))
+	case 3: // truncate
 		return before
 	}
-	line, _, _ := strings.Cut(text[strings.LastIndexByte(before, '\n')+1:], "\n")
+	// Repeat the line at the end.
+	lineStart := strings.LastIndexByte(before, '\n') + 1
+	line, _, _ := strings.Cut(text[lineStart:], "\n")
 	return text + "\n" + line
 }

@@ -1,7 +1,6 @@
 package syntax
 
 import (
-	"cmp"
 	"fmt"
 	"io/fs"
 	"math"
@@ -27,30 +26,35 @@ const (
 	refused  outcome = "both refuse it"
 
 	uncheckedValue outcome = "only Parse accepts an invalid date or time, or a number that does not fit 64 bits"
-	lateHeader     outcome = "the reference refuses a header for a table that a dotted key has created, or loses its values"
-	tooDeep        outcome = "only the reference accepts deep nesting"
-	byteOrderMark  outcome = "only the reference accepts a byte order mark"
-	redefinition   outcome = "only the reference accepts a key or table that is defined twice"
+	lateHeader     outcome = "the reference refuses a header for a table that a dotted key has created, " +
+		"or loses its values"
+	tooDeep       outcome = "only the reference accepts deep nesting"
+	byteOrderMark outcome = "only the reference accepts a byte order mark"
+	redefinition  outcome = "only the reference accepts a key or table that is defined twice"
 )
 
 // compare holds Parse against the reference. It returns an error for any difference that is not known.
 func compare(text string) (outcome, error) {
-	root, slip := Parse(text, anyKeys{})
+	root, parseErr := Parse(text, anyKeys{})
 	var values map[string]any
 	_, err := toml.Decode(text, &values)
 	switch {
-	case slip == nil && err == nil:
+	case parseErr == nil && err == nil:
 		err = sameValue(text, root, values)
 		if err != nil && hasLateHeader(text, root) {
 			return lateHeader, nil
 		}
 		return accepted, err
-	case slip != nil && err != nil:
+	case parseErr != nil && err != nil:
 		return refused, nil
-	case slip == nil:
+	case parseErr == nil:
 		if mended := withoutUnchecked(text, root); mended != text {
-			if rest, err := compare(mended); err != nil || rest == refused {
-				return rest, cmp.Or(err, fmt.Errorf("refused as %q", mended))
+			rest, err := compare(mended)
+			if err != nil {
+				return rest, err
+			}
+			if rest == refused {
+				return rest, fmt.Errorf("refused as %q", mended)
 			}
 			return uncheckedValue, nil
 		}
@@ -60,18 +64,25 @@ func compare(text string) (outcome, error) {
 		return "", fmt.Errorf("only the reference refuses it: %w", err)
 	case strings.HasPrefix(text, "\ufeff"), strings.HasPrefix(text, "\xff\xfe"), strings.HasPrefix(text, "\xfe\xff"):
 		return byteOrderMark, nil
-	case strings.HasPrefix(slip.Message, "nested more than"):
+	case strings.HasPrefix(parseErr.Message, "nested more than"):
 		return tooDeep, nil
-	case isGrammatical(text) && gotoml.Unmarshal([]byte(text), new(map[string]any)) != nil:
-		return redefinition, nil // the decoder of go-toml, which Parse does not use, confirms it
+	case isGrammatical(text) && decoderRefuses(text):
+		return redefinition, nil
 	}
-	return "", fmt.Errorf("only Parse refuses it: %s", slip.Message)
+	return "", fmt.Errorf("only Parse refuses it: %s", parseErr.Message)
+}
+
+// decoderRefuses reports whether the decoder of go-toml, which Parse does not use, refuses a text.
+func decoderRefuses(text string) bool {
+	var values map[string]any
+	return gotoml.Unmarshal([]byte(text), &values) != nil
 }
 
 // isGrammatical reports whether each line of a text is valid on its own.
 func isGrammatical(text string) bool {
 	var p unstable.Parser
-	for p.Reset([]byte(text)); p.NextExpression(); {
+	p.Reset([]byte(text))
+	for p.NextExpression() {
 	}
 	return p.Error() == nil
 }
@@ -79,7 +90,9 @@ func isGrammatical(text string) bool {
 // hasLateHeader reports whether a table below n got a value from a dotted key above its header.
 func hasLateHeader(text string, n *Node) bool {
 	return slices.ContainsFunc(n.Children, func(c *Node) bool {
-		return (n.Origin == Explicit && c.KeyAt < n.KeyAt && text[c.KeyAt] != '[') || hasLateHeader(text, c)
+		aboveHeader := n.Origin == Explicit && c.KeyAt < n.KeyAt
+		byDottedKey := aboveHeader && text[c.KeyAt] != '['
+		return byDottedKey || hasLateHeader(text, c)
 	})
 }
 
@@ -87,8 +100,11 @@ func hasLateHeader(text string, n *Node) bool {
 func withoutUnchecked(text string, n *Node) string {
 	if n.Kind == DateTime || n.Kind == Integer || n.Kind == Float {
 		_, err := decodeValue(n.Text)
-		if err != nil && (n.Kind == DateTime || strings.Contains(err.Error(), "out of range")) {
-			return text[:n.Start] + "'" + strings.Repeat("x", len(n.Text)-2) + "'" + text[n.End:]
+		invalidDate := err != nil && n.Kind == DateTime
+		outOfRange := err != nil && strings.Contains(err.Error(), "out of range")
+		if invalidDate || outOfRange {
+			filler := strings.Repeat("x", len(n.Text)-len("''"))
+			return text[:n.Start] + "'" + filler + "'" + text[n.End:]
 		}
 	}
 	for _, c := range n.Children {
@@ -123,7 +139,8 @@ func sameValue(text string, n *Node, data any) error {
 		return sameElements(text, n, data)
 	default:
 		written, err := decodeValue(text[n.Start:n.End])
-		if err != nil || fmt.Sprintf("%T %[1]v", written) != fmt.Sprintf("%T %[1]v", data) {
+		typeAndValue := func(v any) string { return fmt.Sprintf("%T %v", v, v) }
+		if err != nil || typeAndValue(written) != typeAndValue(data) {
 			return fmt.Errorf("%s: its position has %q, want %v", n.Path(), text[n.Start:n.End], data)
 		}
 		if sameScalar(n, data) {
@@ -156,7 +173,10 @@ func sameScalar(n *Node, data any) bool {
 		i, ok := n.Integer()
 		return ok && i == data
 	case float64:
-		return n.Kind == Float && (n.Float() == data || (math.IsNaN(n.Float()) && math.IsNaN(data)))
+		if math.IsNaN(data) {
+			return n.Kind == Float && math.IsNaN(n.Float())
+		}
+		return n.Kind == Float && n.Float() == data
 	case time.Time:
 		return n.Kind == DateTime
 	}
@@ -188,9 +208,14 @@ func repositoryFiles(tb testing.TB) (paths, texts []string) {
 func TestReferenceAgreesOnFilesOfRepository(t *testing.T) {
 	paths, texts := repositoryFiles(t)
 	for i, text := range texts {
-		if got, err := compare(text); err != nil {
+		got, err := compare(text)
+		if err != nil {
 			t.Errorf("%s: %v", paths[i], err)
-		} else if got != accepted && got != refused && filepath.Base(filepath.Dir(paths[i])) != "bad" {
+			continue
+		}
+		agree := got == accepted || got == refused
+		folder := filepath.Base(filepath.Dir(paths[i]))
+		if !agree && folder != "bad" {
 			t.Errorf("%s: %s", paths[i], got)
 		}
 	}
@@ -212,9 +237,11 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			counts := map[outcome]int{}
 			for seed := range uint64(rounds) {
-				text := generate(&generator{Rand: rand.New(rand.NewPCG(seed, 0))})
+				random := rand.New(rand.NewPCG(seed, 0))
+				text := generate(&generator{Rand: random})
 				got, err := compare(text)
-				if err != nil || (name == "valid" && got != accepted) {
+				validNotAccepted := name == "valid" && got != accepted
+				if err != nil || validNotAccepted {
 					t.Fatalf("seed %d: %q: %s: %v", seed, text, got, err)
 				}
 				counts[got]++
@@ -254,11 +281,18 @@ func TestKnownDifferencesFromReference(t *testing.T) {
 // FuzzTree checks that no text causes a panic, or an unknown difference from the reference.
 func FuzzTree(f *testing.F) {
 	_, files := repositoryFiles(f)
-	for _, text := range append(files,
-		"a.b.c = 1\na.b.d = [[], [{x=1}]]\n[e.f]\n", "x = '''a''b'''''\ny=\"\"\"\\\"\"\"\"\n", "d = 1979-05-27 07:32:00 # c",
-		"[[a]]\n[[a.b]]\n[a.b.c]\nx=1\n[[a.b]]\n", "\"\" = 1\r\n'q.q'.z = -inf\n", "x = [1,\n#c\n2,]", "i = {a.b=1, a.c=2,}",
-		"[a.b]\n[a]\nb.c = 1", "a = [{b = {c = 1}}, {b = {c = 2}}]",
-	) {
+	unusual := []string{
+		"a.b.c = 1\na.b.d = [[], [{x=1}]]\n[e.f]\n",
+		"x = '''a''b'''''\ny=\"\"\"\\\"\"\"\"\n",
+		"d = 1979-05-27 07:32:00 # c",
+		"[[a]]\n[[a.b]]\n[a.b.c]\nx=1\n[[a.b]]\n",
+		"\"\" = 1\r\n'q.q'.z = -inf\n",
+		"x = [1,\n#c\n2,]",
+		"i = {a.b=1, a.c=2,}",
+		"[a.b]\n[a]\nb.c = 1",
+		"a = [{b = {c = 1}}, {b = {c = 2}}]",
+	}
+	for _, text := range append(files, unusual...) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -23,7 +23,8 @@ func TestPositionsInALargeFileAreFoundQuickly(t *testing.T) {
 
 func TestPosition(t *testing.T) {
 	src := &Source{Text: "ab\nçd\n\nx"}
-	tests := map[int][2]int{
+	type position struct{ line, column int }
+	tests := map[int]position{ // by offset
 		0:   {1, 1},
 		2:   {1, 3},
 		3:   {2, 1},
@@ -37,7 +38,8 @@ func TestPosition(t *testing.T) {
 	}
 	for offset, want := range tests {
 		line, column := src.Position(offset)
-		if got := [2]int{line, column}; got != want {
+		got := position{line, column}
+		if got != want {
 			t.Errorf("position(%d) = %v, want %v", offset, got, want)
 		}
 	}

@@ -28,18 +28,18 @@ const (
 	Table
 )
 
-func (k Kind) String() string {
-	return [...]string{
-		"nothing",
-		"a string",
-		"a number",
-		"a fraction",
-		"true or false",
-		"a date or time",
-		"a list",
-		"a table",
-	}[k]
+var kindNames = [...]string{
+	0:        "nothing",
+	String:   "a string",
+	Integer:  "a number",
+	Float:    "a fraction",
+	Bool:     "true or false",
+	DateTime: "a date or time",
+	Array:    "a list",
+	Table:    "a table",
 }
+
+func (k Kind) String() string { return kindNames[k] }
 
 // Origin records how a table or list was created. That decides what may be added to it.
 type Origin uint8

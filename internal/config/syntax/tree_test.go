@@ -49,9 +49,9 @@ func TestTree(t *testing.T) {
 	valid := strings.TrimSuffix(text, "é = {}")
 
 	got := map[string]string{}
-	root, slip := Parse(valid, anyKeys{})
-	if slip != nil {
-		t.Fatal(slip)
+	root, parseErr := Parse(valid, anyKeys{})
+	if parseErr != nil {
+		t.Fatal(parseErr)
 	}
 	flatten(&Source{Text: valid}, "", root, got)
 	want := map[string]string{
@@ -86,8 +86,8 @@ func TestTree(t *testing.T) {
 		t.Errorf("tree differs (-want +got):\n%s", diff)
 	}
 	lastLine := len(text) - len("é = {}")
-	if _, slip := Parse(text, anyKeys{}); slip == nil || slip.Start != lastLine {
-		t.Errorf("an invalid key: %+v", slip)
+	if _, parseErr := Parse(text, anyKeys{}); parseErr == nil || parseErr.Start != lastLine {
+		t.Errorf("an invalid key: %+v", parseErr)
 	}
 }
 
@@ -107,13 +107,13 @@ func TestTreeDepth(t *testing.T) {
 		"dotted table": "[" + strings.Repeat("a.", 1000) + "a]",
 	}
 	for name, text := range tests {
-		if _, slip := Parse(text, anyKeys{}); slip == nil {
+		if _, parseErr := Parse(text, anyKeys{}); parseErr == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
 	nested := "x = " + strings.Repeat("[", 20) + strings.Repeat("]", 20)
-	if _, slip := Parse(nested, anyKeys{}); slip != nil {
-		t.Errorf("20 levels: %v", slip)
+	if _, parseErr := Parse(nested, anyKeys{}); parseErr != nil {
+		t.Errorf("20 levels: %v", parseErr)
 	}
 }
 
@@ -122,9 +122,9 @@ func TestTableWithManyKeysFindsEach(t *testing.T) {
 	for i := range 2 * fewKeys {
 		fmt.Fprintf(&text, "k%d = %[1]d\n", i)
 	}
-	root, slip := Parse(text.String(), anyKeys{})
-	if slip != nil {
-		t.Fatal(slip.Message)
+	root, parseErr := Parse(text.String(), anyKeys{})
+	if parseErr != nil {
+		t.Fatal(parseErr.Message)
 	}
 	for i := range 2 * fewKeys {
 		c := root.Child(fmt.Sprint("k", i))
