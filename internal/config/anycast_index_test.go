@@ -10,8 +10,14 @@ func TestCopyOfAFrozenConfigurationHasItsOwnBlocks(t *testing.T) {
 	want := func(c *config.Config, block, other string, services int) {
 		t.Helper()
 		blocks := c.Blocks()
-		if len(blocks) != 2 || blocks[1].Name != block || !c.IsAnycast(block) || c.IsAnycast(other) {
+		if len(blocks) != 2 || blocks[1].Name != block {
 			t.Errorf("the blocks are %+v, want a virtual router and the anycast block %s", blocks, block)
+		}
+		if !c.IsAnycast(block) {
+			t.Errorf("%s is not an anycast block", block)
+		}
+		if c.IsAnycast(other) {
+			t.Errorf("%s is an anycast block", other)
 		}
 		if got := c.ServicesOf(block); len(got) != services {
 			t.Errorf("%s has the services %+v, want %d", block, got, services)

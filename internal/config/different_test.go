@@ -39,20 +39,21 @@ listen = ["192.0.2.150:%d"]
 		return c
 	}
 	names := func(services []config.Service) string {
-		return strings.Join(slicesx.Map(services, func(s config.Service) string { return s.Name }), " ")
+		all := slicesx.Map(services, func(s config.Service) string { return s.Name })
+		return strings.Join(all, " ")
 	}
 	one := service(1, 1)
 	two := service(2, 1)
 	three := service(3, 1)
 	old := read(one + two)
 	tests := map[string]struct{ after, was, now string }{
-		"nothing":        {one + two, "", ""},
-		"a weight":       {one + service(2, 2), "s2", "s2"},
-		"the order":      {two + one, "", ""},
-		"one more":       {one + three + two, "", "s3"},
-		"one less":       {one, "s2", ""},
-		"replaced":       {one + three, "s2", "s3"},
-		"order, changed": {service(2, 2) + one, "s2", "s2"},
+		"nothing":        {after: one + two},
+		"a weight":       {after: one + service(2, 2), was: "s2", now: "s2"},
+		"the order":      {after: two + one},
+		"one more":       {after: one + three + two, now: "s3"},
+		"one less":       {after: one, was: "s2"},
+		"replaced":       {after: one + three, was: "s2", now: "s3"},
+		"order, changed": {after: service(2, 2) + one, was: "s2", now: "s2"},
 	}
 	for name, c := range tests {
 		next := read(c.after)
@@ -60,8 +61,11 @@ listen = ["192.0.2.150:%d"]
 		next.Digester = counting
 		got := next.DigestAfter(old)
 		want := read(c.after).Digest()
-		if got != want || names(counting.hashed) != c.now {
-			t.Errorf("%s: the digest is %s after hashing %q, want %s after %q", name, got, names(counting.hashed), want, c.now)
+		if got != want {
+			t.Errorf("%s: the digest is %s, want %s", name, got, want)
+		}
+		if hashed := names(counting.hashed); hashed != c.now {
+			t.Errorf("%s: hashed the services %q, want %q", name, hashed, c.now)
 		}
 		for range 2 { // the second result is remembered
 			was, now := config.Different(old, next)
@@ -93,8 +97,9 @@ func (d *countingDigester) Service(s *config.Service) config.Sum {
 func TestDifferentComparesEveryFieldOfAService(t *testing.T) {
 	old := &config.Config{}
 	next := &config.Config{}
-	leaves(reflect.ValueOf(&old.Services).Elem(), "")
-	for path, field := range leaves(reflect.ValueOf(&next.Services).Elem(), "Service") {
+	leaves(reflect.ValueOf(&old.Services).Elem(), "") // gives old the same shape as next
+	fields := leaves(reflect.ValueOf(&next.Services).Elem(), "Service")
+	for path, field := range fields {
 		switch v := field.Addr().Interface().(type) {
 		case *netip.Addr:
 			*v = netip.IPv6Loopback()
@@ -105,7 +110,8 @@ func TestDifferentComparesEveryFieldOfAService(t *testing.T) {
 		case *map[string]config.NotifyHook:
 			*v = map[string]config.NotifyHook{"real_up": {}}
 		default: // a number or a string
-			field.Set(reflect.ValueOf('1').Convert(field.Type()))
+			nonZero := reflect.ValueOf('1') // a rune converts to both
+			field.Set(nonZero.Convert(field.Type()))
 		}
 		if _, now := config.Different(old, next); len(now) != 1 {
 			t.Errorf("a change of %s is not found", path)

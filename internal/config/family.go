@@ -53,7 +53,8 @@ func (c *Config) RouterNames() []string {
 
 // WithPassword returns v with the actual password in place of the placeholder for the password file.
 func (c *Config) WithPassword(v VRRP) VRRP {
-	v.Authentication = Secret(c.Secrets.Reveal(string(v.Authentication)))
+	password := c.Secrets.Reveal(string(v.Authentication))
+	v.Authentication = Secret(password)
 	return v
 }
 

@@ -4,10 +4,12 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 func dualStack(t *testing.T) *config.Config {
@@ -33,7 +35,11 @@ func TestRoutersOfEachFamily(t *testing.T) {
 			name, group, checksum string
 			addresses, peers      int
 		}
-		want := []router{{"edge", "edge/", "rfc5798", 1, 2}, {"edge/ipv6", "edge/", "", 2, 2}, {"six/ipv6", "", "", 1, 0}}
+		want := []router{
+			{name: "edge", group: "edge/", checksum: "rfc5798", addresses: 1, peers: 2},
+			{name: "edge/ipv6", group: "edge/", addresses: 2, peers: 2},
+			{name: "six/ipv6", addresses: 1},
+		}
 		var got []router
 		for _, v := range routers {
 			got = append(got, router{v.Name, v.Group, v.Checksum, len(v.Addresses), len(v.Peers)})
@@ -68,13 +74,16 @@ func TestServiceAtAListener(t *testing.T) {
 	for _, test := range tests {
 		listen := netip.MustParseAddrPort(test.listen)
 		at := test.service.At(listen)
-		real := ""
-		for _, r := range at.Real {
-			real += " " + r.String()
+		servers := slicesx.Map(at.Real, config.Real.String)
+		if got := strings.Join(servers, " "); got != test.real {
+			t.Errorf("at %s: the real servers are %s, want %s", listen, got, test.real)
 		}
 		hasSorry := at.Pool.Sorry != nil
-		if real != " "+test.real || hasSorry != test.sorry || !slices.Equal(at.Listen, []netip.AddrPort{listen}) {
-			t.Errorf("at %s: real servers%s, sorry server %v, listeners %v", listen, real, at.Pool.Sorry, at.Listen)
+		if hasSorry != test.sorry {
+			t.Errorf("at %s: has a sorry server: %t, want %t", listen, hasSorry, test.sorry)
+		}
+		if !slices.Equal(at.Listen, []netip.AddrPort{listen}) {
+			t.Errorf("at %s: the listeners are %v", listen, at.Listen)
 		}
 		if got := test.service.Router(listen); got != test.router {
 			t.Errorf("the router of %s is %q, want %q", listen, got, test.router)
@@ -88,7 +97,13 @@ func TestExtrasGoWithTheirFamily(t *testing.T) {
 routes = ["203.0.113.0/24 via 192.0.2.9", "2001:db8:9::/64 via 2001:db8::9"]
 rules = ["from 2001:db8::100 lookup 100 priority 1000"]
 `
-	const service = "\n[[service]]\nname = \"web\"\nlisten = [\"192.0.2.200:80\", \"[2001:db8::f]:80\"]\nforward = \"tun\"\nreal = [{ address = \"192.0.2.11\" }]\n"
+	const service = `
+[[service]]
+name = "web"
+listen = ["192.0.2.200:80", "[2001:db8::f]:80"]
+forward = "tun"
+real = [{ address = "192.0.2.11" }]
+`
 	block := func(addresses string) *config.Config {
 		text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0\"\nrouter_id = 51\naddresses = [" + addresses + "]\n" +
 			also + service
@@ -98,20 +113,29 @@ rules = ["from 2001:db8::100 lookup 100 priority 1000"]
 		}
 		return c
 	}
-	counts := func(v config.VRRP) [3]int { return [3]int{len(v.Also), len(v.Routes), len(v.Rules)} }
+	type extras struct{ also, routes, rules int }
+	wantExtras := func(v config.VRRP, want extras) {
+		t.Helper()
+		got := extras{also: len(v.Also), routes: len(v.Routes), rules: len(v.Rules)}
+		if got != want {
+			t.Errorf("%s has %+v, want %+v", v.Name, got, want)
+		}
+	}
 	listen6 := netip.MustParseAddrPort("[2001:db8::f]:80")
 
 	both := block(`"192.0.2.100/24", "2001:db8::100/64"`)
-	if r := both.Routers(); counts(r[0]) != [3]int{1, 1, 0} || counts(r[1]) != [3]int{1, 1, 1} {
-		t.Errorf("the routers have %v and %v extras, routes and rules", counts(r[0]), counts(r[1]))
-	}
+	routers := both.Routers()
+	wantExtras(routers[0], extras{also: 1, routes: 1})
+	wantExtras(routers[1], extras{also: 1, routes: 1, rules: 1})
 	if got := both.Services[0].Router(listen6); got != "edge/ipv6" {
 		t.Errorf("the listener's router is %q, want that of its family", got)
 	}
 	one := block(`"192.0.2.100/24"`)
-	if r := one.Routers(); len(r) != 1 || counts(r[0]) != [3]int{2, 2, 1} {
-		t.Errorf("routers %+v, want one with everything", r)
+	routers = one.Routers()
+	if len(routers) != 1 {
+		t.Fatalf("routers %+v, want one", routers)
 	}
+	wantExtras(routers[0], extras{also: 2, routes: 2, rules: 1})
 	if got := one.Services[0].Router(listen6); got != "edge" {
 		t.Errorf("the listener's router is %q, want the only one", got)
 	}

@@ -106,7 +106,8 @@ func (t Tracker) Factor() track.Factor {
 // OfServer reports whether the tracker watches a server on this host. While such a tracker is down, clients are not
 // served. A check of another host shows only that the network works, and a script may test anything.
 func (t Tracker) OfServer() bool {
-	return t.Kind == TrackProcess || (t.Kind == TrackCheck && t.Address.IsLoopback())
+	checksThisHost := t.Kind == TrackCheck && t.Address.IsLoopback()
+	return t.Kind == TrackProcess || checksThisHost
 }
 
 // DecidesService reports whether clients of a virtual router are not served while one of its trackers is down. If the
