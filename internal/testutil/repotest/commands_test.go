@@ -23,7 +23,8 @@ func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
 	taken := make(map[string][]string)
 	taking := regexp.MustCompile(`(?:Commands\(\w+, |\.printed\(|\(commands )"?([\w/-]+\.md)(?:",)? "([^"]+)"`)
 	for _, m := range taking.FindAllStringSubmatch(sources, -1) {
-		taken[m[1]] = append(taken[m[1]], testenv.Commands(t, m[1], m[2]))
+		page, containing := m[1], m[2]
+		taken[page] = append(taken[page], testenv.Commands(t, page, containing))
 	}
 	if len(taken) < 10 {
 		t.Fatalf("tests take blocks of only %d pages", len(taken))
@@ -36,9 +37,11 @@ func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
 			}
 			const runsTheTests = "make test\n"
 			needsTest := b.IsCommands() && !b.Untested()
-			if needsTest && !slices.Contains(taken[page], b.Text) && !strings.HasSuffix(b.Text, runsTheTests) {
-				t.Errorf("%s:%d: no test runs these commands: take them with testenv.Commands, or write \"not tested\" next to them. "+
-					"If they are no commands, fence them as text\n%s", page, b.Line, b.Text)
+			tested := slices.Contains(taken[page], b.Text) || strings.HasSuffix(b.Text, runsTheTests)
+			if needsTest && !tested {
+				t.Errorf("%s:%d: no test runs these commands: take them with testenv.Commands, "+
+					"or write \"not tested\" next to them. If they are no commands, fence them as text\n%s",
+					page, b.Line, b.Text)
 			}
 		}
 	}

@@ -42,8 +42,9 @@ func TestDocumentedTestsExist(t *testing.T) {
 			}
 		}
 	}
+	testName := regexp.MustCompile(`\b(Test|Benchmark)[A-Z]\w*…?`)
 	for page, text := range allPages(t) {
-		for _, name := range regexp.MustCompile(`\b(Test|Benchmark)[A-Z]\w*…?`).FindAllString(text, -1) {
+		for _, name := range testName.FindAllString(text, -1) {
 			if !known[name] && !strings.HasSuffix(name, "…") {
 				t.Errorf("%s names %s, which does not exist", page, name)
 			}
@@ -81,7 +82,9 @@ func TestTroubleshootingQuotesTheProgram(t *testing.T) {
 			return !f.test
 		})
 	}
-	rows := regexp.MustCompile("(?m)^\\| (`[^|]*)\\|").FindAllStringSubmatch(readManual(t)["docs/troubleshooting.md"], -1)
+	page := readManual(t)["docs/troubleshooting.md"]
+	firstCell := regexp.MustCompile("(?m)^\\| (`[^|]*)\\|")
+	rows := firstCell.FindAllStringSubmatch(page, -1)
 	if len(rows) < 15 {
 		t.Errorf("found %d rows", len(rows))
 	}

@@ -8,7 +8,8 @@ import (
 // A user should be able to read the whole manual. The reference and the pages for developers do not count.
 func TestManualStaysShort(t *testing.T) {
 	const limit = 28000
-	words, total := map[string]int{}, 0
+	words := map[string]int{}
+	total := 0
 	for page, text := range readManual(t) {
 		if !under(page, "docs/reference", "docs/development", "docs/decisions", "CONTRIBUTING.md") {
 			words[page] = len(strings.Fields(text))

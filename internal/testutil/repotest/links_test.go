@@ -27,7 +27,8 @@ var (
 func linksOf(page, text string) (targets []string) {
 	prose := inlineCode.ReplaceAllString(fenced.ReplaceAllString(text, ""), "")
 	for _, m := range linkOrPic.FindAllStringSubmatch(prose, -1) {
-		switch target := m[1] + m[2]; {
+		target := m[1] + m[2] // in Markdown or in HTML; the other group is empty
+		switch {
 		case strings.Contains(target, "://"):
 		case target[0] == '#':
 			targets = append(targets, page+target)
@@ -43,8 +44,11 @@ func anchors(text string) (names []string) {
 	punctuation := regexp.MustCompile(`[^\pL\pN_ -]`)
 	seen := map[string]int{}
 	headingLine := regexp.MustCompile(`(?m)^#+ (.*)$`)
-	for _, heading := range headingLine.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
-		name := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading[1]), ""), " ", "-")
+	prose := fenced.ReplaceAllString(text, "")
+	for _, heading := range headingLine.FindAllStringSubmatch(prose, -1) {
+		name := strings.ToLower(heading[1])
+		name = punctuation.ReplaceAllString(name, "")
+		name = strings.ReplaceAll(name, " ", "-")
 		seen[name]++
 		if seen[name] > 1 {
 			name += "-" + strconv.Itoa(seen[name]-1)
@@ -55,8 +59,13 @@ func anchors(text string) (names []string) {
 }
 
 func TestLinksAndAnchorsAreFoundOutsideCode(t *testing.T) {
-	const text = "# A `b.c`, d\n[x](../y.md#z) ![p](images/p.svg) `[no](a.md)` [u](https://example.org) [h](#e)\n```sh\n# no\n[no](b.md)\n```\n## E\n## E\n"
-	if diff := cmp.Diff([]string{"y.md#z", "docs/images/p.svg", "docs/a.md#e"}, linksOf("docs/a.md", text)); diff != "" {
+	const text = "# A `b.c`, d\n" +
+		"[x](../y.md#z) ![p](images/p.svg) `[no](a.md)` [u](https://example.org) [h](#e)\n" +
+		"```sh\n# no\n[no](b.md)\n```\n" +
+		"## E\n" +
+		"## E\n"
+	wantLinks := []string{"y.md#z", "docs/images/p.svg", "docs/a.md#e"}
+	if diff := cmp.Diff(wantLinks, linksOf("docs/a.md", text)); diff != "" {
 		t.Errorf("links (-want +got):\n%s", diff)
 	}
 	if diff := cmp.Diff([]string{"a-bc-d", "e", "e-1"}, anchors(text)); diff != "" {
@@ -71,7 +80,8 @@ func readManual(t *testing.T) manual {
 	t.Helper()
 	pages := manual{}
 	for page, text := range allPages(t) {
-		pages[strings.TrimPrefix(filepath.ToSlash(page), repository+"/")] = text
+		name := strings.TrimPrefix(filepath.ToSlash(page), repository+"/")
+		pages[name] = text
 	}
 	return pages
 }
@@ -102,10 +112,12 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 	found := 0
 	named := regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|/doc/haldir/)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 	err := fs.WalkDir(os.DirFS(repository), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case entry.IsDir() && (entry.Name() == "testdata" || slices.Contains([]string{".git", "bin", "dist"}, name)):
+		}
+		ignored := entry.Name() == "testdata" || slices.Contains([]string{".git", "bin", "dist"}, name)
+		switch {
+		case entry.IsDir() && ignored:
 			return fs.SkipDir
 		case !entry.Type().IsRegular() || name == "internal/testutil/repotest/links_test.go":
 			return nil

@@ -32,7 +32,9 @@ func TestImportsPointDownward(t *testing.T) {
 		}
 		for _, p := range f.imports() {
 			to, ours := strings.CutPrefix(p, module+"/")
-			if ours && groupOf(to) > from && !(f.test && under(to, "internal/testutil", "internal/daemon/desired")) {
+			upward := ours && groupOf(to) > from
+			allowed := f.test && under(to, "internal/testutil", "internal/daemon/desired")
+			if upward && !allowed {
 				t.Errorf("%s imports %s, which is in a higher group", f.name, to)
 			}
 		}
@@ -97,7 +99,9 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Sleep", "Tick"}
 	for _, f := range tree(t) {
 		inShell := under(f.dir, shells...) && !pure[f.name]
-		allowed := f.test || loops[f.name] || f.dir == "internal/cli" || inShell || strings.HasSuffix(f.name, "_linux.go")
+		namedPackage := inShell || f.dir == "internal/cli"
+		namedFile := loops[f.name] || strings.HasSuffix(f.name, "_linux.go")
+		allowed := f.test || namedPackage || namedFile
 		if where, reads := f.calls("time", clock...); reads && !allowed {
 			t.Errorf("%s: the clock is read outside a loop; take the time as an argument", where)
 		}
@@ -146,8 +150,8 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 
 func TestOnlyCommandsEndTheProcess(t *testing.T) {
 	for _, f := range tree(t) {
-		main := f.syntax.Name.Name == "main"
-		if where, exits := f.calls("os", "Exit"); exits && !main && !f.test {
+		mayExit := f.syntax.Name.Name == "main" || f.test
+		if where, exits := f.calls("os", "Exit"); exits && !mayExit {
 			t.Errorf("%s outside a command", where)
 		}
 		where, exits := f.calls("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf")
@@ -163,13 +167,13 @@ func TestOnePackageCommentEach(t *testing.T) {
 		if f.test {
 			continue
 		}
-		comments[f.dir] = append(comments[f.dir], "")
+		documented := comments[f.dir]
 		if f.syntax.Doc != nil {
-			comments[f.dir] = append(comments[f.dir], f.name)
+			documented = append(documented, f.name)
 		}
+		comments[f.dir] = documented // even if it is empty, so that the package is checked
 	}
-	for dir, list := range comments {
-		documented := slices.DeleteFunc(list, func(s string) bool { return s == "" })
+	for dir, documented := range comments {
 		if len(documented) != 1 {
 			t.Errorf("%s has %d package comments, want 1: %v", dir, len(documented), documented)
 		}
@@ -202,6 +206,7 @@ func TestTestsDoNotSleep(t *testing.T) {
 }
 
 func TestNoPromisesOfLaterWork(t *testing.T) {
+	// The words are split, so that this file does not contain them.
 	promises := []string{"TO" + "DO", "FIX" + "ME", "XX" + "X", "not " + "implemented"}
 	for _, f := range tree(t) {
 		for _, p := range promises {

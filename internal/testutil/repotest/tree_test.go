@@ -61,7 +61,8 @@ var parsed = sync.OnceValues(func() ([]*file, error) {
 			return fs.SkipDir // a module of its own
 		}
 		hidden := strings.HasPrefix(entry.Name(), ".") && name != root
-		if entry.IsDir() && (entry.Name() == "testdata" || name == filepath.Join(root, "dist") || hidden) {
+		ignored := hidden || entry.Name() == "testdata" || name == filepath.Join(root, "dist")
+		if entry.IsDir() && ignored {
 			return fs.SkipDir
 		}
 		if entry.IsDir() || !strings.HasSuffix(name, ".go") {
