@@ -62,7 +62,8 @@ func SetUp(name string, addresses ...string) error {
 	}
 	for _, text := range addresses {
 		address, parseErr := netlink.ParseAddr(text)
-		if err = errors.Join(err, parseErr); err != nil {
+		err = errors.Join(err, parseErr)
+		if err != nil {
 			break
 		}
 		address.Flags = unix.IFA_F_NODAD

@@ -11,7 +11,12 @@ func TestStallsCountOnlyWithinATime(t *testing.T) {
 	s.Add(at(10), at(12))
 	s.Add(at(20), at(23))
 	tests := []struct{ from, to, want int }{
-		{0, 5, 0}, {0, 30, 5}, {11, 21, 2}, {13, 19, 0}, {21, 22, 1}, {24, 30, 0},
+		{from: 0, to: 5, want: 0},
+		{from: 0, to: 30, want: 5},
+		{from: 11, to: 21, want: 2},
+		{from: 13, to: 19, want: 0},
+		{from: 21, to: 22, want: 1},
+		{from: 24, to: 30, want: 0},
 	}
 	for _, test := range tests {
 		got := s.Within(at(test.from), at(test.to))

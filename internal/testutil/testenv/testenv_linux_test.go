@@ -19,7 +19,11 @@ func TestNetnsHasOnlyALoopbackThatIsUp(t *testing.T) {
 	ns := testenv.NewNetns(t)
 	var links []net.Interface
 	ns.Do(t, func() { links, _ = net.Interfaces() })
-	if len(links) != 1 || links[0].Name != "lo" || links[0].Flags&net.FlagUp == 0 {
-		t.Errorf("interfaces of a new namespace = %v, want only lo, up", links)
+	if len(links) != 1 {
+		t.Fatalf("interfaces of a new namespace = %v, want only lo", links)
+	}
+	up := links[0].Flags&net.FlagUp != 0
+	if links[0].Name != "lo" || !up {
+		t.Errorf("the interface of a new namespace = %v, want lo, up", links[0])
 	}
 }
