@@ -26,8 +26,13 @@ func TestAHandoverWaitsForTheCloud(t *testing.T) {
 		}
 	}
 	spec := DefaultSpec(ForwardNone)
-	spec.Lab.Extra = fmt.Sprintf("[vrrp.move]\nuser = \"root\"\ntimeout = \"1m\"\ntake = [\"/bin/sh\", \"-c\", '''%s''']\n",
-		fmt.Sprintf(take, dir))
+	const move = `[vrrp.move]
+user = "root"
+timeout = "1m"
+take = ["/bin/sh", "-c", '''%s''']
+`
+	script := fmt.Sprintf(take, dir)
+	spec.Lab.Extra = fmt.Sprintf(move, script)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	write("router", c.Node(Router).ns.name)
 	write("refuse", "0")

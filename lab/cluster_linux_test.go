@@ -111,7 +111,10 @@ func TestTheClientReachesANodeThroughTheRouter(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range reports {
-		if r.Failed() != 0 || r.Sent == 0 || r.Answered != r.Sent || r.Server("d1").Answered != r.Sent {
+		if r.Sent == 0 || r.Failed() != 0 {
+			t.Errorf("report of %s = %+v, want requests, and no failure", r.Stream, r)
+		}
+		if r.Answered != r.Sent || r.Server("d1").Answered != r.Sent {
 			t.Errorf("report of %s = %+v, want all answered by d1", r.Stream, r)
 		}
 	}

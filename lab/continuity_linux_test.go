@@ -45,10 +45,12 @@ func TestDownloadsOutliveDirectorsWithSync(t *testing.T) {
 	}
 	for forward, service := range tests {
 		t.Run(forward, func(t *testing.T) {
-			outlive(t, continuous(forward, service, connectionSync), func(p *pair, n *Node) {
-				p.learned(n, downloads*len(p.Spec.families()))
+			spec := continuous(forward, service, connectionSync)
+			outlive(t, spec, func(p *pair, n *Node) {
+				count := downloads * len(p.Spec.families())
+				p.learned(n, count)
 				if service != "" {
-					p.assigned(n, downloads*len(p.Spec.families()))
+					p.assigned(n, count)
 				}
 			})
 		})
@@ -113,7 +115,9 @@ func (p *pair) learned(n *Node, count int) {
 		got := 0
 		err := n.Do(func() error {
 			return ipvsnl.Connections(ctx, func(c ipvsctl.Connection) bool {
-				if c.Virtual.Port() == port && c.State == "ESTABLISHED" && (c.Learned || n == p.d1) {
+				isDownload := c.Virtual.Port() == port && c.State == "ESTABLISHED"
+				counts := c.Learned || n == p.d1 // d1 was the first master, so its entries can be its own
+				if isDownload && counts {
 					got++
 				}
 				return true
@@ -127,11 +131,18 @@ func (p *pair) learned(n *Node, count int) {
 	status, err := n.Status(bound(p.t, patience))
 	p.must(err)
 	s := status.Sync
-	listens := s != nil && s.Listens != nil && *s.Listens
-	hasAll := s != nil && s.Connections != nil && s.Connections.Own+s.Connections.Learned >= count
-	if !listens || !hasAll || s.Backlog == nil {
-		p.t.Errorf("connection sync of %s is %+v, want it to listen, to report its backlog and to have %d connections",
-			n.Name, s, count)
+	if s == nil {
+		p.t.Errorf("%s reports no connection sync", n.Name)
+		return
+	}
+	if s.Listens == nil || !*s.Listens {
+		p.t.Errorf("connection sync of %s is %+v, want it to listen", n.Name, s)
+	}
+	if s.Backlog == nil {
+		p.t.Errorf("connection sync of %s is %+v, want it to report its backlog", n.Name, s)
+	}
+	if s.Connections == nil || s.Connections.Own+s.Connections.Learned < count {
+		p.t.Errorf("connection sync of %s has the connections %+v, want %d", n.Name, s.Connections, count)
 	}
 }
 
@@ -181,12 +192,16 @@ func (p *pair) awaitAllUp(n *Node) {
 
 // dump logs the services and the downloads in the directors' kernels.
 func (p *pair) dump() {
+	// The ports of the downloads, as the kernel prints them.
+	virtualPort := fmt.Sprintf(" %04X ", servicePort+1)
+	realPort := fmt.Sprintf(" %04X ", mappedPort+1)
 	for _, n := range p.Nodes(KindDirector) {
 		for _, file := range []string{"ip_vs", "ip_vs_conn_sync"} {
 			_ = n.Do(func() error {
 				text, err := os.ReadFile("/proc/thread-self/net/" + file)
 				for line := range strings.Lines(string(text)) {
-					if file == "ip_vs" || strings.Contains(line, " 1F41 ") || strings.Contains(line, " 2329 ") {
+					isDownload := strings.Contains(line, virtualPort) || strings.Contains(line, realPort)
+					if file == "ip_vs" || isDownload {
 						p.t.Logf("%s %s: %s", n.Name, file, strings.TrimSpace(line))
 					}
 				}

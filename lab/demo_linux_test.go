@@ -26,7 +26,8 @@ func TestDemonstrationOfBalancing(t *testing.T) {
 		"The master crashes.", "d2 is master, and all requests are answered again", "d1 is master again",
 		"what happened", "d1 crashes", "a backup waits 3 x 500ms and a skew of 12ms",
 	)
-	if !slices.ContainsFunc(page.Timeline, func(m report.Moment) bool { return m.Text == "Step: crash d1." }) {
+	isCrash := func(m report.Moment) bool { return m.Text == "Step: crash d1." }
+	if !slices.ContainsFunc(page.Timeline, isCrash) {
 		t.Error("the report does not mention the crash")
 	}
 	if page.Result != report.Passed || page.Title != spec.title() {
@@ -43,12 +44,13 @@ func TestDemonstrationOfAPair(t *testing.T) {
 		"d2 is master, and all requests are answered again", "d1 is master again",
 		"d2 is master, and d1 has removed the address",
 	)
-	for _, row := range []string{
+	rows := []string{ // regular expressions for the step, and the connections that are kept, reset and hanging
 		"is killed +5 +0 +0",
 		"d1 crashes +0 +5 +0",
 		"d1 comes back +5 +0 +0",
 		"d1 is stopped +5 +0 +0",
-	} {
+	}
+	for _, row := range rows {
 		if !regexp.MustCompile(row + ` *\n`).MatchString(terminal) {
 			t.Errorf("the table of open connections lacks the row %q", row)
 		}
@@ -66,9 +68,13 @@ func TestDemonstrationOfAPair(t *testing.T) {
 	if figures == nil {
 		t.Fatal("the output lacks the figures of the whole run")
 	}
-	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
+	gap, timers := figures[1], figures[2]
+	lost, sent := figures[3], figures[4]
+	budget := figures[5]
+	withoutTags := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")
+	text := strings.Join(strings.Fields(withoutTags), " ")
 	want := fmt.Sprintf("Outage %s timers allow %s, the budget is %s Lost %s of %s requests",
-		figures[1], figures[2], figures[5], figures[3], figures[4])
+		gap, timers, budget, lost, sent)
 	if !strings.Contains(text, want) {
 		t.Errorf("the page lacks the figures of the terminal, %q: %s",
 			want, regexp.MustCompile(`Outage .{0,120}`).FindString(text))
@@ -181,10 +187,13 @@ func TestDemoReportsUnexpectedLosses(t *testing.T) {
 			if got := strings.Join(notes, "\n"); got != test.note {
 				t.Errorf("notes = %q, want %q", got, test.note)
 			}
-			switch {
-			case test.want == "" && err != nil:
-				t.Errorf("judge = %v, want no error", err)
-			case test.want != "" && (err == nil || err.Error() != test.want):
+			if test.want == "" {
+				if err != nil {
+					t.Errorf("judge = %v, want no error", err)
+				}
+				return
+			}
+			if err == nil || err.Error() != test.want {
 				t.Errorf("judge = %v, want %q", err, test.want)
 			}
 		})
@@ -196,8 +205,8 @@ func TestDemoReportsTheRateOfItsClient(t *testing.T) {
 		sent, skipped uint64
 		want          string
 	}{
-		{5000, 0, "The client sent 1000 requests a second."},
-		{1000, 4000, "the client sent only 200 a second"},
+		{sent: 5000, skipped: 0, want: "The client sent 1000 requests a second."},
+		{sent: 1000, skipped: 4000, want: "the client sent only 200 a second"},
 	}
 	for _, c := range tests {
 		if got := pace(1000, c.sent, c.skipped); !strings.Contains(got, c.want) {

@@ -40,7 +40,8 @@ func (p *pair) examine(n *Node, args ...string) []string {
 	args = append([]string{"doctor", "-c", p.ConfigPath, "--node", n.Name, "--run-dir", n.RunDir(), "--json"}, args...)
 	var e examination
 	// Repeat it if something is unknown, because a probe can time out on a busy machine.
-	for end := time.Now().Add(patience); ; {
+	end := time.Now().Add(patience)
+	for {
 		e = examination{}
 		output, _ := n.Haldir(bound(p.t, patience), args...) // the exit status reflects the findings
 		if err := json.Unmarshal([]byte(output), &e); err != nil {
@@ -98,7 +99,8 @@ func TestDoctorUsesTheReportsOfTheOtherDirector(t *testing.T) {
 	p.must(p.d2.Do(func() error { return dropARP(Interface) }))
 	text, err := os.ReadFile(p.ConfigPath)
 	p.must(err)
-	p.must(os.WriteFile(p.ConfigPath, bytes.Replace(text, []byte(refresh), []byte(`refresh = "9s"`), 1), 0o600))
+	changed := bytes.Replace(text, []byte(refresh), []byte(`refresh = "9s"`), 1)
+	p.must(os.WriteFile(p.ConfigPath, changed, 0o600))
 	p.must(p.d2.StartDirector())
 	restarted := p.state(p.d2, "backup").Since
 	p.await("the doctor of d1 to find both", func(ctx context.Context) error {
@@ -111,8 +113,9 @@ func TestDoctorUsesTheReportsOfTheOtherDirector(t *testing.T) {
 		if !at.After(restarted) || status.At.Sub(at) < reported {
 			return errors.New("d1 has not announced the address again, or only just now")
 		}
-		d := cmp.Diff([]string{"config-differs", "announcements-unheard"}, p.examine(p.d1, "--no-probe"))
-		if d != "" {
+		want := []string{"config-differs", "announcements-unheard"}
+		found := p.examine(p.d1, "--no-probe")
+		if d := cmp.Diff(want, found); d != "" {
 			return fmt.Errorf("findings (-want +got):\n%s", d)
 		}
 		return nil
@@ -180,9 +183,10 @@ func (p *pair) addService(n *Node, at, to netip.AddrPort) {
 			return err
 		}
 		defer func() { _ = handle.Close() }()
-		return errors.Join(handle.Apply(p.t.Context(), []ipvsctl.Op{
+		errs := handle.Apply(p.t.Context(), []ipvsctl.Op{
 			{Kind: ipvsctl.AddService, Service: service},
 			{Kind: ipvsctl.AddDest, Service: service, Dest: dest},
-		})...)
+		})
+		return errors.Join(errs...)
 	}))
 }

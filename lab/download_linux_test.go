@@ -27,8 +27,14 @@ func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 		t.Fatalf("state = %+v, want two downloads", states)
 	}
 	for _, d := range states {
-		if !d.Source.Addr().Is4() || d.Server != "d1" || d.Bytes == 0 || d.Silence == 0 || d.Broken != "" {
-			t.Errorf("download = %+v, want data from d1 over IPv4", d)
+		if !d.Source.Addr().Is4() || d.Server != "d1" {
+			t.Errorf("download = %+v, want it from d1 over IPv4", d)
+		}
+		if d.Bytes == 0 || d.Silence == 0 {
+			t.Errorf("download = %+v, want data and the longest silence", d)
+		}
+		if d.Broken != "" {
+			t.Errorf("the download broke: %+v", d)
 		}
 	}
 	must(d1.StopResponder(ctx))

@@ -122,7 +122,8 @@ func (p *pair) crashes() func([]traffic.Report) {
 	p.owners(allowance, "d1", "d2")
 	return func(reports []traffic.Report) {
 		for _, stream := range p.udpStreams() {
-			p.takeover(stream+": outage by the crash", p.report(reports, stream, "crash").Gap.Duration)
+			crash := p.report(reports, stream, "crash")
+			p.takeover(stream+": outage by the crash", crash.Gap.Duration)
 			if r := p.report(reports, stream, "return"); r.Gap.Duration > allowance {
 				p.t.Errorf("%s: gap when the better node came back = %v, want at most %v", stream, r.Gap.Duration, allowance)
 			}

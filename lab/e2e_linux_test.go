@@ -103,7 +103,8 @@ func (p *pair) forwards() func([]traffic.Report) {
 		for _, vip := range p.Spec.VIPs() {
 			has, err := n.Has(vip)
 			p.must(err)
-			if has == translates(p.Spec.Lab.Forward) {
+			needsVIP := !translates(p.Spec.Lab.Forward)
+			if has != needsVIP {
 				p.t.Errorf("%s has %s = %v with %s", n.Name, vip, has, p.Spec.Lab.Forward)
 			}
 		}
@@ -122,9 +123,9 @@ func (p *pair) forwards() func([]traffic.Report) {
 // TTL of Linux, or with NAT only the master, with one less.
 func (p *pair) replyPath(origins map[Origin]int) {
 	p.t.Helper()
-	want := []Origin{{"rs1", 64}, {"rs2", 64}}
+	want := []Origin{{Node: "rs1", TTL: 64}, {Node: "rs2", TTL: 64}}
 	if translates(p.Spec.Lab.Forward) {
-		want = []Origin{{"d1", 63}}
+		want = []Origin{{Node: "d1", TTL: 63}}
 	}
 	for origin, n := range origins {
 		if !slices.Contains(want, origin) {
@@ -238,7 +239,7 @@ func hostState(t *testing.T, n *Node) string {
 	t.Helper()
 	state := ""
 	addresses, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
-		return n.ns.links.AddrList(nil, 2)
+		return n.ns.links.AddrList(nil, netlink.FAMILY_V4)
 	})
 	if err != nil {
 		t.Fatal(err)

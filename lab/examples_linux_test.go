@@ -3,7 +3,6 @@ package lab
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"strings"
@@ -47,12 +46,14 @@ func TestExampleOfSourceNAT(t *testing.T) {
 func TestExampleOfNATSurvivesTheLossOfTheInnerLink(t *testing.T) {
 	p := example(t, "nat-pair")
 	hub := p.Node(Switch)
-	ip := func(n *Node, args string) { p.ran(n, append([]string{"ip"}, strings.Fields(args)...)...) }
+	ip := func(n *Node, args string) { p.ran(n, strings.Fields("ip "+args)...) }
 	ip(hub, "link add inner up type bridge")
-	for name, number := range map[string]int{"d1": 2, "d2": 3, "rs1": 11, "rs2": 12} {
+	inner := netip.MustParsePrefix("10.1.0.0/24")
+	hostNumbers := map[string]int{"d1": 2, "d2": 3, "rs1": 11, "rs2": 12}
+	for name, number := range hostNumbers {
 		n := p.Node(name)
 		p.must(cable(n.ns, "eth1", hub.ns, name+"-inner", nil))
-		p.must(addAddress(n.ns, "eth1", netip.MustParsePrefix(fmt.Sprintf("10.1.0.%d/24", number))))
+		p.must(addAddress(n.ns, "eth1", within(inner, number)))
 		ip(hub, "link set "+name+"-inner master inner")
 		if n.Kind == KindReal {
 			p.must(n.Cut())

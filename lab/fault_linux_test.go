@@ -76,8 +76,11 @@ func TestLinkFaultsAreSeenByTheClientAndTheKernel(t *testing.T) {
 				t.Errorf("carrier of d1 after the fault = %v, %v, want true", got, err)
 			}
 			r := account(t, client, "start")
-			if len(r.Episodes) != 1 || r.Gap.AtLeast < 100*time.Millisecond || r.Gap.Open || r.Failed() != r.Gap.Failed {
-				t.Errorf("report = %+v, want one finished outage with all losses", r)
+			if len(r.Episodes) != 1 || r.Failed() != r.Gap.Failed {
+				t.Errorf("report = %+v, want one outage with all losses", r)
+			}
+			if r.Gap.Open || r.Gap.AtLeast < 100*time.Millisecond {
+				t.Errorf("outage = %+v, want it to have ended after at least 100ms", r.Gap)
 			}
 		})
 	}
@@ -123,7 +126,9 @@ func TestOutageLastsAsLongAsTheResponderIsDown(t *testing.T) {
 		t.Errorf("outage at least = %v, want at most %v", r.Gap.AtLeast, most)
 	}
 	e := r.Episodes[0]
-	if e.Start.Before(begin.Add(-slack)) || e.Start.After(killed.Add(slack)) {
+	earliest := begin.Add(-slack)
+	latest := killed.Add(slack)
+	if e.Start.Before(earliest) || e.Start.After(latest) {
 		t.Errorf("start of the outage = %v, want between %v and %v", e.Start, begin, killed)
 	}
 	if r.Refused == 0 {
@@ -154,9 +159,11 @@ func TestPartitionSeparatesOnlyTheDirectors(t *testing.T) {
 func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
 	d1 := p.Node("d1")
-	absent := host(p.Spec.families()[0].segment, 77)
+	absent := host(ipv4.segment, 77)
 	waiting := func() bool {
-		neighbours := testenv.List(t, func() ([]netlink.Neigh, error) { return d1.ns.links.NeighList(0, netlink.FAMILY_V4) })
+		neighbours := testenv.List(t, func() ([]netlink.Neigh, error) {
+			return d1.ns.links.NeighList(0, netlink.FAMILY_V4)
+		})
 		return slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool {
 			return n.IP.Equal(absent.AsSlice()) && n.State == netlink.NUD_INCOMPLETE
 		})

@@ -28,12 +28,12 @@ type mode struct {
 }
 
 var (
-	modeDR   = mode{"dr", ForwardDR, 8101, "rs1"}
-	modeTUN  = mode{"tun", ForwardTUN, 8102, "rs1"}
-	modeNAT  = mode{"nat", ForwardNAT, 8103, "rs2"}
-	modeSNAT = mode{"snat", ForwardSNAT, 8104, "rs2"}
+	modeDR   = mode{name: "dr", forward: ForwardDR, port: 8101, server: "rs1"}
+	modeTUN  = mode{name: "tun", forward: ForwardTUN, port: 8102, server: "rs1"}
+	modeNAT  = mode{name: "nat", forward: ForwardNAT, port: 8103, server: "rs2"}
+	modeSNAT = mode{name: "snat", forward: ForwardSNAT, port: 8104, server: "rs2"}
 	// modeBoth is used only while there is a service with source NAT.
-	modeBoth = mode{"dr-with-snat", ForwardDR, 8105, "rs1"}
+	modeBoth = mode{name: "dr-with-snat", forward: ForwardDR, port: 8105, server: "rs1"}
 
 	withoutSNAT = []mode{modeDR, modeTUN, modeNAT, modeBoth}
 	withSNAT    = []mode{modeDR, modeTUN, modeSNAT, modeBoth}
@@ -48,29 +48,31 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 	spec := DefaultSpec(ForwardDR)
 	spec.Lab.Directors = 1
 	spec.Lab.Interval = 300 * time.Millisecond
-	g := guarded{&pair{Cluster: newCluster(t, spec, Options{Haldir: haldirBinary(t)}), t: t}}
-	g.d1 = g.Node("d1")
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	g := guarded{&pair{Cluster: c, t: t, d1: c.Node("d1")}}
 	g.configure(withSNAT)
 	g.must(g.Node("rs1").ApplyRealServer(bound(t, patience)))
 	g.ran(g.Node("rs2"), "ip", "route", "replace", "default", "via", spec.VIP().String())
 	g.must(g.d1.StartDirector())
 	g.state(g.d1, "master")
 
-	for _, row := range []struct {
+	rows := []struct {
 		firewall firewalls.Firewall
-		named    []mode
+		// blocked lists the services that need a remedy.
+		blocked []mode
 		// stopsTUN is true if source NAT would stop the service with TUN.
 		stopsTUN bool
 	}{
-		{firewalls.Firewall{Name: "no firewall"}, nil, false},
-		{firewalls.Firewalld, []mode{modeNAT}, false},
-		{firewalls.UFW, []mode{modeNAT}, false},
-		{firewalls.Docker, []mode{modeNAT, modeSNAT}, false},
-		{firewalls.Strict, []mode{modeDR, modeTUN, modeNAT, modeBoth}, true},
-	} {
+		{firewall: firewalls.Firewall{Name: "no firewall"}},
+		{firewall: firewalls.Firewalld, blocked: []mode{modeNAT}},
+		{firewall: firewalls.UFW, blocked: []mode{modeNAT}},
+		{firewall: firewalls.Docker, blocked: []mode{modeNAT, modeSNAT}},
+		{firewall: firewalls.Strict, blocked: []mode{modeDR, modeTUN, modeNAT, modeBoth}, stopsTUN: true},
+	}
+	for _, row := range rows {
 		cell := func(m mode) {
 			t.Logf("%s behind %s", m.name, row.firewall.Name)
-			if slices.Contains(row.named, m) {
+			if slices.Contains(row.blocked, m) {
 				g.mend(m)
 			}
 			g.serves(m)
@@ -92,7 +94,7 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 		cell(modeSNAT)
 		cell(modeBoth)
 		g.serves(modeTUN)
-		if len(row.named) < 2 { // after several remedies, the next test of the firewall may be a minute away
+		if len(row.blocked) < 2 { // after several remedies, the next test of the firewall may be a minute away
 			g.namesNoFirewall()
 		}
 	}
@@ -100,11 +102,12 @@ func TestEveryModeBehindEveryFirewall(t *testing.T) {
 	// A stop removes what haldir has added for a firewall.
 	g.install(firewalls.Firewalld)
 	g.serves(modeBoth)
-	if tables := g.ran(g.d1, "nft", "list tables"); !strings.Contains(tables, notrack.TableName) {
+	tables := g.ran(g.d1, "nft", "list tables")
+	if !strings.Contains(tables, notrack.TableName) {
 		t.Errorf("the table of haldir is missing:\n%s", tables)
 	}
 	g.must(g.d1.StopDirector(bound(t, patience)))
-	tables := g.ran(g.d1, "nft", "list tables")
+	tables = g.ran(g.d1, "nft", "list tables")
 	if strings.Contains(tables, notrack.TableName) {
 		t.Errorf("left after the stop:\n%s", tables)
 	}
@@ -156,13 +159,15 @@ func (g guarded) install(f firewalls.Firewall) {
 // complaints returns the lines of the status, each with its remedy.
 func (g guarded) complaints(ctx context.Context) ([]string, error) {
 	status, err := g.d1.Status(ctx)
-	return append(status.Problems, fmt.Sprintf("%s (remedy: %s)", status.Pair.Text, status.Pair.Remedy)), err
+	pairLine := fmt.Sprintf("%s (remedy: %s)", status.Pair.Text, status.Pair.Remedy)
+	return append(status.Problems, pairLine), err
 }
 
 // mend checks that a connection fails, waits until the status names the firewall, and runs the remedy.
 func (g guarded) mend(m mode) {
 	g.t.Helper()
-	if g.connect(m, 2*time.Second, false) == nil {
+	const reset = false
+	if err := g.connect(m, 2*time.Second, reset); err == nil {
 		g.t.Fatalf("%s works without a remedy", m.name)
 	}
 	named := regexp.MustCompile(`the firewall drops .*service ` + m.name + `[ )].*\(remedy: (.*)\)$`)
@@ -216,8 +221,10 @@ func (g guarded) serves(m mode) {
 // clients returns the clients whose connections IPVS counts as established.
 func (g guarded) clients(m mode) (all []string) {
 	g.t.Helper()
-	open := regexp.MustCompile(`ESTABLISHED +(\S+) +` + regexp.QuoteMeta(g.at(m).String()) + ` `)
-	for _, found := range open.FindAllStringSubmatch(g.ran(g.d1, "ipvsadm", "-Lnc"), -1) {
+	service := regexp.QuoteMeta(g.at(m).String())
+	open := regexp.MustCompile(`ESTABLISHED +(\S+) +` + service + ` `)
+	connections := g.ran(g.d1, "ipvsadm", "-Lnc")
+	for _, found := range open.FindAllStringSubmatch(connections, -1) {
 		all = append(all, found[1])
 	}
 	return all
@@ -234,7 +241,8 @@ func (g guarded) connect(m mode, timeout time.Duration, reset bool) error {
 	defer func() { _ = listener.Close() }()
 	var client net.Conn
 	err := g.Node(Client).Do(func() (err error) {
-		client, err = (&net.Dialer{Deadline: deadline}).Dial("tcp", g.at(m).String())
+		dialer := net.Dialer{Deadline: deadline}
+		client, err = dialer.Dial("tcp", g.at(m).String())
 		return err
 	})
 	if err != nil {
@@ -247,8 +255,11 @@ func (g guarded) connect(m mode, timeout time.Duration, reset bool) error {
 		return fmt.Errorf("accepting: %w", err)
 	}
 	defer func() { _ = server.Close() }()
-	g.must(errors.Join(client.SetDeadline(deadline), server.SetDeadline(deadline)))
-	if err := errors.Join(carry(client, server), carry(server, client)); err != nil {
+	g.must(client.SetDeadline(deadline))
+	g.must(server.SetDeadline(deadline))
+	uploadErr := carry(client, server)
+	downloadErr := carry(server, client)
+	if err := errors.Join(uploadErr, downloadErr); err != nil {
 		return fmt.Errorf("carrying data: %w", err)
 	}
 	if reset {

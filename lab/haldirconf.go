@@ -48,7 +48,8 @@ func (s Spec) Configuration() string {
 
 	var priorities []string
 	for i := range s.Lab.Directors {
-		priorities = append(priorities, fmt.Sprintf("%s = %d", directorName(i), priority(i)))
+		entry := fmt.Sprintf("%s = %d", directorName(i), priority(i))
+		priorities = append(priorities, entry)
 	}
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
 	fmt.Fprintf(&b, "interval  = %q\npreempt   = %v\n", s.Lab.Interval, s.Lab.Preempt)

@@ -30,9 +30,9 @@ func announcing(t *testing.T, refresh string) *pair {
 func (p *pair) pass(span time.Duration) {
 	p.t.Helper()
 	begun := time.Now()
-	p.must(p.client.Until(bound(p.t, patience), "udp", span.String()+" to pass", func(traffic.Tick) bool {
+	p.awaitTick("udp", span.String()+" to pass", func(traffic.Tick) bool {
 		return time.Since(begun) > span
-	}))
+	})
 }
 
 // An announcement that became due while the master was suspended would divert traffic from the new

@@ -13,7 +13,8 @@ const extra = "extra"
 
 func (p *pair) addExtra(n *Node) {
 	p.t.Helper()
-	p.must(n.ns.links.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: extra}, PeerName: extra + "-end"}))
+	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: extra}, PeerName: extra + "-end"}
+	p.must(n.ns.links.LinkAdd(veth))
 	p.must(setUp(n.ns, extra))
 }
 

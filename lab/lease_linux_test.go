@@ -49,7 +49,8 @@ func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := strings.TrimSpace(string(line[:n]))
-	if got := traces(t, id); len(got) < 6 {
+	const allTraces = 6 // the folder, and the namespaces of the switch, the router, the client and two directors
+	if got := traces(t, id); len(got) < allTraces {
 		t.Fatalf("traces of the living lab %q = %v, want folder and namespaces", id, got)
 	}
 
@@ -57,7 +58,7 @@ func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
 	if swept, err := Sweep(); err != nil || slices.Contains(swept, id) {
 		t.Errorf("sweep = %v, %v, want the running lab unchanged", swept, err)
 	}
-	if got := traces(t, id); len(got) < 6 {
+	if got := traces(t, id); len(got) < allTraces {
 		t.Errorf("traces after a sweep = %v, want all", got)
 	}
 
@@ -65,7 +66,7 @@ func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
-	if got := traces(t, id); len(got) < 6 {
+	if got := traces(t, id); len(got) < allTraces {
 		t.Fatalf("traces of the killed lab = %v, want folder and namespaces: there is nothing to sweep", got)
 	}
 	swept, err := Sweep()
@@ -81,7 +82,9 @@ func TestNewLabRemovesTheLeftoversOfAKilledLab(t *testing.T) {
 func traces(t *testing.T, id string) []string {
 	t.Helper()
 	var found []string
-	for _, pattern := range []string{filepath.Join(leaseRoot, id), filepath.Join(netnsRoot, namePrefix+id+"-*")} {
+	folder := filepath.Join(leaseRoot, id)
+	namespaces := filepath.Join(netnsRoot, namePrefix+id+"-*")
+	for _, pattern := range []string{folder, namespaces} {
 		names, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

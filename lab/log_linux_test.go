@@ -28,11 +28,12 @@ func (r *logReader) expect(format string, args ...any) {
 	r.t.Helper()
 	pattern := regexp.MustCompile(fmt.Sprintf(format, args...))
 	r.await(r.node.Name+" to log "+pattern.String(), func(context.Context) error {
-		found := pattern.FindStringIndex(r.text()[r.read:])
+		unread := r.text()[r.read:]
+		found := pattern.FindStringIndex(unread)
 		if found == nil {
 			return fmt.Errorf("its log has no such line after offset %d", r.read)
 		}
-		r.read += found[1]
+		r.read += found[1] // the end of the match
 		return nil
 	})
 }

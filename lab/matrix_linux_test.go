@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -115,7 +116,7 @@ func TestEveryFaultEndsAsExpected(t *testing.T) {
 			spec := DefaultSpec(ForwardNone)
 			spec.Lab.Directors = directors
 			p := newPair(t, spec)
-			possible := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.least > directors })
+			possible := slicesx.Filter(faults, func(f fault) bool { return f.least <= directors })
 			for _, f := range possible {
 				p.suffer(f)
 			}
@@ -176,13 +177,17 @@ func (p *pair) account(f fault, r traffic.Report) {
 	p.t.Helper()
 	// The timers of two backups expire almost together, so the one with the lower priority may have
 	// served for a moment.
-	others := slices.DeleteFunc(slices.Clone(r.Servers), func(s traffic.Server) bool { return s.Name == "d1" })
-	slices.SortFunc(others, func(a, b traffic.Server) int { return int(b.Answered) - int(a.Answered) })
+	others := slicesx.Filter(r.Servers, func(s traffic.Server) bool { return s.Name != "d1" })
+	successor := ""
+	if len(others) > 0 {
+		byAnswers := func(a, b traffic.Server) int { return int(a.Answered) - int(b.Answered) }
+		successor = slices.MaxFunc(others, byAnswers).Name
+	}
 	switch {
-	case f.serves == "":
+	case f.serves == "": // every director is master
 	case f.serves == "d1" && len(others) > 0:
 		p.t.Errorf("%s: the client had answers by %+v, want only d1", f.name, r.Servers)
-	case f.serves != "d1" && (len(others) == 0 || others[0].Name != f.serves):
+	case f.serves != "d1" && successor != f.serves:
 		p.t.Errorf("%s: the client had answers by %+v, want %s to be the main successor of d1", f.name, r.Servers, f.serves)
 	}
 	switch f.cost {

@@ -26,11 +26,11 @@ type way struct {
 }
 
 var ways = []way{
-	{`forward = "dr"`, 8101, 8101, ""},
-	{`receive = "redirect"`, 8102, 9102, ""},
-	{`forward = "tun"`, 8103, 8103, "ipip"},
-	{"forward = \"tun\"\ntunnel = { type = \"gue\", port = 6080 }", 8104, 8104, "gue"},
-	{"forward = \"tun\"\ntunnel = { type = \"gre\" }", 8105, 8105, "gre"},
+	{port: 8101, listen: 8101, keys: `forward = "dr"`},
+	{port: 8102, listen: 9102, keys: `receive = "redirect"`},
+	{port: 8103, listen: 8103, tunnel: "ipip", keys: `forward = "tun"`},
+	{port: 8104, listen: 8104, tunnel: "gue", keys: "forward = \"tun\"\ntunnel = { type = \"gue\", port = 6080 }"},
+	{port: 8105, listen: 8105, tunnel: "gre", keys: "forward = \"tun\"\ntunnel = { type = \"gre\" }"},
 }
 
 // everyWay returns the configuration of a service for each way and IP family.
@@ -39,12 +39,14 @@ func (s Spec) everyWay() string {
 	for _, f := range s.families() {
 		vip := host(f.segment, hostVIP)
 		for _, way := range ways {
+			name := traffic.StreamName(fmt.Sprintf("way-%d-tcp", way.port), vip)
 			fmt.Fprintf(&b, "[[service]]\nname = %q\nlisten = [\"%s\"]\nscheduler = \"rr\"\n%s\n",
-				traffic.StreamName(fmt.Sprintf("way-%d-tcp", way.port), vip), netip.AddrPortFrom(vip, way.port), way.keys)
+				name, netip.AddrPortFrom(vip, way.port), way.keys)
 			for i := range s.Lab.RealServers {
-				at := host(f.segment, hostReal+i).String()
+				server := host(f.segment, hostReal+i)
+				at := server.String()
 				if way.listen != way.port {
-					at = netip.AddrPortFrom(host(f.segment, hostReal+i), way.listen).String()
+					at = netip.AddrPortFrom(server, way.listen).String()
 				}
 				fmt.Fprintf(&b, "[[service.real]]\naddress = %q\n", at)
 			}
@@ -63,7 +65,8 @@ func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
 	}
 	spec := dual(ForwardDR)
 	spec.Lab.Extra = spec.everyWay()
-	p := &pair{Cluster: newCluster(t, spec, Options{Haldir: haldirBinary(t)}), t: t}
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	p := &pair{Cluster: c, t: t}
 	for _, n := range p.Nodes(KindReal) {
 		for _, way := range ways {
 			answer(t, n, way.listen)
@@ -111,7 +114,8 @@ func (p *pair) narrows() {
 		}
 		for _, way := range ways {
 			target := netip.AddrPortFrom(vip, way.port)
-			if _, err := p.upload(p.Node(Client), netip.AddrPortFrom(p.clientOf(target), 0), target, 100_000); err != nil {
+			source := netip.AddrPortFrom(p.clientOf(target), 0)
+			if _, err := p.upload(p.Node(Client), source, target, 100_000); err != nil {
 				p.t.Errorf("an upload to %s by %s: %v", target, way.keys, err)
 			}
 		}
@@ -139,7 +143,8 @@ func (p *pair) received(target netip.AddrPort, by way) {
 	err := Await(bound(p.t, patience), what, func(context.Context) error {
 		name, err := p.request(p.Node(Client), client, target)
 		heard[name] = true
-		if err == nil && !(heard["rs1"] && heard["rs2"]) {
+		heardBoth := heard["rs1"] && heard["rs2"]
+		if err == nil && !heardBoth {
 			err = errors.New("one has not answered yet")
 		}
 		return err
@@ -148,7 +153,8 @@ func (p *pair) received(target netip.AddrPort, by way) {
 		p.t.Error(err)
 		return
 	}
-	sent := passed()[1]
+	frames := passed()
+	sent := frames[1] // the first frame is the one that the director received
 	strayTunnel := by.tunnel == "" && sent.Outer != nil
 	lacksTunnel := by.tunnel != "" && (sent.Outer == nil || sent.Outer.Type != by.tunnel)
 	if strayTunnel || lacksTunnel {
@@ -162,11 +168,10 @@ func (p *pair) received(target netip.AddrPort, by way) {
 func (p *pair) answersItsSegment() {
 	p.t.Helper()
 	for _, f := range p.Spec.families() {
+		gateway := host(f.segment, hostInside)
 		for _, real := range p.Nodes(KindReal) {
-			for _, change := range [][]string{{"add", host(f.segment, hostInside).String()}, {"del", f.segment.String()}} {
-				_, err := run(bound(p.t, patience), real.ns, "ip", "route", change[0], change[1], "dev", Interface)
-				p.must(err)
-			}
+			p.ran(real, "ip", "route", "add", gateway.String(), "dev", Interface)
+			p.ran(real, "ip", "route", "del", f.segment.String(), "dev", Interface)
 		}
 		near := host(f.segment, hostRouter)
 		target := netip.AddrPortFrom(host(f.segment, hostVIP), servicePort)

@@ -31,7 +31,7 @@ func TestNoThreadStaysInAClosedNamespace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Await(bound(t, patience), "the threads to end", func(context.Context) error {
+	err = Await(bound(t, patience), "the threads to end", func(context.Context) error {
 		links, err := filepath.Glob("/proc/self/task/*/ns/net")
 		for _, link := range links {
 			if theirs, readErr := os.Readlink(link); readErr == nil && theirs != ours {
@@ -39,7 +39,8 @@ func TestNoThreadStaysInAClosedNamespace(t *testing.T) {
 			}
 		}
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		t.Error(err)
 	}
 }

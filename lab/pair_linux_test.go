@@ -12,10 +12,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
 const patience = testenv.Patience
+
+// ticksPerHalfSecond is the number of the client's ticks in half a second.
+const ticksPerHalfSecond = 5
 
 // pair is a running lab: d1 is master, all other directors are backups, and the client sends requests.
 type pair struct {
@@ -30,7 +34,8 @@ type pair struct {
 // "test" of the client's report.
 func newPair(t *testing.T, spec Spec) *pair {
 	t.Helper()
-	return startPair(t, newCluster(t, spec, Options{Haldir: haldirBinary(t)}))
+	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
+	return startPair(t, c)
 }
 
 // startPair is newPair for a lab that exists already.
@@ -89,6 +94,13 @@ func (p *pair) await(what string, done func(context.Context) error) {
 	p.must(Await(bound(p.t, patience), what, done))
 }
 
+// awaitTick waits until done returns true for a tick of a stream of the client.
+func (p *pair) awaitTick(stream, what string, done func(traffic.Tick) bool) {
+	p.t.Helper()
+	ctx := bound(p.t, patience)
+	p.must(p.client.Until(ctx, stream, what, done))
+}
+
 // running waits until the API of a node answers.
 func (p *pair) running(n *Node) {
 	p.t.Helper()
@@ -116,20 +128,20 @@ func (p *pair) awaitSteady() {
 	p.t.Helper()
 	for _, stream := range p.udpStreams() {
 		good := 0
-		p.must(p.client.Until(bound(p.t, patience), stream, "half a second of answers", func(tick traffic.Tick) bool {
+		p.awaitTick(stream, "half a second of answers", func(tick traffic.Tick) bool {
 			if !answered(tick) {
 				good = 0
 				return false
 			}
 			good++
-			return good == 5
-		}))
+			return good == ticksPerHalfSecond
+		})
 	}
 }
 
 // udpStreams returns the UDP streams of the client, one for each IP family.
 func (p *pair) udpStreams() []string {
-	return slices.DeleteFunc(p.Spec.streams(), func(name string) bool { return !strings.HasPrefix(name, "udp") })
+	return slicesx.Filter(p.Spec.streams(), func(name string) bool { return strings.HasPrefix(name, "udp") })
 }
 
 // served waits until all requests of a tick are answered, by exactly these nodes.
@@ -137,14 +149,14 @@ func (p *pair) served(by ...string) {
 	p.t.Helper()
 	for _, stream := range p.udpStreams() {
 		what := fmt.Sprintf("answers only by %v", by)
-		p.must(p.client.Until(bound(p.t, patience), stream, what, func(tick traffic.Tick) bool {
+		p.awaitTick(stream, what, func(tick traffic.Tick) bool {
 			for _, name := range by {
 				if tick.Answered[name] == 0 {
 					return false
 				}
 			}
 			return answered(tick) && len(tick.Answered) == len(by)
-		}))
+		})
 	}
 }
 
@@ -182,7 +194,8 @@ func (p *pair) kill(n *Node, role supervisor.Role) {
 			return err
 		}
 		for _, s := range status.Processes {
-			if s.Role == string(role) && s.PID != 0 && s.PID != old {
+			runs := s.Role == string(role) && s.PID != 0
+			if runs && s.PID != old {
 				return nil
 			}
 		}
@@ -201,7 +214,8 @@ func (p *pair) grown(n *Node, role supervisor.Role) {
 			return err
 		}
 		for _, s := range status.Processes {
-			if s.Role == string(role) && s.PID != 0 && time.Since(s.Since) > age {
+			runs := s.Role == string(role) && s.PID != 0
+			if runs && time.Since(s.Since) > age {
 				return nil
 			}
 		}

@@ -65,7 +65,9 @@ func TestOneKeyForThePair(t *testing.T) {
 	k.failover(d1, d2)
 
 	k.phase("both reload")
-	first := strings.Replace(k.read(d1), fmt.Sprint("d2 = ", priority(1)), fmt.Sprint("d2 = ", priority(1)-1), 1)
+	oldPriority := fmt.Sprint("d2 = ", priority(1))
+	newPriority := fmt.Sprint("d2 = ", priority(1)-1)
+	first := strings.Replace(k.read(d1), oldPriority, newPriority, 1)
 	k.write(d1, first)
 	k.undisturbed(func() { k.haldir(d1, "unless you run haldir confirm", "reload", "--pair", "--confirm", "1h") })
 	killed := len(k.phases)
@@ -98,9 +100,9 @@ func TestOneKeyForThePair(t *testing.T) {
 	second := k.newKey(old)
 	third := k.newKey()
 	steps := []struct{ what, keys, signs string }{
-		{"a second key is added", old + second, old},
-		{"the first key is removed", second, second},
-		{"the key is replaced", third, third},
+		{what: "a second key is added", keys: old + second, signs: old},
+		{what: "the first key is removed", keys: second, signs: second},
+		{what: "the key is replaced", keys: third, signs: third},
 	}
 	for _, step := range steps {
 		k.phase(step.what)
@@ -230,7 +232,8 @@ func (k *keyed) newKey(others ...string) string {
 	for {
 		key, err := k.d1.Haldir(bound(k.t, patience), "pair", "key")
 		k.must(err)
-		if !slices.ContainsFunc(others, func(o string) bool { return keyID(o) == keyID(key) }) {
+		sameNumber := func(other string) bool { return keyID(other) == keyID(key) }
+		if !slices.ContainsFunc(others, sameNumber) {
 			return key
 		}
 	}
@@ -245,7 +248,8 @@ func keyID(key string) string {
 func (k *keyed) writeKeys(keys string, nodes ...*Node) {
 	k.t.Helper()
 	for _, n := range nodes {
-		k.must(os.WriteFile(filepath.Join(filepath.Dir(n.ConfigPath), secret.PairKey), []byte(keys), 0o600))
+		path := filepath.Join(filepath.Dir(n.ConfigPath), secret.PairKey)
+		k.must(os.WriteFile(path, []byte(keys), 0o600))
 	}
 }
 
@@ -321,7 +325,8 @@ func (k *keyed) same(text string) {
 		}
 		for _, service := range slices.Concat(one.Services, two.Services) {
 			o := service.Real[0].Overrides
-			if len(o) != 1 || o[0].What != api.OverrideDrain || o[0].Reason != "disk" {
+			onlyDrain := len(o) == 1 && o[0].What == api.OverrideDrain
+			if !onlyDrain || o[0].Reason != "disk" {
 				return fmt.Errorf("the orders for %s are %+v", service.Name, o)
 			}
 		}

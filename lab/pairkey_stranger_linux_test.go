@@ -80,7 +80,8 @@ func (s *stranger) record() {
 func (s *stranger) send(from netip.Addr, protocol uint8, payload []byte) {
 	s.t.Helper()
 	p := rawip.Packet{Source: from, Destination: vrrp.Group, Protocol: protocol, TTL: 255, Payload: payload}
-	_, err := s.conn.WriteTo(p.Encode(), &packet.Addr{HardwareAddr: net.HardwareAddr{1, 0, 0x5e, 0, 0, 0x12}})
+	groupMAC := net.HardwareAddr{1, 0, 0x5e, 0, 0, 0x12}
+	_, err := s.conn.WriteTo(p.Encode(), &packet.Addr{HardwareAddr: groupMAC})
 	s.must(err)
 }
 
@@ -91,7 +92,9 @@ func (s *stranger) awaitKey(key string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		last := s.heard[len(s.heard)-1].Payload
-		if id := fmt.Sprint(last[len(last)-27]); id != keyID(key) {
+		const keyIDFromEnd = 27 // the signature at the end of the advert contains the number of its key
+		id := fmt.Sprint(last[len(last)-keyIDFromEnd])
+		if id != keyID(key) {
 			return fmt.Errorf("key %s signs, want %s", id, keyID(key))
 		}
 		return nil
@@ -115,8 +118,10 @@ func (s *stranger) disturb() {
 				payload, err := advert.Append(nil, from, vrrp.Group)
 				s.must(err)
 				s.send(from, vrrp.Protocol, payload)
-				last := heard[len(heard)-1].Payload // with a signature of another advert
-				s.send(from, vrrp.Protocol, append(payload, last[len(payload):]...))
+				// Send it again, with the signature of another advert.
+				last := heard[len(heard)-1].Payload
+				signature := last[len(payload):]
+				s.send(from, vrrp.Protocol, append(payload, signature...))
 			}
 		}
 		s.must(syncx.Sleep(s.t.Context(), s.Spec.Lab.Interval))
@@ -136,7 +141,9 @@ func (s *stranger) disturb() {
 			if err != nil {
 				return err
 			}
-			if !status.Pair.Well() || !strings.Contains(strings.Join(status.Problems, "\n"), s.own.String()) {
+			problems := strings.Join(status.Problems, "\n")
+			named := strings.Contains(problems, s.own.String())
+			if !status.Pair.Well() || !named {
 				return fmt.Errorf("%s: %s %q", n.Name, status.Pair.Text, status.Problems)
 			}
 		}
@@ -160,10 +167,12 @@ func (s *stranger) pretend(from netip.Addr) {
 		})
 		s.must(err)
 		for _, d := range datagrams {
-			udp := binary.BigEndian.AppendUint16(nil, peer.Port)
-			udp = binary.BigEndian.AppendUint16(udp, peer.Port)
-			udp = binary.BigEndian.AppendUint16(udp, uint16(8+len(d)))
-			s.send(from, rawip.UDP, append(append(udp, 0, 0), d...)) // without a checksum
+			const headerLength = 8
+			header := binary.BigEndian.AppendUint16(nil, peer.Port)   // source
+			header = binary.BigEndian.AppendUint16(header, peer.Port) // destination
+			header = binary.BigEndian.AppendUint16(header, uint16(headerLength+len(d)))
+			header = binary.BigEndian.AppendUint16(header, 0) // no checksum
+			s.send(from, rawip.UDP, append(header, d...))
 		}
 	}
 }
@@ -171,7 +180,8 @@ func (s *stranger) pretend(from netip.Addr) {
 // ask sends the requests of a director, without the key.
 func (s *stranger) ask() {
 	s.t.Helper()
-	guessed, err := peer.TLS([]secret.Key{{ID: 1, Secret: secret.Text(strings.Repeat("a", 32))}})
+	key := secret.Key{ID: 1, Secret: secret.Text(strings.Repeat("a", 32))}
+	guessed, err := peer.TLS([]secret.Key{key})
 	s.must(err)
 	guessed.VerifyConnection = nil
 	for _, n := range []*Node{s.d1, s.d2} {
@@ -182,7 +192,9 @@ func (s *stranger) ask() {
 		for how, secure := range tests {
 			client := api.NewPartner(n.Name, "mallory", func(ctx context.Context) (conn net.Conn, err error) {
 				err = s.ns.do(func() error {
-					conn, err = (&net.Dialer{}).DialContext(ctx, "tcp4", netip.AddrPortFrom(n.Address, peer.Port).String())
+					var dialer net.Dialer
+					director := netip.AddrPortFrom(n.Address, peer.Port)
+					conn, err = dialer.DialContext(ctx, "tcp4", director.String())
 					return err
 				})
 				if err != nil {
@@ -198,12 +210,13 @@ func (s *stranger) ask() {
 				Override: api.Override{What: "disable"},
 				Stamp:    1 << 60,
 			}
-			_, one := client.Exchange(ctx, api.Exchange{Node: "d1", At: time.Now(), Orders: []api.StandingOrder{order}})
+			exchange := api.Exchange{Node: "d1", At: time.Now(), Orders: []api.StandingOrder{order}}
+			_, exchangeErr := client.Exchange(ctx, exchange)
 			change := &api.Change{From: "d1", Files: []config.Text{{Text: "x"}}}
-			_, two := client.Apply(ctx, api.ReconfigureRequest{Change: change})
-			_, three := client.Keep(ctx)
-			if one == nil || two == nil || three == nil {
-				s.t.Errorf("%s answers a machine %s: %v, %v, %v", n.Name, how, one, two, three)
+			_, applyErr := client.Apply(ctx, api.ReconfigureRequest{Change: change})
+			_, keepErr := client.Keep(ctx)
+			if exchangeErr == nil || applyErr == nil || keepErr == nil {
+				s.t.Errorf("%s answers a machine %s: %v, %v, %v", n.Name, how, exchangeErr, applyErr, keepErr)
 			}
 		}
 	}

@@ -13,7 +13,11 @@ func TestDirectorsExchangeTheirState(t *testing.T) {
 		of          *Node
 		node, state string
 		heard       int // announcements
-	}{{p.d1, "d2", "backup", 0}, {p.d2, "d1", "master", 0}, {p.d1, "d2", "backup", 1}}
+	}{
+		{of: p.d1, node: "d2", state: "backup"},
+		{of: p.d2, node: "d1", state: "master"},
+		{of: p.d1, node: "d2", state: "backup", heard: 1},
+	}
 	for _, c := range tests {
 		p.await(c.of.Name+" to hear "+c.node, func(ctx context.Context) error {
 			status, err := c.of.Status(ctx)
@@ -25,8 +29,15 @@ func TestDirectorsExchangeTheirState(t *testing.T) {
 			}
 			d := status.Directors[0]
 			inState := len(d.Routers) == 1 && d.Routers[0].State == c.state
-			if d.Node != c.node || d.Silent || !d.SameConfig || !inState || len(d.Heard) < c.heard {
-				return fmt.Errorf("it heard %+v", d)
+			switch {
+			case d.Node != c.node || d.Silent:
+				return fmt.Errorf("the node has a different name, or is silent: %+v", d)
+			case !d.SameConfig:
+				return fmt.Errorf("the configurations differ: %+v", d)
+			case !inState:
+				return fmt.Errorf("the node is not %s: %+v", c.state, d)
+			case len(d.Heard) < c.heard:
+				return fmt.Errorf("the node has heard too few announcements: %+v", d)
 			}
 			return nil
 		})

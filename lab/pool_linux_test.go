@@ -29,6 +29,9 @@ func held() Spec {
 	spec := forwarded(ForwardDR)
 	spec.Lab.Directors = 1
 	spec.Lab.RealServers = 3
+	rs1 := host(ipv4.segment, hostReal)
+	rs2 := host(ipv4.segment, hostReal+1)
+	sorry := host(ipv4.segment, hostReal+2)
 	spec.Lab.Extra = fmt.Sprintf(`
 [[service]]
 name = "held"
@@ -55,8 +58,8 @@ persistence = "5m"
 address = "%[3]s"
 [[service.real]]
 address = "%[4]s"
-`, spec.VIP(), heldPort, host(ipv4.segment, hostReal), host(ipv4.segment, hostReal+1), host(ipv4.segment, hostReal+2),
-		markedPorts[0], markedPorts[1]) + tableServices(spec)
+`, spec.VIP(), heldPort, rs1, rs2, sorry, markedPorts[0], markedPorts[1])
+	spec.Lab.Extra += tableServices(spec)
 	return spec
 }
 
@@ -116,10 +119,13 @@ func (c *Cluster) callUntil(ctx context.Context, what string, want func(string) 
 		if err != nil {
 			return err
 		}
-		if err := hangUp(conn); err != nil || want(by) {
+		if err := hangUp(conn); err != nil {
 			return err
 		}
-		return fmt.Errorf("%s answered", by)
+		if !want(by) {
+			return fmt.Errorf("%s answered", by)
+		}
+		return nil
 	})
 }
 
@@ -174,18 +180,23 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 			t.Fatalf("%s answered after %s, want the same server", by, a)
 		}
 	}
-	b := map[string]string{"rs1": "rs2", "rs2": "rs1"}[a]
+	b := "rs1"
+	if a == "rs1" {
+		b = "rs2"
+	}
 
 	// A drained server keeps its connection, but gets no new ones.
-	address := map[string]string{
-		"rs1": host(ipv4.segment, hostReal).String(),
-		"rs2": host(ipv4.segment, hostReal+1).String(),
-	}[a]
+	address := c.Node(a).Address.String()
 	server := order("drain", "held", address, "--no-wait", "--reason", "a new disk")
 	drain := server.Draining()
-	ordered := drain != nil && drain.Reason == "a new disk" && drain.By != ""
-	if !ordered || server.Weight != 0 || server.Active == 0 {
-		t.Fatalf("after the order: %+v", server)
+	if drain == nil {
+		t.Fatalf("after the order: %+v, want a drain", server)
+	}
+	if drain.Reason != "a new disk" || drain.By == "" {
+		t.Fatalf("the drain is %+v, want its reason and its author", drain)
+	}
+	if server.Weight != 0 || server.Active == 0 {
+		t.Fatalf("after the order: %+v, want weight 0 and an active connection", server)
 	}
 	for range 5 {
 		conn, by, err := c.call(heldPort)
@@ -204,7 +215,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	}
 	table, err := d1.Haldir(ctx, "connections", "--service", "held", "--real", address, "--json", "--run-dir", d1.RunDir())
 	must(err)
-	otherAddress := map[string]string{"rs1": "192.0.2.12", "rs2": "192.0.2.11"}[a]
+	otherAddress := c.Node(b).Address.String()
 	if !strings.Contains(table, `"state":"ESTABLISHED"`) || strings.Contains(table, otherAddress) {
 		t.Errorf("the connections to %s are\n%s, want only the open one", a, table)
 	}
@@ -218,10 +229,12 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	must(hangUp(first))
 	must(Await(ctx, "the end of the drain", func(ctx context.Context) error {
 		server, err := client.Server(ctx, "held", address)
-		switch d := server.Draining(); {
+		d := server.Draining()
+		ended := d != nil && !d.Ended.IsZero()
+		switch {
 		case err != nil:
 			return err
-		case d == nil || d.Ended.IsZero() || server.Loaded != 0:
+		case !ended || server.Loaded != 0:
 			return fmt.Errorf("%d active, %d inactive, loaded %d times", server.Active, server.Inactive, server.Loaded)
 		case d.Left != 0:
 			t.Fatalf("%d connections were cut, want none", d.Left)
@@ -233,11 +246,12 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	_, marked, err := c.call(markedPorts[0])
 	must(err)
 	for i := range 6 {
-		conn, by, err := c.call(markedPorts[i%2])
+		port := markedPorts[i%len(markedPorts)]
+		conn, by, err := c.call(port)
 		must(err)
 		must(hangUp(conn))
 		if by != marked {
-			t.Errorf("%s answered at port %d, %s at another port of the same mark", by, markedPorts[i%2], marked)
+			t.Errorf("%s answered at port %d, %s at another port of the same mark", by, port, marked)
 		}
 	}
 
@@ -254,7 +268,8 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 		t.Errorf("after undrain: %+v", server)
 	}
 	must(c.callUntil(ctx, a+" again", func(by string) bool { return by == a }))
-	if out, err := d1.Haldir(ctx, "drain", "held", "192.0.2.99", "--run-dir", d1.RunDir()); err == nil {
+	out, err := d1.Haldir(ctx, "drain", "held", "192.0.2.99", "--run-dir", d1.RunDir())
+	if err == nil {
 		t.Errorf("an unknown server was drained: %s", out)
 	}
 	tableStory(ctx, t, c, hidden, back)

@@ -5,9 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"testing"
 	"time"
@@ -25,10 +25,12 @@ func TestProbeOnTheBackupContinuesAfterItsTakeover(t *testing.T) {
 			p := newPair(t, forwarded(forward))
 			service, _ := p.Spec.service("tcp")
 			var out bytes.Buffer
-			probe, err := start(p.d2.ns, "the probe", p.d2.LogPath("probe"), []string{
-				haldirBinary(t), "drill", "probe", "tcp://" + p.Spec.VIP().String() + ":" + strconv.Itoa(int(service.Port)),
+			url := fmt.Sprintf("tcp://%s:%d", p.Spec.VIP(), service.Port)
+			argv := []string{
+				haldirBinary(t), "drill", "probe", url,
 				"--who", "line", "--rate", "20", "--for", "5m", "--json", "--run-dir", p.d2.RunDir(),
-			}, nil, &out)
+			}
+			probe, err := start(p.d2.ns, "the probe", p.d2.LogPath("probe"), argv, nil, &out)
 			p.must(err)
 			accept := func() string {
 				var value string
@@ -59,7 +61,9 @@ func TestProbeOnTheBackupContinuesAfterItsTakeover(t *testing.T) {
 			s := clients.Streams[0]
 			late := 0
 			for i, n := range s.Picture.Good {
-				if s.Picture.From.Add(time.Duration(i) * s.Picture.Step.Duration()).After(taken) {
+				offset := time.Duration(i) * s.Picture.Step.Duration()
+				at := s.Picture.From.Add(offset)
+				if at.After(taken) {
 					late += n
 				}
 			}

@@ -100,6 +100,12 @@ func (p *proxyPair) dial(ctx context.Context, network, address string) (conn net
 	return conn, err
 }
 
+// The values of the parameter keepAlive.
+const (
+	withKeepAlive    = true
+	withoutKeepAlive = false
+)
+
 func (p *proxyPair) webClient(address netip.Addr, port uint16, keepAlive bool) *webClient {
 	transport := &http.Transport{DialContext: p.dial, DisableKeepAlives: !keepAlive}
 	return &webClient{
@@ -143,7 +149,8 @@ func (p *proxyPair) startRequests(port uint16, keepAlive bool) *webRequests {
 	sending, end := context.WithCancel(p.t.Context())
 	var running sync.WaitGroup
 	for i := range clients {
-		running.Go(func() { r.send(sending, i, p.webClient(p.Spec.VIP(), port, keepAlive)) })
+		client := p.webClient(p.Spec.VIP(), port, keepAlive)
+		running.Go(func() { r.send(sending, i, client) })
 	}
 	r.stop = sync.OnceFunc(func() {
 		end()
@@ -196,7 +203,8 @@ func (r *webRequests) await(from *Node) {
 // of the connection, and returns an error unless the proxy has closed it normally.
 func (p *proxyPair) openIdle(port uint16) (awaitEnd func() error) {
 	p.t.Helper()
-	conn, err := p.dial(bound(p.t, patience), "tcp", netip.AddrPortFrom(p.Spec.VIP(), port).String())
+	proxy := netip.AddrPortFrom(p.Spec.VIP(), port)
+	conn, err := p.dial(bound(p.t, patience), "tcp", proxy.String())
 	p.must(err)
 	p.t.Cleanup(func() { _ = conn.Close() })
 	_, err = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: lab\r\n\r\n")

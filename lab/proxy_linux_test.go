@@ -124,7 +124,8 @@ func (p *proxyPair) startProxy(n *Node) {
 	p.t.Helper()
 	name := p.program.name
 	path := filepath.Join(n.RunDir(), name+".conf")
-	config := strings.NewReplacer("ADVICE", p.program.advice(p.t), "FOLDER", n.RunDir()).Replace(p.program.config)
+	placeholders := strings.NewReplacer("ADVICE", p.program.advice(p.t), "FOLDER", n.RunDir())
+	config := placeholders.Replace(p.program.config)
 	p.must(os.WriteFile(path, []byte(config), 0o644))
 	argv := append([]string{testenv.Program(p.t, name, name)}, p.program.flags...)
 	proxy, err := start(n.ns, name, n.LogPath(name), append(argv, path), nil, nil)
@@ -132,7 +133,7 @@ func (p *proxyPair) startProxy(n *Node) {
 	p.proxies[n] = proxy
 	p.t.Cleanup(func() { kill(proxy) })
 	p.await(name+" on "+n.Name, func(ctx context.Context) error {
-		_, err := p.webClient(n.Address, keepingPort, false).ask(ctx)
+		_, err := p.webClient(n.Address, keepingPort, withoutKeepAlive).ask(ctx)
 		return err
 	})
 }
@@ -197,9 +198,9 @@ func (p *proxyPair) handOver(name string, from, to *Node, handover func(context.
 	p.t.Helper()
 	p.t.Logf("%s: from %s to %s", name, from.Name, to.Name)
 	p.settled(from)
-	short := p.startRequests(keepingPort, false)
+	short := p.startRequests(keepingPort, withoutKeepAlive)
 	short.await(from)
-	kept := p.startRequests(keepingPort, true)
+	kept := p.startRequests(keepingPort, withKeepAlive)
 	kept.await(from)
 	finishDownload := p.startDownload(p.apps[from])
 
@@ -232,7 +233,8 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 			p.handOver("failback", d2, d1, p.command(d1, "failback"))
 
 			p.well()
-			p.handOver("maintenance", d1, d2, p.thenKillProxy(d1, p.command(d1, "maintenance", "on")))
+			maintenance := p.command(d1, "maintenance", "on")
+			p.handOver("maintenance", d1, d2, p.thenKillProxy(d1, maintenance))
 			p.startProxy(d1)
 			p.handOver("end of the maintenance", d2, d1, p.command(d1, "maintenance", "off"))
 
@@ -242,7 +244,8 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 			p.handOver("return of the preferred node", d2, d1, startAgain)
 
 			p.well()
-			p.handOver("reboot", d1, d2, p.thenKillProxy(d1, p.command(d1, rebootArguments(t)...)))
+			reboot := p.command(d1, rebootArguments(t)...)
+			p.handOver("reboot", d1, d2, p.thenKillProxy(d1, reboot))
 			p.must(d1.StopDirector(bound(t, patience)))
 			p.startProxy(d1)
 			p.handOver("return after the reboot", d2, d1, startAgain)
@@ -259,7 +262,7 @@ func (p *proxyPair) followAdvice() {
 	p.t.Helper()
 	p.settled(p.d1)
 	idle := p.openIdle(closingPort)
-	busy := p.startRequests(closingPort, true)
+	busy := p.startRequests(closingPort, withKeepAlive)
 	busy.await(p.d1)
 	wait := p.cause(p.command(p.d1, "maintenance", "on"))
 	busy.await(p.d2)

@@ -74,13 +74,16 @@ func restartNetworkManager(ctx context.Context, p *struck, n *Node) error {
 		}
 		for _, f := range p.Spec.families() {
 			own := place.address(f)
-			err := n.ns.change("removing "+own.String()+" from", Interface, func(link netlink.Link) error {
+			removeErr := n.ns.change("removing "+own.String()+" from", Interface, func(link netlink.Link) error {
 				return n.ns.links.AddrDel(link, &netlink.Addr{IPNet: ipNet(own)})
 			})
-			if err = errors.Join(err, addAddress(n.ns, Interface, own)); err != nil {
+			addErr := addAddress(n.ns, Interface, own)
+			if err := errors.Join(removeErr, addErr); err != nil {
 				return err
 			}
-			if err := addDefaultRoute(n.ns, host(place.network(f), place.gateway)); err != nil && !errors.Is(err, unix.EEXIST) {
+			gateway := host(place.network(f), place.gateway)
+			err := addDefaultRoute(n.ns, gateway)
+			if err != nil && !errors.Is(err, unix.EEXIST) {
 				return err
 			}
 		}
@@ -92,19 +95,29 @@ func restartNetworkManager(ctx context.Context, p *struck, n *Node) error {
 func startStranger(_ context.Context, p *struck, n *Node) error {
 	var addresses []string
 	for _, f := range p.Spec.families() {
-		addresses = append(addresses, fmt.Sprintf("%q", within(f.segment, hostVIP+100)))
+		otherVIP := within(f.segment, hostVIP+100)
+		addresses = append(addresses, fmt.Sprintf("%q", otherVIP))
 	}
 	dir := filepath.Join(n.RunDir(), "stranger")
 	conf := filepath.Join(n.RunDir(), "stranger.toml")
-	text := fmt.Sprintf("[[vrrp]]\nname = \"other\"\ninterface = %q\nrouter_id = %d\npriority = { %s = 255 }\ninterval = \"100ms\"\naddresses = [%s]\n",
-		Interface, routerID, n.Name, strings.Join(addresses, ", "))
+	const template = `[[vrrp]]
+name = "other"
+interface = %q
+router_id = %d
+priority = { %s = 255 }
+interval = "100ms"
+addresses = [%s]
+`
+	text := fmt.Sprintf(template, Interface, routerID, n.Name, strings.Join(addresses, ", "))
 	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
 		return err
 	}
+	argv := []string{
+		p.options.Haldir, "run", "--uptime", "1h", "-c", conf,
+		"--run-dir", dir, "--state-dir", filepath.Join(dir, "state"),
+	}
 	var err error
-	p.stranger, err = start(n.ns, "the stranger", n.LogPath("stranger"), []string{
-		p.options.Haldir, "run", "--uptime", "1h", "-c", conf, "--run-dir", dir, "--state-dir", filepath.Join(dir, "state"),
-	}, nil, nil)
+	p.stranger, err = start(n.ns, "the stranger", n.LogPath("stranger"), argv, nil, nil)
 	return err
 }
 
@@ -129,7 +142,8 @@ func (p *struck) noneKilledInVain() {
 		log, err := os.ReadFile(n.LogPath("haldir"))
 		p.must(err)
 		for _, found := range hung.FindAllSubmatch(log, -1) {
-			if !p.paused[n.Name+" "+string(found[1])] {
+			role := string(found[1])
+			if !p.paused[n.Name+" "+role] {
 				p.t.Errorf("%s: no step has suspended this process: %s", n.Name, found[0])
 			}
 		}
@@ -169,7 +183,11 @@ func (w *witness) see(now time.Time, v api.PairStatus, ticks []traffic.Tick, alo
 	if wrong != w.wrong {
 		w.wrong, w.since = wrong, now
 	}
-	if wrong != "" && now.Sub(w.since)-w.stalls.within(w.since, now) > wrongFor {
+	if wrong == "" {
+		return
+	}
+	lasted := now.Sub(w.since) - w.stalls.within(w.since, now)
+	if lasted > wrongFor {
 		w.found = append(w.found, fmt.Sprintf("%s since %s, but the director reports: %s",
 			wrong, w.since.Format(time.TimeOnly), v.Text))
 		w.since = now
@@ -185,7 +203,9 @@ func (p *struck) watch(n *Node) (stop func() []string) {
 		w := witness{stalls: p.stalls}
 		for syncx.Sleep(ctx, wrongFor/20) == nil {
 			status, err := n.Status(ctx)
-			if excused, _ := p.excused.Load(n.Name); err != nil || excused == true {
+			stored, _ := p.excused.Load(n.Name)
+			excused, _ := stored.(bool)
+			if err != nil || excused {
 				w = witness{stalls: p.stalls, found: w.found} // what follows counts only if it lasts
 				continue
 			}

@@ -27,7 +27,8 @@ const (
 	// seedVariable repeats the random faults of an earlier run.
 	seedVariable = "HALDIR_TEST_SEED"
 	// The directors must recover after each group of steps.
-	randomGroups, randomSteps = 5, 10
+	randomGroups = 5
+	randomSteps  = 10
 	// neighbourLock is how long Linux ignores answers to ARP requests after a neighbour's MAC address has changed. If a
 	// former master has answered just before it removed its address, the router finds the new one only after this time.
 	neighbourLock = time.Second
@@ -61,7 +62,8 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			}
 			t.Cleanup(func() {
 				p.orders.Wait()
-				testenv.Must(t, p.stopStranger(context.WithoutCancel(t.Context())))
+				ctx := context.WithoutCancel(t.Context())
+				testenv.Must(t, p.stopStranger(ctx))
 			})
 			w := weather{Rand: random, directors: spec.nodeNames(KindDirector)}
 			for group := range randomGroups {
@@ -74,7 +76,8 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 				for range randomSteps {
 					s := w.draw()
 					for name, h := range w.harmed {
-						p.excused.Store(name, h.off != "" || h.unplugged || len(h.paused) > 0)
+						impaired := h.off != "" || h.unplugged || len(h.paused) > 0
+						p.excused.Store(name, impaired)
 					}
 					p.strike(s)
 				}
@@ -92,12 +95,15 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 			reports := p.reports()
 			for group := range randomGroups {
 				for _, stream := range p.udpStreams() {
-					for _, e := range p.report(reports, stream, fmt.Sprint("group ", group)).Episodes {
+					r := p.report(reports, stream, fmt.Sprint("group ", group))
+					for _, e := range r.Episodes {
 						from := e.Start.Add(e.Gap.After)
-						outage := e.Gap.Duration - p.stalls.within(from, from.Add(e.Gap.Duration))
+						to := from.Add(e.Gap.Duration)
+						outage := e.Gap.Duration - p.stalls.within(from, to)
 						longest := spec.MasterDown() + neighbourLock
 						if outage > longest {
-							t.Errorf("group %d: %s: from %s on, the client had no answer for %v, %v of it by the fault of the directors; want %v at most",
+							t.Errorf("group %d: %s: from %s on, the client had no answer for %v, "+
+								"%v of it by the fault of the directors; want %v at most",
 								group, stream, from.Format(clock), e.Gap.Duration, outage, longest)
 						}
 					}
@@ -146,7 +152,7 @@ func (p *struck) strike(s Step) {
 		p.t.Logf("%s %s, then %v: %v", time.Now().Format(clock), s, s.span(), err)
 		return err
 	}
-	if _, ordered := slices.BinarySearch(operated, s.Do); ordered {
+	if slices.Contains(operated, s.Do) {
 		p.orders.Go(func() { _ = do() })
 	} else if err := do(); err != nil && !gone(err) {
 		p.t.Fatalf("%s: %v", s, err)
@@ -254,15 +260,17 @@ func (p *struck) agrees(ctx context.Context, n *Node, serving string) error {
 	if err != nil {
 		return err
 	}
+	serves := n.Name == serving
 	state := "backup"
-	if n.Name == serving {
+	if serves {
 		state = "master"
 	}
 	if err := inState(status, state); err != nil {
 		return fmt.Errorf("%s answers; %s: %w", serving, n.Name, err)
 	}
 	for _, vip := range p.Spec.VIPs() {
-		if has, err := n.Has(vip); err != nil || has != (n.Name == serving) {
+		has, err := n.Has(vip)
+		if err != nil || has != serves {
 			return fmt.Errorf("%s answers; %s has %s: %v, %w", serving, n.Name, vip, has, err)
 		}
 	}
@@ -280,15 +288,19 @@ func (p *struck) agrees(ctx context.Context, n *Node, serving string) error {
 // answerer waits until one director has answered all requests of half a second, and returns its name.
 func (p *pair) answerer(ctx context.Context) (name string, err error) {
 	for _, stream := range p.udpStreams() {
-		good, other := 0, traffic.Tick{}
+		good := 0
+		var other traffic.Tick // the latest tick that restarted the count
 		waited := p.client.Until(ctx, stream, "half a second of answers by one director", func(tick traffic.Tick) bool {
-			if !answered(tick) || len(tick.Answered) != 1 || tick.Answered[name] == 0 {
-				good, other = 0, tick
+			bySameDirector := len(tick.Answered) == 1 && tick.Answered[name] != 0
+			if !answered(tick) || !bySameDirector {
+				good = 0
+				other = tick
 			}
-			for name = range tick.Answered {
+			for director := range tick.Answered {
+				name = director
 			}
 			good++
-			return good > 5
+			return good > ticksPerHalfSecond
 		})
 		if waited != nil {
 			return "", fmt.Errorf("%w: last other result: %+v", waited, other)
@@ -317,7 +329,7 @@ type harm struct {
 	paused    []string // suspended processes
 }
 
-// operated lists the steps that are commands of operators, sorted.
+// operated lists the steps that are commands of operators.
 var operated = []string{"failback", "failover", "maintenance off", "maintenance on", "reload", "upgrade"}
 
 // clear starts a group without faults, and chooses the director that it spares.

@@ -22,9 +22,10 @@ import (
 // makes the clients' router ask for that address all the time.
 func (p *pair) usesOver6(n *Node) {
 	p.t.Helper()
-	p.must(p.client.Until(bound(p.t, patience), "udp6", "answers by "+n.Name, func(tick traffic.Tick) bool {
-		return answered(tick) && len(tick.Answered) == 1 && tick.Answered[n.Name] > 0
-	}))
+	p.awaitTick("udp6", "answers by "+n.Name, func(tick traffic.Tick) bool {
+		onlyByNode := len(tick.Answered) == 1 && tick.Answered[n.Name] > 0
+		return answered(tick) && onlyByNode
+	})
 }
 
 // part makes both directors master. The second one has announced the addresses last.
@@ -139,10 +140,14 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 	})
 	p.await("d1 to know that", func(ctx context.Context) error {
 		status, err := p.d1.Status(ctx)
-		if err == nil && status.Directors[0].Routers[0].For.Duration() > time.Since(up)+time.Second {
-			err = errors.New("its last report is older")
+		if err != nil {
+			return err
 		}
-		return err
+		inStateFor := status.Directors[0].Routers[0].For.Duration()
+		if inStateFor > time.Since(up)+time.Second {
+			return errors.New("its last report is older")
+		}
+		return nil
 	})
 	result, err := p.api(p.d1).Failover(bound(t, patience), api.FailoverRequest{})
 	p.must(err)

@@ -9,9 +9,8 @@ import (
 
 func TestADrillWithServicesByIPVS(t *testing.T) {
 	p := newPair(t, patient(DefaultSpec(ForwardDR)))
-	for _, fault := range []string{
-		"server", "failover", "reload", "upgrade", "checker", "director", "speaker", "interface", "node",
-	} {
+	drills := []string{"server", "failover", "reload", "upgrade", "checker", "director", "speaker", "interface", "node"}
+	for _, fault := range drills {
 		p.well()
 		p.drillUnmeasured(fault)
 		p.served(p.answerers()...)

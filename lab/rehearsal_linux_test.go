@@ -77,7 +77,8 @@ func TestFaultIsUndoneAfterItsProcessesDie(t *testing.T) {
 		}()
 		carrier := func(want bool) {
 			t.Helper()
-			p.must(Await(ctx, fmt.Sprintf("%s: the interface of d1 to be up: %v", test.name, want), func(context.Context) error {
+			what := fmt.Sprintf("%s: the interface of d1 to be up: %v", test.name, want)
+			p.must(Await(ctx, what, func(context.Context) error {
 				if up, err := p.d1.Carrier(); up != want || err != nil {
 					return fmt.Errorf("up: %v, %v", up, err)
 				}
@@ -143,8 +144,10 @@ func drilling(runDir, part string) int {
 	for _, path := range all {
 		line, _ := os.ReadFile(path)
 		args := strings.Split(string(line), "\x00")
-		if slices.Contains(args, "drill") && slices.Contains(args, runDir) && slices.Contains(args, part) {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+		ofThisDrill := slices.Contains(args, "drill") && slices.Contains(args, runDir)
+		if ofThisDrill && slices.Contains(args, part) {
+			folder := filepath.Dir(path)
+			pid, _ := strconv.Atoi(filepath.Base(folder))
 			return pid
 		}
 	}
@@ -172,27 +175,34 @@ func (p *pair) measured(fault string) {
 			_, err := os.Stat(key)
 			return err
 		})
-		out, failed := p.Nodes(KindClient)[0].Haldir(ctx, "drill", "probe", p.d1.Address.String(), "--key-file", key)
+		out, failed := p.Node(Client).Haldir(ctx, "drill", "probe", p.d1.Address.String(), "--key-file", key)
 		probeErr = failed
 		probed <- fmt.Sprint(out, err, failed)
 	}()
-	p.t.Log(p.drill(fault, "--ask", fmt.Sprintf("%s:%d", p.Spec.VIP(), servicePort)), <-probed)
+	service := fmt.Sprintf("%s:%d", p.Spec.VIP(), servicePort)
+	drillOutput := p.drill(fault, "--ask", service)
+	probeOutput := <-probed
+	p.t.Log(drillOutput, probeOutput)
 	text, err := p.d1.Haldir(ctx, "drill", "report", "--json", "--state-dir", p.d1.StateDir())
 	p.must(err)
 	var r report.Report
 	p.must(json.Unmarshal([]byte(text), &r))
 	d2TakesOver := func(m report.Moment) bool { return m.Node == "d2" && m.To == "master" }
+	causedAndUndone := !r.Fault.At.IsZero() && !r.Fault.Restored.IsZero()
+	hasRequests := r.Clients != nil && r.Clients.Sent() != 0
 	switch {
-	case r.Fault.Name != fault || r.Fault.At.IsZero() || r.Fault.Restored.IsZero():
+	case r.Fault.Name != fault || !causedAndUndone:
 		p.t.Fatalf("%s: the latest report describes %+v", fault, r.Fault)
-	case r.Interrupted != "" || r.Clients == nil || r.Clients.Sent() == 0:
+	case r.Interrupted != "" || !hasRequests:
 		p.t.Errorf("%s: not measured: %s", fault, r.Reason)
 	case len(r.After) != 1 || !r.After[0].Well:
 		p.t.Errorf("%s: afterwards the pair is %+v", fault, r.After)
 	case fault == "failover" && !slices.ContainsFunc(r.Timeline, d2TakesOver):
 		p.t.Errorf("%s: the report does not mention that d2 was master", fault)
 	}
-	if (probeErr == nil) != (r.Result == report.Passed) {
+	probePassed := probeErr == nil
+	drillPassed := r.Result == report.Passed
+	if probePassed != drillPassed {
 		p.t.Errorf("%s: the result is %q, but the probe ends with %v", fault, r.Result, probeErr)
 	}
 	if r.Result == report.Failed { // on a busy machine the outage may be too long

@@ -24,7 +24,8 @@ func TestADrillInWhichATrackerFailsIsNotMeasured(t *testing.T) {
 		got := <-said
 		p.uplink(n, true)
 		text := strings.Join(strings.Fields(got), " ")
-		if !strings.Contains(text, "Not measured: ") || !strings.Contains(text, "tracker ") || !strings.Contains(text, " went down") {
+		namesTracker := strings.Contains(text, "tracker ") && strings.Contains(text, " went down")
+		if !strings.Contains(text, "Not measured: ") || !namesTracker {
 			t.Errorf("a tracker of %s failed, but the output of the drill is %q", n.Name, got)
 		}
 		p.state(p.d1, "master")

@@ -18,15 +18,17 @@ func TestAllowedFollowsFromTheTimers(t *testing.T) {
 		outage time.Duration
 		loses  bool
 	}{
-		{Step{Do: "crash", Node: "d1"}, takeover, true},
-		{Step{Do: "partition"}, takeover, true},
-		{Step{Do: "stop", Node: "d1"}, 0, false},
-		{Step{Do: "kill", Node: "d1", Process: "speaker"}, 0, false},
-		{Step{Do: "cut", Node: "rs1"}, 50 * time.Millisecond, true},
-		{Step{Do: "restore", Node: "rs1"}, 0, false},
+		{step: Step{Do: "crash", Node: "d1"}, outage: takeover, loses: true},
+		{step: Step{Do: "partition"}, outage: takeover, loses: true},
+		{step: Step{Do: "stop", Node: "d1"}},
+		{step: Step{Do: "kill", Node: "d1", Process: "speaker"}},
+		{step: Step{Do: "cut", Node: "rs1"}, outage: 50 * time.Millisecond, loses: true},
+		{step: Step{Do: "restore", Node: "rs1"}},
 	}
 	for _, c := range tests {
-		if outage, lost := spec.allowed(c.step); outage != c.outage || (lost > 0) != c.loses {
+		outage, lost := spec.allowed(c.step)
+		loses := lost > 0
+		if outage != c.outage || loses != c.loses {
 			t.Errorf("%s may cost %v and %d requests, want %v, and some: %v", c.step, outage, lost, c.outage, c.loses)
 		}
 	}
@@ -38,10 +40,12 @@ func TestAllowedFollowsFromTheTimers(t *testing.T) {
 
 func TestBudgetHasSlack(t *testing.T) {
 	var r recorder
-	for _, a := range []act{{spotless: true}, {floor: 302 * time.Millisecond}, {}} {
-		r.step(a.step, a.floor, a.budget(), 10)
+	const maxLost = 10
+	acts := []act{{spotless: true}, {floor: 302 * time.Millisecond}, {}}
+	for _, a := range acts {
+		r.step(a.step, a.floor, a.budget(), maxLost)
 	}
-	want := (report.Budget{MaxOutage: 1302, MaxLost: 30})
+	want := report.Budget{MaxOutage: 1302, MaxLost: 3 * maxLost}
 	if r.report.Announced.Outage != 302 || r.report.Budget != want {
 		t.Errorf("%+v is expected, and %+v allowed; want 302 ms and %+v", r.report.Announced, r.report.Budget, want)
 	}
@@ -50,13 +54,22 @@ func TestBudgetHasSlack(t *testing.T) {
 func TestUnrepairedFaults(t *testing.T) {
 	d1 := func(do string) Step { return Step{Do: do, Node: "d1"} }
 	tests := []struct{ steps, want []Step }{
-		{[]Step{d1("crash"), d1("reboot"), d1("stop")}, []Step{d1("start")}},
-		{[]Step{{Do: "partition"}, {Do: "cut", Node: "rs1"}, {Do: "heal"}}, []Step{{Do: "restore", Node: "rs1"}}},
 		{
-			[]Step{{Do: "pause", Node: "d1", Process: "speaker"}, {Do: "resume", Node: "d1", Process: "director"}},
-			[]Step{{Do: "resume", Node: "d1", Process: "speaker"}},
+			steps: []Step{d1("crash"), d1("reboot"), d1("stop")},
+			want:  []Step{d1("start")},
 		},
-		{[]Step{d1("failover"), d1("stop"), d1("start")}, []Step{}},
+		{
+			steps: []Step{{Do: "partition"}, {Do: "cut", Node: "rs1"}, {Do: "heal"}},
+			want:  []Step{{Do: "restore", Node: "rs1"}},
+		},
+		{
+			steps: []Step{{Do: "pause", Node: "d1", Process: "speaker"}, {Do: "resume", Node: "d1", Process: "director"}},
+			want:  []Step{{Do: "resume", Node: "d1", Process: "speaker"}},
+		},
+		{
+			steps: []Step{d1("failover"), d1("stop"), d1("start")},
+			want:  []Step{},
+		},
 	}
 	for _, test := range tests {
 		if got := unrepaired(test.steps); !slices.Equal(got, test.want) {

@@ -48,15 +48,19 @@ real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
 
 	p.ran(p.d1, "nft", "flush ruleset")
 	p.must(p.d1.ns.sysctl([2]string{netif.IPVSConntrack, "0"}))
-	p.replaces(p.d1, true)
+	p.awaitSourceNAT(p.d1, true)
 
 	talks := p.talks(15)
 	p.await("d2 to learn the connections", func(ctx context.Context) error {
 		status, err := p.d2.Status(ctx)
-		if err == nil && (status.Sync.Connections == nil || status.Sync.Connections.Learned < len(talks)) {
-			err = fmt.Errorf("it has %+v", status.Sync.Connections)
+		if err != nil {
+			return err
 		}
-		return err
+		connections := status.Sync.Connections
+		if connections == nil || connections.Learned < len(talks) {
+			return fmt.Errorf("it has %+v", connections)
+		}
+		return nil
 	})
 	maintenance := func(state string) {
 		_, err := p.d1.Haldir(bound(t, patience), "maintenance", state, "--run-dir", p.d1.RunDir())
@@ -76,7 +80,7 @@ real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
 	p.state(p.d2, "master")
 	p.converse("after a crash", talks, 1)
 	p.must(p.d2.StopDirector(bound(t, patience)))
-	p.replaces(p.d2, false)
+	p.awaitSourceNAT(p.d2, false)
 }
 
 // ran runs a program on a node and returns its output.
@@ -87,13 +91,18 @@ func (p *pair) ran(n *Node, args ...string) string {
 	return out
 }
 
-// replaces waits until a node has our tables of both families and tracks the connections of IPVS, or has none of that.
-func (p *pair) replaces(n *Node, want bool) {
+// awaitSourceNAT waits until a node has our tables of both families and tracks the connections of IPVS.
+// If want is false, it waits until the node does neither.
+func (p *pair) awaitSourceNAT(n *Node, want bool) {
 	p.t.Helper()
+	wantTables, wantTracks := 0, "0"
+	if want {
+		wantTables, wantTracks = 2, "1"
+	}
 	p.await(fmt.Sprintf("source NAT on %s to be %v", n.Name, want), func(context.Context) error {
 		tables := strings.Count(p.ran(n, "nft", "list tables"), snat.TableName)
 		tracks := readSysctl(p.t, n, netif.IPVSConntrack)
-		if (want && tables == 2 && tracks == "1") || (!want && tables == 0 && tracks == "0") {
+		if tables == wantTables && tracks == wantTracks {
 			return nil
 		}
 		return fmt.Errorf("it has %d tables, and conntrack = %s", tables, tracks)
@@ -120,7 +129,8 @@ func (p *pair) talks(count int) (all []talk) {
 				return err
 			}))
 			p.t.Cleanup(func() { _ = errors.Join(one.client.Close(), one.server.Close()) })
-			from := one.server.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+			remote := one.server.RemoteAddr().(*net.TCPAddr)
+			from := remote.AddrPort().Addr().Unmap()
 			if from != vip {
 				p.t.Fatalf("the server sees %s, want %s", from, vip)
 			}
@@ -160,8 +170,10 @@ func (p *pair) converse(when string, talks []talk, size int) {
 func (p *pair) answersEverybody() {
 	p.t.Helper()
 	for _, vip := range p.Spec.VIPs() {
-		for _, name := range []string{Router, "rs1", "rs1", "d1", "d2"} { // one connection of rs1 may be balanced to itself
-			if _, err := p.request(p.Node(name), netip.AddrPort{}, netip.AddrPortFrom(vip, servicePort)); err != nil {
+		service := netip.AddrPortFrom(vip, servicePort)
+		clients := []string{Router, "rs1", "rs1", "d1", "d2"} // one connection of rs1 may be balanced to itself
+		for _, name := range clients {
+			if _, err := p.request(p.Node(name), netip.AddrPort{}, service); err != nil {
 				p.t.Errorf("from %s to %s: %v", name, vip, err)
 			}
 		}

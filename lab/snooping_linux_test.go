@@ -28,23 +28,27 @@ const membership = 3 * time.Second
 func (p *pair) snoop() {
 	p.t.Helper()
 	p.must(p.Node(Switch).Do(func() error {
-		return errors.Join(
-			setBridge(
-				timing(nl.IFLA_BR_MCAST_MEMBERSHIP_INTVL, membership),
-				timing(nl.IFLA_BR_MCAST_QUERY_INTVL, time.Second),
-				timing(nl.IFLA_BR_MCAST_STARTUP_QUERY_INTVL, time.Second),
-				timing(nl.IFLA_BR_MCAST_QUERY_RESPONSE_INTVL, 500*time.Millisecond),
-			),
-			// Set the intervals first, because they apply only to later queries.
-			setBridge(nl.NewRtAttr(nl.IFLA_BR_MCAST_SNOOPING, []byte{1}), nl.NewRtAttr(nl.IFLA_BR_MCAST_QUERIER, []byte{1})),
+		// Set the intervals first, because they apply only to later queries.
+		intervalsErr := setBridge(
+			timing(nl.IFLA_BR_MCAST_MEMBERSHIP_INTVL, membership),
+			timing(nl.IFLA_BR_MCAST_QUERY_INTVL, time.Second),
+			timing(nl.IFLA_BR_MCAST_STARTUP_QUERY_INTVL, time.Second),
+			timing(nl.IFLA_BR_MCAST_QUERY_RESPONSE_INTVL, 500*time.Millisecond),
 		)
+		on := []byte{1}
+		snoopingErr := setBridge(
+			nl.NewRtAttr(nl.IFLA_BR_MCAST_SNOOPING, on),
+			nl.NewRtAttr(nl.IFLA_BR_MCAST_QUERIER, on),
+		)
+		return errors.Join(intervalsErr, snoopingErr)
 	}))
 	p.await("the switch to send adverts only to listeners", p.unheard)
 }
 
 // timing returns a bridge parameter with a duration, in hundredths of a second.
 func timing(kind int, d time.Duration) *nl.RtAttr {
-	return nl.NewRtAttr(kind, nl.Uint64Attr(uint64(d/(10*time.Millisecond))))
+	hundredths := uint64(d / (10 * time.Millisecond))
+	return nl.NewRtAttr(kind, nl.Uint64Attr(hundredths))
 }
 
 // setBridge sets bridge parameters that package netlink does not support.
@@ -72,7 +76,7 @@ func setBridge(parameters ...*nl.RtAttr) error {
 // group. Switches flood adverts over IPv4, like all packets to 224.0.0.0/24 (RFC 4541, section 2.1.2).
 func (p *pair) unheard(context.Context) error {
 	var conn *packet.Conn
-	if err := p.Node(Router).Do(func() error {
+	err := p.Node(Router).Do(func() error {
 		ifi, err := net.InterfaceByName(Interface)
 		if err != nil {
 			return err
@@ -88,14 +92,15 @@ func (p *pair) unheard(context.Context) error {
 		}
 		conn, err = packet.Listen(ifi, packet.Datagram, unix.ETH_P_IPV6, &packet.Config{Filter: adverts})
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	if err := conn.SetReadDeadline(time.Now().Add(5 * p.Spec.Lab.Interval)); err != nil {
 		return err
 	}
-	_, _, err := conn.ReadFrom(make([]byte, 2048))
+	_, _, err = conn.ReadFrom(make([]byte, 2048))
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil
 	}
@@ -109,7 +114,8 @@ func (p *pair) forget() {
 	link, err := links.LinkByName(Interface)
 	p.must(err)
 	for _, vip := range p.Spec.VIPs() {
-		p.must(links.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, IP: vip.AsSlice(), State: netlink.NUD_NONE}))
+		unresolved := &netlink.Neigh{LinkIndex: link.Attrs().Index, IP: vip.AsSlice(), State: netlink.NUD_NONE}
+		p.must(links.NeighSet(unresolved))
 	}
 }
 
@@ -133,7 +139,10 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 			master, backup = backup, master
 		}
 		p.settled(master, backup)
-		before := map[*Node]time.Time{master: p.state(master, "master").Since, backup: p.state(backup, "backup").Since}
+		before := map[*Node]time.Time{
+			master: p.state(master, "master").Since,
+			backup: p.state(backup, "backup").Since,
+		}
 		moved := time.Now()
 		p.await("the switch to forget listeners of before the handover", func(context.Context) error {
 			if time.Since(moved) < membership {

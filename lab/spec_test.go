@@ -17,9 +17,14 @@ func TestAnEmptySpecIsADRPair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	twoOfEach := s.Lab.Directors == 2 && s.Lab.RealServers == 2
-	if !twoOfEach || s.Lab.Forward != ForwardDR || s.Lab.Interval != 100*time.Millisecond || len(s.Services) != 2 {
-		t.Errorf("spec = %+v, want two nodes, two real servers, dr, 100ms", s)
+	if s.Lab.Directors != 2 || s.Lab.RealServers != 2 {
+		t.Errorf("lab = %+v, want two directors and two real servers", s.Lab)
+	}
+	if s.Lab.Forward != ForwardDR || s.Lab.Interval != 100*time.Millisecond {
+		t.Errorf("lab = %+v, want dr and 100ms", s.Lab)
+	}
+	if len(s.Services) != 2 {
+		t.Errorf("services = %+v, want two", s.Services)
 	}
 }
 
@@ -53,13 +58,24 @@ scheduler = "wlc"
 		t.Fatal(err)
 	}
 	want := Settings{
-		3, 4, false, "nat", false, true, 50 * time.Millisecond, false,
-		200 * time.Millisecond, 3, 4, true, true, "# more",
+		Directors:   3,
+		RealServers: 4,
+		Forward:     "nat",
+		IPv6:        true,
+		Interval:    50 * time.Millisecond,
+		Preempt:     false,
+		CheckEvery:  200 * time.Millisecond,
+		CheckFall:   3,
+		CheckRise:   4,
+		CheckVIP:    true,
+		VMAC:        true,
+		Extra:       "# more",
 	}
 	if s.Lab != want {
 		t.Errorf("lab = %+v, want %+v", s.Lab, want)
 	}
-	if s.Client != (Requests{500, 0, 2 * time.Second}) {
+	wantClient := Requests{UDP: 500, TCP: 0, Timeout: 2 * time.Second}
+	if s.Client != wantClient {
 		t.Errorf("client = %+v", s.Client)
 	}
 	web := Service{Name: "web", Protocol: "tcp", Port: 80, RealPort: 8080, Scheduler: "wlc"}
@@ -149,14 +165,19 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 				t.Errorf("warnings: %v", cfg.Warnings)
 			}
 			v := cfg.VRRP[0]
-			elects := v.Interval == 100*time.Millisecond && v.Priority == uint8(priority(1)) && v.Preempt
-			if !elects || v.Addresses[0].Addr() != spec.VIP() {
-				t.Errorf("vrrp = %+v", v)
+			if v.Priority != uint8(priority(1)) || !v.Preempt {
+				t.Errorf("vrrp = %+v, want the priority of d2, and preemption", v)
+			}
+			if v.Interval != 100*time.Millisecond || v.Addresses[0].Addr() != spec.VIP() {
+				t.Errorf("vrrp = %+v, want 100ms and the virtual address", v)
 			}
 			outcomes, problems := simulate.Elections(cfg, nil, desired.Routers)
+			if len(problems) > 0 {
+				t.Errorf("problems of the election: %+v", problems)
+			}
 			o := outcomes[0]
-			if len(problems) > 0 || o.Winner != "d1" || o.Nodes[0].Crash != spec.MasterDown() {
-				t.Errorf("%+v, %+v, want d1 to win and a crash of it to last %v", o, problems, spec.MasterDown())
+			if o.Winner != "d1" || o.Nodes[0].Crash != spec.MasterDown() {
+				t.Errorf("%+v, want d1 to win and a crash of it to last %v", o, spec.MasterDown())
 			}
 			if forward == ForwardNone {
 				if len(cfg.Services) != 0 {
@@ -164,16 +185,23 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 				}
 				return
 			}
+			// Each service of the lab is written once for each family.
+			vips := spec.VIPs()
 			for i, s := range cfg.Services {
-				vip := spec.VIPs()[i%2]
+				vip := vips[i%len(vips)]
+				protocol := spec.Services[i/len(vips)].Protocol
 				if s.Listen[0].Addr() != vip || s.Real[0].Address.Is4() != vip.Is4() {
 					t.Errorf("service %s is of %v and %v, want %s", s.Name, s.Listen, s.Real, vip)
 				}
-				if s.Forward != forward || s.Protocol != spec.Services[i/2].Protocol || len(s.Real) != 2 || len(s.Checks) == 0 {
-					t.Errorf("service = %+v", s)
+				if s.Forward != forward || s.Protocol != protocol {
+					t.Errorf("service = %+v, want %s with %s", s, protocol, forward)
+				}
+				if len(s.Real) != 2 || len(s.Checks) == 0 {
+					t.Errorf("service = %+v, want two real servers and a check", s)
 				}
 				mapped := s.Real[0].Port != 0 && s.Real[0].Port != s.Listen[0].Port()
-				if mapped != (forward == ForwardNAT) {
+				wantMapped := forward == ForwardNAT
+				if mapped != wantMapped {
 					t.Errorf("%s maps ports = %v: %+v", s.Name, mapped, s.Real)
 				}
 			}
@@ -197,7 +225,9 @@ func TestAddressesAndStationsAreDistinct(t *testing.T) {
 	spec.Lab.IPv6 = true
 	seen := map[string]string{}
 	for _, p := range spec.layout() {
-		keys := []string{p.name, p.address(ipv4).Addr().String(), p.address(ipv6).Addr().String(), p.mac.String()}
+		address4 := p.address(ipv4).Addr()
+		address6 := p.address(ipv6).Addr()
+		keys := []string{p.name, address4.String(), address6.String(), p.mac.String()}
 		for _, key := range keys {
 			if other, taken := seen[key]; taken && p.kind != KindSwitch {
 				t.Errorf("%s has %s, and so has %s", p.name, key, other)
@@ -205,7 +235,7 @@ func TestAddressesAndStationsAreDistinct(t *testing.T) {
 			seen[key] = p.name
 		}
 		vips := spec.VIPs()
-		if p.address(ipv4).Addr() == vips[0] || p.address(ipv6).Addr() == vips[1] {
+		if address4 == vips[0] || address6 == vips[1] {
 			t.Errorf("%s has the virtual address", p.name)
 		}
 	}

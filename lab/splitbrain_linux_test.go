@@ -90,7 +90,10 @@ func deafDrill(t *testing.T, spec Spec) {
 			return r.SplitBrain == nil && r.SplitBrains == 1
 		})
 		lines := p.happened(n, journal.KindSplitBrain)
-		if len(lines) != 2 || !strings.Contains(lines[0], "began (arp") || !strings.Contains(lines[1], ": over (") {
+		if len(lines) != 2 {
+			t.Fatalf("%s: events %q, want two", n.Name, lines)
+		}
+		if !strings.Contains(lines[0], "began (arp") || !strings.Contains(lines[1], ": over (") {
 			t.Errorf("%s: events %q, want the begin and the end", n.Name, lines)
 		}
 	}
@@ -123,7 +126,8 @@ func TestResumedSpeakerListensFirst(t *testing.T) {
 	}
 	const want = `transition lab: master to backup (own silence outlasted the peer's patience)`
 	lines := p.happened(p.d1, journal.KindTransition)
-	if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, want) }) {
+	isWanted := func(line string) bool { return strings.HasPrefix(line, want) }
+	if !slices.ContainsFunc(lines, isWanted) {
 		t.Errorf("d1: transitions %q, want %q among them", lines, want)
 	}
 	after := p.state(p.d2, "master")

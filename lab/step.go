@@ -123,7 +123,8 @@ var roles = []string{
 func (s Step) validate(spec Spec, number int) []error {
 	var errs []error
 	bad := func(format string, args ...any) {
-		errs = append(errs, fmt.Errorf("step %d (%s): %s", number, s, fmt.Sprintf(format, args...)))
+		problem := fmt.Sprintf(format, args...)
+		errs = append(errs, fmt.Errorf("step %d (%s): %s", number, s, problem))
 	}
 	if s.span() < 0 || s.span() > maxStepTime {
 		bad("for = %v: legal is 0s to %v", s.span(), maxStepTime)

@@ -186,10 +186,14 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	}))
 	must(Await(ctx, "the status to report the repair", func(ctx context.Context) error {
 		s, err := d1.Status(ctx)
-		if err == nil && (s.Drift == nil || s.Drift.Operations == 0 || !slices.Contains(s.Foreign, "tcp 203.0.113.1:80")) {
-			err = fmt.Errorf("drift %+v, foreign %v", s.Drift, s.Foreign)
+		if err != nil {
+			return err
 		}
-		return err
+		repaired := s.Drift != nil && s.Drift.Operations != 0
+		if !repaired || !slices.Contains(s.Foreign, "tcp 203.0.113.1:80") {
+			return fmt.Errorf("drift %+v, foreign %v", s.Drift, s.Foreign)
+		}
+		return nil
 	}))
 	events, err := d1.Haldir(ctx, "events", "--run-dir", d1.RunDir())
 	must(err)
@@ -217,7 +221,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, back
 	must(d1.StartDirector())
 	_, err = d1.AwaitState(ctx, "master")
 	must(err)
-	must(Await(ctx, "every service to be adopted", func(ctx context.Context) error { return d1.allLoaded(ctx) }))
+	must(Await(ctx, "every service to be adopted", d1.allLoaded))
 	if now := counted(); now < held {
 		t.Errorf("the held service has counted %d connections after the crash, and %d before", now, held)
 	}
@@ -248,7 +252,7 @@ func moduleStory(ctx context.Context, t *testing.T, d1 *Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Await(ctx, "the table to be loaded again", func(ctx context.Context) error {
+	err = Await(ctx, "the table to be loaded again", func(ctx context.Context) error {
 		if err := d1.allLoaded(ctx); err != nil {
 			return err
 		}
@@ -257,7 +261,8 @@ func moduleStory(ctx context.Context, t *testing.T, d1 *Node) {
 			err = fmt.Errorf("the timeouts are %q", out)
 		}
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 }
@@ -269,7 +274,8 @@ func (n *Node) allLoaded(ctx context.Context) error {
 		return err
 	}
 	for _, s := range status.Services {
-		if s.Loaded == nil || !*s.Loaded || s.Error != "" {
+		loaded := s.Loaded != nil && *s.Loaded
+		if !loaded || s.Error != "" {
 			return fmt.Errorf("service %s: loaded %v, %q; problems: %q", s.Name, s.Loaded, s.Error, status.Problems)
 		}
 	}

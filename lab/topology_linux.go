@@ -45,7 +45,9 @@ func (c *Cluster) build() error {
 		}
 		node := &Node{Name: p.name, Kind: p.kind, Address: p.address(ipv4).Addr(), MAC: p.mac, cluster: c, ns: ns}
 		c.order = append(c.order, node)
-		if err := errors.Join(node.Rename(p.name), os.MkdirAll(node.RunDir(), 0o755)); err != nil {
+		renameErr := node.Rename(p.name)
+		dirErr := os.MkdirAll(node.RunDir(), 0o755)
+		if err := errors.Join(renameErr, dirErr); err != nil {
 			return err
 		}
 		if err := c.setUpNetwork(node, p); err != nil {

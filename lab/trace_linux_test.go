@@ -33,12 +33,18 @@ func (p *pair) traced() {
 		if err := json.Unmarshal([]byte(output), &j); err != nil {
 			p.t.Fatalf("%v: %s", err, output)
 		}
-		fromKernel := j.Service != nil && j.Service.From == "the kernel"
-		twoCandidates := j.Choice != nil && len(j.Choice.Candidates) == 2
-		if !j.Here || !fromKernel || !twoCandidates || j.Ends != "" || len(j.Hops) < 2 {
-			p.t.Fatalf("trace of a connection that %s answered: %s", name, output)
+		switch {
+		case !j.Here:
+			p.t.Fatalf("the trace does not pass d1: %s", output)
+		case j.Service == nil || j.Service.From != "the kernel":
+			p.t.Fatalf("the trace lacks the service of the kernel: %s", output)
+		case j.Choice == nil || len(j.Choice.Candidates) != 2:
+			p.t.Fatalf("the trace lacks the choice between two real servers: %s", output)
+		case j.Ends != "" || len(j.Hops) < 2:
+			p.t.Fatalf("the trace ends early, although %s answered: %s", name, output)
 		}
-		if real := p.realAddress(name, vip); j.Choice.By != "connection" || j.Choice.Real.Addr() != real {
+		real := p.realAddress(name, vip)
+		if j.Choice.By != "connection" || j.Choice.Real.Addr() != real {
 			p.t.Errorf("trace reports %s by the %s, but %s answered, %s", j.Choice.Real, j.Choice.By, name, real)
 		}
 		for i, f := range frames {
@@ -84,22 +90,26 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 		w.Source = target.Addr()
 	}
 	for _, real := range p.Nodes(KindReal) {
-		w.Ends = append(w.Ends, netip.AddrPortFrom(p.realAddress(real.Name, target.Addr()), mappedPort))
+		address := p.realAddress(real.Name, target.Addr())
+		w.Ends = append(w.Ends, netip.AddrPortFrom(address, mappedPort))
 	}
 	ctx := bound(p.t, patience)
 	var frames []trace.Frame
 	ready := make(chan struct{})
 	ended := make(chan error, 1)
+	onReady := func() { close(ready) }
+	onFrame := func(f trace.Frame) (more bool) {
+		translated := f.Source == netip.AddrPortFrom(w.Source, client.Port())
+		fromClient := f.Source.Addr() == client.Addr() || translated
+		wantOut := len(frames) == 1 // the received frame is first
+		if fromClient && f.Out == wantOut {
+			frames = append(frames, f)
+		}
+		return len(frames) < 2
+	}
 	go func() {
 		ended <- n.Do(func() error {
-			return trace.Capture(ctx, w, &doctor.Directory{}, func() { close(ready) }, func(f trace.Frame) bool {
-				fromClient := f.Source.Addr() == client.Addr()
-				translated := f.Source == netip.AddrPortFrom(w.Source, client.Port())
-				if (fromClient || translated) && f.Out == (len(frames) == 1) {
-					frames = append(frames, f)
-				}
-				return len(frames) < 2
-			})
+			return trace.Capture(ctx, w, &doctor.Directory{}, onReady, onFrame)
 		})
 	}()
 	select {

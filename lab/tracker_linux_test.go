@@ -43,7 +43,8 @@ user = "root"
 			return err
 		}
 		r := status.Routers[0]
-		if r.State != "init" || r.Ineligible != "tracker down" || r.Trackers[0].Effect != "not eligible" {
+		resigned := r.State == "init" && r.Ineligible == "tracker down"
+		if !resigned || r.Trackers[0].Effect != "not eligible" {
 			return fmt.Errorf("state %s, ineligible %q, tracker %+v", r.State, r.Ineligible, r.Trackers[0])
 		}
 		return nil

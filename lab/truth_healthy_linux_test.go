@@ -35,12 +35,12 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"checks", "tcp", func(*yard, context.Context, netip.AddrPort) error { return nil }, 6},
-	{"proxy", "tcp", (*yard).keepThroughProxy, 6},
-	{"kept", "tcp", (*yard).keep, 1},
-	{"resets", "tcp", (*yard).reset, 6},
-	{"scan", "tcp", (*yard).scan, 6},
-	{"keepalives", "udp", (*yard).keepalives, 1},
+	{name: "checks", protocol: "tcp", client: (*yard).idle, connections: 6},
+	{name: "proxy", protocol: "tcp", client: (*yard).keepThroughProxy, connections: 6},
+	{name: "kept", protocol: "tcp", client: (*yard).keep, connections: 1},
+	{name: "resets", protocol: "tcp", client: (*yard).reset, connections: 6},
+	{name: "scan", protocol: "tcp", client: (*yard).scan, connections: 6},
+	{name: "keepalives", protocol: "udp", client: (*yard).keepalives, connections: 1},
 }
 
 // yardModes are the forwarding modes of a yard. Each has its own real server, in this order.
@@ -75,9 +75,10 @@ func TestVerdictIgnoresOrdinaryTraffic(t *testing.T) {
 
 	trying, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	for i, mode := range yardModes {
+	for _, mode := range yardModes {
 		to := y.listens[mode+"-kept"]
-		y.drop(y.Node(realName(i)), fmt.Sprintf("tcp dport %d tcp flags syn", to.Port()))
+		newConnections := fmt.Sprintf("tcp dport %d tcp flags syn", to.Port())
+		y.drop(y.serverOf(mode), newConnections)
 		y.try(trying, to)
 	}
 	y.expect("only open connections work", func(status api.Status) error {
@@ -114,22 +115,26 @@ func newYard(t *testing.T) *yard {
 	testenv.IPVS(t)
 	testenv.Program(t, "haproxy", "haproxy")
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
-	y := &yard{site: &site{pair: &pair{Cluster: c, t: t, d1: c.Node("d1")}}, listens: map[string]netip.AddrPort{}}
+	p := &pair{Cluster: c, t: t, d1: c.Node("d1")}
+	y := &yard{site: &site{pair: p}, listens: map[string]netip.AddrPort{}}
 
 	spec.Lab.Forward = ForwardNAT // for the second virtual address
 	spec.Services = nil
 	y.config.WriteString(spec.Configuration())
 	// The verdict names the first service with an outage.
-	y.serve(ForwardNAT, "tcp", y.add("full", ForwardNAT, "tcp", "", ", upper = 3"))
-	y.add("refusing", ForwardNAT, "tcp", "", "")
-	y.ran(y.Node("rs2"), "ip", "route", "add", ipv4.clientSide.String(), "via", host(ipv4.segment, hostInside).String())
+	full := y.add("full", ForwardNAT, "tcp", extraKeys{server: ", upper = 3"})
+	y.serve(ForwardNAT, "tcp", full)
+	y.add("refusing", ForwardNAT, "tcp", extraKeys{})
+	gateway := host(ipv4.segment, hostInside)
+	y.ran(y.Node("rs2"), "ip", "route", "add", ipv4.clientSide.String(), "via", gateway.String())
 	for _, mode := range yardModes {
 		for _, h := range habits {
-			keys := ""
+			var keys extraKeys
 			if h.protocol == "tcp" {
-				keys = "check = { type = \"tcp\", every = \"20s\", timeout = \"20s\" }\n"
+				keys.service = "check = { type = \"tcp\", every = \"20s\", timeout = \"20s\" }\n"
 			}
-			y.serve(mode, h.protocol, y.add(mode+"-"+h.name, mode, h.protocol, keys, ""))
+			listen := y.add(mode+"-"+h.name, mode, h.protocol, keys)
+			y.serve(mode, h.protocol, listen)
 		}
 	}
 	y.must(os.WriteFile(c.ConfigPath, []byte(y.config.String()), 0o644))
@@ -144,17 +149,27 @@ func newYard(t *testing.T) *yard {
 	return y
 }
 
+// serverOf returns the real server of a forwarding mode.
+func (y *yard) serverOf(mode string) *Node {
+	i := slices.Index(yardModes, mode)
+	return y.Node(realName(i))
+}
+
+// extraKeys are further keys of a service and of its real server, in TOML.
+type extraKeys struct{ service, server string }
+
 // add adds a service with a port of its own to the configuration.
-func (y *yard) add(name, mode, protocol, keys, serverKeys string) netip.AddrPort {
-	listen := netip.AddrPortFrom(y.Spec.VIP(), servicePort+uint16(len(y.listens)))
+func (y *yard) add(name, mode, protocol string, keys extraKeys) netip.AddrPort {
+	port := servicePort + uint16(len(y.listens))
+	listen := netip.AddrPortFrom(y.Spec.VIP(), port)
 	y.listens[name] = listen
 	if mode == ForwardSNAT {
-		keys += fmt.Sprintf("snat_source = [%q]\n", host(ipv4.segment, hostInside))
+		keys.service += fmt.Sprintf("snat_source = [%q]\n", host(ipv4.segment, hostInside))
 	}
-	server := host(ipv4.segment, hostReal+slices.Index(yardModes, mode))
+	server := y.serverOf(mode).Address
 	fmt.Fprintf(&y.config, "\n[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nprotocol = %q\n",
 		name, listen, mode, protocol)
-	fmt.Fprintf(&y.config, "%sreal = [{ address = %q%s }]\n", keys, server, serverKeys)
+	fmt.Fprintf(&y.config, "%sreal = [{ address = %q%s }]\n", keys.service, server, keys.server)
 	return listen
 }
 
@@ -163,7 +178,7 @@ const question = "anybody there?"
 
 // serve starts the server of a service. Over UDP it ignores everything but the question.
 func (y *yard) serve(mode, protocol string, listen netip.AddrPort) {
-	y.must(y.Node(realName(slices.Index(yardModes, mode))).Do(func() error {
+	y.must(y.serverOf(mode).Do(func() error {
 		if protocol == "tcp" {
 			listener, err := net.Listen("tcp4", fmt.Sprint(":", listen.Port()))
 			if err == nil {
@@ -221,17 +236,22 @@ func echoQuestions(conn *net.UDPConn) {
 
 // watch fails the test at the first alarm within some time, or if a client has not reached the director.
 func (y *yard) watch(d time.Duration) {
-	for end := time.Now().Add(d); time.Now().Before(end); {
+	end := time.Now().Add(d)
+	for time.Now().Before(end) {
 		y.must(syncx.Sleep(y.t.Context(), 2*time.Second))
 		status, err := y.d1.Status(bound(y.t, patience))
-		if err == nil && (!status.Pair.Served || len(status.Problems) > 0) {
+		alarm := !status.Pair.Served || len(status.Problems) > 0
+		if err == nil && alarm {
 			y.t.Fatalf("a false alarm: %q, %q", status.Pair.Lines, status.Problems)
 		}
 	}
 	y.expect("the traffic of all clients", func(status api.Status) error {
 		for _, s := range status.Services {
 			i := slices.IndexFunc(habits, func(h habit) bool { return strings.HasSuffix(s.Name, "-"+h.name) })
-			if i >= 0 && (s.Stats == nil || s.Stats.Connections < habits[i].connections) {
+			if i < 0 {
+				continue
+			}
+			if s.Stats == nil || s.Stats.Connections < habits[i].connections {
 				return fmt.Errorf("%s has %+v", s.Name, s.Stats)
 			}
 		}
@@ -253,7 +273,8 @@ func (y *yard) startProxy() {
 			to := y.listens[name]
 			text += fmt.Sprintf("listen %s\n bind 127.0.0.1:%d\n server vip %s check\n", name, to.Port(), to)
 		}
-		y.drop(y.Node(Client), fmt.Sprint("tcp sport ", y.listens[mode+"-scan"].Port()))
+		scanned := y.listens[mode+"-scan"]
+		y.drop(y.Node(Client), fmt.Sprint("tcp sport ", scanned.Port()))
 	}
 	client := y.Node(Client)
 	path := filepath.Join(y.t.TempDir(), "haproxy.cfg")
@@ -311,6 +332,9 @@ func regularly(ctx context.Context, pause time.Duration, do func() error) error 
 	return nil
 }
 
+// idle sends nothing, so that the service sees only the checks of the proxy.
+func (*yard) idle(context.Context, netip.AddrPort) error { return nil }
+
 // keep asks on one connection, as a pool of a database client does.
 func (y *yard) keep(ctx context.Context, to netip.AddrPort) error {
 	conn, err := y.dial("tcp", to, patience)
@@ -342,19 +366,28 @@ func (y *yard) reset(ctx context.Context, to netip.AddrPort) error {
 
 // scan sends single SYNs that are as long as those of Linux, from changing addresses. It ignores the answers.
 func (y *yard) scan(ctx context.Context, to netip.AddrPort) error {
-	const words, syn, noOption = 10, 2, 1
+	const (
+		fixedLength   = 20 // of a TCP header without options
+		optionsLength = 20
+		words         = (fixedLength + optionsLength) / 4
+		syn           = 2
+		noOption      = 1
+	)
+	options := bytes.Repeat([]byte{noOption}, optionsLength)
 	sent := 0
 	return regularly(ctx, 4*time.Second, func() error {
 		sent++
 		from := host(ipv4.clientSide, hostClient+sent%clientAddresses)
-		segment := append(make([]byte, 20), bytes.Repeat([]byte{noOption}, 4*words-20)...)
-		binary.BigEndian.PutUint16(segment, uint16(20000+sent))
-		binary.BigEndian.PutUint16(segment[2:], to.Port())
-		binary.BigEndian.PutUint16(segment[12:], words<<12|syn)
+		segment := append(make([]byte, fixedLength), options...)
+		binary.BigEndian.PutUint16(segment, uint16(20000+sent)) // source port
+		binary.BigEndian.PutUint16(segment[2:], to.Port())      // destination port
+		binary.BigEndian.PutUint16(segment[12:], words<<12|syn) // header length and flags
 		packet := rawip.Packet{Source: from, Destination: to.Addr(), Protocol: rawip.TCP, Payload: segment}
 		binary.BigEndian.PutUint16(segment[16:], packet.Checksum())
 		return y.Node(Client).Do(func() error {
-			conn, err := net.DialIP("ip4:tcp", &net.IPAddr{IP: from.AsSlice()}, &net.IPAddr{IP: to.Addr().AsSlice()})
+			source := &net.IPAddr{IP: from.AsSlice()}
+			destination := &net.IPAddr{IP: to.Addr().AsSlice()}
+			conn, err := net.DialIP("ip4:tcp", source, destination)
 			if err != nil {
 				return err
 			}

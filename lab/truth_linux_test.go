@@ -57,6 +57,24 @@ const (
 	noneThrough share = "none"
 )
 
+var noRouteBack = mistake{
+	name:     "no route back",
+	forwards: forwards,
+	set: func(s *site, wrong bool) error {
+		return s.route(wrong, noGateway, "rs1", "rs2")
+	},
+	answered: noneThrough,
+}
+
+var oneWithoutRouteBack = mistake{
+	name:     "one server without a route back",
+	forwards: forwards,
+	set: func(s *site, wrong bool) error {
+		return s.route(wrong, noGateway, "rs2")
+	},
+	answered: someThrough,
+}
+
 var mistakes = []mistake{
 	{
 		name:     "none",
@@ -71,22 +89,8 @@ var mistakes = []mistake{
 		found:    "no real server of",
 		answered: noneThrough,
 	},
-	{
-		name:     "no route back",
-		forwards: forwards,
-		set: func(s *site, wrong bool) error {
-			return s.route(wrong, 0, "rs1", "rs2")
-		},
-		answered: noneThrough,
-	},
-	{
-		name:     "one server without a route back",
-		forwards: forwards,
-		set: func(s *site, wrong bool) error {
-			return s.route(wrong, 0, "rs2")
-		},
-		answered: someThrough,
-	},
+	noRouteBack,
+	oneWithoutRouteBack,
 	{
 		name:     "a route back past the director",
 		forwards: []string{ForwardNAT},
@@ -132,7 +136,7 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 			})
 		}
 	}
-	later := func(s *site) { s.afterSuccess(mistakes[2], mistakes[3]) }
+	later := func(s *site) { s.afterSuccess(noRouteBack, oneWithoutRouteBack) }
 	run("dr with a mark", ForwardDR, ipv4, Service{Protocol: "tcp", Extra: "fwmark = 7"}, later)
 	run("nat with UDP", ForwardNAT, ipv6, Service{Protocol: "udp"}, later)
 }
@@ -148,7 +152,12 @@ func newSite(t *testing.T, forward string, family networks, service Service) *si
 	spec.Lab.CheckEvery = 3 * time.Second
 	spec.Lab.CheckFall = 5
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
-	s := &site{&pair{Cluster: c, t: t, d1: c.Node("d1")}, family, service.Protocol, forward != ForwardNAT}
+	s := &site{
+		pair:     &pair{Cluster: c, t: t, d1: c.Node("d1")},
+		family:   family,
+		protocol: service.Protocol,
+		tested:   forward != ForwardNAT,
+	}
 	var text strings.Builder
 	spec.Services = nil
 	text.WriteString(spec.Configuration())
@@ -175,7 +184,8 @@ func (s *site) fromTheStart(m mistake) {
 		}
 		said := strings.Contains(strings.Join(status.Pair.Lines, "\n"), want)
 		servedWithProblems := status.Pair.Served && len(status.Problems) > 0
-		if !said || status.Pair.Served != (m.found == "") || servedWithProblems {
+		wantServed := m.found == ""
+		if !said || status.Pair.Served != wantServed || servedWithProblems {
 			return fmt.Errorf("want %q", want)
 		}
 		return nil
@@ -220,10 +230,11 @@ func (s *site) expect(what string, right func(api.Status) error) {
 		status, err := s.d1.Status(ctx)
 		if err == nil {
 			err = right(status)
-			if err == nil {
-				s.t.Logf("%s: after %v: %s %s", what, time.Since(begin).Round(time.Second), status.Pair.Text, status.Pair.Evidence)
-				return nil
-			}
+		}
+		if err == nil {
+			took := time.Since(begin).Round(time.Second)
+			s.t.Logf("%s: after %v: %s %s", what, took, status.Pair.Text, status.Pair.Evidence)
+			return nil
 		}
 		_ = syncx.Sleep(ctx, time.Second) // the sites share the processors
 		return fmt.Errorf("%w; the status is %q, %q", err, status.Pair.Lines, status.Problems)
@@ -233,38 +244,50 @@ func (s *site) expect(what string, right func(api.Status) error) {
 // agree waits until the client gets a share of its requests through, and the status agrees with it.
 func (s *site) agree(what string, c *asker, want share) {
 	s.t.Helper()
-	rs1 := host(s.family.segment, hostReal).String()
-	rs2 := host(s.family.segment, hostReal+1).String()
 	s.expect(what, func(status api.Status) error {
 		got, _ := c.latest()
-		problems := strings.Join(status.Problems, "\n")
-		agrees := map[share]bool{
-			allThrough: status.Pair.Served && problems == "" && strings.Contains(status.Pair.Evidence, "a client of"),
-			someThrough: status.Pair.Served && strings.Contains(problems, rs2) &&
-				!strings.Contains(problems, rs1+":") && !strings.Contains(problems, rs1+"]"),
-			noneThrough: !status.Pair.Served && status.Pair.Remedy != "",
-		}
-		if s.protocol == "udp" { // datagrams may need no answer, so they cause only a warning
-			both := strings.Contains(problems, rs1) && strings.Contains(problems, rs2)
-			unproven := strings.Contains(status.Pair.Text, "d1 has the address")
-			agrees[noneThrough] = status.Pair.Served && unproven && both && strings.Contains(problems, "need no answer")
-		}
-		if got != want || !agrees[got] {
+		if got != want || !s.statusAgrees(status, got) {
 			return fmt.Errorf("the client gets %q of its requests through, want %s and a status that agrees", got, want)
 		}
 		return nil
 	})
 }
 
+// statusAgrees reports whether a status is right for a client that gets a share of its requests through.
+func (s *site) statusAgrees(status api.Status, got share) bool {
+	rs1 := host(s.family.segment, hostReal).String()
+	rs2 := host(s.family.segment, hostReal+1).String()
+	problems := strings.Join(status.Problems, "\n")
+	mentions := func(text string) bool { return strings.Contains(problems, text) }
+	switch got {
+	case allThrough:
+		proven := strings.Contains(status.Pair.Evidence, "a client of")
+		return status.Pair.Served && proven && problems == ""
+	case someThrough:
+		blamesRS1 := mentions(rs1+":") || mentions(rs1+"]")
+		return status.Pair.Served && mentions(rs2) && !blamesRS1
+	case noneThrough:
+		if s.protocol != "udp" {
+			return !status.Pair.Served && status.Pair.Remedy != ""
+		}
+		// Datagrams may need no answer, so they cause only a warning.
+		warnsOfBoth := mentions(rs1) && mentions(rs2) && mentions("need no answer")
+		unproven := strings.Contains(status.Pair.Text, "d1 has the address")
+		return status.Pair.Served && unproven && warnsOfBoth
+	}
+	return false
+}
+
 // monitor waits until the command agrees with the client, as a monitoring system runs it. On a busy machine it may
 // first give up waiting for the director.
 func (s *site) monitor(what string, got share) {
 	s.t.Helper()
-	want := map[share]string{
+	results := map[share]string{ // the exit status and the beginning of the output
 		allThrough:  "0 OK: d1 serves",
 		someThrough: "1 Warning: d1 serves",
 		noneThrough: "2 Not served: ",
-	}[got]
+	}
+	want := results[got]
 	if s.protocol == "udp" && got == noneThrough {
 		want = "1 Warning: d1 has the address"
 	}
@@ -285,19 +308,23 @@ func (s *site) monitor(what string, got share) {
 // unprepare removes the setup of the real servers.
 func (s *site) unprepare(wrong bool) (err error) {
 	for _, n := range s.Nodes(KindReal) {
+		change := n.ApplyRealServer
 		if wrong {
-			err = errors.Join(err, n.RemoveRealServer(bound(s.t, patience)))
-		} else {
-			err = errors.Join(err, n.ApplyRealServer(bound(s.t, patience)))
+			change = n.RemoveRealServer
 		}
+		ctx := bound(s.t, patience)
+		err = errors.Join(err, change(ctx))
 	}
 	return err
 }
 
-// route sends the packets of some real servers for the client to a wrong gateway. With host number 0 they have none.
+// noGateway takes the place of a host number if the client is to be unreachable.
+const noGateway = 0
+
+// route sends the packets of some real servers for the client to a wrong gateway, which is given by its host number.
 func (s *site) route(wrong bool, gateway int, servers ...string) (err error) {
 	route := &netlink.Route{Dst: ipNet(s.family.clientSide), Type: unix.RTN_UNREACHABLE}
-	if gateway != 0 {
+	if gateway != noGateway {
 		route = &netlink.Route{Dst: route.Dst, Gw: host(s.family.segment, gateway).AsSlice()}
 	}
 	for _, name := range servers {
@@ -325,8 +352,11 @@ func (s *site) firewall(wrong bool) error {
 			Hooknum:  nftables.ChainHookInput,
 			Priority: nftables.ChainPriorityFilter,
 		})
-		port := nft.MatchBytes(expr.PayloadBaseTransportHeader, 2, binary.BigEndian.AppendUint16(nil, servicePort))
-		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: append(port, &expr.Verdict{Kind: expr.VerdictDrop})})
+		const offsetDestinationPort = 2
+		port := binary.BigEndian.AppendUint16(nil, servicePort)
+		exprs := nft.MatchBytes(expr.PayloadBaseTransportHeader, offsetDestinationPort, port)
+		exprs = append(exprs, &expr.Verdict{Kind: expr.VerdictDrop})
+		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs})
 	})
 }
 
@@ -355,7 +385,10 @@ func (s *site) startClient() *asker {
 			requests.Go(func() {
 				result := noneThrough
 				osthread.Do(func() {
-					if netns.Set(ns) == nil && ask(ctx, s.protocol, to) == nil {
+					if err := netns.Set(ns); err != nil {
+						return
+					}
+					if err := ask(ctx, s.protocol, to); err == nil {
 						result = allThrough
 					}
 				})
@@ -371,7 +404,8 @@ func (s *site) startClient() *asker {
 // ask returns nil if a responder answers.
 func ask(ctx context.Context, protocol string, to netip.AddrPort) error {
 	const timeout = 2500 * time.Millisecond
-	conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, protocol, to.String())
+	dialer := net.Dialer{Timeout: timeout}
+	conn, err := dialer.DialContext(ctx, protocol, to.String())
 	if err != nil {
 		return err
 	}
@@ -394,12 +428,21 @@ func (c *asker) latest() (got share, answers int) {
 	if open := slices.Index(ended, ""); open >= 0 {
 		ended = ended[:open]
 	}
-	answers = len(slices.DeleteFunc(slices.Clone(ended), func(s share) bool { return s != allThrough }))
-	if len(ended) < 6 {
+	for _, result := range ended {
+		if result == allThrough {
+			answers++
+		}
+	}
+	const window = 6
+	if len(ended) < window {
 		return "", answers
 	}
-	if kinds := slices.Compact(slices.Clone(ended[len(ended)-6:])); len(kinds) == 1 {
-		return kinds[0], answers
+	recent := ended[len(ended)-window:]
+	switch {
+	case !slices.Contains(recent, noneThrough):
+		return allThrough, answers
+	case !slices.Contains(recent, allThrough):
+		return noneThrough, answers
 	}
 	return someThrough, answers
 }

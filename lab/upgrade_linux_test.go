@@ -45,7 +45,9 @@ func upgradeStory(ctx context.Context, t *testing.T, c *Cluster, table []string)
 		t.Fatalf("after the upgrade the processes are %v, %v", after, err)
 	}
 	for role, pid := range after {
-		if (pid == before[role]) != (role == "supervisor") {
+		keptPID := pid == before[role]
+		mustKeepPID := role == "supervisor"
+		if keptPID != mustKeepPID {
 			t.Errorf("the %s is process %d, was %d", role, pid, before[role])
 		}
 	}

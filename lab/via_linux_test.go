@@ -20,7 +20,10 @@ func (p *pair) awaitHealth(n, real *Node, health, reason string) {
 		}
 		for _, s := range status.Services {
 			for _, r := range s.Real {
-				if r.Address.Addr() == real.Address && (r.Health != health || !strings.Contains(r.Reason, reason)) {
+				if r.Address.Addr() != real.Address {
+					continue
+				}
+				if r.Health != health || !strings.Contains(r.Reason, reason) {
 					return fmt.Errorf("%s is %s: %s, %s", r.Address, r.Health, r.Reason, r.Detail)
 				}
 			}

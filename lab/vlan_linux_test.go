@@ -24,10 +24,10 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 	director := testenv.NewNetns(t)
 	peer := testenv.NewNetns(t)
 	director.Connect(t, "eth0", peer)
-	var err error
-	for host, ns := range []*testenv.Netns{director, peer} {
-		ns.Do(t, func() { err = errors.Join(err, tagged("eth0", net.IPv4(192, 0, 2, byte(host+1)))) })
-	}
+	var directorErr, peerErr error
+	director.Do(t, func() { directorErr = tagged("eth0", net.IPv4(192, 0, 2, 1)) })
+	peer.Do(t, func() { peerErr = tagged("eth0", net.IPv4(192, 0, 2, 2)) })
+	err := errors.Join(directorErr, peerErr)
 	testenv.Lacks(t, "vlan", err)
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,13 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 
 	folder := t.TempDir()
 	config := filepath.Join(folder, "haldir.toml")
-	text := "[[vrrp]]\nname = \"edge\"\ninterface = \"eth0.10\"\nrouter_id = 51\ninterval = \"100ms\"\naddresses = [\"192.0.2.100/24\"]\n"
+	const text = `[[vrrp]]
+name = "edge"
+interface = "eth0.10"
+router_id = 51
+interval = "100ms"
+addresses = ["192.0.2.100/24"]
+`
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +56,10 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := errors.Join(cmd.Process.Signal(os.Interrupt), cmd.Wait()); err != nil || t.Failed() {
+		signalErr := cmd.Process.Signal(os.Interrupt)
+		waitErr := cmd.Wait()
+		err := errors.Join(signalErr, waitErr)
+		if err != nil || t.Failed() {
 			t.Errorf("haldir: %v: %s", err, output.String())
 		}
 	}()
@@ -60,11 +69,13 @@ func TestVirtualRouterOnAVLANInterface(t *testing.T) {
 		client := api.NewClient(filepath.Join(folder, "run", api.SocketName))
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		for last := (api.Status{}); ; {
+		var last api.Status
+		for {
 			if s, err := client.Status(ctx); err == nil {
 				last = s
 			}
-			if len(last.Routers) == 1 && last.Routers[0].State == state && last.Routers[0].Reason == reason {
+			hasState := len(last.Routers) == 1 && last.Routers[0].State == state
+			if hasState && last.Routers[0].Reason == reason {
 				return
 			}
 			select {
@@ -101,9 +112,15 @@ func tagged(name string, address net.IP) error {
 	attrs.Name = name + ".10"
 	attrs.ParentIndex = below.Attrs().Index
 	vlan := &netlink.Vlan{LinkAttrs: attrs, VlanId: 10}
-	if err := errors.Join(netlink.LinkSetUp(below), netlink.LinkAdd(vlan)); err != nil {
+	if err := netlink.LinkSetUp(below); err != nil {
+		return err
+	}
+	if err := netlink.LinkAdd(vlan); err != nil {
 		return err
 	}
 	prefix := &net.IPNet{IP: address, Mask: net.CIDRMask(24, 32)}
-	return errors.Join(netlink.AddrAdd(vlan, &netlink.Addr{IPNet: prefix}), netlink.LinkSetUp(vlan))
+	if err := netlink.AddrAdd(vlan, &netlink.Addr{IPNet: prefix}); err != nil {
+		return err
+	}
+	return netlink.LinkSetUp(vlan)
 }

@@ -29,6 +29,7 @@ import (
 var (
 	vmac4 = net.HardwareAddr{0x00, 0x00, 0x5e, 0x00, 0x01, 51}
 	vmac6 = net.HardwareAddr{0x00, 0x00, 0x5e, 0x00, 0x02, 51}
+	vmacs = []net.HardwareAddr{vmac4, vmac6} // in the order of the virtual addresses
 )
 
 // vframe is a frame that the switch received from a virtual MAC address.
@@ -72,7 +73,9 @@ func (p *pair) tap(n *Node) *tap {
 	}))
 	raw, err := tp.conn.SyscallConn()
 	p.must(err)
-	p.must(raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1) }))
+	p.must(raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1)
+	}))
 	p.must(err)
 	go func() {
 		defer close(tp.ended)
@@ -111,7 +114,9 @@ func arrival(control []byte) time.Time {
 	messages, _ := unix.ParseSocketControlMessage(control)
 	for _, m := range messages {
 		if m.Header.Type == unix.SO_TIMESTAMPNS && len(m.Data) >= 16 {
-			return time.Unix(int64(binary.NativeEndian.Uint64(m.Data)), int64(binary.NativeEndian.Uint64(m.Data[8:])))
+			seconds := binary.NativeEndian.Uint64(m.Data)
+			nanoseconds := binary.NativeEndian.Uint64(m.Data[8:])
+			return time.Unix(int64(seconds), int64(nanoseconds))
 		}
 	}
 	return time.Time{}
@@ -125,24 +130,43 @@ func (tp *tap) take() []vframe {
 	return frames
 }
 
+// parseVirtual describes an Ethernet frame. It returns false unless the frame comes from a virtual MAC address.
 func parseVirtual(b []byte) (vframe, bool) {
-	if len(b) < 42 || (!bytes.Equal(b[6:12], vmac4) && !bytes.Equal(b[6:12], vmac6)) {
+	const (
+		shortestFrame = 42 // ARP
+
+		offsetEtherType    = 12
+		offsetNextHeader   = 20
+		offsetARPOperation = 21 // its low byte
+		offsetProtocol     = 23
+		offsetICMPv6Type   = 54
+
+		arpReply               = 2
+		neighbourAdvertisement = 136
+	)
+	if len(b) < shortestFrame {
 		return vframe{}, false
 	}
-	f := vframe{mac: net.HardwareAddr(b[6:12]).String()}
-	f.itself = bytes.Equal(b[:6], b[6:12])
-	broadcast := b[0]&1 == 1
-	switch kind := uint16(b[12])<<8 | uint16(b[13]); {
+	destination := net.HardwareAddr(b[:6])
+	source := net.HardwareAddr(b[6:12])
+	if !bytes.Equal(source, vmac4) && !bytes.Equal(source, vmac6) {
+		return vframe{}, false
+	}
+	f := vframe{mac: source.String(), itself: bytes.Equal(destination, source)}
+	toGroup := destination[0]&1 == 1
+	hasICMPv6 := len(b) > offsetICMPv6Type && b[offsetNextHeader] == unix.IPPROTO_ICMPV6
+	kind := binary.BigEndian.Uint16(b[offsetEtherType:])
+	switch {
 	case kind == unix.ETH_P_ARP:
-		f.what = fmt.Sprintf("ARP operation %d", b[21])
-		f.announce = broadcast && b[21] == 2
+		f.what = fmt.Sprintf("ARP operation %d", b[offsetARPOperation])
+		f.announce = toGroup && b[offsetARPOperation] == arpReply
 	case kind == unix.ETH_P_IP:
-		f.what = fmt.Sprintf("IPv4 protocol %d", b[23])
-	case kind == unix.ETH_P_IPV6 && len(b) > 54 && b[20] == unix.IPPROTO_ICMPV6:
-		f.what = fmt.Sprintf("ICMPv6 type %d", b[54])
-		f.announce = broadcast && b[54] == 136
+		f.what = fmt.Sprintf("IPv4 protocol %d", b[offsetProtocol])
+	case kind == unix.ETH_P_IPV6 && hasICMPv6:
+		f.what = fmt.Sprintf("ICMPv6 type %d", b[offsetICMPv6Type])
+		f.announce = toGroup && b[offsetICMPv6Type] == neighbourAdvertisement
 	case kind == unix.ETH_P_IPV6:
-		f.what = fmt.Sprintf("IPv6 next header %d", b[20])
+		f.what = fmt.Sprintf("IPv6 next header %d", b[offsetNextHeader])
 	default:
 		f.what = fmt.Sprintf("Ethernet type %04x", kind)
 	}
@@ -174,7 +198,7 @@ func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
 func (p *pair) learnt(n *Node) {
 	p.t.Helper()
 	p.await("the switch to have the virtual MAC addresses at "+n.Name, func(context.Context) error {
-		for _, mac := range []net.HardwareAddr{vmac4, vmac6} {
+		for _, mac := range vmacs {
 			if port, err := p.portOf(mac); err != nil || port != n.Name {
 				return fmt.Errorf("%s is at %q: %w", mac, port, err)
 			}
@@ -187,7 +211,7 @@ func (p *pair) learnt(n *Node) {
 func (p *pair) atVirtualMAC() {
 	p.t.Helper()
 	for i, vip := range p.Spec.VIPs() {
-		want := []net.HardwareAddr{vmac4, vmac6}[i].String()
+		want := vmacs[i].String()
 		if got := p.neighbour(vip); got != want {
 			p.t.Errorf("the router has %s at %q, want %s", vip, got, want)
 		}
@@ -257,8 +281,8 @@ func TestVirtualMAC(t *testing.T) {
 		p.atVirtualMAC()
 		from, to = to, from
 	}
-	t.Logf("the former master sent frames from the virtual MAC addresses for up to %v after the first announcement of the new one",
-		late)
+	t.Logf("the former master sent frames from the virtual MAC addresses for up to %v "+
+		"after the first announcement of the new one", late)
 	p.awaitSteady() // in this time the backup receives ARP requests and adverts
 	for _, f := range taps[to].take() {
 		t.Errorf("%s from %s of %s, which is backup", f.what, f.mac, to.Name)
@@ -283,7 +307,7 @@ func TestVirtualMAC(t *testing.T) {
 	p.must(p.d2.StopDirector(bound(t, patience)))
 	p.must(p.d1.StopDirector(bound(t, patience)))
 	for _, n := range []*Node{p.d1, p.d2} {
-		n.without(t)
+		n.expectNoVirtualMAC(t)
 	}
 	reports := p.reports()
 	for _, stream := range spec.streams() {
@@ -325,6 +349,7 @@ func (p *pair) lastWordOf(successor, predecessor *tap) (new, former []vframe) {
 func (p *pair) settled(master, backup *Node) {
 	p.t.Helper()
 	for n, want := range map[*Node]string{master: "master", backup: "backup"} {
+		wantUp := want == "master"
 		p.await(n.Name+" to be "+want, func(ctx context.Context) error {
 			status, err := n.Status(ctx)
 			if err != nil {
@@ -333,12 +358,13 @@ func (p *pair) settled(master, backup *Node) {
 			var errs []error
 			for i, r := range status.Routers {
 				m := r.VirtualMAC
-				mac := []net.HardwareAddr{vmac4, vmac6}[i].String()
-				if r.State != want || m == nil || m.MAC != mac || m.Up == nil || *m.Up != (want == "master") {
+				rightMAC := m != nil && m.MAC == vmacs[i].String()
+				rightLink := m != nil && m.Up != nil && *m.Up == wantUp
+				if r.State != want || !rightMAC || !rightLink {
 					errs = append(errs, fmt.Errorf("%s: %s, virtual MAC %+v", r.Name, r.State, m))
 				}
 			}
-			if len(status.Problems)+len(status.Unknown) > 0 {
+			if len(status.Problems) > 0 || len(status.Unknown) > 0 {
 				errs = append(errs, fmt.Errorf("problems %q, unknown %q", status.Problems, status.Unknown))
 			}
 			return errors.Join(errs...)
@@ -346,8 +372,8 @@ func (p *pair) settled(master, backup *Node) {
 	}
 }
 
-// without checks that a node has no interfaces and kernel parameters for virtual MAC addresses left.
-func (n *Node) without(t *testing.T) {
+// expectNoVirtualMAC checks that a node has no interfaces and kernel parameters for virtual MAC addresses left.
+func (n *Node) expectNoVirtualMAC(t *testing.T) {
 	t.Helper()
 	links, err := nldump.Whole(t.Context(), n.ns.links.LinkList)
 	if err != nil {
@@ -358,7 +384,7 @@ func (n *Node) without(t *testing.T) {
 			t.Errorf("%s still has %s", n.Name, l.Attrs().Name)
 		}
 	}
-	if err := n.Do(func() error {
+	err = n.Do(func() error {
 		for _, name := range []string{"arp_ignore", "arp_announce"} {
 			value, err := os.ReadFile("/proc/sys/net/ipv4/conf/" + Interface + "/" + name)
 			if err != nil {
@@ -369,7 +395,8 @@ func (n *Node) without(t *testing.T) {
 			}
 		}
 		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		t.Error(err)
 	}
 }

@@ -24,8 +24,11 @@ func TestAnARPWatchNamesTheOwner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Owners) != 1 || r.Owners[0].Node != "d1" || r.Owners[0].Answers == 0 || len(r.Conflicts) != 0 {
-		t.Errorf("report = %+v, want d1 as the one owner", r)
+	if len(r.Owners) != 1 || len(r.Conflicts) != 0 {
+		t.Fatalf("report = %+v, want one owner and no conflict", r)
+	}
+	if owner := r.Owners[0]; owner.Node != "d1" || owner.Answers == 0 {
+		t.Errorf("owner = %+v, want answers by d1", owner)
 	}
 	if r.Probes < 5 || r.Unanswered > r.Probes/2 {
 		t.Errorf("%d of %d probes unanswered, want most answered", r.Unanswered, r.Probes)
@@ -46,8 +49,11 @@ func TestAnARPWatchSeesTwoOwners(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Conflicts) == 0 || len(r.Conflicts[0].MACs) != 2 || len(r.Owners) != 2 {
-		t.Errorf("report = %+v, want conflicts between two owners", r)
+	if len(r.Conflicts) == 0 || len(r.Owners) != 2 {
+		t.Fatalf("report = %+v, want conflicts between two owners", r)
+	}
+	if first := r.Conflicts[0]; len(first.MACs) != 2 {
+		t.Errorf("conflict = %+v, want two MAC addresses", first)
 	}
 }
 
@@ -111,10 +117,16 @@ func TestAThousandConnectionsASecondAreAccountedFor(t *testing.T) {
 	}
 	open, _ := Find(reports, "tcp", "start")
 	closed, _ := Find(reports, "tcp", "closed")
-	if open.Sent == 0 || open.Failed() > 5 || open.Server("d1").Answered != open.Answered {
+	if open.Server("d1").Answered != open.Answered {
+		t.Errorf("while it answered = %+v, want answers only by d1", open)
+	}
+	if open.Sent == 0 || open.Failed() > 5 {
 		t.Errorf("while it answered = %+v, want no more than the last few without an answer", open)
 	}
-	if closed.Refused == 0 || closed.Lost != 0 || closed.Sent != closed.Answered+closed.Refused+closed.Reset {
+	if closed.Sent != closed.Answered+closed.Refused+closed.Reset {
+		t.Errorf("after it was closed = %+v, want each connection answered, refused or reset", closed)
+	}
+	if closed.Refused == 0 || closed.Lost != 0 {
 		t.Errorf("after it was closed = %+v, want refusals and nothing lost", closed)
 	}
 }

@@ -67,27 +67,30 @@ func TestWitnessFindsLastingContradictions(t *testing.T) {
 			want:    []string{"only one director has the address since 12:00:00, but the director reports: Two masters"},
 		},
 	}
+	const holders = 1
+	second := func(n int) time.Time { return start.Add(time.Duration(n) * time.Second) }
 	for _, test := range tests {
 		w := witness{stalls: new(stalls)}
 		for s := range 9 {
-			w.see(start.Add(time.Duration(s)*time.Second), test.verdict, test.ticks, test.alone, 1)
+			w.see(second(s), test.verdict, test.ticks, test.alone, holders)
 		}
 		if !slices.Equal(w.found, test.want) {
 			t.Errorf("%s: %q, want %q", test.name, w.found, test.want)
 		}
 		w = witness{stalls: new(stalls)}
-		for s := range 9 { // a contradiction that ends in time
-			ticks := [][]traffic.Tick{good, bad}[s/3%2]
-			w.see(start.Add(time.Duration(s)*time.Second), ok, ticks, false, 1)
+		const alone = false
+		shortOutage := [][]traffic.Tick{good, good, good, bad, bad, bad, good, good, good}
+		for s, ticks := range shortOutage {
+			w.see(second(s), ok, ticks, alone, holders)
 		}
 		end := start.Add(time.Hour)
-		w.see(start.Add(time.Minute), ok, bad, false, 1)
+		w.see(start.Add(time.Minute), ok, bad, alone, holders)
 		w.stalls.add(start.Add(time.Minute+time.Second), end)
-		w.see(end, ok, bad, false, 1) // the machine stalled in between
+		w.see(end, ok, bad, alone, holders) // the machine stalled in between
 		if len(w.found) > 0 {
 			t.Errorf("short contradictions are reported: %q", w.found)
 		}
-		w.see(end.Add(5*time.Second), ok, bad, false, 1)
+		w.see(end.Add(5*time.Second), ok, bad, alone, holders)
 		if len(w.found) != 1 {
 			t.Errorf("after six seconds without a stall: %q, want one contradiction", w.found)
 		}
