@@ -15,14 +15,16 @@ import (
 // Both programs wait 250 ms for an answer, repeat a failed check after 250 ms, and count the second failure.
 func BenchmarkDeath(b *testing.B) {
 	testenv.Root(b)
-	const count, timeout = 100, 250 * time.Millisecond
-	for _, death := range []struct {
+	const count = 100
+	const timeout = 250 * time.Millisecond
+	deaths := []struct {
 		name string
 		die  func(*farm) error
 	}{
 		{"refused", func(f *farm) error { return unix.Shutdown(f.socket, unix.SHUT_RD) }},
 		{"silent", (*farm).drop},
-	} {
+	}
+	for _, death := range deaths {
 		b.Run("haldir/"+death.name, func(b *testing.B) {
 			f := newFarm(b, count)
 			p := startChecker(b)
@@ -68,7 +70,11 @@ func reportDeath(b *testing.B, f *farm, die func(*farm) error, count int, awaitU
 	tests := []struct {
 		up   int
 		name string
-	}{{count - 1, "s-first"}, {count / 2, "s-half"}, {0, "s-last"}}
+	}{
+		{up: count - 1, name: "s-first"},
+		{up: count / 2, name: "s-half"},
+		{up: 0, name: "s-last"},
+	}
 	for _, c := range tests {
 		awaitUp(c.up)
 		b.ReportMetric(time.Since(begun).Seconds(), c.name)

@@ -18,7 +18,11 @@ import (
 // the director's part.
 func BenchmarkDecision(b *testing.B) {
 	testenv.Root(b)
-	const others, watched, decisions = 10_000, 20, 500
+	const (
+		others    = 10_000
+		watched   = 20
+		decisions = 500
+	)
 	f := newFarm(b, others)
 	w := startWeb(b)
 	targets := targetsAt(f, "tcp", "", 10*time.Second)
@@ -42,14 +46,17 @@ func BenchmarkDecision(b *testing.B) {
 	for i := range decisions {
 		w.fail(addressOf(i % watched))
 		awaitUp(len(targets) - 1)
-		took = append(took, time.Since(<-w.failed))
+		failedAt := <-w.failed
+		took = append(took, time.Since(failedAt))
 		w.fail(netip.Addr{})
 		awaitUp(len(targets))
 	}
 	slices.Sort(took)
+	p50 := took[len(took)/2]
+	p99 := took[len(took)*99/100]
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(took[len(took)/2].Seconds()*1000, "p50-ms")
-	b.ReportMetric(took[len(took)*99/100].Seconds()*1000, "p99-ms")
+	b.ReportMetric(p50.Seconds()*1000, "p50-ms")
+	b.ReportMetric(p99.Seconds()*1000, "p99-ms")
 }
 
 // web is a web server at every address of this host. It can fail at one of them.
@@ -84,7 +91,8 @@ func (w *web) fail(address netip.Addr) {
 }
 
 func (w *web) ServeHTTP(reply http.ResponseWriter, request *http.Request) {
-	at := request.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr).AddrPort().Addr()
+	local := request.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	at := local.AddrPort().Addr()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if at.Unmap() != w.failing {

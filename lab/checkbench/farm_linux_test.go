@@ -28,10 +28,19 @@ type farm struct {
 
 type visit struct{ last time.Time }
 
+// firstHost is the host number of the first real server, 127.1.0.0.
+const firstHost = 1 << 16
+
 // addressOf returns the address of the i-th real server.
 func addressOf(i int) netip.Addr {
-	i += 1 << 16
-	return netip.AddrFrom4([4]byte{127, byte(i >> 16), byte(i >> 8), byte(i)})
+	host := firstHost + i
+	return netip.AddrFrom4([4]byte{127, byte(host >> 16), byte(host >> 8), byte(host)})
+}
+
+// indexOf is the inverse of addressOf.
+func indexOf(address [4]byte) int {
+	host := int(address[1])<<16 | int(address[2])<<8 | int(address[3])
+	return host - firstHost
 }
 
 func newFarm(b *testing.B, count int) *farm {
@@ -39,12 +48,10 @@ func newFarm(b *testing.B, count int) *farm {
 	f := &farm{visits: make([]visit, count)}
 	f.missing.Store(int64(count))
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err == nil {
-		err = errors.Join(unix.Bind(socket, &unix.SockaddrInet4{}), unix.Listen(socket, 1<<15))
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
+	testenv.Must(b, err)
+	testenv.Must(b, unix.Bind(socket, &unix.SockaddrInet4{}))
+	const backlog = 1 << 15
+	testenv.Must(b, unix.Listen(socket, backlog))
 	at, err := unix.Getsockname(socket)
 	if err != nil {
 		b.Fatal(err)
@@ -74,8 +81,8 @@ func (f *farm) accept(socket int, ended chan<- struct{}) {
 		}
 		f.accepted.Add(1)
 		if local, err := unix.Getsockname(conn); err == nil {
-			a := local.(*unix.SockaddrInet4).Addr
-			f.visited(int(a[1])<<16 + int(a[2])<<8 + int(a[3]) - 1<<16)
+			address := local.(*unix.SockaddrInet4).Addr
+			f.visited(indexOf(address))
 		}
 		if f.http.Load() {
 			answerHTTP(conn)
@@ -99,8 +106,11 @@ func (f *farm) visited(i int) {
 	now := time.Now()
 	if v.last.IsZero() {
 		f.missing.Add(-1)
-	} else if gap := now.Sub(v.last); f.measure.Load() && int64(gap) > f.longest.Load() {
-		f.longest.Store(int64(gap))
+	} else if f.measure.Load() {
+		gap := int64(now.Sub(v.last))
+		if gap > f.longest.Load() {
+			f.longest.Store(gap)
+		}
 	}
 	v.last = now
 }

@@ -48,7 +48,8 @@ func startChecker(b *testing.B, environment ...string) *checkerProcess {
 		b.Fatal(err)
 	}
 	cmd := exec.Command(binary(b), "internal-checker")
-	cmd.Env = append(append(os.Environ(), "HALDIR_ROLE=checker"), environment...)
+	cmd.Env = append(os.Environ(), "HALDIR_ROLE=checker")
+	cmd.Env = append(cmd.Env, environment...)
 	cmd.ExtraFiles = []*os.File{read, theirs}
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
@@ -95,11 +96,15 @@ func (c *checkerProcess) checkAndCount(targets []healthcheck.Target) (awaitUp fu
 	up := make(map[string]bool)
 	return func(wanted int) {
 		c.tb.Helper()
-		for bound := time.After(time.Minute); len(up) != wanted; {
+		timeout := time.After(time.Minute)
+		for len(up) != wanted {
 			select {
 			case m := <-c.director.Receive():
+				if m.Kind != checker.KindVerdict {
+					continue
+				}
 				var v healthcheck.Verdict
-				if m.Kind != checker.KindVerdict || m.Decode(&v) != nil {
+				if err := m.Decode(&v); err != nil {
 					continue
 				}
 				if v.Status == healthcheck.Up {
@@ -107,7 +112,7 @@ func (c *checkerProcess) checkAndCount(targets []healthcheck.Target) (awaitUp fu
 				} else {
 					delete(up, v.ID)
 				}
-			case <-bound:
+			case <-timeout:
 				c.tb.Fatalf("%d servers are up, want %d", len(up), wanted)
 			}
 		}

@@ -23,7 +23,8 @@ func BenchmarkSoak(b *testing.B) {
 	f := newFarm(b, each)
 	web := listen(b)
 	mute := listen(b)
-	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	answerOK := func(http.ResponseWriter, *http.Request) {}
+	server := &http.Server{Handler: http.HandlerFunc(answerOK)}
 	go func() { _ = server.Serve(web) }()
 	b.Cleanup(func() { _ = server.Close() })
 	go holdAll(mute)
@@ -101,9 +102,12 @@ func timeWaits(b *testing.B) int {
 	if err != nil {
 		b.Fatal(err)
 	}
+	const stateField = 3
+	const timeWait = "06"
 	n := 0
 	for line := range bytes.Lines(table) {
-		if fields := bytes.Fields(line); len(fields) > 3 && string(fields[3]) == "06" {
+		fields := bytes.Fields(line)
+		if len(fields) > stateField && string(fields[stateField]) == timeWait {
 			n++
 		}
 	}

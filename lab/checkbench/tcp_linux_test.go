@@ -43,11 +43,13 @@ func BenchmarkTCP(b *testing.B) {
 // BenchmarkColdStart measures the time until 10,000 new targets have a verdict.
 func BenchmarkColdStart(b *testing.B) {
 	testenv.Root(b)
-	const count, every = 10_000, time.Second
+	const count = 10_000
+	const every = time.Second
 	f := newFarm(b, count)
 	p := startChecker(b)
 	begun := time.Now()
-	p.checkAndCount(targetsAt(f, "tcp", "", every))(count)
+	awaitUp := p.checkAndCount(targetsAt(f, "tcp", "", every))
+	awaitUp(count)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(time.Since(begun).Seconds()/every.Seconds(), "intervals")
 }
@@ -70,5 +72,7 @@ func measure(b *testing.B, p observed, f *farm, every, d time.Duration) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(made)/took.Seconds(), "checks/s")
 	b.ReportMetric(float64(spent.Microseconds())/float64(made), "µs-cpu/check")
-	b.ReportMetric(max(0, (time.Duration(f.longest.Load())-every).Seconds()/every.Seconds()), "intervals-late")
+	longestGap := time.Duration(f.longest.Load())
+	late := max(0, longestGap-every)
+	b.ReportMetric(late.Seconds()/every.Seconds(), "intervals-late")
 }
